@@ -33,37 +33,39 @@ func newLAN(t *testing.T) lan {
 	return lan{t, network.New(1)}
 }
 
-func portAt(machine int) string { return net.JoinHostPort(network.Address(machine).String(), "25672") }
+func clusterAddrOf(machine int) string {
+	return net.JoinHostPort(network.Address(machine).String(), "25672")
+}
 
 // config returns the Config of a fresh node on a machine, with the given machines in its join list.
 func (l lan) config(machine int, join ...int) Config {
 	cfg := l.onMachine(loopbackConfig(l.t), machine)
 	for _, other := range join {
-		cfg.Join = append(cfg.Join, portAt(other))
+		cfg.Join = append(cfg.Join, clusterAddrOf(other))
 	}
 	return cfg
 }
 
 func (l lan) onMachine(cfg Config, machine int) Config {
-	cfg.Listen, cfg.Network = portAt(machine), l.Host(machine)
+	cfg.Listen, cfg.Network = clusterAddrOf(machine), l.Host(machine)
 	return cfg
 }
 
 // start starts a node that accepts every join request that its port admits.
 func (l lan) start(cfg Config) (*node, *clustertest.LogBuffer) {
 	log := new(clustertest.LogBuffer)
-	return startWith(l.t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(c *Cluster) {
+	return startNodeWithLog(l.t, cfg, slog.New(slog.NewTextHandler(log, nil)), func(c *Cluster) {
 		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 	}), log
 }
 
-// growCluster returns nodes on machines 1 to n that have exchanged passes (membership keys). The first node
+// startJoinedCluster returns nodes on machines 1 to n that have exchanged passes (membership keys). The first node
 // has no join list, and the join lists of the others name only the first.
-func (l lan) growCluster(n int, access Access) (nodes []*node) {
+func (l lan) startJoinedCluster(n int, access Access) (nodes []*node) {
 	for machine := 1; machine <= n; machine++ {
 		cfg := l.config(machine)
 		if cfg.Access = access; machine > 1 {
-			cfg.Join = []string{portAt(1)}
+			cfg.Join = []string{clusterAddrOf(1)}
 			nodes[0].gate.Allow(network.Address(machine))
 		}
 		next, _ := l.start(cfg)
@@ -101,19 +103,19 @@ func (l lan) restart(n *node, change func(*Config)) *node {
 }
 
 // expectRefused starts a node, waits until it logs the refusal why, and checks that it knows no other node.
-func (l lan) expectRefused(cfg Config, why string) *node {
+func (l lan) expectRefused(cfg Config, refusal string) *node {
 	l.t.Helper()
 	n, log := l.start(cfg)
-	clustertest.Eventually(l.t, "the node logs: "+why, func() bool { return log.Has(why) })
+	clustertest.Eventually(l.t, "the node logs: "+refusal, func() bool { return log.Has(refusal) })
 	if len(n.Members()) != 1 || len(n.Peers()) > 0 {
 		l.t.Errorf("a refused node sees %v", n.Members())
 	}
 	return n
 }
 
-// admitsIDs reports whether n accepts a hello from a machine that presents only a member's ids, without a
+// admitsHelloWithIDs reports whether n accepts a hello from a machine that presents only a member's ids, without a
 // secret.
-func (l lan) admitsIDs(n, member *node, machine int) bool {
+func (l lan) admitsHelloWithIDs(n, member *node, machine int) bool {
 	l.t.Helper()
 	c, err := l.Host(machine).Dial(l.t.Context(), n.cfg.Listen)
 	if err != nil {
@@ -138,7 +140,7 @@ func withoutAdmissionFile(t *testing.T) func(*Config) {
 
 func TestUnknownHostNeedsAllowJoin(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	outsider := l.expectRefused(l.config(9, 1), "the same cluster.secret, or run `warren ctl allow_join 192.0.2.9`")
 	if len(nodes[0].Members()) != 2 {
 		t.Errorf("a member sees %v", nodes[0].Members())
@@ -151,12 +153,12 @@ func TestUnknownHostNeedsAllowJoin(t *testing.T) {
 
 func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 	for name, change := range map[string]func(*Config){
-		"join list": func(c *Config) { c.Join = []string{portAt(2)} },
+		"join list": func(c *Config) { c.Join = []string{clusterAddrOf(2)} },
 		"any host":  func(c *Config) { c.AdmitAnyHost = true },
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLAN(t)
-			first := l.restart(l.growCluster(1, Access{})[0], change)
+			first := l.restart(l.startJoinedCluster(1, Access{})[0], change)
 			second, _ := l.start(l.config(2, 1))
 			l.waitConverged([]*node{first, second})
 		})
@@ -165,7 +167,7 @@ func TestAdmissionByJoinListOrAnyHost(t *testing.T) {
 
 func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	first := l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
 	l.waitConverged([]*node{first, nodes[1]})
 	nodes[1].stop(t)
@@ -181,7 +183,7 @@ func TestNewNodeAtMemberAddressRefused(t *testing.T) {
 
 func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(3, Access{})
+	nodes := l.startJoinedCluster(3, Access{})
 	for _, n := range nodes {
 		n.stop(t)
 	}
@@ -194,7 +196,7 @@ func TestMembersAreAdmittedAtNewAddresses(t *testing.T) {
 // An older build has no pass, and leaves none in its data directory.
 func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	for _, n := range nodes {
 		n.stop(t)
 		withoutAdmissionFile(t)(&n.cfg)
@@ -207,7 +209,7 @@ func TestOlderBuildMembersAdmittedAtNewAddresses(t *testing.T) {
 
 func TestMemberWithoutPassesAdmittedAtKnownAddress(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	nodes[1].stop(t)
 	nodes[0] = l.restart(nodes[0], func(*Config) {})
 	nodes[1] = l.restart(nodes[1], withoutAdmissionFile(t))
@@ -219,7 +221,7 @@ func TestMemberWithoutPassesAdmittedAtKnownAddress(t *testing.T) {
 
 func TestMemberIDsDoNotAdmitOtherHost(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	nodes[1].stop(t)
 	cfg := l.config(9, 1)
 	ids, err := os.ReadFile(filepath.Join(nodes[1].cfg.DataDir, identity.FileName))
@@ -231,39 +233,39 @@ func TestMemberIDsDoNotAdmitOtherHost(t *testing.T) {
 
 func TestMemberIDsDoNotAdmitOtherHostAfterSecret(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
+	nodes := l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
-	if l.admitsIDs(l.restart(nodes[0], func(cfg *Config) { cfg.PreviouslyNone = true }), nodes[1], 9) {
+	if l.admitsHelloWithIDs(l.restart(nodes[0], func(cfg *Config) { cfg.PreviouslyNone = true }), nodes[1], 9) {
 		t.Error("a hello with only a member's ids was admitted, although the member has a pass")
 	}
 }
 
 func TestFormerMemberAddressNotTrusted(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	nodes[0] = l.restart(nodes[0], func(*Config) {}) // the restart clears the allow_join permission
 	l.waitConverged(nodes)
 	nodes[1] = l.restart(nodes[1], func(cfg *Config) { *cfg = l.onMachine(*cfg, 12) })
 	l.waitConverged(nodes)
 	clustertest.Eventually(t, "gossip has the new address", func() bool {
 		m, _ := nodes[0].gossip.Member(nodes[1].id)
-		return m.Seen == portAt(12)
+		return m.Seen == clusterAddrOf(12)
 	})
 	if nodes[0].gate.KnowsHost(network.Address(2)) {
 		t.Error("the former address may send gossip")
 	}
-	if l.admitsIDs(nodes[0], nodes[1], 2) {
+	if l.admitsHelloWithIDs(nodes[0], nodes[1], 2) {
 		t.Error("a hello with only a member's ids was admitted from its former address")
 	}
 }
 
 func TestRefusalDisclosesNoID(t *testing.T) {
 	l := newLAN(t)
-	n := l.growCluster(1, Access{})[0]
+	n := l.startJoinedCluster(1, Access{})[0]
 	hello := port.Hello{Role: port.RoleCall, ID: clustertest.NodeA}
-	other := port.Hello{Role: port.RoleLane, ID: clustertest.NodeA, ClusterID: clustertest.NodeB}
-	for _, sent := range [][]byte{hello.Append(nil), other.Append(nil), []byte("WRN1\x07\x01"), []byte("WRN1\x01\x77"), []byte("\x16\x03\x01\x00\x00\x00")} {
-		c, err := l.Host(9).Dial(t.Context(), portAt(1))
+	otherClusterHello := port.Hello{Role: port.RoleLane, ID: clustertest.NodeA, ClusterID: clustertest.NodeB}
+	for _, sent := range [][]byte{hello.Append(nil), otherClusterHello.Append(nil), []byte("WRN1\x07\x01"), []byte("WRN1\x01\x77"), []byte("\x16\x03\x01\x00\x00\x00")} {
+		c, err := l.Host(9).Dial(t.Context(), clusterAddrOf(1))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -278,29 +280,29 @@ func TestRefusalDisclosesNoID(t *testing.T) {
 
 func TestOnlyKnownHostsMaySendPlainGossip(t *testing.T) {
 	l := newLAN(t)
-	plain := l.restart(l.growCluster(2, Access{})[0], func(*Config) {})
-	from := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
-	clustertest.Eventually(t, "a member's packets are accepted", func() bool { return plain.port.AcceptsPlainPacket(from(network.Address(2))) })
-	if plain.port.AcceptsPlainPacket(from(network.Address(9))) {
+	plainNode := l.restart(l.startJoinedCluster(2, Access{})[0], func(*Config) {})
+	udpAddr := func(host netip.Addr) net.Addr { return net.UDPAddrFromAddrPort(netip.AddrPortFrom(host, 1)) }
+	clustertest.Eventually(t, "a member's packets are accepted", func() bool { return plainNode.port.AcceptsPlainPacket(udpAddr(network.Address(2))) })
+	if plainNode.port.AcceptsPlainPacket(udpAddr(network.Address(9))) {
 		t.Error("an unknown host's packets are accepted")
 	}
 	cfg := l.config(3)
 	cfg.Secret = clustertest.SecretA
-	if secret, _ := l.start(cfg); secret.port.AcceptsPlainPacket(from(network.Loopback(1))) {
+	if secretNode, _ := l.start(cfg); secretNode.port.AcceptsPlainPacket(udpAddr(network.Loopback(1))) {
 		t.Error("plain packets from loopback are accepted, although the node has a secret")
 	}
 }
 
 func TestRemovedNodeIsExpelled(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{})
+	nodes := l.startJoinedCluster(2, Access{})
 	nodes[1].stop(t)
 	nodes[0] = l.restart(nodes[0], func(*Config) {})
 	nodes[0].Forget(nodes[1].id)
-	removed, _ := l.start(nodes[1].cfg)
+	removedNode, _ := l.start(nodes[1].cfg)
 	clustertest.Eventually(t, "the node learns of its removal", func() bool {
 		select {
-		case <-removed.Expelled():
+		case <-removedNode.Expelled():
 			return true
 		default:
 			return false
@@ -310,11 +312,11 @@ func TestRemovedNodeIsExpelled(t *testing.T) {
 
 // rollingRestart restarts each node in turn with a new Access, and waits each time until all are connected
 // again.
-func (l lan) rollingRestart(nodes []*node, access Access, before func(*Config)) {
+func (l lan) rollingRestart(nodes []*node, access Access, prepare func(*Config)) {
 	l.t.Helper()
 	for i := range nodes {
 		nodes[i] = l.restart(nodes[i], func(c *Config) {
-			before(c)
+			prepare(c)
 			c.Access = access
 		})
 		l.waitConverged(nodes)
@@ -323,36 +325,36 @@ func (l lan) rollingRestart(nodes []*node, access Access, before func(*Config)) 
 
 func TestRollingSecretAdoption(t *testing.T) {
 	for name, c := range map[string]struct {
-		access Access
-		before func(*testing.T) func(*Config)
+		access  Access
+		prepare func(*testing.T) func(*Config)
 	}{
 		"a secret":                  {Access{Secret: clustertest.SecretA}, func(*testing.T) func(*Config) { return func(*Config) {} }},
 		"a cookie, with an upgrade": {Access{Secret: []byte("short"), SecretIsCookie: true}, withoutAdmissionFile},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newLAN(t)
-			nodes := l.growCluster(3, Access{})
-			nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.before(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
+			nodes := l.startJoinedCluster(3, Access{})
+			nodes[0] = l.restart(nodes[0], func(cfg *Config) { c.prepare(t)(cfg); cfg.Access, cfg.AdmitAnyHost = c.access, true })
 			l.waitConverged(nodes)
 			if nodes[0].UsesSecret(nodes[1].id) {
 				t.Fatal("UsesSecret = true for a member without the secret")
 			}
 			l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
-			l.rollingRestart(nodes, c.access, c.before(t))
+			l.rollingRestart(nodes, c.access, c.prepare(t))
 			nodes[0].RequireSecret()
 			nodes[0] = l.restart(nodes[0], func(*Config) {})
 			nodes[1].stop(t)
 			nodes[2].stop(t)
-			without := nodes[1].cfg
-			without.Access = Access{}
-			l.expectRefused(without, "the peer requires a cluster secret")
+			noSecretCfg := nodes[1].cfg
+			noSecretCfg.Access = Access{}
+			l.expectRefused(noSecretCfg, "the peer requires a cluster secret")
 		})
 	}
 }
 
 func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
 	l := newLAN(t)
-	n := l.restart(l.growCluster(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
+	n := l.restart(l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
 	if n.gate.AllowsPlain() {
 		t.Error("an upgrade admits nodes without the secret")
 	}
@@ -360,7 +362,7 @@ func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
 
 func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(2, Access{Secret: clustertest.SecretA})
+	nodes := l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})
 	nodes[1].stop(t)
 	first := l.restart(nodes[0], func(cfg *Config) {
 		s, err := OpenSurvivor(cfg.DataDir, cfg.Fatal, slog.New(slog.DiscardHandler))
@@ -374,20 +376,20 @@ func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 	if first.AdoptsSecret() {
 		t.Error("the node no longer requires its secret")
 	}
-	if l.admitsIDs(first, nodes[1], 9) {
+	if l.admitsHelloWithIDs(first, nodes[1], 9) {
 		t.Error("a host without the secret is admitted")
 	}
 }
 
 func TestNewClusterRequiresCookieImmediately(t *testing.T) {
 	l := newLAN(t)
-	l.growCluster(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
+	l.startJoinedCluster(1, Access{Secret: []byte("short"), SecretIsCookie: true, AdmitAnyHost: true})
 	l.expectRefused(l.config(9, 1), "the peer requires a cluster secret")
 }
 
 func TestRollingSecretRotation(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(3, Access{Secret: clustertest.SecretA})
+	nodes := l.startJoinedCluster(3, Access{Secret: clustertest.SecretA})
 	l.rollingRestart(nodes, Access{Secret: clustertest.SecretB, PreviousSecret: clustertest.SecretA}, func(*Config) {})
 	if !nodes[0].UsesSecret(nodes[1].id) || !nodes[0].UsesSecret(nodes[2].id) {
 		t.Error("nodes that have both secrets use the previous one")
@@ -400,7 +402,7 @@ func TestRollingSecretRotation(t *testing.T) {
 
 func TestPreviouslyNoneJoinsClusterWithoutSecret(t *testing.T) {
 	l := newLAN(t)
-	first := l.growCluster(1, Access{AdmitAnyHost: true})[0]
+	first := l.startJoinedCluster(1, Access{AdmitAnyHost: true})[0]
 	cfg := l.config(2, 1)
 	cfg.Access = Access{Secret: clustertest.SecretA, PreviouslyNone: true}
 	second, _ := l.start(cfg)
@@ -431,25 +433,25 @@ func TestAccessWarnings(t *testing.T) {
 
 func TestNodeFindsMemberThatWasDownAtJoin(t *testing.T) {
 	l := newLAN(t)
-	nodes := l.growCluster(3, Access{})
-	a, b, absent := nodes[0], nodes[1], nodes[2]
-	absent.stop(t)
+	nodes := l.startJoinedCluster(3, Access{})
+	a, b, downNode := nodes[0], nodes[1], nodes[2]
+	downNode.stop(t)
 	clustertest.Eventually(t, "gossip reports the node as down", func() bool {
-		x, _ := a.gossip.Member(absent.id)
-		y, _ := b.gossip.Member(absent.id)
+		x, _ := a.gossip.Member(downNode.id)
+		y, _ := b.gossip.Member(downNode.id)
 		return !x.Alive && !y.Alive
 	})
 	a.gate.Allow(network.Address(4))
-	late, _ := l.start(l.config(4, 1))
-	late.waitFormed(t)
-	l.waitConverged([]*node{a, b, late})
-	clustertest.Eventually(t, "the new node has the address", func() bool { return len(late.addresses.Find(absent.id)) > 0 })
-	if err := late.ConnectMember(absent.id); err != nil { // as when the metadata lists it
+	newNode, _ := l.start(l.config(4, 1))
+	newNode.waitFormed(t)
+	l.waitConverged([]*node{a, b, newNode})
+	clustertest.Eventually(t, "the new node has the address", func() bool { return len(newNode.addresses.Find(downNode.id)) > 0 })
+	if err := newNode.ConnectMember(downNode.id); err != nil { // as when the metadata lists it
 		t.Fatal(err)
 	}
 	a.stop(t)
 	b.stop(t)
-	late = l.restart(late, func(*Config) {})
-	absent, _ = l.start(absent.cfg)
-	waitConnected(t, []*node{late, absent})
+	newNode = l.restart(newNode, func(*Config) {})
+	downNode, _ = l.start(downNode.cfg)
+	waitConnected(t, []*node{newNode, downNode})
 }

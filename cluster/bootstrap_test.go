@@ -59,7 +59,7 @@ func startAll(t *testing.T, dirs []string, order []int) string {
 	for _, i := range order {
 		cfg := loopbackConfig(t)
 		cfg.DataDir, cfg.BootstrapExpect, cfg.Join = dirs[i], 3, slices.Clone(join)
-		n := start(t, cfg, nil)
+		n := startNode(t, cfg, nil)
 		join = append(join, n.Advertised())
 		nodes = append(nodes, n)
 	}
@@ -90,9 +90,9 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 		return func(f *identity.File) { f.ClusterID, f.InitialMembers, f.Prepared = p.ClusterID, p.InitialMembers, nil }
 	}
 	for _, c := range []struct {
-		name    string
-		crash   func(p *identity.BootstrapAttempt) [3]func(*identity.File)
-		commits bool // the interrupted attempt must commit
+		name         string
+		stateAtCrash func(p *identity.BootstrapAttempt) [3]func(*identity.File)
+		wantCommit   bool // the interrupted attempt must commit
 	}{
 		{"coordinator prepared", func(p *identity.BootstrapAttempt) [3]func(*identity.File) {
 			return [3]func(*identity.File){prepare(p), nil, nil}
@@ -116,13 +116,13 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dirs, ids := threeIdentityDirs(t)
 			p := &identity.BootstrapAttempt{ClusterID: clustertest.ClusterA, InitialMembers: ids}
-			for i, change := range c.crash(p) {
+			for i, change := range c.stateAtCrash(p) {
 				if change != nil {
 					editIdentity(t, dirs[i], change)
 				}
 			}
 			id := startAll(t, dirs, []int{2, 0, 1})
-			if (id == clustertest.ClusterA) != c.commits {
+			if (id == clustertest.ClusterA) != c.wantCommit {
 				t.Errorf("unexpected cluster id %s", id)
 			}
 		})
@@ -131,21 +131,21 @@ func TestCrashDuringBootstrapFormsOneCluster(t *testing.T) {
 
 func TestFreshNodeDoesNotBootstrapIfClusterExists(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect, cfg.Join = 3, []string{nodes[2].Advertised()}
 	for _, n := range nodes {
 		n.bootstrapper.OnJoin = nil // no node admits it
 	}
-	late := start(t, cfg, nil)
-	clustertest.Eventually(t, "the new node sees the members", func() bool { return len(late.Members()) == 4 })
-	if f := late.identity.Get(); f.ClusterID != "" || f.Prepared != nil {
+	newNode := startNode(t, cfg, nil)
+	clustertest.Eventually(t, "the new node sees the members", func() bool { return len(newNode.Members()) == 4 })
+	if f := newNode.identity.Get(); f.ClusterID != "" || f.Prepared != nil {
 		t.Errorf("the new node started a bootstrap: %+v", f)
 	}
 }
 
 func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
-	n := start(t, loopbackConfig(t), nil)
+	n := startNode(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
 	if !f.Bootstrap || len(f.InitialMembers) != 1 || f.InitialMembers[0] != n.id {
 		t.Errorf("formation %+v", f)
@@ -154,8 +154,8 @@ func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.stop(t)
-	again := start(t, n.cfg, nil)
-	if g := again.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || again.id != n.id {
+	restarted := startNode(t, n.cfg, nil)
+	if g := restarted.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || restarted.id != n.id {
 		t.Errorf("formation %+v", g)
 	}
 }
@@ -188,12 +188,12 @@ func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
 		cfg.DataDir, cfg.Name, cfg.BootstrapExpect, cfg.Join = dir, name, 3, join
 		return cfg
 	}
-	first := start(t, config(dirs[1], "first"), nil)
-	crashed := start(t, config(dirs[0], "second", first.Advertised()), nil)
+	first := startNode(t, config(dirs[1], "first"), nil)
+	crashed := startNode(t, config(dirs[0], "second", first.Advertised()), nil)
 	clustertest.Eventually(t, "the nodes discover each other", func() bool { return len(first.Members()) == 2 })
 	crashed.crash(t)
-	successor := start(t, config(dirs[2], "second", first.Advertised()), nil)
-	start(t, config(t.TempDir(), "third", first.Advertised()), nil)
+	successor := startNode(t, config(dirs[2], "second", first.Advertised()), nil)
+	startNode(t, config(t.TempDir(), "third", first.Advertised()), nil)
 	if f := successor.waitFormed(t); !slices.Contains(f.InitialMembers, successor.ID()) || slices.Contains(f.InitialMembers, crashed.ID()) {
 		t.Errorf("the initial nodes are %v", f.InitialMembers)
 	}

@@ -16,7 +16,7 @@ import (
 // faultyLinks holds the state of the network paths between the nodes of a test.
 type faultyLinks struct {
 	mu     sync.Mutex
-	broken map[[2]string]linkState // by source node id and target address
+	states map[[2]string]linkState // by source node id and target address
 }
 
 type linkState int
@@ -59,23 +59,23 @@ func (n faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) 
 func (w *faultyLinks) state(key [2]string) linkState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.broken[key]
+	return w.states[key]
 }
 
-// set sets the state of the link between two nodes, in both directions.
-func (w *faultyLinks) set(a, b *node, s linkState) {
+// setState sets the state of the link between two nodes, in both directions.
+func (w *faultyLinks) setState(a, b *node, s linkState) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.broken[[2]string{a.id, b.Advertised()}] = s
-	w.broken[[2]string{b.id, a.Advertised()}] = s
+	w.states[[2]string{a.id, b.Advertised()}] = s
+	w.states[[2]string{b.id, a.Advertised()}] = s
 }
 
 // startThreeWithFaultyLinks starts three nodes whose network links can be broken. The nodes stop relaying
 // soon after a link is restored.
 func startThreeWithFaultyLinks(t *testing.T, change func(*Config)) ([]*node, *faultyLinks) {
 	t.Helper()
-	w := &faultyLinks{broken: map[[2]string]linkState{}}
-	nodes := startThreeWith(t, change, func(c *Cluster) {
+	w := &faultyLinks{states: map[[2]string]linkState{}}
+	nodes := startThreeNodesWith(t, change, func(c *Cluster) {
 		w.attach(c)
 		c.dialer.ProbeInterval, c.dialer.Hold = 50*time.Millisecond, 100*time.Millisecond
 	})
@@ -90,10 +90,10 @@ type faultyConn struct {
 	links *faultyLinks
 	key   [2]string
 
-	mu        sync.Mutex
-	closed    bool
-	deadlines [2]time.Time // read and write
-	held      []byte       // received and not yet delivered
+	mu          sync.Mutex
+	closed      bool
+	deadlines   [2]time.Time // read and write
+	undelivered []byte       // received and not yet delivered
 }
 
 func (c *faultyConn) Close() error {
@@ -104,24 +104,24 @@ func (c *faultyConn) Close() error {
 }
 
 func (c *faultyConn) SetDeadline(t time.Time) error {
-	return c.set(t, t, c.Conn.SetDeadline(t))
+	return c.recordDeadlines(t, t, c.Conn.SetDeadline(t))
 }
 
 func (c *faultyConn) SetReadDeadline(t time.Time) error {
 	c.mu.Lock()
 	w := c.deadlines[1]
 	c.mu.Unlock()
-	return c.set(t, w, c.Conn.SetReadDeadline(t))
+	return c.recordDeadlines(t, w, c.Conn.SetReadDeadline(t))
 }
 
 func (c *faultyConn) SetWriteDeadline(t time.Time) error {
 	c.mu.Lock()
 	r := c.deadlines[0]
 	c.mu.Unlock()
-	return c.set(r, t, c.Conn.SetWriteDeadline(t))
+	return c.recordDeadlines(r, t, c.Conn.SetWriteDeadline(t))
 }
 
-func (c *faultyConn) set(r, w time.Time, err error) error {
+func (c *faultyConn) recordDeadlines(r, w time.Time, err error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.deadlines = [2]time.Time{r, w}
@@ -132,7 +132,7 @@ func (c *faultyConn) set(r, w time.Time, err error) error {
 func (c *faultyConn) waitPassable(direction int) error {
 	for {
 		c.mu.Lock()
-		closed, until := c.closed, c.deadlines[direction]
+		closed, deadline := c.closed, c.deadlines[direction]
 		c.mu.Unlock()
 		switch s := c.links.state(c.key); {
 		case closed:
@@ -142,7 +142,7 @@ func (c *faultyConn) waitPassable(direction int) error {
 			return syscall.ECONNRESET
 		case s == linkUp:
 			return nil
-		case !until.IsZero() && time.Now().After(until):
+		case !deadline.IsZero() && time.Now().After(deadline):
 			return os.ErrDeadlineExceeded
 		}
 		clustertest.Pause(time.Millisecond)
@@ -151,25 +151,25 @@ func (c *faultyConn) waitPassable(direction int) error {
 
 func (c *faultyConn) Read(b []byte) (int, error) {
 	c.mu.Lock()
-	held := c.held
+	undelivered := c.undelivered
 	c.mu.Unlock()
-	if len(held) == 0 {
+	if len(undelivered) == 0 {
 		buf := make([]byte, len(b))
 		n, err := c.Conn.Read(buf)
 		if n == 0 {
 			return n, err
 		}
-		held = buf[:n]
+		undelivered = buf[:n]
 		c.mu.Lock()
-		c.held = held
+		c.undelivered = undelivered
 		c.mu.Unlock()
 	}
 	if err := c.waitPassable(0); err != nil {
 		return 0, err
 	}
-	n := copy(b, held)
+	n := copy(b, undelivered)
 	c.mu.Lock()
-	c.held = held[n:]
+	c.undelivered = undelivered[n:]
 	c.mu.Unlock()
 	return n, nil
 }

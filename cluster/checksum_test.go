@@ -17,8 +17,8 @@ import (
 // corruptingProxy forwards connections to a node, and flips a bit in the test's message. flips is the number
 // of messages that remain to be corrupted.
 type corruptingProxy struct {
-	to    atomic.Pointer[string]
-	flips atomic.Int32
+	targetAddr atomic.Pointer[string]
+	flipsLeft  atomic.Int32
 }
 
 // listen makes the node with cfg reachable only through the proxy.
@@ -43,11 +43,11 @@ func (c *corruptingProxy) listen(t *testing.T, cfg *Config) {
 
 func (c *corruptingProxy) forward(in net.Conn) {
 	defer in.Close()
-	to := c.to.Load()
-	if to == nil {
+	addr := c.targetAddr.Load()
+	if addr == nil {
 		return
 	}
-	out, err := net.Dial("tcp", *to)
+	out, err := net.Dial("tcp", *addr)
 	if err != nil {
 		return
 	}
@@ -58,7 +58,7 @@ func (c *corruptingProxy) forward(in net.Conn) {
 	}()
 	for buf := make([]byte, 64<<10); ; {
 		n, err := in.Read(buf)
-		if at := bytes.Index(buf[:n], []byte("pay 100")); at >= 0 && c.flips.Add(-1) >= 0 {
+		if at := bytes.Index(buf[:n], []byte("pay 100")); at >= 0 && c.flipsLeft.Add(-1) >= 0 {
 			buf[at+4] ^= 8
 		}
 		if _, werr := out.Write(buf[:n]); werr != nil || err != nil {
@@ -69,7 +69,7 @@ func (c *corruptingProxy) forward(in net.Conn) {
 
 // An older node's hello has no flags.
 func TestOlderDialerNeedsNoChecksums(t *testing.T) {
-	n := start(t, loopbackConfig(t), nil)
+	n := startNode(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
 	req := rpc.NewFrame(rpc.Head{Type: rpc.TypeCall, Group: uint64(rpc.KindPingInterval), Correlation: 5}, nil, nil)
 	c, err := net.Dial("tcp", n.Advertised())
@@ -96,17 +96,17 @@ func TestBitFlipInTransitIsDetected(t *testing.T) {
 		cfg, proxy := loopbackConfig(t), new(corruptingProxy)
 		cfg.BootstrapExpect, cfg.Join = 2, slices.Clone(join)
 		proxy.listen(t, &cfg)
-		n := start(t, cfg, nil)
-		at := n.Addr().String()
-		proxy.to.Store(&at)
+		n := startNode(t, cfg, nil)
+		addr := n.Addr().String()
+		proxy.targetAddr.Store(&addr)
 		nodes, proxies, join = append(nodes, n), append(proxies, proxy), append(join, n.Advertised())
 	}
 	groups, machines := openGroups(t, nodes, 1)
-	leader := leaderOf(t, nodes, groups, 0)
+	leader := waitForLeader(t, nodes, groups, 0)
 	waitConnected(t, nodes)
 	for i, n := range nodes {
 		if n != leader {
-			proxies[i].flips.Store(1)
+			proxies[i].flipsLeft.Store(1)
 		}
 	}
 	if _, err := proposeTo(groups[leader][0], "pay 100 to Bob"); err != nil {

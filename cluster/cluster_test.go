@@ -19,37 +19,37 @@ import (
 
 // recorder is a lane.Handler that records events, and checks the order of PeerUp, Frame and PeerDown.
 type recorder struct {
-	mu     sync.Mutex
-	up     map[string]bool
-	ups    map[string]int
-	downs  map[string]int
-	frames map[string][][]byte
-	faults []string
-	block  chan struct{} // if set, Frame waits for it
+	mu              sync.Mutex
+	up              map[string]bool
+	upCounts        map[string]int
+	downCounts      map[string]int
+	frames          map[string][][]byte
+	orderViolations []string
+	block           chan struct{} // if set, Frame waits for it
 }
 
 func newRecorder() *recorder {
-	return &recorder{up: map[string]bool{}, ups: map[string]int{}, downs: map[string]int{}, frames: map[string][][]byte{}}
+	return &recorder{up: map[string]bool{}, upCounts: map[string]int{}, downCounts: map[string]int{}, frames: map[string][][]byte{}}
 }
 
 func (r *recorder) PeerUp(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.up[id] {
-		r.faults = append(r.faults, "up while up: "+id)
+		r.orderViolations = append(r.orderViolations, "up while up: "+id)
 	}
 	r.up[id] = true
-	r.ups[id]++
+	r.upCounts[id]++
 }
 
 func (r *recorder) PeerDown(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.up[id] {
-		r.faults = append(r.faults, "down while down: "+id)
+		r.orderViolations = append(r.orderViolations, "down while down: "+id)
 	}
 	r.up[id] = false
-	r.downs[id]++
+	r.downCounts[id]++
 }
 
 func (r *recorder) Frame(from string, frame []byte) {
@@ -59,7 +59,7 @@ func (r *recorder) Frame(from string, frame []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.up[from] {
-		r.faults = append(r.faults, "frame while down: "+from)
+		r.orderViolations = append(r.orderViolations, "frame while down: "+from)
 	}
 	r.frames[from] = append(r.frames[from], frame)
 }
@@ -70,23 +70,23 @@ func (r *recorder) isUp(id string) bool {
 	return r.up[id]
 }
 
-func (r *recorder) count(id string) int {
+func (r *recorder) frameCount(id string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.frames[id])
 }
 
-func (r *recorder) upsOf(id string) int {
+func (r *recorder) upCount(id string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.ups[id]
+	return r.upCounts[id]
 }
 
-func (r *recorder) check(t *testing.T) {
+func (r *recorder) checkOrder(t *testing.T) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, f := range r.faults {
+	for _, f := range r.orderViolations {
 		t.Error(f)
 	}
 }
@@ -103,13 +103,13 @@ func loopbackConfig(t *testing.T) Config {
 		Fatal: func(err error) { t.Errorf("fatal: %v", err) }}
 }
 
-// start starts a node. prepare, if not nil, runs before networking starts.
-func start(t *testing.T, cfg Config, prepare func(*Cluster)) *node {
+// startNode starts a node. prepare, if not nil, runs before networking starts.
+func startNode(t *testing.T, cfg Config, prepare func(*Cluster)) *node {
 	t.Helper()
-	return startWith(t, cfg, clustertest.Log(t), prepare)
+	return startNodeWithLog(t, cfg, clustertest.Log(t), prepare)
 }
 
-func startWith(t *testing.T, cfg Config, log *slog.Logger, prepare func(*Cluster)) *node {
+func startNodeWithLog(t *testing.T, cfg Config, log *slog.Logger, prepare func(*Cluster)) *node {
 	t.Helper()
 	c, err := New(cfg, log)
 	if err != nil {
@@ -135,7 +135,7 @@ func (n *node) stop(t *testing.T) {
 	if err := n.Close(ctx); err != nil {
 		t.Errorf("close: %v", err)
 	}
-	n.rec.check(t)
+	n.rec.checkOrder(t)
 }
 
 // crash stops a node as kill -9 would: the port and the connections close first.
@@ -165,13 +165,13 @@ func (n *node) waitFormed(t *testing.T) member.Formation {
 	return f
 }
 
-// startThree starts three nodes that bootstrap a cluster.
-func startThree(t *testing.T, change func(*Config)) []*node {
+// startThreeNodes starts three nodes that bootstrap a cluster.
+func startThreeNodes(t *testing.T, change func(*Config)) []*node {
 	t.Helper()
-	return startThreeWith(t, change, nil)
+	return startThreeNodesWith(t, change, nil)
 }
 
-func startThreeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*node {
+func startThreeNodesWith(t *testing.T, change func(*Config), prepare func(*Cluster)) []*node {
 	t.Helper()
 	var nodes []*node
 	var join []string
@@ -182,7 +182,7 @@ func startThreeWith(t *testing.T, change func(*Config), prepare func(*Cluster)) 
 		if change != nil {
 			change(&cfg)
 		}
-		n := start(t, cfg, prepare)
+		n := startNode(t, cfg, prepare)
 		join = append(join, n.Advertised())
 		nodes = append(nodes, n)
 	}
@@ -209,7 +209,7 @@ func waitConnected(t *testing.T, nodes []*node) {
 func TestThreeNodesFormOneCluster(t *testing.T) {
 	t.Parallel() // mostly waits
 	begin := time.Now()
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	t.Logf("formed after %s", time.Since(begin))
 	first := nodes[0].waitFormed(t)
 	if !first.Bootstrap || first.Join || len(first.InitialMembers) != 3 || !slices.IsSorted(first.InitialMembers) {
@@ -225,7 +225,7 @@ func TestThreeNodesFormOneCluster(t *testing.T) {
 }
 
 func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	const frames = 5000
 	for i := range frames {
@@ -238,7 +238,7 @@ func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
 		}
 	}
 	for _, to := range nodes {
-		clustertest.Eventually(t, "all frames have arrived", func() bool { return to.rec.count(nodes[1].id) == frames })
+		clustertest.Eventually(t, "all frames have arrived", func() bool { return to.rec.frameCount(nodes[1].id) == frames })
 		to.rec.mu.Lock()
 		for i, f := range to.rec.frames[nodes[1].id] {
 			if got := binary.BigEndian.Uint64(f); got != uint64(i) || len(f) != 8+(i%5)*700 {
@@ -250,17 +250,17 @@ func TestFramesArriveInOrderIncludingLoopback(t *testing.T) {
 }
 
 func TestLaneReconnectsOnBothSides(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	a, b := nodes[0], nodes[1]
 	for range 3 {
-		atA, atB := a.rec.upsOf(b.id), b.rec.upsOf(a.id)
+		upsAtA, upsAtB := a.rec.upCount(b.id), b.rec.upCount(a.id)
 		a.lanes.Disconnect(b.id)
-		clustertest.Eventually(t, "the lane has reconnected on both nodes", func() bool { return a.rec.upsOf(b.id) > atA && b.rec.upsOf(a.id) > atB })
-		before := b.rec.count(a.id)
+		clustertest.Eventually(t, "the lane has reconnected on both nodes", func() bool { return a.rec.upCount(b.id) > upsAtA && b.rec.upCount(a.id) > upsAtB })
+		framesBefore := b.rec.frameCount(a.id)
 		clustertest.Eventually(t, "a frame on the new lane", func() bool {
 			a.Send(b.id, []byte("again"))
-			return b.rec.count(a.id) > before
+			return b.rec.frameCount(a.id) > framesBefore
 		})
 	}
 	if a.Dead(b.id) || b.Dead(a.id) {
@@ -275,12 +275,12 @@ func TestLargeFrame(t *testing.T) {
 		big[i] = byte(i * 7)
 	}
 	want := slices.Clone(big)
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	if !nodes[0].Send(nodes[1].id, big) {
 		t.Fatal("Send refused the frame")
 	}
-	clustertest.Eventually(t, "the frame has arrived", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
+	clustertest.Eventually(t, "the frame has arrived", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
 	nodes[1].rec.mu.Lock()
 	defer nodes[1].rec.mu.Unlock()
 	if !slices.Equal(nodes[1].rec.frames[nodes[0].id][0], want) {
@@ -292,7 +292,7 @@ func TestLargeFrame(t *testing.T) {
 }
 
 func TestCrashDetectedImmediately(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	begin := time.Now()
 	nodes[2].crash(t)
@@ -307,7 +307,7 @@ func TestCrashDetectedImmediately(t *testing.T) {
 
 func TestRestartOnAnotherPort(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	for i := range nodes {
 		n := nodes[i]
@@ -323,11 +323,11 @@ func TestRestartOnAnotherPort(t *testing.T) {
 		n.stop(t)
 		cfg := n.cfg
 		cfg.Join = nil // use only the addresses in node.json
-		again := start(t, cfg, nil)
-		if f := again.waitFormed(t); again.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
-			t.Errorf("restarted with id %s and formation %+v", again.id, f)
+		restarted := startNode(t, cfg, nil)
+		if f := restarted.waitFormed(t); restarted.id != n.id || f.Join || f.ClusterID != nodes[0].identity.Get().ClusterID {
+			t.Errorf("restarted with id %s and formation %+v", restarted.id, f)
 		}
-		nodes[i] = again
+		nodes[i] = restarted
 		waitConnected(t, nodes)
 	}
 }
@@ -343,7 +343,7 @@ func TestFourthNodeJoins(t *testing.T) {
 		for _, n := range nodes {
 			cfgs[i].Join = append(cfgs[i].Join, n.Advertised())
 		}
-		nodes = append(nodes, start(t, cfgs[i], func(c *Cluster) {
+		nodes = append(nodes, startNode(t, cfgs[i], func(c *Cluster) {
 			c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
 				if c.id != leader {
 					return &member.Redirect{ID: leader}
@@ -360,7 +360,7 @@ func TestFourthNodeJoins(t *testing.T) {
 	cfg := loopbackConfig(t)
 	cfg.Name = "fourth"
 	cfg.Join = []string{nodes[0].Advertised()}
-	fourth := start(t, cfg, nil)
+	fourth := startNode(t, cfg, nil)
 	f := fourth.waitFormed(t)
 	if !f.Join || f.Bootstrap || f.ClusterID != nodes[0].waitFormed(t).ClusterID {
 		t.Errorf("formation %+v", f)
@@ -373,23 +373,23 @@ func TestFourthNodeJoins(t *testing.T) {
 
 func TestJoinerAddressIsSaved(t *testing.T) {
 	t.Parallel() // mostly waits
-	one := start(t, loopbackConfig(t), func(c *Cluster) {
+	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
 			clustertest.Eventually(t, "the joiner's address to be known before it is a member", func() bool { return len(c.addresses.Find(joiner.ID)) > 0 })
 			await.For(t.Context(), time.Second)
 			return nil
 		})
 	})
-	one.waitFormed(t)
+	first.waitFormed(t)
 	cfg := loopbackConfig(t)
-	cfg.Join = []string{one.Advertised()}
-	joined := start(t, cfg, nil)
-	clustertest.Eventually(t, "the joiner's address in node.json", func() bool { return one.identity.Get().Members[joined.ID()] == joined.Advertised() })
+	cfg.Join = []string{first.Advertised()}
+	joinedNode := startNode(t, cfg, nil)
+	clustertest.Eventually(t, "the joiner's address in node.json", func() bool { return first.identity.Get().Members[joinedNode.ID()] == joinedNode.Advertised() })
 }
 
 func TestCall(t *testing.T) {
 	cfg := loopbackConfig(t)
-	a := start(t, cfg, func(c *Cluster) {
+	a := startNode(t, cfg, func(c *Cluster) {
 		c.OnCall(rpc.KindNode, func(_ context.Context, from string, req []byte) ([]byte, error) {
 			if len(req) == 0 {
 				return nil, fmt.Errorf("nothing asked")
@@ -401,7 +401,7 @@ func TestCall(t *testing.T) {
 	a.waitFormed(t)
 	cfg = loopbackConfig(t)
 	cfg.Join = []string{a.Advertised()}
-	b := start(t, cfg, nil)
+	b := startNode(t, cfg, nil)
 	b.waitFormed(t)
 	got, err := b.Call(t.Context(), a.id, rpc.KindNode, []byte("hi"))
 	if err != nil || string(got) != b.id+" said hi" {
@@ -419,7 +419,7 @@ func TestCall(t *testing.T) {
 }
 
 func TestDataDirectoryIsLocked(t *testing.T) {
-	n := start(t, loopbackConfig(t), nil)
+	n := startNode(t, loopbackConfig(t), nil)
 	if _, err := New(n.cfg, clustertest.Log(t)); err == nil {
 		t.Error("New succeeded on a locked data directory")
 	}
@@ -428,5 +428,5 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 // startLogged starts a node that logs into w.
 func startLogged(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
 	t.Helper()
-	return startWith(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)
+	return startNodeWithLog(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)
 }

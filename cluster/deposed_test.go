@@ -14,16 +14,16 @@ import (
 // the node would be deposed again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
-	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer from.Close()
-	to := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer to.Close()
-	go func() { q := <-to.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
+	leader := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer leader.Close()
+	follower := nodes[1].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer follower.Close()
+	go func() { q := <-follower.Consumer(); q.Respond(&raft.AppendEntriesResponse{Term: 12}, nil) }()
 	var r raft.AppendEntriesResponse
-	clustertest.Must(t, from.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
-	if got := from.Votes.RejectedByTerm(); got != 12 {
+	clustertest.Must(t, leader.AppendEntries("", raft.ServerAddress(nodes[1].id), &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 5, PrevLogTerm: 3}, &r))
+	if got := leader.Votes.RejectedByTerm(); got != 12 {
 		t.Errorf("recorded term = %d, want 12", got)
 	}
 }

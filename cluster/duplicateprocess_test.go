@@ -11,15 +11,15 @@ import (
 	"warren/cluster/identity"
 )
 
-// startTwo starts two nodes that bootstrap a cluster.
-func startTwo(t *testing.T, prepare func(*Cluster)) (first, second *node) {
+// startTwoNodes starts two nodes that bootstrap a cluster.
+func startTwoNodes(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 	t.Helper()
 	cfg := loopbackConfig(t)
 	cfg.BootstrapExpect = 2
-	first = start(t, cfg, prepare)
+	first = startNode(t, cfg, prepare)
 	cfg = loopbackConfig(t)
 	cfg.BootstrapExpect, cfg.Join = 2, []string{first.Advertised()}
-	second = start(t, cfg, nil)
+	second = startNode(t, cfg, nil)
 	first.waitFormed(t)
 	second.waitFormed(t)
 	waitConnected(t, []*node{first, second})
@@ -48,30 +48,30 @@ func TestDuplicateProcessRefusedAndExits(t *testing.T) {
 		sameAddr bool // the copy advertises the original's address
 	}{{"at another address", false}, {"at the same address", true}} {
 		t.Run(c.name, func(t *testing.T) {
-			a, b := startTwo(t, nil)
+			a, b := startTwoNodes(t, nil)
 			cfg := copyIdentity(t, b)
 			cfg.Join = []string{a.Advertised()}
 			if c.sameAddr {
 				cfg.Advertise = b.Advertised()
 			}
 			var mu sync.Mutex
-			var why string
+			var fatalText string
 			cfg.Fatal = func(err error) {
 				mu.Lock()
 				defer mu.Unlock()
-				why = err.Error()
+				fatalText = err.Error()
 			}
-			second := start(t, cfg, nil)
+			duplicate := startNode(t, cfg, nil)
 			clustertest.Eventually(t, "the duplicate exits", func() bool {
 				mu.Lock()
 				defer mu.Unlock()
-				return strings.Contains(why, "is already running") && strings.Contains(why, "start this process with an empty data directory")
+				return strings.Contains(fatalText, "is already running") && strings.Contains(fatalText, "start this process with an empty data directory")
 			})
-			if second.rec.upsOf(a.id) != 0 || a.rec.upsOf(b.id) != 1 || b.rec.upsOf(a.id) != 1 {
+			if duplicate.rec.upCount(a.id) != 0 || a.rec.upCount(b.id) != 1 || b.rec.upCount(a.id) != 1 {
 				t.Error("the duplicate connected, or made a lane reconnect")
 			}
-			if at := a.addresses.Find(b.id); len(at) == 0 || at[0] != b.Advertised() {
-				t.Errorf("addresses = %q, want the original's first", at)
+			if addrs := a.addresses.Find(b.id); len(addrs) == 0 || addrs[0] != b.Advertised() {
+				t.Errorf("addresses = %q, want the original's first", addrs)
 			}
 		})
 	}
@@ -87,13 +87,13 @@ func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 		silent   bool
 	}{{"same address", true, false}, {"another address", false, false}, {"the old machine is silent", false, true}} {
 		t.Run(c.name, func(t *testing.T) {
-			w := &faultyLinks{broken: map[[2]string]linkState{}}
-			a, b := startTwo(t, w.attach)
-			if known := a.port.IncarnationOf(b.id); known != b.port.OwnIncarnation() {
-				t.Fatalf("recorded incarnation = %d", known)
+			w := &faultyLinks{states: map[[2]string]linkState{}}
+			a, b := startTwoNodes(t, w.attach)
+			if got := a.port.IncarnationOf(b.id); got != b.port.OwnIncarnation() {
+				t.Fatalf("recorded incarnation = %d", got)
 			}
 			if c.silent {
-				w.set(a, b, linkBlackhole)
+				w.setState(a, b, linkBlackhole)
 			}
 			b.crash(t)
 			b.stop(t)
@@ -102,8 +102,8 @@ func TestRestartedNodeIsNotDuplicate(t *testing.T) {
 				cfg.Listen = b.Advertised()
 			}
 			cfg.Join = []string{a.Advertised()}
-			again := start(t, cfg, nil)
-			waitConnected(t, []*node{a, again})
+			restarted := startNode(t, cfg, nil)
+			waitConnected(t, []*node{a, restarted})
 		})
 	}
 }

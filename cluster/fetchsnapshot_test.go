@@ -23,9 +23,9 @@ type fileMachine struct {
 	journal
 	dir string
 
-	mu       sync.Mutex
-	restored []snapshot.File
-	fault    error
+	mu            sync.Mutex
+	filesRestored []snapshot.File
+	contentErr    error
 }
 
 type fileSnapshot struct {
@@ -60,33 +60,33 @@ func (s *fileMachine) Restore(r io.Reader) error {
 	in := r.(*snapshot.Reader)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.restored = in.Files()
-	for i := range s.restored {
+	s.filesRestored = in.Files()
+	for i := range s.filesRestored {
 		f, err := in.OpenFile(i)
 		if err != nil {
 			return err
 		}
-		b := make([]byte, s.restored[i].Bytes)
+		b := make([]byte, s.filesRestored[i].Bytes)
 		_, err = f.ReadAt(b, 0)
 		if err := errors.Join(err, f.Close()); err != nil {
 			return err
 		}
-		if !bytes.Equal(b, clustertest.SegmentData(clustertest.SegmentNumber(s.restored[i]), len(b))) {
-			s.fault = fmt.Errorf("%s has wrong content", s.restored[i].Name)
+		if !bytes.Equal(b, clustertest.SegmentData(clustertest.SegmentNumber(s.filesRestored[i]), len(b))) {
+			s.contentErr = fmt.Errorf("%s has wrong content", s.filesRestored[i].Name)
 		}
 	}
 	return err
 }
 
-func (s *fileMachine) restoredFiles() (files int, fault error) {
+func (s *fileMachine) restoredFiles() (files int, contentErr error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return len(s.restored), s.fault
+	return len(s.filesRestored), s.contentErr
 }
 
 func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	members := nodes[0].waitFormed(t).InitialMembers
 	machines := map[*node]*fileMachine{}
@@ -102,55 +102,55 @@ func TestSnapshotFetchResumesAfterCrash(t *testing.T) {
 	for _, n := range nodes {
 		open(n)
 	}
-	leader := leaderOf(t, nodes, groups, 0)
-	behind := nodes[0]
-	if behind == leader {
-		behind = nodes[1]
+	leader := waitForLeader(t, nodes, groups, 0)
+	lagging := nodes[0]
+	if lagging == leader {
+		lagging = nodes[1]
 	}
-	var rest []*node
+	var others []*node
 	for _, n := range nodes {
-		if n != behind {
-			rest = append(rest, n)
+		if n != lagging {
+			others = append(others, n)
 		}
 	}
-	behind.crash(t)
-	behind.stop(t)
-	leader = leaderOf(t, rest, groups, 0)
+	lagging.crash(t)
+	lagging.stop(t)
+	leader = waitForLeader(t, others, groups, 0)
 	const entries = 600 // more than the log keeps after a snapshot
-	commit(t, groups[leader][0], entries)
-	for _, n := range rest {
+	commitEntries(t, groups[leader][0], entries)
+	for _, n := range others {
 		clustertest.Eventually(t, "the others have all entries", func() bool { return appliedCount(&machines[n].journal) == entries })
 		if err := groups[n][0].Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
 
-	cfg := behind.cfg
-	cfg.Join = []string{rest[0].Advertised(), rest[1].Advertised()}
-	again := start(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for only the first two files
-	again.waitFormed(t)
-	open(again)
-	clustertest.Eventually(t, "two files are fetched", func() bool { return again.FetchStats().FetchedFiles == 2 })
-	again.crash(t)
-	again.stop(t)
-	beforeCrash := again.FetchStats()
-	if files, _ := machines[again].restoredFiles(); files != 0 {
+	cfg := lagging.cfg
+	cfg.Join = []string{others[0].Advertised(), others[1].Advertised()}
+	firstRestart := startNode(t, cfg, func(c *Cluster) { c.bulkRate.BytesPerSecond = 8 << 10 }) // enough for only the first two files
+	firstRestart.waitFormed(t)
+	open(firstRestart)
+	clustertest.Eventually(t, "two files are fetched", func() bool { return firstRestart.FetchStats().FetchedFiles == 2 })
+	firstRestart.crash(t)
+	firstRestart.stop(t)
+	beforeCrash := firstRestart.FetchStats()
+	if files, _ := machines[firstRestart].restoredFiles(); files != 0 {
 		t.Fatalf("the fetch completed before the crash: %+v", beforeCrash)
 	}
 
-	last := start(t, cfg, nil)
-	last.waitFormed(t)
-	open(last)
-	clustertest.Eventually(t, "all entries are applied", func() bool { return appliedCount(&machines[last].journal) == entries })
-	clustertest.Eventually(t, "the files are restored", func() bool { files, _ := machines[last].restoredFiles(); return files > 0 }) // recorded just after the entries
-	got := last.FetchStats()
-	if files, fault := machines[last].restoredFiles(); files != len(snapshotFileSizes) || fault != nil {
-		t.Errorf("restored %d files, %v", files, fault)
+	secondRestart := startNode(t, cfg, nil)
+	secondRestart.waitFormed(t)
+	open(secondRestart)
+	clustertest.Eventually(t, "all entries are applied", func() bool { return appliedCount(&machines[secondRestart].journal) == entries })
+	clustertest.Eventually(t, "the files are restored", func() bool { files, _ := machines[secondRestart].restoredFiles(); return files > 0 }) // recorded just after the entries
+	got := secondRestart.FetchStats()
+	if files, contentErr := machines[secondRestart].restoredFiles(); files != len(snapshotFileSizes) || contentErr != nil {
+		t.Errorf("restored %d files, %v", files, contentErr)
 	}
 	if got.FetchedBytes != 300<<10+2<<20+1 || got.SkippedBytes < 2<<10 || beforeCrash.FetchedBytes != 2<<10 {
 		t.Errorf("fetch stats = %+v before the crash, %+v after the restart", beforeCrash, got)
 	}
-	if served := rest[0].FetchStats().ServedBytes + rest[1].FetchStats().ServedBytes; served < got.FetchedBytes {
+	if served := others[0].FetchStats().ServedBytes + others[1].FetchStats().ServedBytes; served < got.FetchedBytes {
 		t.Errorf("%d bytes were served", served)
 	}
 }

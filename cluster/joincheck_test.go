@@ -16,7 +16,7 @@ import (
 // startStandalone starts a single-node cluster.
 func startStandalone(t *testing.T, cfg Config) *node {
 	t.Helper()
-	n := start(t, cfg, nil)
+	n := startNode(t, cfg, nil)
 	n.waitFormed(t)
 	return n
 }
@@ -49,7 +49,7 @@ func TestStandaloneNodeRefusesToJoinOtherCluster(t *testing.T) {
 	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
 	n.cfg.Join = []string{unusedAddr(t), other.Advertised()}
-	got := start(t, n.cfg, nil).joinError(t)
+	got := startNode(t, n.cfg, nil).joinError(t)
 	for _, want := range []string{other.Advertised(), n.cfg.DataDir, "another cluster", "empty data directory", "omit --join"} {
 		if !strings.Contains(got, want) {
 			t.Errorf("%q does not contain %q", got, want)
@@ -61,7 +61,7 @@ func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
 	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
 	n.cfg.Join = []string{unusedAddr(t), unusedAddr(t)}
-	if f := start(t, n.cfg, nil).waitFormed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
+	if f := startNode(t, n.cfg, nil).waitFormed(t); f.ClusterID != n.identity.Get().ClusterID || f.Join {
 		t.Errorf("formed %+v", f)
 	}
 }
@@ -69,12 +69,12 @@ func TestStandaloneNodeStartsWithJoinListDown(t *testing.T) {
 func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
 	n := startStandalone(t, loopbackConfig(t))
 	n.stop(t)
-	copied := loopbackConfig(t)
-	if err := os.CopyFS(copied.DataDir, os.DirFS(n.cfg.DataDir)); err != nil {
+	copyCfg := loopbackConfig(t)
+	if err := os.CopyFS(copyCfg.DataDir, os.DirFS(n.cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	copied.Join = []string{startStandalone(t, n.cfg).Advertised()}
-	if got := start(t, copied, nil).joinError(t); !strings.Contains(got, "was copied") {
+	copyCfg.Join = []string{startStandalone(t, n.cfg).Advertised()}
+	if got := startNode(t, copyCfg, nil).joinError(t); !strings.Contains(got, "was copied") {
 		t.Errorf("got %q", got)
 	}
 }
@@ -82,18 +82,18 @@ func TestCopiedDataDirectoryCannotJoinOriginal(t *testing.T) {
 func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
 	t.Parallel() // mostly waits
 	other := startStandalone(t, loopbackConfig(t))
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	n := nodes[2]
 	n.stop(t)
 	n.cfg.Join = append(n.cfg.Join, other.Advertised())
 	log := new(clustertest.LogBuffer)
-	again := startLogged(t, n.cfg, log)
-	if f := again.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
+	restarted := startLogged(t, n.cfg, log)
+	if f := restarted.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
 		t.Errorf("formed %+v", f)
 	}
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("level=WARN") && log.Has("join="+other.Advertised()) })
-	nodes[2] = again
+	nodes[2] = restarted
 	waitConnected(t, nodes)
 	if log.Has("join=" + nodes[0].Advertised()) {
 		t.Error("a member of the same cluster was logged as foreign")
@@ -133,7 +133,7 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 
 func TestJoinRefusalIsFinal(t *testing.T) {
 	var request atomic.Pointer[member.Joiner]
-	first := start(t, loopbackConfig(t), func(c *Cluster) {
+	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 		c.OnJoin(func(_ context.Context, joiner member.Joiner) error {
 			request.Store(&joiner)
 			return &member.Refusal{Why: "it is too old"}
@@ -142,7 +142,7 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 	first.waitFormed(t)
 	cfg := loopbackConfig(t)
 	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-	n := start(t, cfg, nil)
+	n := startNode(t, cfg, nil)
 	if got := n.joinError(t); !strings.Contains(got, "it is too old") {
 		t.Errorf("got %q", got)
 	}
@@ -155,14 +155,14 @@ func TestJoinRefusalIsFinal(t *testing.T) {
 }
 
 func TestJoinFallsBackForOlderMember(t *testing.T) {
-	first := start(t, loopbackConfig(t), func(c *Cluster) {
+	first := startNode(t, loopbackConfig(t), func(c *Cluster) {
 		c.handlers.On(rpc.KindAdmit, nil)
 		c.OnJoin(func(context.Context, member.Joiner) error { return nil })
 	})
 	first.waitFormed(t)
 	cfg := loopbackConfig(t)
 	cfg.Join, cfg.Level = []string{first.Advertised()}, 7
-	if f := start(t, cfg, nil).waitFormed(t); !f.Join {
+	if f := startNode(t, cfg, nil).waitFormed(t); !f.Join {
 		t.Errorf("formation %+v", f)
 	}
 }
@@ -188,23 +188,23 @@ func closingListener(t *testing.T) string {
 }
 
 func TestJoinReportsWrongService(t *testing.T) {
-	wrong := closingListener(t)
+	wrongAddr := closingListener(t)
 	recognize := func(_ context.Context, addr string) string {
-		if addr == wrong {
+		if addr == wrongAddr {
 			return "this is the wrong port"
 		}
 		return ""
 	}
 	cfg := loopbackConfig(t)
 	cfg.Recognize = recognize
-	cfg.Join = []string{wrong}
-	if got := start(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
+	cfg.Join = []string{wrongAddr}
+	if got := startNode(t, cfg, nil).joinError(t); !strings.Contains(got, "this is the wrong port") {
 		t.Errorf("join error = %q", got)
 	}
 
 	cfg = loopbackConfig(t)
 	cfg.Recognize = recognize
-	cfg.Join = []string{wrong, unusedAddr(t)} // a node may still start there
+	cfg.Join = []string{wrongAddr, unusedAddr(t)} // a node may still start there
 	log := new(clustertest.LogBuffer)
 	n := startLogged(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })

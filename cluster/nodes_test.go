@@ -33,8 +33,8 @@ func openGroups(t *testing.T, nodes []*node, n int) (groups map[*node][]*raftgro
 	return groups, machines
 }
 
-// leaderOf waits until one of nodes may act as leader of the i-th group.
-func leaderOf(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Group, i int) (leader *node) {
+// waitForLeader waits until one of nodes may act as leader of the i-th group.
+func waitForLeader(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Group, i int) (leader *node) {
 	t.Helper()
 	clustertest.Eventually(t, fmt.Sprintf("a leader with a lease in group %d", i+1), func() bool {
 		for _, n := range nodes {
@@ -48,26 +48,26 @@ func leaderOf(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Group, 
 	return leader
 }
 
-// commit proposes entries on a leader and waits until all are committed.
-func commit(t *testing.T, g *raftgroup.Group, entries int) {
+// commitEntries proposes entries on a leader and waits until all are committed.
+func commitEntries(t *testing.T, g *raftgroup.Group, entries int) {
 	t.Helper()
 	var work sync.WaitGroup
 	var mu sync.Mutex
-	var first error
+	var firstErr error
 	work.Add(entries)
 	for i := range entries {
 		g.Propose(fmt.Appendf(nil, "entry %d", i), func(_ any, err error) {
 			mu.Lock()
-			if err != nil && first == nil {
-				first = err
+			if err != nil && firstErr == nil {
+				firstErr = err
 			}
 			mu.Unlock()
 			work.Done()
 		})
 	}
 	work.Wait()
-	if first != nil {
-		t.Fatalf("group %d: %v", g.ID(), first)
+	if firstErr != nil {
+		t.Fatalf("group %d: %v", g.ID(), firstErr)
 	}
 }
 
@@ -84,14 +84,14 @@ func TestGroupsSurviveLeaderLoss(t *testing.T) {
 }
 
 func checkLeaderLoss(t *testing.T, store string) {
-	nodes := startThree(t, func(c *Config) { c.LogStore = store })
+	nodes := startThreeNodes(t, func(c *Config) { c.LogStore = store })
 	waitConnected(t, nodes)
 	const count, entries = 3, 1000
 	groups, machines := openGroups(t, nodes, count)
 	var work sync.WaitGroup
 	for i := range count {
-		leader := leaderOf(t, nodes, groups, i)
-		work.Go(func() { commit(t, groups[leader][i], entries) })
+		leader := waitForLeader(t, nodes, groups, i)
+		work.Go(func() { commitEntries(t, groups[leader][i], entries) })
 	}
 	work.Wait()
 	for i := range count {
@@ -99,43 +99,43 @@ func checkLeaderLoss(t *testing.T, store string) {
 			clustertest.Eventually(t, "every replica has every entry", func() bool { return appliedCount(machines[n][i]) == entries })
 		}
 	}
-	lost := leaderOf(t, nodes, groups, 0)
-	var rest []*node
+	oldLeader := waitForLeader(t, nodes, groups, 0)
+	var survivors []*node
 	for _, n := range nodes {
-		if n != lost {
-			rest = append(rest, n)
+		if n != oldLeader {
+			survivors = append(survivors, n)
 		}
 	}
 	begin := time.Now()
-	lost.crash(t)
+	oldLeader.crash(t)
 	for i := range count {
-		leader := leaderOf(t, rest, groups, i)
-		commit(t, groups[leader][i], 10)
+		leader := waitForLeader(t, survivors, groups, i)
+		commitEntries(t, groups[leader][i], 10)
 	}
-	t.Logf("all groups commit again after %s (heartbeat timeout %s)", time.Since(begin), lost.cfg.HeartbeatTimeout)
+	t.Logf("all groups commit again after %s (heartbeat timeout %s)", time.Since(begin), oldLeader.cfg.HeartbeatTimeout)
 }
 
 func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 	const heartbeat = 15 * time.Second
-	nodes := startThree(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
+	nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
 	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
-	lost := leaderOf(t, nodes, groups, 0)
-	commit(t, groups[lost][0], 1)
-	var rest []*node
+	oldLeader := waitForLeader(t, nodes, groups, 0)
+	commitEntries(t, groups[oldLeader][0], 1)
+	var survivors []*node
 	for _, n := range nodes {
-		if n != lost {
-			rest = append(rest, n)
+		if n != oldLeader {
+			survivors = append(survivors, n)
 		}
 	}
-	for _, n := range rest {
-		clustertest.Eventually(t, "followers know their leader", func() bool { id, _, _ := groups[n][0].Leader(); return id == lost.id })
+	for _, n := range survivors {
+		clustertest.Eventually(t, "followers know their leader", func() bool { id, _, _ := groups[n][0].Leader(); return id == oldLeader.id })
 	}
 	begin := time.Now()
-	lost.crash(t)
-	leader := leaderOf(t, rest, groups, 0)
+	oldLeader.crash(t)
+	leader := waitForLeader(t, survivors, groups, 0)
 	took := time.Since(begin)
-	commit(t, groups[leader][0], 1)
+	commitEntries(t, groups[leader][0], 1)
 	if took > heartbeat*3/4 { // a timeout-based failover takes at least this long
 		t.Errorf("took %s", took)
 	}
@@ -143,35 +143,35 @@ func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 }
 
 func TestLeaseEndsOnLeadershipTransfer(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
-	old := leaderOf(t, nodes, groups, 0)
+	oldLeader := waitForLeader(t, nodes, groups, 0)
 	target := nodes[0]
-	if target == old {
+	if target == oldLeader {
 		target = nodes[1]
 	}
-	commit(t, groups[old][0], 1)
+	commitEntries(t, groups[oldLeader][0], 1)
 	clustertest.Eventually(t, "the follower has caught up", func() bool { // a node that lost the first election may still be a candidate
 		g := groups[target][0]
-		return g.LastIndex() == groups[old][0].LastIndex() && g.Stats().State == raft.Follower.String()
+		return g.LastIndex() == groups[oldLeader][0].LastIndex() && g.Stats().State == raft.Follower.String()
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
-	if err := groups[old][0].TransferTo(ctx, target.id); err != nil {
+	if err := groups[oldLeader][0].TransferTo(ctx, target.id); err != nil {
 		t.Fatal(err)
 	}
-	if groups[old][0].Lease() {
+	if groups[oldLeader][0].Lease() {
 		t.Error("the old leader still has a lease")
 	}
-	if got := leaderOf(t, nodes, groups, 0); got != target {
+	if got := waitForLeader(t, nodes, groups, 0); got != target {
 		t.Errorf("%s leads, want %s", got.id, target.id)
 	}
 }
 
 func TestRequestForUnknownGroupFails(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	tr := nodes[0].newTransport(77, new(transport.Health), time.Time{}, nil)
 	defer tr.Close()
@@ -183,35 +183,35 @@ func TestRequestForUnknownGroupFails(t *testing.T) {
 }
 
 func TestRestartedNodeWithholdsVote(t *testing.T) {
-	nodes := startThree(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
+	nodes := startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = time.Minute })
 	waitConnected(t, nodes)
-	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer from.Close()
+	sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer sender.Close()
 	restarted := nodes[1].newTransport(7, new(transport.Health), time.Now(), nil)
 	defer restarted.Close()
 	var v raft.RequestVoteResponse
-	if err := from.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
+	if err := sender.RequestVote("", raft.ServerAddress(nodes[1].id), &raft.RequestVoteRequest{Term: 9}, &v); err != nil || v.Granted || v.Term != 0 {
 		t.Errorf("got %+v, %v", v, err)
 	}
 	var p raft.RequestPreVoteResponse
-	if err := from.RequestPreVote("", raft.ServerAddress(nodes[1].id), &raft.RequestPreVoteRequest{Term: 9}, &p); err != nil || p.Granted {
+	if err := sender.RequestPreVote("", raft.ServerAddress(nodes[1].id), &raft.RequestPreVoteRequest{Term: 9}, &p); err != nil || p.Granted {
 		t.Errorf("got %+v, %v", p, err)
 	}
 }
 
 func TestSnapshotStateTransfer(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
-	from := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
-	defer from.Close()
-	to := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
-	defer to.Close()
+	sender := nodes[0].newTransport(7, new(transport.Health), time.Time{}, nil)
+	defer sender.Close()
+	receiver := nodes[1].newTransport(7, new(transport.Health), time.Time{}, clustertest.Snapshots(t))
+	defer receiver.Close()
 	for _, size := range []int{0, 1, 256 << 10, 3*256<<10 + 17, 8 << 20} {
 		want := bytes.Repeat([]byte("snapshot"), size/8+1)[:size]
 		got := make(chan []byte, 1)
 		go func() {
-			rpc := <-to.Consumer()
+			rpc := <-receiver.Consumer()
 			var b bytes.Buffer
 			b.ReadFrom(rpc.Reader)
 			got <- b.Bytes()
@@ -219,7 +219,7 @@ func TestSnapshotStateTransfer(t *testing.T) {
 		}()
 		var r raft.InstallSnapshotResponse
 		q := &raft.InstallSnapshotRequest{Term: 3, LastLogIndex: 9, Size: int64(size)}
-		err := from.InstallSnapshot("", raft.ServerAddress(nodes[1].id), q, &r, bytes.NewReader(want))
+		err := sender.InstallSnapshot("", raft.ServerAddress(nodes[1].id), q, &r, bytes.NewReader(want))
 		if err != nil || !r.Success || r.Term != 3 {
 			t.Fatalf("size %d: %+v, %v", size, r, err)
 		}
@@ -231,9 +231,9 @@ func TestSnapshotStateTransfer(t *testing.T) {
 
 func TestCanRemoveLeaderWithHealthyFollowers(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	groups, _ := openGroups(t, nodes, 1)
-	leader := leaderOf(t, nodes, groups, 0)
+	leader := waitForLeader(t, nodes, groups, 0)
 	for _, n := range nodes {
 		clustertest.Eventually(t, "the leader can be removed", func() bool {
 			return n.CanRemove(t.Context(), groups[n][0].ID(), leader.id) == nil

@@ -14,7 +14,7 @@ import (
 // saved stops replicating from its leader.
 func TestSaveOverwrittenAfterCopyDeleted(t *testing.T) {
 	t.Parallel()
-	n := start(t, loopbackConfig(t), nil)
+	n := startNode(t, loopbackConfig(t), nil)
 	for _, gid := range []uint64{1, 2} {
 		g, err := n.OpenGroup(gid, new(journal), raftgroup.Options{Bootstrap: []string{n.id}})
 		clustertest.Must(t, err)

@@ -29,9 +29,9 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 			nodes, links := startThreeWithFaultyLinks(t, func(cfg *Config) { cfg.Secret = c.secret })
 			a, b, third := nodes[0], nodes[1], nodes[2]
 			groups, machines := openGroups(t, nodes, 1)
-			commit(t, groups[leaderOf(t, nodes, groups, 0)][0], 10)
+			commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
 
-			links.set(a, b, c.state)
+			links.setState(a, b, c.state)
 			begin := time.Now()
 			waitFrameDelivered(t, a, b)
 			waitFrameDelivered(t, b, a)
@@ -39,7 +39,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 			waitCallSucceeds(t, a, b)
 			waitCallSucceeds(t, b, a)
 			t.Logf("calls succeed after %s", time.Since(begin))
-			commit(t, groups[leaderOf(t, nodes, groups, 0)][0], 10)
+			commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 10)
 			clustertest.Eventually(t, "all replicas have the entries", func() bool {
 				return appliedCount(machines[a][0]) == 20 && appliedCount(machines[b][0]) == 20 && appliedCount(machines[third][0]) == 20
 			})
@@ -48,7 +48,7 @@ func TestBrokenLinkIsRelayed(t *testing.T) {
 				t.Errorf("relayed connections = %d and %d, the third node relays %d", a.Stats().Relayed, b.Stats().Relayed, third.Stats().Relaying)
 			}
 
-			links.set(a, b, linkUp)
+			links.setState(a, b, linkUp)
 			clustertest.Eventually(t, "all connections are direct again", func() bool {
 				return a.Stats().Relayed+b.Stats().Relayed+third.Stats().Relaying == 0
 			})

@@ -16,7 +16,7 @@ import (
 
 // Each role closes the connection or responds with an error, and the node keeps running.
 func TestGarbageAfterValidHello(t *testing.T) {
-	n := start(t, loopbackConfig(t), nil)
+	n := startNode(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
 	garbage := [][]byte{
 		nil,
@@ -42,18 +42,18 @@ func TestGarbageAfterValidHello(t *testing.T) {
 
 func TestClusterFormsOverTLS(t *testing.T) {
 	t.Parallel() // mostly waits
-	nodes := startThree(t, func(c *Config) { c.Secret = clustertest.SecretA })
+	nodes := startThreeNodes(t, func(c *Config) { c.Secret = clustertest.SecretA })
 	waitConnected(t, nodes)
 	big := bytes.Repeat([]byte("x"), 3<<20)
 	nodes[0].Send(nodes[1].id, slices.Clone(big))
-	clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.count(nodes[0].id) == 1 })
+	clustertest.Eventually(t, "a frame over TLS", func() bool { return nodes[1].rec.frameCount(nodes[0].id) == 1 })
 	nodes[1].rec.mu.Lock()
 	if !bytes.Equal(nodes[1].rec.frames[nodes[0].id][0], big) {
 		t.Error("the frame was corrupted")
 	}
 	nodes[1].rec.mu.Unlock()
 	groups, _ := openGroups(t, nodes, 1)
-	commit(t, groups[leaderOf(t, nodes, groups, 0)][0], 100)
+	commitEntries(t, groups[waitForLeader(t, nodes, groups, 0)][0], 100)
 }
 
 func TestSecretMismatchLoggedOnBothSides(t *testing.T) {

@@ -55,15 +55,15 @@ func (d *gatedDisk) blockSyncs() (release func()) {
 // gatedGroup starts a group of three nodes that use gatedDisks.
 func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
 	t.Helper()
-	nodes = startThree(t, func(c *Config) { c.Files = new(gatedDisk) })
+	nodes = startThreeNodes(t, func(c *Config) { c.Files = new(gatedDisk) })
 	waitConnected(t, nodes)
 	all, machines := openGroups(t, nodes, 1)
 	groups, journals = map[*node]*raftgroup.Group{}, map[*node]*journal{}
 	for _, n := range nodes {
 		groups[n], journals[n] = all[n][0], machines[n][0]
 	}
-	leader = leaderOf(t, nodes, all, 0)
-	commit(t, groups[leader], 3)
+	leader = waitForLeader(t, nodes, all, 0)
+	commitEntries(t, groups[leader], 3)
 	clustertest.Eventually(t, "the followers have all of the leader's entries", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return groups[n].LastIndex() < groups[leader].LastIndex() })
 	})
@@ -141,7 +141,7 @@ func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
 	for _, n := range slices.Concat(nodes, nodes) {
 		if n != leader {
 			release := n.disk().blockSyncs()
-			commit(t, groups[leader], 3)
+			commitEntries(t, groups[leader], 3)
 			release()
 		}
 	}

@@ -30,7 +30,7 @@ func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string))
 		cfg := n.cfg
 		cfg.Listen = n.Advertised()
 		tamper(cfg.DataDir)
-		restarted = append(restarted, start(t, cfg, nil))
+		restarted = append(restarted, startNode(t, cfg, nil))
 	}
 	groups, _ = openGroups(t, restarted, 1)
 	return restarted, groups
@@ -42,10 +42,10 @@ func noTamper(string) {}
 func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second
-	nodes = startThree(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
+	nodes = startThreeNodes(t, func(c *Config) { c.HeartbeatTimeout = heartbeat })
 	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
-	leaderOf(t, nodes, groups, 0)
+	waitForLeader(t, nodes, groups, 0)
 	return nodes, transport.Share(heartbeat, transport.PromiseShare)
 }
 
@@ -54,7 +54,7 @@ func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	nodes, promiseDuration := startLongPromiseGroup(t)
 	begin := time.Now()
 	nodes, groups := restartAll(t, nodes, len(nodes), noTamper)
-	l := leaderOf(t, nodes, groups, 0)
+	l := waitForLeader(t, nodes, groups, 0)
 	if took := time.Since(begin); took >= promiseDuration {
 		t.Errorf("election took %s, want less than the promise duration %s", took, promiseDuration)
 	}
@@ -102,7 +102,7 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 }
 
 func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	openGroups(t, nodes, 2)
 	from, to := nodes[0], nodes[1]
@@ -118,7 +118,7 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 }
 
 func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
-	nodes := startThreeWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
+	nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
 	waitConnected(t, nodes)
 	n, older := nodes[0], nodes[1].id
 	n.priorLeases.requestInvalidation(t.Context(), older)

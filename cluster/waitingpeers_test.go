@@ -10,7 +10,7 @@ import (
 
 // A replica that opens its group late catches up, even if that takes several requests.
 func TestLateReplicaCatchesUp(t *testing.T) {
-	nodes := startThree(t, nil)
+	nodes := startThreeNodes(t, nil)
 	waitConnected(t, nodes)
 	open := func(n *node) *raftgroup.Group {
 		g, err := n.OpenGroup(1, &journal{}, raftgroup.Options{Bootstrap: nodes[0].waitFormed(t).InitialMembers})
@@ -20,7 +20,7 @@ func TestLateReplicaCatchesUp(t *testing.T) {
 		return g
 	}
 	groups := map[*node][]*raftgroup.Group{nodes[0]: {open(nodes[0])}, nodes[1]: {open(nodes[1])}}
-	leader := leaderOf(t, nodes[:2], groups, 0)
+	leader := waitForLeader(t, nodes[:2], groups, 0)
 	body := string(make([]byte, 4<<20))
 	for range 3 {
 		if _, err := proposeTo(groups[leader][0], body); err != nil {

@@ -14,16 +14,16 @@ import (
 // watchedPeer is a Detector with one simulated peer.
 type watchedPeer struct {
 	*Detector
-	up, refusing, alive atomic.Bool
-	crashes             chan time.Time
+	laneUp, refusesDials, processAlive atomic.Bool
+	crashes                            chan time.Time
 }
 
-func watchPeer() *watchedPeer {
+func newWatchedPeer() *watchedPeer {
 	p := &watchedPeer{Detector: NewDetector(slog.New(slog.DiscardHandler)), crashes: make(chan time.Time, 10)}
 	p.Name = func(string) string { return "node2" }
-	p.LaneUp = func(string) bool { return p.up.Load() }
-	p.Ended = func(string) bool { return !p.alive.Load() }
-	p.refusesConnections = func(context.Context, string) bool { return p.refusing.Load() }
+	p.LaneUp = func(string) bool { return p.laneUp.Load() }
+	p.Ended = func(string) bool { return !p.processAlive.Load() }
+	p.refusesConnections = func(context.Context, string) bool { return p.refusesDials.Load() }
 	p.OnCrash = func(context.Context, string) { p.crashes <- time.Now() }
 	return p
 }
@@ -43,22 +43,22 @@ func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 func TestWatchRestartsFastProbing(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p := watchPeer()
+		p := newWatchedPeer()
 		defer p.Close()
 		defer cancel()
-		p.refusing.Store(true)
+		p.refusesDials.Store(true)
 		p.Watch(ctx, "peer")
 		p.awaitCrash(t)
 		await.For(ctx, probeSlowEvery/2) // the next probe is not due yet
-		p.up.Store(true)
+		p.laneUp.Store(true)
 		p.MarkAlive("peer")
-		p.up.Store(false)
-		p.refusing.Store(false) // the exiting process closes its port last
+		p.laneUp.Store(false)
+		p.refusesDials.Store(false) // the exiting process closes its port last
 		p.Watch(ctx, "peer")
 		await.For(ctx, 3*probeFastEvery+1)
-		p.refusing.Store(true)
-		closed := time.Now()
-		if took := p.awaitCrash(t).Sub(closed); took > probeFastEvery {
+		p.refusesDials.Store(true)
+		portClosedAt := time.Now()
+		if took := p.awaitCrash(t).Sub(portClosedAt); took > probeFastEvery {
 			t.Errorf("detected after %s, want within the fast probe interval", took)
 		}
 	})
@@ -67,10 +67,10 @@ func TestWatchRestartsFastProbing(t *testing.T) {
 func TestLaneDownWhileWatchEnds(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p := watchPeer()
+		p := newWatchedPeer()
 		defer p.Close()
 		defer cancel()
-		p.refusing.Store(true)
+		p.refusesDials.Store(true)
 		var calls atomic.Int32
 		p.LaneUp = func(string) bool {
 			n := calls.Add(1)
@@ -88,17 +88,17 @@ func TestLaneDownWhileWatchEnds(t *testing.T) {
 func TestRefusingLivePeerNotCrashed(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		p := watchPeer()
+		p := newWatchedPeer()
 		defer p.Close()
 		defer cancel()
-		p.refusing.Store(true)
-		p.alive.Store(true)
+		p.refusesDials.Store(true)
+		p.processAlive.Store(true)
 		p.Watch(ctx, "peer")
 		await.For(ctx, time.Minute)
 		if p.HasCrashed("peer") || len(p.crashes) > 0 {
 			t.Error("a live peer was reported as crashed")
 		}
-		p.alive.Store(false)
+		p.processAlive.Store(false)
 		p.Watch(ctx, "peer") // as the end of its lifeline does
 		p.awaitCrash(t)
 	})
@@ -107,12 +107,12 @@ func TestRefusingLivePeerNotCrashed(t *testing.T) {
 // Watch must not miss a lane that comes up concurrently.
 func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		p := watchPeer()
+		p := newWatchedPeer()
 		defer p.Close()
-		p.alive.Store(true)
+		p.processAlive.Store(true)
 		marked := make(chan struct{})
 		p.LaneUp = func(string) bool {
-			if p.up.Swap(true) {
+			if p.laneUp.Swap(true) {
 				return true
 			}
 			markAlive := func() { p.MarkAlive("peer"); close(marked) }
@@ -135,11 +135,11 @@ func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
 
 func TestCrashLogIncludesPeerName(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
-	p, log := watchPeer(), new(clustertest.LogBuffer)
+	p, log := newWatchedPeer(), new(clustertest.LogBuffer)
 	defer p.Close()
 	defer cancel()
 	p.log = slog.New(slog.NewTextHandler(log, nil))
-	p.refusing.Store(true)
+	p.refusesDials.Store(true)
 	p.Watch(ctx, "id2")
 	p.awaitCrash(t)
 	if !log.Has("peer=id2 name=node2") {

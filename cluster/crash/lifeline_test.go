@@ -14,19 +14,19 @@ import (
 	"warren/cluster/port"
 )
 
-// endingConn is a connection whose reads block until the test sends an error.
-type endingConn struct {
+// blockingConn is a connection whose reads block until the test sends an error.
+type blockingConn struct {
 	net.Conn
-	ends chan error
+	readErrs chan error
 }
 
-func (c endingConn) Read([]byte) (int, error) { return 0, <-c.ends }
-func (c endingConn) Close() error             { return nil }
+func (c blockingConn) Read([]byte) (int, error) { return 0, <-c.readErrs }
+func (c blockingConn) Close() error             { return nil }
 
 func TestOnlyEOFMeansExit(t *testing.T) {
 	for _, c := range []struct {
-		err    error
-		exited bool
+		err        error
+		wantExited bool
 	}{
 		{io.EOF, true},
 		{syscall.ECONNRESET, false}, // a firewall refuses
@@ -35,40 +35,40 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 	} {
 		clustertest.Bubble(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
-			l, ends := NewLifelines(), make(chan error)
+			l, readErrs := NewLifelines(), make(chan error)
 			defer l.Close()
 			defer cancel()
-			var up atomic.Bool
-			up.Store(true)
+			var laneUp atomic.Bool
+			laneUp.Store(true)
 			exits := make(chan string, 1)
-			l.Up = func(string) bool { return up.Load() }
+			l.Up = func(string) bool { return laneUp.Load() }
 			l.OnExit = func(id string) { exits <- id }
 			l.Incarnation = func(string) port.Incarnation { return 1 }
 			l.Dial = func(context.Context, string) (net.Conn, error) {
-				if !up.Load() {
+				if !laneUp.Load() {
 					return nil, syscall.ECONNREFUSED
 				}
-				return endingConn{ends: ends}, nil
+				return blockingConn{readErrs: readErrs}, nil
 			}
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
 				t.Error("exited while the lifeline is connected")
 			}
-			up.Store(false)
-			ends <- c.err
+			laneUp.Store(false)
+			readErrs <- c.err
 			clustertest.Pause(time.Second)
-			if got := l.state("peer") == lifelineExited; got != c.exited || len(exits) == 1 != c.exited {
+			if got := l.state("peer") == lifelineExited; got != c.wantExited || len(exits) == 1 != c.wantExited {
 				t.Errorf("%v: exited = %v", c.err, got)
 			}
-			up.Store(true) // another process
+			laneUp.Store(true) // another process
 			l.Keep(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
 				t.Errorf("%v: exited while the next lifeline is connected", c.err)
 			}
-			up.Store(false)
-			ends <- errors.New("the test is over")
+			laneUp.Store(false)
+			readErrs <- errors.New("the test is over")
 		})
 	}
 }
@@ -77,7 +77,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		l, ends := NewLifelines(), make(chan error, 1)
+		l, readErrs := NewLifelines(), make(chan error, 1)
 		defer l.Close()
 		defer cancel()
 		var process atomic.Uint32
@@ -85,8 +85,8 @@ func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 		l.Incarnation = func(string) port.Incarnation { return port.Incarnation(process.Load()) }
 		l.Up = func(string) bool { return false }
 		l.OnExit = func(string) {}
-		l.Dial = func(context.Context, string) (net.Conn, error) { return endingConn{ends: ends}, nil }
-		ends <- io.EOF
+		l.Dial = func(context.Context, string) (net.Conn, error) { return blockingConn{readErrs: readErrs}, nil }
+		readErrs <- io.EOF
 		l.Keep(ctx, "peer")
 		clustertest.Pause(time.Second)
 		if l.state("peer") != lifelineExited {

@@ -25,19 +25,19 @@ func TestNodeFileBitFlipRepaired(t *testing.T) {
 	path := filepath.Join(dir, FileName)
 	good, err := os.ReadFile(path)
 	clustertest.Must(t, err)
-	for at := 0; at < len(good); at += 11 {
-		bad := append([]byte(nil), good...)
-		bad[at] ^= 1 << (at % 8)
-		f, err := decodeNodeFile(bad)
+	for offset := 0; offset < len(good); offset += 11 {
+		corrupt := append([]byte(nil), good...)
+		corrupt[offset] ^= 1 << (offset % 8)
+		f, err := decodeNodeFile(corrupt)
 		if err != nil {
-			f = repairNodeFile(bad)
+			f = repairNodeFile(corrupt)
 		}
 		if f == nil {
-			t.Fatalf("byte %d: not repaired: %v", at, err)
+			t.Fatalf("byte %d: not repaired: %v", offset, err)
 		}
 		f.Checksum = want.Checksum // a corrupt field name looks like an old file
 		if !reflect.DeepEqual(*f, want) {
-			t.Fatalf("byte %d: read as %+v", at, *f)
+			t.Fatalf("byte %d: read as %+v", offset, *f)
 		}
 	}
 	good[20] ^= 1
@@ -45,7 +45,7 @@ func TestNodeFileBitFlipRepaired(t *testing.T) {
 	i, err = Open(dir)
 	clustertest.Must(t, err)
 	clustertest.Must(t, i.Close())
-	if now, err := os.ReadFile(path); err != nil || string(now) == string(good) {
+	if rewritten, err := os.ReadFile(path); err != nil || string(rewritten) == string(good) {
 		t.Errorf("the repaired file was not written: %v", err)
 	}
 	good[30] ^= 1

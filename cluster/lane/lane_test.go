@@ -22,10 +22,10 @@ func (u *stateHandler) Frame(string, []byte) {}
 
 func TestSilentPeerTimesOut(t *testing.T) {
 	for _, c := range []struct {
-		name     string
-		reported time.Duration // the ping interval that the peer reports; 0: none
-		actual   time.Duration // its real ping interval; 0: no pings
-		min, max time.Duration // when the lane is closed; 0: never
+		name             string
+		reportedInterval time.Duration // the ping interval that the peer reports; 0: none
+		actualInterval   time.Duration // its real ping interval; 0: no pings
+		min, max         time.Duration // when the lane is closed; 0: never
 	}{
 		{"silent", PingInterval, 0, 700 * time.Millisecond, time.Second},
 		{"pings on time", PingInterval, PingInterval, 0, 0},
@@ -35,40 +35,40 @@ func TestSilentPeerTimesOut(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				here, there := net.Pipe()
-				go io.Copy(io.Discard, there)
-				first := make(chan net.Conn, 1)
+				local, remote := net.Pipe()
+				go io.Copy(io.Discard, remote)
+				conns := make(chan net.Conn, 1)
 				ls := New("a", clustertest.Log(t), func(ctx context.Context, _ string) (net.Conn, error) {
 					select {
-					case conn := <-first:
+					case conn := <-conns:
 						return conn, nil
 					case <-ctx.Done():
 						return nil, ctx.Err()
 					}
 				})
-				up := new(stateHandler)
-				ls.Handler = up
-				silent := false
-				ls.OnLost = func(_ string, s bool) { silent = s }
+				handler := new(stateHandler)
+				ls.Handler = handler
+				timedOut := false
+				ls.OnLost = func(_ string, s bool) { timedOut = s }
 				ls.Add(t.Context(), "b")
 				defer ls.Close()
-				if c.reported > 0 {
-					ls.SetPingInterval("b", c.reported)
+				if c.reportedInterval > 0 {
+					ls.SetPingInterval("b", c.reportedInterval)
 				}
-				first <- here
+				conns <- local
 				begin := time.Now()
-				for up.state.Load() != 2 {
+				for handler.state.Load() != 2 {
 					if time.Since(begin) > time.Minute {
 						break
 					}
-					if c.actual > 0 {
-						there.Write([]byte{lanePing >> 24, 0, 0, 0})
+					if c.actualInterval > 0 {
+						remote.Write([]byte{lanePing >> 24, 0, 0, 0})
 					}
-					clustertest.Pause(max(c.actual, time.Millisecond))
+					clustertest.Pause(max(c.actualInterval, time.Millisecond))
 				}
 				took := time.Since(begin)
-				if c.max == 0 && took < time.Minute || c.max > 0 && (took < c.min || took > c.max+time.Millisecond || !silent) {
-					t.Errorf("the lane was up for %s, timed out: %v", took, silent)
+				if c.max == 0 && took < time.Minute || c.max > 0 && (took < c.min || took > c.max+time.Millisecond || !timedOut) {
+					t.Errorf("the lane was up for %s, timed out: %v", took, timedOut)
 				}
 			})
 		})
@@ -122,8 +122,8 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				here, there := net.Pipe()
-				defer there.Close()
+				local, remote := net.Pipe()
+				defer remote.Close()
 				dialed := make(chan net.Conn, 1)
 				ls := New("m", clustertest.Log(t), func(ctx context.Context, _ string) (net.Conn, error) {
 					select {
@@ -137,19 +137,19 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 				ls.Add(t.Context(), c.peer)
 				defer ls.Close()
 				ls.SetPingInterval(c.peer, PingInterval)
-				if conn := (failingConn{here, c.err}); c.peer < "m" {
+				if conn := (failingConn{local, c.err}); c.peer < "m" {
 					ls.Accept(t.Context(), conn, c.peer)
 				} else {
 					dialed <- conn
 				}
 				synctest.Wait()
 				clustertest.Pause(c.delay)
-				if ended := ls.DisconnectedFor(c.peer); ended != 0 {
-					t.Errorf("DisconnectedFor = %s after %s, want 0", ended, c.delay)
+				if got := ls.DisconnectedFor(c.peer); got != 0 {
+					t.Errorf("DisconnectedFor = %s after %s, want 0", got, c.delay)
 				}
 				clustertest.Pause(time.Second)
-				if ended := ls.DisconnectedFor(c.peer); ended != time.Second {
-					t.Errorf("DisconnectedFor = %s a second later, want 1s", ended)
+				if got := ls.DisconnectedFor(c.peer); got != time.Second {
+					t.Errorf("DisconnectedFor = %s a second later, want 1s", got)
 				}
 			})
 		})

@@ -14,12 +14,12 @@ import (
 )
 
 func TestMetaRoundTripAtLengthLimits(t *testing.T) {
-	for _, addr := range []int{1, 127, port.AddrBytesMax - 1, port.AddrBytesMax} {
-		for _, name := range []int{0, 1, NameBytesMax} {
-			want := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", name), Addr: strings.Repeat("a", addr)}
+	for _, addrLen := range []int{1, 127, port.AddrBytesMax - 1, port.AddrBytesMax} {
+		for _, nameLen := range []int{0, 1, NameBytesMax} {
+			want := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", nameLen), Addr: strings.Repeat("a", addrLen)}
 			got, err := readMeta(&memberlist.Node{Name: want.ID, Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: appendMeta(nil, want)})
 			if err != nil || got.Name != want.Name || got.Addr != want.Addr {
-				t.Errorf("a name of %d bytes and an address of %d: got %+v, %v", name, addr, got, err)
+				t.Errorf("a name of %d bytes and an address of %d: got %+v, %v", nameLen, addrLen, got, err)
 			}
 		}
 	}
@@ -33,13 +33,13 @@ func TestConcurrentAnnounce(t *testing.T) {
 	clustertest.Must(t, err)
 	defer list.Shutdown()
 	g := &Gossip{list: list, log: clustertest.Log(t), announceSem: make(chan struct{}, 1)}
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 4 {
-		all.Go(func() {
+		wg.Go(func() {
 			for range 1000 {
 				g.announce()
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }

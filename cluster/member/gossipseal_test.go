@@ -25,15 +25,15 @@ func TestSealedGossipMatchesMemberlistFormat(t *testing.T) {
 	}
 	c := memberlist.DefaultLocalConfig()
 	c.Name, c.BindAddr, c.BindPort, c.SecretKey, c.EnableCompression, c.LogOutput = "old", "127.0.0.1", 0, secret, false, io.Discard
-	old, err := memberlist.Create(c)
+	oldBuild, err := memberlist.Create(c)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer old.Shutdown()
+	defer oldBuild.Shutdown()
 	const ping = "\x00\x81\xa5SeqNo\x2a" // the type of the message, and MessagePack
 
 	for _, network := range []string{"udp", "tcp"} {
-		conn, err := net.Dial(network, old.LocalNode().Address())
+		conn, err := net.Dial(network, oldBuild.LocalNode().Address())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,9 +4,9 @@ import "testing"
 
 func TestImbalance(t *testing.T) {
 	for _, c := range []struct {
-		count       map[uint64]int
-		most, least uint64
-		exceeded    bool
+		queueCounts               map[uint64]int
+		wantLargest, wantSmallest uint64
+		wantExceeded              bool
 	}{
 		{map[uint64]int{}, 0, 0, false},
 		{map[uint64]int{1: 5}, 1, 1, false},
@@ -15,8 +15,8 @@ func TestImbalance(t *testing.T) {
 		{map[uint64]int{1: 20, 2: 10}, 1, 2, false},
 		{map[uint64]int{1: 23, 2: 10}, 1, 2, true},
 	} {
-		if most, least, exceeded := Imbalance(c.count); most != c.most || least != c.least || exceeded != c.exceeded {
-			t.Errorf("%v: %d, %d, %v", c.count, most, least, exceeded)
+		if largest, smallest, exceeded := Imbalance(c.queueCounts); largest != c.wantLargest || smallest != c.wantSmallest || exceeded != c.wantExceeded {
+			t.Errorf("%v: %d, %d, %v", c.queueCounts, largest, smallest, exceeded)
 		}
 	}
 }

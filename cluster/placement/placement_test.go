@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func nodes(ids ...string) (list []Node) {
+func liveNodes(ids ...string) (list []Node) {
 	for _, id := range ids {
 		list = append(list, Node{ID: id, Alive: true})
 	}
@@ -37,20 +37,20 @@ func TestPlan(t *testing.T) {
 		rf     int
 		want   string
 	}{
-		{"nothing to do", nodes("a", "b", "c"), []Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "b"), queueGroup(3, abc, "c")}, 3, ""},
+		{"nothing to do", liveNodes("a", "b", "c"), []Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "b"), queueGroup(3, abc, "c")}, 3, ""},
 		{"no nodes", nil, []Group{queueGroup(1, abc, "a")}, 3, ""},
-		{"single node", nodes("a"), []Group{queueGroup(1, []string{"a"}, "a"), queueGroup(2, []string{"a"}, "a")}, 3, ""},
-		{"a group grows by one node", nodes("a", "b", "c"), []Group{queueGroup(1, []string{"a"}, "a")}, 3, "1 on a b"},
-		{"growth picks the least loaded node", nodes("a", "b", "c"),
+		{"single node", liveNodes("a"), []Group{queueGroup(1, []string{"a"}, "a"), queueGroup(2, []string{"a"}, "a")}, 3, ""},
+		{"a group grows by one node", liveNodes("a", "b", "c"), []Group{queueGroup(1, []string{"a"}, "a")}, 3, "1 on a b"},
+		{"growth picks the least loaded node", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a"}, "b")}, 2, "2 on a c"},
-		{"growth is spread within one plan", nodes("a", "b", "c"),
+		{"growth is spread within one plan", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a"}, ""), queueGroup(2, []string{"a"}, "")}, 2, "1 on a b, 2 on a c"},
 		{"no replica is added to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}}, []Group{queueGroup(1, []string{"a"}, "a")}, 3, ""},
-		{"leaders are balanced", nodes("a", "b", "c"),
+		{"leaders are balanced", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a"), queueGroup(3, abc, "a")}, 3, "1 to b"},
-		{"a leader imbalance of one is tolerated", nodes("a", "b"),
+		{"a leader imbalance of one is tolerated", liveNodes("a", "b"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, ""},
-		{"only replicas can lead", nodes("a", "b", "c")[:2],
+		{"only replicas can lead", liveNodes("a", "b", "c")[:2],
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, "1 to b"},
 		{"no transfer to a dead node", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c"}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
@@ -58,7 +58,7 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, ""},
 		{"no transfer to a cordoned node", []Node{{ID: "a", Alive: true}, {ID: "b", Alive: true, Cordoned: true}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, abc, "a"), queueGroup(2, abc, "a")}, 3, "1 to c"},
-		{"a follower replica moves to the least loaded node", nodes("a", "b", "c"),
+		{"a follower replica moves to the least loaded node", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "b")}, 2, "1 on a c"},
 		{"no rebalancing while a node is down", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "c", Alive: true}},
 			[]Group{queueGroup(1, []string{"a", "b"}, "a"), queueGroup(2, []string{"a", "b"}, "a")}, 2, ""},
@@ -70,17 +70,17 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, []string{"a", "b"}, "a")}, 2, "1 on a"},
 		{"a leaving node keeps the last replica", []Node{{ID: "b", Alive: true, Leaving: true}},
 			[]Group{queueGroup(1, []string{"b"}, "b")}, 2, ""},
-		{"a leaving node waits for a cordoned node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Cordoned: true}),
+		{"a leaving node waits for a cordoned node", append(liveNodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Cordoned: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node waits for a node that is down", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z"}),
+		{"a leaving node waits for a node that is down", append(liveNodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z"}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node waits for a lost node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Leaving: true}),
+		{"a leaving node waits for a lost node", append(liveNodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, ""},
-		{"a leaving node does not wait for another leaving node", append(nodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Leaving: true}),
+		{"a leaving node does not wait for another leaving node", append(liveNodes("a", "b"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "z", Alive: true, Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
-		{"a lost node is evacuated before a leaving node", append(nodes("a", "z"), Node{ID: "s", Alive: true, Cordoned: true, Leaving: true}, Node{ID: "x", Leaving: true}),
+		{"a lost node is evacuated before a leaving node", append(liveNodes("a", "z"), Node{ID: "s", Alive: true, Cordoned: true, Leaving: true}, Node{ID: "x", Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
-		{"an unknown leader is left alone", nodes("a", "b", "c"),
+		{"an unknown leader is left alone", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, ""), queueGroup(2, abc, "")}, 3, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -97,7 +97,7 @@ func TestPlan(t *testing.T) {
 }
 
 func TestBlockers(t *testing.T) {
-	all := append(nodes("a", "b", "c"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "x"}, Node{ID: "y", Alive: true, Cordoned: true})
+	members := append(liveNodes("a", "b", "c"), Node{ID: "s", Alive: true, Leaving: true}, Node{ID: "x"}, Node{ID: "y", Alive: true, Cordoned: true})
 	for _, c := range []struct {
 		name     string
 		replicas []string
@@ -108,11 +108,11 @@ func TestBlockers(t *testing.T) {
 		{"another replica of the group is down", []string{"a", "s", "x"}, "[x]"},
 		{"no replica on the leaving node", []string{"a", "b", "c"}, "[]"},
 	} {
-		if got := fmt.Sprint(Blockers(all, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
+		if got := fmt.Sprint(Blockers(members, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
-	if got := Blockers(all[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
+	if got := Blockers(members[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
 		t.Errorf("all staying nodes have a replica: got %s, want none", got)
 	}
 }
@@ -125,18 +125,18 @@ func TestReplaceable(t *testing.T) {
 		{"two down, one without replicas", "b c", "a b d", "[c b]"},
 		{"two down, both without replicas", "d e", "a b c", "[d e]"},
 	} {
-		all := nodes("a", "b", "c", "d", "e")
-		for i := range all {
-			all[i].Alive = !strings.Contains(c.down, all[i].ID)
+		members := liveNodes("a", "b", "c", "d", "e")
+		for i := range members {
+			members[i].Alive = !strings.Contains(c.down, members[i].ID)
 		}
-		if got := fmt.Sprint(Replaceable(all, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
+		if got := fmt.Sprint(Replaceable(members, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
 }
 
 func TestPlanConverges(t *testing.T) {
-	ns := nodes("a", "b", "c", "d", "e")
+	ns := liveNodes("a", "b", "c", "d", "e")
 	var groups []Group
 	for id := uint64(1); id <= 12; id++ {
 		groups = append(groups, queueGroup(id, []string{"a"}, "a"))
@@ -181,7 +181,7 @@ func TestPlanConverges(t *testing.T) {
 func TestPlanConvergesRandomized(t *testing.T) {
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		ns := nodes(strings.Split("abcdefg", "")[:1+r.IntN(7)]...)
+		ns := liveNodes(strings.Split("abcdefg", "")[:1+r.IntN(7)]...)
 		for i := range ns {
 			ns[i].Alive, ns[i].Cordoned, ns[i].Leaving = r.IntN(6) > 0, r.IntN(8) == 0, r.IntN(6) == 0
 		}
@@ -191,16 +191,16 @@ func TestPlanConvergesRandomized(t *testing.T) {
 			for _, n := range r.Perm(len(ns))[:1+r.IntN(min(3, len(ns)))] {
 				groups[i].Replicas = append(groups[i].Replicas, ns[n].ID)
 			}
-			elect(&groups[i], ns)
+			electLeader(&groups[i], ns)
 		}
-		begin := fmt.Sprint(ns, groups)
+		initialState := fmt.Sprint(ns, groups)
 		for step := 0; ; step++ {
 			moves := Plan(ns, groups, 3)
 			if len(moves) == 0 {
 				break
 			}
 			if step > 300 {
-				t.Fatalf("seed %d: no convergence from %s: %s", seed, begin, formatMoves(moves))
+				t.Fatalf("seed %d: no convergence from %s: %s", seed, initialState, formatMoves(moves))
 			}
 			m := moves[r.IntN(len(moves))] // groups and their leaders do not wait for each other
 			g := &groups[m.Group-1]
@@ -213,19 +213,19 @@ func TestPlanConvergesRandomized(t *testing.T) {
 			if m.Kind == Transfer {
 				g.Leader = m.To
 			} else if g.Replicas = m.Replicas; !slices.Contains(g.Replicas, g.Leader) {
-				elect(g, ns)
+				electLeader(g, ns)
 			}
 		}
 		for _, g := range groups {
 			if len(g.Replicas) == 0 {
-				t.Fatalf("seed %d: group %d has no replica any more, from %s", seed, g.ID, begin)
+				t.Fatalf("seed %d: group %d has no replica any more, from %s", seed, g.ID, initialState)
 			}
 		}
 	}
 }
 
-// elect makes the first live replica the group's leader.
-func elect(g *Group, ns []Node) {
+// electLeader makes the first live replica the group's leader.
+func electLeader(g *Group, ns []Node) {
 	g.Leader = ""
 	for _, n := range ns {
 		if n.Alive && g.Leader == "" && slices.Contains(g.Replicas, n.ID) {
@@ -257,15 +257,15 @@ func queueGroup(id uint64, replicas []string, leader string) Group {
 func TestKindsBalancedSeparately(t *testing.T) {
 	ab := []string{"a", "b"}
 	groups := []Group{queueGroup(1, ab, "a"), queueGroup(2, ab, "a"), {10001, ab, "b", true}, {10002, ab, "b", true}}
-	if got := formatMoves(Plan(nodes("a", "b"), groups, 2)); got != "1 to b, 10001 to a" {
+	if got := formatMoves(Plan(liveNodes("a", "b"), groups, 2)); got != "1 to b, 10001 to a" {
 		t.Errorf("the plan is %q", got)
 	}
 }
 
 func TestInitialReplicasPreferAvailableNodes(t *testing.T) {
-	some := append(nodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaving: true}, Node{ID: "rests", Alive: true, Cordoned: true})
+	members := append(liveNodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaving: true}, Node{ID: "rests", Alive: true, Cordoned: true})
 	for rf, want := range []string{"", "a", "a rests", "a down rests", "a down rests"} {
-		if got := strings.Join(InitialReplicas(some, nil, true, rf), " "); got != want {
+		if got := strings.Join(InitialReplicas(members, nil, true, rf), " "); got != want {
 			t.Errorf("%d replicas: got %q, want %q", rf, got, want)
 		}
 	}

@@ -19,12 +19,12 @@ func TestHelloRoundTrip(t *testing.T) {
 	}
 }
 
-// openGate admits every peer.
-type openGate struct{ Gate }
+// admitAllGate admits every peer.
+type admitAllGate struct{ Gate }
 
-func (openGate) AllowsPlain() bool                    { return true }
-func (openGate) Decide(context.Context, Peer) Verdict { return Admit }
-func (openGate) OnHandshake(Peer)                     {}
+func (admitAllGate) AllowsPlain() bool                    { return true }
+func (admitAllGate) Decide(context.Context, Peer) Verdict { return Admit }
+func (admitAllGate) OnHandshake(Peer)                     {}
 
 // openPort opens the port of a cluster member that discards all input.
 func openPort(t *testing.T) *Port {
@@ -36,7 +36,7 @@ func openPort(t *testing.T) *Port {
 		f.ClusterID = clustertest.ClusterA
 		return true
 	}))
-	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
+	m, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, admitAllGate{}, func(err error) { t.Errorf("fatal: %v", err) }, clustertest.Log(t))
 	clustertest.Must(t, err)
 	m.OnHello = func(string, string) {}
 	for r := range m.Accept {
@@ -53,15 +53,15 @@ func openPort(t *testing.T) *Port {
 func TestHelloStatus(t *testing.T) {
 	n := openPort(t)
 	self := n.id.Get().ID
-	good := Hello{Role: RoleCall, ID: clustertest.NodeA, Target: self, ClusterID: clustertest.ClusterA}
-	edit := func(change func(*Hello)) []byte {
-		h := good
+	valid := Hello{Role: RoleCall, ID: clustertest.NodeA, Target: self, ClusterID: clustertest.ClusterA}
+	encodeWith := func(change func(*Hello)) []byte {
+		h := valid
 		change(&h)
 		return h.Append(nil)
 	}
-	patched := func(at int, v byte) []byte {
-		b := good.Append(nil)
-		b[at] = v
+	encodeWithByte := func(offset int, v byte) []byte {
+		b := valid.Append(nil)
+		b[offset] = v
 		return b
 	}
 	for _, c := range []struct {
@@ -69,22 +69,22 @@ func TestHelloStatus(t *testing.T) {
 		bytes  []byte
 		status int // -1: closed without a response
 	}{
-		{"good", edit(func(*Hello) {}), helloOK},
-		{"any target", edit(func(h *Hello) { h.Target = "" }), helloOK},
-		{"fresh caller", edit(func(h *Hello) { h.ClusterID = "" }), helloOK},
-		{"fresh node on a lane", edit(func(h *Hello) { h.ClusterID, h.Role = "", RoleLane }), helloNotFormed},
-		{"another target", edit(func(h *Hello) { h.Target = clustertest.NodeB }), helloOtherNode},
-		{"another cluster", edit(func(h *Hello) { h.ClusterID = clustertest.ClusterB }), helloOtherCluster},
-		{"another incarnation", edit(func(h *Hello) { h.incarnation = 3 }), helloOtherIncarnation},
-		{"itself", edit(func(h *Hello) { h.ID, h.Target = self, "" }), helloSelf},
-		{"role 0", patched(5, 0), helloBadRole},
-		{"role 99", patched(5, 99), helloBadRole},
-		{"version 9", patched(4, 9), helloBadVersion},
-		{"malformed id", patched(8, 'Z'), -1},
+		{"good", encodeWith(func(*Hello) {}), helloOK},
+		{"any target", encodeWith(func(h *Hello) { h.Target = "" }), helloOK},
+		{"fresh caller", encodeWith(func(h *Hello) { h.ClusterID = "" }), helloOK},
+		{"fresh node on a lane", encodeWith(func(h *Hello) { h.ClusterID, h.Role = "", RoleLane }), helloNotFormed},
+		{"another target", encodeWith(func(h *Hello) { h.Target = clustertest.NodeB }), helloOtherNode},
+		{"another cluster", encodeWith(func(h *Hello) { h.ClusterID = clustertest.ClusterB }), helloOtherCluster},
+		{"another incarnation", encodeWith(func(h *Hello) { h.incarnation = 3 }), helloOtherIncarnation},
+		{"itself", encodeWith(func(h *Hello) { h.ID, h.Target = self, "" }), helloSelf},
+		{"role 0", encodeWithByte(5, 0), helloBadRole},
+		{"role 99", encodeWithByte(5, 99), helloBadRole},
+		{"version 9", encodeWithByte(4, 9), helloBadVersion},
+		{"malformed id", encodeWithByte(8, 'Z'), -1},
 		{"no hello", []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"), -1},
 		{"TLS", append([]byte{0x16, 3, 1, 2, 0}, make([]byte, 512)...), helloHasNoSecret},
 		{"AMQP", []byte("AMQP\x00\x00\x09\x01"), -1},
-		{"truncated", good.Append(nil)[:30], -1},
+		{"truncated", valid.Append(nil)[:30], -1},
 		{"nothing", nil, -1},
 	} {
 		resp := clustertest.Exchange(t, n.Addr().String(), c.bytes)
@@ -95,7 +95,7 @@ func TestHelloStatus(t *testing.T) {
 			t.Errorf("%s: response = %q, want status %d", c.name, resp, c.status)
 		}
 	}
-	if resp := clustertest.Exchange(t, n.Addr().String(), edit(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
+	if resp := clustertest.Exchange(t, n.Addr().String(), encodeWith(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
 		t.Errorf("response to a final valid hello = %q, want helloOK", resp)
 	}
 }

@@ -27,6 +27,6 @@ func TestFailedRelayedHandshakeDoesNotConfirmSecret(t *testing.T) {
 }
 
 // secretGate requires the secret.
-type secretGate struct{ openGate }
+type secretGate struct{ admitAllGate }
 
 func (secretGate) AllowsPlain() bool { return false }

@@ -14,12 +14,12 @@ import (
 	"warren/cluster/identity"
 )
 
-// sink returns the address of a server that discards the input of one connection.
-func sink(t *testing.T) string {
+// startDiscardServer returns the address of a server that discards the input of one connection.
+func startDiscardServer(t *testing.T) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
-	var reading sync.WaitGroup
-	reading.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		if c, err := ln.Accept(); err == nil {
 			go io.Copy(io.Discard, c) // until the test closes one of the ends
 			<-t.Context().Done()
@@ -28,13 +28,13 @@ func sink(t *testing.T) string {
 	})
 	t.Cleanup(func() {
 		ln.Close()
-		reading.Wait()
+		wg.Wait()
 	})
 	return ln.Addr().String()
 }
 
-func dialSink(t *testing.T) net.Conn {
-	c, err := net.Dial("tcp", sink(t))
+func dialDiscardServer(t *testing.T) net.Conn {
+	c, err := net.Dial("tcp", startDiscardServer(t))
 	clustertest.Must(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
@@ -55,12 +55,12 @@ func writeThrottled(t *testing.T, c net.Conn, bytes int) {
 		clustertest.Must(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_MAX_PACING_RATE, 3000))
 	})
 	go c.Write(make([]byte, bytes)) // ends with the connection
-	clustertest.Eventually(t, "the pacing rate throttles the write", func() (slow bool) {
+	clustertest.Eventually(t, "the pacing rate throttles the write", func() (throttled bool) {
 		withSocket(c, func(fd int) {
 			info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
-			slow = err == nil && info.Pacing_rate <= 3000 && (bytes == 0 || info.Notsent_bytes > 0)
+			throttled = err == nil && info.Pacing_rate <= 3000 && (bytes == 0 || info.Notsent_bytes > 0)
 		})
-		return slow
+		return throttled
 	})
 }
 
@@ -70,22 +70,22 @@ func TestThrottledBBRRestarted(t *testing.T) {
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
 	defer id.Close()
-	var logged clustertest.LogBuffer
-	log := slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, openGate{}, func(err error) { t.Errorf("fatal: %v", err) }, log)
+	var logBuffer clustertest.LogBuffer
+	log := slog.New(slog.NewTextHandler(&logBuffer, &slog.HandlerOptions{Level: slog.LevelDebug}))
+	p, err := Listen(t.Context(), System{}, "127.0.0.1:0", id, nil, admitAllGate{}, func(err error) { t.Errorf("fatal: %v", err) }, log)
 	clustertest.Must(t, err)
 	defer p.Stop()
 	setCongestionControl(t, p.listener, "bbr")
 	p.Serve(t.Context())
-	c, err := p.dialTracked(t.Context(), sink(t))
+	c, err := p.dialTracked(t.Context(), startDiscardServer(t))
 	clustertest.Must(t, err)
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, backlogBytes)
-	clustertest.Eventually(t, "BBR is restarted", func() bool { return logged.Has("congestion control begins anew") })
+	clustertest.Eventually(t, "BBR is restarted", func() bool { return logBuffer.Has("congestion control begins anew") })
 }
 
 func TestIdleBBRNotRestarted(t *testing.T) {
-	c := dialSink(t)
+	c := dialDiscardServer(t)
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, 0)
 	if restartBBR(c) {
@@ -94,7 +94,7 @@ func TestIdleBBRNotRestarted(t *testing.T) {
 }
 
 func TestRenoNotRestarted(t *testing.T) {
-	c := dialSink(t)
+	c := dialDiscardServer(t)
 	setCongestionControl(t, c, "reno")
 	writeThrottled(t, c, backlogBytes)
 	if restartBBR(c) {
@@ -103,7 +103,7 @@ func TestRenoNotRestarted(t *testing.T) {
 }
 
 func TestRetransmitBackoffLimited(t *testing.T) {
-	c := dialSink(t)
+	c := dialDiscardServer(t)
 	configureSocket(c, RoleData)
 	withSocket(c, func(fd int) {
 		if linear, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_THIN_LINEAR_TIMEOUTS); linear != 1 {

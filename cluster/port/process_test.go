@@ -11,30 +11,30 @@ import (
 // A restarted node is admitted after a bounded delay, regardless of the state of its previous process's
 // address.
 func TestRestartedNodeAdmittedQuickly(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	silentListener, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
-	defer silent.Close()
-	gone, err := net.Listen("tcp", "127.0.0.1:0")
+	defer silentListener.Close()
+	closedListener, err := net.Listen("tcp", "127.0.0.1:0")
 	clustertest.Must(t, err)
-	gone.Close()
-	next := openPort(t)
+	closedListener.Close()
+	restartedPort := openPort(t)
 	for _, c := range []struct{ name, oldAddr string }{
-		{"the same address", next.Addr().String()},
-		{"old address refuses", gone.Addr().String()},
-		{"old address is silent", silent.Addr().String()},
+		{"the same address", restartedPort.Addr().String()},
+		{"old address refuses", closedListener.Addr().String()},
+		{"old address is silent", silentListener.Addr().String()},
 	} {
 		m := openPort(t)
-		id := next.id.Get().ID
-		m.incarnations.set(id, peerProcess{next.OwnIncarnation() ^ 1, c.oldAddr})
+		id := restartedPort.id.Get().ID
+		m.incarnations.set(id, peerProcess{restartedPort.OwnIncarnation() ^ 1, c.oldAddr})
 		begin := time.Now()
-		if err := m.checkIncarnation(t.Context(), id, next.OwnIncarnation(), next.Addr().String()); err != nil {
+		if err := m.checkIncarnation(t.Context(), id, restartedPort.OwnIncarnation(), restartedPort.Addr().String()); err != nil {
 			t.Errorf("%s: %v", c.name, err)
 		}
 		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
 			t.Errorf("%s: took %s", c.name, took)
 		}
-		if known := m.incarnations.get(id); known != (peerProcess{next.OwnIncarnation(), next.Addr().String()}) {
-			t.Errorf("%s: recorded process = %+v", c.name, known)
+		if got := m.incarnations.get(id); got != (peerProcess{restartedPort.OwnIncarnation(), restartedPort.Addr().String()}) {
+			t.Errorf("%s: recorded process = %+v", c.name, got)
 		}
 	}
 }

@@ -26,14 +26,14 @@ func TestVerifyIgnoresClock(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mine, err := x509.ParseCertificate(c.cert.Certificate[0])
+	ownCert, err := x509.ParseCertificate(c.cert.Certificate[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	later := *mine
-	later.SerialNumber, later.NotBefore = big.NewInt(2), time.Now().AddDate(50, 0, 0)
-	authority := &x509.Certificate{Subject: mine.Issuer, SubjectKeyId: mine.AuthorityKeyId}
-	der, err := x509.CreateCertificate(rand.Reader, &later, authority, public, ed25519.NewKeyFromSeed(seed))
+	futureCert := *ownCert
+	futureCert.SerialNumber, futureCert.NotBefore = big.NewInt(2), time.Now().AddDate(50, 0, 0)
+	authority := &x509.Certificate{Subject: ownCert.Issuer, SubjectKeyId: ownCert.AuthorityKeyId}
+	der, err := x509.CreateCertificate(rand.Reader, &futureCert, authority, public, ed25519.NewKeyFromSeed(seed))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -45,8 +45,8 @@ func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
 	})
 }
 
-// loggedPort opens a port with a secret, and returns it with its log.
-func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.LogBuffer) {
+// openPortWithLog opens a port with a secret, and returns it with its log.
+func openPortWithLog(t *testing.T, secret []byte) (*Port, *clustertest.LogBuffer) {
 	t.Helper()
 	id, err := identity.Open(t.TempDir())
 	clustertest.Must(t, err)
@@ -61,8 +61,8 @@ func loggedPort(t *testing.T, secret []byte) (*Port, *clustertest.LogBuffer) {
 }
 
 func TestWrongSecretLoggedOncePerSide(t *testing.T) {
-	client, clientLog := loggedPort(t, clustertest.SecretA)
-	server, serverLog := loggedPort(t, clustertest.SecretB)
+	client, clientLog := openPortWithLog(t, clustertest.SecretA)
+	server, serverLog := openPortWithLog(t, clustertest.SecretB)
 	const attempts = 5
 	for range attempts {
 		if _, _, err := client.Dial(t.Context(), server.Addr().String(), "", RoleCall, func() {}); err == nil {
@@ -83,7 +83,7 @@ func TestForeignTLSNotReportedAsWrongSecret(t *testing.T) {
 	server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	server.StartTLS()
 	defer server.Close()
-	p, log := loggedPort(t, clustertest.SecretA)
+	p, log := openPortWithLog(t, clustertest.SecretA)
 	_, _, err := p.Dial(t.Context(), server.Listener.Addr().String(), "", RoleCall, func() {})
 	if err == nil || !log.Has("the address is not a cluster port") || log.Has("secret") {
 		t.Errorf("Dial returned %v and logged:\n%s", err, log)

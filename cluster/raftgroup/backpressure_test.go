@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	replayEntries = 400
-	replayData    = 1000 // bytes of each entry
-	replayMax     = 20 * replayData
+	replayEntries    = 400
+	replayEntryBytes = 1000 // bytes of each entry
+	replayBytesMax   = 20 * replayEntryBytes
 )
 
 // newReplayingCluster restarts a cluster of three with a log to replay. Its machines block until c.applyGate
@@ -26,18 +26,18 @@ func newReplayingCluster(t *testing.T) (c *memCluster, want []string) {
 	c.start()
 	l := c.leader()
 	for i := range replayEntries {
-		c.mustPropose(l, strconv.Itoa(i)+strings.Repeat(".", replayData))
+		c.mustPropose(l, strconv.Itoa(i)+strings.Repeat(".", replayEntryBytes))
 	}
 	c.waitConverged(l)
 	want, _ = l.machine.Read()
 	c.stop()
-	c.aheadLimit, c.applyGate = replayMax, make(chan struct{})
+	c.aheadLimit, c.applyGate = replayBytesMax, make(chan struct{})
 	c.start()
 	return c, want
 }
 
-// raftLeader waits for a Raft leader, whose Machine may not lead yet.
-func (c *memCluster) raftLeader() (l *memNode) {
+// waitRaftLeader waits for a Raft leader, whose Machine may not lead yet.
+func (c *memCluster) waitRaftLeader() (l *memNode) {
 	c.t.Helper()
 	c.eventually("a Raft leader", func() bool {
 		i := slices.IndexFunc(c.nodes, func(n *memNode) bool {
@@ -57,11 +57,11 @@ func TestReplayIsThrottled(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, want := newReplayingCluster(t)
 		defer c.stop()
-		l := c.raftLeader()
+		l := c.waitRaftLeader()
 		clustertest.Pause(backpressureTimeout / 2)
 		// The limit is two batches, of which the Machine holds one.
 		pending, err := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
-		if limit := replayMax/replayData/batchEntries + 1; err != nil || pending > limit {
+		if limit := replayBytesMax/replayEntryBytes/batchEntries + 1; err != nil || pending > limit {
 			t.Errorf("%d batches wait at the leader, want %d at most; %v", pending, limit, err)
 		}
 		clustertest.Pause(5 * c.heartbeat) // nothing is applied, but heartbeats still succeed
@@ -69,11 +69,11 @@ func TestReplayIsThrottled(t *testing.T) {
 			if leader, _, _ := n.group.Leader(); leader != l.id {
 				t.Errorf("%s follows %q", n.id, leader)
 			}
-			if commit := n.group.raft.Load().CommitIndex(); commit == 0 || commit > 2*replayMax/replayData {
+			if commit := n.group.raft.Load().CommitIndex(); commit == 0 || commit > 2*replayBytesMax/replayEntryBytes {
 				t.Errorf("%s: Raft's commit index = %d", n.id, commit)
 			}
-			if known := n.group.CommitIndex(); known <= replayEntries { // with a lower CommitIndex, the follower would appear to have caught up
-				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, known)
+			if commitIndex := n.group.CommitIndex(); commitIndex <= replayEntries { // with a lower CommitIndex, the follower would appear to have caught up
+				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, commitIndex)
 			}
 		}
 		close(c.applyGate)
@@ -114,7 +114,7 @@ func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 		c, _ := newReplayingCluster(t)
 		defer c.stop()
 		defer close(c.applyGate)
-		l := c.raftLeader()
+		l := c.waitRaftLeader()
 		for range 3 * 8 { // each machine advances before backpressureTimeout expires
 			select {
 			case c.applyGate <- struct{}{}:
@@ -127,8 +127,8 @@ func TestFollowersLearnCommitWhileLeaderReplays(t *testing.T) {
 			t.Fatal("the leader's machine has already applied all entries")
 		}
 		for _, n := range c.others(l) {
-			if known := n.group.CommitIndex(); known <= replayEntries {
-				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, known)
+			if commitIndex := n.group.CommitIndex(); commitIndex <= replayEntries {
+				t.Errorf("%s: CommitIndex = %d, want the whole log", n.id, commitIndex)
 			}
 		}
 	})
@@ -139,15 +139,15 @@ func TestLeaderReadsAfterBackpressureTimeout(t *testing.T) {
 		c, _ := newReplayingCluster(t)
 		defer c.stop()
 		defer close(c.applyGate)
-		l := c.raftLeader()
-		pending := func() int {
+		l := c.waitRaftLeader()
+		pendingBatches := func() int {
 			n, _ := strconv.Atoi(l.group.raft.Load().Stats()["fsm_pending"])
 			return n
 		}
 		clustertest.Pause(backpressureTimeout / 2)
-		before := pending()
+		before := pendingBatches()
 		clustertest.Pause(2 * batchEntries * backpressureTimeout)
-		if after := pending(); after <= before {
+		if after := pendingBatches(); after <= before {
 			t.Errorf("pending batches went from %d to %d, want an increase", before, after)
 		}
 	})

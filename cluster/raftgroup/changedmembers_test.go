@@ -41,7 +41,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 4, 4, false)
-		members := func(index, term uint64, nodes []*memNode) *raft.Log {
+		configEntry := func(index, term uint64, nodes []*memNode) *raft.Log {
 			var conf raft.Configuration
 			for _, n := range nodes {
 				conf.Servers = append(conf.Servers, raft.Server{ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.id)})
@@ -52,9 +52,9 @@ func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 		for _, n := range running {
 			withStores(t, n, func(s *groupStores) {
 				clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, 2))
-				clustertest.Must(t, s.log.StoreLogs([]*raft.Log{members(1, 1, c.nodes), {Index: 2, Term: 2, Data: []byte("committed")}}))
+				clustertest.Must(t, s.log.StoreLogs([]*raft.Log{configEntry(1, 1, c.nodes), {Index: 2, Term: 2, Data: []byte("committed")}}))
 				if n == removed {
-					clustertest.Must(t, s.log.StoreLog(members(3, 2, c.nodes[:3])))
+					clustertest.Must(t, s.log.StoreLog(configEntry(3, 2, c.nodes[:3])))
 				}
 			})
 			clustertest.Must(t, c.open(n))
@@ -86,18 +86,18 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 				&raft.RequestVoteRequest{RPCHeader: header, Term: term + 5, LastLogIndex: lastIndex, LastLogTerm: lastTerm}, &v))
 			return p.Granted, v.Granted
 		}
-		wantRefused := func(why string, lastIndex, lastTerm uint64) {
+		checkRefused := func(name string, lastIndex, lastTerm uint64) {
 			if preVote, vote := requestVotes(lastIndex, lastTerm); preVote || vote || voter.group.Term() != term {
-				t.Errorf("%s: pre-vote %v, vote %v, term %d after %d", why, preVote, vote, voter.group.Term(), term)
+				t.Errorf("%s: pre-vote %v, vote %v, term %d after %d", name, preVote, vote, voter.group.Term(), term)
 			}
 		}
-		wantRefused("the leader has a lease", last+1, term)
+		checkRefused("the leader has a lease", last+1, term)
 		for _, n := range c.others(voter) {
 			c.net.cutLink(voter.id, n.id)
 		}
 		clustertest.Pause(2 * c.heartbeat)
-		wantRefused("the same log", last, term)
-		wantRefused("a longer log of an older term", last+9, term-1)
+		checkRefused("the same log", last, term)
+		checkRefused("a longer log of an older term", last+9, term-1)
 		if preVote, vote := requestVotes(last-1, term+1); !preVote || !vote {
 			t.Errorf("a shorter log of a newer term: pre-vote %v, vote %v", preVote, vote)
 		}
@@ -109,14 +109,14 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := runningCluster(t, 4, 4, false)
 		rest := c.others(leader)
-		demoted, lagging, current := rest[0], rest[1], rest[2]
+		demoted, lagging, upToDate := rest[0], rest[1], rest[2]
 		c.mustPropose(leader, "before")
 		c.waitConverged(leader)
 		c.close(lagging)
 		clustertest.Must(t, leader.group.DemoteVoter(t.Context(), demoted.id, 0))
 		c.mustPropose(leader, "after")
 		c.waitConverged(leader)
-		c.close(current)
+		c.close(upToDate)
 		leader.group.Propose([]byte("not committed"), func(any, error) {})
 		c.eventually("replication", func() bool { return demoted.group.LastIndex() > leader.group.CommitIndex() })
 		c.net.isolate(leader.id, true) // so that it cannot transfer leadership
@@ -124,10 +124,10 @@ func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 
 		clustertest.Must(t, c.open(lagging))
 		clustertest.Pause(5 * c.heartbeat) // the lagging replica asks the demoted replica for a vote
-		c.net.cutLink(current.id, lagging.id)
-		clustertest.Must(t, c.open(current))
+		c.net.cutLink(upToDate.id, lagging.id)
+		clustertest.Must(t, c.open(upToDate))
 		clustertest.Pause(10 * c.heartbeat)
-		c.net.isolate(current.id+lagging.id, false)
+		c.net.isolate(upToDate.id+lagging.id, false)
 		if next := c.leader(); next == demoted {
 			t.Error("the demoted replica leads")
 		}

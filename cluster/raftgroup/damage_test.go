@@ -28,13 +28,13 @@ func corruptInPlace(t *testing.T, n *memNode, pattern, text string) {
 		clustertest.Must(t, err)
 		f, err := os.OpenFile(name, os.O_WRONLY, 0)
 		clustertest.Must(t, err)
-		for at := 0; ; at++ {
-			next := bytes.Index(b[at:], []byte(text))
+		for offset := 0; ; offset++ {
+			next := bytes.Index(b[offset:], []byte(text))
 			if next < 0 {
 				break
 			}
-			at += next
-			_, err = f.WriteAt([]byte{text[0] ^ 1}, int64(at))
+			offset += next
+			_, err = f.WriteAt([]byte{text[0] ^ 1}, int64(offset))
 			clustertest.Must(t, err)
 			found = true
 		}
@@ -165,12 +165,12 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
-				late, other := c.others(l)[0], c.others(l)[1]
-				c.close(late)
+				lagging, other := c.others(l)[0], c.others(l)[1]
+				c.close(lagging)
 				c.mustProposeMany(l, padding+"f", 60)
 				c.waitConverged(l)
 				corruptInPlace(t, l, k.pattern, "f37")
-				clustertest.Must(t, c.open(late))
+				clustertest.Must(t, c.open(lagging))
 				c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
 				c.mustPropose(l, "more")
 				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
@@ -187,15 +187,15 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, true)
 		defer c.stop()
-		late, other := c.others(l)[0], c.others(l)[1]
-		c.close(late)
+		lagging, other := c.others(l)[0], c.others(l)[1]
+		c.close(lagging)
 		c.mustProposeMany(l, padding+"f", 60)
 		c.waitConverged(l)
 		corruptInPlace(t, l, "*/log.bolt", "f37")
-		clustertest.Must(t, c.open(late))
+		clustertest.Must(t, c.open(lagging))
 		c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
 		c.eventually("another node leads", func() bool {
-			for _, n := range []*memNode{late, other} {
+			for _, n := range []*memNode{lagging, other} {
 				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 				_ = l.group.TransferTo(ctx, n.id)
 				cancel()

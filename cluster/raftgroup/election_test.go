@@ -220,8 +220,8 @@ func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
 		_, term, _ := l.group.Leader()
 		c.net.cutLink(l.id, others[0].id)
 		clustertest.Pause(time.Minute)
-		if leader, now, _ := l.group.Leader(); leader != l.id || now != term {
-			t.Errorf("%s leads in term %d, want %s in %d", leader, now, l.id, term)
+		if leader, currentTerm, _ := l.group.Leader(); leader != l.id || currentTerm != term {
+			t.Errorf("%s leads in term %d, want %s in %d", leader, currentTerm, l.id, term)
 		}
 	})
 }
@@ -236,9 +236,9 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 			RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}, Term: term + 7, LeadershipTransfer: true})
 		begin := time.Now()
 		c.eventually("a leader of a newer term", func() bool {
-			_, now, ok := l.group.Leader()
+			_, currentTerm, ok := l.group.Leader()
 			_, leads := c.leader().group.Leading()
-			return ok && leads && now > term
+			return ok && leads && currentTerm > term
 		})
 		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat reveals the term
 			t.Errorf("took %s", took)
@@ -270,12 +270,12 @@ func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
 // slowVoterTransport simulates voters that respond after a delay, and one that is dead.
 type slowVoterTransport struct {
 	*memTransport
-	dead  string
-	delay time.Duration
+	deadID string
+	delay  time.Duration
 }
 
 func (f slowVoterTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddress, _ *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
-	if string(id) == f.dead {
+	if string(id) == f.deadID {
 		return clustertest.Err
 	}
 	clustertest.Pause(f.delay)
@@ -289,8 +289,8 @@ func TestPollWaitsForSlowVoter(t *testing.T) {
 		defer c.stop()
 		g := others[0].group
 		r := g.raft.Load()
-		slow := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
-		if !g.pollPreVotes(t.Context(), slow, c.opts.Bootstrap, new(uint64)) {
+		slowRun := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
+		if !g.pollPreVotes(t.Context(), slowRun, c.opts.Bootstrap, new(uint64)) {
 			t.Error("poll did not wait for the slow voter")
 		}
 	})
@@ -308,8 +308,8 @@ func TestPollDoesNotChangeTerm(t *testing.T) {
 		}
 		clustertest.Pause(time.Second)
 		for _, n := range c.nodes {
-			if leader, now, _ := n.group.Leader(); leader != l.id || now != term {
-				t.Errorf("%s follows %s in term %d, want %s in %d", n.id, leader, now, l.id, term)
+			if leader, currentTerm, _ := n.group.Leader(); leader != l.id || currentTerm != term {
+				t.Errorf("%s follows %s in term %d, want %s in %d", n.id, leader, currentTerm, l.id, term)
 			}
 		}
 	})
@@ -327,8 +327,8 @@ func TestLastEntryFallsBackToSnapshot(t *testing.T) {
 			clustertest.Must(t, err)
 			clustertest.Must(t, sink.Close())
 			clustertest.Must(t, s.log.DeleteRange(1, index))
-			if i, in, err := s.lastEntry(); err != nil || i != index+5 || in != term+1 {
-				t.Errorf("got %d of term %d, %v", i, in, err)
+			if gotIndex, gotTerm, err := s.lastEntry(); err != nil || gotIndex != index+5 || gotTerm != term+1 {
+				t.Errorf("got %d of term %d, %v", gotIndex, gotTerm, err)
 			}
 		})
 	})

@@ -18,9 +18,9 @@ import (
 // faultyDisk simulates a disk that is full while full is set. The write that brings writesLeft to zero sets
 // full for five seconds.
 type faultyDisk struct {
-	writesLeft atomic.Int64
-	full       atomic.Bool
-	rejected   atomic.Int64 // writes
+	writesLeft     atomic.Int64
+	full           atomic.Bool
+	rejectedWrites atomic.Int64 // writes
 }
 
 func (d *faultyDisk) write() error {
@@ -31,7 +31,7 @@ func (d *faultyDisk) write() error {
 	if !d.full.Load() {
 		return nil
 	}
-	d.rejected.Add(1)
+	d.rejectedWrites.Add(1)
 	return &fs.PathError{Op: "write", Path: LogFile, Err: syscall.ENOSPC}
 }
 
@@ -92,14 +92,14 @@ func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 		clustertest.Bubble(t, func(t *testing.T) {
 			c, disk := newDivergedCluster(t)
 			defer c.stop()
-			a, b, late := c.nodes[0], c.nodes[1], c.nodes[2]
+			a, b, lagging := c.nodes[0], c.nodes[1], c.nodes[2]
 			disk.writesLeft.Store(2) // the first write is the deletion
 			clustertest.Must(t, c.open(a))
-			c.eventually("the disk has been full", func() bool { return disk.rejected.Load() > 0 })
+			c.eventually("the disk has been full", func() bool { return disk.rejectedWrites.Load() > 0 })
 			if leaderDies {
 				c.close(a)
 			}
-			clustertest.Must(t, c.open(late))
+			clustertest.Must(t, c.open(lagging))
 			l := c.leader()
 			c.mustPropose(l, "x")
 			c.waitConverged(l)
@@ -155,8 +155,8 @@ func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
 		_, _ = propose(l.group, "rejected")
 		begin := time.Now()
 		next := c.leader(c.others(l)...)
-		if _, now, _ := next.group.Leader(); time.Since(begin) > c.heartbeat || now > term+1 {
-			t.Errorf("%s leads after %s and %d new terms", next.id, time.Since(begin), now-term)
+		if _, currentTerm, _ := next.group.Leader(); time.Since(begin) > c.heartbeat || currentTerm > term+1 {
+			t.Errorf("%s leads after %s and %d new terms", next.id, time.Since(begin), currentTerm-term)
 		}
 		c.mustPropose(next, "x")
 	})
@@ -170,27 +170,27 @@ func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 		step = 6
 	}
 	for _, disks := range []int{1, 3} {
-		hit := true
-		at := 1
-		for ; hit; at += step {
-			clustertest.Bubble(t, func(t *testing.T) { hit = runWithFullDiskAt(t, disks, at) })
+		rejected := true
+		nthWrite := 1
+		for ; rejected; nthWrite += step {
+			clustertest.Bubble(t, func(t *testing.T) { rejected = runWithFullDiskAt(t, disks, nthWrite) })
 		}
-		if at < 4 {
-			t.Errorf("with %d disks, the scenario ended before write %d, want more writes", disks, at-step)
+		if nthWrite < 4 {
+			t.Errorf("with %d disks, the scenario ended before write %d, want more writes", disks, nthWrite-step)
 		}
 	}
 }
 
 // runWithFullDiskAt fills the disks of some nodes at their nth write, while an isolated leader has
 // uncommitted entries that it must discard. It reports whether any write was rejected.
-func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
+func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 	c, l := runningCluster(t, 3, 3, true)
-	var all []*faultyDisk
+	var faultyDisks []*faultyDisk
 	for _, n := range append([]*memNode{l}, c.others(l)...)[:disks] {
 		d := new(faultyDisk)
-		d.writesLeft.Store(int64(at))
+		d.writesLeft.Store(int64(nthWrite))
 		useFaultyDisk(t, n, d)
-		all = append(all, d)
+		faultyDisks = append(faultyDisks, d)
 	}
 	var confirmed []string
 	proposeUntilConfirmed := func(text string) {
@@ -208,26 +208,26 @@ func runWithFullDiskAt(t *testing.T, disks, at int) (hit bool) {
 		})
 	}
 	proposeUntilConfirmed("before")
-	old := c.leader()
-	c.net.isolate(old.id, true)
+	oldLeader := c.leader()
+	c.net.isolate(oldLeader.id, true)
 	for i := range 3 {
-		old.group.Propose(fmt.Appendf(nil, "never%d", i), func(any, error) {})
+		oldLeader.group.Propose(fmt.Appendf(nil, "never%d", i), func(any, error) {})
 	}
 	for i := range 3 {
 		proposeUntilConfirmed(fmt.Sprint("meanwhile", i))
 	}
-	c.net.isolate(old.id, false)
+	c.net.isolate(oldLeader.id, false)
 	proposeUntilConfirmed("after")
 	clustertest.Pause(time.Minute)
 	proposeUntilConfirmed("at last")
 	c.waitConverged(c.leader())
-	got, _ := old.machine.Read()
+	got, _ := oldLeader.machine.Read()
 	for _, text := range confirmed {
 		if !slices.Contains(got, text) {
-			t.Errorf("full at write %d of %d disks: %s is lost", at, disks, text)
+			t.Errorf("full at write %d of %d disks: %s is lost", nthWrite, disks, text)
 		}
 	}
-	return slices.ContainsFunc(all, func(d *faultyDisk) bool { return d.rejected.Load() > 0 })
+	return slices.ContainsFunc(faultyDisks, func(d *faultyDisk) bool { return d.rejectedWrites.Load() > 0 })
 }
 
 // A gap in the log counts as damage, because entries that this replica may have acknowledged are missing. It
@@ -237,18 +237,18 @@ func TestLogGapIsDamage(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)
 		c.waitConverged(l)
-		bad := c.others(l)[0]
-		last := bad.group.LastIndex()
-		c.close(bad)
-		s, err := openStores(Environment{Node: bad.id, Folder: Folder(bad.dir), Fatal: func(err error) { t.Error(err) }}, testGroup, true, quietLog())
+		damaged := c.others(l)[0]
+		last := damaged.group.LastIndex()
+		c.close(damaged)
+		s, err := openStores(Environment{Node: damaged.id, Folder: Folder(damaged.dir), Fatal: func(err error) { t.Error(err) }}, testGroup, true, quietLog())
 		clustertest.Must(t, err)
 		clustertest.Must(t, s.log.StoreLog(&raft.Log{Index: last + 40, Term: 9, Data: []byte("x")}))
 		clustertest.Must(t, s.close())
-		if err := c.open(bad); !errors.Is(err, ErrDamaged) {
+		if err := c.open(damaged); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("open = %v, want ErrDamaged", err)
 		}
-		c.rebuild(bad)
-		c.waitRebuilt(bad)
+		c.rebuild(damaged)
+		c.waitRebuilt(damaged)
 		c.waitConverged(l)
 	})
 }

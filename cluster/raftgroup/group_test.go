@@ -77,18 +77,18 @@ func TestFollowerRejectsProposalImmediately(t *testing.T) {
 
 func TestLeadAndFollowOrdering(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, old := runningCluster(t, 3, 3, false)
-		c.mustProposeMany(old, "e", 50)
-		c.net.isolate(old.id, true)
-		next := c.leader(c.others(old)...)
+		c, oldLeader := runningCluster(t, 3, 3, false)
+		c.mustProposeMany(oldLeader, "e", 50)
+		c.net.isolate(oldLeader.id, true)
+		next := c.leader(c.others(oldLeader)...)
 		if _, roles := next.machine.Read(); !strings.HasSuffix(roles[len(roles)-1], ", 50 applied") {
 			t.Errorf("new leader's roles = %q", roles)
 		}
 		c.eventually("the old leader follows", func() bool {
-			_, leading := old.group.Leading()
+			_, leading := oldLeader.group.Leading()
 			return !leading
 		})
-		c.net.isolate(old.id, false)
+		c.net.isolate(oldLeader.id, false)
 		for range 3 { // rotate the leadership
 			l := c.leader()
 			if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), c.others(l)[0].id); err != nil {
@@ -124,8 +124,8 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 			}
 			clustertest.Pause(time.Duration(i) * 7 * time.Millisecond)
 		}
-		if wrote := l.group.LastIndex() - before; wrote != 20 {
-			t.Errorf("20 proposals wrote %d log entries, want 20", wrote)
+		if newEntries := l.group.LastIndex() - before; newEntries != 20 {
+			t.Errorf("20 proposals wrote %d log entries, want 20", newEntries)
 		}
 	})
 }
@@ -193,8 +193,8 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
-		late := c.others(l)[0]
-		c.close(late)
+		lagging := c.others(l)[0]
+		c.close(lagging)
 		for i := range 6 { // far beyond TrailingLogs
 			c.mustProposeMany(l, fmt.Sprintf("%d-", i), 100)
 			if err := l.group.Snapshot(t.Context()); err != nil {
@@ -204,11 +204,11 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 		if first := l.group.Stats().FirstIndex; first < 100 {
 			t.Fatalf("the log begins at %d: nothing was compacted", first)
 		}
-		if err := c.open(late); err != nil {
+		if err := c.open(lagging); err != nil {
 			t.Fatal(err)
 		}
 		c.waitConverged(l)
-		if err := late.group.Snapshot(t.Context()); err != nil {
+		if err := lagging.group.Snapshot(t.Context()); err != nil {
 			t.Errorf("snapshot after an installed one: %v", err)
 		}
 	})
@@ -261,19 +261,19 @@ func TestMembershipChanges(t *testing.T) {
 func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := runningCluster(t, 3, 3, false)
-		to := c.others(l)[0]
-		c.close(to)
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), to.id); err == nil {
+		target := c.others(l)[0]
+		c.close(target)
+		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), target.id); err == nil {
 			t.Fatal("a dead node took leadership")
 		}
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), to.id); !errors.Is(err, ErrTransferTried) {
+		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), target.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second try: %v", err)
 		}
 	})
 }
 
-// hangingFollower returns a cluster whose leader has offered leadership to a follower that hangs.
-func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memNode) {
+// newHungFollowerCluster returns a cluster whose leader has offered leadership to a follower that hangs.
+func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hung *memNode) {
 	c, leader = runningCluster(t, nodes, nodes, false)
 	hung = c.others(leader)[0]
 	c.net.hung.Store(hung.id)
@@ -289,7 +289,7 @@ func hangingFollower(t *testing.T, nodes int) (c *memCluster, leader, hung *memN
 
 func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, hung := hangingFollower(t, 3)
+		c, l, hung := newHungFollowerCluster(t, 3)
 		clustertest.Pause(transferRetryMin)
 		if err := l.group.StepDownTo(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second offer: %v", err)
@@ -301,7 +301,7 @@ func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 // A second offer would block, and leak its goroutine if replication ended first.
 func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l, _ := hangingFollower(t, 2)
+		c, l, _ := newHungFollowerCluster(t, 2)
 		start := time.Now()
 		c.close(l)
 		if took := time.Since(start); took >= transferOnCloseMax/4 {

@@ -37,9 +37,9 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 // newLostCommitCluster returns a group whose leader lacks a committed entry, "confirmed", because one replica
 // was restored from an old copy. The witness is the only replica that has the entry. It is passed to the
 // before callback, and then closed.
-func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
+func newLostCommitCluster(t *testing.T, useWAL bool, beforeClose func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
-	c.wal = wal
+	c.wal = useWAL
 	c.start()
 	t.Cleanup(c.stop)
 	witness = c.leader()
@@ -47,22 +47,22 @@ func newLostCommitCluster(t *testing.T, wal bool, before func(witness *memNode))
 	c.waitConverged(witness)
 	absent, restored := c.others(witness)[0], c.others(witness)[1]
 	c.close(restored)
-	old := filepath.Join(t.TempDir(), "old")
-	clustertest.Must(t, os.CopyFS(old, os.DirFS(restored.dir)))
+	backupDir := filepath.Join(t.TempDir(), "old")
+	clustertest.Must(t, os.CopyFS(backupDir, os.DirFS(restored.dir)))
 	clustertest.Must(t, c.open(restored))
 	c.close(absent)
 	c.mustPropose(witness, "confirmed")
-	before(witness)
+	beforeClose(witness)
 	c.close(restored)
 	c.close(witness)
-	restored.dir = old
+	restored.dir = backupDir
 	clustertest.Must(t, errors.Join(c.open(absent), c.open(restored)))
 	leader = c.leader(absent, restored)
 	c.mustPropose(leader, "later")
 	return c, witness, leader
 }
 
-func wantSaved(t *testing.T, witness *memNode) {
+func checkCopySaved(t *testing.T, witness *memNode) {
 	t.Helper()
 	if got := witness.savedEntries(t); !slices.Equal(got, []string{"shared", "confirmed"}) || witness.copies.Load() != 1 {
 		t.Errorf("%d copies were saved, the last with %q", witness.copies.Load(), got)
@@ -77,7 +77,7 @@ func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 			c.waitConverged(leader)
 			c.mustProposeMany(leader, "e", 5)
 			c.waitConverged(leader)
-			wantSaved(t, witness)
+			checkCopySaved(t, witness)
 		})
 	}
 }
@@ -92,7 +92,7 @@ func TestCommittedMarkSurvivesCrash(t *testing.T) {
 		clustertest.Must(t, os.WriteFile(filepath.Join(Folder(witness.dir).Dir(testGroup), committedFile), mark, 0o600))
 		clustertest.Must(t, c.open(witness))
 		c.waitConverged(leader)
-		wantSaved(t, witness)
+		checkCopySaved(t, witness)
 	})
 }
 
@@ -104,7 +104,7 @@ func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
 		clustertest.Pause(30 * time.Second)
 		witness.diskFull.Store(false)
 		c.waitConverged(leader)
-		wantSaved(t, witness)
+		checkCopySaved(t, witness)
 	})
 }
 
@@ -113,7 +113,7 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
 		c.eventually("the witness is marked as damaged", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
-		wantSaved(t, witness)
+		checkCopySaved(t, witness)
 	})
 }
 
@@ -157,7 +157,7 @@ func (n *memNode) checkRequest(cmd any, prevStamp time.Time) error {
 
 func TestCheckHistoryDetectsConflicts(t *testing.T) {
 	type request func(last raft.Log) any
-	resend := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
+	appendRequest := func(change func(l *raft.Log, a *raft.AppendEntriesRequest)) request {
 		return func(l raft.Log) any {
 			a := &raft.AppendEntriesRequest{Term: l.Term, PrevLogEntry: l.Index - 1, PrevLogTerm: l.Term, Entries: []*raft.Log{&l}}
 			change(&l, a)
@@ -169,25 +169,25 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 		a.PrevLogEntry, a.Entries = l.Index, nil
 		prevStamp = l.AppendedAt.Add(stampOffset)
 	}
-	snapshot := func(indexOffset uint64, termOffset int) request {
+	snapshotRequest := func(indexOffset uint64, termOffset int) request {
 		return func(l raft.Log) any {
 			return &raft.InstallSnapshotRequest{Term: l.Term + 1, LastLogIndex: l.Index + indexOffset, LastLogTerm: uint64(int(l.Term) + termOffset)}
 		}
 	}
 	for name, q := range map[string]struct {
 		request
-		conflict bool
+		wantConflict bool
 	}{
-		"the same entry":                       {resend(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
-		"an entry of an earlier leader":        {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
-		"an entry of a later leader":           {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
-		"a second leader in the term":          {resend(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
-		"the same previous entry":              {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 0) }), false},
-		"a different previous entry":           {resend(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 1) }), true},
-		"a snapshot of the same entry":         {snapshot(0, 0), false},
-		"a later snapshot":                     {snapshot(9, 1), false},
-		"a snapshot of another entry":          {snapshot(0, 1), true},
-		"a longer snapshot of an earlier term": {snapshot(9, -1), true},
+		"the same entry":                       {appendRequest(func(*raft.Log, *raft.AppendEntriesRequest) {}), false},
+		"an entry of an earlier leader":        {appendRequest(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term--; a.Term-- }), false},
+		"an entry of a later leader":           {appendRequest(func(l *raft.Log, a *raft.AppendEntriesRequest) { l.Term++; a.Term++ }), true},
+		"a second leader in the term":          {appendRequest(func(l *raft.Log, _ *raft.AppendEntriesRequest) { l.AppendedAt = l.AppendedAt.Add(1) }), true},
+		"the same previous entry":              {appendRequest(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 0) }), false},
+		"a different previous entry":           {appendRequest(func(l *raft.Log, a *raft.AppendEntriesRequest) { usePrevEntry(a, l, 1) }), true},
+		"a snapshot of the same entry":         {snapshotRequest(0, 0), false},
+		"a later snapshot":                     {snapshotRequest(9, 1), false},
+		"a snapshot of another entry":          {snapshotRequest(0, 1), true},
+		"a longer snapshot of an earlier term": {snapshotRequest(9, -1), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, wal := range []bool{true, false} {
@@ -209,7 +209,7 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 					prevStamp = time.Time{}
 					cmd := q.request(last)
 					err := n.checkRequest(cmd, prevStamp)
-					if errors.Is(err, ErrDamaged) != q.conflict || (n.copies.Load() == 1) != q.conflict {
+					if errors.Is(err, ErrDamaged) != q.wantConflict || (n.copies.Load() == 1) != q.wantConflict {
 						t.Errorf("wal %v: %d copies, err = %v", wal, n.copies.Load(), err)
 					}
 				})
@@ -220,19 +220,19 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 
 func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, old := newConvergedCluster(t)
+		c, oldLeader := newConvergedCluster(t)
 		defer c.stop()
-		c.net.isolate(old.id, true)
-		if _, err := propose(old.group, "never committed"); err == nil {
+		c.net.isolate(oldLeader.id, true)
+		if _, err := propose(oldLeader.group, "never committed"); err == nil {
 			t.Fatal("committed without a majority")
 		}
-		c.close(old)
+		c.close(oldLeader)
 		next := c.leader()
 		c.mustProposeMany(next, "f", 3)
-		c.net.isolate(old.id, false)
-		clustertest.Must(t, c.open(old))
+		c.net.isolate(oldLeader.id, false)
+		clustertest.Must(t, c.open(oldLeader))
 		c.waitConverged(next)
-		if n := old.copies.Load(); n != 0 {
+		if n := oldLeader.copies.Load(); n != 0 {
 			t.Errorf("%d copies were saved", n)
 		}
 	})
