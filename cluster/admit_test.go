@@ -102,7 +102,7 @@ func (l lan) restart(n *node, change func(*Config)) *node {
 	return next
 }
 
-// expectRefused starts a node, waits until it logs the refusal why, and checks that it knows no other node.
+// expectRefused starts a node, waits until it logs the given refusal, and checks that it knows no other node.
 func (l lan) expectRefused(cfg Config, refusal string) *node {
 	l.t.Helper()
 	n, log := l.start(cfg)

@@ -14,8 +14,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// corruptingProxy forwards connections to a node, and flips a bit in the test's message. flips is the number
-// of messages that remain to be corrupted.
+// corruptingProxy forwards connections to a node, and flips a bit in the test's message. flipsLeft is the
+// number of messages that remain to be corrupted.
 type corruptingProxy struct {
 	targetAddr atomic.Pointer[string]
 	flipsLeft  atomic.Int32

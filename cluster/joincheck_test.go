@@ -32,7 +32,7 @@ func unusedAddr(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// joinError waits for Formed to fail, and returns the error's text.
+// joinError waits for WaitFormed to fail, and returns the error's text.
 func (n *node) joinError(t *testing.T) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)

@@ -15,7 +15,7 @@ import (
 
 const (
 	replayEntries    = 400
-	replayEntryBytes = 1000 // bytes of each entry
+	replayEntryBytes = 1000
 	replayBytesMax   = 20 * replayEntryBytes
 )
 

@@ -20,7 +20,7 @@ import (
 type faultyDisk struct {
 	writesLeft     atomic.Int64
 	full           atomic.Bool
-	rejectedWrites atomic.Int64 // writes
+	rejectedWrites atomic.Int64
 }
 
 func (d *faultyDisk) write() error {

@@ -35,8 +35,8 @@ func (n *memNode) savedEntries(t *testing.T) []string {
 }
 
 // newLostCommitCluster returns a group whose leader lacks a committed entry, "confirmed", because one replica
-// was restored from an old copy. The witness is the only replica that has the entry. It is passed to the
-// before callback, and then closed.
+// was restored from an old copy. The witness is the only replica that has the entry. It is passed to
+// beforeClose, and then closed.
 func newLostCommitCluster(t *testing.T, useWAL bool, beforeClose func(witness *memNode)) (c *memCluster, witness, leader *memNode) {
 	c = newMemCluster(t, 3, 3, false)
 	c.wal = useWAL
