@@ -15,8 +15,8 @@ import (
 // gatedDisk is the real file system, with syncs that can be blocked and writes that can be made to fail.
 type gatedDisk struct {
 	vfs.OS
-	held atomic.Pointer[chan struct{}] // if set, syncs block until it is closed
-	full atomic.Bool
+	syncGate atomic.Pointer[chan struct{}] // if set, syncs block until it is closed
+	full     atomic.Bool
 }
 
 type gatedFile struct {
@@ -37,32 +37,32 @@ func (f gatedFile) WriteAt(b []byte, off int64) (int, error) {
 }
 
 func (f gatedFile) SyncData() error {
-	if held := f.disk.held.Load(); held != nil {
-		<-*held
+	if gate := f.disk.syncGate.Load(); gate != nil {
+		<-*gate
 	}
 	return f.File.SyncData()
 }
 
 func (d *gatedDisk) blockSyncs() (release func()) {
-	held := make(chan struct{})
-	d.held.Store(&held)
+	gate := make(chan struct{})
+	d.syncGate.Store(&gate)
 	return func() {
-		d.held.Store(nil)
-		close(held)
+		d.syncGate.Store(nil)
+		close(gate)
 	}
 }
 
-// gatedGroup starts a group of three nodes that use gatedDisks.
-func gatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
+// startGatedGroup starts a group of three nodes that use gatedDisks.
+func startGatedGroup(t *testing.T) (leader *node, nodes []*node, groups map[*node]*raftgroup.Group, journals map[*node]*journal) {
 	t.Helper()
 	nodes = startThreeNodes(t, func(c *Config) { c.Files = new(gatedDisk) })
 	waitConnected(t, nodes)
-	all, machines := openGroups(t, nodes, 1)
+	groupLists, machines := openGroups(t, nodes, 1)
 	groups, journals = map[*node]*raftgroup.Group{}, map[*node]*journal{}
 	for _, n := range nodes {
-		groups[n], journals[n] = all[n][0], machines[n][0]
+		groups[n], journals[n] = groupLists[n][0], machines[n][0]
 	}
-	leader = waitForLeader(t, nodes, all, 0)
+	leader = waitForLeader(t, nodes, groupLists, 0)
 	commitEntries(t, groups[leader], 3)
 	clustertest.Eventually(t, "the followers have all of the leader's entries", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return groups[n].LastIndex() < groups[leader].LastIndex() })
@@ -74,7 +74,7 @@ func (n *node) disk() *gatedDisk { return n.cfg.Files.(*gatedDisk) }
 
 func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := gatedGroup(t)
+	leader, nodes, groups, _ := startGatedGroup(t)
 	g := groups[leader]
 	release := sync.OnceFunc(leader.disk().blockSyncs())
 	defer release() // otherwise a failure would block the shutdown
@@ -95,7 +95,7 @@ func TestFollowerWritesDuringLeaderSync(t *testing.T) {
 // failed.
 func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 	t.Parallel() // mostly waits
-	leader, nodes, groups, journals := gatedGroup(t)
+	leader, nodes, groups, journals := startGatedGroup(t)
 	leader.disk().full.Store(true)
 	if _, err := proposeTo(groups[leader], "refused"); err == nil {
 		t.Error("an entry was committed although the leader failed to write it")
@@ -118,7 +118,7 @@ func TestReplicasAgreeAfterLeaderWriteFailure(t *testing.T) {
 
 func TestEntryResentAfterConnectionLoss(t *testing.T) {
 	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := gatedGroup(t)
+	leader, nodes, groups, _ := startGatedGroup(t)
 	var releases []func()
 	for _, n := range nodes {
 		releases = append(releases, n.disk().blockSyncs())
@@ -137,7 +137,7 @@ func TestEntryResentAfterConnectionLoss(t *testing.T) {
 // One of the two followers is spare, so blocking each in turn covers both the spare and the needed follower.
 func TestCommitsContinueWhenEitherFollowerDiskHangs(t *testing.T) {
 	t.Parallel() // mostly waits
-	leader, nodes, groups, _ := gatedGroup(t)
+	leader, nodes, groups, _ := startGatedGroup(t)
 	for _, n := range slices.Concat(nodes, nodes) {
 		if n != leader {
 			release := n.disk().blockSyncs()

@@ -92,9 +92,9 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 						return o != n && !confirmed
 					})
 				})
-				left := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
-				if left <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // only this margin would remain if the prior leases had been released
-					t.Errorf("%s may vote in %s, want the full promise", n.id, left)
+				remaining := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
+				if remaining <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // only this margin would remain if the prior leases had been released
+					t.Errorf("%s may vote in %s, want the full promise", n.id, remaining)
 				}
 			}
 		})
@@ -120,9 +120,9 @@ func TestInvalidateAcksAppliesToAllGroups(t *testing.T) {
 func TestOlderBuildDoesNotConfirmInvalidation(t *testing.T) {
 	nodes := startThreeNodesWith(t, func(c *Config) { c.HeartbeatTimeout = time.Minute }, func(c *Cluster) { c.handlers.On(rpc.KindInvalidateAcks, nil) })
 	waitConnected(t, nodes)
-	n, older := nodes[0], nodes[1].id
-	n.priorLeases.requestInvalidation(t.Context(), older)
-	if _, confirmed := n.priorLeases.confirmedBy([]string{older}); confirmed {
+	n, olderID := nodes[0], nodes[1].id
+	n.priorLeases.requestInvalidation(t.Context(), olderID)
+	if _, confirmed := n.priorLeases.confirmedBy([]string{olderID}); confirmed {
 		t.Error("an unknown-call error counted as a confirmation")
 	}
 }

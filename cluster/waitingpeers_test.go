@@ -32,6 +32,6 @@ func TestLateReplicaCatchesUp(t *testing.T) {
 		defer nodes[2].waitingPeers.mu.Unlock()
 		return slices.Contains(nodes[2].waitingPeers.byGroup[1], leader.id)
 	})
-	late := open(nodes[2])
-	clustertest.Eventually(t, "the late replica has caught up", func() bool { return late.AppliedIndex() >= groups[leader][0].AppliedIndex() })
+	lateGroup := open(nodes[2])
+	clustertest.Eventually(t, "the late replica has caught up", func() bool { return lateGroup.AppliedIndex() >= groups[leader][0].AppliedIndex() })
 }

@@ -12,7 +12,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 	for name, sawNonvoter := range map[string]bool{"unknown": false, "known as a nonvoter": true} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, leader := runningCluster(t, 4, 3, false)
+				c, leader := startMemCluster(t, 4, 3, false)
 				rest := c.others(leader)
 				removed, lagging, added := rest[0], rest[1], rest[2]
 				if sawNonvoter {
@@ -107,7 +107,7 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 // Raft makes a non-voting leader step down only if that leader commits its own demotion.
 func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader := runningCluster(t, 4, 4, false)
+		c, leader := startMemCluster(t, 4, 4, false)
 		rest := c.others(leader)
 		demoted, lagging, upToDate := rest[0], rest[1], rest[2]
 		c.mustPropose(leader, "before")

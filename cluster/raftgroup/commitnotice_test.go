@@ -12,7 +12,7 @@ import (
 // A notice may be delayed until the follower's log has changed.
 func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, true)
+		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
 		c.waitConverged(l)
 		f := c.others(l)[0]

@@ -182,7 +182,7 @@ func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
 func (c *memCluster) crash(n *memNode) {
 	c.net.isolate(n.id, true)
 	c.net.mu.Lock()
-	c.net.dead[n.id] = true
+	c.net.exitedNodes[n.id] = true
 	c.net.mu.Unlock()
 	for _, o := range c.others(n) {
 		o.group.CheckLeader()

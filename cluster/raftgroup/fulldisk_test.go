@@ -184,7 +184,7 @@ func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 // runWithFullDiskAt fills the disks of some nodes at their nth write, while an isolated leader has
 // uncommitted entries that it must discard. It reports whether any write was rejected.
 func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
-	c, l := runningCluster(t, 3, 3, true)
+	c, l := startMemCluster(t, 3, 3, true)
 	var faultyDisks []*faultyDisk
 	for _, n := range append([]*memNode{l}, c.others(l)...)[:disks] {
 		d := new(faultyDisk)
@@ -196,7 +196,7 @@ func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 	proposeUntilConfirmed := func(text string) {
 		c.eventually(text, func() bool {
 			for _, n := range c.nodes {
-				if _, leads := n.group.Leading(); !leads || c.net.cut[n.id] {
+				if _, leads := n.group.Leading(); !leads || c.net.disconnected[n.id] {
 					continue
 				}
 				if _, err := propose(n.group, text); err == nil {
@@ -234,7 +234,7 @@ func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 // is not fatal, because the other replicas have those entries.
 func TestLogGapIsDamage(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, true)
+		c, l := startMemCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)
 		c.waitConverged(l)
 		damaged := c.others(l)[0]

@@ -23,7 +23,7 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := runningCluster(t, 1, 1, false)
+				c, l := startMemCluster(t, 1, 1, false)
 				r := l.group.raft.Load()
 				if err := r.Shutdown().Error(); err != nil {
 					t.Fatal(err)
@@ -42,7 +42,7 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 
 func TestOrphanedProposalsFailOnClose(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 1, 1, false)
+		c, l := startMemCluster(t, 1, 1, false)
 		r := l.group.raft.Load()
 		if err := r.Shutdown().Error(); err != nil {
 			t.Fatal(err)

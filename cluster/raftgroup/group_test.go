@@ -18,7 +18,7 @@ import (
 
 func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		if got, err := propose(l.group, "first"); err != nil || got != "did first" {
 			t.Fatalf("result %v, %v", got, err)
 		}
@@ -32,7 +32,7 @@ func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 
 func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		var mu sync.Mutex
 		var order []int
 		var failed int
@@ -64,7 +64,7 @@ func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 
 func TestFollowerRejectsProposalImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		start := time.Now()
 		if _, err := propose(c.others(l)[0].group, "x"); !errors.Is(err, raft.ErrNotLeader) {
 			t.Errorf("got %v", err)
@@ -77,7 +77,7 @@ func TestFollowerRejectsProposalImmediately(t *testing.T) {
 
 func TestLeadAndFollowOrdering(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, oldLeader := runningCluster(t, 3, 3, false)
+		c, oldLeader := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(oldLeader, "e", 50)
 		c.net.isolate(oldLeader.id, true)
 		next := c.leader(c.others(oldLeader)...)
@@ -105,7 +105,7 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 
 func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, true)
+		c, l := startMemCluster(t, 3, 3, true)
 		clustertest.Pause(5 * time.Second)
 		before := l.group.LastIndex()
 		for i := range 20 {
@@ -132,7 +132,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 
 func TestIdleMetadataGroupWritesNothing(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, true)
+		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
 		clustertest.Pause(time.Second)
 		before := l.group.LastIndex()
@@ -169,7 +169,7 @@ func TestAppliedIndexReachesCommitIndex(t *testing.T) {
 
 func TestRestartFromSnapshotAndLog(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(l, "a", 20)
 		c.waitConverged(l)
 		for _, n := range c.nodes {
@@ -192,7 +192,7 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		lagging := c.others(l)[0]
 		c.close(lagging)
 		for i := range 6 { // far beyond TrailingLogs
@@ -260,7 +260,7 @@ func TestMembershipChanges(t *testing.T) {
 
 func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		target := c.others(l)[0]
 		c.close(target)
 		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), target.id); err == nil {
@@ -274,9 +274,9 @@ func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
 
 // newHungFollowerCluster returns a cluster whose leader has offered leadership to a follower that hangs.
 func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hung *memNode) {
-	c, leader = runningCluster(t, nodes, nodes, false)
+	c, leader = startMemCluster(t, nodes, nodes, false)
 	hung = c.others(leader)[0]
-	c.net.hung.Store(hung.id)
+	c.net.hungID.Store(hung.id)
 	clustertest.Pause(2 * time.Second)
 	leader.group.raft.Load().Apply(nil, 0)
 	clustertest.Pause(100 * time.Millisecond)
@@ -312,7 +312,7 @@ func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
 
 func TestCloseTransfersLeadership(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "x")
 		start := time.Now()
 		c.close(l)
@@ -362,7 +362,7 @@ func corruptSnapshotState(t *testing.T, n *memNode) {
 
 func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, n := runningCluster(t, 1, 1, false)
+		c, n := startMemCluster(t, 1, 1, false)
 		for _, prefix := range []string{"a", "b", "c"} {
 			c.mustProposeMany(n, prefix, 10)
 			if err := n.group.Snapshot(t.Context()); err != nil {

@@ -8,25 +8,25 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// slowSnapshots is a journal whose snapshots are written only when finish is closed.
-type slowSnapshots struct {
+// slowSnapshotMachine is a journal whose snapshots are written only when finish is closed.
+type slowSnapshotMachine struct {
 	*journal
-	writing chan<- struct{}
-	finish  <-chan struct{}
+	writeStarted chan<- struct{}
+	finish       <-chan struct{}
 }
 
 type slowSnapshot struct {
 	Snapshot
-	machine slowSnapshots
+	machine slowSnapshotMachine
 }
 
-func (m slowSnapshots) Snapshot() (Snapshot, error) {
+func (m slowSnapshotMachine) Snapshot() (Snapshot, error) {
 	s, err := m.journal.Snapshot()
 	return slowSnapshot{s, m}, err
 }
 
 func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
-	s.machine.writing <- struct{}{}
+	s.machine.writeStarted <- struct{}{}
 	<-s.machine.finish
 	return s.Snapshot.WriteTo(w)
 }
@@ -34,9 +34,9 @@ func (s slowSnapshot) WriteTo(w io.Writer) (int64, error) {
 // A leader that has lost a follower's responses sends a snapshot that is older than the follower's log.
 func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		writing, finish := make(chan struct{}), make(chan struct{})
+		writeStarted, finish := make(chan struct{}), make(chan struct{})
 		c := newMemCluster(t, 4, 4, false)
-		c.wrapMachine = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
+		c.wrapMachine = func(n *memNode) Machine { return slowSnapshotMachine{n.machine, writeStarted, finish} }
 		c.start()
 		defer c.stop()
 		leader := c.leader()
@@ -45,19 +45,19 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 		c.mustPropose(leader, "acknowledged")
 		c.waitConverged(leader)
 
-		c.net.muted.Store(muted.id)
+		c.net.mutedID.Store(muted.id)
 		c.mustProposeMany(leader, "in the snapshot ", 2)
-		taken := make(chan error)
-		go func() { taken <- leader.group.Snapshot(t.Context()) }()
-		<-writing
+		snapshotErr := make(chan error)
+		go func() { snapshotErr <- leader.group.Snapshot(t.Context()) }()
+		<-writeStarted
 		clustertest.Must(t, leader.group.RemoveServer(t.Context(), removed.id, 0))
 		c.close(removed)
 		c.eventually("the muted follower to receive the removal", func() bool { return muted.group.LastIndex() == leader.group.LastIndex() })
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		close(finish)
-		clustertest.Must(t, <-taken)
+		clustertest.Must(t, <-snapshotErr)
 		clustertest.Pause(time.Minute) // lets the request that was built before the compaction fail
-		c.net.muted.Store("")
+		c.net.mutedID.Store("")
 		c.waitConverged(leader)
 
 		c.net.isolate(third.id, true)
@@ -72,27 +72,27 @@ func TestStaleSnapshotDoesNotUndoMembershipChange(t *testing.T) {
 // could not find the term of the entry that precedes its log.
 func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader := runningCluster(t, 3, 3, false)
-		late, third := c.others(leader)[0], c.others(leader)[1]
-		writing, finish := make(chan struct{}), make(chan struct{})
-		c.wrapMachine = func(n *memNode) Machine { return slowSnapshots{n.machine, writing, finish} }
-		c.close(late)
-		clustertest.Must(t, c.open(late))
+		c, leader := startMemCluster(t, 3, 3, false)
+		lagging, third := c.others(leader)[0], c.others(leader)[1]
+		writeStarted, finish := make(chan struct{}), make(chan struct{})
+		c.wrapMachine = func(n *memNode) Machine { return slowSnapshotMachine{n.machine, writeStarted, finish} }
+		c.close(lagging)
+		clustertest.Must(t, c.open(lagging))
 		c.mustPropose(leader, "in its own snapshot")
 		c.waitConverged(leader)
-		taken := make(chan error)
-		go func() { taken <- late.group.Snapshot(t.Context()) }()
-		<-writing
-		c.net.isolate(late.id, true)
+		snapshotErr := make(chan error)
+		go func() { snapshotErr <- lagging.group.Snapshot(t.Context()) }()
+		<-writeStarted
+		c.net.isolate(lagging.id, true)
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
 		clustertest.Pause(time.Minute) // lets the request that was built before the compaction fail
-		c.net.isolate(late.id, false)
+		c.net.isolate(lagging.id, false)
 		clustertest.Pause(time.Minute) // the leader sends its snapshot
 		close(finish)
-		clustertest.Must(t, <-taken)
+		clustertest.Must(t, <-snapshotErr)
 		c.waitConverged(leader)
-		if got, want := late.group.LastIndex(), leader.group.LastIndex(); got != want { // with a wrong index, this node as leader would resend its snapshot forever
+		if got, want := lagging.group.LastIndex(), leader.group.LastIndex(); got != want { // with a wrong index, this node as leader would resend its snapshot forever
 			t.Fatalf("LastIndex = %d, want %d", got, want)
 		}
 
@@ -100,6 +100,6 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		c.mustPropose(leader, "on two replicas") // makes the late follower the only electable replica
 		c.net.isolate(leader.id, true)
 		c.net.isolate(third.id, false)
-		c.mustPropose(c.leader(late), "after failover")
+		c.mustPropose(c.leader(lagging), "after failover")
 	})
 }

@@ -27,29 +27,29 @@ import (
 
 // memNet connects the replicas of a test through channels.
 type memNet struct {
-	mu    sync.Mutex
-	nodes map[string]*memTransport
-	cut   map[string]bool
-	open  map[string]*Group // for reports
+	mu           sync.Mutex
+	nodes        map[string]*memTransport
+	disconnected map[string]bool
+	openGroups   map[string]*Group // for reports
 	// startPromise is how long a newly opened node withholds its vote, and heartbeat is the groups' heartbeat
 	// timeout.
 	startPromise, heartbeat time.Duration
-	// dead holds the nodes that are known to have exited.
-	dead map[string]bool
+	// exitedNodes holds the nodes that are known to have exited.
+	exitedNodes map[string]bool
 	// scanned, if set, is called when Raft has finished its initial log scan.
 	onScanned func()
-	// uncommitted is added to the last index in reports.
-	uncommitted uint64
-	// muted is the id of a node whose responses to AppendEntries are lost.
-	muted atomic.Value
-	// hung is the id of a node that responds to heartbeats, but not to replication requests.
-	hung atomic.Value
+	// extraLastIndex is added to the last index in reports.
+	extraLastIndex uint64
+	// mutedID is the id of a node whose responses to AppendEntries are lost.
+	mutedID atomic.Value
+	// hungID is the id of a node that responds to heartbeats, but not to replication requests.
+	hungID atomic.Value
 }
 
-func (n *memNet) set(id string, g *Group) {
+func (n *memNet) setGroup(id string, g *Group) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.open[id] = g
+	n.openGroups[id] = g
 }
 
 // memTransport extends Raft's in-memory transport to implement Transport.
@@ -61,13 +61,13 @@ type memTransport struct {
 	rpcs   chan raft.RPC
 	closed chan struct{}
 	// onSendAhead, if set, is called with the entries passed to SendAhead.
-	onSendAhead func(entries []*raft.Log)
-	once        sync.Once
-	pacer       atomic.Pointer[transport.Pacer]
-	notifier    transport.CommitNotifier
-	promise     *transport.VotePromise
-	injected    chan raft.RPC
-	accepted    sync.Map // by follower: the term and the last index of its latest request, if that succeeded
+	onSendAhead  func(entries []*raft.Log)
+	once         sync.Once
+	pacer        atomic.Pointer[transport.Pacer]
+	notifier     transport.CommitNotifier
+	promise      *transport.VotePromise
+	injected     chan raft.RPC
+	lastAccepted sync.Map // by follower: the term and the last index of its latest request, if that succeeded
 }
 
 // serve filters incoming requests as the real transport does.
@@ -125,29 +125,29 @@ func (t *memTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q
 
 // AppendEntries reports successes to the notifier, as the real transport does.
 func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
-	replicates := len(a.Entries) > 0 || a.PrevLogEntry > 0
-	if replicates && t.net.hung.Load() == string(to) {
-		t.accepted.Delete(string(to))
+	isReplication := len(a.Entries) > 0 || a.PrevLogEntry > 0
+	if isReplication && t.net.hungID.Load() == string(to) {
+		t.lastAccepted.Delete(string(to))
 		<-t.closed
 	}
 	err := t.InmemTransport.AppendEntries(id, to, a, r)
-	if t.net.muted.Load() == string(to) {
+	if t.net.mutedID.Load() == string(to) {
 		err = clustertest.Err
 	}
 	if err == nil && r.Success && r.Term == a.Term {
 		t.notifier.Succeeded(string(to), a)
-		if replicates {
-			t.accepted.Store(string(to), [2]uint64{a.Term, a.PrevLogEntry + uint64(len(a.Entries))})
+		if isReplication {
+			t.lastAccepted.Store(string(to), [2]uint64{a.Term, a.PrevLogEntry + uint64(len(a.Entries))})
 		}
-	} else if replicates {
-		t.accepted.Delete(string(to))
+	} else if isReplication {
+		t.lastAccepted.Delete(string(to))
 	}
 	return err
 }
 
 // Progress implements Transport.
 func (t *memTransport) Progress(follower string, term uint64) (match uint64, accepts bool) {
-	stored, _ := t.accepted.Load(follower)
+	stored, _ := t.lastAccepted.Load(follower)
 	last, _ := stored.([2]uint64)
 	return last[1], last[0] == term
 }
@@ -167,10 +167,10 @@ func (t *memTransport) Lease(uint64, []string, string, time.Duration) bool { ret
 // forward passes a request to Raft as the real transport does.
 func (t *memTransport) forward(rpc raft.RPC) {
 	if a, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
-		changed := *a // copy: the sender may send it to others
-		rpc.Command = &changed
+		clone := *a // copy: the sender may send it to others
+		rpc.Command = &clone
 	}
-	ended := false
+	closed := false
 	r := t.pacer.Load().Forward(rpc, func(rpc raft.RPC) (r raft.RPCResponse) {
 		resp := make(chan raft.RPCResponse, 1)
 		rpc.RespChan = resp
@@ -181,11 +181,11 @@ func (t *memTransport) forward(rpc raft.RPC) {
 		select {
 		case r = <-resp:
 		case <-t.closed:
-			ended = true
+			closed = true
 		}
 		return r
 	})
-	if !ended {
+	if !closed {
 		t.promise.RecordResponse(rpc.Command, r)
 		rpc.RespChan <- r
 	}
@@ -270,14 +270,14 @@ func (n *memNet) join(id string, s *transport.Health) *memTransport {
 func (n *memNet) hasExited(id string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.dead[id]
+	return n.exitedNodes[id]
 }
 
 // isolate disconnects or reconnects a node.
 func (n *memNet) isolate(id string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[id] = cut
+	n.disconnected[id] = cut
 	n.connect()
 }
 
@@ -290,7 +290,7 @@ func (n *memNet) connect() {
 			if a == b {
 				continue
 			}
-			if n.cut[a] || n.cut[b] || n.cut[a+b] || n.cut[b+a] {
+			if n.disconnected[a] || n.disconnected[b] || n.disconnected[a+b] || n.disconnected[b+a] {
 				t.Disconnect(raft.ServerAddress(b))
 			} else {
 				t.Connect(raft.ServerAddress(b), u.InmemTransport)
@@ -354,7 +354,7 @@ const testGroup = 5
 
 // newMemCluster prepares n nodes, of which the first initial are the group's initial members.
 func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
-	c := &memCluster{t: t, wal: !meta, heartbeat: time.Second, net: &memNet{nodes: map[string]*memTransport{}, cut: map[string]bool{}, dead: map[string]bool{}, open: map[string]*Group{}}, opts: Options{Meta: meta}}
+	c := &memCluster{t: t, wal: !meta, heartbeat: time.Second, net: &memNet{nodes: map[string]*memTransport{}, disconnected: map[string]bool{}, exitedNodes: map[string]bool{}, openGroups: map[string]*Group{}}, opts: Options{Meta: meta}}
 	for i := range n {
 		id := string(rune('a' + i))
 		if i < initial {
@@ -365,8 +365,8 @@ func newMemCluster(t testing.TB, n, initial int, meta bool) *memCluster {
 	return c
 }
 
-// runningCluster starts a memCluster that runs until the end of the test, and returns it with its leader.
-func runningCluster(t *testing.T, n, initial int, meta bool) (c *memCluster, leader *memNode) {
+// startMemCluster starts a memCluster that runs until the end of the test, and returns it with its leader.
+func startMemCluster(t *testing.T, n, initial int, meta bool) (c *memCluster, leader *memNode) {
 	t.Helper()
 	c = newMemCluster(t, n, initial, meta)
 	c.start()
@@ -399,11 +399,11 @@ func (c *memCluster) open(n *memNode) error {
 		WAL:       n.wal,
 		Report:    c.report,
 		SaveCopy:  n.saveCopy,
-		Terms:     func(ctx context.Context, _ uint64) (uint64, error) { return c.terms(ctx, n.id) },
+		Terms:     func(ctx context.Context, _ uint64) (uint64, error) { return c.newestTerm(ctx, n.id) },
 		Transport: func(_ uint64, s *transport.Health, _ *snapshot.Store) Transport { return c.net.join(n.id, s) },
 	}, testGroup, m, o)
 	n.group = g
-	c.net.set(n.id, g)
+	c.net.setGroup(n.id, g)
 	if err != nil {
 		n.closeWAL(c.t)
 	}
@@ -413,18 +413,18 @@ func (c *memCluster) open(n *memNode) error {
 // report returns a reachable node's Report.
 func (c *memCluster) report(_ context.Context, id string, _ uint64) (Report, error) {
 	c.net.mu.Lock()
-	g, cut, more := c.net.open[id], c.net.cut[id], c.net.uncommitted
+	g, cut, extra := c.net.openGroups[id], c.net.disconnected[id], c.net.extraLastIndex
 	c.net.mu.Unlock()
 	if g == nil || cut {
 		return Report{}, clustertest.Err
 	}
 	r, err := g.Report()
-	r.lastIndex += more
+	r.lastIndex += extra
 	return r, err
 }
 
-// terms returns the newest term of all other nodes, like Cluster.newestTerm.
-func (c *memCluster) terms(ctx context.Context, self string) (term uint64, err error) {
+// newestTerm returns the newest term of all other nodes, like Cluster.newestTerm.
+func (c *memCluster) newestTerm(ctx context.Context, self string) (term uint64, err error) {
 	for _, n := range c.nodes {
 		if n.id == self {
 			continue
@@ -438,9 +438,9 @@ func (c *memCluster) terms(ctx context.Context, self string) (term uint64, err e
 	return term, nil
 }
 
-func (n *memNode) openWAL(t testing.TB, wanted bool, cache int64) {
+func (n *memNode) openWAL(t testing.TB, enabled bool, cache int64) {
 	t.Helper()
-	if !wanted {
+	if !enabled {
 		return
 	}
 	w, err := raftlog.OpenWAL(vfs.OS{}, filepath.Join(n.dir, "wal"), raftlog.Options{
@@ -485,7 +485,7 @@ func (c *memCluster) close(n *memNode) {
 	if n.group == nil {
 		return
 	}
-	c.net.set(n.id, nil)
+	c.net.setGroup(n.id, nil)
 	if err := n.group.Close(c.t.Context()); err != nil {
 		c.t.Errorf("close %s: %v", n.id, err)
 	}
@@ -511,13 +511,13 @@ func newConvergedCluster(t testing.TB) (c *memCluster, leader *memNode) {
 }
 
 // leader waits for a node whose Machine leads.
-func (c *memCluster) leader(among ...*memNode) (leader *memNode) {
+func (c *memCluster) leader(candidates ...*memNode) (leader *memNode) {
 	c.t.Helper()
-	if len(among) == 0 {
-		among = c.nodes
+	if len(candidates) == 0 {
+		candidates = c.nodes
 	}
 	c.eventually("a leader", func() bool {
-		for _, n := range among {
+		for _, n := range candidates {
 			if n.group == nil {
 				continue
 			}
@@ -532,9 +532,9 @@ func (c *memCluster) leader(among ...*memNode) (leader *memNode) {
 	return leader
 }
 
-func (c *memCluster) others(not *memNode) (others []*memNode) {
+func (c *memCluster) others(except *memNode) (others []*memNode) {
 	for _, n := range c.nodes {
-		if n != not {
+		if n != except {
 			others = append(others, n)
 		}
 	}

@@ -37,8 +37,8 @@ func TestStartupScanSkipsEntryData(t *testing.T) {
 		defer c.stop()
 		c.start()
 		for _, n := range c.nodes {
-			if read, all := n.group.stores.log.Stats().CacheMisses, n.group.LastIndex(); read > all/2 {
-				t.Errorf("%s has read %d of %d entries", n.id, read, all)
+			if readCount, total := n.group.stores.log.Stats().CacheMisses, n.group.LastIndex(); readCount > total/2 {
+				t.Errorf("%s has read %d of %d entries", n.id, readCount, total)
 			}
 		}
 	})

@@ -34,16 +34,16 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 			return rejected
 		}
 		for _, c := range []struct {
-			name     string
-			id       string
-			transfer bool
-			rejected bool
+			name         string
+			id           string
+			transfer     bool
+			wantRejected bool
 		}{
 			{"another candidate", "x", false, true},
 			{"target of a leadership transfer", "x", true, false},
 			{"the leader itself", leader, false, false},
 		} {
-			if got := isRejected(c.id, c.transfer); got != c.rejected {
+			if got := isRejected(c.id, c.transfer); got != c.wantRejected {
 				t.Errorf("%s: rejected = %v", c.name, got)
 			}
 		}
@@ -63,8 +63,8 @@ func TestNoPromiseToStaleLeader(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		clustertest.Pause(p.Duration())
 		p.RecordLeader(leader, term-1)
-		if left := p.Remaining("x"); left > 0 {
-			t.Errorf("Remaining = %s, want 0", left)
+		if remaining := p.Remaining("x"); remaining > 0 {
+			t.Errorf("Remaining = %s, want 0", remaining)
 		}
 	})
 }

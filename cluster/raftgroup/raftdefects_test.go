@@ -23,7 +23,7 @@ import (
 func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
 	var _ raft.BatchingFSM = (*fsm)(nil)
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, a := runningCluster(t, 2, 1, false)
+		c, a := startMemCluster(t, 2, 1, false)
 		c.mustPropose(a, "x")
 		if err := a.group.AddVoter(t.Context(), c.nodes[1].id, 0); err != nil {
 			t.Fatal(err)
@@ -103,7 +103,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 // entries.
 func TestRepairedTailIsNotWiped(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 2, 2, false)
+		c, l := startMemCluster(t, 2, 2, false)
 		c.mustProposeMany(l, "e", 10)
 		c.waitConverged(l)
 		b := c.others(l)[0]
@@ -142,7 +142,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 	for _, snapshots := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := runningCluster(t, 3, 3, false)
+				c, l := startMemCluster(t, 3, 3, false)
 				c.mustProposeMany(l, "a", 30)
 				if snapshots {
 					clustertest.Must(t, l.group.Snapshot(t.Context()))
@@ -234,16 +234,16 @@ func TestFlushCompletesOrphanedProposals(t *testing.T) {
 		if len(got) != 2 {
 			t.Errorf("errors = %q, want 2", got)
 		}
-		after := make(chan struct{})
-		c.push(proposal{future: failedApply{nil}, done: func(any, error) { close(after) }}) // later proposals still complete
-		<-after
+		laterDone := make(chan struct{})
+		c.push(proposal{future: failedApply{nil}, done: func(any, error) { close(laterDone) }}) // later proposals still complete
+		<-laterDone
 		close(unblock)
 		c.flush(context.Canceled, true)
 	})
 }
 
-type blockedFuture struct{ until chan struct{} }
+type blockedFuture struct{ unblock chan struct{} }
 
-func (s blockedFuture) Error() error  { <-s.until; return nil }
+func (s blockedFuture) Error() error  { <-s.unblock; return nil }
 func (s blockedFuture) Response() any { return nil }
 func (s blockedFuture) Index() uint64 { return 0 }

@@ -27,9 +27,9 @@ func corruptFile(t *testing.T, n *memNode, pattern, text string) {
 	for _, name := range names {
 		b, err := os.ReadFile(name)
 		clustertest.Must(t, err)
-		bad := bytes.ReplaceAll(b, []byte(text), append([]byte{text[0] ^ 1}, text[1:]...))
-		if !bytes.Equal(bad, b) {
-			clustertest.Must(t, os.WriteFile(name, bad, 0o600))
+		corrupt := bytes.ReplaceAll(b, []byte(text), append([]byte{text[0] ^ 1}, text[1:]...))
+		if !bytes.Equal(corrupt, b) {
+			clustertest.Must(t, os.WriteFile(name, corrupt, 0o600))
 			return
 		}
 	}
@@ -114,16 +114,16 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
-		wiped, behind := c.others(l)[0], c.others(l)[1]
-		c.close(behind)
+		wiped, lagging := c.others(l)[0], c.others(l)[1]
+		c.close(lagging)
 		c.mustPropose(l, "acknowledged") // committed by the leader and the replica that will be wiped
 		c.close(wiped)
 		c.close(l)
 		c.rebuild(wiped)
-		clustertest.Must(t, c.open(behind))
+		clustertest.Must(t, c.open(lagging))
 		for range 60 {
 			clustertest.Pause(time.Second)
-			for _, n := range []*memNode{wiped, behind} {
+			for _, n := range []*memNode{wiped, lagging} {
 				if _, leads := n.group.Leading(); leads || n.group.Rebuilding() != (n == wiped) {
 					t.Fatalf("%s leads: %v, is being rebuilt: %v", n.id, leads, n.group.Rebuilding())
 				}
@@ -151,7 +151,7 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 		defer c.stop()
 		wiped := c.others(l)[0]
 		c.close(wiped)
-		c.net.uncommitted = 5
+		c.net.extraLastIndex = 5
 		c.rebuild(wiped)
 		c.waitConverged(l)
 		clustertest.Pause(10 * time.Second)
@@ -171,12 +171,12 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 		defer c.stop()
 		wiped, next := c.others(l)[0], c.others(l)[1]
 		c.close(wiped)
-		c.net.uncommitted = 50
+		c.net.extraLastIndex = 50
 		c.rebuild(wiped)
 		c.waitConverged(l)
 		clustertest.Pause(5 * time.Second)
 		c.net.mu.Lock()
-		c.net.uncommitted = 0
+		c.net.extraLastIndex = 0
 		c.net.mu.Unlock()
 		if wiped.group.health.MayVote() {
 			t.Error("MayVote = true before the rebuild has ended")
@@ -193,10 +193,10 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		damaged := c.others(l)[0]
-		busy, err := damaged.wal.Group(99)
+		otherLog, err := damaged.wal.Group(99)
 		clustertest.Must(t, err)
 		for i := uint64(1); i <= 20; i++ {
-			clustertest.Must(t, busy.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
+			clustertest.Must(t, otherLog.StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, 100<<10)}))
 		}
 		// Corrupt the entry after those writes, which would have rewritten the page that contains it.
 		names, err := filepath.Glob(filepath.Join(damaged.dir, "wal/*.wal"))
@@ -207,7 +207,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 		clustertest.Must(t, err)
 		_, err = f.WriteAt([]byte("E"), int64(bytes.Index(b, []byte("e7"))))
 		clustertest.Must(t, errors.Join(err, f.Close()))
-		clustertest.Must(t, busy.DeleteRange(1, 20))
+		clustertest.Must(t, otherLog.DeleteRange(1, 20))
 		c.eventually("the replica is damaged", func() bool { return damaged.group.health.State.Load() == transport.LogLost })
 		if err := damaged.group.Damaged(); !errors.Is(err, raftlog.ErrDamaged) {
 			t.Errorf("Damaged() = %v, want raftlog.ErrDamaged", err)
@@ -219,7 +219,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 // timeouts are restored after the rebuild.
 func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, a := runningCluster(t, 3, 1, false)
+		c, a := startMemCluster(t, 3, 1, false)
 		for _, n := range c.others(a) {
 			clustertest.Must(t, a.group.AddVoter(t.Context(), n.id, 0))
 		}
@@ -280,7 +280,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 	} {
 		t.Run(k.name, func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, l := runningCluster(t, 3, 3, false)
+				c, l := startMemCluster(t, 3, 3, false)
 				c.mustProposeMany(l, "e", 30)
 				c.waitConverged(l)
 				term := l.group.Term()
@@ -291,8 +291,8 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 				clustertest.Must(t, c.open(damaged))
 				c.waitRebuilt(damaged)
 				c.waitConverged(l)
-				if left, err := filepath.Glob(filepath.Join(c.folder(damaged), "*"+damagedSuffix)); err != nil || len(left) > 0 {
-					t.Errorf("leftover files: %v, %v", left, err)
+				if leftovers, err := filepath.Glob(filepath.Join(c.folder(damaged), "*"+damagedSuffix)); err != nil || len(leftovers) > 0 {
+					t.Errorf("leftover files: %v, %v", leftovers, err)
 				}
 				if got := damaged.group.Term(); got < term || l.group.Term() != term {
 					t.Errorf("rebuilt in term %d; the leader's term was %d and is %d", got, term, l.group.Term())
@@ -306,7 +306,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 // them.
 func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "e")
 		c.waitConverged(l)
 		damaged, other := c.others(l)[0], c.others(l)[1]
@@ -333,10 +333,10 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 // recovering a lost vote.
 func TestReportFailsBetweenRuns(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		other := c.others(l)[0]
 		other.group.endRun(false)
-		if _, err := c.terms(t.Context(), c.others(l)[1].id); !errors.Is(err, ErrNotOpen) {
+		if _, err := c.newestTerm(t.Context(), c.others(l)[1].id); !errors.Is(err, ErrNotOpen) {
 			t.Errorf("got %v", err)
 		}
 		clustertest.Must(t, other.group.startRun(true))
@@ -346,7 +346,7 @@ func TestReportFailsBetweenRuns(t *testing.T) {
 // A replica with a damaged state and an intact log votes and acknowledges, but does not lead.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
+		c, l := startMemCluster(t, 3, 3, false)
 		damaged, other := c.others(l)[0], c.others(l)[1]
 		damaged.group.MarkDamaged(clustertest.Err)
 		if err := damaged.group.Damaged(); !errors.Is(err, ErrDamaged) || !errors.Is(err, clustertest.Err) {
@@ -388,9 +388,9 @@ func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // A leader whose snapshots are corrupt still has the state in its Machine.
 func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 3, 3, false)
-		late := c.others(l)[0]
-		c.close(late)
+		c, l := startMemCluster(t, 3, 3, false)
+		lagging := c.others(l)[0]
+		c.close(lagging)
 		for i := range 6 { // far beyond TrailingLogs
 			c.mustProposeMany(l, fmt.Sprintf("%d-", i), 100)
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
@@ -403,7 +403,7 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 			b[len(b)/2] ^= 1
 			clustertest.Must(t, os.WriteFile(name, b, 0o600))
 		}
-		clustertest.Must(t, c.open(late))
+		clustertest.Must(t, c.open(lagging))
 		c.waitConverged(l)
 	})
 }
@@ -415,15 +415,15 @@ func TestReportIncludesEntriesSentAhead(t *testing.T) {
 		c, l, _ := newSlowTimerCluster(t)
 		defer c.stop()
 		g := l.group
-		sent, reported := uint64(0), uint64(0)
+		sentIndex, reportedIndex := uint64(0), uint64(0)
 		g.raft.Load().transport.(*memTransport).onSendAhead = func(entries []*raft.Log) {
 			r, err := g.Report()
 			clustertest.Must(t, err)
-			sent, reported = entries[len(entries)-1].Index, r.lastIndex
+			sentIndex, reportedIndex = entries[len(entries)-1].Index, r.lastIndex
 		}
 		c.mustPropose(l, "x")
-		if sent == 0 || reported < sent {
-			t.Errorf("sent entry %d, but the reported last index is %d", sent, reported)
+		if sentIndex == 0 || reportedIndex < sentIndex {
+			t.Errorf("sent entry %d, but the reported last index is %d", sentIndex, reportedIndex)
 		}
 	})
 }

@@ -51,7 +51,7 @@ func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
 }
 
 // isSnapshotWorthwhile reports whether a snapshot frees enough space. heldBytes is the size of the files that only
-// snapshots hold, logBytes the log's growth since the last snapshot, recentGrowth its growth since the last
+// snapshots hold, logBytes the log's growth since the last snapshot, recentGrowthMiB its growth since the last
 // check, and bodyBytes the size of the stored messages. The snapshot writes only the messages that are not in
 // segments yet, which amount to at most logBytes.
 func isSnapshotWorthwhile(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {

@@ -17,16 +17,16 @@ import (
 type bodyMachine struct {
 	*journal
 	dir         string
-	bodies      atomic.Int64 // bytes of messages, all of which are in the segment
+	bodyBytes   atomic.Int64 // bytes of messages, all of which are in the segment
 	linkedCalls atomic.Int64
 }
 
-func (h *bodyMachine) LinkedBytes() int64 { h.linkedCalls.Add(1); return h.bodies.Load() }
-func (h *bodyMachine) BodyBytes() int64   { return h.bodies.Load() }
+func (h *bodyMachine) LinkedBytes() int64 { h.linkedCalls.Add(1); return h.bodyBytes.Load() }
+func (h *bodyMachine) BodyBytes() int64   { return h.bodyBytes.Load() }
 
 func (h *bodyMachine) Snapshot() (Snapshot, error) {
 	s, err := h.journal.Snapshot()
-	return bodySnapshot{s, h.dir, h.bodies.Load()}, err
+	return bodySnapshot{s, h.dir, h.bodyBytes.Load()}, err
 }
 
 type bodySnapshot struct {
@@ -50,37 +50,37 @@ func (s bodySnapshot) WriteTo(w io.Writer) (int64, error) {
 	return s.Snapshot.WriteTo(w)
 }
 
-// bodyCluster starts a cluster of bodyMachines that runs until the end of the test.
-func bodyCluster(t *testing.T, nodes int) (c *memCluster, all map[*memNode]*bodyMachine, leader *memNode) {
+// startBodyCluster starts a cluster of bodyMachines that runs until the end of the test.
+func startBodyCluster(t *testing.T, nodes int) (c *memCluster, machines map[*memNode]*bodyMachine, leader *memNode) {
 	t.Helper()
-	c, all = newMemCluster(t, nodes, nodes, false), map[*memNode]*bodyMachine{}
+	c, machines = newMemCluster(t, nodes, nodes, false), map[*memNode]*bodyMachine{}
 	c.wrapMachine = func(n *memNode) Machine {
-		all[n] = &bodyMachine{journal: n.machine, dir: t.TempDir()}
-		return all[n]
+		machines[n] = &bodyMachine{journal: n.machine, dir: t.TempDir()}
+		return machines[n]
 	}
 	c.start()
 	t.Cleanup(c.stop)
-	return c, all, c.leader()
+	return c, machines, c.leader()
 }
 
 func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, all, l := bodyCluster(t, 3)
+		c, machines, l := startBodyCluster(t, 3)
 		for i := range int64(2) { // the snapshots that are kept
 			c.mustPropose(l, "publish")
 			c.waitConverged(l)
-			for n, h := range all {
-				h.bodies.Store(40<<20 + i)
+			for n, h := range machines {
+				h.bodyBytes.Store(40<<20 + i)
 				clustertest.Must(t, n.group.Snapshot(t.Context()))
 			}
 		}
 		c.mustPropose(l, "drain")
 		c.waitConverged(l)
-		for _, h := range all {
-			h.bodies.Store(0)
+		for _, h := range machines {
+			h.bodyBytes.Store(0)
 		}
 		clustertest.Pause(time.Minute)
-		for n := range all {
+		for n := range machines {
 			linked, err := n.group.stores.snapshots.LinkedBytes()
 			if err != nil || linked > 0 {
 				t.Errorf("the snapshots of %s hold %d bytes, %v", n.id, linked, err)
@@ -92,10 +92,10 @@ func TestDrainedSpaceReclaimedOnAllReplicas(t *testing.T) {
 // The newest snapshot may already hold the drained state, so that no new one is needed.
 func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, all, l := bodyCluster(t, 1)
+		c, machines, l := startBodyCluster(t, 1)
 		for _, bodies := range []int64{40 << 20, 0} {
 			c.mustPropose(l, "x")
-			all[l].bodies.Store(bodies)
+			machines[l].bodyBytes.Store(bodies)
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 		}
 		clustertest.Pause(time.Minute)
@@ -111,31 +111,31 @@ func TestOldSnapshotDeletedWithoutNewSnapshot(t *testing.T) {
 
 func TestIdleGroupSkipsReclaimCheck(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, all, l := bodyCluster(t, 1)
+		c, machines, l := startBodyCluster(t, 1)
 		c.mustPropose(l, "x")
 		clustertest.Pause(time.Minute)
-		before := all[l].linkedCalls.Load()
+		before := machines[l].linkedCalls.Load()
 		if before == 0 {
 			t.Error("no reclaim check ran")
 		}
 		clustertest.Pause(10 * time.Minute)
-		if after := all[l].linkedCalls.Load(); after != before {
+		if after := machines[l].linkedCalls.Load(); after != before {
 			t.Errorf("%d reclaim checks ran while idle", after-before)
 		}
 		c.mustPropose(l, "y")
 		clustertest.Pause(time.Minute)
-		if after := all[l].linkedCalls.Load(); after == before {
+		if after := machines[l].linkedCalls.Load(); after == before {
 			t.Error("no reclaim check ran after new activity")
 		}
 	})
 }
 
-func TestWorthSnapshot(t *testing.T) {
+func TestIsSnapshotWorthwhile(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
-		name                            string
-		held, log, recentGrowth, bodies int64 // MiB
-		want                            bool
+		name                                      string
+		heldMiB, logMiB, recentGrowthMiB, bodyMiB int64 // MiB
+		want                                      bool
 	}{
 		{"an empty group", 0, 0, 0, 0, false},
 		{"snapshots hold too little", 16, 0, 0, 0, false},
@@ -150,7 +150,7 @@ func TestWorthSnapshot(t *testing.T) {
 		{"a lightly loaded group", 100, 100, 12, 0, true},
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
-		if got := isSnapshotWorthwhile(c.held*mib, c.log*mib, c.recentGrowth*mib, c.bodies*mib); got != c.want {
+		if got := isSnapshotWorthwhile(c.heldMiB*mib, c.logMiB*mib, c.recentGrowthMiB*mib, c.bodyMiB*mib); got != c.want {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

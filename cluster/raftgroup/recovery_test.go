@@ -14,15 +14,15 @@ import (
 )
 
 // withStoppedReplica inspects the replica of a stopped node, and calls do with the result.
-func withStoppedReplica(t *testing.T, n *memNode, do func(env Environment, was ReplicaState, log *slog.Logger)) {
+func withStoppedReplica(t *testing.T, n *memNode, fn func(env Environment, state ReplicaState, log *slog.Logger)) {
 	t.Helper()
 	n.openWAL(t, true, 0)
 	defer n.closeWAL(t)
 	log := slog.New(slog.DiscardHandler)
 	env := Environment{Node: n.id, Folder: Folder(n.dir), WAL: n.wal, Log: log, Fatal: func(err error) { t.Error(err) }}
-	was, err := env.Folder.Inspect(env, testGroup, false, log)
+	state, err := env.Folder.Inspect(env, testGroup, false, log)
 	clustertest.Must(t, err)
-	do(env, was, log)
+	fn(env, state, log)
 }
 
 const recoveredTerm = 1 << 20
@@ -31,25 +31,25 @@ const recoveredTerm = 1 << 20
 func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := newLaggingCluster(t)
-		openHooked(t, c, late, func(io.Reader) error { return nil })
+		c, leader, lagging := newLaggingCluster(t)
+		openHooked(t, c, lagging, func(io.Reader) error { return nil })
 		c.waitConverged(leader)
 		c.mustProposeMany(leader, "after-", 10)
 		c.waitConverged(leader)
-		want, _ := late.machine.Read()
+		want, _ := lagging.machine.Read()
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		withStoppedReplica(t, late, func(env Environment, was ReplicaState, log *slog.Logger) {
-			clustertest.Must(t, env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log))
+		withStoppedReplica(t, lagging, func(env Environment, state ReplicaState, log *slog.Logger) {
+			clustertest.Must(t, env.Folder.ForceSingleMember(env, state, false, recoveredTerm, 0, log))
 		})
 		c.wrapMachine = nil
-		clustertest.Must(t, c.open(late))
-		c.leader(late)
-		if got, _ := late.machine.Read(); !slices.Equal(got, want) {
+		clustertest.Must(t, c.open(lagging))
+		c.leader(lagging)
+		if got, _ := lagging.machine.Read(); !slices.Equal(got, want) {
 			t.Errorf("%d entries, want %d", len(got), len(want))
 		}
-		c.mustPropose(late, "more")
+		c.mustPropose(lagging, "more")
 	})
 }
 
@@ -57,25 +57,25 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c, leader := newConvergedCluster(t)
 		defer c.stop()
-		last := c.others(leader)[0]
+		survivor := c.others(leader)[0]
 		for _, n := range c.nodes {
 			c.close(n)
 		}
-		withStoppedReplica(t, last, func(env Environment, _ ReplicaState, log *slog.Logger) {
+		withStoppedReplica(t, survivor, func(env Environment, _ ReplicaState, log *slog.Logger) {
 			stores, err := openStores(env, testGroup, false, log)
 			clustertest.Must(t, err) // simulates a call that was interrupted after storing the term
 			clustertest.Must(t, errors.Join(stores.stable.SetUint64(keyCurrentTerm, recoveredTerm), stores.close()))
 		})
 		for i := range 2 {
-			withStoppedReplica(t, last, func(env Environment, was ReplicaState, log *slog.Logger) {
-				if err := env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log); err != nil {
+			withStoppedReplica(t, survivor, func(env Environment, state ReplicaState, log *slog.Logger) {
+				if err := env.Folder.ForceSingleMember(env, state, false, recoveredTerm, 0, log); err != nil {
 					t.Fatal(fmt.Errorf("call %d: %w", i+1, err))
 				}
 			})
 		}
-		clustertest.Must(t, c.open(last))
-		c.leader(last)
-		if got, _ := last.machine.Read(); len(got) != 10 {
+		clustertest.Must(t, c.open(survivor))
+		c.leader(survivor)
+		if got, _ := survivor.machine.Read(); len(got) != 10 {
 			t.Errorf("entries = %q, want 10", got)
 		}
 	})
@@ -86,18 +86,18 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := newLaggingCluster(t)
-		clustertest.Must(t, c.open(late))
+		c, leader, lagging := newLaggingCluster(t)
+		clustertest.Must(t, c.open(lagging))
 		c.waitConverged(leader)
-		c.net.isolate(late.id, true)
+		c.net.isolate(lagging.id, true)
 		c.mustProposeMany(leader, "more than the log keeps ", 2*trailingEntries)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
-		for _, n := range []*memNode{late, leader} { // one log ends before the snapshot, and one begins too late
+		for _, n := range []*memNode{lagging, leader} { // one log ends before the snapshot, and one begins too late
 			corruptSnapshotMeta(t, n)
 			c.close(n)
-			withStoppedReplica(t, n, func(_ Environment, was ReplicaState, _ *slog.Logger) {
-				if was.Unfit == "" {
-					t.Errorf("%s is fit, with entries up to %d", n.id, was.LastIndex)
+			withStoppedReplica(t, n, func(_ Environment, state ReplicaState, _ *slog.Logger) {
+				if state.Unfit == "" {
+					t.Errorf("%s is fit, with entries up to %d", n.id, state.LastIndex)
 				}
 			})
 		}
@@ -118,11 +118,11 @@ func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 					}
 					storeSnapshot(t, s, 20, 3)
 				})
-				withStoppedReplica(t, b, func(env Environment, was ReplicaState, log *slog.Logger) {
-					if was.LastIndex != 20 || was.LastTerm != 3 {
-						t.Errorf("the last entry is %d of term %d, want the snapshot's", was.LastIndex, was.LastTerm)
+				withStoppedReplica(t, b, func(env Environment, state ReplicaState, log *slog.Logger) {
+					if state.LastIndex != 20 || state.LastTerm != 3 {
+						t.Errorf("the last entry is %d of term %d, want the snapshot's", state.LastIndex, state.LastTerm)
 					}
-					clustertest.Must(t, env.Folder.ForceSingleMember(env, was, false, recoveredTerm, 0, log))
+					clustertest.Must(t, env.Folder.ForceSingleMember(env, state, false, recoveredTerm, 0, log))
 				})
 				clustertest.Must(t, c.open(b))
 				defer c.stop()

@@ -16,19 +16,19 @@ import (
 
 // newLaggingCluster returns a cluster with a stopped node that is behind the start of the leader's log, and
 // so gets a snapshot as soon as it is opened.
-func newLaggingCluster(t *testing.T) (c *memCluster, leader, late *memNode) {
+func newLaggingCluster(t *testing.T) (c *memCluster, leader, lagging *memNode) {
 	t.Helper()
-	c, leader = runningCluster(t, 3, 3, false)
-	late = c.others(leader)[0]
+	c, leader = startMemCluster(t, 3, 3, false)
+	lagging = c.others(leader)[0]
 	c.mustProposeMany(leader, "first-", laggingEntries)
 	c.waitConverged(leader)
-	clustertest.Must(t, late.group.Snapshot(t.Context()))
-	c.close(late)
+	clustertest.Must(t, lagging.group.Snapshot(t.Context()))
+	c.close(lagging)
 	for i := range 2 { // more than the log keeps
 		c.mustProposeMany(leader, fmt.Sprintf("%d-", i), 200)
 		clustertest.Must(t, leader.group.Snapshot(t.Context()))
 	}
-	return c, leader, late
+	return c, leader, lagging
 }
 
 // laggingEntries is the number of entries that the late node has.
@@ -60,50 +60,50 @@ func (p *hookedMachine) Restore(r io.Reader) error {
 }
 
 // openHooked opens the late node of a lagging cluster with a hookedMachine.
-func openHooked(t *testing.T, c *memCluster, late *memNode, hook func(io.Reader) error) (m *hookedMachine) {
+func openHooked(t *testing.T, c *memCluster, lagging *memNode, hook func(io.Reader) error) (m *hookedMachine) {
 	t.Helper()
 	c.wrapMachine = func(n *memNode) Machine {
 		m = &hookedMachine{journal: n.machine, hook: hook}
 		return m
 	}
-	clustertest.Must(t, c.open(late))
+	clustertest.Must(t, c.open(lagging))
 	return m
 }
 
 // checkUnchanged checks that a leader's snapshot has left a replica unchanged.
-func checkUnchanged(t *testing.T, late *memNode) {
+func checkUnchanged(t *testing.T, lagging *memNode) {
 	t.Helper()
-	if got, _ := late.machine.Read(); len(got) > laggingEntries {
+	if got, _ := lagging.machine.Read(); len(got) > laggingEntries {
 		t.Errorf("the machine has %d entries, want at most %d", len(got), laggingEntries)
 	}
-	newest, err := late.group.stores.snapshots.HighestIndex()
-	if err != nil || newest > late.group.LastIndex() {
-		t.Errorf("a snapshot up to %d stays, and the log ends at %d; %v", newest, late.group.LastIndex(), err)
+	newest, err := lagging.group.stores.snapshots.HighestIndex()
+	if err != nil || newest > lagging.group.LastIndex() {
+		t.Errorf("a snapshot up to %d stays, and the log ends at %d; %v", newest, lagging.group.LastIndex(), err)
 	}
-	if err := late.group.Damaged(); err != nil || len(late.fatal) > 0 {
-		t.Fatalf("damaged: %v, %d fatal errors", err, len(late.fatal))
+	if err := lagging.group.Damaged(); err != nil || len(lagging.fatal) > 0 {
+		t.Fatalf("damaged: %v, %d fatal errors", err, len(lagging.fatal))
 	}
 }
 
 func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
-	for _, why := range []error{syscall.ENOSPC, clustertest.Err} {
-		t.Run(why.Error(), func(t *testing.T) {
+	for _, restoreErr := range []error{syscall.ENOSPC, clustertest.Err} {
+		t.Run(restoreErr.Error(), func(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
-				c, leader, late := newLaggingCluster(t)
+				c, leader, lagging := newLaggingCluster(t)
 				for range 2 { // it is also unchanged after a restart
-					openHooked(t, c, late, func(io.Reader) error { return why })
-					c.eventually("several restores have failed", func() bool { return late.group.Stats().SnapshotErrors >= 3 })
-					checkUnchanged(t, late)
-					c.close(late)
+					openHooked(t, c, lagging, func(io.Reader) error { return restoreErr })
+					c.eventually("several restores have failed", func() bool { return lagging.group.Stats().SnapshotErrors >= 3 })
+					checkUnchanged(t, lagging)
+					c.close(lagging)
 				}
-				m := openHooked(t, c, late, func(io.Reader) error { return why })
+				m := openHooked(t, c, lagging, func(io.Reader) error { return restoreErr })
 				c.mustPropose(leader, "meanwhile")
-				c.eventually("a restore has failed", func() bool { return late.group.Stats().SnapshotErrors >= 1 })
+				c.eventually("a restore has failed", func() bool { return lagging.group.Stats().SnapshotErrors >= 1 })
 				m.setHook(nil) // restores succeed again
 				c.waitConverged(leader)
-				if restarts := late.group.Stats().Restarts; restarts > 0 || len(late.fatal) > 0 {
-					t.Errorf("%d restarts, and %d fatal errors", restarts, len(late.fatal))
+				if restarts := lagging.group.Stats().Restarts; restarts > 0 || len(lagging.fatal) > 0 {
+					t.Errorf("%d restarts, and %d fatal errors", restarts, len(lagging.fatal))
 				}
 			})
 		})
@@ -112,18 +112,18 @@ func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 
 func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := newLaggingCluster(t)
+		c, leader, lagging := newLaggingCluster(t)
 		var once sync.Once
-		openHooked(t, c, late, func(io.Reader) error {
-			once.Do(func() { corruptSnapshotState(t, late) })
+		openHooked(t, c, lagging, func(io.Reader) error {
+			once.Do(func() { corruptSnapshotState(t, lagging) })
 			return nil
 		})
 		c.waitConverged(leader)
-		if failed := late.group.Stats().SnapshotErrors; failed != 1 || len(late.fatal) > 0 {
-			t.Errorf("%d snapshots could not be restored, and %d fatal errors", failed, len(late.fatal))
+		if failed := lagging.group.Stats().SnapshotErrors; failed != 1 || len(lagging.fatal) > 0 {
+			t.Errorf("%d snapshots could not be restored, and %d fatal errors", failed, len(lagging.fatal))
 		}
-		if left, err := filepath.Glob(filepath.Join(late.dir, "*", "snapshots", "*.damaged")); err != nil || len(left) > 0 {
-			t.Errorf("left behind: %q, %v", left, err)
+		if leftovers, err := filepath.Glob(filepath.Join(lagging.dir, "*", "snapshots", "*.damaged")); err != nil || len(leftovers) > 0 {
+			t.Errorf("left behind: %q, %v", leftovers, err)
 		}
 	})
 }
@@ -136,29 +136,29 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 		clustertest.Bubble(t, func(t *testing.T) {
 			c, leader := newConvergedCluster(t)
 			t.Cleanup(c.stop)
-			late := c.others(leader)[0]
-			c.close(late)
+			lagging := c.others(leader)[0]
+			c.close(lagging)
 			c.applyGate = make(chan struct{})
-			clustertest.Must(t, c.open(late))
+			clustertest.Must(t, c.open(lagging))
 			c.mustPropose(leader, "blocked in Apply")
 			clustertest.Pause(time.Second)
-			c.net.isolate(late.id, true)
+			c.net.isolate(lagging.id, true)
 			for i := range 2 { // more than the log keeps
 				c.mustProposeMany(leader, fmt.Sprintf("%d-", i), 200)
 				clustertest.Must(t, leader.group.Snapshot(t.Context()))
 			}
-			c.net.isolate(late.id, false)
+			c.net.isolate(lagging.id, false)
 			c.eventually("the leader's snapshot has arrived", func() bool {
-				newest, err := late.group.stores.snapshots.HighestIndex()
+				newest, err := lagging.group.stores.snapshots.HighestIndex()
 				return err == nil && newest > 400
 			})
-			c.net.isolate(late.id, true)
-			late.group.leadership.requestRestart(restartReason{description: "a test"})
+			c.net.isolate(lagging.id, true)
+			lagging.group.leadership.requestRestart(restartReason{description: "a test"})
 			clustertest.Pause(time.Second)
 			close(c.applyGate)
 			next := c.others(leader)[1] // a new leader continues from the follower's reported index
 			clustertest.Must(t, leader.group.TransferTo(clustertest.Within(t, 10*time.Second), next.id))
-			c.net.isolate(late.id, false)
+			c.net.isolate(lagging.id, false)
 			c.eventually("a proposal succeeds", func() bool {
 				next = c.leader()
 				_, err := propose(next.group, "more")
@@ -180,7 +180,7 @@ func corruptSnapshotMeta(t *testing.T, n *memNode) {
 // Raft falls back to the previous snapshot, and panics if the log does not reach back to it.
 func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, l := runningCluster(t, 1, 1, false)
+		c, l := startMemCluster(t, 1, 1, false)
 		for range 2 {
 			c.mustProposeMany(l, "more than the log keeps ", 2*trailingEntries)
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
@@ -195,13 +195,13 @@ func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 // acknowledged.
 func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, leader, late := newLaggingCluster(t)
-		clustertest.Must(t, c.open(late))
+		c, leader, lagging := newLaggingCluster(t)
+		clustertest.Must(t, c.open(lagging))
 		c.waitConverged(leader)
-		corruptSnapshotMeta(t, late)
-		late.group.leadership.requestRestart(restartReason{description: "test"})
+		corruptSnapshotMeta(t, lagging)
+		lagging.group.leadership.requestRestart(restartReason{description: "test"})
 		clustertest.Pause(time.Millisecond)
 		c.mustPropose(leader, "after the snapshot")
-		c.eventually("the replica to be damaged", func() bool { return late.group.Damaged() != nil })
+		c.eventually("the replica to be damaged", func() bool { return lagging.group.Damaged() != nil })
 	})
 }

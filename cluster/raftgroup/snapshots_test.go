@@ -42,7 +42,7 @@ func (s failingSnapshot) WriteTo(w io.Writer) (int64, error) {
 // A failed snapshot is retried with a backoff, without waiting for more log growth. The log is not compacted
 // meanwhile.
 func TestFailedSnapshotIsRetried(t *testing.T) {
-	for name, fails := range map[string]func(*failingMachine) *atomic.Bool{
+	for name, failFlag := range map[string]func(*failingMachine) *atomic.Bool{
 		"capturing": func(b *failingMachine) *atomic.Bool { return &b.failCapture },
 		"writing":   func(b *failingMachine) *atomic.Bool { return &b.failWrite },
 	} {
@@ -57,7 +57,7 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 				c.start()
 				t.Cleanup(c.stop)
 				l := c.leader()
-				fails(m).Store(true)
+				failFlag(m).Store(true)
 				c.mustProposeMany(l, "e", 3*trailingEntries)
 				before := l.group.Stats()
 				l.group.fsm.logGrowth.add(SnapshotBytes, 0) // simulated, to save time
@@ -80,15 +80,15 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 					t.Errorf("the log begins at %d instead of %d, BytesSinceSnapshot = %d", s.FirstIndex, before.FirstIndex, s.BytesSinceSnapshot)
 				}
 
-				fails(m).Store(false)
+				failFlag(m).Store(false)
 				clustertest.Pause(snapshotRetryMax + time.Second)
 				s = l.group.Stats()
 				if s.Snapshots != 1 || s.FirstIndex == before.FirstIndex || s.BytesSinceSnapshot != 0 {
 					t.Errorf("%d snapshots, the log begins at %d, BytesSinceSnapshot = %d", s.Snapshots, s.FirstIndex, s.BytesSinceSnapshot)
 				}
 				clustertest.Pause(5 * time.Minute)
-				if again := l.group.Stats().Snapshots; again != 1 {
-					t.Errorf("%d snapshots were taken in the end", again)
+				if got := l.group.Stats().Snapshots; got != 1 {
+					t.Errorf("%d snapshots were taken in the end", got)
 				}
 			})
 		})

@@ -20,9 +20,9 @@ func (uniformLog) BytesBefore(uint64) int64 { return 0 }
 func TestTrailingCount(t *testing.T) {
 	const kib, mib, gib = 1 << 10, 1 << 20, 1 << 30
 	for _, c := range []struct {
-		name         string
-		entry, state int64
-		want         uint64
+		name                   string
+		entryBytes, stateBytes int64
+		want                   uint64
 	}{
 		{"small entries, empty state", 100, 0, 256},
 		{"small entries, small state", 1 * kib, 100 * kib, 256},
@@ -34,7 +34,7 @@ func TestTrailingCount(t *testing.T) {
 		{"a deep queue of huge messages", 64 * mib, 10 * gib, 16},
 		{"many small entries in a deep queue", 100, 10 * gib, 64 * kib},
 	} {
-		if got := trailingCount(uniformLog(c.entry), c.state); got != c.want {
+		if got := trailingCount(uniformLog(c.entryBytes), c.stateBytes); got != c.want {
 			t.Errorf("%s: %d entries, want %d", c.name, got, c.want)
 		}
 	}
@@ -42,21 +42,21 @@ func TestTrailingCount(t *testing.T) {
 
 func TestTrailingLogsScaleWithState(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, all, l := bodyCluster(t, 1)
+		c, machines, l := startBodyCluster(t, 1)
 		before := l.group.raft.Load().ReloadableConfig()
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 1000)
-		kept := func(state int64) uint64 {
-			all[l].bodies.Store(state)
+		entriesKept := func(stateBytes int64) uint64 {
+			machines[l].bodyBytes.Store(stateBytes)
 			c.mustPropose(l, "more")
 			clustertest.Must(t, l.group.Snapshot(t.Context()))
 			s := l.group.Stats()
 			return s.LastIndex - s.FirstIndex + 1
 		}
 		// Half of a 1 MiB state is the size of about 480 entries.
-		if n := kept(1 << 20); n < 400 || n > 600 {
+		if n := entriesKept(1 << 20); n < 400 || n > 600 {
 			t.Errorf("large state: %d entries kept", n)
 		}
-		if n := kept(0); n != trailingEntries {
+		if n := entriesKept(0); n != trailingEntries {
 			t.Errorf("empty state: %d entries kept", n)
 		}
 		after := l.group.raft.Load().ReloadableConfig()

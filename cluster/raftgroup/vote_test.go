@@ -33,19 +33,19 @@ func seedLog(t *testing.T, s *groupStores, ids []string, last, term uint64) {
 func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
-		a, late := c.nodes[0], c.nodes[2]
+		a, lagging := c.nodes[0], c.nodes[2]
 		ids := c.opts.Bootstrap
 		withStores(t, a, func(s *groupStores) {
 			seedLog(t, s, ids, 20, 4)
-			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte(late.id))) // in term 3
+			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte(lagging.id))) // in term 3
 			clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, 5))
 			clustertest.Must(t, s.stable.SetUint64(keyVoteTerm, 5))
 		})
-		withStores(t, late, func(s *groupStores) { seedLog(t, s, ids, 10, 4) })
+		withStores(t, lagging, func(s *groupStores) { seedLog(t, s, ids, 10, 4) })
 		clustertest.Must(t, c.open(a))
-		clustertest.Must(t, c.open(late))
+		clustertest.Must(t, c.open(lagging))
 		defer c.stop()
-		late.group.InjectTimeoutNow()
+		lagging.group.InjectTimeoutNow()
 		c.leader(a)
 		if got, _ := a.machine.Read(); len(got) != 19 {
 			t.Errorf("%d of 19 confirmed entries are there", len(got))
@@ -56,14 +56,14 @@ func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 // crashingStore simulates a crash after a given number of writes.
 type crashingStore struct {
 	raft.StableStore
-	writes int
+	writesLeft int
 }
 
-type killed struct{}
+type simulatedCrash struct{}
 
 func (s *crashingStore) write() {
-	if s.writes--; s.writes < 0 {
-		panic(killed{})
+	if s.writesLeft--; s.writesLeft < 0 {
+		panic(simulatedCrash{})
 	}
 }
 
@@ -84,8 +84,8 @@ func TestInterruptedVoteIsNotCast(t *testing.T) {
 			clustertest.Must(t, s.stable.Set(keyVoteCandidate, []byte("x")))
 			func() {
 				defer func() {
-					if died := recover() != nil; died != (writes < 3) {
-						t.Errorf("after %d writes crashed = %v", writes, died)
+					if crashed := recover() != nil; crashed != (writes < 3) {
+						t.Errorf("after %d writes crashed = %v", writes, crashed)
 					}
 				}()
 				w := &guardedStable{StableStore: &crashingStore{s.stable, writes}}
@@ -93,10 +93,10 @@ func TestInterruptedVoteIsNotCast(t *testing.T) {
 				clustertest.Must(t, w.SetUint64(keyVoteTerm, 5))
 				clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
 			}()
-			voted, err := s.stable.GetUint64(keyVoteTerm)
+			voteTerm, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
-			if candidate, err := s.stable.Get(keyVoteCandidate); err != nil || voted == 5 && string(candidate) != string(noCandidate) {
-				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voted, candidate, err)
+			if candidate, err := s.stable.Get(keyVoteCandidate); err != nil || voteTerm == 5 && string(candidate) != string(noCandidate) {
+				t.Errorf("after %d writes the vote of term %d is for %s, %v", writes, voteTerm, candidate, err)
 			}
 		}
 	})
@@ -107,16 +107,16 @@ func TestInterruptedVoteIsNotCast(t *testing.T) {
 func TestLaterVotesTakeOneWrite(t *testing.T) {
 	withStores(t, newMemCluster(t, 1, 1, false).nodes[0], func(s *groupStores) {
 		for i, want := range []int{2, 1, 1} {
-			const enough = 10
-			term, counted := uint64(5+i), &crashingStore{s.stable, enough}
-			w := &guardedStable{StableStore: counted}
+			const writeBudget = 10
+			term, store := uint64(5+i), &crashingStore{s.stable, writeBudget}
+			w := &guardedStable{StableStore: store}
 			clustertest.Must(t, w.SetUint64(keyVoteTerm, term))
 			clustertest.Must(t, w.Set(keyVoteCandidate, []byte("y")))
-			voted, err := s.stable.GetUint64(keyVoteTerm)
+			voteTerm, err := s.stable.GetUint64(keyVoteTerm)
 			clustertest.Must(t, err)
 			candidate, err := s.stable.Get(keyVoteCandidate)
-			if got := enough - counted.writes; got != want || voted != term || candidate == nil || err != nil {
-				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voted, candidate, err)
+			if got := writeBudget - store.writesLeft; got != want || voteTerm != term || candidate == nil || err != nil {
+				t.Errorf("term %d: %d writes, want %d; the vote is of term %d, for %q: %v", term, got, want, voteTerm, candidate, err)
 			}
 		}
 	})

@@ -24,7 +24,7 @@ func fillLog(c *memCluster, l *memNode, mib int) {
 
 func TestSmallStateRecyclesWALFiles(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, _, l := bodyCluster(t, 1)
+		c, _, l := startBodyCluster(t, 1)
 		fillLog(c, l, fillMiB)
 		if s := l.wal.Stats(); s.Recycled == 0 {
 			t.Errorf("%d files, %d recycled", s.Files, s.Recycled)
@@ -34,8 +34,8 @@ func TestSmallStateRecyclesWALFiles(t *testing.T) {
 
 func TestLargeStateSkipsRecyclingSnapshot(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		c, all, l := bodyCluster(t, 1)
-		all[l].bodies.Store(4 << 20)
+		c, machines, l := startBodyCluster(t, 1)
+		machines[l].bodyBytes.Store(4 << 20)
 		fillLog(c, l, fillMiB)
 		if n := l.group.Stats().Snapshots; n > 0 {
 			t.Errorf("%d snapshots", n)

@@ -21,14 +21,14 @@ import (
 // fakePeers simulates the target node b, and the possible relays c and d.
 type fakePeers struct {
 	*Dialer
-	t           *testing.T
-	acceptDelay time.Duration // until b accepts a connection
-	helloDelay  time.Duration // from then until b responds to the hello
-	broken      atomic.Bool   // dials to b hang
-	refuses     bool          // dials to b are refused
-	relayStatus map[string]byte
-	olderBuild  map[string]bool
-	redials     atomic.Int32
+	t            *testing.T
+	acceptDelay  time.Duration // until b accepts a connection
+	helloDelay   time.Duration // from then until b responds to the hello
+	dialsHang    atomic.Bool   // dials to b hang
+	dialsRefused bool          // dials to b are refused
+	relayStatus  map[string]byte
+	olderBuild   map[string]bool
+	redials      atomic.Int32
 
 	mu       sync.Mutex
 	requests map[string]int // relay requests by node
@@ -49,7 +49,7 @@ func newFakePeers(t *testing.T) *fakePeers {
 	return f
 }
 
-func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, reached func()) (net.Conn, error) {
+func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, onConnected func()) (net.Conn, error) {
 	if id != "b" {
 		f.mu.Lock()
 		f.requests[id]++
@@ -57,26 +57,26 @@ func (f *fakePeers) connect(ctx context.Context, id string, r port.Role, reached
 		if f.olderBuild[id] {
 			return nil, port.ErrBadRole
 		}
-		here, there := net.Pipe()
+		local, remote := net.Pipe()
 		go func() {
-			io.ReadFull(there, make([]byte, relayRequestBytes))
-			there.Write([]byte{f.relayStatus[id]})
+			io.ReadFull(remote, make([]byte, relayRequestBytes))
+			remote.Write([]byte{f.relayStatus[id]})
 		}()
-		return here, nil
+		return local, nil
 	}
-	if f.refuses {
+	if f.dialsRefused {
 		return nil, syscall.ECONNREFUSED
 	}
-	if f.broken.Load() || !await.For(ctx, f.acceptDelay) {
+	if f.dialsHang.Load() || !await.For(ctx, f.acceptDelay) {
 		<-ctx.Done()
 		return nil, ctx.Err()
 	}
-	reached()
+	onConnected()
 	if !await.For(ctx, f.helloDelay) {
 		return nil, ctx.Err()
 	}
-	here, _ := net.Pipe()
-	return here, nil
+	local, _ := net.Pipe()
+	return local, nil
 }
 
 func (f *fakePeers) mustDial(r port.Role) *dialedConn {
@@ -92,7 +92,7 @@ func TestDialPrefersDirectPath(t *testing.T) {
 	for _, c := range []struct {
 		name                    string
 		acceptDelay, helloDelay time.Duration
-		via                     string
+		wantVia                 string
 	}{
 		{"no delay", 0, 0, ""},
 		{"high latency", 150 * time.Millisecond, 150 * time.Millisecond, ""},
@@ -106,8 +106,8 @@ func TestDialPrefersDirectPath(t *testing.T) {
 				begin := time.Now()
 				conn := f.mustDial(port.RoleLane)
 				defer conn.Close()
-				if took := time.Since(begin); conn.via != c.via || took > time.Second {
-					t.Errorf("relay = %q after %s, want %q", conn.via, took, c.via)
+				if took := time.Since(begin); conn.via != c.wantVia || took > time.Second {
+					t.Errorf("relay = %q after %s, want %q", conn.via, took, c.wantVia)
 				}
 			})
 		})
@@ -122,8 +122,8 @@ func TestRelayBackoffWhenPeerDown(t *testing.T) {
 
 func checkRelayBackoff(t *testing.T, refuses bool) {
 	f := newFakePeers(t)
-	f.broken.Store(true)
-	f.relayStatus["c"], f.olderBuild["d"], f.refuses = relayUnreachable, true, refuses
+	f.dialsHang.Store(true)
+	f.relayStatus["c"], f.olderBuild["d"], f.dialsRefused = relayUnreachable, true, refuses
 	var work sync.WaitGroup
 	for _, r := range []port.Role{port.RoleControl, port.RoleData, port.RoleLane, port.RoleCall} {
 		work.Go(func() {
@@ -156,29 +156,29 @@ func TestRelayCandidatesMustBeDirectlyReachable(t *testing.T) {
 func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
-		var held []time.Duration
+		var holdTimes []time.Duration
 		for range 5 {
-			f.broken.Store(true)
+			f.dialsHang.Store(true)
 			conn := f.mustDial(port.RoleLane)
 			if conn.via != "c" {
 				t.Fatalf("relay = %q, want c", conn.via)
 			}
-			f.broken.Store(false)
-			begin, before := time.Now(), f.redials.Load()
-			for f.redials.Load() == before {
+			f.dialsHang.Store(false)
+			begin, redialsBefore := time.Now(), f.redials.Load()
+			for f.redials.Load() == redialsBefore {
 				clustertest.Pause(time.Second)
 			}
-			held = append(held, time.Since(begin))
+			holdTimes = append(holdTimes, time.Since(begin))
 			conn.Close()
 		}
-		for i := range held {
-			if want := holdMin << i; held[i] < want {
-				t.Errorf("direct path restored after %s, want at least %s in round %d", held[i], want, i+1)
+		for i := range holdTimes {
+			if want := holdMin << i; holdTimes[i] < want {
+				t.Errorf("direct path restored after %s, want at least %s in round %d", holdTimes[i], want, i+1)
 			}
 		}
-		f.broken.Store(false)
+		f.dialsHang.Store(false)
 		clustertest.Pause(10 * holdMax)
-		f.broken.Store(true)
+		f.dialsHang.Store(true)
 		f.mustDial(port.RoleLane).Close()
 		if hold := f.paths["b"].holdTime; hold != holdMin {
 			t.Errorf("hold time after a stable period = %s, want %s", hold, holdMin)
@@ -189,7 +189,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 func TestLaneLostClosesConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
-		f.broken.Store(true)
+		f.dialsHang.Store(true)
 		lane, call := f.mustDial(port.RoleLane), f.mustDial(port.RoleCall)
 		if via, n := f.RelayStats(); n != 2 || via["b"] != "c" {
 			t.Errorf("%d relayed connections via %s, want 2 via c", n, via)

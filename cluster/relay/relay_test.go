@@ -14,22 +14,22 @@ import (
 // A relay closes a relayed connection when it loses its lane to either endpoint. Otherwise the endpoints
 // would wait for a timeout.
 func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
-	for _, lost := range []string{clustertest.NodeA, clustertest.NodeB} {
+	for _, lostNode := range []string{clustertest.NodeA, clustertest.NodeB} {
 		target := make(chan net.Conn, 1)
 		connect := func(context.Context, string, port.Role) (net.Conn, error) {
-			here, there := net.Pipe()
-			target <- there
-			return here, nil
+			local, remote := net.Pipe()
+			target <- remote
+			return local, nil
 		}
 		v := &Relay{Connect: connect, endpoints: map[net.Conn][2]string{}, Addrs: func(string) []string { return []string{"b:1"} }, Reaches: func(string) bool { return true }}
-		here, there := net.Pipe()
+		local, remote := net.Pipe()
 		done := make(chan struct{})
-		go func() { v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA}); close(done) }()
-		if err := requestRelay(t.Context(), here, clustertest.NodeB, port.RoleCall); err != nil {
+		go func() { v.Serve(t.Context(), remote, port.Hello{ID: clustertest.NodeA}); close(done) }()
+		if err := requestRelay(t.Context(), local, clustertest.NodeB, port.RoleCall); err != nil {
 			t.Fatal(err)
 		}
 		b := <-target
-		go here.Write([]byte("hello"))
+		go local.Write([]byte("hello"))
 		if _, err := io.ReadFull(b, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
@@ -38,12 +38,12 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 		}
 		v.OnLaneLost(clustertest.ClusterA) // neither endpoint
 		go b.Write([]byte("hello"))
-		if _, err := io.ReadFull(here, make([]byte, 5)); err != nil {
+		if _, err := io.ReadFull(local, make([]byte, 5)); err != nil {
 			t.Fatal(err)
 		}
-		v.OnLaneLost(lost)
+		v.OnLaneLost(lostNode)
 		<-done
-		if _, err := here.Read(make([]byte, 1)); err == nil || v.Active.Load() != 0 {
+		if _, err := local.Read(make([]byte, 1)); err == nil || v.Active.Load() != 0 {
 			t.Errorf("connection still open after the loss; Active = %d", v.Active.Load())
 		}
 		if err := tryRelay(t, v, port.RoleLifeline); !errors.Is(err, errNoRelay) {
@@ -53,8 +53,8 @@ func TestRelayedConnectionClosedOnLaneLoss(t *testing.T) {
 }
 
 func tryRelay(t *testing.T, v *Relay, r port.Role) error {
-	here, there := net.Pipe()
-	go v.Serve(t.Context(), there, port.Hello{ID: clustertest.NodeA})
-	defer here.Close()
-	return requestRelay(t.Context(), here, clustertest.NodeB, r)
+	local, remote := net.Pipe()
+	go v.Serve(t.Context(), remote, port.Hello{ID: clustertest.NodeA})
+	defer local.Close()
+	return requestRelay(t.Context(), local, clustertest.NodeB, r)
 }

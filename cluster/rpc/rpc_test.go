@@ -34,27 +34,27 @@ func TestTruncatedBodyNotPreallocated(t *testing.T) {
 }
 
 func TestOversizedFrameKeepsConnection(t *testing.T) {
-	long := make([]byte, ControlBytesMax+1)
-	calls := NewClient(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
-		here, there := net.Pipe()
-		go Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends with here
+	oversized := make([]byte, ControlBytesMax+1)
+	client := NewClient(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
+		local, remote := net.Pipe()
+		go Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends with here
 			if string(q.Body) == "much" {
-				q.Respond(long, nil)
+				q.Respond(oversized, nil)
 				return
 			}
 			q.Respond(q.Body, nil)
 		})
-		return here, nil
+		return local, nil
 	})
-	defer calls.Close()
-	conn := func() *rpcConn {
-		c, err := calls.getConn(t.Context(), connKey{"peer", port.RoleControl})
+	defer client.Close()
+	getConn := func() *rpcConn {
+		c, err := client.getConn(t.Context(), connKey{"peer", port.RoleControl})
 		if err != nil {
 			t.Fatal(err)
 		}
 		return c
 	}
-	c := conn()
+	c := getConn()
 	call := func(body []byte) (string, error) {
 		s, err := c.send(Head{Type: TypeVote}, body, nil)
 		if err != nil {
@@ -63,17 +63,17 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 		b, err := s.Wait(t.Context())
 		return string(b), err
 	}
-	if _, err := call(long); !errors.Is(err, wire.ErrTooLong) {
+	if _, err := call(oversized); !errors.Is(err, wire.ErrTooLong) {
 		t.Errorf("oversized request: %v", err)
 	}
 	if _, err := call([]byte("much")); err == nil || !strings.Contains(err.Error(), wire.ErrTooLong.Error()) {
 		t.Errorf("oversized response: %v", err)
 	}
-	c.out.Push(NewFrame(Head{Type: TypeVote}, long, nil)) // like a build without the sender's check
+	c.out.Push(NewFrame(Head{Type: TypeVote}, oversized, nil)) // like a build without the sender's check
 	if b, err := call([]byte("as ever")); err != nil || b != "as ever" {
 		t.Errorf("afterwards: %q, %v", b, err)
 	}
-	if conn() != c {
+	if getConn() != c {
 		t.Error("the connection was lost")
 	}
 }

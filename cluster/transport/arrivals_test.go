@@ -42,9 +42,9 @@ func (a *receivedAppend) respond(success bool, err error) {
 	<-a.responded
 }
 
-// released reports whether the buffer was released. It releases it again to find out, so call it only once.
-func (a *receivedAppend) released() (was bool) {
-	defer func() { was = recover() != nil }()
+// wasReleased reports whether the buffer was released. It releases it again to find out, so call it only once.
+func (a *receivedAppend) wasReleased() (released bool) {
+	defer func() { released = recover() != nil }()
 	a.memory.Release()
 	return false
 }
@@ -53,7 +53,7 @@ func TestRecycleReleasesOnlyUnreferencedBuffers(t *testing.T) {
 	accept := func(a *receivedAppend) { a.respond(true, nil) }
 	for _, c := range []struct {
 		name       string
-		raft       func(*receivedAppend)
+		raftAction func(*receivedAppend)
 		upTo, term uint64
 		want       bool
 	}{
@@ -65,9 +65,9 @@ func TestRecycleReleasesOnlyUnreferencedBuffers(t *testing.T) {
 		{"the outcome is unknown", func(a *receivedAppend) { a.respond(true, errors.New("closed")) }, 9, 3, false},
 	} {
 		a := receiveAppend(newFollowerTransport(t))
-		c.raft(a)
+		c.raftAction(a)
 		a.Recycle(c.upTo, func(uint64) {}, func() uint64 { return c.term })
-		if got := a.released(); got != c.want {
+		if got := a.wasReleased(); got != c.want {
 			t.Errorf("%s: released = %v", c.name, got)
 		}
 	}
@@ -77,7 +77,7 @@ func TestRecycleKeepsBuffersOnConcurrentElection(t *testing.T) {
 	a, term := receiveAppend(newFollowerTransport(t)), uint64(3)
 	a.respond(true, nil)
 	a.Recycle(9, func(uint64) { term++ }, func() uint64 { return term })
-	if a.released() {
+	if a.wasReleased() {
 		t.Error("the buffer was released")
 	}
 }

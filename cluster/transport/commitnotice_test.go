@@ -17,9 +17,9 @@ import (
 // recordingNotifier is a CommitNotifier that records the notices that it sends.
 type recordingNotifier struct {
 	CommitNotifier
-	refuse   atomic.Bool
-	connLost atomic.Bool   // the connection is lost
-	hold     chan struct{} // if set, Send blocks on it
+	rejectNotices atomic.Bool
+	connLost      atomic.Bool   // the connection is lost
+	sendGate      chan struct{} // if set, Send blocks on it
 
 	gotMu sync.Mutex
 	got   []string
@@ -34,13 +34,13 @@ func newRecordingNotifier() *recordingNotifier {
 		h.gotMu.Lock()
 		h.got = append(h.got, fmt.Sprintf("%s: %d of term %d in term %d", to, a.PrevLogEntry, a.PrevLogTerm, a.Term))
 		h.gotMu.Unlock()
-		if h.hold != nil {
-			<-h.hold
+		if h.sendGate != nil {
+			<-h.sendGate
 		}
 		if h.connLost.Load() {
 			return false, clustertest.Err
 		}
-		return !h.refuse.Load(), nil
+		return !h.rejectNotices.Load(), nil
 	}
 	return h
 }
@@ -101,13 +101,13 @@ func TestCommitNoticeSkippedIfRaftSentCommit(t *testing.T) {
 func TestCommitNoticesCoalesce(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		h := newRecordingNotifier()
-		h.hold = make(chan struct{})
+		h.sendGate = make(chan struct{})
 		h.replicate(4, 20, 0)
 		for i := range uint64(3) {
 			h.announce(4, 18+i, 4)
 		}
 		h.expectSent(t, "b: 18 of term 4 in term 4")
-		close(h.hold)
+		close(h.sendGate)
 		synctest.Wait()
 		h.expectSent(t, "b: 20 of term 4 in term 4")
 	})
@@ -117,11 +117,11 @@ func TestRejectedCommitNoticeWaitsForReplication(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
-		h.refuse.Store(true)
+		h.rejectNotices.Store(true)
 		h.announce(4, 9, 4)
 		clustertest.Pause(time.Minute)
 		h.expectSent(t, "b: 9 of term 4 in term 4")
-		h.refuse.Store(false)
+		h.rejectNotices.Store(false)
 		h.replicate(4, 9, 0)
 		h.expectSent(t, "b: 9 of term 4 in term 4")
 	})

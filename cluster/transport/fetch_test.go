@@ -107,26 +107,26 @@ func fastLimiter() *Limiter { return &Limiter{BytesPerSecond: 1 << 40} }
 
 // fakeFollower installs snapshots as Raft does.
 type fakeFollower struct {
-	t        testing.TB
-	fs       *vfs.Mem
-	store    *snapshot.Store
-	tr       *Transport
-	counters FetchCounters
-	free     uint64
-	installs chan uint64 // the indexes of the snapshots passed to Raft
-	work     sync.WaitGroup
+	t         testing.TB
+	fs        *vfs.Mem
+	store     *snapshot.Store
+	tr        *Transport
+	counters  FetchCounters
+	freeBytes uint64
+	installs  chan uint64 // the indexes of the snapshots passed to Raft
+	work      sync.WaitGroup
 }
 
 func newFakeFollower(t testing.TB) *fakeFollower { return newFakeFollowerOn(t, vfs.NewMem()) }
 
 func newFakeFollowerOn(t testing.TB, fs *vfs.Mem) *fakeFollower {
-	f := &fakeFollower{t: t, fs: fs, store: clustertest.SnapshotsIn(t, fs), free: 1 << 40, installs: make(chan uint64, 16)}
+	f := &fakeFollower{t: t, fs: fs, store: clustertest.SnapshotsIn(t, fs), freeBytes: 1 << 40, installs: make(chan uint64, 16)}
 	f.tr = New(Options{
 		Votes:  noPromise(),
 		Health: new(Health),
 		Group:  groupID, Node: "b", Log: slog.New(slog.DiscardHandler), OnClose: func(*Transport) {},
 		Snapshots: f.store, BulkTimeout: 20 * time.Second, Rate: fastLimiter(), Fetches: &f.counters,
-		FreeBytes: func() (uint64, error) { return f.free, nil },
+		FreeBytes: func() (uint64, error) { return f.freeBytes, nil },
 	})
 	f.work.Go(f.runRaft)
 	t.Cleanup(f.stop)
@@ -189,8 +189,8 @@ func (f *fakeFollower) serve(c net.Conn) (done <-chan error) {
 	return end
 }
 
-// pipe is like net.Pipe, but writes to the near end are buffered, as on a socket.
-func pipe() (near, far net.Conn) {
+// bufferedPipe is like net.Pipe, but writes to the near end are buffered, as on a socket.
+func bufferedPipe() (near, far net.Conn) {
 	a, b := net.Pipe()
 	c := &bufferedConn{Conn: a, received: make(chan []byte, 1024)}
 	go func() {
@@ -210,26 +210,26 @@ func pipe() (near, far net.Conn) {
 type bufferedConn struct {
 	net.Conn
 	received chan []byte
-	rest     []byte
+	unread   []byte
 }
 
 func (p *bufferedConn) SetReadDeadline(time.Time) error { return nil }
 
 func (p *bufferedConn) Read(b []byte) (int, error) {
-	if len(p.rest) == 0 {
+	if len(p.unread) == 0 {
 		var ok bool
-		if p.rest, ok = <-p.received; !ok {
+		if p.unread, ok = <-p.received; !ok {
 			return 0, io.EOF
 		}
 	}
-	n := copy(b, p.rest)
-	p.rest = p.rest[n:]
+	n := copy(b, p.unread)
+	p.unread = p.unread[n:]
 	return n, nil
 }
 
 // fetchFrom receives the newest snapshot of o over a pipe. wrap wraps the sending end.
 func (f *fakeFollower) fetchFrom(o *leaderStore, wrap func(net.Conn) net.Conn) error {
-	near, far := pipe()
+	near, far := bufferedPipe()
 	defer near.Close()
 	done := f.serve(far)
 	var served FetchCounters
@@ -302,22 +302,22 @@ func TestFetchOnlyMissingData(t *testing.T) {
 	f.checkSnapshot(30)
 }
 
-// cutConn records the offsets at which writes end, and closes after a given number of bytes.
-type cutConn struct {
+// truncatingConn records the offsets at which writes end, and closes after a given number of bytes.
+type truncatingConn struct {
 	net.Conn
-	after   int // bytes; <0: never
-	written int
-	ends    []int
+	limit     int // bytes; <0: never
+	written   int
+	writeEnds []int
 }
 
-func (c *cutConn) Write(b []byte) (int, error) {
-	if c.after >= 0 && c.written+len(b) > c.after {
-		c.Conn.Write(b[:c.after-c.written])
+func (c *truncatingConn) Write(b []byte) (int, error) {
+	if c.limit >= 0 && c.written+len(b) > c.limit {
+		c.Conn.Write(b[:c.limit-c.written])
 		c.Conn.Close()
 		return 0, io.ErrClosedPipe
 	}
 	c.written += len(b)
-	c.ends = append(c.ends, c.written)
+	c.writeEnds = append(c.writeEnds, c.written)
 	return c.Conn.Write(b)
 }
 
@@ -325,59 +325,59 @@ func TestFetchResumesAfterDisconnect(t *testing.T) {
 	o := newLeaderStore(t)
 	a, b := clustertest.Segment(1, FetchBytesMax+100), clustertest.Segment(2, 2000)
 	o.takeSnapshot(10, a, b)
-	var ends []int
-	record := func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: -1} }
+	var writeEnds []int
+	record := func(c net.Conn) net.Conn { return &truncatingConn{Conn: c, limit: -1} }
 	{
-		var c *cutConn
+		var c *truncatingConn
 		f := newFakeFollower(t)
-		if err := f.fetchFrom(o, func(n net.Conn) net.Conn { c = record(n).(*cutConn); return c }); err != nil {
+		if err := f.fetchFrom(o, func(n net.Conn) net.Conn { c = record(n).(*truncatingConn); return c }); err != nil {
 			t.Fatal(err)
 		}
-		ends = c.ends // the request, three file chunks, the state and its terminator
-		if len(ends) != 6 {
-			t.Fatalf("%d writes", len(ends))
+		writeEnds = c.writeEnds // the request, three file chunks, the state and its terminator
+		if len(writeEnds) != 6 {
+			t.Fatalf("%d writes", len(writeEnds))
 		}
 	}
 	cuts := map[int]bool{0: true}
-	for i, end := range ends {
+	for i, end := range writeEnds {
 		begin := 0
 		if i > 0 {
-			begin = ends[i-1]
+			begin = writeEnds[i-1]
 		}
-		for _, at := range []int{begin + 1, begin + 3, begin + rpc.HeadBytes, begin + rpc.HeadBytes + 2, begin + rpc.HeadBytes + checksumBytes, (begin + end) / 2, end - 1, end} {
-			if at < ends[len(ends)-1] {
-				cuts[at] = true
+		for _, offset := range []int{begin + 1, begin + 3, begin + rpc.HeadBytes, begin + rpc.HeadBytes + 2, begin + rpc.HeadBytes + checksumBytes, (begin + end) / 2, end - 1, end} {
+			if offset < writeEnds[len(writeEnds)-1] {
+				cuts[offset] = true
 			}
 		}
 	}
-	for at := range cuts {
+	for offset := range cuts {
 		f := newFakeFollower(t)
-		if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &cutConn{Conn: c, after: at} }); err == nil {
-			t.Fatalf("cut after %d bytes: no error", at)
+		if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &truncatingConn{Conn: c, limit: offset} }); err == nil {
+			t.Fatalf("cut after %d bytes: no error", offset)
 		}
 		if metas, _ := f.store.List(); len(metas) != 0 || len(f.installs) != 0 {
-			t.Fatalf("cut after %d bytes: the snapshot reached Raft", at)
+			t.Fatalf("cut after %d bytes: the snapshot reached Raft", offset)
 		}
 		if err := f.fetchFrom(o, noWrap); err != nil {
-			t.Fatalf("cut after %d bytes: the next try: %v", at, err)
+			t.Fatalf("cut after %d bytes: the next try: %v", offset, err)
 		}
 		f.checkSnapshot(10, a, b)
 		if got := f.counters.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) {
-			t.Errorf("cut after %d bytes: %+v", at, got)
+			t.Errorf("cut after %d bytes: %+v", offset, got)
 		}
 		f.stop()
 	}
 }
 
-// flipConn corrupts the last byte of large fetch responses.
-type flipConn struct {
+// corruptingConn corrupts the last byte of large fetch responses.
+type corruptingConn struct {
 	net.Conn
-	flips int
+	flipsLeft int
 }
 
-func (c *flipConn) Write(b []byte) (int, error) {
-	if len(b) > 4000 && b[4] == rpc.TypeFetch && c.flips > 0 {
-		c.flips--
+func (c *corruptingConn) Write(b []byte) (int, error) {
+	if len(b) > 4000 && b[4] == rpc.TypeFetch && c.flipsLeft > 0 {
+		c.flipsLeft--
 		b = slices.Clone(b)
 		b[len(b)-1] ^= 1
 	}
@@ -389,7 +389,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	a := clustertest.Segment(1, 6*FetchBytesMax)
 	o.takeSnapshot(10, a)
 	f := newFakeFollower(t)
-	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, fetchTriesMax - 1} }); err != nil {
+	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &corruptingConn{c, fetchTriesMax - 1} }); err != nil {
 		t.Fatal(err)
 	}
 	f.checkSnapshot(10, a)
@@ -397,7 +397,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	f = newFakeFollower(t)
-	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &flipConn{c, 1000} }); err == nil || len(f.installs) != 0 {
+	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &corruptingConn{c, 1000} }); err == nil || len(f.installs) != 0 {
 		t.Errorf("with every chunk corrupted: got %v, want an error and no install", err)
 	}
 	if err := f.fetchFrom(o, noWrap); err != nil {
@@ -409,7 +409,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 // runScriptedSender sends an install request, runs script on the connection, and returns the follower's final
 // error.
 func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raft.InstallSnapshotRequest), script func(c net.Conn) error) error {
-	near, far := pipe()
+	near, far := bufferedPipe()
 	defer near.Close()
 	done := f.serve(far)
 	q := &raft.InstallSnapshotRequest{SnapshotVersion: 1, Term: 3, LastLogIndex: 10, LastLogTerm: 3,
@@ -435,11 +435,11 @@ func (f *fakeFollower) runScriptedSender(files []snapshot.File, change func(*raf
 }
 
 func TestInvalidFileListRejected(t *testing.T) {
-	many := make([]snapshot.File, filesMax+1)
-	for i := range many {
-		many[i] = clustertest.Segment(i, 1)
+	tooManyFiles := make([]snapshot.File, filesMax+1)
+	for i := range tooManyFiles {
+		tooManyFiles[i] = clustertest.Segment(i, 1)
 	}
-	good := clustertest.Segment(1, 100)
+	validFile := clustertest.Segment(1, 100)
 	for _, c := range []struct {
 		name   string
 		files  []snapshot.File
@@ -449,10 +449,10 @@ func TestInvalidFileListRejected(t *testing.T) {
 		{"no bytes", []snapshot.File{{Name: "x.seg", ID: "x"}}, nil},
 		{"negative bytes", []snapshot.File{{Name: "x.seg", Bytes: -5, ID: "x"}}, nil},
 		{"bytes that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1<<63 - 1, ID: "x"}, {Name: "y.seg", Bytes: 1<<63 - 1, ID: "y"}}, nil},
-		{"duplicate file", []snapshot.File{good, good}, nil},
-		{"too many files", many, nil},
-		{"negative state size", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Size = -1 }},
-		{"undecodable configuration", []snapshot.File{good}, func(q *raft.InstallSnapshotRequest) { q.Configuration = []byte("\xff\xff") }},
+		{"duplicate file", []snapshot.File{validFile, validFile}, nil},
+		{"too many files", tooManyFiles, nil},
+		{"negative state size", []snapshot.File{validFile}, func(q *raft.InstallSnapshotRequest) { q.Size = -1 }},
+		{"undecodable configuration", []snapshot.File{validFile}, func(q *raft.InstallSnapshotRequest) { q.Configuration = []byte("\xff\xff") }},
 		{"files exceed the free space", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, nil},
 		{"state exceeds the free space", nil, func(q *raft.InstallSnapshotRequest) { q.Size = 1 << 62 }},
 		{"a state and files that overflow", []snapshot.File{{Name: "x.seg", Bytes: 1 << 40, ID: "x"}}, func(q *raft.InstallSnapshotRequest) { q.Size = 1<<63 - 1 }},
@@ -476,14 +476,14 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 	o, f := newLeaderStore(t), newFakeFollower(t)
 	a := clustertest.Segment(1, 5000)
 	o.takeSnapshot(10, a)
-	f.free = freeSpaceMin + 5000 + testStateBytes - 1
+	f.freeBytes = freeSpaceMin + 5000 + testStateBytes - 1
 	if err := f.fetchFrom(o, noWrap); err == nil || !strings.Contains(err.Error(), errNoSpace.Error()) {
 		t.Errorf("got %v", err)
 	}
 	if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
 		t.Errorf("%+v", got)
 	}
-	f.free++
+	f.freeBytes++
 	if err := f.fetchFrom(o, noWrap); err != nil {
 		t.Fatal(err)
 	}
@@ -562,7 +562,7 @@ func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 	o := newLeaderStore(t)
 	o.takeSnapshot(10, files...)
 	for _, frame := range []rpc.Head{{Type: rpc.TypeFetch}, {Type: rpc.TypeVote}, {Type: rpc.TypeInstall, Flags: rpc.FlagResponse}} {
-		near, far := pipe()
+		near, far := bufferedPipe()
 		done := make(chan error, 1)
 		go func() {
 			done <- o.send(near, new(FetchCounters))
@@ -582,22 +582,22 @@ func TestInvalidFetchRequestAbortsSend(t *testing.T) {
 }
 
 // startStalledFetch starts a transfer whose sender never responds to fetch requests.
-func (f *fakeFollower) startStalledFetch(file snapshot.File, term uint64) (ended chan error) {
-	ended, requested := make(chan error, 1), make(chan struct{})
+func (f *fakeFollower) startStalledFetch(file snapshot.File, term uint64) (result chan error) {
+	result, requested := make(chan error, 1), make(chan struct{})
 	go func() {
-		ended <- f.runScriptedSender([]snapshot.File{file}, func(q *raft.InstallSnapshotRequest) { q.Term = term }, func(c net.Conn) error {
+		result <- f.runScriptedSender([]snapshot.File{file}, func(q *raft.InstallSnapshotRequest) { q.Term = term }, func(c net.Conn) error {
 			_, _, err := rpc.Read(c, rpc.ControlBytesMax)
 			close(requested)
 			return err
 		})
 	}()
 	<-requested
-	return ended
+	return result
 }
 
 func TestHeartbeatsServedDuringFetch(t *testing.T) {
 	f := newFakeFollower(t)
-	ended := f.startStalledFetch(clustertest.Segment(1, 5000), 3)
+	result := f.startStalledFetch(clustertest.Segment(1, 5000), 3)
 	body, _ := encodeAppend(&raft.AppendEntriesRequest{Term: 3})
 	responded := make(chan error, 1)
 	f.tr.Receive(rpc.Request{Head: rpc.Head{Type: rpc.TypeAppend, Group: groupID}, Body: body, Respond: func(_ []byte, err error) { responded <- err }})
@@ -605,17 +605,17 @@ func TestHeartbeatsServedDuringFetch(t *testing.T) {
 		t.Error(err)
 	}
 	select {
-	case <-ended:
+	case <-result:
 		t.Error("the heartbeat aborted the fetch")
 	default:
 	}
 	f.tr.Close()
-	<-ended
+	<-result
 }
 
 func TestInstallSlotPreemption(t *testing.T) {
 	file := clustertest.Segment(1, 5000)
-	startFetch := func(f *fakeFollower, term uint64) (ended chan error) { return f.startStalledFetch(file, term) }
+	startFetch := func(f *fakeFollower, term uint64) (result chan error) { return f.startStalledFetch(file, term) }
 	o := newLeaderStore(t)
 	o.takeSnapshot(10, file)
 	t.Run("later snapshot", func(t *testing.T) {
@@ -680,12 +680,12 @@ func TestFetchResumesAfterFollowerCrash(t *testing.T) {
 	files := []snapshot.File{clustertest.Segment(1, 3000), clustertest.Segment(2, 4000), clustertest.Segment(3, FetchBytesMax)}
 	o.takeSnapshot(10, files...)
 	f := newFakeFollower(t)
-	var request int
+	var requestBytes int
 	err := f.fetchFrom(o, func(c net.Conn) net.Conn {
 		q, r := o.request()
 		r.Close()
-		request = rpc.HeadBytes + len(appendFiles(encodeInstall(q), files))
-		return &cutConn{Conn: c, after: request + 2*(rpc.HeadBytes+checksumBytes) + 7000 + 500}
+		requestBytes = rpc.HeadBytes + len(appendFiles(encodeInstall(q), files))
+		return &truncatingConn{Conn: c, limit: requestBytes + 2*(rpc.HeadBytes+checksumBytes) + 7000 + 500}
 	})
 	if err == nil {
 		t.Fatal("the transfer was not interrupted")

@@ -72,8 +72,8 @@ func TestTransportPacesOnlyAppends(t *testing.T) {
 
 func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 	for name, c := range map[string]struct {
-		meanwhile func(tr *Transport)
-		want      uint64
+		interleave func(tr *Transport)
+		want       uint64
 	}{
 		"soon after a request": {func(*Transport) {}, 9},
 		"after RepeatFor":      {func(*Transport) { clustertest.Pause(time.Second) }, 3},
@@ -100,7 +100,7 @@ func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 					}
 				}()
 				tr.Inject(&raft.AppendEntriesRequest{Term: 5, PrevLogEntry: 9, LeaderCommitIndex: 20})
-				c.meanwhile(tr)
+				c.interleave(tr)
 				clustertest.Pause(10 * repeatEvery)
 				limit.Store(100)
 				clustertest.Pause(10 * repeatEvery)

@@ -36,21 +36,21 @@ func entryAt(index uint64, bytes int) []*raft.Log {
 }
 
 // expectDelay sends an entry as Raft would, and checks how long the response takes.
-func (l *leaderTransport) expectDelay(to string, index uint64, after time.Duration) {
+func (l *leaderTransport) expectDelay(to string, index uint64, wantDelay time.Duration) {
 	l.t.Helper()
 	a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: index - 1, PrevLogTerm: 3, Entries: entryAt(index, 10)}
 	var r raft.AppendEntriesResponse
 	begin := time.Now()
-	if err := l.AppendEntries("", raft.ServerAddress(to), a, &r); err != nil || !r.Success || time.Since(begin) != after {
-		l.t.Errorf("follower %s acknowledged entry %d after %s, want %s: %v", to, index, time.Since(begin), after, err)
+	if err := l.AppendEntries("", raft.ServerAddress(to), a, &r); err != nil || !r.Success || time.Since(begin) != wantDelay {
+		l.t.Errorf("follower %s acknowledged entry %d after %s, want %s: %v", to, index, time.Since(begin), wantDelay, err)
 	}
 }
 
 func TestOnlySpareVotersDelayed(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		voters  []string
-		delayed string // 'r' for each of a, b, c and d that is delayed; they respond in that order
+		name        string
+		voters      []string
+		wantDelayed string // 'r' for each of a, b, c and d that is delayed; they respond in that order
 	}{
 		{"three voters", []string{"self", "a", "b"}, "-r--"},
 		{"two voters", []string{"self", "b"}, "----"},
@@ -64,7 +64,7 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 			clustertest.Bubble(t, func(t *testing.T) {
 				l := newLeaderTransport(t, c.voters...)
 				for i, id := range []string{"a", "b", "c", "d"} {
-					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareDelay}[c.delayed[i]])
+					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareDelay}[c.wantDelayed[i]])
 				}
 			})
 		})

@@ -9,7 +9,7 @@ import (
 )
 
 func TestStampRoundTrip(t *testing.T) {
-	at := time.Unix(1700000000, 123456789)
+	appendedAt := time.Unix(1700000000, 123456789)
 	for _, entries := range [][]*raft.Log{nil, {{Index: 42, Term: 7, Type: raft.LogNoop}}, sampleAppend().Entries} {
 		a := sampleAppend()
 		a.Entries = entries
@@ -17,31 +17,31 @@ func TestStampRoundTrip(t *testing.T) {
 		if *stampOf(a) = a.Addr; !bytes.Equal(wireBytes(a), plain) {
 			t.Error("Raft's leader address was encoded as a stamp")
 		}
-		setPrevStamp(a, at)
+		setPrevStamp(a, appendedAt)
 		got, err := decodeAppend(wireBytes(a))
-		if err != nil || !prevStamp(got).Equal(at) || len(got.Entries) != len(entries) {
+		if err != nil || !prevStamp(got).Equal(appendedAt) || len(got.Entries) != len(entries) {
 			t.Errorf("%d entries: got %+v, %v", len(entries), got, err)
 		}
 	}
 }
 
 func TestStampOnlyUnmatchedFollowerIfSupported(t *testing.T) {
-	readable := false
-	tr := &Transport{Options: Options{Stamps: func() bool { return readable }}}
+	supported := false
+	tr := &Transport{Options: Options{Stamps: func() bool { return supported }}}
 	tr.SetPacer(&Pacer{Stamp: func(index uint64) time.Time { return time.Unix(int64(index), 0) }})
 	a := sampleAppend()
-	stamped := func() bool {
+	isStamped := func() bool {
 		tr.addStamp("follower", a)
 		return prevStamp(a).Equal(time.Unix(int64(a.PrevLogEntry), 0))
 	}
-	if stamped() {
+	if isStamped() {
 		t.Error("stamped although an older build may be in the cluster")
 	}
-	if readable = true; !stamped() {
+	if supported = true; !isStamped() {
 		t.Error("the first request has no stamp")
 	}
 	tr.recordProgress("follower", a, &raft.AppendEntriesResponse{Success: true}, nil)
-	if stamped() {
+	if isStamped() {
 		t.Error("stamped although the follower's log is known to match")
 	}
 }

@@ -32,8 +32,8 @@ func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	return tr, up
 }
 
-// failsAfter returns how long a request takes to fail.
-func failsAfter(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.Duration {
+// timeToFail returns how long a request takes to fail.
+func timeToFail(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.Duration {
 	t.Helper()
 	begin := time.Now()
 	if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); !errors.Is(err, syscall.ECONNREFUSED) {
@@ -45,17 +45,17 @@ func failsAfter(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.
 func TestAppendWaitsForAbsentPeer(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, up := newRefusedTransport(t)
-		const away = 4 * time.Second
-		timer := time.AfterFunc(away, func() { up.Store(true) })
+		const downtime = 4 * time.Second
+		timer := time.AfterFunc(downtime, func() { up.Store(true) })
 		defer timer.Stop()
 		for _, a := range []*raft.AppendEntriesRequest{
 			{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 6},
 			{Term: 3, Entries: []*raft.Log{{Index: 1, Term: 3, Data: []byte("first")}}},
 		} {
 			up.Store(false)
-			timer.Reset(away)
-			if took := failsAfter(t, tr, a); took < away || took > away+absentPollInterval {
-				t.Errorf("failed after %s, the peer was away for %s", took, away)
+			timer.Reset(downtime)
+			if took := timeToFail(t, tr, a); took < downtime || took > downtime+absentPollInterval {
+				t.Errorf("failed after %s, the peer was away for %s", took, downtime)
 			}
 		}
 	})
@@ -65,11 +65,11 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
-		if took := failsAfter(t, tr, a); took != absentPeerTimeout {
+		if took := timeToFail(t, tr, a); took != absentPeerTimeout {
 			t.Errorf("failed after %s", took)
 		}
 		time.AfterFunc(time.Second, func() { tr.Close() })
-		if took := failsAfter(t, tr, a); took != time.Second {
+		if took := timeToFail(t, tr, a); took != time.Second {
 			t.Errorf("failed after %s, the group was closed after a second", took)
 		}
 	})
@@ -100,15 +100,15 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 				}
 				q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: true}), nil)
 			})
-			const late = 75 * time.Second
-			time.AfterFunc(late, func() { open.Store(true); c.signal(tr) })
+			const openDelay = 75 * time.Second
+			time.AfterFunc(openDelay, func() { open.Store(true); c.signal(tr) })
 			begin := time.Now()
 			a := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(5)}
 			err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse))
-			if took := time.Since(begin); took != late || err == nil {
-				t.Errorf("%s: got %v after %s, and the group opened after %s", c.name, err, took, late)
+			if took := time.Since(begin); took != openDelay || err == nil {
+				t.Errorf("%s: got %v after %s, and the group opened after %s", c.name, err, took, openDelay)
 			}
-			if n := requests.Load(); n > 1+int32(late/absentRetryInterval)+1 {
+			if n := requests.Load(); n > 1+int32(openDelay/absentRetryInterval)+1 {
 				t.Errorf("%s: %d requests while it was not open", c.name, n)
 			}
 			if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
@@ -122,7 +122,7 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
-		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
+		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
 			t.Errorf("failed after %s", took)
 		}
 	})
@@ -133,11 +133,11 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
-		silent := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
+		hangingClient := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
 		})
-		tr.Client = silent
+		tr.Client = hangingClient
 		const duration, callsMax = time.Minute, 200
 		time.AfterFunc(duration, func() { tr.Close() })
 		calls := 0
@@ -157,7 +157,7 @@ func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 func TestHeartbeatFailsImmediately(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
-		if took := failsAfter(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
+		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
 			t.Errorf("failed after %s", took)
 		}
 	})
@@ -166,9 +166,9 @@ func TestHeartbeatFailsImmediately(t *testing.T) {
 // newTransportWithPeer returns a transport whose peer serves every request with handle.
 func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	dial := func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
-		here, there := net.Pipe()
-		go rpc.Serve(there, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends with here
-		return here, nil
+		local, remote := net.Pipe()
+		go rpc.Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends with here
+		return local, nil
 	}
 	tr := New(Options{
 		Votes: noPromise(),
@@ -191,10 +191,10 @@ func entriesOf(bytes ...int) (entries []*raft.Log) {
 func TestLargeAppendIsSplit(t *testing.T) {
 	const limit = requestBytesMax
 	for _, c := range []struct {
-		name  string
-		bytes []int
-		fails int    // the request that the peer refuses
-		want  string // per request: its entries, the previous entry, and the commit index
+		name            string
+		bytes           []int
+		rejectedRequest int    // the request that the peer refuses
+		want            string // per request: its entries, the previous entry, and the commit index
 	}{
 		{"few", []int{10, 10, 10}, 0, "8-10 after 7/2, 10"},
 		{"exactly the limit", []int{limit / 2, limit / 2}, 0, "8-9 after 7/2, 9"},
@@ -211,7 +211,7 @@ func TestLargeAppendIsSplit(t *testing.T) {
 				return
 			}
 			got = append(got, fmt.Sprintf("%d-%d after %d/%d, %d", a.Entries[0].Index, a.Entries[len(a.Entries)-1].Index, a.PrevLogEntry, a.PrevLogTerm, a.LeaderCommitIndex))
-			q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.fails, LastLog: uint64(len(got))}), nil)
+			q.Respond(encodeAppendResponse(&raft.AppendEntriesResponse{Term: 3, Success: len(got) != c.rejectedRequest, LastLog: uint64(len(got))}), nil)
 		})
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2, LeaderCommitIndex: 11, Entries: entriesOf(c.bytes...)}
 		var r raft.AppendEntriesResponse
@@ -221,7 +221,7 @@ func TestLargeAppendIsSplit(t *testing.T) {
 		if text := strings.Join(got, "; "); text != c.want {
 			t.Errorf("%s: sent %s, want %s", c.name, text, c.want)
 		}
-		if r.Success != (c.fails == 0) || r.LastLog != uint64(len(got)) {
+		if r.Success != (c.rejectedRequest == 0) || r.LastLog != uint64(len(got)) {
 			t.Errorf("%s: got %+v, want the last of %d responses", c.name, r, len(got))
 		}
 		if len(a.Entries) != len(c.bytes) || a.PrevLogEntry != 7 || a.LeaderCommitIndex != 11 {

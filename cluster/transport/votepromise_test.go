@@ -41,13 +41,13 @@ func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 		p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Remaining("x"); left != 0 {
-			t.Errorf("Remaining = %s, want 0", left)
+		if remaining := p.Remaining("x"); remaining != 0 {
+			t.Errorf("Remaining = %s, want 0", remaining)
 		}
 		p.Observe("alive", &raft.AppendEntriesRequest{Term: 2})
 		p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Remaining("x"); left != p.Duration() {
-			t.Errorf("Remaining = %s with one live leader, want the full duration", left)
+		if remaining := p.Remaining("x"); remaining != p.Duration() {
+			t.Errorf("Remaining = %s with one live leader, want the full duration", remaining)
 		}
 	})
 }
@@ -68,12 +68,12 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 		p := noPromise()
 		clustertest.Pause(time.Second)
 		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
-		if left := p.Remaining("x"); left != p.Duration() {
-			t.Errorf("Remaining = %s, want %s", left, p.Duration())
+		if remaining := p.Remaining("x"); remaining != p.Duration() {
+			t.Errorf("Remaining = %s, want %s", remaining, p.Duration())
 		}
 		clustertest.Pause(p.Duration())
-		if left := p.Remaining("x"); left != 0 {
-			t.Errorf("Remaining = %s, want 0", left)
+		if remaining := p.Remaining("x"); remaining != 0 {
+			t.Errorf("Remaining = %s, want 0", remaining)
 		}
 	})
 }
@@ -81,18 +81,18 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 // Leaders of older builds have longer leases.
 func TestPromiseLongerWithOlderBuilds(t *testing.T) {
 	clustertest.Bubble(t, func(t *testing.T) {
-		short := false
+		shortLeases := false
 		p := noPromise()
-		p.ShortLeases = func() bool { return short }
+		p.ShortLeases = func() bool { return shortLeases }
 		clustertest.Pause(time.Second)
 		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
 		const oldLease = 750 * time.Millisecond // with a heartbeat timeout of one second
-		if left := p.Remaining("x"); left <= oldLease {
-			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, left)
+		if remaining := p.Remaining("x"); remaining <= oldLease {
+			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, remaining)
 		}
-		short = true
-		if left, lease := p.Remaining("x"), Share(time.Second, LeaseShare); left <= lease || left >= oldLease {
-			t.Errorf("leases last %s, and the promise lasts %s", lease, left)
+		shortLeases = true
+		if remaining, lease := p.Remaining("x"), Share(time.Second, LeaseShare); remaining <= lease || remaining >= oldLease {
+			t.Errorf("leases last %s, and the promise lasts %s", lease, remaining)
 		}
 	})
 }

@@ -82,19 +82,19 @@ func TestRecordsRoundTrip(t *testing.T) {
 
 func TestCorruptRecordNotDelivered(t *testing.T) {
 	first, second := []byte("to Alice"), []byte("pay 100 to Bob")
-	whole := encodeRecords(t, first, second)
+	encoded := encodeRecords(t, first, second)
 	begin := len(encodeRecords(t, first))
-	for at := begin; at < len(whole); at++ {
+	for offset := begin; offset < len(encoded); offset++ {
 		for bit := range 8 {
-			b := bytes.Clone(whole)
-			b[at] ^= 1 << bit
+			b := bytes.Clone(encoded)
+			b[offset] ^= 1 << bit
 			s, mismatches := newChecksumReader(b)
 			got, err := io.ReadAll(s)
 			if !bytes.Equal(got, first) || err == nil {
-				t.Fatalf("bit %d of byte %d: read %q, %v", bit, at, got, err)
+				t.Fatalf("bit %d of byte %d: read %q, %v", bit, offset, got, err)
 			}
 			if *mismatches != 1 || !errors.Is(err, errChecksum) {
-				t.Errorf("bit %d of byte %d: %v, reported %d times", bit, at, err, *mismatches)
+				t.Errorf("bit %d of byte %d: %v, reported %d times", bit, offset, err, *mismatches)
 			}
 		}
 	}

@@ -15,8 +15,8 @@ import (
 	"warren/internal/buffer"
 )
 
-// loopback returns both ends of a loopback TCP connection.
-func loopback(t *testing.T) (from, to net.Conn) {
+// loopbackPair returns both ends of a loopback TCP connection.
+func loopbackPair(t *testing.T) (from, to net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -44,11 +44,11 @@ func numberedFrame(producer, n, size int) Frame {
 
 func TestPushAndPushNowPreserveOrder(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // PushNow writes inline only with GOMAXPROCS 1
-	for _, checked := range []bool{false, true} {
-		t.Run(fmt.Sprintf("checksums %v", checked), func(t *testing.T) {
+	for _, useChecksums := range []bool{false, true} {
+		t.Run(fmt.Sprintf("checksums %v", useChecksums), func(t *testing.T) {
 			const producers, frames = 4, 2000
-			from, to := loopback(t)
-			if checked {
+			from, to := loopbackPair(t)
+			if useChecksums {
 				from, to = NewChecksumConn(from, nil), NewChecksumConn(to, func(err error) { t.Error(err) })
 			}
 			q, pool := NewSendQueue(1<<30), new(buffer.Pool)
@@ -93,7 +93,7 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 // The write must happen on the caller's goroutine.
 func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	from, to := loopback(t)
+	from, to := loopbackPair(t)
 	q := NewSendQueue(1 << 20)
 	q.writer = newBatchWriter(from) // as Run would, but without a writer goroutine
 	if ok, _ := q.PushNow(numberedFrame(0, 1, 100)); !ok {
