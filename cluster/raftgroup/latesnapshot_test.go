@@ -97,7 +97,7 @@ func TestConcurrentLocalAndInstalledSnapshots(t *testing.T) {
 		}
 
 		c.net.isolate(third.id, true)
-		c.mustPropose(leader, "on two replicas") // makes the late follower the only electable replica
+		c.mustPropose(leader, "on two replicas") // makes the lagging follower the only electable replica
 		c.net.isolate(leader.id, true)
 		c.net.isolate(third.id, false)
 		c.mustPropose(c.leader(lagging), "after failover")

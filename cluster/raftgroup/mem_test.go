@@ -34,9 +34,8 @@ type memNet struct {
 	// startPromise is how long a newly opened node withholds its vote, and heartbeat is the groups' heartbeat
 	// timeout.
 	startPromise, heartbeat time.Duration
-	// exitedNodes holds the nodes that are known to have exited.
-	exitedNodes map[string]bool
-	// scanned, if set, is called when Raft has finished its initial log scan.
+	exitedNodes             map[string]bool
+	// onScanned, if set, is called when Raft has finished its initial log scan.
 	onScanned func()
 	// extraLastIndex is added to the last index in reports.
 	extraLastIndex uint64

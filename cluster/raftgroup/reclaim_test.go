@@ -134,7 +134,7 @@ func TestIsSnapshotWorthwhile(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct {
 		name                                      string
-		heldMiB, logMiB, recentGrowthMiB, bodyMiB int64 // MiB
+		heldMiB, logMiB, recentGrowthMiB, bodyMiB int64
 		want                                      bool
 	}{
 		{"an empty group", 0, 0, 0, 0, false},

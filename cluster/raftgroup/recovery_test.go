@@ -13,7 +13,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// withStoppedReplica inspects the replica of a stopped node, and calls do with the result.
+// withStoppedReplica inspects the replica of a stopped node, and calls fn with the result.
 func withStoppedReplica(t *testing.T, n *memNode, fn func(env Environment, state ReplicaState, log *slog.Logger)) {
 	t.Helper()
 	n.openWAL(t, true, 0)

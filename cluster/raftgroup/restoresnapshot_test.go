@@ -31,7 +31,7 @@ func newLaggingCluster(t *testing.T) (c *memCluster, leader, lagging *memNode) {
 	return c, leader, lagging
 }
 
-// laggingEntries is the number of entries that the late node has.
+// laggingEntries is the number of entries that the lagging node has.
 const laggingEntries = 20
 
 // hookedMachine is a journal that calls a hook before it restores a leader's snapshot.
@@ -59,7 +59,7 @@ func (p *hookedMachine) Restore(r io.Reader) error {
 	return p.journal.Restore(r)
 }
 
-// openHooked opens the late node of a lagging cluster with a hookedMachine.
+// openHooked opens the lagging node of a cluster with a hookedMachine.
 func openHooked(t *testing.T, c *memCluster, lagging *memNode, hook func(io.Reader) error) (m *hookedMachine) {
 	t.Helper()
 	c.wrapMachine = func(n *memNode) Machine {

@@ -24,8 +24,8 @@ type fakePeers struct {
 	t            *testing.T
 	acceptDelay  time.Duration // until b accepts a connection
 	helloDelay   time.Duration // from then until b responds to the hello
-	dialsHang    atomic.Bool   // dials to b hang
-	dialsRefused bool          // dials to b are refused
+	dialsHang    atomic.Bool   // applies to b
+	dialsRefused bool          // applies to b
 	relayStatus  map[string]byte
 	olderBuild   map[string]bool
 	redials      atomic.Int32

@@ -37,7 +37,7 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 	oversized := make([]byte, ControlBytesMax+1)
 	client := NewClient(func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		local, remote := net.Pipe()
-		go Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends with here
+		go Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, func(q Request) { // ends when local is closed
 			if string(q.Body) == "much" {
 				q.Respond(oversized, nil)
 				return

@@ -18,7 +18,7 @@ import (
 type recordingNotifier struct {
 	CommitNotifier
 	rejectNotices atomic.Bool
-	connLost      atomic.Bool   // the connection is lost
+	connLost      atomic.Bool
 	sendGate      chan struct{} // if set, Send blocks on it
 
 	gotMu sync.Mutex

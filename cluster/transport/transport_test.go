@@ -167,7 +167,7 @@ func TestHeartbeatFailsImmediately(t *testing.T) {
 func newTransportWithPeer(t *testing.T, handle func(rpc.Request)) *Transport {
 	dial := func(_ context.Context, _ string, r port.Role) (net.Conn, error) {
 		local, remote := net.Pipe()
-		go rpc.Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends with here
+		go rpc.Serve(remote, port.Hello{Role: r, ID: clustertest.NodeA}, nil, handle) // ends when local is closed
 		return local, nil
 	}
 	tr := New(Options{
