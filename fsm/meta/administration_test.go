@@ -12,7 +12,7 @@ func TestUserAddAndUpdate(t *testing.T) {
 	l := newLog(t)
 	hash := func(p string) string { return HashPassword([4]byte{7}, p) }
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: hash("a"), Tags: []string{"management"}})
-	wantErr(t, l.applyOne(UserAdd{Name: "bob", PasswordHash: hash("b")}), mq.PreconditionFailed, `User "bob" already exists`)
+	checkError(t, l.applyOne(UserAdd{Name: "bob", PasswordHash: hash("b")}), mq.PreconditionFailed, `User "bob" already exists`)
 	l.mustApply(UserPassword{Name: "bob", PasswordHash: hash("c")})
 	l.mustApply(UserTags{Name: "bob", Tags: []string{"administrator"}})
 	u := l.state.View().User("bob")
@@ -21,7 +21,7 @@ func TestUserAddAndUpdate(t *testing.T) {
 	}
 	for _, op := range []Op{UserPassword{Name: "eve"}, UserTags{Name: "eve"}, PermissionSet{User: "eve", VHost: "/"},
 		TopicPermissionSet{User: "eve", VHost: "/", Exchange: "amq.topic"}} {
-		wantErr(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
+		checkError(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
 	}
 }
 
@@ -35,20 +35,20 @@ func TestUserAddIdempotent(t *testing.T) {
 		}
 	}
 	l.mustApply(UserAdd{Name: "eve"})
-	wantErr(t, l.applyOne(UserAdd{Name: "eve"}), mq.PreconditionFailed, `User "eve" already exists`)
+	checkError(t, l.applyOne(UserAdd{Name: "eve"}), mq.PreconditionFailed, `User "eve" already exists`)
 }
 
 func TestTopicPermissionCascadingDelete(t *testing.T) {
 	l := newLog(t)
-	set := func(user, vhost, exchange string) {
+	setPermission := func(user, vhost, exchange string) {
 		l.mustApply(TopicPermissionSet{User: user, VHost: vhost, Exchange: exchange, Write: "^w", Read: "^r"})
 	}
 	l.mustApply(VHostPut{Name: "v"})
 	l.mustApply(UserAdd{Name: "bob"})
-	set("bob", "/", "amq.topic")
-	set("bob", "/", "other")
-	set("bob", "v", "amq.topic")
-	set("guest", "v", "amq.topic")
+	setPermission("bob", "/", "amq.topic")
+	setPermission("bob", "/", "other")
+	setPermission("bob", "v", "amq.topic")
+	setPermission("guest", "v", "amq.topic")
 	if p := l.state.View().TopicPermission("bob", "/", "other"); p == nil || p.Write != "^w" || p.Read != "^r" {
 		t.Errorf("got %+v", p)
 	}
@@ -66,7 +66,7 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 	if got, want := remaining(), []string{"bob/amq.topic"}; !slices.Equal(got, want) {
 		t.Errorf("left %q, want %q", got, want)
 	}
-	set("bob", "/", "other")
+	setPermission("bob", "/", "other")
 	_, changes := l.apply(UserDelete{Name: "bob"})
 	if len(remaining()) > 0 || !slices.Contains(changes, Change(UserDeleted{"bob"})) {
 		t.Errorf("left %q, changes %v", remaining(), changes)
@@ -95,10 +95,10 @@ func TestTracingSet(t *testing.T) {
 	if l.state.View().Tracing("v") {
 		t.Error("a new vhost is traced")
 	}
-	wantErr(t, l.applyOne(TracingSet{VHost: "nope", On: true}), mq.NotFound, "Virtual host 'nope' does not exist")
+	checkError(t, l.applyOne(TracingSet{VHost: "nope", On: true}), mq.NotFound, "Virtual host 'nope' does not exist")
 }
 
-func policy(name, pattern string, priority int64, definition ...any) PolicySet {
+func policyOp(name, pattern string, priority int64, definition ...any) PolicySet {
 	p := Policy{VHost: "/", Name: name, Pattern: pattern, ApplyTo: ApplyToAll, Priority: priority}
 	for i := 0; i < len(definition); i += 2 {
 		p.Definition = append(p.Definition, mq.Field{Key: definition[i].(string), Value: definition[i+1]})
@@ -106,18 +106,18 @@ func policy(name, pattern string, priority int64, definition ...any) PolicySet {
 	return PolicySet{p}
 }
 
-func operator(p PolicySet) PolicySet {
+func asOperatorPolicy(p PolicySet) PolicySet {
 	p.Operator = true
 	return p
 }
 
-func applyTo(kind string, p PolicySet) PolicySet {
+func withApplyTo(kind string, p PolicySet) PolicySet {
 	p.ApplyTo = kind
 	return p
 }
 
 func TestEffectiveArguments(t *testing.T) {
-	args := func(kv ...any) mq.Table { return policy("", "", 0, kv...).Definition }
+	args := func(kv ...any) mq.Table { return policyOp("", "", 0, kv...).Definition }
 	for _, c := range []struct {
 		name string
 		args mq.Table
@@ -125,48 +125,48 @@ func TestEffectiveArguments(t *testing.T) {
 		want mq.Table
 	}{
 		{"no policy", args("x-max-length", int32(5)), nil, args("x-max-length", int32(5))},
-		{"added", nil, []Op{policy("p", "^q", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
-		{"no match", nil, []Op{policy("p", "^z", 0, "max-length", int64(7))}, nil},
-		{"lower argument wins", args("x-max-length", int32(5)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(5))},
-		{"policy's retry type wins", args("x-delayed-retry-type", "all"), []Op{policy("p", "", 0, "delayed-retry-type", "failed")}, args("x-delayed-retry-type", "failed")},
-		{"lower policy value wins", args("x-max-length", int32(9)), []Op{policy("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
-		{"non-numeric argument wins", args("x-overflow", "drop-head"), []Op{policy("p", "", 0, "overflow", "reject-publish")}, args("x-overflow", "drop-head")},
-		{"policy caps unlimited deliveries", args("x-delivery-limit", int32(-1)), []Op{policy("p", "", 0, "delivery-limit", int64(3))}, args("x-delivery-limit", int64(3))},
+		{"added", nil, []Op{policyOp("p", "^q", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
+		{"no match", nil, []Op{policyOp("p", "^z", 0, "max-length", int64(7))}, nil},
+		{"lower argument wins", args("x-max-length", int32(5)), []Op{policyOp("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(5))},
+		{"policy's retry type wins", args("x-delayed-retry-type", "all"), []Op{policyOp("p", "", 0, "delayed-retry-type", "failed")}, args("x-delayed-retry-type", "failed")},
+		{"lower policy value wins", args("x-max-length", int32(9)), []Op{policyOp("p", "", 0, "max-length", int64(7))}, args("x-max-length", int64(7))},
+		{"non-numeric argument wins", args("x-overflow", "drop-head"), []Op{policyOp("p", "", 0, "overflow", "reject-publish")}, args("x-overflow", "drop-head")},
+		{"policy caps unlimited deliveries", args("x-delivery-limit", int32(-1)), []Op{policyOp("p", "", 0, "delivery-limit", int64(3))}, args("x-delivery-limit", int64(3))},
 		{"only highest priority applies", nil,
-			[]Op{policy("a", "", 1, "max-length", int64(1), "expires", int64(9)), policy("b", "", 2, "max-length", int64(2)), policy("c", "", 0, "message-ttl", int64(3))},
+			[]Op{policyOp("a", "", 1, "max-length", int64(1), "expires", int64(9)), policyOp("b", "", 2, "max-length", int64(2)), policyOp("c", "", 0, "message-ttl", int64(3))},
 			args("x-max-length", int64(2))},
-		{"equal priority: first by name", nil, []Op{policy("b", "", 1, "max-length", int64(2)), policy("a", "", 1, "max-length", int64(1))}, args("x-max-length", int64(1))},
+		{"equal priority: first by name", nil, []Op{policyOp("b", "", 1, "max-length", int64(2)), policyOp("a", "", 1, "max-length", int64(1))}, args("x-max-length", int64(1))},
 		{"operator caps policy", nil,
-			[]Op{policy("p", "", 9, "max-length", int64(7), "overflow", "drop-head"), operator(policy("p", "", 0, "max-length", int64(5), "expires", int64(4)))},
+			[]Op{policyOp("p", "", 9, "max-length", int64(7), "overflow", "drop-head"), asOperatorPolicy(policyOp("p", "", 0, "max-length", int64(5), "expires", int64(4)))},
 			args("x-max-length", int64(5), "x-overflow", "drop-head", "x-expires", int64(4))},
 		{"operator raises minimum retry delay", nil,
-			[]Op{policy("p", "", 9, "delayed-retry-max", int64(70), "delayed-retry-min", int64(7)), operator(policy("p", "", 0, "delayed-retry-max", int64(90), "delayed-retry-min", int64(9)))},
+			[]Op{policyOp("p", "", 9, "delayed-retry-max", int64(70), "delayed-retry-min", int64(7)), asOperatorPolicy(policyOp("p", "", 0, "delayed-retry-max", int64(90), "delayed-retry-min", int64(9)))},
 			args("x-delayed-retry-max", int64(70), "x-delayed-retry-min", int64(9))},
-		{"operator caps argument", args("x-max-length", int32(6)), []Op{operator(policy("p", "", 0, "max-length", int64(5)))}, args("x-max-length", int64(5))},
-		{"classic", nil, []Op{applyTo(ApplyToQuorum, policy("p", "", 1, "max-length", int64(1))), applyTo(ApplyToClassic, policy("o", "", 0, "max-length", int64(2)))}, args("x-max-length", int64(2))},
-		{"quorum", args("x-queue-type", "quorum"), []Op{applyTo(ApplyToQuorum, policy("p", "", 0, "max-length", int64(1))), applyTo(ApplyToClassic, policy("o", "", 1, "max-length", int64(2)))},
+		{"operator caps argument", args("x-max-length", int32(6)), []Op{asOperatorPolicy(policyOp("p", "", 0, "max-length", int64(5)))}, args("x-max-length", int64(5))},
+		{"classic", nil, []Op{withApplyTo(ApplyToQuorum, policyOp("p", "", 1, "max-length", int64(1))), withApplyTo(ApplyToClassic, policyOp("o", "", 0, "max-length", int64(2)))}, args("x-max-length", int64(2))},
+		{"quorum", args("x-queue-type", "quorum"), []Op{withApplyTo(ApplyToQuorum, policyOp("p", "", 0, "max-length", int64(1))), withApplyTo(ApplyToClassic, policyOp("o", "", 1, "max-length", int64(2)))},
 			args("x-queue-type", "quorum", "x-max-length", int64(1))},
-		{"queues", nil, []Op{applyTo(ApplyToQueues, policy("p", "", 0, "max-length", int64(1)))}, args("x-max-length", int64(1))},
-		{"exchange policy does not apply", nil, []Op{applyTo(ApplyToExchanges, policy("p", "", 0, "max-length", int64(1)))}, nil},
-		{"stream policy does not apply", nil, []Op{applyTo(ApplyToStreams, policy("p", "", 0, "max-length", int64(1)))}, nil},
-		{"cleared", nil, []Op{policy("p", "", 0, "max-length", int64(1)), PolicyClear{VHost: "/", Name: "p"}}, nil},
-		{"replaced", nil, []Op{policy("p", "", 0, "max-length", int64(1)), policy("p", "", 0, "max-length", int64(2))}, args("x-max-length", int64(2))},
-		{"broken pattern", nil, []Op{policy("p", "(", 0, "max-length", int64(1))}, nil},
+		{"queues", nil, []Op{withApplyTo(ApplyToQueues, policyOp("p", "", 0, "max-length", int64(1)))}, args("x-max-length", int64(1))},
+		{"exchange policy does not apply", nil, []Op{withApplyTo(ApplyToExchanges, policyOp("p", "", 0, "max-length", int64(1)))}, nil},
+		{"stream policy does not apply", nil, []Op{withApplyTo(ApplyToStreams, policyOp("p", "", 0, "max-length", int64(1)))}, nil},
+		{"cleared", nil, []Op{policyOp("p", "", 0, "max-length", int64(1)), PolicyClear{VHost: "/", Name: "p"}}, nil},
+		{"replaced", nil, []Op{policyOp("p", "", 0, "max-length", int64(1)), policyOp("p", "", 0, "max-length", int64(2))}, args("x-max-length", int64(2))},
+		{"broken pattern", nil, []Op{policyOp("p", "(", 0, "max-length", int64(1))}, nil},
 	} {
-		before, after := newLog(t), newLog(t)
-		q := durable("q")
+		declaredBefore, declaredAfter := newLog(t), newLog(t)
+		q := durableQueue("q")
 		q.Args = c.args
-		before.mustApply(q)
+		declaredBefore.mustApply(q)
 		for _, op := range c.ops {
-			before.mustApply(op)
-			after.mustApply(op)
+			declaredBefore.mustApply(op)
+			declaredAfter.mustApply(op)
 		}
-		after.mustApply(q)
+		declaredAfter.mustApply(q)
 		restored := New()
-		if err := restored.Restore(before.state.AppendTo(nil)); err != nil {
+		if err := restored.Restore(declaredBefore.state.AppendTo(nil)); err != nil {
 			t.Fatal(err)
 		}
-		for when, v := range map[string]*View{"before": before.state.View(), "after": after.state.View(), "restored": restored.View()} {
+		for when, v := range map[string]*View{"before": declaredBefore.state.View(), "after": declaredAfter.state.View(), "restored": restored.View()} {
 			if got := v.Queue("/", "q").Effective(); fmt.Sprint(got) != fmt.Sprint(c.want) {
 				t.Errorf("%s, declared %s the policies: got %v, want %v", c.name, when, got, c.want)
 			}
@@ -184,14 +184,14 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(VHostPut{Name: "v"})
 	for _, name := range []string{"a", "b"} {
-		l.mustApply(durable(name))
-		elsewhere := durable(name)
-		elsewhere.VHost = "v"
-		l.mustApply(elsewhere)
+		l.mustApply(durableQueue(name))
+		inOtherVHost := durableQueue(name)
+		inOtherVHost.VHost = "v"
+		l.mustApply(inOtherVHost)
 	}
 	before := l.state.View()
 	version := before.Exchange("/", "amq.direct").Version
-	_, changes := l.apply(policy("p", "^a", 0, "max-length", int64(3), "alternate-exchange", "ae"))
+	_, changes := l.apply(policyOp("p", "^a", 0, "max-length", int64(3), "alternate-exchange", "ae"))
 	if len(changes) != 1 || changes[0].(QueueChanged).Queue.Name != "a" || changes[0].(QueueChanged).Queue.VHost != "/" {
 		t.Errorf("changes are %v", changes)
 	}
@@ -206,7 +206,7 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	if before.Queue("/", "a").Policy() != nil || v.Queue("/", "b").Policy() != nil || v.Queue("v", "a").Policy() != nil {
 		t.Error("the policy applies to an object that it does not match")
 	}
-	l.mustApply(Bind{toQueue("amq.direct", "a")}) // creates a new exchange record
+	l.mustApply(Bind{queueBinding("amq.direct", "a")}) // creates a new exchange record
 	if ae, _ := l.state.View().Exchange("/", "amq.direct").Effective().String("alternate-exchange"); ae != "ae" {
 		t.Error("the exchange lost its policy after a bind")
 	}
@@ -216,9 +216,9 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	if _, changes := l.apply(PolicyClear{VHost: "/", Name: "p"}); len(changes) != 1 || l.state.View().Queue("/", "a").Policy() != nil {
 		t.Errorf("changes are %v", changes)
 	}
-	p := policy("p", "", 0, "max-length", int64(3))
+	p := policyOp("p", "", 0, "max-length", int64(3))
 	p.VHost = "nope"
-	wantErr(t, l.applyOne(p), mq.NotFound, "Virtual host 'nope' does not exist")
+	checkError(t, l.applyOne(p), mq.NotFound, "Virtual host 'nope' does not exist")
 	p.VHost = "v"
 	l.mustApply(p)
 	l.mustApply(VHostDelete{Name: "v"})
@@ -231,13 +231,13 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 // Upgrades depend on Restore reading version 1.
 func TestRestoreVersion1(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(durable("q"))
+	l.mustApply(durableQueue("q"))
 	current := l.state.AppendTo(nil)
-	const added = "\x00\x00\x00" // no topic permissions, policies, tracing
-	if string(current[len(current)-len(added):]) != added {
-		t.Fatalf("the snapshot ends with % x", current[len(current)-len(added):])
+	const version2Tables = "\x00\x00\x00" // no topic permissions, policies, tracing
+	if string(current[len(current)-len(version2Tables):]) != version2Tables {
+		t.Fatalf("the snapshot ends with % x", current[len(current)-len(version2Tables):])
 	}
-	old := slices.Clone(current[:len(current)-len(added)])
+	old := slices.Clone(current[:len(current)-len(version2Tables)])
 	old[1] = 1
 	s := New()
 	if err := s.Restore(old); err != nil {
@@ -246,7 +246,7 @@ func TestRestoreVersion1(t *testing.T) {
 	if s.Hash() != l.state.Hash() {
 		t.Error("the state differs")
 	}
-	if err := New().Restore(current[:len(current)-len(added)]); err == nil {
+	if err := New().Restore(current[:len(current)-len(version2Tables)]); err == nil {
 		t.Error("Restore accepted a truncated version 2 snapshot")
 	}
 }
@@ -258,10 +258,10 @@ func BenchmarkPolicyChange(b *testing.B) {
 			s := New()
 			index, ops := uint64(0), []Op{ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"n"}}, DefaultVHost: "/"}}
 			for i := range 1000 {
-				ops = append(ops, policy(fmt.Sprint("p", i), fmt.Sprintf(`zz%d\..*x$`, i), int64(i), "max-length", int64(5)))
+				ops = append(ops, policyOp(fmt.Sprint("p", i), fmt.Sprintf(`zz%d\..*x$`, i), int64(i), "max-length", int64(5)))
 			}
 			for i := range 20_000 {
-				ops = append(ops, durable(fmt.Sprint("q", i)))
+				ops = append(ops, durableQueue(fmt.Sprint("q", i)))
 			}
 			apply := func(ops ...Op) {
 				index++
@@ -273,7 +273,7 @@ func BenchmarkPolicyChange(b *testing.B) {
 				apply(batch...)
 			}
 			for n := int64(0); b.Loop(); n++ {
-				apply(policy("p0", pattern, 0, "max-length", n))
+				apply(policyOp("p0", pattern, 0, "max-length", n))
 			}
 		})
 	}

@@ -8,7 +8,7 @@ import (
 
 // With many concurrent changes, both the number of audits and the pruning work stay bounded.
 func TestAuditPruningUnderConcurrency(t *testing.T) {
-	s, index, number, pruned := New(), uint64(0), uint64(0), 0
+	s, index, number, deletions := New(), uint64(0), uint64(0), 0
 	rng := rand.New(rand.NewPCG(1, 2))
 	apply := func(ops ...Op) {
 		t.Helper()
@@ -17,24 +17,24 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	change := func(v *View) {
+	applyAuditedChange := func(v *View) {
 		number++
 		ops := v.PruneAudits(rng.Uint64())
-		pruned += len(ops)
+		deletions += len(ops)
 		apply(append(ops, Audit{TimeMs: int64(number), Name: fmt.Sprint(number)}.Put(number))...)
 	}
 	const concurrency = 300
 	for range 30 {
 		v := s.View()
 		for range concurrency {
-			change(v) // all use the same stale View
+			applyAuditedChange(v) // all use the same stale View
 		}
-		if n := sizeOf(&s.settings.tree); n > AuditsKept+5*concurrency || pruned > 4*int(number) {
-			t.Fatalf("%d audits after %d changes, with %d deletions", n, number, pruned)
+		if n := sizeOf(&s.settings.tree); n > AuditsKept+5*concurrency || deletions > 4*int(number) {
+			t.Fatalf("%d audits after %d changes, with %d deletions", n, number, deletions)
 		}
 	}
 	for range 5 * concurrency {
-		change(s.View())
+		applyAuditedChange(s.View())
 	}
 	if n := sizeOf(&s.settings.tree); n > AuditsKept+concurrency {
 		t.Errorf("%d audits stored", n)

@@ -15,7 +15,7 @@ func TestExchangeBindingOrderMatchesTable(t *testing.T) {
 	for _, n := range []int{1, 2, 127, 128, 255} {
 		for _, letter := range []string{"a", "b"} {
 			name := strings.Repeat(letter, n)
-			l.mustApply(durable(name))
+			l.mustApply(durableQueue(name))
 			l.mustApply(ExchangeDeclare{VHost: "/", Name: name, Type: "fanout"})
 			for _, key := range []string{"", letter, strings.Repeat("k", n), strings.Repeat("k", 300), strings.Repeat("k", 384)} {
 				b := Binding{VHost: "/", Source: "x", Destination: name, Key: key}
@@ -41,19 +41,19 @@ func TestBindingsSince(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(ExchangeDeclare{VHost: "/", Name: "x", Type: "fanout"})
 	for _, q := range []string{"a", "b", "c"} {
-		l.mustApply(durable(q))
+		l.mustApply(durableQueue(q))
 	}
-	to := func(q string) Binding { return Binding{VHost: "/", Source: "x", Destination: q} }
-	l.mustApply(Bind{to("a")})
-	l.mustApply(Bind{to("b")})
+	bindingTo := func(q string) Binding { return Binding{VHost: "/", Source: "x", Destination: q} }
+	l.mustApply(Bind{bindingTo("a")})
+	l.mustApply(Bind{bindingTo("b")})
 	before := l.state.View().Exchange("/", "x")
 	l.mustApply(QueueDelete{VHost: "/", Name: "a"})
-	l.mustApply(Bind{to("c")})
+	l.mustApply(Bind{bindingTo("c")})
 	after := l.state.View().Exchange("/", "x")
 	changes := func(x, old *Exchange) map[string]bool {
 		out := map[string]bool{}
-		for b, bound := range x.BindingsSince(old) {
-			out[b.Destination] = bound
+		for b, added := range x.BindingsSince(old) {
+			out[b.Destination] = added
 		}
 		return out
 	}

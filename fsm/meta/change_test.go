@@ -8,12 +8,12 @@ import (
 
 func TestAttribution(t *testing.T) {
 	a, b, c := UserPut{Name: "a"}, UserPut{Name: "b"}, UserPut{Name: "c"}
-	plain, watched := New(), New()
-	watched.ReportEdits(true)
+	plain, reporting := New(), New()
+	reporting.ReportEdits(true)
 	if _, _, err := plain.Apply(1, 1, AppendEntry(nil, 1, 0, a, b, c)); err != nil {
 		t.Fatal(err)
 	}
-	_, changes, err := watched.Apply(1, 1, AppendEntry(nil, 1, 0, a, b, Attribution{"ann", 1}, c))
+	_, changes, err := reporting.Apply(1, 1, AppendEntry(nil, 1, 0, a, b, Attribution{"ann", 1}, c))
 	var got []string
 	for _, change := range changes {
 		if edit, ok := change.(Edited[User]); ok {
@@ -23,7 +23,7 @@ func TestAttribution(t *testing.T) {
 	if want := []string{"a:", "b:ann", "c:"}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
-	if !bytes.Equal(plain.View().AppendTo(nil), watched.View().AppendTo(nil)) {
+	if !bytes.Equal(plain.View().AppendTo(nil), reporting.View().AppendTo(nil)) {
 		t.Error("the states differ")
 	}
 }

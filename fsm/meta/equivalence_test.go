@@ -48,15 +48,15 @@ func TestQueueEquivalence(t *testing.T) {
 			want: "'x-queue-type' for queue 'q' in vhost '/': received 'stream' but current is 'classic'"},
 	} {
 		l := newLog(t)
-		first := durable("q")
+		first := durableQueue("q")
 		first.Args = c.declared
 		l.mustApply(first)
-		again := durable("q")
-		again.Args = c.redeclared
+		second := durableQueue("q")
+		second.Args = c.redeclared
 		if c.change != nil {
-			c.change(&again)
+			c.change(&second)
 		}
-		r := l.applyOne(again)
+		r := l.applyOne(second)
 		if c.want == "" {
 			if r.Err != nil {
 				t.Errorf("%v -> %v: %v", c.declared, c.redeclared, r.Err)
@@ -66,21 +66,21 @@ func TestQueueEquivalence(t *testing.T) {
 			}
 			continue
 		}
-		wantErr(t, r, mq.PreconditionFailed, prefix+c.want)
+		checkError(t, r, mq.PreconditionFailed, prefix+c.want)
 	}
 }
 
 func TestExclusiveQueueLockedToConnection(t *testing.T) {
-	const locked = "cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
+	const lockedText = "cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 		"declared on another connection or the exclusive property value does not match that of the original declaration."
 	l := newLog(t)
 	s := l.beginIncarnation("n1")
-	l.mustApply(exclusive("x", s, 7))
-	l.mustApply(exclusive("x", s, 7))
-	wantErr(t, l.applyOne(exclusive("x", s, 8)), mq.ResourceLocked, locked)
-	wantErr(t, l.applyOne(durable("x")), mq.ResourceLocked, locked)
-	l.mustApply(durable("y"))
-	if r := l.applyOne(exclusive("y", s, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
+	l.mustApply(exclusiveQueue("x", s, 7))
+	l.mustApply(exclusiveQueue("x", s, 7))
+	checkError(t, l.applyOne(exclusiveQueue("x", s, 8)), mq.ResourceLocked, lockedText)
+	checkError(t, l.applyOne(durableQueue("x")), mq.ResourceLocked, lockedText)
+	l.mustApply(durableQueue("y"))
+	if r := l.applyOne(exclusiveQueue("y", s, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
 		t.Errorf("got %v", r.Err)
 	}
 }
@@ -99,7 +99,7 @@ func TestExchangeEquivalence(t *testing.T) {
 		{func(x *ExchangeDeclare) { x.Args = nil }, "'alternate-exchange' for exchange 'x' in vhost '/': received none but current is the value 'ae' of type 'longstr'"},
 	} {
 		l := newLog(t)
-		x := fanout("x")
+		x := fanoutExchange("x")
 		x.Args = args("alternate-exchange", "ae")
 		l.mustApply(x)
 		c.change(&x)
@@ -108,7 +108,7 @@ func TestExchangeEquivalence(t *testing.T) {
 			t.Errorf("got %v", r.Err)
 		}
 		if c.want != "" {
-			wantErr(t, r, mq.PreconditionFailed, "inequivalent arg "+c.want)
+			checkError(t, r, mq.PreconditionFailed, "inequivalent arg "+c.want)
 		}
 	}
 }

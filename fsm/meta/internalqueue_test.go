@@ -22,8 +22,8 @@ func TestInternalQueueLifecycle(t *testing.T) {
 		t.Error("an internal queue must be found by ID only")
 	}
 	l.mustApply(delayedDeclare("later"))
-	if again := l.state.View().InternalQueueOf("/", "later"); again != q {
-		t.Errorf("a second declaration created %+v", again)
+	if got := l.state.View().InternalQueueOf("/", "later"); got != q {
+		t.Errorf("a second declaration created %+v", got)
 	}
 	_, changes := l.apply(ExchangeDelete{VHost: "/", Name: "later"})
 	if len(changes) != 1 || changes[0] != (QueueDeleted{q}) || l.state.View().QueueByID(q.ID) != nil {
@@ -34,23 +34,23 @@ func TestInternalQueueLifecycle(t *testing.T) {
 func TestInternalQueueIndependentOfClientQueue(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(delayedDeclare("orders"))
-	l.mustApply(fanout("x"))
-	l.mustApply(durable("orders"))
-	l.mustApply(Bind{toQueue("x", "orders")})
+	l.mustApply(fanoutExchange("x"))
+	l.mustApply(durableQueue("orders"))
+	l.mustApply(Bind{queueBinding("x", "orders")})
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "orders"})
-	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.Bound(toQueue("x", "orders")) {
+	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.Bound(queueBinding("x", "orders")) {
 		t.Error("the client's queue, or its binding, was deleted with the internal queue of the same name")
 	}
 }
 
 func TestInternalQueueCascadingDelete(t *testing.T) {
 	l := newLog(t)
-	auto := delayedDeclare("auto")
-	auto.AutoDelete = true
-	l.mustApply(auto)
-	l.mustApply(durable("q"))
-	l.mustApply(Bind{toQueue("auto", "q")})
-	l.mustApply(Unbind{toQueue("auto", "q")})
+	autoDelete := delayedDeclare("auto")
+	autoDelete.AutoDelete = true
+	l.mustApply(autoDelete)
+	l.mustApply(durableQueue("q"))
+	l.mustApply(Bind{queueBinding("auto", "q")})
+	l.mustApply(Unbind{queueBinding("auto", "q")})
 	if l.state.View().InternalQueueOf("/", "auto") != nil {
 		t.Error("the internal queue of an auto-deleted exchange remains")
 	}
@@ -65,10 +65,10 @@ func TestInternalQueueCascadingDelete(t *testing.T) {
 func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(delayedDeclare("later"))
-	recent := ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "news", Type: "x-recent-history"}, Role: RoleRecentHistory, Group: 1}
-	l.mustApply(recent)
+	recentHistory := ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "news", Type: "x-recent-history"}, Role: RoleRecentHistory, Group: 1}
+	l.mustApply(recentHistory)
 	l.mustApply(ExchangeDeclareWithQueue{ExchangeDeclare: ExchangeDeclare{VHost: "/", Name: "once", Type: "x-message-deduplication"}, Role: RoleDeduplication, Group: 1})
-	l.mustApply(durable("later"))
+	l.mustApply(durableQueue("later"))
 	raw := l.state.AppendTo(nil)
 	s := New()
 	if err := s.Restore(raw); err != nil {

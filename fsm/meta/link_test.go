@@ -43,16 +43,16 @@ func TestLinkOpsRoundTrip(t *testing.T) {
 
 func TestParameterListingAndVHostDelete(t *testing.T) {
 	l := newLog(t)
-	wantErr(t, l.applyOne(ParameterSet{Parameter{VHost: "v", Name: "a"}}), NoVHost("v").Code, NoVHost("v").Text)
+	checkError(t, l.applyOne(ParameterSet{Parameter{VHost: "v", Name: "a"}}), NoVHost("v").Code, NoVHost("v").Text)
 	l.mustApply(VHostPut{Name: "v"})
 	for _, p := range []Parameter{{"v", "up", "a", "1", ""}, {"/", "up", "b", "1", ""}, {"/", "up-set", "c", "1", ""}} {
 		l.mustApply(ParameterSet{p})
 	}
-	names := func(component string) (all string) {
+	names := func(component string) (joined string) {
 		for p := range l.state.View().Parameters(component) {
-			all += p.Name
+			joined += p.Name
 		}
-		return all
+		return joined
 	}
 	if up, all := names("up"), names(""); up != "ba" || all != "bac" {
 		t.Errorf("parameters of the component = %q, of all components = %q", up, all)
@@ -67,13 +67,13 @@ func TestParameterSwap(t *testing.T) {
 	l := newLog(t)
 	for _, step := range []struct {
 		expected, value string
-		swapped         bool
+		wantSwapped     bool
 		want            string
 	}{
 		{"1", "2", false, ""}, {"", "1", true, "1"}, {"", "2", false, "1"}, {"1", "2", true, "2"}, {"1", "", false, "2"}, {"2", "", true, ""},
 	} {
 		r := l.mustApply(ParameterSwap{shovel(step.value), step.expected})
-		if p := l.shovel(); r.Value != step.swapped || (p == nil) != (step.want == "") || p != nil && p.Value != step.want {
+		if p := l.shovel(); r.Value != step.wantSwapped || (p == nil) != (step.want == "") || p != nil && p.Value != step.want {
 			t.Fatalf("%+v: result %v, parameter %v", step, r.Value, p)
 		}
 	}
@@ -98,9 +98,9 @@ func TestLinkOpsFencedByEpoch(t *testing.T) {
 
 func TestLinkAssignToEndedIncarnation(t *testing.T) {
 	l := newLog(t)
-	ended := l.beginIncarnation("n1")
+	endedIncarnation := l.beginIncarnation("n1")
 	l.beginIncarnation("n1")
-	if r := l.mustApply(LinkAssign{ID: shovelID, Owner: ended}); r.Value != false || l.link() != nil {
+	if r := l.mustApply(LinkAssign{ID: shovelID, Owner: endedIncarnation}); r.Value != false || l.link() != nil {
 		t.Errorf("result %v, record %+v", r.Value, l.link())
 	}
 }
@@ -147,7 +147,7 @@ func TestDeletedShovelKeepsMarkedState(t *testing.T) {
 func TestLinkStateSizeLimit(t *testing.T) {
 	l, record := newLogWithShovel(t)
 	r := l.applyOne(LinkSave{shovelID, record.Epoch, strings.Repeat("x", LinkStateBytesMax+1)})
-	wantErr(t, r, mq.PreconditionFailed, "the state of the link has 4097 bytes, the limit is 4096")
+	checkError(t, r, mq.PreconditionFailed, "the state of the link has 4097 bytes, the limit is 4096")
 }
 
 // A disaster recovery continues from an older copy of the log, so indexes repeat, but in a much later term.
@@ -159,8 +159,8 @@ func TestEpochIncreasesAcrossRecovery(t *testing.T) {
 		}
 		return l.link().Epoch
 	}
-	if lost, recovered := epochAt(1e12, 1000), epochAt(100, 1+1<<20); recovered <= lost {
-		t.Errorf("the epoch fell from %d to %d", lost, recovered)
+	if lostEpoch, recoveredEpoch := epochAt(1e12, 1000), epochAt(100, 1+1<<20); recoveredEpoch <= lostEpoch {
+		t.Errorf("the epoch fell from %d to %d", lostEpoch, recoveredEpoch)
 	}
 }
 
@@ -202,8 +202,8 @@ func TestLinkChanges(t *testing.T) {
 		want string
 	}{
 		{SettingPut{Name: "a"}, "false false"}, {LinkSave{shovelID, record.Epoch, "x"}, "false false"},
-		{durable("q"), "false true"}, {Bind{toQueue("amq.fanout", "q")}, "false true"},
-		{ParameterSet{shovel("2")}, "true false"}, {policy("p", "^q$", 0, "max-length", int64(1)), "true true"},
+		{durableQueue("q"), "false true"}, {Bind{queueBinding("amq.fanout", "q")}, "false true"},
+		{ParameterSet{shovel("2")}, "true false"}, {policyOp("p", "^q$", 0, "max-length", int64(1)), "true true"},
 	} {
 		before := l.state.View()
 		l.mustApply(c.op)

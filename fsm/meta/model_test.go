@@ -91,7 +91,7 @@ func (m *model) apply(op Op, index uint64) {
 		if op.ToExchange {
 			_, hasDestination = m.exchanges[op.Destination]
 		}
-		if _, source := m.exchanges[op.Source]; source && hasDestination {
+		if _, hasSource := m.exchanges[op.Source]; hasSource && hasDestination {
 			m.bindings[fmt.Sprint(op.Binding)] = op.Binding
 		}
 	case Unbind:
@@ -170,8 +170,8 @@ func (m *model) drawLinkOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	}).Draw(t, "link op")
 }
 
-// effective returns the effective arguments of a queue that was declared without any.
-func (m *model) effective(queue string) mq.Table {
+// effectiveArgs returns the effective arguments of a queue that was declared without any.
+func (m *model) effectiveArgs(queue string) mq.Table {
 	var best *Policy
 	for _, name := range slices.Sorted(maps.Keys(m.policies)) {
 		p := m.policies[name]
@@ -195,7 +195,7 @@ func (m *model) check(t *rapid.T, v *View) {
 		if !slices.Contains(slices.Collect(v.QueuesOf(q.Group)), q) {
 			t.Fatalf("queue %s is not in its group", q.Name)
 		}
-		if got, want := q.Effective(), m.effective(q.Name); fmt.Sprint(got) != fmt.Sprint(want) {
+		if got, want := q.Effective(), m.effectiveArgs(q.Name); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("queue %s has effective arguments %v, want %v", q.Name, got, want)
 		}
 	}
@@ -203,32 +203,32 @@ func (m *model) check(t *rapid.T, v *View) {
 		if x.Name != "" && !bytes.HasPrefix([]byte(x.Name), []byte("amq.")) {
 			exchanges = append(exchanges, x.Name)
 		}
-		var own []*Binding
+		var fromRecord []*Binding
 		for b := range x.BindingsSince(nil) {
-			own = append(own, b)
+			fromRecord = append(fromRecord, b)
 		}
-		if from := slices.Collect(v.BindingsFrom("/", x.Name)); !slices.Equal(own, from) {
-			t.Fatalf("exchange %s: BindingsSince = %v, BindingsFrom = %v", x.Name, own, from)
+		if fromIndex := slices.Collect(v.BindingsFrom("/", x.Name)); !slices.Equal(fromRecord, fromIndex) {
+			t.Fatalf("exchange %s: BindingsSince = %v, BindingsFrom = %v", x.Name, fromRecord, fromIndex)
 		}
 		for b := range v.BindingsFrom("/", x.Name) {
 			bindings = append(bindings, fmt.Sprint(*b))
-			to := v.BindingsToQueue
+			bindingsTo := v.BindingsToQueue
 			if b.ToExchange {
-				to = v.BindingsToExchange
+				bindingsTo = v.BindingsToExchange
 			}
-			if !slices.Contains(slices.Collect(to("/", b.Destination)), b) {
+			if !slices.Contains(slices.Collect(bindingsTo("/", b.Destination)), b) {
 				t.Fatalf("binding %v is missing from the index by destination", b)
 			}
 		}
 	}
 	slices.Sort(bindings)
-	for what, pair := range map[string][2][]string{
+	for kind, pair := range map[string][2][]string{
 		"queues":    {queues, slices.Sorted(maps.Keys(m.queues))},
 		"exchanges": {exchanges, slices.Sorted(maps.Keys(m.exchanges))},
 		"bindings":  {bindings, slices.Sorted(maps.Keys(m.bindings))},
 	} {
 		if !slices.Equal(pair[0], pair[1]) {
-			t.Fatalf("%s: got %q, model has %q", what, pair[0], pair[1])
+			t.Fatalf("%s: got %q, model has %q", kind, pair[0], pair[1])
 		}
 	}
 	if v.BindingCount() != len(m.bindings) || v.QueueCount() != len(m.queues) {
@@ -251,15 +251,15 @@ func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	}
 	switch rapid.IntRange(0, 13).Draw(t, "op") {
 	case 0, 1:
-		return durable(queue.Draw(t, "queue"))
+		return durableQueue(queue.Draw(t, "queue"))
 	case 2:
 		if len(incarnations) > 0 {
 			s := rapid.SampledFrom(incarnations).Draw(t, "session")
-			q := exclusive(queue.Draw(t, "queue"), s, 1)
+			q := exclusiveQueue(queue.Draw(t, "queue"), s, 1)
 			q.Exclusive = false
 			return q
 		}
-		return durable(queue.Draw(t, "queue"))
+		return durableQueue(queue.Draw(t, "queue"))
 	case 3:
 		return QueueDelete{VHost: "/", Name: queue.Draw(t, "queue")}
 	case 4, 5:
@@ -272,7 +272,7 @@ func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	case 10:
 		return Unbind{binding()}
 	case 11:
-		p := policy(rapid.SampledFrom([]string{"p1", "p2"}).Draw(t, "policy"), rapid.SampledFrom([]string{"", "^q1$", "[23]"}).Draw(t, "pattern"),
+		p := policyOp(rapid.SampledFrom([]string{"p1", "p2"}).Draw(t, "policy"), rapid.SampledFrom([]string{"", "^q1$", "[23]"}).Draw(t, "pattern"),
 			rapid.Int64Range(0, 2).Draw(t, "priority"), "max-length", rapid.Int64Range(0, 3).Draw(t, "max-length"))
 		if rapid.IntRange(0, 3).Draw(t, "clear") == 0 {
 			return PolicyClear{VHost: "/", Name: p.Name}
@@ -341,9 +341,9 @@ func TestStateMatchesModel(t *testing.T) {
 
 func TestCorruptInputDoesNotPanic(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(durable("q"))
-	l.mustApply(Bind{toQueue("amq.fanout", "q")})
-	l.mustApply(policy("p", "^q", 1, "max-length", int64(3)))
+	l.mustApply(durableQueue("q"))
+	l.mustApply(Bind{queueBinding("amq.fanout", "q")})
+	l.mustApply(policyOp("p", "^q", 1, "max-length", int64(3)))
 	l.mustApply(TopicPermissionSet{User: "guest", VHost: "/", Exchange: "amq.topic", Write: "w"})
 	l.mustApply(TracingSet{VHost: "/", On: true})
 	l.mustApply(ParameterSet{shovel("1")})

@@ -9,8 +9,8 @@ import (
 
 func TestLookAroundMatchesPCRE(t *testing.T) {
 	for _, c := range []struct {
-		pattern string
-		yes, no []string
+		pattern               string
+		matching, nonMatching []string
 	}{
 		{`^(?!amq\.).*`, []string{"", "orders", "amqp"}, []string{"amq.direct", "amq."}},
 		{`^(?!amq\.|(tmp|test)-).+$`, []string{"orders", "tmp"}, []string{"amq.x", "tmp-1", "test-1", ""}},
@@ -34,12 +34,12 @@ func TestLookAroundMatchesPCRE(t *testing.T) {
 		if !p.HasLookAround() {
 			t.Errorf("%s: look-around not reported", c.pattern)
 		}
-		for _, name := range c.yes {
+		for _, name := range c.matching {
 			if !p.MatchString(name) {
 				t.Errorf("%s does not match %q", c.pattern, name)
 			}
 		}
-		for _, name := range c.no {
+		for _, name := range c.nonMatching {
 			if p.MatchString(name) {
 				t.Errorf("%s matches %q", c.pattern, name)
 			}

@@ -8,10 +8,10 @@ import (
 func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelRedeclare)})
-	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
-	deletion := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
+	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
+	newDeleteOp := func() Op { return Certify(l.state.View()).DeleteOp(l.state.View().QueueByID(id)) }
 	for range 2 { // the first deletion has Redeclared 0, and so uses the older opcode
-		staleDelete := deletion()
+		staleDelete := newDeleteOp()
 		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
 			t.Fatalf("the redeclaration returned %v", r.Value)
 		}
@@ -19,7 +19,7 @@ func TestRedeclareCancelsPendingDelete(t *testing.T) {
 			t.Fatal("a deletion decided before the redeclaration took effect")
 		}
 	}
-	if r := l.mustApply(deletion()); r.Value != true {
+	if r := l.mustApply(newDeleteOp()); r.Value != true {
 		t.Error("a deletion decided after the redeclaration had no effect")
 	}
 	if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != false {
@@ -29,7 +29,7 @@ func TestRedeclareCancelsPendingDelete(t *testing.T) {
 
 func TestSnapshotVersionWithRedeclare(t *testing.T) {
 	l := newLog(t)
-	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
+	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
 	if version := l.state.AppendTo(nil)[1]; version != snapshotVersion {
 		t.Errorf("a snapshot without redeclarations has version %d", version)
 	}

@@ -11,7 +11,7 @@ import (
 
 func TestRelocationFirstOutcomeWins(t *testing.T) {
 	l := newLog(t)
-	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
+	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
 	queue := func() *Queue { return l.state.View().QueueByID(id) }
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	first := queue().Leaving.Attempt
@@ -45,8 +45,8 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 
 func TestQueueLeaveValidation(t *testing.T) {
 	l := newLog(t)
-	id := l.mustApply(durable("q")).Value.(Declared).Queue.ID
-	transient := l.mustApply(exclusive("own", l.beginIncarnation("n1"), 1)).Value.(Declared).Queue.ID
+	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
+	transient := l.mustApply(exclusiveQueue("own", l.beginIncarnation("n1"), 1)).Value.(Declared).Queue.ID
 	for _, op := range []QueueLeave{{id, 1}, {id, 3}, {transient, 1}, {id + 1, 2}} {
 		if r := l.applyOne(op); r.Err == nil {
 			t.Errorf("%+v is not refused", op)
@@ -61,7 +61,7 @@ func TestQueueLeaveValidation(t *testing.T) {
 
 func TestRelocationSurvivesSnapshot(t *testing.T) {
 	l := newLog(t)
-	a, b := l.mustApply(durable("a")).Value.(Declared).Queue.ID, l.mustApply(durable("b")).Value.(Declared).Queue.ID
+	a, b := l.mustApply(durableQueue("a")).Value.(Declared).Queue.ID, l.mustApply(durableQueue("b")).Value.(Declared).Queue.ID
 	for _, id := range []mq.QueueID{a, b} {
 		l.mustApply(QueueLeave{ID: id, To: 2})
 	}
@@ -87,10 +87,10 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 		l.mustApply(QueueLeave{ID: id, To: to})
 		l.mustApply(QueueRelocate{ID: id, Attempt: l.state.View().QueueByID(id).Leaving.Attempt})
 	}
-	expires := PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll, Definition: mq.Table{{Key: "expires", Value: int64(5)}}}}
+	expiresPolicy := PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll, Definition: mq.Table{{Key: "expires", Value: int64(5)}}}}
 	for name, c := range map[string]struct {
-		meanwhile       func(l *testLog, id mq.QueueID)
-		leaves, deletes bool
+		interleave                  func(l *testLog, id mq.QueueID)
+		wantRelocation, wantDeleted bool
 	}{
 		"unchanged":      {func(*testLog, mq.QueueID) {}, true, true},
 		"moved":          {func(l *testLog, id mq.QueueID) { move(l, id, 2) }, false, false},
@@ -99,16 +99,16 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 	} {
 		l := newLog(t)
 		l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations)})
-		l.mustApply(expires)
-		q := l.mustApply(durable("q")).Value.(Declared).Queue
-		decided := Certify(l.state.View())
-		c.meanwhile(l, q.ID)
-		l.mustApply(decided.LeaveOp(q, 2))
-		if leaves := l.state.View().QueueByID(q.ID).Leaving != nil; leaves != c.leaves {
-			t.Errorf("%s: relocation begun = %v", name, leaves)
+		l.mustApply(expiresPolicy)
+		q := l.mustApply(durableQueue("q")).Value.(Declared).Queue
+		decisionView := Certify(l.state.View())
+		c.interleave(l, q.ID)
+		l.mustApply(decisionView.LeaveOp(q, 2))
+		if relocating := l.state.View().QueueByID(q.ID).Leaving != nil; relocating != c.wantRelocation {
+			t.Errorf("%s: relocation begun = %v", name, relocating)
 		}
-		l.mustApply(decided.DeleteOp(q))
-		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.deletes {
+		l.mustApply(decisionView.DeleteOp(q))
+		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.wantDeleted {
 			t.Errorf("%s: deleted = %v", name, deleted)
 		}
 	}
@@ -117,7 +117,7 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 func TestUnconditionalOpsBelowLevelExpectations(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelExpectations - 1)})
-	q := l.mustApply(durable("q")).Value.(Declared).Queue
+	q := l.mustApply(durableQueue("q")).Value.(Declared).Queue
 	c := Certify(l.state.View())
 	if leave, del := c.LeaveOp(q, 2), c.DeleteOp(q); leave != (QueueLeave{ID: q.ID, To: 2}) || del != (QueueDelete{IfID: q.ID}) {
 		t.Errorf("got %T and %T", leave, del)

@@ -58,27 +58,27 @@ func (l *testLog) beginIncarnation(node mq.NodeID) mq.IncarnationID {
 	return l.mustApply(IncarnationBegin{Node: node}).Value.(mq.IncarnationID)
 }
 
-func durable(name string) QueueDeclare {
+func durableQueue(name string) QueueDeclare {
 	return QueueDeclare{VHost: "/", Name: name, Durable: true, Group: 1}
 }
 
-func exclusive(name string, s mq.IncarnationID, conn uint64) QueueDeclare {
+func exclusiveQueue(name string, s mq.IncarnationID, conn uint64) QueueDeclare {
 	return QueueDeclare{VHost: "/", Name: name, Exclusive: true, Group: mq.LocalGroup(s), Owner: s, OwnerConn: conn}
 }
 
-func fanout(name string) ExchangeDeclare {
+func fanoutExchange(name string) ExchangeDeclare {
 	return ExchangeDeclare{VHost: "/", Name: name, Type: "fanout", Durable: true}
 }
 
-func toQueue(source, queue string) Binding {
+func queueBinding(source, queue string) Binding {
 	return Binding{VHost: "/", Source: source, Destination: queue}
 }
 
-func toExchange(source, exchange string) Binding {
+func exchangeBinding(source, exchange string) Binding {
 	return Binding{VHost: "/", Source: source, Destination: exchange, ToExchange: true}
 }
 
-func wantErr(t *testing.T, r Result, code mq.Code, text string) {
+func checkError(t *testing.T, r Result, code mq.Code, text string) {
 	t.Helper()
 	if r.Err == nil || r.Err.Code != code || r.Err.Text != text {
 		t.Errorf("got %v, want %v %s", r.Err, code, text)
@@ -127,7 +127,7 @@ func TestApplyStaleTerm(t *testing.T) {
 	l := newLog(t)
 	before := l.state.View().QueueCount()
 	l.index++
-	results, changes, err := l.state.Apply(l.index, 7, AppendEntry(nil, 6, 99, durable("q"), durable("r")))
+	results, changes, err := l.state.Apply(l.index, 7, AppendEntry(nil, 6, 99, durableQueue("q"), durableQueue("r")))
 	if err != nil || len(changes) != 0 {
 		t.Fatalf("got changes %v, error %v", changes, err)
 	}
@@ -142,7 +142,7 @@ func TestApplyStaleTerm(t *testing.T) {
 }
 
 func TestApplyMalformedEntry(t *testing.T) {
-	good := AppendEntry(nil, 1, 5, durable("q"), Bind{toQueue("amq.fanout", "q")})
+	good := AppendEntry(nil, 1, 5, durableQueue("q"), Bind{queueBinding("amq.fanout", "q")})
 	l := newLog(t)
 	hash := l.state.Hash()
 	for n := range good {
@@ -175,13 +175,13 @@ func TestApplyMalformedEntry(t *testing.T) {
 
 func TestQueueIDEncodesIndexAndOperation(t *testing.T) {
 	l := newLog(t)
-	results, changes := l.apply(durable("a"), durable("b"), durable("a"))
-	a, b, again := results[0].Value.(Declared), results[1].Value.(Declared), results[2].Value.(Declared)
+	results, changes := l.apply(durableQueue("a"), durableQueue("b"), durableQueue("a"))
+	a, b, redeclared := results[0].Value.(Declared), results[1].Value.(Declared), results[2].Value.(Declared)
 	if a.Queue.ID != mq.QueueID(l.index<<12) || b.Queue.ID != mq.QueueID(l.index<<12|1) {
 		t.Errorf("ids are %d and %d in entry %d", a.Queue.ID, b.Queue.ID, l.index)
 	}
-	if !a.Created || again.Created || again.Queue != a.Queue {
-		t.Errorf("declared %+v, then %+v", a, again)
+	if !a.Created || redeclared.Created || redeclared.Queue != a.Queue {
+		t.Errorf("declared %+v, then %+v", a, redeclared)
 	}
 	if len(changes) != 2 {
 		t.Errorf("changes are %v", changes)
@@ -193,9 +193,9 @@ func TestQueueIDEncodesIndexAndOperation(t *testing.T) {
 
 func TestQueueDeleteIfIDKeepsSuccessor(t *testing.T) {
 	l := newLog(t)
-	old := l.mustApply(durable("q")).Value.(Declared).Queue
+	old := l.mustApply(durableQueue("q")).Value.(Declared).Queue
 	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
-	l.mustApply(durable("q"))
+	l.mustApply(durableQueue("q"))
 	if r := l.mustApply(QueueDelete{VHost: "/", Name: "q", IfID: old.ID}); r.Value != false {
 		t.Errorf("got %v", r.Value)
 	}
@@ -208,12 +208,12 @@ func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 	l := newLog(t)
 	s1 := l.beginIncarnation("n1")
 	s2 := l.beginIncarnation("n2")
-	l.mustApply(exclusive("x1", s1, 7))
-	l.mustApply(exclusive("x2", s2, 7))
-	l.mustApply(durable("d"))
-	l.mustApply(fanout("f"))
+	l.mustApply(exclusiveQueue("x1", s1, 7))
+	l.mustApply(exclusiveQueue("x2", s2, 7))
+	l.mustApply(durableQueue("d"))
+	l.mustApply(fanoutExchange("f"))
 	for _, q := range []string{"x1", "x2", "d"} {
-		l.mustApply(Bind{toQueue("f", q)})
+		l.mustApply(Bind{queueBinding("f", q)})
 	}
 	version := l.state.View().Exchange("/", "f").Version
 
@@ -242,7 +242,7 @@ func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 		t.Errorf("incarnation %d was not replaced by a higher ID, got %d", s1, next)
 	}
 	// A declare that was in flight when its incarnation ended is refused.
-	if r := l.applyOne(exclusive("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
+	if r := l.applyOne(exclusiveQueue("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
 		t.Errorf("declare for an ended incarnation = %+v", r)
 	}
 }
@@ -276,16 +276,16 @@ func TestNodeNumbersNotReused(t *testing.T) {
 func TestAutoDeleteExchangeCascade(t *testing.T) {
 	l := newLog(t)
 	for _, name := range []string{"a", "b", "c", "unbound"} {
-		x := fanout(name)
+		x := fanoutExchange(name)
 		x.AutoDelete = true
 		l.mustApply(x)
 	}
-	l.mustApply(durable("q"))
-	l.mustApply(Bind{toExchange("a", "b")})
-	l.mustApply(Bind{toExchange("b", "c")})
-	l.mustApply(Bind{toExchange("c", "a")}) // a cycle is legal
-	l.mustApply(Bind{toQueue("c", "q")})
-	l.mustApply(Unbind{toExchange("c", "a")})
+	l.mustApply(durableQueue("q"))
+	l.mustApply(Bind{exchangeBinding("a", "b")})
+	l.mustApply(Bind{exchangeBinding("b", "c")})
+	l.mustApply(Bind{exchangeBinding("c", "a")}) // a cycle is legal
+	l.mustApply(Bind{queueBinding("c", "q")})
+	l.mustApply(Unbind{exchangeBinding("c", "a")})
 	if l.state.View().Exchange("/", "c") == nil {
 		t.Fatal("c was deleted while it had a binding")
 	}
@@ -303,10 +303,10 @@ func TestAutoDeleteExchangeCascade(t *testing.T) {
 
 func TestExchangeDeleteIfUnused(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(fanout("a"))
-	l.mustApply(fanout("b"))
-	l.mustApply(Bind{toExchange("a", "b")})
-	wantErr(t, l.applyOne(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true}),
+	l.mustApply(fanoutExchange("a"))
+	l.mustApply(fanoutExchange("b"))
+	l.mustApply(Bind{exchangeBinding("a", "b")})
+	checkError(t, l.applyOne(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true}),
 		mq.PreconditionFailed, "exchange 'a' in vhost '/' in use")
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "b", IfUnused: true})
 	if n := l.state.View().BindingCount(); n != 0 {
@@ -320,8 +320,8 @@ func TestExchangeDeleteIfUnused(t *testing.T) {
 
 func TestBindingIdentity(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(durable("q"))
-	b := toQueue("amq.headers", "q")
+	l.mustApply(durableQueue("q"))
+	b := queueBinding("amq.headers", "q")
 	b.Args = mq.Table{{Key: "b", Value: int32(1)}, {Key: "a", Value: "x"}}
 	same := b
 	same.Args = mq.Table{{Key: "a", Value: "x"}, {Key: "b", Value: int32(1)}}
@@ -331,33 +331,33 @@ func TestBindingIdentity(t *testing.T) {
 		op   Op
 		want bool
 	}{
-		{Bind{b}, true}, {Bind{same}, false}, {Bind{other}, true}, {Unbind{toQueue("amq.headers", "q")}, false},
+		{Bind{b}, true}, {Bind{same}, false}, {Bind{other}, true}, {Unbind{queueBinding("amq.headers", "q")}, false},
 		{Unbind{same}, true}, {Unbind{same}, false},
 	} {
 		if r := l.mustApply(c.op); r.Value != c.want {
 			t.Errorf("step %d: got %v", i, r.Value)
 		}
 	}
-	wantErr(t, l.applyOne(Bind{toQueue("nope", "neither")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
-	wantErr(t, l.applyOne(Bind{toQueue("amq.fanout", "nope")}), mq.NotFound, "no queue 'nope' in vhost '/'")
-	wantErr(t, l.applyOne(Bind{toExchange("amq.fanout", "nope")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
+	checkError(t, l.applyOne(Bind{queueBinding("nope", "neither")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
+	checkError(t, l.applyOne(Bind{queueBinding("amq.fanout", "nope")}), mq.NotFound, "no queue 'nope' in vhost '/'")
+	checkError(t, l.applyOne(Bind{exchangeBinding("amq.fanout", "nope")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
 }
 
 func TestExchangeVersionTracksBindings(t *testing.T) {
 	l := newLog(t)
-	l.mustApply(durable("q"))
+	l.mustApply(durableQueue("q"))
 	version := func(name string) uint64 { return l.state.View().Exchange("/", name).Version }
 	direct, fan := version("amq.direct"), version("amq.fanout")
-	l.mustApply(Bind{toQueue("amq.direct", "q")})
+	l.mustApply(Bind{queueBinding("amq.direct", "q")})
 	if version("amq.direct") == direct || version("amq.fanout") != fan {
 		t.Error("bind changed the wrong exchange's Version")
 	}
 	direct = version("amq.direct")
-	l.mustApply(Bind{toQueue("amq.direct", "q")})
+	l.mustApply(Bind{queueBinding("amq.direct", "q")})
 	if version("amq.direct") != direct {
 		t.Error("a repeated bind changed the Version")
 	}
-	l.mustApply(Unbind{toQueue("amq.direct", "q")})
+	l.mustApply(Unbind{queueBinding("amq.direct", "q")})
 	if version("amq.direct") == direct {
 		t.Error("unbind did not change the Version")
 	}
@@ -369,7 +369,7 @@ func TestVHostDeleteCascades(t *testing.T) {
 	l.mustApply(UserPut{Name: "u"})
 	l.mustApply(PermissionSet{User: "u", VHost: "v", Read: ".*"})
 	l.mustApply(PermissionSet{User: "u", VHost: "/", Read: ".*"})
-	q := durable("q")
+	q := durableQueue("q")
 	q.VHost = "v"
 	l.mustApply(q)
 	l.mustApply(Bind{Binding{VHost: "v", Source: "amq.fanout", Destination: "q"}})
@@ -395,13 +395,13 @@ func TestViewCostIndependentOfQueueCount(t *testing.T) {
 	for i := 0; i < queues; i += 1000 {
 		ops := make([]Op, 0, 1000)
 		for j := range 1000 {
-			ops = append(ops, durable(fmt.Sprintf("queue-%d", i+j)))
+			ops = append(ops, durableQueue(fmt.Sprintf("queue-%d", i+j)))
 		}
 		l.apply(ops...)
 	}
 	allocated := testing.AllocsPerRun(100, func() {
-		l.applyOne(Bind{toQueue("amq.fanout", "queue-1")})
-		l.applyOne(Unbind{toQueue("amq.fanout", "queue-1")})
+		l.applyOne(Bind{queueBinding("amq.fanout", "queue-1")})
+		l.applyOne(Unbind{queueBinding("amq.fanout", "queue-1")})
 		l.state.View()
 	})
 	if allocated > 1000 {
@@ -447,13 +447,13 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 		t.Error("a bootstrap group is reported as added")
 	}
 	l.apply(AddGroup(3, []mq.NodeID{"n1", "n2"})...)
-	first, added := l.state.View().InitialMembers(3)
-	if !added || !slices.Equal(first, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, first) {
-		t.Errorf("got %v, %v", first, added)
+	members, added := l.state.View().InitialMembers(3)
+	if !added || !slices.Equal(members, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, members) {
+		t.Errorf("got %v, %v", members, added)
 	}
 	l.mustApply(GroupStarted(3))
-	if first, added := l.state.View().InitialMembers(3); !added || len(first) > 0 {
-		t.Errorf("after the start, got %v, %v", first, added)
+	if members, added := l.state.View().InitialMembers(3); !added || len(members) > 0 {
+		t.Errorf("after the start, got %v, %v", members, added)
 	}
 }
 

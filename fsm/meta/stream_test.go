@@ -19,26 +19,26 @@ func streamDeclare(name string, args ...mq.Field) QueueDeclare {
 
 func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	l := newStreamLog(t)
-	again := StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n2"}}
-	l.mustApply(again)
+	secondAdd := StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n2"}}
+	l.mustApply(secondAdd)
 	v := l.state.View()
-	if first, _ := v.InitialMembers(again.ID); !slices.Equal(first, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(again.ID).Replicas, first) {
-		t.Errorf("initial members %v, replicas %v", first, v.Group(again.ID).Replicas)
+	if members, _ := v.InitialMembers(secondAdd.ID); !slices.Equal(members, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(secondAdd.ID).Replicas, members) {
+		t.Errorf("initial members %v, replicas %v", members, v.Group(secondAdd.ID).Replicas)
 	}
-	l.mustApply(GroupStarted(again.ID))
-	l.mustApply(again)
-	if first, _ := l.state.View().InitialMembers(again.ID); len(first) > 0 {
-		t.Errorf("initial members = %v after the start, want none", first)
+	l.mustApply(GroupStarted(secondAdd.ID))
+	l.mustApply(secondAdd)
+	if members, _ := l.state.View().InitialMembers(secondAdd.ID); len(members) > 0 {
+		t.Errorf("initial members = %v after the start, want none", members)
 	}
 }
 
 func TestGroupKindMismatchRefused(t *testing.T) {
 	l := newStreamLog(t)
-	stream, queue := l.mustApply(streamDeclare("s")).Value.(Declared).Queue, l.mustApply(durable("q")).Value.(Declared).Queue
-	misplacedStream, misplacedQueue := streamDeclare("t"), durable("r")
+	stream, queue := l.mustApply(streamDeclare("s")).Value.(Declared).Queue, l.mustApply(durableQueue("q")).Value.(Declared).Queue
+	misplacedStream, misplacedQueue := streamDeclare("t"), durableQueue("r")
 	misplacedStream.Group, misplacedQueue.Group = queue.Group, stream.Group
 	for _, op := range []Op{
-		misplacedStream, misplacedQueue, ExchangeDeclareWithQueue{fanout("x"), RoleRecentHistory, stream.Group},
+		misplacedStream, misplacedQueue, ExchangeDeclareWithQueue{fanoutExchange("x"), RoleRecentHistory, stream.Group},
 		QueueLeave{ID: queue.ID, To: stream.Group}, QueueLeave{ID: stream.ID, To: queue.Group}, QueueLeaveIf{stream.location(), queue.Group},
 	} {
 		if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.PreconditionFailed {
@@ -50,9 +50,9 @@ func TestGroupKindMismatchRefused(t *testing.T) {
 // The expected results are those of RabbitMQ 4.3.
 func TestPolicyMatchingForStreams(t *testing.T) {
 	for _, c := range []struct {
-		applyTo       string
-		definition    []any
-		stream, queue bool
+		applyTo               string
+		definition            []any
+		wantStream, wantQueue bool
 	}{
 		{ApplyToAll, []any{"max-length-bytes", int64(1)}, true, true},
 		{ApplyToStreams, []any{"max-length-bytes", int64(1)}, true, false},
@@ -64,10 +64,10 @@ func TestPolicyMatchingForStreams(t *testing.T) {
 	} {
 		l := newStreamLog(t)
 		l.mustApply(streamDeclare("s"))
-		l.mustApply(durable("q"))
-		l.mustApply(applyTo(c.applyTo, policy("p", "", 0, c.definition...)))
+		l.mustApply(durableQueue("q"))
+		l.mustApply(withApplyTo(c.applyTo, policyOp("p", "", 0, c.definition...)))
 		stream, queue := l.state.View().Queue("/", "s"), l.state.View().Queue("/", "q")
-		if (stream.Policy() != nil) != c.stream || (queue.Policy() != nil) != c.queue {
+		if (stream.Policy() != nil) != c.wantStream || (queue.Policy() != nil) != c.wantQueue {
 			t.Errorf("%+v: the stream has %v, the queue has %v", c, stream.Policy(), queue.Policy())
 		}
 		if _, ok := stream.Effective().Get("x-consumer-timeout"); ok {
@@ -79,7 +79,7 @@ func TestPolicyMatchingForStreams(t *testing.T) {
 func TestPolicyOverridesStreamArgument(t *testing.T) {
 	l := newStreamLog(t)
 	l.mustApply(streamDeclare("s", mq.Field{Key: "x-max-length-bytes", Value: int64(5)}))
-	l.mustApply(policy("p", "", 0, "max-length-bytes", int64(9)))
+	l.mustApply(policyOp("p", "", 0, "max-length-bytes", int64(9)))
 	if n, _ := l.state.View().Queue("/", "s").Effective().Int("x-max-length-bytes"); n != 9 {
 		t.Errorf("the limit is %d, want 9", n)
 	}
@@ -90,9 +90,9 @@ func TestStreamRedeclare(t *testing.T) {
 	age := func(text string) mq.Field { return mq.Field{Key: "x-max-age", Value: text} }
 	l.mustApply(streamDeclare("s", age("1h")))
 	l.mustApply(streamDeclare("s", age("60m"), mq.Field{Key: "x-message-ttl", Value: int64(1)}))
-	wantErr(t, l.applyOne(streamDeclare("s", age("2h"))), mq.PreconditionFailed,
+	checkError(t, l.applyOne(streamDeclare("s", age("2h"))), mq.PreconditionFailed,
 		"inequivalent arg 'x-max-age' for queue 's' in vhost '/': received '7200000' but current is '3600000'")
-	queue := durable("q")
+	queue := durableQueue("q")
 	l.mustApply(queue)
 	queue.Args = mq.Table{age("1h")}
 	l.mustApply(queue)

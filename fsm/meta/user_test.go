@@ -9,12 +9,12 @@ import (
 )
 
 // validHashes returns bob's valid password hashes at nowMs.
-func (l *testLog) validHashes(nowMs int64) (all []string) {
+func (l *testLog) validHashes(nowMs int64) (hashes []string) {
 	v := l.state.View()
 	for _, p := range v.Passwords(v.User("bob"), nowMs) {
-		all = append(all, p.Hash)
+		hashes = append(hashes, p.Hash)
 	}
-	return all
+	return hashes
 }
 
 func TestPasswordRotate(t *testing.T) {
@@ -69,7 +69,7 @@ func TestUserDeleteRemovesOldPassword(t *testing.T) {
 		t.Errorf("hashes of the recreated user = %q", got)
 	}
 	for _, op := range []Op{PasswordRotate{Name: "eve", PasswordHash: "x"}, OldPasswordPut{OldPassword{User: "eve", Password: Password{Hash: "x"}}}} {
-		wantErr(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
+		checkError(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
 	}
 }
 
@@ -84,12 +84,12 @@ func TestPruneOldPasswords(t *testing.T) {
 	for _, op := range ops {
 		l.mustApply(op)
 	}
-	var left []string
+	var remaining []string
 	for p := range l.state.View().OldPasswords(0) {
-		left = append(left, p.User+p.Hash)
+		remaining = append(remaining, p.User+p.Hash)
 	}
-	if len(ops) != 1 || !slices.Equal(left, []string{"annb", "boba", "cida"}) {
-		t.Errorf("%v leaves %q", ops, left)
+	if len(ops) != 1 || !slices.Equal(remaining, []string{"annb", "boba", "cida"}) {
+		t.Errorf("%v leaves %q", ops, remaining)
 	}
 }
 

@@ -31,7 +31,7 @@ func (l *handoverLog) applyBatch(ops []byte) *Effects {
 	return l.apply(AppendBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: l.batch}, ops))
 }
 
-func (l *handoverLog) stage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged {
+func (l *handoverLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged {
 	op := HandoverOp{Stage: stage, Queue: 1, Seqs: seqs, Ticket: ticket, Source: 7}
 	if stage != Abandon {
 		op.Address = []byte{'a', byte(stage)}
@@ -53,17 +53,17 @@ func newLogWithMessages(t testingT, n int) *handoverLog {
 
 func TestRouteIdempotent(t *testing.T) {
 	l := newLogWithMessages(t, 1)
-	l.stage(Begin, 0, 1)
-	first := l.stage(Route, 0, 1)[0]
-	if again := append(l.stage(Begin, 0, 1), l.stage(Route, 0, 1)...); len(again) > 0 {
-		t.Errorf("applied again: %v", again)
+	l.applyStage(Begin, 0, 1)
+	first := l.applyStage(Route, 0, 1)[0]
+	if repeated := append(l.applyStage(Begin, 0, 1), l.applyStage(Route, 0, 1)...); len(repeated) > 0 {
+		t.Errorf("applied again: %v", repeated)
 	}
-	if now, _ := l.s.Queue(1).Handover(1); now.Ticket != first.Ticket || !bytes.Equal(now.Address, first.Address) {
-		t.Errorf("the handover is %v, want %v", now, first.Handover)
+	if got, _ := l.s.Queue(1).Handover(1); got.Ticket != first.Ticket || !bytes.Equal(got.Address, first.Address) {
+		t.Errorf("the handover is %v, want %v", got, first.Handover)
 	}
 }
 
-func TestHandoverFencedByTerm(t *testing.T) {
+func TestHandoverIgnoredInLaterTerm(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	entry := AppendHandover(AppendEntry(nil, 1, 0), &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1}, Address: []byte("a")})
 	if err := l.s.Apply(2, entry, &Effects{}); err != nil || l.s.Queue(1).HasHandovers() {
@@ -74,13 +74,13 @@ func TestHandoverFencedByTerm(t *testing.T) {
 // `warren recover` reverts a group to an older state and continues in a much later term. Its new tickets must
 // differ from those of the lost state.
 func TestTicketsUniqueAfterRecovery(t *testing.T) {
-	lost, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
+	lostLog, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
 	survivor := newLogWithMessages(t, 100)
 	survivor.term += 1 << 20
-	for _, source := range []*handoverLog{lost, survivor} {
+	for _, source := range []*handoverLog{lostLog, survivor} {
 		for seq := mq.Seq(1); seq <= 100; seq++ {
-			source.stage(Begin, 0, seq)
-			if !receiver.receive(source.stage(Route, 0, seq)[0].Ticket, 0) {
+			source.applyStage(Begin, 0, seq)
+			if !receiver.receive(source.applyStage(Route, 0, seq)[0].Ticket, 0) {
 				t.Fatalf("message %d of term %d was dropped as a duplicate", seq, source.term)
 			}
 		}
@@ -89,7 +89,7 @@ func TestTicketsUniqueAfterRecovery(t *testing.T) {
 
 func TestDeleteKeepsBegunHandovers(t *testing.T) {
 	l := newLogWithMessages(t, 5)
-	l.stage(Begin, 0, 2, 4)
+	l.applyStage(Begin, 0, 2, 4)
 	l.applyBatch(AppendReject(nil, 1, 5, 5))
 	fx := l.apply(AppendDelete(nil, 1))
 	if q := l.s.Queue(1); len(fx.Deleted) > 0 || q.Count() != 2 || !q.Live(2) || !q.Live(4) {
@@ -125,30 +125,30 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &handoverLog{t: t, s: New(), term: 1}
-		var open []Ticket
+		var pending []Ticket
 		var sent [][2]Ticket
 		last, accepted := Ticket(0), map[Ticket]bool{}
 		send := func(ticket, after Ticket) {
 			enqueued := l.receive(ticket, after)
-			if enqueued && accepted[ticket] || !enqueued && !accepted[ticket] && slices.Contains(open, ticket) {
+			if enqueued && accepted[ticket] || !enqueued && !accepted[ticket] && slices.Contains(pending, ticket) {
 				t.Fatalf("ticket %d: accepted = %v, accepted earlier = %v", ticket, enqueued, accepted[ticket])
 			}
 			accepted[ticket] = accepted[ticket] || enqueued
 		}
 		for range rapid.IntRange(1, 200).Draw(t, "steps") {
-			i, kind := rapid.IntRange(0, max(0, len(open)-1)).Draw(t, "which"), rapid.IntRange(0, 4).Draw(t, "kind")
+			i, kind := rapid.IntRange(0, max(0, len(pending)-1)).Draw(t, "which"), rapid.IntRange(0, 4).Draw(t, "kind")
 			switch {
-			case kind == 0 || len(open) == 0:
+			case kind == 0 || len(pending) == 0:
 				last += Ticket(rapid.IntRange(1, 3).Draw(t, "tickets of other queues"))
-				open = append(open, last)
+				pending = append(pending, last)
 			case kind == 1:
-				open = slices.Delete(open, i, i+1)
+				pending = slices.Delete(pending, i, i+1)
 			case kind == 2 && len(sent) > 0:
-				late := rapid.SampledFrom(sent).Draw(t, "late")
-				send(late[0], late[1])
+				resent := rapid.SampledFrom(sent).Draw(t, "late")
+				send(resent[0], resent[1])
 			default:
-				sent = append(sent, [2]Ticket{open[i], append([]Ticket{0}, open...)[i]})
-				send(open[i], sent[len(sent)-1][1])
+				sent = append(sent, [2]Ticket{pending[i], append([]Ticket{0}, pending...)[i]})
+				send(pending[i], sent[len(sent)-1][1])
 			}
 		}
 		l.s = snapshotRoundTrip(t, l.s)
@@ -169,7 +169,7 @@ func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 				h, _ := l.s.Queue(1).Handover(seq)
 				switch kind {
 				case int(Begin), int(Route), int(Abandon):
-					l.stage(Stage(kind), h.Ticket, seq, seq+1)
+					l.applyStage(Stage(kind), h.Ticket, seq, seq+1)
 				case 3:
 					l.applyBatch(AppendReject(nil, 1, seq, seq+2))
 				case 4:
@@ -194,8 +194,8 @@ func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := newLogWithMessages(t, 4)
-		handed := AppendEnqueueHanded(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
-		entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 2, Incarnation: 1, Seq: 1}, AppendReject(handed, 1, 1, 2))
+		handoverOp := AppendEnqueueHanded(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
+		entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 2, Incarnation: 1, Seq: 1}, AppendReject(handoverOp, 1, 1, 2))
 		entry = AppendHandover(entry, &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1, 3}, Address: []byte("a")})
 		entry = AppendRemove(AppendCount(entry), 1, 4, 4, mq.Expired)
 		before := l.s.Hash()

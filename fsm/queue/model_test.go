@@ -19,11 +19,11 @@ type model struct {
 }
 
 type modelNode struct {
-	incarnation mq.IncarnationID
-	last        uint64
-	refused     map[uint64][]Span // by batch; nil if nothing was refused
-	staged      []byte            // the partial message
-	total       int               // its total size; 0 if there is none
+	incarnation    mq.IncarnationID
+	lastBatch      uint64
+	refused        map[uint64][]Span // by batch; nil if nothing was refused
+	partialMessage []byte            // the partial message
+	total          int               // its total size; 0 if there is none
 }
 
 type modelQueue struct {
@@ -48,19 +48,19 @@ func (m *model) ensureQueue(id mq.QueueID) *modelQueue {
 
 // part is one part of an entry, or one operation of a batch.
 type part struct {
-	kind        byte
-	queues      []mq.QueueID
-	first, last mq.Seq
-	except      []mq.Seq
-	origin      Origin
-	ops         []part
-	refusals    []Refusal
-	returned    []Returned
-	guard       *modelGuard     // of an Enqueue
-	at, total   int             // of an EnqueuePart; total also of an EnqueueWhole
-	bytes       []byte          // of an EnqueuePart
-	history     DeliveryHistory // of an EnqueuedHistory
-	stale       bool            // decided in another term
+	kind          byte
+	queues        []mq.QueueID
+	first, last   mq.Seq
+	except        []mq.Seq
+	origin        Origin
+	ops           []part
+	refusals      []Refusal
+	returned      []Returned
+	guard         *modelGuard     // of an Enqueue
+	offset, total int             // of an EnqueuePart; total also of an EnqueueWhole
+	bytes         []byte          // of an EnqueuePart
+	history       DeliveryHistory // of an EnqueuedHistory
+	stale         bool            // decided in another term
 }
 
 type modelGuard struct {
@@ -76,7 +76,7 @@ func (p part) append(dst []byte) []byte {
 		}
 		return AppendEnqueue(dst, p.queues, Persistent, 3, -7, []byte("body"))
 	case byte(EnqueuePart):
-		return AppendPart(dst, p.at, p.total, p.bytes)
+		return AppendPart(dst, p.offset, p.total, p.bytes)
 	case byte(EnqueueWhole):
 		inner := AppendEnqueue(nil, p.queues, Persistent, 3, -7, nil)
 		if o := p.guard; o != nil {
@@ -137,7 +137,7 @@ type outcome struct {
 	deleted  []mq.QueueID
 }
 
-func (h *outcome) add(t *rapid.T, fx *Effects) {
+func (h *outcome) addEffects(t *rapid.T, fx *Effects) {
 	if h.settled == nil {
 		h.settled = map[modelSeq]bool{}
 	}
@@ -167,7 +167,7 @@ func (m *model) apply(p part, h *outcome) {
 	switch p.kind {
 	case partDiscardPartial:
 		if n := m.nodes[p.origin.Node]; n != nil && n.incarnation == p.origin.Incarnation {
-			n.staged, n.total = nil, 0
+			n.partialMessage, n.total = nil, 0
 		}
 	case byte(Settle), partDrop:
 		m.settle(p.queues[0], p.first, p.last, nil, h)
@@ -199,7 +199,7 @@ func (m *model) apply(p part, h *outcome) {
 		delete(m.queues, p.queues[0])
 		h.deleted = append(h.deleted, p.queues[0])
 	case partBatch, partRefusalBatch:
-		m.batch(p, h)
+		m.applyBatch(p, h)
 	}
 }
 
@@ -207,23 +207,23 @@ func (m *model) apply(p part, h *outcome) {
 func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) (refused bool) {
 	refused = len(refusals) > 0
 	for position, id := range p.queues {
-		at := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == position })
-		if at >= 0 && !refusals[at].Bury {
+		refusalIndex := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == position })
+		if refusalIndex >= 0 && !refusals[refusalIndex].Bury {
 			continue
 		}
 		q := m.ensureQueue(id)
 		if p.guard != nil {
-			admitted, stale := q.admit(p.guard, at >= 0)
+			admitted, stale := q.admit(p.guard, refusalIndex >= 0)
 			if refused = refused || stale; !admitted {
 				continue
 			}
 		}
 		q.last++
 		q.live[q.last] = true
-		if at >= 0 {
+		if refusalIndex >= 0 {
 			q.notes[q.last] = Note{Buried: true}
 		}
-		h.enqueued = append(h.enqueued, modelMessage{modelSeq{id, q.last}, Persistent, 3, at >= 0, -7, content})
+		h.enqueued = append(h.enqueued, modelMessage{modelSeq{id, q.last}, Persistent, 3, refusalIndex >= 0, -7, content})
 	}
 	return refused
 }
@@ -237,7 +237,7 @@ func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 	repeatsTerm := func(w Window) bool { return w.Keys == 0 && w.Term != 0 && w.Term == q.terms[w.ID] }
 	for _, w := range o.windows {
 		if i := slices.IndexFunc(q.windows[w.ID], hasKey(w)); i >= 0 && !repeatsTerm(w) {
-			if at := q.windows[w.ID][i].expiresMs; at == 0 || at > o.nowMs {
+			if expiresMs := q.windows[w.ID][i].expiresMs; expiresMs == 0 || expiresMs > o.nowMs {
 				return false, false
 			}
 		}
@@ -252,11 +252,11 @@ func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 		if w.ID == OwnWindow {
 			s.expiresMs, s.seq = 0, q.last+1
 		}
-		all := append(slices.DeleteFunc(q.windows[w.ID], hasKey(w)), s)
-		for (w.ID != OwnWindow || w.Keys > 0) && len(all) > 1 && (len(all) > int(w.Keys) || all[0].expiresMs != 0 && all[0].expiresMs <= o.nowMs) {
-			all = all[1:]
+		keys := append(slices.DeleteFunc(q.windows[w.ID], hasKey(w)), s)
+		for (w.ID != OwnWindow || w.Keys > 0) && len(keys) > 1 && (len(keys) > int(w.Keys) || keys[0].expiresMs != 0 && keys[0].expiresMs <= o.nowMs) {
+			keys = keys[1:]
 		}
-		q.windows[w.ID], q.terms[w.ID] = all, max(q.terms[w.ID], w.Term)
+		q.windows[w.ID], q.terms[w.ID] = keys, max(q.terms[w.ID], w.Term)
 	}
 	return true, false
 }
@@ -277,7 +277,7 @@ func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *ou
 	return n
 }
 
-func (m *model) batch(p part, h *outcome) {
+func (m *model) applyBatch(p part, h *outcome) {
 	n := m.nodes[p.origin.Node]
 	if n == nil {
 		n = &modelNode{refused: map[uint64][]Span{}}
@@ -286,20 +286,20 @@ func (m *model) batch(p part, h *outcome) {
 	if p.origin.Incarnation > n.incarnation {
 		*n = modelNode{incarnation: p.origin.Incarnation, refused: map[uint64][]Span{}}
 	}
-	r := Result{Origin: p.origin, Last: n.last}
+	r := Result{Origin: p.origin, Last: n.lastBatch}
 	switch {
 	case p.origin.Incarnation < n.incarnation:
 		r.Code, r.Last = Ended, 0
-	case p.origin.Seq <= n.last:
+	case p.origin.Seq <= n.lastBatch:
 		r.Code, r.Refused = Duplicate, n.refused[p.origin.Seq]
-	case p.origin.Seq != n.last+1:
+	case p.origin.Seq != n.lastBatch+1:
 		r.Code = Gap
 	default:
-		n.last++
-		r.Last = n.last
+		n.lastBatch++
+		r.Last = n.lastBatch
 		r.Refused = m.applyOps(n, p, h)
 		if r.Refused != nil {
-			n.refused[n.last] = r.Refused
+			n.refused[n.lastBatch] = r.Refused
 			n.dropOldRefusals()
 		}
 	}
@@ -307,22 +307,22 @@ func (m *model) batch(p part, h *outcome) {
 }
 
 func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
-	message, entered := uint32(0), []modelMessage(nil) // entered: enqueued by the previous operation
+	message, prevEnqueued := uint32(0), []modelMessage(nil) // entered: enqueued by the previous operation
 	for _, op := range p.ops {
-		content, complete, before := "body", true, len(h.enqueued)
-		last := entered
-		entered = nil
+		content, complete, enqueuedStart := "body", true, len(h.enqueued)
+		last := prevEnqueued
+		prevEnqueued = nil
 		switch op.kind {
 		case byte(Enqueue):
 		case byte(EnqueuedHistory):
 			m.restoreHistory(op.history, last, h)
 			continue
 		case byte(EnqueueWhole):
-			_, ok := mq.ParseContent(n.staged)
-			content, complete = string(n.staged), ok && n.total == op.total && len(n.staged) == op.total
-			n.staged, n.total = nil, 0
+			_, ok := mq.ParseContent(n.partialMessage)
+			content, complete = string(n.partialMessage), ok && n.total == op.total && len(n.partialMessage) == op.total
+			n.partialMessage, n.total = nil, 0
 		case byte(EnqueuePart):
-			n.stage(op)
+			n.addPart(op)
 			continue
 		default:
 			m.apply(op, h)
@@ -337,15 +337,15 @@ func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 		if !complete || m.enqueue(op, content, refusals, h) {
 			runs = appendSpan(runs, message)
 		}
-		entered = h.enqueued[before:]
+		prevEnqueued = h.enqueued[enqueuedStart:]
 		message++
 	}
 	return runs
 }
 
 // restoreHistory models State.restoreHistory.
-func (m *model) restoreHistory(p DeliveryHistory, entered []modelMessage, h *outcome) {
-	for _, e := range entered {
+func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *outcome) {
+	for _, e := range enqueued {
 		if e.buried {
 			continue
 		}
@@ -361,24 +361,24 @@ func (m *model) restoreHistory(p DeliveryHistory, entered []modelMessage, h *out
 	}
 }
 
-// stage models node.stage.
-func (n *modelNode) stage(op part) {
-	if op.at == 0 {
-		n.staged, n.total = nil, op.total
+// addPart models node.stage.
+func (n *modelNode) addPart(op part) {
+	if op.offset == 0 {
+		n.partialMessage, n.total = nil, op.total
 	}
-	if n.total != op.total || len(n.staged) != op.at {
-		n.staged, n.total = nil, 0
+	if n.total != op.total || len(n.partialMessage) != op.offset {
+		n.partialMessage, n.total = nil, 0
 		return
 	}
-	n.staged = append(n.staged, op.bytes...)
+	n.partialMessage = append(n.partialMessage, op.bytes...)
 }
 
 // dropOldRefusals keeps the last RefusalsKept batches with refusals.
 func (n *modelNode) dropOldRefusals() {
-	all := slices.Sorted(maps.Keys(n.refused))
-	for len(all) > RefusalsKept {
-		delete(n.refused, all[0])
-		all = all[1:]
+	batches := slices.Sorted(maps.Keys(n.refused))
+	for len(batches) > RefusalsKept {
+		delete(n.refused, batches[0])
+		batches = batches[1:]
 	}
 }
 
@@ -396,14 +396,14 @@ func (m *model) check(t *rapid.T, s *State) {
 				got.Count(), got.Last(), got.HighWater(), len(want.live), want.last, want.highWater)
 		}
 		notes := map[mq.Seq]Note{}
-		var noted []mq.Seq
+		var notedSeqs []mq.Seq
 		got.EachNote(func(seq mq.Seq, n Note) {
-			noted = append(noted, seq)
+			notedSeqs = append(notedSeqs, seq)
 			if notes[seq] = n; got.Note(seq) != n {
 				t.Fatalf("queue %d: note of %d is %v and %v", id, seq, n, got.Note(seq))
 			}
 		})
-		if !maps.Equal(notes, want.notes) || !slices.IsSorted(noted) || got.HasNotes() != (len(noted) > 0) {
+		if !maps.Equal(notes, want.notes) || !slices.IsSorted(notedSeqs) || got.HasNotes() != (len(notedSeqs) > 0) {
 			t.Fatalf("queue %d: got notes %v, want %v", id, notes, want.notes)
 		}
 		due := map[mq.Seq]int64{}
@@ -459,10 +459,10 @@ func drawParts(t *rapid.T) []part {
 			p.except = slices.Sorted(slices.Values(rapid.SliceOfN(seq, 0, 5).Draw(t, "except")))
 			p.stale = rapid.Bool().Draw(t, "stale")
 		case partReturn, partReturnDelayed:
-			for at := p.first; at <= min(p.last, p.first+80); at += mq.Seq(rapid.IntRange(1, 40).Draw(t, "step")) {
+			for seq := p.first; seq <= min(p.last, p.first+80); seq += mq.Seq(rapid.IntRange(1, 40).Draw(t, "step")) {
 				failed := rapid.Uint32Range(0, 3).Draw(t, "failed")
-				if at > 0 {
-					p.returned = append(p.returned, Returned{q, at, failed, failed + rapid.Uint32Range(1, 3).Draw(t, "nacked"), 0})
+				if seq > 0 {
+					p.returned = append(p.returned, Returned{q, seq, failed, failed + rapid.Uint32Range(1, 3).Draw(t, "nacked"), 0})
 					if p.kind == partReturnDelayed {
 						p.returned[len(p.returned)-1].DueMs = rapid.SampledFrom([]int64{0, 5, 9, 1 << 62}).Draw(t, "due")
 					}
@@ -505,16 +505,16 @@ func drawParts(t *rapid.T) []part {
 }
 
 // drawRefusals generates refusals, including some for messages and queues that the batch lacks.
-func drawRefusals(t *rapid.T) (all []Refusal) {
+func drawRefusals(t *rapid.T) (refusals []Refusal) {
 	message := rapid.SampledFrom([]uint32{0, 1, 2, 3, 29, 30, 40, 1000, 1100})
 	for _, m := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(message, 0, 6, rapid.ID[uint32]).Draw(t, "messages"))) {
 		for position := range uint32(4) {
 			if rapid.Bool().Draw(t, "refuse") {
-				all = append(all, Refusal{m, position, rapid.Bool().Draw(t, "bury")})
+				refusals = append(refusals, Refusal{m, position, rapid.Bool().Draw(t, "bury")})
 			}
 		}
 	}
-	return all
+	return refusals
 }
 
 func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[mq.Seq]) (ops []part) {
@@ -560,7 +560,7 @@ func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 		if i < parts-1 {
 			b = b[:partBytes]
 		}
-		ops = append(ops, part{kind: byte(EnqueuePart), at: i * partBytes, total: len(content), bytes: b})
+		ops = append(ops, part{kind: byte(EnqueuePart), offset: i * partBytes, total: len(content), bytes: b})
 	}
 	if last == parts-1 && rapid.IntRange(0, 3).Draw(t, "end") > 0 {
 		total := len(content) - rapid.SampledFrom([]int{0, 0, 0, 0, 1}).Draw(t, "other length")
@@ -592,12 +592,12 @@ func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h ou
 	var fx Effects
 	var entry []byte
 	for i, p := range parts {
-		decided := uint64(term)
+		decidedTerm := uint64(term)
 		if p.stale {
-			decided--
+			decidedTerm--
 		}
 		if entry == nil {
-			entry = AppendEntry(nil, decided, int64(i))
+			entry = AppendEntry(nil, decidedTerm, int64(i))
 		}
 		entry = p.append(entry)
 		if i+1 < len(parts) && join(i) && parts[i].stale == parts[i+1].stale {
@@ -607,7 +607,7 @@ func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h ou
 		if err := s.Apply(term, entry, &fx); err != nil {
 			t.Fatal(err)
 		}
-		h.add(t, &fx)
+		h.addEffects(t, &fx)
 		entry = nil
 	}
 	return h
@@ -634,10 +634,10 @@ func TestStateMatchesModel(t *testing.T) {
 func TestStateIndependentOfEntryBoundaries(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
-		one, many := New(), New()
-		h1 := applyParts(t, one, parts, neverJoin)
-		h2 := applyParts(t, many, parts, func(i int) bool { return rapid.Bool().Draw(t, "join") })
-		if !bytes.Equal(one.AppendTo(nil), many.AppendTo(nil)) || one.Hash() != many.Hash() {
+		separate, joined := New(), New()
+		h1 := applyParts(t, separate, parts, neverJoin)
+		h2 := applyParts(t, joined, parts, func(i int) bool { return rapid.Bool().Draw(t, "join") })
+		if !bytes.Equal(separate.AppendTo(nil), joined.AppendTo(nil)) || separate.Hash() != joined.Hash() {
 			t.Fatal("states differ")
 		}
 		if !reflect.DeepEqual(h1, h2) {
@@ -649,8 +649,8 @@ func TestStateIndependentOfEntryBoundaries(t *testing.T) {
 func TestRestoredStateMatchesOriginal(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
-		whole, s := New(), New()
-		applyParts(t, whole, parts, neverJoin)
+		original, s := New(), New()
+		applyParts(t, original, parts, neverJoin)
 		for i := range parts {
 			applyParts(t, s, parts[i:i+1], neverJoin)
 			if rapid.IntRange(0, 3).Draw(t, "restart") > 0 {
@@ -665,7 +665,7 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 				t.Fatal("snapshot differs after Restore")
 			}
 		}
-		if !bytes.Equal(whole.AppendTo(nil), s.AppendTo(nil)) {
+		if !bytes.Equal(original.AppendTo(nil), s.AppendTo(nil)) {
 			t.Fatal("states differ")
 		}
 	})

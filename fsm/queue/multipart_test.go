@@ -14,8 +14,8 @@ func testContent(body string) mq.Content {
 
 // partOps splits c into EnqueuePart operations.
 func partOps(c []byte, partBytes int) (ops [][]byte) {
-	for at := 0; at < len(c); at += partBytes {
-		ops = append(ops, AppendPart(nil, at, len(c), c[at:min(at+partBytes, len(c))]))
+	for offset := 0; offset < len(c); offset += partBytes {
+		ops = append(ops, AppendPart(nil, offset, len(c), c[offset:min(offset+partBytes, len(c))]))
 	}
 	return ops
 }
@@ -45,14 +45,14 @@ func (x *sender) send(ops ...[]byte) *Effects {
 	return fx
 }
 
-func enqueuedContents(fx *Effects) (all []string) {
+func enqueuedContents(fx *Effects) (contents []string) {
 	for i := range fx.Enqueued {
-		all = append(all, string(fx.Enqueued[i].Content))
+		contents = append(contents, string(fx.Enqueued[i].Content))
 	}
-	return all
+	return contents
 }
 
-func (x *sender) wantRefused(fx *Effects, runs ...Span) {
+func (x *sender) checkRefused(fx *Effects, runs ...Span) {
 	x.t.Helper()
 	if got := fx.Results[0].Refused; !slices.Equal(got, runs) {
 		x.t.Errorf("refused %v, want %v", got, runs)
@@ -121,7 +121,7 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 			if got := enqueuedContents(fx); !slices.Equal(got, []string{"before", "before"}) {
 				t.Errorf("got %q", got)
 			}
-			x.wantRefused(fx, Span{1, 1})
+			x.checkRefused(fx, Span{1, 1})
 			x.send(slices.Concat(parts...))
 			if got := enqueuedContents(x.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
 				t.Errorf("next message: got %q", got)
@@ -156,7 +156,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 				t.Errorf("got %q, want %q", got, x.want)
 			}
 			m := x.refusals[0].Message
-			y.wantRefused(&fx, Span{m, m})
+			y.checkRefused(&fx, Span{m, m})
 			if got := y.s.ensureNode(1).refusedSpansOf(y.origin.Seq); !slices.Equal(got, []Span{{m, m}}) {
 				t.Errorf("recorded refusals = %v", got)
 			}
@@ -233,7 +233,7 @@ func TestRestoreMalformedStagedParts(t *testing.T) {
 	}
 }
 
-func TestUnstageMatchesIncarnation(t *testing.T) {
+func TestDiscardPartialMatchesIncarnation(t *testing.T) {
 	parts := partOps(testContent("0123456789012345678901234567890123456789"), 10)
 	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0])
@@ -313,9 +313,9 @@ func BenchmarkMultipart128MiB(b *testing.B) {
 	var fx Effects
 	for b.Loop() {
 		const part = 256 << 10
-		for at := 0; at < len(c); at += part {
+		for offset := 0; offset < len(c); offset += part {
 			o.Seq++
-			entry := AppendBatch(AppendEntry(nil, term, 0), o, AppendPart(nil, at, len(c), c[at:min(at+part, len(c))]))
+			entry := AppendBatch(AppendEntry(nil, term, 0), o, AppendPart(nil, offset, len(c), c[offset:min(offset+part, len(c))]))
 			fx.Reset()
 			if err := s.Apply(term, entry, &fx); err != nil {
 				b.Fatal(err)

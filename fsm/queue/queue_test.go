@@ -93,13 +93,13 @@ func TestBatchAppliedOnce(t *testing.T) {
 	}
 }
 
-func TestPurgeFencedByTerm(t *testing.T) {
+func TestPurgeIgnoredInOtherTerm(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	before := s.AppendTo(nil)
 	var fx Effects
-	for _, decided := range []uint64{term - 1, term + 1} {
-		if err := s.Apply(term, AppendPurge(AppendEntry(nil, decided, 0), 1, 5, nil, 1), &fx); err != nil {
+	for _, decidedTerm := range []uint64{term - 1, term + 1} {
+		if err := s.Apply(term, AppendPurge(AppendEntry(nil, decidedTerm, 0), 1, 5, nil, 1), &fx); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -298,7 +298,7 @@ func TestApplyDoesNotAllocatePerMessage(t *testing.T) {
 	s := New()
 	var fx Effects
 	i := 0
-	next := func() {
+	applyNext := func() {
 		fx.Reset()
 		if err := s.Apply(term, entries[i], &fx); err != nil {
 			t.Fatal(err)
@@ -306,9 +306,9 @@ func TestApplyDoesNotAllocatePerMessage(t *testing.T) {
 		i++
 	}
 	for range 100 {
-		next()
+		applyNext()
 	}
-	if got := testing.AllocsPerRun(1900, next); got > 0.1 {
+	if got := testing.AllocsPerRun(1900, applyNext); got > 0.1 {
 		t.Errorf("%v allocations per entry of 64 enqueues and 64 settlements", got)
 	}
 }
@@ -381,12 +381,12 @@ func TestVarintLen(t *testing.T) {
 
 func TestApplyMalformedRefusals(t *testing.T) {
 	o := Origin{1, 1, 1}
-	for name, all := range map[string][]Refusal{
+	for name, refusals := range map[string][]Refusal{
 		"twice":               {{0, 0, false}, {0, 0, true}},
 		"queues out of order": {{1, 2, false}, {1, 1, false}},
 	} {
 		s := New()
-		err := s.Apply(term, AppendRefusing(AppendEntry(nil, term, 0), o, all, enqueueOps(2, 1, 2, 3)), &Effects{})
+		err := s.Apply(term, AppendRefusing(AppendEntry(nil, term, 0), o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
 		if err == nil || len(s.Queues()) != 0 {
 			t.Errorf("%s: applied, %v", name, err)
 		}

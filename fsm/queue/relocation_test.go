@@ -11,8 +11,8 @@ import (
 	"warren/mq"
 )
 
-// placePayload encodes the messages of a queue, starting at from, as the payload of a Place.
-func placePayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
+// copyPayload encodes the messages of a queue, starting at from, as the payload of a Place.
+func copyPayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	last := mq.Seq(0)
 	for seq, ok := s.Queue(id).Next(from); ok; seq, ok = s.Queue(id).Next(seq + 1) {
 		payload = AppendPlaced(payload, last, seq, 1, 2, 3, mq.NewContent("", "q", nil, 0))
@@ -21,11 +21,11 @@ func placePayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	return payload
 }
 
-func liveSeqs(s *State, id mq.QueueID) (all []mq.Seq) {
+func liveSeqs(s *State, id mq.QueueID) (seqs []mq.Seq) {
 	for seq, ok := s.Queue(id).Next(0); ok; seq, ok = s.Queue(id).Next(seq + 1) {
-		all = append(all, seq)
+		seqs = append(seqs, seq)
 	}
-	return all
+	return seqs
 }
 
 func stepPart(kind Step, attempt uint64, payload []byte) []byte {
@@ -46,7 +46,7 @@ func TestRelocationPreservesQueue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		source, dest := New(), New()
 		number := uint64(0)
-		change := func(limit int) {
+		mutateSource := func(limit int) {
 			for range rapid.IntRange(0, 4).Draw(t, "changes") {
 				number++
 				ops := enqueueOps(rapid.IntRange(0, limit).Draw(t, "messages"), 1)
@@ -61,33 +61,33 @@ func TestRelocationPreservesQueue(t *testing.T) {
 				}
 			}
 		}
-		change(3000)
+		mutateSource(3000)
 		applyStep(t, dest, Expect, 9, nil)
 		if source.Queue(1) != nil {
-			applyStep(t, dest, Place, 9, placePayload(source, 1, 0))
+			applyStep(t, dest, Place, 9, copyPayload(source, 1, 0))
 		}
 		if rapid.Bool().Draw(t, "restart") {
 			dest = snapshotRoundTrip(t, dest)
 		}
-		change(1500) // during the copy
+		mutateSource(1500) // during the copy
 		applyStep(t, source, Away, 9, nil)
-		applyStep(t, dest, Place, 9, placePayload(source, 1, dest.Queue(1).Last()+1))
+		applyStep(t, dest, Place, 9, copyPayload(source, 1, dest.Queue(1).Last()+1))
 		b := source.AppendQueue(nil, 1, math.MaxUint64)
-		before := liveSeqs(dest, 1)
+		copiedSeqs := liveSeqs(dest, 1)
 		fx := apply(t, dest, stepPart(Arrive, 9, b))
 		if !fx.Relocations[0].Done || !bytes.Equal(dest.AppendQueue(nil, 1, math.MaxUint64), b) {
 			t.Fatalf("relocated queue differs: %+v", fx.Relocations)
 		}
 		for _, r := range fx.Settled {
 			for seq := r.First; seq <= r.Last; seq++ {
-				at, found := slices.BinarySearch(before, seq)
+				at, found := slices.BinarySearch(copiedSeqs, seq)
 				if !found {
 					t.Fatalf("message %d was settled but never placed", seq)
 				}
-				before = slices.Delete(before, at, at+1)
+				copiedSeqs = slices.Delete(copiedSeqs, at, at+1)
 			}
 		}
-		if !slices.Equal(before, liveSeqs(dest, 1)) {
+		if !slices.Equal(copiedSeqs, liveSeqs(dest, 1)) {
 			t.Fatal("messages removed during the copy are missing from Settled")
 		}
 		if err := dest.Audit(); err != nil {
@@ -103,7 +103,7 @@ func TestRelocationPreservesQueue(t *testing.T) {
 	})
 }
 
-func TestAwayQueueIsFrozen(t *testing.T) {
+func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	before := liveSeqs(s, 1)
@@ -130,7 +130,7 @@ func TestAwayQueueIsFrozen(t *testing.T) {
 	}
 }
 
-func TestAwayFencedByTerm(t *testing.T) {
+func TestFreezeIgnoredInLaterTerm(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	var fx Effects
@@ -143,24 +143,24 @@ func TestAwayFencedByTerm(t *testing.T) {
 }
 
 func TestStaleAttemptIgnored(t *testing.T) {
-	s, old := New(), New()
-	apply(t, old, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
-	messages, final := placePayload(old, 1, 0), old.AppendQueue(nil, 1, math.MaxUint64)
+	s, source := New(), New()
+	apply(t, source, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
+	messages, finalState := copyPayload(source, 1, 0), source.AppendQueue(nil, 1, math.MaxUint64)
 	for _, x := range []struct {
-		kind    Step
-		attempt uint64
-		payload []byte
-		done    bool
+		kind     Step
+		attempt  uint64
+		payload  []byte
+		wantDone bool
 	}{
 		{Expect, 7, nil, true}, {Place, 7, messages, true}, {Place, 7, messages, true},
 		{Expect, 8, nil, true},
-		{Place, 7, messages, false}, {Arrive, 7, final, false}, {Expect, 7, nil, false},
-		{Arrive, 8, final, false}, // its messages are missing
-		{Place, 8, messages, true}, {Arrive, 8, final, true}, {Arrive, 8, final, true},
-		{Expect, 8, nil, false}, {Place, 8, messages, false}, {Away, 8, nil, false}, {Away, 9, nil, true}, {Away, 9, nil, true}, {Arrive, 8, final, false},
+		{Place, 7, messages, false}, {Arrive, 7, finalState, false}, {Expect, 7, nil, false},
+		{Arrive, 8, finalState, false}, // its messages are missing
+		{Place, 8, messages, true}, {Arrive, 8, finalState, true}, {Arrive, 8, finalState, true},
+		{Expect, 8, nil, false}, {Place, 8, messages, false}, {Away, 8, nil, false}, {Away, 9, nil, true}, {Away, 9, nil, true}, {Arrive, 8, finalState, false},
 		{Left, 8, nil, false}, {Left, 9, nil, true}, {Back, 8, nil, false},
 	} {
-		if got := applyStep(t, s, x.kind, x.attempt, x.payload); got != x.done {
+		if got := applyStep(t, s, x.kind, x.attempt, x.payload); got != x.wantDone {
 			t.Errorf("step %#x of attempt %d: done is %v", x.kind, x.attempt, got)
 		}
 	}
@@ -176,7 +176,7 @@ func TestCheckStep(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
 	for _, part := range [][]byte{
-		stepPart(Expect, 7, nil), stepPart(Place, 7, placePayload(s, 1, 0)), stepPart(Arrive, 7, s.AppendQueue(nil, 1, math.MaxUint64)),
+		stepPart(Expect, 7, nil), stepPart(Place, 7, copyPayload(s, 1, 0)), stepPart(Arrive, 7, s.AppendQueue(nil, 1, math.MaxUint64)),
 	} {
 		if r, err := CheckStep(part); err != nil || r.Queue != 1 || r.Attempt != 7 {
 			t.Errorf("got %+v, %v", r, err)
@@ -197,11 +197,11 @@ func TestCheckStep(t *testing.T) {
 	}
 }
 
-func TestPlaceRejectsHugeSeqGap(t *testing.T) {
+func TestCopyRejectsHugeSeqGap(t *testing.T) {
 	s := New()
 	applyStep(t, s, Expect, 9, nil)
-	far := AppendPlaced(AppendPlaced(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
-	if applyStep(t, s, Place, 9, far) {
+	hugeGap := AppendPlaced(AppendPlaced(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
+	if applyStep(t, s, Place, 9, hugeGap) {
 		t.Error("Place accepted a seq gap above chunksMax")
 	}
 	if err := s.Audit(); err != nil {

@@ -14,12 +14,12 @@ import (
 func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 	var entry []byte
 	for i, p := range parts {
-		decided := uint64(term)
+		decidedTerm := uint64(term)
 		if p.stale {
-			decided--
+			decidedTerm--
 		}
 		if entry == nil {
-			entry = AppendEntry(nil, decided, int64(i))
+			entry = AppendEntry(nil, decidedTerm, int64(i))
 		}
 		entry = p.append(entry)
 		if i+1 < len(parts) && parts[i].stale == parts[i+1].stale && rapid.Bool().Draw(t, "join") {
@@ -76,17 +76,17 @@ func TestReplicasAgreeAcrossRestartsAndBadEntries(t *testing.T) {
 				t.Fatalf("only %d replicas rejected the entry", errs)
 			}
 		}
-		for at, entry := range drawEntries(t, drawParts(t)) {
+		for index, entry := range drawEntries(t, drawParts(t)) {
 			apply(entry)
 			if rapid.IntRange(0, 3).Draw(t, "bad") == 0 {
 				apply(corrupt(t, entry))
 			}
 			for i, s := range replicas {
 				if s.Hash() != replicas[0].Hash() || s.Digest() != replicas[0].Digest() {
-					t.Fatalf("entry %d: replica %d differs from the first", at, i)
+					t.Fatalf("entry %d: replica %d differs from the first", index, i)
 				}
 				if err := s.Audit(); err != nil {
-					t.Fatalf("entry %d: replica %d: %v", at, i, err)
+					t.Fatalf("entry %d: replica %d: %v", index, i, err)
 				}
 				if rapid.IntRange(0, 4).Draw(t, "restart") == 0 {
 					replicas[i] = snapshotRoundTrip(t, s)
@@ -101,9 +101,9 @@ func TestDigestDistinguishesStates(t *testing.T) {
 		parts := drawParts(t)
 		complete, partial := New(), New()
 		applyParts(t, complete, parts, neverJoin)
-		leftOut := rapid.IntRange(0, len(parts)).Draw(t, "left out")
+		omittedIndex := rapid.IntRange(0, len(parts)).Draw(t, "left out")
 		for i := range parts {
-			if i != leftOut {
+			if i != omittedIndex {
 				applyParts(t, partial, parts[i:i+1], neverJoin)
 			}
 		}

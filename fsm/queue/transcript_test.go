@@ -56,7 +56,7 @@ func TestTranscripts(t *testing.T) {
 }
 
 func runTranscript(t *testing.T, text string) string {
-	s, logged, decided := New(), uint64(1), uint64(1)
+	s, loggedTerm, decidedTerm := New(), uint64(1), uint64(1)
 	var out strings.Builder
 	for line := range strings.Lines(strings.TrimRight(text, "\n") + "\n") {
 		if strings.HasPrefix(line, "  ") {
@@ -67,10 +67,10 @@ func runTranscript(t *testing.T, text string) string {
 		switch {
 		case len(f) == 0 || f[0] == "#":
 		case f[0] == "term":
-			logged = parseNumber(t, f[1])
-			decided = logged
+			loggedTerm = parseNumber(t, f[1])
+			decidedTerm = loggedTerm
 		case f[0] == "decided":
-			decided = parseNumber(t, f[1])
+			decidedTerm = parseNumber(t, f[1])
 		case f[0] == "show":
 			printState(&out, s)
 		case f[0] == "restart":
@@ -80,12 +80,12 @@ func runTranscript(t *testing.T, text string) string {
 				t.Fatal(err)
 			}
 		default:
-			entry := AppendEntry(nil, decided, 0)
+			entry := AppendEntry(nil, decidedTerm, 0)
 			for part := range strings.SplitSeq(line, ";") {
-				entry = append(entry, encode(t, part)...)
+				entry = append(entry, encodePart(t, part)...)
 			}
 			var fx Effects
-			if err := s.Apply(logged, entry, &fx); err != nil {
+			if err := s.Apply(loggedTerm, entry, &fx); err != nil {
 				t.Fatalf("%s: %v", line, err)
 			}
 			printEffects(&out, &fx)
@@ -103,15 +103,15 @@ func parseNumber(t *testing.T, s string) uint64 {
 	return n
 }
 
-func parseNumbers[T ~uint64](t *testing.T, s string) (all []T) {
+func parseNumbers[T ~uint64](t *testing.T, s string) (numbers []T) {
 	t.Helper()
 	for f := range strings.SplitSeq(s, ",") {
-		all = append(all, T(parseNumber(t, f)))
+		numbers = append(numbers, T(parseNumber(t, f)))
 	}
-	return all
+	return numbers
 }
 
-func encode(t *testing.T, part string) []byte {
+func encodePart(t *testing.T, part string) []byte {
 	t.Helper()
 	f := strings.Fields(part)
 	q := func() mq.QueueID { return mq.QueueID(parseNumber(t, f[1])) }
@@ -124,14 +124,14 @@ func encode(t *testing.T, part string) []byte {
 		o, ops := parseBatchLine(t, part)
 		return AppendBatch(nil, o, ops)
 	case "refuse":
-		var all []Refusal
+		var refusals []Refusal
 		for pair := range strings.SplitSeq(f[1], ",") {
 			pair, bury := strings.CutSuffix(pair, "+")
 			message, position, _ := strings.Cut(pair, ".")
-			all = append(all, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), bury})
+			refusals = append(refusals, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), bury})
 		}
 		o, ops := parseBatchLine(t, strings.Replace(part, f[1], "", 1))
-		return AppendRefusing(nil, o, all, ops)
+		return AppendRefusing(nil, o, refusals, ops)
 	case "enq":
 		return AppendEnqueue(nil, parseNumbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
 	case "settle":
@@ -167,14 +167,14 @@ func encode(t *testing.T, part string) []byte {
 }
 
 // parseReturns parses SEQ=FAILED/ACQUIRED@DUE,... The due time is optional.
-func parseReturns(t *testing.T, q mq.QueueID, all string) (returned []Returned) {
+func parseReturns(t *testing.T, q mq.QueueID, list string) (returned []Returned) {
 	t.Helper()
-	for one := range strings.SplitSeq(all, ",") {
-		one, due, later := strings.Cut(one, "@")
-		seq, counts, _ := strings.Cut(one, "=")
+	for item := range strings.SplitSeq(list, ",") {
+		item, due, hasDue := strings.Cut(item, "@")
+		seq, counts, _ := strings.Cut(item, "=")
 		failed, acquired, _ := strings.Cut(counts, "/")
 		r := Returned{Queue: q, Seq: mq.Seq(parseNumber(t, seq)), Failed: uint32(parseNumber(t, failed)), Acquired: uint32(parseNumber(t, acquired))}
-		if later {
+		if hasDue {
 			r.DueMs = int64(parseNumber(t, due))
 		}
 		returned = append(returned, r)
@@ -190,7 +190,7 @@ func parseBatchLine(t *testing.T, part string) (o Origin, b []byte) {
 	o = Origin{uint32(parseNumber(t, f[1])), mq.IncarnationID(parseNumber(t, f[2])), parseNumber(t, f[3])}
 	for op := range strings.SplitSeq(ops, "|") {
 		if strings.TrimSpace(op) != "" {
-			b = append(b, encode(t, op)...)
+			b = append(b, encodePart(t, op)...)
 		}
 	}
 	return o, b

@@ -16,12 +16,12 @@ type dedupLog struct {
 	s   *State
 	seq uint64
 
-	last    []byte // the last entry
-	refused []Span // its refusals
+	lastEntry []byte // the last entry
+	refused   []Span // its refusals
 }
 
-// put enqueues a message and reports whether the queue accepted it.
-func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
+// enqueue enqueues a message and reports whether the queue accepted it.
+func (l *dedupLog) enqueue(key string, nowMs int64, windows ...Window) bool {
 	l.t.Helper()
 	windows = slices.Clone(windows)
 	for i := range windows {
@@ -33,8 +33,8 @@ func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
 		l.t.Fatal(err)
 	}
 	var fx Effects
-	l.last = AppendBatch(AppendEntry(nil, 1, 0), Origin{1, 1, l.seq}, ops)
-	if err := l.s.Apply(1, l.last, &fx); err != nil {
+	l.lastEntry = AppendBatch(AppendEntry(nil, 1, 0), Origin{1, 1, l.seq}, ops)
+	if err := l.s.Apply(1, l.lastEntry, &fx); err != nil {
 		l.t.Fatal(err)
 	}
 	if fx.Results[0].Code != Applied {
@@ -48,7 +48,7 @@ func (l *dedupLog) put(key string, nowMs int64, windows ...Window) bool {
 func (l *dedupLog) resend() []Span {
 	l.t.Helper()
 	var fx Effects
-	if err := l.s.Apply(1, l.last, &fx); err != nil || fx.Results[0].Code != Duplicate {
+	if err := l.s.Apply(1, l.lastEntry, &fx); err != nil || fx.Results[0].Code != Duplicate {
 		l.t.Fatal(err, fx.Results)
 	}
 	return fx.Results[0].Refused
@@ -86,7 +86,7 @@ func TestWindowDeduplicatesUntilEviction(t *testing.T) {
 		{"a", true}, {"c", false}, {"b", true},
 	} {
 		l.restart()
-		if got := l.put(c.key, 0, window); got != c.want {
+		if got := l.enqueue(c.key, 0, window); got != c.want {
 			t.Fatalf("key %s: enqueued = %v, want %v", c.key, got, !got)
 		}
 	}
@@ -102,7 +102,7 @@ func TestWindowKeyExpiry(t *testing.T) {
 		{10, 20, true}, {19, 30, false}, {20, 40, true}, {39, 50, false}, {41, 0, true}, {1 << 40, 0, false},
 	} {
 		l.restart()
-		if got := l.put("a", c.nowMs, expiringAt(c.expiresMs)); got != c.want {
+		if got := l.enqueue("a", c.nowMs, expiringAt(c.expiresMs)); got != c.want {
 			t.Fatalf("time %d: enqueued = %v, want %v", c.nowMs, got, !got)
 		}
 	}
@@ -110,16 +110,16 @@ func TestWindowKeyExpiry(t *testing.T) {
 
 func TestOwnWindowTracksLiveMessages(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
-	own := Window{ID: OwnWindow}
+	ownWindow := Window{ID: OwnWindow}
 	for i := range 3000 {
-		if !l.put(fmt.Sprint(i), 0, own) {
+		if !l.enqueue(fmt.Sprint(i), 0, ownWindow) {
 			t.Fatalf("key %d was not enqueued", i)
 		}
 	}
 	l.settle(10, 2900)
 	l.restart()
 	for key, want := range map[string]bool{"0": false, "8": false, "9": true, "1500": true, "2899": true, "2900": false, "2999": false} {
-		if got := l.put(key, 0, own); got != want {
+		if got := l.enqueue(key, 0, ownWindow); got != want {
 			t.Errorf("key %s: enqueued = %v, want %v", key, got, !got)
 		}
 	}
@@ -131,18 +131,18 @@ func TestOwnWindowTracksLiveMessages(t *testing.T) {
 
 func TestWindowLimits(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
-	l.put("own", 0, Window{ID: OwnWindow})
+	l.enqueue("own", 0, Window{ID: OwnWindow})
 	for id := range uint64(3 * windowsMax) {
 		for i := range 200 {
-			l.put(fmt.Sprint(i), 0, Window{ID: id + 1, Keys: 3})
+			l.enqueue(fmt.Sprint(i), 0, Window{ID: id + 1, Keys: 3})
 		}
 	}
 	q := l.s.Queue(1)
-	all := q.windows()
-	if len(all) != windowsMax || all[0].id != OwnWindow {
-		t.Fatalf("%d windows, the first is %d", len(all), all[0].id)
+	windows := q.windows()
+	if len(windows) != windowsMax || windows[0].id != OwnWindow {
+		t.Fatalf("%d windows, the first is %d", len(windows), windows[0].id)
 	}
-	for _, w := range all[1:] {
+	for _, w := range windows[1:] {
 		if len(w.byKey) != 3 || len(w.entries) > 3+64 {
 			t.Fatalf("%d keys in %d slots", len(w.byKey), len(w.entries))
 		}
@@ -151,7 +151,7 @@ func TestWindowLimits(t *testing.T) {
 
 // A deposed leader's copy of a message may arrive after the new leader's copy was accepted and its key
 // evicted. The window must refuse it by its term.
-func TestWindowFencesEarlierTerms(t *testing.T) {
+func TestWindowRefusesEarlierTerms(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
 	withTerm := func(term uint64) Window { return Window{ID: 7, Keys: 2, Term: term} }
 	for i, c := range []struct {
@@ -169,7 +169,7 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 		{"x", 4, false, true},
 	} {
 		l.restart()
-		if got := l.put(c.key, 0, withTerm(c.term)); got != c.want || (len(l.refused) > 0) != c.refused {
+		if got := l.enqueue(c.key, 0, withTerm(c.term)); got != c.want || (len(l.refused) > 0) != c.refused {
 			t.Fatalf("step %d, key %s, term %d: enqueued = %v, refused = %v", i, c.key, c.term, got, l.refused)
 		}
 	}
@@ -177,16 +177,16 @@ func TestWindowFencesEarlierTerms(t *testing.T) {
 	if l.resend() == nil {
 		t.Error("resent batch lost its refusals")
 	}
-	if !l.put("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {
+	if !l.enqueue("x", 0, Window{ID: 8, Keys: 2, Term: 1}) {
 		t.Error("message was refused because of another source's term")
 	}
 }
 
 func TestOwnWindowLimit(t *testing.T) {
 	l := &dedupLog{t: t, s: New()}
-	own := Window{ID: OwnWindow, Keys: 3}
+	ownWindow := Window{ID: OwnWindow, Keys: 3}
 	for i := range 500 {
-		if !l.put(fmt.Sprint(i), 0, own) {
+		if !l.enqueue(fmt.Sprint(i), 0, ownWindow) {
 			t.Fatalf("key %d was not enqueued", i)
 		}
 	}
@@ -199,7 +199,7 @@ func TestOwnWindowLimit(t *testing.T) {
 		key  string
 		want bool
 	}{{"499", false}, {"497", false}, {"498", true}, {"3", true}} {
-		if got := l.put(c.key, 0, own); got != c.want {
+		if got := l.enqueue(c.key, 0, ownWindow); got != c.want {
 			t.Errorf("key %s: enqueued = %v, want %v", c.key, got, !got)
 		}
 	}
@@ -209,11 +209,11 @@ func TestOwnWindowLimit(t *testing.T) {
 // unchanged.
 func TestEnqueueOnceIgnoresOwnWindowLimit(t *testing.T) {
 	b := AppendEnqueueOnce(nil, 1, []Window{{ID: OwnWindow}}, []mq.QueueID{1}, 0, 0, 0, nil)
-	at := 1 + 1 + 1 + 1 + 1 // opcode, length, NowMs, n, id
-	b[at] = 2               // keys
+	keysOffset := 1 + 1 + 1 + 1 + 1 // opcode, length, NowMs, n, id
+	b[keysOffset] = 2               // keys
 	s, fx := New(), Effects{}
 	for i := range uint64(4) {
-		b[at+2] = byte(i) // key
+		b[keysOffset+2] = byte(i) // key
 		if err := s.Apply(1, AppendBatch(AppendEntry(nil, 1, 0), Origin{1, 1, i + 1}, b), &fx); err != nil {
 			t.Fatal(err)
 		}
@@ -229,11 +229,11 @@ func TestSnapshotVersionWithWindows(t *testing.T) {
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersion {
 		t.Errorf("version = %d, want snapshotVersion", v)
 	}
-	l.put("a", 0, Window{ID: 7, Keys: 1})
+	l.enqueue("a", 0, Window{ID: 7, Keys: 1})
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionWindows {
 		t.Errorf("version = %d, want snapshotVersionWindows", v)
 	}
-	l.put("b", 0, Window{ID: 7, Keys: 1, Term: 1})
+	l.enqueue("b", 0, Window{ID: 7, Keys: 1, Term: 1})
 	if v := l.s.AppendTo(nil)[0]; v != snapshotVersionTerms {
 		t.Errorf("version = %d, want snapshotVersionTerms", v)
 	}
@@ -276,8 +276,8 @@ func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 			}
 		}
 	}
-	none := AppendEnqueueOnce(nil, 5, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("x", "k", []byte{0, 0}, 0))
-	if err := CheckOps(none, nil); err == nil {
+	withoutWindow := AppendEnqueueOnce(nil, 5, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("x", "k", []byte{0, 0}, 0))
+	if err := CheckOps(withoutWindow, nil); err == nil {
 		t.Error("without a window: no error")
 	}
 }
@@ -287,9 +287,9 @@ func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 func TestBuriedMessageKeys(t *testing.T) {
 	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
 	for name, c := range map[string]struct {
-		refuse     func([]byte, Origin, []Refusal, []byte) []byte
-		window     Window
-		remembered bool
+		refuse      func([]byte, Origin, []Refusal, []byte) []byte
+		window      Window
+		wantKeyKept bool
 	}{
 		"exchange window":            {AppendRefusingKeyless, exchange, false},
 		"own window":                 {AppendRefusingKeyless, Window{ID: OwnWindow}, false},
@@ -302,8 +302,8 @@ func TestBuriedMessageKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.restart()
-		if entered := l.put("", 0, c.window); entered == c.remembered {
-			t.Errorf("%s: retry enqueued = %v, want %v", name, entered, !entered)
+		if enqueued := l.enqueue("", 0, c.window); enqueued == c.wantKeyKept {
+			t.Errorf("%s: retry enqueued = %v, want %v", name, enqueued, !enqueued)
 		}
 	}
 }

@@ -53,10 +53,10 @@ func TestImportPreservesOffsetsTimesAndNames(t *testing.T) {
 
 func TestImportAcceptsOnlyNextStep(t *testing.T) {
 	c, publish := importCommands(t), publishCommand("", 1, 1)
-	second := func(source uint64, c chunk.Chunk) mq.Content { return Import(nil, source, Part{Step: 1, Chunk: c}) }
+	secondPart := func(source uint64, c chunk.Chunk) mq.Content { return Import(nil, source, Part{Step: 1, Chunk: c}) }
 	for name, tt := range map[string]struct {
-		commands    []mq.Content
-		steps, next uint64
+		commands            []mq.Content
+		wantSteps, wantNext uint64
 	}{
 		"repeated":               {slices.Concat(c[:2], c, c), 4, 503},
 		"first step lost":        {c[1:], 0, 0},
@@ -65,9 +65,9 @@ func TestImportAcceptsOnlyNextStep(t *testing.T) {
 		"published between":      {[]mq.Content{c[0], publish, c[1], c[2], c[3]}, 1, 502},
 		"published before names": {[]mq.Content{c[0], c[1], c[2], publish, c[3]}, 3, 504},
 		"trimmed":                {[]mq.Content{Configure(Config{SegmentBytes: 1}), c[0], c[1], Trim(1000), c[0], c[2], c[3]}, 4, 503},
-		"another source":         {[]mq.Content{c[0], second(testSource+1, chunkOf(501, nil))}, 1, 501},
-		"gap in the offsets":     {[]mq.Content{c[0], second(testSource, chunkOf(502, nil))}, 1, 501},
-		"earlier time":           {[]mq.Content{c[0], second(testSource, chunkOf(501, func(h *chunk.Header, _ *chunk.Record) { h.TimeMs = 1 }))}, 1, 501},
+		"another source":         {[]mq.Content{c[0], secondPart(testSource+1, chunkOf(501, nil))}, 1, 501},
+		"gap in the offsets":     {[]mq.Content{c[0], secondPart(testSource, chunkOf(502, nil))}, 1, 501},
+		"earlier time":           {[]mq.Content{c[0], secondPart(testSource, chunkOf(501, func(h *chunk.Header, _ *chunk.Record) { h.TimeMs = 1 }))}, 1, 501},
 	} {
 		g := newGroup(t)
 		for _, command := range tt.commands {
@@ -77,7 +77,7 @@ func TestImportAcceptsOnlyNextStep(t *testing.T) {
 				t.Fatal(name, err)
 			}
 		}
-		if st := g.Stream(1); st.Imported().Steps != tt.steps || st.Stats().Next != tt.next {
+		if st := g.Stream(1); st.Imported().Steps != tt.wantSteps || st.Stats().Next != tt.wantNext {
 			t.Errorf("%s: %+v, next offset %d", name, st.Imported(), st.Stats().Next)
 		}
 	}
@@ -108,7 +108,7 @@ func TestImportInvalidPart(t *testing.T) {
 		parts[name] = Part{Chunk: chunkOf(0, change)}
 	}
 	for name, p := range parts {
-		if g := newGroup(t); g.Command(g.at, 1, Import(nil, testSource, p), &g.fx) == nil || g.Stream(1) != nil {
+		if g := newGroup(t); g.Command(g.entry, 1, Import(nil, testSource, p), &g.fx) == nil || g.Stream(1) != nil {
 			t.Errorf("%s: invalid part was imported", name)
 		}
 	}

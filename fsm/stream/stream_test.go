@@ -12,20 +12,20 @@ import (
 // group wraps a State. Each call of apply is one log entry.
 type group struct {
 	*State
-	t  testing.TB
-	at LogEntry
-	fx Effects
+	t     testing.TB
+	entry LogEntry
+	fx    Effects
 }
 
 func newGroup(t testing.TB) *group {
-	return &group{State: New(), t: t, at: LogEntry{Term: 1, NowMs: 1000}}
+	return &group{State: New(), t: t, entry: LogEntry{Term: 1, NowMs: 1000}}
 }
 
 func (g *group) apply(commands ...mq.Content) *Stream {
 	g.fx.Reset()
-	g.at.Index++
+	g.entry.Index++
 	for _, c := range commands {
-		if err := g.Command(g.at, 1, c, &g.fx); err != nil {
+		if err := g.Command(g.entry, 1, c, &g.fx); err != nil {
 			g.t.Fatal(err)
 		}
 	}
@@ -45,10 +45,10 @@ func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
 	for _, step := range []struct {
 		reference string
 		ids       []uint64
-		next      uint64
+		wantNext  uint64
 	}{{"a", []uint64{0, 0, 2, 1}, 2}, {"a", []uint64{2, 3}, 3}, {"b", []uint64{1}, 4}, {"", []uint64{1, 1}, 6}} {
-		if next := g.apply(publishCommand(step.reference, 1, step.ids...)).Stats().Next; next != step.next {
-			t.Fatalf("after %q %v the next offset is %d, want %d", step.reference, step.ids, next, step.next)
+		if next := g.apply(publishCommand(step.reference, 1, step.ids...)).Stats().Next; next != step.wantNext {
+			t.Fatalf("after %q %v the next offset is %d, want %d", step.reference, step.ids, next, step.wantNext)
 		}
 	}
 	if id, _ := g.Stream(1).Sequence("a"); id != 3 {
@@ -59,9 +59,9 @@ func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
 func TestChunkBoundaries(t *testing.T) {
 	g := newGroup(t)
 	g.apply(publishCommand("", 200<<10, 1, 2, 3), publishCommand("", 1, 4))
-	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
-	g.at.Index++
-	g.Add(g.at, 1, mq.NewContent("", "", nil, 0), &g.fx)
+	g.Add(g.entry, 1, mq.NewContent("", "", nil, 0), &g.fx)
+	g.entry.Index++
+	g.Add(g.entry, 1, mq.NewContent("", "", nil, 0), &g.fx)
 	var entries []uint16
 	for _, w := range g.fx.Writes {
 		entries = append(entries, w.Header.Entries)
@@ -86,7 +86,7 @@ func TestChunkSizeGrowsWithStream(t *testing.T) {
 func TestTimesNeverDecrease(t *testing.T) {
 	g := newGroup(t)
 	g.apply(publishCommand("", 1, 1))
-	g.at.NowMs = 5
+	g.entry.NowMs = 5
 	if last := g.apply(publishCommand("", 1, 1)).Stats().LastMs; last != 1000 {
 		t.Errorf("LastMs = %d, want 1000", last)
 	}
@@ -123,9 +123,9 @@ func TestNameTableEvictsOldest(t *testing.T) {
 	}
 	ns.put("0", 2)
 	ns.put("new", 1)
-	_, changed := ns.get("0")
-	if _, oldest := ns.get("1"); oldest || !changed {
-		t.Errorf("oldest name kept = %v, updated name kept = %v; want false, true", oldest, changed)
+	_, updatedKept := ns.get("0")
+	if _, oldestKept := ns.get("1"); oldestKept || !updatedKept {
+		t.Errorf("oldest name kept = %v, updated name kept = %v; want false, true", oldestKept, updatedKept)
 	}
 }
 
@@ -133,11 +133,11 @@ func TestRaiseOffset(t *testing.T) {
 	g := newGroup(t)
 	g.apply(publishCommand("", 1, 1, 2, 3))
 	for i, step := range []struct {
-		command mq.Content
-		stored  uint64
+		command    mq.Content
+		wantStored uint64
 	}{{RaiseOffset("a", 2), 2}, {RaiseOffset("a", 1), 2}, {StoreOffset("a", 9), 9}, {RaiseOffset("a", 3), 3}, {StoreOffset("a", 0), 0}} {
-		if stored, _ := g.apply(step.command).Offset("a"); stored != step.stored {
-			t.Errorf("step %d: stored %d, want %d", i, stored, step.stored)
+		if stored, _ := g.apply(step.command).Offset("a"); stored != step.wantStored {
+			t.Errorf("step %d: stored %d, want %d", i, stored, step.wantStored)
 		}
 	}
 }
@@ -157,7 +157,7 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restored := &group{State: state, t: t, at: g.at}
+	restored := &group{State: state, t: t, entry: g.entry}
 	for _, x := range []*group{g, restored} {
 		x.apply(publishCommand("p", 100, 4, 5), Trim(2))
 		x.apply(publishCommand("p", 100, 6))
@@ -186,8 +186,8 @@ func FuzzCommand(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		g := sampleGroup(t)
 		before := g.AppendTo(nil)
-		g.at.Index++
-		err := g.Command(g.at, 1, append(mq.NewContent("", "", nil, 0), body...), &g.fx)
+		g.entry.Index++
+		err := g.Command(g.entry, 1, append(mq.NewContent("", "", nil, 0), body...), &g.fx)
 		if err != nil && !bytes.Equal(before, g.AppendTo(nil)) {
 			t.Fatal("the state has changed")
 		}
