@@ -8,7 +8,7 @@ func TestPasswordMatchesRabbitMQHashes(t *testing.T) {
 	for _, c := range []struct {
 		password string
 		Password
-		wantAlgorithm string // expected result of AlgorithmOf
+		wantAlgorithm string
 	}{
 		{"old", Password{"AQIDBGxb0KNJl2lwiTXCqEm6tzM=", HashMD5}, HashMD5},
 		{"correct horse", Password{pbkdf2Hash, HashPBKDF2}, HashPBKDF2},

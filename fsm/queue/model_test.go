@@ -22,8 +22,8 @@ type modelNode struct {
 	incarnation    mq.IncarnationID
 	lastBatch      uint64
 	refused        map[uint64][]Span // by batch; nil if nothing was refused
-	partialMessage []byte            // the partial message
-	total          int               // its total size; 0 if there is none
+	partialMessage []byte
+	total          int // its total size; 0 if there is none
 }
 
 type modelQueue struct {
@@ -307,7 +307,7 @@ func (m *model) applyBatch(p part, h *outcome) {
 }
 
 func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
-	message, prevEnqueued := uint32(0), []modelMessage(nil) // entered: enqueued by the previous operation
+	message, prevEnqueued := uint32(0), []modelMessage(nil)
 	for _, op := range p.ops {
 		content, complete, enqueuedStart := "body", true, len(h.enqueued)
 		last := prevEnqueued
@@ -361,7 +361,7 @@ func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *ou
 	}
 }
 
-// addPart models node.stage.
+// addPart models node.addPart.
 func (n *modelNode) addPart(op part) {
 	if op.offset == 0 {
 		n.partialMessage, n.total = nil, op.total

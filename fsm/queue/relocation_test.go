@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// copyPayload encodes the messages of a queue, starting at from, as the payload of a Place.
+// copyPayload encodes the messages of a queue, starting at from, as the payload of a StepCopy.
 func copyPayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	last := mq.Seq(0)
 	for seq, ok := s.Queue(id).Next(from); ok; seq, ok = s.Queue(id).Next(seq + 1) {
@@ -120,7 +120,7 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	if s.Queue(2).Count() != 2 {
 		t.Error("another queue did not get its messages")
 	}
-	for range 2 { // Back is idempotent
+	for range 2 { // StepUnfreeze is idempotent
 		if !applyStep(t, s, Back, 9, nil) {
 			t.Error("Back failed")
 		}

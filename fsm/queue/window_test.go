@@ -16,8 +16,8 @@ type dedupLog struct {
 	s   *State
 	seq uint64
 
-	lastEntry []byte // the last entry
-	refused   []Span // its refusals
+	lastEntry []byte
+	refused   []Span // the refusals of lastEntry
 }
 
 // enqueue enqueues a message and reports whether the queue accepted it.
