@@ -144,7 +144,7 @@ func (r *extraState) digest(h uint64) uint64 {
 	return h
 }
 
-// holeDigest returns the contribution to Queue.holes of the seqs in set, a bitmap of the 64 seqs from
+// holeDigest returns the contribution to Queue.holesDigest of the seqs in set, a bitmap of the 64 seqs from
 // word*64. It is additive, so the order in which holes appear does not matter. Each 64-bit factor multiplies
 // only 32 bits of the set, so that the high bits of two words cannot cancel out.
 func (q *Queue) holeDigest(word, set uint64) (sum uint64) {
@@ -179,7 +179,7 @@ func (q *Queue) bitmapHoleDigest(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uin
 	return sum
 }
 
-// computeHoles recomputes Queue.holes and the number of live messages.
+// computeHoles recomputes Queue.holesDigest and the number of live messages.
 func (q *Queue) computeHoles() (holes, live uint64) {
 	for i, c := range q.chunks[q.head:] {
 		first := mq.Seq(q.base+uint64(i)) << chunkBits

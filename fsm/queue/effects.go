@@ -58,7 +58,7 @@ type Returned struct {
 	Queue            mq.QueueID
 	Seq              mq.Seq
 	Failed, Acquired uint32 // see Note
-	DueMs            int64  // see Queue.Due
+	DueMs            int64  // see Queue.DueTime
 }
 
 // Purged is the result of a purge. The removed ranges are also in Effects.Settled.

@@ -18,9 +18,9 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and Away take
-// effect only if they are logged in the term in which the leader decided them. All other parts are idempotent
-// and valid in any term. "Level" means the cluster's feature level.
+// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and StepFreeze
+// take effect only if they are logged in the term in which the leader decided them. All other parts are
+// idempotent and valid in any term. "Level" means the cluster's feature level.
 const (
 	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
 	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations

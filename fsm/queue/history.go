@@ -11,7 +11,7 @@ import (
 type DeliveryHistory struct {
 	Delivered        bool   // a consumer may have received it
 	Failed, Acquired uint32 // see Note
-	DueMs            int64  // see Queue.Due
+	DueMs            int64  // see Queue.DueTime
 }
 
 // Flags of an encoded DeliveryHistory.

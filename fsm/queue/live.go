@@ -43,7 +43,7 @@ type Queue struct {
 	notes        *notes      // nil if there is none
 	extra        *extraState // nil for most queues
 	holesDigest  uint64      // digest of the settled seqs between front and lastSeq; see holeDigest
-	summedDigest uint64      // this queue's contribution to State.sum
+	summedDigest uint64      // this queue's contribution to State.digestSum
 }
 
 // extraState holds the fields that few queues need.

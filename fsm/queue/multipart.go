@@ -11,8 +11,8 @@ import (
 
 // A message that is too large for one entry is sent in parts, each in its own batch, followed by an
 // EnqueueWhole. A node's batches are applied once and in order, and a node sends one multipart message at a
-// time. Every replica assembles the parts in node.staged, and enqueues the message when it is complete. Other
-// messages may be interleaved.
+// time. Every replica assembles the parts in node.partialMessage, and enqueues the message when it is
+// complete. Other messages may be interleaved.
 //
 // A part that does not continue the previous one discards the buffer. An EnqueueWhole with incomplete content
 // is refused on every replica, and the sender gets the refusal.

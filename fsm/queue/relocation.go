@@ -53,25 +53,26 @@ func AppendStep(dst []byte, step Step, q mq.QueueID, attempt uint64, payload []b
 	return append(dst, payload...)
 }
 
-// AppendPlaced appends one message of a Place. last is the seq of the previous message, or 0 for the first.
+// AppendPlaced appends one message of a StepCopy. last is the seq of the previous message, or 0 for the
+// first.
 func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(seq-last)), flags, priority)
 	dst = binary.AppendUvarint(binary.AppendVarint(dst, expiryMs), uint64(len(content)))
 	return append(dst, content...)
 }
 
-// AppendQueue appends the payload of an Arrive for a queue. delivered is the highest seq that a consumer may
-// have received. The high-water mark in the payload is lowered to delivered. That is safe, because the next
-// leader commits a new high-water mark before it delivers more messages.
+// AppendQueue appends the payload of a StepActivate for a queue. delivered is the highest seq that a consumer
+// may have received. The high-water mark in the payload is lowered to delivered. That is safe, because the
+// next leader commits a new high-water mark before it delivers more messages.
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, delivered)
 	return s.appendArrival(dst, &q)
 }
 
-// AppendPartial appends the payload of an Arrive for a queue that is still being copied to this group, with
-// the messages copied so far. It marks all of them as delivered, because the source group may have delivered
-// any of them.
+// AppendPartial appends the payload of a StepActivate for a queue that is still being copied to this group,
+// with the messages copied so far. It marks all of them as delivered, because the source group may have
+// delivered any of them.
 func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 	q := *s.Queue(id)
 	q.highWater = q.lastSeq
@@ -122,7 +123,7 @@ type step struct {
 	queue      mq.QueueID
 	attempt    uint64
 	payload    []byte
-	finalState *Queue // only for Arrive
+	finalState *Queue // only for StepActivate
 }
 
 func parseStep(kind Step, b []byte) (x step, err error) {
@@ -149,7 +150,7 @@ func parseStep(kind Step, b []byte) (x step, err error) {
 	return x, nil
 }
 
-// copiedMessage is one message of a Place.
+// copiedMessage is one message of a StepCopy.
 type copiedMessage struct {
 	seq             mq.Seq
 	flags, priority uint8

@@ -14,7 +14,7 @@ func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
 }
 
 // AppendReturnLater is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
-// Queue.Due). AppendReturn leaves the due time unchanged.
+// Queue.DueTime). AppendReturn leaves the due time unchanged.
 func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturnDelayed, q, returned)
 }
