@@ -31,7 +31,7 @@ type ackedPeers struct {
 	priorPeers []string
 	priorKnown bool
 
-	mu           sync.Mutex // deliberately held across the fsync, like Identity.saving
+	mu           sync.Mutex // deliberately held across the fsync, like Identity.saveMu
 	nodes        map[string]bool
 	onDisk       []string // sorted; nil if there is no file
 	priorExpired bool     // no lease depends on the responses of previous processes any more

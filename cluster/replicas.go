@@ -83,9 +83,9 @@ const (
 	absenceDown                         // the node is removed without its help
 )
 
-// checkMajorityWithout returns nil if a group has a leader, and a majority of healthy voters without the given node's
-// replica. Replicas that are not voters yet do not count, and a leader counts only if it reports itself as
-// the leader. The given node is included in the number of voters only if it stays a member.
+// checkMajorityWithout returns nil if a group has a leader, and a majority of healthy voters without the
+// given node's replica. Replicas that are not voters yet do not count, and a leader counts only if it reports
+// itself as the leader. The given node is included in the number of voters only if it stays a member.
 func (in *inspector) checkMajorityWithout(ctx context.Context, gid uint64, node string, reason absenceReason) error {
 	healthy := map[string]bool{}
 	var leader string

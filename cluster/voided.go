@@ -69,7 +69,7 @@ func (l *priorLeases) confirmedBy(ids []string) (last time.Time, allConfirmed bo
 	return l.lastConfirmedAt, !slices.ContainsFunc(ids, func(id string) bool { return !l.confirmed[id] })
 }
 
-// awaitExpiry waits until all prior leases have expired, and then drops their nodes from acked.
+// awaitExpiry waits until all prior leases have expired, and then drops their nodes from ackedPeers.
 func (l *priorLeases) awaitExpiry(ctx context.Context) {
 	if !await.For(ctx, l.remainingLeaseTime()) {
 		return
@@ -80,9 +80,9 @@ func (l *priorLeases) awaitExpiry(ctx context.Context) {
 }
 
 // releasedSince returns the time from which no lease in a group depends on a previous process of this node,
-// or false if that is unknown. The peers in l.acked must have confirmed the invalidation. The group's voters
-// and the cluster's members must have confirmed too, because an older build, which does not update l.acked,
-// may have run in the meantime.
+// or false if that is unknown. The peers in l.ackedPeers must have confirmed the invalidation. The group's
+// voters and the cluster's members must have confirmed too, because an older build, which does not update
+// l.ackedPeers, may have run in the meantime.
 //
 // A leader acts shortly after it has checked its lease. The result therefore includes the usual margin
 // between the end of a lease and the end of the vote promises.

@@ -45,8 +45,8 @@ func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	return to
 }
 
-// unappliedBytesLimit returns how many bytes of entries may wait for the Machine: half of the node's memory for entries
-// that is not used by the cache or by other groups, at least aheadBytesMin, and at most limit.
+// unappliedBytesLimit returns how many bytes of entries may wait for the Machine: half of the node's memory
+// for entries that is not used by the cache or by other groups, at least aheadBytesMin, and at most limit.
 func (g *Group) unappliedBytesLimit(limit int64) int64 {
 	usedByOthers := max(g.env.Memory.Used()-g.fsm.unappliedBytes.Bytes(), 0)
 	return min(limit, max(aheadBytesMin, (g.env.Memory.Limit()-usedByOthers)/2))

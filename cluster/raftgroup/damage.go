@@ -249,7 +249,7 @@ func (w *guardedStable) Set(k, v []byte) (err error) {
 	return err
 }
 
-// storeVote records that the vote of w.term is cast.
+// storeVote records that the vote of w.pendingVoteTerm is cast.
 func (w *guardedStable) storeVote() error {
 	if candidate, err := w.StableStore.Get(keyVoteCandidate); err != nil || !bytes.Equal(candidate, noCandidate) {
 		if err := w.StableStore.Set(keyVoteCandidate, noCandidate); err != nil {

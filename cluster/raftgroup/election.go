@@ -14,9 +14,9 @@ import (
 const (
 	// electionStagger is the delay between the turns of successive voters.
 	electionStagger = 200 * time.Millisecond
-	// firstElectionStagger replaces electionStagger in a new group's first election. It is longer because the initial
-	// members open the group at different times, and the slowest member should lead as many groups as the
-	// others.
+	// firstElectionStagger replaces electionStagger in a new group's first election. It is longer because the
+	// initial members open the group at different times, and the slowest member should lead as many groups as
+	// the others.
 	firstElectionStagger = time.Second
 	// firstTerm is the term of a group that has had no election.
 	firstTerm = 1
@@ -148,8 +148,8 @@ func (g *Group) membersCommitted(r *raftRun) bool {
 	return true
 }
 
-// staggerFor returns the delay between voters' turns in a term. A new metadata group does not use firstElectionStagger,
-// since the other groups wait for it.
+// staggerFor returns the delay between voters' turns in a term. A new metadata group does not use
+// firstElectionStagger, since the other groups wait for it.
 func (g *Group) staggerFor(term uint64) time.Duration {
 	if term <= firstTerm && !g.opts.Meta {
 		return firstElectionStagger

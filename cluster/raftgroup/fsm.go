@@ -115,9 +115,9 @@ func (f *fsm) ApplyBatch(logs []*raft.Log) []any {
 	return results
 }
 
-// nextEntriesToApply returns the entries to apply next. Normally that is all of them. If the test hook beforeApply has
-// blocked, it is a single entry, so that a lagging node shows each intermediate state. Raft may end a batch
-// after any entry, so a Machine cannot tell the difference.
+// nextEntriesToApply returns the entries to apply next. Normally that is all of them. If the test hook
+// beforeApply has blocked, it is a single entry, so that a lagging node shows each intermediate state. Raft
+// may end a batch after any entry, so a Machine cannot tell the difference.
 func (f *fsm) nextEntriesToApply(entries []Entry) []Entry {
 	if f.beforeApply == nil {
 		return entries

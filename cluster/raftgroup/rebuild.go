@@ -18,9 +18,9 @@ import (
 )
 
 const (
-	// disabledElectionTimeout is the election timeout of a replica that must not campaign. It keeps the replica from
-	// electing itself even if it is the only member of an early configuration in a log that is being
-	// refilled.
+	// disabledElectionTimeout is the election timeout of a replica that must not campaign. It keeps the
+	// replica from electing itself even if it is the only member of an early configuration in a log that is
+	// being refilled.
 	disabledElectionTimeout = 10 * 365 * 24 * time.Hour
 	// catchUpPoll is how often a replica that is being rebuilt checks for a leader.
 	catchUpPoll = 200 * time.Millisecond

@@ -109,8 +109,8 @@ func isAppendAccepted(resp raft.RPCResponse) bool {
 
 var errSnapshotting = errors.New("this replica is taking a snapshot of its own")
 
-// forwardSnapshot forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and heartbeats,
-// while a rejection changes nothing, and the leader retries.
+// forwardSnapshot forwards a leader's snapshot, unless Raft is taking one. Waiting would block votes and
+// heartbeats, while a rejection changes nothing, and the leader retries.
 func (p *Pacer) forwardSnapshot(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft.RPCResponse {
 	if p.Snapshotting != nil {
 		select {
