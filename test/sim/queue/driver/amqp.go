@@ -10,13 +10,13 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// amqp is the protocol of an AMQP 0-9-1 connection.
-type amqp struct {
+// amqpProtocol is the protocol of an AMQP 0-9-1 connection.
+type amqpProtocol struct {
 	*connection
 	reader *wire.Reader
 }
 
-func (c *amqp) handshake(user, password string) error {
+func (c *amqpProtocol) handshake(user, password string) error {
 	c.write([]byte(wire.ProtocolHeader))
 	for {
 		f, err := c.reader.Next()
@@ -51,12 +51,12 @@ func (c *amqp) handshake(user, password string) error {
 	}
 }
 
-func (c *amqp) next() (handle func() error, err error) {
+func (c *amqpProtocol) readFrame() (handle func() error, err error) {
 	f, err := c.reader.Next()
 	return func() error { return c.handle(f) }, err
 }
 
-func (c *amqp) handle(f wire.Frame) error {
+func (c *amqpProtocol) handle(f wire.Frame) error {
 	if f.Channel != 0 {
 		if ch := c.channel; ch != nil && ch.number == f.Channel {
 			return ch.handle(f)
@@ -78,14 +78,16 @@ func (c *amqp) handle(f wire.Frame) error {
 	return err
 }
 
-func (c *amqp) send(channel uint16, m wire.Method) { c.write(wire.AppendMethod(nil, channel, m)) }
+func (c *amqpProtocol) send(channel uint16, m wire.Method) {
+	c.write(wire.AppendMethod(nil, channel, m))
+}
 
-func (c *amqp) appendMessage(frames []byte, m *history.Message) []byte {
+func (c *amqpProtocol) appendMessage(frames []byte, m *history.Message) []byte {
 	return appendPublish(frames, c.channel.number, m)
 }
 
-func (c *amqp) appendSettlements(frames []byte, all []heldDelivery) []byte {
-	for _, h := range all {
+func (c *amqpProtocol) appendSettlements(frames []byte, deliveries []heldDelivery) []byte {
+	for _, h := range deliveries {
 		switch h.settlement {
 		case ops.Ack:
 			frames = wire.AppendAck(frames, c.channel.number, h.tag, false)

@@ -32,7 +32,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 	if err != nil {
 		return err
 	}
-	in, err := backup.NewReader(bytes.NewReader(file))
+	reader, err := backup.NewReader(bytes.NewReader(file))
 	if err != nil {
 		return err
 	}
@@ -40,7 +40,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 	defer d.mu.Unlock()
 	b := &savedBackup{request: r}
 	for {
-		switch record, err := in.Next(); {
+		switch record, err := reader.Next(); {
 		case errors.Is(err, io.EOF):
 			d.backup = b
 			return nil
@@ -49,7 +49,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 		case record.Definitions != nil:
 			b.definitions = string(record.Definitions)
 		case record.Queue != nil:
-			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&in.Header, record.Queue)})
+			b.queues = append(b.queues, savedQueue{*record.Queue, backup.NewPiece(&reader.Header, record.Queue)})
 		case record.Message != nil && b.queues[len(b.queues)-1].VHost == d.name:
 			q := b.queues[len(b.queues)-1]
 			q.piece.Add(record.Message)
@@ -57,7 +57,7 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 			if err != nil {
 				return err
 			}
-			saved := history.Saved{Message: identify(d.history.Messages, &p, record.Message.Content.Body()), Deaths: parseDeaths(&p), Queue: q.Name}
+			saved := history.Saved{Message: identifyMessage(d.history.Messages, &p, record.Message.Content.Body()), Deaths: parseDeaths(&p), Queue: q.Name}
 			if q.Kind != backup.KindQueue {
 				saved.Queue, saved.Exchange = "", q.Name
 			}
@@ -81,7 +81,7 @@ func (d *Driver) restore(node int, r *history.Request) error {
 	if r.Queue != "" {
 		args = append(args, r.Queue)
 	}
-	if _, err := d.control(node, api.Request{Verb: string(r.Op), Args: args}); err != nil {
+	if _, err := d.sendControlRequest(node, api.Request{Verb: string(r.Op), Args: args}); err != nil {
 		return err
 	}
 	for _, q := range b.queues {

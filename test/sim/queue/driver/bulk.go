@@ -34,35 +34,35 @@ func (d *Driver) importDefinitions(node int, s ops.Step) error {
 		}
 	}
 	text, _ := json.Marshal(file) // plain data
-	_, err := d.control(node, api.Request{Verb: string(s.Op), Args: []string{string(text)}})
+	_, err := d.sendControlRequest(node, api.Request{Verb: string(s.Op), Args: []string{string(text)}})
 	return err
 }
 
 // listConnections opens many connections with one channel each on the client's node, and lists them through the next node.
 func (d *Driver) listConnections(s ops.Step) {
-	index := d.specs[s.Client].Node
-	opened := map[string]*channel{} // by the name of its connection
+	index := d.clientSpecs[s.Client].Node
+	openChannels := map[string]*channel{} // by the name of its connection
 	for i := range listedConnections {
 		d.mu.Lock()
 		name := fmt.Sprint(d.now(), i, strings.Repeat("<", listedNameBytes))
 		d.mu.Unlock()
-		ch := (&client{Client: ops.Client{Node: index}, driver: d, connectionName: name}).open()
+		ch := (&client{Client: ops.Client{Node: index}, driver: d, connectionName: name}).ensureChannel()
 		if ch == nil {
 			break
 		}
 		defer ch.connection.close()
-		opened[name] = ch
+		openChannels[name] = ch
 	}
 	for _, kind := range []string{"connections", "channels"} {
-		d.readList(d.broker.Node(index+1), kind, opened)
+		d.recordListing(d.broker.Node(index+1), kind, openChannels)
 	}
 }
 
-// readList requests a listing of the vhost's channels or connections, and records how often each opened
+// recordListing requests a listing of the vhost's channels or connections, and records how often each opened
 // channel or its connection appears in it.
-func (d *Driver) readList(node int, kind string, opened map[string]*channel) {
+func (d *Driver) recordListing(node int, kind string, openChannels map[string]*channel) {
 	d.mu.Lock()
-	from := d.now()
+	start := d.now()
 	d.mu.Unlock()
 	response, err := d.doHTTP(node, http.MethodGet, "/api/vhosts/"+url.PathEscape(d.name)+"/"+kind, nil, adminUser, adminPassword)
 	var rows []struct {
@@ -74,14 +74,14 @@ func (d *Driver) readList(node int, kind string, opened map[string]*channel) {
 	if err != nil || json.Unmarshal(response, &rows) != nil {
 		return
 	}
-	shown := map[string]int{}
+	rowCounts := map[string]int{}
 	for _, row := range rows {
-		shown[row.Name+row.Connection.Name]++
+		rowCounts[row.Name+row.Connection.Name]++
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	during := history.Span{From: from, To: d.now()}
-	for name, ch := range opened {
-		d.history.Listed = append(d.history.Listed, history.Listed{Span: during, List: kind, Channel: ch.record, Times: shown[name]})
+	during := history.Span{From: start, To: d.now()}
+	for name, ch := range openChannels {
+		d.history.Listed = append(d.history.Listed, history.Listed{Span: during, List: kind, Channel: ch.record, Times: rowCounts[name]})
 	}
 }

@@ -12,13 +12,13 @@ import (
 // channel is an AMQP channel, or the state of a STOMP connection, with at most one request in flight.
 type channel struct {
 	*connection
-	record  *history.Channel
-	number  uint16
-	pending *call
-	closing bool
+	record      *history.Channel
+	number      uint16
+	pendingCall *call
+	closing     bool
 
-	publishes
-	deliveries
+	publishState
+	consumeState
 }
 
 // call is a request that waits for its response.
@@ -28,8 +28,8 @@ type call struct {
 	done    chan struct{}
 	// onSuccess runs when a successful response arrives, before any later frame is handled.
 	onSuccess func()
-	// implied are further requests that the same frame makes. They share its response.
-	implied []*history.Request
+	// impliedRequests are further requests that the same frame makes. They share its response.
+	impliedRequests []*history.Request
 }
 
 func (c *connection) newChannel(transactional bool) *channel {
@@ -65,14 +65,14 @@ func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) 
 	if begin != nil {
 		c.onSuccess = begin(c.request)
 	}
-	ch.pending = c
+	ch.pendingCall = c
 	ch.send(ch.number, m)
 	d.mu.Unlock()
 
 	awaitClosed(c.done, responseWait)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if ch.pending == c {
+	if ch.pendingCall == c {
 		c.request.Error = history.NoResponse
 		ch.connection.end(history.Crashed)
 	}
@@ -81,13 +81,13 @@ func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) 
 
 // completeCall completes the pending request.
 func (ch *channel) completeCall(o history.Outcome) {
-	c := ch.pending
+	c := ch.pendingCall
 	if c == nil {
 		return
 	}
-	ch.pending = nil
+	ch.pendingCall = nil
 	c.request.To, c.request.Outcome = ch.driver.now(), o
-	for _, r := range c.implied {
+	for _, r := range c.impliedRequests {
 		r.To, r.Outcome = c.request.To, o
 	}
 	if o == history.Done && c.onSuccess != nil {
@@ -106,7 +106,7 @@ func (ch *channel) handle(f wire.Frame) error {
 	}
 	switch m := m.(type) {
 	case *wire.BasicDeliver, *wire.BasicGetOk, *wire.BasicReturn:
-		ch.incoming = incoming{method: m}
+		ch.incoming = incomingMessage{method: m}
 	case *wire.BasicAck:
 		ch.confirm(m.DeliveryTag, m.Multiple, history.Done)
 	case *wire.BasicNack:
@@ -117,12 +117,12 @@ func (ch *channel) handle(f wire.Frame) error {
 	case *wire.ChannelClose:
 		ch.handleClose(m)
 	default:
-		if ch.pending == nil {
+		if ch.pendingCall == nil {
 			return fmt.Errorf("%s without a request", wire.MethodName(m.ID()))
 		}
-		_, ch.pending.request.Empty = m.(*wire.BasicGetEmpty)
+		_, ch.pendingCall.request.Empty = m.(*wire.BasicGetEmpty)
 		if ok, declared := m.(*wire.QueueDeclareOk); declared {
-			ch.pending.request.Consumers = int(ok.ConsumerCount)
+			ch.pendingCall.request.Consumers = int(ok.ConsumerCount)
 		}
 		ch.completeCall(history.Done)
 	}
@@ -133,32 +133,32 @@ func (ch *channel) handle(f wire.Frame) error {
 // method.
 func (ch *channel) handleClose(m *wire.ChannelClose) {
 	ch.send(ch.number, wire.ChannelCloseOk{})
-	how, from := history.Closed, ch.driver.now()-noticeDelay
+	ending, from := history.Closed, ch.driver.now()-noticeDelay
 	if m.ReplyCode >= mq.FrameError {
-		how = history.Lost
+		ending = history.Lost
 	}
-	if c := ch.pending; c != nil {
+	if c := ch.pendingCall; c != nil {
 		c.request.Error = m.ReplyText
-		if class, method := c.method.ID(); how == history.Closed && class == m.ClassID && method == m.MethodID {
+		if class, method := c.method.ID(); ending == history.Closed && class == m.ClassID && method == m.MethodID {
 			c.request.Code, from = int(m.ReplyCode), c.request.From
 			ch.completeCall(history.Refused)
 		}
 	}
-	ch.end(how, from)
+	ch.end(ending, from)
 }
 
 // beginClose prevents the client from sending further frames.
 func (ch *channel) beginClose(at history.Time) { ch.closing, ch.record.End.From = true, at }
 
 // end records the end of the channel and of everything on it.
-func (ch *channel) end(how history.Ending, from history.Time) {
+func (ch *channel) end(ending history.Ending, from history.Time) {
 	r := ch.record
-	r.Ending, r.End = how, history.Span{From: min(r.End.From, from), To: ch.driver.now()}
+	r.Ending, r.End = ending, history.Span{From: min(r.End.From, from), To: ch.driver.now()}
 	ch.completeCall(history.Unknown)
-	ch.confirm(ch.published, true, history.Unknown)
+	ch.confirm(ch.lastConfirmTag, true, history.Unknown)
 	ch.setOutcome(ch.uncommitted, history.Refused)
 	for len(ch.consumers) > 0 {
-		ch.endConsumer(ch.consumers[0].tag, how, r.End)
+		ch.endConsumer(ch.consumers[0].tag, ending, r.End)
 	}
 	ch.connection.channel = nil
 }

@@ -17,18 +17,18 @@ const (
 // client performs its steps sequentially.
 type client struct {
 	ops.Client
-	driver     *Driver
-	idle       <-chan struct{} // closed when all enqueued steps have ended
-	blocked    <-chan struct{} // the latest step that exceeded stepWait; only startStep uses it
-	connection *connection     // nil while disconnected
+	driver      *Driver
+	stepsDone   <-chan struct{} // closed when all enqueued steps have ended
+	blockedStep <-chan struct{} // the latest step that exceeded stepWait; only startStep uses it
+	connection  *connection     // nil while disconnected
 	// connectionName is the client property connection_name, if it is not empty.
 	connectionName string
 }
 
 // enqueue runs work after the client's earlier steps. The caller holds the driver's mutex.
 func (c *client) enqueue(work func()) <-chan struct{} {
-	c.idle = c.driver.runAfter(c.idle, work)
-	return c.idle
+	c.stepsDone = c.driver.runAfter(c.stepsDone, work)
+	return c.stepsDone
 }
 
 // channel returns the open channel, or nil. The caller holds the driver's mutex.
@@ -50,14 +50,14 @@ func (c *client) perform(s ops.Step) {
 			ch.performIfOpen(s)
 		}
 	default:
-		if ch := c.open(); ch != nil {
+		if ch := c.ensureChannel(); ch != nil {
 			ch.perform(s)
 		}
 	}
 }
 
-// open returns the client's channel, and connects if necessary. It returns nil if that fails.
-func (c *client) open() *channel {
+// ensureChannel returns the client's channel, and connects if necessary. It returns nil if that fails.
+func (c *client) ensureChannel() *channel {
 	d := c.driver
 	d.mu.Lock()
 	conn, ch, password := c.connection, c.channel(), d.password

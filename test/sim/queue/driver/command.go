@@ -28,24 +28,24 @@ func (d *Driver) runCommand(s ops.Step) {
 		d.password = s.Password
 	}
 	d.mu.Unlock()
-	err := d.sendCommand(d.node(s), r)
+	err := d.sendCommand(d.nodeForStep(s), r)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	r.To, r.Outcome = d.now(), outcome(s.Op, err)
+	r.To, r.Outcome = d.now(), commandOutcome(s.Op, err)
 	if err != nil {
 		r.Error = err.Error()
 	}
 }
 
-func (d *Driver) node(s ops.Step) int { return d.broker.Node(d.specs[s.Client].Node) }
+func (d *Driver) nodeForStep(s ops.Step) int { return d.broker.Node(d.clientSpecs[s.Client].Node) }
 
 // errNothingToDo is returned if a command has nothing to act on, such as a restore without a backup.
 var errNothingToDo = errors.New("nothing to do")
 
-// outcome classifies a command's error. It returns Refused only if the command has certainly changed nothing.
-func outcome(op ops.Op, err error) history.Outcome {
-	var dial *net.OpError
-	var refusal *api.Error
+// commandOutcome classifies a command's error. It returns Refused only if the command has certainly changed nothing.
+func commandOutcome(op ops.Op, err error) history.Outcome {
+	var dialErr *net.OpError
+	var apiErr *api.Error
 	switch {
 	case err == nil:
 		return history.Done
@@ -53,8 +53,8 @@ func outcome(op ops.Op, err error) history.Outcome {
 		return history.Refused
 	case op == ops.Restore || op == ops.Import: // can fail halfway
 		return history.Unknown
-	case errors.As(err, &dial) && dial.Op == "dial",
-		errors.As(err, &refusal) && (refusal.Exit == api.ExitUsage || refusal.Exit == api.ExitData || refusal.Exit == api.ExitNoUser):
+	case errors.As(err, &dialErr) && dialErr.Op == "dial",
+		errors.As(err, &apiErr) && (apiErr.Exit == api.ExitUsage || apiErr.Exit == api.ExitData || apiErr.Exit == api.ExitNoUser):
 		return history.Refused
 	}
 	return history.Unknown
@@ -79,27 +79,27 @@ func (d *Driver) sendCommand(node int, r *history.Request) error {
 	case ops.CancelDelayed, ops.SendDelayed:
 		return d.runOnFirstRow(node, api.Request{Verb: "list_delayed_messages", Args: []string{r.Exchange}}, "position", r.Op)
 	}
-	_, err := d.control(node, d.commandLine(r.Step))
+	_, err := d.sendControlRequest(node, d.commandLine(r.Step))
 	if err == nil && r.Op == ops.AddVHost {
-		_, err = d.control(node, api.Request{Verb: "set_permissions", Args: []string{adminUser, ".*", ".*", ".*"}})
+		_, err = d.sendControlRequest(node, api.Request{Verb: "set_permissions", Args: []string{adminUser, ".*", ".*", ".*"}})
 	}
 	return err
 }
 
 // runOnFirstRow runs a command whose last argument is a column of the first row of a list.
 func (d *Driver) runOnFirstRow(node int, list api.Request, column string, op ops.Op) error {
-	reply, err := d.control(node, list)
+	reply, err := d.sendControlRequest(node, list)
 	if err != nil || len(reply.Rows) == 0 {
 		return errors.Join(errNothingToDo, err)
 	}
-	_, err = d.control(node, api.Request{Verb: string(op), Args: append(list.Args, fmt.Sprint(reply.Rows[0][column]))})
+	_, err = d.sendControlRequest(node, api.Request{Verb: string(op), Args: append(list.Args, fmt.Sprint(reply.Rows[0][column]))})
 	return err
 }
 
 // commandLine returns the arguments and options of a command.
 func (d *Driver) commandLine(s ops.Step) api.Request {
 	r := api.Request{Verb: string(s.Op), Options: map[string]string{}}
-	option := func(present bool, name, value string) {
+	setOptionIf := func(present bool, name, value string) {
 		if present {
 			r.Options[name] = value
 		}
@@ -108,8 +108,8 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 	case ops.SetPolicy, ops.SetOperatorPolicy:
 		definition, _ := json.Marshal(s.Args) // plain data
 		r.Args = []string{s.Name, s.Pattern, string(definition)}
-		option(true, "priority", strconv.Itoa(s.Priority))
-		option(s.Op == ops.SetOperatorPolicy, "apply-to", "queues")
+		setOptionIf(true, "priority", strconv.Itoa(s.Priority))
+		setOptionIf(s.Op == ops.SetOperatorPolicy, "apply-to", "queues")
 	case ops.ClearPolicy, ops.ClearOperatorPolicy:
 		r.Args = []string{s.Name}
 	case ops.AddVHost, ops.DeleteVHost, ops.DeleteUser, ops.ClearPassword, ops.ClearPermissions, ops.ClearTopicPermissions:
@@ -133,21 +133,21 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 		r.Args = []string{d.name, "test"}
 	case ops.ForceDeleteQueue, ops.ForcePurge, ops.MoveQueue, ops.MoveMessages:
 		r.Args = []string{s.Queue}
-		option(s.IfEmpty, "if-empty", "true")
-		option(s.IfUnused, "if-unused", "true")
-		option(s.ToOrigin, "to-origin", "true")
-		option(s.Discard, "delete", "true")
-		option(s.Copy, "copy", "true")
-		option(s.ToQueue != "", "to-queue", s.ToQueue)
-		option(s.ToExchange != "", "to-exchange", s.ToExchange)
-		option(s.Key != "", "routing-key", s.Key)
-		option(s.Rate > 0, "rate", strconv.Itoa(s.Rate))
+		setOptionIf(s.IfEmpty, "if-empty", "true")
+		setOptionIf(s.IfUnused, "if-unused", "true")
+		setOptionIf(s.ToOrigin, "to-origin", "true")
+		setOptionIf(s.Discard, "delete", "true")
+		setOptionIf(s.Copy, "copy", "true")
+		setOptionIf(s.ToQueue != "", "to-queue", s.ToQueue)
+		setOptionIf(s.ToExchange != "", "to-exchange", s.ToExchange)
+		setOptionIf(s.Key != "", "routing-key", s.Key)
+		setOptionIf(s.Rate > 0, "rate", strconv.Itoa(s.Rate))
 	}
 	return r
 }
 
-// control sends a command for the schedule's vhost.
-func (d *Driver) control(node int, r api.Request) (reply api.Reply, err error) {
+// sendControlRequest sends a command for the schedule's vhost.
+func (d *Driver) sendControlRequest(node int, r api.Request) (reply api.Reply, err error) {
 	r.VHost = d.name
 	request, err := json.Marshal(r)
 	if err != nil {
@@ -181,9 +181,9 @@ func (d *Driver) doHTTP(node int, method, path string, body []byte, user, passwo
 	if err != nil || response.StatusCode == http.StatusOK {
 		return text, err
 	}
-	refusal := &api.Error{Reason: fmt.Sprintf("status %d: %s", response.StatusCode, text)}
-	_ = json.Unmarshal(text, refusal) // other bodies keep the reason above
-	return nil, &statusError{refusal, response.StatusCode}
+	apiErr := &api.Error{Reason: fmt.Sprintf("status %d: %s", response.StatusCode, text)}
+	_ = json.Unmarshal(text, apiErr) // other bodies keep the reason above
+	return nil, &statusError{apiErr, response.StatusCode}
 }
 
 // statusError is a refusal with its HTTP status.
@@ -197,12 +197,12 @@ func (e *statusError) Unwrap() error { return e.error }
 // tryLogins tries the restricted user's credentials several times, on each node in turn.
 func (d *Driver) tryLogins(s ops.Step) {
 	for i := range max(s.Count, 1) {
-		node := d.broker.Node(d.specs[s.Client].Node + i)
+		node := d.broker.Node(d.clientSpecs[s.Client].Node + i)
 		if s.Op == ops.HTTPLogin {
-			d.pending.Go(func() { d.httpLogin(node, s) })
+			d.runningSteps.Go(func() { d.httpLogin(node, s) })
 		} else {
-			d.pending.Go(func() {
-				if c, _ := d.connect(node, nil, d.specs[s.Client].STOMP, s.Password); c != nil {
+			d.runningSteps.Go(func() {
+				if c, _ := d.connect(node, nil, d.clientSpecs[s.Client].STOMP, s.Password); c != nil {
 					c.close()
 				}
 			})

@@ -28,12 +28,12 @@ var errRefused = errors.New("connection refused by the broker")
 // protocol. The driver's mutex is held, except in handshake and next.
 type protocol interface {
 	handshake(user, password string) error
-	// next waits for a frame, and returns the function that handles it.
-	next() (handle func() error, err error)
+	// readFrame waits for a frame, and returns the function that handles it.
+	readFrame() (handle func() error, err error)
 	send(channel uint16, m wire.Method)
 	// appendMessage encodes the message that the open channel has tracked last.
 	appendMessage(frames []byte, m *history.Message) []byte
-	appendSettlements(frames []byte, all []heldDelivery) []byte
+	appendSettlements(frames []byte, deliveries []heldDelivery) []byte
 }
 
 // connection is a connection with at most one open channel.
@@ -89,10 +89,10 @@ func (c *connection) dial(stompVersion, user, password string) (err error) {
 	defer cancel()
 	if c.record.STOMP {
 		c.socket, err = c.driver.broker.DialSTOMP(ctx, c.record.Node)
-		c.protocol = &stomp{connection: c, version: stompVersion, reader: bufio.NewReader(c.socket)}
+		c.protocol = &stompProtocol{connection: c, version: stompVersion, reader: bufio.NewReader(c.socket)}
 	} else {
 		c.socket, err = c.driver.broker.DialAMQP(ctx, c.record.Node)
-		c.protocol = &amqp{connection: c, reader: wire.NewReader(c.socket, frameMax)}
+		c.protocol = &amqpProtocol{connection: c, reader: wire.NewReader(c.socket, frameMax)}
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
 func (c *connection) readLoop() {
 	d := c.driver
 	for {
-		handle, err := c.next()
+		handle, err := c.readFrame()
 		d.mu.Lock()
 		if wait := time.Until(c.resumeAt); wait > 0 {
 			d.mu.Unlock()
@@ -154,18 +154,18 @@ func (c *connection) close() {
 }
 
 // end closes the socket, unless the connection has already ended. The caller holds the driver's mutex.
-func (c *connection) end(how history.Ending) {
+func (c *connection) end(ending history.Ending) {
 	if !c.isOpen() {
 		return
 	}
 	now := c.driver.now()
 	from := now
-	if how == history.Lost {
+	if ending == history.Lost {
 		from -= noticeDelay
 	}
 	c.record.End = history.Span{From: min(c.record.End.From, from), To: now}
 	if c.channel != nil {
-		c.channel.end(how, c.record.End.From)
+		c.channel.end(ending, c.record.End.From)
 	}
 	if c.client != nil {
 		c.client.connection = nil

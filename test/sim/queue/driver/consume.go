@@ -11,27 +11,27 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// refusalsMax is how often consumers reject or requeue one message before they acknowledge it. It bounds
+// rejectionsMax is how often consumers reject or requeue one message before they acknowledge it. It bounds
 // redelivery cycles.
-const refusalsMax = 4
+const rejectionsMax = 4
 
-// deliveries is the consuming side of a channel.
-type deliveries struct {
-	consumers    []*consumer
-	prefetch     int
-	sharedLimit  bool // a global prefetch was set
-	incoming     incoming
-	gets         int            // messages that the current Get step has received
-	held         []heldDelivery // not settled
-	unapplied    []heldDelivery // settled in the open transaction
-	deferred     []heldDelivery // to be settled after the commit that is in flight
-	commitQueued bool
+// consumeState is the consuming side of a channel.
+type consumeState struct {
+	consumers           []*consumer
+	prefetch            int
+	hasGlobalPrefetch   bool // a global prefetch was set
+	incoming            incomingMessage
+	getCount            int            // messages that the current Get step has received
+	unsettled           []heldDelivery // not settled
+	txSettlements       []heldDelivery // settled in the open transaction
+	deferredSettlements []heldDelivery // to be settled after the commit that is in flight
+	commitQueued        bool
 }
 
 type consumer struct {
-	tag      string
-	record   *history.Consumer
-	received int
+	tag           string
+	record        *history.Consumer
+	deliveryCount int
 }
 
 type heldDelivery struct {
@@ -40,8 +40,8 @@ type heldDelivery struct {
 	settlement ops.Settlement
 }
 
-// incoming is a message whose frames are arriving.
-type incoming struct {
+// incomingMessage is a message whose frames are arriving.
+type incomingMessage struct {
 	method     wire.Method
 	properties format.Properties
 	size       uint64
@@ -49,11 +49,11 @@ type incoming struct {
 }
 
 func (ch *channel) consume(s ops.Step) *history.Request {
-	tag := fmt.Sprint("consumer-", ch.nextTag())
+	tag := fmt.Sprint("consumer-", ch.nextConsumerNumber())
 	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: toTable(s.Args)}
 	return ch.call(s, m, func(r *history.Request) func() {
 		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
-		if ch.sharedLimit {
+		if ch.hasGlobalPrefetch {
 			c.Prefetch, c.Shared = -1, true
 		}
 		ch.driver.history.Consumers = append(ch.driver.history.Consumers, c)
@@ -62,7 +62,7 @@ func (ch *channel) consume(s ops.Step) *history.Request {
 	})
 }
 
-func (ch *channel) nextTag() int {
+func (ch *channel) nextConsumerNumber() int {
 	ch.driver.mu.Lock()
 	defer ch.driver.mu.Unlock()
 	return len(ch.driver.history.Consumers)
@@ -81,22 +81,22 @@ func (ch *channel) cancel(s ops.Step) {
 	}
 }
 
-func (ch *channel) endConsumer(tag string, how history.Ending, end history.Span) {
+func (ch *channel) endConsumer(tag string, ending history.Ending, end history.Span) {
 	if at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == tag }); at >= 0 {
 		r := ch.consumers[at].record
-		r.Ending, r.End = how, history.Span{From: min(r.End.From, end.From), To: end.To}
+		r.Ending, r.End = ending, history.Span{From: min(r.End.From, end.From), To: end.To}
 		ch.consumers = slices.Delete(ch.consumers, at, at+1)
 	}
 }
 
-func (ch *channel) qos(s ops.Step) {
+func (ch *channel) setPrefetch(s ops.Step) {
 	ch.call(s, wire.BasicQos{PrefetchCount: uint16(s.Count), Global: s.Global}, func(*history.Request) func() {
 		for _, c := range ch.consumers {
 			if s.Global || c.record.Prefetch != s.Count {
 				c.record.Prefetch, c.record.Shared = -1, c.record.Shared || s.Global
 			}
 		}
-		ch.prefetch, ch.sharedLimit = s.Count, ch.sharedLimit || s.Global
+		ch.prefetch, ch.hasGlobalPrefetch = s.Count, ch.hasGlobalPrefetch || s.Global
 		return nil
 	})
 }
@@ -104,7 +104,7 @@ func (ch *channel) qos(s ops.Step) {
 func (ch *channel) get(s ops.Step) {
 	for i := range max(s.Count, 1) {
 		r := ch.call(s, wire.BasicGet{Queue: s.Queue, NoAck: s.NoAck}, func(*history.Request) func() {
-			ch.gets = i
+			ch.getCount = i
 			return nil
 		})
 		if r.Outcome != history.Done || r.Empty {
@@ -124,10 +124,10 @@ func (ch *channel) recoverHeld(s ops.Step) {
 		return
 	}
 	ch.call(s, wire.BasicRecover{Requeue: true}, func(r *history.Request) func() {
-		for _, h := range ch.held {
+		for _, h := range ch.unsettled {
 			h.record.Settlement, h.record.SettledAt = ops.Requeue, r.From
 		}
-		ch.held = nil
+		ch.unsettled = nil
 		return nil
 	})
 }
@@ -153,14 +153,14 @@ func (ch *channel) handleContent(f wire.Frame) error {
 	if uint64(len(in.body)) < in.size {
 		return nil
 	}
-	defer func() { *in = incoming{} }()
-	return ch.receive(in)
+	defer func() { *in = incomingMessage{} }()
+	return ch.handleMessage(in)
 }
 
-func (ch *channel) receive(in *incoming) error {
+func (ch *channel) handleMessage(in *incomingMessage) error {
 	h := &ch.driver.history
 	d := &history.Delivery{
-		Message: identify(h.Messages, &in.properties, in.body), Deaths: parseDeaths(&in.properties),
+		Message: identifyMessage(h.Messages, &in.properties, in.body), Deaths: parseDeaths(&in.properties),
 		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never,
 	}
 	switch m := in.method.(type) {
@@ -171,12 +171,12 @@ func (ch *channel) receive(in *incoming) error {
 			ch.setReplyAddress(ops.ReplyQueue, in.properties.ReplyTo)
 		}
 	case *wire.BasicGetOk:
-		if ch.pending == nil {
+		if ch.pendingCall == nil {
 			return errors.New("basic.get-ok without a request")
 		}
-		d.Redelivered, d.Request = m.Redelivered, ch.pending.request
+		d.Redelivered, d.Request = m.Redelivered, ch.pendingCall.request
 		ch.completeCall(history.Done)
-		ch.handleDelivery(d, m.DeliveryTag, ch.gets)
+		ch.handleDelivery(d, m.DeliveryTag, ch.getCount)
 	case *wire.BasicDeliver:
 		at := slices.IndexFunc(ch.consumers, func(c *consumer) bool { return c.tag == m.ConsumerTag })
 		if at < 0 {
@@ -185,8 +185,8 @@ func (ch *channel) receive(in *incoming) error {
 		}
 		c := ch.consumers[at]
 		d.Redelivered, d.Request, d.Consumer = m.Redelivered, c.record.Start, c.record
-		ch.handleDelivery(d, m.DeliveryTag, c.received)
-		c.received++
+		ch.handleDelivery(d, m.DeliveryTag, c.deliveryCount)
+		c.deliveryCount++
 	}
 	return nil
 }
@@ -200,19 +200,19 @@ func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 		return
 	}
 	s := ops.Ack
-	if all := d.Request.Settlements; len(all) > 0 && !driver.draining && driver.refusals[d.Message] < refusalsMax {
-		s = all[n%len(all)]
+	if settlements := d.Request.Settlements; len(settlements) > 0 && !driver.draining && driver.rejectionCounts[d.Message] < rejectionsMax {
+		s = settlements[n%len(settlements)]
 	}
 	if s == ops.Hold || ch.closing {
-		ch.held = append(ch.held, heldDelivery{tag: tag, record: d})
+		ch.unsettled = append(ch.unsettled, heldDelivery{tag: tag, record: d})
 		return
 	}
-	ch.sendSettlements(append(ch.takeCovered(d.Consumer, s), heldDelivery{tag, d, s})...)
+	ch.sendSettlements(append(ch.takeCumulativeDeliveries(d.Consumer, s), heldDelivery{tag, d, s})...)
 }
 
-// takeCovered returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
-func (ch *channel) takeCovered(c *history.Consumer, s ops.Settlement) (covered []heldDelivery) {
-	ch.held = slices.DeleteFunc(ch.held, func(h heldDelivery) bool {
+// takeCumulativeDeliveries returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
+func (ch *channel) takeCumulativeDeliveries(c *history.Consumer, s ops.Settlement) (covered []heldDelivery) {
+	ch.unsettled = slices.DeleteFunc(ch.unsettled, func(h heldDelivery) bool {
 		included := h.record.Consumer == c && h.record.Request.Cumulative
 		if included {
 			covered = append(covered, heldDelivery{h.tag, h.record, s})
@@ -224,43 +224,43 @@ func (ch *channel) takeCovered(c *history.Consumer, s ops.Settlement) (covered [
 
 // settle settles the n oldest held deliveries, or all if n is 0.
 func (ch *channel) settle(n int, s ops.Settlement) {
-	if ch.closing || ch.record.Ending != history.Open || len(ch.held) == 0 {
+	if ch.closing || ch.record.Ending != history.Open || len(ch.unsettled) == 0 {
 		return
 	}
-	if n == 0 || n > len(ch.held) {
-		n = len(ch.held)
+	if n == 0 || n > len(ch.unsettled) {
+		n = len(ch.unsettled)
 	}
-	some := ch.held[:n]
-	ch.held = ch.held[n:]
-	for i := range some {
-		some[i].settlement = s
+	batch := ch.unsettled[:n]
+	ch.unsettled = ch.unsettled[n:]
+	for i := range batch {
+		batch[i].settlement = s
 	}
-	ch.sendSettlements(some...)
+	ch.sendSettlements(batch...)
 }
 
 // sendSettlements sends settlements, or defers them until the pending commit ends: RabbitMQ closes a
 // connection that settles during a commit.
-func (ch *channel) sendSettlements(all ...heldDelivery) {
-	if ch.pending != nil && ch.pending.request.Op == ops.Commit {
-		ch.deferred = append(ch.deferred, all...)
+func (ch *channel) sendSettlements(deliveries ...heldDelivery) {
+	if ch.pendingCall != nil && ch.pendingCall.request.Op == ops.Commit {
+		ch.deferredSettlements = append(ch.deferredSettlements, deliveries...)
 		return
 	}
-	for _, h := range all {
+	for _, h := range deliveries {
 		ch.recordSettlement(h)
 	}
-	ch.write(ch.appendSettlements(nil, all))
-	if ch.driver.draining && len(all) > 0 {
-		ch.commitSoon()
+	ch.write(ch.appendSettlements(nil, deliveries))
+	if ch.driver.draining && len(deliveries) > 0 {
+		ch.enqueueCommit()
 	}
 }
 
 func (ch *channel) recordSettlement(h heldDelivery) {
 	if ch.record.Transactional {
-		ch.unapplied = append(ch.unapplied, h)
+		ch.txSettlements = append(ch.txSettlements, h)
 	} else {
 		h.record.Settlement, h.record.SettledAt = h.settlement, ch.driver.now()
 	}
 	if h.settlement != ops.Ack {
-		ch.driver.refusals[h.record.Message]++
+		ch.driver.rejectionCounts[h.record.Message]++
 	}
 }

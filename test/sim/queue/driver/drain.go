@@ -23,7 +23,7 @@ func (d *Driver) BeginDrain() {
 	for _, c := range d.clients {
 		if ch := c.channel(); ch != nil {
 			ch.settle(0, ops.Ack)
-			ch.commitSoon()
+			ch.enqueueCommit()
 		}
 	}
 }
@@ -39,21 +39,21 @@ func (d *Driver) hasUser() bool {
 func (d *Driver) Drain(queues []string) {
 	for _, q := range queues {
 		step := ops.Step{Op: ops.Consume, Queue: q}
-		if d.hasConsumer(q) || d.performOn(d.drainer(q), step).Code != resourceLocked {
+		if d.hasConsumer(q) || d.consumeOn(d.drainClient(q), step).Code != resourceLocked {
 			continue
 		}
 		if owner := d.exclusiveOwner(q); owner != nil {
-			d.performOn(owner, step)
+			d.consumeOn(owner, step)
 		}
 	}
 }
 
-// performOn returns the request of a step, or an empty one if the client could not connect.
-func (d *Driver) performOn(c *client, s ops.Step) *history.Request {
+// consumeOn returns the request of a step, or an empty one if the client could not connect.
+func (d *Driver) consumeOn(c *client, s ops.Step) *history.Request {
 	r := new(history.Request)
 	d.mu.Lock()
 	done := c.enqueue(func() {
-		if ch := c.open(); ch != nil {
+		if ch := c.ensureChannel(); ch != nil {
 			r = ch.consume(s)
 		}
 	})
@@ -70,15 +70,15 @@ func (d *Driver) hasConsumer(queue string) bool {
 	})
 }
 
-// drainer returns a client for one queue, so that an error closes no other consumer's channel.
-func (d *Driver) drainer(queue string) *client {
+// drainClient returns a client for one queue, so that an error closes no other consumer's channel.
+func (d *Driver) drainClient(queue string) *client {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.drainers[queue] == nil {
-		d.drainers[queue] = &client{Client: ops.Client{Node: len(d.clients)}, driver: d}
-		d.clients = append(d.clients, d.drainers[queue])
+	if d.drainClients[queue] == nil {
+		d.drainClients[queue] = &client{Client: ops.Client{Node: len(d.clients)}, driver: d}
+		d.clients = append(d.clients, d.drainClients[queue])
 	}
-	return d.drainers[queue]
+	return d.drainClients[queue]
 }
 
 // exclusiveOwner returns the connected client that last declared a queue exclusively, or nil.

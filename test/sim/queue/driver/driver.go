@@ -33,31 +33,31 @@ type Broker interface {
 
 // Driver runs the steps of one vhost.
 type Driver struct {
-	broker  Broker
-	specs   []ops.Client
-	name    string // of the vhost and of the restricted user
-	start   time.Time
-	pending sync.WaitGroup // steps
-	readers sync.WaitGroup
+	broker       Broker
+	clientSpecs  []ops.Client
+	name         string // of the vhost and of the restricted user
+	start        time.Time
+	runningSteps sync.WaitGroup // steps
+	readers      sync.WaitGroup
 
 	// mu guards the remaining fields, and all clients and connections. It is never held while waiting.
-	mu        sync.Mutex
-	history   history.History
-	last      history.Time
-	clients   []*client
-	drainers  map[string]*client // by queue
-	draining  bool
-	refusals  map[int]int // by message: settlements other than Ack so far
-	requester requester
-	backup    *savedBackup
-	password  string // the restricted user's latest password
+	mu              sync.Mutex
+	history         history.History
+	lastTime        history.Time
+	clients         []*client
+	drainClients    map[string]*client // by queue
+	draining        bool
+	rejectionCounts map[int]int // by message: settlements other than Ack so far
+	requester       requester
+	backup          *savedBackup
+	password        string // the restricted user's latest password
 }
 
 // newDriver returns a Driver for a vhost with the given name. The time of its history begins at start.
 func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driver {
 	d := &Driver{
-		broker: b, specs: specs, name: name, start: start,
-		drainers: map[string]*client{}, refusals: map[int]int{},
+		broker: b, clientSpecs: specs, name: name, start: start,
+		drainClients: map[string]*client{}, rejectionCounts: map[int]int{},
 	}
 	for _, c := range specs {
 		d.clients = append(d.clients, &client{Client: c, driver: d})
@@ -67,37 +67,37 @@ func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driv
 
 // now returns a strictly increasing time. The caller holds d.mu.
 func (d *Driver) now() history.Time {
-	d.last = max(d.last+1, time.Since(d.start))
-	return d.last
+	d.lastTime = max(d.lastTime+1, time.Since(d.start))
+	return d.lastTime
 }
 
 // startStep starts a step. wait returns when the next step may begin.
 func (d *Driver) startStep(s ops.Step) (wait func()) {
-	c, done := d.clients[s.Client], d.launch(s)
+	c, done := d.clients[s.Client], d.launchStep(s)
 	return func() {
-		if c.blocked != nil && !awaitClosed(c.blocked, time.Microsecond) {
+		if c.blockedStep != nil && !awaitClosed(c.blockedStep, time.Microsecond) {
 			return // the other clients continue during an outage
 		}
 		if !awaitClosed(done, stepWait) {
-			c.blocked = done
+			c.blockedStep = done
 		}
 	}
 }
 
-// launch starts a step in the background. Commands stay in order with the other steps of their client.
-func (d *Driver) launch(s ops.Step) <-chan struct{} {
+// launchStep starts a step in the background. Commands stay in order with the other steps of their client.
+func (d *Driver) launchStep(s ops.Step) <-chan struct{} {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c := d.clients[s.Client]
 	switch {
 	case s.Op == ops.Tail:
-		return d.runAfter(nil, func() { d.tail(s) })
+		return d.runAfter(nil, func() { d.pollTail(s) })
 	case s.Op == ops.List:
 		return d.runAfter(nil, func() { d.listConnections(s) })
 	case s.Op == ops.Login || s.Op == ops.HTTPLogin:
 		return d.runAfter(nil, func() { d.tryLogins(s) })
 	case s.Op == ops.MoveQueue || s.Op == ops.MoveMessages || s.Op == ops.Backup && s.Async:
-		return d.runAfter(c.idle, func() { d.runCommand(s) }) // these are slow, and overlap the client's next steps
+		return d.runAfter(c.stepsDone, func() { d.runCommand(s) }) // these are slow, and overlap the client's next steps
 	case s.Op.IsCommand():
 		return c.enqueue(func() { d.runCommand(s) })
 	}
@@ -107,7 +107,7 @@ func (d *Driver) launch(s ops.Step) <-chan struct{} {
 // runAfter runs work once previous is closed, or at once if it is nil.
 func (d *Driver) runAfter(previous <-chan struct{}, work func()) <-chan struct{} {
 	done := make(chan struct{})
-	d.pending.Go(func() {
+	d.runningSteps.Go(func() {
 		defer close(done)
 		if previous != nil {
 			<-previous
@@ -135,7 +135,7 @@ func (d *Driver) Close() {
 	}
 	d.mu.Unlock()
 	d.readers.Wait()
-	d.pending.Wait()
+	d.runningSteps.Wait()
 	d.runCommand(ops.Step{Op: ops.DeleteVHost})
 	if d.hasUser() {
 		d.runCommand(ops.Step{Op: ops.DeleteUser})

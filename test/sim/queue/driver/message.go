@@ -14,8 +14,8 @@ import (
 // classBasic is the AMQP class of all content.
 const classBasic = 60
 
-// body returns bytes that differ per message and per offset, so that swapped parts are detected.
-func body(m *history.Message) []byte {
+// messageBody returns bytes that differ per message and per offset, so that swapped parts are detected.
+func messageBody(m *history.Message) []byte {
 	b := fmt.Appendf(make([]byte, 0, m.Bytes+32), "message %d;", m.ID)
 	for x := uint32(m.ID + 1); len(b) < m.Bytes; {
 		x = x*1664525 + 1013904223
@@ -26,11 +26,11 @@ func body(m *history.Message) []byte {
 
 func appendPublish(frames []byte, channel uint16, m *history.Message) []byte {
 	frames = wire.AppendMethod(frames, channel, wire.BasicPublish{Exchange: []byte(m.Exchange), RoutingKey: []byte(m.Key), Mandatory: m.Mandatory})
-	frames = wire.AppendHeader(frames, channel, classBasic, uint64(m.Bytes), format.AppendProperties(nil, properties(m)))
-	return wire.AppendBody(frames, channel, body(m), frameMax)
+	frames = wire.AppendHeader(frames, channel, classBasic, uint64(m.Bytes), format.AppendProperties(nil, messageProperties(m)))
+	return wire.AppendBody(frames, channel, messageBody(m), frameMax)
 }
 
-func properties(m *history.Message) format.Properties {
+func messageProperties(m *history.Message) format.Properties {
 	p := format.Properties{Present: format.HasMessageID | format.HasDeliveryMode | format.HasHeaders, MessageID: strconv.Itoa(m.ID), DeliveryMode: 2}
 	if m.Transient {
 		p.DeliveryMode = 1
@@ -50,20 +50,20 @@ func properties(m *history.Message) format.Properties {
 	return p
 }
 
-// identify returns the ID of a received message, or -1 if no such message was published.
-func identify(published []*history.Message, p *format.Properties, received []byte) int {
+// identifyMessage returns the ID of a received message, or -1 if no such message was published.
+func identifyMessage(published []*history.Message, p *format.Properties, body []byte) int {
 	id, err := strconv.Atoi(p.MessageID)
 	if err != nil || id < 0 || id >= len(published) {
 		return -1
 	}
 	m := published[id]
-	if colour, _ := p.Headers.String("colour"); colour != m.Colour || int(p.Priority) != m.Priority || !bytes.Equal(received, body(m)) {
+	if colour, _ := p.Headers.String("colour"); colour != m.Colour || int(p.Priority) != m.Priority || !bytes.Equal(body, messageBody(m)) {
 		return -1
 	}
 	return id
 }
 
-func parseDeaths(p *format.Properties) (all []history.Death) {
+func parseDeaths(p *format.Properties) (deaths []history.Death) {
 	header, _ := p.Headers.Get("x-death")
 	entries, _ := header.([]any)
 	for _, e := range entries {
@@ -71,7 +71,7 @@ func parseDeaths(p *format.Properties) (all []history.Death) {
 		queue, _ := t.String("queue")
 		reason, _ := t.String("reason")
 		count, _ := t.Int("count")
-		all = append(all, history.Death{Queue: queue, Reason: reason, Count: int(count)})
+		deaths = append(deaths, history.Death{Queue: queue, Reason: reason, Count: int(count)})
 	}
-	return all
+	return deaths
 }

@@ -24,7 +24,7 @@ func (ch *channel) perform(s ops.Step) {
 	case ops.Get:
 		ch.get(s)
 	case ops.Qos:
-		ch.qos(s)
+		ch.setPrefetch(s)
 	default:
 		ch.call(s, methodFor(s), nil)
 	}
@@ -64,9 +64,9 @@ func (ch *channel) performIfOpen(s ops.Step) {
 
 // stopReading pauses the client's reads, unless it has not had time to catch up since the previous pause.
 func (ch *channel) stopReading(s ops.Step) {
-	if lasts := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
+	if duration := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
 		r := ch.driver.recordRequest(s, ch.record)
-		r.To, r.Outcome, ch.resumeAt = r.From+lasts, history.Done, time.Now().Add(lasts)
+		r.To, r.Outcome, ch.resumeAt = r.From+duration, history.Done, time.Now().Add(duration)
 	}
 }
 

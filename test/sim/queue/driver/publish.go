@@ -8,23 +8,23 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// publishes is the publishing side of a channel.
-type publishes struct {
-	published   uint64                      // the latest confirm tag
-	unconfirmed map[uint64]*history.Message // by tag
-	confirmed   chan struct{}               // closed when unconfirmed becomes empty
-	uncommitted []*history.Message
+// publishState is the publishing side of a channel.
+type publishState struct {
+	lastConfirmTag uint64                      // the latest confirm tag
+	unconfirmed    map[uint64]*history.Message // by tag
+	allConfirmed   chan struct{}               // closed when unconfirmed becomes empty
+	uncommitted    []*history.Message
 }
 
 func (ch *channel) publish(s ops.Step) {
 	d := ch.driver
 	d.mu.Lock()
-	var to requester
+	var replyTo requester
 	isReply := s.Key == ops.ReplyQueue
 	if isReply {
-		to, s.Key = d.requester, d.requester.address
+		replyTo, s.Key = d.requester, d.requester.address
 	}
-	if ch.record.Ending != history.Open || isReply && to.address == "" {
+	if ch.record.Ending != history.Open || isReply && replyTo.address == "" {
 		d.mu.Unlock()
 		return
 	}
@@ -32,17 +32,17 @@ func (ch *channel) publish(s ops.Step) {
 	for range max(s.Count, 1) {
 		m := &history.Message{
 			Message: s.Message, Span: history.Span{From: d.now(), To: history.Never},
-			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record, Requester: to.consumer,
+			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record, Requester: replyTo.consumer,
 		}
 		if m.DedupKey == ops.UniqueKey {
 			m.DedupKey = fmt.Sprint("m", m.ID)
 		}
 		d.history.Messages = append(d.history.Messages, m)
-		ch.track(m)
+		ch.trackPublish(m)
 		frames = ch.appendMessage(frames, m)
 	}
 	ch.write(frames)
-	confirmed := ch.confirmed
+	confirmed := ch.allConfirmed
 	d.mu.Unlock()
 	if s.Message.NoReceipt {
 		ch.connection.close()
@@ -51,16 +51,16 @@ func (ch *channel) publish(s ops.Step) {
 	}
 }
 
-func (ch *channel) track(m *history.Message) {
+func (ch *channel) trackPublish(m *history.Message) {
 	if ch.record.Transactional {
 		ch.uncommitted = append(ch.uncommitted, m)
 		return
 	}
 	if len(ch.unconfirmed) == 0 {
-		ch.unconfirmed, ch.confirmed = map[uint64]*history.Message{}, make(chan struct{})
+		ch.unconfirmed, ch.allConfirmed = map[uint64]*history.Message{}, make(chan struct{})
 	}
-	ch.published++
-	ch.unconfirmed[ch.published] = m
+	ch.lastConfirmTag++
+	ch.unconfirmed[ch.lastConfirmTag] = m
 }
 
 func (ch *channel) confirm(tag uint64, multiple bool, o history.Outcome) {
@@ -74,7 +74,7 @@ func (ch *channel) confirm(tag uint64, multiple bool, o history.Outcome) {
 		}
 	}
 	if len(ch.unconfirmed) == 0 {
-		close(ch.confirmed)
+		close(ch.allConfirmed)
 	}
 }
 
@@ -91,8 +91,8 @@ func (ch *channel) commit() {
 	}
 	var messages []*history.Message
 	r := ch.call(ops.Step{Op: ops.Commit}, wire.TxCommit{}, func(r *history.Request) func() {
-		settled := ch.unapplied
-		messages, ch.uncommitted, ch.unapplied, ch.commitQueued = ch.uncommitted, nil, nil, false
+		settled := ch.txSettlements
+		messages, ch.uncommitted, ch.txSettlements, ch.commitQueued = ch.uncommitted, nil, nil, false
 		for _, s := range settled {
 			s.record.Settlement, s.record.SettledAt = s.settlement, ch.driver.now() // in the order in which they were sent
 		}
@@ -101,8 +101,8 @@ func (ch *channel) commit() {
 			for _, s := range settled {
 				s.record.CommittedAt = r.To
 			}
-			deferred := ch.deferred
-			ch.deferred = nil
+			deferred := ch.deferredSettlements
+			ch.deferredSettlements = nil
 			ch.sendSettlements(deferred...)
 		}
 	})
@@ -113,8 +113,8 @@ func (ch *channel) commit() {
 	}
 }
 
-// commitSoon commits the acknowledgements of a transactional client during the final drain.
-func (ch *channel) commitSoon() {
+// enqueueCommit commits the acknowledgements of a transactional client during the final drain.
+func (ch *channel) enqueueCommit() {
 	if ch.record.Transactional && !ch.commitQueued {
 		ch.commitQueued = true
 		ch.client.enqueue(ch.commit)
@@ -128,8 +128,8 @@ func (ch *channel) rollback() {
 	}
 	ch.call(ops.Step{Op: ops.Rollback}, wire.TxRollback{}, func(*history.Request) func() {
 		ch.setOutcome(ch.uncommitted, history.Refused)
-		ch.held = append(ch.unapplied, ch.held...)
-		ch.uncommitted, ch.unapplied = nil, nil
+		ch.unsettled = append(ch.txSettlements, ch.unsettled...)
+		ch.uncommitted, ch.txSettlements = nil, nil
 		return nil
 	})
 }

@@ -20,7 +20,7 @@ func (ch *channel) requestReplyAddress(queue string) {
 	if ch.record.Ending != history.Open || ch.record.Transactional {
 		return
 	}
-	ch.published++
+	ch.lastConfirmTag++
 	frames := wire.AppendMethod(nil, ch.number, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true})
 	properties := format.AppendProperties(nil, format.Properties{Present: format.HasReplyTo, ReplyTo: queue})
 	ch.write(wire.AppendHeader(frames, ch.number, classBasic, 0, properties))

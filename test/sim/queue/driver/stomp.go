@@ -17,27 +17,27 @@ import (
 // transactionHeader names the transaction that a transactional client always has open.
 const transactionHeader = "transaction:tx"
 
-// stomp is the protocol of a STOMP connection. It sends the frames that correspond to the AMQP methods
+// stompProtocol is the protocol of a STOMP connection. It sends the frames that correspond to the AMQP methods
 // of its only channel, so that both protocols record the same events.
-type stomp struct {
+type stompProtocol struct {
 	*connection
-	version  string
-	reader   *bufio.Reader
-	receipts int       // how many were requested
-	awaited  []receipt // in the order of their frames
-	ackIDs   []string  // ack header of each delivery, indexed by delivery tag
+	version         string
+	reader          *bufio.Reader
+	receiptCount    int       // how many were requested
+	pendingReceipts []receipt // in the order of their frames
+	ackIDs          []string  // ack header of each delivery, indexed by delivery tag
 }
 
 // receipt is a RECEIPT that the client has requested.
 type receipt struct {
 	id        string
-	sent      history.Time
+	sentAt    history.Time
 	onArrival func()
-	// refusable is set if an ERROR response proves that the frame had no effect.
-	refusable bool
+	// errorMeansRefused is set if an ERROR response proves that the frame had no effect.
+	errorMeansRefused bool
 }
 
-func (c *stomp) handshake(user, password string) error {
+func (c *stompProtocol) handshake(user, password string) error {
 	c.write(remote.AppendSTOMP(nil, "CONNECT", nil, "accept-version:"+c.version, "host:"+c.driver.name, "login:"+user, "passcode:"+password))
 	f, err := remote.ReadSTOMP(c.reader)
 	switch text := string(f.Body); {
@@ -51,14 +51,14 @@ func (c *stomp) handshake(user, password string) error {
 }
 
 // requestReceipt returns the header that requests a receipt.
-func (c *stomp) requestReceipt(r receipt) string {
-	c.receipts++
-	r.id, r.sent = fmt.Sprint(c.receipts), c.driver.now()
-	c.awaited = append(c.awaited, r)
+func (c *stompProtocol) requestReceipt(r receipt) string {
+	c.receiptCount++
+	r.id, r.sentAt = fmt.Sprint(c.receiptCount), c.driver.now()
+	c.pendingReceipts = append(c.pendingReceipts, r)
 	return "receipt:" + r.id
 }
 
-func (c *stomp) send(_ uint16, m wire.Method) {
+func (c *stompProtocol) send(_ uint16, m wire.Method) {
 	ch := c.channel
 	response := receipt{onArrival: func() { ch.completeCall(history.Done) }}
 	switch m := m.(type) {
@@ -71,13 +71,13 @@ func (c *stomp) send(_ uint16, m wire.Method) {
 	case wire.TxRollback:
 		c.write(remote.AppendSTOMP(remote.AppendSTOMP(nil, "ABORT", nil, transactionHeader, c.requestReceipt(response)), "BEGIN", nil, transactionHeader))
 	case wire.BasicConsume:
-		c.subscribe(m.ConsumerTag, ch.pending.request.Step)
+		c.subscribe(m.ConsumerTag, ch.pendingCall.request.Step)
 	case wire.BasicCancel:
 		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(response)))
 	case wire.ConnectionClose:
 		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{onArrival: func() {
 			if ch != nil { // a login probe has none
-				ch.confirm(ch.published, true, history.Done)
+				ch.confirm(ch.lastConfirmTag, true, history.Done)
 			}
 			c.end(history.Closed)
 		}})))
@@ -86,7 +86,7 @@ func (c *stomp) send(_ uint16, m wire.Method) {
 	}
 }
 
-func (c *stomp) subscribe(id string, s ops.Step) {
+func (c *stompProtocol) subscribe(id string, s ops.Step) {
 	ch, mode := c.channel, "client-individual"
 	if s.NoAck {
 		mode = "auto"
@@ -94,39 +94,39 @@ func (c *stomp) subscribe(id string, s ops.Step) {
 		mode = "client"
 	}
 	priority, prioritized := s.Args.Int("x-priority")
-	headers := []string{"id:" + id, "ack:" + mode, optional(ch.prefetch > 0, "prefetch-count", ch.prefetch), optional(prioritized, "x-priority", priority)}
+	headers := []string{"id:" + id, "ack:" + mode, optionalHeader(ch.prefetch > 0, "prefetch-count", ch.prefetch), optionalHeader(prioritized, "x-priority", priority)}
 	if s.SubscribesToExchange() {
-		headers = append(headers, destination(s.Exchange, s.Key), "x-queue-name:"+s.Queue, "durable:true", "auto-delete:false", "exclusive:false")
-		ch.pending.implied = []*history.Request{
+		headers = append(headers, destinationHeader(s.Exchange, s.Key), "x-queue-name:"+s.Queue, "durable:true", "auto-delete:false", "exclusive:false")
+		ch.pendingCall.impliedRequests = []*history.Request{
 			c.driver.recordRequest(ops.Step{Op: ops.DeclareQueue, Queue: s.Queue}, ch.record),
 			c.driver.recordRequest(ops.Step{Op: ops.Bind, Exchange: s.Exchange, Key: s.Key, ToQueue: s.Queue}, ch.record),
 		}
 	} else {
-		headers = append(headers, destination("", s.Queue))
+		headers = append(headers, destinationHeader("", s.Queue))
 	}
-	response := receipt{onArrival: func() { ch.completeCall(history.Done) }, refusable: !s.SubscribesToExchange()}
+	response := receipt{onArrival: func() { ch.completeCall(history.Done) }, errorMeansRefused: !s.SubscribesToExchange()}
 	c.write(remote.AppendSTOMP(nil, "SUBSCRIBE", nil, append(headers, c.requestReceipt(response))...))
 }
 
-func (c *stomp) appendMessage(frames []byte, m *history.Message) []byte {
+func (c *stompProtocol) appendMessage(frames []byte, m *history.Message) []byte {
 	ch, headers := c.channel, sendHeaders(m)
-	if tag := ch.published; ch.record.Transactional {
+	if tag := ch.lastConfirmTag; ch.record.Transactional {
 		headers = append(headers, transactionHeader)
 	} else if !m.NoReceipt {
 		headers = append(headers, c.requestReceipt(receipt{onArrival: func() { ch.confirm(tag, false, history.Done) }}))
 	}
-	return remote.AppendSTOMP(frames, "SEND", body(m), headers...)
+	return remote.AppendSTOMP(frames, "SEND", messageBody(m), headers...)
 }
 
 // appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that have the
 // same settlement. Outside a transaction, about every second frame requests a receipt.
-func (c *stomp) appendSettlements(frames []byte, all []heldDelivery) []byte {
+func (c *stompProtocol) appendSettlements(frames []byte, deliveries []heldDelivery) []byte {
 	first := 0
-	for i, h := range all {
-		if h.record.Request.Cumulative && i+1 < len(all) && all[i+1].record.Consumer == h.record.Consumer && all[i+1].settlement == h.settlement {
+	for i, h := range deliveries {
+		if h.record.Request.Cumulative && i+1 < len(deliveries) && deliveries[i+1].record.Consumer == h.record.Consumer && deliveries[i+1].settlement == h.settlement {
 			continue
 		}
-		covered, headers := slices.Clone(all[first:i+1]), []string{c.ackIDs[h.tag]}
+		covered, headers := slices.Clone(deliveries[first:i+1]), []string{c.ackIDs[h.tag]}
 		first = i + 1
 		if c.channel.record.Transactional {
 			headers = append(headers, transactionHeader)
@@ -140,13 +140,13 @@ func (c *stomp) appendSettlements(frames []byte, all []heldDelivery) []byte {
 		if h.settlement == ops.Ack {
 			frames = remote.AppendSTOMP(frames, "ACK", nil, headers...)
 		} else {
-			frames = remote.AppendSTOMP(frames, "NACK", nil, append(headers, optional(h.settlement == ops.Reject, "requeue", false))...)
+			frames = remote.AppendSTOMP(frames, "NACK", nil, append(headers, optionalHeader(h.settlement == ops.Reject, "requeue", false))...)
 		}
 	}
 	return frames
 }
 
-func (c *stomp) next() (handle func() error, err error) {
+func (c *stompProtocol) readFrame() (handle func() error, err error) {
 	f, err := remote.ReadSTOMP(c.reader)
 	if errors.Is(err, remote.ErrNoNUL) {
 		return func() error { return c.protocolError("%v", err) }, nil
@@ -154,7 +154,7 @@ func (c *stomp) next() (handle func() error, err error) {
 	return func() error { return c.handle(f) }, err
 }
 
-func (c *stomp) handle(f remote.STOMPFrame) error {
+func (c *stompProtocol) handle(f remote.STOMPFrame) error {
 	ch := c.channel
 	switch {
 	case f.Command == "MESSAGE" && ch != nil:
@@ -164,13 +164,13 @@ func (c *stomp) handle(f remote.STOMPFrame) error {
 		}
 		m := &wire.BasicDeliver{ConsumerTag: f.Headers["subscription"], DeliveryTag: uint64(len(c.ackIDs)), Redelivered: f.Headers["redelivered"] == "true"}
 		c.ackIDs = append(c.ackIDs, id)
-		return ch.receive(&incoming{method: m, properties: propertiesOf(f), body: f.Body})
+		return ch.handleMessage(&incomingMessage{method: m, properties: propertiesOf(f), body: f.Body})
 	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
-		if len(c.awaited) == 0 || c.awaited[0].id != f.Headers["receipt-id"] {
+		if len(c.pendingReceipts) == 0 || c.pendingReceipts[0].id != f.Headers["receipt-id"] {
 			return c.protocolError("receipt %q is out of order", f.Headers["receipt-id"])
 		}
-		r := c.awaited[0]
-		c.awaited = c.awaited[1:]
+		r := c.pendingReceipts[0]
+		c.pendingReceipts = c.pendingReceipts[1:]
 		r.onArrival()
 	case f.Headers["message"] == "Server cancelled subscription" && ch != nil:
 		now := c.driver.now()
@@ -183,7 +183,7 @@ func (c *stomp) handle(f remote.STOMPFrame) error {
 
 // handleError handles the ERROR that ends a connection. An error that would close only an AMQP
 // channel, or that replaces a basic.nack, counts as caused by the client.
-func (c *stomp) handleError(f remote.STOMPFrame) error {
+func (c *stompProtocol) handleError(f remote.STOMPFrame) error {
 	message, ch := f.Headers["message"], c.channel
 	c.record.Error = message + ": " + strings.TrimSpace(string(f.Body))
 	code := map[string]mq.Code{
@@ -201,10 +201,10 @@ func (c *stomp) handleError(f remote.STOMPFrame) error {
 	}
 	// The broker may have stopped reading at any frame that has no receipt yet.
 	from := c.driver.now() - noticeDelay
-	for _, r := range c.awaited {
-		from = min(from, r.sent)
-		if r.refusable && code != 0 && r.id == f.Headers["receipt-id"] {
-			ch.pending.request.Code, ch.pending.request.Error = int(code), c.record.Error
+	for _, r := range c.pendingReceipts {
+		from = min(from, r.sentAt)
+		if r.errorMeansRefused && code != 0 && r.id == f.Headers["receipt-id"] {
+			ch.pendingCall.request.Code, ch.pendingCall.request.Error = int(code), c.record.Error
 			ch.completeCall(history.Refused)
 		}
 	}
@@ -214,7 +214,7 @@ func (c *stomp) handleError(f remote.STOMPFrame) error {
 }
 
 // protocolError records a frame that the broker must not send, and returns the error that ends the connection.
-func (c *stomp) protocolError(format string, args ...any) error {
+func (c *stompProtocol) protocolError(format string, args ...any) error {
 	err := fmt.Errorf(format, args...)
 	h := &c.driver.history
 	h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("STOMP connection at node%d: %v", c.record.Node, err))

@@ -11,18 +11,18 @@ import (
 	"warren/test/sim/remote"
 )
 
-// optional returns the header "name:value" if present is true. Otherwise it returns an empty header, which
+// optionalHeader returns the header "name:value" if present is true. Otherwise it returns an empty header, which
 // remote.AppendSTOMP omits.
-func optional(present bool, name string, value any) string {
+func optionalHeader(present bool, name string, value any) string {
 	if !present {
 		return ""
 	}
 	return fmt.Sprint(name, ":", value)
 }
 
-// destination returns the destination header for an exchange and a routing key. A SEND to this destination
+// destinationHeader returns the destination header for an exchange and a routing key. A SEND to this destination
 // does not declare a queue.
-func destination(exchange, key string) string {
+func destinationHeader(exchange, key string) string {
 	key = strings.ReplaceAll(key, "/", "%2F")
 	if exchange == "" {
 		return "destination:/amq/queue/" + key
@@ -32,8 +32,8 @@ func destination(exchange, key string) string {
 
 func sendHeaders(m *history.Message) []string {
 	headers := []string{
-		destination(m.Exchange, m.Key), fmt.Sprint("amqp-message-id:", m.ID), fmt.Sprint("content-length:", m.Bytes),
-		fmt.Sprint("persistent:", !m.Transient), optional(m.Priority > 0, "priority", m.Priority), optional(m.TTLMs > 0, "expiration", m.TTLMs),
+		destinationHeader(m.Exchange, m.Key), fmt.Sprint("amqp-message-id:", m.ID), fmt.Sprint("content-length:", m.Bytes),
+		fmt.Sprint("persistent:", !m.Transient), optionalHeader(m.Priority > 0, "priority", m.Priority), optionalHeader(m.TTLMs > 0, "expiration", m.TTLMs),
 	}
 	for _, f := range toTable(m.Headers()) {
 		headers = append(headers, fmt.Sprint(f.Key, ":", f.Value))

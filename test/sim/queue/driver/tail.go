@@ -17,9 +17,9 @@ import (
 // tailPause is the interval between the polls of a tail.
 const tailPause = 150 * time.Millisecond
 
-// tail polls a live tail on each node in turn, and records its messages. The taps are left to expire with
+// pollTail polls a live tail on each node in turn, and records its messages. The taps are left to expire with
 // their lease.
-func (d *Driver) tail(s ops.Step) {
+func (d *Driver) pollTail(s ops.Step) {
 	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + s.Queue + "/tail?"
 	if s.Queue == "" {
 		path = "/api/warren/exchanges/" + url.PathEscape(d.name) + "/" + s.Exchange + "/tail?"
@@ -30,14 +30,14 @@ func (d *Driver) tail(s ops.Step) {
 	d.mu.Unlock()
 	end := time.Now().Add(time.Duration(s.Count) * tailPause) // an outage does not prolong it
 	for i := 0; time.Now().Before(end); i++ {
-		node := d.broker.Node(d.specs[s.Client].Node + i)
+		node := d.broker.Node(d.clientSpecs[s.Client].Node + i)
 		response, err := d.doHTTP(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
-		var got api.Tailed
-		if err == nil && json.Unmarshal(response, &got) == nil {
-			query.Set("cursor", got.Cursor)
+		var page api.Tailed
+		if err == nil && json.Unmarshal(response, &page) == nil {
+			query.Set("cursor", page.Cursor)
 			d.mu.Lock()
-			for j := range got.Items {
-				record.Shown = append(record.Shown, identifyTailed(d.history.Messages, &got.Items[j]))
+			for j := range page.Items {
+				record.Shown = append(record.Shown, identifyTailed(d.history.Messages, &page.Items[j]))
 			}
 			d.mu.Unlock()
 		}
@@ -49,14 +49,14 @@ func (d *Driver) tail(s ops.Step) {
 func identifyTailed(published []*history.Message, m *api.TailMessage) history.Tailed {
 	headers, _ := m.Properties["headers"].(map[string]any)
 	shown := history.Tailed{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
-	start := []byte(m.Payload)
+	prefix := []byte(m.Payload)
 	if m.PayloadEncoding == "base64" {
-		start, _ = base64.StdEncoding.DecodeString(m.Payload) // a wrong encoding fails the comparison
+		prefix, _ = base64.StdEncoding.DecodeString(m.Payload) // a wrong encoding fails the comparison
 	}
 	text, _ := m.Properties["message_id"].(string)
 	if id, err := strconv.Atoi(text); err == nil && id >= 0 && id < len(published) {
-		whole := body(published[id])
-		if m.PayloadBytes == len(whole) && bytes.HasPrefix(whole, start) && m.Truncated == (len(start) < len(whole)) {
+		fullBody := messageBody(published[id])
+		if m.PayloadBytes == len(fullBody) && bytes.HasPrefix(fullBody, prefix) && m.Truncated == (len(prefix) < len(fullBody)) {
 			shown.Message = id
 		}
 	}

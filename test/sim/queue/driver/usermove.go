@@ -71,7 +71,7 @@ func (d *Driver) retryGroup(node int, r *history.Request) error {
 
 // watchMove polls a move as the administrator, until it ends.
 func (d *Driver) watchMove(node int, id string, r *history.Request) error {
-	moved, before := uint64(0), r.From
+	movedCount, previousPollAt := uint64(0), r.From
 	for range movePollsMax {
 		d.mu.Lock()
 		polledAt := d.now()
@@ -81,12 +81,12 @@ func (d *Driver) watchMove(node int, id string, r *history.Request) error {
 		if err != nil || json.Unmarshal(response, &m) != nil {
 			return fmt.Errorf("no progress in the response %q: %w", response, err)
 		}
-		if m.Moved > moved {
+		if m.Moved > movedCount {
 			d.mu.Lock()
-			r.Progress = append(r.Progress, history.Span{From: before, To: d.now()})
+			r.Progress = append(r.Progress, history.Span{From: previousPollAt, To: d.now()})
 			d.mu.Unlock()
 		}
-		moved, before = m.Moved, polledAt
+		movedCount, previousPollAt = m.Moved, polledAt
 		switch {
 		case m.State == "failed":
 			return errors.New(m.Reason)

@@ -44,9 +44,9 @@ type workload struct {
 // program is the driver, the steps and the violations of one vhost.
 type program struct {
 	*workload
-	driver *Driver
-	steps  []ops.Step
-	found  []model.Violation
+	driver     *Driver
+	steps      []ops.Step
+	violations []model.Violation
 }
 
 // New returns the queue workload of a world. It runs on broker, or on side 0 if broker is nil.
@@ -85,15 +85,15 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 // Wait implements runner.Workload. Consumers keep running.
 func (w *workload) Wait() {
 	for _, p := range w.programs {
-		p.driver.pending.Wait()
+		p.driver.runningSteps.Wait()
 	}
 }
 
 // Verify drains all queues and checks the histories.
 func (w *workload) Verify() bool {
 	return runner.All(w.programs, func(p *program) bool {
-		p.found = p.drainAll()
-		return len(p.found) == 0
+		p.violations = p.drainAll()
+		return len(p.violations) == 0
 	})
 }
 
@@ -111,11 +111,11 @@ func (w *workload) Report(result *search.Result) {
 		p := w.programs[vhost]
 		p.driver.History(func(h *history.History) {
 			result.Messages += len(h.Messages)
-			if len(p.found) > 0 {
+			if len(p.violations) > 0 {
 				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
 			}
 		})
-		for _, v := range p.found {
+		for _, v := range p.violations {
 			result.Add(string(v.Property), p.driver.name+": "+v.Text)
 		}
 	}
@@ -125,16 +125,16 @@ func (w *workload) Report(result *search.Result) {
 // messages for other queues.
 func (p *program) drainAll() []model.Violation {
 	p.driver.BeginDrain()
-	queues, refusing := queuesOf(p.steps)
-	if len(refusing) > 0 {
-		if found := p.drain(queues, refusing, 0); len(found) > 0 {
-			if again := p.drain(queues, nil, 0); len(again) > 0 {
-				return again
+	queues, rejectingQueues := declaredQueues(p.steps)
+	if len(rejectingQueues) > 0 {
+		if violations := p.drain(queues, rejectingQueues, 0); len(violations) > 0 {
+			if remaining := p.drain(queues, nil, 0); len(remaining) > 0 {
+				return remaining
 			}
-			for i, v := range found {
-				found[i] = model.Violation{Property: model.Progress, Text: "until the full queues were consumed, " + v.Text}
+			for i, v := range violations {
+				violations[i] = model.Violation{Property: model.Progress, Text: "until the full queues were consumed, " + v.Text}
 			}
-			return found
+			return violations
 		}
 	}
 	return p.drain(queues, nil, runner.Milliseconds(p.world.Schedule.QuietMs))
@@ -142,56 +142,56 @@ func (p *program) drainAll() []model.Violation {
 
 // drain consumes queues until the history is valid and no message has arrived for the quiet time,
 // or until no message has arrived for drainIdleMax.
-func (p *program) drain(queues []string, undrained map[string]bool, quiet time.Duration) (found []model.Violation) {
+func (p *program) drain(queues []string, undrained map[string]bool, quietPeriod time.Duration) (violations []model.Violation) {
 	queues = slices.DeleteFunc(slices.Clone(queues), func(q string) bool { return undrained[q] })
-	began, changed, seen := time.Now(), time.Now(), -1
+	start, lastDeliveryAt, deliveryCount := time.Now(), time.Now(), -1
 	ticker := time.NewTicker(drainInterval)
 	defer ticker.Stop()
-	for wait := quiet; ; <-ticker.C {
-		if seen < 0 || time.Since(changed) >= wait {
+	for wait := quietPeriod; ; <-ticker.C {
+		if deliveryCount < 0 || time.Since(lastDeliveryAt) >= wait {
 			p.driver.Drain(queues)
 		}
 		p.driver.History(func(h *history.History) {
-			if len(h.Deliveries) != seen {
-				seen, changed, wait = len(h.Deliveries), time.Now(), max(quiet, drainInterval)
+			if len(h.Deliveries) != deliveryCount {
+				deliveryCount, lastDeliveryAt, wait = len(h.Deliveries), time.Now(), max(quietPeriod, drainInterval)
 			}
 		})
-		endless := time.Since(began) > drainMax
-		if time.Since(changed) < wait && !endless {
+		timedOut := time.Since(start) > drainMax
+		if time.Since(lastDeliveryAt) < wait && !timedOut {
 			continue
 		}
-		found = p.check(undrained)
-		if endless {
-			found = append(found, model.Violation{Property: model.Uniqueness, Text: fmt.Sprint("deliveries went on for ", drainMax)})
+		violations = p.checkHistory(undrained)
+		if timedOut {
+			violations = append(violations, model.Violation{Property: model.Uniqueness, Text: fmt.Sprint("deliveries went on for ", drainMax)})
 		}
-		if len(found) == 0 || wait >= drainIdleMax || endless {
-			return found
+		if len(violations) == 0 || wait >= drainIdleMax || timedOut {
+			return violations
 		}
 		wait = min(2*wait, drainIdleMax)
 	}
 }
 
-// check runs the model on the history so far.
-func (p *program) check(undrained map[string]bool) (found []model.Violation) {
+// checkHistory runs the model on the history so far.
+func (p *program) checkHistory(undrained map[string]bool) (violations []model.Violation) {
 	p.driver.History(func(h *history.History) {
 		h.Undrained, h.Faults = undrained, nil
 		for _, f := range p.world.FaultsWithin(0) {
 			h.Faults = append(h.Faults, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, LosesData: f.LosesData, ClockShift: f.ClockShift})
 		}
-		found = model.Check(h, p.traits)
+		violations = model.Check(h, p.traits)
 	})
-	return found
+	return violations
 }
 
-// queuesOf returns the queues that a program declares, and those of them that may refuse messages.
-func queuesOf(steps []ops.Step) (queues []string, refusing map[string]bool) {
-	declared, refusing := map[string]bool{}, map[string]bool{}
+// declaredQueues returns the queues that a program declares, and those of them that may refuse messages.
+func declaredQueues(steps []ops.Step) (queues []string, rejectingQueues map[string]bool) {
+	declared, rejectingQueues := map[string]bool{}, map[string]bool{}
 	for _, step := range steps {
 		if step.Op == ops.DeclareQueue || step.SubscribesToExchange() {
 			declared[step.Queue] = true
 		}
 		if step.Op == ops.Import {
-			imported, _ := queuesOf(step.Declarations())
+			imported, _ := declaredQueues(step.Declarations())
 			for _, q := range imported {
 				declared[q] = true
 			}
@@ -202,9 +202,9 @@ func queuesOf(steps []ops.Step) (queues []string, refusing map[string]bool) {
 			byArgument, _ := step.Args.Text("x-overflow")
 			byPolicy, _ := step.Args.Text("overflow")
 			if strings.HasPrefix(byArgument, "reject") && step.Queue == q || strings.HasPrefix(byPolicy, "reject") && regexp.MustCompile(step.Pattern).MatchString(q) {
-				refusing[q] = true
+				rejectingQueues[q] = true
 			}
 		}
 	}
-	return slices.Sorted(maps.Keys(declared)), refusing
+	return slices.Sorted(maps.Keys(declared)), rejectingQueues
 }

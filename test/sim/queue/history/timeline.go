@@ -13,7 +13,7 @@ import (
 func (h *History) Timeline() string {
 	var t timeline
 	for _, r := range h.Requests {
-		t.add(r.From, "%v: %s %s: %v after %v %s", r.Channel, r.Op, subject(r), r.Outcome, min(r.To, Never)-r.From, r.Error)
+		t.add(r.From, "%v: %s %s: %v after %v %s", r.Channel, r.Op, describeTarget(r), r.Outcome, min(r.To, Never)-r.From, r.Error)
 	}
 	for _, m := range h.Messages {
 		t.add(m.From, "%v: publish %d to %q %q: %v after %v, returned=%v", m.Channel, m.ID, m.Exchange, m.Key, m.Outcome, m.To-m.From, m.Returned)
@@ -40,7 +40,7 @@ func (h *History) Timeline() string {
 	return t.String()
 }
 
-func subject(r *Request) string {
+func describeTarget(r *Request) string {
 	s := strings.Join(strings.Fields(fmt.Sprintln(r.Name, r.Queue, r.Exchange, r.ToQueue, r.ToExchange, r.Password)), " ")
 	switch {
 	case r.Empty:

@@ -26,7 +26,7 @@ func (m *model) checkAccess() {
 			}
 		case ops.DeclareQueue, ops.DeleteQueue, ops.Purge, ops.DeclareExchange, ops.DeleteExchange,
 			ops.Bind, ops.Unbind, ops.Consume, ops.Get:
-			if r.Channel.Restricted && r.Queue != ops.ReplyQueue && !m.permitted(m.checkedDuring(r.Channel, r.Span)) {
+			if r.Channel.Restricted && r.Queue != ops.ReplyQueue && !m.mayBePermitted(m.permissionCheckSpan(r.Channel, r.Span)) {
 				m.addViolation(Access, "%s at %v succeeded without permission", r.Op, r.From)
 			}
 		}
@@ -35,22 +35,22 @@ func (m *model) checkAccess() {
 		if message.Outcome != history.Done || !message.Channel.Restricted {
 			continue
 		}
-		topic := !m.exchanges[message.Exchange].mayMatch(message.Span, func(x *ops.Step) bool { return x.Type != "topic" })
-		during := m.checkedDuring(message.Channel, message.Span)
-		if !m.permitted(during) || topic && m.topicPermissions[message.Exchange].mustExist(during) {
+		isTopic := !m.exchanges[message.Exchange].mayMatch(message.Span, func(x *ops.Step) bool { return x.Type != "topic" })
+		during := m.permissionCheckSpan(message.Channel, message.Span)
+		if !m.mayBePermitted(during) || isTopic && m.topicPermissions[message.Exchange].mustExist(during) {
 			m.addViolation(Access, "message %d was confirmed without permission", message.ID)
 		}
 	}
 }
 
-// checkedDuring returns the span in which the broker reads the permissions for a request.
-func (m *model) checkedDuring(ch *history.Channel, request span) span {
+// permissionCheckSpan returns the span in which the broker reads the permissions for a request.
+func (m *model) permissionCheckSpan(ch *history.Channel, request span) span {
 	if m.broker.CachesPermissions {
 		request.From = ch.Opened
 	}
 	return request
 }
 
-func (m *model) permitted(during span) bool {
+func (m *model) mayBePermitted(during span) bool {
 	return m.permissions.mayMatch(during, func(s *ops.Step) bool { return s.Pattern == ".*" })
 }

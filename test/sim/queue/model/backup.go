@@ -11,15 +11,15 @@ import (
 // countSaved returns the number of copies at a location in a backup.
 func countSaved(backup *history.Request, p location) (n int) {
 	for _, s := range backup.Saved {
-		if savedAt(s) == p {
+		if savedLocation(s) == p {
 			n++
 		}
 	}
 	return n
 }
 
-func savedAt(s history.Saved) location {
-	return location{s.Message, cmp.Or(s.Queue, s.Exchange), headerOf(s.Deaths)}
+func savedLocation(s history.Saved) location {
+	return location{s.Message, cmp.Or(s.Queue, s.Exchange), formatDeaths(s.Deaths)}
 }
 
 func (m *model) checkBackups() {
@@ -28,7 +28,7 @@ func (m *model) checkBackups() {
 			continue
 		}
 		for _, s := range r.Saved {
-			if p := savedAt(s); s.Message < 0 || !m.unchecked[s.Message] && countSaved(r, p) > m.copies[p] {
+			if p := savedLocation(s); s.Message < 0 || !m.skippedMessages[s.Message] && countSaved(r, p) > m.copies[p] {
 				m.addViolation(Backup, "the backup at %v has %v %d times; copies: %d", r.From, p, countSaved(r, p), m.copies[p])
 			} else if m.hasSingleCopy(p) && slices.ContainsFunc(m.deliveries[p], func(d *delivery) bool {
 				return d.Settlement == ops.Ack && d.tookEffectBefore(nil, r.From)
@@ -37,20 +37,20 @@ func (m *model) checkBackups() {
 			}
 		}
 		for p := range m.deliveries {
-			if m.hasSingleCopy(p) && m.presentThroughout(p, r.Span) && countSaved(r, p) == 0 {
+			if m.hasSingleCopy(p) && m.isPresentThroughout(p, r.Span) && countSaved(r, p) == 0 {
 				m.addViolation(Backup, "the backup from %v to %v lacks %v", r.From, r.To, p)
 			}
 		}
 	}
 }
 
-// presentThroughout reports whether a message was in a durable queue before and after a span.
-func (m *model) presentThroughout(p location, during span) bool {
+// isPresentThroughout reports whether a message was in a durable queue before and after a span.
+func (m *model) isPresentThroughout(p location, during span) bool {
 	s, deliveries := m.stays[p][0], m.deliveries[p]
-	before := s.parent == nil && s.message.Outcome == history.Done && s.message.To < during.From || deliveries[0].At < during.From
-	after := slices.ContainsFunc(deliveries, func(d *delivery) bool {
-		return d.earliest > during.To || !d.Request.NoAck && d.SettledAt > during.To && d.released > during.To &&
-			m.queues[p.name].mustExist(span{From: d.earliest, To: during.To})
+	presentBefore := s.parent == nil && s.message.Outcome == history.Done && s.message.To < during.From || deliveries[0].At < during.From
+	presentAfter := slices.ContainsFunc(deliveries, func(d *delivery) bool {
+		return d.earliestDispatch > during.To || !d.Request.NoAck && d.SettledAt > during.To && d.earliestRequeue > during.To &&
+			m.queues[p.name].mustExist(span{From: d.earliestDispatch, To: during.To})
 	})
-	return before && after && !m.queues[p.name].mayMatch(s.enter, inMemory)
+	return presentBefore && presentAfter && !m.queues[p.name].mayMatch(s.arrival, isInMemory)
 }

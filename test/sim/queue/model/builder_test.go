@@ -22,19 +22,19 @@ func newHistoryBuilder() *historyBuilder {
 	return s
 }
 
-func (s *historyBuilder) next() span {
+func (s *historyBuilder) nextSpan() span {
 	s.now += 10 * time.Second
 	return span{From: s.now, To: s.now + time.Millisecond}
 }
 
-func (s *historyBuilder) do(step ops.Step) *history.Request {
-	r := &history.Request{Step: step, Span: s.next(), Outcome: history.Done, Channel: s.channel}
+func (s *historyBuilder) addRequest(step ops.Step) *history.Request {
+	r := &history.Request{Step: step, Span: s.nextSpan(), Outcome: history.Done, Channel: s.channel}
 	s.Requests = append(s.Requests, r)
 	return r
 }
 
 func (s *historyBuilder) declare(queue string, args ops.Table) {
-	s.do(ops.Step{Op: ops.DeclareQueue, Queue: queue, Args: args})
+	s.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: queue, Args: args})
 }
 
 // declareWithDeadLetters declares q, whose dead letters go to the queue named dead.
@@ -44,20 +44,20 @@ func (s *historyBuilder) declareWithDeadLetters() {
 }
 
 func (s *historyBuilder) publish(queue string) *history.Message {
-	m := &history.Message{Span: s.next(), ID: len(s.Messages), Key: queue, Outcome: history.Done, Channel: s.channel}
+	m := &history.Message{Span: s.nextSpan(), ID: len(s.Messages), Key: queue, Outcome: history.Done, Channel: s.channel}
 	s.Messages = append(s.Messages, m)
 	return m
 }
 
 func (s *historyBuilder) get(queue string, message int, settlement ops.Settlement, deaths ...history.Death) *history.Delivery {
-	r := s.do(ops.Step{Op: ops.Get, Queue: queue})
+	r := s.addRequest(ops.Step{Op: ops.Get, Queue: queue})
 	d := &history.Delivery{Message: message, Deaths: deaths, At: r.To, Request: r, Settlement: settlement, SettledAt: r.To + 1}
 	s.Deliveries = append(s.Deliveries, d)
 	return d
 }
 
 func (s *historyBuilder) getEmpty(queue string) {
-	s.do(ops.Step{Op: ops.Get, Queue: queue}).Empty = true
+	s.addRequest(ops.Step{Op: ops.Get, Queue: queue}).Empty = true
 }
 
 // addFault adds a fault that begins during the previous event.
@@ -65,9 +65,9 @@ func (s *historyBuilder) addFault(kind fault.Kind) {
 	s.Faults = append(s.Faults, history.Fault{Fault: fault.Fault{Kind: kind}, Span: span{From: s.now, To: s.now + time.Second}})
 }
 
-func (s *historyBuilder) violations() (all []Property) {
+func (s *historyBuilder) violations() (properties []Property) {
 	for _, v := range Check(&s.History, Broker{Latency: 100 * time.Millisecond, DeadLettersKept: 512}) {
-		all = append(all, v.Property)
+		properties = append(properties, v.Property)
 	}
-	return all
+	return properties
 }

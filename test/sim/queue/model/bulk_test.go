@@ -11,12 +11,12 @@ import (
 
 func TestCheckLists(t *testing.T) {
 	for _, c := range []struct {
-		times                 int
-		failed, wantViolation bool
-	}{{times: 1}, {times: 0, wantViolation: true}, {times: 2, wantViolation: true}, {times: 0, failed: true}} {
+		times                    int
+		withFault, wantViolation bool
+	}{{times: 1}, {times: 0, wantViolation: true}, {times: 2, wantViolation: true}, {times: 0, withFault: true}} {
 		s := newHistoryBuilder()
-		s.Listed = []history.Listed{{Span: s.next(), Channel: s.channel, Times: c.times}}
-		if c.failed {
+		s.Listed = []history.Listed{{Span: s.nextSpan(), Channel: s.channel, Times: c.times}}
+		if c.withFault {
 			s.addFault(fault.Kill)
 		}
 		if got := s.violations(); slices.Contains(got, Progress) != c.wantViolation {
@@ -28,7 +28,7 @@ func TestCheckLists(t *testing.T) {
 func TestImportRoutingDependsOnOutcome(t *testing.T) {
 	for outcome, want := range map[history.Outcome][]Property{history.Done: {Conservation}, history.Unknown: nil} {
 		s := newHistoryBuilder()
-		s.do(ops.Step{Op: ops.Import, Exchange: "x", Count: 2}).Outcome = outcome
+		s.addRequest(ops.Step{Op: ops.Import, Exchange: "x", Count: 2}).Outcome = outcome
 		s.publish("").Exchange = "x"
 		s.get("x.0", 0, ops.Ack)
 		if got := s.violations(); !slices.Equal(got, want) {

@@ -10,10 +10,10 @@ import (
 
 // The reasons of the x-death header.
 const (
-	rejected      = "rejected"
-	expired       = "expired"
-	maxLength     = "maxlen"
-	deliveryLimit = "delivery_limit"
+	reasonRejected      = "rejected"
+	reasonExpired       = "expired"
+	reasonMaxLength     = "maxlen"
+	reasonDeliveryLimit = "delivery_limit"
 )
 
 // content holds the message properties that affect routing or change during dead-lettering.
@@ -45,16 +45,16 @@ func (c content) keys() []string {
 	return slices.DeleteFunc([]string{c.key, c.cc, c.bcc}, func(key string) bool { return key == "" })
 }
 
-// header returns the x-death header as a comparable value.
-func (c content) header() string {
-	var all []history.Death
+// deathHeader returns the x-death header as a comparable value.
+func (c content) deathHeader() string {
+	var deaths []history.Death
 	for _, d := range c.deaths {
-		all = append(all, d.Death)
+		deaths = append(deaths, d.Death)
 	}
-	return headerOf(all)
+	return formatDeaths(deaths)
 }
 
-func headerOf(deaths []history.Death) string {
+func formatDeaths(deaths []history.Death) string {
 	if len(deaths) == 0 {
 		return ""
 	}
@@ -64,18 +64,18 @@ func headerOf(deaths []history.Death) string {
 // deadLetter returns the content after it is dead-lettered from a queue with the given setting.
 func (c content) deadLetter(queue, reason string, s setting) content {
 	latest := death{history.Death{Queue: queue, Reason: reason}, c.key}
-	var earlier []death
+	var otherDeaths []death
 	for _, d := range c.deaths {
 		switch {
 		case c.moved:
 		case d.Queue == queue && d.Reason == reason:
 			latest = d
 		default:
-			earlier = append(earlier, d)
+			otherDeaths = append(otherDeaths, d)
 		}
 	}
 	latest.Count++
-	c.deaths, c.moved, c.ttl = append([]death{latest}, earlier...), false, 0
+	c.deaths, c.moved, c.ttl = append([]death{latest}, otherDeaths...), false, 0
 	if key, ok := s.Text("x-dead-letter-routing-key"); ok {
 		c.key, c.cc, c.bcc = key, "", ""
 	}
@@ -86,7 +86,7 @@ func (c content) deadLetter(queue, reason string, s setting) content {
 // queue before, and no client has rejected it since.
 func (c content) wouldCycle(queue string) bool {
 	for _, d := range c.deaths {
-		if d.Reason == rejected {
+		if d.Reason == reasonRejected {
 			return false
 		}
 		if d.Queue == queue {

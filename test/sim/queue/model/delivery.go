@@ -29,19 +29,19 @@ func (p location) String() string {
 type delivery struct {
 	*history.Delivery
 	channel *history.Channel
-	// earliest is the earliest time at which the broker may have dispatched it.
-	earliest timestamp
-	// processed is the time by which its settlement has taken effect, if it ever does.
-	processed timestamp
-	// settled is set if the settlement has certainly taken effect.
-	settled bool
-	// released is the earliest time at which the message may be ready again.
-	released timestamp
+	// earliestDispatch is the earliest time at which the broker may have dispatched it.
+	earliestDispatch timestamp
+	// settlementDeadline is the time by which its settlement has taken effect, if it ever does.
+	settlementDeadline timestamp
+	// settlementCertain is set if the settlement has certainly taken effect.
+	settlementCertain bool
+	// earliestRequeue is the earliest time at which the message may be ready again.
+	earliestRequeue timestamp
 }
 
 func (m *model) indexDeliveries() {
 	m.deliveries = map[location][]*delivery{}
-	earlier := map[*history.Consumer][]timestamp{} // the times of the settlements
+	settlementTimes := map[*history.Consumer][]timestamp{} // the times of the settlements
 	for _, record := range m.Deliveries {
 		if record.Message < 0 {
 			m.addViolation(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
@@ -50,80 +50,80 @@ func (m *model) indexDeliveries() {
 		if record.Request.Queue == ops.ReplyQueue {
 			continue
 		}
-		d := &delivery{Delivery: record, channel: record.Request.Channel, earliest: record.Request.From}
-		timeouts := m.mayHave(d.Request.Queue, always(), hasArgument("x-consumer-timeout"))
-		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !timeouts {
+		d := &delivery{Delivery: record, channel: record.Request.Channel, earliestDispatch: record.Request.From}
+		mayTimeOut := m.mayHaveSetting(d.Request.Queue, allTime(), hasArgument("x-consumer-timeout"))
+		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !mayTimeOut {
 			// The consumer's prefetch limit permitted this delivery only after enough earlier deliveries had
 			// been settled.
-			if n := len(earlier[c]) - c.Prefetch; n >= 0 && m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
-				d.earliest = slices.Sorted(slices.Values(earlier[c]))[n]
+			if n := len(settlementTimes[c]) - c.Prefetch; n >= 0 && m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
+				d.earliestDispatch = slices.Sorted(slices.Values(settlementTimes[c]))[n]
 			}
-			earlier[c] = append(earlier[c], d.SettledAt)
+			settlementTimes[c] = append(settlementTimes[c], d.SettledAt)
 		}
-		if d.earliest > d.At {
+		if d.earliestDispatch > d.At {
 			m.addViolation(Progress, "a consumer of %s received message %d beyond its prefetch count", d.Request.Queue, d.Message)
-			d.earliest = d.Request.From
+			d.earliestDispatch = d.Request.From
 		}
-		m.boundSettlement(d, timeouts)
-		p := location{d.Message, d.Request.Queue, headerOf(d.Deaths)}
+		m.boundSettlement(d, mayTimeOut)
+		p := location{d.Message, d.Request.Queue, formatDeaths(d.Deaths)}
 		m.deliveries[p] = append(m.deliveries[p], d)
 	}
 }
 
 // boundSettlement sets the processed, settled and released fields of d.
-func (m *model) boundSettlement(d *delivery, timeouts bool) {
-	sent := d.SettledAt
+func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
+	sentAt := d.SettledAt
 	for _, message := range m.Messages { // the broker may stop reading while it waits for an earlier publish
 		if message.Channel == d.channel && message.From < d.SettledAt && !d.channel.Transactional {
-			sent = max(sent, message.To)
+			sentAt = max(sentAt, message.To)
 		}
 	}
-	d.processed = m.faults.deadline(sent)
+	d.settlementDeadline = m.faults.deadline(sentAt)
 	if d.CommittedAt != 0 {
-		d.processed = d.CommittedAt
+		d.settlementDeadline = d.CommittedAt
 	}
 	// The client may have read the delivery late, and a fault may have requeued the message before that.
-	dispatched := max(d.earliest, d.At-readDelay)
-	during := span{From: dispatched, To: d.processed}
+	dispatchedAt := max(d.earliestDispatch, d.At-readDelay)
+	during := span{From: dispatchedAt, To: d.settlementDeadline}
 	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
-	case d.Settlement == ops.Hold || timeouts || d.processed == never:
+	case d.Settlement == ops.Hold || mayTimeOut || d.settlementDeadline == never:
 	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
-		d.settled = m.faults.noDisruption(span{From: dispatched, To: max(dispatched, d.CommittedAt-m.broker.Latency)})
+		d.settlementCertain = m.faults.noDisruption(span{From: dispatchedAt, To: max(dispatchedAt, d.CommittedAt-m.broker.Latency)})
 	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
-		d.settled = m.faults.undisturbed(span{From: dispatched - rebalanceWait, To: d.processed})
-	case closed && d.processed > d.channel.End.From:
-		d.settled = m.faults.undisturbed(during)
+		d.settlementCertain = m.faults.undisturbed(span{From: dispatchedAt - rebalanceWait, To: d.settlementDeadline})
+	case closed && d.settlementDeadline > d.channel.End.From:
+		d.settlementCertain = m.faults.undisturbed(during)
 	default:
-		d.settled = d.processed <= d.channel.End.From && m.faults.noDisruption(during)
+		d.settlementCertain = d.settlementDeadline <= d.channel.End.From && m.faults.noDisruption(during)
 	}
-	d.released = never
+	d.earliestRequeue = never
 	if d.Settlement == ops.Requeue || d.Settlement == ops.Fail {
-		d.released = d.SettledAt
+		d.earliestRequeue = d.SettledAt
 	}
-	if !d.settled && d.Request.NoAck {
-		d.released = d.earliest
-	} else if !d.settled {
-		d.released = min(d.released, d.channel.End.From, m.faults.nextDisruption(dispatched))
+	if !d.settlementCertain && d.Request.NoAck {
+		d.earliestRequeue = d.earliestDispatch
+	} else if !d.settlementCertain {
+		d.earliestRequeue = min(d.earliestRequeue, d.channel.End.From, m.faults.nextDisruption(dispatchedAt))
 	}
-	if timeouts {
-		d.released = d.earliest
+	if mayTimeOut {
+		d.earliestRequeue = d.earliestDispatch
 	}
 }
 
-// removes reports whether the delivery has certainly taken the message out of its queue.
-func (d *delivery) removes() bool {
-	return d.settled && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)
+// removesMessage reports whether the delivery has certainly taken the message out of its queue.
+func (d *delivery) removesMessage() bool {
+	return d.settlementCertain && (d.Settlement == ops.Ack || d.Settlement == ops.Reject)
 }
 
 // precedes reports whether the broker has certainly dispatched d before later.
 func (d *delivery) precedes(later *delivery) bool {
 	sameStream := d.Request == later.Request && d.Consumer != nil
-	return d.At < later.earliest || sameStream && d.At < later.At
+	return d.At < later.earliestDispatch || sameStream && d.At < later.At
 }
 
 // tookEffectBefore reports whether the settlement certainly precedes a frame that a connection sent at t.
 func (d *delivery) tookEffectBefore(c *history.Connection, t timestamp) bool {
-	return d.settled && (d.processed <= t || c == d.channel.Connection && d.SettledAt <= t)
+	return d.settlementCertain && (d.settlementDeadline <= t || c == d.channel.Connection && d.SettledAt <= t)
 }
 
 // readDelay bounds the time from a dispatch until a healthy client reads the delivery. A client may stop

@@ -9,12 +9,12 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// either returns the first value for a valid history, and the second for an invalid one.
-func either[T any](wrong bool, right, otherwise T) T {
-	if wrong {
-		return otherwise
+// choose returns the first value for a valid history, and the second for an invalid one.
+func choose[T any](invalid bool, validValue, invalidValue T) T {
+	if invalid {
+		return invalidValue
 	}
-	return right
+	return validValue
 }
 
 func TestExemptionsAreNarrow(t *testing.T) {
@@ -22,28 +22,28 @@ func TestExemptionsAreNarrow(t *testing.T) {
 		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			if !wrong {
-				s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
 			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
 		}},
 		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			for _, x := range []string{"fanout", "x-random"} {
-				s.do(ops.Step{Op: ops.DeclareExchange, Exchange: x, Type: x})
+				s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: x, Type: x})
 				for _, q := range []string{"a", "b"} {
 					s.declare(q, nil)
-					s.do(ops.Step{Op: ops.Bind, Exchange: x, ToQueue: q})
+					s.addRequest(ops.Step{Op: ops.Bind, Exchange: x, ToQueue: q})
 				}
 			}
-			s.do(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": either(wrong, "fanout", "x-random")}})
-			s.do(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "x-random"}}).Outcome = history.Unknown
+			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": choose(wrong, "fanout", "x-random")}})
+			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "x-random"}}).Outcome = history.Unknown
 			s.get("q", s.publish("q").ID, ops.Reject)
-			s.get("a", 0, ops.Ack, rejectedIn("q"))
-			s.get("b", 0, ops.Ack, rejectedIn("q"))
+			s.get("a", 0, ops.Ack, rejectedDeath("q"))
+			s.get("b", 0, ops.Ack, rejectedDeath("q"))
 		}},
 		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *historyBuilder, wrong bool) {
-			s.do(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
-			s.next()
+			s.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
+			s.nextSpan()
 			s.addFault(fault.Kill)
 			if wrong {
 				s.getEmpty("q")
@@ -54,17 +54,17 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack).Request.NoAck = true
-			s.addFault(either(wrong, fault.Kill, fault.LagMetadata))
+			s.addFault(choose(wrong, fault.Kill, fault.LagMetadata))
 		}},
 		{"a late unbind drops no dead letter", Conservation, func(s *historyBuilder, wrong bool) {
 			binding := ops.Step{Op: ops.Bind, Exchange: "x", ToQueue: "dead"}
-			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
+			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "x"})
 			s.declare("dead", nil)
-			s.do(binding)
+			s.addRequest(binding)
 			reject := s.get("q", s.publish("q").ID, ops.Reject)
 			binding.Op = ops.Unbind
-			if unbind := s.do(binding); !wrong {
+			if unbind := s.addRequest(binding); !wrong {
 				unbind.From = reject.SettledAt
 			}
 		}},
@@ -72,7 +72,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 			s.declare("dead", ops.Table{
 				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
-				"x-dead-letter-strategy": either(wrong, "at-least-once", "at-most-once"),
+				"x-dead-letter-strategy": choose(wrong, "at-least-once", "at-most-once"),
 			})
 			s.get("dead", s.publish("dead").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
@@ -83,15 +83,15 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			if wrong {
 				s.getEmpty("q")
 			}
-			s.do(ops.Step{Op: ops.Purge, Queue: "q"})
+			s.addRequest(ops.Step{Op: ops.Purge, Queue: "q"})
 		}},
 		{"an exchange filters a delayed message that it has passed before", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToExchange: "delay"})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "delay", ToExchange: either(wrong, "filter", ""), ToQueue: either(wrong, "", "q")})
+			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToExchange: "delay"})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "delay", ToExchange: choose(wrong, "filter", ""), ToQueue: choose(wrong, "", "q")})
 			m := s.publish("")
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, ops.Ack)
@@ -99,19 +99,19 @@ func TestExemptionsAreNarrow(t *testing.T) {
 		{"a dead letter may pass a filter while its publish is on the way", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.declare("full", ops.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
-			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "full"})
+			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "full"})
 			m := s.publish("")
 			m.Exchange, m.DedupKey = "filter", "k"
 			if !wrong {
-				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: maxLength, Count: 1})
+				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: reasonMaxLength, Count: 1})
 			}
 		}},
 		{"only a message that the queue has accepted records a key", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
-			s.do(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.do(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
 			first, retry := s.publish(""), s.publish("")
 			first.Exchange, first.DedupKey, first.Outcome = "filter", "k", history.Unknown
 			retry.Exchange, retry.DedupKey = "filter", "k"
@@ -123,18 +123,18 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			policy := ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "^q", Args: ops.Table{"max-length": 0, "overflow": "reject-publish-dlx", "dead-letter-exchange": "missing"}}
 			s.declare("q", nil)
 			s.declare("dead", nil)
-			s.do(policy)
+			s.addRequest(policy)
 			m := s.publish("q")
 			m.Outcome = history.Unknown
 			policy.Args = ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}
-			if change := s.do(policy); !wrong {
+			if change := s.addRequest(policy); !wrong {
 				change.Span = m.Span
 			}
-			s.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: maxLength, Count: 1})
+			s.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: reasonMaxLength, Count: 1})
 		}},
 		{"a TTL that outlasts the run drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			s.publish("q").TTLMs = either(wrong, 1000, 3_600_000)
+			s.publish("q").TTLMs = choose(wrong, 1000, 3_600_000)
 		}},
 		{"a length limit counts the messages of one moment", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 2})
@@ -156,52 +156,52 @@ func TestRecoveryMayUndoDeletion(t *testing.T) {
 	checkPairs(t, []historyPair{
 		{"deleted queue may be missing until the recovery", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			s.next()
+			s.nextSpan()
 			s.addFault(fault.Kill)
 			s.Faults[0].To += 30 * time.Second
 			if !wrong {
-				s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
-			get := s.do(ops.Step{Op: ops.Get, Queue: "q"})
+			get := s.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
 			get.Outcome, get.Code = history.Refused, notFound
-			s.next()
+			s.nextSpan()
 			s.addFault(fault.Recover)
 			s.Faults[1].LosesData = true
-			s.next()
+			s.nextSpan()
 			s.getEmpty("q")
 		}},
 	})
 }
 
 func TestResendToRedeclaredQueue(t *testing.T) {
-	twice := func(s *historyBuilder, strategy string, failover, deletion bool) {
+	deliverDeadLetterTwice := func(s *historyBuilder, strategy string, failover, deletion bool) {
 		s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-dead-letter-strategy": strategy})
 		s.declare("dead", nil)
 		s.get("q", s.publish("q").ID, ops.Reject)
-		s.get("dead", 0, ops.Ack, rejectedIn("q"))
-		s.next()
+		s.get("dead", 0, ops.Ack, rejectedDeath("q"))
+		s.nextSpan()
 		if failover {
 			s.addFault(fault.Kill)
 		}
 		if deletion {
-			s.do(ops.Step{Op: ops.DeleteQueue, Queue: "dead"})
+			s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "dead"})
 			s.declare("dead", nil)
 		}
-		s.get("dead", 0, ops.Ack, rejectedIn("q"))
+		s.get("dead", 0, ops.Ack, rejectedDeath("q"))
 	}
 	checkPairs(t, []historyPair{
 		{"resend requires at-least-once dead-lettering", Uniqueness, func(s *historyBuilder, wrong bool) {
-			twice(s, either(wrong, "at-least-once", "at-most-once"), true, true)
+			deliverDeadLetterTwice(s, choose(wrong, "at-least-once", "at-most-once"), true, true)
 		}},
-		{"resend requires a failover", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", !wrong, true) }},
-		{"resend requires a redeclared destination", Uniqueness, func(s *historyBuilder, wrong bool) { twice(s, "at-least-once", true, !wrong) }},
+		{"resend requires a failover", Uniqueness, func(s *historyBuilder, wrong bool) { deliverDeadLetterTwice(s, "at-least-once", !wrong, true) }},
+		{"resend requires a redeclared destination", Uniqueness, func(s *historyBuilder, wrong bool) { deliverDeadLetterTwice(s, "at-least-once", true, !wrong) }},
 	})
 }
 
 func TestMessageNotReadyDuringMove(t *testing.T) {
-	// during runs a request within a move that finds no destination.
-	during := func(s *historyBuilder, copies bool, request func()) {
-		move := s.do(ops.Step{Op: ops.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
+	// runDuringMove runs a request within a move that finds no destination.
+	runDuringMove := func(s *historyBuilder, copies bool, request func()) {
+		move := s.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
 		request()
 		move.To = s.now + time.Second
 	}
@@ -209,8 +209,8 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 		{"purge may miss the message during the move but not after it", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
-			purge := func() { s.do(ops.Step{Op: ops.Purge, Queue: "q"}) }
-			during(s, false, purge)
+			purge := func() { s.addRequest(ops.Step{Op: ops.Purge, Queue: "q"}) }
+			runDuringMove(s, false, purge)
 			if wrong {
 				purge()
 			}
@@ -220,7 +220,7 @@ func TestMessageNotReadyDuringMove(t *testing.T) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.publish("q")
-			during(s, wrong, func() { s.get("q", 1, ops.Ack) })
+			runDuringMove(s, wrong, func() { s.get("q", 1, ops.Ack) })
 			s.get("q", 0, ops.Ack)
 		}},
 	})
@@ -233,7 +233,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.channel.Transactional = wrong
 			d := s.get("q", s.publish("q").ID, ops.Ack)
 			d.SettledAt += time.Second
-			d.CommittedAt = either(wrong, 0, d.SettledAt+time.Millisecond)
+			d.CommittedAt = choose(wrong, 0, d.SettledAt+time.Millisecond)
 			s.now = d.SettledAt + 2*time.Millisecond
 			s.addFault(fault.PowerOff)
 			s.get("q", 0, ops.Ack).Redelivered = true
@@ -242,19 +242,19 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.addFault(fault.Grow)
-			s.now -= either(wrong, 5*time.Second, 0)
+			s.now -= choose(wrong, 5*time.Second, 0)
 			s.get("q", 0, ops.Ack).Request.NoAck = true
-			again := s.get("q", 0, ops.Ack)
-			again.Redelivered, again.Request.NoAck = true, true
+			redelivery := s.get("q", 0, ops.Ack)
+			redelivery.Redelivered, redelivery.Request.NoAck = true, true
 		}},
 		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Requeue)
-			consumer := &history.Consumer{Start: s.do(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.next()}
+			consumer := &history.Consumer{Start: s.addRequest(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.nextSpan()}
 			s.Consumers = append(s.Consumers, consumer)
 			s.get("q", s.publish("q").ID, ops.Ack)
 			if !wrong {
-				consumer.End = s.next()
+				consumer.End = s.nextSpan()
 			}
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
@@ -267,20 +267,20 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 				s.addFault(fault.LagMetadata)
 			}
 			s.now -= 9 * time.Second
-			s.do(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
-			s.get("dead", 0, ops.Ack, rejectedIn("q"))
+			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
+			s.get("dead", 0, ops.Ack, rejectedDeath("q"))
 		}},
 		{"dead letters keep the order of their rejects", Order, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
-			s.get("dead", either(wrong, 0, 1), ops.Ack, rejectedIn("q"))
-			s.get("dead", either(wrong, 1, 0), ops.Ack, rejectedIn("q"))
+			s.get("dead", choose(wrong, 0, 1), ops.Ack, rejectedDeath("q"))
+			s.get("dead", choose(wrong, 1, 0), ops.Ack, rejectedDeath("q"))
 		}},
 		{"a backup has no acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
-			s.do(ops.Step{Op: ops.Backup}).Saved = either(wrong, nil, []history.Saved{{Queue: "q"}})
+			s.addRequest(ops.Step{Op: ops.Backup}).Saved = choose(wrong, nil, []history.Saved{{Queue: "q"}})
 		}},
 	})
 }
@@ -289,10 +289,10 @@ func TestDirectReplyLostOnNodeFailure(t *testing.T) {
 	checkPairs(t, []historyPair{
 		{"reply may be lost after a kill but not when a group lags", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			requester := &history.Consumer{Start: s.do(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
+			requester := &history.Consumer{Start: s.addRequest(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
 			reply := s.publish("nowhere")
 			reply.Requester = requester
-			s.addFault(either(wrong, fault.Kill, fault.LagGroup))
+			s.addFault(choose(wrong, fault.Kill, fault.LagGroup))
 		}},
 	})
 }

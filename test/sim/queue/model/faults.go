@@ -23,15 +23,15 @@ const rebalanceWait = 5 * time.Second
 //     no-ack deliveries, but nothing else.
 //   - During a disruption, the cluster may also declare a node down before that node's clients notice.
 type faultSpans struct {
-	all                                   []history.Fault
+	faults                                []history.Fault
 	latency                               time.Duration // Broker.Latency
 	disturbances, breakdowns, disruptions []span
 	delays                                []span // the disturbances, and the moves of queues
 }
 
 func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
-	fs := &faultSpans{all: h.Faults, latency: latency}
-	for _, f := range fs.all {
+	fs := &faultSpans{faults: h.Faults, latency: latency}
+	for _, f := range fs.faults {
 		affected := span{From: f.From - fs.latency, To: f.To + recoveryTime}
 		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, affected) {
 			// The queue's new leader stops waiting for a node that has not learned of the move.
@@ -97,8 +97,8 @@ func (fs *faultSpans) nextDisruption(t timestamp) timestamp {
 // deadline returns the time by which a frame that was sent at t has taken effect, if it ever does.
 func (fs *faultSpans) deadline(t timestamp) timestamp {
 	end := t + fs.latency
-	for before := timestamp(0); before != end; {
-		before = end
+	for previousEnd := timestamp(0); previousEnd != end; {
+		previousEnd = end
 		for _, d := range fs.delays {
 			if d.Overlaps(span{From: t, To: end}) {
 				end = max(end, d.To)
@@ -130,7 +130,7 @@ func (fs *faultSpans) effectSpan(s span, o history.Outcome) span {
 // clockError bounds the difference between two readings of the nodes' wall clocks.
 func (fs *faultSpans) clockError() time.Duration {
 	sum := 2 * time.Millisecond // timestamps are rounded
-	for _, f := range fs.all {
+	for _, f := range fs.faults {
 		sum += f.ClockShift.Abs()
 	}
 	return sum
@@ -144,13 +144,13 @@ func (fs *faultSpans) mayBeRolledBack(t timestamp) bool {
 
 // mayBeRolledBackBefore is mayBeRolledBack for a change at any moment of a span, and a rollback that began by t.
 func (fs *faultSpans) mayBeRolledBackBefore(change span, t timestamp) bool {
-	return slices.ContainsFunc(fs.all, func(f history.Fault) bool {
+	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
 		return f.LosesData && f.From <= t && change.From <= f.To && fs.deadline(change.To) >= f.From
 	})
 }
 
-// beforeDataLoss reports whether a run of `warren recover` ended after t. A recovery can lose whole groups,
+// precedesDataLoss reports whether a run of `warren recover` ended after t. A recovery can lose whole groups,
 // and the acknowledgements of any earlier message.
-func (fs *faultSpans) beforeDataLoss(t timestamp) bool {
-	return slices.ContainsFunc(fs.all, func(f history.Fault) bool { return f.LosesData && t <= f.To })
+func (fs *faultSpans) precedesDataLoss(t timestamp) bool {
+	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool { return f.LosesData && t <= f.To })
 }

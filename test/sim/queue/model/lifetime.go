@@ -11,8 +11,8 @@ import (
 // addImplicitDeletions adds the deletions that happen without a request. None of them is certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
-		all := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiries(name))
-		m.queues[name] = slices.DeleteFunc(all, func(w write) bool { return m.isRefuted(name, w) })
+		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiryDeletions(name))
+		m.queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isRefuted(name, w) })
 	}
 	var unbinds register
 	for _, reg := range m.bindings {
@@ -36,60 +36,60 @@ func (m *model) addImplicitDeletions() {
 // with no declaration or rollback of the deletion in between.
 func (m *model) isRefuted(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
-		uses := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
-		return uses && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
+		usesQueue := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
+		return usesQueue && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
 			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
 		})
 	})
 }
 
-func inMemory(queue *ops.Step) bool { return queue.Transient || queue.Exclusive }
+func isInMemory(queue *ops.Step) bool { return queue.Transient || queue.Exclusive }
 
 // transientDeletions returns the possible deletions of an exclusive queue with its connection, and of an
 // in-memory queue with its node.
-func (m *model) transientDeletions(queue string) (all register) {
+func (m *model) transientDeletions(queue string) (deletions register) {
 	for _, w := range m.queues[queue] {
 		if w.value != nil && w.value.Exclusive && w.connection.End.From != never {
-			all = append(all, write{span: m.faults.effectSpan(w.connection.End, history.Unknown), connection: w.connection})
+			deletions = append(deletions, write{span: m.faults.effectSpan(w.connection.End, history.Unknown), connection: w.connection})
 		}
 	}
 	for _, d := range m.faults.disturbances {
-		if m.queues[queue].mayMatch(d, inMemory) {
-			all = append(all, write{span: d})
+		if m.queues[queue].mayMatch(d, isInMemory) {
+			deletions = append(deletions, write{span: d})
 		}
 	}
-	return all
+	return deletions
 }
 
 // autoDeletions returns the possible deletions of an auto-delete queue when its last consumer ends. During a
 // disruption, the cluster may declare a consumer's node down.
-func (m *model) autoDeletions(queue string) (all register) {
+func (m *model) autoDeletions(queue string) (deletions register) {
 	for _, c := range m.consumers[queue] {
 		if !m.queues[queue].mayMatch(c.Start.Span, func(q *ops.Step) bool { return q.AutoDelete }) {
 			continue
 		}
 		end := m.faults.effectSpan(c.End, history.Unknown)
-		outlived := slices.ContainsFunc(m.consumers[queue], func(other *history.Consumer) bool {
-			sure := m.certainSubscriptionSpan(other)
-			return sure.From < c.End.From && sure.To > end.To
+		hasOtherConsumer := slices.ContainsFunc(m.consumers[queue], func(other *history.Consumer) bool {
+			subscribed := m.certainSubscriptionSpan(other)
+			return subscribed.From < c.End.From && subscribed.To > end.To
 		})
-		if c.End.From != never && c.Ending != history.Revoked && !outlived {
-			all = append(all, write{span: end, connection: c.Start.Channel.Connection, retried: true})
+		if c.End.From != never && c.Ending != history.Revoked && !hasOtherConsumer {
+			deletions = append(deletions, write{span: end, connection: c.Start.Channel.Connection, retried: true})
 		}
 		for _, d := range m.faults.disruptions {
 			if d.Overlaps(m.possibleSubscriptionSpan(c)) {
-				all = append(all, write{span: d, retried: true})
+				deletions = append(deletions, write{span: d, retried: true})
 			}
 		}
 	}
-	return all
+	return deletions
 }
 
-// expiries returns the possible deletions of a queue that was unused for its x-expires.
-func (m *model) expiries(queue string) (all register) {
+// expiryDeletions returns the possible deletions of a queue that was unused for its x-expires.
+func (m *model) expiryDeletions(queue string) (deletions register) {
 	// use is one use of the queue. begun is the latest time at which it started, and idleFrom is the earliest
 	// time at which the queue became idle again.
-	type use struct{ begun, idleFrom timestamp }
+	type use struct{ latestStart, idleFrom timestamp }
 	var uses []use
 	for _, r := range m.Requests {
 		if r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.DeclareQueue || r.Op == ops.Get) {
@@ -101,19 +101,19 @@ func (m *model) expiries(queue string) (all register) {
 			uses = append(uses, use{c.Start.To, max(c.Start.From, m.certainSubscriptionSpan(c).To)})
 		}
 	}
-	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.begun, b.begun) })
+	slices.SortFunc(uses, func(a, b use) int { return cmp.Compare(a.latestStart, b.latestStart) })
 	idleFrom := timestamp(0)
 	for _, u := range append(uses, use{never, never}) {
 		for _, s := range m.settings[queue] {
 			if limit, ok := s.duration("x-expires"); ok && idleFrom != never {
-				if due := s.Intersect(span{From: idleFrom + limit - timerError, To: u.begun}); !due.Empty() {
-					all = append(all, write{span: m.faults.effectSpan(due, history.Unknown)})
+				if due := s.Intersect(span{From: idleFrom + limit - timerError, To: u.latestStart}); !due.Empty() {
+					deletions = append(deletions, write{span: m.faults.effectSpan(due, history.Unknown)})
 				}
 			}
 		}
 		idleFrom = max(idleFrom, u.idleFrom)
 	}
-	return all
+	return deletions
 }
 
 func (m *model) indexConsumers() {

@@ -72,7 +72,7 @@ type (
 
 const never = history.Never
 
-func always() span { return span{From: -never, To: never} }
+func allTime() span { return span{From: -never, To: never} }
 
 func since(t timestamp) span { return span{From: t, To: never} }
 
@@ -82,15 +82,15 @@ type model struct {
 	broker Broker
 	faults *faultSpans
 	topology
-	settings   map[string][]setting // by queue
-	consumers  map[string][]*history.Consumer
-	deliveries map[location][]*delivery // in arrival order
-	stays      map[location][]*stay     // all possible stays, regardless of observations
-	inQueue    map[string][]*stay
-	copies     map[location]int // how many copies of a message can reach a location
-	unchecked  map[int]bool     // by message ID
-	truncated  bool             // a message exceeded staysMax, or a queue exceeded comparedMax
-	violations []Violation
+	settings        map[string][]setting // by queue
+	consumers       map[string][]*history.Consumer
+	deliveries      map[location][]*delivery // in arrival order
+	stays           map[location][]*stay     // all possible stays, regardless of observations
+	staysByQueue    map[string][]*stay
+	copies          map[location]int // how many copies of a message can reach a location
+	skippedMessages map[int]bool     // by message ID
+	truncated       bool             // a message exceeded staysMax, or a queue exceeded comparedStaysMax
+	violations      []Violation
 }
 
 // Check returns the violations in a history. All queues except h.Undrained must have been drained.
@@ -101,7 +101,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.indexDeliveries()
 	m.findStays()
 	for _, message := range h.Messages {
-		if !m.unchecked[message.ID] {
+		if !m.skippedMessages[message.ID] {
 			m.checkMessage(message)
 		}
 	}

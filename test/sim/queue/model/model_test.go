@@ -13,27 +13,27 @@ import (
 type historyPair struct {
 	name     string
 	property Property
-	write    func(s *historyBuilder, wrong bool)
+	build    func(s *historyBuilder, invalid bool)
 }
 
 func checkPairs(t *testing.T, pairs []historyPair) {
 	for _, c := range pairs {
 		t.Run(c.name, func(t *testing.T) {
-			right, wrong := newHistoryBuilder(), newHistoryBuilder()
-			c.write(right, false)
-			c.write(wrong, true)
-			if got := right.violations(); len(got) > 0 {
+			valid, invalid := newHistoryBuilder(), newHistoryBuilder()
+			c.build(valid, false)
+			c.build(invalid, true)
+			if got := valid.violations(); len(got) > 0 {
 				t.Errorf("valid history: violations = %v, want none", got)
 			}
-			if got := wrong.violations(); !slices.Contains(got, c.property) {
+			if got := invalid.violations(); !slices.Contains(got, c.property) {
 				t.Errorf("invalid history: violations = %v, want %s", got, c.property)
 			}
 		})
 	}
 }
 
-func rejectedIn(queue string) history.Death {
-	return history.Death{Queue: queue, Reason: rejected, Count: 1}
+func rejectedDeath(queue string) history.Death {
+	return history.Death{Queue: queue, Reason: reasonRejected, Count: 1}
 }
 
 func TestConservation(t *testing.T) {
@@ -46,9 +46,9 @@ func TestConservation(t *testing.T) {
 		}},
 		{"a cleared policy drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
-			s.do(ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "q", Args: ops.Table{"max-length": 1}})
+			s.addRequest(ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "q", Args: ops.Table{"max-length": 1}})
 			if wrong {
-				s.do(ops.Step{Op: ops.ClearPolicy, Name: "p"})
+				s.addRequest(ops.Step{Op: ops.ClearPolicy, Name: "p"})
 			}
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack)
@@ -63,9 +63,9 @@ func TestConservation(t *testing.T) {
 		{"a dead letter outlives its queue", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
-			s.do(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+			s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			if !wrong {
-				s.get("dead", 0, ops.Ack, rejectedIn("q"))
+				s.get("dead", 0, ops.Ack, rejectedDeath("q"))
 			}
 		}},
 		{"only a failure counts towards a delivery limit", Conservation, func(s *historyBuilder, wrong bool) {
@@ -84,7 +84,7 @@ func TestOriginAndUniqueness(t *testing.T) {
 			if d := s.get("q", s.publish("q").ID, ops.Reject); wrong {
 				d.Settlement = ops.Ack
 			}
-			s.get("dead", 0, ops.Ack, rejectedIn("q"))
+			s.get("dead", 0, ops.Ack, rejectedDeath("q"))
 		}},
 		{"a redelivery sets redelivered", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
@@ -113,7 +113,7 @@ func TestOrder(t *testing.T) {
 		{"missed after a requeue", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", map[bool]ops.Table{false: {"x-delayed-retry-min": 60_000}}[wrong])
 			s.get("q", s.publish("q").ID, ops.Requeue)
-			s.do(ops.Step{Op: ops.Get, Queue: "q"}).Empty = true
+			s.addRequest(ops.Step{Op: ops.Get, Queue: "q"}).Empty = true
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
 	})
@@ -124,22 +124,22 @@ func TestBackupAccessAndExpiry(t *testing.T) {
 		{"a backup contains the queued messages", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
-			if backup := s.do(ops.Step{Op: ops.Backup}); !wrong {
+			if backup := s.addRequest(ops.Step{Op: ops.Backup}); !wrong {
 				backup.Saved = []history.Saved{{Queue: "q"}}
 			}
 			s.get("q", 0, ops.Ack)
 		}},
 		{"a deleted user cannot log in", Access, func(s *historyBuilder, wrong bool) {
-			s.do(ops.Step{Op: ops.AddUser, Password: "secret"})
-			s.do(ops.Step{Op: ops.SetUserTags, Tag: "administrator"})
-			if deletion := s.do(ops.Step{Op: ops.DeleteUser}); !wrong {
+			s.addRequest(ops.Step{Op: ops.AddUser, Password: "secret"})
+			s.addRequest(ops.Step{Op: ops.SetUserTags, Tag: "administrator"})
+			if deletion := s.addRequest(ops.Step{Op: ops.DeleteUser}); !wrong {
 				deletion.Outcome = history.Unknown
 			}
-			s.do(ops.Step{Op: ops.HTTPLogin, Password: "secret"})
+			s.addRequest(ops.Step{Op: ops.HTTPLogin, Password: "secret"})
 		}},
 		{"a queue expires only after its time", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-expires": map[bool]int{false: 1000, true: 60_000}[wrong]})
-			r := s.do(ops.Step{Op: ops.Get, Queue: "q"})
+			r := s.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
 			r.Outcome, r.Code = history.Refused, notFound
 		}},
 	})

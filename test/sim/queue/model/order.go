@@ -18,11 +18,11 @@ type readyPeriod struct {
 // reject. It considers only messages with a single copy in their queue, because a later delivery then proves
 // that the message was still in the queue.
 func (m *model) checkOrder() {
-	for _, queue := range sortedKeys(m.inQueue) {
-		ordered := slices.DeleteFunc(slices.Clone(m.inQueue[queue]), func(s *stay) bool {
-			return !m.hasSingleCopy(s.location) || (s.parent != nil || s.message.Outcome != history.Done) && m.rejectOf(s) == nil
+	for _, queue := range sortedKeys(m.staysByQueue) {
+		orderedStays := slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool {
+			return !m.hasSingleCopy(s.location) || (s.parent != nil || s.message.Outcome != history.Done) && m.causingReject(s) == nil
 		})
-		for _, s := range ordered {
+		for _, s := range orderedStays {
 			var previous *delivery
 			for _, next := range m.deliveries[s.location] {
 				w := readyPeriod{s, previous, next}
@@ -33,7 +33,7 @@ func (m *model) checkOrder() {
 				if s.parent == nil || w.previous != nil {
 					m.checkRequestsDuring(w)
 				}
-				if overtaker := m.findOvertaker(w, ordered); overtaker != nil {
+				if overtaker := m.findOvertaker(w, orderedStays); overtaker != nil {
 					m.addViolation(Order, "%v was ready until %v, and was overtaken by message %d at %v", s.location, next.At, overtaker.Message, overtaker.At)
 				}
 			}
@@ -44,7 +44,7 @@ func (m *model) checkOrder() {
 // mayBeHeldByPrefetch reports whether a consumer had a global prefetch count. The client's node may then
 // briefly hold a message that the channel cannot accept, and return it (docs/reference/compatibility.md).
 func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
-	during := span{From: w.enter.From, To: w.next.At}
+	during := span{From: w.arrival.From, To: w.next.At}
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.possibleSubscriptionSpan(c).Overlaps(during) })
 }
 
@@ -52,40 +52,40 @@ func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 // delivery was written to the socket. The message is then requeued without any client seeing it. The next
 // single active consumer is not activated until the message has been requeued.
 func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
-	from := w.enter.From
+	from := w.arrival.From
 	if w.previous != nil {
-		from = w.previous.released
+		from = w.previous.earliestRequeue
 	}
 	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 		ended := c.Ending > history.Revoked && c.End.From < w.next.At && (w.previous == nil || c.Start.Channel != w.previous.channel || c.End.From > from)
 		return ended && m.possibleSubscriptionSpan(c).Overlaps(span{From: from, To: t})
-	}) && !m.singleActive(w.name)
+	}) && !m.hasSingleActiveConsumer(w.name)
 }
 
 // mayBeMoving reports whether move_messages may have withdrawn the message during a span. The message returns
 // to its position if the destination does not accept it.
 func (m *model) mayBeMoving(w readyPeriod, during span) bool {
-	return slices.ContainsFunc(m.requests(during.Intersect(since(w.enter.From)), ops.MoveMessages), func(r *history.Request) bool {
+	return slices.ContainsFunc(m.requestsDuring(during.Intersect(since(w.arrival.From)), ops.MoveMessages), func(r *history.Request) bool {
 		return r.Queue == w.name && !r.Copy && !r.Discard
 	})
 }
 
-func (m *model) singleActive(queue string) bool {
-	return !m.mayHave(queue, always(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
+func (m *model) hasSingleActiveConsumer(queue string) bool {
+	return !m.mayHaveSetting(queue, allTime(), func(x setting) bool { return x.Table["x-single-active-consumer"] == nil })
 }
 
 // findOvertaker returns a delivery of a later message during the period, or nil.
-func (m *model) findOvertaker(w readyPeriod, ordered []*stay) *delivery {
-	priorities := m.mayHave(w.name, always(), setting.hasPriorities)
-	for _, later := range ordered {
+func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
+	priorities := m.mayHaveSetting(w.name, allTime(), setting.hasPriorities)
+	for _, later := range orderedStays {
 		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
 			continue
 		}
 		for _, d := range m.deliveries[later.location] {
-			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliest, To: d.At}) {
+			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
 				continue
 			}
-			if w.isFirst() || m.readyFor(w, d.channel, d.earliest) || m.hadSoleConsumer(w, d) {
+			if w.isFirstDispatch() || m.isReadyFor(w, d.channel, d.earliestDispatch) || m.hadSoleConsumer(w, d) {
 				return d
 			}
 		}
@@ -99,34 +99,34 @@ func (m *model) entersBefore(s, later *stay) bool {
 		a, b := s.message, later.message
 		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
 	}
-	a, b := m.rejectOf(s), m.rejectOf(later)
+	a, b := m.causingReject(s), m.causingReject(later)
 	return a != nil && b != nil && s.parent.name == later.parent.name && a.channel == b.channel && a.SettledAt < b.SettledAt &&
-		m.faults.undisturbed(span{From: a.SettledAt, To: later.enter.To})
+		m.faults.undisturbed(span{From: a.SettledAt, To: later.arrival.To})
 }
 
-// rejectOf returns the delivery whose reject has certainly caused the stay without delay, or nil.
-func (m *model) rejectOf(s *stay) *delivery {
-	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || s.enter.To == never || !m.hasSingleCopy(s.parent.location) {
+// causingReject returns the delivery whose reject has certainly caused the stay without delay, or nil.
+func (m *model) causingReject(s *stay) *delivery {
+	if s.parent == nil || s.parent.exchangeType != "" || s.cause != nil || s.arrival.To == never || !m.hasSingleCopy(s.parent.location) {
 		return nil
 	}
 	for _, d := range m.deliveries[s.parent.location] {
-		if d.settled && d.Settlement == ops.Reject && !d.channel.Transactional {
+		if d.settlementCertain && d.Settlement == ops.Reject && !d.channel.Transactional {
 			return d
 		}
 	}
 	return nil
 }
 
-// isFirst reports whether the message has not been dispatched before.
-func (w readyPeriod) isFirst() bool { return w.previous == nil && !w.next.Redelivered }
+// isFirstDispatch reports whether the message has not been dispatched before.
+func (w readyPeriod) isFirstDispatch() bool { return w.previous == nil && !w.next.Redelivered }
 
-// readyFor reports whether the message is ready for a frame that a channel sends at t.
-func (m *model) readyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
-	if w.isFirst() {
+// isReadyFor reports whether the message is ready for a frame that a channel sends at t.
+func (m *model) isReadyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
+	if w.isFirstDispatch() {
 		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
 	}
 	p := w.previous
-	if p == nil || !m.requeuesInPlace(w.name) || !m.faults.noDisruption(span{From: p.earliest, To: w.next.At}) {
+	if p == nil || !m.requeuesInPlace(w.name) || !m.faults.noDisruption(span{From: p.earliestDispatch, To: w.next.At}) {
 		return false
 	}
 	var connection *history.Connection
@@ -151,11 +151,11 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 		return false
 	}
 	if p := w.previous; p != nil {
-		return m.singleActive(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == ops.Hold &&
+		return m.hasSingleActiveConsumer(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == ops.Hold &&
 			p.Consumer.Ending > history.Revoked && p.Request.Args == nil && d.Request.Args == nil && p.At < d.At
 	}
-	during := span{From: w.enter.From, To: w.next.At}
-	return !slices.ContainsFunc(m.requests(during, ops.Get), func(r *history.Request) bool { return r.Queue == w.name }) &&
+	during := span{From: w.arrival.From, To: w.next.At}
+	return !slices.ContainsFunc(m.requestsDuring(during, ops.Get), func(r *history.Request) bool { return r.Queue == w.name }) &&
 		!slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
 			return c != d.Consumer && m.possibleSubscriptionSpan(c).Overlaps(during)
 		})
@@ -164,7 +164,7 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 // requeuesInPlace reports whether messages return to their position in a queue without a delay, and only at a
 // client's request.
 func (m *model) requeuesInPlace(queue string) bool {
-	return !m.mayHave(queue, always(), func(x setting) bool {
+	return !m.mayHaveSetting(queue, allTime(), func(x setting) bool {
 		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||
 			m.broker.ReordersReturns && x.Table["x-queue-type"] == "quorum"
 	})
@@ -173,11 +173,11 @@ func (m *model) requeuesInPlace(queue string) bool {
 // checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.
 func (m *model) checkRequestsDuring(w readyPeriod) {
 	for _, r := range m.Requests {
-		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliest {
+		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliestDispatch {
 			continue
 		}
 		missed := r.Op == ops.Get && r.Empty || r.Op == ops.Purge || r.Op == ops.ForcePurge || m.endsIdleConsumer(r)
-		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.readyFor(w, r.Channel, r.From) {
+		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
 			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}
 	}
@@ -186,7 +186,7 @@ func (m *model) checkRequestsDuring(w readyPeriod) {
 // endsIdleConsumer reports whether a request cancels an active consumer with unlimited credit that
 // has received nothing.
 func (m *model) endsIdleConsumer(r *history.Request) bool {
-	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHave(r.Queue, always(), hasArgument("x-single-active-consumer")) {
+	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHaveSetting(r.Queue, allTime(), hasArgument("x-single-active-consumer")) {
 		return false
 	}
 	return !m.broker.Overtakes && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {

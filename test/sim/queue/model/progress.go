@@ -29,19 +29,19 @@ func (m *model) checkProgress() {
 		}
 	}
 	for _, c := range m.Consumers {
-		if during := (span{From: c.Start.From, To: c.End.To}); c.Ending == history.Revoked && m.queues[c.Start.Queue].mustExist(during) && !m.faults.beforeDataLoss(during.From) {
+		if during := (span{From: c.Start.From, To: c.End.To}); c.Ending == history.Revoked && m.queues[c.Start.Queue].mustExist(during) && !m.faults.precedesDataLoss(during.From) {
 			m.addViolation(Progress, "the broker cancelled a consumer of %s at %v, although the queue exists", c.Start.Queue, c.End.To)
 		}
 	}
 	for _, ch := range m.Channels {
-		closings := m.requests(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)
-		if ch.Ending == history.Lost && m.faults.undisturbed(ch.End) && len(closings) == 0 && !(m.broker.FailsAtDeletions && m.anyDeletion(ch.End)) {
+		closeRequests := m.requestsDuring(ch.End, ops.CloseAllConnections, ops.CloseUserConnections, ops.DeleteUser, ops.DeleteVHost)
+		if ch.Ending == history.Lost && m.faults.undisturbed(ch.End) && len(closeRequests) == 0 && !(m.broker.FailsAtDeletions && m.hasDeletionDuring(ch.End)) {
 			m.addViolation(Progress, "the broker closed %v at %v without a cause", ch, ch.End.To)
 		}
 	}
 }
 
-func (m *model) anyDeletion(during span) bool {
+func (m *model) hasDeletionDuring(during span) bool {
 	for _, registers := range []map[string]register{m.queues, m.exchanges} {
 		for _, r := range registers {
 			if slices.ContainsFunc(r.deletions(), func(w write) bool { return w.Overlaps(during) }) {
@@ -65,23 +65,23 @@ func (m *model) checkResponse(r *history.Request) {
 		if r.Outcome == history.Done && !queue.mayExist(r.Span) {
 			m.addViolation(Origin, "%s at %v found %s, which does not exist", r.Op, r.From, r.Queue)
 		}
-	case r.Op == ops.DeclareQueue && r.Outcome == history.Done && !r.Channel.STOMP && r.Consumers < m.consumersAt(r):
-		m.addViolation(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.consumersAt(r), r.From, r.Consumers)
-	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.consumersAt(r) > 0:
+	case r.Op == ops.DeclareQueue && r.Outcome == history.Done && !r.Channel.STOMP && r.Consumers < m.minConsumerCount(r):
+		m.addViolation(Progress, "%s had at least %d consumers at %v, and reported %d", r.Queue, m.minConsumerCount(r), r.From, r.Consumers)
+	case r.IfUnused && r.Queue != "" && r.Outcome == history.Done && m.minConsumerCount(r) > 0:
 		m.addViolation(Conservation, "%s was deleted as unused at %v, although it had a consumer", r.Queue, r.From)
 	}
 }
 
-// consumersAt counts the consumers that a request has certainly found on its queue.
-func (m *model) consumersAt(r *history.Request) (n int) {
-	others := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
+// minConsumerCount counts the consumers that a request has certainly found on its queue.
+func (m *model) minConsumerCount(r *history.Request) (n int) {
+	otherDeletions := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
 	for _, c := range m.consumers[r.Queue] {
-		sure := m.certainSubscriptionSpan(c)
+		subscribed := m.certainSubscriptionSpan(c)
 		if c.Ending == history.Revoked && c.End.To > r.From { // by this request, unless there is another deletion
-			sure.To = m.faults.nextDisruption(c.Start.From)
+			subscribed.To = m.faults.nextDisruption(c.Start.From)
 		}
-		life := span{From: c.Start.From, To: r.To}
-		if sure.From < r.From && sure.To > r.To && !slices.ContainsFunc(others, func(w write) bool { return w.Overlaps(life) }) {
+		lifetime := span{From: c.Start.From, To: r.To}
+		if subscribed.From < r.From && subscribed.To > r.To && !slices.ContainsFunc(otherDeletions, func(w write) bool { return w.Overlaps(lifetime) }) {
 			n++
 		}
 	}

@@ -34,7 +34,7 @@ type version struct {
 // write until the end of a later write that certainly took effect. A version is omitted if another version
 // has the same value and a span that contains its span. This keeps the result small, which matters because
 // combineSettings iterates over every combination of the versions of several registers.
-func (r register) versions() (all []version) {
+func (r register) versions() (versions []version) {
 	initial := write{span: span{From: -never, To: -never}}
 	for _, w := range append(register{initial}, r...) {
 		v := version{since(w.From), w.value}
@@ -43,27 +43,27 @@ func (r register) versions() (all []version) {
 				v.To = min(v.To, later.To)
 			}
 		}
-		if !slices.ContainsFunc(all, func(other version) bool { return other.value == v.value && other.Intersect(v.span) == v.span }) {
-			all = append(all, v)
+		if !slices.ContainsFunc(versions, func(other version) bool { return other.value == v.value && other.Intersect(v.span) == v.span }) {
+			versions = append(versions, v)
 		}
 	}
-	return all
+	return versions
 }
 
 // possibleValues returns the distinct values that the register may have had during s. It is called very
 // often, so it avoids calling versions, which takes quadratic time.
 func (r register) possibleValues(s span) (values []*ops.Step) {
-	overwritten := -never // the writes that ended before this are no longer current in s
+	overwrittenBefore := -never // the writes that ended before this are no longer current in s
 	for _, w := range r {
 		if w.certain && w.To < s.From {
-			overwritten = max(overwritten, w.From)
+			overwrittenBefore = max(overwrittenBefore, w.From)
 		}
 	}
-	if overwritten == -never && !s.Empty() {
+	if overwrittenBefore == -never && !s.Empty() {
 		values = append(values, nil)
 	}
 	for _, w := range r {
-		if w.To >= overwritten && since(w.From).Overlaps(s) && !slices.Contains(values, w.value) {
+		if w.To >= overwrittenBefore && since(w.From).Overlaps(s) && !slices.Contains(values, w.value) {
 			values = append(values, w.value)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 func TestPossibleValuesMatchVersions(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
-	someSpan := func() span {
+	randomSpan := func() span {
 		from := timestamp(random.IntN(12))
 		return []span{{From: from, To: from + timestamp(random.IntN(4))}, since(from)}[random.IntN(5)/4]
 	}
@@ -18,9 +18,9 @@ func TestPossibleValuesMatchVersions(t *testing.T) {
 	for range 10000 {
 		var r register
 		for range random.IntN(6) {
-			r = append(r, write{span: someSpan(), value: values[random.IntN(len(values))], certain: random.IntN(3) > 0})
+			r = append(r, write{span: randomSpan(), value: values[random.IntN(len(values))], certain: random.IntN(3) > 0})
 		}
-		s := someSpan().Intersect(someSpan())
+		s := randomSpan().Intersect(randomSpan())
 		var want []*ops.Step
 		for _, v := range r.versions() {
 			if v.Overlaps(s) && !slices.Contains(want, v.value) {

@@ -16,32 +16,32 @@ const (
 
 // routing is the result of publishing a message to an exchange at some time in a span.
 type routing struct {
-	// may lists the queues that can receive the message, and the exchanges that can store it.
-	may []target
+	// possible lists the queues that can receive the message, and the exchanges that can store it.
+	possible []target
 	// At least one name in each element of must receives the message.
-	must [][]string
+	required [][]string
 }
 
 type target struct {
 	name string
 	// exchangeType is the type of the exchange that stores the message. It is empty for a queue.
 	exchangeType string
-	// filtered is set if the route may pass through a deduplicating exchange. filter names such an exchange
+	// mayBeFiltered is set if the route may pass through a deduplicating exchange. filter names such an exchange
 	// if the route must pass through it.
-	filtered bool
-	filter   string
+	mayBeFiltered  bool
+	filterExchange string
 	// chosenBy names the exchange that picks one of its bindings, if every route depends on that choice.
 	chosenBy string
 }
 
-// walk follows all possible routes of a message.
-type walk struct {
+// routeWalker follows all possible routes of a message.
+type routeWalker struct {
 	*model
 	routing
-	during  span
-	keys    []string
-	content content
-	avoid   func(queue string) bool
+	during    span
+	keys      []string
+	content   content
+	skipQueue func(queue string) bool
 }
 
 // path is the route by which a walk has reached an exchange.
@@ -52,13 +52,13 @@ type path struct {
 }
 
 // route routes a message by all keys. avoid, which may be nil, excludes queues.
-func (m *model) route(exchange string, keys []string, c content, during span, avoid func(string) bool) routing {
-	w := walk{model: m, during: during, keys: keys, content: c, avoid: avoid}
+func (m *model) route(exchange string, keys []string, c content, during span, skipQueue func(string) bool) routing {
+	w := routeWalker{model: m, during: during, keys: keys, content: c, skipQueue: skipQueue}
 	w.visitExchange(exchange, path{certain: true})
 	return w.routing
 }
 
-func (w *walk) visitExchange(name string, via path) {
+func (w *routeWalker) visitExchange(name string, via path) {
 	if slices.Contains(via.exchanges, name) {
 		return
 	}
@@ -78,7 +78,7 @@ func (w *walk) visitExchange(name string, via path) {
 	}
 }
 
-func (w *walk) followBindings(x *ops.Step, via path) {
+func (w *routeWalker) followBindings(x *ops.Step, via path) {
 	kind := x.Type
 	switch kind {
 	case delayedExchange:
@@ -92,9 +92,9 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 			w.addTarget(x.Exchange, historyExchange, via, false)
 		}
 	case dedupExchange:
-		via.filtered, via.filter = true, x.Exchange
+		via.mayBeFiltered, via.filterExchange = true, x.Exchange
 	}
-	chooses := slices.Contains([]string{"x-random", "x-local-random", "x-consistent-hash", "x-modulus-hash"}, kind)
+	picksOneBinding := slices.Contains([]string{"x-random", "x-local-random", "x-consistent-hash", "x-modulus-hash"}, kind)
 	var mayMatch, mustMatch bool
 	var choices []string
 	for b, reg := range w.bindings {
@@ -102,8 +102,8 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 			continue
 		}
 		next, bound := via, reg.mustExist(w.during)
-		mayMatch, mustMatch, next.certain = true, mustMatch || bound, via.certain && bound && !chooses
-		if chooses && len(w.keys) == 1 {
+		mayMatch, mustMatch, next.certain = true, mustMatch || bound, via.certain && bound && !picksOneBinding
+		if picksOneBinding && len(w.keys) == 1 {
 			next.chosenBy = x.Exchange
 		}
 		choices = append(choices, b.queue)
@@ -114,8 +114,8 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 		}
 	}
 	// x-local-random skips in-memory queues on other nodes.
-	if chooses && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.mayNotAccept) {
-		w.must = append(w.must, choices)
+	if picksOneBinding && kind != "x-local-random" && via.certain && mustMatch && !slices.ContainsFunc(choices, w.mayNotAccept) {
+		w.required = append(w.required, choices)
 	}
 	if !mustMatch || kind == "x-local-random" {
 		via.certain = via.certain && !mayMatch
@@ -123,7 +123,7 @@ func (w *walk) followBindings(x *ops.Step, via path) {
 	}
 }
 
-func (w *walk) visitAlternate(exchange string, via path) {
+func (w *routeWalker) visitAlternate(exchange string, via path) {
 	var names []any
 	for _, s := range w.settings[exchange] {
 		if name := s.Table["alternate-exchange"]; s.Overlaps(w.during) && !slices.Contains(names, name) {
@@ -139,37 +139,37 @@ func (w *walk) visitAlternate(exchange string, via path) {
 }
 
 // mayNotAccept reports whether a queue may fail to accept a message that is routed to it.
-func (w *walk) mayNotAccept(queue string) bool {
-	return !w.queues[queue].mustExist(w.during) || w.avoid != nil && w.avoid(queue)
+func (w *routeWalker) mayNotAccept(queue string) bool {
+	return !w.queues[queue].mustExist(w.during) || w.skipQueue != nil && w.skipQueue(queue)
 }
 
-func (w *walk) visitQueue(queue string, via path) {
-	if w.queues[queue].mayExist(w.during) && (w.avoid == nil || !w.avoid(queue)) {
+func (w *routeWalker) visitQueue(queue string, via path) {
+	if w.queues[queue].mayExist(w.during) && (w.skipQueue == nil || !w.skipQueue(queue)) {
 		w.addTarget(queue, "", via, !w.mayNotAccept(queue))
 	}
 }
 
-func (w *walk) addTarget(name, keeper string, via path, accepts bool) {
+func (w *routeWalker) addTarget(name, exchangeType string, via path, accepts bool) {
 	if via.certain && accepts {
-		w.must = append(w.must, []string{name})
+		w.required = append(w.required, []string{name})
 	}
-	at := slices.IndexFunc(w.may, func(t target) bool { return t.name == name })
+	at := slices.IndexFunc(w.possible, func(t target) bool { return t.name == name })
 	if at < 0 {
-		via.name, via.exchangeType = name, keeper
-		w.may = append(w.may, via.target)
+		via.name, via.exchangeType = name, exchangeType
+		w.possible = append(w.possible, via.target)
 		return
 	}
-	t := &w.may[at]
-	t.filtered = t.filtered || via.filtered
-	if t.filter != via.filter {
-		t.filter = ""
+	t := &w.possible[at]
+	t.mayBeFiltered = t.mayBeFiltered || via.mayBeFiltered
+	if t.filterExchange != via.filterExchange {
+		t.filterExchange = ""
 	}
 	if t.chosenBy != via.chosenBy {
 		t.chosenBy = ""
 	}
 }
 
-func (w *walk) matches(kind string, b *ops.Step) bool {
+func (w *routeWalker) matches(kind string, b *ops.Step) bool {
 	switch kind {
 	case "direct":
 		return slices.Contains(w.keys, b.Key)

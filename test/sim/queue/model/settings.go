@@ -25,7 +25,7 @@ type setting struct {
 	ops.Table
 }
 
-func (m *model) findSettings() {
+func (m *model) indexSettings() {
 	m.settings = map[string][]setting{}
 	for name, reg := range m.queues {
 		m.settings[name] = m.combineSettings(name, reg, "x-")
@@ -37,12 +37,12 @@ func (m *model) findSettings() {
 
 // combineSettings returns a setting for each combination of a declaration and policies that may coexist. An
 // argument's key is prefix followed by the policy key.
-func (m *model) combineSettings(name string, declarations register, prefix string) (all []setting) {
+func (m *model) combineSettings(name string, declarations register, prefix string) (settings []setting) {
 	type combination struct {
 		span
 		policy, operator *ops.Step
 	}
-	combinations := []combination{{span: always()}}
+	combinations := []combination{{span: allTime()}}
 	for _, policy := range sortedKeys(m.policies) {
 		var next []combination
 		for _, v := range m.policies[policy].versions() {
@@ -64,14 +64,14 @@ func (m *model) combineSettings(name string, declarations register, prefix strin
 	for _, v := range declarations.versions() {
 		for _, c := range combinations {
 			if s := c.Intersect(v.span); v.value != nil && !s.Empty() {
-				all = append(all, setting{s, v.value, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
+				settings = append(settings, setting{s, v.value, mergeArguments(v.value.Args, c.policy, c.operator, prefix)})
 			}
 		}
 	}
 	// Sort by time. If several settings give the same route into a queue, only the first is counted towards
 	// the queue's length, so the first must be the earliest.
-	slices.SortStableFunc(all, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
-	return all
+	slices.SortStableFunc(settings, func(a, b setting) int { return cmp.Compare(a.From, b.From) })
+	return settings
 }
 
 // mergeArguments uses the lowest of numeric values. For other values, an argument takes precedence over an
@@ -94,8 +94,8 @@ func mergeArguments(args ops.Table, policy, operator *ops.Step, prefix string) o
 	return merged
 }
 
-// mayHave reports whether some setting of a queue during s passes the test.
-func (m *model) mayHave(queue string, s span, test func(setting) bool) bool {
+// mayHaveSetting reports whether some setting of a queue during s passes the test.
+func (m *model) mayHaveSetting(queue string, s span, test func(setting) bool) bool {
 	return slices.ContainsFunc(m.settings[queue], func(x setting) bool { return x.Overlaps(s) && test(x) })
 }
 

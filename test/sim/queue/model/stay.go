@@ -13,8 +13,8 @@ import (
 // stays is not checked.
 const staysMax = 200
 
-// comparedMax bounds the stays of one queue that are compared with each other, which takes quadratic time.
-const comparedMax = 2000
+// comparedStaysMax bounds the stays of one queue that are compared with each other, which takes quadratic time.
+const comparedStaysMax = 2000
 
 // stay is a period that a message may have spent in a queue, or in an exchange that stores messages. A
 // publish creates the first stays of a message. Each way of leaving a stay (an exit), such as dead-lettering,
@@ -24,15 +24,15 @@ type stay struct {
 	location location
 	message  *history.Message
 	content  content
-	// enter is the span in which the message arrives.
-	enter span
-	// expires is the earliest time at which its TTL may end.
-	expires timestamp
-	// goneBy is the latest time at which the message leaves the queue. It is set only for the stays in
-	// model.inQueue.
-	goneBy timestamp
-	// lengthOnEntry is the length of the queue at enter.From. It is set only for the stays in model.inQueue.
-	lengthOnEntry length
+	// arrival is the span in which the message arrives.
+	arrival span
+	// earliestExpiry is the earliest time at which its TTL may end.
+	earliestExpiry timestamp
+	// latestExit is the latest time at which the message leaves the queue. It is set only for the stays in
+	// model.staysByQueue.
+	latestExit timestamp
+	// lengthOnEntry is the length of the queue at enter.From. It is set only for the stays in model.staysByQueue.
+	lengthOnEntry queueLength
 	// origin identifies the copy by the exits and locations that precede this stay.
 	origin string
 	parent *stay // nil after a publish
@@ -46,30 +46,30 @@ type stay struct {
 
 // fork holds the stays that a publish or an exit leads to.
 type fork struct {
-	may []*stay
+	possible []*stay
 	// At least one stay in each element of must occurs.
-	must [][]*stay
+	required [][]*stay
 }
 
-// fork returns the stays of a routing. Each is a variation of the template.
-func (m *model) fork(template stay, r routing) (f fork) {
+// newFork returns the stays of a routing. Each is a variation of the template.
+func (m *model) newFork(template stay, r routing) (f fork) {
 	byName := map[string]*stay{}
-	for _, t := range r.may {
+	for _, t := range r.possible {
 		s := template
-		if t.filter == "" && s.parent != nil && s.parent.exchangeType == delayedExchange {
-			t.filter = s.parent.filter
+		if t.filterExchange == "" && s.parent != nil && s.parent.exchangeType == delayedExchange {
+			t.filterExchange = s.parent.filterExchange
 		}
 		s.target, s.origin = t, template.origin+">"+t.name
-		s.location = location{s.message.ID, t.name, s.content.header()}
-		s.expires = m.firstExpiry(&s)
-		byName[t.name], f.may = &s, append(f.may, &s)
+		s.location = location{s.message.ID, t.name, s.content.deathHeader()}
+		s.earliestExpiry = m.firstExpiry(&s)
+		byName[t.name], f.possible = &s, append(f.possible, &s)
 	}
-	for _, names := range r.must {
-		var some []*stay
+	for _, names := range r.required {
+		var alternatives []*stay
 		for _, name := range names {
-			some = append(some, byName[name])
+			alternatives = append(alternatives, byName[name])
 		}
-		f.must = append(f.must, some)
+		f.required = append(f.required, alternatives)
 	}
 	return f
 }
@@ -81,14 +81,14 @@ func (m *model) firstExpiry(s *stay) timestamp {
 		ttl = s.content.ttl
 	}
 	for _, x := range m.settings[s.name] {
-		if limit, ok := x.duration("x-message-ttl"); ok && x.Overlaps(s.enter) {
+		if limit, ok := x.duration("x-message-ttl"); ok && x.Overlaps(s.arrival) {
 			ttl = min(ttl, limit)
 		}
 	}
 	if ttl == never {
 		return never
 	}
-	return s.enter.From + ttl - m.faults.clockError()
+	return s.arrival.From + ttl - m.faults.clockError()
 }
 
 // initialStays returns the first stays of a message.
@@ -96,47 +96,47 @@ func (m *model) initialStays(message *history.Message) fork {
 	if message.Outcome == history.Refused {
 		return fork{}
 	}
-	s := stay{message: message, content: contentOf(message), enter: m.faults.effectSpan(message.Span, message.Outcome)}
-	r := m.route(message.Exchange, s.content.keys(), s.content, s.enter, nil)
+	s := stay{message: message, content: contentOf(message), arrival: m.faults.effectSpan(message.Span, message.Outcome)}
+	r := m.route(message.Exchange, s.content.keys(), s.content, s.arrival, nil)
 	if message.Outcome != history.Done {
-		r.must = nil
+		r.required = nil
 	}
-	if message.Returned && len(r.must) == 0 { // a history exchange still stores it
-		r.may = slices.DeleteFunc(r.may, func(t target) bool { return t.exchangeType != historyExchange })
+	if message.Returned && len(r.required) == 0 { // a history exchange still stores it
+		r.possible = slices.DeleteFunc(r.possible, func(t target) bool { return t.exchangeType != historyExchange })
 	}
-	return m.fork(s, r)
+	return m.newFork(s, r)
 }
 
 // findStays lists the possible stays of all messages, ignoring their deliveries. This yields the number of
 // copies that each location can have. Deliveries are used to shorten a stay only if its location has a single
 // copy.
 func (m *model) findStays() {
-	m.stays, m.inQueue, m.copies, m.unchecked = map[location][]*stay{}, map[string][]*stay{}, map[location]int{}, map[int]bool{}
+	m.stays, m.staysByQueue, m.copies, m.skippedMessages = map[location][]*stay{}, map[string][]*stay{}, map[location]int{}, map[int]bool{}
 	for _, message := range m.Messages {
-		todo, origins := m.initialStays(message).may, map[[2]string]bool{}
+		todo, origins := m.initialStays(message).possible, map[[2]string]bool{}
 		for n := 0; n < len(todo) && n < staysMax; n++ {
 			s := todo[n]
 			m.stays[s.location] = append(m.stays[s.location], s)
 			if key := [2]string{s.origin, s.location.header}; !origins[key] {
 				origins[key] = true
 				m.copies[s.location]++
-				m.inQueue[s.name] = append(m.inQueue[s.name], s)
+				m.staysByQueue[s.name] = append(m.staysByQueue[s.name], s)
 			}
 			for _, e := range m.exits(s, m.widestWindow(s)) {
-				todo = append(todo, e.may...)
+				todo = append(todo, e.possible...)
 			}
 		}
-		m.unchecked[message.ID] = len(todo) > staysMax || m.faults.beforeDataLoss(message.From) || slices.ContainsFunc(todo, m.mayBeRoutedAgain)
+		m.skippedMessages[message.ID] = len(todo) > staysMax || m.faults.precedesDataLoss(message.From) || slices.ContainsFunc(todo, m.mayBeRoutedAgain)
 		m.truncated = m.truncated || len(todo) > staysMax
 	}
-	for _, stays := range m.inQueue {
-		m.truncated = m.truncated || len(stays) > comparedMax
+	for _, stays := range m.staysByQueue {
+		m.truncated = m.truncated || len(stays) > comparedStaysMax
 		for _, s := range stays {
-			s.goneBy = m.narrowestWindow(s).present.To
+			s.latestExit = m.narrowestWindow(s).present.To
 		}
-		if !m.truncated && m.mayHave(stays[0].name, always(), func(x setting) bool { return x.exceededBy(math.MaxInt, math.MaxInt) }) {
+		if !m.truncated && m.mayHaveSetting(stays[0].name, allTime(), func(x setting) bool { return x.exceededBy(math.MaxInt, math.MaxInt) }) {
 			for _, s := range stays {
-				s.lengthOnEntry = m.lengthAt(s.name, s.enter.From)
+				s.lengthOnEntry = m.lengthAt(s.name, s.arrival.From)
 			}
 		}
 	}
@@ -149,18 +149,18 @@ func (m *model) mayBeRoutedAgain(s *stay) bool {
 		return true
 	}
 	deadLettersOverflow := func(x setting) bool { return x.Table["x-overflow"] == "reject-publish-dlx" }
-	return s.parent != nil && s.exchangeType == "" && m.mayHave(s.name, s.enter, deadLettersOverflow) && slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(s.enter) })
+	return s.parent != nil && s.exchangeType == "" && m.mayHaveSetting(s.name, s.arrival, deadLettersOverflow) && slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(s.arrival) })
 }
 
 // resentAfterFailover reports whether a message that must not be dropped was delivered both before and after a
 // deletion of its destination, and its sender may have failed over meanwhile.
 func (m *model) resentAfterFailover(s *stay) bool {
-	all := m.deliveries[s.location]
-	if s.parent == nil || s.droppable || s.cause != nil && s.cause.Op != ops.MoveMessages || len(all) < 2 {
+	deliveries := m.deliveries[s.location]
+	if s.parent == nil || s.droppable || s.cause != nil && s.cause.Op != ops.MoveMessages || len(deliveries) < 2 {
 		return false
 	}
-	between := span{From: all[0].earliest, To: all[len(all)-1].At}
-	return !m.faults.undisturbed(span{From: s.enter.From, To: between.To}) &&
+	between := span{From: deliveries[0].earliestDispatch, To: deliveries[len(deliveries)-1].At}
+	return !m.faults.undisturbed(span{From: s.arrival.From, To: between.To}) &&
 		slices.ContainsFunc(m.queues[s.name].deletions(), func(w write) bool { return w.Overlaps(between) })
 }
 
@@ -176,10 +176,10 @@ type window struct {
 // declaration is visible on all nodes only after its response, so a deletion that was sent before that
 // response may have had no effect.
 func (m *model) widestWindow(s *stay) window {
-	present := since(s.enter.From)
+	present := since(s.arrival.From)
 	for _, w := range m.registerOf(s).deletions() {
-		pending := func(d write) bool { return d.value != nil && d.From < s.enter.To && d.To > w.From }
-		if w.certain && w.From > s.enter.To && !slices.ContainsFunc(m.registerOf(s), pending) {
+		pending := func(d write) bool { return d.value != nil && d.From < s.arrival.To && d.To > w.From }
+		if w.certain && w.From > s.arrival.To && !slices.ContainsFunc(m.registerOf(s), pending) {
 			present.To = min(present.To, w.To)
 		}
 	}
@@ -195,9 +195,9 @@ func (m *model) narrowestWindow(s *stay) window {
 		return w
 	}
 	for _, d := range m.deliveries[s.location] {
-		w.present.From, w.ready.From = max(w.present.From, d.earliest), max(w.ready.From, d.released)
-		if d.removes() {
-			w.present.To, w.ready.To = min(w.present.To, d.processed), -never
+		w.present.From, w.ready.From = max(w.present.From, d.earliestDispatch), max(w.ready.From, d.earliestRequeue)
+		if d.removesMessage() {
+			w.present.To, w.ready.To = min(w.present.To, d.settlementDeadline), -never
 		}
 	}
 	if w.ready.From == never { // a client holds it to the end
@@ -206,7 +206,9 @@ func (m *model) narrowestWindow(s *stay) window {
 	return w
 }
 
-func (m *model) hasSingleCopy(p location) bool { return m.copies[p] == 1 && !m.unchecked[p.message] }
+func (m *model) hasSingleCopy(p location) bool {
+	return m.copies[p] == 1 && !m.skippedMessages[p.message]
+}
 
 func (m *model) registerOf(s *stay) register {
 	if s.exchangeType != "" {
@@ -216,23 +218,23 @@ func (m *model) registerOf(s *stay) register {
 }
 
 // settingsOf returns the settings that may apply to a stay during a span, clipped to that span.
-func (m *model) settingsOf(s *stay, during span) (all []setting) {
-	declarations := m.registerOf(s).possibleValues(s.enter)
+func (m *model) settingsOf(s *stay, during span) (settings []setting) {
+	declarations := m.registerOf(s).possibleValues(s.arrival)
 	for _, x := range m.settings[s.name] {
 		x.span = x.Intersect(during)
 		if !x.Empty() && slices.Contains(declarations, x.declaration) {
-			all = append(all, x)
+			settings = append(settings, x)
 		}
 	}
-	return all
+	return settings
 }
 
 // successor returns the template for the stays after an exit that begins no earlier than from.
-func (s *stay) successor(how string, from timestamp, cause *history.Request) stay {
+func (s *stay) successor(reason string, from timestamp, cause *history.Request) stay {
 	if cause != nil {
-		how = fmt.Sprint(how, "@", cause.From)
+		reason = fmt.Sprint(reason, "@", cause.From)
 	}
-	return stay{message: s.message, content: s.content, enter: since(from), origin: s.origin + " " + how, parent: s, cause: cause}
+	return stay{message: s.message, content: s.content, arrival: since(from), origin: s.origin + " " + reason, parent: s, cause: cause}
 }
 
 // wasCausedBy reports whether a request caused this stay or one of its ancestors.
@@ -240,14 +242,14 @@ func (s *stay) wasCausedBy(r *history.Request) bool {
 	return s != nil && (s.cause == r || s.parent.wasCausedBy(r))
 }
 
-// requests returns the requests of some kinds that may have had an effect during a span.
-func (m *model) requests(during span, kinds ...ops.Op) (all []*history.Request) {
+// requestsDuring returns the requests of some kinds that may have had an effect during a span.
+func (m *model) requestsDuring(during span, kinds ...ops.Op) (matches []*history.Request) {
 	for _, r := range m.Requests {
 		if slices.Contains(kinds, r.Op) && r.Outcome != history.Refused && m.requestSpan(r).Overlaps(during) {
-			all = append(all, r)
+			matches = append(matches, r)
 		}
 	}
-	return all
+	return matches
 }
 
 // requestSpan returns the span of a request's effect. A move may continue after its response.

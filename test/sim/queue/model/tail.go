@@ -14,12 +14,12 @@ func (m *model) checkTails() {
 		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // positions maps a queue position to its message
 		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
 		for _, x := range t.Shown {
-			switch earlier, shown := positions[x.Position]; {
+			switch earlierMessage, shown := positions[x.Position]; {
 			case x.Message < 0:
 				m.addViolation(Origin, "the tail of %s shows a message that was not published", subject)
 			case x.HasBCC:
 				m.addViolation(Access, "the tail of %s shows the BCC header of message %d", subject, x.Message)
-			case t.Queue != "" && shown && !reusesPositions && (!replaced || earlier == x.Message):
+			case t.Queue != "" && shown && !reusesPositions && (!replaced || earlierMessage == x.Message):
 				m.addViolation(Uniqueness, "the tail of %s shows position %d twice", subject, x.Position)
 			}
 			positions[x.Position] = x.Message

@@ -14,7 +14,7 @@ type topology struct {
 	queues, exchanges, policies, topicPermissions map[string]register
 	bindings                                      map[binding]register
 	password, tag, permissions                    register
-	values                                        map[string]*ops.Step // equal steps share a pointer
+	internedSteps                                 map[string]*ops.Step // equal steps share a pointer
 }
 
 type binding struct{ source, queue, exchange, key, args string }
@@ -26,7 +26,7 @@ func bindingOf(s *ops.Step) binding {
 func (m *model) buildTopology() {
 	m.topology = topology{
 		queues: map[string]register{}, exchanges: map[string]register{}, policies: map[string]register{},
-		topicPermissions: map[string]register{}, bindings: map[binding]register{}, values: map[string]*ops.Step{},
+		topicPermissions: map[string]register{}, bindings: map[binding]register{}, internedSteps: map[string]*ops.Step{},
 	}
 	var vhostDeletions, userDeletions register
 	for _, r := range m.Requests {
@@ -37,13 +37,13 @@ func (m *model) buildTopology() {
 		case r.Op == ops.DeleteUser:
 			userDeletions = append(userDeletions, w)
 		case r.Op == ops.Restore:
-			m.restore(r, w)
+			m.applyRestore(r, w)
 		case r.Op == ops.Import:
 			for _, declaration := range r.Declarations() {
-				m.apply(&history.Request{Step: declaration}, w)
+				m.applyRequest(&history.Request{Step: declaration}, w)
 			}
 		default:
-			m.apply(r, w)
+			m.applyRequest(r, w)
 		}
 	}
 	for _, registers := range []map[string]register{m.queues, m.exchanges, m.policies, m.topicPermissions} {
@@ -56,7 +56,7 @@ func (m *model) buildTopology() {
 	for name := range m.topicPermissions {
 		m.topicPermissions[name] = append(m.topicPermissions[name], userDeletions...)
 	}
-	m.findSettings()
+	m.indexSettings()
 	m.addImplicitDeletions()
 	for b := range m.bindings {
 		m.bindings[b] = slices.Concat(m.bindings[b], m.exchanges[b.source].deletions(), m.exchanges[b.exchange].deletions(), m.queues[b.queue].deletions())
@@ -73,11 +73,11 @@ func (m *model) writeOf(r *history.Request) write {
 	return w
 }
 
-func (m *model) apply(r *history.Request, w write) {
+func (m *model) applyRequest(r *history.Request, w write) {
 	switch r.Op {
 	case ops.DeclareQueue, ops.DeclareExchange, ops.Bind, ops.SetPolicy, ops.SetOperatorPolicy,
 		ops.AddUser, ops.ChangePassword, ops.SetUserTags, ops.SetPermissions, ops.SetTopicPermissions:
-		w.value = m.valueOf(r.Step)
+		w.value = m.internStep(r.Step)
 	}
 	switch r.Op {
 	case ops.DeclareQueue, ops.DeleteQueue, ops.ForceDeleteQueue:
@@ -106,21 +106,21 @@ func (m *model) apply(r *history.Request, w write) {
 	}
 }
 
-func (m *model) valueOf(s ops.Step) *ops.Step {
+func (m *model) internStep(s ops.Step) *ops.Step {
 	s.PauseMs, s.Async, s.Client = 0, false, 0
 	key := fmt.Sprint(s)
-	if m.values[key] == nil {
-		m.values[key] = &s
+	if m.internedSteps[key] == nil {
+		m.internedSteps[key] = &s
 	}
-	return m.values[key]
+	return m.internedSteps[key]
 }
 
-// restore adds a possible write for each object that may have existed during the backup.
-func (m *model) restore(r *history.Request, w write) {
+// applyRestore adds a possible write for each object that may have existed during the backup.
+func (m *model) applyRestore(r *history.Request, w write) {
 	w.certain = false
 	withRestored := func(reg register) register {
 		for _, w.value = range reg.possibleValues(r.Source.Span) {
-			if w.value != nil && !inMemory(w.value) {
+			if w.value != nil && !isInMemory(w.value) {
 				reg = append(reg, w)
 			}
 		}

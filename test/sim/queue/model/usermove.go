@@ -29,17 +29,17 @@ func (m *model) checkUserMove(r *history.Request) {
 // mayMove reports whether the user may have had all permissions for a move during a span. The topic
 // permissions in schedules deny every key.
 func (m *model) mayMove(r *history.Request, during span, hasKey bool) bool {
-	topic := r.ToExchange != "" && !m.exchanges[r.ToExchange].mayMatch(during, func(x *ops.Step) bool { return x.Type != "topic" })
-	if hasKey && topic && m.topicPermissions[r.ToExchange].mustExist(during) {
+	isTopic := r.ToExchange != "" && !m.exchanges[r.ToExchange].mayMatch(during, func(x *ops.Step) bool { return x.Type != "topic" })
+	if hasKey && isTopic && m.topicPermissions[r.ToExchange].mustExist(during) {
 		return false
 	}
-	return m.permitted(during) && m.tag.mayMatch(during, func(s *ops.Step) bool { return s.Tag != "" })
+	return m.mayBePermitted(during) && m.tag.mayMatch(during, func(s *ops.Step) bool { return s.Tag != "" })
 }
 
-// inGroup reports whether a message can belong to the group of dead letters that r retries. This requires
+// inRetriedGroup reports whether a message can belong to the group of dead letters that r retries. This requires
 // that the broker wrote its x-death entries, that the entry at index origin has the group's queue and reason,
 // and that the message can have arrived before the group was counted.
-func inGroup(s *stay, origin int, r *history.Request) bool {
+func inRetriedGroup(s *stay, origin int, r *history.Request) bool {
 	d := s.content.deaths[origin]
-	return !s.content.moved && d.Queue == r.Retried.Queue && d.Reason == r.Retried.Reason && s.enter.From <= r.Counted
+	return !s.content.moved && d.Queue == r.Retried.Queue && d.Reason == r.Retried.Reason && s.arrival.From <= r.Counted
 }

@@ -21,13 +21,13 @@ func (g *generator) actions() []action {
 		{consumers, action{3, g.consume}},
 		{consumers, action{3, g.settle}},
 		{consumers, action{2, g.cancel}},
-		{consumers, action{1, g.batch}},
+		{consumers, action{1, g.consumeBacklog}},
 		{prefetch, action{1, g.qos}},
 		{gets, action{3, g.get}},
 		{gets, action{1, g.settle}},
-		{gets, action{1, g.roundTrip}},
-		{deduplication, action{1, g.retryRefused}},
-		{directReplies, action{2, g.reply}},
+		{gets, action{1, g.publishGetPublish}},
+		{deduplication, action{1, g.retryRefusedPublish}},
+		{directReplies, action{2, g.directReply}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
 		{purges, action{1, g.purge}},
@@ -61,28 +61,28 @@ func (g *generator) selectReceiver() {
 }
 
 func (g *generator) publish() []Step {
-	s := Step{Op: Publish, Key: g.queue, Count: pick(g, 1, 1, 2, 3, 5), Message: g.message()}
-	if len(g.exchanges) > 0 && g.chance(g.routed) {
-		s.Exchange, s.Key = pick(g, g.exchanges...), g.key()
+	s := Step{Op: Publish, Key: g.queue, Count: pick(g, 1, 1, 2, 3, 5), Message: g.randomMessage()}
+	if len(g.exchanges) > 0 && g.chance(g.exchangeShare) {
+		s.Exchange, s.Key = pick(g, g.exchanges...), g.randomKey()
 	}
-	if g.uses(publishBursts, 0.25) && s.Message.Bytes < 100_000 {
+	if g.drawFeature(publishBursts, 0.25) && s.Message.Bytes < 100_000 {
 		s.Count = 10 + g.rnd.IntN(30)
 	}
-	if g.uses(transactions, 0.6) {
+	if g.drawFeature(transactions, 0.6) {
 		return []Step{s, {Op: Commit}}
 	}
 	return []Step{s}
 }
 
-// roundTrip fetches and settles a message between two equal publishes.
-func (g *generator) roundTrip() []Step {
+// publishGetPublish fetches and settles a message between two equal publishes.
+func (g *generator) publishGetPublish() []Step {
 	publish := g.publish()
 	return slices.Concat(publish, g.get(), publish)
 }
 
-// retryRefused fills a queue behind a deduplicating exchange, frees capacity, and publishes the refused key
+// retryRefusedPublish fills a queue behind a deduplicating exchange, frees capacity, and publishes the refused key
 // again. Independent steps rarely do all of that in this order.
-func (g *generator) retryRefused() []Step {
+func (g *generator) retryRefusedPublish() []Step {
 	if !g.enabled[overflowModes] {
 		return g.publish()
 	}
@@ -106,10 +106,10 @@ func (g *generator) retryRefused() []Step {
 		steps = append(steps, Step{Op: Bind, Exchange: exchange, ToQueue: g.queue})
 	}
 	filler := Step{Op: Publish, Key: queue, Count: 1, Message: Message{Bytes: 16}}
-	refused := Step{Op: Publish, Exchange: exchange, Key: "a", Count: 1, Message: g.message()}
-	refused.Message.DedupKey = fmt.Sprint("r", g.rnd.IntN(1000))
+	refusedPublish := Step{Op: Publish, Exchange: exchange, Key: "a", Count: 1, Message: g.randomMessage()}
+	refusedPublish.Message.DedupKey = fmt.Sprint("r", g.rnd.IntN(1000))
 	drain := Step{Op: Get, Queue: queue, Count: 2, Settlements: []Settlement{Ack}}
-	for _, s := range []Step{filler, refused, drain, refused} {
+	for _, s := range []Step{filler, refusedPublish, drain, refusedPublish} {
 		steps = append(steps, s)
 		if g.enabled[transactions] {
 			steps = append(steps, Step{Op: Commit})
@@ -118,12 +118,12 @@ func (g *generator) retryRefused() []Step {
 	return steps
 }
 
-func (g *generator) message() Message {
+func (g *generator) randomMessage() Message {
 	m := Message{Bytes: pick(g, 16, 16, 100), Mandatory: g.chance(0.2), Transient: g.chance(0.1)}
 	if len(g.exchanges) > 0 {
 		m.Colour = pick(g, "red", "red", "blue")
 	}
-	if g.uses(largeMessages, 0.4) {
+	if g.drawFeature(largeMessages, 0.4) {
 		m.Bytes = pick(g, 1000, 3000, 3000, 20_000, 20_000, 300_000)
 		for _, size := range []int{g.limits.PartBytes, g.limits.PieceBytes} {
 			if size > 0 { // thousands of parts would take most of the run's time
@@ -131,29 +131,29 @@ func (g *generator) message() Message {
 			}
 		}
 	}
-	if g.uses(expiry, 0.3) {
+	if g.drawFeature(expiry, 0.3) {
 		m.TTLMs = pick(g, 1, 50, 500, 2000)
 	}
-	if g.uses(delayedExchanges, 0.7) {
+	if g.drawFeature(delayedExchanges, 0.7) {
 		m.DelayMs = pick(g, 1, 50, 500, 2000)
 	}
-	if g.uses(priorities, 0.6) {
+	if g.drawFeature(priorities, 0.6) {
 		m.Priority = pick(g, 1, 2, 9)
 	}
-	if g.uses(deduplication, 0.8) {
+	if g.drawFeature(deduplication, 0.8) {
 		m.DedupKey = pick(g, UniqueKey, UniqueKey, "k1", "k1", "k2")
 	}
-	m.NoHistory = g.uses(historyExchanges, 0.1)
-	if g.uses(ccAndBCCKeys, 0.3) {
-		m.CC = g.key()
+	m.NoHistory = g.drawFeature(historyExchanges, 0.1)
+	if g.drawFeature(ccAndBCCKeys, 0.3) {
+		m.CC = g.randomKey()
 	}
-	if g.uses(ccAndBCCKeys, 0.3) {
-		m.BCC = g.key()
+	if g.drawFeature(ccAndBCCKeys, 0.3) {
+		m.BCC = g.randomKey()
 	}
 	return m
 }
 
-func (g *generator) settlement() Settlement {
+func (g *generator) randomSettlement() Settlement {
 	choices := []Settlement{Ack}
 	if g.enabled[rejects] {
 		choices = append(choices, Reject, Reject)
@@ -164,12 +164,12 @@ func (g *generator) settlement() Settlement {
 	return pick(g, choices...)
 }
 
-func (g *generator) settlements() (all []Settlement) {
+func (g *generator) randomSettlements() (all []Settlement) {
 	if g.chance(0.3) {
 		return []Settlement{Hold}
 	}
 	for range pick(g, 1, 1, 2, 3) {
-		all = append(all, g.settlement())
+		all = append(all, g.randomSettlement())
 	}
 	if g.chance(0.2) {
 		all = append(all, Hold)
@@ -178,15 +178,15 @@ func (g *generator) settlements() (all []Settlement) {
 }
 
 func (g *generator) consume() []Step {
-	s := Step{Op: Consume, Queue: g.queue, NoAck: g.uses(autoAck, 0.6), Exclusive: g.chance(0.04)}
+	s := Step{Op: Consume, Queue: g.queue, NoAck: g.drawFeature(autoAck, 0.6), Exclusive: g.chance(0.04)}
 	if !s.NoAck {
-		s.Settlements = g.settlements()
+		s.Settlements = g.randomSettlements()
 	}
-	if g.uses(priorities, 0.3) {
+	if g.drawFeature(priorities, 0.3) {
 		s.Args = Table{"x-priority": pick(g, -1, 5)}
 	}
 	steps := []Step{s}
-	if g.uses(prefetch, 0.7) {
+	if g.drawFeature(prefetch, 0.7) {
 		steps = append(g.qos(), s)
 	}
 	if g.chance(0.5) { // the consumer finds a backlog
@@ -200,19 +200,19 @@ func (g *generator) consume() []Step {
 	return steps
 }
 
-// batch generates a worker that consumes a backlog, settles all of it at once, and ends.
-func (g *generator) batch() []Step {
+// consumeBacklog generates a worker that consumes a backlog, settles all of it at once, and ends.
+func (g *generator) consumeBacklog() []Step {
 	publish := g.publish()
 	publish[0].Exchange, publish[0].Key = "", g.queue
 	if publish[0].Message.Bytes < 100_000 {
 		publish[0].Count = pick(g, 3, 6, 12)
 	}
 	steps := append(publish, Step{Op: Qos}, Step{Op: Consume, Queue: g.queue, Settlements: []Settlement{Hold}},
-		Step{Op: Settle, PauseMs: 20, Settlements: []Settlement{g.settlement()}})
+		Step{Op: Settle, PauseMs: 20, Settlements: []Settlement{g.randomSettlement()}})
 	if g.enabled[transactions] {
 		steps = append(steps, Step{Op: Commit})
 	}
-	if g.uses(queueDeletion, 0.3) {
+	if g.drawFeature(queueDeletion, 0.3) {
 		return append(steps, g.deleteQueue()...)
 	}
 	return append(steps, Step{Op: pick(g, Cancel, CloseChannel, CloseConnection)})
@@ -225,19 +225,19 @@ func (g *generator) qos() []Step {
 // settle generates a settlement, sometimes directly followed by an operation that must see its effect.
 func (g *generator) settle() []Step {
 	g.selectReceiver()
-	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.settlement()}}}
-	if g.uses(requeues, 0.1) {
+	steps := []Step{{Op: Settle, Count: pick(g, 0, 0, 1, 2), Settlements: []Settlement{g.randomSettlement()}}}
+	if g.drawFeature(requeues, 0.1) {
 		steps[0] = Step{Op: Recover}
 	}
-	if g.uses(transactions, 0.7) {
+	if g.drawFeature(transactions, 0.7) {
 		steps = append(steps, Step{Op: Commit})
 	}
 	switch {
-	case g.uses(purges, 0.2):
+	case g.drawFeature(purges, 0.2):
 		return append(steps, g.purge()...)
-	case g.uses(queueDeletion, 0.2):
+	case g.drawFeature(queueDeletion, 0.2):
 		return append(steps, g.deleteQueue()...)
-	case g.uses(gets, 0.3):
+	case g.drawFeature(gets, 0.3):
 		return append(steps, g.get()...)
 	case g.chance(0.3):
 		return append(steps, Step{Op: pick(g, Cancel, CloseChannel, CloseConnection)})
@@ -258,16 +258,16 @@ func (g *generator) cancel() []Step {
 }
 
 func (g *generator) get() []Step {
-	s := Step{Op: Get, Queue: g.queue, Count: pick(g, 1, 2, 3, 8), NoAck: g.uses(autoAck, 0.4)}
+	s := Step{Op: Get, Queue: g.queue, Count: pick(g, 1, 2, 3, 8), NoAck: g.drawFeature(autoAck, 0.4)}
 	if !s.NoAck {
-		s.Settlements = g.settlements()
+		s.Settlements = g.randomSettlements()
 	}
 	return []Step{s}
 }
 
-func (g *generator) reply() []Step {
-	if !g.requested || g.chance(0.2) {
-		g.requested = true
+func (g *generator) directReply() []Step {
+	if !g.hasReplyConsumer || g.chance(0.2) {
+		g.hasReplyConsumer = true
 		return []Step{{Op: Consume, Queue: ReplyQueue, NoAck: true}}
 	}
 	steps := g.publish()
@@ -318,7 +318,7 @@ func (g *generator) changeTopology() []Step {
 		s.Op = Unbind
 		return []Step{s}
 	case 3:
-		g.bindings = append(g.bindings, g.binding(x))
+		g.bindings = append(g.bindings, g.randomBinding(x))
 		return slices.Clone(g.bindings[len(g.bindings)-1:])
 	}
 	return []Step{pick(g, g.bindings...)}

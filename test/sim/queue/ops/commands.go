@@ -5,7 +5,7 @@ import "slices"
 // This file generates the actions of operators.
 
 func (g *generator) changePolicy() []Step {
-	set := g.policy()
+	set := g.randomPolicy()
 	steps := pick(g, []Step{set}, []Step{set, clearPolicyStep(set)}, []Step{clearPolicyStep(set)})
 	if g.chance(0.5) { // the change must apply to the next step, on every node
 		steps = append(steps, pick(g, g.publish, g.publish, g.settle)()...)
@@ -25,7 +25,7 @@ func (g *generator) deleteVHost() []Step {
 	if g.enabled[accessControl] {
 		steps = append(steps, Step{Op: SetPermissions, Pattern: ".*"})
 	}
-	return append(steps, g.topology()...)
+	return append(steps, g.topologySteps()...)
 }
 
 func (g *generator) changeAccess() []Step {
@@ -53,24 +53,24 @@ func (g *generator) login() []Step {
 func (g *generator) moveQueue() []Step {
 	s := Step{Op: MoveQueue, Queue: g.queue}
 	switch {
-	case g.uses(backups, 0.4):
+	case g.drawFeature(backups, 0.4):
 		return []Step{s, {Op: Backup}}
-	case g.uses(queueDeletion, 0.3):
+	case g.drawFeature(queueDeletion, 0.3):
 		return append([]Step{s}, g.deleteQueue()...)
 	case g.chance(0.25):
 		return []Step{s, s}
 	case g.chance(0.4): // another action races with the move
 		s.Async = true
-		rivals := []func() []Step{g.publish, g.settle, g.consume, g.cancel, g.disconnect}
+		racingActions := []func() []Step{g.publish, g.settle, g.consume, g.cancel, g.disconnect}
 		if g.enabled[queueDeletion] {
-			rivals = append(rivals, g.deleteQueue, g.deleteQueue)
+			racingActions = append(racingActions, g.deleteQueue, g.deleteQueue)
 		}
 		if g.enabled[vhostDeletion] {
-			rivals = slices.Concat(rivals, slices.Repeat([]func() []Step{g.deleteVHost}, 8))
+			racingActions = slices.Concat(racingActions, slices.Repeat([]func() []Step{g.deleteVHost}, 8))
 		}
-		rival := pick(g, rivals...)()
-		rival[0].PauseMs = g.rnd.IntN(1 + pick(g, 20, 20, 300))
-		return append([]Step{s}, rival...)
+		racingSteps := pick(g, racingActions...)()
+		racingSteps[0].PauseMs = g.rnd.IntN(1 + pick(g, 20, 20, 300))
+		return append([]Step{s}, racingSteps...)
 	}
 	return []Step{s}
 }
@@ -78,10 +78,10 @@ func (g *generator) moveQueue() []Step {
 func (g *generator) moveMessages() []Step {
 	s := Step{Op: MoveMessages, Queue: pick(g, g.queues...), Copy: g.chance(0.15), Rate: pick(g, 0, 0, 20)}
 	switch {
-	case g.uses(deadLetters, 0.3):
+	case g.drawFeature(deadLetters, 0.3):
 		s.ToOrigin = true
 	case len(g.exchanges) > 0 && g.chance(0.5):
-		s.ToExchange, s.Key = pick(g, g.exchanges...), pick(g, "", g.key())
+		s.ToExchange, s.Key = pick(g, g.exchanges...), pick(g, "", g.randomKey())
 	case g.chance(0.1):
 		s.Discard, s.Copy = true, false
 	default:

@@ -72,7 +72,7 @@ func (f feature) probability() float64 {
 	return 0.25
 }
 
-// portable reports whether RabbitMQ and its bundled plugins have the feature.
-func (f feature) portable() bool {
+// isPortable reports whether RabbitMQ and its bundled plugins have the feature.
+func (f feature) isPortable() bool {
 	return f != delayedExchanges && f != deduplication && f != queueMoves && f != messageMoves && f != backups
 }

@@ -14,11 +14,11 @@ type generator struct {
 	portable bool
 	limits   tuning.Limits
 	enabled  [featureCount]bool
-	// intense makes the enabled features nearly certain wherever they can occur.
-	intense bool
-	// routed is the share of publishes that go to a declared exchange.
-	routed  float64
-	clients []int // indexes of Workload.Clients
+	// boostFeatures makes the enabled features nearly certain wherever they can occur.
+	boostFeatures bool
+	// exchangeShare is the share of publishes that go to a declared exchange.
+	exchangeShare float64
+	clients       []int // indexes of Workload.Clients
 
 	queues, exchanges []string
 	// declarations are the variants of each queue and exchange. Two variants are never equivalent.
@@ -29,8 +29,8 @@ type generator struct {
 	client int
 	queue  string
 	// receivers are the consume and get steps so far. Their clients may hold deliveries.
-	receivers []Step
-	requested bool // a client has begun to consume direct replies
+	receivers        []Step
+	hasReplyConsumer bool // a client has begun to consume direct replies
 }
 
 // Workload is a set of generated programs, each in its own vhost.
@@ -53,7 +53,7 @@ func Generate(rnd *rand.Rand, limits tuning.Limits, programs int) *Workload {
 			add(g, w)
 		}
 	}
-	w.programs[0].addBulk(w)
+	w.programs[0].addBulkOperation(w)
 	return w
 }
 
@@ -62,9 +62,9 @@ func Portable(rnd *rand.Rand) *Workload {
 	w := generateBase(rnd, tuning.Limits{}, 1, true)
 	w.QuietMs = 2000
 	// RabbitMQ's HTTP API has no equivalent of these.
-	lacking := []Op{ChangePassword, ClearPassword, SetUserTags, HTTPLogin, CloseAllConnections, TraceOn, TraceOff, SetVHostLimits, ClearVHostLimits}
-	isLacking := func(s Step) bool { return slices.Contains(lacking, s.Op) }
-	w.SetUp, w.Steps = slices.DeleteFunc(w.SetUp, isLacking), slices.DeleteFunc(w.Steps, isLacking)
+	unsupportedOps := []Op{ChangePassword, ClearPassword, SetUserTags, HTTPLogin, CloseAllConnections, TraceOn, TraceOff, SetVHostLimits, ClearVHostLimits}
+	isUnsupported := func(s Step) bool { return slices.Contains(unsupportedOps, s.Op) }
+	w.SetUp, w.Steps = slices.DeleteFunc(w.SetUp, isUnsupported), slices.DeleteFunc(w.Steps, isUnsupported)
 	return w
 }
 
@@ -87,7 +87,7 @@ func (w *Workload) SteadyPublishes(latencyMs int) (steps []Step) {
 	g := pick(w.programs[0], w.programs...)
 	queues := []string{g.queues[0], pick(g, g.queues...)}
 	for range 32 {
-		publish := Step{Op: Publish, Client: pick(g, g.clients[0], pick(g, g.clients...)), Key: pick(g, queues...), Count: 1, Message: g.message()}
+		publish := Step{Op: Publish, Client: pick(g, g.clients[0], pick(g, g.clients...)), Key: pick(g, queues...), Count: 1, Message: g.randomMessage()}
 		publish.Message.Bytes = min(publish.Message.Bytes, 1000)
 		publish.Async, publish.PauseMs = true, latencyMs/3
 		steps = append(steps, publish)
@@ -97,31 +97,31 @@ func (w *Workload) SteadyPublishes(latencyMs int) (steps []Step) {
 
 // initProgram draws the features of a program, and adds its clients to the workload.
 func (g *generator) initProgram(w *Workload, vhost int) {
-	g.intense, g.routed = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
+	g.boostFeatures, g.exchangeShare = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
 	for f := range featureCount {
-		g.enabled[f] = g.chance(f.probability()) && (!g.portable || f.portable())
+		g.enabled[f] = g.chance(f.probability()) && (!g.portable || f.isPortable())
 	}
 	for i := range 2 + g.rnd.IntN(2) {
 		g.clients = append(g.clients, len(w.Clients))
 		w.Clients = append(w.Clients, Client{
 			Node: g.rnd.IntN(5), VHost: vhost,
-			Transactional: i > 0 && g.uses(transactions, 0.6),
-			Restricted:    i > 0 && g.uses(accessControl, 0.3),
+			Transactional: i > 0 && g.drawFeature(transactions, 0.6),
+			Restricted:    i > 0 && g.drawFeature(accessControl, 0.3),
 		})
 	}
 }
 
-// insert inserts steps at a random position after the first step.
-func (g *generator) insert(w *Workload, steps ...Step) {
+// insertSteps inserts steps at a random position after the first step.
+func (g *generator) insertSteps(w *Workload, steps ...Step) {
 	w.Steps = slices.Insert(w.Steps, 1+g.rnd.IntN(len(w.Steps)), steps...)
 }
 
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
-// uses returns true with probability p if the feature is enabled, or with a higher one if the program is
+// drawFeature returns true with probability p if the feature is enabled, or with a higher one if the program is
 // intense.
-func (g *generator) uses(f feature, p float64) bool {
-	return g.enabled[f] && (g.chance(p) || g.intense && g.chance(p))
+func (g *generator) drawFeature(f feature, p float64) bool {
+	return g.enabled[f] && (g.chance(p) || g.boostFeatures && g.chance(p))
 }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }

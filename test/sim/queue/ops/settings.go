@@ -14,9 +14,9 @@ var featureKeys = strings.Fields(`message-ttl expires max-length max-length-byte
 	delivery-limit delayed-retry-type delayed-retry-min delayed-retry-max consumer-timeout queue-leader-locator
 	max-priority single-active-consumer message-deduplication queue-type`)
 
-// sample draws one of the sample values that the queuearg table lists for an argument. If there is only one
+// sampleArgument draws one of the sample values that the queuearg table lists for an argument. If there is only one
 // value, it consumes no random number.
-func (g *generator) sample(name string) any {
+func (g *generator) sampleArgument(name string) any {
 	samples := queuearg.Argument(name).Samples
 	if len(samples) == 1 {
 		return samples[0]
@@ -24,53 +24,53 @@ func (g *generator) sample(name string) any {
 	return pick(g, samples...)
 }
 
-// addOtherRows draws values for the remaining arguments in the queuearg table that have samples, so a new
+// addRemainingArguments draws values for the remaining arguments in the queuearg table that have samples, so a new
 // argument needs no code here. If policyKeys is set it adds policy keys; otherwise it adds the arguments that
 // no policy can set.
-func (g *generator) addOtherRows(t Table, policyKeys bool) {
+func (g *generator) addRemainingArguments(t Table, policyKeys bool) {
 	for row := range queuearg.All() {
 		switch {
 		case row.Samples == nil || slices.Contains(featureKeys, row.Key()) || policyKeys != (row.Policy != queuearg.NoPolicy):
 		case policyKeys:
-			t[row.Key()] = g.sample(row.Name)
+			t[row.Key()] = g.sampleArgument(row.Name)
 		default:
-			t[row.Name] = g.sample(row.Name)
+			t[row.Name] = g.sampleArgument(row.Name)
 		}
 	}
 }
 
-// settings draws the keys that both a policy and, with the prefix "x-", a queue's arguments can have.
-func (g *generator) settings(queue string) Table {
+// randomSettings draws the keys that both a policy and, with the prefix "x-", a queue's arguments can have.
+func (g *generator) randomSettings(queue string) Table {
 	t := Table{}
-	if g.uses(deadLetters, 0.8) {
+	if g.drawFeature(deadLetters, 0.8) {
 		g.addDeadLettering(t, queue)
 	}
-	if g.uses(expiry, 0.4) {
-		t["message-ttl"] = g.sample("x-message-ttl")
+	if g.drawFeature(expiry, 0.4) {
+		t["message-ttl"] = g.sampleArgument("x-message-ttl")
 	}
-	if g.uses(selfDeletingQueues, 0.35) {
-		t["expires"] = g.sample("x-expires")
+	if g.drawFeature(selfDeletingQueues, 0.35) {
+		t["expires"] = g.sampleArgument("x-expires")
 	}
-	if g.uses(lengthLimits, 0.5) {
-		g.addLength(t, "drop-head")
+	if g.drawFeature(lengthLimits, 0.5) {
+		g.addLengthLimit(t, "drop-head")
 	}
-	if g.uses(overflowModes, 0.4) {
-		g.addLength(t, g.sample("x-overflow"))
+	if g.drawFeature(overflowModes, 0.4) {
+		g.addLengthLimit(t, g.sampleArgument("x-overflow"))
 	}
-	if g.uses(deliveryLimits, 0.7) {
-		t["delivery-limit"] = g.sample("x-delivery-limit")
+	if g.drawFeature(deliveryLimits, 0.7) {
+		t["delivery-limit"] = g.sampleArgument("x-delivery-limit")
 	}
-	if g.uses(delayedRetry, 0.6) {
-		t["delayed-retry-type"] = g.sample("x-delayed-retry-type")
-		t["delayed-retry-min"], t["delayed-retry-max"] = g.sample("x-delayed-retry-min"), g.sample("x-delayed-retry-max")
+	if g.drawFeature(delayedRetry, 0.6) {
+		t["delayed-retry-type"] = g.sampleArgument("x-delayed-retry-type")
+		t["delayed-retry-min"], t["delayed-retry-max"] = g.sampleArgument("x-delayed-retry-min"), g.sampleArgument("x-delayed-retry-max")
 	}
-	if g.uses(consumerTimeouts, 0.6) && !g.portable {
-		t["consumer-timeout"] = g.sample("x-consumer-timeout")
+	if g.drawFeature(consumerTimeouts, 0.6) && !g.portable {
+		t["consumer-timeout"] = g.sampleArgument("x-consumer-timeout")
 	}
-	if g.uses(miscQueueArguments, 0.6) {
-		t["queue-leader-locator"] = g.sample("x-queue-leader-locator")
+	if g.drawFeature(miscQueueArguments, 0.6) {
+		t["queue-leader-locator"] = g.sampleArgument("x-queue-leader-locator")
 		if !g.portable {
-			g.addOtherRows(t, true)
+			g.addRemainingArguments(t, true)
 		}
 	}
 	return t
@@ -78,27 +78,27 @@ func (g *generator) settings(queue string) Table {
 
 // addDeadLettering usually targets the last queue, and sometimes any queue, which creates chains and cycles.
 func (g *generator) addDeadLettering(t Table, queue string) {
-	to := g.queues[len(g.queues)-1]
-	if to == queue || g.chance(0.3) {
-		to = pick(g, g.queues...)
+	target := g.queues[len(g.queues)-1]
+	if target == queue || g.chance(0.3) {
+		target = pick(g, g.queues...)
 	}
-	t["dead-letter-exchange"], t["dead-letter-routing-key"] = "", to
+	t["dead-letter-exchange"], t["dead-letter-routing-key"] = "", target
 	if len(g.exchanges) > 0 && g.chance(0.6) {
-		t["dead-letter-exchange"], t["dead-letter-routing-key"] = pick(g, g.exchanges...), g.key()
+		t["dead-letter-exchange"], t["dead-letter-routing-key"] = pick(g, g.exchanges...), g.randomKey()
 		if g.chance(0.6) {
 			delete(t, "dead-letter-routing-key")
 		}
 	}
 	if g.chance(0.25) {
-		t["dead-letter-strategy"] = g.sample("x-dead-letter-strategy")
+		t["dead-letter-strategy"] = g.sampleArgument("x-dead-letter-strategy")
 	}
 }
 
-func (g *generator) addLength(t Table, overflow any) {
+func (g *generator) addLengthLimit(t Table, overflow any) {
 	if g.chance(0.75) {
-		t["max-length"] = g.sample("x-max-length")
+		t["max-length"] = g.sampleArgument("x-max-length")
 	} else {
-		t["max-length-bytes"] = g.sample("x-max-length-bytes")
+		t["max-length-bytes"] = g.sampleArgument("x-max-length-bytes")
 	}
 	if overflow != "drop-head" || g.chance(0.3) {
 		t["overflow"] = overflow
@@ -107,20 +107,20 @@ func (g *generator) addLength(t Table, overflow any) {
 
 // addArguments draws the arguments that no policy can set.
 func (g *generator) addArguments(args Table) {
-	if g.uses(priorities, 0.7) {
-		args["x-max-priority"] = g.sample("x-max-priority")
+	if g.drawFeature(priorities, 0.7) {
+		args["x-max-priority"] = g.sampleArgument("x-max-priority")
 	}
-	if g.uses(singleActive, 0.7) {
-		args["x-single-active-consumer"] = g.sample("x-single-active-consumer")
+	if g.drawFeature(singleActive, 0.7) {
+		args["x-single-active-consumer"] = g.sampleArgument("x-single-active-consumer")
 	}
-	if g.uses(deduplication, 0.5) {
-		args["x-message-deduplication"] = g.sample("x-message-deduplication")
+	if g.drawFeature(deduplication, 0.5) {
+		args["x-message-deduplication"] = g.sampleArgument("x-message-deduplication")
 	}
-	if g.uses(quorumType, 0.7) {
-		args["x-queue-type"] = g.sample("x-queue-type")
+	if g.drawFeature(quorumType, 0.7) {
+		args["x-queue-type"] = g.sampleArgument("x-queue-type")
 	}
-	if g.uses(miscQueueArguments, 0.5) && !g.portable {
-		g.addOtherRows(args, false)
+	if g.drawFeature(miscQueueArguments, 0.5) && !g.portable {
+		g.addRemainingArguments(args, false)
 	}
 }
 
@@ -142,10 +142,10 @@ func chooseQueueType(s *Step) {
 	}
 }
 
-// policy sets a policy or an operator policy.
-func (g *generator) policy() Step {
+// randomPolicy sets a policy or an operator policy.
+func (g *generator) randomPolicy() Step {
 	queue := pick(g, g.queues...)
-	s := Step{Op: SetPolicy, Pattern: pick(g, "^q", "^"+queue, "^q0"), Args: g.settings(queue)}
+	s := Step{Op: SetPolicy, Pattern: pick(g, "^q", "^"+queue, "^q0"), Args: g.randomSettings(queue)}
 	s.Name = pick(g, "low", "low", "high")
 	if s.Name == "high" {
 		s.Priority = 1
@@ -154,7 +154,7 @@ func (g *generator) policy() Step {
 		keepKeys(s.Args, "dead-letter-exchange", "dead-letter-routing-key", "message-ttl", "expires", "max-length", "max-length-bytes")
 	}
 	switch {
-	case len(g.exchanges) > 0 && g.uses(alternateExchanges, 0.3):
+	case len(g.exchanges) > 0 && g.drawFeature(alternateExchanges, 0.3):
 		s.Pattern, s.Args = "^x", Table{"alternate-exchange": pick(g, g.exchanges...)}
 	case g.chance(0.2):
 		s.Op, s.Name, s.Priority = SetOperatorPolicy, "operator", 0

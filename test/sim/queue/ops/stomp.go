@@ -29,30 +29,30 @@ func (g *generator) addSTOMP(w *Workload) {
 	if !g.chance(0.4) {
 		return
 	}
-	dead := g.deadLetterQueues(slices.Concat(w.SetUp, w.Steps))
+	deadLetterQueues := g.deadLetterQueues(slices.Concat(w.SetUp, w.Steps))
 	for _, client := range g.clients {
 		if g.chance(0.6) {
-			g.splitClient(w, client, dead)
-			g.insert(w, g.stompWorker(w, dead)...)
+			g.splitClient(w, client, deadLetterQueues)
+			g.insertSteps(w, g.stompWorkerSteps(w, deadLetterQueues)...)
 		}
 	}
 }
 
-// stompWorker returns steps for the newest client. It consumes a backlog and settles part of it, which checks
+// stompWorkerSteps returns steps for the newest client. It consumes a backlog and settles part of it, which checks
 // that a settlement covers the right messages.
-func (g *generator) stompWorker(w *Workload, dead map[string]bool) []Step {
+func (g *generator) stompWorkerSteps(w *Workload, deadLetterQueues map[string]bool) []Step {
 	queue, client := pick(g, g.queues...), len(w.Clients)-1
-	if dead[queue] {
+	if deadLetterQueues[queue] {
 		return nil
 	}
 	steps := []Step{
 		{Op: Publish, Key: queue, Count: pick(g, 4, 8), Message: Message{Bytes: 16}}, {Op: Commit},
-		{Op: Consume, Queue: queue, Settlements: pick(g, []Settlement{Hold}, []Settlement{Hold, g.settlement(), Hold})},
-		{Op: Settle, PauseMs: pick(g, 2, 20), Count: pick(g, 1, 2), Settlements: []Settlement{g.settlement()}}, {Op: Commit},
+		{Op: Consume, Queue: queue, Settlements: pick(g, []Settlement{Hold}, []Settlement{Hold, g.randomSettlement(), Hold})},
+		{Op: Settle, PauseMs: pick(g, 2, 20), Count: pick(g, 1, 2), Settlements: []Settlement{g.randomSettlement()}}, {Op: Commit},
 		{Op: pick(g, Cancel, CloseConnection, CloseConnection, Crash), PauseMs: pick(g, 0, 20)},
 	}
 	for i := range steps {
-		steps[i] = g.toSTOMP(steps[i], w.Clients[client], dead)
+		steps[i] = g.toSTOMP(steps[i], w.Clients[client], deadLetterQueues)
 		steps[i].Client = client
 	}
 	return steps
@@ -61,28 +61,28 @@ func (g *generator) stompWorker(w *Workload, dead map[string]bool) []Step {
 // splitClient adds a STOMP client, and moves the steps of an AMQP client to it where possible. A step that
 // acts on connection state is given to both clients if an earlier step may have created such state in the
 // AMQP client.
-func (g *generator) splitClient(w *Workload, client int, dead map[string]bool) {
-	twin := w.Clients[client]
-	twin.STOMP = pick(g, "1.2", "1.2", "1.1")
-	w.Clients = append(w.Clients, twin)
+func (g *generator) splitClient(w *Workload, client int, deadLetterQueues map[string]bool) {
+	stompClient := w.Clients[client]
+	stompClient.STOMP = pick(g, "1.2", "1.2", "1.1")
+	w.Clients = append(w.Clients, stompClient)
 	var steps []Step
-	stateful := false
+	amqpHasState := false
 	for _, step := range w.Steps {
 		if step.Client != client {
 			steps = append(steps, step)
 			continue
 		}
-		moved := g.toSTOMP(step, twin, dead)
-		moved.Client = len(w.Clients) - 1
+		stompStep := g.toSTOMP(step, stompClient, deadLetterQueues)
+		stompStep.Client = len(w.Clients) - 1
 		switch {
-		case !moved.ExistsInSTOMP() || step.Op == Consume && dead[moved.Queue]:
-			stateful = stateful || step.Op == Get || step.Op == Consume || step.Op == Publish
+		case !stompStep.ExistsInSTOMP() || step.Op == Consume && deadLetterQueues[stompStep.Queue]:
+			amqpHasState = amqpHasState || step.Op == Get || step.Op == Consume || step.Op == Publish
 			steps = append(steps, step)
-		case step.Op == Qos || stateful && step.Op != Publish && step.Op != Consume && step.Op != Login:
-			step.Async, moved.PauseMs = true, 0
-			steps = append(steps, step, moved)
+		case step.Op == Qos || amqpHasState && step.Op != Publish && step.Op != Consume && step.Op != Login:
+			step.Async, stompStep.PauseMs = true, 0
+			steps = append(steps, step, stompStep)
 		default:
-			steps = append(steps, moved)
+			steps = append(steps, stompStep)
 		}
 	}
 	w.Steps = steps
@@ -90,7 +90,7 @@ func (g *generator) splitClient(w *Workload, client int, dead map[string]bool) {
 
 // toSTOMP converts a step for a STOMP client. It approximates the options that STOMP lacks, and draws the
 // options that only STOMP has.
-func (g *generator) toSTOMP(s Step, c Client, dead map[string]bool) Step {
+func (g *generator) toSTOMP(s Step, c Client, deadLetterQueues map[string]bool) Step {
 	s.Global, s.Message.Mandatory, s.Settlements = false, false, slices.Clone(s.Settlements)
 	for i := range s.Settlements {
 		if s.Settlements[i] == Fail {
@@ -104,7 +104,7 @@ func (g *generator) toSTOMP(s Step, c Client, dead map[string]bool) Step {
 		s.Message.NoReceipt = !c.Transactional && g.chance(0.1)
 	case Consume:
 		s.Cumulative = !s.NoAck && g.chance(0.5)
-		if len(g.bindings) == 0 || s.Queue == ReplyQueue || dead[subscriptionQueue] || !g.chance(0.25) {
+		if len(g.bindings) == 0 || s.Queue == ReplyQueue || deadLetterQueues[subscriptionQueue] || !g.chance(0.25) {
 			break
 		}
 		if b := pick(g, g.bindings...); b.Args == nil {
@@ -117,19 +117,19 @@ func (g *generator) toSTOMP(s Step, c Client, dead map[string]bool) Step {
 // deadLetterQueues returns the queues of the program that may receive dead letters. Only AMQP clients
 // consume them: the model identifies a dead letter by its x-death header, which MESSAGE lacks.
 func (g *generator) deadLetterQueues(steps []Step) map[string]bool {
-	dead, bound := map[string]bool{}, []string{subscriptionQueue}
+	targets, boundQueues := map[string]bool{}, []string{subscriptionQueue}
 	for _, b := range g.bindings {
-		bound = append(bound, b.ToQueue)
+		boundQueues = append(boundQueues, b.ToQueue)
 	}
 	addRoute := func(exchange, key string) {
 		queues := []string{key}
 		if exchange != "" {
-			queues = bound
+			queues = boundQueues
 		} else if key == "" {
 			queues = append([]string{subscriptionQueue}, g.queues...)
 		}
 		for _, q := range queues {
-			dead[q] = true
+			targets[q] = true
 		}
 	}
 	steps = slices.DeleteFunc(slices.Clone(steps), func(s Step) bool { return !slices.Contains(g.clients, s.Client) })
@@ -140,9 +140,9 @@ func (g *generator) deadLetterQueues(steps []Step) map[string]bool {
 		}
 	}
 	for _, s := range steps {
-		if s.Op == MoveMessages && !s.Discard && len(dead) > 0 {
+		if s.Op == MoveMessages && !s.Discard && len(targets) > 0 {
 			addRoute(s.ToExchange, s.ToQueue)
 		}
 	}
-	return dead
+	return targets
 }

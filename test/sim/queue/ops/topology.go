@@ -19,22 +19,22 @@ func (g *generator) setUp() (steps []Step) {
 		}
 	}
 	for _, x := range g.exchanges {
-		g.declarations[x] = []Step{g.exchange(x)}
+		g.declarations[x] = []Step{g.randomExchange(x)}
 	}
 	for _, q := range g.queues {
 		g.declarations[q] = g.queueVariants(q)
 	}
 	for _, x := range g.exchanges {
 		for range 1 + g.rnd.IntN(4) {
-			g.bindings = append(g.bindings, g.binding(x))
+			g.bindings = append(g.bindings, g.randomBinding(x))
 		}
 	}
 	if g.enabled[accessControl] {
 		steps = []Step{{Op: AddUser, Password: "first"}, {Op: SetUserTags, Tag: "administrator"}, {Op: SetPermissions, Pattern: ".*"}}
 	}
-	steps = append(steps, g.topology()...)
-	if g.uses(policies, 0.6) {
-		steps = append(steps, g.policy())
+	steps = append(steps, g.topologySteps()...)
+	if g.drawFeature(policies, 0.6) {
+		steps = append(steps, g.randomPolicy())
 	}
 	for i := range steps {
 		steps[i].Client = g.clients[0]
@@ -42,8 +42,8 @@ func (g *generator) setUp() (steps []Step) {
 	return steps
 }
 
-// topology returns the steps that declare and bind all queues and exchanges.
-func (g *generator) topology() (steps []Step) {
+// topologySteps returns the steps that declare and bind all queues and exchanges.
+func (g *generator) topologySteps() (steps []Step) {
 	for _, name := range slices.Concat(g.exchanges, g.queues) {
 		steps = append(steps, g.declarations[name][0])
 	}
@@ -80,9 +80,9 @@ func (g *generator) exchangeTypes() (types []string) {
 	return types
 }
 
-func (g *generator) exchange(name string) Step {
+func (g *generator) randomExchange(name string) Step {
 	s := Step{Op: DeclareExchange, Exchange: name, Type: pick(g, g.exchangeTypes()...), Args: Table{}}
-	s.AutoDelete = g.uses(topologyChanges, 0.2)
+	s.AutoDelete = g.drawFeature(topologyChanges, 0.2)
 	switch s.Type {
 	case "x-delayed-message":
 		s.Args["x-delayed-type"] = pick(g, "direct", "direct", "fanout", "topic")
@@ -100,15 +100,15 @@ func (g *generator) exchange(name string) Step {
 			s.Args["hash-header"] = "colour"
 		}
 	}
-	if g.uses(alternateExchanges, 0.5) {
+	if g.drawFeature(alternateExchanges, 0.5) {
 		s.Args["alternate-exchange"] = pick(g, g.exchanges...)
 	}
 	return s
 }
 
-func (g *generator) binding(exchange string) Step {
+func (g *generator) randomBinding(exchange string) Step {
 	x := g.declarations[exchange][0]
-	s := Step{Op: Bind, Exchange: exchange, ToQueue: pick(g, g.queues...), Key: g.key()}
+	s := Step{Op: Bind, Exchange: exchange, ToQueue: pick(g, g.queues...), Key: g.randomKey()}
 	kind := x.Type
 	if inner, ok := x.Args.Text("x-delayed-type"); ok {
 		kind = inner
@@ -125,45 +125,45 @@ func (g *generator) binding(exchange string) Step {
 	case "headers":
 		s.Args = Table{"x-match": pick(g, "all", "any"), "colour": pick(g, "red", "red", "blue")}
 	}
-	if to := pick(g, g.exchanges...); to != exchange && g.uses(exchangeBindings, 0.6) {
-		s.ToQueue, s.ToExchange = "", to
+	if target := pick(g, g.exchanges...); target != exchange && g.drawFeature(exchangeBindings, 0.6) {
+		s.ToQueue, s.ToExchange = "", target
 	}
 	return s
 }
 
-// key returns a routing key. Some keys are queue names, so that a message that is wrongly routed through the
+// randomKey returns a routing key. Some keys are queue names, so that a message that is wrongly routed through the
 // default exchange is observed.
-func (g *generator) key() string { return pick(g, "a", "a", "a", "a", "a", "a.b", "q0", "q1") }
+func (g *generator) randomKey() string { return pick(g, "a", "a", "a", "a", "a", "a.b", "q0", "q1") }
 
 // queueVariants returns one or two declarations of a queue. Only the second has a TTL of an hour, so the
 // broker never treats them as equivalent.
 func (g *generator) queueVariants(name string) []Step {
-	variants := []Step{g.declaration(name)}
-	if g.uses(queueDeletion, 0.4) {
-		other := g.declaration(name)
+	variants := []Step{g.randomQueue(name)}
+	if g.drawFeature(queueDeletion, 0.4) {
+		other := g.randomQueue(name)
 		other.Args["x-message-ttl"] = 3_600_000
 		variants = append(variants, other)
 	}
 	return variants
 }
 
-func (g *generator) declaration(name string) Step {
+func (g *generator) randomQueue(name string) Step {
 	s := Step{Op: DeclareQueue, Queue: name, Args: Table{}}
 	// The last queue often has no arguments, so that dead letters remain in it.
 	if len(g.queues) > 1 && name == g.queues[len(g.queues)-1] && g.chance(0.5) {
 		return s
 	}
-	if !g.uses(policies, 0.4) { // otherwise only policies configure it
-		for key, value := range g.settings(name) {
+	if !g.drawFeature(policies, 0.4) { // otherwise only policies configure it
+		for key, value := range g.randomSettings(name) {
 			s.Args["x-"+key] = value
 		}
 	}
 	g.addArguments(s.Args)
-	if g.uses(inMemoryQueues, 0.5) {
+	if g.drawFeature(inMemoryQueues, 0.5) {
 		s.Exclusive = g.chance(0.5)
 		s.Transient = !s.Exclusive
 	}
-	s.AutoDelete = g.uses(selfDeletingQueues, 0.35)
+	s.AutoDelete = g.drawFeature(selfDeletingQueues, 0.35)
 	if g.portable {
 		chooseQueueType(&s)
 	}

@@ -6,17 +6,17 @@ import "slices"
 // the move, and a retry of one group of dead letters.
 func (g *generator) addUserMoves(w *Workload) {
 	if g.enabled[messageMoves] && g.chance(0.7) {
-		g.insert(w, g.userMove()...)
+		g.insertSteps(w, g.userMoveSteps()...)
 	}
 	if g.enabled[messageMoves] && g.enabled[deadLetters] {
-		g.insert(w, g.groupRetry()...)
+		g.insertSteps(w, g.groupRetrySteps()...)
 	}
 }
 
-// groupRetry fills a queue with dead letters of two reasons, and retries one group. More dead letters arrive
+// groupRetrySteps fills a queue with dead letters of two reasons, and retries one group. More dead letters arrive
 // after the count, and retried messages are dead-lettered again.
-func (g *generator) groupRetry() []Step {
-	const origin, dead = "retry.origin", "retry.dead"
+func (g *generator) groupRetrySteps() []Step {
+	const origin, deadLetterQueue = "retry.origin", "retry.dead"
 	publish := func(count, ttlMs int) Step {
 		return Step{Op: Publish, Key: origin, Count: count, Message: Message{Bytes: 16, TTLMs: ttlMs}}
 	}
@@ -24,10 +24,10 @@ func (g *generator) groupRetry() []Step {
 		return Step{Op: Get, Queue: origin, Count: count, Settlements: []Settlement{Reject}, PauseMs: pauseMs}
 	}
 	steps := []Step{
-		{Op: DeclareQueue, Queue: dead},
-		{Op: DeclareQueue, Queue: origin, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}},
+		{Op: DeclareQueue, Queue: deadLetterQueue},
+		{Op: DeclareQueue, Queue: origin, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": deadLetterQueue}},
 		publish(2, 0), reject(2, 0), publish(pick(g, 1, 2, 6), 1), publish(4, 0), reject(2, 50),
-		{Op: MoveMessages, Queue: dead, ToOrigin: true, Group: true, Rate: pick(g, 0, 8), Async: true, PauseMs: pick(g, 0, 100, 100)},
+		{Op: MoveMessages, Queue: deadLetterQueue, ToOrigin: true, Group: true, Rate: pick(g, 0, 8), Async: true, PauseMs: pick(g, 0, 100, 100)},
 		reject(2, 100), publish(1, 1), reject(2, pick(g, 150, 400)),
 	}
 	for i := range steps {
@@ -36,7 +36,7 @@ func (g *generator) groupRetry() []Step {
 	return steps
 }
 
-func (g *generator) userMove() (steps []Step) {
+func (g *generator) userMoveSteps() (steps []Step) {
 	if !g.enabled[accessControl] {
 		steps = []Step{{Op: AddUser, Password: "first"}}
 	}
