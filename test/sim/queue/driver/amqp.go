@@ -10,7 +10,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// amqpProtocol is the protocol of an AMQP 0-9-1 connection.
+// amqpProtocol implements protocol for an AMQP 0-9-1 connection.
 type amqpProtocol struct {
 	*connection
 	reader *wire.Reader

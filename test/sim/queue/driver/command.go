@@ -186,7 +186,7 @@ func (d *Driver) doHTTP(node int, method, path string, body []byte, user, passwo
 	return nil, &statusError{apiErr, response.StatusCode}
 }
 
-// statusError is a refusal with its HTTP status.
+// statusError is an API error with its HTTP status.
 type statusError struct {
 	error
 	code int

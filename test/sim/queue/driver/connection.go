@@ -24,14 +24,14 @@ const (
 // errRefused is returned if the broker closes a connection during the handshake.
 var errRefused = errors.New("connection refused by the broker")
 
-// protocol encodes and decodes the frames of a connection. Requests are AMQP methods in every
-// protocol. The driver's mutex is held, except in handshake and next.
+// protocol encodes and decodes the frames of a connection. Requests are AMQP methods in every protocol. The
+// driver's mutex is held, except in handshake and readFrame.
 type protocol interface {
 	handshake(user, password string) error
 	// readFrame waits for a frame, and returns the function that handles it.
 	readFrame() (handle func() error, err error)
 	send(channel uint16, m wire.Method)
-	// appendMessage encodes the message that the open channel has tracked last.
+	// appendMessage encodes m, which must be the message last passed to trackPublish.
 	appendMessage(frames []byte, m *history.Message) []byte
 	appendSettlements(frames []byte, deliveries []heldDelivery) []byte
 }

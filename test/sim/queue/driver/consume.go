@@ -19,10 +19,10 @@ const rejectionsMax = 4
 type consumeState struct {
 	consumers           []*consumer
 	prefetch            int
-	hasGlobalPrefetch   bool // a global prefetch was set
+	hasGlobalPrefetch   bool
 	incoming            incomingMessage
-	getCount            int            // messages that the current Get step has received
-	unsettled           []heldDelivery // not settled
+	getCount            int // messages that the current Get step has received
+	unsettled           []heldDelivery
 	txSettlements       []heldDelivery // settled in the open transaction
 	deferredSettlements []heldDelivery // to be settled after the commit that is in flight
 	commitQueued        bool

@@ -48,7 +48,7 @@ func (d *Driver) Drain(queues []string) {
 	}
 }
 
-// consumeOn returns the request of a step, or an empty one if the client could not connect.
+// consumeOn starts a consumer on c and returns its request, or an empty request if c could not connect.
 func (d *Driver) consumeOn(c *client, s ops.Step) *history.Request {
 	r := new(history.Request)
 	d.mu.Lock()

@@ -37,7 +37,7 @@ type Driver struct {
 	clientSpecs  []ops.Client
 	name         string // of the vhost and of the restricted user
 	start        time.Time
-	runningSteps sync.WaitGroup // steps
+	runningSteps sync.WaitGroup
 	readers      sync.WaitGroup
 
 	// mu guards the remaining fields, and all clients and connections. It is never held while waiting.

@@ -10,7 +10,7 @@ import (
 
 // publishState is the publishing side of a channel.
 type publishState struct {
-	lastConfirmTag uint64                      // the latest confirm tag
+	lastConfirmTag uint64
 	unconfirmed    map[uint64]*history.Message // by tag
 	allConfirmed   chan struct{}               // closed when unconfirmed becomes empty
 	uncommitted    []*history.Message

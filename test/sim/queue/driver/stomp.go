@@ -17,8 +17,8 @@ import (
 // transactionHeader names the transaction that a transactional client always has open.
 const transactionHeader = "transaction:tx"
 
-// stompProtocol is the protocol of a STOMP connection. It sends the frames that correspond to the AMQP methods
-// of its only channel, so that both protocols record the same events.
+// stompProtocol implements protocol for a STOMP connection. It sends the frames that correspond to the AMQP
+// methods of its only channel, so that both protocols record the same events.
 type stompProtocol struct {
 	*connection
 	version         string

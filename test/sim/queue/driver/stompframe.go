@@ -41,7 +41,7 @@ func sendHeaders(m *history.Message) []string {
 	return headers
 }
 
-// propertiesOf returns the properties of a MESSAGE that identify compares.
+// propertiesOf returns the properties of a MESSAGE frame that identifyMessage compares.
 func propertiesOf(f remote.STOMPFrame) format.Properties {
 	priority, _ := strconv.Atoi(f.Headers["priority"])
 	return format.Properties{MessageID: f.Headers["amqp-message-id"], Priority: uint8(priority), Headers: mq.Table{{Key: "colour", Value: f.Headers["colour"]}}}

@@ -17,8 +17,8 @@ import (
 // tailPause is the interval between the polls of a tail.
 const tailPause = 150 * time.Millisecond
 
-// pollTail polls a live tail on each node in turn, and records its messages. The taps are left to expire with
-// their lease.
+// pollTail polls a live tail on each node in turn, and records its messages. It does not close the tail,
+// which expires on the broker.
 func (d *Driver) pollTail(s ops.Step) {
 	path := "/api/warren/queues/" + url.PathEscape(d.name) + "/" + s.Queue + "/tail?"
 	if s.Queue == "" {

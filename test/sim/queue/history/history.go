@@ -68,15 +68,15 @@ type Request struct {
 	Empty bool
 	// Consumers is the count in queue.declare-ok.
 	Consumers int
-	// Saved are the messages in a backup. Source is the backup that a restore reads.
+	// SavedMessages are the messages in a backup. Source is the backup that a restore reads.
 	Saved  []Saved
 	Source *Request
-	// Accepted is when the broker confirmed the start of a user's move, or 0. Progress holds spans in each of
-	// which the move completed at least one step that moved messages.
+	// AcceptedAt is when the broker confirmed the start of a user's move, or 0. Progress holds spans in each
+	// of which the move completed at least one step that moved messages.
 	Accepted Time
 	Progress []Span
-	// Retried is the origin queue and reason of the dead-letter group that a move retries. Counted is when
-	// the client received the group's message count.
+	// RetriedGroup is the origin queue and reason of the dead-letter group that a move retries. CountedAt is
+	// when the client received the group's message count.
 	Retried Death
 	Counted Time
 }
@@ -84,7 +84,7 @@ type Request struct {
 // NoResponse is the Error of a request that timed out.
 const NoResponse = "no response"
 
-// Saved is a message in a backup.
+// SavedMessage is a message in a backup.
 type Saved struct {
 	Message int
 	// Exactly one of Queue and Exchange holds the message.
@@ -149,7 +149,7 @@ type Consumer struct {
 	Start *Request
 	// Prefetch is the limit that held during the consumer's whole life: 0 for none, -1 if it changed or was shared.
 	Prefetch int
-	// Shared is set if its channel had a global prefetch count.
+	// GlobalPrefetch is set if its channel had a global prefetch count.
 	Shared bool
 	End    Span
 	Ending Ending
@@ -186,7 +186,7 @@ type Tail struct {
 	Shown []Tailed
 }
 
-// Tailed is a message in a Tail.
+// TailMessage is a message in a Tail.
 type Tailed struct {
 	// Message is -1 if no such message was published.
 	Message  int
@@ -194,7 +194,7 @@ type Tailed struct {
 	HasBCC   bool
 }
 
-// Listed records how often a list of the HTTP API showed a channel, or its connection.
+// Listing records how often a list of the HTTP API showed a channel, or its connection.
 type Listed struct {
 	Span
 	List    string

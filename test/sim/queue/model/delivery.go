@@ -41,7 +41,7 @@ type delivery struct {
 
 func (m *model) indexDeliveries() {
 	m.deliveries = map[location][]*delivery{}
-	settlementTimes := map[*history.Consumer][]timestamp{} // the times of the settlements
+	settlementTimes := map[*history.Consumer][]timestamp{}
 	for _, record := range m.Deliveries {
 		if record.Message < 0 {
 			m.addViolation(Origin, "%s delivered a message that was not published like that, at %v", record.Request.Queue, record.At)
@@ -70,7 +70,7 @@ func (m *model) indexDeliveries() {
 	}
 }
 
-// boundSettlement sets the processed, settled and released fields of d.
+// boundSettlement sets the settlementDeadline, settlementCertain and earliestRequeue fields of d.
 func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 	sentAt := d.SettledAt
 	for _, message := range m.Messages { // the broker may stop reading while it waits for an earlier publish

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// choose returns the first value for a valid history, and the second for an invalid one.
+// choose returns validValue for the valid history of a pair, and invalidValue for the invalid one.
 func choose[T any](invalid bool, validValue, invalidValue T) T {
 	if invalid {
 		return invalidValue

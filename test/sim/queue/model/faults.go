@@ -142,7 +142,8 @@ func (fs *faultSpans) mayBeRolledBack(t timestamp) bool {
 	return fs.mayBeRolledBackBefore(span{From: t, To: t}, never)
 }
 
-// mayBeRolledBackBefore is mayBeRolledBack for a change at any moment of a span, and a rollback that began by t.
+// mayBeRolledBackBefore reports whether a run of `warren recover` that began by t may have undone a change
+// that was made at any moment of the given span.
 func (fs *faultSpans) mayBeRolledBackBefore(change span, t timestamp) bool {
 	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
 		return f.LosesData && f.From <= t && change.From <= f.To && fs.deadline(change.To) >= f.From

@@ -87,8 +87,7 @@ func (m *model) autoDeletions(queue string) (deletions register) {
 
 // expiryDeletions returns the possible deletions of a queue that was unused for its x-expires.
 func (m *model) expiryDeletions(queue string) (deletions register) {
-	// use is one use of the queue. begun is the latest time at which it started, and idleFrom is the earliest
-	// time at which the queue became idle again.
+	// use is one use of the queue. idleFrom is the earliest time at which the queue became idle again.
 	type use struct{ latestStart, idleFrom timestamp }
 	var uses []use
 	for _, r := range m.Requests {

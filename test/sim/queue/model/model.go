@@ -17,11 +17,12 @@ import (
 type Broker struct {
 	// Latency bounds the time that a frame needs to take effect while there is no fault.
 	Latency time.Duration
-	// DeadLettersKept is how many dead letters of one queue can wait for capacity in a full queue.
+	// WaitingDeadLettersMax is how many dead letters of one queue can wait for capacity in a full queue.
 	DeadLettersKept int
-	// DeadLettersFree is how many waiting dead letters do not count towards the length of their source queue.
+	// UncountedDeadLetters is how many waiting dead letters do not count towards the length of their source
+	// queue.
 	DeadLettersFree int
-	// Overtakes is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
+	// ReordersRequests is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	Overtakes bool
 	// ReordersReturns is set if a quorum queue requeues messages in the order in which they were returned.

@@ -18,7 +18,7 @@ const (
 type routing struct {
 	// possible lists the queues that can receive the message, and the exchanges that can store it.
 	possible []target
-	// At least one name in each element of must receives the message.
+	// At least one name in each element of required receives the message.
 	required [][]string
 }
 
@@ -26,8 +26,8 @@ type target struct {
 	name string
 	// exchangeType is the type of the exchange that stores the message. It is empty for a queue.
 	exchangeType string
-	// mayBeFiltered is set if the route may pass through a deduplicating exchange. filter names such an exchange
-	// if the route must pass through it.
+	// mayBeFiltered is set if the route may pass through a deduplicating exchange. filterExchange names such
+	// an exchange if the route must pass through it.
 	mayBeFiltered  bool
 	filterExchange string
 	// chosenBy names the exchange that picks one of its bindings, if every route depends on that choice.
@@ -44,14 +44,14 @@ type routeWalker struct {
 	skipQueue func(queue string) bool
 }
 
-// path is the route by which a walk has reached an exchange.
+// path is the route by which a routeWalker has reached an exchange.
 type path struct {
 	target
 	exchanges []string
 	certain   bool
 }
 
-// route routes a message by all keys. avoid, which may be nil, excludes queues.
+// route routes a message by all keys. skipQueue, which may be nil, excludes queues.
 func (m *model) route(exchange string, keys []string, c content, during span, skipQueue func(string) bool) routing {
 	w := routeWalker{model: m, during: during, keys: keys, content: c, skipQueue: skipQueue}
 	w.visitExchange(exchange, path{certain: true})

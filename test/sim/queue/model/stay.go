@@ -31,7 +31,8 @@ type stay struct {
 	// latestExit is the latest time at which the message leaves the queue. It is set only for the stays in
 	// model.staysByQueue.
 	latestExit timestamp
-	// lengthOnEntry is the length of the queue at enter.From. It is set only for the stays in model.staysByQueue.
+	// lengthOnEntry is the length of the queue at arrival.From. It is set only for the stays in
+	// model.staysByQueue.
 	lengthOnEntry queueLength
 	// origin identifies the copy by the exits and locations that precede this stay.
 	origin string
@@ -47,7 +48,7 @@ type stay struct {
 // fork holds the stays that a publish or an exit leads to.
 type fork struct {
 	possible []*stay
-	// At least one stay in each element of must occurs.
+	// At least one stay in each element of required occurs.
 	required [][]*stay
 }
 

@@ -30,7 +30,7 @@ type generator struct {
 	queue  string
 	// receivers are the consume and get steps so far. Their clients may hold deliveries.
 	receivers        []Step
-	hasReplyConsumer bool // a client has begun to consume direct replies
+	hasReplyConsumer bool
 }
 
 // Workload is a set of generated programs, each in its own vhost.
@@ -118,8 +118,8 @@ func (g *generator) insertSteps(w *Workload, steps ...Step) {
 
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
-// drawFeature returns true with probability p if the feature is enabled, or with a higher one if the program is
-// intense.
+// drawFeature returns true with probability p if the feature is enabled, or with a higher probability if
+// boostFeatures is also set.
 func (g *generator) drawFeature(f feature, p float64) bool {
 	return g.enabled[f] && (g.chance(p) || g.boostFeatures && g.chance(p))
 }

@@ -142,7 +142,7 @@ func chooseQueueType(s *Step) {
 	}
 }
 
-// randomPolicy sets a policy or an operator policy.
+// randomPolicy returns a step that sets a policy or an operator policy.
 func (g *generator) randomPolicy() Step {
 	queue := pick(g, g.queues...)
 	s := Step{Op: SetPolicy, Pattern: pick(g, "^q", "^"+queue, "^q0"), Args: g.randomSettings(queue)}
