@@ -47,26 +47,26 @@ func NewOn(t testing.TB, hosts []Host, dir string, flags ...string) *Cluster {
 	t.Helper()
 	exe := Binary(t)
 	c := &Cluster{t: t}
-	launch := newLauncher()
-	var join []string
+	launcher := newLauncher()
+	var joinAddresses []string
 	for i, h := range hosts {
 		name := fmt.Sprintf("node%d", i+1)
-		c.nodes = append(c.nodes, &Node{t: t, exe: exe, launch: launch, host: h, web: h.client(), name: name, dir: filepath.Join(dir, name)})
-		join = append(join, h.Cluster)
+		c.nodes = append(c.nodes, &Node{t: t, exe: exe, launcher: launcher, host: h, httpClient: h.httpClient(), name: name, dir: filepath.Join(dir, name)})
+		joinAddresses = append(joinAddresses, h.Cluster)
 	}
 	for _, node := range c.nodes {
 		node.args = append([]string{
 			"server", "--name", node.name, "--data-dir", node.dir,
 			"--amqp-listen", node.host.AMQP, "--http-listen", node.host.HTTP,
 			"--cluster-listen", node.host.Cluster, "--cluster-advertise", node.host.Cluster,
-			"--join", strings.Join(join, ","), "--bootstrap-expect", strconv.Itoa(len(hosts)),
+			"--join", strings.Join(joinAddresses, ","), "--bootstrap-expect", strconv.Itoa(len(hosts)),
 		}, flags...)
 	}
 	t.Cleanup(func() {
 		for _, node := range c.nodes {
 			node.cleanup()
 		}
-		launch.close()
+		launcher.close()
 		if c.dumpLogs && t.Failed() {
 			for _, node := range c.nodes {
 				node.showLog()
@@ -93,7 +93,7 @@ func (c *Cluster) Node(i int) *Node { return c.nodes[i-1] }
 // Running returns the numbers of the running nodes.
 func (c *Cluster) Running() (nodes []int) {
 	for i, n := range c.nodes {
-		if n.running() {
+		if n.isRunning() {
 			nodes = append(nodes, i+1)
 		}
 	}
@@ -102,19 +102,19 @@ func (c *Cluster) Running() (nodes []int) {
 
 // URLs returns the AMQP URLs of all nodes, running or not.
 func (c *Cluster) URLs() []string {
-	var out []string
+	var urls []string
 	for _, n := range c.nodes {
-		out = append(out, n.URL())
+		urls = append(urls, n.URL())
 	}
-	return out
+	return urls
 }
 
 // WaitReady waits until every running node is ready.
 func (c *Cluster) WaitReady() {
 	c.t.Helper()
 	for _, n := range c.nodes {
-		if n.running() {
-			c.await(n, "/readyz")
+		if n.isRunning() {
+			c.awaitStatusOK(n, "/readyz")
 		}
 	}
 }
@@ -122,12 +122,12 @@ func (c *Cluster) WaitReady() {
 // WaitAlive waits until node i responds, ready or not.
 func (c *Cluster) WaitAlive(i int) {
 	c.t.Helper()
-	c.await(c.Node(i), "/healthz")
+	c.awaitStatusOK(c.Node(i), "/healthz")
 }
 
-func (c *Cluster) await(n *Node, path string) {
+func (c *Cluster) awaitStatusOK(n *Node, path string) {
 	c.t.Helper()
-	var last string
+	var lastResponse string
 	Await(c.t, n.name+" answers "+path+" with 200", func() bool {
 		select {
 		case <-n.exited:
@@ -135,12 +135,12 @@ func (c *Cluster) await(n *Node, path string) {
 		default:
 		}
 		code, body, err := n.Site().Get(path)
-		last = strings.TrimSpace(string(body))
+		lastResponse = strings.TrimSpace(string(body))
 		if err != nil {
-			last = err.Error()
+			lastResponse = err.Error()
 		}
 		return err == nil && code == http.StatusOK
-	}, func() string { return last })
+	}, func() string { return lastResponse })
 }
 
 // Readiness returns node i's response to /readyz.
@@ -154,16 +154,16 @@ func (c *Cluster) Status(i int) (api.Status, error) { return c.Node(i).Site().St
 // Leader waits until node i knows the leader of a queue, and returns the leader's number.
 func (c *Cluster) Leader(i int, queue string) (leader int) {
 	c.t.Helper()
-	var last any
+	var lastResult any
 	Await(c.t, "a leader of "+queue, func() bool {
 		st, err := c.Status(i)
-		if last = st.Queues; err != nil {
-			last = err
+		if lastResult = st.Queues; err != nil {
+			lastResult = err
 			return false
 		}
 		leader = leaderOf(st, queue)
 		return leader != 0
-	}, func() string { return fmt.Sprint(last) })
+	}, func() string { return fmt.Sprint(lastResult) })
 	return leader
 }
 

@@ -24,10 +24,10 @@ type Host struct {
 // Loopback returns a Host with free loopback ports.
 func Loopback(t testing.TB) Host {
 	t.Helper()
-	return Host{AMQP: ports.address(t), HTTP: ports.address(t), Cluster: ports.address(t)}
+	return Host{AMQP: ports.allocateAddress(t), HTTP: ports.allocateAddress(t), Cluster: ports.allocateAddress(t)}
 }
 
-// client returns an HTTP client for a node on the host.
-func (h Host) client() *http.Client {
+// httpClient returns an HTTP client for a node on the host.
+func (h Host) httpClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: h.Dial}}
 }

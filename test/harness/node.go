@@ -17,20 +17,20 @@ import (
 
 // Node is a member of a Cluster. It keeps its data directory and addresses across restarts.
 type Node struct {
-	t      testing.TB
-	exe    string
-	launch *launcher
-	args   []string
-	env    []string // added to the test's environment
-	host   Host
-	web    *http.Client // client for the HTTP API
-	name   string
-	dir    string
+	t          testing.TB
+	exe        string
+	launcher   *launcher
+	args       []string
+	env        []string // added to the test's environment
+	host       Host
+	httpClient *http.Client // client for the HTTP API
+	name       string
+	dir        string
 
-	cmd      *exec.Cmd     // most recent process; nil before the first
-	exited   chan struct{} // closed when that process has ended
-	err      error         // result of Wait, valid once exited is closed
-	expected chan struct{} // closed when the process is allowed to exit
+	cmd         *exec.Cmd     // most recent process; nil before the first
+	exited      chan struct{} // closed when that process has ended
+	err         error         // result of Wait, valid once exited is closed
+	exitAllowed chan struct{} // closed when the process is allowed to exit
 }
 
 // URL returns the node's AMQP URL.
@@ -43,7 +43,7 @@ func (n *Node) AMQP() string { return n.host.AMQP }
 func (n *Node) HTTP() string { return "http://" + n.host.HTTP }
 
 // Site returns a client for the node's HTTP API.
-func (n *Node) Site() Site { return Site{URL: n.HTTP(), Web: n.web} }
+func (n *Node) Site() Site { return Site{URL: n.HTTP(), Web: n.httpClient} }
 
 // Cluster returns the address that other nodes join.
 func (n *Node) Cluster() string { return n.host.Cluster }
@@ -79,7 +79,7 @@ func (n *Node) Ctl(args ...string) (string, error) {
 // Start starts the node's process. The test fails if the process exits unexpectedly.
 func (n *Node) Start() {
 	n.t.Helper()
-	if n.running() {
+	if n.isRunning() {
 		n.t.Fatalf("%s is already running", n.name)
 	}
 	if err := os.MkdirAll(n.dir, 0o750); err != nil {
@@ -96,18 +96,18 @@ func (n *Node) Start() {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = slices.Concat([]string{"WARREN_METRICS_LISTEN=none"}, os.Environ(), n.env) // avoid conflicts on the metrics port
 	cmd.SysProcAttr = processAttributes()
-	if err := n.launch.start(cmd); err != nil {
+	if err := n.launcher.start(cmd); err != nil {
 		n.t.Fatalf("start %s: %v", n.name, err)
 	}
 	n.cmd, n.err = cmd, nil
-	n.exited, n.expected = make(chan struct{}), make(chan struct{})
-	go n.waitForExit(cmd, n.exited, n.expected)
+	n.exited, n.exitAllowed = make(chan struct{}), make(chan struct{})
+	go n.waitForExit(cmd, n.exited, n.exitAllowed)
 }
 
-func (n *Node) waitForExit(cmd *exec.Cmd, exited, expected chan struct{}) {
+func (n *Node) waitForExit(cmd *exec.Cmd, exited, exitAllowed chan struct{}) {
 	err := cmd.Wait()
 	select {
-	case <-expected:
+	case <-exitAllowed:
 	default:
 		n.t.Errorf("%s exited unexpectedly: %v", n.name, err)
 	}
@@ -138,7 +138,7 @@ func (n *Node) Stop() {
 
 // AllowExit permits the process to exit on its own. The test must then call AwaitExit instead of Stop or
 // Kill.
-func (n *Node) AllowExit() { close(n.expected) }
+func (n *Node) AllowExit() { close(n.exitAllowed) }
 
 // AwaitExit waits for the process to exit on its own and returns its exit code.
 func (n *Node) AwaitExit() int {
@@ -166,12 +166,12 @@ func (n *Node) Log() string {
 func (n *Node) Pause() {
 	n.t.Helper()
 	n.signal(pause)
-	Await(n.t, n.name+" has stopped", func() bool { return stopped(n.PID()) }, nil)
+	Await(n.t, n.name+" has stopped", func() bool { return isStopped(n.PID()) }, nil)
 }
 
-// stopped reports whether all threads of a process are stopped, or true without /proc. On a busy machine,
+// isStopped reports whether all threads of a process are stopped, or true without /proc. On a busy machine,
 // threads keep running for a few milliseconds after the signal is sent.
-func stopped(pid int) bool {
+func isStopped(pid int) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", pid))
 	return !slices.ContainsFunc(threads, func(file string) bool {
 		b, err := os.ReadFile(file)
@@ -186,10 +186,10 @@ func (n *Node) Resume() { n.t.Helper(); n.signal(resume) }
 // terminate marks the exit as expected and sends s.
 func (n *Node) terminate(s syscall.Signal) {
 	n.t.Helper()
-	if !n.running() {
+	if !n.isRunning() {
 		n.t.Fatalf("%s is not running", n.name)
 	}
-	close(n.expected)
+	close(n.exitAllowed)
 	n.signal(s)
 }
 
@@ -200,7 +200,7 @@ func (n *Node) signal(s syscall.Signal) {
 	}
 }
 
-func (n *Node) running() bool {
+func (n *Node) isRunning() bool {
 	if n.cmd == nil {
 		return false
 	}
@@ -214,11 +214,11 @@ func (n *Node) running() bool {
 
 // cleanup kills the process at the end of the test.
 func (n *Node) cleanup() {
-	if n.running() {
+	if n.isRunning() {
 		select {
-		case <-n.expected:
+		case <-n.exitAllowed:
 		default:
-			close(n.expected)
+			close(n.exitAllowed)
 		}
 		_ = n.cmd.Process.Kill() // it may have just exited
 		<-n.exited

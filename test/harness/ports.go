@@ -15,18 +15,18 @@ const (
 	portEnd   = 32000
 )
 
-// allocator allocates loopback ports that were free when checked.
-type allocator struct {
+// portAllocator allocates loopback ports that were free when checked.
+type portAllocator struct {
 	mu   sync.Mutex
 	next int
 }
 
 // ports is shared by all clusters of this process, so that they get distinct ports. The starting port differs
 // between processes.
-var ports = &allocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst)}
+var ports = &portAllocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst)}
 
-// address returns a host:port that is free for TCP and UDP.
-func (a *allocator) address(t testing.TB) string {
+// allocateAddress returns a host:port that is free for TCP and UDP.
+func (a *portAllocator) allocateAddress(t testing.TB) string {
 	t.Helper()
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -48,7 +48,7 @@ func (a *allocator) address(t testing.TB) string {
 // released ephemeral port, it cannot be taken by an outgoing connection or by a listener on port 0.
 func FreeAddress(t testing.TB) string {
 	t.Helper()
-	return ports.address(t)
+	return ports.allocateAddress(t)
 }
 
 // BasePort returns a value for `warren up --base-port`. There are n consecutive free ports at the result, and
@@ -56,11 +56,11 @@ func FreeAddress(t testing.TB) string {
 func BasePort(t testing.TB, n int) int {
 	t.Helper()
 	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {
-		all := true
+		allFree := true
 		for i := range 3 * n {
-			all = all && isFree(net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i%n+i/n*10000)))
+			allFree = allFree && isFree(net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i%n+i/n*10000)))
 		}
-		if all {
+		if allFree {
 			return base
 		}
 	}

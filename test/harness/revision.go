@@ -60,7 +60,7 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 		t.Fatalf("take revision %s out of git: %v\n%s", rev, err, &stderr)
 	}
 	for _, edit := range edits {
-		rewrite(t, dir, edit)
+		rewriteGoFiles(t, dir, edit)
 	}
 	exe := filepath.Join(dir, "warren-"+rev)
 	compile := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", exe, "./cmd/warren") // -trimpath shares the build cache between directories
@@ -71,8 +71,8 @@ func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 	return exe
 }
 
-// rewrite applies edit to all Go files under dir.
-func rewrite(t testing.TB, dir string, edit func(string) string) {
+// rewriteGoFiles applies edit to all Go files under dir.
+func rewriteGoFiles(t testing.TB, dir string, edit func(string) string) {
 	t.Helper()
 	changed := false
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {

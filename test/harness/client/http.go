@@ -39,9 +39,9 @@ type Response struct {
 // Try sends a request. A string is sent as the body without a content type, nil as no body, and any other value
 // as JSON.
 func (a API) Try(ctx context.Context, method, path string, body any) (r Response, err error) {
-	text, raw := body.(string)
+	text, isString := body.(string)
 	encoded, header := []byte(text), http.Header{}
-	if !raw && body != nil {
+	if !isString && body != nil {
 		if encoded, err = json.Marshal(body); err != nil {
 			return r, err
 		}

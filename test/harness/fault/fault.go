@@ -131,21 +131,21 @@ type Fault struct {
 // String lists the kind and the fields that are set.
 func (f Fault) String() string {
 	s := string(f.Kind)
-	add := func(set bool, format string, args ...any) {
-		if set {
+	addIf := func(isSet bool, format string, args ...any) {
+		if isSet {
 			s += " " + fmt.Sprintf(format, args...)
 		}
 	}
-	add(f.Node != 0, "node=%d", f.Node)
-	add(f.Peer != 0, "peer=%d", f.Peer)
-	add(f.Group != 0, "group=%d", f.Group)
-	add(f.Lasts != 0, "lasts=%v", f.Lasts)
-	add(f.Amount != 0, "amount=%v", f.Amount)
-	add(f.Percent != 0, "percent=%d", f.Percent)
-	add(f.All, "all")
-	add(f.Orderly, "orderly")
-	add(f.Torn, "torn")
-	add(f.When != Trigger{}, "when=%+v", f.When)
+	addIf(f.Node != 0, "node=%d", f.Node)
+	addIf(f.Peer != 0, "peer=%d", f.Peer)
+	addIf(f.Group != 0, "group=%d", f.Group)
+	addIf(f.Lasts != 0, "lasts=%v", f.Lasts)
+	addIf(f.Amount != 0, "amount=%v", f.Amount)
+	addIf(f.Percent != 0, "percent=%d", f.Percent)
+	addIf(f.All, "all")
+	addIf(f.Orderly, "orderly")
+	addIf(f.Torn, "torn")
+	addIf(f.When != Trigger{}, "when=%+v", f.When)
 	return s
 }
 
@@ -160,45 +160,45 @@ func Draw(rnd *rand.Rand, kind Kind, nodes int) Fault {
 	if slices.Contains([]Kind{CutPair, OneWay, HoldLink, OutageInTurn, Shrink, Forget, Rebalance}, kind) && nodes > 1 {
 		f.Peer = (f.Node + 1 + rnd.IntN(nodes-1)) % nodes
 	}
-	coin := func() bool { return rnd.IntN(2) == 0 }
+	flipCoin := func() bool { return rnd.IntN(2) == 0 }
 	switch kind {
 	case SlowLinks:
 		f.Amount = logUniform(rnd, 5*time.Millisecond, 150*time.Millisecond)
 	case LossyLinks:
 		f.Percent = 2 + rnd.IntN(19)
 	case HoldLink:
-		f.All = coin()
+		f.All = flipCoin()
 	case ResetLinks:
-		f.Percent, f.All = 1+rnd.IntN(1+rnd.IntN(60)), coin()
+		f.Percent, f.All = 1+rnd.IntN(1+rnd.IntN(60)), flipCoin()
 	case Outage:
-		f.Lasts, f.All, f.Orderly = 0, coin(), coin()
+		f.Lasts, f.All, f.Orderly = 0, flipCoin(), flipCoin()
 	case OutageInTurn:
-		f.Lasts, f.Orderly = logUniform(rnd, 2*time.Second, 8*time.Second), coin()
+		f.Lasts, f.Orderly = logUniform(rnd, 2*time.Second, 8*time.Second), flipCoin()
 	case ApprovedOutage:
-		f.Lasts, f.Orderly = f.Lasts+time.Second, coin()
+		f.Lasts, f.Orderly = f.Lasts+time.Second, flipCoin()
 	case PowerOff, HangDisk, FailSync:
-		f.Torn = coin()
+		f.Torn = flipCoin()
 	case KillAll, PowerOffAll, RestartAll:
-		f.Amount, f.Torn = logUniform(rnd, time.Millisecond, time.Second), kind == PowerOffAll && coin()
+		f.Amount, f.Torn = logUniform(rnd, time.Millisecond, time.Second), kind == PowerOffAll && flipCoin()
 		if rnd.IntN(3) == 0 { // a minority runs alone for several election timeouts
 			f.Amount = logUniform(rnd, time.Second, 4*time.Second)
 		}
 	case LagMetadata, LagGroup:
-		if f.Amount = f.Lasts; coin() {
+		if f.Amount = f.Lasts; flipCoin() {
 			f.Amount = logUniform(rnd, 5*time.Millisecond, 500*time.Millisecond)
 		}
 		if kind == LagGroup {
-			f.Group, f.All = rnd.IntN(groupIndexRange), coin()
+			f.Group, f.All = rnd.IntN(groupIndexRange), flipCoin()
 		}
 	case RestartLagging:
 		f.Lasts += time.Second
-		f.Amount, f.All, f.Orderly = logUniform(rnd, 10*time.Millisecond, 500*time.Millisecond), coin(), coin()
+		f.Amount, f.All, f.Orderly = logUniform(rnd, 10*time.Millisecond, 500*time.Millisecond), flipCoin(), flipCoin()
 	case ClockJump:
-		if f.Amount = logUniform(rnd, time.Second, 6*time.Hour); coin() {
+		if f.Amount = logUniform(rnd, time.Second, 6*time.Hour); flipCoin() {
 			f.Amount = -f.Amount
 		}
 	case Recover:
-		f.Orderly = coin()
+		f.Orderly = flipCoin()
 	case Grow, Shrink, Rebalance:
 		f.Lasts = 0
 	}

@@ -25,19 +25,19 @@ func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redeliv
 		if !m.Confirmed.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
 			j.AddViolationLocked("confirmed is kept", "never delivered: %v", m)
 		}
-		j.checkSent(m)
+		j.checkDeliveryAllowed(m)
 		j.checkRedelivered(m)
 		j.checkAcks(m, ackDurable)
 	}
 	j.checkPriority()
-	unsorted := map[string]bool{}
+	unorderedQueues := map[string]bool{}
 	for _, f := range flows {
-		unsorted[f.Queue] = f.Unsorted
+		unorderedQueues[f.Queue] = f.Unsorted
 		if f.isSingleActive() {
 			j.checkSingleActive(f.Queue)
 		}
 	}
-	j.checkOrder(unsorted)
+	j.checkOrder(unorderedQueues)
 }
 
 // alternationWindow is the interval within which two active consumers would alternate.
@@ -67,13 +67,13 @@ func (j *Journal) checkSingleActive(queue string) {
 	}
 }
 
-// checkSent reports a message that was delivered too early or should not have been delivered.
-func (j *Journal) checkSent(m *Message) {
+// checkDeliveryAllowed reports a message that was delivered too early or should not have been delivered.
+func (j *Journal) checkDeliveryAllowed(m *Message) {
 	switch {
 	case len(m.Deliveries) == 0:
 	case m.RolledBack:
 		j.AddViolationLocked("what is not committed is not sent", "%v", m)
-	case m.refused():
+	case m.wasRefused():
 		j.AddViolationLocked("what is refused is not kept", "%v", m)
 	case m.Delay > 0 && m.Deliveries[0].At.Before(m.Sent.Add(m.Delay-OrderingTolerance)):
 		j.AddViolationLocked("delayed is delayed", "by %v: %v", m.Delay, m)
@@ -138,7 +138,7 @@ func (j *Journal) checkAcks(m *Message, ackDurable func(m *Message, acked, redel
 
 // checkOrder verifies that each consumer receives a publisher's messages in order. Unconfirmed messages from
 // an earlier session may arrive late.
-func (j *Journal) checkOrder(unsorted map[string]bool) {
+func (j *Journal) checkOrder(unorderedQueues map[string]bool) {
 	type publisher struct {
 		name     string
 		priority uint8
@@ -147,24 +147,24 @@ func (j *Journal) checkOrder(unsorted map[string]bool) {
 		publisher
 		number int
 	}
-	for consumer, got := range j.First {
-		last, confirmed := map[session]*Message{}, map[publisher]*Message{}
-		for _, m := range got {
-			if m.Publisher == "" || unsorted[m.Queue] {
+	for consumer, messages := range j.First {
+		lastBySession, lastConfirmed := map[session]*Message{}, map[publisher]*Message{}
+		for _, m := range messages {
+			if m.Publisher == "" || unorderedQueues[m.Queue] {
 				continue
 			}
 			publisherKey := publisher{m.Publisher, m.Priority}
 			sessionKey := session{publisherKey, m.Session}
-			before := last[sessionKey]
-			last[sessionKey] = m
+			previous := lastBySession[sessionKey]
+			lastBySession[sessionKey] = m
 			if !m.Confirmed.IsZero() {
-				if c := confirmed[publisherKey]; c != nil && (before == nil || c.Number > before.Number) {
-					before = c
+				if c := lastConfirmed[publisherKey]; c != nil && (previous == nil || c.Number > previous.Number) {
+					previous = c
 				}
-				confirmed[publisherKey] = m
+				lastConfirmed[publisherKey] = m
 			}
-			if before != nil && m.Number < before.Number {
-				j.AddViolationLocked("publish order is preserved", "%s got %v after %v", consumer, m, before)
+			if previous != nil && m.Number < previous.Number {
+				j.AddViolationLocked("publish order is preserved", "%s got %v after %v", consumer, m, previous)
 			}
 		}
 	}
@@ -205,14 +205,14 @@ func (j *Journal) Confirmed() (n int) {
 // Refused returns the number of messages refused by full queues. The caller must hold Mu.
 func (j *Journal) Refused() (n int) {
 	for _, m := range j.Messages {
-		if m.refused() {
+		if m.wasRefused() {
 			n++
 		}
 	}
 	return n
 }
 
-func (m *Message) refused() bool {
+func (m *Message) wasRefused() bool {
 	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < maxRefusalDelay
 }
 
@@ -234,16 +234,16 @@ type Gap struct{ From, To time.Time }
 // LongestGap returns the longest interval between two confirms for a queue, across all publishers. The caller
 // must hold Mu.
 func (j *Journal) LongestGap(queue string) (longest Gap) {
-	var at []time.Time
+	var confirmTimes []time.Time
 	for _, m := range j.Messages {
 		if m.Queue == queue && !m.Confirmed.IsZero() {
-			at = append(at, m.Confirmed)
+			confirmTimes = append(confirmTimes, m.Confirmed)
 		}
 	}
-	slices.SortFunc(at, time.Time.Compare)
-	for i := 1; i < len(at); i++ {
-		if at[i].Sub(at[i-1]) > longest.To.Sub(longest.From) {
-			longest = Gap{at[i-1], at[i]}
+	slices.SortFunc(confirmTimes, time.Time.Compare)
+	for i := 1; i < len(confirmTimes); i++ {
+		if confirmTimes[i].Sub(confirmTimes[i-1]) > longest.To.Sub(longest.From) {
+			longest = Gap{confirmTimes[i-1], confirmTimes[i]}
 		}
 	}
 	return longest

@@ -54,7 +54,7 @@ const arrivalTimeout = 5 * time.Second
 // acknowledgement, a leader change could deliver the last messages twice.
 func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []amqp091.Delivery) bool) (got []amqp091.Delivery) {
 	t.Helper()
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		d, ok, err := ch.Get(queue, false)
 		if ok {
 			err = d.Ack(false)
@@ -64,7 +64,7 @@ func TakeAll(t testing.TB, ch *amqp091.Channel, queue string, enough func(got []
 			t.Fatalf("get from %s: %v", queue, err)
 		case ok:
 			got = append(got, d)
-		case enough(got) || time.Since(began) > arrivalTimeout:
+		case enough(got) || time.Since(start) > arrivalTimeout:
 			return got
 		default:
 			Pause(t.Context(), getPause)

@@ -17,7 +17,7 @@ const (
 // consume consumes a flow's messages at a node until consuming is stopped.
 func (w *Workload) consume(node int, f Flow) {
 	rnd := w.newRand("c"+f.Queue, node)
-	w.runClient(w.consuming, "c"+f.Queue, node, func(g *Session) error {
+	w.runClient(w.consumeCtx, "c"+f.Queue, node, func(g *Session) error {
 		if f.Get {
 			return g.pollQueue(f)
 		}
@@ -32,7 +32,7 @@ func (w *Workload) consume(node int, f Flow) {
 			// Commit in the background, so that deliveries are recorded as they arrive.
 			commits = make(chan pendingAck, f.Prefetch)
 			defer close(commits)
-			w.consumers.Go(func() { g.commitAll(commits) })
+			w.consumers.Go(func() { g.commitLoop(commits) })
 		}
 		go g.watchCancels(g.Channel.NotifyCancel(make(chan string, 1)))
 		deliveries, err := g.Channel.Consume(w.Prefix+f.Queue, g.String(), false, false, false, false, nil)
@@ -45,13 +45,13 @@ func (w *Workload) consume(node int, f Flow) {
 				if !ok {
 					return nil
 				}
-				got := g.recordDelivery(f, d)
+				record := g.recordDelivery(f, d)
 				if f.Tx {
-					commits <- pendingAck{got, d}
+					commits <- pendingAck{record, d}
 				} else {
-					g.settle(f, d, got, rnd)
+					g.settle(f, d, record, rnd)
 				}
-			case <-w.consuming.Done():
+			case <-w.consumeCtx.Done():
 				return nil
 			}
 		}
@@ -59,16 +59,16 @@ func (w *Workload) consume(node int, f Flow) {
 }
 
 func (g *Session) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
-	got := &Delivery{At: time.Now(), Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-	g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), got)
-	return got
+	record := &Delivery{At: time.Now(), Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
+	g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), record)
+	return record
 }
 
 // settle acks or requeues a delivery, immediately or after a random delay.
-func (g *Session) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Rand) {
-	settle := func() { _ = g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }) } // fails only if the connection has closed
+func (g *Session) settle(f Flow, d amqp091.Delivery, record *Delivery, rnd *rand.Rand) {
+	settle := func() { _ = g.w.timestampOnSuccess(&record.Acked, func() error { return d.Ack(false) }) } // fails only if the connection has closed
 	if rnd.Float64() < f.Requeue {
-		settle = func() { _ = g.w.timestampOnSuccess(&got.Requeued, func() error { return d.Nack(false, true) }) }
+		settle = func() { _ = g.w.timestampOnSuccess(&record.Requeued, func() error { return d.Nack(false, true) }) }
 	}
 	if rnd.Float64() < f.Hold {
 		time.AfterFunc(holdMin+time.Duration(rnd.Int64N(int64(holdMax-holdMin))), settle)
@@ -79,23 +79,23 @@ func (g *Session) settle(f Flow, d amqp091.Delivery, got *Delivery, rnd *rand.Ra
 
 // pollQueue polls the flow's queue with basic.get.
 func (g *Session) pollQueue(f Flow) error {
-	for g.w.consuming.Err() == nil {
-		requested := time.Now()
+	for g.w.consumeCtx.Err() == nil {
+		requestedAt := time.Now()
 		d, ok, err := g.Channel.Get(g.w.Prefix+f.Queue, false)
 		if err != nil {
 			return fmt.Errorf("get: %w", err)
 		}
 		if ok {
-			got := &Delivery{At: time.Now(), Requested: requested, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
-			g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), got)
-			if err := g.w.timestampOnSuccess(&got.Acked, func() error { return d.Ack(false) }); err != nil {
+			record := &Delivery{At: time.Now(), Requested: requestedAt, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
+			g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), record)
+			if err := g.w.timestampOnSuccess(&record.Acked, func() error { return d.Ack(false) }); err != nil {
 				return fmt.Errorf("ack: %w", err)
 			}
 		} else {
 			g.w.recordEmpty(g.clientName(), g.node, f.Queue)
 		}
-		if !ok || g.w.publishing.Err() == nil { // drain without pausing once publishing has stopped
-			Pause(g.w.consuming, g.w.scaleInterval(getPause))
+		if !ok || g.w.publishCtx.Err() == nil { // drain without pausing once publishing has stopped
+			Pause(g.w.consumeCtx, g.w.scaleInterval(getPause))
 		}
 	}
 	return nil

@@ -14,27 +14,27 @@ const declarePeriod = time.Second
 func (w *Workload) declareLoop(node int) {
 	rnd := w.newRand("declare", node)
 	number := 0
-	w.runClient(w.publishing, "declare", node, func(g *Session) error {
-		for w.publishing.Err() == nil {
+	w.runClient(w.publishCtx, "declare", node, func(g *Session) error {
+		for w.publishCtx.Err() == nil {
 			number++
 			name := fmt.Sprintf("%sdeclared.%d.%d", w.Prefix, node, number)
 			if _, err := g.Channel.QueueDeclare(name, true, false, false, false, nil); err != nil {
 				return fmt.Errorf("declare: %w", err)
 			}
-			at := time.Now()
+			declaredAt := time.Now()
 			w.Mu.Lock()
 			w.Declared = append(w.Declared, name)
 			w.Mu.Unlock()
-			w.checkVisible(name, node, 1+rnd.IntN(len(w.urls)), at)
+			w.checkVisible(name, node, 1+rnd.IntN(len(w.urls)), declaredAt)
 			period := w.scaleInterval(declarePeriod)
-			Pause(w.publishing, period*7/10+time.Duration(rnd.Int64N(int64(period*8/10))))
+			Pause(w.publishCtx, period*7/10+time.Duration(rnd.Int64N(int64(period*8/10))))
 		}
 		return nil
 	})
 }
 
 // checkVisible verifies that a newly declared queue exists at node.
-func (w *Workload) checkVisible(name string, declarer, node int, declared time.Time) {
+func (w *Workload) checkVisible(name string, declarer, node int, declaredAt time.Time) {
 	g, err := w.OpenSession(node, "look")
 	if err != nil {
 		return
@@ -44,7 +44,7 @@ func (w *Workload) checkVisible(name string, declarer, node int, declared time.T
 	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()
 		w.AddViolation("declared queues are visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
-			name, declarer, FormatTime(declared), node, w.rules.Describe(node, now.Add(-time.Second), now), err)
+			name, declarer, FormatTime(declaredAt), node, w.rules.Describe(node, now.Add(-time.Second), now), err)
 	}
 }
 
@@ -52,7 +52,7 @@ func (w *Workload) checkVisible(name string, declarer, node int, declared time.T
 func (w *Workload) CheckDeclared() {
 	var g *Session
 	for _, name := range w.Declared {
-		if g == nil || !g.alive() { // a failed passive declare closes the channel
+		if g == nil || !g.isOpen() { // a failed passive declare closes the channel
 			var err error
 			if g, err = w.OpenSession(1, "look"); err != nil {
 				w.t.Errorf("check declared queues: %v", err)

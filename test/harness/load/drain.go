@@ -17,29 +17,29 @@ const (
 // Drain waits until consumers have received and settled every confirmed message. status returns the cluster
 // status of any node.
 func (w *Workload) Drain(status func() (api.Status, error)) {
-	least, since := 0, time.Now()
+	minCount, lastProgress := 0, time.Now()
 	for first := true; ; first = false {
-		count, left := w.remaining(status)
+		count, description := w.countRemaining(status)
 		if count == 0 {
 			return
 		}
-		if first || count < least {
-			least, since = count, time.Now()
+		if first || count < minCount {
+			minCount, lastProgress = count, time.Now()
 		}
-		if time.Since(since) > drainStallTimeout {
-			w.AddViolation("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, left)
+		if time.Since(lastProgress) > drainStallTimeout {
+			w.AddViolation("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, description)
 			return
 		}
 		Pause(w.t.Context(), drainPollInterval)
 	}
 }
 
-// remaining counts and describes the messages that are undelivered or unsettled.
-func (w *Workload) remaining(status func() (api.Status, error)) (count int, what string) {
-	var all []string
+// countRemaining counts and describes the messages that are undelivered or unsettled.
+func (w *Workload) countRemaining(status func() (api.Status, error)) (count int, description string) {
+	var parts []string
 	if missing, oldest := w.Outstanding(); missing > 0 {
 		count = missing
-		all = append(all, fmt.Sprintf("%d messages were confirmed and not delivered, such as %s", missing, oldest))
+		parts = append(parts, fmt.Sprintf("%d messages were confirmed and not delivered, such as %s", missing, oldest))
 	}
 	st, err := status()
 	if err != nil {
@@ -48,8 +48,8 @@ func (w *Workload) remaining(status func() (api.Status, error)) (count int, what
 	for _, q := range st.Queues {
 		if strings.HasPrefix(q.Name, w.Prefix) && (q.Ready != 0 || q.Unacked != 0) {
 			count += int(q.Ready + q.Unacked)
-			all = append(all, fmt.Sprintf("%s has %d messages ready and %d unacked", q.Name, q.Ready, q.Unacked))
+			parts = append(parts, fmt.Sprintf("%s has %d messages ready and %d unacked", q.Name, q.Ready, q.Unacked))
 		}
 	}
-	return count, strings.Join(all, ", ")
+	return count, strings.Join(parts, ", ")
 }

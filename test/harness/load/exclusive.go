@@ -15,7 +15,7 @@ const (
 
 // runExclusiveClient declares an exclusive queue at a node, and publishes to and consumes from it.
 func (w *Workload) runExclusiveClient(node int) {
-	w.runClient(w.publishing, "exclusive", node, func(g *Session) error {
+	w.runClient(w.publishCtx, "exclusive", node, func(g *Session) error {
 		q, err := g.Channel.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {
 			return fmt.Errorf("declare: %w", err)
@@ -29,7 +29,7 @@ func (w *Workload) runExclusiveClient(node int) {
 			return err
 		}
 		go g.watchExclusiveReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
-		return g.echo(q.Name, deliveries)
+		return g.runEchoLoop(q.Name, deliveries)
 	})
 }
 
@@ -48,17 +48,17 @@ const recoveryTime = 2 * time.Second
 
 // echoMessage is a message published to an exclusive queue.
 type echoMessage struct {
-	sent     time.Time
+	sentAt   time.Time
 	confirm  *amqp091.DeferredConfirmation
 	received bool
 }
 
-// echo publishes to the queue and expects each message back exactly once.
-func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
+// runEchoLoop publishes to the queue and expects each message back exactly once.
+func (g *Session) runEchoLoop(queue string, deliveries <-chan amqp091.Delivery) error {
 	var messages []*echoMessage
 	tick := time.NewTicker(g.w.scaleInterval(exclusivePeriod))
 	defer tick.Stop()
-	var end time.Time
+	var drainDeadline time.Time
 	for {
 		select {
 		case d, ok := <-deliveries:
@@ -73,16 +73,16 @@ func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 			messages[number].received = true
 		case <-tick.C:
 			switch {
-			case g.w.publishing.Err() == nil:
+			case g.w.publishCtx.Err() == nil:
 				confirm, err := g.Channel.PublishWithDeferredConfirm("", queue, true, false, amqp091.Publishing{MessageId: fmt.Sprint(len(messages))})
 				if err != nil {
 					return nil // the connection has ended
 				}
-				messages = append(messages, &echoMessage{sent: time.Now(), confirm: confirm})
-			case end.IsZero():
-				end = time.Now().Add(exclusiveDrainTimeout)
+				messages = append(messages, &echoMessage{sentAt: time.Now(), confirm: confirm})
+			case drainDeadline.IsZero():
+				drainDeadline = time.Now().Add(exclusiveDrainTimeout)
 			default:
-				if final := time.Now().After(end); !g.checkMissing(messages, final) || final {
+				if final := time.Now().After(drainDeadline); !g.checkMissing(messages, final) || final {
 					return nil
 				}
 			}
@@ -95,7 +95,7 @@ func (g *Session) echo(queue string, deliveries <-chan amqp091.Delivery) error {
 func (g *Session) checkMissing(messages []*echoMessage, final bool) bool {
 	for i, m := range messages {
 		// A node that was in a minority for long may have refused messages until it recovered.
-		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sent.Add(-recoveryTime), time.Now()) {
+		if m.received || !g.serviceGuaranteed() || !g.w.rules.Serves(g.node, m.sentAt.Add(-recoveryTime), time.Now()) {
 			continue
 		}
 		if final {

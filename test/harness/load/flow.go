@@ -41,7 +41,7 @@ const (
 	delayExchange    = "delay" // delays messages
 	deadLetterQueue  = "D"     // receives expired messages
 	dedupeHeader     = "x-deduplication-header"
-	ttl              = 700 * time.Millisecond // queue-level message TTL
+	queueMessageTTL  = 700 * time.Millisecond // queue-level message TTL
 )
 
 // Flows returns a flow for each kind of queue, with a load that leaves the cluster mostly idle.
@@ -55,7 +55,7 @@ func (w *Workload) Flows() []Flow {
 		{Queue: "urgent", Args: amqp091.Table{"x-max-priority": int32(3)}, Priorities: 4, Period: 1200 * time.Millisecond, Burst: 20, Get: true},
 		{Queue: "short", Args: amqp091.Table{"x-max-length": int32(8), "x-overflow": "reject-publish"}, Limited: true, Period: time.Second, Burst: 20, Prefetch: 2, Hold: 0.2, Sparse: true},
 		{Queue: "tx", Tx: true, Period: 200 * time.Millisecond, Prefetch: 10, Sparse: true},
-		{Queue: "ttl", Args: amqp091.Table{"x-message-ttl": int32(ttl.Milliseconds()), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": w.Prefix + deadLetterQueue}, TTL: ttl, Period: 60 * time.Millisecond, Timed: true},
+		{Queue: "ttl", Args: amqp091.Table{"x-message-ttl": int32(queueMessageTTL.Milliseconds()), "x-dead-letter-exchange": "", "x-dead-letter-routing-key": w.Prefix + deadLetterQueue}, TTL: queueMessageTTL, Period: 60 * time.Millisecond, Timed: true},
 		{Queue: deadLetterQueue, Prefetch: 10, Hold: 0.1, Timed: true},
 		{Queue: "once", Period: 120 * time.Millisecond, Exchange: dedupExchange, Copies: true, Prefetch: 10, Hold: 0.1, Sparse: true, Unsorted: true},
 		{Queue: "late", Period: 120 * time.Millisecond, Exchange: delayExchange, DelayMax: 2 * time.Second, Prefetch: 10, Hold: 0.1, Unsorted: true, Timed: true},

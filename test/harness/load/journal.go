@@ -44,9 +44,9 @@ type Delivery struct {
 func (m *Message) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, FormatTime(m.Sent))
-	addTime := func(what string, at time.Time) {
+	addTime := func(label string, at time.Time) {
 		if !at.IsZero() {
-			fmt.Fprintf(&b, " %s %s", what, FormatTime(at))
+			fmt.Fprintf(&b, " %s %s", label, FormatTime(at))
 		}
 	}
 	addTime("confirmed", m.Confirmed)
@@ -194,11 +194,11 @@ func (j *Journal) timestampOnSuccess(at *time.Time, do func() error) error {
 
 // ConfirmedSince counts the confirmed messages that were sent after the given time. An empty queue name
 // matches all queues.
-func (j *Journal) ConfirmedSince(queue string, sent time.Time) (n int) {
+func (j *Journal) ConfirmedSince(queue string, since time.Time) (n int) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	for _, m := range j.Messages {
-		if m.Sent.After(sent) && !m.Confirmed.IsZero() && (queue == "" || m.Queue == queue) {
+		if m.Sent.After(since) && !m.Confirmed.IsZero() && (queue == "" || m.Queue == queue) {
 			n++
 		}
 	}

@@ -22,7 +22,7 @@ const (
 func (w *Workload) publish(node int, f Flow) {
 	rnd := w.newRand("p"+f.Queue, node)
 	number := 0
-	w.runClient(w.publishing, "p"+f.Queue, node, func(g *Session) error {
+	w.runClient(w.publishCtx, "p"+f.Queue, node, func(g *Session) error {
 		if f.Tx {
 			return g.publishTransactions(f, &number, rnd)
 		}
@@ -31,13 +31,13 @@ func (w *Workload) publish(node int, f Flow) {
 		}
 		go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
 		var confirms sync.WaitGroup
-		for w.publishing.Err() == nil {
+		for w.publishCtx.Err() == nil {
 			if err := g.publishBurst(f, &number, rnd, &confirms); err != nil {
 				break // the connection has ended
 			}
-			g.pace(f, rnd)
+			g.waitForNextPublish(f, rnd)
 		}
-		if w.publishing.Err() != nil && g.alive() {
+		if w.publishCtx.Err() != nil && g.isOpen() {
 			defer g.startConfirmTimer()()
 		} else {
 			g.Close() // resolves all pending confirms
@@ -47,10 +47,10 @@ func (w *Workload) publish(node int, f Flow) {
 	})
 }
 
-// pace sleeps for a random interval around the flow's period.
-func (g *Session) pace(f Flow, rnd *rand.Rand) {
+// waitForNextPublish sleeps for a random interval around the flow's period.
+func (g *Session) waitForNextPublish(f Flow, rnd *rand.Rand) {
 	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the total load is independent of the number of nodes
-	Pause(g.w.publishing, period/2+time.Duration(rnd.Int64N(int64(period))))
+	Pause(g.w.publishCtx, period/2+time.Duration(rnd.Int64N(int64(period))))
 }
 
 // startConfirmTimer closes the session unless stop is called within confirmTimeout.
@@ -82,7 +82,7 @@ func (g *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.
 	}
 	confirms.Go(func() {
 		<-confirm.Done()
-		if ack := confirm.Acked(); ack || g.alive() {
+		if ack := confirm.Acked(); ack || g.isOpen() {
 			g.w.recordConfirm(m, ack)
 		}
 	})

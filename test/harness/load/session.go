@@ -40,11 +40,11 @@ func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.nod
 func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.node) }
 
 // runClient calls use with a new session, and reconnects whenever it returns, until ctx is done.
-func (w *Workload) runClient(ctx context.Context, name string, node int, use func(*Session) error) {
+func (w *Workload) runClient(ctx context.Context, name string, node int, runSession func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
 		g := &Session{w: w, name: name, session: count, node: node}
 		if err := g.connect(); err == nil {
-			if err := use(g); err != nil && g.alive() {
+			if err := runSession(g); err != nil && g.isOpen() {
 				w.t.Logf("%s %s: %v", FormatTime(time.Now()), g, err)
 			}
 		}
@@ -83,13 +83,13 @@ func (g *Session) connect() error {
 }
 
 // checkClose records a violation if no fault explains the unexpected close of a connection or channel.
-func (g *Session) checkClose(what string, err *amqp091.Error) {
+func (g *Session) checkClose(kind string, err *amqp091.Error) {
 	if g.closing.Load() {
 		return
 	}
 	from, now := g.recentWindow()
-	if !g.w.rules.MayClose(g.node, what, err, from, now) {
-		g.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", what, g, g.w.rules.Describe(g.node, from, now), err)
+	if !g.w.rules.MayClose(g.node, kind, err, from, now) {
+		g.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", kind, g, g.w.rules.Describe(g.node, from, now), err)
 	}
 }
 
@@ -109,7 +109,7 @@ func (g *Session) serviceGuaranteed() bool {
 	return g.w.rules.Serves(g.node, from, now)
 }
 
-func (g *Session) alive() bool { return g.Channel != nil && !g.Channel.IsClosed() }
+func (g *Session) isOpen() bool { return g.Channel != nil && !g.Channel.IsClosed() }
 
 // Close closes the connection if it is still open.
 func (g *Session) Close() {

@@ -18,17 +18,17 @@ func (g *Session) publishTransactions(f Flow, number *int, rnd *rand.Rand) error
 		return err
 	}
 	go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
-	for g.w.publishing.Err() == nil {
-		if err := g.transact(f, number, rnd); err != nil {
+	for g.w.publishCtx.Err() == nil {
+		if err := g.runTransaction(f, number, rnd); err != nil {
 			return err
 		}
-		g.pace(f, rnd)
+		g.waitForNextPublish(f, rnd)
 	}
 	return nil
 }
 
-// transact publishes a few messages in one transaction, and commits or rolls it back.
-func (g *Session) transact(f Flow, number *int, rnd *rand.Rand) error {
+// runTransaction publishes a few messages in one transaction, and commits or rolls it back.
+func (g *Session) runTransaction(f Flow, number *int, rnd *rand.Rand) error {
 	var sent []*Message
 	rollback := rnd.Float64() < rollbackProbability
 	for range 1 + rnd.IntN(maxTxMessages) {
@@ -57,36 +57,36 @@ func (g *Session) transact(f Flow, number *int, rnd *rand.Rand) error {
 
 // pendingAck is a delivery that has not been acknowledged yet.
 type pendingAck struct {
-	record *Delivery
-	d      amqp091.Delivery
+	record   *Delivery
+	delivery amqp091.Delivery
 }
 
-// commitAll acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
+// commitLoop acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
 // previous commit.
-func (g *Session) commitAll(deliveries <-chan pendingAck) {
+func (g *Session) commitLoop(deliveries <-chan pendingAck) {
 	for first := range deliveries {
-		all := []pendingAck{first}
+		batch := []pendingAck{first}
 		for len(deliveries) > 0 {
 			next, ok := <-deliveries
 			if !ok {
 				break
 			}
-			all = append(all, next)
+			batch = append(batch, next)
 		}
-		if err := g.commit(all); err != nil {
+		if err := g.commitAcks(batch); err != nil {
 			continue // outcome unknown
 		}
 		g.w.Mu.Lock()
-		for _, t := range all {
+		for _, t := range batch {
 			t.record.Acked, t.record.Committed = time.Now(), true
 		}
 		g.w.Mu.Unlock()
 	}
 }
 
-func (g *Session) commit(all []pendingAck) error {
-	for _, t := range all {
-		if err := t.d.Ack(false); err != nil {
+func (g *Session) commitAcks(batch []pendingAck) error {
+	for _, t := range batch {
+		if err := t.delivery.Ack(false); err != nil {
 			return err
 		}
 	}

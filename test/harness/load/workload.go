@@ -33,10 +33,10 @@ type Workload struct {
 	rules Rules
 	seed  uint64
 
-	publishing, consuming         context.Context
+	publishCtx, consumeCtx        context.Context
 	stopPublishing, stopConsuming context.CancelFunc
 	publishers, consumers         sync.WaitGroup
-	backlogs                      []Flow // flows whose consumers have not started
+	backlogFlows                  []Flow // flows whose consumers have not started
 }
 
 // DefaultHeartbeat is the default of Workload.Heartbeat.
@@ -46,8 +46,8 @@ const DefaultHeartbeat = 10 * time.Second
 // clients' random choices.
 func NewWorkload(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *Workload {
 	w := &Workload{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: DefaultHeartbeat, Slowness: 1, seed: seed}
-	w.publishing, w.stopPublishing = context.WithCancel(t.Context())
-	w.consuming, w.stopConsuming = context.WithCancel(t.Context())
+	w.publishCtx, w.stopPublishing = context.WithCancel(t.Context())
+	w.consumeCtx, w.stopConsuming = context.WithCancel(t.Context())
 	return w
 }
 
@@ -68,7 +68,7 @@ func (w *Workload) Begin(flows []Flow) {
 	}
 	for _, f := range flows {
 		if f.Backlog {
-			w.backlogs = append(w.backlogs, f)
+			w.backlogFlows = append(w.backlogFlows, f)
 		}
 	}
 }
@@ -82,12 +82,12 @@ func (w *Workload) StopPublishing() {
 
 // ConsumeBacklogs starts the consumers of flows with Backlog set.
 func (w *Workload) ConsumeBacklogs() {
-	for _, f := range w.backlogs {
+	for _, f := range w.backlogFlows {
 		for i := 1; i <= len(w.urls); i++ {
 			w.consumers.Go(func() { w.consume(i, f) })
 		}
 	}
-	w.backlogs = nil
+	w.backlogFlows = nil
 }
 
 // StopConsuming stops the consumers and waits for them.

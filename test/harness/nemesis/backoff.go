@@ -16,9 +16,9 @@ import (
 // applyLinks applies b.links to the network and records how long clients must wait for TCP to retransmit.
 func (b *Testbed) applyLinks() {
 	b.t.Helper()
-	cut := b.net.nodesCutFromClients()
+	cutNodes := b.net.nodesCutFromClients()
 	b.net.set(b.links)
-	for _, node := range cut {
+	for _, node := range cutNodes {
 		b.history.Wait(node, b.net.retransmitDeadline(node))
 	}
 }
@@ -40,12 +40,12 @@ func (n *network) nodesCutFromClients() (nodes []int) {
 func (n *network) retransmitDeadline(node int) time.Time {
 	n.t.Helper()
 	var longest time.Duration
-	read := func() error {
+	readTimers := func() error {
 		table, err := os.ReadFile("/proc/thread-self/net/tcp")
 		longest = max(longest, longestRetransmitTimer(string(table), n.address(node), n.address(Clients)))
 		return err
 	}
-	for _, err := range []error{read(), inNetns(n.hostName(node), read)} {
+	for _, err := range []error{readTimers(), inNetns(n.hostName(node), readTimers)} {
 		if err != nil {
 			n.t.Fatalf("read TCP timers: %v", err)
 		}
@@ -56,7 +56,7 @@ func (n *network) retransmitDeadline(node int) time.Time {
 // longestRetransmitTimer parses /proc/net/tcp and returns the longest pending retransmission timer of the
 // connections between hosts a and b.
 func longestRetransmitTimer(table, a, b string) (longest time.Duration) {
-	const established, retransmits = "01", "01"
+	const stateEstablished, timerRetransmit = "01", "01"
 	hosts := []string{kernelAddress(a), kernelAddress(b)}
 	for line := range strings.Lines(table) {
 		f := strings.Fields(line) // number, local address, remote address, state, queues, timer:when, …
@@ -66,7 +66,7 @@ func longestRetransmitTimer(table, a, b string) (longest time.Duration) {
 		local, _, _ := strings.Cut(f[1], ":")
 		remote, _, _ := strings.Cut(f[2], ":")
 		kind, when, _ := strings.Cut(f[5], ":")
-		if f[3] != established || kind != retransmits || local == remote || local != hosts[0] && local != hosts[1] || remote != hosts[0] && remote != hosts[1] {
+		if f[3] != stateEstablished || kind != timerRetransmit || local == remote || local != hosts[0] && local != hosts[1] || remote != hosts[0] && remote != hosts[1] {
 			continue
 		}
 		if hundredths, err := strconv.ParseUint(when, 16, 32); err == nil {

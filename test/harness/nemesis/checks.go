@@ -35,32 +35,32 @@ func (r *Run) check() {
 }
 
 func (r *Run) checkConfirm(m *load.Message) {
-	record := r.history
+	history := r.history
 	if m.Copies || m.Publisher == "" {
 		return
 	}
 	replicas := r.replicasOf(m)
-	if !m.Confirmed.IsZero() && replicas != nil && record.During(m.Node, m.Sent, m.Confirmed)&past.Joining == 0 {
+	if !m.Confirmed.IsZero() && replicas != nil && history.During(m.Node, m.Sent, m.Confirmed)&past.Joining == 0 {
 		possible := false
-		record.Between(m.Sent, m.Confirmed.Add(healDelay), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
+		history.Between(m.Sent, m.Confirmed.Add(healDelay), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
 		if !possible {
 			r.AddViolationLocked("confirmed means on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
-	if !m.Confirmed.IsZero() && record.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.votesMoved(m) {
+	if !m.Confirmed.IsZero() && history.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.mayHaveMovedQuorum(m) {
 		r.AddViolationLocked("a minority confirms nothing", "%v", m)
 	}
 	if !m.Rejected.IsZero() && !m.Limited {
-		latency, _ := r.machine.lateness(span{m.Sent.Add(-settleTime), m.Rejected})
-		if m.Rejected.Sub(m.Sent) > outageSteps*latency && record.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*latency), m.Sent.Add(rejectAfter)) {
+		latency, _ := r.latencyMonitor.maxLatency(span{m.Sent.Add(-settleTime), m.Rejected})
+		if m.Rejected.Sub(m.Sent) > outageSteps*latency && history.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*latency), m.Sent.Add(rejectAfter)) {
 			r.AddViolationLocked("a majority serves its clients", "rejected: %v", m)
 		}
 	}
 }
 
-// votesMoved reports whether the nodes that confirmed m may have had a quorum because the replicas of dead
+// mayHaveMovedQuorum reports whether the nodes that confirmed m may have had a quorum because the replicas of dead
 // nodes were moved to them.
-func (r *Run) votesMoved(m *load.Message) (moved bool) {
+func (r *Run) mayHaveMovedQuorum(m *load.Message) (moved bool) {
 	if r.kind.replicasMoveFromNodes > 0 {
 		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
 	}
@@ -80,16 +80,16 @@ func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bo
 	if d.Committed {
 		return r.mustHaveArrived(d.Acked, redelivery.At, 1)
 	}
-	faultFree := d.Acked.Before(r.fault.from.Add(-settleTime/2)) || d.Acked.After(r.healedAt.Add(settleTime)) &&
+	faultFree := d.Acked.Before(r.faultSpan.from.Add(-settleTime/2)) || d.Acked.After(r.healedAt.Add(settleTime)) &&
 		(r.restartedAt.IsZero() || d.Acked.Before(r.restartedAt.Add(-settleTime/2)))
-	untouched := r.history.Served(d.Node, r.replicas[m.Queue], r.fault.from, redelivery.At) && r.history.During(d.Node, r.fault.from, redelivery.At)&past.Lossy == 0
-	return faultFree || untouched && r.mustHaveArrived(d.Acked, redelivery.At, outageSteps)
+	unaffected := r.history.Served(d.Node, r.replicas[m.Queue], r.faultSpan.from, redelivery.At) && r.history.During(d.Node, r.faultSpan.from, redelivery.At)&past.Lossy == 0
+	return faultFree || unaffected && r.mustHaveArrived(d.Acked, redelivery.At, outageSteps)
 }
 
 // mustHaveArrived reports whether a message sent at the given time must have arrived by deadline. It allows
 // for the machine's latency once for each of the sequential steps.
 func (r *Run) mustHaveArrived(sent, deadline time.Time, steps time.Duration) bool {
-	latency, _ := r.machine.lateness(span{sent, deadline})
+	latency, _ := r.latencyMonitor.maxLatency(span{sent, deadline})
 	return deadline.Sub(sent) > ackTransit+steps*latency
 }
 

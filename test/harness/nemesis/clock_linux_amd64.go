@@ -29,7 +29,7 @@ var trampoline = []byte{
 
 const (
 	trampolineBytes = 32 // including the offset
-	jump            = 0xe9
+	jumpOpcode      = 0xe9
 	jumpBytes       = 5
 )
 
@@ -53,7 +53,7 @@ func shiftClock(pid int, ahead time.Duration) error {
 		_, err := memory.WriteAt(seconds, begin+int64(at+len(trampoline)))
 		return err
 	}
-	function, err := clockGettime(code)
+	function, err := findClockGettime(code)
 	if err != nil {
 		return err
 	}
@@ -64,7 +64,7 @@ func shiftClock(pid int, ahead time.Duration) error {
 	if _, err := memory.WriteAt(append(bytes.Clone(trampoline), seconds...), begin+int64(offset)); err != nil {
 		return fmt.Errorf("write to the vDSO: %w", err)
 	}
-	jumpCode := binary.LittleEndian.AppendUint32([]byte{jump}, uint32(offset-function-jumpBytes))
+	jumpCode := binary.LittleEndian.AppendUint32([]byte{jumpOpcode}, uint32(offset-function-jumpBytes))
 	_, err = memory.WriteAt(jumpCode, begin+int64(function))
 	return err
 }
@@ -84,8 +84,8 @@ func findVDSO(pid int) (begin, end int64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// clockGettime returns the offset of clock_gettime in the vDSO.
-func clockGettime(code []byte) (int, error) {
+// findClockGettime returns the offset of clock_gettime in the vDSO.
+func findClockGettime(code []byte) (int, error) {
 	file, err := elf.NewFile(bytes.NewReader(code))
 	if err != nil {
 		return 0, fmt.Errorf("vDSO: %w", err)

@@ -12,9 +12,9 @@ import (
 
 // setClockOffset offsets a node's wall clock from this machine's. The offset persists across restarts and
 // does not affect timers.
-func (b *Testbed) setClockOffset(node int, ahead time.Duration) {
+func (b *Testbed) setClockOffset(node int, offset time.Duration) {
 	b.t.Helper()
-	b.clockOffsets[node] = ahead
+	b.clockOffsets[node] = offset
 	pid := b.Cluster.Node(node).PID()
 	harness.Await(b.t, "the node's binary is running", func() bool {
 		exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
@@ -22,17 +22,17 @@ func (b *Testbed) setClockOffset(node int, ahead time.Duration) {
 		args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		return exe == harness.Binary(b.t) && len(args) > 0
 	}, nil)
-	if err := shiftClock(pid, ahead); errors.Is(err, errors.ErrUnsupported) {
+	if err := shiftClock(pid, offset); errors.Is(err, errors.ErrUnsupported) {
 		b.t.Skip("clocks are set on Linux and amd64 only")
 	} else if err != nil {
 		b.t.Fatalf("set the clock of node%d: %v", node, err)
 	}
-	b.record("the clock of node%d is %v ahead", node, ahead)
+	b.recordEvent("the clock of node%d is %v ahead", node, offset)
 }
 
 // skewClocks sets the clocks hours apart while leaders change.
 func skewClocks(r *Run, rnd *rand.Rand) {
-	for i := 1; i <= r.n; i++ {
+	for i := 1; i <= r.nodeCount; i++ {
 		r.setClockOffset(i, randDuration(rnd, -5*3600_000, 5*3600_000).Truncate(time.Second))
 	}
 	r.Pause(3 * time.Second)
@@ -43,8 +43,8 @@ func skewClocks(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// clockJumps moves one clock at a time by several minutes, and back.
-func clockJumps(r *Run, rnd *rand.Rand) {
+// jumpClocks moves one clock at a time by several minutes, and back.
+func jumpClocks(r *Run, rnd *rand.Rand) {
 	for range 3 {
 		x, _, _ := r.pickNodes(rnd)
 		r.setClockOffset(x, randDuration(rnd, -900_000, 900_000).Truncate(time.Second))

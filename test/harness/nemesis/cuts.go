@@ -9,7 +9,7 @@ import (
 
 // pickNodes returns three distinct random nodes.
 func (r *Run) pickNodes(rnd *rand.Rand) (x, y, z int) {
-	order := rnd.Perm(r.n)
+	order := rnd.Perm(r.nodeCount)
 	return order[0] + 1, order[1] + 1, order[2] + 1
 }
 
@@ -21,8 +21,8 @@ func randDuration(rnd *rand.Rand, fromMs, toMs int) time.Duration {
 // randCut returns Dropped or Refused at random.
 func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
 
-// isolation cuts one node off from the others.
-func isolation(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
+// isolateNode cuts one node off from the others.
+func isolateNode(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, _, _ := r.pickNodes(rnd)
 		r.Set("isolate one node", v, r.Around(x)...)
@@ -44,8 +44,8 @@ func dropOutbound(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
-// brokenLink cuts the link between two nodes. Every node still reaches a majority.
-func brokenLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
+// cutLink cuts the link between two nodes. Every node still reaches a majority.
+func cutLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)
 		r.Set("one link", v, Both(x, y)...)
@@ -59,32 +59,32 @@ func cutOneDirection(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 7000, 14000))
 }
 
-// flapping isolates one node repeatedly.
-func flapping(r *Run, rnd *rand.Rand) {
+// flapNode isolates one node repeatedly.
+func flapNode(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	v := randCut(rnd)
-	for left := 9 * time.Second; left > 0; {
+	for remaining := 9 * time.Second; remaining > 0; {
 		down, up := randDuration(rnd, 150, 750), randDuration(rnd, 100, 700)
 		r.Set("isolate one node", v, r.Around(x)...)
 		r.Pause(down)
 		r.heal()
 		r.Pause(up)
-		left -= down + up
+		remaining -= down + up
 	}
 }
 
-// flappingLinks cuts one link at a time. Every node always reaches a majority.
-func flappingLinks(r *Run, rnd *rand.Rand) {
-	for left := 9 * time.Second; left > 0; {
+// flapLinks cuts one link at a time. Every node always reaches a majority.
+func flapLinks(r *Run, rnd *rand.Rand) {
+	for remaining := 9 * time.Second; remaining > 0; {
 		x, y, _ := r.pickNodes(rnd)
-		r.setOnly("one link", randCut(rnd), Both(x, y)...)
-		rest := randDuration(rnd, 100, 800)
-		r.Pause(rest)
-		left -= rest
+		r.setOnlyLinks("one link", randCut(rnd), Both(x, y)...)
+		duration := randDuration(rnd, 100, 800)
+		r.Pause(duration)
+		remaining -= duration
 	}
 }
 
-func lossyLinks(r *Run, rnd *rand.Rand) {
+func makeLinksLossy(r *Run, rnd *rand.Rand) {
 	r.Set("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
 	r.Pause(10 * time.Second)
 }
@@ -93,7 +93,7 @@ func lossyLinks(r *Run, rnd *rand.Rand) {
 func isolateInTurn(r *Run, rnd *rand.Rand) {
 	for range 4 {
 		x, _, _ := r.pickNodes(rnd)
-		r.setOnly("isolate one node", randCut(rnd), r.Around(x)...)
+		r.setOnlyLinks("isolate one node", randCut(rnd), r.Around(x)...)
 		r.Pause(randDuration(rnd, 1500, 4500))
 	}
 }
@@ -103,7 +103,7 @@ func swapIsolatedNode(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 3000, 6000))
-	r.setOnly("isolate another node", Dropped, r.Around(y)...)
+	r.setOnlyLinks("isolate another node", Dropped, r.Around(y)...)
 	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
@@ -112,8 +112,8 @@ func isolateAll(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 3000, 9000))
 }
 
-// briefOutages cuts the whole network repeatedly for a short time.
-func briefOutages(r *Run, rnd *rand.Rand) {
+// cutAllBriefly cuts the whole network repeatedly for a short time.
+func cutAllBriefly(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		r.Set("isolate all nodes", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
 		r.Pause(randDuration(rnd, 50, 350))
@@ -122,8 +122,8 @@ func briefOutages(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// briefRejects briefly rejects packets on one link or on all links of one node.
-func briefRejects(r *Run, rnd *rand.Rand) {
+// rejectBriefly briefly rejects packets on one link or on all links of one node.
+func rejectBriefly(r *Run, rnd *rand.Rand) {
 	for range 6 {
 		x, y, _ := r.pickNodes(rnd)
 		links := Both(x, y)
@@ -158,7 +158,7 @@ func cutOffClients(r *Run, rnd *rand.Rand) {
 // joinDuringIsolation adds a node while another is isolated.
 func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", randCut(rnd), append(r.Around(x), Both(x, r.n+1)...)...)
+	r.Set("isolate one node", randCut(rnd), append(r.Around(x), Both(x, r.nodeCount+1)...)...)
 	r.Pause(randDuration(rnd, 0, 3000))
 	r.addNode()
 	r.Pause(randDuration(rnd, 2000, 8000))
@@ -167,9 +167,9 @@ func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 // joinPartitioned adds a node that can reach only one member.
 func joinPartitioned(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	for i := 1; i <= r.n; i++ {
+	for i := 1; i <= r.nodeCount; i++ {
 		if i != x {
-			r.Set("one link of the new node", Dropped, Both(i, r.n+1)...)
+			r.Set("one link of the new node", Dropped, Both(i, r.nodeCount+1)...)
 		}
 	}
 	r.addNode()
@@ -178,35 +178,35 @@ func joinPartitioned(r *Run, rnd *rand.Rand) {
 
 // pickSides splits the nodes at random into two nodes and the rest.
 func (r *Run) pickSides(rnd *rand.Rand) (minority, majority []int) {
-	order := rnd.Perm(r.n)
+	order := rnd.Perm(r.nodeCount)
 	for i := range order {
 		order[i]++
 	}
 	return order[:2], order[2:]
 }
 
-// halves cuts two nodes off from the others.
-func halves(r *Run, rnd *rand.Rand) {
+// partitionInTwo cuts two nodes off from the others.
+func partitionInTwo(r *Run, rnd *rand.Rand) {
 	minority, majority := r.pickSides(rnd)
 	r.Set("two sides", Dropped, Between(minority, majority)...)
 	r.Pause(randDuration(rnd, 7000, 13000))
 }
 
-// bridgedHalves partitions the cluster except for one node that reaches both sides. Every node reaches a
+// partitionWithBridge partitions the cluster except for one node that reaches both sides. Every node reaches a
 // majority.
-func bridgedHalves(r *Run, rnd *rand.Rand) {
+func partitionWithBridge(r *Run, rnd *rand.Rand) {
 	minority, majority := r.pickSides(rnd)
 	r.Set("two sides and a bridge", randCut(rnd), Between(minority, majority[1:])...)
 	r.Pause(randDuration(rnd, 8000, 14000))
 }
 
-// ring connects each node only to its two neighbors. Every node reaches a majority.
-func ring(r *Run, rnd *rand.Rand) {
-	order := rnd.Perm(r.n)
+// partitionAsRing connects each node only to its two neighbors. Every node reaches a majority.
+func partitionAsRing(r *Run, rnd *rand.Rand) {
+	order := rnd.Perm(r.nodeCount)
 	var links []Link
 	for i, x := range order {
 		for k, y := range order {
-			if d := (i - k + r.n) % r.n; d > 1 && d < r.n-1 {
+			if d := (i - k + r.nodeCount) % r.nodeCount; d > 1 && d < r.nodeCount-1 {
 				links = append(links, Link{From: x + 1, To: y + 1})
 			}
 		}

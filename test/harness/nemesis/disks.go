@@ -22,10 +22,10 @@ func bulkFlows() []load.Flow {
 // fillDisk fills a node's disk until the node reports it.
 func (r *Run) fillDisk(node int) {
 	r.t.Helper()
-	r.nodes[node] = past.Full
-	r.record("the disk of %d gets full", node)
+	r.conditions[node] = past.Full
+	r.recordEvent("the disk of %d gets full", node)
 	r.disks[node-1].FillUntilReported(r.Cluster.Node(node))
-	r.record("%d reports that its disk is full", node)
+	r.recordEvent("%d reports that its disk is full", node)
 }
 
 // allFullDuration is how long all disks stay full. Clients keep publishing and are refused.
@@ -37,21 +37,21 @@ func fillLogDisks(r *Run, _ *rand.Rand) {
 	leader := r.Cluster.Leader(1, r.Prefix+"bulk")
 	r.fillDisk(leader)
 	r.awaitService("one disk is full")
-	next := leader%r.n + 1
+	next := leader%r.nodeCount + 1
 	r.fillDisk(next) // while a leader still replicates to it
 	for i := range r.disks {
 		if i != leader-1 && i != next-1 {
-			r.nodes[i+1] = past.Full
-			r.record("the disk of %d is full", i+1)
+			r.conditions[i+1] = past.Full
+			r.recordEvent("the disk of %d is full", i+1)
 			r.disks[i].Fill()
 		}
 	}
 	r.Pause(allFullDuration)
 	for i, d := range r.disks {
 		d.Free()
-		r.nodes[i+1] = past.Healthy
+		r.conditions[i+1] = past.Healthy
 	}
-	r.record("all disks have free space again")
+	r.recordEvent("all disks have free space again")
 	r.awaitService("all disks have free space again")
 }
 
@@ -62,8 +62,8 @@ func corruptMetadata(r *Run, rnd *rand.Rand) {
 	r.rebuildExpected = true
 	Damage(r.t, r.Cluster.Node(x), r.Prefix+"A")
 	maybeNetworkFault(r, rnd)
-	r.nodes[x] = past.Joining
-	r.record("%d starts on damaged metadata", x)
+	r.conditions[x] = past.Joining
+	r.recordEvent("%d starts on damaged metadata", x)
 	r.Cluster.Node(x).Start()
 	r.awaitJoined(x)
 }

@@ -36,7 +36,7 @@ func TestShiftWallClock(t *testing.T) {
 
 func TestLinksCutAndHeal(t *testing.T) {
 	n := newNetwork(t, 2)
-	conn := n.echoTo(Clients, 1)
+	conn := n.dialEcho(Clients, 1)
 	responds := func() bool {
 		_ = conn.SetDeadline(time.Now().Add(time.Second))
 		return roundTrip(conn) == nil
@@ -53,7 +53,7 @@ func TestLinksCutAndHeal(t *testing.T) {
 		t.Errorf("dial over a rejecting link = %v, want refusal", err)
 	}
 	n.heal()
-	if fresh := n.echoTo(Clients, 1); roundTrip(fresh) != nil {
+	if newConn := n.dialEcho(Clients, 1); roundTrip(newConn) != nil {
 		t.Error("no echo over a link that was healed")
 	}
 }
@@ -61,7 +61,7 @@ func TestLinksCutAndHeal(t *testing.T) {
 // After a link is restored, data in flight arrives when the kernel retransmits it, and not before.
 func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	n := newNetwork(t, 1)
-	conn := n.echoTo(Clients, 1)
+	conn := n.dialEcho(Clients, 1)
 	if err := roundTrip(conn); err != nil {
 		t.Fatal(err)
 	}
@@ -71,15 +71,15 @@ func TestRetransmitDeadlineAfterCut(t *testing.T) {
 		t.Fatalf("echo over a cut link = %v, want timeout", err)
 	}
 	n.heal()
-	resumes := n.retransmitDeadline(1)
-	if wait := time.Until(resumes); wait < 100*time.Millisecond {
+	deadline := n.retransmitDeadline(1)
+	if wait := time.Until(deadline); wait < 100*time.Millisecond {
 		t.Fatalf("retransmission in %s, want at least 100ms", wait)
 	}
-	_ = conn.SetDeadline(resumes.Add(10 * time.Second))
+	_ = conn.SetDeadline(deadline.Add(10 * time.Second))
 	if _, err := conn.Read(make([]byte, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if early := time.Until(resumes); early > 20*time.Millisecond {
+	if early := time.Until(deadline); early > 20*time.Millisecond {
 		t.Errorf("the echo arrived %s before the retransmission", early)
 	}
 }
@@ -87,7 +87,7 @@ func TestRetransmitDeadlineAfterCut(t *testing.T) {
 func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 	const hopDelay = 10 * time.Millisecond // between a node and the bridge, in each direction
 	n := newNetwork(t, 2)
-	between, client := n.echoTo(2, 1), n.echoTo(Clients, 2)
+	nodeConn, clientConn := n.dialEcho(2, 1), n.dialEcho(Clients, 2)
 	for i := 1; i <= 2; i++ {
 		w, err := n.addWire(i, delay{base: hopDelay})
 		if err != nil {
@@ -95,21 +95,21 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 		}
 		defer n.removeWire(i, w)
 	}
-	minRoundTrip := func(conn net.Conn) (least time.Duration) {
-		least = time.Minute
+	minRoundTrip := func(conn net.Conn) (shortest time.Duration) {
+		shortest = time.Minute
 		for range 10 {
-			began := time.Now()
+			start := time.Now()
 			if err := roundTrip(conn); err != nil {
 				t.Fatal(err)
 			}
-			least = min(least, time.Since(began))
+			shortest = min(shortest, time.Since(start))
 		}
-		return least
+		return shortest
 	}
-	if got := minRoundTrip(between); got < 4*hopDelay || got > 8*hopDelay {
+	if got := minRoundTrip(nodeConn); got < 4*hopDelay || got > 8*hopDelay {
 		t.Errorf("an echo between nodes takes %v, want %v", got, 4*hopDelay)
 	}
-	if got := minRoundTrip(client); got > 2*hopDelay {
+	if got := minRoundTrip(clientConn); got > 2*hopDelay {
 		t.Errorf("an echo to a client takes %v, want no added delay", got)
 	}
 }

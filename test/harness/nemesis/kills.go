@@ -32,8 +32,8 @@ func killIsolated(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 2000, 5000))
 }
 
-// killOther kills a node of the majority, and starts it again.
-func killOther(r *Run, rnd *rand.Rand) {
+// isolateAndKillOther kills a node of the majority, and starts it again.
+func isolateAndKillOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
@@ -41,7 +41,7 @@ func killOther(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 4000, 8000))
 }
 
-func freezeOther(r *Run, rnd *rand.Rand) {
+func isolateAndFreezeOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("isolate one node", Dropped, r.Around(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
@@ -85,10 +85,10 @@ func killTwo(r *Run, rnd *rand.Rand) {
 
 // killInMajority partitions the cluster and kills a node on the majority side.
 func killInMajority(r *Run, rnd *rand.Rand) {
-	few, many := r.pickSides(rnd)
-	r.Set("two sides", Dropped, Between(few, many)...)
+	minority, majority := r.pickSides(rnd)
+	r.Set("two sides", Dropped, Between(minority, majority)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
-	r.killFor(randDuration(rnd, 1000, 2000), many[0])
+	r.killFor(randDuration(rnd, 1000, 2000), majority[0])
 	r.Pause(randDuration(rnd, 5000, 8000))
 }
 
@@ -132,9 +132,9 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 		r.awaitService("all nodes are up")
 		r.Pause(randDuration(rnd, 0, maxKillDelayMs))
 		r.Kill(r.All()...)
-		late := rnd.IntN(2) == 0
-		for at, i := range rnd.Perm(r.n) {
-			if at == r.n-1 && late {
+		delayLastNode := rnd.IntN(2) == 0
+		for at, i := range rnd.Perm(r.nodeCount) {
+			if at == r.nodeCount-1 && delayLastNode {
 				r.awaitService("all but one are restarted")
 			}
 			r.Start(i + 1)

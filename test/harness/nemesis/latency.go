@@ -41,7 +41,7 @@ func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonito
 	}
 	var probes sync.WaitGroup
 	page := make([]byte, 4096)
-	for what, probe := range map[string]struct {
+	for name, probe := range map[string]struct {
 		period time.Duration
 		do     func() error
 	}{
@@ -54,7 +54,7 @@ func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonito
 			return file.Sync()
 		}},
 	} {
-		probes.Go(func() { m.runProbe(t, what, probe.period, probe.do) })
+		probes.Go(func() { m.runProbe(t, name, probe.period, probe.do) })
 	}
 	t.Cleanup(func() {
 		conn.Close()
@@ -67,7 +67,7 @@ func startLatencyMonitor(t testing.TB, conn net.Conn, dir string) *latencyMonito
 // rules implements load.Rules for a testbed, allowing for machine latency.
 type rules struct {
 	*past.Record
-	machine *latencyMonitor
+	latencyMonitor *latencyMonitor
 }
 
 // heartbeatMissDelay is the machine latency above which heartbeats may be missed without any fault.
@@ -75,32 +75,32 @@ const heartbeatMissDelay = time.Second
 
 // MayClose implements load.Rules.
 func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
-	latency, _ := r.machine.lateness(span{from, to})
+	latency, _ := r.latencyMonitor.maxLatency(span{from, to})
 	return r.Record.MayClose(node, what, err, from, to) || latency > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
 }
 
-// echoTo returns a connection from one host to an echo server on another.
-func (n *network) echoTo(from, host int) net.Conn {
+// dialEcho returns a connection from one host to an echo server on another.
+func (n *network) dialEcho(from, host int) net.Conn {
 	n.t.Helper()
-	on := func(host int, do func() error) error {
+	runOn := func(host int, do func() error) error {
 		if host == Clients {
 			return do()
 		}
 		return inNetns(n.hostName(host), do)
 	}
-	return echo(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return on(host, do) }, func(do func() error) error { return on(from, do) })
+	return dialEchoServer(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return runOn(host, do) }, func(do func() error) error { return runOn(from, do) })
 }
 
-// loopbackEcho returns a connection to an echo server on loopback.
-func loopbackEcho(t testing.TB) net.Conn {
+// dialLoopbackEcho returns a connection to an echo server on loopback.
+func dialLoopbackEcho(t testing.TB) net.Conn {
 	t.Helper()
-	here := func(do func() error) error { return do() }
-	return echo(t, "127.0.0.1:0", here, here)
+	runLocally := func(do func() error) error { return do() }
+	return dialEchoServer(t, "127.0.0.1:0", runLocally, runLocally)
 }
 
-// echo starts an echo server for a single connection and dials it. onServer and onClient run a function on
+// dialEchoServer starts an echo server for a single connection and dials it. onServer and onClient run a function on
 // the respective host.
-func echo(t testing.TB, address string, onServer, onClient func(do func() error) error) (conn net.Conn) {
+func dialEchoServer(t testing.TB, address string, onServer, onClient func(do func() error) error) (conn net.Conn) {
 	t.Helper()
 	var l net.Listener
 	err := onServer(func() (err error) { l, err = net.Listen("tcp", address); return err })
@@ -134,7 +134,7 @@ func roundTrip(conn net.Conn) error {
 }
 
 // runProbe calls do periodically and records how late each call completes.
-func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duration, do func() error) {
+func (m *latencyMonitor) runProbe(t testing.TB, name string, period time.Duration, do func() error) {
 	for t.Context().Err() == nil {
 		due := time.Now().Add(period)
 		load.Pause(t.Context(), period)
@@ -143,24 +143,24 @@ func (m *latencyMonitor) runProbe(t testing.TB, what string, period time.Duratio
 		}
 		done := time.Now()
 		m.mu.Lock()
-		m.delays[what] = append(m.delays[what], span{due, done})
+		m.delays[name] = append(m.delays[name], span{due, done})
 		m.mu.Unlock()
 	}
 }
 
-// lateness returns the sum of each probe's worst delay during s, and a description.
-func (m *latencyMonitor) lateness(s span) (sum time.Duration, description string) {
+// maxLatency returns the sum of each probe's worst delay during s, and a description.
+func (m *latencyMonitor) maxLatency(s span) (sum time.Duration, description string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, what := range []string{"timer", "echo", "sync"} {
+	for _, name := range []string{"timer", "echo", "sync"} {
 		var worst time.Duration
-		for _, l := range m.delays[what] {
+		for _, l := range m.delays[name] {
 			if l.from.Before(s.to) && l.to.After(s.from) {
 				worst = max(worst, l.to.Sub(l.from))
 			}
 		}
 		sum += worst
-		description += fmt.Sprintf(" %s %s", what, seconds(worst))
+		description += fmt.Sprintf(" %s %s", name, formatSeconds(worst))
 	}
 	return sum, "this machine was late by" + description
 }

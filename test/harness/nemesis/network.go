@@ -56,9 +56,9 @@ type network struct {
 	subnet int // N in 10.99.N.0, also used in device and namespace names
 	nodes  int
 
-	mu     sync.Mutex
-	links  map[Link]Verdict // links without an entry pass all packets
-	loaded map[int]string   // current rules of each host
+	mu          sync.Mutex
+	links       map[Link]Verdict // links without an entry pass all packets
+	loadedRules map[int]string   // current rules of each host
 }
 
 // maxSubnets is the maximum number of concurrent networks.
@@ -71,14 +71,14 @@ func (n *network) address(host int) string {
 	return fmt.Sprintf("10.99.%d.%d", n.subnet, host)
 }
 
-// name returns the name of a host's resource, or of a network-wide resource for host 0.
-func (n *network) name(what string, host int) string {
-	return fmt.Sprintf("%s%d.%d", what, n.subnet, host)
+// resourceName returns the name of a host's resource, or of a network-wide resource for host 0.
+func (n *network) resourceName(kind string, host int) string {
+	return fmt.Sprintf("%s%d.%d", kind, n.subnet, host)
 }
 
-func (n *network) bridge() string { return n.name("bridge", 0) }
+func (n *network) bridgeName() string { return n.resourceName("bridge", 0) }
 
-func (n *network) hostName(host int) string { return n.name("host", host) }
+func (n *network) hostName(host int) string { return n.resourceName("host", host) }
 
 // newNetwork creates a network that is removed when the test ends.
 func newNetwork(t testing.TB, nodes int) *network {
@@ -89,17 +89,17 @@ func newNetwork(t testing.TB, nodes int) *network {
 	if !inNamespaces() {
 		t.Skip(MissingRequirement())
 	}
-	n := &network{t: t, nodes: nodes, links: map[Link]Verdict{}, loaded: map[int]string{}}
+	n := &network{t: t, nodes: nodes, links: map[Link]Verdict{}, loadedRules: map[int]string{}}
 	n.allocateSubnet()
 	n.ip("link set lo up")
-	n.ip("addr add " + n.address(Clients) + "/24 dev " + n.bridge())
-	n.ip("link set " + n.bridge() + " up")
+	n.ip("addr add " + n.address(Clients) + "/24 dev " + n.bridgeName())
+	n.ip("link set " + n.bridgeName() + " up")
 	t.Cleanup(n.remove)
-	for i := 1; i <= n.witness(); i++ {
-		host, port := n.hostName(i), n.name("port", i)
+	for i := 1; i <= n.probeHost(); i++ {
+		host, port := n.hostName(i), n.resourceName("port", i)
 		n.ip("netns add " + host)
 		n.ip("link add " + port + " type veth peer name eth0 netns " + host)
-		n.ip("link set " + port + " master " + n.bridge() + " up")
+		n.ip("link set " + port + " master " + n.bridgeName() + " up")
 		n.ip("-n " + host + " link set lo up")
 		n.ip("-n " + host + " addr add " + n.address(i) + "/24 dev eth0")
 		n.ip("-n " + host + " link set eth0 up")
@@ -113,24 +113,24 @@ func (n *network) allocateSubnet() {
 	var out []byte
 	for n.subnet = range maxSubnets {
 		var err error
-		if out, err = exec.Command("ip", "link", "add", n.bridge(), "type", "bridge").CombinedOutput(); err == nil {
+		if out, err = exec.Command("ip", "link", "add", n.bridgeName(), "type", "bridge").CombinedOutput(); err == nil {
 			return
 		}
 	}
 	n.t.Fatalf("no free subnet: %s", out)
 }
 
-// witness returns an extra host whose links are never faulted.
-func (n *network) witness() int { return n.nodes + 1 }
+// probeHost returns an extra host whose links are never faulted.
+func (n *network) probeHost() int { return n.nodes + 1 }
 
 // remove deletes the network and frees its subnet.
 func (n *network) remove() {
 	n.heal()
-	for i := 1; i <= n.witness(); i++ {
-		n.ip("link del " + n.name("port", i)) // namespaces are deleted asynchronously
+	for i := 1; i <= n.probeHost(); i++ {
+		n.ip("link del " + n.resourceName("port", i)) // namespaces are deleted asynchronously
 		n.ip("netns del " + n.hostName(i))
 	}
-	n.ip("link del " + n.bridge())
+	n.ip("link del " + n.bridgeName())
 }
 
 // ip runs iproute2 with space-separated arguments.
@@ -163,14 +163,14 @@ func (n *network) set(links map[Link]Verdict) {
 	defer n.mu.Unlock()
 	n.links = maps.Clone(links)
 	maps.DeleteFunc(n.links, func(_ Link, v Verdict) bool { return v == "" })
-	var loading sync.WaitGroup
+	var wg sync.WaitGroup
 	for to := 0; to <= n.nodes; to++ {
-		rules := n.rules(to)
-		if rules == n.loaded[to] {
+		rules := n.inboundRules(to)
+		if rules == n.loadedRules[to] {
 			continue
 		}
-		n.loaded[to] = rules
-		loading.Go(func() {
+		n.loadedRules[to] = rules
+		wg.Go(func() {
 			line := slices.Concat(n.execPrefix(to), []string{"nft", "-f", "-"})
 			cmd := exec.Command(line[0], line[1:]...)
 			cmd.Stdin = strings.NewReader(rules)
@@ -179,7 +179,7 @@ func (n *network) set(links map[Link]Verdict) {
 			}
 		})
 	}
-	loading.Wait()
+	wg.Wait()
 }
 
 // heal restores all links.
@@ -193,8 +193,8 @@ func (n *network) execPrefix(host int) []string {
 	return []string{"ip", "netns", "exec", n.hostName(host)}
 }
 
-// rules returns the nftables script for a host's inbound packets. It replaces the previous rules atomically.
-func (n *network) rules(to int) string {
+// inboundRules returns the nftables script for a host's inbound packets. It replaces the previous rules atomically.
+func (n *network) inboundRules(to int) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "add table inet cut%[1]d\ndelete table inet cut%[1]d\ntable inet cut%[1]d {\n chain input {\n  type filter hook input priority 0; policy accept;\n", n.subnet)
 	for from := 0; from <= n.nodes; from++ {

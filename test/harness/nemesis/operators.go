@@ -20,7 +20,7 @@ const commandTimeout = 2 * time.Minute
 func (r *Run) runCtl(injectFault func(*Run, *rand.Rand), rnd *rand.Rand, node int, args ...string) {
 	r.t.Helper()
 	command := strings.Join(args, " ")
-	r.record("%s on %d begins", command, node)
+	r.recordEvent("%s on %d begins", command, node)
 	type result struct {
 		output string
 		ok     bool
@@ -38,7 +38,7 @@ func (r *Run) runCtl(injectFault func(*Run, *rand.Rand), rnd *rand.Rand, node in
 	if last := <-done; !last.ok {
 		r.t.Fatalf("%s on node%d does not succeed in %v: %s", command, node, commandTimeout, last.output)
 	}
-	r.record("%s on %d has succeeded", command, node)
+	r.recordEvent("%s on %d has succeeded", command, node)
 }
 
 // maybeNetworkFault injects a short network fault or just pauses.
@@ -73,7 +73,7 @@ func (r *Run) awaitRedundancy() {
 		if reason = r.healthProblem(); reason != "" {
 			return false
 		}
-		for i := 1; i <= r.n; i++ {
+		for i := 1; i <= r.nodeCount; i++ {
 			out, err := r.Cluster.Node(i).Ctl("--timeout", "10", "await_online_quorum_plus_one")
 			if err != nil {
 				reason = out
@@ -92,8 +92,8 @@ func (r *Run) startEmpty(node int) {
 	if err := os.Rename(n.Dir(), fmt.Sprintf("%s.until.%d", n.Dir(), time.Now().UnixMilli())); err != nil {
 		r.t.Fatal(err)
 	}
-	r.nodes[node] = past.Joining
-	r.record("a new %d starts", node)
+	r.conditions[node] = past.Joining
+	r.recordEvent("a new %d starts", node)
 	n.Start()
 }
 
@@ -113,27 +113,29 @@ func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 func (r *Run) awaitJoined(node int) {
 	r.t.Helper()
 	r.awaitRedundancy()
-	r.nodes[node] = past.Healthy
-	r.record("the new %d has joined", node)
+	r.conditions[node] = past.Healthy
+	r.recordEvent("the new %d has joined", node)
 }
 
 // pickOther returns a random node other than except.
-func (r *Run) pickOther(rnd *rand.Rand, except int) int { return (except+rnd.IntN(r.n-1))%r.n + 1 }
+func (r *Run) pickOther(rnd *rand.Rand, except int) int {
+	return (except+rnd.IntN(r.nodeCount-1))%r.nodeCount + 1
+}
 
-// maintenance drains a node and revives it.
-func maintenance(r *Run, rnd *rand.Rand) {
+// drainAndRevive drains a node and revives it.
+func drainAndRevive(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.nodes[x] = past.Draining
+	r.conditions[x] = past.Draining
 	r.runCtl(maybeNetworkFault, rnd, x, "drain")
 	maybeNetworkFault(r, rnd)
 	r.runCtl(maybeNetworkFault, rnd, x, "revive")
-	r.nodes[x] = past.Healthy
-	r.record("%d is back", x)
+	r.conditions[x] = past.Healthy
+	r.recordEvent("%d is back", x)
 }
 
 // rollingRestart gracefully restarts each node in turn, as in an upgrade.
 func rollingRestart(r *Run, rnd *rand.Rand) {
-	for _, i := range rnd.Perm(r.n) {
+	for _, i := range rnd.Perm(r.nodeCount) {
 		r.Stop(i + 1)
 		maybeNetworkFault(r, rnd)
 		r.Start(i + 1)
@@ -146,13 +148,13 @@ func shrinkAndJoin(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	n := r.Cluster.Node(x)
 	n.AllowExit()
-	r.nodes[x] = past.Draining
+	r.conditions[x] = past.Draining
 	r.runCtl(maybeNetworkFault, rnd, y, "shrink", n.Name())
 	if code := n.AwaitExit(); code == 0 {
 		r.t.Errorf("%s was removed, but exited with code 0", n.Name())
 	}
-	r.nodes[x] = past.Dead
-	r.record("%d has left", x)
+	r.conditions[x] = past.Dead
+	r.recordEvent("%d has left", x)
 	maybeNetworkFault(r, rnd)
 	r.startEmpty(x)
 	maybeCutLinkOf(x)(r, rnd)
@@ -182,9 +184,9 @@ func replaceLostNode(r *Run, rnd *rand.Rand) {
 // moveAfter is how long a node must be down before its replicas move, in schedules that enable moves.
 const moveAfter = time.Second
 
-// movingReplicas adds a node, so that there are more nodes than replicas, and then keeps random nodes down
+// forceReplicaMoves adds a node, so that there are more nodes than replicas, and then keeps random nodes down
 // long enough for their replicas to move.
-func movingReplicas(r *Run, rnd *rand.Rand) {
+func forceReplicaMoves(r *Run, rnd *rand.Rand) {
 	r.addNode()
 	r.awaitRedundancy()
 	for range 3 {
@@ -200,7 +202,7 @@ func movingReplicas(r *Run, rnd *rand.Rand) {
 
 // randomOperations runs three random operator procedures in sequence.
 func randomOperations(r *Run, rnd *rand.Rand) {
-	operations := []func(*Run, *rand.Rand){maintenance, rollingRestart, shrinkAndJoin, replaceLostNode}
+	operations := []func(*Run, *rand.Rand){drainAndRevive, rollingRestart, shrinkAndJoin, replaceLostNode}
 	for range 3 {
 		operations[rnd.IntN(len(operations))](r, rnd)
 		r.awaitRedundancy()

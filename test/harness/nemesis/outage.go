@@ -12,39 +12,39 @@ import (
 // outage is an interval in which clients that were guaranteed service received none.
 type outage struct {
 	span
-	what string
+	description string
 }
 
 func (o outage) length() time.Duration { return o.to.Sub(o.from) }
 
 func (o outage) String() string {
-	return fmt.Sprintf("%s from %s to %s: %s", seconds(o.length()), load.FormatTime(o.from), load.FormatTime(o.to), o.what)
+	return fmt.Sprintf("%s from %s to %s: %s", formatSeconds(o.length()), load.FormatTime(o.from), load.FormatTime(o.to), o.description)
 }
 
 // findOutages returns, longest first, the intervals in which a confirm was pending or a consumer received
 // nothing, although the client's node and queue could reach a majority throughout.
-func (r *Run) findOutages() (all []outage) {
-	add := func(node int, replicas []int, s span, what string) {
-		if s.to.After(r.fault.from) && s.to.Before(r.publishEnd) && r.history.Served(node, replicas, s.from, s.to) {
-			all = append(all, outage{s, what})
+func (r *Run) findOutages() (outages []outage) {
+	addIfServed := func(node int, replicas []int, s span, description string) {
+		if s.to.After(r.faultSpan.from) && s.to.Before(r.publishEnd) && r.history.Served(node, replicas, s.from, s.to) {
+			outages = append(outages, outage{s, description})
 		}
 	}
 	for _, m := range r.Messages {
 		if m.Confirmed.Sub(m.Sent) > load.SilenceMin && !m.Copies {
-			add(m.Node, r.replicasOf(m), span{m.Sent, m.Confirmed}, m.ID+" waited for its confirm")
+			addIfServed(m.Node, r.replicasOf(m), span{m.Sent, m.Confirmed}, m.ID+" waited for its confirm")
 		}
 	}
-	busy := map[string]bool{}
+	busyQueues := map[string]bool{}
 	for _, f := range r.flows {
-		busy[f.Queue] = !f.Sparse && f.Period > 0 && f.Exchange == ""
+		busyQueues[f.Queue] = !f.Sparse && f.Period > 0 && f.Exchange == ""
 	}
 	for _, s := range r.Silences {
-		if busy[s.Queue] {
-			add(s.Node, r.replicas[s.Queue], span{s.From, s.To}, s.Consumer+" received nothing")
+		if busyQueues[s.Queue] {
+			addIfServed(s.Node, r.replicas[s.Queue], span{s.From, s.To}, s.Consumer+" received nothing")
 		}
 	}
-	slices.SortFunc(all, func(a, b outage) int { return cmp.Compare(b.length(), a.length()) })
-	return all
+	slices.SortFunc(outages, func(a, b outage) int { return cmp.Compare(b.length(), a.length()) })
+	return outages
 }
 
 const (
@@ -59,9 +59,9 @@ const (
 // checkOutages reports outages that exceed the limit.
 func (r *Run) checkOutages() {
 	for _, o := range r.outages {
-		latency, why := r.machine.lateness(o.span)
-		if o.to.Sub(r.history.LastChange(o.from, o.to)) > outageMax+outageSteps*latency && r.history.AllQuorate(r.fault.from, o.to) {
-			r.AddViolation("a majority serves its clients within 2 s", "%v (%s)", o, why)
+		latency, latencyDetail := r.latencyMonitor.maxLatency(o.span)
+		if o.to.Sub(r.history.LastChange(o.from, o.to)) > outageMax+outageSteps*latency && r.history.AllQuorate(r.faultSpan.from, o.to) {
+			r.AddViolation("a majority serves its clients within 2 s", "%v (%s)", o, latencyDetail)
 			return
 		}
 	}

@@ -20,7 +20,7 @@ const (
 	coolDown           = 4 * time.Second         // load after recovery
 	healTimeout        = 30 * time.Second
 	clientSlowdown     = 2 // reduces load so that more schedules can run concurrently
-	restartRuns        = 4 // one run in this many ends with a restart of all nodes
+	restartAllInterval = 4 // one run in this many ends with a restart of all nodes
 	healthPollInterval = 250 * time.Millisecond
 )
 
@@ -45,7 +45,7 @@ type Run struct {
 	homes           int // nodes that have clients
 	flows           []load.Flow
 	replicas        map[string][]int // replica nodes, by queue
-	fault           span             // from the first fault until the network was restored
+	faultSpan       span             // from the first fault until the network was restored
 	healedAt        time.Time        // when the cluster was healthy again
 	publishEnd      time.Time        // when publishers were stopped
 	drainedAt       time.Time        // when all queues were empty
@@ -57,14 +57,14 @@ type Run struct {
 // Execute runs the schedule and checks the clients' observations against Warren's guarantees.
 func (s Schedule) Execute(t *testing.T) Outcome {
 	t.Helper()
-	began := time.Now()
+	start := time.Now()
 	r := s.start(t)
 	r.Pause(warmUp)
-	r.fault.from = time.Now()
-	r.record("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
+	r.faultSpan.from = time.Now()
+	r.recordEvent("%s begins; groups are led by nodes %v", r.kind.Name, r.groupLeaders())
 	r.kind.run(r, rand.New(rand.NewPCG(s.Seed, 0)))
 	r.heal()
-	r.fault.to = time.Now()
+	r.faultSpan.to = time.Now()
 	r.awaitHealthy()
 	r.Pause(coolDown)
 	r.publishEnd = time.Now()
@@ -73,7 +73,7 @@ func (s Schedule) Execute(t *testing.T) Outcome {
 	r.Drain(func() (api.Status, error) { return r.Cluster.Status(1) })
 	r.drainedAt = time.Now()
 	r.compareReplicas()
-	if s.Seed%restartRuns == restartRuns-1 && r.kind.disk == "" { // a node needs free space to start
+	if s.Seed%restartAllInterval == restartAllInterval-1 && r.kind.disk == "" { // a node needs free space to start
 		r.restartAll()
 	}
 	r.StopConsuming()
@@ -82,7 +82,7 @@ func (s Schedule) Execute(t *testing.T) Outcome {
 		r.checkOutages()
 	}
 	r.CheckDeclared()
-	return r.report(began)
+	return r.report(start)
 }
 
 // backlogFlow accumulates messages until the end of the run.
@@ -92,16 +92,16 @@ var backlogFlow = load.Flow{Queue: "stock", Period: 60 * time.Millisecond, Prefe
 func (s Schedule) start(t *testing.T) *Run {
 	t.Helper()
 	k := s.Kind
-	g := testbedConfig{loopback: s.Loopback, flags: slices.Concat(randomTLSFlags(t, s.Seed), k.flags), env: k.env, disk: k.disk}
-	moves := k.replicasMoveFromNodes > 0 && s.Nodes >= k.replicasMoveFromNodes
-	if moves {
-		g.env = append(g.env, "WARREN_MOVE_REPLICAS_AFTER="+moveAfter.String())
+	cfg := testbedConfig{loopback: s.Loopback, flags: slices.Concat(randomTLSFlags(t, s.Seed), k.flags), env: k.env, disk: k.disk}
+	replicasMove := k.replicasMoveFromNodes > 0 && s.Nodes >= k.replicasMoveFromNodes
+	if replicasMove {
+		cfg.env = append(cfg.env, "WARREN_MOVE_REPLICAS_AFTER="+moveAfter.String())
 	}
 	if k.startsOnRelease {
-		g.exe = releasedBinary(t)
+		cfg.exe = releasedBinary(t)
 	}
-	b := startTestbed(t, s.Nodes, g)
-	w := load.NewWorkload(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.machine}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
+	b := startTestbed(t, s.Nodes, cfg)
+	w := load.NewWorkload(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.latencyMonitor}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
 	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
 	w.Late = b.history.Late
 	w.Slowness = clientSlowdown
@@ -114,7 +114,7 @@ func (s Schedule) start(t *testing.T) *Run {
 	if err := w.Declare(r.flows); err != nil {
 		t.Fatal(err)
 	}
-	if !moves {
+	if !replicasMove {
 		r.findReplicas()
 	}
 	w.Begin(r.flows)
@@ -156,51 +156,51 @@ func (r *Run) findReplicas() {
 }
 
 func (r *Run) awaitHealthy() {
-	why, logged := r.healthProblem(), ""
-	for why != "" && r.withinHealTimeout(r.fault.to) {
-		if why != logged {
-			r.t.Logf("%s not healthy yet: %s", load.FormatTime(time.Now()), why)
-			logged = why
+	problem, lastLogged := r.healthProblem(), ""
+	for problem != "" && r.withinHealTimeout(r.faultSpan.to) {
+		if problem != lastLogged {
+			r.t.Logf("%s not healthy yet: %s", load.FormatTime(time.Now()), problem)
+			lastLogged = problem
 		}
 		r.Pause(healthPollInterval)
-		why = r.healthProblem()
+		problem = r.healthProblem()
 	}
-	if r.healedAt = time.Now(); !r.withinHealTimeout(r.fault.to) {
-		r.AddViolation("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.fault.to), cmp.Or(why, "recovered too late"))
+	if r.healedAt = time.Now(); !r.withinHealTimeout(r.faultSpan.to) {
+		r.AddViolation("the cluster recovers within 30 s", "%v after the last fault: %s", time.Since(r.faultSpan.to), cmp.Or(problem, "recovered too late"))
 	}
 }
 
 // withinHealTimeout reports whether the cluster may still be recovering from a fault that ended at since,
 // allowing for machine latency.
 func (r *Run) withinHealTimeout(since time.Time) bool {
-	latency, _ := r.machine.lateness(span{since, time.Now()})
+	latency, _ := r.latencyMonitor.maxLatency(span{since, time.Now()})
 	return time.Since(since) < healTimeout+outageSteps*latency
 }
 
 const (
-	// servedCount is the number of confirms that shows that the cluster is serving.
-	servedCount = 100
+	// serviceConfirmCount is the number of confirms that shows that the cluster is serving.
+	serviceConfirmCount = 100
 )
 
-// awaitService waits until servedCount newly published messages are confirmed.
-func (r *Run) awaitService(when string) {
+// awaitService waits until serviceConfirmCount newly published messages are confirmed.
+func (r *Run) awaitService(phase string) {
 	r.t.Helper()
-	began, n := time.Now(), 0
-	harness.Await(r.t, fmt.Sprintf("%s, %d more messages are confirmed", when, servedCount), func() bool {
-		n = r.ConfirmedSince("", began)
-		return n >= servedCount
+	start, n := time.Now(), 0
+	harness.Await(r.t, fmt.Sprintf("%s, %d more messages are confirmed", phase, serviceConfirmCount), func() bool {
+		n = r.ConfirmedSince("", start)
+		return n >= serviceConfirmCount
 	}, func() string { return fmt.Sprint(n) })
-	r.t.Logf("%s %s, %d messages were confirmed after %s", load.FormatTime(time.Now()), when, n, seconds(time.Since(began)))
+	r.t.Logf("%s %s, %d messages were confirmed after %s", load.FormatTime(time.Now()), phase, n, formatSeconds(time.Since(start)))
 }
 
 // compareReplicas checks the nodes' metrics for replica mismatches, corruption and rebuilds.
 func (r *Run) compareReplicas() {
-	bad := []string{"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total"}
+	errorMetrics := []string{"warren_state_hash_mismatches_total", "warren_raft_damaged", "warren_raft_rebuilds_total"}
 	if r.rebuildExpected {
-		bad = bad[:2]
+		errorMetrics = errorMetrics[:2]
 	}
-	for i := 1; i <= r.n; i++ {
-		for _, name := range bad {
+	for i := 1; i <= r.nodeCount; i++ {
+		for _, name := range errorMetrics {
 			if v, err := r.Cluster.Metric(i, name); err != nil || v != 0 {
 				r.AddViolation("replicas agree", "node%d: %s is %v %v", i, name, v, err)
 			}
@@ -221,21 +221,21 @@ func (r *Run) restartAll() {
 }
 
 // report fails the test for each violated guarantee and returns the outcome.
-func (r *Run) report(began time.Time) Outcome {
+func (r *Run) report(start time.Time) Outcome {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
-	o := Outcome{kind: r.kind.Name, violations: r.Report(r.t), confirmed: r.Confirmed(), recoveryTime: r.healedAt.Sub(r.fault.to)}
+	o := Outcome{kind: r.kind.Name, violations: r.Report(r.t), confirmed: r.Confirmed(), recoveryTime: r.healedAt.Sub(r.faultSpan.to)}
 	if o.violations == 0 && r.t.Failed() {
 		o.violations = 1 // a node exited unexpectedly
 	}
 	longest := "no outage"
 	if len(r.outages) > 0 {
 		worst := r.outages[0]
-		_, why := r.machine.lateness(worst.span)
-		o.outage, longest = worst.length(), fmt.Sprintf("longest outage %v (%s)", worst, why)
+		_, latencyDetail := r.latencyMonitor.maxLatency(worst.span)
+		o.outage, longest = worst.length(), fmt.Sprintf("longest outage %v (%s)", worst, latencyDetail)
 	}
 	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.Refused(), r.Redelivered(), longest)
 	r.t.Logf("%s began after %s, took %s and healed in %s; queues were empty after %s; %s in all", r.kind.Name,
-		seconds(r.fault.from.Sub(began)), seconds(r.fault.to.Sub(r.fault.from)), seconds(o.recoveryTime), seconds(r.drainedAt.Sub(r.publishEnd)), seconds(time.Since(began)))
+		formatSeconds(r.faultSpan.from.Sub(start)), formatSeconds(r.faultSpan.to.Sub(r.faultSpan.from)), formatSeconds(o.recoveryTime), formatSeconds(r.drainedAt.Sub(r.publishEnd)), formatSeconds(time.Since(start)))
 	return o
 }

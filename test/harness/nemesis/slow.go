@@ -14,12 +14,12 @@ import (
 // bridge.
 
 const (
-	frameBytes  = 64 << 10
-	wireFrames  = 4096 // frames in flight per direction; any more are dropped
-	ipv4From    = 26   // offset of the source address, including the 14-byte Ethernet header
-	ipv4To      = 30
-	ipv4End     = 34
-	etherIPv4At = 12
+	frameBytes      = 64 << 10
+	wireFrames      = 4096 // frames in flight per direction; any more are dropped
+	ipv4SrcOffset   = 26   // offset of the source address, including the 14-byte Ethernet header
+	ipv4DstOffset   = 30
+	ipv4DstEnd      = 34
+	etherTypeOffset = 12
 )
 
 // delay is a minimum frame delay plus a maximum random jitter.
@@ -34,42 +34,42 @@ type frame struct {
 // wire forwards frames between two TAP devices.
 type wire struct {
 	n          *network
-	ends       [2]*os.File
+	taps       [2]*os.File
 	forwarders sync.WaitGroup
 }
 
 // addWire routes a node's traffic through a new wire.
 func (n *network) addWire(node int, d delay) (*wire, error) {
 	w := &wire{n: n}
-	nodeTap, sharedTap, nodeBridge := n.name("near", node), n.name("far", node), n.name("own", node)
+	nodeTap, sharedTap, nodeBridge := n.resourceName("near", node), n.resourceName("far", node), n.resourceName("own", node)
 	for i, name := range []string{nodeTap, sharedTap} {
 		tap, err := openTap(name)
 		if err != nil {
 			w.close()
 			return nil, fmt.Errorf("open tap %s: %w", name, err)
 		}
-		w.ends[i] = tap
+		w.taps[i] = tap
 	}
 	n.ip("link add " + nodeBridge + " type bridge")
 	n.ip("link set " + nodeBridge + " up")
 	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", nodeTap, nodeBridge, wireFrames))
-	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", sharedTap, n.bridge(), wireFrames))
-	n.ip("link set " + n.name("port", node) + " master " + nodeBridge)
-	w.forwarders.Go(func() { w.forward(w.ends[0], w.ends[1], d) })
-	w.forwarders.Go(func() { w.forward(w.ends[1], w.ends[0], d) })
+	n.ip(fmt.Sprintf("link set %s master %s txqueuelen %d up", sharedTap, n.bridgeName(), wireFrames))
+	n.ip("link set " + n.resourceName("port", node) + " master " + nodeBridge)
+	w.forwarders.Go(func() { w.forward(w.taps[0], w.taps[1], d) })
+	w.forwarders.Go(func() { w.forward(w.taps[1], w.taps[0], d) })
 	return w, nil
 }
 
 // removeWire reconnects a node directly to the shared bridge.
 func (n *network) removeWire(node int, w *wire) {
-	n.ip("link set " + n.name("port", node) + " master " + n.bridge())
+	n.ip("link set " + n.resourceName("port", node) + " master " + n.bridgeName())
 	w.close()
-	n.ip("link del " + n.name("own", node))
+	n.ip("link del " + n.resourceName("own", node))
 }
 
 // close closes the wire's files, which removes its TAP devices.
 func (w *wire) close() {
-	for _, end := range w.ends {
+	for _, end := range w.taps {
 		if end != nil {
 			end.Close()
 		}
@@ -85,8 +85,8 @@ func (w *wire) forward(from, to *os.File, d delay) {
 		timer := time.NewTimer(time.Hour)
 		defer timer.Stop()
 		for f := range delayed {
-			if left := time.Until(f.due); left > 0 {
-				timer.Reset(left)
+			if remaining := time.Until(f.due); remaining > 0 {
+				timer.Reset(remaining)
 				<-timer.C
 			}
 			_, _ = to.Write(f.data) // the wire may already be closed
@@ -94,22 +94,22 @@ func (w *wire) forward(from, to *os.File, d delay) {
 	})
 	defer delivering.Wait()
 	defer close(delayed)
-	last := time.Time{}
+	lastDue := time.Time{}
 	for buffer := make([]byte, frameBytes); ; {
 		size, err := from.Read(buffer)
 		if err != nil {
 			return
 		}
 		data := append([]byte(nil), buffer[:size]...)
-		if !w.n.betweenNodes(data) {
+		if !w.n.isInterNodeFrame(data) {
 			_, _ = to.Write(data)
 			continue
 		}
 		due := time.Now().Add(d.base + time.Duration(rand.Int64N(int64(d.jitter)+1)))
-		if due.Before(last) {
-			due = last
+		if due.Before(lastDue) {
+			due = lastDue
 		}
-		last = due
+		lastDue = due
 		select {
 		case delayed <- frame{data, due}:
 		default:
@@ -117,22 +117,22 @@ func (w *wire) forward(from, to *os.File, d delay) {
 	}
 }
 
-// betweenNodes reports whether a frame is IPv4 traffic between two nodes.
-func (n *network) betweenNodes(data []byte) bool {
-	if len(data) < ipv4End || data[etherIPv4At] != 8 || data[etherIPv4At+1] != 0 {
+// isInterNodeFrame reports whether a frame is IPv4 traffic between two nodes.
+func (n *network) isInterNodeFrame(data []byte) bool {
+	if len(data) < ipv4DstEnd || data[etherTypeOffset] != 8 || data[etherTypeOffset+1] != 0 {
 		return false
 	}
 	clients := netip.MustParseAddr(n.address(Clients)).As4()
-	return [4]byte(data[ipv4From:ipv4To]) != clients && [4]byte(data[ipv4To:ipv4End]) != clients
+	return [4]byte(data[ipv4SrcOffset:ipv4DstOffset]) != clients && [4]byte(data[ipv4DstOffset:ipv4DstEnd]) != clients
 }
 
 // delayLinks delays all traffic between nodes until restore is called.
 func (b *Testbed) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
-	b.delayed = true
-	b.record("each node is %v to %v away from the bridge", d.base, d.base+d.jitter)
-	wires := make([]*wire, b.n+1)
-	for i := 1; i <= b.n; i++ {
+	b.linksDelayed = true
+	b.recordEvent("each node is %v to %v away from the bridge", d.base, d.base+d.jitter)
+	wires := make([]*wire, b.nodeCount+1)
+	for i := 1; i <= b.nodeCount; i++ {
 		w, err := b.net.addWire(i, d)
 		if err != nil {
 			b.t.Skipf("no delays on this machine: %v", err)
@@ -140,11 +140,11 @@ func (b *Testbed) delayLinks(d delay) (restore func()) {
 		wires[i] = w
 	}
 	return func() {
-		for i := 1; i <= b.n; i++ {
+		for i := 1; i <= b.nodeCount; i++ {
 			b.net.removeWire(i, wires[i])
 		}
-		b.delayed = false
-		b.record("the network is fast again")
+		b.linksDelayed = false
+		b.recordEvent("the network is fast again")
 	}
 }
 
@@ -160,11 +160,11 @@ func slowLinks(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 7000, 12000))
 }
 
-// slowIsolation isolates one node while all links are delayed.
-func slowIsolation(r *Run, rnd *rand.Rand) {
+// isolateWithSlowLinks isolates one node while all links are delayed.
+func isolateWithSlowLinks(r *Run, rnd *rand.Rand) {
 	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(2 * time.Second)
-	isolation(randCut(rnd), 5000, 9000)(r, rnd)
+	isolateNode(randCut(rnd), 5000, 9000)(r, rnd)
 	r.heal()
 	r.Pause(3 * time.Second)
 }

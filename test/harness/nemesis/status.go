@@ -13,7 +13,7 @@ import (
 // healthProblem describes why the cluster is unhealthy, or returns "".
 func (b *Testbed) healthProblem() string {
 	var nodes []harness.Site
-	for i := 1; i <= b.n; i++ {
+	for i := 1; i <= b.nodeCount; i++ {
 		nodes = append(nodes, b.Cluster.Node(i).Site())
 	}
 	return harness.HealthProblem(nodes)

@@ -48,14 +48,14 @@ func (t Table) String() string {
 			n += o.violations
 		}
 		slices.Sort(outages)
-		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t\n", name, len(outcomes), n, seconds(outages[len(outages)/2]), seconds(outages[len(outages)-1]), seconds(recoveryTime))
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s\t\n", name, len(outcomes), n, formatSeconds(outages[len(outages)/2]), formatSeconds(outages[len(outages)-1]), formatSeconds(recoveryTime))
 	}
 	w.Flush()
 	fmt.Fprintf(&b, "%d messages confirmed, %d violations\n", confirmed, violations)
 	return b.String()
 }
 
-func seconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
+func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
 // Broken returns the outcome of a schedule that did not finish.
 func Broken(k Kind) Outcome { return Outcome{kind: k.Name, violations: 1} }

@@ -20,19 +20,19 @@ import (
 type Testbed struct {
 	Cluster *harness.Cluster
 
-	t       *testing.T
-	n       int      // number of nodes started so far
-	net     *network // nil for a cluster on loopback
-	history *past.Record
-	machine *latencyMonitor
-	dir     string
-	disks   []*Disk // size-limited disks of the nodes, if any
+	t              *testing.T
+	nodeCount      int      // number of nodes started so far
+	net            *network // nil for a cluster on loopback
+	history        *past.Record
+	latencyMonitor *latencyMonitor
+	dir            string
+	disks          []*Disk // size-limited disks of the nodes, if any
 
 	// Owned by the test's goroutine.
-	nodes        []past.Condition // injected state of each node, without the effects of link faults
+	conditions   []past.Condition // injected state of each node, without the effects of link faults
 	links        map[Link]Verdict
 	clockOffsets map[int]time.Duration // wall clock offset by node
-	delayed      bool                  // links between nodes have added latency
+	linksDelayed bool                  // links between nodes have added latency
 }
 
 type testbedConfig struct {
@@ -52,7 +52,7 @@ func NewTestbed(t *testing.T, n int, flags ...string) *Testbed {
 
 func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 	t.Helper()
-	b := &Testbed{t: t, n: n, history: &past.Record{}, nodes: make([]past.Condition, n+1), links: map[Link]Verdict{}, clockOffsets: map[int]time.Duration{}}
+	b := &Testbed{t: t, nodeCount: n, history: &past.Record{}, conditions: make([]past.Condition, n+1), links: map[Link]Verdict{}, clockOffsets: map[int]time.Duration{}}
 	b.createCluster(cfg)
 	for i := 1; i <= n; i++ {
 		node := b.Cluster.Node(i)
@@ -67,7 +67,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 			redirectLog(t, node)
 		}
 		node.Start()
-		b.nodes[i] = past.Healthy
+		b.conditions[i] = past.Healthy
 	}
 	b.Cluster.WaitReady()
 	harness.Await(t, "the cluster is healthy", func() bool { return b.healthProblem() == "" }, b.healthProblem)
@@ -81,7 +81,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 		}
 		return true
 	}, func() string { return "a node has no level yet" })
-	b.record("cluster healthy")
+	b.recordEvent("cluster healthy")
 	return b
 }
 
@@ -90,22 +90,22 @@ func (b *Testbed) createCluster(cfg testbedConfig) {
 	b.t.Helper()
 	b.t.Cleanup(b.cleanup)
 	if cfg.loopback {
-		b.Cluster = harness.New(b.t, b.n, cfg.flags...)
+		b.Cluster = harness.New(b.t, b.nodeCount, cfg.flags...)
 		b.dir = filepath.Dir(b.Cluster.Node(1).Dir())
-		b.machine = startLatencyMonitor(b.t, loopbackEcho(b.t), b.dir)
+		b.latencyMonitor = startLatencyMonitor(b.t, dialLoopbackEcho(b.t), b.dir)
 		return
 	}
-	b.net = newNetwork(b.t, b.n+1)
+	b.net = newNetwork(b.t, b.nodeCount+1)
 	b.dir = filepath.Join(os.Getenv(dirEnv), strings.ReplaceAll(b.t.Name(), "/", "."))
 	if err := os.MkdirAll(b.dir, 0o755); err != nil {
 		b.t.Fatal(err)
 	}
-	b.machine = startLatencyMonitor(b.t, b.net.echoTo(Clients, b.net.witness()), b.dir)
-	hosts := make([]harness.Host, b.n+1) // the last is for a node that joins later
+	b.latencyMonitor = startLatencyMonitor(b.t, b.net.dialEcho(Clients, b.net.probeHost()), b.dir)
+	hosts := make([]harness.Host, b.nodeCount+1) // the last is for a node that joins later
 	for i := range hosts {
 		hosts[i] = b.net.host(i + 1)
 	}
-	b.Cluster = harness.NewOn(b.t, hosts, b.dir, append([]string{"--bootstrap-expect", strconv.Itoa(b.n)}, cfg.flags...)...)
+	b.Cluster = harness.NewOn(b.t, hosts, b.dir, append([]string{"--bootstrap-expect", strconv.Itoa(b.nodeCount)}, cfg.flags...)...)
 }
 
 // cleanup removes the data of a passed test. For a failed test it logs the data directory and the fault
@@ -132,14 +132,14 @@ func (b *Testbed) cleanup() {
 // host.
 func (b *Testbed) addNode() {
 	b.t.Helper()
-	b.n++
-	b.nodes = append(b.nodes, past.Dead)
-	b.Start(b.n)
+	b.nodeCount++
+	b.conditions = append(b.conditions, past.Dead)
+	b.Start(b.nodeCount)
 }
 
-func (b *Testbed) record(format string, args ...any) {
+func (b *Testbed) recordEvent(format string, args ...any) {
 	links := map[Link]past.Fault{}
-	if b.delayed { // frames are lost if this process cannot forward them in time
+	if b.linksDelayed { // frames are lost if this process cannot forward them in time
 		for _, l := range b.linksOf(fault.SlowLinks, 0, 0) {
 			links[l] = past.Loss
 		}
@@ -151,68 +151,68 @@ func (b *Testbed) record(format string, args ...any) {
 			links[l] = past.Loss
 		}
 	}
-	b.history.Note(fmt.Sprintf(format, args...), b.nodes, links)
+	b.history.Note(fmt.Sprintf(format, args...), b.conditions, links)
 }
 
 // Pause sleeps for d or until the test ends.
 func (b *Testbed) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 
 // Set applies a verdict to the given links and leaves the others unchanged.
-func (b *Testbed) Set(what string, v Verdict, links ...Link) {
+func (b *Testbed) Set(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
-		b.t.Fatalf("%s: nodes on loopback have no network of their own", what)
+		b.t.Fatalf("%s: nodes on loopback have no network of their own", description)
 	}
 	for _, l := range links {
 		b.links[l] = v
 	}
 	b.applyLinks()
-	b.record("%s: %v", what, v)
+	b.recordEvent("%s: %v", description, v)
 }
 
 // heal restores all links.
 func (b *Testbed) heal() {
 	b.t.Helper()
 	clear(b.links)
-	b.record("network restored") // record first, so that no confirm precedes the record
+	b.recordEvent("network restored") // record first, so that no confirm precedes the record
 	if b.net != nil {
 		b.applyLinks()
 	}
 }
 
-// setOnly is like Set but restores all other links.
-func (b *Testbed) setOnly(what string, v Verdict, links ...Link) {
+// setOnlyLinks is like Set but restores all other links.
+func (b *Testbed) setOnlyLinks(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
-	b.Set(what, v, links...)
+	b.Set(description, v, links...)
 }
 
 // Kill sends SIGKILL to the nodes concurrently.
 func (b *Testbed) Kill(nodes ...int) {
 	b.t.Helper()
-	var dying sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, i := range nodes {
-		b.nodes[i] = past.Draining // they may confirm messages until the signal arrives
+		b.conditions[i] = past.Draining // they may confirm messages until the signal arrives
 	}
-	b.record("kill %v", nodes)
+	b.recordEvent("kill %v", nodes)
 	for _, i := range nodes {
-		dying.Go(b.Cluster.Node(i).Kill)
+		wg.Go(b.Cluster.Node(i).Kill)
 	}
-	dying.Wait()
+	wg.Wait()
 	for _, i := range nodes {
-		b.nodes[i] = past.Dead
+		b.conditions[i] = past.Dead
 	}
-	b.record("%v are dead", nodes)
+	b.recordEvent("%v are dead", nodes)
 }
 
 // Stop shuts a node down gracefully. The node responds until it exits.
 func (b *Testbed) Stop(node int) {
 	b.t.Helper()
-	b.nodes[node] = past.Draining
-	b.record("stop %d", node)
+	b.conditions[node] = past.Draining
+	b.recordEvent("stop %d", node)
 	b.Cluster.Node(node).Stop()
-	b.nodes[node] = past.Dead
-	b.record("%d has stopped", node)
+	b.conditions[node] = past.Dead
+	b.recordEvent("%d has stopped", node)
 }
 
 // Start restarts stopped nodes.
@@ -220,9 +220,9 @@ func (b *Testbed) Start(nodes ...int) {
 	b.t.Helper()
 	for _, i := range nodes {
 		b.Cluster.Node(i).Start()
-		b.nodes[i] = past.Healthy
+		b.conditions[i] = past.Healthy
 	}
-	b.record("start %v", nodes)
+	b.recordEvent("start %v", nodes)
 	for _, i := range nodes {
 		if b.clockOffsets[i] != 0 {
 			b.setClockOffset(i, b.clockOffsets[i])
@@ -233,16 +233,16 @@ func (b *Testbed) Start(nodes ...int) {
 // Freeze suspends a node's process. Its sockets stay open.
 func (b *Testbed) Freeze(node int) {
 	b.t.Helper()
-	b.nodes[node] = past.Frozen
-	b.record("freeze %d", node)
+	b.conditions[node] = past.Frozen
+	b.recordEvent("freeze %d", node)
 	b.Cluster.Node(node).Pause()
 }
 
 // Thaw resumes a frozen node.
 func (b *Testbed) Thaw(node int) {
 	b.t.Helper()
-	b.nodes[node] = past.Healthy
-	b.record("resume %d", node)
+	b.conditions[node] = past.Healthy
+	b.recordEvent("resume %d", node)
 	b.Cluster.Node(node).Resume()
 }
 
@@ -272,7 +272,7 @@ func (b *Testbed) linksOf(kind fault.Kind, node, peer int) []Link {
 
 // All returns the numbers of all nodes.
 func (b *Testbed) All() (nodes []int) {
-	for i := 1; i <= b.n; i++ {
+	for i := 1; i <= b.nodeCount; i++ {
 		nodes = append(nodes, i)
 	}
 	return nodes

@@ -29,7 +29,7 @@ const releasedBinaryFile = "warren.landed"
 // upgrade replaces the nodes with the build under test one at a time, while injecting faults. Before each
 // step it waits until the cluster can tolerate the loss of a node.
 func upgrade(r *Run, rnd *rand.Rand) {
-	for _, i := range rnd.Perm(r.n) {
+	for _, i := range rnd.Perm(r.nodeCount) {
 		x := i + 1
 		maybeFault(r, rnd, x)
 		r.awaitRedundancy()
@@ -40,8 +40,8 @@ func upgrade(r *Run, rnd *rand.Rand) {
 		maybeNetworkFault(r, rnd)
 	}
 	r.awaitRedundancy()
-	r.record("all nodes are upgraded")
-	maybeFault(r, rnd, 1+rnd.IntN(r.n))
+	r.recordEvent("all nodes are upgraded")
+	maybeFault(r, rnd, 1+rnd.IntN(r.nodeCount))
 }
 
 // maybeFault kills or freezes node x, injects a network fault, or does nothing.

@@ -62,11 +62,11 @@ const (
 
 // Moment is the state of the cluster from one event until the next.
 type Moment struct {
-	at        time.Time
-	event     string      // description of the event
-	nodes     []Condition // injected state of each node, from 1
-	links     map[Link]Fault
-	effective []Condition // state of each node, from 1, including the effects of link faults
+	at                  time.Time
+	event               string      // description of the event
+	nodes               []Condition // injected state of each node, from 1
+	links               map[Link]Fault
+	effectiveConditions []Condition // state of each node, from 1, including the effects of link faults
 }
 
 func (m Moment) isRunning(a int) bool { return m.nodes[a]&(Healthy|Draining|Full) != 0 }
@@ -92,13 +92,13 @@ func (m Moment) reachesMajority(a int) bool { return m.reachableCount(a) > (len(
 // OutvotesLiving reports whether node a reaches a majority of the nodes that are not dead. Such a majority
 // can form a quorum once the replicas of dead nodes have moved to other nodes.
 func (m Moment) OutvotesLiving(a int) bool {
-	living := 0
+	liveCount := 0
 	for _, c := range m.nodes[1:] {
 		if c&Dead == 0 {
-			living++
+			liveCount++
 		}
 	}
-	return m.reachableCount(a) > living/2
+	return m.reachableCount(a) > liveCount/2
 }
 
 // effectiveCondition derives a node's condition from its injected state and its links.
@@ -177,9 +177,9 @@ func (p *Record) Wait(node int, until time.Time) {
 
 // Note records an event, with the state of the nodes and links that results from it.
 func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
-	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effective: make([]Condition, len(nodes))}
+	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effectiveConditions: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
-		m.effective[i] = m.effectiveCondition(i)
+		m.effectiveConditions[i] = m.effectiveCondition(i)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -213,7 +213,7 @@ func (p *Record) LastChange(from, to time.Time) time.Time {
 
 // During returns the set of a node's conditions during the interval.
 func (p *Record) During(node int, from, to time.Time) (c Condition) {
-	p.Between(from, to, func(m Moment) { c |= m.effective[node] })
+	p.Between(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
 	return c
 }
 
@@ -222,7 +222,7 @@ func (p *Record) During(node int, from, to time.Time) (c Condition) {
 func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
-		ok = ok && m.effective[node]&^servingConditions == 0 && m.Replicated(node, replicas)
+		ok = ok && m.effectiveConditions[node]&^servingConditions == 0 && m.Replicated(node, replicas)
 	})
 	return ok && !p.cutOffFromClients(node, from, to)
 }
@@ -232,7 +232,7 @@ func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 func (p *Record) AllQuorate(from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
-		for _, c := range m.effective[1:] {
+		for _, c := range m.effectiveConditions[1:] {
 			ok = ok && c&^(Healthy|Partial|Draining) == 0
 		}
 	})
@@ -245,7 +245,7 @@ func (p *Record) String() string {
 	defer p.mu.Unlock()
 	var b strings.Builder
 	for _, m := range p.moments {
-		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.effective[1:])
+		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.effectiveConditions[1:])
 	}
 	return b.String()
 }

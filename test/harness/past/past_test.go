@@ -10,12 +10,12 @@ func TestServesDuringTCPBackoff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Record
 		healthy, noFaults := []Condition{0, Healthy, Healthy}, map[Link]Fault{}
-		began := time.Now()
+		start := time.Now()
 		p.Note("all is well", healthy, noFaults)
 		time.Sleep(10 * time.Second)
 		p.Wait(1, time.Now().Add(3*time.Second))
 		time.Sleep(10 * time.Second)
-		at := func(second int) time.Time { return began.Add(time.Duration(second) * time.Second) }
+		at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
 		for _, c := range []struct {
 			node, from, to int
 			serves         bool

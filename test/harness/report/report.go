@@ -73,11 +73,11 @@ func (r *report) handle(e event) {
 			fmt.Fprint(r.out, e.Output)
 		}
 		if !strings.HasPrefix(e.Output, "=== ") {
-			r.test(e.Package, e.Test).output.WriteString(e.Output)
+			r.getOrCreateTest(e.Package, e.Test).output.WriteString(e.Output)
 		}
 	case "run":
 		if parent, _, ok := strings.Cut(e.Test, "/"); ok {
-			r.test(e.Package, parent).hasSubtests = true
+			r.getOrCreateTest(e.Package, parent).hasSubtests = true
 		}
 	case "pass", "fail", "skip":
 		if e.Test == "" {
@@ -88,7 +88,7 @@ func (r *report) handle(e event) {
 	}
 }
 
-func (r *report) test(pkg, name string) *test {
+func (r *report) getOrCreateTest(pkg, name string) *test {
 	if r.running[pkg] == nil {
 		r.running[pkg] = map[string]*test{}
 	}
@@ -101,7 +101,7 @@ func (r *report) test(pkg, name string) *test {
 // finishTest records the result of a test. A passed test with subtests is not counted itself, because Go
 // reports it as passed even if all of its subtests were skipped.
 func (r *report) finishTest(e event) {
-	t := r.test(e.Package, e.Test)
+	t := r.getOrCreateTest(e.Package, e.Test)
 	delete(r.running[e.Package], e.Test)
 	switch {
 	case e.Action == "fail":
@@ -117,7 +117,7 @@ func (r *report) finishTest(e event) {
 // finishPackage prints the result of a package. If the package failed, it also prints the output of
 // unfinished tests, which holds the details of a panic, a timeout or a call of os.Exit.
 func (r *report) finishPackage(e event) {
-	own, tests := r.test(e.Package, ""), r.running[e.Package]
+	packageOutput, tests := r.getOrCreateTest(e.Package, ""), r.running[e.Package]
 	delete(tests, "")
 	delete(r.running, e.Package)
 	switch {
@@ -125,7 +125,7 @@ func (r *report) finishPackage(e event) {
 		for _, name := range slices.Sorted(maps.Keys(tests)) {
 			r.print(tests[name])
 		}
-		r.print(own)
+		r.print(packageOutput)
 	case e.Elapsed > slowSeconds && !r.verbose:
 		fmt.Fprintf(r.out, "ok  %s  %.0f s\n", e.Package, e.Elapsed)
 	}
