@@ -23,7 +23,7 @@ type Node struct {
 	args       []string
 	env        []string // added to the test's environment
 	host       Host
-	httpClient *http.Client // client for the HTTP API
+	httpClient *http.Client
 	name       string
 	dir        string
 
@@ -57,7 +57,7 @@ func (n *Node) Dir() string { return n.dir }
 // PID returns the ID of the most recent process.
 func (n *Node) PID() int { return n.cmd.Process.Pid }
 
-// Use sets the binary for subsequent starts.
+// SetExe sets the binary for subsequent starts.
 func (n *Node) Use(exe string) { n.exe = exe }
 
 // Exe returns the binary for subsequent starts.

@@ -34,7 +34,7 @@ func BaseRevision(t testing.TB) string {
 	return strings.TrimSpace(string(b))
 }
 
-// Revision builds a revision of this repository, after applying edits to its Go files, and returns the
+// BuildRevision builds a revision of this repository, after applying edits to its Go files, and returns the
 // binary's path. The test is skipped if the revision is missing, as in a shallow clone.
 func Revision(t testing.TB, rev string, edits ...func(string) string) string {
 	t.Helper()

@@ -12,7 +12,7 @@ func Connect(t testing.TB, url string) *amqp091.Connection {
 	return ConnectConfig(t, url, amqp091.Config{Locale: "en_US"})
 }
 
-// ConnectConfig is Connect with a configuration, which may have a dialer.
+// ConnectConfig opens an AMQP connection with the given configuration. It is closed when the test ends.
 func ConnectConfig(t testing.TB, url string, config amqp091.Config) *amqp091.Connection {
 	t.Helper()
 	conn, err := amqp091.DialConfig(url, config)

@@ -24,7 +24,7 @@ type API struct {
 // Guest returns an API that logs in as the default user.
 func Guest(url string) API { return API{URL: url, User: "guest", Password: "guest"} }
 
-// Over returns a copy of a that sends its requests with web.
+// WithClient returns a copy of a that sends its requests with web.
 func (a API) Over(web *http.Client) API {
 	a.Web = web
 	return a
@@ -69,7 +69,8 @@ func (a API) Try(ctx context.Context, method, path string, body any) (r Response
 	return r, err
 }
 
-// Do is Try, but fails the test if there is no response. It also works in a cleanup function.
+// Do sends a request like Try, and fails the test if there is no response. It also works in a cleanup
+// function.
 func (a API) Do(t testing.TB, method, path string, body any) Response {
 	t.Helper()
 	r, err := a.Try(context.Background(), method, path, body)
@@ -79,7 +80,7 @@ func (a API) Do(t testing.TB, method, path string, body any) Response {
 	return r
 }
 
-// Must is Do, but requires a 2xx status and returns the body.
+// Must sends a request, fails the test unless the status is 2xx, and returns the body.
 func (a API) Must(t testing.TB, method, path string, body any) []byte {
 	t.Helper()
 	r := a.Do(t, method, path, body)
@@ -89,7 +90,7 @@ func (a API) Must(t testing.TB, method, path string, body any) []byte {
 	return r.Body
 }
 
-// Want is Do, but requires the given status and returns the body.
+// Want sends a request, fails the test unless the response has the given status, and returns the body.
 func (a API) Want(t testing.TB, status int, method, path string, body any) []byte {
 	t.Helper()
 	r := a.Do(t, method, path, body)
@@ -99,7 +100,8 @@ func (a API) Want(t testing.TB, status int, method, path string, body any) []byt
 	return r.Body
 }
 
-// Decode is Want, but decodes the body as JSON into out.
+// Decode sends a request, fails the test unless the response has the given status, and decodes its JSON body
+// into out.
 func (a API) Decode(t testing.TB, status int, method, path string, body, out any) {
 	t.Helper()
 	text := a.Want(t, status, method, path, body)

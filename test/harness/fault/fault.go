@@ -226,7 +226,7 @@ type Disturbance struct {
 	// From is when the fault began. To is when the cluster was first seen healthy after
 	// its end, and is zero until then.
 	From, To time.Time
-	// Ended lists the nodes whose process or session ended, or whose client connections were closed.
+	// EndedNodes lists the nodes whose process or session ended, or whose client connections were closed.
 	Ended []int
 	// LosesData means that entries committed before To may be lost or reappear.
 	LosesData bool

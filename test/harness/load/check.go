@@ -192,7 +192,7 @@ func (j *Journal) Report(t testing.TB) (violated int) {
 	return len(guarantees)
 }
 
-// Confirmed returns the number of confirmed messages. The caller must hold Mu.
+// ConfirmedCount returns the number of confirmed messages. The caller must hold Mu.
 func (j *Journal) Confirmed() (n int) {
 	for _, m := range j.Messages {
 		if !m.Confirmed.IsZero() {
@@ -202,7 +202,7 @@ func (j *Journal) Confirmed() (n int) {
 	return n
 }
 
-// Refused returns the number of messages refused by full queues. The caller must hold Mu.
+// RefusedCount returns the number of messages refused by full queues. The caller must hold Mu.
 func (j *Journal) Refused() (n int) {
 	for _, m := range j.Messages {
 		if m.wasRefused() {
@@ -216,7 +216,7 @@ func (m *Message) wasRefused() bool {
 	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < maxRefusalDelay
 }
 
-// Redelivered returns the number of redeliveries. The caller must hold Mu.
+// RedeliveryCount returns the number of redeliveries. The caller must hold Mu.
 func (j *Journal) Redelivered() (n int) {
 	for _, m := range j.Messages {
 		for _, d := range m.Deliveries {
@@ -249,7 +249,7 @@ func (j *Journal) LongestGap(queue string) (longest Gap) {
 	return longest
 }
 
-// LongestWait returns the message with the highest confirm latency. The caller must hold Mu.
+// SlowestConfirmed returns the message with the highest confirm latency. The caller must hold Mu.
 func (j *Journal) LongestWait() *Message {
 	longest := &Message{}
 	for _, m := range j.Messages {

@@ -14,14 +14,14 @@ func ackedDelivery(consumer string, ms int) *Delivery {
 	return &Delivery{At: at(ms), Consumer: consumer, Acked: at(ms)}
 }
 
-// ackedRedelivery is like delivered, with the redelivered flag set.
+// ackedRedelivery returns an acknowledged delivery with the redelivered flag set.
 func ackedRedelivery(consumer string, ms int) *Delivery {
 	d := ackedDelivery(consumer, ms)
 	d.Redelivered = true
 	return d
 }
 
-// ackedGet is like delivered, for basic.get.
+// ackedGet returns an acknowledged delivery that was fetched with basic.get.
 func ackedGet(consumer string, ms int) *Delivery {
 	d := ackedDelivery(consumer, ms)
 	d.Requested = at(ms - 1)

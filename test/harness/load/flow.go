@@ -21,18 +21,18 @@ type Flow struct {
 	Copies     bool          // all publishers send the same messages, which are deduplicated
 	TTL        time.Duration // time until messages are dead-lettered
 	Priorities int           // number of message priorities, starting at 0
-	Limited    bool          // the queue rejects publishes when full
-	Tx         bool          // publishers and consumers use transactions
+	Limited    bool
+	Tx         bool // publishers and consumers use transactions
 
 	// Consumers.
 	Prefetch int
 	Hold     float64 // probability of delaying the settlement
-	Requeue  float64 // probability of requeuing
-	Get      bool    // poll with basic.get
-	Backlog  bool    // consumers start after publishing has stopped
-	Sparse   bool    // a consumer may receive nothing for seconds
-	Unsorted bool    // publish order is not preserved
-	Timed    bool    // depends on the wall clock
+	Requeue  float64
+	Get      bool // poll with basic.get
+	Backlog  bool // consumers start after publishing has stopped
+	Sparse   bool // a consumer may receive nothing for seconds
+	Unsorted bool // publish order is not preserved
+	Timed    bool
 }
 
 const (
@@ -41,7 +41,7 @@ const (
 	delayExchange    = "delay" // delays messages
 	deadLetterQueue  = "D"     // receives expired messages
 	dedupeHeader     = "x-deduplication-header"
-	queueMessageTTL  = 700 * time.Millisecond // queue-level message TTL
+	queueMessageTTL  = 700 * time.Millisecond
 )
 
 // Flows returns a flow for each kind of queue, with a load that leaves the cluster mostly idle.

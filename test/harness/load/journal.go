@@ -78,11 +78,11 @@ type Journal struct {
 	First      map[string][]*Message // first deliveries in order, by consumer
 	Last       map[string]time.Time  // time of the last response from the queue, by client name
 	Silences   []Silence
-	Declared   []string // names of the successfully declared queues
+	Declared   []string
 	Violations []Violation
 
-	// Late reports whether a client may have read a delivery long after its node sent it, for example just
-	// before the node stopped. The order of such a delivery is not checked. It may be nil.
+	// MayBeLate reports whether a client may have read a delivery long after its node sent it, for example
+	// just before the node stopped. The order of such a delivery is not checked. It may be nil.
 	Late func(*Delivery) bool
 }
 

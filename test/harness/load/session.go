@@ -39,7 +39,7 @@ func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.nod
 // clientName returns the name that is shared by all sessions of the client.
 func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.node) }
 
-// runClient calls use with a new session, and reconnects whenever it returns, until ctx is done.
+// runClient calls runSession with a new session, and reconnects whenever it returns, until ctx is done.
 func (w *Workload) runClient(ctx context.Context, name string, node int, runSession func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
 		g := &Session{w: w, name: name, session: count, node: node}

@@ -21,7 +21,7 @@ func randDuration(rnd *rand.Rand, fromMs, toMs int) time.Duration {
 // randCut returns Dropped or Refused at random.
 func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
 
-// isolateNode cuts one node off from the others.
+// isolateNode returns a schedule that cuts one node off from the others.
 func isolateNode(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, _, _ := r.pickNodes(rnd)
@@ -44,7 +44,7 @@ func dropOutbound(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
-// cutLink cuts the link between two nodes. Every node still reaches a majority.
+// cutLink returns a schedule that cuts the link between two nodes. Every node still reaches a majority.
 func cutLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)

@@ -100,8 +100,8 @@ func (d *Disk) FillUntilReported(n *harness.Node) {
 // metadataFile is the path of the metadata log in a data directory.
 const metadataFile = "groups/00000000/log.bolt"
 
-// Damage flips a bit in each occurrence of text in a node's metadata log, which may be in use. It returns the
-// original contents.
+// DamageMetadata flips a bit in each occurrence of text in a node's metadata log, which may be in use. It
+// returns the original contents.
 func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 	t.Helper()
 	original, err := os.ReadFile(filepath.Join(n.Dir(), metadataFile))
@@ -130,7 +130,7 @@ func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 	return original
 }
 
-// Repair restores a stopped node's metadata log to the contents returned by Damage.
+// RepairMetadata restores a stopped node's metadata log to the contents returned by DamageMetadata.
 func Repair(t testing.TB, n *harness.Node, original []byte) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(n.Dir(), metadataFile), original, 0o600); err != nil {

@@ -32,7 +32,7 @@ func killIsolated(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 2000, 5000))
 }
 
-// isolateAndKillOther kills a node of the majority, and starts it again.
+// isolateAndKillOther isolates one node, then kills and restarts a node of the majority.
 func isolateAndKillOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	r.Set("isolate one node", Dropped, r.Around(x)...)

@@ -57,5 +57,5 @@ func (t Table) String() string {
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
-// Broken returns the outcome of a schedule that did not finish.
+// FailedOutcome returns the outcome of a schedule that did not finish.
 func Broken(k Kind) Outcome { return Outcome{kind: k.Name, violations: 1} }

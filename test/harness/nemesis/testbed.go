@@ -157,7 +157,7 @@ func (b *Testbed) recordEvent(format string, args ...any) {
 // Pause sleeps for d or until the test ends.
 func (b *Testbed) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 
-// Set applies a verdict to the given links and leaves the others unchanged.
+// SetLinks applies a verdict to the given links and leaves the others unchanged.
 func (b *Testbed) Set(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
@@ -180,7 +180,7 @@ func (b *Testbed) heal() {
 	}
 }
 
-// setOnlyLinks is like Set but restores all other links.
+// setOnlyLinks applies a verdict to the given links and restores all other links.
 func (b *Testbed) setOnlyLinks(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
@@ -246,10 +246,10 @@ func (b *Testbed) Thaw(node int) {
 	b.Cluster.Node(node).Resume()
 }
 
-// Both returns the links in both directions between two hosts.
+// BothDirections returns the two links between two hosts.
 func Both(a, b int) []Link { return fault.CutPair.Links(a, b, []int{a, b}) }
 
-// Between returns all links between two sets of hosts.
+// LinksBetween returns all links between two sets of hosts.
 func Between(side, other []int) (links []Link) {
 	for _, a := range side {
 		for _, b := range other {
@@ -259,10 +259,10 @@ func Between(side, other []int) (links []Link) {
 	return links
 }
 
-// Around returns all links between a node and the others.
+// NodeLinks returns all links between a node and the others.
 func (b *Testbed) Around(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
 
-// OutOf returns the links from a node to the others.
+// OutboundLinks returns the links from a node to the others.
 func (b *Testbed) OutOf(node int) []Link { return b.linksOf(fault.Mute, node, 0) }
 
 // linksOf returns the links between the nodes that a fault affects.
@@ -270,7 +270,7 @@ func (b *Testbed) linksOf(kind fault.Kind, node, peer int) []Link {
 	return kind.Links(node, peer, b.All())
 }
 
-// All returns the numbers of all nodes.
+// AllNodes returns the numbers of all nodes.
 func (b *Testbed) All() (nodes []int) {
 	for i := 1; i <= b.nodeCount; i++ {
 		nodes = append(nodes, i)

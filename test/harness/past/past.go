@@ -28,7 +28,7 @@ const (
 	Dead
 	Draining // running, but told to serve no clients
 	Joining  // new, and possibly not a member yet
-	Full     // its disk is full
+	Full
 )
 
 // servingConditions is the set of conditions in which a node's clients are guaranteed service.
@@ -89,8 +89,8 @@ func (m Moment) reachableCount(a int) (n int) {
 
 func (m Moment) reachesMajority(a int) bool { return m.reachableCount(a) > (len(m.nodes)-1)/2 }
 
-// OutvotesLiving reports whether node a reaches a majority of the nodes that are not dead. Such a majority
-// can form a quorum once the replicas of dead nodes have moved to other nodes.
+// ReachesLiveMajority reports whether node a reaches a majority of the nodes that are not dead. Such a
+// majority can form a quorum once the replicas of dead nodes have moved to other nodes.
 func (m Moment) OutvotesLiving(a int) bool {
 	liveCount := 0
 	for _, c := range m.nodes[1:] {
@@ -134,7 +134,7 @@ func (m Moment) connected(a, b int) bool {
 	return false
 }
 
-// Replicated reports whether a message published at home could be confirmed: home is connected to a replica
+// CanReplicate reports whether a message published at home could be confirmed: home is connected to a replica
 // that is connected to a majority of the replicas. If replicas is nil, home must reach all nodes.
 func (m Moment) Replicated(home int, replicas []int) bool {
 	if replicas == nil {
@@ -168,14 +168,14 @@ type backoff struct {
 	from, to time.Time
 }
 
-// Wait records that TCP backoff blocks a node's clients until the given time.
+// AddBackoff records that TCP backoff blocks a node's clients until the given time.
 func (p *Record) Wait(node int, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.backoffs = append(p.backoffs, backoff{node, time.Now(), until})
 }
 
-// Note records an event, with the state of the nodes and links that results from it.
+// AddEvent records an event, with the state of the nodes and links that results from it.
 func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effectiveConditions: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
@@ -186,7 +186,7 @@ func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 	p.moments = append(p.moments, m)
 }
 
-// Between calls f for each moment that overlaps the interval.
+// ForEachMoment calls f for each moment that overlaps the interval.
 func (p *Record) Between(from, to time.Time, f func(Moment)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,14 +211,14 @@ func (p *Record) LastChange(from, to time.Time) time.Time {
 	return at
 }
 
-// During returns the set of a node's conditions during the interval.
+// ConditionsDuring returns the set of a node's conditions during the interval.
 func (p *Record) During(node int, from, to time.Time) (c Condition) {
 	p.Between(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
 	return c
 }
 
-// Served reports whether a node's clients were guaranteed service from a queue with these replicas throughout
-// the interval.
+// ServesQueue reports whether a node's clients were guaranteed service from a queue with these replicas
+// throughout the interval.
 func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 	ok := true
 	p.Between(from, to, func(m Moment) {
@@ -265,7 +265,7 @@ func (p *Record) cutOffFromClients(node int, from, to time.Time) (cut bool) {
 // readDelayMax is the maximum delay between a node sending a delivery and the client reading it.
 const readDelayMax = 2 * time.Second
 
-// Late reports whether a delivery may have been buffered, in the client or in a frozen node, while the
+// MayBeLate reports whether a delivery may have been buffered, in the client or in a frozen node, while the
 // cluster considered the node gone and reassigned the message.
 func (p *Record) Late(d *load.Delivery) bool {
 	return p.During(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
