@@ -42,13 +42,13 @@ func metadataLeader(t *testing.T, c *harness.Cluster, i int) (leader int) {
 // awaitNotReady waits until node i reports that it is not ready for all of the given reasons.
 func awaitNotReady(t *testing.T, c *harness.Cluster, i int, reasons ...string) {
 	t.Helper()
-	var last string
+	var lastReason string
 	harness.Await(t, c.Node(i).Name()+" reports why it is not ready", func() bool {
 		code, reason, err := c.Readiness(i)
-		last = reason
+		lastReason = reason
 		return err == nil && code == http.StatusServiceUnavailable &&
 			!slices.ContainsFunc(reasons, func(r string) bool { return !strings.Contains(reason, r) })
-	}, func() string { return last })
+	}, func() string { return lastReason })
 }
 
 // A node cannot replace its metadata while clients use it. A node that finds its metadata log corrupt
@@ -58,9 +58,9 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	const queue = "chaos.damage.metadata"
 	c := harness.Start(t, 3)
 	leader := metadataLeader(t, c, 1)
-	lagging, other := leader%3+1, (leader+1)%3+1
-	url := c.Node(other).URL()
-	c.Node(lagging).Stop()
+	laggingNode, otherNode := leader%3+1, (leader+1)%3+1
+	url := c.Node(otherNode).URL()
+	c.Node(laggingNode).Stop()
 	load.Declare(t, load.Channel(t, url), queue, nil)
 	conn := load.Connect(t, url, load.DefaultHeartbeat)
 	ch := client.Open(t, conn)
@@ -70,14 +70,14 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	bad := c.Node(leader)
-	nemesis.Damage(t, bad, queue+".pad0")
-	bad.AllowExit()
-	c.Node(lagging).Start() // makes the leader read the corrupt entry
-	if code := bad.AwaitExit(); code != 1 {
+	damagedNode := c.Node(leader)
+	nemesis.Damage(t, damagedNode, queue+".pad0")
+	damagedNode.AllowExit()
+	c.Node(laggingNode).Start() // makes the leader read the corrupt entry
+	if code := damagedNode.AwaitExit(); code != 1 {
 		t.Errorf("exit code = %d, want 1", code)
 	}
-	if log := bad.Log(); !strings.Contains(log, "will be rebuilt at the next start") {
+	if log := damagedNode.Log(); !strings.Contains(log, "will be rebuilt at the next start") {
 		t.Error("log does not announce the rebuild")
 	}
 	c.WaitReady() // the remaining nodes
@@ -85,10 +85,10 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 		t.Error("a connection to another node was closed")
 	}
 	load.Declare(t, load.Channel(t, url), queue+".meanwhile", nil)
-	bad.Start()
+	damagedNode.Start()
 	c.WaitReady()
 	for _, name := range []string{queue, queue + ".pad0", queue + ".meanwhile"} {
-		if _, err := load.Channel(t, bad.URL()).QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
+		if _, err := load.Channel(t, damagedNode.URL()).QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -26,23 +26,23 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()
-	var refusing past.Record // the node may refuse operations other than publishing and consuming
-	refusing.Note("its disk is about to be full", []past.Condition{0, past.Draining}, nil)
-	w := load.NewWorkload(t, []string{node.URL()}, &refusing, "chaos.full.", 0)
+	var faultRecord past.Record // the node may refuse operations other than publishing and consuming
+	faultRecord.Note("its disk is about to be full", []past.Condition{0, past.Draining}, nil)
+	w := load.NewWorkload(t, []string{node.URL()}, &faultRecord, "chaos.full.", 0)
 	flows := []load.Flow{{Queue: "q", Period: 10 * time.Millisecond, Prefetch: 50, Backlog: true}}
 	if err := w.Declare(flows); err != nil {
 		t.Fatal(err)
 	}
 	w.Begin(flows)
-	awaitConfirms := func(count int, when string) {
+	awaitConfirms := func(count int, phase string) {
 		t.Helper()
 		since := time.Now()
-		harness.Await(t, "messages are confirmed, "+when, func() bool { return w.ConfirmedSince("q", since) >= count }, nil)
+		harness.Await(t, "messages are confirmed, "+phase, func() bool { return w.ConfirmedSince("q", since) >= count }, nil)
 	}
 	awaitConfirms(backlog, "before the disk is full")
 
-	watcher := load.Connect(t, node.URL(), load.DefaultHeartbeat)
-	awaitBlocked := watchBlocking(t, watcher)
+	watcherConn := load.Connect(t, node.URL(), load.DefaultHeartbeat)
+	awaitBlocked := watchBlocking(t, watcherConn)
 	ballast := filepath.Join(node.Dir(), "ballast")
 	if _, err := os.Stat(ballast); err != nil {
 		t.Error(err)

@@ -43,15 +43,15 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	}
 	c.Node(2).Pause()
 	c.Node(3).Pause()
-	early := publish() // the leader may still hold its lease
+	beforeLeaseEnd := publish() // the leader may still hold its lease
 	expectDeclareRefused(t, conn)
-	late := publish() // the lease has expired
+	afterLeaseEnd := publish() // the lease has expired
 	load.Pause(t.Context(), noConfirmWait)
-	for what, d := range map[string]*amqp091.DeferredConfirmation{"right after the majority was lost": early, "after the lease had expired": late} {
+	for when, d := range map[string]*amqp091.DeferredConfirmation{"right after the majority was lost": beforeLeaseEnd, "after the lease had expired": afterLeaseEnd} {
 		select {
 		case <-d.Done():
 			if d.Acked() {
-				t.Errorf("a message that was published %s was confirmed without a majority", what)
+				t.Errorf("a message that was published %s was confirmed without a majority", when)
 			}
 		default:
 		}
@@ -59,21 +59,21 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 	c.Node(2).Resume()
 	c.Node(3).Resume()
 	c.WaitReady()
-	kept := 1
-	for _, d := range []*amqp091.DeferredConfirmation{early, late, publish()} {
+	confirmedCount := 1
+	for _, d := range []*amqp091.DeferredConfirmation{beforeLeaseEnd, afterLeaseEnd, publish()} {
 		if awaitAck(t, d) {
-			kept++
+			confirmedCount++
 		}
 	}
-	if kept < 2 {
+	if confirmedCount < 2 {
 		t.Error("after healing, a new message was not confirmed")
 	}
 	if conn.IsClosed() || ch.IsClosed() {
 		t.Error("the connection or the channel was closed")
 	}
 	load.Declare(t, load.Channel(t, urls[0]), queue+".new", nil)
-	if out := load.TakeAll(t, load.Channel(t, urls[1]), queue, func(got []amqp091.Delivery) bool { return len(got) >= kept }); len(out) < kept || len(out) > 4 {
-		t.Errorf("queue has %d messages, want between %d and 4", len(out), kept)
+	if out := load.TakeAll(t, load.Channel(t, urls[1]), queue, func(got []amqp091.Delivery) bool { return len(got) >= confirmedCount }); len(out) < confirmedCount || len(out) > 4 {
+		t.Errorf("queue has %d messages, want between %d and 4", len(out), confirmedCount)
 	}
 }
 
@@ -109,7 +109,7 @@ func awaitAck(t testing.TB, d *amqp091.DeferredConfirmation) bool {
 func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 	t.Helper()
 	ch := client.Open(t, conn)
-	began := time.Now()
+	start := time.Now()
 	result := make(chan error, 1)
 	go func() {
 		_, err := ch.QueueDeclare("chaos.refused", true, false, false, false, nil)
@@ -121,7 +121,7 @@ func expectDeclareRefused(t testing.TB, conn *amqp091.Connection) {
 		if !errors.As(err, &e) {
 			t.Fatalf("declare without a majority = %v, want an AMQP error", err)
 		}
-		t.Logf("refused after %v: %v", time.Since(began).Round(time.Millisecond), e)
+		t.Logf("refused after %v: %v", time.Since(start).Round(time.Millisecond), e)
 	case <-time.After(refusalTimeout):
 		t.Fatalf("declare without a majority got no response within %v", refusalTimeout)
 	}

@@ -53,17 +53,17 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 		return err == nil && st.Level > 1
 	}, nil)
 	home := c.Node(3).HTTP()
-	var started struct {
+	var newMove struct {
 		ID string `json:"id"`
 	}
 	harness.Await(t, "the move has started", func() bool {
-		return requestJSON(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &started)
+		return requestJSON(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &newMove)
 	}, func() string { return "" })
 	var m api.Move
-	refresh := func() bool { return requestJSON(t, "GET", home+"/api/warren/moves/"+started.ID, "", &m) }
+	refreshMove := func() bool { return requestJSON(t, "GET", home+"/api/warren/moves/"+newMove.ID, "", &m) }
 	for kills := 0; ; kills++ {
-		before := m.Moved
-		harness.Await(t, "progress", func() bool { return refresh() && (m.Moved >= before+500 || m.Ended()) }, func() string { return m.State })
+		movedBefore := m.Moved
+		harness.Await(t, "progress", func() bool { return refreshMove() && (m.Moved >= movedBefore+500 || m.Ended()) }, func() string { return m.State })
 		if m.Ended() {
 			t.Logf("%d leaders killed: %d moved, %d stayed, %d taken", kills, m.Moved, m.Failed, m.Taken)
 			break
@@ -80,14 +80,14 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	if m.State != "done" || m.Moved != count {
 		t.Fatalf("move = %+v, want done with all messages moved", m)
 	}
-	seen := map[string]int{}
+	copies := map[string]int{}
 	for _, queue := range []string{"to", "from"} {
 		for _, d := range load.TakeAll(t, load.Channel(t, urls[2]), queue, func([]amqp091.Delivery) bool { return true }) {
-			seen[string(d.Body)]++
+			copies[string(d.Body)]++
 		}
 	}
 	for i := range count {
-		if n := seen[strconv.Itoa(i)]; n != 1 {
+		if n := copies[strconv.Itoa(i)]; n != 1 {
 			t.Errorf("message %d has %d copies, want 1", i, n)
 		}
 	}

@@ -15,24 +15,24 @@ import (
 func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	t.Parallel()
 	const (
-		queue, dead = "chaos.poison", "chaos.dead"
-		messages    = 150
-		limit       = 4
+		queue, deadLetterQueue = "chaos.poison", "chaos.dead"
+		messages               = 150
+		limit                  = 4
 	)
 	c := harness.Start(t, 3)
 	urls := c.URLs()
-	load.Declare(t, load.Channel(t, urls[1]), dead, nil)
-	args := amqp091.Table{"x-delivery-limit": limit, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead}
+	load.Declare(t, load.Channel(t, urls[1]), deadLetterQueue, nil)
+	args := amqp091.Table{"x-delivery-limit": limit, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": deadLetterQueue}
 	load.Declare(t, load.Channel(t, urls[0]), queue, args)
 	publishNumbered(t, urls[0], queue, messages)
 	leader := c.Leader(1, queue)
 	home := leader%3 + 1 // the consumer's node, which is not killed
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	consumer, out := load.Channel(t, urls[home-1]), load.Channel(t, urls[home-1])
+	consumer, inspector := load.Channel(t, urls[home-1]), load.Channel(t, urls[home-1])
 	go rejectAll(t, ctx, consumer, queue, messages, c.Node(leader).Kill)
-	count := func(queue string) int {
-		q, err := out.QueueDeclarePassive(queue, true, false, false, false, nil)
+	queueLength := func(queue string) int {
+		q, err := inspector.QueueDeclarePassive(queue, true, false, false, false, nil)
 		if err != nil {
 			t.Error(err)
 		}
@@ -41,25 +41,27 @@ func TestPoisonMessagesDeadLetteredAcrossLeaderKill(t *testing.T) {
 	// The killed leader may have handed over dead letters without removing the originals. Those are delivered
 	// and rejected again.
 	harness.Await(t, "all messages are dead-lettered", func() bool {
-		return t.Failed() || count(queue) == 0 && count(dead) >= messages
-	}, func() string { return fmt.Sprint(count(queue), " ready, ", count(dead), " dead") })
-	if n := count(dead); n != messages {
+		return t.Failed() || queueLength(queue) == 0 && queueLength(deadLetterQueue) >= messages
+	}, func() string {
+		return fmt.Sprint(queueLength(queue), " ready, ", queueLength(deadLetterQueue), " dead")
+	})
+	if n := queueLength(deadLetterQueue); n != messages {
 		t.Errorf("got %d dead letters, want %d", n, messages)
 	}
-	arrived := map[string]bool{}
-	for len(arrived) < messages && !t.Failed() {
-		d, ok, err := out.Get(dead, false) // with automatic acknowledgement, a leader change may repeat messages
+	received := map[string]bool{}
+	for len(received) < messages && !t.Failed() {
+		d, ok, err := inspector.Get(deadLetterQueue, false) // with automatic acknowledgement, a leader change may repeat messages
 		if err != nil || !ok {
-			t.Fatalf("only %d of %d dead letters arrived: %v", len(arrived), messages, err)
+			t.Fatalf("only %d of %d dead letters arrived: %v", len(received), messages, err)
 		}
-		if why := d.Headers["x-last-death-reason"]; why != "delivery_limit" {
-			t.Errorf("death reason = %v, want delivery_limit", why)
+		if reason := d.Headers["x-last-death-reason"]; reason != "delivery_limit" {
+			t.Errorf("death reason = %v, want delivery_limit", reason)
 		}
 		n := string(d.Body)
-		if arrived[n] {
+		if received[n] {
 			t.Errorf("message %s was dead-lettered twice", n)
 		}
-		arrived[n] = true
+		received[n] = true
 	}
 }
 
@@ -69,12 +71,12 @@ func rejectAll(t *testing.T, ctx context.Context, ch *amqp091.Channel, queue str
 		t.Error(err)
 		return
 	}
-	ds, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, nil)
+	deliveries, err := ch.ConsumeWithContext(ctx, queue, "", false, false, false, false, nil)
 	if err != nil {
 		t.Error(err)
 		return
 	}
-	for d := range ds {
+	for d := range deliveries {
 		if n, _ := d.Headers["x-delivery-count"].(int64); n > 4 {
 			t.Errorf("delivered after %d failures, want at most 4", n)
 		}

@@ -17,8 +17,8 @@ const classBasic = 60
 // socket is read.
 type amqpConn struct {
 	io.Writer
-	frames  *wire.Reader
-	blocked func(bool) // if set, it is called for connection.blocked and connection.unblocked
+	frames    *wire.Reader
+	onBlocked func(bool) // if set, it is called for connection.blocked and connection.unblocked
 }
 
 // openAMQP runs the handshake, and opens channel 1.
@@ -64,15 +64,15 @@ func (c *amqpConn) nextMethod() (wire.Method, error) {
 		if err != nil {
 			return nil, err
 		}
-		if m, err := c.parse(f); m != nil || err != nil {
+		if m, err := c.parseMethodFrame(f); m != nil || err != nil {
 			return m, err
 		}
 	}
 }
 
-// parse decodes a method frame. It returns nil for a frame that needs no further handling, and an error if
+// parseMethodFrame decodes a method frame. It returns nil for a frame that needs no further handling, and an error if
 // the node closes the channel or the connection.
-func (c *amqpConn) parse(f wire.Frame) (wire.Method, error) {
+func (c *amqpConn) parseMethodFrame(f wire.Frame) (wire.Method, error) {
 	if f.Type != wire.FrameMethod {
 		return nil, nil
 	}
@@ -83,8 +83,8 @@ func (c *amqpConn) parse(f wire.Frame) (wire.Method, error) {
 	case *wire.ChannelClose:
 		return nil, fmt.Errorf("the node closed the channel: %s", m.ReplyText)
 	case *wire.ConnectionBlocked, *wire.ConnectionUnblocked:
-		if _, blocked := m.(*wire.ConnectionBlocked); c.blocked != nil {
-			c.blocked(blocked)
+		if _, blocked := m.(*wire.ConnectionBlocked); c.onBlocked != nil {
+			c.onBlocked(blocked)
 		}
 		return nil, nil
 	}
@@ -98,39 +98,39 @@ func appendPublishHead(dst []byte, exchange, key string, size int, p format.Prop
 
 type amqpSender struct {
 	*amqpConn
-	messages
-	heads      [highPriority + 1][]byte
-	committing atomic.Int64
+	messageCodec
+	publishHeads   [highPriority + 1][]byte
+	commitSequence atomic.Int64
 }
 
-func newAMQPSender(socket io.ReadWriter, m messages) (sender, error) {
+func newAMQPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	c, err := openAMQP(socket, m.load.sourceVHost())
 	if err != nil {
 		return nil, err
 	}
-	s := &amqpSender{amqpConn: c, messages: m}
-	for priority := range s.heads {
-		s.heads[priority] = appendPublishHead(nil, inputExchange, "", m.load.Size, m.properties(uint8(priority)))
+	s := &amqpSender{amqpConn: c, messageCodec: m}
+	for priority := range s.publishHeads {
+		s.publishHeads[priority] = appendPublishHead(nil, inputExchange, "", m.load.Size, m.properties(uint8(priority)))
 	}
 	switch m.load.Publishing {
-	case confirms:
+	case publishConfirms:
 		err = c.call(1, &wire.ConfirmSelect{})
-	case transactions:
+	case publishTx:
 		err = c.call(1, &wire.TxSelect{})
 	}
 	return s, err
 }
 
 func (s *amqpSender) appendMessage(dst []byte, number, _ int) []byte {
-	start, head := len(dst), s.heads[s.priority(number)]
+	start, head := len(dst), s.publishHeads[s.priority(number)]
 	dst = wire.AppendBody(append(dst, head...), 1, s.body, wire.FrameMaxDefault)
-	s.stamp(dst[start:], len(head)+wire.FrameOverhead-1, number)
+	s.writeNumber(dst[start:], len(head)+wire.FrameOverhead-1, number)
 	return dst
 }
 
 func (s *amqpSender) appendCommit(dst []byte, sequence int) []byte {
-	s.committing.Store(int64(sequence))
-	if s.load.Publishing == transactions {
+	s.commitSequence.Store(int64(sequence))
+	if s.load.Publishing == publishTx {
 		return wire.AppendMethod(dst, 1, &wire.TxCommit{})
 	}
 	return wire.AppendMethod(dst, 1, &wire.ChannelClose{ReplyCode: 200})
@@ -146,7 +146,7 @@ func (s *amqpSender) nextReceipt() (receipt, error) {
 	case *wire.BasicNack:
 		return receipt{sequence: int(m.DeliveryTag), cumulative: m.Multiple, refused: true}, nil
 	case *wire.TxCommitOk, *wire.ChannelCloseOk:
-		return receipt{sequence: int(s.committing.Load()), cumulative: true}, nil
+		return receipt{sequence: int(s.commitSequence.Load()), cumulative: true}, nil
 	}
 	return receipt{}, fmt.Errorf("unexpected %s", wire.MethodName(m.ID()))
 }
@@ -154,7 +154,7 @@ func (s *amqpSender) nextReceipt() (receipt, error) {
 // amqpReceiver has a channel for each subscription.
 type amqpReceiver struct {
 	*amqpConn
-	messages
+	messageCodec
 	*consumer
 }
 
@@ -177,7 +177,7 @@ func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 }
 
 func (r *amqpReceiver) appendSubscribe(dst []byte, index int) []byte {
-	m := &wire.BasicConsume{Queue: r.subscriptions[index].name(), ConsumerTag: "c", NoAck: r.acks == automatic}
+	m := &wire.BasicConsume{Queue: r.subscriptions[index].queueName(), ConsumerTag: "c", NoAck: r.acks == ackAuto}
 	if r.load.Kind == stream {
 		m.Arguments = mq.Table{{Key: "x-stream-offset", Value: "first"}}
 	}
@@ -190,7 +190,7 @@ func (r *amqpReceiver) nextDelivery() (delivery, error) {
 		if err != nil {
 			return delivery{}, err
 		}
-		m, err := r.parse(f)
+		m, err := r.parseMethodFrame(f)
 		switch m := m.(type) {
 		case *wire.BasicConsumeOk:
 			r.onSubscribed()
@@ -219,7 +219,7 @@ func (r *amqpReceiver) readContent() (number int, err error) {
 	}
 	_, size, properties, err := wire.ParseHeader(f.Payload)
 	if err == nil {
-		number, err = r.number(properties)
+		number, err = r.parseNumber(properties)
 	}
 	if err == nil {
 		err = r.checkSize(number, int(size))
@@ -233,8 +233,8 @@ func (r *amqpReceiver) readContent() (number int, err error) {
 }
 
 func (r *amqpReceiver) appendAck(dst []byte, d delivery) []byte {
-	if r.acks == rejecting {
+	if r.acks == ackReject {
 		return wire.AppendNack(dst, uint16(d.subscription+1), d.tag, false, false)
 	}
-	return wire.AppendAck(dst, uint16(d.subscription+1), d.tag, r.acks == multiple)
+	return wire.AppendAck(dst, uint16(d.subscription+1), d.tag, r.acks == ackMultiple)
 }

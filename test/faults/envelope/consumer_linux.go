@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	deadQueue    = -1
-	slowPause    = 5 * time.Millisecond // after each delivery
-	leavingShare = 50                   // leaving consumers take one in this many deliveries
-	deadPrefetch = 1000
-	heldMax      = 20
-	repeatsMax   = 4 // redeliveries per message that still count as progress
+	deadQueue              = -1
+	slowPause              = 5 * time.Millisecond // after each delivery
+	earlyDisconnectDivisor = 50                   // leaving consumers take one in this many deliveries
+	deadPrefetch           = 1000
+	heldMax                = 20
+	redeliveriesMax        = 4 // redeliveries per message that still count as progress
 )
 
 // receiver implements the consuming side of one protocol.
@@ -35,11 +35,11 @@ type delivery struct {
 	token        string // instead of tag, in STOMP
 }
 
-var receivers = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
+var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
 
 type subscription struct{ queue, sink int }
 
-func (s subscription) name() string {
+func (s subscription) queueName() string {
 	if s.queue == deadQueue {
 		return "dead"
 	}
@@ -48,20 +48,20 @@ func (s subscription) name() string {
 
 // consumer is a connection with subscriptions.
 type consumer struct {
-	run            *run
-	node           int
-	protocol, acks string
-	prefetch       int
-	subscriptions  []subscription
-	ready          func() // reports that publishing can start
-	unconfirmed    int    // subscriptions that await a response
+	run                  *run
+	node                 int
+	protocol, acks       string
+	prefetch             int
+	subscriptions        []subscription
+	signalReady          func() // reports that publishing can start
+	pendingSubscriptions int    // subscriptions that await a response
 
-	mu       sync.Mutex
-	socket   net.Conn
-	receiver receiver
-	pending  []delivery // to acknowledge before the next read
-	held     map[int][]delivery
-	out      []byte
+	mu             sync.Mutex
+	socket         net.Conn
+	receiver       receiver
+	pendingAcks    []delivery // to acknowledge before the next read
+	heldDeliveries map[int][]delivery
+	writeBuffer    []byte
 }
 
 // errReconnect ends a connection on purpose.
@@ -73,8 +73,8 @@ func (r *run) startConsumers() {
 		// The offset puts a single consumer on a different node from a single publisher.
 		r.consumers = append(r.consumers, &consumer{run: r, node: (i + 1) % l.Nodes, protocol: l.Protocol, acks: l.Acks, prefetch: l.Prefetch})
 	}
-	for i := range l.consumers() {
-		s, owner := subscription{queue: i % l.Queues, sink: i % l.sinks()}, i
+	for i := range l.consumerCount() {
+		s, owner := subscription{queue: i % l.Queues, sink: i % l.sinkCount()}, i
 		if l.Kind == exclusive {
 			owner = s.queue
 		}
@@ -82,44 +82,44 @@ func (r *run) startConsumers() {
 		c.subscriptions = append(c.subscriptions, s)
 	}
 	if l.Dead != none {
-		r.consumers = append(r.consumers, &consumer{run: r, protocol: amqp, acks: multiple, prefetch: deadPrefetch, subscriptions: []subscription{{queue: deadQueue}}})
+		r.consumers = append(r.consumers, &consumer{run: r, protocol: amqp, acks: ackMultiple, prefetch: deadPrefetch, subscriptions: []subscription{{queue: deadQueue}}})
 	}
-	var starting sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, c := range r.consumers {
-		starting.Add(1)
-		c.ready = sync.OnceFunc(starting.Done)
+		wg.Add(1)
+		c.signalReady = sync.OnceFunc(wg.Done)
 		r.clients.Go(func() {
-			defer c.ready()
-			r.retry(fmt.Sprintf("consumer connection %d", i), c.consume)
+			defer c.signalReady()
+			r.runWithRetry(fmt.Sprintf("consumer connection %d", i), c.consume)
 		})
 	}
-	starting.Wait()
+	wg.Wait()
 }
 
 // consume uses one connection until it fails.
 func (c *consumer) consume(ctx context.Context) error {
 	r := c.run
-	if r.deleting.isOpen() {
-		r.deleted.wait(ctx)
+	if r.deleteStarted.isOpen() {
+		r.deleteDone.wait(ctx)
 		c.subscriptions = slices.DeleteFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) })
 	}
-	wasDraining := r.draining.isOpen()
+	wasDraining := r.drainGate.isOpen()
 	err := c.subscribe(ctx)
 	order := newOrderChecker(r.load)
-	for taken := 1; err == nil; taken++ {
+	for received := 1; err == nil; received++ {
 		var d delivery
 		if d, err = c.receiver.nextDelivery(); err == nil {
 			if s := c.subscriptions[d.subscription]; s.queue != deadQueue && !order.recordInOrder(d.subscription, d.number) {
-				r.fail("order", "%s delivered message %d after a later one of the same publisher", s.name(), d.number)
+				r.fail("order", "%s delivered message %d after a later one of the same publisher", s.queueName(), d.number)
 			}
-			c.record(d)
-			err = c.pace(ctx, taken, wasDraining)
+			c.handleDelivery(d)
+			err = c.applyReadMode(ctx, received, wasDraining)
 		}
 	}
 	c.mu.Lock()
-	c.pending, c.held = nil, nil
+	c.pendingAcks, c.heldDeliveries = nil, nil
 	c.mu.Unlock()
-	if r.deleting.isOpen() && !errors.As(err, new(corruptionError)) && slices.ContainsFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) }) {
+	if r.deleteStarted.isOpen() && !errors.As(err, new(corruptionError)) && slices.ContainsFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) }) {
 		return errReconnect // each protocol has its own way to report a deleted queue
 	}
 	return err
@@ -130,131 +130,131 @@ func (c *consumer) subscribe(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	receiver, err := receivers[c.protocol](ackingSocket{socket, c}, c)
+	receiver, err := receiverFactories[c.protocol](ackingSocket{socket, c}, c)
 	if err != nil {
 		return err
 	}
 	c.mu.Lock()
-	c.socket, c.receiver, c.held = socket, receiver, map[int][]delivery{}
+	c.socket, c.receiver, c.heldDeliveries = socket, receiver, map[int][]delivery{}
 	c.mu.Unlock()
-	if c.run.load.Start == late {
-		c.ready()
-		c.run.consuming.wait(ctx)
+	if c.run.load.Start == startLate {
+		c.signalReady()
+		c.run.consumeGate.wait(ctx)
 	}
 	var out []byte
 	for i := range c.subscriptions {
 		out = receiver.appendSubscribe(out, i)
 	}
-	c.unconfirmed = len(c.subscriptions)
+	c.pendingSubscriptions = len(c.subscriptions)
 	_, err = socket.Write(out)
 	return err
 }
 
 // onSubscribed is called for the response to each subscription.
 func (c *consumer) onSubscribed() {
-	if !c.run.disrupted.Load() { // otherwise endless reconnects would count as progress
+	if !c.run.nodeFailed.Load() { // otherwise endless reconnects would count as progress
 		c.run.recordProgress()
 	}
-	if c.unconfirmed--; c.unconfirmed == 0 {
-		c.ready()
+	if c.pendingSubscriptions--; c.pendingSubscriptions == 0 {
+		c.signalReady()
 	}
 }
 
 // onCancelled is called when the node ends a subscription.
 func (c *consumer) onCancelled(index int) error {
-	if s := c.subscriptions[index]; !c.run.deleting.isOpen() || !c.run.load.deletesQueue(s.queue) {
-		return fmt.Errorf("the node cancelled the consumer of %s", s.name())
+	if s := c.subscriptions[index]; !c.run.deleteStarted.isOpen() || !c.run.load.deletesQueue(s.queue) {
+		return fmt.Errorf("the node cancelled the consumer of %s", s.queueName())
 	}
 	return nil
 }
 
-func (c *consumer) record(d delivery) {
+func (c *consumer) handleDelivery(d delivery) {
 	r, s := c.run, c.subscriptions[d.subscription]
 	if s.queue == deadQueue {
 		s.sink = d.origin
 	}
-	awaitsDeadLetter := c.acks == rejecting && r.load.Dead != none
-	if !awaitsDeadLetter && r.tracker.recordArrival(s.sink, d.number) || r.repeats.Add(1) <= repeatsMax*int64(r.load.Messages*r.load.sinks()) {
+	awaitsDeadLetter := c.acks == ackReject && r.load.Dead != none
+	if !awaitsDeadLetter && r.tracker.recordArrival(s.sink, d.number) || r.redeliveries.Add(1) <= redeliveriesMax*int64(r.load.Messages*r.load.sinkCount()) {
 		r.recordProgress()
 	}
-	if c.acks == automatic {
+	if c.acks == ackAuto {
 		return
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.acks == holding && !r.releasing.isOpen() {
-		held := append(c.held[d.subscription], d)
-		if c.held[d.subscription] = held; len(held) <= c.heldMax() {
+	if c.acks == ackHolding && !r.releaseGate.isOpen() {
+		held := append(c.heldDeliveries[d.subscription], d)
+		if c.heldDeliveries[d.subscription] = held; len(held) <= c.heldLimit() {
 			return
 		}
 		d = held[1]
-		c.held[d.subscription] = slices.Delete(held, 1, 2)
+		c.heldDeliveries[d.subscription] = slices.Delete(held, 1, 2)
 	}
-	if last := len(c.pending) - 1; c.acks == multiple && last >= 0 && c.pending[last].subscription == d.subscription {
-		c.pending = c.pending[:last]
+	if last := len(c.pendingAcks) - 1; c.acks == ackMultiple && last >= 0 && c.pendingAcks[last].subscription == d.subscription {
+		c.pendingAcks = c.pendingAcks[:last]
 	}
-	c.pending = append(c.pending, d)
+	c.pendingAcks = append(c.pendingAcks, d)
 }
 
-// heldMax returns how many deliveries a subscription leaves unacknowledged in the ack mode holding. These are
+// heldLimit returns how many deliveries a subscription leaves unacknowledged in the ack mode holding. These are
 // its first delivery and its most recent ones.
-func (c *consumer) heldMax() int {
+func (c *consumer) heldLimit() int {
 	if c.prefetch == 0 {
 		return heldMax
 	}
 	return min(heldMax, c.prefetch/2)
 }
 
-// pace applies the load's Reading mode after a delivery.
-func (c *consumer) pace(ctx context.Context, taken int, wasDraining bool) error {
+// applyReadMode applies the load's Reading mode after a delivery.
+func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
-	case wasDraining || l.Reading == fast:
-	case r.draining.isOpen():
-		if l.Reading == reconnecting {
+	case wasDraining || l.Reading == readFast:
+	case r.drainGate.isOpen():
+		if l.Reading == readThenReconnect {
 			return errReconnect
 		}
-	case l.Reading == stalled:
-		r.draining.wait(ctx)
-	case l.Reading != leaving:
+	case l.Reading == readStalled:
+		r.drainGate.wait(ctx)
+	case l.Reading != readThenDisconnect:
 		sleep(ctx, slowPause*time.Duration(1+len(r.consumers)/20))
-	case taken > l.Messages*l.sinks()/len(r.consumers)/leavingShare:
-		_ = c.acknowledge() // unacknowledged messages are redelivered
+	case received > l.Messages*l.sinkCount()/len(r.consumers)/earlyDisconnectDivisor:
+		_ = c.flushAcks() // unacknowledged messages are redelivered
 		c.socket.Close()
-		r.draining.wait(ctx)
+		r.drainGate.wait(ctx)
 		return errReconnect
 	}
 	return nil
 }
 
-// acknowledge sends the pending acknowledgements.
-func (c *consumer) acknowledge() error {
+// flushAcks sends the pending acknowledgements.
+func (c *consumer) flushAcks() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.pending) == 0 {
+	if len(c.pendingAcks) == 0 {
 		return nil
 	}
-	if c.acks == reversed {
-		slices.Reverse(c.pending)
+	if c.acks == ackReversed {
+		slices.Reverse(c.pendingAcks)
 	}
-	c.out = c.out[:0]
-	for _, d := range c.pending {
-		c.out = c.receiver.appendAck(c.out, d)
+	c.writeBuffer = c.writeBuffer[:0]
+	for _, d := range c.pendingAcks {
+		c.writeBuffer = c.receiver.appendAck(c.writeBuffer, d)
 	}
-	c.pending = c.pending[:0]
-	_, err := c.socket.Write(c.out)
+	c.pendingAcks = c.pendingAcks[:0]
+	_, err := c.socket.Write(c.writeBuffer)
 	return err
 }
 
-// release acknowledges the held deliveries.
-func (c *consumer) release() {
+// ackHeldDeliveries acknowledges the held deliveries.
+func (c *consumer) ackHeldDeliveries() {
 	c.mu.Lock()
-	for _, held := range c.held {
-		c.pending = append(c.pending, held...)
+	for _, held := range c.heldDeliveries {
+		c.pendingAcks = append(c.pendingAcks, held...)
 	}
-	clear(c.held)
+	clear(c.heldDeliveries)
 	c.mu.Unlock()
-	_ = c.acknowledge() // the reader notices a broken connection
+	_ = c.flushAcks() // the reader notices a broken connection
 }
 
 // ackingSocket sends a consumer's acknowledgements before each read, which may block.
@@ -264,6 +264,6 @@ type ackingSocket struct {
 }
 
 func (s ackingSocket) Read(p []byte) (int, error) {
-	_ = s.consumer.acknowledge() // if the node has closed the connection, the read finds its reason
+	_ = s.consumer.flushAcks() // if the node has closed the connection, the read finds its reason
 	return s.Conn.Read(p)
 }

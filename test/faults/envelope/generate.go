@@ -11,7 +11,7 @@ const (
 	costMax = 5 * time.Second // of a generated load
 
 	linksMax         = 100
-	streamIDs        = 256       // publishers or subscriptions on one connection of the stream protocol
+	streamIDsMax     = 256       // publishers or subscriptions on one connection of the stream protocol
 	streamSizeMax    = 1_000_000 // below stream.frame_max
 	stompSizeMax     = 4_000_000 // below stomp.max_frame_size
 	transactionBytes = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
@@ -39,9 +39,9 @@ var dimensions = []dimension{
 
 type generator struct{ *rand.Rand }
 
-// between returns a random number from lo to hi, on a logarithmic scale. It favors the two bounds, because
+// logUniform returns a random number from lo to hi, on a logarithmic scale. It favors the two bounds, because
 // that is where the broker's limits are reached.
-func (c generator) between(lo, hi int) int {
+func (c generator) logUniform(lo, hi int) int {
 	share := min(max(c.Float64()*1.2-0.1, 0), 1)
 	return int(math.Round(float64(lo) * math.Pow(float64(hi)/float64(lo), share)))
 }
@@ -54,15 +54,15 @@ func (c generator) pick(values ...string) string { return values[c.IntN(len(valu
 // Generate returns the load for a seed. The same seed always yields the same load.
 func Generate(seed uint64) Load {
 	c := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
-	l := c.options()
+	l := c.randomOptions()
 	for _, d := range dimensions {
-		*d.field(&l) = c.between(1, d.smallMax)
+		*d.field(&l) = c.logUniform(1, d.smallMax)
 	}
-	l.Messages = max(l.Messages, c.between(1, 300)) // a single message tests little
+	l.Messages = max(l.Messages, c.logUniform(1, 300)) // a single message tests little
 	if c.oneIn(10) {
 		l.Size = 0
 	}
-	large := c.largeDimensions()
+	large := c.pickLargeDimensions()
 	if c.oneIn(4) {
 		// Use an unlimited prefetch in place of a second large dimension. The single large dimension is then
 		// drawn from the upper half of its range. It is often the message count, because the cost limit keeps
@@ -75,9 +75,9 @@ func Generate(seed uint64) Load {
 		large, l.Prefetch = []dimension{d}, 0
 	}
 	for _, d := range large {
-		*d.field(&l) = c.between(d.largeMin, d.largeMax)
+		*d.field(&l) = c.logUniform(d.largeMin, d.largeMax)
 	}
-	for l.feasible().cost() > costMax {
+	for l.nearestFeasible().estimatedCost() > costMax {
 		// Reduce the cost. Shrink the large dimensions down to largeMin, leaving the first of them for last.
 		// After that, shrink the message count and finally the message size.
 		large = slices.DeleteFunc(large, func(d dimension) bool { return *d.field(&l) <= d.largeMin })
@@ -92,10 +92,10 @@ func Generate(seed uint64) Load {
 		}
 		*n = *n * 3 / 4
 	}
-	return l.feasible()
+	return l.nearestFeasible()
 }
 
-func (c generator) largeDimensions() (large []dimension) {
+func (c generator) pickLargeDimensions() (large []dimension) {
 	var weighted []dimension
 	for _, d := range dimensions {
 		weighted = append(weighted, slices.Repeat([]dimension{d}, d.weight)...)
@@ -108,8 +108,8 @@ func (c generator) largeDimensions() (large []dimension) {
 	return large
 }
 
-// options returns a load with random values for all fields other than the dimensions.
-func (c generator) options() Load {
+// randomOptions returns a load with random values for all fields other than the dimensions.
+func (c generator) randomOptions() Load {
 	l := defaultLoad()
 	if c.oneIn(3) {
 		l.Nodes = 3
@@ -119,70 +119,70 @@ func (c generator) options() Load {
 	if l.Kind == stream {
 		l.Via, l.Protocol = c.pick(l.Via, stream), c.pick(l.Protocol, stream)
 	}
-	l.Publishing, l.Batch = c.pick(confirms, confirms, unconfirmed, transactions), c.between(10, 100_000)
-	l.Start = c.pick(early, early, late)
-	l.Reading = c.pick(fast, fast, fast, slow, stalled, stalled, reconnecting, leaving)
-	l.Acks = c.pick(single, multiple, automatic, automatic, reversed, rejecting, holding, holding)
+	l.Publishing, l.Batch = c.pick(publishConfirms, publishConfirms, publishUnconfirmed, publishTx), c.logUniform(10, 100_000)
+	l.Start = c.pick(startEarly, startEarly, startLate)
+	l.Reading = c.pick(readFast, readFast, readFast, readSlow, readStalled, readStalled, readThenReconnect, readThenDisconnect)
+	l.Acks = c.pick(ackSingle, ackMultiple, ackAuto, ackAuto, ackReversed, ackReject, ackHolding, ackHolding)
 	if !c.oneIn(3) {
-		l.Prefetch = c.between(1, prefetchMax)
+		l.Prefetch = c.logUniform(1, prefetchMax)
 	}
 	if c.oneIn(4) {
-		l.Urgent = c.between(2, 100)
+		l.Urgent = c.logUniform(2, 100)
 	}
 	if c.oneIn(6) {
-		l.TTL = c.between(1, 2000)
+		l.TTL = c.logUniform(1, 2000)
 	}
 	if c.oneIn(5) {
-		l.Limit, l.Overflow = c.between(1, 10_000), c.pick(dropHead, rejectPublish)
+		l.Limit, l.Overflow = c.logUniform(1, 10_000), c.pick(dropHead, rejectPublish)
 	}
 	if c.oneIn(8) {
-		l.Delay = c.between(100, 3000)
+		l.Delay = c.logUniform(100, 3000)
 	}
 	if c.oneIn(6) {
 		l.Link = c.pick(shovel, shovel, federation)
 	}
 	l.Dead = c.pick(none, durable, durable, transient)
-	l.Event = c.pick(none, none, none, purge, purge, deletion, backup, restart, restartAll)
+	l.Event = c.pick(none, none, none, eventPurge, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll)
 	if l.Nodes == 3 && c.oneIn(12) {
-		l.Event = pause
+		l.Event = eventPause
 	}
 	return l
 }
 
-// feasible returns the load that is closest to l among those that the protocols can express and a correct
+// nearestFeasible returns the load that is closest to l among those that the protocols can express and a correct
 // broker can complete.
-func (l Load) feasible() Load {
+func (l Load) nearestFeasible() Load {
 	l.fitQueues()
 	l.fitPublishers()
 	l.fitConsumers()
 	// A queue in memory is lost with its node, and only its owner can purge or delete an exclusive queue.
-	if l.failsNode() && l.inMemory() || l.Kind == exclusive && l.Event != backup || l.Kind == stream && l.Event == purge {
+	if l.failsNode() && l.hasInMemoryQueues() || l.Kind == exclusive && l.Event != eventBackup || l.Kind == stream && l.Event == eventPurge {
 		l.Event = none
 	}
 	// Links and stream publishers address a queue directly, and would fail or declare it again.
-	if l.Event == deletion && (l.Link != none || l.Via == stream) {
+	if l.Event == eventDelete && (l.Link != none || l.Via == stream) {
 		l.Event = none
 	}
-	if l.Nodes == 1 && (l.Event == restartAll || l.Event == pause) {
-		l.Event = restart
+	if l.Nodes == 1 && (l.Event == eventRestartAll || l.Event == eventPause) {
+		l.Event = eventRestart
 	}
 	return l
 }
 
 func (l *Load) fitQueues() {
 	if l.Kind == stream {
-		l.Urgent, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDs)
-		if l.Acks == automatic || l.Acks == rejecting {
-			l.Acks = single
+		l.Urgent, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDsMax)
+		if l.Acks == ackAuto || l.Acks == ackReject {
+			l.Acks = ackSingle
 		}
 	} else {
-		l.Via, l.Protocol = replace(l.Via, stream, amqp), replace(l.Protocol, stream, amqp)
+		l.Via, l.Protocol = replaceIfEqual(l.Via, stream, amqp), replaceIfEqual(l.Protocol, stream, amqp)
 	}
 	if l.Via == stream {
 		l.Link, l.Delay = none, 0
 	}
 	if l.Kind == exclusive {
-		l.Link = replace(l.Link, shovel, federation)
+		l.Link = replaceIfEqual(l.Link, shovel, federation)
 	}
 	if l.Link != none {
 		l.Queues = min(l.Queues, linksMax)
@@ -198,24 +198,24 @@ func (l *Load) fitQueues() {
 		// Limit messages. A low limit would make the load too slow.
 		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
 	}
-	if l.TTL == 0 && l.Acks != rejecting && (l.Limit == 0 || l.Overflow != dropHead) {
+	if l.TTL == 0 && l.Acks != ackReject && (l.Limit == 0 || l.Overflow != dropHead) {
 		l.Dead = none
 	}
 }
 
 func (l *Load) fitPublishers() {
 	if l.canRefusePublish() { // only a confirm can report the refusal of one message
-		l.Via, l.Publishing = amqp, confirms
+		l.Via, l.Publishing = amqp, publishConfirms
 	}
 	switch l.Via {
 	case stream:
-		l.Size, l.Publishing = min(l.Size, streamSizeMax), confirms
+		l.Size, l.Publishing = min(l.Size, streamSizeMax), publishConfirms
 	case stomp:
 		l.Size = min(l.Size, stompSizeMax)
 	}
 	l.Publishers = min(l.Publishers, l.Messages)
 	l.Batch = max(1, min(l.Batch, l.Messages, transactionBytes/(l.Size+overheadBytes)))
-	if l.Publishing != transactions {
+	if l.Publishing != publishTx {
 		l.Batch = 1
 	}
 }
@@ -224,25 +224,25 @@ func (l *Load) fitConsumers() {
 	if l.Kind == exclusive {
 		l.Protocol = amqp
 		if l.disconnects() {
-			l.Reading = slow
+			l.Reading = readSlow
 		}
 	}
 	if l.Protocol == stream {
-		l.Acks, l.Size = single, min(l.Size, streamSizeMax)
+		l.Acks, l.Size = ackSingle, min(l.Size, streamSizeMax)
 	}
 	switch {
-	case l.Acks == automatic:
+	case l.Acks == ackAuto:
 		l.Prefetch = 0
 	case l.Kind == stream && l.Prefetch == 0:
 		l.Prefetch = prefetchMax
-	case l.Acks == holding && l.Prefetch == 1:
+	case l.Acks == ackHolding && l.Prefetch == 1:
 		l.Prefetch = 2
 	}
 }
 
-func replace(value, old, with string) string {
+func replaceIfEqual(value, old, replacement string) string {
 	if value == old {
-		return with
+		return replacement
 	}
 	return value
 }

@@ -12,8 +12,8 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 		if parsed, err := Parse(l.String()); err != nil || parsed != l {
 			t.Fatalf("seed %d: %q is parsed as %q: %v", seed, l, parsed, err)
 		}
-		if l.cost() > costMax {
-			t.Fatalf("seed %d: %q costs %v", seed, l, l.cost())
+		if l.estimatedCost() > costMax {
+			t.Fatalf("seed %d: %q costs %v", seed, l, l.estimatedCost())
 		}
 		if Generate(seed) != l {
 			t.Fatalf("Generate(%d) is not deterministic", seed)
@@ -23,30 +23,30 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 
 // The suite's 200 seeds must include every option, and values near the end of every dimension.
 func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
-	drawn, highest := map[string]bool{}, map[string]int{}
+	seenOptions, maxValues := map[string]bool{}, map[string]int{}
 	for seed := range uint64(200) {
 		l := Generate(seed + 1)
 		for _, f := range l.fields() {
 			if f.option != nil {
-				drawn[f.name+"="+*f.option] = true
+				seenOptions[f.name+"="+*f.option] = true
 			} else {
-				highest[f.name] = max(highest[f.name], *f.number)
+				maxValues[f.name] = max(maxValues[f.name], *f.number)
 			}
 		}
 	}
 	for _, f := range new(Load).fields() {
 		for _, value := range f.values {
-			if !drawn[f.name+"="+value] {
+			if !seenOptions[f.name+"="+value] {
 				t.Errorf("no load has %s=%s", f.name, value)
 			}
 		}
-		if f.number != nil && highest[f.name] == f.least {
+		if f.number != nil && maxValues[f.name] == f.minimum {
 			t.Errorf("no load sets %s", f.name)
 		}
 	}
 	for _, d := range dimensions {
-		if highest[d.name] < d.largeMax/2 {
-			t.Errorf("the largest generated value of %s is %d, too far below the maximum %d", d.name, highest[d.name], d.largeMax)
+		if maxValues[d.name] < d.largeMax/2 {
+			t.Errorf("the largest generated value of %s is %d, too far below the maximum %d", d.name, maxValues[d.name], d.largeMax)
 		}
 	}
 }

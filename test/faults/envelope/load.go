@@ -44,52 +44,52 @@ type Load struct {
 const (
 	none = "none"
 
-	durable, transient, exclusive, stream = "durable", "transient", "exclusive", "stream"
-	dropHead, rejectPublish               = "drop-head", "reject-publish"
-	shovel, federation                    = "shovel", "federation"
-	confirms, unconfirmed, transactions   = "confirms", "unconfirmed", "transactions"
-	amqp, stomp                           = "amqp", "stomp"
-	early, late                           = "early", "late" // before or after publishing
+	durable, transient, exclusive, stream          = "durable", "transient", "exclusive", "stream"
+	dropHead, rejectPublish                        = "drop-head", "reject-publish"
+	shovel, federation                             = "shovel", "federation"
+	publishConfirms, publishUnconfirmed, publishTx = "confirms", "unconfirmed", "transactions"
+	amqp, stomp                                    = "amqp", "stomp"
+	startEarly, startLate                          = "early", "late" // before or after publishing
 
-	fast, slow, stalled = "fast", "slow", "stalled"
-	reconnecting        = "reconnecting" // slow, and all reconnect at the peak
-	leaving             = "leaving"      // take a few messages and disconnect
+	readFast, readSlow, readStalled = "fast", "slow", "stalled"
+	readThenReconnect               = "reconnecting" // slow, and all reconnect at the peak
+	readThenDisconnect              = "leaving"      // take a few messages and disconnect
 
-	single, multiple, automatic = "single", "multiple", "automatic"
-	reversed, rejecting         = "reversed", "rejecting"
-	holding                     = "holding" // ack each delivery separately, but the first one last
+	ackSingle, ackMultiple, ackAuto = "single", "multiple", "automatic"
+	ackReversed, ackReject          = "reversed", "rejecting"
+	ackHolding                      = "holding" // ack each delivery separately, but the first one last
 
-	purge, deletion, backup    = "purge", "delete", "backup"
-	restart, restartAll, pause = "restart", "restart-all", "pause"
+	eventPurge, eventDelete, eventBackup      = "purge", "delete", "backup"
+	eventRestart, eventRestartAll, eventPause = "restart", "restart-all", "pause"
 )
 
 // field is a number or an option of a Load. The first of an option's values is its default.
 type field struct {
-	name   string
-	number *int
-	least  int // also the default
-	option *string
-	values []string
+	name    string
+	number  *int
+	minimum int // also the default
+	option  *string
+	values  []string
 }
 
 func (l *Load) fields() []field {
-	number := func(name string, p *int, least int) field { return field{name: name, number: p, least: least} }
+	number := func(name string, p *int, minimum int) field { return field{name: name, number: p, minimum: minimum} }
 	option := func(name string, p *string, values ...string) field {
 		return field{name: name, option: p, values: values}
 	}
 	return []field{
 		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
 		number("publishers", &l.Publishers, 1), option("via", &l.Via, amqp, stomp, stream),
-		option("publishing", &l.Publishing, confirms, unconfirmed, transactions), number("batch", &l.Batch, 1),
+		option("publishing", &l.Publishing, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
 		number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
 		number("urgent", &l.Urgent, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
 		option("overflow", &l.Overflow, dropHead, rejectPublish), option("dead", &l.Dead, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
 		option("protocol", &l.Protocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
-		option("start", &l.Start, early, late), option("reading", &l.Reading, fast, slow, stalled, reconnecting, leaving),
-		option("acks", &l.Acks, single, multiple, automatic, reversed, rejecting, holding),
-		option("event", &l.Event, none, purge, deletion, backup, restart, restartAll, pause),
+		option("start", &l.Start, startEarly, startLate), option("reading", &l.Reading, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
+		option("acks", &l.Acks, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
+		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause),
 	}
 }
 
@@ -97,7 +97,7 @@ func (l *Load) fields() []field {
 func defaultLoad() (l Load) {
 	for _, f := range l.fields() {
 		if f.number != nil {
-			*f.number = f.least
+			*f.number = f.minimum
 		} else {
 			*f.option = f.values[0]
 		}
@@ -109,7 +109,7 @@ func defaultLoad() (l Load) {
 func (l Load) String() string {
 	var words []string
 	for _, f := range l.fields() {
-		if f.number != nil && (*f.number != f.least || f.number == &l.Nodes) {
+		if f.number != nil && (*f.number != f.minimum || f.number == &l.Nodes) {
 			words = append(words, fmt.Sprintf("%s=%d", f.name, *f.number))
 		} else if f.option != nil && *f.option != f.values[0] {
 			words = append(words, f.name+"="+*f.option)
@@ -129,7 +129,7 @@ func Parse(line string) (Load, error) {
 			return l, fmt.Errorf("a load has no field %q", name)
 		}
 		switch n, err := strconv.Atoi(value); {
-		case fields[i].number != nil && err == nil && n >= fields[i].least:
+		case fields[i].number != nil && err == nil && n >= fields[i].minimum:
 			*fields[i].number = n
 		case slices.Contains(fields[i].values, value):
 			*fields[i].option = value
@@ -137,47 +137,49 @@ func Parse(line string) (Load, error) {
 			return l, fmt.Errorf("%q is not a valid value of %s", value, name)
 		}
 	}
-	if valid := l.feasible(); valid != l {
+	if valid := l.nearestFeasible(); valid != l {
 		return l, fmt.Errorf("the fields contradict each other; the nearest valid load is %q", valid)
 	}
 	return l, nil
 }
 
-func (l Load) consumers() int { return max(l.Consumers, l.Queues) }
+func (l Load) consumerCount() int { return max(l.Consumers, l.Queues) }
 
 // consumerConnections returns the number of connections that have consumers.
 func (l Load) consumerConnections() int {
 	if l.Kind == exclusive {
 		return min(l.Connections, l.Queues)
 	}
-	n := min(l.Connections, l.consumers())
+	n := min(l.Connections, l.consumerCount())
 	if l.Protocol == stream {
-		n = max(n, (l.consumers()+streamIDs-1)/streamIDs)
+		n = max(n, (l.consumerCount()+streamIDsMax-1)/streamIDsMax)
 	}
 	return n
 }
 
-// sinks returns the number of destinations at which each message must arrive. A sink is a queue, or one
+// sinkCount returns the number of destinations at which each message must arrive. A sink is a queue, or one
 // reader of a stream.
-func (l Load) sinks() int {
+func (l Load) sinkCount() int {
 	if l.Kind == stream {
-		return l.consumers()
+		return l.consumerCount()
 	}
 	return l.Queues
 }
 
-// inMemory reports whether the load has queues that cannot be paged out. They may block publishers until they are drained.
-func (l Load) inMemory() bool {
+// hasInMemoryQueues reports whether the load has queues that cannot be paged out. They may block publishers until they are drained.
+func (l Load) hasInMemoryQueues() bool {
 	return l.Kind == transient || l.Kind == exclusive || l.Dead == transient
 }
 
 // failsNode reports whether the event makes a node fail.
 func (l Load) failsNode() bool {
-	return l.Event == restart || l.Event == restartAll || l.Event == pause
+	return l.Event == eventRestart || l.Event == eventRestartAll || l.Event == eventPause
 }
 
 // disconnects reports whether consumers close their connections with deliveries in transit.
-func (l Load) disconnects() bool { return l.Reading == reconnecting || l.Reading == leaving }
+func (l Load) disconnects() bool {
+	return l.Reading == readThenReconnect || l.Reading == readThenDisconnect
+}
 
 // canRefusePublish reports whether a full queue can refuse a publisher's message.
 func (l Load) canRefusePublish() bool {
@@ -185,17 +187,17 @@ func (l Load) canRefusePublish() bool {
 }
 
 // deletesQueue reports whether the event deletes a queue. The other queues must not be affected.
-func (l Load) deletesQueue(queue int) bool { return l.Event == deletion && queue%2 == 0 }
+func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && queue%2 == 0 }
 
-// ordered reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
-func (l Load) ordered() bool {
+// expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
+func (l Load) expectsOrder() bool {
 	if l.Delay > 0 || l.Link != none || l.Urgent > 0 {
 		return false
 	}
 	if l.Kind == stream {
 		return !l.failsNode() // a message of a lost connection can be stored after those of the next
 	}
-	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != deletion
+	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != eventDelete
 }
 
 // firstMessage returns the number of a publisher's first message. Its others follow without gaps.
@@ -215,13 +217,13 @@ func (l Load) allowedRemovalReasons() (reasons []string) {
 	}
 	add("expired", l.TTL > 0 && l.Dead == none)
 	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.Dead == none)
-	add("purged", l.Event == purge)
-	add("delivered_without_ack", l.Acks == automatic && (l.failsNode() || l.disconnects()))
+	add("purged", l.Event == eventPurge)
+	add("delivered_without_ack", l.Acks == ackAuto && (l.failsNode() || l.disconnects()))
 	return reasons
 }
 
-// cost estimates the CPU time that the nodes need for the load. It is linear in each dimension.
-func (l Load) cost() time.Duration {
+// estimatedCost estimates the CPU time that the nodes need for the load. It is linear in each dimension.
+func (l Load) estimatedCost() time.Duration {
 	const (
 		publish, store, deliver, transfer = 2000, 1000, 1500, 12_000 // nanoseconds for each message
 		storeByte, deliverByte            = 3, 1.5
@@ -229,7 +231,7 @@ func (l Load) cost() time.Duration {
 		roundTrip                         = 100_000 // a commit, or an acknowledgement that the next delivery waits for
 	)
 	nodes, size, messages := float64(l.Nodes), float64(l.Size), float64(l.Messages)
-	copies, deliveries := messages*float64(l.Queues), messages*float64(l.sinks())
+	copies, deliveries := messages*float64(l.Queues), messages*float64(l.sinkCount())
 	hops := 1 + (nodes-1)/2 // between nodes
 	stored := nodes * (store + size*storeByte)
 	total := messages*publish*hops + copies*stored + deliveries*hops*(deliver+size*deliverByte)
@@ -242,18 +244,18 @@ func (l Load) cost() time.Duration {
 	if l.Link != none {
 		total += copies*(transfer*hops+stored) + float64(l.Queues)*link
 	}
-	if l.Publishing == transactions {
+	if l.Publishing == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes
 	}
-	if window := l.window(); window > 0 {
-		total += deliveries / float64(window) * roundTrip * hops / min(float64(l.consumers()), 8)
+	if window := l.messagesPerRoundTrip(); window > 0 {
+		total += deliveries / float64(window) * roundTrip * hops / min(float64(l.consumerCount()), 8)
 	}
-	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumers())*consumer*hops
+	total += float64(l.Queues)*queue*nodes + float64(l.Connections+l.Publishers)*connection + float64(l.consumerCount())*consumer*hops
 	return time.Duration(total)
 }
 
-// window returns how many messages can pass through a queue for each round trip, or 0 if there is no limit.
-func (l Load) window() int {
+// messagesPerRoundTrip returns how many messages can pass through a queue for each round trip, or 0 if there is no limit.
+func (l Load) messagesPerRoundTrip() int {
 	if l.Overflow == rejectPublish && (l.Prefetch == 0 || l.Limit < l.Prefetch) {
 		return l.Limit
 	}

@@ -16,33 +16,33 @@ const (
 	idPrefix     = "message#"
 	idTemplate   = idPrefix + "00000000"
 	numberBytes  = 4
-	digits       = 2 * numberBytes
+	numberDigits = 2 * numberBytes
 	highPriority = 5
 )
 
-// messages builds and checks the messages of a load. All have the same body, except that it starts with their number.
-type messages struct {
+// messageCodec builds and checks the messages of a load. All have the same body, except that it starts with their number.
+type messageCodec struct {
 	load Load
 	body []byte
 }
 
-func newMessages(l Load) messages {
+func newMessageCodec(l Load) messageCodec {
 	body := make([]byte, l.Size)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(body) // never fails
 	for i := range body {
 		body[i] |= 1 // the STOMP reader ends a MESSAGE at its first NUL
 	}
-	return messages{l, body}
+	return messageCodec{l, body}
 }
 
-func (m messages) priority(number int) uint8 {
+func (m messageCodec) priority(number int) uint8 {
 	if m.load.Urgent > 0 && number%m.load.Urgent == 0 {
 		return highPriority
 	}
 	return 0
 }
 
-func (m messages) properties(priority uint8) format.Properties {
+func (m messageCodec) properties(priority uint8) format.Properties {
 	p := format.Properties{Present: format.HasDeliveryMode | format.HasMessageID, DeliveryMode: 2, MessageID: idTemplate}
 	if priority > 0 {
 		p.Present, p.Priority = p.Present|format.HasPriority, priority
@@ -53,27 +53,27 @@ func (m messages) properties(priority uint8) format.Properties {
 	return p
 }
 
-// stamp writes a number into the ID in an encoded message, and into the body that starts at the offset bodyAt.
-func (m messages) stamp(encoded []byte, bodyAt, number int) {
+// writeNumber writes a number into the ID in an encoded message, and into the body that starts at the offset bodyAt.
+func (m messageCodec) writeNumber(encoded []byte, bodyAt, number int) {
 	text := encodeNumber(number)
 	copy(encoded[bytes.Index(encoded, []byte(idPrefix))+len(idPrefix):], text[:])
-	if m.load.Size >= digits {
+	if m.load.Size >= numberDigits {
 		copy(encoded[bodyAt:], text[:])
 	}
 }
 
-func encodeNumber(number int) (text [digits]byte) {
+func encodeNumber(number int) (text [numberDigits]byte) {
 	var raw [numberBytes]byte
 	binary.BigEndian.PutUint32(raw[:], uint32(number))
 	hex.Encode(text[:], raw[:])
 	return text
 }
 
-// number returns the number in encoded properties.
-func (m messages) number(encoded []byte) (int, error) {
+// parseNumber returns the number in encoded properties.
+func (m messageCodec) parseNumber(encoded []byte) (int, error) {
 	var raw [numberBytes]byte
 	_, id, _ := bytes.Cut(encoded, []byte(idPrefix))
-	n, _ := hex.Decode(raw[:], id[:min(len(id), digits)])
+	n, _ := hex.Decode(raw[:], id[:min(len(id), numberDigits)])
 	number := int(binary.BigEndian.Uint32(raw[:]))
 	if n < numberBytes || number >= m.load.Messages {
 		return 0, corruptionError(fmt.Sprintf("a delivery has no ID of a published message: %.200q", encoded))
@@ -82,11 +82,11 @@ func (m messages) number(encoded []byte) (int, error) {
 }
 
 // checkBody checks the part of a message's body that starts at an offset.
-func (m messages) checkBody(number, offset int, part []byte) error {
+func (m messageCodec) checkBody(number, offset int, part []byte) error {
 	intact := offset+len(part) <= len(m.body)
-	if intact && offset == 0 && len(part) >= digits {
-		intact = [digits]byte(part) == encodeNumber(number)
-		offset, part = digits, part[digits:]
+	if intact && offset == 0 && len(part) >= numberDigits {
+		intact = [numberDigits]byte(part) == encodeNumber(number)
+		offset, part = numberDigits, part[numberDigits:]
 	}
 	if !intact || !bytes.HasPrefix(m.body[offset:], part) {
 		return corruptionError(fmt.Sprintf("the body of message %d differs from the published one", number))
@@ -94,7 +94,7 @@ func (m messages) checkBody(number, offset int, part []byte) error {
 	return nil
 }
 
-func (m messages) checkSize(number, size int) error {
+func (m messageCodec) checkSize(number, size int) error {
 	if size != len(m.body) {
 		return corruptionError(fmt.Sprintf("message %d has %d bytes instead of %d", number, size, len(m.body)))
 	}

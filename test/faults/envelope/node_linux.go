@@ -26,16 +26,16 @@ const (
 // node is a harness node and the state that the suite observes.
 type node struct {
 	*harness.Node
-	listeners map[string]string // by protocol
-	profiles  string
-	pid       atomic.Int64 // 0 while it has no process
-	down      atomic.Bool  // the event has stopped it, and it is not ready again
+	listeners    map[string]string // by protocol
+	pprofAddress string
+	pid          atomic.Int64 // 0 while it has no process
+	down         atomic.Bool  // the event has stopped it, and it is not ready again
 
 	// The times, on the run's clock, at which the bystander (a client unrelated to the load) and ctl last
 	// succeeded or were not expected to.
-	served, answered atomic.Int64
-	blocked          atomic.Bool            // the bystander has received connection.blocked
-	lastError        atomic.Pointer[string] // of the bystander or ctl
+	lastServed, lastCtlResponse atomic.Int64
+	blocked                     atomic.Bool            // the bystander has received connection.blocked
+	lastError                   atomic.Pointer[string] // of the bystander or ctl
 }
 
 // fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
@@ -56,13 +56,13 @@ func (r *run) createNodes(binary string) {
 	}
 	cluster := harness.NewOn(r, hosts, r.dir, "--config", config, "--disk-ballast", "1MiB")
 	for i := range hosts {
-		n := &node{Node: cluster.Node(i + 1), profiles: harness.FreeAddress(r)}
+		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
 		n.listeners = map[string]string{amqp: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
 		n.Use(binary)
 		if len(hosts) == 1 {
 			n.Flags("--join", "")
 		}
-		n.Flags("--stomp-listen", n.listeners[stomp], "--stream-listen", n.listeners[stream], "--pprof-listen", n.profiles)
+		n.Flags("--stomp-listen", n.listeners[stomp], "--stream-listen", n.listeners[stream], "--pprof-listen", n.pprofAddress)
 		n.down.Store(true)
 		r.nodes = append(r.nodes, n)
 	}
@@ -107,8 +107,8 @@ func (r *run) dialAMQP(ctx context.Context, node int, vhost string) (*amqpConn, 
 	return openAMQP(socket, vhost)
 }
 
-// alarm returns the name of a node that has a resource alarm, or "".
-func (r *run) alarm() string {
+// nodeWithAlarm returns the name of a node that has a resource alarm, or "".
+func (r *run) nodeWithAlarm() string {
 	for _, n := range r.nodes {
 		if n.down.Load() {
 			continue
@@ -128,24 +128,24 @@ var (
 // queueState is what the nodes report of the load's queues.
 type queueState struct {
 	messages int // ready or unacknowledged, except in streams
-	removed  removals
+	removed  removalCounts
 }
 
-func (r *run) readQueues() (queueState, error) {
-	state := queueState{removed: removals{}}
+func (r *run) readQueueState() (queueState, error) {
+	state := queueState{removed: removalCounts{}}
 	for _, n := range r.nodes {
 		code, text, err := n.Site().Get("/metrics/detailed?family=queue_coarse_metrics&family=queue_removal_metrics")
 		if err != nil || code != http.StatusOK {
 			return state, fmt.Errorf("%s serves no metrics: status %d, %v", n.Name(), code, err)
 		}
 		for line := range strings.Lines(string(text)) {
-			state.add(line, r.load)
+			state.addSample(line, r.load)
 		}
 	}
 	return state, nil
 }
 
-func (s *queueState) add(sample string, l Load) {
+func (s *queueState) addSample(sample string, l Load) {
 	name, rest, _ := strings.Cut(sample, "{")
 	isLength := name == "rabbitmq_detailed_queue_messages"
 	if !isLength && name != "warren_detailed_queue_messages_removed_total" {
@@ -156,11 +156,11 @@ func (s *queueState) add(sample string, l Load) {
 		labels[pair[1]] = pair[2]
 	}
 	value, _ := strconv.ParseFloat(strings.TrimSpace(rest[strings.LastIndexByte(rest, ' ')+1:]), 64)
-	switch queue, local := labels["queue"], labels["vhost"] == "/"; {
+	switch queue, isDefaultVHost := labels["queue"], labels["vhost"] == "/"; {
 	case strings.HasPrefix(queue, bystanderQueue):
-	case isLength && (l.Kind != stream || !local):
+	case isLength && (l.Kind != stream || !isDefaultVHost):
 		s.messages += int(value)
-	case !isLength && local:
+	case !isLength && isDefaultVHost:
 		if s.removed[queue] == nil {
 			s.removed[queue] = map[string]int{}
 		}
@@ -172,7 +172,7 @@ func (s *queueState) add(sample string, l Load) {
 // return.
 func (n *node) saveState(dir string) {
 	client := http.Client{Timeout: dumpTimeout, Transport: &http.Transport{DisableKeepAlives: true}}
-	profiles := "http://" + n.profiles + "/debug/pprof/"
+	profiles := "http://" + n.pprofAddress + "/debug/pprof/"
 	for _, file := range [][2]string{{"heap.pprof", profiles + "heap?gc=1"}, {"goroutines.txt", profiles + "goroutine?debug=1"}, {"metrics.txt", n.HTTP() + "/metrics"}} {
 		response, err := client.Get(file[1])
 		if err != nil {

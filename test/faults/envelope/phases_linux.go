@@ -32,10 +32,10 @@ type phase struct {
 func (r *run) phases() []phase {
 	return []phase{
 		{"starting", r.start},
-		{"declaring", r.declare},
-		{"connecting", r.connect},
+		{"declaring", r.declareTopology},
+		{"connecting", r.connectClients},
 		{"publishing", r.publish},
-		{"filling buffers", r.fill},
+		{"filling buffers", r.fillBuffers},
 		{"running the event", r.runEvent},
 		{"draining", r.drain},
 		{"cleaning up", r.cleanUp},
@@ -46,25 +46,25 @@ func (r *run) start() {
 	r.watchers.Go(r.watchMemory)
 	r.watchers.Go(r.watchProgress)
 	r.startNodes(r.nodes...)
-	var starting sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, n := range r.nodes {
 		n.lastError.Store(new(none))
-		n.served.Store(int64(r.now()))
-		n.answered.Store(int64(r.now()))
-		starting.Add(1)
-		r.watchers.Go(func() { r.runBystander(i, sync.OnceFunc(starting.Done)) })
+		n.lastServed.Store(int64(r.now()))
+		n.lastCtlResponse.Store(int64(r.now()))
+		wg.Add(1)
+		r.watchers.Go(func() { r.runBystander(i, sync.OnceFunc(wg.Done)) })
 		r.watchers.Go(func() { r.runCtl(n) })
 		r.watchers.Go(func() { r.watchService(n) })
 	}
-	starting.Wait()
+	wg.Wait()
 	r.startCPU = time.Duration(r.cpu.Load())
 }
 
-func (r *run) connect() {
+func (r *run) connectClients() {
 	r.startConsumers()
 	if r.load.Link == federation {
 		r.startFederation()
-	} else if r.load.Link == shovel && r.load.Start == early {
+	} else if r.load.Link == shovel && r.load.Start == startEarly {
 		r.startShovels()
 	}
 	r.startPublishers()
@@ -78,18 +78,18 @@ func (r *run) publish() {
 	l := r.load
 	closeIdle := r.openIdleConnections()
 	defer closeIdle()
-	r.publishing.open()
+	r.publishGate.open()
 	sent, sentAt := int64(0), r.now()
 	r.await(func() bool {
 		if n := r.sent.Load(); n != sent {
 			sent, sentAt = n, r.now()
 		}
-		return r.publishersLeft.Load() == 0 || l.injectsEventWhilePublishing() && sent > int64(l.Messages/2) || l.inMemory() && r.now()-sentAt > blockedAfter
+		return r.publishersLeft.Load() == 0 || l.injectsEventWhilePublishing() && sent > int64(l.Messages/2) || l.hasInMemoryQueues() && r.now()-sentAt > blockedAfter
 	})
 }
 
 func (l Load) injectsEventWhilePublishing() bool {
-	return l.Start == early && l.Reading == fast && l.Event != none
+	return l.Start == startEarly && l.Reading == readFast && l.Event != none
 }
 
 // openIdleConnections connects until the load has all its connections, or a node refuses one.
@@ -105,40 +105,40 @@ func (r *run) openIdleConnections() (closeAll func()) {
 		cancel()
 		for _, n := range r.nodes {
 			r.await(func() bool {
-				open, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.pid.Load()))
-				return r.load.Connections == r.load.consumerConnections() || len(open) < r.load.fileLimit()*2/3
+				openFiles, _ := filepath.Glob(fmt.Sprintf("/proc/%d/fd/*", n.pid.Load()))
+				return r.load.Connections == r.load.consumerConnections() || len(openFiles) < r.load.fileLimit()*2/3
 			})
 		}
 	}
 }
 
-// fill starts the late consumers and shovels, and waits until the nodes' buffers are as full as the consumers
+// fillBuffers starts the late consumers and shovels, and waits until the nodes' buffers are as full as the consumers
 // allow.
-func (r *run) fill() {
+func (r *run) fillBuffers() {
 	l := r.load
-	if l.Link == shovel && l.Start == late {
+	if l.Link == shovel && l.Start == startLate {
 		r.startShovels()
 	}
 	if l.injectsEventWhilePublishing() {
 		return
 	}
 	sleep(r.ctx, time.Duration(max(l.Delay, l.TTL))*time.Millisecond)
-	if l.Start == late && (l.Link != none || l.Delay > 0 || l.Dead != none) {
-		r.awaitQuiet()
+	if l.Start == startLate && (l.Link != none || l.Delay > 0 || l.Dead != none) {
+		r.awaitLowCPU()
 	}
-	r.consuming.open()
-	if l.Reading == fast {
+	r.consumeGate.open()
+	if l.Reading == readFast {
 		return
 	}
-	r.awaitQuiet()
-	if !l.inMemory() {
+	r.awaitLowCPU()
+	if !l.hasInMemoryQueues() {
 		r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays although the backlog can be paged out"})
-		r.await(func() bool { return r.alarm() == "" })
+		r.await(func() bool { return r.nodeWithAlarm() == "" })
 	}
 }
 
-func (r *run) awaitQuiet() {
-	for began := r.now(); r.now()-began < fillTimeMax; {
+func (r *run) awaitLowCPU() {
+	for start := r.now(); r.now()-start < fillTimeMax; {
 		cpu, at := r.cpu.Load(), r.now()
 		if !r.await(func() bool { return r.now()-at >= clockPeriod }) || float64(r.cpu.Load()-cpu) < quietShare*float64(r.load.Nodes)*float64(r.now()-at) {
 			break
@@ -151,28 +151,28 @@ func (r *run) runEvent() {
 	l := r.load
 	victims := r.nodes[l.Messages%l.Nodes:][:1]
 	switch l.Event {
-	case purge:
+	case eventPurge:
 		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueuePurge{Queue: queueName(queue)}} })
-	case deletion:
-		r.deleting.open()
+	case eventDelete:
+		r.deleteStarted.open()
 		r.callForQueues("/", (l.Queues+1)/2, func(i int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(2 * i)}} })
-		r.deleted.open()
-	case backup:
+		r.deleteDone.open()
+	case eventBackup:
 		if out, err := victims[0].Ctl("backup", filepath.Join(r.dir, "load.backup")); err != nil {
 			r.fail("service", "ctl backup: %v: %s", err, out)
 		}
-	case restartAll:
+	case eventRestartAll:
 		victims = r.nodes
 		fallthrough
-	case restart:
-		r.disrupt(victims)
+	case eventRestart:
+		r.markDown(victims)
 		for _, n := range victims {
 			n.pid.Store(0)
 			n.Kill()
 		}
 		r.startNodes(victims...)
-	case pause:
-		r.disrupt(victims)
+	case eventPause:
+		r.markDown(victims)
 		victims[0].Pause()
 		for end := time.Now().Add(pauseTime); time.Now().Before(end) && sleep(r.ctx, time.Second); {
 			r.recordProgress()
@@ -182,8 +182,8 @@ func (r *run) runEvent() {
 	}
 }
 
-func (r *run) disrupt(victims []*node) {
-	r.disrupted.Store(true)
+func (r *run) markDown(victims []*node) {
+	r.nodeFailed.Store(true)
 	for _, n := range victims {
 		n.down.Store(true)
 	}
@@ -191,16 +191,16 @@ func (r *run) disrupt(victims []*node) {
 
 // drain lets all consumers read, and waits until every accepted message is accounted for and the queues are empty.
 func (r *run) drain() {
-	r.draining.open()
+	r.drainGate.open()
 	r.awaitPublishers()
 	var arrivals int64
 	removedMax := 0
 	r.await(func() bool {
-		if n := r.tracker.arrivals.Load(); n != arrivals {
+		if n := r.tracker.arrivalCount.Load(); n != arrivals {
 			arrivals = n
 			return false // metrics cost CPU time, so they are read only between deliveries
 		}
-		state, err := r.readQueues()
+		state, err := r.readQueueState()
 		if err != nil {
 			r.stallReason.Store(&Violation{Kind: "service", Detail: err.Error()})
 			return false
@@ -230,9 +230,9 @@ func (r *run) drain() {
 // toward the memory alarm. If that alarm blocks the publishers, consumers that hold deliveries must
 // acknowledge them, or the run would deadlock.
 func (r *run) awaitPublishers() {
-	mayBlock := r.load.inMemory() && r.load.Acks == holding
+	mayBlock := r.load.hasInMemoryQueues() && r.load.Acks == ackHolding
 	r.await(func() bool {
-		if mayBlock && !r.releasing.isOpen() && sleep(r.ctx, blockedAfter) && r.alarm() != "" {
+		if mayBlock && !r.releaseGate.isOpen() && sleep(r.ctx, blockedAfter) && r.nodeWithAlarm() != "" {
 			r.releaseHeldDeliveries()
 		}
 		return r.publishersLeft.Load() == 0
@@ -240,9 +240,9 @@ func (r *run) awaitPublishers() {
 }
 
 func (r *run) releaseHeldDeliveries() {
-	r.releasing.open()
+	r.releaseGate.open()
 	for _, c := range r.consumers {
-		c.release()
+		c.ackHeldDeliveries()
 	}
 }
 
@@ -252,11 +252,11 @@ func (r *run) cleanUp() {
 	r.clients.Wait()
 	r.deleteAll()
 	for _, n := range r.nodes {
-		lowest := int64(1 << 62)
+		minUsageMiB := int64(1 << 62)
 		r.await(func() bool {
 			memory, disk := harness.Memory(int(n.pid.Load()), "RssAnon"), harness.DiskUsage(n.Dir())
-			if mib := (memory + disk) >> 20; mib < lowest {
-				lowest = mib
+			if mib := (memory + disk) >> 20; mib < minUsageMiB {
+				minUsageMiB = mib
 				r.recordProgress()
 			}
 			r.stallReason.Store(&Violation{Kind: "release", Detail: fmt.Sprintf("%s keeps %d MiB of memory and %d MiB of disk without messages", n.Name(), memory>>20, disk>>20)})
@@ -264,7 +264,7 @@ func (r *run) cleanUp() {
 		})
 	}
 	r.stallReason.Store(&Violation{Kind: "alarm", Detail: "an alarm stays without messages"})
-	r.await(func() bool { return r.alarm() == "" })
+	r.await(func() bool { return r.nodeWithAlarm() == "" })
 	r.stallReason.Store(&Violation{Kind: "service", Detail: "an unrelated client stays blocked without an alarm"})
 	for _, n := range r.nodes {
 		r.await(func() bool { return !n.blocked.Load() })

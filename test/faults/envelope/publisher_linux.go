@@ -26,30 +26,30 @@ type receipt struct {
 	cumulative, refused bool
 }
 
-var senders = map[string]func(io.ReadWriter, messages) (sender, error){amqp: newAMQPSender, stomp: newSTOMPSender, stream: newStreamSender}
+var senderFactories = map[string]func(io.ReadWriter, messageCodec) (sender, error){amqp: newAMQPSender, stomp: newSTOMPSender, stream: newStreamSender}
 
 // publisher sends a range of messages as fast as its socket allows. After a failure it continues with the next message.
 type publisher struct {
-	run       *run
-	node      int
-	next, end int
-	connected func()
+	run             *run
+	node            int
+	next, end       int
+	signalConnected func()
 }
 
 func (r *run) startPublishers() {
 	l := r.load
-	var connecting sync.WaitGroup
+	var wg sync.WaitGroup
 	r.publishersLeft.Store(int64(l.Publishers))
 	for i := range l.Publishers {
-		connecting.Add(1)
-		p := &publisher{run: r, node: i % l.Nodes, next: l.firstMessage(i), end: l.firstMessage(i + 1), connected: sync.OnceFunc(connecting.Done)}
+		wg.Add(1)
+		p := &publisher{run: r, node: i % l.Nodes, next: l.firstMessage(i), end: l.firstMessage(i + 1), signalConnected: sync.OnceFunc(wg.Done)}
 		r.clients.Go(func() {
-			defer p.connected()
-			r.retry(fmt.Sprintf("publisher %d", i), p.publish)
+			defer p.signalConnected()
+			r.runWithRetry(fmt.Sprintf("publisher %d", i), p.publish)
 			r.publishersLeft.Add(-1)
 		})
 	}
-	connecting.Wait()
+	wg.Wait()
 }
 
 // publish uses one connection, and returns when all its messages have receipts.
@@ -59,51 +59,51 @@ func (p *publisher) publish(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s, err := senders[r.load.Via](socket, r.messages)
+	s, err := senderFactories[r.load.Via](socket, r.messages)
 	if err != nil {
 		return err
 	}
 	r.recordProgress()
-	p.connected()
-	if !r.publishing.wait(ctx) {
+	p.signalConnected()
+	if !r.publishGate.wait(ctx) {
 		return ctx.Err()
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	window := &receipts{run: r, first: p.next, count: p.end - p.next, changed: make(chan struct{}, 1)}
+	tracker := &receiptTracker{run: r, first: p.next, count: p.end - p.next, changed: make(chan struct{}, 1)}
 	r.clients.Go(func() {
-		if err := window.read(s); err != nil {
+		if err := tracker.readReceipts(s); err != nil {
 			cancel(err)
 			socket.Close()
 		}
 	})
-	if err := p.write(ctx, socket, s, window); err != nil {
+	if err := p.writeMessages(ctx, socket, s, tracker); err != nil {
 		return errors.Join(context.Cause(ctx), err)
 	}
 	return nil
 }
 
-func (p *publisher) write(ctx context.Context, socket io.Writer, s sender, window *receipts) error {
+func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sender, tracker *receiptTracker) error {
 	l := p.run.load
 	var out []byte
 	for sequence := 1; p.next < p.end; sequence++ {
 		out = s.appendMessage(out, p.next, sequence)
 		p.next++
 		p.run.sent.Add(1)
-		waits := p.next == p.end || l.Publishing == transactions && sequence%l.Batch == 0
-		if waits && l.Publishing != confirms {
+		mustWait := p.next == p.end || l.Publishing == publishTx && sequence%l.Batch == 0
+		if mustWait && l.Publishing != publishConfirms {
 			out = s.appendCommit(out, sequence)
 		}
-		if waits || len(out) >= writeBytes {
+		if mustWait || len(out) >= writeBytes {
 			if _, err := socket.Write(out); err != nil {
 				return err
 			}
 			out = out[:0]
 			p.run.recordProgress()
 		}
-		for waits && int(window.settled.Load()) < sequence {
+		for mustWait && int(tracker.receiptCount.Load()) < sequence {
 			select {
-			case <-window.changed:
+			case <-tracker.changed:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
@@ -112,42 +112,42 @@ func (p *publisher) write(ctx context.Context, socket io.Writer, s sender, windo
 	return nil
 }
 
-// receipts tracks the outcomes of one connection's messages.
-type receipts struct {
+// receiptTracker tracks the outcomes of one connection's messages.
+type receiptTracker struct {
 	run          *run
 	first, count int // of the message numbers
-	settled      atomic.Int64
+	receiptCount atomic.Int64
 	changed      chan struct{}
 }
 
-// read records receipts in the tracker until every message has one.
-func (w *receipts) read(s sender) error {
-	r, settled, lowest := w.run, newBitset(w.count+1), 1
+// readReceipts records receipts in the tracker until every message has one.
+func (w *receiptTracker) readReceipts(s sender) error {
+	r, hasReceipt, nextCumulative := w.run, newBitset(w.count+1), 1
 	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
-	binding := r.load.Publishing != unconfirmed || r.load.Event != restart && r.load.Event != restartAll
-	for int(w.settled.Load()) < w.count {
+	guaranteesDurability := r.load.Publishing != publishUnconfirmed || r.load.Event != eventRestart && r.load.Event != eventRestartAll
+	for int(w.receiptCount.Load()) < w.count {
 		got, err := s.nextReceipt()
 		switch {
 		case err != nil:
 			return err
 		case got.sequence < 1 || got.sequence > w.count:
 			return corruptionError(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, w.count))
-		case got.refused && !r.load.canRefusePublish() && !r.disrupted.Load():
+		case got.refused && !r.load.canRefusePublish() && !r.nodeFailed.Load():
 			return fmt.Errorf("the node refused message %d, although no queue is full", w.first+got.sequence-1)
 		}
 		from := got.sequence
 		if got.cumulative {
-			from, lowest = lowest, max(lowest, got.sequence+1)
+			from, nextCumulative = nextCumulative, max(nextCumulative, got.sequence+1)
 		}
 		var added int64
 		for sequence := from; sequence <= got.sequence; sequence++ {
-			if settled.add(sequence) {
-				if added++; binding && !got.refused {
+			if hasReceipt.add(sequence) {
+				if added++; guaranteesDurability && !got.refused {
 					r.tracker.accepted.add(w.first + sequence - 1)
 				}
 			}
 		}
-		w.settled.Add(added)
+		w.receiptCount.Add(added)
 		r.recordProgress()
 		select {
 		case w.changed <- struct{}{}:

@@ -74,7 +74,7 @@ func (g *gate) wait(ctx context.Context) bool {
 type run struct {
 	testing.TB
 	load      Load
-	messages  messages
+	messages  messageCodec
 	tracker   *messageTracker
 	dir       string // holds the nodes' data
 	reportDir string
@@ -87,30 +87,30 @@ type run struct {
 	stop, stopClients context.CancelFunc
 	clients, watchers sync.WaitGroup
 
-	publishing, consuming, deleting, deleted, draining, releasing *gate
+	publishGate, consumeGate, deleteStarted, deleteDone, drainGate, releaseGate *gate
 
-	sent, publishersLeft, repeats atomic.Int64
-	progress, clock, cpu          atomic.Int64
-	peakMemory                    atomic.Int64
-	disrupted                     atomic.Bool // a node has failed, so clients may get errors
-	phase, clientError            atomic.Pointer[string]
-	stallReason                   atomic.Pointer[Violation] // reported if the phase stalls
-	violation                     atomic.Pointer[Violation]
+	sent, publishersLeft, redeliveries atomic.Int64
+	progress, clock, cpu               atomic.Int64
+	peakMemory                         atomic.Int64
+	nodeFailed                         atomic.Bool // a node has failed, so clients may get errors
+	phase, clientError                 atomic.Pointer[string]
+	stallReason                        atomic.Pointer[Violation] // reported if the phase stalls
+	violation                          atomic.Pointer[Violation]
 }
 
 // Run runs a load on nodes of a binary. After a violation, reportDir has the nodes' logs, metrics and profiles.
 func Run(t testing.TB, binary string, l Load, reportDir string) Result {
 	for attempt := 1; ; attempt++ {
-		r := &run{TB: t, load: l, messages: newMessages(l), tracker: newMessageTracker(l), reportDir: reportDir,
-			publishing: newGate(), consuming: newGate(), deleting: newGate(), deleted: newGate(), draining: newGate(), releasing: newGate()}
+		r := &run{TB: t, load: l, messages: newMessageCodec(l), tracker: newMessageTracker(l), reportDir: reportDir,
+			publishGate: newGate(), consumeGate: newGate(), deleteStarted: newGate(), deleteDone: newGate(), drainGate: newGate(), releaseGate: newGate()}
 		r.ctx, r.stop = context.WithCancel(t.Context())
 		r.clientCtx, r.stopClients = context.WithCancel(r.ctx)
 		r.phase.Store(new("preparing"))
-		began := time.Now()
-		var executing sync.WaitGroup
-		executing.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
-		executing.Wait()
-		starved := r.now() < time.Since(began)/starvedFactor
+		start := time.Now()
+		var wg sync.WaitGroup
+		wg.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
+		wg.Wait()
+		starved := r.now() < time.Since(start)/starvedFactor
 		lostPort, v := r.finish(), r.violation.Load()
 		if v == nil || attempt == attemptsMax || !lostPort && !(starved && v.isTimeout()) {
 			return Result{Violation: v, CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
@@ -167,11 +167,11 @@ func (r *run) fail(kind, format string, args ...any) {
 		return
 	}
 	_ = os.MkdirAll(r.reportDir, 0o750) // the violation is reported even without the files
-	var saving sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, n := range r.nodes {
-		saving.Go(func() { n.saveState(r.reportDir) })
+		wg.Go(func() { n.saveState(r.reportDir) })
 	}
-	saving.Wait()
+	wg.Wait()
 	r.stop()
 }
 
@@ -186,11 +186,11 @@ func (r *run) await(condition func() bool) bool {
 	return r.ctx.Err() == nil
 }
 
-// retry runs a client until it succeeds or the clients are stopped. An error is a violation unless a node has failed.
-func (r *run) retry(name string, connection func(context.Context) error) {
+// runWithRetry runs a client until it succeeds or the clients are stopped. An error is a violation unless a node has failed.
+func (r *run) runWithRetry(name string, runConnection func(context.Context) error) {
 	for {
 		ctx, cancel := context.WithCancel(r.clientCtx)
-		err := connection(ctx)
+		err := runConnection(ctx)
 		cancel()
 		switch {
 		case err == nil || r.clientCtx.Err() != nil:
@@ -199,7 +199,7 @@ func (r *run) retry(name string, connection func(context.Context) error) {
 		case errors.As(err, new(corruptionError)):
 			r.fail("origin", "%s: %v", name, err)
 			return
-		case !r.disrupted.Load():
+		case !r.nodeFailed.Load():
 			r.fail("service", "%s: %v", name, strings.ReplaceAll(err.Error(), "\n", "; "))
 			return
 		default:

@@ -39,13 +39,13 @@ func (c stompConn) nextFrame() (*wire.Frame, error) {
 
 type stompSender struct {
 	stompConn
-	messages
+	messageCodec
 	inTransaction bool
 }
 
-func newSTOMPSender(socket io.ReadWriter, m messages) (sender, error) {
+func newSTOMPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	c, err := openSTOMP(socket, m.load.sourceVHost())
-	return &stompSender{stompConn: c, messages: m}, err
+	return &stompSender{stompConn: c, messageCodec: m}, err
 }
 
 func (s *stompSender) appendMessage(dst []byte, number, sequence int) []byte {
@@ -57,9 +57,9 @@ func (s *stompSender) appendMessage(dst []byte, number, sequence int) []byte {
 		headers = append(headers, "x-delay", strconv.Itoa(s.load.Delay))
 	}
 	switch s.load.Publishing {
-	case confirms:
+	case publishConfirms:
 		headers = append(headers, "receipt", strconv.Itoa(sequence))
-	case transactions:
+	case publishTx:
 		if !s.inTransaction {
 			dst, s.inTransaction = appendSTOMP(dst, "BEGIN", nil, "transaction", "t"), true
 		}
@@ -67,7 +67,7 @@ func (s *stompSender) appendMessage(dst []byte, number, sequence int) []byte {
 	}
 	start := len(dst)
 	dst = appendSTOMP(dst, "SEND", s.body, headers...)
-	s.stamp(dst[start:], len(dst)-start-len(s.body)-len("\x00\n"), number)
+	s.writeNumber(dst[start:], len(dst)-start-len(s.body)-len("\x00\n"), number)
 	return dst
 }
 
@@ -90,7 +90,7 @@ func (s *stompSender) nextReceipt() (receipt, error) {
 
 type stompReceiver struct {
 	stompConn
-	messages
+	messageCodec
 	*consumer
 }
 
@@ -102,12 +102,12 @@ func newSTOMPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 func (r *stompReceiver) appendSubscribe(dst []byte, index int) []byte {
 	mode := "client-individual"
 	switch r.acks {
-	case automatic:
+	case ackAuto:
 		mode = "auto"
-	case multiple:
+	case ackMultiple:
 		mode = "client"
 	}
-	headers := []string{"id", strconv.Itoa(index), "destination", "/amq/queue/" + r.subscriptions[index].name(), "ack", mode, "receipt", "r"}
+	headers := []string{"id", strconv.Itoa(index), "destination", "/amq/queue/" + r.subscriptions[index].queueName(), "ack", mode, "receipt", "r"}
 	if r.prefetch > 0 {
 		headers = append(headers, "prefetch-count", strconv.Itoa(r.prefetch))
 	}
@@ -127,7 +127,7 @@ func (r *stompReceiver) nextDelivery() (d delivery, err error) {
 	}
 	d.token = f.Get("ack", "")
 	if d.subscription, err = strconv.Atoi(f.Get("subscription", "")); err == nil {
-		d.number, err = r.number([]byte(f.Get("amqp-message-id", "")))
+		d.number, err = r.parseNumber([]byte(f.Get("amqp-message-id", "")))
 	}
 	if err == nil {
 		err = r.checkSize(d.number, len(f.Body))
@@ -139,7 +139,7 @@ func (r *stompReceiver) nextDelivery() (d delivery, err error) {
 }
 
 func (r *stompReceiver) appendAck(dst []byte, d delivery) []byte {
-	if r.acks == rejecting {
+	if r.acks == ackReject {
 		return appendSTOMP(dst, "NACK", nil, "id", d.token, "requeue", "false")
 	}
 	return appendSTOMP(dst, "ACK", nil, "id", d.token)

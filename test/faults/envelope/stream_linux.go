@@ -14,23 +14,23 @@ import (
 // streamSender sends each message to every stream, because the stream protocol has no exchanges.
 type streamSender struct {
 	client *wire.Client
-	messages
-	entry    []byte
-	confirms map[uint64]int // the streams that have confirmed each sequence number
-	complete []receipt
+	messageCodec
+	entry         []byte
+	confirmCounts map[uint64]int // the streams that have confirmed each sequence number
+	readyReceipts []receipt
 }
 
-func newStreamSender(socket io.ReadWriter, m messages) (sender, error) {
+func newStreamSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	client, err := wire.Connect(socket, "guest", "guest", "/")
 	for queue := 0; err == nil && queue < m.load.Queues; queue++ {
 		_, err = client.Call(&wire.DeclarePublisher{Publisher: uint8(queue), Stream: queueName(queue)})
 	}
 	entry := chunk.AppendEntry(nil, amqp10.AppendMessage(nil, format.Encode("", "", m.properties(0), m.body)))
-	return &streamSender{client: client, messages: m, entry: entry, confirms: map[uint64]int{}}, err
+	return &streamSender{client: client, messageCodec: m, entry: entry, confirmCounts: map[uint64]int{}}, err
 }
 
 func (s *streamSender) appendMessage(dst []byte, number, sequence int) []byte {
-	s.stamp(s.entry, len(s.entry)-len(s.body), number)
+	s.writeNumber(s.entry, len(s.entry)-len(s.body), number)
 	publish := wire.Publish{Entries: []mq.StreamEntry{{ID: uint64(sequence), Entry: s.entry}}}
 	for queue := range s.load.Queues {
 		publish.Publisher = uint8(queue)
@@ -43,47 +43,47 @@ func (s *streamSender) appendMessage(dst []byte, number, sequence int) []byte {
 func (s *streamSender) appendCommit(dst []byte, _ int) []byte { return dst }
 
 func (s *streamSender) nextReceipt() (receipt, error) {
-	for len(s.complete) == 0 {
+	for len(s.readyReceipts) == 0 {
 		cmd, err := s.client.Next()
 		if err != nil {
 			return receipt{}, err
 		}
 		confirm, ok := cmd.(*wire.PublishConfirm)
 		if !ok {
-			return receipt{}, unexpected(cmd)
+			return receipt{}, unexpectedCommandError(cmd)
 		}
 		for _, id := range confirm.IDs {
-			if s.confirms[id]++; s.confirms[id] == s.load.Queues {
-				delete(s.confirms, id)
-				s.complete = append(s.complete, receipt{sequence: int(id)})
+			if s.confirmCounts[id]++; s.confirmCounts[id] == s.load.Queues {
+				delete(s.confirmCounts, id)
+				s.readyReceipts = append(s.readyReceipts, receipt{sequence: int(id)})
 			}
 		}
 	}
-	r := s.complete[0]
-	s.complete = s.complete[1:]
+	r := s.readyReceipts[0]
+	s.readyReceipts = s.readyReceipts[1:]
 	return r, nil
 }
 
-func unexpected(cmd wire.Command) error {
+func unexpectedCommandError(cmd wire.Command) error {
 	return fmt.Errorf("the node sent %s: %.200s", cmd.Key(), fmt.Sprintf("%+v", cmd))
 }
 
 // streamReceiver is the receiver for the stream protocol. Its prefetch counts chunks, not messages.
 type streamReceiver struct {
 	client *wire.Client
-	messages
+	messageCodec
 	*consumer
-	current int    // the subscription that entries belongs to
-	entries []byte // the unread entries of the current chunk
+	currentSubscription int    // the subscription that entries belongs to
+	entries             []byte // the unread entries of the current chunk
 }
 
 func newStreamReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 	client, err := wire.Connect(socket, "guest", "guest", "/")
-	return &streamReceiver{client: client, messages: c.run.messages, consumer: c}, err
+	return &streamReceiver{client: client, messageCodec: c.run.messages, consumer: c}, err
 }
 
 func (r *streamReceiver) appendSubscribe(dst []byte, index int) []byte {
-	return wire.Append(dst, &wire.Subscribe{Subscription: uint8(index), Stream: r.subscriptions[index].name(), Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: uint16(r.prefetch)})
+	return wire.Append(dst, &wire.Subscribe{Subscription: uint8(index), Stream: r.subscriptions[index].queueName(), Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: uint16(r.prefetch)})
 }
 
 func (r *streamReceiver) nextDelivery() (d delivery, err error) {
@@ -96,12 +96,12 @@ func (r *streamReceiver) nextDelivery() (d delivery, err error) {
 	if !ok || len(entry.Data()) < len(r.body) {
 		return d, corruptionError("a chunk has a truncated entry")
 	}
-	r.entries, d.subscription = rest, r.current
+	r.entries, d.subscription = rest, r.currentSubscription
 	if len(rest) == 0 {
 		d.tag = 1 // the credit to return
 	}
 	data := entry.Data()
-	if d.number, err = r.number(data); err == nil {
+	if d.number, err = r.parseNumber(data); err == nil {
 		err = r.checkBody(d.number, 0, data[len(data)-len(r.body):])
 	}
 	return d, err
@@ -113,7 +113,7 @@ func (r *streamReceiver) readFrame() error {
 	case nil:
 		return err
 	case *wire.Deliver:
-		r.current, r.entries = int(cmd.Subscription), cmd.Entries()
+		r.currentSubscription, r.entries = int(cmd.Subscription), cmd.Entries()
 		return nil
 	case *wire.Response:
 		if cmd.Code == wire.OK {
@@ -121,7 +121,7 @@ func (r *streamReceiver) readFrame() error {
 			return nil
 		}
 	}
-	return unexpected(cmd)
+	return unexpectedCommandError(cmd)
 }
 
 func (r *streamReceiver) appendAck(dst []byte, d delivery) []byte {

@@ -27,7 +27,7 @@ func TestLoads(t *testing.T) {
 	s := newSuite(t, "envelope")
 	s.forEachLoad(func(l Load, reportDir string) (string, *Violation) {
 		result := Run(t, s.binary, l, reportDir)
-		return fmt.Sprintf("%.1f s of CPU (estimate %.1f), %d MiB", result.CPU.Seconds(), l.cost().Seconds(), result.PeakMemory>>20), result.Violation
+		return fmt.Sprintf("%.1f s of CPU (estimate %.1f), %d MiB", result.CPU.Seconds(), l.estimatedCost().Seconds(), result.PeakMemory>>20), result.Violation
 	})
 }
 
@@ -39,52 +39,52 @@ func TestGrowth(t *testing.T) {
 		if l.failsNode() { // the cost of a failure depends on its timing
 			l.Event = none
 		}
-		whole := Run(t, s.binary, l, reportDir)
-		summary = fmt.Sprintf("%.1f s of CPU", whole.CPU.Seconds())
+		fullResult := Run(t, s.binary, l, reportDir)
+		summary = fmt.Sprintf("%.1f s of CPU", fullResult.CPU.Seconds())
 		for _, d := range dimensions {
-			if *d.field(&l) < d.largeMin || whole.Violation != nil {
+			if *d.field(&l) < d.largeMin || fullResult.Violation != nil {
 				continue
 			}
 			smaller := l
 			*d.field(&smaller) /= 10
-			var tenth Result
+			var tenthResult Result
 			for round := 1; ; round++ {
-				if tenth = Run(t, s.binary, smaller.feasible(), reportDir); tenth.Violation != nil {
-					return summary + ", with a tenth of the " + d.name, tenth.Violation
+				if tenthResult = Run(t, s.binary, smaller.nearestFeasible(), reportDir); tenthResult.Violation != nil {
+					return summary + ", with a tenth of the " + d.name, tenthResult.Violation
 				}
-				if whole.CPU <= growthMax*max(tenth.CPU, growthFloor) {
+				if fullResult.CPU <= growthMax*max(tenthResult.CPU, growthFloor) {
 					break
 				}
 				if round == growthRounds {
-					return summary, &Violation{"growth", fmt.Sprintf("ten times the %s raise the CPU time from %v to %v", d.name, tenth.CPU, whole.CPU)}
+					return summary, &Violation{"growth", fmt.Sprintf("ten times the %s raise the CPU time from %v to %v", d.name, tenthResult.CPU, fullResult.CPU)}
 				}
-				if whole = Run(t, s.binary, l, reportDir); whole.Violation != nil {
-					return summary, whole.Violation
+				if fullResult = Run(t, s.binary, l, reportDir); fullResult.Violation != nil {
+					return summary, fullResult.Violation
 				}
 			}
-			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(whole.CPU)/float64(max(tenth.CPU, growthFloor)))
+			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(fullResult.CPU)/float64(max(tenthResult.CPU, growthFloor)))
 		}
-		return summary, whole.Violation
+		return summary, fullResult.Violation
 	})
 }
 
 // suite distributes seeds to concurrent jobs, as the environment variables specify, and reports their
 // results.
 type suite struct {
-	t       *testing.T
-	target  string // make target
-	binary  string
-	options string // extra arguments of the command that reproduces a load
-	given   *Load  // replaces the generated loads
+	t         *testing.T
+	target    string // make target
+	binary    string
+	options   string // extra arguments of the command that reproduces a load
+	fixedLoad *Load  // replaces the generated loads
 
 	mu                sync.Mutex
-	next, end         uint64
+	nextSeed, endSeed uint64
 	deadline          time.Time
 	loads, violations int
 }
 
 func newSuite(t *testing.T, target string) *suite {
-	s := &suite{t: t, target: target, binary: harness.Binary(t), next: envUint(t, "SEED", 1)}
+	s := &suite{t: t, target: target, binary: harness.Binary(t), nextSeed: envUint(t, "SEED", 1)}
 	if revision := os.Getenv("OLD"); revision != "" {
 		s.binary, s.options = harness.Revision(t, revision), " OLD="+revision
 	} else if filepath.Base(s.binary) != "warren" {
@@ -95,7 +95,7 @@ func newSuite(t *testing.T, target string) *suite {
 		if err != nil {
 			t.Fatalf("LOAD: %v", err)
 		}
-		s.given = &l
+		s.fixedLoad = &l
 	}
 	count := uint64(1)
 	if text := os.Getenv("TIME"); text != "" {
@@ -105,7 +105,7 @@ func newSuite(t *testing.T, target string) *suite {
 		}
 		s.deadline, count = time.Now().Add(limit), 1<<32
 	}
-	s.end = s.next + envUint(t, "LOADS", count)
+	s.endSeed = s.nextSeed + envUint(t, "LOADS", count)
 	return s
 }
 
@@ -120,8 +120,8 @@ func envUint(t *testing.T, variable string, fallback uint64) uint64 {
 func (s *suite) takeSeed() (seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.next++
-	return s.next - 1, s.next <= s.end && (s.deadline.IsZero() || time.Now().Before(s.deadline))
+	s.nextSeed++
+	return s.nextSeed - 1, s.nextSeed <= s.endSeed && (s.deadline.IsZero() || time.Now().Before(s.deadline))
 }
 
 // forEachLoad checks the loads, and fails the test if any has a violation.
@@ -131,15 +131,15 @@ func (s *suite) forEachLoad(check func(l Load, reportDir string) (summary string
 	for range max(1, envUint(s.t, "JOBS", 3)) {
 		jobs.Go(func() {
 			for seed, ok := s.takeSeed(); ok; seed, ok = s.takeSeed() {
-				l, name, repeat := Generate(seed), fmt.Sprint("seed ", seed), fmt.Sprintf("SEED=%d LOADS=1", seed)
-				if s.given != nil {
-					l, name, repeat = *s.given, fmt.Sprint("run ", seed), fmt.Sprintf("LOAD='%s'", s.given)
+				l, name, reproArgs := Generate(seed), fmt.Sprint("seed ", seed), fmt.Sprintf("SEED=%d LOADS=1", seed)
+				if s.fixedLoad != nil {
+					l, name, reproArgs = *s.fixedLoad, fmt.Sprint("run ", seed), fmt.Sprintf("LOAD='%s'", s.fixedLoad)
 				}
-				dir, began := filepath.Join(reports, fmt.Sprintf("%d-%d", os.Getpid(), seed)), time.Now()
+				dir, start := filepath.Join(reports, fmt.Sprintf("%d-%d", os.Getpid(), seed)), time.Now()
 				summary, v := check(l, dir)
-				text := fmt.Sprintf("%s: %s: %.0f s, %s\n", name, l, time.Since(began).Seconds(), summary)
+				text := fmt.Sprintf("%s: %s: %.0f s, %s\n", name, l, time.Since(start).Seconds(), summary)
 				if v != nil {
-					text += fmt.Sprintf("    VIOLATION %s: %s\n    repeat: make %s %s%s\n", v.Kind, v.Detail, s.target, repeat, s.options)
+					text += fmt.Sprintf("    VIOLATION %s: %s\n    repeat: make %s %s%s\n", v.Kind, v.Detail, s.target, reproArgs, s.options)
 				}
 				if _, err := os.Stat(dir); err == nil {
 					text += "    logs and profiles: " + dir + "\n"

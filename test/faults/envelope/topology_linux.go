@@ -14,10 +14,10 @@ import (
 )
 
 const (
-	inputExchange = "input"
-	deadExchange  = "dead"
-	linkVHost     = "source"
-	declarers     = 12 // connections that declare, purge or delete queues at once
+	inputExchange   = "input"
+	deadExchange    = "dead"
+	linkVHost       = "source"
+	topologyWorkers = 12 // connections that declare, purge or delete queues at once
 )
 
 // object is a JSON object of the HTTP API.
@@ -35,18 +35,18 @@ func (l Load) sourceVHost() string {
 func (l Load) declarations(queue int) []wire.Method {
 	name := queueName(queue)
 	declare := &wire.QueueDeclare{Queue: name, Durable: l.Kind == durable || l.Kind == stream, Exclusive: l.Kind == exclusive}
-	add := func(applies bool, key string, value any) {
+	addArgumentIf := func(applies bool, key string, value any) {
 		if applies {
 			declare.Arguments = append(declare.Arguments, mq.Field{Key: key, Value: value})
 		}
 	}
-	add(l.Kind == stream, "x-queue-type", "stream")
-	add(l.Urgent > 0, "x-max-priority", int64(highPriority))
-	add(l.TTL > 0, "x-message-ttl", int64(l.TTL))
-	add(l.Limit > 0, "x-max-length", int64(l.Limit))
-	add(l.Limit > 0, "x-overflow", l.Overflow)
-	add(l.Dead != none, "x-dead-letter-exchange", deadExchange)
-	add(l.Dead != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
+	addArgumentIf(l.Kind == stream, "x-queue-type", "stream")
+	addArgumentIf(l.Urgent > 0, "x-max-priority", int64(highPriority))
+	addArgumentIf(l.TTL > 0, "x-message-ttl", int64(l.TTL))
+	addArgumentIf(l.Limit > 0, "x-max-length", int64(l.Limit))
+	addArgumentIf(l.Limit > 0, "x-overflow", l.Overflow)
+	addArgumentIf(l.Dead != none, "x-dead-letter-exchange", deadExchange)
+	addArgumentIf(l.Dead != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
 	switch l.Link {
 	case shovel:
 		return []wire.Method{declare}
@@ -56,19 +56,19 @@ func (l Load) declarations(queue int) []wire.Method {
 	return []wire.Method{declare, &wire.QueueBind{Queue: name, Exchange: inputExchange}}
 }
 
-// declare creates the exchanges, and the queues that are not exclusive.
-func (r *run) declare() {
+// declareTopology creates the exchanges, and the queues that are not exclusive.
+func (r *run) declareTopology() {
 	l := r.load
 	if l.Link != none {
-		r.request(http.MethodPut, "vhosts/"+linkVHost, object{}, nil)
-		r.request(http.MethodPut, "permissions/"+linkVHost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+		r.mustRequest(http.MethodPut, "vhosts/"+linkVHost, object{}, nil)
+		r.mustRequest(http.MethodPut, "permissions/"+linkVHost+"/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
 	}
 	input := &wire.ExchangeDeclare{Exchange: inputExchange, Type: "fanout", Durable: true}
 	if l.Delay > 0 {
 		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
 	}
 	r.call(l.sourceVHost(), input)
-	if dead := (subscription{queue: deadQueue}).name(); l.Dead != none {
+	if dead := (subscription{queue: deadQueue}).queueName(); l.Dead != none {
 		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
 			&wire.QueueDeclare{Queue: dead, Durable: l.Dead == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
 	}
@@ -85,7 +85,7 @@ func (r *run) declare() {
 func (r *run) startShovels() {
 	for queue := range r.load.Queues {
 		name := queueName(queue)
-		r.request(http.MethodPut, "parameters/shovel/%2F/"+name, object{"value": object{
+		r.mustRequest(http.MethodPut, "parameters/shovel/%2F/"+name, object{"value": object{
 			"src-uri": "amqp:///" + linkVHost, "src-queue": name, "src-predeclared": true,
 			"dest-uri": "amqp://", "dest-queue": name, "dest-predeclared": true, "reconnect-delay": 1,
 		}}, nil)
@@ -94,20 +94,20 @@ func (r *run) startShovels() {
 
 // startFederation returns when every link has bound its upstream queue.
 func (r *run) startFederation() {
-	r.request(http.MethodPut, "parameters/federation-upstream/%2F/source", object{"value": object{"uri": "amqp:///" + linkVHost, "exchange": inputExchange, "reconnect-delay": 1}}, nil)
-	r.request(http.MethodPut, "policies/%2F/federate", object{"pattern": "^federated-", "apply-to": "exchanges", "definition": object{"federation-upstream": "source"}}, nil)
-	most := 0
+	r.mustRequest(http.MethodPut, "parameters/federation-upstream/%2F/source", object{"value": object{"uri": "amqp:///" + linkVHost, "exchange": inputExchange, "reconnect-delay": 1}}, nil)
+	r.mustRequest(http.MethodPut, "policies/%2F/federate", object{"pattern": "^federated-", "apply-to": "exchanges", "definition": object{"federation-upstream": "source"}}, nil)
+	maxRunning := 0
 	r.await(func() bool {
 		var links []struct{ Status string }
-		r.request(http.MethodGet, "federation-links", nil, &links)
+		r.mustRequest(http.MethodGet, "federation-links", nil, &links)
 		running := 0
 		for _, link := range links {
 			if link.Status == "running" {
 				running++
 			}
 		}
-		if running > most {
-			most = running
+		if running > maxRunning {
+			maxRunning = running
 			r.recordProgress()
 		}
 		return running == r.load.Queues
@@ -118,10 +118,10 @@ func (r *run) startFederation() {
 func (r *run) deleteAll() {
 	l := r.load
 	if l.Link == federation {
-		r.request(http.MethodDelete, "policies/%2F/federate", nil, nil)
+		r.mustRequest(http.MethodDelete, "policies/%2F/federate", nil, nil)
 	}
 	for queue := 0; l.Link == shovel && queue < l.Queues; queue++ {
-		r.request(http.MethodDelete, "parameters/shovel/%2F/"+queueName(queue), nil, nil)
+		r.mustRequest(http.MethodDelete, "parameters/shovel/%2F/"+queueName(queue), nil, nil)
 	}
 	if l.Kind != exclusive {
 		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(queue)}} })
@@ -138,10 +138,10 @@ func (r *run) callForQueues(vhost string, queues int, requests func(queue int) [
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
 	var workers sync.WaitGroup
-	for worker := range min(declarers, queues) {
+	for worker := range min(topologyWorkers, queues) {
 		workers.Go(func() {
 			c, err := r.dialAMQP(ctx, worker%r.load.Nodes, vhost)
-			for queue := worker; err == nil && queue < queues; queue += declarers {
+			for queue := worker; err == nil && queue < queues; queue += topologyWorkers {
 				err = c.call(1, requests(queue)...)
 				r.recordProgress()
 			}
@@ -153,8 +153,8 @@ func (r *run) callForQueues(vhost string, queues int, requests func(queue int) [
 	workers.Wait()
 }
 
-// request sends a request to the HTTP API that must succeed.
-func (r *run) request(method, path string, body, response any) {
+// mustRequest sends a request to the HTTP API that must succeed.
+func (r *run) mustRequest(method, path string, body, response any) {
 	if err := r.tryRequest(method, path, body, response); err != nil {
 		r.fail("service", "%s /api/%s: %v", method, path, err)
 	}
@@ -165,12 +165,12 @@ func (r *run) request(method, path string, body, response any) {
 
 func (r *run) tryRequest(method, path string, body, response any) error {
 	site := r.nodes[0].Site()
-	got, err := client.Guest(site.URL).Over(site.Web).Try(r.ctx, method, "/api/"+path, body)
-	if err == nil && got.StatusCode >= 300 {
-		err = fmt.Errorf("%s: %s", got.Status, got.Body)
+	resp, err := client.Guest(site.URL).Over(site.Web).Try(r.ctx, method, "/api/"+path, body)
+	if err == nil && resp.StatusCode >= 300 {
+		err = fmt.Errorf("%s: %s", resp.Status, resp.Body)
 	}
 	if err == nil && response != nil {
-		err = json.Unmarshal(got.Body, response)
+		err = json.Unmarshal(resp.Body, response)
 	}
 	return err
 }

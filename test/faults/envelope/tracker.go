@@ -32,33 +32,33 @@ func (s bitset) countMissingFrom(other bitset) (count, first int) {
 // messageTracker records which messages the broker has accepted and which have been delivered. It is safe for
 // concurrent use.
 type messageTracker struct {
-	load     Load
-	accepted bitset
-	arrived  []bitset // for each sink (a queue or a stream reader), including its dead letters
-	arrivals atomic.Int64
+	load          Load
+	accepted      bitset
+	arrivedBySink []bitset // for each sink (a queue or a stream reader), including its dead letters
+	arrivalCount  atomic.Int64
 }
 
 func newMessageTracker(l Load) *messageTracker {
-	g := &messageTracker{load: l, accepted: newBitset(l.Messages), arrived: make([]bitset, l.sinks())}
-	for i := range g.arrived {
-		g.arrived[i] = newBitset(l.Messages)
+	g := &messageTracker{load: l, accepted: newBitset(l.Messages), arrivedBySink: make([]bitset, l.sinkCount())}
+	for i := range g.arrivedBySink {
+		g.arrivedBySink[i] = newBitset(l.Messages)
 	}
 	return g
 }
 
 // recordArrival records a delivery, and reports whether it is the first of this message in the sink.
 func (g *messageTracker) recordArrival(sink, number int) bool {
-	first := g.arrived[sink].add(number)
+	first := g.arrivedBySink[sink].add(number)
 	if first {
-		g.arrivals.Add(1)
+		g.arrivalCount.Add(1)
 	}
 	return first
 }
 
-// removals are the broker's counters, by queue name and reason.
-type removals map[string]map[string]int
+// removalCounts are the broker's counters, by queue name and reason.
+type removalCounts map[string]map[string]int
 
-func (r removals) total() (sum int) {
+func (r removalCounts) total() (sum int) {
 	for _, reasons := range r {
 		for _, n := range reasons {
 			sum += n
@@ -69,10 +69,10 @@ func (r removals) total() (sum int) {
 
 // describeMissing describes the accepted messages that were neither delivered nor removed for a valid reason. It
 // returns "" if there are none.
-func (g *messageTracker) describeMissing(removed removals) string {
+func (g *messageTracker) describeMissing(removed removalCounts) string {
 	var total, sinks int
 	var example string
-	for sink, arrived := range g.arrived {
+	for sink, arrived := range g.arrivedBySink {
 		queue := sink % g.load.Queues
 		missing, first := g.accepted.countMissingFrom(arrived)
 		for _, reason := range g.load.allowedRemovalReasons() {
@@ -88,17 +88,17 @@ func (g *messageTracker) describeMissing(removed removals) string {
 	if total == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrived), g.arrivals.Load(), example)
+	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrivedBySink), g.arrivalCount.Load(), example)
 }
 
 // orderChecker checks the deliveries of one connection.
 type orderChecker struct {
-	load Load
-	next map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order
+	load        Load
+	nextNumbers map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order
 }
 
 func newOrderChecker(l Load) *orderChecker {
-	if !l.ordered() {
+	if !l.expectsOrder() {
 		return &orderChecker{}
 	}
 	return &orderChecker{l, map[int][]int32{}}
@@ -106,13 +106,13 @@ func newOrderChecker(l Load) *orderChecker {
 
 // recordInOrder records a delivery, and reports whether it is in order.
 func (o *orderChecker) recordInOrder(subscription, number int) bool {
-	if o.next == nil {
+	if o.nextNumbers == nil {
 		return true
 	}
-	if o.next[subscription] == nil {
-		o.next[subscription] = make([]int32, o.load.Publishers)
+	if o.nextNumbers[subscription] == nil {
+		o.nextNumbers[subscription] = make([]int32, o.load.Publishers)
 	}
-	next := &o.next[subscription][o.load.publisherOf(number)]
+	next := &o.nextNumbers[subscription][o.load.publisherOf(number)]
 	inOrder := int32(number) >= *next
 	*next = int32(number) + 1
 	return inOrder

@@ -8,20 +8,20 @@ import (
 func TestDeficitRequiresRemovalReason(t *testing.T) {
 	const messages, missing = 100, 70 // the first sink does not receive messages 70 and 71
 	for _, c := range []struct {
-		load      string
-		removed   removals
-		explained bool
+		load          string
+		removed       removalCounts
+		wantExplained bool
 	}{
 		{"", nil, false},
-		{"", removals{"q0": {"acknowledged": 100, "expired": 2, "purged": 2, "max_length": 2}}, false},
-		{"ttl=5", removals{"q0": {"expired": 2}}, true},
-		{"ttl=5", removals{"q0": {"expired": 1}}, false},
-		{"ttl=5", removals{"q1": {"expired": 2}}, false},
-		{"ttl=5 dead=durable", removals{"q0": {"expired": 2, "dead_lettered": 2}}, false},
-		{"limit=5 event=purge", removals{"q0": {"max_length": 1, "purged": 1}}, true},
-		{"limit=5 overflow=reject-publish", removals{"q0": {"max_length": 2}}, false},
-		{"acks=automatic", removals{"q0": {"delivered_without_ack": 100}}, false},
-		{"acks=automatic event=restart", removals{"q0": {"delivered_without_ack": 100}}, true},
+		{"", removalCounts{"q0": {"acknowledged": 100, "expired": 2, "purged": 2, "max_length": 2}}, false},
+		{"ttl=5", removalCounts{"q0": {"expired": 2}}, true},
+		{"ttl=5", removalCounts{"q0": {"expired": 1}}, false},
+		{"ttl=5", removalCounts{"q1": {"expired": 2}}, false},
+		{"ttl=5 dead=durable", removalCounts{"q0": {"expired": 2, "dead_lettered": 2}}, false},
+		{"limit=5 event=purge", removalCounts{"q0": {"max_length": 1, "purged": 1}}, true},
+		{"limit=5 overflow=reject-publish", removalCounts{"q0": {"max_length": 2}}, false},
+		{"acks=automatic", removalCounts{"q0": {"delivered_without_ack": 100}}, false},
+		{"acks=automatic event=restart", removalCounts{"q0": {"delivered_without_ack": 100}}, true},
 		{"event=delete", nil, true},
 		{"kind=stream prefetch=1 consumers=4", nil, false},
 	} {
@@ -32,14 +32,14 @@ func TestDeficitRequiresRemovalReason(t *testing.T) {
 		g := newMessageTracker(l)
 		for number := range messages { // the last message is not accepted, and need not arrive
 			g.accepted.add(number)
-			for sink := range l.sinks() {
+			for sink := range l.sinkCount() {
 				if sink > 0 || number != missing && number != missing+1 {
 					g.recordArrival(sink, number)
 					g.recordArrival(sink, number) // a duplicate does not replace another message
 				}
 			}
 		}
-		if deficit := g.describeMissing(c.removed); (deficit == "") != c.explained || !c.explained && !strings.Contains(deficit, "from message 70") {
+		if deficit := g.describeMissing(c.removed); (deficit == "") != c.wantExplained || !c.wantExplained && !strings.Contains(deficit, "from message 70") {
 			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, deficit)
 		}
 	}

@@ -58,7 +58,7 @@ func (r *run) watchMemory() {
 // watchProgress advances the clock, and fails the run if it makes no progress or uses too much CPU time.
 func (r *run) watchProgress() {
 	type usage struct{ used, waited time.Duration }
-	seen := map[int]usage{}
+	lastUsage := map[int]usage{}
 	var progress int64
 	var progressAt time.Duration
 	for last := time.Now(); sleep(r.ctx, clockPeriod); {
@@ -67,10 +67,10 @@ func (r *run) watchProgress() {
 		counted, used := interval, time.Duration(0)
 		for _, n := range r.nodes {
 			pid := int(n.pid.Load())
-			if now := (usage{harness.CPUTime(pid), harness.CPUWait(pid)}); now.used > 0 {
-				used += now.used - seen[pid].used
-				counted = min(counted, countedTime(interval, now.used-seen[pid].used, now.waited-seen[pid].waited))
-				seen[pid] = now
+			if current := (usage{harness.CPUTime(pid), harness.CPUWait(pid)}); current.used > 0 {
+				used += current.used - lastUsage[pid].used
+				counted = min(counted, countedTime(interval, current.used-lastUsage[pid].used, current.waited-lastUsage[pid].waited))
+				lastUsage[pid] = current
 			}
 		}
 		r.clock.Add(int64(max(counted, min(interval, 2*clockPeriod)/slowdownMax)))
@@ -80,18 +80,18 @@ func (r *run) watchProgress() {
 			r.failStalled()
 		}
 		idle := time.Duration(idleShare * float64(r.load.Nodes) * float64(r.now()))
-		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*r.load.cost()+cpuSlack+idle; total > bound {
-			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.cost().Seconds())
+		if total, bound := time.Duration(r.cpu.Add(int64(used))), cpuFactor*r.load.estimatedCost()+cpuSlack+idle; total > bound {
+			r.fail("cost", "the nodes have used %.1f s of CPU time for a load that is estimated at %.1f s", total.Seconds(), r.load.estimatedCost().Seconds())
 		}
 	}
 }
 
 func (r *run) failStalled() {
-	kind, detail := "progress", fmt.Sprintf("%d of %d messages are sent, and %d deliveries arrived", r.sent.Load(), r.load.Messages, r.tracker.arrivals.Load())
+	kind, detail := "progress", fmt.Sprintf("%d of %d messages are sent, and %d deliveries arrived", r.sent.Load(), r.load.Messages, r.tracker.arrivalCount.Load())
 	if v := r.stallReason.Load(); v != nil {
 		kind, detail = v.Kind, v.Detail
 	}
-	if name := r.alarm(); name != "" {
+	if name := r.nodeWithAlarm(); name != "" {
 		detail += "; " + name + " has an alarm"
 	}
 	if err := r.clientError.Load(); err != nil {
@@ -105,15 +105,15 @@ func (r *run) watchService(n *node) {
 	for sleep(r.ctx, clockPeriod) {
 		now := r.now()
 		if n.down.Load() {
-			n.answered.Store(int64(now))
+			n.lastCtlResponse.Store(int64(now))
 		}
-		waited := now - time.Duration(n.served.Load())
-		if n.down.Load() || n.blocked.Load() || waited > serviceTimeout/3 && r.alarm() != "" {
-			n.served.Store(int64(now))
+		waited := now - time.Duration(n.lastServed.Load())
+		if n.down.Load() || n.blocked.Load() || waited > serviceTimeout/3 && r.nodeWithAlarm() != "" {
+			n.lastServed.Store(int64(now))
 		} else if waited > serviceTimeout {
 			r.fail("service", "%s has not served an unrelated client for %v, without an alarm; last error: %s", n.Name(), serviceTimeout, *n.lastError.Load())
 		}
-		if now-time.Duration(n.answered.Load()) > serviceTimeout+ctlPeriod {
+		if now-time.Duration(n.lastCtlResponse.Load()) > serviceTimeout+ctlPeriod {
 			r.fail("service", "%s has not answered ctl for %v; last error: %s", n.Name(), serviceTimeout, *n.lastError.Load())
 		}
 	}
@@ -125,7 +125,7 @@ func (r *run) runCtl(n *node) {
 		if out, err := n.Ctl("status"); err != nil {
 			n.lastError.Store(new(fmt.Sprintf("ctl: %v: %s", err, strings.TrimSpace(out))))
 		} else {
-			n.answered.Store(int64(r.now()))
+			n.lastCtlResponse.Store(int64(r.now()))
 		}
 	}
 }
@@ -136,20 +136,20 @@ func (r *run) runBystander(index int, ready func()) {
 	defer ready()
 	for n := r.nodes[index]; r.ctx.Err() == nil; sleep(r.ctx, bystanderPeriod) {
 		ctx, cancel := context.WithCancel(r.ctx)
-		err := r.exchangeMessages(ctx, index, ready)
+		err := r.runBystanderSession(ctx, index, ready)
 		cancel()
 		n.blocked.Store(false)
 		n.lastError.Store(new(fmt.Sprint(err)))
 	}
 }
 
-func (r *run) exchangeMessages(ctx context.Context, index int, ready func()) error {
+func (r *run) runBystanderSession(ctx context.Context, index int, ready func()) error {
 	n, queue := r.nodes[index], fmt.Sprint(bystanderQueue, index)
 	c, err := r.dialAMQP(ctx, index, "/")
 	if err != nil {
 		return err
 	}
-	c.blocked = n.blocked.Store
+	c.onBlocked = n.blocked.Store
 	err = c.call(1, &wire.QueueDeclare{Queue: queue, Durable: true}, &wire.ConfirmSelect{}, &wire.BasicConsume{Queue: queue})
 	publish := appendPublishHead(nil, "", queue, 0, format.Properties{})
 	for ; err == nil && ctx.Err() == nil; sleep(ctx, bystanderPeriod) {
@@ -168,7 +168,7 @@ func (r *run) exchangeMessages(ctx context.Context, index int, ready func()) err
 			}
 		}
 		if err == nil {
-			n.served.Store(int64(r.now()))
+			n.lastServed.Store(int64(r.now()))
 			ready()
 		}
 	}

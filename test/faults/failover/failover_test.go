@@ -17,26 +17,26 @@ func TestNewClusterBalancesLeaders(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leads := map[string]int{}
+	leaderCounts := map[string]int{}
 	for _, g := range st.Groups {
 		if g.ID != 0 { // the metadata
-			leads[g.Leader]++
+			leaderCounts[g.Leader]++
 		}
 	}
 	for _, m := range st.Members {
-		if want := (len(st.Groups) - 1) / len(st.Members); leads[m.ID] != want {
-			t.Errorf("%s leads %d groups, want %d; all: %v", m.Name, leads[m.ID], want, leads)
+		if want := (len(st.Groups) - 1) / len(st.Members); leaderCounts[m.ID] != want {
+			t.Errorf("%s leads %d groups, want %d; all: %v", m.Name, leaderCounts[m.ID], want, leaderCounts)
 		}
 	}
 }
 
 func TestFailover(t *testing.T) {
 	c := harness.Start(t, 3)
-	timed := func(do func(*harness.Node)) func(int) time.Time {
+	withStartTime := func(do func(*harness.Node)) func(int) time.Time {
 		return func(node int) time.Time {
-			began := time.Now()
+			startedAt := time.Now()
 			do(c.Node(node))
-			return began
+			return startedAt
 		}
 	}
 	start := func(node int) { c.Node(node).Start() }
@@ -46,10 +46,10 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	for _, f := range []Fault{
-		{Name: "kill -9", Do: timed((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "SIGSTOP", Do: timed((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
-		{Name: "SIGTERM", Graceful: true, Do: timed((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "ctl drain", Graceful: true, Do: timed(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "kill -9", Do: withStartTime((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "SIGSTOP", Do: withStartTime((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
+		{Name: "SIGTERM", Graceful: true, Do: withStartTime((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "ctl drain", Graceful: true, Do: withStartTime(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
 	} {
 		Measure(t, c, f)
 	}

@@ -24,7 +24,7 @@ const (
 type traffic struct {
 	t     testing.TB
 	stop  context.CancelFunc
-	work  sync.WaitGroup
+	wg    sync.WaitGroup
 	conns []*amqp091.Connection
 
 	mu    sync.Mutex
@@ -33,10 +33,10 @@ type traffic struct {
 }
 
 // message is a published message. confirmed is zero until it is acked.
-type message struct{ sent, confirmed time.Time }
+type message struct{ sentAt, confirmedAt time.Time }
 
-// declare declares durable queues across all groups and returns their names.
-func declare(t testing.TB, c *harness.Cluster, count int) (queues []string) {
+// declareQueues declares durable queues across all groups and returns their names.
+func declareQueues(t testing.TB, c *harness.Cluster, count int) (queues []string) {
 	t.Helper()
 	conn, ch := dial(t, c, 1)
 	defer conn.Close()
@@ -72,11 +72,11 @@ func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string)
 		if node == except {
 			continue
 		}
-		consuming, from := dial(t, c, node)
-		publishing, to := dial(t, c, node)
-		tr.conns = append(tr.conns, consuming, publishing)
+		consumeConn, consumeCh := dial(t, c, node)
+		publishConn, publishCh := dial(t, c, node)
+		tr.conns = append(tr.conns, consumeConn, publishConn)
 		for _, q := range queues {
-			deliveries, err := from.Consume(q, "", true, false, false, false, nil)
+			deliveries, err := consumeCh.Consume(q, "", true, false, false, false, nil)
 			if err != nil {
 				t.Fatalf("consume: %v", err)
 			}
@@ -85,20 +85,20 @@ func startTraffic(t testing.TB, c *harness.Cluster, except int, queues []string)
 				}
 			}()
 		}
-		if err := to.Confirm(false); err != nil {
+		if err := publishCh.Confirm(false); err != nil {
 			t.Fatalf("enable confirms: %v", err)
 		}
-		tr.work.Go(func() { tr.publish(ctx, to, queues) })
+		tr.wg.Go(func() { tr.publish(ctx, publishCh, queues) })
 	}
 	return tr
 }
 
 func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []string) {
-	every := time.NewTicker(publishInterval)
-	defer every.Stop()
+	ticker := time.NewTicker(publishInterval)
+	defer ticker.Stop()
 	for turn := 0; ; turn++ {
 		for i := turn % queueSubsets; i < len(queues); i += queueSubsets {
-			m := &message{sent: time.Now()}
+			m := &message{sentAt: time.Now()}
 			confirm, err := ch.PublishWithDeferredConfirmWithContext(ctx, "", queues[i], false, false,
 				amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: make([]byte, bodyBytes)})
 			if err != nil {
@@ -110,13 +110,13 @@ func (tr *traffic) publish(ctx context.Context, ch *amqp091.Channel, queues []st
 			tr.mu.Lock()
 			tr.sent[queues[i]] = append(tr.sent[queues[i]], m)
 			tr.mu.Unlock()
-			tr.work.Go(func() {
+			tr.wg.Go(func() {
 				<-confirm.Done()
 				tr.recordConfirm(m, confirm.Acked())
 			})
 		}
 		select {
-		case <-every.C:
+		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
@@ -131,21 +131,21 @@ func (tr *traffic) recordConfirm(m *message, ack bool) {
 		tr.nacks++
 		return
 	}
-	m.confirmed = now
+	m.confirmedAt = now
 }
 
 // awaitRecovery waits until each queue confirms a message that was sent after the time done. It returns, for
 // each queue, how long publishers had to wait.
-func (tr *traffic) awaitRecovery(queues []string, fault, done time.Time, graceful bool) (waits []time.Duration) {
+func (tr *traffic) awaitRecovery(queues []string, faultStart, faultEnd time.Time, graceful bool) (waits []time.Duration) {
 	tr.t.Helper()
 	for _, q := range queues {
-		harness.Await(tr.t, q+" confirms again", func() bool { return !tr.firstConfirm(q, done).IsZero() }, nil)
+		harness.Await(tr.t, q+" confirms again", func() bool { return !tr.firstConfirm(q, faultEnd).IsZero() }, nil)
 	}
 	for _, q := range queues {
 		if graceful {
-			waits = append(waits, tr.longestWait(q, fault))
+			waits = append(waits, tr.longestWait(q, faultStart))
 		} else {
-			waits = append(waits, tr.firstConfirm(q, fault).Sub(fault))
+			waits = append(waits, tr.firstConfirm(q, faultStart).Sub(faultStart))
 		}
 	}
 	return waits
@@ -156,8 +156,8 @@ func (tr *traffic) firstConfirm(queue string, after time.Time) (first time.Time)
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, m := range tr.sent[queue] {
-		if m.sent.After(after) && !m.confirmed.IsZero() && (first.IsZero() || m.confirmed.Before(first)) {
-			first = m.confirmed
+		if m.sentAt.After(after) && !m.confirmedAt.IsZero() && (first.IsZero() || m.confirmedAt.Before(first)) {
+			first = m.confirmedAt
 		}
 	}
 	return first
@@ -168,8 +168,8 @@ func (tr *traffic) longestWait(queue string, after time.Time) (longest time.Dura
 	tr.mu.Lock()
 	defer tr.mu.Unlock()
 	for _, m := range tr.sent[queue] {
-		if m.confirmed.After(after) {
-			longest = max(longest, m.confirmed.Sub(m.sent))
+		if m.confirmedAt.After(after) {
+			longest = max(longest, m.confirmedAt.Sub(m.sentAt))
 		}
 	}
 	return longest
@@ -179,10 +179,10 @@ func (tr *traffic) longestWait(queue string, after time.Time) (longest time.Dura
 func (tr *traffic) finish() (nacks int) {
 	tr.t.Helper()
 	tr.stop()
-	ended := make(chan struct{})
-	go func() { tr.work.Wait(); close(ended) }()
+	done := make(chan struct{})
+	go func() { tr.wg.Wait(); close(done) }()
 	select {
-	case <-ended:
+	case <-done:
 	case <-time.After(harness.WaitTimeout):
 		tr.t.Errorf("messages still unconfirmed after %v", harness.WaitTimeout)
 	}

@@ -40,42 +40,42 @@ type Fault struct {
 func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 	t.Helper()
 	c.WaitReady()
-	trials, queues := envInt(trialsEnv, 2), declare(t, c, envInt(queuesEnv, 10))
+	trials, queues := envInt(trialsEnv, 2), declareQueues(t, c, envInt(queuesEnv, 10))
 	var waits []time.Duration
 	nacks := 0
 	for range trials {
-		node, led := pickVictim(t, c)
+		node, ledQueues := pickVictim(t, c)
 		tr := startTraffic(t, c, node, queues)
 		load.Pause(t.Context(), warmUp)
-		fault := f.Do(node)
-		w := tr.awaitRecovery(led, fault, time.Now(), f.Graceful)
+		faultStart := f.Do(node)
+		trialWaits := tr.awaitRecovery(ledQueues, faultStart, time.Now(), f.Graceful)
 		nacks += tr.finish()
-		t.Logf("%s %s: %s, which led %d queues: %v at most", load.FormatTime(fault), f.Name, c.Node(node).Name(), len(led), slices.Max(w).Round(time.Millisecond/10))
-		waits = append(waits, w...)
+		t.Logf("%s %s: %s, which led %d queues: %v at most", load.FormatTime(faultStart), f.Name, c.Node(node).Name(), len(ledQueues), slices.Max(trialWaits).Round(time.Millisecond/10))
+		waits = append(waits, trialWaits...)
 		f.Undo(node)
 		c.WaitReady()
 	}
 	slices.Sort(waits)
-	at := func(share float64) time.Duration {
+	quantile := func(share float64) time.Duration {
 		return waits[int(share*float64(len(waits)-1))].Round(time.Millisecond / 10)
 	}
 	t.Logf("%-12s %d trials, %d waits: p50 %v (goal %v), p90 %v, max %v (goal %v), %d nacks",
-		f.Name, trials, len(waits), at(0.5), f.Half, at(0.9), at(1), f.All, nacks)
+		f.Name, trials, len(waits), quantile(0.5), f.Half, quantile(0.9), quantile(1), f.All, nacks)
 }
 
 // pickVictim waits until the cluster is healthy, and returns the node that leads the most queues, and those
 // queues.
-func pickVictim(t testing.TB, c *harness.Cluster) (node int, led []string) {
+func pickVictim(t testing.TB, c *harness.Cluster) (node int, ledQueues []string) {
 	t.Helper()
-	var why string
+	var problem string
 	harness.Await(t, "the cluster is healthy", func() bool {
-		node, led, why = busiestLeader(c)
-		return why == ""
-	}, func() string { return why })
-	return node, led
+		node, ledQueues, problem = busiestLeader(c)
+		return problem == ""
+	}, func() string { return problem })
+	return node, ledQueues
 }
 
-func busiestLeader(c *harness.Cluster) (node int, led []string, why string) {
+func busiestLeader(c *harness.Cluster) (node int, ledQueues []string, problem string) {
 	var st api.Status
 	nodes := c.Running()
 	for _, i := range nodes {
@@ -83,25 +83,25 @@ func busiestLeader(c *harness.Cluster) (node int, led []string, why string) {
 		if st, err = c.Status(i); err != nil {
 			return 0, nil, err.Error()
 		}
-		if why := healthProblem(&st); why != "" {
-			return 0, nil, fmt.Sprintf("node%d: %s", i, why)
+		if problem := healthProblem(&st); problem != "" {
+			return 0, nil, fmt.Sprintf("node%d: %s", i, problem)
 		}
 	}
-	by := map[string][]string{}
+	queuesByLeader := map[string][]string{}
 	for _, q := range st.Queues {
-		by[q.Leader] = append(by[q.Leader], q.Name)
+		queuesByLeader[q.Leader] = append(queuesByLeader[q.Leader], q.Name)
 	}
 	for _, i := range nodes {
 		for _, m := range st.Members {
-			if m.Name == c.Node(i).Name() && len(by[m.ID]) > len(led) {
-				node, led = i, by[m.ID]
+			if m.Name == c.Node(i).Name() && len(queuesByLeader[m.ID]) > len(ledQueues) {
+				node, ledQueues = i, queuesByLeader[m.ID]
 			}
 		}
 	}
 	if node == 0 {
 		return 0, nil, "no queue has a leader"
 	}
-	return node, led, ""
+	return node, ledQueues, ""
 }
 
 // healthProblem describes why the cluster is unhealthy, or returns "".

@@ -43,14 +43,14 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	w.Begin(flows)
 	load.Pause(t.Context(), time.Second)
 
-	grow(t, c, 3)
-	grow(t, c, 5)
+	growCluster(t, c, 3)
+	growCluster(t, c, 5)
 	for i := 5; i > 3; i-- {
-		began := time.Now()
+		start := time.Now()
 		c.Node(i).AllowExit()
 		ctl(t, c, "shrink", c.Node(i).Name())
 		c.Node(i).AwaitExit()
-		t.Logf("%s has left after %v", c.Node(i).Name(), time.Since(began).Round(time.Second))
+		t.Logf("%s has left after %v", c.Node(i).Name(), time.Since(start).Round(time.Second))
 	}
 	awaitBalanced(t, c, 3)
 
@@ -62,8 +62,8 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	defer w.Mu.Unlock()
 	w.Check(flows, func(*load.Message, *load.Delivery, *load.Delivery) bool { return true })
 	w.Report(t)
-	wait := w.LongestWait()
-	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.Confirmed(), wait.Confirmed.Sub(wait.Sent).Round(time.Millisecond))
+	slowest := w.LongestWait()
+	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.Confirmed(), slowest.Confirmed.Sub(slowest.Sent).Round(time.Millisecond))
 }
 
 func ctl(t *testing.T, c *harness.Cluster, args ...string) {
@@ -73,8 +73,8 @@ func ctl(t *testing.T, c *harness.Cluster, args ...string) {
 	}
 }
 
-// grow starts nodes until the cluster has the given size.
-func grow(t *testing.T, c *harness.Cluster, nodes int) {
+// growCluster starts nodes until the cluster has the given size.
+func growCluster(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
 	st, err := c.Status(1)
 	if err != nil {
@@ -89,19 +89,19 @@ func grow(t *testing.T, c *harness.Cluster, nodes int) {
 // awaitBalanced waits until each group has three replicas, and replicas and leaders are evenly distributed.
 func awaitBalanced(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
-	began, seen := time.Now(), ""
-	for ; time.Since(began) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
+	start, summary := time.Now(), ""
+	for ; time.Since(start) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
 		st, err := c.Status(1)
 		if err != nil {
 			t.Fatal(err)
 		}
-		var even bool
-		if seen, even = checkBalance(st, nodes); even {
-			t.Logf("%d nodes after %v: %s", nodes, time.Since(began).Round(time.Second), seen)
+		var balanced bool
+		if summary, balanced = checkBalance(st, nodes); balanced {
+			t.Logf("%d nodes after %v: %s", nodes, time.Since(start).Round(time.Second), summary)
 			return
 		}
 	}
-	t.Fatalf("%d nodes are not balanced after %v: %s", nodes, balanceTimeout, seen)
+	t.Fatalf("%d nodes are not balanced after %v: %s", nodes, balanceTimeout, summary)
 }
 
 func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
@@ -127,9 +127,11 @@ func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
 }
 
 // withinOneOfMean reports whether share differs from all/nodes by at most one.
-func withinOneOfMean(share, all, nodes int) bool {
-	return share >= all/nodes-1 && share*nodes <= all+nodes
+func withinOneOfMean(share, total, nodes int) bool {
+	return share >= total/nodes-1 && share*nodes <= total+nodes
 }
 
 // isRoundedMean reports whether share is all/nodes, rounded up or down.
-func isRoundedMean(share, all, nodes int) bool { return share >= all/nodes && share*nodes < all+nodes }
+func isRoundedMean(share, total, nodes int) bool {
+	return share >= total/nodes && share*nodes < total+nodes
+}

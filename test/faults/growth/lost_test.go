@@ -20,7 +20,7 @@ import (
 
 const (
 	bodyBytes      = 16 << 10
-	window         = 64 // unconfirmed messages per publisher
+	confirmWindow  = 64 // unconfirmed messages per publisher
 	baselineTime   = 10 * time.Second
 	maxReplaceTime = 5 * time.Minute // for a node that holds 1 GiB
 )
@@ -36,12 +36,12 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	c := harness.Start(t, 4)
 	p := publishers{t: t, body: make([]byte, bodyBytes)}
 	// Each of the four nodes holds three quarters of the messages.
-	p.fill(c.URLs()[:3], mib<<20/bodyBytes*4/3)
+	p.publishBacklog(c.URLs()[:3], mib<<20/bodyBytes*4/3)
 	p.start(c.URLs()[:3])
 	load.Pause(t.Context(), baselineTime)
-	before := p.rate(baselineTime)
+	rateBefore := p.measureRate(baselineTime)
 	c.Node(4).Kill()
-	began, count := time.Now(), p.confirmed.Load()
+	start, confirmedBefore := time.Now(), p.confirmed.Load()
 	harness.Await(t, "the node is reported down", func() bool {
 		st, err := c.Status(1)
 		return err == nil && slices.ContainsFunc(st.Members, func(m api.Member) bool { return !m.Alive })
@@ -49,11 +49,11 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	if out, err := c.Node(1).Ctl("--timeout", "600", "await_online_quorum_plus_one"); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	took := time.Since(began)
-	during := float64(p.confirmed.Load()-count) / took.Seconds()
+	elapsed := time.Since(start)
+	rateDuring := float64(p.confirmed.Load()-confirmedBefore) / elapsed.Seconds()
 	p.stop()
-	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, took.Round(time.Second), before, during)
-	if took > maxReplaceTime {
+	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, elapsed.Round(time.Second), rateBefore, rateDuring)
+	if elapsed > maxReplaceTime {
 		t.Errorf("replacement took longer than %v", maxReplaceTime)
 	}
 }
@@ -64,10 +64,10 @@ type publishers struct {
 	body      []byte
 	confirmed atomic.Int64
 	stopped   atomic.Bool
-	work      sync.WaitGroup
+	wg        sync.WaitGroup
 }
 
-func (p *publishers) open(url, queue string) *amqp091.Channel {
+func (p *publishers) openChannel(url, queue string) *amqp091.Channel {
 	p.t.Helper()
 	ch := client.Channel(p.t, url)
 	// Spread the queues over all groups.
@@ -81,8 +81,8 @@ func (p *publishers) open(url, queue string) *amqp091.Channel {
 }
 
 // publish sends messages while more returns true, and waits for all confirms.
-func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent int) bool) {
-	pending := make(chan *amqp091.DeferredConfirmation, window)
+func (p *publishers) publish(ch *amqp091.Channel, queue string, shouldContinue func(sent int) bool) {
+	pending := make(chan *amqp091.DeferredConfirmation, confirmWindow)
 	var confirms sync.WaitGroup
 	confirms.Go(func() {
 		for d := range pending {
@@ -92,7 +92,7 @@ func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent i
 			p.confirmed.Add(1)
 		}
 	})
-	for sent := 0; more(sent); sent++ {
+	for sent := 0; shouldContinue(sent); sent++ {
 		d, err := ch.PublishWithDeferredConfirm("", queue, false, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent, Body: p.body})
 		if err != nil {
 			p.t.Errorf("publish to %s: %v", queue, err)
@@ -106,24 +106,24 @@ func (p *publishers) publish(ch *amqp091.Channel, queue string, more func(sent i
 
 const queuesPerNode = 4
 
-func (p *publishers) fill(urls []string, messages int) {
+func (p *publishers) publishBacklog(urls []string, messages int) {
 	p.t.Helper()
-	each := messages / len(urls) / queuesPerNode
-	var work sync.WaitGroup
+	perQueue := messages / len(urls) / queuesPerNode
+	var wg sync.WaitGroup
 	for i := range len(urls) * queuesPerNode {
 		queue := fmt.Sprint("full.", i)
-		ch := p.open(urls[i%len(urls)], queue)
-		work.Go(func() { p.publish(ch, queue, func(sent int) bool { return sent < each }) })
+		ch := p.openChannel(urls[i%len(urls)], queue)
+		wg.Go(func() { p.publish(ch, queue, func(sent int) bool { return sent < perQueue }) })
 	}
-	work.Wait()
+	wg.Wait()
 }
 
 func (p *publishers) start(urls []string) {
 	p.t.Helper()
 	for i, url := range urls {
 		queue := fmt.Sprint("busy.", i)
-		ch := p.open(url, queue)
-		consumer := p.open(url, queue)
+		ch := p.openChannel(url, queue)
+		consumer := p.openChannel(url, queue)
 		deliveries, err := consumer.Consume(queue, "", true, false, false, false, nil)
 		if err != nil {
 			p.t.Fatal(err)
@@ -132,18 +132,18 @@ func (p *publishers) start(urls []string) {
 			for range deliveries {
 			}
 		}()
-		p.work.Go(func() { p.publish(ch, queue, func(int) bool { return !p.stopped.Load() }) })
+		p.wg.Go(func() { p.publish(ch, queue, func(int) bool { return !p.stopped.Load() }) })
 	}
 }
 
-// rate measures the confirms per second over the given duration.
-func (p *publishers) rate(over time.Duration) float64 {
+// measureRate measures the confirms per second over the given duration.
+func (p *publishers) measureRate(duration time.Duration) float64 {
 	before := p.confirmed.Load()
-	load.Pause(p.t.Context(), over)
-	return float64(p.confirmed.Load()-before) / over.Seconds()
+	load.Pause(p.t.Context(), duration)
+	return float64(p.confirmed.Load()-before) / duration.Seconds()
 }
 
 func (p *publishers) stop() {
 	p.stopped.Store(true)
-	p.work.Wait()
+	p.wg.Wait()
 }

@@ -34,29 +34,29 @@ func TestGrownClusterMatchesBootstrappedThroughput(t *testing.T) {
 		grown.Node(i).Start()
 	}
 	awaitBalanced(t, grown, 3)
-	awaitSpread(t, grown)
+	awaitQueuesBalanced(t, grown)
 
 	bootstrapped := harness.Start(t, 3)
 	runBench(t, bootstrapped.URLs(), "--time", "1s")
-	var a, b []float64
+	var grownRates, bootstrappedRates []float64
 	for range rounds {
-		a = append(a, runBench(t, grown.URLs(), "--time", loadTime))
-		b = append(b, runBench(t, bootstrapped.URLs(), "--time", loadTime))
+		grownRates = append(grownRates, runBench(t, grown.URLs(), "--time", loadTime))
+		bootstrappedRates = append(bootstrappedRates, runBench(t, bootstrapped.URLs(), "--time", loadTime))
 	}
-	slices.Sort(a)
-	slices.Sort(b)
-	got, want := a[rounds/2], b[rounds/2]
+	slices.Sort(grownRates)
+	slices.Sort(bootstrappedRates)
+	got, want := grownRates[rounds/2], bootstrappedRates[rounds/2]
 	t.Logf("%s queues: %.0f msg/s on the grown cluster, %.0f on the bootstrapped cluster", queues, got, want)
 	if got < minThroughputRatio*want {
 		t.Errorf("throughput ratio = %.2f, below the minimum", got/want)
 	}
 }
 
-// awaitSpread waits until the groups' queue counts differ by at most one.
-func awaitSpread(t *testing.T, c *harness.Cluster) {
+// awaitQueuesBalanced waits until the groups' queue counts differ by at most one.
+func awaitQueuesBalanced(t *testing.T, c *harness.Cluster) {
 	t.Helper()
-	began := time.Now()
-	for ; time.Since(began) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
+	start := time.Now()
+	for ; time.Since(start) < balanceTimeout; load.Pause(t.Context(), pollInterval) {
 		out, err := c.Node(1).Ctl("list_queues", "--silent", "group")
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
@@ -65,12 +65,12 @@ func awaitSpread(t *testing.T, c *harness.Cluster) {
 		for group := range strings.FieldsSeq(string(out)) {
 			count[group]++
 		}
-		least, most := 16, 0
+		minCount, maxCount := 16, 0
 		for _, n := range count {
-			least, most = min(least, n), max(most, n)
+			minCount, maxCount = min(minCount, n), max(maxCount, n)
 		}
-		if len(count) >= 6 && most <= least+1 {
-			t.Logf("queues are spread after %v: %v", time.Since(began).Round(time.Second), count)
+		if len(count) >= 6 && maxCount <= minCount+1 {
+			t.Logf("queues are spread after %v: %v", time.Since(start).Round(time.Second), count)
 			return
 		}
 	}

@@ -38,14 +38,14 @@ func must[T any](v T, err error) T {
 // second round it leads all groups, including the metadata group.
 func TestShovelSurvivesNodeKill(t *testing.T) {
 	source, destination := harness.Start(t, 3), harness.Start(t, 1, "--join", "")
-	arrived := consume(t, destination.Node(1).URL())
+	received := startConsumer(t, destination.Node(1).URL())
 	must(client.Channel(t, source.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
 	awaitLinkSupport(t, source)
 	setShovel(source.Node(1), destination.Node(1).URL())
 
 	sent := 0
 	for _, leadsAll := range []bool{false, true} {
-		owner := ownerOf(t, source)
+		owner := awaitShovelOwner(t, source)
 		others := []*harness.Node{source.Node(owner%3 + 1), source.Node((owner+1)%3 + 1)}
 		if leadsAll {
 			for _, command := range []string{"drain", "revive"} {
@@ -53,16 +53,16 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 				must(others[1].Ctl(command))
 			}
 		}
-		stop := publish(t, others[0].URL(), sent)
-		arrived.await(t, sent+500)
-		role := roleOf(source, owner)
-		arrived.takeGap()
+		stop := startPublisher(t, others[0].URL(), sent)
+		received.awaitCount(t, sent+500)
+		role := metadataRole(source, owner)
+		received.takeMaxGap()
 		source.Node(owner).Kill()
-		ownerOf(t, source)
-		arrived.await(t, arrived.count()+500)
+		awaitShovelOwner(t, source)
+		received.awaitCount(t, received.count()+500)
 		sent = stop()
-		arrived.await(t, sent)
-		gap := arrived.takeGap()
+		received.awaitCount(t, sent)
+		gap := received.takeMaxGap()
 		t.Logf("kill -9 of the shovel's node, %s: messages stopped for %v", role, gap.Round(time.Millisecond))
 		if gap > gapMax {
 			t.Errorf("gap exceeds the limit of %v", gapMax)
@@ -72,7 +72,7 @@ func TestShovelSurvivesNodeKill(t *testing.T) {
 			source.WaitReady()
 		}
 	}
-	arrived.check(t, sent)
+	received.checkExactlyOnce(t, sent)
 }
 
 func awaitLinkSupport(t *testing.T, c *harness.Cluster) {
@@ -83,21 +83,21 @@ func awaitLinkSupport(t *testing.T, c *harness.Cluster) {
 }
 
 // setShovel sets a shovel from the local queue "in" to the queue "out" at a URI.
-func setShovel(n *harness.Node, to string) {
-	must(n.Ctl("set_parameter", "shovel", "s", fmt.Sprintf(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": %q, "dest-queue": "out"}`, to)))
+func setShovel(n *harness.Node, destURI string) {
+	must(n.Ctl("set_parameter", "shovel", "s", fmt.Sprintf(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": %q, "dest-queue": "out"}`, destURI)))
 }
 
-// ownerOf waits until the shovel runs on a live node, and returns that node's number.
-func ownerOf(t *testing.T, c *harness.Cluster) (owner int) {
+// awaitShovelOwner waits until the shovel runs on a live node, and returns that node's number.
+func awaitShovelOwner(t *testing.T, c *harness.Cluster) (owner int) {
 	var out string
 	harness.Await(t, "the shovel runs", func() bool {
-		var all []struct{ Node, State string }
+		var shovels []struct{ Node, State string }
 		out, _ = c.Node(c.Running()[0]).Ctl("shovel_status", "node", "state", "--formatter", "json")
-		if json.Unmarshal([]byte(out), &all) != nil || len(all) != 1 || all[0].State != "running" {
+		if json.Unmarshal([]byte(out), &shovels) != nil || len(shovels) != 1 || shovels[0].State != "running" {
 			return false
 		}
 		for _, i := range c.Running() {
-			if strings.HasSuffix(all[0].Node, c.Node(i).Name()) {
+			if strings.HasSuffix(shovels[0].Node, c.Node(i).Name()) {
 				owner = i
 			}
 		}
@@ -106,7 +106,7 @@ func ownerOf(t *testing.T, c *harness.Cluster) (owner int) {
 	return owner
 }
 
-func roleOf(c *harness.Cluster, node int) string {
+func metadataRole(c *harness.Cluster, node int) string {
 	status, err := c.Status(node)
 	if err != nil {
 		return "whose role is unknown"
@@ -119,14 +119,14 @@ func roleOf(c *harness.Cluster, node int) string {
 	return "a metadata follower"
 }
 
-// publish publishes consecutive numbers, starting at first, in confirmed batches. stop ends publishing and
+// startPublisher publishes consecutive numbers, starting at first, in confirmed batches. stop ends publishing and
 // returns the next unpublished number.
-func publish(t *testing.T, url string, first int) (stop func() int) {
+func startPublisher(t *testing.T, url string, first int) (stop func() int) {
 	ch, next := client.Channel(t, url), first
 	must(0, ch.Confirm(false))
 	ctx, cancel := context.WithCancel(t.Context())
-	var publishing sync.WaitGroup
-	publishing.Go(func() {
+	var wg sync.WaitGroup
+	wg.Go(func() {
 		for ctx.Err() == nil {
 			var batch []*amqp091.DeferredConfirmation
 			for ; len(batch) < 50; next++ {
@@ -143,64 +143,64 @@ func publish(t *testing.T, url string, first int) (stop func() int) {
 	})
 	return func() int {
 		cancel()
-		publishing.Wait()
+		wg.Wait()
 		return next
 	}
 }
 
-// arrivals counts the messages at the destination.
-type arrivals struct {
-	mu     sync.Mutex
-	copies map[string]int // by body
-	last   time.Time
-	gap    time.Duration // the longest interval between two messages
+// deliveryCounter counts the messages at the destination.
+type deliveryCounter struct {
+	mu           sync.Mutex
+	copies       map[string]int // by body
+	lastDelivery time.Time
+	maxGap       time.Duration // the longest interval between two messages
 }
 
-func consume(t *testing.T, url string) *arrivals {
-	a, ch := &arrivals{copies: map[string]int{}}, client.Channel(t, url)
+func startConsumer(t *testing.T, url string) *deliveryCounter {
+	a, ch := &deliveryCounter{copies: map[string]int{}}, client.Channel(t, url)
 	must(ch.QueueDeclare("out", true, false, false, false, nil))
 	deliveries := must(ch.Consume("out", "", true, false, false, false, nil))
 	go func() { // ends with the connection
 		for d := range deliveries {
 			a.mu.Lock()
 			a.copies[string(d.Body)]++
-			a.gap, a.last = max(a.gap, time.Since(a.last)), time.Now()
+			a.maxGap, a.lastDelivery = max(a.maxGap, time.Since(a.lastDelivery)), time.Now()
 			a.mu.Unlock()
 		}
 	}()
 	return a
 }
 
-func (a *arrivals) count() int {
+func (a *deliveryCounter) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return len(a.copies)
 }
 
-func (a *arrivals) await(t *testing.T, count int) {
+func (a *deliveryCounter) awaitCount(t *testing.T, count int) {
 	t.Helper()
 	harness.Await(t, fmt.Sprintf("%d messages have arrived", count), func() bool { return a.count() >= count }, func() string { return fmt.Sprint(a.count()) })
 }
 
-// takeGap returns the longest gap since its last call.
-func (a *arrivals) takeGap() (gap time.Duration) {
+// takeMaxGap returns the longest gap since its last call.
+func (a *deliveryCounter) takeMaxGap() (gap time.Duration) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	gap, a.gap = a.gap, 0
+	gap, a.maxGap = a.maxGap, 0
 	return gap
 }
 
-func (a *arrivals) check(t *testing.T, sent int) {
+func (a *deliveryCounter) checkExactlyOnce(t *testing.T, sent int) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	wrong := 0
+	mismatches := 0
 	for i := range sent {
 		if a.copies[strconv.Itoa(i)] != 1 {
-			wrong++
+			mismatches++
 		}
 	}
 	t.Logf("%d messages were confirmed", sent)
-	if wrong > 0 {
-		t.Errorf("%d messages were lost or duplicated", wrong)
+	if mismatches > 0 {
+		t.Errorf("%d messages were lost or duplicated", mismatches)
 	}
 }

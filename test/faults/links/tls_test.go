@@ -14,13 +14,13 @@ import (
 
 func TestShovelClientCertificateAuth(t *testing.T) {
 	node, peer := startWithTLS(t)
-	arrived := consume(t, node.URL())
+	received := startConsumer(t, node.URL())
 	setShovel(node, peer+"&cacertfile=ca.pem")
-	stop := publish(t, node.URL(), 0)
-	arrived.await(t, 100)
+	stop := startPublisher(t, node.URL(), 0)
+	received.awaitCount(t, 100)
 	sent := stop()
-	arrived.await(t, sent)
-	arrived.check(t, sent)
+	received.awaitCount(t, sent)
+	received.checkExactlyOnce(t, sent)
 }
 
 func TestShovelRejectsUntrustedCA(t *testing.T) {
@@ -37,13 +37,13 @@ func TestShovelRejectsUntrustedCA(t *testing.T) {
 // certificate and specifies no CA.
 func startWithTLS(t *testing.T) (node *harness.Node, uri string) {
 	dir, port := t.TempDir(), harness.BasePort(t, 1)
-	in := func(name string) string { return filepath.Join(dir, name) }
+	inDir := func(name string) string { return filepath.Join(dir, name) }
 	authority := must(certificate.NewAuthority("ours"))
-	must(0, authority.Write(in("ca.pem")))
-	must(0, must(certificate.NewAuthority("other")).Write(in("other.pem")))
-	must(0, authority.Issue("server", []string{"127.0.0.1"}, certificate.Pair{CertFile: in("server.pem"), KeyFile: in("server.key")}))
-	must(0, authority.Issue("guest", nil, certificate.Pair{CertFile: in("guest.pem"), KeyFile: in("guest.key")}))
-	must(0, os.WriteFile(in("warren.conf"), fmt.Appendf(nil, `
+	must(0, authority.Write(inDir("ca.pem")))
+	must(0, must(certificate.NewAuthority("other")).Write(inDir("other.pem")))
+	must(0, authority.Issue("server", []string{"127.0.0.1"}, certificate.Pair{CertFile: inDir("server.pem"), KeyFile: inDir("server.key")}))
+	must(0, authority.Issue("guest", nil, certificate.Pair{CertFile: inDir("guest.pem"), KeyFile: inDir("guest.key")}))
+	must(0, os.WriteFile(inDir("warren.conf"), fmt.Appendf(nil, `
 listeners.ssl.default = 127.0.0.1:%[2]d
 ssl_options.cacertfile = %[1]s/ca.pem
 ssl_options.certfile = %[1]s/server.pem
@@ -55,7 +55,7 @@ auth_mechanisms.1 = PLAIN
 auth_mechanisms.2 = EXTERNAL
 links.files_dir = %[1]s
 `, dir, port), 0o600))
-	cluster := harness.Start(t, 1, "--join", "", "--config", in("warren.conf"))
+	cluster := harness.Start(t, 1, "--join", "", "--config", inDir("warren.conf"))
 	awaitLinkSupport(t, cluster)
 	must(client.Channel(t, cluster.Node(1).URL()).QueueDeclare("in", true, false, false, false, nil))
 	return cluster.Node(1), fmt.Sprintf("amqps://127.0.0.1:%d?auth_mechanism=external&certfile=guest.pem&keyfile=guest.key", port)

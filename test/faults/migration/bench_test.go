@@ -41,7 +41,7 @@ type testbed struct {
 	sourceAMQP []*url.URL
 	sourceHTTP []string
 	cluster    *harness.Cluster
-	cutter     cutter
+	proxy      cuttingProxy
 	kills      int
 }
 
@@ -58,21 +58,21 @@ func newTestbed(t *testing.T) *testbed {
 		b.sourceAMQP = append(b.sourceAMQP, u)
 	}
 	b.sourceHTTP = strings.Split(addresses, ",")
-	b.request(http.MethodPut, "/api/vhosts/"+vhost, map[string]string{})
-	b.request(http.MethodPut, "/api/users/"+user, map[string]string{"password": password, "tags": "administrator"})
-	b.request(http.MethodPut, "/api/permissions/"+vhost+"/"+user, map[string]string{"configure": ".*", "write": ".*", "read": ".*"})
-	b.request(http.MethodPut, "/api/operator-policies/"+vhost+"/warren.migration.unlimited", map[string]any{
+	b.callSourceAPI(http.MethodPut, "/api/vhosts/"+vhost, map[string]string{})
+	b.callSourceAPI(http.MethodPut, "/api/users/"+user, map[string]string{"password": password, "tags": "administrator"})
+	b.callSourceAPI(http.MethodPut, "/api/permissions/"+vhost+"/"+user, map[string]string{"configure": ".*", "write": ".*", "read": ".*"})
+	b.callSourceAPI(http.MethodPut, "/api/operator-policies/"+vhost+"/warren.migration.unlimited", map[string]any{
 		"pattern": ".*", "apply-to": "quorum_queues", "definition": map[string]int{"delivery-limit": -1},
 	})
 	t.Cleanup(func() {
-		b.request(http.MethodDelete, "/api/vhosts/"+vhost, nil)
-		b.request(http.MethodDelete, "/api/users/"+user, nil)
+		b.callSourceAPI(http.MethodDelete, "/api/vhosts/"+vhost, nil)
+		b.callSourceAPI(http.MethodDelete, "/api/users/"+user, nil)
 	})
 	return b
 }
 
-// request calls the source's management API.
-func (b *testbed) request(method, path string, body any) {
+// callSourceAPI calls the source's management API.
+func (b *testbed) callSourceAPI(method, path string, body any) {
 	b.t.Helper()
 	login := b.sourceAMQP[0].User
 	secret, _ := login.Password()
@@ -87,11 +87,11 @@ func (b *testbed) connect(address string) *amqp.Connection {
 	return conn
 }
 
-// source returns the arguments that identify the source broker to "migrate plan" and "migrate start". The
+// sourceArgs returns the arguments that identify the source broker to "migrate plan" and "migrate start". The
 // links connect through b.cutter, the proxy that cuts connections.
-func (b *testbed) source() (args []string) {
+func (b *testbed) sourceArgs() (args []string) {
 	for _, u := range b.sourceAMQP {
-		args = append(args, "--amqp", "amqp://"+b.cutter.listen(b.t, u.Host))
+		args = append(args, "--amqp", "amqp://"+b.proxy.listen(b.t, u.Host))
 	}
 	for _, address := range b.sourceHTTP {
 		args = append(args, strings.Replace(address, "://", "://"+user+"@", 1))
@@ -106,11 +106,11 @@ func (b *testbed) tryMigrate(args ...string) (string, error) {
 	cmd := exec.Command(node.Exe(), append([]string{"migrate", "--data-dir", node.Dir()}, args...)...)
 	cmd.Stdin = strings.NewReader(password + "\n")
 	out, err := cmd.CombinedOutput()
-	b.wantNoPassword("the output of "+args[0], string(out))
+	b.checkNoPassword("the output of "+args[0], string(out))
 	return string(out), err
 }
 
-func (b *testbed) wantNoPassword(where, text string) {
+func (b *testbed) checkNoPassword(where, text string) {
 	b.t.Helper()
 	if strings.Contains(text, password[:6]) {
 		b.t.Errorf("the password is in %s", where)
@@ -138,13 +138,13 @@ func (b *testbed) status() (status api.MigrationStatus) {
 // seconds.
 func (b *testbed) await(what string, ok func() bool) {
 	b.t.Helper()
-	for began, killed := time.Now(), time.Now(); !ok(); <-time.After(200 * time.Millisecond) {
-		if deadline, _ := b.t.Deadline(); time.Since(began) > waitTimeout || time.Until(deadline).Abs() < 20*time.Second {
+	for start, lastKill := time.Now(), time.Now(); !ok(); <-time.After(200 * time.Millisecond) {
+		if deadline, _ := b.t.Deadline(); time.Since(start) > waitTimeout || time.Until(deadline).Abs() < 20*time.Second {
 			b.t.Fatalf("timed out waiting until %s:\n%s", what, b.migrate("status"))
 		}
-		if b.cutter.armed.Load() && time.Since(killed) > 10*time.Second {
-			b.kill()
-			killed = time.Now()
+		if b.proxy.enabled.Load() && time.Since(lastKill) > 10*time.Second {
+			b.killAndRestartNode()
+			lastKill = time.Now()
 		}
 	}
 }
@@ -164,8 +164,8 @@ func (b *testbed) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 	})
 }
 
-// kill kills node 2 or node 3, alternately, and restarts it.
-func (b *testbed) kill() {
+// killAndRestartNode kills node 2 or node 3, alternately, and restarts it.
+func (b *testbed) killAndRestartNode() {
 	b.cluster.WaitReady()
 	node := b.cluster.Node(2 + b.kills%2)
 	node.Kill()

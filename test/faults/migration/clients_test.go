@@ -21,9 +21,9 @@ const (
 
 // queue is a migrated queue with one publisher and one consumer, and the counts of its messages by body.
 type queue struct {
-	t    *testing.T
-	name string
-	pace time.Duration // between two messages of a client
+	t        *testing.T
+	name     string
+	interval time.Duration // between two messages of a client
 	// competesWithLink is set if the consumer moves to the other broker before the migration switches the
 	// queue, so that it competes with the link for messages.
 	competesWithLink            bool
@@ -32,17 +32,17 @@ type queue struct {
 
 	mu                             sync.Mutex
 	published, confirmed, received map[string]int
-	number                         int
+	lastNumber                     int
 }
 
 func newQueue(t *testing.T, name string, queues int, competesWithLink bool) *queue {
 	return &queue{
-		t: t, name: name, pace: time.Duration(max(queues, 20)) * time.Second / rate, competesWithLink: competesWithLink, stopPublisher: func() {}, stopConsumer: func() {},
+		t: t, name: name, interval: time.Duration(max(queues, 20)) * time.Second / rate, competesWithLink: competesWithLink, stopPublisher: func() {}, stopConsumer: func() {},
 		published: map[string]int{}, confirmed: map[string]int{}, received: map[string]int{},
 	}
 }
 
-func (q *queue) count(counts map[string]int, body string) {
+func (q *queue) incrementCount(counts map[string]int, body string) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	counts[strings.TrimSpace(body)]++
@@ -53,10 +53,10 @@ func (q *queue) publish(ch *amqp.Channel, n int) error {
 	confirms := map[*amqp.DeferredConfirmation]string{}
 	for range n {
 		body := "same"
-		if q.number++; q.number%3 != 0 {
-			body = fmt.Sprint(q.number)
+		if q.lastNumber++; q.lastNumber%3 != 0 {
+			body = fmt.Sprint(q.lastNumber)
 		}
-		q.count(q.published, body)
+		q.incrementCount(q.published, body)
 		confirm, err := ch.PublishWithDeferredConfirm(exchange, q.name, false, false,
 			amqp.Publishing{DeliveryMode: amqp.Persistent, Body: fmt.Appendf(nil, "%-*s", bodyBytes, body)})
 		if err != nil {
@@ -66,15 +66,15 @@ func (q *queue) publish(ch *amqp.Channel, n int) error {
 	}
 	for confirm, body := range confirms {
 		if confirm.Wait() {
-			q.count(q.confirmed, body)
+			q.incrementCount(q.confirmed, body)
 		}
 	}
 	return nil
 }
 
-// start runs a client on a new channel, and returns a function that stops it gracefully.
-func (q *queue) start(conn *amqp.Connection, run func(ch *amqp.Channel, stop <-chan struct{}) error) func() {
-	ch := channel(q.t, conn)
+// startClient runs a client on a new channel, and returns a function that stops it gracefully.
+func (q *queue) startClient(conn *amqp.Connection, run func(ch *amqp.Channel, stop <-chan struct{}) error) func() {
+	ch := confirmChannel(q.t, conn)
 	stop, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
@@ -89,14 +89,14 @@ func (q *queue) start(conn *amqp.Connection, run func(ch *amqp.Channel, stop <-c
 	})
 }
 
-func (q *queue) movePublisher(to *amqp.Connection) {
+func (q *queue) movePublisher(conn *amqp.Connection) {
 	q.stopPublisher()
-	q.stopPublisher = q.start(to, func(ch *amqp.Channel, stop <-chan struct{}) (err error) {
+	q.stopPublisher = q.startClient(conn, func(ch *amqp.Channel, stop <-chan struct{}) (err error) {
 		for err == nil {
 			select {
 			case <-stop:
 				return nil
-			case <-time.After(q.pace):
+			case <-time.After(q.interval):
 				err = q.publish(ch, 1)
 			}
 		}
@@ -104,9 +104,9 @@ func (q *queue) movePublisher(to *amqp.Connection) {
 	})
 }
 
-func (q *queue) moveConsumer(to *amqp.Connection) {
+func (q *queue) moveConsumer(conn *amqp.Connection) {
 	q.stopConsumer()
-	q.stopConsumer = q.start(to, func(ch *amqp.Channel, stop <-chan struct{}) error {
+	q.stopConsumer = q.startClient(conn, func(ch *amqp.Channel, stop <-chan struct{}) error {
 		if err := ch.Qos(10, 0, false); err != nil {
 			return err
 		}
@@ -119,10 +119,10 @@ func (q *queue) moveConsumer(to *amqp.Connection) {
 				if !open {
 					return nil
 				}
-				q.count(q.received, string(d.Body))
+				q.incrementCount(q.received, string(d.Body))
 				err = d.Ack(false)
 				if stop != nil && !q.unthrottled.Load() {
-					<-time.After(q.pace)
+					<-time.After(q.interval)
 				}
 			}
 		}
@@ -141,11 +141,11 @@ func (q *queue) drain(ch *amqp.Channel) {
 		if !ok {
 			return
 		}
-		q.count(q.received, string(d.Body))
+		q.incrementCount(q.received, string(d.Body))
 	}
 }
 
-func (q *queue) tally() (confirmed, lost, duplicated int) {
+func (q *queue) messageCounts() (confirmed, lost, duplicated int) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for body, n := range q.confirmed {
@@ -157,7 +157,7 @@ func (q *queue) tally() (confirmed, lost, duplicated int) {
 	return confirmed, lost, duplicated
 }
 
-func channel(t *testing.T, conn *amqp.Connection) *amqp.Channel {
+func confirmChannel(t *testing.T, conn *amqp.Connection) *amqp.Channel {
 	t.Helper()
 	ch, err := conn.Channel()
 	check(t, err)

@@ -15,7 +15,7 @@ import (
 func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 	b := newTestbed(t)
 	count, messages := envInt("QUEUES", 8), envInt("MESSAGES", 2400)
-	b.cutter.spacing = int64(messages / count * bodyBytes * 4)
+	b.proxy.maxBytesBeforeCut = int64(messages / count * bodyBytes * 4)
 	source := b.connect(b.sourceAMQP[0].Host)
 	queues := declareQueuesWithBacklog(t, source, count, messages/count)
 	for _, q := range queues {
@@ -23,45 +23,45 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 		q.moveConsumer(source)
 	}
 
-	from := b.source()
-	if plan := b.migrate(append([]string{"plan"}, from...)...); !strings.Contains(plan, queues[count-1].name) {
+	sourceArgs := b.sourceArgs()
+	if plan := b.migrate(append([]string{"plan"}, sourceArgs...)...); !strings.Contains(plan, queues[count-1].name) {
 		t.Fatalf("the plan lacks a queue:\n%s", plan)
 	}
-	b.migrate(append([]string{"start"}, from...)...)
+	b.migrate(append([]string{"start"}, sourceArgs...)...)
 	warren := b.connect(b.cluster.Node(1).AMQP())
 	b.awaitQueues("the links run", func(api.MigrationQueue) bool { return true })
 	if out, err := b.tryMigrate("finish"); err == nil || !strings.Contains(out, "still in use") {
 		t.Fatalf("finish did not refuse while the source has clients and messages:\n%s", out)
 	}
 
-	b.cutter.armed.Store(true)
-	b.move(queues, "switch", api.SideWarren, warren)
-	b.move(queues, "back", api.SideRabbitMQ, source)
-	b.cutter.armed.Store(false)
+	b.proxy.enabled.Store(true)
+	b.moveQueues(queues, "switch", api.SideWarren, warren)
+	b.moveQueues(queues, "back", api.SideRabbitMQ, source)
+	b.proxy.enabled.Store(false)
 
-	inDoubt := b.drain(queues, source, warren)
+	possibleDuplicates := b.drain(queues, source, warren)
 	var confirmed, lost, duplicated int
 	for _, q := range queues {
-		c, l, d := q.tally()
-		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.competesWithLink || d > inDoubt[q.name] {
-			t.Errorf("%s: %d lost, %d duplicated, %d reported as possible duplicates", q.name, l, d, inDoubt[q.name])
-		} else if inDoubt[q.name] > 0 {
-			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, inDoubt[q.name], q.competesWithLink)
+		c, l, d := q.messageCounts()
+		if confirmed, lost, duplicated = confirmed+c, lost+l, duplicated+d; l > 0 || d > 0 && !q.competesWithLink || d > possibleDuplicates[q.name] {
+			t.Errorf("%s: %d lost, %d duplicated, %d reported as possible duplicates", q.name, l, d, possibleDuplicates[q.name])
+		} else if possibleDuplicates[q.name] > 0 {
+			t.Logf("%s: %d possible duplicates; a consumer competed with the link: %t", q.name, possibleDuplicates[q.name], q.competesWithLink)
 		}
 	}
-	if b.cutter.cuts.Load() == 0 {
+	if b.proxy.cuts.Load() == 0 {
 		t.Error("no connection was cut")
 	}
 	source.Close()
-	t.Logf("%d confirmed, %d lost, %d doubled; %d cuts, %d kills\n%s", confirmed, lost, duplicated, b.cutter.cuts.Load(), b.kills, b.migrate("finish"))
+	t.Logf("%d confirmed, %d lost, %d doubled; %d cuts, %d kills\n%s", confirmed, lost, duplicated, b.proxy.cuts.Load(), b.kills, b.migrate("finish"))
 	for i := 1; i <= 3; i++ {
-		b.wantNoPassword("a node's log", b.cluster.Node(i).Log())
+		b.checkNoPassword("a node's log", b.cluster.Node(i).Log())
 	}
 }
 
 // declareQueuesWithBacklog declares classic and quorum queues, each with a backlog.
 func declareQueuesWithBacklog(t *testing.T, conn *amqp.Connection, count, backlog int) (queues []*queue) {
-	ch := channel(t, conn)
+	ch := confirmChannel(t, conn)
 	defer ch.Close()
 	check(t, ch.ExchangeDeclare(exchange, "direct", true, false, false, false, nil))
 	for i := range count {
@@ -76,17 +76,17 @@ func declareQueuesWithBacklog(t *testing.T, conn *amqp.Connection, count, backlo
 	return queues
 }
 
-// move moves the clients and the backlog of all queues to one broker, which side names. Some publishers move
+// moveQueues moves the clients and the backlog of all queues to one broker, which side names. Some publishers move
 // before their queue's consumer, and some after it.
-func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connection) {
-	began, args := time.Now(), []string{command, "--vhost", vhost}
+func (b *testbed) moveQueues(queues []*queue, command, side string, conn *amqp.Connection) {
+	start, args := time.Now(), []string{command, "--vhost", vhost}
 	forEachParallel(queues, func(q *queue) { q.stopConsumer() })
 	for i, q := range queues {
 		if i%4 < 2 {
-			q.movePublisher(to)
+			q.movePublisher(conn)
 		}
 		if q.competesWithLink {
-			q.moveConsumer(to)
+			q.moveConsumer(conn)
 		}
 		if !q.competesWithLink || side == api.SideRabbitMQ { // a consumer on Warren switches its queue without the command
 			args = append(args, q.name)
@@ -101,17 +101,17 @@ func (b *testbed) move(queues []*queue, command, side string, to *amqp.Connectio
 		}
 		return false
 	})
-	b.kill()
+	b.killAndRestartNode()
 	b.awaitQueues("the links have switched direction", func(q api.MigrationQueue) bool { return q.Side == side })
 	for _, q := range queues {
 		if !q.competesWithLink {
-			q.moveConsumer(to)
+			q.moveConsumer(conn)
 		}
-		q.movePublisher(to)
+		q.movePublisher(conn)
 	}
 	b.t.Log(strings.Split(b.migrate("status"), "\n\n")[0])
 	b.awaitQueues("the backlog has moved", func(q api.MigrationQueue) bool { return q.Backlog == 0 })
-	b.t.Logf("%s took %v", command, time.Since(began).Round(time.Second/10))
+	b.t.Logf("%s took %v", command, time.Since(start).Round(time.Second/10))
 }
 
 // drain stops the clients once all confirmed messages have arrived, and then collects any duplicates.
@@ -121,37 +121,37 @@ func (b *testbed) drain(queues []*queue, brokers ...*amqp.Connection) map[string
 		q.stopPublisher()
 		q.unthrottled.Store(true)
 	})
-	missing, progressed := -1, time.Now()
+	lastMissing, lastProgress := -1, time.Now()
 	b.await("the consumers have all messages", func() bool {
-		now := 0
+		missingCount := 0
 		for _, q := range queues {
-			_, lost, _ := q.tally()
-			now += lost
+			_, lost, _ := q.messageCounts()
+			missingCount += lost
 		}
-		if now != missing {
-			missing, progressed = now, time.Now()
+		if missingCount != lastMissing {
+			lastMissing, lastProgress = missingCount, time.Now()
 		}
-		return now == 0 || time.Since(progressed) > time.Minute
+		return missingCount == 0 || time.Since(lastProgress) > time.Minute
 	})
 	b.awaitQueues("the links are idle", func(q api.MigrationQueue) bool { return q.Backlog == 0 })
 	forEachParallel(queues, func(q *queue) { q.stopConsumer() })
 	for _, conn := range brokers {
-		ch := channel(b.t, conn)
+		ch := confirmChannel(b.t, conn)
 		for _, q := range queues {
 			q.drain(ch)
 		}
 	}
-	inDoubt := map[string]int{}
+	possibleDuplicates := map[string]int{}
 	for _, q := range b.status().Queues {
-		inDoubt[q.Name] = int(q.InDoubt)
+		possibleDuplicates[q.Name] = int(q.InDoubt)
 	}
-	return inDoubt
+	return possibleDuplicates
 }
 
 func forEachParallel(queues []*queue, do func(*queue)) {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, q := range queues {
-		all.Go(func() { do(q) })
+		wg.Go(func() { do(q) })
 	}
-	all.Wait()
+	wg.Wait()
 }

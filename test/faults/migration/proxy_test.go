@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// cutter proxies connections. While it is armed, it cuts each one at a random byte.
-type cutter struct {
-	spacing int64 // maximum bytes per connection before a cut
-	latency time.Duration
-	armed   atomic.Bool
-	cuts    atomic.Int64
+// cuttingProxy proxies connections. While it is armed, it cuts each one at a random byte.
+type cuttingProxy struct {
+	maxBytesBeforeCut int64 // maximum bytes per connection before a cut
+	latency           time.Duration
+	enabled           atomic.Bool
+	cuts              atomic.Int64
 }
 
 // listen returns the address of a proxy for target.
-func (c *cutter) listen(t *testing.T, target string) string {
+func (c *cuttingProxy) listen(t *testing.T, target string) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -35,28 +35,28 @@ func (c *cutter) listen(t *testing.T, target string) string {
 				continue
 			}
 			var budget atomic.Int64
-			budget.Store(1 + rand.Int64N(c.spacing))
-			go c.copy(client, server, &budget)
-			go c.copy(server, client, &budget)
+			budget.Store(1 + rand.Int64N(c.maxBytesBeforeCut))
+			go c.forward(client, server, &budget)
+			go c.forward(server, client, &budget)
 		}
 	}()
 	return ln.Addr().String()
 }
 
-func (c *cutter) copy(to, from net.Conn, budget *atomic.Int64) {
-	defer to.Close()
-	defer from.Close()
+func (c *cuttingProxy) forward(dst, src net.Conn, budget *atomic.Int64) {
+	defer dst.Close()
+	defer src.Close()
 	buffer := make([]byte, 16<<10)
 	for {
-		n, err := from.Read(buffer)
+		n, err := src.Read(buffer)
 		<-time.After(c.latency)
-		if c.armed.Load() {
-			if left := budget.Add(-int64(n)); left <= 0 && -left < int64(n) {
+		if c.enabled.Load() {
+			if remaining := budget.Add(-int64(n)); remaining <= 0 && -remaining < int64(n) {
 				c.cuts.Add(1)
-				n, err = n+int(left), net.ErrClosed
+				n, err = n+int(remaining), net.ErrClosed
 			}
 		}
-		if _, writeErr := to.Write(buffer[:n]); err != nil || writeErr != nil {
+		if _, writeErr := dst.Write(buffer[:n]); err != nil || writeErr != nil {
 			return
 		}
 	}

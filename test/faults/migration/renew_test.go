@@ -21,8 +21,8 @@ func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	}
 	const count, limit = 5, 3
 	b := newTestbed(t)
-	b.cutter.spacing, b.cutter.latency = 1, 100*time.Millisecond
-	source := channel(t, b.connect(b.sourceAMQP[0].Host))
+	b.proxy.maxBytesBeforeCut, b.proxy.latency = 1, 100*time.Millisecond
+	source := confirmChannel(t, b.connect(b.sourceAMQP[0].Host))
 	check(t, source.ExchangeDeclare(exchange, "direct", true, false, false, false, nil))
 	var queues []*queue
 	for i := range count {
@@ -33,12 +33,12 @@ func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 		check(t, q.publish(source, limit))
 		queues = append(queues, q)
 	}
-	b.migrate(append([]string{"start"}, b.source()...)...)
+	b.migrate(append([]string{"start"}, b.sourceArgs()...)...)
 	b.awaitQueues("the links run", func(api.MigrationQueue) bool { return true })
-	b.request(http.MethodPut, "/api/policies/"+vhost+"/hour", map[string]any{
+	b.callSourceAPI(http.MethodPut, "/api/policies/"+vhost+"/hour", map[string]any{
 		"pattern": "^q", "apply-to": "queues", "definition": map[string]int64{"expires": time.Hour.Milliseconds()},
 	})
-	warren := channel(t, b.connect(b.cluster.Node(1).AMQP()))
+	warren := confirmChannel(t, b.connect(b.cluster.Node(1).AMQP()))
 	for _, q := range queues {
 		check(t, q.publish(warren, 1))
 	}
@@ -47,7 +47,7 @@ func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	for _, q := range queues {
 		q.drain(source)
 		q.drain(warren)
-		if confirmed, lost, _ := q.tally(); lost > 0 {
+		if confirmed, lost, _ := q.messageCounts(); lost > 0 {
 			t.Errorf("%s: %d of %d confirmed messages were lost", q.name, lost, confirmed)
 		}
 	}

@@ -18,8 +18,8 @@ const (
 // testbed adds client helpers to nemesis.Testbed.
 type testbed struct {
 	*nemesis.Testbed
-	t *testing.T
-	n int // nodes
+	t         *testing.T
+	nodeCount int // nodes
 }
 
 func newTestbed(t *testing.T, n int) *testbed {

@@ -42,7 +42,7 @@ func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 	b.t.Helper()
 	const queues = 6
 	ch := b.channel(3)
-	got := make(chan string, queues)
+	received := make(chan string, queues)
 	for i := range queues {
 		name := fmt.Sprintf("%s.%d", prefix, i)
 		load.Declare(b.t, ch, name, amqp091.Table{"x-queue-leader-locator": "balanced"})
@@ -52,27 +52,27 @@ func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 		}
 		go func() {
 			for range deliveries {
-				got <- name
+				received <- name
 			}
 		}()
 	}
 	injectFault()
 	b.HealAndWait()
 	publisher := b.channel(3)
-	silent := map[string]bool{}
+	pendingQueues := map[string]bool{}
 	for i := range queues {
 		name := fmt.Sprintf("%s.%d", prefix, i)
-		silent[name] = true
+		pendingQueues[name] = true
 		if err := publisher.Publish("", name, true, false, amqp091.Publishing{DeliveryMode: amqp091.Persistent}); err != nil {
 			b.t.Fatalf("publish: %v", err)
 		}
 	}
-	for end := time.After(20 * time.Second); len(silent) > 0; {
+	for timeout := time.After(20 * time.Second); len(pendingQueues) > 0; {
 		select {
-		case name := <-got:
-			delete(silent, name)
-		case <-end:
-			b.t.Errorf("consumers of %v received nothing; channel closed = %v", silent, ch.IsClosed())
+		case name := <-received:
+			delete(pendingQueues, name)
+		case <-timeout:
+			b.t.Errorf("consumers of %v received nothing; channel closed = %v", pendingQueues, ch.IsClosed())
 			return
 		}
 	}

@@ -16,9 +16,9 @@ func TestExclusiveQueuesSurviveRejectingLink(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
 	for range 3 {
-		metadata, other, _ := b.Leaders()
+		metadataLeader, queueLeader, _ := b.Leaders()
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadata, To: other})
+		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadataLeader, To: queueLeader})
 		b.Pause(2 * time.Second)
 		b.HealAndWait()
 		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
@@ -29,9 +29,9 @@ func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
 	for range 3 {
-		metadata, _, _ := b.Leaders()
+		metadataLeader, _, _ := b.Leaders()
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
-		b.Set("outbound links of the metadata leader", nemesis.Refused, b.OutOf(metadata)...)
+		b.Set("outbound links of the metadata leader", nemesis.Refused, b.OutOf(metadataLeader)...)
 		b.Pause(1200 * time.Millisecond)
 		b.HealAndWait()
 		b.Pause(2500 * time.Millisecond) // allow a delayed session expiry to take effect
@@ -42,7 +42,7 @@ func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 // declareExclusiveQueues declares an exclusive queue at each node and fills it with confirmed messages.
 func (b *testbed) declareExclusiveQueues(messages int) (chs []*amqp091.Channel, queues []string) {
 	b.t.Helper()
-	for i := 1; i <= b.n; i++ {
+	for i := 1; i <= b.nodeCount; i++ {
 		ch := b.channel(i)
 		q, err := ch.QueueDeclare("", false, false, true, false, nil)
 		if err != nil {

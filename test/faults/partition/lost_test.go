@@ -12,35 +12,35 @@ func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 	t.Parallel()
 	const heartbeat, messages = 2 * time.Second, 10
 	b := newTestbed(t, 3)
-	lost, other := b.channelWithHeartbeat(1, heartbeat), b.channel(2)
-	load.Declare(t, lost, "held", nil)
-	held, err := lost.Consume("held", "", false, false, false, false, nil)
+	partitionedCh, otherCh := b.channelWithHeartbeat(1, heartbeat), b.channel(2)
+	load.Declare(t, partitionedCh, "held", nil)
+	deliveries, err := partitionedCh.Consume("held", "", false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	sent := newPublisher(t, other)
+	pub := newPublisher(t, otherCh)
 	for range messages {
-		sent.send("letter", "", "held", true)
+		pub.send("letter", "", "held", true)
 	}
-	sent.awaitConfirms()
+	pub.awaitConfirms()
 	for range messages {
-		<-held
+		<-deliveries
 	}
 	b.Set("clients and node 1", nemesis.Dropped, nemesis.Both(nemesis.Clients, 1)...)
-	began := time.Now()
-	got, err := other.Consume("held", "", false, false, false, false, nil)
+	start := time.Now()
+	redeliveries, err := otherCh.Consume("held", "", false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range messages {
 		select {
-		case d := <-got:
+		case d := <-redeliveries:
 			if !d.Redelivered {
 				t.Errorf("%s is not marked redelivered", d.MessageId)
 			}
 		case <-time.After(4 * heartbeat):
-			t.Fatalf("no redelivery %v after the client was partitioned", time.Since(began))
+			t.Fatalf("no redelivery %v after the client was partitioned", time.Since(start))
 		}
 	}
-	t.Logf("heartbeat %v: messages redelivered %v after the partition", heartbeat, time.Since(began).Round(time.Millisecond))
+	t.Logf("heartbeat %v: messages redelivered %v after the partition", heartbeat, time.Since(start).Round(time.Millisecond))
 }

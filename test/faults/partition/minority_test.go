@@ -22,16 +22,16 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	replicas := b.Replicas("there")
 	minority := replicas[:2]
 	majority := without(b.All(), minority)
-	majorityQueue := b.queueOn(ch, majority)
+	majorityQueue := b.declareQueueOn(ch, majority)
 	t.Logf("%v are cut off from %v; replicas of a queue are on %v", minority, majority, replicas)
 
 	minorityCh, majorityCh := b.channel(minority[0]), b.channel(majority[0])
-	const before = 10
-	ready := newPublisher(t, majorityCh)
-	for i := range before {
-		ready.send(fmt.Sprint(i), "", "there", true)
+	const backlog = 10
+	backlogPublisher := newPublisher(t, majorityCh)
+	for i := range backlog {
+		backlogPublisher.send(fmt.Sprint(i), "", "there", true)
 	}
-	ready.awaitConfirms()
+	backlogPublisher.awaitConfirms()
 	// A minority cannot authorize a consumer, so subscribe before the partition. With a prefetch of 1, all
 	// messages but the first are delivered during the partition.
 	if err := minorityCh.Qos(1, 0, false); err != nil {
@@ -44,7 +44,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	b.Set("two sides", nemesis.Dropped, nemesis.Between(minority, majority)...)
 	b.Pause(exclusionDelay)
 
-	for i := range before {
+	for i := range backlog {
 		select {
 		case d := <-deliveries:
 			if err := d.Ack(false); err != nil {
@@ -83,8 +83,8 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	unaffected.checkConfirmedStored(majorityCh)
 }
 
-// queueOn declares queues until one has a majority of its replicas on nodes, and returns its name.
-func (b *testbed) queueOn(ch *amqp091.Channel, nodes []int) string {
+// declareQueueOn declares queues until one has a majority of its replicas on nodes, and returns its name.
+func (b *testbed) declareQueueOn(ch *amqp091.Channel, nodes []int) string {
 	b.t.Helper()
 	for i := range 50 {
 		name := fmt.Sprintf("here.%d", i)

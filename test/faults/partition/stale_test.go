@@ -20,8 +20,8 @@ const noConfirmWait = 4 * time.Second
 func TestConfirmCoversNewQueueWithoutMetadataLeader(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
-	metadata, home, third := b.Leaders()
-	checkConfirmsWithStaleView(b, home, third, nemesis.Both(home, metadata))
+	metadataLeader, home, third := b.Leaders()
+	checkConfirmsWithStaleView(b, home, third, nemesis.Both(home, metadataLeader))
 }
 
 func TestConfirmCoversNewQueueInMinority(t *testing.T) {
@@ -33,7 +33,7 @@ func TestConfirmCoversNewQueueInMinority(t *testing.T) {
 
 // checkConfirmsWithStaleView publishes at a partitioned node that cannot know about a queue declared
 // elsewhere.
-func checkConfirmsWithStaleView(b *testbed, home, other int, cut []nemesis.Link) {
+func checkConfirmsWithStaleView(b *testbed, home, other int, cutLinks []nemesis.Link) {
 	b.t.Helper()
 	t, publisher := b.t, b.channel(home)
 	if err := publisher.ExchangeDeclare("copies", "fanout", true, false, false, false, nil); err != nil {
@@ -41,26 +41,26 @@ func checkConfirmsWithStaleView(b *testbed, home, other int, cut []nemesis.Link)
 	}
 	load.Declare(t, publisher, "old", nil)
 	bind(t, publisher, "old", "", "copies")
-	b.Set("the publisher's node", nemesis.Dropped, cut...)
+	b.Set("the publisher's node", nemesis.Dropped, cutLinks...)
 	b.Pause(exclusionDelay)
 	declarer := b.channel(other)
 	load.Declare(t, declarer, "new", nil)
 	bind(t, declarer, "new", "key", "amq.direct")
 	bind(t, declarer, "new", "", "copies")
-	sent := newPublisher(t, publisher)
-	sent.send("routed by queue name", "", "new", false, "new")
-	sent.send("routed by a binding", "amq.direct", "key", false, "new")
-	sent.send("routed to an old and a new queue", "copies", "", true, "old", "new")
-	sent.send("mandatory", "", "new", true, "new")
+	pub := newPublisher(t, publisher)
+	pub.send("routed by queue name", "", "new", false, "new")
+	pub.send("routed by a binding", "amq.direct", "key", false, "new")
+	pub.send("routed to an old and a new queue", "copies", "", true, "old", "new")
+	pub.send("mandatory", "", "new", true, "new")
 	b.Pause(noConfirmWait)
 	b.HealAndWait()
-	sent.checkConfirmedStored(b.channel(other))
+	pub.checkConfirmedStored(b.channel(other))
 }
 
 func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
-	metadata, leader, third := b.Leaders()
+	metadataLeader, leader, third := b.Leaders()
 	ch := b.channel(leader)
 	if err := ch.ExchangeDeclare("expired", "fanout", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
@@ -69,18 +69,18 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	if got := b.Cluster.Leader(third, "short"); got != leader {
 		t.Fatalf("queue leader = node%d, want the declaring node%d", got, leader)
 	}
-	b.Set("the queue leader and the metadata leader", nemesis.Dropped, nemesis.Both(leader, metadata)...)
+	b.Set("the queue leader and the metadata leader", nemesis.Dropped, nemesis.Both(leader, metadataLeader)...)
 	b.Pause(exclusionDelay)
-	other := b.channel(third)
-	load.Declare(t, other, "dead", nil)
-	bind(t, other, "dead", "", "expired")
-	sent := newPublisher(t, other)
+	otherCh := b.channel(third)
+	load.Declare(t, otherCh, "dead", nil)
+	bind(t, otherCh, "dead", "", "expired")
+	pub := newPublisher(t, otherCh)
 	for i := range 5 {
-		sent.send(fmt.Sprint("letter ", i), "", "short", true, "dead")
+		pub.send(fmt.Sprint("letter ", i), "", "short", true, "dead")
 	}
 	b.Pause(noConfirmWait)
 	b.HealAndWait()
-	sent.checkConfirmedStored(b.channel(third))
+	pub.checkConfirmedStored(b.channel(third))
 }
 
 func TestConfirmCoversNewQueueAfterFreeze(t *testing.T) {
@@ -90,12 +90,12 @@ func TestConfirmCoversNewQueueAfterFreeze(t *testing.T) {
 		_, home, other := b.Leaders()
 		publisher, declarer := b.channel(home), b.channel(other)
 		name := fmt.Sprintf("declared.%d", i)
-		sent := newPublisher(t, publisher)
+		pub := newPublisher(t, publisher)
 		b.Freeze(home)
 		load.Declare(t, declarer, name, nil)
-		sent.send(fmt.Sprint("letter ", i), "", name, false, name) // waits in the node's socket
+		pub.send(fmt.Sprint("letter ", i), "", name, false, name) // waits in the node's socket
 		b.Thaw(home)
-		sent.checkConfirmedStored(declarer)
+		pub.checkConfirmedStored(declarer)
 	}
 }
 
@@ -103,15 +103,15 @@ func TestDeclaredQueueVisibleAtFormerMetadataLeader(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
 	for range 4 {
-		metadata, _, _ := b.Leaders()
-		follower, declarer := metadata%3+1, (metadata+1)%3+1
-		ch, old := b.channel(declarer), b.channel(metadata)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadata}) // looks like a crash of the leader
-		for i, began := 0, time.Now(); time.Since(began) < 2*time.Second; i++ {
+		metadataLeader, _, _ := b.Leaders()
+		follower, declarer := metadataLeader%3+1, (metadataLeader+1)%3+1
+		ch, oldLeaderCh := b.channel(declarer), b.channel(metadataLeader)
+		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadataLeader}) // looks like a crash of the leader
+		for i, start := 0, time.Now(); time.Since(start) < 2*time.Second; i++ {
 			name := fmt.Sprintf("seen.%d", time.Now().UnixNano())
 			load.Declare(t, ch, name, nil)
-			if _, err := old.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
-				t.Errorf("%v after the fault, queue %d was declared at node%d and not found at node%d: %v", time.Since(began), i, declarer, metadata, err)
+			if _, err := oldLeaderCh.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
+				t.Errorf("%v after the fault, queue %d was declared at node%d and not found at node%d: %v", time.Since(start), i, declarer, metadataLeader, err)
 				return
 			}
 		}

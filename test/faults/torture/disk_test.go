@@ -26,28 +26,30 @@ func (l lossMode) String() string { return [...]string{"killed", "all lost", "to
 
 // inode is a file or directory, with its current and durable state.
 type inode struct {
-	children, durable map[string]*inode // current and durable entries of a directory
-	changes           []change          // history of a file
-	synced            int               // number of durable changes
+	children, durableChildren map[string]*inode // current and durable entries of a directory
+	changes                   []change          // history of a file
+	syncedChanges             int               // number of durable changes
 }
 
 // change is a write or a resize of a file.
 type change struct {
-	at    int64
-	data  []byte
-	size  int64 // new size if data is nil; a minimum if grows is set
-	grows bool
+	offset   int64
+	data     []byte
+	size     int64 // new size if data is nil; a minimum if grows is set
+	growOnly bool
 }
 
-func newDirInode() *inode { return &inode{children: map[string]*inode{}, durable: map[string]*inode{}} }
+func newDirInode() *inode {
+	return &inode{children: map[string]*inode{}, durableChildren: map[string]*inode{}}
+}
 
 // disk models a node's data directory at one point of a trace.
 type disk struct {
-	root    *inode
-	open    map[handle]*inode
-	offsets map[handle]int64 // file offsets for write(2)
+	root      *inode
+	openFiles map[handle]*inode
+	offsets   map[handle]int64 // file offsets for write(2)
 	// pendingSync holds, by thread, the state that a sync in progress will make durable.
-	syncing map[int]pendingSync
+	pendingSyncs map[int]pendingSync
 }
 
 // handle is a file descriptor of one process.
@@ -63,11 +65,11 @@ type pendingSync struct {
 }
 
 func newDisk() *disk {
-	return &disk{root: newDirInode(), open: map[handle]*inode{}, offsets: map[handle]int64{}, syncing: map[int]pendingSync{}}
+	return &disk{root: newDirInode(), openFiles: map[handle]*inode{}, offsets: map[handle]int64{}, pendingSyncs: map[int]pendingSync{}}
 }
 
-// find returns the parent directory and base name of a path. For the root it returns the root and "".
-func (d *disk) find(name string) (dir *inode, base string) {
+// lookupParent returns the parent directory and base name of a path. For the root it returns the root and "".
+func (d *disk) lookupParent(name string) (dir *inode, base string) {
 	parts := strings.Split(strings.Trim(name, "/"), "/")
 	dir = d.root
 	for _, p := range parts[:len(parts)-1] {
@@ -78,8 +80,8 @@ func (d *disk) find(name string) (dir *inode, base string) {
 	return dir, parts[len(parts)-1]
 }
 
-func (d *disk) get(name string) *inode {
-	dir, base := d.find(name)
+func (d *disk) lookup(name string) *inode {
+	dir, base := d.lookupParent(name)
 	if base == "" {
 		return dir
 	}
@@ -88,15 +90,15 @@ func (d *disk) get(name string) *inode {
 
 // beginSync captures the state that a sync covers, and endSync makes it durable.
 func (d *disk) beginSync(thread int, node *inode) {
-	d.syncing[thread] = pendingSync{node, len(node.changes), maps.Clone(node.children)}
+	d.pendingSyncs[thread] = pendingSync{node, len(node.changes), maps.Clone(node.children)}
 }
 
 func (d *disk) endSync(thread int) {
-	s := d.syncing[thread]
+	s := d.pendingSyncs[thread]
 	if s.node.children != nil {
-		s.node.durable = s.children
+		s.node.durableChildren = s.children
 	}
-	s.node.synced = max(s.node.synced, s.changes)
+	s.node.syncedChanges = max(s.node.syncedChanges, s.changes)
 }
 
 // crashImageWriter writes the files that survive a simulated crash.
@@ -112,8 +114,8 @@ func (d *disk) writeCrashImage(dir string, l lossMode, r *rand.Rand) error {
 	return c.writeDir(d.root, dir)
 }
 
-// survives decides whether an unsynced change is kept.
-func (c *crashImageWriter) survives() bool {
+// changeSurvives decides whether an unsynced change is kept.
+func (c *crashImageWriter) changeSurvives() bool {
 	return c.loss == loseNothing || c.loss == loseSome && c.r.IntN(2) == 0
 }
 
@@ -123,11 +125,11 @@ func (c *crashImageWriter) writeDir(n *inode, path string) error {
 		return err
 	}
 	surviving := map[string]*inode{}
-	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durable)))
+	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durableChildren)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		child := n.durable[name]
-		if n.children[name] != child && c.survives() {
+		child := n.durableChildren[name]
+		if n.children[name] != child && c.changeSurvives() {
 			child = n.children[name]
 		}
 		if child != nil {
@@ -135,8 +137,8 @@ func (c *crashImageWriter) writeDir(n *inode, path string) error {
 		}
 	}
 	present := slices.Collect(maps.Values(surviving))
-	for _, name := range slices.Sorted(maps.Keys(n.durable)) {
-		child := n.durable[name]
+	for _, name := range slices.Sorted(maps.Keys(n.durableChildren)) {
+		child := n.durableChildren[name]
 		if !slices.Contains(present, child) && slices.Contains(slices.Collect(maps.Values(n.children)), child) {
 			surviving[name] = child
 		}
@@ -150,12 +152,12 @@ func (c *crashImageWriter) writeDir(n *inode, path string) error {
 }
 
 func (c *crashImageWriter) writeInode(n *inode, path string) error {
-	old, twice := c.paths[n]
+	firstPath, alreadyWritten := c.paths[n]
 	switch c.paths[n] = path; {
-	case twice && n.children != nil:
+	case alreadyWritten && n.children != nil:
 		return nil // directories cannot be hard-linked
-	case twice:
-		return os.Link(old, path)
+	case alreadyWritten:
+		return os.Link(firstPath, path)
 	case n.children != nil:
 		return c.writeDir(n, path)
 	}
@@ -165,29 +167,29 @@ func (c *crashImageWriter) writeInode(n *inode, path string) error {
 	}
 	defer f.Close()
 	for i, w := range n.changes {
-		if err := c.apply(f, w, i < n.synced); err != nil {
+		if err := c.applyChange(f, w, i < n.syncedChanges); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (c *crashImageWriter) apply(f *os.File, w change, durable bool) error {
+func (c *crashImageWriter) applyChange(f *os.File, w change, durable bool) error {
 	if w.data == nil {
 		info, err := f.Stat()
-		if err != nil || w.grows && info.Size() >= w.size || !durable && !c.survives() {
+		if err != nil || w.growOnly && info.Size() >= w.size || !durable && !c.changeSurvives() {
 			return err
 		}
 		return f.Truncate(w.size)
 	}
 	if durable || c.loss == loseNothing {
-		_, err := f.WriteAt(w.data, w.at)
+		_, err := f.WriteAt(w.data, w.offset)
 		return err
 	}
-	for from, end := w.at, w.at+int64(len(w.data)); from < end; {
+	for from, end := w.offset, w.offset+int64(len(w.data)); from < end; {
 		to := min(end, (from/sectorBytes+1)*sectorBytes)
-		if c.survives() {
-			if _, err := f.WriteAt(w.data[from-w.at:to-w.at], from); err != nil {
+		if c.changeSurvives() {
+			if _, err := f.WriteAt(w.data[from-w.offset:to-w.offset], from); err != nil {
 				return err
 			}
 		}

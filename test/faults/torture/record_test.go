@@ -19,9 +19,9 @@ import (
 // Each message goes through the exchange to both the queue and the stream.
 const exchange, queue, stream = "amq.fanout", "torture", "torture-stream"
 
-// tracedNode is a script that runs a node under strace. With -D, strace runs as a separate process, so the
+// tracedNodeScript is a script that runs a node under strace. With -D, strace runs as a separate process, so the
 // harness's child is the node itself.
-const tracedNode = `#!/bin/sh
+const tracedNodeScript = `#!/bin/sh
 exec strace -D -f --seccomp-bpf -ttt -y -s 16777216 -e trace=%s -o '%s'/"$3.$$" '%s' "$@"
 `
 
@@ -33,25 +33,25 @@ type confirmedMessage struct {
 
 // recording holds the nodes' file operations and the responses that clients received.
 type recording struct {
-	nodes     [][]step
-	declared  time.Time
-	confirmed []confirmedMessage
+	nodes      [][]step
+	declaredAt time.Time
+	confirmed  []confirmedMessage
 }
 
 // recorder runs a cluster under strace to produce a recording.
 type recorder struct {
 	t         *testing.T
 	cluster   *harness.Cluster
-	traces    string
+	traceDir  string
 	recording recording
 }
 
 // record runs scenario on a traced cluster of n nodes.
 func record(t *testing.T, n int, scenario func(*recorder), flags ...string) recording {
 	t.Helper()
-	r := &recorder{t: t, traces: t.TempDir()}
-	script := filepath.Join(r.traces, "node.sh")
-	text := fmt.Sprintf(tracedNode, tracedCalls, r.traces, harness.Binary(t))
+	r := &recorder{t: t, traceDir: t.TempDir()}
+	script := filepath.Join(r.traceDir, "node.sh")
+	text := fmt.Sprintf(tracedNodeScript, tracedCalls, r.traceDir, harness.Binary(t))
 	if err := os.WriteFile(script, []byte(text), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -60,15 +60,15 @@ func record(t *testing.T, n int, scenario func(*recorder), flags ...string) reco
 	scenario(r)
 	for i := range n {
 		r.cluster.Node(i + 1).Kill()
-		r.recording.nodes = append(r.recording.nodes, r.read(i+1))
+		r.recording.nodes = append(r.recording.nodes, r.readNodeTrace(i+1))
 	}
 	return r.recording
 }
 
-// read returns the steps of all of a node's processes in time order.
-func (r *recorder) read(node int) (steps []step) {
+// readNodeTrace returns the steps of all of a node's processes in time order.
+func (r *recorder) readNodeTrace(node int) (steps []step) {
 	n := r.cluster.Node(node)
-	traces, err := filepath.Glob(filepath.Join(r.traces, n.Name()+".*"))
+	traces, err := filepath.Glob(filepath.Join(r.traceDir, n.Name()+".*"))
 	if err != nil || len(traces) == 0 {
 		r.t.Fatalf("no trace of %s: %v", n.Name(), err)
 	}
@@ -92,14 +92,14 @@ func traceComplete(path string) bool {
 	return err == nil && bytes.HasPrefix(last, []byte(filepath.Ext(path)[1:]+" ")) && bytes.Contains(last, []byte("+++ "))
 }
 
-func (r *recorder) declare() {
+func (r *recorder) declareTopology() {
 	r.t.Helper()
-	declare(r.t, client.Channel(r.t, r.cluster.Node(1).URL()))
-	r.recording.declared = time.Now()
+	declareTopology(r.t, client.Channel(r.t, r.cluster.Node(1).URL()))
+	r.recording.declaredAt = time.Now()
 }
 
-// declare creates and binds the queue and the stream. A segment of the stream holds a few messages.
-func declare(t testing.TB, ch *amqp091.Channel) {
+// declareTopology creates and binds the queue and the stream. A segment of the stream holds a few messages.
+func declareTopology(t testing.TB, ch *amqp091.Channel) {
 	t.Helper()
 	for name, args := range map[string]amqp091.Table{queue: nil, stream: {"x-queue-type": "stream", "x-stream-max-segment-size-bytes": 500}} {
 		if _, err := ch.QueueDeclare(name, true, false, false, false, args); err != nil {

@@ -19,11 +19,11 @@ import (
 // A single node keeps its identity and all confirmed messages after a crash at any moment of its first or a
 // later run.
 func TestTortureOfOneNode(t *testing.T) {
-	torture(t, 1, func(r *recorder) {
+	runCrashTest(t, 1, func(r *recorder) {
 		n := r.cluster.Node(1)
 		n.Start()
 		r.cluster.WaitReady()
-		r.declare()
+		r.declareTopology()
 		r.publish(1, 20)
 		n.Kill()
 		n.Start()
@@ -35,12 +35,12 @@ func TestTortureOfOneNode(t *testing.T) {
 // A cluster keeps all confirmed messages if all nodes lose power at once during bootstrap, an election or a
 // join.
 func TestTortureOfACluster(t *testing.T) {
-	torture(t, initialMembers+1, func(r *recorder) {
+	runCrashTest(t, initialMembers+1, func(r *recorder) {
 		for i := range initialMembers {
 			r.cluster.Node(i + 1).Start()
 		}
 		r.cluster.WaitReady()
-		r.declare()
+		r.declareTopology()
 		r.publish(1, 10)
 		leader := r.cluster.Leader(1, queue)
 		r.cluster.Node(leader).Kill()
@@ -58,8 +58,8 @@ const (
 	parallelCrashes = 3 // nodes are idle for much of their startup
 )
 
-// torture records a scenario, and then restarts nodes from random crash points until the time is up.
-func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
+// runCrashTest records a scenario, and then restarts nodes from random crash points until the time is up.
+func runCrashTest(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 	harness.Binary(t) // skips the test with -short
 	if err := exec.Command("strace", "-f", "--seccomp-bpf", "-o", os.DevNull, "true").Run(); err != nil {
 		t.Skipf("strace does not work here: %v", err)
@@ -69,12 +69,12 @@ func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 	if t.Failed() {
 		return
 	}
-	moments := p.crashTimes()
-	tried, l, end := 0, lossMode(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
-	for time.Now().Before(end) && !t.Failed() {
+	crashTimes := p.crashTimes()
+	tried, mode, deadline := 0, lossMode(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
+	for time.Now().Before(deadline) && !t.Failed() {
 		t.Run("crashes", func(t *testing.T) {
 			for range parallelCrashes {
-				c := crashPoint{at: moments[tried%len(moments)], loss: l, seed: rand.Uint64()}
+				c := crashPoint{at: crashTimes[tried%len(crashTimes)], loss: mode, seed: rand.Uint64()}
 				t.Run(fmt.Sprint(tried), func(t *testing.T) {
 					t.Parallel()
 					p.recoverAndCheck(t, c, flags)
@@ -82,9 +82,9 @@ func torture(t *testing.T, n int, scenario func(*recorder), flags ...string) {
 				tried++
 			}
 		})
-		l = (l + 1) % numLossModes
+		mode = (mode + 1) % numLossModes
 	}
-	t.Logf("tested %d of %d crash points", tried, len(moments))
+	t.Logf("tested %d of %d crash points", tried, len(crashTimes))
 }
 
 // crashPoint is the time of a crash and its loss mode.
@@ -96,26 +96,26 @@ type crashPoint struct {
 
 // crashTimes returns the times of all disk changes in random order. Every fourth entry is instead just after
 // a confirm, when the risk of loss is highest.
-func (p recording) crashTimes() (moments []time.Time) {
+func (p recording) crashTimes() (times []time.Time) {
 	for _, steps := range p.nodes {
 		for _, s := range steps {
-			if s.changes {
-				moments = append(moments, s.at)
+			if s.modifiesDisk {
+				times = append(times, s.at)
 			}
 		}
 	}
-	rand.Shuffle(len(moments), func(i, j int) { moments[i], moments[j] = moments[j], moments[i] })
-	for i := 0; i < len(moments); i += 4 {
-		moments = slices.Insert(moments, i, p.confirmed[rand.IntN(len(p.confirmed))].at.Add(time.Microsecond))
+	rand.Shuffle(len(times), func(i, j int) { times[i], times[j] = times[j], times[i] })
+	for i := 0; i < len(times); i += 4 {
+		times = slices.Insert(times, i, p.confirmed[rand.IntN(len(p.confirmed))].at.Add(time.Microsecond))
 	}
-	return moments
+	return times
 }
 
 // writeCrashImage writes a node's directory as of the crash, and describes the last steps before it.
 func (c crashPoint) writeCrashImage(steps []step, dir string) (summary string, err error) {
 	d, last := newDisk(), 0
 	for ; last < len(steps) && !steps[last].at.After(c.at); last++ {
-		steps[last].do(d)
+		steps[last].apply(d)
 	}
 	summary = fmt.Sprintf("%s after step %d", c.loss, last)
 	for _, s := range steps[max(0, last-5):last] {
@@ -156,23 +156,23 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 	}
 	c.WaitReady()
 	ch := client.Channel(t, c.Node(1).URL())
-	declare(t, ch)
+	declareTopology(t, ch)
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
 	publishConfirmed(t, ch, lastBody)
-	p.check(t, crash, ch, queue, nil)
+	p.checkMessages(t, crash, ch, queue, nil)
 	for i := range p.nodes { // a replica reads its own files
-		p.check(t, crash, client.Channel(t, c.Node(i+1).URL()), stream, amqp091.Table{"x-stream-offset": "first"})
+		p.checkMessages(t, crash, client.Channel(t, c.Node(i+1).URL()), stream, amqp091.Table{"x-stream-offset": "first"})
 	}
 }
 
 // lastBody is published after a crash, to mark the end of the messages.
 const lastBody = "the last one"
 
-// check reads a queue or a stream, and verifies that it has exactly one copy of each message that was
+// checkMessages reads a queue or a stream, and verifies that it has exactly one copy of each message that was
 // confirmed before the crash.
-func (p recording) check(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
+func (p recording) checkMessages(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
 	if err := ch.Qos(len(p.confirmed)+1, 0, false); err != nil {
 		t.Fatal(err)
 	}

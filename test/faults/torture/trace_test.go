@@ -23,9 +23,9 @@ var ignoredFiles = []string{"LOCK", "ballast", "warren.log"}
 type step struct {
 	at   time.Time
 	text string // for failure messages
-	// changes is false for steps that only update file descriptor state.
-	changes bool
-	do      func(*disk)
+	// modifiesDisk is false for steps that only update file descriptor state.
+	modifiesDisk bool
+	apply        func(*disk)
 }
 
 // tracer parses the strace output of one process.
@@ -72,28 +72,28 @@ func (t *tracer) parseLine(s string) {
 	if strings.HasPrefix(s, "+++") || strings.HasPrefix(s, "---") {
 		return
 	}
-	if rest, half := strings.CutSuffix(s, " <unfinished ...>"); half {
+	if rest, isUnfinished := strings.CutSuffix(s, " <unfinished ...>"); isUnfinished {
 		t.unfinished[thread] = rest
-		if c, ok := t.parse(rest + ") = 0"); ok && strings.HasSuffix(c.name, "sync") {
-			t.add(at, c, func(d *disk) { c.sync(d, thread, true, false) })
+		if c, ok := t.parseCall(rest + ") = 0"); ok && strings.HasSuffix(c.name, "sync") {
+			t.addStep(at, c, func(d *disk) { c.applySync(d, thread, true, false) })
 		}
 		return
 	}
-	if _, rest, half := strings.Cut(s, " resumed>"); half && strings.HasPrefix(s, "<... ") {
+	if _, rest, isResumed := strings.Cut(s, " resumed>"); isResumed && strings.HasPrefix(s, "<... ") {
 		s = t.unfinished[thread] + rest
-		if c, ok := t.parse(s); ok && strings.HasSuffix(c.name, "sync") {
-			t.add(at, c, func(d *disk) { c.sync(d, thread, false, true) })
+		if c, ok := t.parseCall(s); ok && strings.HasSuffix(c.name, "sync") {
+			t.addStep(at, c, func(d *disk) { c.applySync(d, thread, false, true) })
 			return
 		}
 	}
-	if c, ok := t.parse(s); ok {
+	if c, ok := t.parseCall(s); ok {
 		t.addCall(at, thread, c)
 	}
 }
 
-func (t *tracer) add(at time.Time, c call, do func(*disk)) {
-	reads := c.name == "lseek" || c.name == "openat" && !strings.Contains(c.args[2], "O_CREAT")
-	t.steps = append(t.steps, step{at, c.text, !reads, do})
+func (t *tracer) addStep(at time.Time, c call, apply func(*disk)) {
+	readOnly := c.name == "lseek" || c.name == "openat" && !strings.Contains(c.args[2], "O_CREAT")
+	t.steps = append(t.steps, step{at, c.text, !readOnly, apply})
 }
 
 // call is a system call on one of the node's files.
@@ -106,8 +106,8 @@ type call struct {
 	text   string
 }
 
-// parse parses a complete call. ok is false if the call failed or concerns an irrelevant file.
-func (t *tracer) parse(s string) (c call, ok bool) {
+// parseCall parses a complete call. ok is false if the call failed or concerns an irrelevant file.
+func (t *tracer) parseCall(s string) (c call, ok bool) {
 	name, rest, _ := strings.Cut(s, "(")
 	end := strings.LastIndex(rest, ") = ")
 	if end < 0 {
@@ -145,59 +145,59 @@ func (t *tracer) parseHandle(s string) (handle, string) {
 
 // resolvePath joins a directory descriptor and a path argument.
 func (t *tracer) resolvePath(dir, name string) string {
-	_, in := t.parseHandle(dir)
+	_, dirPath := t.parseHandle(dir)
 	s := string(unquote(name))
 	if filepath.IsAbs(s) {
 		return s
 	}
-	return filepath.Join(in, s)
+	return filepath.Join(dirPath, s)
 }
 
 // addCall appends the step that models c.
 func (t *tracer) addCall(at time.Time, thread int, c call) {
-	number := func(i int) int64 { n, _ := strconv.ParseInt(c.args[i], 0, 64); return n }
-	var do func(*disk)
+	intArg := func(i int) int64 { n, _ := strconv.ParseInt(c.args[i], 0, 64); return n }
+	var apply func(*disk)
 	switch c.name {
 	case "openat":
 		c.file.fd = int(c.result)
-		do = c.open
+		apply = c.applyOpen
 	case "mkdirat":
-		do = func(d *disk) { dir, base := d.find(c.path); dir.children[base] = newDirInode() }
+		apply = func(d *disk) { dir, base := d.lookupParent(c.path); dir.children[base] = newDirInode() }
 	case "write":
 		data := unquote(c.args[1])[:c.result]
-		do = func(d *disk) { d.write(c.file, d.offsets[c.file], data); d.offsets[c.file] += int64(len(data)) }
+		apply = func(d *disk) { d.write(c.file, d.offsets[c.file], data); d.offsets[c.file] += int64(len(data)) }
 	case "pwrite64":
-		data, off := unquote(c.args[1])[:c.result], number(3)
-		do = func(d *disk) { d.write(c.file, off, data) }
+		data, off := unquote(c.args[1])[:c.result], intArg(3)
+		apply = func(d *disk) { d.write(c.file, off, data) }
 	case "lseek":
-		do = func(d *disk) { d.offsets[c.file] = c.result }
+		apply = func(d *disk) { d.offsets[c.file] = c.result }
 	case "ftruncate":
-		size := number(1)
-		do = func(d *disk) { d.change(c.file, change{size: size}) }
+		size := intArg(1)
+		apply = func(d *disk) { d.addChange(c.file, change{size: size}) }
 	case "fallocate":
 		if c.args[1] != "0" {
 			t.err = fmt.Errorf("unsupported fallocate mode")
 			return
 		}
-		size := number(2) + number(3)
-		do = func(d *disk) { d.change(c.file, change{size: size, grows: true}) }
+		size := intArg(2) + intArg(3)
+		apply = func(d *disk) { d.addChange(c.file, change{size: size, growOnly: true}) }
 	case "fsync", "fdatasync":
-		do = func(d *disk) { c.sync(d, thread, true, true) }
+		apply = func(d *disk) { c.applySync(d, thread, true, true) }
 	case "unlinkat":
-		do = func(d *disk) { dir, base := d.find(c.path); delete(dir.children, base) }
+		apply = func(d *disk) { dir, base := d.lookupParent(c.path); delete(dir.children, base) }
 	case "renameat", "renameat2", "linkat":
 		to := strings.TrimPrefix(t.resolvePath(c.args[2], c.args[3]), t.dir)
-		do = func(d *disk) { d.renameOrLink(c.path, to, c.name == "linkat") }
+		apply = func(d *disk) { d.renameOrLink(c.path, to, c.name == "linkat") }
 	default:
 		t.err = fmt.Errorf("unsupported system call %s", c.name)
 		return
 	}
-	t.add(at, c, do)
+	t.addStep(at, c, apply)
 }
 
-func (c call) open(d *disk) {
-	dir, base := d.find(c.path)
-	n := d.get(c.path)
+func (c call) applyOpen(d *disk) {
+	dir, base := d.lookupParent(c.path)
+	n := d.lookup(c.path)
 	switch flags := c.args[2]; {
 	case n == nil && !strings.Contains(flags, "O_CREAT"):
 		n = &inode{}
@@ -207,33 +207,35 @@ func (c call) open(d *disk) {
 	case strings.Contains(flags, "O_TRUNC"):
 		n.changes = append(n.changes, change{size: 0})
 	}
-	d.open[c.file], d.offsets[c.file] = n, 0
+	d.openFiles[c.file], d.offsets[c.file] = n, 0
 }
 
-// sync begins a sync, or ends it, or both.
-func (c call) sync(d *disk, thread int, begin, end bool) {
+// applySync begins a sync, or ends it, or both.
+func (c call) applySync(d *disk, thread int, begin, end bool) {
 	if begin {
-		d.beginSync(thread, d.open[c.file])
+		d.beginSync(thread, d.openFiles[c.file])
 	}
 	if end {
 		d.endSync(thread)
 	}
 }
 
-func (d *disk) write(to handle, at int64, data []byte) {
+func (d *disk) write(file handle, offset int64, data []byte) {
 	if len(data) > 0 {
-		d.change(to, change{at: at, data: data})
+		d.addChange(file, change{offset: offset, data: data})
 	}
 }
 
-func (d *disk) change(of handle, c change) { d.open[of].changes = append(d.open[of].changes, c) }
+func (d *disk) addChange(file handle, c change) {
+	d.openFiles[file].changes = append(d.openFiles[file].changes, c)
+}
 
 func (d *disk) renameOrLink(from, to string, link bool) {
-	old, base := d.find(from)
-	dir, name := d.find(to)
-	n := old.children[base]
+	oldDir, base := d.lookupParent(from)
+	dir, name := d.lookupParent(to)
+	n := oldDir.children[base]
 	if !link {
-		delete(old.children, base)
+		delete(oldDir.children, base)
 	}
 	dir.children[name] = n
 }

@@ -34,12 +34,12 @@ func isExcluded(name string) bool {
 func pack(t testing.TB, dir, archive string) {
 	t.Helper()
 	var buf bytes.Buffer
-	packer, err := gzip.NewWriterLevel(&buf, gzip.BestCompression)
+	gzipWriter, err := gzip.NewWriterLevel(&buf, gzip.BestCompression)
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := tar.NewWriter(packer)
-	packed := map[string]os.FileInfo{}
+	w := tar.NewWriter(gzipWriter)
+	packedFiles := map[string]os.FileInfo{}
 	err = filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil || isExcluded(e.Name()) {
 			return err
@@ -56,19 +56,19 @@ func pack(t testing.TB, dir, archive string) {
 		if err != nil {
 			return err
 		}
-		for other, o := range packed {
+		for other, o := range packedFiles {
 			if os.SameFile(info, o) {
 				return w.WriteHeader(&tar.Header{Typeflag: tar.TypeLink, Name: name, Linkname: other})
 			}
 		}
-		packed[name] = info
+		packedFiles[name] = info
 		b, err := os.ReadFile(path)
 		if err != nil {
 			return err
 		}
 		return packFile(w, name, b)
 	})
-	if err := errors.Join(err, w.Close(), packer.Close()); err != nil {
+	if err := errors.Join(err, w.Close(), gzipWriter.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(archive, buf.Bytes(), 0o644); err != nil {
@@ -79,13 +79,13 @@ func pack(t testing.TB, dir, archive string) {
 
 // packFile writes the nonzero parts of a file. The first part is always written.
 func packFile(w *tar.Writer, name string, b []byte) error {
-	for at := 0; at == 0 || at < len(b); at += partBytes {
-		part := b[at:min(at+partBytes, len(b))]
-		if at > 0 && len(bytes.Trim(part, "\x00")) == 0 {
+	for offset := 0; offset == 0 || offset < len(b); offset += partBytes {
+		part := b[offset:min(offset+partBytes, len(b))]
+		if offset > 0 && len(bytes.Trim(part, "\x00")) == 0 {
 			continue
 		}
 		h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(part)), Format: tar.FormatPAX, PAXRecords: map[string]string{
-			offsetRecord: strconv.Itoa(at), sizeRecord: strconv.Itoa(len(b)),
+			offsetRecord: strconv.Itoa(offset), sizeRecord: strconv.Itoa(len(b)),
 		}}
 		if err := w.WriteHeader(h); err != nil {
 			return err
@@ -105,11 +105,11 @@ func unpack(t testing.TB, archive, dir string) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	packed, err := gzip.NewReader(f)
+	gzipReader, err := gzip.NewReader(f)
 	if err != nil {
 		t.Fatal(err)
 	}
-	r := tar.NewReader(packed)
+	r := tar.NewReader(gzipReader)
 	for {
 		h, err := r.Next()
 		if err == io.EOF {

@@ -17,7 +17,7 @@ import (
 
 func TestOpenReleasedDataDirectories(t *testing.T) {
 	harness.Binary(t) // skips the test with -short
-	archives, err := filepath.Glob(fixture("*", "*"))
+	archives, err := filepath.Glob(fixturePath("*", "*"))
 	if err != nil || len(archives) == 0 {
 		t.Fatalf("no fixtures; create them with make fixtures FROM=REV (%v)", err)
 	}
@@ -43,7 +43,7 @@ func checkFixture(t *testing.T, archive string) {
 	if err := json.Unmarshal(exportDefinitions(t, n), &got); err != nil {
 		t.Fatal(err)
 	}
-	for _, kind := range topology {
+	for _, kind := range topologySections {
 		if want[kind] == nil {
 			t.Errorf("the fixture has no %s", kind)
 		}
@@ -75,28 +75,28 @@ func checkFixture(t *testing.T, archive string) {
 	}
 }
 
-// topology lists the sections of the definitions that every fixture populates.
-var topology = []string{
+// topologySections lists the sections of the definitions that every fixture populates.
+var topologySections = []string{
 	"vhosts", "users", "permissions", "topic_permissions", "policies", "global_parameters", "exchanges", "queues", "bindings",
 }
 
 // findMissing describes a part of the JSON value want that is missing from got. Later builds may add fields
 // and elements.
 func findMissing(got, want any) string {
-	switch was := want.(type) {
+	switch wantValue := want.(type) {
 	case map[string]any:
-		now, _ := got.(map[string]any)
-		for key, value := range was {
-			if missing := findMissing(now[key], value); missing != "" {
+		gotMap, _ := got.(map[string]any)
+		for key, value := range wantValue {
+			if missing := findMissing(gotMap[key], value); missing != "" {
 				return key + ": " + missing
 			}
 		}
 		return ""
 	case []any:
-		now, _ := got.([]any)
-		for _, value := range was {
-			if !slices.ContainsFunc(now, func(other any) bool { return findMissing(other, value) == "" }) {
-				return fmt.Sprintf("%v is not in %v", value, now)
+		gotSlice, _ := got.([]any)
+		for _, value := range wantValue {
+			if !slices.ContainsFunc(gotSlice, func(other any) bool { return findMissing(other, value) == "" }) {
+				return fmt.Sprintf("%v is not in %v", value, gotSlice)
 			}
 		}
 		return ""
@@ -109,12 +109,12 @@ func findMissing(got, want any) string {
 
 // checkQueue consumes a queue and compares its messages with want.
 func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMessage) {
-	ch, have := connect(t, n.URL()), 0
+	ch, count := connect(t, n.URL()), 0
 	harness.Await(t, fmt.Sprintf("%s has %d messages", queue, len(want)), func() bool { // some messages are delayed
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
-		have = q.Messages
-		return err == nil && have == len(want)
-	}, func() string { return fmt.Sprint(have) })
+		count = q.Messages
+		return err == nil && count == len(want)
+	}, func() string { return fmt.Sprint(count) })
 	deliveries, err := ch.Consume(queue, "", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
@@ -124,7 +124,7 @@ func checkQueue(t *testing.T, n *harness.Node, queue string, want []expectedMess
 		if !ok {
 			t.Fatalf("the consumer ended at message %d of %d", i, len(want))
 		}
-		if got := describe(d.MessageId, d.Type, d.Priority, d.Timestamp, d.Headers, d.Body); got != w.Text {
+		if got := describeMessage(d.MessageId, d.Type, d.Priority, d.Timestamp, d.Headers, d.Body); got != w.Text {
 			t.Errorf("message %d:\n got %s\nwant %s", i, got, w.Text)
 		}
 		if w.Held && !d.Redelivered {

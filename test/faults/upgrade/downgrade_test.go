@@ -18,11 +18,11 @@ const tooOldPattern = `(start a newer one here|run a newer version of Warren)`
 const lowLevelRevision = "a41cd84"
 
 // testOldNodeRejected starts an older build after the feature level has been raised.
-func testOldNodeRejected(t *testing.T, older string) {
-	newer := harness.Binary(t)
+func testOldNodeRejected(t *testing.T, oldBinary string) {
+	newBinary := harness.Binary(t)
 	oldLevel, newLevel := newestLevel(t, harness.BaseRevision(t)), newestLevel(t, "")
 	if oldLevel == newLevel {
-		older, oldLevel = harness.Revision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
+		oldBinary, oldLevel = harness.Revision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
 	}
 	c := harness.New(t, 2)
 	n, joiner := c.Node(1), c.Node(2)
@@ -40,11 +40,11 @@ func testOldNodeRejected(t *testing.T, older string) {
 	}
 
 	// A new node with the older build tries to join.
-	joiner.Use(older)
+	joiner.Use(oldBinary)
 	joiner.Start()
 	joiner.AllowExit()
-	refusal := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, tooOldPattern))
-	harness.Await(t, "the older node logs that it is too old", func() bool { return refusal.MatchString(joiner.Log()) }, joiner.Log)
+	tooOldMessage := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, tooOldPattern))
+	harness.Await(t, "the older node logs that it is too old", func() bool { return tooOldMessage.MatchString(joiner.Log()) }, joiner.Log)
 	if code := joiner.AwaitExit(); code == 0 {
 		t.Error("older node exited with code 0, want an error")
 	}
@@ -55,13 +55,13 @@ func testOldNodeRejected(t *testing.T, older string) {
 
 	// Downgrade the existing node.
 	n.Stop()
-	n.Use(older)
+	n.Use(oldBinary)
 	n.Start()
 	n.AllowExit()
 	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(tooOldPattern).MatchString(n.Log()) {
 		t.Errorf("the older build ended with code %d", code)
 	}
-	n.Use(newer)
+	n.Use(newBinary)
 	n.Start()
 	c.WaitReady()
 	if d, ok, err := connect(t, n.URL()).Get("q", true); err != nil || !ok || string(d.Body) != "kept" {

@@ -14,13 +14,13 @@ import (
 	"warren/test/harness"
 )
 
-// makeEnv names the revision to create fixtures for.
-const makeEnv = "FIXTURES"
+// fixturesEnv names the revision to create fixtures for.
+const fixturesEnv = "FIXTURES"
 
 // TestMakeFixtures archives two data directories of a revision: one after a graceful stop and one after a
 // later kill.
 func TestMakeFixtures(t *testing.T) {
-	rev := os.Getenv(makeEnv)
+	rev := os.Getenv(fixturesEnv)
 	if rev == "" {
 		t.Skip("make fixtures FROM=REV runs it")
 	}
@@ -31,30 +31,32 @@ func TestMakeFixtures(t *testing.T) {
 	n.Start()
 	c.WaitReady()
 	f := &fixtureBuilder{t: t, n: n, manifest: &manifest{Queues: map[string][]expectedMessage{}, Passwords: map[string]string{}}}
-	f.administer()
-	f.declare()
-	f.fill("first")
+	f.createAdminObjects()
+	f.declareTopology()
+	f.publishRound("first")
 	f.awaitSnapshots()
-	f.fill("second") // these stay in the log after the snapshot
+	f.publishRound("second") // these stay in the log after the snapshot
 	f.leaveUnacked()
 	f.manifest.Definitions = exportDefinitions(t, n)
 	f.manifest.write(t, dir)
 	n.Stop()
-	pack(t, dir, fixture(rev, "stopped"))
+	pack(t, dir, fixturePath(rev, "stopped"))
 
 	n.Start()
 	c.WaitReady()
 	f.ch = connect(t, n.URL())
-	f.fill("third")
+	f.publishRound("third")
 	f.leaveUnacked()
 	f.manifest.Definitions = exportDefinitions(t, n)
 	f.manifest.write(t, dir)
 	n.Kill()
-	pack(t, dir, fixture(rev, "killed"))
+	pack(t, dir, fixturePath(rev, "killed"))
 }
 
-// fixture returns the path of a fixture archive.
-func fixture(rev, end string) string { return filepath.Join("testdata", rev+"."+end+archiveExt) }
+// fixturePath returns the path of a fixture archive.
+func fixturePath(rev, suffix string) string {
+	return filepath.Join("testdata", rev+"."+suffix+archiveExt)
+}
 
 // lowerSnapshotThreshold edits the source to snapshot after 32 KiB of log instead of 256 MiB.
 func lowerSnapshotThreshold(text string) string {
@@ -69,8 +71,8 @@ type fixtureBuilder struct {
 	manifest *manifest
 }
 
-// administer creates vhosts, users, permissions, policies, limits and parameters.
-func (f *fixtureBuilder) administer() {
+// createAdminObjects creates vhosts, users, permissions, policies, limits and parameters.
+func (f *fixtureBuilder) createAdminObjects() {
 	for _, command := range [][]string{
 		{"add_vhost", "shop"},
 		{"add_user", "ann", "ann's password"},
@@ -109,8 +111,8 @@ func queueArgs() map[string]amqp091.Table {
 	}
 }
 
-// declare declares the queues, and an exchange of each type with a binding.
-func (f *fixtureBuilder) declare() {
+// declareTopology declares the queues, and an exchange of each type with a binding.
+func (f *fixtureBuilder) declareTopology() {
 	f.t.Helper()
 	for name, args := range queueArgs() {
 		if _, err := f.ch.QueueDeclare(name, true, false, false, false, args); err != nil {
@@ -149,8 +151,8 @@ const (
 	delay            = 1500 * time.Millisecond
 )
 
-// fill publishes to each queue, and acks and requeues some messages.
-func (f *fixtureBuilder) fill(round string) {
+// publishRound publishes to each queue, and acks and requeues some messages.
+func (f *fixtureBuilder) publishRound(round string) {
 	f.t.Helper()
 	for i := range messagesPerRound {
 		for _, queue := range []string{"classic", "quorum", "priority", "capped", "single", "routed"} {
@@ -191,11 +193,11 @@ func (f *fixtureBuilder) publish(exchange, key, queue string, p amqp091.Publishi
 	if err != nil || !confirm.Wait() {
 		f.t.Fatalf("%s to %s was not confirmed: %v", p.MessageId, queue, err)
 	}
-	all := append(f.manifest.Queues[queue], expectedMessage{Text: describe(p.MessageId, p.Type, p.Priority, p.Timestamp, p.Headers, p.Body), Priority: p.Priority})
+	expected := append(f.manifest.Queues[queue], expectedMessage{Text: describeMessage(p.MessageId, p.Type, p.Priority, p.Timestamp, p.Headers, p.Body), Priority: p.Priority})
 	if queue == "priority" {
-		slices.SortStableFunc(all, func(a, b expectedMessage) int { return int(b.Priority) - int(a.Priority) })
+		slices.SortStableFunc(expected, func(a, b expectedMessage) int { return int(b.Priority) - int(a.Priority) })
 	}
-	f.manifest.Queues[queue] = all
+	f.manifest.Queues[queue] = expected
 }
 
 // get fetches the next message of a queue without acknowledging it.
@@ -239,14 +241,14 @@ func (f *fixtureBuilder) leaveUnacked() {
 // awaitSnapshots waits until each group has a snapshot.
 func (f *fixtureBuilder) awaitSnapshots() {
 	f.t.Helper()
-	without := func() (groups []string) {
-		all, _ := filepath.Glob(filepath.Join(f.n.Dir(), "groups", "*"))
-		for _, group := range all {
+	groupsWithoutSnapshot := func() (groups []string) {
+		groupDirs, _ := filepath.Glob(filepath.Join(f.n.Dir(), "groups", "*"))
+		for _, group := range groupDirs {
 			if found, _ := filepath.Glob(filepath.Join(group, "snapshots", "*")); len(found) == 0 {
 				groups = append(groups, group)
 			}
 		}
 		return groups
 	}
-	harness.Await(f.t, "each group has a snapshot", func() bool { return len(without()) == 0 }, func() string { return fmt.Sprint("none in ", without()) })
+	harness.Await(f.t, "each group has a snapshot", func() bool { return len(groupsWithoutSnapshot()) == 0 }, func() string { return fmt.Sprint("none in ", groupsWithoutSnapshot()) })
 }

@@ -35,13 +35,13 @@ type expectedMessage struct {
 	Held     bool // was delivered before, so it must be marked redelivered
 }
 
-// describe formats the parts of a message that must not change.
-func describe(id, kind string, priority uint8, at time.Time, headers amqp091.Table, body []byte) string {
-	own := maps.Clone(headers)
-	maps.DeleteFunc(own, func(name string, _ any) bool {
+// describeMessage formats the parts of a message that must not change.
+func describeMessage(id, messageType string, priority uint8, timestamp time.Time, headers amqp091.Table, body []byte) string {
+	stableHeaders := maps.Clone(headers)
+	maps.DeleteFunc(stableHeaders, func(name string, _ any) bool {
 		return slices.Contains([]string{"x-delivery-count", "x-acquired-count", "x-delay", "x-death"}, name) || strings.HasPrefix(name, "x-first-death") || strings.HasPrefix(name, "x-last-death")
 	})
-	return fmt.Sprintf("%s %s, priority %d, at %d, %v, %d bytes %08x", id, kind, priority, at.Unix(), own, len(body), crc32.ChecksumIEEE(body))
+	return fmt.Sprintf("%s %s, priority %d, at %d, %v, %d bytes %08x", id, messageType, priority, timestamp.Unix(), stableHeaders, len(body), crc32.ChecksumIEEE(body))
 }
 
 func (s *manifest) write(t testing.TB, dir string) {

@@ -19,17 +19,17 @@ const (
 	ackLossWindow = time.Second
 )
 
-// flood brings the total load to about 5000 messages per second.
-var flood = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, Prefetch: 250}
+// floodFlow brings the total load to about 5000 messages per second.
+var floodFlow = load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 50, Prefetch: 250}
 
 // rollingRun is a three-node cluster under load whose nodes are restarted one by one.
 type rollingRun struct {
 	*load.Workload
-	t       *testing.T
-	cluster *harness.Cluster
-	history *past.Record
-	flows   []load.Flow
-	began   time.Time
+	t         *testing.T
+	cluster   *harness.Cluster
+	history   *past.Record
+	flows     []load.Flow
+	startedAt time.Time
 }
 
 // startRollingRun starts a cluster of exe with the given environment, and clients at each node.
@@ -48,11 +48,11 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	tr.recordUnavailable(0, "all nodes healthy")
 	tr.Workload = load.NewWorkload(t, c.URLs(), tr.history, "tour.", seed)
 	tr.Late = tr.history.Late
-	tr.flows = append(tr.Flows(), flood)
+	tr.flows = append(tr.Flows(), floodFlow)
 	if err := tr.Declare(tr.flows); err != nil {
 		t.Fatal(err)
 	}
-	tr.began = time.Now()
+	tr.startedAt = time.Now()
 	tr.Begin(tr.flows)
 	load.Pause(t.Context(), steadyTime)
 	return tr
@@ -63,16 +63,16 @@ func (r *rollingRun) restart(node int, exe string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
 	r.runCtl(node, "await_online_quorum_plus_one")
-	began := time.Now()
+	start := time.Now()
 	r.recordUnavailable(node, n.Name()+" is restarted")
 	n.Stop()
-	stopped := time.Now()
+	stoppedAt := time.Now()
 	n.Use(exe)
 	n.Start()
 	r.runCtl(node, "await_startup")
 	r.recordUnavailable(0, n.Name()+" serves clients")
-	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.FormatTime(began), n.Name(),
-		stopped.Sub(began).Round(time.Millisecond), time.Since(stopped).Round(time.Millisecond), r.level(node))
+	r.t.Logf("%s %s: stopped in %v, serves clients %v later; feature level %d", load.FormatTime(start), n.Name(),
+		stoppedAt.Sub(start).Round(time.Millisecond), time.Since(stoppedAt).Round(time.Millisecond), r.featureLevel(node))
 }
 
 // recordUnavailable records that the given node stops serving clients. Node 0 means that all nodes are
@@ -89,7 +89,7 @@ func (r *rollingRun) recordUnavailable(node int, event string) {
 func (r *rollingRun) runCtl(node int, command string) {
 	r.t.Helper()
 	n := r.cluster.Node(node)
-	if all, err := n.Ctl("--help"); err != nil || !strings.Contains(all, command) {
+	if help, err := n.Ctl("--help"); err != nil || !strings.Contains(help, command) {
 		r.cluster.WaitReady()
 		return
 	}
@@ -98,7 +98,7 @@ func (r *rollingRun) runCtl(node int, command string) {
 	}
 }
 
-func (r *rollingRun) level(node int) int {
+func (r *rollingRun) featureLevel(node int) int {
 	r.t.Helper()
 	st, err := r.cluster.Status(node)
 	if err != nil {
@@ -125,7 +125,7 @@ func (r *rollingRun) finish() {
 	r.t.Helper()
 	load.Pause(r.t.Context(), steadyTime)
 	r.StopPublishing()
-	took := time.Since(r.began)
+	elapsed := time.Since(r.startedAt)
 	r.Drain(func() (api.Status, error) { return r.cluster.Status(1) })
 	r.StopConsuming()
 	r.CheckDeclared()
@@ -140,13 +140,13 @@ func (r *rollingRun) finish() {
 		}
 	}
 	r.Report(r.t)
-	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.Confirmed(), took.Round(time.Millisecond), r.Redelivered())
+	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.Confirmed(), elapsed.Round(time.Millisecond), r.Redelivered())
 	r.reportGaps()
 }
 
 // reportGaps logs the longest waits for confirms.
 func (r *rollingRun) reportGaps() {
-	gap := r.LongestGap(flood.Queue)
+	gap := r.LongestGap(floodFlow.Queue)
 	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.FormatTime(gap.From))
 	m := r.LongestWait()
 	r.t.Logf("longest wait for a confirm: %v, of %v", m.Confirmed.Sub(m.Sent).Round(time.Millisecond), m)

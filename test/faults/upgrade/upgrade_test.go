@@ -21,37 +21,37 @@ func TestRollingRestartAffectsOnlyLocalClients(t *testing.T) {
 }
 
 func TestUpgradeFromOlderRevision(t *testing.T) {
-	older := harness.Revision(t, harness.BaseRevision(t))
-	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, older) })
+	oldBinary := harness.Revision(t, harness.BaseRevision(t))
+	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, oldBinary) })
 	t.Run("with cluster secret", func(t *testing.T) {
-		upgradeOnce(t, older, "WARREN_SECRET=the secret of this cluster")
+		upgradeOnce(t, oldBinary, "WARREN_SECRET=the secret of this cluster")
 	})
 	t.Run("previously ignored cookie is adopted", func(t *testing.T) {
 		if exec.Command("git", "cat-file", "-e", harness.BaseRevision(t)+":cluster/admission").Run() == nil {
 			t.Skip("the older revision uses the cookie")
 		}
-		r := upgradeOnce(t, older, "RABBITMQ_ERLANG_COOKIE=cookie")
+		r := upgradeOnce(t, oldBinary, "RABBITMQ_ERLANG_COOKIE=cookie")
 		harness.Await(t, "the cookie is required", func() bool {
 			return strings.Contains(r.cluster.Node(1).Log(), "all members use the cluster secret")
 		}, nil)
 	})
-	t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, older) })
+	t.Run("too old node exits", func(t *testing.T) { testOldNodeRejected(t, oldBinary) })
 }
 
 // testRollingUpgrade upgrades nodes one by one. The cluster keeps its feature level, and so allows a
 // downgrade, until the last node is upgraded.
-func testRollingUpgrade(t *testing.T, older string) {
-	newer := harness.Binary(t)
-	r := startRollingRun(t, older)
-	before := newestLevel(t, harness.BaseRevision(t))
-	r.awaitLevel(before)
-	r.restart(1, newer)
-	r.restart(2, newer)
-	r.restart(2, older)
-	r.restart(1, older)
-	r.awaitLevel(before)
+func testRollingUpgrade(t *testing.T, oldBinary string) {
+	newBinary := harness.Binary(t)
+	r := startRollingRun(t, oldBinary)
+	oldLevel := newestLevel(t, harness.BaseRevision(t))
+	r.awaitLevel(oldLevel)
+	r.restart(1, newBinary)
+	r.restart(2, newBinary)
+	r.restart(2, oldBinary)
+	r.restart(1, oldBinary)
+	r.awaitLevel(oldLevel)
 	for i := 1; i <= 3; i++ {
-		r.restart(i, newer)
+		r.restart(i, newBinary)
 	}
 	r.awaitLevel(newestLevel(t, ""))
 	r.finish()
@@ -59,8 +59,8 @@ func testRollingUpgrade(t *testing.T, older string) {
 
 // upgradeOnce upgrades the nodes one by one, without a downgrade. Both builds run with the environment
 // variables in env.
-func upgradeOnce(t *testing.T, older string, env ...string) *rollingRun {
-	r := startRollingRun(t, older, env...)
+func upgradeOnce(t *testing.T, oldBinary string, env ...string) *rollingRun {
+	r := startRollingRun(t, oldBinary, env...)
 	for i := 1; i <= 3; i++ {
 		r.restart(i, harness.Binary(t))
 	}
@@ -76,8 +76,8 @@ func newestLevel(t *testing.T, rev string) int {
 	if rev != "" {
 		source, err = exec.Command("git", "show", rev+":"+levelSourceFile).Output()
 	}
-	if found := regexp.MustCompile(`const LevelNewest = (\d+)`).FindSubmatch(source); err == nil && found != nil {
-		level, _ := strconv.Atoi(string(found[1]))
+	if match := regexp.MustCompile(`const LevelNewest = (\d+)`).FindSubmatch(source); err == nil && match != nil {
+		level, _ := strconv.Atoi(string(match[1]))
 		return level
 	}
 	return 0
