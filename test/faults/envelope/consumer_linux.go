@@ -14,7 +14,7 @@ import (
 const (
 	deadQueue              = -1
 	slowPause              = 5 * time.Millisecond // after each delivery
-	earlyDisconnectDivisor = 50                   // leaving consumers take one in this many deliveries
+	earlyDisconnectDivisor = 50                   // in mode readThenDisconnect, consumers take one in this many deliveries
 	deadPrefetch           = 1000
 	heldMax                = 20
 	redeliveriesMax        = 4 // redeliveries per message that still count as progress
@@ -196,7 +196,7 @@ func (c *consumer) handleDelivery(d delivery) {
 	c.pendingAcks = append(c.pendingAcks, d)
 }
 
-// heldLimit returns how many deliveries a subscription leaves unacknowledged in the ack mode holding. These are
+// heldLimit returns how many deliveries a subscription leaves unacknowledged in mode ackHolding. These are
 // its first delivery and its most recent ones.
 func (c *consumer) heldLimit() int {
 	if c.prefetch == 0 {
@@ -205,7 +205,7 @@ func (c *consumer) heldLimit() int {
 	return min(heldMax, c.prefetch/2)
 }
 
-// applyReadMode applies the load's Reading mode after a delivery.
+// applyReadMode pauses or disconnects the consumer after a delivery, as Load.ReadMode specifies.
 func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
@@ -246,7 +246,6 @@ func (c *consumer) flushAcks() error {
 	return err
 }
 
-// ackHeldDeliveries acknowledges the held deliveries.
 func (c *consumer) ackHeldDeliveries() {
 	c.mu.Lock()
 	for _, held := range c.heldDeliveries {

@@ -32,8 +32,8 @@ type Load struct {
 	Dead       string // the kind of the dead-letter queue
 	Link       string // the kind of link that feeds each queue from another vhost
 	Publishing string
-	Via        string // the publishers' protocol
-	Protocol   string // the consumers' protocol
+	Via        string
+	Protocol   string
 	Start      string // when the consumers and shovels start
 	Reading    string // how consumers read until the peak; afterwards, all are fast
 	Acks       string

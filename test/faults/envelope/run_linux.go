@@ -92,7 +92,7 @@ type run struct {
 	sent, publishersLeft, redeliveries atomic.Int64
 	progress, clock, cpu               atomic.Int64
 	peakMemory                         atomic.Int64
-	nodeFailed                         atomic.Bool // a node has failed, so clients may get errors
+	nodeFailed                         atomic.Bool // if set, clients may get errors
 	phase, clientError                 atomic.Pointer[string]
 	stallReason                        atomic.Pointer[Violation] // reported if the phase stalls
 	violation                          atomic.Pointer[Violation]

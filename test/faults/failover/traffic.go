@@ -32,7 +32,7 @@ type traffic struct {
 	nacks int
 }
 
-// message is a published message. confirmed is zero until it is acked.
+// message is a published message. confirmedAt is zero until it is acked.
 type message struct{ sentAt, confirmedAt time.Time }
 
 // declareQueues declares durable queues across all groups and returns their names.
@@ -134,8 +134,8 @@ func (tr *traffic) recordConfirm(m *message, ack bool) {
 	m.confirmedAt = now
 }
 
-// awaitRecovery waits until each queue confirms a message that was sent after the time done. It returns, for
-// each queue, how long publishers had to wait.
+// awaitRecovery waits until each queue confirms a message that was sent after faultEnd. It returns, for each
+// queue, how long publishers had to wait.
 func (tr *traffic) awaitRecovery(queues []string, faultStart, faultEnd time.Time, graceful bool) (waits []time.Duration) {
 	tr.t.Helper()
 	for _, q := range queues {

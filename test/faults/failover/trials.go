@@ -27,10 +27,10 @@ type Fault struct {
 	// measurement is the highest confirm latency. Otherwise it is the time from the fault to the first
 	// confirm of a message sent after it.
 	Graceful bool
-	// Do injects the fault and returns the time from which to measure.
+	// Inject injects the fault and returns the time from which to measure.
 	Do   func(node int) time.Time
 	Undo func(node int)
-	// Half and All are the targets for the publishers' wait: Half for the median queue, and All for the
+	// MedianGoal and MaxGoal are the targets for the publishers' wait, for the median queue and for the
 	// slowest queue.
 	Half, All time.Duration
 }

@@ -126,12 +126,12 @@ func checkBalance(st api.Status, nodes int) (summary string, balanced bool) {
 	return fmt.Sprintf("%d groups; %s", groups, summary), balanced
 }
 
-// withinOneOfMean reports whether share differs from all/nodes by at most one.
+// withinOneOfMean reports whether share differs from total/nodes by at most one.
 func withinOneOfMean(share, total, nodes int) bool {
 	return share >= total/nodes-1 && share*nodes <= total+nodes
 }
 
-// isRoundedMean reports whether share is all/nodes, rounded up or down.
+// isRoundedMean reports whether share is total/nodes, rounded up or down.
 func isRoundedMean(share, total, nodes int) bool {
 	return share >= total/nodes && share*nodes < total+nodes
 }

@@ -80,7 +80,7 @@ func (p *publishers) openChannel(url, queue string) *amqp091.Channel {
 	return ch
 }
 
-// publish sends messages while more returns true, and waits for all confirms.
+// publish sends messages while shouldContinue returns true, and waits for all confirms.
 func (p *publishers) publish(ch *amqp091.Channel, queue string, shouldContinue func(sent int) bool) {
 	pending := make(chan *amqp091.DeferredConfirmation, confirmWindow)
 	var confirms sync.WaitGroup

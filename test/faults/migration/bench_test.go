@@ -88,7 +88,7 @@ func (b *testbed) connect(address string) *amqp.Connection {
 }
 
 // sourceArgs returns the arguments that identify the source broker to "migrate plan" and "migrate start". The
-// links connect through b.cutter, the proxy that cuts connections.
+// links connect through b.proxy, which cuts connections.
 func (b *testbed) sourceArgs() (args []string) {
 	for _, u := range b.sourceAMQP {
 		args = append(args, "--amqp", "amqp://"+b.proxy.listen(b.t, u.Host))
@@ -134,7 +134,7 @@ func (b *testbed) status() (status api.MigrationStatus) {
 	return status
 }
 
-// await polls until ok returns true. While b.cutter is cutting connections, it also kills a node every ten
+// await polls until ok returns true. While b.proxy is cutting connections, it also kills a node every ten
 // seconds.
 func (b *testbed) await(what string, ok func() bool) {
 	b.t.Helper()

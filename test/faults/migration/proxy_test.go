@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// cuttingProxy proxies connections. While it is armed, it cuts each one at a random byte.
+// cuttingProxy proxies connections. While enabled is set, it cuts each connection at a random byte.
 type cuttingProxy struct {
-	maxBytesBeforeCut int64 // maximum bytes per connection before a cut
+	maxBytesBeforeCut int64 // per connection
 	latency           time.Duration
 	enabled           atomic.Bool
 	cuts              atomic.Int64

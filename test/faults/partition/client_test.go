@@ -19,7 +19,7 @@ const (
 type testbed struct {
 	*nemesis.Testbed
 	t         *testing.T
-	nodeCount int // nodes
+	nodeCount int
 }
 
 func newTestbed(t *testing.T, n int) *testbed {

@@ -35,7 +35,7 @@ type inode struct {
 type change struct {
 	offset   int64
 	data     []byte
-	size     int64 // new size if data is nil; a minimum if grows is set
+	size     int64 // new size if data is nil; a minimum if growOnly is set
 	growOnly bool
 }
 
@@ -48,7 +48,7 @@ type disk struct {
 	root      *inode
 	openFiles map[handle]*inode
 	offsets   map[handle]int64 // file offsets for write(2)
-	// pendingSync holds, by thread, the state that a sync in progress will make durable.
+	// pendingSyncs holds, by thread, the state that a sync in progress will make durable.
 	pendingSyncs map[int]pendingSync
 }
 

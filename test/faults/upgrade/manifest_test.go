@@ -30,7 +30,7 @@ type manifest struct {
 }
 
 type expectedMessage struct {
-	Text     string // result of describe
+	Text     string // result of describeMessage
 	Priority uint8
 	Held     bool // was delivered before, so it must be marked redelivered
 }
