@@ -101,41 +101,41 @@ func TestGeneratorCoversAllFeatures(t *testing.T) {
 }
 
 // existingFeatures reads the broker's source. Arguments, headers and most exchange types begin with "x-".
-func existingFeatures(t *testing.T) (all []string) {
+func existingFeatures(t *testing.T) (features []string) {
 	extension := regexp.MustCompile(`^x-[a-z-]*[a-z]$`)
-	cases := map[string]string{"exchange.New": "exchange ", "stomp.handle": "STOMP ", "stomp.consumerOf": "STOMP ack:"}
+	labelPrefixes := map[string]string{"exchange.New": "exchange ", "stomp.handle": "STOMP ", "stomp.consumerOf": "STOMP ack:"}
 	for _, file := range slices.Concat(sourceFiles(t, "../../broker"), sourceFiles(t, "../../mq"), sourceFiles(t, "../../frontend/stomp")) {
 		ast.Inspect(file, func(n ast.Node) bool {
-			if text, ok := stringOf(n); ok && extension.MatchString(text) {
-				all = append(all, text)
+			if text, ok := stringLiteral(n); ok && extension.MatchString(text) {
+				features = append(features, text)
 			}
 			if f, ok := n.(*ast.FuncDecl); ok {
-				if name := file.Name.Name + "." + f.Name.Name; cases[name] != "" {
-					all = append(all, caseLabels(f, cases[name])...)
-					delete(cases, name)
+				if name := file.Name.Name + "." + f.Name.Name; labelPrefixes[name] != "" {
+					features = append(features, caseLabels(f, labelPrefixes[name])...)
+					delete(labelPrefixes, name)
 				}
 			}
 			return true
 		})
 	}
-	if len(cases) > 0 {
-		t.Fatalf("functions not found, update this test: %v", cases)
+	if len(labelPrefixes) > 0 {
+		t.Fatalf("functions not found, update this test: %v", labelPrefixes)
 	}
 	for row := range queuearg.All() {
 		if row.Policy != queuearg.NoPolicy {
-			all = append(all, "policy "+row.Key())
+			features = append(features, "policy "+row.Key())
 		}
 	}
 	for _, c := range command.All() {
 		if c.Changes() {
-			all = append(all, "command "+c.Name)
+			features = append(features, "command "+c.Name)
 		}
 	}
 	for _, kind := range fault.Kinds() {
-		all = append(all, "fault "+string(kind))
+		features = append(features, "fault "+string(kind))
 	}
-	slices.Sort(all)
-	return slices.Compact(all)
+	slices.Sort(features)
+	return slices.Compact(features)
 }
 
 func sourceFiles(t *testing.T, dir string) (files []*ast.File) {
@@ -157,7 +157,7 @@ func caseLabels(f *ast.FuncDecl, prefix string) (labels []string) {
 	ast.Inspect(f, func(n ast.Node) bool {
 		if clause, ok := n.(*ast.CaseClause); ok {
 			for _, label := range clause.List {
-				text, _ := stringOf(label) // a label that is not a literal appears as a feature without a name
+				text, _ := stringLiteral(label) // a label that is not a literal appears as a feature without a name
 				labels = append(labels, prefix+text)
 			}
 		}
@@ -166,7 +166,7 @@ func caseLabels(f *ast.FuncDecl, prefix string) (labels []string) {
 	return labels
 }
 
-func stringOf(n ast.Node) (string, bool) {
+func stringLiteral(n ast.Node) (string, bool) {
 	literal, ok := n.(*ast.BasicLit)
 	if !ok || literal.Kind != token.STRING {
 		return "", false
@@ -207,7 +207,7 @@ func producedFeatures() map[string]bool {
 
 // stompFeatures returns the frames, modes and headers that a step of a STOMP client uses.
 func stompFeatures(c ops.Client, s ops.Step) map[string]bool {
-	subscribes, settles := s.Op == ops.Consume, func(how ops.Settlement) bool { return slices.Contains(s.Settlements, how) }
+	subscribes, settles := s.Op == ops.Consume, func(settlement ops.Settlement) bool { return slices.Contains(s.Settlements, settlement) }
 	used := map[string]bool{
 		"STOMP CONNECT":               true,
 		"STOMP SEND":                  s.Op == ops.Publish,

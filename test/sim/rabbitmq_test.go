@@ -36,8 +36,8 @@ func TestModelAgainstRabbitMQ(t *testing.T) {
 	traits := model.Broker{
 		Latency: time.Second, Overtakes: true, ReordersReturns: true, HeaderBytes: 500, FailsAtDeletions: true, CachesPermissions: true,
 	}
-	first := envNumber(t, "SEED", 1)
-	for seed := first; seed < first+envNumber(t, "SCHEDULES", 20); seed++ {
+	firstSeed := envNumber(t, "SEED", 1)
+	for seed := firstSeed; seed < firstSeed+envNumber(t, "SCHEDULES", 20); seed++ {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			t.Parallel()
 			s := schedule.Portable(uint64(seed))
@@ -48,7 +48,7 @@ func TestModelAgainstRabbitMQ(t *testing.T) {
 			result := runner.Run(world, map[schedule.Workload]runner.Workload{schedule.Queue: driver.New(world, broker, name, traits)})
 			t.Logf("%d messages", result.Messages)
 			if len(result.Violations) > 0 {
-				t.Errorf("%s\nthe history is in %s.log", describe(result.Violations), saveReport(t, s, result, name))
+				t.Errorf("%s\nthe history is in %s.log", formatViolations(result.Violations), saveReport(t, s, result, name))
 			}
 		})
 	}
@@ -83,7 +83,7 @@ func (r rabbitMQ) RoundTrip(request *http.Request) (*http.Response, error) {
 	if err := json.NewDecoder(request.Body).Decode(&c); err != nil {
 		return nil, err
 	}
-	method, path, fields := resourceOf(c)
+	method, path, fields := translateCommand(c)
 	if method == "" {
 		return nil, fmt.Errorf("%s has no equivalent in RabbitMQ's HTTP API", c.Verb)
 	}
@@ -105,7 +105,7 @@ func (r rabbitMQ) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-func resourceOf(c api.Request) (method, path string, body map[string]any) {
+func translateCommand(c api.Request) (method, path string, body map[string]any) {
 	args := append(c.Args, "", "", "", "")
 	inVHost := c.VHost + "/" + args[0]
 	policies := "policies/"
@@ -116,8 +116,8 @@ func resourceOf(c api.Request) (method, path string, body map[string]any) {
 	case ops.SetPolicy, ops.SetOperatorPolicy:
 		priority, _ := strconv.Atoi(c.Options["priority"])
 		body = map[string]any{"pattern": args[1], "definition": json.RawMessage(args[2]), "priority": priority}
-		if to := c.Options["apply-to"]; to != "" {
-			body["apply-to"] = to
+		if applyTo := c.Options["apply-to"]; applyTo != "" {
+			body["apply-to"] = applyTo
 		}
 		return http.MethodPut, policies + inVHost, body
 	case ops.ClearPolicy, ops.ClearOperatorPolicy:

@@ -14,7 +14,7 @@ import (
 )
 
 // The default limits that docs/develop/guarantees.md states.
-const deadLettersKept, deadLettersFree = 512, 4096
+const defaultWaitingDeadLetters, defaultUncountedDeadLetters = 512, 4096
 
 // Run executes a schedule on simulated clusters. It must be called in a testing/synctest bubble.
 func Run(s *schedule.Schedule) search.Result {
@@ -25,8 +25,8 @@ func Run(s *schedule.Schedule) search.Result {
 			limits := s.Clusters[0].Limits
 			workloads[name] = queuedriver.New(w, nil, "vhost", queuemodel.Broker{
 				Latency:         300 * time.Millisecond,
-				DeadLettersKept: cmp.Or(limits.RefusedMax, deadLettersKept),
-				DeadLettersFree: cmp.Or(limits.WithdrawnMax, deadLettersFree),
+				DeadLettersKept: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
+				DeadLettersFree: cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
 			})
 		case schedule.Stream:
 			workloads[name] = streamdriver.New(w)

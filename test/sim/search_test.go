@@ -55,34 +55,34 @@ func TestStreamSchedules(t *testing.T) {
 // after TIME, or when FAILURES of them have failed. target is the make target that runs the calling test.
 func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedule.Schedule) {
 	pool := newPool(t)
-	first, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)
+	firstSeed, failuresMax := envNumber(t, "SEED", 1), envNumber(t, "FAILURES", 1)
 	limit, count := envDuration(t, "TIME", math.MaxInt64), envNumber(t, "SCHEDULES", math.MaxInt)
 	if limit == math.MaxInt64 && count == math.MaxInt {
 		count = 20
 	}
 	var total searchStats
-	began := time.Now()
-	next := func() (seed int, ok bool) {
+	start := time.Now()
+	nextSeed := func() (seed int, ok bool) {
 		total.Lock()
 		defer total.Unlock()
 		total.started++
-		return first + total.started - 1, total.started <= count && time.Since(began) < limit && total.failures < failuresMax
+		return firstSeed + total.started - 1, total.started <= count && time.Since(start) < limit && total.failures < failuresMax
 	}
-	var running sync.WaitGroup
-	for range workers(t) {
-		running.Go(func() {
-			for seed, ok := next(); ok; seed, ok = next() {
+	var wg sync.WaitGroup
+	for range workerCount(t) {
+		wg.Go(func() {
+			for seed, ok := nextSeed(); ok; seed, ok = nextSeed() {
 				s := generate(uint64(seed))
 				result := pool.Run(s.Marshal())
 				total.add(result)
 				if len(result.Violations) > 0 {
 					t.Fail()
-					fmt.Print(investigate(t, pool, s, result, fmt.Sprint(strings.Replace(target, "simulate", "seed", 1), "-", seed), fmt.Sprintf("make %s SEED=%d SCHEDULES=1", target, seed)))
+					fmt.Print(shrinkAndReport(t, pool, s, result, fmt.Sprint(strings.Replace(target, "simulate", "seed", 1), "-", seed), fmt.Sprintf("make %s SEED=%d SCHEDULES=1", target, seed)))
 				}
 			}
 		})
 	}
-	running.Wait()
+	wg.Wait()
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
 }
 
@@ -115,7 +115,7 @@ func TestStoredSchedules(t *testing.T) {
 			for range envNumber(t, "RUNS", 3) {
 				if result := pool.Run(s.Marshal()); len(result.Violations) > 0 {
 					absolute, _ := filepath.Abs(path)
-					t.Fatal(investigate(t, pool, s, result, name+"-again", "make replay SCHEDULE="+absolute))
+					t.Fatal(shrinkAndReport(t, pool, s, result, name+"-again", "make replay SCHEDULE="+absolute))
 				}
 				s.Seed++
 			}
@@ -123,29 +123,29 @@ func TestStoredSchedules(t *testing.T) {
 	}
 }
 
-// investigate replays and shrinks a failing schedule for up to SHRINK, saves it, and returns a summary.
-func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
+// shrinkAndReport replays and shrinks a failing schedule for up to SHRINK, saves it, and returns a summary.
+func shrinkAndReport(t *testing.T, pool *search.Pool, s *schedule.Schedule, result search.Result, name, command string) string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "--- %s violates %s\n", name, describe(result.Violations[:min(len(result.Violations), violationsShown)]))
+	fmt.Fprintf(&b, "--- %s violates %s\n", name, formatViolations(result.Violations[:min(len(result.Violations), violationsShown)]))
 	fmt.Fprintf(&b, "    replay: %s\n", command)
 	if budget := envDuration(t, "SHRINK", time.Minute); budget > 0 {
-		property, failed := result.Violations[0].Property, 0
+		property, failedReplays := result.Violations[0].Property, 0
 		fails := func(text []byte) bool {
 			r := pool.Run(text)
-			same := slices.ContainsFunc(r.Violations, func(v search.Violation) bool { return v.Property == property })
-			if same {
+			sameProperty := slices.ContainsFunc(r.Violations, func(v search.Violation) bool { return v.Property == property })
+			if sameProperty {
 				result = r
 			}
-			return same
+			return sameProperty
 		}
 		for range replays {
 			if fails(s.Marshal()) {
-				failed++
+				failedReplays++
 			}
 		}
-		before := len(s.Steps)
-		shrink(s, func(text []byte) bool { return fails(text) || failed < replays && fails(text) }, budget)
-		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failed, replays, before, len(s.Steps))
+		originalSteps := len(s.Steps)
+		shrink(s, func(text []byte) bool { return fails(text) || failedReplays < replays && fails(text) }, budget)
+		fmt.Fprintf(&b, "    %d of %d replays failed again; shrunk from %d to %d steps\n", failedReplays, replays, originalSteps, len(s.Steps))
 	}
 	path := saveReport(t, s, result, name)
 	fmt.Fprintf(&b, "    the history and the nodes' logs are in %s.log\n", path)
@@ -155,42 +155,42 @@ func investigate(t *testing.T, pool *search.Pool, s *schedule.Schedule, result s
 
 // shrink removes whole programs, and then single steps, for as long as the schedule still fails.
 func shrink(s *schedule.Schedule, fails func(text []byte) bool, budget time.Duration) {
-	began, all := time.Now(), s.Steps
-	try := func(steps []schedule.Step) bool {
+	start, allSteps := time.Now(), s.Steps
+	failsWith := func(steps []schedule.Step) bool {
 		s.Steps = steps
 		return fails(s.Marshal())
 	}
-	only := func(kept []schedule.Program) []schedule.Step {
-		return slices.DeleteFunc(slices.Clone(all), func(step schedule.Step) bool {
+	stepsOfPrograms := func(kept []schedule.Program) []schedule.Step {
+		return slices.DeleteFunc(slices.Clone(allSteps), func(step schedule.Step) bool {
 			p := s.ProgramOf(step)
 			return p.Workload != "" && !slices.Contains(kept, p)
 		})
 	}
-	needed := search.Shrink(programsOf(s), func(kept []schedule.Program) bool { return try(only(kept)) }, budget)
-	s.Steps = search.Shrink(only(needed), try, budget-time.Since(began))
+	neededPrograms := search.Shrink(programsOf(s), func(kept []schedule.Program) bool { return failsWith(stepsOfPrograms(kept)) }, budget)
+	s.Steps = search.Shrink(stepsOfPrograms(neededPrograms), failsWith, budget-time.Since(start))
 }
 
 // programsOf returns the programs that have steps.
-func programsOf(s *schedule.Schedule) (all []schedule.Program) {
+func programsOf(s *schedule.Schedule) (programs []schedule.Program) {
 	for _, step := range s.Steps {
-		if p := s.ProgramOf(step); p.Workload != "" && !slices.Contains(all, p) {
-			all = append(all, p)
+		if p := s.ProgramOf(step); p.Workload != "" && !slices.Contains(programs, p) {
+			programs = append(programs, p)
 		}
 	}
-	return all
+	return programs
 }
 
 // saveReport writes a schedule and its log to the directory REPORTS, and returns their path without a suffix.
 func saveReport(t *testing.T, s *schedule.Schedule, result search.Result, name string) string {
 	path := filepath.Join(cmp.Or(os.Getenv("REPORTS"), filepath.Join(os.TempDir(), "warren-simulate")), name)
-	report := describe(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
+	report := formatViolations(result.Violations) + "\n\n" + string(s.Marshal()) + "\n" + result.Log
 	if err := cmp.Or(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path+".schedule", s.Marshal(), 0o644), os.WriteFile(path+".log", []byte(report), 0o644)); err != nil {
 		t.Error(err)
 	}
 	return path
 }
 
-func describe(violations []search.Violation) string {
+func formatViolations(violations []search.Violation) string {
 	var lines []string
 	for _, v := range violations {
 		lines = append(lines, v.Property+": "+v.Text)

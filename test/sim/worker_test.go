@@ -27,30 +27,30 @@ func TestWorker(t *testing.T) {
 	})
 }
 
-// workers returns the number of worker processes: WORKERS, or one for each CPU.
-func workers(t *testing.T) int { return envNumber(t, "WORKERS", runtime.GOMAXPROCS(0)) }
+// workerCount returns the number of worker processes: WORKERS, or one for each CPU.
+func workerCount(t *testing.T) int { return envNumber(t, "WORKERS", runtime.GOMAXPROCS(0)) }
 
 func newPool(t *testing.T) *search.Pool {
 	if testing.Short() {
 		t.Skip("starts processes")
 	}
-	pool := search.NewPool(workers(t), "-test.run=^TestWorker$", "-test.timeout=0")
+	pool := search.NewPool(workerCount(t), "-test.run=^TestWorker$", "-test.timeout=0")
 	t.Cleanup(pool.Close)
 	return pool
 }
 
-func envNumber(t *testing.T, name string, otherwise int) int {
-	return env(t, name, otherwise, strconv.Atoi)
+func envNumber(t *testing.T, name string, fallback int) int {
+	return parseEnv(t, name, fallback, strconv.Atoi)
 }
 
-func envDuration(t *testing.T, name string, otherwise time.Duration) time.Duration {
-	return env(t, name, otherwise, time.ParseDuration)
+func envDuration(t *testing.T, name string, fallback time.Duration) time.Duration {
+	return parseEnv(t, name, fallback, time.ParseDuration)
 }
 
-func env[T any](t *testing.T, name string, otherwise T, parse func(string) (T, error)) T {
+func parseEnv[T any](t *testing.T, name string, fallback T, parse func(string) (T, error)) T {
 	text := os.Getenv(name)
 	if text == "" {
-		return otherwise
+		return fallback
 	}
 	value, err := parse(text)
 	if err != nil {

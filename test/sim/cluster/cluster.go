@@ -32,42 +32,42 @@ type Config struct {
 // Cluster is a set of machines and their network. It is safe for concurrent use. Nodes are numbered from 1,
 // except that each further cluster started by StartAll has its own range. A number is never reused.
 type Cluster struct {
-	cfg        Config
-	base       int    // its node numbers start at base+1
-	dir        string // real directory that holds the directories of all machines
-	logStore   string
-	secretMode secretMode
-	window     int // flow control window of connections to AMQP and STOMP clients, in bytes
-	net        *network.Network
-	clients    *network.Host
-	web        *http.Client
-	journal    *journal
-	ctx        context.Context // cancelled by Stop
-	cancel     context.CancelFunc
-	work       sync.WaitGroup
-	fired      sync.WaitGroup // the faults that a trigger has begun
+	cfg             Config
+	base            int    // its node numbers start at base+1
+	dir             string // real directory that holds the directories of all machines
+	logStore        string
+	secretMode      secretMode
+	clientWindow    int // flow control window of connections to AMQP and STOMP clients, in bytes
+	net             *network.Network
+	clients         *network.Host
+	httpClient      *http.Client
+	journal         *journal
+	ctx             context.Context // cancelled by Stop
+	cancel          context.CancelFunc
+	goroutines      sync.WaitGroup
+	triggeredFaults sync.WaitGroup // the faults that a trigger has begun
 
 	// Locks that are held while simulated time passes.
-	crashing, changingMembers, draining semaphore
+	crashLock, membershipLock, drainLock semaphore
 
 	mu                 sync.Mutex // guards the remaining fields and the machines
 	rnd                *rand.Rand
 	machines           []*machine // all that ever existed, by number
 	members            []*machine
 	disturbances       []*disturbance
-	armed              []fault.Fault        // faults that wait for an event
-	proposed           map[string]proposals // by group
-	bootstrapped       bool                 // Start has succeeded
-	watching           bool                 // watchRecovery is running
-	memberChangeFailed bool                 // a membership change did not finish
-	groups             []uint32             // IDs of the queue and stream groups at the last health check
+	armedFaults        []fault.Fault             // faults that wait for an event
+	proposedVoters     map[string]voterProposals // by group
+	bootstrapped       bool                      // Start has succeeded
+	watchingRecovery   bool                      // watchRecovery is running
+	memberChangeFailed bool                      // a membership change did not finish
+	groups             []uint32                  // IDs of the queue and stream groups at the last health check
 	violations         []string
 }
 
 // Start starts a cluster and returns when it is healthy.
 func Start(cfg Config) (*Cluster, error) { return start(cfg, network.New(cfg.Seed), 0) }
 
-func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
+func start(cfg Config, sharedNetwork *network.Network, base int) (*Cluster, error) {
 	if cfg.Nodes < 1 || cfg.Nodes > membersMax {
 		return nil, fmt.Errorf("%d nodes: must be 1 to %d", cfg.Nodes, membersMax)
 	}
@@ -76,18 +76,18 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 		return nil, err
 	}
 	c := &Cluster{
-		cfg: cfg, base: base, dir: dir, logStore: "wal", net: on, journal: &journal{began: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
-		proposed: map[string]proposals{}, secretMode: drawSecretMode(cfg.Seed),
-		crashing: newSemaphore(), changingMembers: newSemaphore(), draining: newSemaphore(),
+		cfg: cfg, base: base, dir: dir, logStore: "wal", net: sharedNetwork, journal: &journal{startedAt: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
+		proposedVoters: map[string]voterProposals{}, secretMode: drawSecretMode(cfg.Seed),
+		crashLock: newSemaphore(), membershipLock: newSemaphore(), drainLock: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
-	c.window = 2 << 10 << c.rnd.IntN(6)
+	c.clientWindow = 2 << 10 << c.rnd.IntN(6)
 	if c.rnd.IntN(boltOneIn) == 0 {
 		c.logStore = "boltdb"
 	}
 	c.clients = c.net.Host(network.Clients)
-	c.web = &http.Client{Transport: c.transport(false)}
-	c.journal.note("start %d nodes with the log store %s, a client window of %d bytes and %s", cfg.Nodes, c.logStore, c.window, c.secretMode)
+	c.httpClient = &http.Client{Transport: c.transport(false)}
+	c.journal.addEvent("start %d nodes with the log store %s, a client window of %d bytes and %s", cfg.Nodes, c.logStore, c.clientWindow, c.secretMode)
 	c.mu.Lock()
 	for range cfg.Nodes {
 		c.members = append(c.members, c.addMachine(cfg.Nodes))
@@ -96,7 +96,7 @@ func start(cfg Config, on *network.Network, base int) (*Cluster, error) {
 		c.startProcess(m)
 	}
 	c.mu.Unlock()
-	if err := c.awaitHealth(healMax); err != nil {
+	if err := c.awaitHealth(healTimeout); err != nil {
 		c.Stop()
 		return nil, fmt.Errorf("the cluster did not start: %w\n%s", err, c.Log())
 	}
@@ -155,7 +155,9 @@ func (c *Cluster) Dial(ctx context.Context, node int, port uint16) (net.Conn, er
 
 // HTTP returns a client and the base URL for the node with the given number. The
 // administrator is guest, with the password guest.
-func (c *Cluster) HTTP(node int) (*http.Client, string) { return c.web, "http://" + httpAddress(node) }
+func (c *Cluster) HTTP(node int) (*http.Client, string) {
+	return c.httpClient, "http://" + httpAddress(node)
+}
 
 func (c *Cluster) transport(keepAlive bool) *http.Transport {
 	return &http.Transport{
@@ -171,14 +173,14 @@ func (c *Cluster) transport(keepAlive bool) *http.Transport {
 }
 
 // Disturbances returns the faults that were injected so far, without those that were skipped.
-func (c *Cluster) Disturbances() (all []fault.Disturbance) {
+func (c *Cluster) Disturbances() (disturbances []fault.Disturbance) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, d := range c.disturbances {
-		all = append(all, d.Disturbance)
-		all[len(all)-1].Ended = slices.Clone(d.Ended)
+		disturbances = append(disturbances, d.Disturbance)
+		disturbances[len(disturbances)-1].Ended = slices.Clone(d.Ended)
 	}
-	return all
+	return disturbances
 }
 
 // Log returns the timeline of the faults and the end of the nodes' logs.
@@ -197,12 +199,12 @@ func (c *Cluster) Stop() {
 	c.clients.Kill()
 	done := make(chan struct{})
 	go func() {
-		c.work.Wait()
+		c.goroutines.Wait()
 		close(done)
 	}()
 	select {
 	case <-done:
-	case <-time.After(2 * stopMax): // the bubble reports the goroutines that are left
+	case <-time.After(2 * stopTimeout): // the bubble reports the goroutines that are left
 	}
 	time.Sleep(time.Minute) // for goroutines that no node waits for, such as a last probe of memberlist
 	os.RemoveAll(c.dir)

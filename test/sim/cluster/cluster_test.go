@@ -97,11 +97,11 @@ func deleteQueue(t *testing.T, c *Cluster) (count int) {
 }
 
 func TestInjectAndHeal(t *testing.T) {
-	ending := []fault.Kind{
+	processEndingKinds := []fault.Kind{
 		fault.Kill, fault.KillAll, fault.PowerOff, fault.PowerOffAll, fault.Restart, fault.RestartAll, fault.HangDisk, fault.FailSync,
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.RestartLagging, fault.Drain, fault.Shrink, fault.Forget, fault.Recover,
 	}
-	members := map[fault.Kind][]int{fault.Grow: {1, 2, 3, 4}, fault.Shrink: {2, 3}, fault.Forget: {2, 3, 4}, fault.Recover: {3, 4, 5}}
+	wantMembers := map[fault.Kind][]int{fault.Grow: {1, 2, 3, 4}, fault.Shrink: {2, 3}, fault.Forget: {2, 3, 4}, fault.Recover: {3, 4, 5}}
 	for _, kind := range fault.Kinds() {
 		t.Run(string(kind), func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 3, Groups: 2}, func(t *testing.T, c *Cluster) {
@@ -120,11 +120,11 @@ func TestInjectAndHeal(t *testing.T) {
 				if deleteQueue(t, c) == 0 {
 					t.Error("the message is lost")
 				}
-				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].Ended, 1) != slices.Contains(ending, kind) {
+				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].Ended, 1) != slices.Contains(processEndingKinds, kind) {
 					t.Errorf("disturbances: %+v", d)
 				}
-				for i, want := range members[kind] {
-					if got := c.Node(i + len(members[kind])); got != want {
+				for i, want := range wantMembers[kind] {
+					if got := c.Node(i + len(wantMembers[kind])); got != want {
 						t.Errorf("member %d is node %d, want %d", i, got, want)
 					}
 				}
@@ -155,7 +155,7 @@ func TestTriggers(t *testing.T) {
 func TestWatchedLineAttributes(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1}
 	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
-		left, m := c.member(0), c.member(1)
+		removed, m := c.member(0), c.member(1)
 		c.Inject(fault.Fault{Kind: fault.Restart, Node: 1})
 		c.Inject(fault.Fault{Kind: fault.Shrink, Peer: 1})
 		c.journal.mu.Lock()
@@ -163,8 +163,8 @@ func TestWatchedLineAttributes(t *testing.T) {
 		c.journal.mu.Unlock()
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		members, before := c.members, c.violations
-		c.members, c.violations, left.leaving = append(slices.Clone(members), left), nil, false
+		members, savedViolations := c.members, c.violations
+		c.members, c.violations, removed.beingRemoved = append(slices.Clone(members), removed), nil, false
 		for _, l := range lines {
 			for range restoresMax + 1 {
 				switch l.message {
@@ -180,7 +180,7 @@ func TestWatchedLineAttributes(t *testing.T) {
 				t.Errorf("no violation matches %q: %q", want, c.violations)
 			}
 		}
-		c.members, c.violations = members, before
+		c.members, c.violations = members, savedViolations
 	})
 }
 

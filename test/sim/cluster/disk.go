@@ -13,10 +13,10 @@ import (
 )
 
 const (
-	syncMax   = 2 * time.Millisecond // on a healthy disk
-	stallMax  = 4 * time.Second      // the longest stall that a node tolerates
-	hangLasts = 7 * time.Second      // longer than a node tolerates
-	walDir    = "wal"
+	syncMax      = 2 * time.Millisecond // on a healthy disk
+	stallMax     = 4 * time.Second      // the longest stall that a node tolerates
+	hangDuration = 7 * time.Second      // longer than a node tolerates
+	walDir       = "wal"
 )
 
 var errDisk = fmt.Errorf("the simulated disk has failed: %w", syscall.EIO)
@@ -42,12 +42,12 @@ func powerLoss(partial bool) crashMode {
 type disk struct {
 	*vfs.Mem
 
-	mu         sync.Mutex
-	rnd        *rand.Rand
-	stalled    time.Time // syncs wait until then
-	failing    time.Time // the next sync before this time fails
-	hasFaulted bool      // a sync has failed or hung, so the node may exit
-	faultCrash crashMode // how the machine crashes after such an exit
+	mu           sync.Mutex
+	rnd          *rand.Rand
+	stalledUntil time.Time // syncs wait until then
+	failUntil    time.Time // the next sync before this time fails
+	hasFaulted   bool      // a sync has failed or hung, so the node may exit
+	faultCrash   crashMode // how the machine crashes after such an exit
 }
 
 func newDisk(m *vfs.Mem, seed uint64) *disk {
@@ -72,10 +72,10 @@ func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 		return nil
 	}
 	d.mu.Lock()
-	stall := max(0, time.Until(d.stalled))
+	stall := max(0, time.Until(d.stalledUntil))
 	delay := stall + time.Duration(d.rnd.Int64N(int64(syncMax)))
-	if time.Now().Before(d.failing) {
-		d.failing, err = time.Time{}, errDisk
+	if time.Now().Before(d.failUntil) {
+		d.failUntil, err = time.Time{}, errDisk
 	}
 	d.hasFaulted = d.hasFaulted || err != nil || stall > stallMax
 	d.mu.Unlock()
@@ -85,21 +85,21 @@ func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 
 // stall blocks syncs for the given time. It does nothing and returns false during or just after another
 // stall, which it would prolong beyond what a node tolerates.
-func (d *disk) stall(lasts time.Duration, then crashMode) bool {
+func (d *disk) stall(duration time.Duration, mode crashMode) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if time.Now().Before(d.stalled.Add(time.Second)) {
+	if time.Now().Before(d.stalledUntil.Add(time.Second)) {
 		return false
 	}
-	d.stalled, d.faultCrash = time.Now().Add(lasts), then
+	d.stalledUntil, d.faultCrash = time.Now().Add(duration), mode
 	return true
 }
 
 // failSync makes the next sync fail, if there is one within the given time.
-func (d *disk) failSync(within time.Duration, then crashMode) {
+func (d *disk) failSync(within time.Duration, mode crashMode) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.failing, d.faultCrash = time.Now().Add(within), then
+	d.failUntil, d.faultCrash = time.Now().Add(within), mode
 }
 
 func (d *disk) faulted() bool {
@@ -117,20 +117,20 @@ func (d *disk) crashAfterFault() crashMode {
 
 // afterCrash returns a healthy disk with the data that survives a crash, in which the directory from is
 // renamed to to.
-func (d *disk) afterCrash(how crashMode, from, to string) (*disk, error) {
+func (d *disk) afterCrash(mode crashMode, from, to string) (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var left *vfs.Mem
-	switch how {
+	var survivingFS *vfs.Mem
+	switch mode {
 	case killed:
-		left = d.Crash(vfs.LoseNothing)
+		survivingFS = d.Crash(vfs.LoseNothing)
 	case powerOffTorn:
-		left = d.CrashTorn(d.rnd)
+		survivingFS = d.CrashTorn(d.rnd)
 	case powerOff:
-		left = d.Crash(vfs.LoseAll)
+		survivingFS = d.Crash(vfs.LoseAll)
 	}
-	err := errors.Join(left.Rename(from, to), left.SyncDir(filepath.Dir(to)))
-	return newDisk(left, d.rnd.Uint64()), err
+	err := errors.Join(survivingFS.Rename(from, to), survivingFS.SyncDir(filepath.Dir(to)))
+	return newDisk(survivingFS, d.rnd.Uint64()), err
 }
 
 type sparseFile struct{ vfs.File }
@@ -138,7 +138,7 @@ type sparseFile struct{ vfs.File }
 // Allocate implements vfs.File.
 func (sparseFile) Allocate(int64) error { return nil }
 
-func sparse(f vfs.File, err error) (vfs.File, error) {
+func wrapSparse(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +146,7 @@ func sparse(f vfs.File, err error) (vfs.File, error) {
 }
 
 // Create implements vfs.FS.
-func (d *disk) Create(name string) (vfs.File, error) { return sparse(d.Mem.Create(name)) }
+func (d *disk) Create(name string) (vfs.File, error) { return wrapSparse(d.Mem.Create(name)) }
 
 // Edit implements vfs.FS.
-func (d *disk) Edit(name string) (vfs.File, error) { return sparse(d.Mem.Edit(name)) }
+func (d *disk) Edit(name string) (vfs.File, error) { return wrapSparse(d.Mem.Edit(name)) }

@@ -46,18 +46,18 @@ func copyData(from vfs.FS, path string, to io.WriterAt, buf []byte) (size int64,
 	if size, err = in.Size(); err != nil {
 		return 0, err
 	}
-	for at := int64(0); ; {
-		if at, err = in.Data(at); err != nil || at >= size {
+	for offset := int64(0); ; {
+		if offset, err = in.Data(offset); err != nil || offset >= size {
 			return size, err
 		}
-		n, err := in.ReadAt(buf, at)
+		n, err := in.ReadAt(buf, offset)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return 0, err
 		}
-		if _, err := to.WriteAt(buf[:n], at); err != nil {
+		if _, err := to.WriteAt(buf[:n], offset); err != nil {
 			return 0, err
 		}
-		at += int64(n)
+		offset += int64(n)
 	}
 }
 
@@ -81,11 +81,11 @@ func copyTree(from, to vfs.FS, path string, keep func(string) bool, buf []byte) 
 	}
 	copied = []string{path}
 	for _, name := range names {
-		below, err := copyTree(from, to, filepath.Join(path, name), keep, buf)
+		children, err := copyTree(from, to, filepath.Join(path, name), keep, buf)
 		if err != nil {
 			return nil, err
 		}
-		copied = append(copied, below...)
+		copied = append(copied, children...)
 	}
 	return copied, nil
 }
@@ -98,10 +98,10 @@ func exportDisk(d *vfs.Mem, dir string) (reimport func() (*vfs.Mem, error), err 
 	exported, err := copyTree(d, vfs.OS{}, dir, nil, buf)
 	return func() (*vfs.Mem, error) {
 		m := newFileSystem(dir)
-		simulated := func(path string) bool {
+		isSimulated := func(path string) bool {
 			return slices.Contains(exported, path) || filepath.Dir(path) == filepath.Join(dir, walDir)
 		}
-		imported, err := copyTree(vfs.OS{}, m, dir, simulated, buf)
+		imported, err := copyTree(vfs.OS{}, m, dir, isSimulated, buf)
 		for _, path := range slices.Backward(imported) {
 			os.Remove(path) // fails for directories that also have real files
 		}

@@ -12,34 +12,34 @@ import (
 )
 
 const (
-	healMax       = time.Minute
-	pollEvery     = 100 * time.Millisecond
-	pollMax       = time.Second // the interval grows to this while the cluster stays unhealthy
-	statusTimeout = 2 * time.Second
-	// replication is the minimum number of voters of a group, if the cluster has that many nodes.
-	replication = 3
+	healTimeout     = time.Minute
+	pollInterval    = 100 * time.Millisecond
+	pollIntervalMax = time.Second // the interval grows to this while the cluster stays unhealthy
+	statusTimeout   = 2 * time.Second
+	// replicationFactor is the minimum number of voters of a group, if the cluster has that many nodes.
+	replicationFactor = 3
 )
 
 // Heal waits until all members are up and have caught up, and every group has a leader.
 // It is called after all calls of Inject have returned.
 func (c *Cluster) Heal() error {
-	c.finishTriggered()
-	return c.awaitHealth(healMax)
+	c.awaitTriggeredFaults()
+	return c.awaitHealth(healTimeout)
 }
 
 // awaitHealth polls until the cluster is healthy.
 func (c *Cluster) awaitHealth(limit time.Duration) error {
 	var committed map[uint64]uint64
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		err := c.checkHealth(&committed)
 		if err == nil {
 			return nil
 		}
-		waited := time.Since(began)
+		waited := time.Since(start)
 		if waited > limit {
 			return fmt.Errorf("not healthy after %v: %w", limit, err)
 		}
-		if !c.sleep(min(max(pollEvery, waited/20), pollMax)) {
+		if !c.sleep(min(max(pollInterval, waited/20), pollIntervalMax)) {
 			return errStopped
 		}
 	}
@@ -49,13 +49,13 @@ func (c *Cluster) awaitHealth(limit time.Duration) error {
 // (Disturbance.To) set.
 func (c *Cluster) watchRecovery() {
 	for {
-		_ = c.awaitHealth(healMax) // Heal reports the error
+		_ = c.awaitHealth(healTimeout) // Heal reports the error
 		c.mu.Lock()
-		open := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return !d.ended.IsZero() && d.To.IsZero() })
-		c.watching = open && c.ctx.Err() == nil
-		again := c.watching
+		unrecovered := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return !d.endedAt.IsZero() && d.To.IsZero() })
+		c.watchingRecovery = unrecovered && c.ctx.Err() == nil
+		keepWatching := c.watchingRecovery
 		c.mu.Unlock()
-		if !again {
+		if !keepWatching {
 			return
 		}
 	}
@@ -65,14 +65,14 @@ func (c *Cluster) watchRecovery() {
 // ended before the check. Under load a follower is always slightly behind, so replicas only have to reach the
 // commit indexes seen by the previous call. The map committed carries those indexes between calls.
 func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
-	began := time.Now()
-	all, err := c.statuses()
+	start := time.Now()
+	statuses, err := c.fetchHealthyStatuses()
 	if err != nil {
 		*committed = nil
 		return err
 	}
 	previous, current := *committed, map[uint64]uint64{}
-	for _, s := range all {
+	for _, s := range statuses {
 		for _, g := range s.Groups {
 			current[g.ID] = max(current[g.ID], g.CommitIndex)
 		}
@@ -81,7 +81,7 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	if previous == nil {
 		previous = current
 	}
-	for _, s := range all {
+	for _, s := range statuses {
 		for _, g := range s.Groups {
 			if slices.Contains(g.Replicas, s.NodeID) && g.AppliedIndex < previous[g.ID] {
 				return fmt.Errorf("%s has applied %d of %d entries of group %d", s.Node, g.AppliedIndex, previous[g.ID], g.ID)
@@ -91,59 +91,59 @@ func (c *Cluster) checkHealth(committed *map[uint64]uint64) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.groups = nil
-	for _, g := range all[0].Groups[1:] {
+	for _, g := range statuses[0].Groups[1:] {
 		c.groups = append(c.groups, uint32(g.ID))
 	}
 	for _, d := range c.disturbances {
-		if d.To.IsZero() && !d.ended.IsZero() && !d.ended.After(began) {
+		if d.To.IsZero() && !d.endedAt.IsZero() && !d.endedAt.After(start) {
 			d.To = time.Now()
-			c.journal.note("healthy after %v", d.Fault)
+			c.journal.addEvent("healthy after %v", d.Fault)
 		}
 	}
 	return nil
 }
 
-// statuses returns the status of each member, or an error for the first sign that the cluster is not healthy.
-func (c *Cluster) statuses() (all []api.Status, err error) {
+// fetchHealthyStatuses returns the status of each member, or an error for the first sign that the cluster is not healthy.
+func (c *Cluster) fetchHealthyStatuses() (statuses []api.Status, err error) {
 	members := c.currentMembers()
 	processes, err := c.servingProcesses(members)
 	if err != nil {
 		return nil, err
 	}
 	for i, m := range members {
-		s, err := c.status(m, processes[i])
+		s, err := c.fetchStatus(m, processes[i])
 		if err == nil {
-			all = append(all, s)
+			statuses = append(statuses, s)
 			c.reviveIfStillDrained(m, &s)
-			err = checkStatus(&s, &all[0], members)
+			err = checkStatus(&s, &statuses[0], members)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", m.name, err)
 		}
 	}
-	if now, err := c.servingProcesses(members); err != nil || !slices.Equal(now, processes) {
+	if current, err := c.servingProcesses(members); err != nil || !slices.Equal(current, processes) {
 		return nil, errors.New("a node has ended during the check")
 	}
-	return all, nil
+	return statuses, nil
 }
 
 // servingProcesses returns the processes of machines, if all of them accept clients.
-func (c *Cluster) servingProcesses(machines []*machine) (all []*process, err error) {
+func (c *Cluster) servingProcesses(machines []*machine) (processes []*process, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, m := range machines {
-		if p := m.process; p == nil || p.stopping || !isClosed(p.served) {
+		if p := m.process; p == nil || p.stopping || !isClosed(p.serving) {
 			return nil, fmt.Errorf("%s does not serve clients", m.name)
 		}
-		all = append(all, m.process)
+		processes = append(processes, m.process)
 	}
-	return all, nil
+	return processes, nil
 }
 
-func (c *Cluster) status(m *machine, p *process) (s api.Status, err error) {
+func (c *Cluster) fetchStatus(m *machine, p *process) (s api.Status, err error) {
 	ctx, cancel := context.WithTimeout(c.ctx, statusTimeout)
 	defer cancel()
-	body, err := request(ctx, p.web, m, "/api/warren/status?queues=0", nil)
+	body, err := request(ctx, p.httpClient, m, "/api/warren/status?queues=0", nil)
 	if err == nil {
 		err = json.Unmarshal(body, &s)
 	}
@@ -172,7 +172,7 @@ func checkStatus(s, first *api.Status, members []*machine) error {
 		if other := first.Groups[i]; g.Leader == "" || g.Leader != other.Leader {
 			return fmt.Errorf("group %d has the leader %q here, and %q on %s", g.ID, g.Leader, other.Leader, first.Node)
 		}
-		want := min(replication, len(members))
+		want := min(replicationFactor, len(members))
 		if len(g.Replicas) < want || slices.Contains(g.Replicas, s.NodeID) && len(g.Voters) < want {
 			return fmt.Errorf("group %d has the replicas %v and the voters %v", g.ID, g.Replicas, g.Voters)
 		}

@@ -11,7 +11,7 @@ import (
 // disturbance is a fault that has begun. Cluster.mu guards it.
 type disturbance struct {
 	fault.Disturbance
-	ended time.Time // zero while the fault lasts
+	endedAt time.Time // zero while the fault lasts
 }
 
 // Inject injects a fault and returns when it is over. Several may run at once. A fault that does not apply to
@@ -38,9 +38,9 @@ func (c *Cluster) injectNow(f fault.Fault) {
 	case fault.ResetLinks:
 		c.impairLinks(f, network.Impairment{Reset: float64(f.Percent) / 100})
 	case fault.Outage, fault.OutageInTurn:
-		c.outage(f, m)
+		c.injectOutage(f, m)
 	case fault.ApprovedOutage:
-		c.approvedOutage(f, m)
+		c.injectApprovedOutage(f, m)
 	case fault.Kill, fault.PowerOff, fault.Restart:
 		c.restart(f, m)
 	case fault.KillAll, fault.PowerOffAll, fault.RestartAll:
@@ -70,7 +70,7 @@ func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 	if f.Kind == fault.ClockJump {
 		d.ClockShift = f.Amount
 	}
-	c.journal.note("begin %v", f)
+	c.journal.addEvent("begin %v", f)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.disturbances = append(c.disturbances, d)
@@ -79,21 +79,23 @@ func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 
 // endFault records the end of a fault. The disturbance's To field is set later, once the cluster is healthy.
 func (c *Cluster) endFault(d *disturbance) {
-	c.journal.note("end %v", d.Fault)
+	c.journal.addEvent("end %v", d.Fault)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	d.ended = time.Now()
-	if !c.watching && c.ctx.Err() == nil {
-		c.watching = true
-		c.work.Go(c.watchRecovery)
+	d.endedAt = time.Now()
+	if !c.watchingRecovery && c.ctx.Err() == nil {
+		c.watchingRecovery = true
+		c.goroutines.Go(c.watchRecovery)
 	}
 }
 
-func (c *Cluster) skipFault(f fault.Fault, reason string) { c.journal.note("skip %v: %s", f, reason) }
+func (c *Cluster) skipFault(f fault.Fault, reason string) {
+	c.journal.addEvent("skip %v: %s", f, reason)
+}
 
-// noteEnded records in each open disturbance that the process of m has ended, because the effects of
+// recordProcessEnd records in each open disturbance that the process of m has ended, because the effects of
 // overlapping faults cannot be told apart. The caller holds c.mu.
-func (c *Cluster) noteEnded(m *machine) {
+func (c *Cluster) recordProcessEnd(m *machine) {
 	for _, d := range c.disturbances {
 		if d.To.IsZero() && !slices.Contains(d.Ended, m.number) {
 			d.Ended = append(d.Ended, m.number)
@@ -105,9 +107,9 @@ func (c *Cluster) noteEnded(m *machine) {
 func (c *Cluster) machinesFrom(index int) []*machine {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m.retired })
-	first := modulo(index, len(all))
-	return slices.Concat(all[first:], all[:first])
+	machines := slices.DeleteFunc(slices.Clone(c.machines), func(m *machine) bool { return m.retired })
+	first := modulo(index, len(machines))
+	return slices.Concat(machines[first:], machines[:first])
 }
 
 // peerOf returns the member at index, or the next member if the member at index is m.
@@ -138,7 +140,7 @@ func (c *Cluster) impairLinks(f fault.Fault, i network.Impairment) {
 		}
 	}
 	defer c.endFault(c.beginFault(f))
-	c.journal.note("node is %s, peer is %s", m.name, peer.name)
+	c.journal.addEvent("node is %s, peer is %s", m.name, peer.name)
 	repair := c.net.Impair(links, i)
 	c.sleep(f.Lasts)
 	repair()
@@ -178,33 +180,33 @@ func (c *Cluster) impairDisk(f fault.Fault, m *machine) {
 		c.skipFault(f, "the node is down, or has its log in real files")
 		return
 	}
-	lasts := min(f.Lasts, stallMax)
+	duration := min(f.Lasts, stallMax)
 	if f.Kind == fault.HangDisk {
-		lasts = hangLasts
+		duration = hangDuration
 	}
 	if f.Kind == fault.FailSync {
-		lasts = max(f.Lasts, time.Second)
-		p.disk.failSync(lasts, powerLoss(f.Torn))
-	} else if !p.disk.stall(lasts, powerLoss(f.Torn)) {
+		duration = max(f.Lasts, time.Second)
+		p.disk.failSync(duration, powerLoss(f.Torn))
+	} else if !p.disk.stall(duration, powerLoss(f.Torn)) {
 		c.skipFault(f, "the disk is stalled already")
 		return
 	}
 	defer c.endFault(c.beginFault(f))
-	c.journal.note("node is %s", m.name)
-	until := time.Now().Add(lasts + syncMax)
+	c.journal.addEvent("node is %s", m.name)
+	until := time.Now().Add(duration + syncMax)
 	waitClosed(p.detached, time.Until(until))
 	c.mu.Lock()
-	kept := m.disk == p.disk // a graceful restart keeps the disk
+	sameDisk := m.disk == p.disk // a graceful restart keeps the disk
 	c.mu.Unlock()
-	if kept {
+	if sameDisk {
 		c.sleep(time.Until(until))
 	}
 }
 
 func (c *Cluster) jumpClock(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
-	c.journal.note("node is %s", m.name)
-	m.offset.Add(int64(f.Amount))
+	c.journal.addEvent("node is %s", m.name)
+	m.clockOffset.Add(int64(f.Amount))
 	c.sleep(f.Lasts)
-	m.offset.Add(-int64(f.Amount))
+	m.clockOffset.Add(-int64(f.Amount))
 }

@@ -11,26 +11,26 @@ import (
 )
 
 const (
-	// releaseMax is how long nodes may take to release the memory of messages that are gone.
-	releaseMax = 10 * time.Second
-	// sweepEvery extends the deadline after a fault. If the fault interrupted the deletion or the move of a
+	// memoryReleaseTimeout is how long nodes may take to release the memory of messages that are gone.
+	memoryReleaseTimeout = 10 * time.Second
+	// sweepInterval extends the deadline after a fault. If the fault interrupted the deletion or the move of a
 	// queue, the nodes' periodic sweep removes the leftovers.
-	sweepEvery = time.Minute
+	sweepInterval = time.Minute
 )
 
 // Inspect returns the violations that are visible on the nodes. It is called after Heal,
 // when all queues are empty or deleted.
 func (c *Cluster) Inspect() []string {
-	deadline := time.Now().Add(releaseMax)
+	deadline := time.Now().Add(memoryReleaseTimeout)
 	if len(c.Disturbances()) > 0 {
-		deadline = deadline.Add(sweepEvery)
+		deadline = deadline.Add(sweepInterval)
 	}
 	for _, m := range c.currentMembers() {
-		found := c.inspectMetrics(m)
-		for pause := pollEvery; len(found) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, releaseMax) {
-			found = c.inspectMetrics(m)
+		problems := c.inspectMetrics(m)
+		for pause := pollInterval; len(problems) > 0 && time.Now().Before(deadline) && c.sleep(pause); pause = min(2*pause, memoryReleaseTimeout) {
+			problems = c.inspectMetrics(m)
 		}
-		for _, text := range found {
+		for _, text := range problems {
 			c.report("%s: %s", m.name, text)
 		}
 	}
@@ -48,10 +48,10 @@ func zeroMetrics() []string {
 }
 
 // inspectMetrics returns the lines of a node's metrics that should be 0 and are not.
-func (c *Cluster) inspectMetrics(m *machine) (found []string) {
+func (c *Cluster) inspectMetrics(m *machine) (problems []string) {
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	body, err := request(ctx, c.web, m, "/metrics", nil)
+	body, err := request(ctx, c.httpClient, m, "/metrics", nil)
 	if err != nil {
 		return []string{"metrics: " + err.Error()}
 	}
@@ -59,28 +59,28 @@ func (c *Cluster) inspectMetrics(m *machine) (found []string) {
 	for _, name := range zeroMetrics() {
 		series := strings.Split(text, "\n"+name)[1:]
 		if len(series) == 0 {
-			found = append(found, "there is no metric "+name)
+			problems = append(problems, "there is no metric "+name)
 		}
 		for _, rest := range series {
 			rest, _, _ = strings.Cut(rest, "\n")
 			if v, err := strconv.ParseFloat(rest[strings.LastIndexByte(rest, ' ')+1:], 64); err != nil || v != 0 {
-				found = append(found, name+rest+", want 0")
+				problems = append(problems, name+rest+", want 0")
 			}
 		}
 	}
-	return found
+	return problems
 }
 
 // inspectLine checks a warning or an error that a node logs. Unlike the metrics, the log also covers
 // processes that have ended.
 func (c *Cluster) inspectLine(m *machine, l *logLine) {
-	has := func(words string) bool { return strings.Contains(l.message, words) }
+	contains := func(words string) bool { return strings.Contains(l.message, words) }
 	switch {
-	case has("declared this node down"):
+	case contains("declared this node down"):
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		c.noteEnded(m)
-	case l.level >= slog.LevelError && (has("damaged") || has("corrupted") || has("have diverged") || has("malformed") || has("cannot be applied")):
+		c.recordProcessEnd(m)
+	case l.level >= slog.LevelError && (contains("damaged") || contains("corrupted") || contains("have diverged") || contains("malformed") || contains("cannot be applied")):
 		c.report("%s logs: %s", m.name, l.text())
 	}
 }
@@ -92,7 +92,7 @@ const violationsMax = 10
 func (c *Cluster) reportLocked(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); c.ctx.Err() == nil && len(c.violations) < violationsMax && !slices.Contains(c.violations, text) {
 		c.violations = append(c.violations, text)
-		c.journal.note("violation: %s", text)
+		c.journal.addEvent("violation: %s", text)
 	}
 }
 

@@ -16,7 +16,7 @@ const tailLines = 1500
 // journal collects the timeline of the faults and the nodes' logs. It formats log
 // records only when they are read, which most runs never do.
 type journal struct {
-	began time.Time
+	startedAt time.Time
 
 	mu       sync.Mutex
 	timeline []string
@@ -32,13 +32,13 @@ type logLine struct {
 	attrs   []slog.Attr
 }
 
-// note adds an event to both the timeline and the log lines.
-func (j *journal) note(format string, args ...any) {
+// addEvent adds an event to both the timeline and the log lines.
+func (j *journal) addEvent(format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	j.add(logLine{at: time.Now(), source: "=====", message: text})
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	j.timeline = append(j.timeline, fmt.Sprintf("%8.3f %s", time.Since(j.began).Seconds(), text))
+	j.timeline = append(j.timeline, fmt.Sprintf("%8.3f %s", time.Since(j.startedAt).Seconds(), text))
 }
 
 func (j *journal) add(l logLine) {
@@ -57,7 +57,7 @@ func (j *journal) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "timeline:\n%s\nlogs:\n", strings.Join(j.timeline, "\n"))
 	for _, l := range j.lines[max(0, len(j.lines)-tailLines):] {
-		fmt.Fprintf(&b, "%8.3f %s %s %s\n", l.at.Sub(j.began).Seconds(), l.source, l.level, l.text())
+		fmt.Fprintf(&b, "%8.3f %s %s %s\n", l.at.Sub(j.startedAt).Seconds(), l.source, l.level, l.text())
 	}
 	return b.String()
 }
@@ -113,9 +113,9 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 
 // WithAttrs implements slog.Handler.
 func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	with := *h
-	with.context = slices.Concat(h.context, attrs)
-	return &with
+	clone := *h
+	clone.context = slices.Concat(h.context, attrs)
+	return &clone
 }
 
 // WithGroup implements slog.Handler. Keys stay unqualified.

@@ -17,25 +17,25 @@ const (
 
 // lag delays the entries of one log on one machine.
 type lag struct {
-	group uint32
-	delay time.Duration
-	hit   chan struct{} // closed, under Cluster.mu, when it first delays an entry
-	done  chan struct{}
+	group      uint32
+	delay      time.Duration
+	firstDelay chan struct{} // closed, under Cluster.mu, when it first delays an entry
+	done       chan struct{}
 }
 
 // delayApply is the BeforeApply hook of a process.
 func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	var l *lag
 	c.mu.Lock()
-	if len(c.armed) > 0 && m.process == p && c.fire(fault.Applying, m, fmt.Sprint(group)) {
+	if len(c.armedFaults) > 0 && m.process == p && c.fireTriggers(fault.Applying, m, fmt.Sprint(group)) {
 		c.mu.Unlock()
 		time.Sleep(time.Microsecond) // the fault begins before this entry
 		c.mu.Lock()
 	}
 	if i := slices.IndexFunc(m.lags, func(l *lag) bool { return l.group == group }); i >= 0 && m.process == p {
 		l = m.lags[i]
-		if !isClosed(l.hit) {
-			close(l.hit)
+		if !isClosed(l.firstDelay) {
+			close(l.firstDelay)
 		}
 	}
 	c.mu.Unlock()
@@ -44,9 +44,9 @@ func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	}
 }
 
-func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration, hit chan struct{}) *lag {
-	l := &lag{group: group, delay: delay, hit: hit, done: make(chan struct{})}
-	c.journal.note("%s applies the log of group %d late", m.name, group)
+func (c *Cluster) addLag(m *machine, group uint32, delay time.Duration, firstDelay chan struct{}) *lag {
+	l := &lag{group: group, delay: delay, firstDelay: firstDelay, done: make(chan struct{})}
+	c.journal.addEvent("%s applies the log of group %d late", m.name, group)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	m.lags = append(m.lags, l)

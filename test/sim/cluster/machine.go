@@ -25,7 +25,7 @@ const (
 )
 
 const (
-	stopMax      = time.Minute // for a graceful stop
+	stopTimeout  = time.Minute // for a graceful stop
 	restartDelay = time.Second // after a process has exited on its own
 )
 
@@ -44,39 +44,39 @@ func httpAddress(node int) string {
 // A simulated process consists of goroutines, which cannot be killed. A crash therefore gives the machine
 // copies of the disk and the directory, and disconnects the old process, whose shutdown then affects nothing.
 type machine struct {
-	number  int
-	name    string
-	id      string // node ID, once a status has reported it
-	expect  int    // node.Config.BootstrapExpect
-	dir     string
-	crashes int
-	disk    *disk
-	process *process // nil while none runs
-	holds   int      // number of faults that keep the machine down
-	leaving bool     // it is being removed from the cluster
-	retired bool     // it never starts again
-	lags    []*lag
-	offset  atomic.Int64 // offset of the machine's wall clock
+	number          int
+	name            string
+	id              string // node ID, once a status has reported it
+	bootstrapExpect int    // node.Config.BootstrapExpect
+	dir             string
+	crashes         int
+	disk            *disk
+	process         *process // nil while none runs
+	downCount       int      // number of faults that keep the machine down
+	beingRemoved    bool     // it is being removed from the cluster
+	retired         bool     // it never starts again
+	lags            []*lag
+	clockOffset     atomic.Int64 // offset of the machine's wall clock
 
 	changedSecret bool // its latest process started after the cluster was bootstrapped
 }
 
 // process is one run of a node.
 type process struct {
-	dir      string
-	disk     *disk
-	host     *network.Host
-	web      *http.Client // for health checks
-	cancel   context.CancelFunc
-	stopping bool             // a graceful stop was requested; Cluster.mu guards it
-	served   chan struct{}    // closed when it accepts clients
-	detached chan struct{}    // closed when it is detached from its machine
-	restored map[snapshot]int // number of restores; Cluster.mu guards it
+	dir           string
+	disk          *disk
+	host          *network.Host
+	httpClient    *http.Client // for health checks
+	cancel        context.CancelFunc
+	stopping      bool             // a graceful stop was requested; Cluster.mu guards it
+	serving       chan struct{}    // closed when it accepts clients
+	detached      chan struct{}    // closed when it is detached from its machine
+	restoreCounts map[snapshot]int // number of restores; Cluster.mu guards it
 }
 
 // addMachine adds a machine with an empty disk. The caller holds c.mu.
-func (c *Cluster) addMachine(expect int) *machine {
-	m := &machine{number: c.base + len(c.machines) + 1, expect: expect}
+func (c *Cluster) addMachine(bootstrapExpect int) *machine {
+	m := &machine{number: c.base + len(c.machines) + 1, bootstrapExpect: bootstrapExpect}
 	m.name = fmt.Sprint("node", m.number-c.base)
 	m.dir = filepath.Join(c.dir, m.name)
 	m.disk = newDisk(newFileSystem(m.dir), c.rnd.Uint64())
@@ -91,8 +91,8 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.AMQPListen, cfg.HTTPListen, cfg.MetricsListen = address(m.number, amqpPort), httpAddress(m.number), ""
 	cfg.STOMP.Listen = address(m.number, stompPort)
 	cfg.ClusterListen, cfg.ClusterAdvertise = address(m.number, clusterPort), address(m.number, clusterPort)
-	cfg.BootstrapExpect = m.expect
-	if m.expect != 1 {
+	cfg.BootstrapExpect = m.bootstrapExpect
+	if m.bootstrapExpect != 1 {
 		for _, other := range c.members {
 			cfg.Join = append(cfg.Join, address(other.number, clusterPort))
 		}
@@ -104,12 +104,12 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.Tuning = tuning.Tuning{
 		Limits:      c.cfg.Limits,
 		BeforeApply: func(group uint32) { c.delayApply(m, p, group) },
-		ClockOffset: func() time.Duration { return time.Duration(m.offset.Load()) },
+		ClockOffset: func() time.Duration { return time.Duration(m.clockOffset.Load()) },
 	}
 	cfg.Served = func() {
 		p.host.Refuse(amqpPort, false)
 		p.host.Refuse(stompPort, false)
-		close(p.served)
+		close(p.serving)
 	}
 	if c.cfg.Configure != nil {
 		c.cfg.Configure(&cfg)
@@ -119,30 +119,30 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 
 // startProcess starts a process unless one is running or the machine must stay down. The caller holds c.mu.
 func (c *Cluster) startProcess(m *machine) {
-	if m.process != nil || m.holds > 0 || m.retired || c.ctx.Err() != nil {
+	if m.process != nil || m.downCount > 0 || m.retired || c.ctx.Err() != nil {
 		return
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	p := &process{
-		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), web: &http.Client{Transport: c.transport(true)},
-		cancel: cancel, served: make(chan struct{}), detached: make(chan struct{}), restored: map[snapshot]int{},
+		dir: m.dir, disk: m.disk, host: c.net.Host(m.number), httpClient: &http.Client{Transport: c.transport(true)},
+		cancel: cancel, serving: make(chan struct{}), detached: make(chan struct{}), restoreCounts: map[snapshot]int{},
 	}
 	for _, port := range []uint16{amqpPort, stompPort} {
 		p.host.Refuse(port, true)
-		p.host.SetWindow(port, c.window)
+		p.host.SetWindow(port, c.clientWindow)
 	}
 	p.host.Expose(httpPort)
 	m.process = p
-	c.journal.note("%s starts", m.name)
+	c.journal.addEvent("%s starts", m.name)
 	cfg := c.nodeConfig(m, p)
 	var failed atomic.Bool
 	cfg.Fatal = func(err error) {
 		p.host.Kill()
 		if !failed.Swap(true) {
-			c.work.Go(func() { c.handleFailure(m, p, err) })
+			c.goroutines.Go(func() { c.handleFailure(m, p, err) })
 		}
 	}
-	c.work.Go(func() {
+	c.goroutines.Go(func() {
 		err := node.Run(ctx, cfg, slog.New(&logHandler{cluster: c, machine: m, process: p}))
 		if !failed.Load() {
 			c.handleReturn(m, p, err)
@@ -162,7 +162,7 @@ func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 	c.mu.Lock()
 	graceful := m.process == p && p.stopping && err == nil && !p.disk.faulted()
 	if graceful {
-		c.journal.note("%s has stopped", m.name)
+		c.journal.addEvent("%s has stopped", m.name)
 		m.detach(killed)
 		c.startProcess(m)
 	}
@@ -174,30 +174,30 @@ func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 
 // handleFailure restarts a process that has failed, as a supervisor would.
 func (c *Cluster) handleFailure(m *machine, p *process, err error) {
-	c.quiesce(func() {
+	c.runQuiesced(func() {
 		if m.process != p {
 			return
 		}
-		c.journal.note("%s has exited: %v", m.name, err)
-		if expelled := m.leaving && isRemovedError(err); !expelled && !p.disk.faulted() {
+		c.journal.addEvent("%s has exited: %v", m.name, err)
+		if removed := m.beingRemoved && isRemovedError(err); !removed && !p.disk.faulted() {
 			c.reportLocked("%s ended without an injected cause: %v", m.name, err)
 		}
-		c.noteEnded(m)
+		c.recordProcessEnd(m)
 		c.crashProcess(m, p.disk.crashAfterFault())
-		m.holds++
-		c.work.Go(func() {
+		m.downCount++
+		c.goroutines.Go(func() {
 			c.sleep(restartDelay)
 			c.release(m)
 		})
 	})
 }
 
-// quiesce calls do with c.mu held, at an instant when no node is running. It first sleeps for an unusual
+// runQuiesced calls do with c.mu held, at an instant when no node is running. It first sleeps for an unusual
 // duration, so that no other timer expires at the same instant. The clock of a synctest bubble advances only
 // when all goroutines are blocked, so all nodes are blocked when the sleep ends.
-func (c *Cluster) quiesce(do func()) {
-	c.crashing.lock()
-	defer c.crashing.unlock()
+func (c *Cluster) runQuiesced(do func()) {
+	c.crashLock.lock()
+	defer c.crashLock.unlock()
 	time.Sleep(137 * time.Nanosecond)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,14 +205,14 @@ func (c *Cluster) quiesce(do func()) {
 }
 
 // crash ends the processes of machines at one instant, and keeps the machines down until release is called.
-func (c *Cluster) crash(how crashMode, machines ...*machine) {
-	c.quiesce(func() {
+func (c *Cluster) crash(mode crashMode, machines ...*machine) {
+	c.runQuiesced(func() {
 		for _, m := range machines {
-			m.holds++
+			m.downCount++
 			if m.process != nil {
-				c.journal.note("%s %s", m.name, how)
-				c.noteEnded(m)
-				c.crashProcess(m, how)
+				c.journal.addEvent("%s %s", m.name, mode)
+				c.recordProcessEnd(m)
+				c.crashProcess(m, mode)
 			}
 		}
 	})
@@ -220,31 +220,31 @@ func (c *Cluster) crash(how crashMode, machines ...*machine) {
 
 // crashProcess moves the machine's files away from its process and detaches it. It must be called through
 // quiesce.
-func (c *Cluster) crashProcess(m *machine, how crashMode) {
+func (c *Cluster) crashProcess(m *machine, mode crashMode) {
 	m.crashes++
 	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))
 	err := copyDir(m.dir, dir)
 	if err == nil {
-		m.disk, err = m.disk.afterCrash(how, m.dir, dir)
+		m.disk, err = m.disk.afterCrash(mode, m.dir, dir)
 	}
 	if err != nil {
 		panic(fmt.Sprintf("the simulator cannot copy the files of %s: %v", m.name, err))
 	}
 	m.dir = dir
-	m.detach(how)
+	m.detach(mode)
 }
 
 // detach disconnects the process and makes it stop. The caller holds Cluster.mu.
-func (m *machine) detach(how crashMode) {
+func (m *machine) detach(mode crashMode) {
 	p := m.process
 	m.process = nil
 	close(p.detached)
-	if how == killed {
+	if mode == killed {
 		p.host.Kill()
 	} else {
 		p.host.PowerOff()
 	}
-	p.web.CloseIdleConnections()
+	p.httpClient.CloseIdleConnections()
 	p.cancel()
 }
 
@@ -253,18 +253,18 @@ func (c *Cluster) stop(machines ...*machine) {
 	stopping := map[*machine]*process{}
 	c.mu.Lock()
 	for _, m := range machines {
-		m.holds++
+		m.downCount++
 		if m.process != nil {
-			c.journal.note("%s is stopping", m.name)
-			c.noteEnded(m)
+			c.journal.addEvent("%s is stopping", m.name)
+			c.recordProcessEnd(m)
 			stopping[m], m.process.stopping = m.process, true
 			m.process.cancel()
 		}
 	}
 	c.mu.Unlock()
 	for _, m := range machines {
-		if p := stopping[m]; p != nil && !waitClosed(p.detached, stopMax) {
-			c.report("%s did not stop within %v", m.name, stopMax)
+		if p := stopping[m]; p != nil && !waitClosed(p.detached, stopTimeout) {
+			c.report("%s did not stop within %v", m.name, stopTimeout)
 			c.crash(killed, m)
 			c.release(m)
 		}
@@ -275,7 +275,7 @@ func (c *Cluster) stop(machines ...*machine) {
 func (c *Cluster) release(m *machine) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	m.holds--
+	m.downCount--
 	c.startProcess(m)
 }
 

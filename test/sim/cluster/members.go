@@ -19,15 +19,15 @@ const membersMax = 6
 // the cluster is healthy. At the start of the next change, every group therefore has its full number of
 // voters, and a cluster of three or more nodes keeps a majority if it loses one node.
 func (c *Cluster) changeMembers(f fault.Fault) {
-	if !c.changingMembers.tryLock() {
+	if !c.membershipLock.tryLock() {
 		c.skipFault(f, "the members are changing already")
 		return
 	}
-	defer c.changingMembers.unlock()
+	defer c.membershipLock.unlock()
 	c.mu.Lock()
-	n, unsettled := len(c.members), c.memberChangeFailed
+	n, previousFailed := len(c.members), c.memberChangeFailed
 	c.mu.Unlock()
-	if unsettled || f.Kind == fault.Grow && n == membersMax || f.Kind != fault.Grow && n == 1 || f.Kind == fault.Forget && n < replication {
+	if previousFailed || f.Kind == fault.Grow && n == membersMax || f.Kind != fault.Grow && n == 1 || f.Kind == fault.Forget && n < replicationFactor {
 		c.skipFault(f, "the members do not permit it")
 		return
 	}
@@ -35,32 +35,32 @@ func (c *Cluster) changeMembers(f fault.Fault) {
 	var done bool
 	switch m := c.member(f.Node); f.Kind {
 	case fault.Grow:
-		done = c.join(1)
+		done = c.joinNodes(1)
 	case fault.Shrink:
 		done = c.shrink(m, c.peerOf(m, f.Peer))
 	case fault.Forget:
-		done = c.forget(f, m, c.peerOf(m, f.Peer)) && c.join(1)
+		done = c.forget(f, m, c.peerOf(m, f.Peer)) && c.joinNodes(1)
 	case fault.Recover:
-		done = c.recoverMinority(f) && c.join(n-len(c.currentMembers()))
+		done = c.recoverMinority(f) && c.joinNodes(n-len(c.currentMembers()))
 	}
-	if !done || c.awaitHealth(retryMax) != nil { // Heal reports the error
+	if !done || c.awaitHealth(retryTimeout) != nil { // Heal reports the error
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.memberChangeFailed = true
 	}
 }
 
-// join starts new nodes. Each becomes a member when it serves clients.
-func (c *Cluster) join(count int) bool {
-	var fresh []*machine
+// joinNodes starts new nodes. Each becomes a member when it serves clients.
+func (c *Cluster) joinNodes(count int) bool {
+	var newMachines []*machine
 	c.mu.Lock()
 	for range count {
 		m := c.addMachine(0)
 		c.startProcess(m)
-		fresh = append(fresh, m)
+		newMachines = append(newMachines, m)
 	}
 	c.mu.Unlock()
-	for _, m := range fresh {
+	for _, m := range newMachines {
 		tries := 0
 		joined := c.retry("the join of "+m.name, func() error {
 			_, err := c.servingProcesses([]*machine{m})
@@ -83,7 +83,7 @@ func (c *Cluster) join(count int) bool {
 // removeMember repeats a command on the machine via until m has been removed from the cluster.
 func (c *Cluster) removeMember(verb string, m, via *machine) bool {
 	return c.retry(verb+" "+m.name, func() error {
-		err := c.command(via, verb, m.name)
+		err := c.runCommand(via, verb, m.name)
 		if err != nil && strings.Contains(err.Error(), "there is no node "+m.name) && c.hasRemoved(via, m) {
 			return nil // an earlier attempt with an unknown outcome has succeeded
 		}
@@ -97,7 +97,7 @@ func (c *Cluster) hasRemoved(via, m *machine) bool {
 	if p == nil {
 		return false
 	}
-	s, err := c.status(via, p)
+	s, err := c.fetchStatus(via, p)
 	return err == nil && s.NotReady == "" && !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Name == m.name })
 }
 
@@ -107,8 +107,8 @@ func isRemovedError(err error) bool {
 
 func (c *Cluster) shrink(m, via *machine) bool {
 	c.mu.Lock()
-	m.leaving = true
-	c.noteEnded(m)
+	m.beingRemoved = true
+	c.recordProcessEnd(m)
 	c.mu.Unlock()
 	if !c.removeMember("shrink", m, via) {
 		return false
@@ -127,18 +127,18 @@ func (c *Cluster) forget(f fault.Fault, m, via *machine) bool {
 
 // recoverMinority destroys a majority of the members, and recovers the others.
 func (c *Cluster) recoverMinority(f fault.Fault) bool {
-	all := c.machinesFrom(f.Node)
-	split := len(all) - max(1, (len(all)-1)/2)
-	lost, survivors := all[:split], all[split:]
+	machines := c.machinesFrom(f.Node)
+	split := len(machines) - max(1, (len(machines)-1)/2)
+	lost, survivors := machines[:split], machines[split:]
 	c.retire(lost...)
 	c.crash(powerOff, lost...)
 	c.sleep(f.Lasts)
 	c.shutDown(f.Orderly, survivors...)
 	c.mu.Lock()
-	clear(c.proposed) // the recovery sets the members without a leader
+	clear(c.proposedVoters) // the recovery sets the members without a leader
 	c.mu.Unlock()
 	err := c.runRecover(survivors)
-	c.journal.note("warren recover: error %v", err)
+	c.journal.addEvent("warren recover: error %v", err)
 	if err != nil {
 		c.report("warren recover failed: %v", err)
 	}
@@ -158,20 +158,20 @@ func (c *Cluster) runRecover(survivors []*machine) (err error) {
 		c.mu.Lock()
 		dir, d := m.dir, m.disk
 		c.mu.Unlock()
-		reimport, failed := exportDisk(d.Crash(vfs.LoseNothing), dir)
-		if failed != nil {
-			return failed
+		reimport, exportErr := exportDisk(d.Crash(vfs.LoseNothing), dir)
+		if exportErr != nil {
+			return exportErr
 		}
 		defer func() {
-			files, failed := reimport()
-			err = errors.Join(err, failed)
+			files, importErr := reimport()
+			err = errors.Join(err, importErr)
 			c.mu.Lock()
 			defer c.mu.Unlock()
 			m.disk = newDisk(files, c.rnd.Uint64())
 		}()
-		r, failed := recovery.Inspect(c.ctx, dir, fatal, log)
-		if failed != nil {
-			return fmt.Errorf("%s: %w", m.name, failed)
+		r, exportErr := recovery.Inspect(c.ctx, dir, fatal, log)
+		if exportErr != nil {
+			return fmt.Errorf("%s: %w", m.name, exportErr)
 		}
 		reports, dirs = append(reports, r), append(dirs, dir)
 	}

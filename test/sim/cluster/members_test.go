@@ -10,15 +10,15 @@ import (
 // An operator may switch a node off as soon as shrink has succeeded, regardless of which of the two nodes ran
 // the command.
 func TestLastNodeRestartsAfterShrink(t *testing.T) {
-	for leaves := range 2 {
+	for removedIndex := range 2 {
 		for via := range 2 {
-			t.Run(fmt.Sprintf("node %d through node %d", leaves, via), func(t *testing.T) {
+			t.Run(fmt.Sprintf("node %d through node %d", removedIndex, via), func(t *testing.T) {
 				simulate(t, Config{Seed: 1, Nodes: 2, Groups: 1}, func(t *testing.T, c *Cluster) {
-					removed, remaining := c.member(leaves), c.member(1-leaves)
+					removed, remaining := c.member(removedIndex), c.member(1-removedIndex)
 					c.mu.Lock()
-					removed.leaving = true
+					removed.beingRemoved = true
 					c.mu.Unlock()
-					if err := c.command(c.member(via), "shrink", removed.name); err != nil {
+					if err := c.runCommand(c.member(via), "shrink", removed.name); err != nil {
 						t.Fatal(err)
 					}
 					c.retire(removed)
@@ -40,13 +40,13 @@ func TestRemovedNodeExcludedFromQuorum(t *testing.T) {
 				c.retire(removed)
 				c.crash(killed, removed)
 				c.sleep(20 * time.Second)
-				if err := c.command(via, verb, removed.name); err != nil {
+				if err := c.runCommand(via, verb, removed.name); err != nil {
 					t.Fatal(err)
 				}
 				c.crash(killed, failed)
 				defer c.release(failed)
 				c.sleep(20 * time.Second)
-				if err := c.command(via, "add_vhost", "new"); err != nil {
+				if err := c.runCommand(via, "add_vhost", "new"); err != nil {
 					t.Errorf("with two of three nodes running: %v", err)
 				}
 			})
@@ -59,19 +59,19 @@ func TestRemovalWithNonvoterDown(t *testing.T) {
 	for _, verb := range []string{"shrink", "forget_cluster_node"} {
 		t.Run(verb, func(t *testing.T) {
 			simulate(t, Config{Seed: 1, Nodes: 5, Groups: 1}, func(t *testing.T, c *Cluster) {
-				c.join(1)
+				c.joinNodes(1)
 				via, removed, nonvoter := c.member(0), c.member(4), c.member(5)
 				c.sleep(5 * time.Second)
 				c.crash(killed, nonvoter)
 				defer c.release(nonvoter)
 				c.mu.Lock()
-				removed.leaving = true
+				removed.beingRemoved = true
 				c.mu.Unlock()
 				if verb != "shrink" {
 					c.crash(killed, removed)
 				}
 				c.sleep(20 * time.Second)
-				if err := c.command(via, verb, removed.name); err != nil {
+				if err := c.runCommand(via, verb, removed.name); err != nil {
 					t.Error(err)
 				}
 				c.retire(removed)
@@ -87,16 +87,16 @@ func TestRemovalWithNonvoterDown(t *testing.T) {
 func TestForgetRejectedWithoutMajority(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 2, Groups: 1}, func(t *testing.T, c *Cluster) {
 		remaining, stopped := c.member(0), c.member(1)
-		if err := c.command(stopped, "drain"); err != nil { // so that the other node leads
+		if err := c.runCommand(stopped, "drain"); err != nil { // so that the other node leads
 			t.Fatal(err)
 		}
 		c.crash(killed, stopped)
 		c.sleep(100 * time.Millisecond)
-		if err := c.command(remaining, "forget_cluster_node", stopped.name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
+		if err := c.runCommand(remaining, "forget_cluster_node", stopped.name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
 			t.Errorf("got %v, want a refusal", err)
 		}
 		c.release(stopped)
-		c.retry("revive", func() error { return c.command(stopped, "revive") })
+		c.retry("revive", func() error { return c.runCommand(stopped, "revive") })
 	})
 }
 

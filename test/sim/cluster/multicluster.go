@@ -23,26 +23,26 @@ func StartAll(configs ...Config) ([]*Cluster, error) {
 		return nil, fmt.Errorf("%d clusters: must be 1 to %d", len(configs), clustersMax)
 	}
 	shared := network.New(configs[0].Seed)
-	all, errs := make([]*Cluster, len(configs)), make([]error, len(configs))
-	var starting sync.WaitGroup
+	clusters, errs := make([]*Cluster, len(configs)), make([]error, len(configs))
+	var wg sync.WaitGroup
 	for i, cfg := range configs {
-		starting.Go(func() { all[i], errs[i] = start(cfg, shared, i*numbersPerCluster) })
+		wg.Go(func() { clusters[i], errs[i] = start(cfg, shared, i*numbersPerCluster) })
 	}
-	starting.Wait()
+	wg.Wait()
 	if err := errors.Join(errs...); err != nil {
-		StopAll(slices.DeleteFunc(all, func(c *Cluster) bool { return c == nil }))
+		StopAll(slices.DeleteFunc(clusters, func(c *Cluster) bool { return c == nil }))
 		return nil, err
 	}
-	return all, nil
+	return clusters, nil
 }
 
 // StopAll stops clusters at the same time.
-func StopAll(all []*Cluster) {
-	var stopping sync.WaitGroup
-	for _, c := range all {
-		stopping.Go(c.Stop)
+func StopAll(clusters []*Cluster) {
+	var wg sync.WaitGroup
+	for _, c := range clusters {
+		wg.Go(c.Stop)
 	}
-	stopping.Wait()
+	wg.Wait()
 }
 
 // Size returns the current number of members.
@@ -59,13 +59,13 @@ func HTTPAddress(node int) string { return address(node, httpPort) }
 
 // linksBetween returns the links from all machines of c to those of another cluster, including future ones.
 func linksBetween(c, other *Cluster) (links []fault.Link) {
-	used := func(c *Cluster) int {
+	machineLimit := func(c *Cluster) int {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		return len(c.machines) + membersMax
 	}
-	for from := range used(c) {
-		for to := range used(other) {
+	for from := range machineLimit(c) {
+		for to := range machineLimit(other) {
 			links = append(links, fault.Link{From: c.base + from + 1, To: other.base + to + 1})
 		}
 	}
@@ -75,17 +75,17 @@ func linksBetween(c, other *Cluster) (links []fault.Link) {
 // Impair impairs the direction from c to another cluster of StartAll, until repair is called. Clients are not
 // affected.
 func (c *Cluster) Impair(to *Cluster, i network.Impairment) (repair func()) {
-	c.journal.note("the way to the nodes from number %d is impaired: %+v", to.base+1, i)
+	c.journal.addEvent("the way to the nodes from number %d is impaired: %+v", to.base+1, i)
 	undo := c.net.Impair(linksBetween(c, to), i)
 	return func() {
-		c.journal.note("the way to the nodes from number %d is repaired: %+v", to.base+1, i)
+		c.journal.addEvent("the way to the nodes from number %d is repaired: %+v", to.base+1, i)
 		undo()
 	}
 }
 
 // Reset resets all connections between c and another cluster of StartAll.
 func (c *Cluster) Reset(other *Cluster) {
-	c.journal.note("the connections with the nodes from number %d are reset", other.base+1)
+	c.journal.addEvent("the connections with the nodes from number %d are reset", other.base+1)
 	c.net.Reset(linksBetween(c, other))
 }
 

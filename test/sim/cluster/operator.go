@@ -16,13 +16,13 @@ import (
 
 const (
 	commandTimeout = 10 * time.Second
-	retryEvery     = 250 * time.Millisecond
-	// retryMax is how long an operator repeats a command. It outlasts the other faults of a schedule.
-	retryMax = 90 * time.Second
+	retryInterval  = 250 * time.Millisecond
+	// retryTimeout is how long an operator repeats a command. It outlasts the other faults of a schedule.
+	retryTimeout = 90 * time.Second
 )
 
 // request sends a GET to a node, or a POST if there is a body, and returns the body of a response with status 200.
-func request(ctx context.Context, web *http.Client, m *machine, path string, body []byte) ([]byte, error) {
+func request(ctx context.Context, client *http.Client, m *machine, path string, body []byte) ([]byte, error) {
 	method := http.MethodGet
 	if body != nil {
 		method = http.MethodPost
@@ -32,7 +32,7 @@ func request(ctx context.Context, web *http.Client, m *machine, path string, bod
 		return nil, err
 	}
 	req.SetBasicAuth("guest", "guest")
-	resp, err := web.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}
@@ -43,22 +43,22 @@ func request(ctx context.Context, web *http.Client, m *machine, path string, bod
 	return body, err
 }
 
-// command runs a verb of `warren ctl` on a node.
-func (c *Cluster) command(m *machine, verb string, args ...string) error {
+// runCommand runs a verb of `warren ctl` on a node.
+func (c *Cluster) runCommand(m *machine, verb string, args ...string) error {
 	body, err := json.Marshal(api.Request{Verb: verb, Args: args, VHost: "/"})
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	_, err = request(ctx, c.web, m, api.ControlPath, body)
-	c.journal.note("ctl %s %v on %s: error %v", verb, args, m.name, err)
+	_, err = request(ctx, c.httpClient, m, api.ControlPath, body)
+	c.journal.addEvent("ctl %s %v on %s: error %v", verb, args, m.name, err)
 	return err
 }
 
-// commandOnce runs a command without retrying. The command must succeed unless another fault overlaps with d.
-func (c *Cluster) commandOnce(d *disturbance, m *machine, verb string, args ...string) {
-	err := c.command(m, verb, args...)
+// runCommandOnce runs a command without retrying. The command must succeed unless another fault overlaps with d.
+func (c *Cluster) runCommandOnce(d *disturbance, m *machine, verb string, args ...string) {
+	err := c.runCommand(m, verb, args...)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	overlaps := func(other *disturbance) bool { return other != d && (other.To.IsZero() || other.To.After(d.From)) }
@@ -69,16 +69,16 @@ func (c *Cluster) commandOnce(d *disturbance, m *machine, verb string, args ...s
 
 // retry repeats an action until it succeeds, and reports a violation if it never does.
 func (c *Cluster) retry(action string, try func() error) bool {
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		err := try()
 		if err == nil {
 			return true
 		}
-		if time.Since(began) > retryMax {
-			c.report("%s still fails after %v: %v", action, retryMax, err)
+		if time.Since(start) > retryTimeout {
+			c.report("%s still fails after %v: %v", action, retryTimeout, err)
 			return false
 		}
-		if !c.sleep(max(retryEvery, time.Since(began)/10)) {
+		if !c.sleep(max(retryInterval, time.Since(start)/10)) {
 			return false
 		}
 	}
@@ -87,27 +87,27 @@ func (c *Cluster) retry(action string, try func() error) bool {
 func (c *Cluster) rebalance(f fault.Fault) {
 	d := c.beginFault(f)
 	defer c.endFault(d)
-	c.commandOnce(d, c.member(f.Peer), "rebalance", "all")
+	c.runCommandOnce(d, c.member(f.Peer), "rebalance", "all")
 }
 
 func (c *Cluster) drain(f fault.Fault, m *machine) {
-	if !c.draining.tryLock() {
+	if !c.drainLock.tryLock() {
 		c.skipFault(f, "another node is being drained")
 		return
 	}
-	defer c.draining.unlock()
+	defer c.drainLock.unlock()
 	d := c.beginFault(f)
 	defer c.endFault(d)
 	c.mu.Lock()
-	c.noteEnded(m)
+	c.recordProcessEnd(m)
 	c.mu.Unlock()
-	c.commandOnce(d, m, "drain")
+	c.runCommandOnce(d, m, "drain")
 	c.sleep(f.Lasts)
 	c.retry("revive on "+m.name, func() error {
 		if c.isLeaving(m) {
 			return nil
 		}
-		return c.command(m, "revive")
+		return c.runCommand(m, "revive")
 	})
 }
 
@@ -115,21 +115,21 @@ func (c *Cluster) drain(f fault.Fault, m *machine) {
 // can happen because a drain command with an unknown outcome can commit after the revive command, and because
 // a recovery can lose the revive command.
 func (c *Cluster) reviveIfStillDrained(m *machine, s *api.Status) {
-	resting := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
-	if !resting || c.isLeaving(m) {
+	inMaintenance := slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.ID == s.NodeID && other.Resting })
+	if !inMaintenance || c.isLeaving(m) {
 		return
 	}
 	c.mu.Lock()
 	drained := slices.ContainsFunc(c.disturbances, func(d *disturbance) bool { return d.Fault.Kind == fault.Drain })
 	c.mu.Unlock()
-	if drained && c.draining.tryLock() {
-		defer c.draining.unlock()
-		_ = c.command(m, "revive") // the next health check tries again
+	if drained && c.drainLock.tryLock() {
+		defer c.drainLock.unlock()
+		_ = c.runCommand(m, "revive") // the next health check tries again
 	}
 }
 
 func (c *Cluster) isLeaving(m *machine) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return m.leaving || m.retired
+	return m.beingRemoved || m.retired
 }

@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// progressMax is how long a running majority may take to make progress, once no other fault interferes.
-	progressMax = 30 * time.Second
+	// progressTimeout is how long a running majority may take to make progress, once no other fault interferes.
+	progressTimeout = 30 * time.Second
 	// statusWaitMax is how long an outage waits for a process to serve its status. A joining process may be
 	// unable to serve it while the other nodes are down.
 	statusWaitMax = 2 * time.Second
 )
 
-// outage injects the faults Outage and OutageInTurn. They are the only faults that detect a cluster which
+// injectOutage injects the faults Outage and OutageInTurn. They are the only faults that detect a cluster which
 // needs all of its nodes, rather than a majority, to make progress.
-func (c *Cluster) outage(f fault.Fault, m *machine) {
+func (c *Cluster) injectOutage(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
 	down := []*machine{m}
 	if all := c.machinesFrom(f.Node); f.All {
@@ -41,18 +41,18 @@ func (c *Cluster) outage(f fault.Fault, m *machine) {
 	}
 }
 
-func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
+func (c *Cluster) injectApprovedOutage(f fault.Fault, m *machine) {
 	for end := time.Now().Add(f.Lasts); ; {
-		reliedOn := c.processes()
-		if p := reliedOn[m]; p != nil && c.approvesStop(m, p) {
+		requiredProcesses := c.runningProcesses()
+		if p := requiredProcesses[m]; p != nil && c.approvesStop(m, p) {
 			defer c.endFault(c.beginFault(f))
 			c.shutDown(f.Orderly, m)
-			delete(reliedOn, m)
-			c.requireProgress(reliedOn)
+			delete(requiredProcesses, m)
+			c.requireProgress(requiredProcesses)
 			c.release(m)
 			return
 		}
-		if time.Now().After(end) || !c.sleep(pollEvery) {
+		if time.Now().After(end) || !c.sleep(pollInterval) {
 			c.skipFault(f, "the stop is not approved")
 			return
 		}
@@ -62,28 +62,28 @@ func (c *Cluster) approvedOutage(f fault.Fault, m *machine) {
 // approvesStop reports whether a node considers it safe to stop, using the request that
 // await_online_quorum_plus_one polls. It ignores the approval of a node that sees no other node.
 func (c *Cluster) approvesStop(m *machine, p *process) bool {
-	s, err := c.status(m, p)
+	s, err := c.fetchStatus(m, p)
 	if err != nil || !slices.ContainsFunc(s.Members, func(other api.Member) bool { return other.Alive && other.ID != s.NodeID }) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(c.ctx, commandTimeout)
 	defer cancel()
-	body, err := request(ctx, p.web, m, api.ControlPath, []byte(`{"verb": "check_if_node_is_quorum_critical"}`))
+	body, err := request(ctx, p.httpClient, m, api.ControlPath, []byte(`{"verb": "check_if_node_is_quorum_critical"}`))
 	var reply struct{ Rows []struct{ Groups []uint64 } }
 	return err == nil && json.Unmarshal(body, &reply) == nil && len(reply.Rows) == 1 && len(reply.Rows[0].Groups) == 0
 }
 
-// processes returns the processes that are running and not stopping.
-func (c *Cluster) processes() map[*machine]*process {
+// runningProcesses returns the processes that are running and not stopping.
+func (c *Cluster) runningProcesses() map[*machine]*process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	all := map[*machine]*process{}
+	running := map[*machine]*process{}
 	for _, m := range c.machines {
 		if m.process != nil && !m.process.stopping {
-			all[m] = m.process
+			running[m] = m.process
 		}
 	}
-	return all
+	return running
 }
 
 // hasInterferingFault reports whether an active fault may keep running nodes from cooperating. Such faults
@@ -95,76 +95,76 @@ func (c *Cluster) hasInterferingFault() bool {
 		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance,
 	}
 	return slices.ContainsFunc(c.disturbances, func(d *disturbance) bool {
-		return d.ended.IsZero() && !slices.Contains(harmless, d.Fault.Kind)
+		return d.endedAt.IsZero() && !slices.Contains(harmless, d.Fault.Kind)
 	})
 }
 
 // requireProgress waits until each group with a running majority makes progress. If a stop was approved, all
-// groups must have a majority as long as the processes in reliedOn keep running.
-func (c *Cluster) requireProgress(reliedOn map[*machine]*process) {
-	running, since, committed := c.processes(), time.Now(), map[uint64]uint64{}
-	for c.sleep(min(max(pollEvery, time.Since(since)/10), pollMax)) {
-		now := c.processes()
+// groups must have a majority as long as the processes in requiredProcesses keep running.
+func (c *Cluster) requireProgress(requiredProcesses map[*machine]*process) {
+	running, since, committed := c.runningProcesses(), time.Now(), map[uint64]uint64{}
+	for c.sleep(min(max(pollInterval, time.Since(since)/10), pollIntervalMax)) {
+		current := c.runningProcesses()
 		c.mu.Lock()
 		interfering := c.hasInterferingFault()
 		c.mu.Unlock()
-		if interfering || !maps.Equal(now, running) {
-			running, since = now, time.Now()
+		if interfering || !maps.Equal(current, running) {
+			running, since = current, time.Now()
 		}
-		approved := reliedOn != nil
-		for m, p := range reliedOn {
+		approved := requiredProcesses != nil
+		for m, p := range requiredProcesses {
 			approved = approved && running[m] == p
 		}
-		all := c.statusesOf(running)
+		statuses := c.fetchStatuses(running)
 		c.mu.Lock()
-		err := checkProgress(all, c.proposed, committed, approved)
+		err := checkProgress(statuses, c.proposedVoters, committed, approved)
 		c.mu.Unlock()
 		switch waited := time.Since(since); {
-		case err == nil && (len(all) == len(running) || waited > statusWaitMax):
+		case err == nil && (len(statuses) == len(running) || waited > statusWaitMax):
 			return
-		case err != nil && waited > progressMax && approved:
-			c.report("await_online_quorum_plus_one approved a stop, and %v later %v", progressMax, err)
+		case err != nil && waited > progressTimeout && approved:
+			c.report("await_online_quorum_plus_one approved a stop, and %v later %v", progressTimeout, err)
 			return
-		case err != nil && waited > progressMax:
-			c.report("a majority has run for %v, and %v", progressMax, err)
+		case err != nil && waited > progressTimeout:
+			c.report("a majority has run for %v, and %v", progressTimeout, err)
 			return
 		}
 	}
 }
 
-// statusesOf returns the statuses of the processes that respond, by node id.
-func (c *Cluster) statusesOf(running map[*machine]*process) map[string]api.Status {
-	all := map[string]api.Status{}
+// fetchStatuses returns the statuses of the processes that respond, by node id.
+func (c *Cluster) fetchStatuses(running map[*machine]*process) map[string]api.Status {
+	statuses := map[string]api.Status{}
 	for _, m := range slices.SortedFunc(maps.Keys(running), func(a, b *machine) int { return a.number - b.number }) {
-		if s, err := c.status(m, running[m]); err == nil {
-			all[s.NodeID] = s
+		if s, err := c.fetchStatus(m, running[m]); err == nil {
+			statuses[s.NodeID] = s
 		}
 	}
-	return all
+	return statuses
 }
 
 // checkProgress returns an error for the first group that should make progress and does not. No group is
 // required to make progress if the metadata group lacks a majority. committed holds the commit indexes seen
 // by the previous call.
-func checkProgress(all map[string]api.Status, proposed map[string]proposals, committed map[uint64]uint64, approved bool) (err error) {
-	groups := map[uint64]replicas{}
-	for node, s := range all {
+func checkProgress(statuses map[string]api.Status, proposed map[string]voterProposals, committed map[uint64]uint64, approved bool) (err error) {
+	groups := map[uint64]replicaStatuses{}
+	for node, s := range statuses {
 		for _, g := range s.Groups {
 			if groups[g.ID] == nil {
-				groups[g.ID] = replicas{}
+				groups[g.ID] = replicaStatuses{}
 			}
 			groups[g.ID][node] = g
 		}
 	}
 	for _, id := range slices.Sorted(maps.Keys(groups)) {
 		r := groups[id]
-		newest, has := r.majority(proposed[fmt.Sprint(id)])
+		newest, hasMajority := r.newestWithMajority(proposed[fmt.Sprint(id)])
 		switch {
-		case !has && approved:
+		case !hasMajority && approved:
 			return fmt.Errorf("group %d has no running majority of its voters: %v", id, r)
-		case !has && id == 0:
+		case !hasMajority && id == 0:
 			return nil
-		case has && err == nil && !r.makesProgress(newest, committed[id]):
+		case hasMajority && err == nil && !r.makesProgress(newest, committed[id]):
 			err = fmt.Errorf("group %d elects no leader or commits nothing: %v", id, r)
 		}
 		committed[id] = newest.CommitIndex
@@ -172,44 +172,44 @@ func checkProgress(all map[string]api.Status, proposed map[string]proposals, com
 	return err
 }
 
-// replicas is one group as the running nodes see it, by node id.
-type replicas map[string]api.Group
+// replicaStatuses is one group as the running nodes see it, by node id.
+type replicaStatuses map[string]api.Group
 
-// majority returns a replica with the highest commit index. It also reports whether a majority of voters is
+// newestWithMajority returns a replica with the highest commit index. It also reports whether a majority of voters is
 // running, both in the configuration of every replica with that index and in the proposed configurations p.
 // Replicas with a lower index are ignored, because they may have missed a membership change.
-func (r replicas) majority(p proposals) (newest api.Group, has bool) {
+func (r replicaStatuses) newestWithMajority(p voterProposals) (newest api.Group, hasMajority bool) {
 	for _, g := range r {
 		if g.Voters != nil && g.CommitIndex >= newest.CommitIndex {
-			newest, has = g, true
+			newest, hasMajority = g, true
 		}
 	}
-	possible := [][]string{p.last}
+	voterSets := [][]string{p.last}
 	if newest.CommitIndex == 0 { // all have restarted, and show the members of their snapshots
-		possible = append(possible, p.previous)
+		voterSets = append(voterSets, p.previous)
 	}
 	for _, g := range r {
 		if g.CommitIndex == newest.CommitIndex {
-			possible = append(possible, g.Voters)
+			voterSets = append(voterSets, g.Voters)
 		}
 	}
-	return newest, has && !slices.ContainsFunc(possible, func(voters []string) bool {
+	return newest, hasMajority && !slices.ContainsFunc(voterSets, func(voters []string) bool {
 		return voters != nil && !r.majorityMeets(voters, func(api.Group) bool { return true })
 	})
 }
 
 // makesProgress reports whether a majority follows a running leader and has learned of a commit index.
-func (r replicas) makesProgress(newest api.Group, committed uint64) bool {
+func (r replicaStatuses) makesProgress(newest api.Group, committed uint64) bool {
 	leader := newest.Leader
 	return committed > 0 && r[leader].Leader == leader && leader != "" &&
 		r.majorityMeets(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
 }
 
 // majorityMeets reports whether a majority of voters is running and meets a condition.
-func (r replicas) majorityMeets(voters []string, meets func(api.Group) bool) bool {
+func (r replicaStatuses) majorityMeets(voters []string, meets func(api.Group) bool) bool {
 	count := 0
 	for _, id := range voters {
-		if g, runs := r[id]; runs && meets(g) {
+		if g, isRunning := r[id]; isRunning && meets(g) {
 			count++
 		}
 	}
@@ -217,7 +217,7 @@ func (r replicas) majorityMeets(voters []string, meets func(api.Group) bool) boo
 }
 
 // String lists the state of each replica.
-func (r replicas) String() (s string) {
+func (r replicaStatuses) String() (s string) {
 	for _, id := range slices.Sorted(maps.Keys(r)) {
 		if g := r[id]; g.Voters != nil {
 			s += fmt.Sprintf("[%s: leader %q, committed %d, voters %v]", id, g.Leader, g.CommitIndex, g.Voters)

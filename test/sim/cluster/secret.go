@@ -34,15 +34,15 @@ func drawSecretMode(seed uint64) secretMode {
 // docs/security/cluster-secret.md. The caller holds c.mu.
 func (c *Cluster) nextAccess(m *machine) node.Access {
 	first, second := []byte("the first secret of the cluster"), []byte("the second secret of the cluster")
-	founding, joining := !c.bootstrapped, m.expect == 0
-	m.changedSecret = !founding
+	bootstrapping, joining := !c.bootstrapped, m.bootstrapExpect == 0
+	m.changedSecret = !bootstrapping
 	hasOldSecret := func(other *machine) bool { return !other.changedSecret && !other.retired }
 	switch {
-	case c.secretMode == adoptsSecret && !founding:
+	case c.secretMode == adoptsSecret && !bootstrapping:
 		return node.Access{Secret: second, PreviouslyNone: joining}
 	case c.secretMode != rotatesSecret:
 		return node.Access{}
-	case founding:
+	case bootstrapping:
 		return node.Access{Secret: first}
 	case slices.ContainsFunc(c.machines, hasOldSecret):
 		return node.Access{Secret: second, PreviousSecret: first}
@@ -53,5 +53,5 @@ func (c *Cluster) nextAccess(m *machine) node.Access {
 // allowJoin asks a member to admit a new node. A member with a secret rejects the command, and does not need
 // it.
 func (c *Cluster) allowJoin(m, via *machine) {
-	_ = c.command(via, "allow_join", network.Address(m.number).String()) // join repeats it until the node serves
+	_ = c.runCommand(via, "allow_join", network.Address(m.number).String()) // join repeats it until the node serves
 }

@@ -13,19 +13,19 @@ import (
 // StreamFiles returns the contents of the segment files that the members serve, by node name. Each inner key
 // is a group's directory and a file name. Files that are referenced only by snapshots are omitted.
 func StreamFiles(c *Cluster) map[string]map[[2]string]string {
-	all := map[string]map[[2]string]string{}
-	c.quiesce(func() {
+	filesByNode := map[string]map[[2]string]string{}
+	c.runQuiesced(func() {
 		for _, m := range c.members {
-			all[m.name] = map[[2]string]string{}
+			filesByNode[m.name] = map[[2]string]string{}
 			for _, id := range c.groups {
 				dir := raftgroup.Folder(filepath.Join(m.dir, identity.GroupsDir)).Dir(uint64(id))
 				for _, path := range listDirs(m.disk, listDirs(m.disk, filepath.Join(dir, groups.StreamsDir))...) {
-					all[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = readFile(m.disk, path)
+					filesByNode[m.name][[2]string{filepath.Base(dir), filepath.Base(path)}] = readFile(m.disk, path)
 				}
 			}
 		}
 	})
-	return all
+	return filesByNode
 }
 
 // listDirs returns the paths of the entries of directories, which need not exist.

@@ -13,21 +13,21 @@ import (
 const armedWait = 3 * time.Second
 
 func (c *Cluster) arm(f fault.Fault) {
-	c.journal.note("arm %v", f)
+	c.journal.addEvent("arm %v", f)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.armed = append(c.armed, f)
+	c.armedFaults = append(c.armedFaults, f)
 }
 
-// fire starts the armed faults that wait for an event of a group on m, and reports whether there were any.
+// fireTriggers starts the armed faults that wait for an event of a group on m, and reports whether there were any.
 // The caller holds c.mu.
-func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool) {
-	at := slices.Index(c.members, m)
-	if at < 0 { // it is joining, or retired
-		at = len(c.members) - 1
+func (c *Cluster) fireTriggers(event fault.Event, m *machine, group string) (fired bool) {
+	memberIndex := slices.Index(c.members, m)
+	if memberIndex < 0 { // it is joining, or retired
+		memberIndex = len(c.members) - 1
 	}
 	var waiting []fault.Fault
-	for _, f := range c.armed {
+	for _, f := range c.armedFaults {
 		switch {
 		case f.When.Event != event || f.When.Metadata != (group == "0"),
 			event == fault.Applying && c.members[modulo(f.Node, len(c.members))] != m:
@@ -37,37 +37,37 @@ func (c *Cluster) fire(event fault.Event, m *machine, group string) (fired bool)
 			waiting = append(waiting, f)
 		default:
 			if f.When.There {
-				f.Node, f.Peer = f.Node+at, f.Peer+at
+				f.Node, f.Peer = f.Node+memberIndex, f.Peer+memberIndex
 			}
 			if n, _ := strconv.Atoi(group); n > 0 && f.Kind == fault.LagGroup {
 				f.Group = slices.Index(c.groups, uint32(n))
 			}
 			fired = true
-			c.fired.Add(1)
-			c.work.Go(func() {
-				defer c.fired.Done()
+			c.triggeredFaults.Add(1)
+			c.goroutines.Go(func() {
+				defer c.triggeredFaults.Done()
 				if c.sleep(f.When.Delay) {
 					c.injectNow(f)
 				}
 			})
 		}
 	}
-	c.armed = waiting
+	c.armedFaults = waiting
 	return fired
 }
 
-// finishTriggered waits briefly for the events of armed faults, discards the faults that are still armed, and
+// awaitTriggeredFaults waits briefly for the events of armed faults, discards the faults that are still armed, and
 // waits for those that have started.
-func (c *Cluster) finishTriggered() {
-	armed := func() bool {
+func (c *Cluster) awaitTriggeredFaults() {
+	hasArmedFaults := func() bool {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return slices.ContainsFunc(c.armed, func(f fault.Fault) bool { return f.When.Event != fault.Applying })
+		return slices.ContainsFunc(c.armedFaults, func(f fault.Fault) bool { return f.When.Event != fault.Applying })
 	}
-	for end := time.Now().Add(armedWait); armed() && time.Now().Before(end) && c.sleep(pollEvery); {
+	for end := time.Now().Add(armedWait); hasArmedFaults() && time.Now().Before(end) && c.sleep(pollInterval); {
 	}
 	c.mu.Lock()
-	c.armed = nil
+	c.armedFaults = nil
 	c.mu.Unlock()
-	c.fired.Wait()
+	c.triggeredFaults.Wait()
 }

@@ -26,21 +26,21 @@ func (c *Cluster) watchLine(m *machine, p *process, l *logLine) {
 	defer c.mu.Unlock()
 	switch l.message {
 	case lineElected:
-		c.fire(fault.Elected, m, l.value("group"))
+		c.fireTriggers(fault.Elected, m, l.value("group"))
 	case lineReconfiguring:
 		c.checkVoters(m, l)
-		c.proposed[l.value("group")] = proposals{last: votersOf(l), previous: c.proposed[l.value("group")].last}
-		c.fire(fault.Reconfiguring, m, l.value("group"))
+		c.proposedVoters[l.value("group")] = voterProposals{last: votersOf(l), previous: c.proposedVoters[l.value("group")].last}
+		c.fireTriggers(fault.Reconfiguring, m, l.value("group"))
 	case lineRestored:
 		c.checkRestore(m, p, l)
 	case lineInstalled:
-		c.fire(fault.Installed, m, l.value("group"))
+		c.fireTriggers(fault.Installed, m, l.value("group"))
 	}
 }
 
-// proposals holds the voters of a group's last two membership changes. They are tracked because a change
+// voterProposals holds the voters of a group's last two membership changes. They are tracked because a change
 // takes effect as soon as it is in a log, whereas a node's status shows it only once it is applied.
-type proposals struct{ last, previous []string }
+type voterProposals struct{ last, previous []string }
 
 // votersOf returns the node IDs of the voters listed in a lineReconfiguring log line.
 func votersOf(l *logLine) (ids []string) {
@@ -57,10 +57,10 @@ func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 	if command := l.value("command"); command != "RemoveServer" && command != "DemoteVoter" {
 		return
 	}
-	staying := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.leaving })
-	dropped := slices.IndexFunc(staying, func(m *machine) bool { return m.id == l.value("server-id") })
-	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replication, len(staying)) {
-		c.reportLocked("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, staying[dropped].name, l.value("group"), voters)
+	remaining := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.beingRemoved })
+	dropped := slices.IndexFunc(remaining, func(m *machine) bool { return m.id == l.value("server-id") })
+	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replicationFactor, len(remaining)) {
+		c.reportLocked("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, remaining[dropped].name, l.value("group"), voters)
 	}
 }
 
@@ -77,8 +77,8 @@ func (c *Cluster) checkRestore(m *machine, p *process, l *logLine) {
 		return
 	}
 	s := snapshot{l.value("group"), l.value("last-index")}
-	p.restored[s]++
-	if p.restored[s] > restoresMax {
+	p.restoreCounts[s]++
+	if p.restoreCounts[s] > restoresMax {
 		c.reportLocked("%s installs the snapshot at index %s of group %s again and again", m.name, s.index, s.group)
 	}
 }

@@ -93,7 +93,7 @@ func (c *Cluster) Ready(queue string) (count int) {
 	c.With(func(ch *amqp091.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		count = q.Messages
-		if refusal, ok := errors.AsType[*amqp091.Error](err); ok && refusal.Code == amqp091.NotFound {
+		if amqpErr, ok := errors.AsType[*amqp091.Error](err); ok && amqpErr.Code == amqp091.NotFound {
 			count, err = -1, nil
 		}
 		return err
@@ -109,7 +109,7 @@ func (c *Cluster) AwaitReady(queue string, count int) {
 
 // Drain waits until a queue has at least count ready messages, and then removes and returns all of
 // them. It uses basic.get, so queue federation does not see a consumer.
-func (c *Cluster) Drain(queue string, count int) (all []amqp091.Delivery) {
+func (c *Cluster) Drain(queue string, count int) (deliveries []amqp091.Delivery) {
 	c.t.Helper()
 	c.Await(fmt.Sprintf("at least %d ready messages in %s", count, queue), func() bool { return c.Ready(queue) >= count })
 	c.With(func(ch *amqp091.Channel) error {
@@ -118,10 +118,10 @@ func (c *Cluster) Drain(queue string, count int) (all []amqp091.Delivery) {
 			if !ok {
 				return err
 			}
-			all = append(all, d)
+			deliveries = append(deliveries, d)
 		}
 	})
-	return all
+	return deliveries
 }
 
 // Bodies returns the bodies of deliveries.

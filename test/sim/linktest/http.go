@@ -71,17 +71,17 @@ func (c *Cluster) SetPolicy(name, pattern, applyTo string, definition Object) {
 }
 
 // Shovels returns the status of all shovels.
-func (c *Cluster) Shovels() (all []Object) {
+func (c *Cluster) Shovels() (shovels []Object) {
 	c.t.Helper()
-	c.Do(http.MethodGet, "/api/shovels", nil, &all)
-	return all
+	c.Do(http.MethodGet, "/api/shovels", nil, &shovels)
+	return shovels
 }
 
 // FederationLinks returns the status of all federation links.
-func (c *Cluster) FederationLinks() (all []Object) {
+func (c *Cluster) FederationLinks() (links []Object) {
 	c.t.Helper()
-	c.Do(http.MethodGet, "/api/federation-links", nil, &all)
-	return all
+	c.Do(http.MethodGet, "/api/federation-links", nil, &links)
+	return links
 }
 
 // AwaitShovel waits until a shovel is in a state, such as "running", and returns its status.

@@ -19,7 +19,7 @@ import (
 const (
 	// awaitTimeout is how much simulated time Await allows.
 	awaitTimeout = 2 * time.Minute
-	pollEvery    = 100 * time.Millisecond
+	pollInterval = 100 * time.Millisecond
 )
 
 // Main is the body of TestMain. It runs the tests on one thread, because the race detector of Go 1.26
@@ -57,9 +57,9 @@ func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Co
 		if err != nil {
 			t.Fatal(err)
 		}
-		var all []*Cluster
+		var clusters []*Cluster
 		for _, c := range started {
-			all = append(all, &Cluster{Cluster: c, t: t})
+			clusters = append(clusters, &Cluster{Cluster: c, t: t})
 		}
 		defer func() {
 			cluster.StopAll(started)
@@ -69,16 +69,16 @@ func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Co
 				}
 			}
 		}()
-		for _, c := range all {
-			c.awaitLevel()
+		for _, c := range clusters {
+			c.awaitFeatureLevel()
 		}
-		test(t, all)
+		test(t, clusters)
 	})
 }
 
-// awaitLevel waits until each member's feature level permits links. A follower can report that it is ready
+// awaitFeatureLevel waits until each member's feature level permits links. A follower can report that it is ready
 // before the feature level has been raised.
-func (c *Cluster) awaitLevel() {
+func (c *Cluster) awaitFeatureLevel() {
 	for c.Via = range c.Size() {
 		c.Await("the newest feature level", func() bool {
 			var status api.Status
@@ -92,7 +92,7 @@ func (c *Cluster) awaitLevel() {
 // Await polls until ok returns true, for up to two simulated minutes.
 func (c *Cluster) Await(what string, ok func() bool) {
 	c.t.Helper()
-	for end := time.Now().Add(awaitTimeout); !ok(); <-time.After(pollEvery) {
+	for end := time.Now().Add(awaitTimeout); !ok(); <-time.After(pollInterval) {
 		if time.Now().After(end) {
 			c.t.Fatalf("timed out waiting for %s", what)
 		}
@@ -121,7 +121,7 @@ func (c *Cluster) URL() string { return "http://" + cluster.HTTPAddress(c.Node(c
 func (c *Cluster) NodeNamed(name string) int {
 	c.t.Helper()
 	for i := range c.Size() {
-		if own := c.Name(c.Node(i)); name == own || strings.HasSuffix(name, "@"+own) {
+		if memberName := c.Name(c.Node(i)); name == memberName || strings.HasSuffix(name, "@"+memberName) {
 			return c.Node(i)
 		}
 	}
@@ -131,10 +131,10 @@ func (c *Cluster) NodeNamed(name string) int {
 
 // Cut drops all packets between two clusters until repair is called. Connections time out after 5 s.
 func (c *Cluster) Cut(other *Cluster) (repair func()) {
-	out, back := c.Impair(other.Cluster, network.Impairment{Cut: true}), other.Impair(c.Cluster, network.Impairment{Cut: true})
+	repairOutbound, repairInbound := c.Impair(other.Cluster, network.Impairment{Cut: true}), other.Impair(c.Cluster, network.Impairment{Cut: true})
 	return func() {
-		out()
-		back()
+		repairOutbound()
+		repairInbound()
 	}
 }
 

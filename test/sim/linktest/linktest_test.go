@@ -15,12 +15,12 @@ func TestMain(m *testing.M) { Main(m) }
 
 func TestCutAndRepairBetweenClusters(t *testing.T) {
 	var dial func(ctx context.Context, addr string) (net.Conn, error)
-	keepDialer := func(cluster int, cfg *node.Config) {
+	captureDialer := func(cluster int, cfg *node.Config) {
 		if cluster == 0 {
 			dial = cfg.Network.Dial
 		}
 	}
-	RunWith(t, []int{1, 3}, keepDialer, func(t *testing.T, c []*Cluster) {
+	RunWith(t, []int{1, 3}, captureDialer, func(t *testing.T, c []*Cluster) {
 		web := http.Client{Timeout: time.Second, Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
@@ -29,18 +29,18 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 				return dial(ctx, addr)
 			},
 		}}
-		reaches := func() bool {
+		isReachable := func() bool {
 			req, _ := http.NewRequest(http.MethodGet, c[1].URL()+"/api/overview", nil)
 			req.SetBasicAuth("guest", "guest")
 			resp, err := web.Do(req)
 			return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 		}
 		repair := c[0].Cut(c[1])
-		if reaches() {
+		if isReachable() {
 			t.Error("a request succeeded while the clusters were disconnected")
 		}
 		repair()
-		if !reaches() {
+		if !isReachable() {
 			t.Error("a request failed after the repair")
 		}
 

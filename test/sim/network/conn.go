@@ -22,8 +22,8 @@ type conn struct {
 	local, remote netip.AddrPort
 	window        int // maximum of peer.unread; 0 means unlimited
 
-	in                          []segment // in flight to this end, or arrived but unread
-	unread                      int       // total bytes of in
+	segments                    []segment // in flight to this end, or arrived but unread
+	unreadBytes                 int       // total bytes of in
 	reader, writer              waiter
 	readDeadline, writeDeadline time.Time
 	writeClosed, closed         bool
@@ -32,10 +32,10 @@ type conn struct {
 
 // segment is the data of one write, or the end of the stream.
 type segment struct {
-	arrives time.Time
-	data    []byte
-	end     error
-	blocked bool // the segment cannot arrive until the link is repaired
+	arrivalTime time.Time
+	data        []byte
+	endErr      error
+	blocked     bool // the segment cannot arrive until the link is repaired
 }
 
 // waiter parks one goroutine until a time that other goroutines can change.
@@ -50,15 +50,15 @@ func (w *waiter) park(mu *sync.Mutex, until time.Time) {
 		w.timer = time.NewTimer(time.Hour)
 	}
 	w.parked = true
-	w.arm(until)
+	w.setWakeTime(until)
 	mu.Unlock()
 	<-w.timer.C
 	mu.Lock()
 	w.parked = false
 }
 
-// arm changes when the parked goroutine continues.
-func (w *waiter) arm(at time.Time) {
+// setWakeTime changes when the parked goroutine continues.
+func (w *waiter) setWakeTime(at time.Time) {
 	switch {
 	case !w.parked:
 	case at.IsZero():
@@ -74,45 +74,47 @@ func (w *waiter) wake() {
 	}
 }
 
-func (c *conn) inbound() fault.Link { return fault.Link{From: c.peer.host.machine, To: c.host.machine} }
+func (c *conn) inboundLink() fault.Link {
+	return fault.Link{From: c.peer.host.machine, To: c.host.machine}
+}
 
 func (c *conn) inboundBlocked() bool {
-	return c.stream.dead || c.host.net.impairment(c.inbound()).blocks()
+	return c.stream.poweredOff || c.host.net.impairment(c.inboundLink()).blocks()
 }
 
 // enqueue schedules a segment to arrive at c, after all earlier ones.
 func (c *conn) enqueue(s segment) {
-	delay, lost := c.host.net.drawTransit(c.inbound())
+	delay, lost := c.host.net.drawTransit(c.inboundLink())
 	if lost {
 		delay += Retransmit
 	}
-	s.arrives, s.blocked = time.Now().Add(delay), c.inboundBlocked()
-	if len(c.in) > 0 && s.arrives.Before(c.in[len(c.in)-1].arrives) {
-		s.arrives = c.in[len(c.in)-1].arrives
+	s.arrivalTime, s.blocked = time.Now().Add(delay), c.inboundBlocked()
+	if len(c.segments) > 0 && s.arrivalTime.Before(c.segments[len(c.segments)-1].arrivalTime) {
+		s.arrivalTime = c.segments[len(c.segments)-1].arrivalTime
 	}
-	c.in, c.unread = append(c.in, s), c.unread+len(s.data)
-	if len(c.in) == 1 {
-		c.reader.arm(c.nextEvent())
+	c.segments, c.unreadBytes = append(c.segments, s), c.unreadBytes+len(s.data)
+	if len(c.segments) == 1 {
+		c.reader.setWakeTime(c.nextReadTime())
 	}
 }
 
-// nextEvent returns when Read can return, or zero if that is unknown.
-func (c *conn) nextEvent() time.Time {
+// nextReadTime returns when Read can return, or zero if that is unknown.
+func (c *conn) nextReadTime() time.Time {
 	switch {
 	case c.closed || c.err != nil:
 		return time.Now()
-	case len(c.in) > 0 && !c.in[0].blocked && (c.readDeadline.IsZero() || c.in[0].arrives.Before(c.readDeadline)):
-		return c.in[0].arrives
+	case len(c.segments) > 0 && !c.segments[0].blocked && (c.readDeadline.IsZero() || c.segments[0].arrivalTime.Before(c.readDeadline)):
+		return c.segments[0].arrivalTime
 	}
 	return c.readDeadline
 }
 
 // nextReadable returns the next segment that can be read, or nil.
 func (c *conn) nextReadable(now time.Time) *segment {
-	if len(c.in) == 0 || c.in[0].blocked || c.in[0].arrives.After(now) {
+	if len(c.segments) == 0 || c.segments[0].blocked || c.segments[0].arrivalTime.After(now) {
 		return nil
 	}
-	return &c.in[0]
+	return &c.segments[0]
 }
 
 func (c *conn) opError(op string, err error) error {
@@ -138,28 +140,28 @@ func (c *conn) Read(b []byte) (int, error) {
 			return 0, c.opError("read", os.ErrDeadlineExceeded)
 		case c.err != nil:
 			return 0, c.opError("read", c.err)
-		case s != nil && s.end == io.EOF:
+		case s != nil && s.endErr == io.EOF:
 			return 0, io.EOF
-		case s != nil && s.end != nil:
-			return 0, c.opError("read", s.end)
+		case s != nil && s.endErr != nil:
+			return 0, c.opError("read", s.endErr)
 		case s != nil:
 			return c.readArrived(b, now), nil
 		}
-		c.reader.park(mu, c.nextEvent())
+		c.reader.park(mu, c.nextReadTime())
 	}
 }
 
 // readArrived fills b with the data that has arrived.
 func (c *conn) readArrived(b []byte, now time.Time) (total int) {
-	for s := c.nextReadable(now); s != nil && s.end == nil && total < len(b); s = c.nextReadable(now) {
+	for s := c.nextReadable(now); s != nil && s.endErr == nil && total < len(b); s = c.nextReadable(now) {
 		n := copy(b[total:], s.data)
 		total += n
 		s.data = s.data[n:]
 		if len(s.data) == 0 {
-			c.in = slices.Delete(c.in, 0, 1)
+			c.segments = slices.Delete(c.segments, 0, 1)
 		}
 	}
-	c.unread -= total
+	c.unreadBytes -= total
 	c.peer.writer.wake()
 	return total
 }
@@ -183,11 +185,11 @@ func (c *conn) Write(b []byte) (written int, err error) {
 		case c.peer.closed:
 			c.stream.unacknowledged = true
 			return len(b), nil
-		case c.host.net.drawReset(c.peer.inbound()):
+		case c.host.net.drawReset(c.peer.inboundLink()):
 			c.stream.fail(syscall.ECONNRESET)
 			return len(b), nil
 		case c.window > 0:
-			n = min(n, c.window-c.peer.unread)
+			n = min(n, c.window-c.peer.unreadBytes)
 		}
 		if n > 0 {
 			c.peer.enqueue(segment{data: slices.Clone(b[written : written+n])})
@@ -204,13 +206,13 @@ func (c *conn) Write(b []byte) (written int, err error) {
 func (c *conn) CloseWrite() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
-	c.finish(io.EOF)
+	c.sendEnd(io.EOF)
 	return nil
 }
 
-func (c *conn) finish(end error) {
+func (c *conn) sendEnd(endErr error) {
 	if !c.writeClosed && !c.peer.closed {
-		c.peer.enqueue(segment{end: end})
+		c.peer.enqueue(segment{endErr: endErr})
 	}
 	c.writeClosed = true
 	c.writer.wake()
@@ -230,18 +232,18 @@ func (c *conn) close(silently bool) {
 	}
 	switch s := c.nextReadable(time.Now()); {
 	case silently:
-		c.stream.dead = true
-		c.stream.linksChanged()
-	case s != nil && s.end == nil:
-		c.finish(syscall.ECONNRESET)
+		c.stream.poweredOff = true
+		c.stream.applyLinkState()
+	case s != nil && s.endErr == nil:
+		c.sendEnd(syscall.ECONNRESET)
 	default:
-		c.finish(io.EOF)
+		c.sendEnd(io.EOF)
 	}
-	c.closed, c.in, c.unread = true, nil, 0
+	c.closed, c.segments, c.unreadBytes = true, nil, 0
 	c.reader.wake()
 	c.writer.wake()
 	c.peer.writer.wake()
-	c.stream.release()
+	c.stream.removeIfEnded()
 }
 
 // LocalAddr implements net.Conn.
@@ -267,7 +269,7 @@ func (c *conn) setDeadlines(read, write *time.Time) error {
 	}
 	if read != nil {
 		c.readDeadline = *read
-		c.reader.arm(c.nextEvent())
+		c.reader.setWakeTime(c.nextReadTime())
 	}
 	if write != nil {
 		c.writeDeadline = *write

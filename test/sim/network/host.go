@@ -24,10 +24,10 @@ type Host struct {
 	machine int
 
 	// net.mu guards these.
-	refused    map[uint16]bool // ports
-	exposed    map[uint16]bool // ports
-	windows    map[uint16]int  // by port
-	terminated bool
+	refusedPorts map[uint16]bool // ports
+	exposedPorts map[uint16]bool // ports
+	windows      map[uint16]int  // by port
+	terminated   bool
 }
 
 var _ port.Network = (*Host)(nil)
@@ -39,26 +39,26 @@ func (n *Network) Host(machine int) *Host {
 	defer n.mu.Unlock()
 	for _, s := range slices.Clone(n.streams) {
 		for _, c := range s.ends {
-			if s.dead && c.closed && c.host.machine == machine && (s.unacknowledged || c.peer.host.machine == Clients) && !s.linkCut() {
+			if s.poweredOff && c.closed && c.host.machine == machine && (s.unacknowledged || c.peer.host.machine == Clients) && !s.linkCut() {
 				s.fail(syscall.ECONNRESET)
 			}
 		}
 	}
-	return &Host{net: n, machine: machine, refused: map[uint16]bool{}, exposed: map[uint16]bool{}, windows: map[uint16]int{}}
+	return &Host{net: n, machine: machine, refusedPorts: map[uint16]bool{}, exposedPorts: map[uint16]bool{}, windows: map[uint16]int{}}
 }
 
 // Refuse sets whether a port refuses connections although it has a listener.
 func (h *Host) Refuse(port uint16, refuse bool) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.refused[port] = refuse
+	h.refusedPorts[port] = refuse
 }
 
 // Expose makes the listener on a loopback port accept connections to the machine's Address, too.
 func (h *Host) Expose(port uint16) {
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	h.exposed[port] = true
+	h.exposedPorts[port] = true
 }
 
 // SetWindow sets the flow control window of connections accepted at a port: writes block while the peer has
@@ -82,7 +82,7 @@ func (h *Host) terminate(silently bool) {
 	defer n.mu.Unlock()
 	h.terminated = true
 	maps.DeleteFunc(n.listeners, func(_ netip.AddrPort, l *listener) bool { return l.host == h })
-	maps.DeleteFunc(n.packets, func(_ netip.AddrPort, p *packetConn) bool { return p.host == h })
+	maps.DeleteFunc(n.packetConns, func(_ netip.AddrPort, p *packetConn) bool { return p.host == h })
 	for _, s := range slices.Clone(n.streams) {
 		for _, c := range s.ends {
 			if c.host == h {
@@ -98,19 +98,19 @@ func opError(op string, err error) error {
 
 // Listen implements port.Network.
 func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
-	at, err := netip.ParseAddrPort(addr)
+	addrPort, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	l := &listener{host: h, at: at, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
+	l := &listener{host: h, addr: addrPort, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
 	switch {
 	case h.terminated: // the address belongs to the next process
-	case h.net.listeners[at] != nil:
+	case h.net.listeners[addrPort] != nil:
 		return nil, opError("listen", syscall.EADDRINUSE)
 	default:
-		h.net.listeners[at] = l
+		h.net.listeners[addrPort] = l
 	}
 	return l, nil
 }
@@ -124,11 +124,11 @@ func (h *Host) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	peer := machineOf(to.Addr())
 	for backoff := Retransmit; ; backoff *= 2 {
 		h.net.mu.Lock()
-		out, synLost := h.net.drawTransit(fault.Link{From: h.machine, To: peer})
-		back, ackLost := h.net.drawTransit(fault.Link{From: peer, To: h.machine})
+		synDelay, synLost := h.net.drawTransit(fault.Link{From: h.machine, To: peer})
+		ackDelay, ackLost := h.net.drawTransit(fault.Link{From: peer, To: h.machine})
 		lost := synLost || ackLost || h.terminated
 		h.net.mu.Unlock()
-		wait := out + back
+		wait := synDelay + ackDelay
 		if lost {
 			wait = backoff
 		}
@@ -150,10 +150,10 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	l := n.listeners[to]
-	if local := n.listeners[netip.AddrPortFrom(Loopback(machineOf(to.Addr())), to.Port())]; l == nil && local != nil && local.host.exposed[to.Port()] {
+	if local := n.listeners[netip.AddrPortFrom(Loopback(machineOf(to.Addr())), to.Port())]; l == nil && local != nil && local.host.exposedPorts[to.Port()] {
 		l = local
 	}
-	if h.terminated || l == nil || l.host.refused[to.Port()] || len(l.pending) == backlog {
+	if h.terminated || l == nil || l.host.refusedPorts[to.Port()] || len(l.pending) == backlog {
 		return nil, opError("connect", port.ErrRefused)
 	}
 	n.lastPort = max(n.lastPort+1, firstPort)
@@ -164,14 +164,14 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 	s := newStream(h, l.host, netip.AddrPortFrom(from, n.lastPort), to)
 	s.ends[1].window = l.host.windows[to.Port()]
 	n.streams = append(n.streams, s)
-	s.linksChanged() // a link may have been cut during the handshake
+	s.applyLinkState() // a link may have been cut during the handshake
 	l.pending <- s.ends[1]
 	return s.ends[0], nil
 }
 
 type listener struct {
 	host    *Host
-	at      netip.AddrPort
+	addr    netip.AddrPort
 	pending chan net.Conn
 	closed  chan struct{}
 	once    sync.Once
@@ -192,8 +192,8 @@ func (l *listener) Close() error {
 	l.once.Do(func() {
 		n := l.host.net
 		n.mu.Lock()
-		if n.listeners[l.at] == l {
-			delete(n.listeners, l.at)
+		if n.listeners[l.addr] == l {
+			delete(n.listeners, l.addr)
 		}
 		n.mu.Unlock()
 		close(l.closed)
@@ -210,4 +210,4 @@ func (l *listener) Close() error {
 }
 
 // Addr implements net.Listener.
-func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }

@@ -45,20 +45,20 @@ type rule struct {
 
 // Network connects machines. It is safe for concurrent use.
 type Network struct {
-	mu        sync.Mutex // also guards all hosts and connections
-	rnd       *rand.Rand
-	rules     []*rule
-	listeners map[netip.AddrPort]*listener
-	packets   map[netip.AddrPort]*packetConn
-	streams   []*stream // in creation order, so that a seed draws the same delays
-	lastPort  uint16
+	mu          sync.Mutex // also guards all hosts and connections
+	rnd         *rand.Rand
+	rules       []*rule
+	listeners   map[netip.AddrPort]*listener
+	packetConns map[netip.AddrPort]*packetConn
+	streams     []*stream // in creation order, so that a seed draws the same delays
+	lastPort    uint16
 }
 
 // New returns a network whose delays and losses are drawn from seed.
 func New(seed uint64) *Network {
 	return &Network{
 		rnd: rand.New(rand.NewPCG(seed, 1)), lastPort: firstPort,
-		listeners: map[netip.AddrPort]*listener{}, packets: map[netip.AddrPort]*packetConn{},
+		listeners: map[netip.AddrPort]*listener{}, packetConns: map[netip.AddrPort]*packetConn{},
 	}
 }
 
@@ -84,7 +84,7 @@ func (n *Network) Reset(links []fault.Link) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, s := range slices.Clone(n.streams) {
-		if slices.Contains(links, s.ends[0].inbound()) || slices.Contains(links, s.ends[1].inbound()) {
+		if slices.Contains(links, s.ends[0].inboundLink()) || slices.Contains(links, s.ends[1].inboundLink()) {
 			s.fail(syscall.ECONNRESET)
 		}
 	}
@@ -95,7 +95,7 @@ func (n *Network) changeRules(change func()) {
 	defer n.mu.Unlock()
 	change()
 	for _, s := range n.streams {
-		s.linksChanged()
+		s.applyLinkState()
 	}
 }
 

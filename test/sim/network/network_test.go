@@ -36,24 +36,24 @@ func newConnPair(t *testing.T, n *Network) (client, server net.Conn, host *Host)
 func TestOrderedDeliveryAfterRepair(t *testing.T) {
 	for _, c := range []struct {
 		Impairment
-		lasts time.Duration
+		duration time.Duration
 	}{{Impairment{Cut: true}, userTimeout / 2}, {Impairment{Held: true}, 2 * userTimeout}} {
 		synctest.Test(t, func(t *testing.T) {
 			n := New(1)
 			client, server, _ := newConnPair(t, n)
 			link := []fault.Link{{From: 1, To: 2}}
-			time.AfterFunc(c.lasts/2, n.Impair(link, c.Impairment))
-			time.AfterFunc(c.lasts, n.Impair(link, c.Impairment))
+			time.AfterFunc(c.duration/2, n.Impair(link, c.Impairment))
+			time.AfterFunc(c.duration, n.Impair(link, c.Impairment))
 			for _, part := range []string{"one ", "two ", "three"} {
 				if _, err := io.WriteString(client, part); err != nil {
 					t.Fatal(err)
 				}
 			}
-			began := time.Now()
+			start := time.Now()
 			client.Close()
 			got, err := io.ReadAll(server)
-			if took := time.Since(began); string(got) != "one two three" || err != nil || took < c.lasts || took > c.lasts+time.Second {
-				t.Errorf("%+v: got %q, %v after %v", c, got, err, took)
+			if elapsed := time.Since(start); string(got) != "one two three" || err != nil || elapsed < c.duration || elapsed > c.duration+time.Second {
+				t.Errorf("%+v: got %q, %v after %v", c, got, err, elapsed)
 			}
 		})
 	}
@@ -87,10 +87,10 @@ func TestWriteBlocksOnFullWindow(t *testing.T) {
 		if err := server.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
 		}
-		const read = 3 * testWindow
-		go io.CopyN(io.Discard, client, read)
-		if n, err := server.Write(make([]byte, 10*testWindow)); n != read+testWindow || !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("wrote %d bytes, %v; want %d and a timeout", n, err, read+testWindow)
+		const readBytes = 3 * testWindow
+		go io.CopyN(io.Discard, client, readBytes)
+		if n, err := server.Write(make([]byte, 10*testWindow)); n != readBytes+testWindow || !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Errorf("wrote %d bytes, %v; want %d and a timeout", n, err, readBytes+testWindow)
 		}
 	})
 }

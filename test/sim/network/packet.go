@@ -16,11 +16,11 @@ const packetsMax = 64
 
 // packetConn is a UDP socket.
 type packetConn struct {
-	host   *Host
-	at     netip.AddrPort
-	in     chan packet
-	closed chan struct{}
-	once   sync.Once
+	host     *Host
+	addr     netip.AddrPort
+	incoming chan packet
+	closed   chan struct{}
+	once     sync.Once
 }
 
 type packet struct {
@@ -30,15 +30,15 @@ type packet struct {
 
 // ListenPacket implements port.Network.
 func (h *Host) ListenPacket(_ context.Context, addr string) (net.PacketConn, error) {
-	at, err := netip.ParseAddrPort(addr)
+	addrPort, err := netip.ParseAddrPort(addr)
 	if err != nil {
 		return nil, err
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
-	p := &packetConn{host: h, at: at, in: make(chan packet, packetsMax), closed: make(chan struct{})}
+	p := &packetConn{host: h, addr: addrPort, incoming: make(chan packet, packetsMax), closed: make(chan struct{})}
 	if !h.terminated {
-		h.net.packets[at] = p
+		h.net.packetConns[addrPort] = p
 	}
 	return p, nil
 }
@@ -54,16 +54,16 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	if lost {
 		return len(b), nil
 	}
-	sent := packet{p.at, slices.Clone(b)}
+	pkt := packet{p.addr, slices.Clone(b)}
 	time.AfterFunc(delay, func() {
 		n.mu.Lock()
-		receiver := n.packets[netip.AddrPortFrom(to.Addr().Unmap(), to.Port())]
+		receiver := n.packetConns[netip.AddrPortFrom(to.Addr().Unmap(), to.Port())]
 		n.mu.Unlock()
 		if receiver == nil {
 			return
 		}
 		select {
-		case receiver.in <- sent:
+		case receiver.incoming <- pkt:
 		default:
 		}
 	})
@@ -73,8 +73,8 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 // ReadFrom implements net.PacketConn.
 func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	select {
-	case got := <-p.in:
-		return copy(b, got.data), net.UDPAddrFromAddrPort(got.from), nil
+	case pkt := <-p.incoming:
+		return copy(b, pkt.data), net.UDPAddrFromAddrPort(pkt.from), nil
 	case <-p.closed:
 		return 0, nil, &net.OpError{Op: "read", Net: "udp", Err: net.ErrClosed}
 	}
@@ -85,8 +85,8 @@ func (p *packetConn) Close() error {
 	p.once.Do(func() {
 		n := p.host.net
 		n.mu.Lock()
-		if n.packets[p.at] == p {
-			delete(n.packets, p.at)
+		if n.packetConns[p.addr] == p {
+			delete(n.packetConns, p.addr)
 		}
 		n.mu.Unlock()
 		close(p.closed)
@@ -95,7 +95,7 @@ func (p *packetConn) Close() error {
 }
 
 // LocalAddr implements net.PacketConn.
-func (p *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(p.at) }
+func (p *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(p.addr) }
 
 // SetDeadline implements net.PacketConn. Nodes set no deadlines on packets.
 func (p *packetConn) SetDeadline(time.Time) error { return nil }

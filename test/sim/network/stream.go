@@ -11,7 +11,7 @@ import (
 type stream struct {
 	net            *Network
 	ends           [2]*conn    // ends[0] is the dialer
-	dead           bool        // the machine of one end has lost power
+	poweredOff     bool        // the machine of one end has lost power
 	unacknowledged bool        // the surviving end has written since the power loss
 	timeout        *time.Timer // runs while the stream is cut
 }
@@ -24,30 +24,30 @@ func newStream(from, to *Host, local, remote netip.AddrPort) *stream {
 }
 
 func (s *stream) linkCut() bool {
-	return s.net.impairment(s.ends[0].inbound()).Cut || s.net.impairment(s.ends[1].inbound()).Cut
+	return s.net.impairment(s.ends[0].inboundLink()).Cut || s.net.impairment(s.ends[1].inboundLink()).Cut
 }
 
 // isCut reports whether segments go unacknowledged.
-func (s *stream) isCut() bool { return s.dead || s.linkCut() }
+func (s *stream) isCut() bool { return s.poweredOff || s.linkCut() }
 
-// linksChanged blocks or releases the segments in flight, and starts or stops the timeout.
-func (s *stream) linksChanged() {
+// applyLinkState blocks or releases the segments in flight, and starts or stops the timeout.
+func (s *stream) applyLinkState() {
 	now := time.Now()
 	for _, c := range s.ends {
 		blocked := c.inboundBlocked()
-		for i := range c.in {
-			seg := &c.in[i]
-			if blocked && seg.arrives.After(now) {
+		for i := range c.segments {
+			seg := &c.segments[i]
+			if blocked && seg.arrivalTime.After(now) {
 				seg.blocked = true
 			} else if !blocked && seg.blocked {
-				delay, _ := s.net.drawTransit(c.inbound())
-				seg.arrives, seg.blocked = now.Add(Retransmit+delay), false
+				delay, _ := s.net.drawTransit(c.inboundLink())
+				seg.arrivalTime, seg.blocked = now.Add(Retransmit+delay), false
 			}
-			if i > 0 && seg.arrives.Before(c.in[i-1].arrives) {
-				seg.arrives = c.in[i-1].arrives
+			if i > 0 && seg.arrivalTime.Before(c.segments[i-1].arrivalTime) {
+				seg.arrivalTime = c.segments[i-1].arrivalTime
 			}
 		}
-		c.reader.arm(c.nextEvent())
+		c.reader.setWakeTime(c.nextReadTime())
 	}
 	switch cut := s.isCut(); {
 	case cut && s.timeout == nil:
@@ -73,11 +73,11 @@ func (s *stream) fail(err error) {
 		c.reader.wake()
 		c.writer.wake()
 	}
-	s.release()
+	s.removeIfEnded()
 }
 
-// release removes the stream from the network if it has ended on both sides.
-func (s *stream) release() {
+// removeIfEnded removes the stream from the network if it has ended on both sides.
+func (s *stream) removeIfEnded() {
 	for _, c := range s.ends {
 		if !c.closed && c.err == nil {
 			return

@@ -17,8 +17,8 @@ func TestMain(m *testing.M) { linktest.Main(m) }
 
 // checkRoundTrips fails if the median time of an operation exceeds a number of round trips through any node.
 func checkRoundTrips(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
-	linktest.Run(t, []int{3}, func(t *testing.T, all []*linktest.Cluster) {
-		c := all[0]
+	linktest.Run(t, []int{3}, func(t *testing.T, clusters []*linktest.Cluster) {
+		c := clusters[0]
 		c.DeclareQueue("q", nil)
 		defer c.Impair(c.Cluster, network.Impairment{Latency: roundTrip / 2})()
 		for c.Via = range c.Size() {
@@ -47,11 +47,11 @@ func TestConfirmRoundTrips(t *testing.T) {
 	checkRoundTrips(t, 2.5, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		check(t, ch.Confirm(false))
 		for range 51 {
-			began := time.Now()
+			start := time.Now()
 			confirm, err := ch.PublishWithDeferredConfirm("", "q", false, false, amqp.Publishing{})
 			check(t, err)
 			confirm.Wait()
-			times = append(times, time.Since(began))
+			times = append(times, time.Since(start))
 		}
 		return times
 	})
@@ -62,13 +62,13 @@ func TestConfirmRoundTrips(t *testing.T) {
 func TestSubscriberLifecycleRoundTrips(t *testing.T) {
 	checkRoundTrips(t, 11, func(t *testing.T, ch *amqp.Channel) (times []time.Duration) {
 		for range 15 {
-			began := time.Now()
+			start := time.Now()
 			q, err := ch.QueueDeclare("", false, false, true, false, nil)
 			check(t, err)
 			check(t, ch.QueueBind(q.Name, "key", "amq.topic", false, nil))
 			_, err = ch.QueueDelete(q.Name, false, false, false)
 			check(t, err)
-			times = append(times, time.Since(began))
+			times = append(times, time.Since(start))
 		}
 		return times
 	})

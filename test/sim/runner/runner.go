@@ -35,14 +35,14 @@ type Workload interface {
 
 // Properties that Run reports.
 const (
-	progress = "progress" // a cluster did not start or heal
-	health   = "health"   // see cluster.Inspect
+	progressProperty = "progress" // a cluster did not start or heal
+	healthProperty   = "health"   // see cluster.Inspect
 )
 
 // Run executes the world's schedule. workloads must have an entry for each of its workloads.
 func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Result) {
 	if err := w.startClusters(workloads); err != nil {
-		result.Add(progress, err.Error())
+		result.Add(progressProperty, err.Error())
 		return result
 	}
 	defer cluster.StopAll(w.Clusters)
@@ -51,7 +51,7 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 		w.runSteps(workloads)
 		if err := w.heal(); err != nil {
 			ok = false
-			result.Add(progress, err.Error())
+			result.Add(progressProperty, err.Error())
 		}
 	}
 	ok = ok && All(workloads, Workload.Verify)
@@ -67,7 +67,7 @@ func Run(w *World, workloads map[schedule.Workload]Workload) (result search.Resu
 			break
 		}
 		for _, text := range c.Inspect() {
-			result.Add(health, fmt.Sprintf("side %d: %s", side, text))
+			result.Add(healthProperty, fmt.Sprintf("side %d: %s", side, text))
 		}
 	}
 	if len(result.Violations) > 0 {

@@ -48,13 +48,13 @@ func NewWorld(s *schedule.Schedule) *World { return &World{Schedule: s, Epoch: t
 func (w *World) Now() time.Duration { return time.Since(w.Epoch) }
 
 // FaultsWithin returns the faults within the cluster of a side.
-func (w *World) FaultsWithin(side int) (all []Fault) {
+func (w *World) FaultsWithin(side int) (faults []Fault) {
 	for _, f := range w.Faults {
 		if f.Side == side && !f.Between {
-			all = append(all, f)
+			faults = append(faults, f)
 		}
 	}
-	return all
+	return faults
 }
 
 func (w *World) startClusters(workloads map[schedule.Workload]Workload) (err error) {
@@ -104,7 +104,7 @@ func (w *World) impair(step *schedule.Fault) {
 		fault.OneWay: {Cut: true}, fault.HoldLink: {Held: true}, fault.SlowLinks: {Latency: f.Amount},
 		fault.LossyLinks: {Loss: float64(f.Percent) / 100}, fault.ResetLinks: {Reset: float64(f.Percent) / 100},
 	}[f.Kind]
-	began := w.Now()
+	start := w.Now()
 	defer from.Impair(to, impairment)()
 	if f.All {
 		defer to.Impair(from, impairment)()
@@ -115,7 +115,7 @@ func (w *World) impair(step *schedule.Fault) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.Faults = append(w.Faults, Fault{Fault: f, From: began, To: w.Now(), Side: step.Side, Between: true})
+	w.Faults = append(w.Faults, Fault{Fault: f, From: start, To: w.Now(), Side: step.Side, Between: true})
 }
 
 // heal waits until all clusters are healthy. It records their faults even if it fails.

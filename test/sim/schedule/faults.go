@@ -13,14 +13,14 @@ import (
 // addFaults inserts all faults of the schedule: an optional scenario, then independent faults, and
 // finally faults that target particular steps.
 func (g *generator) addFaults(p profile) {
-	scenario, nodes := g.scenario()
-	independent := pick(g, p.faults...)
+	scenario, nodes := g.drawScenario()
+	independentCount := pick(g, p.faults...)
 	if len(scenario) > 0 {
-		independent /= 2
+		independentCount /= 2
 	}
-	positions := make([]int, len(scenario)+independent)
+	positions := make([]int, len(scenario)+independentCount)
 	for i := range positions {
-		positions[i] = g.position()
+		positions[i] = g.pickFaultPosition()
 		if i > 0 && g.chance(0.3) {
 			positions[i] = positions[i-1] // the two faults overlap
 		}
@@ -44,8 +44,8 @@ func (g *generator) addFaults(p profile) {
 	}
 }
 
-// position returns the index of a step for a fault to follow. It prefers steps that are sensitive to faults.
-func (g *generator) position() int {
+// pickFaultPosition returns the index of a step for a fault to follow. It prefers steps that are sensitive to faults.
+func (g *generator) pickFaultPosition() int {
 	at := g.rnd.IntN(len(g.Steps))
 	for range pick(g, 0, 3, 10) {
 		if !isPublishBurst(g.Steps[at]) && !takesSeveralCommits(g.Steps[at]) {
@@ -89,52 +89,52 @@ func (g *generator) insertAfter(at int, f *Fault) {
 
 func (g *generator) insert(at int, steps ...Step) { g.Steps = slices.Insert(g.Steps, at, steps...) }
 
-// inject returns the step for a fault on side 0. It is asynchronous with the given probability.
-func (g *generator) inject(f fault.Fault, async float64) *Fault {
+// injectStep returns the step for a fault on side 0. It is asynchronous with the given probability.
+func (g *generator) injectStep(f fault.Fault, async float64) *Fault {
 	return &Fault{Op: Inject, Fault: f, Async: g.chance(async)}
 }
 
-// scenario sometimes returns a sequence of faults in which one prepares the state for the next.
+// drawScenario sometimes returns a sequence of faults in which one prepares the state for the next.
 // It also returns the size of side 0 after that sequence.
-func (g *generator) scenario() (steps []*Fault, nodes int) {
+func (g *generator) drawScenario() (steps []*Fault, nodes int) {
 	nodes, limits := g.Clusters[0].Nodes, &g.Clusters[0].Limits
 	switch {
 	case nodes == 1 && g.chance(0.7): // the log of a grown cluster has old entries with other members
 		if g.chance(0.4) {
-			steps = g.reaction(fault.Reconfiguring, nodes)
+			steps = g.triggeredFault(fault.Reconfiguring, nodes)
 			steps[0].Fault.When.Metadata = g.chance(0.6) // the metadata group is reconfigured first
 		}
 		for range pick(g, 2, 2, 3) {
-			steps = append(steps, g.inject(fault.Draw(g.rnd, fault.Grow, nodes), 0.3))
+			steps = append(steps, g.injectStep(fault.Draw(g.rnd, fault.Grow, nodes), 0.3))
 			nodes++
 		}
 		if g.chance(0.3) {
-			steps = append(steps, g.inject(fault.Draw(g.rnd, pick(g, fault.RestartLagging, fault.RestartAll), nodes), 0.7))
+			steps = append(steps, g.injectStep(fault.Draw(g.rnd, pick(g, fault.RestartLagging, fault.RestartAll), nodes), 0.7))
 		}
 	case nodes == 1:
 	case g.chance(0.08):
 		change := pick(g, fault.Grow, fault.Grow, fault.Grow, fault.Shrink, fault.Forget)
-		steps = append(g.reaction(fault.Reconfiguring, nodes), g.inject(fault.Draw(g.rnd, change, nodes), 0.7))
+		steps = append(g.triggeredFault(fault.Reconfiguring, nodes), g.injectStep(fault.Draw(g.rnd, change, nodes), 0.7))
 	case g.chance(0.06):
 		steps = g.unevenRecovery(nodes)
 	case limits.QueueSnapshotEntries > 0 && limits.QueueTrailingEntries > 0 && g.chance(0.3): // a short absence requires a snapshot
 		absence := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
 		absence.Lasts = max(absence.Lasts, time.Second)
-		steps = append(g.reaction(fault.Installed, nodes), g.inject(absence, 1))
+		steps = append(g.triggeredFault(fault.Installed, nodes), g.injectStep(absence, 1))
 	case g.chance(0.06):
-		steps = append(g.reaction(fault.Elected, nodes), g.inject(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
+		steps = append(g.triggeredFault(fault.Elected, nodes), g.injectStep(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
 	}
 	return steps, nodes
 }
 
-// reaction returns a fault that waits for an event. It must precede the fault that causes the event.
-func (g *generator) reaction(event fault.Event, nodes int) []*Fault {
-	likely := map[fault.Event][]fault.Kind{
+// triggeredFault returns a fault that waits for an event. It must precede the fault that causes the event.
+func (g *generator) triggeredFault(event fault.Event, nodes int) []*Fault {
+	kindsByEvent := map[fault.Event][]fault.Kind{
 		fault.Reconfiguring: {fault.OutageInTurn, fault.OutageInTurn, fault.ApprovedOutage}, // replicas disagree on the members
 		fault.Installed:     {fault.ResetLinks, fault.ResetLinks, fault.PowerOff},           // the log is about to continue the snapshot
 		fault.Elected:       {fault.Outage, fault.Isolate, fault.PowerOff},                  // the leader has committed nothing yet
 	}
-	kind := pick(g, likely[event]...)
+	kind := pick(g, kindsByEvent[event]...)
 	if g.chance(0.2) {
 		kind = pick(g, fault.Kinds()...)
 	}
@@ -143,7 +143,7 @@ func (g *generator) reaction(event fault.Event, nodes int) []*Fault {
 	if event != fault.Reconfiguring && g.chance(0.8) {
 		f.Node, f.When.There = 0, true
 	}
-	return []*Fault{g.inject(f, 0)}
+	return []*Fault{g.injectStep(f, 0)}
 }
 
 // unevenRecovery loses a majority while a survivor is behind in some groups. The next step waits
@@ -151,11 +151,11 @@ func (g *generator) reaction(event fault.Event, nodes int) []*Fault {
 func (g *generator) unevenRecovery(nodes int) []*Fault {
 	loss := fault.Draw(g.rnd, fault.Recover, nodes)
 	survivor := loss.Node + nodes - 1
-	behind := fault.Fault{Kind: fault.HoldLink, Node: loss.Node + g.rnd.IntN(nodes-1), Peer: survivor, Lasts: 4 * time.Second}
+	lagFault := fault.Fault{Kind: fault.HoldLink, Node: loss.Node + g.rnd.IntN(nodes-1), Peer: survivor, Lasts: 4 * time.Second}
 	if nodes > 3 && g.chance(0.5) {
-		behind = fault.Fault{Kind: fault.Kill, Node: survivor, Lasts: behind.Lasts}
+		lagFault = fault.Fault{Kind: fault.Kill, Node: survivor, Lasts: lagFault.Lasts}
 	}
-	return []*Fault{g.inject(behind, 1), g.inject(loss, 0)}
+	return []*Fault{g.injectStep(lagFault, 1), g.injectStep(loss, 0)}
 }
 
 // independentFault returns a fault that suits the workload of the preceding step. nodes is the size of side 0.
@@ -166,18 +166,18 @@ func (g *generator) independentFault(previous Step, nodes int) *Fault {
 		return g.linkFault(program.Index)
 	}
 	for len(g.kinds[w]) < 3 {
-		g.kinds[w] = append(g.kinds[w], pick(g, pick(g, p.favoured...), pick(g, fault.Kinds()...)))
+		g.kinds[w] = append(g.kinds[w], pick(g, pick(g, p.preferredFaults...), pick(g, fault.Kinds()...)))
 	}
-	step := g.inject(fault.Draw(g.rnd, pick(g, g.kinds[w]...), nodes), 0.75)
+	step := g.injectStep(fault.Draw(g.rnd, pick(g, g.kinds[w]...), nodes), 0.75)
 	switch f := &step.Fault; {
-	case g.chance(p.triggered):
+	case g.chance(p.triggerProbability):
 		event := pick(g, fault.Applying, fault.Applying, fault.Installed, fault.Installed, fault.Elected, fault.Reconfiguring)
 		f.When = fault.DrawTrigger(g.rnd, event)
 		if event != fault.Applying {
 			f.Node, f.When.There = 0, true
 		}
-	case f.Kind == fault.Isolate && g.chance(p.longIsolation):
-		f.Lasts = g.untilDeclaredDown()
+	case f.Kind == fault.Isolate && g.chance(p.longIsolationProbability):
+		f.Lasts = g.declaredDownDuration()
 	case (f.Kind == fault.LagMetadata || f.Kind == fault.LagGroup) && g.chance(0.6): // most steps then see a stale node
 		step.Async, f.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
 		f.Amount = pick(g, f.Lasts, 700*time.Millisecond, 100*time.Millisecond)
@@ -185,8 +185,8 @@ func (g *generator) independentFault(previous Step, nodes int) *Fault {
 	return step
 }
 
-// untilDeclaredDown returns a duration after which the other nodes have declared an unreachable node down.
-func (g *generator) untilDeclaredDown() time.Duration {
+// declaredDownDuration returns a duration after which the other nodes have declared an unreachable node down.
+func (g *generator) declaredDownDuration() time.Duration {
 	return time.Duration(11+g.rnd.IntN(8)) * time.Second
 }
 
@@ -201,14 +201,14 @@ func (g *generator) linkFault(program int) *Fault {
 		step.Fault.All = g.chance(0.3)
 		return step
 	case n < 7:
-		kind, step.Side, step.AtHost, step.Program = pick(g, p.favoured...), g.Links[program].Host, true, program
+		kind, step.Side, step.AtHost, step.Program = pick(g, p.preferredFaults...), g.Links[program].Host, true, program
 	}
 	step.Fault = fault.Draw(g.rnd, kind, g.Clusters[step.Side].Nodes)
-	if g.chance(p.triggered) {
+	if g.chance(p.triggerProbability) {
 		step.Fault.When = fault.DrawTrigger(g.rnd, fault.Applying)
 	}
 	if step.AtHost && g.chance(0.25) {
-		step.Fault.Lasts = g.untilDeclaredDown()
+		step.Fault.Lasts = g.declaredDownDuration()
 	}
 	return step
 }

@@ -18,42 +18,42 @@ const MixedEvery = 20
 type profile struct {
 	// A value is drawn uniformly from each list. A mixed schedule has fewer programs, to limit its cost.
 	nodes, groups, programs, mixedPrograms, faults []int
-	// tuned is the probability that a cluster has small internal limits.
-	tuned float64
-	// favoured are the fault kinds that make up half of the independent faults.
-	favoured []fault.Kind
-	// triggered is the probability that an independent fault waits for an event.
-	triggered float64
-	// longIsolation is the probability that an isolation lasts until the other nodes declare the node down.
-	longIsolation float64
+	// tuningProbability is the probability that a cluster has small internal limits.
+	tuningProbability float64
+	// preferredFaults are the fault kinds that make up half of the independent faults.
+	preferredFaults []fault.Kind
+	// triggerProbability is the probability that an independent fault waits for an event.
+	triggerProbability float64
+	// longIsolationProbability is the probability that an isolation lasts until the other nodes declare the node down.
+	longIsolationProbability float64
 }
 
 func profileOf(w Workload) profile {
 	switch w {
 	case Stream:
 		return profile{
-			nodes: []int{1, 3, 3, 3, 3, 5}, groups: []int{1}, tuned: 0.7,
+			nodes: []int{1, 3, 3, 3, 3, 5}, groups: []int{1}, tuningProbability: 0.7,
 			programs: []int{1, 2, 3, 4}, mixedPrograms: []int{1}, faults: []int{0, 1, 2, 2, 3, 4, 5},
-			favoured: []fault.Kind{
+			preferredFaults: []fault.Kind{
 				fault.Kill, fault.PowerOff, fault.PowerOff, fault.PowerOffAll, fault.PowerOffAll,
 				fault.Isolate, fault.LagGroup, fault.ResetLinks, fault.Forget, fault.Grow,
 			},
-			triggered: 0.25, longIsolation: 0.25,
+			triggerProbability: 0.25, longIsolationProbability: 0.25,
 		}
 	case Link: // the favoured kinds are injected into the node that hosts a link
 		return profile{
-			nodes: []int{1, 3, 3}, groups: []int{2}, tuned: 0.6,
+			nodes: []int{1, 3, 3}, groups: []int{2}, tuningProbability: 0.6,
 			programs: []int{2, 4, 4}, mixedPrograms: []int{1}, faults: []int{0, 1, 2, 2, 3, 4, 5},
-			favoured: []fault.Kind{
+			preferredFaults: []fault.Kind{
 				fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Isolate, fault.Deaf, fault.LagMetadata, fault.Drain,
 			},
-			triggered: 0.2,
+			triggerProbability: 0.2,
 		}
 	}
 	return profile{ // other suites cover network and disk faults well
-		nodes: []int{1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5}, groups: []int{2, 2, 3}, tuned: 0.85,
+		nodes: []int{1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5}, groups: []int{2, 2, 3}, tuningProbability: 0.85,
 		programs: []int{1, 4, 4, 6}, mixedPrograms: []int{1, 2}, faults: []int{0, 0, 1, 1, 2, 2, 3, 4},
-		favoured: []fault.Kind{
+		preferredFaults: []fault.Kind{
 			fault.LagMetadata, fault.LagMetadata, fault.LagGroup, fault.RestartLagging, fault.RestartLagging, fault.Kill, fault.Restart,
 		},
 	}
@@ -110,7 +110,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 			g.Links, lists = links.Programs, append(lists, toSteps(links.Steps))
 		}
 	}
-	g.merge(lists)
+	g.mergeSteps(lists)
 	g.addFaults(profileOf(workloads[0]))
 	if g.queues != nil {
 		pauseMs, _ := g.Steps[0].Timing()
@@ -132,7 +132,7 @@ func Portable(seed uint64) *Schedule {
 func (g *generator) addCluster(w Workload) {
 	p := profileOf(w)
 	c := Cluster{Nodes: pick(g, p.nodes...), Groups: pick(g, p.groups...)}
-	if g.chance(p.tuned) {
+	if g.chance(p.tuningProbability) {
 		c.Limits = tuning.Draw(g.rnd)
 	}
 	g.Clusters = append(g.Clusters, c)
@@ -142,16 +142,16 @@ func (g *generator) addCluster(w Workload) {
 func toSteps[S any, P interface {
 	*S
 	Step
-}](steps []S) (all []Step) {
+}](steps []S) (pointers []Step) {
 	for i := range steps {
-		all = append(all, P(&steps[i]))
+		pointers = append(pointers, P(&steps[i]))
 	}
-	return all
+	return pointers
 }
 
-// merge sets Steps to the steps of all lists, ordered by the sum of the pauses that precede them in their
+// mergeSteps sets Steps to the steps of all lists, ordered by the sum of the pauses that precede them in their
 // own list. The workloads therefore run at the same time, each at its own pace.
-func (g *generator) merge(lists [][]Step) {
+func (g *generator) mergeSteps(lists [][]Step) {
 	nextPause := func(list []Step) *int {
 		pauseMs, _ := list[0].Timing()
 		return pauseMs

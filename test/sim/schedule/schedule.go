@@ -99,17 +99,17 @@ func (s *Schedule) ProgramOf(step Step) Program {
 }
 
 // Workloads returns the workloads that the schedule defines programs for.
-func (s *Schedule) Workloads() (all []Workload) {
+func (s *Schedule) Workloads() (workloads []Workload) {
 	if len(s.Clients) > 0 {
-		all = append(all, Queue)
+		workloads = append(workloads, Queue)
 	}
 	if len(s.Streams) > 0 {
-		all = append(all, Stream)
+		workloads = append(workloads, Stream)
 	}
 	if len(s.Links) > 0 {
-		all = append(all, Link)
+		workloads = append(workloads, Link)
 	}
-	return all
+	return workloads
 }
 
 // StepsOf returns the steps of type S, in order.

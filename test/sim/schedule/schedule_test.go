@@ -63,7 +63,7 @@ func TestGenerateCoversAllFaultKinds(t *testing.T) {
 // every workload has steps both before and after one fault of the shared cluster.
 func TestDefaultMixesWorkloads(t *testing.T) {
 	const windows = 50
-	workloadsIn := func(s *Schedule, steps []Step) int {
+	countWorkloads := func(s *Schedule, steps []Step) int {
 		seen := map[Workload]bool{}
 		for _, step := range steps {
 			seen[s.ProgramOf(step).Workload] = true
@@ -71,23 +71,23 @@ func TestDefaultMixesWorkloads(t *testing.T) {
 		maps.DeleteFunc(seen, func(w Workload, _ bool) bool { return w == "" })
 		return len(seen)
 	}
-	lastMixed, sharedFault := uint64(0), 0
+	lastMixed, sharedFaultCount := uint64(0), 0
 	for seed := uint64(1); seed <= windows*MixedEvery; seed++ {
-		if s := Default(seed); workloadsIn(s, s.Steps) == 3 {
+		if s := Default(seed); countWorkloads(s, s.Steps) == 3 {
 			lastMixed = seed
 			if slices.ContainsFunc(StepsOf[*Fault](s), func(f *Fault) bool {
 				at := slices.Index(s.Steps, Step(f))
-				return f.Op == Inject && f.Side == 0 && workloadsIn(s, s.Steps[:at]) == 3 && workloadsIn(s, s.Steps[at:]) == 3
+				return f.Op == Inject && f.Side == 0 && countWorkloads(s, s.Steps[:at]) == 3 && countWorkloads(s, s.Steps[at:]) == 3
 			}) {
-				sharedFault++
+				sharedFaultCount++
 			}
 		}
 		if seed-lastMixed >= MixedEvery {
 			t.Fatalf("no mixed schedule among seeds %d to %d", lastMixed+1, seed)
 		}
 	}
-	if sharedFault <= windows/2 {
-		t.Errorf("%d of %d mixed schedules have a fault during all workloads, want more than half", sharedFault, windows)
+	if sharedFaultCount <= windows/2 {
+		t.Errorf("%d of %d mixed schedules have a fault during all workloads, want more than half", sharedFaultCount, windows)
 	}
 }
 

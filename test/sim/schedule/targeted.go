@@ -11,13 +11,13 @@ import (
 )
 
 // indexesOf returns the indexes of the steps of type S that match.
-func indexesOf[S Step](g *generator, match func(S) bool) (all []int) {
+func indexesOf[S Step](g *generator, match func(S) bool) (indexes []int) {
 	for i, step := range g.Steps {
 		if s, ok := step.(S); ok && match(s) {
-			all = append(all, i)
+			indexes = append(indexes, i)
 		}
 	}
-	return all
+	return indexes
 }
 
 // insertBefore inserts a fault directly before the step at an index, and moves the step's pause to the fault.
@@ -39,17 +39,17 @@ func (g *generator) targetCommits() {
 		queueops.MoveMessages, queueops.MoveMessages, queueops.Backup, queueops.Restore, queueops.DeleteVHost,
 		queueops.DeleteQueue, queueops.Settle, queueops.Commit, queueops.SetPolicy, queueops.Cancel)
 	kind := pick(g, fault.LagMetadata, pick(g, fault.LagGroup, fault.LagGroup, fault.Kill, fault.Kill, fault.PowerOff, fault.Mute, fault.Isolate, fault.HoldLink))
-	left := pick(g, 1, 2, 4, 4)
+	remaining := pick(g, 1, 2, 4, 4)
 	for i, at := range slices.Backward(indexesOf(g, func(s *queueops.Step) bool { return s.Op == op })) {
-		if g.rnd.IntN(i+1) < left {
-			left--
-			g.insertBefore(at, g.inject(g.betweenEntries(kind), 0))
+		if g.rnd.IntN(i+1) < remaining {
+			remaining--
+			g.insertBefore(at, g.injectStep(g.faultBetweenEntries(kind), 0))
 		}
 	}
 }
 
-// betweenEntries returns a short fault that begins just before one of the next log entries is applied.
-func (g *generator) betweenEntries(kind fault.Kind) fault.Fault {
+// faultBetweenEntries returns a short fault that begins just before one of the next log entries is applied.
+func (g *generator) faultBetweenEntries(kind fault.Kind) fault.Fault {
 	f := fault.Draw(g.rnd, kind, g.Clusters[0].Nodes)
 	f.When, f.Lasts = fault.DrawTrigger(g.rnd, fault.Applying), min(f.Lasts, 2*time.Second)
 	if kind == fault.LagMetadata || kind == fault.LagGroup {
@@ -69,7 +69,7 @@ func (g *generator) targetImport() {
 		return
 	}
 	kind := pick(g, fault.Restart, fault.Kill, fault.PowerOff, fault.Isolate, fault.ResetLinks)
-	f := g.inject(fault.Draw(g.rnd, kind, g.Clusters[0].Nodes), 1)
+	f := g.injectStep(fault.Draw(g.rnd, kind, g.Clusters[0].Nodes), 1)
 	f.PauseMs = g.rnd.IntN(15)
 	g.insert(imports[0]+1, f)
 }
@@ -78,15 +78,15 @@ func (g *generator) targetImport() {
 func (g *generator) targetLinks() {
 	last := len(g.Links) - 1
 	for range pick(g, 0, 0, 2, 5) {
-		if all := indexesOf(g, func(s *linkops.Step) bool { return s.Op == linkops.Publish }); len(all) > 0 {
-			g.loseConfirms(pick(g, all...))
+		if publishes := indexesOf(g, func(s *linkops.Step) bool { return s.Op == linkops.Publish }); len(publishes) > 0 {
+			g.loseConfirms(pick(g, publishes...))
 		}
 	}
 	// Add no fault to a schedule that has none, because the model checks fault-free runs more strictly.
 	if p := g.Links[last]; (p.FromStream || p.ToStream) && len(StepsOf[*Fault](g.Schedule)) > 0 {
 		isPublish := func(s *linkops.Step) bool { return s.Op == linkops.Publish && s.Program == last }
-		if all := indexesOf(g, isPublish); len(all) > 0 {
-			g.insertAfter(pick(g, all...), g.linkFault(last))
+		if publishes := indexesOf(g, isPublish); len(publishes) > 0 {
+			g.insertAfter(pick(g, publishes...), g.linkFault(last))
 			g.loseConfirms(pick(g, indexesOf(g, isPublish)...))
 		}
 	}
@@ -122,7 +122,7 @@ func (g *generator) addLatency() {
 	for range 3 {
 		// Drain transfers the leadership, which fails proposals within a term. The other faults end the term.
 		kind := pick(g, fault.Drain, fault.Drain, fault.Restart, fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Isolate, fault.Deaf, fault.ResetLinks)
-		f := g.inject(fault.Draw(g.rnd, kind, c.Nodes), 1)
+		f := g.injectStep(fault.Draw(g.rnd, kind, c.Nodes), 1)
 		var flow []Step
 		if pick(g, g.Workloads()...) == Queue {
 			flow = toSteps(g.queues.SteadyPublishes(g.LatencyMs))

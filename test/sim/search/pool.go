@@ -80,7 +80,7 @@ type worker struct {
 	pipes     []*os.File
 	jobs      *gob.Encoder
 	responses *gob.Decoder
-	output    output
+	output    outputBuffer
 }
 
 func (p *Pool) start() (_ *worker, err error) {
@@ -115,15 +115,15 @@ func (p *Pool) start() (_ *worker, err error) {
 
 func (w *worker) run(job []byte, limit time.Duration) (r response) {
 	w.output.take()
-	killer := time.AfterFunc(limit, func() { _ = w.cmd.Process.Kill() }) // it may have ended already
-	defer killer.Stop()
+	killTimer := time.AfterFunc(limit, func() { _ = w.cmd.Process.Kill() }) // it may have ended already
+	defer killTimer.Stop()
 	if w.jobs.Encode(job) == nil && w.responses.Decode(&r) == nil {
 		return r
 	}
 	exit := w.cmd.Wait()
 	log := w.output.take()
 	v := Violation{Crash, cmp.Or(crashReport(log), fmt.Sprintf("the worker ended (%v)\n%s", exit, truncate(log)))}
-	if !killer.Stop() {
+	if !killTimer.Stop() {
 		v = Violation{Hang, fmt.Sprintf("the worker was killed after %v", limit)}
 	}
 	return response{Result{Violations: []Violation{v}, Log: log}, true}
@@ -146,21 +146,21 @@ func (w *worker) close() {
 	os.RemoveAll(w.dir)
 }
 
-// output keeps the beginning of a worker's output.
-type output struct {
+// outputBuffer keeps the beginning of a worker's output.
+type outputBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder
 }
 
 // Write implements io.Writer.
-func (o *output) Write(b []byte) (int, error) {
+func (o *outputBuffer) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.text.Write(b[:min(len(b), outputMax-o.text.Len())])
 	return len(b), nil
 }
 
-func (o *output) take() string {
+func (o *outputBuffer) take() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	defer o.text.Reset()

@@ -16,13 +16,13 @@ func TestWorker(t *testing.T) {
 		t.Skip("runs in the workers of a pool")
 	}
 	Serve(func(job []byte) Result {
-		synctest.Test(t, func(*testing.T) { misbehave(string(job)) })
+		synctest.Test(t, func(*testing.T) { simulateFailure(string(job)) })
 		return Result{Messages: os.Getpid(), Log: string(job)}
 	})
 }
 
-func misbehave(how string) {
-	switch how {
+func simulateFailure(kind string) {
+	switch kind {
 	case "panic":
 		go panic("on purpose")
 		synctest.Wait()
@@ -81,7 +81,7 @@ func TestWatchdogUsesCPUTime(t *testing.T) {
 		name           string
 		cpuPerTick     time.Duration
 		allocatesEvery int
-		hungAt         int
+		wantTicks      int
 	}{
 		{"starved", tick / 100, 2 * stalledTicks, ticksMax},
 		{"busy", tick / 2, 1, 2 * jobTicks},
@@ -93,8 +93,8 @@ func TestWatchdogUsesCPUTime(t *testing.T) {
 		for n < ticksMax && w.observe(usage{cpu: time.Duration(n) * c.cpuPerTick, allocated: uint64(n / c.allocatesEvery)}) == "" {
 			n++
 		}
-		if n != c.hungAt {
-			t.Errorf("a %s job ran for %d ticks, want %d", c.name, n, c.hungAt)
+		if n != c.wantTicks {
+			t.Errorf("a %s job ran for %d ticks, want %d", c.name, n, c.wantTicks)
 		}
 	}
 }

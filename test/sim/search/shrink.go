@@ -11,7 +11,7 @@ import (
 func Shrink[S any](steps []S, fails func([]S) bool, budget time.Duration) []S {
 	deadline := time.Now().Add(budget)
 	for size := (len(steps) + 1) / 2; len(steps) > 0; {
-		before := len(steps)
+		previousLen := len(steps)
 		// Remove chunks from the end first, because later steps depend on earlier ones.
 		for end := len(steps); end > 0; end -= size {
 			if !time.Now().Before(deadline) {
@@ -21,7 +21,7 @@ func Shrink[S any](steps []S, fails func([]S) bool, budget time.Duration) []S {
 				steps = rest
 			}
 		}
-		if size == 1 && len(steps) == before {
+		if size == 1 && len(steps) == previousLen {
 			break
 		}
 		size = (min(size, len(steps)) + 1) / 2

@@ -91,7 +91,7 @@ func Serve(run func(job []byte) Result) {
 		}
 		done := make(chan struct{})
 		go func() {
-			if reason := watch(tick, done); reason != "" {
+			if reason := watchForHang(tick, done); reason != "" {
 				_ = responses.Encode(response{hangResult(reason), true}) // on an error the pool reports a crash
 				os.Exit(1)
 			}
@@ -105,12 +105,12 @@ func Serve(run func(job []byte) Result) {
 	}
 }
 
-// watch returns why the job counts as hung, or "" when it is done.
-func watch(tick time.Duration, done <-chan struct{}) (reason string) {
+// watchForHang returns why the job counts as hung, or "" when it is done.
+func watchForHang(tick time.Duration, done <-chan struct{}) (reason string) {
 	ticker := time.NewTicker(tick)
 	defer ticker.Stop()
 	samples := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/heap/live:bytes"}}
-	w, began := watchdog{tick: tick, cpuMax: tick * time.Duration(jobTicks*slowdown())}, cpuTime()
+	w, startCPU := watchdog{tick: tick, cpuMax: tick * time.Duration(jobTicks*slowdown())}, cpuTime()
 	for reason == "" {
 		select {
 		case <-done:
@@ -118,7 +118,7 @@ func watch(tick time.Duration, done <-chan struct{}) (reason string) {
 		case <-ticker.C:
 		}
 		metrics.Read(samples)
-		reason = w.observe(usage{cpu: cpuTime() - began, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
+		reason = w.observe(usage{cpu: cpuTime() - startCPU, allocated: samples[0].Value.Uint64(), live: samples[1].Value.Uint64()})
 	}
 	return reason
 }
@@ -131,26 +131,26 @@ type usage struct {
 
 // watchdog detects whether one job hangs.
 type watchdog struct {
-	tick, cpuMax time.Duration
-	progress     usage // at the last tick that saw an allocation
-	stalled      int   // ticks since the last allocation
+	tick, cpuMax         time.Duration
+	lastProgress         usage // at the last tick that saw an allocation
+	ticksSinceAllocation int   // ticks since the last allocation
 }
 
 // observe takes the usage at a tick, and returns why the job counts as hung, or "".
-func (w *watchdog) observe(now usage) string {
-	w.stalled++
-	if now.allocated != w.progress.allocated {
-		w.progress, w.stalled = now, 0
+func (w *watchdog) observe(current usage) string {
+	w.ticksSinceAllocation++
+	if current.allocated != w.lastProgress.allocated {
+		w.lastProgress, w.ticksSinceAllocation = current, 0
 	}
-	switch spun := now.cpu - w.progress.cpu; {
-	case spun >= stalledTicks*w.tick:
-		return fmt.Sprintf("no progress in %v of CPU time", spun)
-	case w.stalled >= blockedTicks:
+	switch cpuSinceProgress := current.cpu - w.lastProgress.cpu; {
+	case cpuSinceProgress >= stalledTicks*w.tick:
+		return fmt.Sprintf("no progress in %v of CPU time", cpuSinceProgress)
+	case w.ticksSinceAllocation >= blockedTicks:
 		return fmt.Sprintf("no progress for %v", blockedTicks*w.tick)
-	case now.cpu >= w.cpuMax:
-		return fmt.Sprintf("still busy after %v of CPU time", now.cpu)
-	case now.live > memoryMax:
-		return fmt.Sprintf("%d MiB of memory in use", now.live>>20)
+	case current.cpu >= w.cpuMax:
+		return fmt.Sprintf("still busy after %v of CPU time", current.cpu)
+	case current.live > memoryMax:
+		return fmt.Sprintf("%d MiB of memory in use", current.live>>20)
 	}
 	return ""
 }
@@ -173,13 +173,13 @@ func readMetric(name string) uint64 {
 // keep the clock of a bubble from advancing.
 func hangResult(reason string) Result {
 	dump := make([]byte, outputMax)
-	all := string(dump[:runtime.Stack(dump, true)])
-	for stack := range strings.SplitSeq(all, "\n\n") {
+	stacks := string(dump[:runtime.Stack(dump, true)])
+	for stack := range strings.SplitSeq(stacks, "\n\n") {
 		if header, _, _ := strings.Cut(stack, "\n"); strings.Contains(header, "synctest bubble") && !strings.Contains(header, "(durable)") {
 			reason += "\n\n" + stack
 		}
 	}
-	return Result{Violations: []Violation{{Hang, truncate(reason)}}, Log: all}
+	return Result{Violations: []Violation{{Hang, truncate(reason)}}, Log: stacks}
 }
 
 // textMax bounds the text of a crash or a hang. The log has all of it.
