@@ -45,7 +45,7 @@ type Cluster struct {
 	ctx             context.Context // cancelled by Stop
 	cancel          context.CancelFunc
 	goroutines      sync.WaitGroup
-	triggeredFaults sync.WaitGroup // the faults that a trigger has begun
+	triggeredFaults sync.WaitGroup
 
 	// Locks that are held while simulated time passes.
 	crashLock, membershipLock, drainLock semaphore

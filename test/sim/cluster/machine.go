@@ -47,14 +47,14 @@ type machine struct {
 	number          int
 	name            string
 	id              string // node ID, once a status has reported it
-	bootstrapExpect int    // node.Config.BootstrapExpect
+	bootstrapExpect int
 	dir             string
 	crashes         int
 	disk            *disk
 	process         *process // nil while none runs
 	downCount       int      // number of faults that keep the machine down
-	beingRemoved    bool     // it is being removed from the cluster
-	retired         bool     // it never starts again
+	beingRemoved    bool
+	retired         bool // it never starts again
 	lags            []*lag
 	clockOffset     atomic.Int64 // offset of the machine's wall clock
 
@@ -71,7 +71,7 @@ type process struct {
 	stopping      bool             // a graceful stop was requested; Cluster.mu guards it
 	serving       chan struct{}    // closed when it accepts clients
 	detached      chan struct{}    // closed when it is detached from its machine
-	restoreCounts map[snapshot]int // number of restores; Cluster.mu guards it
+	restoreCounts map[snapshot]int // guarded by Cluster.mu
 }
 
 // addMachine adds a machine with an empty disk. The caller holds c.mu.
@@ -219,7 +219,7 @@ func (c *Cluster) crash(mode crashMode, machines ...*machine) {
 }
 
 // crashProcess moves the machine's files away from its process and detaches it. It must be called through
-// quiesce.
+// runQuiesced.
 func (c *Cluster) crashProcess(m *machine, mode crashMode) {
 	m.crashes++
 	dir := filepath.Join(c.dir, fmt.Sprintf("%s.%d", m.name, m.crashes))

@@ -100,7 +100,7 @@ func (c *Cluster) hasInterferingFault() bool {
 }
 
 // requireProgress waits until each group with a running majority makes progress. If a stop was approved, all
-// groups must have a majority as long as the processes in requiredProcesses keep running.
+// groups must have a majority as long as requiredProcesses keep running.
 func (c *Cluster) requireProgress(requiredProcesses map[*machine]*process) {
 	running, since, committed := c.runningProcesses(), time.Now(), map[uint64]uint64{}
 	for c.sleep(min(max(pollInterval, time.Since(since)/10), pollIntervalMax)) {

@@ -20,10 +20,10 @@ type conn struct {
 	peer          *conn
 	host          *Host
 	local, remote netip.AddrPort
-	window        int // maximum of peer.unread; 0 means unlimited
+	window        int // maximum of peer.unreadBytes; 0 means unlimited
 
 	segments                    []segment // in flight to this end, or arrived but unread
-	unreadBytes                 int       // total bytes of in
+	unreadBytes                 int       // total bytes of segments
 	reader, writer              waiter
 	readDeadline, writeDeadline time.Time
 	writeClosed, closed         bool

@@ -24,9 +24,9 @@ type Host struct {
 	machine int
 
 	// net.mu guards these.
-	refusedPorts map[uint16]bool // ports
-	exposedPorts map[uint16]bool // ports
-	windows      map[uint16]int  // by port
+	refusedPorts map[uint16]bool
+	exposedPorts map[uint16]bool
+	windows      map[uint16]int // by port
 	terminated   bool
 }
 

@@ -48,10 +48,10 @@ func Connect(c *cluster.Cluster, node int, vhost string, methods ...wire.Method)
 	return s, nil
 }
 
-// Allow sets the read deadline to d from now.
+// SetTimeout sets the connection's deadline to d from now.
 func (s *Session) Allow(d time.Duration) { _ = s.SetDeadline(time.Now().Add(d)) }
 
-// Put writes frames. It never blocks, and the next read reports a failure.
+// WriteFrames writes frames. It never blocks, and the next read reports a failure.
 func (s *Session) Put(frames []byte) { _, _ = s.Write(frames) }
 
 // Send writes a method.
@@ -107,7 +107,7 @@ func (s *Session) Next() (wire.Method, error) {
 	return m, err
 }
 
-// Content reads the properties and the body that follow a basic.deliver.
+// ReadContent reads the properties and the body that follow a basic.deliver.
 func (s *Session) Content() (p format.Properties, body []byte, err error) {
 	f, err := s.frames.Next()
 	if err != nil {
@@ -154,7 +154,7 @@ func AwaitConfirms[M any](s *Session, unconfirmed map[uint64]M, outcome func(m M
 	return nil
 }
 
-// Change calls methods on a new connection.
+// CallOnce opens a connection, calls the methods, and closes it.
 func Change(c *cluster.Cluster, node int, vhost string, methods ...wire.Method) error {
 	s, err := Connect(c, node, vhost, methods...)
 	if err != nil {

@@ -28,7 +28,8 @@ func Request(c *cluster.Cluster, node int, method, path string, body, result any
 	return err
 }
 
-// Exchange is like Request, for bodies of any format.
+// RequestRaw sends a body of any format to the HTTP API of the member at an index, and returns the response
+// body.
 func Exchange(c *cluster.Cluster, node int, method, path string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ResponseWait)
 	defer cancel()

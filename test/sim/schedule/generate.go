@@ -24,7 +24,8 @@ type profile struct {
 	preferredFaults []fault.Kind
 	// triggerProbability is the probability that an independent fault waits for an event.
 	triggerProbability float64
-	// longIsolationProbability is the probability that an isolation lasts until the other nodes declare the node down.
+	// longIsolationProbability is the probability that an isolation lasts until the other nodes declare the
+	// node down.
 	longIsolationProbability float64
 }
 
@@ -40,7 +41,7 @@ func profileOf(w Workload) profile {
 			},
 			triggerProbability: 0.25, longIsolationProbability: 0.25,
 		}
-	case Link: // the favoured kinds are injected into the node that hosts a link
+	case Link: // the preferred faults are injected into the node that hosts a link
 		return profile{
 			nodes: []int{1, 3, 3}, groups: []int{2}, tuningProbability: 0.6,
 			programs: []int{2, 4, 4}, mixedPrograms: []int{1}, faults: []int{0, 1, 2, 2, 3, 4, 5},

@@ -133,7 +133,7 @@ type usage struct {
 type watchdog struct {
 	tick, cpuMax         time.Duration
 	lastProgress         usage // at the last tick that saw an allocation
-	ticksSinceAllocation int   // ticks since the last allocation
+	ticksSinceAllocation int
 }
 
 // observe takes the usage at a tick, and returns why the job counts as hung, or "".
