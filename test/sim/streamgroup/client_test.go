@@ -68,7 +68,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (w *fixture) equal(what string, got, want any) {
+func (w *fixture) checkEqual(what string, got, want any) {
 	w.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
 		w.t.Errorf("%s: got %v, want %v", what, got, want)
@@ -98,8 +98,8 @@ func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
 }
 
-// rows runs a list command and returns the given columns of its result.
-func (w *fixture) rows(columns, verb string, words ...string) string {
+// listRows runs a list command and returns the given columns of its result.
+func (w *fixture) listRows(columns, verb string, words ...string) string {
 	r, _ := w.ctl(verb, words...)
 	var rows []string
 	for _, row := range r.Rows {
@@ -134,7 +134,7 @@ func (w *fixture) connect(node int) *wire.Client {
 	return c
 }
 
-func code(c *wire.Client, r wire.Request) wire.Code {
+func responseCode(c *wire.Client, r wire.Request) wire.Code {
 	response, err := c.Call(r)
 	if response == nil {
 		panic(err)
@@ -144,31 +144,31 @@ func code(c *wire.Client, r wire.Request) wire.Code {
 
 // publish appends one message, and waits until the followers have learned of its commit.
 func (w *fixture) publish(node int, stream string) {
-	w.confirm(node, stream)
+	w.publishConfirmed(node, stream)
 	<-time.After(2 * time.Second)
 }
 
-// confirm publishes a message, and waits for its confirm.
-func (w *fixture) confirm(node int, stream string) {
+// publishConfirmed publishes a message, and waits for its confirm.
+func (w *fixture) publishConfirmed(node int, stream string) {
 	c := w.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
-	w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+	w.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
 }
 
-func (w *fixture) record(event string) {
+func (w *fixture) recordEvent(event string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.events = append(w.events, event)
 }
 
-// expect waits, and then checks the events since the last call.
-func (w *fixture) expect(after time.Duration, want string) {
+// expectEvents waits, and then checks the events since the last call.
+func (w *fixture) expectEvents(wait time.Duration, want string) {
 	w.t.Helper()
-	<-time.After(after)
+	<-time.After(wait)
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.equal("events", strings.Join(w.events, " "), want)
+	w.checkEqual("events", strings.Join(w.events, " "), want)
 	w.events = nil
 }
 
@@ -176,12 +176,12 @@ func (w *fixture) expect(after time.Duration, want string) {
 // before it responds to a deactivation.
 type consumer struct {
 	*wire.Client
-	socket       net.Conn
-	name, stream string
-	stopsAfter   time.Duration // its delay in responding to a deactivation
+	socket            net.Conn
+	name, stream      string
+	deactivationDelay time.Duration // its delay in responding to a deactivation
 }
 
-func subscription(stream, superStream string) *wire.Subscribe {
+func subscribeRequest(stream, superStream string) *wire.Subscribe {
 	properties := wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: "group"}}
 	if superStream != "" {
 		properties = append(properties, wire.Property{Key: "super-stream", Value: superStream})
@@ -189,10 +189,10 @@ func subscription(stream, superStream string) *wire.Subscribe {
 	return &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100, Properties: properties}
 }
 
-func (w *fixture) consume(name string, node int, stream, superStream string, stopsAfter time.Duration) *consumer {
-	c := &consumer{name: name, stream: stream, stopsAfter: stopsAfter}
+func (w *fixture) consume(name string, node int, stream, superStream string, deactivationDelay time.Duration) *consumer {
+	c := &consumer{name: name, stream: stream, deactivationDelay: deactivationDelay}
 	c.Client, c.socket = w.login(node, "guest")
-	must(c.Call(subscription(stream, superStream)))
+	must(c.Call(subscribeRequest(stream, superStream)))
 	go c.run(w)
 	return c
 }
@@ -208,7 +208,7 @@ func (c *consumer) run(w *fixture) {
 		}
 		switch m := cmd.(type) {
 		case *wire.Deliver:
-			w.record(fmt.Sprint(c.name, m.First()))
+			w.recordEvent(fmt.Sprint(c.name, m.First()))
 			store = []wire.Command{&wire.StoreOffset{Reference: "group", Stream: c.stream, Offset: m.First()}}
 		case *wire.Response:
 			if m.To != wire.KeyQueryOffset {
@@ -220,14 +220,14 @@ func (c *consumer) run(w *fixture) {
 			_ = c.Send(activation)
 		case *wire.ConsumerUpdate:
 			if m.Active {
-				w.record(c.name + "+")
+				w.recordEvent(c.name + "+")
 				activation = wire.ResponseTo(m, wire.OK)
 				_ = c.Send(&wire.QueryOffset{Reference: "group", Stream: c.stream})
 				continue
 			}
-			w.record(c.name + "-")
-			if c.stopsAfter != never {
-				<-time.After(c.stopsAfter)
+			w.recordEvent(c.name + "-")
+			if c.deactivationDelay != never {
+				<-time.After(c.deactivationDelay)
 				_ = c.Send(slices.Concat(store, []wire.Command{wire.ResponseTo(m, wire.OK)})...)
 			}
 		}

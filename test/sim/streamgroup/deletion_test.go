@@ -23,9 +23,9 @@ func TestDeleteKeepsQueueWithSameName(t *testing.T) {
 		<-time.After(15 * time.Second)
 		must(w.connect(1).Call(&wire.Delete{Stream: "s"}))
 		status, _ := w.request(1, "PUT", "/api/queues/%2F/s", `{"durable":true}`)
-		w.equal("status of the queue declaration", status, http.StatusCreated)
+		w.checkEqual("status of the queue declaration", status, http.StatusCreated)
 		<-isolationAlmostOver
-		w.equal("response code of the stream deletion", code(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
-		w.equal("queues", w.queues(), "s")
+		w.checkEqual("response code of the stream deletion", responseCode(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
+		w.checkEqual("queues", w.queueNames(), "s")
 	})
 }

@@ -16,10 +16,10 @@ func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 			<-time.After(10 * time.Second) // until the new groups have spread their leaders, and earlier leases are over
 			w.publish(1, "s")
 			w.consume("a", node, "s", "", 0)
-			w.expect(soon, "a+ a0")
+			w.expectEvents(shortWait, "a+ a0")
 			for offset := 1; offset <= 3; offset++ {
-				w.confirm(1, "s")
-				w.expect(100*time.Millisecond, fmt.Sprint("a", offset))
+				w.publishConfirmed(1, "s")
+				w.expectEvents(100*time.Millisecond, fmt.Sprint("a", offset))
 			}
 		})
 	}

@@ -26,7 +26,7 @@ func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 				t.Errorf("after %s: %v", leave.Key(), err)
 				return
 			}
-			w.equal(fmt.Sprint("the offset after ", leave.Key()), stored.Number, 7)
+			w.checkEqual(fmt.Sprint("the offset after ", leave.Key()), stored.Number, 7)
 		})
 	}
 }

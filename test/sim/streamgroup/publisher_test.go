@@ -21,28 +21,28 @@ func TestLateEntriesAreFenced(t *testing.T) {
 		send := func(c *wire.Client, id uint64, text string) {
 			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte(text))}}}))
 		}
-		confirmed := func(c *wire.Client, id uint64, text string) {
+		sendConfirmed := func(c *wire.Client, id uint64, text string) {
 			send(c, id, text)
-			w.equal(text, must(c.Next()).Key(), wire.KeyPublishConfirm)
+			w.checkEqual(text, must(c.Next()).Key(), wire.KeyPublishConfirm)
 		}
-		old, socket := w.login(second, "guest")
-		must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		confirmed(old, 1, "old1")
+		oldClient, socket := w.login(second, "guest")
+		must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		sendConfirmed(oldClient, 1, "old1")
 		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
 		<-time.After(time.Millisecond)
 		for id := range uint64(3) {
-			send(old, 2+id, "stale")
+			send(oldClient, 2+id, "stale")
 		}
 		socket.Close()
 		<-time.After(30 * time.Second)
 		c := w.connect(third)
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		w.equal("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 1)
-		confirmed(c, 2, "new2")
+		w.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 1)
+		sendConfirmed(c, 2, "new2")
 		<-time.After(60 * time.Second)
-		confirmed(c, 3, "new3")
-		confirmed(c, 4, "new4")
-		confirmed(c, 5, "new5")
+		sendConfirmed(c, 3, "new3")
+		sendConfirmed(c, 4, "new4")
+		sendConfirmed(c, 5, "new5")
 		must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100}))
 		var got []string
 		for len(got) == 0 || got[len(got)-1] != "new5" {
@@ -52,21 +52,21 @@ func TestLateEntriesAreFenced(t *testing.T) {
 				got = append(got, string(e.Data()))
 			}
 		}
-		w.equal("messages", got, "[old1 new2 new3 new4 new5]")
+		w.checkEqual("messages", got, "[old1 new2 new3 new4 new5]")
 
 		// A later declaration with the same reference closes the publisher.
 		other := w.connect(second)
 		must(c.Call(&wire.Unsubscribe{}))
 		must(other.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		confirmed(other, 8, strings.Repeat("large", 150_000))
+		sendConfirmed(other, 8, strings.Repeat("large", 150_000))
 		for _, text := range []string{"small", strings.Repeat("large", 150_000)} {
 			send(c, 9, text)
-			w.equal("the response to a fenced publisher", must(c.Next()).Key(), wire.KeyMetadataUpdate)
+			w.checkEqual("the response to a fenced publisher", must(c.Next()).Key(), wire.KeyMetadataUpdate)
 			must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-			w.equal("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 8)
+			w.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 8)
 			c, other = other, c
 		}
-		confirmed(other, 9, "after a new declaration")
+		sendConfirmed(other, 9, "after a new declaration")
 	})
 }
 
@@ -75,13 +75,13 @@ func TestLateEntriesAreFenced(t *testing.T) {
 // to another node.
 func (w *fixture) isolateWithPendingEntries() *wire.Client {
 	_, second, third := w.createSuperStream()
-	old, socket := w.login(second, "guest")
-	must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+	oldClient, socket := w.login(second, "guest")
+	must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 	send := func(id uint64) {
-		must(0, old.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("old"))}}}))
+		must(0, oldClient.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("old"))}}}))
 	}
 	send(1)
-	w.equal("the response to a publish", must(old.Next()).Key(), wire.KeyPublishConfirm)
+	w.checkEqual("the response to a publish", must(oldClient.Next()).Key(), wire.KeyPublishConfirm)
 	go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
 	<-time.After(time.Millisecond)
 	for id := range uint64(3) {
@@ -92,7 +92,7 @@ func (w *fixture) isolateWithPendingEntries() *wire.Client {
 	return w.connect(third)
 }
 
-func sequence(c *wire.Client) uint64 {
+func querySequence(c *wire.Client) uint64 {
 	return must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number
 }
 
@@ -101,13 +101,13 @@ func TestDeclareFailsAfterStaleSequence(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
 		c, declare := w.isolateWithPendingEntries(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
 		<-time.After(29 * time.Second)
-		w.equal("the sequence during the isolation", sequence(c), 1)
-		for other := w.connect(w.leader("s-1")); sequence(other) < 4; {
+		w.checkEqual("the sequence during the isolation", querySequence(c), 1)
+		for other := w.connect(w.leader("s-1")); querySequence(other) < 4; {
 			<-time.After(100 * time.Millisecond)
 		}
-		w.equal("the first declaration", code(c, declare), wire.StreamNotAvailable)
-		w.equal("the sequence", sequence(c), 4)
-		w.equal("the second declaration", code(c, declare), wire.OK)
+		w.checkEqual("the first declaration", responseCode(c, declare), wire.StreamNotAvailable)
+		w.checkEqual("the sequence", querySequence(c), 4)
+		w.checkEqual("the second declaration", responseCode(c, declare), wire.OK)
 	})
 }
 
@@ -118,18 +118,18 @@ func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
 		publish := func(id uint64) *wire.Publish {
 			return &wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("m"))}}}
 		}
-		old, socket := w.login(1, "guest")
-		must(old.Call(&wire.Create{Stream: "s-1"}))
-		must(old.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
+		oldClient, socket := w.login(1, "guest")
+		must(oldClient.Call(&wire.Create{Stream: "s-1"}))
+		must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		c := w.connect(1)
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		next := sequence(c) + 1
-		must(0, old.Send(publish(1), publish(2), publish(3)))
+		next := querySequence(c) + 1
+		must(0, oldClient.Send(publish(1), publish(2), publish(3)))
 		socket.Close()
 		<-time.After(time.Second)
 		must(0, c.Send(publish(next)))
-		w.equal("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
-		w.equal("the last stored ID", sequence(c), next)
+		w.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+		w.checkEqual("the last stored ID", querySequence(c), next)
 	})
 }
 
@@ -142,7 +142,7 @@ func TestFenceOutlastsOtherReferences(t *testing.T) {
 			must(c.Call(&wire.DeletePublisher{Publisher: 1}))
 		}
 		<-time.After(60 * time.Second)
-		w.equal("the sequence", sequence(c), 1)
+		w.checkEqual("the sequence", querySequence(c), 1)
 	})
 }
 
@@ -155,7 +155,7 @@ func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
 		var declarations sync.WaitGroup
 		for _, c := range clients {
 			declarations.Go(func() {
-				w.equal("a declaration", code(c, &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}), wire.OK)
+				w.checkEqual("a declaration", responseCode(c, &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}), wire.OK)
 			})
 		}
 		declarations.Wait()
@@ -166,6 +166,6 @@ func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
 				confirms++
 			}
 		}
-		w.equal("the confirms of ID 1", confirms, 1)
+		w.checkEqual("the confirms of ID 1", confirms, 1)
 	})
 }

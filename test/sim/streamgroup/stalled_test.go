@@ -33,24 +33,24 @@ func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 		for id := range uint8(subscriptions) {
 			must(c.Call(&wire.Subscribe{Subscription: id, Stream: "s", Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}))
 		}
-		before, next := liveBytes(), [subscriptions]uint64{}
-		stall := func(cause string) {
+		baseline, nextOffsets := liveBytes(), [subscriptions]uint64{}
+		checkStalledMemory := func(cause string) {
 			<-time.After(10 * time.Second)
-			if grown := liveBytes() - before; grown > 4<<20 {
-				t.Errorf("subscriptions stalled for lack of %s retain %d KiB, want at most 4 MiB", cause, grown>>10)
+			if growth := liveBytes() - baseline; growth > 4<<20 {
+				t.Errorf("subscriptions stalled for lack of %s retain %d KiB, want at most 4 MiB", cause, growth>>10)
 			}
 		}
 		for _, credit := range []uint16{1, chunks - 1} {
 			for id := range uint8(subscriptions) {
 				must(0, c.Send(&wire.Credit{Subscription: id, Credit: credit}))
 			}
-			stall("room in the socket")
+			checkStalledMemory("room in the socket")
 			for range subscriptions * credit {
 				d := must(c.Next()).(*wire.Deliver)
-				w.equal("offset", d.First(), next[d.Subscription])
-				next[d.Subscription]++
+				w.checkEqual("offset", d.First(), nextOffsets[d.Subscription])
+				nextOffsets[d.Subscription]++
 			}
-			stall("credit")
+			checkStalledMemory("credit")
 		}
 	})
 }

@@ -16,8 +16,8 @@ import (
 	"warren/test/sim/runner"
 )
 
-// body returns bytes that differ per message, unless the message is empty.
-func body(m *model.Message) []byte {
+// messageBody returns bytes that differ per message, unless the message is empty.
+func messageBody(m *model.Message) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
 }
 
@@ -26,7 +26,7 @@ func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Sessi
 	return remote.Connect(p.Clusters[side], node, p.vhost, methods...)
 }
 
-func (p *program) send(s *remote.Session, m *model.Message) {
+func (p *program) sendMessage(s *remote.Session, m *model.Message) {
 	exchange, key := "", p.Origin().Queue
 	if p.Routed() {
 		exchange, key = ops.Source, m.Key
@@ -35,7 +35,7 @@ func (p *program) send(s *remote.Session, m *model.Message) {
 		Present:   format.HasMessageID | format.HasDeliveryMode | format.HasPriority | format.HasHeaders,
 		MessageID: strconv.Itoa(m.ID), DeliveryMode: 2, Priority: uint8(m.Priority), Headers: mq.Table{{Key: "vhost", Value: p.vhost}},
 	}
-	s.Publish(exchange, key, properties, body(m))
+	s.Publish(exchange, key, properties, messageBody(m))
 }
 
 // publish sends messages back to back, or with a gap after each confirm. It stops if its connection fails.
@@ -48,14 +48,14 @@ func (p *program) publish(step ops.Step) {
 	var sent []*model.Message
 	unconfirmed := map[uint64]*model.Message{}
 	for range step.Count {
-		m := &model.Message{Span: p.begin(), Side: step.Side, Priority: step.Priority, Bytes: step.Bytes, Key: step.Key}
+		m := &model.Message{Span: p.beginSpan(), Side: step.Side, Priority: step.Priority, Bytes: step.Bytes, Key: step.Key}
 		sent = append(sent, m)
 		unconfirmed[uint64(len(sent))] = m
-		p.record(func(h *model.History) {
+		p.withHistory(func(h *model.History) {
 			m.ID, h.Messages = len(h.Messages), append(h.Messages, m)
 			m.Stream = sent[0].ID
 		})
-		p.send(s, m)
+		p.sendMessage(s, m)
 		if step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
 			return
 		}
@@ -67,7 +67,7 @@ func (p *program) publish(step ops.Step) {
 func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) error {
 	return remote.AwaitConfirms(s, unconfirmed, func(m *model.Message, stored bool) {
 		if stored {
-			p.record(func(*model.History) { m.To = p.Now() })
+			p.withHistory(func(*model.History) { m.To = p.Now() })
 		}
 	})
 }
@@ -75,7 +75,7 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 // consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
 // so that the model knows which messages are gone.
 func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, leftover bool) {
-	since, consume := p.Now(), wire.BasicConsume{Queue: q.Queue}
+	startedAt, consume := p.Now(), wire.BasicConsume{Queue: q.Queue}
 	if p.IsStream(q) {
 		consume.Arguments = mq.Table{{Key: mq.StreamOffsetHeader, Value: p.nextOffset}}
 	}
@@ -96,34 +96,34 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 		case nil:
 			return
 		case *wire.BasicDeliver:
-			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, Since: since, Committed: model.Never, Leftover: leftover}
+			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, Since: startedAt, Committed: model.Never, Leftover: leftover}
 			held, lastTag = append(held, d), m.DeliveryTag
-			if p.receive(s, d) != nil {
+			if p.receiveDelivery(s, d) != nil {
 				return
 			}
 		case *wire.TxCommitOk:
-			p.update(committing, func(d *model.Delivery) { d.Committed = p.Now() })
+			p.updateDeliveries(committing, func(d *model.Delivery) { d.Committed = p.Now() })
 			committing = nil
 		}
 		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
 			committing, held = held, nil
-			p.update(committing, func(d *model.Delivery) { d.Acked = true })
+			p.updateDeliveries(committing, func(d *model.Delivery) { d.Acked = true })
 			s.Put(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
 		}
 	}
 }
 
-func (p *program) update(all []*model.Delivery, change func(*model.Delivery)) {
-	p.record(func(*model.History) {
-		for _, d := range all {
+func (p *program) updateDeliveries(deliveries []*model.Delivery, change func(*model.Delivery)) {
+	p.withHistory(func(*model.History) {
+		for _, d := range deliveries {
 			change(d)
 		}
 	})
 }
 
-// receive reads the content of a delivery, and records the delivery.
-func (p *program) receive(s *remote.Session, d *model.Delivery) error {
-	properties, received, err := s.Content()
+// receiveDelivery reads the content of a delivery, and records the delivery.
+func (p *program) receiveDelivery(s *remote.Session, d *model.Delivery) error {
+	properties, body, err := s.Content()
 	if err != nil {
 		return err
 	}
@@ -134,9 +134,9 @@ func (p *program) receive(s *remote.Session, d *model.Delivery) error {
 	hops, _ := header.([]any)
 	vhost, _ := properties.Headers.String("vhost")
 	id, err := strconv.Atoi(properties.MessageID)
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		if err != nil || vhost != p.vhost || id < 0 || id >= len(h.Messages) ||
-			int(properties.Priority) != h.Messages[id].Priority || !bytes.Equal(received, body(h.Messages[id])) {
+			int(properties.Priority) != h.Messages[id].Priority || !bytes.Equal(body, messageBody(h.Messages[id])) {
 			id = -1
 		}
 		d.ID, d.At, d.Hops, h.Deliveries = id, p.Now(), len(hops), append(h.Deliveries, d)
@@ -149,31 +149,31 @@ func (p *program) callMethods(side, node int, methods ...wire.Method) error {
 	return remote.Change(p.Clusters[side], node, p.vhost, methods...)
 }
 
-// arguments returns the arguments of a queue. Their values are strings and integers.
-func (p *program) arguments(q ops.Place) (args mq.Table) {
-	add := func(present bool, key string, value any) {
+// queueArguments returns the arguments of a queue. Their values are strings and integers.
+func (p *program) queueArguments(q ops.Place) (args mq.Table) {
+	addIf := func(present bool, key string, value any) {
 		if present {
 			args = append(args, mq.Field{Key: key, Value: value})
 		}
 	}
 	length := map[ops.Place]int{p.Origin(): p.FromLength, p.Destination(): p.ToLength}[q]
-	add(p.IsStream(q), "x-queue-type", "stream")
-	add(length > 0, "x-max-length", int64(length))
-	add(length > 0, "x-overflow", "reject-publish")
-	add(p.Priorities, "x-max-priority", int64(2))
-	add(p.DeliveryLimit > 0 && q == p.Origin(), "x-delivery-limit", int64(p.DeliveryLimit))
+	addIf(p.IsStream(q), "x-queue-type", "stream")
+	addIf(length > 0, "x-max-length", int64(length))
+	addIf(length > 0, "x-overflow", "reject-publish")
+	addIf(p.Priorities, "x-max-priority", int64(2))
+	addIf(p.DeliveryLimit > 0 && q == p.Origin(), "x-delivery-limit", int64(p.DeliveryLimit))
 	return args
 }
 
-// declaration returns the methods that create a queue with its first binding.
-func (p *program) declaration(q ops.Place) []wire.Method {
-	all := []wire.Method{wire.QueueDeclare{Queue: q.Queue, Durable: true, Arguments: p.arguments(q)}}
+// declareMethods returns the methods that create a queue with its first binding.
+func (p *program) declareMethods(q ops.Place) []wire.Method {
+	methods := []wire.Method{wire.QueueDeclare{Queue: q.Queue, Durable: true, Arguments: p.queueArguments(q)}}
 	exchange := wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}
 	switch {
 	case p.ToExchange && q.Queue != ops.In:
 		exchange.Exchange, exchange.Type = ops.Target, "fanout"
 	case p.Kind != ops.ExchangeFederation:
-		return all
+		return methods
 	}
-	return append(all, exchange, wire.QueueBind{Queue: q.Queue, Exchange: exchange.Exchange, RoutingKey: ops.FirstKey})
+	return append(methods, exchange, wire.QueueBind{Queue: q.Queue, Exchange: exchange.Exchange, RoutingKey: ops.FirstKey})
 }

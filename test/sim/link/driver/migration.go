@@ -40,7 +40,7 @@ func (p *program) runMigrateCommand(s ops.Step) error {
 // migrationStatuses asks a node of the destination cluster for the status of each queue's migration link.
 // Each status includes the side to which the link moves messages. The result is nil if no migration is
 // running.
-func (p *program) migrationStatuses(node int) ([]status, error) {
+func (p *program) migrationStatuses(node int) ([]linkStatus, error) {
 	var migration api.MigrationStatus
 	if err := p.request(p.To, node, http.MethodGet, api.MigrationPath, nil, &migration); err != nil {
 		if strings.Contains(err.Error(), "no migration is running") {
@@ -48,11 +48,11 @@ func (p *program) migrationStatuses(node int) ([]status, error) {
 		}
 		return nil, err
 	}
-	all := []status{}
+	statuses := []linkStatus{}
 	for _, q := range migration.Queues {
-		all = append(all, status{State: q.State, Side: q.Side, Reason: q.Reason, Error: strings.Join(migration.Problems, "; ")})
+		statuses = append(statuses, linkStatus{State: q.State, Side: q.Side, Reason: q.Reason, Error: strings.Join(migration.Problems, "; ")})
 	}
-	return all, nil
+	return statuses, nil
 }
 
 // repairMigration returns nil if the migration's link is running and moves messages to the destination
@@ -60,18 +60,18 @@ func (p *program) migrationStatuses(node int) ([]status, error) {
 // that the caller tries again. A link that moved messages the other way would compete with the consumers that
 // drain the destination at the end of the test.
 func (p *program) repairMigration() error {
-	all, err := p.migrationStatuses(0)
+	statuses, err := p.migrationStatuses(0)
 	switch {
-	case err != nil || len(all) == 1 && all[0].running() && all[0].Side == api.SideWarren:
+	case err != nil || len(statuses) == 1 && statuses[0].isRunning() && statuses[0].Side == api.SideWarren:
 		return err
-	case all == nil:
+	case statuses == nil:
 		err = p.perform(ops.Step{Op: ops.SetLink}, false)
-	case len(all) == 1 && all[0].Side != api.SideWarren:
+	case len(statuses) == 1 && statuses[0].Side != api.SideWarren:
 		err = p.perform(ops.Step{Op: ops.Switch}, false)
 	case p.lastFinishInterrupted():
 		err = p.perform(ops.Step{Op: ops.DeleteLink}, false)
 	}
-	return fmt.Errorf("the migration is not running: its links are %+v (error: %v)", all, err)
+	return fmt.Errorf("the migration is not running: its links are %+v (error: %v)", statuses, err)
 }
 
 // lastFinishInterrupted reports whether the latest `warren migrate finish` may have been interrupted, in

@@ -33,7 +33,7 @@ func (p *program) remove(side, node int, path string) error {
 	return remote.Remove(p.Clusters[side], node, path)
 }
 
-func (p *program) control(side, node int, verb string, args ...string) error {
+func (p *program) runCtl(side, node int, verb string, args ...string) error {
 	return p.request(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
 }
 
@@ -45,12 +45,12 @@ func (p *program) uris(host, side int) []string {
 	return p.remoteURIs(side, amqpPort)
 }
 
-func (p *program) remoteURIs(side int, port string) (all []string) {
+func (p *program) remoteURIs(side int, port string) (uris []string) {
 	for _, node := range p.nodes[side] {
 		host := strings.TrimSuffix(cluster.AMQPAddress(node), amqpPort)
-		all = append(all, fmt.Sprintf("amqp://%s:%s@%s%s/%s", user, password, host, port, p.vhost))
+		uris = append(uris, fmt.Sprintf("amqp://%s:%s@%s%s/%s", user, password, host, port, p.vhost))
 	}
-	return all
+	return uris
 }
 
 func (p *program) parameterPath() string {
@@ -60,7 +60,7 @@ func (p *program) parameterPath() string {
 	return "/api/parameters/federation-upstream/" + p.vhost + "/link"
 }
 
-func (p *program) shovel(prefetch int) object {
+func (p *program) shovelDefinition(prefetch int) object {
 	value := object{
 		"src-uri": p.uris(p.Host, p.From), "dest-uri": p.uris(p.Host, p.To),
 		"ack-mode": p.AckMode, "src-prefetch-count": prefetch, "reconnect-delay": 1,
@@ -74,13 +74,13 @@ func (p *program) shovel(prefetch int) object {
 		p.addStreamKeys(value)
 	}
 	if p.LateDestination {
-		value["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.gate))
+		value["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.gatePort))
 	}
 	if p.ToExchange {
 		value["dest-exchange"] = ops.Target
 	} else {
 		args := object{}
-		for _, f := range p.arguments(p.Destination()) {
+		for _, f := range p.queueArguments(p.Destination()) {
 			args[f.Key] = f.Value
 		}
 		value["dest-queue"], value["dest-queue-args"], value["dest-predeclared"] = ops.Out, args, p.Predeclared
@@ -111,7 +111,7 @@ func (p *program) addStreamKeys(value object) {
 
 func (p *program) setLink(host, node, prefetch int) error {
 	if p.Kind == ops.Shovel {
-		return p.put(host, node, p.parameterPath(), object{"value": p.shovel(prefetch)})
+		return p.put(host, node, p.parameterPath(), object{"value": p.shovelDefinition(prefetch)})
 	}
 	upstream := object{"uri": p.uris(host, 1-host), "ack-mode": p.AckMode, "prefetch-count": prefetch, "reconnect-delay": 1, "max-hops": max(1, p.MaxHops)}
 	if err := p.put(host, node, p.parameterPath(), object{"value": upstream}); err != nil {
@@ -124,12 +124,12 @@ func (p *program) setLink(host, node, prefetch int) error {
 	return p.put(host, node, "/api/policies/"+p.vhost+"/link", object{"pattern": "^" + federated + "$", "definition": object{"federation-upstream": "link"}})
 }
 
-// status is a link's status, as the shovel, federation or migration API reports it.
-type status struct{ ID, Node, State, Status, Side, Reason, Error string }
+// linkStatus is a link's status, as the shovel, federation or migration API reports it.
+type linkStatus struct{ ID, Node, State, Status, Side, Reason, Error string }
 
-func (s status) running() bool { return s.State == "running" || s.Status == "running" }
+func (s linkStatus) isRunning() bool { return s.State == "running" || s.Status == "running" }
 
-func (p *program) statuses(host, node int) (all []status, err error) {
+func (p *program) linkStatuses(host, node int) (statuses []linkStatus, err error) {
 	path := "/api/federation-links/"
 	switch p.Kind {
 	case ops.Shovel:
@@ -137,19 +137,19 @@ func (p *program) statuses(host, node int) (all []status, err error) {
 	case ops.Migration:
 		return p.migrationStatuses(node)
 	}
-	err = p.request(host, node, http.MethodGet, path+p.vhost, nil, &all)
-	return all, err
+	err = p.request(host, node, http.MethodGet, path+p.vhost, nil, &statuses)
+	return statuses, err
 }
 
 func (p *program) restartLink(host, node int) error {
 	if p.Kind == ops.Shovel {
 		return p.remove(host, node, "/api/shovels/vhost/"+p.vhost+"/link/restart")
 	}
-	all, err := p.statuses(host, node)
-	if len(all) == 0 {
+	statuses, err := p.linkStatuses(host, node)
+	if len(statuses) == 0 {
 		return err
 	}
-	return p.remove(host, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(all[0].ID)+"/"+url.PathEscape(all[0].Node)+"/restart")
+	return p.remove(host, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(statuses[0].ID)+"/"+url.PathEscape(statuses[0].Node)+"/restart")
 }
 
 // changeLink changes the link on each of its sides.

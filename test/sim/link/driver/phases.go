@@ -14,28 +14,28 @@ import (
 )
 
 const (
-	pollEvery = 250 * time.Millisecond
+	pollInterval = 250 * time.Millisecond
 	// awaitTimeout is how long healthy clusters may take for any result. Each delivery restarts it.
 	awaitTimeout = 45 * time.Second
-	// drainMax ends the drain if a link never stops delivering.
-	drainMax = 5 * time.Minute
+	// drainTimeout ends the drain if a link never stops delivering.
+	drainTimeout = 5 * time.Minute
 	// quietPeriod is how long consumers wait for late duplicates.
 	quietPeriod = time.Second
-	// startMax is how long a new link may take to connect to its source while the clusters are healthy.
-	startMax = 2 * time.Second
+	// linkStartTime is how long a new link may take to connect to its source while the clusters are healthy.
+	linkStartTime = 2 * time.Second
 )
 
 // await polls until try succeeds, and otherwise returns its last error.
 func (p *program) await(try func() error) error {
-	for began := p.Now(); ; time.Sleep(pollEvery) {
+	for start := p.Now(); ; time.Sleep(pollInterval) {
 		err := try()
-		since := began
-		p.record(func(h *model.History) {
+		lastActivity := start
+		p.withHistory(func(h *model.History) {
 			if n := len(h.Deliveries); n > 0 {
-				since = max(since, h.Deliveries[n-1].At)
+				lastActivity = max(lastActivity, h.Deliveries[n-1].At)
 			}
 		})
-		if err == nil || p.Now()-since > awaitTimeout || p.Now()-began > drainMax {
+		if err == nil || p.Now()-lastActivity > awaitTimeout || p.Now()-start > drainTimeout {
 			return err
 		}
 	}
@@ -52,7 +52,7 @@ func (p *program) setUp() (err error) {
 	}
 	for _, q := range p.Queues() {
 		if !p.LateSource || q != p.Origin() {
-			err = errors.Join(err, p.callMethods(q.Side, 0, p.declaration(q)...))
+			err = errors.Join(err, p.callMethods(q.Side, 0, p.declareMethods(q)...))
 		}
 	}
 	if p.FromExchange {
@@ -65,7 +65,7 @@ func (p *program) setUp() (err error) {
 		return err
 	}
 	if p.LateSource || p.LateDestination { // the link cannot run yet
-		time.Sleep(startMax)
+		time.Sleep(linkStartTime)
 		return nil
 	}
 	return p.await(func() error { return p.checkLinks(1) })
@@ -74,14 +74,14 @@ func (p *program) setUp() (err error) {
 // checkLinks checks that, on each side that hosts a link, all members report the same count running links.
 func (p *program) checkLinks(count int) error {
 	for _, host := range p.Hosts() {
-		var first []status
+		var first []linkStatus
 		for node := range p.Clusters[host].Size() {
-			all, err := p.statuses(host, node)
+			statuses, err := p.linkStatuses(host, node)
 			if node == 0 {
-				first = all
+				first = statuses
 			}
-			if err != nil || len(all) != count || count > 0 && (!all[0].running() || all[0].Node != first[0].Node) {
-				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, host, all, count, err)
+			if err != nil || len(statuses) != count || count > 0 && (!statuses[0].isRunning() || statuses[0].Node != first[0].Node) {
+				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, host, statuses, count, err)
 			}
 		}
 	}
@@ -91,15 +91,15 @@ func (p *program) checkLinks(count int) error {
 // verify runs on the healed clusters. The link must forward the backlog and new messages, and stop when it is
 // deleted.
 func (p *program) verify() error {
-	if err := p.await(p.repair); err != nil {
+	if err := p.await(p.repairLink); err != nil {
 		return err
 	}
-	p.record(func(h *model.History) { h.Healed = p.Now() })
+	p.withHistory(func(h *model.History) { h.Healed = p.Now() })
 	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.Routed() || q != p.Origin() })
-	ends := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
+	destinations := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
 	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
-	stop := p.drain(ends, false)
-	err := p.await(p.probe)
+	stop := p.drain(destinations, false)
+	err := p.await(p.probeLink)
 	if err == nil && p.DeleteAfter == 0 {
 		p.awaitArrivals()
 		time.Sleep(quietPeriod)
@@ -117,34 +117,34 @@ func (p *program) verify() error {
 	return err
 }
 
-// repair restores the link and the queues and bindings that it needs. It does not disturb a working link.
-func (p *program) repair() (err error) {
+// repairLink restores the link and the queues and bindings that it needs. It does not disturb a working link.
+func (p *program) repairLink() (err error) {
 	if p.Kind == ops.Migration {
 		return p.repairMigration()
 	}
-	p.opened.Store(true)
-	set, needed := ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, true
-	p.record(func(h *model.History) {
+	p.gateOpen.Store(true)
+	setLinkStep, needsSetLink := ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, true
+	p.withHistory(func(h *model.History) {
 		for _, r := range h.Requests {
 			if r.Op == ops.SetLink {
-				set.Prefetch = r.Prefetch
-				needed = needed && (p.DeleteAfter == 0 || r.Error != "") // a shovel that has finished must not start again
+				setLinkStep.Prefetch = r.Prefetch
+				needsSetLink = needsSetLink && (p.DeleteAfter == 0 || r.Error != "") // a shovel that has finished must not start again
 			}
 		}
 	})
 	for _, q := range p.Queues() {
 		if p.Kind == ops.ExchangeFederation || p.Predeclared || p.LateSource && q == p.Origin() {
-			err = errors.Join(err, p.callMethods(q.Side, 0, p.declaration(q)...))
+			err = errors.Join(err, p.callMethods(q.Side, 0, p.declareMethods(q)...))
 		}
 	}
-	if needed {
-		err = errors.Join(err, p.perform(set, false))
+	if needsSetLink {
+		err = errors.Join(err, p.perform(setLinkStep, false))
 	}
 	return err
 }
 
-// probe publishes new messages until one has crossed the link in each direction, or until the link has finished.
-func (p *program) probe() (err error) {
+// probeLink publishes new messages until one has crossed the link in each direction, or until the link has finished.
+func (p *program) probeLink() (err error) {
 	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
 		if p.DeleteAfter != 0 {
 			err = p.checkLinks(0)
@@ -189,7 +189,7 @@ func (p *program) drain(queues []ops.Place, leftover bool) (stop func()) {
 		consumers.Go(func() {
 			for node := 0; ctx.Err() == nil; node++ {
 				p.consume(ctx, q, node, 100, leftover)
-				time.Sleep(pollEvery)
+				time.Sleep(pollInterval)
 			}
 		})
 	}

@@ -22,10 +22,10 @@ type program struct {
 	history   model.History
 	failure   error // error of the set-up or verification phase
 	sequencer runner.Sequencer
-	// gate is the port to which the link connects if Program.LateDestination is set. The port accepts
+	// gatePort is the port to which the link connects if Program.LateDestination is set. The port accepts
 	// connections once opened is set.
-	gate   int
-	opened atomic.Bool
+	gatePort int
+	gateOpen atomic.Bool
 	// nextOffset is the next offset to read from a destination stream. Only the consumer of the final drain
 	// uses it.
 	nextOffset int64
@@ -33,28 +33,28 @@ type program struct {
 
 func newProgram(w *workload, p ops.Program, number int) *program {
 	return &program{
-		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gate: firstGate + number,
+		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gatePort: firstGatePort + number,
 		sequencer: runner.Sequencer{},
 		history:   model.History{Program: p, Healed: model.Never},
 	}
 }
 
-// record calls use with the history locked.
-func (p *program) record(use func(*model.History)) {
+// withHistory calls use with the history locked.
+func (p *program) withHistory(f func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	use(&p.history)
+	f(&p.history)
 }
 
 func (p *program) historySatisfies(test func(*model.History) bool) (result bool) {
-	p.record(func(h *model.History) { result = test(h) })
+	p.withHistory(func(h *model.History) { result = test(h) })
 	return result
 }
 
 // lastHost returns the name of the node on the given side that most recently opened a connection for the
 // link, or "".
 func (p *program) lastHost(side int) (name string) {
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		for _, c := range h.Connections {
 			if c.Side == side {
 				name = c.Node
@@ -64,16 +64,16 @@ func (p *program) lastHost(side int) (name string) {
 	return name
 }
 
-// start starts a step. Requests run in order, as do the consumers of one queue.
-func (p *program) start(s ops.Step) (wait func()) {
+// startStep starts a step. Requests run in order, as do the consumers of one queue.
+func (p *program) startStep(s ops.Step) (wait func()) {
 	switch s.Op {
 	case ops.Publish:
 		return p.sequencer.Start(&p.steps, "", func() { p.publish(s) })
 	case ops.Consume:
 		q, end := ops.Place{Side: s.Side, Queue: s.Queue}, p.Now()+runner.Milliseconds(s.LastsMs)
 		return p.sequencer.Start(&p.steps, q.String(), func() {
-			if left := end - p.Now(); left > 0 {
-				ctx, cancel := context.WithTimeout(context.Background(), left)
+			if remaining := end - p.Now(); remaining > 0 {
+				ctx, cancel := context.WithTimeout(context.Background(), remaining)
 				defer cancel()
 				p.consume(ctx, q, s.Node, s.Prefetch, false)
 			}
@@ -86,25 +86,25 @@ func (p *program) start(s ops.Step) (wait func()) {
 
 // perform sends and records a request.
 func (p *program) perform(s ops.Step, scheduled bool) (err error) {
-	r := &model.Request{Span: p.begin(), Step: s, Scheduled: scheduled}
-	p.record(func(h *model.History) { h.Requests = append(h.Requests, r) })
+	r := &model.Request{Span: p.beginSpan(), Step: s, Scheduled: scheduled}
+	p.withHistory(func(h *model.History) { h.Requests = append(h.Requests, r) })
 	switch s.Op {
 	case ops.Bind:
 		err = p.callMethods(s.Side, s.Node, wire.QueueBind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
 	case ops.Unbind:
 		err = p.callMethods(s.Side, s.Node, wire.QueueUnbind{Queue: s.Queue, Exchange: ops.Source, RoutingKey: s.Key})
 	case ops.DeclareQueue:
-		err = p.callMethods(s.Side, s.Node, p.declaration(ops.Place{Side: s.Side, Queue: s.Queue})...)
+		err = p.callMethods(s.Side, s.Node, p.declareMethods(ops.Place{Side: s.Side, Queue: s.Queue})...)
 	case ops.DeleteQueue:
 		err = p.callMethods(s.Side, s.Node, wire.QueueDelete{Queue: s.Queue, IfEmpty: s.IfEmpty})
 	case ops.MoveQueue:
-		err = p.control(s.Side, s.Node, "move_queue", s.Queue)
+		err = p.runCtl(s.Side, s.Node, "move_queue", s.Queue)
 	case ops.OpenDestination:
-		p.opened.Store(true)
+		p.gateOpen.Store(true)
 	default:
 		err = p.changeLink(s)
 	}
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		switch {
 		case err == nil:
 			r.To = p.Now()
@@ -120,19 +120,19 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 // report adds the program's message count and violations to a result. If there are violations, it also adds
 // the history.
 func (p *program) report(result *search.Result) {
-	p.record(func(h *model.History) {
-		var found []model.Violation
+	p.withHistory(func(h *model.History) {
+		var violations []model.Violation
 		if h.Healed != model.Never {
-			found = model.Check(h)
+			violations = model.Check(h)
 		}
 		if p.failure != nil {
-			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
 		}
-		for _, v := range found {
+		for _, v := range violations {
 			result.Add(v.Property, fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text))
 		}
 		result.Messages += len(h.Messages)
-		if len(found) > 0 {
+		if len(violations) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
 		}
 	})

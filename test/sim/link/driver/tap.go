@@ -14,14 +14,14 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstGate is the first program's gate: the port to which its link connects if the destination opens
+	// firstGatePort is the first program's gate: the port to which its link connects if the destination opens
 	// late. Once a gate is open, tap redirects its connections to the AMQP port.
-	firstGate = 6000
+	firstGatePort = 6000
 )
 
-// tap wraps the network of one process, and records the AMQP connections that the process opens. They show
+// recordingNetwork wraps the network of one process, and records the AMQP connections that the process opens. They show
 // which nodes run a link, regardless of its reported status.
-type tap struct {
+type recordingNetwork struct {
 	port.Network
 	workload *workload
 	side     int
@@ -29,10 +29,10 @@ type tap struct {
 }
 
 // Dial implements port.Network.
-func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (t recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	for _, p := range t.workload.programs {
-		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gate)); gated {
-			if !p.opened.Load() {
+		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gatePort)); gated {
+			if !p.gateOpen.Load() {
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 			}
 			addr = host + amqpPort
@@ -42,22 +42,22 @@ func (t tap) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	if err != nil || !strings.HasSuffix(addr, amqpPort) {
 		return conn, err
 	}
-	return &tappedConn{Conn: conn, tap: t}, nil
+	return &recordingConn{Conn: conn, recordingNetwork: t}, nil
 }
 
-type tappedConn struct {
+type recordingConn struct {
 	net.Conn
-	tap
+	recordingNetwork
 	record *model.Connection // nil until connection.open has named a vhost; workload.mu guards it
 }
 
 // Write implements net.Conn.
-func (c *tappedConn) Write(b []byte) (int, error) {
+func (c *recordingConn) Write(b []byte) (int, error) {
 	w := c.workload
 	w.mu.Lock()
 	for _, p := range w.programs {
 		if c.record == nil && bytes.Contains(b, []byte(p.vhost)) {
-			c.record = &model.Connection{Span: w.begin(), Side: c.side, Node: c.node}
+			c.record = &model.Connection{Span: w.beginSpan(), Side: c.side, Node: c.node}
 			p.history.Connections = append(p.history.Connections, c.record)
 		}
 	}
@@ -66,7 +66,7 @@ func (c *tappedConn) Write(b []byte) (int, error) {
 }
 
 // Read implements net.Conn.
-func (c *tappedConn) Read(b []byte) (int, error) {
+func (c *recordingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
 		c.recordEnd()
@@ -75,12 +75,12 @@ func (c *tappedConn) Read(b []byte) (int, error) {
 }
 
 // Close implements net.Conn.
-func (c *tappedConn) Close() error {
+func (c *recordingConn) Close() error {
 	c.recordEnd()
 	return c.Conn.Close()
 }
 
-func (c *tappedConn) recordEnd() {
+func (c *recordingConn) recordEnd() {
 	c.workload.mu.Lock()
 	defer c.workload.mu.Unlock()
 	if c.record != nil {

@@ -48,12 +48,12 @@ func New(world *runner.World) runner.Workload {
 	return w
 }
 
-// begin returns a span that starts now and has not ended.
-func (w *workload) begin() model.Span { return model.Span{From: w.Now(), To: model.Never} }
+// beginSpan returns a span that starts now and has not ended.
+func (w *workload) beginSpan() model.Span { return model.Span{From: w.Now(), To: model.Never} }
 
 // Configure makes a process record the connections that its links open.
 func (w *workload) Configure(side int, cfg *node.Config) {
-	cfg.Network = tap{cfg.Network, w, side, cfg.Name}
+	cfg.Network = recordingNetwork{cfg.Network, w, side, cfg.Name}
 }
 
 // SetUp creates the links' user on both sides, and sets up each program.
@@ -87,7 +87,7 @@ func (w *workload) nodeNumbers(side int) (numbers []int) {
 // Start implements runner.Workload.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := step.(*ops.Step)
-	return w.programs[s.Program].start(*s)
+	return w.programs[s.Program].startStep(*s)
 }
 
 // Wait implements runner.Workload.
@@ -100,7 +100,7 @@ func (w *workload) Verify() bool {
 		faults = append(faults, model.Fault{Span: model.Span{From: f.From, To: f.To}, Fault: f.Fault, Side: f.Side, Between: f.Between, LosesData: f.LosesData})
 	}
 	for _, p := range w.programs {
-		p.record(func(h *model.History) { h.Faults = faults })
+		p.withHistory(func(h *model.History) { h.Faults = faults })
 	}
 	return w.runPhase((*program).verify)
 }

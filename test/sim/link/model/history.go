@@ -43,7 +43,7 @@ type Message struct {
 	Stream int
 }
 
-func (m *Message) confirmed() bool { return m.To != Never }
+func (m *Message) isConfirmed() bool { return m.To != Never }
 
 // Delivery is a message that a client has received. A queue has one client at a time.
 type Delivery struct {

@@ -28,7 +28,7 @@ type Violation struct{ Property, Text string }
 type checker struct {
 	*History
 	deliveries map[int][]*Delivery // by message, in chronological order
-	found      []Violation
+	violations []Violation
 }
 
 func newChecker(h *History) *checker {
@@ -40,7 +40,7 @@ func newChecker(h *History) *checker {
 }
 
 func (j *checker) addViolation(property, format string, args ...any) {
-	j.found = append(j.found, Violation{property, fmt.Sprintf(format, args...)})
+	j.violations = append(j.violations, Violation{property, fmt.Sprintf(format, args...)})
 }
 
 // deliveriesOn returns the deliveries of a message on a route.
@@ -65,7 +65,7 @@ func Check(h *History) []Violation {
 	j.checkStreamOrder()
 	j.checkCount()
 	j.checkHosts()
-	return j.found
+	return j.violations
 }
 
 // Complete reports whether all messages have arrived that must arrive.
@@ -76,7 +76,7 @@ func Complete(h *History) bool {
 			j.checkArrival(m, r)
 		}
 	}
-	return len(j.found) == 0
+	return len(j.violations) == 0
 }
 
 // Flows reports whether a message that was published on a side after h.Healed has reached the end of all its
@@ -97,7 +97,7 @@ func (j *checker) checkOrigin(d *Delivery) {
 	if !slices.ContainsFunc(j.routes(m), func(r route) bool { return slices.Contains(r.places, d.Place) }) {
 		j.addViolation(Origin, "m%d has no route to %v", m.ID, d.Place)
 	}
-	if borders := max(d.Side-m.Side, m.Side-d.Side); j.Program.Kind == ops.ExchangeFederation && d.Hops != borders {
+	if wantHops := max(d.Side-m.Side, m.Side-d.Side); j.Program.Kind == ops.ExchangeFederation && d.Hops != wantHops {
 		j.addViolation(Loop, "m%d was published on side %d, and reached %v after %d hops", m.ID, m.Side, d.Place, d.Hops)
 	}
 }
@@ -114,15 +114,15 @@ func (j *checker) checkArrival(m *Message, r route) {
 
 // checkUniqueness looks for proof of a second copy. Redeliveries of one copy are permitted.
 func (j *checker) checkUniqueness(m *Message, r route) {
-	all := j.deliveriesOn(m, r)
-	if j.mayBeErased(m) || r.linked && j.mayLose() || slices.ContainsFunc(all, j.mayRaceWithLink) {
+	deliveries := j.deliveriesOn(m, r)
+	if j.mayBeErased(m) || r.crossesLink && j.mayLoseMessages() || slices.ContainsFunc(deliveries, j.mayRaceWithLink) {
 		return
 	}
-	for i, later := range all {
-		for _, earlier := range all[:i] {
-			fresh := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
+	for i, later := range deliveries {
+		for _, earlier := range deliveries[:i] {
+			unflagged := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
 			removed := earlier.Committed < later.Since || earlier.Committed != Never && later.Place != earlier.Place
-			if fresh || removed {
+			if unflagged || removed {
 				j.addViolation(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
 				return
 			}
@@ -141,12 +141,12 @@ func (j *checker) mayRaceWithLink(d *Delivery) bool {
 // checkOrder compares a message with the preceding one of its connection, which has the same key and priority.
 func (j *checker) checkOrder(m *Message, r route) {
 	p := &j.Program
-	if r.linked && (p.ToLength > 0 || p.TwoWay && p.FromLength > 0) { // a refused message is retried later
+	if r.crossesLink && (p.ToLength > 0 || p.TwoWay && p.FromLength > 0) { // a refused message is retried later
 		return
 	}
-	first := func(m *Message) *Delivery { // nil unless only the end of the route has delivered the message
-		if all := j.deliveriesOn(m, r); len(all) > 0 && !slices.ContainsFunc(all, func(d *Delivery) bool { return d.Place != r.end }) {
-			return all[0]
+	firstDelivery := func(m *Message) *Delivery { // nil unless only the end of the route has delivered the message
+		if deliveries := j.deliveriesOn(m, r); len(deliveries) > 0 && !slices.ContainsFunc(deliveries, func(d *Delivery) bool { return d.Place != r.end }) {
+			return deliveries[0]
 		}
 		return nil
 	}
@@ -154,7 +154,7 @@ func (j *checker) checkOrder(m *Message, r route) {
 		if earlier.Stream != m.Stream {
 			continue
 		}
-		a, b := first(earlier), first(m)
+		a, b := firstDelivery(earlier), firstDelivery(m)
 		if a != nil && b != nil && slices.Index(j.Deliveries, b) < slices.Index(j.Deliveries, a) && !j.mayReorder(earlier, a) {
 			j.addViolation(Order, "m%d overtook m%d in %v", m.ID, earlier.ID, r.end)
 		}
@@ -167,14 +167,14 @@ func (j *checker) mayReorder(m *Message, d *Delivery) bool {
 	p := &j.Program
 	// Messages can be reordered when a client that competes with the link requeues them, or when a second
 	// link moves them back.
-	competes := p.Reads(d.Place) || slices.ContainsFunc(j.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
-	return competes || j.mayBeErased(m) || j.faulted(Span{m.From, d.At})
+	hasCompetitor := p.Reads(d.Place) || slices.ContainsFunc(j.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
+	return hasCompetitor || j.mayBeErased(m) || j.overlapsFault(Span{m.From, d.At})
 }
 
 func (j *checker) checkCount() {
 	p := &j.Program
-	set := slices.IndexFunc(j.Requests, func(r *Request) bool { return r.Op == ops.SetLink })
-	if p.DeleteAfter == 0 || set < 0 || len(j.Faults) > 0 || j.mayLose() {
+	setLinkIndex := slices.IndexFunc(j.Requests, func(r *Request) bool { return r.Op == ops.SetLink })
+	if p.DeleteAfter == 0 || setLinkIndex < 0 || len(j.Faults) > 0 || j.mayLoseMessages() {
 		return
 	}
 	moved, backlog := 0, 0
@@ -182,7 +182,7 @@ func (j *checker) checkCount() {
 		if slices.ContainsFunc(j.deliveries[m.ID], func(d *Delivery) bool { return d.Place == p.Destination() }) {
 			moved++
 		}
-		if m.To < j.Requests[set].From {
+		if m.To < j.Requests[setLinkIndex].From {
 			backlog++
 		}
 	}
@@ -202,14 +202,14 @@ const handoverMax = 5 * time.Second
 func (j *checker) checkHosts() {
 	for i, a := range j.Connections {
 		for _, b := range j.Connections[:i] {
-			both := Span{max(a.From, b.From), min(a.To, b.To)}
-			if a.Side != b.Side || a.Node == b.Node || both.To-both.From <= handoverMax {
+			overlap := Span{max(a.From, b.From), min(a.To, b.To)}
+			if a.Side != b.Side || a.Node == b.Node || overlap.To-overlap.From <= handoverMax {
 				continue
 			}
 			if !slices.ContainsFunc(j.Faults, func(f Fault) bool {
-				return f.Side == a.Side && isMetadataLag(f) && both.To <= f.To+handoverMax && f.overlaps(both)
+				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+handoverMax && f.overlaps(overlap)
 			}) {
-				j.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, both.From, both.To)
+				j.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, overlap.From, overlap.To)
 			}
 		}
 	}

@@ -27,20 +27,20 @@ func deliver(h *History, id int, q ops.Place) *Delivery {
 	return d
 }
 
-func lose(h *History) { h.Deliveries = h.Deliveries[:1] }
+func loseLast(h *History) { h.Deliveries = h.Deliveries[:1] }
 
-func swap(h *History) { h.Deliveries[0].ID, h.Deliveries[1].ID = 1, 0 }
+func swapDeliveries(h *History) { h.Deliveries[0].ID, h.Deliveries[1].ID = 1, 0 }
 
-func duplicate(h *History) { deliver(h, 0, h.Program.Destination()) }
+func duplicateFirst(h *History) { deliver(h, 0, h.Program.Destination()) }
 
-func redeliver(h *History) { deliver(h, 0, h.Program.Destination()).Redelivered = true }
+func redeliverFirst(h *History) { deliver(h, 0, h.Program.Destination()).Redelivered = true }
 
 func startConsumerLater(h *History) {
 	h.Deliveries[len(h.Deliveries)-1].Since = 4500 * time.Millisecond
 }
 
 func leaveInSource(h *History) {
-	lose(h)
+	loseLast(h)
 	deliver(h, 1, h.Program.Origin()).Leftover = true
 }
 
@@ -58,14 +58,14 @@ func withFault(kind fault.Kind) func(*History) {
 	}
 }
 
-func request(op ops.Op, at time.Duration) func(*History) {
+func withRequest(op ops.Op, at time.Duration) func(*History) {
 	return func(h *History) {
 		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: op, Side: 1, Key: ops.FirstKey}, Scheduled: true})
 	}
 }
 
 func deleteIfEmpty(h *History) {
-	request(ops.DeleteQueue, 3*time.Second)(h)
+	withRequest(ops.DeleteQueue, 3*time.Second)(h)
 	h.Requests[0].IfEmpty, h.Requests[0].Side = true, 0
 }
 
@@ -83,7 +83,7 @@ func federate(h *History) {
 func fromStream(at time.Duration) func(*History) {
 	return func(h *History) {
 		h.Program.FromStream, h.Program.Late = true, at > 0
-		request(ops.SetLink, at)(h)
+		withRequest(ops.SetLink, at)(h)
 	}
 }
 
@@ -96,7 +96,7 @@ func lateSource(at time.Duration) func(*History) {
 	}
 }
 
-func twoHosts(h *History) {
+func withTwoHosts(h *History) {
 	h.Connections = []*Connection{{Span: Span{0, 15 * time.Second}, Node: "node1"}, {Span: Span{time.Second, Never}, Node: "node2"}}
 }
 
@@ -108,43 +108,43 @@ func TestCheck(t *testing.T) {
 	}{
 		"a correct shovel":                                {},
 		"a correct federation":                            {changes{federate}, ""},
-		"a loss in a fault":                               {changes{lose, withFault(fault.Kill)}, Conservation},
-		"a loss in a recovery":                            {changes{lose, withFault(fault.Recover)}, ""},
-		"a loss with no-ack":                              {changes{lose, noAck}, Conservation},
-		"a loss with no-ack in a fault":                   {changes{lose, noAck, withFault(fault.Kill)}, ""},
-		"a loss after the queue's deletion":               {changes{lose, request(ops.DeleteQueue, 0)}, Conservation},
-		"a loss before the queue's deletion":              {changes{lose, request(ops.DeleteQueue, 3*time.Second)}, ""},
-		"a loss before a conditional deletion":            {changes{lose, deleteIfEmpty}, Conservation},
-		"a loss before a conditional deletion in a fault": {changes{lose, deleteIfEmpty, withFault(fault.Kill)}, ""},
-		"a loss in a federation that restarts":            {changes{lose, federate, request(ops.RestartLink, 0)}, Conservation},
-		"a loss in a federation after an unbind":          {changes{lose, federate, request(ops.Unbind, 0)}, ""},
+		"a loss in a fault":                               {changes{loseLast, withFault(fault.Kill)}, Conservation},
+		"a loss in a recovery":                            {changes{loseLast, withFault(fault.Recover)}, ""},
+		"a loss with no-ack":                              {changes{loseLast, noAck}, Conservation},
+		"a loss with no-ack in a fault":                   {changes{loseLast, noAck, withFault(fault.Kill)}, ""},
+		"a loss after the queue's deletion":               {changes{loseLast, withRequest(ops.DeleteQueue, 0)}, Conservation},
+		"a loss before the queue's deletion":              {changes{loseLast, withRequest(ops.DeleteQueue, 3*time.Second)}, ""},
+		"a loss before a conditional deletion":            {changes{loseLast, deleteIfEmpty}, Conservation},
+		"a loss before a conditional deletion in a fault": {changes{loseLast, deleteIfEmpty, withFault(fault.Kill)}, ""},
+		"a loss in a federation that restarts":            {changes{loseLast, federate, withRequest(ops.RestartLink, 0)}, Conservation},
+		"a loss in a federation after an unbind":          {changes{loseLast, federate, withRequest(ops.Unbind, 0)}, ""},
 		"a message that stays in the source":              {changes{leaveInSource}, Progress},
-		"a duplicate in a fault":                          {changes{duplicate, withFault(fault.Kill)}, Uniqueness},
-		"a redelivery":                                    {changes{redeliver}, ""},
-		"a redelivery after the commit":                   {changes{redeliver, startConsumerLater}, Uniqueness},
-		"reordered messages":                              {changes{swap}, Order},
-		"reordered messages in a fault":                   {changes{swap, withFault(fault.Kill)}, ""},
+		"a duplicate in a fault":                          {changes{duplicateFirst, withFault(fault.Kill)}, Uniqueness},
+		"a redelivery":                                    {changes{redeliverFirst}, ""},
+		"a redelivery after the commit":                   {changes{redeliverFirst, startConsumerLater}, Uniqueness},
+		"reordered messages":                              {changes{swapDeliveries}, Order},
+		"reordered messages in a fault":                   {changes{swapDeliveries, withFault(fault.Kill)}, ""},
 		"a message that loops back to its cluster":        {changes{federate, func(h *History) { h.Deliveries[2].Hops = 2 }}, Loop},
 		"a corrupt message":                               {changes{func(h *History) { deliver(h, -1, h.Program.Destination()) }}, Origin},
 		"delete-after that is met":                        {changes{leaveInSource, deleteAfter(1)}, ""},
 		"delete-after that is exceeded":                   {changes{deleteAfter(1)}, Count},
 		"a stream's first message is skipped":             {changes{fromStream(0), loseFirst}, Conservation},
 		"a late shovel omits an older message":            {changes{fromStream(time.Second), loseFirst}, ""},
-		"a late shovel skips a message":                   {changes{fromStream(time.Second), lose}, Conservation},
+		"a late shovel skips a message":                   {changes{fromStream(time.Second), loseLast}, Conservation},
 		"a late shovel forwards older messages":           {changes{fromStream(3 * time.Second)}, Origin},
 		"a loss from a late source":                       {changes{fromStream(0), lateSource(time.Second), loseFirst}, Conservation},
 		"a loss before the source is declared":            {changes{fromStream(0), lateSource(2 * time.Second), loseFirst}, ""},
-		"reordered stream messages in a fault":            {changes{fromStream(0), swap, withFault(fault.Kill)}, Order},
-		"two hosts in a partition":                        {changes{twoHosts, withFault(fault.Isolate)}, Hosts},
-		"two hosts with lagging metadata":                 {changes{twoHosts, withFault(fault.LagMetadata)}, ""},
+		"reordered stream messages in a fault":            {changes{fromStream(0), swapDeliveries, withFault(fault.Kill)}, Order},
+		"two hosts in a partition":                        {changes{withTwoHosts, withFault(fault.Isolate)}, Hosts},
+		"two hosts with lagging metadata":                 {changes{withTwoHosts, withFault(fault.LagMetadata)}, ""},
 	} {
 		h := validHistory()
 		for _, change := range c.changes {
 			change(h)
 		}
-		found := Check(h)
-		if (len(found) == 0) != (c.want == "") || slices.ContainsFunc(found, func(v Violation) bool { return v.Property != c.want }) {
-			t.Errorf("%s: got %v, want %q", name, found, c.want)
+		violations := Check(h)
+		if (len(violations) == 0) != (c.want == "") || slices.ContainsFunc(violations, func(v Violation) bool { return v.Property != c.want }) {
+			t.Errorf("%s: got %v, want %q", name, violations, c.want)
 		}
 	}
 }

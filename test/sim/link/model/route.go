@@ -17,19 +17,19 @@ type route struct {
 	// before it.
 	end    ops.Place
 	places []ops.Place
-	// linked is set if the message can cross the link.
-	linked bool
+	// crossesLink is set if the message can cross the link.
+	crossesLink bool
 }
 
 // routes returns the routes that a message can take.
-func (h *History) routes(m *Message) (all []route) {
+func (h *History) routes(m *Message) (routes []route) {
 	p := &h.Program
 	for _, q := range p.Queues() {
-		r := route{end: q, places: []ops.Place{q}, linked: true}
+		r := route{end: q, places: []ops.Place{q}, crossesLink: true}
 		switch {
 		case p.Kind == ops.ExchangeFederation:
-			r.linked = q.Side != m.Side
-			if r.linked && q.Side != p.To && !p.TwoWay || !h.everBound(q, m.Key) {
+			r.crossesLink = q.Side != m.Side
+			if r.crossesLink && q.Side != p.To && !p.TwoWay || !h.everBound(q, m.Key) {
 				continue
 			}
 		case p.FromExchange:
@@ -41,11 +41,11 @@ func (h *History) routes(m *Message) (all []route) {
 		case m.Side == p.From || p.Reads(q):
 			r.places = append(r.places, p.Origin())
 		default:
-			r.linked = false
+			r.crossesLink = false
 		}
-		all = append(all, r)
+		routes = append(routes, r)
 	}
-	return all
+	return routes
 }
 
 func (h *History) everBound(q ops.Place, key string) bool {
@@ -56,13 +56,13 @@ func (h *History) hasRequest(op ops.Op, matches func(*Request) bool) bool {
 	return slices.ContainsFunc(h.Requests, func(r *Request) bool { return r.Op == op && (matches == nil || matches(r)) })
 }
 
-// faulted reports whether a fault may have affected the link during a span.
-func (h *History) faulted(s Span) bool {
+// overlapsFault reports whether a fault may have affected the link during a span.
+func (h *History) overlapsFault(s Span) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.overlaps(Span{f.From, f.To + recoveryTime}) })
 }
 
-// interrupted reports whether a step has changed the link.
-func (h *History) interrupted() bool {
+// wasLinkChanged reports whether a step has changed the link.
+func (h *History) wasLinkChanged() bool {
 	scheduled := func(r *Request) bool { return r.Scheduled }
 	return slices.ContainsFunc([]ops.Op{ops.SetLink, ops.RestartLink, ops.DeleteLink, ops.Switch, ops.Back},
 		func(op ops.Op) bool { return h.hasRequest(op, scheduled) })
@@ -89,28 +89,28 @@ func (j *checker) mayBeDiscarded(m *Message) bool {
 	})
 }
 
-// mayLose reports whether the link's mode lets it lose messages in this history.
-func (h *History) mayLose() bool {
-	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.interrupted() || h.hasRequest(ops.DeleteQueue, nil))
+// mayLoseMessages reports whether the link's mode lets it lose messages in this history.
+func (h *History) mayLoseMessages() bool {
+	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.wasLinkChanged() || h.hasRequest(ops.DeleteQueue, nil))
 }
 
 // bindingsMayHaveLapsed reports whether the bindings on a route may have been missing after they had existed.
 func (h *History) bindingsMayHaveLapsed(m *Message, r route) bool {
-	return h.Program.Routed() && (h.recovered() ||
+	return h.Program.Routed() && (h.hasDataLoss() ||
 		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
-		r.linked && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
+		r.crossesLink && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
 }
 
 // mustArrive reports whether a message must arrive on a route.
 func (j *checker) mustArrive(m *Message, r route) bool {
 	p := &j.Program
-	unreliable := j.bindingsMayHaveLapsed(m, r) || r.linked && j.mayLose()
+	unreliable := j.bindingsMayHaveLapsed(m, r) || r.crossesLink && j.mayLoseMessages()
 	switch {
-	case !m.confirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.Healed:
+	case !m.isConfirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.Healed:
 		return false
 	case p.ReadsStream():
 		return j.mustArriveFromStream(m, r)
-	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.linked && p.Late)):
+	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.crossesLink && p.Late)):
 		return true
 	}
 	// Bindings reach the other side with a delay, and a link is slow to notice a dead connection. The message

@@ -9,20 +9,20 @@ import (
 // precedes reports whether a is stored before b, given that the source stream contains both messages.
 func precedes(a, b *Message) bool { return a.To < b.From || a.Stream == b.Stream && a.ID < b.ID }
 
-func (h *History) recovered() bool {
+func (h *History) hasDataLoss() bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData })
 }
 
 // mustArriveFromStream implements mustArrive for a confirmed message that was published to a source stream.
 func (j *checker) mustArriveFromStream(m *Message, r route) bool {
 	p := &j.Program
-	if p.LateSource && !j.declaredBefore(m) {
+	if p.LateSource && !j.sourceExistsSince(m) {
 		return false
 	}
 	// A new shovel starts at the end of an existing stream, unless an earlier shovel has stored its offset
 	// there.
 	offsetLost := p.LateSource && j.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
-	if p.Start == ops.First || !p.Late && !offsetLost && !j.recovered() {
+	if p.Start == ops.First || !p.Late && !offsetLost && !j.hasDataLoss() {
 		return true
 	}
 	// The shovel started at an unknown time. The arrival of an earlier message proves that it was running.
@@ -31,8 +31,8 @@ func (j *checker) mustArriveFromStream(m *Message, r route) bool {
 	})
 }
 
-// declaredBefore reports whether the source has certainly existed since a message was published.
-func (h *History) declaredBefore(m *Message) bool {
+// sourceExistsSince reports whether the source has certainly existed since a message was published.
+func (h *History) sourceExistsSince(m *Message) bool {
 	exists := false
 	for _, r := range h.Requests { // requests are sequential
 		if r.Queue == ops.In && r.Op == ops.DeleteQueue {
@@ -41,13 +41,13 @@ func (h *History) declaredBefore(m *Message) bool {
 			exists = true
 		}
 	}
-	return exists && !h.recovered() || m.From >= h.Healed
+	return exists && !h.hasDataLoss() || m.From >= h.Healed
 }
 
 // checkStart requires that a shovel which starts at the end of a stream omits the older messages.
 func (j *checker) checkStart(d *Delivery) {
 	p := &j.Program
-	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.recovered() {
+	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.hasDataLoss() {
 		return
 	}
 	if m := j.Messages[d.ID]; !j.hasRequest(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
@@ -63,9 +63,9 @@ func (j *checker) checkStreamOrder() {
 		if !j.Program.FromStream || d.ID < 0 || d.Redelivered || j.mayBeErased(j.Messages[d.ID]) {
 			continue
 		}
-		for _, before := range arrivals {
-			if before.Place == d.Place && precedes(j.Messages[d.ID], j.Messages[before.ID]) {
-				j.addViolation(Order, "m%d overtook m%d in %v", before.ID, d.ID, d.Place)
+		for _, earlier := range arrivals {
+			if earlier.Place == d.Place && precedes(j.Messages[d.ID], j.Messages[earlier.ID]) {
+				j.addViolation(Order, "m%d overtook m%d in %v", earlier.ID, d.ID, d.Place)
 				return
 			}
 		}

@@ -23,44 +23,44 @@ type Workload struct {
 func Generate(rnd *rand.Rand, programs int, alone bool) *Workload {
 	g, w := generator{rnd}, new(Workload)
 	for range programs {
-		w.Programs = append(w.Programs, g.program())
+		w.Programs = append(w.Programs, g.randomProgram())
 	}
 	if alone && g.chance(0.2) { // a migration covers all vhosts, so it is the only program
-		w.Programs = []Program{g.migration()}
+		w.Programs = []Program{g.randomMigration()}
 	}
 	for range programs * (6 + rnd.IntN(10)) {
-		at := rnd.IntN(len(w.Programs))
-		step := g.action(&w.Programs[at])
-		step.Program, step.Node, step.PauseMs = at, rnd.IntN(3), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
+		programIndex := rnd.IntN(len(w.Programs))
+		step := g.randomStep(&w.Programs[programIndex])
+		step.Program, step.Node, step.PauseMs = programIndex, rnd.IntN(3), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
 		w.Steps = append(w.Steps, step)
 	}
-	for at, p := range w.Programs {
+	for programIndex, p := range w.Programs {
 		if p.Late {
-			w.Steps = slices.Insert(w.Steps, rnd.IntN(len(w.Steps)/2), Step{Op: SetLink, Program: at, Prefetch: p.Prefetch})
+			w.Steps = slices.Insert(w.Steps, rnd.IntN(len(w.Steps)/2), Step{Op: SetLink, Program: programIndex, Prefetch: p.Prefetch})
 		}
 	}
 	if w.Programs[0].Kind != Migration && g.chance(0.6) {
 		g.addStreamShovel(w)
 	}
-	for at := range w.Programs {
+	for programIndex := range w.Programs {
 		if g.chance(0.3) {
-			g.addConditionalDeletions(w, at)
+			g.addConditionalDeletions(w, programIndex)
 		}
 	}
 	return w
 }
 
-func (g generator) program() Program {
+func (g generator) randomProgram() Program {
 	p := Program{
 		Kind:    pick(g, Shovel, Shovel, Shovel, Shovel, ExchangeFederation, ExchangeFederation, QueueFederation, QueueFederation),
 		AckMode: pick(g, OnConfirm, OnConfirm, OnConfirm, OnConfirm, OnConfirm, OnConfirm, OnPublish, NoAck),
-		From:    g.rnd.IntN(2), Late: g.chance(0.2), Prefetch: g.prefetch(), Priorities: g.chance(0.25),
+		From:    g.rnd.IntN(2), Late: g.chance(0.2), Prefetch: g.randomPrefetch(), Priorities: g.chance(0.25),
 		FromLength: pick(g, 0, 0, 0, 0, 0, 10), ToLength: pick(g, 0, 0, 0, 0, 1, 8),
 	}
 	p.To, p.Host = 1-p.From, 1-p.From
 	switch p.Kind {
 	case Shovel:
-		g.shovel(&p)
+		g.fillShovel(&p)
 	case ExchangeFederation:
 		p.TwoWay, p.MaxHops = g.chance(0.5), pick(g, 1, 2, 3)
 	case QueueFederation:
@@ -69,15 +69,15 @@ func (g generator) program() Program {
 	return p
 }
 
-func (g generator) migration() Program {
+func (g generator) randomMigration() Program {
 	p := Program{Kind: Migration, AckMode: OnConfirm, From: g.rnd.IntN(2), Late: g.chance(0.3), Priorities: g.chance(0.25), ToLength: pick(g, 0, 0, 0, 0, 30)}
 	p.To, p.Host, p.FromLength = 1-p.From, 1-p.From, p.ToLength
 	return p
 }
 
-func (g generator) prefetch() int { return pick(g, 1, 2, 3, 10, 1000) }
+func (g generator) randomPrefetch() int { return pick(g, 1, 2, 3, 10, 1000) }
 
-func (g generator) shovel(p *Program) {
+func (g generator) fillShovel(p *Program) {
 	p.Host = g.rnd.IntN(2)
 	if g.chance(0.15) {
 		p.To = p.From // both ends are local, or both are remote
@@ -94,8 +94,8 @@ func (g generator) shovel(p *Program) {
 	}
 }
 
-// action draws a step of a client or an operator.
-func (g generator) action(p *Program) Step {
+// randomStep draws a step of a client or an operator.
+func (g generator) randomStep(p *Program) Step {
 	ops := []Op{Publish, Publish, Publish, Publish, Publish, Publish, Consume, Consume, MoveQueue}
 	if p.Kind != Migration {
 		ops = append(ops, RestartLink)
@@ -113,29 +113,29 @@ func (g generator) action(p *Program) Step {
 	case p.Kind == Shovel && !p.ToExchange && p.DeleteAfter == 0:
 		ops = append(ops, pick(g, DeleteQueue, DeclareQueue))
 	}
-	s, at := Step{Op: pick(g, ops...), Async: g.chance(0.7)}, p.Destination()
+	s, place := Step{Op: pick(g, ops...), Async: g.chance(0.7)}, p.Destination()
 	switch s.Op {
 	case Publish:
-		return g.publish(p, s)
+		return g.publishStep(p, s)
 	case Consume:
 		if q := pick(g, p.Queues()...); q.Queue != In && g.chance(0.6) {
-			at = q
+			place = q
 		}
-		s.Async, s.LastsMs, s.Prefetch = true, pick(g, 10, 100, 500, 2000, 5000), g.prefetch()
+		s.Async, s.LastsMs, s.Prefetch = true, pick(g, 10, 100, 500, 2000, 5000), g.randomPrefetch()
 	case MoveQueue:
-		at = pick(g, p.Queues()...)
+		place = pick(g, p.Queues()...)
 	case Bind, Unbind:
-		at, s.Key = pick(g, p.Queues()...), pick(g, FirstKey, "b", "b", "c", "c")
+		place, s.Key = pick(g, p.Queues()...), pick(g, FirstKey, "b", "b", "c", "c")
 	case SetLink:
-		return Step{Op: SetLink, Async: s.Async, Prefetch: g.prefetch()}
+		return Step{Op: SetLink, Async: s.Async, Prefetch: g.randomPrefetch()}
 	case RestartLink, DeleteLink, Switch, Back:
 		return s
 	}
-	s.Side, s.Queue = at.Side, at.Queue
+	s.Side, s.Queue = place.Side, place.Queue
 	return s
 }
 
-func (g generator) publish(p *Program, s Step) Step {
+func (g generator) publishStep(p *Program, s Step) Step {
 	s.Side, s.Count, s.Bytes = p.From, pick(g, 1, 3, 8, 20, 40), pick(g, 0, 20, 20, 20, 300, 9000)
 	s.GapMs = pick(g, 0, 0, 1, 5, 30, 100)
 	if s.GapMs > 5 {

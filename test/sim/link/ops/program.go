@@ -121,14 +121,14 @@ func (p *Program) Destination() Place {
 
 // Queues returns all queues that clients declare.
 func (p *Program) Queues() []Place {
-	all := []Place{p.Destination()}
+	queues := []Place{p.Destination()}
 	if p.ToExchange {
-		all = append(all, Place{p.To, Copy})
+		queues = append(queues, Place{p.To, Copy})
 	}
 	if !p.FromExchange {
-		all = append(all, p.Origin())
+		queues = append(queues, p.Origin())
 	}
-	return all
+	return queues
 }
 
 // Hosts returns the sides that run a link.

@@ -4,7 +4,7 @@ import "slices"
 
 // addStreamShovel adds a shovel from or to a stream. Its steps take no time, so the other programs keep their timing.
 func (g generator) addStreamShovel(w *Workload) {
-	p, number := g.streamShovel(), len(w.Programs)
+	p, number := g.randomStreamShovel(), len(w.Programs)
 	w.Programs = append(w.Programs, p)
 	insert := func(at int, step Step) {
 		step.Program, step.Node, step.Async = number, g.rnd.IntN(3), true
@@ -27,8 +27,8 @@ func (g generator) addStreamShovel(w *Workload) {
 	}
 }
 
-func (g generator) streamShovel() Program {
-	p := Program{Kind: Shovel, AckMode: OnConfirm, From: g.rnd.IntN(2), Host: g.rnd.IntN(2), Prefetch: g.prefetch(), Late: g.chance(0.2)}
+func (g generator) randomStreamShovel() Program {
+	p := Program{Kind: Shovel, AckMode: OnConfirm, From: g.rnd.IntN(2), Host: g.rnd.IntN(2), Prefetch: g.randomPrefetch(), Late: g.chance(0.2)}
 	p.To = 1 - p.From
 	if g.chance(0.15) {
 		p.To = p.From
@@ -49,7 +49,7 @@ func (g generator) streamActions(p *Program) []Step {
 		return []Step{{Op: DeleteQueue, Side: p.From, Queue: In}, {Op: DeclareQueue, Side: p.From, Queue: In}}
 	}
 	for {
-		s := g.action(p)
+		s := g.randomStep(p)
 		if s.Op != Consume && s.Op != MoveQueue || !p.IsStream(Place{s.Side, s.Queue}) {
 			return []Step{s}
 		}

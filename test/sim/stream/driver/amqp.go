@@ -34,7 +34,7 @@ func (p *program) publishAMQP(step ops.Step) error {
 		if first == nil {
 			first = m
 		}
-		send(s, m)
+		sendMessage(s, m)
 		if sent%step.Batch != 0 && sent < step.Count {
 			continue
 		}
@@ -48,7 +48,7 @@ func (p *program) publishAMQP(step ops.Step) error {
 	return err
 }
 
-func send(s *remote.Session, m *model.Message) {
+func sendMessage(s *remote.Session, m *model.Message) {
 	exchange, key := "", streamName
 	if m.Route == ops.Fanout {
 		exchange = exchangeName
@@ -60,18 +60,18 @@ func send(s *remote.Session, m *model.Message) {
 		properties.Present |= format.HasHeaders
 		properties.Headers = mq.Table{{Key: "x-stream-filter-value", Value: m.Filter}}
 	}
-	s.Publish(exchange, key, properties, body(m))
+	s.Publish(exchange, key, properties, messageBody(m))
 }
 
-func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) (nacked error) {
+func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) (nackErr error) {
 	err := remote.AwaitConfirms(s, unconfirmed, func(m *model.Message, stored bool) {
 		if stored {
-			p.confirm(m)
+			p.recordConfirms(m)
 		} else {
-			nacked = errors.New("a message was nacked")
+			nackErr = errors.New("a message was nacked")
 		}
 	})
-	return errors.Join(err, nacked)
+	return errors.Join(err, nackErr)
 }
 
 func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.Message, rollBack bool) error {
@@ -79,7 +79,7 @@ func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.M
 	s.Allow(remote.ResponseWait)
 	if rollBack {
 		for _, m := range messages {
-			p.record(func(*model.History) { m.RolledBack = true })
+			p.withHistory(func(*model.History) { m.RolledBack = true })
 		}
 		return s.Call(wire.TxRollback{})
 	}
@@ -87,7 +87,7 @@ func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.M
 		return err
 	}
 	for _, m := range messages {
-		p.confirm(m)
+		p.recordConfirms(m)
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 	s.Allow(time.Hour)
 	defer context.AfterFunc(ctx, func() {
 		s.Allow(remote.ResponseWait)
-		p.record(func(*model.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
+		p.withHistory(func(*model.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
 	})()
 	for {
 		method, err := s.Next()
@@ -131,16 +131,16 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		if !ok {
 			return errors.Join(errors.New("the consumer has ended"), err)
 		}
-		properties, received, err := s.Content()
+		properties, body, err := s.Content()
 		if err != nil {
 			return err
 		}
 		header, _ := properties.Headers.Get("x-stream-offset")
 		offset, ok := header.(int64)
 		if !ok || delivery.Redelivered {
-			received = nil // recorded as corrupt
+			body = nil // recorded as corrupt
 		}
-		p.recordDelivery(r, int(offset), received)
+		p.recordDelivery(r, int(offset), body)
 		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
 	}
 }
@@ -159,12 +159,12 @@ func (p *program) drainQueue() error {
 		if _, ok := method.(*wire.BasicGetOk); !ok {
 			return err
 		}
-		_, received, err := s.Content()
+		_, body, err := s.Content()
 		if err != nil {
 			return err
 		}
-		p.record(func(h *model.History) {
-			if id := identify(h, received); id >= 0 {
+		p.withHistory(func(h *model.History) {
+			if id := identifyMessage(h, body); id >= 0 {
 				h.Messages[id].Queued = true
 			}
 		})

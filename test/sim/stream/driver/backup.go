@@ -30,17 +30,17 @@ const partsPerPiece = 7
 
 // takeBackup downloads a backup, and keeps it if it has the stream.
 func (p *program) takeBackup(node int) error {
-	b := &savedBackup{Span: p.begin()}
+	b := &savedBackup{Span: p.beginSpan()}
 	file, err := remote.Exchange(p.cluster, node, http.MethodPost, api.BackupPath+"?rate=0", nil)
 	if err != nil {
 		return err
 	}
-	in, err := backup.NewReader(bytes.NewReader(file))
+	reader, err := backup.NewReader(bytes.NewReader(file))
 	if err != nil {
 		return err
 	}
 	for q := new(backup.Queue); ; {
-		switch record, err := in.Next(); {
+		switch record, err := reader.Next(); {
 		case errors.Is(err, io.EOF):
 			b.To = p.Now()
 			if len(b.pieces) > 0 {
@@ -55,7 +55,7 @@ func (p *program) takeBackup(node int) error {
 			q = record.Queue
 		case record.Part != nil && q.VHost == p.vhost:
 			if n := len(b.pieces); n == 0 || b.pieces[n-1].Records == partsPerPiece {
-				b.pieces = append(b.pieces, backup.NewPiece(&in.Header, q))
+				b.pieces = append(b.pieces, backup.NewPiece(&reader.Header, q))
 			}
 			b.pieces[len(b.pieces)-1].AddPart(*record.Part)
 		}
@@ -68,26 +68,26 @@ func (p *program) restore() error {
 	if b == nil {
 		return nil
 	}
-	born := &model.Break{Backup: &b.Span}
-	err := p.replace(ops.Step{}, born, func(node int) error {
+	restoreBreak := &model.Break{Backup: &b.Span}
+	err := p.replaceStream(ops.Step{}, restoreBreak, func(node int) error {
 		definitions := api.Request{Verb: "restore", Args: []string{b.definitions, p.vhost, streamName}}
 		return remote.Request(p.cluster, node, http.MethodPost, api.ControlPath, definitions, nil)
 	})
-	ended := make(chan error, len(p.restoreSteps))
+	results := make(chan error, len(p.restoreSteps))
 	if err == nil {
-		err = p.sendPieces(born, ended)
+		err = p.sendPieces(restoreBreak, results)
 	}
 	if err == nil {
 		err = p.readAll()
 	}
-	for len(ended) > 0 {
-		err = errors.Join(err, <-ended)
+	for len(results) > 0 {
+		err = errors.Join(err, <-results)
 	}
 	return err
 }
 
 // sendPieces sends each piece twice, as a repeated restore would, and starts the restore steps in between.
-func (p *program) sendPieces(restoreBreak *model.Break, ended chan<- error) error {
+func (p *program) sendPieces(restoreBreak *model.Break, results chan<- error) error {
 	pieces := p.backup.pieces
 	for i := range 2 * len(pieces) {
 		for _, s := range p.restoreSteps {
@@ -95,9 +95,9 @@ func (p *program) sendPieces(restoreBreak *model.Break, ended chan<- error) erro
 				continue
 			}
 			if s.Op == ops.Publish && i < len(pieces) {
-				p.record(func(*model.History) { restoreBreak.Abandoned = true })
+				p.withHistory(func(*model.History) { restoreBreak.Abandoned = true })
 			}
-			p.startDuringRestore(s, ended)
+			p.startDuringRestore(s, results)
 		}
 		var result api.Restored
 		err := await(func() error {
@@ -115,17 +115,17 @@ func (p *program) sendPieces(restoreBreak *model.Break, ended chan<- error) erro
 }
 
 // startDuringRestore starts a client during the restore. A reader continues until the restored stream has been read.
-func (p *program) startDuringRestore(s ops.Step, ended chan<- error) {
+func (p *program) startDuringRestore(s ops.Step, results chan<- error) {
 	if s.Op == ops.Publish {
-		ended <- p.perform(s)
+		results <- p.perform(s)
 		return
 	}
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.Tracks(s.Name, p.backup.Span)
 	})
-	p.readers.Go(func() { ended <- p.perform(s) })
+	p.readers.Go(func() { results <- p.perform(s) })
 	time.Sleep(runner.Milliseconds(s.PauseMs))
 	if !s.Async {
-		time.Sleep(pollEvery)
+		time.Sleep(pollInterval)
 	}
 }

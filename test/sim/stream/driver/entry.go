@@ -23,18 +23,18 @@ const (
 func encodeEntry(messages []*model.Message, s ops.Step) chunk.Entry {
 	var plain []byte
 	for _, m := range messages {
-		plain = chunk.AppendEntry(plain, append(binary.BigEndian.AppendUint32([]byte(dataSection+"\xb0"), uint32(m.Bytes)), body(m)...))
+		plain = chunk.AppendEntry(plain, append(binary.BigEndian.AppendUint32([]byte(dataSection+"\xb0"), uint32(m.Bytes)), messageBody(m)...))
 	}
 	if s.SubBatch == 0 {
 		return plain
 	}
 	head, data := []byte{0x80}, plain
 	if s.Gzip {
-		var packed bytes.Buffer
-		w, _ := gzip.NewWriterLevel(&packed, gzip.NoCompression) // the model's bounds are for plain sizes
+		var compressed bytes.Buffer
+		w, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression) // the model's bounds are for plain sizes
 		_, _ = w.Write(plain)
 		_ = w.Close()
-		head[0], data = 0x80|codecGzip<<4, packed.Bytes()
+		head[0], data = 0x80|codecGzip<<4, compressed.Bytes()
 	}
 	return chunk.AppendEntry(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(head, uint16(len(messages))), uint32(len(plain))), data)
 }

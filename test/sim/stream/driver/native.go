@@ -60,15 +60,15 @@ func (p *program) connect(node int, requests ...wire.Request) (*nativeConn, erro
 
 func (n *nativeConn) setTimeout(d time.Duration) { _ = n.conn.SetDeadline(time.Now().Add(d)) }
 
-// next returns the next command, or an error if that ends the connection or its use of the stream.
-func (n *nativeConn) next() (c wire.Command, err error) {
+// nextCommand returns the next command, or an error if that ends the connection or its use of the stream.
+func (n *nativeConn) nextCommand() (c wire.Command, err error) {
 	if len(n.pending) > 0 {
 		c, n.pending = n.pending[0], n.pending[1:]
 	} else {
 		c, err = n.Next()
 	}
-	if late, ok := c.(*wire.CreditResponse); ok && late.Code == wire.PreconditionFailed {
-		return n.next() // the credit arrived after the consumer's deactivation
+	if credit, ok := c.(*wire.CreditResponse); ok && credit.Code == wire.PreconditionFailed {
+		return n.nextCommand() // the credit arrived after the consumer's deactivation
 	}
 	switch c.(type) {
 	case *wire.Close, *wire.MetadataUpdate, *wire.PublishError, *wire.CreditResponse:
@@ -77,15 +77,15 @@ func (n *nativeConn) next() (c wire.Command, err error) {
 	return c, err
 }
 
-// query requests an offset or a sequence, and records the response. An unknown name has the number 0.
-func (p *program) query(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
-	span := p.begin()
+// queryNumber requests an offset or a sequence, and records the response. An unknown name has the number 0.
+func (p *program) queryNumber(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
+	span := p.beginSpan()
 	response, err := n.Call(request)
 	if err != nil && wire.CodeOf(err) != wire.NoOffset {
 		return 0, err
 	}
 	span.To = p.Now()
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		h.Numbers = append(h.Numbers, &model.Number{Span: span, Op: op, Name: name, Value: response.Number})
 	})
 	return response.Number, nil
@@ -98,16 +98,16 @@ func (p *program) storeAndQueryOffset(s ops.Step) error {
 		return err
 	}
 	defer n.conn.Close()
-	store := &model.Number{Span: p.begin(), Op: model.Store, Name: s.Name}
+	store := &model.Number{Span: p.beginSpan(), Op: model.Store, Name: s.Name}
 	if s.Op == ops.StoreOffset {
-		p.record(func(h *model.History) {
+		p.withHistory(func(h *model.History) {
 			count := uint64(len(h.Numbers) + 1)
 			store.Value, h.Numbers = count+count%3*1000, append(h.Numbers, store) // distinct, and not ascending
 		})
 		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // a failure shows in the query
 	}
-	value, err := p.query(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
-	p.record(func(h *model.History) {
+	value, err := p.queryNumber(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
+	p.withHistory(func(h *model.History) {
 		if err == nil && value == store.Value {
 			store.To = p.Now()
 		} else if err == nil && store.Value != 0 && value == 0 && len(h.Resets(s.Name)) == 0 {
@@ -122,7 +122,7 @@ type publisher struct {
 	*program
 	step      ops.Step
 	entries   []sentEntry
-	messages  int
+	sentCount int
 	confirmed map[uint64]bool // on the current connection
 }
 
@@ -136,11 +136,11 @@ type sentEntry struct {
 func (p *program) publishNative(step ops.Step) error {
 	b := &publisher{program: p, step: step}
 	for attempt := 1; step.Name != "" && attempt < attemptsMax; attempt++ {
-		if p.attempt(b.step, b.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
+		if p.runRecordingFailure(b.step, b.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
 			return nil
 		}
 		b.step.Node++
-		time.Sleep(time.Duration(attempt-1) * pollEvery)
+		time.Sleep(time.Duration(attempt-1) * pollInterval)
 	}
 	return b.run()
 }
@@ -153,43 +153,43 @@ func (b *publisher) run() error {
 	}
 	defer n.conn.Close()
 	if s.Name != "" {
-		if _, err := b.query(n, model.QuerySequence, s.Name, &wire.QueryPublisherSequence{Reference: s.Name, Stream: streamName}); err != nil {
+		if _, err := b.queryNumber(n, model.QuerySequence, s.Name, &wire.QueryPublisherSequence{Reference: s.Name, Stream: streamName}); err != nil {
 			return err
 		}
 	}
 	b.confirmed = map[uint64]bool{}
-	from := b.resend(n)
-	for b.messages < s.Count {
+	firstEntry := b.resend(n)
+	for b.sentCount < s.Count {
 		frame := &wire.Publish{Filtered: s.Filter != ""}
-		for len(frame.Entries) < s.Batch && b.messages < s.Count {
+		for len(frame.Entries) < s.Batch && b.sentCount < s.Count {
 			frame.Entries = append(frame.Entries, b.newEntry())
 		}
 		_ = n.Send(frame) // a failure shows in the next read
 		if s.GapMs > 0 {
-			if err := b.awaitConfirms(n, from, s.Ahead); err != nil {
+			if err := b.awaitConfirms(n, firstEntry, s.Ahead); err != nil {
 				return err
 			}
 			time.Sleep(runner.Milliseconds(s.GapMs))
 		}
 	}
-	return b.awaitConfirms(n, from, 0)
+	return b.awaitConfirms(n, firstEntry, 0)
 }
 
 // resend sends earlier entries again on a new connection, and returns the index of the first entry that it
 // resent.
-func (b *publisher) resend(n *nativeConn) (from int) {
-	b.record(func(*model.History) {
-		for from+1 < len(b.entries) && b.entries[from].messages[0].To != model.Never && b.entries[from+1].messages[0].To != model.Never {
-			from++
+func (b *publisher) resend(n *nativeConn) (firstEntry int) {
+	b.withHistory(func(*model.History) {
+		for firstEntry+1 < len(b.entries) && b.entries[firstEntry].messages[0].To != model.Never && b.entries[firstEntry+1].messages[0].To != model.Never {
+			firstEntry++
 		}
-		for _, e := range b.entries[from:] {
+		for _, e := range b.entries[firstEntry:] {
 			for _, m := range e.messages {
 				m.Resent = true
 			}
 			_ = n.Send(&wire.Publish{Filtered: e.Filter != nil, Entries: []mq.StreamEntry{e.StreamEntry}})
 		}
 	})
-	return from
+	return firstEntry
 }
 
 func (b *publisher) newEntry() mq.StreamEntry {
@@ -198,7 +198,7 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	if len(b.entries) > 0 {
 		first = b.entries[0].messages[0]
 	}
-	for ; len(e.messages) < max(1, b.step.SubBatch) && b.messages < b.step.Count; b.messages++ {
+	for ; len(e.messages) < max(1, b.step.SubBatch) && b.sentCount < b.step.Count; b.sentCount++ {
 		m := b.newMessage(b.step, first)
 		e.messages = append(e.messages, m)
 		if first == nil {
@@ -209,32 +209,32 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	if b.step.Filter != "" {
 		e.Filter = []byte(b.step.Filter)
 	}
-	b.record(func(*model.History) { e.messages[0].Sequence = e.ID })
+	b.withHistory(func(*model.History) { e.messages[0].Sequence = e.ID })
 	b.entries = append(b.entries, e)
 	return e.StreamEntry
 }
 
 // awaitConfirms waits for confirms on this connection. It considers the entries starting at index from, and
 // returns when the number of unconfirmed entries is no greater than the parameter ahead.
-func (b *publisher) awaitConfirms(n *nativeConn, from, ahead int) error {
-	for len(b.confirmed) < len(b.entries)-from-ahead {
+func (b *publisher) awaitConfirms(n *nativeConn, firstEntry, unconfirmedMax int) error {
+	for len(b.confirmed) < len(b.entries)-firstEntry-unconfirmedMax {
 		n.setTimeout(remote.ResponseWait)
-		c, err := n.next()
+		c, err := n.nextCommand()
 		confirm, ok := c.(*wire.PublishConfirm)
 		if !ok {
 			return errors.Join(errors.New("confirms are missing"), err)
 		}
-		for _, e := range b.entries[from:] {
+		for _, e := range b.entries[firstEntry:] {
 			if slices.Contains(confirm.IDs, e.ID) {
 				b.confirmed[e.ID] = true
-				b.confirm(e.messages...)
+				b.recordConfirms(e.messages...)
 			}
 		}
 	}
 	return nil
 }
 
-func (p *program) subscription(r *model.Reading) *wire.Subscribe {
+func (p *program) subscribeRequest(r *model.Reading) *wire.Subscribe {
 	s := r.Step
 	request := &wire.Subscribe{Stream: streamName, Credit: uint16(s.Credit), Offset: map[ops.Start]wire.OffsetSpec{
 		ops.First:  {Type: wire.OffsetFirst},
@@ -256,15 +256,15 @@ func (p *program) subscription(r *model.Reading) *wire.Subscribe {
 }
 
 func (p *program) readNative(ctx context.Context, subscribed *model.Reading) error {
-	n, err := p.connect(subscribed.Step.Node, p.subscription(subscribed))
+	n, err := p.connect(subscribed.Step.Node, p.subscribeRequest(subscribed))
 	if err != nil {
 		return err
 	}
 	defer n.conn.Close()
-	r, single := subscribed, subscribed.Step.Start == ops.Active
-	if single {
+	r, singleActive := subscribed, subscribed.Step.Start == ops.Active
+	if singleActive {
 		member := &model.Reading{Span: model.Span{From: r.From, To: p.Now()}, Step: r.Step, Ended: model.Never}
-		p.record(func(h *model.History) { h.Members = append(h.Members, member) })
+		p.withHistory(func(h *model.History) { h.Members = append(h.Members, member) })
 		defer p.recordEnded(member)
 	} else {
 		p.recordSubscribed(r)
@@ -274,19 +274,19 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	defer context.AfterFunc(ctx, func() { n.conn.Close() })()
 	for err == nil {
 		var c wire.Command
-		switch c, err = n.next(); c := c.(type) {
+		switch c, err = n.nextCommand(); c := c.(type) {
 		case *wire.ConsumerUpdate:
-			p.record(func(*model.History) { r.Deactivated = !c.Active })
+			p.withHistory(func(*model.History) { r.Deactivated = !c.Active })
 			p.recordEnded(r)
 			r, err = p.handleConsumerUpdate(n, c, subscribed)
 		case *wire.Deliver:
-			if single && r == subscribed {
+			if singleActive && r == subscribed {
 				return errors.New("a chunk arrived for a consumer that is not active")
 			}
 			for i, message := range decodeChunk(c) {
 				p.recordDelivery(r, int(c.First())+i, message)
 			}
-			if single {
+			if singleActive {
 				_ = n.Send(&wire.StoreOffset{Reference: r.Step.Name, Stream: streamName, Offset: c.First() + uint64(c.Records()) - 1})
 			}
 			err = n.Send(&wire.Credit{Credit: 1})
@@ -302,14 +302,14 @@ func (p *program) handleConsumerUpdate(n *nativeConn, update *wire.ConsumerUpdat
 	if !update.Active {
 		return subscribed, n.Send(response)
 	}
-	turn := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.Now(), Ended: model.Never}
-	stored, err := n.Call(&wire.QueryOffset{Reference: turn.Step.Name, Stream: streamName})
+	activePeriod := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.Now(), Ended: model.Never}
+	stored, err := n.Call(&wire.QueryOffset{Reference: activePeriod.Step.Name, Stream: streamName})
 	if err == nil {
-		turn.Step.Offset = int(stored.Number) + 1
+		activePeriod.Step.Offset = int(stored.Number) + 1
 	} else if wire.CodeOf(err) != wire.NoOffset {
 		return subscribed, err
 	}
-	p.recordSubscribed(turn)
-	response.Offset = wire.OffsetSpec{Type: wire.OffsetAbsolute, Value: uint64(turn.Step.Offset)}
-	return turn, n.Send(response)
+	p.recordSubscribed(activePeriod)
+	response.Offset = wire.OffsetSpec{Type: wire.OffsetAbsolute, Value: uint64(activePeriod.Step.Offset)}
+	return activePeriod, n.Send(response)
 }

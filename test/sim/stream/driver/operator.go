@@ -18,43 +18,43 @@ import (
 
 type object = map[string]any
 
-// limits returns the retention limits as policy keys, or as queue arguments if prefix is "x-".
-func limits(prefix string, r ops.Retention) (all mq.Table) {
+// retentionLimits returns the retention limits as policy keys, or as queue arguments if prefix is "x-".
+func retentionLimits(prefix string, r ops.Retention) (table mq.Table) {
 	if r.Bytes > 0 {
-		all = append(all, mq.Field{Key: prefix + "max-length-bytes", Value: int64(r.Bytes)})
+		table = append(table, mq.Field{Key: prefix + "max-length-bytes", Value: int64(r.Bytes)})
 	}
 	if r.Seconds > 0 {
-		all = append(all, mq.Field{Key: prefix + "max-age", Value: fmt.Sprint(r.Seconds, "s")})
+		table = append(table, mq.Field{Key: prefix + "max-age", Value: fmt.Sprint(r.Seconds, "s")})
 	}
-	return all
+	return table
 }
 
-// arguments returns the arguments of the stream, without its type.
-func (p *program) arguments(prefix string) mq.Table {
-	all := limits(prefix, p.Retention)
+// streamArguments returns the arguments of the stream, without its type.
+func (p *program) streamArguments(prefix string) mq.Table {
+	args := retentionLimits(prefix, p.Retention)
 	if p.SegmentBytes > 0 {
-		all = append(all, mq.Field{Key: prefix + "stream-max-segment-size-bytes", Value: int64(p.SegmentBytes)})
+		args = append(args, mq.Field{Key: prefix + "stream-max-segment-size-bytes", Value: int64(p.SegmentBytes)})
 	}
 	if p.FilterBytes > 0 {
-		all = append(all, mq.Field{Key: prefix + "stream-filter-size-bytes", Value: int64(p.FilterBytes)})
+		args = append(args, mq.Field{Key: prefix + "stream-filter-size-bytes", Value: int64(p.FilterBytes)})
 	}
 	if p.Partition > 0 { // the default of partitions, which a later declaration has to repeat
-		all = append(all, mq.Field{Key: prefix + "queue-leader-locator", Value: "balanced"})
+		args = append(args, mq.Field{Key: prefix + "queue-leader-locator", Value: "balanced"})
 	}
-	return all
+	return args
 }
 
-// properties returns the arguments in the format of the stream protocol.
-func (p *program) properties() (all wire.Properties) {
-	for _, f := range p.arguments("") {
-		all = append(all, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
+// streamProperties returns the arguments in the format of the stream protocol.
+func (p *program) streamProperties() (properties wire.Properties) {
+	for _, f := range p.streamArguments("") {
+		properties = append(properties, wire.Property{Key: f.Key, Value: fmt.Sprint(f.Value)})
 	}
-	return all
+	return properties
 }
 
 // createSuperStream creates the stream after some idle partitions.
 func (p *program) createSuperStream() error {
-	create := &wire.CreateSuperStream{Name: superName, Arguments: p.properties()}
+	create := &wire.CreateSuperStream{Name: superName, Arguments: p.streamProperties()}
 	for i := range p.Partition {
 		create.Partitions = append(create.Partitions, fmt.Sprint("unused-", i))
 	}
@@ -66,14 +66,14 @@ func (p *program) createSuperStream() error {
 // declare creates the stream over the given protocol, and the other objects of the vhost.
 func (p *program) declare(node int, route ops.Route) error {
 	if route == ops.Native {
-		if err := p.call(node, &wire.Create{Stream: streamName, Arguments: p.properties()}, wire.StreamExists); err != nil {
+		if err := p.call(node, &wire.Create{Stream: streamName, Arguments: p.streamProperties()}, wire.StreamExists); err != nil {
 			return err
 		}
 	}
 	return remote.Change(p.cluster, node, p.vhost,
 		amqp.QueueDeclare{
 			Queue: streamName, Durable: true, Passive: route == ops.Native,
-			Arguments: append(p.arguments("x-"), mq.Field{Key: "x-queue-type", Value: "stream"}),
+			Arguments: append(p.streamArguments("x-"), mq.Field{Key: "x-queue-type", Value: "stream"}),
 		},
 		amqp.QueueDeclare{Queue: queueName, Durable: true},
 		amqp.QueueDeclare{Queue: expiringName, Durable: true, Arguments: mq.Table{
@@ -104,16 +104,16 @@ func (p *program) deleteStream(node int, route ops.Route) error {
 	return remote.Change(p.cluster, node, p.vhost, amqp.QueueDelete{Queue: streamName})
 }
 
-// replace deletes the stream and creates it again, retrying each operation until it succeeds. It records the
+// replaceStream deletes the stream and creates it again, retrying each operation until it succeeds. It records the
 // whole period as the model.Break b.
-func (p *program) replace(s ops.Step, b *model.Break, create func(node int) error) error {
-	b.Span = p.begin()
-	p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
+func (p *program) replaceStream(s ops.Step, b *model.Break, create func(node int) error) error {
+	b.Span = p.beginSpan()
+	p.withHistory(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
 	err := await(func() error {
 		s.Node++
 		err := p.deleteStream(s.Node, s.Route)
 		if err != nil {
-			p.record(func(*model.History) { p.mayVanishFrom = min(p.mayVanishFrom, b.From) })
+			p.withHistory(func(*model.History) { p.mayVanishFrom = min(p.mayVanishFrom, b.From) })
 		}
 		return err
 	})
@@ -121,7 +121,7 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 		s.Node++
 		return create(s.Node)
 	}))
-	p.record(func(*model.History) {
+	p.withHistory(func(*model.History) {
 		b.To = p.Now()
 		if err != nil {
 			p.mayVanishFrom = min(p.mayVanishFrom, b.From)
@@ -132,16 +132,16 @@ func (p *program) replace(s ops.Step, b *model.Break, create func(node int) erro
 }
 
 func (p *program) redeclare(s ops.Step) error {
-	return p.replace(s, new(model.Break), func(node int) error { return p.declare(node, s.Route) })
+	return p.replaceStream(s, new(model.Break), func(node int) error { return p.declare(node, s.Route) })
 }
 
 // resetOffset runs the command reset_offset. Its refusal of an unknown name counts as a query.
 func (p *program) resetOffset(s ops.Step) error {
-	reset := &model.Number{Span: p.begin(), Op: model.Reset, Name: s.Name}
-	p.record(func(h *model.History) { h.Numbers = append(h.Numbers, reset) })
+	reset := &model.Number{Span: p.beginSpan(), Op: model.Reset, Name: s.Name}
+	p.withHistory(func(h *model.History) { h.Numbers = append(h.Numbers, reset) })
 	request := api.Request{Verb: "reset_offset", VHost: p.vhost, Options: map[string]string{"stream": streamName, "reference": s.Name}}
 	err := remote.Request(p.cluster, s.Node, http.MethodPost, api.ControlPath, request, nil)
-	p.record(func(*model.History) {
+	p.withHistory(func(*model.History) {
 		if err != nil && strings.Contains(err.Error(), "no offset is stored") {
 			reset.Op, err = model.QueryOffset, nil
 		}
@@ -154,9 +154,9 @@ func (p *program) resetOffset(s ops.Step) error {
 
 // setPolicy sets the stream's policy, or clears it if there are no limits.
 func (p *program) setPolicy(node int, r ops.Retention) (err error) {
-	request, path, definition := &model.Policy{Span: p.begin(), Retention: r}, "/api/policies/"+p.vhost+"/retention", object{}
-	p.record(func(h *model.History) { h.Policies = append(h.Policies, request) })
-	for _, f := range limits("", r) {
+	request, path, definition := &model.Policy{Span: p.beginSpan(), Retention: r}, "/api/policies/"+p.vhost+"/retention", object{}
+	p.withHistory(func(h *model.History) { h.Policies = append(h.Policies, request) })
+	for _, f := range retentionLimits("", r) {
 		definition[f.Key] = f.Value
 	}
 	if len(definition) == 0 {
@@ -165,7 +165,7 @@ func (p *program) setPolicy(node int, r ops.Retention) (err error) {
 		err = remote.Request(p.cluster, node, http.MethodPut, path, object{"pattern": "^" + streamName + "$", "definition": definition}, nil)
 	}
 	if err == nil {
-		p.record(func(*model.History) { request.To = p.Now() })
+		p.withHistory(func(*model.History) { request.To = p.Now() })
 	}
 	return err
 }

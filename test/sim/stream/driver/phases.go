@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	pollEvery = 250 * time.Millisecond
+	pollInterval = 250 * time.Millisecond
 	// awaitTimeout is how long a healthy cluster may take for any result. It covers the nodes' sweep, which
 	// completes an interrupted deletion.
 	awaitTimeout = 75 * time.Second
@@ -27,8 +27,8 @@ var errMissing = errors.New("messages are missing")
 
 // await polls until try succeeds, and otherwise returns its last error.
 func await(try func() error) error {
-	for began := time.Now(); ; time.Sleep(max(pollEvery, time.Since(began)/5)) {
-		if err := try(); err == nil || time.Since(began) > awaitTimeout {
+	for start := time.Now(); ; time.Sleep(max(pollInterval, time.Since(start)/5)) {
+		if err := try(); err == nil || time.Since(start) > awaitTimeout {
 			return err
 		}
 	}
@@ -45,25 +45,25 @@ func (p *program) setUp() error {
 		err = errors.Join(err, p.declare(0, ops.Direct))
 	}
 	if err == nil && p.Witness {
-		p.follow([]ops.Route{ops.Native, ops.Direct}[len(p.programs)%2], 1)
+		p.followStream([]ops.Route{ops.Native, ops.Direct}[len(p.programs)%2], 1)
 	}
 	return err
 }
 
 // verify checks that the healed cluster serves the whole stream, and that new messages reach every reader.
 func (p *program) verify() error {
-	if err := errors.Join(await(p.repair), await(p.drainQueue)); err != nil {
+	if err := errors.Join(await(p.redeclareIfMissing), await(p.drainQueue)); err != nil {
 		return err
 	}
 	for _, name := range []string{"offset-a", "offset-b"} {
 		s := ops.Step{Op: ops.QueryOffset, Name: name}
-		_ = p.attempt(s, func() error { return p.perform(s) }) // the history records the error
+		_ = p.runRecordingFailure(s, func() error { return p.perform(s) }) // the history records the error
 	}
 	return p.readAll()
 }
 
-// repair declares the stream again if it may have vanished.
-func (p *program) repair() error {
+// redeclareIfMissing declares the stream again if it may have vanished.
+func (p *program) redeclareIfMissing() error {
 	if p.mayVanishFrom == model.Never {
 		return nil
 	}
@@ -73,8 +73,8 @@ func (p *program) repair() error {
 	}
 	if err != nil {
 		b := &model.Break{Span: model.Span{From: p.mayVanishFrom, To: model.Never}}
-		p.record(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
-		defer p.record(func(*model.History) { b.To = p.Now() })
+		p.withHistory(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
+		defer p.withHistory(func(*model.History) { b.To = p.Now() })
 	}
 	return p.declare(0, ops.Native)
 }
@@ -84,20 +84,20 @@ func (p *program) repair() error {
 func (p *program) readAll() error {
 	defer p.stopReaders()
 	time.Sleep(time.Microsecond)
-	began, marker := p.Now(), 0
-	p.record(func(h *model.History) { marker, h.Complete = len(h.Messages), true })
-	p.follow(ops.Native, 0)
-	p.follow(ops.Direct, 2)
-	single := ops.Step{Op: ops.Read, Route: ops.Native, Node: 1, Start: ops.Active, Name: "active", Credit: 10}
-	p.readers.Go(func() { _ = p.attempt(single, func() error { return p.perform(single) }) })
+	start, firstNewID := p.Now(), 0
+	p.withHistory(func(h *model.History) { firstNewID, h.Complete = len(h.Messages), true })
+	p.followStream(ops.Native, 0)
+	p.followStream(ops.Direct, 2)
+	singleActive := ops.Step{Op: ops.Read, Route: ops.Native, Node: 1, Start: ops.Active, Name: "active", Credit: 10}
+	p.readers.Go(func() { _ = p.runRecordingFailure(singleActive, func() error { return p.perform(singleActive) }) })
 	routes, tries := []ops.Route{ops.Native, ops.Direct}, 0
 	return await(func() error {
 		tries++
 		err := p.perform(ops.Step{Op: ops.Publish, Route: routes[tries%2], Node: tries, Count: 1, Batch: 1})
-		time.Sleep(pollEvery)
-		p.record(func(h *model.History) {
+		time.Sleep(pollInterval)
+		p.withHistory(func(h *model.History) {
 			if err == nil {
-				err = checkArrived(h, began, marker)
+				err = checkArrived(h, start, firstNewID)
 			}
 			if err == nil && slices.ContainsFunc(model.Check(h), func(v model.Violation) bool { return v.Property == model.Conservation }) {
 				err = errMissing
@@ -109,49 +109,49 @@ func (p *program) readAll() error {
 
 // checkArrived requires that each reader without a filter has received a message with an ID of at least
 // marker, and that three readers have started since the given time.
-func checkArrived(h *model.History, since time.Duration, marker int) error {
-	recent := 0
+func checkArrived(h *model.History, since time.Duration, firstNewID int) error {
+	newReaders := 0
 	for i, r := range h.Readings {
 		if r.Ended != model.Never || r.Step.Filter != "" {
 			continue
 		}
-		if !slices.ContainsFunc(r.Deliveries, func(d model.Delivery) bool { return d.ID >= marker }) {
+		if !slices.ContainsFunc(r.Deliveries, func(d model.Delivery) bool { return d.ID >= firstNewID }) {
 			return fmt.Errorf("reader %d gets no new message", i)
 		}
 		if r.From >= since {
-			recent++
+			newReaders++
 		}
 	}
-	if recent < 3 {
-		return fmt.Errorf("only %d of 3 new readers have begun", recent)
+	if newReaders < 3 {
+		return fmt.Errorf("only %d of 3 new readers have begun", newReaders)
 	}
 	return nil
 }
 
-// trim requires that a policy removes the old segments.
-func (p *program) trim() error {
+// checkRetention requires that a policy removes the old segments.
+func (p *program) checkRetention() error {
 	const messageBytes = 5000
 	if !p.Trimmed || p.SegmentBytes == 0 || p.SegmentBytes > messageBytes {
 		return nil
 	}
-	marker := 0
-	p.record(func(h *model.History) { marker = len(h.Messages) })
+	firstNewID := 0
+	p.withHistory(func(h *model.History) { firstNewID = len(h.Messages) })
 	if err := p.setPolicy(0, ops.Retention{Bytes: 1}); err != nil {
 		return err
 	}
 	return await(func() error {
 		err := p.perform(ops.Step{Op: ops.Publish, Route: ops.Direct, Count: 2, Batch: 1, GapMs: 1, Bytes: messageBytes})
-		ctx, cancel := context.WithTimeout(p.reading, time.Second)
+		ctx, cancel := context.WithTimeout(p.readCtx, time.Second)
 		defer cancel()
 		r := new(model.Reading)
 		err = errors.Join(err, p.read(ctx, ops.Step{Route: ops.Native, Start: ops.First, Credit: 100}, r))
-		if len(r.Deliveries) == 0 || r.Deliveries[0].ID < marker {
+		if len(r.Deliveries) == 0 || r.Deliveries[0].ID < firstNewID {
 			return errors.Join(err, errors.New("the policy does not remove the old segments"))
 		}
 		return err
 	})
 }
 
-func (p *program) remove() error {
+func (p *program) deleteVHost() error {
 	return await(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost) })
 }

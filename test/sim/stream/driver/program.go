@@ -35,9 +35,9 @@ type program struct {
 	// restoreSteps are the steps that run during the restore.
 	restoreSteps []ops.Step
 	// readers tracks the readers without a time limit. They run until the context reading ends.
-	readers sync.WaitGroup
-	reading context.Context
-	cancel  context.CancelFunc
+	readers     sync.WaitGroup
+	readCtx     context.Context
+	cancelReads context.CancelFunc
 
 	mu      sync.Mutex // guards the remaining fields
 	history model.History
@@ -51,33 +51,33 @@ func newProgram(w *workload, spec ops.Program, vhost string) *program {
 		workload: w, Program: spec, vhost: vhost, sequencer: runner.Sequencer{},
 		history: model.History{Program: spec}, mayVanishFrom: model.Never,
 	}
-	p.reading, p.cancel = context.WithCancel(context.Background())
+	p.readCtx, p.cancelReads = context.WithCancel(context.Background())
 	return p
 }
 
-// record calls use with the history locked.
-func (p *program) record(use func(*model.History)) {
+// withHistory calls use with the history locked.
+func (p *program) withHistory(f func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	use(&p.history)
+	f(&p.history)
 }
 
-// attempt runs an operation, and records its failure.
-func (p *program) attempt(s ops.Step, do func() error) error {
-	began := p.Now()
+// runRecordingFailure runs an operation, and records its failure.
+func (p *program) runRecordingFailure(s ops.Step, do func() error) error {
+	start := p.Now()
 	err := do()
 	if err != nil {
 		text := fmt.Sprintf("%s %s %s on member %d: %v", s.Op, s.Route, s.Name, s.Node, err)
-		p.record(func(h *model.History) {
-			h.Failures = append(h.Failures, model.Failure{Span: model.Span{From: began, To: p.Now()}, Text: text})
+		p.withHistory(func(h *model.History) {
+			h.Failures = append(h.Failures, model.Failure{Span: model.Span{From: start, To: p.Now()}, Text: text})
 		})
 	}
 	return err
 }
 
-// start starts a step. The operator's requests run in order, as do the steps of one named publisher or
+// startStep starts a step. The operator's requests run in order, as do the steps of one named publisher or
 // tracked reader.
-func (p *program) start(s ops.Step) (wait func()) {
+func (p *program) startStep(s ops.Step) (wait func()) {
 	if s.RestoredPercent > 0 {
 		p.restoreSteps = append(p.restoreSteps, s)
 		return func() {}
@@ -93,7 +93,7 @@ func (p *program) start(s ops.Step) (wait func()) {
 		group = &p.readers
 	}
 	return p.sequencer.Start(group, key, func() {
-		_ = p.attempt(s, func() error { return p.perform(s) }) // the history records the error
+		_ = p.runRecordingFailure(s, func() error { return p.perform(s) }) // the history records the error
 	})
 }
 
@@ -105,7 +105,7 @@ func (p *program) perform(s ops.Step) error {
 		}
 		return p.publishAMQP(s)
 	case ops.Read:
-		ctx := p.reading
+		ctx := p.readCtx
 		if s.LastsMs > 0 {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, runner.Milliseconds(s.LastsMs))
@@ -128,8 +128,8 @@ func (p *program) perform(s ops.Step) error {
 
 // newMessage records a message that is about to be sent. first is the first message of the step, or nil.
 func (p *program) newMessage(s ops.Step, first *model.Message) *model.Message {
-	m := &model.Message{Span: p.begin(), Route: s.Route, Filter: s.Filter, Reference: s.Name}
-	p.record(func(h *model.History) {
+	m := &model.Message{Span: p.beginSpan(), Route: s.Route, Filter: s.Filter, Reference: s.Name}
+	p.withHistory(func(h *model.History) {
 		m.ID, m.Publisher, h.Messages = len(h.Messages), len(h.Messages), append(h.Messages, m)
 		m.Bytes = max(s.Bytes, len(strconv.Itoa(m.ID))+1)
 		if first != nil {
@@ -139,25 +139,25 @@ func (p *program) newMessage(s ops.Step, first *model.Message) *model.Message {
 	return m
 }
 
-func (p *program) confirm(all ...*model.Message) {
-	p.record(func(*model.History) {
-		for _, m := range all {
+func (p *program) recordConfirms(messages ...*model.Message) {
+	p.withHistory(func(*model.History) {
+		for _, m := range messages {
 			m.To = min(m.To, p.Now())
 		}
 	})
 }
 
-// body returns the message's ID, repeated to fill its size.
-func body(m *model.Message) []byte {
+// messageBody returns the message's ID, repeated to fill its size.
+func messageBody(m *model.Message) []byte {
 	unit := fmt.Appendf(nil, "%d;", m.ID)
 	return bytes.Repeat(unit, m.Bytes/len(unit)+1)[:m.Bytes]
 }
 
-// identify returns the ID of the message with a body, or -1.
-func identify(h *model.History, received []byte) int {
+// identifyMessage returns the ID of the message with a body, or -1.
+func identifyMessage(h *model.History, received []byte) int {
 	number, _, _ := bytes.Cut(received, []byte(";"))
 	id, err := strconv.Atoi(string(number))
-	if err != nil || id < 0 || id >= len(h.Messages) || !bytes.Equal(received, body(h.Messages[id])) {
+	if err != nil || id < 0 || id >= len(h.Messages) || !bytes.Equal(received, messageBody(h.Messages[id])) {
 		return -1
 	}
 	return id
@@ -165,7 +165,7 @@ func identify(h *model.History, received []byte) int {
 
 // read records one subscription in r, until ctx or the subscription ends.
 func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error {
-	*r = model.Reading{Span: p.begin(), Step: s, Ended: model.Never}
+	*r = model.Reading{Span: p.beginSpan(), Step: s, Ended: model.Never}
 	since := time.Now().Add(-runner.Milliseconds(s.AgoMs))
 	subscribe := p.readNative
 	switch s.Route {
@@ -185,26 +185,26 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 
 // recordSubscribed records that a subscription has begun.
 func (p *program) recordSubscribed(r *model.Reading) {
-	p.record(func(h *model.History) { r.To, h.Readings = p.Now(), append(h.Readings, r) })
+	p.withHistory(func(h *model.History) { r.To, h.Readings = p.Now(), append(h.Readings, r) })
 }
 
 func (p *program) recordEnded(r *model.Reading) {
-	p.record(func(*model.History) { r.Ended = min(r.Ended, p.Now()) })
+	p.withHistory(func(*model.History) { r.Ended = min(r.Ended, p.Now()) })
 }
 
 func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
-	p.record(func(h *model.History) {
+	p.withHistory(func(h *model.History) {
 		if len(r.Deliveries) == 0 && r.Step.Start == ops.Active {
 			r.To = p.Now()
 		}
-		r.Deliveries = append(r.Deliveries, model.Delivery{At: p.Now(), Offset: offset, ID: identify(h, body)})
+		r.Deliveries = append(r.Deliveries, model.Delivery{At: p.Now(), Offset: offset, ID: identifyMessage(h, body)})
 	})
 }
 
 // acknowledge calls send to acknowledge the latest delivery, unless the reader has ended or deliberately
 // leaves that delivery unacknowledged.
 func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()) {
-	p.record(func(*model.History) { // the lock orders the acknowledgement before the close
+	p.withHistory(func(*model.History) { // the lock orders the acknowledgement before the close
 		count := len(r.Deliveries)
 		if ctx.Err() != nil || count == r.Step.Count {
 			return
@@ -216,45 +216,45 @@ func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()
 	})
 }
 
-// follow reads the stream from its start until stopReaders. After a failure it resumes on the next member.
-func (p *program) follow(route ops.Route, node int) {
-	ctx, s := p.reading, ops.Step{Op: ops.Read, Route: route, Node: node, Start: ops.First, Credit: 50}
+// followStream reads the stream from its start until stopReaders. After a failure it resumes on the next member.
+func (p *program) followStream(route ops.Route, node int) {
+	ctx, s := p.readCtx, ops.Step{Op: ops.Read, Route: route, Node: node, Start: ops.First, Credit: 50}
 	p.readers.Go(func() {
 		for breaks := 0; ctx.Err() == nil; s.Node++ {
 			r := new(model.Reading)
-			_ = p.attempt(s, func() error { return p.read(ctx, s, r) })
-			p.record(func(h *model.History) {
+			_ = p.runRecordingFailure(s, func() error { return p.read(ctx, s, r) })
+			p.withHistory(func(h *model.History) {
 				if n := len(r.Deliveries); len(h.Breaks) != breaks {
 					s.Start, s.Offset, breaks = ops.First, 0, len(h.Breaks)
 				} else if n > 0 {
 					s.Start, s.Offset = ops.Offset, r.Deliveries[n-1].Offset+1
 				}
 			})
-			time.Sleep(pollEvery)
+			time.Sleep(pollInterval)
 		}
 	})
 }
 
 // stopReaders ends the readers without a time limit.
 func (p *program) stopReaders() {
-	p.cancel()
+	p.cancelReads()
 	p.readers.Wait()
-	p.reading, p.cancel = context.WithCancel(context.Background())
+	p.readCtx, p.cancelReads = context.WithCancel(context.Background())
 }
 
 // report adds the program's message count and violations to a result. If there are violations, it also adds
 // the history.
 func (p *program) report(result *search.Result) {
-	p.record(func(h *model.History) {
-		found := model.Check(h)
-		if p.failure != nil && (p.failure != errMissing || len(found) == 0) {
-			found = slices.Insert(found, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+	p.withHistory(func(h *model.History) {
+		violations := model.Check(h)
+		if p.failure != nil && (p.failure != errMissing || len(violations) == 0) {
+			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
 		}
-		for _, v := range found {
+		for _, v := range violations {
 			result.Add(v.Property, p.vhost+": "+v.Text)
 		}
 		result.Messages += len(h.Messages)
-		if len(found) > 0 {
+		if len(violations) > 0 {
 			result.Log += fmt.Sprintf("history of %s, %+v:\n%s\n", p.vhost, p.Program, h.Timeline())
 		}
 	})

@@ -33,9 +33,9 @@ func (p *program) subscribeHeaders(r *model.Reading) []string {
 }
 
 func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
-	dialing, cancel := context.WithTimeout(context.Background(), remote.ResponseWait)
+	dialCtx, cancel := context.WithTimeout(context.Background(), remote.ResponseWait)
 	defer cancel()
-	conn, err := p.cluster.DialSTOMP(dialing, p.cluster.Node(r.Step.Node))
+	conn, err := p.cluster.DialSTOMP(dialCtx, p.cluster.Node(r.Step.Node))
 	if err != nil {
 		return err
 	}
@@ -65,7 +65,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 	setTimeout(time.Hour)
 	defer context.AfterFunc(ctx, func() {
 		setTimeout(remote.ResponseWait)
-		p.record(func(*model.History) { send("DISCONNECT", "receipt:disconnected") })
+		p.withHistory(func(*model.History) { send("DISCONNECT", "receipt:disconnected") })
 	})()
 	for {
 		f, err := expect("MESSAGE")

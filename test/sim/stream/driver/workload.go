@@ -42,8 +42,8 @@ func New(world *runner.World) runner.Workload {
 	return w
 }
 
-// begin returns a span that starts now and has not ended.
-func (w *workload) begin() model.Span { return model.Span{From: w.Now(), To: model.Never} }
+// beginSpan returns a span that starts now and has not ended.
+func (w *workload) beginSpan() model.Span { return model.Span{From: w.Now(), To: model.Never} }
 
 // Configure enables the stream protocol on side 0.
 func (w *workload) Configure(side int, cfg *node.Config) {
@@ -63,7 +63,7 @@ func (w *workload) SetUp() bool {
 // Start implements runner.Workload.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := step.(*ops.Step)
-	return w.programs[s.Program].start(*s)
+	return w.programs[s.Program].startStep(*s)
 }
 
 // Wait implements runner.Workload. Readers without a time limit keep running.
@@ -72,21 +72,21 @@ func (w *workload) Wait() { w.steps.Wait() }
 // Verify reads each stream, restores its latest backup, and trims it.
 func (w *workload) Verify() bool {
 	w.faultsRecorded.Do(w.recordFaults)
-	return w.runPhase((*program).verify) && w.runPhase((*program).restore) && w.runPhase((*program).trim)
+	return w.runPhase((*program).verify) && w.runPhase((*program).restore) && w.runPhase((*program).checkRetention)
 }
 
 // TearDown compares the replicas, deletes the streams, and checks that their files are gone. These checks
 // cover all stream files of the cluster, so they must follow Verify, in which links delete their streams.
 func (w *workload) TearDown(verified bool) {
-	passes := func(property string, check func() error) bool {
+	awaitCheck := func(property string, check func() error) bool {
 		err := await(check)
 		if err != nil {
 			w.violations = append(w.violations, search.Violation{Property: property, Text: err.Error()})
 		}
 		return err == nil
 	}
-	if verified && passes("replicas", w.checkReplicas) && w.runPhase((*program).remove) {
-		passes("disk", w.checkNoFiles)
+	if verified && awaitCheck("replicas", w.checkReplicas) && w.runPhase((*program).deleteVHost) {
+		awaitCheck("disk", w.checkNoFiles)
 	}
 	for _, p := range w.programs {
 		p.stopReaders()
@@ -113,13 +113,13 @@ func (w *workload) runPhase(phase func(*program) error) bool {
 // recordFaults adds the cluster's faults to each history.
 func (w *workload) recordFaults() {
 	for _, f := range w.FaultsWithin(0) {
-		lasted := model.Span{From: f.From, To: f.To}
+		span := model.Span{From: f.From, To: f.To}
 		for _, p := range w.programs {
-			p.record(func(h *model.History) {
-				h.Faults, h.ClocksJumped = append(h.Faults, lasted), h.ClocksJumped || f.ClockShift != 0
+			p.withHistory(func(h *model.History) {
+				h.Faults, h.ClocksJumped = append(h.Faults, span), h.ClocksJumped || f.ClockShift != 0
 				if f.LosesData {
-					h.Breaks = append(h.Breaks, &model.Break{Span: lasted, Recovery: true})
-					p.mayVanishFrom = min(p.mayVanishFrom, lasted.From)
+					h.Breaks = append(h.Breaks, &model.Break{Span: span, Recovery: true})
+					p.mayVanishFrom = min(p.mayVanishFrom, span.From)
 				}
 			})
 		}
@@ -128,21 +128,21 @@ func (w *workload) recordFaults() {
 
 // checkReplicas requires that enough members have each segment file, with the same bytes.
 func (w *workload) checkReplicas() error {
-	all := cluster.StreamFiles(w.cluster)
+	filesByNode := cluster.StreamFiles(w.cluster)
 	files := 0
-	for node, own := range all {
-		for name, data := range own {
+	for node, nodeFiles := range filesByNode {
+		for name, data := range nodeFiles {
 			copies := 0
-			for otherNode, others := range all {
-				if other, has := others[name]; has && other != data {
+			for otherNode, otherFiles := range filesByNode {
+				if other, has := otherFiles[name]; has && other != data {
 					return fmt.Errorf("the file %v differs on %s (%d bytes) and %s (%d bytes)", name, node, len(data), otherNode, len(other))
 				} else if has {
 					copies++
 				}
 			}
 			files++
-			if copies < min(3, len(all)) {
-				return fmt.Errorf("only %d of %d members have the file %v of %s", copies, len(all), name, node)
+			if copies < min(3, len(filesByNode)) {
+				return fmt.Errorf("only %d of %d members have the file %v of %s", copies, len(filesByNode), name, node)
 			}
 		}
 	}

@@ -20,28 +20,28 @@ func (c *checker) checkActive() {
 				continue
 			}
 			if a.Activated < b.Ended && b.Activated < a.Ended {
-				c.addViolation(Active, "%s became active at %v, while %s was", a.name(i), a.Activated, b.name(j))
+				c.addViolation(Active, "%s became active at %v, while %s was", a.describe(i), a.Activated, b.describe(j))
 			}
 			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.isDisturbed(Span{0, a.To}) {
-				c.addViolation(Numbers, "%s did not find the offset %d that %s had stored", a.name(i), b.Deliveries[n-1].Offset, b.name(j))
+				c.addViolation(Numbers, "%s did not find the offset %d that %s had stored", a.describe(i), b.Deliveries[n-1].Offset, b.describe(j))
 			}
 		}
 	}
 	for _, m := range c.Members {
-		c.checkChoice(m.Step, min(m.Ended, m.To+time.Second)-tick)
-		c.checkChoice(m.Step, m.Ended-tick)
+		c.checkActiveSelection(m.Step, min(m.Ended, m.To+time.Second)-timestampResolution)
+		c.checkActiveSelection(m.Step, m.Ended-timestampResolution)
 	}
 }
 
-// checkChoice requires that the partition index selects the active consumer of a stable group, whose members
+// checkActiveSelection requires that the partition index selects the active consumer of a stable group, whose members
 // are numbered in joining order. Without a super stream, the first member is active.
-func (c *checker) checkChoice(group ops.Step, at time.Duration) {
+func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 	var members []*Reading
-	settling := Span{at - rebalanceMax, at}
+	rebalanceSpan := Span{at - rebalanceMax, at}
 	for _, m := range c.Members {
 		switch {
 		case m.Step.Name != group.Name:
-		case m.overlaps(settling) || settling.overlaps(Span{m.Ended, m.Ended}):
+		case m.overlaps(rebalanceSpan) || rebalanceSpan.overlaps(Span{m.Ended, m.Ended}):
 			return
 		case m.To < at && at < m.Ended:
 			if slices.ContainsFunc(members, func(other *Reading) bool { return other.overlaps(Span{m.From, m.To}) }) {
@@ -58,8 +58,8 @@ func (c *checker) checkChoice(group ops.Step, at time.Duration) {
 	if group.Super {
 		index = c.Program.Partition % len(members)
 	}
-	if !slices.ContainsFunc(c.Readings, func(turn *Reading) bool {
-		return turn.Step.Name == group.Name && turn.From == members[index].From && turn.Activated <= at && at < turn.Ended
+	if !slices.ContainsFunc(c.Readings, func(period *Reading) bool {
+		return period.Step.Name == group.Name && period.From == members[index].From && period.Activated <= at && at < period.Ended
 	}) {
 		c.addViolation(Active, "at %v, number %d of the %d consumers called %q was not active", at, index, len(members), group.Name)
 	}

@@ -143,16 +143,16 @@ func (h *History) Timeline() string {
 		at   time.Duration
 		text string
 	}
-	var all []line
+	var lines []line
 	add := func(s Span, format string, args ...any) {
 		text := fmt.Sprintf("%12v %s", s.From.Round(time.Microsecond), fmt.Sprintf(format, args...))
-		all = append(all, line{s.From, strings.ReplaceAll(text, Never.String(), "never")})
+		lines = append(lines, line{s.From, strings.ReplaceAll(text, Never.String(), "never")})
 	}
 	for _, m := range h.Messages {
 		add(m.Span, "message %+v", *m)
 	}
 	for i, r := range h.Readings {
-		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.name(i), r.To, r.Ended, r.Acked)
+		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.Ended, r.Acked)
 		for _, d := range r.Deliveries {
 			add(Span{From: d.At}, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
 		}
@@ -172,15 +172,15 @@ func (h *History) Timeline() string {
 	for _, f := range h.Failures {
 		add(Span{From: f.To}, "failure since %v: %s", f.From, f.Text)
 	}
-	slices.SortStableFunc(all, func(a, b line) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
 	var b strings.Builder
-	for _, l := range all {
+	for _, l := range lines {
 		b.WriteString(l.text + "\n")
 	}
 	return b.String()
 }
 
-func (r *Reading) name(index int) string {
+func (r *Reading) describe(index int) string {
 	s := r.Step
 	return fmt.Sprintf("reader %d (%s, member %d, start %s, offset %d, filter %q, name %q)", index, s.Route, s.Node, s.Start, s.Offset, s.Filter, s.Name)
 }

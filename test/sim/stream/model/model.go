@@ -31,13 +31,13 @@ const recoveryTime = 2 * time.Second
 
 type checker struct {
 	*History
-	found []Violation
-	// recovered is when the cluster first lost data, or Never.
-	recovered time.Duration
+	violations []Violation
+	// firstDataLoss is when the cluster first lost data, or Never.
+	firstDataLoss time.Duration
 }
 
 func (c *checker) addViolation(property, format string, args ...any) {
-	c.found = append(c.found, Violation{property, fmt.Sprintf(format, args...)})
+	c.violations = append(c.violations, Violation{property, fmt.Sprintf(format, args...)})
 }
 
 // generation is the stream between two breaks. Operations that overlap a break belong to no generation.
@@ -52,14 +52,14 @@ type generation struct {
 
 func (l *generation) contains(s Span) bool { return l.From < s.From && s.To < l.To }
 
-// mayInherit reports whether the generation may have begun with messages.
-func (l *generation) mayInherit() bool {
-	return l.recovered <= l.From || l.createdBy != nil && l.createdBy.Backup != nil
+// mayStartNonEmpty reports whether the generation may have begun with messages.
+func (l *generation) mayStartNonEmpty() bool {
+	return l.firstDataLoss <= l.From || l.createdBy != nil && l.createdBy.Backup != nil
 }
 
 // Check returns the violations of a history.
 func Check(h *History) []Violation {
-	c := &checker{History: h, recovered: Never}
+	c := &checker{History: h, firstDataLoss: Never}
 	generations := c.splitGenerations()
 	for i, r := range h.Readings {
 		c.checkDeliveries(i, r)
@@ -74,7 +74,7 @@ func Check(h *History) []Violation {
 	}
 	c.checkActive()
 	for _, m := range h.Messages {
-		if h.Complete && m.Route == ops.Fanout && m.To != Never && !m.Queued && c.recovered == Never {
+		if h.Complete && m.Route == ops.Fanout && m.To != Never && !m.Queued && c.firstDataLoss == Never {
 			c.addViolation(Conservation, "message %d was confirmed, and is not in the queue", m.ID)
 		}
 	}
@@ -83,26 +83,26 @@ func Check(h *History) []Violation {
 			c.addViolation(Progress, "without a fault, at %v: %s", f.To, f.Text)
 		}
 	}
-	return c.found
+	return c.violations
 }
 
 func (c *checker) splitGenerations() []*generation {
-	all := []*generation{{checker: c, Span: Span{-1, Never}}}
+	generations := []*generation{{checker: c, Span: Span{-1, Never}}}
 	for _, b := range slices.SortedFunc(slices.Values(c.Breaks), func(a, b *Break) int { return cmp.Compare(a.From, b.From) }) {
 		if b.Recovery {
-			c.recovered = min(c.recovered, b.From)
+			c.firstDataLoss = min(c.firstDataLoss, b.From)
 		}
-		previous := all[len(all)-1]
+		previous := generations[len(generations)-1]
 		previous.To = b.From
-		all = append(all, &generation{checker: c, Span: Span{max(previous.From, b.To), Never}, createdBy: b})
+		generations = append(generations, &generation{checker: c, Span: Span{max(previous.From, b.To), Never}, createdBy: b})
 	}
-	return all
+	return generations
 }
 
 // isDisturbed reports whether a fault or a break may have affected a span.
 func (c *checker) isDisturbed(s Span) bool {
 	s.From -= recoveryTime
-	return c.recovered <= s.To || slices.ContainsFunc(c.Faults, s.overlaps) ||
+	return c.firstDataLoss <= s.To || slices.ContainsFunc(c.Faults, s.overlaps) ||
 		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.overlaps(s) })
 }
 
@@ -111,11 +111,11 @@ func (c *checker) checkDeliveries(index int, r *Reading) {
 	for i, d := range r.Deliveries {
 		switch {
 		case d.ID < 0:
-			c.addViolation(Origin, "%s got a message at offset %d that was never published", r.name(index), d.Offset)
+			c.addViolation(Origin, "%s got a message at offset %d that was never published", r.describe(index), d.Offset)
 		case c.Messages[d.ID].RolledBack:
-			c.addViolation(Origin, "%s got message %d, which was rolled back", r.name(index), d.ID)
+			c.addViolation(Origin, "%s got message %d, which was rolled back", r.describe(index), d.ID)
 		case i > 0 && d.Offset <= r.Deliveries[i-1].Offset:
-			c.addViolation(Offsets, "%s got offset %d after %d", r.name(index), d.Offset, r.Deliveries[i-1].Offset)
+			c.addViolation(Offsets, "%s got offset %d after %d", r.describe(index), d.Offset, r.Deliveries[i-1].Offset)
 		}
 	}
 }
@@ -126,21 +126,21 @@ func (l *generation) buildLog() {
 	for i, r := range l.Readings {
 		for _, d := range r.Deliveries {
 			if l.contains(r.Span) && d.ID >= 0 && l.log[d.Offset] != l.Messages[d.ID] {
-				l.addToLog(r.name(i), d.Offset, l.Messages[d.ID])
+				l.addToLog(r.describe(i), d.Offset, l.Messages[d.ID])
 			}
 		}
 	}
 }
 
 func (l *generation) addToLog(reader string, offset int, m *Message) {
-	other, twice := l.offsets[m]
+	other, isDuplicate := l.offsets[m]
 	switch {
 	case l.log[offset] != nil:
 		l.addViolation(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, l.log[offset].ID)
 		return
-	case twice && (m.Route != ops.DeadLetter || !l.mayInherit()):
+	case isDuplicate && (m.Route != ops.DeadLetter || !l.mayStartNonEmpty()):
 		l.addViolation(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
-	case l.createdBy != nil && m.storedBy() < l.createdBy.From && !m.Resent && !l.mayInherit():
+	case l.createdBy != nil && m.storedBy() < l.createdBy.From && !m.Resent && !l.mayStartNonEmpty():
 		l.addViolation(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
 	}
 	l.log[offset], l.offsets[m] = m, offset
@@ -157,10 +157,10 @@ func (l *generation) precedes(a, b *Message) bool {
 
 func (l *generation) checkOrder() {
 	offsets := slices.Sorted(maps.Keys(l.log))
-	for i, early := range offsets {
-		for _, late := range offsets[i+1:] {
-			if l.precedes(l.log[late], l.log[early]) {
-				l.addViolation(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[early].ID, early, l.log[late].ID, late)
+	for i, lower := range offsets {
+		for _, higher := range offsets[i+1:] {
+			if l.precedes(l.log[higher], l.log[lower]) {
+				l.addViolation(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[lower].ID, lower, l.log[higher].ID, higher)
 				return
 			}
 		}
@@ -173,7 +173,7 @@ func (l *generation) checkOrder() {
 func (l *generation) checkConservation() {
 	for _, m := range l.Messages {
 		_, seen := l.offsets[m]
-		routed := m.Route == ops.Native || m.Route == ops.Direct || l.recovered > m.To
+		routed := m.Route == ops.Native || m.Route == ops.Direct || l.firstDataLoss > m.To
 		if !seen && l.contains(m.Span) && routed && !l.fitsUnseenOffset(m) {
 			l.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
 		}

@@ -14,15 +14,15 @@ func validHistory() *History {
 	h := &History{Readings: []*Reading{r}, Complete: true}
 	for i := range 5 {
 		at := time.Duration(i) * time.Second
-		h.Messages = append(h.Messages, &Message{Span: Span{at, at + tick}, ID: i, Publisher: i, Route: ops.Native})
+		h.Messages = append(h.Messages, &Message{Span: Span{at, at + timestampResolution}, ID: i, Publisher: i, Route: ops.Native})
 		r.Deliveries = append(r.Deliveries, Delivery{At: r.To, Offset: i, ID: i})
 	}
 	return h
 }
 
-// reads returns a function that sets the IDs of the messages that the reader receives, starting at offset 0.
+// withDeliveries returns a function that sets the IDs of the messages that the reader receives, starting at offset 0.
 // The ID -2 makes the reader skip an offset.
-func reads(ids ...int) func(*History) {
+func withDeliveries(ids ...int) func(*History) {
 	return func(h *History) {
 		r := h.Readings[0]
 		r.Deliveries = nil
@@ -36,23 +36,23 @@ func reads(ids ...int) func(*History) {
 
 func TestCheck(t *testing.T) {
 	type changes = []func(*History)
-	trimmed, second := reads(-2, -2, 2, 3, 4), func(n time.Duration) Span { return Span{n * time.Second, n*time.Second + tick} }
-	policy := func(at time.Duration, r ops.Retention) func(*History) {
-		return func(h *History) { h.Policies = append(h.Policies, &Policy{second(at), r}) }
+	trimmed, atSecond := withDeliveries(-2, -2, 2, 3, 4), func(n time.Duration) Span { return Span{n * time.Second, n*time.Second + timestampResolution} }
+	withPolicy := func(at time.Duration, r ops.Retention) func(*History) {
+		return func(h *History) { h.Policies = append(h.Policies, &Policy{atSecond(at), r}) }
 	}
-	number := func(at time.Duration, op NumberOp, value uint64) func(*History) {
-		return func(h *History) { h.Numbers = append(h.Numbers, &Number{second(at), op, "name", value}) }
+	withNumber := func(at time.Duration, op NumberOp, value uint64) func(*History) {
+		return func(h *History) { h.Numbers = append(h.Numbers, &Number{atSecond(at), op, "name", value}) }
 	}
-	start := func(s ops.Start) func(*History) {
+	withStart := func(s ops.Start) func(*History) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
 	secondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
 	// restored makes the reader see a restore of a backup that has all five messages.
 	restored := func(abandoned bool) func(*History) {
 		return func(h *History) {
-			original, backup := validHistory().Readings[0], second(6)
-			original.Span = second(5)
-			h.Readings, h.Breaks = append(h.Readings, original), []*Break{{Span: second(7), Backup: &backup, Abandoned: abandoned}}
+			original, backup := validHistory().Readings[0], atSecond(6)
+			original.Span = atSecond(5)
+			h.Readings, h.Breaks = append(h.Readings, original), []*Break{{Span: atSecond(7), Backup: &backup, Abandoned: abandoned}}
 			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
 		}
 	}
@@ -61,7 +61,7 @@ func TestCheck(t *testing.T) {
 		return func(h *History) {
 			h.Program.Partition = 1
 			for at := range time.Duration(2) {
-				h.Members = append(h.Members, &Reading{Span: second(at), Step: ops.Step{Start: ops.Active, Name: "group", Super: true}, Ended: 9 * time.Second})
+				h.Members = append(h.Members, &Reading{Span: atSecond(at), Step: ops.Step{Start: ops.Active, Name: "group", Super: true}, Ended: 9 * time.Second})
 			}
 			h.Readings = append(h.Readings, h.Members[active])
 		}
@@ -71,41 +71,41 @@ func TestCheck(t *testing.T) {
 		want string
 	}{
 		"correct":                               {nil, ""},
-		"lost":                                  {changes{reads(0, 1, 3, 4)}, Conservation},
-		"last message lost":                     {changes{reads(0, 1, 2, 3)}, Conservation},
-		"unconfirmed and lost":                  {changes{reads(0, 1, 3, 4), func(h *History) { h.Messages[2].To = Never }}, ""},
-		"stored twice":                          {changes{reads(0, 1, 2, 3, 4, 4)}, Uniqueness},
-		"swapped":                               {changes{reads(0, 2, 1, 3, 4)}, Order},
-		"corrupt":                               {changes{reads(0, 1, -1, 3, 4)}, Origin},
-		"readers disagree":                      {changes{reads(0, 1, 2, 4), secondReader}, Offsets},
-		"gap":                                   {changes{reads(0, 1, -2, 3, 4)}, Skip},
+		"lost":                                  {changes{withDeliveries(0, 1, 3, 4)}, Conservation},
+		"last message lost":                     {changes{withDeliveries(0, 1, 2, 3)}, Conservation},
+		"unconfirmed and lost":                  {changes{withDeliveries(0, 1, 3, 4), func(h *History) { h.Messages[2].To = Never }}, ""},
+		"stored twice":                          {changes{withDeliveries(0, 1, 2, 3, 4, 4)}, Uniqueness},
+		"swapped":                               {changes{withDeliveries(0, 2, 1, 3, 4)}, Order},
+		"corrupt":                               {changes{withDeliveries(0, 1, -1, 3, 4)}, Origin},
+		"readers disagree":                      {changes{withDeliveries(0, 1, 2, 4), secondReader}, Offsets},
+		"gap":                                   {changes{withDeliveries(0, 1, -2, 3, 4)}, Skip},
 		"trimmed without retention":             {changes{trimmed}, Skip},
-		"trimmed after the age limit":           {changes{trimmed, policy(0, ops.Retention{Seconds: 5})}, ""},
-		"trimmed before the age limit":          {changes{trimmed, policy(0, ops.Retention{Seconds: 60})}, Skip},
-		"trimmed below the size limit":          {changes{trimmed, policy(0, ops.Retention{Bytes: 1e6})}, Skip},
-		"trimmed after the policy was cleared":  {changes{trimmed, policy(-2, ops.Retention{Bytes: 1}), policy(-1, ops.Retention{})}, Skip},
-		"reader at Next starts too early":       {changes{start(ops.Next)}, Offsets},
-		"reader at Last starts too early":       {changes{start(ops.Last)}, Offsets},
-		"tracked reader skips messages":         {changes{trimmed, start(ops.Tracked)}, Skip},
-		"stale offset":                          {changes{number(1, Store, 7), number(2, Store, 8), number(3, QueryOffset, 7)}, Numbers},
-		"stale sequence":                        {changes{number(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
-		"reset":                                 {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 0)}, ""},
-		"reset is lost":                         {changes{number(1, Store, 7), number(2, Reset, 0), number(3, QueryOffset, 7)}, Numbers},
-		"partial restore":                       {changes{reads(0, 1), restored(false)}, Conservation},
-		"abandoned restore":                     {changes{reads(0, 1), restored(true), number(8, QuerySequence, 0)}, ""},
-		"sequence covers an unrestored message": {changes{reads(0, 1), restored(true), number(8, QuerySequence, 5)}, Numbers},
+		"trimmed after the age limit":           {changes{trimmed, withPolicy(0, ops.Retention{Seconds: 5})}, ""},
+		"trimmed before the age limit":          {changes{trimmed, withPolicy(0, ops.Retention{Seconds: 60})}, Skip},
+		"trimmed below the size limit":          {changes{trimmed, withPolicy(0, ops.Retention{Bytes: 1e6})}, Skip},
+		"trimmed after the policy was cleared":  {changes{trimmed, withPolicy(-2, ops.Retention{Bytes: 1}), withPolicy(-1, ops.Retention{})}, Skip},
+		"reader at Next starts too early":       {changes{withStart(ops.Next)}, Offsets},
+		"reader at Last starts too early":       {changes{withStart(ops.Last)}, Offsets},
+		"tracked reader skips messages":         {changes{trimmed, withStart(ops.Tracked)}, Skip},
+		"stale offset":                          {changes{withNumber(1, Store, 7), withNumber(2, Store, 8), withNumber(3, QueryOffset, 7)}, Numbers},
+		"stale sequence":                        {changes{withNumber(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
+		"reset":                                 {changes{withNumber(1, Store, 7), withNumber(2, Reset, 0), withNumber(3, QueryOffset, 0)}, ""},
+		"reset is lost":                         {changes{withNumber(1, Store, 7), withNumber(2, Reset, 0), withNumber(3, QueryOffset, 7)}, Numbers},
+		"partial restore":                       {changes{withDeliveries(0, 1), restored(false)}, Conservation},
+		"abandoned restore":                     {changes{withDeliveries(0, 1), restored(true), withNumber(8, QuerySequence, 0)}, ""},
+		"sequence covers an unrestored message": {changes{withDeliveries(0, 1), restored(true), withNumber(8, QuerySequence, 5)}, Numbers},
 		"expected consumer is active":           {changes{partitioned(1)}, ""},
 		"wrong consumer is active":              {changes{partitioned(0)}, Active},
-		"message survives stream deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: second(6)}} }}, Origin},
-		"failure without fault":                 {changes{func(h *History) { h.Failures = []Failure{{Span: second(6)}} }}, Progress},
+		"message survives stream deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: atSecond(6)}} }}, Origin},
+		"failure without fault":                 {changes{func(h *History) { h.Failures = []Failure{{Span: atSecond(6)}} }}, Progress},
 	} {
 		h := validHistory()
 		for _, change := range c.changes {
 			change(h)
 		}
-		found := Check(h)
-		if c.want == "" && len(found) > 0 || c.want != "" && !slices.ContainsFunc(found, func(v Violation) bool { return v.Property == c.want }) {
-			t.Errorf("%s: got %v, want %q", name, found, c.want)
+		violations := Check(h)
+		if c.want == "" && len(violations) > 0 || c.want != "" && !slices.ContainsFunc(violations, func(v Violation) bool { return v.Property == c.want }) {
+			t.Errorf("%s: got %v, want %q", name, violations, c.want)
 		}
 	}
 }

@@ -17,18 +17,18 @@ func (l *generation) checkNumbers() {
 
 // checkSequence requires a publishing ID that was sent, and is not below a confirmed one.
 func (l *generation) checkSequence(query *Number) {
-	var least, most uint64
+	var minSequence, maxSequence uint64
 	for _, m := range l.Messages {
 		if m.Reference != query.Name || m.From > query.To {
 			continue
 		}
-		most = max(most, m.Sequence)
+		maxSequence = max(maxSequence, m.Sequence)
 		if m.From > l.From && m.To < query.From {
-			least = max(least, m.Sequence)
+			minSequence = max(minSequence, m.Sequence)
 		}
 	}
-	if query.Value < least || query.Value > most {
-		l.addViolation(Numbers, "the query at %v for the sequence of %q returned %d, not %d to %d", query.From, query.Name, query.Value, least, most)
+	if query.Value < minSequence || query.Value > maxSequence {
+		l.addViolation(Numbers, "the query at %v for the sequence of %q returned %d, not %d to %d", query.From, query.Name, query.Value, minSequence, maxSequence)
 	}
 }
 
@@ -39,7 +39,7 @@ func (l *generation) isPossibleValue(query *Number) bool {
 		return !slices.ContainsFunc(writes, func(n *Number) bool { return l.contains(n.Span) && written.To < n.From && n.To < query.From })
 	}
 	return query.Value == 0 && notOverwritten(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
-		deleted := l.createdBy != nil && n.To < l.createdBy.From && !l.mayInherit()
+		deleted := l.createdBy != nil && n.To < l.createdBy.From && !l.mayStartNonEmpty()
 		return n.Value == query.Value && n.From <= query.To && !deleted && notOverwritten(n.Span)
 	})
 }

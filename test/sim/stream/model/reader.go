@@ -7,8 +7,8 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// tick is the resolution of a chunk's timestamp.
-const tick = time.Millisecond
+// timestampResolution is the resolution of a chunk's timestamp.
+const timestampResolution = time.Millisecond
 
 func (l *generation) checkReaders() {
 	for i, r := range l.Readings {
@@ -16,12 +16,12 @@ func (l *generation) checkReaders() {
 			continue
 		}
 		if first := r.Deliveries[0]; l.isTooEarly(r, first.Offset) {
-			l.addViolation(Offsets, "%s began too early, at offset %d", r.name(i), first.Offset)
+			l.addViolation(Offsets, "%s began too early, at offset %d", r.describe(i), first.Offset)
 		}
 		next := l.latestStart(r)
 		for _, d := range r.Deliveries {
 			if missed := l.lastMissed(r, next, d.Offset); missed >= 0 && !l.mayBeRemoved(missed, d.At) {
-				l.addViolation(Skip, "%s missed offset %d, and got %d at %v", r.name(i), missed, d.Offset, d.At)
+				l.addViolation(Skip, "%s missed offset %d, and got %d at %v", r.describe(i), missed, d.Offset, d.At)
 				break
 			}
 			next = d.Offset + 1
@@ -48,7 +48,7 @@ func (l *generation) latestStart(r *Reading) int {
 	case ops.Tracked:
 		acked := 0
 		for _, other := range l.Readings {
-			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.mayInherit()) && !l.wasReset(other, r) {
+			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.mayStartNonEmpty()) && !l.wasReset(other, r) {
 				acked = max(acked, other.Acked)
 			}
 		}
@@ -57,11 +57,11 @@ func (l *generation) latestStart(r *Reading) int {
 		return min(r.Step.Offset, l.firstSentAfter(r, r.To))
 	case ops.Time:
 		if !l.ClocksJumped {
-			return l.firstSentAfter(r, r.Since+tick)
+			return l.firstSentAfter(r, r.Since+timestampResolution)
 		}
 		return r.Deliveries[0].Offset
 	case ops.Last:
-		if last := l.lastStoredBefore(r.From); last >= 0 && !l.mayInherit() && l.isIdle(r.Span) {
+		if last := l.lastStoredBefore(r.From); last >= 0 && !l.mayStartNonEmpty() && l.isIdle(r.Span) {
 			return last
 		}
 	}
@@ -119,7 +119,7 @@ func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	case ops.Last:
 		return beforeChunkOf(last)
 	case ops.Time:
-		return !l.ClocksJumped && offset <= l.lastStoredBefore(r.Since-tick)
+		return !l.ClocksJumped && offset <= l.lastStoredBefore(r.Since-timestampResolution)
 	case ops.Offset, ops.Active:
 		start := min(r.Step.Offset, last+1)
 		return beforeChunkOf(start) || r.Step.Route != ops.Native && offset < start

@@ -11,8 +11,8 @@ func (l *generation) checkRestore(generations []*generation) {
 	if l.createdBy == nil || l.createdBy.Backup == nil {
 		return
 	}
-	taken := *l.createdBy.Backup
-	i := slices.IndexFunc(generations, func(source *generation) bool { return source.contains(taken) })
+	backupSpan := *l.createdBy.Backup
+	i := slices.IndexFunc(generations, func(source *generation) bool { return source.contains(backupSpan) })
 	if i < 0 {
 		return
 	}
@@ -30,7 +30,7 @@ func (l *generation) checkRestore(generations []*generation) {
 		if !l.Complete || l.mayTrim() || offset < end || m.From <= generations[i].From {
 			continue
 		}
-		if !l.createdBy.Abandoned && m.storedBy() < taken.From {
+		if !l.createdBy.Abandoned && m.storedBy() < backupSpan.From {
 			l.addViolation(Conservation, "message %d was confirmed before the backup, and was not restored", m.ID)
 			return
 		}
@@ -43,13 +43,13 @@ func (l *generation) checkRestore(generations []*generation) {
 
 // mayTrim reports whether retention may have removed messages before the generation was read.
 func (l *generation) mayTrim() bool {
-	read := Never
+	readEnd := Never
 	for _, r := range l.Readings {
 		if l.contains(r.Span) && r.Step.Start == ops.First && len(r.Deliveries) > 0 {
-			read = min(read, r.Ended)
+			readEnd = min(readEnd, r.Ended)
 		}
 	}
-	return len(l.retentions(read)) > 0
+	return len(l.possibleRetentions(readEnd)) > 0
 }
 
 // sequenceCovers reports whether a sequence query after the restore implied that the stream has the message.

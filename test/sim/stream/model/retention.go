@@ -11,35 +11,35 @@ import (
 // history, and the headers of one chunk and one segment.
 const overheadMax = 1000
 
-// retentions returns the limits that may have applied before a time, each with the span in which it may have
+// possibleRetentions returns the limits that may have applied before a time, each with the span in which it may have
 // applied.
-func (l *generation) retentions(before time.Duration) (all []Policy) {
-	all = append(all, Policy{Span{0, before}, l.Program.Retention})
+func (l *generation) possibleRetentions(before time.Duration) (policies []Policy) {
+	policies = append(policies, Policy{Span{0, before}, l.Program.Retention})
 	for i, p := range l.Policies {
 		until := before
 		for _, later := range l.Policies[i+1:] {
-			if p.To <= later.From && l.recovered > before {
+			if p.To <= later.From && l.firstDataLoss > before {
 				until = min(until, later.To)
 			}
 		}
 		if p.From <= before {
-			all = append(all, Policy{Span{p.From, until}, p.Retention})
+			policies = append(policies, Policy{Span{p.From, until}, p.Retention})
 		}
 	}
-	return slices.DeleteFunc(all, func(p Policy) bool { return p.Retention == ops.Retention{} })
+	return slices.DeleteFunc(policies, func(p Policy) bool { return p.Retention == ops.Retention{} })
 }
 
 // mayBeRemoved reports whether retention may have removed an offset before a time.
 func (l *generation) mayBeRemoved(offset int, before time.Duration) bool {
-	var sent time.Duration // the message at the offset is at least this recent
+	var sentAt time.Duration // the message at the offset is at least this recent
 	for other, m := range l.log {
 		if other <= offset {
-			sent = max(sent, m.From)
+			sentAt = max(sentAt, m.From)
 		}
 	}
-	return slices.ContainsFunc(l.retentions(before), func(p Policy) bool {
-		old := l.ClocksJumped || sent+time.Duration(p.Seconds)*time.Second <= p.To+tick
-		return sent <= p.To && (p.Seconds > 0 && old || p.Bytes > 0 && l.bytesFrom(l.segmentStart(offset), p.To) > p.Bytes)
+	return slices.ContainsFunc(l.possibleRetentions(before), func(p Policy) bool {
+		expired := l.ClocksJumped || sentAt+time.Duration(p.Seconds)*time.Second <= p.To+timestampResolution
+		return sentAt <= p.To && (p.Seconds > 0 && expired || p.Bytes > 0 && l.bytesFrom(l.segmentStart(offset), p.To) > p.Bytes)
 	})
 }
 

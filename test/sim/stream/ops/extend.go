@@ -19,15 +19,15 @@ func (g generator) extend(w *Workload, program int) {
 	if g.chance(0.4) {
 		e.addReset()
 	}
-	if !e.has(Redeclare) && g.chance(0.4) {
+	if !e.hasStep(Redeclare) && g.chance(0.4) {
 		e.addSuperStream()
 	}
-	if e.has(Backup) || g.chance(0.3) {
+	if e.hasStep(Backup) || g.chance(0.3) {
 		e.addRestoreClients()
 	}
 }
 
-func (e extension) has(op Op) bool {
+func (e extension) hasStep(op Op) bool {
 	return slices.ContainsFunc(e.Steps, func(s Step) bool { return s.Op == op && s.Program == e.program })
 }
 
@@ -44,7 +44,7 @@ func (e extension) stompReader() Step {
 	s := Step{Op: Read, Start: Active}
 	for s.Start == Active {
 		s = Step{Op: Read}
-		e.read(&s)
+		e.fillRead(&s)
 	}
 	s.Route = STOMP
 	if s.Start == Tracked {
@@ -83,15 +83,15 @@ func (e extension) addRestoreClients() {
 	consumer := Step{Op: Read, Route: Direct, Start: Tracked, Name: "returning", Credit: 10, Count: pick(e.generator, 1, 2, 10), LastsMs: 100}
 	publisher := Step{Op: Publish, Route: Native, Name: "returning-publisher", Count: 20, Batch: 1, GapMs: 1, Bytes: 20}
 	e.insert(e.rnd.IntN(len(e.Steps)/3+1), publisher, consumer)
-	if !e.has(Backup) {
+	if !e.hasStep(Backup) {
 		e.insert(len(e.Steps), Step{Op: Backup})
 	}
 	consumer.Count, consumer.LastsMs, consumer.OrNext, publisher.Count = 0, 0, true, 3
-	visitors := []Step{consumer, {Op: Read, Route: pick(e.generator, Native, Direct, STOMP), Start: First, Credit: 10}}
+	restoreClients := []Step{consumer, {Op: Read, Route: pick(e.generator, Native, Direct, STOMP), Start: First, Credit: 10}}
 	if e.chance(0.4) {
-		visitors = append(visitors, publisher)
+		restoreClients = append(restoreClients, publisher)
 	}
-	for _, s := range visitors {
+	for _, s := range restoreClients {
 		s.Program, s.Node, s.RestoredPercent = e.program, e.rnd.IntN(5), pick(e.generator, 1, 1, 30, 60, 90)
 		s.Async = s.Op == Read && e.chance(0.5)
 		if s.Async {

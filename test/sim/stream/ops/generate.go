@@ -35,21 +35,21 @@ func AdjustLimits(rnd *rand.Rand, limits *tuning.Limits) {
 func Generate(rnd *rand.Rand, programs int) *Workload {
 	g, w := generator{rnd}, new(Workload)
 	for range programs {
-		w.Programs = append(w.Programs, g.program())
+		w.Programs = append(w.Programs, g.randomProgram())
 	}
 	// Half of the programs keep all messages, so that retention cannot explain a loss.
-	keeps := rnd.Uint64()
+	keepAllMask := rnd.Uint64()
 	for range programs * (10 + rnd.IntN(15)) {
-		at := rnd.IntN(programs)
-		step := g.action(keeps>>at&1 == 1)
-		step.Program, step.Node, step.PauseMs = at, rnd.IntN(5), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
+		programIndex := rnd.IntN(programs)
+		step := g.randomStep(keepAllMask>>programIndex&1 == 1)
+		step.Program, step.Node, step.PauseMs = programIndex, rnd.IntN(5), pick(g, 0, 0, 0, 2, 10, 50, 150, 600)
 		w.Steps = append(w.Steps, step)
 	}
-	for at := range programs {
-		if keeps>>at&1 == 0 && g.chance(0.5) {
-			w.Programs[at].Retention = g.retention()
+	for programIndex := range programs {
+		if keepAllMask>>programIndex&1 == 0 && g.chance(0.5) {
+			w.Programs[programIndex].Retention = g.randomRetention()
 		}
-		g.extend(w, at)
+		g.extend(w, programIndex)
 	}
 	return w
 }
@@ -65,40 +65,40 @@ func SteadyPublishes(rnd *rand.Rand, programs, latencyMs int) (steps []Step) {
 	return steps
 }
 
-func (g generator) program() Program {
+func (g generator) randomProgram() Program {
 	return Program{
 		SegmentBytes: pick(g, 0, 1, 500, 500, 4000, 50_000), FilterBytes: pick(g, 0, 0, 16, 255),
 		Witness: g.chance(0.7), Trimmed: g.chance(0.2),
 	}
 }
 
-func (g generator) retention() Retention {
+func (g generator) randomRetention() Retention {
 	return pick(g, Retention{Bytes: pick(g, 1, 2000, 20_000, 1<<30)}, Retention{Seconds: pick(g, 1, 3, 3600)}, Retention{Bytes: 50_000, Seconds: 5})
 }
 
-// action draws a step of a client or an operator.
-func (g generator) action(keeps bool) Step {
+// randomStep draws a step of a client or an operator.
+func (g generator) randomStep(keepAll bool) Step {
 	ops := []Op{Publish, Publish, Publish, Publish, Publish, Publish, Publish, Read, Read, Read, Read, Read, StoreOffset, pick(g, QueryOffset, QueryOffset, Backup)}
-	if !keeps {
+	if !keepAll {
 		ops = append(ops, SetPolicy, pick(g, ClearPolicy, ClearPolicy, Redeclare))
 	}
 	s := Step{Op: pick(g, ops...), Async: g.chance(0.7)}
 	switch s.Op {
 	case Publish:
-		g.publish(&s)
+		g.fillPublish(&s)
 	case Read:
-		g.read(&s)
+		g.fillRead(&s)
 	case StoreOffset, QueryOffset:
 		s.Name = pick(g, "offset-a", "offset-a", "offset-b")
 	case SetPolicy:
-		s.Retention = g.retention()
+		s.Retention = g.randomRetention()
 	case Redeclare:
 		s.Route = pick(g, Native, Direct)
 	}
 	return s
 }
 
-func (g generator) publish(s *Step) {
+func (g generator) fillPublish(s *Step) {
 	s.Route, s.Filter = pick(g, Native, Native, Native, Native, Direct, Direct, Fanout, DeadLetter), pick(g, "", "", "red", "green")
 	s.Count, s.Batch, s.Bytes = pick(g, 1, 3, 8, 20, 40), pick(g, 1, 1, 3, 10), pick(g, 0, 20, 20, 20, 300, 300, 9000)
 	if g.chance(0.02) { // larger than a chunk; three of them give a segment a second mark
@@ -119,7 +119,7 @@ func (g generator) publish(s *Step) {
 	}
 }
 
-func (g generator) read(s *Step) {
+func (g generator) fillRead(s *Step) {
 	s.Route, s.Async = pick(g, Native, Direct), true
 	s.Credit, s.LastsMs = pick(g, 1, 2, 10, 100), pick(g, 0, 0, 10, 100, 500, 2000, 5000)
 	switch s.Start = pick(g, First, First, Last, Next, Offset, Offset, Time, Tracked, Tracked, Active, Active); s.Start {
