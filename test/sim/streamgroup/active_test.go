@@ -175,7 +175,7 @@ func TestNewLeaderWaitsForJoinedNode(t *testing.T) {
 // The new leader has seen the active consumer's node crash, but has missed its restart.
 func TestNewLeaderWaitsForRestartedNode(t *testing.T) {
 	simulate(t, 3, func(w *fixture) {
-		const isolationTime, duration = 16 * time.Second, 15 * time.Second // apart outlasts an election and the wait after it
+		const isolationTime, duration = 16 * time.Second, 15 * time.Second // isolationTime outlasts an election and the wait after it
 		leader, successor, restarted := w.createSuperStream()
 		go w.Inject(fault.Fault{Kind: fault.Kill, Node: restarted - 1, Lasts: 2 * time.Second})
 		<-time.After(time.Second)

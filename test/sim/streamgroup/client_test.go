@@ -178,7 +178,7 @@ type consumer struct {
 	*wire.Client
 	socket            net.Conn
 	name, stream      string
-	deactivationDelay time.Duration // its delay in responding to a deactivation
+	deactivationDelay time.Duration
 }
 
 func subscribeRequest(stream, superStream string) *wire.Subscribe {

@@ -23,7 +23,7 @@ type program struct {
 	failure   error // error of the set-up or verification phase
 	sequencer runner.Sequencer
 	// gatePort is the port to which the link connects if Program.LateDestination is set. The port accepts
-	// connections once opened is set.
+	// connections once gateOpen is set.
 	gatePort int
 	gateOpen atomic.Bool
 	// nextOffset is the next offset to read from a destination stream. Only the consumer of the final drain
@@ -39,7 +39,7 @@ func newProgram(w *workload, p ops.Program, number int) *program {
 	}
 }
 
-// withHistory calls use with the history locked.
+// withHistory calls f with the history locked.
 func (p *program) withHistory(f func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

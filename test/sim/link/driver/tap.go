@@ -14,8 +14,8 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstGatePort is the first program's gate: the port to which its link connects if the destination opens
-	// late. Once a gate is open, tap redirects its connections to the AMQP port.
+	// firstGatePort is the gatePort of the first program. A link connects to that port if its destination
+	// opens late. Once the gate is open, recordingNetwork redirects those connections to the AMQP port.
 	firstGatePort = 6000
 )
 

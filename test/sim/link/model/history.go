@@ -30,7 +30,8 @@ type History struct {
 	Requests    []*Request
 	Connections []*Connection
 	Faults      []Fault
-	// Healed is when all faults were over, and the operator had repeated the requests with unknown outcomes.
+	// HealedAt is when all faults were over, and the operator had repeated the requests with unknown
+	// outcomes.
 	Healed time.Duration
 }
 
@@ -39,7 +40,7 @@ type Message struct {
 	Span
 	ID, Side, Priority, Bytes int
 	Key                       string
-	// Stream identifies the publishing connection, by the ID of the first message published on it.
+	// ConnectionID identifies the publishing connection, by the ID of the first message published on it.
 	Stream int
 }
 
@@ -54,9 +55,9 @@ type Delivery struct {
 	Redelivered bool
 	// Hops is the length of the header x-received-from.
 	Hops int
-	// Since is when the consumer that received the delivery started.
+	// ConsumerStart is when the consumer that received the delivery started.
 	Since time.Duration
-	// Acked is set if an acknowledgement was sent. Committed is when tx.commit-ok confirmed it, or Never.
+	// Acked is set if an acknowledgement was sent. CommittedAt is when tx.commit-ok confirmed it, or Never.
 	Acked     bool
 	Committed time.Duration
 	// Leftover is set if the message was still in the source after the final removal of the link.

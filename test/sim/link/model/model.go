@@ -68,7 +68,7 @@ func Check(h *History) []Violation {
 	return j.violations
 }
 
-// Complete reports whether all messages have arrived that must arrive.
+// AllArrived reports whether all messages have arrived that must arrive.
 func Complete(h *History) bool {
 	j := newChecker(h)
 	for _, m := range h.Messages {
@@ -79,8 +79,8 @@ func Complete(h *History) bool {
 	return len(j.violations) == 0
 }
 
-// Flows reports whether a message that was published on a side after h.Healed has reached the end of all its
-// routes.
+// HasCrossedLink reports whether a message that was published on a side after h.HealedAt has reached the end
+// of all its routes.
 func Flows(h *History, side int) bool {
 	j := newChecker(h)
 	return slices.ContainsFunc(h.Messages, func(m *Message) bool {

@@ -74,7 +74,8 @@ func (h *History) mayBeErased(m *Message) bool {
 	return h.mayBeErasedBy(m, func(*Request) bool { return true })
 }
 
-// mayBeErasedBy is like mayBeErased, but considers only the deletions for which counts returns true.
+// mayBeErasedBy reports whether a recovery, or a deletion for which counts returns true, may have removed a
+// message.
 func (h *History) mayBeErasedBy(m *Message, counts func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
 		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })

@@ -92,7 +92,7 @@ type Place struct {
 // String returns the queue and its side.
 func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Queue, p.Side) }
 
-// Routed reports whether clients publish to the exchange Source, and not to a queue.
+// UsesExchange reports whether clients publish to the exchange Source, and not to a queue.
 func (p *Program) Routed() bool { return p.FromExchange || p.Kind == ExchangeFederation }
 
 // ReadsStream reports whether clients publish directly to a stream that the link reads.

@@ -214,8 +214,8 @@ func (b *publisher) newEntry() mq.StreamEntry {
 	return e.StreamEntry
 }
 
-// awaitConfirms waits for confirms on this connection. It considers the entries starting at index from, and
-// returns when the number of unconfirmed entries is no greater than the parameter ahead.
+// awaitConfirms waits until at most unconfirmedMax of the entries from index firstEntry on are unconfirmed on
+// this connection.
 func (b *publisher) awaitConfirms(n *nativeConn, firstEntry, unconfirmedMax int) error {
 	for len(b.confirmed) < len(b.entries)-firstEntry-unconfirmedMax {
 		n.setTimeout(remote.ResponseWait)

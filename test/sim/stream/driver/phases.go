@@ -108,7 +108,7 @@ func (p *program) readAll() error {
 }
 
 // checkArrived requires that each reader without a filter has received a message with an ID of at least
-// marker, and that three readers have started since the given time.
+// firstNewID, and that three readers have started since the given time.
 func checkArrived(h *model.History, since time.Duration, firstNewID int) error {
 	newReaders := 0
 	for i, r := range h.Readings {

@@ -34,7 +34,7 @@ type program struct {
 	backup    *savedBackup
 	// restoreSteps are the steps that run during the restore.
 	restoreSteps []ops.Step
-	// readers tracks the readers without a time limit. They run until the context reading ends.
+	// readers tracks the readers without a time limit. They run until readCtx ends.
 	readers     sync.WaitGroup
 	readCtx     context.Context
 	cancelReads context.CancelFunc
@@ -55,14 +55,13 @@ func newProgram(w *workload, spec ops.Program, vhost string) *program {
 	return p
 }
 
-// withHistory calls use with the history locked.
+// withHistory calls f with the history locked.
 func (p *program) withHistory(f func(*model.History)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f(&p.history)
 }
 
-// runRecordingFailure runs an operation, and records its failure.
 func (p *program) runRecordingFailure(s ops.Step, do func() error) error {
 	start := p.Now()
 	err := do()

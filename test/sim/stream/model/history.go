@@ -71,16 +71,16 @@ func (m *Message) storedBy() time.Duration {
 type Reading struct {
 	Span
 	Step ops.Step
-	// Since is the timestamp of a reader that starts at ops.Time.
+	// StartTimestamp is the timestamp of a reader that starts at ops.Time.
 	Since      time.Duration
 	Deliveries []Delivery
-	// Acked is the offset below which a Tracked reader has acknowledged all of its deliveries.
+	// AckedBelow is the offset below which a Tracked reader has acknowledged all of its deliveries.
 	Acked int
-	// Activated is when a single active consumer became active.
+	// ActivatedAt is when a single active consumer became active.
 	Activated time.Duration
 	// Deactivated is set if the broker ended the active period.
 	Deactivated bool
-	// Ended is when the client closed or lost the subscription, or Never.
+	// EndedAt is when the client closed or lost the subscription, or Never.
 	Ended time.Duration
 }
 

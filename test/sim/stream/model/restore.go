@@ -60,7 +60,7 @@ func (l *generation) sequenceCovers(m *Message) bool {
 	})
 }
 
-// Tracks reports whether a backup certainly has the offset of the tracked readers with a name.
+// BackupHasOffset reports whether a backup certainly has the offset of the tracked readers with a name.
 func (h *History) Tracks(name string, backup Span) bool {
 	return slices.ContainsFunc(h.Readings, func(r *Reading) bool {
 		return r.Step.Name == name && r.To < backup.From &&
