@@ -87,8 +87,8 @@ func (n *Node) compareReplicasLoop(ctx context.Context) {
 	}
 }
 
-// renewIncarnation starts a new incarnation whenever the cluster has ended the current one.
-func (n *Node) renewIncarnation(ctx context.Context) {
+// renewIncarnationLoop starts a new incarnation whenever the cluster has ended the current one.
+func (n *Node) renewIncarnationLoop(ctx context.Context) {
 	for {
 		select {
 		case <-n.broker.IncarnationLost():

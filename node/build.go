@@ -63,7 +63,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, slog: log.With("node", cfg.Name), started: time.Now(), ports: &listener.Set{}}
+	n := &Node{cfg: cfg, slog: log.With("node", cfg.Name), startedAt: time.Now(), ports: &listener.Set{}}
 	n.liveCfg.Store(&n.cfg) // reload stores a copy
 	p := &preparedNode{node: n, cluster: cluster.Config{
 		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
@@ -109,7 +109,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.cluster = c
 	n.alarm.Budget.Lower(budget.Deliveries, cfg.Tuning.Limits.DeliveryMemoryBytes)
 	n.spool = spool.New(filepath.Join(cfg.DataDir, spoolFile), n.alarm.Budget.Account(budget.Deliveries), n.slog)
-	n.events = &events.Publisher{Config: n.liveCfg.Load, Started: n.started, Log: n.slog}
+	n.events = &events.Publisher{Config: n.liveCfg.Load, Started: n.startedAt, Log: n.slog}
 	n.broker = broker.New(lane{c, n.metadataLedFor}, broker.Options{
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
@@ -126,7 +126,7 @@ func (p *preparedNode) build() (*Node, error) {
 	n.logins.Attach(n.broker)
 	n.clients = frontend.New(clientBroker{n.broker, n.logins.Guard}, n.frontendConfig(&cfg), n.slog)
 	c.Handle(frameHandler{n.broker})
-	c.OnJoin(n.admit)
+	c.OnJoin(n.admitNode)
 	c.OnCall(peers.Applied, n.groups.OnApplied)
 	c.OnCall(peers.Outside, n.groups.OnNonMemberQuery)
 	n.buildServices(p.plan)
@@ -165,7 +165,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	n.maintenance = membership.NewMaintenance(n.members, n.leaders, n.clients, n.links.Idle)
 	n.reporter = &report.Reporter{
 		Broker: b, Frontend: n.clients, Peers: network, Cluster: c, Replicas: n.groups, Pager: n.pager, Alarm: n.alarm, Members: n.members,
-		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.phase, Version: Version, Started: n.started,
+		Maintenance: n.maintenance, Queues: queues, Config: config, Listeners: n.listenerInfos, Phase: n.notServingReason, Version: Version, Started: n.startedAt,
 		EventsDropped: n.events.Dropped,
 	}
 	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
@@ -178,10 +178,10 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }}
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
-	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.starting}
+	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.isStarting}
 	refusals := n.audit.ShareRefusals(network)
-	n.advertised = &advertise.Directory{Transport: c, Own: n.streamAddresses}
-	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.advertised} {
+	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
+	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.streamDirectory} {
 		service.HandlePeers()
 	}
 	n.source = management.Source{
@@ -197,7 +197,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 		},
 		Metadata: n.metadata, Logins: logins, Backups: n.metadata,
 		Metrics:   report.Local{Reporter: n.reporter, Clients: clients, Sampler: n.statistics, Streams: streamReports},
-		Migration: migrator, ControlSecret: func() string { return n.secret },
+		Migration: migrator, ControlSecret: func() string { return n.controlSecret },
 	}
 }
 
@@ -214,10 +214,10 @@ func (n *Node) newLinks(network peers.Network, migrator *migration.Service) *lin
 	})
 }
 
-// admit lets a node join, but only after any disaster recovery has finished. A new node has no recovery plan,
+// admitNode lets a node join, but only after any disaster recovery has finished. A new node has no recovery plan,
 // so it would accept clients too early (see serve), and would not finish the recovery if it became the
 // metadata leader.
-func (n *Node) admit(ctx context.Context, joiner member.Joiner) error {
+func (n *Node) admitNode(ctx context.Context, joiner member.Joiner) error {
 	if !n.recovery.Recovered() {
 		return recovery.ErrUnfinished
 	}

@@ -21,8 +21,8 @@ func (b clientBroker) Login(ctx context.Context, c mq.Credentials) (mq.User, err
 }
 
 // Open opens the session of a client connection.
-func (b clientBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := b.Broker.Open(ctx, user, vhost, forced)
+func (b clientBroker) Open(ctx context.Context, user mq.User, vhost string, onForcedClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := b.Broker.Open(ctx, user, vhost, onForcedClose)
 	if err != nil {
 		return nil, err
 	}

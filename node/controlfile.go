@@ -23,34 +23,34 @@ func (n *Node) writeControlFile(web net.Addr) (remove func(), err error) {
 	if _, err := rand.Read(secret[:]); err != nil {
 		return nil, err
 	}
-	n.secret = hex.EncodeToString(secret[:])
-	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.secret})
+	n.controlSecret = hex.EncodeToString(secret[:])
+	b, err := json.Marshal(api.ControlFile{Node: n.cfg.Name, URL: "http://" + localDialAddr(web), Secret: n.controlSecret})
 	if err != nil {
 		return nil, err
 	}
 	path := filepath.Join(n.cfg.DataDir, api.ControlFileName)
 	write := func() error { return replaceFile(path, append(b, '\n')) }
 	stop := make(chan struct{})
-	var writing sync.WaitGroup
+	var retryWG sync.WaitGroup
 	if err := write(); vfs.IsFull(err) {
-		writing.Go(func() { n.retryOnFullDisk(write, stop) })
+		retryWG.Go(func() { n.retryOnFullDisk(write, stop) })
 	} else if err != nil {
 		return nil, fmt.Errorf("write the credentials file for local commands: %w", err)
 	}
 	return func() {
 		close(stop)
-		writing.Wait()
+		retryWG.Wait()
 		if err := os.Remove(path); err != nil && !os.IsNotExist(err) {
 			n.slog.Warn("failed to delete the credentials file for local commands", "err", err)
 		}
 	}, nil
 }
 
-// controlRetry is the delay between attempts to write the control file on a full disk.
-const controlRetry = time.Second
+// controlFileRetryDelay is the delay between attempts to write the control file on a full disk.
+const controlFileRetryDelay = time.Second
 
 func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
-	ticker := time.NewTicker(controlRetry)
+	ticker := time.NewTicker(controlFileRetryDelay)
 	defer ticker.Stop()
 	for err := write(); err != nil; err = write() {
 		n.warnFailed("writing the credentials file for local commands; until then 'warren ctl' needs --user", err)
@@ -65,13 +65,13 @@ func (n *Node) retryOnFullDisk(write func() error, stop <-chan struct{}) {
 // replaceFile writes b to path. It removes the old file first: that file is from an earlier incarnation, and
 // on a full disk its space is needed for the new file.
 func replaceFile(path string, b []byte) error {
-	next := path + ".new"
-	for _, old := range []string{path, next} {
+	tmpPath := path + ".new"
+	for _, old := range []string{path, tmpPath} {
 		if err := os.Remove(old); err != nil && !os.IsNotExist(err) {
 			return err
 		}
 	}
-	f, err := os.OpenFile(next, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	f, err := os.OpenFile(tmpPath, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func replaceFile(path string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	return os.Rename(next, path)
+	return os.Rename(tmpPath, path)
 }
 
 // localDialAddr returns the address at which a listener can be dialed from this machine.

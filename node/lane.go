@@ -12,8 +12,8 @@ import (
 // lane adapts the cluster's lane to the broker's node ID type.
 type lane struct {
 	c *cluster.Cluster
-	// ledFor returns how long this node has led the metadata, or 0 if it is not the leader.
-	ledFor func() time.Duration
+	// metadataLedFor returns how long this node has led the metadata, or 0 if it is not the leader.
+	metadataLedFor func() time.Duration
 }
 
 // deadAfter is how long a node may be unreachable before it is considered dead.
@@ -35,7 +35,7 @@ func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 // node's machine loses power. The metadata leader, which is connected to a majority, therefore presumes a
 // node dead after it has been unreachable for deadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
-	return l.c.Dead(string(id)) || min(l.c.UnreachableFor(string(id)), l.ledFor()) >= deadAfter
+	return l.c.Dead(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= deadAfter
 }
 
 // DisconnectedFor returns how long a node has been unable to reach this one.

@@ -63,22 +63,22 @@ func stompProtocol(n *Node) frontend.Protocol { return stomp.New(n.cfg.STOMP.Con
 
 func streamProtocol(n *Node) frontend.Protocol {
 	p := stream.New(n.cfg.Stream.Config, n.reporter.UniqueClusterName)
-	p.Peers = n.advertised.Peers
+	p.Peers = n.streamDirectory.Peers
 	return p
 }
 
 // streamAddresses returns the addresses to which other nodes may send stream clients.
 func (n *Node) streamAddresses() advertise.Node {
-	own := advertise.Node{Name: n.cfg.Name}
+	addresses := advertise.Node{Name: n.cfg.Name}
 	if !n.serving.Load() || n.maintenance.Reason() != nil {
-		return own
+		return addresses
 	}
 	for _, l := range n.ports.For(listener.Stream) {
 		if addr, ok := l.Addr().(*net.TCPAddr); ok {
-			own.Add(n.cfg.Stream.Config, l.TLS != nil, addr.Port)
+			addresses.Add(n.cfg.Stream.Config, l.TLS != nil, addr.Port)
 		}
 	}
-	return own
+	return addresses
 }
 
 func wrapWebSTOMP(c *Config, ln net.Listener) net.Listener {
@@ -104,10 +104,10 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 }
 
 // serveAll serves clients on all listeners until ctx ends or one listener fails.
-func (n *Node) serveAll(ctx context.Context) (first error) {
+func (n *Node) serveAll(ctx context.Context) (firstErr error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	ended, running := make(chan error), 0
+	results, serverCount := make(chan error), 0
 	for _, kind := range clientListeners {
 		protocol := kind.protocol(n)
 		for _, l := range n.ports.For(kind.use) {
@@ -115,17 +115,17 @@ func (n *Node) serveAll(ctx context.Context) (first error) {
 			if kind.wrap != nil {
 				ln = kind.wrap(&n.cfg, ln)
 			}
-			running++
-			go func() { ended <- n.clients.Serve(ctx, ln, protocol) }()
+			serverCount++
+			go func() { results <- n.clients.Serve(ctx, ln, protocol) }()
 		}
 	}
-	for range running {
-		if err := <-ended; err != nil {
-			first = cmp.Or(first, err)
+	for range serverCount {
+		if err := <-results; err != nil {
+			firstErr = cmp.Or(firstErr, err)
 			cancel()
 		}
 	}
-	return first
+	return firstErr
 }
 
 // listenerInfos describes this node's ports for the API.

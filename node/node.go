@@ -58,10 +58,10 @@ const (
 
 // Node assembles, starts and stops the parts of one Warren node.
 type Node struct {
-	cfg     Config                 // the configuration at startup
-	liveCfg atomic.Pointer[Config] // cfg with the changes from reloads
-	slog    *slog.Logger
-	started time.Time
+	cfg       Config                 // the configuration at startup
+	liveCfg   atomic.Pointer[Config] // cfg with the changes from reloads
+	slog      *slog.Logger
+	startedAt time.Time
 
 	cluster *cluster.Cluster
 	broker  *broker.Broker
@@ -79,23 +79,23 @@ type Node struct {
 	placer      *groups.Placer
 	spreader    *groups.Spreader
 
-	metadata    admin.Metadata
-	loader      *preload.Loader
-	recovery    *recovery.Finisher
-	members     *membership.Manager
-	maintenance *membership.Maintenance
-	links       *links.Manager
-	reporter    *report.Reporter
-	advertised  *advertise.Directory
-	statistics  *statistics.Sampler
-	source      management.Source
+	metadata        admin.Metadata
+	loader          *preload.Loader
+	recovery        *recovery.Finisher
+	members         *membership.Manager
+	maintenance     *membership.Maintenance
+	links           *links.Manager
+	reporter        *report.Reporter
+	streamDirectory *advertise.Directory
+	statistics      *statistics.Sampler
+	source          management.Source
 
-	ports     *listener.Set // empty before run
-	secret    string        // set by writeControlFile
-	cancelRun func()        // makes run return
-	serving   atomic.Bool   // clients can connect
-	stopping  atomic.Bool
-	throttle  logging.Throttle
+	ports         *listener.Set // empty before run
+	controlSecret string        // set by writeControlFile
+	cancelRun     func()        // makes run return
+	serving       atomic.Bool   // clients can connect
+	stopping      atomic.Bool
+	throttle      logging.Throttle
 }
 
 // Run starts a node. It returns after ctx is done and the node has stopped completely, or with the error that
@@ -243,7 +243,7 @@ func (n *Node) serve(ctx context.Context) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { n.openGroupsLoop(tasksCtx) })
 	tasks.Go(func() { n.reconcileLoop(tasksCtx) })
-	tasks.Go(func() { n.renewIncarnation(tasksCtx) })
+	tasks.Go(func() { n.renewIncarnationLoop(tasksCtx) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
@@ -252,18 +252,18 @@ func (n *Node) serve(ctx context.Context) error {
 	poll.Until(ctx, openInterval, n.recovery.Recovered)
 	err := n.broker.BeginIncarnation(ctx, n.cfg.Name, n.cluster.Advertised())
 
-	var serving sync.WaitGroup
-	defer serving.Wait()
+	var serveWG sync.WaitGroup
+	defer serveWG.Wait()
 	clientsCtx, stopClients := context.WithCancel(background)
 	defer stopClients()
-	ended := make(chan struct{})
+	serveDone := make(chan struct{})
 	if err == nil {
 		tasks.Go(func() { n.links.Run(tasksCtx) })
 		err = n.admitClients(ctx)
 	}
 	if err == nil {
-		serving.Go(func() {
-			defer close(ended)
+		serveWG.Go(func() {
+			defer close(serveDone)
 			err = n.serveAll(clientsCtx)
 		})
 		n.serving.Store(true)
@@ -275,18 +275,18 @@ func (n *Node) serve(ctx context.Context) error {
 		tasks.Go(func() { n.leaders.LogLeadership(tasksCtx) })
 		select {
 		case <-ctx.Done():
-		case <-ended:
+		case <-serveDone:
 		}
 	} else {
-		close(ended)
+		close(serveDone)
 	}
 	n.stopping.Store(true)
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
 	stopTasks() // the tasks would otherwise reclaim leaderships and start a new incarnation
 	tasks.Wait()
-	n.shutdown(stopClients, ended)
-	serving.Wait()
+	n.shutdown(stopClients, serveDone)
+	serveWG.Wait()
 	if err != nil {
 		return fmt.Errorf("serve clients: %w", err)
 	}
@@ -314,17 +314,17 @@ func (n *Node) admitClients(ctx context.Context) error {
 // Stop initiates the node's shutdown.
 func (n *Node) Stop() { n.cancelRun() }
 
-// starting reports whether the node has neither served clients nor started to shut down.
-func (n *Node) starting() bool { return !n.serving.Load() && !n.stopping.Load() }
+// isStarting reports whether the node has neither served clients nor started to shut down.
+func (n *Node) isStarting() bool { return !n.serving.Load() && !n.stopping.Load() }
 
-// phase returns nil while the node serves clients, and otherwise an error that describes the current startup
+// notServingReason returns nil while the node serves clients, and otherwise an error that describes the current startup
 // or shutdown step.
-func (n *Node) phase() error {
-	switch loading := n.loader.Progress(); {
+func (n *Node) notServingReason() error {
+	switch importProgress := n.loader.Progress(); {
 	case n.stopping.Load():
 		return errors.New("this node is stopping")
-	case loading != nil:
-		return errors.New(*loading)
+	case importProgress != nil:
+		return errors.New(*importProgress)
 	case !n.serving.Load():
 		return errors.New("this node has not registered with the cluster yet")
 	}
@@ -333,12 +333,12 @@ func (n *Node) phase() error {
 
 // shutdown takes the node out of its cluster in the order that disrupts clients least: first leaderships,
 // then connections, then the incarnation.
-func (n *Node) shutdown(stopClients func(), ended <-chan struct{}) {
+func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.groups.Stop()
 	n.leaders.StepDownAll(shutdownContext(leaderTransferTimeout))
 	stopClients()
 	select {
-	case <-ended:
+	case <-serveDone:
 	case <-time.After(closeClientsTimeout):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}

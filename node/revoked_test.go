@@ -77,7 +77,7 @@ func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 		t.Errorf("/healthz: %d", code)
 	}
 	list := func() (code int, reply struct{ Rows, Stale any }) {
-		resp, body := one.send("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.secret) })
+		resp, body := one.send("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.controlSecret) })
 		if err := json.Unmarshal([]byte(body), &reply); err != nil {
 			t.Fatal(err)
 		}

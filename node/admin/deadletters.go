@@ -35,9 +35,9 @@ func (s Messages) DeadLetters(ctx context.Context, caller api.Caller, queues []*
 		if !r.Listed {
 			continue
 		}
-		out.Queues = append(out.Queues, deadLetterQueue(&r))
+		out.Queues = append(out.Queues, toAPIDeadLetterQueue(&r))
 		for i := range r.Groups {
-			out.Groups = append(out.Groups, deadLetterGroup(&r, &r.Groups[i]))
+			out.Groups = append(out.Groups, toAPIDeadLetterGroup(&r, &r.Groups[i]))
 		}
 	}
 	return out, nil
@@ -45,12 +45,12 @@ func (s Messages) DeadLetters(ctx context.Context, caller api.Caller, queues []*
 
 // filterReadable returns the queues that the caller may read, and the number of queues that its permissions
 // exclude.
-func (s Messages) filterReadable(ctx context.Context, by api.Caller, queues []*meta.Queue) (readable []*meta.Queue, refused int, err error) {
+func (s Messages) filterReadable(ctx context.Context, caller api.Caller, queues []*meta.Queue) (readable []*meta.Queue, refusedCount int, err error) {
 	var grant *permit.Grant
 	var vhostErr error
 	for i, q := range queues {
 		if i == 0 || q.VHost != queues[i-1].VHost {
-			grant, vhostErr = newPermit(s.Broker, by, q.VHost).Check(ctx)
+			grant, vhostErr = newPermit(s.Broker, caller, q.VHost).Check(ctx)
 		}
 		if err = vhostErr; err == nil {
 			err = grant.Take(ctx, q)
@@ -59,12 +59,12 @@ func (s Messages) filterReadable(ctx context.Context, by api.Caller, queues []*m
 		case err == nil:
 			readable = append(readable, q)
 		case hasCode(err, mq.AccessRefused), hasCode(err, mq.NotAllowed):
-			refused++
+			refusedCount++
 		case !hasCode(err, mq.NotFound) && !hasCode(err, mq.ResourceLocked): // deleted, or exclusive to a connection
 			return nil, 0, err
 		}
 	}
-	return readable, refused, nil
+	return readable, refusedCount, nil
 }
 
 func hasCode(err error, code mq.Code) bool {
@@ -72,7 +72,7 @@ func hasCode(err error, code mq.Code) bool {
 	return ok && e.Code == code
 }
 
-func deadLetterQueue(r *deadletter.Report) api.DeadLetterQueue {
+func toAPIDeadLetterQueue(r *deadletter.Report) api.DeadLetterQueue {
 	q := api.DeadLetterQueue{VHost: r.Queue.VHost, Name: r.Queue.Name, State: "partial"}
 	switch {
 	case r.Err != nil:
@@ -89,7 +89,7 @@ func deadLetterQueue(r *deadletter.Report) api.DeadLetterQueue {
 	return q
 }
 
-func deadLetterGroup(r *deadletter.Report, g *deadletter.Group) api.DeadLetterGroup {
+func toAPIDeadLetterGroup(r *deadletter.Report, g *deadletter.Group) api.DeadLetterGroup {
 	out := api.DeadLetterGroup{
 		VHost: r.Queue.VHost, Queue: r.Queue.Name, QueueID: api.QueueID(r.Queue), Origin: g.Origin, Reason: g.Reason,
 		Count: g.Count, Exact: r.Complete, FirstMs: g.FirstMs, LastMs: g.LastMs, FirstPosition: uint64(g.First), LastPosition: uint64(g.Last),

@@ -13,7 +13,7 @@ import (
 type Explainer struct{ Broker *broker.Broker }
 
 // Path returns the route of a message from an exchange to its queues; more is true if steps are omitted.
-func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (all []api.Step, more bool, err error) {
+func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (path []api.Step, more bool, err error) {
 	if exchange == "amq.default" { // the default exchange's name in the management API
 		exchange = ""
 	}
@@ -33,17 +33,17 @@ func (e Explainer) Path(vhost, exchange, key string, headers mq.Table) (all []ap
 		if s.Why == route.ByBinding {
 			out.RoutingKey, out.Arguments = s.Binding.Key, api.Properties(s.Binding.Args)
 		}
-		all = append(all, out)
+		path = append(path, out)
 	}
-	return all, more, err
+	return path, more, err
 }
 
 // Rights returns a user's permissions for an exchange or queue with the given name.
-func (e Explainer) Rights(user, vhost, name, key string) (all []api.Right) {
+func (e Explainer) Rights(user, vhost, name, key string) (rights []api.Right) {
 	new(topology.Operator).Rights(e.Broker.View(), user, vhost, name, key, func(action, pattern string, granted bool) {
-		all = append(all, api.Right{Does: action, Pattern: pattern, Granted: granted})
+		rights = append(rights, api.Right{Does: action, Pattern: pattern, Granted: granted})
 	})
-	return all
+	return rights
 }
 
 // MayUse returns a function that reports whether a user may configure, write or read a queue or exchange of

@@ -19,8 +19,8 @@ func (m Metadata) CheckLink(p meta.Parameter) (localEndKey string, err error) {
 	uses, err := m.Links.Check(p.Component, p.VHost, []byte(p.Value))
 	if err != nil {
 		text := err.Error()
-		if refused, ok := errors.AsType[*mq.Error](err); ok {
-			text = refused.Text
+		if mqErr, ok := errors.AsType[*mq.Error](err); ok {
+			text = mqErr.Text
 		}
 		return "", mq.Errorf(mq.PreconditionFailed, "Validation failed\n\n%s\n", text)
 	}
@@ -29,14 +29,14 @@ func (m Metadata) CheckLink(p meta.Parameter) (localEndKey string, err error) {
 		if p.User == "" {
 			break
 		}
-		if err := m.checkUse(p.User, use); err != nil {
+		if err := m.checkLinkPermission(p.User, use); err != nil {
 			return "", err
 		}
 	}
 	return localEndKey, nil
 }
 
-func (m Metadata) checkUse(user string, use api.LinkUse) error {
+func (m Metadata) checkLinkPermission(user string, use api.LinkUse) error {
 	rights := Explainer{m.Broker}.Rights(user, use.VHost, use.Name, "")
 	switch {
 	case len(rights) == 0: // also for a missing vhost, so as not to reveal that it does not exist

@@ -17,21 +17,21 @@ import (
 type Messages struct{ Broker *broker.Broker }
 
 // newPermit returns the object that checks a caller's permissions in a vhost.
-func newPermit(b *broker.Broker, by api.Caller, vhost string) *permit.Permit {
-	h := permit.Holder{User: by.User, VHost: vhost, HasRole: role.HasManagementAccess}
-	if by.Command {
-		h.Unrestricted, h.Local, h.HasRole = true, by.Local(), func(u *mq.User) bool { return u.Has("administrator") }
+func newPermit(b *broker.Broker, caller api.Caller, vhost string) *permit.Permit {
+	h := permit.Holder{User: caller.User, VHost: vhost, HasRole: role.HasManagementAccess}
+	if caller.Command {
+		h.Unrestricted, h.Local, h.HasRole = true, caller.Local(), func(u *mq.User) bool { return u.Has("administrator") }
 	}
 	return permit.New(b.Operator(), h)
 }
 
 // authorize runs the permission checks of a single request. A command from an administrator skips the checks,
 // which need current metadata, so that the command also works while the cluster has no majority.
-func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, check func(*permit.Grant) error) error {
-	if by.Command && by.User.Has("administrator") {
+func (s Messages) authorize(ctx context.Context, caller api.Caller, vhost string, check func(*permit.Grant) error) error {
+	if caller.Command && caller.User.Has("administrator") {
 		return nil
 	}
-	g, err := newPermit(s.Broker, by, vhost).Check(ctx)
+	g, err := newPermit(s.Broker, caller, vhost).Check(ctx)
 	if err != nil {
 		return err
 	}
@@ -39,28 +39,28 @@ func (s Messages) authorize(ctx context.Context, by api.Caller, vhost string, ch
 }
 
 // Browse returns messages of a queue without affecting its consumers.
-func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error) {
-	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error) {
+	if err := s.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return api.Browsed{}, err
 	}
-	found, err := s.Broker.Browse(ctx, q, browse.Query{
+	result, err := s.Broker.Browse(ctx, q, browse.Query{
 		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
 		ByDue: req.ByDue,
 	})
-	out := api.Browsed{Items: make([]api.Message, len(found.Messages)), Scanned: found.Scanned, QueueID: api.QueueID(q)}
+	out := api.Browsed{Items: make([]api.Message, len(result.Messages)), Scanned: result.Scanned, QueueID: api.QueueID(q)}
 	if err != nil {
 		return out, err
 	}
-	for i := range found.Messages {
-		m := &found.Messages[i]
+	for i := range result.Messages {
+		m := &result.Messages[i]
 		out.Items[i] = api.Message{
 			Position: uint64(m.Seq), Redelivered: m.Redelivered, State: m.State.String(), Deliveries: m.Deliveries, PayloadBytes: m.BodyBytes,
 			DueMs: m.DueMs,
 		}
 		out.Items[i].Show(m.Content)
 	}
-	if found.Next != 0 {
-		next := uint64(found.Next)
+	if result.Next != 0 {
+		next := uint64(result.Next)
 		out.Next = &next
 	}
 	return out, nil
@@ -68,12 +68,12 @@ func (s Messages) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req 
 
 // RemoveMessage deletes one message, as a move does. It reports false if a consumer holds the message, or if the
 // message has left the queue.
-func (s Messages) RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queue, position uint64) (bool, error) {
-	if err := s.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
+func (s Messages) RemoveMessage(ctx context.Context, caller api.Caller, q *meta.Queue, position uint64) (bool, error) {
+	if err := s.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return false, err
 	}
-	got, err := s.Broker.Relocate(ctx, q, true, false, browse.Destination{}, []mq.Seq{mq.Seq(position)})
-	return got.Moved == 1, err
+	result, err := s.Broker.Relocate(ctx, q, true, false, browse.Destination{}, []mq.Seq{mq.Seq(position)})
+	return result.Moved == 1, err
 }
 
 // MayRead returns an error if the user may not consume from the queue.
@@ -82,29 +82,29 @@ func (s Messages) MayRead(ctx context.Context, user mq.User, q *meta.Queue) erro
 }
 
 // ListDelayed returns the messages of a delayed exchange that are due next.
-func (s Messages) ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) (all []api.Delayed, err error) {
-	if err := s.authorize(ctx, by, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
+func (s Messages) ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) (messages []api.Delayed, err error) {
+	if err := s.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error { return g.TakeKept(x.Name) }); err != nil {
 		return nil, err
 	}
 	next, err := s.Broker.NextDue(ctx, x.VHost, x.Name)
 	for _, d := range next {
-		all = append(all, api.Delayed{Position: uint64(d.Seq), DueMs: d.DueMs, RoutingKey: d.RoutingKey, PayloadBytes: d.BodyBytes})
+		messages = append(messages, api.Delayed{Position: uint64(d.Seq), DueMs: d.DueMs, RoutingKey: d.RoutingKey, PayloadBytes: d.BodyBytes})
 	}
-	return all, err
+	return messages, err
 }
 
 // EndDelay cancels a message that is waiting in a delayed exchange or, if send is set, routes it immediately.
 // It reports whether the message was still waiting. Cancelling requires write permission in addition to read
 // permission, because every consumer that binds a queue to the exchange has read permission.
-func (s Messages) EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
-	write, take := (*permit.Grant).Write, s.Broker.CancelDelayed
+func (s Messages) EndDelay(ctx context.Context, caller api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error) {
+	checkWrite, endDelay := (*permit.Grant).Write, s.Broker.CancelDelayed
 	if send {
-		write, take = (*permit.Grant).PublishTo, s.Broker.SendDelayed
+		checkWrite, endDelay = (*permit.Grant).PublishTo, s.Broker.SendDelayed
 	}
-	if err := s.authorize(ctx, by, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), write(g, x.Name)) }); err != nil {
+	if err := s.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error { return cmp.Or(g.TakeKept(x.Name), checkWrite(g, x.Name)) }); err != nil {
 		return false, err
 	}
-	return take(ctx, x.VHost, x.Name, mq.Seq(position))
+	return endDelay(ctx, x.VHost, x.Name, mq.Seq(position))
 }
 
 // Session opens an in-process client with the permissions of a user.

@@ -55,8 +55,8 @@ func (m Metadata) Capture(ctx context.Context) (api.Captured, error) {
 }
 
 // RestoreMessages imports messages from a backup into a queue.
-func (m Metadata) RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (int, error) {
-	return m.Broker.Restore(ctx, to, from, all)
+func (m Metadata) RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, messages []mq.Stored) (int, error) {
+	return m.Broker.Restore(ctx, to, from, messages)
 }
 
 // RestoreStream imports parts of a backup into a stream.

@@ -42,13 +42,13 @@ func (mv *Mover) HandlePeers() {
 
 // BeginMove starts to move messages out of a queue. The move runs on this node for as long as the caller
 // keeps the required permissions.
-func (mv *Mover) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
+func (mv *Mover) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, req api.MoveOrder) (id string, err error) {
 	o := move.Order{
 		Queue: q, Search: req.Search, Origin: req.Origin, Copy: req.Copy, Delete: req.Delete, Rate: req.Rate,
-		Permit: newPermit(mv.Broker, by, q.VHost), By: by.User.Name,
+		Permit: newPermit(mv.Broker, caller, q.VHost), By: caller.User.Name,
 	}
-	for _, at := range req.Positions {
-		o.Seqs = append(o.Seqs, mq.Seq(at))
+	for _, position := range req.Positions {
+		o.Seqs = append(o.Seqs, mq.Seq(position))
 	}
 	if d := req.DeadLetters; d != nil {
 		cause := browse.Cause{Origin: d.Origin, Reason: d.Reason}
@@ -111,7 +111,7 @@ func (mv *Mover) Moves(ctx context.Context) []api.Move {
 	return listMoves.AppendAll(ctx, mv.Peers, mv.localMoves(), peers.Filter{})
 }
 
-func (mv *Mover) localMoves() (all []api.Move) {
+func (mv *Mover) localMoves() (moves []api.Move) {
 	for _, p := range mv.Broker.Mover().All() {
 		if q := p.Order.Queue; mv.Broker.View().VHostIsNewer(q.VHost, q.ID) {
 			continue // the vhost was recreated, and its users must not see the old vhost's queues
@@ -126,9 +126,9 @@ func (mv *Mover) localMoves() (all []api.Move) {
 		if p.Waits != "" {
 			m.Reason = "blocked by a resource alarm: " + p.Waits
 		}
-		all = append(all, m)
+		moves = append(moves, m)
 	}
-	return all
+	return moves
 }
 
 // Move returns the move with the given ID. If the node that ran the move has stopped or does not respond,
@@ -139,16 +139,16 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 		return m, false
 	}
 	node, running := mv.Broker.View().IncarnationNode(incarnation)
-	all := mv.localMoves()
+	moves := mv.localMoves()
 	var err error
 	switch {
 	case !running:
-		all = mv.Moves(ctx) // the View may be older than the incarnation
+		moves = mv.Moves(ctx) // the View may be older than the incarnation
 	case node != mv.ID:
-		all, err = listMoves.Fetch(ctx, mv.Peers, string(node), peers.Filter{})
+		moves, err = listMoves.Fetch(ctx, mv.Peers, string(node), peers.Filter{})
 	}
-	if at := slices.IndexFunc(all, func(m api.Move) bool { return m.ID == id }); at >= 0 {
-		return all[at], true
+	if i := slices.IndexFunc(moves, func(m api.Move) bool { return m.ID == id }); i >= 0 {
+		return moves[i], true
 	}
 	m = api.Move{ID: id, State: string(move.Failed), Reason: "the node that was moving these messages has stopped: the remaining messages are still in the source queue"}
 	if err != nil {
@@ -160,12 +160,12 @@ func (mv *Mover) Move(ctx context.Context, id string) (m api.Move, known bool) {
 }
 
 func parseMoveID(id string) (incarnation mq.IncarnationID, number uint64, ok bool) {
-	first, last, _ := strings.Cut(id, "-")
-	r, err := strconv.ParseUint(first, 10, 64)
+	incarnationText, numberText, _ := strings.Cut(id, "-")
+	r, err := strconv.ParseUint(incarnationText, 10, 64)
 	if err != nil {
 		return 0, 0, false
 	}
-	number, err = strconv.ParseUint(last, 10, 64)
+	number, err = strconv.ParseUint(numberText, 10, 64)
 	return mq.IncarnationID(r), number, err == nil
 }
 
@@ -183,9 +183,9 @@ func (mv *Mover) CancelMove(ctx context.Context, id string) bool {
 	if node == mv.ID {
 		return mv.Broker.Mover().Cancel(number)
 	}
-	done, err := cancelMove.Send(ctx, mv.Peers, string(node), number)
+	canceled, err := cancelMove.Send(ctx, mv.Peers, string(node), number)
 	if err != nil {
 		mv.Log.Warn("failed to cancel a message move", "move", id, "node", node, "err", err)
 	}
-	return done
+	return canceled
 }

@@ -88,32 +88,32 @@ func (c *cursor) String() string {
 }
 
 // Tail returns the messages that a queue or an exchange has received since the previous poll.
-func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.Tailed, err error) {
+func (s Tails) Tail(ctx context.Context, caller api.Caller, req api.Tail) (out api.Tailed, err error) {
 	r := tail.Request{Filter: tail.Filter{Pattern: req.Pattern, Text: req.Search}, Close: req.Close}
 	matcher, err := r.Compile()
 	if err != nil {
 		return out, err
 	}
-	var topics *permit.Grant
-	if r.Subject, topics, err = s.authorize(ctx, by, &req); err != nil {
+	var topicGrant *permit.Grant
+	if r.Subject, topicGrant, err = s.authorize(ctx, caller, &req); err != nil {
 		return out, err
 	}
 	cur, err := cursorFor(&req)
 	if err != nil {
 		return out, err
 	}
-	r.Owner = tail.Owner{User: by.User.Name, ID: cur.ID}
-	show := func(mq.Content) (bool, error) { return true, nil }
-	if topics != nil {
+	r.Owner = tail.Owner{User: caller.User.Name, ID: cur.ID}
+	isVisible := func(mq.Content) (bool, error) { return true, nil }
+	if topicGrant != nil {
 		// A tap cannot check permissions, so the filter is applied here instead. If the tap applied it, the
 		// tap's count of skipped messages would reveal the contents of messages that the user may not read.
 		r.Filter = tail.Filter{}
-		show = func(c mq.Content) (bool, error) {
-			return matcher.Match(c) && topics.ReadsTopic(req.Exchange, string(c.RoutingKey())), ctx.Err()
+		isVisible = func(c mq.Content) (bool, error) {
+			return matcher.Match(c) && topicGrant.ReadsTopic(req.Exchange, string(c.RoutingKey())), ctx.Err()
 		}
 	}
 	nodes := s.Broker.View().Nodes()
-	responses, err := s.readAll(ctx, nodes, r, &cur)
+	responses, err := s.readAllTaps(ctx, nodes, r, &cur)
 	if err != nil {
 		return out, err
 	}
@@ -121,7 +121,7 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.T
 	tokens := map[uint32]uint64{}
 	for i, n := range nodes {
 		tokens[n.Number] = cmp.Or(responses[i].Token, cur.Tokens[n.Number])
-		if err := mergeResponse(&out, n.Name, &responses[i], req.Cursor == "", show); err != nil {
+		if err := mergeResponse(&out, n.Name, &responses[i], req.Cursor == "", isVisible); err != nil {
 			return api.Tailed{}, err
 		}
 	}
@@ -135,27 +135,27 @@ func (s Tails) Tail(ctx context.Context, by api.Caller, req api.Tail) (out api.T
 
 // authorize checks that the caller may read the queue or exchange of a poll. topics is non-nil if topic
 // permissions may hide some of the messages.
-func (s Tails) authorize(ctx context.Context, by api.Caller, req *api.Tail) (subject tail.Subject, topics *permit.Grant, err error) {
+func (s Tails) authorize(ctx context.Context, caller api.Caller, req *api.Tail) (subject tail.Subject, topicGrant *permit.Grant, err error) {
 	messages := Messages{Broker: s.Broker}
 	if q := req.Queue; q != nil {
-		return tail.Subject{Queue: q.ID}, nil, messages.authorize(ctx, by, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
+		return tail.Subject{Queue: q.ID}, nil, messages.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) })
 	}
 	x := req.Exchange
 	if x.Name == "" { // it would expose every queue of the vhost, and direct replies
 		return subject, nil, mq.Errorf(mq.PreconditionFailed, "the default exchange cannot be tailed: tail the destination queue instead")
 	}
-	err = messages.authorize(ctx, by, x.VHost, func(g *permit.Grant) error {
+	err = messages.authorize(ctx, caller, x.VHost, func(g *permit.Grant) error {
 		if g.LimitsTopics(x) {
-			topics = g
+			topicGrant = g
 		}
 		return g.TakeKept(x.Name)
 	})
-	return tail.Subject{VHost: x.VHost, Exchange: x.Name, Type: x.Type}, topics, err
+	return tail.Subject{VHost: x.VHost, Exchange: x.Name, Type: x.Type}, topicGrant, err
 }
 
-// readAll reads the tap on each node. It reads the local tap first, so that a tail that exceeds this node's
+// readAllTaps reads the tap on each node. It reads the local tap first, so that a tail that exceeds this node's
 // limits opens no tap on other nodes.
-func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, cur *cursor) ([]tapResponse, error) {
+func (s Tails) readAllTaps(ctx context.Context, nodes []*meta.Node, r tail.Request, cur *cursor) ([]tapResponse, error) {
 	responses := make([]tapResponse, len(nodes))
 	self := slices.IndexFunc(nodes, func(n *meta.Node) bool { return n.ID == s.ID })
 	if self < 0 {
@@ -177,14 +177,14 @@ func (s Tails) readAll(ctx context.Context, nodes []*meta.Node, r tail.Request, 
 		case !slices.Contains(connected, string(n.ID)):
 			responses[i].Gap = api.GapUnreachable
 		default:
-			calls.Go(func() { responses[i] = s.readPeer(ctx, n.ID, r) })
+			calls.Go(func() { responses[i] = s.readPeerTap(ctx, n.ID, r) })
 		}
 	}
 	calls.Wait()
 	return responses, nil
 }
 
-func (s Tails) readPeer(ctx context.Context, id mq.NodeID, r tail.Request) tapResponse {
+func (s Tails) readPeerTap(ctx context.Context, id mq.NodeID, r tail.Request) tapResponse {
 	response, err := readTap.Send(ctx, s.Peers, string(id), r)
 	switch {
 	case peers.IsUnknown(err):
@@ -196,8 +196,8 @@ func (s Tails) readPeer(ctx context.Context, id mq.NodeID, r tail.Request) tapRe
 }
 
 // mergeResponse adds one node's response to the result of a poll.
-func mergeResponse(out *api.Tailed, node string, r *tapResponse, first bool, show func(mq.Content) (bool, error)) error {
-	if r.Gap == "" && !r.Continues && !first {
+func mergeResponse(out *api.Tailed, node string, r *tapResponse, isFirstPoll bool, isVisible func(mq.Content) (bool, error)) error {
+	if r.Gap == "" && !r.Continues && !isFirstPoll {
 		r.Gap = api.GapInterrupted
 	}
 	if r.Gap != "" {
@@ -209,9 +209,9 @@ func mergeResponse(out *api.Tailed, node string, r *tapResponse, first bool, sho
 		if _, valid := mq.ParseContent(m.Content); !valid {
 			return peers.ErrMalformed
 		}
-		if shown, err := show(m.Content); err != nil {
+		if visible, err := isVisible(m.Content); err != nil {
 			return err
-		} else if !shown {
+		} else if !visible {
 			continue
 		}
 		item := api.TailMessage{TimeMs: m.TimeMs, Node: node, PropertiesOmitted: m.NoProperties}

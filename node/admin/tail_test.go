@@ -28,7 +28,7 @@ func (failingTransport) Call(ctx context.Context, peer string, kind uint8, reque
 
 func TestTailReportsUnobservedNodes(t *testing.T) {
 	s := Tails{ID: "self", Broker: &broker.Broker{Home: &session.Home{Tails: tail.New(nil)}}, Peers: peers.Network{Transport: failingTransport{}}}
-	got, err := s.readAll(t.Context(), []*meta.Node{{ID: "old"}, {ID: "self"}, {ID: "silent"}, {ID: "down"}}, tail.Request{Close: true}, &cursor{})
+	got, err := s.readAllTaps(t.Context(), []*meta.Node{{ID: "old"}, {ID: "self"}, {ID: "silent"}, {ID: "down"}}, tail.Request{Close: true}, &cursor{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -33,8 +33,8 @@ const (
 	ballastMin = 1 << 20
 	// ballastReleaseFraction is the free fraction of the disk below which the ballast is deleted.
 	ballastReleaseFraction = 0.02
-	// ballastRetry is the delay after a failure to create or resize the file.
-	ballastRetry = time.Minute
+	// ballastRetryDelay is the delay after a failure to create or resize the file.
+	ballastRetryDelay = time.Minute
 )
 
 // ballast is a file that reserves disk space.
@@ -139,20 +139,20 @@ func (a *Monitor) refillBallast() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	free, size, ok := a.DiskSpace(a.dir)
-	if !ok || time.Since(a.ballastFailed) < ballastRetry {
+	if !ok || time.Since(a.ballastFailedAt) < ballastRetryDelay {
 		return
 	}
 	if err := a.ballast.shrink(size); err != nil {
-		a.ballastFailed = time.Now()
-		a.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetry)
+		a.ballastFailedAt = time.Now()
+		a.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetryDelay)
 		return
 	}
 	if !a.ballast.shouldGrow(free, size, a.diskLimitLocked(size)) {
 		return
 	}
 	if err := a.ballast.allocate(a.ballast.targetSize(size)); err != nil {
-		a.ballastFailed = time.Now()
-		a.slog.Warn("failed to reserve disk space", "err", err, "retry", ballastRetry)
+		a.ballastFailedAt = time.Now()
+		a.slog.Warn("failed to reserve disk space", "err", err, "retry", ballastRetryDelay)
 		return
 	}
 	a.slog.Info("reserved disk space for emergencies", "free_mib", free>>20, "reserved_mib", a.ballast.size>>20)

@@ -18,43 +18,43 @@ const (
 	gcAfterReleasedBytes = 1 << 20
 )
 
-// watchQueues adjusts the limit of the budget account for in-memory queues. The account then signals
+// adjustQueueAccountLimit adjusts the limit of the budget account for in-memory queues. The account then signals
 // pressure, which triggers a new measurement, before the queues have used half of the remaining memory.
 // Publishers never block on this account, so only a timely alarm can stop them.
-func (a *Monitor) watchQueues(used, limit uint64) {
+func (a *Monitor) adjustQueueAccountLimit(used, limit uint64) {
 	queues := a.Budget.Account(budget.MemoryQueues)
-	left := int64(min(limit-min(used, limit), 1<<60))
+	remaining := int64(min(limit-min(used, limit), 1<<60))
 	if used > limit {
-		left = 1 << 60 // the alarm is already raised; the periodic check will clear it
+		remaining = 1 << 60 // the alarm is already raised; the periodic check will clear it
 	}
-	queues.SetLimit((queues.Used() + max(left/2, growthMin)) / 3 * 4) // pressure begins at three quarters
+	queues.SetLimit((queues.Used() + max(remaining/2, growthMin)) / 3 * 4) // pressure begins at three quarters
 }
 
 // collector forces garbage collections above the memory limit. Go's collector runs only on allocation, which
 // is rare on a node with blocked publishers, and it exceeds its soft limit when it is short of CPU time.
 type collector struct {
-	free     func()    // may be nil
-	next     time.Time // earliest time of the next collection
-	needed   bool      // no collection has run since memory was last below the limit
-	peakUsed int64     // peak budget usage since the last collection
+	freeMemory    func()    // may be nil
+	nextRunAt     time.Time // earliest time of the next collection
+	collectionDue bool      // no collection has run since memory was last below the limit
+	peakUsed      int64     // peak budget usage since the last collection
 }
 
 // collectGarbage keeps garbage from raising or sustaining the memory alarm.
 func (a *Monitor) collectGarbage() {
-	c := &a.garbage
-	if c.free == nil {
+	c := &a.gc
+	if c.freeMemory == nil {
 		return
 	}
 	a.mu.Lock()
 	used, ok := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
-	raised := a.memory
+	alarmRaised := a.memory
 	a.mu.Unlock()
-	if !ok || !limited || !raised && used <= limit {
-		c.needed = true
+	if !ok || !limited || !alarmRaised && used <= limit {
+		c.collectionDue = true
 		return
 	}
-	if !raised && uint64(a.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
+	if !alarmRaised && uint64(a.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
 		return // the queues may be growing fast, so raise the alarm first
 	}
 	budgetUsed := int64(0)
@@ -62,8 +62,8 @@ func (a *Monitor) collectGarbage() {
 		budgetUsed += u.Used
 	}
 	c.peakUsed = max(c.peakUsed, budgetUsed)
-	if start := time.Now(); (c.needed || !raised || c.peakUsed-budgetUsed >= gcAfterReleasedBytes) && !start.Before(c.next) {
-		c.free()
-		c.next, c.needed, c.peakUsed = time.Now().Add(gcPauseFactor*time.Since(start)), false, budgetUsed
+	if start := time.Now(); (c.collectionDue || !alarmRaised || c.peakUsed-budgetUsed >= gcAfterReleasedBytes) && !start.Before(c.nextRunAt) {
+		c.freeMemory()
+		c.nextRunAt, c.collectionDue, c.peakUsed = time.Now().Add(gcPauseFactor*time.Since(start)), false, budgetUsed
 	}
 }

@@ -38,22 +38,22 @@ const (
 
 // Monitor raises an alarm while this node is low on memory or disk space.
 type Monitor struct {
-	dir   string // a directory on the monitored disk
-	slog  *slog.Logger
-	total uint64        // bytes of memory that this process may use; 0 if unknown
-	wake  chan struct{} // cap 1
+	dir         string // a directory on the monitored disk
+	slog        *slog.Logger
+	totalMemory uint64        // bytes of memory that this process may use; 0 if unknown
+	wake        chan struct{} // cap 1
 
-	garbage collector // owned by Run
+	gc collector // owned by Run
 
-	mu             sync.Mutex
-	memoryFraction float64 // of total
-	memoryBytes    uint64  // overrides memoryFraction unless 0
-	diskFreeBytes  uint64  // 0 selects the default
-	alarmState             // current
-	reported       alarmState
-	ballast        ballast
-	ballastFailed  time.Time // when creating or resizing the ballast last failed
-	setSoftLimit   func(bytes uint64)
+	mu              sync.Mutex
+	memoryFraction  float64 // of total
+	memoryBytes     uint64  // overrides memoryFraction unless 0
+	diskFreeBytes   uint64  // 0 selects the default
+	alarmState              // current
+	lastReported    alarmState
+	ballast         ballast
+	ballastFailedAt time.Time // when creating or resizing the ballast last failed
+	setSoftLimit    func(bytes uint64)
 
 	// Budget is the node's memory for messages. It follows the memory high watermark.
 	Budget *budget.Budget
@@ -73,9 +73,9 @@ type alarmState struct{ memory, disk, measurementFailed bool }
 // New returns a Monitor with the limits of a configuration.
 func New(c *settings.Config, log *slog.Logger) *Monitor {
 	a := &Monitor{
-		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), total: c.TotalMemory(),
+		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
-		garbage: collector{free: c.FreeMemory},
+		gc: collector{freeMemory: c.FreeMemory},
 	}
 	a.Configure(c)
 	return a
@@ -85,10 +85,10 @@ func New(c *settings.Config, log *slog.Logger) *Monitor {
 func (a *Monitor) Configure(c *settings.Config) {
 	disk := c.DiskFreeLimitBytes
 	if disk == 0 {
-		disk = uint64(c.DiskFreeLimitMemory * float64(a.total))
+		disk = uint64(c.DiskFreeLimitMemory * float64(a.totalMemory))
 	}
-	a.setDiskFree(disk)
-	a.setMemory(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
+	a.setMinDiskFree(disk)
+	a.setMemoryLimit(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
 	a.Wake()
 }
 
@@ -104,7 +104,7 @@ func (a *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
 	if a.memoryBytes > 0 {
 		return a.memoryBytes, true
 	}
-	return uint64(a.memoryFraction * float64(a.total)), a.total > 0
+	return uint64(a.memoryFraction * float64(a.totalMemory)), a.totalMemory > 0
 }
 
 // poll measures the resources and returns the alarm's reason, or "". changed is true if the alarm state
@@ -113,7 +113,7 @@ func (a *Monitor) poll() (reason string, changed bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	reason = a.checkLocked()
-	changed, a.reported = a.alarmState != a.reported, a.alarmState
+	changed, a.lastReported = a.alarmState != a.lastReported, a.alarmState
 	return reason, changed
 }
 
@@ -124,9 +124,9 @@ func (a *Monitor) checkLocked() string {
 	used, measured := a.MemoryUsed()
 	limit, limited := a.memoryLimitLocked()
 	if measured && limited && a.Budget != nil {
-		a.watchQueues(used, limit)
+		a.adjustQueueAccountLimit(used, limit)
 	}
-	if a.updateLocked(&a.memory, measured, limited, float64(used), float64(limit)) {
+	if a.updateAlarmLocked(&a.memory, measured, limited, float64(used), float64(limit)) {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
 	free, size, measured := a.DiskSpace(a.dir)
@@ -135,7 +135,7 @@ func (a *Monitor) checkLocked() string {
 	}
 	limit = a.diskLimitLocked(size)
 	// Less free space is worse, so limit and value swap places.
-	if a.updateLocked(&a.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
+	if a.updateAlarmLocked(&a.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
 		reasons = append(reasons, formatReason("disk", measured, "%d MiB free, the minimum is %d MiB", free, limit))
 	}
 	return strings.Join(reasons, "; ")
@@ -157,24 +157,24 @@ func (a *Monitor) diskLimitLocked(size uint64) uint64 {
 	return min(diskFreeDefault, uint64(diskFreeFraction*float64(size)))
 }
 
-// updateLocked raises one alarm above its limit, and clears it below clearFraction of the limit or when
+// updateAlarmLocked raises one alarm above its limit, and clears it below clearFraction of the limit or when
 // there is no limit. The alarm keeps its state while the measurement fails.
-func (a *Monitor) updateLocked(on *bool, measured, limited bool, used, limit float64) bool {
+func (a *Monitor) updateAlarmLocked(raised *bool, measured, limited bool, used, limit float64) bool {
 	switch {
 	case !limited:
-		*on = false
+		*raised = false
 	case !measured:
-		a.measurementFailed = a.measurementFailed || *on
-	case *on:
-		*on = used > clearFraction*limit
+		a.measurementFailed = a.measurementFailed || *raised
+	case *raised:
+		*raised = used > clearFraction*limit
 	default:
-		*on = used > limit
+		*raised = used > limit
 	}
-	return *on
+	return *raised
 }
 
-// setMemory changes the memory limit until the node stops.
-func (a *Monitor) setMemory(fraction float64, bytes uint64) {
+// setMemoryLimit changes the memory limit until the node stops.
+func (a *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.memoryFraction, a.memoryBytes = fraction, bytes
@@ -187,13 +187,13 @@ func (a *Monitor) setMemory(fraction float64, bytes uint64) {
 	}
 	limit = uint64(softLimitFraction * float64(limit))
 	if limit < softLimitMin {
-		limit = uint64(softLimitFraction * float64(a.total))
+		limit = uint64(softLimitFraction * float64(a.totalMemory))
 	}
 	a.setSoftLimit(limit)
 }
 
-// setDiskFree changes the minimum free disk space until the node stops.
-func (a *Monitor) setDiskFree(bytes uint64) {
+// setMinDiskFree changes the minimum free disk space until the node stops.
+func (a *Monitor) setMinDiskFree(bytes uint64) {
 	a.mu.Lock()
 	a.diskFreeBytes = bytes
 	a.mu.Unlock()
@@ -212,8 +212,8 @@ func (a *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes u
 func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
-	for growing := false; ; {
-		if !growing {
+	for queuesGrowing := false; ; {
+		if !queuesGrowing {
 			a.ReleaseBallast()
 			a.refillBallast()
 		}
@@ -221,15 +221,15 @@ func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 		if reason, changed := a.poll(); changed {
 			notify(reason)
 		}
-		if growing && !await.For(ctx, growthCheckInterval) {
+		if queuesGrowing && !await.For(ctx, growthCheckInterval) {
 			return
 		}
-		growing = false
+		queuesGrowing = false
 		select {
 		case <-ticker.C:
 		case <-a.wake:
 		case <-a.Budget.Account(budget.MemoryQueues).Pressure():
-			growing = true
+			queuesGrowing = true
 		case <-ctx.Done():
 			return
 		}
@@ -245,14 +245,14 @@ func (a *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
 	if bytes == 0 && (fraction < 0 || fraction > 1 || math.IsNaN(fraction)) {
 		return fmt.Errorf("memory high watermark %v: must be 0 to 1", fraction)
 	}
-	a.setMemory(fraction, bytes)
+	a.setMemoryLimit(fraction, bytes)
 	a.Wake()
 	return nil
 }
 
 // SetDiskFreeLimit sets the minimum free disk space, until the node stops. 0 selects the default.
 func (a *Monitor) SetDiskFreeLimit(bytes uint64) {
-	a.setDiskFree(bytes)
+	a.setMinDiskFree(bytes)
 	a.Wake()
 }
 
@@ -264,12 +264,12 @@ func (a *Monitor) Raised() (memory, disk bool) {
 }
 
 // Describe adds the measurements, limits and alarms to f.
-func (a *Monitor) Describe(f *api.NodeInfo) {
+func (a *Monitor) Describe(info *api.NodeInfo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	f.Memory, _ = a.MemoryUsed()
-	f.MemoryLimit, _ = a.memoryLimitLocked()
+	info.Memory, _ = a.MemoryUsed()
+	info.MemoryLimit, _ = a.memoryLimitLocked()
 	free, size, _ := a.DiskSpace(a.dir)
-	f.DiskFree, f.DiskLimit = free, a.diskLimitLocked(size)
-	f.MemoryAlarm, f.DiskAlarm = a.memory, a.disk
+	info.DiskFree, info.DiskLimit = free, a.diskLimitLocked(size)
+	info.MemoryAlarm, info.DiskAlarm = a.memory, a.disk
 }

@@ -13,7 +13,7 @@ import (
 func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 	used := uint64(700)
 	a := &Monitor{
-		total: 1000, memoryFraction: 0.6,
+		totalMemory: 1000, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true },
 	}
@@ -31,7 +31,7 @@ func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 func TestAlarmHysteresis(t *testing.T) {
 	var used, free uint64
 	a := &Monitor{
-		total: 1000 << 20, memoryFraction: 0.6,
+		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return free, 100 << 30, true },
 	}
@@ -64,7 +64,7 @@ func TestDefaultLimitOnSmallDisk(t *testing.T) {
 	if got := pollReason(a); got != "" {
 		t.Errorf("with 1 of 10 GiB free: %s", got)
 	}
-	a.setDiskFree(2 << 30)
+	a.setMinDiskFree(2 << 30)
 	if got := pollReason(a); got == "" {
 		t.Error("no alarm below the configured limit")
 	}
@@ -85,7 +85,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	var used, free uint64
 	read := true
 	a := &Monitor{
-		total: 1000 << 20, memoryFraction: 0.6,
+		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, read },
 		DiskSpace: func(string) (uint64, uint64, bool) {
 			if !read {
@@ -122,7 +122,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	used, read = 700<<20, true
 	a.poll()
 	read = false
-	a.total = 0 // removes the limit
+	a.totalMemory = 0 // removes the limit
 	if reason, _ := a.poll(); reason != "" {
 		t.Errorf("without a limit: %q", reason)
 	}
@@ -142,7 +142,7 @@ func TestSystemMemoryAndDiskMeasurements(t *testing.T) {
 
 func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 	softLimit := uint64(1)
-	a := &Monitor{total: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
+	a := &Monitor{totalMemory: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
 	for _, c := range []struct {
 		fraction float64
 		bytes    uint64
@@ -154,7 +154,7 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 		{0.6, 100 << 20, 85},
 		{0.6, 50 << 20, 1700},
 	} {
-		a.setMemory(c.fraction, c.bytes)
+		a.setMemoryLimit(c.fraction, c.bytes)
 		if softLimit>>20 != c.wantMiB {
 			t.Errorf("with a limit of %v or %d bytes: soft limit = %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
 		}
@@ -170,11 +170,11 @@ func TestDiskLimitRelativeToMemory(t *testing.T) {
 	c := settings.Default()
 	c.DataDir, c.DiskFreeLimitMemory = t.TempDir(), 0.5
 	a := New(&c, nil)
-	if a.total == 0 {
+	if a.totalMemory == 0 {
 		t.Skip("total memory is unknown")
 	}
-	if _, _, got := a.Limits(); got != a.total/2 {
-		t.Errorf("disk limit = %d, want half of %d", got, a.total)
+	if _, _, got := a.Limits(); got != a.totalMemory/2 {
+		t.Errorf("disk limit = %d, want half of %d", got, a.totalMemory)
 	}
 	c.DiskFreeLimitBytes = 7
 	if _, _, got := New(&c, nil).Limits(); got != 7 {
@@ -184,7 +184,7 @@ func TestDiskLimitRelativeToMemory(t *testing.T) {
 
 func TestEnvironmentShowsChangedLimits(t *testing.T) {
 	a := &Monitor{DiskSpace: func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true }}
-	a.setMemory(0, 7<<20)
+	a.setMemoryLimit(0, 7<<20)
 	var c settings.Config
 	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes, c.DiskFreeLimitBytes = a.Limits()
 	all := c.Environment()

@@ -30,21 +30,21 @@ type Trail struct {
 	node string
 	w    io.Writer
 
-	mu       sync.Mutex          // guards the fields below
-	logins   map[login]time.Time // when each HTTP login was last written
-	refusals []api.Refusal       // oldest first
+	mu       sync.Mutex             // guards the fields below
+	logins   map[loginKey]time.Time // when each HTTP login was last written
+	refusals []api.Refusal          // oldest first
 }
 
-type login struct{ user, host string }
+type loginKey struct{ user, host string }
 
 // New returns the trail of a node. Each event is written to w with one Write call. If w is nil, nothing is
 // written.
 func New(node string, w io.Writer) *Trail {
-	return &Trail{node: node, w: w, logins: map[login]time.Time{}}
+	return &Trail{node: node, w: w, logins: map[loginKey]time.Time{}}
 }
 
-// line is the JSON form of an event.
-type line struct {
+// eventJSON is the JSON form of an event.
+type eventJSON struct {
 	Time    string         `json:"time"`
 	Node    string         `json:"node"`
 	What    string         `json:"what"`
@@ -73,7 +73,7 @@ func (t *Trail) Record(e mq.Event) {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b) // Encode appends a newline
 	enc.SetEscapeHTML(false)
-	_ = enc.Encode(line{ // encoding strings cannot fail
+	_ = enc.Encode(eventJSON{ // encoding strings cannot fail
 		Time: now.UTC().Format("2006-01-02T15:04:05.000Z"), Node: t.node, What: e.Action, Who: e.By.User, Address: e.By.Address, Via: e.By.Via,
 		VHost: e.VHost, Object: e.Object, Detail: e.Detail, Outcome: e.Result, Reason: e.Reason,
 	})
@@ -88,7 +88,7 @@ func (t *Trail) isRepeatedLogin(e *mq.Event, now time.Time) bool {
 	host, _, _ := net.SplitHostPort(e.By.Address)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	key := login{e.By.User, host}
+	key := loginKey{e.By.User, host}
 	if last, known := t.logins[key]; known && now.Sub(last) < loginLogInterval {
 		return true
 	}

@@ -19,8 +19,8 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// validFor is the lifetime of the certificates.
-const validFor = 365 * 24 * time.Hour
+// certLifetime is the lifetime of the certificates.
+const certLifetime = 365 * 24 * time.Hour
 
 // NewAuthority creates a self-signed authority. Its key is never written to disk.
 func NewAuthority(name string) (*Authority, error) {
@@ -37,7 +37,7 @@ func newTemplate(name string) *x509.Certificate {
 	now := time.Now()
 	return &x509.Certificate{
 		SerialNumber: new(big.Int).SetInt64(now.UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(validFor), BasicConstraintsValid: true,
+		NotBefore: now.Add(-time.Hour), NotAfter: now.Add(certLifetime), BasicConstraintsValid: true,
 	}
 }
 

@@ -43,16 +43,16 @@ const (
 func (n Naming) UserName(c *x509.Certificate) (string, error) {
 	switch n.From {
 	case CommonName:
-		var all []string
+		var commonNames []string
 		for _, a := range c.Subject.Names {
 			if a.Type.Equal(oidCommonName) {
-				all = append(all, fmt.Sprint(a.Value))
+				commonNames = append(commonNames, fmt.Sprint(a.Value))
 			}
 		}
-		if len(all) == 0 {
+		if len(commonNames) == 0 {
 			return "", fmt.Errorf("the certificate of %s has no common name", Subject(c))
 		}
-		return strings.Join(all, ","), nil
+		return strings.Join(commonNames, ","), nil
 	case SubjectAlternativeName:
 		names := n.alternativeNames(c)
 		if n.Index >= len(names) {
@@ -67,22 +67,22 @@ func (n Naming) UserName(c *x509.Certificate) (string, error) {
 	return "", errors.New("the certificate has no subject to use as the username: set ssl_cert_login_from to another field")
 }
 
-func (n Naming) alternativeNames(c *x509.Certificate) (all []string) {
+func (n Naming) alternativeNames(c *x509.Certificate) (names []string) {
 	switch n.Alternative {
 	case IP:
 		for _, ip := range c.IPAddresses {
-			all = append(all, ip.String())
+			names = append(names, ip.String())
 		}
 	case Email:
-		all = c.EmailAddresses
+		names = c.EmailAddresses
 	case URI:
 		for _, u := range c.URIs {
-			all = append(all, u.String())
+			names = append(names, u.String())
 		}
 	default:
-		all = c.DNSNames
+		names = c.DNSNames
 	}
-	return all
+	return names
 }
 
 var oidCommonName = asn1.ObjectIdentifier{2, 5, 4, 3}

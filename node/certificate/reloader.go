@@ -130,13 +130,13 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	if len(o.Versions) > 0 {
 		l.config.MinVersion, l.config.MaxVersion = slices.Min(o.Versions), slices.Max(o.Versions)
 	}
-	var issuers, last []*x509.Certificate
+	var issuers, lastFileCerts []*x509.Certificate
 	for i := 2 * len(o.Pairs); i < len(names); i++ {
 		var err error
-		if last, err = parseAuthorities(names[i], l.files[i]); err != nil {
+		if lastFileCerts, err = parseAuthorities(names[i], l.files[i]); err != nil {
 			return nil, err
 		}
-		issuers = append(issuers, last...)
+		issuers = append(issuers, lastFileCerts...)
 	}
 	for i, p := range o.Pairs {
 		cert, err := p.parse(l.files[2*i], l.files[2*i+1])
@@ -148,7 +148,7 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 		l.certs = append(l.certs, api.Certificate{File: p.CertFile, Subject: Subject(cert.Leaf), Ends: cert.Leaf.NotAfter})
 	}
 	if o.CAFile != "" {
-		o.configureClientAuth(l, last)
+		o.configureClientAuth(l, lastFileCerts)
 	}
 	return l, nil
 }

@@ -22,7 +22,7 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 	if !p.Enabled() {
 		return nil
 	}
-	await.Until(ctx, pollInterval, p.initialized)
+	await.Until(ctx, pollInterval, p.metadataInitialized)
 	c, err := p.Broker.Current(ctx)
 	if err != nil || p.exchangeExists(c.View()) {
 		return err
@@ -32,7 +32,7 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 			return fmt.Errorf("event_exchange.vhost: %w", err)
 		}
 	}
-	results, err := p.Broker.Propose(ctx, p.declaration())
+	results, err := p.Broker.Propose(ctx, p.exchangeDeclareOp())
 	if err != nil {
 		return err
 	}
@@ -49,18 +49,18 @@ func (p *Publisher) Declare(ctx context.Context) error {
 		if c.View().VHost(p.vhost()) == nil {
 			return nil, fmt.Errorf("the vhost %q does not exist: create it, or change event_exchange.vhost", p.vhost())
 		}
-		return []meta.Op{p.declaration()}, nil
+		return []meta.Op{p.exchangeDeclareOp()}, nil
 	})
 }
 
-func (p *Publisher) initialized() bool { return p.Broker.View().Initialized() }
+func (p *Publisher) metadataInitialized() bool { return p.Broker.View().Initialized() }
 
 func (p *Publisher) exchangeExists(v *meta.View) bool {
 	return v.Exchange(p.vhost(), meta.EventExchange) != nil
 }
 
-// declaration returns the operation that declares the exchange. It is idempotent and valid at every feature
+// exchangeDeclareOp returns the operation that declares the exchange. It is idempotent and valid at every feature
 // level.
-func (p *Publisher) declaration() meta.ExchangeDeclare {
+func (p *Publisher) exchangeDeclareOp() meta.ExchangeDeclare {
 	return meta.ExchangeDeclare{VHost: p.vhost(), Name: meta.EventExchange, Type: "topic", Durable: true, Internal: true}
 }

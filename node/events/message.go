@@ -21,7 +21,7 @@ const (
 	// clients. A client with large properties could otherwise break the consumers of events.
 	eventBytesMax          = 8000
 	deliveryModePersistent = 2
-	masked                 = "********"
+	maskedValue            = "********"
 	actorHeader            = "user_who_performed_action"
 )
 
@@ -70,7 +70,7 @@ func redact(value any) any {
 	case mq.Table:
 		out := make(mq.Table, len(v))
 		for i, f := range v {
-			out[i] = mq.Field{Key: f.Key, Value: masked}
+			out[i] = mq.Field{Key: f.Key, Value: maskedValue}
 			if !safetext.IsSecretParameter(f.Key) {
 				out[i].Value = redact(f.Value)
 			}

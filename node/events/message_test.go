@@ -56,7 +56,7 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 	for range events {
 		p.publish("k", headers{"name": strings.Repeat("x", 4000)})
 	}
-	if p.pendingBytes > waitingBytesMax || p.Dropped() == 0 || len(p.pending)+int(p.Dropped()) != events {
+	if p.pendingBytes > pendingBytesMax || p.Dropped() == 0 || len(p.pending)+int(p.Dropped()) != events {
 		t.Errorf("%d events of %d bytes wait, and %d were dropped", len(p.pending), p.pendingBytes, p.Dropped())
 	}
 }

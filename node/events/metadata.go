@@ -23,26 +23,26 @@ func (p *Publisher) Changed(changes []meta.Change) {
 	for _, change := range changes {
 		switch c := change.(type) {
 		case meta.Edited[meta.VHost]:
-			p.emitterFor(c.By).vhost(c.Old, c.New, p.Broker.View())
+			p.emitterFor(c.By).vhostChanged(c.Old, c.New, p.Broker.View())
 		case meta.Edited[meta.User]:
-			p.emitterFor(c.By).user(c.Old, c.New)
+			p.emitterFor(c.By).userChanged(c.Old, c.New)
 		case meta.Edited[meta.Permission]:
-			p.emitterFor(c.By).permission(c.Old, c.New)
+			p.emitterFor(c.By).permissionChanged(c.Old, c.New)
 		case meta.Edited[meta.TopicPermission]:
-			p.emitterFor(c.By).topicPermission(c.Old, c.New)
+			p.emitterFor(c.By).topicPermissionChanged(c.Old, c.New)
 		case meta.Edited[meta.Exchange]:
-			p.emitterFor(c.By).exchange(c.Old, c.New)
+			p.emitterFor(c.By).exchangeChanged(c.Old, c.New)
 		case meta.Edited[meta.Queue]:
-			p.emitterFor(c.By).queue(c.Old, c.New)
+			p.emitterFor(c.By).queueChanged(c.Old, c.New)
 		case meta.Edited[meta.Binding]:
-			p.emitterFor(c.By).binding(c.Old, c.New)
+			p.emitterFor(c.By).bindingChanged(c.Old, c.New)
 		case meta.Edited[meta.Policy]:
-			p.emitterFor(c.By).policy(c.Old, c.New)
+			p.emitterFor(c.By).policyChanged(c.Old, c.New)
 		case meta.Edited[meta.Parameter]:
 			param := cmp.Or(c.New, c.Old)
-			p.emitterFor(c.By).parameter(c.New != nil, headers{"vhost": param.VHost, "component": param.Component, "name": param.Name})
+			p.emitterFor(c.By).parameterChanged(c.New != nil, headers{"vhost": param.VHost, "component": param.Component, "name": param.Name})
 		case meta.Edited[meta.Setting]:
-			p.emitterFor(c.By).setting(c.Old, c.New)
+			p.emitterFor(c.By).settingChanged(c.Old, c.New)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func (p *Publisher) emitterFor(user string) emitter {
 	}
 }
 
-func (emit emitter) vhost(old, v *meta.VHost, view *meta.View) {
+func (emit emitter) vhostChanged(old, v *meta.VHost, view *meta.View) {
 	if v == nil {
 		emit("vhost.deleted", headers{"name": old.Name})
 		return
@@ -76,7 +76,7 @@ func (emit emitter) vhost(old, v *meta.VHost, view *meta.View) {
 	})
 }
 
-func (emit emitter) user(old, u *meta.User) {
+func (emit emitter) userChanged(old, u *meta.User) {
 	switch {
 	case u == nil:
 		emit("user.deleted", headers{"name": old.Name})
@@ -95,7 +95,7 @@ func (emit emitter) user(old, u *meta.User) {
 	}
 }
 
-func (emit emitter) permission(old, p *meta.Permission) {
+func (emit emitter) permissionChanged(old, p *meta.Permission) {
 	switch {
 	case p == nil:
 		emit("permission.deleted", headers{"user": old.User, "vhost": old.VHost})
@@ -104,7 +104,7 @@ func (emit emitter) permission(old, p *meta.Permission) {
 	}
 }
 
-func (emit emitter) topicPermission(old, p *meta.TopicPermission) {
+func (emit emitter) topicPermissionChanged(old, p *meta.TopicPermission) {
 	switch {
 	case p == nil:
 		emit("topic.permission.deleted", headers{"user": old.User, "vhost": old.VHost})
@@ -113,7 +113,7 @@ func (emit emitter) topicPermission(old, p *meta.TopicPermission) {
 	}
 }
 
-func (emit emitter) exchange(old, x *meta.Exchange) {
+func (emit emitter) exchangeChanged(old, x *meta.Exchange) {
 	switch {
 	case x == nil:
 		emit("exchange.deleted", headers{"vhost": old.VHost, "name": old.Name})
@@ -129,7 +129,7 @@ func (emit emitter) exchange(old, x *meta.Exchange) {
 	}
 }
 
-func (emit emitter) queue(old, next *meta.Queue) {
+func (emit emitter) queueChanged(old, next *meta.Queue) {
 	q := cmp.Or(next, old)
 	kind, _ := q.Args.String("x-queue-type")
 	h := headers{"vhost": q.VHost, "name": q.Name, "type": "rabbit_" + cmp.Or(kind, "classic") + "_queue"}
@@ -147,7 +147,7 @@ func (emit emitter) queue(old, next *meta.Queue) {
 	}
 }
 
-func (emit emitter) binding(old, next *meta.Binding) {
+func (emit emitter) bindingChanged(old, next *meta.Binding) {
 	b, key, kind := cmp.Or(next, old), "binding.created", "queue"
 	if next == nil {
 		key = "binding.deleted"
@@ -161,7 +161,7 @@ func (emit emitter) binding(old, next *meta.Binding) {
 	})
 }
 
-func (emit emitter) policy(old, next *meta.Policy) {
+func (emit emitter) policyChanged(old, next *meta.Policy) {
 	p := cmp.Or(next, old)
 	h := headers{"vhost": p.VHost, "name": p.Name}
 	if p.Operator {
@@ -169,7 +169,7 @@ func (emit emitter) policy(old, next *meta.Policy) {
 		if next != nil {
 			parameter["value"] = policyFields(p)
 		}
-		emit.parameter(next != nil, parameter)
+		emit.parameterChanged(next != nil, parameter)
 	}
 	switch {
 	case next != nil:
@@ -188,9 +188,9 @@ func policyFields(p *meta.Policy) mq.Table {
 	}
 }
 
-// parameter publishes a parameter event. It includes a value only for limits and operator policies, because
+// parameterChanged publishes a parameter event. It includes a value only for limits and operator policies, because
 // other values may contain credentials.
-func (emit emitter) parameter(set bool, h headers) {
+func (emit emitter) parameterChanged(set bool, h headers) {
 	if set {
 		emit("parameter.set", h)
 	} else {
@@ -198,24 +198,24 @@ func (emit emitter) parameter(set bool, h headers) {
 	}
 }
 
-// setting publishes global parameters and limits. The other settings are internal.
-func (emit emitter) setting(old, next *meta.Setting) {
+// settingChanged publishes global parameters and limits. The other settings are internal.
+func (emit emitter) settingChanged(old, next *meta.Setting) {
 	setting := cmp.Or(next, old).Name
 	if name, ok := meta.GlobalParameterName(setting); ok {
-		emit.parameter(next != nil, headers{"component": "global", "name": name})
+		emit.parameterChanged(next != nil, headers{"component": "global", "name": name})
 	} else if user, ok := strings.CutPrefix(setting, meta.UserLimits("")); ok {
-		emit.limits("user", next, headers{"username": user})
+		emit.limitsChanged("user", next, headers{"username": user})
 	} else if vhost, ok := strings.CutPrefix(setting, meta.VHostLimits("")); ok {
 		parameter := headers{"vhost": vhost, "component": definitions.LimitsComponent, "name": "limits"}
 		if next != nil {
 			parameter["value"] = limitFields(next)
 		}
-		emit.parameter(next != nil, parameter)
-		emit.limits("vhost", next, headers{"vhost": vhost})
+		emit.parameterChanged(next != nil, parameter)
+		emit.limitsChanged("vhost", next, headers{"vhost": vhost})
 	}
 }
 
-func (emit emitter) limits(scope string, s *meta.Setting, h headers) {
+func (emit emitter) limitsChanged(scope string, s *meta.Setting, h headers) {
 	h["name"] = "limits"
 	if s == nil {
 		emit(scope+".limits.cleared", h)

@@ -21,12 +21,12 @@ import (
 )
 
 const (
-	// waitingBytesMax bounds the events that wait to be routed. Further events are dropped.
-	waitingBytesMax = 8 << 20
+	// pendingBytesMax bounds the events that wait to be routed. Further events are dropped.
+	pendingBytesMax = 8 << 20
 	dropLogInterval = time.Minute
 )
 
-var errTooMany = errors.New("events arrive faster than they can be published")
+var errTooManyEvents = errors.New("events arrive faster than they can be published")
 
 // Publisher publishes the events of one node. It is safe for concurrent use.
 type Publisher struct {
@@ -63,13 +63,13 @@ func (p *Publisher) hasSubscribers() bool {
 
 // SetAlarms publishes the changes of this node's alarms.
 func (p *Publisher) SetAlarms(memory, disk bool) {
-	now := map[string]bool{"memory": memory, "disk": disk}
+	current := map[string]bool{"memory": memory, "disk": disk}
 	p.mu.Lock()
-	before := p.alarms
-	p.alarms = now
+	previous := p.alarms
+	p.alarms = current
 	p.mu.Unlock()
-	for source, raised := range now {
-		if raised == before[source] || !p.hasSubscribers() {
+	for source, raised := range current {
+		if raised == previous[source] || !p.hasSubscribers() {
 			continue
 		}
 		key := "alarm.cleared"
@@ -86,7 +86,7 @@ func (p *Publisher) publish(key string, h headers) {
 	event := encode(key, h, time.UnixMilli(p.Config().Tuning.NowMs()))
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.pendingBytes+len(event) > waitingBytesMax {
+	if p.pendingBytes+len(event) > pendingBytesMax {
 		p.dropped.Add(1)
 		return
 	}
@@ -100,8 +100,8 @@ func (p *Publisher) publish(key string, h headers) {
 // drain routes the waiting events in order, and returns when there are none.
 func (p *Publisher) drain() {
 	dropped := p.Dropped()
-	cause := errTooMany
-	for batch := p.takeWaiting(); len(batch) > 0; batch = p.takeWaiting() {
+	cause := errTooManyEvents
+	for batch := p.takePending(); len(batch) > 0; batch = p.takePending() {
 		for _, event := range batch {
 			if err := p.route(event); err != nil {
 				p.dropped.Add(1)
@@ -115,7 +115,7 @@ func (p *Publisher) drain() {
 	}
 }
 
-func (p *Publisher) takeWaiting() (batch []mq.Content) {
+func (p *Publisher) takePending() (batch []mq.Content) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	batch, p.pending, p.pendingBytes = p.pending, nil, 0

@@ -20,15 +20,15 @@ type host struct {
 	slog    *slog.Logger
 }
 
-// current returns a View that the metadata leader has confirmed as current.
-func (h host) current(ctx context.Context) (meta.Current, error) {
+// currentView returns a View that the metadata leader has confirmed as current.
+func (h host) currentView(ctx context.Context) (meta.Current, error) {
 	ctx, cancel := context.WithTimeout(ctx, currentTimeout)
 	defer cancel()
 	return h.broker.Current(ctx)
 }
 
-// nodes returns the members of the cluster, as this node sees them.
-func (h host) nodes(v *meta.View) (out []placement.Node) {
+// placementNodes returns the members of the cluster, as this node sees them.
+func (h host) placementNodes(v *meta.View) (out []placement.Node) {
 	alive := map[string]bool{h.cluster.ID(): true}
 	for _, id := range h.cluster.Peers() {
 		alive[id] = true
@@ -50,11 +50,11 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 // nodesWithLeaving returns the cluster members and marks those that must give up their replicas: nodes that
 // an operator is removing, and a node that has been down for longer than after, unless another node with
 // replicas is also down.
-func (h host) nodesWithLeaving(v *meta.View, after time.Duration) []placement.Node {
-	nodes := h.nodes(v)
+func (h host) nodesWithLeaving(v *meta.View, moveAfter time.Duration) []placement.Node {
+	nodes := h.placementNodes(v)
 	lost := placement.Replaceable(nodes, h.placementGroups(v))
 	for i, n := range nodes {
-		if slices.Contains(lost, n.ID) && h.cluster.UnreachableFor(n.ID) > after {
+		if slices.Contains(lost, n.ID) && h.cluster.UnreachableFor(n.ID) > moveAfter {
 			nodes[i].Leaving = true
 		}
 	}

@@ -17,36 +17,36 @@ const leaderLogInterval = time.Second
 func (l *Leaders) LogLeadership(ctx context.Context) {
 	ticker := time.NewTicker(leaderLogInterval)
 	defer ticker.Stop()
-	var before map[uint64]uint64
+	var previousTerms map[uint64]uint64
 	for {
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
 			return
 		}
-		now := map[uint64]uint64{}
+		currentTerms := map[uint64]uint64{}
 		for _, g := range l.replicas.All() {
 			if term, ok := g.Leading(); ok {
-				now[g.ID()] = term
+				currentTerms[g.ID()] = term
 			}
 		}
-		logLeadership(l.slog, before, now)
-		before = now
+		logLeadership(l.slog, previousTerms, currentTerms)
+		previousTerms = currentTerms
 	}
 }
 
 // logLeadership logs the difference between two sets of led groups, which map group ID to term.
-func logLeadership(log *slog.Logger, before, now map[uint64]uint64) {
-	if maps.Equal(before, now) {
+func logLeadership(log *slog.Logger, previous, current map[uint64]uint64) {
+	if maps.Equal(previous, current) {
 		return
 	}
-	log.Info("Raft leadership changed", "acquired_groups", ledOnlyIn(now, before), "released_groups", ledOnlyIn(before, now), "groups_led", len(now))
+	log.Info("Raft leadership changed", "acquired_groups", groupsLedOnlyIn(current, previous), "released_groups", groupsLedOnlyIn(previous, current), "groups_led", len(current))
 }
 
-func ledOnlyIn(these, others map[uint64]uint64) []uint64 {
+func groupsLedOnlyIn(terms, otherTerms map[uint64]uint64) []uint64 {
 	ids := []uint64{}
-	for id, term := range these {
-		if others[id] != term {
+	for id, term := range terms {
+		if otherTerms[id] != term {
 			ids = append(ids, id)
 		}
 	}

@@ -34,7 +34,7 @@ func NewLeaders(r *Replicas) *Leaders { return &Leaders{r.host, r} }
 // Balance transfers one leadership to an underloaded node if this node leads too many groups.
 func (l *Leaders) Balance(ctx context.Context) {
 	v := l.broker.View() // a stale View at worst causes an unnecessary transfer
-	for _, m := range placement.Plan(l.nodes(v), l.placementGroups(v), replicationFactor) {
+	for _, m := range placement.Plan(l.placementNodes(v), l.placementGroups(v), replicationFactor) {
 		group := l.replicas.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
 			continue
@@ -59,7 +59,7 @@ func (l *Leaders) Balance(ctx context.Context) {
 // leader lacks entries of the group or of the metadata. A damaged replica does not report its progress.
 func (l *Leaders) canLead(ctx context.Context, group *raftgroup.Group, id string) bool {
 	metadata := l.replicas.Get(Metadata)
-	return metadata != nil && l.replicas.caughtUp(ctx, group, id) && l.replicas.caughtUp(ctx, metadata, id)
+	return metadata != nil && l.replicas.hasAppliedCommitted(ctx, group, id) && l.replicas.hasAppliedCommitted(ctx, metadata, id)
 }
 
 // TransferLeaderships transfers the leaderships of damaged replicas, or all leaderships of a node in
@@ -99,7 +99,7 @@ func (l *Leaders) StepDownAll(ctx context.Context) {
 			rotation++
 			work.Go(func() {
 				c := l.probeCandidates(ctx, group, offset)
-				l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(c.ready), c.ready, l.notInMaintenance(c.healthy), c.healthy, c.others))
+				l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(c.ready), c.ready, l.notInMaintenance(c.healthy), c.healthy, c.unhealthy))
 			})
 		}
 	}
@@ -108,9 +108,9 @@ func (l *Leaders) StepDownAll(ctx context.Context) {
 
 // transferCandidates classifies the other reachable voters of a group.
 type transferCandidates struct {
-	ready   []string // can lead immediately; a node that is catching up would delay clients
-	healthy []string // report an intact replica, though it may be behind
-	others  []string // report damage, or do not respond
+	ready     []string // can lead immediately; a node that is catching up would delay clients
+	healthy   []string // report an intact replica, though it may be behind
+	unhealthy []string // report damage, or do not respond
 }
 
 // probeCandidates queries the other voters concurrently, for at most candidateProbeTimeout. It rotates the
@@ -118,18 +118,18 @@ type transferCandidates struct {
 func (l *Leaders) probeCandidates(ctx context.Context, group *raftgroup.Group, rotation int) (c transferCandidates) {
 	ctx, cancel := context.WithTimeout(ctx, candidateProbeTimeout)
 	defer cancel()
-	all := slices.Sorted(slices.Values(l.otherReachableVoters(group)))
-	if len(all) > 0 {
-		first := rotation % len(all)
-		all = slices.Concat(all[first:], all[:first])
+	voters := slices.Sorted(slices.Values(l.otherReachableVoters(group)))
+	if len(voters) > 0 {
+		first := rotation % len(voters)
+		voters = slices.Concat(voters[first:], voters[:first])
 	}
 	var wg sync.WaitGroup
-	wg.Go(func() { c.ready = filterParallel(all, func(id string) bool { return l.canLead(ctx, group, id) }) })
+	wg.Go(func() { c.ready = filterParallel(voters, func(id string) bool { return l.canLead(ctx, group, id) }) })
 	wg.Go(func() {
-		c.healthy = filterParallel(all, func(id string) bool { return l.cluster.IsHealthy(ctx, id, group.ID()) })
+		c.healthy = filterParallel(voters, func(id string) bool { return l.cluster.IsHealthy(ctx, id, group.ID()) })
 	})
 	wg.Wait()
-	c.others = slices.DeleteFunc(all, func(id string) bool { return slices.Contains(c.healthy, id) })
+	c.unhealthy = slices.DeleteFunc(voters, func(id string) bool { return slices.Contains(c.healthy, id) })
 	return c
 }
 
@@ -152,24 +152,24 @@ func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	if err != nil {
 		return nil
 	}
-	up := l.cluster.Peers()
+	reachable := l.cluster.Peers()
 	for _, s := range servers {
-		if s.Voter && slices.Contains(up, s.ID) {
+		if s.Voter && slices.Contains(reachable, s.ID) {
 			out = append(out, s.ID)
 		}
 	}
 	return out
 }
 
-// resign transfers the leadership of a group that this node should not replicate to one of the desired
+// transferToDesiredReplica transfers the leadership of a group that this node should not replicate to one of the desired
 // replicas. Clients are blocked during a transfer, even if it fails, so resign skips nodes that have just
 // connected or cannot lead immediately, and does nothing shortly after an election.
-func (l *Leaders) resign(ctx context.Context, group *raftgroup.Group, want []string) {
+func (l *Leaders) transferToDesiredReplica(ctx context.Context, group *raftgroup.Group, desired []string) {
 	if group.LedFor() < LeaderHoldDown {
 		return
 	}
 	candidates := filterParallel(l.otherReachableVoters(group), func(id string) bool {
-		return slices.Contains(want, id) && l.cluster.ConnectedFor(id) >= LeaderHoldDown && l.canLead(ctx, group, id)
+		return slices.Contains(desired, id) && l.cluster.ConnectedFor(id) >= LeaderHoldDown && l.canLead(ctx, group, id)
 	})
 	l.transferToFirst(ctx, group, slices.Concat(l.notInMaintenance(candidates), candidates))
 }

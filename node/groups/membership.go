@@ -29,17 +29,17 @@ const (
 // Members admits nodes to the cluster, and changes the Raft configurations of the groups that this node leads.
 type Members struct {
 	host
-	replicas *Replicas
-	leaders  *Leaders
-	gossiped map[string]member.Member // by ID; owned by RegisterUnreachable
+	replicas        *Replicas
+	leaders         *Leaders
+	gossipedMembers map[string]member.Member // by ID; owned by RegisterUnreachable
 
-	mu       sync.Mutex
-	admitted map[string]member.Member // by ID; nodes admitted by this node, which gossip may not know yet
+	mu              sync.Mutex
+	admittedMembers map[string]member.Member // by ID; nodes admitted by this node, which gossip may not know yet
 }
 
 // NewMembers returns the Members for the replicas of l.
 func NewMembers(l *Leaders) *Members {
-	return &Members{host: l.host, replicas: l.replicas, leaders: l, gossiped: map[string]member.Member{}, admitted: map[string]member.Member{}}
+	return &Members{host: l.host, replicas: l.replicas, leaders: l, gossipedMembers: map[string]member.Member{}, admittedMembers: map[string]member.Member{}}
 }
 
 // Admit adds a joining node to the metadata group, from which the node learns everything else. On a node
@@ -53,7 +53,7 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 		leader, _, _ := group.Leader()
 		return &member.Redirect{ID: leader}
 	}
-	c, err := ms.current(ctx)
+	c, err := ms.currentView(ctx)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (ms *Members) Reconcile(ctx context.Context, cfg PlacementConfig) error {
 		// The order matters: the members are read first, then the metadata is confirmed as current, and Raft
 		// rejects the change if the members have changed in between. The change therefore never undoes one
 		// that an earlier leader made based on newer metadata.
-		c, err := ms.current(ctx)
+		c, err := ms.currentView(ctx)
 		if err != nil {
 			return errors.Join(append(errs, err)...)
 		}
@@ -136,7 +136,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Placem
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	m := ms.newMembership(c.View(), cfg, group.ID(), servers)
-	switch step := m.nextChange(func(id string) bool { return ms.replicas.caughtUp(ctx, group, id) }); step.kind {
+	switch step := m.nextChange(func(id string) bool { return ms.replicas.hasAppliedCommitted(ctx, group, id) }); step.kind {
 	case changeAdd:
 		return group.AddNonvoter(ctx, step.id, index)
 	case changePromote:
@@ -149,7 +149,7 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Placem
 	case changeRemove:
 		return group.RemoveServer(ctx, step.id, index)
 	case changeLeave:
-		ms.leaders.resign(ctx, group, m.want)
+		ms.leaders.transferToDesiredReplica(ctx, group, m.desiredIDs)
 	}
 	return nil
 }
@@ -157,36 +157,36 @@ func (ms *Members) changeMembers(ctx context.Context, c meta.Current, cfg Placem
 // membership holds a group's actual and desired members.
 type membership struct {
 	servers             []raftgroup.Server
-	want                []string
-	self                string
+	desiredIDs          []string
+	selfID              string
 	votersMax           int
 	removeOnlyForgotten bool     // remove only the members that are in forgotten
-	forgotten           []string // permanently removed from the cluster
-	up                  []string // reachable peers
-	leaving             []string // being removed from the cluster by an operator
-	lost                []string // unreachable for a long time; must not vote
+	forgottenIDs        []string // permanently removed from the cluster
+	reachableIDs        []string // reachable peers
+	leavingIDs          []string // being removed from the cluster by an operator
+	lostIDs             []string // unreachable for a long time; must not vote
 }
 
 func (ms *Members) newMembership(v *meta.View, cfg PlacementConfig, id uint64, servers []raftgroup.Server) membership {
-	m := membership{servers: servers, self: ms.cluster.ID(), votersMax: replicationFactor, up: ms.cluster.Peers(), forgotten: IDs(slices.Collect(v.Forgotten()))}
+	m := membership{servers: servers, selfID: ms.cluster.ID(), votersMax: replicationFactor, reachableIDs: ms.cluster.Peers(), forgottenIDs: IDs(slices.Collect(v.Forgotten()))}
 	if id == uint64(Metadata) {
 		m.votersMax, m.removeOnlyForgotten = mq.VotersMax, true // a joining node is a member before it is in the metadata
 		for _, n := range v.Nodes() {
-			m.want = append(m.want, string(n.ID))
+			m.desiredIDs = append(m.desiredIDs, string(n.ID))
 		}
 		for _, n := range ms.nodesWithLeaving(v, cfg.MoveAfter) { // queue groups replace such a node instead
 			if n.Leaving && !n.Alive {
-				m.lost = append(m.lost, n.ID)
+				m.lostIDs = append(m.lostIDs, n.ID)
 			}
 		}
 		return m
 	}
 	if rec := v.Group(mq.GroupID(id)); rec != nil {
-		m.want = IDs(rec.Replicas)
+		m.desiredIDs = IDs(rec.Replicas)
 	}
 	for _, s := range servers {
 		if node := mq.NodeID(s.ID); v.NodeByID(node) == nil || v.IsLeaving(node) {
-			m.leaving = append(m.leaving, s.ID)
+			m.leavingIDs = append(m.leavingIDs, s.ID)
 		}
 	}
 	return m
@@ -218,43 +218,43 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	isVoter := map[string]bool{}
 	for _, s := range m.servers {
 		isVoter[s.ID] = s.Voter
-		if s.Voter && slices.Contains(m.want, s.ID) && !slices.Contains(m.lost, s.ID) {
+		if s.Voter && slices.Contains(m.desiredIDs, s.ID) && !slices.Contains(m.lostIDs, s.ID) {
 			voters++
 		}
 	}
-	for _, id := range m.lost {
+	for _, id := range m.lostIDs {
 		if isVoter[id] && voters >= votersMin && m.canLoseVoter(id, caughtUp) {
 			return change{changeDemote, id}
 		}
 	}
-	waiting := false
-	for _, id := range m.want {
+	awaitingCatchUp := false
+	for _, id := range m.desiredIDs {
 		voter, member := isVoter[id]
 		switch {
-		case slices.Contains(m.lost, id):
+		case slices.Contains(m.lostIDs, id):
 		case !member:
 			return change{changeAdd, id}
 		case voter || voters >= m.votersMax:
 		case caughtUp(id):
 			return change{changePromote, id}
-		case !m.removeOnlyForgotten || slices.Contains(m.up, id): // the metadata group does not wait for a node that is down
-			waiting = true
+		case !m.removeOnlyForgotten || slices.Contains(m.reachableIDs, id): // the metadata group does not wait for a node that is down
+			awaitingCatchUp = true
 		}
 	}
-	if waiting || len(m.want) == 0 {
+	if awaitingCatchUp || len(m.desiredIDs) == 0 {
 		return change{}
 	}
 	for _, s := range m.servers {
-		if slices.Contains(m.want, s.ID) || m.removeOnlyForgotten && !slices.Contains(m.forgotten, s.ID) {
+		if slices.Contains(m.desiredIDs, s.ID) || m.removeOnlyForgotten && !slices.Contains(m.forgottenIDs, s.ID) {
 			continue
 		}
-		if s.ID != m.self {
+		if s.ID != m.selfID {
 			if s.Voter && (m.awaitsReplacement(s.ID) || !m.canLoseVoter(s.ID, caughtUp)) {
 				continue
 			}
 			return change{changeRemove, s.ID}
 		}
-		if slices.ContainsFunc(m.want, func(id string) bool { return isVoter[id] }) {
+		if slices.ContainsFunc(m.desiredIDs, func(id string) bool { return isVoter[id] }) {
 			return change{kind: changeLeave}
 		}
 	}
@@ -264,14 +264,14 @@ func (m *membership) nextChange(caughtUp func(id string) bool) change {
 // awaitsReplacement reports whether a working voter must stay because the group has too few desired members.
 // That happens when its replacement is removed from the cluster during the move.
 func (m *membership) awaitsReplacement(id string) bool {
-	return len(m.want) < m.votersMax && slices.Contains(m.up, id) && !slices.Contains(m.leaving, id) && !slices.Contains(m.forgotten, id)
+	return len(m.desiredIDs) < m.votersMax && slices.Contains(m.reachableIDs, id) && !slices.Contains(m.leavingIDs, id) && !slices.Contains(m.forgottenIDs, id)
 }
 
 // canLoseVoter reports whether a voter can be removed or demoted, which requires that a majority of the
 // remaining voters has caught up. Otherwise the group could commit nothing until they catch up, and a single
 // node would hold the committed entries meanwhile. A voter that is forgotten and down can always be removed.
 func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
-	if slices.Contains(m.forgotten, id) && !slices.Contains(m.up, id) {
+	if slices.Contains(m.forgottenIDs, id) && !slices.Contains(m.reachableIDs, id) {
 		return true
 	}
 	var remaining []string
@@ -280,10 +280,10 @@ func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool
 			remaining = append(remaining, s.ID)
 		}
 	}
-	return isMajority(filterParallel(remaining, func(id string) bool { return id == m.self || caughtUp(id) }), remaining)
+	return isMajority(filterParallel(remaining, func(id string) bool { return id == m.selfID || caughtUp(id) }), remaining)
 }
 
-func isMajority(some, all []string) bool { return len(some) > len(all)/2 }
+func isMajority(subset, all []string) bool { return len(subset) > len(all)/2 }
 
 // filterParallel returns the nodes for which keep returns true. The calls run concurrently, so several hung
 // nodes take no longer than one.
@@ -322,11 +322,11 @@ func (ms *Members) DropForgotten() {
 
 // EndIncarnation announces this node's shutdown, so that no other node waits for a timeout.
 func (ms *Members) EndIncarnation(ctx context.Context) {
-	run, ok := ms.broker.View().Incarnation(mq.NodeID(ms.cluster.ID()))
+	incarnation, ok := ms.broker.View().Incarnation(mq.NodeID(ms.cluster.ID()))
 	if !ok || len(ms.cluster.Peers()) == 0 {
 		return // no node is left to notify
 	}
-	if err := ms.replicas.Propose(ctx, meta.IncarnationEnd{Incarnation: run}); err != nil {
+	if err := ms.replicas.Propose(ctx, meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		ms.slog.Info("failed to notify the cluster of the shutdown; the other nodes will detect it", "err", err)
 	}
 }

@@ -49,7 +49,7 @@ func TestMembershipNextChange(t *testing.T) {
 		{"lost voter of three is kept", "a b z", "a b z", "", 5, true, change{}},
 		{"metadata group removes a forgotten member", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
-		m := membership{forgotten: []string{"x", "y"}, up: []string{"b", "c", "d", "e", "y"}, leaving: []string{"e"}, lost: []string{"z"}, servers: parseServers(tt.has), want: strings.Fields(tt.want), self: "a", votersMax: tt.votersMax, removeOnlyForgotten: tt.removeOnlyForgotten}
+		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.has), desiredIDs: strings.Fields(tt.want), selfID: "a", votersMax: tt.votersMax, removeOnlyForgotten: tt.removeOnlyForgotten}
 		got := m.nextChange(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
 		if got != tt.next {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.next)

@@ -37,7 +37,7 @@ func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgr
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	ms.admitted[joiner.ID] = member.Member{ID: joiner.ID, Name: joiner.Name, Addr: joiner.Addr}
+	ms.admittedMembers[joiner.ID] = member.Member{ID: joiner.ID, Name: joiner.Name, Addr: joiner.Addr}
 	return nil
 }
 
@@ -54,7 +54,7 @@ func (ms *Members) lookupMember(v *meta.View, id string) (info member.Member, re
 	}
 	ms.mu.Lock()
 	defer ms.mu.Unlock()
-	return ms.admitted[id], false
+	return ms.admittedMembers[id], false
 }
 
 // isRunning reports whether a node responds to a request. An error response counts.

@@ -24,8 +24,8 @@ type PlacementConfig struct {
 // AddStreamGroups are safe for concurrent use.
 type Placer struct {
 	host
-	replicas *Replicas
-	stall    stall
+	replicas     *Replicas
+	stallTracker stallTracker
 }
 
 // NewPlacer returns a Placer for the node that owns r.
@@ -45,7 +45,7 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 				continue // each group's leader balances leaderships itself
 			}
 			if m.From != "" {
-				if may, err := p.mayMove(ctx, v, m); !may {
+				if allowed, err := p.mayMove(ctx, v, m); !allowed {
 					return nil, err
 				}
 			}
@@ -70,10 +70,10 @@ func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (b
 			return false, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", m.Group, g.ID, err)
 		}
 		if !votersMatch(voters, IDs(g.Replicas), m.From) {
-			return false, p.stall.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
+			return false, p.stallTracker.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
 		}
 	}
-	p.stall = stall{}
+	p.stallTracker = stallTracker{}
 	if err := p.checkCanMove(ctx, m); err != nil {
 		return false, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
 	}
@@ -128,13 +128,13 @@ const (
 // a node bootstraps a group only once, and a node that joins later waits for the leader. The metadata
 // therefore also records when all initial members have bootstrapped.
 func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementConfig) []meta.Op {
-	nodes := p.nodes(v)
+	nodes := p.placementNodes(v)
 	if v.Level() < meta.LevelPlacement || slices.ContainsFunc(nodes, func(n placement.Node) bool { return !n.Alive || n.Cordoned }) {
 		return nil
 	}
 	for _, g := range v.Groups() {
-		if first, _ := v.InitialMembers(g.ID); len(first) > 0 {
-			if slices.ContainsFunc(first, func(n mq.NodeID) bool { // a node whose replica has moved never bootstraps
+		if initialMembers, _ := v.InitialMembers(g.ID); len(initialMembers) > 0 {
+			if slices.ContainsFunc(initialMembers, func(n mq.NodeID) bool { // a node whose replica has moved never bootstraps
 				return slices.Contains(g.Replicas, n) && !p.cluster.HasConfiguration(ctx, string(n), uint64(g.ID))
 			}) {
 				return nil
@@ -147,20 +147,20 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 		if len(meta.StreamGroups(v)) == 0 {
 			return nil
 		}
-		return p.missingStreamGroups(v, nodes)
+		return p.missingStreamGroupOps(v, nodes)
 	}
-	last := mq.GroupID(0)
+	lastID := mq.GroupID(0)
 	for _, g := range groups {
-		last = max(last, g.ID)
+		lastID = max(lastID, g.ID)
 	}
-	first := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, replicationFactor))
-	p.slog.Info("adding a Raft group", "group", last+1, "replicas", first)
-	return meta.AddGroup(last+1, first)
+	initialMembers := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, replicationFactor))
+	p.slog.Info("adding a Raft group", "group", lastID+1, "replicas", initialMembers)
+	return meta.AddGroup(lastID+1, initialMembers)
 }
 
 // BlockingNodes returns the nodes that a leaving node must wait for, because they are down or in maintenance
 // mode.
-func (p *Placer) BlockingNodes(leaving string) []string {
+func (p *Placer) BlockingNodes(leavingID string) []string {
 	v := p.broker.View()
-	return placement.Blockers(p.nodes(v), p.placementGroups(v), leaving)
+	return placement.Blockers(p.placementNodes(v), p.placementGroups(v), leavingID)
 }

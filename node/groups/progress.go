@@ -34,13 +34,13 @@ func (r *Replicas) CaughtUp(ctx context.Context, id mq.GroupID, node string) boo
 		return false
 	}
 	_, _, hasLeader := group.Leader()
-	return hasLeader && r.caughtUp(ctx, group, node)
+	return hasLeader && r.hasAppliedCommitted(ctx, group, node)
 }
 
-// caughtUp reports whether a member has applied all but CatchUpEntries of the entries committed before the
+// hasAppliedCommitted reports whether a member has applied all but CatchUpEntries of the entries committed before the
 // request. Entries committed during the request are ignored; otherwise the result for a busy group would
 // depend on the member's network latency.
-func (r *Replicas) caughtUp(ctx context.Context, group *raftgroup.Group, id string) bool {
+func (r *Replicas) hasAppliedCommitted(ctx context.Context, group *raftgroup.Group, id string) bool {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout/2)
 	defer cancel()
 	committed := group.CommitIndex()

@@ -43,7 +43,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 		if r.scheduleRebuild(ctx, id, damage) {
 			r.mu.Lock()
 			if f, ok := r.failures[id]; ok {
-				f.next = time.Time{} // the next Sync opens it
+				f.retryAt = time.Time{} // the next Sync opens it
 				r.failures[id] = f
 			}
 			r.mu.Unlock()
@@ -75,13 +75,13 @@ func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage er
 		}
 	}
 	r.mu.Lock()
-	before := r.rebuildErrs[id]
+	previousErr := r.rebuildErrs[id]
 	r.rebuildErrs[id] = err
 	if err == nil {
 		delete(r.rebuildErrs, id)
 	}
 	r.mu.Unlock()
-	if err != nil && (before == nil || before.Error() != err.Error()) {
+	if err != nil && (previousErr == nil || previousErr.Error() != err.Error()) {
 		r.slog.Error("a damaged replica cannot be rebuilt yet", "group", uint64(id), "damage", damage, "err", err, "help", LostReplicasHelp)
 	}
 	return err == nil
@@ -89,27 +89,27 @@ func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage er
 
 // closeForRebuild closes a replica that is to be rebuilt. Sync reopens it and finds the rebuild marker.
 func (r *Replicas) closeForRebuild(ctx context.Context, group *raftgroup.Group) {
-	r.closeDiscarded(ctx, group)
+	r.closeUnneededReplica(ctx, group)
 	r.unregister(mq.GroupID(group.ID()))
 }
 
-// closeDiscarded closes a replica whose data is no longer needed. The group stays in r.open until unregister
+// closeUnneededReplica closes a replica whose data is no longer needed. The group stays in r.open until unregister
 // is called, so that it is not reopened meanwhile.
-func (r *Replicas) closeDiscarded(ctx context.Context, group *raftgroup.Group) {
+func (r *Replicas) closeUnneededReplica(ctx context.Context, group *raftgroup.Group) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()
 	id := mq.GroupID(group.ID())
 	if s := r.broker.Shard(id); s != nil {
 		s.StopWaiting() // a full disk may stay full
 	}
-	r.closeOne(ctx, group)
+	r.closeReplica(ctx, group)
 	r.broker.RemoveShard(id)
 }
 
 func (r *Replicas) unregister(id mq.GroupID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.open, id)
+	delete(r.openGroups, id)
 	delete(r.failures, id)
 }
 
@@ -146,12 +146,12 @@ func (r *Replicas) CheckUsable(group *raftgroup.Group) error {
 // AnnotateDamage adds to err the reason why the damaged replica has not been rebuilt yet.
 func (r *Replicas) AnnotateDamage(id mq.GroupID, err error) error {
 	r.mu.Lock()
-	blocked := r.rebuildErrs[id]
+	rebuildErr := r.rebuildErrs[id]
 	r.mu.Unlock()
-	if err == nil || blocked == nil {
+	if err == nil || rebuildErr == nil {
 		return err
 	}
-	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, blocked, LostReplicasHelp)
+	return fmt.Errorf("%w; it cannot be rebuilt yet: %w; %s", err, rebuildErr, LostReplicasHelp)
 }
 
 // openMetadata opens the metadata group. If the replica is damaged, it waits until the peers can rebuild it.

@@ -38,9 +38,9 @@ const (
 	StreamsDir = "streams"
 	// replicationFactor is the number of replicas of a queue group.
 	replicationFactor = 3
-	// reopenMin and reopenMax bound the backoff after a group fails to open.
-	reopenMin = time.Second
-	reopenMax = time.Minute
+	// reopenBackoffMin and reopenBackoffMax bound the backoff after a group fails to open.
+	reopenBackoffMin = time.Second
+	reopenBackoffMax = time.Minute
 	// openingMax is the number of groups that are opened concurrently at startup.
 	openingMax = 4
 	// closeTimeout is how long a group may take to close.
@@ -61,21 +61,21 @@ type Replicas struct {
 	rebuilds atomic.Uint64 // number of rebuilds started
 	stopping atomic.Bool   // the node is transferring its leaderships and shutting down
 
-	mu           sync.Mutex
-	meta         *raftgroup.Group
-	open         map[mq.GroupID]*raftgroup.Group
-	opening      map[mq.GroupID]bool // being opened or removed
-	failures     map[mq.GroupID]openFailure
-	rebuildErrs  map[mq.GroupID]error // why damaged replicas are not rebuilt yet
-	retired      map[mq.GroupID]bool  // closed replicas whose files are not deleted yet
-	bootstrapped bool                 // the cluster has recorded that this node's initial groups exist
+	mu              sync.Mutex
+	meta            *raftgroup.Group
+	openGroups      map[mq.GroupID]*raftgroup.Group
+	busyGroups      map[mq.GroupID]bool // being opened or removed
+	failures        map[mq.GroupID]openFailure
+	rebuildErrs     map[mq.GroupID]error // why damaged replicas are not rebuilt yet
+	pendingDeletion map[mq.GroupID]bool  // closed replicas whose files are not deleted yet
+	bootstrapped    bool                 // the cluster has recorded that this node's initial groups exist
 }
 
 // openFailure records why a group failed to open and when to retry.
 type openFailure struct {
-	err  error
-	wait time.Duration
-	next time.Time
+	err     error
+	backoff time.Duration
+	retryAt time.Time
 }
 
 // NewReplicas returns a node's Replicas. No replica is open until Start is called.
@@ -83,8 +83,8 @@ func NewReplicas(c *cluster.Cluster, b *broker.Broker, p *segment.Pager, files v
 	return &Replicas{
 		host: host{c, b, log}, pager: p, files: files, fatal: fatal,
 		streamFiles: streamfile.NewCache(files, descriptors.Current().StreamFiles()),
-		open:        map[mq.GroupID]*raftgroup.Group{}, opening: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
-		rebuildErrs: map[mq.GroupID]error{}, retired: map[mq.GroupID]bool{},
+		openGroups:  map[mq.GroupID]*raftgroup.Group{}, busyGroups: map[mq.GroupID]bool{}, failures: map[mq.GroupID]openFailure{},
+		rebuildErrs: map[mq.GroupID]error{}, pendingDeletion: map[mq.GroupID]bool{},
 	}
 }
 
@@ -126,11 +126,11 @@ func (r *Replicas) Reopen(now time.Time) {
 	var work sync.WaitGroup
 	defer work.Wait()
 	slots := make(chan struct{}, openingMax)
-	stored, err := r.cluster.StoredGroups()
+	storedIDs, err := r.cluster.StoredGroups()
 	if err != nil { // Sync opens the groups listed in the metadata
 		r.slog.Warn("failed to list the replicas in the data directory", "err", err)
 	}
-	for _, gid := range stored {
+	for _, gid := range storedIDs {
 		if first := uint64(mq.FirstStreamGroup); (gid < 1 || gid > Max) && (gid < first || gid >= first+autoGroupsMax) {
 			continue
 		}
@@ -165,7 +165,7 @@ func (r *Replicas) Sync(ctx context.Context, now time.Time) error {
 	if !bootstrapping && !slices.ContainsFunc(v.Groups(), func(rec meta.Group) bool { return r.needsCreate(v, rec) }) {
 		return nil
 	}
-	c, err := r.current(ctx)
+	c, err := r.currentView(ctx)
 	if err != nil {
 		return err
 	}
@@ -234,25 +234,25 @@ func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil
 func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 	r.mu.Lock()
 	f := r.failures[id]
-	if r.open[id] != nil || r.opening[id] || now.Before(f.next) {
+	if r.openGroups[id] != nil || r.busyGroups[id] || now.Before(f.retryAt) {
 		r.mu.Unlock()
 		return
 	}
-	r.opening[id] = true // a second shard would replace the first and its files
-	delete(r.retired, id)
+	r.busyGroups[id] = true // a second shard would replace the first and its files
+	delete(r.pendingDeletion, id)
 	r.mu.Unlock()
 	group, err := r.openOne(id, initial)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.opening, id)
+	delete(r.busyGroups, id)
 	if err != nil {
-		wait := min(max(2*f.wait, reopenMin), reopenMax)
+		wait := min(max(2*f.backoff, reopenBackoffMin), reopenBackoffMax)
 		r.failures[id] = openFailure{err, wait, now.Add(wait)}
 		r.slog.Error("failed to open a Raft group", "group", uint64(id), "err", err, "retry", wait)
 		return
 	}
 	delete(r.failures, id)
-	r.open[id] = group
+	r.openGroups[id] = group
 }
 
 func (r *Replicas) openOne(id mq.GroupID, initial []string) (*raftgroup.Group, error) {
@@ -303,19 +303,19 @@ func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
 	if v.Group(id) == nil {
 		return nil
 	}
-	if first, added := v.InitialMembers(id); slices.Contains(first, mq.NodeID(r.cluster.ID())) {
-		return IDs(first)
+	if initialMembers, added := v.InitialMembers(id); slices.Contains(initialMembers, mq.NodeID(r.cluster.ID())) {
+		return IDs(initialMembers)
 	} else if added {
 		return nil
 	}
 	if r.hasBootstrapped() || id < 1 {
 		return nil
 	}
-	first := placement.Spread(r.formation.InitialMembers, int(id), replicationFactor)[id-1]
-	if !slices.Contains(first, r.cluster.ID()) {
+	initialMembers := placement.Spread(r.formation.InitialMembers, int(id), replicationFactor)[id-1]
+	if !slices.Contains(initialMembers, r.cluster.ID()) {
 		return nil
 	}
-	return first
+	return initialMembers
 }
 
 // Layout returns the replicas of each group of a new cluster.
@@ -375,7 +375,7 @@ func (r *Replicas) Get(id mq.GroupID) *raftgroup.Group {
 	if id == Metadata {
 		return r.meta
 	}
-	return r.open[id]
+	return r.openGroups[id]
 }
 
 // Failure returns the error with which a group failed to open, or nil.
@@ -393,13 +393,13 @@ func (r *Replicas) All() []*raftgroup.Group {
 	if r.meta != nil {
 		out = append(out, r.meta)
 	}
-	ids := make([]mq.GroupID, 0, len(r.open))
-	for id := range r.open {
+	ids := make([]mq.GroupID, 0, len(r.openGroups))
+	for id := range r.openGroups {
 		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	for _, id := range ids {
-		out = append(out, r.open[id])
+		out = append(out, r.openGroups[id])
 	}
 	return out
 }
@@ -409,16 +409,16 @@ func (r *Replicas) Close(ctx context.Context) {
 	var work sync.WaitGroup
 	for _, group := range r.All() {
 		if group.ID() != uint64(Metadata) {
-			work.Go(func() { r.closeOne(ctx, group) })
+			work.Go(func() { r.closeReplica(ctx, group) })
 		}
 	}
 	work.Wait()
 	if m := r.Get(Metadata); m != nil {
-		r.closeOne(ctx, m)
+		r.closeReplica(ctx, m)
 	}
 }
 
-func (r *Replicas) closeOne(ctx context.Context, group *raftgroup.Group) {
+func (r *Replicas) closeReplica(ctx context.Context, group *raftgroup.Group) {
 	if err := group.Close(ctx); err != nil {
 		r.slog.Warn("failed to close a Raft group", "group", group.ID(), "err", err)
 	}

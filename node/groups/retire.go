@@ -32,11 +32,11 @@ func (r *Replicas) Retire(ctx context.Context) error {
 	if len(r.retiredGroups()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.isUnassigned(v, mq.GroupID(g.ID())) }) {
 		return nil
 	}
-	c, err := r.current(ctx)
+	c, err := r.currentView(ctx)
 	if err != nil {
 		return err
 	}
-	return r.retire(ctx, c)
+	return r.retireUnassigned(ctx, c)
 }
 
 // isUnassigned reports whether the metadata assigns a group only to other nodes.
@@ -45,13 +45,13 @@ func (r *Replicas) isUnassigned(v *meta.View, id mq.GroupID) bool {
 	return rec != nil && !hasReplicaOn(*rec, r.cluster.ID())
 }
 
-func (r *Replicas) retire(ctx context.Context, c meta.Current) error {
+func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {
 	for _, group := range r.All() {
 		id := mq.GroupID(group.ID())
 		if !r.isUnassigned(c.View(), id) || !r.isConfirmedNonMember(ctx, id) {
 			continue
 		}
-		r.closeDiscarded(ctx, group)
+		r.closeUnneededReplica(ctx, group)
 		deadline := time.Now().Add(recheckTimeout)
 		for !r.isConfirmedNonMember(ctx, id) {
 			if time.Now().After(deadline) || !await.For(ctx, memberQueryInterval) {
@@ -78,7 +78,7 @@ const memberQueryInterval = 100 * time.Millisecond
 // markRetired marks a closed replica for deletion.
 func (r *Replicas) markRetired(id mq.GroupID) {
 	r.mu.Lock()
-	r.retired[id] = true
+	r.pendingDeletion[id] = true
 	r.mu.Unlock()
 }
 
@@ -86,17 +86,17 @@ func (r *Replicas) markRetired(id mq.GroupID) {
 func (r *Replicas) retiredGroups() []mq.GroupID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Sorted(maps.Keys(r.retired))
+	return slices.Sorted(maps.Keys(r.pendingDeletion))
 }
 
 // removeReplica deletes the files of a retired replica, unless it has been reopened.
 func (r *Replicas) removeReplica(id mq.GroupID) error {
 	r.mu.Lock()
-	if !r.retired[id] || r.opening[id] {
+	if !r.pendingDeletion[id] || r.busyGroups[id] {
 		r.mu.Unlock()
 		return nil
 	}
-	r.opening[id] = true // it must not be opened during the removal
+	r.busyGroups[id] = true // it must not be opened during the removal
 	r.mu.Unlock()
 	err := r.deleteShardFiles(id)
 	if err == nil {
@@ -104,9 +104,9 @@ func (r *Replicas) removeReplica(id mq.GroupID) error {
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	delete(r.opening, id)
+	delete(r.busyGroups, id)
 	if err == nil {
-		delete(r.retired, id)
+		delete(r.pendingDeletion, id)
 	}
 	return err
 }

@@ -24,14 +24,14 @@ const (
 type Spreader struct {
 	host
 
-	mu           sync.Mutex
-	balancedView *meta.View // the last View in which there was nothing to do
-	moving       bool       // a queue is being moved
-	rebalancing  bool       // an imbalance was found and is not resolved yet
-	lastRequest  string     // the latest known operator request to spread queues
-	checkedOnce  bool
-	wait         time.Duration // backoff after the last failed move
-	next         time.Time     // earliest time of the next move
+	mu             sync.Mutex
+	balancedView   *meta.View // the last View in which there was nothing to do
+	moveInProgress bool       // a queue is being moved
+	rebalancing    bool       // an imbalance was found and is not resolved yet
+	lastRequest    string     // the latest known operator request to spread queues
+	checkedOnce    bool
+	backoff        time.Duration // backoff after the last failed move
+	nextMoveAt     time.Time     // earliest time of the next move
 }
 
 // NewSpreader returns a Spreader for the node that owns r.
@@ -42,17 +42,17 @@ func NewSpreader(r *Replicas) *Spreader { return &Spreader{host: r.host} }
 // and only while all nodes are available.
 func (s *Spreader) SpreadQueues(ctx context.Context) error {
 	return s.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
-		return s.spreadOne(ctx, c), nil
+		return s.startNextMove(ctx, c), nil
 	})
 }
 
-// spreadOne starts the next move. If none is needed, it returns the operation that completes an operator's
+// startNextMove starts the next move. If none is needed, it returns the operation that completes an operator's
 // request.
-func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
+func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.moving || s.balancedView == v || time.Now().Before(s.next) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
+	if s.moveInProgress || s.balancedView == v || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
 	if order := v.SpreadOrder(); order != s.lastRequest { // older builds do not mark their request as pending
@@ -71,7 +71,7 @@ func (s *Spreader) spreadOne(ctx context.Context, c meta.Current) []meta.Op {
 		return nil
 	}
 	if q := randomQueue(v, mq.GroupID(from), count[from]); q != nil {
-		s.moving = true
+		s.moveInProgress = true
 		go s.relocateQueue(ctx, q, mq.GroupID(to)) // ends within relocateTimeout
 	}
 	return nil
@@ -100,7 +100,7 @@ func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
 }
 
 func (s *Spreader) allNodesAvailable() bool {
-	for _, n := range s.nodes(s.broker.View()) {
+	for _, n := range s.placementNodes(s.broker.View()) {
 		if !n.Alive || n.Cordoned {
 			return false
 		}
@@ -111,15 +111,15 @@ func (s *Spreader) allNodesAvailable() bool {
 // randomQueue returns one of the n queues of a group at random, so that a queue that cannot move does not
 // block the others.
 func randomQueue(v *meta.View, g mq.GroupID, n int) *meta.Queue {
-	at := rand.IntN(n)
+	skip := rand.IntN(n)
 	for q := range v.QueuesOf(g) {
 		if q.Role != meta.ClientQueue {
 			continue
 		}
-		if at == 0 {
+		if skip == 0 {
 			return q
 		}
-		at--
+		skip--
 	}
 	return nil
 }
@@ -130,14 +130,14 @@ func (s *Spreader) relocateQueue(ctx context.Context, q *meta.Queue, to mq.Group
 	err := s.broker.RelocateQueue(ctx, q, to)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.moving = false
+	s.moveInProgress = false
 	if err == nil {
-		s.wait = 0
+		s.backoff = 0
 		return
 	}
-	s.wait = min(max(2*s.wait, spreadWaitMin), spreadWaitMax) // even a failed move blocks the queue's clients
-	s.next = time.Now().Add(s.wait)
+	s.backoff = min(max(2*s.backoff, spreadWaitMin), spreadWaitMax) // even a failed move blocks the queue's clients
+	s.nextMoveAt = time.Now().Add(s.backoff)
 	if ctx.Err() == nil {
-		s.slog.Info("failed to move a queue to another Raft group; retrying later", "vhost", q.VHost, "queue", q.Name, "to", uint64(to), "retry", s.wait, "err", err)
+		s.slog.Info("failed to move a queue to another Raft group; retrying later", "vhost", q.VHost, "queue", q.Name, "to", uint64(to), "retry", s.backoff, "err", err)
 	}
 }

@@ -12,23 +12,23 @@ import (
 // before observe reports an error.
 const stallAfter = time.Minute
 
-// stall tracks the pending voter change that blocks other moves.
-type stall struct {
-	desc        string
-	since, last time.Time // first and latest observation
+// stallTracker tracks the pending voter change that blocks other moves.
+type stallTracker struct {
+	description         string
+	firstSeen, lastSeen time.Time // first and latest observation
 }
 
 // observe records that a group's voters differ from its desired replicas. It returns an error once they have
 // differed for stallAfter without progress.
-func (s *stall) observe(group mq.GroupID, voters, replicas []string, now time.Time) error {
-	what := fmt.Sprintf("group %d has the voters %s, but should have %s", group, strings.Join(voters, ", "), strings.Join(replicas, ", "))
-	if what != s.desc || now.Sub(s.last) >= stallAfter {
-		s.desc, s.since = what, now
+func (s *stallTracker) observe(group mq.GroupID, voters, replicas []string, now time.Time) error {
+	description := fmt.Sprintf("group %d has the voters %s, but should have %s", group, strings.Join(voters, ", "), strings.Join(replicas, ", "))
+	if description != s.description || now.Sub(s.lastSeen) >= stallAfter {
+		s.description, s.firstSeen = description, now
 	}
-	s.last = now
-	if waited := now.Sub(s.since); waited >= stallAfter {
+	s.lastSeen = now
+	if waited := now.Sub(s.firstSeen); waited >= stallAfter {
 		return fmt.Errorf("replica moves have been pending for %s: %s; unless a large amount of data is being copied, check the logs and disks of these nodes",
-			waited.Round(time.Second), what)
+			waited.Round(time.Second), description)
 	}
 	return nil
 }

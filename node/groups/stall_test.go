@@ -7,7 +7,7 @@ import (
 )
 
 func TestStalledMoveIsReported(t *testing.T) {
-	var s stall
+	var s stallTracker
 	start := time.Now()
 	for _, step := range []struct {
 		second       int

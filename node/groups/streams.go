@@ -25,7 +25,7 @@ func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
 	if len(meta.StreamGroups(v)) > 0 {
 		return nil
 	}
-	if err := p.replicas.Propose(ctx, p.missingStreamGroups(v, p.nodesWithUnregistered(v))...); err != nil {
+	if err := p.replicas.Propose(ctx, p.missingStreamGroupOps(v, p.nodesWithUnregistered(v))...); err != nil {
 		return fmt.Errorf("add the stream groups: %w", err)
 	}
 	return nil
@@ -35,7 +35,7 @@ func (p *Placer) addStreamGroups(ctx context.Context, c meta.Current) error {
 // metadata's node list yet. If they were omitted, a stream declared during the cluster's first start would
 // get fewer replicas than a queue.
 func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
-	nodes := p.nodes(v)
+	nodes := p.placementNodes(v)
 	for _, g := range v.Groups() {
 		for _, id := range IDs(g.Replicas) {
 			if !v.IsForgotten(mq.NodeID(id)) && !slices.ContainsFunc(nodes, func(n placement.Node) bool { return n.ID == id }) {
@@ -46,14 +46,14 @@ func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 	return nodes
 }
 
-// missingStreamGroups returns the operations that add stream groups until there is one for each node.
-func (p *Placer) missingStreamGroups(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
-	placed := p.placementGroups(v)
+// missingStreamGroupOps returns the operations that add stream groups until there is one for each node.
+func (p *Placer) missingStreamGroupOps(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
+	groups := p.placementGroups(v)
 	for n := len(meta.StreamGroups(v)); n < min(len(nodes), autoGroupsMax); n++ {
-		id, first := mq.FirstStreamGroup+mq.GroupID(n), placement.InitialReplicas(nodes, placed, true, replicationFactor)
-		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", first)
-		placed = append(placed, placement.Group{ID: uint64(id), Replicas: first, Streams: true})
-		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(first)})
+		id, replicas := mq.FirstStreamGroup+mq.GroupID(n), placement.InitialReplicas(nodes, groups, true, replicationFactor)
+		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", replicas)
+		groups = append(groups, placement.Group{ID: uint64(id), Replicas: replicas, Streams: true})
+		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(replicas)})
 	}
 	return ops
 }

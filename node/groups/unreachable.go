@@ -18,7 +18,7 @@ const registerUnreachableAfter = 10 * time.Second
 // replace them. It is not safe for concurrent use.
 func (ms *Members) RegisterUnreachable(ctx context.Context) error {
 	for _, m := range ms.cluster.Members() {
-		ms.gossiped[m.ID] = m
+		ms.gossipedMembers[m.ID] = m
 	}
 	return ms.broker.Metadata().Decide(ctx, ms.registerUnreachableOps)
 }
@@ -37,9 +37,9 @@ func (ms *Members) registerUnreachableOps(c meta.Current) ([]meta.Op, error) {
 		}
 		_ = ms.cluster.ConnectMember(s.ID) // an untracked node is never detected as down; the next call retries a failed save
 		if ms.cluster.UnreachableFor(s.ID) > registerUnreachableAfter {
-			name := cmp.Or(ms.gossiped[s.ID].Name, s.ID)
+			name := cmp.Or(ms.gossipedMembers[s.ID].Name, s.ID)
 			ms.slog.Warn("a member became unreachable before it finished its first start", "peer", s.ID, "name", name)
-			ops = append(ops, meta.NodePut{ID: id, Name: name, Addr: ms.gossiped[s.ID].Addr})
+			ops = append(ops, meta.NodePut{ID: id, Name: name, Addr: ms.gossipedMembers[s.ID].Addr})
 		}
 	}
 	return ops, nil

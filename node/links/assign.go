@@ -15,9 +15,9 @@ import (
 // offerCall requests the incarnation of a node that can run links. The response is 0 if it cannot.
 const offerCall = peers.Call[struct{}, mq.IncarnationID](peers.LinkOffer)
 
-// offer returns this node's incarnation if the node can run links, and otherwise 0. The metadata leader
+// offeredIncarnation returns this node's incarnation if the node can run links, and otherwise 0. The metadata leader
 // assigns links only to nodes that make such an offer.
-func (m *Manager) offer() mq.IncarnationID {
+func (m *Manager) offeredIncarnation() mq.IncarnationID {
 	if !m.cfg.Serving() || m.cfg.Metadata.View().InMaintenance(m.cfg.ID) {
 		return 0
 	}
@@ -33,7 +33,7 @@ type assigner struct {
 	lastFullyAssigned *linkSet // the last set that had no free link
 }
 
-func (a *assigner) step(ctx context.Context, set *linkSet) error {
+func (a *assigner) assignFreeLinks(ctx context.Context, set *linkSet) error {
 	if !set.view.HasLinks() || !a.cfg.Metadata.Leads() {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (a *assigner) step(ctx context.Context, set *linkSet) error {
 		return nil
 	}
 	offers := a.collectOffers(ctx)
-	return a.cfg.Metadata.Decide(ctx, func(c meta.Current) ([]meta.Op, error) { return a.plan(c, offers), nil })
+	return a.cfg.Metadata.Decide(ctx, func(c meta.Current) ([]meta.Op, error) { return a.assignmentOps(c, offers), nil })
 }
 
 // freeLinks returns the links that need an owner, and the deleted links whose record has no owner.
@@ -68,16 +68,16 @@ func (s *linkSet) freeLinks() (ids []meta.LinkID) {
 func (a *assigner) collectOffers(ctx context.Context) map[mq.NodeID]mq.IncarnationID {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	offers := map[mq.NodeID]mq.IncarnationID{a.cfg.ID: a.offer()}
+	offers := map[mq.NodeID]mq.IncarnationID{a.cfg.ID: a.offeredIncarnation()}
 	peers.CallAll(a.cfg.Peers,
 		func(peer string) (mq.IncarnationID, error) { return offerCall.Send(ctx, a.cfg.Peers, peer, struct{}{}) },
 		func(peer string, offer mq.IncarnationID, _ error) { offers[mq.NodeID(peer)] = offer })
 	return offers
 }
 
-// plan returns the operations that assign the free links to the nodes that have made an offer.
-func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (ops []meta.Op) {
-	set := a.linkSets.at(c.View())
+// assignmentOps returns the operations that assign the free links to the nodes that have made an offer.
+func (a *assigner) assignmentOps(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (ops []meta.Op) {
+	set := a.linkSets.forView(c.View())
 	load := linksPerNode(set.view, offers)
 	for _, id := range set.freeLinks() {
 		var epoch uint64
@@ -85,12 +85,12 @@ func (a *assigner) plan(c meta.Current, offers map[mq.NodeID]mq.IncarnationID) (
 			epoch = record.Epoch
 		}
 		var node mq.NodeID
-		switch link, former := set.links[id], set.deletedLink(id); {
+		switch link, deletedLink := set.links[id], set.deletedLink(id); {
 		case link != nil:
-			node = chooseNode(load, a.leaderOf(set.view, id.VHost, link.Queue))
-		case former != nil && former.Remove != nil:
+			node = chooseNode(load, a.queueLeader(set.view, id.VHost, link.Queue))
+		case deletedLink != nil && deletedLink.Remove != nil:
 			node = a.cfg.ID // this node has the definition that the cleanup needs
-		case former == nil:
+		case deletedLink == nil:
 			a.linkLogger(id).Warn("a link was deleted while its node was down; queues that it has declared at its peer may remain")
 			fallthrough
 		default:
@@ -133,8 +133,8 @@ func chooseNode(load map[mq.NodeID]int, preferred mq.NodeID) mq.NodeID {
 	})
 }
 
-// leaderOf returns the node that leads a queue, or "".
-func (a *assigner) leaderOf(v *meta.View, vhost, queue string) (node mq.NodeID) {
+// queueLeader returns the node that leads a queue, or "".
+func (a *assigner) queueLeader(v *meta.View, vhost, queue string) (node mq.NodeID) {
 	switch q := v.Queue(vhost, queue); {
 	case q == nil:
 	case q.Owner != 0:

@@ -33,16 +33,16 @@ func (h *host) bindContext(ctx context.Context) (context.Context, context.Cancel
 // Dial implements bridge.Host.
 func (h *host) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
 	ctx, cancel := h.bindContext(ctx)
-	conn, used, err := h.cfg.Dial(ctx, uris, dial.As{User: h.link.User, Name: describeLink(h.id)})
+	conn, usedURI, err := h.cfg.Dial(ctx, uris, dial.As{User: h.link.User, Name: describeLink(h.id)})
 	if err != nil {
 		cancel()
-		return nil, used, err
+		return nil, usedURI, err
 	}
 	go func() {
 		<-conn.Done()
 		cancel()
 	}()
-	return conn, used, nil
+	return conn, usedURI, nil
 }
 
 // View implements bridge.Host.
@@ -96,7 +96,7 @@ func (h *host) Save(ctx context.Context, state []byte) error {
 
 // Report implements bridge.Host.
 func (h *host) Report(update func(*bridge.Progress)) {
-	if h.lifetime.Err() == nil && h.status.applyProgress(update) && h.status.logs.Due("running", logInterval) {
+	if h.lifetime.Err() == nil && h.status.applyProgress(update) && h.status.logThrottle.Due("running", logInterval) {
 		h.log.Info("link is running")
 	}
 }

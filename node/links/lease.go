@@ -19,22 +19,22 @@ var errNoLeader = errors.New("this node has no contact with the metadata leader"
 // lease is a context that is canceled unless it is renewed. It has its own timer, so it also expires while
 // the supervisor waits for a response. The zero value is expired.
 type lease struct {
-	ctx     context.Context
-	timer   *time.Timer
-	renewed time.Time
+	ctx       context.Context
+	timer     *time.Timer
+	renewedAt time.Time
 }
 
 // renew extends the lease from requestedAt, the time just before the metadata was confirmed. If the lease has
 // expired, it creates a new context.
 func (l *lease) renew(parent context.Context, requestedAt time.Time) {
-	left := leaseDuration - time.Since(requestedAt)
-	l.renewed = requestedAt
+	remaining := leaseDuration - time.Since(requestedAt)
+	l.renewedAt = requestedAt
 	if l.timer != nil && l.timer.Stop() {
-		l.timer.Reset(left)
+		l.timer.Reset(remaining)
 		return
 	}
 	ctx, expire := context.WithCancelCause(parent)
-	l.ctx, l.timer = ctx, time.AfterFunc(left, func() { expire(errNoLeader) })
+	l.ctx, l.timer = ctx, time.AfterFunc(remaining, func() { expire(errNoLeader) })
 }
 
-func (l *lease) needsRenewal() bool { return time.Since(l.renewed) >= renewInterval }
+func (l *lease) needsRenewal() bool { return time.Since(l.renewedAt) >= renewInterval }

@@ -22,11 +22,11 @@ type linkSet struct {
 	view *meta.View
 	// links are the links that the View defines.
 	links map[meta.LinkID]*bridge.Link
-	// deleted holds the deleted links that still have a record in the metadata. Each is the last definition
+	// deletedLinks holds the deleted links that still have a record in the metadata. Each is the last definition
 	// that this node has seen, which may be out of date. See deletedLink.
-	deleted           map[meta.LinkID]*bridge.Link
+	deletedLinks      map[meta.LinkID]*bridge.Link
 	dependsOnTopology bool          // the links depend on queues, exchanges and bindings
-	pause             time.Duration // delay before the next topology change is processed
+	topologyDelay     time.Duration // delay before the next topology change is processed
 }
 
 // linkSetCache caches the newest linkSet.
@@ -37,15 +37,15 @@ type linkSetCache struct {
 	last *linkSet
 }
 
-// at returns the links of v, or those of a newer View. It derives them only if their inputs have changed.
-func (w *linkSetCache) at(v *meta.View) *linkSet {
+// forView returns the links of v, or those of a newer View. It derives them only if their inputs have changed.
+func (w *linkSetCache) forView(v *meta.View) *linkSet {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	old := w.last
 	if old != nil && v.Index() <= old.view.Index() {
 		return old
 	}
-	w.last = &linkSet{view: v, pause: pauseMin}
+	w.last = &linkSet{view: v, topologyDelay: pauseMin}
 	if !v.HasLinks() {
 		return w.last
 	}
@@ -56,16 +56,16 @@ func (w *linkSetCache) at(v *meta.View) *linkSet {
 		w.last.deriveLinks(w.derive)
 	} else {
 		w.last.links, w.last.dependsOnTopology = old.links, old.dependsOnTopology
-		old = &linkSet{deleted: old.deleted} // no link was deleted
+		old = &linkSet{deletedLinks: old.deletedLinks} // no link was deleted
 	}
-	w.last.addDeleted(old.deleted)
+	w.last.addDeleted(old.deletedLinks)
 	w.last.addDeleted(old.links)
 	return w.last
 }
 
 func (s *linkSet) isOutdated(v *meta.View) bool {
-	rules, topology := meta.LinkChanges(s.view, v)
-	return rules || topology && s.dependsOnTopology
+	rulesChanged, topologyChanged := meta.LinkChanges(s.view, v)
+	return rulesChanged || topologyChanged && s.dependsOnTopology
 }
 
 func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {
@@ -76,7 +76,7 @@ func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {
 		s.links[meta.LinkID{Kind: string(l.ID.Kind), VHost: l.ID.VHost, Name: l.ID.Name, Upstream: l.ID.Upstream}] = &all[i]
 	}
 	s.dependsOnTopology = catalog.DependsOnTopology(s.view)
-	s.pause = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
+	s.topologyDelay = min(max(pauseMin, pauseFactor*time.Since(start)), pauseMax)
 }
 
 // deletedLink returns the definition needed to clean up after a deleted link, or nil if it is unknown. It
@@ -87,17 +87,17 @@ func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 			return link
 		}
 	}
-	return s.deleted[id]
+	return s.deletedLinks[id]
 }
 
 // addDeleted adds to s.deleted those links of earlier that were deleted but still have a record.
 func (s *linkSet) addDeleted(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {
-			if s.deleted == nil {
-				s.deleted = map[meta.LinkID]*bridge.Link{}
+			if s.deletedLinks == nil {
+				s.deletedLinks = map[meta.LinkID]*bridge.Link{}
 			}
-			s.deleted[id] = l
+			s.deletedLinks[id] = l
 		}
 	}
 }

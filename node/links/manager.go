@@ -71,24 +71,24 @@ type Config struct {
 
 // Manager assigns, runs and reports links. It implements api.Links, and is safe for concurrent use.
 type Manager struct {
-	cfg      Config
-	linkSets linkSetCache
-	throttle logging.Throttle
-	tasks    atomic.Int64  // number of tasks that have not ended
-	wake     chan struct{} // cap 1: a task has ended
+	cfg         Config
+	linkSets    linkSetCache
+	throttle    logging.Throttle
+	activeTasks atomic.Int64  // number of tasks that have not ended
+	wake        chan struct{} // cap 1: a task has ended
 
-	mu     sync.Mutex
-	hosted map[meta.LinkID]*status // status of the links that this node owns
+	mu       sync.Mutex
+	statuses map[meta.LinkID]*status // status of the links that this node owns
 }
 
 // New returns a Manager that runs no link yet.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, linkSets: linkSetCache{derive: cfg.Links}, wake: make(chan struct{}, 1), hosted: map[meta.LinkID]*status{}}
+	return &Manager{cfg: cfg, linkSets: linkSetCache{derive: cfg.Links}, wake: make(chan struct{}, 1), statuses: map[meta.LinkID]*status{}}
 }
 
 // HandlePeers registers the handlers for the requests of other nodes.
 func (m *Manager) HandlePeers() {
-	offerCall.Handle(m.cfg.Peers, func(context.Context, string, struct{}) (mq.IncarnationID, error) { return m.offer(), nil })
+	offerCall.Handle(m.cfg.Peers, func(context.Context, string, struct{}) (mq.IncarnationID, error) { return m.offeredIncarnation(), nil })
 	statusCall.Handle(m.cfg.Peers, func(context.Context, peers.Filter) []api.LinkStatus { return m.Local() })
 }
 
@@ -97,19 +97,19 @@ func (m *Manager) HandlePeers() {
 func (m *Manager) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
-	a, s := assigner{Manager: m}, supervisor{Manager: m, running: map[meta.LinkID]*task{}}
-	loops.Go(func() { m.runLoop(ctx, nil, "assigning links", a.step) })
-	m.runLoop(ctx, m.wake, "supervising links", s.step)
+	a, s := assigner{Manager: m}, supervisor{Manager: m, tasksByLink: map[meta.LinkID]*task{}}
+	loops.Go(func() { m.runLoop(ctx, nil, "assigning links", a.assignFreeLinks) })
+	m.runLoop(ctx, m.wake, "supervising links", s.reconcileTasks)
 	s.stopAndRelease(context.WithoutCancel(ctx))
 }
 
 // Idle reports whether no link is running or stopping on this node.
-func (m *Manager) Idle() bool { return m.tasks.Load() == 0 }
+func (m *Manager) Idle() bool { return m.activeTasks.Load() == 0 }
 
 // runLoop calls step after each metadata change, tick and signal on wake, until ctx is done.
 func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string, step func(context.Context, *linkSet) error) {
 	for ctx.Err() == nil {
-		set := m.linkSets.at(m.cfg.Metadata.View())
+		set := m.linkSets.forView(m.cfg.Metadata.View())
 		m.throttle.WarnFailed(m.cfg.Log, name, step(ctx, set))
 		m.awaitNextStep(ctx, wake, set)
 	}
@@ -119,19 +119,19 @@ func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string
 // Other changes wait for the set's pause, so that queue churn costs a bounded fraction of a CPU.
 func (m *Manager) awaitNextStep(ctx context.Context, wake <-chan struct{}, set *linkSet) {
 	start := time.Now()
-	timer := time.NewTimer(max(tickInterval, set.pause))
+	timer := time.NewTimer(max(tickInterval, set.topologyDelay))
 	defer timer.Stop()
 	if !set.view.HasLinks() {
 		timer.Stop()
 	}
 	for changed := false; ; {
 		v, updated := m.cfg.Metadata.Watch()
-		if rules, _ := meta.LinkChanges(set.view, v); rules && v.HasLinks() || v.HasLinks() != set.view.HasLinks() {
+		if rulesChanged, _ := meta.LinkChanges(set.view, v); rulesChanged && v.HasLinks() || v.HasLinks() != set.view.HasLinks() {
 			return
 		}
 		if !changed && v != set.view && v.HasLinks() {
 			changed = true
-			timer.Reset(set.pause - time.Since(start))
+			timer.Reset(set.topologyDelay - time.Since(start))
 		}
 		select {
 		case <-updated:
@@ -166,7 +166,7 @@ func (m *Manager) Restart(ctx context.Context, id api.LinkID) error {
 	if err != nil {
 		return err
 	}
-	set := m.linkSets.at(c.View())
+	set := m.linkSets.forView(c.View())
 	if set.links[id] == nil {
 		return mq.Errorf(mq.NotFound, "there is no %s", describeLink(id))
 	}
@@ -185,16 +185,16 @@ func (m *Manager) Components() []string { return catalog.Components() }
 
 // Check validates the value of a parameter, and returns the permissions that its local ends need.
 func (m *Manager) Check(component, vhost string, value []byte) (uses []api.LinkUse, err error) {
-	needs, err := catalog.Check(component, vhost, value)
+	requirements, err := catalog.Check(component, vhost, value)
 	if err != nil {
 		return nil, err
 	}
-	for _, u := range needs.URIs {
+	for _, u := range requirements.URIs {
 		if err := m.cfg.CheckURI(u.URI); err != nil {
 			return nil, mq.Errorf(mq.PreconditionFailed, "%s: %v", u.Key, err)
 		}
 	}
-	for _, use := range needs.Uses {
+	for _, use := range requirements.Uses {
 		uses = append(uses, api.LinkUse(use))
 	}
 	return uses, nil

@@ -52,7 +52,7 @@ func (r *runner) run(ctx context.Context) {
 		if errors.Is(err, bridge.ErrFinished) {
 			r.status.endAttempt(err.Error(), false)
 			r.log.Info("link has finished")
-			r.finish(ctx)
+			r.deleteFinishedLink(ctx)
 			return
 		}
 		if r.status.runningFor() >= stableAfter {
@@ -84,7 +84,7 @@ func (r *runner) onFailed(err error) {
 		reason = safetext.Redact(err.Error())
 	}
 	r.status.endAttempt(reason, true)
-	if r.status.logs.Due("failed", logInterval) {
+	if r.status.logThrottle.Due("failed", logInterval) {
 		r.log.Warn("link failed", "err", reason, "reconnect_delay", r.reconnectDelay)
 	}
 }
@@ -95,12 +95,12 @@ func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridg
 	if err := r.awaitPendingSave(ctx); err != nil {
 		return err
 	}
-	valid, revoke := context.WithCancel(context.WithoutCancel(ctx))
-	defer revoke()
+	hostCtx, cancelHost := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancelHost()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- f(ctx, &host{runner: r, lifetime: valid}) }()
+	go func() { result <- f(ctx, &host{runner: r, lifetime: hostCtx}) }()
 	select {
 	case err := <-result:
 		return err
@@ -128,8 +128,8 @@ func (r *runner) awaitPendingSave(ctx context.Context) error {
 	return err
 }
 
-// finish deletes the parameter of a link that has completed its work.
-func (r *runner) finish(ctx context.Context) {
+// deleteFinishedLink deletes the parameter of a link that has completed its work.
+func (r *runner) deleteFinishedLink(ctx context.Context) {
 	for {
 		err := r.deleteParameter(ctx)
 		if !errors.Is(err, errReassigned) {
@@ -159,7 +159,7 @@ func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	if err != nil {
 		return nil, err
 	}
-	set := r.linkSets.at(c.View())
+	set := r.linkSets.forView(c.View())
 	record := set.view.Link(r.id)
 	if _, owned := ownerNode(set.view, record); !owned || set.assignmentOf(record) != r.assignment {
 		return nil, errReassigned
@@ -167,9 +167,9 @@ func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	return set.view, nil
 }
 
-// remove deletes a deleted link's resources at its peer, and then its record. If the link is recreated while
+// cleanUpDeletedLink deletes a deleted link's resources at its peer, and then its record. If the link is recreated while
 // the record exists, it still belongs to this node, and so starts only after remove has returned.
-func (r *runner) remove(ctx context.Context) {
+func (r *runner) cleanUpDeletedLink(ctx context.Context) {
 	if r.link != nil && r.link.Remove != nil {
 		r.removeResources(ctx)
 	}
@@ -181,10 +181,10 @@ func (r *runner) remove(ctx context.Context) {
 func (r *runner) removeResources(ctx context.Context) {
 	start := time.Now()
 	for delay := time.Second; ; delay = min(2*delay, removeDelayMax) {
-		attempt, cancel := context.WithTimeout(ctx, removeAttemptTimeout)
-		_, err := r.confirmAssignment(attempt)
+		attemptCtx, cancel := context.WithTimeout(ctx, removeAttemptTimeout)
+		_, err := r.confirmAssignment(attemptCtx)
 		if err == nil {
-			err = r.callWithHost(attempt, r.link.Remove)
+			err = r.callWithHost(attemptCtx, r.link.Remove)
 		}
 		cancel()
 		switch {
@@ -193,7 +193,7 @@ func (r *runner) removeResources(ctx context.Context) {
 		case time.Since(start) >= removeGiveUpAfter:
 			r.log.Warn("gave up removing the queues of a deleted link; delete them at its peer", "err", safetext.Redact(err.Error()))
 			return
-		case !errors.Is(err, errReassigned) && r.status.logs.Due("remove", removeGiveUpAfter):
+		case !errors.Is(err, errReassigned) && r.status.logThrottle.Due("remove", removeGiveUpAfter):
 			r.log.Warn("failed to remove the queues of a deleted link; retrying", "err", safetext.Redact(err.Error()), "for", removeGiveUpAfter)
 		}
 		if !sleep(ctx, delay) {

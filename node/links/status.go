@@ -26,7 +26,7 @@ const (
 // status is this node's status of a link during one epoch, across reconnects and definition changes.
 type status struct {
 	epoch       uint64
-	logs        logging.Throttle
+	logThrottle logging.Throttle
 	savePending atomic.Bool // the outcome of the last Save is unknown
 
 	mu       sync.Mutex
@@ -39,10 +39,10 @@ type status struct {
 func (m *Manager) prepareStatus(id meta.LinkID, epoch uint64, link *bridge.Link) *status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	s := m.hosted[id]
+	s := m.statuses[id]
 	if s == nil {
 		s = &status{epoch: epoch, base: api.LinkStatus{ID: id, Node: m.cfg.Name, Since: time.Now()}}
-		m.hosted[id] = s
+		m.statuses[id] = s
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -124,9 +124,9 @@ func (s *status) snapshot() api.LinkStatus {
 // Local returns the status of the links that this node owns.
 func (m *Manager) Local() (all []api.LinkStatus) {
 	m.mu.Lock()
-	hosted := slices.Collect(maps.Values(m.hosted))
+	statuses := slices.Collect(maps.Values(m.statuses))
 	m.mu.Unlock()
-	for _, s := range hosted {
+	for _, s := range statuses {
 		all = append(all, s.snapshot())
 	}
 	sortby.Func(all, func(a, b api.LinkStatus) int { return compareIDs(a.ID, b.ID) })
@@ -135,7 +135,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 
 // List returns the status of every link defined in this node's metadata.
 func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
-	set := m.linkSets.at(m.cfg.Metadata.View())
+	set := m.linkSets.forView(m.cfg.Metadata.View())
 	reports := m.collectReports(ctx, set.view)
 	for _, id := range slices.SortedFunc(maps.Keys(set.links), compareIDs) {
 		s := api.LinkStatus{

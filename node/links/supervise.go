@@ -14,8 +14,8 @@ import (
 // View, because stopping is always safe, but starts them only based on current metadata.
 type supervisor struct {
 	*Manager
-	running map[meta.LinkID]*task
-	lease   lease
+	tasksByLink map[meta.LinkID]*task
+	lease       lease
 
 	// assignments are derived from set.
 	assignments map[meta.LinkID]assignment
@@ -39,14 +39,14 @@ type task struct {
 	done chan struct{}
 }
 
-func (s *supervisor) step(ctx context.Context, set *linkSet) error {
-	serving := s.offer() != 0
+func (s *supervisor) reconcileTasks(ctx context.Context, set *linkSet) error {
+	serving := s.offeredIncarnation() != 0
 	s.updateAssignments(set)
-	s.stopOutdated(serving)
+	s.stopOutdatedTasks(serving)
 	if !serving {
-		return s.release(ctx)
+		return s.releaseStoppedLinks(ctx)
 	}
-	if len(s.assignments) == 0 || !s.lease.needsRenewal() && len(s.unstarted()) == 0 {
+	if len(s.assignments) == 0 || !s.lease.needsRenewal() && len(s.linksWithoutTask()) == 0 {
 		return nil
 	}
 	requestedAt := time.Now()
@@ -54,7 +54,7 @@ func (s *supervisor) step(ctx context.Context, set *linkSet) error {
 	defer cancel()
 	c, err := s.cfg.Metadata.Current(callCtx)
 	if err != nil {
-		if requestedAt.Sub(s.lease.renewed) < leaseDuration { // a brief election does not warrant a warning
+		if requestedAt.Sub(s.lease.renewedAt) < leaseDuration { // a brief election does not warrant a warning
 			return nil
 		}
 		return err
@@ -80,7 +80,7 @@ func (s *supervisor) updateAssignments(set *linkSet) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	maps.DeleteFunc(s.hosted, func(id meta.LinkID, st *status) bool {
+	maps.DeleteFunc(s.statuses, func(id meta.LinkID, st *status) bool {
 		return s.assignments[id].removed || s.assignments[id].epoch != st.epoch
 	})
 }
@@ -93,24 +93,24 @@ func (s *linkSet) assignmentOf(record *meta.Link) assignment {
 	return assignment{epoch: record.Epoch, definition: l.Definition, user: l.User, reconnectDelay: l.ReconnectDelay}
 }
 
-// stopOutdated stops the tasks whose assignments have changed, and removes those that have stopped.
-func (s *supervisor) stopOutdated(serving bool) {
-	for id, t := range s.running {
+// stopOutdatedTasks stops the tasks whose assignments have changed, and removes those that have stopped.
+func (s *supervisor) stopOutdatedTasks(serving bool) {
+	for id, t := range s.tasksByLink {
 		if !serving || t.assignment != s.assignments[id] {
 			t.stop()
 		}
 		select {
 		case <-t.done:
-			delete(s.running, id)
+			delete(s.tasksByLink, id)
 		default:
 		}
 	}
 }
 
-// unstarted returns the links that have an assignment but no task, not even one that is stopping.
-func (s *supervisor) unstarted() (ids []meta.LinkID) {
+// linksWithoutTask returns the links that have an assignment but no task, not even one that is stopping.
+func (s *supervisor) linksWithoutTask() (ids []meta.LinkID) {
 	for id := range s.assignments {
-		if s.running[id] == nil {
+		if s.tasksByLink[id] == nil {
 			ids = append(ids, id)
 		}
 	}
@@ -118,22 +118,22 @@ func (s *supervisor) unstarted() (ids []meta.LinkID) {
 }
 
 func (s *supervisor) startTasks(c meta.Current) {
-	set := s.linkSets.at(c.View())
+	set := s.linkSets.forView(c.View())
 	s.updateAssignments(set)
-	s.stopOutdated(true)
-	for _, id := range s.unstarted() {
+	s.stopOutdatedTasks(true)
+	for _, id := range s.linksWithoutTask() {
 		t := &task{assignment: s.assignments[id], done: make(chan struct{})}
 		t.ctx, t.stop = context.WithCancel(s.lease.ctx)
 		r := &runner{Manager: s.Manager, id: id, assignment: t.assignment, log: s.linkLogger(id)}
-		work := r.remove
+		work := r.cleanUpDeletedLink
 		if t.removed {
 			r.link, r.status = set.deletedLink(id), &status{}
 		} else {
 			r.link, work = set.links[id], r.run
 			r.status = s.prepareStatus(id, t.epoch, r.link)
 		}
-		s.running[id] = t
-		s.tasks.Add(1)
+		s.tasksByLink[id] = t
+		s.activeTasks.Add(1)
 		go s.runTask(t, work)
 	}
 }
@@ -142,18 +142,18 @@ func (m *Manager) runTask(t *task, work func(context.Context)) {
 	work(t.ctx)
 	<-t.ctx.Done() // a link that ended on its own must not be restarted
 	close(t.done)
-	m.tasks.Add(-1)
+	m.activeTasks.Add(-1)
 	select {
 	case m.wake <- struct{}{}:
 	default:
 	}
 }
 
-// release frees the links that have stopped, so that the leader assigns them to other nodes.
-func (s *supervisor) release(ctx context.Context) error {
+// releaseStoppedLinks frees the links that have stopped, so that the leader assigns them to other nodes.
+func (s *supervisor) releaseStoppedLinks(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	for ids := range slices.Chunk(s.unstarted(), opsMax) {
+	for ids := range slices.Chunk(s.linksWithoutTask(), opsMax) {
 		var ops []meta.Op
 		for _, id := range ids {
 			ops = append(ops, meta.LinkAssign{ID: id, Epoch: s.assignments[id].epoch})
@@ -167,13 +167,13 @@ func (s *supervisor) release(ctx context.Context) error {
 
 // stopAndRelease stops all links and frees them. If that fails, the end of the incarnation frees them.
 func (s *supervisor) stopAndRelease(ctx context.Context) {
-	s.stopOutdated(false)
-	for _, t := range s.running {
+	s.stopOutdatedTasks(false)
+	for _, t := range s.tasksByLink {
 		<-t.done
 	}
-	clear(s.running)
-	s.updateAssignments(s.linkSets.at(s.cfg.Metadata.View()))
-	if err := s.release(ctx); err != nil {
+	clear(s.tasksByLink)
+	s.updateAssignments(s.linkSets.forView(s.cfg.Metadata.View()))
+	if err := s.releaseStoppedLinks(ctx); err != nil {
 		s.cfg.Log.Info("failed to hand over links; other nodes take them when this node has stopped", "err", err)
 	}
 }

@@ -18,11 +18,11 @@ const privilegedPorts = 1024
 // Check returns the error that opening the endpoints in order would cause, without listening on any. A port
 // that is in use is not an error, because the node itself may be using it.
 func Check(ctx context.Context, endpoints []Endpoint) error {
-	type bound struct {
+	type boundEndpoint struct {
 		*Endpoint
 		addr netip.AddrPort
 	}
-	var all []bound
+	var checked []boundEndpoint
 	for i := range endpoints {
 		p := &endpoints[i]
 		if p.TLS != nil {
@@ -37,12 +37,12 @@ func Check(ctx context.Context, endpoints []Endpoint) error {
 		if err != nil {
 			return p.listenError(err)
 		}
-		for _, other := range all {
+		for _, other := range checked {
 			if p.Use != Metrics && addrsConflict(addr, other.addr) { // Open tolerates a metrics port that is in use
 				return p.listenError(fmt.Errorf("the listener for %s on %s uses the same port: choose another one", other.Use, other.Address))
 			}
 		}
-		all = append(all, bound{p, addr})
+		checked = append(checked, boundEndpoint{p, addr})
 	}
 	return nil
 }
@@ -68,9 +68,9 @@ func resolveBindAddr(ctx context.Context, address string) (netip.AddrPort, error
 		defer probe.Close()
 	}
 	if err == nil && port > 0 && port < privilegedPorts {
-		var low net.PacketConn
-		if low, err = config.ListenPacket(ctx, "udp", address); err == nil {
-			low.Close()
+		var privilegedProbe net.PacketConn
+		if privilegedProbe, err = config.ListenPacket(ctx, "udp", address); err == nil {
+			privilegedProbe.Close()
 		}
 	}
 	if op, ok := err.(*net.OpError); ok && !PortTaken(err) {

@@ -83,8 +83,8 @@ func (l *Listener) Certificates() []api.Certificate {
 
 // Set is the set of a node's listeners.
 type Set struct {
-	all        []*Listener
-	admissions []func() error // one for each listener that is refusing clients
+	listeners  []*Listener
+	admitFuncs []func() error // one for each listener that is refusing clients
 }
 
 // Open opens the endpoints. If a port is in use, Open closes all ports and fails. A metrics port that is in
@@ -129,7 +129,7 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 	if err != nil {
 		return err
 	}
-	s.all = append(s.all, l)
+	s.listeners = append(s.listeners, l)
 	plain := l.Listener
 	if p.Proxied {
 		l.Listener = proxyListener{plain}
@@ -138,7 +138,7 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 		return nil // an ephemeral port is released when its socket stops listening
 	}
 	admit, err := refuse(plain)
-	s.admissions = append(s.admissions, admit)
+	s.admitFuncs = append(s.admitFuncs, admit)
 	return err
 }
 
@@ -150,19 +150,19 @@ func PortTaken(err error) bool {
 
 // Admit makes the client ports accept connections.
 func (s *Set) Admit() error {
-	for _, admit := range s.admissions {
+	for _, admit := range s.admitFuncs {
 		if err := admit(); err != nil {
 			return err
 		}
 	}
-	s.admissions = nil
+	s.admitFuncs = nil
 	return nil
 }
 
 // For returns the listeners for a use, plaintext ones first.
 func (s *Set) For(u Use) (all []*Listener) {
 	for _, secure := range []bool{false, true} {
-		for _, l := range s.all {
+		for _, l := range s.listeners {
 			if l.Use == u && (l.reloader != nil) == secure {
 				all = append(all, l)
 			}
@@ -173,7 +173,7 @@ func (s *Set) For(u Use) (all []*Listener) {
 
 // Close closes all ports.
 func (s *Set) Close() {
-	for _, l := range s.all {
+	for _, l := range s.listeners {
 		l.Listener.Close()
 	}
 }
@@ -182,7 +182,7 @@ func (s *Set) Close() {
 func (s *Set) WatchCertificates(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	for _, l := range s.all {
+	for _, l := range s.listeners {
 		if l.reloader != nil {
 			wg.Go(func() { l.reloader.Watch(ctx) })
 		}
@@ -193,7 +193,7 @@ func (s *Set) WatchCertificates(ctx context.Context) {
 // the old ones.
 func (s *Set) ReloadCertificates() error {
 	var errs []error
-	for _, l := range s.all {
+	for _, l := range s.listeners {
 		if l.reloader == nil {
 			continue
 		}

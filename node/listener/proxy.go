@@ -26,11 +26,11 @@ func (l proxyListener) Accept() (net.Conn, error) {
 
 // proxyConn is a connection that reports the addresses from its PROXY header.
 type proxyConn struct {
-	net.Conn // the connection from the proxy
-	once     sync.Once
-	header   *proxyproto.Header
-	err      error
-	buffered *bufio.Reader // bytes received with the header; nil once they are consumed
+	net.Conn     // the connection from the proxy
+	once         sync.Once
+	header       *proxyproto.Header
+	err          error
+	headerReader *bufio.Reader // bytes received with the header; nil once they are consumed
 }
 
 // headerBytes is large enough for a version 1 header, which must arrive in one read. A version 2 header is
@@ -39,11 +39,11 @@ const headerBytes = 256
 
 func (c *proxyConn) readHeader() {
 	c.once.Do(func() {
-		c.buffered = bufio.NewReaderSize(c.Conn, headerBytes)
-		if _, c.err = c.buffered.Peek(1); c.err != nil { // for example, the client has already disconnected
+		c.headerReader = bufio.NewReaderSize(c.Conn, headerBytes)
+		if _, c.err = c.headerReader.Peek(1); c.err != nil { // for example, the client has already disconnected
 			return
 		}
-		h, err := proxyproto.Read(c.buffered)
+		h, err := proxyproto.Read(c.headerReader)
 		switch {
 		case errors.Is(err, proxyproto.ErrNoProxyProtocol):
 			c.err = errors.New("the client sent no PROXY header, but this port requires one (proxy_protocol)")
@@ -76,11 +76,11 @@ func (c *proxyConn) Read(b []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	if c.buffered != nil {
-		if c.buffered.Buffered() > 0 {
-			return c.buffered.Read(b)
+	if c.headerReader != nil {
+		if c.headerReader.Buffered() > 0 {
+			return c.headerReader.Read(b)
 		}
-		c.buffered = nil
+		c.headerReader = nil
 	}
 	return c.Conn.Read(b)
 }

@@ -36,19 +36,19 @@ func ParseSchedule(text string) (Schedule, error) {
 
 // next returns the first time of the schedule after t; zero if there is none.
 func (s Schedule) next(t time.Time) time.Time {
-	found := schedulePattern.FindStringSubmatch(string(s))
-	if found == nil {
+	match := schedulePattern.FindStringSubmatch(string(s))
+	if match == nil {
 		return time.Time{}
 	}
 	number := func(text string) int { n, _ := strconv.Atoi(text); return n } // 0 for an empty text or L
-	weekday, day, hour := found[1], found[2], found[3]
-	for at := time.Date(t.Year(), t.Month(), t.Day(), t.Hour()-1, number(found[4]), 0, 0, t.Location()); ; at = at.Add(time.Hour) {
-		last := at.AddDate(0, 0, 1).Day() == 1
+	weekday, day, hour := match[1], match[2], match[3]
+	for at := time.Date(t.Year(), t.Month(), t.Day(), t.Hour()-1, number(match[4]), 0, 0, t.Location()); ; at = at.Add(time.Hour) {
+		isLastDay := at.AddDate(0, 0, 1).Day() == 1
 		switch {
 		case !at.After(t):
 		case weekday+day+hour != "" && at.Hour() != number(hour):
 		case weekday != "" && int(at.Weekday()) != number(weekday):
-		case day != "" && at.Day() != number(day) && !(last && number(day) == 0):
+		case day != "" && at.Day() != number(day) && !(isLastDay && number(day) == 0):
 		default:
 			return at
 		}
@@ -61,11 +61,11 @@ type File struct {
 	rotation Rotation
 	now      func() time.Time
 
-	file  *os.File
-	bytes int64
-	due   time.Time // next scheduled rotation; zero if there is none
+	file         *os.File
+	bytes        int64
+	nextRotation time.Time // next scheduled rotation; zero if there is none
 
-	compressing sync.WaitGroup
+	compressWG sync.WaitGroup
 }
 
 // Open opens a file for appending. Only a regular file is rotated, not a symlink such as /dev/stdout.
@@ -85,7 +85,7 @@ func (f *File) open() error {
 	}
 	f.file = file
 	if info, err := os.Lstat(f.path); err == nil && info.Mode().IsRegular() {
-		f.bytes, f.due = info.Size(), f.rotation.Schedule.next(info.ModTime())
+		f.bytes, f.nextRotation = info.Size(), f.rotation.Schedule.next(info.ModTime())
 	} else {
 		f.rotation = Rotation{}
 	}
@@ -96,13 +96,13 @@ func (f *File) open() error {
 // until the next one is due.
 func (f *File) Write(lines []byte) (int, error) {
 	var rotateErr error
-	if f.rotation.Bytes > 0 && f.bytes >= f.rotation.Bytes || !f.due.IsZero() && !f.now().Before(f.due) {
+	if f.rotation.Bytes > 0 && f.bytes >= f.rotation.Bytes || !f.nextRotation.IsZero() && !f.now().Before(f.nextRotation) {
 		_ = f.file.Close() // Windows cannot rename an open file; writes are unbuffered
 		rotateErr = f.archive()
 		if err := f.open(); err != nil { // the rotation stays due, so the next Write tries again
 			return 0, err
 		}
-		f.bytes, f.due = 0, f.rotation.Schedule.next(f.now())
+		f.bytes, f.nextRotation = 0, f.rotation.Schedule.next(f.now())
 	}
 	n, err := f.file.Write(lines)
 	f.bytes += int64(n)
@@ -111,13 +111,13 @@ func (f *File) Write(lines []byte) (int, error) {
 
 // Close waits until the last rotated file is compressed, and closes the current file.
 func (f *File) Close() error {
-	f.compressing.Wait()
+	f.compressWG.Wait()
 	return f.file.Close()
 }
 
 // archive renames the current file and discards the oldest file beyond Count.
 func (f *File) archive() error {
-	f.compressing.Wait()
+	f.compressWG.Wait()
 	if info, err := os.Stat(f.path); err != nil || info.Size() == 0 {
 		return nil
 	}
@@ -127,13 +127,13 @@ func (f *File) archive() error {
 	name := func(i int) string {
 		return f.path + "." + strconv.Itoa(i) + map[bool]string{true: ".gz"}[f.rotation.Compress]
 	}
-	free := 0
-	for ; free < f.rotation.Count-1; free++ {
-		if _, err := os.Lstat(name(free)); err != nil {
+	freeIndex := 0
+	for ; freeIndex < f.rotation.Count-1; freeIndex++ {
+		if _, err := os.Lstat(name(freeIndex)); err != nil {
 			break
 		}
 	}
-	for i := free; i > 0; i-- {
+	for i := freeIndex; i > 0; i-- {
 		if err := os.Rename(name(i-1), name(i)); err != nil {
 			return err
 		}
@@ -147,7 +147,7 @@ func (f *File) archive() error {
 		return err
 	}
 	to := name(0)
-	f.compressing.Go(func() { _ = compress(plain, to) }) // after a failure the plain file stays
+	f.compressWG.Go(func() { _ = compress(plain, to) }) // after a failure the plain file stays
 	return nil
 }
 

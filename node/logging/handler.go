@@ -19,8 +19,8 @@ type Handler struct {
 }
 
 type sharedState struct {
-	level   *slog.LevelVar
-	routing atomic.Pointer[outputConfig]
+	level  *slog.LevelVar
+	config atomic.Pointer[outputConfig]
 }
 
 // outputConfig is one immutable configuration of a Handler's outputs and levels.
@@ -39,7 +39,7 @@ type output struct {
 // configured console level, an operator has overridden it, and it applies to all outputs and categories.
 func NewHandler(level *slog.LevelVar) *Handler {
 	h := &Handler{shared: &sharedState{level: level}, derive: func(f slog.Handler) slog.Handler { return f }}
-	h.shared.routing.Store(&outputConfig{})
+	h.shared.config.Store(&outputConfig{})
 	return h
 }
 
@@ -56,7 +56,7 @@ func (h *Handler) Configure(level slog.Level, o Options, console, file io.Writer
 		}
 		r.outputs = append(r.outputs, output{fileLevel, newFormatter(file, o.FileJSON)})
 	}
-	h.shared.routing.Store(r)
+	h.shared.config.Store(r)
 }
 
 func newFormatter(w io.Writer, json bool) slog.Handler {
@@ -76,9 +76,9 @@ func newFormatter(w io.Writer, json bool) slog.Handler {
 
 // Enabled implements slog.Handler.
 func (h *Handler) Enabled(_ context.Context, level slog.Level) bool {
-	r := h.shared.routing.Load()
-	if set := h.shared.level.Level(); set != r.level {
-		return level >= set
+	r := h.shared.config.Load()
+	if override := h.shared.level.Level(); override != r.level {
+		return level >= override
 	}
 	for _, o := range r.outputs {
 		if level >= o.level {
@@ -90,7 +90,7 @@ func (h *Handler) Enabled(_ context.Context, level slog.Level) bool {
 
 // Handle implements slog.Handler. A failing output does not affect the others.
 func (h *Handler) Handle(ctx context.Context, record slog.Record) (err error) {
-	r := h.shared.routing.Load()
+	r := h.shared.config.Load()
 	overridden := h.shared.level.Level() != r.level
 	category := h.category
 	record.Attrs(func(a slog.Attr) bool { category = categoryWith(category, a.Key); return true })

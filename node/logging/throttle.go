@@ -13,8 +13,8 @@ const retryLogInterval = 10 * time.Second
 
 // Throttle limits how often a recurring subject is logged. The zero value is ready for concurrent use.
 type Throttle struct {
-	mu   sync.Mutex
-	last map[string]time.Time // by subject; a handful of constants
+	mu         sync.Mutex
+	lastLogged map[string]time.Time // by subject; a handful of constants
 }
 
 // WarnFailed logs the error, if any, of a task that will be retried.
@@ -28,12 +28,12 @@ func (t *Throttle) WarnFailed(log *slog.Logger, task string, err error) {
 func (t *Throttle) Due(subject string, interval time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if time.Since(t.last[subject]) < interval {
+	if time.Since(t.lastLogged[subject]) < interval {
 		return false
 	}
-	if t.last == nil {
-		t.last = map[string]time.Time{}
+	if t.lastLogged == nil {
+		t.lastLogged = map[string]time.Time{}
 	}
-	t.last[subject] = time.Now()
+	t.lastLogged[subject] = time.Now()
 	return true
 }

@@ -19,16 +19,16 @@ import (
 	"warren/node/settings"
 )
 
-// internal is the backend for the users stored in the cluster's metadata.
-type internal struct{ *broker.Broker }
+// internalBackend is the backend for the users stored in the cluster's metadata.
+type internalBackend struct{ *broker.Broker }
 
 // Authorize returns the internal user with the same name.
-func (i internal) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
+func (i internalBackend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
 	return i.Broker.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
 }
 
 // LimitedUsers implements auth.Restrictions.
-func (i internal) LimitedUsers() iter.Seq[string] {
+func (i internalBackend) LimitedUsers() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		v := i.View()
 		for u := range v.Users() {
@@ -40,23 +40,23 @@ func (i internal) LimitedUsers() iter.Seq[string] {
 }
 
 // Uncached marks the backend as an auth.Uncached.
-func (internal) Uncached() {}
+func (internalBackend) Uncached() {}
 
-var _ auth.Uncached = internal{}
+var _ auth.Uncached = internalBackend{}
 
 // Backends is the configured chain of authentication backends.
 type Backends struct {
 	*auth.Guard
 	config   *settings.Config
 	log      *slog.Logger
-	built    map[string]auth.Backend
-	internal *internal // see Attach
+	byName   map[string]auth.Backend
+	internal *internalBackend // see Attach
 }
 
 // NewBackends builds the backends configured in c.
 func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
-	l := &Backends{config: c, log: log, internal: &internal{}}
-	l.built = map[string]auth.Backend{settings.AuthInternal: l.internal}
+	l := &Backends{config: c, log: log, internal: &internalBackend{}}
+	l.byName = map[string]auth.Backend{settings.AuthInternal: l.internal}
 	var chain auth.Chain
 	for _, s := range c.AuthSteps() {
 		step, err := l.buildStep(s)
@@ -78,18 +78,18 @@ func (l *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
 
 // backend returns the named backend, building it on first use.
 func (l *Backends) backend(name string) (auth.Backend, error) {
-	if b, ok := l.built[name]; ok {
+	if b, ok := l.byName[name]; ok {
 		return b, nil
 	}
-	b, err := l.build(name)
+	b, err := l.buildBackend(name)
 	if err != nil {
 		return nil, fmt.Errorf("authentication backend %s: %w", name, err)
 	}
-	l.built[name] = b
+	l.byName[name] = b
 	return b, nil
 }
 
-func (l *Backends) build(name string) (auth.Backend, error) {
+func (l *Backends) buildBackend(name string) (auth.Backend, error) {
 	switch name {
 	case settings.AuthOAuth:
 		return oauth.New(l.config.OAuth, l.log)
@@ -109,7 +109,7 @@ func (l *Backends) build(name string) (auth.Backend, error) {
 
 // Close closes the connections of the backends.
 func (l *Backends) Close() {
-	for _, b := range l.built {
+	for _, b := range l.byName {
 		if c, ok := b.(interface{ Close() }); ok {
 			c.Close()
 		}

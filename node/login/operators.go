@@ -53,7 +53,7 @@ func (o *Operators) OwnUsers() bool { return o.Backends.config.UsesOwnUsers() }
 
 // SignIn returns the identity provider for single sign-on, or nil.
 func (o *Operators) SignIn() api.SignIn {
-	if b, ok := o.Backends.built[settings.AuthOAuth].(*oauth.Backend); ok && b.SignIn() != nil {
+	if b, ok := o.Backends.byName[settings.AuthOAuth].(*oauth.Backend); ok && b.SignIn() != nil {
 		return b.SignIn()
 	}
 	return nil

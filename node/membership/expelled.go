@@ -28,14 +28,14 @@ var ErrExpelled = errors.New("this node was removed from its cluster")
 // done. It polls the peers while no metadata leader is known, because a leader sends nothing to a removed
 // node.
 func (m *Manager) AwaitExpulsion(ctx context.Context) error {
-	removed := fmt.Errorf("%w: to rejoin as a new node, delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
+	expelledErr := fmt.Errorf("%w: to rejoin as a new node, delete the data directory %s and start the node again", ErrExpelled, m.Config().DataDir)
 	ticker := time.NewTicker(expulsionCheckDelay)
 	defer ticker.Stop()
 	for {
 		select {
 		case <-ticker.C:
 		case <-m.Cluster.Expelled():
-			return removed
+			return expelledErr
 		case <-ctx.Done():
 			return nil
 		}
@@ -46,7 +46,7 @@ func (m *Manager) AwaitExpulsion(ctx context.Context) error {
 			}
 		}
 		if m.isExpelled(ctx) {
-			return removed
+			return expelledErr
 		}
 	}
 }

@@ -21,7 +21,7 @@ import (
 // succeeds only once the node no longer counts toward the quorum of the metadata group.
 func (m *Manager) ForgetNode(ctx context.Context, node string) error {
 	up, down := m.findByName(node)
-	err := m.forgetDown(ctx, node)
+	err := m.forgetDownNode(ctx, node)
 	if err != nil && len(up)+len(down) > 0 {
 		return err
 	}
@@ -39,7 +39,7 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 		}
 		return !m.Replicas.IsRemoved(id)
 	}
-	tick := time.NewTicker(shrinkPoll)
+	tick := time.NewTicker(shrinkPollInterval)
 	defer tick.Stop()
 	for slices.ContainsFunc(ids, isVoter) {
 		select {
@@ -52,9 +52,9 @@ func (m *Manager) awaitRemoval(ctx context.Context, node string, ids ...mq.NodeI
 	return nil
 }
 
-// forgetDown records the removal of a node that is down. The metadata leader removes it from the Raft
+// forgetDownNode records the removal of a node that is down. The metadata leader removes it from the Raft
 // configuration later.
-func (m *Manager) forgetDown(ctx context.Context, node string) error {
+func (m *Manager) forgetDownNode(ctx context.Context, node string) error {
 	up, down := m.findByName(node)
 	switch {
 	case !m.Recovered(): // the survivors would mistake the removal of a lost node for the last step of the recovery
@@ -75,7 +75,7 @@ func (m *Manager) forgetDown(ctx context.Context, node string) error {
 			return api.Refused(api.ExitUnavailable, "group %d still needs node %s: %s; %s", g.ID, node, err, removalAdvice(err, m.nodeNames(g.Replicas)))
 		}
 	}
-	return m.forget(ctx, id, node)
+	return m.recordRemoval(ctx, id, node)
 }
 
 // removalAdvice returns advice for a group that cannot lose a member. It suggests "warren recover" only for a
@@ -90,7 +90,7 @@ func removalAdvice(err error, replicas []string) string {
 		", check that they can reach each other and run the same version, or add a node to host a replica"
 }
 
-func (m *Manager) forget(ctx context.Context, id mq.NodeID, node string) error {
+func (m *Manager) recordRemoval(ctx context.Context, id mq.NodeID, node string) error {
 	if err := m.Broker.Operator().ForgetNode(ctx, id); err != nil {
 		return err
 	}
@@ -124,17 +124,17 @@ func (m *Manager) ReplaceLost(ctx context.Context) error {
 }
 
 func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
-	alive, up := map[string]bool{}, map[string]bool{} // by id, and by name
+	aliveByID, aliveByName := map[string]bool{}, map[string]bool{} // by id, and by name
 	for _, id := range append(m.Cluster.Peers(), m.Cluster.ID()) {
-		alive[id] = true
+		aliveByID[id] = true
 	}
 	v := c.View()
 	for _, peer := range v.Nodes() {
-		up[peer.Name] = up[peer.Name] || alive[string(peer.ID)]
+		aliveByName[peer.Name] = aliveByName[peer.Name] || aliveByID[string(peer.ID)]
 	}
 	for _, peer := range v.Nodes() {
-		if up[peer.Name] && !alive[string(peer.ID)] && m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter {
-			return m.forgetDown(ctx, string(peer.ID)) // must not wait: the same goroutine removes the voter
+		if aliveByName[peer.Name] && !aliveByID[string(peer.ID)] && m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter {
+			return m.forgetDownNode(ctx, string(peer.ID)) // must not wait: the same goroutine removes the voter
 		}
 	}
 	return nil

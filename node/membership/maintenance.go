@@ -14,8 +14,8 @@ import (
 	"warren/node/groups"
 )
 
-// drainPoll is how often Drain checks its progress.
-const drainPoll = 50 * time.Millisecond
+// drainPollInterval is how often Drain checks its progress.
+const drainPollInterval = 50 * time.Millisecond
 
 // Maintenance takes this node out of service and back. In maintenance mode a node replicates but leads no
 // group and has no clients, so stopping it affects no client. The mode is stored in the metadata and survives
@@ -51,7 +51,7 @@ func (m *Maintenance) Drain(ctx context.Context) error {
 		return err
 	}
 	m.log.Info("entering maintenance mode")
-	tick := time.NewTicker(drainPoll)
+	tick := time.NewTicker(drainPollInterval)
 	defer tick.Stop()
 	for !m.clients.Draining() {
 		if !m.inMaintenance() {

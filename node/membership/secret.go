@@ -26,15 +26,15 @@ func (m *Manager) Warnings() []string {
 	if !m.Cluster.AdoptsSecret() && !m.Config().PreviouslyNone && len(m.Config().PreviousSecret) == 0 {
 		return all
 	}
-	if without := m.withoutSecret(m.Broker.View()); len(without) > 0 {
+	if ids := m.membersWithoutSecret(m.Broker.View()); len(ids) > 0 {
 		all = append(all, fmt.Sprintf("these nodes have not connected with this node's cluster secret: %s. "+
-			"Set the secret on them and restart them one at a time, or remove lost nodes with forget_cluster_node", strings.Join(m.nodeNames(without), ", ")))
+			"Set the secret on them and restart them one at a time, or remove lost nodes with forget_cluster_node", strings.Join(m.nodeNames(ids), ", ")))
 	}
 	return all
 }
 
-// withoutSecret returns the members of a view that this node has not seen with its current secret.
-func (m *Manager) withoutSecret(v *meta.View) (ids []mq.NodeID) {
+// membersWithoutSecret returns the members of a view that this node has not seen with its current secret.
+func (m *Manager) membersWithoutSecret(v *meta.View) (ids []mq.NodeID) {
 	for _, peer := range v.Nodes() {
 		if !m.Cluster.UsesSecret(string(peer.ID)) {
 			ids = append(ids, peer.ID)
@@ -47,13 +47,13 @@ func (m *Manager) withoutSecret(v *meta.View) (ids []mq.NodeID) {
 // stale View may lack a member, which would be locked out.
 func (m *Manager) EnforceSecret(ctx context.Context) error {
 	lacksSecret := func(id string) bool { return !m.Cluster.UsesSecret(id) }
-	if !m.Cluster.AdoptsSecret() || len(m.withoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
+	if !m.Cluster.AdoptsSecret() || len(m.membersWithoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
 	c, err := m.Broker.Current(ctx)
-	if err == nil && len(m.withoutSecret(c.View())) == 0 {
+	if err == nil && len(m.membersWithoutSecret(c.View())) == 0 {
 		m.Cluster.RequireSecret()
 	}
 	return err

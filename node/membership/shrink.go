@@ -13,8 +13,8 @@ import (
 	"warren/node/groups"
 )
 
-// shrinkPoll is how often the removal of a node checks its progress.
-const shrinkPoll = 200 * time.Millisecond
+// shrinkPollInterval is how often the removal of a node checks its progress.
+const shrinkPollInterval = 200 * time.Millisecond
 
 // explainTimeout is how long Shrink may take to explain a timeout.
 const explainTimeout = time.Second
@@ -57,7 +57,7 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 // forgetWhenUnneeded marks a leaving node as forgotten in the metadata, once the node has no replica of a
 // queue group and the metadata group stays available without it.
 func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node string) error {
-	tick := time.NewTicker(shrinkPoll)
+	tick := time.NewTicker(shrinkPollInterval)
 	defer tick.Stop()
 	for {
 		replicas, neededErr := m.countReplicas(ctx, id), m.Replicas.CanRemove(ctx, groups.Metadata, string(id))
@@ -67,7 +67,7 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 		case !v.IsLeaving(id):
 			return api.Refused(api.ExitSoftware, "node %s was revived during the shrink", node)
 		case replicas == 0 && neededErr == nil:
-			return m.forget(ctx, id, node)
+			return m.recordRemoval(ctx, id, node)
 		}
 		transient, blockedErr := m.checkBlockingNodes(id, node)
 		if !transient && blockedErr != nil {

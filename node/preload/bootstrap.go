@@ -39,29 +39,29 @@ func (l *Loader) initialOps() ([]meta.Op, error) {
 	if err != nil {
 		return nil, err
 	}
-	more, err := defaults.Of(c.DefaultVHost, func(user string) bool { return c.CreatesDefaultUser() && user == c.DefaultUser })
+	ops, err := defaults.Of(c.DefaultVHost, func(user string) bool { return c.CreatesDefaultUser() && user == c.DefaultUser })
 	if err != nil {
 		return nil, err
 	}
 	if kind := c.NewVHosts.QueueType; kind != "" {
-		more = append(more, meta.VHostPut{Name: c.DefaultVHost, DefaultQueueType: kind})
+		ops = append(ops, meta.VHostPut{Name: c.DefaultVHost, DefaultQueueType: kind})
 	}
 	if c.CreatesDefaultUser() {
-		more = append(more, l.defaultUserOps(c, &clusterInit)...)
+		ops = append(ops, l.defaultUserOps(c, &clusterInit)...)
 	} else {
 		// ClusterInit always creates a user. It is deleted in the same entry, so that a crash cannot leave it
 		// behind. Its name is empty, which is invalid for any other user, so a duplicate of the entry deletes
 		// nothing.
-		more = append(more, meta.UserDelete{Name: clusterInit.DefaultUser})
+		ops = append(ops, meta.UserDelete{Name: clusterInit.DefaultUser})
 	}
-	for _, op := range more {
+	for _, op := range ops {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
 	}
-	return append([]meta.Op{clusterInit}, more...), err
+	return append([]meta.Op{clusterInit}, ops...), err
 }
 
 // defaultUserOps sets the default user in clusterInit, and returns the operations that complete the user.
-func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterInit) (more []meta.Op) {
+func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterInit) (ops []meta.Op) {
 	clusterInit.DefaultUser = c.DefaultUser
 	password, err := c.Passwords.New(c.DefaultPass)
 	if err != nil {
@@ -71,10 +71,10 @@ func (l *Loader) defaultUserOps(c *settings.Config, clusterInit *meta.ClusterIni
 	case "", meta.HashSHA256:
 		clusterInit.DefaultPass = password.Hash
 	default: // ClusterInit cannot express other algorithms
-		more = append(more, meta.UserPassword{Name: c.DefaultUser, PasswordHash: password.Hash, Algorithm: password.Algorithm})
+		ops = append(ops, meta.UserPassword{Name: c.DefaultUser, PasswordHash: password.Hash, Algorithm: password.Algorithm})
 	}
 	perms := c.DefaultPermissions
-	return append(more, meta.UserTags{Name: c.DefaultUser, Tags: c.DefaultUserTags},
+	return append(ops, meta.UserTags{Name: c.DefaultUser, Tags: c.DefaultUserTags},
 		meta.PermissionSet{User: c.DefaultUser, VHost: c.DefaultVHost, Configure: perms.Configure, Write: perms.Write, Read: perms.Read})
 }
 

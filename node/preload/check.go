@@ -99,22 +99,22 @@ func CheckConfigured(c *settings.Config) (advice []string, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("load_definitions: %w", err)
 	}
-	fresh := AssumedCluster{Level: meta.LevelNewest, VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
+	newCluster := AssumedCluster{Level: meta.LevelNewest, VHosts: []string{c.DefaultVHost}, Passwords: c.Passwords}
 	for _, u := range c.NewVHosts.Users {
-		fresh.Users = append(fresh.Users, u.Name)
+		newCluster.Users = append(newCluster.Users, u.Name)
 	}
 	if c.KeepDefaultUser {
-		fresh.Users = append(fresh.Users, c.DefaultUser)
+		newCluster.Users = append(newCluster.Users, c.DefaultUser)
 	}
-	defined := files.Names().Defined
+	definedUsers := files.Names().Defined
 	switch {
-	case c.KeepDefaultUser || slices.Contains(defined, c.DefaultUser):
-	case len(defined) == 0 && len(fresh.Users) == 0:
+	case c.KeepDefaultUser || slices.Contains(definedUsers, c.DefaultUser):
+	case len(definedUsers) == 0 && len(newCluster.Users) == 0:
 		advice = append(advice, "the definitions have no user, and a new cluster that loads definitions has no default user: add one to them, or set definitions.keep_default_user = true")
 	case c.DefaultUser != settings.Default().DefaultUser:
 		advice = append(advice, fmt.Sprintf("a new cluster that loads definitions has no default user %s: add the user to them, or set definitions.keep_default_user = true", c.DefaultUser))
 	}
-	if err = files.Check(fresh); err == nil {
+	if err = files.Check(newCluster); err == nil {
 		return advice, nil
 	}
 	// An existing cluster may have the users and vhosts that the files lack.

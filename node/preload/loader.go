@@ -20,8 +20,8 @@ import (
 )
 
 const (
-	// importRetry is the delay between attempts to import the definitions.
-	importRetry = 250 * time.Millisecond
+	// importRetryDelay is the delay between attempts to import the definitions.
+	importRetryDelay = 250 * time.Millisecond
 	// importRefusalsMax is how many times the cluster may reject the definitions before the node gives up. A
 	// single rejection can result from a concurrent change, such as another node's import.
 	importRefusalsMax = 3
@@ -49,12 +49,12 @@ type Loader struct {
 	Config   func() *settings.Config
 	Log      *slog.Logger
 
-	loading  atomic.Pointer[string] // see Progress
+	progress atomic.Pointer[string] // see Progress
 	throttle logging.Throttle
 }
 
 // Progress returns the state of a running Import, phrased as the reason why the node is not ready, or nil.
-func (l *Loader) Progress() *string { return l.loading.Load() }
+func (l *Loader) Progress() *string { return l.progress.Load() }
 
 // Import imports the configured definitions before the node accepts clients. It waits while the cluster is
 // unavailable or its feature level is too low, and fails if the cluster rejects the files. Every node may
@@ -67,7 +67,7 @@ func (l *Loader) Import(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("load_definitions: %w", err)
 	}
-	l.loading.Store(new(NotLoaded))
+	l.progress.Store(new(NotLoaded))
 	l.awaitGroups(ctx)
 	// Links and streams need a feature level. A new cluster reaches it soon, so wait briefly. A cluster that
 	// is being upgraded cannot reach it until this node is ready, so after the wait the import proceeds and
@@ -81,16 +81,16 @@ func (l *Loader) Import(ctx context.Context) error {
 		// drop the messages that its first clients publish to them.
 		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
 		if err == nil {
-			l.loading.Store(nil)
+			l.progress.Store(nil)
 			return nil
 		}
-		var refused *api.Error
+		var apiErr *api.Error
 		switch {
 		case errors.Is(err, errNoLevel):
-			l.loading.Store(new(NotLoaded + ": " + err.Error()))
-		case !errors.As(err, &refused) || refused.Exit != api.ExitData:
+			l.progress.Store(new(NotLoaded + ": " + err.Error()))
+		case !errors.As(err, &apiErr) || apiErr.Exit != api.ExitData:
 		case l.needsHigherLevel(files, level):
-			l.loading.Store(new(NotLoaded + ": they need a higher feature level, which requires all nodes to be upgraded and running"))
+			l.progress.Store(new(NotLoaded + ": they need a higher feature level, which requires all nodes to be upgraded and running"))
 		default:
 			refusals++
 			if refusals == importRefusalsMax {
@@ -98,7 +98,7 @@ func (l *Loader) Import(ctx context.Context) error {
 			}
 		}
 		l.throttle.WarnFailed(l.Log, "loading the definitions", err)
-		if !await.For(ctx, importRetry) {
+		if !await.For(ctx, importRetryDelay) {
 			return ctx.Err()
 		}
 		if level < meta.LevelNewest {
@@ -143,8 +143,8 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 		return err
 	}
 	digest := files.Digest()
-	last, recorded := c.View().Setting(definitionsDigest)
-	if l.Config().SkipUnchangedDefinitions && last == digest {
+	lastDigest, recorded := c.View().Setting(definitionsDigest)
+	if l.Config().SkipUnchangedDefinitions && lastDigest == digest {
 		l.Log.Info("definitions are unchanged; skipping the import", "path", l.Config().LoadDefinitions)
 		return nil
 	}
@@ -164,7 +164,7 @@ func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool)
 		}
 		l.Log.Info("definitions loaded", "file", f.Path)
 	}
-	if last == digest || !recorded && !l.Config().SkipUnchangedDefinitions {
+	if lastDigest == digest || !recorded && !l.Config().SkipUnchangedDefinitions {
 		return nil
 	}
 	// The digest is written last, so that a node which finds it also finds all of the definitions. It is

@@ -30,11 +30,11 @@ func commitAll(ctx context.Context, ops []meta.Op, view func() *meta.View, propo
 	if len(ops) <= meta.OpsMax {
 		return propose(ctx, ops...)
 	}
-	first := slices.Clone(ops[:opsPerBatch])
+	firstEntry := slices.Clone(ops[:opsPerBatch])
 	for batch := range slices.Chunk(ops[opsPerBatch:], opsPerBatch) {
-		first = append(first, meta.SettingPut{Name: fmt.Sprintf("%s%04d", deferredPrefix, len(first)), Value: string(meta.AppendOps(nil, batch...))})
+		firstEntry = append(firstEntry, meta.SettingPut{Name: fmt.Sprintf("%s%04d", deferredPrefix, len(firstEntry)), Value: string(meta.AppendOps(nil, batch...))})
 	}
-	if err := propose(ctx, first...); err != nil {
+	if err := propose(ctx, firstEntry...); err != nil {
 		return err
 	}
 	return commitDeferred(ctx, view(), propose)

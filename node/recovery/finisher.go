@@ -96,15 +96,15 @@ var errTakenOver = errors.New("another node has taken over the recovery")
 // done. A later leader may have finished the plan and accepted clients. A late step could then delete an
 // exchange that holds those clients' delayed messages.
 func (f *Finisher) proposeAsLeader(ctx context.Context, ops ...meta.Op) error {
-	refusal := errTakenOver
+	takenOverErr := errTakenOver
 	err := f.Broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		if f.Plan.Done(c.View()) {
 			return nil, nil
 		}
-		refusal = nil
+		takenOverErr = nil
 		return ops, nil
 	})
-	return cmp.Or(err, refusal)
+	return cmp.Or(err, takenOverErr)
 }
 
 // proposeAsFollower commits a step of the plan from a follower. Unlike proposeAsLeader it cannot rule out a

@@ -108,17 +108,17 @@ func Decide(reports []Report) (*Plan, error) {
 	if metadata.Gone {
 		return nil, errors.New("none of these nodes has intact metadata: add the reports of more nodes")
 	}
-	best := reports[slices.IndexFunc(reports, func(r Report) bool { return r.Node == newest })]
-	if err := checkMembers(reports, best); err != nil {
+	newestReport := reports[slices.IndexFunc(reports, func(r Report) bool { return r.Node == newest })]
+	if err := checkMembers(reports, newestReport); err != nil {
 		return nil, err
 	}
-	p.Names, p.Groups, p.Metadata = best.Names, []Outcome{metadata}, best.Replicas[0].LastIndex
-	for _, id := range slices.Sorted(maps.Keys(best.Names)) {
+	p.Names, p.Groups, p.Metadata = newestReport.Names, []Outcome{metadata}, newestReport.Replicas[0].LastIndex
+	for _, id := range slices.Sorted(maps.Keys(newestReport.Names)) {
 		if !slices.Contains(p.Survivors, id) {
 			p.Lost = append(p.Lost, id)
 		}
 	}
-	for _, g := range best.Groups {
+	for _, g := range newestReport.Groups {
 		o, _ := decideOutcome(g, states[g.ID])
 		p.Groups = append(p.Groups, o)
 	}
@@ -180,13 +180,13 @@ func decideOutcome(g Group, states map[string]raftgroup.ReplicaState) (o Outcome
 	}
 	newest = o.Alone
 	o.Old = g.ID != 0 && !slices.ContainsFunc(g.Replicas, func(id string) bool { s, ok := states[id]; return ok && s.Unfit == "" })
-	surviving := 0
+	survivingVoters := 0
 	for _, v := range best.Voters {
 		if s, ok := states[v]; ok && s.Unfit == "" {
-			surviving++
+			survivingVoters++
 		}
 	}
-	if 2*surviving > len(best.Voters) {
+	if 2*survivingVoters > len(best.Voters) {
 		o.Alone = ""
 	}
 	return o, newest

@@ -14,12 +14,12 @@ func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 	if q.Role != meta.ClientQueue {
 		return redeclareExchangeOps(v, q)
 	}
-	bound := slices.Collect(v.BindingsToQueue(q.VHost, q.Name))
+	bindings := slices.Collect(v.BindingsToQueue(q.VHost, q.Name))
 	ops := []meta.Op{meta.QueueDelete{IfID: q.ID}, meta.QueueDeclare{
 		VHost: q.VHost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete, Args: q.Args,
 		Group: q.Group, Owner: q.Owner, OwnerConn: q.OwnerConn,
 	}}
-	return append(ops, rebindOps(v, bound)...)
+	return append(ops, rebindOps(v, bindings)...)
 }
 
 // isDeclaredUpTo reports whether a queue was declared at or before index in the metadata log. A queue's ID
@@ -31,33 +31,33 @@ func redeclareExchangeOps(v *meta.View, q *meta.Queue) []meta.Op {
 	if x == nil {
 		return nil
 	}
-	bound := slices.Collect(v.BindingsFrom(x.VHost, x.Name))
+	bindings := slices.Collect(v.BindingsFrom(x.VHost, x.Name))
 	for b := range v.BindingsToExchange(x.VHost, x.Name) {
 		if b.Source != x.Name { // a binding to itself is already listed
-			bound = append(bound, b)
+			bindings = append(bindings, b)
 		}
 	}
 	ops := []meta.Op{meta.ExchangeDelete{VHost: x.VHost, Name: x.Name}, meta.ExchangeDeclareWithQueue{
 		ExchangeDeclare: exchangeDeclareOp(x), Role: q.Role, Group: q.Group,
 	}}
-	return append(ops, rebindOps(v, bound)...)
+	return append(ops, rebindOps(v, bindings)...)
 }
 
 // rebindOps returns the operations that restore bindings, preceded by those that redeclare the auto-delete
 // exchanges that were deleted with their last binding. The bindings to such an exchange were deleted too, and
 // may have been the last bindings of further exchanges.
-func rebindOps(v *meta.View, bound []*meta.Binding) (ops []meta.Op) {
+func rebindOps(v *meta.View, bindings []*meta.Binding) (ops []meta.Op) {
 	declared := map[string]bool{}
-	for i := 0; i < len(bound); i++ { // bound grows during the loop
-		x := v.Exchange(bound[i].VHost, bound[i].Source)
+	for i := 0; i < len(bindings); i++ { // bindings grows during the loop
+		x := v.Exchange(bindings[i].VHost, bindings[i].Source)
 		if x == nil || !x.AutoDelete || declared[x.Name] {
 			continue
 		}
 		declared[x.Name] = true
 		ops = append(ops, exchangeDeclareOp(x))
-		bound = slices.AppendSeq(bound, v.BindingsToExchange(x.VHost, x.Name))
+		bindings = slices.AppendSeq(bindings, v.BindingsToExchange(x.VHost, x.Name))
 	}
-	for _, b := range bound {
+	for _, b := range bindings {
 		ops = append(ops, meta.Bind{Binding: *b})
 	}
 	return ops

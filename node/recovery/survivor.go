@@ -101,26 +101,26 @@ func ApplyPlan(ctx context.Context, dir string, r Report, p *Plan, fatal func(er
 	if !slices.Contains(p.Survivors, s.Identity().ID) {
 		return errors.New("the plan is not for this node")
 	}
-	if err := save(dir, p); err != nil {
+	if err := savePlan(dir, p); err != nil {
 		return err
 	}
-	next := cluster.RecoveryPlan{Term: p.Term, Incarnation: p.Incarnation, Lost: p.Lost}
+	clusterPlan := cluster.RecoveryPlan{Term: p.Term, Incarnation: p.Incarnation, Lost: p.Lost}
 	for _, o := range p.Groups {
 		if o.Gone {
-			next.Recreate = append(next.Recreate, o.Group)
+			clusterPlan.Recreate = append(clusterPlan.Recreate, o.Group)
 		}
 		if o.Alone == r.Node {
-			next.SoleMember = append(next.SoleMember, r.Replicas[slices.IndexFunc(r.Replicas, func(s raftgroup.ReplicaState) bool { return s.Group == o.Group })])
+			clusterPlan.SoleMember = append(clusterPlan.SoleMember, r.Replicas[slices.IndexFunc(r.Replicas, func(s raftgroup.ReplicaState) bool { return s.Group == o.Group })])
 		}
 	}
-	if err := s.Recover(next); err != nil {
+	if err := s.Recover(clusterPlan); err != nil {
 		return err
 	}
 	p.Ready = true
-	return save(dir, p)
+	return savePlan(dir, p)
 }
 
-func save(dir string, p *Plan) error {
+func savePlan(dir string, p *Plan) error {
 	b, err := json.MarshalIndent(p, "", "  ")
 	if err != nil {
 		return err

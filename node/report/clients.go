@@ -82,7 +82,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	peers.CallAll(cs.Peers, func(peer string) ([]api.Connection, error) {
-		return cs.connectionsOf(ctx, peer, name)
+		return cs.fetchConnections(ctx, peer, name)
 	}, func(peer string, remote []api.Connection, err error) {
 		if err == nil {
 			all = append(all, remote...)
@@ -96,7 +96,7 @@ func (cs *Clients) Connections(ctx context.Context, name string) []api.Connectio
 	return all
 }
 
-func (cs *Clients) connectionsOf(ctx context.Context, peer, name string) ([]api.Connection, error) {
+func (cs *Clients) fetchConnections(ctx context.Context, peer, name string) ([]api.Connection, error) {
 	return peers.ReadPages(func(after uint64) (all []api.Connection, next uint64, err error) {
 		p, err := connectionsCall.Send(ctx, cs.Peers, peer, connectionsRequest{name, after})
 		for _, raw := range p.Connections {
@@ -181,21 +181,21 @@ func (cs *Clients) OwnChannels() (out []api.Channel) {
 // localConsumers joins the broker's consumers on this node with the consumer tags from their connections.
 func (cs *Clients) localConsumers(ctx context.Context, vhost, queue string) (out []api.Consumer) {
 	consumers := cs.Broker.Consumers(ctx, vhost, queue)
-	tags := map[mq.ConsumerID]int{}
-	all := cs.Frontend.Consumers()
-	for i := range all {
-		tags[all[i].ID] = i
+	indexByID := map[mq.ConsumerID]int{}
+	frontendConsumers := cs.Frontend.Consumers()
+	for i := range frontendConsumers {
+		indexByID[frontendConsumers[i].ID] = i
 	}
 	for _, c := range consumers {
-		i, known := tags[c.ID]
+		i, known := indexByID[c.ID]
 		if !known {
 			continue // the consumer has just ended
 		}
 		out = append(out, api.Consumer{
-			VHost: c.Queue.VHost, Queue: c.Queue.Name, Connection: all[i].Connection, Node: cs.Name, User: all[i].User, Channel: all[i].Channel, Tag: all[i].Tag,
+			VHost: c.Queue.VHost, Queue: c.Queue.Name, Connection: frontendConsumers[i].Connection, Node: cs.Name, User: frontendConsumers[i].User, Channel: frontendConsumers[i].Channel, Tag: frontendConsumers[i].Tag,
 			AckRequired: !c.NoAck, Prefetch: c.Prefetch, Active: c.Active, Arguments: api.Arguments(c.Args),
 			Exclusive: new(c.Exclusive), TimeoutMs: new(c.TimeoutMs), Status: activityStatus(c.Single, c.Active),
-			Client: all[i].Client, Unacked: new(c.Unacked),
+			Client: frontendConsumers[i].Client, Unacked: new(c.Unacked),
 		})
 	}
 	for _, c := range cs.Frontend.StreamClients() {

@@ -157,45 +157,45 @@ func (l Local) OwnQueues(visit func(*api.LedQueue)) {
 
 // Stats returns the counters of this node.
 func (r *Reporter) Stats() api.Stats {
-	a, b, v := r.Frontend.Stats(), r.Broker.Stats(), r.Broker.View()
+	clientStats, brokerStats, v := r.Frontend.Stats(), r.Broker.Stats(), r.Broker.View()
 	s := api.Stats{
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(), Started: r.Started,
-		Connections: uint64(a.Connections), Channels: uint64(a.Channels), Consumers: uint64(a.Consumers),
-		ConnectionsOpened: a.ConnectionsOpened, ConnectionsClosed: a.ConnectionsClosed,
-		ChannelsOpened: a.ChannelsOpened, ChannelsClosed: a.ChannelsClosed,
-		Queues: b.Led, QueueMessagesReady: b.Held.Ready, QueueMessagesUnacked: b.Held.Unacked,
-		QueueBytes: b.Bytes, PersistentMessages: b.Persistent, PersistentBytes: b.PersistentBytes,
-		QueuesDeclared: b.Declared, QueuesCreated: b.Created, QueuesDeleted: b.Deleted,
-		Received: a.Published, ReceivedConfirm: a.PublishedConfirm, Confirmed: a.Confirmed, Routed: b.Shards.Enqueued,
-		UnroutableDropped: a.UnroutableDropped, UnroutableReturned: a.Returned, UnconfirmedDropped: a.UnconfirmedDropped,
-		DeliveredAutoAck: a.DeliveredAutoAck, DeliveredManualAck: a.DeliveredManualAck,
-		GotAutoAck: a.GotAutoAck, GotManualAck: a.GotManualAck, GetEmpty: a.GetEmpty,
-		Redelivered: a.Redelivered, Acknowledged: a.Acked,
-		Refused: b.Shards.Refused, Deduplicated: b.Shards.Deduplicated, Recalled: b.Shards.Recalled, RepliesDropped: b.RepliesDropped,
-		LettersDropped: b.Shards.LettersDropped, Letters: b.Shards.Letters, LettersTaken: b.Shards.DeadLettered,
-		QueueUnackedBytes: b.UnackedBytes, BytesReceived: a.BytesReceived, BytesSent: a.BytesSent, PeersUnreachable: r.countUnreachable(v),
+		Connections: uint64(clientStats.Connections), Channels: uint64(clientStats.Channels), Consumers: uint64(clientStats.Consumers),
+		ConnectionsOpened: clientStats.ConnectionsOpened, ConnectionsClosed: clientStats.ConnectionsClosed,
+		ChannelsOpened: clientStats.ChannelsOpened, ChannelsClosed: clientStats.ChannelsClosed,
+		Queues: brokerStats.Led, QueueMessagesReady: brokerStats.Held.Ready, QueueMessagesUnacked: brokerStats.Held.Unacked,
+		QueueBytes: brokerStats.Bytes, PersistentMessages: brokerStats.Persistent, PersistentBytes: brokerStats.PersistentBytes,
+		QueuesDeclared: brokerStats.Declared, QueuesCreated: brokerStats.Created, QueuesDeleted: brokerStats.Deleted,
+		Received: clientStats.Published, ReceivedConfirm: clientStats.PublishedConfirm, Confirmed: clientStats.Confirmed, Routed: brokerStats.Shards.Enqueued,
+		UnroutableDropped: clientStats.UnroutableDropped, UnroutableReturned: clientStats.Returned, UnconfirmedDropped: clientStats.UnconfirmedDropped,
+		DeliveredAutoAck: clientStats.DeliveredAutoAck, DeliveredManualAck: clientStats.DeliveredManualAck,
+		GotAutoAck: clientStats.GotAutoAck, GotManualAck: clientStats.GotManualAck, GetEmpty: clientStats.GetEmpty,
+		Redelivered: clientStats.Redelivered, Acknowledged: clientStats.Acked,
+		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Recalled: brokerStats.Shards.Recalled, RepliesDropped: brokerStats.RepliesDropped,
+		LettersDropped: brokerStats.Shards.LettersDropped, Letters: brokerStats.Shards.Letters, LettersTaken: brokerStats.Shards.DeadLettered,
+		QueueUnackedBytes: brokerStats.UnackedBytes, BytesReceived: clientStats.BytesReceived, BytesSent: clientStats.BytesSent, PeersUnreachable: r.countUnreachable(v),
 	}
 	s.QueuesWithoutLeader, s.EventsDropped = r.queuesWithoutLeader(v), r.EventsDropped()
 	if v.Level() >= meta.LevelHandovers {
-		s.Removed = &b.Shards.Removed
+		s.Removed = &brokerStats.Shards.Removed
 	}
-	s.Publishers, s.ReceivedBytes, s.ReceivedSizes = uint64(a.Publishers), a.PublishedBytes, map[uint64]uint64{}
-	upTo := uint64(0)
+	s.Publishers, s.ReceivedBytes, s.ReceivedSizes = uint64(clientStats.Publishers), clientStats.PublishedBytes, map[uint64]uint64{}
+	cumulative := uint64(0)
 	for i, bytes := range frontend.SizeBounds {
-		upTo += a.PublishedSizes[i]
-		s.ReceivedSizes[uint64(bytes)] = upTo
+		cumulative += clientStats.PublishedSizes[i]
+		s.ReceivedSizes[uint64(bytes)] = cumulative
 	}
 	log := r.Cluster.LogStats()
 	s.LogWrites, s.LogWriteTime = log.Rounds, log.Time
 	p := r.Pager.Stats()
 	s.BodyMemory, s.BodyMemoryLimit = uint64(max(0, p.HotBytes)), uint64(p.BudgetBytes)
 	s.PagedOutBytes, s.PagedInBytes = p.BytesOut, p.BytesIn
-	pull := r.Cluster.FetchStats()
-	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = pull.FetchedBytes, pull.SkippedBytes
-	s.SnapshotServedBytes, s.SnapshotsRefused = pull.ServedBytes, pull.Refused
+	fetchStats := r.Cluster.FetchStats()
+	s.SnapshotPulledBytes, s.SnapshotSkippedBytes = fetchStats.FetchedBytes, fetchStats.SkippedBytes
+	s.SnapshotServedBytes, s.SnapshotsRefused = fetchStats.ServedBytes, fetchStats.Refused
 	s.StateMismatches, s.DamagedConnections = r.Broker.Mismatches(), r.Cluster.ChecksumErrors()
-	_, detours, relayed := r.Cluster.RelayStats()
-	s.PeerDetours, s.PeerCarried = uint64(detours), uint64(relayed)
+	_, relayedPeers, relayed := r.Cluster.RelayStats()
+	s.PeerDetours, s.PeerCarried = uint64(relayedPeers), uint64(relayed)
 	for _, g := range r.Replicas.All() {
 		st := g.Stats()
 		_, leads := g.Leading()

@@ -47,7 +47,7 @@ func (s *Sampler) recentSamples(q *shard.QueueStats) []depthSample {
 	defer s.mu.Unlock()
 	from := q.Since.Unix()/tickSeconds + 1
 	all := make([]depthSample, 0, trendTicks+1)
-	x := s.objects.extendedFrom(key{Kind: byte(api.ObjectQueue), ID: uint64(q.ID)}, from, queueRowBefore(q))
+	x := s.objects.extendedSeries(key{Kind: byte(api.ObjectQueue), ID: uint64(q.ID)}, from, queueRowBefore(q))
 	x.eachRow(s.tick, 1, int(max(0, min(trendTicks, s.tick-from)+1)), func(row []int64) {
 		all = append(all, depthSample{depth: row[0] + row[1], published: row[2]}) // see queueNames
 	})
@@ -57,26 +57,26 @@ func (s *Sampler) recentSamples(q *shard.QueueStats) []depthSample {
 
 // trendOf returns the direction of a queue's depth and its change per second. A single step, such as a burst
 // or a purge, has no direction. Growth is tested first, so that accumulating bursts do not count as draining.
-func trendOf(all []depthSample) (trend string, rate float64) {
-	if len(all) <= drainingTicks {
+func trendOf(samples []depthSample) (trend string, rate float64) {
+	if len(samples) <= drainingTicks {
 		return "", 0
 	}
-	low, high := 0, 0 // the latest minimum and the latest maximum
-	for i, x := range all {
-		if x.depth <= all[low].depth {
-			low = i
+	minIndex, maxIndex := 0, 0 // the latest minimum and the latest maximum
+	for i, x := range samples {
+		if x.depth <= samples[minIndex].depth {
+			minIndex = i
 		}
-		if x.depth >= all[high].depth {
-			high = i
+		if x.depth >= samples[maxIndex].depth {
+			maxIndex = i
 		}
 	}
-	if window := all[low:]; len(window) > growingTicks && isSustainedChange(window, 1) {
+	if window := samples[minIndex:]; len(window) > growingTicks && isSustainedChange(window, 1) {
 		return api.Growing, slope(window[len(window)/3:]) // skips an initial step, such as after a move
 	}
-	if window := all[high:]; len(window) > drainingTicks && isSustainedChange(window, -1) {
+	if window := samples[maxIndex:]; len(window) > drainingTicks && isSustainedChange(window, -1) {
 		return api.Draining, slope(window[len(window)/3:])
 	}
-	if len(all) > growingTicks && math.Abs(float64(all[len(all)-1].depth-all[0].depth)) <= noise(all) {
+	if len(samples) > growingTicks && math.Abs(float64(samples[len(samples)-1].depth-samples[0].depth)) <= noiseThreshold(samples) {
 		return api.Steady, 0
 	}
 	return "", 0
@@ -93,16 +93,16 @@ func isSustainedChange(window []depthSample, sign int64) bool {
 			floors[i] = min(floors[i], sign*x.depth)
 		}
 	}
-	return floors[0] < floors[1] && floors[1] < floors[2] && float64(floors[2]-floors[0]) > noise(window) &&
+	return floors[0] < floors[1] && floors[1] < floors[2] && float64(floors[2]-floors[0]) > noiseThreshold(window) &&
 		float64(sign)*slope(window[len(window)/3:]) > 0
 }
 
-// noise is how far the depth may drift by chance while consumers keep up: two standard deviations of
+// noiseThreshold is how far the depth may drift by chance while consumers keep up: two standard deviations of
 // the number of messages that have passed through, and at least noiseMin.
-func noise(window []depthSample) float64 {
+func noiseThreshold(window []depthSample) float64 {
 	first, last := window[0], window[len(window)-1]
-	passed := last.published - first.published - max(0, last.depth-first.depth)
-	return max(noiseMin, 2*math.Sqrt(float64(max(0, passed))))
+	throughput := last.published - first.published - max(0, last.depth-first.depth)
+	return max(noiseMin, 2*math.Sqrt(float64(max(0, throughput))))
 }
 
 func slope(window []depthSample) float64 {

@@ -69,7 +69,7 @@ func (s *Sampler) localSample(r *trendsRequest) nodeSample {
 		return nodeSample{Trends: s.Trends(r.Refs, &r.Ranges)}
 	}
 	// Read the coverage first, so that it includes no tick that the trends lack.
-	local := nodeSample{node: s.src.Node, Coverage: s.coverage(&r.Ranges)}
+	local := nodeSample{node: s.src.Node, Coverage: s.coverageFor(&r.Ranges)}
 	local.Trends = s.Trends(r.Refs, &r.Ranges)
 	local.Coverage.Now.dropEndedTerms(s.ledTerms())
 	return local

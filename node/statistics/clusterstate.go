@@ -105,9 +105,9 @@ func (s *Sampler) recordState(previous int64, now clusterState) {
 	s.states = slices.Delete(s.states, 0, max(0, len(s.states)-statesMax))
 }
 
-// coverage returns the cluster states needed for the ranges of a request and for the current rates.
-func (s *Sampler) coverage(r *api.Ranges) *coverage {
-	c := &coverage{Now: s.currentState(), Started: s.started}
+// coverageFor returns the cluster states needed for the ranges of a request and for the current rates.
+func (s *Sampler) coverageFor(r *api.Ranges) *coverage {
+	c := &coverage{Now: s.currentState(), Started: s.startTick}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from := s.tick - 1
@@ -126,8 +126,8 @@ func indexAt(all []clusterState, tick int64) int {
 	return sort.Search(len(all), func(i int) bool { return all[i].From > tick }) - 1
 }
 
-// at returns the state at a tick, or nil if the node has no sample for that tick.
-func (c *coverage) at(tick int64) *clusterState {
+// stateAt returns the state at a tick, or nil if the node has no sample for that tick.
+func (c *coverage) stateAt(tick int64) *clusterState {
 	i := indexAt(c.Past, tick)
 	if i < 0 || tick > c.Last || len(c.Past[i].Up) == 0 {
 		return nil
@@ -135,8 +135,8 @@ func (c *coverage) at(tick int64) *clusterState {
 	return &c.Past[i]
 }
 
-// estimateFor derives the coverage of an older node, which reports none, from the local coverage.
-func (c *coverage) estimateFor(node string) *coverage {
+// estimateForNode derives the coverage of an older node, which reports none, from the local coverage.
+func (c *coverage) estimateForNode(node string) *coverage {
 	convert := func(r clusterState) clusterState {
 		state := clusterState{From: r.From}
 		if slices.Contains(r.Up, node) {

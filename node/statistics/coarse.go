@@ -23,7 +23,7 @@ func coarseLevels(kind byte) int {
 
 func (s *Sampler) resetCoarse(level int, tick int64) {
 	s.coarse[level] = newStore(totalSpans[level+1].keep, coarseBytes[level])
-	s.coarse[level].since = tick
+	s.coarse[level].completeSince = tick
 }
 
 // recordCoarse copies rows from each store to the next coarser one, if an interval of the coarser store has
@@ -33,10 +33,10 @@ func (s *Sampler) recordCoarse(previous int64) {
 	for level, st := range s.coarse {
 		span := totalSpans[level+1].ticks
 		end := s.tick / span * span
-		if end <= previous || end < st.since {
+		if end <= previous || end < st.completeSince {
 			return
 		}
-		if finer.since > max(end-span, st.since) { // changes were dropped for lack of memory
+		if finer.completeSince > max(end-span, st.completeSince) { // changes were dropped for lack of memory
 			s.resetCoarse(level, end)
 			st = s.coarse[level]
 		}

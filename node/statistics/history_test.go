@@ -113,7 +113,7 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 	}
 	rates := func() (all []float64) {
 		for _, find := range []seriesFinder{s.totalSeries, s.finderFor(queue, 0, nil, false)} {
-			all = append(all, s.trends(find, []string{"publish"}, []int64{count}, &api.Ranges{})["publish"].Rate)
+			all = append(all, s.buildTrends(find, []string{"publish"}, []int64{count}, &api.Ranges{})["publish"].Rate)
 		}
 		return all
 	}
@@ -127,8 +127,8 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 	}
 	record(500_003) // a small step back keeps the samples
 	record(500_005)
-	if got := rates(); s.totals[0].first > 500_000 || got[0] == 0 {
-		t.Errorf("after a small step back: rates = %v, first tick = %d", got, s.totals[0].first)
+	if got := rates(); s.totals[0].firstTick > 500_000 || got[0] == 0 {
+		t.Errorf("after a small step back: rates = %v, first tick = %d", got, s.totals[0].firstTick)
 	}
 }
 
@@ -136,11 +136,11 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 // change.
 func TestIdleTimeHasSamples(t *testing.T) {
 	s := newStore(10, 1<<20)
-	s.since = 95
+	s.completeSince = 95
 	recent, idle := key{ID: 1}, key{ID: 2}
 	s.add(recent, 100, []int64{0}, []int64{7})
 	samples := func(k key, from int64) []int64 {
-		return metricSamples(s.extendedFrom(k, from, []int64{3}), 0, 101, 2, 10, false)
+		return metricSamples(s.extendedSeries(k, from, []int64{3}), 0, 101, 2, 10, false)
 	}
 	for _, tt := range []struct {
 		name      string

@@ -17,12 +17,12 @@ func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 	switch ref.Kind { // the other kinds exist on one node
 	case api.ObjectCluster, api.ObjectVHost, api.ObjectExchange:
 		for name, t := range sum {
-			c.markTotal(&t, name, ref, parts)
+			c.markTotalGaps(&t, name, ref, parts)
 			sum[name] = t
 		}
 	case api.ObjectQueue:
 		if q := c.view.QueueByID(mq.QueueID(ref.ID)); q != nil {
-			c.markQueue(sum, q.Group, parts)
+			c.markQueueGaps(sum, q.Group, parts)
 		}
 	}
 	if len(sum) == 0 {
@@ -31,37 +31,39 @@ func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 	return sum
 }
 
-func isLength(name string) bool { return name == "messages_ready" || name == "messages_unacknowledged" }
+func isQueueLength(name string) bool {
+	return name == "messages_ready" || name == "messages_unacknowledged"
+}
 
-// markSamples sets the gap of each requested sample of t. gap receives the coverage at the end and at the
+// markSampleGaps sets the gap of each requested sample of t. gap receives the coverage at the end and at the
 // start of the sample's step.
-func (c *coverageCheck) markSamples(t *api.Trend, name string, gap func(i int, end, start *tickCoverage) api.Gap) {
-	want := c.ranges.Of(name)
-	if want.Step == 0 {
+func (c *coverageCheck) markSampleGaps(t *api.Trend, name string, gap func(i int, end, start *tickCoverage) api.Gap) {
+	requested := c.ranges.Of(name)
+	if requested.Step == 0 {
 		return
 	}
-	until, step, n := ticksOf(c.ranges, want)
+	until, step, n := ticksOf(c.ranges, requested)
 	if !api.IsGauge(name) {
 		n-- // the steps between the samples
-		t.Doubt.Late = gap(-1, c.now, c.at(until))
+		t.Doubt.Late = gap(-1, c.current, c.coverageAt(until))
 	}
 	if c.ranges.Idle && n > len(t.Past) { // the nodes that had the remaining samples may be lost
 		t.Past = append(t.Past, make([]int64, n-len(t.Past))...)
 	}
 	t.Doubt.Past = make([]api.Gap, len(t.Past))
 	for i := range t.Past {
-		t.Doubt.Past[i] = gap(i, c.at(until-int64(i)*step), c.at(until-int64(i+1)*step))
+		t.Doubt.Past[i] = gap(i, c.coverageAt(until-int64(i)*step), c.coverageAt(until-int64(i+1)*step))
 	}
 }
 
-// markTotal marks the gaps of a metric to which every node contributes.
-func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
-	t.Doubt.Now = c.now.gap
-	if isLength(name) {
+// markTotalGaps marks the gaps of a metric to which every node contributes.
+func (c *coverageCheck) markTotalGaps(t *api.Trend, name string, ref api.ObjectRef, parts []api.Trends) {
+	t.Doubt.Now = c.current.gap
+	if isQueueLength(name) {
 		// A total of queue lengths needs responses only from the queues' leaders. It is still unknown without
 		// a majority, because the metadata may lack some queues.
-		t.Doubt.Queues = c.unknown[ref.VHost]
-		if c.now.gap != api.NoMajority {
+		t.Doubt.Queues = c.uncoveredQueues[ref.VHost]
+		if c.current.gap != api.NoMajority {
 			t.Doubt.Now = 0
 		}
 		if t.Doubt.Queues > 0 {
@@ -73,18 +75,18 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 	}
 	t.Doubt.Rate = max(t.Doubt.Rate, t.Doubt.Now)
 	gauge := api.IsGauge(name)
-	c.markSamples(t, name, func(i int, end, start *tickCoverage) api.Gap {
+	c.markSampleGaps(t, name, func(i int, end, start *tickCoverage) api.Gap {
 		gap := end.gap
 		if !gauge {
 			gap = end.gapSince(start)
-		} else if gap == 0 && end.leaderMissing && isLength(name) {
+		} else if gap == 0 && end.leaderMissing && isQueueLength(name) {
 			gap = api.NoLeader
 		}
 		for j, part := range parts {
 			// Unless ranges.Idle is set, a node omits the samples of periods in which its value did not
 			// change. Such missing samples are not gaps.
 			idle := !c.ranges.Idle && (!gauge || part[name].Now == 0)
-			if end.present[j] && i >= len(part[name].Past) && !idle {
+			if end.hasSample[j] && i >= len(part[name].Past) && !idle {
 				gap = max(gap, api.NotSampled)
 			}
 		}
@@ -92,12 +94,12 @@ func (c *coverageCheck) markTotal(t *api.Trend, name string, ref api.ObjectRef, 
 	})
 }
 
-// markQueue marks the gaps in a queue's metrics. Each length is taken from the node that was leader at the
+// markQueueGaps marks the gaps in a queue's metrics. Each length is taken from the node that was leader at the
 // time.
-func (c *coverageCheck) markQueue(sum api.Trends, g mq.GroupID, parts []api.Trends) {
+func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.Trends) {
 	leader := slices.IndexFunc(parts, func(t api.Trends) bool { _, leads := t["consumers"]; return leads })
 	_, local := g.Local()
-	moved := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
+	leaderMoved := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
 	for _, name := range queueNames {
 		t, found := sum[name]
 		if leader != noNode && !found {
@@ -105,26 +107,26 @@ func (c *coverageCheck) markQueue(sum api.Trends, g mq.GroupID, parts []api.Tren
 		}
 		switch {
 		case leader == noNode:
-			t.Doubt = api.Doubt{Now: c.now.leaderGap(), Rate: c.now.leaderGap(), Queues: 1}
-		case isLength(name):
+			t.Doubt = api.Doubt{Now: c.current.leaderGap(), Rate: c.current.leaderGap(), Queues: 1}
+		case isQueueLength(name):
 			t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate
-			if moved {
+			if leaderMoved {
 				t.Doubt.Rate = api.LeaderChanged
 			}
 		}
 		if !local {
-			c.markSamples(&t, name, func(i int, end, start *tickCoverage) api.Gap {
-				j := end.leader(g)
+			c.markSampleGaps(&t, name, func(i int, end, start *tickCoverage) api.Gap {
+				j := end.leaderIndex(g)
 				switch {
 				case j == noNode:
 					return end.leaderGap()
-				case !isLength(name) && start.leader(g) == noNode:
+				case !isQueueLength(name) && start.leaderIndex(g) == noNode:
 					return start.leaderGap()
-				case !isLength(name) && start.leader(g) != j, i >= len(parts[j][name].Past) && j != leader:
+				case !isQueueLength(name) && start.leaderIndex(g) != j, i >= len(parts[j][name].Past) && j != leader:
 					return api.LeaderChanged
 				case i >= len(parts[j][name].Past):
 					return api.NotSampled
-				case isLength(name):
+				case isQueueLength(name):
 					t.Past[i] = parts[j][name].Past[i]
 				}
 				return 0

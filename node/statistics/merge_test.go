@@ -225,7 +225,7 @@ func runSampler(last int64, ready func(tick int64) int64) *Sampler {
 
 func vhostSamples(s *Sampler, want api.Range) []int64 {
 	find := s.finderFor(key{Kind: byte(api.ObjectVHost), VHost: "/"}, 0, s.latestVHostRow("/"), true)
-	return s.trends(find, vhostNames, s.latestVHostRow("/"), &api.Ranges{Until: s.tick * tickSeconds, Lengths: want})["messages_ready"].Past
+	return s.buildTrends(find, vhostNames, s.latestVHostRow("/"), &api.Ranges{Until: s.tick * tickSeconds, Lengths: want})["messages_ready"].Past
 }
 
 func TestVHostSampledAsEmptyAfterQueuesMove(t *testing.T) {

@@ -45,33 +45,33 @@ type Sources struct {
 
 // Sampler records the history of a node's metrics. It is safe for concurrent use.
 type Sampler struct {
-	src     Sources
-	started int64 // tick
-	served  servedCache
+	src       Sources
+	startTick int64 // tick
+	served    servedCache
 
-	mu      sync.Mutex         // guards the fields below
-	tick    int64              // the latest recorded tick
-	vhosts  map[string][]int64 // the latest row of each vhost
-	totals  [len(totalSpans)]series
-	objects *store
-	coarse  [len(coarseBytes)]*store
-	states  []clusterState // oldest first
-	view    *meta.View     // at the latest tick
-	indexes series         // metadata log index at each tick
+	mu              sync.Mutex         // guards the fields below
+	tick            int64              // the latest recorded tick
+	vhosts          map[string][]int64 // the latest row of each vhost
+	totals          [len(totalSpans)]series
+	objects         *store
+	coarse          [len(coarseBytes)]*store
+	states          []clusterState // oldest first
+	view            *meta.View     // at the latest tick
+	metadataIndexes series         // metadata log index at each tick
 }
 
 // New returns a Sampler without samples.
 func New(src Sources) *Sampler {
-	s := &Sampler{src: src, vhosts: map[string][]int64{}, started: time.Now().Unix() / tickSeconds}
-	s.reset(s.started)
+	s := &Sampler{src: src, vhosts: map[string][]int64{}, startTick: time.Now().Unix() / tickSeconds}
+	s.reset(s.startTick)
 	return s
 }
 
 // reset discards all samples.
 func (s *Sampler) reset(tick int64) {
-	s.totals, s.states, s.indexes = [len(totalSpans)]series{}, nil, series{}
+	s.totals, s.states, s.metadataIndexes = [len(totalSpans)]series{}, nil, series{}
 	s.objects = newStore(objectTicks, objectBytes)
-	s.objects.since = tick
+	s.objects.completeSince = tick
 	for level := range s.coarse {
 		s.resetCoarse(level, tick)
 	}
@@ -143,12 +143,12 @@ func trafficRow(t *frontend.Traffic) (key, []int64) {
 	return key{Kind: byte(api.ObjectChannel), ID: uint64(t.Channel), Name: t.Connection}, messageRow(&t.Messages)
 }
 
-func totalRow(f *api.NodeInfo) []int64 {
-	s := &f.Stats
+func totalRow(info *api.NodeInfo) []int64 {
+	s := &info.Stats
 	return append([]int64{
 		int64(s.QueueMessagesReady), int64(s.QueueMessagesUnacked), int64(s.ConnectionsOpened), int64(s.ConnectionsClosed),
 		int64(s.ChannelsOpened), int64(s.ChannelsClosed), int64(s.QueuesDeclared), int64(s.QueuesCreated), int64(s.QueuesDeleted),
-		int64(f.Memory), int64(f.DiskFree), int64(f.Files), int64(s.Connections), int64(f.Goroutines),
+		int64(info.Memory), int64(info.DiskFree), int64(info.Files), int64(s.Connections), int64(info.Goroutines),
 	}, messageRow(&mq.MessageStats{
 		Publish: s.Received, Confirm: s.Confirmed, ReturnUnroutable: s.UnroutableReturned, DropUnroutable: s.UnroutableDropped,
 		Deliver: s.DeliveredManualAck, DeliverNoAck: s.DeliveredAutoAck, Get: s.GotManualAck, GetNoAck: s.GotAutoAck, GetEmpty: s.GetEmpty,
@@ -171,13 +171,13 @@ func (s *Sampler) Run(ctx context.Context) {
 }
 
 func (s *Sampler) recordTick(tick int64) {
-	now := s.currentState()
-	f := s.src.NodeInfo()
+	state := s.currentState()
+	info := s.src.NodeInfo()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	previous := s.tick
-	s.beginTick(tick, totalRow(&f))
-	s.recordQueues(&now)
+	s.beginTick(tick, totalRow(&info))
+	s.recordQueues(&state)
 	for _, x := range s.src.Broker.EachExchange(s.src.Broker.View()) {
 		s.recordRow(key{Kind: byte(api.ObjectExchange), VHost: x.VHost, Name: x.Name}, x.First, []int64{int64(x.In), int64(x.Out), int64(x.Dropped), int64(x.Returned)})
 	}
@@ -187,8 +187,8 @@ func (s *Sampler) recordTick(tick int64) {
 	})
 	s.recordVHosts(rows)
 	s.dropDeletedVHosts(s.src.Broker.View())
-	now.dropEndedTerms(s.ledTerms())
-	s.recordState(previous, now)
+	state.dropEndedTerms(s.ledTerms())
+	s.recordState(previous, state)
 	s.recordCoarse(previous)
 	if tick%pruneTicks == 0 {
 		s.objects.prune(tick)
@@ -198,10 +198,10 @@ func (s *Sampler) recordTick(tick int64) {
 }
 
 // recordQueues adds a row for each queue that has changed, or that this node has started to lead.
-func (s *Sampler) recordQueues(now *clusterState) {
+func (s *Sampler) recordQueues(state *clusterState) {
 	v := s.src.Broker.View()
-	s.indexes.add(s.tick, []int64{int64(v.Index())})
-	s.indexes.trim(s.tick - totalSpans[1].keep)
+	s.metadataIndexes.add(s.tick, []int64{int64(v.Index())})
+	s.metadataIndexes.trim(s.tick - totalSpans[1].keep)
 	term := func(id mq.QueueID, r *clusterState) uint64 {
 		if q := v.QueueByID(id); q != nil {
 			return r.terms[q.Group]
@@ -211,11 +211,11 @@ func (s *Sampler) recordQueues(now *clusterState) {
 	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
 		if q.IsLeader {
 			s.objects.add(queueKey(q.ID), s.tick, queueRowBefore(q), queueRow(q))
-		} else if term(q.ID, now) == 0 { // a former leader does not know the length before this row
+		} else if term(q.ID, state) == 0 { // a former leader does not know the length before this row
 			s.objects.add(queueKey(q.ID), s.tick, nil, queueRow(q))
 		}
 	})
-	if len(s.states) == 0 || maps.Equal(s.states[len(s.states)-1].terms, now.terms) {
+	if len(s.states) == 0 || maps.Equal(s.states[len(s.states)-1].terms, state.terms) {
 		return
 	}
 	// When this node lost a leadership, it recorded a length of 0 for the group's queues. If it leads them
@@ -224,7 +224,7 @@ func (s *Sampler) recordQueues(now *clusterState) {
 	for _, st := range []*store{s.objects, s.coarse[0]} {
 		st.each(byte(api.ObjectQueue), func(k key, _ *series) {
 			id := mq.QueueID(k.ID)
-			if t := term(id, now); t != 0 && t != term(id, &s.states[len(s.states)-1]) {
+			if t := term(id, state); t != 0 && t != term(id, &s.states[len(s.states)-1]) {
 				stale = append(stale, id)
 			}
 		})
@@ -320,9 +320,9 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 
 // pruneVHosts discards the rows and traffic counters of vhosts that are not in v.
 func (s *Sampler) pruneVHosts(v *meta.View) {
-	gone := func(vhost string) bool { return v.VHost(vhost) == nil }
-	maps.DeleteFunc(s.vhosts, func(vhost string, _ []int64) bool { return gone(vhost) })
-	s.src.Clients.ForgetVHosts(gone)
+	isDeleted := func(vhost string) bool { return v.VHost(vhost) == nil }
+	maps.DeleteFunc(s.vhosts, func(vhost string, _ []int64) bool { return isDeleted(vhost) })
+	s.src.Clients.ForgetVHosts(isDeleted)
 }
 
 // beginTick starts a tick and records the node totals. If the clock was set back by more than pruneTicks, it

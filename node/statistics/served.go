@@ -21,10 +21,10 @@ const (
 // servedCache holds the complete samples that this node has returned, so that they survive the loss of a node
 // that contributed to them. It is empty while no client requests samples. It is safe for concurrent use.
 type servedCache struct {
-	mu      sync.Mutex // guards the fields below
-	entries map[servedKey]*servedSamples
-	bytes   int
-	uses    uint64
+	mu          sync.Mutex // guards the fields below
+	entries     map[servedKey]*servedSamples
+	bytes       int
+	accessCount uint64
 }
 
 type servedKey struct {
@@ -35,15 +35,17 @@ type servedKey struct {
 
 // servedSamples holds samples in the layout of api.Trend.Past.
 type servedSamples struct {
-	until, step int64
-	values      []int64
-	used        uint64 // servedCache.uses at the latest request
+	lastTick, step int64
+	values         []int64
+	lastAccess     uint64 // servedCache.uses at the latest request
 }
 
 func (x *servedSamples) bytes() int { return 2*keyBytes + 8*cap(x.values) }
 
 // expired reports whether the latest sample has left the range that was requested.
-func (x *servedSamples) expired(tick int64) bool { return x.until+int64(len(x.values))*x.step < tick }
+func (x *servedSamples) expired(tick int64) bool {
+	return x.lastTick+int64(len(x.values))*x.step < tick
+}
 
 // reconcile replaces an object's samples with those served earlier, and caches the new complete ones.
 func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
@@ -54,10 +56,10 @@ func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges
 			continue
 		}
 		until, step, n := ticksOf(r, r.Of(name))
-		x := s.advance(servedKey{ref, name, step}, until, n)
-		newer := int((x.until - until) / step) // a concurrent request may be ahead
-		for i := range min(len(t.Past), len(x.values)-newer) {
-			if v := &x.values[newer+i]; *v != noSample {
+		x := s.extendEntry(servedKey{ref, name, step}, until, n)
+		offset := int((x.lastTick - until) / step) // a concurrent request may be ahead
+		for i := range min(len(t.Past), len(x.values)-offset) {
+			if v := &x.values[offset+i]; *v != noSample {
 				t.Past[i], t.Doubt.Past[i] = *v, 0
 			} else if t.Doubt.Past[i] == 0 {
 				*v = t.Past[i]
@@ -69,37 +71,37 @@ func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges
 	}
 }
 
-// advance returns the entry for k, extended to hold n samples that end at tick until.
-func (s *servedCache) advance(k servedKey, until int64, n int) *servedSamples {
+// extendEntry returns the entry for k, extended to hold n samples that end at tick until.
+func (s *servedCache) extendEntry(k servedKey, until int64, n int) *servedSamples {
 	x := s.entries[k]
 	if x == nil {
 		if s.entries == nil {
 			s.entries = map[servedKey]*servedSamples{}
 		}
-		x = &servedSamples{until: until, step: k.step}
+		x = &servedSamples{lastTick: until, step: k.step}
 		s.entries[k], s.bytes = x, s.bytes+x.bytes()
 	}
-	if until > x.until || n > len(x.values) {
+	if until > x.lastTick || n > len(x.values) {
 		values := slices.Repeat([]int64{noSample}, max(n, len(x.values)))
-		shift := min(max(until-x.until, 0)/k.step, int64(len(values)))
+		shift := min(max(until-x.lastTick, 0)/k.step, int64(len(values)))
 		copy(values[shift:], x.values)
 		s.bytes -= x.bytes()
-		x.until, x.values = max(until, x.until), values
+		x.lastTick, x.values = max(until, x.lastTick), values
 		s.bytes += x.bytes()
 	}
-	s.uses++
-	x.used = s.uses
+	s.accessCount++
+	x.lastAccess = s.accessCount
 	return x
 }
 
 // evict discards the less recently used half.
 func (s *servedCache) evict() {
-	var uses []uint64
+	var accesses []uint64
 	for _, x := range s.entries {
-		uses = append(uses, x.used)
+		accesses = append(accesses, x.lastAccess)
 	}
-	slices.Sort(uses)
-	s.removeLocked(func(_ servedKey, x *servedSamples) bool { return x.used < uses[len(uses)/2] })
+	slices.Sort(accesses)
+	s.removeLocked(func(_ servedKey, x *servedSamples) bool { return x.lastAccess < accesses[len(accesses)/2] })
 }
 
 // remove discards the matching entries.

@@ -12,13 +12,13 @@ type key struct {
 // store holds a series for each object that changes, within a memory limit. It shortens its retention while
 // the series do not fit. It is not safe for concurrent use.
 type store struct {
-	byKey           map[key]*series
-	bytes, bytesMax int
-	ticks, ticksMax int64 // current and maximum retention
-	prunedAt        int64 // the last tick at which add pruned the store
-	// since is the tick from which the store has every change. An object without a row has not changed since
+	byKey                   map[key]*series
+	bytes, bytesMax         int
+	retention, retentionMax int64 // current and maximum retention
+	prunedAt                int64 // the last tick at which add pruned the store
+	// completeSince is the tick from which the store has every change. An object without a row has not changed since
 	// then.
-	since int64
+	completeSince int64
 }
 
 // keyBytes is the approximate size of a map entry.
@@ -29,7 +29,7 @@ const headroomBytes = 1 << 10
 
 // newStore returns a store with a retention of ticks and an approximate memory limit of bytes.
 func newStore(ticks int64, bytes int) *store {
-	return &store{byKey: map[key]*series{}, bytesMax: bytes, ticks: ticks, ticksMax: ticks}
+	return &store{byKey: map[key]*series{}, bytesMax: bytes, retention: ticks, retentionMax: ticks}
 }
 
 // add records a row for an object. For a new object, before is the row that was in effect until then, or nil
@@ -42,7 +42,7 @@ func (s *store) add(k key, tick int64, before, row []int64) {
 	}
 	x := s.byKey[k]
 	if s.bytes > s.bytesMax-headroomBytes {
-		s.since = max(s.since, tick+1)
+		s.completeSince = max(s.completeSince, tick+1)
 		s.remove(k) // a stale series would look idle
 		return
 	}
@@ -71,17 +71,17 @@ func (s *store) remove(k key) {
 // get returns the history of an object, or nil.
 func (s *store) get(k key) *series { return s.byKey[k] }
 
-// extendedFrom returns the history of an object, extended back to tick from or as far as the store is
+// extendedSeries returns the history of an object, extended back to tick from or as far as the store is
 // complete. Before its first row an object has the values of that row. An object without a row has the values
 // of idleRow.
-func (s *store) extendedFrom(k key, from int64, idleRow []int64) *series {
+func (s *store) extendedSeries(k key, from int64, idleRow []int64) *series {
 	var x series
-	if known := s.byKey[k]; known != nil {
-		x = *known
+	if stored := s.byKey[k]; stored != nil {
+		x = *stored
 	} else {
 		x.add(math.MaxInt64, idleRow)
 	}
-	x.since = max(from, s.since)
+	x.validFrom = max(from, s.completeSince)
 	return &x
 }
 
@@ -97,23 +97,23 @@ func (s *store) each(kind byte, visit func(key, *series)) {
 // prune drops rows that are older than the retention, and objects that have not changed within it.
 func (s *store) prune(now int64) {
 	if s.bytes < s.bytesMax/4 {
-		s.ticks = min(2*s.ticks, s.ticksMax)
+		s.retention = min(2*s.retention, s.retentionMax)
 	}
 	for {
-		s.since = max(s.since, now-s.ticks)
+		s.completeSince = max(s.completeSince, now-s.retention)
 		for k, x := range s.byKey {
 			s.bytes -= x.bytes()
-			if x.last < now-s.ticks {
+			if x.lastTick < now-s.retention {
 				s.bytes -= keyBytes
 				delete(s.byKey, k)
 				continue
 			}
-			x.trim(now - s.ticks)
+			x.trim(now - s.retention)
 			s.bytes += x.bytes()
 		}
-		if s.bytes <= s.bytesMax/4*3 || s.ticks <= 2 {
+		if s.bytes <= s.bytesMax/4*3 || s.retention <= 2 {
 			return
 		}
-		s.ticks = max(s.ticks/2, 2)
+		s.retention = max(s.retention/2, 2)
 	}
 }

@@ -23,7 +23,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 			queues = append(queues, mq.QueueID(t.ID))
 		}
 	}
-	led := s.src.Broker.QueueStats(queues)
+	queueStats := s.src.Broker.QueueStats(queues)
 	clients := s.clientRows(objects)
 	var vhosts map[string][]int64
 	if slices.ContainsFunc(objects, func(t api.ObjectRef) bool { return t.Kind == api.ObjectVHost }) {
@@ -33,19 +33,19 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 	for i, t := range objects {
 		k := key{Kind: byte(t.Kind), ID: t.ID, VHost: t.VHost, Name: t.Name}
 		trendsOf := func(names []string, row []int64) api.Trends {
-			return s.trends(s.finderFor(k, 0, row, ranges.Idle), names, row, ranges)
+			return s.buildTrends(s.finderFor(k, 0, row, ranges.Idle), names, row, ranges)
 		}
 		switch t.Kind {
 		case api.ObjectCluster, api.ObjectNode:
 			if t.Kind == api.ObjectCluster || t.Name == s.src.Node {
 				f := s.src.NodeInfo()
-				all[i] = s.trends(s.totalSeries, totalNames, totalRow(&f), ranges)
+				all[i] = s.buildTrends(s.totalSeries, totalNames, totalRow(&f), ranges)
 			}
 			if t.Kind == api.ObjectNode { // message metrics are reported for the cluster
 				maps.DeleteFunc(all[i], func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
 			}
 		case api.ObjectQueue:
-			if q, here := led[mq.QueueID(t.ID)]; here {
+			if q, ok := queueStats[mq.QueueID(t.ID)]; ok {
 				all[i] = s.queueTrends(k, &q, ranges)
 			}
 		case api.ObjectExchange:
@@ -57,7 +57,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 			if row == nil {
 				row = make([]int64, len(vhostNames))
 			}
-			all[i] = s.trends(func(from, step int64) *series {
+			all[i] = s.buildTrends(func(from, step int64) *series {
 				return s.finderFor(k, 0, s.latestVHostRow(t.VHost), ranges.Idle)(from, step)
 			}, vhostNames, row, ranges)
 		case api.ObjectConnection, api.ObjectChannel:
@@ -76,7 +76,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Trends {
 	// The samples from before this node led are those of the former leader.
 	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
-	all := s.trends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.IsLeader), queueNames, queueRow(q), r)
+	all := s.buildTrends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.IsLeader), queueNames, queueRow(q), r)
 	if q.IsLeader { // the gauges also show that the leader has responded
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
@@ -101,11 +101,11 @@ func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.indexes.empty() || s.indexes.oldest[0] >= int64(q.Arrived) {
+	if s.metadataIndexes.empty() || s.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
 		return 0
 	}
 	from := s.tick + 1
-	s.indexes.eachRow(s.tick, 1, int(totalSpans[1].keep), func(index []int64) {
+	s.metadataIndexes.eachRow(s.tick, 1, int(totalSpans[1].keep), func(index []int64) {
 		if index[0] >= int64(q.Arrived) {
 			from--
 		}
@@ -114,14 +114,14 @@ func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 }
 
 // finderFor returns a seriesFinder for an object, which must be called with s.mu held. If idle is set, the
-// series includes the time without changes; see store.extendedFrom.
+// series includes the time without changes; see store.extendedSeries.
 func (s *Sampler) finderFor(k key, since int64, idleRow []int64, idle bool) seriesFinder {
 	return func(from, step int64) *series {
 		st, row := s.storeFor(k, from, step, idleRow)
 		if !idle {
 			return st.get(k)
 		}
-		return st.extendedFrom(k, since, row)
+		return st.extendedSeries(k, since, row)
 	}
 }
 
@@ -143,8 +143,8 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 	return rows
 }
 
-// trends combines an object's current values with its history.
-func (s *Sampler) trends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
+// buildTrends combines an object's current values with its history.
+func (s *Sampler) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	all := api.Trends{}
@@ -179,10 +179,10 @@ func (s *Sampler) totalSeries(tick, _ int64) *series {
 	best := &s.totals[0]
 	for i := range s.totals {
 		x := &s.totals[i]
-		if best.first <= tick {
+		if best.firstTick <= tick {
 			break
 		}
-		if x.first < best.first {
+		if x.firstTick < best.firstTick {
 			best = x
 		}
 	}

@@ -31,14 +31,14 @@ func (r *Reporter) Clients(ctx context.Context, vhost, stream string) []api.Stre
 // addLags sets the lag of each reader. The stream ends are fetched after the readers' positions, so that no
 // lag is understated.
 func (r *Reporter) addLags(ctx context.Context, all []api.StreamClient) {
-	v, read := r.Broker.View(), make([]*meta.Queue, len(all))
+	v, readerStreams := r.Broker.View(), make([]*meta.Queue, len(all))
 	for i := range all {
 		if c := &all[i]; !c.Publisher && c.Active() {
-			read[i] = v.Queue(c.VHost, c.Stream)
+			readerStreams[i] = v.Queue(c.VHost, c.Stream)
 		}
 	}
-	shares := api.SharesOfStreams(ctx, r, slices.Compact(slices.DeleteFunc(slices.Clone(read), func(q *meta.Queue) bool { return q == nil })))
-	for i, q := range read {
+	shares := api.SharesOfStreams(ctx, r, slices.Compact(slices.DeleteFunc(slices.Clone(readerStreams), func(q *meta.Queue) bool { return q == nil })))
+	for i, q := range readerStreams {
 		if q == nil {
 			continue
 		}
