@@ -133,7 +133,7 @@ func (s Tails) Tail(ctx context.Context, caller api.Caller, req api.Tail) (out a
 	return out, nil
 }
 
-// authorize checks that the caller may read the queue or exchange of a poll. topics is non-nil if topic
+// authorize checks that the caller may read the queue or exchange of a poll. topicGrant is non-nil if topic
 // permissions may hide some of the messages.
 func (s Tails) authorize(ctx context.Context, caller api.Caller, req *api.Tail) (subject tail.Subject, topicGrant *permit.Grant, err error) {
 	messages := Messages{Broker: s.Broker}

@@ -263,7 +263,7 @@ func (a *Monitor) Raised() (memory, disk bool) {
 	return a.memory, a.disk
 }
 
-// Describe adds the measurements, limits and alarms to f.
+// Describe adds the measurements, limits and alarms to info.
 func (a *Monitor) Describe(info *api.NodeInfo) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -48,7 +48,7 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 }
 
 // nodesWithLeaving returns the cluster members and marks those that must give up their replicas: nodes that
-// an operator is removing, and a node that has been down for longer than after, unless another node with
+// an operator is removing, and a node that has been down for longer than moveAfter, unless another node with
 // replicas is also down.
 func (h host) nodesWithLeaving(v *meta.View, moveAfter time.Duration) []placement.Node {
 	nodes := h.placementNodes(v)

@@ -161,9 +161,9 @@ func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	return out
 }
 
-// transferToDesiredReplica transfers the leadership of a group that this node should not replicate to one of the desired
-// replicas. Clients are blocked during a transfer, even if it fails, so resign skips nodes that have just
-// connected or cannot lead immediately, and does nothing shortly after an election.
+// transferToDesiredReplica transfers the leadership of a group that this node should not replicate to one of
+// the desired replicas. Clients are blocked during a transfer, even if it fails, so it skips nodes that have
+// just connected or cannot lead immediately, and does nothing shortly after an election.
 func (l *Leaders) transferToDesiredReplica(ctx context.Context, group *raftgroup.Group, desired []string) {
 	if group.LedFor() < LeaderHoldDown {
 		return

@@ -160,9 +160,9 @@ type membership struct {
 	desiredIDs          []string
 	selfID              string
 	votersMax           int
-	removeOnlyForgotten bool     // remove only the members that are in forgotten
+	removeOnlyForgotten bool     // remove only the members that are in forgottenIDs
 	forgottenIDs        []string // permanently removed from the cluster
-	reachableIDs        []string // reachable peers
+	reachableIDs        []string
 	leavingIDs          []string // being removed from the cluster by an operator
 	lostIDs             []string // unreachable for a long time; must not vote
 }
@@ -211,7 +211,7 @@ const (
 
 // nextChange returns the next step. Lost nodes are demoted first. No node is removed before all desired
 // members are voters. A leader that is not a desired member transfers its leadership instead of removing
-// itself. A voter is kept while the remaining voters need it for a majority. If want is empty, nothing
+// itself. A voter is kept while the remaining voters need it for a majority. If desiredIDs is empty, nothing
 // changes.
 func (m *membership) nextChange(caughtUp func(id string) bool) change {
 	voters := 0

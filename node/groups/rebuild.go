@@ -93,8 +93,8 @@ func (r *Replicas) closeForRebuild(ctx context.Context, group *raftgroup.Group) 
 	r.unregister(mq.GroupID(group.ID()))
 }
 
-// closeUnneededReplica closes a replica whose data is no longer needed. The group stays in r.open until unregister
-// is called, so that it is not reopened meanwhile.
+// closeUnneededReplica closes a replica whose data is no longer needed. The group stays in r.openGroups until
+// unregister is called, so that it is not reopened meanwhile.
 func (r *Replicas) closeUnneededReplica(ctx context.Context, group *raftgroup.Group) {
 	ctx, cancel := context.WithTimeout(ctx, closeTimeout)
 	defer cancel()

@@ -38,7 +38,7 @@ const (
 	StreamsDir = "streams"
 	// replicationFactor is the number of replicas of a queue group.
 	replicationFactor = 3
-	// reopenBackoffMin and reopenBackoffMax bound the backoff after a group fails to open.
+	// Bounds of the backoff after a group fails to open.
 	reopenBackoffMin = time.Second
 	reopenBackoffMax = time.Minute
 	// openingMax is the number of groups that are opened concurrently at startup.
@@ -229,8 +229,8 @@ func (r *Replicas) hasBootstrapped() bool {
 // backoff.
 func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil, now) }
 
-// tryOpenWith is tryOpen for a replica that may be new. A replica without a log is bootstrapped with the
-// members in initial.
+// tryOpenOrBootstrap opens a replica, or creates it if it does not exist. A replica without a log is
+// bootstrapped with the members in initial.
 func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 	r.mu.Lock()
 	f := r.failures[id]

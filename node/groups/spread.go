@@ -26,11 +26,11 @@ type Spreader struct {
 
 	mu             sync.Mutex
 	balancedView   *meta.View // the last View in which there was nothing to do
-	moveInProgress bool       // a queue is being moved
-	rebalancing    bool       // an imbalance was found and is not resolved yet
-	lastRequest    string     // the latest known operator request to spread queues
+	moveInProgress bool
+	rebalancing    bool   // an imbalance was found and is not resolved yet
+	lastRequest    string // the latest known operator request to spread queues
 	checkedOnce    bool
-	backoff        time.Duration // backoff after the last failed move
+	backoff        time.Duration // after the last failed move
 	nextMoveAt     time.Time     // earliest time of the next move
 }
 

@@ -15,7 +15,7 @@ const stallAfter = time.Minute
 // stallTracker tracks the pending voter change that blocks other moves.
 type stallTracker struct {
 	description         string
-	firstSeen, lastSeen time.Time // first and latest observation
+	firstSeen, lastSeen time.Time
 }
 
 // observe records that a group's voters differ from its desired replicas. It returns an error once they have

@@ -90,7 +90,7 @@ func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	return s.deletedLinks[id]
 }
 
-// addDeleted adds to s.deleted those links of earlier that were deleted but still have a record.
+// addDeleted adds to s.deletedLinks those links of earlier that were deleted but still have a record.
 func (s *linkSet) addDeleted(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {

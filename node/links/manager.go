@@ -74,7 +74,7 @@ type Manager struct {
 	cfg         Config
 	linkSets    linkSetCache
 	throttle    logging.Throttle
-	activeTasks atomic.Int64  // number of tasks that have not ended
+	activeTasks atomic.Int64
 	wake        chan struct{} // cap 1: a task has ended
 
 	mu       sync.Mutex
@@ -116,7 +116,7 @@ func (m *Manager) runLoop(ctx context.Context, wake <-chan struct{}, name string
 }
 
 // awaitNextStep returns when another step is due. A changed parameter or policy makes it due immediately.
-// Other changes wait for the set's pause, so that queue churn costs a bounded fraction of a CPU.
+// Other changes wait for set.topologyDelay, so that queue churn costs a bounded fraction of a CPU.
 func (m *Manager) awaitNextStep(ctx context.Context, wake <-chan struct{}, set *linkSet) {
 	start := time.Now()
 	timer := time.NewTimer(max(tickInterval, set.topologyDelay))

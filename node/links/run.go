@@ -167,8 +167,9 @@ func (r *runner) confirmAssignment(ctx context.Context) (*meta.View, error) {
 	return set.view, nil
 }
 
-// cleanUpDeletedLink deletes a deleted link's resources at its peer, and then its record. If the link is recreated while
-// the record exists, it still belongs to this node, and so starts only after remove has returned.
+// cleanUpDeletedLink deletes a deleted link's resources at its peer, and then its record. If the link is
+// recreated while the record exists, it still belongs to this node, and so starts only after the cleanup has
+// returned.
 func (r *runner) cleanUpDeletedLink(ctx context.Context) {
 	if r.link != nil && r.link.Remove != nil {
 		r.removeResources(ctx)

@@ -63,7 +63,7 @@ type File struct {
 
 	file         *os.File
 	bytes        int64
-	nextRotation time.Time // next scheduled rotation; zero if there is none
+	nextRotation time.Time // zero if no rotation is scheduled
 
 	compressWG sync.WaitGroup
 }

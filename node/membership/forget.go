@@ -124,7 +124,7 @@ func (m *Manager) ReplaceLost(ctx context.Context) error {
 }
 
 func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
-	aliveByID, aliveByName := map[string]bool{}, map[string]bool{} // by id, and by name
+	aliveByID, aliveByName := map[string]bool{}, map[string]bool{}
 	for _, id := range append(m.Cluster.Peers(), m.Cluster.ID()) {
 		aliveByID[id] = true
 	}

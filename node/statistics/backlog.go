@@ -61,7 +61,7 @@ func trendOf(samples []depthSample) (trend string, rate float64) {
 	if len(samples) <= drainingTicks {
 		return "", 0
 	}
-	minIndex, maxIndex := 0, 0 // the latest minimum and the latest maximum
+	minIndex, maxIndex := 0, 0 // the latest occurrence of each
 	for i, x := range samples {
 		if x.depth <= samples[minIndex].depth {
 			minIndex = i

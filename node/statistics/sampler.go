@@ -46,7 +46,7 @@ type Sources struct {
 // Sampler records the history of a node's metrics. It is safe for concurrent use.
 type Sampler struct {
 	src       Sources
-	startTick int64 // tick
+	startTick int64
 	served    servedCache
 
 	mu              sync.Mutex         // guards the fields below

@@ -8,10 +8,10 @@ import (
 // series is the history of a row of values that are sampled together, indexed by tick. A row is stored only
 // when a value has changed, as deltas from the previous row: typically 10 to 30 bytes.
 type series struct {
-	firstTick, lastTick int64   // ticks
-	validFrom           int64   // if not 0, the row at first also applies from this earlier tick on
-	oldestRow           []int64 // the row at first
-	newestRow           []int64 // the row at last
+	firstTick, lastTick int64
+	validFrom           int64   // if not 0, oldestRow also applies from this earlier tick on
+	oldestRow           []int64 // the row at firstTick
+	newestRow           []int64 // the row at lastTick
 	deltas              []byte  // the rows after the first: for each, the tick delta and the value deltas
 }
 

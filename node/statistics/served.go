@@ -37,7 +37,7 @@ type servedKey struct {
 type servedSamples struct {
 	lastTick, step int64
 	values         []int64
-	lastAccess     uint64 // servedCache.uses at the latest request
+	lastAccess     uint64 // servedCache.accessCount at the latest request
 }
 
 func (x *servedSamples) bytes() int { return 2*keyBytes + 8*cap(x.values) }

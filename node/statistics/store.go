@@ -14,7 +14,7 @@ type key struct {
 type store struct {
 	byKey                   map[key]*series
 	bytes, bytesMax         int
-	retention, retentionMax int64 // current and maximum retention
+	retention, retentionMax int64 // in ticks
 	prunedAt                int64 // the last tick at which add pruned the store
 	// completeSince is the tick from which the store has every change. An object without a row has not changed since
 	// then.
