@@ -25,22 +25,22 @@ func (a queueAge) matches(hours int64, lowerBound bool) bool {
 func (r *testNode) awaitAge(what string, hours int64, lowerBound bool) {
 	r.t.Helper()
 	await(r.t, what, func() bool {
-		var all []queueAge
-		getJSON(r.t, r.http+"/api/queues?sort=oldest_message_age&sort_reverse=true", &all)
-		return all[0].Name == "q" && all[0].matches(hours, lowerBound)
+		var queues []queueAge
+		getJSON(r.t, r.http+"/api/queues?sort=oldest_message_age&sort_reverse=true", &queues)
+		return queues[0].Name == "q" && queues[0].matches(hours, lowerBound)
 	})
 }
 
 func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	t.Parallel() // mostly waiting
 	var offset atomic.Int64
-	tuned := func(c Config) Config {
+	configure := func(c Config) Config {
 		c.Groups, c.MoveReplicasAfter = 2, 0
 		c.Tuning.ClockOffset = func() time.Duration { return time.Duration(offset.Load()) }
 		return c
 	}
-	one := start(t, tuned(singleNodeConfig(t, "one"))).awaitReady()
-	nodes := []*testNode{one, start(t, tuned(joinConfig(t, "two", one))), start(t, tuned(joinConfig(t, "three", one)))}
+	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
+	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))), start(t, configure(joinConfig(t, "three", one)))}
 	await(t, "three voters", func() bool {
 		return len(voters(t, nodes, 0)) == 3 && len(voters(t, nodes, 1)) == 3 && len(voters(t, nodes, 2)) == 3
 	})
@@ -92,12 +92,12 @@ func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	must(err)
 	publish(t, ch, "q", "m")
 	offset.Add(int64(2*time.Hour + time.Second))
-	at := -1
+	leaderIndex := -1
 	await(t, "a leader", func() bool {
 		leader := one.source.API.Queues.Leader(one.broker.View().Queue("/", "q"))
-		at = slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
-		return at >= 0
+		leaderIndex = slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
+		return leaderIndex >= 0
 	})
-	nodes[at].stop()
-	nodes[(at+1)%3].awaitAge("the exact age after a failover", 2, false)
+	nodes[leaderIndex].stop()
+	nodes[(leaderIndex+1)%3].awaitAge("the exact age after a failover", 2, false)
 }

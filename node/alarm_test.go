@@ -45,14 +45,14 @@ func TestBlockedReasonReflectsCurrentAlarms(t *testing.T) {
 	}
 	const memory, disk = "low on memory: 700 MiB used, the limit is 600 MiB", "low on disk: 1024 MiB free, the minimum is 2048 MiB"
 	used.Store(700 << 20)
-	waiting := []chan amqp091.Blocking{awaitBlocked(memory)}
+	blockedClients := []chan amqp091.Blocking{awaitBlocked(memory)}
 	free.Store(1 << 30)
-	waiting = append(waiting, awaitBlocked(memory+"; "+disk))
+	blockedClients = append(blockedClients, awaitBlocked(memory+"; "+disk))
 	used.Store(0)
-	waiting = append(waiting, awaitBlocked(disk))
+	blockedClients = append(blockedClients, awaitBlocked(disk))
 	free.Store(100 << 30)
 	n.alarm.Wake()
-	for _, blocked := range waiting {
+	for _, blocked := range blockedClients {
 		if b := <-blocked; b.Active {
 			t.Errorf("blocked client got a second notification: %q", b.Reason)
 		}

@@ -13,7 +13,7 @@ import (
 )
 
 // auditEvents returns a summary of each line of an audit trail.
-func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
+func (l *logBuffer) auditEvents(t *testing.T) (events []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for s := range strings.Lines(l.text.String()) {
@@ -21,9 +21,9 @@ func (l *logBuffer) auditEvents(t *testing.T) (all []string) {
 		if err := json.Unmarshal([]byte(s), &e); err != nil || e.Time == "" || e.Node != "one" || !strings.HasPrefix(e.Address, "127.0.0.1:") {
 			t.Errorf("%s: %v", s, err)
 		}
-		all = append(all, strings.TrimSpace(fmt.Sprintf("%s %s %s %s|%s %s %s", e.Who, e.Via, e.What, e.VHost, e.Object, e.Outcome, e.Reason)))
+		events = append(events, strings.TrimSpace(fmt.Sprintf("%s %s %s %s|%s %s %s", e.Who, e.Via, e.What, e.VHost, e.Object, e.Outcome, e.Reason)))
 	}
-	return all
+	return events
 }
 
 // requestAs sends a request as a user whose password is the name followed by "-secret". It returns the
@@ -93,7 +93,7 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	// Only an administrator can list the reasons, on any node.
 	two := start(t, joinConfig(t, "two", n)).awaitReady()
 	code, response := requestAs(t, "ann", "GET", two.http+"/api/warren/refusals?user=bob", "")
-	if last, first := strings.Index(response, pattern), strings.Index(response, "vhost v not found"); code != 200 || last < 0 || first < last || strings.Contains(response, noUser) {
+	if newerIndex, olderIndex := strings.Index(response, pattern), strings.Index(response, "vhost v not found"); code != 200 || newerIndex < 0 || olderIndex < newerIndex || strings.Contains(response, noUser) {
 		t.Errorf("refusals listed for the administrator ann: %d %s", code, response)
 	}
 	if code, response := requestAs(t, "bob", "GET", two.http+"/api/warren/refusals", ""); code != 401 || strings.Contains(response, pattern) {

@@ -111,23 +111,23 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)).awaitReady(), start(t, joinConfig(t, "three", one)).awaitReady()}
 	ch, setUpAt := one.channel(), time.Now()
 	createMixedObjects(t, ch)
-	publishing, stop := context.WithCancel(t.Context())
+	publishCtx, stop := context.WithCancel(t.Context())
 	defer stop()
 	confirmed := make(chan int)
-	go publishContinuously(publishing, nodes[1].channel(), "busy", confirmed)
+	go publishContinuously(publishCtx, nodes[1].channel(), "busy", confirmed)
 	<-confirmed
-	if held, ok, err := ch.Get("busy", false); err != nil || !ok || string(held.Body) != "0" {
-		t.Fatalf("got %q, %v", held.Body, err)
+	if unacked, ok, err := ch.Get("busy", false); err != nil || !ok || string(unacked.Body) != "0" {
+		t.Fatalf("got %q, %v", unacked.Body, err)
 	}
 
 	file := filepath.Join(t.TempDir(), "all.backup")
-	before := 0
+	confirmedBefore := 0
 	await(t, "all nodes to support backups", func() bool {
-		before = <-confirmed
+		confirmedBefore = <-confirmed
 		_, err := nodes[2].runCtl("backup", nil, file)
 		return err == nil
 	})
-	after := <-confirmed
+	confirmedAfter := <-confirmed
 	stop()
 
 	target := start(t, singleNodeConfig(t, "elsewhere")).awaitReady()
@@ -143,8 +143,8 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !ok {
-			if i <= before || i > after+1 {
-				t.Errorf("%d messages were restored, want from %d to %d", i, before+1, after+1)
+			if i <= confirmedBefore || i > confirmedAfter+1 {
+				t.Errorf("%d messages were restored, want from %d to %d", i, confirmedBefore+1, confirmedAfter+1)
 			}
 			return
 		}
@@ -155,29 +155,31 @@ func TestBackupOfBusyClusterRestoresElsewhere(t *testing.T) {
 }
 
 func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
-	from, to := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "both clusters to support backups", func() bool { return min(from.broker.View().Level(), to.broker.View().Level()) >= meta.LevelBackups })
-	ch := from.channel()
+	source, target := start(t, singleNodeConfig(t, "full")).awaitReady(), start(t, singleNodeConfig(t, "empty")).awaitReady()
+	await(t, "both clusters to support backups", func() bool {
+		return min(source.broker.View().Level(), target.broker.View().Level()) >= meta.LevelBackups
+	})
+	ch := source.channel()
 	for _, q := range []string{"a", "b", "c"} {
 		declare(t, ch, q)
 		publish(t, ch, q, "in "+q)
 	}
-	if _, err := from.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimits("/"), Value: `{"max-queues":0}`}); err != nil {
+	if _, err := source.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimits("/"), Value: `{"max-queues":0}`}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "x")
-	if _, err := from.runCtl("backup", nil, file); err != nil {
+	if _, err := source.runCtl("backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 { // a restore can be repeated
-		if _, err := to.runCtl("restore", nil, file); err != nil {
+		if _, err := target.runCtl("restore", nil, file); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if limit, limited := to.broker.View().VHostQueues("/"); !limited || limit != 0 {
+	if limit, limited := target.broker.View().VHostQueues("/"); !limited || limit != 0 {
 		t.Errorf("queue limit of the vhost = %d, limited = %v", limit, limited)
 	}
-	targetCh := to.channel()
+	targetCh := target.channel()
 	for _, q := range []string{"a", "b", "c"} {
 		if d, ok, err := targetCh.Get(q, true); err != nil || !ok || string(d.Body) != "in "+q {
 			t.Errorf("message in queue %s = %q, %v", q, d.Body, err)
@@ -213,10 +215,10 @@ func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 	if testing.Short() {
 		t.Skip("restores 70 MB of definitions")
 	}
-	to := start(t, singleNodeConfig(t, "empty")).awaitReady()
-	await(t, "the cluster to support backups", func() bool { return to.broker.View().Level() >= meta.LevelBackups })
+	target := start(t, singleNodeConfig(t, "empty")).awaitReady()
+	await(t, "the cluster to support backups", func() bool { return target.broker.View().Level() >= meta.LevelBackups })
 	const queues = 600
-	write := func(lastType string) string {
+	writeBackup := func(lastType string) string {
 		d := map[string][]map[string]any{
 			"users": {}, "vhosts": {{"name": "shop"}}, "exchanges": {{"vhost": "shop", "name": "x", "type": "direct"}},
 			"parameters": {{"vhost": "shop", "component": "vhost-limits", "name": "limits", "value": map[string]int{"max-queues": 1}}},
@@ -238,19 +240,19 @@ func TestRestoreDefinitionsLargerThanRequest(t *testing.T) {
 		}
 		return file
 	}
-	if _, err := to.runCtl("restore", nil, write("no such type")); err == nil || to.broker.View().VHost("shop") != nil {
+	if _, err := target.runCtl("restore", nil, writeBackup("no such type")); err == nil || target.broker.View().VHost("shop") != nil {
 		t.Fatalf("an error in the last queue must change nothing: %v", err)
 	}
-	file := write("classic")
+	file := writeBackup("classic")
 	for _, c := range []struct {
 		options map[string]string
 		queues  []string
 		want    int
 	}{{map[string]string{"vhost": "shop"}, []string{"q7"}, 1}, {nil, nil, queues}} {
-		if _, err := to.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
+		if _, err := target.runCtl("restore", c.options, append([]string{file}, c.queues...)...); err != nil {
 			t.Fatal(err)
 		}
-		d := definitions.Export(to.broker.View())
+		d := definitions.Export(target.broker.View())
 		if len(d.Queues) != c.want || len(d.Bindings) != c.want {
 			t.Errorf("%d queues and %d bindings, want %d of each", len(d.Queues), len(d.Bindings), c.want)
 		}
@@ -272,24 +274,24 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x")
 	must(n.runCtl("backup", nil, file))
 	for _, tt := range []struct {
-		name      string
-		meanwhile func()
-		bindings  int
+		name        string
+		beforeRetry func()
+		bindings    int
 	}{
 		{"the queue that the restore made", func() { declare(t, ch, "q") }, 1},
 		{"another queue", func() { must(ch.QueueDelete("q", false, false, false)); declare(t, ch, "q") }, 0},
 	} {
 		must(ch.QueueDelete("q", false, false, false))
-		part, err := definitions.Subset(definitionsOf(t, file), n.broker.View(), "/", []string{"q"})
+		part, err := definitions.Subset(readBackupDefinitions(t, file), n.broker.View(), "/", []string{"q"})
 		must(nil, err)
-		plan, err := definitions.ReadBackup(part, failOnBind{n.metadata}, "/")
+		plan, err := definitions.ReadBackup(part, failOnBindCluster{n.metadata}, "/")
 		must(nil, err)
-		marks, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
-		must(n.metadata.AdministerAll(t.Context(), marks))
+		markers, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
+		must(n.metadata.AdministerAll(t.Context(), markers))
 		if err := plan.Apply(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
 			t.Fatalf("the restore was not interrupted after its queue: %v", err)
 		}
-		tt.meanwhile()
+		tt.beforeRetry()
 		must(n.runCtl("restore", nil, file, "q"))
 		if got := len(slices.Collect(n.broker.View().BindingsToQueue("/", "q"))); got != tt.bindings {
 			t.Errorf("%s has %d bindings, want %d", tt.name, got, tt.bindings)
@@ -297,17 +299,17 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 	}
 }
 
-// failOnBind interrupts an import at its first binding.
-type failOnBind struct{ admin.Metadata }
+// failOnBindCluster interrupts an import at its first binding.
+type failOnBindCluster struct{ admin.Metadata }
 
-func (n failOnBind) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
+func (n failOnBindCluster) Declare(ctx context.Context, operator, vhost string, op mq.Op) error {
 	if _, binds := op.(mq.QueueBind); binds {
 		return context.Canceled
 	}
 	return n.Metadata.Declare(ctx, operator, vhost, op)
 }
 
-func definitionsOf(t *testing.T, path string) []byte {
+func readBackupDefinitions(t *testing.T, path string) []byte {
 	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {

@@ -56,8 +56,8 @@ func (r *testNode) declareStream(name string, args amqp091.Table) mq.Stream {
 	return s
 }
 
-// appendTo appends one chunk of each size as the publisher "p", and waits for their commits.
-func appendTo(ctx context.Context, s mq.Stream, sizes ...int) error {
+// appendChunks appends one chunk of each size as the publisher "p", and waits for their commits.
+func appendChunks(ctx context.Context, s mq.Stream, sizes ...int) error {
 	id, _, err := s.Sequence(ctx, "p")
 	for _, size := range sizes {
 		if err == nil {
@@ -79,46 +79,46 @@ func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 		}
 	}
 	ctx, one := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
-	long := one.declareStream("long", amqp091.Table{})
-	must(appendTo(ctx, long, 10, 3<<20, 1<<20, 100, 1<<20)) // more than a page, a part of the log, and a piece
+	longStream := one.declareStream("long", amqp091.Table{})
+	must(appendChunks(ctx, longStream, 10, 3<<20, 1<<20, 100, 1<<20)) // more than a page, a part of the log, and a piece
 	publish(t, one.channel(), "long", "over 0-9-1")
-	must(long.StoreOffset(ctx, "reader", 2))
-	trimmed := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
-	late := chunk.Append(nil, chunk.Header{Kind: chunk.Wire, Entries: 1, Records: 1, First: 500}, []chunk.Record{{Data: chunk.AppendEntry(nil, nil)}})
-	_, _, err := one.broker.RestoreStream(ctx, one.broker.View().Queue("/", "trimmed"), 1, []stream.Part{{Chunk: late}})
-	must(errors.Join(err, appendTo(ctx, trimmed, 1000, 1000, 1000)))
+	must(longStream.StoreOffset(ctx, "reader", 2))
+	trimmedStream := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
+	chunkAt500 := chunk.Append(nil, chunk.Header{Kind: chunk.Wire, Entries: 1, Records: 1, First: 500}, []chunk.Record{{Data: chunk.AppendEntry(nil, nil)}})
+	_, _, err := one.broker.RestoreStream(ctx, one.broker.View().Queue("/", "trimmed"), 1, []stream.Part{{Chunk: chunkAt500}})
+	must(errors.Join(err, appendChunks(ctx, trimmedStream, 1000, 1000, 1000)))
 	one.declareStream("empty", amqp091.Table{})
-	must(appendTo(ctx, one.declareStream("taken", amqp091.Table{}), 1))
-	must(appendTo(ctx, one.declareStream("now a queue", amqp091.Table{}), 1))
+	must(appendChunks(ctx, one.declareStream("taken", amqp091.Table{}), 1))
+	must(appendChunks(ctx, one.declareStream("now a queue", amqp091.Table{}), 1))
 	declare(t, one.channel(), "now a stream")
 	publish(t, one.channel(), "now a stream", "m")
-	_, _, err = long.StoredOffset(ctx, "reader")
+	_, _, err = longStream.StoredOffset(ctx, "reader")
 	must(err)
 	file, want := one.backUpStreams()
 	if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
 		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
 	}
 
-	other := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
-	if out, err := other.runCtl("restore", nil, file, "long"); err != nil || !strings.Contains(out, "6 messages restored") {
+	target := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
+	if out, err := target.runCtl("restore", nil, file, "long"); err != nil || !strings.Contains(out, "6 messages restored") {
 		t.Fatal(out, err)
 	}
-	must(appendTo(ctx, other.declareStream("taken", amqp091.Table{}), 2))
-	other.declareStream("now a stream", amqp091.Table{})
-	declare(t, other.channel(), "now a queue")
-	out, err := other.runCtl("restore", nil, file)
+	must(appendChunks(ctx, target.declareStream("taken", amqp091.Table{}), 2))
+	target.declareStream("now a stream", amqp091.Table{})
+	declare(t, target.channel(), "now a queue")
+	out, err := target.runCtl("restore", nil, file)
 	for _, conflict := range []string{"'taken' in vhost '/': it has messages", "'now a queue' in vhost '/': the cluster has a queue", "'now a stream' in vhost '/': the cluster has a stream", "not restored twice"} {
 		if err == nil || !strings.Contains(err.Error(), conflict) || !strings.Contains(out, "6 skipped") {
 			t.Errorf("got output %q and error %v, want %q", out, err, conflict)
 		}
 	}
-	_, got := other.backUpStreams()
+	_, got := target.backUpStreams()
 	for _, name := range []string{"long", "trimmed"} {
 		if !reflect.DeepEqual(got[name], want[name]) {
 			t.Errorf("the %s stream has changed", name)
 		}
 	}
-	if q := other.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
+	if q := target.broker.View().Queue("/", "empty"); q == nil || !q.IsStream() || len(got["now a stream"]) > 0 {
 		t.Errorf("restored empty stream = %+v; the stream that conflicts with a queue has %d parts, want 0", q, len(got["now a stream"]))
 	}
 }
@@ -128,17 +128,17 @@ func TestConsumerDuringRestoreSkipsNoMessages(t *testing.T) {
 	t.Parallel()
 	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	original := n.declareStream("original", amqp091.Table{})
-	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1, 1, 1)); err != nil {
+	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1, 1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_, saved := n.backUpStreams()
+	_, savedParts := n.backUpStreams()
 	n.declareStream("restored", amqp091.Table{})
 	restore := func(parts []stream.Part) {
 		if _, complete, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, parts); !complete {
 			t.Fatal("the restore failed:", err)
 		}
 	}
-	restore(saved["original"][:4])
+	restore(savedParts["original"][:4])
 	ch := n.channel()
 	if err := ch.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
@@ -147,7 +147,7 @@ func TestConsumerDuringRestoreSkipsNoMessages(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restore(saved["original"])
+	restore(savedParts["original"])
 	if offset := (<-deliveries).Headers[mq.StreamOffsetHeader]; offset != int64(1) {
 		t.Errorf("the consumer resumed at offset %v, want 1", offset)
 	}
@@ -158,12 +158,12 @@ func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
 	t.Parallel()
 	ctx, n := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	original := n.declareStream("original", amqp091.Table{})
-	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendTo(ctx, original, 1, 1, 1)); err != nil {
+	if err := errors.Join(original.StoreOffset(ctx, "reader", 1), appendChunks(ctx, original, 1, 1, 1)); err != nil {
 		t.Fatal(err)
 	}
-	_, saved := n.backUpStreams()
+	_, savedParts := n.backUpStreams()
 	restored := n.declareStream("restored", amqp091.Table{})
-	if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, saved["original"][:3]); err != nil {
+	if _, _, err := n.broker.RestoreStream(ctx, n.broker.View().Queue("/", "restored"), 1, savedParts["original"][:3]); err != nil {
 		t.Fatal(err)
 	}
 	if err := restored.Append(ctx, "p", []mq.StreamEntry{{ID: 3, Entry: chunk.AppendEntry(nil, []byte("m"))}}, nil, 0); err != nil {
@@ -178,29 +178,29 @@ func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
 // from its source into that stream, and its first message would make the next restore fail too.
 func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 	t.Parallel()
-	ctx, one, other := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
-	for _, n := range []*testNode{one, other} {
-		if err := appendTo(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
+	ctx, source, target := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
+	for _, n := range []*testNode{source, target} {
+		if err := appendChunks(ctx, n.declareStream("s", amqp091.Table{}), 1); err != nil {
 			t.Fatal(err)
 		}
 		declare(t, n.channel(), "in")
 	}
 	const shovel = `{"src-uri":"amqp://","src-queue":"in","dest-uri":"amqp://","dest-queue":"s"}`
-	if out, err := one.runCtl("set_parameter", nil, "shovel", "feed", shovel); err != nil {
+	if out, err := source.runCtl("set_parameter", nil, "shovel", "feed", shovel); err != nil {
 		t.Fatal(out, err)
 	}
-	file, _ := one.backUpStreams()
-	publish(t, other.channel(), "in", "m")
+	file, _ := source.backUpStreams()
+	publish(t, target.channel(), "in", "m")
 	links := map[string]string{"links": "true"}
-	if out, err := other.runCtl("restore", links, file); err == nil || other.broker.View().Parameter("/", "shovel", "feed") != nil {
+	if out, err := target.runCtl("restore", links, file); err == nil || target.broker.View().Parameter("/", "shovel", "feed") != nil {
 		t.Fatalf("the shovel feeds a stream that must be deleted: %s: %v", out, err)
 	}
-	if _, err := other.channel().QueueDelete("s", false, false, false); err != nil {
+	if _, err := target.channel().QueueDelete("s", false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := other.runCtl("restore", links, file); err != nil {
+	if out, err := target.runCtl("restore", links, file); err != nil {
 		t.Fatal(out, err)
 	}
-	s := other.declareStream("s", amqp091.Table{})
+	s := target.declareStream("s", amqp091.Table{})
 	await(t, "the stream to have the restored message and the shovel's message", func() bool { stats, _ := s.Stats(ctx); return stats.Next == 2 })
 }

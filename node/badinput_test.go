@@ -8,7 +8,7 @@ import (
 
 func TestImportWithInvalidBindingChangesNothing(t *testing.T) {
 	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
-	file := func(binding string) string {
+	definitionsWith := func(binding string) string {
 		return `{"vhosts":[{"name":"v"}],"queues":[{"vhost":"v","name":"q"},{"vhost":"v","name":"qq","arguments":{"x-queue-type":"quorum"}}],
 			"exchanges":[{"vhost":"v","name":"hash","type":"x-consistent-hash"},{"vhost":"v","name":"local","type":"x-local-random"},
 			{"vhost":"v","name":"late","type":"x-delayed-message","arguments":{"x-delayed-type":"headers"}}],
@@ -21,7 +21,7 @@ func TestImportWithInvalidBindingChangesNothing(t *testing.T) {
 		{`"source":"local","destination":"qq"`, "not valid for this exchange type"},
 		{`"source":"amq.direct","destination":"","destination_type":"exchange"`, "default exchange"},
 	} {
-		got := b.send("guest", "POST", "/api/definitions", file(c.binding))
+		got := b.send("guest", "POST", "/api/definitions", definitionsWith(c.binding))
 		if got.status != http.StatusBadRequest || !strings.Contains(got.body, c.want) {
 			t.Errorf("%s: %v, want 400 and %q", c.binding, got, c.want)
 		}
@@ -30,9 +30,9 @@ func TestImportWithInvalidBindingChangesNothing(t *testing.T) {
 		}
 	}
 	// A missing exchange with a reserved name is like any other missing exchange: its binding is skipped.
-	if got := b.send("guest", "POST", "/api/definitions", file(`"source":"amq.none","destination":"q"`)); got.status >= 300 {
+	if got := b.send("guest", "POST", "/api/definitions", definitionsWith(`"source":"amq.none","destination":"q"`)); got.status >= 300 {
 		t.Errorf("a binding from a missing exchange: %v", got)
 	}
-	b.must("POST", "/api/definitions", file(`"source":"local","destination":"q"`))
-	b.must("GET", "/api/bindings/v/e/local/q/q/~", "")
+	b.mustSend("POST", "/api/definitions", definitionsWith(`"source":"local","destination":"q"`))
+	b.mustSend("GET", "/api/bindings/v/e/local/q/q/~", "")
 }

@@ -41,8 +41,8 @@ type bitrotCluster struct {
 	rnd   *rand.Rand
 	nodes []*testNode
 	// For each queue: the next message expected from it, and the number of confirmed messages.
-	next, confirmed [bitrotQueues]int
-	rebuilds        uint64 // by nodes that have since stopped
+	nextExpected, confirmedCount [bitrotQueues]int
+	rebuilds                     uint64 // by nodes that have since stopped
 }
 
 func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
@@ -71,10 +71,10 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 		r.runTrial(trial)
 	}
 	for q := range bitrotQueues {
-		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmed[q]-r.next[q])
-		inspect := r.nodes[0].channel()
+		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmedCount[q]-r.nextExpected[q])
+		inspectCh := r.nodes[0].channel()
 		await(t, bitrotQueueName(q)+" is empty", func() bool { // the last acknowledgement may be in flight
-			m, err := inspect.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
+			m, err := inspectCh.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
 			return err == nil && m.Messages == 0
 		})
 	}
@@ -110,7 +110,7 @@ func (r *bitrotCluster) runTrial(trial int) {
 	r.publish(r.nodes[r.rnd.IntN(3)], 1+r.rnd.IntN(60))
 	n.stop()
 	r.rebuilds += n.groups.Rebuilds()
-	flipped := r.flipBits(n.cfg.DataDir)
+	corruptedFiles := r.flipBits(n.cfg.DataDir)
 	other := r.nodes[(victim+1)%3]
 	r.publish(other, 1+r.rnd.IntN(30))
 
@@ -131,12 +131,12 @@ func (r *bitrotCluster) runTrial(trial int) {
 			r.t.Fatalf("trial %d: group %d of a node that is ready is not healthy", trial, id)
 		}
 	}
-	r.t.Logf("trial %d: bits flipped in %d files of %s; ready after %v, %d replicas rebuilt", trial, flipped, cfg.Name,
+	r.t.Logf("trial %d: bits flipped in %d files of %s; ready after %v, %d replicas rebuilt", trial, corruptedFiles, cfg.Name,
 		time.Since(restartedAt).Round(time.Millisecond), n.groups.Rebuilds())
 	r.transferLeadershipTo(n)
 	for q := range bitrotQueues {
-		r.consume(r.nodes[r.rnd.IntN(3)], q, r.rnd.IntN(max(1, r.confirmed[q]-r.next[q]-bitrotBacklog/2)))
-		for r.confirmed[q]-r.next[q] < bitrotBacklog {
+		r.consume(r.nodes[r.rnd.IntN(3)], q, r.rnd.IntN(max(1, r.confirmedCount[q]-r.nextExpected[q]-bitrotBacklog/2)))
+		for r.confirmedCount[q]-r.nextExpected[q] < bitrotBacklog {
 			r.publish(n, 100)
 		}
 	}
@@ -148,15 +148,15 @@ func (r *bitrotCluster) awaitReady() {
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for end := time.Now().Add(4 * waitTimeout); ; <-tick.C {
-		var last error
+		var notReadyErr error
 		for _, n := range r.nodes {
-			last = errors.Join(last, n.reporter.Ready())
+			notReadyErr = errors.Join(notReadyErr, n.reporter.Ready())
 		}
-		if last == nil {
+		if notReadyErr == nil {
 			return
 		}
 		if time.Now().After(end) {
-			r.t.Fatalf("not ready: %v", last)
+			r.t.Fatalf("not ready: %v", notReadyErr)
 		}
 	}
 }
@@ -172,16 +172,16 @@ func (r *bitrotCluster) flipBits(dir string) (files int) {
 		if err != nil || len(b) == 0 {
 			return err
 		}
-		at := r.rnd.IntN(len(b))
+		offset := r.rnd.IntN(len(b))
 		if used := len(bytes.TrimRight(b, "\x00")); used > 0 && r.rnd.IntN(2) == 0 {
-			at = r.rnd.IntN(used)
+			offset = r.rnd.IntN(used)
 		}
 		bit := byte(1) << r.rnd.IntN(8)
 		f, err := os.OpenFile(path, os.O_WRONLY, 0)
 		if err != nil {
 			return err
 		}
-		_, err = f.WriteAt([]byte{b[at] ^ bit}, int64(at))
+		_, err = f.WriteAt([]byte{b[offset] ^ bit}, int64(offset))
 		files++
 		return errors.Join(err, f.Close())
 	})
@@ -199,22 +199,22 @@ func (r *bitrotCluster) publish(n *testNode, count int) {
 		var last *amqp091.DeferredConfirmation
 		for range count {
 			d, err := ch.PublishWithDeferredConfirm("", bitrotQueueName(q), true, false, amqp091.Publishing{
-				DeliveryMode: amqp091.Persistent, Body: bitrotBody(q, r.confirmed[q]),
+				DeliveryMode: amqp091.Persistent, Body: bitrotBody(q, r.confirmedCount[q]),
 			})
 			if err != nil {
 				r.t.Fatal(err)
 			}
-			r.confirmed[q]++
+			r.confirmedCount[q]++
 			last = d
-			if r.confirmed[q]%200 == 0 {
-				r.confirm(last)
+			if r.confirmedCount[q]%200 == 0 {
+				r.awaitConfirm(last)
 			}
 		}
-		r.confirm(last)
+		r.awaitConfirm(last)
 	}
 }
 
-func (r *bitrotCluster) confirm(d *amqp091.DeferredConfirmation) {
+func (r *bitrotCluster) awaitConfirm(d *amqp091.DeferredConfirmation) {
 	r.t.Helper()
 	if ok, err := d.WaitContext(r.t.Context()); err != nil || !ok {
 		r.t.Fatalf("not confirmed: %v", err)
@@ -233,7 +233,7 @@ func (r *bitrotCluster) consume(n *testNode, q, count int) {
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	for end := r.next[q] + count; r.next[q] < end; {
+	for end := r.nextExpected[q] + count; r.nextExpected[q] < end; {
 		select {
 		case d, ok := <-deliveries:
 			if !ok {
@@ -241,7 +241,7 @@ func (r *bitrotCluster) consume(n *testNode, q, count int) {
 			}
 			r.verifyDelivery(q, &d)
 		case <-time.After(waitTimeout):
-			r.t.Fatalf("message %d of %d is not in %s", r.next[q], r.confirmed[q], bitrotQueueName(q))
+			r.t.Fatalf("message %d of %d is not in %s", r.nextExpected[q], r.confirmedCount[q], bitrotQueueName(q))
 		}
 	}
 }
@@ -252,16 +252,16 @@ func (r *bitrotCluster) verifyDelivery(q int, d *amqp091.Delivery) {
 	text, _, _ := strings.Cut(rest, " ")
 	number, err := strconv.Atoi(text)
 	if err != nil || !bytes.Equal(d.Body, bitrotBody(q, number)) {
-		r.t.Fatalf("wrong bytes in place of message %d of %s: %.40q", r.next[q], bitrotQueueName(q), d.Body)
+		r.t.Fatalf("wrong bytes in place of message %d of %s: %.40q", r.nextExpected[q], bitrotQueueName(q), d.Body)
 	}
-	if number > r.next[q] || number < r.next[q] && !d.Redelivered {
-		r.t.Fatalf("message %d of %s came in place of %d", number, bitrotQueueName(q), r.next[q])
+	if number > r.nextExpected[q] || number < r.nextExpected[q] && !d.Redelivered {
+		r.t.Fatalf("message %d of %s came in place of %d", number, bitrotQueueName(q), r.nextExpected[q])
 	}
 	if err := d.Ack(false); err != nil {
 		r.t.Fatal(err)
 	}
-	if number == r.next[q] {
-		r.next[q]++
+	if number == r.nextExpected[q] {
+		r.nextExpected[q]++
 	}
 }
 

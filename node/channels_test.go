@@ -18,12 +18,12 @@ func listRows(t *testing.T, n *testNode, verb string) []api.Row {
 func TestChannelsAndConsumersListedClusterWide(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	here, there := one.channel(), two.channel()
-	declare(t, here, "q")
-	if _, err := here.Consume("q", "here", false, false, false, false, nil); err != nil {
+	chOne, chTwo := one.channel(), two.channel()
+	declare(t, chOne, "q")
+	if _, err := chOne.Consume("q", "here", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := there.Consume("q", "there", false, false, false, false, nil); err != nil {
+	if _, err := chTwo.Consume("q", "there", false, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	for _, n := range []*testNode{one, two} {

@@ -20,10 +20,10 @@ import (
 )
 
 // joinConfig returns the configuration of a node that joins the given nodes.
-func joinConfig(t *testing.T, name string, to ...*testNode) Config {
+func joinConfig(t *testing.T, name string, members ...*testNode) Config {
 	cfg := singleNodeConfig(t, name)
 	cfg.BootstrapExpect = 0
-	for _, n := range to {
+	for _, n := range members {
 		cfg.Join = append(cfg.Join, n.address())
 	}
 	return cfg
@@ -66,9 +66,9 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 	for _, n := range nodes {
 		n.awaitReady()
 	}
-	queues := []mq.GroupID{1, 2}
+	queueGroups := []mq.GroupID{1, 2}
 	await(t, "three voters in every group", func() bool {
-		for _, id := range append([]mq.GroupID{groups.Metadata}, queues...) {
+		for _, id := range append([]mq.GroupID{groups.Metadata}, queueGroups...) {
 			if len(voters(t, nodes, id)) != 3 {
 				return false
 			}
@@ -88,14 +88,14 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 	fourCh := four.channel()
 	one.stop()
 	for i := range 20 {
-		if got := get(t, fourCh, "kept"); got != fmt.Sprint(i) {
+		if got := getBody(t, fourCh, "kept"); got != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, got)
 		}
 	}
 	declare(t, fourCh, "new")
 	publish(t, fourCh, "new", "x")
 	one = start(t, one.cfg).awaitReady()
-	if got := get(t, one.channel(), "new"); got != "x" {
+	if got := getBody(t, one.channel(), "new"); got != "x" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -109,9 +109,9 @@ func httpCall(t *testing.T, method, target, user string) (int, []byte) {
 func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 	one := start(t, singleNodeConfig(t, "one")).awaitReady()
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	here, there := one.dial("here"), two.dial("there")
-	closed := there.NotifyClose(make(chan *amqp091.Error, 1))
-	list := func(n *testNode) (names []string) {
+	connOne, connTwo := one.dial("here"), two.dial("there")
+	closed := connTwo.NotifyClose(make(chan *amqp091.Error, 1))
+	listConnections := func(n *testNode) (names []string) {
 		code, body := httpCall(t, "GET", n.http+"/api/connections/", "guest")
 		var got []struct {
 			Node             string `json:"node"`
@@ -129,9 +129,9 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 		return names
 	}
 	for _, n := range []*testNode{one, two} {
-		await(t, "both connections to be listed by "+n.cfg.Name, func() bool { return slices.Equal(list(n), []string{"here on one", "there on two"}) })
+		await(t, "both connections to be listed by "+n.cfg.Name, func() bool { return slices.Equal(listConnections(n), []string{"here on one", "there on two"}) })
 	}
-	name := there.LocalAddr().String() + " -> " + two.amqp
+	name := connTwo.LocalAddr().String() + " -> " + two.amqp
 	if code, body := httpCall(t, "GET", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
 		t.Errorf("the other node's connection: %d %s", code, body)
 	}
@@ -146,15 +146,15 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 	case <-time.After(waitTimeout):
 		t.Fatal("the client got no close notification")
 	}
-	if here.IsClosed() {
+	if connOne.IsClosed() {
 		t.Error("the other connection was closed too")
 	}
-	await(t, "the connection to be unlisted", func() bool { return slices.Equal(list(two), []string{"here on one"}) })
+	await(t, "the connection to be unlisted", func() bool { return slices.Equal(listConnections(two), []string{"here on one"}) })
 	if code, _ := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
 		t.Errorf("closing the connection again: status %d, want 404", code)
 	}
 	two.stop()
-	if got := list(one); !slices.Equal(got, []string{"here on one"}) {
+	if got := listConnections(one); !slices.Equal(got, []string{"here on one"}) {
 		t.Errorf("connections after the other node stopped = %q", got)
 	}
 }
@@ -174,8 +174,8 @@ func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
 		}
 	}
 	_, err = n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: "guest"})
-	var refused *mq.Error
-	if !errors.As(err, &refused) || refused.Code != mq.AccessRefused {
+	var mqErr *mq.Error
+	if !errors.As(err, &mqErr) || mqErr.Code != mq.AccessRefused {
 		t.Errorf("login of guest from a remote host: %v, want 403", err)
 	}
 }

@@ -67,7 +67,7 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 	if code, body := httpCall(t, "GET", follower.http+"/metrics", "guest"); code != 200 || !bytes.Contains(body, []byte(metric)) || bytes.Contains(body, []byte(metric+"0\n")) {
 		t.Errorf("mismatch metric is missing or zero (status %d)", code)
 	}
-	if got := get(t, ch, "q"); got != "m" {
+	if got := getBody(t, ch, "q"); got != "m" {
 		t.Errorf("got %q", got)
 	}
 }

@@ -74,8 +74,8 @@ func (r *testNode) rawClient(t *testing.T) *amqptest.Client {
 	return amqptest.NewClient(t, nc).Open(1)
 }
 
-// deliveriesBefore counts the deliveries that arrive before a method of type M.
-func deliveriesBefore[M any](c *amqptest.Client) (n int) {
+// countDeliveriesBefore counts the deliveries that arrive before a method of type M.
+func countDeliveriesBefore[M any](c *amqptest.Client) (n int) {
 	for {
 		_, got := c.Next()
 		switch any(got.Method).(type) {
@@ -89,21 +89,21 @@ func deliveriesBefore[M any](c *amqptest.Client) (n int) {
 
 func TestNextActiveConsumerGetsRequeuedMessagesFirst(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	for how, end := range map[string]func(*amqp091.Connection, *amqp091.Channel){
+	for name, endConsumer := range map[string]func(*amqp091.Connection, *amqp091.Channel){
 		"close":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Close() },
 		"error":      func(_ *amqp091.Connection, ch *amqp091.Channel) { _ = ch.Ack(99, false) },
 		"connection": func(c *amqp091.Connection, _ *amqp091.Channel) { _ = c.Close() },
 	} {
 		for kind, args := range map[string]amqp091.Table{"plain": {}, "counting": {"x-delivery-limit": 1}} {
-			queue, c := how+" "+kind, n.dial(how)
+			queue, c := name+" "+kind, n.dial(name)
 			ch := client.Open(t, c)
 			args["x-single-active-consumer"] = true
 			declareFilledQueue(t, n.channel(), queue, args, 6, 0)
 			nextBodies(t, consumeWithPrefetch(t, ch, queue, 3), 3)
 			consumeWithPrefetch(t, ch, queue, 3) // closed with the channel; must not use up another delivery attempt
-			next := consumeWithPrefetch(t, n.channel(), queue, 0)
-			end(c, ch)
-			if got := nextBodies(t, next, 6); got != "123456" {
+			nextConsumer := consumeWithPrefetch(t, n.channel(), queue, 0)
+			endConsumer(c, ch)
+			if got := nextBodies(t, nextConsumer, 6); got != "123456" {
 				t.Errorf("%s: the next active consumer got %s, want 123456", queue, got)
 			}
 		}
@@ -122,14 +122,14 @@ func TestCancelOrderedAfterEarlierPublishes(t *testing.T) {
 			c.Publish(1, wire.BasicPublish{RoutingKey: []byte(queue)}, format.Properties{}, "m")
 		}
 		c.Send(1, &wire.BasicCancel{ConsumerTag: queue})
-		if got := deliveriesBefore[wire.BasicCancelOk](c); got != 10 {
+		if got := countDeliveriesBefore[wire.BasicCancelOk](c); got != 10 {
 			t.Fatalf("%d of 10 messages came before cancel-ok", got)
 		}
 	}
 }
 
 func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
-	for how, end := range map[string]func(*testing.T, *testNode) *testNode{
+	for name, closeClients := range map[string]func(*testing.T, *testNode) *testNode{
 		"stop": func(t *testing.T, n *testNode) *testNode {
 			n.stop()
 			return start(t, n.cfg).awaitReady()
@@ -140,14 +140,14 @@ func TestBrokerCloseDoesNotCountAsFailedDelivery(t *testing.T) {
 			return n
 		},
 	} {
-		t.Run(how, func(t *testing.T) {
+		t.Run(name, func(t *testing.T) {
 			n := start(t, singleNodeConfig(t, "one")).awaitReady()
 			ch := n.channel()
 			declareFilledQueue(t, ch, "q", amqp091.Table{"x-delivery-limit": 0}, 4, 0)
 			ds := consumeWithPrefetch(t, ch, "q", 2)
 			nextBodies(t, ds, 2)
-			get(t, ch, "q") // acknowledged
-			n = end(t, n)
+			getBody(t, ch, "q") // acknowledged
+			n = closeClients(t, n)
 			for range ds { // until the connection is closed
 			}
 			if got := readyCount(t, n.channel(), "q"); got != 3 {
@@ -162,36 +162,36 @@ func TestNoAckConsumerEndLosesNoMessages(t *testing.T) {
 	two := start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "the feature level for fetching large bodies", func() bool { return one.broker.View().Level() >= meta.LevelParts })
 	ch := one.channel()
-	for how, end := range map[string]func(*amqptest.Client, *testNode) int{
+	for name, endConsumer := range map[string]func(*amqptest.Client, *testNode) int{
 		"cancel": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.BasicCancel{ConsumerTag: "t"})
-			return deliveriesBefore[wire.BasicCancelOk](c)
+			return countDeliveriesBefore[wire.BasicCancelOk](c)
 		},
 		"channel.close": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.ChannelClose{})
-			return deliveriesBefore[wire.ChannelCloseOk](c)
+			return countDeliveriesBefore[wire.ChannelCloseOk](c)
 		},
 		"channel error": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(1, &wire.BasicAck{DeliveryTag: 1 << 40})
-			return deliveriesBefore[wire.ChannelClose](c)
+			return countDeliveriesBefore[wire.ChannelClose](c)
 		},
 		"connection.close": func(c *amqptest.Client, _ *testNode) int {
 			c.Send(0, &wire.ConnectionClose{})
-			return deliveriesBefore[wire.ConnectionCloseOk](c)
+			return countDeliveriesBefore[wire.ConnectionCloseOk](c)
 		},
 		"drain": func(c *amqptest.Client, n *testNode) int {
 			n.Node.clients.Drain("maintenance")
 			n.Node.clients.Revive()
-			return deliveriesBefore[wire.ConnectionClose](c)
+			return countDeliveriesBefore[wire.ConnectionClose](c)
 		},
 	} {
 		const messages = 12
-		declareFilledQueue(t, ch, how, nil, messages, 300_000) // node one leads, so node two fetches the bodies
+		declareFilledQueue(t, ch, name, nil, messages, 300_000) // node one leads, so node two fetches the bodies
 		c := two.rawClient(t)
-		c.Send(1, &wire.BasicConsume{Queue: how, ConsumerTag: "t", NoAck: true})
+		c.Send(1, &wire.BasicConsume{Queue: name, ConsumerTag: "t", NoAck: true})
 		amqptest.Expect[wire.BasicConsumeOk](c)
-		if got, left := end(c, two), readyCount(t, ch, how); got+left != messages {
-			t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", how, messages, got, left)
+		if delivered, remaining := endConsumer(c, two), readyCount(t, ch, name); delivered+remaining != messages {
+			t.Errorf("%s: of %d messages %d were delivered and %d are in the queue", name, messages, delivered, remaining)
 		}
 	}
 }

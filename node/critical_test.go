@@ -67,15 +67,15 @@ func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	await(t, "every node to be non-critical", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})
-	stuck := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
-	stuck.cfg.Files.(*failingLogFS).failing.Store(true)
+	stuckFollower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
+	stuckFollower.cfg.Files.(*failingLogFS).failing.Store(true)
 	publish(t, ch, "q", "on two of three")
 	for _, n := range nodes {
-		if got := n.criticalGroups(); slices.Contains(got, 1) != (n != stuck) {
-			t.Errorf("%s accepts no entries, and %s is critical for the groups %v", stuck.cfg.Name, n.cfg.Name, got)
+		if got := n.criticalGroups(); slices.Contains(got, 1) != (n != stuckFollower) {
+			t.Errorf("%s accepts no entries, and %s is critical for the groups %v", stuckFollower.cfg.Name, n.cfg.Name, got)
 		}
 	}
-	stuck.cfg.Files.(*failingLogFS).failing.Store(false)
+	stuckFollower.cfg.Files.(*failingLogFS).failing.Store(false)
 	await(t, "the follower to replicate again", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})

@@ -40,14 +40,14 @@ func userNames(v *meta.View) (names []string) {
 
 func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
 	var nodes []*testNode
-	served := make(chan *meta.View, 3)
+	viewsAtStart := make(chan *meta.View, 3)
 	for _, cfg := range bootstrapConfigs(t, "one", "two", "three") {
 		cfg = withDefinitions(t, cfg, shopDefinitions, `{"queues":[{"name":"late","vhost":"shop"}]}`)
-		nodes = append(nodes, startWith(t, cfg, func(n *Node) { n.cfg.Served = func() { served <- n.broker.View() } }))
+		nodes = append(nodes, startWith(t, cfg, func(n *Node) { n.cfg.Served = func() { viewsAtStart <- n.broker.View() } }))
 	}
 	for _, n := range nodes {
 		n.awaitReady()
-		v := <-served
+		v := <-viewsAtStart
 		if v.Queue("shop", "late") == nil || len(slices.Collect(v.EachBinding("shop"))) != 1 || !slices.Equal(userNames(v), []string{"app"}) {
 			t.Errorf("a node served with %d queues and the users %q", v.QueueCount(), userNames(v))
 		}
@@ -79,8 +79,8 @@ func TestInvalidDefinitionsRejectedBeforeBootstrap(t *testing.T) {
 		if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)
 		}
-		if left, _ := os.ReadDir(cfg.DataDir); len(left) > 0 {
-			t.Errorf("%s: the node has written %v", text, left)
+		if files, _ := os.ReadDir(cfg.DataDir); len(files) > 0 {
+			t.Errorf("%s: the node has written %v", text, files)
 		}
 	}
 }

@@ -20,14 +20,14 @@ const fatalChildEnv = "WARREN_TEST_DISK"
 
 // TestFatalChild writes to a disk that hangs or returns an error.
 func TestFatalChild(t *testing.T) {
-	disk := os.Getenv(fatalChildEnv)
-	if disk == "" {
+	failureMode := os.Getenv(fatalChildEnv)
+	if failureMode == "" {
 		t.Skip("only for TestDiskFailureEndsProcess")
 	}
 	n := &Node{slog: slog.New(slog.NewTextHandler(os.Stderr, nil))}
 	fs := vfs.NewMem()
 	o := raftlog.Options{Log: n.slog, Fatal: n.fatal, FileBytes: 64 << 10}
-	if disk == "hung" {
+	if failureMode == "hung" {
 		o.SlowAfter, o.HungAfter = 100*time.Millisecond, 500*time.Millisecond
 	}
 	w, err := raftlog.OpenWAL(fs, "/wal", o)
@@ -39,7 +39,7 @@ func TestFatalChild(t *testing.T) {
 		switch {
 		case op != vfs.OpSync || !broken.Load():
 			return nil
-		case disk == "hung":
+		case failureMode == "hung":
 			select {}
 		}
 		return errors.New("input/output error")
@@ -50,7 +50,7 @@ func TestFatalChild(t *testing.T) {
 
 // The exit code lets a supervisor distinguish a hung disk from other failures.
 func TestDiskFailureEndsProcess(t *testing.T) {
-	for disk, want := range map[string]struct {
+	for failureMode, want := range map[string]struct {
 		code int
 		logs []string
 	}{
@@ -58,15 +58,15 @@ func TestDiskFailureEndsProcess(t *testing.T) {
 		"broken": {1, []string{"fatal error", "input/output error"}},
 	} {
 		cmd := exec.Command(os.Args[0], "-test.run", "^TestFatalChild$")
-		cmd.Env = append(os.Environ(), fatalChildEnv+"="+disk)
+		cmd.Env = append(os.Environ(), fatalChildEnv+"="+failureMode)
 		out, err := cmd.CombinedOutput()
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != want.code {
-			t.Errorf("%s disk: %v, want the exit code %d\n%s", disk, err, want.code, out)
+			t.Errorf("%s disk: %v, want the exit code %d\n%s", failureMode, err, want.code, out)
 		}
 		for _, text := range want.logs {
 			if !strings.Contains(string(out), text) {
-				t.Errorf("%s disk: the log does not contain %q:\n%s", disk, text, out)
+				t.Errorf("%s disk: the log does not contain %q:\n%s", failureMode, text, out)
 			}
 		}
 	}

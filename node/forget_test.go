@@ -22,11 +22,11 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
 	threeConfig := configure(joinConfig(t, "three", one))
 	three := start(t, threeConfig).awaitReady()
-	left := []*testNode{one, two}
-	hasThreeVoters := func(nodes []*testNode, with string) func() bool {
+	survivors := []*testNode{one, two}
+	hasThreeVoters := func(nodes []*testNode, voterID string) func() bool {
 		return func() bool {
 			for _, g := range one.broker.View().Groups() {
-				if v := voters(t, nodes, g.ID); len(v) != 3 || !slices.Contains(v, with) {
+				if v := voters(t, nodes, g.ID); len(v) != 3 || !slices.Contains(v, voterID) {
 					return false
 				}
 			}
@@ -35,7 +35,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 	}
 	all := []*testNode{one, two, three}
 	await(t, "three voters in every group", hasThreeVoters(all, three.cluster.ID()))
-	lost := three.cluster.ID()
+	lostID := three.cluster.ID()
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || !strings.Contains(err.Error(), "is running: stop it first") {
 		t.Errorf("running node: got %v", err)
 	}
@@ -49,7 +49,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 		for _, g := range append(one.groups.All(), two.groups.All()...) {
 			servers, _, err := g.Servers()
 			for _, s := range servers {
-				if err != nil || s.ID == lost {
+				if err != nil || s.ID == lostID {
 					return false
 				}
 			}
@@ -63,15 +63,15 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 		return err == nil && len(critical) == 0
 	})
 	for _, g := range one.broker.View().Groups() {
-		if v := voters(t, append(left, four), g.ID); len(v) != 3 {
+		if v := voters(t, append(survivors, four), g.ID); len(v) != 3 {
 			t.Errorf("group %d has the voters %v, but the node is not reported as critical", g.ID, v)
 		}
 	}
-	await(t, "the new node to vote in every group", hasThreeVoters(append(left, four), four.cluster.ID()))
+	await(t, "the new node to vote in every group", hasThreeVoters(append(survivors, four), four.cluster.ID()))
 
 	wantExpelledOnRestart(t, threeConfig)
 	for _, m := range one.broker.View().Nodes() {
-		if string(m.ID) == lost {
+		if string(m.ID) == lostID {
 			t.Error("the removed node is a member again")
 		}
 	}
@@ -106,51 +106,51 @@ func TestNeverContactedMemberDetectedAsDown(t *testing.T) {
 	await(t, "three voters in the metadata group", func() bool { return len(voters(t, []*testNode{one, two, three}, groups.Metadata)) == 3 })
 	three.stop()
 	four := start(t, joinConfig(t, "four", one)).awaitReady()
-	lost := four.cluster.ID()
+	lostID := four.cluster.ID()
 	four.stop()
 	three = start(t, three.cfg)
 	await(t, "node three to list the lost member", func() bool {
-		return slices.ContainsFunc(three.broker.View().Nodes(), func(n *meta.Node) bool { return string(n.ID) == lost })
+		return slices.ContainsFunc(three.broker.View().Nodes(), func(n *meta.Node) bool { return string(n.ID) == lostID })
 	})
-	await(t, "node three to detect it as unreachable", func() bool { return three.cluster.UnreachableFor(lost) > 0 })
+	await(t, "node three to detect it as unreachable", func() bool { return three.cluster.UnreachableFor(lostID) > 0 })
 }
 
 // bootstrapConfigs returns the configurations of new nodes that bootstrap a cluster together.
-func bootstrapConfigs(t *testing.T, names ...string) (all []Config) {
+func bootstrapConfigs(t *testing.T, names ...string) (configs []Config) {
 	t.Helper()
 	var addresses []string
 	for _, name := range names {
 		addresses = append(addresses, harness.FreeAddress(t))
-		all = append(all, singleNodeConfig(t, name))
+		configs = append(configs, singleNodeConfig(t, name))
 	}
-	for i := range all {
-		all[i].ClusterListen, all[i].BootstrapExpect, all[i].Join = addresses[i], len(names), addresses
+	for i := range configs {
+		configs[i].ClusterListen, configs[i].BootstrapExpect, configs[i].Join = addresses[i], len(names), addresses
 	}
-	return all
+	return configs
 }
 
 func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "one", "two", "three")
 	one, two := start(t, configs[0]), start(t, configs[1])
-	lost, err := build(configs[2], newLog(t))
+	lostNode, err := build(configs[2], newLog(t))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.cluster.Start(t.Context()); err != nil {
+	if err := lostNode.cluster.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := lost.cluster.Formed(t.Context()); err != nil {
+	if _, err := lostNode.cluster.Formed(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.cluster.Close(t.Context()); err != nil { // permanently
+	if err := lostNode.cluster.Close(t.Context()); err != nil { // permanently
 		t.Fatal(err)
 	}
 	one.awaitReady()
 	two.awaitReady()
 	await(t, "the lost node to be forgotten", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
 	await(t, "the lost node to be removed as a voter", func() bool {
-		return !slices.Contains(voters(t, []*testNode{one, two}, groups.Metadata), lost.cluster.ID())
+		return !slices.Contains(voters(t, []*testNode{one, two}, groups.Metadata), lostNode.cluster.ID())
 	})
 }
 
@@ -166,9 +166,9 @@ func TestConcurrentlyForgottenNodesBothLeaveGroup(t *testing.T) {
 		}
 	}
 	propose(meta.NodePut{ID: "a", Name: "a"}, meta.NodePut{ID: "b", Name: "b"}, meta.GroupSet{ID: 1, Replicas: []mq.NodeID{self, "a", "b"}})
-	before := n.broker.View()
-	propose(before.ForgetNode("a")...)
-	propose(before.ForgetNode("b")...)
+	staleView := n.broker.View()
+	propose(staleView.ForgetNode("a")...)
+	propose(staleView.ForgetNode("b")...)
 	await(t, "both forgotten nodes to leave the group", func() bool { return slices.Equal(n.broker.View().Group(1).Replicas, []mq.NodeID{self}) })
 }
 
@@ -199,24 +199,24 @@ func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, nodes[0]))).awaitReady())
 	}
 	await(t, "five voters in the metadata group and three in the queue group", func() bool { return len(voters(t, nodes, groups.Metadata)) == 5 && len(voters(t, nodes, 1)) == 3 })
-	var with, without []*testNode
+	var withReplica, withoutReplica []*testNode
 	for _, n := range nodes {
 		if n.groups.Get(1) != nil {
-			with = append(with, n)
+			withReplica = append(withReplica, n)
 		} else {
-			without = append(without, n)
+			withoutReplica = append(withoutReplica, n)
 		}
 	}
-	with[1].stop()
-	with[2].stop()
-	moved := meta.GroupSet{ID: 1}
-	for _, n := range []*testNode{with[0], with[1], without[0]} {
-		moved.Replicas = append(moved.Replicas, mq.NodeID(n.cluster.ID()))
+	withReplica[1].stop()
+	withReplica[2].stop()
+	reassignOp := meta.GroupSet{ID: 1}
+	for _, n := range []*testNode{withReplica[0], withReplica[1], withoutReplica[0]} {
+		reassignOp.Replicas = append(reassignOp.Replicas, mq.NodeID(n.cluster.ID()))
 	}
-	at := without[1]
-	await(t, "the replica to be reassigned", func() bool { return at.groups.Propose(t.Context(), moved) == nil })
-	await(t, "both stopped nodes to be detected as down", func() bool { return len(at.cluster.Peers()) == 2 })
-	if err := at.members.ForgetNode(t.Context(), with[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
+	commandNode := withoutReplica[1]
+	await(t, "the replica to be reassigned", func() bool { return commandNode.groups.Propose(t.Context(), reassignOp) == nil })
+	await(t, "both stopped nodes to be detected as down", func() bool { return len(commandNode.cluster.Peers()) == 2 })
+	if err := commandNode.members.ForgetNode(t.Context(), withReplica[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
 		t.Errorf("got %v", err)
 	}
 }

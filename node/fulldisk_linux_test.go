@@ -50,11 +50,11 @@ func mountSmallDisk(t *testing.T) (disk string) {
 // fillDisk writes a file that takes all free space of the disk, and returns its path.
 func fillDisk(t *testing.T, disk string) string {
 	t.Helper()
-	other := filepath.Join(disk, "other")
-	if err := os.WriteFile(other, make([]byte, smallDiskBytes), 0o600); !vfs.IsFull(err) {
+	fillerPath := filepath.Join(disk, "other")
+	if err := os.WriteFile(fillerPath, make([]byte, smallDiskBytes), 0o600); !vfs.IsFull(err) {
 		t.Fatalf("filling the disk: %v", err)
 	}
-	return other
+	return fillerPath
 }
 
 func TestStartOnFullDisk(t *testing.T) {
@@ -66,9 +66,9 @@ func TestStartOnFullDisk(t *testing.T) {
 		cfg := singleNodeConfig(t, "a")
 		cfg.DataDir, cfg.LogStore, cfg.BallastBytes = filepath.Join(disk, store), store, 1
 		start(t, cfg).awaitReady().stop()
-		other := fillDisk(t, disk)
+		fillerPath := fillDisk(t, disk)
 		n := start(t, cfg).awaitReady()
-		if err := os.Remove(other); err != nil {
+		if err := os.Remove(fillerPath); err != nil {
 			t.Fatal(err)
 		}
 		await(t, "the control file to be written", func() bool {
@@ -94,25 +94,25 @@ func TestConsumerConnectsAfterDeclarationFailsOnFullDisk(t *testing.T) {
 	ch := n.channel()
 	declare(t, ch, "q")
 	publish(t, ch, "q", "kept")
-	other := fillDisk(t, disk)
-	var enough atomic.Bool
-	declared := make(chan error, 1)
+	fillerPath := fillDisk(t, disk)
+	var stopDeclaring atomic.Bool
+	declareErr := make(chan error, 1)
 	go func() {
 		var err error
-		for i := 0; err == nil && !enough.Load(); i++ {
+		for i := 0; err == nil && !stopDeclaring.Load(); i++ {
 			err = ch.ExchangeDeclare(fmt.Sprint("x", i), "fanout", true, false, false, false, amqp091.Table{"filler": strings.Repeat("x", 500)})
 		}
-		declared <- err
+		declareErr <- err
 	}()
 	metadata := n.groups.Get(groups.Metadata)
 	term := metadata.Term()
 	await(t, "a refused declaration", func() bool { return metadata.Stats().ProposalErrors > 0 })
-	get(t, n.channel(), "q")
-	if now, _ := metadata.Leading(); now != term {
-		t.Errorf("metadata term = %d, want %d", now, term)
+	getBody(t, n.channel(), "q")
+	if currentTerm, _ := metadata.Leading(); currentTerm != term {
+		t.Errorf("metadata term = %d, want %d", currentTerm, term)
 	}
-	enough.Store(true)
-	if err := errors.Join(os.Remove(other), <-declared); err != nil {
+	stopDeclaring.Store(true)
+	if err := errors.Join(os.Remove(fillerPath), <-declareErr); err != nil {
 		t.Errorf("after freeing space: %v", err)
 	}
 }

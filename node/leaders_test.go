@@ -60,11 +60,11 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 	for i := range 2 * groups.CatchUpEntries {
 		declare(t, ch, strconv.Itoa(i))
 	}
-	var behind atomic.Bool
-	behind.Store(true)
+	var lagging atomic.Bool
+	lagging.Store(true)
 	two := startWith(t, joinConfig(t, "two", one), func(n *Node) {
 		n.cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-			if binary.BigEndian.Uint64(req) == uint64(groups.Metadata) && behind.Load() {
+			if binary.BigEndian.Uint64(req) == uint64(groups.Metadata) && lagging.Load() {
 				return make([]byte, 8), nil
 			}
 			return n.groups.OnApplied(ctx, from, req)
@@ -82,6 +82,6 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 	if countLedGroups(one) != 2 {
 		t.Fatal("a lagging node received a leadership")
 	}
-	behind.Store(false)
+	lagging.Store(false)
 	await(t, "each node to lead one group", func() bool { return countLedGroups(one) == 1 && countLedGroups(two) == 1 })
 }

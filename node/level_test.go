@@ -25,17 +25,17 @@ func TestJoinRejectedBelowFeatureLevel(t *testing.T) {
 
 // If the level were raised later, the first clients would be denied features that all nodes support.
 func TestFeatureLevelRaisedBeforeFirstClient(t *testing.T) {
-	served := make(chan int, 1)
-	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { served <- n.broker.View().Level() } })
-	if got := <-served; got != meta.LevelNewest {
+	levelAtStart := make(chan int, 1)
+	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { levelAtStart <- n.broker.View().Level() } })
+	if got := <-levelAtStart; got != meta.LevelNewest {
 		t.Errorf("clients are admitted at feature level %d, want %d", got, meta.LevelNewest)
 	}
 }
 
 func TestDefaultUserExistsBeforeFirstClient(t *testing.T) {
-	served := make(chan bool, 1)
-	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { served <- n.broker.View().User("guest") != nil } })
-	if !<-served {
+	userExists := make(chan bool, 1)
+	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { userExists <- n.broker.View().User("guest") != nil } })
+	if !<-userExists {
 		t.Error("clients are admitted before the default user exists")
 	}
 }

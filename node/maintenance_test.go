@@ -21,13 +21,13 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 	await(t, "three voters in every group", func() bool {
 		for _, g := range one.groups.All() {
 			servers, _, err := g.Servers()
-			voting := 0
+			voterCount := 0
 			for _, s := range servers {
 				if s.Voter {
-					voting++
+					voterCount++
 				}
 			}
-			if err != nil || voting != 3 {
+			if err != nil || voterCount != 3 {
 				return false
 			}
 		}
@@ -44,7 +44,7 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 	if e := <-closed; e == nil || e.Code != amqp091.ConnectionForced {
 		t.Errorf("the client was closed with %v", e)
 	}
-	countLed := func(n *testNode) (count int) {
+	countLeaderships := func(n *testNode) (count int) {
 		for _, g := range n.groups.All() {
 			if _, leading := g.Leading(); leading {
 				count++
@@ -56,7 +56,7 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 		t.Helper()
 		// A slow machine can cause an election at any time. If the node wins it, it transfers the leadership
 		// again.
-		await(t, when+" the node to lead no group", func() bool { return countLed(one) == 0 })
+		await(t, when+" the node to lead no group", func() bool { return countLeaderships(one) == 0 })
 		if c, err := amqp091.Dial("amqp://" + one.amqp); err == nil {
 			c.Close()
 			t.Errorf("%s: the node accepts clients", when)
@@ -78,13 +78,13 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 
 func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
 	t.Parallel() // mostly waiting
-	nodes, behind := startThreeWithLaggingNode(t)
+	nodes, laggingID := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
 	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
-	if _, both := leader.groups.Get(groups.Metadata).Leading(); both { // candidates rotate, so the second node comes first for the second group
+	if _, leadsBoth := leader.groups.Get(groups.Metadata).Leading(); leadsBoth { // candidates rotate, so the second node comes first for the second group
 		slices.Reverse(others)
 	}
-	behind.Store(others[0].cluster.ID())
+	laggingID.Store(others[0].cluster.ID())
 	if err := leader.maintenance.Drain(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -56,19 +56,19 @@ func (o observations) record(name string, value any) {
 	o[name][fmt.Sprintf("%T %[1]v", value)] = true
 }
 
-func (o observations) walk(name string, v any) {
+func (o observations) recordJSON(name string, v any) {
 	switch v := v.(type) {
 	case []any:
 		o.record(name, emptiness(len(v) == 0))
 		for _, item := range v {
 			if _, isText := item.(string); !isText {
-				o.walk(name, item)
+				o.recordJSON(name, item)
 			}
 		}
 	case map[string]any:
 		o.record(name, emptiness(len(v) == 0))
 		for key, item := range v {
-			o.walk(strings.Replace(name+"."+key, " .", " ", 1), item)
+			o.recordJSON(strings.Replace(name+"."+key, " .", " ", 1), item)
 		}
 	default:
 		o.record(name, v)
@@ -87,7 +87,7 @@ func (o observations) scrape(n *testNode) {
 		}
 		var v any
 		if code, body := httpCall(n.t, http.MethodGet, n.http+"/api/"+p, "guest"); code == http.StatusOK && json.Unmarshal(body, &v) == nil {
-			o.walk(strings.FieldsFunc(p, func(c rune) bool { return c == '/' || c == '?' })[0]+" ", v)
+			o.recordJSON(strings.FieldsFunc(p, func(c rune) bool { return c == '/' || c == '?' })[0]+" ", v)
 		}
 		if all, _ := v.([]any); p == "channels" && len(all) > 0 {
 			channel = all[0].(map[string]any)["name"].(string)
@@ -105,12 +105,12 @@ func (o observations) scrape(n *testNode) {
 	}
 }
 
-// unchanged returns the numbers that have had only one value, and the lists and objects that have always been
+// unchangedFields returns the numbers that have had only one value, and the lists and objects that have always been
 // empty.
-func (o observations) unchanged(documented []string) (names []string) {
+func (o observations) unchangedFields(documented []string) (names []string) {
 	for name, values := range o {
-		only := slices.Collect(maps.Keys(values))
-		if len(only) == 1 && (strings.HasPrefix(only[0], "float64") || only[0] == "node.emptiness true") && !unaffectedByWorkload.MatchString(name) &&
+		distinct := slices.Collect(maps.Keys(values))
+		if len(distinct) == 1 && (strings.HasPrefix(distinct[0], "float64") || distinct[0] == "node.emptiness true") && !unaffectedByWorkload.MatchString(name) &&
 			!slices.ContainsFunc(documented, func(pattern string) bool { return matchesGlob(pattern, name) }) {
 			names = append(names, name)
 		}
@@ -125,7 +125,7 @@ func matchesGlob(pattern, name string) bool {
 }
 
 // documentedConstants returns the patterns in the table of constant fields in docs/reference/http-api.md.
-func documentedConstants(t *testing.T) (all []string) {
+func documentedConstants(t *testing.T) (patterns []string) {
 	text, err := os.ReadFile("../docs/reference/http-api.md")
 	if err != nil {
 		t.Fatal(err)
@@ -137,12 +137,12 @@ func documentedConstants(t *testing.T) (all []string) {
 		if cells := strings.Split(line, "|"); len(cells) > 3 {
 			for _, kind := range quoted.FindAllStringSubmatch(cells[1], -1) {
 				for _, field := range quoted.FindAllStringSubmatch(cells[2], -1) {
-					all = append(all, path.Base(kind[1])+" "+field[1])
+					patterns = append(patterns, path.Base(kind[1])+" "+field[1])
 				}
 			}
 		}
 	}
-	return all
+	return patterns
 }
 
 func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
@@ -153,13 +153,13 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 	// A rate covers only the latest sample, and on a busy machine one round of the workload spans several
 	// samples. The test therefore also scrapes just after the first sample that follows each round, and
 	// limits the number of rounds instead of the time.
-	for round := 0; round < 2 || round < 12 && len(seen.unchanged(documented)) > 0; round++ {
+	for round := 0; round < 2 || round < 12 && len(seen.unchangedFields(documented)) > 0; round++ {
 		runWorkload(t, n, round, func() { seen.scrape(n) })
 		const interval = api.TickSeconds * time.Second
 		<-time.After(time.Until(time.Now().Truncate(interval).Add(interval + 200*time.Millisecond)))
 		seen.scrape(n)
 	}
-	if names := seen.unchanged(documented); len(names) > 0 {
+	if names := seen.unchangedFields(documented); len(names) > 0 {
 		t.Errorf("these never change, and docs/reference/http-api.md does not list them as constant:\n%s", strings.Join(names, "\n"))
 	}
 	for _, pattern := range documented {
@@ -199,10 +199,10 @@ func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 	ch := n.channel() // stays open
 	check(ch.Qos(1+round, 0, false))
 	check(ch.Qos(100+round, 0, true))
-	dead := amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "held"}
+	deadLetterArgs := amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "held"}
 	queues := map[string]amqp091.Table{
 		"held": nil, "got": nil, "auto": nil, "gone": nil, "expired": {"x-message-ttl": 0}, "short": {"x-max-length": 1},
-		"failing": {"x-queue-type": "quorum", "x-delivery-limit": 0, "x-dead-letter-exchange": "amq.fanout"}, "rejected": dead,
+		"failing": {"x-queue-type": "quorum", "x-delivery-limit": 0, "x-dead-letter-exchange": "amq.fanout"}, "rejected": deadLetterArgs,
 		"limited": {"x-queue-type": "quorum", "x-delivery-limit": 5},
 	}
 	for name, args := range queues {
@@ -217,11 +217,11 @@ func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 	publish(t, ch, "got", "last")
 	_, err = ch.Consume("auto", "auto", true, false, false, false, nil)
 	check(err)
-	held, err := ch.Consume("held", "", false, false, false, false, amqp091.Table{"x-consumer-timeout": 600_000})
+	deliveries, err := ch.Consume("held", "", false, false, false, false, amqp091.Table{"x-consumer-timeout": 600_000})
 	check(err)
-	check((<-held).Nack(false, true))
-	check((<-held).Ack(false))
-	get(t, ch, "got")
+	check((<-deliveries).Nack(false, true))
+	check((<-deliveries).Ack(false))
+	getBody(t, ch, "got")
 	for name, requeue := range map[string]bool{"rejected": false, "failing": true} {
 		d, _, err := ch.Get(name, false)
 		check(err)

@@ -36,29 +36,29 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 	if err != nil || !ok || d.Reject(false) != nil {
 		t.Fatal(ok, err)
 	}
-	var seen api.Browsed
+	var page api.Browsed
 	await(t, "a dead letter", func() bool {
-		getJSON(t, two.http+"/api/warren/queues/%2F/dead/messages", &seen)
-		return len(seen.Items) == 1
+		getJSON(t, two.http+"/api/warren/queues/%2F/dead/messages", &page)
+		return len(page.Items) == 1
 	})
-	if m := seen.Items[0]; m.Payload != "m" || len(m.Deaths) != 1 || m.State != "ready" {
+	if m := page.Items[0]; m.Payload != "m" || len(m.Deaths) != 1 || m.State != "ready" {
 		t.Errorf("message %+v", m)
 	}
 
-	var started struct {
+	var startedMove struct {
 		ID string `json:"id"`
 	}
 	await(t, "the feature level to be raised", func() bool { return two.broker.View().Level() >= 5 })
-	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &started)
+	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &startedMove)
 	var m api.Move
 	await(t, "the end of the move", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+url.PathEscape(started.ID), &m)
+		getJSON(t, one.http+"/api/warren/moves/"+url.PathEscape(startedMove.ID), &m)
 		return m.Ended()
 	})
 	if m.State != "done" || m.Moved != 1 || m.Node != "two" {
 		t.Errorf("move %+v", m)
 	}
-	if got := get(t, ch, "work"); got != "m" {
+	if got := getBody(t, ch, "work"); got != "m" {
 		t.Errorf("got %q", got)
 	}
 
@@ -66,14 +66,14 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 	for range 20 {
 		publish(t, ch, "work", "x")
 	}
-	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &started)
+	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &startedMove)
 	await(t, "the first message to be moved", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
+		getJSON(t, one.http+"/api/warren/moves/"+startedMove.ID, &m)
 		return m.Moved > 0
 	})
 	two.stop()
 	await(t, "the move to be reported as failed", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+started.ID, &m)
+		getJSON(t, one.http+"/api/warren/moves/"+startedMove.ID, &m)
 		return m.State == "failed" && strings.Contains(m.Reason, "still in the source queue")
 	})
 }

@@ -23,15 +23,15 @@ import (
 type moveFixture struct {
 	*testNode
 	t        *testing.T
-	guest    *amqp091.Channel
+	guestCh  *amqp091.Channel
 	password string // ann's
 }
 
 func newMoveFixture(t *testing.T, n *testNode) *moveFixture {
 	await(t, "the feature level to be raised", func() bool { return n.broker.View().Level() >= meta.LevelBCC })
-	b := &moveFixture{testNode: n, t: t, guest: n.channel(), password: "ann"}
-	declare(t, b.guest, "from")
-	declare(t, b.guest, "to")
+	b := &moveFixture{testNode: n, t: t, guestCh: n.channel(), password: "ann"}
+	declare(t, b.guestCh, "from")
+	declare(t, b.guestCh, "to")
 	return b
 }
 
@@ -63,27 +63,27 @@ func (b *moveFixture) grant(write, read string) {
 	b.administer(meta.PermissionSet{User: "ann", VHost: "/", Write: write, Read: read})
 }
 
-// send publishes as guest, and waits for the confirm.
-func (b *moveFixture) send(exchange, key string, m amqp091.Publishing) {
+// publishAsGuest publishes as guest, and waits for the confirm.
+func (b *moveFixture) publishAsGuest(exchange, key string, m amqp091.Publishing) {
 	b.t.Helper()
-	d, err := b.guest.PublishWithDeferredConfirm(exchange, key, false, false, m)
+	d, err := b.guestCh.PublishWithDeferredConfirm(exchange, key, false, false, m)
 	b.must(err)
 	if !d.Wait() {
 		b.t.Fatal("a message is not confirmed")
 	}
 }
 
-func (b *moveFixture) ready(queue string) int {
+func (b *moveFixture) readyCount(queue string) int {
 	b.t.Helper()
-	q, err := b.guest.QueueDeclarePassive(queue, true, false, false, false, nil)
+	q, err := b.guestCh.QueueDeclarePassive(queue, true, false, false, false, nil)
 	b.must(err)
 	return q.Messages
 }
 
-func (b *moveFixture) wantReady(from, to int) {
+func (b *moveFixture) wantReady(wantSource, wantDestination int) {
 	b.t.Helper()
-	if f, t := b.ready("from"), b.ready("to"); f != from || t != to {
-		b.t.Errorf("the source queue has %d messages and the destination has %d, want %d and %d", f, t, from, to)
+	if f, t := b.readyCount("from"), b.readyCount("to"); f != wantSource || t != wantDestination {
+		b.t.Errorf("the source queue has %d messages and the destination has %d, want %d and %d", f, t, wantSource, wantDestination)
 	}
 }
 
@@ -111,11 +111,11 @@ func (b *moveFixture) awaitMoveEnd(id string) (m api.Move) {
 	return m
 }
 
-func (b *moveFixture) wantMove(order string, moved, stayed uint64) api.Move {
+func (b *moveFixture) wantMove(order string, moved, remaining uint64) api.Move {
 	b.t.Helper()
 	m := b.awaitMoveEnd(b.startMove(order))
-	if m.State != "done" || m.Moved != moved || m.Failed != stayed {
-		b.t.Errorf("%s: %+v, want %d moved and %d left", order, m, moved, stayed)
+	if m.State != "done" || m.Moved != moved || m.Failed != remaining {
+		b.t.Errorf("%s: %+v, want %d moved and %d left", order, m, moved, remaining)
 	}
 	return m
 }
@@ -126,11 +126,11 @@ func (b *moveFixture) checkMoveStopsOnRevoke(begin func() (id string), revoke fu
 	b.t.Helper()
 	const count = 300
 	for range count {
-		b.must(b.guest.Publish("", "from", false, false, amqp091.Publishing{}))
+		b.must(b.guestCh.Publish("", "from", false, false, amqp091.Publishing{}))
 	}
-	await(b.t, "the source queue to have all messages", func() bool { return b.ready("from") == count })
+	await(b.t, "the source queue to have all messages", func() bool { return b.readyCount("from") == count })
 	id := begin()
-	await(b.t, "the first message to be moved", func() bool { return b.ready("to") > 0 })
+	await(b.t, "the first message to be moved", func() bool { return b.readyCount("to") > 0 })
 	revoke()
 	m := b.awaitMoveEnd(id)
 	if m.State != "failed" || !strings.Contains(m.Reason, "refused") {
@@ -144,12 +144,12 @@ func (b *moveFixture) startSlowMove() string { return b.startMove(`{"to":{"queue
 func TestMoveChecksTopicPermissionForEveryKey(t *testing.T) {
 	b := startMoveFixture(t)
 	b.administer(meta.TopicPermissionSet{User: "ann", VHost: "/", Exchange: "amq.topic", Write: "^(from|open)$"})
-	b.must(b.guest.QueueBind("to", "#", "amq.topic", false, nil))
-	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
-	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
+	b.must(b.guestCh.QueueBind("to", "#", "amq.topic", false, nil))
+	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"BCC": []any{"secret"}}})
+	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"closed"}}})
 	b.request("POST", sourceMovesPath, `{"to":{"exchange":"amq.topic","routing_key":"closed"}}`, 401)
 	for i, key := range []string{``, `,"routing_key":"open"`} {
-		b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
+		b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"CC": []any{"open"}}})
 		if m := b.wantMove(`{"to":{"exchange":"amq.topic"`+key+`}}`, 1, 2); strings.Contains(m.Reason, "secret") {
 			t.Errorf("the reason shows a BCC key: %s", m.Reason)
 		}
@@ -159,8 +159,8 @@ func TestMoveChecksTopicPermissionForEveryKey(t *testing.T) {
 
 func TestMoveOfOtherUsersMessageRequiresImpersonator(t *testing.T) {
 	b := startMoveFixture(t)
-	b.must(b.guest.QueueBind("to", "", "amq.fanout", false, nil))
-	b.send("", "from", amqp091.Publishing{UserId: "guest"})
+	b.must(b.guestCh.QueueBind("to", "", "amq.fanout", false, nil))
+	b.publishAsGuest("", "from", amqp091.Publishing{UserId: "guest"})
 	for _, order := range []string{
 		`{"to":{"queue":"to"}}`, `{"to":{"queue":"to"},"copy":true,"messages":[1]}`,
 		`{"to":{"exchange":"amq.fanout"}}`, `{"to":{"exchange":"","routing_key":"to"}}`,
@@ -175,17 +175,17 @@ func TestMoveOfOtherUsersMessageRequiresImpersonator(t *testing.T) {
 func TestMoveToOriginNeedsOnlyDefaultExchangePermission(t *testing.T) {
 	b := startMoveFixture(t)
 	b.grant(`^amq\.default$`, "^from$")
-	_, err := b.guest.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
+	_, err := b.guestCh.QueueDeclare("work", true, false, false, false, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "from"})
 	b.must(err)
-	b.must(b.guest.QueueBind("work", "#", "amq.topic", false, nil))
-	b.send("amq.topic", "pay.out", amqp091.Publishing{UserId: "guest"})
-	d, _, err := b.guest.Get("work", false)
+	b.must(b.guestCh.QueueBind("work", "#", "amq.topic", false, nil))
+	b.publishAsGuest("amq.topic", "pay.out", amqp091.Publishing{UserId: "guest"})
+	d, _, err := b.guestCh.Get("work", false)
 	b.must(err)
 	b.must(d.Reject(false))
-	await(t, "the dead letter", func() bool { return b.ready("from") == 1 })
+	await(t, "the dead letter", func() bool { return b.readyCount("from") == 1 })
 	b.wantMove(`{"to":{"origin":true},"copy":true}`, 0, 1)
 	b.wantMove(`{"to":{"origin":true}}`, 1, 0)
-	if d, _, err = b.guest.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
+	if d, _, err = b.guestCh.Get("work", true); err != nil || d.UserId != "guest" || d.Exchange != "amq.topic" || d.RoutingKey != "pay.out" {
 		t.Errorf("returned message is %+v, %v", d, err)
 	}
 }
@@ -193,7 +193,7 @@ func TestMoveToOriginNeedsOnlyDefaultExchangePermission(t *testing.T) {
 func TestForgedDeathHeaderDoesNotBypassPermissions(t *testing.T) {
 	b := startMoveFixture(t)
 	death := amqp091.Table{"queue": "to", "exchange": "amq.topic", "routing-keys": []any{"pay.out"}}
-	b.send("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
+	b.publishAsGuest("", "from", amqp091.Publishing{Headers: amqp091.Table{"x-death": []any{death}}})
 	const order = `{"to":{"origin":true}}`
 	b.grant(`^amq\.default$`, ".*")
 	b.wantMove(order, 0, 1)
@@ -206,14 +206,14 @@ func TestForgedDeathHeaderDoesNotBypassPermissions(t *testing.T) {
 
 func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
 	b := startMoveFixture(t)
-	_, err := b.guest.QueueDeclare("own", false, false, true, false, nil)
+	_, err := b.guestCh.QueueDeclare("own", false, false, true, false, nil)
 	b.must(err)
-	publish(t, b.guest, "own", "private")
-	const own = "/api/warren/queues/%2F/own"
-	b.request("GET", own+"/messages", "", 400)
-	b.request("GET", own+"/messages/1?download=1", "", 400)
-	b.request("POST", own+"/moves", `{"delete":true}`, 400)
-	b.request("POST", own+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
+	publish(t, b.guestCh, "own", "private")
+	const queuePath = "/api/warren/queues/%2F/own"
+	b.request("GET", queuePath+"/messages", "", 400)
+	b.request("GET", queuePath+"/messages/1?download=1", "", 400)
+	b.request("POST", queuePath+"/moves", `{"delete":true}`, 400)
+	b.request("POST", queuePath+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
 	b.addAnn("administrator")
 	if text := b.request("POST", api.ControlPath, `{"verb":"list_messages","vhost":"/","args":["own"]}`, 200); !strings.Contains(string(text), "private") {
 		t.Errorf("an administrator's command shows %s", text)
@@ -222,7 +222,7 @@ func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
 
 func TestRefusedMoveDoesNotRevealDestination(t *testing.T) {
 	b := startMoveFixture(t)
-	b.must(b.guest.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
+	b.must(b.guestCh.ExchangeDeclare("inner", "fanout", true, false, true, false, nil))
 	b.request("POST", sourceMovesPath, `{"to":{"exchange":"inner"}}`, 401)
 	b.grant("", ".*")
 	for _, to := range []string{`"queue":"to"`, `"queue":"absent"`, `"exchange":"amq.direct"`, `"exchange":"absent"`, `"origin":true`} {
@@ -317,22 +317,22 @@ func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
 
 func TestCancelOrSendDelayedRequiresReadAndWrite(t *testing.T) {
 	b := startMoveFixture(t)
-	delayed := amqp091.Table{"x-delayed-type": "fanout"}
-	b.must(b.guest.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayed))
-	b.must(b.guest.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayed))
-	b.must(b.guest.QueueBind("to", "", "later", false, nil))
+	delayedArgs := amqp091.Table{"x-delayed-type": "fanout"}
+	b.must(b.guestCh.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, delayedArgs))
+	b.must(b.guestCh.ExchangeDeclare("inner", "x-delayed-message", true, false, true, false, delayedArgs))
+	b.must(b.guestCh.QueueBind("to", "", "later", false, nil))
 	for range 2 {
-		b.send("later", "", amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}})
+		b.publishAsGuest("later", "", amqp091.Publishing{Headers: amqp091.Table{"x-delay": int32(3_600_000)}})
 	}
-	const later = "/api/warren/delayed/%2F/later"
+	const delayedPath = "/api/warren/delayed/%2F/later"
 	for _, c := range []struct {
-		write, read string
-		list, take  int
+		write, read              string
+		listStatus, changeStatus int
 	}{{".*", "", 401, 401}, {"", ".*", 200, 401}, {".*", ".*", 200, 204}} {
 		b.grant(c.write, c.read)
-		b.request("GET", later, "", c.list)
-		b.request("DELETE", later+"/1", "", c.take)
-		b.request("POST", later+"/2/send", "", c.take)
+		b.request("GET", delayedPath, "", c.listStatus)
+		b.request("DELETE", delayedPath+"/1", "", c.changeStatus)
+		b.request("POST", delayedPath+"/2/send", "", c.changeStatus)
 	}
 	b.request("POST", "/api/warren/delayed/%2F/inner/1/send", "", 401)
 }

@@ -14,21 +14,21 @@ import (
 // awaitNameRefusal waits until one of the nodes exits because its name is in use, and returns the others.
 func awaitNameRefusal(t *testing.T, nodes ...*testNode) (others []*testNode) {
 	t.Helper()
-	at := -1
+	refusedIndex := -1
 	await(t, "a node to be refused", func() bool {
 		if !slices.ContainsFunc(nodes, func(r *testNode) bool { return r.reporter.Ready() != nil }) {
 			t.Fatal("all nodes were admitted")
 		}
-		at = slices.IndexFunc(nodes, func(r *testNode) bool { return len(r.ended) > 0 })
-		return at >= 0
+		refusedIndex = slices.IndexFunc(nodes, func(r *testNode) bool { return len(r.runErr) > 0 })
+		return refusedIndex >= 0
 	})
-	r := nodes[at]
-	err := <-r.ended
-	close(r.ended)
+	r := nodes[refusedIndex]
+	err := <-r.runErr
+	close(r.runErr)
 	if err == nil || !strings.Contains(err.Error(), `the name "`+r.cfg.Name+`" is already used`) || !strings.Contains(err.Error(), "--name") {
 		t.Fatalf("the node exited with %v", err)
 	}
-	return slices.Delete(slices.Clone(nodes), at, at+1)
+	return slices.Delete(slices.Clone(nodes), refusedIndex, refusedIndex+1)
 }
 
 func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
@@ -59,10 +59,10 @@ func TestInitialNodesWithSameName(t *testing.T) {
 	configs := bootstrapConfigs(t, "twin", "twin", "other")
 	twins := []*testNode{start(t, configs[0]), start(t, configs[1])}
 	other := start(t, configs[2])
-	left := awaitNameRefusal(t, twins...)[0]
-	cfg := configs[1-slices.Index(twins, left)]
+	admitted := awaitNameRefusal(t, twins...)[0]
+	cfg := configs[1-slices.Index(twins, admitted)]
 	cfg.Name = "renamed"
-	for _, n := range []*testNode{start(t, cfg), left, other} {
+	for _, n := range []*testNode{start(t, cfg), admitted, other} {
 		n.awaitReady()
 	}
 }
@@ -72,10 +72,10 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	two := start(t, configure(joinConfig(t, "two", one))).awaitReady()
-	old := start(t, configure(joinConfig(t, "three", one))).awaitReady()
-	all := []*testNode{one, two, old}
+	oldNode := start(t, configure(joinConfig(t, "three", one))).awaitReady()
+	all := []*testNode{one, two, oldNode}
 	await(t, "three voters", func() bool { return len(voters(t, all, groups.Metadata)) == 3 && len(voters(t, all, 1)) == 3 })
-	old.stop()
+	oldNode.stop()
 	log := new(clustertest.LogBuffer)
 	replacement := startWith(t, configure(joinConfig(t, "three", one)), func(n *Node) { n.members.Log = slog.New(slog.NewTextHandler(log, nil)) }).awaitReady()
 	const advice = "warren ctl forget_cluster_node three"
@@ -86,11 +86,11 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 	}
 
 	// The old node returns. An existing member always starts, whatever its name.
-	old = start(t, old.cfg).awaitReady()
+	oldNode = start(t, oldNode.cfg).awaitReady()
 	await(t, "a warning about the shared name", func() bool { return slices.Equal(one.members.SharedNames(), []string{"three"}) })
-	old.stop()
+	oldNode.stop()
 	await(t, "the old node to be removed by its name", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
-	if slices.ContainsFunc(one.broker.View().Nodes(), func(m *meta.Node) bool { return string(m.ID) == old.cluster.ID() }) {
+	if slices.ContainsFunc(one.broker.View().Nodes(), func(m *meta.Node) bool { return string(m.ID) == oldNode.cluster.ID() }) {
 		t.Error("the wrong node was removed")
 	}
 }

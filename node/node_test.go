@@ -27,16 +27,16 @@ func TestConfirmedMessageSurvivesRestart(t *testing.T) {
 	declare(t, ch, "kept")
 	publish(t, ch, "kept", "first")
 	publish(t, ch, "kept", "second")
-	if got := get(t, ch, "kept"); got != "first" {
+	if got := getBody(t, ch, "kept"); got != "first" {
 		t.Errorf("got %q", got)
 	}
 	n.stop()
 
-	again := start(t, cfg).awaitReady()
-	if got := again.cluster.ID(); got != n.cluster.ID() {
+	restarted := start(t, cfg).awaitReady()
+	if got := restarted.cluster.ID(); got != n.cluster.ID() {
 		t.Errorf("id %s, was %s", got, n.cluster.ID())
 	}
-	ch = again.channel()
+	ch = restarted.channel()
 	declare(t, ch, "kept")
 	d, ok, err := ch.Get("kept", true)
 	if ok && string(d.Body) == "first" && d.Redelivered { // its removal may not have been persisted
@@ -74,33 +74,33 @@ func TestNoGoroutineLeakAfterStop(t *testing.T) {
 
 func TestStartupCanBeCanceledAtAnyTime(t *testing.T) {
 	before := runtime.NumGoroutine()
-	fresh := singleNodeConfig(t, "one")
-	waiting := singleNodeConfig(t, "two")
-	waiting.BootstrapExpect, waiting.Join = 3, []string{"127.0.0.1:1"}
-	for _, after := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
-		for _, cfg := range []Config{fresh, waiting} {
+	newCluster := singleNodeConfig(t, "one")
+	waitingForPeers := singleNodeConfig(t, "two")
+	waitingForPeers.BootstrapExpect, waitingForPeers.Join = 3, []string{"127.0.0.1:1"}
+	for _, delay := range []time.Duration{0, time.Millisecond, 10 * time.Millisecond, 50 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
+		for _, cfg := range []Config{newCluster, waitingForPeers} {
 			log := newLog(t)
-			ctx, cancel := context.WithTimeout(t.Context(), after)
-			from := time.Now()
+			ctx, cancel := context.WithTimeout(t.Context(), delay)
+			startedAt := time.Now()
 			err := Run(ctx, cfg, log)
 			cancel()
 			if err != nil {
-				t.Errorf("%s canceled after %v: %v, want nil", cfg.Name, after, err)
+				t.Errorf("%s canceled after %v: %v, want nil", cfg.Name, delay, err)
 			}
-			if took := time.Since(from); took > after+waitTimeout {
-				t.Errorf("%s canceled after %v took %v", cfg.Name, after, took)
+			if took := time.Since(startedAt); took > delay+waitTimeout {
+				t.Errorf("%s canceled after %v took %v", cfg.Name, delay, took)
 			}
 		}
 	}
-	start(t, fresh).awaitReady().stop() // the canceled starts left the data directory usable
+	start(t, newCluster).awaitReady().stop() // the canceled starts left the data directory usable
 	awaitGoroutineCount(t, before)
 }
 
 func TestStartFailsOnPortInUse(t *testing.T) {
 	before := runtime.NumGoroutine()
 	for _, tt := range []struct {
-		name string
-		take func(*Config, string)
+		name       string
+		setAddress func(*Config, string)
 	}{
 		{"AMQP", func(c *Config, addr string) { c.AMQPListen = addr }},
 		{"HTTP", func(c *Config, addr string) { c.HTTPListen = addr }},
@@ -113,8 +113,8 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 		}
 		cfg := singleNodeConfig(t, "one")
 		log := newLog(t)
-		good := cfg
-		tt.take(&cfg, ln.Addr().String())
+		validCfg := cfg
+		tt.setAddress(&cfg, ln.Addr().String())
 		err = Run(t.Context(), cfg, log)
 		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), tt.name) || !strings.Contains(err.Error(), ln.Addr().String()) {
 			t.Errorf("%s port taken: %v", tt.name, err)
@@ -123,7 +123,7 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 			t.Errorf("%s port taken, but the data directory was written to: %v", tt.name, files)
 		}
 		ln.Close()
-		start(t, good).awaitReady().stop() // the data directory is unlocked again
+		start(t, validCfg).awaitReady().stop() // the data directory is unlocked again
 	}
 	awaitGoroutineCount(t, before)
 }

@@ -42,8 +42,8 @@ func (r *testNode) dialWithToken(token string) (*amqp091.Connection, error) {
 
 func TestTokenLoginAndRenewal(t *testing.T) {
 	r, p := startWithTokens(t)
-	token := func(sub string, life time.Duration, scope string) string {
-		return p.Token(map[string]any{"sub": sub, "exp": time.Now().Add(life).Unix(), "scope": scope})
+	token := func(sub string, lifetime time.Duration, scope string) string {
+		return p.Token(map[string]any{"sub": sub, "exp": time.Now().Add(lifetime).Unix(), "scope": scope})
 	}
 	c, err := r.dialWithToken(token("app", time.Hour, "rabbitmq.configure:*/app.* rabbitmq.write:*/app.*"))
 	if err != nil {
@@ -56,14 +56,14 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 		_, err := ch.QueueDeclare(name, false, false, false, false, nil)
 		return err
 	}
-	refused := func(err error) bool {
+	isRefused := func(err error) bool {
 		var e *amqp091.Error
 		return errors.As(err, &e) && e.Code == amqp091.AccessRefused
 	}
 	if err := declare("app.q"); err != nil {
 		t.Errorf("queue within the scope: %v", err)
 	}
-	if err := declare("other.q"); !refused(err) {
+	if err := declare("other.q"); !isRefused(err) {
 		t.Errorf("queue outside the scope: got %v", err)
 	}
 	if err := c.UpdateSecret(token("app", time.Hour, "rabbitmq.configure:*/other.*"), "renewed"); err != nil {
@@ -72,7 +72,7 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 	if err := declare("other.q"); err != nil {
 		t.Errorf("queue within the new scope: %v", err)
 	}
-	if err := declare("app.p"); !refused(err) {
+	if err := declare("app.p"); !isRefused(err) {
 		t.Errorf("queue within the old scope: got %v", err)
 	}
 	if err := c.UpdateSecret(token("root", time.Hour, "rabbitmq.configure:*/*"), "another user's"); err == nil || !c.IsClosed() {
@@ -114,14 +114,14 @@ func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 		must(err)
 	}
 	must(ch.Publish("", "queue", false, false, amqp091.Publishing{}))
-	held := <-deliveries["queue"]
+	unacked := <-deliveries["queue"]
 
 	must(c.UpdateSecret(token("rabbitmq.write:*/* rabbitmq.read:*/kept"), "fewer permissions"))
 	await(t, "two consumers to be cancelled", func() bool { return len(cancels) == 2 })
 	if got := <-cancels + " " + <-cancels; got != "queue stream" && got != "stream queue" {
 		t.Errorf("cancelled: %s", got)
 	}
-	must(errors.Join(held.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
+	must(errors.Join(unacked.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
 	if _, ok := <-deliveries["kept"]; !ok || len(cancels) > 0 {
 		t.Error("a permitted consumer has ended")
 	}
@@ -140,16 +140,16 @@ func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 
 func TestConnectionClosedOnTokenExpiry(t *testing.T) {
 	r, p := startWithTokens(t)
-	for life := 2 * time.Second; ; life *= 2 { // a busy machine may take longer to log in
-		c, err := r.dialWithToken(p.Token(map[string]any{"exp": time.Now().Add(life).Unix(), "scope": "rabbitmq.read:*/*"}))
-		if err != nil && life < waitTimeout {
+	for lifetime := 2 * time.Second; ; lifetime *= 2 { // a busy machine may take longer to log in
+		c, err := r.dialWithToken(p.Token(map[string]any{"exp": time.Now().Add(lifetime).Unix(), "scope": "rabbitmq.read:*/*"}))
+		if err != nil && lifetime < waitTimeout {
 			continue
 		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		e := <-c.NotifyClose(make(chan *amqp091.Error, 1))
-		if e == nil && life < waitTimeout { // it was closed before NotifyClose was called
+		if e == nil && lifetime < waitTimeout { // it was closed before NotifyClose was called
 			continue
 		}
 		if e == nil || e.Code != amqp091.ConnectionForced {
@@ -166,7 +166,7 @@ func TestWebUILoginThroughProvider(t *testing.T) {
 		t.Fatal(err)
 	}
 	browser := &http.Client{Jar: jar}
-	get := func(path string) (at *url.URL, code int, text string) {
+	get := func(path string) (finalURL *url.URL, code int, text string) {
 		t.Helper()
 		resp, err := browser.Get(r.http + path)
 		if err != nil {
@@ -184,18 +184,18 @@ func TestWebUILoginThroughProvider(t *testing.T) {
 		{"without a tag", "", "/?login=untagged"}, {"with one", "rabbitmq.tag:monitoring", "/#/queues"},
 	} {
 		p.Claims = map[string]any{"sub": "ann", "scope": tt.tag, "exp": time.Now().Add(time.Hour).Unix()}
-		if at, _, _ := get(signIn); at.String() != r.http+tt.want {
-			t.Errorf("%s: the browser is at %s, want %s", tt.name, at, tt.want)
+		if finalURL, _, _ := get(signIn); finalURL.String() != r.http+tt.want {
+			t.Errorf("%s: the browser is at %s, want %s", tt.name, finalURL, tt.want)
 		}
 	}
 	if _, code, text := get("/api/whoami"); code != 200 || !strings.Contains(text, `"name":"ann"`) {
 		t.Errorf("after the login: %d %s", code, text)
 	}
-	if at, _, _ := get("/js/oidc-oauth/login-callback.html?code=x&state=y"); at.RawQuery != "login=again" {
-		t.Errorf("an unsolicited code redirects to %s", at)
+	if finalURL, _, _ := get("/js/oidc-oauth/login-callback.html?code=x&state=y"); finalURL.RawQuery != "login=again" {
+		t.Errorf("an unsolicited code redirects to %s", finalURL)
 	}
 	p.Claims["exp"] = time.Now().Add(-time.Hour).Unix()
-	if at, _, _ := get(signIn); at.RawQuery != "login=refused" {
-		t.Errorf("an expired token redirects to %s", at)
+	if finalURL, _, _ := get(signIn); finalURL.RawQuery != "login=refused" {
+		t.Errorf("an expired token redirects to %s", finalURL)
 	}
 }

@@ -71,7 +71,7 @@ func apiCalls() []apiCall {
 
 func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
 	d, b := openapitest.Load(t), startRolesFixture(t)
-	b.must("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", homeScope()), // a second delayed message: one is sent, one deleted
+	b.mustSend("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", homeScope()), // a second delayed message: one is sent, one deleted
 		`{"routing_key":"k","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	untested := d.Operations()
 	for _, c := range apiCalls() {

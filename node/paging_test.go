@@ -13,8 +13,8 @@ import (
 	"warren/node/groups"
 )
 
-// fillNumbered declares a queue and publishes count messages of 1 KiB, each starting with its number.
-func fillNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
+// publishNumbered declares a queue and publishes count messages of 1 KiB, each starting with its number.
+func publishNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	t.Helper()
 	declare(t, ch, queue)
 	pad := strings.Repeat("x", 1024)
@@ -31,9 +31,9 @@ func fillNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int) {
 	}
 }
 
-// wantNumbers gets the messages first to last and checks their order. It uses manual acks, because otherwise
+// wantNumberedMessages gets the messages first to last and checks their order. It uses manual acks, because otherwise
 // a message is lost if its lane is reset, which happens when the machine stalls.
-func wantNumbers(t *testing.T, ch *amqp091.Channel, queue string, first, last int) {
+func wantNumberedMessages(t *testing.T, ch *amqp091.Channel, queue string, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
 		d, ok, err := ch.Get(queue, false)
@@ -46,7 +46,7 @@ func wantNumbers(t *testing.T, ch *amqp091.Channel, queue string, first, last in
 	}
 }
 
-func (r *testNode) segments() []string {
+func (r *testNode) segmentFiles() []string {
 	names, err := filepath.Glob(filepath.Join(r.cfg.DataDir, "groups", "*", groups.SegmentsDir, "*.seg"))
 	if err != nil {
 		r.t.Fatal(err)
@@ -62,18 +62,18 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
 	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
 	const count = 4000
-	fillNumbered(t, nodes[1].channel(), "q", count)
+	publishNumbered(t, nodes[1].channel(), "q", count)
 	var leader *testNode
 	await(t, "a leader with bodies on disk", func() bool {
 		for _, n := range nodes {
 			n.awaitReady()
-			if _, leads := n.groups.Get(1).Leading(); leads && len(n.segments()) > 0 {
+			if _, leads := n.groups.Get(1).Leading(); leads && len(n.segmentFiles()) > 0 {
 				leader = n
 			}
 		}
 		return leader == one
 	})
-	for _, name := range leader.segments() {
+	for _, name := range leader.segmentFiles() {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -82,8 +82,8 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for at := 64; at < len(b); at += 64 {
-			if _, err := f.WriteAt([]byte{b[at] ^ 1}, int64(at)); err != nil {
+		for offset := 64; offset < len(b); offset += 64 {
+			if _, err := f.WriteAt([]byte{b[offset] ^ 1}, int64(offset)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -91,12 +91,12 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	wantNumbers(t, nodes[1].channel(), "q", 0, count-1) // the client sees a pause at most
+	wantNumberedMessages(t, nodes[1].channel(), "q", 0, count-1) // the client sees a pause at most
 	await(t, "the replica to be rebuilt", func() bool { return leader.groups.Rebuilds() == 1 && leader.reporter.Ready() == nil })
 	if s := leader.broker.Shard(mq.GroupID(1)); s.Damaged() != nil {
 		t.Errorf("damage after the rebuild: %v", s.Damaged())
 	}
-	fillNumbered(t, nodes[1].channel(), "again", 100)
+	publishNumbered(t, nodes[1].channel(), "again", 100)
 	await(t, "the rebuilt replica to lead again", func() bool {
 		for _, n := range nodes {
 			if _, leads := n.groups.Get(1).Leading(); leads && n != leader {
@@ -106,5 +106,5 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 		_, leads := leader.groups.Get(1).Leading()
 		return leads
 	})
-	wantNumbers(t, nodes[1].channel(), "again", 0, 99)
+	wantNumberedMessages(t, nodes[1].channel(), "again", 0, 99)
 }

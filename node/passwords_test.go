@@ -32,23 +32,23 @@ func TestBootstrapWithPBKDF2(t *testing.T) {
 func TestOldPasswordValidUntilExpiry(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	await(t, "the feature level that supports old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
-	next := n.metadata.Passwords().Hash("next")
-	end := time.Now().Add(5 * time.Second)
-	if _, err := n.metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: next.Hash, UntilMs: end.UnixMilli()}); err != nil {
+	newPassword := n.metadata.Passwords().Hash("next")
+	expiry := time.Now().Add(5 * time.Second)
+	if _, err := n.metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: newPassword.Hash, UntilMs: expiry.UnixMilli()}); err != nil {
 		t.Fatal(err)
 	}
-	try := func(password string) error {
+	login := func(password string) error {
 		_, err := n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: password, Loopback: true})
 		return err
 	}
-	if err := try("guest"); err != nil && time.Now().Before(end) {
+	if err := login("guest"); err != nil && time.Now().Before(expiry) {
 		t.Errorf("old password: %v", err)
 	}
 	await(t, "the old password to expire", func() bool { return len(n.broker.View().PruneOldPasswords(math.MaxInt64)) == 0 })
-	if err := try("guest"); err == nil || time.Now().Before(end) {
+	if err := login("guest"); err == nil || time.Now().Before(expiry) {
 		t.Errorf("old password after its expiry: %v", err)
 	}
-	if err := try("next"); err != nil {
+	if err := login("next"); err != nil {
 		t.Errorf("new password: %v", err)
 	}
 }

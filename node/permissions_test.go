@@ -18,13 +18,13 @@ import (
 
 // permissionRow is a row of the permissions table in docs/reference/permissions.md.
 type permissionRow struct {
-	methods []string
-	variant string
-	on      [3]string // the objects that configure, write and read are needed for; "" for none
-	any     bool      // any one of them is sufficient
+	methods     []string
+	variant     string
+	objects     [3]string // the objects that configure, write and read are needed for; "" for none
+	anySuffices bool      // any one of them is sufficient
 }
 
-func readPermissionRows(t *testing.T) (all []permissionRow) {
+func readPermissionRows(t *testing.T) (rows []permissionRow) {
 	t.Helper()
 	b, err := os.ReadFile("../docs/reference/permissions.md")
 	if err != nil {
@@ -39,35 +39,35 @@ func readPermissionRows(t *testing.T) (all []permissionRow) {
 		for _, m := range method.FindAllStringSubmatch(cells[1], -1) {
 			n.methods = append(n.methods, m[1])
 		}
-		for i := range n.on {
+		for i := range n.objects {
 			word := strings.TrimSpace(cells[2+i])
-			n.any = n.any || strings.HasPrefix(word, "(")
-			n.on[i] = strings.Trim(word, "()")
+			n.anySuffices = n.anySuffices || strings.HasPrefix(word, "(")
+			n.objects[i] = strings.Trim(word, "()")
 		}
-		all = append(all, n)
+		rows = append(rows, n)
 	}
-	return all
+	return rows
 }
 
 // grants returns the minimal sufficient permissions, and some insufficient ones.
 func (n *permissionRow) grants() (sufficient, insufficient [][3]string) {
 	none := [3]string{}
-	if n.any {
-		for i := range n.on {
-			one := none
-			one[i] = n.on[i]
-			sufficient = append(sufficient, one)
+	if n.anySuffices {
+		for i := range n.objects {
+			grant := none
+			grant[i] = n.objects[i]
+			sufficient = append(sufficient, grant)
 		}
 		return sufficient, [][3]string{none}
 	}
-	for i := range n.on {
-		if n.on[i] != "" {
-			without := n.on
-			without[i] = ""
-			insufficient = append(insufficient, without)
+	for i := range n.objects {
+		if n.objects[i] != "" {
+			grant := n.objects
+			grant[i] = ""
+			insufficient = append(insufficient, grant)
 		}
 	}
-	return [][3]string{n.on}, insufficient
+	return [][3]string{n.objects}, insufficient
 }
 
 // amqpMethods returns a function for each method that needs a permission, by name and variant. Objects have
@@ -144,32 +144,32 @@ func startPermissionFixture(t *testing.T) *permissionFixture {
 	return b
 }
 
-func (b *permissionFixture) clear() {
+func (b *permissionFixture) deleteObjects() {
 	_, err := b.admin.QueueDelete("queue", false, false, false)
 	b.must(nil, errors.Join(err, b.admin.ExchangeDelete("exchange", false, false)))
 }
 
-// try runs a method with permissions for the named objects, and returns the error code, or 0. If fresh is
+// runMethod runs a method with permissions for the named objects, and returns the error code, or 0. If fresh is
 // set, the method itself declares the queue or exchange, with its own arguments.
-func (b *permissionFixture) try(do func(*amqp091.Channel) error, fresh bool, on [3]string) (code int) {
+func (b *permissionFixture) runMethod(method func(*amqp091.Channel) error, declaresObject bool, objects [3]string) (code int) {
 	b.n.t.Helper()
-	if fresh {
-		b.clear()
-		defer b.clear()
+	if declaresObject {
+		b.deleteObjects()
+		defer b.deleteObjects()
 	} else {
 		_, err := b.admin.QueueDeclare("queue", false, false, false, false, nil)
 		b.must(nil, errors.Join(err, b.admin.ExchangeDeclare("exchange", "direct", false, false, false, false, nil)))
 	}
-	for i := range on {
-		if on[i] != "" {
-			on[i] = "^" + on[i] + "$"
+	for i := range objects {
+		if objects[i] != "" {
+			objects[i] = "^" + objects[i] + "$"
 		}
 	}
-	b.must(b.n.metadata.Administer(b.n.t.Context(), meta.PermissionSet{User: "app", VHost: "/", Configure: on[0], Write: on[1], Read: on[2]}))
+	b.must(b.n.metadata.Administer(b.n.t.Context(), meta.PermissionSet{User: "app", VHost: "/", Configure: objects[0], Write: objects[1], Read: objects[2]}))
 	ch, err := b.app.Channel()
 	b.must(nil, err)
 	closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
-	if do(ch) != nil {
+	if method(ch) != nil {
 		return (<-closed).Code
 	}
 	b.must(nil, ch.Close())
@@ -178,34 +178,34 @@ func (b *permissionFixture) try(do func(*amqp091.Channel) error, fresh bool, on 
 
 // Each method succeeds with the permissions in the table, and fails with fewer.
 func TestMethodPermissionsMatchDocs(t *testing.T) {
-	b, known := startPermissionFixture(t), amqpMethods()
+	b, untested := startPermissionFixture(t), amqpMethods()
 	for _, row := range readPermissionRows(t) {
 		sufficient, insufficient := row.grants()
 		for _, m := range row.methods {
 			key := strings.TrimSpace(m + " " + row.variant)
-			do := known[key]
-			delete(known, key)
-			if do == nil {
-				if row.on != [3]string{} {
+			method := untested[key]
+			delete(untested, key)
+			if method == nil {
+				if row.objects != [3]string{} {
 					t.Errorf("the test has no case for %s", key)
 				}
 				continue
 			}
-			fresh := strings.HasPrefix(row.variant, "with ")
-			for _, on := range sufficient {
-				if code := b.try(do, fresh, on); code != 0 {
-					t.Errorf("%s with the permissions %q: error code %d, want success", key, on, code)
+			declaresObject := strings.HasPrefix(row.variant, "with ")
+			for _, objects := range sufficient {
+				if code := b.runMethod(method, declaresObject, objects); code != 0 {
+					t.Errorf("%s with the permissions %q: error code %d, want success", key, objects, code)
 				}
 			}
-			for _, on := range insufficient {
-				if code := b.try(do, fresh, on); code != amqp091.AccessRefused {
-					t.Errorf("%s with only the permissions %q: code %d, want a refusal", key, on, code)
+			for _, objects := range insufficient {
+				if code := b.runMethod(method, declaresObject, objects); code != amqp091.AccessRefused {
+					t.Errorf("%s with only the permissions %q: code %d, want a refusal", key, objects, code)
 				}
 			}
 		}
 	}
-	if len(known) > 0 {
-		t.Errorf("the table lacks %q", slices.Collect(maps.Keys(known)))
+	if len(untested) > 0 {
+		t.Errorf("the table lacks %q", slices.Collect(maps.Keys(untested)))
 	}
 }
 
@@ -227,11 +227,11 @@ func TestEmptyPermissionsAllowListingOnly(t *testing.T) {
 	b := startPermissionFixture(t)
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
 	b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
-	const at = "/api/queues/%2F/queue"
+	const queuePath = "/api/queues/%2F/queue"
 	if code, body := httpCall(t, "GET", b.n.http+"/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
 		t.Errorf("listing queues returned %d %s", code, body)
 	}
-	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", at + "/contents"}, {"DELETE", at}} {
+	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", queuePath + "/contents"}, {"DELETE", queuePath}} {
 		if code, body := httpCall(t, r[0], b.n.http+r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
 			t.Errorf("%q returned %d %s", r, code, body)
 		}

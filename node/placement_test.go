@@ -63,12 +63,12 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 		if !four.Node.clients.Draining() {
 			t.Fatal("the removed node accepts clients")
 		}
-		return len(four.ended) > 0
+		return len(four.runErr) > 0
 	})
-	if err := <-four.ended; !errors.Is(err, membership.ErrExpelled) {
+	if err := <-four.runErr; !errors.Is(err, membership.ErrExpelled) {
 		t.Errorf("the removed node exited with %v", err)
 	}
-	close(four.ended)
+	close(four.runErr)
 	for _, g := range one.broker.View().Groups() {
 		var ids []string // only a leader reports the voters, and leaderships may be moving
 		await(t, "a leader of each group", func() bool { ids = voters(t, nodes[:3], g.ID); return ids != nil })
@@ -79,7 +79,7 @@ func TestShrinkMovesAllReplicas(t *testing.T) {
 		}
 	}
 	for i := range 20 {
-		if got := get(t, ch, "kept"); got != fmt.Sprint(i) {
+		if got := getBody(t, ch, "kept"); got != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, got)
 		}
 	}
@@ -294,14 +294,14 @@ func TestShrinkTwoNodesToOne(t *testing.T) {
 	if err := one.members.Shrink(ctx, "one"); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-one.ended; !errors.Is(err, membership.ErrExpelled) {
+	if err := <-one.runErr; !errors.Is(err, membership.ErrExpelled) {
 		t.Errorf("the removed node exited with %v", err)
 	}
-	close(one.ended)
+	close(one.runErr)
 	await(t, "the remaining node to be the only voter", func() bool {
 		return len(voters(t, nodes[1:], groups.Metadata)) == 1 && len(voters(t, nodes[1:], 1)) == 1
 	})
-	if got := get(t, ch, "kept"); got != "before" {
+	if got := getBody(t, ch, "kept"); got != "before" {
 		t.Errorf("message after the shrink = %q, want before", got)
 	}
 	declare(t, ch, "new")
@@ -318,7 +318,7 @@ func TestGroupAddCompletesWithoutDepartedInitialMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	await(t, "the group to be marked as bootstrapped", func() bool {
-		first, added := one.broker.View().InitialMembers(id)
-		return added && len(first) == 0
+		initialMembers, added := one.broker.View().InitialMembers(id)
+		return added && len(initialMembers) == 0
 	})
 }

@@ -17,13 +17,13 @@ import (
 const remoteProxyHeader = "PROXY TCP4 203.0.113.9 192.0.2.1 4711 5672\r\n"
 
 // dialProxied connects like a proxy that sends header first.
-func dialProxied(address, header, user string, secure *tls.Config) (*amqp091.Connection, error) {
+func dialProxied(address, header, user string, tlsConfig *tls.Config) (*amqp091.Connection, error) {
 	scheme := "amqp://"
-	if secure != nil {
+	if tlsConfig != nil {
 		scheme = "amqps://"
 	}
 	return amqp091.DialConfig(scheme+user+":"+user+"@"+address, amqp091.Config{
-		TLSClientConfig: secure,
+		TLSClientConfig: tlsConfig,
 		Dial: func(network, address string) (net.Conn, error) {
 			c, err := net.Dial(network, address)
 			if err != nil {
@@ -40,25 +40,25 @@ func TestProxyProtocolReportsClientAddress(t *testing.T) {
 	s := startTLSNodeWith(t, func(c *Config) { c.ProxyProtocol = true })
 	s.addUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
 	for _, port := range s.ports.For(listener.AMQP) {
-		var secure *tls.Config
+		var tlsConfig *tls.Config
 		if port.TLS != nil {
-			secure = s.client()
+			tlsConfig = s.clientConfig()
 		}
 		address := port.Addr().String()
-		c, err := dialProxied(address, remoteProxyHeader, "bob", secure)
+		c, err := dialProxied(address, remoteProxyHeader, "bob", tlsConfig)
 		if err != nil {
 			t.Fatal(err)
 		}
 		await(t, "the connection in the list", func() bool { return len(s.source.Metrics.OwnConnections()) == 1 })
-		if seen := s.source.Metrics.OwnConnections(); seen[0].PeerHost != "203.0.113.9" || seen[0].Name != "203.0.113.9:4711 -> 192.0.2.1:5672" {
-			t.Errorf("listed connections = %+v", seen)
+		if conns := s.source.Metrics.OwnConnections(); conns[0].PeerHost != "203.0.113.9" || conns[0].Name != "203.0.113.9:4711 -> 192.0.2.1:5672" {
+			t.Errorf("listed connections = %+v", conns)
 		}
 		c.Close()
 		await(t, "the end of the connection", func() bool { return len(s.source.Metrics.OwnConnections()) == 0 })
-		if _, err := dialProxied(address, remoteProxyHeader, "guest", secure); err == nil {
+		if _, err := dialProxied(address, remoteProxyHeader, "guest", tlsConfig); err == nil {
 			t.Error("guest logs in from another machine")
 		}
-		if _, err := dialProxied(address, "", "bob", secure); err == nil {
+		if _, err := dialProxied(address, "", "bob", tlsConfig); err == nil {
 			t.Error("a client without a header was accepted")
 		}
 	}
@@ -68,18 +68,18 @@ func TestMissingProxyHeaderTimesOut(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
 	cfg.ProxyProtocol, cfg.HandshakeTimeout = true, 50*time.Millisecond
 	n := start(t, cfg).awaitReady()
-	for _, first := range []string{"", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
+	for _, partialHeader := range []string{"", "\r\n\r\n\x00\r\nQUIT\n\x21"} {
 		c, err := net.Dial("tcp", n.amqp)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer c.Close()
 		_ = c.SetReadDeadline(time.Now().Add(waitTimeout))
-		if _, err := io.WriteString(c, first); err != nil {
+		if _, err := io.WriteString(c, partialHeader); err != nil {
 			t.Fatal(err)
 		}
 		if got, err := io.ReadAll(c); err != nil || len(got) > 0 {
-			t.Errorf("after %q: %q, %v", first, got, err)
+			t.Errorf("after %q: %q, %v", partialHeader, got, err)
 		}
 	}
 }

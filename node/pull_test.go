@@ -13,19 +13,19 @@ import (
 
 // truncateLogPast publishes and takes snapshots until, on all running nodes, the first group's log starts
 // after index down, the last index of a stopped node.
-func truncateLogPast(t *testing.T, up []*testNode, ch *amqp091.Channel, queue string, next int, down uint64) (after int) {
+func truncateLogPast(t *testing.T, running []*testNode, ch *amqp091.Channel, queue string, nextNumber int, stoppedIndex uint64) (newNextNumber int) {
 	t.Helper()
-	behind := func(n *testNode) bool { return n.groups.Get(1).Stats().FirstIndex <= down }
-	for behind(up[0]) || behind(up[1]) {
+	retainsIndex := func(n *testNode) bool { return n.groups.Get(1).Stats().FirstIndex <= stoppedIndex }
+	for retainsIndex(running[0]) || retainsIndex(running[1]) {
 		for range 100 { // one entry each
-			publish(t, ch, queue, fmt.Sprintf("%d x", next))
-			next++
+			publish(t, ch, queue, fmt.Sprintf("%d x", nextNumber))
+			nextNumber++
 		}
-		for _, n := range up {
-			n.snapshot(1)
+		for _, n := range running {
+			n.takeSnapshot(1)
 		}
 	}
-	return next
+	return nextNumber
 }
 
 // leadFirstGroup transfers the leadership of the first group to r from one of others.
@@ -43,9 +43,9 @@ func (r *testNode) leadFirstGroup(others []*testNode) {
 }
 
 // wantDelivered consumes count messages and checks that they are numbered from 0, in order.
-func wantDelivered(t *testing.T, from *testNode, queue string, count int) {
+func wantDelivered(t *testing.T, n *testNode, queue string, count int) {
 	t.Helper()
-	deliveries, err := from.channel().ConsumeWithContext(t.Context(), queue, "", true, false, false, false, nil)
+	deliveries, err := n.channel().ConsumeWithContext(t.Context(), queue, "", true, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,32 +69,32 @@ func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
 	two := joinConfig(t, "two", one)
 	three := joinConfig(t, "three", one)
 	two.BodyMemoryBytes, three.BodyMemoryBytes = 1<<20, 1<<20
-	up := []*testNode{one, start(t, two)}
-	last := start(t, three).awaitReady()
-	await(t, "three voters", func() bool { return len(voters(t, append(up, last), 1)) == 3 })
+	running := []*testNode{one, start(t, two)}
+	restarted := start(t, three).awaitReady()
+	await(t, "three voters", func() bool { return len(voters(t, append(running, restarted), 1)) == 3 })
 	const deepCount = 1500 // more than fits in memory
-	var pulled []transport.FetchStats
-	next := 0
+	var fetchStats []transport.FetchStats
+	nextNumber := 0
 	for range 2 {
-		down := last.groups.Get(1).LastIndex()
-		last.stop()
-		ch := up[0].channel()
-		fillNumbered(t, ch, fmt.Sprint("deep", len(pulled)), deepCount)
+		stoppedIndex := restarted.groups.Get(1).LastIndex()
+		restarted.stop()
+		ch := running[0].channel()
+		publishNumbered(t, ch, fmt.Sprint("deep", len(fetchStats)), deepCount)
 		declare(t, ch, "q")
-		next = truncateLogPast(t, up, ch, "q", next, down)
-		last = start(t, three).awaitReady()
-		await(t, "the restarted node to receive a snapshot", func() bool { return last.groups.Get(1).AppliedIndex() > down })
-		pulled = append(pulled, last.cluster.FetchStats())
+		nextNumber = truncateLogPast(t, running, ch, "q", nextNumber, stoppedIndex)
+		restarted = start(t, three).awaitReady()
+		await(t, "the restarted node to receive a snapshot", func() bool { return restarted.groups.Get(1).AppliedIndex() > stoppedIndex })
+		fetchStats = append(fetchStats, restarted.cluster.FetchStats())
 	}
-	if first, second := pulled[0], pulled[1]; first.FetchedBytes < deepCount<<10 || second.FetchedBytes < deepCount<<10 ||
+	if first, second := fetchStats[0], fetchStats[1]; first.FetchedBytes < deepCount<<10 || second.FetchedBytes < deepCount<<10 ||
 		second.SkippedBytes < deepCount<<10 || second.FetchedBytes > first.FetchedBytes+second.SkippedBytes/2 {
 		t.Errorf("fetch statistics = %+v after the first restart and %+v after the second", first, second)
 	}
-	last.leadFirstGroup(up)
-	wantDelivered(t, last, "q", next)
-	wantDelivered(t, last, "deep0", deepCount)
-	wantDelivered(t, last, "deep1", deepCount)
-	if s := last.broker.Shard(1); s.Damaged() != nil {
+	restarted.leadFirstGroup(running)
+	wantDelivered(t, restarted, "q", nextNumber)
+	wantDelivered(t, restarted, "deep0", deepCount)
+	wantDelivered(t, restarted, "deep1", deepCount)
+	if s := restarted.broker.Shard(1); s.Damaged() != nil {
 		t.Error(s.Damaged())
 	}
 }

@@ -33,9 +33,9 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 	if len(queues) != 2 {
 		t.Fatalf("all queues are in the groups %v", queues)
 	}
-	bad, good := queues[1], queues[2]
+	damagedQueue, intactQueue := queues[1], queues[2]
 	n.stop()
-	flipText(t, filepath.Join(cfg.DataDir, "wal", "*.wal"), "the message of "+bad)
+	corruptText(t, filepath.Join(cfg.DataDir, "wal", "*.wal"), "the message of "+damagedQueue)
 
 	for range 2 { // the damage is detected again, because nothing was deleted
 		n = start(t, cfg)
@@ -53,8 +53,8 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 			return leads && n.serving.Load()
 		})
 		ch := n.channel()
-		publish(t, ch, good, "more")
-		if got := get(t, ch, good); got != "the message of "+good && got != "more" {
+		publish(t, ch, intactQueue, "more")
+		if got := getBody(t, ch, intactQueue); got != "the message of "+intactQueue && got != "more" {
 			t.Errorf("got %q", got)
 		}
 		damaged := false
@@ -73,24 +73,24 @@ func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 	configure := func(c Config) Config { c.Groups = 1; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
 	nodes := []*testNode{one, start(t, configure(joinConfig(t, "two", one))).awaitReady(), start(t, configure(joinConfig(t, "three", one))).awaitReady()}
-	critical := func() []uint64 {
+	criticalGroups := func() []uint64 {
 		ids, err := one.reporter.Critical(t.Context())
 		if err != nil {
 			t.Fatal(err)
 		}
 		return ids
 	}
-	nonCritical := func() bool { return len(voters(t, nodes, 1)) == 3 && len(critical()) == 0 }
-	await(t, "the node to be non-critical", nonCritical)
-	other := nodes[1]
-	if _, leads := other.groups.Get(1).Leading(); leads {
-		other = nodes[2]
+	isNonCritical := func() bool { return len(voters(t, nodes, 1)) == 3 && len(criticalGroups()) == 0 }
+	await(t, "the node to be non-critical", isNonCritical)
+	follower := nodes[1]
+	if _, leads := follower.groups.Get(1).Leading(); leads {
+		follower = nodes[2]
 	}
-	other.groups.Get(1).MarkDamaged(errors.New("for the test"))
-	if got := critical(); !slices.Equal(got, []uint64{1}) {
+	follower.groups.Get(1).MarkDamaged(errors.New("for the test"))
+	if got := criticalGroups(); !slices.Equal(got, []uint64{1}) {
 		t.Errorf("with one of three replicas damaged: critical groups = %v, want [1]", got)
 	}
-	await(t, "the replica to be rebuilt", nonCritical)
+	await(t, "the replica to be rebuilt", isNonCritical)
 }
 
 // The node was down for so long that its replica moved to another node.
@@ -111,7 +111,7 @@ func TestDamagedUnassignedReplicaIsDeleted(t *testing.T) {
 		ids := voters(t, []*testNode{one, nodes[1], nodes[3]}, 1)
 		return len(ids) == 3 && !slices.Contains(ids, three.cluster.ID())
 	})
-	flipText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
+	corruptText(t, filepath.Join(three.cfg.DataDir, "wal", "*.wal"), "the message")
 	three = start(t, three.cfg)
 	await(t, "node three to delete its replica", func() bool {
 		return three.serving.Load() && len(three.groups.DamagedUnopened()) == 0 && !three.cluster.HasGroup(1)
@@ -142,8 +142,8 @@ func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 	}
 }
 
-// flipText corrupts one byte of each occurrence of text in the files that match pattern.
-func flipText(t *testing.T, pattern, text string) {
+// corruptText corrupts one byte of each occurrence of text in the files that match pattern.
+func corruptText(t *testing.T, pattern, text string) {
 	t.Helper()
 	names, err := filepath.Glob(pattern)
 	if err != nil {
@@ -176,7 +176,7 @@ func TestGroupIsOpenedOnce(t *testing.T) {
 	declare(t, ch, "kept")
 	one.groups.Reopen(time.Now()) // as when two goroutines open the same group concurrently
 	publish(t, ch, "kept", "a message")
-	if got := get(t, ch, "kept"); got != "a message" {
+	if got := getBody(t, ch, "kept"); got != "a message" {
 		t.Errorf("got %q", got)
 	}
 	group := one.groups.Get(1)

@@ -40,8 +40,8 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 	plan := recoverFrom(t, four.cfg.DataDir)
 	four = start(t, four.cfg).awaitReady()
 	await(t, "the recovery to finish", func() bool {
-		kept, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))
-		return len(kept) == 1 && four.reporter.Ready() == nil
+		archivedPlans, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))
+		return len(archivedPlans) == 1 && four.reporter.Ready() == nil
 	})
 	if index := four.broker.View().Index(); index < plan.Metadata+1000 {
 		t.Errorf("a new queue could have the id of one that only lost nodes know: metadata index is %d, was %d", index, plan.Metadata)
@@ -49,7 +49,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 	if n := four.broker.View().Nodes(); len(n) != 1 {
 		t.Errorf("the members are %v", n)
 	}
-	gone := 0
+	emptyQueues := 0
 	ch = four.channel()
 	for i := range 8 {
 		queue := fmt.Sprint("q", i)
@@ -60,7 +60,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		case !ok && four.isInSurvivingGroup(plan, queue):
 			t.Errorf("%s has lost its message", queue)
 		case !ok:
-			gone++
+			emptyQueues++
 		case string(got.Body) != queue:
 			t.Errorf("queue %s has the unexpected message %q", queue, got.Body)
 		}
@@ -69,7 +69,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		}
 		await(t, "a message routed by a restored binding", func() bool { got, ok, err := ch.Get(queue, true); return err == nil && ok && string(got.Body) == "new" })
 	}
-	if gone == 0 {
+	if emptyQueues == 0 {
 		t.Error("no queue was in the group that is gone")
 	}
 
@@ -159,18 +159,18 @@ func TestMessageConfirmedRightAfterRecoveryIsKept(t *testing.T) {
 	ch := n.channel()
 	publish(t, ch, "q", "first")
 	n.awaitRecovered()
-	get(t, ch, "q")
+	getBody(t, ch, "q")
 }
 
 func TestLostGroupBootstrapsWithoutFormerInitialMembers(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	const added = 3
-	if err := n.groups.Propose(t.Context(), meta.AddGroup(added, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
+	const addedGroup = 3
+	if err := n.groups.Propose(t.Context(), meta.AddGroup(addedGroup, []mq.NodeID{mq.NodeID(n.cluster.ID()), "lost", "lost too"})...); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the replica to open", func() bool { return n.groups.Get(added) != nil })
-	n.loseGroup(added)
+	await(t, "the replica to open", func() bool { return n.groups.Get(addedGroup) != nil })
+	n.loseGroup(addedGroup)
 	start(t, n.cfg).awaitRecovered()
 }
 
@@ -178,7 +178,7 @@ func TestGroupRecoveredTwice(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for range 2 {
-		await(t, "the metadata to mark the group as bootstrapped", func() bool { first, _ := n.broker.View().InitialMembers(1); return len(first) == 0 })
+		await(t, "the metadata to mark the group as bootstrapped", func() bool { initialMembers, _ := n.broker.View().InitialMembers(1); return len(initialMembers) == 0 })
 		n.loseGroup(1)
 		n = start(t, n.cfg).awaitRecovered()
 	}
@@ -196,12 +196,12 @@ func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
 	cfg := joinConfig(t, "new")
 	cfg.Join = []string{n.cluster.Advertised()} // the metadata still has its former port
-	added := start(t, cfg)
-	await(t, "clients to be admitted", added.serving.Load)
-	ch := added.channel()
+	newNode := start(t, cfg)
+	await(t, "clients to be admitted", newNode.serving.Load)
+	ch := newNode.channel()
 	publish(t, ch, "q", "first")
 	n.awaitRecovered()
-	get(t, ch, "q")
+	getBody(t, ch, "q")
 }
 
 // Older builds immediately consider a plan without lost nodes done, and write no marker to the metadata.
@@ -212,9 +212,9 @@ func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	declare(t, one.awaitReady().channel(), "q")
 	two.awaitReady().stop()
 	one.stop()
-	lost := one.broker.View().Queue("/", "q").Group
-	one.loseReplica(lost)
-	two.loseReplica(lost)
+	lostGroup := one.broker.View().Queue("/", "q").Group
+	one.loseReplica(lostGroup)
+	two.loseReplica(lostGroup)
 	two.loseReplica(groups.Metadata) // so that the other node leads the metadata
 	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
 	if _, err := recovery.ArchivePlan(one.cfg.DataDir, time.Now()); err != nil {
@@ -253,14 +253,14 @@ func TestLateRecoveryStepKeepsDelayedMessages(t *testing.T) {
 	if err := n.channel().ExchangeDeclare("x", "x-delayed-message", true, false, false, false, amqp091.Table{"x-delayed-type": "direct"}); err != nil {
 		t.Fatal(err)
 	}
-	old := n.broker.View()
-	n.loseGroup(old.InternalQueueOf("/", "x").Group)
+	staleView := n.broker.View()
+	n.loseGroup(staleView.InternalQueueOf("/", "x").Group)
 	n = start(t, n.cfg).awaitRecovered()
 
-	renewed := n.broker.View().InternalQueueOf("/", "x").ID
-	err := n.recovery.Plan.Finish(t.Context(), func() *meta.View { return old }, n.recovery.Proposer(t.Context()))
-	if now := n.broker.View().InternalQueueOf("/", "x").ID; now != renewed {
-		t.Errorf("the delayed messages of queue %d are deleted: %v", renewed, err)
+	newQueueID := n.broker.View().InternalQueueOf("/", "x").ID
+	err := n.recovery.Plan.Finish(t.Context(), func() *meta.View { return staleView }, n.recovery.Proposer(t.Context()))
+	if currentID := n.broker.View().InternalQueueOf("/", "x").ID; currentID != newQueueID {
+		t.Errorf("the delayed messages of queue %d are deleted: %v", newQueueID, err)
 	}
 }
 
@@ -271,9 +271,9 @@ func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
 	declare(t, one.awaitReady().channel(), "q")
 	two.awaitReady().stop()
 	one.stop()
-	lost := one.broker.View().Queue("/", "q").Group
-	one.loseReplica(lost)
-	two.loseReplica(lost)
+	lostGroup := one.broker.View().Queue("/", "q").Group
+	one.loseReplica(lostGroup)
+	two.loseReplica(lostGroup)
 	recoverFrom(t, one.cfg.DataDir, two.cfg.DataDir)
 
 	if err := os.Remove(filepath.Join(one.cfg.DataDir, "recovery.json")); err != nil {
@@ -282,7 +282,7 @@ func TestRecoverAgainIfOtherSurvivorNeverStarts(t *testing.T) {
 	recoverFrom(t, one.cfg.DataDir)
 	ch := start(t, one.cfg).awaitRecovered().channel()
 	publish(t, ch, "q", "first")
-	get(t, ch, "q")
+	getBody(t, ch, "q")
 }
 
 // Removing the lost nodes is the last step of a recovery, and signals to the survivors that it is finished.
@@ -293,14 +293,14 @@ func TestForgetNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	if err := n.groups.Propose(t.Context(), meta.NodePut{ID: "lost", Name: "lost"}); err != nil {
 		t.Fatal(err)
 	}
-	old := n.broker.View().Queue("/", "q")
-	n.loseGroup(old.Group)
+	oldQueue := n.broker.View().Queue("/", "q")
+	n.loseGroup(oldQueue.Group)
 
 	n = start(t, n.cfg)
 	await(t, "a leader of the metadata", func() bool { return n.metadataLedFor() > 0 })
 	t.Log("forget_cluster_node:", n.members.ForgetNode(t.Context(), "lost"))
 	await(t, "the recovery to end", n.recovery.Recovered)
-	if n.broker.View().Queue("/", "q").ID == old.ID {
+	if n.broker.View().Queue("/", "q").ID == oldQueue.ID {
 		t.Error("the queue of the lost group was not declared again")
 	}
 }
@@ -311,13 +311,13 @@ func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 	t.Parallel() // mostly waiting
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	declare(t, n.channel(), "q")
-	old := n.broker.View().Queue("/", "q")
+	oldQueue := n.broker.View().Queue("/", "q")
 	n.addForgottenMember("removed")
-	n.loseGroup(old.Group)
+	n.loseGroup(oldQueue.Group)
 
 	n = start(t, n.cfg)
 	await(t, "clients to be admitted", n.serving.Load)
-	if n.broker.View().Queue("/", "q").ID == old.ID {
+	if n.broker.View().Queue("/", "q").ID == oldQueue.ID {
 		t.Error("the queue of the lost group was not declared again")
 	}
 }
@@ -326,41 +326,41 @@ func TestListedRemovedNodeDoesNotEndRecoveryEarly(t *testing.T) {
 // that the recovered first node would then overwrite.
 func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 	t.Parallel() // mostly waiting
-	const added = 100
+	const addedGroup = 100
 	var nodes []*testNode
-	var first []mq.NodeID
+	var initialMembers []mq.NodeID
 	for _, cfg := range bootstrapConfigs(t, "one", "two", "three") {
 		nodes = append(nodes, start(t, cfg))
 	}
 	for _, n := range nodes {
-		first = append(first, mq.NodeID(n.awaitReady().cluster.ID()))
+		initialMembers = append(initialMembers, mq.NodeID(n.awaitReady().cluster.ID()))
 	}
-	one, late := nodes[0], nodes[1:]
-	for _, n := range late { // a file in its place keeps them from creating the replica
-		if err := os.WriteFile(n.cluster.GroupDir(added), nil, 0o600); err != nil {
+	one, others := nodes[0], nodes[1:]
+	for _, n := range others { // a file in its place keeps them from creating the replica
+		if err := os.WriteFile(n.cluster.GroupDir(addedGroup), nil, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := one.groups.Propose(t.Context(), meta.AddGroup(added, first)...); err != nil {
+	if err := one.groups.Propose(t.Context(), meta.AddGroup(addedGroup, initialMembers)...); err != nil {
 		t.Fatal(err)
 	}
-	await(t, "the replica on the first node to open", func() bool { return one.groups.Get(added) != nil })
-	for _, n := range late {
+	await(t, "the replica on the first node to open", func() bool { return one.groups.Get(addedGroup) != nil })
+	for _, n := range others {
 		n.stop()
-		if err := os.Remove(n.cluster.GroupDir(added)); err != nil {
+		if err := os.Remove(n.cluster.GroupDir(addedGroup)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	one.stop()
-	recoverFrom(t, one.cfg.DataDir, late[0].cfg.DataDir, late[1].cfg.DataDir)
+	recoverFrom(t, one.cfg.DataDir, others[0].cfg.DataDir, others[1].cfg.DataDir)
 
-	late = []*testNode{start(t, late[0].cfg), start(t, late[1].cfg)}
-	for _, n := range late {
-		await(t, "the replica to open", func() bool { return n.groups.Get(added) != nil })
-		if servers, _, err := n.groups.Get(added).Servers(); err != nil || len(servers) > 0 {
+	others = []*testNode{start(t, others[0].cfg), start(t, others[1].cfg)}
+	for _, n := range others {
+		await(t, "the replica to open", func() bool { return n.groups.Get(addedGroup) != nil })
+		if servers, _, err := n.groups.Get(addedGroup).Servers(); err != nil || len(servers) > 0 {
 			t.Fatalf("%s bootstrapped the group a second time, with %v (%v)", n.cfg.Name, servers, err)
 		}
 	}
-	nodes = append(late, start(t, one.cfg))
-	await(t, "all three nodes to become voters", func() bool { return len(voters(t, nodes, added)) == 3 })
+	nodes = append(others, start(t, one.cfg))
+	await(t, "all three nodes to become voters", func() bool { return len(voters(t, nodes, addedGroup)) == 3 })
 }

@@ -57,7 +57,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 		return d
 	}
 	reject := func(q string) { must(fetch(q, false).Reject(false)) }
-	keyed := amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": "key"}}
+	withDedupKey := amqp091.Publishing{Headers: amqp091.Table{"x-deduplication-header": "key"}}
 	declare(t, ch, "sink")
 	for _, c := range []struct {
 		reason mq.Removal
@@ -70,7 +70,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 		{mq.Expired, nil, func(q string) { send(q, amqp091.Publishing{Expiration: "1"}) }},
 		{mq.OverLength, amqp091.Table{"x-max-length": 1}, func(q string) { publish(t, ch, q, "m") }},
 		{mq.OverDelivered, amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 0}, func(q string) { must(fetch(q, false).Reject(true)) }},
-		{mq.Duplicate, amqp091.Table{"x-message-deduplication": true}, func(q string) { send(q, keyed) }},
+		{mq.Duplicate, amqp091.Table{"x-message-deduplication": true}, func(q string) { send(q, withDedupKey) }},
 		{mq.Purged, nil, func(q string) {
 			publish(t, ch, q, "m")
 			_, err := ch.QueuePurge(q, false)
@@ -89,7 +89,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 		must(err)
 		c.remove(q)
 		c.remove(q)
-		send(q, keyed)
+		send(q, withDedupKey)
 		queues = append(queues, q)
 	}
 	declare(t, ch, "deleted")
@@ -133,14 +133,14 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 			await(t, "two removals from "+q+" at "+n.cfg.Name, func() bool { return n.removalsOf(q).matches(q, 2) })
 		}
 		await(t, "the queue list to report the same removals on "+n.cfg.Name, func() bool {
-			type listed struct {
+			type listedQueue struct {
 				Name     string
 				Messages uint64
 				Removals *removals
 			}
-			var all []listed
+			var all []listedQueue
 			getJSON(t, n.http+"/api/queues", &all)
-			return len(all) >= len(queues) && !slices.ContainsFunc(all, func(q listed) bool {
+			return len(all) >= len(queues) && !slices.ContainsFunc(all, func(q listedQueue) bool {
 				return slices.Contains(queues, q.Name) && (!q.Removals.matches(q.Name, 2) || q.Messages != 1)
 			})
 		})
@@ -188,9 +188,9 @@ func TestRemovalsConsistentAfterFailover(t *testing.T) {
 	wantRemovals(t, nodes, queues)
 
 	leader := nodes[0].source.API.Queues.Leader(nodes[0].broker.View().Queue("/", queues[0]))
-	at := slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
-	nodes[at].stop()
-	wantRemovals(t, slices.Delete(nodes, at, at+1), queues)
+	leaderIndex := slices.IndexFunc(nodes, func(n *testNode) bool { return n.cluster.ID() == string(leader) })
+	nodes[leaderIndex].stop()
+	wantRemovals(t, slices.Delete(nodes, leaderIndex, leaderIndex+1), queues)
 }
 
 // An acknowledged message leaves the count of present messages when the ack arrives, but enters the count of

@@ -17,8 +17,8 @@ import (
 	"warren/test/harness/client"
 )
 
-// send makes an HTTP request, to which prepare adds the credentials.
-func (r *testNode) send(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
+// sendHTTP makes an HTTP request, to which prepare adds the credentials.
+func (r *testNode) sendHTTP(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
 	r.t.Helper()
 	got := client.API{URL: r.http, Prepare: func(req *http.Request) {
 		req.Header.Set("Content-Type", "application/json")
@@ -27,12 +27,12 @@ func (r *testNode) send(method, path, body string, prepare func(*http.Request)) 
 	return got.Response, string(got.Body)
 }
 
-func anonymous(*http.Request) {}
+func noCredentials(*http.Request) {}
 
 // startTwoVoters starts a cluster that needs both nodes for a majority.
-func startTwoVoters(t *testing.T, first Config) (one, two *testNode) {
+func startTwoVoters(t *testing.T, firstConfig Config) (one, two *testNode) {
 	t.Helper()
-	one = start(t, first).awaitReady()
+	one = start(t, firstConfig).awaitReady()
 	two = start(t, joinConfig(t, "two", one)).awaitReady()
 	await(t, "both nodes to become voters", func() bool { return len(voters(t, []*testNode{one, two}, groups.Metadata)) == 2 })
 	return one, two
@@ -46,18 +46,18 @@ func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	const form = `{"username": "gone", "password": "gone"}`
-	session, _ := one.send("POST", "/api/warren/session", form, anonymous)
+	session, _ := one.sendHTTP("POST", "/api/warren/session", form, noCredentials)
 	byCookie := func(r *http.Request) { r.AddCookie(session.Cookies()[0]) }
 	byPassword := func(r *http.Request) { r.SetBasicAuth("gone", "gone") }
-	one.snapshot(groups.Metadata)
+	one.takeSnapshot(groups.Metadata)
 	if _, err := one.metadata.Administer(t.Context(), meta.UserDelete{Name: "gone"}); err != nil {
 		t.Fatal(err)
 	}
-	first, second := one.restartConfig(), two.restartConfig()
+	oneConfig, twoConfig := one.restartConfig(), two.restartConfig()
 	two.stop()
 	one.stop()
 
-	one = start(t, first)
+	one = start(t, oneConfig)
 	await(t, "the metadata snapshot to be restored", func() bool { return one.broker.View().User("gone") != nil })
 	requests := []struct {
 		name, method, path, body string
@@ -65,36 +65,36 @@ func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
 	}{
 		{"password", "GET", "/api/definitions", "", byPassword},
 		{"cookie", "GET", "/api/whoami", "", byCookie},
-		{"form", "POST", "/api/warren/session", form, anonymous},
+		{"form", "POST", "/api/warren/session", form, noCredentials},
 		{"command", "POST", api.ControlPath, `{"verb": "list_users"}`, byPassword},
 	}
 	for _, r := range requests {
-		if resp, body := one.send(r.method, r.path, r.body, r.prepare); resp.StatusCode != 503 || !strings.Contains(body, "majority") {
+		if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 503 || !strings.Contains(body, "majority") {
 			t.Errorf("%s without a majority: %d %.200s, want 503 and the reason", r.name, resp.StatusCode, body)
 		}
 	}
 	if code := httpStatus(one.http + "/healthz"); code != 200 {
 		t.Errorf("/healthz: %d", code)
 	}
-	list := func() (code int, reply struct{ Rows, Stale any }) {
-		resp, body := one.send("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.controlSecret) })
+	listUsersLocally := func() (code int, reply struct{ Rows, Stale any }) {
+		resp, body := one.sendHTTP("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.controlSecret) })
 		if err := json.Unmarshal([]byte(body), &reply); err != nil {
 			t.Fatal(err)
 		}
 		return resp.StatusCode, reply
 	}
-	if code, reply := list(); code != 200 || reply.Rows == nil || reply.Stale != true {
+	if code, reply := listUsersLocally(); code != 200 || reply.Rows == nil || reply.Stale != true {
 		t.Errorf("a local command without a majority: %d %+v, want rows that are marked as stale", code, reply)
 	}
 
-	start(t, second)
+	start(t, twoConfig)
 	one.awaitReady()
 	for _, r := range requests {
-		if resp, body := one.send(r.method, r.path, r.body, r.prepare); resp.StatusCode != 401 {
+		if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 401 {
 			t.Errorf("%s with a majority: %d %.200s, want 401", r.name, resp.StatusCode, body)
 		}
 	}
-	await(t, "a local command to find the metadata current", func() bool { _, reply := list(); return reply.Stale == nil })
+	await(t, "a local command to find the metadata current", func() bool { _, reply := listUsersLocally(); return reply.Stale == nil })
 }
 
 func TestLoginWithoutMajorityReportsReason(t *testing.T) {
@@ -109,7 +109,7 @@ func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 		c.Close()
 		t.Fatal("the client has logged in")
 	}
-	if refused := (*amqp091.Error)(nil); !errors.As(err, &refused) || refused.Code != 541 || !strings.Contains(refused.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
+	if amqpErr := (*amqp091.Error)(nil); !errors.As(err, &amqpErr) || amqpErr.Code != 541 || !strings.Contains(amqpErr.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
 		t.Errorf("got %v after %v", err, time.Since(dialedAt))
 	}
 }

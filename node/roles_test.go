@@ -18,39 +18,39 @@ import (
 type operation struct {
 	method, path string // for a command, method is empty and path is its name
 	tags         string // as in the table of docs/reference/permissions.md
-	changes      bool
+	mutates      bool
 	expectation
 }
 
 func (o operation) String() string { return strings.TrimSpace(o.method + " " + o.path + " " + o.input) }
 
-// operations returns all routes and commands. The routes come from the table in
+// allOperations returns all routes and commands. The routes come from the table in
 // docs/reference/permissions.md, which a test in package resource keeps in sync with the router.
-func operations(t *testing.T) (all []operation) {
+func allOperations(t *testing.T) (ops []operation) {
 	docs, err := os.ReadFile("../docs/reference/permissions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	known := allExpectations()
-	add := func(o operation, reserved bool) {
+	unmatched := allExpectations()
+	add := func(o operation, adminOnly bool) {
 		name := strings.TrimSpace(o.method + " " + o.path)
-		if reserved {
+		if adminOnly {
 			o.needs = persona.always
-			all = append(all, o)
+			ops = append(ops, o)
 			return
 		}
-		if known[name] == nil {
+		if unmatched[name] == nil {
 			t.Errorf("%s has no expectation: add one to rolescases_test.go", name)
 		}
-		for _, o.expectation = range known[name] {
-			all = append(all, o)
+		for _, o.expectation = range unmatched[name] {
+			ops = append(ops, o)
 		}
-		delete(known, name)
+		delete(unmatched, name)
 	}
 	for _, row := range regexp.MustCompile("(?m)^\\| `(/api/.*)` \\|(.*)\\|(.*)\\|(.*)\\|(.*)\\|$").FindAllStringSubmatch(string(docs), -1) {
 		for i, method := range []string{"GET", "PUT", "POST", "DELETE"} {
 			if tags := strings.TrimSpace(row[2+i]); tags != "" {
-				add(operation{method: method, path: row[1], tags: tags, changes: i > 0}, tags == "administrator")
+				add(operation{method: method, path: row[1], tags: tags, mutates: i > 0}, tags == "administrator")
 			}
 		}
 	}
@@ -59,7 +59,7 @@ func operations(t *testing.T) (all []operation) {
 		rows[tags] = string(regexp.MustCompile("(?m)^\\| " + label + ".*").Find(docs))
 	}
 	for _, c := range command.All() {
-		o := operation{path: c.Name, tags: "administrator", changes: c.Changes()}
+		o := operation{path: c.Name, tags: "administrator", mutates: c.Changes()}
 		for tags, row := range rows {
 			if strings.Contains(row, "`"+c.Name+"`") {
 				o.tags = tags
@@ -67,10 +67,10 @@ func operations(t *testing.T) (all []operation) {
 		}
 		add(o, o.tags == "administrator" && slices.Contains(strings.Fields(adminOnlyCommands), c.Name))
 	}
-	for name := range known {
+	for name := range unmatched {
 		t.Errorf("%s has an expectation, and is neither a route nor a command", name)
 	}
-	return all
+	return ops
 }
 
 // scopes returns the scopes that can affect the result of the operation.
@@ -91,12 +91,12 @@ func (o operation) scopes() []scope {
 	return []scope{homeScope()}
 }
 
-// admits reports whether a persona has a tag that the operation accepts.
-func (o operation) admits(who persona, p scope) bool {
+// acceptsTagOf reports whether a persona has a tag that the operation accepts.
+func (o operation) acceptsTagOf(who persona, p scope) bool {
 	tags := strings.Split(o.tags, ", ")
-	named := o.method == "" || strings.Contains(o.path, "{vhost}")
+	namesVHost := o.method == "" || strings.Contains(o.path, "{vhost}")
 	return o.tags == "no login" || who.isAdmin() || who.tag != "" && (o.tags == "any" || slices.Contains(tags, who.tag)) ||
-		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(homeScope()) && (!named || who.canAdminister(p))
+		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(homeScope()) && (!namesVHost || who.canAdminister(p))
 }
 
 // attempt is an operation that a persona tries in a scope.
@@ -110,26 +110,26 @@ func (a attempt) String() string {
 	return fmt.Sprintf("%s: %v in %v", a.who.name, a.operation, a.scope)
 }
 
-func (a attempt) allowed() bool { return a.admits(a.who, a.scope) && a.needs(a.who, a.scope) }
+func (a attempt) allowed() bool { return a.acceptsTagOf(a.who, a.scope) && a.needs(a.who, a.scope) }
 
-func attempts(t *testing.T) (all []attempt) {
-	for _, o := range operations(t) {
+func allAttempts(t *testing.T) (attempts []attempt) {
+	for _, o := range allOperations(t) {
 		for _, who := range personas() {
 			scopes := o.scopes()
-			if !o.admits(who, homeScope()) { // the tag is checked before any object
+			if !o.acceptsTagOf(who, homeScope()) { // the tag is checked before any object
 				scopes = scopes[:1]
 			}
 			for _, p := range scopes {
-				all = append(all, attempt{o, who, p})
+				attempts = append(attempts, attempt{o, who, p})
 			}
 		}
 	}
-	return all
+	return attempts
 }
 
-// try sends an attempt. The response must not name anything that the persona may not see, except what the
+// sendAttempt sends an attempt. The response must not name anything that the persona may not see, except what the
 // request itself named.
-func (b *rolesFixture) try(a attempt) response {
+func (b *rolesFixture) sendAttempt(a attempt) response {
 	b.t.Helper()
 	method, path, body := a.method, b.expand(a.path, a.scope), b.expand(a.input, a.scope)
 	switch method {
@@ -152,8 +152,8 @@ func (b *rolesFixture) try(a attempt) response {
 			p.vhost + "-policy": a.who.canAccessVHost(p),
 			p.vhost + "-client": a.who.canSeeClients(p),
 		} {
-			echo := strings.Contains(path+body, name) && (got.status >= 400 || a.path == "/api/warren/access")
-			if !maySee && !echo && strings.Contains(got.body, name) {
+			echoesRequest := strings.Contains(path+body, name) && (got.status >= 400 || a.path == "/api/warren/access")
+			if !maySee && !echoesRequest && strings.Contains(got.body, name) {
 				b.t.Errorf("%v: the response names %s: %.400s", a, name, got.body)
 			}
 		}
@@ -164,9 +164,9 @@ func (b *rolesFixture) try(a attempt) response {
 // checkRefused checks the response to an attempt that is not allowed.
 func (b *rolesFixture) checkRefused(a attempt, got response) {
 	switch {
-	case !a.admits(a.who, a.scope) && got.status == 401:
-	case a.admits(a.who, a.scope) && slices.Contains([]int{400, 401, 404}, got.status):
-	case a.admits(a.who, a.scope) && a.empty && (got.status == 204 || strings.TrimSpace(got.body) == "[]"):
+	case !a.acceptsTagOf(a.who, a.scope) && got.status == 401:
+	case a.acceptsTagOf(a.who, a.scope) && slices.Contains([]int{400, 401, 404}, got.status):
+	case a.acceptsTagOf(a.who, a.scope) && a.emptyIfDenied && (got.status == 204 || strings.TrimSpace(got.body) == "[]"):
 	default:
 		b.t.Errorf("%v is not refused: %.400s", a, got)
 	}
@@ -174,74 +174,74 @@ func (b *rolesFixture) checkRefused(a attempt, got response) {
 
 // checkServed checks the response to an attempt that is allowed.
 func (b *rolesFixture) checkServed(a attempt, got response) {
-	want, to := 204, a.shownTo
+	want, shownTo := 204, a.shownTo
 	if a.method == "GET" || a.method == "" {
 		want = 200
 	}
-	if to == nil {
-		to = a.needs
+	if shownTo == nil {
+		shownTo = a.needs
 	}
 	want = cmp.Or(a.status, want)
 	if got.status != want {
 		b.t.Errorf("%v: %.400s, want status %d", a, got, want)
-	} else if text := b.expand(a.shows, a.scope); text != "" && strings.Contains(got.body, text) != to(a.who, a.scope) {
-		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, to(a.who, a.scope), got.body)
+	} else if text := b.expand(a.shows, a.scope); text != "" && strings.Contains(got.body, text) != shownTo(a.who, a.scope) {
+		b.t.Errorf("%v: %s should be shown: %t; got %.400s", a, text, shownTo(a.who, a.scope), got.body)
 	}
 }
 
-// tryReadOnly sends attempts, and checks that none of them changes anything.
-func (b *rolesFixture) tryReadOnly(all []attempt) []response {
-	before := b.state()
-	got := make([]response, len(all))
-	for i, a := range all {
-		got[i] = b.try(a)
+// sendReadOnlyAttempts sends attempts, and checks that none of them changes anything.
+func (b *rolesFixture) sendReadOnlyAttempts(attempts []attempt) []response {
+	before := b.snapshotState()
+	got := make([]response, len(attempts))
+	for i, a := range attempts {
+		got[i] = b.sendAttempt(a)
 	}
-	if after := b.state(); after != before {
+	if after := b.snapshotState(); after != before {
 		b.t.Errorf("reads and refused requests changed\n%s\nto\n%s", before, after)
 	}
 	return got
 }
 
-func filterAttempts(all []attempt, keep func(attempt) bool) []attempt {
-	return slices.DeleteFunc(slices.Clone(all), func(a attempt) bool { return !keep(a) })
+func filterAttempts(attempts []attempt, keep func(attempt) bool) []attempt {
+	return slices.DeleteFunc(slices.Clone(attempts), func(a attempt) bool { return !keep(a) })
 }
 
 // checkInvisible checks that attempts get the same responses before and after makeObjects.
-func (b *rolesFixture) checkInvisible(all []attempt, makeObjects func()) {
-	all = filterAttempts(all, func(a attempt) bool {
+func (b *rolesFixture) checkInvisible(attempts []attempt, makeObjects func()) {
+	attempts = filterAttempts(attempts, func(a attempt) bool {
 		// A failed link leaves the list of state/down during each attempt to reconnect.
-		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.admits(a.who, homeScope())
+		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.acceptsTagOf(a.who, homeScope())
 	})
-	before := b.tryReadOnly(all)
+	before := b.sendReadOnlyAttempts(attempts)
 	makeObjects()
-	for i, after := range b.tryReadOnly(all) {
-		if was, is := normalize(before[i], all[i]), normalize(after, all[i]); was != is {
-			b.t.Errorf("%v depends on objects hidden from the role:\nwithout them %v\nwith them    %v", all[i], was, is)
+	for i, after := range b.sendReadOnlyAttempts(attempts) {
+		if without, with := withoutVolatileFields(before[i], attempts[i]), withoutVolatileFields(after, attempts[i]); without != with {
+			b.t.Errorf("%v depends on objects hidden from the role:\nwithout them %v\nwith them    %v", attempts[i], without, with)
 		}
 	}
 }
 
 // Every role sends every route and command, for objects that it may and may not access.
 func TestRoleAccessMatchesDocs(t *testing.T) {
-	all, b := attempts(t), startRolesFixture(t)
-	b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
+	all, b := allAttempts(t), startRolesFixture(t)
+	b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	b.connect("restricted", "homevh", "own1.idle")
-	harmless := filterAttempts(all, func(a attempt) bool { return !a.allowed() || !a.changes && a.tags != "administrator" })
+	readOnly := filterAttempts(all, func(a attempt) bool { return !a.allowed() || !a.mutates && a.tags != "administrator" })
 
-	b.checkInvisible(filterAttempts(harmless, func(a attempt) bool {
+	b.checkInvisible(filterAttempts(readOnly, func(a attempt) bool {
 		return !a.who.isMonitor() || !a.who.isAdmin() && a.vhost == "farvh" && !a.allowed()
 	}), func() { b.populate(farScope()) })
-	b.checkInvisible(filterAttempts(harmless, func(a attempt) bool { return a.who.isRestricted() }), func() {
+	b.checkInvisible(filterAttempts(readOnly, func(a attempt) bool { return a.who.isRestricted() }), func() {
 		b.populate(hiddenScope())
 		for _, ends := range []string{"own1.x/q/hidden.q", "hidden.x/q/own1.q", "own1.x/e/hidden.y", "hidden.x/e/own1.y"} {
-			b.must("POST", "/api/bindings/homevh/e/"+ends, `{"routing_key":"k"}`)
+			b.mustSend("POST", "/api/bindings/homevh/e/"+ends, `{"routing_key":"k"}`)
 		}
 	})
 
-	b.move(homeScope(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
-	b.move(homeScope(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
-	for i, got := range b.tryReadOnly(harmless) {
-		if a := harmless[i]; a.allowed() {
+	b.runMove(homeScope(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
+	b.runMove(homeScope(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
+	for i, got := range b.sendReadOnlyAttempts(readOnly) {
+		if a := readOnly[i]; a.allowed() {
 			b.checkServed(a, got)
 		} else {
 			b.checkRefused(a, got)
@@ -249,15 +249,15 @@ func TestRoleAccessMatchesDocs(t *testing.T) {
 	}
 
 	for _, a := range filterAttempts(all, func(a attempt) bool {
-		return a.allowed() && a.changes && a.tags != "administrator" && a.first == a.second
+		return a.allowed() && a.mutates && a.tags != "administrator" && a.first == a.second
 	}) {
-		b.checkServed(a, b.try(a))
-		b.restore(a)
+		b.checkServed(a, b.sendAttempt(a))
+		b.restoreObjects(a)
 	}
 }
 
-// restore recreates the objects that an attempt has removed.
-func (b *rolesFixture) restore(a attempt) {
+// restoreObjects recreates the objects that an attempt has removed.
+func (b *rolesFixture) restoreObjects(a attempt) {
 	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
 		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
 	}
@@ -266,10 +266,10 @@ func (b *rolesFixture) restore(a attempt) {
 	}
 	switch {
 	case strings.Contains(a.path, "global-parameters"):
-		b.must("PUT", "/api/global-parameters/shared", `{"value":1}`)
+		b.mustSend("PUT", "/api/global-parameters/shared", `{"value":1}`)
 	case strings.Contains(a.path, "/super-streams/"):
-		b.must("DELETE", b.expand("/api/exchanges/{vhost}/{first}.super", a.scope), "")
-		b.must("DELETE", b.expand("/api/queues/{vhost}/{first}.super-0", a.scope), "")
+		b.mustSend("DELETE", b.expand("/api/exchanges/{vhost}/{first}.super", a.scope), "")
+		b.mustSend("DELETE", b.expand("/api/queues/{vhost}/{first}.super-0", a.scope), "")
 	case a.method == "POST" && strings.HasSuffix(a.path, "/moves"):
 		await(b.t, "the move to end", func() bool {
 			return !slices.ContainsFunc(b.source.API.Moves.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })
@@ -285,7 +285,7 @@ func (b *rolesFixture) restore(a attempt) {
 // and name missing objects.
 func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
 	b := startRolesFixture(t)
-	for _, o := range operations(t) {
+	for _, o := range allOperations(t) {
 		for _, user := range []string{"root", "out-root"} {
 			if o.method == "" || o.tags != "administrator" {
 				continue
@@ -301,8 +301,8 @@ func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
 // connections.
 func TestEmptyPathSegmentNotFound(t *testing.T) {
 	b := startRolesFixture(t)
-	before := b.state()
-	for _, o := range operations(t) {
+	before := b.snapshotState()
+	for _, o := range allOperations(t) {
 		for _, name := range regexp.MustCompile(`\{\w+\}`).FindAllString(o.path, -1) {
 			if slices.Contains([]string{"{exchange}", "{source}", "{destination}"}, name) {
 				continue
@@ -315,40 +315,40 @@ func TestEmptyPathSegmentNotFound(t *testing.T) {
 			}
 		}
 	}
-	if after := b.state(); after != before {
+	if after := b.snapshotState(); after != before {
 		t.Errorf("the requests changed\n%s\nto\n%s", before, after)
 	}
-	b.must("GET", "/api/exchanges/homevh//bindings/source", "")
+	b.mustSend("GET", "/api/exchanges/homevh//bindings/source", "")
 }
 
 func TestVHostAdministratorCannotAffectAdministrators(t *testing.T) {
 	b := startRolesFixture(t)
-	b.must("PUT", "/api/topic-permissions/homevh/root", `{"exchange":"amq.topic","write":"","read":""}`)
-	own := b.connect("root", "homevh", "own1.idle")
-	outside := b.connect("out-root", "homevh", "own1.idle")
-	before := b.state()
-	for _, a := range attempts(t) {
-		if !a.changes || !strings.HasSuffix(a.who.name, "keeper") || a.scope != homeScope() || !strings.Contains(a.path+a.input, "{user}") {
+	b.mustSend("PUT", "/api/topic-permissions/homevh/root", `{"exchange":"amq.topic","write":"","read":""}`)
+	internalAdminConn := b.connect("root", "homevh", "own1.idle")
+	externalAdminConn := b.connect("out-root", "homevh", "own1.idle")
+	before := b.snapshotState()
+	for _, a := range allAttempts(t) {
+		if !a.mutates || !strings.HasSuffix(a.who.name, "keeper") || a.scope != homeScope() || !strings.Contains(a.path+a.input, "{user}") {
 			continue
 		}
 		for _, user := range []string{"root", "out-root"} {
-			against := a
-			against.path, against.input = strings.ReplaceAll(a.path, "{user}", user), strings.ReplaceAll(a.input, "{user}", user)
-			b.try(against)
+			attemptOnAdmin := a
+			attemptOnAdmin.path, attemptOnAdmin.input = strings.ReplaceAll(a.path, "{user}", user), strings.ReplaceAll(a.input, "{user}", user)
+			b.sendAttempt(attemptOnAdmin)
 		}
 	}
 	for _, user := range []string{"keeper", "out-keeper"} {
-		for _, name := range []string{connectionName(own), connectionName(outside)} {
+		for _, name := range []string{connectionName(internalAdminConn), connectionName(externalAdminConn)} {
 			if got := b.send(user, "DELETE", "/api/connections/"+name, ""); got.status != 401 {
 				t.Errorf("%s closes an administrator's connection: %v", user, got)
 			}
 		}
 	}
-	if after := b.state(); after != before {
+	if after := b.snapshotState(); after != before {
 		t.Errorf("the requests changed\n%s\nto\n%s", before, after)
 	}
 	client := b.connect("out-restricted", "homevh", "own1.idle")
-	for user, name := range map[string]string{"keeper": connectionName(client), "root": connectionName(outside)} {
+	for user, name := range map[string]string{"keeper": connectionName(client), "root": connectionName(externalAdminConn)} {
 		if got := b.send(user, "DELETE", "/api/connections/"+name, ""); got.status != 204 {
 			t.Errorf("%s cannot close an external user's connection: %v", user, got)
 		}
@@ -365,9 +365,9 @@ func TestRecreatedVHostHidesOldHistory(t *testing.T) {
 	if !sees("keeper", "changes") || !sees("keeper", "refusals") {
 		t.Fatal("the vhost's administrator cannot see the vhost's history")
 	}
-	b.must("DELETE", "/api/vhosts/homevh", "")
-	b.must("PUT", "/api/vhosts/homevh", "{}")
-	b.must("PUT", "/api/permissions/homevh/keeper", `{"configure":".*","write":".*","read":".*"}`)
+	b.mustSend("DELETE", "/api/vhosts/homevh", "")
+	b.mustSend("PUT", "/api/vhosts/homevh", "{}")
+	b.mustSend("PUT", "/api/permissions/homevh/keeper", `{"configure":".*","write":".*","read":".*"}`)
 	for _, list := range []string{"changes", "refusals"} {
 		if sees("keeper", list) || !sees("root", list) {
 			t.Errorf("%s of the deleted vhost: keeper sees %t, root %t", list, sees("keeper", list), sees("root", list))
@@ -384,13 +384,13 @@ func TestConsumerListOmitsHiddenQueue(t *testing.T) {
 				t.Errorf("%s should show the queue: %t; got %v", path, shown, got)
 			}
 		}
-		b.must("PUT", "/api/permissions/homevh/restricted", `{"configure":"","write":"","read":"^own1.q$"}`)
+		b.mustSend("PUT", "/api/permissions/homevh/restricted", `{"configure":"","write":"","read":"^own1.q$"}`)
 	}
 }
 
 func TestLinkAuthorNeedsPermissionsForLocalEnds(t *testing.T) {
 	b := startRolesFixture(t)
-	b.must("PUT", "/api/permissions/homevh/maker", `{"configure":"^own","write":"^(own|amq.default$)","read":"^own"}`)
+	b.mustSend("PUT", "/api/permissions/homevh/maker", `{"configure":"^own","write":"^(own|amq.default$)","read":"^own"}`)
 	const shovel = `{"value":{"src-uri":"amqp:///%s","src-queue":%q,"dest-uri":"amqp:///homevh","dest-queue":"own1.idle"}}`
 	for _, tt := range []struct{ user, component, body, refusal string }{
 		{"maker", "shovel", fmt.Sprintf(shovel, "homevh", "hidden.q"), "queue 'hidden.q'"},
@@ -404,14 +404,14 @@ func TestLinkAuthorNeedsPermissionsForLocalEnds(t *testing.T) {
 			t.Errorf("%s sets %s: %v, want a refusal with %q", tt.user, tt.body, got, tt.refusal)
 		}
 	}
-	if refusals := b.must("GET", "/api/warren/refusals", ""); !strings.Contains(refusals, "hidden.q") {
+	if refusals := b.mustSend("GET", "/api/warren/refusals", ""); !strings.Contains(refusals, "hidden.q") {
 		t.Errorf("the refusal is not recorded: %s", refusals)
 	}
 	if got := b.send("maker", "PUT", "/api/parameters/shovel/homevh/new", fmt.Sprintf(shovel, "homevh", "own1.q")); got.status != 201 {
 		t.Fatal(got)
 	}
-	state := func() string { return b.must("GET", "/api/shovels/vhost/homevh/new?columns=state,forwarded", "") }
+	state := func() string { return b.mustSend("GET", "/api/shovels/vhost/homevh/new?columns=state,forwarded", "") }
 	await(t, "the shovel to forward", func() bool { return strings.Contains(state(), `"forwarded":1`) })
-	b.must("DELETE", "/api/users/maker", "")
+	b.mustSend("DELETE", "/api/users/maker", "")
 	await(t, "the shovel to terminate after its user is deleted", func() bool { return strings.Contains(state(), api.LinkTerminated) })
 }

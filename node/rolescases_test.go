@@ -8,12 +8,12 @@ type accessRule func(persona, scope) bool
 // expectation describes the result of a route or command for a role that has the tag required by
 // docs/reference/permissions.md.
 type expectation struct {
-	needs   accessRule // without it the request is refused or, if empty is set, has an empty response
-	shows   string     // text that is in the response exactly for the scopes that shownTo allows
-	shownTo accessRule // nil selects needs
-	input   string     // the query of a GET, the body of another method, or the arguments of a command
-	status  int        // the success status, unless it is 200 for GET and commands or 204 for other methods
-	empty   bool
+	needs         accessRule // without it the request is refused or, if empty is set, has an empty response
+	shows         string     // text that is in the response exactly for the scopes that shownTo allows
+	shownTo       accessRule // nil selects needs
+	input         string     // the query of a GET, the body of another method, or the arguments of a command
+	status        int        // the success status, unless it is 200 for GET and commands or 204 for other methods
+	emptyIfDenied bool
 	// revealsExistence is set if a refusal differs from the response for a missing object, as in RabbitMQ.
 	revealsExistence bool
 }
@@ -63,22 +63,22 @@ func (all expectations) addClusterRoutes() {
 }
 
 func (all expectations) addVHostRoutes() {
-	const named, policy = `"vhost":"{vhost}"`, `{"vhost":"{vhost}","name":"p","pattern":"none","definition":{"max-length":5}}`
+	const vhostField, policy = `"vhost":"{vhost}"`, `{"vhost":"{vhost}","name":"p","pattern":"none","definition":{"max-length":5}}`
 	all.add(expectation{needs: persona.always, shows: `"name":"{vhost}"`, shownTo: persona.canListVHost}, "GET vhosts")
 	all.add(expectation{needs: persona.canListVHost, shows: `"name":"{vhost}"`}, "GET vhosts/{vhost}")
-	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canListVHost}, "GET vhost-limits")
-	all.add(expectation{needs: persona.canListVHost, shows: named}, "GET vhost-limits/{vhost}")
-	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAccessVHost}, "GET policies", "GET operator-policies")
-	all.add(expectation{needs: persona.canAccessVHost, shows: named},
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: persona.canListVHost}, "GET vhost-limits")
+	all.add(expectation{needs: persona.canListVHost, shows: vhostField}, "GET vhost-limits/{vhost}")
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: persona.canAccessVHost}, "GET policies", "GET operator-policies")
+	all.add(expectation{needs: persona.canAccessVHost, shows: vhostField},
 		"GET policies/{vhost}", "GET policies/{vhost}/{name}", "GET operator-policies/{vhost}", "GET operator-policies/{vhost}/{name}")
-	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canSetPolicies}, "GET parameters", "GET parameters/{component}")
-	all.add(expectation{needs: persona.canSetPolicies, shows: named}, "GET parameters/{component}/{vhost}", "GET parameters/{component}/{vhost}/{name}")
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: persona.canSetPolicies}, "GET parameters", "GET parameters/{component}")
+	all.add(expectation{needs: persona.canSetPolicies, shows: vhostField}, "GET parameters/{component}/{vhost}", "GET parameters/{component}/{vhost}/{name}")
 	all.add(expectation{needs: persona.canSetPolicies}, "DELETE parameters/{component}/{vhost}/{name}", "DELETE policies/{vhost}/{name}")
 	all.add(expectation{needs: persona.canSetPolicies, input: `{"value":{"max-queues":98}}`}, "PUT parameters/{component}/{vhost}/{name}")
 	all.add(expectation{needs: persona.canSetPolicies, input: policy}, "PUT policies/{vhost}/{name}")
 	all.add(expectation{needs: persona.canSetPolicies, input: policy, status: 200}, "POST warren/policies/preview")
 
-	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAdminister}, "GET permissions", "GET topic-permissions")
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: persona.canAdminister}, "GET permissions", "GET topic-permissions")
 	all.add(expectation{needs: persona.canAdminister, shows: "{user}"}, "GET permissions/{vhost}/{user}", "GET topic-permissions/{vhost}/{user}",
 		"GET vhosts/{vhost}/permissions", "GET vhosts/{vhost}/topic-permissions")
 	all.add(expectation{needs: persona.canAdminister, input: `{"exchange":"amq.topic","configure":"","write":"","read":".*","value":98}`},
@@ -103,9 +103,9 @@ func (all expectations) addObjectRoutes() {
 	all.add(expectation{needs: persona.canAccessVHost, shows: "{first}.x", shownTo: persona.canSeeObjects}, "GET exchanges/{vhost}")
 	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}."},
 		"GET queues/{vhost}/{queue}", "GET exchanges/{vhost}/{exchange}", "GET "+toQueue+"/{key}", "GET "+toExchange+"/{key}")
-	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.", empty: true},
+	all.add(expectation{needs: persona.canSeeObjects, shows: "{first}.", emptyIfDenied: true},
 		"GET queues/{vhost}/{queue}/bindings", "GET exchanges/{vhost}/{exchange}/bindings/source", "GET "+toQueue, "GET "+toExchange)
-	all.add(expectation{needs: persona.canSeeObjects, empty: true}, "GET exchanges/{vhost}/{exchange}/bindings/destination")
+	all.add(expectation{needs: persona.canSeeObjects, emptyIfDenied: true}, "GET exchanges/{vhost}/{exchange}/bindings/destination")
 	all.add(expectation{needs: persona.canSeeObjects}, "GET queues/quorum/{vhost}/{queue}/status")
 	all.add(expectation{needs: persona.canSeeObjects, input: `{"action":"sync"}`}, "POST queues/{vhost}/{queue}/actions")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}", "DELETE exchanges/{vhost}/{exchange}", "DELETE "+toQueue+"/{key}", "DELETE "+toExchange+"/{key}")
@@ -145,7 +145,7 @@ func (all expectations) addClientRoutes() {
 	all.add(expectation{needs: persona.canSeeClients, shows: "{user}", revealsExistence: true}, "GET connections/{name}", "GET channels/{name}")
 	all.add(expectation{needs: persona.canSeeClients, status: 400, revealsExistence: true}, "GET connections/{name}/sessions")
 	all.add(expectation{needs: persona.canAdminister, revealsExistence: true}, "DELETE connections/{name}")
-	all.add(expectation{needs: persona.canAdminister, empty: true}, "DELETE connections/username/{user}")
+	all.add(expectation{needs: persona.canAdminister, emptyIfDenied: true}, "DELETE connections/username/{user}")
 }
 
 func (all expectations) addStreamRoutes() {
@@ -163,14 +163,14 @@ func (all expectations) addStreamRoutes() {
 }
 
 func (all expectations) addLinkRoutes() {
-	const named = `"vhost":"{vhost}"`
+	const vhostField = `"vhost":"{vhost}"`
 	canSeeLinks := func(r persona, p scope) bool { return r.canAudit(p) || r.canSetPolicies(p) }
-	all.add(expectation{needs: persona.always, shows: named, shownTo: persona.canAudit}, "GET shovels", "GET federation-links")
-	all.add(expectation{needs: persona.canAudit, shows: named}, "GET shovels/{vhost}", "GET shovels/vhost/{vhost}/{name}", "GET federation-links/{vhost}")
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: persona.canAudit}, "GET shovels", "GET federation-links")
+	all.add(expectation{needs: persona.canAudit, shows: vhostField}, "GET shovels/{vhost}", "GET shovels/vhost/{vhost}/{name}", "GET federation-links/{vhost}")
 	all.add(expectation{needs: persona.always}, "GET federation-links/state/down")
 	all.add(expectation{needs: persona.canAudit}, "GET federation-links/{vhost}/state/down")
-	all.add(expectation{needs: persona.always, shows: named, shownTo: canSeeLinks}, "GET warren/links")
-	all.add(expectation{needs: persona.canAccessVHost, shows: named, shownTo: canSeeLinks}, "GET warren/links/{vhost}")
+	all.add(expectation{needs: persona.always, shows: vhostField, shownTo: canSeeLinks}, "GET warren/links")
+	all.add(expectation{needs: persona.canAccessVHost, shows: vhostField, shownTo: canSeeLinks}, "GET warren/links/{vhost}")
 	all.add(expectation{needs: persona.canSetPolicies}, "DELETE shovels/vhost/{vhost}/{name}", "DELETE shovels/vhost/{vhost}/{name}/restart",
 		"DELETE federation-links/vhost/{vhost}/{link}/{node}/restart", "POST warren/links/{vhost}/{link}/restart")
 }

@@ -112,9 +112,9 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 		if who.isRestricted() {
 			pattern = "^(own|amq.default$)"
 		}
-		b.must("PUT", "/api/users/"+who.name, fmt.Sprintf(`{"password":%q,"tags":%q}`, who.name, who.tag))
+		b.mustSend("PUT", "/api/users/"+who.name, fmt.Sprintf(`{"password":%q,"tags":%q}`, who.name, who.tag))
 		for _, p := range []scope{homeScope(), sideScope()} {
-			b.must("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, pattern))
+			b.mustSend("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, pattern))
 		}
 	}
 	return b
@@ -134,8 +134,8 @@ func (b *rolesFixture) send(user, method, path, body string) response {
 	return response{got.StatusCode, string(got.Body)}
 }
 
-// must sends a request as guest, an administrator with all permissions.
-func (b *rolesFixture) must(method, path, body string) string {
+// mustSend sends a request as guest, an administrator with all permissions.
+func (b *rolesFixture) mustSend(method, path, body string) string {
 	b.t.Helper()
 	got := b.send("guest", method, path, body)
 	if got.status >= 300 {
@@ -176,7 +176,9 @@ const scopeDefinitions = `{
 // client with a consumer.
 func (b *rolesFixture) populate(p scope) {
 	b.t.Helper()
-	must := func(method, path, body string) string { return b.must(method, b.expand(path, p), b.expand(body, p)) }
+	must := func(method, path, body string) string {
+		return b.mustSend(method, b.expand(path, p), b.expand(body, p))
+	}
 	if b.broker.View().User(p.vhost+"-client") == nil {
 		must("PUT", "/api/users/{user}", `{"password":"{user}","tags":""}`)
 	}
@@ -184,14 +186,14 @@ func (b *rolesFixture) populate(p scope) {
 	await(b.t, "the links to fail", func() bool { // so that their errors are recorded
 		return strings.Count(must("GET", "/api/warren/links/{vhost}?columns=state", ""), api.LinkTerminated) == 2
 	})
-	if b.position(p, false) == "" {
+	if b.firstPosition(p, false) == "" {
 		must("POST", "/api/exchanges/{vhost}/{first}.y/publish", `{"routing_key":"k","properties":{},"payload":"{first}.text","payload_encoding":"string"}`)
 	}
-	if b.position(p, true) == "" {
+	if b.firstPosition(p, true) == "" {
 		must("POST", "/api/exchanges/{vhost}/{first}.x/publish", `{"routing_key":"{first}.key","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	}
 	if b.moves[p.first] == "" {
-		b.moves[p.first] = b.move(p, `{"delete":true,"search":"no such text"}`)
+		b.moves[p.first] = b.runMove(p, `{"delete":true,"search":"no such text"}`)
 	}
 	if c := b.clients[p.first]; c == nil || c.IsClosed() {
 		b.clients[p.first] = b.connect(p.vhost+"-client", p.vhost, p.first+".idle")
@@ -201,11 +203,11 @@ func (b *rolesFixture) populate(p scope) {
 	}
 }
 
-// move runs a move from a scope's queue to completion.
-func (b *rolesFixture) move(p scope, body string) (id string) {
+// runMove runs a move from a scope's queue to completion.
+func (b *rolesFixture) runMove(p scope, body string) (id string) {
 	var m api.Move
-	b.decode(b.must("POST", b.expand("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
-	await(b.t, "the move to end", func() bool { now, _ := b.source.API.Moves.Move(b.t.Context(), m.ID); return now.Ended() })
+	b.decode(b.mustSend("POST", b.expand("/api/warren/queues/{vhost}/{first}.q/moves", p), body), &m)
+	await(b.t, "the move to end", func() bool { current, _ := b.source.API.Moves.Move(b.t.Context(), m.ID); return current.Ended() })
 	return m.ID
 }
 
@@ -230,8 +232,8 @@ func (b *rolesFixture) decode(text string, into any) {
 	}
 }
 
-// position returns the position of a scope's first message or delayed message, or "" if it has none.
-func (b *rolesFixture) position(p scope, delayed bool) string {
+// firstPosition returns the position of a scope's first message or delayed message, or "" if it has none.
+func (b *rolesFixture) firstPosition(p scope, delayed bool) string {
 	path := "/api/warren/queues/" + p.vhost + "/" + p.first + ".q/messages"
 	if delayed {
 		path = "/api/warren/delayed/" + p.vhost + "/" + p.first + ".x"
@@ -265,7 +267,7 @@ func (b *rolesFixture) expand(text string, p scope) string {
 	}
 	connection := connectionName(b.clients[p.first])
 	if strings.Contains(text, "{position}") {
-		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.position(p, strings.Contains(text, "/delayed/")), "1"))
+		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.firstPosition(p, strings.Contains(text, "/delayed/")), "1"))
 	}
 	_, port, _ := strings.Cut(b.amqp, ":")
 	return strings.NewReplacer(
@@ -283,21 +285,21 @@ func (b *rolesFixture) expand(text string, p scope) string {
 	).Replace(text))
 }
 
-// state returns everything that a refused request could have changed.
-func (b *rolesFixture) state() string {
-	all := []string{fmt.Sprint(len(b.broker.View().Audits()))}
+// snapshotState returns everything that a refused request could have changed.
+func (b *rolesFixture) snapshotState() string {
+	parts := []string{fmt.Sprint(len(b.broker.View().Audits()))}
 	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
-		all = append(all, b.must("GET", "/api/"+path, ""))
+		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
 	for _, p := range []scope{homeScope(), sideScope(), hiddenScope(), farScope()} {
-		all = append(all, b.position(p, false), b.position(p, true))
+		parts = append(parts, b.firstPosition(p, false), b.firstPosition(p, true))
 	}
-	return strings.Join(all, "\n")
+	return strings.Join(parts, "\n")
 }
 
-// normalize removes from a response the fields that change over time, and the cluster's churn, which RabbitMQ
+// withoutVolatileFields removes from a response the fields that change over time, and the cluster's churn, which RabbitMQ
 // shows to every role.
-func normalize(r response, a attempt) response {
+func withoutVolatileFields(r response, a attempt) response {
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {
 		return r

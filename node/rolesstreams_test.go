@@ -32,7 +32,7 @@ func (b *rolesFixture) openStreamClient(p scope) net.Conn {
 	must(c.Call(&wire.QueryOffset{Stream: stream, Reference: name}))
 	must(c.Call(&wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetNext}, Credit: 1}))
 	await(b.t, "the confirm", func() bool {
-		return strings.Contains(b.must("GET", "/api/stream/publishers/"+p.vhost+"/"+stream, ""), `"confirmed":1`)
+		return strings.Contains(b.mustSend("GET", "/api/stream/publishers/"+p.vhost+"/"+stream, ""), `"confirmed":1`)
 	})
 	return conn
 }

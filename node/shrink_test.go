@@ -23,14 +23,14 @@ const allNodes = "*"
 // startThreeWithLaggingNode starts three nodes that vote in every group. The first node leads the queue
 // group. The node whose ID is stored in behind reports an applied index of 0, and so appears to lag in the
 // queue group. It does not appear to lag in the metadata group, whose log is still short.
-func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.Value) {
+func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, laggingID *atomic.Value) {
 	t.Helper()
-	behind = new(atomic.Value)
+	laggingID = new(atomic.Value)
 	startNode := func(cfg Config) *testNode {
 		cfg.Groups, cfg.MoveReplicasAfter = 1, time.Hour
 		return startWith(t, cfg, func(n *Node) {
 			n.cluster.OnCall(peers.Applied, func(ctx context.Context, from string, req []byte) ([]byte, error) {
-				if id := behind.Load(); id == n.cluster.ID() || id == allNodes {
+				if id := laggingID.Load(); id == n.cluster.ID() || id == allNodes {
 					return make([]byte, 8), nil
 				}
 				return n.groups.OnApplied(ctx, from, req)
@@ -48,63 +48,63 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, behind *atomic.
 	for range 2 * groups.CatchUpEntries {
 		publish(t, ch, "q", "x")
 	}
-	return nodes, behind
+	return nodes, laggingID
 }
 
 func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
 	t.Parallel() // mostly waiting
-	nodes, behind := startThreeWithLaggingNode(t)
-	leader, leaving := nodes[0], nodes[2]
-	behind.Store(nodes[1].cluster.ID())
+	nodes, laggingID := startThreeWithLaggingNode(t)
+	leader, leavingNode := nodes[0], nodes[2]
+	laggingID.Store(nodes[1].cluster.ID())
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
-	if err := leader.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
+	if err := leader.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
 		t.Errorf("Shrink() while a remaining node lags = %v, want an error that it has not caught up", err)
 	}
-	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leaving.cluster.ID())) {
+	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leavingNode.cluster.ID())) {
 		t.Error("the node's replica was not reassigned")
 	}
-	if !slices.Contains(voters(t, nodes, 1), leaving.cluster.ID()) {
+	if !slices.Contains(voters(t, nodes, 1), leavingNode.cluster.ID()) {
 		t.Fatal("the node lost its vote while one of the others is behind")
 	}
-	behind.Store("")
-	if err := leader.members.Shrink(t.Context(), leaving.cfg.Name); err != nil {
+	laggingID.Store("")
+	if err := leader.members.Shrink(t.Context(), leavingNode.cfg.Name); err != nil {
 		t.Error(err)
 	}
-	if slices.Contains(voters(t, nodes[:2], groups.Metadata), leaving.cluster.ID()) {
+	if slices.Contains(voters(t, nodes[:2], groups.Metadata), leavingNode.cluster.ID()) {
 		t.Error("the command has ended, but the node still votes on the metadata")
 	}
-	<-leaving.ended // it was removed
-	close(leaving.ended)
+	<-leavingNode.runErr // it was removed
+	close(leavingNode.runErr)
 }
 
 // The metadata records a removal before the metadata group removes the voter. Until then, the others may need
 // its vote.
 func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	t.Parallel() // mostly waiting
-	nodes, behind := startThreeWithLaggingNode(t)
+	nodes, laggingID := startThreeWithLaggingNode(t)
 	ch := nodes[0].channel()
 	for i := range 2 * groups.CatchUpEntries {
 		declare(t, ch, fmt.Sprint("q", i))
 	}
-	remaining, leaving := nodes[0], nodes[2]
-	behind.Store(allNodes) // so that no leader removes the voter
-	if err := remaining.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leaving.cluster.ID())); err != nil {
+	remainingNode, leavingNode := nodes[0], nodes[2]
+	laggingID.Store(allNodes) // so that no leader removes the voter
+	if err := remainingNode.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leavingNode.cluster.ID())); err != nil {
 		t.Fatal(err)
 	}
-	if gone, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leaving.cluster, remaining.cluster.ID(), struct{}{}); gone || err != nil {
-		t.Errorf("expelled = %v, %v; want false", gone, err)
+	if expelled, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leavingNode.cluster, remainingNode.cluster.ID(), struct{}{}); expelled || err != nil {
+		t.Errorf("expelled = %v, %v; want false", expelled, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
-	if err := remaining.members.Shrink(ctx, leaving.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
+	if err := remainingNode.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
 		t.Errorf("second Shrink() = %v, want the advice to keep the node running", err)
 	}
-	behind.Store("")
-	if err := <-leaving.ended; !errors.Is(err, membership.ErrExpelled) {
+	laggingID.Store("")
+	if err := <-leavingNode.runErr; !errors.Is(err, membership.ErrExpelled) {
 		t.Errorf("the node exited with %v", err)
 	}
-	close(leaving.ended)
+	close(leavingNode.runErr)
 }
 
 // A leaving node can lose its vote at any time, and the other two then need each other.
@@ -122,15 +122,15 @@ func TestCriticalIgnoresLeavingNode(t *testing.T) {
 
 func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
 	t.Parallel() // mostly waiting
-	nodes, behind := startThreeWithLaggingNode(t)
-	leader, leaving := nodes[0], nodes[2]
-	behind.Store(nodes[1].cluster.ID()) // so that Shrink waits
-	ended := make(chan error, 1)
-	go func() { ended <- leader.members.Shrink(t.Context(), leaving.cfg.Name) }()
-	await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leaving.cluster.ID())) })
-	leaving.stop()
-	await(t, "the leaving node to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leaving.cfg.Name) == nil })
-	if err := <-ended; err != nil {
+	nodes, laggingID := startThreeWithLaggingNode(t)
+	leader, leavingNode := nodes[0], nodes[2]
+	laggingID.Store(nodes[1].cluster.ID()) // so that Shrink waits
+	shrinkErr := make(chan error, 1)
+	go func() { shrinkErr <- leader.members.Shrink(t.Context(), leavingNode.cfg.Name) }()
+	await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leavingNode.cluster.ID())) })
+	leavingNode.stop()
+	await(t, "the leaving node to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leavingNode.cfg.Name) == nil })
+	if err := <-shrinkErr; err != nil {
 		t.Error(err)
 	}
 }

@@ -17,7 +17,7 @@ func (r *testNode) snapshotSegments() []string {
 	return names
 }
 
-func (r *testNode) snapshot(id mq.GroupID) {
+func (r *testNode) takeSnapshot(id mq.GroupID) {
 	r.t.Helper()
 	if err := r.groups.Get(id).Snapshot(r.t.Context()); err != nil {
 		r.t.Fatal(err)
@@ -30,8 +30,8 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	n := start(t, cfg).awaitReady()
 	const count = 2400
-	fillNumbered(t, n.channel(), "q", count)
-	n.snapshot(1)
+	publishNumbered(t, n.channel(), "q", count)
+	n.takeSnapshot(1)
 	if len(n.snapshotSegments()) == 0 {
 		t.Fatal("no segment is linked")
 	}
@@ -48,15 +48,15 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 		t.Errorf("after the start %d bytes are in memory, %d were written", st.HotBytes, st.BytesOut)
 	}
 	ch = n.channel()
-	wantNumbers(t, ch, "q", 0, 1199)
+	wantNumberedMessages(t, ch, "q", 0, 1199)
 	publish(t, ch, "q", "more") // its confirm implies that the earlier settlements are committed
-	n.snapshot(1)               // covers the restored segments and the removals since
+	n.takeSnapshot(1)           // covers the restored segments and the removals since
 	n.stop()
 	n = start(t, cfg).awaitReady()
 	ch = n.channel()
-	wantNumbers(t, ch, "q", 1200, count-1)
+	wantNumberedMessages(t, ch, "q", 1200, count-1)
 	for range 21 {
-		if got := get(t, ch, "q"); got != "more" {
+		if got := getBody(t, ch, "q"); got != "more" {
 			t.Fatalf("got %s", got)
 		}
 	}
@@ -68,40 +68,40 @@ func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
 	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
 	one := start(t, cfg).awaitReady()
 	two, three := start(t, joinConfig(t, "two", one)), joinConfig(t, "three", one)
-	late := start(t, three)
-	nodes := []*testNode{one, two, late}
+	laggingNode := start(t, three)
+	nodes := []*testNode{one, two, laggingNode}
 	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
-	late.stop()
+	laggingNode.stop()
 	const count = 500
-	fillNumbered(t, two.channel(), "q", count)
+	publishNumbered(t, two.channel(), "q", count)
 	ch := two.channel()
 	for range 300 { // more entries than the log keeps behind a snapshot
 		publish(t, ch, "q", "more")
 	}
-	one.snapshot(1)
-	two.snapshot(1)
+	one.takeSnapshot(1)
+	two.takeSnapshot(1)
 
-	late = start(t, three).awaitReady()
+	laggingNode = start(t, three).awaitReady()
 	await(t, "the lagging node to catch up", func() bool {
-		g, leader := late.groups.Get(1), one.groups.Get(1)
+		g, leader := laggingNode.groups.Get(1), one.groups.Get(1)
 		return g != nil && g.AppliedIndex() >= leader.AppliedIndex()
 	})
 	states, err := filepath.Glob(filepath.Join(three.DataDir, "groups", "00000001", "snapshots", "*", "state.bin"))
 	if err != nil || len(states) == 0 {
 		t.Errorf("the lagging node has no snapshot (%v)", err)
 	}
-	late.mustLead(1, one, two)
-	ch = late.channel()
-	wantNumbers(t, ch, "q", 0, count-1)
+	laggingNode.takeLeadership(1, one, two)
+	ch = laggingNode.channel()
+	wantNumberedMessages(t, ch, "q", 0, count-1)
 	for range 300 {
-		if got := get(t, ch, "q"); got != "more" {
+		if got := getBody(t, ch, "q"); got != "more" {
 			t.Fatalf("got %s", got)
 		}
 	}
 }
 
-// mustLead transfers a group's leadership from one of others to r.
-func (r *testNode) mustLead(id mq.GroupID, others ...*testNode) {
+// takeLeadership transfers a group's leadership from one of others to r.
+func (r *testNode) takeLeadership(id mq.GroupID, others ...*testNode) {
 	r.t.Helper()
 	await(r.t, "the leadership to be handed over", func() bool {
 		if _, leads := r.groups.Get(id).Leading(); leads {

@@ -22,9 +22,9 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	ch := witness.channel()
 	declare(t, ch, "q")
 	restored.stop()
-	old := restored.cfg
-	old.DataDir = filepath.Join(t.TempDir(), "old")
-	if err := os.CopyFS(old.DataDir, os.DirFS(restored.cfg.DataDir)); err != nil {
+	staleCopy := restored.cfg
+	staleCopy.DataDir = filepath.Join(t.TempDir(), "old")
+	if err := os.CopyFS(staleCopy.DataDir, os.DirFS(restored.cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
 	restored = start(t, restored.cfg).awaitReady()
@@ -37,7 +37,7 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 	})
 	restored.stop()
 	witness.stop()
-	absent, restored = start(t, absent.cfg), start(t, old)
+	absent, restored = start(t, absent.cfg), start(t, staleCopy)
 	absent.awaitReady()
 	restored.awaitReady()
 	witness = start(t, witness.cfg).awaitReady()
@@ -46,27 +46,27 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 		n.stop()
 	}
 
-	saved, _ := filepath.Glob(filepath.Join(witness.cfg.DataDir, "overwritten", "*"))
-	if len(saved) != 1 {
-		t.Fatalf("files saved by the witness = %q", saved)
+	savedDirs, _ := filepath.Glob(filepath.Join(witness.cfg.DataDir, "overwritten", "*"))
+	if len(savedDirs) != 1 {
+		t.Fatalf("files saved by the witness = %q", savedDirs)
 	}
 	log, fatal := newLog(t), func(err error) { t.Error(err) }
-	report, err := recovery.Inspect(t.Context(), saved[0], fatal, log)
+	report, err := recovery.Inspect(t.Context(), savedDirs[0], fatal, log)
 	if err != nil {
 		t.Fatal(err)
 	}
 	plan, err := recovery.Decide([]recovery.Report{report})
 	if err == nil {
-		err = recovery.ApplyPlan(t.Context(), saved[0], report, plan, fatal, log)
+		err = recovery.ApplyPlan(t.Context(), savedDirs[0], report, plan, fatal, log)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
 	cfg := singleNodeConfig(t, "witness")
-	cfg.DataDir, cfg.LogStore = saved[0], "boltdb"
+	cfg.DataDir, cfg.LogStore = savedDirs[0], "boltdb"
 	ch = start(t, cfg).awaitReady().channel()
 	for i := range 20 {
-		if got := get(t, ch, "q"); got != fmt.Sprint(i) {
+		if got := getBody(t, ch, "q"); got != fmt.Sprint(i) {
 			t.Fatalf("message %d is %q", i, got)
 		}
 	}

@@ -22,14 +22,14 @@ func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []C
 	t.Helper()
 	configure := func(c Config) Config { c.Groups = 4; return c }
 	one := start(t, configure(singleNodeConfig(t, "one"))).awaitReady()
-	one.snapshot(groups.Metadata)
+	one.takeSnapshot(groups.Metadata)
 	nodes = []*testNode{one}
 	for _, name := range []string{"two", "three", "four"} {
 		nodes = append(nodes, start(t, configure(joinConfig(t, name, one))).awaitReady())
 	}
 	await(t, "each node to vote in three queue groups and in the metadata group", func() bool {
-		each, _ := countVotes(t, nodes)
-		return slices.Min(each) == 3 && slices.Max(each) == 3 && len(voters(t, nodes, groups.Metadata)) == 4 &&
+		votesPerNode, _ := countVotes(t, nodes)
+		return slices.Min(votesPerNode) == 3 && slices.Max(votesPerNode) == 3 && len(voters(t, nodes, groups.Metadata)) == 4 &&
 			!slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.groups.All()) != 1+3 })
 	})
 	for _, n := range nodes {
@@ -43,33 +43,33 @@ func startClusterWithStaleSnapshot(t *testing.T) (nodes []*testNode, configs []C
 func TestStaleViewChangesNoReplicasAfterRestart(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes, configs := startClusterWithStaleSnapshot(t)
-	var shared, left mq.GroupID
+	var sharedGroup, leftGroup mq.GroupID
 	for id := mq.GroupID(1); id <= 4; id++ {
 		if nodes[0].groups.Get(id) == nil {
-			left = id
+			leftGroup = id
 		} else if nodes[1].groups.Get(id) != nil {
-			shared = id
+			sharedGroup = id
 		}
 	}
-	await(t, "the replica that moved to be removed", func() bool { return nodes[0].cluster.HasLeft(uint64(left)) })
+	await(t, "the replica that moved to be removed", func() bool { return nodes[0].cluster.HasLeft(uint64(leftGroup)) })
 	for _, n := range slices.Backward(nodes) {
 		n.stop()
 	}
 
 	one, two := start(t, configs[0]), start(t, configs[1])
-	await(t, "the group to open", func() bool { return one.groups.Get(shared) != nil && two.groups.Get(shared) != nil })
-	one.mustLead(shared, two)
-	if got := one.broker.View().Group(shared).Replicas; len(got) != 1 {
+	await(t, "the group to open", func() bool { return one.groups.Get(sharedGroup) != nil && two.groups.Get(sharedGroup) != nil })
+	one.takeLeadership(sharedGroup, two)
+	if got := one.broker.View().Group(sharedGroup).Replicas; len(got) != 1 {
 		t.Fatalf("the View has the replicas %v, want those of the snapshot", got)
 	}
-	await(t, "the follower to catch up", func() bool { return one.groups.CaughtUp(t.Context(), shared, two.cluster.ID()) })
+	await(t, "the follower to catch up", func() bool { return one.groups.CaughtUp(t.Context(), sharedGroup, two.cluster.ID()) })
 	if err := one.raftMembers.Reconcile(t.Context(), groups.PlacementConfig{MoveAfter: time.Hour}); err == nil {
 		t.Error("the leader reports no error, although it cannot confirm its metadata")
 	}
-	if servers, _, err := one.groups.Get(shared).Servers(); err != nil || len(servers) != 3 {
+	if servers, _, err := one.groups.Get(sharedGroup).Servers(); err != nil || len(servers) != 3 {
 		t.Errorf("the group has the members %v (%v), want three", servers, err)
 	}
-	if !one.cluster.HasLeft(uint64(left)) {
-		t.Errorf("the node has created a replica of group %d, which it had left", left)
+	if !one.cluster.HasLeft(uint64(leftGroup)) {
+		t.Errorf("the node has created a replica of group %d, which it had left", leftGroup)
 	}
 }

@@ -13,14 +13,14 @@ import (
 )
 
 // tableCase is a table that is sent over HTTP, and the response field that must return it unchanged.
-type tableCase struct{ method, path, more, field, table string }
+type tableCase struct{ method, path, otherFields, field, table string }
 
-func tableCases() (all []tableCase) {
+func tableCases() (cases []tableCase) {
 	for _, vhost := range []string{"usual", "quorum"} {
 		queue := func(name, table string) tableCase {
 			return tableCase{"PUT", "/api/queues/" + vhost + "/" + name, `"durable":true`, "arguments", table}
 		}
-		all = append(all,
+		cases = append(cases,
 			queue("plain", `{}`),
 			queue("typed", `{"x-queue-type":"classic"}`),
 			queue("text", `{"x-max-length":"2","x-overflow":"reject-publish","expires":"7"}`),
@@ -31,27 +31,27 @@ func tableCases() (all []tableCase) {
 			tableCase{"PUT", "/api/operator-policies/" + vhost + "/o", `"pattern":"^mixed"`, "definition", `{"overflow":"reject-publish","message-ttl":"50000"}`},
 		)
 	}
-	return all
+	return cases
 }
 
 // Terraform replaces a queue, losing its messages, if it reads back different arguments than it sent.
 func TestTablesRoundTripOverHTTP(t *testing.T) {
 	b := &rolesFixture{testNode: start(t, singleNodeConfig(t, "one")).awaitReady()}
-	b.must("PUT", "/api/vhosts/usual", `{}`)
-	b.must("PUT", "/api/vhosts/quorum", `{"default_queue_type":"quorum"}`)
+	b.mustSend("PUT", "/api/vhosts/usual", `{}`)
+	b.mustSend("PUT", "/api/vhosts/quorum", `{"default_queue_type":"quorum"}`)
 	for _, g := range tableCases() {
-		b.must(g.method, g.path, fmt.Sprintf(`{%s,%q:%s}`, g.more, g.field, g.table))
+		b.mustSend(g.method, g.path, fmt.Sprintf(`{%s,%q:%s}`, g.otherFields, g.field, g.table))
 	}
 	checkTables(t, b, "declared")
 
-	file := b.must("GET", "/api/definitions", "")
-	b.must("DELETE", "/api/vhosts/usual", "")
-	b.must("DELETE", "/api/vhosts/quorum", "")
-	b.must("POST", "/api/definitions", file)
+	file := b.mustSend("GET", "/api/definitions", "")
+	b.mustSend("DELETE", "/api/vhosts/usual", "")
+	b.mustSend("DELETE", "/api/vhosts/quorum", "")
+	b.mustSend("POST", "/api/definitions", file)
 	checkTables(t, b, "imported")
 
 	for _, path := range []string{"/api/definitions", "/api/queues", "/api/policies", "/api/warren/changes"} {
-		if body := b.must("GET", path, ""); strings.Contains(body, "x-warren") {
+		if body := b.mustSend("GET", path, ""); strings.Contains(body, "x-warren") {
 			t.Errorf("%s exposes an internal argument: %s", path, body)
 		}
 	}
@@ -62,14 +62,14 @@ func checkTables(t *testing.T, b *rolesFixture, when string) {
 	for _, g := range tableCases() {
 		var got map[string]any
 		var want any
-		if err := json.Unmarshal([]byte(strings.Trim(b.must("GET", g.path, ""), "[]\n")), &got); err != nil {
+		if err := json.Unmarshal([]byte(strings.Trim(b.mustSend("GET", g.path, ""), "[]\n")), &got); err != nil {
 			t.Fatalf("%s: %s: %v", when, g.path, err)
 		}
 		if err := json.Unmarshal([]byte(g.table), &want); err != nil || !reflect.DeepEqual(got[g.field], want) {
 			t.Errorf("%s: %s has %#v, want %s (%v)", when, g.path, got[g.field], g.table, err)
 		}
 	}
-	if got := b.must("GET", "/api/queues/quorum/plain?columns=type", ""); !strings.Contains(got, `"quorum"`) {
+	if got := b.mustSend("GET", "/api/queues/quorum/plain?columns=type", ""); !strings.Contains(got, `"quorum"`) {
 		t.Errorf("%s: a queue without a type is %s, want that of its vhost", when, got)
 	}
 

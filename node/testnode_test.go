@@ -75,7 +75,7 @@ type testNode struct {
 	http   string
 	stream string // "" unless the stream protocol is enabled
 	cancel context.CancelFunc
-	ended  chan error
+	runErr chan error
 }
 
 // start runs a node until stop is called or the test ends.
@@ -98,7 +98,7 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 		t.Fatal(err)
 	}
 	change(n)
-	r := &testNode{Node: n, t: t, amqp: l.For(listener.AMQP)[0].Addr().String(), http: "http://" + l.For(listener.HTTP)[0].Addr().String(), ended: make(chan error, 1)}
+	r := &testNode{Node: n, t: t, amqp: l.For(listener.AMQP)[0].Addr().String(), http: "http://" + l.For(listener.HTTP)[0].Addr().String(), runErr: make(chan error, 1)}
 	for _, port := range l.For(listener.Stream) {
 		r.stream = port.Addr().String()
 	}
@@ -106,7 +106,7 @@ func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 	ctx, r.cancel = context.WithCancel(context.Background())
 	go func() {
 		defer l.Close()
-		r.ended <- n.run(ctx, l)
+		r.runErr <- n.run(ctx, l)
 	}()
 	t.Cleanup(r.stop)
 	return r
@@ -117,9 +117,9 @@ func (r *testNode) stop() {
 	r.t.Helper()
 	r.cancel()
 	select {
-	case err, first := <-r.ended:
-		if first {
-			close(r.ended)
+	case err, ok := <-r.runErr:
+		if ok {
+			close(r.runErr)
 		}
 		if err != nil {
 			r.t.Errorf("%s exited with %v", r.cfg.Name, err)
@@ -132,13 +132,13 @@ func (r *testNode) stop() {
 
 func (r *testNode) awaitReady() *testNode {
 	r.t.Helper()
-	var last error
+	var lastErr error
 	defer func() {
-		if last != nil {
-			r.t.Logf("%s: %v", r.cfg.Name, last)
+		if lastErr != nil {
+			r.t.Logf("%s: %v", r.cfg.Name, lastErr)
 		}
 	}()
-	await(r.t, r.cfg.Name+" to be ready", func() bool { last = r.reporter.Ready(); return last == nil })
+	await(r.t, r.cfg.Name+" to be ready", func() bool { lastErr = r.reporter.Ready(); return lastErr == nil })
 	return r
 }
 
@@ -200,7 +200,7 @@ func publish(t *testing.T, ch *amqp091.Channel, queue, body string) {
 	}
 }
 
-func get(t *testing.T, ch *amqp091.Channel, queue string) string {
+func getBody(t *testing.T, ch *amqp091.Channel, queue string) string {
 	t.Helper()
 	d, ok, err := ch.Get(queue, true)
 	if err != nil || !ok {

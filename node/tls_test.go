@@ -65,8 +65,8 @@ func startTLSNodeWith(t *testing.T, change func(*Config)) *tlsNode {
 	return s
 }
 
-// client returns a configuration that trusts the authority and presents the given certificates.
-func (s *tlsNode) client(pairs ...certificate.Pair) *tls.Config {
+// clientConfig returns a configuration that trusts the authority and presents the given certificates.
+func (s *tlsNode) clientConfig(pairs ...certificate.Pair) *tls.Config {
 	s.t.Helper()
 	c := &tls.Config{RootCAs: s.roots}
 	for _, p := range pairs {
@@ -102,11 +102,11 @@ func (s *tlsNode) dial(auth amqp091.Authentication, conf *tls.Config) (*amqp091.
 
 func TestAMQPCertificateLogin(t *testing.T) {
 	s := startTLSNode(t)
-	if _, err := s.dial(&amqp091.ExternalAuth{}, s.client(s.ann)); err == nil {
+	if _, err := s.dial(&amqp091.ExternalAuth{}, s.clientConfig(s.ann)); err == nil {
 		t.Fatal("login succeeded with the certificate of an unknown user")
 	}
 	s.addUser("ann", "monitoring")
-	c, err := s.dial(&amqp091.ExternalAuth{}, s.client(s.ann))
+	c, err := s.dial(&amqp091.ExternalAuth{}, s.clientConfig(s.ann))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,14 +115,14 @@ func TestAMQPCertificateLogin(t *testing.T) {
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Error(err)
 	}
-	seen := s.source.Metrics.OwnConnections()[0]
-	if seen.User != "ann" || !seen.SSL || seen.AuthMechanism != "EXTERNAL" || *seen.Subject != "CN=ann" || *seen.ConnectionTLS.Protocol != "tlsv1.3" || *seen.Hash != "aead" {
-		t.Errorf("listed connection = %+v", seen)
+	info := s.source.Metrics.OwnConnections()[0]
+	if info.User != "ann" || !info.SSL || info.AuthMechanism != "EXTERNAL" || *info.Subject != "CN=ann" || *info.ConnectionTLS.Protocol != "tlsv1.3" || *info.Hash != "aead" {
+		t.Errorf("listed connection = %+v", info)
 	}
-	if _, err := s.dial(&amqp091.ExternalAuth{}, s.client()); err == nil {
+	if _, err := s.dial(&amqp091.ExternalAuth{}, s.clientConfig()); err == nil {
 		t.Error("EXTERNAL login succeeded without a certificate")
 	}
-	p, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.client())
+	p, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.clientConfig())
 	if err != nil {
 		t.Fatalf("with a password: %v", err)
 	}
@@ -147,17 +147,17 @@ func TestHTTPCertificateLogin(t *testing.T) {
 		}
 		return r.StatusCode, string(b)
 	}
-	if code, body := whoami(s.client(s.ann)); code != http.StatusOK || !strings.Contains(body, `"name":"ann"`) {
+	if code, body := whoami(s.clientConfig(s.ann)); code != http.StatusOK || !strings.Contains(body, `"name":"ann"`) {
 		t.Errorf("with a certificate: %d %s", code, body)
 	}
-	if code, body := whoami(s.client()); code != http.StatusUnauthorized {
+	if code, body := whoami(s.clientConfig()); code != http.StatusUnauthorized {
 		t.Errorf("without a certificate: %d %s", code, body)
 	}
 }
 
 func TestWrongProtocolDoesNotAffectOtherClients(t *testing.T) {
 	s := startTLSNode(t)
-	other, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.client())
+	other, err := s.dial(&amqp091.PlainAuth{Username: "guest", Password: "guest"}, s.clientConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -165,7 +165,7 @@ func TestWrongProtocolDoesNotAffectOtherClients(t *testing.T) {
 	if _, err := amqp091.Dial("amqp://" + s.amqps); err == nil {
 		t.Error("the TLS port accepted plaintext AMQP")
 	}
-	if _, err := amqp091.DialTLS("amqps://"+s.amqp, s.client()); err == nil {
+	if _, err := amqp091.DialTLS("amqps://"+s.amqp, s.clientConfig()); err == nil {
 		t.Error("the plaintext port accepted TLS")
 	}
 	for _, hello := range []string{"", "\x16", "\x16\x03\x01\x00\x05\x01", "\x16\x03\x01\xff\xff" + strings.Repeat("x", 70000), "GET / HTTP/1.1\r\n\r\n"} {
@@ -190,23 +190,23 @@ func TestWrongProtocolDoesNotAffectOtherClients(t *testing.T) {
 func TestCertificateReloadKeepsConnections(t *testing.T) {
 	s := startTLSNode(t)
 	guest := &amqp091.PlainAuth{Username: "guest", Password: "guest"}
-	old, err := s.dial(guest, s.client())
+	oldConn, err := s.dial(guest, s.clientConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer old.Close()
+	defer oldConn.Close()
 	if err := s.authority.Issue("next", []string{"127.0.0.1"}, s.server); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.ReloadCertificates(); err != nil {
 		t.Fatal(err)
 	}
-	next, err := s.dial(guest, s.client())
+	newConn, err := s.dial(guest, s.clientConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer next.Close()
-	for c, want := range map[*amqp091.Connection]string{old: "CN=server", next: "CN=next"} {
+	defer newConn.Close()
+	for c, want := range map[*amqp091.Connection]string{oldConn: "CN=server", newConn: "CN=next"} {
 		if got := certificate.Subject(c.ConnectionState().PeerCertificates[0]); got != want {
 			t.Errorf("got %s, want %s", got, want)
 		}

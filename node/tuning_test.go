@@ -30,7 +30,7 @@ func TestTuningLimitsTriggerSnapshots(t *testing.T) {
 		})
 	}
 	n.stop()
-	if got := get(t, start(t, cfg).awaitReady().channel(), "a"); got != "a" {
+	if got := getBody(t, start(t, cfg).awaitReady().channel(), "a"); got != "a" {
 		t.Errorf("got %q after the restart", got)
 	}
 }
@@ -41,9 +41,9 @@ func TestTuningLimitsTriggerPaging(t *testing.T) {
 	cfg.Tuning.Limits = tuning.Limits{BodyMemoryBytes: 1, ChunkBytes: 1}
 	n := start(t, cfg).awaitReady()
 	const count = 30
-	fillNumbered(t, n.channel(), "q", count)
+	publishNumbered(t, n.channel(), "q", count)
 	await(t, "a chunk on disk for each message", func() bool { return n.pager.Stats().ChunksOut >= count })
-	wantNumbers(t, n.channel(), "q", 0, count-1)
+	wantNumberedMessages(t, n.channel(), "q", 0, count-1)
 }
 
 func TestBeforeApplyHookBlocksReplay(t *testing.T) {
@@ -56,11 +56,11 @@ func TestBeforeApplyHookBlocksReplay(t *testing.T) {
 	publish(t, ch, "q", "m")
 	n.stop()
 
-	var held atomic.Bool
+	var blocked atomic.Bool
 	release := make(chan struct{})
 	cfg.Tuning.BeforeApply = func(group uint32) {
 		if group == 1 {
-			held.Store(true)
+			blocked.Store(true)
 			select {
 			case <-release:
 			case <-t.Context().Done():
@@ -68,12 +68,12 @@ func TestBeforeApplyHookBlocksReplay(t *testing.T) {
 		}
 	}
 	n = start(t, cfg)
-	await(t, "the hook to block the replay", func() bool { return held.Load() && n.broker.View().Queue("/", "q") != nil })
+	await(t, "the hook to block the replay", func() bool { return blocked.Load() && n.broker.View().Queue("/", "q") != nil })
 	if bytes := n.broker.Shard(1).BodyBytes(); bytes != 0 {
 		t.Errorf("%d bytes of messages are applied", bytes)
 	}
 	close(release)
-	if got := get(t, n.awaitReady().channel(), "q"); got != "m" {
+	if got := getBody(t, n.awaitReady().channel(), "q"); got != "m" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -99,7 +99,7 @@ func TestClockOffsetAffectsExpiryAndDeathTime(t *testing.T) {
 		letter, ok, _ = ch.Get("dead", true)
 		return ok
 	})
-	if died := letter.Headers["x-death"].([]any)[0].(amqp091.Table)["time"].(time.Time); time.Until(died) < time.Hour {
-		t.Errorf("x-death time = %v, want it to include the offset", died)
+	if deathTime := letter.Headers["x-death"].([]any)[0].(amqp091.Table)["time"].(time.Time); time.Until(deathTime) < time.Hour {
+		t.Errorf("x-death time = %v, want it to include the offset", deathTime)
 	}
 }

@@ -68,7 +68,7 @@ func TestWebSocketCarriesAMQPAndSTOMP(t *testing.T) {
 		if responses, _ := io.ReadAll(stomp); !bytes.Contains(responses, []byte("RECEIPT\nreceipt-id:bye")) {
 			t.Fatalf("%s: got %q, want a receipt", scheme, responses)
 		}
-		if got := get(t, ch, "q"); got != body {
+		if got := getBody(t, ch, "q"); got != body {
 			t.Errorf("%s: got %d bytes, want %d", scheme, len(got), len(body))
 		}
 		if err := conn.Close(); err != nil {

@@ -12,18 +12,18 @@ import (
 	"warren/frontend/stream"
 )
 
-// network connects a directory to the handlers of its peers. A peer without a handler does not respond.
-type network struct {
+// fakeTransport connects a directory to the handlers of its peers. A peer without a handler does not respond.
+type fakeTransport struct {
 	handlers map[string]rpc.Handler
-	own      string
+	localID  string
 }
 
-func (n network) Peers() []string               { return slices.Collect(maps.Keys(n.handlers)) }
-func (n network) OnCall(_ uint8, h rpc.Handler) { n.handlers[n.own] = h }
+func (n fakeTransport) Peers() []string               { return slices.Collect(maps.Keys(n.handlers)) }
+func (n fakeTransport) OnCall(_ uint8, h rpc.Handler) { n.handlers[n.localID] = h }
 
-func (n network) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
+func (n fakeTransport) Call(ctx context.Context, peer string, _ uint8, request []byte) ([]byte, error) {
 	if h := n.handlers[peer]; h != nil {
-		return h(ctx, n.own, request)
+		return h(ctx, n.localID, request)
 	}
 	<-ctx.Done()
 	return nil, ctx.Err()
@@ -37,28 +37,28 @@ func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 			"host":    {Advertised: stream.Address{Host: "a"}},
 			"all":     {Advertised: stream.Address{Host: "b", Port: 1}, AdvertisedTLS: stream.Address{Host: "c", Port: 2}},
 		} {
-			own := Node{Name: name}
-			own.Add(c, false, 5552)
-			own.Add(c, true, 5551)
-			own.Add(c, false, 6000)
-			(&Directory{Transport: network{handlers, name}, Own: func() Node { return own }}).HandlePeers()
+			node := Node{Name: name}
+			node.Add(c, false, 5552)
+			node.Add(c, true, 5551)
+			node.Add(c, false, 6000)
+			(&Directory{Transport: fakeTransport{handlers, name}, Own: func() Node { return node }}).HandlePeers()
 		}
-		d := Directory{Transport: network{handlers: handlers}}
-		expect := func(tls bool, want map[string]stream.Address) {
+		d := Directory{Transport: fakeTransport{handlers: handlers}}
+		wantPeers := func(tls bool, want map[string]stream.Address) {
 			t.Helper()
 			if got := d.Peers(t.Context(), tls); !maps.Equal(got, want) {
 				t.Errorf("got %v, want %v", got, want)
 			}
 		}
 		start := time.Now()
-		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}, "all": {Host: "b", Port: 1}})
-		expect(true, map[string]stream.Address{"host": {Host: "a", Port: 5551}, "all": {Host: "c", Port: 2}})
+		wantPeers(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}, "all": {Host: "b", Port: 1}})
+		wantPeers(true, map[string]stream.Address{"host": {Host: "a", Port: 5551}, "all": {Host: "c", Port: 2}})
 		if waited := time.Since(start); waited != callTimeout {
 			t.Errorf("two clients waited %v for a frozen node", waited)
 		}
 
 		delete(handlers, "all")
 		time.Sleep(2 * cacheTTL)
-		expect(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}})
+		wantPeers(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}})
 	})
 }

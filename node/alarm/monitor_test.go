@@ -83,12 +83,12 @@ func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 
 func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	var used, free uint64
-	read := true
+	readable := true
 	a := &Monitor{
 		totalMemory: 1000 << 20, memoryFraction: 0.6,
-		MemoryUsed: func() (uint64, bool) { return used, read },
+		MemoryUsed: func() (uint64, bool) { return used, readable },
 		DiskSpace: func(string) (uint64, uint64, bool) {
-			if !read {
+			if !readable {
 				return 0, 0, false
 			}
 			return free, 100 << 30, true
@@ -97,7 +97,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	for _, c := range []struct {
 		name             string
 		usedMiB, freeMiB uint64
-		read             bool
+		readable         bool
 		memory, disk     bool
 		changed          bool
 	}{
@@ -110,18 +110,18 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		{"unreadable", 0, 0, false, false, true, true},
 		{"within limits", 100, 5000, true, false, false, true},
 	} {
-		used, free, read = c.usedMiB<<20, c.freeMiB<<20, c.read
+		used, free, readable = c.usedMiB<<20, c.freeMiB<<20, c.readable
 		reason, changed := a.poll()
 		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || changed != c.changed {
 			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
-		if (reason != "" && !c.read) != strings.Contains(reason, "cannot be read") {
+		if (reason != "" && !c.readable) != strings.Contains(reason, "cannot be read") {
 			t.Errorf("%s: %q", c.name, reason)
 		}
 	}
-	used, read = 700<<20, true
+	used, readable = 700<<20, true
 	a.poll()
-	read = false
+	readable = false
 	a.totalMemory = 0 // removes the limit
 	if reason, _ := a.poll(); reason != "" {
 		t.Errorf("without a limit: %q", reason)

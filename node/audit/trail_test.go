@@ -12,11 +12,11 @@ import (
 func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 	var b strings.Builder
 	trail := New("one", &b)
-	record := func(e mq.Event, lines int) {
+	record := func(e mq.Event, wantLines int) {
 		t.Helper()
 		before := strings.Count(b.String(), "\n")
 		trail.Record(e)
-		if strings.Count(b.String(), "\n")-before != lines {
+		if strings.Count(b.String(), "\n")-before != wantLines {
 			t.Errorf("%+v: %s", e, b.String())
 		}
 	}

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// intermediate returns a new authority signed by a.
-func intermediate(t *testing.T, a *Authority, name string) *Authority {
+// newIntermediate returns a new authority signed by a.
+func newIntermediate(t *testing.T, a *Authority, name string) *Authority {
 	t.Helper()
 	c := newTemplate(name)
 	c.IsCA, c.KeyUsage = true, x509.KeyUsageCertSign
@@ -24,12 +24,12 @@ func intermediate(t *testing.T, a *Authority, name string) *Authority {
 	return &Authority{cert, key}
 }
 
-// resign returns the certificate of a with a different issuer and expiry time.
-func resign(t *testing.T, a, by *Authority, notAfter time.Time) *x509.Certificate {
+// reissueCert returns the certificate of a with a different issuer and expiry time.
+func reissueCert(t *testing.T, a, issuer *Authority, notAfter time.Time) *x509.Certificate {
 	t.Helper()
 	c := *a.cert
 	c.NotAfter = notAfter
-	der, err := x509.CreateCertificate(rand.Reader, &c, by.cert, a.key.Public(), by.key)
+	der, err := x509.CreateCertificate(rand.Reader, &c, issuer.cert, a.key.Public(), issuer.key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -40,10 +40,10 @@ func resign(t *testing.T, a, by *Authority, notAfter time.Time) *x509.Certificat
 	return out
 }
 
-func writeCertificates(t *testing.T, file string, all ...*x509.Certificate) string {
+func writeCertificates(t *testing.T, file string, certs ...*x509.Certificate) string {
 	t.Helper()
 	var text []byte
-	for _, c := range all {
+	for _, c := range certs {
 		text = append(text, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: c.Raw})...)
 	}
 	if err := os.WriteFile(file, text, 0o600); err != nil {
@@ -52,9 +52,9 @@ func writeCertificates(t *testing.T, file string, all ...*x509.Certificate) stri
 	return file
 }
 
-func commonNames(all []*x509.Certificate) string {
+func commonNames(certs []*x509.Certificate) string {
 	var names []string
-	for _, c := range all {
+	for _, c := range certs {
 		names = append(names, c.Subject.CommonName)
 	}
 	return strings.Join(names, " ")
@@ -62,37 +62,37 @@ func commonNames(all []*x509.Certificate) string {
 
 func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
 	f := newTestPKI(t)
-	upper := intermediate(t, f.Authority, "upper")
-	lower := intermediate(t, upper, "lower")
-	sameName, other := intermediate(t, upper, "lower"), intermediate(t, f.Authority, "other")
-	expired := resign(t, lower, upper, time.Now().Add(-time.Minute))
+	upper := newIntermediate(t, f.Authority, "upper")
+	lower := newIntermediate(t, upper, "lower")
+	sameName, other := newIntermediate(t, upper, "lower"), newIntermediate(t, f.Authority, "other")
+	expired := reissueCert(t, lower, upper, time.Now().Add(-time.Minute))
 	pair := f.server.Pairs[0]
 	if err := lower.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
 	}
 	f.server.CAFile = writeCertificates(t, f.path("bundle.pem"), other.cert, f.cert, sameName.cert, expired, upper.cert, lower.cert)
-	k := mustNewReloader(t, f.server, io.Discard)
-	wantChain := func(k *Reloader, want string) []*x509.Certificate {
+	reloader := mustNewReloader(t, f.server, io.Discard)
+	wantChain := func(reloader *Reloader, want string) []*x509.Certificate {
 		t.Helper()
-		seen, _, err := handshake(t, k, f.client(t))
-		if got := commonNames(seen.PeerCertificates); err != nil || got != want {
+		state, _, err := handshake(t, reloader, f.clientConfig(t))
+		if got := commonNames(state.PeerCertificates); err != nil || got != want {
 			t.Fatalf("the client got %q, %v; want %q", got, err, want)
 		}
-		return seen.PeerCertificates
+		return state.PeerCertificates
 	}
-	wantChain(k, "server lower upper authority")
+	wantChain(reloader, "server lower upper authority")
 
 	if err := other.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
 	}
-	if err := k.Reload(); err != nil {
+	if err := reloader.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	chain := wantChain(k, "server other authority")
+	chain := wantChain(reloader, "server other authority")
 
 	withIssuers := Options{Pairs: f.server.Pairs, IssuersFile: f.server.CAFile, CAFile: writeCertificates(t, f.path("clients.pem"), lower.cert), Verify: true}
 	wantChain(mustNewReloader(t, withIssuers, io.Discard), "server other authority")
-	client := f.client(t, f.issue(t, "client"))
+	client := f.clientConfig(t, f.issue(t, "client"))
 	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &client.Certificates[0], nil }
 	if _, err, _ := handshake(t, mustNewReloader(t, withIssuers, io.Discard), client); err == nil {
 		t.Error("accepted a client certificate signed by an authority in IssuersFile")
@@ -104,12 +104,12 @@ func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
 
 func TestCrossSignedAuthoritiesSentOnce(t *testing.T) {
 	f := newTestPKI(t)
-	second := intermediate(t, f.Authority, "second")
+	second := newIntermediate(t, f.Authority, "second")
 	cert, err := f.server.Pairs[0].read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	completeChain(cert, []*x509.Certificate{resign(t, f.Authority, second, time.Now().Add(time.Hour)), second.cert})
+	completeChain(cert, []*x509.Certificate{reissueCert(t, f.Authority, second, time.Now().Add(time.Hour)), second.cert})
 	if len(cert.Certificate) != 3 {
 		t.Errorf("the chain has %d certificates, want 3", len(cert.Certificate))
 	}
@@ -117,9 +117,9 @@ func TestCrossSignedAuthoritiesSentOnce(t *testing.T) {
 
 func TestClientSendsItsChain(t *testing.T) {
 	f := newTestPKI(t)
-	between := intermediate(t, f.Authority, "between")
-	c := Client{Pair: f.pair("client"), CAFile: writeCertificates(t, f.path("bundle.pem"), f.cert, between.cert), ServerName: "localhost", Depth: 10}
-	if err := between.Issue("client", nil, c.Pair); err != nil {
+	intermediate := newIntermediate(t, f.Authority, "between")
+	c := Client{Pair: f.pairPaths("client"), CAFile: writeCertificates(t, f.path("bundle.pem"), f.cert, intermediate.cert), ServerName: "localhost", Depth: 10}
+	if err := intermediate.Issue("client", nil, c.Pair); err != nil {
 		t.Fatal(err)
 	}
 	config, err := c.Config()

@@ -13,20 +13,20 @@ func TestParseOpenSSLKeyFormats(t *testing.T) {
 		t.Skip("openssl is not installed")
 	}
 	f := newTestPKI(t)
-	plain := f.server.Pairs[0].KeyFile
+	plainKeyFile := f.server.Pairs[0].KeyFile
 	for name, args := range map[string][]string{
-		"PKCS 8 with a password":   {"pkcs8", "-topk8", "-in", plain, "-passout", "pass:secret"},
-		"with scrypt":              {"pkcs8", "-topk8", "-scrypt", "-in", plain, "-passout", "pass:secret"},
-		"SEC 1":                    {"ec", "-in", plain},
-		"SEC 1 with a password":    {"ec", "-aes256", "-in", plain, "-passout", "pass:secret"},
-		"with the curve before it": {"ec", "-in", plain, "-param_enc", "named_curve"},
+		"PKCS 8 with a password":   {"pkcs8", "-topk8", "-in", plainKeyFile, "-passout", "pass:secret"},
+		"with scrypt":              {"pkcs8", "-topk8", "-scrypt", "-in", plainKeyFile, "-passout", "pass:secret"},
+		"SEC 1":                    {"ec", "-in", plainKeyFile},
+		"SEC 1 with a password":    {"ec", "-aes256", "-in", plainKeyFile, "-passout", "pass:secret"},
+		"with the curve before it": {"ec", "-in", plainKeyFile, "-param_enc", "named_curve"},
 	} {
 		o := f.server
 		o.Pairs = []Pair{{CertFile: o.Pairs[0].CertFile, KeyFile: f.path("key"), Password: "secret"}}
 		if out, err := exec.Command(openssl, append(args, "-out", o.Pairs[0].KeyFile)...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, out)
 		}
-		if _, _, err := handshake(t, mustNewReloader(t, o, io.Discard), f.client(t)); err != nil {
+		if _, _, err := handshake(t, mustNewReloader(t, o, io.Discard), f.clientConfig(t)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !strings.Contains(name, "password") {

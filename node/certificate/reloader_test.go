@@ -23,14 +23,14 @@ type testPKI struct {
 
 func (f *testPKI) path(file string) string { return filepath.Join(f.dir, file) }
 
-func (f *testPKI) pair(name string) Pair {
+func (f *testPKI) pairPaths(name string) Pair {
 	return Pair{CertFile: f.path(name + ".pem"), KeyFile: f.path(name + ".key")}
 }
 
 // issue writes a certificate, which is for a server if hosts is not empty.
 func (f *testPKI) issue(t *testing.T, name string, hosts ...string) Pair {
 	t.Helper()
-	p := f.pair(name)
+	p := f.pairPaths(name)
 	if err := f.Issue(name, hosts, p); err != nil {
 		t.Fatal(err)
 	}
@@ -51,8 +51,8 @@ func newTestPKI(t *testing.T) *testPKI {
 	return f
 }
 
-// client returns a configuration that trusts the authority and presents the given certificates.
-func (f *testPKI) client(t *testing.T, pairs ...Pair) *tls.Config {
+// clientConfig returns a configuration that trusts the authority and presents the given certificates.
+func (f *testPKI) clientConfig(t *testing.T, pairs ...Pair) *tls.Config {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
 	c.RootCAs.AddCert(f.cert)
@@ -67,24 +67,24 @@ func (f *testPKI) client(t *testing.T, pairs ...Pair) *tls.Config {
 }
 
 // handshake runs a TLS handshake and returns the client's connection state and the errors of both sides.
-func handshake(t *testing.T, k *Reloader, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
+func handshake(t *testing.T, reloader *Reloader, client *tls.Config) (state tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer ln.Close()
-	ended := make(chan error, 1)
+	serverDone := make(chan error, 1)
 	go func() {
-		c, err := tls.NewListener(ln, k.Config()).Accept()
+		c, err := tls.NewListener(ln, reloader.Config()).Accept()
 		if err != nil {
-			ended <- err
+			serverDone <- err
 			return
 		}
 		defer c.Close()
 		err = c.(*tls.Conn).Handshake()
 		c.Write([]byte("x"))
-		ended <- err
+		serverDone <- err
 	}()
 	raw, err := net.Dial("tcp", ln.Addr().String())
 	if err != nil {
@@ -96,21 +96,21 @@ func handshake(t *testing.T, k *Reloader, client *tls.Config) (state tls.Connect
 		_, clientErr = io.ReadFull(c, make([]byte, 1)) // with TLS 1.3 a rejection arrives after the handshake
 	}
 	raw.Close()
-	return c.ConnectionState(), <-ended, clientErr
+	return c.ConnectionState(), <-serverDone, clientErr
 }
 
 func mustNewReloader(t *testing.T, o Options, log io.Writer) *Reloader {
 	t.Helper()
-	k, err := NewReloader(o, slog.New(slog.NewTextHandler(log, nil)))
+	reloader, err := NewReloader(o, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return k
+	return reloader
 }
 
 func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
 	f := newTestPKI(t)
-	k := mustNewReloader(t, f.server, io.Discard)
+	reloader := mustNewReloader(t, f.server, io.Discard)
 	for _, tt := range []struct {
 		name    string
 		version uint16
@@ -124,12 +124,12 @@ func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
 		{"a cipher without authenticated encryption", tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, false},
 		{"a cipher without forward secrecy", tls.VersionTLS12, tls.TLS_RSA_WITH_AES_128_GCM_SHA256, false},
 	} {
-		c := f.client(t)
+		c := f.clientConfig(t)
 		c.MinVersion, c.MaxVersion = tt.version, tt.version
 		if tt.cipher != 0 {
 			c.CipherSuites = []uint16{tt.cipher}
 		}
-		if _, _, err := handshake(t, k, c); (err == nil) != tt.ok {
+		if _, _, err := handshake(t, reloader, c); (err == nil) != tt.ok {
 			t.Errorf("%s: got %v, want success = %v", tt.name, err, tt.ok)
 		}
 	}
@@ -153,7 +153,7 @@ func TestClientCertificateVerification(t *testing.T) {
 	} {
 		o := f.server
 		o.CAFile, o.Verify, o.Require = f.path("ca.pem"), tt.verify, tt.require
-		client := f.client(t, tt.pairs...)
+		client := f.clientConfig(t, tt.pairs...)
 		// By default a client sends only a certificate from one of the server's authorities. Force it to send
 		// its own.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -171,10 +171,10 @@ func TestClientCertificateVerification(t *testing.T) {
 func TestReloadAppliesToNewConnections(t *testing.T) {
 	f := newTestPKI(t)
 	var log bytes.Buffer
-	k := mustNewReloader(t, f.server, &log)
+	reloader := mustNewReloader(t, f.server, &log)
 	subject := func() string {
 		t.Helper()
-		s, _, err := handshake(t, k, f.client(t))
+		s, _, err := handshake(t, reloader, f.clientConfig(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -186,7 +186,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 	if err := f.Issue("next", []string{"localhost"}, f.server.Pairs[0]); err != nil {
 		t.Fatal(err)
 	}
-	if err := k.Reload(); err != nil {
+	if err := reloader.Reload(); err != nil {
 		t.Fatal(err)
 	}
 	if got := subject(); got != "CN=next" {
@@ -196,7 +196,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := k.Reload(); err == nil {
+		if err := reloader.Reload(); err == nil {
 			t.Error("Reload with a corrupt key succeeded")
 		}
 	}
@@ -212,11 +212,11 @@ func TestCertificateSelectedByServerName(t *testing.T) {
 	f := newTestPKI(t)
 	o := f.server
 	o.Pairs = append(o.Pairs, f.issue(t, "second", "second.example.com"))
-	k := mustNewReloader(t, o, io.Discard)
+	reloader := mustNewReloader(t, o, io.Discard)
 	for host, want := range map[string]string{"localhost": "CN=server", "second.example.com": "CN=second"} {
-		c := f.client(t)
+		c := f.clientConfig(t)
 		c.ServerName = host
-		s, _, err := handshake(t, k, c)
+		s, _, err := handshake(t, reloader, c)
 		if err != nil {
 			t.Fatalf("%s: %v", host, err)
 		}
@@ -229,8 +229,8 @@ func TestCertificateSelectedByServerName(t *testing.T) {
 func TestNewReloaderErrors(t *testing.T) {
 	f := newTestPKI(t)
 	server := f.server.Pairs[0]
-	text := f.path("text")
-	if err := os.WriteFile(text, []byte("hello"), 0o600); err != nil {
+	textFile := f.path("text")
+	if err := os.WriteFile(textFile, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for _, tt := range []struct {
@@ -242,10 +242,10 @@ func TestNewReloaderErrors(t *testing.T) {
 		{Options{Pairs: []Pair{server}, Verify: true}, "needs cacertfile"},
 		{Options{Pairs: []Pair{server}, Require: true}, "needs verify = verify_peer"},
 		{Options{Pairs: []Pair{{CertFile: "/no/such", KeyFile: server.KeyFile}}}, "/no/such: no such file"},
-		{Options{Pairs: []Pair{{CertFile: text, KeyFile: server.KeyFile}}}, "the file contains no certificate"},
-		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: text}}}, "the file contains no private key"},
+		{Options{Pairs: []Pair{{CertFile: textFile, KeyFile: server.KeyFile}}}, "the file contains no certificate"},
+		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: textFile}}}, "the file contains no private key"},
 		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: f.issue(t, "other", "x").KeyFile}}}, "does not match the first certificate"},
-		{Options{Pairs: []Pair{server}, CAFile: text}, "the file contains no certificate"},
+		{Options{Pairs: []Pair{server}, CAFile: textFile}, "the file contains no certificate"},
 	} {
 		if _, err := NewReloader(tt.o, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("got %v, want %q in it", err, tt.want)

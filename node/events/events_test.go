@@ -58,44 +58,44 @@ var wantHeaders = map[string]string{
 	"vhost.created": vhostHeaders, "vhost.updated": vhostHeaders, "vhost.deleted": "name by",
 }
 
-func headerTypes(h amqp091.Table) (shape []string) {
+func headerTypes(h amqp091.Table) (types []string) {
 	suffixes := map[string]string{"string": "", "int64": "#", "bool": "?", "[]interface {}": "[]", "amqp091.Table": "{}"}
 	for name, value := range h {
 		suffix, known := suffixes[fmt.Sprintf("%T", value)]
 		if !known {
 			suffix = fmt.Sprintf("(%T)", value)
 		}
-		shape = append(shape, strings.Replace(name, "user_who_performed_action", "by", 1)+suffix)
+		types = append(types, strings.Replace(name, "user_who_performed_action", "by", 1)+suffix)
 	}
-	return slices.Sorted(slices.Values(shape))
+	return slices.Sorted(slices.Values(types))
 }
 
-// watcher reads the queue "events" on a separate connection.
-type watcher struct {
+// eventWatcher reads the queue "events" on a separate connection.
+type eventWatcher struct {
 	*linktest.Cluster
-	t    *testing.T
-	ch   *amqp091.Channel
-	last map[string]amqp091.Table // by key
+	t           *testing.T
+	ch          *amqp091.Channel
+	lastHeaders map[string]amqp091.Table // by key
 }
 
-func watch(t *testing.T, nodes int, keys string, test func(w *watcher)) {
+func withEventWatcher(t *testing.T, nodes int, keys string, test func(w *eventWatcher)) {
 	configure := func(_ int, c *settings.Config) {
 		c.Events, c.STOMP.Listen = true, strings.Replace(c.AMQPListen, ":5672", fmt.Sprint(":", stompPort), 1)
 	}
 	linktest.RunWith(t, []int{nodes}, configure, func(t *testing.T, c []*linktest.Cluster) {
-		w := &watcher{Cluster: c[0], t: t, ch: c[0].Channel(), last: map[string]amqp091.Table{}}
+		w := &eventWatcher{Cluster: c[0], t: t, ch: c[0].Channel(), lastHeaders: map[string]amqp091.Table{}}
 		<-time.After(5 * time.Second) // wait for the feature level to be raised
 		must(w.ch.QueueDeclare("events", true, false, false, false, nil))
 		for key := range strings.FieldsSeq(keys) {
 			check(w.ch.QueueBind("events", key, meta.EventExchange, false, nil))
 		}
-		w.take()
+		w.takeEvents()
 		test(w)
 	})
 }
 
-// take returns the events so far as "KEY OBJECT ACTOR", and checks the format of each.
-func (w *watcher) take() (events []string) {
+// takeEvents returns the events so far as "KEY OBJECT ACTOR", and checks the format of each.
+func (w *eventWatcher) takeEvents() (events []string) {
 	w.t.Helper()
 	<-time.After(time.Second)
 	for {
@@ -114,12 +114,12 @@ func (w *watcher) take() (events []string) {
 			strings.Contains(fmt.Sprint(d.Headers), secret) {
 			w.t.Errorf("malformed event: %+v", d)
 		}
-		w.last[d.RoutingKey] = d.Headers
-		events = append(events, summary(&d))
+		w.lastHeaders[d.RoutingKey] = d.Headers
+		events = append(events, summarizeEvent(&d))
 	}
 }
 
-func summary(d *amqp091.Delivery) string {
+func summarizeEvent(d *amqp091.Delivery) string {
 	words := []string{d.RoutingKey}
 	if kind, _, _ := strings.Cut(d.RoutingKey, "."); kind != "connection" && kind != "channel" {
 		for _, name := range []string{"name", "destination_name", "queue", "user", "source", "user_who_performed_action"} {
@@ -131,17 +131,17 @@ func summary(d *amqp091.Delivery) string {
 	return strings.Join(words, " ")
 }
 
-func (w *watcher) expect(want ...string) {
+func (w *eventWatcher) wantEvents(want ...string) {
 	w.t.Helper()
-	if got := w.take(); !slices.Equal(got, want) {
+	if got := w.takeEvents(); !slices.Equal(got, want) {
 		w.t.Errorf("got the events\n%q, want\n%q", got, want)
 	}
 }
 
-func (w *watcher) put(path string, body linktest.Object) {
+func (w *eventWatcher) put(path string, body linktest.Object) {
 	w.Do(http.MethodPut, "/api/"+path, body, nil)
 }
-func (w *watcher) delete(path string) { w.Do(http.MethodDelete, "/api/"+path, nil, nil) }
+func (w *eventWatcher) delete(path string) { w.Do(http.MethodDelete, "/api/"+path, nil, nil) }
 
 func check(err error) {
 	if err != nil {
@@ -155,7 +155,7 @@ func must[T any](v T, err error) T {
 }
 
 func TestTopologyEventsIncludeImplicitDeletions(t *testing.T) {
-	watch(t, 1, "queue.# exchange.# binding.#", func(w *watcher) {
+	withEventWatcher(t, 1, "queue.# exchange.# binding.#", func(w *eventWatcher) {
 		conn := w.Connect()
 		ch := must(conn.Channel())
 		check(ch.ExchangeDeclare("x", "topic", true, true, false, false, nil))
@@ -163,25 +163,25 @@ func TestTopologyEventsIncludeImplicitDeletions(t *testing.T) {
 			must(ch.QueueDeclare("own", false, false, true, false, amqp091.Table{"x-max-length": int32(5)}))
 			check(ch.QueueBind("own", "k", "x", false, nil))
 		}
-		w.expect("exchange.created x guest", "queue.created own guest", "binding.created own guest")
-		if got := w.last["queue.created"]["arguments"].([]any); !slices.Contains(got, `{<<"x-max-length">>,signedint,5}`) {
+		w.wantEvents("exchange.created x guest", "queue.created own guest", "binding.created own guest")
+		if got := w.lastHeaders["queue.created"]["arguments"].([]any); !slices.Contains(got, `{<<"x-max-length">>,signedint,5}`) {
 			w.t.Errorf("the arguments are %q", got)
 		}
 
 		must(ch.QueueDeclare("auto", true, true, false, false, nil))
 		must(ch.Consume("auto", "tag", false, false, false, false, nil))
 		check(ch.Cancel("tag", false))
-		w.expect("queue.created auto guest", "queue.deleted auto rmq-internal")
+		w.wantEvents("queue.created auto guest", "queue.deleted auto rmq-internal")
 
 		check(conn.Close())
-		w.expect("queue.deleted own rmq-internal", "binding.deleted own rmq-internal", "exchange.deleted x rmq-internal")
+		w.wantEvents("queue.deleted own rmq-internal", "binding.deleted own rmq-internal", "exchange.deleted x rmq-internal")
 	})
 }
 
 func TestAdministrativeEvents(t *testing.T) {
-	watch(t, 1, "#", func(w *watcher) {
+	withEventWatcher(t, 1, "#", func(w *eventWatcher) {
 		w.put("vhosts/v", linktest.Object{})
-		if got := w.take(); !slices.Contains(got, "vhost.created v guest") || !slices.Contains(got, "exchange.created amq.topic guest") {
+		if got := w.takeEvents(); !slices.Contains(got, "vhost.created v guest") || !slices.Contains(got, "exchange.created amq.topic guest") {
 			w.t.Errorf("a new vhost has the events %q", got)
 		}
 		w.put("vhosts/v", linktest.Object{"description": "d"})
@@ -190,7 +190,7 @@ func TestAdministrativeEvents(t *testing.T) {
 		w.put("permissions/v/u", linktest.Object{"configure": "", "write": "", "read": ".*"})
 		w.put("topic-permissions/v/u", linktest.Object{"exchange": "amq.topic", "write": "a", "read": "b"})
 		w.delete("users/u")
-		w.expect("vhost.updated v guest", "user.created u guest", "user.tags.set u guest", "user.password.changed u guest",
+		w.wantEvents("vhost.updated v guest", "user.created u guest", "user.tags.set u guest", "user.password.changed u guest",
 			"permission.created u guest", "topic.permission.created u guest",
 			"permission.deleted u guest", "topic.permission.deleted u guest", "user.deleted u guest")
 
@@ -199,7 +199,7 @@ func TestAdministrativeEvents(t *testing.T) {
 			w.put(path, linktest.Object{"pattern": "^q$", "definition": linktest.Object{"max-length": 3}})
 			w.delete(path)
 		}
-		w.expect("queue.created q guest",
+		w.wantEvents("queue.created q guest",
 			"policy.set p guest", "queue.policy.updated q guest", "policy.cleared p guest", "queue.policy.cleared q guest",
 			"parameter.set p guest", "policy.set p guest", "queue.policy.updated q guest",
 			"parameter.cleared p guest", "operator.policy.cleared p guest", "queue.policy.cleared q guest")
@@ -207,13 +207,13 @@ func TestAdministrativeEvents(t *testing.T) {
 		w.put("global-parameters/g", linktest.Object{"value": secret})
 		w.delete("global-parameters/g")
 		w.put("vhost-limits/v/max-queues", linktest.Object{"value": 9})
-		w.expect("parameter.set g guest", "parameter.cleared g guest", "parameter.set limits guest", "vhost.limits.set limits guest")
+		w.wantEvents("parameter.set g guest", "parameter.cleared g guest", "parameter.set limits guest", "vhost.limits.set limits guest")
 
 		w.put("parameters/federation-upstream/v/up", linktest.Object{"value": linktest.Object{"uri": "amqp://u:" + secret + "@192.0.2.1"}})
-		w.expect("parameter.set up guest")
+		w.wantEvents("parameter.set up guest")
 
 		w.delete("vhosts/v")
-		got := w.take()
+		got := w.takeEvents()
 		for _, want := range []string{"queue.deleted q guest", "exchange.deleted amq.topic guest", "parameter.cleared up guest", "vhost.deleted v guest"} {
 			if !slices.Contains(got, want) {
 				w.t.Errorf("the events of a deleted vhost lack %q: %q", want, got)
@@ -223,31 +223,31 @@ func TestAdministrativeEvents(t *testing.T) {
 }
 
 func TestAlarmEvents(t *testing.T) {
-	watch(t, 1, "alarm.*", func(w *watcher) {
-		limit := func(size string) {
+	withEventWatcher(t, 1, "alarm.*", func(w *eventWatcher) {
+		setDiskLimit := func(size string) {
 			w.Do(http.MethodPost, api.ControlPath, api.Request{Verb: "set_disk_free_limit", Args: []string{size}}, nil)
 		}
-		limit("1000000GB")
-		w.expect("alarm.set disk")
-		limit("1")
-		w.expect("alarm.cleared disk")
+		setDiskLimit("1000000GB")
+		w.wantEvents("alarm.set disk")
+		setDiskLimit("1")
+		w.wantEvents("alarm.cleared disk")
 	})
 }
 
 func TestAMQPAndSTOMPClientEvents(t *testing.T) {
-	watch(t, 1, "user.# connection.* channel.* consumer.*", func(w *watcher) {
+	withEventWatcher(t, 1, "user.# connection.* channel.* consumer.*", func(w *eventWatcher) {
 		must(w.ch.QueueDeclare("q", true, false, false, false, nil))
-		lifetime := []string{
+		lifecycleEvents := []string{
 			"user.authentication.success guest", "connection.created", "channel.created", "consumer.created q guest",
 			"consumer.deleted q guest", "channel.closed", "connection.closed",
 		}
 		conn := w.Connect()
 		must(must(conn.Channel()).Consume("q", "tag", false, false, false, false, nil))
 		check(conn.Close())
-		w.expect(lifetime...)
-		channel := w.last["channel.created"]
-		if channel["connection"] != w.last["connection.closed"]["pid"] || channel["pid"] != w.last["consumer.deleted"]["channel"] {
-			w.t.Errorf("the identifiers do not match: %v", w.last)
+		w.wantEvents(lifecycleEvents...)
+		channel := w.lastHeaders["channel.created"]
+		if channel["connection"] != w.lastHeaders["connection.closed"]["pid"] || channel["pid"] != w.lastHeaders["consumer.deleted"]["channel"] {
+			w.t.Errorf("the identifiers do not match: %v", w.lastHeaders)
 		}
 
 		stomp := must(w.Dial(w.t.Context(), w.Node(0), stompPort))
@@ -256,7 +256,7 @@ func TestAMQPAndSTOMPClientEvents(t *testing.T) {
 			must(frames.ReadString(0))
 		}
 		check(stomp.Close())
-		w.expect(lifetime...)
+		w.wantEvents(lifecycleEvents...)
 
 		_, err := amqp091.DialConfig("amqp://intruder:"+secret+"@simulated/", amqp091.Config{
 			Dial: func(string, string) (net.Conn, error) { return w.DialAMQP(w.t.Context(), w.Node(0)) },
@@ -264,12 +264,12 @@ func TestAMQPAndSTOMPClientEvents(t *testing.T) {
 		if err == nil {
 			w.t.Fatal("an unknown user logged in")
 		}
-		w.expect("user.authentication.failure intruder")
+		w.wantEvents("user.authentication.failure intruder")
 	})
 }
 
 func TestClientsCannotForgeEvents(t *testing.T) {
-	watch(t, 1, "forged", func(w *watcher) {
+	withEventWatcher(t, 1, "forged", func(w *eventWatcher) {
 		check(w.ch.ExchangeBind(meta.EventExchange, "", "amq.fanout", false, nil))
 		check(w.ch.ExchangeDeclare("detour", "direct", true, false, false, false, amqp091.Table{"alternate-exchange": meta.EventExchange}))
 		w.DeclareQueue("forged", amqp091.Table{"x-message-ttl": 0, "x-dead-letter-exchange": meta.EventExchange})
@@ -282,13 +282,13 @@ func TestClientsCannotForgeEvents(t *testing.T) {
 		if err := <-closed; err.Code != amqp091.AccessRefused {
 			w.t.Errorf("a publish got %v", err)
 		}
-		w.expect()
+		w.wantEvents()
 	})
 }
 
 // Each node restarts, as the metadata leader or as a follower, and replays the log.
 func TestEachChangeIsPublishedOnceAcrossRestarts(t *testing.T) {
-	watch(t, 3, "queue.created", func(w *watcher) {
+	withEventWatcher(t, 3, "queue.created", func(w *eventWatcher) {
 		var want []string
 		for w.Via = range 3 {
 			name := fmt.Sprint("q", w.Via)
@@ -299,14 +299,14 @@ func TestEachChangeIsPublishedOnceAcrossRestarts(t *testing.T) {
 			check(w.Heal())
 		}
 		w.ch = w.Channel()
-		w.expect(want...)
+		w.wantEvents(want...)
 	})
 }
 
 func TestExchangeCreatedOnlyWhenEnabled(t *testing.T) {
 	configure := func(cluster int, c *settings.Config) { c.Events, c.EventVHost = cluster == 1, "audit" }
 	linktest.RunWith(t, []int{1, 1}, configure, func(t *testing.T, c []*linktest.Cluster) {
-		vhosts := func(c *linktest.Cluster) string {
+		vhostsWithExchange := func(c *linktest.Cluster) string {
 			var all []struct{ Name, VHost string }
 			c.Do(http.MethodGet, "/api/exchanges", nil, &all)
 			found := map[string]bool{}
@@ -317,11 +317,11 @@ func TestExchangeCreatedOnlyWhenEnabled(t *testing.T) {
 			}
 			return strings.Join(slices.Sorted(maps.Keys(found)), " ")
 		}
-		if off, on := vhosts(c[0]), vhosts(c[1]); off != "" || on != "audit" {
-			t.Errorf("the exchange is in %q if disabled, and in %q if enabled", off, on)
+		if whenDisabled, whenEnabled := vhostsWithExchange(c[0]), vhostsWithExchange(c[1]); whenDisabled != "" || whenEnabled != "audit" {
+			t.Errorf("the exchange is in %q if disabled, and in %q if enabled", whenDisabled, whenEnabled)
 		}
 		c[1].Do(http.MethodDelete, "/api/vhosts/audit", nil, nil)
 		c[1].Do(http.MethodPut, "/api/vhosts/audit", linktest.Object{}, nil)
-		c[1].Await("the exchange to be declared again", func() bool { return vhosts(c[1]) == "audit" })
+		c[1].Await("the exchange to be declared again", func() bool { return vhostsWithExchange(c[1]) == "audit" })
 	})
 }

@@ -7,19 +7,19 @@ import (
 )
 
 func TestLeadershipChangesLoggedOnOneLine(t *testing.T) {
-	type led = map[uint64]uint64
+	type termsByGroup = map[uint64]uint64
 	for name, c := range map[string]struct {
-		before, now led
-		want        string
+		previous, current termsByGroup
+		want              string
 	}{
-		"no change":     {led{1: 2}, led{1: 2}, ""},
-		"a start":       {nil, led{2: 2, 0: 2, 1: 2}, `acquired_groups="[0 1 2]" released_groups=[] groups_led=3`},
-		"a failover":    {led{1: 2}, led{1: 2, 2: 3}, `acquired_groups=[2] released_groups=[] groups_led=2`},
-		"a transfer":    {led{1: 2}, led{}, `acquired_groups=[] released_groups=[1] groups_led=0`},
-		"a re-election": {led{1: 2}, led{1: 4}, `acquired_groups=[1] released_groups=[1] groups_led=1`},
+		"no change":     {termsByGroup{1: 2}, termsByGroup{1: 2}, ""},
+		"a start":       {nil, termsByGroup{2: 2, 0: 2, 1: 2}, `acquired_groups="[0 1 2]" released_groups=[] groups_led=3`},
+		"a failover":    {termsByGroup{1: 2}, termsByGroup{1: 2, 2: 3}, `acquired_groups=[2] released_groups=[] groups_led=2`},
+		"a transfer":    {termsByGroup{1: 2}, termsByGroup{}, `acquired_groups=[] released_groups=[1] groups_led=0`},
+		"a re-election": {termsByGroup{1: 2}, termsByGroup{1: 4}, `acquired_groups=[1] released_groups=[1] groups_led=1`},
 	} {
 		var out strings.Builder
-		logLeadership(slog.New(slog.NewTextHandler(&out, nil)), c.before, c.now)
+		logLeadership(slog.New(slog.NewTextHandler(&out, nil)), c.previous, c.current)
 		if _, got, _ := strings.Cut(strings.TrimSpace(out.String()), `level=INFO msg="Raft leadership changed" `); got != c.want {
 			t.Errorf("%s: logged %q, want %q", name, out.String(), c.want)
 		}

@@ -17,10 +17,10 @@ func parseServers(s string) (out []raftgroup.Server) {
 
 func TestMembershipNextChange(t *testing.T) {
 	for _, tt := range []struct {
-		name, has, want, caughtUp string
-		votersMax                 int
-		removeOnlyForgotten       bool
-		next                      change
+		name, servers, desired, caughtUp string
+		votersMax                        int
+		removeOnlyForgotten              bool
+		wantChange                       change
 	}{
 		{"no change needed", "a b c", "a b c", "", 3, false, change{}},
 		{"missing member is added first", "a", "a b", "", 3, false, change{changeAdd, "b"}},
@@ -49,10 +49,10 @@ func TestMembershipNextChange(t *testing.T) {
 		{"lost voter of three is kept", "a b z", "a b z", "", 5, true, change{}},
 		{"metadata group removes a forgotten member", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
-		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.has), desiredIDs: strings.Fields(tt.want), selfID: "a", votersMax: tt.votersMax, removeOnlyForgotten: tt.removeOnlyForgotten}
+		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.servers), desiredIDs: strings.Fields(tt.desired), selfID: "a", votersMax: tt.votersMax, removeOnlyForgotten: tt.removeOnlyForgotten}
 		got := m.nextChange(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
-		if got != tt.next {
-			t.Errorf("%s: got %v, want %v", tt.name, got, tt.next)
+		if got != tt.wantChange {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.wantChange)
 		}
 	}
 }

@@ -18,9 +18,9 @@ func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer c.Close(t.Context())
-	k := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
-	k.formation = member.Formation{InitialMembers: []string{c.ID()}, Bootstrap: true}
-	if got := k.bootstrapMembers(k.broker.View(), 7); got != nil {
+	replicas := NewReplicas(c, broker.New(nil, broker.Options{Log: log}), nil, nil, nil, log)
+	replicas.formation = member.Formation{InitialMembers: []string{c.ID()}, Bootstrap: true}
+	if got := replicas.bootstrapMembers(replicas.broker.View(), 7); got != nil {
 		t.Errorf("bootstrap members = %v, want none", got)
 	}
 }

@@ -23,12 +23,12 @@ import (
 // damageCluster has one stream of several segments, which can reach another node only through snapshots.
 type damageCluster struct {
 	*linktest.Cluster
-	t       *testing.T
-	configs *sync.Map // *node.Config by name
-	group   uint64
-	leader  string
-	first   [2]string // the key of the first segment in cluster.StreamFiles
-	intact  string    // its contents
+	t              *testing.T
+	configs        *sync.Map // *node.Config by name
+	group          uint64
+	leader         string
+	firstSegment   [2]string // the key of the first segment in cluster.StreamFiles
+	intactContents string    // its contents
 }
 
 func withStream(t *testing.T, test func(c *damageCluster)) {
@@ -44,7 +44,7 @@ func withStream(t *testing.T, test func(c *damageCluster)) {
 		if err := c.Heal(); err != nil {
 			t.Fatal(err)
 		}
-		s := status(c.Cluster)
+		s := clusterStatus(c.Cluster)
 		c.group = s.Queues[0].Group
 		for _, m := range s.Members {
 			if m.ID == s.Queues[0].Leader {
@@ -52,8 +52,8 @@ func withStream(t *testing.T, test func(c *damageCluster)) {
 			}
 		}
 		files := cluster.StreamFiles(c.Cluster.Cluster)[c.leader]
-		c.first = slices.MinFunc(slices.Collect(maps.Keys(files)), func(a, b [2]string) int { return strings.Compare(a[1], b[1]) })
-		c.intact = files[c.first]
+		c.firstSegment = slices.MinFunc(slices.Collect(maps.Keys(files)), func(a, b [2]string) int { return strings.Compare(a[1], b[1]) })
+		c.intactContents = files[c.firstSegment]
 		test(c)
 	})
 }
@@ -64,40 +64,40 @@ func (c *damageCluster) publish(entries int) {
 	}
 }
 
-// damage applies change to the leader's first segment.
-func (c *damageCluster) damage(change func(files vfs.FS, path string) error) {
+// damageFirstSegment applies change to the leader's first segment.
+func (c *damageCluster) damageFirstSegment(change func(files vfs.FS, path string) error) {
 	stored, _ := c.configs.Load(c.leader)
 	cfg := stored.(*node.Config)
 	dir := filepath.Join(raftgroup.Folder(filepath.Join(cfg.DataDir, identity.GroupsDir)).Dir(c.group), groups.StreamsDir)
 	names, err := cfg.Files.List(dir)
 	for _, name := range names {
-		err = errors.Join(err, change(cfg.Files, filepath.Join(dir, name, c.first[1])))
+		err = errors.Join(err, change(cfg.Files, filepath.Join(dir, name, c.firstSegment[1])))
 	}
 	if err != nil || len(names) == 0 {
 		c.t.Fatal(names, err)
 	}
 }
 
-func (c *damageCluster) awaitIntact() {
+func (c *damageCluster) awaitIntactSegment() {
 	c.Await("an intact segment on three nodes", func() bool {
-		intact := 0
+		intactCount := 0
 		for _, files := range cluster.StreamFiles(c.Cluster.Cluster) {
-			if files[c.first] == c.intact {
-				intact++
+			if files[c.firstSegment] == c.intactContents {
+				intactCount++
 			}
 		}
-		return intact == 3
+		return intactCount == 3
 	})
 }
 
-func (c *damageCluster) index(name string) (i int) {
+func (c *damageCluster) nodeIndex(name string) (i int) {
 	for c.Name(c.Node(i)) != name {
 		i++
 	}
 	return i
 }
 
-func emptyFile(files vfs.FS, path string) error {
+func truncateFile(files vfs.FS, path string) error {
 	f, err := files.Create(path)
 	if err != nil {
 		return err
@@ -105,7 +105,7 @@ func emptyFile(files vfs.FS, path string) error {
 	return f.Close()
 }
 
-func changeByte(files vfs.FS, path string) error {
+func corruptByte(files vfs.FS, path string) error {
 	f, err := files.Edit(path)
 	if err != nil {
 		return err
@@ -115,24 +115,24 @@ func changeByte(files vfs.FS, path string) error {
 }
 
 func TestSnapshotDetectsLostSegment(t *testing.T) {
-	for name, change := range map[string]func(vfs.FS, string) error{"removed": vfs.FS.Remove, "emptied": emptyFile} {
+	for name, change := range map[string]func(vfs.FS, string) error{"removed": vfs.FS.Remove, "emptied": truncateFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {
-				c.damage(change)
+				c.damageFirstSegment(change)
 				c.publish(8)
-				c.awaitIntact()
+				c.awaitIntactSegment()
 			})
 		})
 	}
 }
 
 func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
-	for name, change := range map[string]func(vfs.FS, string) error{"changed": changeByte, "emptied": emptyFile} {
+	for name, change := range map[string]func(vfs.FS, string) error{"changed": corruptByte, "emptied": truncateFile} {
 		t.Run(name, func(t *testing.T) {
 			withStream(t, func(c *damageCluster) {
-				c.damage(change)
-				inject(t, c.Cluster, fault.Fault{Kind: fault.Forget, Node: c.index(c.leader) + 1})
-				c.awaitIntact()
+				c.damageFirstSegment(change)
+				injectAndHeal(t, c.Cluster, fault.Fault{Kind: fault.Forget, Node: c.nodeIndex(c.leader) + 1})
+				c.awaitIntactSegment()
 			})
 		})
 	}
@@ -142,9 +142,9 @@ func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
 // loss.
 func TestWriteDetectsLostSegment(t *testing.T) {
 	withStream(t, func(c *damageCluster) {
-		c.damage(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })
+		c.damageFirstSegment(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })
 		c.publish(8)
-		c.awaitIntact()
+		c.awaitIntactSegment()
 		c.AwaitReady("s", 24)
 	})
 }

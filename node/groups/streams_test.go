@@ -22,7 +22,7 @@ import (
 
 func TestMain(m *testing.M) { linktest.Main(m) }
 
-func onCluster(t *testing.T, nodes int, test func(t *testing.T, c *linktest.Cluster)) {
+func withCluster(t *testing.T, nodes int, test func(t *testing.T, c *linktest.Cluster)) {
 	linktest.Run(t, []int{nodes}, func(t *testing.T, c []*linktest.Cluster) { test(t, c[0]) })
 }
 
@@ -34,7 +34,7 @@ func streamArgs(pairs ...any) amqp.Table {
 	return args
 }
 
-func status(c *linktest.Cluster) (s api.Status) {
+func clusterStatus(c *linktest.Cluster) (s api.Status) {
 	c.Do(http.MethodGet, "/api/warren/status", nil, &s)
 	return s
 }
@@ -43,7 +43,7 @@ func status(c *linktest.Cluster) (s api.Status) {
 func awaitStreamGroups(c *linktest.Cluster, count int) {
 	c.Await(fmt.Sprint(count, " balanced stream groups"), func() bool {
 		groups, leaders := 0, map[string]bool{}
-		for _, g := range status(c).Groups {
+		for _, g := range clusterStatus(c).Groups {
 			if mq.GroupID(g.ID).Streams() {
 				groups++
 				if g.Leader != "" && len(g.Replicas) == 3 {
@@ -55,7 +55,7 @@ func awaitStreamGroups(c *linktest.Cluster, count int) {
 	})
 }
 
-func inject(t *testing.T, c *linktest.Cluster, f fault.Fault) {
+func injectAndHeal(t *testing.T, c *linktest.Cluster, f fault.Fault) {
 	c.Inject(f)
 	if err := c.Heal(); err != nil {
 		t.Fatal(f, err)
@@ -63,7 +63,7 @@ func inject(t *testing.T, c *linktest.Cluster, f fault.Fault) {
 }
 
 func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
-	onCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
+	withCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		awaitStreamGroups(c, 0)
 		restart := c.Kill(c.Node(2))
 		c.DeclareQueue("q", nil) // waits for the metadata leader
@@ -84,7 +84,7 @@ func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 		}
 		c.Via = 0
 		restart()
-		for published, step := range []struct {
+		for round, step := range []struct {
 			fault  fault.Fault
 			groups int
 		}{
@@ -97,16 +97,16 @@ func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 			for i := range 4 {
 				c.Publish("", fmt.Sprint("s", i), "m")
 			}
-			inject(t, c, step.fault)
+			injectAndHeal(t, c, step.fault)
 			if step.groups > 0 {
 				awaitStreamGroups(c, step.groups)
 			}
 			for i := range 4 {
-				c.AwaitReady(fmt.Sprint("s", i), published+1)
+				c.AwaitReady(fmt.Sprint("s", i), round+1)
 			}
 		}
 		c.DeclareQueue("later", amqp.Table{"x-queue-leader-locator": "balanced"})
-		for _, q := range status(c).Queues {
+		for _, q := range clusterStatus(c).Queues {
 			if mq.GroupID(q.Group).Streams() != strings.HasPrefix(q.Name, "s") {
 				t.Errorf("%s is in group %d", q.Name, q.Group)
 			}
@@ -115,7 +115,7 @@ func TestStreamGroupsTrackMembershipChanges(t *testing.T) {
 }
 
 func TestStreamRetentionInCluster(t *testing.T) {
-	onCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
+	withCluster(t, 3, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("sized", streamArgs("x-stream-max-segment-size-bytes", 1, "x-max-length-bytes", 2900))
 		c.DeclareQueue("aged", streamArgs("x-stream-max-segment-size-bytes", 1))
 		for range 6 {
@@ -133,7 +133,7 @@ func TestStreamRetentionInCluster(t *testing.T) {
 		c.SetPolicy("size", "^sized$", "streams", linktest.Object{"max-length-bytes": 0})
 		wantTrimmedSoon("sized", 1)
 		c.SetPolicy("age", "^aged$", "queues", linktest.Object{"max-age": "1m"})
-		inject(t, c, fault.Fault{Kind: fault.RestartAll})
+		injectAndHeal(t, c, fault.Fault{Kind: fault.RestartAll})
 		if got := c.Ready("aged"); got != 6 {
 			t.Errorf("%d unexpired messages remain, want 6", got)
 		}
@@ -142,7 +142,7 @@ func TestStreamRetentionInCluster(t *testing.T) {
 }
 
 func TestStreamAcceptsHandoversAndIgnoresQueuePolicies(t *testing.T) {
-	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
+	withCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
 		c.DeclareQueue("s", streamArgs())
 		c.SetPolicy("p", "^s$", "all", linktest.Object{"message-ttl": 0, "expires": 1, "max-length": 0, "overflow": "reject-publish"})
 		c.DeclareQueue("dying", amqp.Table{"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "s"})
@@ -173,7 +173,7 @@ func wantRefusal(t *testing.T, err error, code int, text string) {
 
 // The error texts match RabbitMQ 4.3, except for the conditional deletions.
 func TestInvalidStreamOperationsRejected(t *testing.T) {
-	onCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
+	withCluster(t, 1, func(t *testing.T, c *linktest.Cluster) {
 		declare := func(name string, durable, autoDelete, exclusive bool, args ...any) error {
 			_, err := c.Channel().QueueDeclare(name, durable, autoDelete, exclusive, false, streamArgs(args...))
 			return err
@@ -241,7 +241,7 @@ func TestQueuePlacementUnaffectedByStreams(t *testing.T) {
 			c.DeclareQueue(fmt.Sprint("q", i), nil)
 		}
 		queues := map[mq.GroupID]int{}
-		for _, q := range status(c).Queues {
+		for _, q := range clusterStatus(c).Queues {
 			if g := mq.GroupID(q.Group); !g.Streams() {
 				queues[g]++
 			}

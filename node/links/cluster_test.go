@@ -26,8 +26,8 @@ func withShovel(t *testing.T, test func(t *testing.T, home, peer *linktest.Clust
 	})
 }
 
-// ownerOf waits until the shovel runs, and returns the index of its node. Requests then go to another node.
-func ownerOf(home *linktest.Cluster) (index int) {
+// awaitOwner waits until the shovel runs, and returns the index of its node. Requests then go to another node.
+func awaitOwner(home *linktest.Cluster) (index int) {
 	owner := home.NodeNamed(home.AwaitShovel("s", "running")["node"].(string))
 	for home.Node(index) != owner {
 		index++
@@ -44,10 +44,10 @@ func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 	sampling.Go(func() {
 		ch, err := conn.Channel()
 		for q := (amqp091.Queue{}); err == nil; <-time.After(100 * time.Millisecond) {
-			last := ctx.Err() != nil
+			isLastSample := ctx.Err() != nil
 			q, err = ch.QueueDeclarePassive("in", true, false, false, false, nil)
 			counts = append(counts, q.Consumers)
-			if last {
+			if isLastSample {
 				return
 			}
 		}
@@ -64,20 +64,20 @@ func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		kinds := []fault.Kind{fault.Isolate}
-		mayStay := map[fault.Kind]bool{fault.AllApart: true, fault.KillAll: true, fault.Recover: true}
+		mayKeepOwner := map[fault.Kind]bool{fault.AllApart: true, fault.KillAll: true, fault.Recover: true}
 		if !testing.Short() {
 			kinds = append(kinds, fault.Deaf, fault.Mute, fault.Drain, fault.Restart, fault.AllApart, fault.KillAll, fault.Recover)
 		}
 		for _, kind := range kinds {
-			owner := ownerOf(home)
+			owner := awaitOwner(home)
 			stop := countRunners(t, peer)
 			home.Inject(fault.Fault{Kind: kind, Node: owner, Lasts: 20 * time.Second})
 			if err := home.Heal(); err != nil {
 				t.Fatal(err)
 			}
-			next := ownerOf(home)
-			if counts := stop(); slices.Max(counts) != 1 || next == owner && !mayStay[kind] {
-				t.Errorf("%s: the link moved from node %d to node %d, and the number of running copies was %v", kind, owner, next, counts)
+			newOwner := awaitOwner(home)
+			if counts := stop(); slices.Max(counts) != 1 || newOwner == owner && !mayKeepOwner[kind] {
+				t.Errorf("%s: the link moved from node %d to node %d, and the number of running copies was %v", kind, owner, newOwner, counts)
 			}
 			peer.Publish("", "in", string(kind))
 			if got := linktest.Bodies(peer.Drain("out", 1)); !slices.Equal(got, []string{string(kind)}) {
@@ -89,7 +89,7 @@ func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 
 func TestLinkFailoverTimeAfterMetadataLeaderKilled(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
-		owner := ownerOf(home)
+		owner := awaitOwner(home)
 		restart := home.Kill(home.Node(owner + 2)) // so that the drained node can transfer the metadata leadership only to the owner
 		<-time.After(2 * time.Second)
 		home.Inject(fault.Fault{Kind: fault.Drain, Node: owner + 1, Lasts: time.Second})
@@ -104,11 +104,11 @@ func TestLinkFailoverTimeAfterMetadataLeaderKilled(t *testing.T) {
 			t.Fatalf("%s leads the metadata, but does not run the link", name)
 		}
 
-		killed := time.Now()
+		killedAt := time.Now()
 		defer home.Kill(home.Node(owner))()
 		peer.Publish("", "in", "m")
 		peer.Drain("out", 1)
-		took := time.Since(killed)
+		took := time.Since(killedAt)
 		t.Logf("the message took %v", took)
 		if took > 3*time.Second {
 			t.Fail()

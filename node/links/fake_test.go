@@ -32,10 +32,10 @@ type fakeCluster struct {
 	queueLeader mq.NodeID
 	events      []string
 	hosts       map[string]bridge.Host // by link; for the Run calls that have not returned
-	derived     int                    // calls of Config.Links
+	deriveCount int                    // calls of Config.Links
 	log         strings.Builder
 	runFunc     func(ctx context.Context, h bridge.Host, value string) error // replaces Run; nil runs until stopped
-	remove      func(ctx context.Context) error
+	removeFunc  func(ctx context.Context) error
 }
 
 type fakeNode struct {
@@ -49,9 +49,9 @@ type fakeNode struct {
 	view        *meta.View
 	changed     chan struct{}
 	isolated    bool // reaches no other node, and its View is not updated
-	refusing    bool
+	notServing  bool
 	loseSave    bool      // the next LinkSave gets no response, and stays in flight
-	inFlight    []meta.Op // applied before the node's next proposal
+	inFlightOps []meta.Op // applied before the node's next proposal
 	handlers    map[uint8]rpc.Handler
 }
 
@@ -76,20 +76,20 @@ func (n *fakeNode) start() {
 	n.beginIncarnation()
 	n.manager = New(Config{
 		ID: mq.NodeID(n.name), Name: n.name, Metadata: n, Peers: peers.Network{Transport: n}, Log: slog.New(slog.NewTextHandler(n.fakeCluster, nil)),
-		Links:       n.links,
+		Links:       n.deriveLinks,
 		Incarnation: func() mq.IncarnationID { return readLocked(n.fakeCluster, &n.incarnation) },
-		Serving:     func() bool { return !readLocked(n.fakeCluster, &n.refusing) },
+		Serving:     func() bool { return !readLocked(n.fakeCluster, &n.notServing) },
 		Leader:      func(mq.GroupID) (mq.NodeID, uint64, bool) { return readLocked(n.fakeCluster, &n.queueLeader), 1, true },
 		EndDead:     func(context.Context) error { return nil },
 	})
 	n.manager.HandlePeers()
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { n.manager.Run(ctx) })
+	var runWG sync.WaitGroup
+	runWG.Go(func() { n.manager.Run(ctx) })
 	n.stop = func() {
-		writeLocked(n.fakeCluster, &n.refusing, true)
+		writeLocked(n.fakeCluster, &n.notServing, true)
 		cancel()
-		running.Wait()
+		runWG.Wait()
 	}
 }
 
@@ -123,7 +123,7 @@ func (w *fakeCluster) Write(b []byte) (int, error) {
 	return w.log.Write(b)
 }
 
-func (w *fakeCluster) logged() string {
+func (w *fakeCluster) logOutput() string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.log.String()
@@ -145,7 +145,7 @@ func (w *fakeCluster) apply(ops ...meta.Op) []meta.Result {
 	return results
 }
 
-func idOf(name string) meta.LinkID { return meta.LinkID{Kind: "shovel", VHost: "/", Name: name} }
+func shovelID(name string) meta.LinkID { return meta.LinkID{Kind: "shovel", VHost: "/", Name: name} }
 
 func setShovel(name, value string) meta.Op {
 	return meta.ParameterSet{Parameter: meta.Parameter{VHost: "/", Component: "shovel", Name: name, Value: value}}
@@ -155,31 +155,31 @@ func clearShovel(name string) meta.Op {
 	return meta.ParameterClear{VHost: "/", Component: "shovel", Name: name}
 }
 
-func (n *fakeNode) links(v *meta.View) (all []bridge.Link) {
+func (n *fakeNode) deriveLinks(v *meta.View) (links []bridge.Link) {
 	n.mu.Lock()
-	n.derived++
+	n.deriveCount++
 	n.mu.Unlock()
 	for p := range v.Parameters("shovel") {
 		l := bridge.Link{
 			ID: bridge.ID{Kind: bridge.Shovel, VHost: p.VHost, Name: p.Name}, Definition: p.Value, Queue: "q", ReconnectDelay: 5 * time.Second,
 			Fields: map[string]string{"value": p.Value},
-			Run:    func(ctx context.Context, h bridge.Host) error { return n.run(ctx, h, p) },
+			Run:    func(ctx context.Context, h bridge.Host) error { return n.runLink(ctx, h, p) },
 		}
 		if p.Value == "once" {
 			l.ReconnectDelay = 0
 		}
-		if remove := readLocked(n.fakeCluster, &n.remove); remove != nil {
+		if remove := readLocked(n.fakeCluster, &n.removeFunc); remove != nil {
 			l.Remove = func(ctx context.Context, _ bridge.Host) error {
 				n.recordEvent("%s removes %s", n.name, p.Name)
 				return remove(ctx)
 			}
 		}
-		all = append(all, l)
+		links = append(links, l)
 	}
-	return all
+	return links
 }
 
-func (n *fakeNode) run(ctx context.Context, h bridge.Host, p *meta.Parameter) error {
+func (n *fakeNode) runLink(ctx context.Context, h bridge.Host, p *meta.Parameter) error {
 	n.mu.Lock()
 	if n.hosts[p.Name] != nil {
 		n.t.Errorf("%s starts %s, which is still running", n.name, p.Name)
@@ -220,22 +220,22 @@ func (w *fakeCluster) eventsAfter(d time.Duration) []string {
 	return events
 }
 
-func (w *fakeCluster) expect(within time.Duration, want ...string) {
+func (w *fakeCluster) wantEvents(within time.Duration, want ...string) {
 	w.t.Helper()
 	if got := w.eventsAfter(within); !slices.Equal(got, want) {
-		w.t.Fatalf("within %v: got %q, want %q\n%s", within, got, want, w.logged())
+		w.t.Fatalf("within %v: got %q, want %q\n%s", within, got, want, w.logOutput())
 	}
 }
 
-// runOn creates the link s on a node.
-func (w *fakeCluster) runOn(node string) {
+// startLinkOn creates the link s on a node.
+func (w *fakeCluster) startLinkOn(node string) {
 	w.t.Helper()
 	writeLocked(w, &w.queueLeader, mq.NodeID(node))
 	w.apply(setShovel("s", "1"))
-	w.expect(100*time.Millisecond, node+" runs s=1")
+	w.wantEvents(100*time.Millisecond, node+" runs s=1")
 }
 
-func (w *fakeCluster) host() bridge.Host {
+func (w *fakeCluster) linkHost() bridge.Host {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.hosts["s"]
@@ -247,8 +247,8 @@ func (w *fakeCluster) latestView() *meta.View {
 	return w.state.View()
 }
 
-// status returns the status of the only link, as n1 lists it.
-func (w *fakeCluster) status() api.LinkStatus {
+// linkStatus returns the status of the only link, as n1 lists it.
+func (w *fakeCluster) linkStatus() api.LinkStatus {
 	w.t.Helper()
 	all, err := w.nodes["n1"].manager.List(w.t.Context())
 	if err != nil || len(all) != 1 {
@@ -285,16 +285,16 @@ func (n *fakeNode) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, 
 		return nil, err
 	}
 	n.mu.Lock()
-	earlier, lost := n.inFlight, n.loseSave
-	n.inFlight, n.loseSave = nil, false
-	if lost {
-		n.inFlight = ops
+	earlierOps, loseResponse := n.inFlightOps, n.loseSave
+	n.inFlightOps, n.loseSave = nil, false
+	if loseResponse {
+		n.inFlightOps = ops
 	}
 	n.mu.Unlock()
-	if lost {
+	if loseResponse {
 		return nil, errors.New("no response")
 	}
-	return n.apply(append(earlier, ops...)...)[len(earlier):], nil
+	return n.apply(append(earlierOps, ops...)...)[len(earlierOps):], nil
 }
 
 func (n *fakeNode) Leads() bool { return readLocked(n.fakeCluster, &n.leader) == n.name }
@@ -311,13 +311,13 @@ func (n *fakeNode) Decide(ctx context.Context, decide func(meta.Current) ([]meta
 	return err
 }
 
-func (n *fakeNode) Peers() (all []string) {
+func (n *fakeNode) Peers() (names []string) {
 	for name := range n.nodes {
 		if name != n.name {
-			all = append(all, name)
+			names = append(names, name)
 		}
 	}
-	return all
+	return names
 }
 
 func (n *fakeNode) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {

@@ -42,36 +42,36 @@ func TestLinksWithoutQueueLeaderSpreadEvenly(t *testing.T) {
 func TestLinkWaitsForServingNode(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
 		writeLocked(w, &w.queueLeader, "n1")
-		writeLocked(w, &w.nodes["n2"].refusing, true)
+		writeLocked(w, &w.nodes["n2"].notServing, true)
 		writeLocked(w, &w.nodes["n3"].isolated, true)
 		w.apply(meta.BeginMaintenance("n1"), setShovel("s", "1"))
-		w.expect(time.Minute)
-		if s := w.status(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
+		w.wantEvents(time.Minute)
+		if s := w.linkStatus(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
 			t.Errorf("status %+v", s)
 		}
-		writeLocked(w, &w.nodes["n2"].refusing, false)
-		w.expect(shortWait, "n2 runs s=1")
+		writeLocked(w, &w.nodes["n2"].notServing, false)
+		w.wantEvents(shortWait, "n2 runs s=1")
 	})
 }
 
 func TestTakeoverPreservesState(t *testing.T) {
-	for name, leave := range map[string]func(*fakeNode){
+	for name, removeOwner := range map[string]func(*fakeNode){
 		"kill":     (*fakeNode).kill,
 		"stop":     func(n *fakeNode) { n.stop() },
 		"drain":    func(n *fakeNode) { n.apply(meta.BeginMaintenance("n2")) },
-		"stop_app": func(n *fakeNode) { writeLocked(n.fakeCluster, &n.refusing, true) },
+		"stop_app": func(n *fakeNode) { writeLocked(n.fakeCluster, &n.notServing, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFakeCluster(t, func(w *fakeCluster) {
-				w.runOn("n2")
-				old := w.host()
-				if err := old.Save(w.t.Context(), []byte("saved")); err != nil {
+				w.startLinkOn("n2")
+				oldHost := w.linkHost()
+				if err := oldHost.Save(w.t.Context(), []byte("saved")); err != nil {
 					t.Fatal(err)
 				}
-				leave(w.nodes["n2"])
-				w.expect(shortWait, "n2 stops s", "n1 runs s=1")
-				if h := w.host(); string(h.State()) != "saved" || h.Epoch() <= old.Epoch() {
-					t.Errorf("state %q, epoch %d after %d", h.State(), h.Epoch(), old.Epoch())
+				removeOwner(w.nodes["n2"])
+				w.wantEvents(shortWait, "n2 stops s", "n1 runs s=1")
+				if h := w.linkHost(); string(h.State()) != "saved" || h.Epoch() <= oldHost.Epoch() {
+					t.Errorf("state %q, epoch %d after %d", h.State(), h.Epoch(), oldHost.Epoch())
 				}
 				if !w.nodes["n2"].manager.Idle() || w.nodes["n1"].manager.Idle() {
 					t.Error("want n2 idle and n1 busy after the takeover")
@@ -83,47 +83,47 @@ func TestTakeoverPreservesState(t *testing.T) {
 
 func TestIsolatedOwnerStopsAndIgnoresStaleView(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		w.runOn("n2")
+		w.startLinkOn("n2")
 		n2 := w.nodes["n2"]
 		writeLocked(w, &n2.isolated, true)
-		if s := w.status(); s.State != api.LinkUnknown || s.Node != "n2" {
+		if s := w.linkStatus(); s.State != api.LinkUnknown || s.Node != "n2" {
 			t.Errorf("status %+v", s)
 		}
-		w.expect(leaseDuration - 2*renewInterval)
-		w.expect(2*renewInterval+shortWait, "n2 stops s")
+		w.wantEvents(leaseDuration - 2*renewInterval)
+		w.wantEvents(2*renewInterval+shortWait, "n2 stops s")
 		w.apply(meta.IncarnationEnd{Incarnation: n2.incarnation})
-		w.expect(time.Minute, "n1 runs s=1")
+		w.wantEvents(time.Minute, "n1 runs s=1")
 		writeLocked(w, &n2.isolated, false)
 		n2.beginIncarnation()
-		w.expect(time.Minute)
+		w.wantEvents(time.Minute)
 	})
 }
 
 func TestOwnerResumesAfterLeaderOutage(t *testing.T) {
 	for outage, want := range map[time.Duration][]string{3 * time.Second: nil, 7 * time.Second: {"n2 stops s", "n2 runs s=1"}} {
 		withFakeCluster(t, func(w *fakeCluster) {
-			w.runOn("n2")
+			w.startLinkOn("n2")
 			writeLocked(w, &w.nodes["n2"].isolated, true)
 			<-time.After(outage)
 			writeLocked(w, &w.nodes["n2"].isolated, false)
-			w.expect(time.Minute, want...)
+			w.wantEvents(time.Minute, want...)
 		})
 	}
 }
 
 func TestLinkRestartsOnChangeOrRequest(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.remove, func(context.Context) error { return nil })
-		w.runOn("n2")
+		writeLocked(w, &w.removeFunc, func(context.Context) error { return nil })
+		w.startLinkOn("n2")
 		w.apply(setShovel("s", "1"), meta.VHostPut{Name: "other"})
-		w.expect(time.Minute)
+		w.wantEvents(time.Minute)
 		w.apply(setShovel("s", "2"))
-		w.expect(shortWait, "n2 stops s", "n2 runs s=2")
-		if err := w.nodes["n3"].manager.Restart(w.t.Context(), idOf("s")); err != nil {
+		w.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
+		if err := w.nodes["n3"].manager.Restart(w.t.Context(), shovelID("s")); err != nil {
 			t.Fatal(err)
 		}
-		w.expect(shortWait, "n2 stops s", "n2 runs s=2")
-		if e, ok := errors.AsType[*mq.Error](w.nodes["n3"].manager.Restart(w.t.Context(), idOf("absent"))); !ok || e.Code != mq.NotFound {
+		w.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
+		if e, ok := errors.AsType[*mq.Error](w.nodes["n3"].manager.Restart(w.t.Context(), shovelID("absent"))); !ok || e.Code != mq.NotFound {
 			t.Errorf("restarting an absent link: %v", e)
 		}
 	})
@@ -145,16 +145,16 @@ func TestReconnectBackoff(t *testing.T) {
 		if got, want := fmt.Sprint(delays), "[100ms 200ms 400ms 800ms 5s 5s]"; got != want {
 			t.Errorf("delays %s, want %s", got, want)
 		}
-		failed := w.status()
-		if failed.State != api.LinkTerminated || !strings.HasPrefix(failed.Reason, "cannot reach") || failed.Since.After(starts[0]) {
-			t.Errorf("status %+v", failed)
+		failedStatus := w.linkStatus()
+		if failedStatus.State != api.LinkTerminated || !strings.HasPrefix(failedStatus.Reason, "cannot reach") || failedStatus.Since.After(starts[0]) {
+			t.Errorf("status %+v", failedStatus)
 		}
-		if log := w.logged(); strings.Count(log, "link failed") != 1 || strings.Contains(log+failed.Reason, "secret") {
-			t.Errorf("reason %q, log:\n%s", failed.Reason, log)
+		if log := w.logOutput(); strings.Count(log, "link failed") != 1 || strings.Contains(log+failedStatus.Reason, "secret") {
+			t.Errorf("reason %q, log:\n%s", failedStatus.Reason, log)
 		}
 		writeLocked(w, &w.runFunc, nil)
 		w.eventsAfter(5 * time.Second)
-		if s := w.status(); s.State != api.LinkRunning || s.Reason != "" || s.LastError != failed.Reason {
+		if s := w.linkStatus(); s.State != api.LinkRunning || s.Reason != "" || s.LastError != failedStatus.Reason {
 			t.Errorf("status after the reconnect %+v", s)
 		}
 	})
@@ -164,8 +164,8 @@ func TestNoReconnectWithZeroDelay(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
 		w.runFunc = func(context.Context, bridge.Host, string) error { return errors.New("refused") }
 		w.apply(setShovel("s", "once"))
-		w.expect(longWait, "n1 runs s=once")
-		if s := w.status(); s.State != api.LinkTerminated || s.Reason != "refused" {
+		w.wantEvents(longWait, "n1 runs s=once")
+		if s := w.linkStatus(); s.State != api.LinkTerminated || s.Reason != "refused" {
 			t.Errorf("status %+v", s)
 		}
 	})
@@ -182,7 +182,7 @@ func TestReconnectResetsProgressExceptCounters(t *testing.T) {
 		}
 		w.apply(setShovel("s", "1"))
 		w.eventsAfter(shortWait)
-		if s := w.status(); s.Progress != (api.LinkProgress{Forwarded: 7, InDoubt: 2, Backlog: -1, Remaining: -1}) || len(s.Fields) != 1 {
+		if s := w.linkStatus(); s.Progress != (api.LinkProgress{Forwarded: 7, InDoubt: 2, Backlog: -1, Remaining: -1}) || len(s.Fields) != 1 {
 			t.Errorf("status %+v", s)
 		}
 	})
@@ -196,8 +196,8 @@ func TestNextAttemptSeesInFlightSave(t *testing.T) {
 			return h.Save(ctx, []byte("late"))
 		}
 		w.apply(setShovel("s", "1"))
-		w.expect(shortWait, "n1 runs s=1", "n1 runs s=1")
-		if state := w.host().State(); string(state) != "late" {
+		w.wantEvents(shortWait, "n1 runs s=1", "n1 runs s=1")
+		if state := w.linkHost().State(); string(state) != "late" {
 			t.Errorf("state %q", state)
 		}
 	})
@@ -205,7 +205,7 @@ func TestNextAttemptSeesInFlightSave(t *testing.T) {
 
 func TestFinishedLinkDeletedUnlessChanged(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.remove, func(context.Context) error { return nil })
+		writeLocked(w, &w.removeFunc, func(context.Context) error { return nil })
 		w.runFunc = func(_ context.Context, _ bridge.Host, value string) error {
 			if value == "1" {
 				w.apply(setShovel("s", "2"))
@@ -213,7 +213,7 @@ func TestFinishedLinkDeletedUnlessChanged(t *testing.T) {
 			return bridge.ErrFinished
 		}
 		w.apply(setShovel("s", "1"))
-		w.expect(time.Minute, "n1 runs s=1", "n1 runs s=2", "n1 removes s")
+		w.wantEvents(time.Minute, "n1 runs s=1", "n1 runs s=2", "n1 removes s")
 		if w.latestView().HasLinks() {
 			t.Error("the parameter or the record remains")
 		}
@@ -226,15 +226,15 @@ func TestHungLinkCanBeDeleted(t *testing.T) {
 			<-w.t.Context().Done()
 			return nil
 		}
-		w.runOn("n2")
+		w.startLinkOn("n2")
 		w.apply(clearShovel("s"))
 		w.eventsAfter(0)
 		if all, _ := w.nodes["n1"].manager.List(w.t.Context()); len(all)+len(w.nodes["n2"].manager.Local()) > 0 {
 			t.Error("the link is still listed")
 		}
 		w.eventsAfter(stopGrace + shortWait)
-		if err := w.host().Save(w.t.Context(), nil); !errors.Is(err, context.Canceled) || w.latestView().HasLinks() {
-			t.Errorf("Save: %v, record %v", err, w.latestView().Link(idOf("s")))
+		if err := w.linkHost().Save(w.t.Context(), nil); !errors.Is(err, context.Canceled) || w.latestView().HasLinks() {
+			t.Errorf("Save: %v, record %v", err, w.latestView().Link(shovelID("s")))
 		}
 	})
 }
@@ -242,13 +242,13 @@ func TestHungLinkCanBeDeleted(t *testing.T) {
 func TestRemoveIsRetriedAndTakenOver(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
 		failure := errors.New("the peer is down")
-		writeLocked(w, &w.remove, func(context.Context) error { return readLocked(w, &failure) })
-		w.runOn("n2")
+		writeLocked(w, &w.removeFunc, func(context.Context) error { return readLocked(w, &failure) })
+		w.startLinkOn("n2")
 		w.apply(clearShovel("s"))
-		w.expect(2*time.Second, "n2 stops s", "n2 removes s", "n2 removes s")
+		w.wantEvents(2*time.Second, "n2 stops s", "n2 removes s", "n2 removes s")
 		w.nodes["n2"].kill()
 		writeLocked(w, &failure, nil)
-		w.expect(longWait, "n1 removes s")
+		w.wantEvents(longWait, "n1 removes s")
 		if w.latestView().HasLinks() {
 			t.Error("the record remains")
 		}
@@ -257,52 +257,52 @@ func TestRemoveIsRetriedAndTakenOver(t *testing.T) {
 
 func TestRemoveGivesUp(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.remove, func(context.Context) error { return errors.New("the peer is down") })
+		writeLocked(w, &w.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
 		w.nodes["n2"].stop() // an hour of ticks is cheaper on one node
 		w.nodes["n3"].stop()
-		w.runOn("n1")
+		w.startLinkOn("n1")
 		w.apply(clearShovel("s"))
 		w.eventsAfter(removeGiveUpAfter + 2*removeDelayMax)
-		if w.latestView().HasLinks() || !strings.Contains(w.logged(), "gave up") {
-			t.Errorf("record %v, log:\n%s", w.latestView().Link(idOf("s")), w.logged())
+		if w.latestView().HasLinks() || !strings.Contains(w.logOutput(), "gave up") {
+			t.Errorf("record %v, log:\n%s", w.latestView().Link(shovelID("s")), w.logOutput())
 		}
 	})
 }
 
 func TestRecreatedLinkWaitsForRemove(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		w.remove = func(ctx context.Context) error {
+		w.removeFunc = func(ctx context.Context) error {
 			<-ctx.Done()
 			<-time.After(300 * time.Millisecond)
 			w.recordEvent("remove ends")
 			return ctx.Err()
 		}
-		w.runOn("n2")
+		w.startLinkOn("n2")
 		w.apply(clearShovel("s"))
-		w.expect(shortWait, "n2 stops s", "n2 removes s")
+		w.wantEvents(shortWait, "n2 stops s", "n2 removes s")
 		w.apply(setShovel("s", "1"))
-		w.expect(longWait, "remove ends", "n2 runs s=1")
+		w.wantEvents(longWait, "remove ends", "n2 runs s=1")
 	})
 }
 
 func TestRemoveNotRetriedOnStaleView(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.remove, func(context.Context) error { return errors.New("the peer is down") })
-		w.runOn("n2")
+		writeLocked(w, &w.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
+		w.startLinkOn("n2")
 		w.apply(clearShovel("s"))
-		w.expect(shortWait, "n2 stops s", "n2 removes s")
+		w.wantEvents(shortWait, "n2 stops s", "n2 removes s")
 		writeLocked(w, &w.nodes["n2"].isolated, true)
 		w.apply(setShovel("s", "1"))
-		w.expect(time.Minute)
+		w.wantEvents(time.Minute)
 	})
 }
 
 func TestUnknownLinkRecordDropped(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
-		w.apply(meta.LinkAssign{ID: idOf("s")})
+		w.apply(meta.LinkAssign{ID: shovelID("s")})
 		w.eventsAfter(shortWait)
-		if w.latestView().HasLinks() || !strings.Contains(w.logged(), "may remain") {
-			t.Errorf("record %v, log:\n%s", w.latestView().Link(idOf("s")), w.logged())
+		if w.latestView().HasLinks() || !strings.Contains(w.logOutput(), "may remain") {
+			t.Errorf("record %v, log:\n%s", w.latestView().Link(shovelID("s")), w.logOutput())
 		}
 	})
 }
@@ -310,24 +310,24 @@ func TestUnknownLinkRecordDropped(t *testing.T) {
 func TestQueueChurnLimitsLinkDerivation(t *testing.T) {
 	withFakeCluster(t, func(w *fakeCluster) {
 		queues := 0
-		churn := func(after meta.Op) (derived int) {
-			w.apply(after)
+		churnQueues := func(setupOp meta.Op) (derivations int) {
+			w.apply(setupOp)
 			w.eventsAfter(shortWait)
-			before := readLocked(w, &w.derived)
+			before := readLocked(w, &w.deriveCount)
 			for range 1000 {
 				queues++
 				w.apply(meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(queues), Durable: true, Group: 1})
 				<-time.After(time.Millisecond)
 			}
 			w.eventsAfter(shortWait)
-			return readLocked(w, &w.derived) - before
+			return readLocked(w, &w.deriveCount) - before
 		}
-		if none, shovel := churn(meta.VHostPut{Name: "other"}), churn(setShovel("s", "1")); none+shovel > 0 {
-			t.Errorf("links were derived %d times without any link, and %d times with a shovel", none, shovel)
+		if withoutLinks, withShovel := churnQueues(meta.VHostPut{Name: "other"}), churnQueues(setShovel("s", "1")); withoutLinks+withShovel > 0 {
+			t.Errorf("links were derived %d times without any link, and %d times with a shovel", withoutLinks, withShovel)
 		}
 		upstream := meta.ParameterSet{Parameter: meta.Parameter{VHost: "/", Component: "federation-upstream", Name: "u", Value: "1"}}
-		if derived, limit := churn(upstream), 2*len(w.nodes)*int(time.Second/pauseMin+2); derived == 0 || derived > limit {
-			t.Errorf("derived %d times with an upstream, want 1 to %d", derived, limit)
+		if derivations, limit := churnQueues(upstream), 2*len(w.nodes)*int(time.Second/pauseMin+2); derivations == 0 || derivations > limit {
+			t.Errorf("derived %d times with an upstream, want 1 to %d", derivations, limit)
 		}
 	})
 }
@@ -342,8 +342,8 @@ func TestCheckReportsKeyOfForbiddenURI(t *testing.T) {
 	check := func(component, host string) ([]api.LinkUse, error) {
 		return m.Check(component, "/", []byte(`{"src-uri": "amqp://", "src-queue": "in", "dest-uri": "amqp://`+host+`"}`))
 	}
-	reads := func(u api.LinkUse) bool { return u.Name == "in" && u.Permission == "read" }
-	if uses, err := check("shovel", "allowed"); err != nil || !slices.ContainsFunc(uses, reads) {
+	readsSource := func(u api.LinkUse) bool { return u.Name == "in" && u.Permission == "read" }
+	if uses, err := check("shovel", "allowed"); err != nil || !slices.ContainsFunc(uses, readsSource) {
 		t.Errorf("got %+v, %v", uses, err)
 	}
 	if _, err := check("shovel", "forbidden"); err == nil || !strings.Contains(err.Error(), "dest-uri: the host is not allowed") {

@@ -73,14 +73,14 @@ func (l List[T]) Fetch(ctx context.Context, t Transport, peer string, f Filter) 
 }
 
 // AppendAll appends the lists of all responding peers to own, the local list.
-func (l List[T]) AppendAll(ctx context.Context, n Network, items0 []T, f Filter) []T {
+func (l List[T]) AppendAll(ctx context.Context, n Network, merged []T, f Filter) []T {
 	CallAll(n, func(peer string) ([]T, error) { return l.Fetch(ctx, n, peer, f) }, func(peer string, items []T, err error) {
-		items0 = append(items0, items...)
+		merged = append(merged, items...)
 		if err != nil {
 			n.Log.Warn("a node did not respond and is omitted from the listing", "peer", peer, "err", err)
 		}
 	})
-	return items0
+	return merged
 }
 
 // Handle serves this node's list.

@@ -94,14 +94,14 @@ func TestListHandlerChecksRequest(t *testing.T) {
 func TestListIsBuiltOnceForAllPages(t *testing.T) {
 	const list = List[string](1)
 	var l loopback
-	built := 0
+	buildCount := 0
 	list.Handle(&l, func(context.Context, Filter) []string {
-		built++
+		buildCount++
 		return slices.Repeat([]string{strings.Repeat("x", PageBytesMax)}, 3)
 	})
 	for request := 1; request <= 2; request++ {
-		if got, err := list.Fetch(t.Context(), &l, "up", Filter{}); err != nil || len(got) != 3 || built != request {
-			t.Fatalf("request %d: got %d items and %v, after building the list %d times", request, len(got), err, built)
+		if got, err := list.Fetch(t.Context(), &l, "up", Filter{}); err != nil || len(got) != 3 || buildCount != request {
+			t.Fatalf("request %d: got %d items and %v, after building the list %d times", request, len(got), err, buildCount)
 		}
 	}
 }

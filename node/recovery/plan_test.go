@@ -10,8 +10,8 @@ import (
 
 var fiveNodes = []string{"a", "b", "c", "d", "e"}
 
-// report returns the report of one of five nodes, with the given replicas in term 7.
-func report(node string, replicas ...raftgroup.ReplicaState) Report {
+// newReport returns the report of one of five nodes, with the given replicas in term 7.
+func newReport(node string, replicas ...raftgroup.ReplicaState) Report {
 	r := Report{
 		Format: Format, Node: node, Cluster: "k", Names: map[string]string{"a": "A", "b": "B", "c": "C", "d": "D", "e": "E"},
 		Groups: []Group{{ID: 1, Replicas: []string{"a", "c", "d"}, Queues: 3}, {ID: 2, Replicas: []string{"c", "d", "e"}, Queues: 2}},
@@ -23,13 +23,13 @@ func report(node string, replicas ...raftgroup.ReplicaState) Report {
 	return r
 }
 
-func metadata(lastTerm, lastIndex uint64) raftgroup.ReplicaState {
+func metadataReplica(lastTerm, lastIndex uint64) raftgroup.ReplicaState {
 	return raftgroup.ReplicaState{LastTerm: lastTerm, LastIndex: lastIndex, Voters: fiveNodes}
 }
 
 func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
-	a := report("a", metadata(6, 100), raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: 9, Voters: []string{"a", "c", "d"}})
-	b := report("b", metadata(7, 90))
+	a := newReport("a", metadataReplica(6, 100), raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: 9, Voters: []string{"a", "c", "d"}})
+	b := newReport("b", metadataReplica(7, 90))
 	p, err := Decide([]Report{a, b})
 	if err != nil {
 		t.Fatal(err)
@@ -48,11 +48,11 @@ func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 
 // Two of five nodes are lost, and with them two of a group's three replicas.
 func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
-	queues := func(group uint64, voters ...string) raftgroup.ReplicaState {
+	queueReplica := func(group uint64, voters ...string) raftgroup.ReplicaState {
 		return raftgroup.ReplicaState{Group: group, LastTerm: 3, LastIndex: 5, Voters: voters}
 	}
-	one, two := queues(1, "a", "c", "d"), queues(2, "c", "d", "e")
-	a, b, c := report("a", metadata(7, 90), one), report("b", metadata(7, 91)), report("c", metadata(7, 90), one, two)
+	group1, group2 := queueReplica(1, "a", "c", "d"), queueReplica(2, "c", "d", "e")
+	a, b, c := newReport("a", metadataReplica(7, 90), group1), newReport("b", metadataReplica(7, 91)), newReport("c", metadataReplica(7, 90), group1, group2)
 	p, err := Decide([]Report{a, b, c})
 	if err != nil {
 		t.Fatal(err)
@@ -72,7 +72,7 @@ func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 }
 
 func TestDecideRejectsRemovedNode(t *testing.T) {
-	a, b := report("a", metadata(7, 100)), report("b", metadata(6, 50), raftgroup.ReplicaState{Group: 2, LastTerm: 2, LastIndex: 9, Voters: []string{"b", "c", "d"}})
+	a, b := newReport("a", metadataReplica(7, 100)), newReport("b", metadataReplica(6, 50), raftgroup.ReplicaState{Group: 2, LastTerm: 2, LastIndex: 9, Voters: []string{"b", "c", "d"}})
 	delete(a.Names, "b")
 	b.Dir = "/old/disk"
 	for _, reports := range [][]Report{{a, b}, {b, a}} {
@@ -83,24 +83,24 @@ func TestDecideRejectsRemovedNode(t *testing.T) {
 }
 
 func TestDecideMarksRetiredReplicasOld(t *testing.T) {
-	two := func(voters ...string) raftgroup.ReplicaState { // the metadata places this group on c, d and e
+	group2Replica := func(voters ...string) raftgroup.ReplicaState { // the metadata places this group on c, d and e
 		return raftgroup.ReplicaState{Group: 2, LastTerm: 2, LastIndex: 9, Voters: voters}
 	}
-	newer := two("c", "d", "e")
+	newer := group2Replica("c", "d", "e")
 	newer.LastIndex++
 	for _, c := range []struct {
-		name string
-		all  []Report
-		want Outcome
+		name    string
+		reports []Report
+		want    Outcome
 	}{
-		{"node was down when its replica moved", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("b", metadata(7, 101))},
+		{"node was down when its replica moved", []Report{newReport("a", metadataReplica(7, 100), group2Replica("a", "c", "d")), newReport("b", metadataReplica(7, 101))},
 			Outcome{Group: 2, Alone: "a", Old: true, Queues: 2}},
-		{"majority of the former replicas", []Report{report("a", metadata(7, 100), two("a", "b", "d")), report("b", metadata(7, 101), two("a", "b", "d"))},
+		{"majority of the former replicas", []Report{newReport("a", metadataReplica(7, 100), group2Replica("a", "b", "d")), newReport("b", metadataReplica(7, 101), group2Replica("a", "b", "d"))},
 			Outcome{Group: 2, Old: true, Queues: 2}},
-		{"one current replica survives", []Report{report("a", metadata(7, 100), two("a", "c", "d")), report("c", metadata(7, 101), newer)},
+		{"one current replica survives", []Report{newReport("a", metadataReplica(7, 100), group2Replica("a", "c", "d")), newReport("c", metadataReplica(7, 101), newer)},
 			Outcome{Group: 2, Alone: "c", Queues: 2}},
 	} {
-		p, err := Decide(c.all)
+		p, err := Decide(c.reports)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -111,7 +111,7 @@ func TestDecideMarksRetiredReplicasOld(t *testing.T) {
 }
 
 func TestDifferentReportsYieldDifferentIncarnations(t *testing.T) {
-	a, b := report("a", metadata(7, 90)), report("b", metadata(7, 90))
+	a, b := newReport("a", metadataReplica(7, 90)), newReport("b", metadataReplica(7, 90))
 	one, err := Decide([]Report{a})
 	if err != nil {
 		t.Fatal(err)
@@ -123,14 +123,14 @@ func TestDifferentReportsYieldDifferentIncarnations(t *testing.T) {
 }
 
 func TestDecideRejectsInvalidReports(t *testing.T) {
-	healthy := func(node string) Report { return report(node, metadata(7, 90)) }
-	old, foreign, recovered := healthy("b"), healthy("b"), healthy("b")
-	old.Format, foreign.Cluster, recovered.Incarnation = 0, "other", 5
-	rebuilt := report("a", raftgroup.ReplicaState{Unfit: "it is not whole"})
+	healthy := func(node string) Report { return newReport(node, metadataReplica(7, 90)) }
+	oldFormat, otherCluster, recovered := healthy("b"), healthy("b"), healthy("b")
+	oldFormat.Format, otherCluster.Cluster, recovered.Incarnation = 0, "other", 5
+	rebuilt := newReport("a", raftgroup.ReplicaState{Unfit: "it is not whole"})
 	for want, reports := range map[string][]Report{
 		"none of these nodes has intact metadata": {rebuilt},
-		"has format 0":                    {healthy("a"), old},
-		"belong to different clusters":    {healthy("a"), foreign},
+		"has format 0":                    {healthy("a"), oldFormat},
+		"belong to different clusters":    {healthy("a"), otherCluster},
 		"only one of the nodes a and b":   {healthy("a"), recovered},
 		"there are two reports of node a": {healthy("a"), healthy("a")},
 		"node a is not in a cluster yet":  {{Format: Format, Node: "a"}},

@@ -29,18 +29,18 @@ func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 	apply(meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"a"}}, DefaultUser: "guest", DefaultVHost: "/"})
 	apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	var want []meta.Binding
-	to := meta.Binding{VHost: "/", Destination: "q"}
+	binding := meta.Binding{VHost: "/", Destination: "q"}
 	for _, name := range []string{"last", "middle", "first"} { // all except "first" are auto-delete
 		apply(meta.ExchangeDeclare{VHost: "/", Name: name, Type: "fanout", Durable: true, AutoDelete: name != "first"})
-		to.Source = name
-		apply(meta.Bind{Binding: to})
-		want = append(want, to)
-		to = meta.Binding{VHost: "/", Destination: name, ToExchange: true}
+		binding.Source = name
+		apply(meta.Bind{Binding: binding})
+		want = append(want, binding)
+		binding = meta.Binding{VHost: "/", Destination: name, ToExchange: true}
 	}
-	before := s.View().Queue("/", "q")
-	apply(redeclareQueueOps(s.View(), before)...)
-	if now := s.View().Queue("/", "q"); now == nil || now.ID == before.ID {
-		t.Errorf("queue = %+v, want a new ID", now)
+	oldQueue := s.View().Queue("/", "q")
+	apply(redeclareQueueOps(s.View(), oldQueue)...)
+	if newQueue := s.View().Queue("/", "q"); newQueue == nil || newQueue.ID == oldQueue.ID {
+		t.Errorf("queue = %+v, want a new ID", newQueue)
 	}
 	for _, b := range want {
 		if !slices.ContainsFunc(slices.Collect(s.View().BindingsFrom("/", b.Source)), func(x *meta.Binding) bool { return x.Destination == b.Destination }) {
@@ -90,14 +90,14 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 		apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.direct", Destination: "q", Key: strconv.Itoa(i)}})
 	}
 	p := &Plan{Survivors: []string{"a"}, Term: termGap, Metadata: index, Groups: []Outcome{{}, {Group: 1, Gone: true}}}
-	crash := func(_ context.Context, ops ...meta.Op) error {
+	proposeThenCrash := func(_ context.Context, ops ...meta.Op) error {
 		apply(ops...)
 		if len(ops) > 2 { // the group is added again on each attempt
 			return errors.New("crash")
 		}
 		return nil
 	}
-	for p.Finish(t.Context(), s.View, crash) != nil {
+	for p.Finish(t.Context(), s.View, proposeThenCrash) != nil {
 		if index > p.Metadata+100 {
 			t.Fatal("Finish makes no progress")
 		}

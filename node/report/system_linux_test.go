@@ -7,15 +7,15 @@ import (
 
 func TestOpenFilesAreCounted(t *testing.T) {
 	before, _ := openFiles()
-	const more = 200
-	for range more {
+	const extraFiles = 200
+	for range extraFiles {
 		f, err := os.Open(os.DevNull)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer f.Close()
 	}
-	if now, _ := openFiles(); before == 0 || now < before+more/2 { // earlier tests may still be closing files
-		t.Errorf("open files = %d, and after opening %d more = %d", before, more, now)
+	if after, _ := openFiles(); before == 0 || after < before+extraFiles/2 { // earlier tests may still be closing files
+		t.Errorf("open files = %d, and after opening %d more = %d", before, extraFiles, after)
 	}
 }

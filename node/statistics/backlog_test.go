@@ -49,18 +49,18 @@ func TestTrendDoesNotFlickerWithRandomArrivals(t *testing.T) {
 		consumed        int64
 		atLeast, atMost int // ticks in which the queue counts as growing
 	}{{10, ticks, ticks}, {arrivals, 0, ticks / 50}} {
-		random, all, growing := rand.New(rand.NewPCG(1, 2)), []depthSample{{depth: 10_000}}, 0
-		for len(all) <= trendTicks+ticks-1 {
-			last, n := all[len(all)-1], arrivals+int64(math.Round(random.NormFloat64()*math.Sqrt(arrivals)))
-			all = append(all, depthSample{last.depth + n - tt.consumed, last.published + n})
-			if len(all) > trendTicks {
-				if trend, _ := trendOf(all[len(all)-trendTicks-1:]); trend == api.Growing {
-					growing++
+		random, samples, growingTickCount := rand.New(rand.NewPCG(1, 2)), []depthSample{{depth: 10_000}}, 0
+		for len(samples) <= trendTicks+ticks-1 {
+			last, n := samples[len(samples)-1], arrivals+int64(math.Round(random.NormFloat64()*math.Sqrt(arrivals)))
+			samples = append(samples, depthSample{last.depth + n - tt.consumed, last.published + n})
+			if len(samples) > trendTicks {
+				if trend, _ := trendOf(samples[len(samples)-trendTicks-1:]); trend == api.Growing {
+					growingTickCount++
 				}
 			}
 		}
-		if growing < tt.atLeast || growing > tt.atMost {
-			t.Errorf("%d in and %d out per tick: growing in %d of %d ticks", arrivals, tt.consumed, growing, ticks)
+		if growingTickCount < tt.atLeast || growingTickCount > tt.atMost {
+			t.Errorf("%d in and %d out per tick: growing in %d of %d ticks", arrivals, tt.consumed, growingTickCount, ticks)
 		}
 	}
 }

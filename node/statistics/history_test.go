@@ -31,17 +31,17 @@ func TestSeriesMatchesTable(t *testing.T) {
 			}
 		}
 		until, step, n := end-1-r.Int64N(3), 1+r.Int64N(7), 1+r.IntN(30)
-		at := until
+		tick := until
 		s.eachRow(until, step, n, func(got []int64) {
-			if want, known := table[at]; known && !slices.Equal(got, want) {
-				t.Fatalf("at %d: got %v, want %v", at, got, want)
+			if want, known := table[tick]; known && !slices.Equal(got, want) {
+				t.Fatalf("at %d: got %v, want %v", tick, got, want)
 			}
-			delete(table, at)
-			at -= step
+			delete(table, tick)
+			tick -= step
 			n--
 		})
-		if _, known := table[at]; known && n > 0 {
-			t.Fatalf("no row returned for known tick %d", at)
+		if _, known := table[tick]; known && n > 0 {
+			t.Fatalf("no row returned for known tick %d", tick)
 		}
 	}
 }
@@ -137,8 +137,8 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 func TestIdleTimeHasSamples(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.completeSince = 95
-	recent, idle := key{ID: 1}, key{ID: 2}
-	s.add(recent, 100, []int64{0}, []int64{7})
+	changedKey, idleKey := key{ID: 1}, key{ID: 2}
+	s.add(changedKey, 100, []int64{0}, []int64{7})
 	samples := func(k key, from int64) []int64 {
 		return metricSamples(s.extendedSeries(k, from, []int64{3}), 0, 101, 2, 10, false)
 	}
@@ -146,17 +146,17 @@ func TestIdleTimeHasSamples(t *testing.T) {
 		name      string
 		got, want []int64
 	}{
-		{"recently changed", samples(recent, 0), []int64{7, 0, 0, 0}},
-		{"idle", samples(idle, 0), []int64{3, 3, 3, 3}},
-		{"led for a short time", samples(idle, 99), []int64{3, 3}},
+		{"recently changed", samples(changedKey, 0), []int64{7, 0, 0, 0}},
+		{"idle", samples(idleKey, 0), []int64{3, 3, 3, 3}},
+		{"led for a short time", samples(idleKey, 99), []int64{3, 3}},
 	} {
 		if !slices.Equal(tt.got, tt.want) {
 			t.Errorf("%s: %v, want %v", tt.name, tt.got, tt.want)
 		}
 	}
 	s.bytesMax = 0
-	s.add(idle, 101, nil, []int64{4})
-	if got := samples(idle, 0); len(got) > 0 {
+	s.add(idleKey, 101, nil, []int64{4})
+	if got := samples(idleKey, 0); len(got) > 0 {
 		t.Errorf("after a dropped change: samples = %v, want none", got)
 	}
 }

@@ -16,14 +16,14 @@ import (
 // The tests request the samples of the ticks 104 down to 100.
 const firstTick, lastTick = 100, 104
 
-func fiveSamples() *api.Ranges {
+func fiveSampleRanges() *api.Ranges {
 	want := api.Range{Age: (lastTick - firstTick) * tickSeconds, Step: tickSeconds}
 	return &api.Ranges{Until: lastTick * tickSeconds, Lengths: want, Rates: want, Idle: true}
 }
 
-// threeNodes returns metadata with the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing"
+// threeNodeView returns metadata with the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing"
 // in group 2.
-func threeNodes() (v *meta.View, inGroup2 api.ObjectRef) {
+func threeNodeView() (v *meta.View, inGroup2 api.ObjectRef) {
 	n := &managementtest.Node{State: meta.New()}
 	all := []mq.NodeID{"a", "b", "c"}
 	n.Apply(meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{all, all}, DefaultUser: "guest", DefaultVHost: "/"})
@@ -46,11 +46,11 @@ func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
 	return nodeSample{node, []api.Trends{t}, &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
 }
 
-func ready(now int64, past ...int64) api.Trends {
+func readyTrend(now int64, past ...int64) api.Trends {
 	return api.Trends{"messages_ready": {Now: now, Past: past}}
 }
 
-func published(now int64, increases ...int64) api.Trends {
+func publishTrend(now int64, increases ...int64) api.Trends {
 	return api.Trends{"publish": {Now: now, Past: increases}}
 }
 
@@ -76,11 +76,11 @@ func formatTrend(t api.Trend) string {
 }
 
 func TestMergeMarksIncompleteSums(t *testing.T) {
-	v, queue := threeNodes()
+	v, queue := threeNodeView()
 	cluster, root := api.ObjectRef{Kind: api.ObjectCluster}, api.ObjectRef{Kind: api.ObjectVHost, VHost: "/"}
-	late := sampleFrom("b", ready(3, 3, 3, 3, 3, 3), stateAt(0, "ab", 2))
-	late.Coverage.Last--
-	a := sampleFrom("a", ready(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
+	lateSample := sampleFrom("b", readyTrend(3, 3, 3, 3, 3, 3), stateAt(0, "ab", 2))
+	lateSample.Coverage.Last--
+	a := sampleFrom("a", readyTrend(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
 	a.Coverage.Past[0].leaders = map[mq.GroupID]string{1: "a", 2: "b"}
 	a.Coverage.Now = a.Coverage.Past[0]
 	for _, tt := range []struct {
@@ -91,57 +91,57 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 		want    string
 	}{
 		{"older nodes", cluster, "messages_ready", []nodeSample{
-			a, {node: "b", Trends: []api.Trends{ready(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{ready(0, 0, 0, 0, 0)}},
+			a, {node: "b", Trends: []api.Trends{readyTrend(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{readyTrend(0, 0, 0, 0, 0)}},
 		}, "7: 7 7 7 7 not_sampled"},
 		{"a leader is lost", cluster, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
-			sampleFrom("b", ready(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
+			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
 		}, "7: 7 7 no_leader node_down node_down"},
 		{"two nodes are lost", cluster, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(0, 0, 0, 4, 4, 4), stateAt(0, "abc", 1), stateAt(103, "a")),
+			sampleFrom("a", readyTrend(0, 0, 0, 4, 4, 4), stateAt(0, "abc", 1), stateAt(103, "a")),
 		}, "no_majority: no_majority no_majority node_down node_down node_down"},
 		{"a node restarts", cluster, "publish", []nodeSample{
-			sampleFrom("a", published(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2)),
-			sampleFrom("b", published(2, 1), stateAt(103, "ab")),
+			sampleFrom("a", publishTrend(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2)),
+			sampleFrom("b", publishTrend(2, 1), stateAt(103, "ab")),
 		}, "92: 6 node_down node_down node_down"},
 		{"a node joins", cluster, "publish", []nodeSample{
-			sampleFrom("a", published(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2), stateAt(103, "abc", 1, 2)),
-			sampleFrom("b", published(0, 0, 0, 0, 0), stateAt(0, "ab"), stateAt(103, "abc")), sampleFrom("c", published(2, 1), stateAt(103, "abc")),
+			sampleFrom("a", publishTrend(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2), stateAt(103, "abc", 1, 2)),
+			sampleFrom("b", publishTrend(0, 0, 0, 0, 0), stateAt(0, "ab"), stateAt(103, "abc")), sampleFrom("c", publishTrend(2, 1), stateAt(103, "abc")),
 		}, "92: 6 not_sampled 5 5"},
 		{"a connected node does not respond", cluster, "publish", []nodeSample{
-			sampleFrom("a", published(9), stateAt(104, "abc", 1, 2)), sampleFrom("b", published(9), stateAt(104, "abc")),
+			sampleFrom("a", publishTrend(9), stateAt(104, "abc", 1, 2)), sampleFrom("b", publishTrend(9), stateAt(104, "abc")),
 		}, "node_down: node_down not_sampled not_sampled not_sampled"},
 		{"a node is late with its sample", cluster, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(4, 4, 4, 4, 4, 4), stateAt(0, "ab", 1)), late,
+			sampleFrom("a", readyTrend(4, 4, 4, 4, 4, 4), stateAt(0, "ab", 1)), lateSample,
 		}, "7: not_sampled 7 7 7 7"},
 		{"two nodes count a group", cluster, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(7, 7, 7, 7, 4, 4), stateAt(0, "ab", 1), stateAt(102, "ab", 1, 2)),
-			sampleFrom("b", ready(0, 0, 0, 3, 3, 3), stateAt(0, "ab", 2), stateAt(103, "ab")),
+			sampleFrom("a", readyTrend(7, 7, 7, 7, 4, 4), stateAt(0, "ab", 1), stateAt(102, "ab", 1, 2)),
+			sampleFrom("b", readyTrend(0, 0, 0, 3, 3, 3), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "7: 7 7 no_leader 7 7"},
 		{"only another vhost's group has no leader", root, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(4, 4), stateAt(104, "ab", 1)), sampleFrom("b", ready(0, 0), stateAt(104, "ab")),
+			sampleFrom("a", readyTrend(4, 4), stateAt(104, "ab", 1)), sampleFrom("b", readyTrend(0, 0), stateAt(104, "ab")),
 		}, "4: no_leader not_sampled not_sampled not_sampled not_sampled"},
 		{"a queue's leader moves", queue, "messages_ready", []nodeSample{
-			sampleFrom("a", asLeader(ready(9, 9, 8, 7)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
-			sampleFrom("b", ready(0, 0, 0, 7, 6), stateAt(0, "ab", 2), stateAt(103, "ab")),
+			sampleFrom("a", asLeader(readyTrend(9, 9, 8, 7)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", readyTrend(0, 0, 0, 7, 6), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "9: 9 8 7 6 leader_changed"},
 		{"a queue's rate spans two leaders", queue, "publish", []nodeSample{
-			sampleFrom("a", asLeader(published(6, 5, 1)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
-			sampleFrom("b", published(50, 0, 2, 5, 5), stateAt(0, "ab", 2), stateAt(103, "ab")),
+			sampleFrom("a", asLeader(publishTrend(6, 5, 1)), stateAt(0, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", publishTrend(50, 0, 2, 5, 5), stateAt(0, "ab", 2), stateAt(103, "ab")),
 		}, "56: 5 leader_changed 5 5"},
 		{"only a former leader responds", queue, "messages_ready", []nodeSample{
-			sampleFrom("a", ready(0, 0, 0, 7, 6, 5), stateAt(0, "abc", 2), stateAt(103, "a")),
+			sampleFrom("a", readyTrend(0, 0, 0, 7, 6, 5), stateAt(0, "abc", 2), stateAt(103, "a")),
 		}, "no_majority: no_majority no_majority 7 6 5"},
 	} {
-		if got := formatTrend(newCoverageCheck(v, tt.samples, fiveSamples()).merge(0, tt.ref)[tt.metric]); got != tt.want {
+		if got := formatTrend(newCoverageCheck(v, tt.samples, fiveSampleRanges()).merge(0, tt.ref)[tt.metric]); got != tt.want {
 			t.Errorf("%s:\n got %s\nwant %s", tt.name, got, tt.want)
 		}
 	}
 }
 
 func TestMergeCountsLeaderlessQueues(t *testing.T) {
-	v, _ := threeNodes()
-	samples := []nodeSample{sampleFrom("a", ready(4), stateAt(0, "ab", 1)), sampleFrom("b", ready(0), stateAt(0, "ab"))}
+	v, _ := threeNodeView()
+	samples := []nodeSample{sampleFrom("a", readyTrend(4), stateAt(0, "ab", 1)), sampleFrom("b", readyTrend(0), stateAt(0, "ab"))}
 	got := newCoverageCheck(v, samples, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"]
 	if got.Now != 4 || got.Doubt.Now != api.NoLeader || got.Doubt.Queues != 1 {
 		t.Errorf("got %+v, want 4 known messages and 1 unknown queue", got)
@@ -149,9 +149,9 @@ func TestMergeCountsLeaderlessQueues(t *testing.T) {
 }
 
 func TestLengthRateIsGapAfterFailover(t *testing.T) {
-	v, _ := threeNodes()
+	v, _ := threeNodeView()
 	for since, want := range map[int64]api.Gap{lastTick: api.LeaderChanged, lastTick - 1: 0} {
-		samples := []nodeSample{sampleFrom("a", ready(7), stateAt(0, "ab", 1), stateAt(since, "ab", 1, 2)), sampleFrom("b", ready(0), stateAt(0, "ab"))}
+		samples := []nodeSample{sampleFrom("a", readyTrend(7), stateAt(0, "ab", 1), stateAt(since, "ab", 1, 2)), sampleFrom("b", readyTrend(0), stateAt(0, "ab"))}
 		if got := newCoverageCheck(v, samples, &api.Ranges{}).merge(0, api.ObjectRef{Kind: api.ObjectCluster})["messages_ready"].Doubt.Rate; got != want {
 			t.Errorf("leader since tick %d: the rate's gap is %q, want %q", since, got, want)
 		}
@@ -160,7 +160,7 @@ func TestLengthRateIsGapAfterFailover(t *testing.T) {
 
 func TestServedSamplesSurviveNodeLoss(t *testing.T) {
 	var s servedCache
-	r := fiveSamples()
+	r := fiveSampleRanges()
 	serve := func(gaps []api.Gap, past ...int64) string {
 		all := api.Trends{"messages_ready": {Past: past, Doubt: api.Doubt{Past: gaps}}}
 		s.reconcile(api.ObjectRef{Kind: api.ObjectCluster}, all, r)
@@ -181,7 +181,7 @@ func TestServedSamplesSurviveNodeLoss(t *testing.T) {
 func TestServedSamplesAreBounded(t *testing.T) {
 	var s servedCache
 	for id := range uint64(20_000) {
-		s.reconcile(api.ObjectRef{ID: id}, api.Trends{"publish": {Past: []int64{1}, Doubt: api.Doubt{Past: []api.Gap{0}}}}, fiveSamples())
+		s.reconcile(api.ObjectRef{ID: id}, api.Trends{"publish": {Past: []int64{1}, Doubt: api.Doubt{Past: []api.Gap{0}}}}, fiveSampleRanges())
 		if s.bytes > servedBytes {
 			t.Fatalf("memory use of %d bytes exceeds the limit", s.bytes)
 		}
@@ -189,12 +189,12 @@ func TestServedSamplesAreBounded(t *testing.T) {
 }
 
 func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
-	var old []api.Trends
-	b, _ := json.Marshal(nodeSample{Trends: []api.Trends{ready(3)}})
-	if err := json.Unmarshal(b, &old); err != nil || old[0]["messages_ready"].Now != 3 {
+	var oldFormat []api.Trends
+	b, _ := json.Marshal(nodeSample{Trends: []api.Trends{readyTrend(3)}})
+	if err := json.Unmarshal(b, &oldFormat); err != nil || oldFormat[0]["messages_ready"].Now != 3 {
 		t.Fatalf("an older node cannot read %s: %v", b, err)
 	}
-	for _, sent := range []any{old, sampleFrom("a", ready(3), stateAt(0, "ab"))} {
+	for _, sent := range []any{oldFormat, sampleFrom("a", readyTrend(3), stateAt(0, "ab"))} {
 		var got nodeSample
 		b, _ := json.Marshal(sent)
 		_, covered := sent.(nodeSample)
@@ -205,13 +205,13 @@ func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
 }
 
 // runSampler runs a Sampler from tick 0 to last. ready returns the number of ready messages in the vhost "/".
-func runSampler(last int64, ready func(tick int64) int64) *Sampler {
+func runSampler(endTick int64, readyAt func(tick int64) int64) *Sampler {
 	s := New(Sources{})
 	s.reset(0)
-	for tick := range last + 1 {
+	for tick := range endTick + 1 {
 		previous, rows := s.tick, map[string][]int64{}
 		s.beginTick(tick, []int64{0})
-		if n := ready(tick); n > 0 {
+		if n := readyAt(tick); n > 0 {
 			rows["/"] = append([]int64{n}, make([]int64, len(vhostNames)-1)...)
 		}
 		s.recordVHosts(rows)
@@ -237,16 +237,16 @@ func TestVHostSampledAsEmptyAfterQueuesMove(t *testing.T) {
 
 func TestVHostSamplesCoverOneDay(t *testing.T) {
 	const last = 91_850 / tickSeconds // 50 s after a full half hour
-	for name, ready := range map[string]func(int64) int64{
+	for name, readyAt := range map[string]func(int64) int64{
 		"growing":          func(tick int64) int64 { return tick },
 		"changed just now": func(tick int64) int64 { return 5 + tick/(last-1) },
 		"changed rarely":   func(tick int64) int64 { return tick / 1000 },
 	} {
-		s := runSampler(last, ready)
+		s := runSampler(last, readyAt)
 		for _, r := range []api.Range{{Age: 600, Step: 5}, {Age: 3600, Step: 60}, {Age: 28800, Step: 600}, {Age: 86400, Step: 1800}} {
 			var want []int64
 			for i, step := int64(0), r.Step/tickSeconds; i <= r.Age/r.Step; i++ {
-				want = append(want, ready((last/step-i)*step))
+				want = append(want, readyAt((last/step-i)*step))
 			}
 			if got := vhostSamples(s, r); !slices.Equal(got, want) {
 				t.Errorf("%s, %d s:\n got %v\nwant %v", name, r.Age, got, want)
