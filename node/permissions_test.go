@@ -149,8 +149,8 @@ func (b *permissionFixture) deleteObjects() {
 	b.must(nil, errors.Join(err, b.admin.ExchangeDelete("exchange", false, false)))
 }
 
-// runMethod runs a method with permissions for the named objects, and returns the error code, or 0. If fresh is
-// set, the method itself declares the queue or exchange, with its own arguments.
+// runMethod runs a method with permissions for the named objects, and returns the error code, or 0. If
+// declaresObject is set, the method itself declares the queue or exchange, with its own arguments.
 func (b *permissionFixture) runMethod(method func(*amqp091.Channel) error, declaresObject bool, objects [3]string) (code int) {
 	b.n.t.Helper()
 	if declaresObject {

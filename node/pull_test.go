@@ -12,7 +12,7 @@ import (
 )
 
 // truncateLogPast publishes and takes snapshots until, on all running nodes, the first group's log starts
-// after index down, the last index of a stopped node.
+// after stoppedIndex, the last index of a stopped node.
 func truncateLogPast(t *testing.T, running []*testNode, ch *amqp091.Channel, queue string, nextNumber int, stoppedIndex uint64) (newNextNumber int) {
 	t.Helper()
 	retainsIndex := func(n *testNode) bool { return n.groups.Get(1).Stats().FirstIndex <= stoppedIndex }

@@ -8,7 +8,7 @@ type accessRule func(persona, scope) bool
 // expectation describes the result of a route or command for a role that has the tag required by
 // docs/reference/permissions.md.
 type expectation struct {
-	needs         accessRule // without it the request is refused or, if empty is set, has an empty response
+	needs         accessRule // without it the request is refused or, if emptyIfDenied is set, has an empty response
 	shows         string     // text that is in the response exactly for the scopes that shownTo allows
 	shownTo       accessRule // nil selects needs
 	input         string     // the query of a GET, the body of another method, or the arguments of a command

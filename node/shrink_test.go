@@ -21,7 +21,7 @@ import (
 const allNodes = "*"
 
 // startThreeWithLaggingNode starts three nodes that vote in every group. The first node leads the queue
-// group. The node whose ID is stored in behind reports an applied index of 0, and so appears to lag in the
+// group. The node whose ID is stored in laggingID reports an applied index of 0, and so appears to lag in the
 // queue group. It does not appear to lag in the metadata group, whose log is still short.
 func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, laggingID *atomic.Value) {
 	t.Helper()

@@ -75,7 +75,7 @@ type eventWatcher struct {
 	*linktest.Cluster
 	t           *testing.T
 	ch          *amqp091.Channel
-	lastHeaders map[string]amqp091.Table // by key
+	lastHeaders map[string]amqp091.Table // by routing key
 }
 
 func withEventWatcher(t *testing.T, nodes int, keys string, test func(w *eventWatcher)) {

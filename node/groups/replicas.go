@@ -229,8 +229,8 @@ func (r *Replicas) hasBootstrapped() bool {
 // backoff.
 func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil, now) }
 
-// tryOpenOrBootstrap opens a replica, or creates it if it does not exist. A replica without a log is
-// bootstrapped with the members in initial.
+// tryOpenWith opens a replica, or creates it if it does not exist. A replica without a log is bootstrapped
+// with the members in initial.
 func (r *Replicas) tryOpenWith(id mq.GroupID, initial []string, now time.Time) {
 	r.mu.Lock()
 	f := r.failures[id]

@@ -28,7 +28,7 @@ type damageCluster struct {
 	group          uint64
 	leader         string
 	firstSegment   [2]string // the key of the first segment in cluster.StreamFiles
-	intactContents string    // its contents
+	intactContents string    // of the first segment
 }
 
 func withStream(t *testing.T, test func(c *damageCluster)) {

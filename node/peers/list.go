@@ -72,7 +72,7 @@ func (l List[T]) Fetch(ctx context.Context, t Transport, peer string, f Filter) 
 	return all, nil
 }
 
-// AppendAll appends the lists of all responding peers to own, the local list.
+// AppendAll appends the lists of all responding peers to merged, which initially holds the local list.
 func (l List[T]) AppendAll(ctx context.Context, n Network, merged []T, f Filter) []T {
 	CallAll(n, func(peer string) ([]T, error) { return l.Fetch(ctx, n, peer, f) }, func(peer string, items []T, err error) {
 		merged = append(merged, items...)

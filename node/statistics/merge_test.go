@@ -204,7 +204,8 @@ func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
 	}
 }
 
-// runSampler runs a Sampler from tick 0 to last. ready returns the number of ready messages in the vhost "/".
+// runSampler runs a Sampler from tick 0 to endTick. readyAt returns the number of ready messages in the vhost
+// "/".
 func runSampler(endTick int64, readyAt func(tick int64) int64) *Sampler {
 	s := New(Sources{})
 	s.reset(0)
