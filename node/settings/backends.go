@@ -27,7 +27,7 @@ const (
 	AuthCache    = "cache"
 )
 
-var backends = []string{AuthInternal, AuthOAuth, AuthHTTP, AuthLDAP, AuthCache}
+var supportedBackends = []string{AuthInternal, AuthOAuth, AuthHTTP, AuthLDAP, AuthCache}
 
 // HTTPLogins configures the backend AuthHTTP.
 type HTTPLogins struct {
@@ -73,31 +73,31 @@ func (c *Config) UsesBackend(name string) bool {
 
 // UsesOwnUsers reports whether the cluster both authenticates and authorizes users, possibly through the cache.
 func (c *Config) UsesOwnUsers() bool {
-	own, cache := AuthStep{AuthInternal, AuthInternal}, AuthStep{AuthCache, AuthCache}
+	internal, cache := AuthStep{AuthInternal, AuthInternal}, AuthStep{AuthCache, AuthCache}
 	steps := c.AuthSteps()
-	return slices.Contains(steps, own) || slices.Contains(steps, cache) && c.CachedLogins.Backend.Complete() == own
+	return slices.Contains(steps, internal) || slices.Contains(steps, cache) && c.CachedLogins.Backend.Complete() == internal
 }
 
 func (r *Reader) backendRows(c *Config) []Row {
-	steps, cache := r.authStep(setBoth), &c.CachedLogins
+	steps, cache := r.authStepValue(setBoth), &c.CachedLogins
 	for i, s := range c.AuthSteps() {
 		steps = steps.withStepLines(strconv.Itoa(i+1), s)
 	}
 	return slices.Concat([]Row{
-		{Key: "auth_mechanisms.N", Value: list(r, "auth_mechanisms", &c.Mechanisms, parseMechanism), Effect: ForNewConnections, Unset: "`PLAIN` and `AMQPLAIN`", Example: "EXTERNAL",
+		{Key: "auth_mechanisms.N", Value: listValue(r, "auth_mechanisms", &c.Mechanisms, parseMechanism), Effect: ForNewConnections, Unset: "`PLAIN` and `AMQPLAIN`", Example: "EXTERNAL",
 			Text: "A SASL mechanism to offer: `PLAIN`, `AMQPLAIN` or `EXTERNAL`. `EXTERNAL` logs in with a client certificate, and is offered only over TLS. If it is the only mechanism, STOMP clients cannot use passwords either."},
 		{Key: "auth_backends.N", Value: steps, Unset: "only `internal`", Example: "http",
 			Text: "A backend that authenticates and authorizes users: `internal`, `ldap`, `http`, `oauth2` (also `oauth`) or `cache`. Backends are tried in numerical order until one accepts the login. RabbitMQ's module names, such as `rabbit_auth_backend_http`, also work."},
-		{Key: "auth_backends.N.authn", Value: r.authStep(setAuthn), Example: "http",
+		{Key: "auth_backends.N.authn", Value: r.authStepValue(setAuthn), Example: "http",
 			Text: "The backend that authenticates, if a different one authorizes."},
-		{Key: "auth_backends.N.authz", Value: r.authStep(setAuthz), Example: "http",
+		{Key: "auth_backends.N.authz", Value: r.authStepValue(setAuthz), Example: "http",
 			Text: "The backend that provides the tags and permissions of the users that `auth_backends.N.authn` accepts."},
 	}, printIf(cache.Backend != AuthStep{}, []Row{
-		{Key: "auth_cache.cached_backend", Value: cachedStep(&cache.Backend, setBoth).withStepLines("", cache.Backend.Complete()), Example: "http",
+		{Key: "auth_cache.cached_backend", Value: cachedStepValue(&cache.Backend, setBoth).withStepLines("", cache.Backend.Complete()), Example: "http",
 			Text: "The backend whose responses the `cache` backend stores. Each node stores up to 20,000 responses. Responses of `internal` are never cached."},
-		{Key: "auth_cache.cached_backend.authn", Value: cachedStep(&cache.Backend, setAuthn), Example: "http",
+		{Key: "auth_cache.cached_backend.authn", Value: cachedStepValue(&cache.Backend, setAuthn), Example: "http",
 			Text: "The cached backend for authentication only."},
-		{Key: "auth_cache.cached_backend.authz", Value: cachedStep(&cache.Backend, setAuthz), Example: "http",
+		{Key: "auth_cache.cached_backend.authz", Value: cachedStepValue(&cache.Backend, setAuthz), Example: "http",
 			Text: "The cached backend for authorization only."},
 		{Key: "auth_cache.cache_ttl", Value: milliseconds(&cache.TTL, parseNatural), Default: "15000", Example: "60000",
 			Text: "How long each node caches a response, in milliseconds. A user who was locked out can still log in for this long."},
@@ -112,11 +112,11 @@ func (r *Reader) httpBackendRows(h *HTTPLogins) []Row {
 			Text: "The request method: `get` or `post`. With `get`, the password is in the URL, which many servers log."},
 		{Key: "auth_http.user_path", Value: text(&h.User), Example: "https://users.example.com/auth/user",
 			Text: "The URL that authenticates users. Its parameters are `username` and, unless the client logs in with a certificate, `password`."},
-		{Key: "auth_http.vhost_path", Value: text(&h.VHost).ifSet(), Example: "https://users.example.com/auth/vhost",
+		{Key: "auth_http.vhost_path", Value: text(&h.VHost).printIfSet(), Example: "https://users.example.com/auth/vhost",
 			Text: "The URL that authorizes access to a vhost. Its parameters are `username`, `vhost`, `ip` and `tags`."},
-		{Key: "auth_http.resource_path", Value: text(&h.Resource).ifSet(), Example: "https://users.example.com/auth/resource",
+		{Key: "auth_http.resource_path", Value: text(&h.Resource).printIfSet(), Example: "https://users.example.com/auth/resource",
 			Text: "The URL that authorizes access to a queue or exchange. Its parameters are `username`, `vhost`, `resource` (`queue` or `exchange`), `name`, `permission` (`configure`, `write` or `read`) and `tags`."},
-		{Key: "auth_http.topic_path", Value: text(&h.Topic).ifSet(), Example: "https://users.example.com/auth/topic",
+		{Key: "auth_http.topic_path", Value: text(&h.Topic).printIfSet(), Example: "https://users.example.com/auth/topic",
 			Text: "The URL that authorizes a routing key on a topic exchange. Its parameters are `username`, `vhost`, `resource` (`topic`), `name` (the exchange), `permission`, `routing_key` and `tags`."},
 		{Key: "auth_http.request_timeout", Value: milliseconds(&h.Timeout, parsePositive), Default: "15000", Example: "5000",
 			Text: "The timeout for a response, in milliseconds. A login also has to finish within `handshake_timeout`, which leaves the backend 9 seconds by default."},
@@ -137,24 +137,24 @@ func (v value) withStepLines(name string, s AuthStep) value {
 	return v.withLine(name+".authn", s.Authn).withLine(name+".authz", s.Authz)
 }
 
-// authStep returns the value for AuthBackends, which it sorts by the numbers in the keys. A later line may
+// authStepValue returns the value for AuthBackends, which it sorts by the numbers in the keys. A later line may
 // replace an unsupported backend, so only Check rejects one.
-func (r *Reader) authStep(assign func(*AuthStep, string)) value {
+func (r *Reader) authStepValue(assign func(*AuthStep, string)) value {
 	return namedSetter(nil, func(name, text string) error {
 		s := r.steps[name]
 		assign(&s, backendName(text))
 		r.steps[name] = s
-		r.put("auth_backends", name, name)
+		r.putListEntry("auth_backends", name, name)
 		r.config.AuthBackends = nil
-		for _, name := range slices.SortedStableFunc(slices.Values(r.List("auth_backends")), byNumber) {
+		for _, name := range slices.SortedStableFunc(slices.Values(r.List("auth_backends")), compareNumericNames) {
 			r.config.AuthBackends = append(r.config.AuthBackends, r.steps[name])
 		}
 		return nil
 	}).withNameFilter(hasNoDot)
 }
 
-// byNumber orders list entries by their numeric names. Other names come last.
-func byNumber(a, b string) int {
+// compareNumericNames orders list entries by their numeric names. Other names come last.
+func compareNumericNames(a, b string) int {
 	number := func(name string) int {
 		if n, err := strconv.Atoi(name); err == nil {
 			return n
@@ -164,10 +164,10 @@ func byNumber(a, b string) int {
 	return cmp.Compare(number(a), number(b))
 }
 
-func cachedStep(p *AuthStep, assign func(*AuthStep, string)) value {
+func cachedStepValue(p *AuthStep, assign func(*AuthStep, string)) value {
 	return setter(p, func(text string) error {
 		name := backendName(text)
-		if !slices.Contains(backends, name) || name == AuthCache {
+		if !slices.Contains(supportedBackends, name) || name == AuthCache {
 			return fmt.Errorf("%q is not a backend that can be cached: use internal, oauth2, http or ldap", text)
 		}
 		assign(p, name)

@@ -19,25 +19,25 @@ type tlsLists struct {
 	ciphers  []uint16
 }
 
-func (c *Config) allTLSLists() (all []tlsLists) {
+func (c *Config) allTLSLists() (lists []tlsLists) {
 	for _, l := range c.tlsListeners() {
 		enabled := l.Listen != "" || l.Secure == &c.AMQPTLS && c.STOMP.TLSListen+c.Stream.TLSListen != ""
-		all = append(all, tlsLists{l.prefix, enabled, &l.Versions, l.Ciphers})
+		lists = append(lists, tlsLists{l.prefix, enabled, &l.Versions, l.Ciphers})
 	}
 	h, l := &c.HTTPLogins, &c.LDAPLogins
-	return append(all, tlsLists{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
+	return append(lists, tlsLists{"auth_http.ssl_options.", c.UsesBackend(AuthHTTP), &h.TLS.Versions, h.TLS.Ciphers},
 		tlsLists{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
 }
 
 // SetTLSVersions applies the versions of Erlang's ssl application to each TLS listener or client that lists
 // none.
 func (r *Reader) SetTLSVersions(versions []string) error {
-	for _, use := range r.config.allTLSLists() {
-		if r.List(use.prefix+"versions") != nil {
+	for _, lists := range r.config.allTLSLists() {
+		if r.List(lists.prefix+"versions") != nil {
 			continue
 		}
 		for _, version := range versions {
-			if err := r.tlsList(use.prefix+"versions", use.versions, certificate.ParseVersion).set([]string{version}, version); err != nil {
+			if err := r.tlsList(lists.prefix+"versions", lists.versions, certificate.ParseVersion).set([]string{version}, version); err != nil {
 				return fmt.Errorf("ssl.versions: %w", err)
 			}
 		}
@@ -51,21 +51,21 @@ func (r *Reader) SetTLSVersions(versions []string) error {
 func (r *Reader) Check() error {
 	c := r.config
 	var errs []error
-	for _, use := range c.allTLSLists() {
-		if use.enabled {
-			errs = append(errs, r.checkTLSLists(use))
+	for _, lists := range c.allTLSLists() {
+		if lists.enabled {
+			errs = append(errs, r.checkTLSLists(lists))
 		}
 	}
 	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) {
 		errs = append(errs, errors.New("auth_mechanisms: no listed mechanism is supported: add PLAIN, AMQPLAIN or EXTERNAL"))
 	}
-	emptied := func(p oauth.Provider) bool {
+	lostAllAlgorithms := func(p oauth.Provider) bool {
 		return r.allEntriesDropped(oauthPrefix+p.Name+".algorithms", len(p.Algorithms))
 	}
-	if c.UsesBackend(AuthOAuth) && slices.ContainsFunc(c.OAuth.Providers, emptied) {
+	if c.UsesBackend(AuthOAuth) && slices.ContainsFunc(c.OAuth.Providers, lostAllAlgorithms) {
 		errs = append(errs, errors.New(oauthPrefix+"algorithms: no listed algorithm is supported: configure the provider to sign with a private key, and list that algorithm, such as RS256"))
 	}
-	return errors.Join(append(errs, c.checkBackends(), c.checkEncrypted())...)
+	return errors.Join(append(errs, c.checkBackends(), c.rejectEncryptedSecrets())...)
 }
 
 // allEntriesDropped reports whether a list was configured with entries, and none of them was kept.
@@ -76,24 +76,26 @@ func (r *Reader) allEntriesDropped(list string, kept int) bool {
 // checkTLSLists checks one pair of version and cipher lists. crypto/tls cannot disable individual TLS 1.3
 // ciphers, so a list with some but not all of them disables TLS 1.3. A list with none of them applies only to
 // TLS 1.2.
-func (r *Reader) checkTLSLists(use tlsLists) error {
-	if r.allEntriesDropped(use.prefix+"versions", len(*use.versions)) {
-		return fmt.Errorf("%sversions: no listed version is supported: add tlsv1.2 or tlsv1.3", use.prefix)
+func (r *Reader) checkTLSLists(lists tlsLists) error {
+	if r.allEntriesDropped(lists.prefix+"versions", len(*lists.versions)) {
+		return fmt.Errorf("%sversions: no listed version is supported: add tlsv1.2 or tlsv1.3", lists.prefix)
 	}
-	if r.allEntriesDropped(use.prefix+"ciphers", len(use.ciphers)) {
-		return fmt.Errorf("%sciphers: no listed cipher is supported: add one such as ECDHE-RSA-AES256-GCM-SHA384, or remove the list", use.prefix)
+	if r.allEntriesDropped(lists.prefix+"ciphers", len(lists.ciphers)) {
+		return fmt.Errorf("%sciphers: no listed cipher is supported: add one such as ECDHE-RSA-AES256-GCM-SHA384, or remove the list", lists.prefix)
 	}
-	allows := func(version uint16) bool { return len(*use.versions) == 0 || slices.Contains(*use.versions, version) }
+	allows := func(version uint16) bool {
+		return len(*lists.versions) == 0 || slices.Contains(*lists.versions, version)
+	}
 	tls13Ciphers := []uint16{tls.TLS_AES_128_GCM_SHA256, tls.TLS_AES_256_GCM_SHA384, tls.TLS_CHACHA20_POLY1305_SHA256}
-	missing := slices.DeleteFunc(slices.Clone(tls13Ciphers), func(c uint16) bool { return slices.Contains(use.ciphers, c) })
+	missing := slices.DeleteFunc(slices.Clone(tls13Ciphers), func(c uint16) bool { return slices.Contains(lists.ciphers, c) })
 	if !allows(tls.VersionTLS13) || len(missing) == 0 || len(missing) == len(tls13Ciphers) {
 		return nil
 	}
-	msg := use.prefix + "ciphers: TLS 1.3 ciphers cannot be disabled individually, and the list omits " + tls.CipherSuiteName(missing[0])
-	if !allows(tls.VersionTLS12) || !slices.ContainsFunc(use.ciphers, func(c uint16) bool { return !slices.Contains(tls13Ciphers, c) }) {
+	msg := lists.prefix + "ciphers: TLS 1.3 ciphers cannot be disabled individually, and the list omits " + tls.CipherSuiteName(missing[0])
+	if !allows(tls.VersionTLS12) || !slices.ContainsFunc(lists.ciphers, func(c uint16) bool { return !slices.Contains(tls13Ciphers, c) }) {
 		return errors.New(msg + ": add it, or allow tlsv1.2 and a cipher for it")
 	}
-	*use.versions = []uint16{tls.VersionTLS12}
+	*lists.versions = []uint16{tls.VersionTLS12}
 	r.addAdvice(msg + ", so only TLS 1.2 is enabled")
 	return nil
 }
@@ -105,17 +107,17 @@ func (c *Config) checkBackends() error {
 			if name == "internal_loopback" {
 				return errors.New("auth_backends: internal_loopback is not supported: use internal, and add its users to loopback_users")
 			}
-			if !slices.Contains(backends, name) {
-				return fmt.Errorf("auth_backends: unknown backend %q: use one of %s, or remove the line if the other backends are sufficient", name, strings.Join(backends, ", "))
+			if !slices.Contains(supportedBackends, name) {
+				return fmt.Errorf("auth_backends: unknown backend %q: use one of %s, or remove the line if the other backends are sufficient", name, strings.Join(supportedBackends, ", "))
 			}
 		}
 	}
 	return nil
 }
 
-// checkEncrypted rejects secrets that RabbitMQ would decrypt: the ciphertext is often public, and must not be
+// rejectEncryptedSecrets rejects secrets that RabbitMQ would decrypt: the ciphertext is often public, and must not be
 // used as a password. The cluster secret is exempt, because its keys do not exist in RabbitMQ.
-func (c *Config) checkEncrypted() error {
+func (c *Config) rejectEncryptedSecrets() error {
 	var errs []error
 	check := func(key, secret string) {
 		if strings.HasPrefix(secret, "encrypted:") {

@@ -22,23 +22,23 @@ func clientRows(c *Config) []Row {
 			Text: "The largest message body in bytes. The upper limit is 134217728 (128 MiB)."},
 		{Key: "consumer_timeout", Env: "WARREN_CONSUMER_TIMEOUT", Value: number(&c.ConsumerTimeoutMs, withKeywords("undefined infinity false", 0, parseNatural)), Effect: OnReload, Default: "0", Example: "1800000",
 			Text: "The time in milliseconds that a consumer has to acknowledge a delivery, unless the consumer or its queue sets a timeout. 0 means no limit."},
-		{Key: "connection_max", Aliases: "max_connections", Env: "WARREN_CONNECTION_MAX", Value: limit(&c.ConnectionMax), Effect: OnReload, Default: "infinity", Example: "10000",
+		{Key: "connection_max", Aliases: "max_connections", Env: "WARREN_CONNECTION_MAX", Value: limitValue(&c.ConnectionMax), Effect: OnReload, Default: "infinity", Example: "10000",
 			Text: "The maximum number of AMQP connections to this node."},
-		{Key: "channel_max_per_node", Value: limit(&c.NodeChannelMax), Effect: OnReload, Default: "infinity", Example: "50000",
+		{Key: "channel_max_per_node", Value: limitValue(&c.NodeChannelMax), Effect: OnReload, Default: "infinity", Example: "50000",
 			Text: "The maximum number of channels on this node, across all connections."},
-		{Key: "cluster_queue_limit", Value: limit(&c.Quota.Queues), Effect: OnReload, Default: "infinity", Example: "10000",
+		{Key: "cluster_queue_limit", Value: limitValue(&c.Quota.Queues), Effect: OnReload, Default: "infinity", Example: "10000",
 			Text: "The maximum number of queues in the cluster. Further declarations fail with code 406, except in a definitions import or a restore. Set the same value on all nodes."},
-		{Key: "cluster_exchange_limit", Value: limit(&c.Quota.Exchanges), Effect: OnReload, Default: "infinity", Example: "1000",
+		{Key: "cluster_exchange_limit", Value: limitValue(&c.Quota.Exchanges), Effect: OnReload, Default: "infinity", Example: "1000",
 			Text: "The maximum number of exchanges in the cluster, including the predeclared ones. It is enforced like `cluster_queue_limit`."},
-		{Key: "queue_types.stream.enabled", Value: negated(&c.NoStreams), Effect: OnReload, Default: "true", Example: "false",
+		{Key: "queue_types.stream.enabled", Value: negatedBool(&c.NoStreams), Effect: OnReload, Default: "true", Example: "false",
 			Text: "With `false`, the node refuses to declare new streams, with code 406. Set the same value on all nodes."},
-		{Key: "connection_max_per_address", Value: limit(&c.AddressConnectionMax), Effect: ForNewConnections, Default: "infinity", Example: "100",
+		{Key: "connection_max_per_address", Value: limitValue(&c.AddressConnectionMax), Effect: ForNewConnections, Default: "infinity", Example: "100",
 			Text: "The maximum number of connections from one IP address to this node."},
-		{Key: "connection_rate_max", Value: limit(&c.ConnectionRate), Effect: ForNewConnections, Default: "infinity", Example: "200",
+		{Key: "connection_rate_max", Value: limitValue(&c.ConnectionRate), Effect: ForNewConnections, Default: "infinity", Example: "200",
 			Text: "The maximum number of new connections per second to this node. A burst of the same size is accepted at once."},
-		{Key: "consumer_max_per_channel", Value: limit(&c.ConsumerMax), Effect: ForNewConnections, Default: "infinity", Example: "100",
+		{Key: "consumer_max_per_channel", Value: limitValue(&c.ConsumerMax), Effect: ForNewConnections, Default: "infinity", Example: "100",
 			Text: "The maximum number of consumers per channel. Exceeding it closes the connection with code 530."},
-		{Key: "channel_tx_message_max", Value: limit(&c.TxMessageMax), Effect: ForNewConnections, Default: "infinity", Example: "1000",
+		{Key: "channel_tx_message_max", Value: limitValue(&c.TxMessageMax), Effect: ForNewConnections, Default: "infinity", Example: "1000",
 			Text: "The maximum number of messages in a transaction. Exceeding it closes the channel with code 406. A transaction is also limited to 64 MiB."},
 		{Key: "message_interceptors.incoming.set_header_timestamp.overwrite", Value: stampMode(&c.Stamps.Time), Effect: ForNewConnections, Example: "false",
 			Text: "If set, messages from AMQP clients get the `timestamp` property and the `timestamp_in_ms` header. `true` overwrites the publisher's values, and `false` keeps them."},
@@ -46,21 +46,21 @@ func clientRows(c *Config) []Row {
 			Text: "If set, messages from AMQP clients get the `x-routed-by` header, with the name of the client's node. `true` overwrites the publisher's value, and `false` keeps it."},
 		{Key: "proxy_protocol", Value: boolean(&c.ProxyProtocol), Default: "false", Example: "true",
 			Text: "Requires a PROXY protocol header, version 1 or 2, at the start of each AMQP connection, before any TLS handshake. Logs, listings and `loopback_users` then use the address in the header, so allow only the proxy to reach the port."},
-		{Key: "handshake_timeout", Value: timeout(&c.HandshakeTimeout), Effect: ForNewConnections, Default: "10000", Example: "20000",
+		{Key: "handshake_timeout", Value: timeoutValue(&c.HandshakeTimeout), Effect: ForNewConnections, Default: "10000", Example: "20000",
 			Text: "The time in milliseconds that a client has to log in, or `infinity`."},
-		{Key: "tcp_listen_options", Value: none(&c.Socket, ""), Effect: ForNewConnections, Example: "none",
+		{Key: "tcp_listen_options", Value: noneValue(&c.Socket, ""), Effect: ForNewConnections, Example: "none",
 			Text: "The only value is `none`, which resets the socket options of earlier lines to their defaults."},
-		{Key: "tcp_listen_options.nodelay", Value: negated(&c.Socket.Delay), Effect: ForNewConnections, Default: "true", Example: "false",
+		{Key: "tcp_listen_options.nodelay", Value: negatedBool(&c.Socket.Delay), Effect: ForNewConnections, Default: "true", Example: "false",
 			Text: "Sets `TCP_NODELAY` on AMQP connections."},
-		{Key: "tcp_listen_options.keepalive", Value: negated(&c.Socket.NoKeepAlive), Effect: ForNewConnections, Default: "true", Example: "false",
+		{Key: "tcp_listen_options.keepalive", Value: negatedBool(&c.Socket.NoKeepAlive), Effect: ForNewConnections, Default: "true", Example: "false",
 			Text: "Enables TCP keepalives on AMQP connections."},
 		{Key: "tcp_listen_options.linger.on", Value: boolean(&c.Socket.Linger), Effect: ForNewConnections, Default: "false", Example: "true",
 			Text: "Sets `SO_LINGER` on AMQP connections."},
 		{Key: "tcp_listen_options.linger.timeout", Value: integer(&c.Socket.LingerSeconds, 31), Effect: ForNewConnections, Default: "0", Example: "5",
 			Text: "The `SO_LINGER` timeout in seconds."},
-		{Key: "tcp_listen_options.sndbuf", Value: number(&c.Socket.SendBytes, socketBuffer).ifSet(), Effect: ForNewConnections, Unset: "chosen by the kernel", Example: "196608",
+		{Key: "tcp_listen_options.sndbuf", Value: number(&c.Socket.SendBytes, socketBuffer).printIfSet(), Effect: ForNewConnections, Unset: "chosen by the kernel", Example: "196608",
 			Text: "The size in bytes of the kernel's send buffer for each AMQP connection."},
-		{Key: "tcp_listen_options.recbuf", Value: number(&c.Socket.ReceiveBytes, socketBuffer).ifSet(), Effect: ForNewConnections, Unset: "chosen by the kernel", Example: "196608",
+		{Key: "tcp_listen_options.recbuf", Value: number(&c.Socket.ReceiveBytes, socketBuffer).printIfSet(), Effect: ForNewConnections, Unset: "chosen by the kernel", Example: "196608",
 			Text: "The size in bytes of the kernel's receive buffer for each AMQP connection."},
 	}
 }
@@ -75,11 +75,11 @@ func parseFirstFrame(v string) (int64, error) {
 // stampMode returns the value for a key that adds a header or property to published messages. Setting the key
 // enables the stamp, and its Boolean value selects whether the stamp overwrites the publisher's value.
 func stampMode(p *stamp.Mode) value {
-	return parsed(p, func(v string) (stamp.Mode, error) {
+	return parsedValue(p, func(v string) (stamp.Mode, error) {
 		overwrite, err := ParseBool(v)
 		if overwrite {
 			return stamp.Overwrite, err
 		}
 		return stamp.Keep, err
-	}).printAs(strconv.FormatBool(*p == stamp.Overwrite)).ifSet()
+	}).printAs(strconv.FormatBool(*p == stamp.Overwrite)).printIfSet()
 }

@@ -12,16 +12,16 @@ import (
 )
 
 // Places returns the node's listen endpoints, except for the cluster port.
-func (c *Config) Places() (all []listener.Endpoint) {
+func (c *Config) Places() (endpoints []listener.Endpoint) {
 	proxied := map[listener.Use]bool{
 		listener.AMQP: c.ProxyProtocol, listener.STOMP: c.STOMP.ProxyProtocol, listener.WebSTOMP: c.WebSTOMP.ProxyProtocol, listener.WebAMQP: c.WebAMQP.ProxyProtocol,
 		listener.Stream: c.Stream.ProxyProtocol,
 	}
-	add := func(use listener.Use, addresses string, secure *certificate.Options) {
+	add := func(use listener.Use, addresses string, tlsOptions *certificate.Options) {
 		for address := range strings.SplitSeq(addresses, ",") {
 			if address != "" {
-				all = append(all, listener.Endpoint{Use: use, Address: address, TLS: secure, Proxied: proxied[use], Network: c.Network,
-					HTTP: c.HTTP.Port(use, secure != nil)})
+				endpoints = append(endpoints, listener.Endpoint{Use: use, Address: address, TLS: tlsOptions, Proxied: proxied[use], Network: c.Network,
+					HTTP: c.HTTP.Port(use, tlsOptions != nil)})
 			}
 		}
 	}
@@ -41,23 +41,23 @@ func (c *Config) Places() (all []listener.Endpoint) {
 	add(listener.Stream, c.Stream.TLSListen, &c.AMQPTLS.Options)
 	add(listener.Metrics, c.MetricsListen, nil)
 	add(listener.Metrics, c.MetricsTLS.Listen, &c.MetricsTLS.Options)
-	return all
+	return endpoints
 }
 
 func (c *Config) addressErrors() (errs []error) {
-	taken := make(map[string]string)
+	nameByAddress := make(map[string]string)
 	check := func(name, address string) {
 		if err := checkAddress(address, false); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 			return
 		}
-		if other, ok := taken[address]; ok && !strings.HasSuffix(address, ":0") {
+		if other, ok := nameByAddress[address]; ok && !strings.HasSuffix(address, ":0") {
 			errs = append(errs, fmt.Errorf("%s: %s is also the %s", name, address, other))
 		}
-		taken[address] = name
+		nameByAddress[address] = name
 	}
 	check("cluster listen address", c.ClusterListen)
-	clients := false
+	hasClientListener := false
 	for _, p := range c.Places() {
 		name := string(p.Use) + " listen address"
 		if p.TLS != nil {
@@ -67,9 +67,9 @@ func (c *Config) addressErrors() (errs []error) {
 			}
 		}
 		check(name, p.Address)
-		clients = clients || p.Use.ForClients()
+		hasClientListener = hasClientListener || p.Use.ForClients()
 	}
-	if !clients {
+	if !hasClientListener {
 		errs = append(errs, errors.New("AMQP listen address: no plain or TLS listener is configured"))
 	}
 	if c.ClusterAdvertise != "" {

@@ -11,9 +11,9 @@ import (
 
 func logRows(c *Config) []Row {
 	return slices.Concat([]Row{
-		{Key: "log.console", Value: negated(&c.NoConsoleLog), Effect: OnReload, Default: "true", Example: "false",
+		{Key: "log.console", Value: negatedBool(&c.NoConsoleLog), Effect: OnReload, Default: "true", Example: "false",
 			Text: "Writes the log to the console."},
-		{Key: "log.console.level", Value: level(&c.LogLevel), Effect: OnReload, Default: "info", Example: "debug",
+		{Key: "log.console.level", Value: levelValue(&c.LogLevel), Effect: OnReload, Default: "info", Example: "debug",
 			Env: "WARREN_LOG_LEVEL", Flag: "log-level", Help: "log `level`: debug, info, warning, error or none",
 			Text: "The log level: `debug`, `info`, `warning`, `error` or `none`. `notice` is read as `info`, and the levels above `error` as `error`. `warren ctl set_log_level` overrides all levels until the next reload."},
 		{Key: "log.file", Env: "WARREN_LOG_FILE", Value: textOr("false", &c.LogFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/warren.log",
@@ -22,14 +22,14 @@ func logRows(c *Config) []Row {
 			Text: "Writes the audit log to the console."},
 		{Key: "log.audit.file", Env: "WARREN_AUDIT_FILE", Value: textOr("false", &c.AuditFile), Effect: OnReload, Default: "false", Example: "/var/log/warren/audit.json",
 			Text: "The path of the audit log, or `false`. The audit log records logins, refusals and changes as JSON lines. A reload reopens the file."},
-	}, lenient(logOptionRows(&c.Log)))
+	}, markLenient(logOptionRows(&c.Log)))
 }
 
 func eventRows(c *Config) []Row {
 	return []Row{
 		{Key: "event_exchange.enabled", Value: boolean(&c.Events), Effect: OnReload, Unset: "`true` if `rabbitmq_event_exchange` is enabled", Example: "true",
 			Text: "Publishes the events of all vhosts to the exchange `amq.rabbitmq.event`. Set it on every node."},
-		{Key: "event_exchange.vhost", Value: parsed(&c.EventVHost, parseNonEmpty).ifSet(), Unset: "the value of `default_vhost`", Example: "events",
+		{Key: "event_exchange.vhost", Value: parsedValue(&c.EventVHost, parseNonEmpty).printIfSet(), Unset: "the value of `default_vhost`", Example: "events",
 			Text: "The vhost of `amq.rabbitmq.event`. If events are enabled, a starting node creates it."},
 	}
 }
@@ -40,27 +40,27 @@ func logOptionRows(o *logging.Options) []Row {
 	all := []Row{
 		{Key: "log.dir", Value: validateOnly(parseText), Effect: OnReload, Example: "/var/log/warren",
 			Text: "The directory for a relative `log.file`. Setting it also enables the log file `NODE.log`, unless `log.console = true` is the only configured output."},
-		{Key: "log.console.formatter", Value: choice(&o.ConsoleJSON, "plaintext json", false, true).ifSet(), Effect: OnReload, Default: "plaintext", Example: "json",
+		{Key: "log.console.formatter", Value: choice(&o.ConsoleJSON, "plaintext json", false, true).printIfSet(), Effect: OnReload, Default: "plaintext", Example: "json",
 			Text: "The console's format: `plaintext` or `json`. JSON has one object per record, with the fields `time`, `level` and `msg`."},
-		{Key: "log.console.stdio", Value: choice(&o.Stdout, "stderr stdout", false, true).ifSet(), Effect: OnReload, Default: "stderr", Example: "stdout",
+		{Key: "log.console.stdio", Value: choice(&o.Stdout, "stderr stdout", false, true).printIfSet(), Effect: OnReload, Default: "stderr", Example: "stdout",
 			Text: "The console's stream: `stderr` or `stdout`."},
-		{Key: "log.file.formatter", Value: choice(&o.FileJSON, "plaintext json", false, true).ifSet(), Effect: OnReload, Default: "plaintext", Example: "json",
+		{Key: "log.file.formatter", Value: choice(&o.FileJSON, "plaintext json", false, true).printIfSet(), Effect: OnReload, Default: "plaintext", Example: "json",
 			Text: "The log file's format: `plaintext` or `json`."},
-		{Key: "log.file.level", Value: optional(&o.FileLevel, level), Effect: OnReload, Unset: "the console's level", Example: "warning",
+		{Key: "log.file.level", Value: optionalValue(&o.FileLevel, levelValue), Effect: OnReload, Unset: "the console's level", Example: "warning",
 			Text: "The log level of the log file."},
 		{Key: "log.file.rotation.size", Value: integer(&o.Rotation.Bytes, 63).printWhen(rotates), Effect: OnReload, Example: "10485760",
 			Text: "Rotates the log file at this size in bytes. A file that is also the audit log is never rotated."},
-		{Key: "log.file.rotation.date", Value: parsed(&o.Rotation.Schedule, parseSchedule).ifSet(), Effect: OnReload, Example: "$D0",
+		{Key: "log.file.rotation.date", Value: parsedValue(&o.Rotation.Schedule, parseSchedule).printIfSet(), Effect: OnReload, Example: "$D0",
 			Text: "Rotates the log file on a schedule. `$D0` is daily at 0:00, `$H30` hourly at minute 30, and `$W0D23` on Sundays at 23:00. `$M1D0` and `$MLD0` are the first and the last day of each month."},
 		{Key: "log.file.rotation.count", Value: integer(&o.Rotation.Count, 31).printWhen(rotates), Effect: OnReload, Default: "0", Example: "5",
 			Text: "The number of rotated files to keep, named `FILE.0`, `FILE.1` and so on. With 0, a rotation deletes the log, as in RabbitMQ."},
 		{Key: "log.file.rotation.compress", Value: boolean(&o.Rotation.Compress).printWhen(rotates), Effect: OnReload, Default: "false", Example: "true",
 			Text: "Compresses rotated files."},
-		{Key: "log.default.level", Value: inMap(&o.Categories, logging.Default, level), Effect: OnReload, Example: "warning",
+		{Key: "log.default.level", Value: mapEntryValue(&o.Categories, logging.Default, levelValue), Effect: OnReload, Example: "warning",
 			Text: "The log level of the records whose category has no level of its own."},
 	}
 	for _, category := range []string{logging.Connection, logging.Channel, logging.Queue} {
-		all = append(all, Row{Key: "log." + category + ".level", Value: inMap(&o.Categories, category, level), Effect: OnReload, Unset: "the value of `log.default.level`", Example: "warning",
+		all = append(all, Row{Key: "log." + category + ".level", Value: mapEntryValue(&o.Categories, category, levelValue), Effect: OnReload, Unset: "the value of `log.default.level`", Example: "warning",
 			Text: "Hides the " + category + " records that are less severe than this level."})
 	}
 	return all
@@ -73,15 +73,15 @@ func parseSchedule(v string) (logging.Schedule, error) {
 // levelNone is above every level that is logged.
 const levelNone = slog.Level(1000)
 
-// level returns a value for a minimum log level. It maps Erlang's additional levels to the nearest supported
+// levelValue returns a value for a minimum log level. It maps Erlang's additional levels to the nearest supported
 // one.
-func level(p *slog.Level) value {
+func levelValue(p *slog.Level) value {
 	names := [][]string{{"debug", "=debug"}, {"info", "notice"}, {"warning", "warn"}, {"error", "critical", "alert", "emergency"}, {"none"}}
 	levels := []slog.Level{slog.LevelDebug, slog.LevelInfo, slog.LevelWarn, slog.LevelError, levelNone}
 	current, _ := slices.BinarySearch(levels, min(*p, levelNone))
-	return parsed(p, func(v string) (slog.Level, error) {
-		if at := slices.IndexFunc(names, func(synonyms []string) bool { return slices.Contains(synonyms, v) }); at >= 0 {
-			return levels[at], nil
+	return parsedValue(p, func(v string) (slog.Level, error) {
+		if i := slices.IndexFunc(names, func(synonyms []string) bool { return slices.Contains(synonyms, v) }); i >= 0 {
+			return levels[i], nil
 		}
 		return 0, fmt.Errorf("%q must be debug, info, warning, error or none", v)
 	}).printAs(names[current][0])

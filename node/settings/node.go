@@ -25,44 +25,44 @@ func (r *Reader) nodeRows(c *Config) []Row {
 		{Key: "node_name", Value: text(&c.Name), Unset: "`warren@` and the short host name", Example: "warren@a",
 			Env: "WARREN_NAME", Flag: "name", Help: "`name` of the node (default warren@HOSTNAME)",
 			Text: "The name of the node, up to 128 letters, digits and `@ . _ -`. It can change between restarts."},
-		{Key: "listeners.tcp", Value: none(&c.AMQPListen, "; set an address with listeners.tcp.default"), Example: "none",
+		{Key: "listeners.tcp", Value: noneValue(&c.AMQPListen, "; set an address with listeners.tcp.default"), Example: "none",
 			Text: "The only value is `none`, which disables AMQP without TLS."},
 		// In a file, default is one of these names. The variable and the flag replace all addresses.
-		{Key: "listeners.tcp.NAME", Value: r.addresses("listeners.tcp", &c.AMQPListen), Example: "5673",
+		{Key: "listeners.tcp.NAME", Value: r.addressListValue("listeners.tcp", &c.AMQPListen), Example: "5673",
 			Text: "A port or address for AMQP without TLS. There can be any number of them. If a file sets any, port 5672 is opened only if it is listed."},
-		{Key: "listeners.tcp.default", Value: address(&c.AMQPListen), Default: ":5672", Example: "127.0.0.1:5673",
+		{Key: "listeners.tcp.default", Value: addressValue(&c.AMQPListen), Default: ":5672", Example: "127.0.0.1:5673",
 			Env: "WARREN_AMQP_LISTEN", Flag: "amqp-listen", Help: "`address` for AMQP clients",
 			Text: "The port or address for AMQP without TLS, or `none`. Separate several addresses with commas."},
-		{Key: "management.tcp.listen", Value: address(&c.HTTPListen), Default: ":15672", Example: "127.0.0.1:15672",
+		{Key: "management.tcp.listen", Value: addressValue(&c.HTTPListen), Default: ":15672", Example: "127.0.0.1:15672",
 			Env: "WARREN_HTTP_LISTEN", Flag: "http-listen", Help: "`address` for the web UI, the HTTP API, health checks and metrics; none disables it",
 			Text: "The address of the management port, or `none`. The port serves the web UI, the HTTP API, health checks and metrics. If only a TLS management port is configured, this port listens on loopback, where `warren ctl` needs it."},
-		{Key: "management.tcp.port", Value: portOf(&c.HTTPListen), Default: "15672", Example: "8080",
+		{Key: "management.tcp.port", Value: portValue(&c.HTTPListen), Default: "15672", Example: "8080",
 			Text: "Sets only the port of `management.tcp.listen`."},
-		{Key: "management.tcp.ip", Value: hostOf(&c.HTTPListen, "15672"), Unset: "all interfaces", Example: "127.0.0.1",
+		{Key: "management.tcp.ip", Value: hostValue(&c.HTTPListen, "15672"), Unset: "all interfaces", Example: "127.0.0.1",
 			Text: "Sets only the IP address of `management.tcp.listen`."},
 		{Key: "management.listener.port", Value: validateOnly(parseText), Example: "8080",
 			Text: "RabbitMQ's legacy form of `management.tcp.port`. If a file has both forms of a key, the current form applies."},
 		{Key: "management.listener.ip", Value: validateOnly(parseText), Example: "127.0.0.1",
 			Text: "The legacy form of `management.tcp.ip`."},
-		{Key: "management.public.listen", Value: address(&c.PublicHTTPListen).ifSet(), Example: "127.0.0.1:15673",
+		{Key: "management.public.listen", Value: addressValue(&c.PublicHTTPListen).printIfSet(), Example: "127.0.0.1:15673",
 			Text: "An additional address for the web UI and the HTTP API, for use behind a [reverse proxy](../operate/proxies.md). It serves no metrics, and none of its clients is treated as local."},
-		{Key: "prometheus.tcp.listen", Value: address(&c.MetricsListen), Default: ":15692", Example: "127.0.0.1:15692",
+		{Key: "prometheus.tcp.listen", Value: addressValue(&c.MetricsListen), Default: ":15692", Example: "127.0.0.1:15692",
 			Env: "WARREN_METRICS_LISTEN", Flag: "metrics-listen", Help: "`address` for metrics and health checks only; none disables it",
 			Text: "The address of the metrics port, or `none`. The port serves only metrics and health checks. If another process uses the port, the node starts without it."},
-		{Key: "prometheus.tcp.listener", Value: address(&c.MetricsListen).unprinted(), Example: "none",
+		{Key: "prometheus.tcp.listener", Value: addressValue(&c.MetricsListen).neverPrint(), Example: "none",
 			Text: "RabbitMQ's key for `prometheus.tcp.listen`."},
-		{Key: "prometheus.tcp.port", Value: portOf(&c.MetricsListen), Default: "15692", Example: "9419",
+		{Key: "prometheus.tcp.port", Value: portValue(&c.MetricsListen), Default: "15692", Example: "9419",
 			Text: "Sets only the port of `prometheus.tcp.listen`."},
-		{Key: "prometheus.tcp.ip", Value: hostOf(&c.MetricsListen, "15692"), Unset: "all interfaces", Example: "127.0.0.1",
+		{Key: "prometheus.tcp.ip", Value: hostValue(&c.MetricsListen, "15692"), Unset: "all interfaces", Example: "127.0.0.1",
 			Text: "Sets only the IP address of `prometheus.tcp.listen`."},
-		{Key: "pprof.listen", Value: address(&c.PprofListen), Example: "127.0.0.1:6060",
+		{Key: "pprof.listen", Value: addressValue(&c.PprofListen), Example: "127.0.0.1:6060",
 			Env: "WARREN_PPROF_LISTEN", Flag: "pprof-listen", Help: "`address` for Go's profiling endpoints, which are unauthenticated (default disabled)",
 			Text: "The address for Go's profiling endpoints. They need no login, so keep the address on loopback."},
-		{Key: "product.name", Value: label(c, "product.name"), Effect: OnReload, Example: "Acme",
+		{Key: "product.name", Value: labelValue(c, "product.name"), Effect: OnReload, Example: "Acme",
 			Text: "The product name and version that `/api/overview` reports."},
-		{Key: "product.version", Value: label(c, "product.version"), Effect: OnReload, Example: "Acme",
+		{Key: "product.version", Value: labelValue(c, "product.version"), Effect: OnReload, Example: "Acme",
 			Text: "The product name and version that `/api/overview` reports."},
-		{Key: "node_tags.NAME", Value: labels(c, "node_tags."), Effect: OnReload, Example: "eu-west-1a",
+		{Key: "node_tags.NAME", Value: labelsValue(c, "node_tags."), Effect: OnReload, Example: "eu-west-1a",
 			Text: "A label of this node in `/api/overview`."},
 	}
 }
@@ -71,9 +71,9 @@ func clusterRows(c *Config) []Row {
 	return []Row{
 		{Key: "cluster_name", Env: "WARREN_CLUSTER_NAME", Value: text(&c.ClusterName), Effect: OnReload, Default: DefaultClusterName, Example: "production",
 			Text: "The cluster name that clients and metrics show. It applies until an operator runs `warren ctl set_cluster_name`. Over AMQP, the cluster's ID is appended to the default."},
-		{Key: "cluster_tags.NAME", Value: labels(c, "cluster_tags."), Effect: OnReload, Example: "eu-west-1",
+		{Key: "cluster_tags.NAME", Value: labelsValue(c, "cluster_tags."), Effect: OnReload, Example: "eu-west-1",
 			Text: "A label of the cluster in `/api/overview`. Labels are not replicated, so set them on all nodes."},
-		{Key: "cluster.listen", Value: address(&c.ClusterListen).printAs(c.ClusterListen), Default: ":25672", Example: "10.0.0.1:25672",
+		{Key: "cluster.listen", Value: addressValue(&c.ClusterListen).printAs(c.ClusterListen), Default: ":25672", Example: "10.0.0.1:25672",
 			Env: "WARREN_CLUSTER_LISTEN", Flag: "cluster-listen", Help: "`address` for traffic between nodes, TCP and UDP",
 			Text: "The address of the cluster port, which carries all traffic between nodes over TCP and UDP."},
 		{Key: "distribution.listener.interface", Value: validateOnly(parseIP), Unset: "all interfaces", Example: "10.0.0.1",
@@ -83,7 +83,7 @@ func clusterRows(c *Config) []Row {
 			Text: "The address at which other nodes reach this node's cluster port."},
 		{Key: "cluster.replace_lost", Env: "WARREN_REPLACE_LOST", Value: choice(&c.ReplaceLost, "auto manual", true, false), Effect: OnReload, Default: "manual", Example: "auto",
 			Text: "With `auto`, a new node replaces a member of the same name that has been down for 30 seconds. With `manual`, an operator runs `warren ctl forget_cluster_node`."},
-		{Key: "cluster.move_replicas_after", Env: "WARREN_MOVE_REPLICAS_AFTER", Value: duration(&c.MoveReplicasAfter), Effect: OnReload, Default: "10m", Example: "1h",
+		{Key: "cluster.move_replicas_after", Env: "WARREN_MOVE_REPLICAS_AFTER", Value: durationValue(&c.MoveReplicasAfter), Effect: OnReload, Default: "10m", Example: "1h",
 			Text: "How long a node must be down before its replicas move to other nodes. The metadata leader's value applies, so set it on all nodes."},
 		{Key: "raft.log_thread", Value: boolean(&c.LogThread).printWhen(!c.LogThread), Unset: "enabled", Example: "false",
 			Text: "On Linux, writes the Raft log from a dedicated thread, which saves CPU time. Durability is the same either way."},
@@ -108,7 +108,7 @@ func (r *Reader) formationRows(c *Config) []Row {
 			Text: "A fixed number of Raft groups for durable queues, up to 1024. Without this key, groups are added as the cluster grows."},
 		{Key: "cluster_formation.peer_discovery_backend", Value: validateOnly(parseText), Default: "classic_config", Example: "dns",
 			Text: "How the node finds its peers: `classic_config`, `dns` or `k8s` (also `kubernetes`). Any other backend causes a warning and finds no peers. `k8s` resolves the headless service in the pod's host name and does not use the Kubernetes API, so the service needs `publishNotReadyAddresses`."},
-		{Key: "cluster_formation.classic_config.nodes.N", Value: list(r, FormationNodes, new([]string), parseText), Example: "rabbit@host1",
+		{Key: "cluster_formation.classic_config.nodes.N", Value: listValue(r, FormationNodes, new([]string), parseText), Example: "rabbit@host1",
 			Text: "A peer for `classic_config`; only the host is used. The cluster is bootstrapped when as many empty nodes as are listed have found each other."},
 		{Key: "cluster_formation.dns.hostname", Value: validateOnly(parseText), Example: "warren.example.com",
 			Text: "The DNS name whose addresses are the peers, for `dns`."},
@@ -118,40 +118,40 @@ func (r *Reader) formationRows(c *Config) []Row {
 }
 
 func secretRows(c *Config) []Row {
-	secret := parsed(&c.Secret, func(v string) ([]byte, error) { return []byte(v), nil }).printAs(string(c.Secret)).secret().printWhen(len(c.Secret) > 0)
+	secret := parsedValue(&c.Secret, func(v string) ([]byte, error) { return []byte(v), nil }).printAs(string(c.Secret)).secret().printWhen(len(c.Secret) > 0)
 	return []Row{
 		{Key: "cluster.secret", Env: "WARREN_SECRET", Value: secret, Unset: "the Erlang cookie, if a variable sets one", Example: "9f8c1d7e5b3a2c4d6e8f0a1b",
 			Text: "The [cluster secret](../security/cluster-secret.md), at least 16 bytes and the same on all nodes. It encrypts and authenticates the traffic between nodes."},
 		{Key: "cluster.secret_file", Value: fromFile(secret), Example: "/etc/warren/secret",
 			Env: "WARREN_SECRET_FILE", Flag: "secret-file", Help: "`file` with the cluster secret, which encrypts and authenticates traffic between nodes",
 			Text: "A file that contains the cluster secret."},
-		{Key: "cluster.previous_secret", Env: "WARREN_PREVIOUS_SECRET", Value: previousSecret(c), Example: "none",
+		{Key: "cluster.previous_secret", Env: "WARREN_PREVIOUS_SECRET", Value: previousSecretValue(c), Example: "none",
 			Text: "The old secret during a rotation, for the nodes that do not have the new one yet. Use `none` if those nodes have no secret."},
-		{Key: "cluster.previous_secret_file", Env: "WARREN_PREVIOUS_SECRET_FILE", Value: fromFile(previousSecret(c)), Example: "/etc/warren/old-secret",
+		{Key: "cluster.previous_secret_file", Env: "WARREN_PREVIOUS_SECRET_FILE", Value: fromFile(previousSecretValue(c)), Example: "/etc/warren/old-secret",
 			Text: "A file that contains the previous secret."},
-		{Key: "cluster.admit_any_host", Env: "WARREN_ADMIT_ANY_HOST", Value: boolean(&c.AdmitAnyHost).ifSet(), Default: "false", Example: "true",
+		{Key: "cluster.admit_any_host", Env: "WARREN_ADMIT_ANY_HOST", Value: boolean(&c.AdmitAnyHost).printIfSet(), Default: "false", Example: "true",
 			Text: "Lets any host connect to the cluster port of a node that has no secret."},
 	}
 }
 
 func memoryRows(c *Config) []Row {
-	fraction := parsed(&c.MemoryHighWatermark, clamp(ParseFloat, 0, 1)).afterSet(func() { c.MemoryHighWatermarkBytes = 0 })
+	fraction := parsedValue(&c.MemoryHighWatermark, clamp(ParseFloat, 0, 1)).afterSet(func() { c.MemoryHighWatermarkBytes = 0 })
 	diskIsRelative := c.DiskFreeLimitBytes == 0 && c.DiskFreeLimitMemory > 0
 	return []Row{
 		{Key: "vm_memory_high_watermark.relative", Env: "WARREN_VM_MEMORY_HIGH_WATERMARK", Value: fraction.printWhen(c.MemoryHighWatermarkBytes == 0), Effect: OnReload, Default: "0.6", Example: "0.4",
 			Text: "The memory alarm's threshold, as a fraction of the memory of the machine or container. Publishers are blocked while the node uses more."},
-		{Key: "vm_memory_high_watermark.absolute", Value: size(&c.MemoryHighWatermarkBytes).ifSet(), Effect: OnReload, Example: "2GiB",
+		{Key: "vm_memory_high_watermark.absolute", Value: sizeValue(&c.MemoryHighWatermarkBytes).printIfSet(), Effect: OnReload, Example: "2GiB",
 			Text: "The memory alarm's threshold as a size. It takes precedence over the relative threshold."},
-		{Key: "total_memory_available_override_value", Value: size(&c.TotalMemoryBytes), Example: "4GiB",
+		{Key: "total_memory_available_override_value", Value: sizeValue(&c.TotalMemoryBytes), Example: "4GiB",
 			Text: "A size that replaces the detected amount of memory, if it is smaller."},
-		{Key: "disk_free_limit.absolute", Env: "WARREN_DISK_FREE_LIMIT", Value: parsed(&c.DiskFreeLimitBytes, parseDiskLimit).printWhen(!diskIsRelative), Effect: OnReload, Unset: "2 GiB or 5% of the disk, whichever is smaller", Example: "5GB",
+		{Key: "disk_free_limit.absolute", Env: "WARREN_DISK_FREE_LIMIT", Value: parsedValue(&c.DiskFreeLimitBytes, parseDiskLimit).printWhen(!diskIsRelative), Effect: OnReload, Unset: "2 GiB or 5% of the disk, whichever is smaller", Example: "5GB",
 			Text: "The disk alarm's threshold. Publishers are blocked while the data directory's disk has less free space. It takes precedence over the relative threshold, and 0 means one byte."},
-		{Key: "disk_free_limit.relative", Value: parsed(&c.DiskFreeLimitMemory, clamp(parseMultiple, 0.0001, 1000)).printWhen(diskIsRelative), Effect: OnReload, Example: "1.5",
+		{Key: "disk_free_limit.relative", Value: parsedValue(&c.DiskFreeLimitMemory, clamp(parseMultiple, 0.0001, 1000)).printWhen(diskIsRelative), Effect: OnReload, Example: "1.5",
 			Text: "The disk alarm's threshold, as a multiple of the memory size."},
-		{Key: "disk_ballast", Value: size(&c.BallastBytes), Unset: "up to 352 MiB or 2% of the disk", Example: "128MiB",
+		{Key: "disk_ballast", Value: sizeValue(&c.BallastBytes), Unset: "up to 352 MiB or 2% of the disk", Example: "128MiB",
 			Env: "WARREN_DISK_BALLAST", Flag: "disk-ballast", Help: "maximum `size` of the reserved disk space, which the node frees when the disk is almost full (default 2% of the disk, at most 352MiB)",
 			Text: "The maximum size of the reserved disk space. The node frees this space when the disk is almost full, so that consumers can still drain queues."},
-		{Key: "body_memory", Value: size(&c.BodyMemoryBytes), Unset: "11% of the memory high watermark, and 32 MiB for backlogs", Example: "512MiB",
+		{Key: "body_memory", Value: sizeValue(&c.BodyMemoryBytes), Unset: "11% of the memory high watermark, and 32 MiB for backlogs", Example: "512MiB",
 			Env: "WARREN_BODY_MEMORY", Flag: "body-memory", Help: "`size` of the in-memory cache for message bodies of durable queues; other bodies are read from disk (default 11% of the memory high watermark, and 32MiB for backlogs)",
 			Text: "The memory for the message bodies of durable queues, at least 1 MiB. Bodies beyond this size are kept only on disk. A burst may take half as much again. If this key is set, it replaces the share of bodies in the memory budget, and a backlog may use all of it."},
 	}
@@ -161,7 +161,7 @@ func memoryRows(c *Config) []Row {
 // cluster would start with the default user instead of the users in the definitions.
 func definitionRows(c *Config) []Row {
 	return printIf(c.LoadDefinitions != "", []Row{
-		{Key: "load_definitions", Aliases: "definitions.local.path management.load_definitions", Env: "WARREN_LOAD_DEFINITIONS", Value: parsed(&c.LoadDefinitions, parseExistingPath), Example: "/etc/warren/definitions.json",
+		{Key: "load_definitions", Aliases: "definitions.local.path management.load_definitions", Env: "WARREN_LOAD_DEFINITIONS", Value: parsedValue(&c.LoadDefinitions, parseExistingPath), Example: "/etc/warren/definitions.json",
 			Text: "A definitions file, or a directory of `.json` files, that the node imports at every start. The files of a directory are imported in alphabetical order."},
 		{Key: "definitions.keep_default_user", Env: "WARREN_KEEP_DEFAULT_USER", Value: boolean(&c.KeepDefaultUser), Effect: AtBootstrap, Default: "false", Example: "true",
 			Text: "Creates the default user even though the new cluster loads definitions. The default vhost is always created."},
@@ -169,12 +169,12 @@ func definitionRows(c *Config) []Row {
 			Text: "Skips the import if the cluster's last import used the same files. Otherwise, every start resets users, passwords and permissions to those in the files."},
 		{Key: "definitions.import_backend", Value: validateOnly(parseImportBackend), Default: "local_filesystem", Example: "local",
 			Text: "The source of the definitions. Only local files are supported, and `load_definitions` must name them."},
-		{Key: "definitions.https.url", Value: alwaysReject(noDownload)},
+		{Key: "definitions.https.url", Value: alwaysReject(downloadUnsupportedText)},
 	})
 }
 
-// label returns the value for one entry of Config.Labels.
-func label(c *Config, key string) value {
+// labelValue returns the value for one entry of Config.Labels.
+func labelValue(c *Config, key string) value {
 	v := setter(&c.Labels, func(text string) error {
 		others := slices.DeleteFunc(c.Labels, func(s api.Setting) bool { return s.Key == key })
 		c.Labels = append(others, api.Setting{Key: key, Value: text})
@@ -188,22 +188,22 @@ func label(c *Config, key string) value {
 	return v
 }
 
-// labels returns the value for the labels whose keys have the given prefix.
-func labels(c *Config, prefix string) value {
-	v := namedSetter(&c.Labels, func(name, text string) error { return label(c, prefix+name).set(nil, text) }).withNameFilter(hasNoDot)
-	v.lines = label(c, prefix).lines
+// labelsValue returns the value for the labels whose keys have the given prefix.
+func labelsValue(c *Config, prefix string) value {
+	v := namedSetter(&c.Labels, func(name, text string) error { return labelValue(c, prefix+name).set(nil, text) }).withNameFilter(hasNoDot)
+	v.lines = labelValue(c, prefix).lines
 	return v
 }
 
-func duration(p *time.Duration) value {
-	return parsed(p, func(v string) (time.Duration, error) {
+func durationValue(p *time.Duration) value {
+	return parsedValue(p, func(v string) (time.Duration, error) {
 		ms, err := parseDuration(v)
 		return time.Duration(ms) * time.Millisecond, err
 	})
 }
 
-// previousSecret returns a value that accepts a secret, or "none" for nodes that have no secret.
-func previousSecret(c *Config) value {
+// previousSecretValue returns a value that accepts a secret, or "none" for nodes that have no secret.
+func previousSecretValue(c *Config) value {
 	v := setter(nil, func(text string) error {
 		c.PreviousSecret, c.PreviouslyNone = []byte(text), text == "none"
 		if c.PreviouslyNone {
@@ -265,14 +265,14 @@ func parseExistingPath(v string) (string, error) {
 	return v, err
 }
 
-const noDownload = "downloading definitions is not supported: download the file before the node starts, and set definitions.local.path"
+const downloadUnsupportedText = "downloading definitions is not supported: download the file before the node starts, and set definitions.local.path"
 
 func parseImportBackend(v string) (string, error) {
 	switch strings.TrimPrefix(v, "rabbit_definitions_import_") {
 	case "local_filesystem", "local":
 		return v, nil
 	case "https", "http":
-		return "", errors.New(noDownload)
+		return "", errors.New(downloadUnsupportedText)
 	}
 	return "", fmt.Errorf("%q must be local_filesystem", v)
 }

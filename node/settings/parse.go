@@ -23,11 +23,11 @@ func withKeywords[T any](words string, value T, parse func(string) (T, error)) f
 }
 
 // zeroMeans wraps a parser so that it returns other instead of 0.
-func zeroMeans(other int64, parse func(string) (int64, error)) func(string) (int64, error) {
+func zeroMeans(replacement int64, parse func(string) (int64, error)) func(string) (int64, error) {
 	return func(v string) (int64, error) {
 		n, err := parse(v)
 		if n == 0 {
-			n = other
+			n = replacement
 		}
 		return n, err
 	}
@@ -37,11 +37,11 @@ func zeroMeans(other int64, parse func(string) (int64, error)) func(string) (int
 func clamp[N int64 | float64](parse func(string) (N, error), lo, hi N) func(string) (N, error) {
 	return func(v string) (N, error) {
 		n, err := parse(v)
-		within := min(max(n, lo), hi)
-		if err == nil && within != n {
-			err = adjustedError(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", within, n, lo, hi))
+		clamped := min(max(n, lo), hi)
+		if err == nil && clamped != n {
+			err = adjustedError(fmt.Sprintf("is set to %v instead of %v: the supported range is %v to %v", clamped, n, lo, hi))
 		}
-		return within, err
+		return clamped, err
 	}
 }
 
@@ -147,14 +147,14 @@ func parseDuration(v string) (ms int64, err error) {
 
 // parseAddress parses host:port, a bare port, or "none". An IPv6 address needs no brackets.
 func parseAddress(v string) string {
-	at := strings.LastIndex(v, ":")
+	lastColon := strings.LastIndex(v, ":")
 	switch n, err := ParseWhole(v, 16); {
 	case err == nil:
 		return ":" + strconv.FormatUint(n, 10)
 	case v == "none":
 		return ""
 	case strings.Count(v, ":") > 1 && !strings.ContainsAny(v, "[,"):
-		return net.JoinHostPort(v[:at], v[at+1:])
+		return net.JoinHostPort(v[:lastColon], v[lastColon+1:])
 	}
 	return v
 }

@@ -13,17 +13,17 @@ type Reader struct {
 	Rows []Row
 
 	config              *Config
-	lists               map[string]*entries
+	lists               map[string]*listEntries
 	steps               map[string]AuthStep // of auth_backends, by name
 	defaultTagsReplaced bool                // a key has replaced the default of DefaultUserTags
 }
 
-// entries are the values of the keys LIST.NAME, in the order in which their names first appeared.
-type entries struct{ names, values []string }
+// listEntries are the values of the keys LIST.NAME, in the order in which their names first appeared.
+type listEntries struct{ names, values []string }
 
 // NewReader returns a Reader that modifies c.
 func NewReader(c *Config) *Reader {
-	r := &Reader{config: c, lists: map[string]*entries{}, steps: map[string]AuthStep{}}
+	r := &Reader{config: c, lists: map[string]*listEntries{}, steps: map[string]AuthStep{}}
 	r.Rows = r.table()
 	return r
 }
@@ -106,27 +106,27 @@ func matchKey(pattern, key string, accepts []func(string) bool) (names []string,
 		return nil, ok && rest == ""
 	}
 	for end := 1; end <= len(rest); end++ {
-		if more, ok := matchKey(after, rest[end:], accepts[1:]); ok && accepts[0](rest[:end]) {
-			return append([]string{rest[:end]}, more...), true
+		if laterNames, ok := matchKey(after, rest[end:], accepts[1:]); ok && accepts[0](rest[:end]) {
+			return append([]string{rest[:end]}, laterNames...), true
 		}
 	}
 	return nil, false
 }
 
-// put records an entry of a list, and returns its index.
-func (r *Reader) put(list, name, text string) int {
+// putListEntry records an entry of a list, and returns its index.
+func (r *Reader) putListEntry(list, name, text string) int {
 	l := r.lists[list]
 	if l == nil {
-		l = &entries{}
+		l = &listEntries{}
 		r.lists[list] = l
 	}
-	at := slices.Index(l.names, name)
-	if at < 0 {
-		at = len(l.names)
+	index := slices.Index(l.names, name)
+	if index < 0 {
+		index = len(l.names)
 		l.names, l.values = append(l.names, name), append(l.values, "")
 	}
-	l.values[at] = text
-	return at
+	l.values[index] = text
+	return index
 }
 
 // List returns the values of the keys list.NAME.

@@ -92,41 +92,43 @@ func applyDefaults(rows []Row) {
 
 // Reload copies the settings that can change while a node runs.
 func (c *Config) Reload(next *Config) {
-	from := NewReader(next).Rows
+	nextRows := NewReader(next).Rows
 	for i, row := range NewReader(c).Rows {
 		if row.Value.field != nil && slices.Contains([]Effect{OnReload, ForNewConnections, UntilBootstrap}, row.Effect) {
-			reflect.ValueOf(row.Value.field).Elem().Set(reflect.ValueOf(from[i].Value.field).Elem())
+			reflect.ValueOf(row.Value.field).Elem().Set(reflect.ValueOf(nextRows[i].Value.field).Elem())
 		}
 	}
 }
 
-// masked replaces a secret in output. It is too short to be a cluster secret, so a node configured with it
+// maskedValue replaces a secret in output. It is too short to be a cluster secret, so a node configured with it
 // does not start.
-const masked = "********"
+const maskedValue = "********"
 
 // urlKey matches the keys whose values are URLs, even if their scheme is missing.
 var urlKey = regexp.MustCompile(`(_path|_uri|_url|_endpoint|issuer|proxy)$`)
 
 // Environment returns the settings with their secrets masked.
-func (c *Config) Environment() []api.Setting { return c.print(maskLine) }
+func (c *Config) Environment() []api.Setting { return c.formatSettings(maskLine) }
 
 // Unmasked returns the settings with their secrets, for comparisons.
-func (c *Config) Unmasked() []api.Setting { return c.print(func(l line) string { return l.Value }) }
+func (c *Config) Unmasked() []api.Setting {
+	return c.formatSettings(func(l line) string { return l.Value })
+}
 
-func (c *Config) print(format func(line) string) (all []api.Setting) {
+func (c *Config) formatSettings(format func(line) string) (settings []api.Setting) {
 	for _, l := range linesOf("", NewReader(c).Rows) {
 		if !l.hidden {
-			all = append(all, api.Setting{Key: l.Key, Value: format(l)})
+			settings = append(settings, api.Setting{Key: l.Key, Value: format(l)})
 		}
 	}
-	return all
+	return settings
 }
 
 func maskLine(l line) string {
 	_, parameter, isParameter := strings.Cut(l.Key, "_params.")
 	switch {
 	case l.secret || isParameter && safetext.IsSecretParameter(parameter):
-		return masked
+		return maskedValue
 	case strings.Contains(l.Value, "://") || urlKey.MatchString(l.Key):
 		return safetext.URL(l.Value)
 	}
@@ -134,22 +136,22 @@ func maskLine(l line) string {
 }
 
 // linesOf returns the current settings of rows, with complete keys.
-func linesOf(prefix string, rows []Row) (all []line) {
+func linesOf(prefix string, rows []Row) (lines []line) {
 	for i := range rows {
 		stem, _, _ := cutPlaceholder(rows[i].Key)
 		for _, l := range rows[i].Value.lines {
 			l.Key = prefix + stem + l.Key
-			all = append(all, l)
+			lines = append(lines, l)
 		}
 	}
-	return all
+	return lines
 }
 
 // cutPlaceholder splits a row's key around its first placeholder.
 func cutPlaceholder(key string) (before, after string, found bool) {
-	for at := range len(key) {
-		if 'A' <= key[at] && key[at] <= 'Z' {
-			return key[:at], strings.TrimLeftFunc(key[at:], unicode.IsUpper), true
+	for i := range len(key) {
+		if 'A' <= key[i] && key[i] <= 'Z' {
+			return key[:i], strings.TrimLeftFunc(key[i:], unicode.IsUpper), true
 		}
 	}
 	return key, "", false
@@ -176,8 +178,8 @@ func printIf(condition bool, rows []Row) []Row {
 	return rows
 }
 
-// lenient marks rows as Lenient.
-func lenient(rows []Row) []Row {
+// markLenient marks rows as Lenient.
+func markLenient(rows []Row) []Row {
 	for i := range rows {
 		rows[i].Lenient = true
 	}
@@ -208,8 +210,8 @@ func (c collection[T]) rowsWithPrefix(prefix string) []Row {
 	return all
 }
 
-// firstElement returns the rows of a slice's first element. Setting any of their keys first calls create.
-func firstElement[T any](elements *[]T, create func(), rows func(*T) []Row) []Row {
+// firstElementRows returns the rows of a slice's first element. Setting any of their keys first calls create.
+func firstElementRows[T any](elements *[]T, create func(), rows func(*T) []Row) []Row {
 	all := rows(new(T))
 	if len(*elements) > 0 {
 		all = rows(&(*elements)[0])

@@ -41,9 +41,9 @@ func (c *Config) tlsListeners() []tlsListener {
 	}
 }
 
-// enabledBy changes rows so that setting any of their keys enables the listener on its default port, if
+// enableOnSet changes rows so that setting any of their keys enables the listener on its default port, if
 // l.enabledByAnyKey is set.
-func (l tlsListener) enabledBy(rows []Row) []Row {
+func (l tlsListener) enableOnSet(rows []Row) []Row {
 	for i := range rows {
 		rows[i].beforeSet = func() {
 			if l.Listen == "" && l.enabledByAnyKey {
@@ -64,28 +64,28 @@ func (r *Reader) tlsRows(c *Config) []Row {
 	wrongKey := alwaysReject("set the address and port for AMQP over TLS with listeners.ssl.default")
 	naming := &c.Certificates
 	all := []Row{
-		{Key: "listeners.ssl", Value: none(&c.AMQPTLS.Listen, "; set an address with listeners.ssl.default"), Example: "none",
+		{Key: "listeners.ssl", Value: noneValue(&c.AMQPTLS.Listen, "; set an address with listeners.ssl.default"), Example: "none",
 			Text: "The only value is `none`, which disables AMQP over TLS."},
-		{Key: "listeners.ssl.NAME", Value: r.addresses("listeners.ssl", &c.AMQPTLS.Listen), Example: "5673",
+		{Key: "listeners.ssl.NAME", Value: r.addressListValue("listeners.ssl", &c.AMQPTLS.Listen), Example: "5673",
 			Text: "A port or address for AMQP over TLS. There can be any number of them."},
-		{Key: "listeners.ssl.default", Value: address(&c.AMQPTLS.Listen), Example: "5671",
+		{Key: "listeners.ssl.default", Value: addressValue(&c.AMQPTLS.Listen), Example: "5671",
 			Env: "WARREN_AMQPS_LISTEN", Flag: "amqps-listen", Help: "`address` for AMQP clients over TLS, usually :5671",
 			Text: "The port or address for AMQP over TLS. Separate several addresses with commas."},
 		{Key: "ssl_options.port", Aliases: "ssl_options.ip", Value: wrongKey},
-		{Key: "management.ssl.listen", Value: address(&c.HTTPTLS.Listen), Example: "10.0.0.1:15671",
+		{Key: "management.ssl.listen", Value: addressValue(&c.HTTPTLS.Listen), Example: "10.0.0.1:15671",
 			Env: "WARREN_HTTPS_LISTEN", Flag: "https-listen", Help: "`address` for the web UI and the HTTP API over TLS, usually :15671",
 			Text: "The address for the web UI and the HTTP API over TLS."},
-		{Key: "management.ssl.port", Value: portOf(&c.HTTPTLS.Listen), Unset: "15671, if any `management.ssl` key is set", Example: "8443",
+		{Key: "management.ssl.port", Value: portValue(&c.HTTPTLS.Listen), Unset: "15671, if any `management.ssl` key is set", Example: "8443",
 			Text: "Sets only the port of `management.ssl.listen`."},
-		{Key: "prometheus.ssl.listen", Value: address(&c.MetricsTLS.Listen).unprinted(), Example: "10.0.0.1:15691",
+		{Key: "prometheus.ssl.listen", Value: addressValue(&c.MetricsTLS.Listen).neverPrint(), Example: "10.0.0.1:15691",
 			Text: "The address for metrics over TLS. The metrics port without TLS is then closed, unless it is configured explicitly."},
-		{Key: "prometheus.ssl.port", Value: portOf(&c.MetricsTLS.Listen), Unset: "15691, if any `prometheus.ssl` key is set", Example: "9443",
+		{Key: "prometheus.ssl.port", Value: portValue(&c.MetricsTLS.Listen), Unset: "15691, if any `prometheus.ssl` key is set", Example: "9443",
 			Text: "Sets only the port of `prometheus.ssl.listen`."},
 		{Key: "management.listener.ssl", Value: validateOnly(ParseBool), Default: "false", Example: "true",
 			Text: "Reads the legacy `management.listener` keys as `management.ssl` keys, with 15672 as the default port."},
 		{Key: "management.listener.ssl_opts.OPTION", Value: namedSetter(nil, acceptLegacyKey),
 			Text: "The legacy form of the TLS options under `management.ssl`. It needs `management.listener.ssl = true`."},
-		{Key: "ssl_cert_login_from", Value: parsed(&naming.From, parseLoginFrom).printAs(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
+		{Key: "ssl_cert_login_from", Value: parsedValue(&naming.From, parseLoginFrom).printAs(string(cmp.Or(naming.From, certificate.DistinguishedName))), Effect: ForNewConnections, Default: "distinguished_name", Example: "common_name",
 			Text: "The part of a client certificate that is used as the user name: `distinguished_name` (in RFC 2253 form, such as `CN=app,O=Example`), `common_name` or `subject_alternative_name`. With `distinguished_name`, a certificate without a subject is refused."},
 		{Key: "ssl_cert_login_san_type", Value: choice(&naming.Alternative, "dns ip email uri", certificate.DNS, certificate.IP, certificate.Email, certificate.URI), Effect: ForNewConnections, Default: "dns", Example: "email",
 			Text: "The type of subject alternative name that is used as the user name: `dns`, `ip`, `email` or `uri`."},
@@ -102,16 +102,16 @@ func (r *Reader) tlsRows(c *Config) []Row {
 			Text: "The CA certificates that verify AMQP clients, and the issuers of the node's own certificate."},
 	}
 	for _, l := range c.tlsListeners() {
-		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.Enabled(), l.enabledBy(l.optionRows())), r.tlsListRows(l)))...)
+		all = append(all, withPrefix(l.prefix, slices.Concat(printIf(l.Enabled(), l.enableOnSet(l.optionRows())), r.tlsListRows(l)))...)
 	}
 	return all
 }
 
 // optionRows returns the single-valued options of a TLS listener.
-func (l tlsListener) optionRows() (all []Row) {
+func (l tlsListener) optionRows() (rows []Row) {
 	if l.port != "" {
-		all = []Row{
-			{Key: "ip", Value: hostOf(&l.Listen, l.port), Unset: "all interfaces", Example: "10.0.0.1",
+		rows = []Row{
+			{Key: "ip", Value: hostValue(&l.Listen, l.port), Unset: "all interfaces", Example: "10.0.0.1",
 				Text: "Sets only the IP address of the port."},
 			{Key: "certfile", Value: l.pairValue(0, certFile), Unset: "the AMQP certificate and its issuers", Example: "/etc/warren/http.pem",
 				Text: "The certificate of the port."},
@@ -121,8 +121,8 @@ func (l tlsListener) optionRows() (all []Row) {
 				Text: "The CA certificates that verify the port's clients, and the issuers of its own certificate."},
 		}
 	}
-	return append(all, []Row{
-		{Key: "password", Value: l.pairValue(0, keyPassword).unprinted(), Example: "s3cret",
+	return append(rows, []Row{
+		{Key: "password", Value: l.pairValue(0, keyPassword).neverPrint(), Example: "s3cret",
 			Text: "The password of an encrypted private key."},
 		{Key: "verify", Value: choice(&l.Verify, "verify_peer verify_none", true, false), Default: "verify_none", Example: "verify_peer",
 			Text: "`verify_peer` requests a client certificate, and refuses a certificate that no CA in `cacertfile` has issued."},
@@ -136,9 +136,9 @@ func (l tlsListener) optionRows() (all []Row) {
 
 // tlsListRows returns the list-valued options of a TLS listener.
 func (r *Reader) tlsListRows(l tlsListener) []Row {
-	additional := func(part func(*certificate.Pair) *string) value {
+	additionalPairValue := func(part func(*certificate.Pair) *string) value {
 		return namedSetter(nil, func(name, text string) error {
-			return l.pairValue(1+r.put(l.prefix+"certificates", UnescapeDots(name), ""), part).set(nil, text)
+			return l.pairValue(1+r.putListEntry(l.prefix+"certificates", UnescapeDots(name), ""), part).set(nil, text)
 		})
 	}
 	return []Row{
@@ -146,11 +146,11 @@ func (r *Reader) tlsListRows(l tlsListener) []Row {
 			Text: "An allowed TLS version. Older versions are never used, and a list of only older versions is an error."},
 		{Key: "ciphers.N", Value: r.tlsList(l.prefix+"ciphers", &l.Ciphers, certificate.ParseCipher), Unset: "ciphers with forward secrecy and authenticated encryption", Example: "ECDHE-RSA-AES256-GCM-SHA384",
 			Text: "An allowed TLS 1.2 cipher suite, by its OpenSSL name. The three TLS 1.3 suites cannot be selected individually: listing only some of them disables TLS 1.3, and listing none leaves it enabled."},
-		{Key: "certificates.NAME.certfile", Value: additional(certFile), Example: "/etc/warren/other.pem",
+		{Key: "certificates.NAME.certfile", Value: additionalPairValue(certFile), Example: "/etc/warren/other.pem",
 			Text: "An additional certificate. A client that sends a host name (SNI) gets the first certificate that is valid for that name."},
-		{Key: "certificates.NAME.keyfile", Value: additional(keyFile), Example: "/etc/warren/other.key",
+		{Key: "certificates.NAME.keyfile", Value: additionalPairValue(keyFile), Example: "/etc/warren/other.key",
 			Text: "The private key of an additional certificate."},
-		{Key: "certificates.NAME.password", Value: additional(keyPassword), Example: "s3cret",
+		{Key: "certificates.NAME.password", Value: additionalPairValue(keyPassword), Example: "s3cret",
 			Text: "The password of that key, if it is encrypted."},
 	}
 }
@@ -158,19 +158,19 @@ func (r *Reader) tlsListRows(l tlsListener) []Row {
 // tlsClientRows returns the options of the node's TLS connections to a backend.
 func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 	return withPrefix(prefix, []Row{
-		{Key: "cacertfile", Value: text(&c.CAFile).ifSet(), Unset: "the system's CAs", Example: "/etc/warren/ca.pem",
+		{Key: "cacertfile", Value: text(&c.CAFile).printIfSet(), Unset: "the system's CAs", Example: "/etc/warren/ca.pem",
 			Text: "The CA certificates that verify the server."},
-		{Key: "certfile", Value: text(&c.Pair.CertFile).ifSet(), Example: "/etc/warren/client.pem",
+		{Key: "certfile", Value: text(&c.Pair.CertFile).printIfSet(), Example: "/etc/warren/client.pem",
 			Text: "The node's client certificate, for a server that requests one."},
-		{Key: "keyfile", Value: text(&c.Pair.KeyFile).ifSet(), Example: "/etc/warren/client.key",
+		{Key: "keyfile", Value: text(&c.Pair.KeyFile).printIfSet(), Example: "/etc/warren/client.key",
 			Text: "The private key of the client certificate."},
-		{Key: "password", Value: text(&c.Pair.Password).secret().unprinted(), Example: "s3cret",
+		{Key: "password", Value: text(&c.Pair.Password).secret().neverPrint(), Example: "s3cret",
 			Text: "The password of that key, if it is encrypted."},
-		{Key: "sni", Value: textOr("none", &c.ServerName).ifSet(), Unset: "the server's host name", Example: "auth.example.com",
+		{Key: "sni", Value: textOr("none", &c.ServerName).printIfSet(), Unset: "the server's host name", Example: "auth.example.com",
 			Text: "The name that the server's certificate must have."},
 		{Key: "verify", Value: choice(&c.Anybody, "verify_peer verify_none", false, true), Default: "verify_peer", Example: "verify_none",
 			Text: "`verify_none` accepts any server certificate, so an attacker on the network can read passwords."},
-		{Key: "depth", Value: integer(&c.Depth, 8).unprinted(), Default: "10", Example: "2",
+		{Key: "depth", Value: integer(&c.Depth, 8).neverPrint(), Default: "10", Example: "2",
 			Text: "The maximum number of intermediate certificates between the server's certificate and its CA."},
 		{Key: "versions.N", Value: r.tlsList(prefix+"versions", &c.Versions, certificate.ParseVersion), Unset: "`tlsv1.3` and `tlsv1.2`", Example: "tlsv1.3",
 			Text: "An allowed TLS version, as for [listeners](#tls)."},
@@ -183,14 +183,14 @@ func (r *Reader) tlsClientRows(prefix string, c *certificate.Client) []Row {
 // tlsList returns a list value that drops unsupported versions or ciphers with a warning. Check rejects a
 // list that loses all entries.
 func (r *Reader) tlsList(key string, p *[]uint16, parse func(string) (uint16, error)) value {
-	return list(r, key, p, func(v string) (uint16, error) {
+	return listValue(r, key, p, func(v string) (uint16, error) {
 		n, err := parse(v)
 		if errors.Is(err, certificate.ErrUnsupported) {
 			r.addAdvice(key + ": " + err.Error())
 			return 0, errSkipped
 		}
 		return n, err
-	}).unprinted()
+	}).neverPrint()
 }
 
 func certFile(p *certificate.Pair) *string    { return &p.CertFile }
@@ -198,16 +198,16 @@ func keyFile(p *certificate.Pair) *string     { return &p.KeyFile }
 func keyPassword(p *certificate.Pair) *string { return &p.Password }
 
 // pairValue returns the value for one field of the certificate pair at an index. Setting it creates the pair.
-func (s *Secure) pairValue(at int, part func(*certificate.Pair) *string) value {
+func (s *Secure) pairValue(index int, part func(*certificate.Pair) *string) value {
 	v := setter(nil, func(text string) error {
-		for len(s.Pairs) <= at {
+		for len(s.Pairs) <= index {
 			s.Pairs = append(s.Pairs, certificate.Pair{})
 		}
-		*part(&s.Pairs[at]) = text
+		*part(&s.Pairs[index]) = text
 		return nil
 	})
-	if at < len(s.Pairs) {
-		return v.printAs(*part(&s.Pairs[at]))
+	if index < len(s.Pairs) {
+		return v.printAs(*part(&s.Pairs[index]))
 	}
 	return v
 }

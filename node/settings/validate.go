@@ -24,7 +24,7 @@ const (
 	nameBytesMax       = 128
 )
 
-var nodeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]*$`)
+var nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]*$`)
 
 // Validate reports all errors in c.
 func (c *Config) Validate() error {
@@ -41,7 +41,7 @@ func (c *Config) identityErrors() (errs []error) {
 	if c.DataDir == "" {
 		errs = append(errs, errors.New("data_dir: must not be empty"))
 	}
-	if len(c.Name) > nameBytesMax || !nodeName.MatchString(c.Name) {
+	if len(c.Name) > nameBytesMax || !nodeNamePattern.MatchString(c.Name) {
 		errs = append(errs, fmt.Errorf("node_name %q: must have 1 to %d letters, digits or @ . _ - characters, and start with a letter or digit", c.Name, nameBytesMax))
 	}
 	if c.ClusterName == "" || len(c.ClusterName) > meta.ClusterNameBytesMax {
@@ -109,29 +109,29 @@ func (c *Config) defaultsErrors() (errs []error) {
 			errs = append(errs, fmt.Errorf("%s: %w", name, err))
 		}
 	}
-	patterns := func(name string, all ...string) {
-		for _, p := range all {
+	checkPatterns := func(name string, patterns ...string) {
+		for _, p := range patterns {
 			check(name, arguments.CheckPattern(p))
 		}
 	}
 	perms := c.DefaultPermissions
-	patterns("default permissions", perms.Configure, perms.Write, perms.Read)
+	checkPatterns("default permissions", perms.Configure, perms.Write, perms.Read)
 	switch c.NewVHosts.QueueType {
 	case "", "classic", "quorum", "stream":
 	default:
 		check("default queue type", fmt.Errorf("%q is not classic, quorum or stream", c.NewVHosts.QueueType))
 	}
 	for _, l := range c.NewVHosts.Limits {
-		patterns("default limits "+l.Name, l.VHostPattern)
+		checkPatterns("default limits "+l.Name, l.VHostPattern)
 	}
 	for _, u := range c.NewVHosts.Users {
-		patterns("default user "+u.Name, u.VHostPattern, u.Permissions.Configure, u.Permissions.Write, u.Permissions.Read)
+		checkPatterns("default user "+u.Name, u.VHostPattern, u.Permissions.Configure, u.Permissions.Write, u.Permissions.Read)
 	}
 	errs = append(errs, c.Passwords.Validate())
 	d, err := c.VHostDefaults()
 	check("defaults of new vhosts", err)
 	for _, p := range d.Policies {
-		patterns("default policy "+p.Policy.Name, p.VHosts)
+		checkPatterns("default policy "+p.Policy.Name, p.VHosts)
 		check("default policy "+p.Policy.Name, arguments.CheckPolicy(&p.Policy))
 	}
 	return errs
@@ -146,20 +146,20 @@ func (c *Config) loginErrors() (errs []error) {
 		}
 		steps = append(steps, cached)
 	}
-	usage := func(backend string) (named, authorizes bool) {
+	backendUsage := func(backend string) (named, authorizes bool) {
 		for _, s := range steps {
 			named = named || s.uses(backend)
 			authorizes = authorizes || s.Authz == backend
 		}
 		return named, authorizes
 	}
-	if named, authorizes := usage(AuthHTTP); named {
+	if named, authorizes := backendUsage(AuthHTTP); named {
 		errs = append(errs, c.HTTPLogins.Validate(authorizes))
 	}
-	if named, _ := usage(AuthLDAP); named {
+	if named, _ := backendUsage(AuthLDAP); named {
 		errs = append(errs, c.LDAPLogins.Validate())
 	}
-	if named, _ := usage(AuthOAuth); named {
+	if named, _ := backendUsage(AuthOAuth); named {
 		errs = append(errs, c.OAuth.Validate())
 	}
 	return errs

@@ -77,7 +77,7 @@ func TestEnvironmentMasksSecrets(t *testing.T) {
 	c := Default()
 	c.Secret, c.DefaultPass = []byte("0123456789abcdef"), "hunter2"
 	all := c.Environment()
-	for _, want := range []api.Setting{{Key: "cluster.secret", Value: masked}, {Key: "default_pass", Value: masked}} {
+	for _, want := range []api.Setting{{Key: "cluster.secret", Value: maskedValue}, {Key: "default_pass", Value: maskedValue}} {
 		if !slices.Contains(all, want) {
 			t.Errorf("the environment lacks %v: %v", want, all)
 		}
@@ -85,7 +85,7 @@ func TestEnvironmentMasksSecrets(t *testing.T) {
 	if s := fmt.Sprint(all); strings.Contains(s, "0123456789abcdef") || strings.Contains(s, "hunter2") {
 		t.Errorf("a secret is in the environment: %s", s)
 	}
-	if a := (cluster.Access{Secret: []byte(masked)}); a.Validate() == nil {
-		t.Errorf("the mask %s is accepted as a cluster secret", masked)
+	if a := (cluster.Access{Secret: []byte(maskedValue)}); a.Validate() == nil {
+		t.Errorf("the mask %s is accepted as a cluster secret", maskedValue)
 	}
 }

@@ -58,11 +58,11 @@ func (v value) printWhen(condition bool) value {
 	return v
 }
 
-// ifSet prints the field unless it has the zero value.
-func (v value) ifSet() value { return v.printWhen(!reflect.ValueOf(v.field).Elem().IsZero()) }
+// printIfSet prints the field unless it has the zero value.
+func (v value) printIfSet() value { return v.printWhen(!reflect.ValueOf(v.field).Elem().IsZero()) }
 
-// unprinted never prints the field.
-func (v value) unprinted() value { return v.printWhen(false) }
+// neverPrint never prints the field.
+func (v value) neverPrint() value { return v.printWhen(false) }
 
 // secret masks the field.
 func (v value) secret() value {
@@ -105,8 +105,8 @@ func namedSetter(field any, set func(name, text string) error) value {
 	return value{field: field, set: func(names []string, text string) error { return set(names[0], text) }}.withNameFilter(anyName)
 }
 
-// parsed returns a value that sets the field with parse and prints it with fmt.
-func parsed[T any](p *T, parse func(string) (T, error)) value {
+// parsedValue returns a value that sets the field with parse and prints it with fmt.
+func parsedValue[T any](p *T, parse func(string) (T, error)) value {
 	return setter(p, func(text string) error {
 		v, err := parse(text)
 		if isAccepted(err) {
@@ -138,22 +138,22 @@ func ignoreOptions(options []string) value {
 	})
 }
 
-func text(p *string) value { return parsed(p, parseText) }
+func text(p *string) value { return parsedValue(p, parseText) }
 
 // textOr is like text, with a keyword such as "none" for the empty string.
 func textOr(empty string, p *string) value {
-	return parsed(p, withKeywords(empty, "", parseText)).printAs(cmp.Or(*p, empty))
+	return parsedValue(p, withKeywords(empty, "", parseText)).printAs(cmp.Or(*p, empty))
 }
 
 func commaList(p *[]string) value {
-	return parsed(p, func(v string) ([]string, error) { return api.ParseList(v), nil }).printAs(strings.Join(*p, ","))
+	return parsedValue(p, func(v string) ([]string, error) { return api.ParseList(v), nil }).printAs(strings.Join(*p, ","))
 }
 
-func boolean(p *bool) value { return parsed(p, ParseBool) }
+func boolean(p *bool) value { return parsedValue(p, ParseBool) }
 
-// negated is like boolean, for a field that holds the opposite of its key.
-func negated(p *bool) value {
-	return parsed(p, func(v string) (bool, error) {
+// negatedBool is like boolean, for a field that holds the opposite of its key.
+func negatedBool(p *bool) value {
+	return parsedValue(p, func(v string) (bool, error) {
 		on, err := ParseBool(v)
 		return !on, err
 	}).printAs(strconv.FormatBool(!*p))
@@ -162,13 +162,13 @@ func negated(p *bool) value {
 // choice returns a value that accepts one of the space-separated words, and stores the element of values at
 // the same index.
 func choice[T comparable](p *T, words string, values ...T) value {
-	all := strings.Fields(words)
-	return parsed(p, func(v string) (T, error) {
-		if at := slices.Index(all, v); at >= 0 {
-			return values[at], nil
+	choices := strings.Fields(words)
+	return parsedValue(p, func(v string) (T, error) {
+		if i := slices.Index(choices, v); i >= 0 {
+			return values[i], nil
 		}
-		return *p, fmt.Errorf("%q must be %s or %s", v, strings.Join(all[:len(all)-1], ", "), all[len(all)-1])
-	}).printAs(all[max(0, slices.Index(values, *p))])
+		return *p, fmt.Errorf("%q must be %s or %s", v, strings.Join(choices[:len(choices)-1], ", "), choices[len(choices)-1])
+	}).printAs(choices[max(0, slices.Index(values, *p))])
 }
 
 type numeric interface {
@@ -176,7 +176,7 @@ type numeric interface {
 }
 
 func number[T, N numeric](p *T, parse func(string) (N, error)) value {
-	return parsed(p, func(v string) (T, error) {
+	return parsedValue(p, func(v string) (T, error) {
 		n, err := parse(v)
 		return T(n), err
 	})
@@ -187,10 +187,10 @@ func integer[T numeric](p *T, bits int) value {
 	return number(p, func(v string) (uint64, error) { return ParseWhole(v, bits) })
 }
 
-func size(p *uint64) value { return parsed(p, api.ParseSize) }
+func sizeValue(p *uint64) value { return parsedValue(p, api.ParseSize) }
 
-// limit returns a value that accepts a positive number, or "infinity", which is stored as 0.
-func limit(p *int) value {
+// limitValue returns a value that accepts a positive number, or "infinity", which is stored as 0.
+func limitValue(p *int) value {
 	v := number(p, withKeywords("infinity", 0, parseLimit))
 	if *p == 0 {
 		return v.printAs("infinity")
@@ -203,23 +203,23 @@ func limit(p *int) value {
 const durationMax = 365 * 24 * time.Hour
 
 func milliseconds(p *time.Duration, parse func(string) (int64, error)) value {
-	return parsed(p, func(v string) (time.Duration, error) {
+	return parsedValue(p, func(v string) (time.Duration, error) {
 		ms, err := parse(v)
 		return time.Duration(min(ms, durationMax.Milliseconds())) * time.Millisecond, err
 	}).printAs(strconv.FormatInt(p.Milliseconds(), 10))
 }
 
-// timeout returns a value that accepts milliseconds or "infinity".
-func timeout(p *time.Duration) value {
+// timeoutValue returns a value that accepts milliseconds or "infinity".
+func timeoutValue(p *time.Duration) value {
 	return milliseconds(p, withKeywords("infinity", math.MaxInt64, parsePositive))
 }
 
-func address(p *string) value {
-	return parsed(p, func(v string) (string, error) { return parseAddress(v), nil }).printAs(cmp.Or(*p, "none"))
+func addressValue(p *string) value {
+	return parsedValue(p, func(v string) (string, error) { return parseAddress(v), nil }).printAs(cmp.Or(*p, "none"))
 }
 
-// portOf returns a value that sets only the port of an address.
-func portOf(p *string) value {
+// portValue returns a value that sets only the port of an address.
+func portValue(p *string) value {
 	return setter(p, func(text string) error {
 		host, _, _ := net.SplitHostPort(*p) // empty for an address that is not set
 		*p = net.JoinHostPort(host, strings.TrimPrefix(text, "+"))
@@ -227,8 +227,8 @@ func portOf(p *string) value {
 	})
 }
 
-// hostOf returns a value that sets only the host of an address.
-func hostOf(p *string, defaultPort string) value {
+// hostValue returns a value that sets only the host of an address.
+func hostValue(p *string, defaultPort string) value {
 	return setter(p, func(text string) error {
 		_, port, err := net.SplitHostPort(*p)
 		if err != nil {
@@ -239,27 +239,27 @@ func hostOf(p *string, defaultPort string) value {
 	})
 }
 
-// none returns a value that accepts only "none", which resets the field. hint is appended to the error
+// noneValue returns a value that accepts only "none", which resets the field. hint is appended to the error
 // message.
-func none[T any](p *T, hint string) value {
-	return parsed(p, func(v string) (zero T, err error) {
+func noneValue[T any](p *T, hint string) value {
+	return parsedValue(p, func(v string) (zero T, err error) {
 		if v != "none" {
 			err = fmt.Errorf("%q is not valid: the only value is none%s", v, hint)
 		}
 		return zero, err
-	}).unprinted()
+	}).neverPrint()
 }
 
-// optional returns the value for a pointer that is nil unless the key is set.
-func optional[T any](p **T, newValue func(*T) value) value {
+// optionalValue returns the value for a pointer that is nil unless the key is set.
+func optionalValue[T any](p **T, newValue func(*T) value) value {
 	v := *cmp.Or(*p, new(T))
 	out := newValue(&v).printWhen(*p != nil).afterSet(func() { *p = new(v) })
 	out.field = p
 	return out
 }
 
-// inMap returns the value for one entry of a map.
-func inMap[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) value {
+// mapEntryValue returns the value for one entry of a map.
+func mapEntryValue[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) value {
 	v, ok := (*m)[key]
 	out := newValue(&v).printWhen(ok).afterSet(func() {
 		if *m == nil {
@@ -271,11 +271,11 @@ func inMap[M ~map[string]V, V any](m *M, key string, newValue func(*V) value) va
 	return out
 }
 
-// byName returns the value for all entries of a map, whose keys are the names in KEY.NAME.
-func byName[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
-	v := namedSetter(m, func(name, text string) error { return inMap(m, UnescapeDots(name), newValue).set(nil, text) })
+// mapValue returns the value for all entries of a map, whose keys are the names in KEY.NAME.
+func mapValue[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
+	v := namedSetter(m, func(name, text string) error { return mapEntryValue(m, UnescapeDots(name), newValue).set(nil, text) })
 	for _, name := range slices.Sorted(maps.Keys(*m)) {
-		l := inMap(m, name, newValue).lines[0]
+		l := mapEntryValue(m, name, newValue).lines[0]
 		l.Key = strings.ReplaceAll(name, ".", `\.`)
 		v.lines = append(v.lines, l)
 	}
@@ -285,11 +285,11 @@ func byName[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
 // errSkipped omits an entry from a list.
 var errSkipped = errors.New("skipped")
 
-// list returns the value for a slice whose elements come from the keys KEY.N. It omits entries that do not
+// listValue returns the value for a slice whose elements come from the keys KEY.N. It omits entries that do not
 // parse.
-func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) value {
+func listValue[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) value {
 	v := namedSetter(p, func(name, text string) error {
-		r.put(key, name, text)
+		r.putListEntry(key, name, text)
 		*p = nil
 		for _, entry := range r.List(key) {
 			if element, err := parse(entry); err == nil {
@@ -307,10 +307,10 @@ func list[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) v
 	return v
 }
 
-// addresses returns the value for a comma-separated list of the addresses in the keys KEY.NAME.
-func (r *Reader) addresses(key string, p *string) value {
+// addressListValue returns the value for a comma-separated list of the addresses in the keys KEY.NAME.
+func (r *Reader) addressListValue(key string, p *string) value {
 	return namedSetter(p, func(name, text string) error {
-		r.put(key, name, parseAddress(text))
+		r.putListEntry(key, name, parseAddress(text))
 		*p = strings.Join(slices.DeleteFunc(slices.Clone(r.List(key)), func(a string) bool { return a == "" }), ",")
 		return nil
 	})

@@ -51,9 +51,9 @@ func vhostRows(h *NewVHosts) []Row {
 	policies := namedElements(&h.Policies, func(p *DefaultPolicy) *string { return &p.Name }, policyRows)
 	policies.accepts = func(name string) bool { return !strings.HasSuffix(name, ".classic_queues") } // RabbitMQ's mirroring options
 	return slices.Concat([]Row{
-		{Key: "default_queue_type", Env: "WARREN_DEFAULT_QUEUE_TYPE", Value: queueType(&h.QueueType).ifSet(), Effect: ForNewVHosts, Example: "quorum",
+		{Key: "default_queue_type", Env: "WARREN_DEFAULT_QUEUE_TYPE", Value: queueTypeValue(&h.QueueType).printIfSet(), Effect: ForNewVHosts, Example: "quorum",
 			Text: "The default queue type of a vhost that is created without one: `classic`, `quorum` or `stream`. A durable queue without a type gets it, unless it is exclusive or auto-delete."},
-		{Key: "vhost_max", Value: limit(&h.Most), Default: "infinity", Example: "100",
+		{Key: "vhost_max", Value: limitValue(&h.Most), Default: "infinity", Example: "100",
 			Text: "The maximum number of vhosts in the cluster."},
 	},
 		namedElements(&h.Limits, func(l *DefaultLimits) *string { return &l.Name }, limitRows).rowsWithPrefix("default_limits.vhosts.ID."),
@@ -65,9 +65,9 @@ func limitRows(l *DefaultLimits) []Row {
 	return []Row{
 		{Key: "pattern", Value: text(&l.VHostPattern), Effect: ForNewVHosts, Default: ".*", Example: "^tenant-",
 			Text: "A regular expression for the vhosts that get the limits with this `ID`. The first matching `ID` in the file applies."},
-		{Key: "max_connections", Value: argument(&l.Limits, "max-connections", parsePositive), Effect: ForNewVHosts, Example: "100",
+		{Key: "max_connections", Value: intArgumentValue(&l.Limits, "max-connections", parsePositive), Effect: ForNewVHosts, Example: "100",
 			Text: "The vhost's connection limit."},
-		{Key: "max_queues", Value: argument(&l.Limits, "max-queues", parsePositive), Effect: ForNewVHosts, Example: "1000",
+		{Key: "max_queues", Value: intArgumentValue(&l.Limits, "max-queues", parsePositive), Effect: ForNewVHosts, Example: "1000",
 			Text: "The vhost's queue limit."},
 	}
 }
@@ -78,12 +78,12 @@ func policyRows(p *DefaultPolicy) []Row {
 			Text: "A regular expression for the vhosts that get the operator policy `NAME`."},
 		{Key: "queue_pattern", Value: text(&p.QueuePattern), Effect: ForNewVHosts, Default: ".*", Example: "^tmp-",
 			Text: "A regular expression for the queues that the policy applies to."},
-		{Key: "apply_to", Value: text(&p.ApplyTo).ifSet(), Effect: ForNewVHosts, Unset: "all queues", Example: "quorum_queues",
+		{Key: "apply_to", Value: text(&p.ApplyTo).printIfSet(), Effect: ForNewVHosts, Unset: "all queues", Example: "quorum_queues",
 			Text: "The queue types that the policy applies to: `all`, `queues`, `classic_queues` or `quorum_queues`."},
 	}
 	add := func(keys string, parse func(string) (int64, error), example, text string) {
 		for key := range strings.FieldsSeq(keys) {
-			all = append(all, Row{Key: key, Value: argument(&p.Definition, strings.ReplaceAll(key, "_", "-"), parse), Effect: ForNewVHosts, Example: example, Text: text})
+			all = append(all, Row{Key: key, Value: intArgumentValue(&p.Definition, strings.ReplaceAll(key, "_", "-"), parse), Effect: ForNewVHosts, Example: example, Text: text})
 		}
 	}
 	add("expires message_ttl", parseDuration, "1h30m", "The policy's `expires` and `message-ttl`, as a duration or in milliseconds.")
@@ -99,7 +99,7 @@ func vhostUserRows(u *DefaultUser) []Row {
 	return []Row{
 		{Key: "vhost_pattern", Value: text(&u.VHostPattern), Effect: ForNewVHosts, Default: ".*", Example: "^tenant-",
 			Text: "A regular expression for the vhosts in which the user `NAME` gets permissions. The user is created if it does not exist."},
-		{Key: "password", Value: text(&u.Password).secret().ifSet(), Effect: ForNewVHosts, Example: "s3cret",
+		{Key: "password", Value: text(&u.Password).secret().printIfSet(), Effect: ForNewVHosts, Example: "s3cret",
 			Text: "The password, if the user is created. Without this key, the user cannot log in with a password."},
 		{Key: "tags", Value: commaList(&u.Tags), Effect: ForNewVHosts, Example: "monitoring,management",
 			Text: "The tags, separated by commas, if the user is created."},
@@ -113,8 +113,8 @@ func vhostUserRows(u *DefaultUser) []Row {
 func namedElements[T any](p *[]T, nameOf func(*T) *string, rows func(*T) []Row) collection[T] {
 	find := func(name string) *T {
 		name = UnescapeDots(name)
-		if at := slices.IndexFunc(*p, func(e T) bool { return *nameOf(&e) == name }); at >= 0 {
-			return &(*p)[at]
+		if i := slices.IndexFunc(*p, func(e T) bool { return *nameOf(&e) == name }); i >= 0 {
+			return &(*p)[i]
 		}
 		var element T
 		*nameOf(&element) = name
@@ -125,13 +125,13 @@ func namedElements[T any](p *[]T, nameOf func(*T) *string, rows func(*T) []Row) 
 	return collection[T]{elements: *p, nameOf: func(i int) string { return *nameOf(&(*p)[i]) }, accepts: anyName, find: find, rows: rows}
 }
 
-// argument returns the value for a number in a policy's definition or in a vhost's limits.
-func argument(m *map[string]int64, name string, parse func(string) (int64, error)) value {
-	return inMap(m, name, func(p *int64) value { return parsed(p, parse) })
+// intArgumentValue returns the value for a number in a policy's definition or in a vhost's limits.
+func intArgumentValue(m *map[string]int64, name string, parse func(string) (int64, error)) value {
+	return mapEntryValue(m, name, func(p *int64) value { return parsedValue(p, parse) })
 }
 
-// queueType returns a value that accepts a queue type or the name of its RabbitMQ module.
-func queueType(p *string) value {
+// queueTypeValue returns a value that accepts a queue type or the name of its RabbitMQ module.
+func queueTypeValue(p *string) value {
 	return setter(p, func(text string) error {
 		*p = strings.TrimSuffix(strings.TrimPrefix(text, "rabbit_"), "_queue")
 		return nil
