@@ -47,7 +47,7 @@ func (r *Reader) oauthRows(o *oauth.Options) []Row {
 		printIf(o.SignIn.Enabled, signInRows(&o.SignIn)))
 }
 
-// elementAt returns the element at an index. It appends fresh if the index is the slice's length.
+// elementAt returns the element at an index. It appends newElement if the index is the slice's length.
 func elementAt[T any](p *[]T, index int, newElement T) *T {
 	if index == len(*p) {
 		*p = append(*p, newElement)

@@ -22,7 +22,7 @@ func withKeywords[T any](words string, value T, parse func(string) (T, error)) f
 	}
 }
 
-// zeroMeans wraps a parser so that it returns other instead of 0.
+// zeroMeans wraps a parser so that it returns replacement instead of 0.
 func zeroMeans(replacement int64, parse func(string) (int64, error)) func(string) (int64, error) {
 	return func(v string) (int64, error) {
 		n, err := parse(v)

@@ -151,7 +151,7 @@ func commaList(p *[]string) value {
 
 func boolean(p *bool) value { return parsedValue(p, ParseBool) }
 
-// negatedBool is like boolean, for a field that holds the opposite of its key.
+// negatedBool returns the value for a Boolean field that holds the opposite of its key.
 func negatedBool(p *bool) value {
 	return parsedValue(p, func(v string) (bool, error) {
 		on, err := ParseBool(v)
