@@ -12,32 +12,32 @@ const recentFiles = 3
 // signalAged signals Aged for the groups with entries in f. It does so at most once each time the writer
 // starts a new file.
 func (k *recycler) signalAged(f *walFile) {
-	started := k.started.Load()
-	if k.startedAtAgedSignal == started {
+	filesStarted := k.filesStarted.Load()
+	if k.filesAtAgedSignal == filesStarted {
 		return
 	}
-	k.startedAtAgedSignal = started
+	k.filesAtAgedSignal = filesStarted
 	for _, g := range k.w.allGroups() {
 		if g.hasEntriesIn(f) {
-			signal(g.aged)
+			signal(g.agedCh)
 		}
 	}
 }
 
 // Aged is signaled when the group has entries in a file that is due for recycling. The group should take a
 // snapshot if that is cheap.
-func (g *GroupLog) Aged() <-chan struct{} { return g.aged }
+func (g *GroupLog) Aged() <-chan struct{} { return g.agedCh }
 
 // RecentEntryCount returns how many of the newest entries are in files that are not due for recycling.
 func (g *GroupLog) RecentEntryCount() (count uint64) {
 	w := g.wal
 	w.mu.Lock()
-	from := w.files[max(0, len(w.files)-recentFiles)].seq
+	oldestRecentSeq := w.files[max(0, len(w.files)-recentFiles)].seq
 	w.mu.Unlock()
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	for _, r := range slices.Backward(g.refs) {
-		if r.file.seq < from {
+		if r.file.seq < oldestRecentSeq {
 			break
 		}
 		count++
@@ -49,7 +49,7 @@ func (g *GroupLog) RecentEntryCount() (count uint64) {
 func (g *GroupLog) BytesBefore(newest uint64) int64 {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	bytes := g.live.Load()
+	bytes := g.liveBytes.Load()
 	for _, r := range g.refs[len(g.refs)-int(min(newest, uint64(len(g.refs)))):] {
 		bytes -= r.diskSize()
 	}

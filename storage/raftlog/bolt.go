@@ -72,14 +72,14 @@ type Bolt struct {
 	tail                  tailCache
 	contiguousFrom        uint64 // see ContiguousFrom
 	file                  *os.File
-	broken                atomic.Pointer[error] // see guard
-	truncated             atomic.Bool           // a suffix was deleted, and nothing has been stored since
-	allocated             atomic.Int64          // preallocated size of the file
+	panicErr              atomic.Pointer[error] // see guard
+	suffixDeleted         atomic.Bool           // a suffix was deleted, and nothing has been stored since
+	allocatedBytes        atomic.Int64          // preallocated size of the file
 	diskFull              atomic.Bool           // the last call of Reserve found the disk full
-	pinned                chan struct{}         // cap 1; see Pinned
+	pinnedCh              chan struct{}         // cap 1; see Pinned
 
-	stores, entries, bytes, nanos, slowWrites atomic.Uint64
-	hits, misses                              atomic.Uint64
+	stores, storedEntries, storedBytes, storeNanos, slowWrites atomic.Uint64
+	cacheHits, cacheMisses                                     atomic.Uint64
 }
 
 // OpenBolt opens or creates the file at path. Its directory must exist and be durable. OpenBolt syncs the
@@ -118,9 +118,9 @@ func openBolt(path string, o Options, verify func(*Bolt) error) (*Bolt, error) {
 	if err := checkBolt(path); err != nil {
 		return nil, fmt.Errorf("open log: %w", err)
 	}
-	b := &Bolt{path: path, opts: o, tail: tailCache{bytesMax: o.CacheBytes}, pinned: make(chan struct{}, 1)}
-	if err := b.guard(b.open); err != nil {
-		if b.broken.Load() != nil && b.file != nil {
+	b := &Bolt{path: path, opts: o, tail: tailCache{bytesMax: o.CacheBytes}, pinnedCh: make(chan struct{}, 1)}
+	if err := b.runRecovering(b.open); err != nil {
+		if b.panicErr.Load() != nil && b.file != nil {
 			err = errors.Join(err, b.file.Close())
 		}
 		return nil, fmt.Errorf("open log %s: %w", path, err)
@@ -135,10 +135,10 @@ func openBolt(path string, o Options, verify func(*Bolt) error) (*Bolt, error) {
 	return b, nil
 }
 
-// create creates the file if it is missing. bbolt writes the first four pages in place, and a power failure
+// createIfMissing creates the file if it is missing. bbolt writes the first four pages in place, and a power failure
 // could tear them, so the file is renamed into place once they are durable. An empty file was left by an
 // older version and holds no data.
-func (b *Bolt) create() error {
+func (b *Bolt) createIfMissing() error {
 	if info, err := os.Stat(b.path); err == nil && info.Size() > 0 || err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -170,7 +170,7 @@ func mmapBytes() int {
 }
 
 func (b *Bolt) open() (err error) {
-	if err := b.create(); err != nil {
+	if err := b.createIfMissing(); err != nil {
 		return err
 	}
 	b.BoltStore, err = raftboltdb.New(raftboltdb.Options{Path: b.path, BoltOptions: &bbolt.Options{
@@ -209,18 +209,18 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 		return b.BoltStore.StoreLogs(withChecksums(logs))
 	})
 	b.stores.Add(1)
-	b.nanos.Add(uint64(time.Since(start)))
+	b.storeNanos.Add(uint64(time.Since(start)))
 	if err != nil {
 		b.tail.reset() // the file's state is unknown, so reads must go to the file
 		return err
 	}
-	b.truncated.Store(false)
+	b.suffixDeleted.Store(false)
 	var bytes uint64
 	for _, l := range logs {
 		bytes += uint64(len(l.Data))
 	}
-	b.entries.Add(uint64(len(logs)))
-	b.bytes.Add(bytes)
+	b.storedEntries.Add(uint64(len(logs)))
+	b.storedBytes.Add(bytes)
 	b.tail.add(logs)
 	return nil
 }
@@ -228,17 +228,17 @@ func (b *Bolt) StoreLogs(logs []*raft.Log) error {
 // GetLog reads one entry, from the cache if possible. Its Data is shared and must not be modified.
 func (b *Bolt) GetLog(index uint64, l *raft.Log) error {
 	if b.tail.get(index, l) {
-		b.hits.Add(1)
+		b.cacheHits.Add(1)
 		return nil
 	}
-	b.misses.Add(1)
-	return b.read(index, l)
+	b.cacheMisses.Add(1)
+	return b.readEntry(index, l)
 }
 
-// read reads and verifies one entry from the file.
-func (b *Bolt) read(index uint64, l *raft.Log) error {
+// readEntry reads and verifies one entry from the file.
+func (b *Bolt) readEntry(index uint64, l *raft.Log) error {
 	*l = raft.Log{}
-	err := b.guard(func() error { return b.BoltStore.GetLog(index, l) })
+	err := b.runRecovering(func() error { return b.BoltStore.GetLog(index, l) })
 	if err == nil {
 		err = verifyEntry(index, l)
 	} else if !errors.Is(err, raft.ErrLogNotFound) {
@@ -311,7 +311,7 @@ func (b *Bolt) write(what string, do func() error) error {
 		b.opts.Fatal(fmt.Errorf("%s: %s: %w for %s", b.path, what, ErrHung, b.opts.HungAfter))
 	})
 	watchdog.begin()
-	err := b.guard(do)
+	err := b.runRecovering(do)
 	watchdog.end()
 	if err == nil || errors.Is(err, ErrDamaged) { // nothing was written
 		return err
@@ -337,8 +337,8 @@ func (b *Bolt) FileBytes() int64 {
 // Stats returns the log's counters. It hides BoltStore.Stats.
 func (b *Bolt) Stats() Stats {
 	return Stats{
-		Stores: b.stores.Load(), StoredEntries: b.entries.Load(), StoredBytes: b.bytes.Load(),
-		StoreNanos: b.nanos.Load(), SlowWrites: b.slowWrites.Load(),
-		CacheHits: b.hits.Load(), CacheMisses: b.misses.Load(), CachedBytes: b.tail.size(),
+		Stores: b.stores.Load(), StoredEntries: b.storedEntries.Load(), StoredBytes: b.storedBytes.Load(),
+		StoreNanos: b.storeNanos.Load(), SlowWrites: b.slowWrites.Load(),
+		CacheHits: b.cacheHits.Load(), CacheMisses: b.cacheMisses.Load(), CachedBytes: b.tail.size(),
 	}
 }

@@ -20,14 +20,14 @@ import (
 //	meta  u32 magic  u32 version  u32 page size  u32 flags  u64 root  u64 sequence
 //	      u64 freelist  u64 pages  u64 transaction  u64 FNV-64a of the preceding bytes
 const (
-	boltPageHead = 16
-	boltElement  = 16
-	boltMagic    = 0xED0CDAED
-	boltMeta     = 64 // size including the checksum
+	boltPageHeaderBytes = 16
+	boltElementBytes    = 16
+	boltMagic           = 0xED0CDAED
+	boltMetaBytes       = 64 // size including the checksum
 
-	boltBranch, boltLeaf = 1, 2
-	boltBucket           = 1 // flag of a leaf's element
-	boltDepthMax         = 32
+	boltBranchFlag, boltLeafFlag = 1, 2
+	boltBucketFlag               = 1 // flag of a leaf's element
+	boltDepthMax                 = 32
 )
 
 var (
@@ -49,7 +49,7 @@ func checkBolt(path string) error {
 	if err != nil || info.Size() == 0 {
 		return err
 	}
-	c := &boltCheck{f: f, size: info.Size(), visited: map[uint64]bool{}}
+	c := &boltChecker{f: f, size: info.Size(), visited: map[uint64]bool{}}
 	root, err := c.readMetaPages()
 	if err == nil {
 		_, _, err = c.checkPage(root, 0)
@@ -60,42 +60,42 @@ func checkBolt(path string) error {
 	return nil
 }
 
-type boltCheck struct {
+type boltChecker struct {
 	f          io.ReaderAt
 	size       int64
 	pageBytes  int64
-	pages      uint64          // high-water mark of page ids
+	pageCount  uint64          // high-water mark of page ids
 	visited    map[uint64]bool // by page id
 	bucketName string          // the bucket being read; empty for the root
 }
 
 // isValidKey reports whether key is allowed in the current bucket. raft-boltdb has two buckets, and would
 // treat a value with a corrupt key as missing.
-func (c *boltCheck) isValidKey(key []byte, bucket bool) bool {
+func (c *boltChecker) isValidKey(key []byte, isBucket bool) bool {
 	switch c.bucketName {
 	case "":
-		return bucket && (string(key) == "logs" || string(key) == "conf")
+		return isBucket && (string(key) == "logs" || string(key) == "conf")
 	case "logs":
-		return !bucket && len(key) == 8
+		return !isBucket && len(key) == 8
 	default:
-		return !bucket && (bytes.Equal(key, checksummedKey) || slices.ContainsFunc(raftKeys, func(k []byte) bool { return bytes.Equal(k, key) }))
+		return !isBucket && (bytes.Equal(key, checksummedKey) || slices.ContainsFunc(raftKeys, func(k []byte) bool { return bytes.Equal(k, key) }))
 	}
 }
 
 // readMetaPages verifies both meta pages and returns the root of the newer one. Their transaction ids must be
 // consecutive. The page size is read from the first, because the file may come from another machine.
-func (c *boltCheck) readMetaPages() (root uint64, err error) {
+func (c *boltChecker) readMetaPages() (root uint64, err error) {
 	var txs, roots, counts [2]uint64
 	for i := range int64(2) {
-		b := make([]byte, boltPageHead+boltMeta)
+		b := make([]byte, boltPageHeaderBytes+boltMetaBytes)
 		if _, err := c.f.ReadAt(b, i*c.pageBytes); err != nil {
 			return 0, fmt.Errorf("meta page %d: %w", i, err)
 		}
-		m := b[boltPageHead:]
+		m := b[boltPageHeaderBytes:]
 		h := fnv.New64a()
-		h.Write(m[:boltMeta-8])
+		h.Write(m[:boltMetaBytes-8])
 		pageBytes := int64(littleEndian.Uint32(m[8:]))
-		if littleEndian.Uint32(m) != boltMagic || h.Sum64() != littleEndian.Uint64(m[boltMeta-8:]) || i > 0 && pageBytes != c.pageBytes {
+		if littleEndian.Uint32(m) != boltMagic || h.Sum64() != littleEndian.Uint64(m[boltMetaBytes-8:]) || i > 0 && pageBytes != c.pageBytes {
 			return 0, fmt.Errorf("meta page %d: %w", i, errBoltPage)
 		}
 		c.pageBytes = pageBytes
@@ -108,21 +108,21 @@ func (c *boltCheck) readMetaPages() (root uint64, err error) {
 	if txs[newer] != txs[1-newer]+1 {
 		return 0, fmt.Errorf("the meta pages are of transactions %d and %d: %w", txs[0], txs[1], errBoltPage)
 	}
-	c.pages = counts[newer]
+	c.pageCount = counts[newer]
 	return roots[newer], nil
 }
 
 // checkPage verifies a page and its descendants, and returns their first and last key.
-func (c *boltCheck) checkPage(id uint64, depth int) (first, last []byte, err error) {
-	if id < 2 || id >= c.pages || int64(id+1)*c.pageBytes > c.size || depth > boltDepthMax {
+func (c *boltChecker) checkPage(id uint64, depth int) (first, last []byte, err error) {
+	if id < 2 || id >= c.pageCount || int64(id+1)*c.pageBytes > c.size || depth > boltDepthMax {
 		return nil, nil, fmt.Errorf("page %d does not exist: %w", id, errBoltPage)
 	}
-	head := make([]byte, boltPageHead)
+	head := make([]byte, boltPageHeaderBytes)
 	if _, err := c.f.ReadAt(head, int64(id)*c.pageBytes); err != nil {
 		return nil, nil, err
 	}
 	overflow := uint64(littleEndian.Uint32(head[12:]))
-	if littleEndian.Uint64(head) != id || id+overflow >= c.pages || int64(id+overflow+1)*c.pageBytes > c.size {
+	if littleEndian.Uint64(head) != id || id+overflow >= c.pageCount || int64(id+overflow+1)*c.pageBytes > c.size {
 		return nil, nil, fmt.Errorf("page %d: %w", id, errBoltPage)
 	}
 	for p := id; p <= id+overflow; p++ {
@@ -146,20 +146,20 @@ func (c *boltCheck) checkPage(id uint64, depth int) (first, last []byte, err err
 }
 
 // checkElements verifies a page's elements, and also returns the offset at which the last one ends.
-func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end int, err error) {
+func (c *boltChecker) checkElements(b []byte, depth int) (first, last []byte, end int, err error) {
 	flags, count := littleEndian.Uint16(b[8:]), int(littleEndian.Uint16(b[10:]))
-	end = boltPageHead + count*boltElement
-	if flags != boltBranch && flags != boltLeaf || end > len(b) || flags == boltBranch && count == 0 {
+	end = boltPageHeaderBytes + count*boltElementBytes
+	if flags != boltBranchFlag && flags != boltLeafFlag || end > len(b) || flags == boltBranchFlag && count == 0 {
 		return nil, nil, 0, errBoltPage
 	}
 	for i := range count {
-		at := boltPageHead + i*boltElement
-		e := b[at:][:boltElement]
+		offset := boltPageHeaderBytes + i*boltElementBytes
+		e := b[offset:][:boltElementBytes]
 		pos, keyBytes, valueBytes := littleEndian.Uint32(e), littleEndian.Uint32(e[4:]), uint32(0)
-		if flags == boltLeaf {
+		if flags == boltLeafFlag {
 			pos, keyBytes, valueBytes = littleEndian.Uint32(e[4:]), littleEndian.Uint32(e[8:]), littleEndian.Uint32(e[12:])
 		}
-		if uint64(at)+uint64(pos) != uint64(end) || uint64(end)+uint64(keyBytes)+uint64(valueBytes) > uint64(len(b)) {
+		if uint64(offset)+uint64(pos) != uint64(end) || uint64(end)+uint64(keyBytes)+uint64(valueBytes) > uint64(len(b)) {
 			return nil, nil, 0, errBoltPage
 		}
 		key := b[end:][:keyBytes]
@@ -172,16 +172,16 @@ func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end 
 			first = key
 		}
 		last = key
-		switch bucket := flags == boltLeaf && littleEndian.Uint32(e) == boltBucket; {
-		case flags == boltBranch:
-			low, high, err := c.checkPage(littleEndian.Uint64(e[8:]), depth+1)
+		switch bucket := flags == boltLeafFlag && littleEndian.Uint32(e) == boltBucketFlag; {
+		case flags == boltBranchFlag:
+			childFirst, childLast, err := c.checkPage(littleEndian.Uint64(e[8:]), depth+1)
 			if err != nil {
 				return nil, nil, 0, err
 			}
-			if !bytes.Equal(low, key) {
+			if !bytes.Equal(childFirst, key) {
 				return nil, nil, 0, errBoltPage
 			}
-			last = high
+			last = childLast
 		case !bucket && littleEndian.Uint32(e) != 0 || !c.isValidKey(key, bucket):
 			return nil, nil, 0, errBoltPage
 		case bucket:
@@ -196,15 +196,15 @@ func (c *boltCheck) checkElements(b []byte, depth int) (first, last []byte, end 
 }
 
 // checkBucket verifies a bucket, whose root is either a separate page or inline in b.
-func (c *boltCheck) checkBucket(b []byte, depth int) error {
-	if len(b) < boltElement {
+func (c *boltChecker) checkBucket(b []byte, depth int) error {
+	if len(b) < boltElementBytes {
 		return errBoltPage
 	}
 	if root := littleEndian.Uint64(b); root != 0 {
 		_, _, err := c.checkPage(root, depth+1)
 		return err
 	}
-	if b = b[boltElement:]; len(b) < boltPageHead || depth > boltDepthMax {
+	if b = b[boltElementBytes:]; len(b) < boltPageHeaderBytes || depth > boltDepthMax {
 		return errBoltPage
 	}
 	_, _, end, err := c.checkElements(b, depth+1)

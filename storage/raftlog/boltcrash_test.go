@@ -44,7 +44,7 @@ func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	old := readAll(t, path)
-	pageBytes := int(binary.LittleEndian.Uint32(old[boltPageHead+8:]))
+	pageBytes := int(binary.LittleEndian.Uint32(old[boltPageHeaderBytes+8:]))
 	for n := range votes {
 		vote := bytes.Repeat([]byte{byte(n)}, 1+r.IntN(9000))
 		if err := b.Set(key, vote); err != nil {

@@ -17,7 +17,7 @@ func (b *Bolt) DeleteRange(first, last uint64) error {
 			return nil
 		}
 		if backwards {
-			b.truncated.Store(true)
+			b.suffixDeleted.Store(true)
 			from = max(from, to-min(to, deleteStep-1))
 			last = from - 1
 		} else {

@@ -5,31 +5,31 @@ import (
 	"runtime/debug"
 )
 
-// guard runs one bbolt operation and converts a panic to ErrDamaged, so that only this group fails. bbolt
+// runRecovering runs one bbolt operation and converts a panic to ErrDamaged, so that only this group fails. bbolt
 // panics on a corrupt page, and faults on a read error because the file is memory-mapped. It has committed
 // nothing then, but may hold locks forever, so all later operations fail too.
 //
 // guard cannot catch a panic during the rollback of a failed write, when bbolt reads all pages on another
 // goroutine. The process then dies, and detects the corrupt page on restart.
-func (b *Bolt) guard(use func() error) (err error) {
-	if cause := b.broken.Load(); cause != nil {
+func (b *Bolt) runRecovering(op func() error) (err error) {
+	if cause := b.panicErr.Load(); cause != nil {
 		return *cause
 	}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			cause := fmt.Errorf("%s: %w: %v", b.path, ErrDamaged, p)
-			b.broken.CompareAndSwap(nil, &cause)
+			b.panicErr.CompareAndSwap(nil, &cause)
 			err = cause
 		}
 	}()
-	return use()
+	return op()
 }
 
 // Close closes the file. After a panic in bbolt it leaks the mapping, but releases the file lock so that the
 // file can be reopened.
 func (b *Bolt) Close() error {
-	if b.broken.Load() != nil {
+	if b.panicErr.Load() != nil {
 		return b.file.Close()
 	}
 	return b.BoltStore.Close()
@@ -47,18 +47,18 @@ func (b *Bolt) verifyIfNoEntries() error {
 }
 
 func (b *Bolt) getRaw(k []byte) (v []byte, err error) {
-	err = b.guard(func() (err error) { v, err = b.BoltStore.Get(k); return err })
+	err = b.runRecovering(func() (err error) { v, err = b.BoltStore.Get(k); return err })
 	return v, err
 }
 
 // FirstIndex implements raft.LogStore.
 func (b *Bolt) FirstIndex() (index uint64, err error) {
-	err = b.guard(func() (err error) { index, err = b.BoltStore.FirstIndex(); return err })
+	err = b.runRecovering(func() (err error) { index, err = b.BoltStore.FirstIndex(); return err })
 	return index, err
 }
 
 // LastIndex implements raft.LogStore.
 func (b *Bolt) LastIndex() (index uint64, err error) {
-	err = b.guard(func() (err error) { index, err = b.BoltStore.LastIndex(); return err })
+	err = b.runRecovering(func() (err error) { index, err = b.BoltStore.LastIndex(); return err })
 	return index, err
 }

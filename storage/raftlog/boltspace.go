@@ -24,13 +24,13 @@ const (
 
 // Pinned is signaled when the file is larger than the disk's free space. The file never shrinks, but a
 // snapshot lets new entries reuse the pages of old ones.
-func (b *Bolt) Pinned() <-chan struct{} { return b.pinned }
+func (b *Bolt) Pinned() <-chan struct{} { return b.pinnedCh }
 
 // requestSnapshotIfLowSpace signals Pinned if less than size bytes are free.
 func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 	if free, _, err := vfs.Space(filepath.Dir(b.path)); err == nil && free < uint64(size) {
 		select {
-		case b.pinned <- struct{}{}:
+		case b.pinnedCh <- struct{}{}:
 		default:
 		}
 	}
@@ -38,46 +38,46 @@ func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 
 // Reserve preallocates space for an entry with this data, or returns the error that storing it on a full disk
 // would cause.
-func (b *Bolt) Reserve(data []byte) (refusal error) {
+func (b *Bolt) Reserve(data []byte) (diskFullErr error) {
 	err := b.write("reserve room", func() error {
 		err := b.preallocate([]*raft.Log{{Data: data}})
 		if isDiskFullWrite(err) {
-			refusal, err = err, nil
+			diskFullErr, err = err, nil
 		}
 		return err
 	})
-	if was := b.diskFull.Swap(refusal != nil); refusal != nil && !was { // callers retry many times a second
-		b.opts.Log.Error("disk is full", "operation", "preallocate space", "file", b.path, "err", refusal)
+	if wasFull := b.diskFull.Swap(diskFullErr != nil); diskFullErr != nil && !wasFull { // callers retry many times a second
+		b.opts.Log.Error("disk is full", "operation", "preallocate space", "file", b.path, "err", diskFullErr)
 	}
-	return errors.Join(refusal, err)
+	return errors.Join(diskFullErr, err)
 }
 
 // preallocate ensures that logs fit without using the headroom, or fails like a write to a full disk. Entries
 // without data may use half of the headroom. A new leader must store such an entry first, and without a
 // metadata leader consumers could not drain queues to free disk space.
 func (b *Bolt) preallocate(logs []*raft.Log) error {
-	if b.truncated.Load() {
+	if b.suffixDeleted.Load() {
 		return nil // the headroom exists for these entries
 	}
-	c := boltCheck{f: b.file}
+	c := boltChecker{f: b.file}
 	if _, err := c.readMetaPages(); err != nil {
 		return nil // another transaction is being written; the next store checks again
 	}
-	need := int64(c.pages)*c.pageBytes + boltHeadroom
+	neededBytes := int64(c.pageCount)*c.pageBytes + boltHeadroom
 	if !slices.ContainsFunc(logs, func(l *raft.Log) bool { return len(l.Data) > 0 }) {
-		need -= boltHeadroom / 2
+		neededBytes -= boltHeadroom / 2
 	}
 	for _, l := range logs {
-		need += 2 * (int64(len(l.Data)) + boltEntryOverhead) // bbolt leaves pages half full
+		neededBytes += 2 * (int64(len(l.Data)) + boltEntryOverhead) // bbolt leaves pages half full
 	}
-	if need <= b.allocated.Load() {
+	if neededBytes <= b.allocatedBytes.Load() {
 		return nil
 	}
-	f := vfs.Wrap(b.file)       // reopening could fail for lack of descriptors
-	size := need + boltHeadroom // allocate extra, so that this is rare
+	f := vfs.Wrap(b.file)              // reopening could fail for lack of descriptors
+	size := neededBytes + boltHeadroom // allocate extra, so that this is rare
 	err := f.Allocate(size)
 	if vfs.IsFull(err) {
-		size = need
+		size = neededBytes
 		err = f.Allocate(size)
 	}
 	b.requestSnapshotIfLowSpace(size)
@@ -87,7 +87,7 @@ func (b *Bolt) preallocate(logs []*raft.Log) error {
 		return &fs.PathError{Op: "write", Path: b.path, Err: errors.Unwrap(err)}
 	}
 	if err == nil {
-		b.allocated.Store(size)
+		b.allocatedBytes.Store(size)
 	}
 	return err
 }

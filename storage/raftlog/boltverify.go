@@ -51,7 +51,7 @@ func (b *Bolt) verifyChecksums() error {
 	var l raft.Log
 	b.contiguousFrom = first
 	for i := first; i <= last; i++ {
-		if err := b.read(i, &l); errors.Is(err, raft.ErrLogNotFound) {
+		if err := b.readEntry(i, &l); errors.Is(err, raft.ErrLogNotFound) {
 			b.contiguousFrom = i + 1 // a legitimate gap is covered by a snapshot
 		} else if err != nil {
 			return err
@@ -98,7 +98,7 @@ func (b *Bolt) addEntryChecksums() error {
 	var batch []*raft.Log
 	for i := first; i <= last; i++ {
 		l := new(raft.Log)
-		if err := b.guard(func() error { return b.BoltStore.GetLog(i, l) }); errors.Is(err, raft.ErrLogNotFound) {
+		if err := b.runRecovering(func() error { return b.BoltStore.GetLog(i, l) }); errors.Is(err, raft.ErrLogNotFound) {
 			b.contiguousFrom = i + 1
 			continue
 		} else if err != nil {

@@ -42,24 +42,24 @@ const (
 
 // deletion is a DeleteRange resolved against the state of the log when it is encoded.
 type deletion struct {
-	kind  kind // 0 if nothing is deleted
+	kind  recordKind // 0 if nothing is deleted
 	index uint64
 }
 
 // submit queues r and returns when it is durable. If last is set, the WAL accepts no further requests.
-func (w *WAL) submit(r *request, last bool) error {
+func (w *WAL) submit(r *request, closeAfter bool) error {
 	r.wake = make(chan bool, 1)
 	w.mu.Lock()
 	if w.closed {
 		w.mu.Unlock()
 		return ErrClosed
 	}
-	w.closed = last
+	w.closed = closeAfter
 	w.queue = append(w.queue, r)
-	wait := w.writing
+	writerActive := w.writing
 	w.writing = true
 	w.mu.Unlock()
-	if wait && !<-r.wake {
+	if writerActive && !<-r.wake {
 		return r.err
 	}
 	for !r.done { // runs once, because r is first in the queue
@@ -111,10 +111,10 @@ func (w *WAL) commitBatch() {
 	err := w.ensureSpace()
 	var buf []byte
 	if err == nil {
-		buf = w.encode()
+		buf = w.encodeBatch()
 		last := w.batch[len(w.batch)-1]
 		closing := last.op == opClose && last.err == nil
-		if len(buf) > recordHead || closing {
+		if len(buf) > recordHeaderBytes || closing {
 			err = w.write(buf)
 		}
 		if err != nil {
@@ -137,20 +137,20 @@ func (w *WAL) switchToFile(f *walFile) {
 	if w.off > headerBytes {
 		w.prevSeq, w.prevEnd = w.file.seq, w.off
 	}
-	w.file, w.off, w.abandoned = f, headerBytes, false
+	w.file, w.off, w.needsNewFile = f, headerBytes, false
 	w.pages.reset(f.header)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.files = append(w.files, f)
 }
 
-func (w *WAL) appendBatch(dst []byte) []byte {
-	return appendMark(dst, kindBatch, w.prevSeq, uint64(w.off), uint64(w.prevEnd), w.file.seed)
+func (w *WAL) appendBatchRecord(dst []byte) []byte {
+	return appendControlRecord(dst, kindBatch, w.prevSeq, uint64(w.off), uint64(w.prevEnd), w.file.seed)
 }
 
-// encode returns the batch's records, and fills w.batchRefs.
-func (w *WAL) encode() []byte {
-	buf := w.appendBatch(w.pages.appendSlice())
+// encodeBatch returns the batch's records, and fills w.batchRefs.
+func (w *WAL) encodeBatch() []byte {
+	buf := w.appendBatchRecord(w.pages.appendSlice())
 	w.batchRefs = w.batchRefs[:0]
 	for _, r := range w.batch {
 		if r.err != nil || r.group == nil {
@@ -171,9 +171,9 @@ func (w *WAL) encode() []byte {
 	return buf
 }
 
-func (w *WAL) addRef(at int, l *raft.Log) {
-	w.batchRefs = append(w.batchRefs, ref{
-		term: l.Term, file: w.file, off: uint32(w.off + int64(at)), size: uint32(len(l.Data) + len(l.Extensions)),
+func (w *WAL) addRef(bufOffset int, l *raft.Log) {
+	w.batchRefs = append(w.batchRefs, entryRef{
+		term: l.Term, file: w.file, off: uint32(w.off + int64(bufOffset)), size: uint32(len(l.Data) + len(l.Extensions)),
 	})
 }
 
@@ -181,43 +181,43 @@ func (w *WAL) encodeStore(buf []byte, r *request) []byte {
 	g, seed := r.group, w.file.seed
 	for _, l := range r.logs {
 		switch {
-		case g.next == 0:
-			g.begin = l.Index
-		case l.Index > g.next: // a snapshot covers all earlier entries
-			buf = appendMark(buf, kindTruncPrefix, g.gid, l.Index-1, 0, seed)
-			g.begin = l.Index
-		case l.Index < g.next:
-			buf = appendMark(buf, kindTruncSuffix, g.gid, l.Index, 0, seed)
-			g.begin = min(g.begin, l.Index)
+		case g.nextIndex == 0:
+			g.firstIndex = l.Index
+		case l.Index > g.nextIndex: // a snapshot covers all earlier entries
+			buf = appendControlRecord(buf, kindTruncPrefix, g.gid, l.Index-1, 0, seed)
+			g.firstIndex = l.Index
+		case l.Index < g.nextIndex:
+			buf = appendControlRecord(buf, kindTruncSuffix, g.gid, l.Index, 0, seed)
+			g.firstIndex = min(g.firstIndex, l.Index)
 		}
 		w.addRef(len(buf), l)
 		buf = appendEntry(buf, kindEntry, g.gid, l, seed)
-		g.next = l.Index + 1
+		g.nextIndex = l.Index + 1
 	}
-	w.setTruncated(g, false)
+	w.setSuffixDeleted(g, false)
 	return buf
 }
 
 func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 	g := r.group
 	switch {
-	case g.next == 0 || r.first > r.last || r.last < g.begin || r.first >= g.next:
+	case g.nextIndex == 0 || r.first > r.last || r.last < g.firstIndex || r.first >= g.nextIndex:
 		return buf // nothing to delete
-	case r.first <= g.begin:
-		r.deletion = deletion{kindTruncPrefix, min(r.last, g.next-1)}
-		g.begin = r.deletion.index + 1
-		if g.begin == g.next {
-			g.next = 0
+	case r.first <= g.firstIndex:
+		r.deletion = deletion{kindTruncPrefix, min(r.last, g.nextIndex-1)}
+		g.firstIndex = r.deletion.index + 1
+		if g.firstIndex == g.nextIndex {
+			g.nextIndex = 0
 		}
-	case r.last >= g.next-1:
+	case r.last >= g.nextIndex-1:
 		r.deletion = deletion{kindTruncSuffix, r.first}
-		g.next = r.first
-		w.setTruncated(g, true)
+		g.nextIndex = r.first
+		w.setSuffixDeleted(g, true)
 	default:
-		r.err = fmt.Errorf("the log has entries %d..%d: that is neither its beginning nor its end", g.begin, g.next-1)
+		r.err = fmt.Errorf("the log has entries %d..%d: that is neither its beginning nor its end", g.firstIndex, g.nextIndex-1)
 		return buf
 	}
-	return appendMark(buf, r.deletion.kind, g.gid, r.deletion.index, 0, w.file.seed)
+	return appendControlRecord(buf, r.deletion.kind, g.gid, r.deletion.index, 0, w.file.seed)
 }
 
 // write appends buf to the file and syncs it, under the watchdog. After an error the kernel may mark
@@ -226,7 +226,7 @@ func (w *WAL) encodeDelete(buf []byte, r *request) []byte {
 func (w *WAL) write(buf []byte) error {
 	w.watchdog.begin()
 	start := time.Now()
-	aligned, from := w.pages.withPrefix(w.pad(buf)), w.off-w.off%vfs.PageBytes
+	aligned, from := w.pages.withPrefix(w.padToPage(buf)), w.off-w.off%vfs.PageBytes
 	written, err := w.syncer.Write(w.file.f, aligned, from)
 	diskFull := !written && vfs.IsFull(err)
 	w.watchdog.end()
@@ -234,7 +234,7 @@ func (w *WAL) write(buf []byte) error {
 	case diskFull && !w.batchReplacesSuffix():
 		// Part of this write may be on disk, and recovery must not reach it. The next write starts a new
 		// file, which records where this one ends.
-		w.abandoned = true
+		w.needsNewFile = true
 		if err := w.removeActiveFileIfEmpty(); err != nil {
 			return w.fail(err)
 		}
@@ -248,19 +248,19 @@ func (w *WAL) write(buf []byte) error {
 		w.file.hasRecords.Store(true)
 		w.recycler.wake()
 	}
-	w.rounds.Add(1)
+	w.writeCount.Add(1)
 	w.writeNanos.Add(int64(time.Since(start)))
-	w.written.Add(uint64(len(buf)))
+	w.bytesWritten.Add(uint64(len(buf)))
 	return nil
 }
 
-// pad extends buf with zeros to a page boundary, as direct I/O requires. Blocks that were never written are
+// padToPage extends buf with zeros to a page boundary, as direct I/O requires. Blocks that were never written are
 // zeroed in larger steps, because the first write to a block changes file system metadata, which doubles the
 // time of the sync.
 //
 // Padding is safe: no valid record lies beyond the end of the log, and recovery finds zeros there, as in a
 // new file. The next write starts at the unpadded end.
-func (w *WAL) pad(buf []byte) []byte {
+func (w *WAL) padToPage(buf []byte) []byte {
 	end, step := w.off+int64(len(buf)), int64(vfs.PageBytes)
 	if end > w.file.writtenTo {
 		step = max(step, min(zeroFillBytes, w.opts.FileBytes/64))
@@ -270,15 +270,15 @@ func (w *WAL) pad(buf []byte) []byte {
 }
 
 func (w *WAL) fail(err error) error {
-	w.failed = fmt.Errorf("write the log: %w", err)
-	w.opts.Fatal(w.failed)
-	return w.failed
+	w.writeErr = fmt.Errorf("write the log: %w", err)
+	w.opts.Fatal(w.writeErr)
+	return w.writeErr
 }
 
 // applyBatch makes the written batch visible in the groups' logs.
 func (w *WAL) applyBatch() {
 	refs := w.batchRefs
-	shrunk := false
+	entriesReleased := false
 	for _, r := range w.batch {
 		if r.err != nil || r.group == nil {
 			continue
@@ -289,37 +289,37 @@ func (w *WAL) applyBatch() {
 			refs = refs[len(r.logs):]
 		case opDelete:
 			w.applyDeletion(g, r.deletion)
-			shrunk = true
+			entriesReleased = true
 		case opRewrite:
 			w.applyRewrite(g, r.rewrites)
-			shrunk = true
+			entriesReleased = true
 		case opDrop:
 			w.applyDrop(g)
-			shrunk = true
+			entriesReleased = true
 		}
 	}
 	w.trimCaches()
-	if shrunk {
+	if entriesReleased {
 		w.recycler.wake()
 	}
 }
 
 // trimCaches evicts the oldest entries of the largest cache until the total is within CacheBytes.
 func (w *WAL) trimCaches() {
-	for w.cached.Bytes() > w.opts.CacheBytes {
-		longest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
-		longest.tail.evictOldest()
+	for w.cachedBytes.Bytes() > w.opts.CacheBytes {
+		largest := slices.MaxFunc(w.allGroups(), func(a, b *GroupLog) int { return cmp.Compare(a.tail.size(), b.tail.size()) })
+		largest.tail.evictOldest()
 	}
 }
 
-func (w *WAL) applyEntries(g *GroupLog, logs []*raft.Log, refs []ref) {
+func (w *WAL) applyEntries(g *GroupLog, logs []*raft.Log, refs []entryRef) {
 	if w.opts.CacheBytes > 0 { // update the cache first: it may hold the entries being replaced
 		g.tail.add(logs)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, l := range logs {
-		g.put(l.Index, refs[i])
+		g.putLast(l.Index, refs[i])
 	}
 }
 

@@ -253,7 +253,7 @@ func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 			p.step(t)
 		}
 		d.full.Store(false)
-		if err := p.w.Close(); err != nil && p.w.failed == nil {
+		if err := p.w.Close(); err != nil && p.w.writeErr == nil {
 			t.Fatal(err)
 		}
 		p.w = openWAL(t, d, o)
@@ -555,7 +555,7 @@ func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	g := group(t, w, 1)
 	appendEntries(t, g, 1, 4, 1, 100)
 	moved := liveEntry{log: *entry(2, 1, 100)}
-	moved.at, _ = g.find(2)
+	moved.oldRef, _ = g.findRef(2)
 	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs.Inject(func(op vfs.Op, _ string) error {

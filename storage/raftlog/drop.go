@@ -12,9 +12,9 @@ import (
 // for other groups.
 func (w *WAL) Drop(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
-	g := w.group(gid)
+	g := w.groupLocked(gid)
 	w.mu.Unlock()
-	if err := w.submit(&request{group: g, op: opDrop, bytes: recordHead}, false); err != nil {
+	if err := w.submit(&request{group: g, op: opDrop, bytes: recordHeaderBytes}, false); err != nil {
 		return nil, fmt.Errorf("drop the log of group %d: %w", gid, err)
 	}
 	w.recycler.wake()
@@ -22,9 +22,9 @@ func (w *WAL) Drop(gid uint64) (*GroupLog, error) {
 }
 
 func (w *WAL) encodeDrop(buf []byte, g *GroupLog) []byte {
-	g.begin, g.next = 0, 0
-	w.setTruncated(g, false)
-	return appendMark(buf, kindDrop, g.gid, 0, 0, w.file.seed)
+	g.firstIndex, g.nextIndex = 0, 0
+	w.setSuffixDeleted(g, false)
+	return appendControlRecord(buf, kindDrop, g.gid, 0, 0, w.file.seed)
 }
 
 func (w *WAL) applyDrop(g *GroupLog) {
@@ -36,7 +36,7 @@ func (w *WAL) applyDrop(g *GroupLog) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	delete(w.groupCorruption, g.gid)
-	w.rebuilt[g.gid] = true
+	w.rebuiltGroups[g.gid] = true
 }
 
 // hasUnrepairedCorruption reports whether corruption may affect a group that has not been rebuilt. Until then
@@ -51,12 +51,12 @@ func (w *WAL) hasUnrepairedCorruption() bool {
 		return false
 	}
 	for _, gid := range w.opts.Known {
-		if !w.rebuilt[gid] {
+		if !w.rebuiltGroups[gid] {
 			return true
 		}
 	}
 	for gid := range w.groups {
-		if !w.rebuilt[gid] {
+		if !w.rebuiltGroups[gid] {
 			return true
 		}
 	}

@@ -32,7 +32,7 @@ func newCorruptWAL(t *testing.T, o Options, corrupt func(t *testing.T, fs *vfs.M
 
 func TestDropRebuildsCorruptGroup(t *testing.T) {
 	for name, corrupt := range map[string]func(t *testing.T, fs *vfs.Mem, w *WAL){
-		"an entry":        func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) },
+		"an entry":        func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHeaderBytes+50) },
 		"a record header": func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) },
 		"a batch record":  func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, -30) },
 		"the first batch": func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, headerBytes+20, "\xa5") },

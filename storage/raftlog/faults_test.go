@@ -69,7 +69,7 @@ var faultScenarios = []faultScenario{{
 }, {
 	name: "drop corrupt group",
 	prepare: func(t *testing.T) *vfs.Mem {
-		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) })
+		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHeaderBytes+50) })
 	},
 	do: func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
 }, {

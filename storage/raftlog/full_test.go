@@ -111,7 +111,7 @@ func TestDropOnFullDisk(t *testing.T) {
 	w := openWAL(t, d, o)
 	appendEntries(t, group(t, w, 1), 1, 20, 1, 200)
 	appendEntries(t, group(t, w, 2), 1, 3, 1, 200)
-	corruptRecord(t, d.Mem, w, 1, 2, recordHead+50)
+	corruptRecord(t, d.Mem, w, 1, 2, recordHeaderBytes+50)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -336,7 +336,7 @@ func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	recovered.Close()
 	d.full.Store(true)
 	w.batch = nil
-	if err := w.write(w.appendBatch(nil)); !errors.Is(err, syscall.ENOSPC) {
+	if err := w.write(w.appendBatchRecord(nil)); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("the write on a full disk: %v", err)
 	}
 	if more, err := w.recycler.cleanOldest(); more || err != nil || w.Stats().Files != 1 {

@@ -22,36 +22,36 @@ type GroupLog struct {
 	gid uint64
 
 	mu    sync.RWMutex
-	first uint64    // index of refs[0]
-	refs  []ref     // one per entry, in order
-	tail  tailCache // the newest entries
+	first uint64     // index of refs[0]
+	refs  []entryRef // one per entry, in order
+	tail  tailCache  // the newest entries
 
 	writeState // owned by the writer
 
-	pinned     chan struct{}         // cap 1; see Pinned
-	aged       chan struct{}         // cap 1; see Aged
+	pinnedCh   chan struct{}         // cap 1; see Pinned
+	agedCh     chan struct{}         // cap 1; see Aged
 	corruption atomic.Pointer[error] // see CorruptionErr
 
-	live                          atomic.Int64 // size of the entries on disk
-	stores, entries, bytes, nanos atomic.Uint64
-	hits, misses                  atomic.Uint64
+	liveBytes                                      atomic.Int64 // size of the entries on disk
+	stores, storedEntries, storedBytes, storeNanos atomic.Uint64
+	cacheHits, cacheMisses                         atomic.Uint64
 }
 
 // writeState is the extent of a log after the records encoded so far. next is 0 if the log is empty.
 type writeState struct {
-	begin, next uint64
-	truncated   bool // a suffix was deleted, and nothing has been stored since
+	firstIndex, nextIndex uint64
+	suffixDeleted         bool // a suffix was deleted, and nothing has been stored since
 }
 
-// ref locates an entry on disk. Every entry of every log has one in memory, so it is kept to 24 bytes.
-type ref struct {
+// entryRef locates an entry on disk. Every entry of every log has one in memory, so it is kept to 24 bytes.
+type entryRef struct {
 	term uint64
 	file *walFile
 	off  uint32
 	size uint32 // of the payload
 }
 
-func (r *ref) diskSize() int64 { return recordHead + int64(padded(int(r.size))) }
+func (r *entryRef) diskSize() int64 { return recordHeaderBytes + int64(paddedSize(int(r.size))) }
 
 // FirstIndex implements raft.LogStore. It returns 0 if the log is empty.
 func (g *GroupLog) FirstIndex() (uint64, error) {
@@ -79,11 +79,11 @@ func (g *GroupLog) ContiguousFrom() (uint64, error) { return g.FirstIndex() }
 // GetLog reads one entry, from the cache if possible. Its Data is shared and must not be modified.
 func (g *GroupLog) GetLog(index uint64, l *raft.Log) error {
 	if g.tail.get(index, l) {
-		g.hits.Add(1)
+		g.cacheHits.Add(1)
 		return nil
 	}
-	g.misses.Add(1)
-	return g.readWith((*ref).read, index, l)
+	g.cacheMisses.Add(1)
+	return g.readWith((*entryRef).read, index, l)
 }
 
 // Uncache evicts the entries up to index from the cache.
@@ -92,31 +92,31 @@ func (g *GroupLog) Uncache(index uint64) { g.tail.evict(index) }
 // GetHead is like GetLog, but omits the Data of entries that cannot change the membership. OpenWAL has
 // already verified that Data.
 func (g *GroupLog) GetHead(index uint64, l *raft.Log) error {
-	return g.readWith((*ref).readHead, index, l)
+	return g.readWith((*entryRef).readHead, index, l)
 }
 
-func (g *GroupLog) readWith(read func(r *ref, gid, index uint64, l *raft.Log) error, index uint64, l *raft.Log) error {
-	at, ok := g.find(index)
+func (g *GroupLog) readWith(read func(r *entryRef, gid, index uint64, l *raft.Log) error, index uint64, l *raft.Log) error {
+	ref, ok := g.findRef(index)
 	for ok {
-		err := read(&at, g.gid, index, l)
+		err := read(&ref, g.gid, index, l)
 		if err == nil {
 			return nil
 		}
 		// Since find, the entry may have been deleted or rewritten, and its old file recycled.
-		current, exists := g.find(index)
-		if exists && current == at {
+		current, exists := g.findRef(index)
+		if exists && current == ref {
 			return fmt.Errorf("read entry %d of group %d: %w", index, g.gid, err)
 		}
-		at, ok = current, exists
+		ref, ok = current, exists
 	}
 	return raft.ErrLogNotFound
 }
 
-func (g *GroupLog) find(index uint64) (ref, bool) {
+func (g *GroupLog) findRef(index uint64) (entryRef, bool) {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
 	if index < g.first || index-g.first >= uint64(len(g.refs)) {
-		return ref{}, false
+		return entryRef{}, false
 	}
 	return g.refs[index-g.first], true
 }
@@ -150,7 +150,7 @@ func (g *GroupLog) CountNewestWithin(bytes int64, limit int) (count uint64) {
 
 // read reads and verifies an entry. Writes bypass the page cache, and a stale cached page must not be
 // mistaken for corruption, so on a mismatch it drops the cache and reads again.
-func (r *ref) read(gid, index uint64, l *raft.Log) error {
+func (r *entryRef) read(gid, index uint64, l *raft.Log) error {
 	err := r.readOnce(gid, index, l)
 	if errors.Is(err, ErrDamaged) && r.file.f.DropCache() == nil {
 		return r.readOnce(gid, index, l)
@@ -158,13 +158,13 @@ func (r *ref) read(gid, index uint64, l *raft.Log) error {
 	return err
 }
 
-func (r *ref) readOnce(gid, index uint64, l *raft.Log) error {
-	b := make([]byte, recordHead+int(r.size))
+func (r *entryRef) readOnce(gid, index uint64, l *raft.Log) error {
+	b := make([]byte, recordHeaderBytes+int(r.size))
 	if _, err := r.file.f.ReadAt(b, int64(r.off)); err != nil {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, err)
 	}
-	rec, ok := readHead(b, r.file.seed)
-	payload := b[recordHead:]
+	rec, ok := parseRecordHeader(b, r.file.seed)
+	payload := b[recordHeaderBytes:]
 	if !ok || !r.matches(&rec, gid, index) || !rec.payloadOK(payload, r.file.seed) {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, ErrDamaged)
 	}
@@ -173,17 +173,17 @@ func (r *ref) readOnce(gid, index uint64, l *raft.Log) error {
 }
 
 // matches reports whether rec is the record that r refers to.
-func (r *ref) matches(rec *record, gid, index uint64) bool {
+func (r *entryRef) matches(rec *record, gid, index uint64) bool {
 	return rec.gid == gid && rec.index == index && rec.term == r.term && rec.payloadLen == r.size
 }
 
-// readHead implements GetHead.
-func (r *ref) readHead(gid, index uint64, l *raft.Log) error {
-	var b [recordHead]byte
+// parseRecordHeader implements GetHead.
+func (r *entryRef) readHead(gid, index uint64, l *raft.Log) error {
+	var b [recordHeaderBytes]byte
 	if _, err := r.file.f.ReadAt(b[:], int64(r.off)); err != nil {
 		return fmt.Errorf("%s at %d: %w", r.file.path, r.off, err)
 	}
-	rec, ok := readHead(b[:], r.file.seed)
+	rec, ok := parseRecordHeader(b[:], r.file.seed)
 	if !ok || !r.matches(&rec, gid, index) {
 		return r.read(gid, index, l) // retries, and reports any corruption
 	}
@@ -217,18 +217,18 @@ func (g *GroupLog) StoreLogs(logs []*raft.Log) error {
 	}
 	err := g.wal.submit(&request{group: g, op: opStore, logs: logs, bytes: bytes}, false)
 	g.stores.Add(1)
-	g.nanos.Add(uint64(time.Since(start)))
+	g.storeNanos.Add(uint64(time.Since(start)))
 	if err != nil {
 		return fmt.Errorf("store entries: %w", err)
 	}
-	g.entries.Add(uint64(len(logs)))
-	g.bytes.Add(uint64(bytes))
+	g.storedEntries.Add(uint64(len(logs)))
+	g.storedBytes.Add(uint64(bytes))
 	return nil
 }
 
 // DeleteRange durably deletes the entries first..last, which must be a prefix, a suffix or the whole log.
 func (g *GroupLog) DeleteRange(first, last uint64) error {
-	if err := g.wal.submit(&request{group: g, op: opDelete, first: first, last: last, bytes: recordHead}, false); err != nil {
+	if err := g.wal.submit(&request{group: g, op: opDelete, first: first, last: last, bytes: recordHeaderBytes}, false); err != nil {
 		return fmt.Errorf("delete entries %d..%d: %w", first, last, err)
 	}
 	return nil
@@ -236,7 +236,7 @@ func (g *GroupLog) DeleteRange(first, last uint64) error {
 
 // Pinned is signaled when this group's entries keep the oldest file from being released. A snapshot would
 // release it.
-func (g *GroupLog) Pinned() <-chan struct{} { return g.pinned }
+func (g *GroupLog) Pinned() <-chan struct{} { return g.pinnedCh }
 
 // CorruptionErr returns an error if a corrupt entry of this group keeps an old file from being released.
 // Check it when Pinned is signaled.
@@ -248,19 +248,19 @@ func (g *GroupLog) CorruptionErr() error {
 }
 
 // FileBytes returns the disk space used by the group's entries.
-func (g *GroupLog) FileBytes() int64 { return g.live.Load() }
+func (g *GroupLog) FileBytes() int64 { return g.liveBytes.Load() }
 
 // Stats returns the group's counters. SlowWrites covers the whole WAL.
 func (g *GroupLog) Stats() Stats {
 	return Stats{
-		Stores: g.stores.Load(), StoredEntries: g.entries.Load(), StoredBytes: g.bytes.Load(),
-		StoreNanos: g.nanos.Load(), SlowWrites: g.wal.slowWrites.Load(),
-		CacheHits: g.hits.Load(), CacheMisses: g.misses.Load(), CachedBytes: g.tail.size(),
+		Stores: g.stores.Load(), StoredEntries: g.storedEntries.Load(), StoredBytes: g.storedBytes.Load(),
+		StoreNanos: g.storeNanos.Load(), SlowWrites: g.wal.slowWrites.Load(),
+		CacheHits: g.cacheHits.Load(), CacheMisses: g.cacheMisses.Load(), CachedBytes: g.tail.size(),
 	}
 }
 
-// put makes the entry at index the last of the log. The caller holds g.mu.
-func (g *GroupLog) put(index uint64, at ref) {
+// putLast makes the entry at index the last of the log. The caller holds g.mu.
+func (g *GroupLog) putLast(index uint64, ref entryRef) {
 	if end := g.first + uint64(len(g.refs)); len(g.refs) > 0 && index > end {
 		g.dropTo(end - 1)
 	}
@@ -268,38 +268,38 @@ func (g *GroupLog) put(index uint64, at ref) {
 	if len(g.refs) == 0 {
 		g.first = index
 	}
-	g.refs = append(g.refs, at)
-	g.retain(at)
+	g.refs = append(g.refs, ref)
+	g.addLiveBytes(ref)
 }
 
 // dropTo removes the entries up to index. The caller holds g.mu.
 func (g *GroupLog) dropTo(index uint64) {
 	n := 0
 	for ; n < len(g.refs) && g.first <= index; n++ {
-		g.release(g.refs[n])
+		g.subLiveBytes(g.refs[n])
 		g.first++
 	}
 	if n > 0 {
-		g.refs = append([]ref(nil), g.refs[n:]...) // copy, to free the possibly large old array
+		g.refs = append([]entryRef(nil), g.refs[n:]...) // copy, to free the possibly large old array
 	}
 }
 
 // dropFrom removes the entries from index on. The caller holds g.mu.
 func (g *GroupLog) dropFrom(index uint64) {
 	for n := len(g.refs); n > 0 && g.first+uint64(n)-1 >= index; n-- {
-		g.release(g.refs[n-1])
+		g.subLiveBytes(g.refs[n-1])
 		g.refs = g.refs[:n-1]
 	}
 }
 
-func (g *GroupLog) retain(r ref) {
-	r.file.live.Add(r.diskSize())
-	g.live.Add(r.diskSize())
+func (g *GroupLog) addLiveBytes(r entryRef) {
+	r.file.liveBytes.Add(r.diskSize())
+	g.liveBytes.Add(r.diskSize())
 }
 
-func (g *GroupLog) release(r ref) {
+func (g *GroupLog) subLiveBytes(r entryRef) {
 	if r.file != nil { // recovery leaves holes that a later record fills
-		r.file.live.Add(-r.diskSize())
-		g.live.Add(-r.diskSize())
+		r.file.liveBytes.Add(-r.diskSize())
+		g.liveBytes.Add(-r.diskSize())
 	}
 }

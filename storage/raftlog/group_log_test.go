@@ -8,7 +8,7 @@ import (
 func TestLastIndexWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
 	for _, size := range []uint32{0, 10, 0, 10, 10, 30} { // indexes 5 to 10
-		g.refs = append(g.refs, ref{size: size})
+		g.refs = append(g.refs, entryRef{size: size})
 	}
 	for _, c := range []struct {
 		after, to uint64
@@ -40,7 +40,7 @@ func TestLastIndexWithin(t *testing.T) {
 func TestCountNewestWithin(t *testing.T) {
 	g := &GroupLog{first: 5}
 	for _, size := range []uint32{1, 100, 0, 8, 30} { // indexes 5 to 9
-		g.refs = append(g.refs, ref{size: size})
+		g.refs = append(g.refs, entryRef{size: size})
 	}
 	last := g.refs[4].diskSize()
 	for _, c := range []struct {

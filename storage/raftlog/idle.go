@@ -17,10 +17,10 @@ const (
 
 // idleSinceLastCheck reports whether no file has been started since the previous call.
 func (k *recycler) idleSinceLastCheck() bool {
-	started := k.started.Load()
-	same := started == k.startedAtIdleCheck
-	k.startedAtIdleCheck = started
-	return same
+	filesStarted := k.filesStarted.Load()
+	idle := filesStarted == k.filesAtIdleCheck
+	k.filesAtIdleCheck = filesStarted
+	return idle
 }
 
 // compactIdle releases the files that an idle log does not need. To guarantee termination, it rewrites at
@@ -53,8 +53,8 @@ func (k *recycler) isSparse() bool {
 	defer w.mu.Unlock()
 	garbage, live := -idleFiles*w.opts.FileBytes, int64(0)
 	for _, f := range w.files {
-		garbage += f.size - f.live.Load()
-		live += f.live.Load()
+		garbage += f.size - f.liveBytes.Load()
+		live += f.liveBytes.Load()
 	}
 	return garbage > live
 }

@@ -24,18 +24,18 @@ import (
 // A record header has its own checksum, so that corruption of a payload, which is most of the bytes, can be
 // attributed to one group.
 const (
-	walMagic    = "WARRNWAL"
-	walVersion  = 1
-	headerBytes = 64
-	recordHead  = 56
+	walMagic          = "WARRNWAL"
+	walVersion        = 1
+	headerBytes       = 64
+	recordHeaderBytes = 56
 )
 
-// kind is the type of a record.
-type kind uint8
+// recordKind is the type of a record.
+type recordKind uint8
 
 const (
 	// kindEntry is the group's entry at index. It replaces an existing entry and all later ones.
-	kindEntry kind = 1 + iota
+	kindEntry recordKind = 1 + iota
 	// kindTruncPrefix deletes the entries up to index, and kindTruncSuffix those from index on.
 	kindTruncPrefix
 	kindTruncSuffix
@@ -50,18 +50,18 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// padded rounds n up to the record alignment.
-func padded(n int) int { return (n + 7) &^ 7 }
+// paddedSize rounds n up to the record alignment.
+func paddedSize(n int) int { return (n + 7) &^ 7 }
 
 func appendFileHeader(dst []byte, seq, random uint64, created time.Time) []byte {
-	at := len(dst)
+	start := len(dst)
 	dst = append(dst, walMagic...)
 	dst = binary.LittleEndian.AppendUint64(dst, walVersion)
 	dst = binary.LittleEndian.AppendUint64(dst, seq)
 	dst = binary.LittleEndian.AppendUint64(dst, random)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(created.UnixNano()))
 	dst = append(dst, make([]byte, 20)...)
-	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[at:], castagnoli))
+	return binary.LittleEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
 // readFileHeader returns the file's sequence number and the seed of its record checksums.
@@ -75,7 +75,7 @@ func readFileHeader(b []byte) (seq uint64, seed uint32, ok bool) {
 
 // record is a decoded record header.
 type record struct {
-	kind       kind
+	kind       recordKind
 	logType    raft.LogType
 	gid        uint64
 	index      uint64
@@ -87,10 +87,10 @@ type record struct {
 }
 
 // diskSize returns the size of the record in its file.
-func (r *record) diskSize() int64 { return recordHead + int64(padded(int(r.payloadLen))) }
+func (r *record) diskSize() int64 { return recordHeaderBytes + int64(paddedSize(int(r.payloadLen))) }
 
-func appendHead(dst []byte, r *record, seed uint32) []byte {
-	at := len(dst)
+func appendRecordHeader(dst []byte, r *record, seed uint32) []byte {
+	start := len(dst)
 	dst = binary.LittleEndian.AppendUint32(dst, r.payloadLen)
 	dst = binary.LittleEndian.AppendUint32(dst, r.payloadCRC)
 	dst = append(dst, 0, 0, 0, 0, byte(r.kind), byte(r.logType), 0, 0)
@@ -99,21 +99,21 @@ func appendHead(dst []byte, r *record, seed uint32) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, r.term)
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(r.extensions))
 	dst = binary.LittleEndian.AppendUint64(dst, uint64(r.appendedAt))
-	binary.LittleEndian.PutUint32(dst[at+8:], headCRC(dst[at:], seed))
+	binary.LittleEndian.PutUint32(dst[start+8:], recordHeaderCRC(dst[start:], seed))
 	return dst
 }
 
-func headCRC(b []byte, seed uint32) uint32 {
-	return crc32.Update(crc32.Update(seed, castagnoli, b[:8]), castagnoli, b[12:recordHead])
+func recordHeaderCRC(b []byte, seed uint32) uint32 {
+	return crc32.Update(crc32.Update(seed, castagnoli, b[:8]), castagnoli, b[12:recordHeaderBytes])
 }
 
-// appendMark appends a record without a payload.
-func appendMark(dst []byte, k kind, gid, index, term uint64, seed uint32) []byte {
-	return appendHead(dst, &record{kind: k, gid: gid, index: index, term: term, payloadCRC: seed}, seed)
+// appendControlRecord appends a record without a payload.
+func appendControlRecord(dst []byte, k recordKind, gid, index, term uint64, seed uint32) []byte {
+	return appendRecordHeader(dst, &record{kind: k, gid: gid, index: index, term: term, payloadCRC: seed}, seed)
 }
 
 // appendEntry appends an entry record. This is the only copy made of its data.
-func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byte {
+func appendEntry(dst []byte, k recordKind, gid uint64, l *raft.Log, seed uint32) []byte {
 	r := record{
 		kind: k, logType: l.Type, gid: gid, index: l.Index, term: l.Term,
 		payloadLen: uint32(len(l.Data) + len(l.Extensions)), extensions: uint32(len(l.Extensions)),
@@ -122,7 +122,7 @@ func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byt
 	if !l.AppendedAt.IsZero() {
 		r.appendedAt = l.AppendedAt.UnixNano()
 	}
-	dst = appendHead(dst, &r, seed)
+	dst = appendRecordHeader(dst, &r, seed)
 	dst = append(dst, l.Data...)
 	dst = append(dst, l.Extensions...)
 	for len(dst)%8 != 0 {
@@ -132,25 +132,27 @@ func appendEntry(dst []byte, k kind, gid uint64, l *raft.Log, seed uint32) []byt
 }
 
 // entryDiskSize returns the size of an entry's record.
-func entryDiskSize(l *raft.Log) int { return recordHead + padded(len(l.Data)+len(l.Extensions)) }
+func entryDiskSize(l *raft.Log) int {
+	return recordHeaderBytes + paddedSize(len(l.Data)+len(l.Extensions))
+}
 
-// readHead decodes a record header, and reports whether it is valid.
-func readHead(b []byte, seed uint32) (r record, ok bool) {
-	if len(b) < recordHead || kind(b[12]) < kindEntry || kind(b[12]) > kindDrop {
+// parseRecordHeader decodes a record header, and reports whether it is valid.
+func parseRecordHeader(b []byte, seed uint32) (r record, ok bool) {
+	if len(b) < recordHeaderBytes || recordKind(b[12]) < kindEntry || recordKind(b[12]) > kindDrop {
 		return r, false // the common case when scanning for records
 	}
 	r = record{
 		payloadLen: binary.LittleEndian.Uint32(b), payloadCRC: binary.LittleEndian.Uint32(b[4:]),
-		kind: kind(b[12]), logType: raft.LogType(b[13]),
+		kind: recordKind(b[12]), logType: raft.LogType(b[13]),
 		gid: binary.LittleEndian.Uint64(b[16:]), index: binary.LittleEndian.Uint64(b[24:]), term: binary.LittleEndian.Uint64(b[32:]),
 		extensions: binary.LittleEndian.Uint32(b[40:]), appendedAt: int64(binary.LittleEndian.Uint64(b[48:])),
 	}
-	return r, r.extensions <= r.payloadLen && headCRC(b, seed) == binary.LittleEndian.Uint32(b[8:])
+	return r, r.extensions <= r.payloadLen && recordHeaderCRC(b, seed) == binary.LittleEndian.Uint32(b[8:])
 }
 
 // looksLikeBatchAt reports whether b resembles a batch record at offset off. It does not verify the checksum.
 func looksLikeBatchAt(b []byte, off int64) bool {
-	return kind(b[12]) == kindBatch && binary.LittleEndian.Uint64(b[24:]) == uint64(off)
+	return recordKind(b[12]) == kindBatch && binary.LittleEndian.Uint64(b[24:]) == uint64(off)
 }
 
 // payloadOK reports whether payload matches the record's checksum.
@@ -160,10 +162,10 @@ func (r *record) payloadOK(payload []byte, seed uint32) bool {
 
 // decodeEntry fills l from the record. l aliases payload.
 func (r *record) decodeEntry(payload []byte, l *raft.Log) {
-	data := len(payload) - int(r.extensions)
-	*l = raft.Log{Index: r.index, Term: r.term, Type: r.logType, Data: payload[:data:data]}
+	dataLen := len(payload) - int(r.extensions)
+	*l = raft.Log{Index: r.index, Term: r.term, Type: r.logType, Data: payload[:dataLen:dataLen]}
 	if r.extensions > 0 {
-		l.Extensions = payload[data:]
+		l.Extensions = payload[dataLen:]
 	}
 	if r.appendedAt != 0 {
 		l.AppendedAt = time.Unix(0, r.appendedAt).UTC()

@@ -32,8 +32,8 @@ import (
 // readAheadBytes is how much recovery reads at once.
 const readAheadBytes = 1 << 20
 
-// reader reads a file sequentially, with read-ahead.
-type reader struct {
+// readAheadReader reads a file sequentially, with read-ahead.
+type readAheadReader struct {
 	f    vfs.File
 	size int64
 	buf  []byte
@@ -41,7 +41,7 @@ type reader struct {
 }
 
 // peek returns n bytes at off, or fewer at the end of the file. They are valid until the next call.
-func (r *reader) peek(off int64, n int64) ([]byte, error) {
+func (r *readAheadReader) peek(off int64, n int64) ([]byte, error) {
 	n = max(0, min(n, r.size-off))
 	if off < r.base || off+n > r.base+int64(len(r.buf)) {
 		want := min(max(n, readAheadBytes), r.size-off)
@@ -58,34 +58,34 @@ func (r *reader) peek(off int64, n int64) ([]byte, error) {
 }
 
 // readHeader reads the header of the record at off.
-func (r *reader) readHeader(off int64, seed uint32) (record, bool, error) {
-	b, err := r.peek(off, recordHead)
+func (r *readAheadReader) readHeader(off int64, seed uint32) (record, bool, error) {
+	b, err := r.peek(off, recordHeaderBytes)
 	if err != nil {
 		return record{}, false, err
 	}
-	rec, ok := readHead(b, seed)
+	rec, ok := parseRecordHeader(b, seed)
 	return rec, ok && rec.diskSize() <= r.size-off, nil
 }
 
 // findBatches scans for batch records from off on. It returns the start of the first and the end of the last,
 // or 0 if there are none. It runs at every start, mostly over the unused rest of a file.
-func (r *reader) findBatches(off int64, seed uint32) (first, end int64, err error) {
-	for off+recordHead <= r.size {
-		data, err := r.f.Data(off)
+func (r *readAheadReader) findBatches(off int64, seed uint32) (first, end int64, err error) {
+	for off+recordHeaderBytes <= r.size {
+		dataOffset, err := r.f.Data(off)
 		if err != nil {
 			return 0, 0, err
 		}
-		off += max(0, data-recordHead-off) &^ 7 // a record may begin with zeros
+		off += max(0, dataOffset-recordHeaderBytes-off) &^ 7 // a record may begin with zeros
 		b, err := r.peek(off, readAheadBytes)
 		if err != nil {
 			return 0, 0, err
 		}
-		for ; len(b) >= recordHead; b, off = b[8:], off+8 {
+		for ; len(b) >= recordHeaderBytes; b, off = b[8:], off+8 {
 			if !looksLikeBatchAt(b, off) {
 				continue
 			}
-			if _, ok := readHead(b, seed); ok {
-				if end = off + recordHead; first == 0 {
+			if _, ok := parseRecordHeader(b, seed); ok {
+				if end = off + recordHeaderBytes; first == 0 {
 					first = off
 				}
 			}
@@ -97,22 +97,22 @@ func (r *reader) findBatches(off int64, seed uint32) (first, end int64, err erro
 // recoveredFile is a file's state during recovery.
 type recoveredFile struct {
 	*walFile
-	used      bool   // it holds or once held records
-	intact    bool   // its first batch record is valid
-	prevSeq   uint64 // prevSeq and prevEnd are from that record
-	prevEnd   int64
-	badHeader bool  // the header is corrupt, so no record can be read
-	lossErr   error // why records may be missing in or before this file
+	used            bool   // it holds or once held records
+	firstBatchValid bool   // its first batch record is valid
+	prevSeq         uint64 // prevSeq and prevEnd are from that record
+	prevEnd         int64
+	badHeader       bool  // the header is corrupt, so no record can be read
+	lossErr         error // why records may be missing in or before this file
 }
 
 // recover rebuilds the groups from the files, and returns the next file number. It removes unused and spare
 // files.
-func (w *WAL) recover() (next uint64, err error) {
+func (w *WAL) recover() (nextSeq uint64, err error) {
 	names, err := w.fs.List(w.dir)
 	if err != nil {
 		return 0, err
 	}
-	next = 1
+	nextSeq = 1
 	var files []recoveredFile
 	removed := false
 	for _, name := range names {
@@ -130,7 +130,7 @@ func (w *WAL) recover() (next uint64, err error) {
 		if err != nil {
 			return 0, err
 		}
-		next = max(next, seq+1)
+		nextSeq = max(nextSeq, seq+1)
 		files = append(files, f)
 	}
 	slices.SortFunc(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
@@ -138,7 +138,7 @@ func (w *WAL) recover() (next uint64, err error) {
 		if f.used {
 			continue
 		}
-		if i := slices.IndexFunc(files, func(o recoveredFile) bool { return o.intact && o.prevSeq == f.seq }); i >= 0 {
+		if i := slices.IndexFunc(files, func(o recoveredFile) bool { return o.firstBatchValid && o.prevSeq == f.seq }); i >= 0 {
 			files[i].lossErr = fmt.Errorf("%s: the previous file, %s, is empty: %w", files[i].path, f.path, ErrDamaged)
 			continue
 		}
@@ -148,7 +148,7 @@ func (w *WAL) recover() (next uint64, err error) {
 		}
 	}
 	used := slices.DeleteFunc(slices.Clone(files), func(f recoveredFile) bool { return !f.used })
-	w.fresh = len(used) == 0
+	w.foundNoFiles = len(used) == 0
 	if removed {
 		if err := w.fs.SyncDir(w.dir); err != nil {
 			return 0, err
@@ -166,7 +166,7 @@ func (w *WAL) recover() (next uint64, err error) {
 			err = errors.Join(err, f.f.Close())
 		}
 	}
-	return next, err
+	return nextSeq, err
 }
 
 // openForRecovery opens a file and determines whether it was used.
@@ -185,7 +185,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	if file.size, err = f.Size(); err != nil {
 		return recoveredFile{}, err
 	}
-	r := &reader{f: f, size: file.size}
+	r := &readAheadReader{f: f, size: file.size}
 	b, err := r.peek(0, headerBytes)
 	if err != nil {
 		return recoveredFile{}, fmt.Errorf("%s: %w", path, err)
@@ -203,7 +203,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 		return recoveredFile{}, fmt.Errorf("%s: %w", path, err)
 	}
 	if ok && rec.kind == kindBatch && rec.index == headerBytes {
-		file.used, file.intact, file.prevSeq, file.prevEnd = true, true, rec.gid, int64(rec.term)
+		file.used, file.firstBatchValid, file.prevSeq, file.prevEnd = true, true, rec.gid, int64(rec.term)
 		return file, nil
 	}
 	_, end, err := r.findBatches(headerBytes, seed)
@@ -218,7 +218,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 
 // markAllCorrupt marks every group as corrupt, until a later record drops it.
 func (w *WAL) markAllCorrupt(err error) {
-	clear(w.rebuilt)
+	clear(w.rebuiltGroups)
 	if w.walCorruption == nil {
 		w.walCorruption = err
 	}
@@ -228,29 +228,29 @@ func (w *WAL) markAllCorrupt(err error) {
 func (w *WAL) replay(files []recoveredFile) error {
 	for i, f := range files {
 		f.hasRecords.Store(true)
-		if i > 0 && f.intact && f.prevSeq != files[i-1].seq {
+		if i > 0 && f.firstBatchValid && f.prevSeq != files[i-1].seq {
 			w.markAllCorrupt(fmt.Errorf("%s: the previous file, number %x, is missing: %w", f.path, f.prevSeq, ErrDamaged))
 		}
 		if f.lossErr != nil {
 			w.markAllCorrupt(f.lossErr)
 		}
-		last := i == len(files)-1
+		isLast := i == len(files)-1
 		end := int64(-1)
-		if !last && files[i+1].intact && files[i+1].prevSeq == f.seq {
+		if !isLast && files[i+1].firstBatchValid && files[i+1].prevSeq == f.seq {
 			end = files[i+1].prevEnd
 		}
-		newest := end
+		lastWriteOff := end
 		if f.badHeader {
 			end = f.size // so that the next start also detects the corruption
-			newest = end
+			lastWriteOff = end
 		} else {
 			var err error
-			if newest, end, err = w.replayFile(f.walFile, end); err != nil {
+			if lastWriteOff, end, err = w.replayFile(f.walFile, end); err != nil {
 				return fmt.Errorf("%s: %w", f.path, err)
 			}
 		}
-		if last {
-			if err := f.persistLastWrite(newest, end); err != nil {
+		if isLast {
+			if err := f.persistLastWrite(lastWriteOff, end); err != nil {
 				return fmt.Errorf("%s: %w", f.path, err)
 			}
 			w.prevSeq, w.prevEnd = f.seq, end
@@ -266,7 +266,7 @@ func (w *WAL) replay(files []recoveredFile) error {
 // unwritten pages clean: they are readable, but no sync writes them. They are therefore rewritten in place
 // with the same bytes, so a crash meanwhile does no additional harm.
 func (f *recoveredFile) persistLastWrite(from, end int64) error {
-	r := &reader{f: f.f, size: f.size}
+	r := &readAheadReader{f: f.f, size: f.size}
 	for from < end {
 		b, err := r.peek(from, min(readAheadBytes, end-from))
 		if err == nil {
@@ -282,37 +282,37 @@ func (f *recoveredFile) persistLastWrite(from, end int64) error {
 
 // replayFile applies a file's records up to end, or up to the detected end if end is negative. It returns the
 // offset of the newest write, and the end.
-func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
-	r := &reader{f: f.f, size: f.size}
+func (w *WAL) replayFile(f *walFile, end int64) (lastWriteOff, _ int64, err error) {
+	r := &readAheadReader{f: f.f, size: f.size}
 	off := int64(headerBytes)
-	newest = off
-	next, synced := int64(-1), int64(0) // start of the next batch record and end of the last; set by the first scan
+	lastWriteOff = off
+	nextBatchOff, syncedEnd := int64(-1), int64(0) // start of the next batch record and end of the last; set by the first scan
 	for end < 0 || off < end {
 		rec, headerOK, payloadOK, err := r.readRecord(off, f.seed)
 		if err != nil {
 			return 0, 0, err
 		}
 		if !payloadOK {
-			if next != 0 && next <= off {
-				if next, synced, err = r.findBatches(off+8, f.seed); err != nil {
+			if nextBatchOff != 0 && nextBatchOff <= off {
+				if nextBatchOff, syncedEnd, err = r.findBatches(off+8, f.seed); err != nil {
 					return 0, 0, err
 				}
 			}
 			switch {
-			case end < 0 && next == 0 && off >= synced:
-				return newest, off, nil // the end of the log, possibly torn
+			case end < 0 && nextBatchOff == 0 && off >= syncedEnd:
+				return lastWriteOff, off, nil // the end of the log, possibly torn
 			case !headerOK:
 				w.markAllCorrupt(fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
-				if next == 0 || end >= 0 && next >= end {
-					return newest, max(end, off), nil
+				if nextBatchOff == 0 || end >= 0 && nextBatchOff >= end {
+					return lastWriteOff, max(end, off), nil
 				}
-				off = next
+				off = nextBatchOff
 				continue
 			}
 			w.markGroupCorrupt(rec.gid, fmt.Errorf("%s at %d: %w", f.path, off, ErrDamaged))
 		}
 		if rec.kind == kindBatch {
-			newest = off
+			lastWriteOff = off
 		}
 		w.replayRecord(&rec, f, off)
 		off += rec.diskSize()
@@ -320,16 +320,16 @@ func (w *WAL) replayFile(f *walFile, end int64) (newest, _ int64, err error) {
 	if off != end {
 		w.markAllCorrupt(fmt.Errorf("%s at %d: the last record extends past the end of the file at %d: %w", f.path, off, end, ErrDamaged))
 	}
-	return newest, end, nil
+	return lastWriteOff, end, nil
 }
 
 // readRecord reads and verifies the record at off. payloadOK implies headerOK.
-func (r *reader) readRecord(off int64, seed uint32) (rec record, headerOK, payloadOK bool, err error) {
+func (r *readAheadReader) readRecord(off int64, seed uint32) (rec record, headerOK, payloadOK bool, err error) {
 	rec, headerOK, err = r.readHeader(off, seed)
 	if err != nil || !headerOK || rec.payloadLen == 0 {
 		return rec, headerOK, headerOK, err
 	}
-	b, err := r.peek(off+recordHead, int64(rec.payloadLen))
+	b, err := r.peek(off+recordHeaderBytes, int64(rec.payloadLen))
 	return rec, headerOK, err == nil && rec.payloadOK(b, seed), err
 }
 
@@ -344,8 +344,8 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	if rec.kind == kindBatch {
 		return
 	}
-	g := w.group(rec.gid)
-	at := ref{term: rec.term, file: f, off: uint32(off), size: rec.payloadLen}
+	g := w.groupLocked(rec.gid)
+	ref := entryRef{term: rec.term, file: f, off: uint32(off), size: rec.payloadLen}
 	switch rec.kind {
 	case kindEntry:
 		g.extendWithHoles(rec.index)
@@ -353,20 +353,20 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 		if len(g.refs) == 0 {
 			g.first = rec.index
 		}
-		g.refs = append(g.refs, at)
-		g.retain(at)
+		g.refs = append(g.refs, ref)
+		g.addLiveBytes(ref)
 	case kindRewrite:
 		// The original file may have been deleted, so this entry may lie before or after the known part of
 		// the log.
 		g.extendWithHoles(rec.index + 1)
 		if rec.index < g.first {
-			g.refs = append(make([]ref, g.first-rec.index), g.refs...)
+			g.refs = append(make([]entryRef, g.first-rec.index), g.refs...)
 			g.first = rec.index
 		}
 		old := &g.refs[rec.index-g.first]
-		g.release(*old)
-		*old = at
-		g.retain(at)
+		g.subLiveBytes(*old)
+		*old = ref
+		g.addLiveBytes(ref)
 	case kindTruncPrefix:
 		g.dropTo(rec.index)
 	case kindTruncSuffix:
@@ -374,7 +374,7 @@ func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	case kindDrop:
 		g.dropFrom(0)
 		delete(w.groupCorruption, rec.gid)
-		w.rebuilt[rec.gid] = true
+		w.rebuiltGroups[rec.gid] = true
 	}
 }
 
@@ -386,7 +386,7 @@ func (g *GroupLog) extendWithHoles(end uint64) {
 		return
 	}
 	for g.first+uint64(len(g.refs)) < end {
-		g.refs = append(g.refs, ref{})
+		g.refs = append(g.refs, entryRef{})
 	}
 }
 
@@ -403,7 +403,7 @@ func (w *WAL) finishRecovery() {
 			}
 		}
 		if len(g.refs) > 0 {
-			g.begin, g.next = g.first, g.first+uint64(len(g.refs))
+			g.firstIndex, g.nextIndex = g.first, g.first+uint64(len(g.refs))
 		}
 	}
 	for gid, err := range w.groupCorruption {

@@ -17,7 +17,7 @@ func TestFindBatchesAtAnyOffset(t *testing.T) {
 			dir = t.TempDir() + "/"
 		}
 		for _, off := range []int64{
-			headerBytes, readAheadBytes - recordHead, readAheadBytes - 8, readAheadBytes, readAheadBytes + headerBytes, 4096*300 - 8, size - recordHead,
+			headerBytes, readAheadBytes - recordHeaderBytes, readAheadBytes - 8, readAheadBytes, readAheadBytes + headerBytes, 4096*300 - 8, size - recordHeaderBytes,
 		} {
 			f, err := fs.Create(dir + "wal")
 			if err != nil {
@@ -26,14 +26,14 @@ func TestFindBatchesAtAnyOffset(t *testing.T) {
 			if err := f.Allocate(size); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := f.WriteAt(appendMark(nil, kindBatch, 0, old, 0, seed+1), old); err != nil {
+			if _, err := f.WriteAt(appendControlRecord(nil, kindBatch, 0, old, 0, seed+1), old); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := f.WriteAt(appendMark(nil, kindBatch, 0, uint64(off), 0, seed), off); err != nil {
+			if _, err := f.WriteAt(appendControlRecord(nil, kindBatch, 0, uint64(off), 0, seed), off); err != nil {
 				t.Fatal(err)
 			}
-			r := &reader{f: f, size: size}
-			if first, end, err := r.findBatches(headerBytes, seed); err != nil || first != off || end != off+recordHead {
+			r := &readAheadReader{f: f, size: size}
+			if first, end, err := r.findBatches(headerBytes, seed); err != nil || first != off || end != off+recordHeaderBytes {
 				t.Errorf("%s: record at %d: findBatches = %d, %d, %v", name, off, first, end, err)
 			}
 			if err := f.Close(); err != nil {

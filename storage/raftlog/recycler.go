@@ -29,10 +29,10 @@ const (
 	// rewriteChunkBytes.
 	rewriteBytesMax   = 4 << 20
 	rewriteChunkBytes = 1 << 20
-	// Beyond pinFiles plus pinFilesEach files per group, the groups in the oldest file are asked for a
+	// Beyond snapshotThresholdFiles plus snapshotThresholdFilesPerGroup files per group, the groups in the oldest file are asked for a
 	// snapshot. At twice that number its live entries are rewritten, whatever their size.
-	pinFiles     = 16
-	pinFilesEach = 8
+	snapshotThresholdFiles         = 16
+	snapshotThresholdFilesPerGroup = 8
 	// diskFullInterval is how often, on a full disk, snapshots are requested and rewrites are retried.
 	diskFullInterval = 10 * time.Second
 )
@@ -47,9 +47,9 @@ type recycler struct {
 	diskFull            atomic.Bool   // the disk was full, and no snapshot has been requested since
 	lastSnapshotRequest time.Time     // because of a full disk; owned by cleanLoop
 	lastRewriteFailure  time.Time     // for lack of space or descriptors; owned by cleanLoop
-	started             atomic.Uint64 // number of files handed to the writer
-	startedAtIdleCheck  uint64        // owned by cleanLoop
-	startedAtAgedSignal uint64        // owned by cleanLoop
+	filesStarted        atomic.Uint64 // number of files handed to the writer
+	filesAtIdleCheck    uint64        // owned by cleanLoop
+	filesAtAgedSignal   uint64        // owned by cleanLoop
 	idleBudget          int           // files that compactIdle may still release; owned by cleanLoop
 	stop                chan struct{}
 	wg                  sync.WaitGroup
@@ -90,23 +90,23 @@ func (k *recycler) notifyDiskFull() {
 // nextFile returns a file of at least minSize bytes. One goroutine creates all files, so they are used in
 // sequence order.
 func (k *recycler) nextFile(minSize int64) (*walFile, error) {
-	m := <-k.prepared
-	if m.err != nil {
-		m = <-k.prepared // the error may be stale
+	prepared := <-k.prepared
+	if prepared.err != nil {
+		prepared = <-k.prepared // the error may be stale
 	}
-	if m.err != nil {
-		return nil, m.err
+	if prepared.err != nil {
+		return nil, prepared.err
 	}
-	k.started.Add(1)
-	if m.file.size >= minSize {
-		return m.file, nil
+	k.filesStarted.Add(1)
+	if prepared.file.size >= minSize {
+		return prepared.file, nil
 	}
-	if err := m.file.f.Allocate(minSize); err != nil {
-		k.discard(m.file)
+	if err := prepared.file.f.Allocate(minSize); err != nil {
+		k.discard(prepared.file)
 		return nil, err
 	}
-	m.file.size = minSize
-	return m.file, nil
+	prepared.file.size = minSize
+	return prepared.file, nil
 }
 
 func (k *recycler) prepareLoop() {
@@ -165,7 +165,7 @@ func (k *recycler) createFile(size int64) (*walFile, error) {
 func (k *recycler) reuseOrAllocate(path string, size int64) (f *walFile, tmp string, err error) {
 	select {
 	case f := <-k.spares:
-		k.w.recycled.Add(1)
+		k.w.filesRecycled.Add(1)
 		return &walFile{f: f.f, size: f.size, writtenTo: f.writtenTo}, f.path, nil
 	default:
 	}
@@ -228,18 +228,18 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	if !hasSuccessor {
 		return false, nil
 	}
-	allowed := pinFiles + pinFilesEach*groups
-	switch live := oldest.live.Load(); {
+	threshold := snapshotThresholdFiles + snapshotThresholdFilesPerGroup*groups
+	switch live := oldest.liveBytes.Load(); {
 	case live == 0:
 		return true, k.retire(oldest)
 	case time.Since(k.lastRewriteFailure) >= diskFullInterval &&
-		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*allowed || k.idleBudget > 0 && k.isSparse()):
+		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*threshold || k.idleBudget > 0 && k.isSparse()):
 		more, err := k.rewriteLiveEntries(oldest)
 		if vfs.IsFull(err) || vfs.IsOutOfDescriptors(err) { // avoid a busy loop: the failure wakes the recycler
 			k.lastRewriteFailure = time.Now()
 		}
 		return more, err
-	case files > allowed || k.shouldRequestSnapshots():
+	case files > threshold || k.shouldRequestSnapshots():
 		k.requestSnapshots(oldest)
 	case files > recentFiles:
 		k.signalAged(oldest)
@@ -303,8 +303,8 @@ func (k *recycler) retire(f *walFile) error {
 
 // liveEntry is an entry to be rewritten to the active file.
 type liveEntry struct {
-	at  ref // its old location
-	log raft.Log
+	oldRef entryRef // its old location
+	log    raft.Log
 }
 
 // rewriteLiveEntries copies one chunk of f's live entries to the active file.
@@ -313,7 +313,7 @@ func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 		list, bytes, err := g.readLiveEntries(f)
 		if errors.Is(err, ErrDamaged) { // Raft may never read this entry, so report it
 			g.corruption.Store(&err)
-			signal(g.pinned)
+			signal(g.pinnedCh)
 		}
 		if err != nil {
 			return false, fmt.Errorf("carry entries of group %d: %w", g.gid, err)
@@ -327,7 +327,7 @@ func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 			}
 			return false, err
 		}
-		k.w.rewritten.Add(uint64(len(list)))
+		k.w.entriesRewritten.Add(uint64(len(list)))
 		return true, nil
 	}
 	return true, nil // the entries were deleted meanwhile
@@ -338,15 +338,15 @@ func (g *GroupLog) readLiveEntries(f *walFile) (list []liveEntry, bytes int, err
 	g.mu.RLock()
 	for i, r := range g.refs {
 		if r.file == f && (bytes == 0 || bytes+int(r.diskSize()) <= rewriteChunkBytes) {
-			list = append(list, liveEntry{at: r, log: raft.Log{Index: g.first + uint64(i)}})
+			list = append(list, liveEntry{oldRef: r, log: raft.Log{Index: g.first + uint64(i)}})
 			bytes += int(r.diskSize())
 		}
 	}
 	g.mu.RUnlock()
 	for i := range list {
 		c := &list[i]
-		err := c.at.read(g.gid, c.log.Index, &c.log)
-		if current, ok := g.find(c.log.Index); err != nil && ok && current == c.at {
+		err := c.oldRef.read(g.gid, c.log.Index, &c.log)
+		if current, ok := g.findRef(c.log.Index); err != nil && ok && current == c.oldRef {
 			return nil, 0, err
 		} else if err != nil {
 			return list[:i], bytes, nil // the entry was deleted meanwhile
@@ -359,8 +359,8 @@ func (g *GroupLog) readLiveEntries(f *walFile) (list []liveEntry, bytes int, err
 // so all earlier writes have been applied.
 func (w *WAL) encodeRewrite(buf []byte, r *request) []byte {
 	r.rewrites = slices.DeleteFunc(r.rewrites, func(c liveEntry) bool {
-		current, ok := r.group.find(c.log.Index)
-		return !ok || current != c.at
+		current, ok := r.group.findRef(c.log.Index)
+		return !ok || current != c.oldRef
 	})
 	for i := range r.rewrites {
 		l := &r.rewrites[i].log
@@ -374,10 +374,10 @@ func (w *WAL) applyRewrite(g *GroupLog, list []liveEntry) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, c := range list {
-		at := &g.refs[c.log.Index-g.first]
-		g.release(*at)
-		*at = w.batchRefs[i]
-		g.retain(*at)
+		ref := &g.refs[c.log.Index-g.first]
+		g.subLiveBytes(*ref)
+		*ref = w.batchRefs[i]
+		g.addLiveBytes(*ref)
 	}
 }
 
@@ -385,7 +385,7 @@ func (w *WAL) applyRewrite(g *GroupLog, list []liveEntry) {
 func (k *recycler) requestSnapshots(f *walFile) {
 	for _, g := range k.w.allGroups() {
 		if g.hasEntriesIn(f) {
-			signal(g.pinned)
+			signal(g.pinnedCh)
 		}
 	}
 }
@@ -393,7 +393,7 @@ func (k *recycler) requestSnapshots(f *walFile) {
 func (g *GroupLog) hasEntriesIn(f *walFile) bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
-	return slices.ContainsFunc(g.refs, func(r ref) bool { return r.file == f })
+	return slices.ContainsFunc(g.refs, func(r entryRef) bool { return r.file == f })
 }
 
 // signal sends on ch without blocking.

@@ -26,15 +26,15 @@ const (
 func (w *WAL) deletionReserve() int64 { return min(deletionReserveMax, w.opts.FileBytes/16) }
 func (w *WAL) replaceReserve() int64  { return min(replaceReserveMax, w.opts.FileBytes/4) }
 
-// setTruncated records whether a group's deleted suffix awaits its replacement.
-func (w *WAL) setTruncated(g *GroupLog, truncated bool) {
+// setSuffixDeleted records whether a group's deleted suffix awaits its replacement.
+func (w *WAL) setSuffixDeleted(g *GroupLog, deleted bool) {
 	switch {
-	case truncated && !g.truncated:
+	case deleted && !g.suffixDeleted:
 		w.truncatedLogs++
-	case !truncated && g.truncated:
+	case !deleted && g.suffixDeleted:
 		w.truncatedLogs--
 	}
-	g.truncated = truncated
+	g.suffixDeleted = deleted
 }
 
 // maxDiskSize returns an upper bound on the bytes that the request writes.
@@ -42,21 +42,21 @@ func (r *request) maxDiskSize() int64 {
 	n := int64(r.bytes)
 	if r.op == opStore {
 		// An entry that restarts the log or replaces its suffix is preceded by a truncation record.
-		n += recordHead * int64(len(r.logs))
+		n += recordHeaderBytes * int64(len(r.logs))
 	}
 	return n
 }
 
 // deletesSuffix reports whether the request deletes a suffix, but not the whole log.
-func (r *request) deletesSuffix() bool { return r.op == opDelete && r.first > r.group.begin }
+func (r *request) deletesSuffix() bool { return r.op == opDelete && r.first > r.group.firstIndex }
 
 // replacesSuffix reports whether the request stores the replacement of a deleted suffix.
-func (r *request) replacesSuffix() bool { return r.op == opStore && r.group.truncated }
+func (r *request) replacesSuffix() bool { return r.op == opStore && r.group.suffixDeleted }
 
 // batchReplacesSuffix reports whether the batch holds a suffix replacement, which must not fail.
 func (w *WAL) batchReplacesSuffix() bool {
 	for _, r := range w.batch {
-		if r.err == nil && r.op == opStore && (r.group.truncated || r.prevState.truncated) {
+		if r.err == nil && r.op == opStore && (r.group.suffixDeleted || r.prevState.suffixDeleted) {
 			return true
 		}
 	}
@@ -66,18 +66,18 @@ func (w *WAL) batchReplacesSuffix() bool {
 // ensureSpace starts a new file if the batch does not fit. If it returns an error, nothing has changed. On a
 // full disk it fails the requests that may fail, so that the rest fit.
 func (w *WAL) ensureSpace() error {
-	if w.failed != nil {
-		return w.failed
+	if w.writeErr != nil {
+		return w.writeErr
 	}
-	needed, reserved := int64(recordHead), w.deletionReserve()+int64(w.truncatedLogs)*w.replaceReserve()
+	needed, reserved := int64(recordHeaderBytes), w.deletionReserve()+int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
 		needed += r.maxDiskSize()
 		if r.deletesSuffix() {
 			reserved += w.replaceReserve()
 		}
 	}
-	fresh := w.off <= headerBytes+recordHead // a new file would be no larger
-	if !w.abandoned && (fresh || w.off+needed+reserved <= w.file.size) {
+	fileIsEmpty := w.off <= headerBytes+recordHeaderBytes // a new file would be no larger
+	if !w.needsNewFile && (fileIsEmpty || w.off+needed+reserved <= w.file.size) {
 		return nil
 	}
 	w.watchdog.begin()
@@ -102,7 +102,7 @@ func (w *WAL) ensureSpace() error {
 // enterLowSpaceMode fails all requests of the batch with cause, except those that must not fail. The
 // remaining requests may not use the space that is reserved for other groups.
 func (w *WAL) enterLowSpaceMode(cause error) error {
-	end, reserved := w.off+recordHead, int64(w.truncatedLogs)*w.replaceReserve()
+	end, reserved := w.off+recordHeaderBytes, int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {
 		required := r.op == opClose || r.op == opDrop || r.op == opDelete && !r.deletesSuffix()
 		limit := w.file.size - reserved
@@ -113,7 +113,7 @@ func (w *WAL) enterLowSpaceMode(cause error) error {
 				limit -= w.deletionReserve()
 			}
 		}
-		switch fits := !w.abandoned && end+r.maxDiskSize() <= limit; {
+		switch fits := !w.needsNewFile && end+r.maxDiskSize() <= limit; {
 		case required && fits:
 			end += r.maxDiskSize()
 		case r.replacesSuffix():
@@ -137,7 +137,7 @@ func (w *WAL) rollBackBatch() {
 	for i := len(w.batch) - 1; i >= 0; i-- {
 		r := w.batch[i]
 		if r.err == nil && r.group != nil {
-			w.setTruncated(r.group, r.prevState.truncated)
+			w.setSuffixDeleted(r.group, r.prevState.suffixDeleted)
 			r.group.writeState = r.prevState
 		}
 	}

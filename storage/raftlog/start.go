@@ -38,7 +38,7 @@ func (w *WAL) createFirstFile() (*walFile, error) {
 	if !vfs.IsFull(err) {
 		return f, err
 	}
-	if shrinkErr := w.shrinkLast(); shrinkErr != nil {
+	if shrinkErr := w.shrinkLastFile(); shrinkErr != nil {
 		return nil, errors.Join(err, shrinkErr)
 	}
 	for ; vfs.IsFull(err) && size >= firstFileMin; size = (size - size/8) &^ (vfs.PageBytes - 1) {
@@ -52,10 +52,10 @@ func (w *WAL) createFirstFile() (*walFile, error) {
 	return f, err
 }
 
-// shrinkLast releases the unused blocks of the last file. This is crash-safe: recovery has made its records
+// shrinkLastFile releases the unused blocks of the last file. This is crash-safe: recovery has made its records
 // durable, later bytes are ignored, the file is never written again, and it reads the same at either size. A
 // corrupt log is left unchanged, because its end is uncertain.
-func (w *WAL) shrinkLast() error {
+func (w *WAL) shrinkLastFile() error {
 	if len(w.files) == 0 || w.walCorruption != nil {
 		return nil
 	}

@@ -48,11 +48,11 @@ func (t *tailCache) get(index uint64, l *raft.Log) bool {
 	if len(t.logs) == 0 || index < t.logs[0].Index {
 		return false
 	}
-	at := index - t.logs[0].Index
-	if at >= uint64(len(t.logs)) {
+	i := index - t.logs[0].Index
+	if i >= uint64(len(t.logs)) {
 		return false
 	}
-	*l = t.logs[at]
+	*l = t.logs[i]
 	return true
 }
 

@@ -45,7 +45,7 @@ type WAL struct {
 	dir  string
 	opts Options
 
-	fresh bool
+	foundNoFiles bool
 
 	mu sync.Mutex
 	// walCorruption is corruption that affects every group except those in rebuilt, which were dropped after
@@ -53,7 +53,7 @@ type WAL struct {
 	// a group.
 	walCorruption   error
 	groupCorruption map[uint64]error
-	rebuilt         map[uint64]bool
+	rebuiltGroups   map[uint64]bool
 	queue           []*request
 	writing         bool // a writer is active, and will wake the first request in queue
 	closed          bool
@@ -65,20 +65,20 @@ type WAL struct {
 	off           int64 // offset of the next write; file is synced up to here
 	prevSeq       uint64
 	prevEnd       int64
-	failed        error // set by a failed write, after which the file cannot be trusted
-	abandoned     bool  // the next write must start a new file
+	writeErr      error // set by a failed write, after which the file cannot be trusted
+	needsNewFile  bool  // the next write must start a new file
 	truncatedLogs int   // number of logs whose suffix is being replaced
 	pages         pageBuffer
 	syncer        vfs.Syncer
 	batch         []*request
-	batchRefs     []ref // locations of the batch's entries
+	batchRefs     []entryRef // locations of the batch's entries
 	watchdog      *watchdog
 
-	recycler recycler
-	cached   budget.Meter // total size of the groups' caches
+	recycler    recycler
+	cachedBytes budget.Meter // total size of the groups' caches
 
-	rounds, written, slowWrites, rewritten, recycled atomic.Uint64
-	writeNanos                                       atomic.Int64
+	writeCount, bytesWritten, slowWrites, entriesRewritten, filesRecycled atomic.Uint64
+	writeNanos                                                            atomic.Int64
 }
 
 // walFile is one of the WAL's files.
@@ -89,7 +89,7 @@ type walFile struct {
 	header     []byte // nil unless this process created the file
 	seed       uint32
 	size       int64        // allocated size
-	live       atomic.Int64 // bytes of entries that are still needed
+	liveBytes  atomic.Int64 // bytes of entries that are still needed
 	hasRecords atomic.Bool  // at least one write is durable
 	writtenTo  int64        // end of the blocks that were ever written; owned by the writer
 }
@@ -116,7 +116,7 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 	if o.FileBytes == 0 {
 		o.FileBytes = WALFileBytes
 	}
-	if o.FileBytes < headerBytes+recordHead || o.FileBytes > walFileBytesMax {
+	if o.FileBytes < headerBytes+recordHeaderBytes || o.FileBytes > walFileBytesMax {
 		return nil, fmt.Errorf("open log: files of %d bytes, the limit is %d", o.FileBytes, walFileBytesMax)
 	}
 	switch {
@@ -131,8 +131,8 @@ func OpenWAL(fs vfs.FS, dir string, o Options) (*WAL, error) {
 	if o.HungAfter == 0 {
 		o.HungAfter = 5 * time.Second
 	}
-	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, groupCorruption: map[uint64]error{}, rebuilt: map[uint64]bool{}}
-	w.syncer.OwnThread, w.cached.Account = o.OwnThread, o.Memory
+	w := &WAL{fs: fs, dir: dir, opts: o, groups: map[uint64]*GroupLog{}, groupCorruption: map[uint64]error{}, rebuiltGroups: map[uint64]bool{}}
+	w.syncer.OwnThread, w.cachedBytes.Account = o.OwnThread, o.Memory
 	if err := w.open(); err != nil {
 		return nil, errors.Join(fmt.Errorf("open log %s: %w", dir, err), w.closeFiles())
 	}
@@ -165,31 +165,31 @@ func (w *WAL) open() error {
 	w.switchToFile(f)
 	// Record where the previous file ends, so that bytes left after that offset by a crash are never mistaken
 	// for records.
-	return w.write(w.appendBatch(w.pages.appendSlice()))
+	return w.write(w.appendBatchRecord(w.pages.appendSlice()))
 }
 
 // Fresh reports whether OpenWAL found no file.
-func (w *WAL) Fresh() bool { return w.fresh }
+func (w *WAL) Fresh() bool { return w.foundNoFiles }
 
 // Group returns a group's log, which is empty if the WAL has no entries for it. If the log may be corrupt,
 // the error gives the file and offset, and the group must neither vote nor acknowledge.
 func (w *WAL) Group(gid uint64) (*GroupLog, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.walCorruption != nil && !w.rebuilt[gid] {
+	if w.walCorruption != nil && !w.rebuiltGroups[gid] {
 		return nil, w.walCorruption
 	}
 	if err := w.groupCorruption[gid]; err != nil {
 		return nil, err
 	}
-	return w.group(gid), nil
+	return w.groupLocked(gid), nil
 }
 
-// group returns a group's log, creating it if needed. The caller holds w.mu.
-func (w *WAL) group(gid uint64) *GroupLog {
+// groupLocked returns a group's log, creating it if needed. The caller holds w.mu.
+func (w *WAL) groupLocked(gid uint64) *GroupLog {
 	g := w.groups[gid]
 	if g == nil {
-		g = &GroupLog{wal: w, gid: gid, tail: tailCache{bytesMax: math.MaxInt64, total: &w.cached}, pinned: make(chan struct{}, 1), aged: make(chan struct{}, 1)}
+		g = &GroupLog{wal: w, gid: gid, tail: tailCache{bytesMax: math.MaxInt64, total: &w.cachedBytes}, pinnedCh: make(chan struct{}, 1), agedCh: make(chan struct{}, 1)}
 		w.groups[gid] = g
 	}
 	return g
@@ -237,8 +237,8 @@ func (w *WAL) closeFiles() (err error) {
 // Stats returns the WAL's counters.
 func (w *WAL) Stats() WALStats {
 	s := WALStats{
-		Rounds: w.rounds.Load(), Time: time.Duration(w.writeNanos.Load()), Bytes: w.written.Load(), SlowWrites: w.slowWrites.Load(),
-		Carried: w.rewritten.Load(), Recycled: w.recycled.Load(),
+		Rounds: w.writeCount.Load(), Time: time.Duration(w.writeNanos.Load()), Bytes: w.bytesWritten.Load(), SlowWrites: w.slowWrites.Load(),
+		Carried: w.entriesRewritten.Load(), Recycled: w.filesRecycled.Load(),
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -114,7 +114,7 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	busy, slow := group(t, w, 1), group(t, w, 2)
 	appendEntries(t, slow, 1, 2, 1, 10)
 	appendEntries(t, busy, 1, 500, 1, 200)
-	corruptRecord(t, fs, w, 2, 1, recordHead+5)
+	corruptRecord(t, fs, w, 2, 1, recordHeaderBytes+5)
 	if err := busy.DeleteRange(1, 495); err != nil {
 		t.Fatal(err)
 	}
@@ -235,8 +235,8 @@ func TestConcurrentGroups(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if w.cached.Bytes() > o.CacheBytes {
-		t.Errorf("%d bytes in memory, the limit is %d", w.cached.Bytes(), o.CacheBytes)
+	if w.cachedBytes.Bytes() > o.CacheBytes {
+		t.Errorf("%d bytes in memory, the limit is %d", w.cachedBytes.Bytes(), o.CacheBytes)
 	}
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -263,11 +263,11 @@ func TestRecovery(t *testing.T) {
 		{"nothing", true, func(*testing.T, *vfs.Mem, *WAL) {}, 6, ""},
 		{"an unfinished file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/0000000000000009.wal.new", 0, "x") }, 6, ""},
 		{"an unrelated file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/note", 0, "x") }, 6, ""},
-		{"a torn last entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 5, ""},
+		{"a torn last entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHeaderBytes+50) }, 5, ""},
 		{"a torn last header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, 20) }, 5, ""},
-		{"a damaged last entry after Close", true, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHead+50) }, 0, "1"},
-		{"a damaged entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHead+50) }, 0, "1"},
-		{"a damaged entry of another group", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 2, 3, recordHead+50) }, 6, "2"},
+		{"a damaged last entry after Close", true, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 6, recordHeaderBytes+50) }, 0, "1"},
+		{"a damaged entry", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHeaderBytes+50) }, 0, "1"},
+		{"a damaged entry of another group", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 2, 3, recordHeaderBytes+50) }, 6, "2"},
 		{"a damaged record header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) }, 0, "12"},
 		{"a damaged batch record", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, -30) }, 0, "12"},
 		{"a damaged file header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, 20, "x") }, 0, "12"},
@@ -321,7 +321,7 @@ func TestRecovery(t *testing.T) {
 // corruptRecord overwrites the byte at offset off of an entry's record.
 func corruptRecord(t *testing.T, fs *vfs.Mem, w *WAL, gid, index uint64, off int64) {
 	t.Helper()
-	r, ok := w.groups[gid].find(index)
+	r, ok := w.groups[gid].findRef(index)
 	if !ok {
 		t.Fatal("no such entry")
 	}
@@ -350,7 +350,7 @@ func TestGetLogDetectsCorruption(t *testing.T) {
 	defer w.Close()
 	g := group(t, w, 1)
 	appendEntries(t, g, 1, 3, 1, 100)
-	corruptRecord(t, fs, w, 1, 2, recordHead+10)
+	corruptRecord(t, fs, w, 1, 2, recordHeaderBytes+10)
 	var l raft.Log
 	if err := g.GetLog(2, &l); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), w.file.path) {
 		t.Errorf("got %v", err)

@@ -15,9 +15,9 @@ const watchdogSteps = 10
 // watchdog monitors one write at a time. It counts ticks instead of elapsed time, so that a frozen process
 // (SIGSTOP, a paused VM) does not mistake the pause for a hung disk.
 type watchdog struct {
-	step       time.Duration
-	slowSteps  int
-	slow, hung func()
+	step           time.Duration
+	slowSteps      int
+	onSlow, onHung func()
 
 	mu         sync.Mutex
 	timer      *time.Timer // nil between writes
@@ -27,9 +27,9 @@ type watchdog struct {
 
 // newWatchdog calls slow when a write takes longer than slowAfter and hung
 // when it takes longer than hungAfter.
-func newWatchdog(slowAfter, hungAfter time.Duration, slow, hung func()) *watchdog {
+func newWatchdog(slowAfter, hungAfter time.Duration, onSlow, onHung func()) *watchdog {
 	step := max(hungAfter/watchdogSteps, time.Millisecond)
-	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), slow: slow, hung: hung}
+	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), onSlow: onSlow, onHung: onHung}
 }
 
 // begin starts monitoring a write.
@@ -67,8 +67,8 @@ func (w *watchdog) tick(generation int) {
 	w.mu.Unlock()
 	switch ticks {
 	case w.slowSteps:
-		w.slow()
+		w.onSlow()
 	case watchdogSteps:
-		w.hung()
+		w.onHung()
 	}
 }

@@ -10,7 +10,7 @@ type slotAttrs struct{ bySlot []msgAttrs }
 func (c *chunkView) computeAttrs(flagMask uint8) {
 	first := true
 	c.attrs = nil
-	for slot := c.prefix; slot < c.slots; slot++ {
+	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		r := &c.recs[slot]
 		m := msgAttrs{r.flags & flagMask, r.prio}
 		switch {
@@ -36,11 +36,11 @@ func (s *Store) FlagsAndPriority(q, seq uint64) (flags, prio uint8, ok bool) {
 	if qu == nil {
 		return 0, 0, false
 	}
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) {
 		return 0, 0, false
 	}
-	c := qu.chunks[at]
+	c := qu.chunks[i]
 	m := c.commonAttrs
 	switch {
 	case c.mem != nil:

@@ -12,19 +12,19 @@ const backlogChunks = 32
 
 // LimitBacklog makes the Pager page out backlog even while it is within its budget. It must be called after
 // Tune, and before the Pager has a store.
-func (p *Pager) LimitBacklog() { p.backlogMax.Store(backlogChunks * p.chunkBytes) }
+func (p *Pager) LimitBacklog() { p.backlogBytesMax.Store(backlogChunks * p.chunkBytes) }
 
 // addToBacklog moves a chunk that is no longer its queue's tail to the backlog.
 func (s *Store) addToBacklog(c *chunk) {
-	if s.folder == nil || c.mem == nil || c.mem.loaded || c.mem.backlog {
+	if s.folder == nil || c.mem == nil || c.mem.loadedFromDisk || c.mem.inBacklog {
 		return
 	}
-	if p := s.folder.pager; p.backlogMax.Load() > 0 {
-		c.sealed, c.mem.backlog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlog
+	if p := s.folder.pager; p.backlogBytesMax.Load() > 0 {
+		c.sealed, c.mem.inBacklog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlog
 		c.mem.unlink()
 		s.backlog.push(c.mem)
-		p.backlog.Add(c.mem.memory())
-		if p.backlogOver(1) {
+		p.backlogBytes.Add(c.mem.memory())
+		if p.backlogExceeds(1) {
 			p.wake()
 		}
 	}
@@ -32,15 +32,15 @@ func (s *Store) addToBacklog(c *chunk) {
 
 // removeFromBacklog moves a chunk that a reader has reached back to the main ring.
 func (s *Store) removeFromBacklog(h *resident) {
-	h.backlog = false
+	h.inBacklog = false
 	h.unlink()
 	s.ring.push(h)
-	s.folder.pager.backlog.Add(-h.memory())
+	s.folder.pager.backlogBytes.Add(-h.memory())
 }
 
-// backlogOver reports whether the backlog in memory exceeds a multiple of its limit.
-func (p *Pager) backlogOver(factor float64) bool {
-	return float64(p.backlog.Load()) > factor*float64(p.backlogMax.Load())
+// backlogExceeds reports whether the backlog in memory exceeds a multiple of its limit.
+func (p *Pager) backlogExceeds(factor float64) bool {
+	return float64(p.backlogBytes.Load()) > factor*float64(p.backlogBytesMax.Load())
 }
 
 // selectBacklogVictims is selectVictims for the backlog only. It skips chunks that a reader is about to use.

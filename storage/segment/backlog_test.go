@@ -25,7 +25,7 @@ func newBacklogFixture(t *testing.T, limited bool) *fixture {
 
 func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
 	d := newBacklogFixture(t, true)
-	d.pager.shrink()
+	d.pager.pageOutToLimits()
 	if used := d.pager.residentBytes.Load(); used > (backlogChunks+2)*testChunkBytes {
 		t.Errorf("%d bytes are in memory", used)
 	}
@@ -38,7 +38,7 @@ func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
 
 func TestBacklogStaysInMemoryWithoutALimit(t *testing.T) {
 	d := newBacklogFixture(t, false)
-	if d.pager.shrink(); d.Paged(1) {
+	if d.pager.pageOutToLimits(); d.Paged(1) {
 		t.Error("messages are paged out within the budget")
 	}
 }
@@ -49,7 +49,7 @@ func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
 		d.fill(q, 3, testChunkBytes/4)
 	}
 	d.Get(1, 1)
-	d.pager.shrink()
+	d.pager.pageOutToLimits()
 	if _, ok := d.Get(1, 5); !ok {
 		t.Error("the reader's next chunk is paged out")
 	}
@@ -71,11 +71,11 @@ func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
 	d.selectBacklogVictims(1) // the reader's two chunks leave the ring
 	var inRing int64
 	for h := d.backlog.root.next; h != &d.backlog.root; h = h.next {
-		if inRing += h.bytes; !h.backlog {
+		if inRing += h.bytes; !h.inBacklog {
 			t.Fatalf("the ring has a chunk of queue %d that is not backlog", h.queue.id)
 		}
 	}
-	if counted := d.pager.backlog.Load(); inRing != counted || counted == 0 {
+	if counted := d.pager.backlogBytes.Load(); inRing != counted || counted == 0 {
 		t.Errorf("the ring has %d bytes, and the pager counts %d", inRing, counted)
 	}
 }
@@ -107,7 +107,7 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 		}
 		d.pager.wg.Go(d.pager.writeLoop)
 		defer d.pager.Close()
-		content, peak, queued := make([]byte, bigBody), int64(0), int64(0)
+		content, peak, queued := make([]byte, bigBodyBytes), int64(0), int64(0)
 		for seq := uint64(1); seq <= messages; seq++ {
 			d.folder.WaitForPageOut()
 			d.fake.Lock()

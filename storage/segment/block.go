@@ -22,24 +22,24 @@ const (
 
 // blockPool keeps recently freed blocks for reuse.
 type blockPool struct {
-	blocks [][]byte // oldest first
-	bytes  int
-	shared *buffer.Pool // if set, holds the blocks of size blockBytesMax
+	blocks     [][]byte // oldest first
+	bytes      int
+	sharedPool *buffer.Pool // if set, holds the blocks of size blockBytesMax
 }
 
 // ShareBlocks makes the store allocate its largest blocks from pool, and return them to it.
-func (s *Store) ShareBlocks(pool *buffer.Pool) { s.free.shared = pool }
+func (s *Store) ShareBlocks(pool *buffer.Pool) { s.freeBlocks.sharedPool = pool }
 
 // get returns a block for bodies of n bytes. wanted is the preferred size, at least 2*n. It is rounded down
 // to a multiple of n, because consecutive bodies tend to have the same size and the remainder would be
 // wasted.
-func (p *blockPool) get(n, wanted int) []byte {
+func (p *blockPool) get(n, preferredSize int) []byte {
 	size := blockBytesMax
-	if wanted < blockBytesMax {
-		size = wanted - wanted%max(n, 1)
+	if preferredSize < blockBytesMax {
+		size = preferredSize - preferredSize%max(n, 1)
 	}
-	if size == blockBytesMax && p.shared != nil {
-		return p.shared.Get(size)[:size]
+	if size == blockBytesMax && p.sharedPool != nil {
+		return p.sharedPool.Get(size)[:size]
 	}
 	for i, b := range slices.Backward(p.blocks) {
 		if len(b) >= size-size/4 && len(b) <= size+size/2 {
@@ -52,8 +52,8 @@ func (p *blockPool) get(n, wanted int) []byte {
 
 // put returns a block to the pool.
 func (p *blockPool) put(b []byte) {
-	if len(b) == blockBytesMax && p.shared != nil {
-		p.shared.Put(b)
+	if len(b) == blockBytesMax && p.sharedPool != nil {
+		p.sharedPool.Put(b)
 		return
 	}
 	p.blocks, p.bytes = append(p.blocks, b), p.bytes+len(b)
@@ -78,15 +78,15 @@ func (s *Store) freeBlock(h *resident, i int) {
 		return
 	}
 	h.blocks[i] = nil
-	escaped := h.escaped&(1<<i) != 0
-	if h.owned&(1<<i) == 0 {
-		s.releaseRef(h, i, escaped)
+	retained := h.retainedBlocks&(1<<i) != 0
+	if h.ownedBlocks&(1<<i) == 0 {
+		s.releaseRef(h, i, retained)
 		return
 	}
-	if !escaped {
-		s.free.put(b)
+	if !retained {
+		s.freeBlocks.put(b)
 	}
-	s.account(h, -int64(len(b)))
+	s.countChunkMemory(h, -int64(len(b)))
 }
 
 // freeLeadingBlocks frees the blocks before the one that holds the first live message. Blocks are filled in
@@ -94,15 +94,15 @@ func (s *Store) freeBlock(h *resident, i int) {
 // shared with other queues, because an earlier block may then still be in use for new bodies.
 func (c *chunk) freeLeadingBlocks(s *Store) {
 	h := c.mem
-	if h == nil || c.shared || c.live == 0 {
+	if h == nil || c.captured || c.liveCount == 0 {
 		return
 	}
-	first := int(h.recs[c.prefix].block)
-	if h.owned&(1<<first) == 0 {
+	first := int(h.recs[c.deadPrefix].block)
+	if h.ownedBlocks&(1<<first) == 0 {
 		return
 	}
 	for i := range first {
-		if h.owned&(1<<i) != 0 {
+		if h.ownedBlocks&(1<<i) != 0 {
 			s.freeBlock(h, i)
 		}
 	}

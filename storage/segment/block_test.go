@@ -40,7 +40,7 @@ func TestBlockReusePreservesReadableBodies(t *testing.T) {
 		s, live, returned := NewStore(weigh), map[uint64][]byte{}, map[*[]byte][]byte{}
 		pool, views := new(buffer.Pool), map[*View]map[uint64][]byte{}
 		s.ShareBlocks(pool)
-		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBody - 1, bigBody})
+		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBodyBytes - 1, bigBodyBytes})
 		for seq := uint64(1); seq <= 60; seq++ {
 			live[seq] = body(1, seq, sizes.Draw(t, "size"))
 			entry := append(pool.Get(len(live[seq])), live[seq]...)
@@ -81,7 +81,7 @@ func TestBlockReusePreservesReadableBodies(t *testing.T) {
 }
 
 func TestDropReleasesBigBodySource(t *testing.T) {
-	s, entry := NewStore(weigh), body(1, 1, bigBody)
+	s, entry := NewStore(weigh), body(1, 1, bigBodyBytes)
 	memory := new(buffer.Pool).Share(entry)
 	s.PutFrom(Source{Memory: memory}, 1, 1, 0, 0, 0, entry)
 	memory.Release()
@@ -96,11 +96,11 @@ func TestDropReleasesBigBodySource(t *testing.T) {
 
 func TestBigBodiesCopiedUnderBacklog(t *testing.T) {
 	s, inPlace := NewStore(weigh), 0
-	for seq := uint64(1); seq <= 3*inPlaceBytes/bigBody; seq++ {
-		b := body(1, seq, bigBody)
-		s.PutFrom(Source{Bytes: 2 * bigBody}, 1, seq, 0, 0, 0, b)
+	for seq := uint64(1); seq <= 3*inPlaceBytes/bigBodyBytes; seq++ {
+		b := body(1, seq, bigBodyBytes)
+		s.PutFrom(Source{Bytes: 2 * bigBodyBytes}, 1, seq, 0, 0, 0, b)
 		if r, _ := s.Peek(1, seq); &r.Body[0] == &b[0] {
-			inPlace += bigBody
+			inPlace += bigBodyBytes
 		}
 	}
 	if 2*inPlace != inPlaceBytes { // each body retains twice its size
@@ -114,7 +114,7 @@ func TestBlockPoolBoundedAfterDrain(t *testing.T) {
 		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
 	}
 	s.DropQueue(1)
-	if n := s.free.bytes; n == 0 || n > freeBytesMax {
+	if n := s.freeBlocks.bytes; n == 0 || n > freeBytesMax {
 		t.Errorf("pool size = %d, want 1..freeBytesMax", n)
 	}
 }

@@ -8,7 +8,7 @@ import (
 // CheckFile verifies that f has the header of the segment with this id, and at least bytes bytes. It is for
 // files received from elsewhere. Corruption after the header is detected when a message is read.
 func CheckFile(f io.ReaderAt, bytes int64, id string) error {
-	var head [fileHead]byte
+	var head [fileHeaderBytes]byte
 	if n, err := f.ReadAt(head[:], 0); n < len(head) {
 		return fmt.Errorf("%w: no head of a segment: %w", ErrDamaged, err)
 	}
@@ -16,5 +16,5 @@ func CheckFile(f io.ReaderAt, bytes int64, id string) error {
 	if n, err := f.ReadAt(last[:], bytes-1); n < len(last) {
 		return fmt.Errorf("%w: a segment of fewer than %d bytes: %w", ErrDamaged, bytes, err)
 	}
-	return checkHead(head[:], id)
+	return checkFileHeader(head[:], id)
 }

@@ -11,8 +11,8 @@ const (
 	chunkSlots = 1024
 	// chunkBytes is the size of bodies at which a chunk is full. Its last body may exceed it.
 	chunkBytes = 1 << 20
-	// bigBody is the size from which a body is kept in its log entry rather than copied.
-	bigBody = 64 << 10
+	// bigBodyBytes is the size from which a body is kept in its log entry rather than copied.
+	bigBodyBytes = 64 << 10
 	// inPlaceBytes is a threshold for the size of a group's live messages. Above it, a big body is copied if
 	// its log entry is much larger than the body.
 	inPlaceBytes = 8 << 20
@@ -41,17 +41,17 @@ func (v usage) fraction(n, total int64) usage {
 // chunk holds consecutive messages of one queue: in memory, in an extent of a file, or both. Only this struct
 // stays in memory for a paged-out chunk.
 type chunk struct {
-	first uint64     // slot i is message first+i
-	usage usage      // of the live messages; an estimate if some were dropped while paged out
-	mem   *resident  // nil while paged out
-	dead  *bitmap    // dead slots above prefix; nil if there are none
-	attrs *slotAttrs // while paged out; nil if all messages have commonAttrs
+	first     uint64     // slot i is message first+i
+	usage     usage      // of the live messages; an estimate if some were dropped while paged out
+	mem       *resident  // nil while paged out
+	deadSlots *bitmap    // dead slots above prefix; nil if there are none
+	attrs     *slotAttrs // while paged out; nil if all messages have commonAttrs
 
-	// headMs is the expiry of the first live message while the chunk is paged out, or headUnknown if that
+	// headExpiryMs is the expiry of the first live message while the chunk is paged out, or expiryUnknown if that
 	// message has been dropped since.
-	headMs int64
+	headExpiryMs int64
 	// expiries holds, by slot, the expiry times of other messages that were requested while the chunk was
-	// paged out. Each is headUnknown until the chunk is loaded, and is kept when the chunk is paged out
+	// paged out. Each is expiryUnknown until the chunk is loaded, and is kept when the chunk is paged out
 	// again.
 	expiries map[uint16]int64
 
@@ -59,16 +59,16 @@ type chunk struct {
 	extentAt uint32 // offset in file, in units of extentAlign
 	size     uint32 // of the extent
 
-	slots  uint16 // sequence numbers spanned so far
-	prefix uint16 // all slots below are dead
-	live   uint16 // number of live messages
-	stored uint16 // number of messages in the extent
+	slots       uint16 // sequence numbers spanned so far
+	deadPrefix  uint16 // all slots below are dead
+	liveCount   uint16 // number of live messages
+	storedCount uint16 // number of messages in the extent
 
-	sealed   bool // accepts no more messages
-	shared   bool // another goroutine may read its blocks, which must not change
-	writing  bool // the Pager or a snapshot is writing its extent
-	expires  bool // at least one message had an expiry
-	released bool
+	sealed    bool // accepts no more messages
+	captured  bool // another goroutine may read its blocks, which must not change
+	writing   bool // the Pager or a snapshot is writing its extent
+	hasExpiry bool // at least one message had an expiry
+	released  bool
 
 	loadState   loadState
 	commonAttrs msgAttrs
@@ -85,8 +85,8 @@ const (
 	loadFailed              // the extent is corrupt
 )
 
-// headUnknown marks an unknown expiry time.
-const headUnknown = math.MinInt64
+// expiryUnknown marks an unknown expiry time.
+const expiryUnknown = math.MinInt64
 
 // accepts reports whether message seq, of n bytes, fits in this chunk of at most maxBytes.
 func (c *chunk) accepts(seq uint64, n int, maxBytes int64) bool {
@@ -115,9 +115,9 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 // unshare detaches a chunk that is still being filled from its captures, so that its blocks can be freed
 // individually again. The captured blocks are never reused.
 func (c *chunk) unshare() {
-	if h := c.mem; c.shared && !c.sealed {
-		h.blocks, h.escaped = slices.Clone(h.blocks), h.escaped|(1<<len(h.blocks)-1)
-		c.shared = false
+	if h := c.mem; c.captured && !c.sealed {
+		h.blocks, h.retainedBlocks = slices.Clone(h.blocks), h.retainedBlocks|(1<<len(h.blocks)-1)
+		c.captured = false
 	}
 }
 
@@ -134,13 +134,13 @@ func (c *chunk) spans(seq uint64) bool {
 	return seq >= c.first && seq-c.first < uint64(c.slots)
 }
 
-// alive reports whether message seq is in the chunk and has not been dropped.
-func (c *chunk) alive(seq uint64) bool {
+// isLive reports whether message seq is in the chunk and has not been dropped.
+func (c *chunk) isLive(seq uint64) bool {
 	return c.spans(seq) && !c.isDead(int(seq-c.first))
 }
 
 func (c *chunk) isDead(slot int) bool {
-	return slot < int(c.prefix) || c.dead != nil && c.dead.has(slot)
+	return slot < int(c.deadPrefix) || c.deadSlots != nil && c.deadSlots.has(slot)
 }
 
 // drop removes the live messages in first..last, and returns their usage.
@@ -156,43 +156,43 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed usage) {
 		to = int(last - c.first)
 	}
 	c.unshare()
-	if from <= int(c.prefix) && to == int(c.slots)-1 { // all remaining messages
+	if from <= int(c.deadPrefix) && to == int(c.slots)-1 { // all remaining messages
 		freed = c.usage
-		c.live, c.usage, c.prefix = 0, usage{}, c.slots
+		c.liveCount, c.usage, c.deadPrefix = 0, usage{}, c.slots
 		return freed
 	}
 	if c.mem != nil {
 		freed = c.dropResident(s, from, to)
 	} else {
-		freed = c.dropPaged(from, to)
+		freed = c.dropPagedOut(from, to)
 	}
-	for c.dead != nil && c.prefix < c.slots && c.isDead(int(c.prefix)) {
-		c.prefix++
+	for c.deadSlots != nil && c.deadPrefix < c.slots && c.isDead(int(c.deadPrefix)) {
+		c.deadPrefix++
 	}
 	c.freeLeadingBlocks(s)
 	c.usage.sub(freed)
-	if v := c.usage; v.bytes < 0 || v.weight < 0 || c.live == 0 && v != (usage{}) {
-		panic(fmt.Sprintf("chunk at %d: %d messages, %+v live after a drop of %d..%d", c.first, c.live, v, first, last))
+	if v := c.usage; v.bytes < 0 || v.weight < 0 || c.liveCount == 0 && v != (usage{}) {
+		panic(fmt.Sprintf("chunk at %d: %d messages, %+v live after a drop of %d..%d", c.first, c.liveCount, v, first, last))
 	}
 	return freed
 }
 
 func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
 	h := c.mem
-	for slot := max(from, int(c.prefix)); slot <= to; slot++ {
+	for slot := max(from, int(c.deadPrefix)); slot <= to; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
 		r := &h.recs[slot]
 		freed.add(usage{int64(r.bytes), int64(r.weight)})
-		c.live--
-		if slot == int(c.prefix) {
-			c.prefix++
+		c.liveCount--
+		if slot == int(c.deadPrefix) {
+			c.deadPrefix++
 		} else {
 			c.markDead(slot)
 		}
-		if use := h.refOf(int(r.block)); use != nil {
-			if use.live--; use.live == 0 && !c.shared {
+		if ref := h.refOf(int(r.block)); ref != nil {
+			if ref.liveCount--; ref.liveCount == 0 && !c.captured {
 				s.freeBlock(h, int(r.block))
 			}
 		}
@@ -200,32 +200,32 @@ func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
 	return freed
 }
 
-// dropPaged drops messages whose sizes are only on disk, and estimates them by the average. The total over
+// dropPagedOut drops messages whose sizes are only on disk, and estimates them by the average. The total over
 // the chunk's lifetime is exact.
-func (c *chunk) dropPaged(from, to int) (freed usage) {
-	before := int64(c.live)
-	for slot := max(from, int(c.prefix)); slot <= to; slot++ {
+func (c *chunk) dropPagedOut(from, to int) (freed usage) {
+	liveBefore := int64(c.liveCount)
+	for slot := max(from, int(c.deadPrefix)); slot <= to; slot++ {
 		if !c.isDead(slot) {
-			c.live--
+			c.liveCount--
 			c.markDead(slot)
 		}
 	}
-	if before == 0 || c.live == 0 {
+	if liveBefore == 0 || c.liveCount == 0 {
 		return c.usage
 	}
-	return c.usage.fraction(before-int64(c.live), before)
+	return c.usage.fraction(liveBefore-int64(c.liveCount), liveBefore)
 }
 
 func (c *chunk) markDead(slot int) {
-	if slot == int(c.prefix) {
-		c.prefix++
-		c.headMs = headUnknown
+	if slot == int(c.deadPrefix) {
+		c.deadPrefix++
+		c.headExpiryMs = expiryUnknown
 		return
 	}
-	if c.dead == nil {
-		c.dead = new(bitmap)
+	if c.deadSlots == nil {
+		c.deadSlots = new(bitmap)
 	}
-	c.dead.set(slot)
+	c.deadSlots.set(slot)
 }
 
 // capture returns the chunk's current state, for use by another goroutine. The caller must release it if it
@@ -234,7 +234,7 @@ func (c *chunk) capture() chunkView {
 	v := c.metadataView()
 	if c.mem != nil {
 		v.recs, v.blocks = c.mem.recs[:c.slots:c.slots], c.mem.blocks
-		c.shared = true
+		c.captured = true
 		return v
 	}
 	v.retainExtent(c)
@@ -257,17 +257,17 @@ func (c *chunk) captureForSnapshot() chunkView {
 // metadataView returns a view of the chunk without its messages.
 func (c *chunk) metadataView() chunkView {
 	v := chunkView{
-		first: c.first, slots: int(c.slots), prefix: int(c.prefix), live: c.live,
-		usage: c.usage, expires: c.expires, commonAttrs: c.commonAttrs, attrs: c.attrs,
+		first: c.first, slots: int(c.slots), deadPrefix: int(c.deadPrefix), liveCount: c.liveCount,
+		usage: c.usage, hasExpiry: c.hasExpiry, commonAttrs: c.commonAttrs, attrs: c.attrs,
 	}
-	if c.dead != nil {
-		d := *c.dead
-		v.dead = &d
+	if c.deadSlots != nil {
+		d := *c.deadSlots
+		v.deadSlots = &d
 	}
 	return v
 }
 
 func (v *chunkView) retainExtent(c *chunk) {
-	v.file, v.extentAt, v.size, v.stored = c.file, c.extentAt, c.size, c.stored
+	v.file, v.extentAt, v.size, v.storedCount = c.file, c.extentAt, c.size, c.storedCount
 	v.file.ref()
 }

@@ -22,10 +22,10 @@ func (p *Pager) retireEmptyFiles() {
 	}
 }
 
-// compactOne moves the live extents of one sparse file to the current file of its folder. The sparse file is
+// compactOneFile moves the live extents of one sparse file to the current file of its folder. The sparse file is
 // removed when its last reference is released.
-func (p *Pager) compactOne() {
-	if p.failing && p.residentBytes.Load() > p.budget() {
+func (p *Pager) compactOneFile() {
+	if p.lastWriteFailed && p.residentBytes.Load() > p.budget() {
 		return // leave any free disk space for paging out
 	}
 	for _, s := range p.storesBySize() {
@@ -44,45 +44,45 @@ func (s *Store) sparsestFile() *file {
 	if s.folder == nil {
 		return nil
 	}
-	files := s.folder.list()
+	files := s.folder.listFiles()
 	if len(files) < 2 {
 		return nil
 	}
-	used := make(map[*file]int64, len(files))
+	liveBytes := make(map[*file]int64, len(files))
 	s.owner.Lock()
 	for _, qu := range s.queues {
 		for _, c := range qu.chunks {
 			if c.file != nil {
 				// Scale by the messages in the extent, which may be few of the chunk's slots.
-				used[c.file] += int64(c.size) * int64(c.live) / int64(max(1, c.stored))
+				liveBytes[c.file] += int64(c.size) * int64(c.liveCount) / int64(max(1, c.storedCount))
 			}
 		}
 	}
 	s.owner.Unlock()
-	var found *file
+	var sparsest *file
 	for _, f := range files {
-		n, inUse := used[f] // a file not in use is referenced only by a view or by another store of the folder
-		if f.growing.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
+		n, inUse := liveBytes[f] // a file not in use is referenced only by a view or by another store of the folder
+		if f.isCurrent.Load() || !inUse || n*100 >= f.size.Load()*sparsePercent {
 			continue
 		}
-		if found == nil || n*found.size.Load() < used[found]*f.size.Load() {
-			found = f
+		if sparsest == nil || n*sparsest.size.Load() < liveBytes[sparsest]*f.size.Load() {
+			sparsest = f
 		}
 	}
-	return found
+	return sparsest
 }
 
 // compact rewrites the chunks that are stored in f.
 func (p *Pager) compact(s *Store, f *file) error {
 	s.owner.Lock()
 	var batch []victim
-	left := int64(compactBytes)
+	remaining := int64(compactBytes)
 	for _, qu := range s.queues {
 		for _, c := range qu.chunks {
-			if c.file == f && c.live > 0 && !c.writing && left > 0 {
+			if c.file == f && c.liveCount > 0 && !c.writing && remaining > 0 {
 				c.writing = true
-				left -= int64(c.size)
-				batch = append(batch, victim{queue: qu, chunk: c, view: c.capture(), move: true})
+				remaining -= int64(c.size)
+				batch = append(batch, victim{queue: qu, chunk: c, view: c.capture(), compacting: true})
 			}
 		}
 	}
@@ -90,11 +90,11 @@ func (p *Pager) compact(s *Store, f *file) error {
 	var err error
 	for i := range batch {
 		v := &batch[i]
-		from := v.view
+		oldView := v.view
 		v.view.file = nil
 		var readErr error
 		if err == nil && v.view.recs == nil {
-			readErr = v.reload(from)
+			readErr = v.reload(oldView)
 			err = readErr
 		}
 		if err == nil {
@@ -107,7 +107,7 @@ func (p *Pager) compact(s *Store, f *file) error {
 			s.owner.Damaged(readErr)
 		}
 		s.owner.Unlock()
-		from.releaseExtent()
+		oldView.releaseExtent()
 	}
 	return err
 }

@@ -150,14 +150,14 @@ func (m *replica) runLog(log []logOp) {
 		case 0:
 			_ = m.snapshot(func() {
 				m.applyUpTo(log, min(len(log), m.applied+50))
-				m.pager.shrink()
+				m.pager.pageOutToLimits()
 			})
 		case 1:
-			m.pager.shrink()
+			m.pager.pageOutToLimits()
 		case 2:
 			m.fetch(0, uint64(step)*100)
 			m.pager.retireEmptyFiles()
-			m.pager.compactOne()
+			m.pager.compactOneFile()
 		}
 		m.pager.removeUnusedFiles()
 	}

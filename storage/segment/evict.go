@@ -17,10 +17,10 @@ const (
 	readBudgetDivisor = 4
 	// An eviction frees 1/evictBudgetDivisor of the budget, to avoid scanning the stores for every chunk.
 	evictBudgetDivisor = 16
-	// evictRetry is the retry interval while the evictable chunks are being written or are reserved.
-	evictRetry = 10 * time.Millisecond
-	// reserveFor is the initial duration of a reservation. It doubles up to missedReservationsMax times.
-	reserveFor            = 25 * time.Millisecond
+	// evictRetryInterval is the retry interval while the evictable chunks are being written or are reserved.
+	evictRetryInterval = 10 * time.Millisecond
+	// initialReservation is the initial duration of a reservation. It doubles up to missedReservationsMax times.
+	initialReservation    = 25 * time.Millisecond
 	missedReservationsMax = 6
 )
 
@@ -49,13 +49,13 @@ func (p *Pager) freeMemoryForRead() bool {
 
 // canLoad reports whether a chunk of the given size may be loaded.
 func (p *Pager) canLoad(bytes int64) bool {
-	loaded := p.loaded.Load()
+	loaded := p.loadedBytes.Load()
 	return loaded == 0 || p.residentBytes.Load()+bytes <= p.budget() || loaded+bytes <= p.budget()/readBudgetDivisor
 }
 
 func (p *Pager) sleepBeforeRetry() {
 	select {
-	case <-time.After(evictRetry):
+	case <-time.After(evictRetryInterval):
 	case <-p.stopCh:
 	}
 }
@@ -80,7 +80,7 @@ func (s *Store) evict(bytes int64, skipNeeded bool) (freed int64) {
 	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
 		next := h.next
 		c := h.chunk
-		if h.loaded && !c.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(c)) {
+		if h.loadedFromDisk && !c.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(c)) {
 			freed += h.bytes
 			s.evictChunk(h.queue, c)
 		}

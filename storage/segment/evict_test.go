@@ -50,7 +50,7 @@ func TestPrefetchDoesNotEvict(t *testing.T) {
 	d.ResidentOrPrefetch(1, 1)
 	for d.pager.freeMemoryForRead() && d.pager.readNext() {
 	}
-	if read := d.pager.stats.in.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
+	if read := d.pager.stats.chunksIn.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
 		t.Fatalf("loaded %d chunks (%d bytes), want 1", read, d.pager.residentBytes.Load())
 	}
 	if d.ResidentOrPrefetch(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.ResidentOrPrefetch(1, 1025) {
@@ -215,7 +215,7 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.WriteAt([]byte("rubbish"), fileHead+extentHead+1024*entryBytes); err != nil {
+	if _, err := f.WriteAt([]byte("rubbish"), fileHeaderBytes+extentHeaderBytes+1024*indexEntryBytes); err != nil {
 		t.Fatal(err)
 	}
 	for d.pager.readNext() {

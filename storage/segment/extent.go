@@ -21,10 +21,10 @@ import (
 // Slots are in ascending order. The reader verifies the queue and the first sequence number, to detect a
 // misplaced extent.
 const (
-	extentMagic = 0x54584551 // "QEXT"
-	extentAlign = 64
-	extentHead  = 64
-	entryBytes  = 24
+	extentMagic       = 0x54584551 // "QEXT"
+	extentAlign       = 64
+	extentHeaderBytes = 64
+	indexEntryBytes   = 24
 )
 
 // ioBytesMax limits the size of one read or write.
@@ -37,10 +37,10 @@ var ErrDamaged = errors.New("message on disk is damaged")
 
 // appendIndex appends the header and index of c's extent.
 func (c *chunkView) appendIndex(dst []byte, q uint64, weigh func([]byte) uint32) (_ []byte, bodyBytes int64) {
-	at := len(dst)
-	dst = append(dst, make([]byte, extentHead)...)
+	start := len(dst)
+	dst = append(dst, make([]byte, extentHeaderBytes)...)
 	count := uint32(0)
-	for slot := c.prefix; slot < c.slots; slot++ {
+	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
@@ -54,19 +54,19 @@ func (c *chunkView) appendIndex(dst []byte, q uint64, weigh func([]byte) uint32)
 		bodyBytes += int64(len(r.Body))
 		count++
 	}
-	head := dst[at : at+extentHead]
+	head := dst[start : start+extentHeaderBytes]
 	binary.LittleEndian.PutUint32(head, extentMagic)
 	binary.LittleEndian.PutUint64(head[8:], q)
 	binary.LittleEndian.PutUint64(head[16:], c.first)
 	binary.LittleEndian.PutUint32(head[24:], count)
-	binary.LittleEndian.PutUint32(head[28:], crc32.Checksum(dst[at+extentHead:], castagnoli))
+	binary.LittleEndian.PutUint32(head[28:], crc32.Checksum(dst[start+extentHeaderBytes:], castagnoli))
 	binary.LittleEndian.PutUint64(head[32:], uint64(bodyBytes))
 	binary.LittleEndian.PutUint32(head[4:], crc32.Checksum(head[8:], castagnoli))
 	return dst, bodyBytes
 }
 
-// entry is one message in an extent's index.
-type entry struct {
+// indexEntry is one message in an extent's index.
+type indexEntry struct {
 	bytes, sum  uint32
 	expiryMs    int64
 	weight      uint32
@@ -74,8 +74,8 @@ type entry struct {
 	flags, prio uint8
 }
 
-func parseEntry(b []byte) entry {
-	return entry{
+func parseIndexEntry(b []byte) indexEntry {
+	return indexEntry{
 		bytes: binary.LittleEndian.Uint32(b), sum: binary.LittleEndian.Uint32(b[4:]),
 		expiryMs: int64(binary.LittleEndian.Uint64(b[8:])), weight: binary.LittleEndian.Uint32(b[16:]),
 		slot: int(binary.LittleEndian.Uint16(b[20:])), flags: b[22], prio: b[23],
@@ -84,33 +84,33 @@ func parseEntry(b []byte) entry {
 
 // parseIndex verifies that b starts with the header and index of c's extent, and returns the index.
 func (c *chunkView) parseIndex(q uint64, b []byte) (entries []byte, bodyBytes int64, err error) {
-	bad := func(what string) ([]byte, int64, error) {
+	corrupt := func(what string) ([]byte, int64, error) {
 		return nil, 0, fmt.Errorf("%w: %s at %d: %s", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, what)
 	}
-	if len(b) < extentHead || binary.LittleEndian.Uint32(b) != extentMagic ||
-		binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:extentHead], castagnoli) {
-		return bad("no extent")
+	if len(b) < extentHeaderBytes || binary.LittleEndian.Uint32(b) != extentMagic ||
+		binary.LittleEndian.Uint32(b[4:]) != crc32.Checksum(b[8:extentHeaderBytes], castagnoli) {
+		return corrupt("no extent")
 	}
 	count := int64(binary.LittleEndian.Uint32(b[24:]))
 	bodyBytes = int64(binary.LittleEndian.Uint64(b[32:]))
 	switch {
 	case binary.LittleEndian.Uint64(b[8:]) != q || binary.LittleEndian.Uint64(b[16:]) != c.first:
-		return bad("the extent of another chunk")
-	case count > int64(c.slots) || int64(len(b)) < extentHead+count*entryBytes:
-		return bad(fmt.Sprintf("index of %d messages", count))
-	case bodyBytes < 0 || extentHead+count*entryBytes+bodyBytes > int64(c.size):
-		return bad(fmt.Sprintf("%d bytes of bodies", bodyBytes))
+		return corrupt("the extent of another chunk")
+	case count > int64(c.slots) || int64(len(b)) < extentHeaderBytes+count*indexEntryBytes:
+		return corrupt(fmt.Sprintf("index of %d messages", count))
+	case bodyBytes < 0 || extentHeaderBytes+count*indexEntryBytes+bodyBytes > int64(c.size):
+		return corrupt(fmt.Sprintf("%d bytes of bodies", bodyBytes))
 	}
-	entries = b[extentHead : extentHead+count*entryBytes]
+	entries = b[extentHeaderBytes : extentHeaderBytes+count*indexEntryBytes]
 	if binary.LittleEndian.Uint32(b[28:]) != crc32.Checksum(entries, castagnoli) {
-		return bad("checksum of the index")
+		return corrupt("checksum of the index")
 	}
 	return entries, bodyBytes, nil
 }
 
 // indexBytes returns how much of the extent must be read to cover its index.
 func (c *chunkView) indexBytes() int {
-	return int(min(int64(c.size), extentHead+int64(c.slots)*entryBytes))
+	return int(min(int64(c.size), extentHeaderBytes+int64(c.slots)*indexEntryBytes))
 }
 
 // loadedExtent is the in-memory form of an extent.
@@ -134,11 +134,11 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 	for i := range l.recs {
 		l.recs[i].hole = true
 	}
-	bodies := b[extentHead+len(entries):]
+	bodies := b[extentHeaderBytes+len(entries):]
 	bodies = bodies[:bodyBytes:bodyBytes]
 	off := int64(0)
-	for ; len(entries) > 0; entries = entries[entryBytes:] {
-		e := parseEntry(entries)
+	for ; len(entries) > 0; entries = entries[indexEntryBytes:] {
+		e := parseIndexEntry(entries)
 		end := off + int64(e.bytes)
 		if e.slot >= c.slots || end > bodyBytes || crc32.Checksum(bodies[off:end], castagnoli) != e.sum {
 			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(e.slot))
@@ -146,7 +146,7 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 		l.recs[e.slot] = rec{expiryMs: e.expiryMs, off: uint32(off), bytes: e.bytes, flags: e.flags, prio: e.prio, weight: e.weight}
 		off = end
 	}
-	for slot := c.prefix; slot < c.slots; slot++ {
+	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		if l.recs[slot].hole && !c.isDead(slot) {
 			return loadedExtent{}, fmt.Errorf("%w: %s at %d: message %d is missing", ErrDamaged, c.file.name, int64(c.extentAt)*extentAlign, c.first+uint64(slot))
 		}

@@ -11,12 +11,12 @@ func (s *Store) PagedOutSize(q, seq uint64) (bodyBytes int, pagedOut bool) {
 		return 0, false
 	}
 	qu := s.queue(q)
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].mem != nil {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) || qu.chunks[i].mem != nil {
 		return 0, false
 	}
-	c := qu.chunks[at]
-	return int(c.usage.bytes / int64(c.live)), true
+	c := qu.chunks[i]
+	return int(c.usage.bytes / int64(c.liveCount)), true
 }
 
 // Fetch reads the single paged-out message seq of queue q, for scattered reads that should not load a whole
@@ -27,8 +27,8 @@ func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	if qu == nil || s.closed {
 		return
 	}
-	if at := qu.search(seq); at < len(qu.chunks) && qu.chunks[at].alive(seq) && qu.chunks[at].mem == nil {
-		c := qu.chunks[at]
+	if i := qu.search(seq); i < len(qu.chunks) && qu.chunks[i].isLive(seq) && qu.chunks[i].mem == nil {
+		c := qu.chunks[i]
 		s.folder.pager.enqueueRead(readRequest{store: s, queue: qu, chunk: c, view: c.capture(), seq: seq, onRead: onRead})
 	}
 }
@@ -63,9 +63,9 @@ func (c *chunkView) readMessage(q, seq uint64, scratch *[]byte) (Record, error) 
 	if err != nil {
 		return Record{}, err
 	}
-	off, end := int64(extentHead+len(entries)), int64(extentHead+len(entries))+bodyBytes
-	for ; len(entries) > 0; entries = entries[entryBytes:] {
-		e := parseEntry(entries)
+	off, end := int64(extentHeaderBytes+len(entries)), int64(extentHeaderBytes+len(entries))+bodyBytes
+	for ; len(entries) > 0; entries = entries[indexEntryBytes:] {
+		e := parseIndexEntry(entries)
 		if c.first+uint64(e.slot) < seq {
 			off += int64(e.bytes)
 			continue

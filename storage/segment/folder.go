@@ -19,14 +19,14 @@ import (
 const (
 	// fileBytes is the size at which a file is full.
 	fileBytes = 128 << 20
-	// fileHead is the size of a file's header: magic, u32 version, u64 number in its folder, a random 16-byte
+	// fileHeaderBytes is the size of a file's header: magic, u32 version, u64 number in its folder, a random 16-byte
 	// id, zeros, and a CRC-32C in the last four bytes.
-	fileHead    = 64
-	fileMagic   = "WRNSEG1\n"
-	fileVersion = 2
-	fileIDAt    = 20
-	fileIDBytes = 16
-	fileSuffix  = ".seg"
+	fileHeaderBytes = 64
+	fileMagic       = "WRNSEG1\n"
+	fileVersion     = 2
+	fileIDOffset    = 20
+	fileIDBytes     = 16
+	fileSuffix      = ".seg"
 	// snapshotFileBytes is the size at which the file that snapshots append to is retired. Most of such a
 	// file may be obsolete copies of tail chunks, because each snapshot writes the tail chunks again.
 	snapshotFileBytes = 32 << 20
@@ -43,9 +43,9 @@ type file struct {
 	size   atomic.Int64 // end of the last complete extent
 	refs   atomic.Int32 // from live extents, views and the writer
 
-	growing atomic.Bool  // it is a writer's current file
-	frozen  atomic.Bool  // no further extent may be started
-	synced  atomic.Int64 // bytes that are durable
+	isCurrent   atomic.Bool  // it is a writer's current file
+	frozen      atomic.Bool  // no further extent may be started
+	syncedBytes atomic.Int64 // bytes that are durable
 	// syncFailed means that the file's durability is unknown. It can be read, but no snapshot may rely on it.
 	syncFailed atomic.Bool
 	// syncMu serializes the calls that can report a writeback error. The kernel reports it only once, so a
@@ -59,7 +59,7 @@ func (f *file) ref() { f.refs.Add(1) }
 
 func (f *file) unref() {
 	if f.refs.Add(-1) == 0 {
-		f.folder.pager.discard(f)
+		f.folder.pager.discardFile(f)
 	}
 }
 
@@ -67,10 +67,10 @@ func (f *file) path() string { return filepath.Join(f.folder.dir, f.name) }
 
 // syncUpTo makes the first bytes of the file durable.
 func (f *file) syncUpTo(bytes int64) error {
-	if f.synced.Load() >= bytes {
+	if f.syncedBytes.Load() >= bytes {
 		return nil
 	}
-	err := f.writeOut()
+	err := f.flushUnsynced()
 	f.syncMu.Lock()
 	defer f.syncMu.Unlock()
 	size := f.size.Load()
@@ -84,14 +84,14 @@ func (f *file) syncUpTo(bytes int64) error {
 		f.syncFailed.Store(true)
 		return fmt.Errorf("sync segment %s: %w", f.name, err)
 	}
-	f.synced.Store(size)
+	f.syncedBytes.Store(size)
 	return nil
 }
 
-// writeOut flushes all unsynced data, including a partly written extent, because the sync covers the whole
+// flushUnsynced flushes all unsynced data, including a partly written extent, because the sync covers the whole
 // file. It terminates because the file's size is bounded.
-func (f *file) writeOut() error {
-	for done := f.synced.Load(); ; {
+func (f *file) flushUnsynced() error {
+	for done := f.syncedBytes.Load(); ; {
 		end, err := f.f.Size()
 		if err != nil || end <= done {
 			return err
@@ -119,11 +119,11 @@ func (f *file) flushRange(from, to int64) error {
 // process: a snapshot links the files that it needs into its own directory, Restore links them back, and the
 // log has the rest.
 type Folder struct {
-	pager      *Pager
-	dir        string
-	runID      string        // random part of file names, unique among Folders of the same directory
-	number     atomic.Uint64 // of the newest file
-	pageWriter writer        // owned by the Pager's writer goroutine
+	pager          *Pager
+	dir            string
+	runID          string        // random part of file names, unique among Folders of the same directory
+	lastFileNumber atomic.Uint64 // of the newest file
+	pageWriter     writer        // owned by the Pager's writer goroutine
 
 	// Guarded by pager.mu.
 	files          []*file
@@ -185,12 +185,12 @@ func (f *Folder) isClosed() bool {
 
 // newName returns an unused file name and its number.
 func (f *Folder) newName() (name string, number uint64) {
-	number = f.number.Add(1)
+	number = f.lastFileNumber.Add(1)
 	return fmt.Sprintf("%016x-%s%s", number, f.runID, fileSuffix), number
 }
 
-// add registers a file, with one reference for the caller.
-func (f *Folder) add(x *file) {
+// addFile registers a file, with one reference for the caller.
+func (f *Folder) addFile(x *file) {
 	x.ref()
 	f.pager.mu.Lock()
 	f.files = append(f.files, x)
@@ -199,14 +199,14 @@ func (f *Folder) add(x *file) {
 
 // Bytes returns the total size of the files that are at least partly in use.
 func (f *Folder) Bytes() (n int64) {
-	for _, x := range f.list() {
+	for _, x := range f.listFiles() {
 		n += x.size.Load()
 	}
 	return n
 }
 
-// list returns the files of the folder.
-func (f *Folder) list() []*file {
+// listFiles returns the files of the folder.
+func (f *Folder) listFiles() []*file {
 	f.pager.mu.Lock()
 	defer f.pager.mu.Unlock()
 	return slices.Clone(f.files)
@@ -269,15 +269,15 @@ func (w *writer) write(q uint64, c *chunkView) error {
 
 func (w *writer) append(q uint64, c *chunkView) error {
 	b, bodyBytes := c.appendIndex(w.buf[:0], q, w.folder.pager.indexOpts.Weigh)
-	size := align(int64(len(b)) + bodyBytes)
-	at := w.current.size.Load()
-	off := at
+	size := alignExtent(int64(len(b)) + bodyBytes)
+	start := w.current.size.Load()
+	off := start
 	flush := func(b []byte) error {
 		_, err := w.current.f.WriteAt(b, off)
 		off += int64(len(b))
 		return err
 	}
-	for slot := c.prefix; slot < c.slots; slot++ {
+	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
@@ -299,16 +299,16 @@ func (w *writer) append(q uint64, c *chunkView) error {
 		}
 		b = append(b, body...)
 	}
-	b = append(b, make([]byte, at+size-off-int64(len(b)))...)
+	b = append(b, make([]byte, start+size-off-int64(len(b)))...)
 	if err := flush(b); err != nil {
 		return err
 	}
 	if w.buf = b[:0]; cap(b) > 2*ioBytesMax {
 		w.buf = nil
 	}
-	w.current.size.Store(at + size)
+	w.current.size.Store(start + size)
 	w.current.ref()
-	c.file, c.extentAt, c.size, c.stored = w.current, uint32(at/extentAlign), uint32(size), c.live
+	c.file, c.extentAt, c.size, c.storedCount = w.current, uint32(start/extentAlign), uint32(size), c.liveCount
 	return nil
 }
 
@@ -330,13 +330,13 @@ func (w *writer) ensureFile() error {
 	}
 	var id [fileIDBytes]byte
 	rand.Read(id[:]) // never fails
-	if _, err := out.WriteAt(appendHead(nil, number, id), 0); err != nil {
+	if _, err := out.WriteAt(appendFileHeader(nil, number, id), 0); err != nil {
 		return errors.Join(err, out.Close(), p.fs.Remove(x.path()))
 	}
 	x.id, x.f = hex.EncodeToString(id[:]), out
-	x.size.Store(fileHead)
-	x.growing.Store(true)
-	w.folder.add(x)
+	x.size.Store(fileHeaderBytes)
+	x.isCurrent.Store(true)
+	w.folder.addFile(x)
 	w.current = x
 	return nil
 }
@@ -344,7 +344,7 @@ func (w *writer) ensureFile() error {
 // retire ends writing to the current file.
 func (w *writer) retire() {
 	if w.current != nil {
-		w.current.growing.Store(false)
+		w.current.isCurrent.Store(false)
 		w.current.unref()
 		w.current = nil
 	}
@@ -358,28 +358,28 @@ func (w *writer) retireIfEmpty() {
 	}
 }
 
-func appendHead(dst []byte, number uint64, id [fileIDBytes]byte) []byte {
-	at := len(dst)
-	dst = append(dst, make([]byte, fileHead)...)
-	head := dst[at:]
+func appendFileHeader(dst []byte, number uint64, id [fileIDBytes]byte) []byte {
+	start := len(dst)
+	dst = append(dst, make([]byte, fileHeaderBytes)...)
+	head := dst[start:]
 	copy(head, fileMagic)
 	binary.LittleEndian.PutUint32(head[len(fileMagic):], fileVersion)
 	binary.LittleEndian.PutUint64(head[len(fileMagic)+4:], number)
-	copy(head[fileIDAt:], id[:])
-	binary.LittleEndian.PutUint32(head[fileHead-4:], crc32.Checksum(head[:fileHead-4], castagnoli))
+	copy(head[fileIDOffset:], id[:])
+	binary.LittleEndian.PutUint32(head[fileHeaderBytes-4:], crc32.Checksum(head[:fileHeaderBytes-4], castagnoli))
 	return dst
 }
 
-// checkHead verifies a file header and its id.
-func checkHead(head []byte, id string) error {
+// checkFileHeader verifies a file header and its id.
+func checkFileHeader(head []byte, id string) error {
 	switch {
 	case string(head[:len(fileMagic)]) != fileMagic || binary.LittleEndian.Uint32(head[len(fileMagic):]) != fileVersion ||
-		binary.LittleEndian.Uint32(head[fileHead-4:]) != crc32.Checksum(head[:fileHead-4], castagnoli):
+		binary.LittleEndian.Uint32(head[fileHeaderBytes-4:]) != crc32.Checksum(head[:fileHeaderBytes-4], castagnoli):
 		return fmt.Errorf("%w: no head of a segment", ErrDamaged)
-	case hex.EncodeToString(head[fileIDAt:fileIDAt+fileIDBytes]) != id:
+	case hex.EncodeToString(head[fileIDOffset:fileIDOffset+fileIDBytes]) != id:
 		return fmt.Errorf("%w: the head of another segment", ErrDamaged)
 	}
 	return nil
 }
 
-func align(n int64) int64 { return (n + extentAlign - 1) &^ (extentAlign - 1) }
+func alignExtent(n int64) int64 { return (n + extentAlign - 1) &^ (extentAlign - 1) }

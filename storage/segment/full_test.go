@@ -54,7 +54,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 		}
 	}
 	await("reaching the hard limit", func() bool { return p.residentBytes.Load() > maxBytes })
-	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passes }
+	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passCount }
 	pass := passes()
 	await("the next page-out attempt", func() bool { return passes() > pass })
 	if used := p.residentBytes.Load(); used > maxBytes+slack || !tried.Load() {

@@ -9,11 +9,11 @@ func (s *Store) PeekNoTouch(q, seq uint64) (Record, bool) {
 	if qu == nil {
 		return Record{}, false
 	}
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) || qu.chunks[at].mem == nil {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) || qu.chunks[i].mem == nil {
 		return Record{}, false
 	}
-	c := qu.chunks[at]
+	c := qu.chunks[i]
 	return c.mem.record(int(seq-c.first), false), true
 }
 

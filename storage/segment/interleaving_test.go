@@ -55,7 +55,7 @@ func newInterleaver(t *rapid.T) *interleaver {
 	}
 	x.fixture = newFixture(t, x.fs, 256<<10)
 	x.pager.fileBytes = 256 << 10
-	x.pager.backlogMax.Store(rapid.SampledFrom([]int64{0, 1, 64 << 10}).Draw(t, "backlog"))
+	x.pager.backlogBytesMax.Store(rapid.SampledFrom([]int64{0, 1, 64 << 10}).Draw(t, "backlog"))
 	x.owner = x.newOwner()
 	x.fs.Inject(func(op vfs.Op, _ string) error {
 		if x.shouldInterleave(4) {
@@ -141,7 +141,7 @@ func (x *interleaver) randomOp() {
 	case 0, 1, 2:
 		x.mutate()
 	case 3:
-		x.asWriter(func() { x.pager.shrink() })
+		x.asWriter(func() { x.pager.pageOutToLimits() })
 	case 4:
 		x.asWriter(func() {
 			if x.rand.IntN(4) == 0 {
@@ -150,7 +150,7 @@ func (x *interleaver) randomOp() {
 			x.pager.pageOutStore(x.Store, (*Store).selectVictims)
 		})
 	case 5:
-		x.asWriter(func() { x.pager.retireEmptyFiles(); x.pager.compactOne(); x.compactAny() })
+		x.asWriter(func() { x.pager.retireEmptyFiles(); x.pager.compactOneFile(); x.compactAny() })
 	case 6:
 		x.asReader(func() {
 			if x.pager.freeMemoryForRead() {
@@ -167,7 +167,7 @@ func (x *interleaver) randomOp() {
 
 // compactAny compacts a random file, sparse or not.
 func (x *interleaver) compactAny() {
-	if files := x.folder.list(); len(files) > 0 {
+	if files := x.folder.listFiles(); len(files) > 0 {
 		x.checkErr(x.pager.compact(x.Store, files[x.rand.IntN(len(files))]))
 	}
 	x.pager.removeUnusedFiles()
@@ -175,7 +175,7 @@ func (x *interleaver) compactAny() {
 
 // maybeCorrupt occasionally corrupts a byte on disk.
 func (x *interleaver) maybeCorrupt() {
-	files := x.folder.list()
+	files := x.folder.listFiles()
 	if !x.corrupting || len(files) == 0 || x.rand.IntN(8) != 0 {
 		return
 	}
@@ -186,8 +186,8 @@ func (x *interleaver) maybeCorrupt() {
 	if err != nil {
 		x.t.Fatalf("corrupt: %v", err)
 	}
-	if size, _ := in.Size(); size > fileHead { // the first extent may not be written yet
-		flipBit(x.t, x.fs, f.path(), fileHead+x.rand.Int64N(size-fileHead))
+	if size, _ := in.Size(); size > fileHeaderBytes { // the first extent may not be written yet
+		flipBit(x.t, x.fs, f.path(), fileHeaderBytes+x.rand.Int64N(size-fileHeaderBytes))
 	}
 	x.suspended = suspended
 }
@@ -263,7 +263,7 @@ func (x *interleaver) save() {
 }
 
 // bodySizes are the sizes of bodies. The last three are used rarely.
-var bodySizes = [...]int{0, 1, 30, 30, 200, 200, 1000, 3000, bigBody - 1, bigBody, 3 * ioBytesMax}
+var bodySizes = [...]int{0, 1, 30, 30, 200, 200, 1000, 3000, bigBodyBytes - 1, bigBodyBytes, 3 * ioBytesMax}
 
 // seqGaps are the occasional gaps between sequence numbers.
 var seqGaps = [...]uint64{2, 3, 63, 64, 65, 500, chunkSlots - 1, chunkSlots, chunkSlots + 1, 1 << 40}

@@ -48,9 +48,9 @@ func (v *View) AppendTo(dst []byte) []byte {
 		dst = fields.AppendString(dst, files[i].ID)
 		dst = binary.AppendUvarint(dst, uint64(files[i].Bytes))
 	}
-	number := make(map[*file]uint64, len(v.saved))
-	for i, x := range v.saved {
-		number[x.file] = uint64(i)
+	fileNumbers := make(map[*file]uint64, len(v.savedFiles))
+	for i, x := range v.savedFiles {
+		fileNumbers[x.file] = uint64(i)
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(v.queues)))
 	for i := range v.queues {
@@ -60,7 +60,7 @@ func (v *View) AppendTo(dst []byte) []byte {
 		next := uint64(0)
 		for j := range q.chunks {
 			c := &q.chunks[j]
-			dst = c.appendTo(dst, c.first-next, number[c.file])
+			dst = c.appendTo(dst, c.first-next, fileNumbers[c.file])
 			next = c.first + uint64(c.slots)
 		}
 	}
@@ -68,22 +68,22 @@ func (v *View) AppendTo(dst []byte) []byte {
 }
 
 func (c *chunkView) appendTo(dst []byte, skipped, file uint64) []byte {
-	for _, n := range [...]uint64{skipped, uint64(c.slots), uint64(c.prefix), file, uint64(c.extentAt), uint64(c.size), uint64(c.stored), uint64(c.usage.weight)} {
+	for _, n := range [...]uint64{skipped, uint64(c.slots), uint64(c.deadPrefix), file, uint64(c.extentAt), uint64(c.size), uint64(c.storedCount), uint64(c.usage.weight)} {
 		dst = binary.AppendUvarint(dst, n)
 	}
 	chunkBits := byte(0)
-	if c.dead != nil {
+	if c.deadSlots != nil {
 		chunkBits |= manifestDead
 	}
 	if c.attrs != nil {
 		chunkBits |= manifestAttrs
 	}
-	if c.expires {
+	if c.hasExpiry {
 		chunkBits |= manifestExpires
 	}
 	dst = append(dst, chunkBits, c.commonAttrs.flags, c.commonAttrs.prio)
-	if c.dead != nil {
-		for _, w := range c.dead {
+	if c.deadSlots != nil {
+		for _, w := range c.deadSlots {
 			dst = binary.LittleEndian.AppendUint64(dst, w)
 		}
 	}
@@ -120,7 +120,7 @@ func (m *manifestReader) readFiles() ([]restoredFile, error) {
 	files := make([]restoredFile, m.UpTo(uint64(len(m.Rest()))))
 	for i := range files {
 		files[i] = restoredFile{name: m.Text(), id: m.Text(), bytes: int64(m.UpTo(1 << 62))}
-		if f := &files[i]; m.Err() != nil || f.name != filepath.Base(f.name) || !strings.HasSuffix(f.name, fileSuffix) || f.bytes < fileHead {
+		if f := &files[i]; m.Err() != nil || f.name != filepath.Base(f.name) || !strings.HasSuffix(f.name, fileSuffix) || f.bytes < fileHeaderBytes {
 			return nil, errManifest
 		}
 	}
@@ -132,21 +132,21 @@ func (m *manifestReader) readFiles() ([]restoredFile, error) {
 
 // readChunk decodes a chunk that starts at or after next.
 func (m *manifestReader) readChunk(next uint64, files []restoredFile) (*chunk, error) {
-	c := &chunk{sealed: true, headMs: headUnknown}
+	c := &chunk{sealed: true, headExpiryMs: expiryUnknown}
 	c.first = next + m.UpTo(1<<62)
 	c.slots = uint16(m.UpTo(chunkSlots))
-	c.prefix = uint16(m.UpTo(uint64(c.slots)))
+	c.deadPrefix = uint16(m.UpTo(uint64(c.slots)))
 	number := m.Uint()
 	c.extentAt, c.size = uint32(m.UpTo(1<<32-1)), uint32(m.UpTo(1<<32-1))
-	c.stored = uint16(m.UpTo(uint64(c.slots)))
+	c.storedCount = uint16(m.UpTo(uint64(c.slots)))
 	c.usage.weight = int64(m.UpTo(chunkWeightMax))
 	chunkBits := m.bytes(1)[0]
 	c.commonAttrs = msgAttrs{flags: m.bytes(1)[0], prio: m.bytes(1)[0]}
-	c.expires = chunkBits&manifestExpires != 0
+	c.hasExpiry = chunkBits&manifestExpires != 0
 	if chunkBits&manifestDead != 0 {
-		c.dead = new(bitmap)
-		for w, b := 0, m.bytes(len(c.dead)*8); w < len(c.dead); w++ {
-			c.dead[w] = binary.LittleEndian.Uint64(b[w*8:])
+		c.deadSlots = new(bitmap)
+		for w, b := 0, m.bytes(len(c.deadSlots)*8); w < len(c.deadSlots); w++ {
+			c.deadSlots[w] = binary.LittleEndian.Uint64(b[w*8:])
 		}
 	}
 	if chunkBits&manifestAttrs != 0 {
@@ -155,25 +155,25 @@ func (m *manifestReader) readChunk(next uint64, files []restoredFile) (*chunk, e
 			c.attrs.bySlot[i] = msgAttrs{flags: b[2*i], prio: b[2*i+1]}
 		}
 	}
-	c.live = c.countLive()
-	if m.Err() != nil || c.live == 0 || c.live > c.stored || c.first > 1<<62 || c.size < extentHead || number >= uint64(len(files)) ||
-		c.extentAt < fileHead/extentAlign || int64(c.extentAt)*extentAlign+int64(c.size) > files[number].bytes {
+	c.liveCount = c.countLive()
+	if m.Err() != nil || c.liveCount == 0 || c.liveCount > c.storedCount || c.first > 1<<62 || c.size < extentHeaderBytes || number >= uint64(len(files)) ||
+		c.extentAt < fileHeaderBytes/extentAlign || int64(c.extentAt)*extentAlign+int64(c.size) > files[number].bytes {
 		return nil, errManifest
 	}
 	c.file = files[number].file
-	c.usage.bytes = max(0, int64(c.size)-extentHead-int64(c.stored)*entryBytes) / int64(c.stored) * int64(c.live)
+	c.usage.bytes = max(0, int64(c.size)-extentHeaderBytes-int64(c.storedCount)*indexEntryBytes) / int64(c.storedCount) * int64(c.liveCount)
 	return c, nil
 }
 
 func (c *chunk) countLive() (live uint16) {
-	if c.dead == nil {
-		return c.slots - c.prefix
+	if c.deadSlots == nil {
+		return c.slots - c.deadPrefix
 	}
-	for slot := int(c.prefix); slot < int(c.slots); slot++ {
+	for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 		if slot%64 == 0 && slot+64 <= int(c.slots) {
-			live += uint16(64 - bits.OnesCount64(c.dead[slot/64]))
+			live += uint16(64 - bits.OnesCount64(c.deadSlots[slot/64]))
 			slot += 63
-		} else if !c.dead.has(slot) {
+		} else if !c.deadSlots.has(slot) {
 			live++
 		}
 	}

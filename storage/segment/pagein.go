@@ -24,11 +24,11 @@ type readRequest struct {
 
 // Paged reports whether any message of queue q is only on disk.
 func (s *Store) Paged(q uint64) bool {
-	if s.paged == 0 {
+	if s.pagedOutChunks == 0 {
 		return false
 	}
 	qu := s.queue(q)
-	return qu != nil && qu.paged > 0
+	return qu != nil && qu.pagedOutChunks > 0
 }
 
 // ResidentOrPrefetch reports whether message seq of queue q is in memory or does not exist. Otherwise it
@@ -39,19 +39,19 @@ func (s *Store) ResidentOrPrefetch(q, seq uint64) bool {
 		return true
 	}
 	qu := s.queue(q)
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) {
 		return true
 	}
-	inMemory := qu.chunks[at].mem != nil
-	s.requestChunk(qu, qu.chunks[at], loadAwaited)
-	if qu.hint != at || !qu.reading {
-		qu.hint, qu.reading = at, true
+	inMemory := qu.chunks[i].mem != nil
+	s.requestChunk(qu, qu.chunks[i], loadAwaited)
+	if qu.lastFoundIndex != i || !qu.hasReader {
+		qu.lastFoundIndex, qu.hasReader = i, true
 	}
 	if s.folder.pager.residentBytes.Load() > s.folder.pager.budget() {
 		return inMemory // no memory for prefetching
 	}
-	for _, c := range qu.chunks[at+1 : min(at+1+prefetchChunks, len(qu.chunks))] {
+	for _, c := range qu.chunks[i+1 : min(i+1+prefetchChunks, len(qu.chunks))] {
 		if c.size <= prefetchBytesMax {
 			s.requestChunk(qu, c, loadAhead)
 		}
@@ -67,21 +67,21 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	if qu == nil {
 		return 0, true
 	}
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) {
 		return 0, true
 	}
-	c := qu.chunks[at]
+	c := qu.chunks[i]
 	switch {
 	case c.mem != nil:
 		return c.mem.recs[seq-c.first].expiryMs, true
-	case !c.expires:
+	case !c.hasExpiry:
 		return 0, true
-	case c.headMs != headUnknown && seq == c.first+uint64(c.prefix):
-		return c.headMs, true
+	case c.headExpiryMs != expiryUnknown && seq == c.first+uint64(c.deadPrefix):
+		return c.headExpiryMs, true
 	}
 	slot := uint16(seq - c.first)
-	if ms, ok := c.expiries[slot]; ok && ms != headUnknown {
+	if ms, ok := c.expiries[slot]; ok && ms != expiryUnknown {
 		return ms, true
 	}
 	c.requestExpiry(slot)
@@ -95,7 +95,7 @@ func (c *chunk) requestExpiry(slot uint16) {
 		c.expiries = map[uint16]int64{}
 	}
 	maps.DeleteFunc(c.expiries, func(old uint16, _ int64) bool { return c.isDead(int(old)) })
-	c.expiries[slot] = headUnknown
+	c.expiries[slot] = expiryUnknown
 }
 
 // requestChunk queues a read of a paged-out chunk. A pending prefetch is queued again with higher priority.
@@ -167,16 +167,16 @@ func (p *Pager) readNext() bool {
 func (p *Pager) dequeueRead() (req readRequest, ok bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	from := &p.reads
-	if len(*from) == 0 {
-		from = &p.prefetches
+	requests := &p.reads
+	if len(*requests) == 0 {
+		requests = &p.prefetches
 	}
-	if len(*from) == 0 {
+	if len(*requests) == 0 {
 		return req, false
 	}
-	req = (*from)[0]
-	(*from)[0] = readRequest{}
-	*from = (*from)[1:]
+	req = (*requests)[0]
+	(*requests)[0] = readRequest{}
+	*requests = (*requests)[1:]
 	return req, true
 }
 
@@ -192,7 +192,7 @@ func (p *Pager) dropReads() {
 
 func (p *Pager) readChunk(req *readRequest) {
 	l, err := req.view.load(req.queue.id)
-	p.stats.in.Add(1)
+	p.stats.chunksIn.Add(1)
 	p.stats.bytesIn.Add(uint64(req.view.size))
 	s, c := req.store, req.chunk
 	s.owner.Lock()
@@ -206,31 +206,31 @@ func (p *Pager) readChunk(req *readRequest) {
 		// The chunk was only prefetched, so do not call Arrived. A woken reader would request its own chunk
 		// again if that was evicted, and prefetch the following ones. Two stalled readers could then evict
 		// each other's chunks forever.
-		s.install(req.queue, c, l)
+		s.installLoadedChunk(req.queue, c, l)
 	default:
-		s.install(req.queue, c, l)
+		s.installLoadedChunk(req.queue, c, l)
 		s.owner.Arrived(req.queue.id)
 	}
 }
 
-// install makes a loaded chunk resident.
-func (s *Store) install(qu *queue, c *chunk, l loadedExtent) {
-	h := &resident{recs: l.recs, blocks: l.blocks, current: -1, loaded: true}
+// installLoadedChunk makes a loaded chunk resident.
+func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
+	h := &resident{recs: l.recs, blocks: l.blocks, currentBlock: -1, loadedFromDisk: true}
 	if p := s.folder.pager; c.loadState == loadAwaited {
-		h.reservedUntil = p.now() + p.reserveFor<<qu.missedReservations
+		h.reservedUntil = p.now() + p.initialReservation<<qu.missedReservations
 	}
 	c.loadState = loadNone
 	for slot := range c.expiries {
 		c.expiries[slot] = h.recs[slot].expiryMs
 	}
 	s.attachResident(qu, c, h)
-	s.account(h, l.bytes)
-	s.folder.pager.loaded.Add(l.bytes)
-	c.shared, c.sealed = true, true
-	qu.paged--
-	s.paged--
+	s.countChunkMemory(h, l.bytes)
+	s.folder.pager.loadedBytes.Add(l.bytes)
+	c.captured, c.sealed = true, true
+	qu.pagedOutChunks--
+	s.pagedOutChunks--
 	live := usage{}
-	for slot := int(c.prefix); slot < int(c.slots); slot++ {
+	for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 		if !c.isDead(slot) {
 			live.add(usage{int64(h.recs[slot].bytes), int64(h.recs[slot].weight)})
 		}

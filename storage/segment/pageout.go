@@ -2,10 +2,10 @@ package segment
 
 // victim is a chunk selected for paging out, with its state at that time.
 type victim struct {
-	queue *queue
-	chunk *chunk
-	view  chunkView
-	move  bool // the chunk already has an extent, which compaction is moving out of a sparse file
+	queue      *queue
+	chunk      *chunk
+	view       chunkView
+	compacting bool // the chunk already has an extent, which compaction is moving out of a sparse file
 }
 
 // selectVictims selects chunks that use about bytes of memory: backlog first, then the oldest chunks. Chunks
@@ -41,8 +41,8 @@ func (h *resident) pageOutCost() int64 { return max(h.memory(), h.chunk.usage.by
 // evictOrBatch evicts a chunk that needs no write, and otherwise adds it to batch.
 func (s *Store) evictOrBatch(h *resident, batch []victim) []victim {
 	switch c, qu := h.chunk, h.queue; {
-	case c.live == 0: // a tail; other chunks are released with their last message
-		s.release(qu, c)
+	case c.liveCount == 0: // a tail; other chunks are released with their last message
+		s.releaseChunk(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	case c.file != nil:
 		s.evictChunk(qu, c)
@@ -61,8 +61,8 @@ func (q *queue) needsSoon(c *chunk) bool {
 	if c == q.tail() && !c.sealed {
 		return true
 	}
-	for at := q.hint; q.reading && at < min(q.hint+2, len(q.chunks)); at++ {
-		if q.chunks[at] == c {
+	for i := q.lastFoundIndex; q.hasReader && i < min(q.lastFoundIndex+2, len(q.chunks)); i++ {
+		if q.chunks[i] == c {
 			return true
 		}
 	}
@@ -72,15 +72,15 @@ func (q *queue) needsSoon(c *chunk) bool {
 // evictChunk frees the memory of a chunk that has an extent.
 func (s *Store) evictChunk(qu *queue, c *chunk) {
 	c.sealed = true
-	if c.headMs = headUnknown; c.prefix < c.slots {
-		c.headMs = c.mem.recs[c.prefix].expiryMs
+	if c.headExpiryMs = expiryUnknown; c.deadPrefix < c.slots {
+		c.headExpiryMs = c.mem.recs[c.deadPrefix].expiryMs
 	}
 	if c.mem.reservedUntil != 0 {
 		qu.missedReservations = min(qu.missedReservations+1, missedReservationsMax)
 	}
 	s.detachResident(c)
-	qu.paged++
-	s.paged++
+	qu.pagedOutChunks++
+	s.pagedOutChunks++
 }
 
 // finishPageOut gives a victim's new extent to its chunk. The view has no file if the write failed.
@@ -89,17 +89,17 @@ func (s *Store) finishPageOut(v *victim) {
 	c.writing = false
 	switch {
 	case v.view.file == nil: // stays in memory
-	case c.released || c.live == 0 || int(c.slots) != v.view.slots: // the chunk was released, emptied or extended during the write
+	case c.released || c.liveCount == 0 || int(c.slots) != v.view.slots: // the chunk was released, emptied or extended during the write
 		v.view.releaseExtent()
 	default:
 		if c.file != nil { // moved
 			c.file.unref()
 		}
-		c.file, c.extentAt, c.size, c.stored = v.view.file, v.view.extentAt, v.view.size, v.view.stored
+		c.file, c.extentAt, c.size, c.storedCount = v.view.file, v.view.extentAt, v.view.size, v.view.storedCount
 		s.clearExtraDiskBytes(c)
 		// If a reader has reached the chunk meanwhile, keep it in memory. It can be evicted later without a
 		// write.
-		if c.mem != nil && !v.move && !v.queue.isReading(c) {
+		if c.mem != nil && !v.compacting && !v.queue.isReading(c) {
 			s.evictChunk(v.queue, c)
 		}
 	}
@@ -114,5 +114,5 @@ func (s *Store) clearExtraDiskBytes(c *chunk) {
 
 // isReading reports whether the queue's reader is in chunk c.
 func (q *queue) isReading(c *chunk) bool {
-	return q.reading && q.hint < len(q.chunks) && q.chunks[q.hint] == c
+	return q.hasReader && q.lastFoundIndex < len(q.chunks) && q.chunks[q.lastFoundIndex] == c
 }

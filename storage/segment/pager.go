@@ -26,50 +26,50 @@ const (
 // Pager keeps the bodies of a node's groups within a memory budget. It has a writer and a reader goroutine,
 // which hold neither its lock nor an owner's during I/O. It is safe for concurrent use.
 type Pager struct {
-	fs         vfs.FS
-	cacheBytes int64           // see Limits
-	memory     *budget.Account // may be nil
-	maxBytes   int64           // see Limits
-	fileBytes  int64           // size at which a file is full
-	chunkBytes int64           // size at which a chunk is full
-	reserveFor time.Duration   // see evict.go
-	epoch      time.Time
-	indexOpts  IndexOptions
-	log        *slog.Logger
+	fs                 vfs.FS
+	cacheBytes         int64           // see Limits
+	memory             *budget.Account // may be nil
+	maxBytes           int64           // see Limits
+	fileBytes          int64           // size at which a file is full
+	chunkBytes         int64           // size at which a chunk is full
+	initialReservation time.Duration   // see evict.go
+	epoch              time.Time
+	indexOpts          IndexOptions
+	log                *slog.Logger
 
 	residentBytes atomic.Int64 // memory of all stores
-	loaded        atomic.Int64 // the part of residentBytes that was read from disk
+	loadedBytes   atomic.Int64 // the part of residentBytes that was read from disk
 	// extraDiskBytes is how much more space the resident chunks will need on disk than in memory. A body that
 	// several queues share in memory is written once for each queue.
 	extraDiskBytes atomic.Int64
 
-	kick     chan struct{} // cap 1: wakes the writer goroutine
-	stopCh   chan struct{} // closed when stopped is set
-	stats    pagerCounters
-	failing  bool   // the last write failed; owned by writeLoop
-	indexBuf []byte // owned by readLoop
+	wakeWriter      chan struct{} // cap 1: wakes the writer goroutine
+	stopCh          chan struct{} // closed when stopped is set
+	stats           pagerCounters
+	lastWriteFailed bool   // the last write failed; owned by writeLoop
+	indexBuf        []byte // owned by readLoop
 
 	compactDue <-chan time.Time // owned by writeLoop
 
-	backlog    atomic.Int64 // memory of the backlog chunks
-	backlogMax atomic.Int64 // 0 if only the budget limits the backlog
+	backlogBytes    atomic.Int64 // memory of the backlog chunks
+	backlogBytesMax atomic.Int64 // 0 if only the budget limits the backlog
 
-	mu            sync.Mutex
-	changed       *sync.Cond // signals a change to any of the following
-	stores        []*Store
-	reads         []readRequest // at most one for each chunk, and one for each Scan and Fetch
-	prefetches    []readRequest // at most two for each chunk; served only while reads is empty
-	unusedFiles   []*file
-	closedFolders []*Folder // their pageWriter may still have a file open
-	passes        uint64    // completed by the writer goroutine
-	stuck         bool      // the last pass could not free enough
-	writeFailed   bool      // stuck because of a write error
-	stopped       bool
-	waitsCanceled bool // see CancelWaits
-	wg            sync.WaitGroup
+	mu                sync.Mutex
+	changed           *sync.Cond // signals a change to any of the following
+	stores            []*Store
+	reads             []readRequest // at most one for each chunk, and one for each Scan and Fetch
+	prefetches        []readRequest // at most two for each chunk; served only while reads is empty
+	unusedFiles       []*file
+	closedFolders     []*Folder // their pageWriter may still have a file open
+	passCount         uint64    // completed by the writer goroutine
+	lastPassFellShort bool      // the last pass could not free enough
+	writeFailed       bool      // stuck because of a write error
+	stopped           bool
+	waitsCanceled     bool // see CancelWaits
+	wg                sync.WaitGroup
 }
 
-type pagerCounters struct{ out, in, bytesOut, bytesIn atomic.Uint64 }
+type pagerCounters struct{ chunksOut, chunksIn, bytesOut, bytesIn atomic.Uint64 }
 
 // PagerStats holds the counters of a Pager.
 type PagerStats struct {
@@ -111,7 +111,7 @@ func CacheOfLimit(bytes int64) int64 { return bytes / 3 * 2 }
 // NewPagerWithin is like NewPager, but takes Limits, which can name an account.
 func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := newPager(fs, l.CacheBytes, indexOpts, log)
-	p.memory, p.maxBytes, p.reserveFor = l.Account, l.MostBytes, reserveFor
+	p.memory, p.maxBytes, p.initialReservation = l.Account, l.MostBytes, initialReservation
 	p.wg.Go(p.writeLoop) // Close stops both goroutines
 	p.wg.Go(p.readLoop)
 	return p
@@ -121,7 +121,7 @@ func NewPagerWithin(fs vfs.FS, l Limits, indexOpts IndexOptions, log *slog.Logge
 func newPager(fs vfs.FS, budget int64, indexOpts IndexOptions, log *slog.Logger) *Pager {
 	p := &Pager{
 		fs: fs, cacheBytes: budget, epoch: time.Now(), maxBytes: math.MaxInt64, fileBytes: fileBytes, chunkBytes: chunkBytes, indexOpts: indexOpts, log: log,
-		kick: make(chan struct{}, 1), stopCh: make(chan struct{}),
+		wakeWriter: make(chan struct{}, 1), stopCh: make(chan struct{}),
 	}
 	p.changed = sync.NewCond(&p.mu)
 	return p
@@ -168,27 +168,27 @@ func (p *Pager) CancelWaits() {
 func (p *Pager) Stats() PagerStats {
 	return PagerStats{
 		HotBytes: p.residentBytes.Load(), BudgetBytes: p.budget(),
-		ChunksOut: p.stats.out.Load(), ChunksIn: p.stats.in.Load(),
+		ChunksOut: p.stats.chunksOut.Load(), ChunksIn: p.stats.chunksIn.Load(),
 		BytesOut: p.stats.bytesOut.Load(), BytesIn: p.stats.bytesIn.Load(),
 	}
 }
 
-func (p *Pager) add(s *Store) {
+func (p *Pager) addStore(s *Store) {
 	p.mu.Lock()
 	p.stores = append(p.stores, s)
 	p.mu.Unlock()
 }
 
-func (p *Pager) remove(s *Store) {
+func (p *Pager) removeStore(s *Store) {
 	p.mu.Lock()
 	p.stores = slices.DeleteFunc(p.stores, func(x *Store) bool { return x == s })
 	p.mu.Unlock()
 }
 
-// account adjusts the memory count. It is called for every new block, under an owner's lock, and must not
+// addMemory adjusts the memory count. It is called for every new block, under an owner's lock, and must not
 // block.
-func (p *Pager) account(bytes int64) {
-	adjust(p.memory, bytes)
+func (p *Pager) addMemory(bytes int64) {
+	adjustAccount(p.memory, bytes)
 	if p.residentBytes.Add(bytes) > p.budget() && bytes > 0 {
 		p.wake()
 	}
@@ -196,13 +196,13 @@ func (p *Pager) account(bytes int64) {
 
 func (p *Pager) wake() {
 	select {
-	case p.kick <- struct{}{}:
+	case p.wakeWriter <- struct{}{}:
 	default:
 	}
 }
 
-// discard queues an unreferenced file for removal.
-func (p *Pager) discard(f *file) {
+// discardFile queues an unreferenced file for removal.
+func (p *Pager) discardFile(f *file) {
 	p.mu.Lock()
 	p.unusedFiles = append(p.unusedFiles, f)
 	p.mu.Unlock()
@@ -224,10 +224,10 @@ func (f *Folder) WaitForPageOut() {
 		if !p.writeFailed {
 			p.wake() // after a failure the retry timer wakes the writer
 		}
-		for pass := p.passes; p.passes == pass && !p.stopped && !p.waitsCanceled && !f.waitsCanceled && !p.mayExceedBudget(); {
+		for pass := p.passCount; p.passCount == pass && !p.stopped && !p.waitsCanceled && !f.waitsCanceled && !p.mayExceedBudget(); {
 			p.changed.Wait()
 		}
-		done := p.mayExceedBudget() || p.stuck && !p.writeFailed || p.stopped || p.waitsCanceled || f.waitsCanceled
+		done := p.mayExceedBudget() || p.lastPassFellShort && !p.writeFailed || p.stopped || p.waitsCanceled || f.waitsCanceled
 		p.mu.Unlock()
 		if done {
 			return
@@ -237,7 +237,7 @@ func (f *Folder) WaitForPageOut() {
 
 // OverLimit reports whether memory is so far over a limit that WaitForPageOut may block. It takes no lock.
 func (f *Folder) OverLimit() bool {
-	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogOver(1.5)
+	return f.pager.residentBytes.Load() > LimitOfCache(f.pager.budget()) || f.pager.backlogExceeds(1.5)
 }
 
 // mayExceedBudget reports whether writes are failing and memory is still within the hard limit. The caller
@@ -256,7 +256,7 @@ func (p *Pager) writeLoop() {
 	var pausedUntil time.Time // set after a write error
 	for {
 		select {
-		case <-p.kick:
+		case <-p.wakeWriter:
 		case <-p.memory.Pressure(): // the limit may have been lowered
 		case <-retry.C:
 		case <-p.compactDue:
@@ -266,10 +266,10 @@ func (p *Pager) writeLoop() {
 		if time.Now().Before(pausedUntil) && !p.isStopped() {
 			continue
 		}
-		stuck := !p.shrink()
+		fellShort := !p.pageOutToLimits()
 		p.mu.Lock()
-		p.passes++
-		p.stuck, p.writeFailed = stuck, stuck && p.failing
+		p.passCount++
+		p.lastPassFellShort, p.writeFailed = fellShort, fellShort && p.lastWriteFailed
 		stopped := p.stopped
 		p.changed.Broadcast()
 		p.mu.Unlock()
@@ -277,36 +277,36 @@ func (p *Pager) writeLoop() {
 			p.removeUnusedFiles()
 			return
 		}
-		if stuck && p.failing {
+		if fellShort && p.lastWriteFailed {
 			pausedUntil = time.Now().Add(retryAfter) // no later than the retry timer
 		}
-		if stuck {
+		if fellShort {
 			retry.Reset(retryAfter)
 		}
 	}
 }
 
-// shrink pages out until an eighth of each exceeded limit is free. It returns false if it cannot.
-func (p *Pager) shrink() bool {
+// pageOutToLimits pages out until an eighth of each exceeded limit is free. It returns false if it cannot.
+func (p *Pager) pageOutToLimits() bool {
 	if p.residentBytes.Load() > p.budget() && !p.pageOutWhile(func() bool { return p.residentBytes.Load() > p.budget()-p.budget()/8 }, (*Store).selectVictims) {
 		return false
 	}
 	// The budget has priority, so stop paging out backlog as soon as the budget is exceeded again.
-	return !p.backlogOver(1) || p.pageOutWhile(func() bool { return p.backlogOver(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
+	return !p.backlogExceeds(1) || p.pageOutWhile(func() bool { return p.backlogExceeds(7.0/8) && p.residentBytes.Load() <= p.budget() }, (*Store).selectBacklogVictims)
 }
 
-// selector selects chunks of a store that use about bytes of memory.
-type selector func(s *Store, bytes int64) []victim
+// victimSelector selects chunks of a store that use about bytes of memory.
+type victimSelector func(s *Store, bytes int64) []victim
 
 // pageOutWhile pages out while a condition holds. It returns false if it cannot continue.
-func (p *Pager) pageOutWhile(over func() bool, victims selector) bool {
-	for over() {
-		if p.isStopped() || !p.pageOut(victims) {
-			return !over()
+func (p *Pager) pageOutWhile(overLimit func() bool, selectVictims victimSelector) bool {
+	for overLimit() {
+		if p.isStopped() || !p.pageOut(selectVictims) {
+			return !overLimit()
 		}
 		p.mu.Lock() // let WaitForPageOut return before the loop ends
-		p.passes++
-		p.stuck, p.writeFailed = false, false
+		p.passCount++
+		p.lastPassFellShort, p.writeFailed = false, false
 		p.changed.Broadcast()
 		p.mu.Unlock()
 		p.reclaimDiskSpace() // needed here, because the loop never ends while bodies arrive faster than they are written
@@ -327,7 +327,7 @@ func (p *Pager) reclaimDiskSpace() {
 // compactFiles releases the empty files, and compacts one sparse file.
 func (p *Pager) compactFiles() {
 	p.retireEmptyFiles()
-	p.compactOne()
+	p.compactOneFile()
 }
 
 func (p *Pager) isStopped() bool {
@@ -337,9 +337,9 @@ func (p *Pager) isStopped() bool {
 }
 
 // pageOut frees some memory of the largest store that can free any, and reports whether it did.
-func (p *Pager) pageOut(victims selector) bool {
+func (p *Pager) pageOut(selectVictims victimSelector) bool {
 	for _, s := range p.storesBySize() {
-		if p.pageOutStore(s, victims) {
+		if p.pageOutStore(s, selectVictims) {
 			return true
 		}
 	}
@@ -359,13 +359,13 @@ func (p *Pager) storesBySize() []*Store {
 	return stores
 }
 
-func (p *Pager) pageOutStore(s *Store, victims selector) bool {
+func (p *Pager) pageOutStore(s *Store, selectVictims victimSelector) bool {
 	s.owner.Lock()
 	before := s.bytes.Load()
-	batch := victims(s, pageOutBytes)
+	batch := selectVictims(s, pageOutBytes)
 	freed := before - s.bytes.Load()
 	s.owner.Unlock()
-	err := p.writeAll(s, batch)
+	err := p.writeBatch(s, batch)
 	s.owner.Lock()
 	for i := range batch {
 		s.finishPageOut(&batch[i])
@@ -378,23 +378,23 @@ func (p *Pager) pageOutStore(s *Store, victims selector) bool {
 // logWriteResult logs when writes start to fail, and when they resume.
 func (p *Pager) logWriteResult(err error, count int) {
 	switch {
-	case err != nil && !p.failing:
+	case err != nil && !p.lastWriteFailed:
 		p.log.Error("failed to page messages out to disk; they remain in memory", "err", err, "retry", retryAfter)
-		p.failing = true
-	case err == nil && count > 0 && p.failing:
+		p.lastWriteFailed = true
+	case err == nil && count > 0 && p.lastWriteFailed:
 		p.log.Info("paging messages out to disk has resumed")
-		p.failing = false
+		p.lastWriteFailed = false
 	}
 }
 
-// writeAll writes the extents of a batch, up to the first error.
-func (p *Pager) writeAll(s *Store, batch []victim) error {
+// writeBatch writes the extents of a batch, up to the first error.
+func (p *Pager) writeBatch(s *Store, batch []victim) error {
 	for i := range batch {
 		v := &batch[i]
 		if err := s.folder.pageWriter.write(v.queue.id, &v.view); err != nil {
 			return err
 		}
-		p.stats.out.Add(1)
+		p.stats.chunksOut.Add(1)
 		p.stats.bytesOut.Add(uint64(v.view.size))
 	}
 	return nil

@@ -82,14 +82,14 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 		fs := vfs.NewMem()
 		d, m, highest := newFixture(t, fs, 1<<20), model{}, map[uint64]uint64{}
 		d.pager.fileBytes = 1 << 20
-		d.pager.backlogMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
+		d.pager.backlogBytesMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
 		type captured struct {
 			view *View
 			want model
 		}
 		var views []captured
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
-			q := rapid.Uint64Range(1, shareQueues+1).Draw(t, "queue")
+			q := rapid.Uint64Range(1, shareQueuesMin+1).Draw(t, "queue")
 			switch rapid.IntRange(0, 16).Draw(t, "step") {
 			case 14, 15, 16:
 				d.drawFanout(t, m, highest)
@@ -110,7 +110,7 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 					}
 				}
 			case 6, 7:
-				d.pager.shrink()
+				d.pager.pageOutToLimits()
 			case 8:
 				d.pageAllOut()
 			case 9:
@@ -123,7 +123,7 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 					t.Fatalf("queue %d seq %d: found = %v, want %v, or the message differs", q, seq, ok, wantOK)
 				}
 			case 11:
-				d.pager.compactOne()
+				d.pager.compactOneFile()
 				d.pager.removeUnusedFiles()
 			case 12:
 				d.DropQueue(q)
@@ -145,8 +145,8 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 // drawRun puts a run of messages above last, and returns the new last one.
 func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 	n := rapid.IntRange(1, 700).Draw(t, "run")
-	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBody, 3 * ioBytesMax}).Draw(t, "size")
-	if size >= bigBody {
+	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBodyBytes, 3 * ioBytesMax}).Draw(t, "size")
+	if size >= bigBodyBytes {
 		n = min(n, 2)
 	}
 	seq := last + rapid.Uint64Range(1, 3).Draw(t, "gap")
@@ -243,7 +243,7 @@ func (d *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) 
 	if d.pager.residentBytes.Load() != 0 || d.Total() != 0 {
 		t.Fatalf("%d bytes of memory and %d of bodies are left", d.pager.residentBytes.Load(), d.Total())
 	}
-	if left := d.pager.backlog.Load(); left != 0 {
+	if left := d.pager.backlogBytes.Load(); left != 0 {
 		t.Fatalf("%d bytes are counted as backlog", left)
 	}
 	if left := d.pager.Unwritten(); left != 0 || len(d.runs) > 0 {
@@ -260,7 +260,7 @@ func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
 	}
 	q := d.queues[1]
 	for _, c := range q.chunks {
-		if c.mem != nil || c.dead != nil {
+		if c.mem != nil || c.deadSlots != nil {
 			t.Fatalf("chunk at %d retains memory", c.first)
 		}
 	}
@@ -275,7 +275,7 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	for seq := uint64(1); seq <= 50_000; seq++ {
 		d.Put(seq%7, seq, 0, 0, 0, body(1, seq, 1000))
 		if d.pager.residentBytes.Load() > budget {
-			d.pager.shrink()
+			d.pager.pageOutToLimits()
 		}
 		if got := d.pager.residentBytes.Load(); got > budget {
 			t.Fatalf("%d bytes in memory after message %d", got, seq)
@@ -286,7 +286,7 @@ func TestMemoryStaysWithinTheBudget(t *testing.T) {
 		if !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
 			t.Fatalf("message %d is not there or differs: %v", seq, d.fake.damaged)
 		}
-		d.pager.shrink()
+		d.pager.pageOutToLimits()
 	}
 }
 
@@ -299,7 +299,7 @@ func TestFollowingChunksArePrefetched(t *testing.T) {
 	}
 	for d.pager.readNext() {
 	}
-	if read := d.pager.stats.in.Load(); read != 1+prefetchChunks || d.fake.arrived[1] != 1 {
+	if read := d.pager.stats.chunksIn.Load(); read != 1+prefetchChunks || d.fake.arrived[1] != 1 {
 		t.Errorf("chunks read = %d, Arrived calls = %d", read, d.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
@@ -313,7 +313,7 @@ func TestReaderChunksPagedOutLast(t *testing.T) {
 	d := newFixture(t, vfs.NewMem(), 4<<20)
 	d.fill(1, 20_000, 1000)
 	d.Get(1, 1)
-	d.pager.shrink()
+	d.pager.pageOutToLimits()
 	if !d.Paged(1) {
 		t.Fatal("nothing was paged out")
 	}
@@ -344,7 +344,7 @@ func TestExtentBitFlipIsDetected(t *testing.T) {
 	}
 	c := d.queues[1].chunks[0]
 	detected, scratch := 0, []byte(nil)
-	for at := fileHead; at < len(original); at++ {
+	for at := fileHeaderBytes; at < len(original); at++ {
 		flipped := []byte{original[at] ^ 0x10}
 		if _, err := f.WriteAt(flipped, int64(at)); err != nil {
 			t.Fatal(err)
@@ -371,7 +371,7 @@ func TestExtentBitFlipIsDetected(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if used := extentHead + 5*(entryBytes+40); detected < used {
+	if used := extentHeaderBytes + 5*(indexEntryBytes+40); detected < used {
 		t.Errorf("%d of %d bytes were checked", detected, used)
 	}
 }
@@ -385,7 +385,7 @@ func TestCorruptionIsReported(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.WriteAt([]byte("rubbish"), fileHead+extentHead+5*entryBytes); err != nil {
+	if _, err := f.WriteAt([]byte("rubbish"), fileHeaderBytes+extentHeaderBytes+5*indexEntryBytes); err != nil {
 		t.Fatal(err)
 	}
 	if _, ok := d.fetch(1, 1); ok || !errors.Is(d.fake.damaged, ErrDamaged) {
@@ -426,7 +426,7 @@ func TestPagingIOErrorLosesNoMessage(t *testing.T) {
 				d.Drop(1, seq, seq)
 			}
 		}
-		d.pager.compactOne()
+		d.pager.compactOneFile()
 		d.pager.removeUnusedFiles()
 		for seq := uint64(3); seq <= 3000; seq += 3 {
 			r, ok := d.fetch(1, seq)
@@ -480,7 +480,7 @@ func TestSparseFilesAreCompacted(t *testing.T) {
 	view := d.View()
 	before := len(d.folder.files)
 	for range before {
-		d.pager.compactOne()
+		d.pager.compactOneFile()
 	}
 	d.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) < before {
@@ -584,12 +584,12 @@ func TestCompactionTerminates(t *testing.T) {
 		}
 	}
 	d.pageAllOut()
-	before := d.folder.number.Load()
+	before := d.folder.lastFileNumber.Load()
 	for range 10 {
-		d.pager.compactOne()
+		d.pager.compactOneFile()
 		d.pager.removeUnusedFiles()
 	}
-	if created := d.folder.number.Load() - before; created > 0 {
+	if created := d.folder.lastFileNumber.Load() - before; created > 0 {
 		t.Errorf("compaction created %d files, want 0", created)
 	}
 }
@@ -646,13 +646,13 @@ func TestCompactionReportsCorruption(t *testing.T) {
 // drawFanout puts a run of messages into several queues, with sets of queues that may alternate.
 func (d *fixture) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
 	n := rapid.IntRange(1, 1200).Draw(t, "run")
-	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBody}).Draw(t, "size")
+	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBodyBytes}).Draw(t, "size")
 	n = min(n, 2<<20/(size+1))
 	other := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "interval of smaller fanouts")
 	for i := 1; i <= n; i++ {
 		r := Record{Flags: uint8(i), Priority: uint8(i), ExpiryMs: int64(i % 2), Body: body(0, highest[1]+uint64(i), size)}
 		var targets []Target
-		for q := uint64(1); q <= shareQueues || q == shareQueues+1 && i%other != 0; q++ {
+		for q := uint64(1); q <= shareQueuesMin || q == shareQueuesMin+1 && i%other != 0; q++ {
 			highest[q]++
 			targets = append(targets, Target{q, highest[q]})
 			m.put(q, highest[q], r)

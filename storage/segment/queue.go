@@ -6,13 +6,13 @@ import "slices"
 type queue struct {
 	id                 uint64
 	chunks             []*chunk // each has a live message, except possibly the last
-	last               uint64   // highest sequence number that was put
-	hasLast            bool     // last is valid
+	lastSeq            uint64   // highest sequence number that was put
+	hasLastSeq         bool     // last is valid
 	inDrainedRing      bool
-	hint               int   // index of the chunk last found
+	lastFoundIndex     int   // index of the chunk last found
 	usage              usage // of the live messages
-	paged              int   // number of chunks that are only on disk
-	reading            bool  // a reader is at hint
+	pagedOutChunks     int   // number of chunks that are only on disk
+	hasReader          bool  // a reader is at hint
 	missedReservations uint8 // consecutive chunks that were evicted before their waiting reader used them
 }
 
@@ -26,19 +26,19 @@ func (q *queue) tail() *chunk {
 // find returns the chunk for seq, or nil. Reads are mostly sequential, so it first tries the last chunk found
 // and the next.
 func (q *queue) find(seq uint64) *chunk {
-	for at := q.hint; at < min(q.hint+2, len(q.chunks)); at++ {
-		c := q.chunks[at]
+	for i := q.lastFoundIndex; i < min(q.lastFoundIndex+2, len(q.chunks)); i++ {
+		c := q.chunks[i]
 		if c.spans(seq) {
-			q.hint = at
+			q.lastFoundIndex = i
 			return c
 		}
 	}
-	at := q.search(seq)
-	if at == len(q.chunks) || seq < q.chunks[at].first {
+	i := q.search(seq)
+	if i == len(q.chunks) || seq < q.chunks[i].first {
 		return nil
 	}
-	q.hint = at
-	return q.chunks[at]
+	q.lastFoundIndex = i
+	return q.chunks[i]
 }
 
 // search returns the index of the first chunk that does not end before seq.
@@ -48,25 +48,25 @@ func (q *queue) search(seq uint64) int {
 			return 0
 		}
 	}
-	at, _ := slices.BinarySearchFunc(q.chunks, seq, func(c *chunk, seq uint64) int {
+	i, _ := slices.BinarySearchFunc(q.chunks, seq, func(c *chunk, seq uint64) int {
 		if c.slots > 0 && c.first+uint64(c.slots) <= seq { // a chunk without slots is the tail, after a reset
 			return -1
 		}
 		return 1
 	})
-	return at
+	return i
 }
 
-func (q *queue) remove(at int) {
-	if at <= len(q.chunks)/2 { // shift the shorter side; otherwise a purge is quadratic if the first chunk stays
-		copy(q.chunks[1:], q.chunks[:at])
+func (q *queue) removeChunk(i int) {
+	if i <= len(q.chunks)/2 { // shift the shorter side; otherwise a purge is quadratic if the first chunk stays
+		copy(q.chunks[1:], q.chunks[:i])
 		q.chunks[0] = nil
 		q.chunks = q.chunks[1:]
 	} else {
-		q.chunks = slices.Delete(q.chunks, at, at+1)
+		q.chunks = slices.Delete(q.chunks, i, i+1)
 	}
-	if q.hint > 0 && at <= q.hint {
-		q.hint--
+	if q.lastFoundIndex > 0 && i <= q.lastFoundIndex {
+		q.lastFoundIndex--
 	}
 }
 

@@ -15,7 +15,7 @@ func TestRemoveAfterFirstChunkIsLinear(t *testing.T) {
 		}
 		return func() {
 			for range n {
-				q.remove(1)
+				q.removeChunk(1)
 			}
 			if len(q.chunks) != 1 || q.chunks[0] != first {
 				t.Fatalf("%d chunks remain, want only the first", len(q.chunks))

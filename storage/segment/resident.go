@@ -30,11 +30,11 @@ type resident struct {
 	blocks [][]byte   // bodies; a block never moves or changes its length
 	refs   []shareRef // indexed by block, for blocks shared with other queues; may be shorter than blocks
 
-	putBytes int64 // size of all bodies ever put in the chunk
-	current  int   // the block being filled; -1 if there is none
-	used     int   // bytes used in the current block
+	putBytes         int64 // size of all bodies ever put in the chunk
+	currentBlock     int   // the block being filled; -1 if there is none
+	currentBlockUsed int   // bytes used in the current block
 
-	owned, escaped uint64 // bit i of owned: the chunk allocated block i; of escaped: a reader may have retained part of block i
+	ownedBlocks, retainedBlocks uint64 // bit i of owned: the chunk allocated block i; of escaped: a reader may have retained part of block i
 
 	bytes          int64 // memory that the chunk allocated itself
 	sharedPart     int64 // the chunk's portion of the memory shared with other queues
@@ -44,25 +44,25 @@ type resident struct {
 	reservedUntil time.Duration
 
 	// Links in one of the store's rings.
-	prev, next *resident
-	chunk      *chunk
-	queue      *queue
-	aliased    bool // recs is a slice of the records of a shared run; see shared.go
-	loaded     bool // it was read from disk, and is counted in Pager.loaded
-	backlog    bool // it is in Store.backlog, and counted in Pager.backlog
+	prev, next     *resident
+	chunk          *chunk
+	queue          *queue
+	recsAliased    bool // recs is a slice of the records of a shared run; see shared.go
+	loadedFromDisk bool // it was read from disk, and is counted in Pager.loaded
+	inBacklog      bool // it is in Store.backlog, and counted in Pager.backlog
 }
 
 func (h *resident) addRec(s *Store, r rec) {
 	if len(h.recs) == cap(h.recs) {
-		more := min(cap(h.recs), chunkSlots-cap(h.recs))
+		growth := min(cap(h.recs), chunkSlots-cap(h.recs))
 		if cap(h.recs) < recsSlowGrowthMax {
-			more = max(recsMin, cap(h.recs)/2)
+			growth = max(recsMin, cap(h.recs)/2)
 		}
-		h.recs = append(make([]rec, 0, cap(h.recs)+more), h.recs...)
-		if h.aliased {
-			more, h.aliased = cap(h.recs), false
+		h.recs = append(make([]rec, 0, cap(h.recs)+growth), h.recs...)
+		if h.recsAliased {
+			growth, h.recsAliased = cap(h.recs), false
 		}
-		s.account(h, int64(more)*recBytes)
+		s.countChunkMemory(h, int64(growth)*recBytes)
 	}
 	h.recs = append(h.recs, r)
 }
@@ -71,29 +71,29 @@ func (h *resident) addRec(s *Store, r rec) {
 func (h *resident) addBody(s *Store, r *rec, body []byte) {
 	r.bytes = uint32(len(body))
 	h.putBytes += int64(len(body))
-	if h.current < 0 || len(h.blocks[h.current])-h.used < len(body) {
-		h.current, h.used = len(h.blocks), 0
-		h.owned |= 1 << h.current
-		grown := min(h.putBytes-int64(len(body)), max(shortQueueBlockBytes, h.queue.usage.bytes))
-		b := s.free.get(len(body), max(blockBytesMin, 2*len(body), int(grown)))
+	if h.currentBlock < 0 || len(h.blocks[h.currentBlock])-h.currentBlockUsed < len(body) {
+		h.currentBlock, h.currentBlockUsed = len(h.blocks), 0
+		h.ownedBlocks |= 1 << h.currentBlock
+		growthTarget := min(h.putBytes-int64(len(body)), max(shortQueueBlockBytes, h.queue.usage.bytes))
+		b := s.freeBlocks.get(len(body), max(blockBytesMin, 2*len(body), int(growthTarget)))
 		h.blocks = append(h.blocks, b)
-		s.account(h, int64(len(b)))
+		s.countChunkMemory(h, int64(len(b)))
 	}
-	r.block, r.off = uint8(h.current), uint32(h.used)
-	h.used += copy(h.blocks[h.current][h.used:], body)
+	r.block, r.off = uint8(h.currentBlock), uint32(h.currentBlockUsed)
+	h.currentBlockUsed += copy(h.blocks[h.currentBlock][h.currentBlockUsed:], body)
 }
 
 // usesShare reports whether the chunk has a block that it did not allocate.
-func (h *resident) usesShare() bool { return h.owned != 1<<len(h.blocks)-1 }
+func (h *resident) usesShare() bool { return h.ownedBlocks != 1<<len(h.blocks)-1 }
 
 // memory returns the chunk's memory, including its portion of the memory shared with other queues.
 func (h *resident) memory() int64 { return h.bytes + h.sharedPart }
 
 // record returns the message in slot. keep means that the caller may retain the body.
-func (h *resident) record(slot int, keep bool) Record {
+func (h *resident) record(slot int, mayRetain bool) Record {
 	r := &h.recs[slot]
-	if keep {
-		h.escaped |= 1 << r.block
+	if mayRetain {
+		h.retainedBlocks |= 1 << r.block
 	}
 	return r.record(h.blocks)
 }
@@ -106,31 +106,31 @@ func (r *rec) record(blocks [][]byte) Record {
 // reset reinitializes a chunk that no reader has retained. It keeps the block being filled, if any.
 func (c *chunk) reset(s *Store) {
 	h := c.mem
-	var keep []byte
+	var keptBlock []byte
 	for i := range h.blocks {
-		if i == h.current {
-			keep = h.blocks[i]
+		if i == h.currentBlock {
+			keptBlock = h.blocks[i]
 		} else {
 			s.freeBlock(h, i)
 		}
 	}
 	clear(h.blocks)
-	if h.aliased {
+	if h.recsAliased {
 		h.recs = nil
 	}
 	s.addExtraDiskBytes(h, -h.extraDiskBytes)
-	bytes := int64(cap(h.recs))*recBytes + int64(len(keep))
-	s.account(h, bytes-h.bytes)
+	bytes := int64(cap(h.recs))*recBytes + int64(len(keptBlock))
+	s.countChunkMemory(h, bytes-h.bytes)
 	if c.file != nil {
 		c.file.unref()
 	}
 	*c = chunk{mem: h}
 	*h = resident{
-		recs: h.recs[:0], blocks: h.blocks[:0], refs: h.refs[:0], current: -1,
+		recs: h.recs[:0], blocks: h.blocks[:0], refs: h.refs[:0], currentBlock: -1,
 		bytes: h.bytes, prev: h.prev, next: h.next, chunk: c, queue: h.queue,
 	}
-	if keep != nil {
-		h.blocks, h.current, h.owned = append(h.blocks, keep), 0, 1
+	if keptBlock != nil {
+		h.blocks, h.currentBlock, h.ownedBlocks = append(h.blocks, keptBlock), 0, 1
 	}
 }
 

@@ -34,7 +34,7 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, snapshotDir string) 
 		}
 	}
 	s := f.NewStore(owner)
-	if err := s.restore(&m, files); err != nil {
+	if err := s.restoreQueues(&m, files); err != nil {
 		owner.Lock()
 		s.Close()
 		owner.Unlock()
@@ -47,9 +47,9 @@ func (f *Folder) Restore(owner Owner, manifestBytes []byte, snapshotDir string) 
 // snapshot comes from a peer that once received the file from this node. Otherwise the next snapshot would
 // list one id under two names, which peers reject.
 func (f *Folder) freezeFiles(files []restoredFile) {
-	for _, own := range f.list() {
-		if slices.ContainsFunc(files, func(x restoredFile) bool { return x.id == own.id }) {
-			own.frozen.Store(true)
+	for _, local := range f.listFiles() {
+		if slices.ContainsFunc(files, func(x restoredFile) bool { return x.id == local.id }) {
+			local.frozen.Store(true)
 		}
 	}
 }
@@ -69,26 +69,26 @@ func (f *Folder) linkFromSnapshot(x *restoredFile, snapshotDir string) error {
 	}
 	x.file = &file{folder: f, name: name, id: x.id, f: in}
 	x.file.size.Store(x.bytes)
-	x.file.synced.Store(x.bytes) // synced before the snapshot linked it
-	f.add(x.file)
+	x.file.syncedBytes.Store(x.bytes) // synced before the snapshot linked it
+	f.addFile(x.file)
 	size, err := in.Size()
 	if err == nil && size < x.bytes {
 		err = fmt.Errorf("%w: %d of %d bytes are left", ErrDamaged, size, x.bytes)
 	}
-	return errors.Join(err, x.check())
+	return errors.Join(err, x.checkHeader())
 }
 
-func (x *restoredFile) check() error {
-	var head [fileHead]byte
+func (x *restoredFile) checkHeader() error {
+	var head [fileHeaderBytes]byte
 	if n, err := x.file.f.ReadAt(head[:], 0); n < len(head) {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
-	return checkHead(head[:], x.id)
+	return checkFileHeader(head[:], x.id)
 }
 
-// restore adds the queues in the rest of the manifest. It takes the owner's lock, because the Pager already
+// restoreQueues adds the queues in the rest of the manifest. It takes the owner's lock, because the Pager already
 // sees the store.
-func (s *Store) restore(m *manifestReader, files []restoredFile) error {
+func (s *Store) restoreQueues(m *manifestReader, files []restoredFile) error {
 	queues := m.Uint()
 	for i, last := uint64(0), uint64(0); i < queues; i++ {
 		id, chunks := m.Uint(), m.Uint()
@@ -100,7 +100,7 @@ func (s *Store) restore(m *manifestReader, files []restoredFile) error {
 		if len(qu.chunks) > 0 {
 			s.owner.Lock()
 			s.queues[id] = qu
-			s.paged += qu.paged
+			s.pagedOutChunks += qu.pagedOutChunks
 			s.total.add(qu.usage)
 			s.owner.Unlock()
 		}
@@ -125,9 +125,9 @@ func (m *manifestReader) readQueue(id, chunks uint64, files []restoredFile) (*qu
 		c.file.ref()
 		qu.chunks = append(qu.chunks, c)
 		qu.usage.add(c.usage)
-		qu.paged++
+		qu.pagedOutChunks++
 		next = c.first + uint64(c.slots)
-		qu.last, qu.hasLast = next-1, true
+		qu.lastSeq, qu.hasLastSeq = next-1, true
 	}
 	return qu, nil
 }
@@ -136,7 +136,7 @@ func (m *manifestReader) readQueue(id, chunks uint64, files []restoredFile) (*qu
 func (s *Store) Live(f func(q, first, last uint64) bool) {
 	for id, qu := range s.queues {
 		for _, c := range qu.chunks {
-			for slot := int(c.prefix); slot < int(c.slots); slot++ {
+			for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 				if c.isDead(slot) {
 					continue
 				}

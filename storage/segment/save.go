@@ -15,9 +15,9 @@ const (
 
 // pendingSave is a chunk of a View that has no extent, or has one in a file whose sync failed.
 type pendingSave struct {
-	queue    uint64
-	view     *chunkView
-	reserved bool // this save has set chunk.writing, and finish gives the new extent to the chunk
+	queue     uint64
+	view      *chunkView
+	ownsWrite bool // this save has set chunk.writing, and finish gives the new extent to the chunk
 }
 
 // SavedFile is a file that a saved View refers to.
@@ -58,17 +58,17 @@ func (v *View) Unload() error {
 			if bytes += c.usage.bytes; bytes < saveBytes && len(batch) < saveChunks {
 				continue
 			}
-			if err := v.store.save(w, batch); err != nil {
+			if err := v.store.saveBatch(w, batch); err != nil {
 				return err
 			}
 			batch, bytes = batch[:0], 0
 		}
 	}
-	return v.store.save(w, batch)
+	return v.store.saveBatch(w, batch)
 }
 
-// save writes a batch.
-func (s *Store) save(w *writer, batch []pendingSave) error {
+// saveBatch writes a batch.
+func (s *Store) saveBatch(w *writer, batch []pendingSave) error {
 	s.owner.Lock()
 	for i := range batch {
 		batch[i].adoptOrReserve()
@@ -88,8 +88,8 @@ func (s *Store) save(w *writer, batch []pendingSave) error {
 	return err
 }
 
-// unchanged reports whether the chunk spans the same messages as when it was captured.
-func (x *pendingSave) unchanged() bool {
+// chunkUnchanged reports whether the chunk spans the same messages as when it was captured.
+func (x *pendingSave) chunkUnchanged() bool {
 	c, v := x.view.chunk, x.view
 	return !c.released && c.first == v.first && int(c.slots) == v.slots
 }
@@ -100,8 +100,8 @@ func (x *pendingSave) unchanged() bool {
 func (x *pendingSave) adoptOrReserve() {
 	c, v := x.view.chunk, x.view
 	switch {
-	case !x.unchanged():
-	case c.file != nil && c.file != v.file && !c.file.syncFailed.Load() && c.live == v.live:
+	case !x.chunkUnchanged():
+	case c.file != nil && c.file != v.file && !c.file.syncFailed.Load() && c.liveCount == v.liveCount:
 		old := v.file
 		v.retainExtent(c)
 		v.commonAttrs, v.attrs = c.commonAttrs, c.attrs
@@ -110,7 +110,7 @@ func (x *pendingSave) adoptOrReserve() {
 			old.unref()
 		}
 	case !c.writing:
-		c.writing, x.reserved = true, true
+		c.writing, x.ownsWrite = true, true
 	}
 }
 
@@ -142,18 +142,18 @@ func (x *pendingSave) write(w *writer) error {
 // finish gives the new extent to the chunk too, if the chunk is unchanged. A chunk without live messages must
 // not retain a file.
 func (x *pendingSave) finish(s *Store) {
-	if !x.reserved {
+	if !x.ownsWrite {
 		return
 	}
 	c, v := x.view.chunk, x.view
 	c.writing = false
-	if v.file == nil || v.file == c.file || c.live == 0 || !x.unchanged() {
+	if v.file == nil || v.file == c.file || c.liveCount == 0 || !x.chunkUnchanged() {
 		return
 	}
 	if c.file != nil {
 		c.file.unref()
 	}
-	c.file, c.extentAt, c.size, c.stored = v.file, v.extentAt, v.size, v.stored
+	c.file, c.extentAt, c.size, c.storedCount = v.file, v.extentAt, v.size, v.storedCount
 	c.commonAttrs, c.attrs = v.commonAttrs, v.attrs
 	c.file.ref()
 	s.clearExtraDiskBytes(c)
@@ -167,32 +167,32 @@ type savedFile struct {
 
 // sync makes the extents durable, and lists their files.
 func (v *View) sync() error {
-	v.saved = nil
-	upTo := map[*file]int64{}
+	v.savedFiles = nil
+	endByFile := map[*file]int64{}
 	for i := range v.queues {
 		q := &v.queues[i]
 		for j := range q.chunks {
 			c := &q.chunks[j]
-			if _, known := upTo[c.file]; !known {
-				v.saved = append(v.saved, savedFile{file: c.file})
+			if _, known := endByFile[c.file]; !known {
+				v.savedFiles = append(v.savedFiles, savedFile{file: c.file})
 			}
-			upTo[c.file] = max(upTo[c.file], int64(c.extentAt)*extentAlign+int64(c.size))
+			endByFile[c.file] = max(endByFile[c.file], int64(c.extentAt)*extentAlign+int64(c.size))
 		}
 	}
-	for i := range v.saved {
-		x := &v.saved[i]
-		if err := x.file.syncUpTo(upTo[x.file]); err != nil {
+	for i := range v.savedFiles {
+		x := &v.savedFiles[i]
+		if err := x.file.syncUpTo(endByFile[x.file]); err != nil {
 			return err
 		}
-		x.bytes = x.file.synced.Load()
+		x.bytes = x.file.syncedBytes.Load()
 	}
 	return nil
 }
 
 // Files returns the files that a saved view refers to, in manifest order.
 func (v *View) Files() []SavedFile {
-	out := make([]SavedFile, len(v.saved))
-	for i, x := range v.saved {
+	out := make([]SavedFile, len(v.savedFiles))
+	for i, x := range v.savedFiles {
 		out[i] = SavedFile{Name: x.file.name, Path: x.file.path(), ID: x.file.id, Bytes: x.bytes}
 	}
 	return out

@@ -115,7 +115,7 @@ func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 		}
 		flipBit(t, fs, name, at)
 	}
-	if used := fileHead + extentHead + 5*(entryBytes+40); detected < used {
+	if used := fileHeaderBytes + extentHeaderBytes + 5*(indexEntryBytes+40); detected < used {
 		t.Errorf("%d of %d bytes were checked", detected, used)
 	}
 }
@@ -202,12 +202,12 @@ func TestSnapshotSurvivesCompaction(t *testing.T) {
 	}
 	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
 	v.Release()
-	before := len(d.folder.list())
+	before := len(d.folder.listFiles())
 	for range 2 * before {
-		d.pager.compactOne()
+		d.pager.compactOneFile()
 		d.pager.removeUnusedFiles()
 	}
-	if after := len(d.folder.list()); after >= before {
+	if after := len(d.folder.listFiles()); after >= before {
 		t.Fatalf("files = %d after compaction, want fewer than %d", after, before)
 	}
 	e := newFakeOwner()
@@ -658,7 +658,7 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	files := func() int {
 		d.pager.retireEmptyFiles()
 		d.pager.removeUnusedFiles()
-		return len(d.folder.list())
+		return len(d.folder.listFiles())
 	}
 	var got []uint64
 	q, seq := uint64(0), uint64(0)
@@ -715,7 +715,7 @@ func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
 	}
 	for range 100 {
 		d.pager.retireEmptyFiles()
-		d.pager.compactOne()
+		d.pager.compactOneFile()
 		d.pager.removeUnusedFiles()
 	}
 	if onDisk, live := d.folder.Bytes(), d.Total(); onDisk > 4*live {

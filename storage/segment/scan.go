@@ -20,20 +20,20 @@ func (s *Store) Scan(q uint64, visit func(seq uint64, r Record), done func()) {
 		done()
 		return
 	}
-	sc := &scan{store: s, queue: qu, last: qu.last, visit: visit, done: done}
+	sc := &scan{store: s, queue: qu, last: qu.lastSeq, visit: visit, done: done}
 	sc.advance()
 }
 
 // advance visits resident chunks, and requests the index of the first paged-out one.
 func (sc *scan) advance() {
 	qu := sc.queue
-	for at := qu.search(sc.next); at < len(qu.chunks) && qu.chunks[at].first <= sc.last; at++ {
-		c := qu.chunks[at]
+	for i := qu.search(sc.next); i < len(qu.chunks) && qu.chunks[i].first <= sc.last; i++ {
+		c := qu.chunks[i]
 		if c.mem == nil {
 			sc.store.folder.pager.enqueueRead(readRequest{store: sc.store, queue: qu, chunk: c, view: c.capture(), scan: sc})
 			return
 		}
-		for slot := int(c.prefix); slot < int(c.slots); slot++ {
+		for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 			if seq := c.first + uint64(slot); !c.isDead(slot) && seq >= sc.next && seq <= sc.last {
 				sc.visit(seq, c.mem.recs[slot].record(c.mem.blocks))
 			}
@@ -61,8 +61,8 @@ func (p *Pager) serveScan(req *readRequest) {
 		s.owner.Damaged(err)
 		return
 	}
-	for ; len(entries) > 0 && !c.released; entries = entries[entryBytes:] {
-		e := parseEntry(entries)
+	for ; len(entries) > 0 && !c.released; entries = entries[indexEntryBytes:] {
+		e := parseIndexEntry(entries)
 		if seq := c.first + uint64(e.slot); e.slot < int(c.slots) && !c.isDead(e.slot) && seq >= sc.next && seq <= sc.last {
 			sc.visit(seq, Record{Flags: e.flags, Priority: e.prio, ExpiryMs: e.expiryMs, Weight: e.weight})
 		}

@@ -14,10 +14,10 @@ import (
 //
 // Only memory is shared. Each queue's chunk is paged out to its own extent.
 const (
-	// A small body is shared if it goes to at least shareQueues queues and its copies would take at least
-	// shareBytes.
-	shareQueues = 4
-	shareBytes  = 2 << 10
+	// A small body is shared if it goes to at least shareQueuesMin queues and its copies would take at least
+	// shareBytesMin.
+	shareQueuesMin = 4
+	shareBytesMin  = 2 << 10
 	// A run is long if its capacity is at least longRunMessages messages or longRunBytes.
 	longRunMessages = 255
 	longRunBytes    = chunkBytes / 2
@@ -51,8 +51,8 @@ type share struct {
 	refs  int
 
 	// For big bodies.
-	source  Source
-	escaped bool // a reader may have retained part of it, so it is left to the garbage collector
+	source   Source
+	retained bool // a reader may have retained part of it, so it is left to the garbage collector
 
 	// For a run. Both slices only grow, within their capacity.
 	setHash            uint64 // identifies its queues; never 0
@@ -63,10 +63,10 @@ type share struct {
 
 // shareRef is the use of a share by one block of a chunk.
 type shareRef struct {
-	share *share
-	bytes int64  // size of the bodies in the block
-	part  int64  // this queue's portion of bytes: each body's size divided by its number of queues
-	live  uint16 // number of live messages
+	share     *share
+	bytes     int64  // size of the bodies in the block
+	ownBytes  int64  // this queue's portion of bytes: each body's size divided by its number of queues
+	liveCount uint16 // number of live messages
 }
 
 // sharedMessage is a message whose body has been placed in a share.
@@ -78,9 +78,9 @@ type sharedMessage struct {
 }
 
 // PutAll is PutFrom for a message that enters several queues. The Weight of m is ignored.
-func (s *Store) PutAll(from Source, targets []Target, m Record) {
+func (s *Store) PutAll(source Source, targets []Target, m Record) {
 	size := len(m.Body)
-	if size < bigBody && (len(targets) < shareQueues || (size+recBytes)*len(targets) < shareBytes) {
+	if size < bigBodyBytes && (len(targets) < shareQueuesMin || (size+recBytes)*len(targets) < shareBytesMin) {
 		for _, t := range targets {
 			s.putCopy(t, &m)
 		}
@@ -89,8 +89,8 @@ func (s *Store) PutAll(from Source, targets []Target, m Record) {
 	x := sharedMessage{queues: len(targets), rec: rec{
 		expiryMs: m.ExpiryMs, bytes: uint32(size), flags: m.Flags, prio: m.Priority, weight: s.weigh(m.Body),
 	}}
-	if size >= bigBody {
-		s.placeBig(&x, from, m.Body)
+	if size >= bigBodyBytes {
+		s.placeBigBody(&x, source, m.Body)
 	} else {
 		s.placeInRun(&x, targets, m.Body)
 	}
@@ -101,32 +101,32 @@ func (s *Store) PutAll(from Source, targets []Target, m Record) {
 	s.releaseShare(x.share)
 }
 
-// placeBig leaves a body in its source, all of which is then counted. If the source is much larger than the
+// placeBigBody leaves a body in its source, all of which is then counted. If the source is much larger than the
 // body and the store has a backlog, it copies the body instead.
-func (s *Store) placeBig(x *sharedMessage, from Source, body []byte) {
-	if s.source == nil || !s.source.source.equal(from) {
-		if max(s.total.bytes, s.sharedBytes) >= inPlaceBytes && from.Bytes > len(body)+len(body)/8 {
-			body, from = bytes.Clone(body), Source{}
+func (s *Store) placeBigBody(x *sharedMessage, source Source, body []byte) {
+	if s.lastBigShare == nil || !s.lastBigShare.source.equal(source) {
+		if max(s.total.bytes, s.sharedBytes) >= inPlaceBytes && source.Bytes > len(body)+len(body)/8 {
+			body, source = bytes.Clone(body), Source{}
 		}
-		if from.Memory != nil {
-			from.Memory.Hold()
+		if source.Memory != nil {
+			source.Memory.Hold()
 		}
-		s.source = s.addShare(&share{source: from, bytes: int64(max(from.Bytes, len(body)))})
+		s.lastBigShare = s.addShare(&share{source: source, bytes: int64(max(source.Bytes, len(body)))})
 	}
-	x.share, x.block = s.source, body[:len(body):len(body)]
+	x.share, x.block = s.lastBigShare, body[:len(body):len(body)]
 }
 
 // placeInRun copies a body to the end of the run for its queues.
 func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
-	set := uint64(0)
+	setHash := uint64(0)
 	for _, t := range targets {
-		set = (set ^ t.Queue) * 0x9e3779b97f4a7c15
-		set ^= set >> 32
+		setHash = (setHash ^ t.Queue) * 0x9e3779b97f4a7c15
+		setHash ^= setHash >> 32
 	}
-	set |= 1
-	run := s.runs[set]
+	setHash |= 1
+	run := s.runs[setHash]
 	if run == nil || run.messages == run.capacity || cap(run.data)-len(run.data) < len(body) {
-		run = s.startRun(set, targets, len(body))
+		run = s.startRun(setHash, targets, len(body))
 	}
 	x.rec.off = uint32(len(run.data))
 	run.data = append(run.data, body...)
@@ -139,25 +139,25 @@ func (s *Store) placeInRun(x *sharedMessage, targets []Target, body []byte) {
 // startRun starts a run that fits a body of the given size. If the previous run for the same set of queues is
 // still in use, the new run is twice as large. Its size is capped for short queues, where a single live
 // message would otherwise retain much memory.
-func (s *Store) startRun(set uint64, targets []Target, size int) *share {
-	run, want := &share{setHash: set, capacity: 1}, int64(size)
-	if last := s.runs[set]; last != nil {
+func (s *Store) startRun(setHash uint64, targets []Target, size int) *share {
+	run, runBytes := &share{setHash: setHash, capacity: 1}, int64(size)
+	if last := s.runs[setHash]; last != nil {
 		run.capacity = min(2*last.messages+1, chunkSlots)
-		want += int64(len(last.data)) * int64(run.capacity-1) / int64(last.messages)
+		runBytes += int64(len(last.data)) * int64(run.capacity-1) / int64(last.messages)
 	}
 	limit := int64(shortQueueBlockBytes)
-	for i := 0; i < len(targets) && limit < want; i++ {
+	for i := 0; i < len(targets) && limit < runBytes; i++ {
 		if qu := s.queue(targets[i].Queue); qu != nil {
 			limit = max(limit, 2*qu.usage.bytes)
 		}
 	}
-	want = max(min(want, limit, s.chunkBytes), int64(size))
-	run.data, run.capacity = make([]byte, 0, want), min(run.capacity, 2*int(want)/max(size, 1)+1)
-	if run.capacity >= longRunMessages || want >= longRunBytes {
+	runBytes = max(min(runBytes, limit, s.chunkBytes), int64(size))
+	run.data, run.capacity = make([]byte, 0, runBytes), min(run.capacity, 2*int(runBytes)/max(size, 1)+1)
+	if run.capacity >= longRunMessages || runBytes >= longRunBytes {
 		run.recs = make([]rec, 0, run.capacity)
 	}
-	run.bytes = want + int64(cap(run.recs))*recBytes
-	s.runs[set] = run
+	run.bytes = runBytes + int64(cap(run.recs))*recBytes
+	s.runs[setHash] = run
 	return s.addShare(run)
 }
 
@@ -173,13 +173,13 @@ func (s *Store) releaseShare(sh *share) {
 	}
 	s.sharedBytes -= sh.bytes
 	s.countMemory(-sh.bytes)
-	if s.source == sh {
-		s.source = nil
+	if s.lastBigShare == sh {
+		s.lastBigShare = nil
 	}
 	if sh.setHash != 0 && s.runs[sh.setHash] == sh {
 		delete(s.runs, sh.setHash)
 	}
-	if sh.source.Memory != nil && !sh.escaped {
+	if sh.source.Memory != nil && !sh.retained {
 		sh.source.Memory.Release()
 	}
 }
@@ -208,23 +208,23 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 		h.addRec(s, r)
 	}
 	size := int64(r.bytes)
-	use, part := &h.refs[block], size/int64(x.queues)
-	use.live, use.bytes, use.part = use.live+1, use.bytes+size, use.part+part
+	ref, ownBytes := &h.refs[block], size/int64(x.queues)
+	ref.liveCount, ref.bytes, ref.ownBytes = ref.liveCount+1, ref.bytes+size, ref.ownBytes+ownBytes
 	h.putBytes += size
-	s.addSharedPart(h, part)
-	s.addExtraDiskBytes(h, size-part)
+	s.addSharedPart(h, ownBytes)
+	s.addExtraDiskBytes(h, size-ownBytes)
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
 func (x *sharedMessage) startsLongRun() bool { return len(x.share.recs) == 1 }
 
 // endsWithSet reports whether the chunk's last message is in a run for the given set of queues.
-func (h *resident) endsWithSet(set uint64) bool {
+func (h *resident) endsWithSet(setHash uint64) bool {
 	if len(h.recs) == 0 {
 		return false
 	}
-	use := h.refOf(int(h.recs[len(h.recs)-1].block))
-	return use != nil && use.share.setHash == set
+	ref := h.refOf(int(h.recs[len(h.recs)-1].block))
+	return ref != nil && ref.share.setHash == setHash
 }
 
 // refOf returns a block's share reference, or nil if it is not in a share.
@@ -252,7 +252,7 @@ func (h *resident) addRef(s *Store, x *sharedMessage) int {
 	}
 	h.refs, h.blocks = append(h.refs, shareRef{share: x.share}), append(h.blocks, x.block)
 	x.share.refs++
-	s.account(h, refBytes)
+	s.countChunkMemory(h, refBytes)
 	return len(h.blocks) - 1
 }
 
@@ -263,28 +263,28 @@ func (h *resident) aliasRec(run *share, block int) bool {
 	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
 		return false
 	}
-	h.recs, h.aliased = run.recs[end-1-have:end:end], true // no spare capacity, so addRec copies
+	h.recs, h.recsAliased = run.recs[end-1-have:end:end], true // no spare capacity, so addRec copies
 	return true
 }
 
 // releaseRef releases a block's share reference, if any. escaped means that a reader may have retained the
 // data.
-func (s *Store) releaseRef(h *resident, block int, escaped bool) {
-	use := h.refOf(block)
-	if use == nil {
+func (s *Store) releaseRef(h *resident, block int, retained bool) {
+	ref := h.refOf(block)
+	if ref == nil {
 		return
 	}
-	s.addSharedPart(h, -use.part)
-	s.addExtraDiskBytes(h, -min(h.extraDiskBytes, use.bytes-use.part))
-	use.share.escaped = use.share.escaped || escaped
-	s.releaseShare(use.share)
-	*use = shareRef{}
+	s.addSharedPart(h, -ref.ownBytes)
+	s.addExtraDiskBytes(h, -min(h.extraDiskBytes, ref.bytes-ref.ownBytes))
+	ref.share.retained = ref.share.retained || retained
+	s.releaseShare(ref.share)
+	*ref = shareRef{}
 }
 
 // addSharedPart adjusts the shared memory attributed to a chunk.
 func (s *Store) addSharedPart(h *resident, bytes int64) {
-	if h.sharedPart += bytes; h.backlog {
-		s.folder.pager.backlog.Add(bytes)
+	if h.sharedPart += bytes; h.inBacklog {
+		s.folder.pager.backlogBytes.Add(bytes)
 	}
 }
 

@@ -25,7 +25,7 @@ func fanOut(s *Store, from Source, queues, seq uint64, body []byte) {
 
 func TestFanoutStoresBodyOnce(t *testing.T) {
 	const queues = 100
-	for _, c := range []struct{ size, count int }{{100, 20_000}, {10_000, 300}, {bigBody, 50}, {4 << 20, 1}} {
+	for _, c := range []struct{ size, count int }{{100, 20_000}, {10_000, 300}, {bigBodyBytes, 50}, {4 << 20, 1}} {
 		t.Run(fmt.Sprint(c.size), func(t *testing.T) {
 			s, memory := NewStore(weigh), budget.NewAccount(math.MaxInt64)
 			s.SetAccount(memory)
@@ -52,10 +52,10 @@ func TestFanoutStoresBodyOnce(t *testing.T) {
 }
 
 func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
-	const slow = shareQueues + 1
+	const slow = shareQueuesMin + 1
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 2000; seq++ {
-		queues := uint64(shareQueues)
+		queues := uint64(shareQueuesMin)
 		if seq%100 == 0 {
 			queues = slow
 		}
@@ -71,10 +71,10 @@ func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
 
 func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 	pool, s := new(buffer.Pool), NewStore(weigh)
-	memory := pool.Share(body(0, 1, bigBody))
-	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBody))
+	memory := pool.Share(body(0, 1, bigBodyBytes))
+	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBodyBytes))
 	s.Drop(1, 1, 1)
-	if s.sharedBytes != bigBody {
+	if s.sharedBytes != bigBodyBytes {
 		t.Errorf("sharedBytes = %d after one drop, want bigBody", s.sharedBytes)
 	}
 	if s.Drop(2, 1, 1); s.sharedBytes != 0 {
@@ -124,7 +124,7 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 func TestReservationGrowsForLateReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newFixture(t, vfs.NewMem(), 64<<10)
-		d.pager.reserveFor = reserveFor
+		d.pager.initialReservation = initialReservation
 		d.fillMany(2)
 		for tries := 0; ; tries++ {
 			if tries > missedReservationsMax {
@@ -134,7 +134,7 @@ func TestReservationGrowsForLateReader(t *testing.T) {
 			d.pager.freeMemoryForRead()
 			d.pager.readNext()
 			d.ResidentOrPrefetch(2, 1)
-			time.Sleep(10 * reserveFor)
+			time.Sleep(10 * initialReservation)
 			if !d.pager.freeMemoryForRead() {
 				break
 			}

@@ -36,25 +36,25 @@ type Store struct {
 	chunkBytes int64 // size at which a chunk is full
 
 	// Paging state. Without a folder, everything stays in memory.
-	folder  *Folder
-	owner   Owner
-	ring    ring         // resident chunks other than the backlog
-	backlog ring         // resident backlog chunks
-	bytes   atomic.Int64 // memory of both rings and the shares; changed under the owner's lock
-	paged   int          // number of chunks that are only on disk
-	closed  bool
+	folder         *Folder
+	owner          Owner
+	ring           ring         // resident chunks other than the backlog
+	backlog        ring         // resident backlog chunks
+	bytes          atomic.Int64 // memory of both rings and the shares; changed under the owner's lock
+	pagedOutChunks int          // number of chunks that are only on disk
+	closed         bool
 
-	// recent caches the queue last used, because consecutive calls usually concern the same queue.
-	recent *queue
+	// lastUsedQueue caches the queue last used, because consecutive calls usually concern the same queue.
+	lastUsedQueue *queue
 
-	runs        map[uint64]*share // the last run of each set of queues, while it is in use
-	source      *share            // of the last big body, while it is in use
-	sharedBytes int64             // memory of all shares
+	runs         map[uint64]*share // the last run of each set of queues, while it is in use
+	lastBigShare *share            // of the last big body, while it is in use
+	sharedBytes  int64             // memory of all shares
 
 	memory *budget.Account // counts the memory of a store that does not page; may be nil
 
-	free    blockPool
-	drained drainedRing
+	freeBlocks    blockPool
+	drainedQueues drainedRing
 }
 
 // NewStore returns an empty store that keeps everything in memory. weigh is as in IndexOptions.
@@ -71,7 +71,7 @@ func (f *Folder) NewStore(owner Owner) *Store {
 	s.folder, s.owner, s.chunkBytes = f, owner, f.pager.chunkBytes
 	s.ring.init()
 	s.backlog.init()
-	f.pager.add(s)
+	f.pager.addStore(s)
 	return s
 }
 
@@ -82,12 +82,12 @@ func (s *Store) Close() {
 		s.DropQueue(id)
 	}
 	if s.folder != nil {
-		s.folder.pager.remove(s)
+		s.folder.pager.removeStore(s)
 	}
 }
 
 // Put stores message seq of queue q. Sequence numbers must increase: one at or below the queue's highest is
-// ignored as a duplicate. Bodies smaller than bigBody are copied; larger ones are retained.
+// ignored as a duplicate. Bodies smaller than bigBodyBytes are copied; larger ones are retained.
 func (s *Store) Put(q, seq uint64, flags, prio uint8, expiryMs int64, body []byte) {
 	s.PutFrom(Source{}, q, seq, flags, prio, expiryMs, body)
 }
@@ -115,9 +115,9 @@ func (s *Store) chunkFor(t Target, size int) (*queue, *chunk) {
 	qu := s.queue(t.Queue)
 	if qu == nil {
 		qu = &queue{id: t.Queue}
-		s.queues[t.Queue], s.recent = qu, qu
+		s.queues[t.Queue], s.lastUsedQueue = qu, qu
 	}
-	if t.Seq <= qu.last && qu.hasLast {
+	if t.Seq <= qu.lastSeq && qu.hasLastSeq {
 		return qu, nil
 	}
 	c := qu.tail()
@@ -132,24 +132,24 @@ func (s *Store) countMessage(qu *queue, c *chunk, seq uint64, r *rec) {
 	v := usage{int64(r.bytes), int64(r.weight)}
 	c.dropStaleExtent()
 	c.slots++
-	c.live++
-	c.expires = c.expires || r.expiryMs != 0
+	c.liveCount++
+	c.hasExpiry = c.hasExpiry || r.expiryMs != 0
 	c.usage.add(v)
-	qu.last, qu.hasLast = seq, true
+	qu.lastSeq, qu.hasLastSeq = seq, true
 	qu.usage.add(v)
 	s.total.add(v)
 }
 
 // startChunk starts a new tail chunk, and releases the old one if it is empty.
 func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
-	if old := qu.tail(); old != nil && old.live == 0 {
-		s.release(qu, old)
+	if old := qu.tail(); old != nil && old.liveCount == 0 {
+		s.releaseChunk(qu, old)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	} else if old != nil {
 		s.addToBacklog(old)
 	}
 	c := &chunk{first: seq}
-	s.attachResident(qu, c, &resident{current: -1})
+	s.attachResident(qu, c, &resident{currentBlock: -1})
 	qu.chunks = append(qu.chunks, c)
 	return c
 }
@@ -166,41 +166,41 @@ func (s *Store) attachResident(qu *queue, c *chunk, h *resident) {
 // detachResident removes a chunk's in-memory part.
 func (s *Store) detachResident(c *chunk) {
 	h := c.mem
-	if h.loaded {
-		s.folder.pager.loaded.Add(-h.bytes)
+	if h.loadedFromDisk {
+		s.folder.pager.loadedBytes.Add(-h.bytes)
 	}
 	for i := range h.refs {
 		s.releaseRef(h, i, true)
 	}
 	s.addExtraDiskBytes(h, -h.extraDiskBytes)
-	s.account(h, -h.bytes)
+	s.countChunkMemory(h, -h.bytes)
 	if s.folder != nil {
 		h.unlink()
 	}
 	c.mem = nil
 }
 
-// account records memory that a chunk allocates or frees.
-func (s *Store) account(h *resident, bytes int64) {
+// countChunkMemory records memory that a chunk allocates or frees.
+func (s *Store) countChunkMemory(h *resident, bytes int64) {
 	h.bytes += bytes
 	s.countMemory(bytes)
-	if h.backlog {
-		s.folder.pager.backlog.Add(bytes)
+	if h.inBacklog {
+		s.folder.pager.backlogBytes.Add(bytes)
 	}
 }
 
 // countMemory records memory that the store allocates or frees.
 func (s *Store) countMemory(bytes int64) {
 	if s.folder == nil {
-		adjust(s.memory, bytes)
+		adjustAccount(s.memory, bytes)
 		return
 	}
 	s.bytes.Add(bytes)
-	s.folder.pager.account(bytes)
+	s.folder.pager.addMemory(bytes)
 }
 
-// adjust adds bytes to an account, or releases them if they are negative.
-func adjust(a *budget.Account, bytes int64) {
+// adjustAccount adds bytes to an account, or releases them if they are negative.
+func adjustAccount(a *budget.Account, bytes int64) {
 	if bytes > 0 {
 		a.Add(bytes)
 	} else if bytes < 0 {
@@ -215,20 +215,20 @@ func (s *Store) Get(q, seq uint64) (Record, bool) { return s.get(q, seq, true) }
 // instead of being left to the garbage collector.
 func (s *Store) Peek(q, seq uint64) (Record, bool) { return s.get(q, seq, false) }
 
-func (s *Store) get(q, seq uint64, keep bool) (Record, bool) {
+func (s *Store) get(q, seq uint64, mayRetain bool) (Record, bool) {
 	qu := s.queue(q)
 	if qu == nil {
 		return Record{}, false
 	}
 	c := qu.find(seq)
-	if c == nil || c.mem == nil || !c.alive(seq) {
+	if c == nil || c.mem == nil || !c.isLive(seq) {
 		return Record{}, false
 	}
-	qu.reading = true
+	qu.hasReader = true
 	if c.mem.reservedUntil != 0 {
 		c.mem.reservedUntil, qu.missedReservations = 0, 0
 	}
-	return c.mem.record(int(seq-c.first), keep), true
+	return c.mem.record(int(seq-c.first), mayRetain), true
 }
 
 // Drop removes the messages first..last of queue q. Unknown ones are ignored.
@@ -237,21 +237,21 @@ func (s *Store) Drop(q, first, last uint64) {
 	if qu == nil || last < first {
 		return
 	}
-	at := qu.search(first)
-	for at < len(qu.chunks) && qu.chunks[at].first <= last {
-		c := qu.chunks[at]
+	i := qu.search(first)
+	for i < len(qu.chunks) && qu.chunks[i].first <= last {
+		c := qu.chunks[i]
 		freed := c.drop(s, first, last)
 		qu.usage.sub(freed)
 		s.total.sub(freed)
 		switch {
-		case c.live > 0:
-			at++
-		case at == len(qu.chunks)-1 && !c.sealed: // the tail: likely to be written to again
+		case c.liveCount > 0:
+			i++
+		case i == len(qu.chunks)-1 && !c.sealed: // the tail: likely to be written to again
 			s.handleEmptyTail(qu, c)
-			at++
+			i++
 		default:
-			s.release(qu, c)
-			qu.remove(at)
+			s.releaseChunk(qu, c)
+			qu.removeChunk(i)
 		}
 	}
 }
@@ -261,17 +261,17 @@ func (s *Store) Drop(q, first, last uint64) {
 // chunk that refers to memory shared with other queues is released instead, because it would retain too much.
 func (s *Store) handleEmptyTail(qu *queue, c *chunk) {
 	switch {
-	case !c.shared && c.mem.escaped == 0:
+	case !c.captured && c.mem.retainedBlocks == 0:
 		c.reset(s)
 	case c.mem.usesShare():
-		s.release(qu, c)
+		s.releaseChunk(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 		return
 	}
 	c.dropStaleExtent() // it would retain a file for no live data
-	for _, old := range s.drained.push(qu) {
-		if t := old.tail(); t != nil && t.live == 0 {
-			s.release(old, t)
+	for _, old := range s.drainedQueues.push(qu) {
+		if t := old.tail(); t != nil && t.liveCount == 0 {
+			s.releaseChunk(old, t)
 			old.chunks = old.chunks[:len(old.chunks)-1]
 		}
 	}
@@ -284,12 +284,12 @@ func (s *Store) DropQueue(q uint64) {
 		return
 	}
 	for _, c := range qu.chunks {
-		s.release(qu, c)
+		s.releaseChunk(qu, c)
 	}
 	s.total.sub(qu.usage)
 	qu.chunks, qu.usage = nil, usage{}
 	delete(s.queues, q)
-	s.recent = nil
+	s.lastUsedQueue = nil
 }
 
 // Bytes returns the size of the live bodies of queue q.
@@ -310,7 +310,7 @@ func (s *Store) Weight(q uint64) (all, inMemory int64, messages int) {
 	for _, c := range qu.chunks {
 		if c.mem != nil {
 			inMemory += c.usage.weight
-			messages += int(c.live)
+			messages += int(c.liveCount)
 		}
 	}
 	return qu.usage.weight, inMemory, messages
@@ -322,13 +322,13 @@ func (s *Store) WeightOf(q, seq uint64) int64 {
 	if qu == nil {
 		return 0
 	}
-	at := qu.search(seq)
-	if at == len(qu.chunks) || !qu.chunks[at].alive(seq) {
+	i := qu.search(seq)
+	if i == len(qu.chunks) || !qu.chunks[i].isLive(seq) {
 		return 0
 	}
-	c := qu.chunks[at]
+	c := qu.chunks[i]
 	if c.mem == nil {
-		return c.usage.weight / int64(c.live)
+		return c.usage.weight / int64(c.liveCount)
 	}
 	return int64(c.mem.recs[seq-c.first].weight)
 }
@@ -340,29 +340,29 @@ func (s *Store) Total() int64 { return s.total.bytes }
 func (s *Store) TotalWeight() int64 { return s.total.weight }
 
 func (s *Store) queue(q uint64) *queue {
-	if s.recent != nil && s.recent.id == q {
-		return s.recent
+	if s.lastUsedQueue != nil && s.lastUsedQueue.id == q {
+		return s.lastUsedQueue
 	}
 	qu := s.queues[q]
 	if qu != nil {
-		s.recent = qu
+		s.lastUsedQueue = qu
 	}
 	return qu
 }
 
-// release frees the memory and the extent of a dead chunk.
-func (s *Store) release(qu *queue, c *chunk) {
+// releaseChunk frees the memory and the extent of a dead chunk.
+func (s *Store) releaseChunk(qu *queue, c *chunk) {
 	c.released = true
 	if h := c.mem; h != nil {
 		for i := range h.blocks {
-			if !c.shared {
+			if !c.captured {
 				s.freeBlock(h, i)
 			}
 		}
 		s.detachResident(c)
 	} else {
-		qu.paged--
-		s.paged--
+		qu.pagedOutChunks--
+		s.pagedOutChunks--
 	}
 	if c.file != nil {
 		c.file.unref()

@@ -109,8 +109,8 @@ func TestStoreMatchesModel(t *testing.T) {
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
 			case 0, 1, 2, 3: // a run of puts, sometimes with gaps
 				n := rapid.IntRange(1, 700).Draw(t, "run")
-				size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBody}).Draw(t, "size")
-				if size == bigBody {
+				size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBodyBytes}).Draw(t, "size")
+				if size == bigBodyBytes {
 					n = min(n, 20)
 				}
 				seq := highest[q] + rapid.Uint64Range(1, 3).Draw(t, "gap")
@@ -276,7 +276,7 @@ func TestDrainedQueueReleasesLargeBody(t *testing.T) {
 					kept += len(b)
 				}
 			}
-			if kept >= bigBody {
+			if kept >= bigBodyBytes {
 				t.Errorf("%d bytes of memory are kept for a queue without a message", kept)
 			}
 		})
@@ -376,7 +376,7 @@ func BenchmarkView(b *testing.B) {
 func TestBlockSizeWastesLittleSpace(t *testing.T) {
 	s := NewStore(weigh)
 	for n := 1; n <= 1000; n++ {
-		b := s.free.get(n, max(blockBytesMin, 2*n))
+		b := s.freeBlocks.get(n, max(blockBytesMin, 2*n))
 		if len(b) < 2*n || len(b)%n > len(b)/6 { // allow for the allocator's rounding
 			t.Errorf("a block of %d bytes for bodies of %d", len(b), n)
 		}

@@ -9,13 +9,13 @@ type UncachedRead struct {
 
 // UncachedRead captures the chunk with the first live message of queue q at or after seq, or, if back is set,
 // the last at or before it. ok is false if there is none. The caller must release the result.
-func (s *Store) UncachedRead(q, seq uint64, back bool) (l *UncachedRead, at uint64, ok bool) {
+func (s *Store) UncachedRead(q, seq uint64, backward bool) (l *UncachedRead, found uint64, ok bool) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
 		return nil, 0, false
 	}
 	i, step := qu.search(seq), 1
-	if back {
+	if backward {
 		step = -1
 		if i == len(qu.chunks) {
 			i--
@@ -23,8 +23,8 @@ func (s *Store) UncachedRead(q, seq uint64, back bool) (l *UncachedRead, at uint
 	}
 	for ; i >= 0 && i < len(qu.chunks); i += step {
 		c := qu.chunks[i]
-		if at, ok = c.nearestLive(seq, back); ok {
-			return &UncachedRead{queue: q, chunk: c.capture()}, at, true
+		if found, ok = c.nearestLive(seq, backward); ok {
+			return &UncachedRead{queue: q, chunk: c.capture()}, found, true
 		}
 	}
 	return nil, 0, false
@@ -32,7 +32,7 @@ func (s *Store) UncachedRead(q, seq uint64, back bool) (l *UncachedRead, at uint
 
 // UncachedRead captures the chunk with the view's first message at or after seq of queue q, continuing with
 // later queues. ok is false if there is none. The caller must release the result.
-func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, at uint64, ok bool) {
+func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, found uint64, ok bool) {
 	for i := range v.queues {
 		vq := &v.queues[i]
 		if vq.id < q {
@@ -42,12 +42,12 @@ func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, at uint64, ok bool)
 			seq = 0
 		}
 		for j := range vq.chunks {
-			if at, ok := vq.chunks[j].nextLive(seq); ok {
+			if found, ok := vq.chunks[j].nextLive(seq); ok {
 				l := &UncachedRead{queue: vq.id, chunk: vq.chunks[j]}
 				if l.chunk.file != nil {
 					l.chunk.file.ref()
 				}
-				return l, at, true
+				return l, found, true
 			}
 		}
 	}
@@ -71,7 +71,7 @@ func (v *View) ReleaseBefore(q, seq uint64) {
 
 // nextLive returns the first live message at or after seq.
 func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
-	slot := c.prefix
+	slot := c.deadPrefix
 	if seq > c.first+uint64(slot) {
 		slot = int(min(seq-c.first, uint64(c.slots)))
 	}
@@ -84,15 +84,15 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 }
 
 // nearestLive returns the first live message at or after seq, or, if back is set, the last at or before it.
-func (c *chunk) nearestLive(seq uint64, back bool) (uint64, bool) {
-	first, last, step := int(c.prefix), int(c.slots)-1, 1
-	if back {
+func (c *chunk) nearestLive(seq uint64, backward bool) (uint64, bool) {
+	first, last, step := int(c.deadPrefix), int(c.slots)-1, 1
+	if backward {
 		first, last, step = last, first, -1
 	}
-	for slot := first; slot != last+step && c.live > 0; slot += step {
-		at := c.first + uint64(slot)
-		if (back && at <= seq || !back && at >= seq) && !c.isDead(slot) {
-			return at, true
+	for slot := first; slot != last+step && c.liveCount > 0; slot += step {
+		slotSeq := c.first + uint64(slot)
+		if (backward && slotSeq <= seq || !backward && slotSeq >= seq) && !c.isDead(slot) {
+			return slotSeq, true
 		}
 	}
 	return 0, false
@@ -103,7 +103,7 @@ func (l *UncachedRead) Queue() uint64 { return l.queue }
 
 // Span returns the range of sequence numbers that l covers.
 func (l *UncachedRead) Span() (first, last uint64) {
-	return l.chunk.first + uint64(l.chunk.prefix), l.chunk.first + uint64(l.chunk.slots) - 1
+	return l.chunk.first + uint64(l.chunk.deadPrefix), l.chunk.first + uint64(l.chunk.slots) - 1
 }
 
 // Has reports whether l holds message seq.
@@ -117,9 +117,9 @@ func (l *UncachedRead) Load() error {
 	if l.chunk.recs != nil {
 		return nil
 	}
-	all, err := l.chunk.load(l.queue)
+	extent, err := l.chunk.load(l.queue)
 	if err == nil {
-		l.chunk.recs, l.chunk.blocks = all.recs, all.blocks
+		l.chunk.recs, l.chunk.blocks = extent.recs, extent.blocks
 	}
 	return err
 }

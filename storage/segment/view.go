@@ -5,10 +5,10 @@ import "slices"
 // View is a point-in-time capture of a store. It is unaffected by later changes, and may be read from another
 // goroutine.
 type View struct {
-	store  *Store
-	queues []queueView
-	bytes  int64
-	saved  []savedFile // set by Save, and used by AppendTo
+	store      *Store
+	queues     []queueView
+	bytes      int64
+	savedFiles []savedFile // set by Save, and used by AppendTo
 }
 
 type queueView struct {
@@ -19,22 +19,22 @@ type queueView struct {
 // chunkView shares a chunk's records and bodies, which only grow beyond the captured lengths. prefix and dead
 // are copies, so later drops do not affect it. For a paged-out chunk it holds a reference to the extent.
 type chunkView struct {
-	first         uint64
-	slots, prefix int
-	dead          *bitmap
-	live          uint16 // number of live messages at the capture
-	usage         usage
-	expires       bool
-	commonAttrs   msgAttrs
-	attrs         *slotAttrs
-	chunk         *chunk // the original; Save uses it under the owner's lock
+	first             uint64
+	slots, deadPrefix int
+	deadSlots         *bitmap
+	liveCount         uint16 // number of live messages at the capture
+	usage             usage
+	hasExpiry         bool
+	commonAttrs       msgAttrs
+	attrs             *slotAttrs
+	chunk             *chunk // the original; Save uses it under the owner's lock
 
 	recs   []rec // nil if it is paged out
 	blocks [][]byte
 
 	file           *file
 	extentAt, size uint32
-	stored         uint16
+	storedCount    uint16
 }
 
 // View captures the store in time proportional to its chunks.
@@ -43,7 +43,7 @@ func (s *Store) View() *View {
 	for id, q := range s.queues {
 		vq := queueView{id: id, chunks: make([]chunkView, 0, len(q.chunks))}
 		for _, c := range q.chunks {
-			if c.live == 0 {
+			if c.liveCount == 0 {
 				continue
 			}
 			vq.chunks = append(vq.chunks, c.captureForSnapshot())
@@ -96,7 +96,7 @@ func (c *chunkView) each(q uint64, f func(q, seq uint64, r Record) error) error 
 		}
 		recs, blocks = l.recs, l.blocks
 	}
-	for slot := c.prefix; slot < c.slots; slot++ {
+	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
@@ -108,7 +108,7 @@ func (c *chunkView) each(q uint64, f func(q, seq uint64, r Record) error) error 
 }
 
 func (c *chunkView) isDead(slot int) bool {
-	return slot < c.prefix || c.dead != nil && c.dead.has(slot)
+	return slot < c.deadPrefix || c.deadSlots != nil && c.deadSlots.has(slot)
 }
 
 func (c *chunkView) releaseExtent() {

@@ -147,21 +147,21 @@ func (a *Receiver) planTransfer(checkSpace func(bytes int64) error) error {
 		return err
 	}
 	local := a.store.linkedByID()
-	found := make([]localData, len(a.files))
-	need := int64(0)
+	localByIndex := make([]localData, len(a.files))
+	neededBytes := int64(0)
 	for i := range a.files {
 		b, err := a.findLocalData(i, complete[a.stagedPath(&a.files[i])], local[a.files[i].ID])
 		if err != nil {
 			return err
 		}
-		found[i] = b
-		need += b.need
+		localByIndex[i] = b
+		neededBytes += b.neededBytes
 	}
-	if err := checkSpace(need); err != nil {
+	if err := checkSpace(neededBytes); err != nil {
 		return err
 	}
 	for i := range a.files {
-		if err := a.prepareFile(i, found[i]); err != nil {
+		if err := a.prepareFile(i, localByIndex[i]); err != nil {
 			return err
 		}
 	}
@@ -170,11 +170,11 @@ func (a *Receiver) planTransfer(checkSpace func(bytes int64) error) error {
 
 // localData describes how much of an incoming file is present.
 type localData struct {
-	complete bool      // the whole file is staged
-	part     int64     // size of the partial file
-	shorter  localFile // the longest complete file with the same ID
-	stale    string    // a shorter staged file, to be removed
-	need     int64     // bytes still to be written
+	complete    bool      // the whole file is staged
+	partBytes   int64     // size of the partial file
+	prefixFile  localFile // the longest complete file with the same ID
+	stalePath   string    // a shorter staged file, to be removed
+	neededBytes int64     // bytes still to be written
 }
 
 // localFile is a local file, with the length that is valid for its ID.
@@ -222,16 +222,16 @@ func (a *Receiver) findLocalData(i int, staged, linked localFile) (b localData, 
 	}
 	if linked.bytes >= f.Bytes {
 		if err := a.store.fs.Link(linked.path, a.completePath(f)); !errors.Is(err, fs.ErrNotExist) {
-			return localData{complete: true, stale: staged.path}, err
+			return localData{complete: true, stalePath: staged.path}, err
 		}
 		linked = localFile{} // the snapshot was removed meanwhile
 	}
-	b.shorter, b.stale = linked, staged.path
-	if staged.bytes > b.shorter.bytes { // staged for an earlier snapshot, when the file was shorter
-		b.shorter = staged
+	b.prefixFile, b.stalePath = linked, staged.path
+	if staged.bytes > b.prefixFile.bytes { // staged for an earlier snapshot, when the file was shorter
+		b.prefixFile = staged
 	}
-	b.part, err = a.fileSize(base + partSuffix)
-	b.need = max(0, f.Bytes-b.part) // also correct if a copy replaces the partial file
+	b.partBytes, err = a.fileSize(base + partSuffix)
+	b.neededBytes = max(0, f.Bytes-b.partBytes) // also correct if a copy replaces the partial file
 	return b, err
 }
 
@@ -255,12 +255,12 @@ func (a *Receiver) checkLocalFile(local localFile, f *File) error {
 // prepareFile records file i as complete or missing. A missing file resumes from its partial file, or from a
 // copy of a shorter complete one.
 func (a *Receiver) prepareFile(i int, b localData) (err error) {
-	f, base, from := &a.files[i], a.stagedPath(&a.files[i]), b.part
-	if from < b.shorter.bytes {
-		from, err = a.copyPrefix(b.shorter, base+partSuffix)
+	f, base, from := &a.files[i], a.stagedPath(&a.files[i]), b.partBytes
+	if from < b.prefixFile.bytes {
+		from, err = a.copyPrefix(b.prefixFile, base+partSuffix)
 	}
-	if err == nil && b.stale != "" {
-		err = a.store.fs.Remove(b.stale)
+	if err == nil && b.stalePath != "" {
+		err = a.store.fs.Remove(b.stalePath)
 	}
 	if err != nil {
 		return err

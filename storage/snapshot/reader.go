@@ -21,11 +21,11 @@ type Reader struct {
 	file   vfs.File
 	closed bool
 
-	buf    []byte // one block's payload
-	rest   []byte // unread part of buf
-	blocks uint64
-	read   int64
-	err    error
+	buf        []byte // one block's payload
+	unread     []byte // unread part of buf
+	blocksRead uint64
+	bytesRead  int64
+	err        error
 }
 
 // Meta returns the snapshot's metadata. Size covers only the state.
@@ -44,14 +44,14 @@ func (r *Reader) Folder() string {
 
 // Read implements io.Reader.
 func (r *Reader) Read(b []byte) (int, error) {
-	for len(r.rest) == 0 {
+	for len(r.unread) == 0 {
 		if r.err != nil {
 			return 0, r.err
 		}
 		r.err = r.quarantineIfDamaged(r.readBlock())
 	}
-	n := copy(b, r.rest)
-	r.rest = r.rest[n:]
+	n := copy(b, r.unread)
+	r.unread = r.unread[n:]
 	return n, nil
 }
 
@@ -65,37 +65,37 @@ func (r *Reader) quarantineIfDamaged(err error) error {
 
 // readBlock reads and verifies the next block of the state.
 func (r *Reader) readBlock() error {
-	if r.read == r.meta.Size {
+	if r.bytesRead == r.meta.Size {
 		return io.EOF
 	}
 	var head [blockHeader]byte
-	if err := r.fill(head[:]); err != nil {
+	if err := r.readFull(head[:]); err != nil {
 		return err
 	}
 	n := binary.LittleEndian.Uint32(head[:])
-	if n == 0 || n > blockBytes || r.read+int64(n) > r.meta.Size {
-		return fmt.Errorf("%w: block %d says it has %d bytes", ErrDamaged, r.blocks, n)
+	if n == 0 || n > blockBytes || r.bytesRead+int64(n) > r.meta.Size {
+		return fmt.Errorf("%w: block %d says it has %d bytes", ErrDamaged, r.blocksRead, n)
 	}
 	if r.buf == nil {
 		r.buf = make([]byte, min(blockBytes, r.meta.Size))
 	}
 	payload := r.buf[:n]
-	if err := r.fill(payload); err != nil {
+	if err := r.readFull(payload); err != nil {
 		return err
 	}
-	if blockSum(r.blocks, payload) != binary.LittleEndian.Uint32(head[4:]) {
-		return fmt.Errorf("%w: checksum of block %d", ErrDamaged, r.blocks)
+	if blockSum(r.blocksRead, payload) != binary.LittleEndian.Uint32(head[4:]) {
+		return fmt.Errorf("%w: checksum of block %d", ErrDamaged, r.blocksRead)
 	}
-	r.blocks++
-	r.read += int64(n)
-	r.rest = payload
+	r.blocksRead++
+	r.bytesRead += int64(n)
+	r.unread = payload
 	return nil
 }
 
-func (r *Reader) fill(b []byte) error {
+func (r *Reader) readFull(b []byte) error {
 	_, err := io.ReadFull(r.file, b)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("%w: it ends in block %d, after %d of %d bytes", ErrDamaged, r.blocks, r.read, r.meta.Size)
+		return fmt.Errorf("%w: it ends in block %d, after %d of %d bytes", ErrDamaged, r.blocksRead, r.bytesRead, r.meta.Size)
 	}
 	if err != nil {
 		return fmt.Errorf("read snapshot %s: %w", r.meta.ID, err)

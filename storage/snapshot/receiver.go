@@ -32,16 +32,16 @@ type Receiver struct {
 	reusedFiles int   // files that were already complete
 	reusedBytes int64 // bytes already present, including partial files
 
-	part  vfs.File // the file being written, or nil
-	index int      // its position in files
-	dirty int      // bytes written since the last sync
+	partFile      vfs.File // the file being written, or nil
+	partIndex     int      // its position in files
+	unsyncedBytes int      // bytes written since the last sync
 
 	reader  *stateReader // set by Offer
 	corrupt bool         // the received files must not be reused
 }
 
-// offer is a Receiver that waits for Raft to create its snapshot.
-type offer struct {
+// offeredSnapshot is a Receiver that waits for Raft to create its snapshot.
+type offeredSnapshot struct {
 	receiver    *Receiver
 	index, term uint64
 }
@@ -89,11 +89,11 @@ const partSyncBytes = 16 << 20
 func (a *Receiver) WriteAt(index int, b []byte, off int64) error {
 	err := a.openPart(index)
 	if err == nil {
-		_, err = a.part.WriteAt(b, off)
+		_, err = a.partFile.WriteAt(b, off)
 	}
-	if a.dirty += len(b); err == nil && a.dirty >= partSyncBytes {
-		a.dirty = 0
-		if err = a.part.SyncData(); err != nil {
+	if a.unsyncedBytes += len(b); err == nil && a.unsyncedBytes >= partSyncBytes {
+		a.unsyncedBytes = 0
+		if err = a.partFile.SyncData(); err != nil {
 			err = errors.Join(err, a.dropPart())
 		}
 	}
@@ -106,11 +106,11 @@ func (a *Receiver) WriteAt(index int, b []byte, off int64) error {
 // dropPart removes the file being written. After a failed sync its content is unknown, and a later sync would
 // not report that.
 func (a *Receiver) dropPart() error {
-	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.index])+partSuffix))
+	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.partIndex])+partSuffix))
 }
 
 func (a *Receiver) openPart(index int) error {
-	if a.part != nil && a.index == index {
+	if a.partFile != nil && a.partIndex == index {
 		return nil
 	}
 	if err := a.closePart(); err != nil {
@@ -124,13 +124,13 @@ func (a *Receiver) openPart(index int) error {
 	if err != nil {
 		return err
 	}
-	a.part, a.index = f, index
+	a.partFile, a.partIndex = f, index
 	return nil
 }
 
 func (a *Receiver) closePart() error {
-	f := a.part
-	if a.part = nil; f == nil {
+	f := a.partFile
+	if a.partFile = nil; f == nil {
 		return nil
 	}
 	return f.Close()
@@ -142,7 +142,7 @@ func (a *Receiver) closePart() error {
 func (a *Receiver) Finish(index int) error {
 	err := a.openPart(index)
 	if err == nil {
-		err = a.finish(&a.files[index])
+		err = a.finishFile(&a.files[index])
 	}
 	if err != nil {
 		return fmt.Errorf("finish %s: %w", a.files[index].Name, err)
@@ -150,10 +150,10 @@ func (a *Receiver) Finish(index int) error {
 	return nil
 }
 
-func (a *Receiver) finish(f *File) error {
-	err := a.store.checkAll(a.part, f.Bytes, f.ID)
+func (a *Receiver) finishFile(f *File) error {
+	err := a.store.checkAll(a.partFile, f.Bytes, f.ID)
 	if err == nil {
-		err = a.part.Sync()
+		err = a.partFile.Sync()
 	}
 	if err != nil {
 		return errors.Join(err, a.dropPart())
@@ -176,9 +176,9 @@ func (a *Receiver) WriteState(r io.Reader, bytes int64) error {
 	}
 	n, err := copyTo(f, io.LimitReader(r, bytes))
 	if err == nil {
-		var more [1]byte
+		var extra [1]byte
 		var k int
-		if k, err = io.ReadFull(r, more[:]); n != bytes || k != 0 {
+		if k, err = io.ReadFull(r, extra[:]); n != bytes || k != 0 {
 			err = fmt.Errorf("%w: %d bytes of state, %d were announced", ErrRefused, n+int64(k), bytes)
 		} else if err == io.EOF { // not errors.Is: the error of a truncated stream wraps io.EOF
 			err = nil
@@ -199,7 +199,7 @@ func (a *Receiver) Offer(index, term uint64) (io.Reader, error) {
 	}
 	a.reader = &stateReader{file: f}
 	a.store.mu.Lock()
-	a.store.offered = &offer{a, index, term}
+	a.store.offeredSnapshot = &offeredSnapshot{a, index, term}
 	a.store.mu.Unlock()
 	return a.reader, nil
 }
@@ -218,7 +218,7 @@ func (a *Receiver) Close(installed bool) error {
 		obsolete = a.dir
 	}
 	err = errors.Join(err, a.store.fs.Remove(obsolete))
-	a.store.offered, a.store.receiving = nil, false
+	a.store.offeredSnapshot, a.store.receiving = nil, false
 	return err
 }
 
@@ -251,7 +251,7 @@ func (r *stateReader) close() error {
 // the same index is not mistaken for the peer's. If the Receiver was closed meanwhile, reading the state
 // fails, so a snapshot is never completed without its files.
 func (k *Sink) ReadFrom(r io.Reader) (int64, error) {
-	k.received = true
+	k.fromPeer = true
 	if err := k.linkOffered(); err != nil {
 		return 0, err
 	}
@@ -260,7 +260,7 @@ func (k *Sink) ReadFrom(r io.Reader) (int64, error) {
 
 func (k *Sink) linkOffered() error {
 	k.store.mu.Lock()
-	o := k.store.offered
+	o := k.store.offeredSnapshot
 	k.store.mu.Unlock()
 	if o == nil || o.index != k.meta.Index || o.term != k.meta.Term {
 		return nil

@@ -24,19 +24,19 @@ var errCancelled = errors.New("snapshot was cancelled")
 
 // Sink writes one snapshot. Raft calls Close twice, from the same goroutine.
 type Sink struct {
-	store *Store
-	tmp   string
-	meta  raft.SnapshotMeta
-	files []File
-	file  vfs.File
+	store  *Store
+	tmpDir string
+	meta   raft.SnapshotMeta
+	files  []File
+	file   vfs.File
 
-	block   []byte // space for the header, then the payload
-	blocks  uint64
-	bytes   int64 // size of the file
-	flushed int64 // bytes passed to WriteOut; the state may be large
-	failed  error // set by a failed Write or Link; the snapshot cannot be finished
+	block         []byte // space for the header, then the payload
+	blocksWritten uint64
+	bytes         int64 // size of the file
+	flushedBytes  int64 // bytes passed to WriteOut; the state may be large
+	writeErr      error // set by a failed Write or Link; the snapshot cannot be finished
 
-	received bool // the snapshot is from a peer
+	fromPeer bool // the snapshot is from a peer
 
 	closed bool
 	err    error // result of the first Close, or errCancelled
@@ -51,17 +51,17 @@ func (k *Sink) Write(b []byte) (int, error) {
 		return 0, errors.Join(errors.New("write to an ended snapshot"), k.err)
 	}
 	written := 0
-	for len(b) > 0 && k.failed == nil {
+	for len(b) > 0 && k.writeErr == nil {
 		n := min(len(b), blockHeader+blockBytes-len(k.block))
 		k.block = append(k.block, b[:n]...)
 		b = b[n:]
 		written += n
 		if len(k.block) == blockHeader+blockBytes {
-			k.failed = k.flush()
+			k.writeErr = k.writeBlock()
 		}
 	}
 	k.meta.Size += int64(written)
-	return written, k.failed
+	return written, k.writeErr
 }
 
 // Link adds the first bytes of the file at path to the snapshot, as a hard link called name. The caller must
@@ -74,34 +74,34 @@ func (k *Sink) Link(name, path string, bytes int64, id string) error {
 	case !f.valid():
 		return fmt.Errorf("link %s into snapshot: bad name, id or length", name)
 	}
-	if err := k.store.fs.Link(path, filepath.Join(k.tmp, name)); err != nil {
-		k.failed = errors.Join(k.failed, fmt.Errorf("link %s into snapshot: %w", name, err))
-		return k.failed
+	if err := k.store.fs.Link(path, filepath.Join(k.tmpDir, name)); err != nil {
+		k.writeErr = errors.Join(k.writeErr, fmt.Errorf("link %s into snapshot: %w", name, err))
+		return k.writeErr
 	}
 	k.files = append(k.files, f)
 	return nil
 }
 
-func (k *Sink) flush() error {
+func (k *Sink) writeBlock() error {
 	payload := k.block[blockHeader:]
 	if len(payload) == 0 {
 		return nil
 	}
 	binary.LittleEndian.PutUint32(k.block, uint32(len(payload)))
-	binary.LittleEndian.PutUint32(k.block[4:], blockSum(k.blocks, payload))
+	binary.LittleEndian.PutUint32(k.block[4:], blockSum(k.blocksWritten, payload))
 	if _, err := k.file.Write(k.block); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.blocks++
+	k.blocksWritten++
 	k.bytes += int64(len(k.block))
 	k.block = k.block[:blockHeader]
-	if k.bytes-k.flushed < vfs.StepBytes {
+	if k.bytes-k.flushedBytes < vfs.StepBytes {
 		return nil
 	}
-	if err := vfs.WriteOut(k.file, k.flushed, k.bytes); err != nil {
+	if err := vfs.WriteOut(k.file, k.flushedBytes, k.bytes); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.flushed = k.bytes
+	k.flushedBytes = k.bytes
 	return nil
 }
 
@@ -119,13 +119,13 @@ func (k *Sink) Close() error {
 		return k.err
 	}
 	k.closed = true
-	if k.received { // before the rename, so that it is never mistaken for restored
-		k.failed = errors.Join(k.failed, k.store.markUnrestored(k.meta.ID))
+	if k.fromPeer { // before the rename, so that it is never mistaken for restored
+		k.writeErr = errors.Join(k.writeErr, k.store.markUnrestored(k.meta.ID))
 	}
 	k.err = k.finish()
 	if k.err != nil {
-		k.err = errors.Join(k.err, k.store.fs.Remove(k.tmp))
-		if k.received { // the rename may have taken effect
+		k.err = errors.Join(k.err, k.store.fs.Remove(k.tmpDir))
+		if k.fromPeer { // the rename may have taken effect
 			k.err = errors.Join(k.err, k.store.DiscardUnrestored(true))
 		}
 		return k.err
@@ -138,9 +138,9 @@ func (k *Sink) Close() error {
 }
 
 func (k *Sink) finish() error {
-	err := k.failed
+	err := k.writeErr
 	if err == nil {
-		err = k.flush()
+		err = k.writeBlock()
 	}
 	if err == nil {
 		err = k.file.Sync()
@@ -149,15 +149,15 @@ func (k *Sink) finish() error {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	k.block = nil
-	if err := k.store.writeMeta(k.tmp, metadata{k.meta, k.files}); err != nil {
+	if err := k.store.writeMeta(k.tmpDir, metadata{k.meta, k.files}); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	// This sync makes the names of the state, metadata and linked files durable. The contents of linked files
 	// were synced before Link.
-	if err := k.store.fs.SyncDir(k.tmp); err != nil {
+	if err := k.store.fs.SyncDir(k.tmpDir); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
-	if err := k.store.fs.Rename(k.tmp, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
+	if err := k.store.fs.Rename(k.tmpDir, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	if err := k.store.fs.SyncDir(k.store.dir); err != nil {
@@ -173,5 +173,5 @@ func (k *Sink) Cancel() error {
 	}
 	k.closed, k.err = true, errCancelled
 	k.block = nil
-	return errors.Join(k.file.Close(), k.store.fs.Remove(k.tmp))
+	return errors.Join(k.file.Close(), k.store.fs.Remove(k.tmpDir))
 }

@@ -41,15 +41,15 @@ type Store struct {
 	retain int
 	log    *slog.Logger
 
-	mu         sync.Mutex // also serializes renaming and removing snapshots
-	pins       map[string]pin
-	check      FileCheck // for incoming files; may be nil
-	verifier   Verifier
-	receiving  bool   // a Receiver is open
-	offered    *offer // the transfer that Raft is about to install, or nil
-	unrestored string // ID of a peer's snapshot that is not restored yet, or ""
+	mu              sync.Mutex // also serializes renaming and removing snapshots
+	pins            map[string]pin
+	check           FileCheck // for incoming files; may be nil
+	verifier        Verifier
+	receiving       bool             // a Receiver is open
+	offeredSnapshot *offeredSnapshot // the transfer that Raft is about to install, or nil
+	unrestoredID    string           // ID of a peer's snapshot that is not restored yet, or ""
 
-	quarantined chan struct{} // cap 1
+	quarantinedCh chan struct{} // cap 1
 }
 
 // pin keeps a snapshot from being removed while it is read.
@@ -59,7 +59,7 @@ type pin struct {
 }
 
 // Quarantined is signaled when a corrupt snapshot has been quarantined.
-func (s *Store) Quarantined() <-chan struct{} { return s.quarantined }
+func (s *Store) Quarantined() <-chan struct{} { return s.quarantinedCh }
 
 // Open opens or creates the store in dir, and removes unfinished snapshots. The store keeps the newest retain
 // snapshots.
@@ -73,7 +73,7 @@ func Open(fs vfs.FS, dir string, retain int, log *slog.Logger) (*Store, error) {
 	if err := fs.SyncDir(filepath.Dir(dir)); err != nil {
 		return nil, fmt.Errorf("open snapshots: %w", err)
 	}
-	s := &Store{fs: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, quarantined: make(chan struct{}, 1)}
+	s := &Store{fs: fs, dir: dir, retain: retain, log: log, pins: map[string]pin{}, quarantinedCh: make(chan struct{}, 1)}
 	if err := s.cleanIncoming(); err != nil {
 		return nil, fmt.Errorf("remove a partially received snapshot: %w", err)
 	}
@@ -104,14 +104,14 @@ func (s *Store) HighestIndex() (index uint64, err error) {
 	}
 	for _, name := range names {
 		if !strings.HasSuffix(name, tmpSuffix) {
-			index = max(index, indexOf(name))
+			index = max(index, parseIndex(name))
 		}
 	}
 	return index, nil
 }
 
-// indexOf parses the index from a snapshot's name. It returns 0 for a malformed name.
-func indexOf(name string) uint64 {
+// parseIndex parses the index from a snapshot's name. It returns 0 for a malformed name.
+func parseIndex(name string) uint64 {
 	var term, index uint64
 	if _, err := fmt.Sscanf(name, "%016x-%016x-", &term, &index); err != nil {
 		return 0
@@ -135,7 +135,7 @@ func (s *Store) Create(version raft.SnapshotVersion, index, term uint64, c raft.
 		return nil, errors.Join(fmt.Errorf("create snapshot: %w", err), s.fs.Remove(tmp))
 	}
 	return &Sink{
-		store: s, tmp: tmp, file: f, block: make([]byte, blockHeader),
+		store: s, tmpDir: tmp, file: f, block: make([]byte, blockHeader),
 		meta: raft.SnapshotMeta{
 			Version: version, ID: id, Index: index, Term: term,
 			Configuration: c, ConfigurationIndex: configurationIndex,
@@ -317,7 +317,7 @@ func (s *Store) reapBeyond(retain int) error {
 	if err != nil {
 		return err
 	}
-	if s.unrestored != "" {
+	if s.unrestoredID != "" {
 		retain = max(retain, 2) // the log still continues from the previous snapshot
 	}
 	var expired []string
@@ -365,23 +365,23 @@ func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 	if err != nil {
 		return fmt.Errorf("reap: %w", err)
 	}
-	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(indexOf(b), indexOf(a)), cmp.Compare(b, a)) })
-	quarantined := 0
+	slices.SortFunc(names, func(a, b string) int { return cmp.Or(cmp.Compare(parseIndex(b), parseIndex(a)), cmp.Compare(b, a)) })
+	quarantinedCount := 0
 	var expired []string
 	for _, name := range names {
-		newer, listed := 0, strings.HasSuffix(name, tmpSuffix)
+		coveringCount, listed := 0, strings.HasSuffix(name, tmpSuffix)
 		for _, m := range intact {
 			listed = listed || m.ID == name
-			if m.Index >= indexOf(name) {
-				newer++
+			if m.Index >= parseIndex(name) {
+				coveringCount++
 			}
 		}
 		if strings.HasSuffix(name, damagedSuffix) {
-			quarantined++
-		} else if newer < retain {
+			quarantinedCount++
+		} else if coveringCount < retain {
 			continue // its metadata may be only temporarily unreadable
 		}
-		if !listed && (newer >= retain || quarantined >= 2) {
+		if !listed && (coveringCount >= retain || quarantinedCount >= 2) {
 			expired = append(expired, name)
 		}
 	}
@@ -400,7 +400,7 @@ func (s *Store) quarantine(id string, cause error) {
 	err := s.fs.Rename(path, path+damagedSuffix)
 	s.log.Error("snapshot is damaged and was quarantined", "snapshot", id, "err", errors.Join(cause, err))
 	select {
-	case s.quarantined <- struct{}{}:
+	case s.quarantinedCh <- struct{}{}:
 	default:
 	}
 }

@@ -312,7 +312,7 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 		names, _ := fs.List(dir)
 		for _, name := range names {
 			if strings.HasSuffix(name, damagedSuffix) {
-				list = append(list, indexOf(name))
+				list = append(list, parseIndex(name))
 			}
 		}
 		return list

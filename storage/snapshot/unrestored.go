@@ -16,7 +16,7 @@ func (s *Store) markUnrestored(id string) error {
 	defer s.mu.Unlock()
 	err := s.discardUnrestoredLocked()
 	if err == nil {
-		s.unrestored = id
+		s.unrestoredID = id
 	}
 	return err
 }
@@ -24,7 +24,7 @@ func (s *Store) markUnrestored(id string) error {
 // MarkRestored records that the newest snapshot from a peer has been restored.
 func (s *Store) MarkRestored() {
 	s.mu.Lock()
-	s.unrestored = ""
+	s.unrestoredID = ""
 	s.mu.Unlock()
 }
 
@@ -34,8 +34,8 @@ func (s *Store) MarkRestored() {
 func (s *Store) DiscardUnrestored(keepStaged bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.offered != nil && !keepStaged {
-		s.offered.receiver.corrupt = true
+	if s.offeredSnapshot != nil && !keepStaged {
+		s.offeredSnapshot.receiver.corrupt = true
 	}
 	return s.discardUnrestoredLocked()
 }
@@ -43,10 +43,10 @@ func (s *Store) DiscardUnrestored(keepStaged bool) error {
 // discardUnrestoredLocked removes the unrestored snapshot, if any. Like discard, it makes the rename durable
 // before it removes any file.
 func (s *Store) discardUnrestoredLocked() error {
-	if s.unrestored == "" {
+	if s.unrestoredID == "" {
 		return nil
 	}
-	path := filepath.Join(s.dir, s.unrestored)
+	path := filepath.Join(s.dir, s.unrestoredID)
 	for _, name := range []string{path, path + damagedSuffix} {
 		if err := s.fs.Rename(name, path+tmpSuffix); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -55,6 +55,6 @@ func (s *Store) discardUnrestoredLocked() error {
 	if err := s.fs.SyncDir(s.dir); err != nil {
 		return err
 	}
-	s.unrestored = ""
+	s.unrestoredID = ""
 	return s.fs.Remove(path + tmpSuffix)
 }

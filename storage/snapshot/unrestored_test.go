@@ -111,7 +111,7 @@ func TestReceivedSnapshotNotListedAfterFailedClose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		k.(*Sink).received = true
+		k.(*Sink).fromPeer = true
 		if _, err := k.Write(stateData(20, 100)); err != nil {
 			t.Fatal(err)
 		}

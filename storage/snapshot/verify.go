@@ -43,20 +43,20 @@ func (r *Reader) Verify(ctx context.Context, index int) error {
 	if err != nil {
 		return err
 	}
-	if err = v.Check(cancellable{ctx, f.file}, f.info.Bytes, f.info.ID); err != nil && ctx.Err() == nil {
+	if err = v.Check(cancellableReaderAt{ctx, f.file}, f.info.Bytes, f.info.ID); err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("verify %s: %w", f.info.Name, err)
 		v.Damaged(err)
 	}
 	return errors.Join(err, f.Close())
 }
 
-// cancellable is a ReaderAt that fails once its context is done, to abort a long check.
-type cancellable struct {
+// cancellableReaderAt is a ReaderAt that fails once its context is done, to abort a long check.
+type cancellableReaderAt struct {
 	ctx  context.Context
 	file io.ReaderAt
 }
 
-func (c cancellable) ReadAt(b []byte, off int64) (int, error) {
+func (c cancellableReaderAt) ReadAt(b []byte, off int64) (int, error) {
 	if err := c.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -13,18 +13,18 @@ type Cache struct {
 	fs      vfs.FS
 	maxOpen int
 
-	mu       sync.Mutex // never held during a read, a write or a sync
-	released sync.Cond  // on mu: a file has become idle, or was closed
-	byPath   map[string]*handle
-	idle     list.List // of *handle without users, the least recently used first
-	open     int       // includes evicted files that are still in use
+	mu        sync.Mutex // never held during a read, a write or a sync
+	released  sync.Cond  // on mu: a file has become idle, or was closed
+	byPath    map[string]*handle
+	idle      list.List // of *handle without users, the least recently used first
+	openCount int       // includes evicted files that are still in use
 }
 
 type handle struct {
 	vfs.File
-	path  string
-	users int
-	idle  *list.Element // in Cache.idle, or nil
+	path     string
+	users    int
+	idleElem *list.Element // in Cache.idle, or nil
 }
 
 // NewCache returns a Cache that keeps at most maxOpen files open. maxOpen must be positive.
@@ -41,7 +41,7 @@ func (c *Cache) FS() vfs.FS { return c.fs }
 func (c *Cache) acquire(path string) (*handle, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for c.byPath[path] == nil && c.open >= c.maxOpen {
+	for c.byPath[path] == nil && c.openCount >= c.maxOpen {
 		if oldest := c.idle.Front(); oldest != nil {
 			c.evictLocked(oldest.Value.(*handle))
 		} else {
@@ -56,7 +56,7 @@ func (c *Cache) acquire(path string) (*handle, error) {
 		}
 		h = &handle{File: file, path: path}
 		c.byPath[path] = h
-		c.open++
+		c.openCount++
 	}
 	c.removeFromIdleLocked(h)
 	h.users++
@@ -64,9 +64,9 @@ func (c *Cache) acquire(path string) (*handle, error) {
 }
 
 func (c *Cache) removeFromIdleLocked(h *handle) {
-	if h.idle != nil {
-		c.idle.Remove(h.idle)
-		h.idle = nil
+	if h.idleElem != nil {
+		c.idle.Remove(h.idleElem)
+		h.idleElem = nil
 	}
 }
 
@@ -80,7 +80,7 @@ func (c *Cache) release(h *handle) {
 		c.closeLocked(h)
 		return
 	}
-	h.idle = c.idle.PushBack(h)
+	h.idleElem = c.idle.PushBack(h)
 	c.released.Broadcast()
 }
 
@@ -115,6 +115,6 @@ func (c *Cache) evictLocked(h *handle) {
 // closeLocked ignores the error of Close, which the file's next Sync would report too.
 func (c *Cache) closeLocked(h *handle) {
 	_ = h.Close()
-	c.open--
+	c.openCount--
 	c.released.Broadcast()
 }

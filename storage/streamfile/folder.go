@@ -33,12 +33,12 @@ type Folder struct {
 	dir   string
 	cache *Cache
 
-	mu      sync.Mutex       // never held during a read, a write or a sync
-	synced  map[string]int64 // the durable length of each file
-	pins    int
-	pinned  map[string]int  // the number of pins of each file
-	removed map[string]bool // pinned files to delete when their last pin is released
-	closed  bool
+	mu             sync.Mutex       // never held during a read, a write or a sync
+	syncedBytes    map[string]int64 // the durable length of each file
+	totalPins      int
+	pinCounts      map[string]int  // the number of pins of each file
+	pendingRemoval map[string]bool // pinned files to delete when their last pin is released
+	closed         bool
 }
 
 // Create is like Cache.Create, but gives the Folder its own Cache.
@@ -51,7 +51,7 @@ func (c *Cache) Create(dir string) (*Folder, error) {
 		return nil, fmt.Errorf("prepare the folder of streams: %w", err)
 	}
 	return &Folder{
-		fs: files, dir: dir, cache: c, synced: map[string]int64{}, pinned: map[string]int{}, removed: map[string]bool{},
+		fs: files, dir: dir, cache: c, syncedBytes: map[string]int64{}, pinCounts: map[string]int{}, pendingRemoval: map[string]bool{},
 	}, nil
 }
 
@@ -62,7 +62,7 @@ func (f *Folder) Adopt(from string, files []File) error {
 			return fmt.Errorf("link a stream's segment from its snapshot: %w", err)
 		}
 		f.mu.Lock()
-		f.synced[file.Name] = file.Bytes
+		f.syncedBytes[file.Name] = file.Bytes
 		f.mu.Unlock()
 	}
 	return nil
@@ -112,7 +112,7 @@ func (f *Folder) Sync(file File) error {
 		return err
 	}
 	f.mu.Lock()
-	from := f.synced[file.Name]
+	from := f.syncedBytes[file.Name]
 	f.mu.Unlock()
 	if from >= file.Bytes {
 		return nil
@@ -132,7 +132,7 @@ func (f *Folder) Sync(file File) error {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.synced[file.Name] = max(file.Bytes, f.synced[file.Name])
+	f.syncedBytes[file.Name] = max(file.Bytes, f.syncedBytes[file.Name])
 	return nil
 }
 
@@ -164,7 +164,7 @@ func (f *Folder) withFile(name string, do func(vfs.File) error) error {
 func (f *Folder) acquire(name string) (*handle, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.closed && f.pins == 0 {
+	if f.closed && f.totalPins == 0 {
 		return nil, fs.ErrNotExist
 	}
 	return f.cache.acquire(f.Path(name))
@@ -174,24 +174,24 @@ func (f *Folder) acquire(name string) (*handle, error) {
 func (f *Folder) Pin(names []string) (unpin func() error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.pins++
+	f.totalPins++
 	for _, name := range names {
-		f.pinned[name]++
+		f.pinCounts[name]++
 	}
 	return func() error { return f.updateAndRemove(func() []string { return f.unpinLocked(names) }) }
 }
 
 func (f *Folder) unpinLocked(names []string) (toRemove []string) {
-	f.pins--
+	f.totalPins--
 	for _, name := range names {
-		if f.pinned[name]--; f.pinned[name] > 0 {
+		if f.pinCounts[name]--; f.pinCounts[name] > 0 {
 			continue
 		}
-		if f.removed[name] {
+		if f.pendingRemoval[name] {
 			toRemove = append(toRemove, name)
 		}
-		delete(f.pinned, name)
-		delete(f.removed, name)
+		delete(f.pinCounts, name)
+		delete(f.pendingRemoval, name)
 	}
 	return toRemove
 }
@@ -199,10 +199,10 @@ func (f *Folder) unpinLocked(names []string) (toRemove []string) {
 // Remove removes a file.
 func (f *Folder) Remove(name string) error {
 	return f.updateAndRemove(func() []string {
-		if f.pinned[name] == 0 {
+		if f.pinCounts[name] == 0 {
 			return []string{name}
 		}
-		f.removed[name] = true
+		f.pendingRemoval[name] = true
 		return nil
 	})
 }
@@ -217,7 +217,7 @@ func (f *Folder) Close() error {
 func (f *Folder) updateAndRemove(do func() (toRemove []string)) (err error) {
 	f.mu.Lock()
 	toRemove := do()
-	closed := f.closed && f.pins == 0
+	closed := f.closed && f.totalPins == 0
 	f.mu.Unlock()
 	for _, name := range toRemove {
 		f.evict(name) // some systems cannot remove an open file
@@ -235,5 +235,5 @@ func (f *Folder) evict(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.cache.evict(f.Path(name))
-	delete(f.synced, name)
+	delete(f.syncedBytes, name)
 }

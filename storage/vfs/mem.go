@@ -35,19 +35,19 @@ const (
 // Mem is an in-memory file system that tracks what is durable. It is safe for concurrent use.
 type Mem struct {
 	mu        sync.Mutex
-	root      *node
+	root      *memNode
 	openFiles int
 	inject    func(op Op, name string) error
 }
 
-// node is a file or a directory.
-type node struct {
-	dir               bool
-	data, synced      []byte
-	unsynced          []span // writes since the last sync, in order
-	lost              []span // writes dropped by a failed sync (see memFile.Sync); older than unsynced
-	truncated         bool   // since the last sync, before the writes in unsynced
-	children, durable map[string]*node
+// memNode is a file or a directory.
+type memNode struct {
+	isDir                     bool
+	data, syncedData          []byte
+	unsyncedWrites            []span // writes since the last sync, in order
+	lostWrites                []span // writes dropped by a failed sync (see memFile.Sync); older than unsynced
+	truncated                 bool   // since the last sync, before the writes in unsynced
+	children, durableChildren map[string]*memNode
 }
 
 // span is one write. It owns its bytes, because a crash may keep only the first of two overlapping writes.
@@ -59,8 +59,8 @@ type span struct {
 // sectorBytes is the unit that a disk writes atomically.
 const sectorBytes = 512
 
-func newDir() *node {
-	return &node{dir: true, children: map[string]*node{}, durable: map[string]*node{}}
+func newDir() *memNode {
+	return &memNode{isDir: true, children: map[string]*memNode{}, durableChildren: map[string]*memNode{}}
 }
 
 // NewMem returns an empty file system.
@@ -108,64 +108,64 @@ func (m *Mem) CrashTorn(r *rand.Rand) *Mem {
 func (m *Mem) crash(keepName func() bool, keepWrites func([]span) []span) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	c := crash{keepName: keepName, keepWrites: keepWrites, survivors: map[*node]*node{}}
+	c := crashSimulator{keepName: keepName, keepWrites: keepWrites, survivors: map[*memNode]*memNode{}}
 	return &Mem{root: c.recoverNode(m.root)}
 }
 
 // firstHalf returns the spans that cover the first half of the written bytes.
 func firstHalf(unsynced []span) (kept []span) {
-	left := 0
+	remaining := 0
 	for _, s := range unsynced {
-		left += len(s.bytes)
+		remaining += len(s.bytes)
 	}
-	left /= 2
+	remaining /= 2
 	for _, s := range unsynced {
-		s.bytes = s.bytes[:min(len(s.bytes), left)]
-		left -= len(s.bytes)
+		s.bytes = s.bytes[:min(len(s.bytes), remaining)]
+		remaining -= len(s.bytes)
 		kept = append(kept, s)
 	}
 	return kept
 }
 
-// crash builds the file system that survives a crash.
-type crash struct {
-	keepName   func() bool         // reports whether one directory change survives
-	keepWrites func([]span) []span // returns the surviving writes of a file
-	survivors  map[*node]*node     // a renamed file may survive under two names
+// crashSimulator builds the file system that survives a crash.
+type crashSimulator struct {
+	keepName   func() bool           // reports whether one directory change survives
+	keepWrites func([]span) []span   // returns the surviving writes of a file
+	survivors  map[*memNode]*memNode // a renamed file may survive under two names
 }
 
-func (c *crash) recoverNode(n *node) *node {
+func (c *crashSimulator) recoverNode(n *memNode) *memNode {
 	if survivor := c.survivors[n]; survivor != nil {
 		return survivor
 	}
-	survivor := &node{}
-	if n.dir {
+	survivor := &memNode{}
+	if n.isDir {
 		survivor = newDir()
 	}
 	c.survivors[n] = survivor
-	if !n.dir {
+	if !n.isDir {
 		if !n.truncated || !c.keepName() {
-			survivor.synced = slices.Clone(n.synced)
+			survivor.syncedData = slices.Clone(n.syncedData)
 		}
-		for _, s := range slices.Concat(c.keepWrites(n.lost), c.keepWrites(n.unsynced)) {
+		for _, s := range slices.Concat(c.keepWrites(n.lostWrites), c.keepWrites(n.unsyncedWrites)) {
 			survivor.persist(s)
 		}
-		survivor.data = slices.Clone(survivor.synced)
+		survivor.data = slices.Clone(survivor.syncedData)
 		return survivor
 	}
-	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durable)))
+	names := slices.Concat(slices.Collect(maps.Keys(n.children)), slices.Collect(maps.Keys(n.durableChildren)))
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		child := n.durable[name]
+		child := n.durableChildren[name]
 		if n.children[name] != child && c.keepName() {
 			child = n.children[name]
 		}
-		if child != nil && !(child.dir && c.survivors[child] != nil) {
+		if child != nil && !(child.isDir && c.survivors[child] != nil) {
 			survivor.addDurableChild(name, c.recoverNode(child))
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(n.durable)) {
-		if child := n.durable[name]; c.survivors[child] == nil && slices.Contains(slices.Collect(maps.Values(n.children)), child) {
+	for _, name := range slices.Sorted(maps.Keys(n.durableChildren)) {
+		if child := n.durableChildren[name]; c.survivors[child] == nil && slices.Contains(slices.Collect(maps.Values(n.children)), child) {
 			survivor.addDurableChild(name, c.recoverNode(child))
 		}
 	}
@@ -173,19 +173,19 @@ func (c *crash) recoverNode(n *node) *node {
 }
 
 // addDurableChild adds an entry that survived a crash to a directory.
-func (n *node) addDurableChild(name string, child *node) {
-	n.children[name], n.durable[name] = child, child
+func (n *memNode) addDurableChild(name string, child *memNode) {
+	n.children[name], n.durableChildren[name] = child, child
 }
 
 // persist makes a write durable.
-func (n *node) persist(s span) {
+func (n *memNode) persist(s span) {
 	if len(s.bytes) == 0 {
 		return
 	}
 	end := s.from + len(s.bytes)
-	n.synced = ensureCapacity(n.synced, end)
-	n.synced = n.synced[:max(len(n.synced), end)]
-	copy(n.synced[s.from:], s.bytes)
+	n.syncedData = ensureCapacity(n.syncedData, end)
+	n.syncedData = n.syncedData[:max(len(n.syncedData), end)]
+	copy(n.syncedData[s.from:], s.bytes)
 }
 
 // ensureCapacity returns b with a capacity of at least size. It doubles, because append grows large slices by
@@ -198,21 +198,21 @@ func ensureCapacity(b []byte, size int) []byte {
 }
 
 // write stores b at off. The caller holds the lock.
-func (n *node) write(b []byte, off int) {
+func (n *memNode) write(b []byte, off int) {
 	if grow := off + len(b) - len(n.data); grow > 0 {
 		n.data = append(ensureCapacity(n.data, off+len(b)), make([]byte, grow)...)
 	}
 	copy(n.data[off:], b)
-	n.unsynced = append(n.unsynced, span{off, slices.Clone(b)})
-	if len(n.lost) > 0 {
+	n.unsyncedWrites = append(n.unsyncedWrites, span{off, slices.Clone(b)})
+	if len(n.lostWrites) > 0 {
 		n.clearLost(off, off+len(b))
 	}
 }
 
 // clearLost removes an overwritten range from n.lost.
-func (n *node) clearLost(from, to int) {
+func (n *memNode) clearLost(from, to int) {
 	var lost []span
-	for _, s := range n.lost {
+	for _, s := range n.lostWrites {
 		if end := min(from, s.from+len(s.bytes)); end > s.from {
 			lost = append(lost, span{s.from, s.bytes[:end-s.from]})
 		}
@@ -220,7 +220,7 @@ func (n *node) clearLost(from, to int) {
 			lost = append(lost, span{begin, s.bytes[begin-s.from:]})
 		}
 	}
-	n.lost = lost
+	n.lostWrites = lost
 }
 
 // runInjector calls the injector. The caller must not hold the lock. If err is set, the operation must return
@@ -233,8 +233,8 @@ func (m *Mem) runInjector(op Op, name string) (lateErr, err error) {
 		return nil, nil
 	}
 	err = f(op, name)
-	if done, ok := errors.AsType[*LateFailure](err); ok {
-		return done.Err, nil
+	if lateFailure, ok := errors.AsType[*LateFailure](err); ok {
+		return lateFailure.Err, nil
 	}
 	return nil, err
 }
@@ -247,7 +247,7 @@ func (m *Mem) OpenFiles() int {
 }
 
 // newHandle opens n, unless an injected error is pending. The caller holds the lock.
-func (m *Mem) newHandle(n *node, name string, lateErr error) (File, error) {
+func (m *Mem) newHandle(n *memNode, name string, lateErr error) (File, error) {
 	if lateErr != nil {
 		return nil, lateErr
 	}
@@ -260,23 +260,23 @@ func errNotExist(op Op, name string) error {
 }
 
 // find returns the node at name, or nil. The caller holds the lock.
-func (m *Mem) find(name string) *node {
-	at := m.root
+func (m *Mem) find(name string) *memNode {
+	current := m.root
 	for _, part := range strings.Split(strings.Trim(path.Clean(name), "/"), "/") {
 		if part == "" || part == "." {
 			continue
 		}
-		if at = at.children[part]; at == nil {
+		if current = current.children[part]; current == nil {
 			return nil
 		}
 	}
-	return at
+	return current
 }
 
-func (m *Mem) parent(name string) (*node, string) {
+func (m *Mem) parent(name string) (*memNode, string) {
 	dir, base := path.Split(path.Clean(name))
 	p := m.find(dir)
-	if p == nil || !p.dir {
+	if p == nil || !p.isDir {
 		return nil, base
 	}
 	return p, base
@@ -284,7 +284,7 @@ func (m *Mem) parent(name string) (*node, string) {
 
 // Create implements FS.
 func (m *Mem) Create(name string) (File, error) {
-	after, err := m.runInjector(OpCreate, name)
+	lateErr, err := m.runInjector(OpCreate, name)
 	if err != nil {
 		return nil, err
 	}
@@ -296,46 +296,46 @@ func (m *Mem) Create(name string) (File, error) {
 	}
 	n := p.children[base]
 	if n == nil {
-		n = &node{}
+		n = &memNode{}
 		p.children[base] = n
 	}
-	n.data, n.unsynced, n.lost, n.truncated = nil, nil, nil, true
-	return m.newHandle(n, name, after)
+	n.data, n.unsyncedWrites, n.lostWrites, n.truncated = nil, nil, nil, true
+	return m.newHandle(n, name, lateErr)
 }
 
 // Open implements FS.
 func (m *Mem) Open(name string) (File, error) {
-	after, err := m.runInjector(OpOpen, name)
+	lateErr, err := m.runInjector(OpOpen, name)
 	if err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(name)
-	if n == nil || n.dir {
+	if n == nil || n.isDir {
 		return nil, errNotExist(OpOpen, name)
 	}
-	return m.newHandle(n, name, after)
+	return m.newHandle(n, name, lateErr)
 }
 
 // Edit implements FS.
 func (m *Mem) Edit(name string) (File, error) {
-	after, err := m.runInjector(OpEdit, name)
+	lateErr, err := m.runInjector(OpEdit, name)
 	if err != nil {
 		return nil, err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(name)
-	if n == nil || n.dir {
+	if n == nil || n.isDir {
 		return nil, errNotExist(OpEdit, name)
 	}
-	return m.newHandle(n, name, after)
+	return m.newHandle(n, name, lateErr)
 }
 
 // Rename implements FS.
 func (m *Mem) Rename(from, to string) error {
-	after, err := m.runInjector(OpRename, from)
+	lateErr, err := m.runInjector(OpRename, from)
 	if err != nil {
 		return err
 	}
@@ -346,18 +346,18 @@ func (m *Mem) Rename(from, to string) error {
 	if p == nil || q == nil || p.children[base] == nil {
 		return errNotExist(OpRename, from)
 	}
-	if old := q.children[newBase]; old != nil && old.dir && len(old.children) > 0 {
+	if old := q.children[newBase]; old != nil && old.isDir && len(old.children) > 0 {
 		return fmt.Errorf("rename %s to %s: folder is not empty", from, to)
 	}
 	n := p.children[base]
 	delete(p.children, base)
 	q.children[newBase] = n
-	return after
+	return lateErr
 }
 
 // Link implements FS.
 func (m *Mem) Link(old, to string) error {
-	after, err := m.runInjector(OpLink, old)
+	lateErr, err := m.runInjector(OpLink, old)
 	if err != nil {
 		return err
 	}
@@ -366,13 +366,13 @@ func (m *Mem) Link(old, to string) error {
 	n := m.find(old)
 	p, base := m.parent(to)
 	switch {
-	case n == nil || n.dir || p == nil:
+	case n == nil || n.isDir || p == nil:
 		return errNotExist(OpLink, old)
 	case p.children[base] != nil:
 		return &fs.PathError{Op: string(OpLink), Path: to, Err: fs.ErrExist}
 	}
 	p.children[base] = n
-	return after
+	return lateErr
 }
 
 // Remove implements FS.
@@ -388,7 +388,7 @@ func (m *Mem) Remove(name string) error {
 			return err
 		}
 	}
-	after, err := m.runInjector(OpRemove, name)
+	lateErr, err := m.runInjector(OpRemove, name)
 	if err != nil {
 		return err
 	}
@@ -397,18 +397,18 @@ func (m *Mem) Remove(name string) error {
 	if p, base := m.parent(name); p != nil {
 		delete(p.children, base)
 	}
-	return after
+	return lateErr
 }
 
 // List implements FS.
 func (m *Mem) List(dir string) ([]string, error) {
-	if after, err := m.runInjector(OpList, dir); err != nil || after != nil {
-		return nil, errors.Join(err, after)
+	if lateErr, err := m.runInjector(OpList, dir); err != nil || lateErr != nil {
+		return nil, errors.Join(err, lateErr)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(dir)
-	if n == nil || !n.dir {
+	if n == nil || !n.isDir {
 		return nil, errNotExist(OpList, dir)
 	}
 	return slices.Sorted(maps.Keys(n.children)), nil
@@ -416,39 +416,39 @@ func (m *Mem) List(dir string) ([]string, error) {
 
 // MkdirAll implements FS.
 func (m *Mem) MkdirAll(dir string) error {
-	after, err := m.runInjector(OpMkdir, dir)
+	lateErr, err := m.runInjector(OpMkdir, dir)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	at := m.root
+	current := m.root
 	for _, part := range strings.Split(strings.Trim(path.Clean(dir), "/"), "/") {
 		if part == "" || part == "." {
 			continue
 		}
-		next := at.children[part]
+		next := current.children[part]
 		if next == nil {
 			next = newDir()
-			at.children[part] = next
+			current.children[part] = next
 		}
-		at = next
+		current = next
 	}
-	return after
+	return lateErr
 }
 
 // SyncDir implements FS.
 func (m *Mem) SyncDir(dir string) error {
-	after, err := m.runInjector(OpSyncDir, dir)
+	lateErr, err := m.runInjector(OpSyncDir, dir)
 	if err != nil {
 		return err
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n := m.find(dir)
-	if n == nil || !n.dir {
+	if n == nil || !n.isDir {
 		return errNotExist(OpSyncDir, dir)
 	}
-	n.durable = maps.Clone(n.children)
-	return after
+	n.durableChildren = maps.Clone(n.children)
+	return lateErr
 }

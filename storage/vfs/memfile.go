@@ -26,7 +26,7 @@ func (d *LateFailure) Unwrap() error { return d.Err }
 // memFile is an open file of a Mem.
 type memFile struct {
 	fs     *Mem
-	node   *node
+	node   *memNode
 	name   string
 	offset int64
 	closed bool
@@ -34,13 +34,13 @@ type memFile struct {
 
 // injectAndLock runs the injector and acquires the lock, which the caller must release. It fails if the file
 // is closed.
-func (f *memFile) injectAndLock(op Op) (after, err error) {
-	after, err = f.fs.runInjector(op, f.name)
+func (f *memFile) injectAndLock(op Op) (lateErr, err error) {
+	lateErr, err = f.fs.runInjector(op, f.name)
 	f.fs.mu.Lock()
 	if f.closed {
 		return nil, &fs.PathError{Op: string(op), Path: f.name, Err: fs.ErrClosed}
 	}
-	return after, err
+	return lateErr, err
 }
 
 func (f *memFile) Read(b []byte) (int, error) {
@@ -53,9 +53,9 @@ func (f *memFile) Read(b []byte) (int, error) {
 }
 
 func (f *memFile) ReadAt(b []byte, off int64) (int, error) {
-	after, err := f.injectAndLock(OpRead)
+	lateErr, err := f.injectAndLock(OpRead)
 	defer f.fs.mu.Unlock()
-	if err := errors.Join(err, after); err != nil {
+	if err := errors.Join(err, lateErr); err != nil {
 		return 0, err
 	}
 	if off >= int64(len(f.node.data)) {
@@ -74,7 +74,7 @@ func (f *memFile) WriteAt(b []byte, off int64) (int, error) { return f.write(b, 
 
 // write writes at off, or appends if off is negative.
 func (f *memFile) write(b []byte, off int) (int, error) {
-	after, err := f.injectAndLock(OpWrite)
+	lateErr, err := f.injectAndLock(OpWrite)
 	defer f.fs.mu.Unlock()
 	if off < 0 {
 		off = len(f.node.data)
@@ -83,17 +83,17 @@ func (f *memFile) write(b []byte, off int) (int, error) {
 		f.node.write(b, off)
 	}
 	if err == nil {
-		err = after
+		err = lateErr
 	}
 	return len(b), err
 }
 
 // completedPart returns the part of b that takes effect when the injector returned err.
 func completedPart[T any](b []T, err error) ([]T, error) {
-	var half *PartialFailure
+	var partial *PartialFailure
 	switch {
-	case errors.As(err, &half):
-		return b[:len(b)/2], half.Err
+	case errors.As(err, &partial):
+		return b[:len(b)/2], partial.Err
 	case err != nil:
 		return nil, err
 	}
@@ -111,25 +111,25 @@ func (f *memFile) Data(off int64) (int64, error) { return off, nil }
 // WriteOut implements File. The data may still be in the disk's volatile cache, so a crash can lose it. As
 // with Sync, no later sync writes the data of a failed call.
 func (f *memFile) WriteOut(int64, int64) error {
-	after, err := f.injectAndLock(OpWriteOut)
+	lateErr, err := f.injectAndLock(OpWriteOut)
 	defer f.fs.mu.Unlock()
-	if err = errors.Join(err, after); err == nil || f.closed {
+	if err = errors.Join(err, lateErr); err == nil || f.closed {
 		return err
 	}
 	n := f.node
-	n.lost, n.unsynced = append(n.lost, n.unsynced...), nil
+	n.lostWrites, n.unsyncedWrites = append(n.lostWrites, n.unsyncedWrites...), nil
 	return err
 }
 
 func (f *memFile) Allocate(size int64) error {
-	after, err := f.injectAndLock(OpAllocate)
+	lateErr, err := f.injectAndLock(OpAllocate)
 	defer f.fs.mu.Unlock()
-	grow, err := completedPart(make([]byte, max(0, int(size)-len(f.node.data))), err)
-	if len(grow) > 0 {
-		f.node.write(grow, len(f.node.data))
+	zeros, err := completedPart(make([]byte, max(0, int(size)-len(f.node.data))), err)
+	if len(zeros) > 0 {
+		f.node.write(zeros, len(f.node.data))
 	}
 	if err == nil {
-		err = after
+		err = lateErr
 	}
 	return err
 }
@@ -137,40 +137,40 @@ func (f *memFile) Allocate(size int64) error {
 // Sync implements File. As with a real fsync, later syncs neither write nor report the data of a failed one,
 // although it stays readable until a power failure.
 func (f *memFile) Sync() error {
-	after, err := f.injectAndLock(OpSync)
+	lateErr, err := f.injectAndLock(OpSync)
 	defer f.fs.mu.Unlock()
 	if f.closed {
 		return err
 	}
 	n := f.node
-	done, err := completedPart(n.unsynced, err)
+	syncedWrites, err := completedPart(n.unsyncedWrites, err)
 	if n.truncated && err == nil {
-		n.synced, n.truncated = nil, false
+		n.syncedData, n.truncated = nil, false
 	}
-	for _, s := range done {
+	for _, s := range syncedWrites {
 		n.persist(s)
 	}
-	n.lost = append(n.lost, n.unsynced[len(done):]...)
-	n.unsynced = nil
+	n.lostWrites = append(n.lostWrites, n.unsyncedWrites[len(syncedWrites):]...)
+	n.unsyncedWrites = nil
 	if err == nil {
-		err = after
+		err = lateErr
 	}
 	return err
 }
 
 func (f *memFile) Size() (int64, error) {
-	after, err := f.injectAndLock(OpSize)
+	lateErr, err := f.injectAndLock(OpSize)
 	defer f.fs.mu.Unlock()
-	return int64(len(f.node.data)), errors.Join(err, after)
+	return int64(len(f.node.data)), errors.Join(err, lateErr)
 }
 
 // Close implements io.Closer. The file is closed even if Close returns an error.
 func (f *memFile) Close() error {
-	after, err := f.injectAndLock(OpClose)
+	lateErr, err := f.injectAndLock(OpClose)
 	defer f.fs.mu.Unlock()
 	if !f.closed {
 		f.closed = true
 		f.fs.openFiles--
 	}
-	return errors.Join(err, after)
+	return errors.Join(err, lateErr)
 }

@@ -55,7 +55,7 @@ func (f *osFile) Allocate(size int64) error {
 
 // Shrink implements Shrinker.
 func (f *osFile) Shrink(size int64) error {
-	if now, err := f.Size(); err != nil || now <= size {
+	if current, err := f.Size(); err != nil || current <= size {
 		return err
 	}
 	return f.Truncate(size)
