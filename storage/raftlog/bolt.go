@@ -72,7 +72,7 @@ type Bolt struct {
 	tail                  tailCache
 	contiguousFrom        uint64 // see ContiguousFrom
 	file                  *os.File
-	panicErr              atomic.Pointer[error] // see guard
+	panicErr              atomic.Pointer[error] // see runRecovering
 	suffixDeleted         atomic.Bool           // a suffix was deleted, and nothing has been stored since
 	allocatedBytes        atomic.Int64          // preallocated size of the file
 	diskFull              atomic.Bool           // the last call of Reserve found the disk full

@@ -5,12 +5,12 @@ import (
 	"runtime/debug"
 )
 
-// runRecovering runs one bbolt operation and converts a panic to ErrDamaged, so that only this group fails. bbolt
-// panics on a corrupt page, and faults on a read error because the file is memory-mapped. It has committed
-// nothing then, but may hold locks forever, so all later operations fail too.
+// runRecovering runs one bbolt operation and converts a panic to ErrDamaged, so that only this group fails.
+// bbolt panics on a corrupt page, and faults on a read error because the file is memory-mapped. It has
+// committed nothing then, but may hold locks forever, so all later operations fail too.
 //
-// guard cannot catch a panic during the rollback of a failed write, when bbolt reads all pages on another
-// goroutine. The process then dies, and detects the corrupt page on restart.
+// runRecovering cannot catch a panic during the rollback of a failed write, when bbolt reads all pages on
+// another goroutine. The process then dies, and detects the corrupt page on restart.
 func (b *Bolt) runRecovering(op func() error) (err error) {
 	if cause := b.panicErr.Load(); cause != nil {
 		return *cause

@@ -46,7 +46,7 @@ type deletion struct {
 	index uint64
 }
 
-// submit queues r and returns when it is durable. If last is set, the WAL accepts no further requests.
+// submit queues r and returns when it is durable. If closeAfter is set, the WAL accepts no further requests.
 func (w *WAL) submit(r *request, closeAfter bool) error {
 	r.wake = make(chan bool, 1)
 	w.mu.Lock()

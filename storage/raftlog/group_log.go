@@ -37,7 +37,7 @@ type GroupLog struct {
 	cacheHits, cacheMisses                         atomic.Uint64
 }
 
-// writeState is the extent of a log after the records encoded so far. next is 0 if the log is empty.
+// writeState is the extent of a log after the records encoded so far. nextIndex is 0 if the log is empty.
 type writeState struct {
 	firstIndex, nextIndex uint64
 	suffixDeleted         bool // a suffix was deleted, and nothing has been stored since
@@ -102,7 +102,7 @@ func (g *GroupLog) readWith(read func(r *entryRef, gid, index uint64, l *raft.Lo
 		if err == nil {
 			return nil
 		}
-		// Since find, the entry may have been deleted or rewritten, and its old file recycled.
+		// Since findRef, the entry may have been deleted or rewritten, and its old file recycled.
 		current, exists := g.findRef(index)
 		if exists && current == ref {
 			return fmt.Errorf("read entry %d of group %d: %w", index, g.gid, err)

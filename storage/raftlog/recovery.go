@@ -97,9 +97,9 @@ func (r *readAheadReader) findBatches(off int64, seed uint32) (first, end int64,
 // recoveredFile is a file's state during recovery.
 type recoveredFile struct {
 	*walFile
-	used            bool   // it holds or once held records
-	firstBatchValid bool   // its first batch record is valid
-	prevSeq         uint64 // prevSeq and prevEnd are from that record
+	used            bool // it holds or once held records
+	firstBatchValid bool
+	prevSeq         uint64 // prevSeq and prevEnd are from the first batch record
 	prevEnd         int64
 	badHeader       bool  // the header is corrupt, so no record can be read
 	lossErr         error // why records may be missing in or before this file
@@ -177,7 +177,7 @@ func (w *WAL) openForRecovery(seq uint64, path string) (recoveredFile, error) {
 	}
 	file := recoveredFile{walFile: &walFile{seq: seq, path: path, f: f}}
 	w.files = append(w.files, file.walFile) // so that it is closed on error; recover rebuilds the list
-	// A stale cached page would look like the end of the log; see ref.read.
+	// A stale cached page would look like the end of the log; see entryRef.read.
 	if err := f.DropCache(); err != nil {
 		w.opts.Log.Warn("failed to evict a Raft log file from the page cache", "file", path, "err", err)
 	}

@@ -29,8 +29,9 @@ const (
 	// rewriteChunkBytes.
 	rewriteBytesMax   = 4 << 20
 	rewriteChunkBytes = 1 << 20
-	// Beyond snapshotThresholdFiles plus snapshotThresholdFilesPerGroup files per group, the groups in the oldest file are asked for a
-	// snapshot. At twice that number its live entries are rewritten, whatever their size.
+	// With more than snapshotThresholdFiles files plus snapshotThresholdFilesPerGroup for each group, the
+	// groups in the oldest file are asked for a snapshot. At twice that number its live entries are
+	// rewritten, whatever their size.
 	snapshotThresholdFiles         = 16
 	snapshotThresholdFilesPerGroup = 8
 	// diskFullInterval is how often, on a full disk, snapshots are requested and rewrites are retried.
@@ -303,7 +304,7 @@ func (k *recycler) retire(f *walFile) error {
 
 // liveEntry is an entry to be rewritten to the active file.
 type liveEntry struct {
-	oldRef entryRef // its old location
+	oldRef entryRef
 	log    raft.Log
 }
 

@@ -48,9 +48,9 @@ type WAL struct {
 	foundNoFiles bool
 
 	mu sync.Mutex
-	// walCorruption is corruption that affects every group except those in rebuilt, which were dropped after
-	// it. groupCorruption holds the corruption of single groups. Recovery sets these fields, and Drop repairs
-	// a group.
+	// walCorruption is corruption that affects every group except those in rebuiltGroups, which were dropped
+	// after it. groupCorruption holds the corruption of single groups. Recovery sets these fields, and Drop
+	// repairs a group.
 	walCorruption   error
 	groupCorruption map[uint64]error
 	rebuiltGroups   map[uint64]bool
@@ -66,7 +66,7 @@ type WAL struct {
 	prevSeq       uint64
 	prevEnd       int64
 	writeErr      error // set by a failed write, after which the file cannot be trusted
-	needsNewFile  bool  // the next write must start a new file
+	needsNewFile  bool  // the active file was abandoned after a rejected write
 	truncatedLogs int   // number of logs whose suffix is being replaced
 	pages         pageBuffer
 	syncer        vfs.Syncer

@@ -25,8 +25,8 @@ type watchdog struct {
 	generation int // identifies the monitored write
 }
 
-// newWatchdog calls slow when a write takes longer than slowAfter and hung
-// when it takes longer than hungAfter.
+// newWatchdog returns a watchdog that calls onSlow when a write takes longer than slowAfter, and onHung when
+// it takes longer than hungAfter.
 func newWatchdog(slowAfter, hungAfter time.Duration, onSlow, onHung func()) *watchdog {
 	step := max(hungAfter/watchdogSteps, time.Millisecond)
 	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), onSlow: onSlow, onHung: onHung}

@@ -20,7 +20,7 @@ func (s *Store) addToBacklog(c *chunk) {
 		return
 	}
 	if p := s.folder.pager; p.backlogBytesMax.Load() > 0 {
-		c.sealed, c.mem.inBacklog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlog
+		c.sealed, c.mem.inBacklog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlogBytes
 		c.mem.unlink()
 		s.backlog.push(c.mem)
 		p.backlogBytes.Add(c.mem.memory())

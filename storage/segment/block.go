@@ -13,7 +13,7 @@ const (
 	// shortQueueBlockBytes limits the block size of a queue that holds fewer bytes than this. A full chunk
 	// has fewer than blocksMax blocks of this size.
 	shortQueueBlockBytes = 32 << 10
-	// blocksMax keeps block numbers within the bits of resident.owned and resident.escaped.
+	// blocksMax keeps block numbers within the bits of resident.ownedBlocks and resident.retainedBlocks.
 	blocksMax = 64
 	// freeBlocksMax and freeBytesMax limit the blocks that a group keeps for reuse.
 	freeBlocksMax = 64
@@ -30,9 +30,8 @@ type blockPool struct {
 // ShareBlocks makes the store allocate its largest blocks from pool, and return them to it.
 func (s *Store) ShareBlocks(pool *buffer.Pool) { s.freeBlocks.sharedPool = pool }
 
-// get returns a block for bodies of n bytes. wanted is the preferred size, at least 2*n. It is rounded down
-// to a multiple of n, because consecutive bodies tend to have the same size and the remainder would be
-// wasted.
+// get returns a block for bodies of n bytes. preferredSize is at least 2*n. It is rounded down to a multiple
+// of n, because consecutive bodies tend to have the same size and the remainder would be wasted.
 func (p *blockPool) get(n, preferredSize int) []byte {
 	size := blockBytesMax
 	if preferredSize < blockBytesMax {

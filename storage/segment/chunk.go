@@ -44,11 +44,11 @@ type chunk struct {
 	first     uint64     // slot i is message first+i
 	usage     usage      // of the live messages; an estimate if some were dropped while paged out
 	mem       *resident  // nil while paged out
-	deadSlots *bitmap    // dead slots above prefix; nil if there are none
+	deadSlots *bitmap    // those at or above deadPrefix; nil if there are none
 	attrs     *slotAttrs // while paged out; nil if all messages have commonAttrs
 
-	// headExpiryMs is the expiry of the first live message while the chunk is paged out, or expiryUnknown if that
-	// message has been dropped since.
+	// headExpiryMs is the expiry of the first live message while the chunk is paged out, or expiryUnknown if
+	// that message has been dropped since.
 	headExpiryMs int64
 	// expiries holds, by slot, the expiry times of other messages that were requested while the chunk was
 	// paged out. Each is expiryUnknown until the chunk is loaded, and is kept when the chunk is paged out

@@ -43,9 +43,9 @@ type file struct {
 	size   atomic.Int64 // end of the last complete extent
 	refs   atomic.Int32 // from live extents, views and the writer
 
-	isCurrent   atomic.Bool  // it is a writer's current file
-	frozen      atomic.Bool  // no further extent may be started
-	syncedBytes atomic.Int64 // bytes that are durable
+	isCurrent   atomic.Bool // it is a writer's current file
+	frozen      atomic.Bool // no further extent may be started
+	syncedBytes atomic.Int64
 	// syncFailed means that the file's durability is unknown. It can be read, but no snapshot may rely on it.
 	syncFailed atomic.Bool
 	// syncMu serializes the calls that can report a writeback error. The kernel reports it only once, so a
@@ -121,9 +121,9 @@ func (f *file) flushRange(from, to int64) error {
 type Folder struct {
 	pager          *Pager
 	dir            string
-	runID          string        // random part of file names, unique among Folders of the same directory
-	lastFileNumber atomic.Uint64 // of the newest file
-	pageWriter     writer        // owned by the Pager's writer goroutine
+	runID          string // random part of file names, unique among Folders of the same directory
+	lastFileNumber atomic.Uint64
+	pageWriter     writer // owned by the Pager's writer goroutine
 
 	// Guarded by pager.mu.
 	files          []*file

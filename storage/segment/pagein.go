@@ -89,7 +89,7 @@ func (s *Store) Expiry(q, seq uint64) (ms int64, known bool) {
 	return 0, false
 }
 
-// requestExpiry makes install record the expiry of a slot.
+// requestExpiry makes installLoadedChunk record the expiry of a slot.
 func (c *chunk) requestExpiry(slot uint16) {
 	if c.expiries == nil {
 		c.expiries = map[uint16]int64{}

@@ -46,7 +46,7 @@ type Pager struct {
 	wakeWriter      chan struct{} // cap 1: wakes the writer goroutine
 	stopCh          chan struct{} // closed when stopped is set
 	stats           pagerCounters
-	lastWriteFailed bool   // the last write failed; owned by writeLoop
+	lastWriteFailed bool   // owned by writeLoop
 	indexBuf        []byte // owned by readLoop
 
 	compactDue <-chan time.Time // owned by writeLoop
@@ -63,7 +63,7 @@ type Pager struct {
 	closedFolders     []*Folder // their pageWriter may still have a file open
 	passCount         uint64    // completed by the writer goroutine
 	lastPassFellShort bool      // the last pass could not free enough
-	writeFailed       bool      // stuck because of a write error
+	writeFailed       bool      // the last pass fell short because of a write error
 	stopped           bool
 	waitsCanceled     bool // see CancelWaits
 	wg                sync.WaitGroup

@@ -7,12 +7,12 @@ type queue struct {
 	id                 uint64
 	chunks             []*chunk // each has a live message, except possibly the last
 	lastSeq            uint64   // highest sequence number that was put
-	hasLastSeq         bool     // last is valid
+	hasLastSeq         bool
 	inDrainedRing      bool
 	lastFoundIndex     int   // index of the chunk last found
 	usage              usage // of the live messages
 	pagedOutChunks     int   // number of chunks that are only on disk
-	hasReader          bool  // a reader is at hint
+	hasReader          bool  // a reader is in the chunk at lastFoundIndex
 	missedReservations uint8 // consecutive chunks that were evicted before their waiting reader used them
 }
 

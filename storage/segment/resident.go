@@ -34,7 +34,7 @@ type resident struct {
 	currentBlock     int   // the block being filled; -1 if there is none
 	currentBlockUsed int   // bytes used in the current block
 
-	ownedBlocks, retainedBlocks uint64 // bit i of owned: the chunk allocated block i; of escaped: a reader may have retained part of block i
+	ownedBlocks, retainedBlocks uint64 // bit i: the chunk allocated block i; a reader may have retained part of block i
 
 	bytes          int64 // memory that the chunk allocated itself
 	sharedPart     int64 // the chunk's portion of the memory shared with other queues
@@ -48,8 +48,8 @@ type resident struct {
 	chunk          *chunk
 	queue          *queue
 	recsAliased    bool // recs is a slice of the records of a shared run; see shared.go
-	loadedFromDisk bool // it was read from disk, and is counted in Pager.loaded
-	inBacklog      bool // it is in Store.backlog, and counted in Pager.backlog
+	loadedFromDisk bool // counted in Pager.loadedBytes
+	inBacklog      bool // in Store.backlog, and counted in Pager.backlogBytes
 }
 
 func (h *resident) addRec(s *Store, r rec) {
@@ -89,7 +89,7 @@ func (h *resident) usesShare() bool { return h.ownedBlocks != 1<<len(h.blocks)-1
 // memory returns the chunk's memory, including its portion of the memory shared with other queues.
 func (h *resident) memory() int64 { return h.bytes + h.sharedPart }
 
-// record returns the message in slot. keep means that the caller may retain the body.
+// record returns the message in slot. mayRetain means that the caller may retain the body.
 func (h *resident) record(slot int, mayRetain bool) Record {
 	r := &h.recs[slot]
 	if mayRetain {

@@ -64,9 +64,9 @@ type share struct {
 // shareRef is the use of a share by one block of a chunk.
 type shareRef struct {
 	share     *share
-	bytes     int64  // size of the bodies in the block
-	ownBytes  int64  // this queue's portion of bytes: each body's size divided by its number of queues
-	liveCount uint16 // number of live messages
+	bytes     int64 // size of the bodies in the block
+	ownBytes  int64 // this queue's portion of bytes: each body's size divided by its number of queues
+	liveCount uint16
 }
 
 // sharedMessage is a message whose body has been placed in a share.
@@ -267,7 +267,7 @@ func (h *resident) aliasRec(run *share, block int) bool {
 	return true
 }
 
-// releaseRef releases a block's share reference, if any. escaped means that a reader may have retained the
+// releaseRef releases a block's share reference, if any. retained means that a reader may have retained the
 // data.
 func (s *Store) releaseRef(h *resident, block int, retained bool) {
 	ref := h.refOf(block)

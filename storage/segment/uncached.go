@@ -7,8 +7,9 @@ type UncachedRead struct {
 	chunk chunkView
 }
 
-// UncachedRead captures the chunk with the first live message of queue q at or after seq, or, if back is set,
-// the last at or before it. ok is false if there is none. The caller must release the result.
+// UncachedRead captures the chunk with the first live message of queue q at or after seq, or, if backward is
+// set, the last at or before it. found is that message's sequence number, and ok is false if there is none.
+// The caller must release the result.
 func (s *Store) UncachedRead(q, seq uint64, backward bool) (l *UncachedRead, found uint64, ok bool) {
 	qu := s.queue(q)
 	if qu == nil || s.closed {
@@ -83,7 +84,8 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// nearestLive returns the first live message at or after seq, or, if back is set, the last at or before it.
+// nearestLive returns the first live message at or after seq, or, if backward is set, the last at or before
+// it.
 func (c *chunk) nearestLive(seq uint64, backward bool) (uint64, bool) {
 	first, last, step := int(c.deadPrefix), int(c.slots)-1, 1
 	if backward {

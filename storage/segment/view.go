@@ -16,8 +16,9 @@ type queueView struct {
 	chunks []chunkView
 }
 
-// chunkView shares a chunk's records and bodies, which only grow beyond the captured lengths. prefix and dead
-// are copies, so later drops do not affect it. For a paged-out chunk it holds a reference to the extent.
+// chunkView shares a chunk's records and bodies, which only grow beyond the captured lengths. deadPrefix and
+// deadSlots are copies, so later drops do not affect it. For a paged-out chunk it holds a reference to the
+// extent.
 type chunkView struct {
 	first             uint64
 	slots, deadPrefix int

@@ -34,7 +34,7 @@ type Receiver struct {
 
 	partFile      vfs.File // the file being written, or nil
 	partIndex     int      // its position in files
-	unsyncedBytes int      // bytes written since the last sync
+	unsyncedBytes int
 
 	reader  *stateReader // set by Offer
 	corrupt bool         // the received files must not be reused

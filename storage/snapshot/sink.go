@@ -36,7 +36,7 @@ type Sink struct {
 	flushedBytes  int64 // bytes passed to WriteOut; the state may be large
 	writeErr      error // set by a failed Write or Link; the snapshot cannot be finished
 
-	fromPeer bool // the snapshot is from a peer
+	fromPeer bool
 
 	closed bool
 	err    error // result of the first Close, or errCancelled

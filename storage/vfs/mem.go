@@ -44,9 +44,9 @@ type Mem struct {
 type memNode struct {
 	isDir                     bool
 	data, syncedData          []byte
-	unsyncedWrites            []span // writes since the last sync, in order
-	lostWrites                []span // writes dropped by a failed sync (see memFile.Sync); older than unsynced
-	truncated                 bool   // since the last sync, before the writes in unsynced
+	unsyncedWrites            []span // since the last sync, in order
+	lostWrites                []span // dropped by a failed sync (see memFile.Sync); older than unsyncedWrites
+	truncated                 bool   // since the last sync, before unsyncedWrites
 	children, durableChildren map[string]*memNode
 }
 
@@ -209,7 +209,7 @@ func (n *memNode) write(b []byte, off int) {
 	}
 }
 
-// clearLost removes an overwritten range from n.lost.
+// clearLost removes an overwritten range from n.lostWrites.
 func (n *memNode) clearLost(from, to int) {
 	var lost []span
 	for _, s := range n.lostWrites {

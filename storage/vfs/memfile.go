@@ -33,7 +33,7 @@ type memFile struct {
 }
 
 // injectAndLock runs the injector and acquires the lock, which the caller must release. It fails if the file
-// is closed.
+// is closed. For the results, see Mem.runInjector.
 func (f *memFile) injectAndLock(op Op) (lateErr, err error) {
 	lateErr, err = f.fs.runInjector(op, f.name)
 	f.fs.mu.Lock()
