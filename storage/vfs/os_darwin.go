@@ -46,9 +46,9 @@ func Reserve(f *os.File, size int64) error {
 }
 
 // Space returns the bytes available to an unprivileged user and the total size of dir's file system.
-func Space(isDir string) (free, size uint64, err error) {
+func Space(dir string) (free, size uint64, err error) {
 	var s unix.Statfs_t
-	if err := unix.Statfs(isDir, &s); err != nil {
+	if err := unix.Statfs(dir, &s); err != nil {
 		return 0, 0, os.NewSyscallError("statfs", err)
 	}
 	return s.Bavail * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), nil

@@ -141,8 +141,8 @@ func Reserve(f *os.File, size int64) error {
 }
 
 // Space returns the bytes available to this user and the total size of dir's file system.
-func Space(isDir string) (free, size uint64, err error) {
-	path, err := windows.UTF16PtrFromString(isDir)
+func Space(dir string) (free, size uint64, err error) {
+	path, err := windows.UTF16PtrFromString(dir)
 	if err != nil {
 		return 0, 0, err
 	}
