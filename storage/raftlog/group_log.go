@@ -177,7 +177,7 @@ func (r *entryRef) matches(rec *record, gid, index uint64) bool {
 	return rec.gid == gid && rec.index == index && rec.term == r.term && rec.payloadLen == r.size
 }
 
-// parseRecordHeader implements GetHead.
+// readHead implements GetHead.
 func (r *entryRef) readHead(gid, index uint64, l *raft.Log) error {
 	var b [recordHeaderBytes]byte
 	if _, err := r.file.f.ReadAt(b[:], int64(r.off)); err != nil {
