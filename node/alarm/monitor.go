@@ -46,7 +46,7 @@ type Monitor struct {
 	gc collector // owned by Run
 
 	mu              sync.Mutex
-	memoryFraction  float64 // of total
+	memoryFraction  float64 // of totalMemory
 	memoryBytes     uint64  // overrides memoryFraction unless 0
 	diskFreeBytes   uint64  // 0 selects the default
 	alarmState              // current

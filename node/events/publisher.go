@@ -97,7 +97,7 @@ func (p *Publisher) publish(key string, h headers) {
 	}
 }
 
-// drain routes the waiting events in order, and returns when there are none.
+// drain routes the pending events in order, and returns when there are none.
 func (p *Publisher) drain() {
 	dropped := p.Dropped()
 	cause := errTooManyEvents
