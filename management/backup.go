@@ -22,17 +22,17 @@ type Backups interface {
 	backup.Cluster
 	// RestoreMessages enqueues messages from a backup, each at most once; from identifies their source queue.
 	// It returns the number enqueued, after the commit.
-	RestoreMessages(ctx context.Context, to *meta.Queue, from uint64, all []mq.Stored) (entered int, err error)
+	RestoreMessages(ctx context.Context, target *meta.Queue, sourceID uint64, messages []mq.Stored) (enqueued int, err error)
 	// RestoreStream is like RestoreMessages for consecutive parts of a stream. complete is false if the
 	// stream cannot accept all parts, because it has other messages or publishers, or lacks earlier parts.
-	RestoreStream(ctx context.Context, to *meta.Queue, from uint64, parts []stream.Part) (entered int, complete bool, err error)
+	RestoreStream(ctx context.Context, target *meta.Queue, sourceID uint64, parts []stream.Part) (enqueued int, complete bool, err error)
 }
 
 const (
 	// backupsMax limits the concurrent backup and restore requests.
 	backupsMax = 4
-	// backupStall is how long the client may stop reading a backup.
-	backupStall = 5 * time.Minute
+	// backupStallTimeout is how long the client may stop reading a backup.
+	backupStallTimeout = 5 * time.Minute
 	// pieceTimeout limits the upload of a piece, and separately its restoration.
 	pieceTimeout = time.Minute
 	// backupRateMax is the highest rate that can be requested, in MiB per second.
@@ -77,32 +77,32 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	}
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // the request's read deadline would cancel the context
-	_ = control.SetWriteDeadline(time.Now().Add(backupStall))
-	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
-	began := time.Now()
+	_ = control.SetWriteDeadline(time.Now().Add(backupStallTimeout))
+	author := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
+	start := time.Now()
 	st, err := s.source.API.Status.Status(r.Context(), 0)
-	var m *backup.Snapshot
+	var snapshot *backup.Snapshot
 	if err == nil {
-		m, err = backup.Begin(r.Context(), s.source.Backups, st.Cluster, st.Version)
+		snapshot, err = backup.Begin(r.Context(), s.source.Backups, st.Cluster, st.Version)
 	}
 	if err != nil {
 		s.log.Warn("backup failed", "operator", o.Name, "err", err)
-		code, shown := toAPIError(err)
-		writeControlError(w, code, shown)
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
 		return
 	}
-	defer m.Close(r.Context())
-	s.source.API.Note(mq.Event{Action: "command", By: by, Object: "backup", Result: mq.EventDone})
+	defer snapshot.Close(r.Context())
+	s.source.API.Note(mq.Event{Action: "command", By: author, Object: "backup", Result: mq.EventDone})
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
 	out := &rateLimitedWriter{ctx: r.Context(), w: w, control: control, bytesPerSecond: float64(rate) * (1 << 20)}
-	messages, err := m.Write(r.Context(), out)
+	messages, err := snapshot.Write(r.Context(), out)
 	if err != nil {
-		s.log.Warn("backup aborted", "operator", o.Name, "bytes", out.bytes, "err", err)
+		s.log.Warn("backup aborted", "operator", o.Name, "bytes", out.bytesWritten, "err", err)
 		_ = control.Flush()         // the buffered data contains the reason
 		panic(http.ErrAbortHandler) // otherwise the client would see a complete response
 	}
-	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "bytes", out.bytes, "took", time.Since(began))
+	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "bytes", out.bytesWritten, "took", time.Since(start))
 }
 
 // rateLimitedWriter limits the write rate, and times out if the client stops reading.
@@ -111,23 +111,23 @@ type rateLimitedWriter struct {
 	w              io.Writer
 	control        *http.ResponseController
 	bytesPerSecond float64 // 0 for no limit
-	bytes          int64
-	next           time.Time
+	bytesWritten   int64
+	nextWriteAt    time.Time
 }
 
 func (p *rateLimitedWriter) Write(b []byte) (int, error) {
-	if now := time.Now(); p.next.Before(now) {
-		p.next = now
+	if now := time.Now(); p.nextWriteAt.Before(now) {
+		p.nextWriteAt = now
 	}
 	if p.bytesPerSecond > 0 {
-		p.next = p.next.Add(time.Duration(float64(len(b)) / p.bytesPerSecond * float64(time.Second)))
+		p.nextWriteAt = p.nextWriteAt.Add(time.Duration(float64(len(b)) / p.bytesPerSecond * float64(time.Second)))
 	}
-	_ = p.control.SetWriteDeadline(time.Now().Add(backupStall))
+	_ = p.control.SetWriteDeadline(time.Now().Add(backupStallTimeout))
 	n, err := p.w.Write(b)
-	if p.bytes += int64(n); err != nil {
+	if p.bytesWritten += int64(n); err != nil {
 		return n, err
 	}
-	wait := time.NewTimer(time.Until(p.next))
+	wait := time.NewTimer(time.Until(p.nextWriteAt))
 	defer wait.Stop()
 	select {
 	case <-wait.C:
@@ -152,42 +152,42 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitData, "%v", err))
 		return
 	}
-	from := &p.Queue
-	to := from.Find(s.source.Metadata.View())
-	if to == nil {
+	sourceQueue := &p.Queue
+	target := sourceQueue.Find(s.source.Metadata.View())
+	if target == nil {
 		writeJSON(w, http.StatusOK, api.Restored{Missing: true})
 		return
 	}
 	p.ShiftExpiry(time.Now().UnixMilli())
 	ctx, cancel := context.WithTimeout(r.Context(), pieceTimeout)
 	defer cancel()
-	result, err := s.restorePiece(ctx, p, to)
+	result, err := s.restorePiece(ctx, p, target)
 	if err != nil {
-		s.log.Warn("failed to restore messages", "vhost", from.VHost, "queue", from.Name, "operator", o.Name, "err", err)
+		s.log.Warn("failed to restore messages", "vhost", sourceQueue.VHost, "queue", sourceQueue.Name, "operator", o.Name, "err", err)
 		if errors.Is(err, context.DeadlineExceeded) {
-			err = api.Refused(api.ExitUnavailable, "timed out restoring the messages of %v", from)
+			err = api.Refused(api.ExitUnavailable, "timed out restoring the messages of %v", sourceQueue)
 		}
-		code, shown := toAPIError(err)
-		writeControlError(w, code, shown)
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
 		return
 	}
 	writeJSON(w, http.StatusOK, result)
 }
 
-func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, to *meta.Queue) (r api.Restored, err error) {
+func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue) (r api.Restored, err error) {
 	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
 	switch isStream := p.Queue.Kind == backup.KindStream; {
-	case isStream && !to.IsStream():
+	case isStream && !target.IsStream():
 		r.Conflict = "the cluster has a queue of that name"
-	case !isStream && to.IsStream():
+	case !isStream && target.IsStream():
 		r.Conflict = "the cluster has a stream of that name"
 	case isStream:
 		var complete bool
-		if r.Entered, complete, err = s.source.Backups.RestoreStream(ctx, to, source, p.Parts); !complete {
+		if r.Entered, complete, err = s.source.Backups.RestoreStream(ctx, target, source, p.Parts); !complete {
 			r.Conflict = "it has messages that are not from this backup, a named publisher has queried its publishing ID, or it was recreated during the restore"
 		}
 	default:
-		r.Entered, err = s.source.Backups.RestoreMessages(ctx, to, source, p.Messages)
+		r.Entered, err = s.source.Backups.RestoreMessages(ctx, target, source, p.Messages)
 	}
 	return r, err
 }

@@ -28,12 +28,12 @@ func (t Trends) Backlog() *Backlog {
 }
 
 // addFields adds the known values to a queue's fields in the HTTP API or in ctl.
-func (b *Backlog) addFields(to map[string]any) {
-	to["oldest_message_age"], to["oldest_message_age_lower_bound"] = b.AgeMs/1000, b.LowerBound
+func (b *Backlog) addFields(fields map[string]any) {
+	fields["oldest_message_age"], fields["oldest_message_age_lower_bound"] = b.AgeMs/1000, b.LowerBound
 	if b.Trend != "" {
-		to["backlog_trend"], to["backlog_rate"] = b.Trend, math.Round(b.Rate*100)/100
+		fields["backlog_trend"], fields["backlog_rate"] = b.Trend, math.Round(b.Rate*100)/100
 	}
 	if b.Trend == Draining {
-		to["time_to_empty"] = b.EmptyInSeconds
+		fields["time_to_empty"] = b.EmptyInSeconds
 	}
 }

@@ -54,11 +54,11 @@ type Consumer struct {
 // ArgumentObject returns the arguments as a map.
 func (c *Consumer) ArgumentObject() map[string]any {
 	out := map[string]any{}
-	var all [][3]any
-	if json.Unmarshal(c.Arguments, &all) != nil { // the node sent none
+	var triples [][3]any
+	if json.Unmarshal(c.Arguments, &triples) != nil { // the node sent none
 		return out
 	}
-	for _, a := range all {
+	for _, a := range triples {
 		if key, ok := a[0].(string); ok {
 			out[key] = a[2]
 		}
@@ -128,13 +128,13 @@ func (c *Connection) Show() ShownConnection {
 const reasonBytesMax = 200
 
 // CloseReason sanitizes and truncates an operator's reason for closing a connection.
-func CloseReason(given string) string {
+func CloseReason(rawReason string) string {
 	reason := strings.Map(func(c rune) rune {
 		if unicode.IsControl(c) {
 			return -1
 		}
 		return c
-	}, strings.ToValidUTF8(given, ""))
+	}, strings.ToValidUTF8(rawReason, ""))
 	if reason == "" {
 		return "Closed via management plugin"
 	}

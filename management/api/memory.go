@@ -46,17 +46,17 @@ func (f *NodeInfo) MemoryOwners() []MemoryOwner {
 		{"connections", "client buffers, and messages waiting to be sent to clients", h.Connections},
 		{"peers", "data waiting to be sent to other nodes", h.Peers},
 	}
-	left := r.Objects
+	unattributed := r.Objects
 	for i := range owners {
-		owners[i].Bytes = min(owners[i].Bytes, left)
-		left -= owners[i].Bytes
+		owners[i].Bytes = min(owners[i].Bytes, unattributed)
+		unattributed -= owners[i].Bytes
 	}
 	garbage := uint64(0)
 	if r.Cycles > 0 { // Live is unknown before the first collection
-		garbage = min(left, r.Objects-min(r.Objects, r.Live))
+		garbage = min(unattributed, r.Objects-min(r.Objects, r.Live))
 	}
 	return append(owners, []MemoryOwner{
-		{"other", "queue and log indexes, metadata, fixed buffers", left - garbage},
+		{"other", "queue and log indexes, metadata, fixed buffers", unattributed - garbage},
 		{"collector", "uncollected garbage and unused heap", garbage + r.Unused},
 		{"stacks", "goroutine stacks", r.Stacks},
 		{"runtime", "Go runtime overhead", f.MemoryUse().System},

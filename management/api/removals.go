@@ -21,8 +21,8 @@ func (r *Removals) Enqueued() uint64 { return r.Present + r.Removed.Total() }
 // Reasons yields the reasons that have removed at least one message.
 func (r *Removals) Reasons() iter.Seq2[string, uint64] {
 	return func(yield func(string, uint64) bool) {
-		for why, n := range r.Removed {
-			if n > 0 && !yield(mq.Removal(why).String(), n) {
+		for reason, n := range r.Removed {
+			if n > 0 && !yield(mq.Removal(reason).String(), n) {
 				return
 			}
 		}

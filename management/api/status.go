@@ -36,28 +36,28 @@ type Status struct {
 // cluster that has just grown, the only voter is critical. A non-voting replica is treated as a voter,
 // because it may be promoted at any moment.
 func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
-	up, alone := map[string]bool{}, true
+	isAlive, othersDown := map[string]bool{}, true
 	for _, m := range s.Members {
-		up[m.ID] = m.Alive
-		alone = alone && (m.ID == s.NodeID || !m.Alive)
+		isAlive[m.ID] = m.Alive
+		othersDown = othersDown && (m.ID == s.NodeID || !m.Alive)
 	}
 	for _, g := range s.Groups {
-		voters, others := g.Voters, 0
+		voters, otherVoters := g.Voters, 0
 		if voters == nil {
 			voters = g.Replicas
 		}
 		if !slices.Contains(voters, s.NodeID) && slices.Contains(g.Replicas, s.NodeID) && len(voters) < mq.VotersMax {
 			voters = append(slices.Clone(voters), s.NodeID)
 		}
-		if !slices.Contains(voters, s.NodeID) || len(voters) == 1 && alone && len(g.Replicas) <= 1 {
+		if !slices.Contains(voters, s.NodeID) || len(voters) == 1 && othersDown && len(g.Replicas) <= 1 {
 			continue
 		}
 		for _, id := range voters {
-			if up[id] && id != s.NodeID && counts(id, g.ID) {
-				others++
+			if isAlive[id] && id != s.NodeID && counts(id, g.ID) {
+				otherVoters++
 			}
 		}
-		if others < len(voters)/2+1 {
+		if otherVoters < len(voters)/2+1 {
 			groups = append(groups, g.ID)
 		}
 	}
@@ -80,20 +80,20 @@ type Member struct {
 // name. Such a member was replaced but not removed, so its replicas are missing although a node of every name
 // is running.
 func ReplacementWarnings(members []Member) (warnings []string) {
-	up, down := map[string]int{}, map[string]int{}
+	aliveByName, downByName := map[string]int{}, map[string]int{}
 	for _, m := range members {
 		if m.Alive {
-			up[m.Name]++
+			aliveByName[m.Name]++
 		} else {
-			down[m.Name]++
+			downByName[m.Name]++
 		}
 	}
 	for _, m := range members {
-		if m.Alive || up[m.Name] == 0 {
+		if m.Alive || aliveByName[m.Name] == 0 {
 			continue
 		}
 		argument := m.Name
-		if down[m.Name] > 1 { // forget_cluster_node refuses an ambiguous name
+		if downByName[m.Name] > 1 { // forget_cluster_node refuses an ambiguous name
 			argument = m.ID
 		}
 		warnings = append(warnings, fmt.Sprintf("the member %s (ID %s) is down, and a running member has the same name. "+

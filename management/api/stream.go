@@ -22,7 +22,7 @@ type Streams interface {
 	// ResetOffset stores the offset 0 under a name. It reports false if no offset was stored under it.
 	ResetOffset(ctx context.Context, q *meta.Queue, name string) (bool, error)
 	// Browse reads messages. It checks no permission.
-	Browse(ctx context.Context, q *meta.Queue, ask StreamBrowse) (StreamPage, error)
+	Browse(ctx context.Context, q *meta.Queue, req StreamBrowse) (StreamPage, error)
 }
 
 // StreamShare describes one node's replica of a stream, and the stream's readers on that node.
@@ -40,22 +40,22 @@ type StreamShare struct {
 type StreamShares []StreamShare
 
 // Stats returns the statistics of the leader's replica, or nil if the leader has not responded.
-func (all StreamShares) Stats() *mq.StreamStats {
-	if at := slices.IndexFunc(all, func(s StreamShare) bool { return s.Leads }); at >= 0 {
-		return all[at].Replica
+func (shares StreamShares) Stats() *mq.StreamStats {
+	if at := slices.IndexFunc(shares, func(s StreamShare) bool { return s.Leads }); at >= 0 {
+		return shares[at].Replica
 	}
 	return nil
 }
 
 // Counts returns a stream's values for the columns of a queue, or nil if its leader has not responded. Queue
 // statistics report 0 for these, so that totals and findings do not count retained messages as backlog.
-func (all StreamShares) Counts() map[string]int64 {
-	stats := all.Stats()
+func (shares StreamShares) Counts() map[string]int64 {
+	stats := shares.Stats()
 	if stats == nil {
 		return nil
 	}
 	n, readers := int64(stats.Next-stats.First), 0
-	for _, s := range all {
+	for _, s := range shares {
 		readers += s.Readers
 	}
 	return map[string]int64{
@@ -66,7 +66,7 @@ func (all StreamShares) Counts() map[string]int64 {
 
 // SharesOfStreams returns the StreamShares of the streams among queues. It sends no request if queues
 // contains no stream.
-func SharesOfStreams(ctx context.Context, from Streams, queues []*meta.Queue) map[mq.QueueID]StreamShares {
+func SharesOfStreams(ctx context.Context, source Streams, queues []*meta.Queue) map[mq.QueueID]StreamShares {
 	var streams []*meta.Queue
 	for _, q := range queues {
 		if q.IsStream() {
@@ -76,7 +76,7 @@ func SharesOfStreams(ctx context.Context, from Streams, queues []*meta.Queue) ma
 	if streams == nil {
 		return nil
 	}
-	return from.Shares(ctx, streams)
+	return source.Shares(ctx, streams)
 }
 
 // StreamLag returns how many retained messages lie at and after a reader's next offset.

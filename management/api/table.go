@@ -18,7 +18,7 @@ import (
 // Properties encodes a field table as a JSON object. It accepts every field type: values that JSON cannot
 // represent become strings.
 func Properties(t mq.Table) json.RawMessage {
-	b, err := json.Marshal(jsonValue(t))
+	b, err := json.Marshal(toJSONValue(t))
 	if err != nil { // unreachable: every field type is encodable
 		return json.RawMessage("{}")
 	}
@@ -26,26 +26,26 @@ func Properties(t mq.Table) json.RawMessage {
 }
 
 // Object is Properties without the encoding step.
-func Object(t mq.Table) map[string]any { return jsonValue(t).(map[string]any) }
+func Object(t mq.Table) map[string]any { return toJSONValue(t).(map[string]any) }
 
-func jsonValue(v any) any {
+func toJSONValue(v any) any {
 	switch v := v.(type) {
 	case mq.Table:
 		out := make(map[string]any, len(v))
 		for _, f := range v {
 			if _, duplicate := out[f.Key]; !duplicate { // the first occurrence wins, as in Table.Get
-				out[f.Key] = jsonValue(f.Value)
+				out[f.Key] = toJSONValue(f.Value)
 			}
 		}
 		return out
 	case []any:
 		out := make([]any, len(v))
 		for i := range v {
-			out[i] = jsonValue(v[i])
+			out[i] = toJSONValue(v[i])
 		}
 		return out
 	case float32:
-		return jsonValue(float64(v))
+		return toJSONValue(float64(v))
 	case float64:
 		if math.IsNaN(v) || math.IsInf(v, 0) {
 			return fmt.Sprint(v)
@@ -78,7 +78,7 @@ func ArgumentList(t mq.Table) [][3]any {
 	out := [][3]any{}
 	t, _ = meta.CutGiven(t)
 	for _, f := range t {
-		out = append(out, [3]any{f.Key, meta.TypeName(f.Value), jsonValue(f.Value)})
+		out = append(out, [3]any{f.Key, meta.TypeName(f.Value), toJSONValue(f.Value)})
 	}
 	return out
 }
@@ -122,12 +122,12 @@ func EditTable(t mq.Table, set map[string]any) (mq.Table, error) {
 		if len(key) > 255 {
 			return nil, fmt.Errorf("the name '%.32s...' has more than 255 bytes", key)
 		}
-		at, found := positions[key]
+		index, found := positions[key]
 		if !found {
-			at, t = len(t), append(t, mq.Field{Key: key})
+			index, t = len(t), append(t, mq.Field{Key: key})
 		}
 		var err error
-		if t[at].Value, err = editValue(t[at].Value, set[key]); err != nil {
+		if t[index].Value, err = editValue(t[index].Value, set[key]); err != nil {
 			return nil, fmt.Errorf("'%s': %w", key, err)
 		}
 	}
@@ -140,9 +140,9 @@ func editValue(old, v any) (_ any, err error) {
 	case json.Number:
 		return editNumber(old, v)
 	case string:
-		if shown, err := json.Marshal(jsonValue(old)); err == nil && bytes.HasPrefix(shown, []byte(`"`)) {
+		if oldJSON, err := json.Marshal(toJSONValue(old)); err == nil && bytes.HasPrefix(oldJSON, []byte(`"`)) {
 			var text string // as displayed: JSON cannot hold invalid UTF-8 or NaN
-			if json.Unmarshal(shown, &text) == nil && text == v {
+			if json.Unmarshal(oldJSON, &text) == nil && text == v {
 				return old, nil
 			}
 		}
@@ -150,16 +150,16 @@ func editValue(old, v any) (_ any, err error) {
 			return []byte(v), nil
 		}
 	case []any:
-		before, _ := old.([]any)
+		oldItems, _ := old.([]any)
 		out := make([]any, len(v))
-		copy(out, before)
+		copy(out, oldItems)
 		for i := 0; i < len(v) && err == nil; i++ {
 			out[i], err = editValue(out[i], v[i])
 		}
 		return out, err
 	case map[string]any:
-		before, _ := old.(mq.Table)
-		return EditTable(slices.DeleteFunc(slices.Clone(before), func(f mq.Field) bool { _, kept := v[f.Key]; return !kept }), v)
+		oldTable, _ := old.(mq.Table)
+		return EditTable(slices.DeleteFunc(slices.Clone(oldTable), func(f mq.Field) bool { _, kept := v[f.Key]; return !kept }), v)
 	}
 	return v, nil
 }
@@ -192,7 +192,7 @@ func editNumber(old any, n json.Number) (any, error) {
 		v, fits = f, err == nil
 	case mq.Decimal:
 		v = mq.Decimal{Scale: old.Scale, Value: uint32(math.Round(f * math.Pow10(int(old.Scale))))}
-		fits = jsonValue(v) == f
+		fits = toJSONValue(v) == f
 	default:
 		if err != nil || !fits && !strings.ContainsAny(string(n), ".eE") {
 			return nil, fmt.Errorf("%s does not fit into 64 bits", n)

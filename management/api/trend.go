@@ -104,10 +104,10 @@ func (t Trends) Add(other Trends) Trends {
 	if t == nil {
 		return other
 	}
-	_, ofLeader := other["consumers"]
+	_, fromLeader := other["consumers"]
 	for name, b := range other {
 		a := t[name]
-		if ofLeader {
+		if fromLeader {
 			a.Doubt.Now, a.Doubt.Queues = 0, 0
 		}
 		if len(b.Past) > len(a.Past) {
@@ -131,21 +131,21 @@ func (t Trends) Removals() *Removals { return t[RemovalsName].Removals }
 func (t Trends) State() *QueueState { return t["consumers"].State }
 
 // AddState adds the statistics without history to a queue's fields, if its leader has reported them.
-func (t Trends) AddState(to map[string]any) {
+func (t Trends) AddState(fields map[string]any) {
 	s := t.State()
 	if s == nil {
 		return
 	}
-	to["memory"], to["consumer_utilisation"], to["consumer_capacity"] = s.Memory, s.Utilisation, s.Utilisation
-	to["messages_unacknowledged_ram"], to["messages_ready_ram"] = s.UnackedInMemory, t["messages_ram"].Now-int64(s.UnackedInMemory)
+	fields["memory"], fields["consumer_utilisation"], fields["consumer_capacity"] = s.Memory, s.Utilisation, s.Utilisation
+	fields["messages_unacknowledged_ram"], fields["messages_ready_ram"] = s.UnackedInMemory, t["messages_ram"].Now-int64(s.UnackedInMemory)
 	if s.HeadTimestamp != nil {
-		to["head_message_timestamp"] = *s.HeadTimestamp
+		fields["head_message_timestamp"] = *s.HeadTimestamp
 	}
 	if s.Backlog != nil {
-		s.Backlog.addFields(to)
+		s.Backlog.addFields(fields)
 	}
 	if s.IdleSinceMs != 0 {
-		to["idle_since"] = time.UnixMilli(s.IdleSinceMs).UTC().Format("2006-01-02T15:04:05.000-07:00")
+		fields["idle_since"] = time.UnixMilli(s.IdleSinceMs).UTC().Format("2006-01-02T15:04:05.000-07:00")
 	}
 }
 

@@ -19,13 +19,13 @@ import (
 //	header: "WRNBCKUP" | u32 version | 16 random bytes | i64 Unix time in ms | u32 CRC-32C of the preceding
 //	record: u32 payload length | u8 kind | payload | u32 CRC-32C of the preceding
 const (
-	magic             = "WRNBCKUP"
-	versionQueues     = 1 // format version of a backup without streams
-	version           = 2
-	headerBytes       = len(magic) + 4 + IDBytes + 8 + 4
-	recordHeaderBytes = 5
-	checksumBytes     = 4
-	payloadBytesMax   = 1 << 30
+	magic                 = "WRNBCKUP"
+	versionWithoutStreams = 1 // format version of a backup without streams
+	version               = 2
+	headerBytes           = len(magic) + 4 + IDBytes + 8 + 4
+	recordHeaderBytes     = 5
+	checksumBytes         = 4
+	payloadBytesMax       = 1 << 30
 	// IDBytes is the length of a backup's unique ID.
 	IDBytes = 16
 )
@@ -49,7 +49,7 @@ type Header struct {
 }
 
 func (h *Header) append(dst []byte) []byte {
-	start, v := len(dst), uint32(versionQueues)
+	start, v := len(dst), uint32(versionWithoutStreams)
 	if h.Streams {
 		v = version
 	}
@@ -69,7 +69,7 @@ func readHeader(b []byte) (h Header, err error) {
 	case !bytes.HasPrefix(b, []byte(magic)[:min(len(b), len(magic))]):
 		return h, errors.New("the file is not a Warren backup")
 	case len(b) < len(magic)+4:
-		return h, damaged("its header is truncated")
+		return h, damagedErrorf("its header is truncated")
 	}
 	// Check the version first: a later one may have a different header.
 	v := binary.LittleEndian.Uint32(b[len(magic):])
@@ -77,13 +77,13 @@ func readHeader(b []byte) (h Header, err error) {
 		return h, fmt.Errorf("the backup has format %d, but this version reads formats up to %d: use a newer version of Warren", v, version)
 	}
 	if len(b) < headerBytes {
-		return h, damaged("its header is truncated")
+		return h, damagedErrorf("its header is truncated")
 	}
 	if crc32.Checksum(b[:headerBytes-checksumBytes], castagnoli) != binary.LittleEndian.Uint32(b[headerBytes-checksumBytes:]) {
-		return h, damaged("checksum mismatch in its header")
+		return h, damagedErrorf("checksum mismatch in its header")
 	}
 	rest := b[len(magic)+4:]
-	h.Streams = v > versionQueues
+	h.Streams = v > versionWithoutStreams
 	copy(h.ID[:], rest)
 	h.CreatedMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
 	return h, nil
@@ -94,7 +94,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // errDamaged means that a file is corrupt or truncated.
 var errDamaged = errors.New("the backup is damaged")
 
-func damaged(format string, args ...any) error {
+func damagedErrorf(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errDamaged, fmt.Sprintf(format, args...))
 }
 
@@ -145,7 +145,7 @@ func (h *Header) readQueue(b []byte) (q Queue, err error) {
 	p := fields.Read(b)
 	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Kind: QueueKind(p.Byte())}
 	if p.Done() != nil || q.Kind > KindStream || q.Kind == KindStream && !h.Streams {
-		return q, damaged("a queue record is malformed")
+		return q, damagedErrorf("a queue record is malformed")
 	}
 	return q, nil
 }
@@ -156,32 +156,32 @@ func readMessage(b []byte) (m mq.Stored, err error) {
 		m.Content, ok = mq.ParseContent(rest)
 	}
 	if !ok || m.Flags&queue.StreamCommand != 0 || len(m.Content) > queue.WholeBytesMax {
-		return m, damaged("a message record is malformed")
+		return m, damagedErrorf("a message record is malformed")
 	}
 	return m, nil
 }
 
 // partReader reads consecutive parts of one stream.
 type partReader struct {
-	started bool
-	step    uint64 // expected step number of the next part
-	next    uint64 // the offset after the last chunk; 0 before the first
-	lastMs  int64
+	started         bool
+	nextStep        uint64 // expected step number of the next part
+	nextOffset      uint64 // the offset after the last chunk; 0 before the first
+	lastChunkTimeMs int64
 }
 
 func (r *partReader) read(b []byte) (stream.Part, error) {
 	p, err := stream.ParsePart(b)
 	if err != nil {
-		return p, damaged("%v", err)
+		return p, damagedErrorf("%v", err)
 	}
-	ordered := !r.started || p.Step == r.step
+	ordered := !r.started || p.Step == r.nextStep
 	if p.Chunk != nil {
 		h := p.Chunk.Header()
-		ordered = ordered && (r.next == 0 || h.First == r.next && h.TimeMs >= r.lastMs)
-		r.next, r.lastMs = h.Next(), h.TimeMs
+		ordered = ordered && (r.nextOffset == 0 || h.First == r.nextOffset && h.TimeMs >= r.lastChunkTimeMs)
+		r.nextOffset, r.lastChunkTimeMs = h.Next(), h.TimeMs
 	}
-	if r.started, r.step = true, p.Step+1; !ordered {
-		return p, damaged("the parts of a stream are not in order")
+	if r.started, r.nextStep = true, p.Step+1; !ordered {
+		return p, damagedErrorf("the parts of a stream are not in order")
 	}
 	return p, nil
 }

@@ -59,48 +59,48 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &ParsedPiece{Header: h}
+	piece := &ParsedPiece{Header: h}
 	b = b[headerBytes:]
 	var parts partReader
-	for wanted := byte(recordQueue); len(b) > 0; wanted = t.Queue.Kind.recordKind() {
+	for wantKind := byte(recordQueue); len(b) > 0; wantKind = piece.Queue.Kind.recordKind() {
 		if len(b) < recordHeaderBytes+checksumBytes {
-			return nil, damaged("it is truncated")
+			return nil, damagedErrorf("it is truncated")
 		}
 		end, kind := recordHeaderBytes+uint64(binary.LittleEndian.Uint32(b)), b[4]
-		if uint64(len(b)) < end+checksumBytes || kind != wanted {
-			return nil, damaged("invalid record header")
+		if uint64(len(b)) < end+checksumBytes || kind != wantKind {
+			return nil, damagedErrorf("invalid record header")
 		}
 		if crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
-			return nil, damaged("checksum mismatch in a record")
+			return nil, damagedErrorf("checksum mismatch in a record")
 		}
 		payload := b[recordHeaderBytes:end:end]
 		switch kind {
 		case recordQueue:
-			t.Queue, err = h.readQueue(payload)
+			piece.Queue, err = h.readQueue(payload)
 		case recordMessage:
 			var m mq.Stored
 			m, err = readMessage(payload)
-			t.Messages = append(t.Messages, m)
+			piece.Messages = append(piece.Messages, m)
 		case recordPart:
 			var p stream.Part
 			p, err = parts.read(payload)
-			t.Parts = append(t.Parts, p)
+			piece.Parts = append(piece.Parts, p)
 		}
 		if err != nil {
 			return nil, err
 		}
 		b = b[end+checksumBytes:]
 	}
-	return t, nil
+	return piece, nil
 }
 
 // ShiftExpiry moves the expiry time of each message so that the message has the TTL that remained when the
 // backup was created. Messages of a delayed exchange are unchanged, because their expiry field holds the due
 // time.
-func (t *ParsedPiece) ShiftExpiry(nowMs int64) {
-	for i := range t.Messages {
-		if m := &t.Messages[i]; m.ExpiryMs > 0 && t.Queue.Kind == KindQueue {
-			m.ExpiryMs += max(nowMs-t.CreatedMs, 0)
+func (p *ParsedPiece) ShiftExpiry(nowMs int64) {
+	for i := range p.Messages {
+		if m := &p.Messages[i]; m.ExpiryMs > 0 && p.Queue.Kind == KindQueue {
+			m.ExpiryMs += max(nowMs-p.CreatedMs, 0)
 		}
 	}
 }

@@ -56,20 +56,20 @@ func NewReader(in io.Reader) (*Reader, error) {
 func (r *Reader) Next() (x Record, err error) {
 	head := make([]byte, recordHeaderBytes)
 	if _, err := io.ReadFull(r.in, head); err != nil {
-		return x, mapTruncation(err)
+		return x, wrapTruncationError(err)
 	}
 	size, kind := binary.LittleEndian.Uint32(head), head[4]
-	if size > payloadBytesMax || !r.expects(kind) {
-		return x, damaged("invalid record header")
+	if size > payloadBytesMax || !r.isExpectedKind(kind) {
+		return x, damagedErrorf("invalid record header")
 	}
 	r.buf.Reset()
 	if _, err := io.CopyN(&r.buf, r.in, int64(size)+checksumBytes); err != nil { // allocate only for data that is present
-		return x, mapTruncation(err)
+		return x, wrapTruncationError(err)
 	}
 	b := r.buf.Bytes()
 	payload := b[:size]
 	if crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, payload) != binary.LittleEndian.Uint32(b[size:]) {
-		return x, damaged("checksum mismatch in a record")
+		return x, damagedErrorf("checksum mismatch in a record")
 	}
 	switch kind {
 	case recordEnd:
@@ -80,11 +80,11 @@ func (r *Reader) Next() (x Record, err error) {
 	r.sum.Write(head)
 	r.sum.Write(b)
 	r.prevKind = kind
-	return r.record(kind, payload)
+	return r.decodeRecord(kind, payload)
 }
 
-// expects reports whether a record of a kind may come next.
-func (r *Reader) expects(kind byte) bool {
+// isExpectedKind reports whether a record of a kind may come next.
+func (r *Reader) isExpectedKind(kind byte) bool {
 	switch kind {
 	case recordDefinitions:
 		return r.prevKind == 0
@@ -98,7 +98,7 @@ func (r *Reader) expects(kind byte) bool {
 	return false
 }
 
-func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
+func (r *Reader) decodeRecord(kind byte, payload []byte) (x Record, err error) {
 	switch kind {
 	case recordDefinitions:
 		x.Definitions = payload
@@ -114,7 +114,7 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 	case recordMessage:
 		var m mq.Stored
 		if m, err = readMessage(payload); err == nil && m.Seq <= r.lastSeq {
-			err = damaged("messages are not in order")
+			err = damagedErrorf("messages are not in order")
 		}
 		x.Message, r.lastSeq = &m, m.Seq
 		r.messages++
@@ -125,21 +125,21 @@ func (r *Reader) record(kind byte, payload []byte) (x Record, err error) {
 // verifyEnd checks the end record, and returns io.EOF if the backup is valid.
 func (r *Reader) verifyEnd(payload []byte) error {
 	if len(payload) != 8+sha256.Size || binary.LittleEndian.Uint64(payload) != r.messages || !bytes.Equal(payload[8:], r.sum.Sum(nil)) {
-		return damaged("its final checksum does not match its contents")
+		return damagedErrorf("its final checksum does not match its contents")
 	}
 	if _, err := r.in.ReadByte(); !errors.Is(err, io.EOF) {
 		if err == nil {
-			err = damaged("unexpected data after its last record")
+			err = damagedErrorf("unexpected data after its last record")
 		}
 		return err
 	}
 	return io.EOF
 }
 
-// mapTruncation converts an unexpected EOF into errDamaged.
-func mapTruncation(err error) error {
+// wrapTruncationError converts an unexpected EOF into errDamaged.
+func wrapTruncationError(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return damaged("it is truncated or was never completed")
+		return damagedErrorf("it is truncated or was never completed")
 	}
 	return err
 }

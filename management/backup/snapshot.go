@@ -23,22 +23,22 @@ type Cluster interface {
 
 // Begin captures a cluster. It reports all errors that can occur before the first write.
 func Begin(ctx context.Context, source Cluster, cluster, version string) (*Snapshot, error) {
-	all, err := source.Capture(ctx)
+	captured, err := source.Capture(ctx)
 	if err != nil {
 		return nil, err
 	}
 	// The view is newer than the capture: it has all captured queues except those deleted since.
-	m := &Snapshot{captured: all, view: source.View()}
-	d := definitions.ExportForBackup(m.view)
+	snapshot := &Snapshot{captured: captured, view: source.View()}
+	d := definitions.ExportForBackup(snapshot.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
-	if m.definitions, err = json.Marshal(d); err == nil && len(m.definitions) > payloadBytesMax {
-		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(m.definitions)>>20, payloadBytesMax>>20)
+	if snapshot.definitions, err = json.Marshal(d); err == nil && len(snapshot.definitions) > payloadBytesMax {
+		err = api.Refused(api.ExitData, "the definitions are %d MiB, but a backup can hold at most %d MiB of definitions", len(snapshot.definitions)>>20, payloadBytesMax>>20)
 	}
 	if err != nil {
-		all.Close(ctx)
+		captured.Close(ctx)
 		return nil, err
 	}
-	return m, nil
+	return snapshot, nil
 }
 
 // Snapshot is a captured cluster, ready to be written as a backup.
@@ -49,37 +49,37 @@ type Snapshot struct {
 }
 
 // Close releases the capture.
-func (m *Snapshot) Close(ctx context.Context) { m.captured.Close(ctx) }
+func (s *Snapshot) Close(ctx context.Context) { s.captured.Close(ctx) }
 
 // Write writes the backup. After an error the output has no end record, so a Reader rejects it.
-func (m *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
-	w := NewHeader(time.Now().UnixMilli(), hasStreams(m.view)).Writer(out)
-	if err := w.Definitions(m.definitions); err != nil {
+func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
+	w := NewHeader(time.Now().UnixMilli(), hasStreams(s.view)).Writer(out)
+	if err := w.Definitions(s.definitions); err != nil {
 		return 0, err
 	}
-	last, known := mq.QueueID(0), false
-	// begin writes a queue's record before its first message. It returns false if the queue has been deleted
+	lastID, included := mq.QueueID(0), false
+	// beginQueue writes a queue's record before its first message. It returns false if the queue has been deleted
 	// since the capture, or holds nothing that can be restored.
-	begin := func(id mq.QueueID) bool {
-		if id != last {
-			q := queueOf(m.view.QueueByID(id))
-			if last, known = id, q != nil; known {
+	beginQueue := func(id mq.QueueID) bool {
+		if id != lastID {
+			q := queueRecord(s.view.QueueByID(id))
+			if lastID, included = id, q != nil; included {
 				_ = w.Queue(q) // the next record returns the same error
 			}
 		}
-		return known
+		return included
 	}
 	// Streams come first, because a restored queue may send dead letters to a stream, and a stream
 	// that has other messages cannot be restored.
-	err = m.captured.EachPart(ctx, func(id mq.QueueID, p stream.Part) error {
-		if !begin(id) {
+	err = s.captured.EachPart(ctx, func(id mq.QueueID, p stream.Part) error {
+		if !beginQueue(id) {
 			return nil
 		}
 		return w.Part(p)
 	})
 	if err == nil {
-		err = m.captured.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
-			if !begin(id) {
+		err = s.captured.Each(ctx, func(id mq.QueueID, x *mq.Stored) error {
+			if !beginQueue(id) {
 				return nil
 			}
 			return w.Message(x)
@@ -101,8 +101,8 @@ func hasStreams(v *meta.View) bool {
 	return false
 }
 
-// queueOf returns the backup's record for a queue, or nil if its messages are not backed up.
-func queueOf(q *meta.Queue) *Queue {
+// queueRecord returns the backup's record for a queue, or nil if its messages are not backed up.
+func queueRecord(q *meta.Queue) *Queue {
 	if q == nil {
 		return nil
 	}
@@ -133,7 +133,7 @@ func (q *Queue) Find(v *meta.View) *meta.Queue {
 		return x
 	}
 	x := v.InternalQueueOf(q.VHost, q.Name)
-	if same := queueOf(x); same == nil || same.Kind != q.Kind {
+	if record := queueRecord(x); record == nil || record.Kind != q.Kind {
 		return nil
 	}
 	return x

@@ -20,8 +20,8 @@ type Writer struct {
 	err      error
 }
 
-// writeBytes is the buffer size at which the output is flushed.
-const writeBytes = 256 << 10
+// flushThresholdBytes is the buffer size at which the output is flushed.
+const flushThresholdBytes = 256 << 10
 
 // NewWriter starts a backup without streams, with the given creation time.
 func NewWriter(out io.Writer, nowMs int64) *Writer { return NewHeader(nowMs, false).Writer(out) }
@@ -40,29 +40,29 @@ func (h *Header) Writer(out io.Writer) *Writer {
 
 // Definitions adds the definitions file.
 func (w *Writer) Definitions(text []byte) error {
-	return w.record(recordDefinitions, func(b []byte) []byte { return append(b, text...) })
+	return w.writeRecord(recordDefinitions, func(b []byte) []byte { return append(b, text...) })
 }
 
 // Queue starts the messages of a queue.
-func (w *Writer) Queue(q *Queue) error { return w.record(recordQueue, q.append) }
+func (w *Writer) Queue(q *Queue) error { return w.writeRecord(recordQueue, q.append) }
 
 // Message adds the queue's next message.
 func (w *Writer) Message(m *mq.Stored) error {
 	w.messages++
-	return w.record(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
+	return w.writeRecord(recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 }
 
 // Part adds the stream's next part.
 func (w *Writer) Part(p stream.Part) error {
 	w.messages += uint64(p.Messages())
-	return w.record(recordPart, p.Append)
+	return w.writeRecord(recordPart, p.Append)
 }
 
 // End completes the backup, and returns its number of messages.
 func (w *Writer) End() (messages uint64, err error) {
 	w.flush()
 	sum := w.sum.Sum(nil)
-	if err := w.record(recordEnd, func(b []byte) []byte { return append(binary.LittleEndian.AppendUint64(b, w.messages), sum...) }); err != nil {
+	if err := w.writeRecord(recordEnd, func(b []byte) []byte { return append(binary.LittleEndian.AppendUint64(b, w.messages), sum...) }); err != nil {
 		return 0, err
 	}
 	w.flush()
@@ -71,12 +71,12 @@ func (w *Writer) End() (messages uint64, err error) {
 
 // Abort ends an incomplete backup with a record that holds the reason.
 func (w *Writer) Abort(reason error) {
-	_ = w.record(recordAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
+	_ = w.writeRecord(recordAborted, func(b []byte) []byte { return append(b, reason.Error()...) })
 	w.flush()
 }
 
-func (w *Writer) record(kind byte, payload func([]byte) []byte) error {
-	if w.buf = appendRecord(w.buf, kind, payload); len(w.buf) >= writeBytes {
+func (w *Writer) writeRecord(kind byte, payload func([]byte) []byte) error {
+	if w.buf = appendRecord(w.buf, kind, payload); len(w.buf) >= flushThresholdBytes {
 		w.flush()
 	}
 	return w.err
@@ -87,7 +87,7 @@ func (w *Writer) flush() {
 		w.sum.Write(w.buf)
 		_, w.err = w.out.Write(w.buf)
 	}
-	if w.buf = w.buf[:0]; cap(w.buf) > 4*writeBytes {
+	if w.buf = w.buf[:0]; cap(w.buf) > 4*flushThresholdBytes {
 		w.buf = nil
 	}
 }

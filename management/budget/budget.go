@@ -25,16 +25,16 @@ const (
 	smallBytes = 8 << 10
 	chunkBytes = 64 << 10
 	// Limits on received bytes that wait to be parsed, in total and per user. One body may exceed them.
-	receivedMax     = 96 << 20
-	receivedUserMax = 64 << 20
-	// receiveWait is the time after which an incomplete body no longer waits for memory. It is shorter
+	receivedBytesMax        = 96 << 20
+	receivedBytesPerUserMax = 64 << 20
+	// receiveWaitTimeout is the time after which an incomplete body no longer waits for memory. It is shorter
 	// than the server's timeout for reading a request, so that the rest can still be read.
-	receiveWait = 10 * time.Second
-	// parsedMax bounds the estimated memory of the requests that are being served. One request is charged at
-	// most requestMax, so the largest requests are served one at a time and still leave capacity for smaller
+	receiveWaitTimeout = 10 * time.Second
+	// parsedBytesMax bounds the estimated memory of the requests that are being served. One request is charged at
+	// most requestCostMax, so the largest requests are served one at a time and still leave capacity for smaller
 	// ones.
-	parsedMax  = 160 << 20
-	requestMax = 128 << 20
+	parsedBytesMax = 160 << 20
+	requestCostMax = 128 << 20
 	// Factors for estimating the memory of a parsed body. The text is copied several times, and each value is
 	// charged as an object, the most expensive kind.
 	costPerByte  = 8
@@ -59,12 +59,12 @@ const (
 // Budget is the memory for the request bodies of one node. The zero value is ready, and safe for
 // concurrent use.
 type Budget struct {
-	mu        sync.Mutex // guards the fields below
-	received  int
-	byUser    map[string]int // received, by user
-	exceeding *incomingBody  // the body that may exceed the limits on received bytes, or nil
-	parsed    int
-	freed     chan struct{} // closed when memory is released; nil if no request waits
+	mu             sync.Mutex // guards the fields below
+	receivedBytes  int
+	receivedByUser map[string]int // received, by user
+	overLimitBody  *incomingBody  // the body that may exceed the limits on received bytes, or nil
+	parsedBytes    int
+	memoryFreed    chan struct{} // closed when memory is released; nil if no request waits
 }
 
 // Read reads a body of at most limit bytes, and waits until there is memory to parse it. The caller calls
@@ -77,51 +77,51 @@ func (b *Budget) Read(ctx context.Context, user string, r io.Reader, limit int, 
 	}
 	head, err := io.ReadAll(io.LimitReader(r, smallBytes+1))
 	if len(head) > limit {
-		return nil, nil, tooLarge(limit)
+		return nil, nil, errTooLarge(limit)
 	}
 	if err != nil || len(head) <= smallBytes {
 		return head, func() {}, err
 	}
-	a := &incomingBody{user: user}
-	chunks, size, err := b.receive(ctx, a, io.MultiReader(bytes.NewReader(head), r), limit)
+	body := &incomingBody{user: user}
+	chunks, size, err := b.receive(ctx, body, io.MultiReader(bytes.NewReader(head), r), limit)
 	if err != nil {
-		b.releaseReceived(a)
+		b.releaseReceived(body)
 		// Drain the body: most clients read no response until they have sent all of it.
 		_, _ = io.CopyN(io.Discard, r, int64(limit-size))
 		return nil, nil, err
 	}
-	defer b.releaseReceived(a)
+	defer b.releaseReceived(body)
 	values := size / len("0,")
 	if kind != File {
-		counted := countValues(chunks)
-		if counted > definitions.ValuesMax {
+		valueCount := countValues(chunks)
+		if valueCount > definitions.ValuesMax {
 			return nil, nil, fmt.Errorf("the request body has more than %d values", definitions.ValuesMax)
 		}
 		if kind == Object {
-			values = counted
+			values = valueCount
 		}
 	}
-	cost := min(requestMax, costPerByte*size+costPerValue*min(values, definitions.ValuesMax))
-	if err := b.await(ctx, func() bool { return b.chargeParsed(cost) }); err != nil {
+	cost := min(requestCostMax, costPerByte*size+costPerValue*min(values, definitions.ValuesMax))
+	if err := b.waitToCharge(ctx, func() bool { return b.chargeParsed(cost) }); err != nil {
 		return nil, nil, err
 	}
-	return bytes.Join(chunks, nil), sync.OnceFunc(func() { b.release(func() { b.parsed -= cost }) }), nil
+	return bytes.Join(chunks, nil), sync.OnceFunc(func() { b.release(func() { b.parsedBytes -= cost }) }), nil
 }
 
-func tooLarge(limit int) error {
+func errTooLarge(limit int) error {
 	return fmt.Errorf("request body too large: it has more than %d bytes", limit)
 }
 
 // incomingBody tracks a body that is being received.
 type incomingBody struct {
-	user    string
-	charged int // bytes charged to received
+	user         string
+	chargedBytes int // bytes charged to received
 }
 
 // receive reads r to its end, and waits for memory as long as ctx lasts. The caller calls
 // releaseReceived, even after an error.
-func (b *Budget) receive(ctx context.Context, a *incomingBody, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, receiveWait)
+func (b *Budget) receive(ctx context.Context, body *incomingBody, r io.Reader, limit int) (chunks [][]byte, size int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, receiveWaitTimeout)
 	defer cancel()
 	for {
 		chunk := bytes.NewBuffer(make([]byte, 0, chunkBytes+bytes.MinRead))
@@ -131,9 +131,9 @@ func (b *Budget) receive(ctx context.Context, a *incomingBody, r io.Reader, limi
 		case err != nil || n == 0:
 			return chunks, size, err
 		case size+n > limit:
-			return nil, size, tooLarge(limit)
+			return nil, size, errTooLarge(limit)
 		}
-		if err := b.await(ctx, func() bool { return b.chargeReceived(a, n) }); err != nil {
+		if err := b.waitToCharge(ctx, func() bool { return b.chargeReceived(body, n) }); err != nil {
 			return nil, size, err
 		}
 		chunks, size = append(chunks, chunk.Bytes()), size+n
@@ -142,56 +142,56 @@ func (b *Budget) receive(ctx context.Context, a *incomingBody, r io.Reader, limi
 
 // chargeReceived charges n more bytes to a body, and reports whether that was allowed. Partly received bodies
 // that together fill the budget would deadlock, so one body at a time may exceed the limits. mu must be held.
-func (b *Budget) chargeReceived(a *incomingBody, n int) bool {
-	if b.received+n > receivedMax || b.byUser[a.user]+n > receivedUserMax {
-		if b.exceeding == nil {
-			b.exceeding = a
+func (b *Budget) chargeReceived(body *incomingBody, n int) bool {
+	if b.receivedBytes+n > receivedBytesMax || b.receivedByUser[body.user]+n > receivedBytesPerUserMax {
+		if b.overLimitBody == nil {
+			b.overLimitBody = body
 		}
-		return b.exceeding == a
+		return b.overLimitBody == body
 	}
-	if b.byUser == nil {
-		b.byUser = map[string]int{}
+	if b.receivedByUser == nil {
+		b.receivedByUser = map[string]int{}
 	}
-	b.received, b.byUser[a.user], a.charged = b.received+n, b.byUser[a.user]+n, a.charged+n
+	b.receivedBytes, b.receivedByUser[body.user], body.chargedBytes = b.receivedBytes+n, b.receivedByUser[body.user]+n, body.chargedBytes+n
 	return true
 }
 
-func (b *Budget) releaseReceived(a *incomingBody) {
+func (b *Budget) releaseReceived(body *incomingBody) {
 	b.release(func() {
-		if b.exceeding == a {
-			b.exceeding = nil
+		if b.overLimitBody == body {
+			b.overLimitBody = nil
 		}
-		if b.byUser[a.user] == a.charged {
-			delete(b.byUser, a.user)
+		if b.receivedByUser[body.user] == body.chargedBytes {
+			delete(b.receivedByUser, body.user)
 		} else {
-			b.byUser[a.user] -= a.charged
+			b.receivedByUser[body.user] -= body.chargedBytes
 		}
-		b.received -= a.charged
+		b.receivedBytes -= body.chargedBytes
 	})
 }
 
-// chargeParsed charges cost if it fits within parsedMax, and reports whether it did. mu must be held.
+// chargeParsed charges cost if it fits within parsedBytesMax, and reports whether it did. mu must be held.
 func (b *Budget) chargeParsed(cost int) bool {
-	if b.parsed+cost > parsedMax {
+	if b.parsedBytes+cost > parsedBytesMax {
 		return false
 	}
-	b.parsed += cost
+	b.parsedBytes += cost
 	return true
 }
 
-// await calls charge with mu held until it succeeds. Waiting is not FIFO: a request that fits proceeds ahead
+// waitToCharge calls charge with mu held until it succeeds. Waiting is not FIFO: a request that fits proceeds ahead
 // of larger ones.
-func (b *Budget) await(ctx context.Context, charge func() bool) error {
+func (b *Budget) waitToCharge(ctx context.Context, charge func() bool) error {
 	for {
 		b.mu.Lock()
 		if charge() {
 			b.mu.Unlock()
 			return nil
 		}
-		if b.freed == nil {
-			b.freed = make(chan struct{})
+		if b.memoryFreed == nil {
+			b.memoryFreed = make(chan struct{})
 		}
-		freed := b.freed
+		freed := b.memoryFreed
 		b.mu.Unlock()
 		select {
 		case <-freed:
@@ -206,9 +206,9 @@ func (b *Budget) release(refund func()) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	refund()
-	if b.freed != nil {
-		close(b.freed)
-		b.freed = nil
+	if b.memoryFreed != nil {
+		close(b.memoryFreed)
+		b.memoryFreed = nil
 	}
 }
 

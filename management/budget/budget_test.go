@@ -35,8 +35,8 @@ func TestOversizedBodyRejectedAndReleased(t *testing.T) {
 		}
 	}
 	mustRead(t, &b, "ann", wide, File)()
-	if b.received != 0 || b.parsed != 0 || len(b.byUser) != 0 {
-		t.Errorf("still charged: %d received, %d parsed, users %v", b.received, b.parsed, b.byUser)
+	if b.receivedBytes != 0 || b.parsedBytes != 0 || len(b.receivedByUser) != 0 {
+		t.Errorf("still charged: %d received, %d parsed, users %v", b.receivedBytes, b.parsedBytes, b.receivedByUser)
 	}
 }
 
@@ -115,8 +115,8 @@ func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if b.received != 0 || b.parsed != 0 || len(b.byUser) != 0 {
-			t.Errorf("still charged: %d received, %d parsed, users %v", b.received, b.parsed, b.byUser)
+		if b.receivedBytes != 0 || b.parsedBytes != 0 || len(b.receivedByUser) != 0 {
+			t.Errorf("still charged: %d received, %d parsed, users %v", b.receivedBytes, b.parsedBytes, b.receivedByUser)
 		}
 	})
 }

@@ -39,9 +39,9 @@ type Nodes struct {
 
 // Node is a candidate target node.
 type Node struct {
-	Name, URL string
-	Secret    string // from its data directory; "" if that is not accessible
-	searched  string // the directory in which no node was found, if URL is only the default address
+	Name, URL   string
+	Secret      string // from its data directory; "" if that is not accessible
+	searchedDir string // the directory in which no node was found, if URL is only the default address
 }
 
 // displayURL returns the address for error messages.
@@ -50,10 +50,10 @@ func (e Node) displayURL() string { return safetext.URL(e.URL) }
 // Find returns the candidate nodes, the most likely first. A local node is found by the address and secret in
 // its data directory.
 func (n *Nodes) Find() ([]Node, error) {
-	local, problem := localNodes(n.DataDir)
+	local, readErr := localNodes(n.DataDir)
 	wanted := n.Wanted
 	if wanted != "" && isAddress(wanted) {
-		url := addressOf(wanted)
+		url := normalizeURL(wanted)
 		local = slices.DeleteFunc(local, func(l Node) bool { return l.URL != url })
 		if len(local) == 0 {
 			local = []Node{{URL: url}}
@@ -76,44 +76,44 @@ func (n *Nodes) Find() ([]Node, error) {
 	if len(local) > 0 {
 		return local, nil
 	}
-	if problem != nil && n.User == "" {
-		return nil, Fail(api.ExitUnavailable, "%v (run this as the user that runs the node)", problem)
+	if readErr != nil && n.User == "" {
+		return nil, Fail(api.ExitUnavailable, "%v (run this as the user that runs the node)", readErr)
 	}
 	if _, err := os.Stat(filepath.Join(n.DataDir, identityFile)); err == nil && n.User == "" {
 		return nil, errNoNode("the node with the data directory %s is not running", n.DataDir) // do not fall back to another node
 	}
-	return []Node{{URL: fallbackURL, searched: n.DataDir}}, nil
+	return []Node{{URL: fallbackURL, searchedDir: n.DataDir}}, nil
 }
 
 // localNodes reads the control files in dir and its subdirectories: `warren up` keeps node1, node2, ... in
 // one directory, and `warren server` has its own next to them.
-func localNodes(dir string) (found []Node, problem error) {
+func localNodes(dir string) (nodes []Node, readErr error) {
 	paths := []string{filepath.Join(dir, api.ControlFileName)}
-	if below, err := filepath.Glob(filepath.Join(dir, "*", api.ControlFileName)); err == nil {
-		paths = append(paths, below...)
+	if subdirPaths, err := filepath.Glob(filepath.Join(dir, "*", api.ControlFileName)); err == nil {
+		paths = append(paths, subdirPaths...)
 	}
 	for _, path := range paths {
 		b, err := textfile.Read(path, controlBytesMax)
 		if err != nil {
 			if !errors.Is(err, os.ErrNotExist) {
-				problem = err
+				readErr = err
 			}
 			continue
 		}
 		var f api.ControlFile
 		if err := json.Unmarshal(b, &f); err != nil || f.URL == "" {
-			problem = fmt.Errorf("%s is not a valid control file", path)
+			readErr = fmt.Errorf("%s is not a valid control file", path)
 			continue
 		}
-		found = append(found, Node{Name: f.Node, URL: f.URL, Secret: f.Secret})
+		nodes = append(nodes, Node{Name: f.Node, URL: f.URL, Secret: f.Secret})
 	}
-	return found, problem
+	return nodes, readErr
 }
 
 // isAddress distinguishes an address from a node name, which has no colon.
 func isAddress(s string) bool { return strings.Contains(s, ":") }
 
-func addressOf(s string) string {
+func normalizeURL(s string) string {
 	if !strings.Contains(s, "://") {
 		s = "http://" + s
 	}
@@ -174,60 +174,60 @@ func (n *Nodes) Upload(ctx context.Context, path string, body []byte) ([]byte, e
 
 // request sends a request to the first reachable node, and returns the response body.
 func (n *Nodes) request(ctx context.Context, method, path string, body []byte) ([]byte, error) {
-	response, from, err := n.open(ctx, method, path, body)
+	response, node, err := n.open(ctx, method, path, body)
 	if err != nil {
 		return nil, err
 	}
 	defer response.Close()
 	b, err := io.ReadAll(io.LimitReader(response, responseBytesMax))
-	return b, describeError(ctx, from, err)
+	return b, describeError(ctx, node, err)
 }
 
 // open is like request, but returns the body as a stream, which the caller must close.
-func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (response io.ReadCloser, from Node, err error) {
+func (n *Nodes) open(ctx context.Context, method, path string, body []byte) (response io.ReadCloser, node Node, err error) {
 	nodes, err := n.Find()
 	if err != nil {
-		return nil, from, err
+		return nil, node, err
 	}
-	var unreachable error
-	for _, e := range nodes {
-		if method == http.MethodPost && e.Secret == "" && n.User == "" {
-			return nil, e, n.errNeedsLogin(ctx, e)
+	var firstErr error
+	for _, node := range nodes {
+		if method == http.MethodPost && node.Secret == "" && n.User == "" {
+			return nil, node, n.errNeedsLogin(ctx, node)
 		}
-		response, err := n.openOne(ctx, e, method, path, body)
-		switch down := explainDialError(e, err); {
-		case down != nil:
-			err = down
+		response, err := n.openOne(ctx, node, method, path, body)
+		switch dialErr := explainDialError(node, err); {
+		case dialErr != nil:
+			err = dialErr
 		case !errors.Is(err, errLoginRefused):
-			return response, e, describeError(ctx, e, err)
+			return response, node, describeError(ctx, node, err)
 		}
 		// The request had no effect, so the next node can be tried. A killed node leaves its control file
 		// behind, and another node may have taken its address.
-		if unreachable == nil {
-			unreachable = err
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return nil, nodes[0], describeError(ctx, nodes[0], unreachable)
+	return nil, nodes[0], describeError(ctx, nodes[0], firstErr)
 }
 
 // errLoginRefused means that a node rejected the secret or the user.
 var errLoginRefused = errors.New("login refused")
 
-func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body []byte) (io.ReadCloser, error) {
+func (n *Nodes) openOne(ctx context.Context, node Node, method, path string, body []byte) (io.ReadCloser, error) {
 	// Reject an invalid URL here, because the error of url.Parse would quote the password. If a password
 	// contains an unescaped /, ? or #, the URL parses without a user, and the password ends up in another
 	// part of it.
-	if u, err := url.Parse(e.URL); err != nil || u.User == nil && strings.Contains(e.URL, "@") {
-		return nil, Fail(api.ExitUsage, "%s is not an address like http://host:15672", e.displayURL())
+	if u, err := url.Parse(node.URL); err != nil || u.User == nil && strings.Contains(node.URL, "@") {
+		return nil, Fail(api.ExitUsage, "%s is not an address like http://host:15672", node.displayURL())
 	}
-	req, err := http.NewRequestWithContext(ctx, method, e.URL+path, bytes.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, node.URL+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, Fail(api.ExitUsage, "%v", err)
 	}
 	if user := n.User; user != "" {
 		req.SetBasicAuth(user, n.Password)
-	} else if e.Secret != "" {
-		req.Header.Set("Authorization", "Bearer "+e.Secret)
+	} else if node.Secret != "" {
+		req.Header.Set("Authorization", "Bearer "+node.Secret)
 	}
 	client := http.Client{
 		Transport:     &http.Transport{DisableKeepAlives: true},
@@ -245,50 +245,50 @@ func (n *Nodes) openOne(ctx context.Context, e Node, method, path string, body [
 	if err != nil {
 		return nil, err
 	}
-	return nil, responseError(e, resp, text)
+	return nil, responseError(node, resp, text)
 }
 
 // describeError converts a request error into a message for the user.
-func describeError(ctx context.Context, e Node, err error) error {
+func describeError(ctx context.Context, node Node, err error) error {
 	var x *Error
 	switch {
 	case err == nil || errors.As(err, &x):
 		return err
 	case errors.Is(err, errLoginRefused):
-		return refuse(api.ExitUnavailable, "%s: %v. Check --user, --password and the user's tags, or --data-dir", e.displayURL(), err)
+		return errRefused(api.ExitUnavailable, "%s: %v. Check --user, --password and the user's tags, or --data-dir", node.displayURL(), err)
 	case ctx.Err() != nil:
-		return Fail(api.ExitUnavailable, "%s did not respond in time: check the node, or increase --timeout", e.displayURL())
+		return Fail(api.ExitUnavailable, "%s did not respond in time: check the node, or increase --timeout", node.displayURL())
 	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return Fail(api.ExitUnavailable, "the certificate of %s is signed by an unknown CA. Add the CA to the system's trust store, "+
-			"or on Linux set SSL_CERT_FILE to the CA's certificate file", e.displayURL())
-	case isAMQP(err):
-		return Fail(api.ExitUnavailable, "%s is an AMQP port. Give --node the port of the HTTP API, which is 15672 by default", e.displayURL())
-	case isHangUp(err) && e.Secret == "": // an address from a data directory is always the right port
+			"or on Linux set SSL_CERT_FILE to the CA's certificate file", node.displayURL())
+	case isAMQPReply(err):
+		return Fail(api.ExitUnavailable, "%s is an AMQP port. Give --node the port of the HTTP API, which is 15672 by default", node.displayURL())
+	case isHangUp(err) && node.Secret == "": // an address from a data directory is always the right port
 		return Fail(api.ExitUnavailable, "%s closed the connection without responding. If this is the cluster port (25672 by default), "+
-			"give --node the port of the HTTP API (15672 by default). Otherwise, check the node's log", e.displayURL())
+			"give --node the port of the HTTP API (15672 by default). Otherwise, check the node's log", node.displayURL())
 	}
-	return Fail(api.ExitUnavailable, "the request to %s failed: %v", e.displayURL(), err)
+	return Fail(api.ExitUnavailable, "the request to %s failed: %v", node.displayURL(), err)
 }
 
 // responseError converts a response other than 200 into an error.
-func responseError(e Node, resp *http.Response, body []byte) error {
+func responseError(node Node, resp *http.Response, body []byte) error {
 	var reply struct {
 		api.Error
 		Status string `json:"status"` // of a health check
 	}
-	known := json.Unmarshal(body, &reply) == nil && reply.Reason != ""
+	hasReason := json.Unmarshal(body, &reply) == nil && reply.Reason != ""
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized:
 		return fmt.Errorf("%w: %s", errLoginRefused, reply.Reason)
-	case known && reply.Exit != 0 && resp.StatusCode < http.StatusInternalServerError:
-		return refuse(reply.Exit, "%s", reply.Reason)
-	case known && reply.Exit != 0:
+	case hasReason && reply.Exit != 0 && resp.StatusCode < http.StatusInternalServerError:
+		return errRefused(reply.Exit, "%s", reply.Reason)
+	case hasReason && reply.Exit != 0:
 		return Fail(reply.Exit, "%s", reply.Reason)
-	case known:
-		return Fail(api.ExitUnavailable, "%s: %s", e.displayURL(), reply.Reason)
+	case hasReason:
+		return Fail(api.ExitUnavailable, "%s: %s", node.displayURL(), reply.Reason)
 	case resp.StatusCode == http.StatusBadRequest && bytes.Contains(body, []byte("HTTP request to an HTTPS server")): // net/http's message
-		address := strings.TrimPrefix(e.displayURL(), "http://")
+		address := strings.TrimPrefix(node.displayURL(), "http://")
 		return Fail(api.ExitUnavailable, "%s is a TLS port. Use --node https://%s", address, address)
 	}
-	return Fail(api.ExitUnavailable, "%s responded with %s: %s", e.displayURL(), resp.Status, strings.TrimSpace(string(body)))
+	return Fail(api.ExitUnavailable, "%s responded with %s: %s", node.displayURL(), resp.Status, strings.TrimSpace(string(body)))
 }

@@ -31,8 +31,8 @@ func IsRefusal(err error) bool {
 	return errors.As(err, &e) && e.refused
 }
 
-// refuse is Fail for a request that a node has rejected.
-func refuse(exit int, format string, args ...any) error {
+// errRefused is Fail for a request that a node has rejected.
+func errRefused(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...), refused: true}
 }
 
@@ -51,36 +51,36 @@ func errNoNode(format string, args ...any) error {
 
 // errNodeNotLocal explains that no running node in the data directory has the wanted name.
 func (n *Nodes) errNodeNotLocal(running []string) error {
-	host, found := "HOST", ""
+	host, foundHint := "HOST", ""
 	if _, after, ok := strings.Cut(n.Wanted, "@"); ok && after != "" {
 		host = after
 	}
 	if len(running) > 0 {
-		found = " (found " + strings.Join(running, ", ") + ")"
+		foundHint = " (found " + strings.Join(running, ", ") + ")"
 	}
 	return errNoNode("no running node named %s has its data in %s%s.\n"+
 		"For a node on this machine, give its --data-dir. For a node on another machine, use --node %s:15672 with --user and --password.",
-		n.Wanted, n.DataDir, found, host)
+		n.Wanted, n.DataDir, foundHint, host)
 }
 
 // explainDialError explains a failure to connect to a node. It returns nil for any other error.
-func explainDialError(e Node, err error) error {
+func explainDialError(node Node, err error) error {
 	var dial *net.OpError
 	if !errors.As(err, &dial) || dial.Op != "dial" {
 		return nil
 	}
 	hint := ""
-	if e.searched != "" {
-		dir, _ := filepath.Abs(e.searched) // "" if the working directory is gone
+	if node.searchedDir != "" {
+		dir, _ := filepath.Abs(node.searchedDir) // "" if the working directory is gone
 		hint = fmt.Sprintf("\nThis default address was tried because no data directory of a running node was found at %s. "+
-			"If the node's data is elsewhere, give --data-dir.", cmp.Or(dir, e.searched))
+			"If the node's data is elsewhere, give --data-dir.", cmp.Or(dir, node.searchedDir))
 	}
-	return errNoNode("no node at %s: is it running? (%v)%s", e.displayURL(), dial.Err, hint)
+	return errNoNode("no node at %s: is it running? (%v)%s", node.displayURL(), dial.Err, hint)
 }
 
-// isAMQP reports whether a server replied to an HTTP request with AMQP's protocol header. net/http
+// isAMQPReply reports whether a server replied to an HTTP request with AMQP's protocol header. net/http
 // has no error type for a malformed response, but quotes its beginning.
-func isAMQP(err error) bool { return err != nil && strings.Contains(err.Error(), `"AMQP\x00`) }
+func isAMQPReply(err error) bool { return err != nil && strings.Contains(err.Error(), `"AMQP\x00`) }
 
 // isHangUp reports whether a server closed the connection instead of responding, as a cluster port does.
 func isHangUp(err error) bool {
@@ -94,19 +94,19 @@ const probeTimeout = time.Second
 
 // errNeedsLogin explains why a command has no credentials. It probes the address first, because
 // credentials are no help if the address is wrong.
-func (n *Nodes) errNeedsLogin(ctx context.Context, e Node) error {
+func (n *Nodes) errNeedsLogin(ctx context.Context, node Node) error {
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
-	body, err := n.openOne(probe, e, http.MethodGet, "/healthz", nil)
+	body, err := n.openOne(probe, node, http.MethodGet, "/healthz", nil)
 	if err == nil {
 		body.Close()
 	}
-	if isAMQP(err) || isHangUp(err) {
-		return describeError(ctx, e, err)
+	if isAMQPReply(err) || isHangUp(err) {
+		return describeError(ctx, node, err)
 	}
-	if down := explainDialError(e, err); down != nil {
-		return down
+	if dialErr := explainDialError(node, err); dialErr != nil {
+		return dialErr
 	}
 	return Fail(api.ExitUnavailable, "this command needs a login to the node at %s, and that node's data directory was not found in %s.\n"+
-		"Give --data-dir, which needs no password, or --user and --password of an administrator.", e.displayURL(), n.DataDir)
+		"Give --data-dir, which needs no password, or --user and --password of an administrator.", node.displayURL(), n.DataDir)
 }

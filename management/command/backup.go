@@ -19,10 +19,10 @@ import (
 )
 
 const (
-	// backupSeconds is the default timeout of a backup or restore.
-	backupSeconds = 24 * 60 * 60
-	// backupRate is the default read rate of a backup, in MiB per second.
-	backupRate = 20
+	// backupTimeoutSeconds is the default timeout of a backup or restore.
+	backupTimeoutSeconds = 24 * 60 * 60
+	// defaultBackupRate is the default read rate of a backup, in MiB per second.
+	defaultBackupRate = 20
 )
 
 func backupCommands() []Command {
@@ -40,7 +40,7 @@ func backupCommands() []Command {
 				{Name: "keep", Integer: true, Value: "<n>", Help: "Delete all but the newest n backups in the directory"},
 			},
 			ReadOnly: true,
-			Seconds:  backupSeconds,
+			Seconds:  backupTimeoutSeconds,
 			Local:    writeBackup,
 		},
 	}
@@ -70,25 +70,25 @@ func writeBackup(ctx context.Context, l *Line) error {
 	}
 	rate := l.option("rate")
 	if rate == "" {
-		rate = strconv.Itoa(backupRate)
+		rate = strconv.Itoa(defaultBackupRate)
 	}
-	from, err := l.Nodes.Download(ctx, api.BackupPath+"?rate="+rate)
+	download, err := l.Nodes.Download(ctx, api.BackupPath+"?rate="+rate)
 	if err != nil {
 		return err
 	}
-	defer from.Close()
+	defer download.Close()
 	if path == stdioPath {
-		if _, err := backup.Check(io.TeeReader(from, l.Print.Binary())); err != nil {
+		if _, err := backup.Check(io.TeeReader(download, l.Print.Binary())); err != nil {
 			return client.Fail(api.ExitUnavailable, "%v\nThe output is not a valid backup.", err)
 		}
 		return nil
 	}
-	all, bytes, err := saveBackup(path, from)
+	contents, bytes, err := saveBackup(path, download)
 	if err != nil {
 		return client.Fail(api.ExitUnavailable, "%v\nNo backup was written.", err)
 	}
 	l.Print.Summaryf("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
-		plural(all.Messages, "message"), describeSources(all), path, float64(bytes)/(1<<20))
+		formatCount(contents.Messages, "message"), describeSources(contents), path, float64(bytes)/(1<<20))
 	if keep > 0 {
 		return removeOldBackups(dir, keep)
 	}
@@ -96,25 +96,25 @@ func writeBackup(ctx context.Context, l *Line) error {
 }
 
 // describeSources counts the queues and streams that have messages in a backup.
-func describeSources(all *backup.Contents) string {
+func describeSources(contents *backup.Contents) string {
 	var queues, streams uint64
-	for _, q := range all.Queues {
+	for _, q := range contents.Queues {
 		if q.Kind != backup.KindStream {
 			queues++
 		} else if q.Messages > 0 {
 			streams++
 		}
 	}
-	text := plural(queues, "non-empty queue")
-	if all.Streams {
-		text += " and " + plural(streams, "non-empty stream")
+	text := formatCount(queues, "non-empty queue")
+	if contents.Streams {
+		text += " and " + formatCount(streams, "non-empty stream")
 	}
 	return text
 }
 
 // saveBackup writes a temporary file, and renames it once it is complete and synced. The file contains
 // password hashes and all users' messages, so only its owner can read it.
-func saveBackup(path string, from io.Reader) (all *backup.Contents, bytes int64, err error) {
+func saveBackup(path string, src io.Reader) (contents *backup.Contents, bytes int64, err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*"+partSuffix)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, 0, fmt.Errorf("the directory %s does not exist", filepath.Dir(path))
@@ -124,7 +124,7 @@ func saveBackup(path string, from io.Reader) (all *backup.Contents, bytes int64,
 	}
 	defer os.Remove(f.Name()) // no effect after the rename
 	defer f.Close()
-	if all, err = backup.Check(io.TeeReader(from, f)); err != nil {
+	if contents, err = backup.Check(io.TeeReader(src, f)); err != nil {
 		return nil, 0, err
 	}
 	if err := f.Sync(); err != nil {
@@ -143,7 +143,7 @@ func saveBackup(path string, from io.Reader) (all *backup.Contents, bytes int64,
 		_ = dir.Sync() // not supported everywhere; a power loss may then undo the rename
 		dir.Close()
 	}
-	return all, bytes, nil
+	return contents, bytes, nil
 }
 
 // The names of backups that are written to a directory.
@@ -151,29 +151,29 @@ const (
 	backupPrefix = "warren-"
 	backupSuffix = ".backup"
 	partSuffix   = ".part" // of an incomplete backup
-	// partIdle is the age at which an unmodified partial file is considered abandoned.
-	partIdle = time.Hour
+	// abandonedPartAge is the age at which an unmodified partial file is considered abandoned.
+	abandonedPartAge = time.Hour
 )
 
 // removeOldBackups deletes all but the newest keep backups in a directory, whose names sort by time. It also
 // deletes abandoned partial files.
 func removeOldBackups(dir string, keep int) error {
-	all, err := os.ReadDir(dir)
+	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
-	var old []os.DirEntry
-	for _, e := range all {
+	var abandoned []os.DirEntry
+	for _, e := range entries {
 		if name := e.Name(); strings.HasPrefix(name, "."+backupPrefix) && strings.HasSuffix(name, partSuffix) {
-			if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > partIdle {
-				old = append(old, e)
+			if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > abandonedPartAge {
+				abandoned = append(abandoned, e)
 			}
 		}
 	}
-	all = slices.DeleteFunc(all, func(e os.DirEntry) bool {
+	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
 		return !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), backupPrefix) || !strings.HasSuffix(e.Name(), backupSuffix)
 	})
-	for _, e := range append(old, all[:max(len(all)-keep, 0)]...) {
+	for _, e := range append(abandoned, entries[:max(len(entries)-keep, 0)]...) {
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return client.Fail(api.ExitData, "The backup was written, but an old backup could not be deleted: %v", err)
 		}

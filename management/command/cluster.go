@@ -32,8 +32,8 @@ type memberTask struct {
 
 func (memberTask) Bind(t *task, n *Node) memberTask { return memberTask{t, n.Members} }
 
-// shrinkSeconds is how long a node may take to hand over its replicas.
-const shrinkSeconds = 60 * 60
+// shrinkTimeoutSeconds is how long a node may take to hand over its replicas.
+const shrinkTimeoutSeconds = 60 * 60
 
 func clusterCommands() []Command {
 	return []Command{
@@ -48,14 +48,14 @@ func clusterCommands() []Command {
 				{Name: "queues", Default: QueuesShown, Value: "<n>", Help: "Show at most n queues (default 1000)"},
 				{Name: "memory", Default: false, Help: "Show the node's memory use by category instead"},
 			},
-			Do: newAction(nodeTask.statusOf), ReadOnly: true,
-			Local: status,
+			Do: newAction(nodeTask.nodeStatus), ReadOnly: true,
+			Local: printStatus,
 		},
 		{
 			Name: "cluster_status", Group: GroupCluster,
 			Help: "Show members, maintenance mode and alarms in rabbitmqctl's format",
 			Do:   newAction((*task).clusterStatus), ReadOnly: true,
-			Local: clusterStatus,
+			Local: printClusterStatus,
 		},
 	}
 }
@@ -71,7 +71,7 @@ func membershipCommands() []Command {
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.AllowJoin(ctx, t.arg(0))
 			}), WithoutMetadata: true,
-			Banner: bannerf("Allowing a node on %s to join within the next hour", arg(0)),
+			Banner: bannerf("Allowing a node on %s to join within the next hour", bannerArg(0)),
 		},
 		{
 			Name: "forget_cluster_node", Group: GroupCluster, Args: "<node>",
@@ -82,7 +82,7 @@ func membershipCommands() []Command {
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.ForgetNode(ctx, t.arg(0))
 			}),
-			Banner: bannerf("Removing node %s from the cluster", arg(0)),
+			Banner: bannerf("Removing node %s from the cluster", bannerArg(0)),
 		},
 		{
 			Name: "shrink", Group: GroupCluster, Args: "<node>",
@@ -94,8 +94,8 @@ func membershipCommands() []Command {
 			Do: newAction(func(t memberTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.members.Shrink(ctx, t.arg(0))
 			}),
-			Seconds: shrinkSeconds, LongRunning: true,
-			Banner: bannerf("Moving the replicas of node %s to other nodes, and removing it from the cluster", arg(0)),
+			Seconds: shrinkTimeoutSeconds, LongRunning: true,
+			Banner: bannerf("Moving the replicas of node %s to other nodes, and removing it from the cluster", bannerArg(0)),
 		},
 		{
 			Name: "set_cluster_name", Group: GroupCluster, Args: "<name>",
@@ -103,13 +103,13 @@ func membershipCommands() []Command {
 			Examples: []string{"set_cluster_name production"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).setClusterName),
-			Banner:   bannerf("Setting cluster name to %s ...", arg(0)),
+			Banner:   bannerf("Setting cluster name to %s ...", bannerArg(0)),
 		},
 	}
 }
 
-// clusterStatus prints the cluster's members in rabbitmqctl's format.
-func clusterStatus(ctx context.Context, l *Line) error {
+// printClusterStatus prints the cluster's members in rabbitmqctl's format.
+func printClusterStatus(ctx context.Context, l *Line) error {
 	reply, err := l.send(ctx)
 	if err != nil {
 		return err
@@ -118,7 +118,7 @@ func clusterStatus(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitSoftware, "the node's response has no cluster status")
 	}
 	row := reply.Rows[0]
-	lines := func(v any) string {
+	formatLines := func(v any) string {
 		list, _ := v.([]any)
 		var b strings.Builder
 		for _, name := range list {
@@ -127,15 +127,15 @@ func clusterStatus(ctx context.Context, l *Line) error {
 		return b.String()
 	}
 	text := fmt.Sprintf("Basics\n\nCluster name: %s\nCluster id: %s\n\nDisk Nodes\n\n%s\nRunning Nodes\n\n%s\nVersions\n\n%s: Warren %s\n",
-		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), lines(row["disk_nodes"]), lines(row["running_nodes"]), output.Cell(row["node"]), output.Cell(row["version"]))
+		output.Cell(row["cluster_name"]), output.Cell(row["cluster_id"]), formatLines(row["disk_nodes"]), formatLines(row["running_nodes"]), output.Cell(row["node"]), output.Cell(row["version"]))
 	if states, ok := row["maintenance_status"].(map[string]any); ok { // an older node omits it
 		text += "\nMaintenance status\n\n"
 		for _, name := range slices.Sorted(maps.Keys(states)) {
 			text += fmt.Sprintf("Node: %s, status: %s\n", output.Cell(name), output.Cell(states[name]))
 		}
-		text += "\nAlarms\n\n" + cmp.Or(lines(row["alarms"]), "(none)\n") + "\nNetwork Partitions\n\n(none)\n"
+		text += "\nAlarms\n\n" + cmp.Or(formatLines(row["alarms"]), "(none)\n") + "\nNetwork Partitions\n\n(none)\n"
 	}
-	if warnings := lines(row["warnings"]); warnings != "" {
+	if warnings := formatLines(row["warnings"]); warnings != "" {
 		text += "\nWarnings\n\n" + warnings
 	}
 	l.Print.Show(output.Result{Text: text, JSON: row})
@@ -159,9 +159,9 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	all, running, maintenance := []string{}, []string{}, map[string]string{}
+	memberNames, running, maintenance := []string{}, []string{}, map[string]string{}
 	for _, m := range st.Members {
-		all, maintenance[m.Name] = append(all, m.Name), "not under maintenance"
+		memberNames, maintenance[m.Name] = append(memberNames, m.Name), "not under maintenance"
 		if m.Resting {
 			maintenance[m.Name] = "under maintenance"
 		}
@@ -170,8 +170,8 @@ func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {
 		}
 	}
 	return api.Reply{Rows: []api.Row{{
-		"cluster_name": st.Cluster, "cluster_id": st.ClusterID, "disk_nodes": all, "running_nodes": running,
-		"node": st.Node, "version": st.Version, "not_ready": st.NotReady, "maintenance_status": maintenance, "alarms": alarmsOf(&st),
+		"cluster_name": st.Cluster, "cluster_id": st.ClusterID, "disk_nodes": memberNames, "running_nodes": running,
+		"node": st.Node, "version": st.Version, "not_ready": st.NotReady, "maintenance_status": maintenance, "alarms": memberAlarms(&st),
 		"warnings":   append([]string{}, api.ReplacementWarnings(st.Members)...),
 		"partitions": map[string]any{}, // RabbitMQ lists sides that have diverged, which Raft rules out
 	}}}, nil

@@ -34,12 +34,12 @@ func (c *Command) ColumnNames() []string {
 // meaning in Warren are 0 or empty.
 
 // fillMissingColumns adds the requested columns that a row lacks: 0 for those in numbers, otherwise "".
-func (t *task) fillMissingColumns(r api.Row, numbers []string) {
+func (t *task) fillMissingColumns(r api.Row, numericColumns []string) {
 	for _, column := range t.Args {
 		if _, ok := r[column]; ok {
 			continue
 		}
-		if r[column] = ""; slices.Contains(numbers, column) {
+		if r[column] = ""; slices.Contains(numericColumns, column) {
 			r[column] = 0
 		}
 	}
@@ -69,9 +69,9 @@ func connectionTextColumns() []string {
 // channelNumericColumns is like queueNumericColumns, for channels.
 func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
-// pid returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like an
+// fakeErlangPID returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like an
 // Erlang process ID, the result contains no spaces.
-func pid(node, connection string, channel uint16) string {
+func fakeErlangPID(node, connection string, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d>", node, crc32.ChecksumIEEE([]byte(connection)), channel)
 }
 

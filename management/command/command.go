@@ -166,7 +166,7 @@ func bannerf(format string, params ...func(*Line) string) func(*Line) string {
 	}
 }
 
-func program(l *Line) string { return l.Program }
+func programName(l *Line) string { return l.Program }
 
 func vhostName(l *Line) string { return l.vhost() }
 
@@ -178,7 +178,7 @@ func nodeName(l *Line) string {
 	return "the local node"
 }
 
-func arg(i int) func(*Line) string {
+func bannerArg(i int) func(*Line) string {
 	return func(l *Line) string {
 		if i < len(l.Args) {
 			return l.Args[i]

@@ -37,8 +37,8 @@ func (clientTask) Bind(t *task, n *Node) clientTask { return clientTask{t, n.Cli
 // omitted.
 const ConnectionsTimeout = 2 * time.Second
 
-// closeSeconds is the default timeout of commands that close connections one by one, with pauses.
-const closeSeconds = 60 * 60
+// closeTimeoutSeconds is the default timeout of commands that close connections one by one, with pauses.
+const closeTimeoutSeconds = 60 * 60
 
 func connectionCommands() []Command {
 	return []Command{
@@ -104,7 +104,7 @@ func closeCommands() []Command {
 			Examples: []string{"close_connection '10.0.0.5:51234 -> 10.0.0.1:5672' 'stuck consumer'"},
 			NumArgs:  Count{2, 2},
 			Do:       newAction(clientTask.closeConnection), WithoutMajority: true,
-			Banner: bannerf("Closing connection %s, reason: %s...", arg(0), arg(1)),
+			Banner: bannerf("Closing connection %s, reason: %s...", bannerArg(0), bannerArg(1)),
 		},
 		{
 			Name: "close_all_connections", Group: GroupConnections, Args: "<reason>",
@@ -113,7 +113,7 @@ func closeCommands() []Command {
 			NumArgs:  Count{1, 1},
 			Options:  append(closeOptions(), Option{Name: "global", Default: false, Help: "Close the connections to all vhosts"}),
 			Do:       newAction(clientTask.closeAllConnections), WithoutMajority: true,
-			Seconds: closeSeconds, LongRunning: true,
+			Seconds: closeTimeoutSeconds, LongRunning: true,
 			Banner: func(l *Line) string {
 				if l.option("global") == "true" {
 					return fmt.Sprintf("Closing all connections on all vhosts, reason: %s...", l.Args[0])
@@ -128,8 +128,8 @@ func closeCommands() []Command {
 			NumArgs:  Count{2, 2},
 			Options:  closeOptions(),
 			Do:       newAction(clientTask.closeAllUserConnections), WithoutMajority: true,
-			Seconds: closeSeconds, LongRunning: true,
-			Banner: bannerf(`Closing connections of user "%s", reason: %s...`, arg(0), arg(1)),
+			Seconds: closeTimeoutSeconds, LongRunning: true,
+			Banner: bannerf(`Closing connections of user "%s", reason: %s...`, bannerArg(0), bannerArg(1)),
 		},
 	}
 }
@@ -146,8 +146,8 @@ func channelName(connection string, number uint16) string {
 	return fmt.Sprintf("%s (%d)", connection, number)
 }
 
-// rowOf converts a struct to a row, using its JSON field names.
-func rowOf(v any) (api.Row, error) {
+// structToRow converts a struct to a row, using its JSON field names.
+func structToRow(v any) (api.Row, error) {
 	b, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
@@ -160,11 +160,11 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	for _, x := range t.clients.Channels(ctx) {
-		row, err := rowOf(x)
+		row, err := structToRow(x)
 		if err != nil {
 			return r, err
 		}
-		row["pid"], row["name"] = pid(x.Node, x.Connection, x.Number), channelName(x.Connection, x.Number)
+		row["pid"], row["name"] = fakeErlangPID(x.Node, x.Connection, x.Number), channelName(x.Connection, x.Number)
 		t.fillMissingColumns(row, channelNumericColumns())
 		r.Rows = append(r.Rows, row)
 	}
@@ -175,28 +175,28 @@ func (t clientTask) listChannels(ctx context.Context) (r api.Reply, err error) {
 func (t clientTask) listConsumers(ctx context.Context) (r api.Reply, err error) {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
-	all := t.clients.Consumers(ctx, t.VHost, "")
-	sortby.StableFunc(all, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
-	for _, x := range all {
-		row, err := rowOf(x)
+	consumers := t.clients.Consumers(ctx, t.VHost, "")
+	sortby.StableFunc(consumers, func(a, b api.Consumer) int { return cmp.Compare(a.Queue, b.Queue) })
+	for _, x := range consumers {
+		row, err := structToRow(x)
 		if err != nil {
 			return r, err
 		}
-		row["channel_pid"] = pid(x.Node, x.Connection, x.Channel)
+		row["channel_pid"] = fakeErlangPID(x.Node, x.Connection, x.Channel)
 		r.Rows = append(r.Rows, row)
 	}
 	return r, nil
 }
 
-// connections returns the cluster's connections with a name, or all if name is empty.
-func (t clientTask) connections(ctx context.Context, name string) []api.Connection {
+// fetchConnections returns the cluster's connections with a name, or all if name is empty.
+func (t clientTask) fetchConnections(ctx context.Context, name string) []api.Connection {
 	ctx, cancel := context.WithTimeout(ctx, ConnectionsTimeout)
 	defer cancel()
 	return t.clients.Connections(ctx, name)
 }
 
 func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error) {
-	for _, x := range t.connections(ctx, "") {
+	for _, x := range t.fetchConnections(ctx, "") {
 		b, err := json.Marshal(x.Show())
 		if err != nil {
 			return r, err
@@ -205,7 +205,7 @@ func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error
 		if err := json.Unmarshal(b, &row); err != nil {
 			return r, err
 		}
-		row["pid"] = pid(x.Node, x.Name, 0)
+		row["pid"] = fakeErlangPID(x.Node, x.Name, 0)
 		t.fillMissingColumns(row, connectionNumericColumns())
 		r.Rows = append(r.Rows, row)
 	}
@@ -213,11 +213,11 @@ func (t clientTask) listConnections(ctx context.Context) (r api.Reply, err error
 }
 
 func (t clientTask) closeConnection(ctx context.Context) (api.Reply, error) {
-	found := t.connections(ctx, t.arg(0))
-	if len(found) == 0 {
-		found = slices.DeleteFunc(t.connections(ctx, ""), func(x api.Connection) bool { return pid(x.Node, x.Name, 0) != t.arg(0) })
+	matches := t.fetchConnections(ctx, t.arg(0))
+	if len(matches) == 0 {
+		matches = slices.DeleteFunc(t.fetchConnections(ctx, ""), func(x api.Connection) bool { return fakeErlangPID(x.Node, x.Name, 0) != t.arg(0) })
 	}
-	if len(found) == 0 || !t.clients.CloseConnection(ctx, found[0], api.CloseReason(t.arg(1))) {
+	if len(matches) == 0 || !t.clients.CloseConnection(ctx, matches[0], api.CloseReason(t.arg(1))) {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "there is no connection \"%s\". Use 'list_connections name' to see the names", t.arg(0))
 	}
 	return api.Reply{}, nil
@@ -247,26 +247,26 @@ func (t clientTask) closeMatching(ctx context.Context, match func(*api.Connectio
 	if err != nil {
 		return api.Reply{}, err
 	}
-	closed := 0
-	for _, x := range t.connections(ctx, "") {
+	closedCount := 0
+	for _, x := range t.fetchConnections(ctx, "") {
 		if !match(&x) {
 			continue
 		}
-		if limit > 0 && closed == limit {
+		if limit > 0 && closedCount == limit {
 			break
 		}
-		if pauseMs > 0 && closed > 0 {
+		if pauseMs > 0 && closedCount > 0 {
 			pause := time.NewTimer(time.Duration(pauseMs) * time.Millisecond)
 			select {
 			case <-pause.C:
 			case <-ctx.Done():
 				pause.Stop()
-				return api.Reply{}, api.Refused(api.ExitUnavailable, "timed out after closing %d connections: increase --timeout", closed)
+				return api.Reply{}, api.Refused(api.ExitUnavailable, "timed out after closing %d connections: increase --timeout", closedCount)
 			}
 		}
 		if t.clients.CloseConnection(ctx, x, api.CloseReason(reason)) {
-			closed++
+			closedCount++
 		}
 	}
-	return api.Reply{Message: fmt.Sprintf("Closed %d connections", closed)}, nil
+	return api.Reply{Message: fmt.Sprintf("Closed %d connections", closedCount)}, nil
 }

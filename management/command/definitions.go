@@ -29,8 +29,8 @@ func definitionCommands() []Command {
 			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{formatOption()},
 			Do:      newAction((*task).exportDefinitions), NumSentArgs: &Count{}, WithoutMajority: true,
-			Banner: bannerf(`Exporting definitions in JSON to a file at "%s" ...`, arg(0)),
-			Local:  exportFile,
+			Banner: bannerf(`Exporting definitions in JSON to a file at "%s" ...`, bannerArg(0)),
+			Local:  exportDefinitionsFile,
 		},
 		{
 			Name: "import_definitions", Group: GroupBackup, Args: "[<path>]",
@@ -46,7 +46,7 @@ func definitionCommands() []Command {
 			Do: newAction((*task).importDefinitions), NumSentArgs: &Count{1, 1},
 			LongRunning: true,
 			Banner:      importBanner,
-			Local:       importFile,
+			Local:       importDefinitionsFile,
 		},
 		{
 			Name: "hash_password", Group: GroupUsers, Args: "[<password>]",
@@ -79,9 +79,9 @@ func importBanner(l *Line) string {
 	return fmt.Sprintf("Importing definitions in JSON from a file at \"%s\" ...", l.Args[0])
 }
 
-// exportFile writes the cluster's definitions to a file. It contains password hashes, so only its owner can
+// exportDefinitionsFile writes the cluster's definitions to a file. It contains password hashes, so only its owner can
 // read it.
-func exportFile(ctx context.Context, l *Line) error {
+func exportDefinitionsFile(ctx context.Context, l *Line) error {
 	if l.Explicit["vhost"] { // scripts rely on the complete export
 		l.warn("--vhost has no effect, as in rabbitmqctl. The export has all vhosts and users. "+
 			"To export one vhost, use GET /api/definitions/%s of the HTTP API.", url.PathEscape(l.vhost()))
@@ -102,18 +102,18 @@ func exportFile(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// importFile sends a definitions file to a node for import.
-func importFile(ctx context.Context, l *Line) error {
-	from := l.In
+// importDefinitionsFile sends a definitions file to a node for import.
+func importDefinitionsFile(ctx context.Context, l *Line) error {
+	input := l.In
 	if len(l.Args) > 0 && l.Args[0] != stdioPath {
 		f, err := os.Open(l.Args[0])
 		if err != nil {
 			return client.Fail(api.ExitData, "File %s does not exist or cannot be read: %v", l.Args[0], err)
 		}
 		defer f.Close()
-		from = f
+		input = f
 	}
-	b, err := io.ReadAll(io.LimitReader(from, definitionsBytesMax+1))
+	b, err := io.ReadAll(io.LimitReader(input, definitionsBytesMax+1))
 	if err != nil {
 		return client.Fail(api.ExitData, "read definitions: %v", err)
 	}
@@ -192,8 +192,8 @@ func (t *task) applyPlan(ctx context.Context, p *definitions.Plan) (api.Reply, e
 	if err := p.Apply(ctx, t.operator.Name); err != nil {
 		return api.Reply{}, err
 	}
-	for _, what := range p.NewLinks() {
-		out = append(out, "Activated: "+what)
+	for _, link := range p.NewLinks() {
+		out = append(out, "Activated: "+link)
 	}
 	return api.Reply{Message: strings.Join(out, "\n")}, nil
 }

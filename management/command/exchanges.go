@@ -72,14 +72,14 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 			"destination_kind": kind, "routing_key": b.Key, "arguments": api.ArgumentList(b.Args),
 		}
 	}
-	var all []*meta.Binding
+	var bindings []*meta.Binding
 	for q := range t.view.EachQueue(t.VHost) {
-		all = append(all, &meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name})
+		bindings = append(bindings, &meta.Binding{VHost: q.VHost, Destination: q.Name, Key: q.Name})
 	}
 	for b := range t.view.EachBinding(t.VHost) {
-		all = append(all, b)
+		bindings = append(bindings, b)
 	}
-	for _, b := range all {
+	for _, b := range bindings {
 		r.Rows = append(r.Rows, row(b))
 	}
 	return r, nil
@@ -100,7 +100,7 @@ func delayedMessageCommands() []Command {
 				{"routing_key", "Routing key"},
 				{"payload_bytes", "Body size in bytes"},
 			},
-			Banner: bannerf(`Listing delayed messages of exchange "%s" in vhost "%s" ...`, arg(0), vhostName),
+			Banner: bannerf(`Listing delayed messages of exchange "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "cancel_delayed_message", Group: GroupMessages, Args: "<exchange> <position>",
@@ -108,8 +108,8 @@ func delayedMessageCommands() []Command {
 			Details:  "list_delayed_messages shows the positions.",
 			Examples: []string{"cancel_delayed_message reminders 42"},
 			NumArgs:  Count{2, 2},
-			Do:       newAction(messageTask.endDelay),
-			Banner:   bannerf(`Dropping delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
+			Do:       newAction(messageTask.sendOrCancelDelayed),
+			Banner:   bannerf(`Dropping delayed message %s of exchange "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 		{
 			Name: "send_delayed_message", Group: GroupMessages, Args: "<exchange> <position>",
@@ -117,16 +117,16 @@ func delayedMessageCommands() []Command {
 			Details:  "list_delayed_messages shows the positions.",
 			Examples: []string{"send_delayed_message reminders 42"},
 			NumArgs:  Count{2, 2},
-			Do:       newAction(messageTask.endDelay),
-			Banner:   bannerf(`Sending delayed message %s of exchange "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
+			Do:       newAction(messageTask.sendOrCancelDelayed),
+			Banner:   bannerf(`Sending delayed message %s of exchange "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 	}
 }
 
-// exchange returns the exchange named by the first argument.
-func (t messageTask) exchange() (*meta.Exchange, error) { return t.exchangeNamed(t.arg(0)) }
+// exchangeFromArg returns the exchange named by the first argument.
+func (t messageTask) exchangeFromArg() (*meta.Exchange, error) { return t.findExchange(t.arg(0)) }
 
-func (t messageTask) exchangeNamed(name string) (*meta.Exchange, error) {
+func (t messageTask) findExchange(name string) (*meta.Exchange, error) {
 	if err := vhostExists(t.task); err != nil {
 		return nil, err
 	}
@@ -138,12 +138,12 @@ func (t messageTask) exchangeNamed(name string) (*meta.Exchange, error) {
 }
 
 func (t messageTask) listDelayed(ctx context.Context) (r api.Reply, err error) {
-	x, err := t.exchange()
+	x, err := t.exchangeFromArg()
 	if err != nil {
 		return r, err
 	}
-	all, err := t.messages.ListDelayed(ctx, t.caller(), x)
-	for _, d := range all {
+	delayedMessages, err := t.messages.ListDelayed(ctx, t.caller(), x)
+	for _, d := range delayedMessages {
 		r.Rows = append(r.Rows, api.Row{
 			"position": d.Position, "due": time.UnixMilli(d.DueMs).UTC().Format(time.RFC3339), "routing_key": d.RoutingKey, "payload_bytes": d.PayloadBytes,
 		})
@@ -151,8 +151,8 @@ func (t messageTask) listDelayed(ctx context.Context) (r api.Reply, err error) {
 	return r, err
 }
 
-func (t messageTask) endDelay(ctx context.Context) (r api.Reply, err error) {
-	x, err := t.exchange()
+func (t messageTask) sendOrCancelDelayed(ctx context.Context) (r api.Reply, err error) {
+	x, err := t.exchangeFromArg()
 	if err != nil {
 		return r, err
 	}

@@ -53,7 +53,7 @@ func explainCommands() []Command {
 				{"destination", "Queue or exchange that receives the message"},
 				{"destination_type", "queue or exchange"},
 			},
-			Banner: bannerf(`Tracing a message from exchange "%s" with routing key "%s" in vhost "%s" ...`, arg(0), arg(1), vhostName),
+			Banner: bannerf(`Tracing a message from exchange "%s" with routing key "%s" in vhost "%s" ...`, bannerArg(0), bannerArg(1), vhostName),
 		},
 		{
 			Name: "explain_access", Group: GroupUsers, Args: "<username> <name> [<routing-key>]",
@@ -67,7 +67,7 @@ func explainCommands() []Command {
 				{"granted", "Whether the user has the permission"},
 				{"pattern", "Regular expression that grants or denies it"},
 			},
-			Banner: bannerf(`Checking the permissions of user "%s" on "%s" in vhost "%s" ...`, arg(0), arg(1), vhostName),
+			Banner: bannerf(`Checking the permissions of user "%s" on "%s" in vhost "%s" ...`, bannerArg(0), bannerArg(1), vhostName),
 		},
 		{
 			Name: "preview_policy", Group: GroupPolicies, Args: "<name> <pattern> <definition>",
@@ -85,7 +85,7 @@ func explainCommands() []Command {
 				{"before", "Present value"},
 				{"after", "New value"},
 			},
-			Banner: bannerf(`Previewing policy "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
+			Banner: bannerf(`Previewing policy "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
 	}
 }
@@ -135,8 +135,8 @@ func historyCommands() []Command {
 
 func (t explainTask) traceRoute(context.Context) (r api.Reply, err error) {
 	var headers mq.Table
-	if given := t.Options["headers"]; given != "" {
-		if headers, err = parseDefinition([]byte(given)); err != nil {
+	if headersJSON := t.Options["headers"]; headersJSON != "" {
+		if headers, err = parseDefinition([]byte(headersJSON)); err != nil {
 			return r, api.Refused(api.ExitUsage, "--headers must be a JSON object: %v", err)
 		}
 	}
@@ -175,9 +175,9 @@ func (t explainTask) previewPolicy(context.Context) (r api.Reply, err error) {
 			r.Rows = append(r.Rows, row)
 		}
 		for _, a := range c.Arguments {
-			one := maps.Clone(row)
-			one["key"], one["before"], one["after"] = a.Key, a.Before, a.After
-			r.Rows = append(r.Rows, one)
+			argumentRow := maps.Clone(row)
+			argumentRow["key"], argumentRow["before"], argumentRow["after"] = a.Key, a.Before, a.After
+			r.Rows = append(r.Rows, argumentRow)
 		}
 	}
 	return r, err
@@ -227,7 +227,7 @@ const exchangePolicyKey = "alternate-exchange"
 
 // PreviewPolicy returns the effects of setting or clearing a policy, queues first. It omits exchanges for
 // which only the policy's name changes.
-func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
+func PreviewPolicy(v *meta.View, op meta.Op) (policyChanges []PolicyChange, err error) {
 	vhost, operator := "", false
 	switch op := op.(type) {
 	case meta.PolicySet:
@@ -248,7 +248,7 @@ func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
 		if before != after {
 			changes := argumentChanges(old.Effective(), q.Effective())
 			changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key == "x-"+exchangePolicyKey })
-			all = append(all, PolicyChange{"queue", q.Name, policyName(before), policyName(after), changes})
+			policyChanges = append(policyChanges, PolicyChange{"queue", q.Name, policyName(before), policyName(after), changes})
 		}
 	}
 	for x := range next.EachExchange(vhost) {
@@ -259,10 +259,10 @@ func PreviewPolicy(v *meta.View, op meta.Op) (all []PolicyChange, err error) {
 		changes := argumentChanges(old.Effective(), x.Effective())
 		changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key != exchangePolicyKey })
 		if len(changes) > 0 {
-			all = append(all, PolicyChange{"exchange", x.Name, policyName(old.Policy()), policyName(x.Policy()), changes})
+			policyChanges = append(policyChanges, PolicyChange{"exchange", x.Name, policyName(old.Policy()), policyName(x.Policy()), changes})
 		}
 	}
-	return all, nil
+	return policyChanges, nil
 }
 
 // argumentChanges returns the arguments that differ, sorted by key.
@@ -270,12 +270,12 @@ func argumentChanges(oldArgs, newArgs mq.Table) []ArgumentChange {
 	before, after := api.Object(oldArgs), api.Object(newArgs)
 	keys := maps.Clone(before)
 	maps.Copy(keys, after)
-	all := []ArgumentChange{}
+	changes := []ArgumentChange{}
 	for key := range keys {
 		if !reflect.DeepEqual(before[key], after[key]) {
-			all = append(all, ArgumentChange{key, before[key], after[key]})
+			changes = append(changes, ArgumentChange{key, before[key], after[key]})
 		}
 	}
-	sortby.Func(all, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
-	return all
+	sortby.Func(changes, func(a, b ArgumentChange) int { return cmp.Compare(a.Key, b.Key) })
+	return changes
 }

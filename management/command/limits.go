@@ -25,7 +25,7 @@ func vhostLimitCommands() []Command {
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).setVHostLimits, vhostExists),
-			Banner:    bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, arg(0), vhostName),
+			Banner:    bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "clear_vhost_limits", Group: GroupPolicies,
@@ -63,7 +63,7 @@ func userLimitCommands() []Command {
 			Examples: []string{`set_user_limits app '{"max-connections": 20}'`},
 			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).setUserLimits, userExists),
-			Banner:   bannerf(`Setting user limits to "%s" for user "%s" ...`, arg(1), arg(0)),
+			Banner:   bannerf(`Setting user limits to "%s" for user "%s" ...`, bannerArg(1), bannerArg(0)),
 		},
 		{
 			Name: "clear_user_limits", Group: GroupPolicies, Args: "<username> <limit>",
@@ -104,7 +104,7 @@ func userLimitCommands() []Command {
 
 // showLimits prints a table, or the limits of a single vhost or user as one line. If there are no limits, it
 // prints the text in the parameter none, as rabbitmqctl does, because Ansible parses that line.
-func showLimits(ctx context.Context, l *Line, single bool, none string) error {
+func showLimits(ctx context.Context, l *Line, single bool, emptyText string) error {
 	reply, err := l.send(ctx)
 	switch {
 	case err != nil:
@@ -112,7 +112,7 @@ func showLimits(ctx context.Context, l *Line, single bool, none string) error {
 	case reply.Message != "":
 		l.Print.Message(reply.Message)
 	case single:
-		l.Print.Show(output.Result{Text: none + "\n", Columns: Names(l.Command.Columns)})
+		l.Print.Show(output.Result{Text: emptyText + "\n", Columns: Names(l.Command.Columns)})
 	default:
 		l.ShowRows(reply.Rows)
 	}
@@ -120,15 +120,15 @@ func showLimits(ctx context.Context, l *Line, single bool, none string) error {
 }
 
 // parseLimits parses and validates a JSON object of integer limits. A negative value means no limit.
-func parseLimits(text string, known []string) (map[string]int64, error) {
-	var given map[string]any
-	if err := json.Unmarshal([]byte(text), &given); err != nil {
+func parseLimits(text string, validNames []string) (map[string]int64, error) {
+	var rawLimits map[string]any
+	if err := json.Unmarshal([]byte(text), &rawLimits); err != nil {
 		return nil, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %v", err)
 	}
 	out := map[string]int64{}
-	for name, v := range given {
-		if !slices.Contains(known, name) {
-			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\nUnrecognised limit %q. Use %s\n", name, strings.Join(known, " or "))
+	for name, v := range rawLimits {
+		if !slices.Contains(validNames, name) {
+			return nil, api.Refused(api.ExitUnavailable, "Validation failed\n\nUnrecognised limit %q. Use %s\n", name, strings.Join(validNames, " or "))
 		}
 		n, ok := v.(float64)
 		if !ok || n != math.Trunc(n) || math.Abs(n) > math.MaxInt32 {
@@ -150,13 +150,13 @@ func (t *task) setVHostLimits(ctx context.Context) (api.Reply, error) {
 
 // setUserLimits sets a user's limits. Omitted limits keep their values, as in RabbitMQ.
 func (t *task) setUserLimits(ctx context.Context) (api.Reply, error) {
-	given, err := parseLimits(t.arg(1), definitions.UserLimitNames())
+	newLimits, err := parseLimits(t.arg(1), definitions.UserLimitNames())
 	if err != nil {
 		return api.Reply{}, err
 	}
 	setting, limits := meta.UserLimits(t.arg(0)), map[string]int64{}
-	maps.Copy(limits, t.limits(setting))
-	maps.Copy(limits, given)
+	maps.Copy(limits, t.storedLimits(setting))
+	maps.Copy(limits, newLimits)
 	return t.putLimits(ctx, setting, limits)
 }
 
@@ -168,8 +168,8 @@ func (t *task) putLimits(ctx context.Context, setting string, limits map[string]
 	return t.change(ctx, op)
 }
 
-// limits returns the limits stored in a setting.
-func (t *task) limits(setting string) (out map[string]int64) {
+// storedLimits returns the limits stored in a setting.
+func (t *task) storedLimits(setting string) (out map[string]int64) {
 	text, _ := t.view.Setting(setting)
 	if json.Unmarshal([]byte(text), &out) != nil {
 		return nil
@@ -184,7 +184,7 @@ func (t *task) clearVHostLimits(ctx context.Context) (api.Reply, error) {
 // clearUserLimits removes one limit of a user, or "all".
 func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
 	setting := meta.UserLimits(t.arg(0))
-	remaining := t.limits(setting)
+	remaining := t.storedLimits(setting)
 	delete(remaining, t.arg(1))
 	if t.arg(1) == "all" || len(remaining) == 0 {
 		return t.change(ctx, meta.SettingDelete{Name: setting})

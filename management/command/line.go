@@ -46,20 +46,20 @@ func (l Line) Run(ctx context.Context) error {
 
 func (l *Line) run(ctx context.Context) error { return l.explainTimeout(ctx, l.execute(ctx)) }
 
-// goTimeout matches Go's text for a timeout where it is the cause in an error. Errors from a node arrive as text.
-var goTimeout = regexp.MustCompile(`(?m)(^|: |\()context deadline exceeded`)
+// deadlineExceededPattern matches Go's text for a timeout where it is the cause in an error. Errors from a node arrive as text.
+var deadlineExceededPattern = regexp.MustCompile(`(?m)(^|: |\()context deadline exceeded`)
 
 // explainTimeout replaces Go's text for a timeout with advice. The exit code stays the same.
 func (l *Line) explainTimeout(ctx context.Context, err error) error {
-	if err == nil || !goTimeout.MatchString(err.Error()) {
+	if err == nil || !deadlineExceededPattern.MatchString(err.Error()) {
 		return err
 	}
-	what, advice := "timed out on the node", "A queue or the cluster's metadata may have no leader."
+	summary, advice := "timed out on the node", "A queue or the cluster's metadata may have no leader."
 	if ctx.Err() != nil {
-		what, advice = "timed out", "Increase --timeout if the cluster is only slow."
+		summary, advice = "timed out", "Increase --timeout if the cluster is only slow."
 	}
 	text := fmt.Sprintf("%s\n%s Run '%s status' to check the nodes and Raft groups.",
-		goTimeout.ReplaceAllString(err.Error(), "${1}"+l.Command.Name+" "+what), advice, l.Program)
+		deadlineExceededPattern.ReplaceAllString(err.Error(), "${1}"+l.Command.Name+" "+summary), advice, l.Program)
 	if e := (*client.Error)(nil); errors.As(err, &e) {
 		return &client.Error{Exit: e.Exit, Text: text, Down: e.Down}
 	}
@@ -73,8 +73,8 @@ func (l *Line) warn(format string, args ...any) {
 	}
 }
 
-// plural is a number with its noun, such as "1 message" or "2 messages".
-func plural(n uint64, noun string) string {
+// formatCount is a number with its noun, such as "1 message" or "2 messages".
+func formatCount(n uint64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
 	}
@@ -85,7 +85,7 @@ func (l *Line) execute(ctx context.Context) error {
 	if l.Command.Banner != nil {
 		l.Print.Infof("%s", l.Command.Banner(l))
 	}
-	if err := l.checkNode(ctx); err != nil {
+	if err := l.checkTargetIsLocal(ctx); err != nil {
 		return err
 	}
 	if l.Command.Local != nil {
@@ -106,10 +106,10 @@ func (l *Line) execute(ctx context.Context) error {
 	return nil
 }
 
-// checkNode rejects a node-scoped command if -n rabbit@HOST names another member, because such a name always
-// resolves to the local node. If the node does not respond, checkNode succeeds and the command reports the
+// checkTargetIsLocal rejects a node-scoped command if -n rabbit@HOST names another member, because such a name always
+// resolves to the local node. If the node does not respond, checkTargetIsLocal succeeds and the command reports the
 // failure.
-func (l *Line) checkNode(ctx context.Context) error {
+func (l *Line) checkTargetIsLocal(ctx context.Context) error {
 	if !l.Command.NodeScoped || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
 		return nil
 	}
@@ -133,15 +133,15 @@ func (l *Line) ShowRows(rows []api.Row) {
 
 // send executes the command's action on the node.
 func (l *Line) send(ctx context.Context) (api.Reply, error) {
-	req := l.request()
-	if end, ok := ctx.Deadline(); ok && l.Command.LongRunning {
-		req.Seconds = int(time.Until(end).Seconds())
+	req := l.buildRequest()
+	if deadline, ok := ctx.Deadline(); ok && l.Command.LongRunning {
+		req.Seconds = int(time.Until(deadline).Seconds())
 	}
 	return l.Call(ctx, req)
 }
 
-// request builds the request from the arguments and the command-specific options that were given.
-func (l *Line) request() *api.Request {
+// buildRequest builds the request from the arguments and the command-specific options that were given.
+func (l *Line) buildRequest() *api.Request {
 	req := &api.Request{Verb: l.Command.Name, Args: l.Args, VHost: l.vhost(), Options: map[string]string{}}
 	for _, o := range l.Command.Options {
 		_, isSwitch := o.Default.(bool)
@@ -194,20 +194,20 @@ func (l *Line) Switch(name string) bool { return l.option(name) == "true" }
 // Await repeats check until it succeeds or ctx ends. If ctx ends, it returns the last error that was not
 // caused by ctx.
 func Await(ctx context.Context, check func() error) error {
-	tick := time.NewTicker(startupPoll)
+	tick := time.NewTicker(startupPollInterval)
 	defer tick.Stop()
-	for last := error(nil); ; {
+	for lastErr := error(nil); ; {
 		err := check()
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil {
-			last = err
+		if lastErr == nil || ctx.Err() == nil {
+			lastErr = err
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return last
+			return lastErr
 		}
 	}
 }

@@ -35,7 +35,7 @@ func linkCommands() []Command {
 			Examples: []string{"restart_shovel --vhost shop orders"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.restartShovel, vhostExists),
-			Banner:   bannerf("Restarting dynamic Shovel %s in virtual host %s", arg(0), vhostName),
+			Banner:   bannerf("Restarting dynamic Shovel %s in virtual host %s", bannerArg(0), vhostName),
 		},
 		{
 			Name: "delete_shovel", Group: GroupLinks, Args: "<name>",
@@ -44,7 +44,7 @@ func linkCommands() []Command {
 			Examples: []string{"delete_shovel --vhost shop orders"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.deleteShovel, vhostExists),
-			Banner:   bannerf("Deleting shovel %s in vhost %s", arg(0), vhostName),
+			Banner:   bannerf("Deleting shovel %s in vhost %s", bannerArg(0), vhostName),
 		},
 		{
 			Name: "federation_status", Group: GroupLinks, Args: "[<column> ...]",
@@ -64,7 +64,7 @@ func linkCommands() []Command {
 			Examples: []string{"restart_federation_link 5f2c0d9a41be7783"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(linkTask.restartFederationLink),
-			Banner:   bannerf("Restarting federation link %s", arg(0)),
+			Banner:   bannerf("Restarting federation link %s", bannerArg(0)),
 		},
 	}
 }
@@ -107,7 +107,7 @@ func linkStatusColumns() []Term {
 }
 
 func (t linkTask) shovelStatus(ctx context.Context) (api.Reply, error) {
-	return t.list(ctx, link.IsShovel, func(s *api.LinkStatus) api.Row {
+	return t.listLinks(ctx, link.IsShovel, func(s *api.LinkStatus) api.Row {
 		r := link.ShovelRow(s)
 		for column, field := range map[string]string{
 			"source": "src_uri", "source_protocol": "src_protocol", "source_queue": "src_queue", "source_exchange": "src_exchange",
@@ -122,16 +122,16 @@ func (t linkTask) shovelStatus(ctx context.Context) (api.Reply, error) {
 }
 
 func (t linkTask) federationStatus(ctx context.Context) (api.Reply, error) {
-	return t.list(ctx, func(s *api.LinkStatus) bool {
+	return t.listLinks(ctx, func(s *api.LinkStatus) bool {
 		return link.IsFederation(s) && (t.Options["only-down"] == "" || link.IsDown(s))
 	}, link.FederationRow)
 }
 
-func (t linkTask) list(ctx context.Context, wanted func(*api.LinkStatus) bool, row func(*api.LinkStatus) api.Row) (reply api.Reply, err error) {
-	all, err := t.links.List(ctx)
-	for i := range all {
-		if wanted(&all[i]) {
-			r := row(&all[i])
+func (t linkTask) listLinks(ctx context.Context, include func(*api.LinkStatus) bool, toRow func(*api.LinkStatus) api.Row) (reply api.Reply, err error) {
+	links, err := t.links.List(ctx)
+	for i := range links {
+		if include(&links[i]) {
+			r := toRow(&links[i])
 			r["last_changed"] = r["timestamp"]
 			t.fillMissingColumns(r, nil)
 			reply.Rows = append(reply.Rows, r)
@@ -141,20 +141,20 @@ func (t linkTask) list(ctx context.Context, wanted func(*api.LinkStatus) bool, r
 }
 
 func (t linkTask) restartShovel(ctx context.Context) (api.Reply, error) {
-	if err := t.checkShovel(); err != nil {
+	if err := t.requireShovel(); err != nil {
 		return api.Reply{}, err
 	}
 	return api.Reply{}, t.links.Restart(ctx, api.LinkID{Kind: link.Shovel, VHost: t.VHost, Name: t.arg(0)})
 }
 
 func (t linkTask) deleteShovel(ctx context.Context) (api.Reply, error) {
-	if err := t.checkShovel(); err != nil {
+	if err := t.requireShovel(); err != nil {
 		return api.Reply{}, err
 	}
 	return t.change(ctx, meta.ParameterClear{VHost: t.VHost, Component: definitions.ShovelComponent, Name: t.arg(0)})
 }
 
-func (t linkTask) checkShovel() error {
+func (t linkTask) requireShovel() error {
 	if t.view.Unfiltered().Parameter(t.VHost, definitions.ShovelComponent, t.arg(0)) == nil {
 		return api.Refused(api.ExitUnavailable, "Shovel with the given name was not found: '%s' in vhost '%s'", t.arg(0), t.VHost)
 	}
@@ -162,13 +162,13 @@ func (t linkTask) checkShovel() error {
 }
 
 func (t linkTask) restartFederationLink(ctx context.Context) (api.Reply, error) {
-	all, err := t.links.List(ctx)
+	links, err := t.links.List(ctx)
 	if err != nil {
 		return api.Reply{}, err
 	}
-	for i := range all {
-		if link.IsFederation(&all[i]) && link.Handle(all[i].ID) == t.arg(0) {
-			return api.Reply{}, t.links.Restart(ctx, all[i].ID)
+	for i := range links {
+		if link.IsFederation(&links[i]) && link.Handle(links[i].ID) == t.arg(0) {
+			return api.Reply{}, t.links.Restart(ctx, links[i].ID)
 		}
 	}
 	return api.Reply{}, api.Refused(api.ExitUnavailable, "Link with the given ID was not found: '%s'", t.arg(0))

@@ -16,11 +16,11 @@ import (
 // Messages reads the messages of queues and delayed exchanges. Each method checks the caller's permissions.
 type Messages interface {
 	// Browse reads messages from the queue's leader without affecting its consumers.
-	Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
+	Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (api.Browsed, error)
 	// ListDelayed returns the messages of a delayed exchange that are due next. EndDelay cancels one, or
 	// sends it immediately, and reports whether it still existed.
-	ListDelayed(ctx context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error)
-	EndDelay(ctx context.Context, by api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
+	ListDelayed(ctx context.Context, caller api.Caller, x *meta.Exchange) ([]api.Delayed, error)
+	EndDelay(ctx context.Context, caller api.Caller, x *meta.Exchange, position uint64, send bool) (bool, error)
 }
 
 // messageTask runs the commands that read and move messages.
@@ -52,7 +52,7 @@ func messageCommands() []Command {
 			NumArgs:  Count{2, 2},
 			Do:       newAction(messageTask.peek),
 			Columns:  []Term{{"keys", "Name of the field, property or header"}, {"values", "Its value"}},
-			Banner:   bannerf("Peeking at queue %s at position %s ...", arg(0), arg(1)),
+			Banner:   bannerf("Peeking at queue %s at position %s ...", bannerArg(0), bannerArg(1)),
 		},
 		{
 			Name: "list_messages", Group: GroupMessages, Args: "<queue>",
@@ -76,15 +76,15 @@ func messageCommands() []Command {
 				{"payload_bytes", "Body size in bytes"},
 				{"payload", "First 256 bytes of the body"},
 			},
-			Banner: bannerf("Listing messages of queue %s in vhost %s ...", arg(0), vhostName),
+			Banner: bannerf("Listing messages of queue %s in vhost %s ...", bannerArg(0), vhostName),
 		},
 	}
 }
 
 func (t messageTask) caller() api.Caller { return api.Caller{User: *t.operator, Command: true} }
 
-// queue returns the queue named by argument i.
-func (t messageTask) queue(i int) (*meta.Queue, error) {
+// queueFromArg returns the queue named by argument i.
+func (t messageTask) queueFromArg(i int) (*meta.Queue, error) {
 	if err := vhostExists(t.task); err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func (t messageTask) queue(i int) (*meta.Queue, error) {
 
 // peek shows one message in the format of rabbitmq-queues: one row per field.
 func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
-	q, err := t.queue(0)
+	q, err := t.queueFromArg(0)
 	if err != nil {
 		return r, err
 	}
@@ -105,14 +105,14 @@ func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
 	if err != nil || position < 1 || position > peekPositionMax {
 		return r, api.Refused(api.ExitUsage, "position value must be a positive integer, at most %d. For later messages, use list_messages --from", peekPositionMax)
 	}
-	found, err := t.messages.Browse(ctx, t.caller(), q, api.Browse{Skip: uint64(position - 1), Count: 1, BodyBytes: peekPayloadBytes})
+	page, err := t.messages.Browse(ctx, t.caller(), q, api.Browse{Skip: uint64(position - 1), Count: 1, BodyBytes: peekPayloadBytes})
 	if err != nil {
 		return r, err
 	}
-	if len(found.Items) == 0 {
+	if len(page.Items) == 0 {
 		return r, api.Refused(api.ExitData, "There is no message at position %d of queue '%s'", position, q.Name)
 	}
-	m := &found.Items[0]
+	m := &page.Items[0]
 	add := func(key string, value any) { r.Rows = append(r.Rows, api.Row{"keys": key, "values": value}) }
 	add("payload (max 64 bytes)", m.Payload)
 	add("exchange", m.Exchange)
@@ -131,7 +131,7 @@ func (t messageTask) peek(ctx context.Context) (r api.Reply, err error) {
 
 // listMessages lists messages. A search continues until it has enough results or times out.
 func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) {
-	q, err := t.queue(0)
+	q, err := t.queueFromArg(0)
 	if err != nil {
 		return r, err
 	}
@@ -155,20 +155,20 @@ func (t messageTask) listMessages(ctx context.Context) (r api.Reply, err error) 
 	}
 	r.Rows = []api.Row{}
 	for {
-		found, err := t.messages.Browse(ctx, t.caller(), q, req)
+		page, err := t.messages.Browse(ctx, t.caller(), q, req)
 		if err != nil && ctx.Err() != nil && req.From > 0 {
 			return r, api.Refused(api.ExitUnavailable, "the search timed out before the end of the queue: continue with --from %d", req.From)
 		}
 		if err != nil {
 			return r, err
 		}
-		for i := range found.Items {
-			r.Rows = append(r.Rows, messageRow(&found.Items[i]))
+		for i := range page.Items {
+			r.Rows = append(r.Rows, messageRow(&page.Items[i]))
 		}
-		if req.Count -= len(found.Items); req.Count <= 0 || found.Next == nil {
+		if req.Count -= len(page.Items); req.Count <= 0 || page.Next == nil {
 			return r, nil
 		}
-		req.From = *found.Next
+		req.From = *page.Next
 	}
 }
 
@@ -186,7 +186,7 @@ func messageRow(m *api.Message) api.Row {
 // Tails serves the polls of live tails.
 type Tails interface {
 	// Tail checks the caller's permissions, and returns the messages since the previous poll.
-	Tail(ctx context.Context, by api.Caller, req api.Tail) (api.Tailed, error)
+	Tail(ctx context.Context, caller api.Caller, req api.Tail) (api.Tailed, error)
 }
 
 // tailTask runs one poll.
@@ -214,26 +214,26 @@ func tailCommands() []Command {
 			{Name: "count", Default: listCountDefault, Value: "<n>", Help: "Exit after n messages (default: no limit)"},
 		},
 		Seconds: 24 * 60 * 60, ReadOnly: true, Formatter: "json",
-		Do: newAction(tailTask.poll), Local: followTail,
+		Do: newAction(tailTask.pollTail), Local: followTail,
 	}}
 }
 
-func (t tailTask) poll(ctx context.Context) (r api.Reply, err error) {
+func (t tailTask) pollTail(ctx context.Context) (r api.Reply, err error) {
 	req := api.Tail{Pattern: t.Options["routing-key"], Search: t.Options["search"], Cursor: t.Options["cursor"], Close: t.Options["close"] != ""}
 	name, isExchange := t.Options["exchange"]
 	switch {
 	case isExchange == (len(t.Args) == 1):
 		err = api.Refused(api.ExitUsage, "Give either a queue or --exchange")
 	case isExchange:
-		req.Exchange, err = t.exchangeNamed(name)
+		req.Exchange, err = t.findExchange(name)
 	default:
-		req.Queue, err = t.queue(0)
+		req.Queue, err = t.queueFromArg(0)
 	}
 	if err != nil {
 		return r, err
 	}
-	tailed, err := t.tails.Tail(ctx, t.caller(), req)
-	return api.Reply{Tail: &tailed}, err
+	result, err := t.tails.Tail(ctx, t.caller(), req)
+	return api.Reply{Tail: &result}, err
 }
 
 func followTail(ctx context.Context, l *Line) error {
@@ -244,7 +244,7 @@ func followTail(ctx context.Context, l *Line) error {
 		}
 	}
 	f.Poll = func(ctx context.Context, cursor string, last bool) (*api.Tailed, error) {
-		req := l.request()
+		req := l.buildRequest()
 		if req.Options["cursor"] = cursor; last {
 			req.Options["close"] = "true"
 		}
@@ -254,7 +254,7 @@ func followTail(ctx context.Context, l *Line) error {
 		}
 		return reply.Tail, err
 	}
-	f.Banner = "Tailing queue " + arg(0)(l)
+	f.Banner = "Tailing queue " + bannerArg(0)(l)
 	if l.Explicit["exchange"] {
 		f.Banner = "Tailing exchange " + l.option("exchange")
 	}

@@ -14,11 +14,11 @@ import (
 // Mover moves, copies or deletes messages of a queue in the background.
 type Mover interface {
 	// BeginMove checks the caller's permissions.
-	BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (id string, err error)
+	BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, o api.MoveOrder) (id string, err error)
 	// Moves returns the running and recent moves of all nodes that respond. Move returns one of them, even if
 	// its node has stopped. CancelMove reports whether the move's node was reached.
 	Moves(ctx context.Context) []api.Move
-	Move(ctx context.Context, id string) (m api.Move, known bool)
+	Move(ctx context.Context, id string) (m api.Move, found bool)
 	CancelMove(ctx context.Context, id string) bool
 }
 
@@ -45,7 +45,7 @@ func moveCommands() []Command {
 				{Name: "no-wait", Default: false, Help: "Return as soon as the move has started"},
 			},
 			Do:     newAction(messageTask.moveMessages),
-			Banner: bannerf("Moving messages of queue %s in vhost %s ...", arg(0), vhostName),
+			Banner: bannerf("Moving messages of queue %s in vhost %s ...", bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_moves", Group: GroupMessages,
@@ -72,28 +72,28 @@ func moveCommands() []Command {
 			Examples: []string{`cancel_move "$MOVE_ID"`},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(messageTask.cancelMove), WithoutMajority: true,
-			Banner: bannerf("Cancelling move %s ...", arg(0)),
+			Banner: bannerf("Cancelling move %s ...", bannerArg(0)),
 		},
 	}
 }
 
-// moveOrder reads the options of move_messages.
-func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
-	has := func(option string) bool { _, ok := t.Options[option]; return ok }
+// parseMoveOrder reads the options of move_messages.
+func (t messageTask) parseMoveOrder() (o api.MoveOrder, err error) {
+	hasOption := func(option string) bool { _, ok := t.Options[option]; return ok }
 	o = api.MoveOrder{
-		Origin: has("to-origin"), Queue: t.Options["to-queue"], Copy: has("copy"), Delete: has("delete"), Search: t.Options["search"],
+		Origin: hasOption("to-origin"), Queue: t.Options["to-queue"], Copy: hasOption("copy"), Delete: hasOption("delete"), Search: t.Options["search"],
 	}
 	destinations := 0
 	for _, option := range []string{"to-origin", "to-queue", "to-exchange", "delete"} {
-		if has(option) {
+		if hasOption(option) {
 			destinations++
 		}
 	}
-	if has("to-exchange") {
+	if hasOption("to-exchange") {
 		name := t.Options["to-exchange"]
 		o.Exchange = &name
 	}
-	if has("routing-key") {
+	if hasOption("routing-key") {
 		key := t.Options["routing-key"]
 		o.RoutingKey = &key
 	}
@@ -104,12 +104,12 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 		return o, api.Refused(api.ExitUsage, "--routing-key requires --to-exchange, and must have at most 255 bytes")
 	case o.Copy && o.Delete:
 		return o, api.Refused(api.ExitUsage, "--copy and --delete cannot be combined")
-	case has("search") && o.Search == "": // it would match every message
+	case hasOption("search") && o.Search == "": // it would match every message
 		return o, api.Refused(api.ExitUsage, "--search must not be empty")
-	case has("positions") && has("search"):
+	case hasOption("positions") && hasOption("search"):
 		return o, api.Refused(api.ExitUsage, "--positions and --search cannot be combined")
 	}
-	if has("positions") {
+	if hasOption("positions") {
 		for text := range strings.SplitSeq(t.Options["positions"], ",") {
 			position, err := strconv.ParseUint(text, 10, 64)
 			if err != nil || position == 0 {
@@ -128,11 +128,11 @@ func (t messageTask) moveOrder() (o api.MoveOrder, err error) {
 
 // moveMessages starts a move, and waits up to moveWait for it to finish.
 func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) {
-	q, err := t.queue(0)
+	q, err := t.queueFromArg(0)
 	if err != nil {
 		return r, err
 	}
-	o, err := t.moveOrder()
+	o, err := t.parseMoveOrder()
 	if err != nil {
 		return r, err
 	}
@@ -144,23 +144,23 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 		r.Message = fmt.Sprintf("Move %s has started: list_moves shows its progress", id)
 		return r, nil
 	}
-	poll := time.NewTicker(movePoll)
+	poll := time.NewTicker(movePollInterval)
 	defer poll.Stop()
-	end := time.NewTimer(moveWait)
-	defer end.Stop()
+	timeout := time.NewTimer(moveWait)
+	defer timeout.Stop()
 	for {
-		m, known := t.moves.Move(ctx, id)
+		m, found := t.moves.Move(ctx, id)
 		switch {
-		case known && m.State == "failed":
+		case found && m.State == "failed":
 			return r, api.Refused(api.ExitUnavailable, "%s", describeMove(m))
-		case known && m.Ended():
+		case found && m.Ended():
 			r.Message = describeMove(m)
 			return r, nil
 		}
 		select {
 		case <-poll.C:
 			continue
-		case <-end.C:
+		case <-timeout.C:
 		case <-ctx.Done():
 		}
 		r.Message = fmt.Sprintf("Move %s continues in the background: list_moves shows its progress", id)
@@ -170,20 +170,20 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 
 // describeMove describes a move that has finished or failed.
 func describeMove(m api.Move) string {
-	text, remain := plural(m.Moved, "message")+" processed", "remain"
+	text, verb := formatCount(m.Moved, "message")+" processed", "remain"
 	if m.Failed == 1 {
-		remain = "remains"
+		verb = "remains"
 	}
 	if m.Failed > 0 || m.State == "failed" {
-		text += fmt.Sprintf(", %d %s in the queue: %s", m.Failed, remain, m.Reason)
+		text += fmt.Sprintf(", %d %s in the queue: %s", m.Failed, verb, m.Reason)
 	}
 	return text
 }
 
 // The wait and poll interval of move_messages. A node responds to a command within 25 s.
 const (
-	moveWait = 15 * time.Second
-	movePoll = 50 * time.Millisecond
+	moveWait         = 15 * time.Second
+	movePollInterval = 50 * time.Millisecond
 )
 
 func (t messageTask) listMoves(ctx context.Context) (r api.Reply, err error) {
@@ -198,9 +198,9 @@ func (t messageTask) listMoves(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t messageTask) cancelMove(ctx context.Context) (r api.Reply, err error) {
-	m, known := t.moves.Move(ctx, t.arg(0))
+	m, found := t.moves.Move(ctx, t.arg(0))
 	switch {
-	case !known:
+	case !found:
 		return r, api.Refused(api.ExitData, "There is no move '%s'", t.arg(0))
 	case m.Ended():
 		return r, api.Refused(api.ExitData, "Move '%s' has already finished", m.ID)

@@ -29,7 +29,7 @@ type Process interface {
 type Alarms interface {
 	// SetMemoryHighWatermark sets the memory threshold to bytes or, if bytes is 0, to the fraction share of
 	// the memory.
-	SetMemoryHighWatermark(share float64, bytes uint64) error
+	SetMemoryHighWatermark(fraction float64, bytes uint64) error
 	// SetDiskFreeLimit sets the free disk space threshold; 0 selects the default.
 	SetDiskFreeLimit(bytes uint64)
 }
@@ -55,7 +55,7 @@ func nodeCommands() []Command {
 			Examples: []string{"set_log_level debug"},
 			NumArgs:  Count{1, 1}, NodeScoped: true,
 			Do: newAction(nodeTask.setLogLevel), WithoutMetadata: true,
-			Banner: bannerf(`Setting log level to "%s" ...`, arg(0)),
+			Banner: bannerf(`Setting log level to "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "reload_tls", Group: GroupNode,
@@ -77,9 +77,9 @@ func nodeCommands() []Command {
 			Name: "environment", Group: GroupDiagnostics,
 			Help:    "Show the node's effective configuration",
 			Details: "The output has the format of a configuration file. Secrets are left out.",
-			Do:      newAction(nodeTask.environment), ReadOnly: true,
+			Do:      newAction(nodeTask.listSettings), ReadOnly: true,
 			Banner: bannerf("Application environment of %s ...", nodeName),
-			Local:  environment,
+			Local:  printEnvironment,
 		},
 		{
 			Name: "report", Group: GroupDiagnostics,
@@ -89,7 +89,7 @@ func nodeCommands() []Command {
 			Examples:  []string{"report > report.txt"},
 			Formatter: "report",
 			Banner:    bannerf("Reporting server status of %s ...", nodeName),
-			Local:     report,
+			Local:     printReport,
 		},
 	}
 }
@@ -104,7 +104,7 @@ func thresholdCommands() []Command {
 				"to 1.",
 			Examples: []string{"set_vm_memory_high_watermark 0.6", "set_vm_memory_high_watermark absolute 2GiB"},
 			NumArgs:  Count{1, 2}, NodeScoped: true,
-			Do: newAction(nodeTask.setMemory), WithoutMajority: true,
+			Do: newAction(nodeTask.setMemoryHighWatermark), WithoutMajority: true,
 			Banner: bannerf("Setting memory threshold on %s to %s ...", nodeName, func(l *Line) string { return strings.Join(l.Args, " ") }),
 		},
 		{
@@ -113,8 +113,8 @@ func thresholdCommands() []Command {
 			Details:  "Publishers are blocked while free disk space is below <size>.",
 			Examples: []string{"set_disk_free_limit 5GB"},
 			NumArgs:  Count{1, 1}, NodeScoped: true,
-			Do: newAction(nodeTask.setDiskFree), WithoutMajority: true,
-			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, arg(0)),
+			Do: newAction(nodeTask.setDiskFreeLimit), WithoutMajority: true,
+			Banner: bannerf("Setting disk free limit on %s to %s bytes ...", nodeName, bannerArg(0)),
 		},
 	}
 }
@@ -144,8 +144,8 @@ func (t nodeTask) setLogLevel(context.Context) (api.Reply, error) {
 	return api.Reply{}, t.process.SetLogLevel(level)
 }
 
-// setMemory implements set_vm_memory_high_watermark: a fraction of the memory, or "absolute" and a size.
-func (t nodeTask) setMemory(context.Context) (api.Reply, error) {
+// setMemoryHighWatermark implements set_vm_memory_high_watermark: a fraction of the memory, or "absolute" and a size.
+func (t nodeTask) setMemoryHighWatermark(context.Context) (api.Reply, error) {
 	if t.arg(0) == "absolute" {
 		bytes, err := api.ParseSize(t.arg(1))
 		if err != nil || bytes == 0 {
@@ -153,15 +153,15 @@ func (t nodeTask) setMemory(context.Context) (api.Reply, error) {
 		}
 		return api.Reply{}, t.alarms.SetMemoryHighWatermark(0, bytes)
 	}
-	share, err := strconv.ParseFloat(t.arg(0), 64)
-	if err != nil || len(t.Args) > 1 || !(share >= 0 && share <= 1) {
+	fraction, err := strconv.ParseFloat(t.arg(0), 64)
+	if err != nil || len(t.Args) > 1 || !(fraction >= 0 && fraction <= 1) {
 		return api.Reply{}, api.Refused(api.ExitUsage, "The threshold should be an integer or a float between 0 and 1, or 'absolute' and a size")
 	}
-	return api.Reply{}, t.alarms.SetMemoryHighWatermark(share, 0)
+	return api.Reply{}, t.alarms.SetMemoryHighWatermark(fraction, 0)
 }
 
-// setDiskFree implements set_disk_free_limit.
-func (t nodeTask) setDiskFree(context.Context) (api.Reply, error) {
+// setDiskFreeLimit implements set_disk_free_limit.
+func (t nodeTask) setDiskFreeLimit(context.Context) (api.Reply, error) {
 	bytes, err := api.ParseSize(t.arg(0))
 	if err != nil {
 		return api.Reply{}, api.Refused(api.ExitData, "'%s' is not a size in bytes, like 2147483648, 2GiB or 2GB", t.arg(0))
@@ -170,8 +170,8 @@ func (t nodeTask) setDiskFree(context.Context) (api.Reply, error) {
 	return api.Reply{}, nil
 }
 
-// environment prints a node's effective configuration in the format of a configuration file.
-func environment(ctx context.Context, l *Line) error {
+// printEnvironment prints a node's effective configuration in the format of a configuration file.
+func printEnvironment(ctx context.Context, l *Line) error {
 	reply, err := l.send(ctx)
 	if err != nil {
 		return err
@@ -180,17 +180,17 @@ func environment(ctx context.Context, l *Line) error {
 		return client.Fail(api.ExitSoftware, "the node's response has no configuration")
 	}
 	var text strings.Builder
-	all := map[string]any{}
+	valuesByKey := map[string]any{}
 	for _, r := range reply.Rows {
-		all[output.Cell(r["key"])] = r["value"]
+		valuesByKey[output.Cell(r["key"])] = r["value"]
 		fmt.Fprintln(&text, api.Setting{Key: output.Cell(r["key"]), Value: output.Cell(r["value"])})
 	}
-	l.Print.Show(output.Result{Text: text.String(), JSON: all, Columns: []string{"key", "value"}, Rows: reply.Rows})
+	l.Print.Show(output.Result{Text: text.String(), JSON: valuesByKey, Columns: []string{"key", "value"}, Rows: reply.Rows})
 	return nil
 }
 
-// environment returns the node's effective configuration.
-func (t nodeTask) environment(context.Context) (r api.Reply, err error) {
+// listSettings returns the node's effective configuration.
+func (t nodeTask) listSettings(context.Context) (r api.Reply, err error) {
 	for _, s := range t.process.Environment() {
 		r.Rows = append(r.Rows, api.Row{"key": s.Key, "value": s.Value})
 	}

@@ -23,7 +23,7 @@ func parameterCommands() []Command {
 			},
 			NumArgs: Count{3, 3},
 			Do:      newAction((*task).setParameter, vhostExists),
-			Banner:  bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, arg(1), arg(0), bannerValue, vhostName),
+			Banner:  bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), bannerValue, vhostName),
 		},
 		{
 			Name: "clear_parameter", Group: GroupPolicies, Args: "<component> <name>",
@@ -31,7 +31,7 @@ func parameterCommands() []Command {
 			Examples: []string{"clear_parameter vhost-limits limits"},
 			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).clearParameter, vhostExists),
-			Banner:   bannerf(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, arg(1), arg(0), vhostName),
+			Banner:   bannerf(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_parameters", Group: GroupPolicies,
@@ -47,7 +47,7 @@ func parameterCommands() []Command {
 			Examples: []string{`set_global_parameter owner '{"team": "platform"}'`},
 			NumArgs:  Count{2, 2},
 			Do:       newAction((*task).setGlobalParameter),
-			Banner:   bannerf(`Setting global runtime parameter "%s" to "%s" ...`, arg(0), arg(1)),
+			Banner:   bannerf(`Setting global runtime parameter "%s" to "%s" ...`, bannerArg(0), bannerArg(1)),
 		},
 		{
 			Name: "clear_global_parameter", Group: GroupPolicies, Args: "<name>",
@@ -55,7 +55,7 @@ func parameterCommands() []Command {
 			Examples: []string{"clear_global_parameter owner"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).clearGlobalParameter),
-			Banner:   bannerf(`Clearing global runtime parameter "%s" ...`, arg(0)),
+			Banner:   bannerf(`Clearing global runtime parameter "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "list_global_parameters", Group: GroupPolicies,
@@ -96,14 +96,14 @@ func compactJSON(text string) string {
 	return b.String()
 }
 
-// redacted replaces a value that can contain passwords.
-const redacted = "********"
+// redactedValue replaces a value that can contain passwords.
+const redactedValue = "********"
 
 // bannerValue returns the value for the banner of set_parameter. It is redacted for links, because banners
 // often end up in logs.
 func bannerValue(l *Line) string {
 	if l.Args[0] != definitions.LimitsComponent {
-		return redacted
+		return redactedValue
 	}
 	return l.Args[2]
 }
@@ -143,7 +143,7 @@ func (t *task) listParameters(context.Context) (r api.Reply, err error) {
 	for _, p := range definitions.Links(t.view.Unfiltered(), t.VHost) {
 		row := api.Row{"component": p.Component, "name": p.Name, "value": p.Value}
 		if t.Options["redact"] != "" {
-			row["value"] = redacted
+			row["value"] = redactedValue
 		}
 		r.Rows = append(r.Rows, row)
 	}

@@ -19,8 +19,8 @@ func permissionCommands() []Command {
 			Examples:  []string{"set_permissions app '.*' '.*' '.*'", `set_permissions --vhost shop billing '^$' '^invoices$' '^orders\.'`},
 			NumArgs:   Count{4, 4},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.setPermissions, vhostExists, userExists, mayChangeUser),
-			Banner:    bannerf(`Setting permissions for user "%s" in vhost "%s" ...`, arg(0), vhostName),
+			Do:        newAction(userTask.setPermissions, vhostExists, userExists, requireMayChangeUser),
+			Banner:    bannerf(`Setting permissions for user "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "set_permissions_globally", Group: GroupUsers, Args: "<username> <conf> <write> <read>",
@@ -29,7 +29,7 @@ func permissionCommands() []Command {
 			Examples: []string{"set_permissions_globally monitor '^$' '^$' '.*'"},
 			NumArgs:  Count{4, 4},
 			Do:       newAction(userTask.setPermissionsGlobally, userExists),
-			Banner:   bannerf(`Setting permissions for user "%s" in all virtual hosts ...`, arg(0)),
+			Banner:   bannerf(`Setting permissions for user "%s" in all virtual hosts ...`, bannerArg(0)),
 		},
 		{
 			Name: "clear_permissions", Group: GroupUsers, Args: "<username>",
@@ -37,8 +37,8 @@ func permissionCommands() []Command {
 			Examples:  []string{"clear_permissions --vhost shop app"},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.clearPermissions, vhostExists, mayChangeUser),
-			Banner:    bannerf(`Clearing permissions for user "%s" in vhost "%s" ...`, arg(0), vhostName),
+			Do:        newAction(userTask.clearPermissions, vhostExists, requireMayChangeUser),
+			Banner:    bannerf(`Clearing permissions for user "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_permissions", Group: GroupUsers,
@@ -55,7 +55,7 @@ func permissionCommands() []Command {
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.listUserPermissions, userExists),
 			Columns:  permissionColumns(Term{"vhost", "Vhost name"}),
-			Banner:   bannerf(`Listing permissions for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Listing permissions for user "%s" ...`, bannerArg(0)),
 		},
 	}
 }
@@ -70,8 +70,8 @@ func topicPermissionCommands() []Command {
 			Examples:  []string{`set_topic_permissions app amq.topic '^orders\.' '.*'`},
 			NumArgs:   Count{4, 4},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.setTopicPermissions, vhostExists, userExists, mayChangeUser),
-			Banner:    bannerf(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, arg(1), arg(0), vhostName),
+			Do:        newAction(userTask.setTopicPermissions, vhostExists, userExists, requireMayChangeUser),
+			Banner:    bannerf(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 		{
 			Name: "clear_topic_permissions", Group: GroupUsers, Args: "<username> [<exchange>]",
@@ -80,7 +80,7 @@ func topicPermissionCommands() []Command {
 			Examples:  []string{"clear_topic_permissions app amq.topic"},
 			NumArgs:   Count{1, 2},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.clearTopicPermissions, vhostExists, userExists, mayChangeUser),
+			Do:        newAction(userTask.clearTopicPermissions, vhostExists, userExists, requireMayChangeUser),
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
 					return fmt.Sprintf(`Clearing topic permissions for user "%s" in vhost "%s" ...`, l.Args[0], l.vhost())
@@ -103,7 +103,7 @@ func topicPermissionCommands() []Command {
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.listUserTopicPermissions, userExists),
 			Columns:  topicPermissionColumns(Term{"vhost", "Vhost name"}),
-			Banner:   bannerf(`Listing topic permissions for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Listing topic permissions for user "%s" ...`, bannerArg(0)),
 		},
 	}
 }
@@ -196,8 +196,8 @@ func topicPermissionColumns(first Term) []Term {
 	}
 }
 
-// mayChangeUser refuses an operator who may not change the permissions of the user in the first argument.
-func mayChangeUser(t *task) error {
+// requireMayChangeUser refuses an operator who may not change the permissions of the user in the first argument.
+func requireMayChangeUser(t *task) error {
 	if user := t.arg(0); !role.MayChange(t.view.Unfiltered(), t.operator, user) {
 		return api.Refused(api.ExitUnavailable, "User '%s' is an administrator: only an administrator can change this user's permissions", user)
 	}

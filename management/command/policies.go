@@ -41,7 +41,7 @@ func policyCommands() []Command {
 			Keys:      policyKeys(queuearg.RegularPolicy),
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).setPolicy),
-			Banner:    bannerf(`Setting policy "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
+			Banner:    bannerf(`Setting policy "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
 		{
 			Name: "clear_policy", Group: GroupPolicies, Args: "<name>",
@@ -50,7 +50,7 @@ func policyCommands() []Command {
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
 			Do:        newAction((*task).clearPolicy, vhostExists),
-			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, arg(0), vhostName),
+			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_policies", Group: GroupPolicies,
@@ -71,7 +71,7 @@ func policyCommands() []Command {
 			Options:  policyOptions(),
 			Keys:     policyKeys(queuearg.OperatorPolicy),
 			Do:       newAction((*task).setPolicy),
-			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, arg(0), arg(1), arg(2), priority, vhostName),
+			Banner:   bannerf(`Setting operator policy override "%s" `+policyBannerSuffix, bannerArg(0), bannerArg(1), bannerArg(2), priorityOption, vhostName),
 		},
 		{
 			Name: "clear_operator_policy", Group: GroupPolicies, Args: "<name>",
@@ -79,7 +79,7 @@ func policyCommands() []Command {
 			Examples: []string{"clear_operator_policy cap"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).clearPolicy, vhostExists),
-			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, arg(0), vhostName),
+			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_operator_policies", Group: GroupPolicies,
@@ -122,7 +122,7 @@ func policyKeys(kind queuearg.Policy) (keys []Term) {
 	return keys
 }
 
-func priority(l *Line) string {
+func priorityOption(l *Line) string {
 	if p := l.option("priority"); p != "" {
 		return p
 	}
@@ -151,12 +151,12 @@ func (t *task) parsePolicy() (p meta.Policy, err error) {
 	p = meta.Policy{
 		VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy(), Pattern: t.arg(1), ApplyTo: meta.ApplyToAll, Definition: definition,
 	}
-	if to := t.Options["apply-to"]; to != "" {
-		p.ApplyTo = to
+	if applyTo := t.Options["apply-to"]; applyTo != "" {
+		p.ApplyTo = applyTo
 	}
-	if given := t.Options["priority"]; given != "" {
-		if p.Priority, err = strconv.ParseInt(given, 10, 64); err != nil {
-			return p, api.Refused(api.ExitUsage, "--priority must be an integer, not '%s'", given)
+	if text := t.Options["priority"]; text != "" {
+		if p.Priority, err = strconv.ParseInt(text, 10, 64); err != nil {
+			return p, api.Refused(api.ExitUsage, "--priority must be an integer, not '%s'", text)
 		}
 	}
 	return p, nil
@@ -176,7 +176,7 @@ func (t *task) listPolicies(context.Context) (r api.Reply, err error) {
 	if t.isOperatorPolicy() {
 		policies = t.view.OperatorPolicies
 	}
-	for _, p := range byPriority(policies(t.VHost)) {
+	for _, p := range sortByPriority(policies(t.VHost)) {
 		r.Rows = append(r.Rows, api.Row{
 			"vhost": p.VHost, "name": p.Name, "pattern": p.Pattern, "apply-to": p.ApplyTo, "priority": p.Priority,
 			"definition": string(api.Properties(p.Definition)),
@@ -185,8 +185,8 @@ func (t *task) listPolicies(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// byPriority sorts policies by ascending priority, as rabbitmqctl does.
-func byPriority(ps iter.Seq[*meta.Policy]) []*meta.Policy {
+// sortByPriority sorts policies by ascending priority, as rabbitmqctl does.
+func sortByPriority(ps iter.Seq[*meta.Policy]) []*meta.Policy {
 	return slices.SortedStableFunc(ps, func(a, b *meta.Policy) int { return cmp.Compare(a.Priority, b.Priority) })
 }
 

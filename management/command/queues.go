@@ -109,12 +109,12 @@ const queueQueriesMax = 16
 // listQueues lists the queues of a vhost. It queries the leaders only if the selected columns or options need
 // counts.
 func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
-	counts := len(t.Args) == 0 || len(t.Options) > 0 || slices.ContainsFunc(t.Args, func(column string) bool {
+	needsCounts := len(t.Args) == 0 || len(t.Options) > 0 || slices.ContainsFunc(t.Args, func(column string) bool {
 		return slices.Contains([]string{"messages", "messages_ready", "messages_unacknowledged", "messages_persistent", "consumers", "state", "leader", "pid"}, column)
 	})
-	names := map[string]string{}
+	nodeNames := map[string]string{}
 	for _, n := range t.view.Nodes() {
-		names[string(n.ID)] = n.Name
+		nodeNames[string(n.ID)] = n.Name
 	}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, queueQueriesMax)
@@ -133,16 +133,16 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	}
 	for q := range t.view.EachQueue(t.VHost) {
 		row := queueRow(q)
-		row["members"], row["online"] = replicas(t.view.Unfiltered(), q, names, alive)
+		row["members"], row["online"] = replicaNodes(t.view.Unfiltered(), q, nodeNames, alive)
 		r.Rows = append(r.Rows, row)
-		if !counts {
+		if !needsCounts {
 			t.fillMissingColumns(row, queueNumericColumns())
 			continue
 		}
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
-			if addCounts(row, t.queues.QueueStatus(ctx, q), names) {
+			if addCounts(row, t.queues.QueueStatus(ctx, q), nodeNames) {
 				if q.Owner == 0 {
 					row["messages_persistent"] = row["messages"]
 				}
@@ -151,7 +151,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 		})
 	}
 	wg.Wait()
-	t.addSizes(ctx, r.Rows)
+	t.addSizeColumns(ctx, r.Rows)
 	t.replaceStreamCounts(ctx, r.Rows)
 	r.Rows = t.selectQueues(r.Rows)
 	return r, ctx.Err()
@@ -171,8 +171,8 @@ func (t queueTask) selectQueues(rows []api.Row) []api.Row {
 	})
 }
 
-// addSizes fills in the requested size and state columns of the vhost's queues.
-func (t queueTask) addSizes(ctx context.Context, rows []api.Row) {
+// addSizeColumns fills in the requested size and state columns of the vhost's queues.
+func (t queueTask) addSizeColumns(ctx context.Context, rows []api.Row) {
 	columns := slices.DeleteFunc(slices.Clone(t.Args), func(column string) bool {
 		return !strings.HasSuffix(column, "_ram") && !strings.HasPrefix(column, "message_bytes") && !slices.Contains(stateColumns(), column)
 	})
@@ -212,7 +212,7 @@ func (t queueTask) listRemovals(ctx context.Context) (r api.Reply, err error) {
 		}
 	}
 	if len(t.Args) > 0 && len(refs) == 0 {
-		return r, t.noSuchQueue()
+		return r, t.errNoSuchQueue()
 	}
 	for i, trends := range t.history.Trends(ctx, refs, api.Ranges{}) {
 		if n := trends.Removals(); n != nil {
@@ -239,8 +239,8 @@ func queueRow(q *meta.Queue) api.Row {
 	return row
 }
 
-// replicas returns the nodes that have a replica of a queue, and those of them that are up.
-func replicas(v *meta.View, q *meta.Queue, names map[string]string, alive map[string]bool) (all, up []string) {
+// replicaNodes returns the nodes that have a replica of a queue, and those of them that are up.
+func replicaNodes(v *meta.View, q *meta.Queue, names map[string]string, alive map[string]bool) (all, up []string) {
 	all, up = []string{}, []string{}
 	g := v.Group(q.Group)
 	if g == nil {
@@ -286,7 +286,7 @@ func queueChangeCommands() []Command {
 				{Name: "if-unused", Letter: "u", Default: false, Help: "Delete the queue only if it has no consumers"},
 			},
 			Do:     newAction(queueTask.deleteQueue),
-			Banner: bannerf("Deleting queue '%s' on vhost '%s' ...", arg(0), vhostName),
+			Banner: bannerf("Deleting queue '%s' on vhost '%s' ...", bannerArg(0), vhostName),
 		},
 		{
 			Name: "purge_queue", Group: GroupQueues, Args: "<queue>",
@@ -295,7 +295,7 @@ func queueChangeCommands() []Command {
 			Examples: []string{"purge_queue --vhost shop orders"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(queueTask.purgeQueue),
-			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", arg(0), vhostName),
+			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", bannerArg(0), vhostName),
 		},
 		{
 			Name: "move_queue", Group: GroupQueues, Args: "<queue> [<group>]",
@@ -304,40 +304,40 @@ func queueChangeCommands() []Command {
 			Examples: []string{"move_queue orders", "move_queue orders 5"},
 			NumArgs:  Count{1, 2},
 			Do:       newAction(queueTask.moveQueue),
-			Seconds:  moveQueueSeconds, LongRunning: true,
-			Banner: bannerf("Moving queue '%s' in vhost '%s' to another group ...", arg(0), vhostName),
+			Seconds:  moveQueueTimeoutSeconds, LongRunning: true,
+			Banner: bannerf("Moving queue '%s' in vhost '%s' to another group ...", bannerArg(0), vhostName),
 		},
 	}
 }
 
-// moveQueueSeconds is the default timeout of move_queue, which may copy many messages.
-const moveQueueSeconds = 60 * 60
+// moveQueueTimeoutSeconds is the default timeout of move_queue, which may copy many messages.
+const moveQueueTimeoutSeconds = 60 * 60
 
-// noSuchQueue returns the message and exit code of rabbitmqctl's delete_queue.
-func (t queueTask) noSuchQueue() error {
+// errNoSuchQueue returns the message and exit code of rabbitmqctl's delete_queue.
+func (t queueTask) errNoSuchQueue() error {
 	return api.Refused(api.ExitUsage, "No such queue was found: '%s' in vhost '%s'", t.arg(0), t.VHost)
 }
 
 func (t queueTask) moveQueue(ctx context.Context) (api.Reply, error) {
 	q := t.view.Queue(t.VHost, t.arg(0))
 	if q == nil {
-		return api.Reply{}, t.noSuchQueue()
+		return api.Reply{}, t.errNoSuchQueue()
 	}
-	to := uint64(0)
+	targetGroup := uint64(0)
 	if text := t.arg(1); text != "" {
 		n, err := strconv.ParseUint(text, 10, 64)
 		if err != nil || n == 0 {
 			return api.Reply{}, api.Refused(api.ExitUsage, "the group must be a positive integer, not %s. Use 'status' to see the groups", strconv.Quote(text))
 		}
-		to = n
+		targetGroup = n
 	}
-	return api.Reply{}, t.queues.RegroupQueue(ctx, q, to)
+	return api.Reply{}, t.queues.RegroupQueue(ctx, q, targetGroup)
 }
 
 func (t queueTask) deleteQueue(ctx context.Context) (api.Reply, error) {
 	q := t.view.Queue(t.VHost, t.arg(0))
 	if q == nil {
-		return api.Reply{}, t.noSuchQueue()
+		return api.Reply{}, t.errNoSuchQueue()
 	}
 	_, err := t.queues.DeleteQueue(ctx, t.operator.Name, q, t.Options["if-unused"] != "", t.Options["if-empty"] != "")
 	return api.Reply{}, err

@@ -28,8 +28,8 @@ func diagnosisCommands() []Command {
 			"The exit status is 0 if all is well, 1 if the worst finding is a warning, and 2 if it is critical.",
 		Examples:  []string{"doctor", "doctor --vhost billing --formatter json"},
 		AllowedTo: VHostUsers,
-		Do:        newAction(doctorTask.examine), ReadOnly: true,
-		Local: doctor,
+		Do:        newAction(doctorTask.diagnose), ReadOnly: true,
+		Local: printDiagnosis,
 	}}
 }
 
@@ -41,8 +41,8 @@ type doctorTask struct {
 
 func (doctorTask) Bind(t *task, n *Node) doctorTask { return doctorTask{t, n.Doctor} }
 
-// examine diagnoses all vhosts if the request names none.
-func (t doctorTask) examine(ctx context.Context) (api.Reply, error) {
+// diagnose diagnoses all vhosts if the request names none.
+func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
 	if t.VHost != "" {
 		if err := vhostExists(t.task); err != nil {
 			return api.Reply{}, err
@@ -52,11 +52,11 @@ func (t doctorTask) examine(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	row, err := rowOf(report)
+	row, err := structToRow(report)
 	return api.Reply{Rows: []api.Row{row}}, err
 }
 
-func doctor(ctx context.Context, l *Line) error {
+func printDiagnosis(ctx context.Context, l *Line) error {
 	req := &api.Request{Verb: l.Command.Name}
 	if l.Explicit["vhost"] {
 		req.VHost = l.vhost()
@@ -97,11 +97,11 @@ func reportVHostParts() []string {
 	return []string{"list_queues", "list_exchanges", "list_bindings", "list_permissions", "list_policies", "list_parameters"}
 }
 
-// report prints the output of many other commands, with all columns. It is for troubleshooting, so a part
+// printReport prints the output of many other commands, with all columns. It is for troubleshooting, so a part
 // that fails prints its error and the report continues.
-func report(ctx context.Context, l *Line) error {
+func printReport(ctx context.Context, l *Line) error {
 	for _, name := range reportParts() {
-		if err := l.reportPart(ctx, name, l.vhost()); err != nil {
+		if err := l.printReportPart(ctx, name, l.vhost()); err != nil {
 			return err
 		}
 	}
@@ -111,7 +111,7 @@ func report(ctx context.Context, l *Line) error {
 	}
 	for _, vhost := range vhosts {
 		for _, name := range reportVHostParts() {
-			if err := l.reportPart(ctx, name, vhost); err != nil {
+			if err := l.printReportPart(ctx, name, vhost); err != nil {
 				return err
 			}
 		}
@@ -119,8 +119,8 @@ func report(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// reportPart prints one part. It returns an error only if ctx has ended.
-func (l *Line) reportPart(ctx context.Context, name, vhost string) error {
+// printReportPart prints one part. It returns an error only if ctx has ended.
+func (l *Line) printReportPart(ctx context.Context, name, vhost string) error {
 	l.Print.Message("")
 	err := l.subcommand(name, vhost).run(ctx)
 	var cliErr *client.Error

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	// restoreRetryTimeout is how long a restore retries a failing node, at intervals of restoreRetry.
-	restoreRetryTimeout = time.Minute
-	restoreRetry        = time.Second
+	// restoreRetryTimeout is how long a restore retries a failing node, at intervals of restoreRetryInterval.
+	restoreRetryTimeout  = time.Minute
+	restoreRetryInterval = time.Second
 	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
 	// ready. launchTimeout is short, because a wrong --data-dir is indistinguishable from a node that has not
 	// started yet.
@@ -55,7 +55,7 @@ func restoreCommands() []Command {
 				{Name: "links", Default: false, Help: "Also restore shovels and federation upstreams, after the messages"},
 			},
 			Do: newAction((*task).restoreTopology), NumSentArgs: &Count{1, argsMax},
-			Seconds: backupSeconds, LongRunning: true,
+			Seconds: backupTimeoutSeconds, LongRunning: true,
 			Local: restoreBackup,
 		},
 	}
@@ -70,37 +70,37 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if info, err := os.Stat(l.Args[0]); err == nil && info.IsDir() && l.Args[0] != stdioPath {
 		return directoryError(l.Args[0])
 	}
-	f, done, err := openSeekable(l)
+	f, cleanup, err := openSeekable(l)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
-	defer done()
-	all, err := backup.Check(f)
+	defer cleanup()
+	contents, err := backup.Check(f)
 	if err != nil {
 		return client.Fail(api.ExitData, "%s: %v\nNothing was changed.", l.Args[0], err)
 	}
 	if err := l.awaitStartingNode(ctx); err != nil {
 		return err
 	}
-	if all.Streams {
-		if err := l.awaitStreams(ctx); err != nil {
+	if contents.Streams {
+		if err := l.awaitStreamSupport(ctx); err != nil {
 			return err
 		}
 	}
-	r := restore{line: l, queues: l.Args[1:], all: len(l.Args) == 1 && !l.Explicit["vhost"]}
-	r.warnOfDuplicates(ctx, all.Queues)
-	if err := r.sendTopology(ctx, all.Definitions); err != nil {
+	r := restore{line: l, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
+	r.warnAboutDuplicates(ctx, contents.Queues)
+	if err := r.sendTopology(ctx, contents.Definitions); err != nil {
 		return err
 	}
 	if l.option("dry-run") == "true" {
 		count := uint64(0)
-		for i := range all.Queues {
-			if r.wants(&all.Queues[i]) {
-				count += all.Queues[i].Messages
+		for i := range contents.Queues {
+			if r.isSelected(&contents.Queues[i]) {
+				count += contents.Queues[i].Messages
 			}
 		}
 		l.Print.Summaryf("%d messages would be restored, except any that were already restored from this backup.", count)
-		return r.restoreLinks(ctx, all.Definitions)
+		return r.restoreLinks(ctx, contents.Definitions)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
 		return client.Fail(api.ExitData, "%v", err)
@@ -108,9 +108,9 @@ func restoreBackup(ctx context.Context, l *Line) error {
 	if err := r.sendMessages(ctx, f); err != nil {
 		return err
 	}
-	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.entered, r.sent-r.entered)
-	r.warnOfGuest(ctx, all.Definitions)
-	if err := r.restoreLinks(ctx, all.Definitions); err != nil {
+	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
+	r.warnAboutGuestUser(ctx, contents.Definitions)
+	if err := r.restoreLinks(ctx, contents.Definitions); err != nil {
 		return err
 	}
 	return r.skippedError()
@@ -120,8 +120,8 @@ func restoreBackup(ctx context.Context, l *Line) error {
 // there are none.
 func (r *restore) skippedError() error {
 	var lines []string
-	if len(r.missing) > 0 {
-		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missing...)
+	if len(r.missingQueues) > 0 {
+		lines = append([]string{"The messages of these queues and exchanges were skipped, because they do not exist in the cluster:"}, r.missingQueues...)
 	}
 	if len(r.conflicts) > 0 {
 		lines = append(lines, "These were not restored completely. To restore one, stop its publishers, delete it, and repeat the command:")
@@ -150,14 +150,14 @@ func directoryError(dir string) error {
 // ready in time, the restore proceeds anyway: readiness requires all of the node's groups, and the restore
 // may need only some.
 func (l *Line) awaitStartingNode(ctx context.Context) error {
-	wait := func(timeout time.Duration, what string, check func(context.Context) error) error {
-		bounded, cancel := context.WithTimeout(ctx, timeout)
+	wait := func(timeout time.Duration, goal string, check func(context.Context) error) error {
+		waitCtx, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
-		if check(bounded) == nil {
+		if check(waitCtx) == nil {
 			return nil
 		}
-		l.Print.Infof("Waiting up to %.0f s for the node to %s ...", timeout.Seconds(), what)
-		return Await(bounded, func() error { return check(bounded) })
+		l.Print.Infof("Waiting up to %.0f s for the node to %s ...", timeout.Seconds(), goal)
+		return Await(waitCtx, func() error { return check(waitCtx) })
 	}
 	if err := wait(launchTimeout, "start", l.checkLaunched); err != nil {
 		return err
@@ -171,21 +171,21 @@ func (l *Line) awaitStartingNode(ctx context.Context) error {
 	return nil
 }
 
-// awaitStreams waits for a new cluster to reach the feature level that supports streams. At a lower level,
+// awaitStreamSupport waits for a new cluster to reach the feature level that supports streams. At a lower level,
 // the import of the definitions would skip the streams.
-func (l *Line) awaitStreams(ctx context.Context) error {
-	bounded, cancel := context.WithTimeout(ctx, launchTimeout)
+func (l *Line) awaitStreamSupport(ctx context.Context) error {
+	waitCtx, cancel := context.WithTimeout(ctx, launchTimeout)
 	defer cancel()
-	var failure error
-	err := Await(bounded, func() error {
+	var fetchErr error
+	err := Await(waitCtx, func() error {
 		var st api.Status
 		var text []byte
-		if text, failure = l.fetchStatus(ctx, 0); failure == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
+		if text, fetchErr = l.fetchStatus(ctx, 0); fetchErr == nil && (json.Unmarshal(text, &st) != nil || st.Level < meta.LevelStreams) {
 			return client.Fail(api.ExitUnavailable, "The backup has streams, which are unavailable until all nodes are upgraded.\nNothing was changed.")
 		}
 		return nil
 	})
-	return cmp.Or(failure, err)
+	return cmp.Or(fetchErr, err)
 }
 
 // checkLaunched fails while there is no node to send a request to. Other errors do not go away by waiting, and
@@ -215,7 +215,7 @@ func (l *Line) checkAcceptsRestore(ctx context.Context) error {
 
 // openSeekable opens the backup file, and returns a cleanup function. Standard input is first copied to a
 // temporary file.
-func openSeekable(l *Line) (f *os.File, done func(), err error) {
+func openSeekable(l *Line) (f *os.File, cleanup func(), err error) {
 	if l.Args[0] != stdioPath {
 		f, err = os.Open(l.Args[0])
 		return f, func() { f.Close() }, err
@@ -223,7 +223,7 @@ func openSeekable(l *Line) (f *os.File, done func(), err error) {
 	if f, err = os.CreateTemp("", "warren-restore-*"); err != nil {
 		return nil, nil, err
 	}
-	done = func() {
+	cleanup = func() {
 		f.Close()
 		os.Remove(f.Name())
 	}
@@ -231,31 +231,31 @@ func openSeekable(l *Line) (f *os.File, done func(), err error) {
 		_, err = f.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		done()
+		cleanup()
 	}
-	return f, done, err
+	return f, cleanup, err
 }
 
 // restore is the state of one restore command.
 type restore struct {
-	line          *Line
-	all           bool // restore all vhosts; if false, the named queues of one vhost, or all its queues if none are named
-	queues        []string
-	sent, entered int
-	missing       []string // queues that do not exist
-	conflicts     []string // queues and streams that cannot accept their messages, with the reasons
+	line                     *Line
+	allVHosts                bool // restore all vhosts; if false, the named queues of one vhost, or all its queues if none are named
+	queueNames               []string
+	sentCount, enqueuedCount int
+	missingQueues            []string // queues that do not exist
+	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
 }
 
-func (r *restore) wants(q *backup.Queue) bool {
-	return r.all || q.VHost == r.line.vhost() && (len(r.queues) == 0 || q.Kind.IsQueueOrStream() && slices.Contains(r.queues, q.Name))
+func (r *restore) isSelected(q *backup.Queue) bool {
+	return r.allVHosts || q.VHost == r.line.vhost() && (len(r.queueNames) == 0 || q.Kind.IsQueueOrStream() && slices.Contains(r.queueNames, q.Name))
 }
 
-// warnOfDuplicates warns if queues or streams that are about to get messages already have some. A queue that cannot
+// warnAboutDuplicates warns if queues or streams that are about to get messages already have some. A queue that cannot
 // be counted in time is assumed to be empty, because a warning must not fail or delay a restore.
-func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
+func (r *restore) warnAboutDuplicates(ctx context.Context, queues []backup.Queue) {
 	targets := map[string]map[string]backup.QueueKind{} // by vhost and name
 	for _, q := range queues {
-		if q.Kind.IsQueueOrStream() && r.wants(&q) {
+		if q.Kind.IsQueueOrStream() && r.isSelected(&q) {
 			if targets[q.VHost] == nil {
 				targets[q.VHost] = map[string]backup.QueueKind{}
 			}
@@ -273,26 +273,26 @@ func (r *restore) warnOfDuplicates(ctx context.Context, queues []backup.Queue) {
 		rows, _ := r.line.List(ctx, "list_queues", vhost, "name", "messages")
 		for _, row := range rows {
 			name, _ := row["name"].(string)
-			keeps, wanted := targets[vhost][name]
-			if n, known := row["messages"].(json.Number); known && n != "0" && wanted {
-				nonEmpty[keeps]++
+			kind, isTarget := targets[vhost][name]
+			if n, known := row["messages"].(json.Number); known && n != "0" && isTarget {
+				nonEmpty[kind]++
 			}
 		}
 	}
 	if n := nonEmpty[backup.KindQueue]; n > 0 {
 		r.line.warn("the cluster already has messages in %s. If the backup was taken from this cluster, "+
-			"restoring it duplicates every message that is still in its queue.", plural(n, "target queue"))
+			"restoring it duplicates every message that is still in its queue.", formatCount(n, "target queue"))
 	}
 	if n := nonEmpty[backup.KindStream]; n > 0 {
-		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", plural(n, "target stream"))
+		r.line.warn("the cluster already has messages in %s. Such a stream is skipped, unless its messages were restored from this backup.", formatCount(n, "target stream"))
 	}
 }
 
-// warnOfGuest warns if a full restore leaves the default user of a new cluster as an administrator.
-func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
+// warnAboutGuestUser warns if a full restore leaves the default user of a new cluster as an administrator.
+func (r *restore) warnAboutGuestUser(ctx context.Context, file []byte) {
 	type user struct{ Name string }
 	var saved struct{ Users []user }
-	if !r.all || json.Unmarshal(file, &saved) != nil || slices.Contains(saved.Users, user{"guest"}) {
+	if !r.allVHosts || json.Unmarshal(file, &saved) != nil || slices.Contains(saved.Users, user{"guest"}) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
@@ -311,15 +311,15 @@ func (r *restore) warnOfGuest(ctx context.Context, file []byte) {
 // the same remote brokers as the original cluster.
 func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 	l := r.line
-	var only *string
-	if !r.all {
-		only = new(l.vhost())
+	var onlyVHost *string
+	if !r.allVHosts {
+		onlyVHost = new(l.vhost())
 	}
-	links, names, err := definitions.OnlyLinks(file, only)
+	links, names, err := definitions.OnlyLinks(file, onlyVHost)
 	switch {
 	case err != nil:
 		return client.Fail(api.ExitData, "The links of the backup cannot be read: %v", err)
-	case len(names) == 0 || len(r.queues) > 0:
+	case len(names) == 0 || len(r.queueNames) > 0:
 	case !l.Switch("links"):
 		l.warn("these links of the backup are skipped, because they would consume from their peers at once: %s. "+
 			"If this cluster replaces the original one, repeat the command with --links.", strings.Join(names, ", "))
@@ -340,22 +340,22 @@ func (r *restore) restoreLinks(ctx context.Context, file []byte) error {
 // sendTopology sends the definitions. If they are split into several pieces, all pieces are validated before
 // the first is imported, so that an invalid piece changes nothing.
 func (r *restore) sendTopology(ctx context.Context, file []byte) error {
-	pieces := []definitions.Piece{{File: file, Queues: r.queues}}
+	pieces := []definitions.Piece{{File: file, Queues: r.queueNames}}
 	if len(file) > definitionsPieceBytes {
-		var only *string
-		if !r.all {
-			only = new(r.line.vhost())
+		var onlyVHost *string
+		if !r.allVHosts {
+			onlyVHost = new(r.line.vhost())
 		}
 		var err error
-		if pieces, err = definitions.Split(file, definitionsPieceBytes, only, r.queues); err != nil {
+		if pieces, err = definitions.Split(file, definitionsPieceBytes, onlyVHost, r.queueNames); err != nil {
 			return client.Fail(api.ExitData, "The backup cannot be restored: %v", err)
 		}
 	}
 	if len(pieces) > 1 && r.line.option("dry-run") != "true" {
-		check := *r.line
-		check.Options, check.Explicit = maps.Clone(check.Options), maps.Clone(check.Explicit)
-		check.Options["dry-run"], check.Explicit["dry-run"] = "true", true
-		if _, err := r.sendPieces(ctx, check, pieces); err != nil {
+		dryRunLine := *r.line
+		dryRunLine.Options, dryRunLine.Explicit = maps.Clone(dryRunLine.Options), maps.Clone(dryRunLine.Explicit)
+		dryRunLine.Options["dry-run"], dryRunLine.Explicit["dry-run"] = "true", true
+		if _, err := r.sendPieces(ctx, dryRunLine, pieces); err != nil {
 			return err
 		}
 	}
@@ -372,10 +372,10 @@ func (r *restore) sendTopology(ctx context.Context, file []byte) error {
 func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.Piece) (lines []string, err error) {
 	for _, p := range pieces {
 		l.Args = []string{string(p.File)}
-		if !r.all {
+		if !r.allVHosts {
 			l.Args = append(l.Args, l.vhost())
 		}
-		if len(r.queues) > 0 {
+		if len(r.queueNames) > 0 {
 			l.Args = append(l.Args, p.Queues...)
 		}
 		reply, err := l.send(ctx)
@@ -386,31 +386,31 @@ func (r *restore) sendPieces(ctx context.Context, l Line, pieces []definitions.P
 			lines = append(lines, strings.Split(reply.Message, "\n")...)
 		}
 	}
-	left := map[string]int{}
+	occurrences := map[string]int{}
 	for _, line := range lines {
-		left[line]++
+		occurrences[line]++
 	}
 	return slices.DeleteFunc(lines, func(line string) bool {
-		left[line]--
-		return len(pieces) > 1 && left[line] > 0
+		occurrences[line]--
+		return len(pieces) > 1 && occurrences[line] > 0
 	}), nil
 }
 
 // sendMessages sends the messages of the selected queues one piece at a time, which preserves their order.
-func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
-	in, err := backup.NewReader(from)
+func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
+	in, err := backup.NewReader(src)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
 	var q *backup.Queue // nil if its messages are not wanted
 	var p *backup.Piece
 	for {
-		x, err := in.Next()
-		end := errors.Is(err, io.EOF)
-		if err != nil && !end {
+		record, err := in.Next()
+		atEOF := errors.Is(err, io.EOF)
+		if err != nil && !atEOF {
 			return client.Fail(api.ExitData, "the backup file changed during the restore: %v", err)
 		}
-		if p != nil && p.Records > 0 && (end || x.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
+		if p != nil && p.Records > 0 && (atEOF || record.Queue != nil || len(p.Bytes()) >= backup.PieceBytes) {
 			accepted, err := r.uploadPiece(ctx, q, p)
 			if err != nil {
 				return err
@@ -420,16 +420,16 @@ func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 			}
 		}
 		switch {
-		case end:
+		case atEOF:
 			return nil
-		case x.Queue != nil:
-			if q, p = nil, nil; r.wants(x.Queue) {
-				q, p = x.Queue, backup.NewPiece(&in.Header, x.Queue)
+		case record.Queue != nil:
+			if q, p = nil, nil; r.isSelected(record.Queue) {
+				q, p = record.Queue, backup.NewPiece(&in.Header, record.Queue)
 			}
-		case x.Message != nil && q != nil:
-			p.Add(x.Message)
-		case x.Part != nil && q != nil:
-			p.AddPart(*x.Part)
+		case record.Message != nil && q != nil:
+			p.Add(record.Message)
+		case record.Part != nil && q != nil:
+			p.AddPart(*record.Part)
 		}
 	}
 }
@@ -437,13 +437,13 @@ func (r *restore) sendMessages(ctx context.Context, from io.Reader) error {
 // uploadPiece retries a piece until its messages are in the queue. Retrying is safe, because each message is
 // enqueued at most once. accepted is false if the queue is missing or cannot accept the piece.
 func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Piece) (accepted bool, err error) {
-	retry := time.NewTicker(restoreRetry)
+	retry := time.NewTicker(restoreRetryInterval)
 	defer retry.Stop()
 	var response []byte
-	for began := time.Now(); ; {
+	for start := time.Now(); ; {
 		response, err = r.line.Nodes.Upload(ctx, api.RestorePath, p.Bytes())
 		var cliErr *client.Error
-		if err == nil || !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(began) > restoreRetryTimeout {
+		if err == nil || !errors.As(err, &cliErr) || cliErr.Exit != api.ExitUnavailable || ctx.Err() != nil || time.Since(start) > restoreRetryTimeout {
 			break
 		}
 		select {
@@ -452,20 +452,20 @@ func (r *restore) uploadPiece(ctx context.Context, q *backup.Queue, p *backup.Pi
 		}
 	}
 	if err != nil {
-		return false, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.entered)
+		return false, client.Fail(api.ExitUnavailable, "%v\n%d messages were restored. Run the command again: it resumes without duplicating messages.", strings.TrimPrefix(err.Error(), "Error:\n"), r.enqueuedCount)
 	}
 	var result api.Restored
 	if err := json.Unmarshal(response, &result); err != nil {
 		return false, client.Fail(api.ExitSoftware, "the node's response is malformed: %v", err)
 	}
-	r.entered += result.Entered
+	r.enqueuedCount += result.Entered
 	switch {
 	case result.Missing:
-		r.missing = append(r.missing, q.String())
+		r.missingQueues = append(r.missingQueues, q.String())
 	case result.Conflict != "":
-		r.sent, r.conflicts = r.sent+result.Entered, append(r.conflicts, q.String()+": "+result.Conflict)
+		r.sentCount, r.conflicts = r.sentCount+result.Entered, append(r.conflicts, q.String()+": "+result.Conflict)
 	default:
-		r.sent, accepted = r.sent+p.Messages, true
+		r.sentCount, accepted = r.sentCount+p.Messages, true
 	}
 	return accepted, nil
 }

@@ -29,7 +29,7 @@ func startupCommands() []Command {
 			Name: "await_startup", Group: GroupNode,
 			Help:    "Wait until the node is ready to serve clients",
 			Details: "A node in maintenance mode is also considered started.",
-			Seconds: startupSeconds,
+			Seconds: startupTimeoutSeconds,
 			Local:   awaitStartup,
 		},
 		{
@@ -41,16 +41,16 @@ func startupCommands() []Command {
 			Examples: []string{"wait /var/run/rabbitmq/pid", "wait --pid 1"},
 			NumArgs:  Count{0, 1},
 			Options:  []Option{{Name: "pid", Letter: "P", Value: "<pid>", Help: "Process ID of the node"}},
-			Local:    wait,
+			Local:    waitForProcessReady,
 		},
 		{
 			Name: "await_online_nodes", Group: GroupCluster, Args: "<count>",
 			Help:     "Wait until at least <count> members are up",
 			Examples: []string{"await_online_nodes 3"},
 			NumArgs:  Count{1, 1},
-			Seconds:  startupSeconds,
-			Banner:   bannerf("Will wait for at least %s nodes to join the cluster of %s.", arg(0), nodeName),
-			Local:    awaitNodes,
+			Seconds:  startupTimeoutSeconds,
+			Banner:   bannerf("Will wait for at least %s nodes to join the cluster of %s.", bannerArg(0), nodeName),
+			Local:    awaitOnlineNodes,
 		},
 		{
 			Name: "version", Group: GroupCompat,
@@ -64,19 +64,19 @@ func startupCommands() []Command {
 	}
 }
 
-// wait implements the wait command. It takes a process ID from a pid file or from --pid, returns when the
+// waitForProcessReady implements the wait command. It takes a process ID from a pid file or from --pid, returns when the
 // node is ready, and fails if that process has exited. Scripts pass the path of RabbitMQ's default pid file,
 // which a Warren node does not write, so only readiness is checked while the file is missing.
-func wait(ctx context.Context, l *Line) error {
-	given := l.option("pid")
-	if (len(l.Args) == 1) == (given != "") {
+func waitForProcessReady(ctx context.Context, l *Line) error {
+	pidOption := l.option("pid")
+	if (len(l.Args) == 1) == (pidOption != "") {
 		return client.Fail(api.ExitUsage, "Give either a pid file or --pid")
 	}
-	tick := time.NewTicker(startupPoll)
+	tick := time.NewTicker(startupPollInterval)
 	defer tick.Stop()
 	for {
-		pid, err := strconv.Atoi(given)
-		if given == "" {
+		pid, err := strconv.Atoi(pidOption)
+		if pidOption == "" {
 			pid, err = readPID(l.Args[0]) // the node may not have written it yet
 		} else if err != nil || pid <= 0 {
 			return client.Fail(api.ExitUsage, "--pid must be a process ID")
@@ -87,7 +87,7 @@ func wait(ctx context.Context, l *Line) error {
 			}
 			return awaitStartup(ctx, l)
 		}
-		if _, missing := os.Stat(l.Args[0]); errors.Is(missing, os.ErrNotExist) && l.checkStarted(ctx) == nil {
+		if _, statErr := os.Stat(l.Args[0]); errors.Is(statErr, os.ErrNotExist) && l.checkStarted(ctx) == nil {
 			return nil
 		}
 		select {
@@ -121,8 +121,8 @@ func ping(ctx context.Context, l *Line) error {
 
 const (
 	// The poll interval and default timeout of await_startup.
-	startupPoll    = 200 * time.Millisecond
-	startupSeconds = 300
+	startupPollInterval   = 200 * time.Millisecond
+	startupTimeoutSeconds = 300
 )
 
 // checkStarted fails unless the node is ready or in maintenance mode. Maintenance mode counts as started,
@@ -143,7 +143,7 @@ func awaitStartup(ctx context.Context, l *Line) error {
 	return err
 }
 
-func awaitNodes(ctx context.Context, l *Line) error {
+func awaitOnlineNodes(ctx context.Context, l *Line) error {
 	count, err := strconv.Atoi(l.Args[0])
 	if err != nil || count < 1 {
 		return client.Fail(api.ExitUsage, "the number of nodes must be a positive integer, not '%s'", l.Args[0])
@@ -168,15 +168,15 @@ func stopCommands() []Command {
 			Examples: []string{"stop", "--node node2 stop --idempotent"},
 			NumArgs:  Count{0, 1}, NodeScoped: true,
 			Options: []Option{{Name: "idempotent", Default: false, Help: "Succeed if the node is already stopped"}},
-			Do:      newAction(nodeTask.stop), NumSentArgs: &Count{}, WithoutMetadata: true,
-			Seconds: stopSeconds,
+			Do:      newAction(nodeTask.beginShutdown), NumSentArgs: &Count{}, WithoutMetadata: true,
+			Seconds: stopTimeoutSeconds,
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
 					return fmt.Sprintf("Stopping and halting %s (will monitor pid file %s) ...", nodeName(l), l.Args[0])
 				}
 				return fmt.Sprintf("Stopping and halting %s ...", nodeName(l))
 			},
-			Local: stop,
+			Local: stopNode,
 		},
 		{
 			Name: "shutdown", Group: GroupNode,
@@ -187,9 +187,9 @@ func stopCommands() []Command {
 				{Name: "wait", Default: false, Help: "Wait until the process exits (default)"},
 				{Name: "no-wait", Default: false, Help: "Return without waiting"},
 			},
-			Do: newAction(nodeTask.stop), WithoutMetadata: true,
-			Seconds: stopSeconds,
-			Local:   shutdown,
+			Do: newAction(nodeTask.beginShutdown), WithoutMetadata: true,
+			Seconds: stopTimeoutSeconds,
+			Local:   shutDownNode,
 		},
 		{
 			Name: "stop_app", Group: GroupCompat,
@@ -202,7 +202,7 @@ func stopCommands() []Command {
 			}), WithoutMajority: true,
 			Banner: bannerf("Stopping rabbit application on %s ...", nodeName),
 			Local: func(ctx context.Context, l *Line) error {
-				_, err := l.sendToOne(ctx)
+				_, err := l.sendToSingleNode(ctx)
 				return err
 			},
 		},
@@ -213,7 +213,7 @@ func stopCommands() []Command {
 			Do: newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) {
 				return api.Reply{}, t.maintenance.SetAppStopped(ctx, false)
 			}), WithoutMajority: true,
-			Seconds: startupSeconds,
+			Seconds: startupTimeoutSeconds,
 			Banner:  bannerf("Starting %s ...", nodeName),
 			Local:   startApp,
 		},
@@ -221,21 +221,21 @@ func stopCommands() []Command {
 }
 
 const (
-	// exitPoll is the interval at which a stopping process is checked.
-	exitPoll        = 100 * time.Millisecond
-	pidFileBytesMax = 4 << 10
-	// stopSeconds is the default timeout for stopping a node.
-	stopSeconds = 120
+	// exitPollInterval is the interval at which a stopping process is checked.
+	exitPollInterval = 100 * time.Millisecond
+	pidFileBytesMax  = 4 << 10
+	// stopTimeoutSeconds is the default timeout for stopping a node.
+	stopTimeoutSeconds = 120
 )
 
-// stop stops a node. With a pid file, it waits for that process to exit.
-func stop(ctx context.Context, l *Line) error {
+// stopNode stops a node. With a pid file, it waits for that process to exit.
+func stopNode(ctx context.Context, l *Line) error {
 	pid, pidErr := 0, error(nil)
 	if len(l.Args) == 1 {
 		pid, pidErr = readPID(l.Args[0])
 		l.Args = nil
 	}
-	_, err := l.sendToOne(ctx)
+	_, err := l.sendToSingleNode(ctx)
 	var cliErr *client.Error
 	if l.option("idempotent") == "true" && errors.As(err, &cliErr) && cliErr.Down {
 		name := nodeName(l)
@@ -251,13 +251,13 @@ func stop(ctx context.Context, l *Line) error {
 	return awaitExit(ctx, pid)
 }
 
-// shutdown stops a node and waits for its process to exit.
-func shutdown(ctx context.Context, l *Line) error {
+// shutDownNode stops a node and waits for its process to exit.
+func shutDownNode(ctx context.Context, l *Line) error {
 	wait := l.option("no-wait") == "false"
 	if nodes, err := l.Nodes.Find(); err == nil && wait && nodes[0].Secret == "" && l.Nodes.User != "" {
 		return client.Fail(api.ExitUsage, "This command can only --wait for shutdown of local nodes but node %s seems to be remote.\nPass --no-wait to shut node %s down without waiting.", nodes[0].URL, nodes[0].URL)
 	}
-	reply, err := l.sendToOne(ctx)
+	reply, err := l.sendToSingleNode(ctx)
 	if err != nil || !wait {
 		return err
 	}
@@ -278,14 +278,14 @@ func shutdown(ctx context.Context, l *Line) error {
 }
 
 func startApp(ctx context.Context, l *Line) error {
-	if _, err := l.sendToOne(ctx); err != nil {
+	if _, err := l.sendToSingleNode(ctx); err != nil {
 		return err
 	}
 	return awaitStartup(ctx, l)
 }
 
-// sendToOne sends the command, and fails if the target node is ambiguous.
-func (l *Line) sendToOne(ctx context.Context) (reply api.Reply, err error) {
+// sendToSingleNode sends the command, and fails if the target node is ambiguous.
+func (l *Line) sendToSingleNode(ctx context.Context) (reply api.Reply, err error) {
 	nodes, err := l.Nodes.Find()
 	if err != nil {
 		return reply, err
@@ -317,7 +317,7 @@ func readPID(path string) (int, error) {
 
 // awaitExit waits until the process has exited.
 func awaitExit(ctx context.Context, pid int) error {
-	tick := time.NewTicker(exitPoll)
+	tick := time.NewTicker(exitPollInterval)
 	defer tick.Stop()
 	for {
 		if !processExists(pid) {
@@ -331,9 +331,9 @@ func awaitExit(ctx context.Context, pid int) error {
 	}
 }
 
-// stop starts the node's shutdown. The HTTP server stops last, so the reply is still sent. The reply contains
+// beginShutdown starts the node's shutdown. The HTTP server stops last, so the reply is still sent. The reply contains
 // the process ID, so that the caller can wait for the process to exit.
-func (t nodeTask) stop(context.Context) (api.Reply, error) {
+func (t nodeTask) beginShutdown(context.Context) (api.Reply, error) {
 	t.process.Stop()
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "pid": os.Getpid()}}}, nil
 }

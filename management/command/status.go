@@ -36,8 +36,8 @@ const (
 	QueuesShownMax = 100000
 )
 
-// status prints one node's view of the cluster.
-func status(ctx context.Context, l *Line) error {
+// printStatus prints one node's view of the cluster.
+func printStatus(ctx context.Context, l *Line) error {
 	if l.Switch("memory") {
 		return printMemory(ctx, l)
 	}
@@ -68,8 +68,8 @@ func (l *Line) fetchStatus(ctx context.Context, queues int) ([]byte, error) {
 		return l.Nodes.Status(ctx, queues)
 	}
 	reply, err := l.Call(ctx, &api.Request{Verb: "status", VHost: l.vhost(), Options: map[string]string{"queues": strconv.Itoa(queues)}})
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Exit == api.ExitUsage { // a node of an older version has no such command
+	var cliErr *client.Error
+	if errors.As(err, &cliErr) && cliErr.Exit == api.ExitUsage { // a node of an older version has no such command
 		return l.Nodes.Status(ctx, queues)
 	}
 	if err != nil {
@@ -106,8 +106,8 @@ func (l *Line) FetchNodeStatus(ctx context.Context) (*NodeStatus, error) {
 
 // Member returns the named member, or nil. Scripts for RabbitMQ use rabbit@host for warren@host.
 func (s *NodeStatus) Member(name string) *api.Member {
-	for _, wanted := range []string{name, strings.Replace(name, "rabbit@", "warren@", 1)} {
-		if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == wanted }); at >= 0 {
+	for _, candidate := range []string{name, strings.Replace(name, "rabbit@", "warren@", 1)} {
+		if at := slices.IndexFunc(s.Members, func(m api.Member) bool { return m.Name == candidate }); at >= 0 {
 			return &s.Members[at]
 		}
 	}
@@ -124,7 +124,7 @@ func (s *NodeStatus) Running() (names []string) {
 	return names
 }
 
-func alarmsOf(st *api.Status) []string {
+func memberAlarms(st *api.Status) []string {
 	alarms := []string{}
 	for _, m := range st.Members {
 		if m.Alarm != "" {
@@ -134,8 +134,8 @@ func alarmsOf(st *api.Status) []string {
 	return alarms
 }
 
-// statusOf returns this node's view of the cluster, with the additional keys of RabbitMQ's status.
-func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
+// nodeStatus returns this node's view of the cluster, with the additional keys of RabbitMQ's status.
+func (t nodeTask) nodeStatus(ctx context.Context) (api.Reply, error) {
 	if t.Options["memory"] != "" {
 		return t.memoryUsage(), nil
 	}
@@ -153,7 +153,7 @@ func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	if t.maintenance.AppStopped() {
 		st.NotReady = api.AppStopped
 	}
-	row, err := rowOf(st)
+	row, err := structToRow(st)
 	if err != nil {
 		return api.Reply{}, err
 	}
@@ -168,7 +168,7 @@ func (t nodeTask) statusOf(ctx context.Context) (api.Reply, error) {
 	for key, value := range map[string]any{
 		"rabbitmq_version": mq.RabbitMQVersion, "warren_version": st.Version, "product_name": "Warren", "product_version": st.Version,
 		"erlang_version": "", "os": runtime.GOOS + " " + runtime.GOARCH, "pid": os.Getpid(), "uptime": st.UptimeMs / 1000,
-		"is_under_maintenance": t.view.InMaintenance(mq.NodeID(st.NodeID)), "active_plugins": []string{}, "alarms": alarmsOf(&st), "data_directory": settings["data_dir"],
+		"is_under_maintenance": t.view.InMaintenance(mq.NodeID(st.NodeID)), "active_plugins": []string{}, "alarms": memberAlarms(&st), "data_directory": settings["data_dir"],
 		"config_files": []string{}, "log_files": []string{}, "listeners": listenerRows(st.Node, settings, t.status.OwnFigures().Listeners),
 		"totals": map[string]any{"connection_count": t.status.Stats().Connections, "queue_count": st.QueuesTotal, "virtual_host_count": vhosts},
 	} {
@@ -184,8 +184,8 @@ var listenerPurposes = map[string]string{
 }
 
 // listenerRows returns the addresses on which a node accepts connections.
-func listenerRows(node string, settings map[string]string, own []api.Listener) []any {
-	all := []any{}
+func listenerRows(node string, settings map[string]string, listeners []api.Listener) []any {
+	rows := []any{}
 	for _, l := range []struct{ key, protocol, purpose string }{
 		{"cluster.listen", "clustering", "inter-node and CLI tool communication"},
 		{"listeners.tcp.default", "amqp", "AMQP 0-9-1"},
@@ -196,20 +196,20 @@ func listenerRows(node string, settings map[string]string, own []api.Listener) [
 			if at < 0 {
 				continue // none
 			}
-			all = append(all, map[string]any{
+			rows = append(rows, map[string]any{
 				"node": node, "interface": address[:at], "port": json.Number(address[at+1:]), "protocol": l.protocol, "purpose": l.purpose,
 			})
 		}
 	}
-	for _, l := range own {
+	for _, l := range listeners {
 		if purpose, ok := listenerPurposes[l.Protocol]; ok {
-			all = append(all, map[string]any{
+			rows = append(rows, map[string]any{
 				"node": node, "interface": l.Address, "port": l.Port, "protocol": l.Protocol, "purpose": purpose,
 				"certificates": append([]api.Certificate{}, l.Certificates...),
 			})
 		}
 	}
-	return all
+	return rows
 }
 
 // memoryUsage implements status --memory: one row per component.

@@ -36,7 +36,7 @@ func streamCommands() []Command {
 				{"segments", "Number of segment files"},
 				{"bytes", "Size of the segment files"},
 			},
-			Banner: bannerf("Status of stream %s in vhost %s ...", arg(0), vhostName),
+			Banner: bannerf("Status of stream %s in vhost %s ...", bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_stream_tracking", Group: GroupStreams, Args: "<stream>",
@@ -52,7 +52,7 @@ func streamCommands() []Command {
 			Columns: []Term{
 				{"type", "offset or writer"}, {"name", "Consumer name or publisher reference"}, {"tracking_value", "Stored offset, or highest publishing ID"},
 			},
-			Banner: bannerf("Listing tracking information for stream %s ...", arg(0)),
+			Banner: bannerf("Listing tracking information for stream %s ...", bannerArg(0)),
 		},
 		{
 			Name: "reset_offset", Group: GroupStreams,
@@ -216,7 +216,7 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 			continue
 		}
 		row := c.Row()
-		row["connection_pid"], row["stream"], row["node"] = pid(c.Node, c.Connection, 0), c.Stream, c.Node
+		row["connection_pid"], row["stream"], row["node"] = fakeErlangPID(c.Node, c.Connection, 0), c.Stream, c.Node
 		row["messages_published"], row["messages_confirmed"], row["messages_errored"] = c.Published, c.Confirmed, c.Errored
 		row["messages_consumed"] = c.Consumed
 		r.Rows = append(r.Rows, row)

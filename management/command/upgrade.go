@@ -49,7 +49,7 @@ func upgradeCommands() []Command {
 				"be stopped. Use 'revive' to leave maintenance mode.",
 			NodeScoped: true,
 			Do:         newAction(func(t nodeTask, ctx context.Context) (api.Reply, error) { return api.Reply{}, t.maintenance.Drain(ctx) }),
-			Seconds:    stopSeconds, LongRunning: true,
+			Seconds:    stopTimeoutSeconds, LongRunning: true,
 			Banner: bannerf("Will put %s into maintenance mode. The node will no longer serve any client traffic!", nodeName),
 		},
 		{

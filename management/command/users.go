@@ -41,8 +41,8 @@ func userCommands() []Command {
 			NumArgs:  Count{2, 2}, Password: 2,
 			Options: []Option{{Name: "pre-hashed-password", Default: false, Help: "Treat the password as a hash from hash_password"}},
 			Do:      newAction(userTask.addUser),
-			Banner:  bannerf(`Adding user "%s" ...`, arg(0)),
-			Done:    bannerf("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", program),
+			Banner:  bannerf(`Adding user "%s" ...`, bannerArg(0)),
+			Done:    bannerf("Done. Don't forget to grant the user permissions to some virtual hosts! See '%s help set_permissions' to learn more.", programName),
 		},
 		{
 			Name: "delete_user", Group: GroupUsers, Args: "<username>",
@@ -50,7 +50,7 @@ func userCommands() []Command {
 			Examples: []string{"delete_user app"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.deleteUser),
-			Banner:   bannerf(`Deleting user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Deleting user "%s" ...`, bannerArg(0)),
 		},
 	}
 }
@@ -68,7 +68,7 @@ func passwordCommands() []Command {
 				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 7d), until a time (2027-01-31T12:00:00Z), or forever"},
 			},
 			Do:     newAction(userTask.changePassword, userExists),
-			Banner: bannerf(`Changing password for user "%s" ...`, arg(0)),
+			Banner: bannerf(`Changing password for user "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "clear_old_password", Group: GroupUsers, Args: "<username>",
@@ -77,7 +77,7 @@ func passwordCommands() []Command {
 			Examples: []string{"clear_old_password app"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.clearOldPassword, userExists),
-			Banner:   bannerf(`Clearing old password for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Clearing old password for user "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "list_old_passwords", Group: GroupUsers,
@@ -92,7 +92,7 @@ func passwordCommands() []Command {
 			Examples: []string{"clear_password app"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction(userTask.clearPassword, userExists),
-			Banner:   bannerf(`Clearing password for user "%s" ...`, arg(0)),
+			Banner:   bannerf(`Clearing password for user "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "authenticate_user", Group: GroupUsers, Args: "<username> [<password>]",
@@ -101,7 +101,7 @@ func passwordCommands() []Command {
 			Examples: []string{"authenticate_user app < password.txt"},
 			NumArgs:  Count{2, 2}, Password: 2,
 			Do: newAction(userTask.authenticateUser), WithoutMajority: true,
-			Banner: bannerf(`Authenticating user "%s" ...`, arg(0)),
+			Banner: bannerf(`Authenticating user "%s" ...`, bannerArg(0)),
 		},
 	}
 }

@@ -21,7 +21,7 @@ func vhostEditCommands() []Command {
 			NumArgs:  Count{1, 1},
 			Options:  vhostOptions(),
 			Do:       newAction((*task).addVHost),
-			Banner:   bannerf(`Adding vhost "%s" ...`, arg(0)),
+			Banner:   bannerf(`Adding vhost "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "update_vhost_metadata", Group: GroupVHosts, Args: "<vhost>",
@@ -30,7 +30,7 @@ func vhostEditCommands() []Command {
 			NumArgs:  Count{1, 1},
 			Options:  vhostOptions(),
 			Do:       newAction(func(t *task, ctx context.Context) (api.Reply, error) { return t.updateVHost(ctx, t.Options) }),
-			Banner:   bannerf(`Updating metadata of vhost "%s" ...`, arg(0)),
+			Banner:   bannerf(`Updating metadata of vhost "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "set_vhost_tags", Group: GroupVHosts, Args: "<vhost> [<tag> ...]",
@@ -40,7 +40,7 @@ func vhostEditCommands() []Command {
 			Do: newAction(func(t *task, ctx context.Context) (api.Reply, error) {
 				return t.updateVHost(ctx, map[string]string{"tags": strings.Join(t.Args[1:], ",")})
 			}),
-			Banner: bannerf(`Setting tags for virtual host "%s" to [%s] ...`, arg(0), func(l *Line) string { return strings.Join(l.Args[1:], ", ") }),
+			Banner: bannerf(`Setting tags for virtual host "%s" to [%s] ...`, bannerArg(0), func(l *Line) string { return strings.Join(l.Args[1:], ", ") }),
 		},
 	}
 }
@@ -54,7 +54,7 @@ func vhostLifecycleCommands() []Command {
 			Examples: []string{"enable_vhost_deletion_protection shop"},
 			NumArgs:  Count{1, 1},
 			Do:       protectVHost("true"),
-			Banner:   bannerf(`Protecting virtual host "%s" from removal by updating its metadata...`, arg(0)),
+			Banner:   bannerf(`Protecting virtual host "%s" from removal by updating its metadata...`, bannerArg(0)),
 		},
 		{
 			Name: "disable_vhost_deletion_protection", Group: GroupVHosts, Args: "<vhost>",
@@ -62,7 +62,7 @@ func vhostLifecycleCommands() []Command {
 			Examples: []string{"disable_vhost_deletion_protection shop"},
 			NumArgs:  Count{1, 1},
 			Do:       protectVHost("false"),
-			Banner:   bannerf(`Removing deletion protection from virtual host "%s" by updating its metadata...`, arg(0)),
+			Banner:   bannerf(`Removing deletion protection from virtual host "%s" by updating its metadata...`, bannerArg(0)),
 		},
 		{
 			Name: "delete_vhost", Group: GroupVHosts, Args: "<vhost>",
@@ -70,7 +70,7 @@ func vhostLifecycleCommands() []Command {
 			Examples: []string{"delete_vhost shop"},
 			NumArgs:  Count{1, 1},
 			Do:       newAction((*task).deleteVHost),
-			Banner:   bannerf(`Deleting vhost "%s" ...`, arg(0)),
+			Banner:   bannerf(`Deleting vhost "%s" ...`, bannerArg(0)),
 		},
 		{
 			Name: "list_vhosts", Group: GroupVHosts, Args: "[<column> ...]",

@@ -47,8 +47,8 @@ type Printer struct {
 // New returns a Printer that writes to w.
 func New(w io.Writer, s Style) *Printer { return &Printer{style: s, raw: w} }
 
-// structured reports whether programs read the output as one document.
-func (p *Printer) structured() bool {
+// isStructured reports whether programs read the output as one document.
+func (p *Printer) isStructured() bool {
 	return p.style.File || p.style.Formatter == "json" || p.style.Formatter == "csv"
 }
 
@@ -62,7 +62,7 @@ func (p *Printer) write(text string) {
 // Infof prints a human-readable line, such as a banner. In the plain format it goes to the standard output,
 // as in rabbitmqctl: scripts that skip it by counting lines would lose a row otherwise.
 func (p *Printer) Infof(format string, args ...any) {
-	if !p.style.Quiet && !p.structured() {
+	if !p.style.Quiet && !p.isStructured() {
 		p.write(fmt.Sprintf(format+"\n", args...))
 	}
 }
@@ -78,22 +78,22 @@ func (p *Printer) Summaryf(format string, args ...any) {
 func (p *Printer) Message(text string) { p.Show(Result{Text: text + "\n"}) }
 
 // Show prints the data of a command.
-func (p *Printer) Show(a Result) {
-	if p.hasResult && p.structured() {
-		p.fail(errors.New("the command has several results, which this formatter cannot show: omit --formatter"))
+func (p *Printer) Show(result Result) {
+	if p.hasResult && p.isStructured() {
+		p.recordError(errors.New("the command has several results, which this formatter cannot show: omit --formatter"))
 	}
 	p.hasResult = true
 	switch {
 	case p.style.File:
-		p.write(a.Text)
+		p.write(result.Text)
 	case p.style.Formatter == "json":
-		p.showJSON(a)
+		p.showJSON(result)
 	case p.style.Formatter == "csv":
-		p.showCSV(a)
-	case a.Text != "":
-		p.write(a.Text)
+		p.showCSV(result)
+	case result.Text != "":
+		p.write(result.Text)
 	default:
-		p.showTable(a.Columns, a.Rows)
+		p.showTable(result.Columns, result.Rows)
 	}
 }
 
@@ -120,41 +120,41 @@ func (p *Printer) Close() error {
 	return p.err
 }
 
-func (p *Printer) fail(err error) {
+func (p *Printer) recordError(err error) {
 	if p.err == nil {
 		p.err = err
 	}
 }
 
-func (p *Printer) showJSON(a Result) {
-	if a.JSON == nil && a.Columns != nil {
-		p.showJSONRows(a.Columns, a.Rows)
+func (p *Printer) showJSON(result Result) {
+	if result.JSON == nil && result.Columns != nil {
+		p.showJSONRows(result.Columns, result.Rows)
 		return
 	}
-	if a.JSON == nil {
-		a.JSON = map[string]string{"result": "ok", "message": strings.TrimSuffix(a.Text, "\n")}
+	if result.JSON == nil {
+		result.JSON = map[string]string{"result": "ok", "message": strings.TrimSuffix(result.Text, "\n")}
 	}
-	b, err := json.Marshal(a.JSON)
-	p.fail(err)
+	b, err := json.Marshal(result.JSON)
+	p.recordError(err)
 	p.write(string(b) + "\n")
 }
 
 // showCSV prints a table unchanged, an object as a table of one row, and a text as one cell per line.
-func (p *Printer) showCSV(a Result) {
+func (p *Printer) showCSV(result Result) {
 	switch {
-	case a.Columns != nil:
-		p.showTable(a.Columns, a.Rows)
-	case a.JSON != nil:
-		b, err := json.Marshal(a.JSON)
-		p.fail(err)
+	case result.Columns != nil:
+		p.showTable(result.Columns, result.Rows)
+	case result.JSON != nil:
+		b, err := json.Marshal(result.JSON)
+		p.recordError(err)
 		var row api.Row
 		d := json.NewDecoder(bytes.NewReader(b))
 		d.UseNumber()
-		p.fail(d.Decode(&row))
+		p.recordError(d.Decode(&row))
 		p.showTable(slices.Sorted(maps.Keys(row)), []api.Row{row})
 	default:
 		var lines [][]string
-		for line := range strings.Lines(a.Text) {
+		for line := range strings.Lines(result.Text) {
 			lines = append(lines, []string{strings.TrimSuffix(line, "\n")})
 		}
 		p.writeCSV(lines)

@@ -80,11 +80,11 @@ func Status(out io.Writer, st api.Status) error {
 		if q.Group != 0 {
 			group = strconv.FormatUint(q.Group, 10)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Printable(q.VHost), Printable(q.Name), kind(q), group, name(q.Leader),
-			count(q.Ready), count(q.Unacked), count(q.Consumers))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", Printable(q.VHost), Printable(q.Name), queueKind(q), group, name(q.Leader),
+			formatCount(q.Ready), formatCount(q.Unacked), formatCount(q.Consumers))
 	}
-	if more := st.QueuesTotal - len(st.Queues); more > 0 {
-		fmt.Fprintf(w, "... and %d more queues; use --queues to show them\n", more)
+	if omitted := st.QueuesTotal - len(st.Queues); omitted > 0 {
+		fmt.Fprintf(w, "... and %d more queues; use --queues to show them\n", omitted)
 	}
 	return w.Flush()
 }
@@ -103,7 +103,7 @@ func printBudget(w io.Writer, accounts []api.BudgetAccount) {
 	}
 }
 
-func kind(q api.Queue) string {
+func queueKind(q api.Queue) string {
 	switch {
 	case q.Exclusive:
 		return "exclusive"
@@ -113,8 +113,8 @@ func kind(q api.Queue) string {
 	return "transient"
 }
 
-// count formats a count; a negative one is unknown.
-func count(n int64) string {
+// formatCount formats a count; a negative one is unknown.
+func formatCount(n int64) string {
 	if n < 0 {
 		return "?"
 	}

@@ -60,7 +60,7 @@ func (p *Printer) writeCSV(lines [][]string) {
 				cells[i] = formulaPattern.ReplaceAllString(s, "$1'$2")
 			}
 		}
-		p.fail(w.Write(cells))
+		p.recordError(w.Write(cells))
 	}
 	w.Flush()
 	p.write(b.String())
@@ -80,7 +80,7 @@ func (p *Printer) showJSONRows(columns []string, rows []api.Row) {
 				b.WriteByte(',')
 			}
 			value, err := json.Marshal(r[column])
-			p.fail(err)
+			p.recordError(err)
 			fmt.Fprintf(&b, "%q:%s", column, value)
 		}
 		b.WriteString("}\n")
@@ -129,11 +129,11 @@ func Cell(v any) string {
 func formatObject(object map[string]any) string {
 	parts := make([]string, 0, len(object))
 	for _, key := range slices.Sorted(maps.Keys(object)) {
-		shown := formatNested(object[key])
+		text := formatNested(object[key])
 		if t, ok := object[key].(map[string]any); ok {
-			shown = formatObject(t)
+			text = formatObject(t)
 		}
-		parts = append(parts, fmt.Sprintf("{%q,%s}", key, shown))
+		parts = append(parts, fmt.Sprintf("{%q,%s}", key, text))
 	}
 	return "[" + strings.Join(parts, ",") + "]"
 }
@@ -156,7 +156,7 @@ func drawBoxTable(lines [][]string) string {
 		}
 	}
 	var b strings.Builder
-	rule := func(left, middle, right string) {
+	drawRule := func(left, middle, right string) {
 		for i, w := range widths {
 			if i == 0 {
 				b.WriteString(left)
@@ -167,16 +167,16 @@ func drawBoxTable(lines [][]string) string {
 		}
 		b.WriteString(right + "\n")
 	}
-	rule("┌", "┬", "┐")
-	for at, line := range lines {
-		if at > 0 {
-			rule("├", "┼", "┤")
+	drawRule("┌", "┬", "┐")
+	for row, line := range lines {
+		if row > 0 {
+			drawRule("├", "┼", "┤")
 		}
 		for i, s := range line {
 			fmt.Fprintf(&b, "│ %s%s ", s, strings.Repeat(" ", widths[i]-utf8.RuneCountInString(s)))
 		}
 		b.WriteString("│\n")
 	}
-	rule("└", "┴", "┘")
+	drawRule("└", "┴", "┘")
 	return b.String()
 }
