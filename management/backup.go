@@ -20,8 +20,8 @@ import (
 // Backups captures and restores messages.
 type Backups interface {
 	backup.Cluster
-	// RestoreMessages enqueues messages from a backup, each at most once; from identifies their source queue.
-	// It returns the number enqueued, after the commit.
+	// RestoreMessages enqueues messages from a backup, each at most once; sourceID identifies their source
+	// queue. It returns the number enqueued, after the commit.
 	RestoreMessages(ctx context.Context, target *meta.Queue, sourceID uint64, messages []mq.Stored) (enqueued int, err error)
 	// RestoreStream is like RestoreMessages for consecutive parts of a stream. complete is false if the
 	// stream cannot accept all parts, because it has other messages or publishers, or lacks earlier parts.

@@ -25,7 +25,7 @@ func Properties(t mq.Table) json.RawMessage {
 	return b
 }
 
-// Object is Properties without the encoding step.
+// Object converts a field table to a map of JSON values. Values that JSON cannot represent become strings.
 func Object(t mq.Table) map[string]any { return toJSONValue(t).(map[string]any) }
 
 func toJSONValue(v any) any {

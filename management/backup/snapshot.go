@@ -58,8 +58,8 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 		return 0, err
 	}
 	lastID, included := mq.QueueID(0), false
-	// beginQueue writes a queue's record before its first message. It returns false if the queue has been deleted
-	// since the capture, or holds nothing that can be restored.
+	// beginQueue writes a queue's record before its first message. It returns false if the queue has been
+	// deleted since the capture, or holds nothing that can be restored.
 	beginQueue := func(id mq.QueueID) bool {
 		if id != lastID {
 			q := queueRecord(s.view.QueueByID(id))

@@ -30,9 +30,9 @@ const (
 	// receiveWaitTimeout is the time after which an incomplete body no longer waits for memory. It is shorter
 	// than the server's timeout for reading a request, so that the rest can still be read.
 	receiveWaitTimeout = 10 * time.Second
-	// parsedBytesMax bounds the estimated memory of the requests that are being served. One request is charged at
-	// most requestCostMax, so the largest requests are served one at a time and still leave capacity for smaller
-	// ones.
+	// parsedBytesMax bounds the estimated memory of the requests that are being served. One request is
+	// charged at most requestCostMax, so the largest requests are served one at a time and still leave
+	// capacity for smaller ones.
 	parsedBytesMax = 160 << 20
 	requestCostMax = 128 << 20
 	// Factors for estimating the memory of a parsed body. The text is copied several times, and each value is
@@ -61,8 +61,8 @@ const (
 type Budget struct {
 	mu             sync.Mutex // guards the fields below
 	receivedBytes  int
-	receivedByUser map[string]int // received, by user
-	overLimitBody  *incomingBody  // the body that may exceed the limits on received bytes, or nil
+	receivedByUser map[string]int
+	overLimitBody  *incomingBody // the body that may exceed the limits on received bytes, or nil
 	parsedBytes    int
 	memoryFreed    chan struct{} // closed when memory is released; nil if no request waits
 }
@@ -115,7 +115,7 @@ func errTooLarge(limit int) error {
 // incomingBody tracks a body that is being received.
 type incomingBody struct {
 	user         string
-	chargedBytes int // bytes charged to received
+	chargedBytes int // this body's share of Budget.receivedBytes
 }
 
 // receive reads r to its end, and waits for memory as long as ctx lasts. The caller calls

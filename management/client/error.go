@@ -31,7 +31,7 @@ func IsRefusal(err error) bool {
 	return errors.As(err, &e) && e.refused
 }
 
-// errRefused is Fail for a request that a node has rejected.
+// errRefused returns an Error for a request that a node has rejected.
 func errRefused(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...), refused: true}
 }

@@ -33,7 +33,8 @@ func (c *Command) ColumnNames() []string {
 // Rows include every column that RabbitMQ has, so that scripts and monitors find them. Columns without
 // meaning in Warren are 0 or empty.
 
-// fillMissingColumns adds the requested columns that a row lacks: 0 for those in numbers, otherwise "".
+// fillMissingColumns adds the requested columns that a row lacks: 0 for those in numericColumns, otherwise
+// "".
 func (t *task) fillMissingColumns(r api.Row, numericColumns []string) {
 	for _, column := range t.Args {
 		if _, ok := r[column]; ok {
@@ -55,7 +56,6 @@ func queueNumericColumns() []string {
 	}
 }
 
-// connectionNumericColumns is like queueNumericColumns, for connections.
 func connectionNumericColumns() []string { return []string{"recv_cnt", "send_cnt", "send_pend"} }
 
 // connectionTextColumns returns the connection columns that default to "".
@@ -66,7 +66,6 @@ func connectionTextColumns() []string {
 	}
 }
 
-// channelNumericColumns is like queueNumericColumns, for channels.
 func channelNumericColumns() []string { return []string{"messages_uncommitted", "acks_uncommitted"} }
 
 // fakeErlangPID returns a substitute for RabbitMQ's Erlang process ID of a connection (channel 0) or a channel. Like an

@@ -103,7 +103,7 @@ func userLimitCommands() []Command {
 }
 
 // showLimits prints a table, or the limits of a single vhost or user as one line. If there are no limits, it
-// prints the text in the parameter none, as rabbitmqctl does, because Ansible parses that line.
+// prints emptyText, as rabbitmqctl does, because Ansible parses that line.
 func showLimits(ctx context.Context, l *Line, single bool, emptyText string) error {
 	reply, err := l.send(ctx)
 	switch {

@@ -73,7 +73,7 @@ func (l *Line) warn(format string, args ...any) {
 	}
 }
 
-// formatCount is a number with its noun, such as "1 message" or "2 messages".
+// formatCount formats a number with its noun, such as "1 message" or "2 messages".
 func formatCount(n uint64, noun string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -106,9 +106,9 @@ func (l *Line) execute(ctx context.Context) error {
 	return nil
 }
 
-// checkTargetIsLocal rejects a node-scoped command if -n rabbit@HOST names another member, because such a name always
-// resolves to the local node. If the node does not respond, checkTargetIsLocal succeeds and the command reports the
-// failure.
+// checkTargetIsLocal rejects a node-scoped command if -n rabbit@HOST names another member, because such a
+// name always resolves to the local node. If the node does not respond, the check succeeds and the command
+// reports the failure.
 func (l *Line) checkTargetIsLocal(ctx context.Context) error {
 	if !l.Command.NodeScoped || !strings.HasPrefix(l.Nodes.Wanted, "rabbit@") {
 		return nil

@@ -27,7 +27,7 @@ type Process interface {
 
 // Alarms changes the thresholds at which publishers are blocked, until the node stops.
 type Alarms interface {
-	// SetMemoryHighWatermark sets the memory threshold to bytes or, if bytes is 0, to the fraction share of
+	// SetMemoryHighWatermark sets the memory threshold to bytes or, if bytes is 0, to the given fraction of
 	// the memory.
 	SetMemoryHighWatermark(fraction float64, bytes uint64) error
 	// SetDiskFreeLimit sets the free disk space threshold; 0 selects the default.
@@ -160,7 +160,6 @@ func (t nodeTask) setMemoryHighWatermark(context.Context) (api.Reply, error) {
 	return api.Reply{}, t.alarms.SetMemoryHighWatermark(fraction, 0)
 }
 
-// setDiskFreeLimit implements set_disk_free_limit.
 func (t nodeTask) setDiskFreeLimit(context.Context) (api.Reply, error) {
 	bytes, err := api.ParseSize(t.arg(0))
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// restoreRetryTimeout is how long a restore retries a failing node, at intervals of restoreRetryInterval.
+	// restoreRetryTimeout is how long a restore retries a failing node.
 	restoreRetryTimeout  = time.Minute
 	restoreRetryInterval = time.Second
 	// A restore waits launchTimeout for a node's process to respond, and readyTimeout for the node to become
@@ -239,10 +239,10 @@ func openSeekable(l *Line) (f *os.File, cleanup func(), err error) {
 // restore is the state of one restore command.
 type restore struct {
 	line                     *Line
-	allVHosts                bool // restore all vhosts; if false, the named queues of one vhost, or all its queues if none are named
+	allVHosts                bool // if false, the named queues of one vhost are restored, or all its queues if none are named
 	queueNames               []string
 	sentCount, enqueuedCount int
-	missingQueues            []string // queues that do not exist
+	missingQueues            []string
 	conflicts                []string // queues and streams that cannot accept their messages, with the reasons
 }
 

@@ -64,9 +64,10 @@ func startupCommands() []Command {
 	}
 }
 
-// waitForProcessReady implements the wait command. It takes a process ID from a pid file or from --pid, returns when the
-// node is ready, and fails if that process has exited. Scripts pass the path of RabbitMQ's default pid file,
-// which a Warren node does not write, so only readiness is checked while the file is missing.
+// waitForProcessReady implements the wait command. It takes a process ID from a pid file or from --pid,
+// returns when the node is ready, and fails if that process has exited. Scripts pass the path of RabbitMQ's
+// default pid file, which a Warren node does not write, so only readiness is checked while the file is
+// missing.
 func waitForProcessReady(ctx context.Context, l *Line) error {
 	pidOption := l.option("pid")
 	if (len(l.Args) == 1) == (pidOption != "") {
