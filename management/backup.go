@@ -62,7 +62,7 @@ func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Reque
 			writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 			return
 		}
-		if s.requireCurrent(w, r) {
+		if s.requireCurrentMetadata(w, r) {
 			serve(w, r, o)
 		}
 	})

@@ -19,16 +19,16 @@ const (
 
 // withCompression gzips the text and JSON responses of h for clients that accept gzip. If on is false, it
 // compresses nothing and also prevents h from compressing.
-func withCompression(h http.Handler, on bool) http.Handler {
-	shared := &compressors{slots: make(chan struct{}, compressionsMax)}
+func withCompression(h http.Handler, enabled bool) http.Handler {
+	pool := &gzipPool{slots: make(chan struct{}, compressionsMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if !on || !acceptsGzip(r) {
+		if !enabled || !acceptsGzip(r) {
 			r.Header.Del("Accept-Encoding")
 			h.ServeHTTP(w, r)
 			return
 		}
-		c := &compressor{ResponseWriter: w, shared: shared}
-		defer c.release()
+		c := &gzipResponseWriter{ResponseWriter: w, pool: pool}
+		defer c.releaseWriter()
 		h.ServeHTTP(c, r)
 		c.finish() // not deferred: an aborted response must not look complete
 	})
@@ -36,35 +36,35 @@ func withCompression(h http.Handler, on bool) http.Handler {
 
 func acceptsGzip(r *http.Request) bool {
 	for coding := range strings.SplitSeq(r.Header.Get("Accept-Encoding"), ",") {
-		name, weight, weighted := strings.Cut(strings.ReplaceAll(coding, " ", ""), ";q=")
+		name, weight, hasWeight := strings.Cut(strings.ReplaceAll(coding, " ", ""), ";q=")
 		if q, _ := strconv.ParseFloat(weight, 64); strings.EqualFold(name, "gzip") {
-			return !weighted || q > 0
+			return !hasWeight || q > 0
 		}
 	}
 	return false
 }
 
-// compressors is the state shared by the responses of a port.
-type compressors struct {
-	slots chan struct{} // one for each writer in use
-	idle  sync.Pool     // of *gzip.Writer
+// gzipPool is the state shared by the responses of a port.
+type gzipPool struct {
+	slots       chan struct{} // one for each writer in use
+	idleWriters sync.Pool     // of *gzip.Writer
 }
 
-// compressor is a ResponseWriter that delays the status line until the first write shows whether to compress
+// gzipResponseWriter is a ResponseWriter that delays the status line until the first write shows whether to compress
 // the response.
-type compressor struct {
+type gzipResponseWriter struct {
 	http.ResponseWriter
-	shared     *compressors
+	pool       *gzipPool
 	code       int
 	headerSent bool
 	gzip       *gzip.Writer // nil if the response is uncompressed
 }
 
 // WriteHeader records the status.
-func (c *compressor) WriteHeader(code int) { c.code = cmp.Or(c.code, code) }
+func (c *gzipResponseWriter) WriteHeader(code int) { c.code = cmp.Or(c.code, code) }
 
 // Write sends a part of the body.
-func (c *compressor) Write(b []byte) (int, error) {
+func (c *gzipResponseWriter) Write(b []byte) (int, error) {
 	c.sendHeader(len(b))
 	if c.gzip != nil {
 		return c.gzip.Write(b)
@@ -73,24 +73,24 @@ func (c *compressor) Write(b []byte) (int, error) {
 }
 
 // sendHeader sends the headers, once, for a response of at least size bytes.
-func (c *compressor) sendHeader(size int) {
+func (c *gzipResponseWriter) sendHeader(size int) {
 	if c.headerSent {
 		return
 	}
 	c.headerSent = true
-	head := c.Header()
-	kind := head.Get("Content-Type")
-	isText := strings.HasPrefix(kind, "text/plain") || strings.HasPrefix(kind, "application/json")
-	if isText && size >= compressBytesMin && head.Get("Content-Encoding") == "" && head.Get("Content-Length") == "" {
+	header := c.Header()
+	contentType := header.Get("Content-Type")
+	isText := strings.HasPrefix(contentType, "text/plain") || strings.HasPrefix(contentType, "application/json")
+	if isText && size >= compressBytesMin && header.Get("Content-Encoding") == "" && header.Get("Content-Length") == "" {
 		select {
-		case c.shared.slots <- struct{}{}:
-			if c.gzip, _ = c.shared.idle.Get().(*gzip.Writer); c.gzip == nil {
+		case c.pool.slots <- struct{}{}:
+			if c.gzip, _ = c.pool.idleWriters.Get().(*gzip.Writer); c.gzip == nil {
 				c.gzip, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
 			}
 			c.gzip.Reset(c.ResponseWriter)
-			head.Set("Content-Encoding", "gzip")
-			if !strings.Contains(strings.ToLower(head.Get("Vary")), "accept-encoding") {
-				head.Add("Vary", "accept-encoding")
+			header.Set("Content-Encoding", "gzip")
+			if !strings.Contains(strings.ToLower(header.Get("Vary")), "accept-encoding") {
+				header.Add("Vary", "accept-encoding")
 			}
 		default:
 		}
@@ -99,23 +99,23 @@ func (c *compressor) sendHeader(size int) {
 }
 
 // finish ends the response.
-func (c *compressor) finish() {
+func (c *gzipResponseWriter) finish() {
 	c.sendHeader(0)
 	if c.gzip != nil {
 		_ = c.gzip.Close() // fails only if the client disconnected
 	}
 }
 
-func (c *compressor) release() {
+func (c *gzipResponseWriter) releaseWriter() {
 	if c.gzip != nil {
 		c.gzip.Reset(nil)
-		c.shared.idle.Put(c.gzip)
-		<-c.shared.slots
+		c.pool.idleWriters.Put(c.gzip)
+		<-c.pool.slots
 	}
 }
 
 // FlushError sends what has been written, for http.ResponseController.
-func (c *compressor) FlushError() error {
+func (c *gzipResponseWriter) FlushError() error {
 	c.sendHeader(0)
 	if c.gzip != nil {
 		if err := c.gzip.Flush(); err != nil {
@@ -126,4 +126,4 @@ func (c *compressor) FlushError() error {
 }
 
 // Unwrap is for http.ResponseController.
-func (c *compressor) Unwrap() http.ResponseWriter { return c.ResponseWriter }
+func (c *gzipResponseWriter) Unwrap() http.ResponseWriter { return c.ResponseWriter }

@@ -24,18 +24,18 @@ const (
 	// controlRequestsMax limits concurrent commands; further ones get 503.
 	controlRequestsMax    = 8
 	controlBytesMax       = 64 << 20 // for an administrator's request with definitions
-	smallBytesMax         = 1 << 20  // for any other request: policies and permissions are small
+	smallRequestBytesMax  = 1 << 20  // for any other request: policies and permissions are small
 	longCommandSecondsMax = 24 * 60 * 60
 )
 
 // requireControlAccess admits requests with the control secret or an operator's login. All others get 401,
 // regardless of their address. Commands of non-administrators are authorized after parsing.
 func (s *Server) requireControlAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
-	byPassword := s.requireOperator(serve)
+	serveWithLogin := s.requireOperator(serve)
 	return func(w http.ResponseWriter, r *http.Request) {
 		token, ok := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		if !ok {
-			byPassword(w, r)
+			serveWithLogin(w, r)
 			return
 		}
 		secret := s.source.ControlSecret()
@@ -72,16 +72,16 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	}
 	req, release, err := s.readCommand(r, o)
 	if err != nil {
-		code, shown := toAPIError(err)
-		writeControlError(w, code, shown)
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
 		return
 	}
 	defer release()
 	c, timeout := command.Find(req.Verb), controlTimeout
-	by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
+	author := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "ctl"}
 	if !o.Has("administrator") && (c == nil || !c.Authorized(s.source.Metadata.View(), &o.User, req)) {
 		s.source.API.Note(mq.Event{
-			Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventRefused,
+			Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventRefused,
 			Reason: "the command requires the tag administrator, which the user does not have",
 		})
 		writeUnauthorized(w, r, "Not administrator user")
@@ -103,21 +103,21 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 	case !c.WithoutMetadata && !s.source.Metadata.View().Initialized():
 		writeControlError(w, http.StatusServiceUnavailable, s.errNotInitialized())
 		return
-	case c.NeedsMajority() && !s.requireCurrent(w, r):
+	case c.NeedsMajority() && !s.requireCurrentMetadata(w, r):
 		return
 	}
 	stale := (c.WithoutMajority || !c.Changes()) && s.isStale(r)
-	reply, err := c.Execute(mq.By(ctx, by), &s.source.Commands, &o.User, req)
+	reply, err := c.Execute(mq.By(ctx, author), &s.source.Commands, &o.User, req)
 	release() // before writing to a possibly slow client
 	if err != nil {
 		s.log.Info("command failed", "verb", req.Verb, "operator", o.Name, "err", err)
-		code, shown := toAPIError(err)
-		writeControlError(w, code, shown)
+		code, apiErr := toAPIError(err)
+		writeControlError(w, code, apiErr)
 		return
 	}
 	if c.Changes() {
 		s.log.Info("command completed", "verb", req.Verb, "vhost", req.VHost, "operator", o.Name) // arguments are not logged: they can contain passwords
-		s.source.API.Note(mq.Event{Action: "command", By: by, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
+		s.source.API.Note(mq.Event{Action: "command", By: author, VHost: req.VHost, Object: req.Verb, Result: mq.EventDone})
 	}
 	reply.Stale = stale
 	writeJSON(w, http.StatusOK, reply)
@@ -126,7 +126,7 @@ func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operato
 // readCommand parses a request within the node's memory budget. The caller must call release after it has
 // served the request.
 func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, release func(), err error) {
-	limit := smallBytesMax
+	limit := smallRequestBytesMax
 	if o.Has("administrator") {
 		limit = controlBytesMax
 	}
@@ -141,8 +141,8 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 	}
 	req = &api.Request{}
 	err = json.Unmarshal(text, req)
-	if c := command.Find(req.Verb); err == nil && len(text) > smallBytesMax && (c == nil || !takesFile(c)) {
-		err = fmt.Errorf("the command exceeds %d bytes", smallBytesMax)
+	if c := command.Find(req.Verb); err == nil && len(text) > smallRequestBytesMax && (c == nil || !takesFile(c)) {
+		err = fmt.Errorf("the command exceeds %d bytes", smallRequestBytesMax)
 	}
 	if err != nil {
 		release()
@@ -154,13 +154,13 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 // takesFile reports whether the command line puts a definitions file into the arguments of c.
 func takesFile(c *command.Command) bool { return c.NumSentArgs != nil && c.LongRunning }
 
-// requireCurrent reports whether the node's metadata is current. If not, it writes the error response.
-func (s *Server) requireCurrent(w http.ResponseWriter, r *http.Request) bool {
-	_, err := s.currentMetadata(r, currentWait)
+// requireCurrentMetadata reports whether the node's metadata is current. If not, it writes the error response.
+func (s *Server) requireCurrentMetadata(w http.ResponseWriter, r *http.Request) bool {
+	_, err := s.currentMetadata(r, currentMetadataTimeout)
 	if err != nil {
-		code, shown := toAPIError(err)
+		code, apiErr := toAPIError(err)
 		writeControlError(w, code, api.Refused(api.ExitUnavailable,
-			"%s Nothing was changed. Start the stopped nodes. If a majority is permanently lost, use warren recover", shown.Reason))
+			"%s Nothing was changed. Start the stopped nodes. If a majority is permanently lost, use warren recover", apiErr.Reason))
 	}
 	return err == nil
 }

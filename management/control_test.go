@@ -103,7 +103,7 @@ func TestCommandsFilterByPermission(t *testing.T) {
 	if code, body := as("ann", "set_permissions", "bob", "^bob", "", ""); code != 200 {
 		t.Errorf("ann sets bob's permissions: %d %s", code, body)
 	}
-	if code, body := as("bob", "list_queues", strings.Repeat("x", smallBytesMax)); code != 400 || !strings.Contains(body, "too large") {
+	if code, body := as("bob", "list_queues", strings.Repeat("x", smallRequestBytesMax)); code != 400 || !strings.Contains(body, "too large") {
 		t.Errorf("oversized command by bob: %d %s", code, body)
 	}
 	for verb, args := range map[string][]string{

@@ -36,27 +36,27 @@ const (
 	// cookieBytesMax limits the value of one cookie; browsers allow 4096 bytes including the name and
 	// attributes.
 	cookieBytesMax = 3800
-	partsMax       = 8
+	cookiePartsMax = 8
 )
 
 // issueExternalSession stores k in the client's cookies.
-func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, k externalSession, user *mq.User) {
-	if k.Timeout == 0 {
-		k.Timeout = s.source.API.Restrictions().SessionTimeout
-		k.Until = time.Now().Add(cmp.Or(k.Timeout, sessionIdleTimeout)).Unix()
+func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, session externalSession, user *mq.User) {
+	if session.Timeout == 0 {
+		session.Timeout = s.source.API.Restrictions().SessionTimeout
+		session.Until = time.Now().Add(cmp.Or(session.Timeout, sessionIdleTimeout)).Unix()
 	}
-	if user.Rights != nil && k.Renewal != "" {
-		ends := user.Rights.Until()
-		k.RenewAt = ends.Add(-min(renewBefore, time.Until(ends)/3)).Unix()
+	if user.Rights != nil && session.Renewal != "" {
+		tokenExpiry := user.Rights.Until()
+		session.RenewAt = tokenExpiry.Add(-min(renewBefore, time.Until(tokenExpiry)/3)).Unix()
 	}
-	text := encryptCookie(key, k)
+	text := encryptCookie(key, session)
 	parts := []string{""} // part 0 is the cookie of an internal user's session
 	for len(text) > 0 {
 		n := min(len(text), cookieBytesMax)
 		parts, text = append(parts, text[:n]), text[n:]
 	}
-	if len(parts) > partsMax {
-		s.log.Warn("failed to start a session: the token is too large for browser cookies", "bytes", len(k.Password), "peer", r.RemoteAddr)
+	if len(parts) > cookiePartsMax {
+		s.log.Warn("failed to start a session: the token is too large for browser cookies", "bytes", len(session.Password), "peer", r.RemoteAddr)
 		return
 	}
 	s.setSessionCookies(w, r, parts...)
@@ -70,24 +70,24 @@ func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (
 		return nil, false
 	}
 	var text string
-	for i := 1; i < partsMax; i++ {
+	for i := 1; i < cookiePartsMax; i++ {
 		c, err := r.Cookie(s.sessionCookieName(i))
 		if err != nil {
 			break
 		}
 		text += c.Value
 	}
-	var k externalSession
-	if text == "" || !decryptCookie(key, text, &k) {
+	var session externalSession
+	if text == "" || !decryptCookie(key, text, &session) {
 		return nil, false
 	}
-	left := time.Until(time.Unix(k.Until, 0))
-	if rules := s.source.API.Restrictions(); left <= 0 || k.Timeout != rules.SessionTimeout || k.User != "" && rules.NoPasswords {
+	timeLeft := time.Until(time.Unix(session.Until, 0))
+	if restrictions := s.source.API.Restrictions(); timeLeft <= 0 || session.Timeout != restrictions.SessionTimeout || session.User != "" && restrictions.NoPasswords {
 		return nil, false
 	}
-	renewed := s.renewToken(r, &k)
-	if o = s.verifyCredentials(w, r, k.User, k.Password); o != nil && (renewed || k.Timeout == 0 && left < sessionIdleTimeout-sessionAgeMax) {
-		s.issueExternalSession(w, r, key, k, &o.User)
+	renewed := s.renewToken(r, &session)
+	if o = s.verifyCredentials(w, r, session.User, session.Password); o != nil && (renewed || session.Timeout == 0 && timeLeft < sessionIdleTimeout-sessionAgeMax) {
+		s.issueExternalSession(w, r, key, session, &o.User)
 	}
 	return o, true
 }
@@ -102,13 +102,13 @@ func encryptCookie(key string, v any) string {
 }
 
 // decryptCookie decodes text into to, and reports whether it came from encryptCookie with the same key.
-func decryptCookie(key, text string, to any) bool {
+func decryptCookie(key, text string, dst any) bool {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {
 		return false
 	}
 	b, err = cookieCipher(key).Open(nil, nil, b, nil)
-	return err == nil && json.Unmarshal(b, to) == nil
+	return err == nil && json.Unmarshal(b, dst) == nil
 }
 
 func cookieCipher(key string) cipher.AEAD {
@@ -127,7 +127,7 @@ func cookieCipher(key string) cipher.AEAD {
 
 // setSessionCookies stores values in the session cookies, and deletes the cookies that are no longer used.
 func (s *Server) setSessionCookies(w http.ResponseWriter, r *http.Request, values ...string) {
-	for i := range partsMax {
+	for i := range cookiePartsMax {
 		name := s.sessionCookieName(i)
 		if i < len(values) && values[i] != "" {
 			http.SetCookie(w, sessionCookie(r, name, values[i], int(cmp.Or(s.source.API.Restrictions().SessionTimeout, sessionIdleTimeout).Seconds())))

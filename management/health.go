@@ -32,13 +32,13 @@ func writeHealth(w http.ResponseWriter, code int, status, reason string) {
 	}{status, reason})
 }
 
-// withOutage handles a request for the findings while the node cannot reach a majority. No login can be
+// withOutageReport handles a request for the findings while the node cannot reach a majority. No login can be
 // verified then, so the request fails, as all others do. It fails without waiting, and the response body
 // contains the anonymous diagnosis.
-func (s *Server) withOutage(resources http.Handler) http.Handler {
+func (s *Server) withOutageReport(resources http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodGet && r.URL.Path == resource.FindingsPath {
-			if report, lost := s.source.API.Doctor.Outage(r.Context(), s.source.Metadata.View()); lost && s.isStale(r) {
+			if report, majorityLost := s.source.API.Doctor.Outage(r.Context(), s.source.Metadata.View()); majorityLost && s.isStale(r) {
 				w.Header().Set("Cache-Control", "no-cache")
 				writeJSON(w, http.StatusServiceUnavailable, struct {
 					Error  string `json:"error"`

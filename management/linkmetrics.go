@@ -19,11 +19,11 @@ func (linkCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c linkCollector) Collect(out chan<- prometheus.Metric) {
-	all := c.links.Local()
+	links := c.links.Local()
 	shovels := map[string]float64{"starting": 0, "running": 0, "terminated": 0}
 	federation := map[string]float64{"starting": 0, "running": 0, "error": 0}
-	for i := range all {
-		s := &all[i]
+	for i := range links {
+		s := &links[i]
 		switch {
 		case link.IsShovel(s):
 			shovels[link.ShovelState(s)]++
@@ -33,10 +33,10 @@ func (c linkCollector) Collect(out chan<- prometheus.Metric) {
 		collectLink(out, s)
 	}
 	for status, n := range shovels {
-		out <- sample("rabbitmq_shovel_dynamic", "Dynamic shovels on this node", gauge, n, prometheus.Labels{"status": status})
+		out <- newConstMetric("rabbitmq_shovel_dynamic", "Dynamic shovels on this node", gauge, n, prometheus.Labels{"status": status})
 	}
 	for status, n := range federation {
-		out <- sample("rabbitmq_federation_links", "Federation links on this node", gauge, n, prometheus.Labels{"status": status})
+		out <- newConstMetric("rabbitmq_federation_links", "Federation links on this node", gauge, n, prometheus.Labels{"status": status})
 	}
 }
 
@@ -50,11 +50,11 @@ func collectLink(out chan<- prometheus.Metric, s *api.LinkStatus) {
 	}
 	labels := prometheus.Labels{"kind": s.ID.Kind, "vhost": label(s.ID.VHost), "link": label(s.ID.Name), "upstream": label(s.ID.Upstream)}
 	p := &s.Progress
-	out <- sample("warren_link_up", "1 if both ends of the link are connected", gauge, boolToFloat(s.State == api.LinkRunning), labels)
-	out <- sample("warren_link_messages_forwarded_total", "Messages that the destination has taken", counter, float64(p.Forwarded), labels)
-	out <- sample("warren_link_messages_pending", "Messages received from the source that the destination has not taken yet", gauge, float64(p.Pending), labels)
-	out <- sample("warren_link_oldest_pending_age_seconds", "Time for which the oldest pending message has waited, or 0", gauge, link.OldestAge(s), labels)
+	out <- newConstMetric("warren_link_up", "1 if both ends of the link are connected", gauge, boolToFloat(s.State == api.LinkRunning), labels)
+	out <- newConstMetric("warren_link_messages_forwarded_total", "Messages that the destination has taken", counter, float64(p.Forwarded), labels)
+	out <- newConstMetric("warren_link_messages_pending", "Messages received from the source that the destination has not taken yet", gauge, float64(p.Pending), labels)
+	out <- newConstMetric("warren_link_oldest_pending_age_seconds", "Time for which the oldest pending message has waited, or 0", gauge, link.OldestAge(s), labels)
 	if p.Backlog >= 0 {
-		out <- sample("warren_link_messages_backlog", "Messages that wait at the source, if known", gauge, float64(p.Backlog), labels)
+		out <- newConstMetric("warren_link_messages_backlog", "Messages that wait at the source, if known", gauge, float64(p.Backlog), labels)
 	}
 }

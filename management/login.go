@@ -22,7 +22,7 @@ import (
 type Logins interface {
 	command.Logins
 	// LoginByCertificate is Login for a verified client certificate. c has the client's address.
-	LoginByCertificate(ctx context.Context, shown *x509.Certificate, c mq.Credentials) (mq.User, error)
+	LoginByCertificate(ctx context.Context, cert *x509.Certificate, c mq.Credentials) (mq.User, error)
 	// SignIn returns the identity provider for single sign-on, or nil.
 	SignIn() api.SignIn
 	// OwnUsers reports whether the internal backend both authenticates and authorizes users.
@@ -36,10 +36,10 @@ type Logins interface {
 const (
 	// loginTimeout limits the authentication of a user by the backends.
 	loginTimeout = 5 * time.Second
-	// currentWait is how long a request waits for current metadata: longer than an election takes.
-	currentWait = 3 * time.Second
-	// staleAfter is how long a read that tolerates stale metadata waits for current metadata.
-	staleAfter = 500 * time.Millisecond
+	// currentMetadataTimeout is how long a request waits for current metadata: longer than an election takes.
+	currentMetadataTimeout = 3 * time.Second
+	// staleReadTimeout is how long a read that tolerates stale metadata waits for current metadata.
+	staleReadTimeout = 500 * time.Millisecond
 	// staleHeader marks the response to such a read if the wait timed out.
 	staleHeader = "Warren-Stale"
 )
@@ -83,7 +83,7 @@ func (s *Server) requireAPIAccess(serve func(http.ResponseWriter, *http.Request,
 				w.Header().Set(staleHeader, "true")
 			}
 		default:
-			if _, err := s.currentMetadata(r, currentWait); err != nil {
+			if _, err := s.currentMetadata(r, currentMetadataTimeout); err != nil {
 				writeUnavailable(w, "nothing was changed: ", err)
 				return
 			}
@@ -101,14 +101,14 @@ func (s *Server) currentMetadata(r *http.Request, wait time.Duration) (meta.Curr
 
 // isStale reports whether the node's metadata may lack changes that were acknowledged.
 func (s *Server) isStale(r *http.Request) bool {
-	_, err := s.currentMetadata(r, staleAfter)
+	_, err := s.currentMetadata(r, staleReadTimeout)
 	return err != nil
 }
 
 // writeUnavailable responds with 503: the request may succeed later, or on another node.
-func writeUnavailable(w http.ResponseWriter, what string, err error) {
-	_, shown := toAPIError(err)
-	writeError(w, http.StatusServiceUnavailable, "service_unavailable", what+shown.Reason)
+func writeUnavailable(w http.ResponseWriter, prefix string, err error) {
+	_, apiErr := toAPIError(err)
+	writeError(w, http.StatusServiceUnavailable, "service_unavailable", prefix+apiErr.Reason)
 }
 
 // writeLookupFailure responds to a request whose user could not be looked up.
@@ -119,8 +119,8 @@ func (s *Server) writeLookupFailure(w http.ResponseWriter, user string, err erro
 
 // isRefusal reports whether a login error is a definite rejection, as opposed to a backend failure.
 func isRefusal(err error) bool {
-	var refused *mq.Error
-	return errors.As(err, &refused) && refused.Code == mq.AccessRefused && !refused.Undecided
+	var mqErr *mq.Error
+	return errors.As(err, &mqErr) && mqErr.Code == mq.AccessRefused && !mqErr.Undecided
 }
 
 // authenticate returns the user who sent a request. On failure it writes the response and returns nil.
@@ -138,7 +138,7 @@ func (s *Server) authenticate(w http.ResponseWriter, r *http.Request) *operator 
 		return o
 	}
 	if hasSession(r) {
-		c, err := s.currentMetadata(r, currentWait)
+		c, err := s.currentMetadata(r, currentMetadataTimeout)
 		if err != nil {
 			s.writeLookupFailure(w, "", err)
 			return nil
@@ -162,9 +162,9 @@ func (s *Server) rejectIfPasswordsDisabled(w http.ResponseWriter, r *http.Reques
 	if !s.source.API.Restrictions().NoPasswords {
 		return false
 	}
-	const why = "passwords are not accepted over HTTP (management.disable_basic_auth)"
-	s.recordLoginFailure(r, user, why)
-	writeError(w, http.StatusUnauthorized, "not_authorized", why)
+	const reason = "passwords are not accepted over HTTP (management.disable_basic_auth)"
+	s.recordLoginFailure(r, user, reason)
+	writeError(w, http.StatusUnauthorized, "not_authorized", reason)
 	return true
 }
 
@@ -201,7 +201,7 @@ func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, pa
 func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	found, err := s.source.Logins.Login(ctx, credentials(r, user, password))
+	account, err := s.source.Logins.Login(ctx, credentials(r, user, password))
 	switch {
 	case isRefusal(err):
 		s.recordLoginFailure(r, user, failureReason(err))
@@ -212,9 +212,9 @@ func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user,
 		s.writeLookupFailure(w, user, err)
 		return nil
 	}
-	o := &operator{User: found}
+	o := &operator{User: account}
 	if !role.HasManagementAccess(&o.User) {
-		s.recordLoginFailure(r, found.Name, missingTagReason())
+		s.recordLoginFailure(r, account.Name, missingTagReason())
 		writeUnauthorized(w, r, "Not management user")
 		return nil
 	}
@@ -227,9 +227,9 @@ func (s *Server) recordLogin(r *http.Request, user string) {
 }
 
 // recordLoginFailure logs a rejected login and emits its event.
-func (s *Server) recordLoginFailure(r *http.Request, user, why string) {
-	s.log.Warn("HTTP login refused", "user", user, "peer", r.RemoteAddr, "why", why)
-	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventRefused, Reason: why})
+func (s *Server) recordLoginFailure(r *http.Request, user, reason string) {
+	s.log.Warn("HTTP login refused", "user", user, "peer", r.RemoteAddr, "why", reason)
+	s.source.API.Note(mq.Event{Action: mq.ActionLogin, By: authorOf(r, user), Result: mq.EventRefused, Reason: reason})
 }
 
 // missingTagReason returns the reason for rejecting a valid user without a management tag.
@@ -241,9 +241,9 @@ func authorOf(r *http.Request, user string) mq.Author {
 
 // failureReason returns the detailed reason of an error, which is for operators only.
 func failureReason(err error) string {
-	var refused *mq.Error
-	if errors.As(err, &refused) {
-		return cmp.Or(refused.Why, refused.Text)
+	var mqErr *mq.Error
+	if errors.As(err, &mqErr) {
+		return cmp.Or(mqErr.Why, mqErr.Text)
 	}
 	return err.Error()
 }
@@ -261,9 +261,9 @@ func writeUnauthorized(w http.ResponseWriter, r *http.Request, reason string) {
 }
 
 // writeError writes an error response in RabbitMQ's format.
-func writeError(w http.ResponseWriter, code int, what, reason string) {
+func writeError(w http.ResponseWriter, code int, errorName, reason string) {
 	writeJSON(w, code, struct {
 		Error  string `json:"error"`
 		Reason string `json:"reason"`
-	}{what, reason})
+	}{errorName, reason})
 }

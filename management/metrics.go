@@ -32,8 +32,8 @@ func (m *metric) isMisleadingZero(s *api.Stats) bool {
 // Warren has one queue engine. RabbitMQ's dashboards sum over queue_type, and the quorum queue is the closest
 // match.
 var (
-	byProtocol  = prometheus.Labels{"protocol": "amqp091"}
-	byQueueType = prometheus.Labels{"protocol": "amqp091", "queue_type": queueType}
+	protocolLabels  = prometheus.Labels{"protocol": "amqp091"}
+	queueTypeLabels = prometheus.Labels{"protocol": "amqp091", "queue_type": queueType}
 )
 
 const queueType = "rabbit_quorum_queue"
@@ -43,7 +43,7 @@ const (
 	gauge   = prometheus.GaugeValue
 )
 
-var nodeMetrics = append(messageRows(), []metric{
+var nodeMetrics = append(expandMessageMetrics(), []metric{
 	{"rabbitmq_connections", gauge, "", "Connections currently open", nil, func(s *api.Stats) float64 { return float64(s.Connections) }},
 	{"rabbitmq_channels", gauge, "", "Channels currently open", nil, func(s *api.Stats) float64 { return float64(s.Channels) }},
 	{"rabbitmq_consumers", gauge, "", "Consumers currently connected", nil, func(s *api.Stats) float64 { return float64(s.Consumers) }},
@@ -64,20 +64,20 @@ var nodeMetrics = append(messageRows(), []metric{
 	{"rabbitmq_queue_messages_unacked_bytes", gauge, "bytes", "Total body size of unacknowledged messages", nil, func(s *api.Stats) float64 { return float64(s.QueueUnackedBytes) }},
 	{"rabbitmq_queue_messages_persistent", gauge, "", "Messages in replicated queues led by this node", nil, func(s *api.Stats) float64 { return float64(s.PersistentMessages) }},
 	{"rabbitmq_queue_messages_persistent_bytes", gauge, "bytes", "Total body size of messages in replicated queues led by this node", nil, func(s *api.Stats) float64 { return float64(s.PersistentBytes) }},
-	{"rabbitmq_global_messages_received_total", counter, "", "Messages received from publishers", byProtocol, func(s *api.Stats) float64 { return float64(s.Received) }},
-	{"rabbitmq_global_messages_received_confirm_total", counter, "", "Messages received from publishers that use confirms", byProtocol, func(s *api.Stats) float64 { return float64(s.ReceivedConfirm) }},
-	{"rabbitmq_global_messages_confirmed_total", counter, "", "Messages confirmed to publishers", byProtocol, func(s *api.Stats) float64 { return float64(s.Confirmed) }},
-	{"rabbitmq_global_messages_routed_total", counter, "", "Messages routed to queues", byProtocol, func(s *api.Stats) float64 { return float64(s.Routed) }},
-	{"rabbitmq_global_messages_unroutable_dropped_total", counter, "", "Unroutable messages that were dropped", byProtocol, func(s *api.Stats) float64 { return float64(s.UnroutableDropped) }},
-	{"rabbitmq_global_messages_unroutable_returned_total", counter, "", "Unroutable messages that were returned to the publisher", byProtocol, func(s *api.Stats) float64 { return float64(s.UnroutableReturned) }},
-	{"rabbitmq_global_messages_delivered_total", counter, "", "Messages delivered to consumers or fetched with basic.get", byQueueType, delivered},
-	{"rabbitmq_global_messages_delivered_consume_auto_ack_total", counter, "", "Messages delivered to consumers with automatic acknowledgement", byQueueType, func(s *api.Stats) float64 { return float64(s.DeliveredAutoAck) }},
-	{"rabbitmq_global_messages_delivered_consume_manual_ack_total", counter, "", "Messages delivered to consumers with manual acknowledgement", byQueueType, func(s *api.Stats) float64 { return float64(s.DeliveredManualAck) }},
-	{"rabbitmq_global_messages_delivered_get_auto_ack_total", counter, "", "Messages fetched with basic.get and automatic acknowledgement", byQueueType, func(s *api.Stats) float64 { return float64(s.GotAutoAck) }},
-	{"rabbitmq_global_messages_delivered_get_manual_ack_total", counter, "", "Messages fetched with basic.get and manual acknowledgement", byQueueType, func(s *api.Stats) float64 { return float64(s.GotManualAck) }},
-	{"rabbitmq_global_messages_get_empty_total", counter, "", "basic.get requests that found the queue empty", byQueueType, func(s *api.Stats) float64 { return float64(s.GetEmpty) }},
-	{"rabbitmq_global_messages_redelivered_total", counter, "", "Messages redelivered", byQueueType, func(s *api.Stats) float64 { return float64(s.Redelivered) }},
-	{"rabbitmq_global_messages_acknowledged_total", counter, "", "Messages acknowledged by consumers", byQueueType, func(s *api.Stats) float64 { return float64(s.Acknowledged) }},
+	{"rabbitmq_global_messages_received_total", counter, "", "Messages received from publishers", protocolLabels, func(s *api.Stats) float64 { return float64(s.Received) }},
+	{"rabbitmq_global_messages_received_confirm_total", counter, "", "Messages received from publishers that use confirms", protocolLabels, func(s *api.Stats) float64 { return float64(s.ReceivedConfirm) }},
+	{"rabbitmq_global_messages_confirmed_total", counter, "", "Messages confirmed to publishers", protocolLabels, func(s *api.Stats) float64 { return float64(s.Confirmed) }},
+	{"rabbitmq_global_messages_routed_total", counter, "", "Messages routed to queues", protocolLabels, func(s *api.Stats) float64 { return float64(s.Routed) }},
+	{"rabbitmq_global_messages_unroutable_dropped_total", counter, "", "Unroutable messages that were dropped", protocolLabels, func(s *api.Stats) float64 { return float64(s.UnroutableDropped) }},
+	{"rabbitmq_global_messages_unroutable_returned_total", counter, "", "Unroutable messages that were returned to the publisher", protocolLabels, func(s *api.Stats) float64 { return float64(s.UnroutableReturned) }},
+	{"rabbitmq_global_messages_delivered_total", counter, "", "Messages delivered to consumers or fetched with basic.get", queueTypeLabels, totalDelivered},
+	{"rabbitmq_global_messages_delivered_consume_auto_ack_total", counter, "", "Messages delivered to consumers with automatic acknowledgement", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.DeliveredAutoAck) }},
+	{"rabbitmq_global_messages_delivered_consume_manual_ack_total", counter, "", "Messages delivered to consumers with manual acknowledgement", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.DeliveredManualAck) }},
+	{"rabbitmq_global_messages_delivered_get_auto_ack_total", counter, "", "Messages fetched with basic.get and automatic acknowledgement", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.GotAutoAck) }},
+	{"rabbitmq_global_messages_delivered_get_manual_ack_total", counter, "", "Messages fetched with basic.get and manual acknowledgement", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.GotManualAck) }},
+	{"rabbitmq_global_messages_get_empty_total", counter, "", "basic.get requests that found the queue empty", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.GetEmpty) }},
+	{"rabbitmq_global_messages_redelivered_total", counter, "", "Messages redelivered", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.Redelivered) }},
+	{"rabbitmq_global_messages_acknowledged_total", counter, "", "Messages acknowledged by consumers", queueTypeLabels, func(s *api.Stats) float64 { return float64(s.Acknowledged) }},
 	{"warren_messages_refused_total", counter, "", "Publishes rejected because a queue was full, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Refused) }},
 	{"warren_unconfirmed_publishes_dropped_total", counter, "", "Messages published without a confirm or receipt that a failure may have dropped", nil, func(s *api.Stats) float64 { return float64(s.UnconfirmedDropped) }},
 	{"warren_messages_deduplicated_total", counter, "", "Duplicate messages dropped by deduplication, counted once per queue", nil, func(s *api.Stats) float64 { return float64(s.Deduplicated) }},
@@ -100,8 +100,8 @@ var nodeMetrics = append(messageRows(), []metric{
 	{"warren_events_dropped_total", counter, "", "Events of amq.rabbitmq.event that this node could not send to every bound queue", nil, func(s *api.Stats) float64 { return float64(s.EventsDropped) }},
 	{"warren_log_writes_total", counter, "", "Writes to the queues' Raft log, each followed by an fsync", nil, func(s *api.Stats) float64 { return float64(s.LogWrites) }},
 	{"warren_log_write_seconds_total", counter, "seconds", "Time spent writing and syncing the queues' Raft log", nil, func(s *api.Stats) float64 { return s.LogWriteTime.Seconds() }},
-	{"rabbitmq_global_publishers", gauge, "", "Open channels that have published a message", byProtocol, func(s *api.Stats) float64 { return float64(s.Publishers) }},
-	{"rabbitmq_global_consumers", gauge, "", "Consumers currently connected", byProtocol, func(s *api.Stats) float64 { return float64(s.Consumers) }},
+	{"rabbitmq_global_publishers", gauge, "", "Open channels that have published a message", protocolLabels, func(s *api.Stats) float64 { return float64(s.Publishers) }},
+	{"rabbitmq_global_consumers", gauge, "", "Consumers currently connected", protocolLabels, func(s *api.Stats) float64 { return float64(s.Consumers) }},
 	{"rabbitmq_connection_channels", gauge, "", "Channels open on all connections", nil, func(s *api.Stats) float64 { return float64(s.Channels) }},
 	{"rabbitmq_connection_incoming_bytes_total", counter, "bytes", "Data received from AMQP clients", nil, func(s *api.Stats) float64 { return float64(s.BytesReceived) }},
 	{"rabbitmq_connection_outgoing_bytes_total", counter, "bytes", "Data sent to AMQP clients", nil, func(s *api.Stats) float64 { return float64(s.BytesSent) }},
@@ -117,33 +117,33 @@ var messageMetrics = []struct {
 	scopes     []string
 	value      func(*api.Stats) uint64
 }{
-	{"get_ack_total", "Messages fetched with basic.get and manual acknowledgement", byChannelAndQueue, func(s *api.Stats) uint64 { return s.GotManualAck }},
-	{"get_total", "Messages fetched with basic.get and automatic acknowledgement", byChannelAndQueue, func(s *api.Stats) uint64 { return s.GotAutoAck }},
-	{"get_empty_total", "basic.get requests that found the queue empty", byChannelAndQueue, func(s *api.Stats) uint64 { return s.GetEmpty }},
-	{"messages_delivered_ack_total", "Messages delivered to consumers with manual acknowledgement", byChannelAndQueue, func(s *api.Stats) uint64 { return s.DeliveredManualAck }},
-	{"messages_delivered_total", "Messages delivered to consumers with automatic acknowledgement", byChannelAndQueue, func(s *api.Stats) uint64 { return s.DeliveredAutoAck }},
-	{"messages_redelivered_total", "Messages redelivered", byChannelAndQueue, func(s *api.Stats) uint64 { return s.Redelivered }},
-	{"messages_acked_total", "Messages acknowledged by consumers", byChannelAndQueue, func(s *api.Stats) uint64 { return s.Acknowledged }},
-	{"messages_published_total", "Messages published", byChannelAndExchange, func(s *api.Stats) uint64 { return s.Received }},
-	{"messages_confirmed_total", "Messages confirmed to publishers", byChannelAndExchange, func(s *api.Stats) uint64 { return s.Confirmed }},
-	{"messages_unroutable_returned_total", "Unroutable messages that were returned to the publisher", byChannelAndExchange, func(s *api.Stats) uint64 { return s.UnroutableReturned }},
-	{"messages_unroutable_dropped_total", "Unroutable messages that were dropped", byChannelAndExchange, func(s *api.Stats) uint64 { return s.UnroutableDropped }},
+	{"get_ack_total", "Messages fetched with basic.get and manual acknowledgement", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.GotManualAck }},
+	{"get_total", "Messages fetched with basic.get and automatic acknowledgement", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.GotAutoAck }},
+	{"get_empty_total", "basic.get requests that found the queue empty", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.GetEmpty }},
+	{"messages_delivered_ack_total", "Messages delivered to consumers with manual acknowledgement", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.DeliveredManualAck }},
+	{"messages_delivered_total", "Messages delivered to consumers with automatic acknowledgement", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.DeliveredAutoAck }},
+	{"messages_redelivered_total", "Messages redelivered", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.Redelivered }},
+	{"messages_acked_total", "Messages acknowledged by consumers", channelAndQueueScopes, func(s *api.Stats) uint64 { return s.Acknowledged }},
+	{"messages_published_total", "Messages published", channelAndExchangeScopes, func(s *api.Stats) uint64 { return s.Received }},
+	{"messages_confirmed_total", "Messages confirmed to publishers", channelAndExchangeScopes, func(s *api.Stats) uint64 { return s.Confirmed }},
+	{"messages_unroutable_returned_total", "Unroutable messages that were returned to the publisher", channelAndExchangeScopes, func(s *api.Stats) uint64 { return s.UnroutableReturned }},
+	{"messages_unroutable_dropped_total", "Unroutable messages that were dropped", channelAndExchangeScopes, func(s *api.Stats) uint64 { return s.UnroutableDropped }},
 	{"messages_published_total", "Messages routed to queues, counted once per queue", []string{"queue", "queue_exchange"}, func(s *api.Stats) uint64 { return s.Routed }},
 }
 
 var (
-	byChannelAndQueue    = []string{"channel", "queue"}
-	byChannelAndExchange = []string{"channel", "exchange"}
+	channelAndQueueScopes    = []string{"channel", "queue"}
+	channelAndExchangeScopes = []string{"channel", "exchange"}
 )
 
-// messageRows expands messageMetrics into entries of nodeMetrics.
-func messageRows() (all []metric) {
+// expandMessageMetrics expands messageMetrics into entries of nodeMetrics.
+func expandMessageMetrics() (metrics []metric) {
 	for _, m := range messageMetrics {
 		for _, scope := range m.scopes {
-			all = append(all, metric{"rabbitmq_" + scope + "_" + m.name, counter, "", m.help, nil, func(s *api.Stats) float64 { return float64(m.value(s)) }})
+			metrics = append(metrics, metric{"rabbitmq_" + scope + "_" + m.name, counter, "", m.help, nil, func(s *api.Stats) float64 { return float64(m.value(s)) }})
 		}
 	}
-	return all
+	return metrics
 }
 
 // groupMetric defines a metric that each Raft group has.
@@ -172,7 +172,7 @@ func boolToFloat(b bool) float64 {
 	return 0
 }
 
-func delivered(s *api.Stats) float64 {
+func totalDelivered(s *api.Stats) float64 {
 	return float64(s.DeliveredAutoAck + s.DeliveredManualAck + s.GotAutoAck + s.GotManualAck)
 }
 
@@ -195,41 +195,41 @@ var processMetrics = []processMetric{
 
 // collector turns a node's Stats into metrics, once per scrape.
 type collector struct {
-	source     objects.Node
-	version    string
-	endpoint   string             // RabbitMQ's name for the endpoint below /metrics
-	process    []*prometheus.Desc // one for each of processMetrics
-	identity   *prometheus.Desc
-	sizes      *prometheus.Desc
-	build      *prometheus.Desc
-	node       []*prometheus.Desc // one for each of nodeMetrics
-	group      []*prometheus.Desc // one for each of groupMetrics
-	certExpiry *prometheus.Desc
-	memory     *prometheus.Desc
-	removed    *prometheus.Desc
+	source         objects.Node
+	version        string
+	endpoint       string             // RabbitMQ's name for the endpoint below /metrics
+	processDescs   []*prometheus.Desc // one for each of processMetrics
+	identityDesc   *prometheus.Desc
+	sizesDesc      *prometheus.Desc
+	buildDesc      *prometheus.Desc
+	nodeDescs      []*prometheus.Desc // one for each of nodeMetrics
+	groupDescs     []*prometheus.Desc // one for each of groupMetrics
+	certExpiryDesc *prometheus.Desc
+	memoryDesc     *prometheus.Desc
+	removedDesc    *prometheus.Desc
 }
 
 func newCollector(source objects.Node, version, endpoint string) *collector {
 	c := &collector{
 		source:  source,
 		version: version, endpoint: endpoint,
-		identity: prometheus.NewDesc("rabbitmq_identity_info", "Identity of the node and its cluster",
+		identityDesc: prometheus.NewDesc("rabbitmq_identity_info", "Identity of the node and its cluster",
 			[]string{"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_cluster_permanent_id", "rabbitmq_endpoint"}, nil),
-		sizes: prometheus.NewDesc("rabbitmq_message_size_bytes", "Body size of messages received from publishers", nil, byProtocol),
-		build: prometheus.NewDesc("rabbitmq_build_info", "Version information",
+		sizesDesc: prometheus.NewDesc("rabbitmq_message_size_bytes", "Body size of messages received from publishers", nil, protocolLabels),
+		buildDesc: prometheus.NewDesc("rabbitmq_build_info", "Version information",
 			[]string{"product_name", "product_version", "rabbitmq_version", "go_version", "erlang_version", "prometheus_plugin_version", "prometheus_client_version"}, nil),
 	}
-	c.certExpiry = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "Expiry time of a TLS listener's certificate, in seconds since the Unix epoch", []string{"protocol", "port", "file", "subject"}, nil)
-	c.memory = prometheus.NewDesc("warren_memory_bytes", "Memory used by the node, by component", []string{"owner"}, nil)
-	c.removed = prometheus.NewDesc("warren_messages_removed_total", "Messages removed from queues while this node was their leader, by reason", []string{"reason"}, nil)
+	c.certExpiryDesc = prometheus.NewDesc("warren_certificate_ends_timestamp_seconds", "Expiry time of a TLS listener's certificate, in seconds since the Unix epoch", []string{"protocol", "port", "file", "subject"}, nil)
+	c.memoryDesc = prometheus.NewDesc("warren_memory_bytes", "Memory used by the node, by component", []string{"owner"}, nil)
+	c.removedDesc = prometheus.NewDesc("warren_messages_removed_total", "Messages removed from queues while this node was their leader, by reason", []string{"reason"}, nil)
 	for _, m := range nodeMetrics {
-		c.node = append(c.node, prometheus.NewDesc(m.name, helpText(m), nil, m.labels))
+		c.nodeDescs = append(c.nodeDescs, prometheus.NewDesc(m.name, helpText(m), nil, m.labels))
 	}
 	for _, m := range processMetrics {
-		c.process = append(c.process, prometheus.NewDesc(m.name, m.help, nil, nil))
+		c.processDescs = append(c.processDescs, prometheus.NewDesc(m.name, m.help, nil, nil))
 	}
 	for _, m := range groupMetrics {
-		c.group = append(c.group, prometheus.NewDesc(m.name, m.help, []string{"group"}, nil))
+		c.groupDescs = append(c.groupDescs, prometheus.NewDesc(m.name, m.help, []string{"group"}, nil))
 	}
 	return c
 }
@@ -244,12 +244,12 @@ func helpText(m metric) string {
 // certificateExpiries returns the Unix expiry times of certificates by protocol, port, file and subject.
 // Several can share a key: a CA's old and new certificate in one file, or those of a port with two addresses.
 // The earliest expiry wins, because Prometheus rejects a whole scrape that has a duplicate metric.
-func certificateExpiries(all []api.Listener) map[[4]string]int64 {
+func certificateExpiries(listeners []api.Listener) map[[4]string]int64 {
 	out := map[[4]string]int64{}
-	for _, l := range all {
+	for _, l := range listeners {
 		for _, c := range l.Certificates {
 			key, expiry := [4]string{l.Protocol, strconv.Itoa(l.Port), c.File, c.Subject}, c.Ends.Unix()
-			if first, duplicate := out[key]; !duplicate || expiry < first {
+			if earliest, duplicate := out[key]; !duplicate || expiry < earliest {
 				out[key] = expiry
 			}
 		}
@@ -261,23 +261,23 @@ func certificateExpiries(all []api.Listener) map[[4]string]int64 {
 // scrape.
 func (c *collector) Describe(chan<- *prometheus.Desc) {}
 
-// sample returns a metric that is not defined in a table.
-func sample(name, help string, kind prometheus.ValueType, value float64, labels prometheus.Labels) prometheus.Metric {
+// newConstMetric returns a metric that is not defined in a table.
+func newConstMetric(name, help string, kind prometheus.ValueType, value float64, labels prometheus.Labels) prometheus.Metric {
 	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind, value)
 }
 
 // collectProcess adds the counters of the runtime and of logins.
 func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
-	out <- sample("rabbitmq_erlang_gc_runs_total", "Garbage collection cycles completed", counter, float64(f.Runtime.Cycles), nil)
-	out <- sample("rabbitmq_erlang_gc_reclaimed_bytes_total", "Bytes reclaimed by the garbage collector", counter, float64(f.Runtime.Reclaimed), nil)
+	out <- newConstMetric("rabbitmq_erlang_gc_runs_total", "Garbage collection cycles completed", counter, float64(f.Runtime.Cycles), nil)
+	out <- newConstMetric("rabbitmq_erlang_gc_reclaimed_bytes_total", "Bytes reclaimed by the garbage collector", counter, float64(f.Runtime.Reclaimed), nil)
 	if s := f.Scheduler; s != nil {
-		out <- sample("rabbitmq_erlang_scheduler_run_queue", "Goroutines waiting for a CPU", gauge, float64(s.Runnable), nil)
-		out <- sample("rabbitmq_erlang_scheduler_context_switches_total", "Context switches of the process", counter, float64(s.Switches), nil)
+		out <- newConstMetric("rabbitmq_erlang_scheduler_run_queue", "Goroutines waiting for a CPU", gauge, float64(s.Runnable), nil)
+		out <- newConstMetric("rabbitmq_erlang_scheduler_context_switches_total", "Context switches of the process", counter, float64(s.Switches), nil)
 	}
 	if l := f.Logins; l != nil {
-		out <- sample("rabbitmq_auth_attempts_total", "Authentication attempts", counter, float64(l.Succeeded+l.Failed), byProtocol)
-		out <- sample("rabbitmq_auth_attempts_succeeded_total", "Successful authentication attempts", counter, float64(l.Succeeded), byProtocol)
-		out <- sample("rabbitmq_auth_attempts_failed_total", "Failed authentication attempts", counter, float64(l.Failed), byProtocol)
+		out <- newConstMetric("rabbitmq_auth_attempts_total", "Authentication attempts", counter, float64(l.Succeeded+l.Failed), protocolLabels)
+		out <- newConstMetric("rabbitmq_auth_attempts_succeeded_total", "Successful authentication attempts", counter, float64(l.Succeeded), protocolLabels)
+		out <- newConstMetric("rabbitmq_auth_attempts_failed_total", "Failed authentication attempts", counter, float64(l.Failed), protocolLabels)
 	}
 }
 
@@ -285,24 +285,24 @@ func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
 func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	for _, a := range accounts {
 		holder := prometheus.Labels{"holder": a.Holder}
-		out <- sample("warren_budget_used_bytes", "Memory that a holder has reserved from the node's budget", gauge, float64(a.Used), holder)
+		out <- newConstMetric("warren_budget_used_bytes", "Memory that a holder has reserved from the node's budget", gauge, float64(a.Used), holder)
 		if a.Limit == 0 {
 			continue
 		}
-		out <- sample("warren_budget_limit_bytes", "A holder's share of the budget; absent if only the memory alarm limits it", gauge, float64(a.Limit), holder)
-		out <- sample("warren_budget_waiting", "Operations that wait for space in a holder's share", gauge, float64(a.Waiting), holder)
-		out <- sample("warren_budget_stalled_seconds", "Time for which a holder's share has been full without freeing memory", gauge, float64(a.StalledMs)/1000, holder)
+		out <- newConstMetric("warren_budget_limit_bytes", "A holder's share of the budget; absent if only the memory alarm limits it", gauge, float64(a.Limit), holder)
+		out <- newConstMetric("warren_budget_waiting", "Operations that wait for space in a holder's share", gauge, float64(a.Waiting), holder)
+		out <- newConstMetric("warren_budget_stalled_seconds", "Time for which a holder's share has been full without freeing memory", gauge, float64(a.StalledMs)/1000, holder)
 	}
 }
 
 // collectDeadLetters adds the dead letters by reason. As in RabbitMQ, the strategy "disabled" counts
 // the messages that a queue without a dead-letter exchange has dropped.
 func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
-	for name, why := range map[string]mq.Removal{"rejected": mq.Discarded, "expired": mq.Expired, "maxlen": mq.OverLength, "delivery_limit": mq.OverDelivered} {
+	for name, reason := range map[string]mq.Removal{"rejected": mq.Discarded, "expired": mq.Expired, "maxlen": mq.OverLength, "delivery_limit": mq.OverDelivered} {
 		for strategy, counts := range map[string]*mq.Removals{"at_most_once": &s.Letters.AtMostOnce, "at_least_once": &s.Letters.AtLeastOnce, "disabled": s.Removed} {
 			if counts != nil {
-				out <- sample("rabbitmq_global_messages_dead_lettered_"+name+"_total", "Messages dead-lettered with the reason "+name, counter,
-					float64(counts[why]), prometheus.Labels{"queue_type": queueType, "dead_letter_strategy": strategy})
+				out <- newConstMetric("rabbitmq_global_messages_dead_lettered_"+name+"_total", "Messages dead-lettered with the reason "+name, counter,
+					float64(counts[reason]), prometheus.Labels{"queue_type": queueType, "dead_letter_strategy": strategy})
 			}
 		}
 	}
@@ -312,43 +312,43 @@ func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	f := c.source.OwnFigures()
 	s := f.Stats
-	out <- prometheus.MustNewConstMetric(c.identity, gauge, 1, s.Node, s.Cluster, s.ClusterID, c.endpoint)
-	out <- prometheus.MustNewConstMetric(c.build, gauge, 1, "Warren", c.version, mq.RabbitMQVersion, runtime.Version(),
+	out <- prometheus.MustNewConstMetric(c.identityDesc, gauge, 1, s.Node, s.Cluster, s.ClusterID, c.endpoint)
+	out <- prometheus.MustNewConstMetric(c.buildDesc, gauge, 1, "Warren", c.version, mq.RabbitMQVersion, runtime.Version(),
 		runtime.Version(), mq.RabbitMQVersion, c.version) // dashboards show these as the versions of RabbitMQ's components
 	sizes := make(map[float64]uint64, len(s.ReceivedSizes))
 	for upTo, count := range s.ReceivedSizes {
 		sizes[float64(upTo)] = count
 	}
-	out <- prometheus.MustNewConstHistogram(c.sizes, s.Received, float64(s.ReceivedBytes), sizes)
+	out <- prometheus.MustNewConstHistogram(c.sizesDesc, s.Received, float64(s.ReceivedBytes), sizes)
 	for i, m := range nodeMetrics {
 		if !m.isMisleadingZero(&s) {
-			out <- prometheus.MustNewConstMetric(c.node[i], m.kind, m.value(&s))
+			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(&s))
 		}
 	}
 	for i, m := range processMetrics {
-		out <- prometheus.MustNewConstMetric(c.process[i], gauge, m.value(&f))
+		out <- prometheus.MustNewConstMetric(c.processDescs[i], gauge, m.value(&f))
 	}
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
 	collectDeadLetters(out, &s)
 	if c.endpoint == aggregated {
-		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- sample(name, help, gauge, sum, nil) })
+		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
 	}
 	for _, o := range f.MemoryOwners() {
-		out <- prometheus.MustNewConstMetric(c.memory, gauge, float64(o.Bytes), o.Name)
+		out <- prometheus.MustNewConstMetric(c.memoryDesc, gauge, float64(o.Bytes), o.Name)
 	}
 	if s.Removed != nil {
-		for why, n := range s.Removed {
-			out <- prometheus.MustNewConstMetric(c.removed, counter, float64(n), mq.Removal(why).String())
+		for reason, n := range s.Removed {
+			out <- prometheus.MustNewConstMetric(c.removedDesc, counter, float64(n), mq.Removal(reason).String())
 		}
 	}
 	for labels, expiry := range certificateExpiries(f.Listeners) {
-		out <- prometheus.MustNewConstMetric(c.certExpiry, gauge, float64(expiry), labels[:]...)
+		out <- prometheus.MustNewConstMetric(c.certExpiryDesc, gauge, float64(expiry), labels[:]...)
 	}
 	for i := range s.Groups {
 		g := &s.Groups[i]
 		for j, m := range groupMetrics {
-			out <- prometheus.MustNewConstMetric(c.group[j], gauge, m.value(g), strconv.FormatUint(g.Group, 10))
+			out <- prometheus.MustNewConstMetric(c.groupDescs[j], gauge, m.value(g), strconv.FormatUint(g.Group, 10))
 		}
 	}
 }

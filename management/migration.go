@@ -19,7 +19,7 @@ const migrationTimeout = 5 * time.Minute
 type Migration interface {
 	Plan(context.Context, api.MigrationSource) (api.MigrationPlan, error)
 	// Start begins a migration, and imports RabbitMQ's definitions through the argument into.
-	Start(ctx context.Context, from api.MigrationSource, into definitions.Cluster) (api.MigrationResult, error)
+	Start(ctx context.Context, source api.MigrationSource, target definitions.Cluster) (api.MigrationResult, error)
 	Status(context.Context) (api.MigrationStatus, error)
 	Switch(context.Context, api.MigrationSelection) (api.MigrationResult, error)
 	Back(context.Context, api.MigrationSelection) (api.MigrationResult, error)
@@ -43,14 +43,14 @@ func (s *Server) registerMigration(mux router) {
 	}
 }
 
-func (s *Server) startMigration(m Migration, ctx context.Context, from api.MigrationSource) (api.MigrationResult, error) {
+func (s *Server) startMigration(m Migration, ctx context.Context, source api.MigrationSource) (api.MigrationResult, error) {
 	// A migration keeps importing definitions, including users and operator policies, after this request has
 	// ended. The restrictions on a user's request could not be enforced then, so the request is rejected.
 	if ctx.Value(userRequestKey{}) != nil && s.source.API.Restrictions().NoOperatorPolicyChanges {
 		return api.MigrationResult{}, api.Refused(api.ExitUnavailable,
 			"management.restrictions.operator_policy_changes.disabled is set: run warren migrate start on a node, without --user")
 	}
-	return m.Start(ctx, from, s.source.Metadata)
+	return m.Start(ctx, source, s.source.Metadata)
 }
 
 func withoutBody[Result any](m Migration, do func(Migration, context.Context) (Result, error)) migrationAction {
@@ -72,29 +72,29 @@ func withBody[Body, Result any](m Migration, do func(Migration, context.Context,
 // requireMigrationAccess admits administrators, once the node's metadata is current.
 func (s *Server) requireMigrationAccess(action migrationAction) http.HandlerFunc {
 	return s.requireControlAccess(func(w http.ResponseWriter, r *http.Request, o *operator) {
-		by := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "http"}
-		event := mq.Event{Action: "request", By: by, Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
+		author := mq.Author{User: o.Name, Address: r.RemoteAddr, Via: "http"}
+		event := mq.Event{Action: "request", By: author, Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 		if !o.Has("administrator") {
 			event.Result, event.Reason = mq.EventRefused, "Not administrator user"
 			s.source.API.Note(event)
 			writeUnauthorized(w, r, event.Reason)
 			return
 		}
-		if _, err := s.currentMetadata(r, currentWait); err != nil {
+		if _, err := s.currentMetadata(r, currentMetadataTimeout); err != nil {
 			writeUnavailable(w, "nothing was changed: ", err)
 			return
 		}
 		control := http.NewResponseController(w) // if the deadlines cannot be extended, the server's defaults apply
 		_ = control.SetReadDeadline(time.Now().Add(migrationTimeout))
 		_ = control.SetWriteDeadline(time.Now().Add(migrationTimeout + writeTimeout))
-		r.Body = http.MaxBytesReader(w, r.Body, smallBytesMax)
-		ctx, cancel := context.WithTimeout(mq.By(r.Context(), by), migrationTimeout)
+		r.Body = http.MaxBytesReader(w, r.Body, smallRequestBytesMax)
+		ctx, cancel := context.WithTimeout(mq.By(r.Context(), author), migrationTimeout)
 		defer cancel()
 		result, err := action(ctx, r)
 		if err != nil {
-			code, shown := toAPIError(err)
-			what := map[int]string{http.StatusBadRequest: "bad_request", http.StatusServiceUnavailable: "service_unavailable"}[code]
-			writeError(w, code, what, shown.Reason)
+			code, apiErr := toAPIError(err)
+			errorName := map[int]string{http.StatusBadRequest: "bad_request", http.StatusServiceUnavailable: "service_unavailable"}[code]
+			writeError(w, code, errorName, apiErr.Reason)
 			return
 		}
 		if r.Method == http.MethodPost && path.Base(r.URL.Path) != "plan" {

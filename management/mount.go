@@ -27,17 +27,17 @@ func withMountPaths(h http.Handler, o *api.HTTPPort) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r = r.WithContext(api.WithPort(r.Context(), o))
 		path := r.URL.EscapedPath()
-		if strings.HasPrefix(path, "//") && isPublished(path[1:]) { // a proxy has replaced /prefix by /
+		if strings.HasPrefix(path, "//") && isServedBelowPrefix(path[1:]) { // a proxy has replaced /prefix by /
 			path = path[1:]
 		}
-		if rest, ok := strings.CutPrefix(path, prefix); ok && prefix != "" && isPublished(rest) {
-			if path = cmp.Or(rest, "/"); rest == "" && wantsPage(r) { // the web UI's relative links need the trailing slash
-				to := url.URL{Path: "./" + o.PathPrefix[strings.LastIndex(o.PathPrefix, "/")+1:] + "/", RawQuery: r.URL.RawQuery}
-				w.Header().Set("Location", to.String())
+		if rest, ok := strings.CutPrefix(path, prefix); ok && prefix != "" && isServedBelowPrefix(rest) {
+			if path = cmp.Or(rest, "/"); rest == "" && acceptsHTML(r) { // the web UI's relative links need the trailing slash
+				location := url.URL{Path: "./" + o.PathPrefix[strings.LastIndex(o.PathPrefix, "/")+1:] + "/", RawQuery: r.URL.RawQuery}
+				w.Header().Set("Location", location.String())
 				w.WriteHeader(http.StatusFound)
 				return
 			}
-		} else if rest, ok := strings.CutPrefix(path, metrics); ok && metrics != "" && isBelowMetrics(rest) {
+		} else if rest, ok := strings.CutPrefix(path, metrics); ok && metrics != "" && isMetricsSubpath(rest) {
 			path = "/metrics" + rest
 		}
 		if path != r.URL.EscapedPath() {
@@ -52,9 +52,9 @@ type belowPrefixKey struct{}
 
 func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath() }
 
-// isPublished reports whether a path is also served below the path prefix. The metrics are excluded, because
+// isServedBelowPrefix reports whether a path is also served below the path prefix. The metrics are excluded, because
 // a proxy that publishes the prefix would expose them without a login.
-func isPublished(path string) bool {
+func isServedBelowPrefix(path string) bool {
 	switch path {
 	case "", "/", "/healthz", "/readyz", signedInPath:
 		return true
@@ -62,11 +62,11 @@ func isPublished(path string) bool {
 	return strings.HasPrefix(path, "/api/") || strings.HasPrefix(path, page.Prefix)
 }
 
-func isBelowMetrics(path string) bool {
+func isMetricsSubpath(path string) bool {
 	return path == "" || path == "/per-object" || path == "/detailed" || path == "/memory-breakdown"
 }
 
-func wantsPage(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
+func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
 
 // withPath returns a copy of r with another escaped path.
 func withPath(r *http.Request, escaped string) *http.Request {
@@ -81,24 +81,24 @@ func withPath(r *http.Request, escaped string) *http.Request {
 // withRelativeLocation makes an absolute path in the header Location relative to path.
 func withRelativeLocation(w http.ResponseWriter, path string) http.ResponseWriter {
 	return &headerEditor{w, func(int) {
-		if to, ok := strings.CutPrefix(w.Header().Get("Location"), "/"); ok {
-			w.Header().Set("Location", "./"+strings.Repeat("../", max(0, strings.Count(path, "/")-1))+to)
+		if target, ok := strings.CutPrefix(w.Header().Get("Location"), "/"); ok {
+			w.Header().Set("Location", "./"+strings.Repeat("../", max(0, strings.Count(path, "/")-1))+target)
 		}
 	}}
 }
 
-var slashes = regexp.MustCompile(`//+`)
+var repeatedSlashes = regexp.MustCompile(`//+`)
 
 // withBrowserPath records the web UI's base path, and restores the escaped slashes that a proxy has decoded,
 // as nginx does when it strips a prefix. The result differs only in slashes from the path that the proxy has
 // allowed.
 func withBrowserPath(r *http.Request) *http.Request {
-	base, below, ok := strings.Cut(cmp.Or(r.Header.Get(pathHeader), r.URL.Query().Get(pathParameter)), " ")
-	decoded, err := url.PathUnescape(below)
-	if decoded = "/" + decoded; !ok || err != nil || decoded != r.URL.Path && slashes.ReplaceAllString(decoded, "/") != r.URL.Path {
+	base, relativePath, ok := strings.Cut(cmp.Or(r.Header.Get(pathHeader), r.URL.Query().Get(pathParameter)), " ")
+	decoded, err := url.PathUnescape(relativePath)
+	if decoded = "/" + decoded; !ok || err != nil || decoded != r.URL.Path && repeatedSlashes.ReplaceAllString(decoded, "/") != r.URL.Path {
 		return r
 	}
-	return withPath(withBase(r, base), "/"+below)
+	return withPath(withBase(r, base), "/"+relativePath)
 }
 
 // baseKey is the context key for the web UI's base path.

@@ -51,7 +51,7 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	mux := http.NewServeMux()
 	s.register(mux, version)
 	resources := resource.NewHandler(source.API, s.requireAPIAccess, &s.bodies, log)
-	mux.Handle("/api/", s.withOutage(resources))
+	mux.Handle("/api/", s.withOutageReport(resources))
 	s.handler = s.withHeaders(withCORS(withEmptyNames(mux, resources)))
 	return s
 }
@@ -101,7 +101,7 @@ func (s *Server) Run(ctx context.Context, ln Port) error {
 // rootHandler serves the web UI to browsers, and a list of endpoints to other clients.
 func rootHandler(ui http.Handler) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		if wantsPage(r) {
+		if acceptsHTML(r) {
 			ui.ServeHTTP(w, r)
 			return
 		}

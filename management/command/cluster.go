@@ -151,7 +151,7 @@ func (t *task) setClusterName(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.change(ctx, op)
+	return t.commitChange(ctx, op)
 }
 
 func (t *task) clusterStatus(ctx context.Context) (api.Reply, error) {

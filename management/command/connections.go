@@ -79,7 +79,7 @@ func connectionCommands() []Command {
 			Help:     "List the consumers in a vhost",
 			Examples: []string{"list_consumers queue_name consumer_tag active"},
 			NumArgs:  Count{0, -1},
-			Do:       newAction(clientTask.listConsumers, vhostExists),
+			Do:       newAction(clientTask.listConsumers, requireVHost),
 			Columns: []Term{
 				{"queue_name", "Queue name"},
 				{"channel_pid", "Channel identifier, as in list_channels"},
@@ -226,7 +226,7 @@ func (t clientTask) closeConnection(ctx context.Context) (api.Reply, error) {
 func (t clientTask) closeAllConnections(ctx context.Context) (api.Reply, error) {
 	global := t.Options["global"] != ""
 	if !global {
-		if err := vhostExists(t.task); err != nil {
+		if err := requireVHost(t.task); err != nil {
 			return api.Reply{}, err
 		}
 	}

@@ -17,7 +17,7 @@ func exchangeCommands() []Command {
 			Examples:  []string{"list_exchanges name type policy"},
 			NumArgs:   Count{0, -1},
 			AllowedTo: VHostUsers,
-			Do:        newAction((*task).listExchanges, vhostExists),
+			Do:        newAction((*task).listExchanges, requireVHost),
 			Columns:   []Term{{"name", "Exchange name"}, {"type", "Exchange type, such as direct or topic"}},
 			Optional: []Term{
 				{"vhost", "Vhost name"},
@@ -35,7 +35,7 @@ func exchangeCommands() []Command {
 			Examples:  []string{"list_bindings source_name destination_name routing_key"},
 			NumArgs:   Count{0, -1},
 			AllowedTo: VHostUsers,
-			Do:        newAction((*task).listBindings, vhostExists),
+			Do:        newAction((*task).listBindings, requireVHost),
 			Columns: []Term{
 				{"source_name", "Source exchange; empty for the default exchange"},
 				{"source_kind", "Always exchange"},
@@ -127,7 +127,7 @@ func delayedMessageCommands() []Command {
 func (t messageTask) exchangeFromArg() (*meta.Exchange, error) { return t.findExchange(t.arg(0)) }
 
 func (t messageTask) findExchange(name string) (*meta.Exchange, error) {
-	if err := vhostExists(t.task); err != nil {
+	if err := requireVHost(t.task); err != nil {
 		return nil, err
 	}
 	x := t.view.Exchange(t.VHost, name)

@@ -44,7 +44,7 @@ func explainCommands() []Command {
 			Examples: []string{`trace_route --headers '{"region": "eu"}' orders new.order`},
 			NumArgs:  Count{2, 2},
 			Options:  []Option{{Name: "headers", Value: "<json>", Help: "Message headers, as a JSON object"}},
-			Do:       newAction(explainTask.traceRoute, vhostExists),
+			Do:       newAction(explainTask.traceRoute, requireVHost),
 			Columns: []Term{
 				{"exchange", "Exchange that the message reaches"},
 				{"type", "Exchange type"},
@@ -61,7 +61,7 @@ func explainCommands() []Command {
 			Details:  "<name> is the name of the queue or exchange. With <routing-key>, topic permissions are checked too.",
 			Examples: []string{"explain_access app orders"},
 			NumArgs:  Count{2, 3},
-			Do:       newAction(explainTask.explainAccess, vhostExists),
+			Do:       newAction(explainTask.explainAccess, requireVHost),
 			Columns: []Term{
 				{"does", "Permission: configure, write or read; write-key and read-key are the topic permissions"},
 				{"granted", "Whether the user has the permission"},

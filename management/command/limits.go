@@ -24,14 +24,14 @@ func vhostLimitCommands() []Command {
 			Examples:  []string{`set_vhost_limits --vhost shop '{"max-connections": 256, "max-queues": 1024}'`},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction((*task).setVHostLimits, vhostExists),
+			Do:        newAction((*task).setVHostLimits, requireVHost),
 			Banner:    bannerf(`Setting vhost limits to "%s" for vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "clear_vhost_limits", Group: GroupPolicies,
 			Help:      "Remove all limits of a vhost",
 			AllowedTo: VHostAdministrators,
-			Do:        newAction((*task).clearVHostLimits, vhostExists),
+			Do:        newAction((*task).clearVHostLimits, requireVHost),
 			Banner:    bannerf(`Clearing vhost "%s" limits ...`, vhostName),
 		},
 		{
@@ -62,7 +62,7 @@ func userLimitCommands() []Command {
 				"keep their values.",
 			Examples: []string{`set_user_limits app '{"max-connections": 20}'`},
 			NumArgs:  Count{2, 2},
-			Do:       newAction((*task).setUserLimits, userExists),
+			Do:       newAction((*task).setUserLimits, requireUserArg),
 			Banner:   bannerf(`Setting user limits to "%s" for user "%s" ...`, bannerArg(1), bannerArg(0)),
 		},
 		{
@@ -71,7 +71,7 @@ func userLimitCommands() []Command {
 			Details:  "<limit> is max-connections, max-channels or all.",
 			Examples: []string{"clear_user_limits app max-connections"},
 			NumArgs:  Count{2, 2},
-			Do:       newAction((*task).clearUserLimits, userExists),
+			Do:       newAction((*task).clearUserLimits, requireUserArg),
 			Banner: func(l *Line) string {
 				if l.Args[1] == "all" {
 					return fmt.Sprintf(`Clearing all limits for user "%s" ...`, l.Args[0])
@@ -165,7 +165,7 @@ func (t *task) putLimits(ctx context.Context, setting string, limits map[string]
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.change(ctx, op)
+	return t.commitChange(ctx, op)
 }
 
 // storedLimits returns the limits stored in a setting.
@@ -178,7 +178,7 @@ func (t *task) storedLimits(setting string) (out map[string]int64) {
 }
 
 func (t *task) clearVHostLimits(ctx context.Context) (api.Reply, error) {
-	return t.remove(ctx, meta.SettingDelete{Name: meta.VHostLimits(t.VHost)}, "limits of vhost '"+t.VHost+"'")
+	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.VHostLimits(t.VHost)}, "limits of vhost '"+t.VHost+"'")
 }
 
 // clearUserLimits removes one limit of a user, or "all".
@@ -187,7 +187,7 @@ func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
 	remaining := t.storedLimits(setting)
 	delete(remaining, t.arg(1))
 	if t.arg(1) == "all" || len(remaining) == 0 {
-		return t.change(ctx, meta.SettingDelete{Name: setting})
+		return t.commitChange(ctx, meta.SettingDelete{Name: setting})
 	}
 	return t.putLimits(ctx, setting, remaining)
 }
@@ -197,7 +197,7 @@ func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
 func (t *task) listVHostLimits(context.Context) (r api.Reply, err error) {
 	global := t.Options["global"] != ""
 	if !global {
-		if err := vhostExists(t); err != nil {
+		if err := requireVHost(t); err != nil {
 			return r, err
 		}
 	}

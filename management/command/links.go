@@ -34,7 +34,7 @@ func linkCommands() []Command {
 			Help:     "Make a shovel reconnect",
 			Examples: []string{"restart_shovel --vhost shop orders"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(linkTask.restartShovel, vhostExists),
+			Do:       newAction(linkTask.restartShovel, requireVHost),
 			Banner:   bannerf("Restarting dynamic Shovel %s in virtual host %s", bannerArg(0), vhostName),
 		},
 		{
@@ -43,7 +43,7 @@ func linkCommands() []Command {
 			Details:  "Messages that the destination has not confirmed stay in the source queue.",
 			Examples: []string{"delete_shovel --vhost shop orders"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(linkTask.deleteShovel, vhostExists),
+			Do:       newAction(linkTask.deleteShovel, requireVHost),
 			Banner:   bannerf("Deleting shovel %s in vhost %s", bannerArg(0), vhostName),
 		},
 		{
@@ -151,7 +151,7 @@ func (t linkTask) deleteShovel(ctx context.Context) (api.Reply, error) {
 	if err := t.requireShovel(); err != nil {
 		return api.Reply{}, err
 	}
-	return t.change(ctx, meta.ParameterClear{VHost: t.VHost, Component: definitions.ShovelComponent, Name: t.arg(0)})
+	return t.commitChange(ctx, meta.ParameterClear{VHost: t.VHost, Component: definitions.ShovelComponent, Name: t.arg(0)})
 }
 
 func (t linkTask) requireShovel() error {

@@ -85,7 +85,7 @@ func (t messageTask) caller() api.Caller { return api.Caller{User: *t.operator, 
 
 // queueFromArg returns the queue named by argument i.
 func (t messageTask) queueFromArg(i int) (*meta.Queue, error) {
-	if err := vhostExists(t.task); err != nil {
+	if err := requireVHost(t.task); err != nil {
 		return nil, err
 	}
 	q := t.view.Queue(t.VHost, t.arg(i))

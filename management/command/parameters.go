@@ -22,7 +22,7 @@ func parameterCommands() []Command {
 				`set_parameter vhost-limits limits '{"max-queues": 1024}'`,
 			},
 			NumArgs: Count{3, 3},
-			Do:      newAction((*task).setParameter, vhostExists),
+			Do:      newAction((*task).setParameter, requireVHost),
 			Banner:  bannerf(`Setting runtime parameter "%s" for component "%s" to "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), bannerValue, vhostName),
 		},
 		{
@@ -30,14 +30,14 @@ func parameterCommands() []Command {
 			Help:     "Delete a runtime parameter in a vhost",
 			Examples: []string{"clear_parameter vhost-limits limits"},
 			NumArgs:  Count{2, 2},
-			Do:       newAction((*task).clearParameter, vhostExists),
+			Do:       newAction((*task).clearParameter, requireVHost),
 			Banner:   bannerf(`Clearing runtime parameter "%s" for component "%s" on vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_parameters", Group: GroupPolicies,
 			Help:    "List the runtime parameters of a vhost",
 			Options: []Option{{Name: "redact", Default: false, Help: "Hide the values of shovels and upstreams, which can contain passwords"}},
-			Do:      newAction((*task).listParameters, vhostExists),
+			Do:      newAction((*task).listParameters, requireVHost),
 			Columns: []Term{{"component", "Component name"}, {"name", "Parameter name"}, {"value", "Value, as JSON"}},
 			Banner:  bannerf(`Listing runtime parameters for vhost "%s" ...`, vhostName),
 		},
@@ -71,11 +71,11 @@ func (t *task) setGlobalParameter(ctx context.Context) (api.Reply, error) {
 	if !json.Valid([]byte(t.arg(1))) {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %s", t.arg(1))
 	}
-	return t.change(ctx, meta.SettingPut{Name: meta.GlobalParameter(t.arg(0)), Value: t.arg(1)})
+	return t.commitChange(ctx, meta.SettingPut{Name: meta.GlobalParameter(t.arg(0)), Value: t.arg(1)})
 }
 
 func (t *task) clearGlobalParameter(ctx context.Context) (api.Reply, error) {
-	return t.remove(ctx, meta.SettingDelete{Name: meta.GlobalParameter(t.arg(0))}, "global parameter '"+t.arg(0)+"'")
+	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.GlobalParameter(t.arg(0))}, "global parameter '"+t.arg(0)+"'")
 }
 
 func (t *task) listGlobalParameters(context.Context) (r api.Reply, err error) {
@@ -114,7 +114,7 @@ func (t *task) setParameter(ctx context.Context) (api.Reply, error) {
 		if err != nil {
 			return api.Reply{}, err
 		}
-		return t.change(ctx, op)
+		return t.commitChange(ctx, op)
 	}
 	if t.arg(1) != definitions.LimitsName {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "Validation failed\n\nname not recognised: %s. The only name is %s\n", t.arg(1), definitions.LimitsName)
@@ -128,7 +128,7 @@ func (t *task) setParameter(ctx context.Context) (api.Reply, error) {
 
 func (t *task) clearParameter(ctx context.Context) (api.Reply, error) {
 	if definitions.IsLink(t.arg(0)) && t.view.Unfiltered().Parameter(t.VHost, t.arg(0), t.arg(1)) != nil {
-		return t.change(ctx, meta.ParameterClear{VHost: t.VHost, Component: t.arg(0), Name: t.arg(1)})
+		return t.commitChange(ctx, meta.ParameterClear{VHost: t.VHost, Component: t.arg(0), Name: t.arg(1)})
 	}
 	if t.arg(0) != definitions.LimitsComponent || t.arg(1) != definitions.LimitsName {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "Parameter does not exist: '%s' of component %s", t.arg(1), t.arg(0))

@@ -19,7 +19,7 @@ func permissionCommands() []Command {
 			Examples:  []string{"set_permissions app '.*' '.*' '.*'", `set_permissions --vhost shop billing '^$' '^invoices$' '^orders\.'`},
 			NumArgs:   Count{4, 4},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.setPermissions, vhostExists, userExists, requireMayChangeUser),
+			Do:        newAction(userTask.setPermissions, requireVHost, requireUserArg, requireMayChangeUser),
 			Banner:    bannerf(`Setting permissions for user "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
@@ -28,7 +28,7 @@ func permissionCommands() []Command {
 			Details:  "The arguments are the same as for set_permissions. Vhosts that are created later are not affected.",
 			Examples: []string{"set_permissions_globally monitor '^$' '^$' '.*'"},
 			NumArgs:  Count{4, 4},
-			Do:       newAction(userTask.setPermissionsGlobally, userExists),
+			Do:       newAction(userTask.setPermissionsGlobally, requireUserArg),
 			Banner:   bannerf(`Setting permissions for user "%s" in all virtual hosts ...`, bannerArg(0)),
 		},
 		{
@@ -37,14 +37,14 @@ func permissionCommands() []Command {
 			Examples:  []string{"clear_permissions --vhost shop app"},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.clearPermissions, vhostExists, requireMayChangeUser),
+			Do:        newAction(userTask.clearPermissions, requireVHost, requireMayChangeUser),
 			Banner:    bannerf(`Clearing permissions for user "%s" in vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_permissions", Group: GroupUsers,
 			Help:      "List the permissions in a vhost",
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.listPermissions, vhostExists),
+			Do:        newAction(userTask.listPermissions, requireVHost),
 			Columns:   permissionColumns(Term{"user", "User name"}),
 			Banner:    bannerf(`Listing permissions for vhost "%s" ...`, vhostName),
 		},
@@ -53,7 +53,7 @@ func permissionCommands() []Command {
 			Help:     "List a user's permissions in all vhosts",
 			Examples: []string{"list_user_permissions app"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(userTask.listUserPermissions, userExists),
+			Do:       newAction(userTask.listUserPermissions, requireUserArg),
 			Columns:  permissionColumns(Term{"vhost", "Vhost name"}),
 			Banner:   bannerf(`Listing permissions for user "%s" ...`, bannerArg(0)),
 		},
@@ -70,7 +70,7 @@ func topicPermissionCommands() []Command {
 			Examples:  []string{`set_topic_permissions app amq.topic '^orders\.' '.*'`},
 			NumArgs:   Count{4, 4},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.setTopicPermissions, vhostExists, userExists, requireMayChangeUser),
+			Do:        newAction(userTask.setTopicPermissions, requireVHost, requireUserArg, requireMayChangeUser),
 			Banner:    bannerf(`Setting topic permissions on "%s" for user "%s" in vhost "%s" ...`, bannerArg(1), bannerArg(0), vhostName),
 		},
 		{
@@ -80,7 +80,7 @@ func topicPermissionCommands() []Command {
 			Examples:  []string{"clear_topic_permissions app amq.topic"},
 			NumArgs:   Count{1, 2},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.clearTopicPermissions, vhostExists, userExists, requireMayChangeUser),
+			Do:        newAction(userTask.clearTopicPermissions, requireVHost, requireUserArg, requireMayChangeUser),
 			Banner: func(l *Line) string {
 				if len(l.Args) == 1 {
 					return fmt.Sprintf(`Clearing topic permissions for user "%s" in vhost "%s" ...`, l.Args[0], l.vhost())
@@ -92,7 +92,7 @@ func topicPermissionCommands() []Command {
 			Name: "list_topic_permissions", Group: GroupUsers,
 			Help:      "List the topic permissions in a vhost",
 			AllowedTo: VHostAdministrators,
-			Do:        newAction(userTask.listTopicPermissions, vhostExists),
+			Do:        newAction(userTask.listTopicPermissions, requireVHost),
 			Columns:   topicPermissionColumns(Term{"user", "User name"}),
 			Banner:    bannerf(`Listing topic permissions for vhost "%s" ...`, vhostName),
 		},
@@ -101,7 +101,7 @@ func topicPermissionCommands() []Command {
 			Help:     "List a user's topic permissions in all vhosts",
 			Examples: []string{"list_user_topic_permissions app"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(userTask.listUserTopicPermissions, userExists),
+			Do:       newAction(userTask.listUserTopicPermissions, requireUserArg),
 			Columns:  topicPermissionColumns(Term{"vhost", "Vhost name"}),
 			Banner:   bannerf(`Listing topic permissions for user "%s" ...`, bannerArg(0)),
 		},
@@ -109,13 +109,13 @@ func topicPermissionCommands() []Command {
 }
 
 func (t userTask) setPermissions(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.PermissionSet{User: t.arg(0), VHost: t.VHost, Configure: t.arg(1), Write: t.arg(2), Read: t.arg(3)})
+	return t.commitChange(ctx, meta.PermissionSet{User: t.arg(0), VHost: t.VHost, Configure: t.arg(1), Write: t.arg(2), Read: t.arg(3)})
 }
 
 func (t userTask) setPermissionsGlobally(ctx context.Context) (api.Reply, error) {
 	for v := range t.view.VHosts() {
 		op := meta.PermissionSet{User: t.arg(0), VHost: v.Name, Configure: t.arg(1), Write: t.arg(2), Read: t.arg(3)}
-		if _, err := t.change(ctx, op); err != nil {
+		if _, err := t.commitChange(ctx, op); err != nil {
 			return api.Reply{}, err
 		}
 	}
@@ -123,7 +123,7 @@ func (t userTask) setPermissionsGlobally(ctx context.Context) (api.Reply, error)
 }
 
 func (t userTask) clearPermissions(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.PermissionClear{User: t.arg(0), VHost: t.VHost})
+	return t.commitChange(ctx, meta.PermissionClear{User: t.arg(0), VHost: t.VHost})
 }
 
 func permissionRow(p *meta.Permission) api.Row {
@@ -149,11 +149,11 @@ func (t userTask) listUserPermissions(context.Context) (r api.Reply, err error) 
 }
 
 func (t userTask) setTopicPermissions(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.TopicPermissionSet{User: t.arg(0), VHost: t.VHost, Exchange: t.arg(1), Write: t.arg(2), Read: t.arg(3)})
+	return t.commitChange(ctx, meta.TopicPermissionSet{User: t.arg(0), VHost: t.VHost, Exchange: t.arg(1), Write: t.arg(2), Read: t.arg(3)})
 }
 
 func (t userTask) clearTopicPermissions(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.TopicPermissionClear{User: t.arg(0), VHost: t.VHost, Exchange: t.arg(1), All: len(t.Args) == 1})
+	return t.commitChange(ctx, meta.TopicPermissionClear{User: t.arg(0), VHost: t.VHost, Exchange: t.arg(1), All: len(t.Args) == 1})
 }
 
 func topicPermissionRow(p *meta.TopicPermission) api.Row {

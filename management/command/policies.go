@@ -49,14 +49,14 @@ func policyCommands() []Command {
 			Examples:  []string{"clear_policy lengths"},
 			NumArgs:   Count{1, 1},
 			AllowedTo: VHostAdministrators,
-			Do:        newAction((*task).clearPolicy, vhostExists),
+			Do:        newAction((*task).clearPolicy, requireVHost),
 			Banner:    bannerf(`Clearing policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_policies", Group: GroupPolicies,
 			Help:      "List the policies of a vhost",
 			AllowedTo: VHostUsers,
-			Do:        newAction((*task).listPolicies, vhostExists),
+			Do:        newAction((*task).listPolicies, requireVHost),
 			Columns:   policyColumns(),
 			Banner:    bannerf(`Listing policies for vhost "%s" ...`, vhostName),
 		},
@@ -78,14 +78,14 @@ func policyCommands() []Command {
 			Help:     "Delete an operator policy",
 			Examples: []string{"clear_operator_policy cap"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction((*task).clearPolicy, vhostExists),
+			Do:       newAction((*task).clearPolicy, requireVHost),
 			Banner:   bannerf(`Clearing operator policy "%s" on vhost "%s" ...`, bannerArg(0), vhostName),
 		},
 		{
 			Name: "list_operator_policies", Group: GroupPolicies,
 			Help:      "List the operator policies of a vhost",
 			AllowedTo: VHostUsers,
-			Do:        newAction((*task).listPolicies, vhostExists),
+			Do:        newAction((*task).listPolicies, requireVHost),
 			Columns:   policyColumns(),
 			Banner:    bannerf(`Listing operator policy overrides for vhost "%s" ...`, vhostName),
 		},
@@ -136,12 +136,12 @@ func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.change(ctx, meta.PolicySet{Policy: p})
+	return t.commitChange(ctx, meta.PolicySet{Policy: p})
 }
 
 // parsePolicy returns the policy that the arguments describe.
 func (t *task) parsePolicy() (p meta.Policy, err error) {
-	if err := vhostExists(t); err != nil {
+	if err := requireVHost(t); err != nil {
 		return p, err
 	}
 	definition, err := parseDefinition([]byte(t.arg(2)))
@@ -167,7 +167,7 @@ func (t *task) clearPolicy(ctx context.Context) (api.Reply, error) {
 	if t.isOperatorPolicy() {
 		kind = "operator policy"
 	}
-	return t.remove(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
+	return t.commitRemoval(ctx, meta.PolicyClear{VHost: t.VHost, Name: t.arg(0), Operator: t.isOperatorPolicy()},
 		fmt.Sprintf("%s '%s' in vhost '%s'", kind, t.arg(0), t.VHost))
 }
 

@@ -71,7 +71,7 @@ func queueListCommands() []Command {
 			Examples:  []string{"list_removals orders"},
 			NumArgs:   Count{0, 1},
 			AllowedTo: VHostUsers,
-			Do:        newAction(queueTask.listRemovals, vhostExists),
+			Do:        newAction(queueTask.listRemovals, requireVHost),
 			Columns: []Term{
 				{"name", "Queue name"},
 				{"enqueued", "Messages that have entered the queue"},
@@ -90,7 +90,7 @@ func queueListCommands() []Command {
 				{Name: "local", Default: false, Help: "Check only queues with a replica on this node"},
 				{Name: "queue-timeout", Value: "<seconds>", Help: "Time to wait for each leader, from 1 to 20 (default 15)"},
 			},
-			Do:      newAction(queueTask.listUnresponsiveQueues, vhostExists),
+			Do:      newAction(queueTask.listUnresponsiveQueues, requireVHost),
 			Columns: []Term{{"name", "Queue name"}},
 			Optional: []Term{
 				{"durable", "Whether the queue survives restarts"},
@@ -118,7 +118,7 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, queueQueriesMax)
-	if err := vhostExists(t.task); err != nil {
+	if err := requireVHost(t.task); err != nil {
 		return r, err
 	}
 	alive := map[string]bool{}

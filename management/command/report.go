@@ -44,7 +44,7 @@ func (doctorTask) Bind(t *task, n *Node) doctorTask { return doctorTask{t, n.Doc
 // diagnose diagnoses all vhosts if the request names none.
 func (t doctorTask) diagnose(ctx context.Context) (api.Reply, error) {
 	if t.VHost != "" {
-		if err := vhostExists(t.task); err != nil {
+		if err := requireVHost(t.task); err != nil {
 			return api.Reply{}, err
 		}
 	}

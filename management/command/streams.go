@@ -25,7 +25,7 @@ func streamCommands() []Command {
 			Help:     "Show the replicas and readers of a stream on each node",
 			Examples: []string{"stream_status --vhost shop events"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(streamTask.status, vhostExists),
+			Do:       newAction(streamTask.streamStatus, requireVHost),
 			Columns: []Term{
 				{"role", "writer, replica, down if the node does not respond, or reader if it has readers and no replica"},
 				{"node", "Node name"},
@@ -48,7 +48,7 @@ func streamCommands() []Command {
 				{Name: api.TrackedOffset, Default: false, Help: "List the stored offsets"},
 				{Name: api.TrackedWriter, Default: false, Help: "List the publishing IDs"},
 			},
-			Do: newAction(streamTask.listTracking, vhostExists),
+			Do: newAction(streamTask.listTracking, requireVHost),
 			Columns: []Term{
 				{"type", "offset or writer"}, {"name", "Consumer name or publisher reference"}, {"tracking_value", "Stored offset, or highest publishing ID"},
 			},
@@ -63,7 +63,7 @@ func streamCommands() []Command {
 				{Name: "stream", Value: "<stream>", Help: "Name of the stream (required)"},
 				{Name: "reference", Value: "<name>", Help: "Name under which the offset is stored (required)"},
 			},
-			Do:     newAction(streamTask.resetOffset, vhostExists),
+			Do:     newAction(streamTask.resetOffset, requireVHost),
 			Banner: bannerf("Resetting the stored offset ..."),
 		},
 	}
@@ -93,7 +93,7 @@ func streamClientCommands() []Command {
 			Details:  "list_consumers also lists the consumers of other protocols.",
 			Examples: []string{"list_stream_consumers stream offset offset_lag"},
 			NumArgs:  Count{0, -1},
-			Do:       newAction(streamTask.listConsumers, vhostExists),
+			Do:       newAction(streamTask.listConsumers, requireVHost),
 			Columns: []Term{
 				connection, {"subscription_id", "ID within the connection"}, stream, {"messages_consumed", "Messages delivered"},
 				{"offset", "Offset of the last delivered message"}, {"offset_lag", "Messages that have not been delivered yet"},
@@ -108,7 +108,7 @@ func streamClientCommands() []Command {
 			Help:     "List the publishers of the stream protocol in a vhost",
 			Examples: []string{"list_stream_publishers stream reference messages_confirmed"},
 			NumArgs:  Count{0, -1},
-			Do:       newAction(streamTask.listPublishers, vhostExists),
+			Do:       newAction(streamTask.listPublishers, requireVHost),
 			Columns: []Term{
 				connection, {"publisher_id", "ID within the connection"}, stream, {"reference", "Name for deduplication"},
 				{"messages_published", "Messages received"}, {"messages_confirmed", "Messages confirmed"}, {"messages_errored", "Messages refused"},
@@ -130,7 +130,7 @@ func (t streamTask) findStream(name string) (*meta.Queue, error) {
 	return q, nil
 }
 
-func (t streamTask) status(ctx context.Context) (r api.Reply, err error) {
+func (t streamTask) streamStatus(ctx context.Context) (r api.Reply, err error) {
 	q, err := t.findStream(t.arg(0))
 	if err != nil {
 		return r, err
@@ -160,9 +160,9 @@ func (t streamTask) listTracking(ctx context.Context) (r api.Reply, err error) {
 	if err != nil {
 		return r, err
 	}
-	all, err := t.streams.Tracking(ctx, q)
+	tracked, err := t.streams.Tracking(ctx, q)
 	listBothKinds := t.Options["all"] != "" || t.Options[api.TrackedOffset] == "" && t.Options[api.TrackedWriter] == ""
-	for _, x := range all {
+	for _, x := range tracked {
 		if listBothKinds || t.Options[x.Kind] != "" {
 			r.Rows = append(r.Rows, api.Row{"type": x.Kind, "name": x.Name, "tracking_value": x.Value})
 		}
@@ -226,9 +226,9 @@ func (t streamTask) listClients(ctx context.Context, publishers bool) (r api.Rep
 
 // replaceStreamCounts replaces the counts in each stream's row with the counts that the stream's leader reports.
 func (t queueTask) replaceStreamCounts(ctx context.Context, rows []api.Row) {
-	all := slices.Collect(t.view.EachQueue(t.VHost))
-	shares := api.SharesOfStreams(ctx, t.streams, all)
-	for i, q := range all {
+	queues := slices.Collect(t.view.EachQueue(t.VHost))
+	shares := api.SharesOfStreams(ctx, t.streams, queues)
+	for i, q := range queues {
 		for column, n := range shares[q.ID].Counts() {
 			rows[i][column] = n
 		}

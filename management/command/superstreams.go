@@ -18,7 +18,7 @@ type ConsumerGroups func(ctx context.Context, vhost string) ([]api.ConsumerGroup
 // groupTask runs the commands for groups of single active consumers.
 type groupTask struct {
 	*task
-	groups ConsumerGroups
+	fetchGroups ConsumerGroups
 }
 
 func (groupTask) Bind(t *task, n *Node) groupTask { return groupTask{t, n.ConsumerGroups} }
@@ -44,7 +44,7 @@ func superStreamCommands() []Command {
 				{Name: "leader-locator", Value: "balanced|client-local", Help: "Placement of the partitions; balanced by default"},
 				{Name: "initial-cluster-size", Integer: true, Value: "<n>", Help: "The argument x-initial-cluster-size of each partition"},
 			},
-			Do:     newAction((*task).addSuperStream, vhostExists),
+			Do:     newAction((*task).addSuperStream, requireVHost),
 			Banner: bannerf("Adding a super stream..."),
 		},
 		{
@@ -52,7 +52,7 @@ func superStreamCommands() []Command {
 			Help:     "Delete a super stream with its partitions and their messages",
 			Examples: []string{"delete_super_stream invoices"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction((*task).deleteSuperStream, vhostExists),
+			Do:       newAction((*task).deleteSuperStream, requireVHost),
 			Banner:   bannerf("Deleting a super stream..."),
 		},
 	}
@@ -65,7 +65,7 @@ func consumerGroupCommands() []Command {
 			Help:     "List the groups of single active consumers of a vhost's streams",
 			Examples: []string{"list_stream_consumer_groups --vhost shop"},
 			NumArgs:  Count{0, -1},
-			Do:       newAction(groupTask.listGroups, vhostExists),
+			Do:       newAction(groupTask.listGroups, requireVHost),
 			Columns: []Term{
 				{"stream", "Stream name"},
 				{"reference", "Name that the consumers share"},
@@ -83,7 +83,7 @@ func consumerGroupCommands() []Command {
 				{Name: "stream", Value: "<stream>", Help: "Stream of the group; required"},
 				{Name: "reference", Value: "<name>", Help: "Name that the consumers share; required"},
 			},
-			Do: newAction(groupTask.listMembers, vhostExists),
+			Do: newAction(groupTask.listMembers, requireVHost),
 			Columns: []Term{
 				{"subscription_id", "Subscription ID on the connection"},
 				{"connection_name", "Connection name"},
@@ -95,7 +95,7 @@ func consumerGroupCommands() []Command {
 }
 
 func (t *task) addSuperStream(ctx context.Context) (r api.Reply, err error) {
-	op, err := t.superStream()
+	op, err := t.parseSuperStream()
 	if err == nil {
 		op.Args, err = t.partitionArguments()
 	}
@@ -108,22 +108,22 @@ func (t *task) addSuperStream(ctx context.Context) (r api.Reply, err error) {
 	return api.Reply{Message: fmt.Sprintf("Super stream %s has been created", op.Name)}, nil
 }
 
-func (t *task) superStream() (op mq.SuperStreamDeclare, err error) {
-	n, given := partitionsDefault, 0
+func (t *task) parseSuperStream() (op mq.SuperStreamDeclare, err error) {
+	n, optionCount := partitionsDefault, 0
 	for _, option := range []string{"partitions", "binding-keys", "routing-keys"} {
 		if _, ok := t.Options[option]; ok {
-			given++
+			optionCount++
 		}
 	}
-	_, numbered := t.Options["partitions"]
+	_, hasPartitions := t.Options["partitions"]
 	switch {
-	case given > 1:
+	case optionCount > 1:
 		return op, api.Refused(api.ExitUsage, "Specify --partitions or --binding-keys, not both.")
-	case numbered:
+	case hasPartitions:
 		if n, err = t.intOption("partitions"); err != nil {
 			return op, err
 		}
-	case given == 1:
+	case optionCount == 1:
 		return mq.KeyedSuperStream(t.arg(0), cmp.Or(t.Options["binding-keys"], t.Options["routing-keys"])), nil
 	}
 	return mq.NumberedSuperStream(t.arg(0), n)
@@ -140,7 +140,7 @@ func (t *task) partitionArguments() (mq.Table, error) {
 			}
 			arguments[option] = strconv.FormatUint(size, 10)
 		case "max-age":
-			seconds := isoSeconds(value)
+			seconds := parseISODuration(value)
 			if seconds == 0 {
 				return nil, api.Refused(api.ExitUsage, "--max-age must be a positive ISO 8601 duration, such as PT10M30S or P5DT8H")
 			}
@@ -156,12 +156,12 @@ func (t *task) partitionArguments() (mq.Table, error) {
 
 var isoDuration = regexp.MustCompile(`^P(?:(\d{1,9})Y)?(?:(\d{1,9})M)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?$`)
 
-// isoSeconds returns the length of an ISO 8601 duration, or 0 if it is invalid.
-func isoSeconds(text string) (seconds int64) {
+// parseISODuration returns the length of an ISO 8601 duration, or 0 if it is invalid.
+func parseISODuration(text string) (seconds int64) {
 	const day = 24 * 3600
-	if found := isoDuration.FindStringSubmatch(text); found != nil {
+	if match := isoDuration.FindStringSubmatch(text); match != nil {
 		for i, unit := range []int64{365 * day, 30 * day, day, 3600, 60, 1} {
-			n, _ := strconv.ParseInt(found[i+1], 10, 64) // 0 for a missing part
+			n, _ := strconv.ParseInt(match[i+1], 10, 64) // 0 for a missing part
 			seconds += n * unit
 		}
 	}
@@ -179,7 +179,7 @@ func (t *task) deleteSuperStream(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t groupTask) listGroups(ctx context.Context) (r api.Reply, err error) {
-	groups, err := t.groups(ctx, t.VHost)
+	groups, err := t.fetchGroups(ctx, t.VHost)
 	for _, g := range groups {
 		r.Rows = append(r.Rows, api.Row{"stream": g.Stream, "reference": g.Name, "partition_index": g.Partition, "consumers": len(g.Consumers)})
 	}
@@ -188,11 +188,11 @@ func (t groupTask) listGroups(ctx context.Context) (r api.Reply, err error) {
 
 func (t groupTask) listMembers(ctx context.Context) (r api.Reply, err error) {
 	stream := t.Options["stream"]
-	name, named := t.Options["reference"]
-	if stream == "" || !named {
+	name, hasName := t.Options["reference"]
+	if stream == "" || !hasName {
 		return r, api.Refused(api.ExitUsage, "--stream and --reference are required")
 	}
-	groups, err := t.groups(ctx, t.VHost)
+	groups, err := t.fetchGroups(ctx, t.VHost)
 	for _, g := range groups {
 		if g.Stream != stream || g.Name != name {
 			continue

@@ -73,8 +73,8 @@ func newAction[T interface{ Bind(*task, *Node) T }](method func(T, context.Conte
 				return api.Reply{}, err
 			}
 		}
-		var subject T
-		return method(subject.Bind(t, n), ctx)
+		var zero T
+		return method(zero.Bind(t, n), ctx)
 	}
 }
 
@@ -114,29 +114,29 @@ func (t *task) arg(i int) string {
 	return ""
 }
 
-// remove deletes a policy, limit or parameter. If the object does not exist, the error is rabbitmqctl's
+// commitRemoval deletes a policy, limit or parameter. If the object does not exist, the error is rabbitmqctl's
 // message followed by the text in what.
-func (t *task) remove(ctx context.Context, op meta.Op, what string) (api.Reply, error) {
+func (t *task) commitRemoval(ctx context.Context, op meta.Op, description string) (api.Reply, error) {
 	existed, err := t.metadata.Administer(ctx, op)
 	if err == nil && !existed {
-		err = api.Refused(api.ExitUnavailable, "Parameter does not exist: %s", what)
+		err = api.Refused(api.ExitUnavailable, "Parameter does not exist: %s", description)
 	}
 	return api.Reply{}, err
 }
 
-// change commits one metadata change, and returns an empty reply.
-func (t *task) change(ctx context.Context, op meta.Op) (api.Reply, error) {
+// commitChange commits one metadata change, and returns an empty reply.
+func (t *task) commitChange(ctx context.Context, op meta.Op) (api.Reply, error) {
 	_, err := t.metadata.Administer(ctx, op)
 	return api.Reply{}, err
 }
 
 // intOption returns a non-negative integer option, or 0 if it was not given.
 func (t *task) intOption(option string) (int, error) {
-	given := t.Options[option]
-	if given == "" {
+	text := t.Options[option]
+	if text == "" {
 		return 0, nil
 	}
-	n, err := strconv.Atoi(given)
+	n, err := strconv.Atoi(text)
 	if err != nil || n < 0 {
 		return 0, api.Refused(api.ExitUsage, "--%s must be a non-negative integer", option)
 	}

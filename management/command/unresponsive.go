@@ -36,10 +36,10 @@ func (t queueTask) listUnresponsiveQueues(ctx context.Context) (r api.Reply, err
 	}
 	groups := t.queuesByGroup(t.Options["local"] != "")
 	unresponsive := t.findUnresponsive(ctx, groups, wait)
-	latest := t.metadata.View()
+	latestView := t.metadata.View()
 	for _, queues := range unresponsive {
 		for _, q := range queues {
-			if stillExists(latest, q) {
+			if stillExists(latestView, q) {
 				row := queueRow(q)
 				row["pid"] = t.pidColumn(q.Group)
 				r.Rows = append(r.Rows, row)

@@ -31,15 +31,15 @@ func upgradeCommands() []Command {
 			Details:    "Run this command before you stop each node in a rolling restart or upgrade.",
 			NodeScoped: true,
 			Local: func(ctx context.Context, l *Line) error {
-				return Await(ctx, func() error { return checkCritical(ctx, l) })
+				return Await(ctx, func() error { return checkQuorumCritical(ctx, l) })
 			},
 		},
 		{
 			Name: "check_if_node_is_quorum_critical", Group: GroupChecks,
 			Help:       "Check that the node can stop without any queue losing its majority",
 			NodeScoped: true,
-			Do:         newAction(nodeTask.criticalGroups), ReadOnly: true, WithoutMetadata: true,
-			Local: checkCritical,
+			Do:         newAction(nodeTask.listCriticalGroups), ReadOnly: true, WithoutMetadata: true,
+			Local: checkQuorumCritical,
 		},
 		{
 			Name: "drain", Group: GroupNode,
@@ -100,14 +100,14 @@ func printOnly(message string) func(context.Context, *Line) error {
 	}
 }
 
-// criticalGroups returns the groups that lose their majority if this node stops. There are none before the cluster
+// listCriticalGroups returns the groups that lose their majority if this node stops. There are none before the cluster
 // is initialized.
-func (t nodeTask) criticalGroups(ctx context.Context) (api.Reply, error) {
+func (t nodeTask) listCriticalGroups(ctx context.Context) (api.Reply, error) {
 	groups, err := t.status.Critical(ctx)
 	return api.Reply{Rows: []api.Row{{"node": t.status.Stats().Node, "groups": groups}}}, err
 }
 
-func checkCritical(ctx context.Context, l *Line) error {
+func checkQuorumCritical(ctx context.Context, l *Line) error {
 	reply, err := l.Call(ctx, &api.Request{Verb: "check_if_node_is_quorum_critical", VHost: l.vhost()})
 	if err != nil {
 		return err

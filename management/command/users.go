@@ -67,7 +67,7 @@ func passwordCommands() []Command {
 			Options: []Option{
 				{Name: "keep-old", Value: "<until>", Help: "Keep the old password valid for a duration (12h, 7d), until a time (2027-01-31T12:00:00Z), or forever"},
 			},
-			Do:     newAction(userTask.changePassword, userExists),
+			Do:     newAction(userTask.changePassword, requireUserArg),
 			Banner: bannerf(`Changing password for user "%s" ...`, bannerArg(0)),
 		},
 		{
@@ -76,7 +76,7 @@ func passwordCommands() []Command {
 			Details:  "Connections that logged in with the old password stay open.",
 			Examples: []string{"clear_old_password app"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(userTask.clearOldPassword, userExists),
+			Do:       newAction(userTask.clearOldPassword, requireUserArg),
 			Banner:   bannerf(`Clearing old password for user "%s" ...`, bannerArg(0)),
 		},
 		{
@@ -91,7 +91,7 @@ func passwordCommands() []Command {
 			Help:     "Remove a user's password, which disables password login",
 			Examples: []string{"clear_password app"},
 			NumArgs:  Count{1, 1},
-			Do:       newAction(userTask.clearPassword, userExists),
+			Do:       newAction(userTask.clearPassword, requireUserArg),
 			Banner:   bannerf(`Clearing password for user "%s" ...`, bannerArg(0)),
 		},
 		{
@@ -115,7 +115,7 @@ func userTagCommands() []Command {
 				"<tag>, all tags are removed.",
 			Examples: []string{"set_user_tags alice administrator"},
 			NumArgs:  Count{1, -1},
-			Do:       newAction(userTask.setUserTags, userExists),
+			Do:       newAction(userTask.setUserTags, requireUserArg),
 			Local:    setTagsAndWarn,
 			Banner: func(l *Line) string {
 				return fmt.Sprintf(`Setting tags for user "%s" to [%s] ...`, l.Args[0], strings.Join(l.Args[1:], ", "))
@@ -150,11 +150,11 @@ func (t userTask) addUser(ctx context.Context) (api.Reply, error) {
 			return api.Reply{}, err
 		}
 	}
-	return t.change(ctx, meta.UserAdd{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm})
+	return t.commitChange(ctx, meta.UserAdd{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm})
 }
 
 func (t userTask) deleteUser(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.UserDelete{Name: t.arg(0)})
+	return t.commitChange(ctx, meta.UserDelete{Name: t.arg(0)})
 }
 
 func (t userTask) changePassword(ctx context.Context) (api.Reply, error) {
@@ -162,15 +162,15 @@ func (t userTask) changePassword(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	keep := t.Options["keep-old"]
-	if keep == "" {
-		return t.change(ctx, meta.UserPassword{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm})
+	keepOld := t.Options["keep-old"]
+	if keepOld == "" {
+		return t.commitChange(ctx, meta.UserPassword{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm})
 	}
-	untilMs, err := definitions.ParseUntil(keep, time.Now())
+	untilMs, err := definitions.ParseUntil(keepOld, time.Now())
 	if err != nil {
 		return api.Reply{}, api.Refused(api.ExitUsage, "--keep-old: %v", err)
 	}
-	return t.change(ctx, meta.PasswordRotate{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm, UntilMs: untilMs})
+	return t.commitChange(ctx, meta.PasswordRotate{Name: t.arg(0), PasswordHash: p.Hash, Algorithm: p.Algorithm, UntilMs: untilMs})
 }
 
 func (t userTask) clearOldPassword(ctx context.Context) (api.Reply, error) {
@@ -189,7 +189,7 @@ func (t userTask) listOldPasswords(context.Context) (r api.Reply, err error) {
 }
 
 func (t userTask) clearPassword(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.UserPassword{Name: t.arg(0)})
+	return t.commitChange(ctx, meta.UserPassword{Name: t.arg(0)})
 }
 
 func (t userTask) authenticateUser(ctx context.Context) (api.Reply, error) {
@@ -197,8 +197,8 @@ func (t userTask) authenticateUser(ctx context.Context) (api.Reply, error) {
 	_, err := t.logins.Login(ctx, mq.Credentials{Mechanism: "PLAIN", User: t.arg(0), Password: t.arg(1), Loopback: true})
 	var e *mq.Error
 	if errors.As(err, &e) && e.Code == mq.AccessRefused {
-		why := strings.TrimSuffix("\n"+e.Why, "\n")
-		return api.Reply{}, api.Refused(api.ExitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials%s", t.arg(0), t.arg(0), why)
+		reason := strings.TrimSuffix("\n"+e.Why, "\n")
+		return api.Reply{}, api.Refused(api.ExitData, "Error: failed to authenticate user \"%s\"\nuser '%s' - invalid credentials%s", t.arg(0), t.arg(0), reason)
 	}
 	return api.Reply{Message: "Success"}, err
 }
@@ -217,18 +217,18 @@ func setTagsAndWarn(ctx context.Context, l *Line) error {
 }
 
 func (t userTask) setUserTags(ctx context.Context) (api.Reply, error) {
-	return t.change(ctx, meta.UserTags{Name: t.arg(0), Tags: t.Args[1:]})
+	return t.commitChange(ctx, meta.UserTags{Name: t.arg(0), Tags: t.Args[1:]})
 }
 
 func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 	for u := range t.view.Users() {
-		r.Rows = append(r.Rows, api.Row{"user": u.Name, "tags": nonNil(u.Tags)})
+		r.Rows = append(r.Rows, api.Row{"user": u.Name, "tags": cloneNonNil(u.Tags)})
 	}
 	return r, nil
 }
 
-// nonNil returns a copy of s that encodes as [] instead of null when empty.
-func nonNil(s []string) []string { return append([]string{}, s...) }
+// cloneNonNil returns a copy of s that encodes as [] instead of null when empty.
+func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
-// userExists requires the user in the first argument.
-func userExists(t *task) error { return t.requireUser(t.arg(0)) }
+// requireUserArg requires the user in the first argument.
+func requireUserArg(t *task) error { return t.requireUser(t.arg(0)) }

@@ -53,7 +53,7 @@ func vhostLifecycleCommands() []Command {
 			Help:     "Protect a vhost from deletion",
 			Examples: []string{"enable_vhost_deletion_protection shop"},
 			NumArgs:  Count{1, 1},
-			Do:       protectVHost("true"),
+			Do:       setProtectionAction("true"),
 			Banner:   bannerf(`Protecting virtual host "%s" from removal by updating its metadata...`, bannerArg(0)),
 		},
 		{
@@ -61,7 +61,7 @@ func vhostLifecycleCommands() []Command {
 			Help:     "Remove a vhost's deletion protection",
 			Examples: []string{"disable_vhost_deletion_protection shop"},
 			NumArgs:  Count{1, 1},
-			Do:       protectVHost("false"),
+			Do:       setProtectionAction("false"),
 			Banner:   bannerf(`Removing deletion protection from virtual host "%s" by updating its metadata...`, bannerArg(0)),
 		},
 		{
@@ -99,13 +99,13 @@ func tracingCommands() []Command {
 		{
 			Name: "trace_on", Group: GroupVHosts,
 			Help:   "Copy a vhost's messages to the exchange amq.rabbitmq.trace",
-			Do:     newAction((*task).trace, vhostExists),
+			Do:     newAction((*task).setTracing, requireVHost),
 			Banner: bannerf(`Starting tracing for vhost "%s" ...`, vhostName),
 		},
 		{
 			Name: "trace_off", Group: GroupVHosts,
 			Help:   "Stop the message tracing started by trace_on",
-			Do:     newAction((*task).trace, vhostExists),
+			Do:     newAction((*task).setTracing, requireVHost),
 			Banner: bannerf(`Stopping tracing for vhost "%s" ...`, vhostName),
 		},
 	}
@@ -129,9 +129,9 @@ func (t *task) addVHost(ctx context.Context) (api.Reply, error) {
 	return t.putVHost(ctx, &meta.VHost{Name: t.arg(0)}, t.Options)
 }
 
-func protectVHost(on string) action {
+func setProtectionAction(protected string) action {
 	return newAction(func(t *task, ctx context.Context) (api.Reply, error) {
-		return t.updateVHost(ctx, map[string]string{protectionOption: on})
+		return t.updateVHost(ctx, map[string]string{protectionOption: protected})
 	})
 }
 
@@ -141,7 +141,7 @@ func (t *task) updateVHost(ctx context.Context, options map[string]string) (api.
 		return api.Reply{}, api.Refused(api.ExitUsage, "not enough arguments: give --description, --tags, --default-queue-type or --%s", protectionOption)
 	}
 	t.VHost = t.arg(0)
-	if err := vhostExists(t); err != nil {
+	if err := requireVHost(t); err != nil {
 		return api.Reply{}, err
 	}
 	return t.putVHost(ctx, t.view.VHost(t.VHost), options)
@@ -169,23 +169,23 @@ func (t *task) putVHost(ctx context.Context, old *meta.VHost, options map[string
 	case "false":
 		op.Tags = visibleTags(op.Tags)
 	}
-	return t.change(ctx, op)
+	return t.commitChange(ctx, op)
 }
 
 // visibleTags returns the tags of a vhost without the one that stores its protection.
 func visibleTags(tags []string) []string {
-	return slices.DeleteFunc(nonNil(tags), func(tag string) bool { return tag == meta.ProtectedTag })
+	return slices.DeleteFunc(cloneNonNil(tags), func(tag string) bool { return tag == meta.ProtectedTag })
 }
 
 func (t *task) deleteVHost(ctx context.Context) (api.Reply, error) {
 	t.VHost = t.arg(0)
-	if err := vhostExists(t); err != nil {
+	if err := requireVHost(t); err != nil {
 		return api.Reply{}, err
 	}
 	if t.view.VHost(t.VHost).Protected() {
 		return api.Reply{}, api.Refused(api.ExitData, "Cannot delete this virtual host: it is protected from deletion. Run disable_vhost_deletion_protection first")
 	}
-	return t.change(ctx, meta.VHostDelete{Name: t.VHost})
+	return t.commitChange(ctx, meta.VHostDelete{Name: t.VHost})
 }
 
 func (t *task) listVHosts(ctx context.Context) (r api.Reply, err error) {
@@ -211,17 +211,17 @@ func (t *task) listVHosts(ctx context.Context) (r api.Reply, err error) {
 	return r, err
 }
 
-func (t *task) trace(ctx context.Context) (api.Reply, error) {
-	on, word := t.Verb == "trace_on", "disabled"
+func (t *task) setTracing(ctx context.Context) (api.Reply, error) {
+	on, state := t.Verb == "trace_on", "disabled"
 	if on {
-		word = "enabled"
+		state = "enabled"
 	}
 	_, err := t.metadata.Administer(ctx, meta.TracingSet{VHost: t.VHost, On: on})
-	return api.Reply{Message: fmt.Sprintf("Trace %s for vhost %s", word, t.VHost)}, err
+	return api.Reply{Message: fmt.Sprintf("Trace %s for vhost %s", state, t.VHost)}, err
 }
 
-// vhostExists returns an error if the request's vhost does not exist.
-func vhostExists(t *task) error {
+// requireVHost returns an error if the request's vhost does not exist.
+func requireVHost(t *task) error {
 	if t.view.VHost(t.VHost) == nil {
 		return api.Refused(api.ExitData, "Virtual host '%s' does not exist", t.VHost)
 	}

@@ -19,10 +19,10 @@ import (
 // nil value for an omitted queue type.
 
 const (
-	queueType = "x-queue-type"
-	// givenField is the JSON key of the annotation in a file. It is separate from the values, so that
+	queueTypeKey = "x-queue-type"
+	// annotationField is the JSON key of the annotation in a file. It is separate from the values, so that
 	// RabbitMQ and older releases can import them.
-	givenField = "as_given"
+	annotationField = "as_given"
 )
 
 // isIntegerKey reports whether a policy key, or the queue argument "x-" + key, has an integer value.
@@ -33,7 +33,7 @@ func isIntegerKey(key string) bool {
 
 // normalizeIntegers returns a copy of t in which the integer keys have integer values, and the strings that
 // were given for them. Only keys that start with prefix are considered.
-func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
+func normalizeIntegers(t mq.Table, prefix string) (values, annotation mq.Table) {
 	values = slices.Clone(t)
 	for i, f := range values {
 		if key, ok := strings.CutPrefix(f.Key, prefix); !ok || !isIntegerKey(key) {
@@ -42,7 +42,7 @@ func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 		switch v := f.Value.(type) {
 		case string:
 			if n, ok := parseInteger(v); ok {
-				values[i].Value, given = n, append(given, f)
+				values[i].Value, annotation = n, append(annotation, f)
 			}
 		case float64:
 			if n, ok := parseInteger(strconv.FormatFloat(v, 'f', -1, 64)); ok {
@@ -50,35 +50,35 @@ func normalizeIntegers(t mq.Table, prefix string) (values, given mq.Table) {
 			}
 		}
 	}
-	return values, given
+	return values, annotation
 }
 
 // validAnnotations returns the entries of the annotation given that agree with values, in the order of
 // values. An annotation can come from an edited file or from a client, so it is not trusted. Both tables may
 // be long and may repeat keys. To stay linear, the function searches the annotation only once for each of the
 // few keys that can be annotated.
-func validAnnotations(values, given mq.Table) (kept mq.Table) {
+func validAnnotations(values, annotation mq.Table) (valid mq.Table) {
 	var seen []string
 	for _, f := range values {
-		if f.Key != queueType && !isIntegerKey(strings.TrimPrefix(f.Key, "x-")) || slices.Contains(seen, f.Key) {
+		if f.Key != queueTypeKey && !isIntegerKey(strings.TrimPrefix(f.Key, "x-")) || slices.Contains(seen, f.Key) {
 			continue
 		}
 		seen = append(seen, f.Key)
-		v, annotated := given.Get(f.Key)
+		v, annotated := annotation.Get(f.Key)
 		n, isInt := mq.Int(f.Value)
 		m, isText := parseInteger(v)
-		if annotated && (f.Key == queueType && v == nil || f.Key != queueType && isInt && isText && m == n) {
-			kept = append(kept, mq.Field{Key: f.Key, Value: v})
+		if annotated && (f.Key == queueTypeKey && v == nil || f.Key != queueTypeKey && isInt && isText && m == n) {
+			valid = append(valid, mq.Field{Key: f.Key, Value: v})
 		}
 	}
-	return kept
+	return valid
 }
 
-// asGiven returns values in the form in which they were given.
-func asGiven(values, given mq.Table) (out mq.Table) {
-	given = validAnnotations(values, given)
+// restoreOriginalForm returns values in the form in which they were given.
+func restoreOriginalForm(values, annotation mq.Table) (out mq.Table) {
+	annotation = validAnnotations(values, annotation)
 	for _, f := range values {
-		if v, annotated := given.Get(f.Key); !annotated {
+		if v, annotated := annotation.Get(f.Key); !annotated {
 			out = append(out, f)
 		} else if v != nil {
 			out = append(out, mq.Field{Key: f.Key, Value: v})
@@ -88,28 +88,28 @@ func asGiven(values, given mq.Table) (out mq.Table) {
 }
 
 // GivenArguments returns the arguments of a queue in the form in which they were given.
-func GivenArguments(q *meta.Queue) mq.Table { return asGiven(meta.CutGiven(q.Args)) }
+func GivenArguments(q *meta.Queue) mq.Table { return restoreOriginalForm(meta.CutGiven(q.Args)) }
 
 // GivenDefinition returns the definition of a policy in the form in which it was given.
-func GivenDefinition(p *meta.Policy) mq.Table { return asGiven(p.Definition, p.Given) }
+func GivenDefinition(p *meta.Policy) mq.Table { return restoreOriginalForm(p.Definition, p.Given) }
 
-// givenJSON returns the annotation of some values for a file, or nil.
-func givenJSON(values, given mq.Table) json.RawMessage {
-	if given = validAnnotations(values, given); len(given) == 0 {
+// annotationJSON returns the annotation of some values for a file, or nil.
+func annotationJSON(values, annotation mq.Table) json.RawMessage {
+	if annotation = validAnnotations(values, annotation); len(annotation) == 0 {
 		return nil
 	}
-	return api.Properties(given)
+	return api.Properties(annotation)
 }
 
 // annotate returns the values of t in their stored form, and their annotation. earlier is the annotation read
 // from a file. Below meta.LevelGiven it returns no annotation, because older builds would display it, and
 // would export it in policies that they cannot import.
-func annotate(v *meta.View, t mq.Table, prefix string, earlier mq.Table) (values, given mq.Table) {
-	values, given = normalizeIntegers(t, prefix)
+func annotate(v *meta.View, t mq.Table, prefix string, fileAnnotation mq.Table) (values, annotation mq.Table) {
+	values, annotation = normalizeIntegers(t, prefix)
 	if v.Level() < meta.LevelGiven {
 		return values, nil
 	}
-	return values, validAnnotations(values, append(given, earlier...))
+	return values, validAnnotations(values, append(annotation, fileAnnotation...))
 }
 
 // QueueArguments returns the arguments to declare a queue with, from those that an operator gave.
@@ -123,16 +123,16 @@ func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 
 // queueArguments is QueueArguments with the annotation from a file. typed is true if the broker adds a
 // missing type.
-func queueArguments(v *meta.View, args, earlier mq.Table, typed bool) mq.Table {
-	args, inside := meta.CutGiven(args) // an older build exports the annotation among the arguments
-	values, given := annotate(v, args, "x-", append(earlier, inside...))
-	if _, named := values.Get(queueType); typed && !named && v.Level() >= meta.LevelGiven {
-		given = append(given, mq.Field{Key: queueType})
+func queueArguments(v *meta.View, args, fileAnnotation mq.Table, addsDefaultType bool) mq.Table {
+	args, embeddedAnnotation := meta.CutGiven(args) // an older build exports the annotation among the arguments
+	values, annotation := annotate(v, args, "x-", append(fileAnnotation, embeddedAnnotation...))
+	if _, hasType := values.Get(queueTypeKey); addsDefaultType && !hasType && v.Level() >= meta.LevelGiven {
+		annotation = append(annotation, mq.Field{Key: queueTypeKey})
 	}
-	return meta.WithGiven(values, given)
+	return meta.WithGiven(values, annotation)
 }
 
 // PolicyDefinition returns a policy's Definition and Given, from the definition that an operator gave.
-func PolicyDefinition(v *meta.View, definition mq.Table) (values, given mq.Table) {
+func PolicyDefinition(v *meta.View, definition mq.Table) (values, annotation mq.Table) {
 	return annotate(v, definition, "", nil)
 }

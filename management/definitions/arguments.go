@@ -23,9 +23,9 @@ type arguments struct {
 	Exact     []byte          `json:"amqp_arguments,omitempty"`
 }
 
-func (d *File) arguments(t mq.Table) arguments {
+func (d *File) exportArguments(t mq.Table) arguments {
 	a := arguments{Arguments: api.Properties(t)}
-	if d.backup && len(t) > 0 && !parsesAs(a.Arguments, t) {
+	if d.isBackup && len(t) > 0 && !parsesAs(a.Arguments, t) {
 		a.Exact = fieldtable.Append(nil, t)
 	}
 	return a
@@ -42,17 +42,17 @@ func parsesAs(object json.RawMessage, t mq.Table) bool {
 	return bytes.Equal(fieldtable.Append(nil, r.table("arguments")), fieldtable.Append(nil, want))
 }
 
-// arguments reads the arguments of a record.
-func (p *Plan) arguments(r *record) mq.Table {
-	const exact = "amqp_arguments"
-	if !p.backup || !r.has(exact) {
+// readArguments reads the arguments of a record.
+func (p *Plan) readArguments(r *record) mq.Table {
+	const encodedKey = "amqp_arguments"
+	if !p.isBackup || !r.has(encodedKey) {
 		return r.table("arguments")
 	}
-	if b, err := base64.StdEncoding.DecodeString(r.text(exact, "")); err == nil {
+	if b, err := base64.StdEncoding.DecodeString(r.text(encodedKey, "")); err == nil {
 		if t, rest, err := fieldtable.Parse(b); err == nil && len(rest) == 0 {
 			return t
 		}
 	}
-	r.addTypeError(exact, "a field table in base64")
+	r.addTypeError(encodedKey, "a field table in base64")
 	return nil
 }

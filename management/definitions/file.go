@@ -33,7 +33,7 @@ type File struct {
 	Exchanges        []exchangeDefinition        `json:"exchanges"`
 	Bindings         []bindingDefinition         `json:"bindings"`
 
-	backup bool // see arguments
+	isBackup bool // see arguments
 }
 
 type userDefinition struct {
@@ -70,8 +70,8 @@ func vhostMetadataOf(h *meta.VHost) vhostMetadata {
 	return vhostMetadata{h.Description, append([]string{}, h.Tags...), kind}
 }
 
-// limitsOf returns the limits of a vhost as JSON.
-func limitsOf(v *meta.View, vhost string) json.RawMessage {
+// vhostLimitsJSON returns the limits of a vhost as JSON.
+func vhostLimitsJSON(v *meta.View, vhost string) json.RawMessage {
 	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
 		return json.RawMessage(text)
 	}
@@ -155,7 +155,7 @@ func Export(v *meta.View) File { return export(v, File{}) }
 
 // ExportForBackup is like Export, with the additional fields that ReadBackup reads.
 func ExportForBackup(v *meta.View) File {
-	return export(v, File{backup: true, ClusterID: v.ClusterID()})
+	return export(v, File{isBackup: true, ClusterID: v.ClusterID()})
 }
 
 func export(v *meta.View, d File) File {
@@ -182,8 +182,8 @@ func export(v *meta.View, d File) File {
 		}
 	}
 	for h := range v.VHosts() {
-		d.VHosts = append(d.VHosts, vhostDefinition{h.Name, h.Description, h.Tags, h.DefaultQueueType, vhostMetadataOf(h), limitsOf(v, h.Name)})
-		d.addVHost(v, h.Name)
+		d.VHosts = append(d.VHosts, vhostDefinition{h.Name, h.Description, h.Tags, h.DefaultQueueType, vhostMetadataOf(h), vhostLimitsJSON(v, h.Name)})
+		d.addVHostObjects(v, h.Name)
 	}
 	return d
 }
@@ -195,35 +195,35 @@ func queueTypeOf(q *meta.Queue) string {
 	return "classic"
 }
 
-// queue describes a durable queue so that an import recreates it unchanged. A queue without an explicit type
+// exportQueue describes a durable queue so that an import recreates it unchanged. A queue without an explicit type
 // was declared before its vhost got a default type. If the import applied that default, the queue would start
 // to drop messages that are redelivered too often.
-func (d *File) queue(h *meta.VHost, q *meta.Queue) queueDefinition {
-	args, given := meta.CutGiven(q.Args)
-	if _, named := args.Get(queueType); !named && (defaultsToQuorum(h) || defaultsToStream(h)) {
-		args = append(slices.Clip(args), mq.Field{Key: queueType, Value: "classic"})
-		given = append(slices.Clip(given), mq.Field{Key: queueType})
+func (d *File) exportQueue(h *meta.VHost, q *meta.Queue) queueDefinition {
+	args, annotation := meta.CutGiven(q.Args)
+	if _, hasType := args.Get(queueTypeKey); !hasType && (defaultsToQuorum(h) || defaultsToStream(h)) {
+		args = append(slices.Clip(args), mq.Field{Key: queueTypeKey, Value: "classic"})
+		annotation = append(slices.Clip(annotation), mq.Field{Key: queueTypeKey})
 	}
-	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.arguments(args), givenJSON(args, given)}
+	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.exportArguments(args), annotationJSON(args, annotation)}
 }
 
 // ExportVHost returns the definitions of one vhost without the vhost fields, so that they can be imported
 // into another.
 func ExportVHost(v *meta.View, vhost string) map[string]any {
 	var d File
-	d.addVHost(v, vhost)
+	d.addVHostObjects(v, vhost)
 	out := map[string]any{
 		"rabbitmq_definition_format": "single_virtual_host", "explanation": "Definitions of virtual host '" + vhost + "'", "original_vhost_name": vhost,
-		"limits": limitsOf(v, vhost),
+		"limits": vhostLimitsJSON(v, vhost),
 	}
 	if h := v.VHost(vhost); h != nil {
 		out["description"], out["metadata"] = h.Description, vhostMetadataOf(h)
 	}
-	for name, all := range map[string]any{
+	for name, entries := range map[string]any{
 		"parameters": d.Parameters, "policies": d.Policies, "queues": d.Queues, "exchanges": d.Exchanges, "bindings": d.Bindings,
 	} {
-		var items []map[string]json.RawMessage       // not any, which rounds large integers
-		if b, err := json.Marshal(all); err == nil { // always encodable
+		var items []map[string]json.RawMessage           // not any, which rounds large integers
+		if b, err := json.Marshal(entries); err == nil { // always encodable
 			_ = json.Unmarshal(b, &items)
 		}
 		for _, item := range items {
@@ -234,31 +234,31 @@ func ExportVHost(v *meta.View, vhost string) map[string]any {
 	return out
 }
 
-// addVHost adds the objects in a vhost.
-func (d *File) addVHost(v *meta.View, vhost string) {
+// addVHostObjects adds the objects in a vhost.
+func (d *File) addVHostObjects(v *meta.View, vhost string) {
 	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
 		d.Parameters = append(d.Parameters, parameterDefinition{vhost, LimitsComponent, LimitsName, json.RawMessage(text), nil, ""})
 	}
 	for p := range v.OperatorPolicies(vhost) {
 		x := policyDefinition{Pattern: p.Pattern, ApplyTo: p.ApplyTo, Definition: api.Properties(p.Definition), Priority: p.Priority}
 		if b, err := json.Marshal(x); err == nil { // always encodable
-			d.Parameters = append(d.Parameters, parameterDefinition{vhost, PolicyComponent, p.Name, b, givenJSON(p.Definition, p.Given), ""})
+			d.Parameters = append(d.Parameters, parameterDefinition{vhost, PolicyComponent, p.Name, b, annotationJSON(p.Definition, p.Given), ""})
 		}
 	}
 	for _, p := range Links(v, vhost) {
 		d.Parameters = append(d.Parameters, parameterDefinition{vhost, p.Component, p.Name, json.RawMessage(p.Value), nil, p.User})
 	}
 	for p := range v.Policies(vhost) {
-		d.Policies = append(d.Policies, policyDefinition{vhost, p.Name, p.Pattern, p.ApplyTo, api.Properties(p.Definition), p.Priority, givenJSON(p.Definition, p.Given)})
+		d.Policies = append(d.Policies, policyDefinition{vhost, p.Name, p.Pattern, p.ApplyTo, api.Properties(p.Definition), p.Priority, annotationJSON(p.Definition, p.Given)})
 	}
 	for q := range v.EachQueue(vhost) {
 		if q.Durable { // other queues are lost with their connection or node
-			d.Queues = append(d.Queues, d.queue(v.VHost(vhost), q))
+			d.Queues = append(d.Queues, d.exportQueue(v.VHost(vhost), q))
 		}
 	}
 	for x := range v.EachExchange(vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") {
-			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, vhost, x.Type, x.Durable, x.AutoDelete, x.Internal, d.arguments(x.Args)})
+			d.Exchanges = append(d.Exchanges, exchangeDefinition{x.Name, vhost, x.Type, x.Durable, x.AutoDelete, x.Internal, d.exportArguments(x.Args)})
 		}
 	}
 	for b := range v.EachBinding(vhost) {
@@ -269,6 +269,6 @@ func (d *File) addVHost(v *meta.View, vhost string) {
 				continue
 			}
 		}
-		d.Bindings = append(d.Bindings, bindingDefinition{b.Source, vhost, b.Destination, kind, b.Key, d.arguments(b.Args)})
+		d.Bindings = append(d.Bindings, bindingDefinition{b.Source, vhost, b.Destination, kind, b.Key, d.exportArguments(b.Args)})
 	}
 }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// importersMax limits the concurrent declarations of queues, exchanges or bindings.
-	importersMax = 1024
+	// concurrentDeclarationsMax limits the concurrent declarations of queues, exchanges or bindings.
+	concurrentDeclarationsMax = 1024
 	// errorsShownMax limits the errors that are reported for one file.
 	errorsShownMax = 20
 )
@@ -30,7 +30,7 @@ type Cluster interface {
 	// AdministerAll validates and commits additive changes in order. It returns the number committed before
 	// the first error. Consecutive policies of a vhost are committed together, if they fit into one log
 	// entry.
-	AdministerAll(ctx context.Context, all []meta.Op) (made int, err error)
+	AdministerAll(ctx context.Context, ops []meta.Op) (committed int, err error)
 	// Passwords returns the node's password configuration.
 	Passwords() *Passwords
 	// CheckChange returns the error that AdministerAll would return. CheckDeclaration returns the error that
@@ -44,7 +44,7 @@ type Cluster interface {
 	// CheckLink validates the parameter of a link. If the parameter has a User, that user must have the
 	// permissions that the link needs in this cluster. The result is the key of a local source or destination
 	// that has no credentials of its own, or "" if there is none.
-	CheckLink(p meta.Parameter) (local string, err error)
+	CheckLink(p meta.Parameter) (localKey string, err error)
 	// Declare creates a queue, an exchange or a binding, unless it exists.
 	Declare(ctx context.Context, operator, vhost string, op mq.Op) error
 }
@@ -52,7 +52,7 @@ type Cluster interface {
 // Import applies a definitions file on behalf of the node, and returns the plan. It skips invalid links,
 // which must not keep a node from starting. If the file is invalid, the error is an api.Error.
 func Import(ctx context.Context, cluster Cluster, file []byte) (*Plan, error) {
-	p, err := read(file, &Plan{cluster: cluster, vhost: "/", linkPolicy: validLinks})
+	p, err := readPlan(file, &Plan{cluster: cluster, vhost: "/", linkPolicy: skipInvalidLinks})
 	if err != nil {
 		return nil, err
 	}
@@ -61,38 +61,38 @@ func Import(ctx context.Context, cluster Cluster, file []byte) (*Plan, error) {
 
 // Read validates a file, and plans its import. Entries that name no vhost belong to vhost.
 func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: vhost})
+	return readPlan(file, &Plan{cluster: cluster, vhost: vhost})
 }
 
 // ReadWithoutLinks is Read, but neither checks nor plans the parameters of shovels and upstreams.
 func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: noLinks})
+	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: skipAllLinks})
 }
 
 // ReadKeepingEmptyPolicies is like Read, but keeps a policy even if Warren supports none of its keys. As in
 // RabbitMQ, that policy then overrides policies of lower priority.
 func ReadKeepingEmptyPolicies(file []byte, cluster Cluster) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
+	return readPlan(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }
 
 // ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans server-named queues, because
 // their messages need them.
 func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: vhost, backup: true, linkPolicy: noLinks})
+	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, isBackup: true, linkPolicy: skipAllLinks})
 }
 
 // ReadInto plans the import of all vhost-scoped entries of a file into one vhost, as RabbitMQ does. It
 // ignores all other entries.
 func ReadInto(vhost string, file []byte, cluster Cluster) (*Plan, error) {
-	return read(file, &Plan{cluster: cluster, vhost: vhost, forceVHost: true})
+	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, forceVHost: true})
 }
 
-func read(file []byte, p *Plan) (*Plan, error) {
+func readPlan(file []byte, p *Plan) (*Plan, error) {
 	text, err := textfile.Decode(file)
 	if err != nil {
 		return nil, api.Refused(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
-	if err := p.read(text); err != nil {
+	if err := p.parseFile(text); err != nil {
 		return nil, api.Refused(api.ExitData, "Failed to parse the definitions: %v", err)
 	}
 	if len(p.errs) > 0 {
@@ -101,11 +101,11 @@ func read(file []byte, p *Plan) (*Plan, error) {
 	return p, nil
 }
 
-func joinErrors(all []string) string {
-	if more := len(all) - errorsShownMax; more > 0 {
-		all = append(all[:errorsShownMax:errorsShownMax], fmt.Sprintf("and %d more", more))
+func joinErrors(errs []string) string {
+	if omitted := len(errs) - errorsShownMax; omitted > 0 {
+		errs = append(errs[:errorsShownMax:errorsShownMax], fmt.Sprintf("and %d more", omitted))
 	}
-	return strings.Join(all, "\n")
+	return strings.Join(errs, "\n")
 }
 
 // Changes describes what Apply would create or update, one line each, in the order of the import.
@@ -113,27 +113,27 @@ func (p *Plan) Changes() (lines []string) {
 	for _, x := range slices.Concat(p.adminChanges, p.exchanges, p.queues, p.bindings, p.vhostLimits, p.links) {
 		switch {
 		case x.exists:
-		case updates(p.view, x.change):
-			lines = append(lines, "Update: "+x.what)
+		case updatesExisting(p.view, x.change):
+			lines = append(lines, "Update: "+x.description)
 		default:
-			lines = append(lines, "Create: "+x.what)
+			lines = append(lines, "Create: "+x.description)
 		}
 	}
 	return lines
 }
 
 // Policies returns the policies and operator policies that Apply would create or update.
-func (p *Plan) Policies() (all []meta.Policy) {
+func (p *Plan) Policies() (policies []meta.Policy) {
 	for _, x := range p.adminChanges {
 		if op, ok := x.change.(meta.PolicySet); ok {
-			all = append(all, op.Policy)
+			policies = append(policies, op.Policy)
 		}
 	}
-	return all
+	return policies
 }
 
-// updates reports whether op changes an object that exists in v.
-func updates(v *meta.View, op meta.Op) bool {
+// updatesExisting reports whether op changes an object that exists in v.
+func updatesExisting(v *meta.View, op meta.Op) bool {
 	switch op := op.(type) {
 	case meta.UserPut:
 		return v.User(op.Name) != nil
@@ -165,31 +165,31 @@ func updates(v *meta.View, op meta.Op) bool {
 // and importing the file again completes the rest.
 func (p *Plan) Apply(ctx context.Context, operator string) error {
 	total := len(p.adminChanges) + len(p.exchanges) + len(p.queues) + len(p.bindings) + len(p.vhostLimits) + len(p.links)
-	applied, err := p.changeAll(ctx, p.adminChanges)
+	applied, err := p.commitChanges(ctx, p.adminChanges)
 	if err != nil {
 		return importError(ctx, err, applied, total)
 	}
-	for _, all := range [][]plannedOp{p.exchanges, p.queues, p.bindings} {
-		n, err := p.declareAll(ctx, operator, all)
+	for _, ops := range [][]plannedOp{p.exchanges, p.queues, p.bindings} {
+		n, err := p.declareAll(ctx, operator, ops)
 		applied += n
 		if err != nil {
 			return importError(ctx, err, applied, total)
 		}
 	}
-	if n, err := p.changeAll(ctx, slices.Concat(p.vhostLimits, p.links)); err != nil {
+	if n, err := p.commitChanges(ctx, slices.Concat(p.vhostLimits, p.links)); err != nil {
 		return importError(ctx, err, applied+n, total)
 	}
 	return nil
 }
 
-// changeAll commits changes in order until one fails, and returns the number committed.
-func (p *Plan) changeAll(ctx context.Context, all []plannedOp) (applied int, err error) {
-	ops := make([]meta.Op, len(all))
+// commitChanges commits changes in order until one fails, and returns the number committed.
+func (p *Plan) commitChanges(ctx context.Context, planned []plannedOp) (applied int, err error) {
+	ops := make([]meta.Op, len(planned))
 	for i := range ops {
-		ops[i] = all[i].change
+		ops[i] = planned[i].change
 	}
 	if applied, err = p.cluster.AdministerAll(ctx, ops); err != nil && len(ops) > 0 { // the cluster can fail even if there are no changes
-		err = fmt.Errorf("%s: %w", all[min(applied, len(ops)-1)].what, err)
+		err = fmt.Errorf("%s: %w", planned[min(applied, len(ops)-1)].description, err)
 	}
 	return applied, err
 }
@@ -208,9 +208,9 @@ func importError(ctx context.Context, err error, applied, total int) error {
 
 // declareConcurrency returns how many of the objects may be declared at once. Concurrent declarations all pass the
 // check of a vhost's max-queues, so queues that would exceed that limit are declared one at a time.
-func declareConcurrency(v *meta.View, all []plannedOp) int {
+func declareConcurrency(v *meta.View, planned []plannedOp) int {
 	queues := map[string]int64{} // by vhost
-	for _, x := range all {
+	for _, x := range planned {
 		if q, ok := x.op.(mq.QueueDeclare); ok && v.Queue(x.vhost, q.Name) == nil {
 			queues[x.vhost]++
 		}
@@ -227,32 +227,32 @@ func declareConcurrency(v *meta.View, all []plannedOp) int {
 			return 1
 		}
 	}
-	return importersMax
+	return concurrentDeclarationsMax
 }
 
 // declareAll declares independent objects concurrently until one fails, and returns the number declared.
-func (p *Plan) declareAll(ctx context.Context, operator string, all []plannedOp) (declared int, err error) {
-	var done atomic.Int64
-	work, failed := errgroup.WithContext(ctx)
-	work.SetLimit(declareConcurrency(p.cluster.View(), all))
-	for _, x := range all {
-		if failed.Err() != nil {
+func (p *Plan) declareAll(ctx context.Context, operator string, planned []plannedOp) (declared int, err error) {
+	var declaredCount atomic.Int64
+	group, groupCtx := errgroup.WithContext(ctx)
+	group.SetLimit(declareConcurrency(p.cluster.View(), planned))
+	for _, x := range planned {
+		if groupCtx.Err() != nil {
 			break // declarations in progress continue
 		}
-		if q, ok := x.op.(mq.QueueDeclare); ok && p.backup {
+		if q, ok := x.op.(mq.QueueDeclare); ok && p.isBackup {
 			q.Restored = true
 			x.op = q
 		}
-		work.Go(func() error {
+		group.Go(func() error {
 			if err := p.cluster.Declare(ctx, operator, x.vhost, x.op); err != nil {
-				return fmt.Errorf("%s: %w", x.what, err)
+				return fmt.Errorf("%s: %w", x.description, err)
 			}
-			done.Add(1)
+			declaredCount.Add(1)
 			return nil
 		})
 	}
-	err = work.Wait()
-	if declared = int(done.Load()); err == nil && declared < len(all) {
+	err = group.Wait()
+	if declared = int(declaredCount.Load()); err == nil && declared < len(planned) {
 		err = ctx.Err() // ctx ended before all declarations started
 	}
 	return declared, err

@@ -27,11 +27,11 @@ const ValuesMax = 150_000
 // readJSON parses a text that consists of one JSON value.
 func readJSON(text string) (jsonValue, error) {
 	r := newJSONParser(text, 1)
-	all, err := r.entry(ValuesMax)
+	root, err := r.readEntry(ValuesMax)
 	if err != nil {
 		return jsonValue{}, err
 	}
-	return all, r.end()
+	return root, r.expectEOF()
 }
 
 // section is a value in the outermost object of a file. It is valid JSON, but not yet parsed.
@@ -44,33 +44,33 @@ type section struct {
 func readSections(text string, names []string) (map[string]section, error) {
 	r := newJSONParser(text, 1)
 	r.discard = true
-	if !strings.HasPrefix(strings.TrimLeft(text, space), "{") {
-		all, err := r.entry(math.MaxInt)
-		return nil, cmp.Or(err, r.end(), fmt.Errorf("line %d: a definitions file must be a JSON object", all.line))
+	if !strings.HasPrefix(strings.TrimLeft(text, jsonWhitespace), "{") {
+		root, err := r.readEntry(math.MaxInt)
+		return nil, cmp.Or(err, r.expectEOF(), fmt.Errorf("line %d: a definitions file must be a JSON object", root.line))
 	}
-	if _, err := r.token(); err != nil {
+	if _, err := r.readToken(); err != nil {
 		return nil, r.syntaxError(err)
 	}
 	sections := map[string]section{}
 	for r.depth = 1; r.d.More(); {
-		key, err := r.token()
+		key, err := r.readToken()
 		if err != nil {
 			return nil, r.syntaxError(err)
 		}
-		r.advanceTo(len(text) - len(strings.TrimLeft(text[r.offset:], space+":")))
-		from, line := r.offset, r.line
-		p, err := r.entry(math.MaxInt)
+		r.advanceTo(len(text) - len(strings.TrimLeft(text[r.offset:], jsonWhitespace+":")))
+		start, line := r.offset, r.line
+		p, err := r.readEntry(math.MaxInt)
 		if err != nil {
 			return nil, err
 		}
 		if name := key.(string); slices.Contains(names, name) { // keys are always strings
-			sections[name] = section{text[from:r.offset], line, p.line}
+			sections[name] = section{text[start:r.offset], line, p.line}
 		}
 	}
-	if _, err := r.token(); err != nil {
+	if _, err := r.readToken(); err != nil {
 		return nil, r.syntaxError(err)
 	}
-	return sections, r.end()
+	return sections, r.expectEOF()
 }
 
 // isList reports whether the section is a list. One that is missing or null is an empty list.
@@ -80,19 +80,19 @@ func (s section) isList() bool { return s.text == "" || s.text == "null" || s.te
 func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
 	return func(yield func(jsonValue, error) bool) {
 		r := newJSONParser(s.text, s.firstLine)
-		if t, _ := r.token(); t != json.Delim('[') {
+		if t, _ := r.readToken(); t != json.Delim('[') {
 			return
 		}
 		for r.d.More() {
-			if p, err := r.entry(limit); !yield(p, err) || err != nil {
+			if p, err := r.readEntry(limit); !yield(p, err) || err != nil {
 				return
 			}
 		}
 	}
 }
 
-// space is white space in JSON.
-const space = " \t\r\n"
+// jsonWhitespace is white space in JSON.
+const jsonWhitespace = " \t\r\n"
 
 // nestingMax limits the nesting of lists and objects.
 const nestingMax = 100
@@ -104,8 +104,8 @@ type jsonParser struct {
 	line   int // line number at offset
 	depth  int
 
-	values, limit int  // values read in the current entry, and their maximum
-	discard       bool // lists and objects are read, but stay empty
+	valueCount, valueLimit int  // values read in the current entry, and their maximum
+	discard                bool // lists and objects are read, but stay empty
 }
 
 func newJSONParser(text string, line int) *jsonParser {
@@ -114,32 +114,32 @@ func newJSONParser(text string, line int) *jsonParser {
 	return r
 }
 
-// entry reads a value that consists of at most limit values.
-func (r *jsonParser) entry(limit int) (jsonValue, error) {
-	r.values, r.limit = 0, limit
-	p, err := r.next()
+// readEntry reads a value that consists of at most limit values.
+func (r *jsonParser) readEntry(limit int) (jsonValue, error) {
+	r.valueCount, r.valueLimit = 0, limit
+	p, err := r.readValue()
 	if err != nil {
 		return jsonValue{}, r.syntaxError(err)
 	}
 	return p, nil
 }
 
-// end checks that nothing follows.
-func (r *jsonParser) end() error {
+// expectEOF checks that nothing follows.
+func (r *jsonParser) expectEOF() error {
 	if _, err := r.d.Token(); err != io.EOF {
 		return fmt.Errorf("line %d: unexpected text after the end of the JSON document", r.line)
 	}
 	return nil
 }
 
-// next reads a value.
-func (r *jsonParser) next() (jsonValue, error) {
-	t, err := r.token()
+// readValue reads a value.
+func (r *jsonParser) readValue() (jsonValue, error) {
+	t, err := r.readToken()
 	if err != nil {
 		return jsonValue{}, err
 	}
-	if r.values++; r.values > r.limit {
-		return jsonValue{}, fmt.Errorf("an object or a list has more than %d values", r.limit)
+	if r.valueCount++; r.valueCount > r.valueLimit {
+		return jsonValue{}, fmt.Errorf("an object or a list has more than %d values", r.valueLimit)
 	}
 	if r.depth++; r.depth > nestingMax {
 		return jsonValue{}, fmt.Errorf("lists and objects are nested more than %d levels deep", nestingMax)
@@ -149,7 +149,7 @@ func (r *jsonParser) next() (jsonValue, error) {
 	case json.Delim('['):
 		list := []jsonValue{}
 		for r.d.More() {
-			p, err := r.next()
+			p, err := r.readValue()
 			if err != nil {
 				return jsonValue{}, err
 			}
@@ -157,17 +157,17 @@ func (r *jsonParser) next() (jsonValue, error) {
 				list = append(list, p)
 			}
 		}
-		_, err := r.token()
+		_, err := r.readToken()
 		return jsonValue{r.line, list}, err
 	case json.Delim('{'):
 		object := map[string]jsonValue{}
 		line := r.line
 		for r.d.More() {
-			key, err := r.token()
+			key, err := r.readToken()
 			if err != nil {
 				return jsonValue{}, err
 			}
-			p, err := r.next()
+			p, err := r.readValue()
 			if err != nil {
 				return jsonValue{}, err
 			}
@@ -175,13 +175,13 @@ func (r *jsonParser) next() (jsonValue, error) {
 				object[key.(string)] = p // keys are always strings
 			}
 		}
-		_, err := r.token()
+		_, err := r.readToken()
 		return jsonValue{line, object}, err
 	}
 	return jsonValue{r.line, t}, nil
 }
 
-func (r *jsonParser) token() (json.Token, error) {
+func (r *jsonParser) readToken() (json.Token, error) {
 	t, err := r.d.Token()
 	r.advanceTo(int(r.d.InputOffset()))
 	return t, err
@@ -200,7 +200,7 @@ func (r *jsonParser) syntaxError(err error) error {
 		r.advanceTo(int(syntax.Offset))
 	}
 	if err == io.EOF || errors.Is(err, io.ErrUnexpectedEOF) {
-		return fmt.Errorf("line %d: unexpected end of file", 1+strings.Count(strings.TrimRight(r.text, space), "\n"))
+		return fmt.Errorf("line %d: unexpected end of file", 1+strings.Count(strings.TrimRight(r.text, jsonWhitespace), "\n"))
 	}
 	return fmt.Errorf("line %d: %w", r.line, err)
 }

@@ -25,15 +25,15 @@ func LinkComponents() []string {
 func IsLink(component string) bool { return slices.Contains(LinkComponents(), component) }
 
 // Links returns the parameters that define the links of a vhost. Their values may contain passwords.
-func Links(v *meta.View, vhost string) (all []*meta.Parameter) {
+func Links(v *meta.View, vhost string) (params []*meta.Parameter) {
 	for _, component := range LinkComponents() {
 		for p := range v.Parameters(component) {
 			if p.VHost == vhost {
-				all = append(all, p)
+				params = append(params, p)
 			}
 		}
 	}
-	return all
+	return params
 }
 
 // SetLink validates a link parameter that author wants to set, and returns the change that sets it. Every
@@ -54,18 +54,18 @@ func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (
 	if err != nil { // the parser's error could quote a password
 		return meta.ParameterSet{}, mq.Errorf(mq.PreconditionFailed, "Could not parse JSON document: the value is not valid JSON")
 	}
-	p := meta.Parameter{VHost: vhost, Component: component, Name: name, Value: canonical(parsed)}
+	p := meta.Parameter{VHost: vhost, Component: component, Name: name, Value: canonicalJSON(parsed)}
 	restricted := author != nil && !author.Has("administrator")
 	if restricted && author.Rights == nil {
 		p.User = author.Name
 	}
-	local, err := c.CheckLink(p)
+	localKey, err := c.CheckLink(p)
 	if err != nil {
 		return meta.ParameterSet{}, err
 	}
-	if restricted && p.User == "" && local != "" {
+	if restricted && p.User == "" && localKey != "" {
 		return meta.ParameterSet{}, mq.Errorf(mq.AccessRefused, "%s: a link cannot log in as '%s', who is a user of an external backend. "+
-			"Put a user name and password into the URI, or ask an administrator to set the parameter", local, author.Name)
+			"Put a user name and password into the URI, or ask an administrator to set the parameter", localKey, author.Name)
 	}
 	if restricted { // also for an external user, because a link without a User has the privileges of a loopback client
 		p.User = author.Name
@@ -73,8 +73,8 @@ func SetLink(c Cluster, author *mq.User, vhost, component, name, value string) (
 	return meta.ParameterSet{Parameter: p}, nil
 }
 
-// canonical returns JSON with sorted and unique keys, so that equal values have equal texts.
-func canonical(p jsonValue) string {
+// canonicalJSON returns JSON with sorted and unique keys, so that equal values have equal texts.
+func canonicalJSON(p jsonValue) string {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)     // URIs contain &
@@ -86,26 +86,26 @@ func canonical(p jsonValue) string {
 type linkPolicy uint8
 
 const (
-	allLinks   linkPolicy = iota // an invalid link is an error
-	validLinks                   // an invalid link is skipped
-	noLinks
+	requireValidLinks linkPolicy = iota // an invalid link is an error
+	skipInvalidLinks                    // an invalid link is skipped
+	skipAllLinks
 )
 
 // planLink plans a parameter that defines links.
 func (p *Plan) planLink(r *record, component, name string) {
-	vhost := p.vhostOf(r)
-	r.what = describeLink(entryKey{Name: name, Component: component, VHost: vhost})
-	if p.linkPolicy == noLinks {
-		p.SkippedLinks = append(p.SkippedLinks, r.what)
+	vhost := p.requireVHost(r)
+	r.description = describeLink(entryKey{Name: name, Component: component, VHost: vhost})
+	if p.linkPolicy == skipAllLinks {
+		p.SkippedLinks = append(p.SkippedLinks, r.description)
 		return
 	}
-	op, err := SetLink(p.cluster, nil, vhost, component, name, canonical(r.fields["value"]))
+	op, err := SetLink(p.cluster, nil, vhost, component, name, canonicalJSON(r.fields["value"]))
 	if err != nil {
-		if text := strings.Join(strings.Fields(reasonOf(err)), " "); p.linkPolicy == validLinks || p.view.Level() < meta.LevelLinks {
-			p.SkippedLinks = append(p.SkippedLinks, r.what)
-			p.skip(r, "%s: %s", r.what, text)
+		if text := strings.Join(strings.Fields(errorReason(err)), " "); p.linkPolicy == skipInvalidLinks || p.view.Level() < meta.LevelLinks {
+			p.SkippedLinks = append(p.SkippedLinks, r.description)
+			p.recordSkipped(r, "%s: %s", r.description, text)
 		} else {
-			p.errs.add(r.line, "%s: %s", r.what, text)
+			p.errs.add(r.line, "%s: %s", r.description, text)
 		}
 		return
 	}
@@ -117,13 +117,13 @@ func (p *Plan) planLink(r *record, component, name string) {
 		op.User = old.User
 	}
 	if !p.view.Unchanged(op) {
-		p.planChange(&p.links, r, r.what, op)
+		p.planChange(&p.links, r, r.description, op)
 	}
 }
 
-func reasonOf(err error) string {
-	if refused, ok := errors.AsType[*mq.Error](err); ok {
-		return strings.TrimPrefix(refused.Text, "Validation failed")
+func errorReason(err error) string {
+	if mqErr, ok := errors.AsType[*mq.Error](err); ok {
+		return strings.TrimPrefix(mqErr.Text, "Validation failed")
 	}
 	return err.Error()
 }
@@ -133,31 +133,31 @@ func describeLink(x entryKey) string {
 }
 
 // NewLinks describes the parameters of links that Apply adds or changes.
-func (p *Plan) NewLinks() (all []string) {
+func (p *Plan) NewLinks() (descriptions []string) {
 	for _, x := range p.links {
-		all = append(all, x.what)
+		descriptions = append(descriptions, x.description)
 	}
-	return all
+	return descriptions
 }
 
 // OnlyLinks returns a definitions file that contains only the links of file, and a description of each link.
 // If vhost is not nil, only the links of that vhost are included.
 func OnlyLinks(file []byte, vhost *string) (links []byte, names []string, err error) {
-	var all, selected struct {
+	var parsed, selected struct {
 		Parameters []json.RawMessage `json:"parameters"`
 		ClusterID  string            `json:"original_cluster_id,omitempty"`
 	}
-	if err := json.Unmarshal(file, &all); err != nil {
+	if err := json.Unmarshal(file, &parsed); err != nil {
 		return nil, nil, err
 	}
-	for _, text := range all.Parameters {
+	for _, text := range parsed.Parameters {
 		var x entryKey
 		if err := json.Unmarshal(text, &x); err != nil {
 			return nil, nil, fmt.Errorf("parameters: %w", err)
 		}
 		if IsLink(x.Component) && (vhost == nil || x.VHost == *vhost) {
-			if x.Component == ShovelComponent && all.ClusterID != "" {
-				text = withOriginalCluster(text, all.ClusterID)
+			if x.Component == ShovelComponent && parsed.ClusterID != "" {
+				text = withOriginalCluster(text, parsed.ClusterID)
 			}
 			selected.Parameters, names = append(selected.Parameters, text), append(names, describeLink(x))
 		}

@@ -12,15 +12,15 @@ type Names struct{ Defined, Users, VHosts []string }
 // NamesOf collects the distinct names in a file. It skips the parts that Read would reject.
 func NamesOf(file []byte) (n Names) {
 	text, _ := textfile.Decode(file)
-	all, _ := readJSON(text)
-	sections, _ := all.v.(map[string]jsonValue)
+	root, _ := readJSON(text)
+	sections, _ := root.v.(map[string]jsonValue)
 	for section, content := range sections {
 		list, _ := content.v.([]jsonValue)
 		for _, item := range list {
 			fields, _ := item.v.(map[string]jsonValue)
-			add := func(to *[]string, key string) {
+			add := func(names *[]string, key string) {
 				if name, ok := fields[key].v.(string); ok {
-					*to = append(*to, name)
+					*names = append(*names, name)
 				}
 			}
 			add(&n.Users, "user")

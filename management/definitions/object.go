@@ -19,7 +19,7 @@ type Object struct {
 
 // ParseObject reads an object. An empty text, "" and null stand for an empty object.
 func ParseObject(text []byte) (*Object, error) {
-	o := &Object{record: record{line: 1, what: "body"}}
+	o := &Object{record: record{line: 1, description: "body"}}
 	o.errs = &o.ownErrs
 	if t := strings.TrimSpace(string(text)); t == "" || t == `""` || t == "null" {
 		return o, nil
@@ -48,7 +48,7 @@ func (o *Object) Table(key string) mq.Table            { return o.table(key) }
 
 // Object returns a nested object. Its errors are recorded in o.
 func (o *Object) Object(key string) *Object {
-	return &Object{record: record{line: 1, what: key, fields: o.object(key), errs: o.errs}}
+	return &Object{record: record{line: 1, description: key, fields: o.object(key), errs: o.errs}}
 }
 
 // ShortString returns a string of at most 255 bytes, such as a routing key.

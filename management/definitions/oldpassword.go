@@ -42,7 +42,7 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 	if text == "forever" {
 		return 0, nil
 	}
-	end, err := time.Parse(time.RFC3339, text)
+	expiry, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		rest, duration := text, time.Duration(0)
 		if m := daysPattern.FindStringSubmatch(text); m != nil {
@@ -50,18 +50,18 @@ func ParseUntil(text string, now time.Time) (ms int64, err error) {
 			rest, duration = m[2], time.Duration(n)*24*time.Hour
 		}
 		if rest != "" || duration == 0 {
-			more, err := time.ParseDuration(rest)
+			restDuration, err := time.ParseDuration(rest)
 			if err != nil {
 				return 0, fmt.Errorf("'%s' is neither a duration (12h, 7d), nor a time (2027-01-31T12:00:00Z), nor 'forever'", text)
 			}
-			duration += more
+			duration += restDuration
 		}
-		end = now.Add(duration)
+		expiry = now.Add(duration)
 	}
-	if !end.After(now) {
+	if !expiry.After(now) {
 		return 0, fmt.Errorf("'%s' is not in the future", text)
 	}
-	return end.Unix() * 1000, nil
+	return expiry.Unix() * 1000, nil
 }
 
 // planOldPassword plans the old password of a user. If passwordChanged is set, the import's password change
@@ -70,22 +70,22 @@ func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 	if !r.has("old_password") {
 		return
 	}
-	nested := &record{line: r.line, fields: r.object("old_password"), errs: r.errs, what: "old password of " + r.what}
+	nested := &record{line: r.line, fields: r.object("old_password"), errs: r.errs, description: "old password of " + r.description}
 	op := meta.OldPasswordPut{OldPassword: meta.OldPassword{User: user}}
 	if op.Hash = nested.requiredText("password_hash"); op.Hash == "" {
 		return
 	}
-	op.Algorithm = p.algorithm(nested, op.Hash)
+	op.Algorithm = p.readHashAlgorithm(nested, op.Hash)
 	if text := nested.text("until", ""); text != "" {
-		end, err := time.Parse(time.RFC3339, text)
+		expiry, err := time.Parse(time.RFC3339, text)
 		if err != nil {
 			nested.addTypeError("until", "a time such as 2027-01-31T12:00:00Z")
 		}
-		if op.UntilMs = end.UnixMilli(); !end.After(time.Now()) {
+		if op.UntilMs = expiry.UnixMilli(); !expiry.After(time.Now()) {
 			return
 		}
 	}
 	if passwordChanged || !p.view.Unchanged(op) {
-		p.planAdminChange(r, nested.what, op)
+		p.planAdminChange(r, nested.description, op)
 	}
 }

@@ -23,7 +23,7 @@ type Plan struct {
 	view              *meta.View
 	vhost             string // for entries that name no vhost
 	forceVHost        bool   // import all entries into vhost, ignoring the vhosts that they name
-	backup            bool   // the file is from a backup, and messages follow
+	isBackup          bool   // the file is from a backup, and messages follow
 	keepEmptyPolicies bool   // see ReadKeepingEmptyPolicies
 	fromWarren        bool
 
@@ -37,13 +37,13 @@ type Plan struct {
 	SkippedStreams bool
 	errs           errorList
 
-	adminChanges                []plannedOp // users, vhosts, permissions, policies and global parameters
-	exchanges, queues, bindings []plannedOp
-	vhostLimits                 []plannedOp // applied after the queues, because a vhost may have more queues than its limit allows
-	links                       []plannedOp // applied after the queues, because a link would declare a missing queue without its arguments
-	hasVHost, hasUser           map[string]bool
-	vhosts                      map[string]*meta.VHost // including planned changes
-	hasQueue, hasExchange       map[objectKey]mq.Op    // the declarations that are planned
+	adminChanges                    []plannedOp // users, vhosts, permissions, policies and global parameters
+	exchanges, queues, bindings     []plannedOp
+	vhostLimits                     []plannedOp // applied after the queues, because a vhost may have more queues than its limit allows
+	links                           []plannedOp // applied after the queues, because a link would declare a missing queue without its arguments
+	plannedVHosts, plannedUsers     map[string]bool
+	vhosts                          map[string]*meta.VHost // including planned changes
+	plannedQueues, plannedExchanges map[objectKey]mq.Op    // the declarations that are planned
 }
 
 // errorsMax is the number of errors after which the rest of a file is not read.
@@ -54,17 +54,17 @@ type objectKey struct{ vhost, name string }
 
 // plannedOp is one planned metadata change or declaration.
 type plannedOp struct {
-	what   string
-	change meta.Op // for a metadata change
-	vhost  string
-	op     mq.Op // for a declaration
-	exists bool  // the binding exists; it is declared anyway, because the View may be stale
+	description string
+	change      meta.Op // for a metadata change
+	vhost       string
+	op          mq.Op // for a declaration
+	exists      bool  // the binding exists; it is declared anyway, because the View may be stale
 }
 
-// read parses a file. The plan can be applied if no errors were recorded.
-func (p *Plan) read(text string) error {
-	p.view, p.hasVHost, p.hasUser = p.cluster.View(), map[string]bool{}, map[string]bool{}
-	p.hasQueue, p.hasExchange = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
+// parseFile parses a file. The plan can be applied if no errors were recorded.
+func (p *Plan) parseFile(text string) error {
+	p.view, p.plannedVHosts, p.plannedUsers = p.cluster.View(), map[string]bool{}, map[string]bool{}
+	p.plannedQueues, p.plannedExchanges = map[objectKey]mq.Op{}, map[objectKey]mq.Op{}
 	p.vhosts = map[string]*meta.VHost{}
 	names := []string{"product_name", "parameters", "policies", "exchanges", "queues", "bindings"}
 	if !p.forceVHost {
@@ -74,9 +74,9 @@ func (p *Plan) read(text string) error {
 	if err != nil {
 		return err
 	}
-	p.fromWarren = p.backup || sections["product_name"].text == `"Warren"`
+	p.fromWarren = p.isBackup || sections["product_name"].text == `"Warren"`
 	limit := ValuesMax
-	if p.backup {
+	if p.isBackup {
 		limit = math.MaxInt // clients that used a larger frame_max may have declared larger tables
 	}
 	for _, s := range []struct {
@@ -86,7 +86,9 @@ func (p *Plan) read(text string) error {
 		{"users", "user", p.planUser}, {"vhosts", "vhost", p.planVHost},
 		{"permissions", "permission", p.planPermission}, {"topic_permissions", "topic permission", p.planTopicPermission},
 		{"parameters", "parameter", p.planParameter}, {"global_parameters", "global parameter", p.planGlobalParameter},
-		{"policies", "policy", func(r *record) { p.planPolicy(r, r.requiredText("name"), p.vhostOf(r), false, r.table(givenField)) }},
+		{"policies", "policy", func(r *record) {
+			p.planPolicy(r, r.requiredText("name"), p.requireVHost(r), false, r.table(annotationField))
+		}},
 		{"exchanges", "exchange", p.planExchange}, {"queues", "queue", p.planQueue}, {"bindings", "binding", p.planBinding},
 	} {
 		if !sections[s.name].isList() {
@@ -98,10 +100,10 @@ func (p *Plan) read(text string) error {
 				return err
 			}
 			i++
-			r := &record{line: item.line, errs: &p.errs, what: fmt.Sprintf("%s %d", s.singular, i), stored: p.backup}
+			r := &record{line: item.line, errs: &p.errs, description: fmt.Sprintf("%s %d", s.singular, i), fromBackup: p.isBackup}
 			var ok bool
 			if r.fields, ok = item.v.(map[string]jsonValue); !ok {
-				p.errs.add(item.line, "%s: not an object", r.what)
+				p.errs.add(item.line, "%s: not an object", r.description)
 				continue
 			}
 			s.plan(r)
@@ -118,40 +120,40 @@ func (x plannedOp) policyVHost() string {
 	return op.VHost
 }
 
-func (p *Plan) planAdminChange(r *record, what string, op meta.Op) {
-	p.planChange(&p.adminChanges, r, what, op)
+func (p *Plan) planAdminChange(r *record, description string, op meta.Op) {
+	p.planChange(&p.adminChanges, r, description, op)
 }
 
-func (p *Plan) planChange(all *[]plannedOp, r *record, what string, op meta.Op) {
+func (p *Plan) planChange(ops *[]plannedOp, r *record, description string, op meta.Op) {
 	if err := p.cluster.CheckChange(op); err != nil {
-		p.errs.add(r.line, "%s: %v", what, err)
+		p.errs.add(r.line, "%s: %v", description, err)
 		return
 	}
-	*all = append(*all, plannedOp{what: what, change: op})
+	*ops = append(*ops, plannedOp{description: description, change: op})
 }
 
-func (p *Plan) skip(r *record, format string, args ...any) {
+func (p *Plan) recordSkipped(r *record, format string, args ...any) {
 	p.Skipped = append(p.Skipped, fmt.Sprintf(format, args...)+fmt.Sprintf(" (line %d)", r.line))
 }
 
-// vhostOf returns a record's vhost, which must exist or be planned.
-func (p *Plan) vhostOf(r *record) string {
+// requireVHost returns a record's vhost, which must exist or be planned.
+func (p *Plan) requireVHost(r *record) string {
 	name := p.vhost
 	if !p.forceVHost {
 		name = r.text("vhost", p.vhost)
 	}
-	if !p.hasVHost[name] && p.view.VHost(name) == nil {
-		r.errs.add(r.line, "%s: vhost '%s' exists neither in the cluster nor in the file", r.what, name)
-		p.hasVHost[name] = true // report the error only once
+	if !p.plannedVHosts[name] && p.view.VHost(name) == nil {
+		r.errs.add(r.line, "%s: vhost '%s' exists neither in the cluster nor in the file", r.description, name)
+		p.plannedVHosts[name] = true // report the error only once
 	}
 	return name
 }
 
-func (p *Plan) userOf(r *record) string {
+func (p *Plan) requireUser(r *record) string {
 	name := r.requiredText("user")
-	if !p.hasUser[name] && p.view.User(name) == nil && name != "" {
-		r.errs.add(r.line, "%s: user '%s' exists neither in the cluster nor in the file", r.what, name)
-		p.hasUser[name] = true
+	if !p.plannedUsers[name] && p.view.User(name) == nil && name != "" {
+		r.errs.add(r.line, "%s: user '%s' exists neither in the cluster nor in the file", r.description, name)
+		p.plannedUsers[name] = true
 	}
 	return name
 }
@@ -159,25 +161,25 @@ func (p *Plan) userOf(r *record) string {
 // planUser plans a user. An existing user keeps the fields that the file omits.
 func (p *Plan) planUser(r *record) {
 	name := r.requiredText("name")
-	r.what = fmt.Sprintf("user '%s'", name)
-	p.hasUser[name] = true
+	r.description = fmt.Sprintf("user '%s'", name)
+	p.plannedUsers[name] = true
 	old := p.view.User(name)
 	op := meta.UserPut{Name: name}
 	if old != nil {
 		op = meta.UserPut(*old)
 	}
-	password, hashed := r.text("password", ""), r.text("password_hash", "")
+	password, hash := r.text("password", ""), r.text("password_hash", "")
 	switch {
-	case password != "" && hashed != "":
+	case password != "" && hash != "":
 		r.addTypeError("password", "omitted if 'password_hash' is given")
 	case password != "":
-		chosen, err := p.cluster.Passwords().NewIfChanged((*meta.User)(&op).Password(), password)
+		newPassword, err := p.cluster.Passwords().NewIfChanged((*meta.User)(&op).Password(), password)
 		if err != nil {
-			p.errs.add(r.line, "%s: %v", r.what, err)
+			p.errs.add(r.line, "%s: %v", r.description, err)
 		}
-		op.PasswordHash, op.Algorithm = chosen.Hash, chosen.Algorithm
-	case hashed != "":
-		op.PasswordHash, op.Algorithm = hashed, p.algorithm(r, hashed)
+		op.PasswordHash, op.Algorithm = newPassword.Hash, newPassword.Algorithm
+	case hash != "":
+		op.PasswordHash, op.Algorithm = hash, p.readHashAlgorithm(r, hash)
 	case r.has("password_hash") && op.PasswordHash != "": // an empty hash removes the password
 		op.PasswordHash, op.Algorithm = "", ""
 	}
@@ -190,38 +192,38 @@ func (p *Plan) planUser(r *record) {
 		op.Tags = []string{"administrator"}
 	}
 	if old == nil || !slices.Equal(op.Tags, old.Tags) || op.PasswordHash != old.PasswordHash || op.Algorithm != old.Algorithm {
-		p.planAdminChange(r, r.what, op)
+		p.planAdminChange(r, r.description, op)
 	}
 	p.planOldPassword(r, name, old == nil || op.PasswordHash != old.PasswordHash)
-	if limits := p.limits(r, "limits", UserLimitNames()); len(limits) > 0 {
-		p.addLimits(&p.adminChanges, r, "limits of "+r.what, meta.UserLimits(name), limits)
+	if limits := p.parseLimits(r, "limits", UserLimitNames()); len(limits) > 0 {
+		p.planLimits(&p.adminChanges, r, "limits of "+r.description, meta.UserLimits(name), limits)
 	}
 }
 
-// algorithm returns the algorithm of a password hash. Old files omit it, so it is inferred from the hash's
+// readHashAlgorithm returns the algorithm of a password hash. Old files omit it, so it is inferred from the hash's
 // length.
-func (p *Plan) algorithm(r *record, hashed string) string {
-	if _, err := base64.StdEncoding.DecodeString(hashed); err != nil {
+func (p *Plan) readHashAlgorithm(r *record, hash string) string {
+	if _, err := base64.StdEncoding.DecodeString(hash); err != nil {
 		r.addTypeError("password_hash", "in base64, as printed by hash_password")
 	}
-	name := r.text("hashing_algorithm", meta.AlgorithmOf(hashed))
+	name := r.text("hashing_algorithm", meta.AlgorithmOf(hash))
 	if meta.SaltBytes(name) == 0 {
 		r.addTypeError("hashing_algorithm", "one of "+meta.HashAlgorithms)
 	}
 	return name
 }
 
-// limits parses an object of integer limits.
-func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
+// parseLimits parses an object of integer limits.
+func (p *Plan) parseLimits(r *record, key string, validNames []string) map[string]int64 {
 	object := r.object(key)
 	limits := map[string]int64{}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		n, ok := parseInteger(object[name].v)
 		switch {
-		case !slices.Contains(known, name):
-			p.skip(r, "limit '%s' of %s: Warren does not support this limit", name, r.what)
+		case !slices.Contains(validNames, name):
+			p.recordSkipped(r, "limit '%s' of %s: Warren does not support this limit", name, r.description)
 		case !ok:
-			p.errs.add(object[name].line, "%s: limit '%s' must be an integer", r.what, name)
+			p.errs.add(object[name].line, "%s: limit '%s' must be an integer", r.description, name)
 		default:
 			limits[name] = n
 		}
@@ -229,40 +231,40 @@ func (p *Plan) limits(r *record, key string, known []string) map[string]int64 {
 	return limits
 }
 
-// addLimits plans limits in addition to the existing ones.
-func (p *Plan) addLimits(to *[]plannedOp, r *record, what, setting string, limits map[string]int64) {
-	all := map[string]int64{}
+// planLimits plans limits in addition to the existing ones.
+func (p *Plan) planLimits(ops *[]plannedOp, r *record, description, setting string, limits map[string]int64) {
+	merged := map[string]int64{}
 	if text, ok := p.view.Setting(setting); ok {
-		_ = json.Unmarshal([]byte(text), &all) // written by PutLimits
+		_ = json.Unmarshal([]byte(text), &merged) // written by PutLimits
 	}
-	before := maps.Clone(all)
-	maps.Copy(all, limits)
-	if maps.Equal(all, before) {
+	before := maps.Clone(merged)
+	maps.Copy(merged, limits)
+	if maps.Equal(merged, before) {
 		return
 	}
-	op, err := PutLimits(setting, all)
+	op, err := PutLimits(setting, merged)
 	if err != nil {
-		p.errs.add(r.line, "%s: %v", what, err)
+		p.errs.add(r.line, "%s: %v", description, err)
 		return
 	}
-	p.planChange(to, r, what, op)
+	p.planChange(ops, r, description, op)
 }
 
 // NewTags returns the tags of a vhost after an update. Warren stores the deletion protection as a tag and
 // RabbitMQ does not, so clients do not resend it, and it is preserved here.
-func NewTags(old *meta.VHost, given []string) []string {
-	if old != nil && old.Protected() && !slices.Contains(given, meta.ProtectedTag) {
-		return append(given, meta.ProtectedTag)
+func NewTags(old *meta.VHost, tags []string) []string {
+	if old != nil && old.Protected() && !slices.Contains(tags, meta.ProtectedTag) {
+		return append(tags, meta.ProtectedTag)
 	}
-	return given
+	return tags
 }
 
 // planVHost plans a vhost. Newer files have its properties in the field "metadata".
 func (p *Plan) planVHost(r *record) {
 	name := r.requiredText("name")
-	r.what = fmt.Sprintf("vhost '%s'", name)
-	p.hasVHost[name] = true
-	props := &record{line: r.line, fields: maps.Clone(r.object("metadata")), errs: r.errs, what: r.what}
+	r.description = fmt.Sprintf("vhost '%s'", name)
+	p.plannedVHosts[name] = true
+	props := &record{line: r.line, fields: maps.Clone(r.object("metadata")), errs: r.errs, description: r.description}
 	if props.fields == nil {
 		props.fields = map[string]jsonValue{}
 	}
@@ -286,64 +288,64 @@ func (p *Plan) planVHost(r *record) {
 	}
 	p.vhosts[name] = (*meta.VHost)(&op)
 	if old == nil || op.Description != old.Description || op.DefaultQueueType != old.DefaultQueueType || !slices.Equal(op.Tags, old.Tags) {
-		p.planAdminChange(r, r.what, op)
+		p.planAdminChange(r, r.description, op)
 	}
 	if op := (meta.TracingSet{VHost: name, On: true}); r.flag("tracing", false) && !p.view.Unchanged(op) {
-		p.planAdminChange(r, "tracing of "+r.what, op)
+		p.planAdminChange(r, "tracing of "+r.description, op)
 	}
 }
 
 func (p *Plan) planPermission(r *record) {
-	op := meta.PermissionSet{User: p.userOf(r), VHost: p.vhostOf(r)}
-	r.what = fmt.Sprintf("permissions of user '%s' in vhost '%s'", op.User, op.VHost)
+	op := meta.PermissionSet{User: p.requireUser(r), VHost: p.requireVHost(r)}
+	r.description = fmt.Sprintf("permissions of user '%s' in vhost '%s'", op.User, op.VHost)
 	op.Configure, op.Write, op.Read = r.requiredText("configure"), r.requiredText("write"), r.requiredText("read")
 	if old := p.view.Permission(op.User, op.VHost); old == nil || *old != meta.Permission(op) {
-		p.planAdminChange(r, r.what, op)
+		p.planAdminChange(r, r.description, op)
 	}
 }
 
 func (p *Plan) planTopicPermission(r *record) {
-	op := meta.TopicPermissionSet{User: p.userOf(r), VHost: p.vhostOf(r), Exchange: r.text("exchange", "")}
-	r.what = fmt.Sprintf("topic permissions of user '%s' in vhost '%s'", op.User, op.VHost)
+	op := meta.TopicPermissionSet{User: p.requireUser(r), VHost: p.requireVHost(r), Exchange: r.text("exchange", "")}
+	r.description = fmt.Sprintf("topic permissions of user '%s' in vhost '%s'", op.User, op.VHost)
 	if op.Write, op.Read = r.requiredText("write"), r.requiredText("read"); !p.view.Unchanged(op) {
-		p.planAdminChange(r, r.what, op)
+		p.planAdminChange(r, r.description, op)
 	}
 }
 
 // planParameter plans a runtime parameter. Those of unsupported components are skipped.
 func (p *Plan) planParameter(r *record) {
 	component, name := r.requiredText("component"), r.requiredText("name")
-	r.what = fmt.Sprintf("parameter '%s' of component '%s'", name, component)
+	r.description = fmt.Sprintf("parameter '%s' of component '%s'", name, component)
 	switch {
 	case IsLink(component):
 		p.planLink(r, component, name)
 	case component == LimitsComponent:
-		vhost := p.vhostOf(r)
-		if limits := p.limits(r, "value", VHostLimitNames()); len(limits) > 0 {
-			p.addLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimits(vhost), limits)
+		vhost := p.requireVHost(r)
+		if limits := p.parseLimits(r, "value", VHostLimitNames()); len(limits) > 0 {
+			p.planLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimits(vhost), limits)
 		}
 	case component == PolicyComponent:
-		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, what: r.what}
-		p.planPolicy(nested, name, p.vhostOf(r), true, r.table(givenField))
+		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, description: r.description}
+		p.planPolicy(nested, name, p.requireVHost(r), true, r.table(annotationField))
 	default:
-		p.skip(r, "%s: Warren does not support this component", r.what)
+		p.recordSkipped(r, "%s: Warren does not support this component", r.description)
 	}
 }
 
 func (p *Plan) planGlobalParameter(r *record) {
 	name := r.requiredText("name")
-	r.what = fmt.Sprintf("global parameter '%s'", name)
+	r.description = fmt.Sprintf("global parameter '%s'", name)
 	if !r.has("value") {
-		p.errs.add(r.line, "%s: no value given", r.what)
+		p.errs.add(r.line, "%s: no value given", r.description)
 		return
 	}
 	value, err := json.Marshal(plainJSON(r.fields["value"]))
 	if err != nil {
-		p.errs.add(r.line, "%s: %v", r.what, err)
+		p.errs.add(r.line, "%s: %v", r.description, err)
 		return
 	}
 	if current, ok := p.view.Setting(meta.GlobalParameter(name)); !ok || !sameJSON(current, value) {
-		p.planAdminChange(r, r.what, meta.SettingPut{Name: meta.GlobalParameter(name), Value: string(value)})
+		p.planAdminChange(r, r.description, meta.SettingPut{Name: meta.GlobalParameter(name), Value: string(value)})
 	}
 }
 
@@ -369,17 +371,17 @@ func isUnsupportedPolicyKey(key string) bool {
 	return false
 }
 
-func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq.Table) {
-	r.what = fmt.Sprintf("policy '%s' in vhost '%s'", name, vhost)
+func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, annotation mq.Table) {
+	r.description = fmt.Sprintf("policy '%s' in vhost '%s'", name, vhost)
 	if operator {
-		r.what = "operator " + r.what
+		r.description = "operator " + r.description
 	}
 	policy := meta.Policy{
 		VHost: vhost, Name: name, Operator: operator, Pattern: r.requiredText("pattern"), ApplyTo: r.text("apply-to", meta.ApplyToAll),
 		Priority: r.integer("priority", 0),
 	}
-	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", given)
-	var unknown []string
+	policy.Definition, policy.Given = annotate(p.view, r.table("definition"), "", annotation)
+	var droppedKeys []string
 	policy.Definition = slices.DeleteFunc(policy.Definition, func(f mq.Field) bool {
 		// Mirroring keys ("ha-") are kept in a regular policy if the file comes from Warren, which accepts
 		// such policies. The keys have no effect, but the policy overrides policies of lower priority.
@@ -390,81 +392,81 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, given mq
 		}
 		drop = drop || strings.HasPrefix(f.Key, "federation-") && p.view.Level() < meta.LevelLinks // federation upstreams are skipped at this level too
 		if drop {
-			unknown = append(unknown, f.Key)
+			droppedKeys = append(droppedKeys, f.Key)
 		}
 		return drop
 	})
-	if len(unknown) > 0 && len(policy.Definition) == 0 {
+	if len(droppedKeys) > 0 && len(policy.Definition) == 0 {
 		if !p.keepEmptyPolicies {
-			p.skip(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.what, strings.Join(unknown, ", "))
+			p.recordSkipped(r, "%s: Warren supports none of its keys: %s; policies of lower priority apply instead", r.description, strings.Join(droppedKeys, ", "))
 			return
 		}
 		// A policy cannot be empty, so use a placeholder key that has no effect and is also valid in operator
 		// policies.
 		policy.Definition, policy.Given = mq.Table{{Key: "max-in-memory-length", Value: int64(0)}}, nil
 	}
-	for _, key := range unknown {
-		p.skip(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.what)
+	for _, key := range droppedKeys {
+		p.recordSkipped(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.description)
 	}
 	if op := (meta.PolicySet{Policy: policy}); !p.view.Unchanged(op) {
-		p.planAdminChange(r, r.what, op)
+		p.planAdminChange(r, r.description, op)
 	}
 }
 
 // newObjectKey returns the key of a queue or an exchange, and whether it neither exists nor is planned
 // already.
-func (p *Plan) newObjectKey(r *record, kind string, has map[objectKey]mq.Op, exists func(objectKey) bool) (objectKey, bool) {
-	key := objectKey{name: r.requiredText("name"), vhost: p.vhostOf(r)}
-	r.what = fmt.Sprintf("%s '%s' in vhost '%s'", kind, key.name, key.vhost)
-	return key, has[key] == nil && !exists(key)
+func (p *Plan) newObjectKey(r *record, kind string, planned map[objectKey]mq.Op, exists func(objectKey) bool) (objectKey, bool) {
+	key := objectKey{name: r.requiredText("name"), vhost: p.requireVHost(r)}
+	r.description = fmt.Sprintf("%s '%s' in vhost '%s'", kind, key.name, key.vhost)
+	return key, planned[key] == nil && !exists(key)
 }
 
 // planDeclaration plans a queue or an exchange. It is skipped if it needs an unsupported feature.
-func (p *Plan) planDeclaration(r *record, all *[]plannedOp, has map[objectKey]mq.Op, key objectKey, op mq.Op) {
+func (p *Plan) planDeclaration(r *record, ops *[]plannedOp, planned map[objectKey]mq.Op, key objectKey, op mq.Op) {
 	err := p.cluster.CheckDeclaration(key.vhost, op)
-	var refused *mq.Error
+	var mqErr *mq.Error
 	switch {
-	case errors.As(err, &refused) && refused.Code == mq.NotImplemented:
-		p.skip(r, "%s: %s", r.what, refused.Text)
+	case errors.As(err, &mqErr) && mqErr.Code == mq.NotImplemented:
+		p.recordSkipped(r, "%s: %s", r.description, mqErr.Text)
 	case err != nil:
-		p.errs.add(r.line, "%s: %v", r.what, err)
+		p.errs.add(r.line, "%s: %v", r.description, err)
 	default:
-		*all, has[key] = append(*all, plannedOp{what: r.what, vhost: key.vhost, op: op}), op
+		*ops, planned[key] = append(*ops, plannedOp{description: r.description, vhost: key.vhost, op: op}), op
 	}
 }
 
 func (p *Plan) planExchange(r *record) {
-	at, isNew := p.newObjectKey(r, "exchange", p.hasExchange, func(at objectKey) bool { return p.view.Exchange(at.vhost, at.name) != nil })
-	if !isNew || at.name == "" || strings.HasPrefix(at.name, "amq.") {
+	key, isNew := p.newObjectKey(r, "exchange", p.plannedExchanges, func(at objectKey) bool { return p.view.Exchange(at.vhost, at.name) != nil })
+	if !isNew || key.name == "" || strings.HasPrefix(key.name, "amq.") {
 		return
 	}
-	p.planDeclaration(r, &p.exchanges, p.hasExchange, at, mq.ExchangeDeclare{
-		Name: at.name, Type: r.requiredText("type"), Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false),
-		Internal: r.flag("internal", false), Args: p.arguments(r),
+	p.planDeclaration(r, &p.exchanges, p.plannedExchanges, key, mq.ExchangeDeclare{
+		Name: key.name, Type: r.requiredText("type"), Durable: r.flag("durable", true), AutoDelete: r.flag("auto_delete", false),
+		Internal: r.flag("internal", false), Args: p.readArguments(r),
 	})
 }
 
 func (p *Plan) planQueue(r *record) {
-	at, isNew := p.newObjectKey(r, "queue", p.hasQueue, func(at objectKey) bool { return p.view.Queue(at.vhost, at.name) != nil })
+	key, isNew := p.newObjectKey(r, "queue", p.plannedQueues, func(at objectKey) bool { return p.view.Queue(at.vhost, at.name) != nil })
 	if !isNew {
 		return
 	}
-	h := cmp.Or(p.vhosts[at.vhost], p.view.VHost(at.vhost))
-	args := queueArguments(p.view, p.arguments(r), r.table(givenField), defaultsToQuorum(h))
+	h := cmp.Or(p.vhosts[key.vhost], p.view.VHost(key.vhost))
+	args := queueArguments(p.view, p.readArguments(r), r.table(annotationField), defaultsToQuorum(h))
 	durable, autoDelete := r.flag("durable", true), r.flag("auto_delete", false)
-	if _, named := args.Get(queueType); !named && defaultsToStream(h) && durable && !autoDelete { // so that its arguments are checked as a stream's
-		args = append(mq.Table{{Key: queueType, Value: "stream"}}, args...)
+	if _, hasType := args.Get(queueTypeKey); !hasType && defaultsToStream(h) && durable && !autoDelete { // so that its arguments are checked as a stream's
+		args = append(mq.Table{{Key: queueTypeKey, Value: "stream"}}, args...)
 	}
-	generated := strings.HasPrefix(at.name, "amq.")
+	serverNamed := strings.HasPrefix(key.name, "amq.")
 	switch {
-	case generated && !p.backup:
-		p.skip(r, "%s: the queue is server-named; its client will declare a new one", r.what)
+	case serverNamed && !p.isBackup:
+		p.recordSkipped(r, "%s: the queue is server-named; its client will declare a new one", r.description)
 	case meta.DeclaresStream(args) && p.view.Level() < meta.LevelStreams:
 		p.SkippedStreams = true
-		p.skip(r, "%s: streams are unavailable until all nodes are upgraded", r.what)
+		p.recordSkipped(r, "%s: streams are unavailable until all nodes are upgraded", r.description)
 	default:
-		p.planDeclaration(r, &p.queues, p.hasQueue, at, mq.QueueDeclare{
-			Name: at.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: generated,
+		p.planDeclaration(r, &p.queues, p.plannedQueues, key, mq.QueueDeclare{
+			Name: key.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: serverNamed,
 		})
 	}
 }

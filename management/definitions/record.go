@@ -17,19 +17,19 @@ import (
 // a number or boolean as a string, an integer with a decimal point, a list as a comma-separated string. Any
 // other value is recorded as an error.
 type record struct {
-	line   int
-	fields map[string]jsonValue
-	errs   *errorList
-	what   string // describes the record in errors
-	stored bool   // the record was exported from a cluster, so the limits on new input do not apply
+	line        int
+	fields      map[string]jsonValue
+	errs        *errorList
+	description string // describes the record in errors
+	fromBackup  bool   // the record was exported from a cluster, so the limits on new input do not apply
 }
 
 const (
 	// tableBytesMax bounds a field table, which every node keeps in its metadata. It is eight times
 	// what a client can send in a frame of the default size.
 	tableBytesMax = 1 << 20
-	// shortBytesMax is the length of a short string of AMQP.
-	shortBytesMax = 255
+	// shortStringBytesMax is the length of a short string of AMQP.
+	shortStringBytesMax = 255
 )
 
 // errorList collects the errors of a file.
@@ -44,7 +44,7 @@ func (r *record) has(key string) bool { return r.fields[key].v != nil }
 
 func (r *record) addTypeError(key, want string) {
 	p := r.fields[key]
-	r.errs.add(max(r.line, p.line), "%s: '%s' must be %s", r.what, key, want)
+	r.errs.add(max(r.line, p.line), "%s: '%s' must be %s", r.description, key, want)
 }
 
 // text returns a string value, or fallback if the key is missing.
@@ -64,8 +64,8 @@ func (r *record) text(key, fallback string) string {
 // shortString returns a string that must fit an AMQP short string.
 func (r *record) shortString(key string) string {
 	s := r.text(key, "")
-	if len(s) > shortBytesMax && !r.stored {
-		r.addTypeError(key, fmt.Sprintf("at most %d bytes long", shortBytesMax))
+	if len(s) > shortStringBytesMax && !r.fromBackup {
+		r.addTypeError(key, fmt.Sprintf("at most %d bytes long", shortStringBytesMax))
 	}
 	return s
 }
@@ -73,7 +73,7 @@ func (r *record) shortString(key string) string {
 // requiredText returns a string, and records an error if it is missing.
 func (r *record) requiredText(key string) string {
 	if !r.has(key) {
-		r.errs.add(r.line, "%s: '%s' is missing", r.what, key)
+		r.errs.add(r.line, "%s: '%s' is missing", r.description, key)
 	}
 	return r.text(key, "")
 }
@@ -123,7 +123,7 @@ func parseInteger(v any) (int64, bool) {
 }
 
 // list returns a list of strings, which may be given as a comma-separated string.
-func (r *record) list(key string) (all []string) {
+func (r *record) list(key string) (items []string) {
 	switch v := r.fields[key].v.(type) {
 	case nil:
 		return nil
@@ -136,9 +136,9 @@ func (r *record) list(key string) (all []string) {
 				r.addTypeError(key, "a list of strings")
 				return nil
 			}
-			all = append(all, s)
+			items = append(items, s)
 		}
-		return all
+		return items
 	}
 	r.addTypeError(key, "a list of strings")
 	return nil
@@ -175,7 +175,7 @@ func (r *record) table(key string) mq.Table {
 	}
 	slices.SortFunc(t, func(a, b mq.Field) int { return strings.Compare(a.Key, b.Key) })
 	err := fieldtable.CheckLimits(t)
-	if size := len(fieldtable.Append(nil, t)); err == nil && size > tableBytesMax && !r.stored {
+	if size := len(fieldtable.Append(nil, t)); err == nil && size > tableBytesMax && !r.fromBackup {
 		err = fmt.Errorf("it has %d bytes, the limit is %d", size, tableBytesMax)
 	}
 	if err != nil {
@@ -189,17 +189,17 @@ func (r *record) table(key string) mq.Table {
 func plainJSON(p jsonValue) any {
 	switch v := p.v.(type) {
 	case []jsonValue:
-		all := make([]any, len(v))
+		items := make([]any, len(v))
 		for i := range v {
-			all[i] = plainJSON(v[i])
+			items[i] = plainJSON(v[i])
 		}
-		return all
+		return items
 	case map[string]jsonValue:
-		all := map[string]any{}
+		object := map[string]any{}
 		for key, p := range v {
-			all[key] = plainJSON(p)
+			object[key] = plainJSON(p)
 		}
-		return all
+		return object
 	}
 	return p.v
 }

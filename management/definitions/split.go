@@ -19,13 +19,13 @@ type Piece struct {
 	Queues []string
 }
 
-// continued ends Piece.Queues if the last queue has more bindings in the next piece.
-const continued = ""
+// continuationMarker ends Piece.Queues if the last queue has more bindings in the next piece.
+const continuationMarker = ""
 
-// cutContinued takes a Piece.Queues, and returns all queue names and the names of the queues that have no
+// cutContinuationMarker takes a Piece.Queues, and returns all queue names and the names of the queues that have no
 // further bindings in the next piece.
-func cutContinued(queues []string) (all, ending []string) {
-	if n := len(queues); n > 1 && queues[n-1] == continued {
+func cutContinuationMarker(queues []string) (names, completeNames []string) {
+	if n := len(queues); n > 1 && queues[n-1] == continuationMarker {
 		return queues[:n-1], queues[:n-2]
 	}
 	return queues, queues
@@ -43,47 +43,47 @@ type entryRef struct{ section, vhost, name string }
 
 // dependencies returns the entries that must be imported with or before e.
 func (e *entry) dependencies() []entryRef {
-	all := []entryRef{{"vhosts", "", e.VHost}}
+	refs := []entryRef{{"vhosts", "", e.VHost}}
 	switch e.section {
 	case "users", "vhosts", "global_parameters":
 		return nil
 	case "permissions", "topic_permissions":
-		return append(all, entryRef{"users", "", e.User})
+		return append(refs, entryRef{"users", "", e.User})
 	case "bindings":
-		return append(all, entryRef{"exchanges", e.VHost, e.Source}, entryRef{e.To + "s", e.VHost, e.Destination})
+		return append(refs, entryRef{"exchanges", e.VHost, e.Source}, entryRef{e.To + "s", e.VHost, e.Destination})
 	}
-	return all
+	return refs
 }
 
 // Split divides a Warren export into pieces of about size bytes, to be imported in order. If vhost is set,
 // they contain only what Subset may select for that vhost and those queues.
 func Split(file []byte, size int, vhost *string, queues []string) ([]Piece, error) {
-	all, err := readEntries(file)
+	entries, err := readEntries(file)
 	if err != nil {
 		return nil, err
 	}
-	s := splitter{size: size, named: map[entryRef]*entry{}}
-	for _, e := range all {
-		s.named[entryRef{e.section, e.VHost, e.Name}] = e
+	s := splitter{pieceBytes: size, entriesByRef: map[entryRef]*entry{}}
+	for _, e := range entries {
+		s.entriesByRef[entryRef{e.section, e.VHost, e.Name}] = e
 	}
-	var steps []step
+	var groups []entryGroup
 	switch {
-	case vhost != nil && s.named[entryRef{"vhosts", "", *vhost}] == nil:
+	case vhost != nil && s.entriesByRef[entryRef{"vhosts", "", *vhost}] == nil:
 		return nil, fmt.Errorf("it has no vhost '%s'", *vhost)
 	case vhost != nil && len(queues) > 0:
-		if steps, err = s.withBindings(all, *vhost, queues); err != nil {
+		if groups, err = s.groupQueuesWithBindings(entries, *vhost, queues); err != nil {
 			return nil, err
 		}
 	default:
-		steps = s.withPoliciesTogether(slices.DeleteFunc(all, func(e *entry) bool {
+		groups = s.groupPoliciesByVHost(slices.DeleteFunc(entries, func(e *entry) bool {
 			return vhost != nil && (e.section != "vhosts" || e.Name != *vhost) && (e.dependencies() == nil || e.VHost != *vhost)
 		}))
 	}
-	return s.pack(steps)
+	return s.packPieces(groups)
 }
 
 // readEntries returns the entries of a file in import order.
-func readEntries(file []byte) (all []*entry, err error) {
+func readEntries(file []byte) (entries []*entry, err error) {
 	var sections map[string]json.RawMessage
 	if err := json.Unmarshal(file, &sections); err != nil {
 		return nil, err
@@ -102,94 +102,94 @@ func readEntries(file []byte) (all []*entry, err error) {
 			if e.Component == LimitsComponent {
 				limits = append(limits, e)
 			} else {
-				all = append(all, e)
+				entries = append(entries, e)
 			}
 		}
 	}
-	return append(all, limits...), nil
+	return append(entries, limits...), nil
 }
 
-// step is a group of entries that stay in one piece.
-type step struct {
-	entries   []*entry
-	continued bool // the next step has more bindings of its queue
+// entryGroup is a group of entries that stay in one piece.
+type entryGroup struct {
+	entries         []*entry
+	hasContinuation bool // the next step has more bindings of its queue
 }
 
 type splitter struct {
-	size  int
-	named map[entryRef]*entry
+	pieceBytes   int
+	entriesByRef map[entryRef]*entry
 
 	// The piece that is being filled.
-	has      map[*entry]bool
+	included map[*entry]bool
 	sections map[string][]json.RawMessage
 	queues   []string
 	bytes    int
 }
 
-// policyStepBytes bounds the size of a step of policies. It exceeds the size that an import commits
+// policyGroupBytesMax bounds the size of a step of policies. It exceeds the size that an import commits
 // atomically.
-const policyStepBytes = 4 << 20
+const policyGroupBytesMax = 4 << 20
 
-// withPoliciesTogether returns a step for each entry, except that the policies of a vhost share one step. A
+// groupPoliciesByVHost returns a step for each entry, except that the policies of a vhost share one step. A
 // restore can fail between two pieces. If only a lower-priority policy had been restored by then, its limits
 // could discard messages.
-func (s *splitter) withPoliciesTogether(all []*entry) (steps []step) {
-	type policyStep struct{ index, bytes int }
-	open := map[string]*policyStep{} // by vhost
-	for _, e := range all {
+func (s *splitter) groupPoliciesByVHost(entries []*entry) (groups []entryGroup) {
+	type policyGroup struct{ index, bytes int }
+	openGroups := map[string]*policyGroup{} // by vhost
+	for _, e := range entries {
 		if e.section != "policies" && e.Component != PolicyComponent {
-			steps = append(steps, step{entries: []*entry{e}})
+			groups = append(groups, entryGroup{entries: []*entry{e}})
 			continue
 		}
-		at := open[e.VHost]
-		if at == nil || at.bytes >= min(s.size, policyStepBytes) {
-			at = &policyStep{index: len(steps)}
-			open[e.VHost], steps = at, append(steps, step{})
+		group := openGroups[e.VHost]
+		if group == nil || group.bytes >= min(s.pieceBytes, policyGroupBytesMax) {
+			group = &policyGroup{index: len(groups)}
+			openGroups[e.VHost], groups = group, append(groups, entryGroup{})
 		}
-		steps[at.index].entries = append(steps[at.index].entries, e)
-		at.bytes += len(e.text)
+		groups[group.index].entries = append(groups[group.index].entries, e)
+		group.bytes += len(e.text)
 	}
-	return steps
+	return groups
 }
 
-// withBindings returns steps that keep each queue together with its bindings, because Subset restores
+// groupQueuesWithBindings returns steps that keep each queue together with its bindings, because Subset restores
 // bindings only along with a queue that is missing or incomplete. A queue takes several steps only if its
 // bindings fill a piece.
-func (s *splitter) withBindings(all []*entry, vhost string, queues []string) (steps []step, err error) {
+func (s *splitter) groupQueuesWithBindings(fileEntries []*entry, vhost string, queues []string) (groups []entryGroup, err error) {
 	bindings := map[string][]*entry{}
-	for _, e := range all {
+	for _, e := range fileEntries {
 		if e.section == "bindings" && e.To == "queue" && e.VHost == vhost {
 			bindings[e.Destination] = append(bindings[e.Destination], e)
 		}
 	}
 	for _, queue := range queues {
-		q := s.named[entryRef{"queues", vhost, queue}]
+		q := s.entriesByRef[entryRef{"queues", vhost, queue}]
 		if q == nil {
 			return nil, fmt.Errorf("it has no queue '%s' in vhost '%s'", queue, vhost)
 		}
 		entries, bytes := []*entry{q}, 0
 		for _, e := range bindings[queue] {
-			if bytes >= s.size {
-				steps = append(steps, step{entries: entries, continued: true})
+			if bytes >= s.pieceBytes {
+				groups = append(groups, entryGroup{entries: entries, hasContinuation: true})
 				entries, bytes = nil, 0
 			}
 			entries, bytes = append(entries, e), bytes+len(e.text)
 		}
-		steps = append(steps, step{entries: entries})
+		groups = append(groups, entryGroup{entries: entries})
 		delete(bindings, queue) // queues may list the name twice
 	}
-	return steps, nil
+	return groups, nil
 }
 
-func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
-	for len(steps) > 0 {
-		s.has, s.sections, s.queues, s.bytes = map[*entry]bool{}, map[string][]json.RawMessage{"users": {}}, nil, 0
-		for ; len(steps) > 0 && s.bytes < s.size; steps = steps[1:] {
-			for _, e := range steps[0].entries {
-				s.add(e)
+func (s *splitter) packPieces(groups []entryGroup) (pieces []Piece, err error) {
+	for len(groups) > 0 {
+		s.included, s.sections, s.queues, s.bytes = map[*entry]bool{}, map[string][]json.RawMessage{"users": {}}, nil, 0
+		for ; len(groups) > 0 && s.bytes < s.pieceBytes; groups = groups[1:] {
+			for _, e := range groups[0].entries {
+				s.addEntry(e)
 			}
-			if steps[0].continued { // a continued step fills the piece
-				s.queues = append(s.queues, continued)
+			if groups[0].hasContinuation { // a continued step fills the piece
+				s.queues = append(s.queues, continuationMarker)
 			}
 		}
 		file, err := json.Marshal(s.sections)
@@ -201,15 +201,15 @@ func (s *splitter) pack(steps []step) (pieces []Piece, err error) {
 	return pieces, nil
 }
 
-// add adds an entry and its dependencies to the piece. e is nil for a dependency that is not in the file,
+// addEntry adds an entry and its dependencies to the piece. e is nil for a dependency that is not in the file,
 // such as a predeclared exchange.
-func (s *splitter) add(e *entry) {
-	if e == nil || s.has[e] {
+func (s *splitter) addEntry(e *entry) {
+	if e == nil || s.included[e] {
 		return
 	}
-	s.has[e] = true
+	s.included[e] = true
 	for _, n := range e.dependencies() {
-		s.add(s.named[n])
+		s.addEntry(s.entriesByRef[n])
 	}
 	s.sections[e.section] = append(s.sections[e.section], e.text)
 	s.bytes += len(e.text) + len(",")

@@ -24,16 +24,16 @@ type entryKey struct {
 // bindings unchanged, except that an incomplete queue is returned with its bindings and their source
 // exchanges. Permissions of users that do not exist are omitted.
 func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, error) {
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(file, &all); err != nil {
+	var rawSections map[string]json.RawMessage
+	if err := json.Unmarshal(file, &rawSections); err != nil {
 		return nil, err
 	}
-	queues, _ = cutContinued(queues)
+	queues, _ = cutContinuationMarker(queues)
 	sections, missing := map[string][]json.RawMessage{}, slices.Clone(queues)
 	hasVHost, sources := false, map[string]bool{} // sources holds exchange names
 	for _, name := range []string{"vhosts", "permissions", "topic_permissions", "parameters", "policies", "queues", "bindings", "exchanges"} {
 		var entries []json.RawMessage
-		if err := json.Unmarshal(all[name], &entries); len(all[name]) > 0 && err != nil {
+		if err := json.Unmarshal(rawSections[name], &entries); len(rawSections[name]) > 0 && err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		for _, text := range entries {
@@ -89,13 +89,13 @@ func isIncomplete(v *meta.View, vhost, queue string) bool {
 // the queues as incomplete, so that a restore that is repeated after an interruption creates their remaining
 // bindings. The second remove the marks, except from a queue whose bindings continue in the next piece.
 func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after []meta.Op) {
-	queues, ending := cutContinued(queues)
+	queues, completeQueues := cutContinuationMarker(queues)
 	for _, queue := range queues {
 		if !isIncomplete(v, vhost, queue) {
 			continue
 		}
 		name := meta.Restoring(vhost, queue)
-		if before = append(before, meta.SettingPut{Name: name}); slices.Contains(ending, queue) {
+		if before = append(before, meta.SettingPut{Name: name}); slices.Contains(completeQueues, queue) {
 			after = append(after, meta.SettingDelete{Name: name})
 		}
 	}
@@ -104,12 +104,12 @@ func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after 
 
 // WithoutUser returns a file without one of its users. That user's permissions stay in the file.
 func WithoutUser(file []byte, name string) ([]byte, error) {
-	var all map[string]json.RawMessage
-	if err := json.Unmarshal(file, &all); err != nil {
+	var sections map[string]json.RawMessage
+	if err := json.Unmarshal(file, &sections); err != nil {
 		return nil, err
 	}
 	var users []json.RawMessage
-	if err := json.Unmarshal(all["users"], &users); err != nil {
+	if err := json.Unmarshal(sections["users"], &users); err != nil {
 		return nil, fmt.Errorf("users: %w", err)
 	}
 	users = slices.DeleteFunc(users, func(user json.RawMessage) bool {
@@ -120,6 +120,6 @@ func WithoutUser(file []byte, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	all["users"] = b
-	return json.Marshal(all)
+	sections["users"] = b
+	return json.Marshal(sections)
 }

@@ -16,54 +16,54 @@ const (
 	electionTime = 15 * time.Second
 	// budgetStallTime is how long a share of the memory budget is full without progress before it is reported.
 	budgetStallTime = 30 * time.Second
-	// outboxStall is the age at which an item in an outbox is reported. It exceeds any election.
-	outboxStall = 20 * time.Second
-	// certificateNotice is how long before its expiry a certificate is reported. The Prometheus alert uses
+	// outboxStallTime is the age at which an item in an outbox is reported. It exceeds any election.
+	outboxStallTime = 20 * time.Second
+	// certificateWarningPeriod is how long before its expiry a certificate is reported. The Prometheus alert uses
 	// the same period.
-	certificateNotice = 14 * 24 * time.Hour
+	certificateWarningPeriod = 14 * 24 * time.Hour
 )
 
 // clusterFindings returns the findings about nodes and groups. Alarms and a lost majority affect every
 // client, so they are shown to every operator.
 func (s *State) clusterFindings() []Finding {
-	all := s.majorityFindings()
+	findings := s.majorityFindings()
 	for i := range s.Members {
-		all = append(all, s.alarmFindings(&s.Members[i])...)
+		findings = append(findings, s.alarmFindings(&s.Members[i])...)
 	}
 	if !s.Monitor {
-		return all
+		return findings
 	}
 	for i := range s.Members {
 		if m := &s.Members[i]; !m.Alive {
-			all = append(all, s.nodeDownFinding(m))
+			findings = append(findings, s.nodeDownFinding(m))
 		}
 	}
-	all = append(all, s.leaderlessFindings()...)
+	findings = append(findings, s.leaderlessFindings()...)
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Alive {
-			all = append(all, s.runningNodeFindings(m)...)
+			findings = append(findings, s.runningNodeFindings(m)...)
 		}
 	}
-	return all
+	return findings
 }
 
 func nodeFinding(m *api.Member, kind Kind, level Level, template string, v Values) Finding {
 	v["node"] = m.Name
-	return Finding{Kind: kind, Level: level, ObjectType: "node", Object: m.Name, Phrase: phrase(template, v)}
+	return Finding{Kind: kind, Level: level, ObjectType: "node", Object: m.Name, Phrase: newPhrase(template, v)}
 }
 
 func clusterFinding(kind Kind, level Level, template string, v Values) Finding {
-	return Finding{Kind: kind, Level: level, ObjectType: "cluster", Phrase: phrase(template, v)}
+	return Finding{Kind: kind, Level: level, ObjectType: "cluster", Phrase: newPhrase(template, v)}
 }
 
-func (s *State) info(m *api.Member) *api.NodeInfo {
+func (s *State) nodeInfo(m *api.Member) *api.NodeInfo {
 	if i := slices.IndexFunc(s.Nodes, func(n api.NodeInfo) bool { return n.Stats.NodeID == m.ID }); i >= 0 {
 		return &s.Nodes[i]
 	}
 	return nil
 }
 
-func (s *State) alive(id string) bool {
+func (s *State) isAlive(id string) bool {
 	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == id && m.Alive })
 }
 
@@ -87,7 +87,7 @@ func (s *State) failureTolerance(g *api.Group) int {
 	}
 	n := -(len(voters)/2 + 1)
 	for _, id := range voters {
-		if s.alive(id) {
+		if s.isAlive(id) {
 			n++
 		}
 	}
@@ -97,17 +97,17 @@ func (s *State) failureTolerance(g *api.Group) int {
 // hasLeader reports whether a group has a leader. It also accepts a node's report that it leads the group,
 // because this node may not have learned of the new leader yet.
 func (s *State) hasLeader(g *api.Group) bool {
-	leads := func(n api.NodeInfo) bool {
+	leadsGroup := func(n api.NodeInfo) bool {
 		return slices.ContainsFunc(n.Stats.Groups, func(r api.GroupStats) bool { return r.Group == g.ID && r.Leader })
 	}
-	return s.failureTolerance(g) >= 0 && (s.alive(g.Leader) || slices.ContainsFunc(s.Nodes, leads))
+	return s.failureTolerance(g) >= 0 && (s.isAlive(g.Leader) || slices.ContainsFunc(s.Nodes, leadsGroup))
 }
 
 // electionsExpected reports whether a node has started or failed so recently that elections are expected.
 func (s *State) electionsExpected() bool {
-	recent := electionTime.Milliseconds()
-	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive && m.Silent < recent }) ||
-		slices.ContainsFunc(s.Nodes, func(n api.NodeInfo) bool { return n.UptimeMs < recent })
+	electionMs := electionTime.Milliseconds()
+	return slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive && m.Silent < electionMs }) ||
+		slices.ContainsFunc(s.Nodes, func(n api.NodeInfo) bool { return n.UptimeMs < electionMs })
 }
 
 // metadataMajorityLost reports whether this node cannot reach a majority of the metadata group.
@@ -115,8 +115,8 @@ func (s *State) metadataMajorityLost() bool {
 	return slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.ID == 0 && s.failureTolerance(&g) < 0 })
 }
 
-// stoppedGroups returns the groups whose queues are unavailable for longer than an election.
-func (s *State) stoppedGroups() (ids []uint64) {
+// unavailableGroupIDs returns the groups whose queues are unavailable for longer than an election.
+func (s *State) unavailableGroupIDs() (ids []uint64) {
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.ID != 0 && !s.hasLeader(g) && (s.failureTolerance(g) < 0 || !s.electionsExpected()) {
 			ids = append(ids, g.ID)
@@ -126,26 +126,26 @@ func (s *State) stoppedGroups() (ids []uint64) {
 }
 
 func (s *State) majorityFindings() []Finding {
-	groups, lost := 0, 0
+	groupCount, lostCount := 0, 0
 	for i := range s.Groups {
 		if g := &s.Groups[i]; g.ID != 0 {
-			if groups++; s.failureTolerance(g) < 0 {
-				lost++
+			if groupCount++; s.failureTolerance(g) < 0 {
+				lostCount++
 			}
 		}
 	}
 	template, v := textNoMajority, Values{"up": s.aliveCount(), "nodes": len(s.Members)}
 	switch {
-	case s.metadataMajorityLost() && lost < groups:
+	case s.metadataMajorityLost() && lostCount < groupCount:
 		template = textNoMetadata
 	case s.metadataMajorityLost():
-	case lost > 0 && s.Monitor:
-		template, v = textGroupsLost, Values{"n": lost, "groups": groups}
+	case lostCount > 0 && s.Monitor:
+		template, v = textGroupsLost, Values{"n": lostCount, "groups": groupCount}
 	default:
 		return nil
 	}
 	needed := max(s.aliveCount()+1, len(s.Members)/2+1)
-	return []Finding{clusterFinding(MajorityLost, Critical, template, v).advise(adviceNoMajority, ctl("await_online_nodes", strconv.Itoa(needed)))}
+	return []Finding{clusterFinding(MajorityLost, Critical, template, v).withAdvice(adviceNoMajority, ctlCommand("await_online_nodes", strconv.Itoa(needed)))}
 }
 
 // nodeDownFinding returns the finding for a member that is down. It suggests forget_cluster_node only while
@@ -157,24 +157,24 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 	}
 	v := Values{"silent_ms": m.Silent}
 	if tolerance < 0 {
-		return nodeFinding(m, NodeDown, Critical, textNodeDown, v).advise(adviceNodeNeeded, "")
+		return nodeFinding(m, NodeDown, Critical, textNodeDown, v).withAdvice(adviceNodeNeeded, "")
 	}
-	template := textNodeDownLast
+	template := textNodeDownNoTolerance
 	if tolerance > 0 {
-		template, v["spare"] = textNodeDownSpare, min(tolerance, s.aliveCount()-1)
+		template, v["spare"] = textNodeDownTolerated, min(tolerance, s.aliveCount()-1)
 	}
 	hasSameName := func(alive bool) bool {
 		return slices.ContainsFunc(s.Members, func(o api.Member) bool { return o.ID != m.ID && o.Name == m.Name && o.Alive == alive })
 	}
-	forget := ctl("forget_cluster_node", m.Name)
+	forgetCommand := ctlCommand("forget_cluster_node", m.Name)
 	if hasSameName(false) { // the command refuses an ambiguous name
-		forget = ctl("forget_cluster_node", m.ID)
+		forgetCommand = ctlCommand("forget_cluster_node", m.ID)
 	}
 	if hasSameName(true) {
-		return nodeFinding(m, NodeDown, Warning, template, v).advise(adviceNodeReplaced, forget)
+		return nodeFinding(m, NodeDown, Warning, template, v).withAdvice(adviceNodeReplaced, forgetCommand)
 	}
-	v["forget"] = forget
-	return nodeFinding(m, NodeDown, Warning, template, v).advise(adviceNodeDown, ctl("await_online_nodes", strconv.Itoa(s.aliveCount()+1)))
+	v["forget"] = forgetCommand
+	return nodeFinding(m, NodeDown, Warning, template, v).withAdvice(adviceNodeDown, ctlCommand("await_online_nodes", strconv.Itoa(s.aliveCount()+1)))
 }
 
 // leaderlessFindings reports the groups that have a majority and no leader, in one finding.
@@ -189,19 +189,19 @@ func (s *State) leaderlessFindings() []Finding {
 	case n == 0:
 		return nil
 	case s.electionsExpected():
-		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).advise(adviceElecting, "")}
+		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).withAdvice(adviceElecting, "")}
 	}
-	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, Values{"n": n}).advise(adviceNoLeader, ctl("status"))}
+	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, Values{"n": n}).withAdvice(adviceNoLeader, ctlCommand("status"))}
 }
 
-func (s *State) alarmFindings(m *api.Member) (all []Finding) {
+func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 	if !m.Alive {
 		return nil
 	}
 	memory, disk := Values{}, Values{}
 	memoryText, diskText := textMemoryAlarm, textDiskAlarm
 	hasMemory, hasDisk := m.Alarm != "" && m.AlarmResource() == "memory", m.Alarm != "" && m.AlarmResource() == "disk"
-	if n := s.info(m); n != nil {
+	if n := s.nodeInfo(m); n != nil {
 		hasMemory, hasDisk = n.MemoryAlarm, n.DiskAlarm
 		if s.Monitor {
 			memoryText, memory = textMemoryAlarmUse, Values{"used_bytes": n.Memory, "limit_bytes": n.MemoryLimit}
@@ -209,54 +209,54 @@ func (s *State) alarmFindings(m *api.Member) (all []Finding) {
 		}
 	}
 	if hasMemory {
-		all = append(all, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).advise(adviceMemoryAlarm, ctl("status")+" --memory"))
+		findings = append(findings, nodeFinding(m, MemoryAlarm, Critical, memoryText, memory).withAdvice(adviceMemoryAlarm, ctlCommand("status")+" --memory"))
 	}
 	if hasDisk {
-		all = append(all, nodeFinding(m, DiskAlarm, Critical, diskText, disk).advise(adviceDiskAlarm, ""))
+		findings = append(findings, nodeFinding(m, DiskAlarm, Critical, diskText, disk).withAdvice(adviceDiskAlarm, ""))
 	}
-	return all
+	return findings
 }
 
-func (s *State) runningNodeFindings(m *api.Member) (all []Finding) {
+func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	if m.Resting {
-		all = append(all, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).advise(adviceMaintenance, ctl("revive")))
+		findings = append(findings, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).withAdvice(adviceMaintenance, ctlCommand("revive")))
 	}
-	n := s.info(m)
+	n := s.nodeInfo(m)
 	if n == nil {
 		if s.Nodes != nil {
-			all = append(all, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).advise(adviceUnresponsive, ""))
+			findings = append(findings, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).withAdvice(adviceUnresponsive, ""))
 		}
-		return all
+		return findings
 	}
-	damaged := 0
+	damagedCount := 0
 	for _, r := range n.Stats.Groups {
 		if r.Damaged {
-			damaged++
+			damagedCount++
 		}
 	}
-	if damaged > 0 {
-		all = append(all, nodeFinding(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damaged}).advise(adviceDamaged, ""))
+	if damagedCount > 0 {
+		findings = append(findings, nodeFinding(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damagedCount}).withAdvice(adviceDamaged, ""))
 	}
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {
 			v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}
-			all = append(all, nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).advise(adviceBudgetStalled, ctl("status")))
+			findings = append(findings, nodeFinding(m, BudgetStalled, Warning, textBudgetStalled, v).withAdvice(adviceBudgetStalled, ctlCommand("status")))
 		}
 	}
-	all = append(all, stalledOutboxes(m, n.Stats.Outboxes)...)
-	all = append(all, s.certificateFindings(m, n.Listeners)...)
+	findings = append(findings, stalledOutboxFindings(m, n.Stats.Outboxes)...)
+	findings = append(findings, s.certificateFindings(m, n.Listeners)...)
 	if len(n.Warnings) > 0 {
 		v := Values{"warnings": strings.Join(n.Warnings, "; ")}
-		all = append(all, nodeFinding(m, ClusterPort, Warning, textClusterPort, v).advise(adviceClusterPort, ""))
+		findings = append(findings, nodeFinding(m, ClusterPort, Warning, textClusterPort, v).withAdvice(adviceClusterPort, ""))
 	}
-	return all
+	return findings
 }
 
-// stalledOutboxes reports the outboxes of a node that make no progress, in one finding.
-func stalledOutboxes(m *api.Member, outboxes []api.OutboxStats) []Finding {
+// stalledOutboxFindings reports the outboxes of a node that make no progress, in one finding.
+func stalledOutboxFindings(m *api.Member, outboxes []api.OutboxStats) []Finding {
 	n, bytes, oldest := 0, uint64(0), time.Duration(0)
 	for _, o := range outboxes {
-		if o.Oldest >= outboxStall {
+		if o.Oldest >= outboxStallTime {
 			n, bytes, oldest = n+1, bytes+o.Bytes, max(oldest, o.Oldest)
 		}
 	}
@@ -264,27 +264,27 @@ func stalledOutboxes(m *api.Member, outboxes []api.OutboxStats) []Finding {
 		return nil
 	}
 	v := Values{"n": n, "waiting_bytes": bytes, "oldest_ms": oldest.Milliseconds()}
-	return []Finding{nodeFinding(m, OutboxStalled, Critical, textOutboxStalled, v).advise(adviceOutboxStalled, ctl("status"))}
+	return []Finding{nodeFinding(m, OutboxStalled, Critical, textOutboxStalled, v).withAdvice(adviceOutboxStalled, ctlCommand("status"))}
 }
 
 // certificateFindings reports the certificate of a node that expires first.
 func (s *State) certificateFindings(m *api.Member, listeners []api.Listener) []Finding {
-	var all []api.Certificate
+	var expiring []api.Certificate
 	for _, l := range listeners {
 		for _, c := range l.Certificates {
 			// CA bundles often contain expired certificates, which no client uses.
-			if c.Ends.Sub(s.Now) < certificateNotice && (!c.Authority || c.Ends.After(s.Now)) {
-				all = append(all, c)
+			if c.Ends.Sub(s.Now) < certificateWarningPeriod && (!c.Authority || c.Ends.After(s.Now)) {
+				expiring = append(expiring, c)
 			}
 		}
 	}
-	if all == nil {
+	if expiring == nil {
 		return nil
 	}
-	first := slices.MinFunc(all, func(a, b api.Certificate) int { return a.Ends.Compare(b.Ends) })
-	level, template, v := Critical, textCertificateEnded, Values{"file": first.File}
-	if left := first.Ends.Sub(s.Now); left > 0 {
-		level, template, v["left_ms"] = Warning, textCertificateEnds, left.Milliseconds()
+	earliest := slices.MinFunc(expiring, func(a, b api.Certificate) int { return a.Ends.Compare(b.Ends) })
+	level, template, v := Critical, textCertificateExpired, Values{"file": earliest.File}
+	if timeLeft := earliest.Ends.Sub(s.Now); timeLeft > 0 {
+		level, template, v["left_ms"] = Warning, textCertificateExpiring, timeLeft.Milliseconds()
 	}
-	return []Finding{nodeFinding(m, Certificate, level, template, v).advise(adviceCertificate, ctl("reload_tls"))}
+	return []Finding{nodeFinding(m, Certificate, level, template, v).withAdvice(adviceCertificate, ctlCommand("reload_tls"))}
 }

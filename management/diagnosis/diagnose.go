@@ -10,10 +10,10 @@ import (
 )
 
 const (
-	// kindMax is how many findings of one kind a Report has.
-	kindMax = 100
-	// loadsMax is how many queues a Report lists.
-	loadsMax = 5
+	// findingsPerKindMax is how many findings of one kind a Report has.
+	findingsPerKindMax = 100
+	// topQueuesMax is how many queues a Report lists.
+	topQueuesMax = 5
 )
 
 // State is the input of a diagnosis. Its queues, exchanges and links are those that the operator may see.
@@ -41,18 +41,18 @@ type Name struct{ VHost, Name string }
 
 // Diagnose applies all rules to a State.
 func Diagnose(s *State) Report {
-	all := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
-	sortby.StableFunc(all, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
+	findings := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
+	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
 	r := Report{Level: OK, Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.topQueues()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}
 	problems, count := s.MoreUnavailable, map[Kind]int{}
-	for _, f := range all {
+	for _, f := range findings {
 		if f.Level != Notice {
 			problems++
 		}
-		if count[f.Kind]++; count[f.Kind] > kindMax {
+		if count[f.Kind]++; count[f.Kind] > findingsPerKindMax {
 			r.Omitted[f.Kind]++
 		} else {
 			r.Findings = append(r.Findings, f)
@@ -60,29 +60,29 @@ func Diagnose(s *State) Report {
 	}
 	switch {
 	case problems == 0 && s.Monitor:
-		r.Headline = phrase(textWell, Values{"nodes": len(s.Members), "queues": s.QueueCount})
+		r.Headline = newPhrase(textAllHealthy, Values{"nodes": len(s.Members), "queues": s.QueueCount})
 	case problems == 0:
-		r.Headline = phrase(textQueuesWell, Values{"queues": s.QueueCount})
-	case all[0].VHost == "":
-		r.Level, r.Headline = all[0].Level, all[0].Phrase
-	case s.Monitor && all[0].Level == Warning: // a warning about the cluster would sort first
-		r.Level, r.Headline = Warning, phrase(textHealthyBut, Values{"n": problems})
+		r.Headline = newPhrase(textQueuesHealthy, Values{"queues": s.QueueCount})
+	case findings[0].VHost == "":
+		r.Level, r.Headline = findings[0].Level, findings[0].Phrase
+	case s.Monitor && findings[0].Level == Warning: // a warning about the cluster would sort first
+		r.Level, r.Headline = Warning, newPhrase(textHealthyWithWarnings, Values{"n": problems})
 	default:
-		r.Level, r.Headline = all[0].Level, phrase(textNeedAttention, Values{"n": problems})
+		r.Level, r.Headline = findings[0].Level, newPhrase(textNeedAttention, Values{"n": problems})
 	}
 	return r
 }
 
 // topQueues returns the queues with the most messages. Ties are ordered by rate.
 func (s *State) topQueues() []Load {
-	all := []Load{}
+	loads := []Load{}
 	for i := range s.Queues {
-		if l := s.Queues[i].load(); l.Ready+l.Unacked > 0 || l.In != nil && *l.In > 0 {
-			all = append(all, l)
+		if l := s.Queues[i].currentLoad(); l.Ready+l.Unacked > 0 || l.In != nil && *l.In > 0 {
+			loads = append(loads, l)
 		}
 	}
 	// Ignore a backlog of less than one second's traffic. Counting it would reorder busy queues at each poll.
-	weight := func(l Load) (backlog int64, in float64) {
+	sortKey := func(l Load) (backlog int64, in float64) {
 		if l.In != nil {
 			in = *l.In
 		}
@@ -91,10 +91,10 @@ func (s *State) topQueues() []Load {
 		}
 		return backlog, in
 	}
-	sortby.Func(all, func(a, b Load) int {
-		aBacklog, aIn := weight(a)
-		bBacklog, bIn := weight(b)
+	sortby.Func(loads, func(a, b Load) int {
+		aBacklog, aIn := sortKey(a)
+		bBacklog, bIn := sortKey(b)
 		return cmp.Or(cmp.Compare(bBacklog, aBacklog), cmp.Compare(bIn, aIn), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))
 	})
-	return all[:min(len(all), loadsMax)]
+	return loads[:min(len(loads), topQueuesMax)]
 }

@@ -45,7 +45,7 @@ func check(t *testing.T, s *State, want ...string) {
 			text = "="
 		}
 		got = append(got, strings.TrimSuffix(fmt.Sprint(f.Level, " ", f.Kind, ": ", text, " $ ", f.Command), " $ "))
-		if f.Advice == "" || slot.MatchString(f.Text+f.Advice) {
+		if f.Advice == "" || slotPattern.MatchString(f.Text+f.Advice) {
 			t.Errorf("%s has no advice, or a slot without a value: %q, %q", f.Kind, f.Text, f.Advice)
 		}
 	}
@@ -205,8 +205,8 @@ func TestQueueFindings(t *testing.T) {
 func TestHeadlineCountsOmittedFindings(t *testing.T) {
 	s := healthyState(3)
 	s.Monitor, s.Unavailable, s.MoreUnavailable = false, []Name{{"/", "lost"}}, 20
-	for i := range kindMax + 3 {
-		s.Queues = append(s.Queues, Queue{Name: Name{"/", fmt.Sprint(i)}, Ready: unreadMin})
+	for i := range findingsPerKindMax + 3 {
+		s.Queues = append(s.Queues, Queue{Name: Name{"/", fmt.Sprint(i)}, Ready: unconsumedMessagesMin})
 	}
 	r := Diagnose(s)
 	if got, want := fmt.Sprint(r.Level, r.Headline.Text, len(r.Findings), r.Omitted), "critical124 things need attention.101 map[no_consumer:3 queue_unavailable:20]"; got != want {

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	// examineMax is how long an examination waits for other nodes, and shortlistWait the part of it available
+	// examineTimeout is how long an examination waits for other nodes, and shortlistWait the part of it available
 	// for selecting the queues.
-	examineMax    = 1800 * time.Millisecond
-	shortlistWait = 900 * time.Millisecond
-	// objectsMax is how many vhosts, and how many exchanges, are searched for unroutable messages.
-	objectsMax = 1000
+	examineTimeout = 1800 * time.Millisecond
+	shortlistWait  = 900 * time.Millisecond
+	// searchedObjectsMax is how many vhosts, and how many exchanges, are searched for unroutable messages.
+	searchedObjectsMax = 1000
 )
 
 // Status reports the state of the cluster. See resource.Status.
@@ -46,7 +46,7 @@ type Doctor struct {
 // Examine diagnoses the cluster and the queues that an operator sees: those of one vhost, or of all if
 // vhost is empty.
 func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report, error) {
-	ctx, cancel := context.WithTimeout(ctx, examineMax)
+	ctx, cancel := context.WithTimeout(ctx, examineTimeout)
 	defer cancel()
 	infos := make(chan []api.NodeInfo, 1)
 	go func() { infos <- d.Status.Figures(ctx) }()
@@ -72,13 +72,13 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
 		s.Queues, s.Unrouted, s.Links, s.Incomplete = nil, nil, nil, false
 	} else {
-		s.addUnavailable(v, vhost)
+		s.addUnavailableQueues(v, vhost)
 	}
 	r := Diagnose(s)
 	if s.Monitor {
 		r.Aliases = map[string]string{}
 		for _, n := range v.Nodes() {
-			r.Aliases[alias(n)] = n.Name
+			r.Aliases[anonymousName(n)] = n.Name
 		}
 	}
 	return r, nil
@@ -92,16 +92,16 @@ func (d *Doctor) Outage(ctx context.Context, v *meta.View) (r Report, lost bool)
 	if err != nil || !s.metadataMajorityLost() {
 		return Report{}, false
 	}
-	all := s.majorityFindings()
+	findings := s.majorityFindings()
 	for _, m := range s.Members {
 		if n := v.NodeByID(mq.NodeID(m.ID)); n != nil && !m.Alive {
-			all = append(all, s.nodeDownFinding(&api.Member{Name: alias(n), Silent: m.Silent}))
+			findings = append(findings, s.nodeDownFinding(&api.Member{Name: anonymousName(n), Silent: m.Silent}))
 		}
 	}
-	return Report{Level: Critical, Headline: all[0].Phrase, Findings: all, Queues: []Load{}, Anonymous: true}, true
+	return Report{Level: Critical, Headline: findings[0].Phrase, Findings: findings, Queues: []Load{}, Anonymous: true}, true
 }
 
-func alias(n *meta.Node) string { return fmt.Sprintf("Member #%d", n.Number) }
+func anonymousName(n *meta.Node) string { return fmt.Sprintf("Member #%d", n.Number) }
 
 func countQueues(v role.View, vhosts []string) (n int) {
 	for _, vhost := range vhosts {
@@ -112,13 +112,13 @@ func countQueues(v role.View, vhosts []string) (n int) {
 	return n
 }
 
-// addUnavailable adds the queues of stopped groups.
-func (s *State) addUnavailable(v role.View, vhost string) {
-	for _, id := range s.stoppedGroups() {
+// addUnavailableQueues adds the queues of stopped groups.
+func (s *State) addUnavailableQueues(v role.View, vhost string) {
+	for _, id := range s.unavailableGroupIDs() {
 		for q := range v.Unfiltered().QueuesOf(mq.GroupID(id)) {
 			switch {
 			case q.Role != meta.ClientQueue || vhost != "" && vhost != q.VHost || !v.Visibility.Queue(q.VHost, q.Name):
-			case len(s.Unavailable) < kindMax:
+			case len(s.Unavailable) < findingsPerKindMax:
 				s.Unavailable = append(s.Unavailable, Name{q.VHost, q.Name})
 			default:
 				s.MoreUnavailable++
@@ -133,8 +133,8 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	if s.Incomplete = list == nil; s.Incomplete {
 		return
 	}
-	queues := list.choose(v, vhosts)
-	vhosts = vhosts[:min(len(vhosts), objectsMax)]
+	queues := list.selectQueues(v, vhosts)
+	vhosts = vhosts[:min(len(vhosts), searchedObjectsMax)]
 	var refs []api.ObjectRef
 	for _, q := range queues {
 		refs = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)})
@@ -147,13 +147,13 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	r := api.Ranges{At: now, Until: now.Unix() - 1, Lengths: window, Rates: window, Idle: true}
 	trends := d.History.Trends(ctx, refs, r)
 	for i, q := range queues {
-		if _, led := trends[i]["consumers"]; led {
-			s.Queues = append(s.Queues, queueOf(q, trends[i], &r, list.deadLetters[q.ID]))
+		if _, leaderResponded := trends[i]["consumers"]; leaderResponded {
+			s.Queues = append(s.Queues, newQueueState(q, trends[i], &r, list.deadLetterTargets[q.ID]))
 		}
 	}
 	var unrouted []Unrouted
 	for i, t := range trends[len(queues):] {
-		if n := unroutable(t); n > 0 {
+		if n := countUnroutable(t); n > 0 {
 			unrouted = append(unrouted, Unrouted{Name{VHost: vhosts[i]}, n})
 		}
 	}
@@ -165,11 +165,11 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 // unroutedByExchange attributes the unroutable messages of each vhost to its exchanges. If no exchange
 // reports any, as on a node of an older version, the result has the vhost's total instead. That total is
 // omitted if it includes exchanges that the operator may not see.
-func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (all []Unrouted) {
+func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []Unrouted, r api.Ranges) (unrouted []Unrouted) {
 	var refs []api.ObjectRef
 	for _, u := range vhosts {
 		for x := range v.EachExchange(u.VHost) {
-			if len(refs) == objectsMax {
+			if len(refs) == searchedObjectsMax {
 				break
 			}
 			refs = append(refs, api.ObjectRef{Kind: api.ObjectExchange, VHost: x.VHost, Name: x.Name})
@@ -177,25 +177,25 @@ func (d *Doctor) unroutedByExchange(ctx context.Context, v role.View, vhosts []U
 	}
 	r.Idle = false
 	for i, t := range d.History.Trends(ctx, refs, r) {
-		if n := unroutable(t); n > 0 {
+		if n := countUnroutable(t); n > 0 {
 			name := Name{refs[i].VHost, refs[i].Name}
 			if name.Name == "" {
 				name.Name = "amq.default"
 			}
-			all = append(all, Unrouted{name, n})
+			unrouted = append(unrouted, Unrouted{name, n})
 		}
 	}
 	for _, u := range vhosts {
-		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(all, func(x Unrouted) bool { return x.VHost == u.VHost }) {
-			all = append(all, u)
+		if !v.Visibility.Restricted(u.VHost) && !slices.ContainsFunc(unrouted, func(x Unrouted) bool { return x.VHost == u.VHost }) {
+			unrouted = append(unrouted, u)
 		}
 	}
-	return all
+	return unrouted
 }
 
-// unroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
+// countUnroutable returns the number of unroutable messages of a vhost or an exchange, in its samples and since
 // the latest one.
-func unroutable(t api.Trends) (n int64) {
+func countUnroutable(t api.Trends) (n int64) {
 	for _, counter := range []api.Trend{t["drop_unroutable"], t["return_unroutable"]} {
 		n += counter.Late
 		for _, step := range counter.Past {
@@ -205,13 +205,13 @@ func unroutable(t api.Trends) (n int64) {
 	return n
 }
 
-// queueOf converts the statistics of a queue. isTarget is true if dead letters can be routed to the queue.
-func queueOf(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
+// newQueueState converts the statistics of a queue. isTarget is true if dead letters can be routed to the queue.
+func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
 	ready, unacked := t["messages_ready"], t["messages_unacknowledged"]
-	_, forwards := x.Effective().String("x-dead-letter-exchange")
-	_, expires := x.Effective().Int("x-message-ttl")
+	_, hasDeadLetterExchange := x.Effective().String("x-dead-letter-exchange")
+	_, hasTTL := x.Effective().Int("x-message-ttl")
 	q := Queue{
-		Name: Name{x.VHost, x.Name}, DeadLetters: isTarget && !forwards, Delays: forwards && expires,
+		Name: Name{x.VHost, x.Name}, DeadLetters: isTarget && !hasDeadLetterExchange, Delays: hasDeadLetterExchange && hasTTL,
 		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now,
 	}
 	if b := t.Backlog(); b != nil {
@@ -221,7 +221,7 @@ func queueOf(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
 		if ready.Doubt.At(i) != 0 {
 			break
 		}
-		count := func(names ...string) (n int64) {
+		sumCounters := func(names ...string) (n int64) {
 			for _, name := range names {
 				if c := t[name]; i == 0 {
 					n += c.Late
@@ -232,8 +232,8 @@ func queueOf(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
 			return n
 		}
 		q.Steps = append(q.Steps, Step{
-			Seconds: api.TickSeconds, Ready: ready.Past[i], Unacked: unacked.Past[i], Delivered: count("deliver", "get"), Acked: count("ack"),
-			Taken: count("deliver_no_ack", "get_no_ack"), Gets: count("get", "get_no_ack", "get_empty"),
+			Seconds: api.TickSeconds, Ready: ready.Past[i], Unacked: unacked.Past[i], Delivered: sumCounters("deliver", "get"), Acked: sumCounters("ack"),
+			Taken: sumCounters("deliver_no_ack", "get_no_ack"), Gets: sumCounters("get", "get_no_ack", "get_empty"),
 		})
 	}
 	if q.Steps != nil {

@@ -29,25 +29,25 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 	if d.Links == nil {
 		return nil
 	}
-	all, _ := d.Links.List(ctx) // after a timeout, all holds the links of the nodes that responded
-	return all
+	links, _ := d.Links.List(ctx) // after a timeout, all holds the links of the nodes that responded
+	return links
 }
 
 // visibleLinks returns the links that an operator sees in one vhost, or in all if vhost is empty. It runs on
 // the request's goroutine, because a role.Visibility is not safe for concurrent use.
-func visibleLinks(all []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
-	return slices.DeleteFunc(all, func(l api.LinkStatus) bool {
+func visibleLinks(links []api.LinkStatus, v role.View, vhost string) []api.LinkStatus {
+	return slices.DeleteFunc(links, func(l api.LinkStatus) bool {
 		return vhost != "" && l.ID.VHost != vhost || !v.Visibility.Links(l.ID.VHost)
 	})
 }
 
-func (s *State) linkFindings() (all []Finding) {
+func (s *State) linkFindings() (findings []Finding) {
 	for i := range s.Links {
 		if f, found := linkFinding(&s.Links[i], s.Now); found {
-			all = append(all, f)
+			findings = append(findings, f)
 		}
 	}
-	return all
+	return findings
 }
 
 // linkFinding returns at most one finding about a link. If no node reports the link, there is no finding,
@@ -75,10 +75,10 @@ func newLinkFinding(l *api.LinkStatus, kind Kind, level Level, template, advice 
 	name, command := l.ID.Name, "warren migrate status"
 	switch {
 	case link.IsShovel(l):
-		command = ctl("shovel_status")
+		command = ctlCommand("shovel_status")
 	case link.IsFederation(l):
-		name, command = name+" ("+cmp.Or(l.Fields["upstream"], l.ID.Upstream)+")", ctl("federation_status")
+		name, command = name+" ("+cmp.Or(l.Fields["upstream"], l.ID.Upstream)+")", ctlCommand("federation_status")
 	}
 	v["link"] = name
-	return Finding{Kind: kind, Level: level, VHost: l.ID.VHost, ObjectType: "link", Object: name, Phrase: phrase(template, v)}.advise(advice, command)
+	return Finding{Kind: kind, Level: level, VHost: l.ID.VHost, ObjectType: "link", Object: name, Phrase: newPhrase(template, v)}.withAdvice(advice, command)
 }

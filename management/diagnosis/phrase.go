@@ -19,20 +19,22 @@ type Phrase struct {
 	Values   Values `json:"values"`
 }
 
-func phrase(template string, v Values) Phrase { return Phrase{render(template, v), template, v} }
+func newPhrase(template string, v Values) Phrase {
+	return Phrase{renderTemplate(template, v), template, v}
+}
 
-// slot matches {name}, and {name|one|many}, which chooses by a number. The web UI has the same syntax.
-var slot = regexp.MustCompile(`\{(\w+)(?:\|([^|{}]*)\|([^|{}]*))?\}`)
+// slotPattern matches {name}, and {name|one|many}, which chooses by a number. The web UI has the same syntax.
+var slotPattern = regexp.MustCompile(`\{(\w+)(?:\|([^|{}]*)\|([^|{}]*))?\}`)
 
-func render(template string, v Values) string {
-	return slot.ReplaceAllStringFunc(template, func(match string) string {
-		m := slot.FindStringSubmatch(match)
+func renderTemplate(template string, v Values) string {
+	return slotPattern.ReplaceAllStringFunc(template, func(match string) string {
+		m := slotPattern.FindStringSubmatch(match)
 		value, ok := v[m[1]]
 		switch {
 		case !ok:
 			return match
 		case !strings.Contains(match, "|"):
-			return format(m[1], value)
+			return formatValue(m[1], value)
 		case fmt.Sprint(value) == "1":
 			return m[2]
 		}
@@ -40,23 +42,23 @@ func render(template string, v Values) string {
 	})
 }
 
-func format(name string, value any) string {
+func formatValue(name string, value any) string {
 	switch n := value.(type) {
 	case float64:
 		return strconv.FormatFloat(n, 'f', -1, 64)
 	case int64:
 		if strings.HasSuffix(name, "_ms") {
-			return duration(time.Duration(n) * time.Millisecond)
+			return formatDuration(time.Duration(n) * time.Millisecond)
 		}
 	case uint64:
 		if strings.HasSuffix(name, "_bytes") {
-			return size(float64(n))
+			return formatSize(float64(n))
 		}
 	}
 	return fmt.Sprint(value)
 }
 
-func duration(d time.Duration) string {
+func formatDuration(d time.Duration) string {
 	switch s := int64(d.Round(time.Second).Seconds()); {
 	case s < 120:
 		return fmt.Sprintf("%d s", s)
@@ -69,16 +71,16 @@ func duration(d time.Duration) string {
 	}
 }
 
-func size(n float64) string {
+func formatSize(n float64) string {
 	units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
 	for ; n >= 1024 && len(units) > 1; units = units[1:] {
 		n /= 1024
 	}
-	return strconv.FormatFloat(rounded(n), 'f', -1, 64) + " " + units[0]
+	return strconv.FormatFloat(roundForDisplay(n), 'f', -1, 64) + " " + units[0]
 }
 
-// rounded keeps two decimals below 1, and one below 10.
-func rounded(n float64) float64 {
+// roundForDisplay keeps two decimals below 1, and one below 10.
+func roundForDisplay(n float64) float64 {
 	switch {
 	case math.Abs(n) < 1:
 		return math.Round(n*100) / 100
@@ -88,13 +90,13 @@ func rounded(n float64) float64 {
 	return math.Round(n)
 }
 
-var plainWord = regexp.MustCompile(`^[\w./@:][\w./@:-]*$`)
+var shellSafePattern = regexp.MustCompile(`^[\w./@:][\w./@:-]*$`)
 
-// ctl returns a command line that is safe to paste into a POSIX shell. Users choose the names in it.
-func ctl(words ...string) string {
+// ctlCommand returns a command line that is safe to paste into a POSIX shell. Users choose the names in it.
+func ctlCommand(words ...string) string {
 	line := "warren ctl"
 	for _, w := range words {
-		if w != "-p" && !plainWord.MatchString(w) {
+		if w != "-p" && !shellSafePattern.MatchString(w) {
 			w = "'" + strings.ReplaceAll(w, "'", `'\''`) + "'"
 		}
 		line += " " + w

@@ -14,12 +14,12 @@ const (
 	windowSeconds = 60
 	// stuckSteps is how many steps consumers must have held messages to count as stuck.
 	stuckSteps = 30 / api.TickSeconds
-	// absentSteps is how many steps a queue must be without deliveries to count as without consumers. A
+	// noConsumerSteps is how many steps a queue must be without deliveries to count as without consumers. A
 	// consumer that reconnects is absent for a shorter time.
-	absentSteps = 15 / api.TickSeconds
-	// unreadMin is the number of messages at which a queue without consumers is reported even if it does not
+	noConsumerSteps = 15 / api.TickSeconds
+	// unconsumedMessagesMin is the number of messages at which a queue without consumers is reported even if it does not
 	// grow.
-	unreadMin = 1000
+	unconsumedMessagesMin = 1000
 	// A backlog has at least backlogMin messages, and takes at least backlogSeconds to consume.
 	backlogMin, backlogSeconds = 20, 15
 )
@@ -62,34 +62,34 @@ func (q *Queue) sumSteps(n int) Step {
 	return sum
 }
 
-// settled returns how many messages consumers have acknowledged, rejected or returned since a Step began.
-func (q *Queue) settled(s Step) int64 {
+// settledSince returns how many messages consumers have acknowledged, rejected or returned since a Step began.
+func (q *Queue) settledSince(s Step) int64 {
 	return s.Taken + max(s.Acked, s.Delivered-(q.Unacked-s.Unacked))
 }
 
-func (q *Queue) load() Load {
+func (q *Queue) currentLoad() Load {
 	l := Load{VHost: q.VHost, Name: q.Name.Name, Ready: q.Ready, Unacked: q.Unacked, Consumers: q.Consumers}
 	if w := q.sumSteps(len(q.Steps)); w.Seconds >= api.TickSeconds {
 		out := w.Acked + w.Taken
 		in := max(0, out+q.Ready+q.Unacked-w.Ready-w.Unacked)
-		l.In, l.Out = new(rounded(float64(in)/w.Seconds)), new(rounded(float64(out)/w.Seconds))
+		l.In, l.Out = new(roundForDisplay(float64(in)/w.Seconds)), new(roundForDisplay(float64(out)/w.Seconds))
 	}
 	return l
 }
 
-// growth returns the rate at which the queue grows, in messages per second, or 0. The leader reports a
+// growthRate returns the rate at which the queue grows, in messages per second, or 0. The leader reports a
 // growing trend only if the queue rises throughout the window, which uneven traffic prevents. A queue with a
 // backlog therefore also counts as growing while arrivals exceed consumption by a quarter.
-func (q *Queue) growth() float64 {
+func (q *Queue) growthRate() float64 {
 	if q.Trend != 0 {
 		return max(q.Trend, 0)
 	}
 	w := q.sumSteps(len(q.Steps))
-	out, rise := float64(q.settled(w)), float64(q.Ready+q.Unacked-w.Ready-w.Unacked)
-	if w.Seconds < windowSeconds/2 || float64(w.Ready) < max(backlogMin, out/w.Seconds*backlogSeconds) || rise < max(backlogMin, out)/4 {
+	consumed, increase := float64(q.settledSince(w)), float64(q.Ready+q.Unacked-w.Ready-w.Unacked)
+	if w.Seconds < windowSeconds/2 || float64(w.Ready) < max(backlogMin, consumed/w.Seconds*backlogSeconds) || increase < max(backlogMin, consumed)/4 {
 		return 0
 	}
-	return rise / w.Seconds
+	return increase / w.Seconds
 }
 
 // isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive.
@@ -97,73 +97,73 @@ func (q *Queue) isStuck() bool {
 	if q.Consumers == 0 || q.Unacked == 0 || len(q.Steps) <= stuckSteps {
 		return false
 	}
-	held, all := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
-	return held.Unacked > 0 && q.settled(all) <= 0 && (q.Ready > 0 || q.Unacked > held.Unacked)
+	stuckWindow, fullWindow := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
+	return stuckWindow.Unacked > 0 && q.settledSince(fullWindow) <= 0 && (q.Ready > 0 || q.Unacked > stuckWindow.Unacked)
 }
 
 // isUnconsumed reports whether no client consumes from the queue or polls it.
 func (q *Queue) isUnconsumed() bool {
-	recent := q.sumSteps(absentSteps + 1)
-	return q.Consumers == 0 && q.Ready > 0 && recent.Delivered+recent.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
+	recentSum := q.sumSteps(noConsumerSteps + 1)
+	return q.Consumers == 0 && q.Ready > 0 && recentSum.Delivered+recentSum.Taken == 0 && q.sumSteps(len(q.Steps)).Gets == 0
 }
 
 func queueFinding(q Name, kind Kind, level Level, template string, v Values) Finding {
 	v["queue"] = q.Name
-	return Finding{Kind: kind, Level: level, VHost: q.VHost, ObjectType: "queue", Object: q.Name, Phrase: phrase(template, v)}
+	return Finding{Kind: kind, Level: level, VHost: q.VHost, ObjectType: "queue", Object: q.Name, Phrase: newPhrase(template, v)}
 }
 
-// finding returns the one finding about a queue, if there is any.
-func (q *Queue) finding() (f Finding, found bool) {
-	growth := q.growth()
-	v, consumers := Values{"ready": q.Ready}, ctl("list_consumers", "-p", q.VHost)
+// diagnose returns the one finding about a queue, if there is any.
+func (q *Queue) diagnose() (f Finding, found bool) {
+	growth := q.growthRate()
+	v, listConsumersCommand := Values{"ready": q.Ready}, ctlCommand("list_consumers", "-p", q.VHost)
 	if growth > 0 {
-		v["growth"] = rounded(growth)
+		v["growth"] = roundForDisplay(growth)
 	}
-	choose := func(growing, steady string) string {
+	chooseText := func(ifGrowing, ifSteady string) string {
 		if growth > 0 {
-			return growing
+			return ifGrowing
 		}
-		return steady
+		return ifSteady
 	}
 	switch {
 	case q.isStuck():
 		v["unacked"] = q.Unacked
-		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).advise(adviceStuck, consumers), true
+		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).withAdvice(adviceStuck, listConsumersCommand), true
 	case q.Consumers > 0 && growth > 0:
-		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).advise(adviceFallingBehind, consumers), true
+		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceFallingBehind, listConsumersCommand), true
 	case q.DeadLetters && q.Consumers == 0 && q.Ready > 0:
 		v["n"] = q.Ready
-		return queueFinding(q.Name, DeadLetters, Notice, choose(textDeadLettersGrow, textDeadLetters), v).advise(adviceDeadLetters, ""), true
-	case q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unreadMin):
-		return queueFinding(q.Name, NoConsumer, Warning, choose(textGrowsUnread, textUnread), v).advise(adviceNoConsumer, ""), true
+		return queueFinding(q.Name, DeadLetters, Notice, chooseText(textDeadLettersGrow, textDeadLetters), v).withAdvice(adviceDeadLetters, ""), true
+	case q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unconsumedMessagesMin):
+		return queueFinding(q.Name, NoConsumer, Warning, chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, ""), true
 	}
 	return Finding{}, false
 }
 
 // queueFindings returns the findings about queues and exchanges. They are ordered by kind and name, not by a
 // measured value, so that their order is stable between polls.
-func (s *State) queueFindings() (all []Finding) {
+func (s *State) queueFindings() (findings []Finding) {
 	for _, q := range s.Unavailable {
-		all = append(all, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).advise(adviceUnavailable, ""))
+		findings = append(findings, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).withAdvice(adviceUnavailable, ""))
 	}
 	for i := range s.Queues {
-		if f, found := s.Queues[i].finding(); found {
-			all = append(all, f)
+		if f, found := s.Queues[i].diagnose(); found {
+			findings = append(findings, f)
 		}
 	}
 	for _, u := range s.Unrouted {
-		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: phrase(textUnroutableHere, Values{"n": u.Count})}
+		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: newPhrase(textUnroutableInVHost, Values{"n": u.Count})}
 		if u.Name.Name != "" {
-			f.ObjectType, f.Object, f.Phrase = "exchange", u.Name.Name, phrase(textUnroutable, Values{"n": u.Count, "exchange": u.Name.Name})
+			f.ObjectType, f.Object, f.Phrase = "exchange", u.Name.Name, newPhrase(textUnroutable, Values{"n": u.Count, "exchange": u.Name.Name})
 		}
-		all = append(all, f.advise(adviceUnroutable, ctl("list_bindings", "-p", u.VHost)))
+		findings = append(findings, f.withAdvice(adviceUnroutable, ctlCommand("list_bindings", "-p", u.VHost)))
 	}
 	if s.Incomplete {
-		all = append(all, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).advise(adviceIncomplete, ""))
+		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ""))
 	}
 	order := []Kind{Incomplete, QueueUnavailable, StuckConsumers, FallingBehind, NoConsumer, Unroutable, DeadLetters}
-	sortby.Func(all, func(a, b Finding) int {
+	sortby.Func(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object))
 	})
-	return all
+	return findings
 }

@@ -65,7 +65,7 @@ type Report struct {
 	Level    Level     `json:"level"`
 	Headline Phrase    `json:"headline"`
 	Findings []Finding `json:"findings"` // the worst first
-	// Omitted counts, for each kind, the findings that were dropped because of the limit kindMax.
+	// Omitted counts, for each kind, the findings that were dropped because of the limit findingsPerKindMax.
 	Omitted map[Kind]int `json:"omitted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
@@ -100,9 +100,9 @@ type Load struct {
 	Out       *float64 `json:"out_rate,omitempty"`
 }
 
-// advise sets the advice of a finding.
-func (f Finding) advise(template, command string) Finding {
-	f.Advice, f.AdviceTemplate, f.Command = render(template, f.Values), template, command
+// withAdvice sets the advice of a finding.
+func (f Finding) withAdvice(template, command string) Finding {
+	f.Advice, f.AdviceTemplate, f.Command = renderTemplate(template, f.Values), template, command
 	return f
 }
 
@@ -111,10 +111,10 @@ const printedPerKindMax = 10
 
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
-	gap := "" // a finding that is also the headline is printed only once
+	separator := "" // a finding that is also the headline is printed only once
 	if len(r.Findings) == 0 || r.Findings[0].Text != r.Headline.Text {
 		fmt.Fprintln(w, printable(r.Headline.Text))
-		gap = "\n"
+		separator = "\n"
 	}
 	total, printed := map[Kind]int{}, map[Kind]int{}
 	for _, f := range r.Findings {
@@ -124,17 +124,17 @@ func (r *Report) Print(w io.Writer, printable func(string) string) {
 		if printed[f.Kind]++; printed[f.Kind] > printedPerKindMax {
 			continue
 		}
-		where := ""
+		location := ""
 		if f.VHost != "" {
-			where = " (vhost " + printable(f.VHost) + ")"
+			location = " (vhost " + printable(f.VHost) + ")"
 		}
-		fmt.Fprintf(w, "%s%s%s: %s\n  %s\n", gap, strings.ToUpper(string(f.Level)), where, printable(f.Text), printable(f.Advice))
-		gap = "\n"
+		fmt.Fprintf(w, "%s%s%s: %s\n  %s\n", separator, strings.ToUpper(string(f.Level)), location, printable(f.Text), printable(f.Advice))
+		separator = "\n"
 		if f.Command != "" {
 			fmt.Fprintf(w, "    %s\n", printable(f.Command))
 		}
-		if more := total[f.Kind] + r.Omitted[f.Kind] - printedPerKindMax; printed[f.Kind] == printedPerKindMax && more > 0 {
-			fmt.Fprintf(w, "\n... and %d more of the kind %s; use --formatter json or --vhost to see more\n", more, f.Kind)
+		if omitted := total[f.Kind] + r.Omitted[f.Kind] - printedPerKindMax; printed[f.Kind] == printedPerKindMax && omitted > 0 {
+			fmt.Fprintf(w, "\n... and %d more of the kind %s; use --formatter json or --vhost to see more\n", omitted, f.Kind)
 		}
 	}
 }

@@ -8,70 +8,70 @@ import (
 
 // addClients adds the clients that the operator may see, merged by name. If around is not nil, it adds only
 // the publishers upstream of that node and the consumers downstream of it.
-func (g *graph) addClients(clients []Client, around *Ref) {
+func (g *graph) addClients(clients []Client, centre *Ref) {
 	sortby.Func(clients, func(a, b Client) int {
 		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Connection, b.Connection))
 	})
-	edges := clientEdges{graph: g, between: map[[2]Ref]*Edge{}}
-	shared := map[Ref]bool{} // queues whose consumers have several names, or are not all visible
-	first := map[Ref]string{}
+	edges := clientEdges{graph: g, edgesByEnds: map[[2]Ref]*Edge{}}
+	isShared := map[Ref]bool{} // queues whose consumers have several names, or are not all visible
+	firstConsumer := map[Ref]string{}
 	for i := range clients {
 		c := &clients[i]
 		visible := g.view.Visibility.Client(c.User, g.vhost)
 		for _, s := range c.Queues {
 			queue := Ref{Queue, s.Queue}
-			first[queue] = cmp.Or(first[queue], c.Name)
-			shared[queue] = shared[queue] || first[queue] != c.Name || !visible
+			firstConsumer[queue] = cmp.Or(firstConsumer[queue], c.Name)
+			isShared[queue] = isShared[queue] || firstConsumer[queue] != c.Name || !visible
 		}
 		if visible {
-			edges.addPublisher(c, func(r Ref) bool { return around == nil || g.upstream[r] })
-			edges.addConsumer(c, func(r Ref) bool { return around == nil || g.downstream[r] })
+			edges.addPublisher(c, func(r Ref) bool { return centre == nil || g.upstream[r] })
+			edges.addConsumer(c, func(r Ref) bool { return centre == nil || g.downstream[r] })
 		}
 	}
-	measured := map[Ref]bool{}
+	hasRate := map[Ref]bool{}
 	for _, e := range g.Edges {
-		if e.Kind != consumes {
+		if e.Kind != pathConsume {
 			continue
 		}
-		if e.Rate == nil && !shared[e.From] && !g.ClientsIncomplete {
+		if e.Rate == nil && !isShared[e.From] && !g.ClientsIncomplete {
 			e.Rate = g.nodes[e.From].RateOut
 		}
 		n := g.nodes[e.To]
-		n.Rate, measured[e.To] = sum(n.Rate, e.Rate, !measured[e.To]), true
+		n.Rate, hasRate[e.To] = addRate(n.Rate, e.Rate, !hasRate[e.To]), true
 	}
 }
 
 // clientEdges merges the edges of connections that have the same name.
 type clientEdges struct {
 	*graph
-	between map[[2]Ref]*Edge
+	edgesByEnds map[[2]Ref]*Edge
 }
 
-func (g clientEdges) addPublisher(c *Client, wanted func(Ref) bool) {
+func (g clientEdges) addPublisher(c *Client, include func(Ref) bool) {
 	from, rate := Ref{Publisher, c.Name}, c.Rate
 	if len(c.Exchanges) > 1 && rate != nil && *rate > 0 {
 		rate = nil // a connection's publishes are not counted per exchange
 	}
-	shown := false
+	hasEdge := false
 	for _, name := range c.Exchanges {
-		if to := (Ref{Exchange, name}); g.nodes[to] != nil && wanted(to) {
-			shown = g.addEdge(Edge{From: from, To: to, Kind: publishes, Rate: rate}) || shown
+		if to := (Ref{Exchange, name}); g.nodes[to] != nil && include(to) {
+			hasEdge = g.addEdge(Edge{From: from, To: to, Kind: pathPublish, Rate: rate}) || hasEdge
 		}
 	}
-	if shown {
+	if hasEdge {
 		n := g.addConnection(from, c)
-		n.Rate = sum(n.Rate, c.Rate, n.Connections == 1)
+		n.Rate = addRate(n.Rate, c.Rate, n.Connections == 1)
 	}
 }
 
-func (g clientEdges) addConsumer(c *Client, wanted func(Ref) bool) {
-	to, shown := Ref{Consumer, c.Name}, false
+func (g clientEdges) addConsumer(c *Client, include func(Ref) bool) {
+	to, hasEdge := Ref{Consumer, c.Name}, false
 	for _, s := range c.Queues {
-		if from := (Ref{Queue, s.Queue}); g.nodes[from] != nil && wanted(from) {
-			shown = g.addEdge(Edge{From: from, To: to, Kind: consumes, Rate: s.Rate}) || shown
+		if from := (Ref{Queue, s.Queue}); g.nodes[from] != nil && include(from) {
+			hasEdge = g.addEdge(Edge{From: from, To: to, Kind: pathConsume, Rate: s.Rate}) || hasEdge
 		}
 	}
-	if shown {
+	if hasEdge {
 		g.addConnection(to, c)
 	}
 }
@@ -79,29 +79,29 @@ func (g clientEdges) addConsumer(c *Client, wanted func(Ref) bool) {
 // addEdge adds an edge, or adds its rate to the edge with the same ends. It returns false if the map is full.
 func (g clientEdges) addEdge(e Edge) bool {
 	ends := [2]Ref{e.From, e.To}
-	if known := g.between[ends]; known != nil {
-		known.Rate = sum(known.Rate, e.Rate, false)
+	if existing := g.edgesByEnds[ends]; existing != nil {
+		existing.Rate = addRate(existing.Rate, e.Rate, false)
 		return true
 	}
 	if !g.tryAddEdge(&e) {
 		return false
 	}
-	g.between[ends] = &e
+	g.edgesByEnds[ends] = &e
 	return true
 }
 
 func (g clientEdges) addConnection(r Ref, c *Client) *Node {
 	if g.nodes[r] == nil {
-		g.put(&Node{ID: r, Connection: c.Connection})
+		g.insertNode(&Node{ID: r, Connection: c.Connection})
 	}
 	g.nodes[r].Connections++
 	return g.nodes[r]
 }
 
-// sum adds a rate to a total, or starts the total. The sum is unknown if any of its parts is.
-func sum(total, rate *float64, first bool) *float64 {
+// addRate adds a rate to a total, or starts the total. The sum is unknown if any of its parts is.
+func addRate(total, rate *float64, isFirst bool) *float64 {
 	switch {
-	case first:
+	case isFirst:
 		return rate
 	case total == nil || rate == nil:
 		return nil

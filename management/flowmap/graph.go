@@ -20,11 +20,11 @@ type graph struct {
 	view  role.View
 	vhost string
 
-	nodes     map[Ref]*Node
-	count     map[Kind]int
-	published map[string]bool // the exchanges that visible clients publish to
-	fallbacks map[Ref][]*Edge // the dead-letter and alternate edges of the whole vhost, by destination
-	sources   map[Ref]int     // the number of edges into a node, including those that the map omits
+	nodes         map[Ref]*Node
+	countByKind   map[Kind]int
+	hasPublisher  map[string]bool // the exchanges that visible clients publish to
+	fallbackEdges map[Ref][]*Edge // the dead-letter and alternate edges of the whole vhost, by destination
+	sourceCounts  map[Ref]int     // the number of edges into a node, including those that the map omits
 	// upstream and downstream hold the nodes that send messages to, and receive messages from, the centre of
 	// a neighbourhood. Both are nil in the map of a whole vhost.
 	upstream, downstream map[Ref]bool
@@ -34,16 +34,16 @@ type graph struct {
 func newGraph(view role.View, vhost string, clients []Client) *graph {
 	g := &graph{
 		Map: Map{Nodes: []*Node{}, Edges: []*Edge{}}, view: view, vhost: vhost,
-		nodes: map[Ref]*Node{}, count: map[Kind]int{}, published: map[string]bool{}, fallbacks: map[Ref][]*Edge{}, sources: map[Ref]int{},
+		nodes: map[Ref]*Node{}, countByKind: map[Kind]int{}, hasPublisher: map[string]bool{}, fallbackEdges: map[Ref][]*Edge{}, sourceCounts: map[Ref]int{},
 	}
 	for _, c := range clients {
 		for _, name := range c.Exchanges {
-			g.published[name] = g.published[name] || view.Visibility.Client(c.User, vhost)
+			g.hasPublisher[name] = g.hasPublisher[name] || view.Visibility.Client(c.User, vhost)
 		}
 	}
 	add := func(e *Edge) {
 		if e != nil {
-			g.fallbacks[e.To] = append(g.fallbacks[e.To], e)
+			g.fallbackEdges[e.To] = append(g.fallbackEdges[e.To], e)
 		}
 	}
 	for q := range view.EachQueue(vhost) {
@@ -55,8 +55,8 @@ func newGraph(view role.View, vhost string, clients []Client) *graph {
 	return g
 }
 
-// visible reports whether the operator may see a name. The default exchange is always visible.
-func (g *graph) visible(r Ref) bool {
+// isVisible reports whether the operator may see a name. The default exchange is always visible.
+func (g *graph) isVisible(r Ref) bool {
 	if r.Kind == Queue {
 		return g.view.Visibility.Queue(g.vhost, r.Name)
 	}
@@ -70,13 +70,13 @@ func (g *graph) deadLetterEdge(q *meta.Queue) *Edge {
 	if !ok {
 		return nil
 	}
-	e := &Edge{From: Ref{Queue, q.Name}, To: Ref{Exchange, exchange}, Kind: deadLetter}
-	if key, fixed := q.Effective().String("x-dead-letter-routing-key"); fixed && exchange == "" {
+	e := &Edge{From: Ref{Queue, q.Name}, To: Ref{Exchange, exchange}, Kind: pathDeadLetter}
+	if key, hasKey := q.Effective().String("x-dead-letter-routing-key"); hasKey && exchange == "" {
 		e.To = Ref{Queue, key}
-	} else if fixed {
+	} else if hasKey {
 		e.Keys = []string{key}
 	}
-	if !g.visible(e.To) {
+	if !g.isVisible(e.To) {
 		return nil
 	}
 	return e
@@ -84,18 +84,18 @@ func (g *graph) deadLetterEdge(q *meta.Queue) *Edge {
 
 func (g *graph) alternateEdge(x *meta.Exchange) *Edge {
 	name, ok := x.Effective().String("alternate-exchange")
-	if !ok || !g.visible(Ref{Exchange, name}) {
+	if !ok || !g.isVisible(Ref{Exchange, name}) {
 		return nil
 	}
-	return &Edge{From: Ref{Exchange, x.Name}, To: Ref{Exchange, name}, Kind: alternate}
+	return &Edge{From: Ref{Exchange, x.Name}, To: Ref{Exchange, name}, Kind: pathAlternate}
 }
 
-// add adds a visible queue or exchange, and reports whether the map has it.
-func (g *graph) add(r Ref) bool {
+// tryAddNode adds a visible queue or exchange, and reports whether the map has it.
+func (g *graph) tryAddNode(r Ref) bool {
 	if g.nodes[r] != nil {
 		return true
 	}
-	if r.Kind == Queue && g.count[Queue] >= queuesMax || r.Kind == Exchange && g.count[Exchange] >= exchangesMax {
+	if r.Kind == Queue && g.countByKind[Queue] >= queuesMax || r.Kind == Exchange && g.countByKind[Exchange] >= exchangesMax {
 		g.Truncated = true
 		return false
 	}
@@ -107,13 +107,13 @@ func (g *graph) add(r Ref) bool {
 	} else {
 		n.Missing = true
 	}
-	g.put(n)
+	g.insertNode(n)
 	return true
 }
 
-func (g *graph) put(n *Node) {
+func (g *graph) insertNode(n *Node) {
 	g.nodes[n.ID], g.Nodes = n, append(g.Nodes, n)
-	g.count[n.ID.Kind]++
+	g.countByKind[n.ID.Kind]++
 }
 
 // tryAddEdge adds an edge, unless the map is full.
@@ -131,7 +131,7 @@ func (g *graph) tryAddEdge(e *Edge) bool {
 func (g *graph) addVHost(rank func(column string) map[mq.QueueID]float64) {
 	for x := range g.view.EachExchange(g.vhost) {
 		if x.Name != "" && !strings.HasPrefix(x.Name, "amq.") || g.inUse(x) {
-			g.add(Ref{Exchange, x.Name})
+			g.tryAddNode(Ref{Exchange, x.Name})
 		}
 	}
 	queues := slices.Collect(g.view.EachQueue(g.vhost))
@@ -141,16 +141,16 @@ func (g *graph) addVHost(rank func(column string) map[mq.QueueID]float64) {
 			top := slices.DeleteFunc(slices.Clone(queues), func(q *meta.Queue) bool { return values[q.ID] <= 0 })
 			sortby.StableFunc(top, func(a, b *meta.Queue) int { return cmp.Compare(values[b.ID], values[a.ID]) })
 			for _, q := range top[:min(len(top), queuesMax/4)] {
-				g.add(Ref{Queue, q.Name})
+				g.tryAddNode(Ref{Queue, q.Name})
 			}
 		}
 	}
-	destinations := slices.SortedFunc(maps.Keys(g.fallbacks), compareRefs)
+	destinations := slices.SortedFunc(maps.Keys(g.fallbackEdges), compareRefs)
 	for _, r := range destinations[:min(len(destinations), queuesMax/4)] {
-		g.add(r)
+		g.tryAddNode(r)
 	}
 	for _, q := range queues {
-		if !g.add(Ref{Queue, q.Name}) {
+		if !g.tryAddNode(Ref{Queue, q.Name}) {
 			return
 		}
 	}
@@ -161,7 +161,7 @@ func compareRefs(a, b Ref) int {
 }
 
 func (g *graph) inUse(x *meta.Exchange) bool {
-	return g.published[x.Name] || g.alternateEdge(x) != nil ||
+	return g.hasPublisher[x.Name] || g.alternateEdge(x) != nil ||
 		!isEmpty(g.view.BindingsFrom(g.vhost, x.Name)) || !isEmpty(g.view.BindingsToExchange(g.vhost, x.Name))
 }
 
@@ -176,12 +176,12 @@ func isEmpty(bindings iter.Seq[*meta.Binding]) bool {
 // A retry loop would connect most of a vhost, so the search follows at most one dead-letter edge upstream,
 // and at most two downstream.
 func (g *graph) addNeighbourhood(centre Ref) {
-	g.add(centre)
-	g.downstream = g.search(centre, 2, g.edgesFrom, func(e *Edge) Ref { return e.To })
-	g.upstream = g.search(centre, 1, g.edgesInto, func(e *Edge) Ref { return e.From })
+	g.tryAddNode(centre)
+	g.downstream = g.addReachable(centre, 2, g.edgesFrom, func(e *Edge) Ref { return e.To })
+	g.upstream = g.addReachable(centre, 1, g.edgesInto, func(e *Edge) Ref { return e.From })
 	if centre == (Ref{Exchange, ""}) {
 		for q := range g.view.EachQueue(g.vhost) {
-			if r := (Ref{Queue, q.Name}); isEmpty(g.view.BindingsToQueue(g.vhost, q.Name)) && g.add(r) {
+			if r := (Ref{Queue, q.Name}); isEmpty(g.view.BindingsToQueue(g.vhost, q.Name)) && g.tryAddNode(r) {
 				g.downstream[r] = true
 			}
 		}
@@ -189,17 +189,17 @@ func (g *graph) addNeighbourhood(centre Ref) {
 	g.bindingsRead = 0 // reset the count, so that connect can read up to bindingsMax again
 }
 
-// search adds nodes breadth first, and returns them.
-func (g *graph) search(start Ref, deadLettersMax int, edges func(Ref) []*Edge, far func(*Edge) Ref) map[Ref]bool {
+// addReachable adds nodes breadth first, and returns them.
+func (g *graph) addReachable(start Ref, deadLettersMax int, edges func(Ref) []*Edge, farEnd func(*Edge) Ref) map[Ref]bool {
 	found, deadLetters := map[Ref]bool{start: true}, map[Ref]int{}
 	for todo := []Ref{start}; len(todo) > 0; todo = todo[1:] {
 		for _, e := range edges(todo[0]) {
-			next := far(e)
-			if found[next] || !g.add(next) {
+			next := farEnd(e)
+			if found[next] || !g.tryAddNode(next) {
 				continue
 			}
 			found[next], deadLetters[next] = true, deadLetters[todo[0]]
-			if e.Kind == deadLetter {
+			if e.Kind == pathDeadLetter {
 				deadLetters[next]++
 			}
 			if deadLetters[next] < deadLettersMax {
@@ -210,19 +210,19 @@ func (g *graph) search(start Ref, deadLettersMax int, edges func(Ref) []*Edge, f
 	return found
 }
 
-func (g *graph) edgesFrom(r Ref) (all []*Edge) {
+func (g *graph) edgesFrom(r Ref) (edges []*Edge) {
 	var fallback *Edge
 	if r.Kind == Queue {
 		if q := g.view.Queue(g.vhost, r.Name); q != nil {
 			fallback = g.deadLetterEdge(q)
 		}
 	} else if x := g.view.Exchange(g.vhost, r.Name); x != nil {
-		all, fallback = g.mergeBindings(g.view.BindingsFrom(g.vhost, r.Name)), g.alternateEdge(x)
+		edges, fallback = g.mergeBindings(g.view.BindingsFrom(g.vhost, r.Name)), g.alternateEdge(x)
 	}
 	if fallback != nil {
-		all = append(all, fallback)
+		edges = append(edges, fallback)
 	}
-	return all
+	return edges
 }
 
 func (g *graph) edgesInto(r Ref) []*Edge {
@@ -230,12 +230,12 @@ func (g *graph) edgesInto(r Ref) []*Edge {
 	if r.Kind == Exchange {
 		bindings = g.view.BindingsToExchange
 	}
-	return append(g.mergeBindings(bindings(g.vhost, r.Name)), g.fallbacks[r]...)
+	return append(g.mergeBindings(bindings(g.vhost, r.Name)), g.fallbackEdges[r]...)
 }
 
 // mergeBindings returns one edge for each pair of nodes that has bindings.
-func (g *graph) mergeBindings(bindings iter.Seq[*meta.Binding]) (all []*Edge) {
-	between := map[[2]Ref]*Edge{}
+func (g *graph) mergeBindings(bindings iter.Seq[*meta.Binding]) (edges []*Edge) {
+	edgesByEnds := map[[2]Ref]*Edge{}
 	for b := range bindings {
 		if g.bindingsRead++; g.bindingsRead > bindingsMax {
 			g.Truncated = true
@@ -245,20 +245,20 @@ func (g *graph) mergeBindings(bindings iter.Seq[*meta.Binding]) (all []*Edge) {
 		if b.ToExchange {
 			ends[1].Kind = Exchange
 		}
-		e := between[ends]
+		e := edgesByEnds[ends]
 		if e == nil {
-			e = &Edge{From: ends[0], To: ends[1], Kind: binding}
-			between[ends], all = e, append(all, e)
+			e = &Edge{From: ends[0], To: ends[1], Kind: pathBinding}
+			edgesByEnds[ends], edges = e, append(edges, e)
 		}
 		if e.Bindings++; len(e.Keys) < keysMax {
-			e.Keys = append(e.Keys, keyOf(b))
+			e.Keys = append(e.Keys, bindingLabel(b))
 		}
 	}
-	return all
+	return edges
 }
 
-// keyOf returns the routing key of a binding or, if that is empty, the headers that it matches.
-func keyOf(b *meta.Binding) string {
+// bindingLabel returns the routing key of a binding or, if that is empty, the headers that it matches.
+func bindingLabel(b *meta.Binding) string {
 	if b.Key != "" {
 		return b.Key
 	}
@@ -271,11 +271,11 @@ func keyOf(b *meta.Binding) string {
 	return strings.Join(headers, " ")
 }
 
-// connect adds the edges between the queues and exchanges of the map.
-func (g *graph) connect() {
+// addEdges adds the edges between the queues and exchanges of the map.
+func (g *graph) addEdges() {
 	for _, n := range g.Nodes {
 		edges := g.edgesInto(n.ID)
-		g.sources[n.ID] = len(edges)
+		g.sourceCounts[n.ID] = len(edges)
 		for _, e := range edges {
 			if g.nodes[e.From] != nil {
 				g.tryAddEdge(e)

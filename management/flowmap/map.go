@@ -59,12 +59,12 @@ type Path string
 
 // The types of edges.
 const (
-	publishes  Path = "publish"
-	binding    Path = "binding"
-	byName     Path = "default" // from the default exchange
-	alternate  Path = "alternate"
-	deadLetter Path = "dead_letter"
-	consumes   Path = "consume"
+	pathPublish    Path = "publish"
+	pathBinding    Path = "binding"
+	pathDefault    Path = "default" // from the default exchange
+	pathAlternate  Path = "alternate"
+	pathDeadLetter Path = "dead_letter"
+	pathConsume    Path = "consume"
 )
 
 // Edge is a path that messages can take. One edge stands for all bindings between two nodes.
@@ -104,7 +104,7 @@ type Subscription struct {
 
 // Clients lists the clients of a vhost on all nodes. The list is not complete if a node did not
 // respond, or has more than ClientsMax.
-type Clients func(ctx context.Context, vhost string) (all []Client, complete bool)
+type Clients func(ctx context.Context, vhost string) (clients []Client, complete bool)
 
 // History has the sampled statistics of the cluster.
 type History interface {
@@ -121,17 +121,17 @@ type Source struct {
 
 // Build returns the map of a vhost. If around is not nil, it returns only the neighbourhood of that
 // queue or exchange, which must exist.
-func (s Source) Build(ctx context.Context, vhost string, around *Ref) *Map {
+func (s Source) Build(ctx context.Context, vhost string, centre *Ref) *Map {
 	clients, complete := s.Clients(ctx, vhost)
 	g := newGraph(s.View, vhost, clients)
-	if around != nil {
-		g.addNeighbourhood(*around)
+	if centre != nil {
+		g.addNeighbourhood(*centre)
 	} else {
 		g.addVHost(func(column string) map[mq.QueueID]float64 { return s.History.Rank(ctx, column) })
 	}
-	g.connect()
+	g.addEdges()
 	g.ClientsIncomplete = !complete
 	g.addStatistics(ctx, s.History)
-	g.addClients(clients, around)
+	g.addClients(clients, centre)
 	return &g.Map
 }

@@ -34,9 +34,9 @@ func (g *graph) addStatistics(ctx context.Context, h History) {
 	}
 	for _, e := range g.Edges {
 		switch r := trends[e.From].Removals(); {
-		case e.Kind == deadLetter && r != nil:
+		case e.Kind == pathDeadLetter && r != nil:
 			e.Total = new(r.Removed[mq.DeadLettered] + r.Removed[mq.Undelivered])
-		case e.Kind == binding:
+		case e.Kind == pathBinding:
 			e.Rate = g.bindingRate(e, trends[e.From])
 		}
 	}
@@ -49,7 +49,7 @@ func (g *graph) addStatistics(ctx context.Context, h History) {
 // hasExactSources reports whether a node is known to have exactly n incoming edges. It returns false if the
 // operator does not see all objects, or if some bindings were not read.
 func (g *graph) hasExactSources(r Ref, n int) bool {
-	return g.sources[r] == n && g.bindingsRead <= bindingsMax && !g.view.Visibility.Restricted(g.vhost)
+	return g.sourceCounts[r] == n && g.bindingsRead <= bindingsMax && !g.view.Visibility.Restricted(g.vhost)
 }
 
 func (g *graph) addNodeStatistics(n *Node, t api.Trends) {
@@ -111,12 +111,12 @@ func (g *graph) bindingRate(e *Edge, source api.Trends) *float64 {
 func (g *graph) inferFanoutRates() {
 	inferred := map[Ref]bool{}
 	for _, e := range g.Edges {
-		if x := g.nodes[e.From]; e.Kind == binding && x.Type == "fanout" && x.Rate == nil && e.Rate != nil && g.hasExactSources(e.To, 1) {
+		if x := g.nodes[e.From]; e.Kind == pathBinding && x.Type == "fanout" && x.Rate == nil && e.Rate != nil && g.hasExactSources(e.To, 1) {
 			x.Rate, inferred[e.From] = e.Rate, true
 		}
 	}
 	for _, e := range g.Edges {
-		if e.Kind != deadLetter && inferred[e.To] && g.hasExactSources(e.To, 1) {
+		if e.Kind != pathDeadLetter && inferred[e.To] && g.hasExactSources(e.To, 1) {
 			e.Rate = g.nodes[e.To].Rate
 		}
 	}
@@ -129,11 +129,11 @@ func (g *graph) addDefaultEdge(n *Node, t api.Trends) {
 	if n.ID.Kind != Queue || !g.hasExactSources(n.ID, 0) || t["publish"].Now == 0 {
 		return
 	}
-	if g.upstream != nil && !g.upstream[n.ID] && !g.downstream[from] || !g.add(from) {
+	if g.upstream != nil && !g.upstream[n.ID] && !g.downstream[from] || !g.tryAddNode(from) {
 		return
 	}
 	if g.upstream[n.ID] {
 		g.upstream[from] = true
 	}
-	g.tryAddEdge(&Edge{From: from, To: n.ID, Kind: byName, Rate: n.Rate})
+	g.tryAddEdge(&Edge{From: from, To: n.ID, Kind: pathDefault, Rate: n.Rate})
 }

@@ -14,8 +14,8 @@ type connKey struct{}
 
 // ConnContext is for the field http.Server.ConnContext.
 func (l *Listener) ConnContext(ctx context.Context, c net.Conn) context.Context {
-	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn()
+	if tlsConn, ok := c.(*tls.Conn); ok {
+		c = tlsConn.NetConn()
 	}
 	return context.WithValue(ctx, connKey{}, c)
 }
@@ -41,31 +41,33 @@ func (l *Listener) Handler(h http.Handler) http.Handler {
 			w.Header().Set("Connection", "close")
 		}
 		r = r.WithContext(r.Context()) // copy: the server checks the type of the original request's body
-		r.Body = body{r.Body, c}
-		h.ServeHTTP(response{w, c}, r)
+		r.Body = trackedBody{r.Body, c}
+		h.ServeHTTP(trackedResponse{w, c}, r)
 	})
 }
 
-type body struct {
+type trackedBody struct {
 	io.ReadCloser
 	conn *conn
 }
 
 // Read waits for the next part of the body, and closes the connection after too long a pause.
-func (b body) Read(p []byte) (int, error) {
+func (b trackedBody) Read(p []byte) (int, error) {
 	if pause := b.conn.listener.options.Pause; pause > 0 {
 		defer time.AfterFunc(pause, b.conn.abort).Stop()
 	}
-	return b.conn.await(b.ReadCloser.Read, p)
+	return b.conn.trackWait(b.ReadCloser.Read, p)
 }
 
-type response struct {
+type trackedResponse struct {
 	http.ResponseWriter
 	conn *conn
 }
 
 // Write blocks until the client accepts a part of the response.
-func (r response) Write(p []byte) (int, error) { return r.conn.await(r.ResponseWriter.Write, p) }
+func (r trackedResponse) Write(p []byte) (int, error) {
+	return r.conn.trackWait(r.ResponseWriter.Write, p)
+}
 
 // Unwrap is for http.ResponseController.
-func (r response) Unwrap() http.ResponseWriter { return r.ResponseWriter }
+func (r trackedResponse) Unwrap() http.ResponseWriter { return r.ResponseWriter }

@@ -11,9 +11,9 @@ import (
 	"warren/internal/descriptors"
 )
 
-// grace is how long a client must have kept the server waiting before its connection can be
+// evictionGracePeriod is how long a client must have kept the server waiting before its connection can be
 // replaced. It gives a new connection the time to send its request.
-const grace = 100 * time.Millisecond
+const evictionGracePeriod = 100 * time.Millisecond
 
 // Options are the bounds of a Listener.
 type Options struct {
@@ -25,31 +25,31 @@ type Options struct {
 // Listener accepts a bounded number of connections. Its server must use Handler and ConnContext.
 type Listener struct {
 	net.Listener
-	options Options
-	freed   chan struct{} // cap 1: a connection was closed
-	closed  chan struct{}
-	close   func()
+	options    Options
+	slotFreed  chan struct{} // cap 1: a connection was closed
+	closed     chan struct{}
+	markClosed func()
 
-	mu   sync.Mutex // guards open, and the state of its connections
-	open map[*conn]struct{}
+	mu    sync.Mutex // guards open, and the state of its connections
+	conns map[*conn]struct{}
 }
 
 // NewListener bounds the connections of ln.
 func NewListener(ln net.Listener, o Options) *Listener {
-	l := &Listener{Listener: ln, options: o, freed: make(chan struct{}, 1), closed: make(chan struct{}), open: map[*conn]struct{}{}}
-	l.close = sync.OnceFunc(func() { close(l.closed) })
+	l := &Listener{Listener: ln, options: o, slotFreed: make(chan struct{}, 1), closed: make(chan struct{}), conns: map[*conn]struct{}{}}
+	l.markClosed = sync.OnceFunc(func() { close(l.closed) })
 	return l
 }
 
 // Accept returns the next connection, once it fits within the limit.
 func (l *Listener) Accept() (net.Conn, error) {
-	accepted, err := l.Listener.Accept()
+	netConn, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
-	c := &conn{Conn: accepted, listener: l}
+	c := &conn{Conn: netConn, listener: l}
 	limit := l.options.Connections
-	if descriptors.InReserve(accepted) { // evict slow connections, so that operators can still connect
+	if descriptors.InReserve(netConn) { // evict slow connections, so that operators can still connect
 		limit = min(limit, descriptors.Current().HTTPConnections())
 	}
 	for {
@@ -62,10 +62,10 @@ func (l *Listener) Accept() (net.Conn, error) {
 			continue
 		}
 		select {
-		case <-l.freed:
-		case <-time.After(grace / 4):
+		case <-l.slotFreed:
+		case <-time.After(evictionGracePeriod / 4):
 		case <-l.closed:
-			accepted.Close()
+			netConn.Close()
 			return nil, net.ErrClosed
 		}
 	}
@@ -73,7 +73,7 @@ func (l *Listener) Accept() (net.Conn, error) {
 
 // Close closes the listener, and leaves its connections open.
 func (l *Listener) Close() error {
-	l.close()
+	l.markClosed()
 	return l.Listener.Close()
 }
 
@@ -84,21 +84,21 @@ func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if len(l.open) < limit {
-		c.since, l.open[c] = now, struct{}{}
+	if len(l.conns) < limit {
+		c.waitStart, l.conns[c] = now, struct{}{}
 		return true, nil
 	}
-	protected := 0
-	for o := range l.open {
+	protectedCount := 0
+	for o := range l.conns {
 		if o.protected {
-			protected++
+			protectedCount++
 		}
 	}
-	exempt := protected <= limit/2
-	for o := range l.open {
+	spareProtected := protectedCount <= limit/2
+	for o := range l.conns {
 		switch {
-		case o.since.IsZero() || o.delay(now) < grace || o.protected && exempt:
-		case slowest == nil, slowest.serving && !o.serving, slowest.serving == o.serving && o.delay(now) > slowest.delay(now):
+		case o.waitStart.IsZero() || o.totalWait(now) < evictionGracePeriod || o.protected && spareProtected:
+		case slowest == nil, slowest.serving && !o.serving, slowest.serving == o.serving && o.totalWait(now) > slowest.totalWait(now):
 			slowest = o
 		}
 	}
@@ -111,39 +111,39 @@ type conn struct {
 	listener *Listener
 	requests int // requests served so far; owned by the server's goroutine for this connection
 
-	serving   bool          // a handler runs
-	protected bool          // Protect was called for its latest request
-	since     time.Time     // start of the current wait for the client; zero while the server works
-	waited    time.Duration // earlier waits during this request
+	serving      bool          // a handler runs
+	protected    bool          // Protect was called for its latest request
+	waitStart    time.Time     // start of the current wait for the client; zero while the server works
+	earlierWaits time.Duration // earlier waits during this request
 }
 
-// delay is how long the client has kept the server waiting, during its request or since its last one.
-func (c *conn) delay(now time.Time) time.Duration { return c.waited + now.Sub(c.since) }
+// totalWait is how long the client has kept the server waiting, during its request or since its last one.
+func (c *conn) totalWait(now time.Time) time.Duration { return c.earlierWaits + now.Sub(c.waitStart) }
 
 // setServing records that a handler has started or returned.
 func (c *conn) setServing(serving bool) {
 	c.listener.mu.Lock()
 	defer c.listener.mu.Unlock()
-	c.serving, c.waited, c.since = serving, 0, time.Time{}
+	c.serving, c.earlierWaits, c.waitStart = serving, 0, time.Time{}
 	if serving {
 		c.protected = false // behind a proxy, the next request may come from another client
 	} else {
-		c.since = time.Now()
+		c.waitStart = time.Now()
 	}
 }
 
-// await runs a read or a write of a handler, during which the server waits for the client.
-func (c *conn) await(transfer func([]byte) (int, error), b []byte) (int, error) {
+// trackWait runs a read or a write of a handler, during which the server waits for the client.
+func (c *conn) trackWait(transfer func([]byte) (int, error), b []byte) (int, error) {
 	mu := &c.listener.mu
-	began := time.Now()
+	start := time.Now()
 	mu.Lock()
-	c.since = began
+	c.waitStart = start
 	mu.Unlock()
 	n, err := transfer(b)
 	mu.Lock()
 	defer mu.Unlock()
 	if c.serving {
-		c.waited, c.since = c.waited+time.Since(began), time.Time{}
+		c.earlierWaits, c.waitStart = c.earlierWaits+time.Since(start), time.Time{}
 	}
 	return n, err
 }
@@ -161,8 +161,8 @@ func (c *conn) abort() {
 
 // CloseWrite lets the server end its response before it closes a connection with unread input.
 func (c *conn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
+	if halfCloser, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return halfCloser.CloseWrite()
 	}
 	return nil
 }
@@ -171,10 +171,10 @@ func (c *conn) CloseWrite() error {
 func (c *conn) Close() error {
 	l := c.listener
 	l.mu.Lock()
-	delete(l.open, c)
+	delete(l.conns, c)
 	l.mu.Unlock()
 	select {
-	case l.freed <- struct{}{}:
+	case l.slotFreed <- struct{}{}:
 	default:
 	}
 	return c.Conn.Close()

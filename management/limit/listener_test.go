@@ -77,7 +77,7 @@ func (s *testServer) send(text string, then ...func(net.Conn)) net.Conn {
 func (s *testServer) open() int {
 	s.listener.mu.Lock()
 	defer s.listener.mu.Unlock()
-	return len(s.listener.open)
+	return len(s.listener.conns)
 }
 
 func get(path string) string { return "GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n" }
@@ -97,7 +97,7 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 	wait := func(net.Conn) {}
 	drip := func(c net.Conn) {
 		for err := error(nil); err == nil; _, err = c.Write([]byte("a")) {
-			time.Sleep(grace / 10)
+			time.Sleep(evictionGracePeriod / 10)
 		}
 	}
 	for name, kind := range map[string]struct {

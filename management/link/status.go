@@ -51,8 +51,8 @@ func Row(s *api.LinkStatus) api.Row {
 	if s.Fields != nil {
 		r["fields"] = s.Fields
 	}
-	addText(r, "upstream", cmp.Or(s.Fields["upstream"], s.ID.Upstream))
-	addText(r, "reason", s.Reason)
+	setIfNotEmpty(r, "upstream", cmp.Or(s.Fields["upstream"], s.ID.Upstream))
+	setIfNotEmpty(r, "reason", s.Reason)
 	if !s.Since.IsZero() {
 		r["since"] = s.Since.UnixMilli()
 	}
@@ -73,7 +73,7 @@ func ShovelRow(s *api.LinkStatus) api.Row {
 		r["remaining"] = s.Progress.Remaining
 	}
 	r["remaining_unacked"] = r["remaining"]
-	addText(r, "reason", s.Reason)
+	setIfNotEmpty(r, "reason", s.Reason)
 	return r
 }
 
@@ -89,7 +89,7 @@ func ShovelState(s *api.LinkStatus) string {
 func FederationRow(s *api.LinkStatus) api.Row {
 	r := rabbitMQFields(s)
 	r["id"], r["status"] = Handle(s.ID), FederationState(s)
-	addText(r, "error", s.Reason)
+	setIfNotEmpty(r, "error", s.Reason)
 	return r
 }
 
@@ -124,11 +124,11 @@ func commonFields(s *api.LinkStatus) api.Row {
 	if s.LastError != "" {
 		r["last_error"], r["last_error_at"] = s.LastError, s.LastErrorAt.UnixMilli()
 	}
-	addText(r, "blocked", p.Blocked)
+	setIfNotEmpty(r, "blocked", p.Blocked)
 	return r
 }
 
-func addText(r api.Row, name, text string) {
+func setIfNotEmpty(r api.Row, name, text string) {
 	if text != "" {
 		r[name] = text
 	}

@@ -18,11 +18,11 @@ type StoredMessage struct {
 
 // Capture returns a snapshot that yields the messages in Stored, and then fails with CaptureErr if that is
 // set.
-func (n *Node) Capture(context.Context) (api.Captured, error) { return captured{n}, nil }
+func (n *Node) Capture(context.Context) (api.Captured, error) { return fakeSnapshot{n}, nil }
 
-type captured struct{ n *Node }
+type fakeSnapshot struct{ n *Node }
 
-func (c captured) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) error {
+func (c fakeSnapshot) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) error {
 	for i := range c.n.Stored {
 		if err := f(c.n.Stored[i].Queue, &c.n.Stored[i].Message); err != nil {
 			return err
@@ -31,21 +31,21 @@ func (c captured) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) 
 	return c.n.CaptureErr
 }
 
-func (captured) EachPart(context.Context, func(mq.QueueID, stream.Part) error) error { return nil }
+func (fakeSnapshot) EachPart(context.Context, func(mq.QueueID, stream.Part) error) error { return nil }
 
 // RestoreStream fails, because a Node keeps no streams.
 func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part) (int, bool, error) {
 	return 0, false, errors.ErrUnsupported
 }
 
-func (captured) Close(context.Context) {}
+func (fakeSnapshot) Close(context.Context) {}
 
 // RestoreMessages adds to Stored.
-func (n *Node) RestoreMessages(_ context.Context, to *meta.Queue, _ uint64, all []mq.Stored) (int, error) {
+func (n *Node) RestoreMessages(_ context.Context, target *meta.Queue, _ uint64, messages []mq.Stored) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, m := range all {
-		n.Stored = append(n.Stored, StoredMessage{to.ID, m})
+	for _, m := range messages {
+		n.Stored = append(n.Stored, StoredMessage{target.ID, m})
 	}
-	return len(all), n.Err
+	return len(messages), n.Err
 }

@@ -10,8 +10,8 @@ import (
 )
 
 // Browse returns a page of Messages, and records the request in LastBrowse.
-func (n *Node) Browse(ctx context.Context, by api.Caller, q *meta.Queue, req api.Browse) (out api.Browsed, err error) {
-	if err := n.MayRead(ctx, by.User, q); err != nil {
+func (n *Node) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, req api.Browse) (out api.Browsed, err error) {
+	if err := n.MayRead(ctx, caller.User, q); err != nil {
 		return out, err
 	}
 	n.LastBrowse, out.Items = req, []api.Message{}
@@ -37,15 +37,15 @@ func (n *Node) MayRead(_ context.Context, user mq.User, q *meta.Queue) error {
 }
 
 // BeginMove records the order. For a queue named busy it fails with "too many moves".
-func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o api.MoveOrder) (string, error) {
-	if err := n.MayRead(ctx, by.User, q); err != nil {
+func (n *Node) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, o api.MoveOrder) (string, error) {
+	if err := n.MayRead(ctx, caller.User, q); err != nil {
 		return "", err
 	}
 	if q.Name == "busy" {
 		return "", mq.Errorf(mq.PreconditionFailed, "too many moves")
 	}
 	n.MoveOrders = append(n.MoveOrders, o)
-	n.ActiveMoves = append(n.ActiveMoves, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, User: by.User.Name, State: "running"})
+	n.ActiveMoves = append(n.ActiveMoves, api.Move{ID: "7-1", VHost: q.VHost, Queue: q.Name, User: caller.User.Name, State: "running"})
 	return "7-1", nil
 }
 
@@ -53,7 +53,7 @@ func (n *Node) BeginMove(ctx context.Context, by api.Caller, q *meta.Queue, o ap
 func (n *Node) Moves(context.Context) []api.Move { return append([]api.Move(nil), n.ActiveMoves...) }
 
 // Move looks up a move in ActiveMoves.
-func (n *Node) Move(_ context.Context, id string) (m api.Move, known bool) {
+func (n *Node) Move(_ context.Context, id string) (m api.Move, found bool) {
 	for _, m := range n.ActiveMoves {
 		if m.ID == id {
 			return m, true
@@ -74,8 +74,8 @@ func (n *Node) CancelMove(_ context.Context, id string) bool {
 }
 
 // ListDelayed returns one message for every exchange. It rejects a caller that an external backend rejects.
-func (n *Node) ListDelayed(_ context.Context, by api.Caller, x *meta.Exchange) ([]api.Delayed, error) {
-	if r := by.User.Rights; r != nil && r.Use(x.VHost, "exchange", x.Name, "read") != nil {
+func (n *Node) ListDelayed(_ context.Context, caller api.Caller, x *meta.Exchange) ([]api.Delayed, error) {
+	if r := caller.User.Rights; r != nil && r.Use(x.VHost, "exchange", x.Name, "read") != nil {
 		return nil, mq.Errorf(mq.AccessRefused, "read access to exchange '%s' refused", x.Name)
 	}
 	return []api.Delayed{{Position: 3, DueMs: 60_000, RoutingKey: "k", PayloadBytes: 5}}, nil
@@ -88,10 +88,10 @@ func (n *Node) EndDelay(_ context.Context, _ api.Caller, x *meta.Exchange, posit
 }
 
 // DeadLetters returns one group for each queue that MayRead accepts. Its origin is the queue named origin.
-func (n *Node) DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, _ bool) (api.Inbox, error) {
+func (n *Node) DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, _ bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
 	for i, q := range queues {
-		if n.MayRead(ctx, by.User, q) == nil {
+		if n.MayRead(ctx, caller.User, q) == nil {
 			out.Groups = append(out.Groups, api.DeadLetterGroup{VHost: q.VHost, Queue: q.Name, Origin: "origin", Count: uint64(i + 1)})
 		}
 	}

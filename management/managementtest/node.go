@@ -162,8 +162,8 @@ func (n *Node) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 		return mq.User{}, mq.Errorf(mq.AccessRefused, "Login was refused")
 	}
 	u := mq.User{Name: c.User, Tags: tags}
-	if own := n.View().User(c.User); own != nil && own.CheckPassword(c.Password) {
-		u.Hash = own.PasswordHash
+	if stored := n.View().User(c.User); stored != nil && stored.CheckPassword(c.Password) {
+		u.Hash = stored.PasswordHash
 	}
 	return u, n.LoginErr
 }
@@ -221,13 +221,13 @@ func (n *Node) Administer(_ context.Context, op meta.Op) (bool, error) {
 }
 
 // AdministerAll applies changes up to the first that is refused.
-func (n *Node) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
-	for i, op := range all {
+func (n *Node) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	for i, op := range ops {
 		if _, err := n.Administer(ctx, op); err != nil {
 			return i, err
 		}
 	}
-	return len(all), nil
+	return len(ops), nil
 }
 
 // SetMaintenance returns Err.
@@ -264,13 +264,13 @@ func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) erro
 // formatOp formats the non-zero fields of an operation.
 func formatOp(op mq.Op) string {
 	v := reflect.ValueOf(op)
-	var set []string
+	var fields []string
 	for i := range v.NumField() {
 		if !v.Field(i).IsZero() {
-			set = append(set, fmt.Sprintf("%s:%v", v.Type().Field(i).Name, v.Field(i)))
+			fields = append(fields, fmt.Sprintf("%s:%v", v.Type().Field(i).Name, v.Field(i)))
 		}
 	}
-	return fmt.Sprintf("%s{%s}", v.Type().Name(), strings.Join(set, " "))
+	return fmt.Sprintf("%s{%s}", v.Type().Name(), strings.Join(fields, " "))
 }
 
 // DeclareIn adds a durable queue to a group.
@@ -379,13 +379,13 @@ func (c *client) Close() error { return nil }
 
 // Trends returns the same queue counts as QueueStatus, without history.
 func (n *Node) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
-	all := make([]api.Trends, len(refs))
+	trends := make([]api.Trends, len(refs))
 	for i, t := range refs {
 		if q := n.View().QueueByID(mq.QueueID(t.ID)); t.Kind == api.ObjectQueue && !strings.HasPrefix(q.Name, "lost") {
-			all[i] = api.Trends{"messages_ready": {Now: 5}, "messages_unacknowledged": {Now: 2}, "consumers": {Now: 1}, "message_bytes": {Now: 700}}
+			trends[i] = api.Trends{"messages_ready": {Now: 5}, "messages_unacknowledged": {Now: 2}, "consumers": {Now: 1}, "message_bytes": {Now: 700}}
 		}
 	}
-	return all
+	return trends
 }
 
 // Rank returns no values.

@@ -15,7 +15,7 @@ var backlogMetrics = []metric[api.Backlog]{
 	}},
 	{"queue_backlog_growth_per_second", gauge, "Sustained change in the number of messages; negative while the queue drains", func(b *api.Backlog) float64 {
 		if b.Trend == "" {
-			return absent
+			return absentValue
 		}
 		return b.Rate
 	}},

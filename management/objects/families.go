@@ -13,8 +13,8 @@ type metric[T any] struct {
 	value            func(*T) float64 // returns absent if the object has no series
 }
 
-// absent is a sentinel that no metric has as its value.
-const absent = -math.MaxFloat64
+// absentValue is a sentinel that no metric has as its value.
+const absentValue = -math.MaxFloat64
 
 const (
 	counter = "counter"
@@ -48,8 +48,8 @@ var queueFamilies = map[string][]metric[api.LedQueue]{
 		{"queue_messages_ram_bytes", gauge, "Total body size of messages held in memory", func(q *api.LedQueue) float64 { return float64(q.Bytes.InMemory) }},
 	},
 	// RabbitMQ splits these two by channel and exchange as well.
-	"channel_queue_exchange_metrics": {{"queue_messages_published_total", counter, publishedHelp, published}},
-	"queue_exchange_metrics":         {{"queue_exchange_messages_published_total", counter, publishedHelp, published}},
+	"channel_queue_exchange_metrics": {{"queue_messages_published_total", counter, publishedHelp, publishedCount}},
+	"queue_exchange_metrics":         {{"queue_exchange_messages_published_total", counter, publishedHelp, publishedCount}},
 	"queue_delivery_metrics": {
 		{"queue_get_ack_total", counter, "Messages fetched with basic.get and manual acknowledgement", func(q *api.LedQueue) float64 { return float64(q.Messages.Get) }},
 		{"queue_get_total", counter, "Messages fetched with basic.get and automatic acknowledgement", func(q *api.LedQueue) float64 { return float64(q.Messages.GetNoAck) }},
@@ -68,11 +68,11 @@ const (
 	publishedHelp   = "Messages accepted by the queue while this node was its leader"
 )
 
-// published returns a queue's number of published messages. As in RabbitMQ, the series is absent while the
+// publishedCount returns a queue's number of published messages. As in RabbitMQ, the series is absent while the
 // number is 0.
-func published(q *api.LedQueue) float64 {
+func publishedCount(q *api.LedQueue) float64 {
 	if q.Messages.Publish == 0 {
-		return absent
+		return absentValue
 	}
 	return float64(q.Messages.Publish)
 }
@@ -86,7 +86,7 @@ func headTimestamp(q *api.LedQueue) float64 {
 
 func valueOrAbsent(n *int) float64 {
 	if n == nil {
-		return absent
+		return absentValue
 	}
 	return float64(*n)
 }

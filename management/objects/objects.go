@@ -64,22 +64,22 @@ func ParseQuery(v url.Values) (q Query, err error) {
 	return q, nil
 }
 
-func (q *Query) hasVHost(name string) bool {
+func (q *Query) matchesVHost(name string) bool {
 	return len(q.vhosts) == 0 || slices.Contains(q.vhosts, name)
 }
 
-func (q *Query) has(vhost, queue string) bool {
-	return q.hasVHost(vhost) && (q.queues == nil || q.queues.MatchString(queue))
+func (q *Query) matchesQueue(vhost, queue string) bool {
+	return q.matchesVHost(vhost) && (q.queues == nil || q.queues.MatchString(queue))
 }
 
 // WriteDetailed writes the families that a query names.
 func WriteDetailed(out io.Writer, n Node, q *Query) error {
 	w := newWriter(out, detailedPrefix)
-	write(w, n, q)
+	writeFamilies(w, n, q)
 	cluster := &writer{w: w.w, prefix: clusterPrefix}
 	for _, name := range q.families {
 		if f := clusterFamilies[name]; f != nil {
-			f(cluster, n.View(), q.hasVHost)
+			f(cluster, n.View(), q.matchesVHost)
 		}
 	}
 	return w.w.Flush()
@@ -90,43 +90,43 @@ func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
 		[]string{exchangeFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
-	write(w, n, &q)
+	writeFamilies(w, n, &q)
 	return w.w.Flush()
 }
 
 // Families returns the sorted names of the families that a query can select.
 func Families() []string {
-	all := []string{loginFamily, exchangeFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}
+	families := []string{loginFamily, exchangeFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}
 	for _, names := range []iter.Seq[string]{
 		maps.Keys(queueFamilies), maps.Keys(connectionFamilies), maps.Keys(channelFamilies), maps.Keys(nodeFamilies), maps.Keys(clusterFamilies),
 	} {
-		all = slices.AppendSeq(all, names)
+		families = slices.AppendSeq(families, names)
 	}
-	slices.Sort(all)
-	return all
+	slices.Sort(families)
+	return families
 }
 
 // Names returns the names of the RabbitMQ metrics that WriteAll writes.
 func Names() []string {
-	return slices.Concat(namesOf(connectionFamilies), namesOf(channelFamilies), namesOf(queueFamilies), []string{plainPrefix + exchangeMetric})
+	return slices.Concat(metricNames(connectionFamilies), metricNames(channelFamilies), metricNames(queueFamilies), []string{plainPrefix + exchangeMetric})
 }
 
-func namesOf[T any](families map[string][]metric[T]) (all []string) {
+func metricNames[T any](families map[string][]metric[T]) (names []string) {
 	for _, family := range families {
 		for _, m := range family {
-			all = append(all, plainPrefix+m.name)
+			names = append(names, plainPrefix+m.name)
 		}
 	}
-	return all
+	return names
 }
 
 // EachChannelSum calls visit with each channel metric, summed over the given channels.
-func EachChannelSum(all []api.Channel, visit func(name, help string, sum float64)) {
+func EachChannelSum(channels []api.Channel, visit func(name, help string, sum float64)) {
 	for _, family := range channelFamilies {
 		for _, m := range family {
 			sum := 0.0
-			for i := range all {
-				if v := m.value(&all[i]); v != absent {
+			for i := range channels {
+				if v := m.value(&channels[i]); v != absentValue {
 					sum += v
 				}
 			}
@@ -135,10 +135,10 @@ func EachChannelSum(all []api.Channel, visit func(name, help string, sum float64
 	}
 }
 
-func write(w *writer, n Node, q *Query) {
-	if all := selectedMetrics(q, nodeFamilies); len(all) > 0 {
+func writeFamilies(w *writer, n Node, q *Query) {
+	if metrics := selectedMetrics(q, nodeFamilies); len(metrics) > 0 {
 		f := n.OwnFigures()
-		t := newTable(all)
+		t := newTable(metrics)
 		t.add(&f)
 		t.write(w)
 	}
@@ -149,15 +149,15 @@ func write(w *writer, n Node, q *Query) {
 		}
 		t.write(w)
 	}
-	if all := selectedMetrics(q, connectionFamilies); len(all) > 0 {
-		t := newTable(all)
+	if metrics := selectedMetrics(q, connectionFamilies); len(metrics) > 0 {
+		t := newTable(metrics)
 		for _, c := range n.OwnConnections() {
 			t.add(&c, "channel", c.Name) // RabbitMQ's label for both
 		}
 		t.write(w)
 	}
-	if all := selectedMetrics(q, channelFamilies); len(all) > 0 {
-		t := newTable(all)
+	if metrics := selectedMetrics(q, channelFamilies); len(metrics) > 0 {
+		t := newTable(metrics)
 		for _, c := range n.OwnChannels() {
 			t.add(&c, "channel", api.ChannelName(c.Connection, c.Number))
 		}
@@ -165,7 +165,7 @@ func write(w *writer, n Node, q *Query) {
 	}
 	if slices.Contains(q.families, exchangeFamily) {
 		w.writeHeader(exchangeMetric, counter, "Messages published to an exchange")
-		eachExchange(n.View(), q.hasVHost, func(x *meta.Exchange) {
+		eachExchange(n.View(), q.matchesVHost, func(x *meta.Exchange) {
 			if count := n.OwnExchange(x.VHost, x.Name); count > 0 {
 				w.sample(exchangeMetric, count, "vhost", x.VHost, "exchange", x.Name)
 			}
@@ -176,20 +176,20 @@ func write(w *writer, n Node, q *Query) {
 }
 
 func writeQueues(w *writer, n Node, q *Query) {
-	all, withRemovals := selectedMetrics(q, queueFamilies), slices.Contains(q.families, removalFamily)
+	metrics, withRemovals := selectedMetrics(q, queueFamilies), slices.Contains(q.families, removalFamily)
 	withBacklogs := slices.Contains(q.families, backlogFamily)
-	if len(all) == 0 && !withRemovals && !withBacklogs {
+	if len(metrics) == 0 && !withRemovals && !withBacklogs {
 		return
 	}
-	t, types, labels := newTable(all), []string(nil), []string{"vhost", "", "queue", ""}
-	var used []usedQueue
+	t, types, labels := newTable(metrics), []string(nil), []string{"vhost", "", "queue", ""}
+	var usedQueues []usedQueue
 	backlogs := newTable(backlogMetrics)
 	n.OwnQueues(func(x *api.LedQueue) {
-		if !q.has(x.VHost, x.Name) {
+		if !q.matchesQueue(x.VHost, x.Name) {
 			return
 		}
 		if withRemovals && x.Removals.Enqueued() > 0 {
-			used = append(used, usedQueue{len(types), x.Removals})
+			usedQueues = append(usedQueues, usedQueue{len(types), x.Removals})
 		}
 		labels[1], labels[3] = x.VHost, x.Name
 		t.add(x, labels...)
@@ -200,7 +200,7 @@ func writeQueues(w *writer, n Node, q *Query) {
 	})
 	t.write(w)
 	if withRemovals {
-		writeRemovals(w.warren(), t, used)
+		writeRemovals(w.warren(), t, usedQueues)
 	}
 	if withBacklogs {
 		backlogs.write(w.warren())
@@ -213,13 +213,13 @@ func writeQueues(w *writer, n Node, q *Query) {
 }
 
 // selectedMetrics returns the metrics of the families in a query, without duplicates.
-func selectedMetrics[T any](q *Query, families map[string][]metric[T]) (all []metric[T]) {
+func selectedMetrics[T any](q *Query, families map[string][]metric[T]) (metrics []metric[T]) {
 	for _, name := range q.families {
 		for _, m := range families[name] {
-			if !slices.ContainsFunc(all, func(other metric[T]) bool { return other.name == m.name }) {
-				all = append(all, m)
+			if !slices.ContainsFunc(metrics, func(other metric[T]) bool { return other.name == m.name }) {
+				metrics = append(metrics, m)
 			}
 		}
 	}
-	return all
+	return metrics
 }

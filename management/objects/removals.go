@@ -17,16 +17,16 @@ type usedQueue struct {
 }
 
 // writeRemovals writes removalFamily.
-func writeRemovals(w *writer, t *table[api.LedQueue], used []usedQueue) {
+func writeRemovals(w *writer, t *table[api.LedQueue], queues []usedQueue) {
 	const enqueued, removed = "queue_messages_enqueued_total", "queue_messages_removed_total"
 	w.writeHeader(enqueued, counter, "Messages accepted by the queue")
-	for i := range used {
-		w.write(enqueued, t.labelsOf(used[i].row), used[i].Enqueued())
+	for i := range queues {
+		w.write(enqueued, t.labelsOf(queues[i].row), queues[i].Enqueued())
 	}
 	w.writeHeader(removed, counter, "Messages removed from the queue, by reason")
-	for i := range used {
-		labels := bytes.TrimSuffix(t.labelsOf(used[i].row), []byte("}"))
-		for reason, n := range used[i].Reasons() {
+	for i := range queues {
+		labels := bytes.TrimSuffix(t.labelsOf(queues[i].row), []byte("}"))
+		for reason, n := range queues[i].Reasons() {
 			w.info = append(append(append(w.info[:0], labels...), `,reason="`...), reason...)
 			w.write(removed, append(w.info, `"}`...), n)
 		}

@@ -19,7 +19,7 @@ var rabbitStreamFamilies = map[string][]metric[api.StreamShare]{
 	streamFamily: {{"stream_segments", gauge, "Segment files of a stream", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Segments) })}},
 	streamConsumerFamily: {{"stream_consumer_max_offset_lag", gauge, "Messages that the slowest reader on this node has not read yet", func(s *api.StreamShare) float64 {
 		if s.Slowest == nil || s.Replica == nil {
-			return absent
+			return absentValue
 		}
 		return float64(api.StreamLag(s.Replica, *s.Slowest))
 	}}},
@@ -32,7 +32,7 @@ var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
 		{"stream_next_offset", counter, "Offset that the next message will get", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Next) })},
 		{"stream_oldest_message_age_seconds", gauge, "Age of the oldest retained message", ofReplica(func(s *mq.StreamStats) float64 {
 			if s.First == s.Next {
-				return absent
+				return absentValue
 			}
 			return max(0, time.Since(time.UnixMilli(s.FirstMs)).Seconds())
 		})},
@@ -41,7 +41,7 @@ var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
 		{"stream_readers", gauge, "Readers of a stream on this node", func(s *api.StreamShare) float64 { return float64(s.Readers) }},
 		{"stream_slowest_reader_offset", gauge, "Offset that the slowest reader on this node reads next", func(s *api.StreamShare) float64 {
 			if s.Slowest == nil {
-				return absent
+				return absentValue
 			}
 			return float64(*s.Slowest)
 		}},
@@ -51,7 +51,7 @@ var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
 func ofReplica(value func(*mq.StreamStats) float64) func(*api.StreamShare) float64 {
 	return func(s *api.StreamShare) float64 {
 		if s.Replica == nil {
-			return absent
+			return absentValue
 		}
 		return value(s.Replica)
 	}
@@ -68,7 +68,7 @@ func writeStreams(w *writer, n Node, q *Query) {
 			continue
 		}
 		for x := range v.QueuesOf(g.ID) {
-			if x.Role == meta.ClientQueue && q.has(x.VHost, x.Name) {
+			if x.Role == meta.ClientQueue && q.matchesQueue(x.VHost, x.Name) {
 				ids = append(ids, x.ID)
 			}
 		}

@@ -51,7 +51,7 @@ func (w *writer) write(name string, labels []byte, value uint64) {
 // writeFloat writes nothing for a value that is absent.
 func (w *writer) writeFloat(name string, labels []byte, value float64) {
 	switch {
-	case value == absent:
+	case value == absentValue:
 	case value >= 0 && value < 1<<53 && value == math.Trunc(value): // fast path for the common case
 		w.write(name, labels, uint64(value))
 	default:

@@ -37,15 +37,15 @@ type Follower struct {
 	JSON   bool
 	Count  int // 0 is unlimited
 
-	printed int
-	skipped uint64
-	gaps    []api.TailGap // of the previous poll
+	printedCount int
+	skippedCount uint64
+	previousGaps []api.TailGap // of the previous poll
 }
 
 // Run prints messages until ctx ends, Count is reached or the tail fails. Once the tail is open, the end of
 // ctx is not an error.
 func (f *Follower) Run(ctx context.Context) error {
-	got, err := f.poll(ctx, "")
+	result, err := f.poll(ctx, "")
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return f.Print.Stream("")
 	} else if err != nil {
@@ -53,19 +53,19 @@ func (f *Follower) Run(ctx context.Context) error {
 	}
 	f.Print.Infof("%s", f.Banner)
 	for err == nil {
-		if err = f.show(got); err != nil || f.done() {
-			f.close(ctx, got.Cursor)
+		if err = f.printResult(result); err != nil || f.reachedCount() {
+			f.closeTail(ctx, result.Cursor)
 			return err
 		}
-		cursor := got.Cursor
-		if got, err = f.next(ctx, cursor); ctx.Err() != nil {
-			return f.show(f.close(ctx, cursor))
+		cursor := result.Cursor
+		if result, err = f.pollWithRetry(ctx, cursor); ctx.Err() != nil {
+			return f.printResult(f.closeTail(ctx, cursor))
 		}
 	}
 	return err
 }
 
-func (f *Follower) done() bool { return f.Count > 0 && f.printed >= f.Count }
+func (f *Follower) reachedCount() bool { return f.Count > 0 && f.printedCount >= f.Count }
 
 func (f *Follower) poll(ctx context.Context, cursor string) (*api.Tailed, error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
@@ -73,19 +73,19 @@ func (f *Follower) poll(ctx context.Context, cursor string) (*api.Tailed, error)
 	return f.Poll(ctx, cursor, false)
 }
 
-// next polls after an interval. It retries during an outage, but not after a refusal.
-func (f *Follower) next(ctx context.Context, cursor string) (*api.Tailed, error) {
+// pollWithRetry polls after an interval. It retries during an outage, but not after a refusal.
+func (f *Follower) pollWithRetry(ctx context.Context, cursor string) (*api.Tailed, error) {
 	wait := time.NewTimer(pollInterval)
 	defer wait.Stop()
-	for began, warned := time.Now(), false; ; warned = true {
+	for start, warned := time.Now(), false; ; warned = true {
 		select {
 		case <-wait.C:
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
-		got, err := f.poll(ctx, cursor)
-		if err == nil || ctx.Err() != nil || client.IsRefusal(err) || time.Since(began) > outageMax {
-			return got, err
+		result, err := f.poll(ctx, cursor)
+		if err == nil || ctx.Err() != nil || client.IsRefusal(err) || time.Since(start) > outageMax {
+			return result, err
 		}
 		if !warned {
 			f.warn("the poll failed, and is retried for up to a minute: %s", strings.TrimPrefix(err.Error(), "Error:\n"))
@@ -94,49 +94,49 @@ func (f *Follower) next(ctx context.Context, cursor string) (*api.Tailed, error)
 	}
 }
 
-// close ends the tail, and returns its last messages. If the request fails, the node ends the tail when the
+// closeTail ends the tail, and returns its last messages. If the request fails, the node ends the tail when the
 // tail's lease expires.
-func (f *Follower) close(ctx context.Context, cursor string) *api.Tailed {
+func (f *Follower) closeTail(ctx context.Context, cursor string) *api.Tailed {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), closeTimeout)
 	defer cancel()
-	got, err := f.Poll(ctx, cursor, true)
+	result, err := f.Poll(ctx, cursor, true)
 	if err != nil {
 		return &api.Tailed{}
 	}
-	return got
+	return result
 }
 
 // warn prints a warning with the current time, so that the reader can relate it to the printed messages.
 func (f *Follower) warn(format string, args ...any) {
-	f.Warn("%s %s", clock(time.Now()), fmt.Sprintf(format, args...))
+	f.Warn("%s %s", formatTimeOfDay(time.Now()), fmt.Sprintf(format, args...))
 }
 
-func clock(t time.Time) string { return t.Format("15:04:05.000") }
+func formatTimeOfDay(t time.Time) string { return t.Format("15:04:05.000") }
 
-func (f *Follower) show(got *api.Tailed) error {
-	for _, g := range got.Gaps {
-		if !slices.Contains(f.gaps, g) {
-			f.warn("%s", describe(g))
+func (f *Follower) printResult(result *api.Tailed) error {
+	for _, g := range result.Gaps {
+		if !slices.Contains(f.previousGaps, g) {
+			f.warn("%s", describeGap(g))
 		}
 	}
-	f.gaps = got.Gaps
+	f.previousGaps = result.Gaps
 	var text strings.Builder
-	for i := 0; i < len(got.Items) && !f.done(); i++ {
-		line, err := f.line(&got.Items[i])
+	for i := 0; i < len(result.Items) && !f.reachedCount(); i++ {
+		line, err := f.formatLine(&result.Items[i])
 		if err != nil {
 			return err
 		}
 		text.WriteString(line + "\n")
-		f.printed++
+		f.printedCount++
 	}
 	err := f.Print.Stream(text.String())
-	if f.skipped += got.Skipped; got.Skipped > 0 && !f.done() {
-		f.warn("messages arrive too fast: skipped %d (%d in total). Use --routing-key to select fewer.", got.Skipped, f.skipped)
+	if f.skippedCount += result.Skipped; result.Skipped > 0 && !f.reachedCount() {
+		f.warn("messages arrive too fast: skipped %d (%d in total). Use --routing-key to select fewer.", result.Skipped, f.skippedCount)
 	}
 	return err
 }
 
-func describe(g api.TailGap) string {
+func describeGap(g api.TailGap) string {
 	switch g.Reason {
 	case api.GapInterrupted:
 		return "the tail has resumed on node " + g.Node + ". It omits the messages from the interruption."
@@ -148,8 +148,8 @@ func describe(g api.TailGap) string {
 	return "node " + g.Node + " is unreachable. The tail omits its messages."
 }
 
-// line formats a message as one line. The Printer escapes the remaining control characters.
-func (f *Follower) line(m *api.TailMessage) (string, error) {
+// formatLine formats a message as one line. The Printer escapes the remaining control characters.
+func (f *Follower) formatLine(m *api.TailMessage) (string, error) {
 	if f.JSON {
 		b, err := json.Marshal(m)
 		return string(b), err
@@ -160,10 +160,10 @@ func (f *Follower) line(m *api.TailMessage) (string, error) {
 	} else if len(body) > lineBodyBytes {
 		body = strings.ToValidUTF8(body[:lineBodyBytes], "") + "…"
 	}
-	oneField := strings.NewReplacer("\n", `\n`, "\t", `\t`)
-	fields := []string{clock(time.UnixMilli(m.TimeMs)), m.State, cmp.Or(m.Exchange, "amq.default"), m.RoutingKey, body}
+	escaper := strings.NewReplacer("\n", `\n`, "\t", `\t`)
+	fields := []string{formatTimeOfDay(time.UnixMilli(m.TimeMs)), m.State, cmp.Or(m.Exchange, "amq.default"), m.RoutingKey, body}
 	for i := range fields {
-		fields[i] = oneField.Replace(fields[i])
+		fields[i] = escaper.Replace(fields[i])
 	}
 	return strings.Join(fields, "\t"), nil
 }
