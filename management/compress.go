@@ -17,8 +17,8 @@ const (
 	compressionsMax = 4
 )
 
-// withCompression gzips the text and JSON responses of h for clients that accept gzip. If on is false, it
-// compresses nothing and also prevents h from compressing.
+// withCompression gzips the text and JSON responses of h for clients that accept gzip. If enabled is false,
+// it compresses nothing and also prevents h from compressing.
 func withCompression(h http.Handler, enabled bool) http.Handler {
 	pool := &gzipPool{slots: make(chan struct{}, compressionsMax)}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

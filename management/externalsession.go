@@ -39,7 +39,7 @@ const (
 	cookiePartsMax = 8
 )
 
-// issueExternalSession stores k in the client's cookies.
+// issueExternalSession stores session in the client's cookies.
 func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, session externalSession, user *mq.User) {
 	if session.Timeout == 0 {
 		session.Timeout = s.source.API.Restrictions().SessionTimeout
@@ -101,7 +101,7 @@ func encryptCookie(key string, v any) string {
 	return base64.RawURLEncoding.EncodeToString(cookieCipher(key).Seal(nil, nil, b, nil))
 }
 
-// decryptCookie decodes text into to, and reports whether it came from encryptCookie with the same key.
+// decryptCookie decodes text into dst, and reports whether it came from encryptCookie with the same key.
 func decryptCookie(key, text string, dst any) bool {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	if err != nil {

@@ -21,7 +21,7 @@ import (
 // Logins authenticates the users of the HTTP port.
 type Logins interface {
 	command.Logins
-	// LoginByCertificate is Login for a verified client certificate. c has the client's address.
+	// LoginByCertificate authenticates a user by a verified client certificate. c has the client's address.
 	LoginByCertificate(ctx context.Context, cert *x509.Certificate, c mq.Credentials) (mq.User, error)
 	// SignIn returns the identity provider for single sign-on, or nil.
 	SignIn() api.SignIn
@@ -72,8 +72,9 @@ func (s *Server) requireOperator(serve func(http.ResponseWriter, *http.Request, 
 	}
 }
 
-// requireAPIAccess is requireOperator for routes on which GET changes nothing. The rights of an external user
-// do not come from the metadata, so such a user can read while the metadata is stale.
+// requireAPIAccess extends requireOperator with a check of the metadata, for routes on which GET changes
+// nothing. The rights of an external user do not come from the metadata, so such a user can read while the
+// metadata is stale.
 func (s *Server) requireAPIAccess(serve func(http.ResponseWriter, *http.Request, *operator)) http.HandlerFunc {
 	return s.requireOperator(func(w http.ResponseWriter, r *http.Request, o *operator) {
 		switch {
@@ -197,7 +198,8 @@ func (s *Server) authByPassword(w http.ResponseWriter, r *http.Request, user, pa
 	return o
 }
 
-// verifyCredentials is authByPassword without recording a login, for existing sessions.
+// verifyCredentials authenticates a user without recording a login, as existing sessions require. On failure
+// it writes the response and returns nil.
 func (s *Server) verifyCredentials(w http.ResponseWriter, r *http.Request, user, password string) *operator {
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()

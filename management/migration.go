@@ -18,7 +18,7 @@ const migrationTimeout = 5 * time.Minute
 // Migration moves queues between RabbitMQ and this cluster. A refusal is an api.Error.
 type Migration interface {
 	Plan(context.Context, api.MigrationSource) (api.MigrationPlan, error)
-	// Start begins a migration, and imports RabbitMQ's definitions through the argument into.
+	// Start begins a migration, and imports RabbitMQ's definitions into target.
 	Start(ctx context.Context, source api.MigrationSource, target definitions.Cluster) (api.MigrationResult, error)
 	Status(context.Context) (api.MigrationStatus, error)
 	Switch(context.Context, api.MigrationSelection) (api.MigrationResult, error)

@@ -156,7 +156,7 @@ func (t *task) partitionArguments() (mq.Table, error) {
 
 var isoDuration = regexp.MustCompile(`^P(?:(\d{1,9})Y)?(?:(\d{1,9})M)?(?:(\d{1,9})D)?(?:T(?:(\d{1,9})H)?(?:(\d{1,9})M)?(?:(\d{1,9})S)?)?$`)
 
-// parseISODuration returns the length of an ISO 8601 duration, or 0 if it is invalid.
+// parseISODuration returns the seconds in an ISO 8601 duration, or 0 if it is invalid.
 func parseISODuration(text string) (seconds int64) {
 	const day = 24 * 3600
 	if match := isoDuration.FindStringSubmatch(text); match != nil {

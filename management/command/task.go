@@ -114,8 +114,8 @@ func (t *task) arg(i int) string {
 	return ""
 }
 
-// commitRemoval deletes a policy, limit or parameter. If the object does not exist, the error is rabbitmqctl's
-// message followed by the text in what.
+// commitRemoval deletes a policy, limit or parameter. If the object does not exist, the error is
+// rabbitmqctl's message followed by description.
 func (t *task) commitRemoval(ctx context.Context, op meta.Op, description string) (api.Reply, error) {
 	existed, err := t.metadata.Administer(ctx, op)
 	if err == nil && !existed {

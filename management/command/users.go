@@ -230,5 +230,5 @@ func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 // cloneNonNil returns a copy of s that encodes as [] instead of null when empty.
 func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
-// requireUserArg requires the user in the first argument.
+// requireUserArg returns an error if the user named by the first argument does not exist.
 func requireUserArg(t *task) error { return t.requireUser(t.arg(0)) }

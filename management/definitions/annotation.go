@@ -53,10 +53,10 @@ func normalizeIntegers(t mq.Table, prefix string) (values, annotation mq.Table) 
 	return values, annotation
 }
 
-// validAnnotations returns the entries of the annotation given that agree with values, in the order of
-// values. An annotation can come from an edited file or from a client, so it is not trusted. Both tables may
-// be long and may repeat keys. To stay linear, the function searches the annotation only once for each of the
-// few keys that can be annotated.
+// validAnnotations returns the entries of annotation that agree with values, in the order of values. An
+// annotation can come from an edited file or from a client, so it is not trusted. Both tables may be long and
+// may repeat keys. To stay linear, the function searches the annotation only once for each of the few keys
+// that can be annotated.
 func validAnnotations(values, annotation mq.Table) (valid mq.Table) {
 	var seen []string
 	for _, f := range values {
@@ -101,9 +101,9 @@ func annotationJSON(values, annotation mq.Table) json.RawMessage {
 	return api.Properties(annotation)
 }
 
-// annotate returns the values of t in their stored form, and their annotation. earlier is the annotation read
-// from a file. Below meta.LevelGiven it returns no annotation, because older builds would display it, and
-// would export it in policies that they cannot import.
+// annotate returns the values of t in their stored form, and their annotation, which includes the valid
+// entries of fileAnnotation. Below meta.LevelGiven it returns no annotation, because older builds would
+// display it, and would export it in policies that they cannot import.
 func annotate(v *meta.View, t mq.Table, prefix string, fileAnnotation mq.Table) (values, annotation mq.Table) {
 	values, annotation = normalizeIntegers(t, prefix)
 	if v.Level() < meta.LevelGiven {
@@ -121,8 +121,8 @@ func defaultsToQuorum(h *meta.VHost) bool { return h != nil && h.DefaultQueueTyp
 
 func defaultsToStream(h *meta.VHost) bool { return h != nil && h.DefaultQueueType == "stream" }
 
-// queueArguments is QueueArguments with the annotation from a file. typed is true if the broker adds a
-// missing type.
+// queueArguments returns the arguments to declare a queue with, including their annotation. addsDefaultType
+// is true if the broker adds a missing queue type.
 func queueArguments(v *meta.View, args, fileAnnotation mq.Table, addsDefaultType bool) mq.Table {
 	args, embeddedAnnotation := meta.CutGiven(args) // an older build exports the annotation among the arguments
 	values, annotation := annotate(v, args, "x-", append(fileAnnotation, embeddedAnnotation...))

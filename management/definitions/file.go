@@ -33,7 +33,7 @@ type File struct {
 	Exchanges        []exchangeDefinition        `json:"exchanges"`
 	Bindings         []bindingDefinition         `json:"bindings"`
 
-	isBackup bool // see arguments
+	isBackup bool // also export encoded field tables; see arguments.go
 }
 
 type userDefinition struct {
@@ -234,7 +234,6 @@ func ExportVHost(v *meta.View, vhost string) map[string]any {
 	return out
 }
 
-// addVHostObjects adds the objects in a vhost.
 func (d *File) addVHostObjects(v *meta.View, vhost string) {
 	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
 		d.Parameters = append(d.Parameters, parameterDefinition{vhost, LimitsComponent, LimitsName, json.RawMessage(text), nil, ""})

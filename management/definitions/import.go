@@ -64,7 +64,7 @@ func Read(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: vhost})
 }
 
-// ReadWithoutLinks is Read, but neither checks nor plans the parameters of shovels and upstreams.
+// ReadWithoutLinks is like Read, but neither checks nor plans the parameters of shovels and upstreams.
 func ReadWithoutLinks(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, linkPolicy: skipAllLinks})
 }
@@ -75,8 +75,8 @@ func ReadKeepingEmptyPolicies(file []byte, cluster Cluster) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: "/", keepEmptyPolicies: true})
 }
 
-// ReadBackup is ReadWithoutLinks for the definitions of a backup. It also plans server-named queues, because
-// their messages need them.
+// ReadBackup plans the import of a backup's definitions, without its links. It also plans server-named
+// queues, because their messages need them.
 func ReadBackup(file []byte, cluster Cluster, vhost string) (*Plan, error) {
 	return readPlan(file, &Plan{cluster: cluster, vhost: vhost, isBackup: true, linkPolicy: skipAllLinks})
 }

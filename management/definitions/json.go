@@ -91,7 +91,6 @@ func (s section) entries(limit int) iter.Seq2[jsonValue, error] {
 	}
 }
 
-// jsonWhitespace is white space in JSON.
 const jsonWhitespace = " \t\r\n"
 
 // nestingMax limits the nesting of lists and objects.
@@ -132,7 +131,6 @@ func (r *jsonParser) expectEOF() error {
 	return nil
 }
 
-// readValue reads a value.
 func (r *jsonParser) readValue() (jsonValue, error) {
 	t, err := r.readToken()
 	if err != nil {

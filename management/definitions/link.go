@@ -87,7 +87,7 @@ type linkPolicy uint8
 
 const (
 	requireValidLinks linkPolicy = iota // an invalid link is an error
-	skipInvalidLinks                    // an invalid link is skipped
+	skipInvalidLinks
 	skipAllLinks
 )
 

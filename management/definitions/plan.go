@@ -43,7 +43,7 @@ type Plan struct {
 	links                           []plannedOp // applied after the queues, because a link would declare a missing queue without its arguments
 	plannedVHosts, plannedUsers     map[string]bool
 	vhosts                          map[string]*meta.VHost // including planned changes
-	plannedQueues, plannedExchanges map[objectKey]mq.Op    // the declarations that are planned
+	plannedQueues, plannedExchanges map[objectKey]mq.Op
 }
 
 // errorsMax is the number of errors after which the rest of a file is not read.

@@ -20,7 +20,7 @@ type record struct {
 	line        int
 	fields      map[string]jsonValue
 	errs        *errorList
-	description string // describes the record in errors
+	description string // names the record in errors
 	fromBackup  bool   // the record was exported from a cluster, so the limits on new input do not apply
 }
 

@@ -109,10 +109,10 @@ func readEntries(file []byte) (entries []*entry, err error) {
 	return append(entries, limits...), nil
 }
 
-// entryGroup is a group of entries that stay in one piece.
+// entryGroup holds entries that must stay in one piece.
 type entryGroup struct {
 	entries         []*entry
-	hasContinuation bool // the next step has more bindings of its queue
+	hasContinuation bool // the next group has more bindings of the same queue
 }
 
 type splitter struct {
@@ -126,11 +126,11 @@ type splitter struct {
 	bytes    int
 }
 
-// policyGroupBytesMax bounds the size of a step of policies. It exceeds the size that an import commits
+// policyGroupBytesMax bounds the size of a group of policies. It exceeds the size that an import commits
 // atomically.
 const policyGroupBytesMax = 4 << 20
 
-// groupPoliciesByVHost returns a step for each entry, except that the policies of a vhost share one step. A
+// groupPoliciesByVHost returns a group for each entry, except that the policies of a vhost share one group. A
 // restore can fail between two pieces. If only a lower-priority policy had been restored by then, its limits
 // could discard messages.
 func (s *splitter) groupPoliciesByVHost(entries []*entry) (groups []entryGroup) {
@@ -152,9 +152,9 @@ func (s *splitter) groupPoliciesByVHost(entries []*entry) (groups []entryGroup) 
 	return groups
 }
 
-// groupQueuesWithBindings returns steps that keep each queue together with its bindings, because Subset restores
-// bindings only along with a queue that is missing or incomplete. A queue takes several steps only if its
-// bindings fill a piece.
+// groupQueuesWithBindings keeps each queue together with its bindings, because Subset restores bindings only
+// along with a queue that is missing or incomplete. A queue takes several groups only if its bindings fill a
+// piece.
 func (s *splitter) groupQueuesWithBindings(fileEntries []*entry, vhost string, queues []string) (groups []entryGroup, err error) {
 	bindings := map[string][]*entry{}
 	for _, e := range fileEntries {
@@ -188,7 +188,7 @@ func (s *splitter) packPieces(groups []entryGroup) (pieces []Piece, err error) {
 			for _, e := range groups[0].entries {
 				s.addEntry(e)
 			}
-			if groups[0].hasContinuation { // a continued step fills the piece
+			if groups[0].hasContinuation { // a group with a continuation fills the piece
 				s.queues = append(s.queues, continuationMarker)
 			}
 		}

@@ -10,7 +10,6 @@ import (
 )
 
 const (
-	// findingsPerKindMax is how many findings of one kind a Report has.
 	findingsPerKindMax = 100
 	// topQueuesMax is how many queues a Report lists.
 	topQueuesMax = 5

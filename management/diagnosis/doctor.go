@@ -112,7 +112,8 @@ func countQueues(v role.View, vhosts []string) (n int) {
 	return n
 }
 
-// addUnavailableQueues adds the queues of stopped groups.
+// addUnavailableQueues adds the queues of the groups that have been without a leader for longer than an
+// election.
 func (s *State) addUnavailableQueues(v role.View, vhost string) {
 	for _, id := range s.unavailableGroupIDs() {
 		for q := range v.Unfiltered().QueuesOf(mq.GroupID(id)) {

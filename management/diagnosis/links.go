@@ -29,7 +29,7 @@ func (d *Doctor) listLinks(ctx context.Context) []api.LinkStatus {
 	if d.Links == nil {
 		return nil
 	}
-	links, _ := d.Links.List(ctx) // after a timeout, all holds the links of the nodes that responded
+	links, _ := d.Links.List(ctx) // after a timeout, the result holds the links of the nodes that responded
 	return links
 }
 

@@ -65,7 +65,7 @@ type Report struct {
 	Level    Level     `json:"level"`
 	Headline Phrase    `json:"headline"`
 	Findings []Finding `json:"findings"` // the worst first
-	// Omitted counts, for each kind, the findings that were dropped because of the limit findingsPerKindMax.
+	// Omitted counts, for each kind, the findings that were dropped because of findingsPerKindMax.
 	Omitted map[Kind]int `json:"omitted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
 	Queues []Load `json:"queues"`
@@ -100,7 +100,7 @@ type Load struct {
 	Out       *float64 `json:"out_rate,omitempty"`
 }
 
-// withAdvice sets the advice of a finding.
+// withAdvice returns the finding with its advice and its suggested command.
 func (f Finding) withAdvice(template, command string) Finding {
 	f.Advice, f.AdviceTemplate, f.Command = renderTemplate(template, f.Values), template, command
 	return f

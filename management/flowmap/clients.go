@@ -6,7 +6,7 @@ import (
 	"warren/internal/sortby"
 )
 
-// addClients adds the clients that the operator may see, merged by name. If around is not nil, it adds only
+// addClients adds the clients that the operator may see, merged by name. If centre is not nil, it adds only
 // the publishers upstream of that node and the consumers downstream of it.
 func (g *graph) addClients(clients []Client, centre *Ref) {
 	sortby.Func(clients, func(a, b Client) int {

@@ -186,7 +186,7 @@ func (g *graph) addNeighbourhood(centre Ref) {
 			}
 		}
 	}
-	g.bindingsRead = 0 // reset the count, so that connect can read up to bindingsMax again
+	g.bindingsRead = 0 // reset the count, so that addEdges can read up to bindingsMax again
 }
 
 // addReachable adds nodes breadth first, and returns them.

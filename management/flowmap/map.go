@@ -119,8 +119,8 @@ type Source struct {
 	Clients Clients
 }
 
-// Build returns the map of a vhost. If around is not nil, it returns only the neighbourhood of that
-// queue or exchange, which must exist.
+// Build returns the map of a vhost. If centre is not nil, it returns only the neighbourhood of that queue or
+// exchange, which must exist.
 func (s Source) Build(ctx context.Context, vhost string, centre *Ref) *Map {
 	clients, complete := s.Clients(ctx, vhost)
 	g := newGraph(s.View, vhost, clients)

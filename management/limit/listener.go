@@ -30,7 +30,7 @@ type Listener struct {
 	closed     chan struct{}
 	markClosed func()
 
-	mu    sync.Mutex // guards open, and the state of its connections
+	mu    sync.Mutex // guards conns, and the state of each connection
 	conns map[*conn]struct{}
 }
 
@@ -114,7 +114,7 @@ type conn struct {
 	serving      bool          // a handler runs
 	protected    bool          // Protect was called for its latest request
 	waitStart    time.Time     // start of the current wait for the client; zero while the server works
-	earlierWaits time.Duration // earlier waits during this request
+	earlierWaits time.Duration // total of the earlier waits during this request
 }
 
 // totalWait is how long the client has kept the server waiting, during its request or since its last one.

@@ -16,8 +16,7 @@ type StoredMessage struct {
 	Message mq.Stored
 }
 
-// Capture returns a snapshot that yields the messages in Stored, and then fails with CaptureErr if that is
-// set.
+// Capture returns a snapshot that yields StoredMessages, and then fails with CaptureErr if that is set.
 func (n *Node) Capture(context.Context) (api.Captured, error) { return fakeSnapshot{n}, nil }
 
 type fakeSnapshot struct{ n *Node }
@@ -40,7 +39,7 @@ func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part
 
 func (fakeSnapshot) Close(context.Context) {}
 
-// RestoreMessages adds to Stored.
+// RestoreMessages adds to StoredMessages.
 func (n *Node) RestoreMessages(_ context.Context, target *meta.Queue, _ uint64, messages []mq.Stored) (int, error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

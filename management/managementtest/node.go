@@ -32,7 +32,7 @@ type Node struct {
 	ExternalAuth   bool               // an external backend verifies passwords
 	PasswordConfig definitions.Passwords
 	Tags           map[string][]string // by user; each password equals the user name
-	Open           []api.Connection    // client connections
+	Open           []api.Connection
 	OpenChannels   []api.Channel
 	OpenConsumers  []api.Consumer
 	Led            []api.LedQueue
@@ -44,7 +44,7 @@ type Node struct {
 
 	Provider      api.SignIn // returned by SignIn
 	Secret        string
-	Local         []string    // the loopback users
+	Local         []string
 	Loading       bool        // returned by Importing
 	State         *meta.State // created on first use
 	index         uint64
@@ -91,7 +91,7 @@ func (n *Node) Note(e mq.Event) {
 	n.Events = append(n.Events, e)
 }
 
-// Refusals returns Refused.
+// Refusals returns RefusalLog.
 func (n *Node) Refusals(context.Context) []api.Refusal {
 	return append([]api.Refusal(nil), n.Refused...)
 }
@@ -119,7 +119,7 @@ func (n *Node) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{Stats: n.Counts, MemoryLimit: 1000, Files: 7, DiskAlarm: true}
 }
 
-// OwnConnections returns Open.
+// OwnConnections returns OpenConnections.
 func (n *Node) OwnConnections() []api.Connection { return n.Open }
 
 func (n *Node) OwnChannels() []api.Channel { return n.OpenChannels }
@@ -132,7 +132,7 @@ func (n *Node) OwnExchange(_, name string) uint64 {
 	return 0
 }
 
-// OwnQueues calls visit for each queue in Led.
+// OwnQueues calls visit for each of LedQueues.
 func (n *Node) OwnQueues(visit func(*api.LedQueue)) {
 	for i := range n.Led {
 		visit(&n.Led[i])
@@ -177,10 +177,10 @@ func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.C
 	return mq.User{Name: c.Subject.CommonName, Tags: tags}, nil
 }
 
-// LoopbackUsers returns Local.
+// LoopbackUsers returns LoopbackUserNames.
 func (n *Node) LoopbackUsers() []string { return n.Local }
 
-// Importing returns Loading.
+// Importing returns ImportPending.
 func (n *Node) Importing() bool { return n.Loading }
 
 // AllowJoin returns Err.
@@ -309,7 +309,7 @@ func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 	return api.Queue{Leader: "a1", Ready: 5, Unacked: 2, Consumers: 1}
 }
 
-// Connections returns the matching connections in Open.
+// Connections returns the matching OpenConnections.
 func (n *Node) Connections(_ context.Context, name string) (out []api.Connection) {
 	for _, c := range n.Open {
 		if name == "" || name == c.Name {
@@ -350,7 +350,7 @@ func (n *Node) Environment() []api.Setting {
 
 func (n *Node) Stop() { n.Calls = append(n.Calls, "stop") }
 
-// Figures returns Counts, followed by Others.
+// Figures returns Counts, followed by OtherNodes.
 func (n *Node) Figures(context.Context) []api.NodeInfo {
 	return append([]api.NodeInfo{{Stats: n.Counts}}, n.Others...)
 }
@@ -406,7 +406,7 @@ func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	return func(_, name string) bool { return p != nil && p.Read != "" && strings.HasPrefix(name, p.Read) }
 }
 
-// Restrictions returns Restricted.
+// Restrictions returns HTTPRestrictions.
 func (n *Node) Restrictions() api.Restrictions { return n.Restricted }
 
 // SetAppStopped fails with Err.

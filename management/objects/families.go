@@ -10,7 +10,7 @@ import (
 // metric defines one metric for objects of type T.
 type metric[T any] struct {
 	name, kind, help string
-	value            func(*T) float64 // returns absent if the object has no series
+	value            func(*T) float64 // returns absentValue if the object has no series
 }
 
 // absentValue is a sentinel that no metric has as its value.

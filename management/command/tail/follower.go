@@ -39,7 +39,7 @@ type Follower struct {
 
 	printedCount int
 	skippedCount uint64
-	previousGaps []api.TailGap // of the previous poll
+	previousGaps []api.TailGap
 }
 
 // Run prints messages until ctx ends, Count is reached or the tail fails. Once the tail is open, the end of
