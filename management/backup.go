@@ -52,8 +52,8 @@ func (s *Server) requireBackupAccess(serve func(http.ResponseWriter, *http.Reque
 			return
 		}
 		select {
-		case s.backups <- struct{}{}:
-			defer func() { <-s.backups }()
+		case s.backupSlots <- struct{}{}:
+			defer func() { <-s.backupSlots }()
 		default:
 			writeControlError(w, http.StatusServiceUnavailable, api.Refused(api.ExitUnavailable, "%d backups or restores are already running on this node; wait for one to finish", backupsMax))
 			return

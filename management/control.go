@@ -59,9 +59,9 @@ func (s *Server) errNotInitialized() *api.Error {
 
 // serveControl executes a command.
 func (s *Server) serveControl(w http.ResponseWriter, r *http.Request, o *operator) {
-	slots := s.control
+	slots := s.controlSlots
 	if r.Context().Value(userRequestKey{}) == nil {
-		slots = s.local
+		slots = s.localControlSlots
 	}
 	select {
 	case slots <- struct{}{}:
@@ -132,7 +132,7 @@ func (s *Server) readCommand(r *http.Request, o *operator) (req *api.Request, re
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), controlTimeout)
 	defer cancel()
-	text, release, err := s.bodies.Read(ctx, o.Name, r.Body, limit, budget.Command)
+	text, release, err := s.bodyBudget.Read(ctx, o.Name, r.Body, limit, budget.Command)
 	if errors.Is(err, budget.ErrBusy) {
 		return nil, nil, err
 	}

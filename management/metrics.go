@@ -331,7 +331,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	collectProcess(out, &f)
 	collectBudget(out, f.Budget)
 	collectDeadLetters(out, &s)
-	if c.endpoint == aggregated {
+	if c.endpoint == aggregatedEndpoint {
 		objects.EachChannelSum(c.source.OwnChannels(), func(name, help string, sum float64) { out <- newConstMetric(name, help, gauge, sum, nil) })
 	}
 	for _, o := range f.MemoryOwners() {

@@ -56,7 +56,7 @@ func escapePath(path string) string { return (&url.URL{Path: path}).EscapedPath(
 // a proxy that publishes the prefix would expose them without a login.
 func isServedBelowPrefix(path string) bool {
 	switch path {
-	case "", "/", "/healthz", "/readyz", signedInPath:
+	case "", "/", "/healthz", "/readyz", signInCallbackPath:
 		return true
 	}
 	return strings.HasPrefix(path, "/api/") || strings.HasPrefix(path, page.Prefix)

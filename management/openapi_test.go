@@ -29,7 +29,7 @@ func TestOpenAPIMatchesRouter(t *testing.T) {
 	var registered patternList
 	s.register(&registered, "0.1.0")
 	undocumented := []string{
-		"GET /{$}", "GET " + page.Prefix, "GET " + signedInPath, // the web UI
+		"GET /{$}", "GET " + page.Prefix, "GET " + signInCallbackPath, // the web UI
 		"POST " + api.ControlPath, "POST " + api.BackupPath, "POST " + api.RestorePath, // private to the warren program
 	}
 	for _, pattern := range registered {

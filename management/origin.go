@@ -22,18 +22,18 @@ func withCORS(h http.Handler) http.Handler {
 			h.ServeHTTP(w, r)
 			return
 		}
-		rules, origin := api.PortOf(r.Context()), r.Header.Get("Origin")
-		shared := origin != "" && isCORSPath(r.URL.Path)
-		named := shared && slices.Contains(rules.Origins, origin)
+		port, origin := api.PortOf(r.Context()), r.Header.Get("Origin")
+		isCORSRequest := origin != "" && isCORSPath(r.URL.Path)
+		isListedOrigin := isCORSRequest && slices.Contains(port.Origins, origin)
 		// Any page can send a request that needs no preflight, and the browser adds a cached password to it.
 		// The wildcard therefore allows only safe or preflighted requests.
-		allowed := named || shared && slices.Contains(rules.Origins, "*") && (isSafe(r) || needsPreflight(r))
+		allowed := isListedOrigin || isCORSRequest && slices.Contains(port.Origins, "*") && (hasSafeMethod(r) || needsPreflight(r))
 		switch {
 		case allowed:
 			r = r.Clone(r.Context())
 			r.Header.Del("Cookie") // sessions are only for the web UI
-			w = allowOrigin(w, r, named, rules)
-		case !isSafe(r):
+			w = allowOrigin(w, r, isListedOrigin, port)
+		case !hasSafeMethod(r):
 			writeError(w, http.StatusForbidden, "forbidden", "cross-origin request refused: the origin is not allowed by management.cors.allow_origins")
 			return
 		}
@@ -65,7 +65,7 @@ func isCORSPath(path string) bool {
 	return strings.HasPrefix(path, "/api/") && !strings.HasPrefix(path, sessionPath) && path != statusPath
 }
 
-func isSafe(r *http.Request) bool {
+func hasSafeMethod(r *http.Request) bool {
 	return r.Method == http.MethodGet || r.Method == http.MethodHead || r.Method == http.MethodOptions
 }
 
@@ -76,24 +76,24 @@ func needsPreflight(r *http.Request) bool {
 
 // allowOrigin lets the origin of r read the response. With credentials, the browser may also attach a cached
 // password or a certificate.
-func allowOrigin(w http.ResponseWriter, r *http.Request, credentials bool, rules *api.HTTPPort) http.ResponseWriter {
-	head := w.Header()
-	head.Set("Vary", "origin")
-	head.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
+func allowOrigin(w http.ResponseWriter, r *http.Request, credentials bool, port *api.HTTPPort) http.ResponseWriter {
+	header := w.Header()
+	header.Set("Vary", "origin")
+	header.Set("Access-Control-Allow-Origin", r.Header.Get("Origin"))
 	if credentials {
-		head.Set("Access-Control-Allow-Credentials", "true")
+		header.Set("Access-Control-Allow-Credentials", "true")
 	}
 	if r.Method != http.MethodOptions {
 		return w
 	}
 	seconds := preflightSeconds
-	if rules.PreflightSeconds != nil {
-		seconds = *rules.PreflightSeconds
+	if port.PreflightSeconds != nil {
+		seconds = *port.PreflightSeconds
 	}
-	head.Set("Access-Control-Max-Age", strconv.Itoa(seconds))
+	header.Set("Access-Control-Max-Age", strconv.Itoa(seconds))
 	requested := api.ParseList(r.Header.Get("Access-Control-Request-Headers"))
 	if requested = slices.DeleteFunc(requested, func(name string) bool { return name == "*" || strings.EqualFold(name, pageHeader) }); len(requested) > 0 {
-		head.Set("Access-Control-Allow-Headers", strings.Join(requested, ","))
+		header.Set("Access-Control-Allow-Headers", strings.Join(requested, ","))
 	}
-	return &headerEditor{w, func(int) { head.Set("Access-Control-Allow-Methods", head.Get("Allow")) }}
+	return &headerEditor{w, func(int) { header.Set("Access-Control-Allow-Methods", header.Get("Allow")) }}
 }

@@ -37,7 +37,7 @@ func hasForwardingHeader(r *http.Request) bool {
 // warnIfProxiedLoopbackUser logs, once, that a proxy on this machine has made a remote client look local.
 func (s *Server) warnIfProxiedLoopbackUser(r *http.Request, user string) {
 	if (hasForwardingHeader(r) || hasOtherOrigin(r) && !isCrossOrigin(r)) && slices.Contains(s.source.Logins.LoopbackUsers(), user) {
-		s.proxied.Do(func() {
+		s.proxyWarningOnce.Do(func() {
 			s.log.Warn("a user in loopback_users logged in through a proxy on this host, so any client of the proxy can do the same; point the proxy at management.public.listen", "user", user)
 		})
 	}

@@ -22,23 +22,23 @@ type restrictedMetadata struct {
 
 // Administer commits a change that the restrictions allow.
 func (s restrictedMetadata) Administer(ctx context.Context, op meta.Op) (bool, error) {
-	if err := s.check(ctx, op); err != nil {
+	if err := s.checkAllowed(ctx, op); err != nil {
 		return false, err
 	}
 	return s.Metadata.Administer(ctx, op)
 }
 
 // AdministerAll commits changes if the restrictions allow them all.
-func (s restrictedMetadata) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
-	for _, op := range all {
-		if err := s.check(ctx, op); err != nil {
+func (s restrictedMetadata) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	for _, op := range ops {
+		if err := s.checkAllowed(ctx, op); err != nil {
 			return 0, err
 		}
 	}
-	return s.Metadata.AdministerAll(ctx, all)
+	return s.Metadata.AdministerAll(ctx, ops)
 }
 
-func (s restrictedMetadata) check(ctx context.Context, op meta.Op) error {
+func (s restrictedMetadata) checkAllowed(ctx context.Context, op meta.Op) error {
 	if ctx.Value(userRequestKey{}) == nil {
 		return nil
 	}
@@ -83,15 +83,15 @@ func changedUser(op meta.Op) (name string, ok bool) {
 // withHeaders adds the configured headers to each response, and hides Allow if that is configured.
 func (s *Server) withHeaders(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rules := s.source.API.Restrictions()
-		for name, value := range rules.Headers {
+		restrictions := s.source.API.Restrictions()
+		for name, value := range restrictions.Headers {
 			w.Header().Set(name, value)
 		}
-		if rules.HideAllow {
-			head := w.Header()
+		if restrictions.HideAllow {
+			header := w.Header()
 			w = &headerEditor{w, func(code int) {
 				if code != http.StatusMethodNotAllowed { // a 405 response must have Allow (RFC 9110, section 15.5.6)
-					head.Del("Allow")
+					header.Del("Allow")
 				}
 			}}
 		}

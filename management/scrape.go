@@ -22,8 +22,8 @@ import (
 // scrapesMax limits concurrent scrapes; further ones get 503.
 const scrapesMax = 4
 
-// aggregated is RabbitMQ's name for the metrics that are sums over a node.
-const aggregated = "aggregated"
+// aggregatedEndpoint is RabbitMQ's name for the metrics that are sums over a node.
+const aggregatedEndpoint = "aggregated"
 
 // RunMetrics serves the metrics and the health checks alone on ln until ctx ends, and closes ln.
 func RunMetrics(ctx context.Context, ln Port, source Source, version string, log *slog.Logger) error {
@@ -33,8 +33,8 @@ func RunMetrics(ctx context.Context, ln Port, source Source, version string, log
 func metricsHandler(source Source, version string, log *slog.Logger) http.Handler {
 	mux := http.NewServeMux()
 	registerHealth(mux, source.API.Status.Ready)
-	logins := &Server{source: source, log: log}
-	registerMetrics(mux, logins.metricsAuth(false), source, version)
+	authServer := &Server{source: source, log: log}
+	registerMetrics(mux, authServer.metricsAuth(false), source, version)
 	return mux
 }
 
@@ -43,10 +43,10 @@ func metricsHandler(source Source, version string, log *slog.Logger) http.Handle
 func (s *Server) metricsAuth(managementPort bool) func(http.Handler) http.HandlerFunc {
 	return func(h http.Handler) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
-			rules := s.source.API.Restrictions()
+			restrictions := s.source.API.Restrictions()
 			if isPublic(r) {
 				http.NotFound(w, r)
-			} else if login := rules.MetricsLogin || managementPort && rules.ManagementMetricsLogin; !login || s.requireMonitor(w, r) {
+			} else if needsLogin := restrictions.MetricsLogin || managementPort && restrictions.ManagementMetricsLogin; !needsLogin || s.requireMonitor(w, r) {
 				h.ServeHTTP(w, r)
 			}
 		}
@@ -72,14 +72,14 @@ func (s *Server) requireMonitor(w http.ResponseWriter, r *http.Request) bool {
 
 // registerMetrics adds RabbitMQ's four metrics endpoints. The registries of the last three are built on first
 // use, because most nodes never serve them.
-func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, source Source, version string) {
-	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, check(h)) }
-	sums := promhttp.HandlerFor(newRegistry(source, version, aggregated), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
+func registerMetrics(mux router, authorize func(http.Handler) http.HandlerFunc, source Source, version string) {
+	handle := func(path string, h http.HandlerFunc) { mux.Handle("GET "+path, authorize(h)) }
+	aggregatedHandler := promhttp.HandlerFor(newRegistry(source, version, aggregatedEndpoint), promhttp.HandlerOpts{MaxRequestsInFlight: scrapesMax, Timeout: writeTimeout / 2})
 	slots := make(chan struct{}, scrapesMax)
 	perObjectRegistry := sync.OnceValue(func() *prometheus.Registry { return newRegistry(source, version, "per-object") })
 	perObject := scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
-		split := objects.Names() // all other metrics stay sums over the node
-		if err := writeFamilies(w, perObjectRegistry(), func(name string) bool { return !slices.Contains(split, name) }); err != nil {
+		perObjectNames := objects.Names() // all other metrics stay sums over the node
+		if err := writeFamilies(w, perObjectRegistry(), func(name string) bool { return !slices.Contains(perObjectNames, name) }); err != nil {
 			return err
 		}
 		return objects.WriteAll(w, source.Metrics)
@@ -89,10 +89,10 @@ func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, sour
 		if source.API.Restrictions().PerObjectMetrics {
 			perObject(w, r)
 		} else {
-			sums.ServeHTTP(w, r)
+			aggregatedHandler.ServeHTTP(w, r)
 		}
 	})
-	detailed := nodeRegistry(source.Metrics, version, "detailed")
+	detailedRegistry := nodeRegistry(source.Metrics, version, "detailed")
 	handle("/metrics/detailed", func(w http.ResponseWriter, r *http.Request) {
 		q, err := objects.ParseQuery(r.URL.Query())
 		if err != nil {
@@ -100,17 +100,17 @@ func registerMetrics(mux router, check func(http.Handler) http.HandlerFunc, sour
 			return
 		}
 		scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
-			if err := writeFamilies(w, detailed(), isIdentityMetric); err != nil {
+			if err := writeFamilies(w, detailedRegistry(), isIdentityMetric); err != nil {
 				return err
 			}
 			return objects.WriteDetailed(w, source.Metrics, &q)
 		})(w, r)
 	})
-	memory := nodeRegistry(source.Metrics, version, "memory-breakdown")
+	memoryRegistry := nodeRegistry(source.Metrics, version, "memory-breakdown")
 	handle("/metrics/memory-breakdown", scrapeHandler(slots, func(w io.Writer, _ *http.Request) error {
 		f := source.Metrics.OwnFigures()
 		writeMemory(w, &f)
-		return writeFamilies(w, memory(), isIdentityMetric)
+		return writeFamilies(w, memoryRegistry(), isIdentityMetric)
 	}))
 }
 
@@ -158,14 +158,14 @@ func scrapeHandler(slots chan struct{}, write func(io.Writer, *http.Request) err
 }
 
 // writeFamilies writes those metrics of a registry that are wanted.
-func writeFamilies(w io.Writer, r *prometheus.Registry, wanted func(name string) bool) error {
-	all, err := r.Gather()
+func writeFamilies(w io.Writer, r *prometheus.Registry, include func(name string) bool) error {
+	families, err := r.Gather()
 	if err != nil {
 		return err
 	}
 	var b bytes.Buffer
-	for _, f := range all {
-		if !wanted(f.GetName()) {
+	for _, f := range families {
+		if !include(f.GetName()) {
 			continue
 		}
 		if _, err := expfmt.MetricFamilyToText(&b, f); err != nil {

@@ -34,16 +34,16 @@ type Port interface {
 }
 
 // serve runs the HTTP server of a port until ctx ends. write is how long a response may take.
-func serve(ctx context.Context, ln Port, h http.Handler, write time.Duration, log *slog.Logger) error {
+func serve(ctx context.Context, ln Port, h http.Handler, responseTimeout time.Duration, log *slog.Logger) error {
 	o := ln.HTTPOptions()
-	limited := limit.NewListener(ln, limit.Options{Connections: cmp.Or(o.ConnectionsMax, connectionsMax), Requests: o.RequestsMax, Pause: o.Pause()})
-	read := max(readTimeout, o.Pause())
+	listener := limit.NewListener(ln, limit.Options{Connections: cmp.Or(o.ConnectionsMax, connectionsMax), Requests: o.RequestsMax, Pause: o.Pause()})
+	requestReadTimeout := max(readTimeout, o.Pause())
 	srv := &http.Server{
-		Handler:           limited.Handler(withCompression(withMountPaths(h, &o), !o.NoCompression)),
-		ConnContext:       limited.ConnContext,
+		Handler:           listener.Handler(withCompression(withMountPaths(h, &o), !o.NoCompression)),
+		ConnContext:       listener.ConnContext,
 		ReadHeaderTimeout: cmp.Or(o.RequestTimeout, headerTimeout),
-		ReadTimeout:       read,
-		WriteTimeout:      write + read - readTimeout, // the write timeout includes the time for reading the body
+		ReadTimeout:       requestReadTimeout,
+		WriteTimeout:      responseTimeout + requestReadTimeout - readTimeout, // the write timeout includes the time for reading the body
 		IdleTimeout:       cmp.Or(o.RequestTimeout, idleTimeout),
 		MaxHeaderBytes:    headerBytesMax,
 		ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelDebug),
@@ -51,13 +51,13 @@ func serve(ctx context.Context, ln Port, h http.Handler, write time.Duration, lo
 	stopped := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
 		defer close(stopped)
-		grace, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
+		shutdownCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shutdownTimeout)
 		defer cancel()
-		if srv.Shutdown(grace) != nil {
+		if srv.Shutdown(shutdownCtx) != nil {
 			srv.Close() // the grace period is over
 		}
 	})
-	err := srv.Serve(ln.Secure(limited))
+	err := srv.Serve(ln.Secure(listener))
 	if !stop() {
 		<-stopped
 	}

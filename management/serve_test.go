@@ -162,7 +162,7 @@ func TestPathPrefix(t *testing.T) {
 	}{
 		{"/a/mq", "/a/mq/", 200, ""}, {"/a/mq", "/a/mq/api/vhosts/%2F", 200, ""}, {"/a/mq", "/a/mq/page/v/app.js", 200, ""}, {"/a/mq", "/a/mq/readyz", 200, ""},
 		{"/a/mq", "/", 200, ""}, {"/a/mq", "/api/whoami", 200, ""}, {"/a/mq", "/metrics", 200, ""}, {"/a/mq", statusPath, 200, ""},
-		{"/a/mq", "/a/mq?x=1", 302, "./mq/?x=1"}, {"/a/mq", "/a/mqx/", 404, ""}, {"/a/mq", "/a/mq" + signedInPath, 303, "./../../?login=again"},
+		{"/a/mq", "/a/mq?x=1", 302, "./mq/?x=1"}, {"/a/mq", "/a/mqx/", 404, ""}, {"/a/mq", "/a/mq" + signInCallbackPath, 303, "./../../?login=again"},
 		{"/a/mq", "/a/mq/metrics", 404, ""}, {"/a/mq", "/a/mq" + statusPath, 403, ""}, {"/a/mq", "/a/mq/page/../metrics", 307, "./../../metrics"},
 		{"/api", "/api/whoami", 200, ""}, {"/api", "/api/api/whoami", 200, ""}, {"/a b", "/a%20b/api/whoami", 200, ""},
 		{"", "//api/whoami", 200, ""}, {"", "/m/x", 200, ""}, {"", "/m/x/per-object", 200, ""}, {"", "/m/xy", 404, ""},

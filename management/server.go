@@ -29,16 +29,16 @@ const (
 
 // Server serves a node's management port.
 type Server struct {
-	source  Source
-	handler http.Handler
-	status  chan struct{} // semaphore for status requests
-	control chan struct{} // semaphore for commands
-	local   chan struct{} // semaphore for the local CLI, which slow remote operators must not block
-	backups chan struct{} // semaphore for backups and restores
-	bodies  budget.Budget // shared by the API and commands
-	log     *slog.Logger
-	// proxied ensures that the login of a loopback user through a proxy is logged only once.
-	proxied sync.Once
+	source            Source
+	handler           http.Handler
+	statusSlots       chan struct{} // semaphore for status requests
+	controlSlots      chan struct{} // semaphore for commands
+	localControlSlots chan struct{} // semaphore for the local CLI, which slow remote operators must not block
+	backupSlots       chan struct{} // semaphore for backups and restores
+	bodyBudget        budget.Budget // shared by the API and commands
+	log               *slog.Logger
+	// proxyWarningOnce ensures that the login of a loopback user through a proxy is logged only once.
+	proxyWarningOnce sync.Once
 }
 
 // NewServer returns a Server for the services in source. version is Warren's.
@@ -47,10 +47,10 @@ func NewServer(source Source, version string, log *slog.Logger) *Server {
 	source.Commands.Metadata, source.API.Metadata = source.Metadata, source.Metadata
 	doctor := &diagnosis.Doctor{Status: source.API.Status, History: source.API.History, Links: source.API.Links}
 	source.Commands.Doctor, source.API.Doctor = doctor, doctor
-	s := &Server{source: source, log: log, status: make(chan struct{}, statusRequestsMax), control: make(chan struct{}, controlRequestsMax), local: make(chan struct{}, controlRequestsMax), backups: make(chan struct{}, backupsMax)}
+	s := &Server{source: source, log: log, statusSlots: make(chan struct{}, statusRequestsMax), controlSlots: make(chan struct{}, controlRequestsMax), localControlSlots: make(chan struct{}, controlRequestsMax), backupSlots: make(chan struct{}, backupsMax)}
 	mux := http.NewServeMux()
 	s.register(mux, version)
-	resources := resource.NewHandler(source.API, s.requireAPIAccess, &s.bodies, log)
+	resources := resource.NewHandler(source.API, s.requireAPIAccess, &s.bodyBudget, log)
 	mux.Handle("/api/", s.withOutageReport(resources))
 	s.handler = s.withHeaders(withCORS(withEmptyNames(mux, resources)))
 	return s
@@ -77,7 +77,7 @@ func (s *Server) register(mux router, version string) {
 	mux.HandleFunc("DELETE "+sessionPath, s.serveLogout)
 	mux.HandleFunc("GET "+sessionPath, s.serveLoginMethods)
 	mux.HandleFunc("GET "+signInPath, s.serveSignIn)
-	mux.HandleFunc("GET "+signedInPath, s.serveSignInCallback)
+	mux.HandleFunc("GET "+signInCallbackPath, s.serveSignInCallback)
 	registerMetrics(mux, s.metricsAuth(true), s.source, version)
 }
 
@@ -137,8 +137,8 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 		maxQueues = n
 	}
 	select {
-	case s.status <- struct{}{}:
-		defer func() { <-s.status }()
+	case s.statusSlots <- struct{}{}:
+		defer func() { <-s.statusSlots }()
 	default:
 		writeHealth(w, http.StatusServiceUnavailable, "failed", "too many concurrent status requests; try again")
 		return

@@ -52,7 +52,7 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 		writeError(w, http.StatusBadRequest, "not_json", "the body must be {\"username\": …, \"password\": …}: "+err.Error())
 		return
 	}
-	if in := s.source.Logins.SignIn(); in != nil && !in.Passwords() {
+	if provider := s.source.Logins.SignIn(); provider != nil && !provider.Passwords() {
 		writeError(w, http.StatusUnauthorized, "not_authorized", "password login is disabled (management.oauth_disable_basic_auth): log in through the identity provider")
 		return
 	}
@@ -63,7 +63,7 @@ func (s *Server) serveLogin(w http.ResponseWriter, r *http.Request) {
 	if o == nil {
 		return
 	}
-	key, err := s.sessionKey(r.Context())
+	key, err := s.ensureSessionKey(r.Context())
 	if err != nil {
 		s.log.Warn("failed to start a session", "user", o.Name, "err", err)
 		writeError(w, http.StatusServiceUnavailable, "service_unavailable", "failed to start a session: "+err.Error())
@@ -84,8 +84,8 @@ func (s *Server) serveLogout(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusNoContent)
 }
 
-// sessionKey returns the random part of the MAC key, and creates it on the first login.
-func (s *Server) sessionKey(ctx context.Context) (string, error) {
+// ensureSessionKey returns the random part of the MAC key, and creates it on the first login.
+func (s *Server) ensureSessionKey(ctx context.Context) (string, error) {
 	if key, ok := s.source.Metadata.View().Setting(meta.SessionKey); ok {
 		return key, nil
 	}
@@ -135,11 +135,11 @@ func sessionMAC(key, hash string, timeout time.Duration, payload []byte) []byte 
 }
 
 // authBySession returns the user of a request's session, or nil if it has no valid session.
-func (s *Server) authBySession(now meta.Current, w http.ResponseWriter, r *http.Request) *operator {
-	v := now.View()
+func (s *Server) authBySession(current meta.Current, w http.ResponseWriter, r *http.Request) *operator {
+	v := current.View()
 	key, ok := v.Setting(meta.SessionKey)
-	rules := s.source.API.Restrictions()
-	if !ok || !s.source.Logins.OwnUsers() || rules.NoPasswords {
+	restrictions := s.source.API.Restrictions()
+	if !ok || !s.source.Logins.OwnUsers() || restrictions.NoPasswords {
 		return nil
 	}
 	c, err := r.Cookie(s.sessionCookieName(0))
@@ -157,20 +157,20 @@ func (s *Server) authBySession(now meta.Current, w http.ResponseWriter, r *http.
 	}
 	user := mq.User{Name: u.Name, Tags: u.Tags}
 	for _, p := range v.Passwords(u, time.Now().UnixMilli()) {
-		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, rules.SessionTimeout, payload)) {
+		if p.Hash != "" && hmac.Equal(mac, sessionMAC(key, p.Hash, restrictions.SessionTimeout, payload)) {
 			user.Hash = p.Hash
 		}
 	}
 	if user.Hash == "" {
 		return nil
 	}
-	left := time.Until(time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0))
+	timeLeft := time.Until(time.Unix(int64(binary.BigEndian.Uint64(payload[1:])), 0))
 	// Sessions of loopback users, and those started locally, are valid only from this machine.
-	local := payload[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
-	if left <= 0 || local && !clientAddress(r).Loopback {
+	localOnly := payload[0] == sessionIsLocal || slices.Contains(s.source.Logins.LoopbackUsers(), u.Name)
+	if timeLeft <= 0 || localOnly && !clientAddress(r).Loopback {
 		return nil
 	}
-	if rules.SessionTimeout == 0 && left < sessionIdleTimeout-sessionAgeMax {
+	if restrictions.SessionTimeout == 0 && timeLeft < sessionIdleTimeout-sessionAgeMax {
 		s.issueSession(w, r, key, user)
 	}
 	return &operator{User: user}

@@ -15,9 +15,9 @@ import (
 const (
 	// signInPath starts a login at the identity provider.
 	signInPath = sessionPath + "/provider"
-	// signedInPath is the redirect URI. It is the same as RabbitMQ's, so existing provider configurations
+	// signInCallbackPath is the redirect URI. It is the same as RabbitMQ's, so existing provider configurations
 	// work.
-	signedInPath = "/js/oidc-oauth/login-callback.html"
+	signInCallbackPath = "/js/oidc-oauth/login-callback.html"
 	// signInTimeout limits the time that a user may spend at the provider.
 	signInTimeout = 10 * time.Minute
 	// renewBefore is how long before its expiry a token is renewed. If a third of the token's remaining
@@ -33,12 +33,12 @@ type pendingSignIn struct {
 
 // asWebUIRequest returns r as if the web UI had sent it. A browser that follows a redirect sends neither the
 // scheme nor the base path.
-func (b *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
-	scheme, _, _ := strings.Cut(b.Back, "//")
+func (pending *pendingSignIn) asWebUIRequest(r *http.Request) *http.Request {
+	scheme, _, _ := strings.Cut(pending.Back, "//")
 	r = r.Clone(r.Context())
 	r.Header.Set(pageHeader, scheme)
-	if back, err := url.Parse(b.Back); err == nil {
-		r = withBase(r, strings.TrimSuffix(back.EscapedPath(), signedInPath)+"/")
+	if redirectURI, err := url.Parse(pending.Back); err == nil {
+		r = withBase(r, strings.TrimSuffix(redirectURI.EscapedPath(), signInCallbackPath)+"/")
 	}
 	return r
 }
@@ -51,61 +51,61 @@ func (s *Server) signInCookie(r *http.Request, value string, seconds int) *http.
 
 // serveLoginMethods reports the enabled login methods to the web UI.
 func (s *Server) serveLoginMethods(w http.ResponseWriter, _ *http.Request) {
-	in := s.source.Logins.SignIn()
-	passwords := (in == nil || in.Passwords()) && !s.source.API.Restrictions().NoPasswords
-	writeJSON(w, http.StatusOK, map[string]bool{"provider": in != nil, "password": passwords})
+	provider := s.source.Logins.SignIn()
+	passwords := (provider == nil || provider.Passwords()) && !s.source.API.Restrictions().NoPasswords
+	writeJSON(w, http.StatusOK, map[string]bool{"provider": provider != nil, "password": passwords})
 }
 
 // serveSignIn redirects the browser to the identity provider. The browser supplies the web UI's URL, because
 // a proxy may have changed it.
 func (s *Server) serveSignIn(w http.ResponseWriter, r *http.Request) {
-	in := s.source.Logins.SignIn()
-	from, err := url.Parse(r.URL.Query().Get("from"))
-	if in == nil || err != nil || from.Host == "" || from.Scheme != "https" && from.Scheme != "http" {
+	provider := s.source.Logins.SignIn()
+	uiURL, err := url.Parse(r.URL.Query().Get("from"))
+	if provider == nil || err != nil || uiURL.Host == "" || uiURL.Scheme != "https" && uiURL.Scheme != "http" {
 		writeError(w, http.StatusBadRequest, "bad_request", "OAuth 2 login requires management.oauth_enabled = true, and the URL of the web UI in the parameter 'from'")
 		return
 	}
-	page := from.Scheme + "://" + from.Host + strings.TrimSuffix(from.EscapedPath(), "/")
-	b := pendingSignIn{Back: page + signedInPath, State: rand.Text(), Proof: rand.Text() + rand.Text(), Place: from.EscapedFragment()}
+	page := uiURL.Scheme + "://" + uiURL.Host + strings.TrimSuffix(uiURL.EscapedPath(), "/")
+	pending := pendingSignIn{Back: page + signInCallbackPath, State: rand.Text(), Proof: rand.Text() + rand.Text(), Place: uiURL.EscapedFragment()}
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	key, err := s.sessionKey(ctx)
+	key, err := s.ensureSessionKey(ctx)
 	var address string
 	if err == nil {
-		address, err = in.Begin(ctx, b.Back, b.State, b.Proof)
+		address, err = provider.Begin(ctx, pending.Back, pending.State, pending.Proof)
 	}
 	if err != nil {
 		s.failSignIn(w, r, err)
 		return
 	}
-	http.SetCookie(w, s.signInCookie(b.asWebUIRequest(r), encryptCookie(key, b), int(signInTimeout.Seconds())))
+	http.SetCookie(w, s.signInCookie(pending.asWebUIRequest(r), encryptCookie(key, pending), int(signInTimeout.Seconds())))
 	redirect(w, r, address)
 }
 
 // serveSignInCallback handles the provider's redirect, and exchanges the code for a token.
 func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
-	in, q := s.source.Logins.SignIn(), r.URL.Query()
+	provider, q := s.source.Logins.SignIn(), r.URL.Query()
 	key, _ := s.source.Metadata.View().Setting(meta.SessionKey)
-	var b pendingSignIn
+	var pending pendingSignIn
 	c, err := r.Cookie(s.signInCookie(r, "", 0).Name)
-	if err != nil || in == nil || key == "" || !decryptCookie(key, c.Value, &b) || b.State == "" || b.State != q.Get("state") {
+	if err != nil || provider == nil || key == "" || !decryptCookie(key, c.Value, &pending) || pending.State == "" || pending.State != q.Get("state") {
 		redirect(w, r, "/?login=again") // the login expired, or was not started here
 		return
 	}
-	http.SetCookie(w, s.signInCookie(b.asWebUIRequest(r), "", -1))
-	if refused := q.Get("error"); refused != "" {
-		s.recordLoginFailure(r, "", "the identity provider returned "+refused+": "+q.Get("error_description"))
+	http.SetCookie(w, s.signInCookie(pending.asWebUIRequest(r), "", -1))
+	if errorCode := q.Get("error"); errorCode != "" {
+		s.recordLoginFailure(r, "", "the identity provider returned "+errorCode+": "+q.Get("error_description"))
 		redirect(w, r, "/?login=refused")
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	k := externalSession{}
-	if k.Password, k.Renewal, err = in.Finish(ctx, b.Back, q.Get("code"), b.Proof); err != nil {
+	session := externalSession{}
+	if session.Password, session.Renewal, err = provider.Finish(ctx, pending.Back, q.Get("code"), pending.Proof); err != nil {
 		s.failSignIn(w, r, err)
 		return
 	}
-	user, err := s.source.Logins.Login(ctx, credentials(r, "", k.Password))
+	user, err := s.source.Logins.Login(ctx, credentials(r, "", session.Password))
 	if err != nil && !isRefusal(err) {
 		s.failSignIn(w, r, err)
 		return
@@ -121,8 +121,8 @@ func (s *Server) serveSignInCallback(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	s.recordLogin(r, user.Name)
-	s.issueExternalSession(w, b.asWebUIRequest(r), key, k, &user)
-	redirect(w, r, "/#"+b.Place)
+	s.issueExternalSession(w, pending.asWebUIRequest(r), key, session, &user)
+	redirect(w, r, "/#"+pending.Place)
 }
 
 // failSignIn redirects to the login form after an error that the user did not cause.
@@ -131,26 +131,26 @@ func (s *Server) failSignIn(w http.ResponseWriter, r *http.Request, err error) {
 	redirect(w, r, "/?login=failed")
 }
 
-func redirect(w http.ResponseWriter, r *http.Request, to string) {
+func redirect(w http.ResponseWriter, r *http.Request, location string) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("Referrer-Policy", "no-referrer") // the URL may contain an authorization code
-	http.Redirect(w, r, to, http.StatusSeeOther)
+	http.Redirect(w, r, location, http.StatusSeeOther)
 }
 
 // renewToken refreshes a session's token if that is due. On failure the old token stays valid until it
 // expires.
-func (s *Server) renewToken(r *http.Request, k *externalSession) (renewed bool) {
-	in := s.source.Logins.SignIn()
-	if in == nil || k.Renewal == "" || time.Now().Unix() < k.RenewAt {
+func (s *Server) renewToken(r *http.Request, session *externalSession) (renewed bool) {
+	provider := s.source.Logins.SignIn()
+	if provider == nil || session.Renewal == "" || time.Now().Unix() < session.RenewAt {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), loginTimeout)
 	defer cancel()
-	token, next, err := in.Renew(ctx, k.Renewal)
+	token, nextRenewal, err := provider.Renew(ctx, session.Renewal)
 	if err != nil {
 		s.log.Warn("failed to renew the OAuth 2 token of a session", "peer", r.RemoteAddr, "err", err)
 		return false
 	}
-	k.Password, k.Renewal = token, next
+	session.Password, session.Renewal = token, nextRenewal
 	return true
 }

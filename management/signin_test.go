@@ -61,10 +61,10 @@ func TestSessionTokenRenewal(t *testing.T) {
 			t.Errorf("with a password: %d, want 401", w.Code)
 		}
 		_, state, _ := strings.Cut(v.request("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
-		if w := v.request("GET", signedInPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
+		if w := v.request("GET", signInCallbackPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
 			t.Errorf("wrong state: redirect to %s, want /?login=again", w.Header().Get("Location"))
 		}
-		v.request("GET", signedInPath+"?code=c&state="+state, "")
+		v.request("GET", signInCallbackPath+"?code=c&state="+state, "")
 		v.wantStatus(200, "after the login")
 		if p.renewals != 0 {
 			t.Error("the token was renewed immediately")

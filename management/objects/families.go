@@ -170,7 +170,7 @@ var clusterFamilies = map[string]func(*writer, *meta.View, func(vhost string) bo
 		w.writeHeader("vhost_status", gauge, "1 if the vhost is running")
 		for h := range v.VHosts() {
 			if selected(h.Name) {
-				w.sample("vhost_status", 1, "vhost", h.Name)
+				w.writeSample("vhost_status", 1, "vhost", h.Name)
 			}
 		}
 	},
@@ -181,13 +181,13 @@ var clusterFamilies = map[string]func(*writer, *meta.View, func(vhost string) bo
 			for range v.BindingsFrom(x.VHost, x.Name) {
 				n++
 			}
-			w.sample("exchange_bindings", uint64(n), "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
+			w.writeSample("exchange_bindings", uint64(n), "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
 		})
 	},
 	"exchange_names": func(w *writer, v *meta.View, selected func(string) bool) {
 		w.writeHeader("exchange_name", gauge, "1 for each exchange")
 		eachExchange(v, selected, func(x *meta.Exchange) {
-			w.sample("exchange_name", 1, "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
+			w.writeSample("exchange_name", 1, "vhost", x.VHost, "exchange", x.Name, "type", x.Type)
 		})
 	},
 }

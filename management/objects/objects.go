@@ -167,7 +167,7 @@ func writeFamilies(w *writer, n Node, q *Query) {
 		w.writeHeader(exchangeMetric, counter, "Messages published to an exchange")
 		eachExchange(n.View(), q.matchesVHost, func(x *meta.Exchange) {
 			if count := n.OwnExchange(x.VHost, x.Name); count > 0 {
-				w.sample(exchangeMetric, count, "vhost", x.VHost, "exchange", x.Name)
+				w.writeSample(exchangeMetric, count, "vhost", x.VHost, "exchange", x.Name)
 			}
 		})
 	}
@@ -200,15 +200,15 @@ func writeQueues(w *writer, n Node, q *Query) {
 	})
 	t.write(w)
 	if withRemovals {
-		writeRemovals(w.warren(), t, usedQueues)
+		writeRemovals(w.withWarrenPrefix(), t, usedQueues)
 	}
 	if withBacklogs {
-		backlogs.write(w.warren())
+		backlogs.write(w.withWarrenPrefix())
 	}
 	w.writeHeader("queue_info", gauge, "1 for each queue, with its type as a label") // accompanies every queue family
 	for i, kind := range types {
-		w.info = append(append(append(w.info[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
-		w.write("queue_info", append(w.info, `_queue",membership="leader"}`...), 1)
+		w.labelBuf = append(append(append(w.labelBuf[:0], bytes.TrimSuffix(t.labelsOf(i), []byte("}"))...), `,queue_type="rabbit_`...), kind...)
+		w.writeUint("queue_info", append(w.labelBuf, `_queue",membership="leader"}`...), 1)
 	}
 }
 

@@ -21,14 +21,14 @@ func writeRemovals(w *writer, t *table[api.LedQueue], queues []usedQueue) {
 	const enqueued, removed = "queue_messages_enqueued_total", "queue_messages_removed_total"
 	w.writeHeader(enqueued, counter, "Messages accepted by the queue")
 	for i := range queues {
-		w.write(enqueued, t.labelsOf(queues[i].row), queues[i].Enqueued())
+		w.writeUint(enqueued, t.labelsOf(queues[i].row), queues[i].Enqueued())
 	}
 	w.writeHeader(removed, counter, "Messages removed from the queue, by reason")
 	for i := range queues {
 		labels := bytes.TrimSuffix(t.labelsOf(queues[i].row), []byte("}"))
 		for reason, n := range queues[i].Reasons() {
-			w.info = append(append(append(w.info[:0], labels...), `,reason="`...), reason...)
-			w.write(removed, append(w.info, `"}`...), n)
+			w.labelBuf = append(append(append(w.labelBuf[:0], labels...), `,reason="`...), reason...)
+			w.writeUint(removed, append(w.labelBuf, `"}`...), n)
 		}
 	}
 }

@@ -16,7 +16,7 @@ const (
 )
 
 var rabbitStreamFamilies = map[string][]metric[api.StreamShare]{
-	streamFamily: {{"stream_segments", gauge, "Segment files of a stream", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Segments) })}},
+	streamFamily: {{"stream_segments", gauge, "Segment files of a stream", replicaMetric(func(s *mq.StreamStats) float64 { return float64(s.Segments) })}},
 	streamConsumerFamily: {{"stream_consumer_max_offset_lag", gauge, "Messages that the slowest reader on this node has not read yet", func(s *api.StreamShare) float64 {
 		if s.Slowest == nil || s.Replica == nil {
 			return absentValue
@@ -27,10 +27,10 @@ var rabbitStreamFamilies = map[string][]metric[api.StreamShare]{
 
 var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
 	streamFamily: {
-		{"stream_bytes", gauge, "Size of a stream's segment files", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Bytes) })},
-		{"stream_first_offset", gauge, "Offset of the oldest retained message", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.First) })},
-		{"stream_next_offset", counter, "Offset that the next message will get", ofReplica(func(s *mq.StreamStats) float64 { return float64(s.Next) })},
-		{"stream_oldest_message_age_seconds", gauge, "Age of the oldest retained message", ofReplica(func(s *mq.StreamStats) float64 {
+		{"stream_bytes", gauge, "Size of a stream's segment files", replicaMetric(func(s *mq.StreamStats) float64 { return float64(s.Bytes) })},
+		{"stream_first_offset", gauge, "Offset of the oldest retained message", replicaMetric(func(s *mq.StreamStats) float64 { return float64(s.First) })},
+		{"stream_next_offset", counter, "Offset that the next message will get", replicaMetric(func(s *mq.StreamStats) float64 { return float64(s.Next) })},
+		{"stream_oldest_message_age_seconds", gauge, "Age of the oldest retained message", replicaMetric(func(s *mq.StreamStats) float64 {
 			if s.First == s.Next {
 				return absentValue
 			}
@@ -48,7 +48,7 @@ var warrenStreamFamilies = map[string][]metric[api.StreamShare]{
 	},
 }
 
-func ofReplica(value func(*mq.StreamStats) float64) func(*api.StreamShare) float64 {
+func replicaMetric(value func(*mq.StreamStats) float64) func(*api.StreamShare) float64 {
 	return func(s *api.StreamShare) float64 {
 		if s.Replica == nil {
 			return absentValue
@@ -83,5 +83,5 @@ func writeStreams(w *writer, n Node, q *Query) {
 		warrenTable.add(&s, "vhost", x.VHost, "queue", x.Name)
 	}
 	rabbitTable.write(w)
-	warrenTable.write(w.warren())
+	warrenTable.write(w.withWarrenPrefix())
 }

@@ -10,10 +10,10 @@ import (
 
 // writer writes samples. Write errors, which mean that the client disconnected, are left in the bufio.Writer.
 type writer struct {
-	w      *bufio.Writer
-	prefix string // of metric names
-	line   []byte
-	info   []byte // scratch buffer for labels
+	w        *bufio.Writer
+	prefix   string // of metric names
+	line     []byte
+	labelBuf []byte // scratch buffer for labels
 }
 
 // bufferBytes is how much is written at once.
@@ -23,8 +23,8 @@ func newWriter(w io.Writer, prefix string) *writer {
 	return &writer{w: bufio.NewWriterSize(w, bufferBytes), prefix: prefix}
 }
 
-// warren returns the writer for metrics that RabbitMQ does not have, whose names begin with warren.
-func (w *writer) warren() *writer {
+// withWarrenPrefix returns the writer for metrics that RabbitMQ does not have, whose names begin with warren.
+func (w *writer) withWarrenPrefix() *writer {
 	return &writer{w: w.w, prefix: strings.Replace(w.prefix, plainPrefix, "warren_", 1)}
 }
 
@@ -37,12 +37,12 @@ func (w *writer) writeHeader(name, kind, help string) {
 	w.w.Write(w.line)
 }
 
-// sample writes a value with labels, given as alternating names and values.
-func (w *writer) sample(name string, value uint64, labels ...string) {
-	w.write(name, appendLabels(nil, labels), value)
+// writeSample writes a value with labels, given as alternating names and values.
+func (w *writer) writeSample(name string, value uint64, labels ...string) {
+	w.writeUint(name, appendLabels(nil, labels), value)
 }
 
-func (w *writer) write(name string, labels []byte, value uint64) {
+func (w *writer) writeUint(name string, labels []byte, value uint64) {
 	w.line = append(append(append(w.line[:0], w.prefix...), name...), labels...)
 	w.line = strconv.AppendUint(append(w.line, ' '), value, 10)
 	w.w.Write(append(w.line, '\n'))
@@ -53,7 +53,7 @@ func (w *writer) writeFloat(name string, labels []byte, value float64) {
 	switch {
 	case value == absentValue:
 	case value >= 0 && value < 1<<53 && value == math.Trunc(value): // fast path for the common case
-		w.write(name, labels, uint64(value))
+		w.writeUint(name, labels, uint64(value))
 	default:
 		w.line = append(append(append(w.line[:0], w.prefix...), name...), labels...)
 		w.line = strconv.AppendFloat(append(w.line, ' '), value, 'g', -1, 64)
@@ -64,17 +64,17 @@ func (w *writer) writeFloat(name string, labels []byte, value float64) {
 // table buffers the metric values of many objects, because the format requires the output to be grouped by
 // metric. It is designed for a million samples.
 type table[T any] struct {
-	metrics []metric[T]
-	labels  []byte // of all objects, concatenated
-	ends    []int  // end offset in labels, for each object
-	values  []float64
+	metrics   []metric[T]
+	labels    []byte // of all objects, concatenated
+	labelEnds []int  // end offset in labels, for each object
+	values    []float64
 }
 
 func newTable[T any](metrics []metric[T]) *table[T] { return &table[T]{metrics: metrics} }
 
 func (t *table[T]) add(object *T, labels ...string) {
 	t.labels = appendLabels(t.labels, labels)
-	t.ends = append(t.ends, len(t.labels))
+	t.labelEnds = append(t.labelEnds, len(t.labels))
 	for i := range t.metrics {
 		t.values = append(t.values, t.metrics[i].value(object))
 	}
@@ -83,18 +83,18 @@ func (t *table[T]) add(object *T, labels ...string) {
 func (t *table[T]) write(w *writer) {
 	for i, m := range t.metrics {
 		w.writeHeader(m.name, m.kind, m.help)
-		for j := range t.ends {
+		for j := range t.labelEnds {
 			w.writeFloat(m.name, t.labelsOf(j), t.values[j*len(t.metrics)+i])
 		}
 	}
 }
 
 func (t *table[T]) labelsOf(i int) []byte {
-	from := 0
+	start := 0
 	if i > 0 {
-		from = t.ends[i-1]
+		start = t.labelEnds[i-1]
 	}
-	return t.labels[from:t.ends[i]]
+	return t.labels[start:t.labelEnds[i]]
 }
 
 func appendLabels(dst []byte, labels []string) []byte {

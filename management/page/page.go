@@ -40,21 +40,21 @@ type file struct {
 
 // bundle is the web UI of one build of Warren.
 type bundle struct {
-	version string // hash of all files
-	policy  string
-	all     map[string]*file
+	version        string // hash of all files
+	securityPolicy string
+	files          map[string]*file
 }
 
 // Handler serves the web UI.
 type Handler struct {
-	page func() *bundle // compresses the files on first use
+	bundle func() *bundle // compresses the files on first use
 }
 
 // NewHandler returns a Handler.
 func NewHandler() *Handler { return &Handler{sync.OnceValue(loadBundle)} }
 
 func loadBundle() *bundle {
-	p := &bundle{all: map[string]*file{}}
+	p := &bundle{files: map[string]*file{}}
 	texts, sum := map[string][]byte{}, sha256.New()
 	err := fs.WalkDir(files, "files", func(name string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
@@ -79,28 +79,28 @@ func loadBundle() *bundle {
 	z := gzip.NewWriter(io.Discard)
 	for name, text := range texts {
 		if name == "index.html" { // its links lead to the files of the same build
-			text = bytes.Replace(text, []byte("{preloads}\n"), preloads(texts), 1)
+			text = bytes.Replace(text, []byte("{preloads}\n"), preloadLinks(texts), 1)
 			text = bytes.ReplaceAll(text, []byte("{version}"), []byte(p.version))
 			_, script, _ := bytes.Cut(text, []byte("<script>"))
 			script, _, _ = bytes.Cut(script, []byte("</script>"))
 			hash := sha256.Sum256(script)
-			p.policy = fmt.Sprintf(contentSecurityPolicy, base64.StdEncoding.EncodeToString(hash[:]))
+			p.securityPolicy = fmt.Sprintf(contentSecurityPolicy, base64.StdEncoding.EncodeToString(hash[:]))
 		}
-		p.all[name] = newFile(z, name, text)
+		p.files[name] = newFile(z, name, text)
 	}
 	return p
 }
 
-// imports finds the static imports of a module.
-var imports = regexp.MustCompile(`(?m)^(?:import|export|\})[^'(=\n]*'(\.[^']*\.js)';`)
+// importPattern finds the static imports of a module.
+var importPattern = regexp.MustCompile(`(?m)^(?:import|export|\})[^'(=\n]*'(\.[^']*\.js)';`)
 
-// preloads returns a link for each module that the overview needs. A browser then requests
+// preloadLinks returns a link for each module that the overview needs. A browser then requests
 // them together, and not in one round trip per level of imports.
-func preloads(texts map[string][]byte) []byte {
+func preloadLinks(texts map[string][]byte) []byte {
 	var links []byte
 	modules := []string{"app.js", "views/overview.js"}
 	for i := 0; i < len(modules); i++ {
-		for _, m := range imports.FindAllSubmatch(texts[modules[i]], -1) {
+		for _, m := range importPattern.FindAllSubmatch(texts[modules[i]], -1) {
 			if name := path.Join(path.Dir(modules[i]), string(m[1])); !slices.Contains(modules, name) {
 				modules = append(modules, name)
 			}
@@ -138,35 +138,35 @@ var contentTypes = map[string]string{
 // forever, because another build uses another URL. During a rolling upgrade a node may get a request for
 // another build's file; it then serves its own.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	p := h.page()
+	p := h.bundle()
 	name, cacheControl := "index.html", "no-cache"
-	if below, ok := strings.CutPrefix(r.URL.Path, Prefix); ok {
-		version, rest, _ := strings.Cut(below, "/")
+	if subpath, ok := strings.CutPrefix(r.URL.Path, Prefix); ok {
+		version, rest, _ := strings.Cut(subpath, "/")
 		if name = rest; version == p.version {
 			cacheControl = "public, max-age=31536000, immutable"
 		}
 	}
-	f := p.all[name]
+	f := p.files[name]
 	if f == nil {
 		http.NotFound(w, r)
 		return
 	}
-	head := w.Header()
-	head.Add("Content-Security-Policy", p.policy) // in addition to a configured policy: browsers enforce both
-	head.Set("X-Content-Type-Options", "nosniff")
-	head.Set("Referrer-Policy", "no-referrer")
-	head.Set("Cross-Origin-Opener-Policy", "same-origin")
-	head.Set("Cache-Control", cacheControl)
-	head.Set("Vary", "Accept, Accept-Encoding")
-	head.Set("Content-Type", f.contentType)
-	head.Set("ETag", f.etag)
+	header := w.Header()
+	header.Add("Content-Security-Policy", p.securityPolicy) // in addition to a configured policy: browsers enforce both
+	header.Set("X-Content-Type-Options", "nosniff")
+	header.Set("Referrer-Policy", "no-referrer")
+	header.Set("Cross-Origin-Opener-Policy", "same-origin")
+	header.Set("Cache-Control", cacheControl)
+	header.Set("Vary", "Accept, Accept-Encoding")
+	header.Set("Content-Type", f.contentType)
+	header.Set("ETag", f.etag)
 	if strings.Contains(r.Header.Get("If-None-Match"), f.etag) {
 		w.WriteHeader(http.StatusNotModified)
 		return
 	}
 	text := f.plain
 	if f.gzipped != nil && strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
-		head.Set("Content-Encoding", "gzip")
+		header.Set("Content-Encoding", "gzip")
 		text = f.gzipped
 	}
 	w.Write(text) // fails only if the client disconnected

@@ -38,9 +38,9 @@ func readAll(t *testing.T, r io.Reader) string {
 
 func TestCompressionAndTotalSize(t *testing.T) {
 	p, sum := NewHandler(), 0
-	for name := range p.page().all {
-		compressed := get(p, Prefix+p.page().version+"/"+name, "Accept-Encoding", "gzip, br")
-		plain := get(p, Prefix+p.page().version+"/"+name)
+	for name := range p.bundle().files {
+		compressed := get(p, Prefix+p.bundle().version+"/"+name, "Accept-Encoding", "gzip, br")
+		plain := get(p, Prefix+p.bundle().version+"/"+name)
 		sent := readAll(t, compressed.Body)
 		sum += len(sent)
 		if compressed.Header.Get("Content-Encoding") == "gzip" {
@@ -54,7 +54,7 @@ func TestCompressionAndTotalSize(t *testing.T) {
 			t.Errorf("%s: compressed and plain content differ", name)
 		}
 	}
-	t.Logf("%d files, %d bytes compressed", len(p.page().all), sum)
+	t.Logf("%d files, %d bytes compressed", len(p.bundle().files), sum)
 	if sum > compressedBytesMax {
 		t.Errorf("the page has %d bytes, the limit is %d", sum, compressedBytesMax)
 	}
@@ -69,13 +69,13 @@ func TestCacheHeaders(t *testing.T) {
 	if again := get(p, "/", "If-None-Match", first.Header.Get("ETag")); again.StatusCode != 304 || readAll(t, again.Body) != "" {
 		t.Errorf("the same page again: %d, want 304 without a body", again.StatusCode)
 	}
-	if got := get(p, Prefix+p.page().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
+	if got := get(p, Prefix+p.bundle().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
 		t.Errorf("file of this build: Cache-Control = %q, want immutable", got)
 	}
 	if got := get(p, Prefix+"ofanotherbuild/app.js"); got.StatusCode != 200 || got.Header.Get("Cache-Control") != "no-cache" {
 		t.Errorf("a file of another build: %d %q, want 200 no-cache", got.StatusCode, got.Header.Get("Cache-Control"))
 	}
-	if got := get(p, Prefix+p.page().version+"/../page.go").StatusCode; got != 404 {
+	if got := get(p, Prefix+p.bundle().version+"/../page.go").StatusCode; got != 404 {
 		t.Errorf("missing file: %d, want 404", got)
 	}
 }
@@ -98,9 +98,9 @@ func TestNoExternalResources(t *testing.T) {
 			t.Errorf("the page refers to %s: %d", m[1], got.StatusCode)
 		}
 	}
-	for name, f := range p.page().all {
+	for name, f := range p.bundle().files {
 		for _, m := range regexp.MustCompile(`(?:from|import) '([^']*)'`).FindAllStringSubmatch(string(f.plain), -1) {
-			if p.page().all[path.Join(path.Dir(name), m[1])] == nil {
+			if p.bundle().files[path.Join(path.Dir(name), m[1])] == nil {
 				t.Errorf("%s imports %s, which does not exist", name, m[1])
 			}
 		}
@@ -138,7 +138,7 @@ func translations(t *testing.T, all map[string]*file) map[string]string {
 }
 
 func TestChineseTranslationsComplete(t *testing.T) {
-	all := NewHandler().page().all
+	all := NewHandler().bundle().files
 	chinese := translations(t, all)
 	var used strings.Builder
 	templates, err := os.ReadFile("../diagnosis/texts.go") // the server sends them with its findings
@@ -187,7 +187,7 @@ func TestStyleSheetConcatenation(t *testing.T) {
 		want.Write(rules)
 	}
 	p := NewHandler()
-	if got := readAll(t, get(p, Prefix+p.page().version+"/style.css").Body); got != want.String() {
+	if got := readAll(t, get(p, Prefix+p.bundle().version+"/style.css").Body); got != want.String() {
 		t.Errorf("style.css has %d bytes, want the %d of its parts in order", len(got), want.Len())
 	}
 }

@@ -65,7 +65,7 @@ func TestRouteAuthorization(t *testing.T) {
 		method, path, _ := strings.Cut(rt.pattern, " ")
 		for _, tag := range tags {
 			done := false
-			rt.do = func(*request) (any, error) { done = true; return nil, nil }
+			rt.handle = func(*request) (any, error) { done = true; return nil, nil }
 			r := httptest.NewRequestWithContext(t.Context(), method, "/", nil)
 			if strings.Contains(path, "{vhost}") {
 				r.SetPathValue("vhost", "/")

@@ -16,29 +16,29 @@ import (
 
 func bindingRoutes() []route {
 	return []route{
-		{"GET /api/bindings", operators, func(q *request) (any, error) { return q.bindingsOf(q.accessibleVHosts()) }},
+		{"GET /api/bindings", operators, func(q *request) (any, error) { return q.listBindings(q.accessibleVHosts()) }},
 		{"GET /api/bindings/{vhost}", operators, func(q *request) (any, error) {
-			return q.bindingsOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+			return q.listBindings([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
-		{"GET /api/exchanges/{vhost}/{exchange}/bindings/source", operators, bindingsFrom},
-		{"GET /api/exchanges/{vhost}/{exchange}/bindings/destination", operators, bindingsToExchange},
-		{"GET /api/queues/{vhost}/{queue}/bindings", operators, bindingsToQueue},
-		{"GET /api/bindings/{vhost}/e/{source}/q/{queue}", operators, bindingsBetween},
-		{"POST /api/bindings/{vhost}/e/{source}/q/{queue}", operators, with((*request).body, postBinding)},
-		{"GET /api/bindings/{vhost}/e/{source}/q/{queue}/{key}", operators, with((*request).binding, showBinding)},
+		{"GET /api/exchanges/{vhost}/{exchange}/bindings/source", operators, listBindingsFromExchange},
+		{"GET /api/exchanges/{vhost}/{exchange}/bindings/destination", operators, listBindingsToExchange},
+		{"GET /api/queues/{vhost}/{queue}/bindings", operators, listBindingsToQueue},
+		{"GET /api/bindings/{vhost}/e/{source}/q/{queue}", operators, listBindingsBetween},
+		{"POST /api/bindings/{vhost}/e/{source}/q/{queue}", operators, withLoaded((*request).parseBody, postBinding)},
+		{"GET /api/bindings/{vhost}/e/{source}/q/{queue}/{key}", operators, withLoaded((*request).bindingFromPath, showBinding)},
 		{"DELETE /api/bindings/{vhost}/e/{source}/q/{queue}/{key}", operators, deleteBinding},
-		{"GET /api/bindings/{vhost}/e/{source}/e/{destination}", operators, bindingsBetween},
-		{"POST /api/bindings/{vhost}/e/{source}/e/{destination}", operators, with((*request).body, postBinding)},
-		{"GET /api/bindings/{vhost}/e/{source}/e/{destination}/{key}", operators, with((*request).binding, showBinding)},
+		{"GET /api/bindings/{vhost}/e/{source}/e/{destination}", operators, listBindingsBetween},
+		{"POST /api/bindings/{vhost}/e/{source}/e/{destination}", operators, withLoaded((*request).parseBody, postBinding)},
+		{"GET /api/bindings/{vhost}/e/{source}/e/{destination}/{key}", operators, withLoaded((*request).bindingFromPath, showBinding)},
 		{"DELETE /api/bindings/{vhost}/e/{source}/e/{destination}/{key}", operators, deleteBinding},
 	}
 }
 
-func (q *request) bindingList(all []*meta.Binding) (any, error) {
-	sortby.StableFunc(all, func(a, b *meta.Binding) int {
+func (q *request) bindingListResponse(bindings []*meta.Binding) (any, error) {
+	sortby.StableFunc(bindings, func(a, b *meta.Binding) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Source, b.Source), cmp.Compare(a.Destination, b.Destination), cmp.Compare(a.Key, b.Key))
 	})
-	return simpleList(q, all, func(b *meta.Binding) string { return b.Source }, bindingObject)
+	return simpleList(q, bindings, func(b *meta.Binding) string { return b.Source }, bindingObject)
 }
 
 // defaultBinding returns a queue's implicit binding from the default exchange.
@@ -46,96 +46,96 @@ func defaultBinding(x *meta.Queue) *meta.Binding {
 	return &meta.Binding{VHost: x.VHost, Destination: x.Name, Key: x.Name}
 }
 
-func (q *request) bindingsOf(vhosts []*meta.VHost) (any, error) {
-	var all []*meta.Binding
+func (q *request) listBindings(vhosts []*meta.VHost) (any, error) {
+	var bindings []*meta.Binding
 	for _, h := range vhosts {
 		for x := range q.view.EachQueue(h.Name) {
-			all = append(all, defaultBinding(x))
+			bindings = append(bindings, defaultBinding(x))
 		}
 		for b := range q.view.EachBinding(h.Name) {
-			all = append(all, b)
+			bindings = append(bindings, b)
 		}
 	}
-	return q.bindingList(all)
+	return q.bindingListResponse(bindings)
 }
 
 // As in RabbitMQ, listing the bindings of a missing object returns an empty list.
 
-func bindingsFrom(q *request) (any, error) {
-	x, err := q.exchange("exchange")
+func listBindingsFromExchange(q *request) (any, error) {
+	x, err := q.exchangeFromPath("exchange")
 	if err != nil {
-		return q.bindingList(nil)
+		return q.bindingListResponse(nil)
 	}
-	var all []*meta.Binding
+	var bindings []*meta.Binding
 	if x.Name == "" {
 		for queue := range q.view.EachQueue(x.VHost) {
-			all = append(all, defaultBinding(queue))
+			bindings = append(bindings, defaultBinding(queue))
 		}
 	}
 	for b := range q.view.BindingsFrom(x.VHost, x.Name) {
-		all = append(all, b)
+		bindings = append(bindings, b)
 	}
-	return q.bindingList(all)
+	return q.bindingListResponse(bindings)
 }
 
-func bindingsToExchange(q *request) (any, error) {
-	x, err := q.exchange("exchange")
+func listBindingsToExchange(q *request) (any, error) {
+	x, err := q.exchangeFromPath("exchange")
 	if err != nil {
-		return q.bindingList(nil)
+		return q.bindingListResponse(nil)
 	}
-	var all []*meta.Binding
+	var bindings []*meta.Binding
 	for b := range q.view.BindingsToExchange(x.VHost, x.Name) {
-		all = append(all, b)
+		bindings = append(bindings, b)
 	}
-	return q.bindingList(all)
+	return q.bindingListResponse(bindings)
 }
 
-func bindingsToQueue(q *request) (any, error) {
-	x, err := q.queue()
+func listBindingsToQueue(q *request) (any, error) {
+	x, err := q.queueFromPath()
 	if err != nil {
-		return q.bindingList(nil)
+		return q.bindingListResponse(nil)
 	}
-	all := []*meta.Binding{defaultBinding(x)}
+	bindings := []*meta.Binding{defaultBinding(x)}
 	for b := range q.view.BindingsToQueue(x.VHost, x.Name) {
-		all = append(all, b)
+		bindings = append(bindings, b)
 	}
-	return q.bindingList(all)
+	return q.bindingListResponse(bindings)
 }
 
-// bindingsOfPath returns the bindings from the source in the path to its destination.
-func (q *request) bindingsOfPath() (all []*meta.Binding) {
-	source, err := q.exchange("source")
+// bindingsFromPath returns the bindings from the source in the path to its destination.
+func (q *request) bindingsFromPath() (bindings []*meta.Binding) {
+	source, err := q.exchangeFromPath("source")
 	if err != nil {
 		return nil
 	}
 	if name := q.PathValue("queue"); name != "" {
-		to, err := q.queue()
+		destination, err := q.queueFromPath()
 		if err != nil {
 			return nil
 		}
 		if source.Name == "" {
-			return []*meta.Binding{defaultBinding(to)}
+			return []*meta.Binding{defaultBinding(destination)}
 		}
-		for b := range q.view.BindingsToQueue(to.VHost, to.Name) {
+		for b := range q.view.BindingsToQueue(destination.VHost, destination.Name) {
 			if b.Source == source.Name {
-				all = append(all, b)
+				bindings = append(bindings, b)
 			}
 		}
-		return all
+		return bindings
 	}
-	to, err := q.exchange("destination")
+	destination, err := q.exchangeFromPath("destination")
 	if err != nil {
 		return nil
 	}
-	for b := range q.view.BindingsToExchange(to.VHost, to.Name) {
+	for b := range q.view.BindingsToExchange(destination.VHost, destination.Name) {
 		if b.Source == source.Name {
-			all = append(all, b)
+			bindings = append(bindings, b)
 		}
 	}
-	return all
+	return bindings
 }
 
-func bindingsBetween(q *request) (any, error) { return q.bindingList(q.bindingsOfPath()) }
+func listBindingsBetween(q *request) (any, error) { return q.bindingListResponse(q.bindingsFromPath()) }
 
 func bindingObject(b *meta.Binding) object {
 	kind := "queue"
@@ -163,12 +163,12 @@ func propertiesKey(b *meta.Binding) string {
 	return key + "~" + strconv.FormatUint(h.Sum64(), 36)
 }
 
-// binding returns the binding that the path names: by its properties key, or by its routing key if it has no
+// bindingFromPath returns the binding that the path names: by its properties key, or by its routing key if it has no
 // arguments.
-func (q *request) binding() (*meta.Binding, error) {
-	wanted := q.PathValue("key")
-	for _, b := range q.bindingsOfPath() {
-		if propertiesKey(b) == wanted || len(b.Args) == 0 && b.Key != "" && b.Key == wanted {
+func (q *request) bindingFromPath() (*meta.Binding, error) {
+	key := q.PathValue("key")
+	for _, b := range q.bindingsFromPath() {
+		if propertiesKey(b) == key || len(b.Args) == 0 && b.Key != "" && b.Key == key {
 			return b, nil
 		}
 	}
@@ -192,12 +192,12 @@ func postBinding(q *request, body *definitions.Object) (any, error) {
 	if err := q.changeAsUser(q.PathValue("vhost"), op); err != nil {
 		return nil, err
 	}
-	to := cmp.Or(q.PathValue("queue"), q.PathValue("destination"))
-	return created{url.PathEscape(to) + "/" + url.QueryEscape(propertiesKey(&meta.Binding{Key: key, Args: args}))}, nil
+	destination := cmp.Or(q.PathValue("queue"), q.PathValue("destination"))
+	return createdResponse{url.PathEscape(destination) + "/" + url.QueryEscape(propertiesKey(&meta.Binding{Key: key, Args: args}))}, nil
 }
 
 func deleteBinding(q *request) (any, error) {
-	b, err := q.binding()
+	b, err := q.bindingFromPath()
 	if err != nil {
 		return nil, err
 	}

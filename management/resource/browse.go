@@ -13,30 +13,30 @@ import (
 )
 
 const (
-	browseCount        = 50 // default page size
+	browseCountDefault = 50 // default page size
 	browseCountMax     = 500
 	browsePayloadBytes = 4096 // default payload size per message
 	browsePayloadMax   = 64 << 10
 	searchBytesMax     = 1024
 	// inlinePayloadMax limits the payload in a JSON response. A download is not limited.
-	inlinePayloadMax   = 8 << 20
-	unlimitedBodyBytes = 1<<31 - 1
-	inboxGroupsMax     = 200
+	inlinePayloadMax    = 8 << 20
+	unlimitedBodyBytes  = 1<<31 - 1
+	deadLetterGroupsMax = 200
 )
 
 func browseRoutes() []route {
 	return []route{
 		{"GET /api/warren/queues/{vhost}/{queue}/messages", operators, browseQueue},
-		{"GET /api/warren/queues/{vhost}/{queue}/messages/{position}", operators, with((*request).queue, browseMessage)},
-		{"GET /api/warren/dead-letters", operators, func(q *request) (any, error) { return deadLetters(q, q.accessibleVHosts()) }},
+		{"GET /api/warren/queues/{vhost}/{queue}/messages/{position}", operators, withLoaded((*request).queueFromPath, browseMessage)},
+		{"GET /api/warren/dead-letters", operators, func(q *request) (any, error) { return listDeadLetters(q, q.accessibleVHosts()) }},
 		{"GET /api/warren/dead-letters/{vhost}", operators, func(q *request) (any, error) {
-			return deadLetters(q, []*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+			return listDeadLetters(q, []*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 	}
 }
 
-// deadLetters returns the largest groups of dead letters in some vhosts.
-func deadLetters(q *request, vhosts []*meta.VHost) (any, error) {
+// listDeadLetters returns the largest groups of dead letters in some vhosts.
+func listDeadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 	var queues []*meta.Queue
 	for _, h := range vhosts {
 		queues = slices.AppendSeq(queues, q.view.EachQueue(h.Name))
@@ -45,19 +45,19 @@ func deadLetters(q *request, vhosts []*meta.VHost) (any, error) {
 	if name != "" {
 		queues = slices.DeleteFunc(queues, func(x *meta.Queue) bool { return x.Name != name })
 	}
-	inbox, err := q.node.Messages.DeadLetters(q.ctx, q.caller(), queues, name != "")
+	summary, err := q.node.Messages.DeadLetters(q.ctx, q.caller(), queues, name != "")
 	if err != nil {
 		return nil, err
 	}
-	sortby.StableFunc(inbox.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
-	if len(inbox.Groups) > inboxGroupsMax {
-		inbox.Groups, inbox.Complete = inbox.Groups[:inboxGroupsMax], false
+	sortby.StableFunc(summary.Groups, func(a, b api.DeadLetterGroup) int { return cmp.Compare(b.Count, a.Count) })
+	if len(summary.Groups) > deadLetterGroupsMax {
+		summary.Groups, summary.Complete = summary.Groups[:deadLetterGroupsMax], false
 	}
-	for i := range inbox.Groups {
-		g := &inbox.Groups[i]
+	for i := range summary.Groups {
+		g := &summary.Groups[i]
 		g.OriginMissing = q.visibility().Queue(g.VHost, g.Origin) && q.view.Queue(g.VHost, g.Origin) == nil
 	}
-	return &inbox, nil
+	return &summary, nil
 }
 
 func (q *request) caller() api.Caller { return api.Caller{User: q.operator.User} }
@@ -77,7 +77,7 @@ func (q *request) uintParam(name string, fallback, limit uint64) (uint64, error)
 
 // browseQueue lists messages of a queue without affecting them.
 func browseQueue(q *request) (any, error) {
-	x, err := q.queue()
+	x, err := q.queueFromPath()
 	if err != nil {
 		return nil, err
 	}
@@ -97,7 +97,7 @@ func browseQueue(q *request) (any, error) {
 	if req.From, err = q.uintParam("from", 0, ^uint64(0)); err != nil {
 		return nil, err
 	}
-	count, err := q.uintParam("count", browseCount, browseCountMax)
+	count, err := q.uintParam("count", browseCountDefault, browseCountMax)
 	if err != nil {
 		return nil, err
 	}
@@ -122,9 +122,9 @@ func browseMessage(q *request, x *meta.Queue) (any, error) {
 		return nil, badRequest("download must be 1 or 0, not '%s'", v)
 	}
 	if !download {
-		return q.message(x, inlinePayloadMax)
+		return q.messageFromPath(x, inlinePayloadMax)
 	}
-	m, err := q.message(x, unlimitedBodyBytes)
+	m, err := q.messageFromPath(x, unlimitedBodyBytes)
 	if err != nil {
 		return nil, err
 	}
@@ -135,30 +135,30 @@ func browseMessage(q *request, x *meta.Queue) (any, error) {
 	return fileResponse{name, m.Body}, nil
 }
 
-// message returns the message at the position that the path names.
-func (q *request) message(x *meta.Queue, bodyBytes int) (*api.Message, error) {
+// messageFromPath returns the message at the position that the path names.
+func (q *request) messageFromPath(x *meta.Queue, bodyBytes int) (*api.Message, error) {
 	position, err := strconv.ParseUint(q.PathValue("position"), 10, 64)
 	if err != nil || position == 0 {
 		return nil, badRequest("position must be a positive integer, not '%s'", q.PathValue("position"))
 	}
-	found, err := q.node.Messages.Browse(q.ctx, q.caller(), x, api.Browse{From: position, Count: 1, BodyBytes: bodyBytes})
+	page, err := q.node.Messages.Browse(q.ctx, q.caller(), x, api.Browse{From: position, Count: 1, BodyBytes: bodyBytes})
 	switch {
 	case err != nil:
 		return nil, err
-	case len(found.Items) == 0 || found.Items[0].Position != position:
+	case len(page.Items) == 0 || page.Items[0].Position != position:
 		return nil, &httpError{404, "not_found", fmt.Sprintf("the queue has no message at position %d", position)}
 	}
-	return &found.Items[0], nil
+	return &page.Items[0], nil
 }
 
 // tailRoutes use GET, because a tail changes nothing. As with browsing, only refusals are audited.
 func tailRoutes() []route {
 	return []route{
-		{"GET /api/warren/queues/{vhost}/{queue}/tail", operators, with((*request).queue, func(q *request, x *meta.Queue) (any, error) {
+		{"GET /api/warren/queues/{vhost}/{queue}/tail", operators, withLoaded((*request).queueFromPath, func(q *request, x *meta.Queue) (any, error) {
 			return q.pollTail(api.Tail{Queue: x})
 		})},
 		{"GET /api/warren/exchanges/{vhost}/{exchange}/tail", operators, func(q *request) (any, error) {
-			x, err := q.exchange("exchange")
+			x, err := q.exchangeFromPath("exchange")
 			if err != nil {
 				return nil, err
 			}
@@ -172,6 +172,6 @@ func (q *request) pollTail(req api.Tail) (any, error) {
 	if v := query.Get("close"); v != "" && v != "true" && v != "false" {
 		return nil, badRequest("close must be true or false, not '%s'", v)
 	}
-	req.Pattern, req.Search, req.Cursor, req.Close = query.Get("routing_key"), query.Get("search"), query.Get("cursor"), q.flag("close")
+	req.Pattern, req.Search, req.Cursor, req.Close = query.Get("routing_key"), query.Get("search"), query.Get("cursor"), q.boolParam("close")
 	return q.node.Tails.Tail(q.ctx, q.caller(), req)
 }

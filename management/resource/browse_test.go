@@ -37,7 +37,7 @@ func TestBrowseByPosition(t *testing.T) {
 	if m := last["items"].([]any)[0].(object); last["next"] != nil || m["payload"] != "/wA=" || m["payload_encoding"] != "base64" {
 		t.Errorf("last page: %v", last)
 	}
-	if want := (api.Browse{From: 9, Newest: true, Count: browseCount, BodyBytes: 7, Search: "a b"}); n.LastBrowse != want {
+	if want := (api.Browse{From: 9, Newest: true, Count: browseCountDefault, BodyBytes: 7, Search: "a b"}); n.LastBrowse != want {
 		t.Errorf("browse request = %+v", n.LastBrowse)
 	}
 }

@@ -15,9 +15,9 @@ import (
 
 func clientRoutes() []route {
 	return []route{
-		{"GET /api/connections", operators, allConnections},
+		{"GET /api/connections", operators, listAllConnections},
 		{"GET /api/connections/{name}", operators, func(q *request) (any, error) {
-			c, err := q.connection(q.mayView)
+			c, err := q.connectionFromPath(q.mayView)
 			if err != nil {
 				return nil, err
 			}
@@ -25,31 +25,31 @@ func clientRoutes() []route {
 		}},
 		{"DELETE /api/connections/{name}", operators, closeConnection},
 		{"GET /api/connections/{name}/sessions", operators, func(q *request) (any, error) {
-			if _, err := q.connection(q.mayView); err != nil {
+			if _, err := q.connectionFromPath(q.mayView); err != nil {
 				return nil, err
 			}
 			return nil, badRequest("connection does not use AMQP 1.0")
 		}},
 		{"GET /api/connections/{name}/channels", operators, func(q *request) (any, error) {
-			return q.channelsWhere(func(c *api.Channel) bool { return c.Connection == q.PathValue("name") })
+			return q.listChannelsWhere(func(c *api.Channel) bool { return c.Connection == q.PathValue("name") })
 		}},
 		{"GET /api/connections/username/{user}", operators, func(q *request) (any, error) {
-			return q.connectionsWhere(func(c *api.Connection) bool { return c.User == q.PathValue("user") })
+			return q.listConnectionsWhere(func(c *api.Connection) bool { return c.User == q.PathValue("user") })
 		}},
 		{"GET /api/vhosts/{vhost}/connections", operators, func(q *request) (any, error) {
-			return q.connectionsWhere(func(c *api.Connection) bool { return c.VHost == q.PathValue("vhost") })
+			return q.listConnectionsWhere(func(c *api.Connection) bool { return c.VHost == q.PathValue("vhost") })
 		}},
 		{"GET /api/vhosts/{vhost}/channels", operators, func(q *request) (any, error) {
-			return q.channelsWhere(func(c *api.Channel) bool { return c.VHost == q.PathValue("vhost") })
+			return q.listChannelsWhere(func(c *api.Channel) bool { return c.VHost == q.PathValue("vhost") })
 		}},
-		{"DELETE /api/connections/username/{user}", operators, closeConnectionsOf},
+		{"DELETE /api/connections/username/{user}", operators, closeUserConnections},
 		{"GET /api/channels", operators, func(q *request) (any, error) {
-			return q.channelsWhere(func(*api.Channel) bool { return true })
+			return q.listChannelsWhere(func(*api.Channel) bool { return true })
 		}},
 		{"GET /api/channels/{name}", operators, showChannel},
-		{"GET /api/consumers", anyVHost, func(q *request) (any, error) { return q.consumersOf(q.visibleVHosts()) }},
+		{"GET /api/consumers", anyVHost, func(q *request) (any, error) { return q.listConsumers(q.visibleVHosts()) }},
 		{"GET /api/consumers/{vhost}", anyVHost, func(q *request) (any, error) {
-			return q.consumersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+			return q.listConsumers([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 	}
 }
@@ -65,14 +65,14 @@ func (q *request) mayClose(c *api.Connection) bool {
 	return q.operator.Name == c.User || q.administers(c.VHost)
 }
 
-func (q *request) connectionsWhere(match func(*api.Connection) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !match(&c) })
-	slices.SortFunc(all, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
-	return listResponse(q, all, listSpec[api.Connection]{
+func (q *request) listConnectionsWhere(match func(*api.Connection) bool) (any, error) {
+	connections := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !match(&c) })
+	slices.SortFunc(connections, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
+	return listResponse(q, connections, listSpec[api.Connection]{
 		name:    func(c api.Connection) string { return c.Name },
 		aliases: func(c api.Connection) []string { return []string{c.UserProvidedName} },
-		show: func(some []api.Connection) ([]object, error) {
-			return withStats(q, some, connectionRef, connectionObject)
+		toObjects: func(page []api.Connection) ([]object, error) {
+			return objectsWithStats(q, page, connectionRef, connectionObject)
 		},
 	})
 }
@@ -81,31 +81,31 @@ func connectionRef(c api.Connection) api.ObjectRef {
 	return api.ObjectRef{Kind: api.ObjectConnection, Name: c.Name}
 }
 
-func allConnections(q *request) (any, error) {
-	return q.connectionsWhere(func(*api.Connection) bool { return true })
+func listAllConnections(q *request) (any, error) {
+	return q.listConnectionsWhere(func(*api.Connection) bool { return true })
 }
 
-// connection returns the connection that the path names, if the function may returns true for it.
-func (q *request) connection(may func(*api.Connection) bool) (*api.Connection, error) {
-	found := q.allClients.Connections(q.ctx, q.PathValue("name"))
-	if len(found) == 0 {
+// connectionFromPath returns the connection that the path names, if the function may returns true for it.
+func (q *request) connectionFromPath(isAllowed func(*api.Connection) bool) (*api.Connection, error) {
+	matches := q.allClients.Connections(q.ctx, q.PathValue("name"))
+	if len(matches) == 0 {
 		return nil, notFound()
 	}
-	if !may(&found[0]) {
+	if !isAllowed(&matches[0]) {
 		return nil, notAuthorised("User not authorised to access object")
 	}
-	return &found[0], nil
+	return &matches[0], nil
 }
 
 func closeConnection(q *request) (any, error) {
-	c, err := q.connection(q.mayClose)
+	c, err := q.connectionFromPath(q.mayClose)
 	if err != nil {
 		return nil, err
 	}
-	return q.close(c)
+	return q.disconnect(c)
 }
 
-func (q *request) close(c *api.Connection) (any, error) {
+func (q *request) disconnect(c *api.Connection) (any, error) {
 	if !q.node.Clients.CloseConnection(q.ctx, *c, api.CloseReason(q.Header.Get("X-Reason"))) {
 		return nil, notFound() // it has closed meanwhile
 	}
@@ -129,7 +129,7 @@ func asObject(v any) object {
 	return o
 }
 
-func closeConnectionsOf(q *request) (any, error) {
+func closeUserConnections(q *request) (any, error) {
 	user := q.PathValue("user")
 	if q.operator.Name != user && !role.AdministersAny(q.view.Unfiltered(), &q.operator.User) {
 		return nil, notAuthorised("User not authorised to access object")
@@ -142,15 +142,17 @@ func closeConnectionsOf(q *request) (any, error) {
 	return nil, nil
 }
 
-func (q *request) channelsWhere(match func(*api.Channel) bool) (any, error) {
-	all := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
-	slices.SortFunc(all, func(a, b api.Channel) int {
+func (q *request) listChannelsWhere(match func(*api.Channel) bool) (any, error) {
+	channels := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
+	slices.SortFunc(channels, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
 	})
-	return listResponse(q, all, listSpec[api.Channel]{
+	return listResponse(q, channels, listSpec[api.Channel]{
 		name:    func(c api.Channel) string { return c.Connection },
 		aliases: func(c api.Channel) []string { return []string{c.Client} },
-		show:    func(some []api.Channel) ([]object, error) { return withStats(q, some, channelRef, channelObject) },
+		toObjects: func(page []api.Channel) ([]object, error) {
+			return objectsWithStats(q, page, channelRef, channelObject)
+		},
 	})
 }
 
@@ -199,18 +201,18 @@ func connectionDetails(name, client string) object {
 	return o
 }
 
-func (q *request) consumersOf(vhosts []*meta.VHost) (any, error) {
-	var all []api.Consumer
+func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
+	var consumers []api.Consumer
 	for _, h := range vhosts {
-		all = append(all, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
+		consumers = append(consumers, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
 	}
-	slices.SortStableFunc(all, func(a, b api.Consumer) int {
+	slices.SortStableFunc(consumers, func(a, b api.Consumer) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Node, b.Node))
 	})
-	return listResponse(q, all, listSpec[api.Consumer]{
-		name:    func(c api.Consumer) string { return c.Tag },
-		aliases: func(c api.Consumer) []string { return []string{c.Client, c.Queue} },
-		show:    func(some []api.Consumer) ([]object, error) { return q.consumerObjects(some), nil },
+	return listResponse(q, consumers, listSpec[api.Consumer]{
+		name:      func(c api.Consumer) string { return c.Tag },
+		aliases:   func(c api.Consumer) []string { return []string{c.Client, c.Queue} },
+		toObjects: func(page []api.Consumer) ([]object, error) { return q.consumerObjects(page), nil },
 	})
 }
 
@@ -219,25 +221,25 @@ func (q *request) consumersWhere(vhost string, match func(*api.Consumer) bool) [
 }
 
 // consumerObjects describes consumers, with the delivery rates of their channels. Rates are not sampled per consumer.
-func (q *request) consumerObjects(all []api.Consumer) []object {
-	trends := make([]api.Trends, len(all))
-	if len(all) > 0 && !q.flag("disable_stats") {
-		refs := make([]api.ObjectRef, len(all))
-		for i, c := range all {
+func (q *request) consumerObjects(consumers []api.Consumer) []object {
+	trends := make([]api.Trends, len(consumers))
+	if len(consumers) > 0 && !q.boolParam("disable_stats") {
+		refs := make([]api.ObjectRef, len(consumers))
+		for i, c := range consumers {
 			refs[i] = channelRef(api.Channel{Connection: c.Connection, Number: c.Channel})
 		}
 		trends = q.node.History.Trends(q.ctx, refs, api.Ranges{})
 	}
-	out := make([]object, len(all))
-	for i, c := range all {
+	out := make([]object, len(consumers))
+	for i, c := range consumers {
 		out[i] = q.consumerObject(c, trends[i])
 	}
 	return out
 }
 
-func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
+func (q *request) consumerObject(c api.Consumer, channelTrends api.Trends) object {
 	if !q.visibility().Client(c.User, c.VHost) { // a queue also lists the consumers of other users
-		c.Client, c.Unacked, channel = "", nil, nil
+		c.Client, c.Unacked, channelTrends = "", nil, nil
 	}
 	queue := object{"name": c.Queue, "vhost": c.VHost}
 	if !q.canAccess(c.VHost) { // a monitoring user sees the consumer, but cannot access its queue
@@ -254,8 +256,8 @@ func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
 		"consumer_tag": c.Tag, "ack_required": c.AckRequired, "prefetch_count": c.Prefetch, "active": c.Active,
 		"arguments": c.ArgumentObject(), "queue": queue, "channel_details": details,
 	}
-	if channel != nil {
-		details["deliver_rate"] = channel["deliver"].Rate + channel["deliver_no_ack"].Rate
+	if channelTrends != nil {
+		details["deliver_rate"] = channelTrends["deliver"].Rate + channelTrends["deliver_no_ack"].Rate
 	}
 	if c.Unacked != nil {
 		o["messages_unacknowledged"] = *c.Unacked
@@ -268,17 +270,17 @@ func (q *request) consumerObject(c api.Consumer, channel api.Trends) object {
 
 // addConsumerTags adds the tags of a queue's exclusive and single active consumer, unless a consumer is on an
 // older node.
-func addConsumerTags(o object, all []api.Consumer) {
-	var exclusive, single any
-	for _, c := range all {
+func addConsumerTags(o object, consumers []api.Consumer) {
+	var exclusiveTag, singleActiveTag any
+	for _, c := range consumers {
 		switch {
 		case c.Exclusive == nil:
 			return
 		case *c.Exclusive:
-			exclusive = c.Tag
+			exclusiveTag = c.Tag
 		case c.Status == "single_active":
-			single = c.Tag
+			singleActiveTag = c.Tag
 		}
 	}
-	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = exclusive, single
+	o["exclusive_consumer_tag"], o["single_active_consumer_tag"] = exclusiveTag, singleActiveTag
 }

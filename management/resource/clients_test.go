@@ -15,7 +15,7 @@ func column(response any, path string) string {
 	}
 	var values []any
 	for _, item := range response.([]any) {
-		values = append(values, field(item.(object), path))
+		values = append(values, fieldAtPath(item.(object), path))
 	}
 	return fmt.Sprint(values)
 }

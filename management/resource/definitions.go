@@ -14,16 +14,16 @@ import (
 
 func definitionRoutes() []route {
 	return []route{
-		{"GET /api/definitions", administrator, exportAll},
-		{"POST /api/definitions", administrator, importFile},
-		{"GET /api/all-configuration", administrator, exportAll}, // the old name
-		{"POST /api/all-configuration", administrator, importFile},
+		{"GET /api/definitions", administrator, exportDefinitions},
+		{"POST /api/definitions", administrator, importDefinitions},
+		{"GET /api/all-configuration", administrator, exportDefinitions}, // the old name
+		{"POST /api/all-configuration", administrator, importDefinitions},
 		{"GET /api/definitions/{vhost}", administrator, exportVHost},
-		{"POST /api/definitions/{vhost}", administrator, importFile},
+		{"POST /api/definitions/{vhost}", administrator, importDefinitions},
 	}
 }
 
-func exportAll(q *request) (any, error) {
+func exportDefinitions(q *request) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
@@ -74,8 +74,8 @@ func sanitizeFilenameRune(r rune) rune {
 	return r
 }
 
-// importFile imports a definitions file from the body, or from a multipart form.
-func importFile(q *request) (any, error) {
+// importDefinitions imports a definitions file from the body, or from a multipart form.
+func importDefinitions(q *request) (any, error) {
 	text, err := q.readUpload()
 	if err != nil {
 		return nil, err
@@ -99,7 +99,7 @@ func importFile(q *request) (any, error) {
 
 func (q *request) readUpload() ([]byte, error) {
 	if !strings.HasPrefix(q.Header.Get("Content-Type"), "multipart/form-data") {
-		return q.read(q.Body, budget.File)
+		return q.readWithinBudget(q.Body, budget.File)
 	}
 	form, err := q.MultipartReader()
 	if err != nil {
@@ -114,7 +114,7 @@ func (q *request) readUpload() ([]byte, error) {
 			if q.node.Restrictions().JSONExtension && !strings.HasSuffix(strings.ToLower(part.FileName()), ".json") {
 				return nil, badRequest("the name of the file must end in .json (management.definitions.require_json_extension)")
 			}
-			return q.read(part, budget.File)
+			return q.readWithinBudget(part, budget.File)
 		}
 	}
 }

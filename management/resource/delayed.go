@@ -8,26 +8,26 @@ import (
 
 // delayedMessageRoutes returns the routes for messages in exchanges of type x-delayed-message.
 func delayedMessageRoutes() []route {
-	end := func(send bool) func(*request) (any, error) {
-		return func(q *request) (any, error) { return q.endDelay(send) }
+	handler := func(send bool) func(*request) (any, error) {
+		return func(q *request) (any, error) { return q.sendOrCancelDelayed(send) }
 	}
 	return []route{
 		{"GET /api/warren/delayed/{vhost}/{exchange}", operators, func(q *request) (any, error) {
-			x, err := q.exchange("exchange")
+			x, err := q.exchangeFromPath("exchange")
 			if err != nil {
 				return nil, err
 			}
-			all, err := q.node.Messages.ListDelayed(q.ctx, q.caller(), x)
-			return object{"items": append([]api.Delayed{}, all...)}, err
+			messages, err := q.node.Messages.ListDelayed(q.ctx, q.caller(), x)
+			return object{"items": append([]api.Delayed{}, messages...)}, err
 		}},
-		{"DELETE /api/warren/delayed/{vhost}/{exchange}/{position}", operators, end(false)},
-		{"POST /api/warren/delayed/{vhost}/{exchange}/{position}/send", operators, end(true)},
+		{"DELETE /api/warren/delayed/{vhost}/{exchange}/{position}", operators, handler(false)},
+		{"POST /api/warren/delayed/{vhost}/{exchange}/{position}/send", operators, handler(true)},
 	}
 }
 
-// endDelay cancels a delayed message, or sends it immediately.
-func (q *request) endDelay(send bool) (any, error) {
-	x, err := q.exchange("exchange")
+// sendOrCancelDelayed cancels a delayed message, or sends it immediately.
+func (q *request) sendOrCancelDelayed(send bool) (any, error) {
+	x, err := q.exchangeFromPath("exchange")
 	if err != nil {
 		return nil, err
 	}

@@ -14,12 +14,12 @@ const defaultExchange = "amq.default"
 
 func exchangeRoutes() []route {
 	return []route{
-		{"GET /api/exchanges", operators, func(q *request) (any, error) { return q.exchangesOf(q.accessibleVHosts()) }},
+		{"GET /api/exchanges", operators, func(q *request) (any, error) { return q.listExchanges(q.accessibleVHosts()) }},
 		{"GET /api/exchanges/{vhost}", operators, func(q *request) (any, error) {
-			return q.exchangesOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+			return q.listExchanges([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 		{"GET /api/exchanges/{vhost}/{exchange}", operators, func(q *request) (any, error) {
-			x, err := q.exchange("exchange")
+			x, err := q.exchangeFromPath("exchange")
 			if err != nil {
 				return nil, err
 			}
@@ -29,46 +29,46 @@ func exchangeRoutes() []route {
 				return o
 			})
 		}},
-		{"PUT /api/exchanges/{vhost}/{exchange}", operators, with((*request).body, putExchange)},
+		{"PUT /api/exchanges/{vhost}/{exchange}", operators, withLoaded((*request).parseBody, putExchange)},
 		{"DELETE /api/exchanges/{vhost}/{exchange}", operators, func(q *request) (any, error) {
-			x, err := q.exchange("exchange")
+			x, err := q.exchangeFromPath("exchange")
 			if err != nil {
 				return nil, err
 			}
-			err = q.changeAsUser(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.flag("if-unused")})
+			err = q.changeAsUser(x.VHost, mq.ExchangeDelete{Name: x.Name, IfUnused: q.boolParam("if-unused")})
 			return nil, err
 		}},
 	}
 }
 
 // exchangeName returns the exchange name in a path parameter.
-func (q *request) exchangeName(part string) string {
-	if name := q.PathValue(part); name != defaultExchange {
+func (q *request) exchangeName(param string) string {
+	if name := q.PathValue(param); name != defaultExchange {
 		return name
 	}
 	return ""
 }
 
-// exchange returns the exchange that a path parameter names.
-func (q *request) exchange(part string) (*meta.Exchange, error) {
-	x := q.view.Exchange(q.PathValue("vhost"), q.exchangeName(part))
+// exchangeFromPath returns the exchange that a path parameter names.
+func (q *request) exchangeFromPath(param string) (*meta.Exchange, error) {
+	x := q.view.Exchange(q.PathValue("vhost"), q.exchangeName(param))
 	if x == nil {
 		return nil, notFound()
 	}
 	return x, nil
 }
 
-func (q *request) exchangesOf(vhosts []*meta.VHost) (any, error) {
-	var all []*meta.Exchange
-	declaredOnly := q.flag("exclude_built_in")
+func (q *request) listExchanges(vhosts []*meta.VHost) (any, error) {
+	var exchanges []*meta.Exchange
+	declaredOnly := q.boolParam("exclude_built_in")
 	for _, h := range vhosts {
 		for x := range q.view.EachExchange(h.Name) {
 			if builtIn := x.Name == "" || strings.HasPrefix(x.Name, "amq."); !builtIn || !declaredOnly {
-				all = append(all, x)
+				exchanges = append(exchanges, x)
 			}
 		}
 	}
-	return listWithStats(q, all, func(x *meta.Exchange) string { return x.Name }, exchangeRef, exchangeObject)
+	return listWithStats(q, exchanges, func(x *meta.Exchange) string { return x.Name }, exchangeRef, exchangeObject)
 }
 
 func exchangeRef(x *meta.Exchange) api.ObjectRef {
@@ -105,5 +105,5 @@ func (q *request) declare(op mq.Op, existed bool) (any, error) {
 	if err := q.changeAsUser(q.PathValue("vhost"), op); err != nil || existed {
 		return nil, err
 	}
-	return created{}, nil
+	return createdResponse{}, nil
 }

@@ -16,7 +16,7 @@ func explainRoutes() []route {
 		{"GET /api/warren/route", operators, traceRoute},
 		{"GET /api/warren/map/{vhost}", operators, showMap},
 		{"GET /api/warren/access", operators, explainAccess},
-		{"POST /api/warren/policies/preview", policymakers | vhostAdmins, with((*request).body, previewPolicy)},
+		{"POST /api/warren/policies/preview", policymakers | vhostAdmins, withLoaded((*request).parseBody, previewPolicy)},
 		{"GET /api/warren/changes", monitors | vhostAdmins, listChanges},
 		{"GET /api/warren/refusals", administrator | vhostAdmins, listRefusals},
 		{"GET /api/warren/administrators", administrator | vhostAdmins, listAdministrators},
@@ -26,18 +26,18 @@ func explainRoutes() []route {
 // listChanges lists the audit records of all vhosts, or of the named one.
 func listChanges(q *request) (any, error) {
 	vhost := q.URL.Query().Get("vhost")
-	all := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
-	return simpleList(q, all, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
+	audits := slices.DeleteFunc(q.view.Audits(), func(a meta.Audit) bool { return vhost != "" && a.VHost != vhost })
+	return simpleList(q, audits, func(a meta.Audit) string { return a.Action + " " + a.Name }, func(a meta.Audit) object { return asObject(a) })
 }
 
 // listRefusals lists denied logins and operations. The query can select a user, and exclude other vhosts.
 func listRefusals(q *request) (any, error) {
 	query := q.URL.Query()
 	vhost := query.Get("vhost")
-	all := slices.DeleteFunc(q.node.Refusals(q.ctx), func(r api.Refusal) bool {
+	refusals := slices.DeleteFunc(q.node.Refusals(q.ctx), func(r api.Refusal) bool {
 		return query.Has("user") && r.User != query.Get("user") || vhost != "" && r.VHost != "" && r.VHost != vhost
 	})
-	return simpleList(q, all, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
+	return simpleList(q, refusals, func(r api.Refusal) string { return r.User + " " + r.Action + " " + r.Name }, func(r api.Refusal) object { return asObject(r) })
 }
 
 // listAdministrators lists the users in the operator's vhosts whose permissions the operator may not change.
@@ -82,7 +82,7 @@ func traceRoute(q *request) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	steps, more, err := q.node.Explainer.Path(h.Name, query.Get("exchange"), query.Get("routing_key"), table)
+	steps, truncated, err := q.node.Explainer.Path(h.Name, query.Get("exchange"), query.Get("routing_key"), table)
 	if err != nil {
 		return nil, err
 	}
@@ -95,31 +95,31 @@ func traceRoute(q *request) (any, error) {
 	if steps == nil {
 		steps = []api.Step{}
 	}
-	return object{"queues": queues, "steps": steps, "more": more}, nil
+	return object{"queues": queues, "steps": steps, "more": truncated}, nil
 }
 
 // showMap returns the paths of messages in a vhost, or around one of its queues or exchanges.
 func showMap(q *request) (any, error) {
 	vhost, query := q.PathValue("vhost"), q.URL.Query()
-	var around *flowmap.Ref
+	var centre *flowmap.Ref
 	switch {
 	case query.Has("queue") && query.Has("exchange"):
 		return nil, badRequest("give either queue or exchange, not both")
 	case query.Has("queue"):
-		around = &flowmap.Ref{Kind: flowmap.Queue, Name: query.Get("queue")}
-		if q.view.Queue(vhost, around.Name) == nil {
+		centre = &flowmap.Ref{Kind: flowmap.Queue, Name: query.Get("queue")}
+		if q.view.Queue(vhost, centre.Name) == nil {
 			return nil, notFound()
 		}
 	case query.Has("exchange"):
-		around = &flowmap.Ref{Kind: flowmap.Exchange, Name: query.Get("exchange")}
-		if around.Name == defaultExchange {
-			around.Name = ""
+		centre = &flowmap.Ref{Kind: flowmap.Exchange, Name: query.Get("exchange")}
+		if centre.Name == defaultExchange {
+			centre.Name = ""
 		}
-		if q.view.Exchange(vhost, around.Name) == nil {
+		if q.view.Exchange(vhost, centre.Name) == nil {
 			return nil, notFound()
 		}
 	}
-	return flowmap.Source{View: q.view, History: q.node.History, Clients: q.node.Flows}.Build(q.ctx, vhost, around), nil
+	return flowmap.Source{View: q.view, History: q.node.History, Clients: q.node.Flows}.Build(q.ctx, vhost, centre), nil
 }
 
 // explainAccess returns a user's permissions on an object, and the patterns that decide them. All users may

@@ -10,7 +10,7 @@ import (
 func featureRoutes() []route {
 	return []route{
 		{"GET /api/feature-flags", operators, func(q *request) (any, error) {
-			return simpleList(q, api.FeatureFlags(), func(name string) string { return name }, featureFlag)
+			return simpleList(q, api.FeatureFlags(), func(name string) string { return name }, featureFlagObject)
 		}},
 		{"PUT /api/feature-flags/{name}/enable", administrator, func(q *request) (any, error) {
 			if name := q.PathValue("name"); name != "all" && !slices.Contains(api.FeatureFlags(), name) {
@@ -19,7 +19,7 @@ func featureRoutes() []route {
 			return nil, nil // all are enabled
 		}},
 		{"GET /api/deprecated-features", operators, func(q *request) (any, error) {
-			return simpleList(q, api.DeprecatedFeatures(), func(f api.DeprecatedFeature) string { return f.Name }, deprecatedFeature)
+			return simpleList(q, api.DeprecatedFeatures(), func(f api.DeprecatedFeature) string { return f.Name }, deprecatedFeatureObject)
 		}},
 		{"GET /api/deprecated-features/used", operators, func(*request) (any, error) { return []object{}, nil }},
 		{"GET /api/extensions", operators, func(*request) (any, error) {
@@ -28,14 +28,14 @@ func featureRoutes() []route {
 	}
 }
 
-func featureFlag(name string) object {
+func featureFlagObject(name string) object {
 	return object{
 		"name": name, "desc": "Listed for compatibility with RabbitMQ's tools; Warren uses a feature level instead", "doc_url": "", "state": "enabled",
 		"stability": "required", "require_level": "hard", "experiment_level": "supported", "callbacks": []string{}, "provided_by": "warren",
 	}
 }
 
-func deprecatedFeature(f api.DeprecatedFeature) object {
+func deprecatedFeatureObject(f api.DeprecatedFeature) object {
 	return object{"name": f.Name, "desc": "", "doc_url": "", "provided_by": "warren", "deprecation_phase": f.Phase, "state": f.State}
 }
 
@@ -43,11 +43,11 @@ func deprecatedFeature(f api.DeprecatedFeature) object {
 // automatically, per group: a request for the existing state succeeds, and any other fails with a reason.
 func replicaRoutes() []route {
 	return []route{
-		{"GET /api/queues/quorum/{vhost}/{queue}/status", operators, with((*request).queue, quorumStatus)},
+		{"GET /api/queues/quorum/{vhost}/{queue}/status", operators, withLoaded((*request).queueFromPath, quorumStatus)},
 		{"POST /api/queues/quorum/{vhost}/{queue}/replicas/add", administrator, guardReplicaOps(changeReplica(true))},
 		{"DELETE /api/queues/quorum/{vhost}/{queue}/replicas/delete", administrator, guardReplicaOps(changeReplica(false))},
 		{"POST /api/queues/quorum/replicas/on/{node}/grow", administrator, guardReplicaOps(func(q *request) (any, error) {
-			b, err := q.body()
+			b, err := q.parseBody()
 			if err != nil {
 				return nil, err
 			}
@@ -83,19 +83,19 @@ func (q *request) isMember(name string) bool {
 	return false
 }
 
-// membersOf returns the nodes that replicate a queue.
-func (q *request) membersOf(x *meta.Queue) (all []string) {
+// replicaNodeNames returns the nodes that replicate a queue.
+func (q *request) replicaNodeNames(x *meta.Queue) (names []string) {
 	for _, n := range q.view.Nodes() {
 		if g := q.view.Group(x.Group); g != nil && slices.Contains(g.Replicas, n.ID) {
-			all = append(all, n.Name)
+			names = append(names, n.Name)
 		}
 	}
-	return all
+	return names
 }
 
 func changeReplica(add bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		b, err := q.body()
+		b, err := q.parseBody()
 		if err != nil {
 			return nil, err
 		}
@@ -103,14 +103,14 @@ func changeReplica(add bool) func(*request) (any, error) {
 		if err := b.Err(); err != nil {
 			return nil, err
 		}
-		x, err := q.queue()
+		x, err := q.queueFromPath()
 		if err != nil {
 			return nil, err
 		}
 		if !q.isMember(node) {
 			return nil, badRequest("Node is not a cluster member")
 		}
-		if slices.Contains(q.membersOf(x), node) == add {
+		if slices.Contains(q.replicaNodeNames(x), node) == add {
 			return nil, nil
 		}
 		return nil, badRequest("Warren places queue replicas automatically; they cannot be added or removed manually")

@@ -23,36 +23,36 @@ func listGroups(q *request) (any, error) {
 	for _, m := range st.Members {
 		names[m.ID] = m.Name
 	}
-	reported := replicasByGroup(q.node.Status.Figures(q.ctx))
+	replicaStats := replicasByGroup(q.node.Status.Figures(q.ctx))
 	out := []object{}
 	for _, g := range st.Groups {
-		committed := g.CommitIndex
-		for _, r := range reported[g.ID] {
-			committed = max(committed, r.CommitIndex)
+		commitIndex := g.CommitIndex
+		for _, r := range replicaStats[g.ID] {
+			commitIndex = max(commitIndex, r.CommitIndex)
 		}
 		replicas := []object{}
 		for _, id := range g.Replicas {
 			o := object{"node": names[id], "answers": false}
-			if r, ok := reported[g.ID][id]; ok {
+			if r, ok := replicaStats[g.ID][id]; ok {
 				o = object{
-					"node": names[id], "answers": true, "applied_index": r.AppliedIndex, "behind": committed - r.AppliedIndex,
+					"node": names[id], "answers": true, "applied_index": r.AppliedIndex, "behind": commitIndex - r.AppliedIndex,
 					"damaged": r.Damaged, "rebuilding": r.Rebuilding,
 				}
 			}
 			o["votes"] = g.Voters == nil || slices.Contains(g.Voters, id) // in a large cluster some metadata replicas do not vote
 			replicas = append(replicas, o)
 		}
-		o := object{"id": g.ID, "leader": names[g.Leader], "term": g.Term, "commit_index": committed, "replicas": replicas}
-		if g.ID != 0 && q.flag("count_queues") {
-			o["queues"] = queuesInGroup(q.view.Unfiltered(), mq.GroupID(g.ID))
+		o := object{"id": g.ID, "leader": names[g.Leader], "term": g.Term, "commit_index": commitIndex, "replicas": replicas}
+		if g.ID != 0 && q.boolParam("count_queues") {
+			o["queues"] = countQueuesInGroup(q.view.Unfiltered(), mq.GroupID(g.ID))
 		}
 		out = append(out, o)
 	}
 	return out, nil
 }
 
-// queuesInGroup counts the queues of all vhosts, as the overview does for monitors.
-func queuesInGroup(v *meta.View, id mq.GroupID) (n int) {
+// countQueuesInGroup counts the queues of all vhosts, as the overview does for monitors.
+func countQueuesInGroup(v *meta.View, id mq.GroupID) (n int) {
 	for range v.QueuesOf(id) {
 		n++
 	}
@@ -60,9 +60,9 @@ func queuesInGroup(v *meta.View, id mq.GroupID) (n int) {
 }
 
 // replicasByGroup indexes the nodes' replica statistics by group and node.
-func replicasByGroup(all []api.NodeInfo) map[uint64]map[string]api.GroupStats {
+func replicasByGroup(nodes []api.NodeInfo) map[uint64]map[string]api.GroupStats {
 	out := map[uint64]map[string]api.GroupStats{}
-	for _, f := range all {
+	for _, f := range nodes {
 		for _, g := range f.Stats.Groups {
 			if out[g.Group] == nil {
 				out[g.Group] = map[string]api.GroupStats{}

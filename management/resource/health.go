@@ -24,12 +24,12 @@ func healthRoutes() []route {
 		check("virtual-hosts", operators, healthOK),
 		check("certificate-expiration/{within}/{unit}", operators, checkCertificates),
 		check("node-is-mirror-sync-critical", operators, healthOK), // a RabbitMQ 3 check; Warren has no mirrored queues
-		check("node-is-quorum-critical", operators, checkCritical),
+		check("node-is-quorum-critical", operators, checkQuorumCritical),
 		check("is-in-service", public, checkReady),
 		check("ready-to-serve-clients", public, checkReady),
 		check("below-node-connection-limit", public, healthOK),
-		check("reached-target-cluster-size", public, checkSize),
-		check("reached-target-cluster-size/{size}", public, checkSize),
+		check("reached-target-cluster-size", public, checkClusterSize),
+		check("reached-target-cluster-size/{size}", public, checkClusterSize),
 		check("metadata-store/initialized", public, checkReady),
 		check("metadata-store/initialized/with-data", public, checkReady),
 		check("quorum-queues-without-elected-leaders/all-vhosts", operators, checkLeaders),
@@ -64,67 +64,67 @@ func checkCertificates(q *request) (any, error) {
 	if !ok {
 		return nil, badRequest("Time unit not recognised. Supported units: days, weeks, months, years.")
 	}
-	all, err := q.listeners()
+	listeners, err := q.localListeners()
 	if err != nil {
 		return nil, err
 	}
-	until := time.Now().Unix() + within*hours*3600
-	expired := []object{}
-	for _, l := range all {
-		own, authorities := []string{}, []string{}
+	cutoff := time.Now().Unix() + within*hours*3600
+	expiring := []object{}
+	for _, l := range listeners {
+		serverExpiries, caExpiries := []string{}, []string{}
 		for _, c := range l.Certificates {
-			switch ends := c.Ends.UTC().Format(time.DateTime); {
-			case c.Ends.Unix() >= until:
+			switch expiry := c.Ends.UTC().Format(time.DateTime); {
+			case c.Ends.Unix() >= cutoff:
 			case c.Authority:
-				authorities = append(authorities, ends)
+				caExpiries = append(caExpiries, expiry)
 			default:
-				own = append(own, ends)
+				serverExpiries = append(serverExpiries, expiry)
 			}
 		}
-		if len(own)+len(authorities) > 0 {
-			expired = append(expired, object{
+		if len(serverExpiries)+len(caExpiries) > 0 {
+			expiring = append(expiring, object{
 				"protocol": l.Protocol, "interface": l.Address, "port": l.Port, "certfile": l.Certificates[0].File,
-				"certfile_expires_on": own, "cacertfile_expires_on": authorities,
+				"certfile_expires_on": serverExpiries, "cacertfile_expires_on": caExpiries,
 			})
 		}
 	}
-	if len(expired) > 0 {
-		return healthFailure("Certificates expiring", object{"expired": expired})
+	if len(expiring) > 0 {
+		return healthFailure("Certificates expiring", object{"expired": expiring})
 	}
 	return healthOK(q)
 }
 
-func healthFailure(reason string, more object) (any, error) {
+func healthFailure(reason string, extraFields object) (any, error) {
 	o := object{"status": "failed", "reason": reason}
-	for key, v := range more {
+	for key, v := range extraFields {
 		o[key] = v
 	}
 	return &failedCheck{o}, nil
 }
 
-func (q *request) checkAlarms(local bool) (any, error) {
+func (q *request) checkAlarms(localOnly bool) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
 	}
-	var all []object
+	var alarms []object
 	for _, m := range st.Members {
-		if m.Alarm != "" && (!local || m.ID == st.NodeID) {
-			all = append(all, object{"node": m.Name, "resource": m.Alarm})
+		if m.Alarm != "" && (!localOnly || m.ID == st.NodeID) {
+			alarms = append(alarms, object{"node": m.Name, "resource": m.Alarm})
 		}
 	}
-	if all == nil {
+	if alarms == nil {
 		return healthOK(q)
 	}
 	reason := "There are alarms in effect in the cluster"
-	if local {
+	if localOnly {
 		reason = "There are alarms in effect on the node"
 	}
-	return healthFailure(reason, object{"alarms": all})
+	return healthFailure(reason, object{"alarms": alarms})
 }
 
-// listeners returns this node's listeners.
-func (q *request) listeners() ([]api.Listener, error) {
+// localListeners returns this node's listeners.
+func (q *request) localListeners() ([]api.Listener, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
@@ -142,12 +142,12 @@ func checkPort(q *request) (any, error) {
 	if err != nil {
 		return nil, badRequest("Invalid port")
 	}
-	all, err := q.listeners()
+	listeners, err := q.localListeners()
 	if err != nil {
 		return nil, err
 	}
 	ports := []int{}
-	for _, l := range all {
+	for _, l := range listeners {
 		if l.Port == port {
 			return object{"status": "ok", "port": port}, nil
 		}
@@ -157,21 +157,21 @@ func checkPort(q *request) (any, error) {
 }
 
 func checkProtocol(q *request) (any, error) {
-	all, err := q.listeners()
+	listeners, err := q.localListeners()
 	if err != nil {
 		return nil, err
 	}
-	active, lacking := []string{}, []string{}
-	for _, l := range all {
+	active, missing := []string{}, []string{}
+	for _, l := range listeners {
 		active = append(active, l.Protocol)
 	}
-	for wanted := range strings.SplitSeq(q.PathValue("protocol"), ",") {
-		if !slices.Contains(active, api.Protocol(wanted)) {
-			lacking = append(lacking, wanted)
+	for protocol := range strings.SplitSeq(q.PathValue("protocol"), ",") {
+		if !slices.Contains(active, api.Protocol(protocol)) {
+			missing = append(missing, protocol)
 		}
 	}
-	if len(lacking) > 0 {
-		return healthFailure("No active listener", object{"missing": lacking, "protocols": active})
+	if len(missing) > 0 {
+		return healthFailure("No active listener", object{"missing": missing, "protocols": active})
 	}
 	return object{"status": "ok", "protocol": q.PathValue("protocol"), "protocols": active}, nil
 }
@@ -183,9 +183,9 @@ func checkReady(q *request) (any, error) {
 	return healthOK(q)
 }
 
-// checkSize compares the number of running nodes with the number in the request or, if the request has none,
+// checkClusterSize compares the number of running nodes with the number in the request or, if the request has none,
 // with the number of members.
-func checkSize(q *request) (any, error) {
+func checkClusterSize(q *request) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
@@ -207,8 +207,8 @@ func checkSize(q *request) (any, error) {
 	return object{"status": "ok", "online": online, "target": target}, nil
 }
 
-// checkCritical finds the groups that would lose their majority if this node stopped.
-func checkCritical(q *request) (any, error) {
+// checkQuorumCritical finds the groups that would lose their majority if this node stopped.
+func checkQuorumCritical(q *request) (any, error) {
 	groups, err := q.node.Status.Critical(q.ctx)
 	if err != nil {
 		return nil, err
@@ -225,7 +225,7 @@ func checkCritical(q *request) (any, error) {
 
 // checkLeaders finds durable queues whose group has no leader.
 func checkLeaders(q *request) (any, error) {
-	match, err := q.matcher(q.PathValue("pattern"), true)
+	match, err := q.newNameFilter(q.PathValue("pattern"), true)
 	if err != nil {
 		return nil, err
 	}

@@ -26,21 +26,21 @@ func internalRoutes() []route {
 		{"GET /api/auth/hash_password/{password}", administrator, func(q *request) (any, error) {
 			return object{"ok": q.node.Metadata.Passwords().Hash(q.PathValue("password")).Hash}, nil
 		}},
-		{"GET /api/auth/attempts/{node}", monitors, authAttempts},
-		{"GET /api/auth/attempts/{node}/source", monitors, authAttempts},
+		{"GET /api/auth/attempts/{node}", monitors, listAuthAttempts},
+		{"GET /api/auth/attempts/{node}/source", monitors, listAuthAttempts},
 		{"DELETE /api/auth/attempts/{node}", monitors, resetStats},
 		{"DELETE /api/auth/attempts/{node}/source", monitors, resetStats},
 		{"DELETE /api/reset", administrator, func(*request) (any, error) { return nil, nil }}, // see resetStats
 		{"DELETE /api/reset/{node}", administrator, resetStats},
-		{"GET /api/nodes/{node}/memory", monitors, nodeMemory(false)},
-		{"GET /api/nodes/{node}/memory/relative", monitors, nodeMemory(true)},
+		{"GET /api/nodes/{node}/memory", monitors, showNodeMemory(false)},
+		{"GET /api/nodes/{node}/memory/relative", monitors, showNodeMemory(true)},
 		{"GET /api/healthchecks/node", operators, checkReady},
 		{"GET /api/healthchecks/node/{node}", operators, checkReady},
 		{"DELETE /api/login", operators, func(*request) (any, error) { return nil, nil }}, // this login creates no session
 		{"POST /api/login", formLogin, func(q *request) (any, error) {
 			user, password, _ := q.BasicAuth()
 			return object{
-				"user":  object{"name": q.operator.Name, "tags": nonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil},
+				"user":  object{"name": q.operator.Name, "tags": cloneNonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil},
 				"token": object{"type": "basic", "value": base64.StdEncoding.EncodeToString([]byte(user + ":" + password))},
 			}, nil
 		}},
@@ -64,10 +64,10 @@ func formToBasicAuth(r *http.Request) {
 // plainText is a response that is not JSON.
 type plainText string
 
-// authAttempts returns the login counts of a node's AMQP clients. They are not counted by source, which is
+// listAuthAttempts returns the login counts of a node's AMQP clients. They are not counted by source, which is
 // optional in RabbitMQ too.
-func authAttempts(q *request) (any, error) {
-	for _, m := range q.members() {
+func listAuthAttempts(q *request) (any, error) {
+	for _, m := range q.fetchMembers() {
 		if m.Name != q.PathValue("node") {
 			continue
 		}
@@ -99,7 +99,7 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 	}
 	r := f.Runtime
 	use := f.MemoryUse()
-	all := map[string]uint64{
+	bytesByCategory := map[string]uint64{
 		"binary": use.Bodies, "other_ets": use.Tables, "other_proc": use.Stacks, "allocated_unused": use.Unused, "other_system": use.System,
 	}
 	for _, name := range []string{
@@ -107,10 +107,10 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 		"metadata_store_ets", "metrics", "mgmt_db", "mnesia", "msg_index", "plugins", "queue_procs", "quorum_ets", "quorum_queue_dlx_procs",
 		"quorum_queue_procs", "reserved_unallocated", "stream_queue_coordinator_procs", "stream_queue_procs", "stream_queue_replica_reader_procs",
 	} {
-		all[name] = 0
+		bytesByCategory[name] = 0
 	}
 	out := object{}
-	for name, bytes := range all {
+	for name, bytes := range bytesByCategory {
 		if out[name] = bytes; relative {
 			out[name] = (bytes*100 + r.Allocated - 1) / max(r.Allocated, 1)
 		}
@@ -124,10 +124,10 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 	return out
 }
 
-// nodeMemory returns a route that shows a node's memory breakdown.
-func nodeMemory(relative bool) func(*request) (any, error) {
+// showNodeMemory returns a route that shows a node's memory breakdown.
+func showNodeMemory(relative bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		for _, m := range q.members() {
+		for _, m := range q.fetchMembers() {
 			if m.Name == q.PathValue("node") {
 				return object{"memory": memoryObject(m.NodeInfo, relative)}, nil
 			}

@@ -11,9 +11,9 @@ import (
 
 func limitRoutes() []route {
 	return []route{
-		{"GET /api/vhost-limits", anyVHost, func(q *request) (any, error) { return q.vhostLimits(q.visibleVHosts()) }},
+		{"GET /api/vhost-limits", anyVHost, func(q *request) (any, error) { return q.listVHostLimits(q.visibleVHosts()) }},
 		{"GET /api/vhost-limits/{vhost}", anyVHost, func(q *request) (any, error) {
-			return q.vhostLimits([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+			return q.listVHostLimits([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 		{"PUT /api/vhost-limits/{vhost}/{limit}", administrator | vhostAdmins, func(q *request) (any, error) {
 			return q.putLimit(meta.VHostLimits(q.PathValue("vhost")), definitions.VHostLimitNames())
@@ -24,24 +24,24 @@ func limitRoutes() []route {
 		{"GET /api/user-limits", administrator, func(q *request) (any, error) {
 			out := []object{}
 			for u := range q.view.Users() {
-				if l := q.limitsOf(meta.UserLimits(u.Name)); len(l) > 0 {
+				if l := q.storedLimits(meta.UserLimits(u.Name)); len(l) > 0 {
 					out = append(out, object{"user": u.Name, "value": l})
 				}
 			}
 			return out, nil
 		}},
 		{"GET /api/user-limits/{user}", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, err
 			}
 			out := []object{}
-			if l := q.limitsOf(meta.UserLimits(q.PathValue("user"))); len(l) > 0 {
+			if l := q.storedLimits(meta.UserLimits(q.PathValue("user"))); len(l) > 0 {
 				out = append(out, object{"user": q.PathValue("user"), "value": l})
 			}
 			return out, nil
 		}},
 		{"PUT /api/user-limits/{user}/{limit}", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, badRequest("no_such_user")
 			}
 			return q.putLimit(meta.UserLimits(q.PathValue("user")), definitions.UserLimitNames())
@@ -52,18 +52,18 @@ func limitRoutes() []route {
 	}
 }
 
-func (q *request) vhostLimits(vhosts []*meta.VHost) (any, error) {
+func (q *request) listVHostLimits(vhosts []*meta.VHost) (any, error) {
 	out := []object{}
 	for _, h := range vhosts {
-		if l := q.limitsOf(meta.VHostLimits(h.Name)); len(l) > 0 {
+		if l := q.storedLimits(meta.VHostLimits(h.Name)); len(l) > 0 {
 			out = append(out, object{"vhost": h.Name, "value": l})
 		}
 	}
 	return out, nil
 }
 
-// limitsOf returns the limits stored in a setting.
-func (q *request) limitsOf(setting string) map[string]int64 {
+// storedLimits returns the limits stored in a setting.
+func (q *request) storedLimits(setting string) map[string]int64 {
 	out := map[string]int64{}
 	if text, ok := q.view.Setting(setting); ok {
 		_ = json.Unmarshal([]byte(text), &out) // written by PutLimits
@@ -80,8 +80,8 @@ func (q *request) putLimits(setting string, limits map[string]int64) (any, error
 	return nil, err
 }
 
-func (q *request) putLimit(setting string, known []string) (any, error) {
-	b, err := q.body()
+func (q *request) putLimit(setting string, validNames []string) (any, error) {
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
@@ -90,16 +90,16 @@ func (q *request) putLimit(setting string, known []string) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if !slices.Contains(known, name) {
-		return nil, badRequest("Unrecognised limit name: %s. Valid names are: %s", name, strings.Join(known, ", "))
+	if !slices.Contains(validNames, name) {
+		return nil, badRequest("Unrecognised limit name: %s. Valid names are: %s", name, strings.Join(validNames, ", "))
 	}
-	limits := q.limitsOf(setting)
+	limits := q.storedLimits(setting)
 	limits[name] = value
 	return q.putLimits(setting, limits)
 }
 
 func (q *request) removeLimit(setting string) (any, error) {
-	limits := q.limitsOf(setting)
+	limits := q.storedLimits(setting)
 	delete(limits, q.PathValue("limit"))
 	if len(limits) == 0 {
 		_, err := q.node.Metadata.Administer(q.ctx, meta.SettingDelete{Name: setting})

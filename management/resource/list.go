@@ -18,37 +18,37 @@ import (
 )
 
 const (
-	pageSize    = 100
-	pageSizeMax = 500
-	pagesMax    = 1 << 22 // so that an item's index fits a 32-bit int
+	pageSizeDefault = 100
+	pageSizeMax     = 500
+	pagesMax        = 1 << 22 // so that an item's index fits a 32-bit int
 )
 
 // listSpec describes how to list resources of one kind.
 type listSpec[T any] struct {
-	name func(T) string
-	show func([]T) ([]object, error) // builds the objects, which may be expensive
+	name      func(T) string
+	toObjects func([]T) ([]object, error) // builds the objects, which may be expensive
 	// aliases, if set, returns further names that a filter matches.
 	aliases func(T) []string
-	// rank returns the sort key of a column. If it is nil, sorting builds all objects.
-	rank func(column string) func(T) any
+	// sortKey returns the sort key of a column. If it is nil, sorting builds all objects.
+	sortKey func(column string) func(T) any
 }
 
 // listResponse returns a filtered and sorted list: all of it, or one page if requested.
-func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
-	name := l.name
+func listResponse[T any](q *request, resources []T, spec listSpec[T]) (any, error) {
+	name := spec.name
 	query := q.URL.Query()
-	total := len(all)
+	total := len(resources)
 	number, size, paged, err := parsePage(query.Get("page"), query.Get("page_size"))
 	if err != nil {
 		return nil, err
 	}
 	if paged {
-		match, err := q.matcher(query.Get("name"), query.Get("use_regex") == "true")
+		match, err := q.newNameFilter(query.Get("name"), query.Get("use_regex") == "true")
 		if err != nil {
 			return nil, err
 		}
-		all = slices.DeleteFunc(slices.Clone(all), func(v T) bool {
-			return !match(name(v)) && (l.aliases == nil || !slices.ContainsFunc(l.aliases(v), match))
+		resources = slices.DeleteFunc(slices.Clone(resources), func(v T) bool {
+			return !match(name(v)) && (spec.aliases == nil || !slices.ContainsFunc(spec.aliases(v), match))
 		})
 		if err := q.ctx.Err(); err != nil {
 			return nil, err
@@ -56,28 +56,28 @@ func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 	}
 	columns, sort, reverse := parseColumns(query.Get("columns")), query.Get("sort"), query.Get("sort_reverse") == "true"
 	if sort == "name" { // no objects are needed for this
-		all = sortedCopy(all, reverse, func(i, j int) int { return cmp.Compare(name(all[i]), name(all[j])) })
+		resources = sortedCopy(resources, reverse, func(i, j int) int { return cmp.Compare(name(resources[i]), name(resources[j])) })
 		sort = ""
 	}
-	if sort != "" && l.rank != nil {
-		all = sortByColumn(all, l.rank(sort), reverse)
+	if sort != "" && spec.sortKey != nil {
+		resources = sortByColumn(resources, spec.sortKey(sort), reverse)
 		sort = ""
 	}
-	found := len(all)
-	first, last := 0, found
+	filteredCount := len(resources)
+	first, last := 0, filteredCount
 	if paged {
-		first = min((number-1)*size, found) // a page after the last one is empty
-		last = min(first+size, found)
+		first = min((number-1)*size, filteredCount) // a page after the last one is empty
+		last = min(first+size, filteredCount)
 	}
 	if sort == "" {
-		all, first, last = all[first:last], 0, last-first
+		resources, first, last = resources[first:last], 0, last-first
 	}
-	items, err := l.show(all)
+	items, err := spec.toObjects(resources)
 	if err != nil {
 		return nil, err
 	}
 	if sort != "" {
-		items = sortByColumn(items, func(o object) any { return field(o, sort) }, reverse)[first:last]
+		items = sortByColumn(items, func(o object) any { return fieldAtPath(o, sort) }, reverse)[first:last]
 	}
 	for i := range items {
 		items[i] = selectColumns(items[i], columns)
@@ -89,24 +89,24 @@ func listResponse[T any](q *request, all []T, l listSpec[T]) (any, error) {
 		return items, nil
 	}
 	return object{
-		"items": items, "item_count": len(items), "filtered_count": found, "total_count": total,
-		"page": number, "page_size": size, "page_count": (found + size - 1) / size,
+		"items": items, "item_count": len(items), "filtered_count": filteredCount, "total_count": total,
+		"page": number, "page_size": size, "page_count": (filteredCount + size - 1) / size,
 	}, nil
 }
 
 // sortByColumn sorts by a column's value, which is computed once per item.
-func sortByColumn[T any](all []T, column func(T) any, reverse bool) []T {
-	keys := make([]any, len(all))
-	for i, v := range all {
+func sortByColumn[T any](items []T, column func(T) any, reverse bool) []T {
+	keys := make([]any, len(items))
+	for i, v := range items {
 		keys[i] = column(v)
 	}
-	return sortedCopy(all, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
+	return sortedCopy(items, reverse, func(i, j int) int { return compareValues(keys[i], keys[j]) })
 }
 
 // sortedCopy returns a stably sorted copy. It sorts indexes, because the compiler emits the whole
 // algorithm again for each type of element.
-func sortedCopy[T any](all []T, reverse bool, compare func(i, j int) int) []T {
-	indexes := make([]int, len(all))
+func sortedCopy[T any](items []T, reverse bool, compare func(i, j int) int) []T {
+	indexes := make([]int, len(items))
 	for i := range indexes {
 		indexes[i] = i
 	}
@@ -116,9 +116,9 @@ func sortedCopy[T any](all []T, reverse bool, compare func(i, j int) int) []T {
 		}
 		return compare(i, j)
 	})
-	out := make([]T, len(all))
+	out := make([]T, len(items))
 	for pos, i := range indexes {
-		out[pos] = all[i]
+		out[pos] = items[i]
 	}
 	return out
 }
@@ -133,7 +133,7 @@ func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 		return 0, 0, false, nil
 	}
 	number, err = strconv.Atoi(page)
-	if perPage = pageSize; size != "" && err == nil {
+	if perPage = pageSizeDefault; size != "" && err == nil {
 		perPage, err = strconv.Atoi(size)
 	}
 	if err != nil {
@@ -148,14 +148,14 @@ func parsePage(page, size string) (number, perPage int, paged bool, err error) {
 	return number, perPage, true, nil
 }
 
-// matcher returns a case-insensitive name filter: a substring, or a regular expression with the syntax of
+// newNameFilter returns a case-insensitive name filter: a substring, or a regular expression with the syntax of
 // policies. A regular expression filter matches nothing once the request's context has ended, so callers must
 // check q.ctx after filtering.
-func (q *request) matcher(text string, expression bool) (func(string) bool, error) {
+func (q *request) newNameFilter(text string, isRegexp bool) (func(string) bool, error) {
 	if text == "" {
 		return func(string) bool { return true }, nil
 	}
-	if !expression {
+	if !isRegexp {
 		text = strings.ToLower(text)
 		return func(name string) bool { return strings.Contains(strings.ToLower(name), text) }, nil
 	}
@@ -175,18 +175,18 @@ func (q *request) matcher(text string, expression bool) (func(string) bool, erro
 // parseColumns splits a list of columns, each a dotted path, and sorts the longest paths first. A nested
 // object that is selected whole is shared and must not be modified. With this order it replaces any of its
 // fields that were selected earlier, instead of being written to.
-func parseColumns(columns string) (all [][]string) {
+func parseColumns(columns string) (paths [][]string) {
 	for c := range strings.SplitSeq(columns, ",") {
 		if c != "" {
-			all = append(all, strings.Split(c, "."))
+			paths = append(paths, strings.Split(c, "."))
 		}
 	}
-	slices.SortStableFunc(all, func(a, b []string) int { return len(b) - len(a) })
-	return all
+	slices.SortStableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
+	return paths
 }
 
-// field returns the value at a dotted path in an object, or nil.
-func field(o object, path string) any {
+// fieldAtPath returns the value at a dotted path in an object, or nil.
+func fieldAtPath(o object, path string) any {
 	var v any = o
 	for step := range strings.SplitSeq(path, ".") {
 		inner, ok := v.(object)
@@ -205,23 +205,23 @@ func selectColumns(o object, columns [][]string) object {
 	}
 	out := object{}
 	for _, path := range columns {
-		from, to := o, out
+		src, dst := o, out
 		for i, step := range path {
-			v, ok := from[step]
+			v, ok := src[step]
 			if !ok {
 				break
 			}
-			inner, deeper := v.(object)
-			if i == len(path)-1 || !deeper {
-				to[step] = v
+			inner, isObject := v.(object)
+			if i == len(path)-1 || !isObject {
+				dst[step] = v
 				break
 			}
-			next, _ := to[step].(object)
+			next, _ := dst[step].(object)
 			if next == nil {
 				next = object{}
-				to[step] = next
+				dst[step] = next
 			}
-			from, to = inner, next
+			src, dst = inner, next
 		}
 	}
 	return out
@@ -229,15 +229,15 @@ func selectColumns(o object, columns [][]string) object {
 
 // compareValues compares two column values. A missing value counts as zero.
 func compareValues(a, b any) int {
-	x, isText := a.(string)
-	y, alsoText := b.(string)
-	if isText || alsoText {
+	x, aIsString := a.(string)
+	y, bIsString := b.(string)
+	if aIsString || bIsString {
 		return cmp.Compare(x, y)
 	}
-	return cmp.Compare(numberOf(a), numberOf(b))
+	return cmp.Compare(toFloat(a), toFloat(b))
 }
 
-func numberOf(v any) float64 {
+func toFloat(v any) float64 {
 	switch v := v.(type) {
 	case bool:
 		if v {
@@ -256,16 +256,16 @@ func numberOf(v any) float64 {
 }
 
 // listWithStats lists resources that are cheap to show, with their statistics.
-func listWithStats[T any](q *request, all []T, name func(T) string, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
-	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) { return withStats(q, some, ref, show) }})
+func listWithStats[T any](q *request, items []T, name func(T) string, ref func(T) api.ObjectRef, toObject func(T) object) (any, error) {
+	return listResponse(q, items, listSpec[T]{name: name, toObjects: func(page []T) ([]object, error) { return objectsWithStats(q, page, ref, toObject) }})
 }
 
 // simpleList lists resources that are cheap to show and have no statistics.
-func simpleList[T any](q *request, all []T, name func(T) string, show func(T) object) (any, error) {
-	return listResponse(q, all, listSpec[T]{name: name, show: func(some []T) ([]object, error) {
-		out := make([]object, len(some))
-		for i, v := range some {
-			out[i] = show(v)
+func simpleList[T any](q *request, items []T, name func(T) string, toObject func(T) object) (any, error) {
+	return listResponse(q, items, listSpec[T]{name: name, toObjects: func(page []T) ([]object, error) {
+		out := make([]object, len(page))
+		for i, v := range page {
+			out[i] = toObject(v)
 		}
 		return out, nil
 	}})
@@ -285,13 +285,13 @@ const samplesMax = 400
 // only the current value, so that listing 100 000 idle queues stays cheap.
 const idleSampledMax = 100
 
-// ranges parses the requested samples, with RabbitMQ's parameters: `lengths_age` and `lengths_incr` for queue
+// parseRanges parses the requested samples, with RabbitMQ's parameters: `lengths_age` and `lengths_incr` for queue
 // lengths, and likewise `msg_rates_…`, `data_rates_…` and `node_stats_…`. The interval is rounded up to
 // a multiple of the sampling tick.
-func (q *request) ranges() (r api.Ranges, err error) {
+func (q *request) parseRanges() (r api.Ranges, err error) {
 	r.At = time.Now()
 	r.Until = r.At.Add(-time.Second).Unix() // all nodes have taken this sample by now
-	for name, to := range map[string]*api.Range{"lengths": &r.Lengths, "msg_rates": &r.Rates, "data_rates": &r.Data, "node_stats": &r.Node} {
+	for name, dst := range map[string]*api.Range{"lengths": &r.Lengths, "msg_rates": &r.Rates, "data_rates": &r.Data, "node_stats": &r.Node} {
 		age, step := q.URL.Query().Get(name+"_age"), q.URL.Query().Get(name+"_incr")
 		if age == "" || step == "" {
 			continue
@@ -301,35 +301,35 @@ func (q *request) ranges() (r api.Ranges, err error) {
 		if aerr != nil || serr != nil || a < 0 || s < 1 || a/s > samplesMax {
 			return r, badRequest("%s_age and %s_incr must be numbers of seconds, and select at most %d samples", name, name, samplesMax)
 		}
-		*to = api.Range{Age: a, Step: (s-1)/api.TickSeconds*api.TickSeconds + api.TickSeconds}
+		*dst = api.Range{Age: a, Step: (s-1)/api.TickSeconds*api.TickSeconds + api.TickSeconds}
 	}
 	return r, nil
 }
 
-// trendsOf fetches the statistics of the given objects, in order. An entry is nil if it is unknown, or if the
+// fetchTrends fetches the statistics of the given objects, in order. An entry is nil if it is unknown, or if the
 // request disables statistics.
-func trendsOf[T any](q *request, all []T, ref func(T) api.ObjectRef) ([]api.Trends, api.Ranges, error) {
-	r, err := q.ranges()
-	if err != nil || q.flag("disable_stats") && !q.flag("enable_queue_totals") {
-		return make([]api.Trends, len(all)), r, err
+func fetchTrends[T any](q *request, items []T, ref func(T) api.ObjectRef) ([]api.Trends, api.Ranges, error) {
+	r, err := q.parseRanges()
+	if err != nil || q.boolParam("disable_stats") && !q.boolParam("enable_queue_totals") {
+		return make([]api.Trends, len(items)), r, err
 	}
-	r.Idle = len(all) <= idleSampledMax
-	refs := make([]api.ObjectRef, len(all))
-	for i, v := range all {
+	r.Idle = len(items) <= idleSampledMax
+	refs := make([]api.ObjectRef, len(items))
+	for i, v := range items {
 		refs[i] = ref(v)
 	}
 	return q.node.History.Trends(q.ctx, refs, r), r, nil
 }
 
-// withStats builds the objects for some items, including their statistics.
-func withStats[T any](q *request, items []T, ref func(T) api.ObjectRef, show func(T) object) ([]object, error) {
-	trends, r, err := trendsOf(q, items, ref)
+// objectsWithStats builds the objects for some items, including their statistics.
+func objectsWithStats[T any](q *request, items []T, ref func(T) api.ObjectRef, toObject func(T) object) ([]object, error) {
+	trends, r, err := fetchTrends(q, items, ref)
 	if err != nil {
 		return nil, err
 	}
 	out := make([]object, len(items))
 	for i, v := range items {
-		out[i] = show(v)
+		out[i] = toObject(v)
 		series.AddTrends(out[i], trends[i], &r)
 		series.AddPartialTotals(out[i], trends[i])
 	}
@@ -337,8 +337,8 @@ func withStats[T any](q *request, items []T, ref func(T) api.ObjectRef, show fun
 }
 
 // objectWithStats returns one resource with its statistics.
-func objectWithStats[T any](q *request, v T, ref func(T) api.ObjectRef, show func(T) object) (any, error) {
-	out, err := withStats(q, []T{v}, ref, show)
+func objectWithStats[T any](q *request, v T, ref func(T) api.ObjectRef, toObject func(T) object) (any, error) {
+	out, err := objectsWithStats(q, []T{v}, ref, toObject)
 	if err != nil {
 		return nil, err
 	}

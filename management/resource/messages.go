@@ -31,20 +31,20 @@ type Messages interface {
 	// DeadLetters counts the dead letters in the given queues, skipping queues that the caller may not read.
 	// Unless named is set, a queue to which no dead-letter exchange routes is only probed, not scanned in
 	// full.
-	DeadLetters(ctx context.Context, by api.Caller, queues []*meta.Queue, named bool) (api.Inbox, error)
+	DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, scanAll bool) (api.Inbox, error)
 	// RemoveMessage deletes a message. It reports false if a consumer holds the message, or if the message is
 	// no longer in the queue.
-	RemoveMessage(ctx context.Context, by api.Caller, q *meta.Queue, position uint64) (bool, error)
+	RemoveMessage(ctx context.Context, caller api.Caller, q *meta.Queue, position uint64) (bool, error)
 }
 
 const (
-	// getMax limits the messages that one request fetches.
-	getMax = 1000
+	// getMessagesMax limits the messages that one request fetches.
+	getMessagesMax = 1000
 	// getBytesMax limits the payloads in one response. Once it is reached, the remaining messages stay in the
 	// queue.
 	getBytesMax = 32 << 20
-	// shortBytesMax limits a routing key, and each string property.
-	shortBytesMax = 255
+	// shortStringBytesMax limits a routing key, and each string property.
+	shortStringBytesMax = 255
 	// expirationMsMax is the maximum TTL of a message, as for AMQP clients.
 	expirationMsMax = 315_360_000_000
 	// propertiesMax limits the encoded properties, so that clients accept the content header frame, which
@@ -57,9 +57,9 @@ const (
 
 func messageRoutes() []route {
 	return []route{
-		{"POST /api/exchanges/{vhost}/{exchange}/publish", operators, publish},
+		{"POST /api/exchanges/{vhost}/{exchange}/publish", operators, publishMessage},
 		{"POST /api/queues/{vhost}/{queue}/get", operators, getMessages},
-		{"POST /api/warren/queues/{vhost}/{queue}/messages/{position}/resend", operators, with((*request).queue, resend)},
+		{"POST /api/warren/queues/{vhost}/{queue}/messages/{position}/resend", operators, withLoaded((*request).queueFromPath, resendMessage)},
 	}
 }
 
@@ -76,8 +76,8 @@ func (q *request) changeAsUser(vhost string, op mq.Op) error {
 
 // channelError maps an error that would close an AMQP channel to 400, even if it is an access refusal.
 func channelError(err error) error {
-	if refused := (*mq.Error)(nil); errors.As(err, &refused) && refused.Code != mq.InternalError {
-		return badRequest("%v", refused)
+	if mqErr := (*mq.Error)(nil); errors.As(err, &mqErr) && mqErr.Code != mq.InternalError {
+		return badRequest("%v", mqErr)
 	}
 	return err
 }
@@ -88,13 +88,13 @@ type confirmChan chan mq.Outcome
 // Confirm implements mq.Confirmer. The channel is buffered for the single outcome.
 func (c confirmChan) Confirm(_ uint64, o mq.Outcome) { c <- o }
 
-// publish publishes a message, and returns whether it was routed to a queue.
-func publish(q *request) (any, error) {
-	x, err := q.exchange("exchange")
+// publishMessage publishes a message, and returns whether it was routed to a queue.
+func publishMessage(q *request) (any, error) {
+	x, err := q.exchangeFromPath("exchange")
 	if err != nil {
 		return nil, notFoundReason("exchange_not_found")
 	}
-	b, err := q.body()
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
@@ -143,8 +143,8 @@ func decodePayload(text, encoding string) ([]byte, error) {
 
 // newPublish encodes a message, and refuses one that an AMQP client could not publish.
 func newPublish(exchange, key string, p format.Properties, payload []byte) (_ *mq.Publish, err error) {
-	if len(key) > shortBytesMax {
-		return nil, badRequest("the routing key has more than %d bytes", shortBytesMax)
+	if len(key) > shortStringBytesMax {
+		return nil, badRequest("the routing key has more than %d bytes", shortStringBytesMax)
 	}
 	content := format.Encode(exchange, key, p, payload)
 	if len(content.Properties()) > propertiesMax {
@@ -181,33 +181,33 @@ type messageID struct {
 	position uint64
 }
 
-// resend publishes an edited copy of a message as the user, and deletes the original after the confirm. The
+// resendMessage publishes an edited copy of a message as the user, and deletes the original after the confirm. The
 // two steps are not atomic: a failure between them leaves both messages in their queues, but never loses the
 // message.
-func resend(q *request, x *meta.Queue) (any, error) {
+func resendMessage(q *request, x *meta.Queue) (any, error) {
 	var b resendBody
-	if err := q.decode(&b); err != nil {
+	if err := q.decodeBody(&b); err != nil {
 		return nil, err
 	}
 	// Register the message in q.edits before reading it. A repeated request then either finds that entry, or
 	// finds that the original is gone.
 	position, _ := strconv.ParseUint(q.PathValue("position"), 10, 64) // q.message reports an invalid one
 	id := messageID{x.ID, position}
-	if _, inProgress := q.edits.LoadOrStore(id, true); inProgress && position > 0 {
+	if _, inProgress := q.activeResends.LoadOrStore(id, true); inProgress && position > 0 {
 		return nil, badRequest("another request is resending message %d; check the queue before you try again", position)
 	}
-	defer q.edits.Delete(id)
+	defer q.activeResends.Delete(id)
 	bodyBytes := unlimitedBodyBytes
 	if b.Payload != nil {
 		bodyBytes = 0
 	}
-	original, err := q.message(x, bodyBytes)
+	original, err := q.messageFromPath(x, bodyBytes)
 	if err := cmp.Or(err, checkQueueID(x, b.QueueID)); err != nil {
 		return nil, err
 	}
 	switch {
-	case b.Exchange == nil || b.RoutingKey == nil || len(*b.Exchange) > shortBytesMax:
-		return nil, badRequest("'exchange' and 'routing_key' are required, and have at most %d bytes", shortBytesMax)
+	case b.Exchange == nil || b.RoutingKey == nil || len(*b.Exchange) > shortStringBytesMax:
+		return nil, badRequest("'exchange' and 'routing_key' are required, and have at most %d bytes", shortStringBytesMax)
 	case original.State == "unacknowledged" || original.State == "leaving":
 		return nil, badRequest("message %d is %s, so it cannot be replaced; try again when it is ready", original.Position, original.State)
 	case *b.Exchange == "" && q.view.Queue(x.VHost, *b.RoutingKey) == nil: // otherwise a CC key or a direct reply could get the publish confirmed
@@ -215,7 +215,7 @@ func resend(q *request, x *meta.Queue) (any, error) {
 	case *b.Exchange == "" && *b.RoutingKey == x.Name && dropsHead(x): // the queue would hold both messages for a moment
 		return nil, badRequest("queue '%s' has a length limit, so the edited message could displace its oldest message; send it to another queue", x.Name)
 	}
-	m, err := b.apply(original.Content)
+	m, err := b.applyEdits(original.Content)
 	if err != nil {
 		return nil, err
 	}
@@ -235,36 +235,36 @@ func resend(q *request, x *meta.Queue) (any, error) {
 
 // dropsHead reports whether a queue drops its oldest message when it is full.
 func dropsHead(x *meta.Queue) bool {
-	_, byCount := x.Effective().Int("x-max-length")
-	_, byBytes := x.Effective().Int("x-max-length-bytes")
+	_, hasCountLimit := x.Effective().Int("x-max-length")
+	_, hasByteLimit := x.Effective().Int("x-max-length-bytes")
 	overflow, _ := x.Effective().String("x-overflow")
-	return (byCount || byBytes) && !strings.HasPrefix(overflow, "reject-publish")
+	return (hasCountLimit || hasByteLimit) && !strings.HasPrefix(overflow, "reject-publish")
 }
 
-// apply returns the edited message.
-func (b *resendBody) apply(original mq.Content) (*mq.Publish, error) {
+// applyEdits returns the edited message.
+func (b *resendBody) applyEdits(original mq.Content) (*mq.Publish, error) {
 	p, err := format.Decode(original)
 	if err != nil {
 		return nil, err
 	}
-	set, err := definitions.ParseObject(b.Properties)
-	if err != nil || set.Has("headers") {
+	newProperties, err := definitions.ParseObject(b.Properties)
+	if err != nil || newProperties.Has("headers") {
 		return nil, badRequest("'properties' must be an object without 'headers'; set these in 'headers'")
 	}
-	before := p.Table()
-	p, err = editProperties(p, set, b.RemoveProperties)
-	if err := cmp.Or(set.Err(), err); err != nil {
+	originalProperties := p.Table()
+	p, err = editProperties(p, newProperties, b.RemoveProperties)
+	if err := cmp.Or(newProperties.Err(), err); err != nil {
 		return nil, err
 	}
-	var named map[string]any
-	_ = json.Unmarshal(b.Properties, &named) // it is absent, or ParseObject has accepted it
-	for _, key := range slices.AppendSeq(slices.Clone(b.RemoveProperties), maps.Keys(named)) {
-		if _, known := append(p.Table(), before...).Get(key); !known || key == "headers" {
+	var requestedProperties map[string]any
+	_ = json.Unmarshal(b.Properties, &requestedProperties) // it is absent, or ParseObject has accepted it
+	for _, key := range slices.AppendSeq(slices.Clone(b.RemoveProperties), maps.Keys(requestedProperties)) {
+		if _, known := append(p.Table(), originalProperties...).Get(key); !known || key == "headers" {
 			return nil, badRequest("cannot set or remove the property '%s': the name is unknown, or the message does not have it", key)
 		}
 	}
-	removed := slices.Sorted(slices.Values(b.RemoveHeaders))
-	p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { _, found := slices.BinarySearch(removed, f.Key); return found })
+	removedHeaders := slices.Sorted(slices.Values(b.RemoveHeaders))
+	p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { _, found := slices.BinarySearch(removedHeaders, f.Key); return found })
 	if p.Headers, err = api.EditTable(p.Headers, b.Headers); err != nil {
 		return nil, badRequest("header %v", err)
 	}
@@ -275,7 +275,7 @@ func (b *resendBody) apply(original mq.Content) (*mq.Publish, error) {
 	if _, delayed := format.Delay(p.Headers); delayed {
 		return nil, badRequest("remove the header %s: a delayed exchange confirms a message before it is in a queue", format.DelayHeader)
 	}
-	if _, filtered := format.DedupKey(p.Headers); filtered {
+	if _, deduplicated := format.DedupKey(p.Headers); deduplicated {
 		return nil, badRequest("remove the header %s: the message could be confirmed and then dropped as a duplicate", format.DedupHeader)
 	}
 	if *b.Exchange == "" && hasOtherKeys(p.Headers, *b.RoutingKey) {
@@ -305,17 +305,17 @@ func (q *request) sendToQueue(vhost string, m *mq.Publish) error {
 		return err
 	}
 	defer c.Close()
-	const unknown = "the original message is unchanged, but a queue may have received the edited one: check before you try again"
+	const uncertainOutcome = "the original message is unchanged, but a queue may have received the edited one: check before you try again"
 	outcome, err := q.publishAndWait(c, m)
 	switch {
 	case err != nil && toHTTPError(err).code < 500:
 		return err
 	case err != nil:
-		return &httpError{503, "service_unavailable", "the edited message was not confirmed (" + toHTTPError(err).reason + "); " + unknown}
+		return &httpError{503, "service_unavailable", "the edited message was not confirmed (" + toHTTPError(err).reason + "); " + uncertainOutcome}
 	case outcome == mq.Unroutable:
 		return badRequest("no binding matches the edited message; the original message is unchanged")
 	case outcome != mq.Confirmed:
-		return badRequest("a destination queue is full or unavailable; " + unknown)
+		return badRequest("a destination queue is full or unavailable; " + uncertainOutcome)
 	}
 	return nil
 }
@@ -340,45 +340,45 @@ func (q *request) publishAndWait(c api.Client, m *mq.Publish) (mq.Outcome, error
 // editProperties removes some properties from p, and sets those of o, which are named as in RabbitMQ's API.
 // A value that does not fit into a message is an error.
 func editProperties(p format.Properties, o *definitions.Object, remove []string) (_ format.Properties, err error) {
-	text := func(flag format.Property, key string, to *string) {
+	editString := func(flag format.Property, key string, dst *string) {
 		if slices.Contains(remove, key) {
-			*to, p.Present = "", p.Present&^flag
+			*dst, p.Present = "", p.Present&^flag
 		}
 		if o.Has(key) {
-			*to = o.Text(key)
+			*dst = o.Text(key)
 			p.Present |= flag
 		}
-		if len(*to) > shortBytesMax {
-			err = badRequest("%s has more than %d bytes", key, shortBytesMax)
+		if len(*dst) > shortStringBytesMax {
+			err = badRequest("%s has more than %d bytes", key, shortStringBytesMax)
 		}
 	}
-	octet := func(flag format.Property, key string, fallback int64, to *uint8) {
+	editOctet := func(flag format.Property, key string, fallback int64, dst *uint8) {
 		if slices.Contains(remove, key) {
-			*to, p.Present = 0, p.Present&^flag
+			*dst, p.Present = 0, p.Present&^flag
 		}
 		if !o.Has(key) {
 			return
 		}
 		n := o.Int(key, fallback)
-		if *to = uint8(n); int64(*to) != n {
+		if *dst = uint8(n); int64(*dst) != n {
 			err = badRequest("%s must be a number from 0 to 255, not %d", key, n)
 		}
 		p.Present |= flag
 	}
-	text(format.HasContentType, "content_type", &p.ContentType)
-	text(format.HasContentEncoding, "content_encoding", &p.ContentEncoding)
-	text(format.HasCorrelationID, "correlation_id", &p.CorrelationID)
-	text(format.HasReplyTo, "reply_to", &p.ReplyTo)
-	text(format.HasExpiration, "expiration", &p.Expiration)
-	text(format.HasMessageID, "message_id", &p.MessageID)
-	text(format.HasType, "type", &p.Type)
-	text(format.HasUserID, "user_id", &p.UserID)
-	text(format.HasAppID, "app_id", &p.AppID)
+	editString(format.HasContentType, "content_type", &p.ContentType)
+	editString(format.HasContentEncoding, "content_encoding", &p.ContentEncoding)
+	editString(format.HasCorrelationID, "correlation_id", &p.CorrelationID)
+	editString(format.HasReplyTo, "reply_to", &p.ReplyTo)
+	editString(format.HasExpiration, "expiration", &p.Expiration)
+	editString(format.HasMessageID, "message_id", &p.MessageID)
+	editString(format.HasType, "type", &p.Type)
+	editString(format.HasUserID, "user_id", &p.UserID)
+	editString(format.HasAppID, "app_id", &p.AppID)
 	if o.Has("headers") {
 		p.Headers, p.Present = o.Table("headers"), p.Present|format.HasHeaders
 	}
-	octet(format.HasDeliveryMode, "delivery_mode", 1, &p.DeliveryMode)
-	octet(format.HasPriority, "priority", 0, &p.Priority)
+	editOctet(format.HasDeliveryMode, "delivery_mode", 1, &p.DeliveryMode)
+	editOctet(format.HasPriority, "priority", 0, &p.Priority)
 	if slices.Contains(remove, "timestamp") {
 		p.Present &^= format.HasTimestamp
 	}
@@ -396,22 +396,22 @@ var ackModes = map[string]mq.Verdict{
 // getMessages fetches messages from the head of a queue. As in RabbitMQ, they may be marked as redelivered
 // afterwards.
 func getMessages(q *request) (any, error) {
-	x, err := q.queue()
+	x, err := q.queueFromPath()
 	if err != nil {
 		return nil, notFoundReason("queue_not_found")
 	}
-	b, err := q.body()
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
 	b.Require("count", "ackmode", "encoding")
 	count, truncate := b.Int("count", 0), b.Int("truncate", 0)
-	verdict, known := ackModes[b.Text("ackmode")]
+	verdict, validMode := ackModes[b.Text("ackmode")]
 	encoding := b.Text("encoding")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	if !known {
+	if !validMode {
 		return nil, badRequest("Invalid ackmode value: %s. Valid values are: %s", b.Text("ackmode"), strings.Join(slices.Sorted(maps.Keys(ackModes)), ", "))
 	}
 	if encoding != "auto" && encoding != "base64" {
@@ -422,9 +422,9 @@ func getMessages(q *request) (any, error) {
 		return nil, err
 	}
 	defer c.Close()
-	out, held, shown := []object{}, []mq.Held(nil), 0
-	for range min(count, getMax) {
-		if shown >= getBytesMax {
+	out, held, payloadBytes := []object{}, []mq.Held(nil), 0
+	for range min(count, getMessagesMax) {
+		if payloadBytes >= getBytesMax {
 			break
 		}
 		d, ok, err := c.Get(q.ctx, x.Name, false)
@@ -436,7 +436,7 @@ func getMessages(q *request) (any, error) {
 		}
 		held = append(held, d.Held())
 		m := messageObject(&d, encoding == "auto", int(truncate))
-		shown += len(m["payload"].(string))
+		payloadBytes += len(m["payload"].(string))
 		out = append(out, m)
 	}
 	if len(held) > 0 {

@@ -20,10 +20,10 @@ const (
 
 func moveRoutes() []route {
 	return []route{
-		{"POST /api/warren/queues/{vhost}/{queue}/moves", operators, with((*request).queue, beginMove)},
+		{"POST /api/warren/queues/{vhost}/{queue}/moves", operators, withLoaded((*request).queueFromPath, beginMove)},
 		{"GET /api/warren/moves", operators, listMoves},
 		{"GET /api/warren/moves/{id}", operators, showMove},
-		{"DELETE /api/warren/moves/{id}", operators, with((*request).move, cancelMove)},
+		{"DELETE /api/warren/moves/{id}", operators, withLoaded((*request).moveFromPath, cancelMove)},
 	}
 }
 
@@ -47,16 +47,16 @@ type moveBody struct {
 	Rate   int  `json:"rate"`
 }
 
-// decode reads a body that is one JSON object without unknown fields.
-func (q *request) decode(into any) error {
-	text, err := q.text()
+// decodeBody reads a body that is one JSON object without unknown fields.
+func (q *request) decodeBody(dst any) error {
+	text, err := q.readJSONBody()
 	if err != nil {
 		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
 	d.UseNumber()
-	if err := d.Decode(into); err != nil {
+	if err := d.Decode(dst); err != nil {
 		return &httpError{400, "not_json", err.Error()}
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
@@ -75,13 +75,13 @@ func checkQueueID(x *meta.Queue, id string) error {
 
 func beginMove(q *request, x *meta.Queue) (any, error) {
 	var b moveBody
-	if err := q.decode(&b); err != nil {
+	if err := q.decodeBody(&b); err != nil {
 		return nil, err
 	}
 	if err := checkQueueID(x, b.QueueID); err != nil {
 		return nil, err
 	}
-	order, err := b.order()
+	order, err := b.toMoveOrder()
 	if err != nil {
 		return nil, err
 	}
@@ -95,8 +95,8 @@ func beginMove(q *request, x *meta.Queue) (any, error) {
 	return object{"id": id}, nil
 }
 
-// order validates the request, and converts it to a MoveOrder.
-func (b *moveBody) order() (o api.MoveOrder, err error) {
+// toMoveOrder validates the request, and converts it to a MoveOrder.
+func (b *moveBody) toMoveOrder() (o api.MoveOrder, err error) {
 	o = api.MoveOrder{Search: b.Search, DeadLetters: b.DeadLetters, Copy: b.Copy, Delete: b.Delete, Rate: b.Rate}
 	if b.Messages != nil {
 		o.Positions = *b.Messages
@@ -118,7 +118,7 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 	switch d := b.DeadLetters; {
 	case d != nil && (b.Messages != nil || b.Search != ""):
 		return o, badRequest("'dead_letters' cannot be combined with 'messages' or 'search'")
-	case d != nil && (d.Origin == "" || len(d.Origin) > shortBytesMax || d.Reason == "" || d.FirstPosition == 0 || d.LastPosition < d.FirstPosition):
+	case d != nil && (d.Origin == "" || len(d.Origin) > shortStringBytesMax || d.Reason == "" || d.FirstPosition == 0 || d.LastPosition < d.FirstPosition):
 		return o, badRequest("'dead_letters' needs the 'origin', 'reason', 'first_position' and 'last_position' of a group")
 	case d != nil && b.QueueID == "":
 		return o, badRequest("'dead_letters' needs the group's 'queue_id' beside it")
@@ -147,15 +147,15 @@ func (b *moveBody) order() (o api.MoveOrder, err error) {
 }
 
 func listMoves(q *request) (any, error) {
-	all := q.node.Moves.Moves(q.ctx)
-	sortby.StableFunc(all, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
-	for i := range all {
-		redactMove(q, &all[i])
+	moves := q.node.Moves.Moves(q.ctx)
+	sortby.StableFunc(moves, func(a, b api.Move) int { return int(b.BeganMs - a.BeganMs) })
+	for i := range moves {
+		redactMove(q, &moves[i])
 	}
-	if all == nil {
-		all = []api.Move{}
+	if moves == nil {
+		moves = []api.Move{}
 	}
-	return all, nil
+	return moves, nil
 }
 
 // redactMove removes the details that the operator may not see from another user's move. It edits the
@@ -175,10 +175,10 @@ func redactMove(q *request, m *api.Move) {
 	}
 }
 
-// move returns the move that the path names.
-func (q *request) move() (m api.Move, err error) {
-	m, known := q.node.Moves.Move(q.ctx, q.PathValue("id"))
-	if !known {
+// moveFromPath returns the move that the path names.
+func (q *request) moveFromPath() (m api.Move, err error) {
+	m, found := q.node.Moves.Move(q.ctx, q.PathValue("id"))
+	if !found {
 		return m, notFound()
 	}
 	redactMove(q, &m)
@@ -186,7 +186,7 @@ func (q *request) move() (m api.Move, err error) {
 }
 
 func showMove(q *request) (any, error) {
-	m, err := q.move()
+	m, err := q.moveFromPath()
 	return &m, err
 }
 

@@ -25,13 +25,13 @@ type Status interface {
 func nodeRoutes() []route {
 	return []route{
 		{"GET /api/nodes", monitors, func(q *request) (any, error) {
-			return listWithStats(q, q.members(), func(m member) string { return m.Name }, nodeRef, nodeObject)
+			return listWithStats(q, q.fetchMembers(), func(m member) string { return m.Name }, nodeRef, nodeObject)
 		}},
 		{"GET /api/nodes/{node}", monitors, func(q *request) (any, error) {
-			for _, m := range q.members() {
+			for _, m := range q.fetchMembers() {
 				if m.Name == q.PathValue("node") {
-					if q.flag("memory") {
-						return objectWithStats(q, m, nodeRef, withMemory)
+					if q.boolParam("memory") {
+						return objectWithStats(q, m, nodeRef, nodeObjectWithMemory)
 					}
 					return objectWithStats(q, m, nodeRef, nodeObject)
 				}
@@ -49,7 +49,7 @@ func setMaintenance(on bool) func(*request) (any, error) {
 	}
 }
 
-func withMemory(m member) object {
+func nodeObjectWithMemory(m member) object {
 	o := nodeObject(m)
 	o["memory"] = memoryObject(m.NodeInfo, false)
 	return o
@@ -61,7 +61,7 @@ type member struct {
 	*api.NodeInfo
 }
 
-func (q *request) members() (all []member) {
+func (q *request) fetchMembers() (members []member) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil
@@ -74,19 +74,19 @@ func (q *request) members() (all []member) {
 				x.NodeInfo = &infos[i]
 			}
 		}
-		all = append(all, x)
+		members = append(members, x)
 	}
-	return all
+	return members
 }
 
-// mechanisms lists the SASL mechanisms, and whether a node offers each.
-func mechanisms(offered []string) (all []object) {
+// mechanismObjects lists the SASL mechanisms, and whether a node offers each.
+func mechanismObjects(offered []string) (objects []object) {
 	for _, m := range [][2]string{
 		{"PLAIN", "SASL PLAIN authentication mechanism"}, {"AMQPLAIN", "QPid AMQPLAIN mechanism"}, {"EXTERNAL", "Authentication by the client's TLS certificate"},
 	} {
-		all = append(all, object{"name": m[0], "description": m[1], "enabled": slices.Contains(offered, m[0])})
+		objects = append(objects, object{"name": m[0], "description": m[1], "enabled": slices.Contains(offered, m[0])})
 	}
-	return all
+	return objects
 }
 
 // metricsGCQueueLength is RabbitMQ's backlog of statistics to delete, which is always empty here.
@@ -120,7 +120,7 @@ func nodeObject(m member) object {
 		"mem_used": f.Memory, "mem_limit": f.MemoryLimit, "mem_alarm": f.MemoryAlarm, "mem_calculation_strategy": "rss",
 		"disk_free": f.DiskFree, "disk_free_limit": f.DiskLimit, "disk_free_alarm": f.DiskAlarm,
 		"enabled_plugins": []string{"rabbitmq_management", "rabbitmq_prometheus"}, "applications": []object{}, "exchange_types": exchangeTypes(),
-		"config_files": []string{}, "db_dir": f.DataDir, "cluster_links": []object{}, "contexts": contexts(f), "net_ticktime": 60,
+		"config_files": []string{}, "db_dir": f.DataDir, "cluster_links": []object{}, "contexts": webContexts(f), "net_ticktime": 60,
 		"rabbitmq_version": mq.RabbitMQVersion, "erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
 		"gc_num": f.Runtime.Cycles, "gc_bytes_reclaimed": f.Runtime.Reclaimed, "metrics_gc_queue_length": metricsGCQueueLength,
 		"connection_created": f.Stats.ConnectionsOpened, "connection_closed": f.Stats.ConnectionsClosed,
@@ -134,7 +134,7 @@ func nodeObject(m member) object {
 	}
 	if s := f.Scheduler; s != nil { // an older node omits these
 		o["run_queue"], o["context_switches"] = s.Runnable, s.Switches
-		o["auth_mechanisms"], o["log_files"] = mechanisms(f.Mechanisms), append([]string{}, f.LogFiles...)
+		o["auth_mechanisms"], o["log_files"] = mechanismObjects(f.Mechanisms), append([]string{}, f.LogFiles...)
 	}
 	if len(f.Budget) > 0 {
 		o["memory_budget"] = f.Budget
@@ -146,9 +146,9 @@ func nodeObject(m member) object {
 	return o
 }
 
-// contexts returns a node's HTTP ports, the management port first. As in RabbitMQ, the port is a string.
-func contexts(f *api.NodeInfo) []object {
-	all := []object{}
+// webContexts returns a node's HTTP ports, the management port first. As in RabbitMQ, the port is a string.
+func webContexts(f *api.NodeInfo) []object {
+	objects := []object{}
 	for _, l := range f.Listeners {
 		if !strings.HasPrefix(l.Protocol, "http") {
 			continue
@@ -160,13 +160,13 @@ func contexts(f *api.NodeInfo) []object {
 		if l.TLS {
 			o["ssl"] = true
 		}
-		all = append(all, o)
+		objects = append(objects, o)
 	}
-	return all
+	return objects
 }
 
-func countLedGroups(all []api.GroupStats) (n int) {
-	for _, g := range all {
+func countLedGroups(groups []api.GroupStats) (n int) {
+	for _, g := range groups {
 		if g.Leader {
 			n++
 		}

@@ -21,7 +21,7 @@ func overviewRoutes() []route {
 			st, err := q.node.Status.Status(q.ctx, 0)
 			return object{"name": st.Cluster}, err
 		}},
-		{"PUT /api/cluster-name", administrator, with((*request).body, putClusterName)},
+		{"PUT /api/cluster-name", administrator, withLoaded((*request).parseBody, putClusterName)},
 		{"GET /api/warren/openapi.json", operators, func(*request) (any, error) { return openapi.Document(), nil }},
 	}
 }
@@ -35,18 +35,18 @@ func showOverview(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	trends, ranges, err := trendsOf(q, []api.ObjectRef{scope}, func(t api.ObjectRef) api.ObjectRef { return t })
+	trends, ranges, err := fetchTrends(q, []api.ObjectRef{scope}, func(t api.ObjectRef) api.ObjectRef { return t })
 	if err != nil {
 		return nil, err
 	}
 	stats := object{}
 	series.AddTrends(stats, trends[0], &ranges)
-	all := q.node.Status.Figures(q.ctx)
-	listeners, web := []object{}, []object{}
-	for i := range all {
-		web = append(web, contexts(&all[i])...)
+	nodes := q.node.Status.Figures(q.ctx)
+	listeners, contexts := []object{}, []object{}
+	for i := range nodes {
+		contexts = append(contexts, webContexts(&nodes[i])...)
 	}
-	for _, f := range slices.Backward(all) { // this node comes last, because clients that keep one port per protocol use the last entry
+	for _, f := range slices.Backward(nodes) { // this node comes last, because clients that keep one port per protocol use the last entry
 		for _, l := range f.Listeners {
 			listeners = append(listeners, object{"node": f.Stats.Node, "protocol": l.Protocol, "ip_address": l.Address, "port": l.Port, "tls": l.TLS, "socket_opts": object{}})
 		}
@@ -55,13 +55,13 @@ func showOverview(q *request) (any, error) {
 		"management_version": mq.RabbitMQVersion, "rabbitmq_version": mq.RabbitMQVersion,
 		"product_name": "Warren", "product_version": mq.RabbitMQVersion, "warren_version": st.Version,
 		"cluster_name": st.Cluster, "node": st.Node, "erlang_version": runtime.Version(), "erlang_full_version": runtime.Version(),
-		"rates_mode": "basic", "disable_stats": q.flag("disable_stats"), "enable_queue_totals": q.flag("enable_queue_totals"),
+		"rates_mode": "basic", "disable_stats": q.boolParam("disable_stats"), "enable_queue_totals": q.boolParam("enable_queue_totals"),
 		"require_definition_json_extension": q.node.Restrictions().JSONExtension, "is_op_policy_updating_enabled": !q.node.Restrictions().NoOperatorPolicyChanges,
 		"sample_retention_policies": object{"global": []int{600, 3600, 28800, 86400}, "basic": []int{600, 3600}, "detailed": []int{600}},
 		"exchange_types":            exchangeTypes(), "release_series_support_status": "supported", "statistics_db_event_queue": 0,
-		"message_stats": nestedObject(stats, "message_stats"), "churn_rates": fieldsWithPrefix(stats, "connection_", "channel_", "queue_"), "contexts": web, "listeners": listeners,
-		"default_queue_type": cmp.Or(all[0].DefaultQueueType, "classic"),
-		"object_totals":      q.objectTotals(scope.VHost, st.Members, all), "queue_totals": fieldsWithPrefix(stats, "messages"),
+		"message_stats": nestedObject(stats, "message_stats"), "churn_rates": fieldsWithPrefix(stats, "connection_", "channel_", "queue_"), "contexts": contexts, "listeners": listeners,
+		"default_queue_type": cmp.Or(nodes[0].DefaultQueueType, "classic"),
+		"object_totals":      q.objectTotals(scope.VHost, st.Members, nodes), "queue_totals": fieldsWithPrefix(stats, "messages"),
 	}
 	series.AddPartialTotals(o, trends[0])
 	if scope.VHost != "" {
@@ -87,8 +87,8 @@ func (q *request) overviewScope() (api.ObjectRef, error) {
 // objectTotals counts the objects that the operator may see, in one vhost or, if vhost is empty, in all.
 func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.NodeInfo) object {
 	var queues, exchanges, connections, channels, consumers int
-	monitor := q.operator.hasAccess(monitors)
-	if monitor && vhost == "" {
+	isMonitor := q.operator.hasAccess(monitors)
+	if isMonitor && vhost == "" {
 		queues, exchanges = q.view.Unfiltered().QueueCount(), q.view.Unfiltered().ExchangeCount()
 		for i := range nodes {
 			s := &nodes[i].Stats
@@ -97,18 +97,18 @@ func (q *request) objectTotals(vhost string, members []api.Member, nodes []api.N
 	} else {
 		queues, exchanges = q.countTopology(vhost)
 		for _, c := range q.node.Clients.Connections(q.ctx, "") {
-			if (monitor || c.User == q.operator.Name) && (vhost == "" || c.VHost == vhost) {
+			if (isMonitor || c.User == q.operator.Name) && (vhost == "" || c.VHost == vhost) {
 				connections, channels = connections+1, channels+c.Channels
 			}
 		}
-		if monitor {
+		if isMonitor {
 			consumers = len(q.node.Clients.Consumers(q.ctx, vhost, ""))
 		}
 	}
 	totals := object{"queues": queues, "exchanges": exchanges}
-	if clientsKnown(members, len(nodes)) {
+	if allClientsKnown(members, len(nodes)) {
 		totals["connections"], totals["channels"] = connections, channels
-		if monitor {
+		if isMonitor {
 			totals["consumers"] = consumers
 		}
 	}
@@ -131,16 +131,16 @@ func (q *request) countTopology(vhost string) (queues, exchanges int) {
 	return queues, exchanges
 }
 
-// clientsKnown reports whether all clients are connected to the nodes that responded. That is unknown if only
+// allClientsKnown reports whether all clients are connected to the nodes that responded. That is unknown if only
 // a minority responded, because an unresponsive node may be serving clients behind a network partition.
-func clientsKnown(members []api.Member, responded int) bool {
+func allClientsKnown(members []api.Member, respondedCount int) bool {
 	alive := 0
 	for _, m := range members {
 		if m.Alive {
 			alive++
 		}
 	}
-	return responded >= alive && responded > len(members)/2
+	return respondedCount >= alive && respondedCount > len(members)/2
 }
 
 // addConfiguredLabels adds the configured tags and product fields to an overview.
@@ -159,7 +159,7 @@ func addConfiguredLabels(o object, settings []api.Setting) object {
 
 // trimOverview removes the fields that the operator may not see, or that the request disables.
 func (q *request) trimOverview(o object) object {
-	if q.flag("disable_stats") {
+	if q.boolParam("disable_stats") {
 		for _, name := range []string{"message_stats", "churn_rates", "queue_totals", "partial_totals", "listeners", "contexts", "statistics_db_event_queue"} {
 			delete(o, name)
 		}
@@ -196,7 +196,7 @@ func fieldsWithPrefix(o object, prefixes ...string) object {
 }
 
 // exchangeTypes lists the supported exchange types.
-func exchangeTypes() (all []object) {
+func exchangeTypes() (objects []object) {
 	for _, x := range [][2]string{
 		{"direct", "Routes to bindings with the message's routing key"}, {"fanout", "Routes to all bindings"},
 		{"headers", "Routes to bindings that match the message's headers"}, {"topic", "Routes to bindings whose pattern matches the routing key"},
@@ -205,9 +205,9 @@ func exchangeTypes() (all []object) {
 		{"x-delayed-message", "Routes like the type in x-delayed-type, after the delay in the message's x-delay header"},
 		{"x-recent-history", "Like fanout; new bindings also receive the most recent messages"}, {"x-message-deduplication", "Like fanout, but drops duplicate messages"},
 	} {
-		all = append(all, object{"name": x[0], "description": x[1], "enabled": true})
+		objects = append(objects, object{"name": x[0], "description": x[1], "enabled": true})
 	}
-	return all
+	return objects
 }
 
 func putClusterName(q *request, b *definitions.Object) (any, error) {

@@ -11,25 +11,25 @@ import (
 
 func parameterRoutes() []route {
 	return []route{
-		{"GET /api/parameters", policymakers | vhostAdmins, func(q *request) (any, error) { return q.parametersOf(q.vhostsForLevel(policymakers), "") }},
+		{"GET /api/parameters", policymakers | vhostAdmins, func(q *request) (any, error) { return q.listParameters(q.vhostsForLevel(policymakers), "") }},
 		{"GET /api/parameters/{component}", policymakers | vhostAdmins, func(q *request) (any, error) {
-			return q.parametersOf(q.vhostsForLevel(policymakers), q.PathValue("component"))
+			return q.listParameters(q.vhostsForLevel(policymakers), q.PathValue("component"))
 		}},
 		{"GET /api/parameters/{component}/{vhost}", policymakers | vhostAdmins, func(q *request) (any, error) {
-			return q.parametersOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, q.PathValue("component"))
+			return q.listParameters([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, q.PathValue("component"))
 		}},
 		{"GET /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, showParameter},
 		{"PUT /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, putParameter},
 		{"DELETE /api/parameters/{component}/{vhost}/{name}", policymakers | vhostAdmins, func(q *request) (any, error) {
-			if p := linkParameterOfPath(q); p != nil {
-				return q.remove(meta.ParameterClear{VHost: p.VHost, Component: p.Component, Name: p.Name})
+			if p := linkParameterFromPath(q); p != nil {
+				return q.commitRemoval(meta.ParameterClear{VHost: p.VHost, Component: p.Component, Name: p.Name})
 			}
 			if _, err := showLimits(q); err != nil {
 				return nil, err
 			}
-			return q.remove(meta.SettingDelete{Name: meta.VHostLimits(q.PathValue("vhost"))})
+			return q.commitRemoval(meta.SettingDelete{Name: meta.VHostLimits(q.PathValue("vhost"))})
 		}},
-		{"GET /api/global-parameters", policymakers, listGlobals},
+		{"GET /api/global-parameters", policymakers, listGlobalParameters},
 		{"GET /api/global-parameters/{name}", policymakers, func(q *request) (any, error) {
 			text, ok := q.view.Setting(meta.GlobalParameter(q.PathValue("name")))
 			if !ok {
@@ -37,49 +37,49 @@ func parameterRoutes() []route {
 			}
 			return object{"name": q.PathValue("name"), "value": json.RawMessage(text)}, nil
 		}},
-		{"PUT /api/global-parameters/{name}", policymakers, with((*request).body, putGlobal)},
+		{"PUT /api/global-parameters/{name}", policymakers, withLoaded((*request).parseBody, putGlobalParameter)},
 		{"DELETE /api/global-parameters/{name}", policymakers, func(q *request) (any, error) {
-			return q.remove(meta.SettingDelete{Name: meta.GlobalParameter(q.PathValue("name"))})
+			return q.commitRemoval(meta.SettingDelete{Name: meta.GlobalParameter(q.PathValue("name"))})
 		}},
 	}
 }
 
-// parametersOf lists the parameters of a component. Parameters are link definitions, vhost limits and
+// listParameters lists the parameters of a component. Parameters are link definitions, vhost limits and
 // operator policies. The last two also have routes of their own.
-func (q *request) parametersOf(vhosts []*meta.VHost, component string) (any, error) {
+func (q *request) listParameters(vhosts []*meta.VHost, component string) (any, error) {
 	out := []object{}
 	for _, h := range vhosts {
 		text, ok := q.view.Setting(meta.VHostLimits(h.Name))
 		if ok && (component == "" || component == definitions.LimitsComponent) {
-			out = append(out, limitsParameter(h.Name, text))
+			out = append(out, limitsParameterObject(h.Name, text))
 		}
 		for _, p := range definitions.Links(q.view.Unfiltered(), h.Name) {
 			if component == "" || component == p.Component {
-				out = append(out, linkParameter(p))
+				out = append(out, linkParameterObject(p))
 			}
 		}
 		if component != "" && component != definitions.PolicyComponent {
 			continue
 		}
 		for p := range q.view.OperatorPolicies(h.Name) {
-			out = append(out, policyParameter(p))
+			out = append(out, policyParameterObject(p))
 		}
 	}
 	return out, nil
 }
 
-func policyParameter(p *meta.Policy) object {
+func policyParameterObject(p *meta.Policy) object {
 	value := policyObject(p)
 	delete(value, "vhost")
 	delete(value, "name")
 	return object{"component": definitions.PolicyComponent, "vhost": p.VHost, "name": p.Name, "value": value}
 }
 
-func limitsParameter(vhost, text string) object {
+func limitsParameterObject(vhost, text string) object {
 	return object{"component": definitions.LimitsComponent, "vhost": vhost, "name": definitions.LimitsName, "value": json.RawMessage(text)}
 }
 
-func linkParameter(p *meta.Parameter) object {
+func linkParameterObject(p *meta.Parameter) object {
 	o := object{"component": p.Component, "vhost": p.VHost, "name": p.Name, "value": json.RawMessage(p.Value)}
 	if p.User != "" {
 		o["user"] = p.User
@@ -87,8 +87,8 @@ func linkParameter(p *meta.Parameter) object {
 	return o
 }
 
-// linkParameterOfPath returns the parameter of a link that the path names, or nil.
-func linkParameterOfPath(q *request) *meta.Parameter {
+// linkParameterFromPath returns the parameter of a link that the path names, or nil.
+func linkParameterFromPath(q *request) *meta.Parameter {
 	if !definitions.IsLink(q.PathValue("component")) {
 		return nil
 	}
@@ -101,21 +101,21 @@ func putLink(q *request, b *definitions.Object) (any, error) {
 		return nil, err
 	}
 	op, err := definitions.SetLink(q.node.Metadata, &q.operator.User, q.PathValue("vhost"), q.PathValue("component"), q.PathValue("name"), b.JSON("value"))
-	if refused, ok := errors.AsType[*mq.Error](err); ok && refused.Code == mq.AccessRefused {
-		err = errors.Join(badRequest("Validation failed\n\n%s\n", refused.Text), err) // respond with RabbitMQ's status, and keep the refusal for the audit log
+	if mqErr, ok := errors.AsType[*mq.Error](err); ok && mqErr.Code == mq.AccessRefused {
+		err = errors.Join(badRequest("Validation failed\n\n%s\n", mqErr.Text), err) // respond with RabbitMQ's status, and keep the refusal for the audit log
 	}
 	if err != nil {
 		return nil, err
 	}
-	return q.change(op, linkParameterOfPath(q) != nil)
+	return q.commitChange(op, linkParameterFromPath(q) != nil)
 }
 
 func showParameter(q *request) (any, error) {
-	if p := linkParameterOfPath(q); p != nil {
-		return linkParameter(p), nil
+	if p := linkParameterFromPath(q); p != nil {
+		return linkParameterObject(p), nil
 	}
-	if p := q.policy(true); p != nil && q.PathValue("component") == definitions.PolicyComponent {
-		return policyParameter(p), nil
+	if p := q.policyFromPath(true); p != nil && q.PathValue("component") == definitions.PolicyComponent {
+		return policyParameterObject(p), nil
 	}
 	return showLimits(q)
 }
@@ -125,17 +125,17 @@ func showLimits(q *request) (any, error) {
 	if !ok || q.PathValue("component") != definitions.LimitsComponent || q.PathValue("name") != definitions.LimitsName {
 		return nil, notFound()
 	}
-	return limitsParameter(q.PathValue("vhost"), text), nil
+	return limitsParameterObject(q.PathValue("vhost"), text), nil
 }
 
 func putParameter(q *request) (any, error) {
 	if q.PathValue("component") != definitions.LimitsComponent {
-		return with((*request).body, putLink)(q)
+		return withLoaded((*request).parseBody, putLink)(q)
 	}
 	if q.PathValue("name") != definitions.LimitsName {
 		return nil, badRequest("Validation failed\n\nname not recognised: %s\n", q.PathValue("name"))
 	}
-	b, err := q.body()
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
@@ -151,16 +151,16 @@ func putParameter(q *request) (any, error) {
 	if _, err := q.putLimits(meta.VHostLimits(q.PathValue("vhost")), limits); err != nil || existed {
 		return nil, err
 	}
-	return created{}, nil
+	return createdResponse{}, nil
 }
 
-func listGlobals(q *request) (any, error) {
+func listGlobalParameters(q *request) (any, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {
 		return nil, err
 	}
 	out := []object{{"name": "internal_cluster_id", "value": st.ClusterID}}
-	if _, set := q.view.ClusterName(); !set {
+	if _, isSet := q.view.ClusterName(); !isSet {
 		out = append(out, object{"name": "cluster_name", "value": st.Cluster})
 	}
 	for s := range q.view.Settings() {
@@ -171,12 +171,12 @@ func listGlobals(q *request) (any, error) {
 	return out, nil
 }
 
-func putGlobal(q *request, b *definitions.Object) (any, error) {
+func putGlobalParameter(q *request, b *definitions.Object) (any, error) {
 	b.Require("value")
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
 	name := meta.GlobalParameter(q.PathValue("name"))
 	_, existed := q.view.Setting(name)
-	return q.change(meta.SettingPut{Name: name, Value: b.JSON("value")}, existed)
+	return q.commitChange(meta.SettingPut{Name: name, Value: b.JSON("value")}, existed)
 }

@@ -9,57 +9,57 @@ import (
 )
 
 func policyRoutes() []route {
-	all := func(operator bool) func(*request) (any, error) {
-		return func(q *request) (any, error) { return q.policiesOf(q.accessibleVHosts(), operator) }
+	listAll := func(isOperator bool) func(*request) (any, error) {
+		return func(q *request) (any, error) { return q.listPolicies(q.accessibleVHosts(), isOperator) }
 	}
-	ofVHost := func(operator bool) func(*request) (any, error) {
+	listInVHost := func(isOperator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
-			return q.policiesOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, operator)
+			return q.listPolicies([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))}, isOperator)
 		}
 	}
-	show := func(operator bool) func(*request) (any, error) {
+	show := func(isOperator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
-			p := q.policy(operator)
+			p := q.policyFromPath(isOperator)
 			if p == nil {
 				return nil, notFound()
 			}
 			return objectResponse(q, policyObject(p))
 		}
 	}
-	put := func(operator bool) func(*request) (any, error) {
-		return func(q *request) (any, error) { return q.putPolicy(operator) }
+	put := func(isOperator bool) func(*request) (any, error) {
+		return func(q *request) (any, error) { return q.putPolicy(isOperator) }
 	}
-	remove := func(operator bool) func(*request) (any, error) {
+	remove := func(isOperator bool) func(*request) (any, error) {
 		return func(q *request) (any, error) {
-			return q.remove(meta.PolicyClear{VHost: q.PathValue("vhost"), Name: q.PathValue("name"), Operator: operator})
+			return q.commitRemoval(meta.PolicyClear{VHost: q.PathValue("vhost"), Name: q.PathValue("name"), Operator: isOperator})
 		}
 	}
 	return []route{
-		{"GET /api/policies", operators, all(false)},
-		{"GET /api/policies/{vhost}", operators, ofVHost(false)},
+		{"GET /api/policies", operators, listAll(false)},
+		{"GET /api/policies/{vhost}", operators, listInVHost(false)},
 		{"GET /api/policies/{vhost}/{name}", operators, show(false)},
 		{"PUT /api/policies/{vhost}/{name}", policymakers | vhostAdmins, put(false)},
 		{"DELETE /api/policies/{vhost}/{name}", policymakers | vhostAdmins, remove(false)},
-		{"GET /api/operator-policies", operators, all(true)},
-		{"GET /api/operator-policies/{vhost}", operators, ofVHost(true)},
+		{"GET /api/operator-policies", operators, listAll(true)},
+		{"GET /api/operator-policies/{vhost}", operators, listInVHost(true)},
 		{"GET /api/operator-policies/{vhost}/{name}", operators, show(true)},
 		{"PUT /api/operator-policies/{vhost}/{name}", administrator, guardOperatorPolicy(put(true))},
 		{"DELETE /api/operator-policies/{vhost}/{name}", administrator, guardOperatorPolicy(remove(true))},
 	}
 }
 
-func (q *request) policiesOf(vhosts []*meta.VHost, operator bool) (any, error) {
-	var all []*meta.Policy
+func (q *request) listPolicies(vhosts []*meta.VHost, isOperator bool) (any, error) {
+	var selected []*meta.Policy
 	for _, h := range vhosts {
 		var policies iter.Seq[*meta.Policy] = q.view.Policies(h.Name)
-		if operator {
+		if isOperator {
 			policies = q.view.OperatorPolicies(h.Name)
 		}
 		for p := range policies {
-			all = append(all, p)
+			selected = append(selected, p)
 		}
 	}
-	return simpleList(q, all, func(p *meta.Policy) string { return p.Name }, policyObject)
+	return simpleList(q, selected, func(p *meta.Policy) string { return p.Name }, policyObject)
 }
 
 func policyObject(p *meta.Policy) object {
@@ -69,31 +69,31 @@ func policyObject(p *meta.Policy) object {
 	}
 }
 
-// policy returns the policy that the path names, or nil.
-func (q *request) policy(operator bool) *meta.Policy {
-	if operator {
+// policyFromPath returns the policy that the path names, or nil.
+func (q *request) policyFromPath(isOperator bool) *meta.Policy {
+	if isOperator {
 		return q.view.OperatorPolicy(q.PathValue("vhost"), q.PathValue("name"))
 	}
 	return q.view.Policy(q.PathValue("vhost"), q.PathValue("name"))
 }
 
-func (q *request) putPolicy(operator bool) (any, error) {
-	b, err := q.body()
+func (q *request) putPolicy(isOperator bool) (any, error) {
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
-	p, err := q.readPolicy(b, q.PathValue("vhost"), q.PathValue("name"), operator)
+	p, err := q.readPolicy(b, q.PathValue("vhost"), q.PathValue("name"), isOperator)
 	if err != nil {
 		return nil, err
 	}
-	return q.change(meta.PolicySet{Policy: p}, q.policy(operator) != nil)
+	return q.commitChange(meta.PolicySet{Policy: p}, q.policyFromPath(isOperator) != nil)
 }
 
 // readPolicy builds a policy from a request body.
-func (q *request) readPolicy(b *definitions.Object, vhost, name string, operator bool) (meta.Policy, error) {
+func (q *request) readPolicy(b *definitions.Object, vhost, name string, isOperator bool) (meta.Policy, error) {
 	b.Require("pattern", "definition")
 	p := meta.Policy{
-		VHost: vhost, Name: name, Operator: operator,
+		VHost: vhost, Name: name, Operator: isOperator,
 		Pattern: b.Text("pattern"), ApplyTo: b.Text("apply-to"), Priority: b.Int("priority", 0),
 	}
 	p.Definition, p.Given = definitions.PolicyDefinition(q.view.Unfiltered(), b.Table("definition"))

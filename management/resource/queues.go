@@ -26,20 +26,20 @@ type Queues interface {
 
 func queueRoutes() []route {
 	return []route{
-		{"GET /api/queues", operators, func(q *request) (any, error) { return q.queuesOf(q.accessibleVHosts()) }},
-		{"GET /api/queues/detailed", operators, func(q *request) (any, error) { return q.queuesOf(q.accessibleVHosts()) }},
-		{"GET /api/queues/{vhost}", operators, queuesOfVHost},
-		{"GET /api/queues/{vhost}/{queue}", operators, with((*request).queue, func(q *request, x *meta.Queue) (any, error) {
-			shown, err := q.queueObjects([]*meta.Queue{x})
+		{"GET /api/queues", operators, func(q *request) (any, error) { return q.listQueues(q.accessibleVHosts()) }},
+		{"GET /api/queues/detailed", operators, func(q *request) (any, error) { return q.listQueues(q.accessibleVHosts()) }},
+		{"GET /api/queues/{vhost}", operators, listVHostQueues},
+		{"GET /api/queues/{vhost}/{queue}", operators, withLoaded((*request).queueFromPath, func(q *request, x *meta.Queue) (any, error) {
+			objects, err := q.queueObjects([]*meta.Queue{x})
 			if err != nil {
 				return nil, err
 			}
-			return objectResponse(q, q.withConsumers(x, shown[0]))
+			return objectResponse(q, q.withConsumers(x, objects[0]))
 		})},
-		{"PUT /api/queues/{vhost}/{queue}", operators, with((*request).body, putQueue)},
+		{"PUT /api/queues/{vhost}/{queue}", operators, withLoaded((*request).parseBody, putQueue)},
 		{"DELETE /api/queues/{vhost}/{queue}", operators, deleteQueue},
 		{"DELETE /api/queues/{vhost}/{queue}/contents", operators, func(q *request) (any, error) {
-			x, err := q.queue()
+			x, err := q.queueFromPath()
 			if err != nil {
 				return nil, err
 			}
@@ -53,10 +53,10 @@ func queueRoutes() []route {
 // queueAction accepts the actions of mirrored queues, and does nothing: replicas always synchronize
 // automatically.
 func queueAction(q *request) (any, error) {
-	if _, err := q.queue(); err != nil {
+	if _, err := q.queueFromPath(); err != nil {
 		return nil, err
 	}
-	b, err := q.body()
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
@@ -66,8 +66,8 @@ func queueAction(q *request) (any, error) {
 	return nil, b.Err()
 }
 
-// queue returns the queue that the path names.
-func (q *request) queue() (*meta.Queue, error) {
+// queueFromPath returns the queue that the path names.
+func (q *request) queueFromPath() (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("queue"))
 	if x == nil {
 		return nil, notFound()
@@ -75,44 +75,44 @@ func (q *request) queue() (*meta.Queue, error) {
 	return x, nil
 }
 
-func queuesOfVHost(q *request) (any, error) {
-	return q.queuesOf([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
+func listVHostQueues(q *request) (any, error) {
+	return q.listQueues([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 }
 
-func (q *request) queuesOf(vhosts []*meta.VHost) (any, error) {
-	var all []*meta.Queue
+func (q *request) listQueues(vhosts []*meta.VHost) (any, error) {
+	var queues []*meta.Queue
 	for _, h := range vhosts {
 		for x := range q.view.EachQueue(h.Name) {
-			all = append(all, x)
+			queues = append(queues, x)
 		}
 	}
-	all, err := filterQueues(q, all)
+	queues, err := filterQueues(q, queues)
 	if err != nil {
 		return nil, err
 	}
-	return listResponse(q, all, listSpec[*meta.Queue]{
-		name: func(x *meta.Queue) string { return x.Name }, show: q.queueObjects,
-		rank: func(column string) func(*meta.Queue) any { return q.rankQueues(column, all) },
+	return listResponse(q, queues, listSpec[*meta.Queue]{
+		name: func(x *meta.Queue) string { return x.Name }, toObjects: q.queueObjects,
+		sortKey: func(column string) func(*meta.Queue) any { return q.queueSortKey(column, queues) },
 	})
 }
 
 // filterQueues keeps the queues that the parameter "only" selects. A queue without a leader passes
 // the filters on counts, because its counts are unknown rather than 0.
-func filterQueues(q *request, all []*meta.Queue) ([]*meta.Queue, error) {
-	having := func(column string, wanted bool) []*meta.Queue {
-		counts := rankWithStreams(q, column, all)
-		return slices.DeleteFunc(all, func(x *meta.Queue) bool { return (counts[x.ID] > 0) != wanted && q.node.Queues.Leader(x) != "" })
+func filterQueues(q *request, queues []*meta.Queue) ([]*meta.Queue, error) {
+	filterByCount := func(column string, wantNonZero bool) []*meta.Queue {
+		counts := rankWithStreams(q, column, queues)
+		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return (counts[x.ID] > 0) != wantNonZero && q.node.Queues.Leader(x) != "" })
 	}
 	switch only := q.URL.Query().Get("only"); only {
 	case "":
-		return all, nil
+		return queues, nil
 	case "messages":
-		return having("messages", true), nil
+		return filterByCount("messages", true), nil
 	case "no_consumers":
-		return having("consumers", false), nil
+		return filterByCount("consumers", false), nil
 	case "dead_letters":
-		targets := address.DeadLetterTargets(q.view.Unfiltered(), slices.Values(all))
-		return slices.DeleteFunc(all, func(x *meta.Queue) bool { return !targets[x.ID] }), nil
+		targets := address.DeadLetterTargets(q.view.Unfiltered(), slices.Values(queues))
+		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return !targets[x.ID] }), nil
 	default:
 		return nil, badRequest("only must be messages, no_consumers or dead_letters, not %q", only)
 	}
@@ -123,23 +123,23 @@ func queueRef(x *meta.Queue) api.ObjectRef {
 }
 
 // queueObjects builds the objects of queues, with their leaders' statistics unless the request disables them.
-func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
+func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 	start := time.Now()
-	trends, ranges, err := trendsOf(q, all, queueRef)
+	trends, ranges, err := fetchTrends(q, queues, queueRef)
 	if err != nil {
 		return nil, err
 	}
-	if !q.flag("disable_stats") {
-		q.queryLeaders(start.Add(leadersWait), all, trends)
+	if !q.boolParam("disable_stats") {
+		q.queryLeaders(start.Add(leaderQueryTimeout), queues, trends)
 	}
 	var shares map[mq.QueueID]api.StreamShares
-	withCounts := !q.flag("disable_stats") || q.flag("enable_queue_totals")
+	withCounts := !q.boolParam("disable_stats") || q.boolParam("enable_queue_totals")
 	if withCounts {
-		shares = api.SharesOfStreams(q.ctx, q.node.Streams, all)
+		shares = api.SharesOfStreams(q.ctx, q.node.Streams, queues)
 	}
 	names, alive := q.nodeNames(), q.aliveNodes()
-	out := make([]object, len(all))
-	for i, x := range all {
+	out := make([]object, len(queues))
+	for i, x := range queues {
 		o := queueObject(x)
 		out[i] = o
 		leader := names[q.node.Queues.Leader(x)]
@@ -155,8 +155,8 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 			o["members"], o["online"] = members, online
 		}
 		series.AddTrends(o, trends[i], &ranges)
-		addPersistent(o, x)
-		if !q.flag("disable_stats") {
+		addPersistentCounts(o, x)
+		if !q.boolParam("disable_stats") {
 			addRemovals(o, trends[i].Removals())
 			series.AddState(o, trends[i])
 			if !hasLeaderCounts(trends[i]) {
@@ -164,9 +164,9 @@ func (q *request) queueObjects(all []*meta.Queue) ([]object, error) {
 			}
 		}
 		if withCounts && x.IsStream() {
-			addStream(o, shares[x.ID])
+			setStreamCounts(o, shares[x.ID])
 		}
-		if q.flag("disable_stats") {
+		if q.boolParam("disable_stats") {
 			maps.DeleteFunc(o, func(name string, _ any) bool {
 				return strings.HasPrefix(name, "message_") || strings.HasSuffix(name, "_details") || name == "messages_ram" || name == "messages_persistent"
 			})
@@ -181,15 +181,15 @@ func addRemovals(o object, r *api.Removals) {
 		return
 	}
 	reasons := make(object, len(r.Removed))
-	for why, n := range r.Removed {
-		reasons[mq.Removal(why).String()] = n
+	for reason, n := range r.Removed {
+		reasons[mq.Removal(reason).String()] = n
 	}
 	o["removals"] = object{"enqueued": r.Enqueued(), "present": r.Present, "removed": r.Removed.Total(), "reasons": reasons}
 }
 
-// addPersistent adds the messages and bytes that survive a node restart: all if the queue is replicated,
+// addPersistentCounts adds the messages and bytes that survive a node restart: all if the queue is replicated,
 // otherwise none.
-func addPersistent(o object, x *meta.Queue) {
+func addPersistentCounts(o object, x *meta.Queue) {
 	bytes, known := o["message_bytes"]
 	if !known {
 		return
@@ -201,20 +201,20 @@ func addPersistent(o object, x *meta.Queue) {
 }
 
 const (
-	// leadersWait is how long the leaders may take to report their queues' counts.
-	leadersWait = 2 * time.Second
+	// leaderQueryTimeout is how long the leaders may take to report their queues' counts.
+	leaderQueryTimeout = 2 * time.Second
 	// leaderQueriesMax limits the concurrent queries to leaders.
 	leaderQueriesMax = 16
 )
 
 // queryLeaders fetches the counts that are missing from trends. That happens if a queue's leader has just
 // changed, or runs an older build, which reports one queue at a time.
-func (q *request) queryLeaders(deadline time.Time, all []*meta.Queue, trends []api.Trends) {
+func (q *request) queryLeaders(deadline time.Time, queues []*meta.Queue, trends []api.Trends) {
 	ctx, cancel := context.WithDeadline(q.ctx, deadline)
 	defer cancel()
 	slots := make(chan struct{}, leaderQueriesMax)
 	var wg sync.WaitGroup
-	for i, x := range all {
+	for i, x := range queues {
 		if hasLeaderCounts(trends[i]) || ctx.Err() != nil {
 			continue
 		}
@@ -247,17 +247,17 @@ func (q *request) nodeNames() map[mq.NodeID]string {
 	return names
 }
 
-// rankQueues returns the sort key of a queue column. The values come from the queues' leaders if the leaders
+// queueSortKey returns the sort key of a queue column. The values come from the queues' leaders if the leaders
 // track that column.
-func (q *request) rankQueues(column string, all []*meta.Queue) func(*meta.Queue) any {
+func (q *request) queueSortKey(column string, queues []*meta.Queue) func(*meta.Queue) any {
 	if column == "leader" || column == "node" {
 		names := q.nodeNames()
 		return func(x *meta.Queue) any { return names[q.node.Queues.Leader(x)] }
 	}
-	if values := rankWithStreams(q, column, all); values != nil {
+	if values := rankWithStreams(q, column, queues); values != nil {
 		return func(x *meta.Queue) any { return values[x.ID] }
 	}
-	return func(x *meta.Queue) any { return field(queueObject(x), column) }
+	return func(x *meta.Queue) any { return fieldAtPath(queueObject(x), column) }
 }
 
 // aliveNodes reports for each member whether it is reachable.
@@ -325,11 +325,11 @@ func putQueue(q *request, b *definitions.Object) (any, error) {
 }
 
 func deleteQueue(q *request) (any, error) {
-	x, err := q.queue()
+	x, err := q.queueFromPath()
 	if err != nil {
 		return nil, err
 	}
-	op := mq.QueueDelete{Name: x.Name, IfUnused: q.flag("if-unused"), IfEmpty: q.flag("if-empty")}
+	op := mq.QueueDelete{Name: x.Name, IfUnused: q.boolParam("if-unused"), IfEmpty: q.boolParam("if-empty")}
 	err = q.changeAsUser(x.VHost, op)
 	return nil, err
 }

@@ -49,26 +49,26 @@ type request struct {
 	// user's client and to a missing one.
 	allClients command.Clients
 
-	reader bodyReader
-	edits  *sync.Map // points to handler.edits
+	reader        bodyReader
+	activeResends *sync.Map // points to handler.edits
 }
 
-// created is the result of a PUT or POST that created an object.
-type created struct{ location string }
+// createdResponse is the result of a PUT or POST that created an object.
+type createdResponse struct{ location string }
 
 // fileResponse is a binary download with a file name.
 type fileResponse struct {
-	name string
-	b    []byte
+	name    string
+	content []byte
 }
 
 // httpError is an HTTP status with RabbitMQ's fields "error" and "reason".
 type httpError struct {
 	code         int
-	what, reason string
+	name, reason string
 }
 
-func (p *httpError) Error() string { return p.what + ": " + p.reason }
+func (e *httpError) Error() string { return e.name + ": " + e.reason }
 
 func notFound() error { return &httpError{http.StatusNotFound, "Object Not Found", "Not Found"} }
 
@@ -91,9 +91,9 @@ type Login func(func(http.ResponseWriter, *http.Request, *Operator)) http.Handle
 // NewHandler returns the API of a node.
 func NewHandler(node Node, login Login, bodies *budget.Budget, log *slog.Logger) http.Handler {
 	h := &handler{node: node, bodies: bodies, log: log, slots: make(chan struct{}, requestsMax)}
-	all := newRouter(routes())
+	apiRouter := newRouter(routes())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rt, methods := all.find(r)
+		rt, methods := apiRouter.find(r)
 		w.Header().Set("Allow", allowHeader(methods))
 		switch {
 		case methods == nil:
@@ -114,11 +114,11 @@ func NewHandler(node Node, login Login, bodies *budget.Budget, log *slog.Logger)
 }
 
 type handler struct {
-	node   Node
-	bodies *budget.Budget
-	log    *slog.Logger
-	slots  chan struct{} // semaphore for requests
-	edits  sync.Map      // a set of the messages that are being resent, by messageID
+	node          Node
+	bodies        *budget.Budget
+	log           *slog.Logger
+	slots         chan struct{} // semaphore for requests
+	activeResends sync.Map      // a set of the messages that are being resent, by messageID
 }
 
 func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, operator *Operator) {
@@ -131,9 +131,9 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), requestTimeout)
 	defer cancel()
-	by := mq.Author{User: operator.Name, Address: r.RemoteAddr, Via: "http"}
-	ctx = mq.By(ctx, by)
-	q := &request{Request: r, ctx: ctx, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, edits: &h.edits}
+	author := mq.Author{User: operator.Name, Address: r.RemoteAddr, Via: "http"}
+	ctx = mq.By(ctx, author)
+	q := &request{Request: r, ctx: ctx, operator: operator, respHeader: w.Header(), reader: bodyReader{budget: h.bodies}, activeResends: &h.activeResends}
 	q.applyVisibility(h.node)
 	defer q.reader.close() // if the route panics
 	v, err := rt.execute(q)
@@ -141,31 +141,31 @@ func (h *handler) serve(w http.ResponseWriter, r *http.Request, rt *route, opera
 	if err == nil && !isRead(r) {
 		h.log.Info("HTTP API request completed", "method", r.Method, "path", r.URL.Path, "operator", operator.Name)
 	}
-	h.audit(r, rt, by, err)
+	h.audit(r, rt, author, err)
 	writeResponse(w, v, err)
 }
 
 func isRead(r *http.Request) bool { return r.Method == http.MethodGet || r.Method == http.MethodHead }
 
 // audit records a successful change, or a refused request.
-func (h *handler) audit(r *http.Request, rt *route, by mq.Author, err error) {
-	e := mq.Event{Action: "request", By: by, VHost: r.PathValue("vhost"), Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
+func (h *handler) audit(r *http.Request, rt *route, author mq.Author, err error) {
+	e := mq.Event{Action: "request", By: author, VHost: r.PathValue("vhost"), Object: r.Method + " " + r.URL.Path, Result: mq.EventDone}
 	if r.PathValue("password") != "" {
 		e.Object = rt.pattern
 	}
-	var refused *mq.Error
+	var mqErr *mq.Error
 	switch {
-	case errors.As(err, &refused):
+	case errors.As(err, &mqErr):
 		var ok bool
-		if e, ok = refused.Refusal(e.Action, by, e.VHost); !ok {
+		if e, ok = mqErr.Refusal(e.Action, author, e.VHost); !ok {
 			return
 		}
 	case err != nil:
-		p := toHTTPError(err)
-		if p.code != http.StatusUnauthorized {
+		httpErr := toHTTPError(err)
+		if httpErr.code != http.StatusUnauthorized {
 			return
 		}
-		e.Result, e.Reason = mq.EventRefused, p.reason
+		e.Result, e.Reason = mq.EventRefused, httpErr.reason
 	case isRead(r):
 		return
 	}
@@ -188,7 +188,7 @@ func (rt *route) execute(q *request) (any, error) {
 	if err := q.checkVHost(rt); err != nil {
 		return nil, err
 	}
-	v, err := rt.do(q)
+	v, err := rt.handle(q)
 	if err == nil {
 		err = q.visibility().Err()
 	}
@@ -200,18 +200,18 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Cache-Control", "no-cache")
 	w.Header().Set("Vary", "accept, accept-encoding, origin")
 	if err != nil {
-		p := toHTTPError(err)
-		if p.code == http.StatusNotModified {
-			w.WriteHeader(p.code)
+		httpErr := toHTTPError(err)
+		if httpErr.code == http.StatusNotModified {
+			w.WriteHeader(httpErr.code)
 			return
 		}
-		writeJSON(w, p.code, object{"error": p.what, "reason": api.Shorten(p.reason)})
+		writeJSON(w, httpErr.code, object{"error": httpErr.name, "reason": api.Shorten(httpErr.reason)})
 		return
 	}
 	switch v := v.(type) {
 	case nil:
 		w.WriteHeader(http.StatusNoContent)
-	case created:
+	case createdResponse:
 		if v.location != "" {
 			w.Header().Set("Location", v.location)
 		}
@@ -220,8 +220,8 @@ func writeResponse(w http.ResponseWriter, v any, err error) {
 		w.Header().Set("Content-Type", "application/octet-stream")
 		w.Header().Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": v.name}))
 		w.Header().Set("X-Content-Type-Options", "nosniff") // the content comes from a client
-		w.Header().Set("Content-Length", strconv.Itoa(len(v.b)))
-		w.Write(v.b) // fails only if the client disconnected
+		w.Header().Set("Content-Length", strconv.Itoa(len(v.content)))
+		w.Write(v.content) // fails only if the client disconnected
 	case plainText:
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		io.WriteString(w, string(v)) // fails only if the client disconnected
@@ -247,39 +247,39 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 
 // toHTTPError maps an error to RabbitMQ's status and message.
 func toHTTPError(err error) *httpError {
-	var p *httpError
-	var refused *mq.Error
+	var httpErr *httpError
+	var mqErr *mq.Error
 	var apiErr *api.Error
 	switch {
-	case errors.As(err, &p):
-		return p
-	case errors.As(err, &refused) && (refused.Code == mq.AccessRefused || refused.Code == mq.NotAllowed):
-		return &httpError{http.StatusUnauthorized, "not_authorised", refused.Text}
-	case errors.As(err, &refused) && refused.Code == mq.NotFound:
-		return &httpError{http.StatusNotFound, "not_found", refused.Text}
-	case errors.As(err, &refused) && refused.Code == mq.InternalError:
-		return &httpError{http.StatusServiceUnavailable, "service_unavailable", refused.Text}
-	case errors.As(err, &refused):
-		return &httpError{http.StatusBadRequest, "bad_request", refused.Text}
+	case errors.As(err, &httpErr):
+		return httpErr
+	case errors.As(err, &mqErr) && (mqErr.Code == mq.AccessRefused || mqErr.Code == mq.NotAllowed):
+		return &httpError{http.StatusUnauthorized, "not_authorised", mqErr.Text}
+	case errors.As(err, &mqErr) && mqErr.Code == mq.NotFound:
+		return &httpError{http.StatusNotFound, "not_found", mqErr.Text}
+	case errors.As(err, &mqErr) && mqErr.Code == mq.InternalError:
+		return &httpError{http.StatusServiceUnavailable, "service_unavailable", mqErr.Text}
+	case errors.As(err, &mqErr):
+		return &httpError{http.StatusBadRequest, "bad_request", mqErr.Text}
 	case errors.As(err, &apiErr):
 		return &httpError{http.StatusBadRequest, "bad_request", apiErr.Error()}
 	}
 	return &httpError{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
 }
 
-// flag returns a boolean query parameter.
-func (q *request) flag(name string) bool { return q.URL.Query().Get(name) == "true" }
+// boolParam returns a boolean query parameter.
+func (q *request) boolParam(name string) bool { return q.URL.Query().Get(name) == "true" }
 
-// change commits a metadata change. The response is 201 unless the object existed.
-func (q *request) change(op meta.Op, existed bool) (any, error) {
+// commitChange commits a metadata change. The response is 201 unless the object existed.
+func (q *request) commitChange(op meta.Op, existed bool) (any, error) {
 	if _, err := q.node.Metadata.Administer(q.ctx, op); err != nil || existed {
 		return nil, err
 	}
-	return created{}, nil
+	return createdResponse{}, nil
 }
 
-// remove commits a deletion. The response is 404 if the object did not exist.
-func (q *request) remove(op meta.Op) (any, error) {
+// commitRemoval commits a deletion. The response is 404 if the object did not exist.
+func (q *request) commitRemoval(op meta.Op) (any, error) {
 	existed, err := q.node.Metadata.Administer(q.ctx, op)
 	if err == nil && !existed {
 		err = notFound()
@@ -303,9 +303,9 @@ func (b *bodyReader) close() {
 	}
 }
 
-// body parses the body as a JSON object. An empty body is an empty object.
-func (q *request) body() (*definitions.Object, error) {
-	b, err := q.text()
+// parseBody parses the body as a JSON object. An empty body is an empty object.
+func (q *request) parseBody() (*definitions.Object, error) {
+	b, err := q.readJSONBody()
 	if err != nil {
 		return nil, err
 	}
@@ -316,10 +316,10 @@ func (q *request) body() (*definitions.Object, error) {
 	return o, nil
 }
 
-// text returns a body that is to be parsed as one JSON value.
-func (q *request) text() ([]byte, error) { return q.read(q.Body, budget.Object) }
+// readJSONBody returns a body that is to be parsed as one JSON value.
+func (q *request) readJSONBody() ([]byte, error) { return q.readWithinBudget(q.Body, budget.Object) }
 
-func (q *request) read(r io.Reader, kind budget.Kind) ([]byte, error) {
+func (q *request) readWithinBudget(r io.Reader, kind budget.Kind) ([]byte, error) {
 	b, release, err := q.reader.budget.Read(q.ctx, q.operator.Name, r, bodyBytesMax, kind)
 	switch {
 	case errors.Is(err, budget.ErrBusy):

@@ -16,26 +16,26 @@ func IsProtected(v *meta.View, user string) bool {
 
 // errRouteDisabled returns the error of a route that the configuration has turned off. Tools match the first
 // three words of its reason.
-func errRouteDisabled(what string) error {
-	return &httpError{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + what}
+func errRouteDisabled(operation string) error {
+	return &httpError{http.StatusMethodNotAllowed, "method_not_allowed", "Broker settings disallow " + operation}
 }
 
 // guardReplicaOps wraps a route that management.restrictions.quorum_queue_replica_operations turns off.
-func guardReplicaOps(do func(*request) (any, error)) func(*request) (any, error) {
+func guardReplicaOps(handle func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoReplicaOperations {
 			return nil, errRouteDisabled("replica operations")
 		}
-		return do(q)
+		return handle(q)
 	}
 }
 
 // guardOperatorPolicy wraps a route that management.restrictions.operator_policy_changes turns off.
-func guardOperatorPolicy(do func(*request) (any, error)) func(*request) (any, error) {
+func guardOperatorPolicy(handle func(*request) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		if q.node.Restrictions().NoOperatorPolicyChanges {
 			return nil, errRouteDisabled("operator policy changes")
 		}
-		return do(q)
+		return handle(q)
 	}
 }

@@ -76,17 +76,17 @@ func (o *Operator) hasAccess(a access) bool {
 type route struct {
 	pattern string // a method and a path, with parameters in braces
 	access  access
-	do      func(*request) (any, error)
+	handle  func(*request) (any, error)
 }
 
-// with loads the subject of a route, such as its queue or its body, and passes it to do.
-func with[T any](load func(*request) (T, error), do func(*request, T) (any, error)) func(*request) (any, error) {
+// withLoaded loads the subject of a route, such as its queue or its body, and passes it to do.
+func withLoaded[T any](load func(*request) (T, error), handle func(*request, T) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		subject, err := load(q)
 		if err != nil {
 			return nil, err
 		}
-		return do(q, subject)
+		return handle(q, subject)
 	}
 }
 
@@ -117,11 +117,11 @@ type parsedRoute struct {
 	parts  []string
 }
 
-func newRouter(all []route) router {
+func newRouter(routes []route) router {
 	r := router{map[int][]parsedRoute{}}
-	for i := range all {
-		method, path, _ := strings.Cut(all[i].pattern, " ")
-		p := parsedRoute{&all[i], method, strings.Split(path, "/")}
+	for i := range routes {
+		method, path, _ := strings.Cut(routes[i].pattern, " ")
+		p := parsedRoute{&routes[i], method, strings.Split(path, "/")}
 		r.routes[len(p.parts)] = append(r.routes[len(p.parts)], p)
 	}
 	for _, candidates := range r.routes { // literal segments take precedence over parameters
@@ -154,8 +154,8 @@ func compareSegments(a, b string) int {
 
 // find returns the route of a request, and sets its path values. methods are those that the path supports,
 // and nil for an unknown path.
-func (r router) find(q *http.Request) (found *route, methods []string) {
-	parts := strings.Split(strings.TrimSuffix(q.URL.EscapedPath(), "/"), "/")
+func (r router) find(req *http.Request) (found *route, methods []string) {
+	parts := strings.Split(strings.TrimSuffix(req.URL.EscapedPath(), "/"), "/")
 	for i := range parts {
 		text, err := url.PathUnescape(parts[i])
 		if err != nil {
@@ -170,12 +170,12 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 			continue
 		}
 		path = p.parts
-		if methods = append(methods, p.method); found != nil || p.method != q.Method && (p.method != http.MethodGet || q.Method != http.MethodHead) {
+		if methods = append(methods, p.method); found != nil || p.method != req.Method && (p.method != http.MethodGet || req.Method != http.MethodHead) {
 			continue
 		}
 		for i, part := range p.parts {
 			if isParam(part) {
-				q.SetPathValue(strings.Trim(part, "{}"), parts[i])
+				req.SetPathValue(strings.Trim(part, "{}"), parts[i])
 			}
 		}
 		found = p.route
@@ -185,11 +185,11 @@ func (r router) find(q *http.Request) (found *route, methods []string) {
 
 // allowHeader returns the Allow header for some methods, in RabbitMQ's order.
 func allowHeader(methods []string) string {
-	var all []string
+	var allowed []string
 	for _, m := range []string{http.MethodHead, http.MethodGet, http.MethodPut, http.MethodPost, http.MethodDelete, http.MethodOptions} {
 		if m == http.MethodOptions || slices.Contains(methods, m) || m == http.MethodHead && slices.Contains(methods, http.MethodGet) {
-			all = append(all, m)
+			allowed = append(allowed, m)
 		}
 	}
-	return strings.Join(all, ", ")
+	return strings.Join(allowed, ", ")
 }

@@ -9,12 +9,12 @@ import (
 )
 
 func superStreamRoutes() []route {
-	return []route{{"PUT /api/stream/super-streams/{vhost}/{name}", operators, with((*request).body, putSuperStream)}}
+	return []route{{"PUT /api/stream/super-streams/{vhost}/{name}", operators, withLoaded((*request).parseBody, putSuperStream)}}
 }
 
 // putSuperStream responds with 204 rather than 201, as RabbitMQ does.
 func putSuperStream(q *request, b *definitions.Object) (any, error) {
-	op, err := superStreamOf(q.PathValue("name"), b)
+	op, err := parseSuperStream(q.PathValue("name"), b)
 	if err != nil {
 		return nil, err
 	}
@@ -31,13 +31,13 @@ func putSuperStream(q *request, b *definitions.Object) (any, error) {
 	return nil, q.changeAsUser(q.PathValue("vhost"), op)
 }
 
-func superStreamOf(name string, b *definitions.Object) (op mq.SuperStreamDeclare, err error) {
-	switch numbered, keyed := b.Has("partitions"), b.Has("binding-keys"); {
-	case numbered && keyed:
+func parseSuperStream(name string, b *definitions.Object) (op mq.SuperStreamDeclare, err error) {
+	switch hasPartitions, hasKeys := b.Has("partitions"), b.Has("binding-keys"); {
+	case hasPartitions && hasKeys:
 		return op, badRequest("Specify partitions or binding keys, not both")
-	case keyed:
+	case hasKeys:
 		return mq.KeyedSuperStream(name, b.Text("binding-keys")), nil
-	case !numbered:
+	case !hasPartitions:
 		return op, badRequest("Must specify partitions or binding keys")
 	}
 	text := b.JSON("partitions")

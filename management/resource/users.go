@@ -12,43 +12,43 @@ import (
 func userRoutes() []route {
 	return []route{
 		{"GET /api/users", administrator, func(q *request) (any, error) {
-			return q.usersWhere(func(*meta.User) bool { return true })
+			return q.listUsersWhere(func(*meta.User) bool { return true })
 		}},
 		{"GET /api/users/without-permissions", administrator, func(q *request) (any, error) {
 			hasPermissions := map[string]bool{}
 			for p := range q.view.Permissions() {
 				hasPermissions[p.User] = true
 			}
-			return q.usersWhere(func(u *meta.User) bool { return !hasPermissions[u.Name] })
+			return q.listUsersWhere(func(u *meta.User) bool { return !hasPermissions[u.Name] })
 		}},
-		{"POST /api/users/bulk-delete", administrator, with((*request).body, deleteUsers)},
-		{"GET /api/users/{user}", administrator, with((*request).user, showUser)},
-		{"PUT /api/users/{user}", administrator, with((*request).body, putUser)},
+		{"POST /api/users/bulk-delete", administrator, withLoaded((*request).parseBody, deleteUsers)},
+		{"GET /api/users/{user}", administrator, withLoaded((*request).userFromPath, showUser)},
+		{"PUT /api/users/{user}", administrator, withLoaded((*request).parseBody, putUser)},
 		{"DELETE /api/users/{user}", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, err
 			}
 			_, err := q.node.Metadata.Administer(q.ctx, meta.UserDelete{Name: q.PathValue("user")})
 			return nil, err
 		}},
 		{"GET /api/users/{user}/permissions", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, err
 			}
-			return q.permissions(func(p *meta.Permission) bool { return p.User == q.PathValue("user") })
+			return q.listPermissions(func(p *meta.Permission) bool { return p.User == q.PathValue("user") })
 		}},
 		{"GET /api/users/{user}/topic-permissions", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, err
 			}
-			return q.topicPermissions(func(p *meta.TopicPermission) bool { return p.User == q.PathValue("user") })
+			return q.listTopicPermissions(func(p *meta.TopicPermission) bool { return p.User == q.PathValue("user") })
 		}},
 		{"GET /api/users/{user}/queues", administrator, func(q *request) (any, error) {
 			return []object{}, nil // Warren does not record who declared a queue
 		}},
-		{"PUT /api/warren/users/{user}/password", administrator, with((*request).user, putPassword)},
+		{"PUT /api/warren/users/{user}/password", administrator, withLoaded((*request).userFromPath, putPassword)},
 		{"DELETE /api/warren/users/{user}/old-password", administrator, func(q *request) (any, error) {
-			if _, err := q.user(); err != nil {
+			if _, err := q.userFromPath(); err != nil {
 				return nil, err
 			}
 			existed, err := q.node.Metadata.Administer(q.ctx, meta.OldPasswordPut{OldPassword: meta.OldPassword{User: q.PathValue("user")}})
@@ -58,16 +58,16 @@ func userRoutes() []route {
 			return nil, err
 		}},
 		{"GET /api/whoami", operators, func(q *request) (any, error) {
-			return object{"name": q.operator.Name, "tags": nonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil}, nil
+			return object{"name": q.operator.Name, "tags": cloneNonNil(q.operator.Tags), "is_internal_user": q.operator.Rights == nil}, nil
 		}},
 	}
 }
 
-// nonNil returns a copy that encodes as [] instead of null when empty.
-func nonNil(all []string) []string { return append([]string{}, all...) }
+// cloneNonNil returns a copy that encodes as [] instead of null when empty.
+func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
-// user returns the user that the path names.
-func (q *request) user() (*meta.User, error) {
+// userFromPath returns the user that the path names.
+func (q *request) userFromPath() (*meta.User, error) {
 	u := q.view.User(q.PathValue("user"))
 	if u == nil {
 		return nil, notFound()
@@ -75,14 +75,14 @@ func (q *request) user() (*meta.User, error) {
 	return u, nil
 }
 
-func (q *request) usersWhere(match func(*meta.User) bool) (any, error) {
-	var all []*meta.User
+func (q *request) listUsersWhere(match func(*meta.User) bool) (any, error) {
+	var users []*meta.User
 	for u := range q.view.Users() {
 		if match(u) {
-			all = append(all, u)
+			users = append(users, u)
 		}
 	}
-	return simpleList(q, all, func(u *meta.User) string { return u.Name }, q.userObject)
+	return simpleList(q, users, func(u *meta.User) string { return u.Name }, q.userObject)
 }
 
 func showUser(q *request, u *meta.User) (any, error) {
@@ -95,8 +95,8 @@ func (q *request) userObject(u *meta.User) object {
 		algorithm = meta.HashSHA256
 	}
 	o := object{
-		"name": u.Name, "tags": nonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
-		"limits": q.limitsOf(meta.UserLimits(u.Name)),
+		"name": u.Name, "tags": cloneNonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
+		"limits": q.storedLimits(meta.UserLimits(u.Name)),
 	}
 	if old := definitions.OldPasswordOf(q.view.Unfiltered(), u.Name); old != nil {
 		o["old_password"] = old
@@ -107,26 +107,26 @@ func (q *request) userObject(u *meta.User) object {
 // putPassword changes a user's password. The old password stays valid for the time in keep_old. Without
 // keep_old it becomes invalid immediately.
 func putPassword(q *request, u *meta.User) (any, error) {
-	b, err := q.body()
+	b, err := q.parseBody()
 	if err != nil {
 		return nil, err
 	}
 	if !b.Has("password") && !b.Has("password_hash") {
 		return nil, badRequest("password_not_present")
 	}
-	p, err := q.password(b, nil)
-	keep := b.Text("keep_old")
+	p, err := q.passwordFromBody(b, nil)
+	keepOld := b.Text("keep_old")
 	if err := cmp.Or(b.Err(), err); err != nil {
 		return nil, err
 	}
-	if keep == "" {
-		return q.change(meta.UserPassword{Name: u.Name, PasswordHash: p.Hash, Algorithm: p.Algorithm}, true)
+	if keepOld == "" {
+		return q.commitChange(meta.UserPassword{Name: u.Name, PasswordHash: p.Hash, Algorithm: p.Algorithm}, true)
 	}
-	untilMs, err := definitions.ParseUntil(keep, time.Now())
+	untilMs, err := definitions.ParseUntil(keepOld, time.Now())
 	if err != nil {
 		return nil, badRequest("keep_old: %v", err)
 	}
-	return q.change(meta.PasswordRotate{Name: u.Name, PasswordHash: p.Hash, Algorithm: p.Algorithm, UntilMs: untilMs}, true)
+	return q.commitChange(meta.PasswordRotate{Name: u.Name, PasswordHash: p.Hash, Algorithm: p.Algorithm, UntilMs: untilMs}, true)
 }
 
 func putUser(q *request, b *definitions.Object) (any, error) {
@@ -135,18 +135,18 @@ func putUser(q *request, b *definitions.Object) (any, error) {
 	}
 	name := q.PathValue("user")
 	existing := q.view.User(name)
-	p, err := q.password(b, existing)
+	p, err := q.passwordFromBody(b, existing)
 	u := meta.UserPut{Name: name, PasswordHash: p.Hash, Algorithm: p.Algorithm, Tags: b.List("tags")}
 	if err := cmp.Or(b.Err(), err); err != nil {
 		return nil, err
 	}
-	return q.change(u, existing != nil)
+	return q.commitChange(u, existing != nil)
 }
 
-// password returns the password to store for a user. If a new user has no password, the validator must accept
+// passwordFromBody returns the password to store for a user. If a new user has no password, the validator must accept
 // the empty password. If the request repeats an existing user's password, as tools do, the stored hash is
 // kept, so that the user's old password stays valid.
-func (q *request) password(b *definitions.Object, existing *meta.User) (p meta.Password, err error) {
+func (q *request) passwordFromBody(b *definitions.Object, existing *meta.User) (p meta.Password, err error) {
 	switch {
 	case b.Has("password") && b.Has("password_hash"):
 		return p, badRequest("both_password_and_password_hash_are_provided")
@@ -187,10 +187,10 @@ func deleteUsers(q *request, b *definitions.Object) (any, error) {
 func permissionRoutes() []route {
 	return []route{
 		{"GET /api/permissions", administrator | vhostAdmins, func(q *request) (any, error) {
-			return q.permissions(func(*meta.Permission) bool { return true })
+			return q.listPermissions(func(*meta.Permission) bool { return true })
 		}},
 		{"GET /api/permissions/{vhost}/{user}", administrator | vhostAdmins, showPermission},
-		{"PUT /api/permissions/{vhost}/{user}", administrator | vhostAdmins, with((*request).body, putPermission)},
+		{"PUT /api/permissions/{vhost}/{user}", administrator | vhostAdmins, withLoaded((*request).parseBody, putPermission)},
 		{"DELETE /api/permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
 			if _, err := showPermission(q); err != nil {
 				return nil, err
@@ -199,14 +199,14 @@ func permissionRoutes() []route {
 			return nil, err
 		}},
 		{"GET /api/topic-permissions", administrator | vhostAdmins, func(q *request) (any, error) {
-			return q.topicPermissions(func(*meta.TopicPermission) bool { return true })
+			return q.listTopicPermissions(func(*meta.TopicPermission) bool { return true })
 		}},
 		{"GET /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
-			return q.topicPermissionsOfPath()
+			return q.topicPermissionsFromPath()
 		}},
-		{"PUT /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, with((*request).body, putTopicPermission)},
+		{"PUT /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, withLoaded((*request).parseBody, putTopicPermission)},
 		{"DELETE /api/topic-permissions/{vhost}/{user}", administrator | vhostAdmins, func(q *request) (any, error) {
-			if _, err := q.topicPermissionsOfPath(); err != nil {
+			if _, err := q.topicPermissionsFromPath(); err != nil {
 				return nil, err
 			}
 			_, err := q.node.Metadata.Administer(q.ctx, meta.TopicPermissionClear{User: q.PathValue("user"), VHost: q.PathValue("vhost"), All: true})
@@ -223,14 +223,14 @@ func permissionRoutes() []route {
 	}
 }
 
-func (q *request) permissions(match func(*meta.Permission) bool) (any, error) {
-	var all []*meta.Permission
+func (q *request) listPermissions(match func(*meta.Permission) bool) (any, error) {
+	var permissions []*meta.Permission
 	for p := range q.view.Permissions() {
 		if match(p) {
-			all = append(all, p)
+			permissions = append(permissions, p)
 		}
 	}
-	return simpleList(q, all, func(p *meta.Permission) string { return p.User }, permissionObject)
+	return simpleList(q, permissions, func(p *meta.Permission) string { return p.User }, permissionObject)
 }
 
 func permissionObject(p *meta.Permission) object {
@@ -247,7 +247,7 @@ func showPermission(q *request) (any, error) {
 
 // requireUserAndVHost returns an error unless the path's user and vhost exist.
 func (q *request) requireUserAndVHost() error {
-	if _, err := q.user(); err != nil {
+	if _, err := q.userFromPath(); err != nil {
 		return badRequest("vhost_or_user_not_found")
 	}
 	if q.view.VHost(q.PathValue("vhost")) == nil {
@@ -267,26 +267,26 @@ func putPermission(q *request, b *definitions.Object) (any, error) {
 	if err := q.requireUserAndVHost(); err != nil {
 		return nil, err
 	}
-	return q.change(p, q.view.Permission(p.User, p.VHost) != nil)
+	return q.commitChange(p, q.view.Permission(p.User, p.VHost) != nil)
 }
 
-func (q *request) topicPermissions(match func(*meta.TopicPermission) bool) (any, error) {
-	var all []*meta.TopicPermission
+func (q *request) listTopicPermissions(match func(*meta.TopicPermission) bool) (any, error) {
+	var permissions []*meta.TopicPermission
 	for p := range q.view.TopicPermissions() {
 		if match(p) {
-			all = append(all, p)
+			permissions = append(permissions, p)
 		}
 	}
-	return simpleList(q, all, func(p *meta.TopicPermission) string { return p.User }, func(p *meta.TopicPermission) object {
+	return simpleList(q, permissions, func(p *meta.TopicPermission) string { return p.User }, func(p *meta.TopicPermission) object {
 		return object{"user": p.User, "vhost": p.VHost, "exchange": p.Exchange, "write": p.Write, "read": p.Read}
 	})
 }
 
-// topicPermissionsOfPath returns the topic permissions of one user in one vhost, or 404 if there are none.
-func (q *request) topicPermissionsOfPath() (any, error) {
+// topicPermissionsFromPath returns the topic permissions of one user in one vhost, or 404 if there are none.
+func (q *request) topicPermissionsFromPath() (any, error) {
 	user, vhost := q.PathValue("user"), q.PathValue("vhost")
 	found := false
-	v, err := q.topicPermissions(func(p *meta.TopicPermission) bool {
+	v, err := q.listTopicPermissions(func(p *meta.TopicPermission) bool {
 		match := p.User == user && p.VHost == vhost
 		found = found || match
 		return match
@@ -308,5 +308,5 @@ func putTopicPermission(q *request, b *definitions.Object) (any, error) {
 	if err := q.requireUserAndVHost(); err != nil {
 		return nil, err
 	}
-	return q.change(p, q.view.TopicPermission(p.User, p.VHost, p.Exchange) != nil)
+	return q.commitChange(p, q.view.TopicPermission(p.User, p.VHost, p.Exchange) != nil)
 }

@@ -12,28 +12,28 @@ import (
 func vhostRoutes() []route {
 	return []route{
 		{"GET /api/vhosts", operators, listVHosts},
-		{"GET /api/vhosts/{vhost}", operators, with((*request).vhost, showVHost)},
-		{"PUT /api/vhosts/{vhost}", administrator, with((*request).body, putVHost)},
-		{"DELETE /api/vhosts/{vhost}", administrator, with((*request).vhost, deleteVHost)},
+		{"GET /api/vhosts/{vhost}", operators, withLoaded((*request).vhostFromPath, showVHost)},
+		{"PUT /api/vhosts/{vhost}", administrator, withLoaded((*request).parseBody, putVHost)},
+		{"DELETE /api/vhosts/{vhost}", administrator, withLoaded((*request).vhostFromPath, deleteVHost)},
 		{"GET /api/vhosts/{vhost}/permissions", administrator | vhostAdmins, func(q *request) (any, error) {
-			if _, err := q.vhost(); err != nil {
+			if _, err := q.vhostFromPath(); err != nil {
 				return nil, err
 			}
-			return q.permissions(func(p *meta.Permission) bool { return p.VHost == q.PathValue("vhost") })
+			return q.listPermissions(func(p *meta.Permission) bool { return p.VHost == q.PathValue("vhost") })
 		}},
 		{"GET /api/vhosts/{vhost}/topic-permissions", administrator | vhostAdmins, func(q *request) (any, error) {
-			if _, err := q.vhost(); err != nil {
+			if _, err := q.vhostFromPath(); err != nil {
 				return nil, err
 			}
-			return q.topicPermissions(func(p *meta.TopicPermission) bool { return p.VHost == q.PathValue("vhost") })
+			return q.listTopicPermissions(func(p *meta.TopicPermission) bool { return p.VHost == q.PathValue("vhost") })
 		}},
-		{"POST /api/vhosts/{vhost}/deletion/protection", administrator, protectVHost(true)},
-		{"DELETE /api/vhosts/{vhost}/deletion/protection", administrator, protectVHost(false)},
+		{"POST /api/vhosts/{vhost}/deletion/protection", administrator, setVHostProtection(true)},
+		{"DELETE /api/vhosts/{vhost}/deletion/protection", administrator, setVHostProtection(false)},
 		{"POST /api/vhosts/{vhost}/start/{node}", administrator, func(q *request) (any, error) {
 			if !q.isMember(q.PathValue("node")) {
 				return nil, badRequest("Unknown node: %s", q.PathValue("node"))
 			}
-			if _, err := q.vhost(); err != nil {
+			if _, err := q.vhostFromPath(); err != nil {
 				return nil, badRequest("vhost_not_found")
 			}
 			return nil, nil // a vhost runs on every live node
@@ -41,8 +41,8 @@ func vhostRoutes() []route {
 	}
 }
 
-// vhost returns the vhost that the path names.
-func (q *request) vhost() (*meta.VHost, error) {
+// vhostFromPath returns the vhost that the path names.
+func (q *request) vhostFromPath() (*meta.VHost, error) {
 	h := q.view.VHost(q.PathValue("vhost"))
 	if h == nil {
 		return nil, notFound()
@@ -119,7 +119,7 @@ func putVHost(q *request, b *definitions.Object) (any, error) {
 	if !slices.Contains([]string{"", "classic", "quorum", "stream"}, h.DefaultQueueType) {
 		return nil, badRequest("%s is not a valid queue type", h.DefaultQueueType)
 	}
-	v, err := q.change(h, old != nil)
+	v, err := q.commitChange(h, old != nil)
 	if err == nil && b.Has("tracing") && tracing != q.view.Tracing(name) {
 		_, err = q.node.Metadata.Administer(q.ctx, meta.TracingSet{VHost: name, On: tracing})
 	}
@@ -133,17 +133,17 @@ func deleteVHost(q *request, h *meta.VHost) (any, error) {
 	if h.Protected() {
 		return nil, &httpError{http.StatusPreconditionFailed, "precondition_failed", "Refusing to delete virtual host '" + h.Name + "' because it is protected from deletion"}
 	}
-	return q.remove(meta.VHostDelete{Name: h.Name})
+	return q.commitRemoval(meta.VHostDelete{Name: h.Name})
 }
 
-func protectVHost(on bool) func(*request) (any, error) {
+func setVHostProtection(protected bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
-		h, err := q.vhost()
+		h, err := q.vhostFromPath()
 		if err != nil {
 			return nil, notFoundReason("the virtual host '" + q.PathValue("vhost") + "' does not exist")
 		}
 		tags := slices.DeleteFunc(slices.Clone(h.Tags), func(t string) bool { return t == meta.ProtectedTag })
-		if on {
+		if protected {
 			tags = append(tags, meta.ProtectedTag)
 		}
 		_, err = q.node.Metadata.Administer(q.ctx, meta.VHostPut{Name: h.Name, Description: h.Description, Tags: tags, DefaultQueueType: h.DefaultQueueType})

@@ -119,8 +119,8 @@ func (n visibleMoves) Moves(ctx context.Context) []api.Move {
 
 // Move returns a visible move. It also returns a move whose node has stopped, for which only the ID is known.
 func (n visibleMoves) Move(ctx context.Context, id string) (api.Move, bool) {
-	m, known := n.Mover.Move(ctx, id)
-	if !known || m.VHost != "" && n.hidesMove(m) {
+	m, found := n.Mover.Move(ctx, id)
+	if !found || m.VHost != "" && n.hidesMove(m) {
 		return api.Move{}, false
 	}
 	return m, true
@@ -141,15 +141,15 @@ func (n visibleHistory) Trends(ctx context.Context, refs []api.ObjectRef, r api.
 	}
 	// The visible parts of each total are appended to the same query. partCounts has their number for each
 	// ref, or -1 if the operator may see the whole total.
-	queried, partCounts := slices.Clone(refs), make([]int, len(refs))
+	queryRefs, partCounts := slices.Clone(refs), make([]int, len(refs))
 	for i, t := range refs {
 		if parts, partial := n.visibleParts(t); partial {
-			queried, partCounts[i] = append(queried, parts...), len(parts)
+			queryRefs, partCounts[i] = append(queryRefs, parts...), len(parts)
 		} else {
 			partCounts[i] = -1
 		}
 	}
-	trends := n.History.Trends(ctx, queried, r)
+	trends := n.History.Trends(ctx, queryRefs, r)
 	totals, partTrends := trends[:len(refs)], trends[len(refs):]
 	restricted := slices.ContainsFunc(slices.Collect(n.view.VHosts()), func(h *meta.VHost) bool { return n.view.Visibility.Restricted(h.Name) })
 	for i, count := range partCounts {

@@ -36,12 +36,12 @@ func AccessTags() string {
 // SuggestTag returns the known tag that a misspelled tag resembles. It returns "" for a known tag, and for
 // one that resembles none: users may have arbitrary tags.
 func SuggestTag(tag string) string {
-	name, vhost, scoped := strings.Cut(tag, ":")
+	name, vhost, hasVHost := strings.Cut(tag, ":")
 	nearest := typo.Nearest(name, append(slices.Clone(rabbitMQTags), restrictedTag, "impersonator"))
 	switch {
 	case nearest == name:
 		return ""
-	case !scoped:
+	case !hasVHost:
 		return nearest
 	case nearest+":" == vhostAdminPrefix:
 		return vhostAdminPrefix + vhost
@@ -70,8 +70,8 @@ func Administers(v *meta.View, u *mq.User, vhost string) bool {
 // AdministersAny reports whether a user administers at least one vhost.
 func AdministersAny(v *meta.View, u *mq.User) bool {
 	return u.Has("administrator") || slices.ContainsFunc(u.Tags, func(tag string) bool {
-		vhost, is := strings.CutPrefix(tag, vhostAdminPrefix)
-		return is && Administers(v, u, vhost)
+		vhost, isAdminTag := strings.CutPrefix(tag, vhostAdminPrefix)
+		return isAdminTag && Administers(v, u, vhost)
 	})
 }
 
@@ -82,8 +82,8 @@ func MayChange(v *meta.View, u *mq.User, other string) bool {
 	return u.Has("administrator") || o == nil || !slices.Contains(o.Tags, "administrator")
 }
 
-// restrictedIn reports whether a user sees only the objects that the user's permissions in a vhost match.
+// isRestrictedIn reports whether a user sees only the objects that the user's permissions in a vhost match.
 // With one of RabbitMQ's tags the user sees all of them, as in RabbitMQ.
-func restrictedIn(v *meta.View, u *mq.User, vhost string) bool {
+func isRestrictedIn(v *meta.View, u *mq.User, vhost string) bool {
 	return !slices.ContainsFunc(rabbitMQTags, u.Has) && u.Has(restrictedTag) && !Administers(v, u, vhost)
 }

@@ -148,12 +148,12 @@ func (v View) topicPermissionVisible(p *meta.TopicPermission) bool {
 // changes in accessible vhosts, the changes to any vhost's own properties and limits, and the changes that
 // belong to no vhost.
 func (v View) Audits() []meta.Audit {
-	s, inTime := v.Visibility, v.Visibility.EventFilter()
+	s, maySeeEvent := v.Visibility, v.Visibility.EventFilter()
 	return slices.DeleteFunc(v.Unfiltered().Audits(), func(a meta.Audit) bool {
 		if s.Monitors() && (a.VHost == "" || strings.HasPrefix(a.Action, "vhost.") || a.IsVHostLimits()) {
 			return false
 		}
-		return !inTime(a.VHost, a.TimeMs) || !s.Administers(a.VHost) && (!s.Monitors() || !s.CanAccess(a.VHost))
+		return !maySeeEvent(a.VHost, a.TimeMs) || !s.Administers(a.VHost) && (!s.Monitors() || !s.CanAccess(a.VHost))
 	})
 }
 
@@ -164,9 +164,9 @@ func ifVisible[T any](v *T, visible func(*T) bool) *T {
 	return v
 }
 
-func filter[T any](all iter.Seq[T], visible func(T) bool) iter.Seq[T] {
+func filter[T any](seq iter.Seq[T], visible func(T) bool) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for v := range all {
+		for v := range seq {
 			if visible(v) && !yield(v) {
 				return
 			}

@@ -16,9 +16,9 @@ type Visibility struct {
 	// ContextErr returns an error once the request has ended, after which no backend is queried.
 	ContextErr func() error
 
-	access      map[string]*vhostAccess // by vhost
-	administers map[string]bool         // by vhost
-	err         error                   // see Err
+	access         map[string]*vhostAccess // by vhost
+	isAdminByVHost map[string]bool         // by vhost
+	err            error                   // see Err
 }
 
 // vhostAccess caches an operator's access to one vhost, because determining it may query an external backend.
@@ -33,15 +33,15 @@ func (s *Visibility) Err() error { return s.err }
 
 // The kinds of objects, as named in permissions.
 const (
-	queue    = "queue"
-	exchange = "exchange"
+	kindQueue    = "queue"
+	kindExchange = "exchange"
 )
 
 func (s *Visibility) accessTo(vhost string) *vhostAccess {
 	access := s.access[vhost]
 	if access == nil {
 		access = &vhostAccess{allowed: CanAccessVHost(s.View, s.User, vhost)}
-		if access.allowed && restrictedIn(s.View, s.User, vhost) {
+		if access.allowed && isRestrictedIn(s.View, s.User, vhost) {
 			access.mayUse = s.MayUse(*s.User, vhost)
 		}
 		cachePut(&s.access, vhost, access)
@@ -79,10 +79,10 @@ func (s *Visibility) VHost(vhost string) bool { return s.Monitors() || s.CanAcce
 
 // Administers reports whether the operator administers a vhost.
 func (s *Visibility) Administers(vhost string) bool {
-	administers, known := s.administers[vhost]
-	if !known {
+	administers, cached := s.isAdminByVHost[vhost]
+	if !cached {
 		administers = Administers(s.View, s.User, vhost)
-		cachePut(&s.administers, vhost, administers)
+		cachePut(&s.isAdminByVHost, vhost, administers)
 	}
 	return administers
 }
@@ -102,35 +102,37 @@ func (s *Visibility) Links(vhost string) bool {
 }
 
 // Queue reports whether the operator sees a queue.
-func (s *Visibility) Queue(vhost, name string) bool { return s.objectVisible(vhost, queue, name) }
+func (s *Visibility) Queue(vhost, name string) bool { return s.objectVisible(vhost, kindQueue, name) }
 
 // Exchange reports whether the operator sees an exchange.
-func (s *Visibility) Exchange(vhost, name string) bool { return s.objectVisible(vhost, exchange, name) }
+func (s *Visibility) Exchange(vhost, name string) bool {
+	return s.objectVisible(vhost, kindExchange, name)
+}
 
 // bindingVisible reports whether the operator sees both the source and the destination of a binding. The
 // default exchange always counts as visible.
 func (s *Visibility) bindingVisible(b *meta.Binding) bool {
-	to := queue
+	destinationKind := kindQueue
 	if b.ToExchange {
-		to = exchange
+		destinationKind = kindExchange
 	}
-	return s.objectVisible(b.VHost, to, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
+	return s.objectVisible(b.VHost, destinationKind, b.Destination) && (b.Source == "" || s.Exchange(b.VHost, b.Source))
 }
 
 // EventFilter returns a function that reports whether the operator may see an event that occurred in a vhost
 // at a given time. If the vhost was deleted and created again, only a global administrator sees the events
 // from before the deletion. A deletion is detected only as long as its audit record is kept.
 func (s *Visibility) EventFilter() func(vhost string, timeMs int64) bool {
-	deleted := map[string]int64{}
+	deletedAtMs := map[string]int64{}
 	if !s.User.Has("administrator") {
 		for _, a := range s.View.Audits() {
 			if a.Action == "vhost.delete" {
-				deleted[a.VHost] = max(deleted[a.VHost], a.TimeMs)
+				deletedAtMs[a.VHost] = max(deletedAtMs[a.VHost], a.TimeMs)
 			}
 		}
 	}
 	return func(vhost string, timeMs int64) bool {
-		deletedAt, ok := deleted[vhost]
+		deletedAt, ok := deletedAtMs[vhost]
 		return !ok || timeMs > deletedAt
 	}
 }

@@ -100,13 +100,13 @@ func Load(t *testing.T) *Document {
 }
 
 // Operations returns all operations in the document's order.
-func (d *Document) Operations() (all []*Operation) {
+func (d *Document) Operations() (operations []*Operation) {
 	for _, p := range d.Paths {
 		for _, method := range p.Value {
-			all = append(all, method.Value)
+			operations = append(operations, method.Value)
 		}
 	}
-	return all
+	return operations
 }
 
 // Operation returns the operation with a pattern such as "GET /healthz", or nil.
@@ -156,8 +156,8 @@ func (o *Ordered[T]) UnmarshalJSON(text []byte) error {
 	return nil
 }
 
-func decodeStrictly(text []byte, into any) error {
+func decodeStrictly(text []byte, dst any) error {
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	return d.Decode(into)
+	return d.Decode(dst)
 }

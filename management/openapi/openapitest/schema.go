@@ -50,24 +50,24 @@ func (d *Document) Validate(s *Schema, text []byte) error {
 	return d.validate(s, v, "$")
 }
 
-func (d *Document) validate(s *Schema, v any, at string) error {
+func (d *Document) validate(s *Schema, v any, location string) error {
 	switch {
 	case s == nil:
-		return fmt.Errorf("%s is not documented", at)
+		return fmt.Errorf("%s is not documented", location)
 	case s.Ref != "":
-		return d.validate(d.Components.Schemas.Get(path.Base(s.Ref)), v, at)
+		return d.validate(d.Components.Schemas.Get(path.Base(s.Ref)), v, location)
 	case s.OneOf != nil:
-		return d.validateOneOf(s.OneOf, v, at)
+		return d.validateOneOf(s.OneOf, v, location)
 	case s.Type == nil:
 		return nil
 	case !slices.Contains(s.Type, typeOf(v)) && (typeOf(v) != "integer" || !slices.Contains(s.Type, "number")): // an integer is a number
-		return fmt.Errorf("%s has the type %s, want %v", at, typeOf(v), s.Type)
+		return fmt.Errorf("%s has the type %s, want %v", location, typeOf(v), s.Type)
 	}
 	var errs []error
 	switch v := v.(type) {
 	case string:
 		if s.Enum != nil && !slices.Contains(s.Enum, v) {
-			return fmt.Errorf("%s is %q, want one of %v", at, v, s.Enum)
+			return fmt.Errorf("%s is %q, want one of %v", location, v, s.Enum)
 		}
 	case json.Number:
 		n, err := v.Float64()
@@ -75,36 +75,36 @@ func (d *Document) validate(s *Schema, v any, at string) error {
 			_, err = v.Int64()
 		}
 		if err != nil || s.Minimum != nil && n < float64(*s.Minimum) || s.Maximum != nil && n > float64(*s.Maximum) {
-			return fmt.Errorf("%s is out of range: %s", at, v)
+			return fmt.Errorf("%s is out of range: %s", location, v)
 		}
 	case []any:
 		for i, item := range v {
-			errs = append(errs, d.validate(s.Items, item, fmt.Sprintf("%s[%d]", at, i)))
+			errs = append(errs, d.validate(s.Items, item, fmt.Sprintf("%s[%d]", location, i)))
 		}
 	case map[string]any:
 		for _, name := range s.Required {
 			if _, present := v[name]; !present {
-				errs = append(errs, fmt.Errorf("%s.%s is missing", at, name))
+				errs = append(errs, fmt.Errorf("%s.%s is missing", location, name))
 			}
 		}
 		for _, name := range slices.Sorted(maps.Keys(v)) {
 			if field := s.Properties.Get(name); field != nil || !s.AdditionalProperties {
-				errs = append(errs, d.validate(field, v[name], at+"."+name))
+				errs = append(errs, d.validate(field, v[name], location+"."+name))
 			}
 		}
 	}
 	return errors.Join(errs...)
 }
 
-func (d *Document) validateOneOf(choices []*Schema, v any, at string) error {
+func (d *Document) validateOneOf(choices []*Schema, v any, location string) error {
 	var errs []error
 	for _, s := range choices {
-		if err := d.validate(s, v, at); err != nil {
+		if err := d.validate(s, v, location); err != nil {
 			errs = append(errs, err)
 		}
 	}
 	if matches := len(choices) - len(errs); matches != 1 {
-		return errors.Join(fmt.Errorf("%s matches %d alternatives, want 1", at, matches), errors.Join(errs...))
+		return errors.Join(fmt.Errorf("%s matches %d alternatives, want 1", location, matches), errors.Join(errs...))
 	}
 	return nil
 }

@@ -20,7 +20,7 @@ func TestSamplesStartWithCurrentValue(t *testing.T) {
 		{"publish", api.Trend{Now: 9, Late: 2, Past: []int64{7}}, "9@101 7@90 0@60 "},
 	} {
 		got := ""
-		for _, s := range details(tt.name, tt.trend, &r)["samples"].([]object) {
+		for _, s := range detailsObject(tt.name, tt.trend, &r)["samples"].([]object) {
 			got += fmt.Sprintf("%d@%d ", s["sample"], s["timestamp"].(int64)/1000)
 		}
 		if got != tt.want {
@@ -36,7 +36,7 @@ func TestUnknownSamplesAreGaps(t *testing.T) {
 		"messages": "9@100 6@85 node_down 85-95",
 		"publish":  "18@100 9@95 6@85 0@80 node_down 85-95",
 	} {
-		got, d := "", details(name, api.Trend{Now: 10, Past: []int64{9, 1, 2, 6, 0}, Doubt: gaps}, &r)
+		got, d := "", detailsObject(name, api.Trend{Now: 10, Past: []int64{9, 1, 2, 6, 0}, Doubt: gaps}, &r)
 		for _, s := range d["samples"].([]object) {
 			got += fmt.Sprintf("%d@%d ", s["sample"], s["timestamp"].(int64)/1000)
 		}
