@@ -157,7 +157,7 @@ func scrapeHandler(slots chan struct{}, write func(io.Writer, *http.Request) err
 	}
 }
 
-// writeFamilies writes those metrics of a registry that are wanted.
+// writeFamilies writes those metrics of a registry whose names include accepts.
 func writeFamilies(w io.Writer, r *prometheus.Registry, include func(name string) bool) error {
 	families, err := r.Gather()
 	if err != nil {

@@ -33,7 +33,7 @@ type Port interface {
 	HTTPOptions() api.HTTPPort
 }
 
-// serve runs the HTTP server of a port until ctx ends. write is how long a response may take.
+// serve runs the HTTP server of a port until ctx ends.
 func serve(ctx context.Context, ln Port, h http.Handler, responseTimeout time.Duration, log *slog.Logger) error {
 	o := ln.HTTPOptions()
 	listener := limit.NewListener(ln, limit.Options{Connections: cmp.Or(o.ConnectionsMax, connectionsMax), Requests: o.RequestsMax, Pause: o.Pause()})

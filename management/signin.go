@@ -27,6 +27,7 @@ const (
 
 // pendingSignIn is the state that the browser stores in a cookie while the user logs in at the provider.
 type pendingSignIn struct {
+	// Back is the redirect URI, State the OAuth 2 state parameter, and Proof the PKCE code verifier.
 	Back, State, Proof string
 	Place              string // URL fragment of the web UI to return to
 }

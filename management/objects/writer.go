@@ -13,7 +13,7 @@ type writer struct {
 	w        *bufio.Writer
 	prefix   string // of metric names
 	line     []byte
-	labelBuf []byte // scratch buffer for labels
+	labelBuf []byte
 }
 
 // bufferBytes is how much is written at once.

@@ -85,7 +85,7 @@ func listAllConnections(q *request) (any, error) {
 	return q.listConnectionsWhere(func(*api.Connection) bool { return true })
 }
 
-// connectionFromPath returns the connection that the path names, if the function may returns true for it.
+// connectionFromPath returns the connection that the path names, if isAllowed accepts it.
 func (q *request) connectionFromPath(isAllowed func(*api.Connection) bool) (*api.Connection, error) {
 	matches := q.allClients.Connections(q.ctx, q.PathValue("name"))
 	if len(matches) == 0 {

@@ -123,7 +123,6 @@ func (q *request) checkAlarms(localOnly bool) (any, error) {
 	return healthFailure(reason, object{"alarms": alarms})
 }
 
-// localListeners returns this node's listeners.
 func (q *request) localListeners() ([]api.Listener, error) {
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {

@@ -29,7 +29,7 @@ type Messages interface {
 	// MayRead returns an mq.Error if the user may not consume from a queue.
 	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
 	// DeadLetters counts the dead letters in the given queues, skipping queues that the caller may not read.
-	// Unless named is set, a queue to which no dead-letter exchange routes is only probed, not scanned in
+	// Unless scanAll is set, a queue to which no dead-letter exchange routes is only probed, not scanned in
 	// full.
 	DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, scanAll bool) (api.Inbox, error)
 	// RemoveMessage deletes a message. It reports false if a consumer holds the message, or if the message is
@@ -189,9 +189,9 @@ func resendMessage(q *request, x *meta.Queue) (any, error) {
 	if err := q.decodeBody(&b); err != nil {
 		return nil, err
 	}
-	// Register the message in q.edits before reading it. A repeated request then either finds that entry, or
-	// finds that the original is gone.
-	position, _ := strconv.ParseUint(q.PathValue("position"), 10, 64) // q.message reports an invalid one
+	// Register the message in q.activeResends before reading it. A repeated request then either finds that
+	// entry, or finds that the original is gone.
+	position, _ := strconv.ParseUint(q.PathValue("position"), 10, 64) // messageFromPath reports an invalid position
 	id := messageID{x.ID, position}
 	if _, inProgress := q.activeResends.LoadOrStore(id, true); inProgress && position > 0 {
 		return nil, badRequest("another request is resending message %d; check the queue before you try again", position)

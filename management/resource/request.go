@@ -50,7 +50,7 @@ type request struct {
 	allClients command.Clients
 
 	reader        bodyReader
-	activeResends *sync.Map // points to handler.edits
+	activeResends *sync.Map // points to handler.activeResends
 }
 
 // createdResponse is the result of a PUT or POST that created an object.

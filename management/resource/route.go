@@ -71,15 +71,15 @@ func (o *Operator) hasAccess(a access) bool {
 	return true
 }
 
-// route is one method of one path. do returns an object, a list, created, or nil for a response without a
-// body.
+// route is one method of one path. handle returns an object, a list, a createdResponse, or nil for a response
+// without a body.
 type route struct {
 	pattern string // a method and a path, with parameters in braces
 	access  access
 	handle  func(*request) (any, error)
 }
 
-// withLoaded loads the subject of a route, such as its queue or its body, and passes it to do.
+// withLoaded loads the subject of a route, such as its queue or its body, and passes it to handle.
 func withLoaded[T any](load func(*request) (T, error), handle func(*request, T) (any, error)) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		subject, err := load(q)

@@ -56,7 +56,7 @@ func streamFromPath(q *request) (*meta.Queue, error) {
 	return x, nil
 }
 
-// readableStream is streamFromPath for a request that needs the permission to read it.
+// readableStream returns the stream that the path names, if the operator may read it.
 func readableStream(q *request) (*meta.Queue, error) {
 	x, err := streamFromPath(q)
 	if err != nil {
@@ -72,7 +72,7 @@ func listStreamConnections(q *request) (any, error) {
 	})
 }
 
-// streamConnectionFromPath returns the connection that the path names, if the function may returns true for it.
+// streamConnectionFromPath returns the connection that the path names, if isAllowed accepts it.
 func streamConnectionFromPath(q *request, isAllowed func(*api.Connection) bool) (*api.Connection, error) {
 	matches := q.allClients.Connections(q.ctx, q.PathValue("connection"))
 	switch {
@@ -193,7 +193,7 @@ func setStreamCounts(o object, shares api.StreamShares) {
 	o["first_timestamp"], o["last_timestamp"] = stats.FirstMs, stats.LastMs
 }
 
-// rankWithStreams is like History.Rank, but also includes the counts of the streams in all.
+// rankWithStreams is like History.Rank, but also includes the counts of the streams among queues.
 func rankWithStreams(q *request, column string, queues []*meta.Queue) map[mq.QueueID]float64 {
 	values := q.node.History.Rank(q.ctx, column)
 	if values == nil {

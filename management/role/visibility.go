@@ -17,8 +17,8 @@ type Visibility struct {
 	ContextErr func() error
 
 	access         map[string]*vhostAccess // by vhost
-	isAdminByVHost map[string]bool         // by vhost
-	err            error                   // see Err
+	isAdminByVHost map[string]bool
+	err            error // see Err
 }
 
 // vhostAccess caches an operator's access to one vhost, because determining it may query an external backend.

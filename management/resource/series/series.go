@@ -156,7 +156,8 @@ func findGaps(samples []sample, stepMs int64) (gaps []object) {
 	return gaps
 }
 
-// AddState is Trends.AddState. As in RabbitMQ, the timestamp is null if the head message has none.
+// AddState adds a queue's statistics that have no history. As in RabbitMQ, the timestamp is null if the head
+// message has none.
 func AddState(o object, t api.Trends) {
 	if s := t.State(); s != nil && !s.HeadUnread {
 		o["head_message_timestamp"] = nil
