@@ -19,7 +19,7 @@ import (
 func createBackup(t *testing.T, n *managementtest.Node) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "all.backup")
-	if _, err := ctl(t, n, "", "backup", nil, file); err != nil {
+	if _, err := runCtl(t, n, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
 	return file
@@ -36,11 +36,11 @@ func TestCommandTimeoutAdvice(t *testing.T) {
 	n := nodeWithMessages()
 	for cause, prefix := range map[error]string{context.DeadlineExceeded: "\n", fmt.Errorf("ask a1: %w", context.DeadlineExceeded): "a1: "} {
 		n.Err = cause
-		_, err := ctl(t, n, "", "purge_queue", nil, "a")
+		_, err := runCtl(t, n, "", "purge_queue", nil, "a")
 		wantFailure(t, err, api.ExitUnavailable, prefix+"purge_queue timed out on the node\n")
 		wantFailure(t, err, api.ExitUnavailable, "'warren ctl status'")
 	}
-	_, err := ctl(t, n, "", "purge_queue", nil, "context deadline exceeded")
+	_, err := runCtl(t, n, "", "purge_queue", nil, "context deadline exceeded")
 	if err == nil || strings.Contains(err.Error(), "timed out") {
 		t.Errorf("err = %v, want an error that is not a timeout", err)
 	}
@@ -54,28 +54,28 @@ func TestBackupPathErrorAdvice(t *testing.T) {
 	if err := errors.Join(os.WriteFile(older, nil, 0o600), os.Chtimes(older, time.Unix(1, 0), time.Unix(1, 0))); err != nil {
 		t.Fatal(err)
 	}
-	_, err := ctl(t, n, "", "backup", nil, filepath.Join(dir, "nodir", "x"))
+	_, err := runCtl(t, n, "", "backup", nil, filepath.Join(dir, "nodir", "x"))
 	wantFailure(t, err, api.ExitUnavailable, "the directory "+filepath.Join(dir, "nodir")+" does not exist")
-	_, err = ctl(t, n, "", "restore", nil, dir)
+	_, err = runCtl(t, n, "", "restore", nil, dir)
 	wantFailure(t, err, api.ExitData, "Name a backup file. The newest one in this directory is "+file)
-	_, err = ctl(t, n, "", "import_definitions", nil, file)
+	_, err = runCtl(t, n, "", "import_definitions", nil, file)
 	wantFailure(t, err, api.ExitData, "'warren ctl restore'")
 }
 
 func TestRestoreWarnsAboutNonEmptyQueues(t *testing.T) {
-	file, to := createBackup(t, nodeWithMessages()), nodeWithMessages()
-	to.DeclareIn("other", 1)
+	file, target := createBackup(t, nodeWithMessages()), nodeWithMessages()
+	target.DeclareIn("other", 1)
 	for _, c := range []struct {
-		to      *managementtest.Node
+		target  *managementtest.Node
 		options map[string]string
 		args    []string
 		want    string
 	}{
-		{to, map[string]string{"dry-run": "true"}, []string{file}, "in 2 target queues."},
-		{to, nil, []string{file, "b"}, "in 1 target queue."},
-		{&managementtest.Node{Tags: to.Tags}, map[string]string{"dry-run": "true"}, []string{file}, ""},
+		{target, map[string]string{"dry-run": "true"}, []string{file}, "in 2 target queues."},
+		{target, nil, []string{file, "b"}, "in 1 target queue."},
+		{&managementtest.Node{Tags: target.Tags}, map[string]string{"dry-run": "true"}, []string{file}, ""},
 	} {
-		_, warnings, err := ctlWithWarnings(t, c.to, "", "restore", c.options, c.args...)
+		_, warnings, err := runCtlWithWarnings(t, c.target, "", "restore", c.options, c.args...)
 		if err != nil || !strings.Contains(warnings, c.want) || c.want == "" && warnings != "" {
 			t.Errorf("%v %v: got %q, %v, want %q", c.options, c.args, warnings, err, c.want)
 		}
@@ -84,16 +84,16 @@ func TestRestoreWarnsAboutNonEmptyQueues(t *testing.T) {
 
 func TestFullRestoreWarnsAboutLeftoverGuest(t *testing.T) {
 	n := nodeWithMessages()
-	with := createBackup(t, n)
+	withGuest := createBackup(t, n)
 	n.Apply(meta.UserDelete{Name: "guest"})
-	without := createBackup(t, n)
+	withoutGuest := createBackup(t, n)
 	for _, c := range []struct {
-		to   *managementtest.Node
-		args []string
-		want bool
-	}{{nodeWithMessages(), []string{without}, true}, {nodeWithMessages(), []string{with}, false}, {nodeWithMessages(), []string{without, "a"}, false}, {n, []string{without}, false}} {
-		_, warnings, err := ctlWithWarnings(t, c.to, "", "restore", nil, c.args...)
-		if err != nil || strings.Contains(warnings, "'warren ctl delete_user guest'") != c.want {
+		target      *managementtest.Node
+		args        []string
+		wantWarning bool
+	}{{nodeWithMessages(), []string{withoutGuest}, true}, {nodeWithMessages(), []string{withGuest}, false}, {nodeWithMessages(), []string{withoutGuest, "a"}, false}, {n, []string{withoutGuest}, false}} {
+		_, warnings, err := runCtlWithWarnings(t, c.target, "", "restore", nil, c.args...)
+		if err != nil || strings.Contains(warnings, "'warren ctl delete_user guest'") != c.wantWarning {
 			t.Errorf("%v: got %q, %v", c.args, warnings, err)
 		}
 	}
@@ -105,7 +105,7 @@ func TestSetUserTagsWarnsAboutTypo(t *testing.T) {
 		"administrator": "", "administrator:shop": "", "impersonator": "", "billing": "", "monitoring:shop": "",
 	} {
 		n := nodeWithMessages()
-		_, warnings, err := ctlWithWarnings(t, n, "", "set_user_tags", nil, "guest", tag)
+		_, warnings, err := runCtlWithWarnings(t, n, "", "set_user_tags", nil, "guest", tag)
 		want := ""
 		if suggestion != "" {
 			want = fmt.Sprintf("Warning: the tag '%s' grants no access. Did you mean '%s'?\n", tag, suggestion)

@@ -25,22 +25,22 @@ import (
 	"warren/mq"
 )
 
-// ctl runs a CLI command against a local server for n, and returns its standard output.
-func ctl(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (stdout string, err error) {
+// runCtl runs a CLI command against a local server for n, and returns its standard output.
+func runCtl(t *testing.T, n *managementtest.Node, stdin, name string, options map[string]string, args ...string) (stdout string, err error) {
 	t.Helper()
-	stdout, _, err = ctlWithWarnings(t, n, in, name, options, args...)
+	stdout, _, err = runCtlWithWarnings(t, n, stdin, name, options, args...)
 	return stdout, err
 }
 
-// ctlWithWarnings is ctl that also returns the standard error.
-func ctlWithWarnings(t *testing.T, n *managementtest.Node, in, name string, options map[string]string, args ...string) (stdout, warnings string, err error) {
+// runCtlWithWarnings is ctl that also returns the standard error.
+func runCtlWithWarnings(t *testing.T, n *managementtest.Node, stdin, name string, options map[string]string, args ...string) (stdout, warnings string, err error) {
 	t.Helper()
-	srv := httptest.NewServer(NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler)
+	srv := httptest.NewServer(NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler)
 	defer srv.Close()
 	var out bytes.Buffer
 	l := command.Line{
 		Command: command.Find(name), Args: args, Options: map[string]string{"vhost": "/", "quiet": "false", "silent": "false", "dry-run": "false"},
-		Explicit: map[string]bool{}, Nodes: client.Nodes{Wanted: srv.URL, User: "ann", Password: "ann"}, In: strings.NewReader(in), Out: &out,
+		Explicit: map[string]bool{}, Nodes: client.Nodes{Wanted: srv.URL, User: "ann", Password: "ann"}, In: strings.NewReader(stdin), Out: &out,
 		Program: "warren ctl", Warn: func(text string) { warnings += text + "\n" },
 	}
 	maps.Copy(l.Options, options)
@@ -67,36 +67,36 @@ func nodeWithMessages() *managementtest.Node {
 func TestBackupRestoreRoundTrip(t *testing.T) {
 	n, dir := nodeWithMessages(), t.TempDir()
 	file := filepath.Join(dir, "x")
-	if out, err := ctl(t, n, "", "backup", nil, file); err != nil || !strings.HasPrefix(out, "Backed up all definitions, and 4 messages from 2 non-empty queues, to "+file) {
+	if out, err := runCtl(t, n, "", "backup", nil, file); err != nil || !strings.HasPrefix(out, "Backed up all definitions, and 4 messages from 2 non-empty queues, to "+file) {
 		t.Fatalf("backup = %q, %v; want a summary of 4 messages", out, err)
 	}
-	to := nodeWithMessages()
-	to.Stored = nil
-	if out, err := ctl(t, to, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(to.Stored, n.Stored) {
-		t.Errorf("%q, %v: got %v, want %v", out, err, to.Stored, n.Stored)
+	target := nodeWithMessages()
+	target.Stored = nil
+	if out, err := runCtl(t, target, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(target.Stored, n.Stored) {
+		t.Errorf("%q, %v: got %v, want %v", out, err, target.Stored, n.Stored)
 	}
-	to.Stored = nil
-	if _, err := ctl(t, to, "", "restore", nil, file, "b"); err != nil || !reflect.DeepEqual(to.Stored, n.Stored[2:]) {
-		t.Errorf("%v: got %v, want those of b", err, to.Stored)
+	target.Stored = nil
+	if _, err := runCtl(t, target, "", "restore", nil, file, "b"); err != nil || !reflect.DeepEqual(target.Stored, n.Stored[2:]) {
+		t.Errorf("%v: got %v, want those of b", err, target.Stored)
 	}
-	to.Stored = nil
-	if out, err := ctl(t, to, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || to.Stored != nil {
-		t.Errorf("dry run = %q, %v, stored %v; want a summary and no messages stored", out, err, to.Stored)
+	target.Stored = nil
+	if out, err := runCtl(t, target, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || target.Stored != nil {
+		t.Errorf("dry run = %q, %v, stored %v; want a summary and no messages stored", out, err, target.Stored)
 	}
-	bytes, err := ctl(t, n, "", "backup", nil, "-")
+	backupData, err := runCtl(t, n, "", "backup", nil, "-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ctl(t, to, bytes, "restore", map[string]string{"vhost": "/"}, "-"); err != nil || len(to.Stored) != 4 {
-		t.Errorf("restore from stdin: %v, %v", err, to.Stored)
+	if _, err := runCtl(t, target, backupData, "restore", map[string]string{"vhost": "/"}, "-"); err != nil || len(target.Stored) != 4 {
+		t.Errorf("restore from stdin: %v, %v", err, target.Stored)
 	}
-	for wrong, args := range map[string][]string{"no queue 'c' in vhost '/'": {file, "c"}, "no such file": {file + "x"}} {
-		if _, err := ctl(t, to, "", "restore", nil, args...); err == nil || !strings.Contains(err.Error(), wrong) {
+	for wantErr, args := range map[string][]string{"no queue 'c' in vhost '/'": {file, "c"}, "no such file": {file + "x"}} {
+		if _, err := runCtl(t, target, "", "restore", nil, args...); err == nil || !strings.Contains(err.Error(), wantErr) {
 			t.Errorf("restore %q: unexpected error %v", args, err)
 		}
 	}
 	empty := &managementtest.Node{Tags: n.Tags} // the fake Declare creates no queue
-	if _, err := ctl(t, empty, "", "restore", nil, file); err == nil || !strings.Contains(err.Error(), "queue 'b' in vhost '/'") {
+	if _, err := runCtl(t, empty, "", "restore", nil, file); err == nil || !strings.Contains(err.Error(), "queue 'b' in vhost '/'") {
 		t.Errorf("without the queues: %v", err)
 	}
 }
@@ -104,7 +104,7 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 func TestImportLargeDefinitions(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	file := `{"queues":[{"name":"q"}` + strings.Repeat(" ", 16<<20) + `]}`
-	if _, err := ctl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Declared) != 1 {
+	if _, err := runCtl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Declared) != 1 {
 		t.Errorf("err = %v, declared %v, want one declaration", err, n.Declared)
 	}
 }
@@ -116,12 +116,12 @@ func TestFailedBackupKeepsPreviousFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	n.CaptureErr = errors.New("node2 was restarted")
-	if _, err := ctl(t, n, "", "backup", nil, file); err == nil || !strings.Contains(err.Error(), "node2 was restarted") {
+	if _, err := runCtl(t, n, "", "backup", nil, file); err == nil || !strings.Contains(err.Error(), "node2 was restarted") {
 		t.Errorf("backup error = %v, want the capture error", err)
 	}
 	b, _ := os.ReadFile(file)
-	if left, _ := os.ReadDir(dir); len(left) != 1 || string(b) != "the last one" {
-		t.Errorf("files = %v, content = %q, want only the previous backup", left, b)
+	if entries, _ := os.ReadDir(dir); len(entries) != 1 || string(b) != "the last one" {
+		t.Errorf("files = %v, content = %q, want only the previous backup", entries, b)
 	}
 }
 
@@ -131,13 +131,13 @@ func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink("x", link)); err != nil {
 		t.Skip(err) // symlinks need privileges on Windows
 	}
-	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, link); err != nil {
+	if _, err := runCtl(t, nodeWithMessages(), "", "backup", nil, link); err != nil {
 		t.Fatal(err)
 	}
-	if to, err := os.Readlink(link); err != nil || to != "x" {
-		t.Errorf("link target = %q, %v, want x", to, err)
+	if linkTarget, err := os.Readlink(link); err != nil || linkTarget != "x" {
+		t.Errorf("link target = %q, %v, want x", linkTarget, err)
 	}
-	if at, err := os.Stat(file); err != nil || at.Size() == 0 {
+	if info, err := os.Stat(file); err != nil || info.Size() == 0 {
 		t.Errorf("backup was not written to the link target: %v", err)
 	}
 	socket := filepath.Join(dir, "s") // a special file, like /dev/null
@@ -146,48 +146,48 @@ func TestBackupReplacesOnlyRegularFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer l.Close()
-	if _, err := ctl(t, nodeWithMessages(), "", "backup", nil, socket); err == nil || !strings.Contains(err.Error(), "neither a regular file nor a directory") {
+	if _, err := runCtl(t, nodeWithMessages(), "", "backup", nil, socket); err == nil || !strings.Contains(err.Error(), "neither a regular file nor a directory") {
 		t.Errorf("backup to a socket: error = %v, want a file type error", err)
 	}
-	if at, err := os.Stat(socket); err != nil || at.Mode().IsRegular() {
-		t.Errorf("socket was replaced: %v, %v", err, at)
+	if info, err := os.Stat(socket); err != nil || info.Mode().IsRegular() {
+		t.Errorf("socket was replaced: %v, %v", err, info)
 	}
 }
 
 func TestRestoreKeepsCallersCredentials(t *testing.T) {
-	from, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
+	source, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
 	for _, user := range []string{"ann", "bob"} {
-		from.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{1}, "the backup's")})
+		source.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{1}, "the backup's")})
 	}
-	if _, err := ctl(t, from, "", "backup", nil, file); err != nil {
+	if _, err := runCtl(t, source, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	to := nodeWithMessages()
+	target := nodeWithMessages()
 	for _, user := range []string{"ann", "bob"} {
-		to.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{2}, "its own"), Tags: []string{"administrator"}})
+		target.Apply(meta.UserPut{Name: user, PasswordHash: meta.HashPassword([4]byte{2}, "its own"), Tags: []string{"administrator"}})
 	}
-	if _, err := ctl(t, to, "", "restore", nil, file); err != nil {
+	if _, err := runCtl(t, target, "", "restore", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	if ann := to.View().User("ann"); !ann.CheckPassword("its own") || len(ann.Tags) != 1 {
+	if ann := target.View().User("ann"); !ann.CheckPassword("its own") || len(ann.Tags) != 1 {
 		t.Errorf("restoring user was changed to %+v", ann)
 	}
-	if !to.View().User("bob").CheckPassword("the backup's") {
+	if !target.View().User("bob").CheckPassword("the backup's") {
 		t.Error("bob does not have the password of the backup")
 	}
 }
 
 func TestRestoreCorruptBackupChangesNothing(t *testing.T) {
-	valid, err := ctl(t, nodeWithMessages(), "", "backup", nil, "-")
+	valid, err := runCtl(t, nodeWithMessages(), "", "backup", nil, "-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	to := nodeWithMessages()
-	to.Stored = nil
+	target := nodeWithMessages()
+	target.Stored = nil
 	for _, b := range []string{valid[:len(valid)-1], valid[:len(valid)/2] + "x" + valid[len(valid)/2+1:], "", "{}"} {
 		var e *client.Error
-		if _, err := ctl(t, to, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || to.Stored != nil || to.Declared != nil {
-			t.Errorf("restore error = %v, stored %v; want a data error and no changes", err, to.Stored)
+		if _, err := runCtl(t, target, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || target.Stored != nil || target.Declared != nil {
+			t.Errorf("restore error = %v, stored %v; want a data error and no changes", err, target.Stored)
 		}
 	}
 }
@@ -203,14 +203,14 @@ func TestBackupRetention(t *testing.T) {
 	if err := errors.Join(os.WriteFile(stalePart, nil, 0o600), os.WriteFile(activePart, nil, 0o600), os.Chtimes(stalePart, time.Time{}, time.Now().Add(-2*time.Hour))); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ctl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, dir); err != nil {
+	if _, err := runCtl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, dir); err != nil {
 		t.Fatal(err)
 	}
-	left, err := os.ReadDir(dir)
-	if err != nil || len(left) != 4 || left[0].Name() != filepath.Base(activePart) || left[1].Name() != "mine" || left[2].Name() != "warren-20250102T000000Z.backup" {
-		t.Errorf("remaining files = %v, %v", left, err)
+	entries, err := os.ReadDir(dir)
+	if err != nil || len(entries) != 4 || entries[0].Name() != filepath.Base(activePart) || entries[1].Name() != "mine" || entries[2].Name() != "warren-20250102T000000Z.backup" {
+		t.Errorf("remaining files = %v, %v", entries, err)
 	}
-	if _, err := ctl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, filepath.Join(dir, "mine")); err == nil {
+	if _, err := runCtl(t, nodeWithMessages(), "", "backup", map[string]string{"keep": "2"}, filepath.Join(dir, "mine")); err == nil {
 		t.Error("--keep was accepted with a file, want an error")
 	}
 }
@@ -225,7 +225,7 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 		r.RemoteAddr = localAddr
 		r.SetBasicAuth("ann", "ann")
 		w := httptest.NewRecorder()
-		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		if w.Code != 401 {
 			t.Errorf("%s: response = %d %s, want 401", name, w.Code, w.Body)
 		}
@@ -233,41 +233,41 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 }
 
 // restoredBindings restores a file, and returns the bindings that the restore declares.
-func restoredBindings(t *testing.T, to *managementtest.Node, args ...string) []string {
+func restoredBindings(t *testing.T, target *managementtest.Node, args ...string) []string {
 	t.Helper()
-	to.Declared = nil
-	if _, err := ctl(t, to, "", "restore", nil, args...); err != nil {
+	target.Declared = nil
+	if _, err := runCtl(t, target, "", "restore", nil, args...); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(to.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
+	return slices.DeleteFunc(target.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
 }
 
 func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
-	from, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
-	from.Bind("amq.direct", "a", "key", "argument", "value")
-	if _, err := ctl(t, from, "", "backup", nil, file); err != nil {
+	source, file := nodeWithMessages(), filepath.Join(t.TempDir(), "x")
+	source.Bind("amq.direct", "a", "key", "argument", "value")
+	if _, err := runCtl(t, source, "", "backup", nil, file); err != nil {
 		t.Fatal(err)
 	}
-	to := &managementtest.Node{Tags: from.Tags, Err: errors.New("the response is lost")}
-	if _, err := ctl(t, to, "", "restore", nil, file, "a"); err == nil {
+	target := &managementtest.Node{Tags: source.Tags, Err: errors.New("the response is lost")}
+	if _, err := runCtl(t, target, "", "restore", nil, file, "a"); err == nil {
 		t.Fatal("restore succeeded, want an error")
 	}
-	to.Err = nil
-	to.DeclareIn("a", 1)
-	if got := restoredBindings(t, to, file, "a"); len(got) != 1 {
+	target.Err = nil
+	target.DeclareIn("a", 1)
+	if got := restoredBindings(t, target, file, "a"); len(got) != 1 {
 		t.Errorf("retry declared bindings %q, want one", got)
 	}
-	if got := restoredBindings(t, to, file, "a"); len(got) != 0 {
+	if got := restoredBindings(t, target, file, "a"); len(got) != 0 {
 		t.Errorf("restore into a complete queue declared bindings %q, want none", got)
 	}
 }
 
 func TestRestoreBindingsAcrossRequests(t *testing.T) {
-	from := nodeWithMessages()
+	source := nodeWithMessages()
 	for _, key := range []string{"1", "2", "3"} {
-		from.Bind("amq.direct", "a", key, "argument", "value")
+		source.Bind("amq.direct", "a", key, "argument", "value")
 	}
-	file, err := json.Marshal(definitions.ExportForBackup(from.View()))
+	file, err := json.Marshal(definitions.ExportForBackup(source.View()))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -275,14 +275,14 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 	if err != nil || len(pieces) != 3 {
 		t.Fatalf("%d pieces, want one for each binding: %v", len(pieces), err)
 	}
-	to := &managementtest.Node{}
+	target := &managementtest.Node{}
 	for _, want := range []int{3, 0} { // the second restore finds the queue complete
-		to.Declared = nil
+		target.Declared = nil
 		for _, p := range pieces {
-			to.Do(t, "restore", append([]string{string(p.File), "/"}, p.Queues...)...)
-			to.DeclareIn("a", 1)
+			target.Do(t, "restore", append([]string{string(p.File), "/"}, p.Queues...)...)
+			target.DeclareIn("a", 1)
 		}
-		if got := slices.DeleteFunc(to.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
+		if got := slices.DeleteFunc(target.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
 			t.Errorf("restore declared bindings %q, want %d", got, want)
 		}
 	}

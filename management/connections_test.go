@@ -24,11 +24,11 @@ func requestAs(t *testing.T, n *managementtest.Node, method, path, user string, 
 		r.Header.Set(header[i], header[i+1])
 	}
 	w := httptest.NewRecorder()
-	NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+	NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 	return w
 }
 
-func namesIn(t *testing.T, w *httptest.ResponseRecorder) (names []string) {
+func decodeNames(t *testing.T, w *httptest.ResponseRecorder) (names []string) {
 	t.Helper()
 	if w.Code != 200 {
 		t.Fatalf("%d %s, want 200", w.Code, w.Body)
@@ -45,24 +45,24 @@ func namesIn(t *testing.T, w *httptest.ResponseRecorder) (names []string) {
 
 func TestLoginRequiresManagementTag(t *testing.T) {
 	for _, tt := range []struct {
-		user, from string
-		code       int
+		user, clientAddr string
+		code             int
 	}{
 		{"", localAddr, 401}, {"guest", localAddr, 200}, {"guest", remoteAddr, 401}, {"watch", remoteAddr, 200}, {"mole", localAddr, 200},
 		{"plain", localAddr, 401}, {"poet", localAddr, 401}, {"nobody", localAddr, 401},
 	} {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/api/connections", nil)
-		r.RemoteAddr = tt.from
+		r.RemoteAddr = tt.clientAddr
 		if tt.user != "" {
 			r.SetBasicAuth(tt.user, tt.user)
 		}
 		w := httptest.NewRecorder()
-		NewServer(sourceOf(managementtest.SampleNode()), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		NewServer(newSource(managementtest.SampleNode()), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		if w.Code != tt.code {
-			t.Errorf("%q from %s: %d, want %d", tt.user, tt.from, w.Code, tt.code)
+			t.Errorf("%q from %s: %d, want %d", tt.user, tt.clientAddr, w.Code, tt.code)
 		}
 		if challenged := strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic "); challenged != (tt.code == 401) {
-			t.Errorf("%q from %s: WWW-Authenticate %q with %d", tt.user, tt.from, w.Header().Get("WWW-Authenticate"), w.Code)
+			t.Errorf("%q from %s: WWW-Authenticate %q with %d", tt.user, tt.clientAddr, w.Header().Get("WWW-Authenticate"), w.Code)
 		}
 	}
 	n := managementtest.SampleNode()
@@ -74,7 +74,7 @@ func TestLoginRequiresManagementTag(t *testing.T) {
 
 func TestListConnections(t *testing.T) {
 	for _, path := range []string{"/api/connections", "/api/connections/"} {
-		if got := namesIn(t, requestAs(t, managementtest.SampleNode(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.FirstConn+", "+managementtest.SecondConn {
+		if got := decodeNames(t, requestAs(t, managementtest.SampleNode(), "GET", path, "guest")); strings.Join(got, ", ") != managementtest.FirstConn+", "+managementtest.SecondConn {
 			t.Errorf("GET %s: names = %q, want both connections", path, got)
 		}
 	}
@@ -102,19 +102,19 @@ func TestListConnections(t *testing.T) {
 
 func TestConnectionAccessByRole(t *testing.T) {
 	for _, tt := range []struct {
-		user         string
-		sees         int
-		get, deletes int // status codes for guest's connection
+		user                    string
+		wantVisible             int
+		getStatus, deleteStatus int // status codes for guest's connection
 	}{{"guest", 2, 200, 204}, {"watch", 2, 200, 401}, {"mole", 1, 401, 401}} {
 		n := managementtest.SampleNode()
-		if got := namesIn(t, requestAs(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.sees {
-			t.Errorf("%s sees %q, want %d", tt.user, got, tt.sees)
+		if got := decodeNames(t, requestAs(t, n, "GET", "/api/connections", tt.user)); len(got) != tt.wantVisible {
+			t.Errorf("%s sees %q, want %d", tt.user, got, tt.wantVisible)
 		}
-		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.get {
-			t.Errorf("%s gets %d, want %d", tt.user, w.Code, tt.get)
+		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.getStatus {
+			t.Errorf("%s gets %d, want %d", tt.user, w.Code, tt.getStatus)
 		}
-		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.deletes || (len(n.Closed) == 1) != (w.Code == 204) {
-			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.Closed, tt.deletes)
+		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.deleteStatus || (len(n.Closed) == 1) != (w.Code == 204) {
+			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.Closed, tt.deleteStatus)
 		}
 	}
 	n := managementtest.SampleNode()
@@ -124,12 +124,12 @@ func TestConnectionAccessByRole(t *testing.T) {
 }
 
 func TestCloseConnectionReason(t *testing.T) {
-	long := strings.Repeat("é", 300)
+	longReason := strings.Repeat("é", 300)
 	for _, tt := range []struct{ header, want string }{
 		{"", "Closed via management plugin"},
 		{"moving house", "moving house"},
 		{"two\x01\tlines\xff", "twolines"},
-		{long, long[:200]},
+		{longReason, longReason[:200]},
 	} {
 		n := managementtest.SampleNode()
 		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest", "X-Reason", tt.header)

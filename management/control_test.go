@@ -16,8 +16,8 @@ import (
 	"warren/mq"
 )
 
-// post sends a command with secret as the Authorization header, and returns the status and the body.
-func post(t *testing.T, n *managementtest.Node, secret string, req any) (int, string) {
+// postCommand sends a command with secret as the Authorization header, and returns the status and the body.
+func postCommand(t *testing.T, n *managementtest.Node, authorization string, req any) (int, string) {
 	t.Helper()
 	b, err := json.Marshal(req)
 	if err != nil {
@@ -25,16 +25,16 @@ func post(t *testing.T, n *managementtest.Node, secret string, req any) (int, st
 	}
 	r := httptest.NewRequestWithContext(t.Context(), "POST", api.ControlPath, strings.NewReader(string(b)))
 	r.RemoteAddr = localAddr
-	r.Header.Set("Authorization", secret)
+	r.Header.Set("Authorization", authorization)
 	w := httptest.NewRecorder()
-	NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+	NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 	return w.Code, strings.TrimSpace(w.Body.String())
 }
 
-// do executes a command that must succeed. See managementtest.Request for the arguments.
-func do(t *testing.T, n *managementtest.Node, verb string, args ...string) api.Reply {
+// mustRunCommand executes a command that must succeed. See managementtest.Request for the arguments.
+func mustRunCommand(t *testing.T, n *managementtest.Node, verb string, args ...string) api.Reply {
 	t.Helper()
-	code, body := post(t, n, "Bearer s", managementtest.Request(verb, args...))
+	code, body := postCommand(t, n, "Bearer s", managementtest.Request(verb, args...))
 	var r api.Reply
 	if err := json.Unmarshal([]byte(body), &r); err != nil || code != 200 {
 		t.Fatalf("%s %q: response = %d %s, want 200 with a reply", verb, args, code, body)
@@ -61,14 +61,14 @@ func TestCommandAuthorization(t *testing.T) {
 		for user, allowed := range map[string]bool{"watch": false, "ann": c.AllowedTo != command.AdministratorsOnly, "bob": c.AllowedTo == command.VHostUsers} {
 			r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 			r.SetBasicAuth(user, user)
-			refused := func(args ...string) bool {
-				code, _ := post(t, n, r.Header.Get("Authorization"), managementtest.Request(c.Name, args...))
+			isRefused := func(args ...string) bool {
+				code, _ := postCommand(t, n, r.Header.Get("Authorization"), managementtest.Request(c.Name, args...))
 				return code == 401
 			}
-			if refused() == allowed {
+			if isRefused() == allowed {
 				t.Errorf("%s by %s: allowed = %v", c.Name, user, !allowed)
 			}
-			if allowed && (!refused("-p other") || !refused("--global=true")) {
+			if allowed && (!isRefused("-p other") || !isRefused("--global=true")) {
 				t.Errorf("%s by %s: allowed in other vhosts", c.Name, user)
 			}
 		}
@@ -87,30 +87,30 @@ func TestCommandsFilterByPermission(t *testing.T) {
 	n.Apply(meta.UserPut{Name: "bob"})
 	n.Apply(meta.PermissionSet{User: "bob", VHost: "/", Read: "bob"})
 	n.Apply(meta.PermissionSet{User: "ann", VHost: "/"})
-	as := func(user, verb string, args ...string) (int, string) {
+	runAs := func(user, verb string, args ...string) (int, string) {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 		r.SetBasicAuth(user, user)
-		return post(t, n, r.Header.Get("Authorization"), managementtest.Request(verb, args...))
+		return postCommand(t, n, r.Header.Get("Authorization"), managementtest.Request(verb, args...))
 	}
 	for _, verb := range []string{"list_queues", "list_exchanges", "list_bindings"} {
-		if code, body := as("bob", verb); code != 200 || strings.Contains(body, "hidden.q") || strings.Contains(body, "amq.direct") {
+		if code, body := runAs("bob", verb); code != 200 || strings.Contains(body, "hidden.q") || strings.Contains(body, "amq.direct") {
 			t.Errorf("%s by bob: %d %s", verb, code, body)
 		}
 	}
-	if _, body := as("bob", "list_queues"); !strings.Contains(body, "bob.q") {
+	if _, body := runAs("bob", "list_queues"); !strings.Contains(body, "bob.q") {
 		t.Errorf("bob sees %s", body)
 	}
-	if code, body := as("ann", "set_permissions", "bob", "^bob", "", ""); code != 200 {
+	if code, body := runAs("ann", "set_permissions", "bob", "^bob", "", ""); code != 200 {
 		t.Errorf("ann sets bob's permissions: %d %s", code, body)
 	}
-	if code, body := as("bob", "list_queues", strings.Repeat("x", smallRequestBytesMax)); code != 400 || !strings.Contains(body, "too large") {
+	if code, body := runAs("bob", "list_queues", strings.Repeat("x", smallRequestBytesMax)); code != 400 || !strings.Contains(body, "too large") {
 		t.Errorf("oversized command by bob: %d %s", code, body)
 	}
 	for verb, args := range map[string][]string{
 		"set_permissions": {"guest", "", "", ""}, "clear_permissions": {"guest"},
 		"set_topic_permissions": {"guest", "amq.topic", "", ""}, "clear_topic_permissions": {"guest"},
 	} {
-		if code, body := as("ann", verb, args...); code != 400 || !strings.Contains(body, "is an administrator") {
+		if code, body := runAs("ann", verb, args...); code != 400 || !strings.Contains(body, "is an administrator") {
 			t.Errorf("%s of an administrator by ann: %d %s", verb, code, body)
 		}
 	}
@@ -118,7 +118,7 @@ func TestCommandsFilterByPermission(t *testing.T) {
 
 func TestControlRequiresSecretOrAdministrator(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", Tags: map[string][]string{"root": {"administrator"}, "watch": {"monitoring"}, "app": nil}}
-	basic := func(user string) string {
+	basicAuth := func(user string) string {
 		r := httptest.NewRequestWithContext(t.Context(), "GET", "/", nil)
 		r.SetBasicAuth(user, user)
 		return r.Header.Get("Authorization")
@@ -128,14 +128,14 @@ func TestControlRequiresSecretOrAdministrator(t *testing.T) {
 		want          int
 	}{
 		{"", 401}, {"Bearer ", 401}, {"Bearer x", 401}, {"Bearer s", 200}, {"s", 401},
-		{basic("root"), 200}, {basic("watch"), 401}, {basic("app"), 401}, {basic("nobody"), 401},
+		{basicAuth("root"), 200}, {basicAuth("watch"), 401}, {basicAuth("app"), 401}, {basicAuth("nobody"), 401},
 	} {
-		if code, body := post(t, n, c.authorization, managementtest.Request("list_users")); code != c.want {
+		if code, body := postCommand(t, n, c.authorization, managementtest.Request("list_users")); code != c.want {
 			t.Errorf("%q: %d %s, want %d", c.authorization, code, body, c.want)
 		}
 	}
 	n.Secret = ""
-	if code, _ := post(t, n, "Bearer ", managementtest.Request("list_users")); code != 401 {
+	if code, _ := postCommand(t, n, "Bearer ", managementtest.Request("list_users")); code != 401 {
 		t.Errorf("empty secret: status = %d, want 401", code)
 	}
 }
@@ -174,38 +174,38 @@ func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 		{"no_such_command", nil, api.ExitUsage, "Command 'no_such_command' not found."},
 		{"add_user", []string{"bob"}, api.ExitUsage, "add_user does not take 1 arguments"},
 	} {
-		code, body := post(t, n, "Bearer s", managementtest.Request(c.verb, c.args...))
+		code, body := postCommand(t, n, "Bearer s", managementtest.Request(c.verb, c.args...))
 		var e api.Error
 		if err := json.Unmarshal([]byte(body), &e); err != nil || code < 400 || code > 404 || e.Exit != c.exit || e.Reason != c.want {
 			t.Errorf("%s %q: %d %s, want %d %s", c.verb, c.args, code, body, c.exit, c.want)
 		}
 	}
-	if code, _ := post(t, n, "Bearer s", "text"); code != 400 {
+	if code, _ := postCommand(t, n, "Bearer s", "text"); code != 400 {
 		t.Errorf("malformed command: status = %d, want 400", code)
 	}
 	n.Err = mq.Errorf(mq.InternalError, "no answer from the leader")
-	if code, body := post(t, n, "Bearer s", managementtest.Request("purge_queue", "q")); code != 503 || !strings.Contains(body, `"exit":69`) {
+	if code, body := postCommand(t, n, "Bearer s", managementtest.Request("purge_queue", "q")); code != 503 || !strings.Contains(body, `"exit":69`) {
 		t.Errorf("without a leader: %d %s", code, body)
 	}
 }
 
 func TestStopBeforeClusterInitialized(t *testing.T) {
 	n := &managementtest.Node{Secret: "s", State: meta.New(), Counts: api.Stats{Node: "node1"}}
-	if code, body := post(t, n, "Bearer s", managementtest.Request("environment")); code != 503 {
+	if code, body := postCommand(t, n, "Bearer s", managementtest.Request("environment")); code != 503 {
 		t.Fatalf("command before initialization: %d %s, want 503", code, body)
 	}
 	for _, verb := range []string{"stop", "shutdown"} {
 		n.Calls = nil
-		r := do(t, n, verb)
+		r := mustRunCommand(t, n, verb)
 		if !slices.Equal(n.Calls, []string{"stop"}) || r.Rows[0]["node"] != "node1" || r.Rows[0]["pid"] != float64(os.Getpid()) {
 			t.Errorf("%s: calls = %q, reply = %v", verb, n.Calls, r)
 		}
 	}
-	if r := do(t, n, "check_if_node_is_quorum_critical"); r.Rows[0]["groups"] != nil {
+	if r := mustRunCommand(t, n, "check_if_node_is_quorum_critical"); r.Rows[0]["groups"] != nil {
 		t.Errorf("critical groups = %v, want none", r.Rows[0]["groups"])
 	}
 	n.Calls = nil
-	if code, _ := post(t, n, "Bearer x", managementtest.Request("stop")); code != 401 || len(n.Calls) > 0 {
+	if code, _ := postCommand(t, n, "Bearer x", managementtest.Request("stop")); code != 401 || len(n.Calls) > 0 {
 		t.Errorf("wrong secret: status = %d, calls = %q", code, n.Calls)
 	}
 }

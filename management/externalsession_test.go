@@ -68,14 +68,14 @@ func TestExternalSessionClearedOnRefusal(t *testing.T) {
 	v, token := newBrowserWithToken(t)
 	v.request("POST", sessionPath, `{"username":"guest","password":"`+token+`"}`)
 	delete(v.node.Tokens, token)
-	for what, err := range map[string]error{
+	for name, err := range map[string]error{
 		"backend unreachable":           errors.New("no answer"),
 		"only another backend responds": &mq.Error{Code: mq.AccessRefused, Undecided: true},
 	} {
 		v.node.LoginErr = err
-		v.wantStatus(503, what)
+		v.wantStatus(503, name)
 		if len(v.cookies) == 0 {
-			t.Fatalf("%s: session ended without a definite refusal", what)
+			t.Fatalf("%s: session ended without a definite refusal", name)
 		}
 	}
 	v.node.LoginErr = nil

@@ -26,7 +26,7 @@ func TestLinkMetrics(t *testing.T) {
 			{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "\xff", Upstream: "u"}, State: api.LinkTerminated},
 		}
 		w := httptest.NewRecorder()
-		metricsHandler(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
+		metricsHandler(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, "/metrics", nil))
 		for _, want := range []string{
 			`rabbitmq_shovel_dynamic{status="running"} 1`, `rabbitmq_federation_links{status="running"} 0`, `rabbitmq_federation_links{status="error"} 1`,
 			`warren_link_messages_forwarded_total{kind="shovel",link="s",upstream="",vhost="/"} 7`,

@@ -16,19 +16,19 @@ var errNoMajority = mq.Errorf(mq.InternalError, "is a majority up?")
 
 func TestLocalCommandsWithoutMajority(t *testing.T) {
 	n := &managementtest.Node{Secret: "s"}
-	if do(t, n, "list_users").Stale {
+	if mustRunCommand(t, n, "list_users").Stale {
 		t.Error("Stale = true with current metadata")
 	}
 	n.NoMajority = errNoMajority
 	for _, verb := range []string{"list_users", "cluster_status", "export_definitions"} {
-		if !do(t, n, verb).Stale {
+		if !mustRunCommand(t, n, verb).Stale {
 			t.Errorf("%s: Stale = false, want true", verb)
 		}
 	}
-	do(t, n, "set_disk_free_limit", "1GB")
-	do(t, n, "set_log_level", "debug")
+	mustRunCommand(t, n, "set_disk_free_limit", "1GB")
+	mustRunCommand(t, n, "set_log_level", "debug")
 	for _, words := range [][]string{{"delete_user", "guest"}, {"purge_queue", "q"}, {"forget_cluster_node", "node2"}} {
-		if code, body := post(t, n, "Bearer s", managementtest.Request(words[0], words[1:]...)); code != 503 || !strings.Contains(body, "majority") {
+		if code, body := postCommand(t, n, "Bearer s", managementtest.Request(words[0], words[1:]...)); code != 503 || !strings.Contains(body, "majority") {
 			t.Errorf("%s: %d %s, want 503 and the reason", words[0], code, body)
 		}
 	}
@@ -49,7 +49,7 @@ func TestExternalUserReadOnlyWithoutMajority(t *testing.T) {
 		r := httptest.NewRequestWithContext(t.Context(), method, "/api/users/guest", nil)
 		r.Header.Set("Authorization", "Bearer token")
 		w := httptest.NewRecorder()
-		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+		NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 		return w
 	}
 	if w := request("GET"); w.Code != 200 || w.Header().Get(staleHeader) != "true" {
@@ -67,7 +67,7 @@ func TestAnonymousFindingsWithoutMajority(t *testing.T) {
 	}}
 	request := func() (int, string) {
 		w := httptest.NewRecorder()
-		NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", resource.FindingsPath, nil))
+		NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", resource.FindingsPath, nil))
 		return w.Code, w.Body.String()
 	}
 	code, body := request()

@@ -25,7 +25,7 @@ func (l *patternList) HandleFunc(pattern string, _ func(http.ResponseWriter, *ht
 }
 
 func TestOpenAPIMatchesRouter(t *testing.T) {
-	d, s := openapitest.Load(t), NewServer(sourceOf(managementtest.SampleNode()), "0.1.0", slog.New(slog.DiscardHandler))
+	d, s := openapitest.Load(t), NewServer(newSource(managementtest.SampleNode()), "0.1.0", slog.New(slog.DiscardHandler))
 	var registered patternList
 	s.register(&registered, "0.1.0")
 	undocumented := []string{

@@ -12,18 +12,18 @@ import (
 )
 
 const (
-	app        = "https://app.example.com"
+	appOrigin  = "https://app.example.com"
 	guestLogin = `{"username":"guest","password":"guest"}`
 )
 
-func allowing(origins ...string) api.HTTPPort { return api.HTTPPort{Origins: origins} }
+func portAllowingOrigins(origins ...string) api.HTTPPort { return api.HTTPPort{Origins: origins} }
 
 func TestCORSPreflight(t *testing.T) {
 	n := managementtest.SampleNode()
 	n.Restricted.HideAllow = true
-	w := requestViaPort(t, n, allowing(app), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", app, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
+	w := requestViaPort(t, n, portAllowingOrigins(appOrigin), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", appOrigin, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
 	for name, want := range map[string]string{
-		"Allow-Origin": app, "Allow-Credentials": "true", "Allow-Methods": "HEAD, GET, PUT, DELETE, OPTIONS", "Allow-Headers": "authorization,x-reason", "Max-Age": "1800",
+		"Allow-Origin": appOrigin, "Allow-Credentials": "true", "Allow-Methods": "HEAD, GET, PUT, DELETE, OPTIONS", "Allow-Headers": "authorization,x-reason", "Max-Age": "1800",
 	} {
 		if got := w.Header().Get("Access-Control-" + name); w.Code != 200 || got != want {
 			t.Errorf("status %d, %s: %q, want %q", w.Code, name, got, want)
@@ -33,24 +33,24 @@ func TestCORSPreflight(t *testing.T) {
 
 func TestCORSPolicy(t *testing.T) {
 	for _, tt := range []struct {
-		allowed, method, path, kind string
-		refused, readable, ambient  bool
+		allowedOrigin, method, path, contentType string
+		refused, readable, withCredentials       bool
 	}{
-		{app, "GET", "/api/whoami", "", false, true, true},
-		{app, "POST", "/api/definitions", "text/plain", false, true, true},
-		{app + ":8443", "GET", "/api/whoami", "", false, false, false},
-		{app + ":8443", "PUT", "/api/vhosts/v", "", true, false, false},
+		{appOrigin, "GET", "/api/whoami", "", false, true, true},
+		{appOrigin, "POST", "/api/definitions", "text/plain", false, true, true},
+		{appOrigin + ":8443", "GET", "/api/whoami", "", false, false, false},
+		{appOrigin + ":8443", "PUT", "/api/vhosts/v", "", true, false, false},
 		{"*", "PUT", "/api/vhosts/v", "", false, true, false},
 		{"*", "POST", "/api/definitions", "application/json", false, true, false},
 		{"*", "POST", "/api/definitions", "text/plain", true, false, false},
-		{app, "POST", sessionPath, "application/json", true, false, false},
-		{app, "GET", statusPath, "", false, false, false},
-		{app, "GET", "/metrics", "", false, false, false},
+		{appOrigin, "POST", sessionPath, "application/json", true, false, false},
+		{appOrigin, "GET", statusPath, "", false, false, false},
+		{appOrigin, "GET", "/metrics", "", false, false, false},
 	} {
-		w := requestViaPort(t, managementtest.SampleNode(), allowing(tt.allowed), tt.method, tt.path, "", "Origin", app, "Content-Type", tt.kind)
-		readable, ambient := w.Header().Get("Access-Control-Allow-Origin") == app, w.Header().Get("Access-Control-Allow-Credentials") != ""
-		if (w.Code == 403) != tt.refused || readable != tt.readable || ambient != tt.ambient {
-			t.Errorf("%+v: status %d, readable: %v, with credentials: %v", tt, w.Code, readable, ambient)
+		w := requestViaPort(t, managementtest.SampleNode(), portAllowingOrigins(tt.allowedOrigin), tt.method, tt.path, "", "Origin", appOrigin, "Content-Type", tt.contentType)
+		readable, withCredentials := w.Header().Get("Access-Control-Allow-Origin") == appOrigin, w.Header().Get("Access-Control-Allow-Credentials") != ""
+		if (w.Code == 403) != tt.refused || readable != tt.readable || withCredentials != tt.withCredentials {
+			t.Errorf("%+v: status %d, readable: %v, with credentials: %v", tt, w.Code, readable, withCredentials)
 		}
 	}
 }
@@ -62,7 +62,7 @@ func TestSessionIgnoredCrossOrigin(t *testing.T) {
 		t.Fatalf("got the cookies %v, want one for /mq/", cookies)
 	}
 	for site, want := range map[string]int{"same-origin": 200, "same-site": 401, "": 401} {
-		w := requestViaPort(t, n, allowing(app, "*"), "GET", "/api/whoami", "", "Authorization", "", "Origin", app, "Sec-Fetch-Site", site, "Cookie", cookies[0].Name+"="+cookies[0].Value)
+		w := requestViaPort(t, n, portAllowingOrigins(appOrigin, "*"), "GET", "/api/whoami", "", "Authorization", "", "Origin", appOrigin, "Sec-Fetch-Site", site, "Cookie", cookies[0].Name+"="+cookies[0].Value)
 		if w.Code != want {
 			t.Errorf("from the site %q: %d, want %d", site, w.Code, want)
 		}
@@ -80,7 +80,7 @@ func TestLoginBehindHostRewritingProxy(t *testing.T) {
 		w := httptest.NewRecorder()
 		n := managementtest.SampleNode()
 		n.Local = []string{"guest"}
-		NewServer(sourceOf(n), "0.1.0", slog.New(slog.NewTextHandler(&log, nil))).handler.ServeHTTP(w, r)
+		NewServer(newSource(n), "0.1.0", slog.New(slog.NewTextHandler(&log, nil))).handler.ServeHTTP(w, r)
 		if warned := strings.Contains(log.String(), "management.public.listen"); w.Code != tt.code || warned != (tt.code == 200) {
 			t.Errorf("%+v: status %d, log %q", tt, w.Code, &log)
 		}

@@ -26,7 +26,7 @@ func TestReferenceIsCurrent(t *testing.T) {
 	page, err := template.New("metrics.tmpl").Funcs(template.FuncMap{
 		"identity":        func() string { return metricsTable(r.identity) },
 		"memoryBreakdown": func() string { return metricsTable(r.scrape("/metrics/memory-breakdown")) },
-		"aggregated":      r.aggregated, "perObject": r.perObject, "families": r.families, "memoryOwners": memoryOwners,
+		"aggregated":      r.aggregatedTable, "perObject": r.perObjectTable, "families": r.familyTables, "memoryOwners": memoryOwnersTable,
 	}).ParseFiles("testdata/metrics.tmpl")
 	if err != nil {
 		t.Fatal(err)
@@ -59,14 +59,14 @@ func (fullNode) LocalShares(ids []mq.QueueID) []api.StreamShare {
 	return []api.StreamShare{{ID: ids[0], Replica: &mq.StreamStats{Next: 1}, Slowest: new(uint64(0))}}
 }
 
-// scraped is a metric as the page shows it.
-type scraped struct{ kind, labels, help string }
+// scrapedMetric is a metric as the page shows it.
+type scrapedMetric struct{ kind, labels, help string }
 
 type metricsReference struct {
 	t        *testing.T
 	handler  http.Handler
-	identity map[string]scraped // the metrics that every endpoint has
-	unlisted map[string]scraped // the aggregated metrics that no section has listed yet
+	identity map[string]scrapedMetric // the metrics that every endpoint has
+	unlisted map[string]scrapedMetric // the aggregated metrics that no section has listed yet
 }
 
 func newMetricsReference(t *testing.T) *metricsReference {
@@ -77,7 +77,7 @@ func newMetricsReference(t *testing.T) *metricsReference {
 	n.Open = []api.Connection{{SendPend: new(0)}}
 	n.OpenChannels = []api.Channel{{Uncommitted: new(0), AcksUncommitted: new(0)}}
 	n.Links.All = []api.LinkStatus{{ID: api.LinkID{Kind: "shovel", VHost: "/", Name: "s", Upstream: "u"}}}
-	source := sourceOf(n)
+	source := newSource(n)
 	source.Metrics = fullNode{n}
 	r := &metricsReference{t: t, handler: metricsHandler(source, "0.1.0", slog.New(slog.DiscardHandler))}
 	r.identity = r.scrape("/metrics/detailed")
@@ -87,13 +87,13 @@ func newMetricsReference(t *testing.T) *metricsReference {
 
 // scrape returns the metrics of an endpoint, without r.identity. It also omits the process metrics, which
 // depend on the operating system: the template lists them.
-func (r *metricsReference) scrape(path string) map[string]scraped {
+func (r *metricsReference) scrape(path string) map[string]scrapedMetric {
 	w := httptest.NewRecorder()
 	r.handler.ServeHTTP(w, httptest.NewRequestWithContext(r.t.Context(), http.MethodGet, path, nil))
-	text, all := w.Body.String(), map[string]scraped{}
+	text, metrics := w.Body.String(), map[string]scrapedMetric{}
 	labelName := regexp.MustCompile(`[{,](\w+)="`)
-	for _, found := range regexp.MustCompile(`(?m)^# TYPE (\w+) (\w+)$`).FindAllStringSubmatch(text, -1) {
-		name, kind := found[1], found[2]
+	for _, match := range regexp.MustCompile(`(?m)^# TYPE (\w+) (\w+)$`).FindAllStringSubmatch(text, -1) {
+		name, kind := match[1], match[2]
 		if _, listed := r.identity[name]; listed || strings.HasPrefix(strings.TrimPrefix(name, "rabbitmq_"), "process_") {
 			continue
 		}
@@ -108,22 +108,22 @@ func (r *metricsReference) scrape(path string) map[string]scraped {
 		for _, label := range labelName.FindAllStringSubmatch(sample, -1) {
 			labels = append(labels, "`"+label[1]+"`")
 		}
-		all[name] = scraped{kind, strings.Join(labels, ", "), strings.TrimSuffix(help, ".")}
+		metrics[name] = scrapedMetric{kind, strings.Join(labels, ", "), strings.TrimSuffix(help, ".")}
 	}
-	return all
+	return metrics
 }
 
-func metricsTable(all map[string]scraped) string {
+func metricsTable(metrics map[string]scrapedMetric) string {
 	out := "| Metric | Type | Labels | Description |\n|---|---|---|---|\n"
-	for _, name := range slices.Sorted(maps.Keys(all)) {
-		out += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, all[name].kind, all[name].labels, all[name].help)
+	for _, name := range slices.Sorted(maps.Keys(metrics)) {
+		out += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, metrics[name].kind, metrics[name].labels, metrics[name].help)
 	}
 	return strings.ReplaceAll(out, "|  |", "| |")
 }
 
-// aggregated lists the metrics that match a pattern, unless an earlier section has listed them.
-func (r *metricsReference) aggregated(pattern string) string {
-	section, matches := map[string]scraped{}, regexp.MustCompile(pattern).MatchString
+// aggregatedTable lists the metrics that match a pattern, unless an earlier section has listed them.
+func (r *metricsReference) aggregatedTable(pattern string) string {
+	section, matches := map[string]scrapedMetric{}, regexp.MustCompile(pattern).MatchString
 	for name, m := range r.unlisted {
 		if matches(name) {
 			section[name] = m
@@ -133,20 +133,20 @@ func (r *metricsReference) aggregated(pattern string) string {
 	return metricsTable(section)
 }
 
-func (r *metricsReference) perObject() string {
-	all, sums := r.scrape("/metrics/per-object"), r.scrape("/metrics")
-	maps.DeleteFunc(all, func(name string, m scraped) bool { return sums[name] == m })
-	return metricsTable(all)
+func (r *metricsReference) perObjectTable() string {
+	metrics, sums := r.scrape("/metrics/per-object"), r.scrape("/metrics")
+	maps.DeleteFunc(metrics, func(name string, m scrapedMetric) bool { return sums[name] == m })
+	return metricsTable(metrics)
 }
 
-func (r *metricsReference) families() (out string) {
+func (r *metricsReference) familyTables() (out string) {
 	for _, family := range objects.Families() {
 		out += "\n### `" + family + "`\n\n" + metricsTable(r.scrape("/metrics/detailed?family="+family))
 	}
 	return out
 }
 
-func memoryOwners() string {
+func memoryOwnersTable() string {
 	out := "| Owner | Memory used for |\n|---|---|\n"
 	for _, o := range new(api.NodeInfo).MemoryOwners() {
 		out += fmt.Sprintf("| `%s` | %s |\n", o.Name, o.What)

@@ -25,9 +25,9 @@ func basicAuthHeader(user string) []string {
 }
 
 func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
-	for _, rules := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
+	for _, restrictions := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
 		v := newBrowser(t)
-		v.node.Restricted, v.node.Tags["clerk"] = rules, []string{"management"}
+		v.node.Restricted, v.node.Tags["clerk"] = restrictions, []string{"management"}
 		for _, path := range metricsPaths {
 			for user, want := range map[string]int{"": 401, "stranger": 401, "clerk": 401, "watch": 200, "guest": 200} {
 				var header []string
@@ -35,23 +35,23 @@ func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
 					header = basicAuthHeader(user)
 				}
 				if w := v.request("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
-					t.Errorf("%+v: %s as %q = %d, want %d", rules, path, user, w.Code, want)
+					t.Errorf("%+v: %s as %q = %d, want %d", restrictions, path, user, w.Code, want)
 				}
 			}
 			w := httptest.NewRecorder()
-			metricsHandler(sourceOf(v.node), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
-			if (w.Code == 401) != rules.MetricsLogin {
-				t.Errorf("%+v: %s on the metrics port = %d", rules, path, w.Code)
+			metricsHandler(newSource(v.node), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			if (w.Code == 401) != restrictions.MetricsLogin {
+				t.Errorf("%+v: %s on the metrics port = %d", restrictions, path, w.Code)
 			}
 		}
 		if w := v.request("GET", "/healthz", ""); w.Code != 200 {
-			t.Errorf("%+v: a probe gets %d", rules, w.Code)
+			t.Errorf("%+v: a probe gets %d", restrictions, w.Code)
 		}
 	}
 }
 
 func TestPublicPortHidesMetricsAndStatus(t *testing.T) {
-	h := markPublic(NewServer(sourceOf(newBrowser(t).node), "0.1.0", slog.New(slog.DiscardHandler)).handler)
+	h := markPublic(NewServer(newSource(newBrowser(t).node), "0.1.0", slog.New(slog.DiscardHandler)).handler)
 	get := func(path string) *httptest.ResponseRecorder {
 		w, r := httptest.NewRecorder(), httptest.NewRequest("GET", path, nil)
 		r.RemoteAddr = localAddr // a sidecar
@@ -62,8 +62,8 @@ func TestPublicPortHidesMetricsAndStatus(t *testing.T) {
 		"//metrics/per-object", "/api/../metrics/per-object", "/api/..//metrics", "/page/%2e%2e/metrics", "/%6detrics/per-object", "/api/warren/status",
 	}) {
 		w := get(path)
-		if to := w.Header().Get("Location"); to != "" {
-			w = get(to)
+		if location := w.Header().Get("Location"); location != "" {
+			w = get(location)
 		}
 		if w.Code != 404 && w.Code != 403 {
 			t.Errorf("%s = %d %.80s", path, w.Code, w.Body)
@@ -110,7 +110,7 @@ func TestPasswordLoginDisabled(t *testing.T) {
 	}
 	v, token := newBrowserWithToken(t)
 	v.node.Restricted.NoPasswords = true
-	for what, w := range map[string]*httptest.ResponseRecorder{
+	for name, w := range map[string]*httptest.ResponseRecorder{
 		"the API":          v.request("GET", "/api/users", "", basicAuthHeader("guest")...),
 		"a command":        v.request("POST", api.ControlPath, `{"verb":"list_users"}`, basicAuthHeader("guest")...),
 		"a backup":         v.request("POST", api.BackupPath, `{}`, basicAuthHeader("guest")...),
@@ -118,7 +118,7 @@ func TestPasswordLoginDisabled(t *testing.T) {
 		"RabbitMQ's login": v.request("POST", "/api/login", "username=guest&password=guest"),
 	} {
 		if w.Code != 401 || !strings.Contains(w.Body.String(), "disable_basic_auth") {
-			t.Errorf("%s: response = %d %s, want 401 that names disable_basic_auth", what, w.Code, w.Body)
+			t.Errorf("%s: response = %d %s, want 401 that names disable_basic_auth", name, w.Code, w.Body)
 		}
 	}
 	v.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)
@@ -181,7 +181,7 @@ func TestLocalCLIChangesProtectedUser(t *testing.T) {
 	n := newBrowser(t).node
 	n.Secret = "s"
 	n.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
-	do(t, n, "delete_user", "root")
+	mustRunCommand(t, n, "delete_user", "root")
 	if n.View().User("root") != nil {
 		t.Error("the user was not deleted")
 	}
@@ -203,7 +203,7 @@ func TestConfiguredResponseHeaders(t *testing.T) {
 	v.node.Restricted = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
 	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
 		h := v.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
-		if all := h.Values("Content-Security-Policy"); len(all) != policies || all[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
+		if values := h.Values("Content-Security-Policy"); len(values) != policies || values[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
 			t.Errorf("%s has the headers %v", path, h)
 		}
 	}

@@ -28,8 +28,8 @@ func TestPerObjectMetricsReplaceSums(t *testing.T) {
 			}
 		}
 		for line := range strings.Lines(body) { // Prometheus rejects duplicate metrics
-			if about := strings.Fields(line); about[1] == "TYPE" && strings.Count(body, "# TYPE "+about[2]+" ") > 1 {
-				t.Errorf("per object %v: duplicate metric %s", perObject, about[2])
+			if fields := strings.Fields(line); fields[1] == "TYPE" && strings.Count(body, "# TYPE "+fields[2]+" ") > 1 {
+				t.Errorf("per object %v: duplicate metric %s", perObject, fields[2])
 			}
 		}
 	}

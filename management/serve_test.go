@@ -34,20 +34,20 @@ func startServer(t *testing.T, o api.HTTPPort) string {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error)
+	serveErr := make(chan error)
 	node := managementtest.SampleNode()
 	node.Secret = controlSecret
 	go func() {
-		ended <- NewServer(sourceOf(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
+		serveErr <- NewServer(newSource(node), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, portWithOptions{plainPort{ln}, o})
 	}()
 	t.Cleanup(func() {
 		cancel()
-		<-ended
+		<-serveErr
 	})
 	return ln.Addr().String()
 }
 
-func sendTo(t *testing.T, address, text string) net.Conn {
+func dialAndSend(t *testing.T, address, text string) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", address)
 	if err != nil {
@@ -65,9 +65,9 @@ func TestIdleClientsDoNotBlockProbe(t *testing.T) {
 	for _, o := range []api.HTTPPort{{}, {ConnectionsMax: 200}} {
 		address := startServer(t, o)
 		for range 600 {
-			sendTo(t, address, probe)
+			dialAndSend(t, address, probe)
 		}
-		c := sendTo(t, address, probe)
+		c := dialAndSend(t, address, probe)
 		c.SetDeadline(time.Now().Add(idleTimeout / 4))
 		if r, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || r.StatusCode != 200 {
 			t.Errorf("with %+v: %v, %v", o, r, err)
@@ -82,15 +82,15 @@ func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 		"POST " + api.RestorePath: "Bearer " + controlSecret,
 	} {
 		address := startServer(t, api.HTTPPort{ConnectionsMax: 4})
-		operator := sendTo(t, address, request+head+"Expect: 100-continue\r\nAuthorization: "+login+"\r\n\r\n")
+		operator := dialAndSend(t, address, request+head+"Expect: 100-continue\r\nAuthorization: "+login+"\r\n\r\n")
 		responses := bufio.NewReader(operator)
 		if r, err := http.ReadResponse(responses, nil); err != nil || r.StatusCode != http.StatusContinue {
 			t.Fatalf("%s: got %v, %v, want 100 Continue", request, r, err)
 		}
 		for range 8 {
-			sendTo(t, address, "POST "+sessionPath+head+"\r\n{")
+			dialAndSend(t, address, "POST "+sessionPath+head+"\r\n{")
 		}
-		if _, err := http.ReadResponse(bufio.NewReader(sendTo(t, address, "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n")), nil); err != nil {
+		if _, err := http.ReadResponse(bufio.NewReader(dialAndSend(t, address, "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n")), nil); err != nil {
 			t.Fatal(err)
 		}
 		io.WriteString(operator, "{}")
@@ -103,7 +103,7 @@ func TestAnonymousClientsDoNotEvictOperator(t *testing.T) {
 func TestRequestTimeoutClosesIdleConnection(t *testing.T) {
 	address := startServer(t, api.HTTPPort{RequestTimeout: 50 * time.Millisecond})
 	for _, text := range []string{"GET /readyz HTTP/1.1\r\n", "GET /readyz HTTP/1.1\r\nHost: x\r\n\r\n"} {
-		c := sendTo(t, address, text)
+		c := dialAndSend(t, address, text)
 		c.SetDeadline(time.Now().Add(headerTimeout - time.Second))
 		if _, err := io.Copy(io.Discard, c); err != nil {
 			t.Errorf("after %q: %v", text, err)
@@ -124,17 +124,17 @@ func TestPortBodyLimit(t *testing.T) {
 }
 
 func TestResponseCompression(t *testing.T) {
-	for _, off := range []bool{false, true} {
-		address := startServer(t, api.HTTPPort{NoCompression: off})
-		for path, large := range map[string]bool{"/api/connections": true, "/metrics": true, "/metrics/per-object": true, "/api/whoami": false} {
+	for _, disabled := range []bool{false, true} {
+		address := startServer(t, api.HTTPPort{NoCompression: disabled})
+		for path, isLarge := range map[string]bool{"/api/connections": true, "/metrics": true, "/metrics/per-object": true, "/api/whoami": false} {
 			r, err := http.Get("http://guest:guest@" + address + path)
 			if err != nil {
 				t.Fatal(err)
 			}
 			body, err := io.ReadAll(r.Body)
 			r.Body.Close()
-			if err != nil || r.StatusCode != 200 || !strings.HasSuffix(string(body), "\n") || r.Uncompressed != (large && !off) {
-				t.Errorf("%s, off: %v: status %d, %d bytes, compressed: %v, %v", path, off, r.StatusCode, len(body), r.Uncompressed, err)
+			if err != nil || r.StatusCode != 200 || !strings.HasSuffix(string(body), "\n") || r.Uncompressed != (isLarge && !disabled) {
+				t.Errorf("%s, off: %v: status %d, %d bytes, compressed: %v, %v", path, disabled, r.StatusCode, len(body), r.Uncompressed, err)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func requestViaPort(t *testing.T, n *managementtest.Node, o api.HTTPPort, method
 		r.Header.Set(header[i], header[i+1])
 	}
 	w := httptest.NewRecorder()
-	withMountPaths(NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler, &o).ServeHTTP(w, r)
+	withMountPaths(NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler, &o).ServeHTTP(w, r)
 	return w
 }
 

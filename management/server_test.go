@@ -19,12 +19,12 @@ import (
 	"warren/management/resource"
 )
 
-func get(t *testing.T, n *managementtest.Node, path, from string) (int, string) {
+func get(t *testing.T, n *managementtest.Node, path, clientAddr string) (int, string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), "GET", path, nil)
-	r.RemoteAddr = from
+	r.RemoteAddr = clientAddr
 	w := httptest.NewRecorder()
-	NewServer(sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+	NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 	return w.Code, w.Body.String()
 }
 
@@ -60,17 +60,17 @@ func TestStatusJSONRoundTrip(t *testing.T) {
 	if err := json.Unmarshal([]byte(body), &got); err != nil {
 		t.Fatal(err)
 	}
-	again, _ := json.Marshal(got)
+	gotJSON, _ := json.Marshal(got)
 	want, _ := json.Marshal(n.Cluster)
-	if string(again) != string(want) {
-		t.Errorf("got %s\nwant %s", again, want)
+	if string(gotJSON) != string(want) {
+		t.Errorf("got %s\nwant %s", gotJSON, want)
 	}
 }
 
 func TestStatusQueueLimitAndLocalOnly(t *testing.T) {
 	for _, tt := range []struct {
-		path, from      string
-		code, maxQueues int
+		path, clientAddr string
+		code, maxQueues  int
 	}{
 		{"/api/warren/status", localAddr, 200, command.QueuesShown},
 		{"/api/warren/status", "[::1]:9", 200, command.QueuesShown},
@@ -82,9 +82,9 @@ func TestStatusQueueLimitAndLocalOnly(t *testing.T) {
 		{"/api/warren/status", remoteAddr, 403, -1},
 	} {
 		n := &managementtest.Node{LastMaxQueues: -1}
-		code, _ := get(t, n, tt.path, tt.from)
+		code, _ := get(t, n, tt.path, tt.clientAddr)
 		if code != tt.code || n.LastMaxQueues != tt.maxQueues {
-			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.from, code, n.LastMaxQueues, tt.code, tt.maxQueues)
+			t.Errorf("%s from %s = %d asking for %d queues, want %d and %d", tt.path, tt.clientAddr, code, n.LastMaxQueues, tt.code, tt.maxQueues)
 		}
 	}
 	if code, body := get(t, &managementtest.Node{Err: errors.New("no metadata yet")}, "/api/warren/status", localAddr); code != 503 || !strings.Contains(body, "no metadata yet") {
@@ -100,11 +100,11 @@ type nodeWithListeners struct {
 func (n *nodeWithListeners) OwnFigures() api.NodeInfo { return api.NodeInfo{Listeners: n.ports} }
 
 func TestMetricsWithDuplicateCertificates(t *testing.T) {
-	both := []api.Certificate{{File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(2000, 0)}, {File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(1000, 0)}}
+	certificates := []api.Certificate{{File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(2000, 0)}, {File: "ca.pem", Subject: "CN=ca", Ends: time.Unix(1000, 0)}}
 	n := &nodeWithListeners{&managementtest.Node{}, []api.Listener{
-		{Protocol: "amqp/ssl", Address: "127.0.0.1", Port: 5671, Certificates: both}, {Protocol: "amqp/ssl", Address: "::1", Port: 5671, Certificates: both},
+		{Protocol: "amqp/ssl", Address: "127.0.0.1", Port: 5671, Certificates: certificates}, {Protocol: "amqp/ssl", Address: "::1", Port: 5671, Certificates: certificates},
 	}}
-	source := sourceOf(n.Node)
+	source := newSource(n.Node)
 	source.Metrics = n
 	h := NewServer(source, "0.1.0", slog.New(slog.DiscardHandler)).handler
 	for _, path := range []string{"/metrics", "/metrics/per-object"} {
@@ -180,7 +180,7 @@ func TestServerStopsOnContextCancel(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		done <- NewServer(sourceOf(&managementtest.Node{}), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, plainPort{ln})
+		done <- NewServer(newSource(&managementtest.Node{}), "0.1.0", slog.New(slog.DiscardHandler)).Run(ctx, plainPort{ln})
 	}()
 	resp, err := http.Get("http://" + ln.Addr().String() + "/healthz")
 	if err != nil {
@@ -204,9 +204,11 @@ func TestMetricsPortRoutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error)
+	serveErr := make(chan error)
 	n := &managementtest.Node{NotReady: errors.New("group 3 has no leader")}
-	go func() { ended <- RunMetrics(ctx, plainPort{ln}, sourceOf(n), "0.1.0", slog.New(slog.DiscardHandler)) }()
+	go func() {
+		serveErr <- RunMetrics(ctx, plainPort{ln}, newSource(n), "0.1.0", slog.New(slog.DiscardHandler))
+	}()
 	for path, want := range map[string]int{"/healthz": 200, "/readyz": 503, "/metrics": 200, "/": 404, "/api/overview": 404} {
 		resp, err := http.Get("http://" + ln.Addr().String() + path)
 		if err != nil {
@@ -218,7 +220,7 @@ func TestMetricsPortRoutes(t *testing.T) {
 		}
 	}
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-serveErr; err != nil {
 		t.Error(err)
 	}
 }
@@ -230,7 +232,7 @@ func (plainPort) Secure(ln net.Listener) net.Listener { return ln }
 
 func (plainPort) HTTPOptions() api.HTTPPort { return api.HTTPPort{} }
 
-func sourceOf(n *managementtest.Node) Source {
+func newSource(n *managementtest.Node) Source {
 	return Source{
 		Commands: *n.Commands(), Metadata: n, Logins: n, Backups: n, Metrics: n, ControlSecret: n.ControlSecret,
 		API: resource.Node{

@@ -17,10 +17,10 @@ import (
 
 // browser is an HTTP client that keeps cookies.
 type browser struct {
-	t       *testing.T
-	node    *managementtest.Node
-	from    string
-	cookies map[string]*http.Cookie
+	t          *testing.T
+	node       *managementtest.Node
+	clientAddr string
+	cookies    map[string]*http.Cookie
 }
 
 // newBrowser returns a browser without cookies, for a node with the users guest and watch.
@@ -30,13 +30,13 @@ func newBrowser(t *testing.T) *browser {
 	for _, name := range []string{"guest", "watch"} {
 		n.Apply(meta.UserPut{Name: name, PasswordHash: n.PasswordConfig.Hash(name).Hash, Tags: n.Tags[name]})
 	}
-	return &browser{t: t, node: n, from: localAddr, cookies: map[string]*http.Cookie{}}
+	return &browser{t: t, node: n, clientAddr: localAddr, cookies: map[string]*http.Cookie{}}
 }
 
 func (v *browser) request(method, path, body string, header ...string) *httptest.ResponseRecorder {
 	v.t.Helper()
 	r := httptest.NewRequestWithContext(v.t.Context(), method, path, strings.NewReader(body))
-	r.RemoteAddr = v.from
+	r.RemoteAddr = v.clientAddr
 	for i := 0; i < len(header); i += 2 {
 		r.Header.Set(header[i], header[i+1])
 	}
@@ -44,7 +44,7 @@ func (v *browser) request(method, path, body string, header ...string) *httptest
 		r.AddCookie(c)
 	}
 	w := httptest.NewRecorder()
-	NewServer(sourceOf(v.node), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
+	NewServer(newSource(v.node), "0.1.0", slog.New(slog.DiscardHandler)).handler.ServeHTTP(w, r)
 	for _, c := range w.Result().Cookies() {
 		if c.MaxAge < 0 {
 			delete(v.cookies, c.Name)
@@ -92,7 +92,7 @@ func TestSessionInvalidation(t *testing.T) {
 		},
 		"tags removed":    func(v *browser) { v.node.Apply(meta.UserTags{Name: "guest"}) },
 		"user deleted":    func(v *browser) { v.node.Apply(meta.UserDelete{Name: "guest"}) },
-		"remote address":  func(v *browser) { v.from = remoteAddr },
+		"remote address":  func(v *browser) { v.clientAddr = remoteAddr },
 		"new session key": func(v *browser) { v.node.Apply(meta.SettingPut{Name: meta.SessionKey, Value: "x"}) },
 		"expiry tampered with": func(v *browser) {
 			for _, c := range v.cookies {
@@ -204,7 +204,7 @@ func TestSessionKeyNotExposed(t *testing.T) {
 
 func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 	v := newBrowser(t)
-	v.from = remoteAddr
+	v.clientAddr = remoteAddr
 	v.login("watch")
 	v.wantStatus(200, "before")
 	v.node.Local = []string{"watch"}

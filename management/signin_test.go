@@ -13,23 +13,23 @@ import (
 
 // fakeProvider issues and renews tokens that expire after an hour.
 type fakeProvider struct {
-	tokens   map[string]mq.User
-	next     string
-	renewals int
-	failing  bool
+	tokens       map[string]mq.User
+	currentToken string
+	renewals     int
+	failRenewals bool
 }
 
 // expiringRights grants all rights until a given time.
 type expiringRights struct {
 	allowAll
-	ends time.Time
+	expiresAt time.Time
 }
 
-func (u expiringRights) Until() time.Time { return u.ends }
+func (u expiringRights) Until() time.Time { return u.expiresAt }
 
 func (p *fakeProvider) issue(token string) {
 	clear(p.tokens)
-	p.next, p.tokens[token] = token, mq.User{Name: "ann", Tags: []string{"monitoring"}, Rights: expiringRights{ends: time.Now().Add(time.Hour)}}
+	p.currentToken, p.tokens[token] = token, mq.User{Name: "ann", Tags: []string{"monitoring"}, Rights: expiringRights{expiresAt: time.Now().Add(time.Hour)}}
 }
 
 func (p *fakeProvider) Passwords() bool { return false }
@@ -40,15 +40,15 @@ func (p *fakeProvider) Begin(_ context.Context, back, state, _ string) (string, 
 
 func (p *fakeProvider) Finish(_ context.Context, _, code, _ string) (token, renewal string, err error) {
 	p.issue(code)
-	return p.next, "renew " + p.next, nil
+	return p.currentToken, "renew " + p.currentToken, nil
 }
 
 func (p *fakeProvider) Renew(_ context.Context, renewal string) (token, next string, err error) {
-	if p.renewals++; p.failing || renewal != "renew "+p.next {
+	if p.renewals++; p.failRenewals || renewal != "renew "+p.currentToken {
 		return "", "", errors.New("no")
 	}
-	p.issue(p.next + "+")
-	return p.next, "renew " + p.next, nil
+	p.issue(p.currentToken + "+")
+	return p.currentToken, "renew " + p.currentToken, nil
 }
 
 func TestSessionTokenRenewal(t *testing.T) {
@@ -72,10 +72,10 @@ func TestSessionTokenRenewal(t *testing.T) {
 		time.Sleep(time.Hour - renewBefore)
 		v.wantStatus(200, "shortly before the token expires")
 		v.wantStatus(200, "with the next token")
-		if p.next != "c+" || p.renewals != 1 {
-			t.Errorf("the token is %q after %d renewals, want c+ after one", p.next, p.renewals)
+		if p.currentToken != "c+" || p.renewals != 1 {
+			t.Errorf("the token is %q after %d renewals, want c+ after one", p.currentToken, p.renewals)
 		}
-		p.failing = true
+		p.failRenewals = true
 		time.Sleep(time.Hour - renewBefore)
 		v.wantStatus(200, "renewal fails while the token is still valid")
 	})

@@ -7,11 +7,11 @@ import (
 )
 
 func TestTrendsAddKeepsNewerRemovals(t *testing.T) {
-	deposed := &Removals{Present: 3, Removed: mq.Removals{mq.Expired: 1}}
-	for _, later := range []*Removals{{Present: 4, Removed: deposed.Removed}, {Present: 2, Removed: mq.Removals{mq.Expired: 2}}} {
-		for _, order := range [][2]*Removals{{deposed, later}, {later, deposed}, {nil, later}, {later, nil}} {
+	older := &Removals{Present: 3, Removed: mq.Removals{mq.Expired: 1}}
+	for _, newer := range []*Removals{{Present: 4, Removed: older.Removed}, {Present: 2, Removed: mq.Removals{mq.Expired: 2}}} {
+		for _, order := range [][2]*Removals{{older, newer}, {newer, older}, {nil, newer}, {newer, nil}} {
 			sum := Trends{RemovalsName: {Removals: order[0]}}.Add(Trends{RemovalsName: {Removals: order[1]}})
-			if got := sum.Removals(); got != later {
+			if got := sum.Removals(); got != newer {
 				t.Errorf("Add(%+v, %+v) = %+v, want the newer report", order[0], order[1], got)
 			}
 		}

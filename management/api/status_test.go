@@ -11,19 +11,19 @@ func allHealthy(string, uint64) bool { return true }
 
 func TestCriticalWhenOthersLackMajority(t *testing.T) {
 	for _, c := range []struct {
-		up       string // among the nodes a to e; a responds
-		replicas []string
-		want     bool
+		aliveNodes string // among the nodes a to e; a responds
+		replicas   []string
+		want       bool
 	}{
 		{"abc", []string{"a", "b", "c"}, false}, {"ab", []string{"a", "b", "c"}, true}, {"ab", []string{"b", "c", "d"}, false},
 		{"abcd", []string{"a", "b", "c", "d", "e"}, false}, {"abc", []string{"a", "b", "c", "d", "e"}, true}, {"a", []string{"a"}, false}, {"ab", []string{"a", "b"}, true},
 	} {
 		s := Status{NodeID: "a", Groups: []Group{{ID: 7, Replicas: c.replicas}}}
 		for _, id := range "abcde" {
-			s.Members = append(s.Members, Member{ID: string(id), Alive: bytes.ContainsRune([]byte(c.up), id)})
+			s.Members = append(s.Members, Member{ID: string(id), Alive: bytes.ContainsRune([]byte(c.aliveNodes), id)})
 		}
 		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
-			t.Errorf("up %s, replicas %q: Critical = %d", c.up, c.replicas, got)
+			t.Errorf("up %s, replicas %q: Critical = %d", c.aliveNodes, c.replicas, got)
 		}
 	}
 }
@@ -53,16 +53,16 @@ func TestCriticalCountsOnlyVoters(t *testing.T) {
 
 func TestCriticalSingleVoterInGrownCluster(t *testing.T) {
 	for _, c := range []struct {
-		name, asked string
-		replicas    []string
-		want        bool
+		name, respondingNode string
+		replicas             []string
+		want                 bool
 	}{
 		{"only voter, no other replicas", "a", []string{"a"}, true},
 		{"only voter, with non-voting replicas", "a", []string{"a", "b", "c"}, true},
 		{"non-voting replica", "b", []string{"a", "b", "c"}, true},
 		{"a node without a replica", "c", []string{"a", "b"}, false},
 	} {
-		s := Status{NodeID: c.asked, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},
+		s := Status{NodeID: c.respondingNode, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: true}}}
 		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
 			t.Errorf("%s: critical %d", c.name, got)

@@ -42,32 +42,32 @@ func TestArgumentsRoundTrip(t *testing.T) {
 		"plain string":       {Key: "k", Value: "v"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			from := &managementtest.Node{}
-			from.Bootstrap()
-			from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{f}})
-			from.Apply(meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "headers", Durable: true, Args: mq.Table{f}})
-			from.Bind("x", "q", "", f.Key, f.Value)
-			m, err := backup.Begin(t.Context(), from, "c", "1")
+			source := &managementtest.Node{}
+			source.Bootstrap()
+			source.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{f}})
+			source.Apply(meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "headers", Durable: true, Args: mq.Table{f}})
+			source.Bind("x", "q", "", f.Key, f.Value)
+			snapshot, err := backup.Begin(t.Context(), source, "c", "1")
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer m.Close(t.Context())
+			defer snapshot.Close(t.Context())
 			var file bytes.Buffer
-			if _, err := m.Write(t.Context(), &file); err != nil {
+			if _, err := snapshot.Write(t.Context(), &file); err != nil {
 				t.Fatal(err)
 			}
-			all, err := backup.Check(&file)
+			contents, err := backup.Check(&file)
 			if err != nil {
 				t.Fatal(err)
 			}
-			to := &argsRecorder{Node: &managementtest.Node{}}
-			p, err := definitions.ReadBackup(all.Definitions, to, "/")
+			target := &argsRecorder{Node: &managementtest.Node{}}
+			p, err := definitions.ReadBackup(contents.Definitions, target, "/")
 			if err == nil {
 				err = p.Apply(t.Context(), "ann")
 			}
-			original := from.View().Queue("/", "q").Args
-			if want := []mq.Table{original, original, original}; err != nil || !reflect.DeepEqual(to.args, want) {
-				t.Errorf("got %#v, %v; want %#v each time", to.args, err, original)
+			original := source.View().Queue("/", "q").Args
+			if want := []mq.Table{original, original, original}; err != nil || !reflect.DeepEqual(target.args, want) {
+				t.Errorf("got %#v, %v; want %#v each time", target.args, err, original)
 			}
 		})
 	}

@@ -11,12 +11,12 @@ import (
 	"warren/mq"
 )
 
-func stored(seq mq.Seq, body string) mq.Stored {
+func newStoredMessage(seq mq.Seq, body string) mq.Stored {
 	return mq.Stored{Seq: seq, Flags: 1, Priority: 3, ExpiryMs: 5000, Content: append(mq.NewContent("x", "k", []byte{0, 0}, len(body)), body...)}
 }
 
 // sampleBackup returns a backup of two queues, and its contents.
-func sampleBackup(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
+func sampleBackup(t *testing.T) (file []byte, queues []Queue, messages []mq.Stored) {
 	t.Helper()
 	var out bytes.Buffer
 	w := NewWriter(&out, 1000)
@@ -24,22 +24,22 @@ func sampleBackup(t *testing.T) (file []byte, queues []Queue, all []mq.Stored) {
 		t.Fatal(err)
 	}
 	queues = []Queue{{ID: 5, VHost: "/", Name: "q", Messages: 2}, {ID: 7, VHost: "v", Name: "late", Kind: KindDelayed, Messages: 1}}
-	all = []mq.Stored{stored(1, "a"), stored(4, strings.Repeat("b", 200)), stored(2, "")}
-	all[1].Delivered, all[1].Failed, all[1].Acquired, all[1].DueMs = true, 2, 3, 9000
-	for i := range all {
+	messages = []mq.Stored{newStoredMessage(1, "a"), newStoredMessage(4, strings.Repeat("b", 200)), newStoredMessage(2, "")}
+	messages[1].Delivered, messages[1].Failed, messages[1].Acquired, messages[1].DueMs = true, 2, 3, 9000
+	for i := range messages {
 		if i != 1 {
 			if err := w.Queue(&queues[i/2]); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := w.Message(&all[i]); err != nil {
+		if err := w.Message(&messages[i]); err != nil {
 			t.Fatal(err)
 		}
 	}
 	if n, err := w.End(); err != nil || n != 3 {
 		t.Fatal(n, err)
 	}
-	return out.Bytes(), queues, all
+	return out.Bytes(), queues, messages
 }
 
 func TestWriteReadRoundTrip(t *testing.T) {
@@ -78,9 +78,9 @@ func TestCheckDetectsTruncationAndCorruption(t *testing.T) {
 		if _, err := Check(bytes.NewReader(file[:n])); err == nil {
 			t.Fatalf("Check accepted a file truncated to %d bytes", n)
 		}
-		changed := bytes.Clone(file)
-		changed[n] ^= 1 << (n % 8)
-		if _, err := Check(bytes.NewReader(changed)); err == nil {
+		corrupted := bytes.Clone(file)
+		corrupted[n] ^= 1 << (n % 8)
+		if _, err := Check(bytes.NewReader(corrupted)); err == nil {
 			t.Fatalf("Check accepted a bit flip in byte %d", n)
 		}
 	}
@@ -106,14 +106,14 @@ func TestAbortedBackupReportsReason(t *testing.T) {
 }
 
 func TestRestorePreservesRemainingTTL(t *testing.T) {
-	file, queues, all := sampleBackup(t)
+	file, queues, messages := sampleBackup(t)
 	r, err := NewReader(bytes.NewReader(file))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for i, want := range []int64{104_000, 5000} { // 4 s of TTL remain; the delayed message stays due at 5 s
 		p := NewPiece(&r.Header, &queues[i])
-		p.Add(&all[0])
+		p.Add(&messages[0])
 		got, err := ReadPiece(p.Bytes())
 		if err != nil {
 			t.Fatal(err)

@@ -12,12 +12,12 @@ import (
 	"warren/mq/chunk"
 )
 
-func part(step, first uint64) stream.Part {
+func newPart(step, first uint64) stream.Part {
 	h := chunk.Header{Kind: chunk.Wire, FilterBytes: 16, Entries: 1, Records: 1, TimeMs: 900, Epoch: 2, First: first}
 	return stream.Part{Step: step, Chunk: chunk.Append(nil, h, []chunk.Record{{Data: chunk.AppendEntry(nil, []byte("m"))}})}
 }
 
-func write(h *Header, records []Record) []byte {
+func encodeBackup(h *Header, records []Record) []byte {
 	var out bytes.Buffer
 	w := h.Writer(&out) // a Buffer returns no errors
 	for _, x := range records {
@@ -44,9 +44,9 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := Check(bytes.NewReader(file))
-		if err != nil || all.Streams != streams || all.Messages != 3 {
-			t.Fatalf("%s: contents = %+v, %v; want 3 messages", name, all, err)
+		contents, err := Check(bytes.NewReader(file))
+		if err != nil || contents.Streams != streams || contents.Messages != 3 {
+			t.Fatalf("%s: contents = %+v, %v; want 3 messages", name, contents, err)
 		}
 		var records []Record
 		for n := 1; ; n++ { // a record is valid only until its Reader's next one
@@ -60,7 +60,7 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 			}
 			records = append(records, x)
 		}
-		if !bytes.Equal(write(&all.Header, records), file) {
+		if !bytes.Equal(encodeBackup(&contents.Header, records), file) {
 			t.Errorf("%s: rewritten file differs", name)
 		}
 	}
@@ -68,23 +68,23 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 
 func TestInvalidRecordsRejected(t *testing.T) {
 	q, s := &Queue{Name: "q"}, &Queue{Name: "s", Kind: KindStream}
-	command, wrong := stored(1, "c"), part(0, 5)
+	command, corruptPart := newStoredMessage(1, "c"), newPart(0, 5)
 	command.Flags |= queue.StreamCommand
-	wrong.Chunk[len(wrong.Chunk)-1]++
+	corruptPart.Chunk[len(corruptPart.Chunk)-1]++
 	for name, tt := range map[string]struct {
 		streams bool
 		queue   *Queue
 		records []Record
 		valid   bool
 	}{
-		"valid":               {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(1, 6))}}, true},
+		"valid":               {true, s, []Record{{Part: new(newPart(0, 5))}, {Part: new(newPart(1, 6))}}, true},
 		"stream in version 1": {false, s, nil, false},
 		"command":             {true, q, []Record{{Message: &command}}, false},
-		"message of a stream": {true, s, []Record{{Message: new(stored(1, "m"))}}, false},
-		"part of a queue":     {true, q, []Record{{Part: new(part(0, 5))}}, false},
-		"invalid chunk":       {true, s, []Record{{Part: &wrong}}, false},
-		"missing step":        {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(2, 6))}}, false},
-		"missing offset":      {true, s, []Record{{Part: new(part(0, 5))}, {Part: new(part(1, 7))}}, false},
+		"message of a stream": {true, s, []Record{{Message: new(newStoredMessage(1, "m"))}}, false},
+		"part of a queue":     {true, q, []Record{{Part: new(newPart(0, 5))}}, false},
+		"invalid chunk":       {true, s, []Record{{Part: &corruptPart}}, false},
+		"missing step":        {true, s, []Record{{Part: new(newPart(0, 5))}, {Part: new(newPart(2, 6))}}, false},
+		"missing offset":      {true, s, []Record{{Part: new(newPart(0, 5))}, {Part: new(newPart(1, 7))}}, false},
 	} {
 		h := NewHeader(1, tt.streams)
 		p := NewPiece(h, tt.queue)
@@ -95,9 +95,9 @@ func TestInvalidRecordsRejected(t *testing.T) {
 				p.Add(x.Message)
 			}
 		}
-		_, inFile := Check(bytes.NewReader(write(h, append([]Record{{Definitions: []byte("{}")}, {Queue: tt.queue}}, tt.records...))))
-		if _, inPiece := ReadPiece(p.Bytes()); (inFile == nil) != tt.valid || (inPiece == nil) != tt.valid {
-			t.Errorf("%s: in a file %v, in a piece %v", name, inFile, inPiece)
+		_, fileErr := Check(bytes.NewReader(encodeBackup(h, append([]Record{{Definitions: []byte("{}")}, {Queue: tt.queue}}, tt.records...))))
+		if _, pieceErr := ReadPiece(p.Bytes()); (fileErr == nil) != tt.valid || (pieceErr == nil) != tt.valid {
+			t.Errorf("%s: in a file %v, in a piece %v", name, fileErr, pieceErr)
 		}
 	}
 }

@@ -26,15 +26,15 @@ func mustRead(t *testing.T, b *Budget, user, body string, kind Kind) (release fu
 
 func TestOversizedBodyRejectedAndReleased(t *testing.T) {
 	var b Budget
-	wide := `{"x":[` + strings.Repeat(`{"":0},`, 100_000) + `0]}`
-	for want, body := range map[string]string{"values": wide, "bytes": payload(limit + 100)} {
+	manyValues := `{"x":[` + strings.Repeat(`{"":0},`, 100_000) + `0]}`
+	for want, body := range map[string]string{"values": manyValues, "bytes": payload(limit + 100)} {
 		for _, kind := range []Kind{Object, Command} {
 			if _, _, err := b.Read(t.Context(), "ann", strings.NewReader(body), limit, kind); err == nil || !strings.HasSuffix(err.Error(), want) {
 				t.Errorf("kind %d: %v, want too many %s", kind, err, want)
 			}
 		}
 	}
-	mustRead(t, &b, "ann", wide, File)()
+	mustRead(t, &b, "ann", manyValues, File)()
 	if b.receivedBytes != 0 || b.parsedBytes != 0 || len(b.receivedByUser) != 0 {
 		t.Errorf("still charged: %d received, %d parsed, users %v", b.receivedBytes, b.parsedBytes, b.receivedByUser)
 	}
@@ -43,16 +43,16 @@ func TestOversizedBodyRejectedAndReleased(t *testing.T) {
 func TestLargeBodiesAreSerialized(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var b Budget
-		large := payload(limit)
-		release := mustRead(t, &b, "ann", large, File)
+		largeBody := payload(limit)
+		release := mustRead(t, &b, "ann", largeBody, File)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, _, err := b.Read(ctx, "bob", strings.NewReader(large), limit, Object); !errors.Is(err, ErrBusy) {
+		if _, _, err := b.Read(ctx, "bob", strings.NewReader(largeBody), limit, Object); !errors.Is(err, ErrBusy) {
 			t.Fatalf("a second large body: %v, want ErrBusy", err)
 		}
 		done := make(chan error, 1)
 		go func() {
-			_, _, err := b.Read(t.Context(), "bob", strings.NewReader(large), limit, Object)
+			_, _, err := b.Read(t.Context(), "bob", strings.NewReader(largeBody), limit, Object)
 			done <- err
 		}()
 		synctest.Wait()
@@ -72,21 +72,21 @@ func TestStalledClientChargedForSentBytesOnly(t *testing.T) {
 		var b Budget
 		rest, w := io.Pipe()
 		defer w.Close()
-		stall := func(clients int, sent string) {
+		startStalledClients := func(clients int, sentPrefix string) {
 			for range clients {
-				go b.Read(t.Context(), "ann", io.MultiReader(strings.NewReader(sent), rest), limit, Object)
+				go b.Read(t.Context(), "ann", io.MultiReader(strings.NewReader(sentPrefix), rest), limit, Object)
 				synctest.Wait()
 			}
 		}
-		large := payload(limit)
-		stall(20, large[:100_000])
-		mustRead(t, &b, "ann", large, Object)()
-		stall(10, large)
-		if _, _, err := b.Read(t.Context(), "ann", strings.NewReader(large), limit, Object); !errors.Is(err, ErrBusy) {
+		largeBody := payload(limit)
+		startStalledClients(20, largeBody[:100_000])
+		mustRead(t, &b, "ann", largeBody, Object)()
+		startStalledClients(10, largeBody)
+		if _, _, err := b.Read(t.Context(), "ann", strings.NewReader(largeBody), limit, Object); !errors.Is(err, ErrBusy) {
 			t.Errorf("beyond the user's share: %v, want ErrBusy", err)
 		}
 		mustRead(t, &b, "ann", payload(smallBytes), Object)()
-		mustRead(t, &b, "bob", large, Object)()
+		mustRead(t, &b, "bob", largeBody, Object)()
 		w.CloseWithError(io.ErrUnexpectedEOF)
 	})
 }
@@ -95,12 +95,12 @@ func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const clients = 16
 		var b Budget
-		large := strings.Repeat(" ", limit)
-		gate, open := io.Pipe()
+		largeBody := strings.Repeat(" ", limit)
+		gate, gateWriter := io.Pipe()
 		done := make(chan error, clients)
 		for range clients { // the first halves of the bodies fill the user's limit, so no body can complete within the limit
 			go func() {
-				body := io.MultiReader(strings.NewReader(large[:limit/2]), gate, strings.NewReader(large[limit/2:]))
+				body := io.MultiReader(strings.NewReader(largeBody[:limit/2]), gate, strings.NewReader(largeBody[limit/2:]))
 				_, release, err := b.Read(t.Context(), "ann", body, limit, File)
 				if err == nil {
 					release()
@@ -109,7 +109,7 @@ func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		open.Close()
+		gateWriter.Close()
 		for range clients {
 			if err := <-done; err != nil {
 				t.Error(err)

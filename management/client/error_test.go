@@ -12,14 +12,14 @@ import (
 
 func TestDataDirHintOnlyForDefaultAddress(t *testing.T) {
 	dir := t.TempDir()
-	for wanted, hint := range map[string]bool{"": true, "127.0.0.1:15672": false} {
-		nodes, err := (&Nodes{Wanted: wanted, DataDir: dir}).Find()
+	for nodeOption, wantHint := range map[string]bool{"": true, "127.0.0.1:15672": false} {
+		nodes, err := (&Nodes{Wanted: nodeOption, DataDir: dir}).Find()
 		if err != nil {
 			t.Fatal(err)
 		}
 		text := explainDialError(nodes[0], &net.OpError{Op: "dial", Err: errors.New("refused")}).Error()
-		if strings.Contains(text, dir) != hint || strings.Contains(text, "--data-dir") != hint {
-			t.Errorf("--node %q: %s", wanted, text)
+		if strings.Contains(text, dir) != wantHint || strings.Contains(text, "--data-dir") != wantHint {
+			t.Errorf("--node %q: %s", nodeOption, text)
 		}
 	}
 }
@@ -29,10 +29,10 @@ func TestTLSErrorAdvice(t *testing.T) {
 	srv.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
 	srv.StartTLS()
 	defer srv.Close()
-	for wanted, want := range map[string]string{srv.Listener.Addr().String(): "Use --node " + srv.URL, srv.URL: "SSL_CERT_FILE"} {
-		n := Nodes{Wanted: wanted, DataDir: t.TempDir()}
+	for nodeOption, want := range map[string]string{srv.Listener.Addr().String(): "Use --node " + srv.URL, srv.URL: "SSL_CERT_FILE"} {
+		n := Nodes{Wanted: nodeOption, DataDir: t.TempDir()}
 		if err := n.Alive(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("--node %s: got %v, want %q", wanted, err, want)
+			t.Errorf("--node %s: got %v, want %q", nodeOption, err, want)
 		}
 	}
 }

@@ -28,17 +28,17 @@ func TestListAndCloseConnections(t *testing.T) {
 		t.Errorf("closed %q, want %q", n.Closed, want)
 	}
 	n.Closed = nil
-	inVHost, open := 0, 0
+	wantAttempts, wantClosed := 0, 0
 	for _, c := range n.Open {
 		if c.VHost == "/" {
-			inVHost++
+			wantAttempts++
 		}
 		if c.VHost == "/" && c.State != "gone" {
-			open++
+			wantClosed++
 		}
 	}
-	if m := n.Do(t, "close_all_connections", "all go").Message; m != fmt.Sprintf("Closed %d connections", open) || len(n.Closed) != inVHost {
-		t.Errorf("message = %q, want close attempts on %d connections", m, inVHost)
+	if m := n.Do(t, "close_all_connections", "all go").Message; m != fmt.Sprintf("Closed %d connections", wantClosed) || len(n.Closed) != wantAttempts {
+		t.Errorf("message = %q, want close attempts on %d connections", m, wantAttempts)
 	}
 	n.Closed = nil
 	n.Do(t, "close_all_connections", "bye", "--global=true", "--limit=1")

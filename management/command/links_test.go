@@ -17,7 +17,7 @@ func TestShovelSetListDelete(t *testing.T) {
 	if _, err := n.Execute(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {
 		t.Errorf("invalid JSON: error %v", err)
 	}
-	for _, remove := range [][]string{{"delete_shovel", "s"}, {"clear_parameter", "shovel", "s"}} {
+	for _, removeCommand := range [][]string{{"delete_shovel", "s"}, {"clear_parameter", "shovel", "s"}} {
 		n.Do(t, "set_parameter", "shovel", "s", `{"src-uri": "amqp://u:s3cret@a"}`)
 		if got := fmt.Sprint(n.Do(t, "list_parameters").Rows); got != `[map[component:shovel name:s value:{"src-uri":"amqp://u:s3cret@a"}]]` {
 			t.Errorf("listed %s", got)
@@ -25,9 +25,9 @@ func TestShovelSetListDelete(t *testing.T) {
 		if got := fmt.Sprint(n.Do(t, "list_parameters", "--redact=true").Rows); strings.Contains(got, "s3cret") {
 			t.Errorf("redacted %s", got)
 		}
-		n.Do(t, remove[0], remove[1:]...)
-		if _, err := n.Execute(t.Context(), remove[0], remove[1:]...); err == nil {
-			t.Errorf("%s succeeds twice", remove[0])
+		n.Do(t, removeCommand[0], removeCommand[1:]...)
+		if _, err := n.Execute(t.Context(), removeCommand[0], removeCommand[1:]...); err == nil {
+			t.Errorf("%s succeeds twice", removeCommand[0])
 		}
 	}
 }
@@ -35,18 +35,18 @@ func TestShovelSetListDelete(t *testing.T) {
 func TestRestartFederationLinkByID(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
-	failed := api.LinkID{Kind: link.ExchangeFederation, VHost: "/", Name: "x", Upstream: "b"}
+	failedID := api.LinkID{Kind: link.ExchangeFederation, VHost: "/", Name: "x", Upstream: "b"}
 	n.Links.All = []api.LinkStatus{
 		{ID: api.LinkID{Kind: link.Shovel, VHost: "/", Name: "s"}, State: api.LinkTerminated},
 		{ID: api.LinkID{Kind: link.ExchangeFederation, VHost: "/", Name: "x", Upstream: "a"}, State: api.LinkRunning},
-		{ID: failed, State: api.LinkTerminated},
+		{ID: failedID, State: api.LinkTerminated},
 	}
 	rows := n.Do(t, "federation_status", "--only-down=true").Rows
 	if len(rows) != 1 {
 		t.Fatalf("listed %v", rows)
 	}
 	n.Do(t, "restart_federation_link", rows[0]["id"].(string))
-	if !slices.Equal(n.Links.Restarted, []api.LinkID{failed}) {
+	if !slices.Equal(n.Links.Restarted, []api.LinkID{failedID}) {
 		t.Errorf("restarted %v", n.Links.Restarted)
 	}
 }

@@ -29,21 +29,21 @@ func TestSetAndListPolicies(t *testing.T) {
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{{Key: "x-max-length", Value: int32(8)}}})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "lost", Durable: true, Group: 1})
 	rows := n.Do(t, "list_queues", "name", "messages", "message_bytes", "message_bytes_persistent", "messages_persistent").Rows
-	lost, q := rows[0], rows[1]
+	leaderlessRow, row := rows[0], rows[1]
 	for column, want := range map[string]any{
 		"name": "q", "messages": 7.0, "messages_persistent": 7.0, "message_bytes": 700.0, "message_bytes_persistent": 700.0, "messages_ready": 5.0, "messages_unacknowledged": 2.0, "consumers": 1.0, "leader": "node1",
 		"state": "running", "type": "classic", "policy": "a", "operator_policy": "o",
 		"effective_policy_definition": `{"dead-letter-exchange":"x","max-length":4}`,
 	} {
-		if q[column] != want {
-			t.Errorf("%s is %v, want %v", column, q[column], want)
+		if row[column] != want {
+			t.Errorf("%s is %v, want %v", column, row[column], want)
 		}
 	}
-	if a := fmt.Sprint(q["arguments"]); a != "[[x-max-length signedint 8]]" {
+	if a := fmt.Sprint(row["arguments"]); a != "[[x-max-length signedint 8]]" {
 		t.Errorf("arguments are %s", a)
 	}
-	if _, known := lost["messages"]; known || lost["state"] != "down" {
-		t.Errorf("queue without a leader = %v, want state down and no counts", lost)
+	if _, hasCount := leaderlessRow["messages"]; hasCount || leaderlessRow["state"] != "down" {
+		t.Errorf("queue without a leader = %v, want state down and no counts", leaderlessRow)
 	}
 	n.Do(t, "clear_operator_policy", "o")
 	n.Do(t, "delete_queue", "q", "--if-empty=true")

@@ -19,14 +19,14 @@ import (
 	"warren/management/client"
 )
 
-// startingNode starts a fake node that fails the given number of readiness checks, and returns its URL.
-func startingNode(t *testing.T, reason string, checks int32) (url string) {
+// startUnreadyNode starts a fake node that fails the given number of readiness checks, and returns its URL.
+func startUnreadyNode(t *testing.T, reason string, failedChecks int32) (url string) {
 	var probes atomic.Int32
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/readyz" {
 			probes.Add(1)
 		}
-		if r.URL.Path != "/healthz" && checks > 0 && probes.Load() <= checks {
+		if r.URL.Path != "/healthz" && failedChecks > 0 && probes.Load() <= failedChecks {
 			w.WriteHeader(http.StatusServiceUnavailable)
 			fmt.Fprintf(w, `{"reason":%q}`, reason)
 			return
@@ -53,19 +53,19 @@ func writeControlFile(t *testing.T, dir, url string) {
 
 // hookWriter calls a function on its first write.
 type hookWriter struct {
-	text  strings.Builder
-	first func()
+	text         strings.Builder
+	onFirstWrite func()
 }
 
 func (w *hookWriter) Write(b []byte) (int, error) {
-	if w.text.Len() == 0 && w.first != nil {
-		w.first()
+	if w.text.Len() == 0 && w.onFirstWrite != nil {
+		w.onFirstWrite()
 	}
 	return w.text.Write(b)
 }
 
-// restoreEmpty restores an empty backup through the node of a data directory.
-func restoreEmpty(ctx context.Context, dir string, out *hookWriter) error {
+// restoreEmptyBackup restores an empty backup through the node of a data directory.
+func restoreEmptyBackup(ctx context.Context, dir string, out *hookWriter) error {
 	return restoreDefinitions(ctx, "{}", Line{Nodes: client.Nodes{DataDir: dir}, Out: out})
 }
 
@@ -86,8 +86,8 @@ func restoreDefinitions(ctx context.Context, text string, l Line) error {
 func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 	const a, b = `{"vhost":"a","component":"shovel","name":"s"}`, `{"vhost":"b","component":"federation-upstream","name":"u"}`
 	for _, tt := range []struct {
-		options           map[string]string
-		imported, warning string
+		options                 map[string]string
+		wantImport, wantWarning string
 	}{
 		{nil, "", "shovel 's' in vhost 'a', federation-upstream 'u' in vhost 'b'"},
 		{map[string]string{"links": "true"}, `{"parameters":[` + a + "," + b + "]}", ""},
@@ -110,26 +110,26 @@ func TestRestoreActivatesLinksOnlyOnRequest(t *testing.T) {
 		})
 		srv.Close()
 		close(imports)
-		if imported := <-imports; err != nil || imported != tt.imported || !strings.Contains(warning, tt.warning) || (warning == "") != (tt.warning == "") {
+		if imported := <-imports; err != nil || imported != tt.wantImport || !strings.Contains(warning, tt.wantWarning) || (warning == "") != (tt.wantWarning == "") {
 			t.Errorf("%v: imported %q, warned %q, error %v", tt.options, imported, warning, err)
 		}
 	}
 }
 
 func TestRestoreWaitsForDataDirectory(t *testing.T) {
-	dir, url := filepath.Join(t.TempDir(), "fresh"), startingNode(t, "the cluster is not formed", 2)
-	out := &hookWriter{first: func() { writeControlFile(t, dir, url) }}
-	if err := restoreEmpty(t.Context(), dir, out); err != nil || !strings.HasPrefix(out.text.String(), "Waiting up to ") {
+	dir, url := filepath.Join(t.TempDir(), "fresh"), startUnreadyNode(t, "the cluster is not formed", 2)
+	out := &hookWriter{onFirstWrite: func() { writeControlFile(t, dir, url) }}
+	if err := restoreEmptyBackup(t.Context(), dir, out); err != nil || !strings.HasPrefix(out.text.String(), "Waiting up to ") {
 		t.Errorf("got %v, with the output %q", err, &out.text)
 	}
 }
 
 func TestRestoreDoesNotWaitForStartedNode(t *testing.T) {
-	for reason, checks := range map[string]int32{"ready": 0, api.InMaintenance: 100, api.AppStopped: 100} {
+	for reason, failedChecks := range map[string]int32{"ready": 0, api.InMaintenance: 100, api.AppStopped: 100} {
 		dir, out := t.TempDir(), &hookWriter{}
-		writeControlFile(t, dir, startingNode(t, reason, checks))
-		err := restoreEmpty(t.Context(), dir, out)
-		if (err == nil) != (checks == 0) || strings.Contains(out.text.String(), "Waiting") {
+		writeControlFile(t, dir, startUnreadyNode(t, reason, failedChecks))
+		err := restoreEmptyBackup(t.Context(), dir, out)
+		if (err == nil) != (failedChecks == 0) || strings.Contains(out.text.String(), "Waiting") {
 			t.Errorf("%s: got %v, with the output %q", reason, err, &out.text)
 		}
 	}
@@ -139,7 +139,7 @@ func TestRestoreErrorNamesDataDirectory(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	dir := filepath.Join(t.TempDir(), "typo")
-	if err := restoreEmpty(ctx, dir, &hookWriter{}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "--data-dir") {
+	if err := restoreEmptyBackup(ctx, dir, &hookWriter{}); err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "--data-dir") {
 		t.Errorf("error = %v, want the directory and --data-dir in it", err)
 	}
 }

@@ -16,16 +16,16 @@ func TestAwaitExitHonorsContext(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cancelled, cancel := context.WithCancel(t.Context())
+	cancelledCtx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := awaitExit(cancelled, p.Process.Pid); err == nil || !strings.Contains(err.Error(), "did not exit in time") {
+	if err := awaitExit(cancelledCtx, p.Process.Pid); err == nil || !strings.Contains(err.Error(), "did not exit in time") {
 		t.Errorf("running process: err = %v, want a timeout", err)
 	}
 	in.Close()
 	if err := p.Wait(); err != nil {
 		t.Fatal(err)
 	}
-	if err := awaitExit(cancelled, p.Process.Pid); err != nil {
+	if err := awaitExit(cancelledCtx, p.Process.Pid); err != nil {
 		t.Errorf("exited process: err = %v, want nil", err)
 	}
 }

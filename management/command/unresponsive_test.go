@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-func unresponsive(t *testing.T, n *managementtest.Node, args ...string) (names []string) {
+func listUnresponsive(t *testing.T, n *managementtest.Node, args ...string) (names []string) {
 	t.Helper()
 	for _, r := range n.Do(t, "list_unresponsive_queues", args...).Rows {
 		names = append(names, fmt.Sprint(r["name"], " in ", r["pid"]))
@@ -22,21 +22,21 @@ func unresponsive(t *testing.T, n *managementtest.Node, args ...string) (names [
 func TestUnresponsiveQueuesWithoutLeader(t *testing.T) {
 	n := &managementtest.Node{}
 	n.DeclareIn("q", 1)
-	if got := unresponsive(t, n); len(got) != 0 {
+	if got := listUnresponsive(t, n); len(got) != 0 {
 		t.Errorf("unresponsive = %q, want none", got)
 	}
 	n.Apply(meta.GroupSet{ID: 2, Replicas: []mq.NodeID{"b2"}})
 	n.DeclareIn("lost", 2) // the fake has no leader for it
 	n.DeclareIn("lost too", 2)
-	if got, want := unresponsive(t, n), []string{"lost in group 2", "lost too in group 2"}; !slices.Equal(got, want) {
+	if got, want := listUnresponsive(t, n), []string{"lost in group 2", "lost too in group 2"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	n.Counts.NodeID = "a1"
-	if got := unresponsive(t, n, "--local=true"); len(got) != 0 {
+	if got := listUnresponsive(t, n, "--local=true"); len(got) != 0 {
 		t.Errorf("node without group 2: unresponsive = %q, want none", got)
 	}
 	n.Counts.NodeID = "b2"
-	if got := unresponsive(t, n, "--local=true"); len(got) != 2 {
+	if got := listUnresponsive(t, n, "--local=true"); len(got) != 2 {
 		t.Errorf("node with group 2: unresponsive = %q, want two queues", got)
 	}
 }
@@ -45,7 +45,7 @@ func TestUnresponsiveQueuesTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := &managementtest.Node{}
 		n.DeclareIn("hung", 1) // the fake blocks until the context ends
-		if got, want := unresponsive(t, n, "--queue-timeout=2"), []string{"hung in group 1"}; !slices.Equal(got, want) {
+		if got, want := listUnresponsive(t, n, "--queue-timeout=2"), []string{"hung in group 1"}; !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	})
@@ -60,7 +60,7 @@ func TestUnresponsiveQueuesSkipsDeletedQueue(t *testing.T) {
 			n.Apply(meta.QueueDelete{VHost: "/", Name: "lost"})
 		}
 	}
-	if got := unresponsive(t, n); len(got) != 0 {
+	if got := listUnresponsive(t, n); len(got) != 0 {
 		t.Errorf("unresponsive = %q, want none", got)
 	}
 }

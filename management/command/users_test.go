@@ -38,15 +38,15 @@ func TestChangePasswordKeepOld(t *testing.T) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
-	rotate := func(password, keep string) error {
-		_, err := n.Execute(t.Context(), "change_password", "bob", password, "--keep-old="+keep)
+	rotatePassword := func(password, keepOld string) error {
+		_, err := n.Execute(t.Context(), "change_password", "bob", password, "--keep-old="+keepOld)
 		return err
 	}
-	if err := rotate("b", "soon"); err == nil || !strings.Contains(err.Error(), "--keep-old: 'soon' is neither") {
+	if err := rotatePassword("b", "soon"); err == nil || !strings.Contains(err.Error(), "--keep-old: 'soon' is neither") {
 		t.Errorf("error = %v, want an invalid --keep-old error", err)
 	}
 	wantOldPasswords("")
-	if err := rotate("b", "7d"); err != nil || !n.View().User("bob").CheckPassword("b") {
+	if err := rotatePassword("b", "7d"); err != nil || !n.View().User("bob").CheckPassword("b") {
 		t.Error(err)
 	}
 	wantOldPasswords("bob true true")
@@ -59,7 +59,7 @@ func TestChangePasswordKeepOld(t *testing.T) {
 		t.Errorf("clear_old_password error = %v, want a missing old password error", err)
 	}
 	n.Do(t, "change_password", "bob", "a")
-	if err := rotate("b", "forever"); err != nil {
+	if err := rotatePassword("b", "forever"); err != nil {
 		t.Error(err)
 	}
 	wantOldPasswords("bob false true")

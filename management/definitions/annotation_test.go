@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-func atLevel(level int) *managementtest.Node {
+func newNodeAtLevel(level int) *managementtest.Node {
 	n := &managementtest.Node{}
 	n.Bootstrap()
 	n.Apply(meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)})
@@ -22,7 +22,7 @@ func atLevel(level int) *managementtest.Node {
 }
 
 func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
-	n := atLevel(meta.LevelGiven - 1)
+	n := newNodeAtLevel(meta.LevelGiven - 1)
 	mustImport(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
 		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
@@ -44,25 +44,25 @@ func TestMismatchedAnnotationIgnored(t *testing.T) {
 }
 
 func TestBackupPreservesAnnotation(t *testing.T) {
-	from, to := atLevel(meta.LevelGiven), atLevel(meta.LevelGiven)
-	args := definitions.QueueArguments(from.View(), "/", mq.Table{{Key: "x-max-length", Value: "5"}})
-	from.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: args})
-	from.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: "ha-mode", Value: "all"}}}})
-	file, err := json.Marshal(definitions.ExportForBackup(from.View()))
+	source, target := newNodeAtLevel(meta.LevelGiven), newNodeAtLevel(meta.LevelGiven)
+	args := definitions.QueueArguments(source.View(), "/", mq.Table{{Key: "x-max-length", Value: "5"}})
+	source.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: args})
+	source.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "p", ApplyTo: meta.ApplyToAll, Definition: mq.Table{{Key: "ha-mode", Value: "all"}}}})
+	file, err := json.Marshal(definitions.ExportForBackup(source.View()))
 	if want := `"arguments":{"x-max-length":5},"as_given":{"x-max-length":"5"}`; err != nil || !strings.Contains(string(file), want) {
 		t.Fatalf("%s lacks %s: %v", file, want, err)
 	}
-	plan, err := definitions.ReadBackup(file, to, "/")
+	plan, err := definitions.ReadBackup(file, target, "/")
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := plan.Apply(t.Context(), "guest"); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := strings.Join(to.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
+	if got, want := strings.Join(target.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
-	if to.View().Policy("/", "p") == nil {
+	if target.View().Policy("/", "p") == nil {
 		t.Errorf("policy with a mirroring key was skipped: %v", plan.Skipped)
 	}
 }
@@ -84,9 +84,9 @@ func TestLongAnnotationReadInLinearTime(t *testing.T) {
 		args = append(args, mq.Field{Key: strconv.Itoa(100_000 + i)})
 		annotation = append(annotation, mq.Field{Key: strconv.Itoa(200_000 + i)})
 	}
-	began := time.Now()
-	shown := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)})
-	if took := time.Since(began); len(shown) != len(args) || took > 5*time.Second {
-		t.Errorf("%d of %d arguments were shown after %v", len(shown), len(args), took)
+	start := time.Now()
+	got := definitions.GivenArguments(&meta.Queue{Args: meta.WithGiven(args, annotation)})
+	if elapsed := time.Since(start); len(got) != len(args) || elapsed > 5*time.Second {
+		t.Errorf("%d of %d arguments were shown after %v", len(got), len(args), elapsed)
 	}
 }

@@ -17,13 +17,13 @@ import (
 // slowNode records whether two declarations have overlapped.
 type slowNode struct {
 	*managementtest.Node
-	running    atomic.Int32
+	inFlight   atomic.Int32
 	overlapped atomic.Bool
 }
 
 func (n *slowNode) Declare(context.Context, string, string, mq.Op) error {
-	defer n.running.Add(-1)
-	if n.running.Add(1) > 1 {
+	defer n.inFlight.Add(-1)
+	if n.inFlight.Add(1) > 1 {
 		n.overlapped.Store(true)
 	}
 	time.Sleep(time.Millisecond)

@@ -14,8 +14,8 @@ import (
 	"warren/management/managementtest"
 )
 
-// fromRabbitMQ is a file as exported by RabbitMQ, including fields that Warren ignores.
-const fromRabbitMQ = `{"rabbit_version":"4.3.0","rabbitmq_definition_format":"cluster",
+// rabbitMQExport is a file as exported by RabbitMQ, including fields that Warren ignores.
+const rabbitMQExport = `{"rabbit_version":"4.3.0","rabbitmq_definition_format":"cluster",
 "users":[{"hashing_algorithm":"rabbit_password_hashing_sha256","limits":{"max-channels":7},"name":"bob","password_hash":"aGFzaA==","tags":["management"]},
 {"hashing_algorithm":"rabbit_password_hashing_sha512","limits":[],"name":"old","password_hash":"","tags":"a, b"}],
 "vhosts":[{"description":"d","limits":[],"metadata":{"description":"d","tags":["t"]},"name":"v","tags":["t"],"default_queue_type":"quorum"}],
@@ -31,7 +31,7 @@ const fromRabbitMQ = `{"rabbit_version":"4.3.0","rabbitmq_definition_format":"cl
 
 func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 	n := &managementtest.Node{}
-	n.Do(t, "import_definitions", fromRabbitMQ)
+	n.Do(t, "import_definitions", rabbitMQExport)
 	want := []string{
 		"warren-ctl declares in v {Name:x Type:topic",
 		"warren-ctl declares in v {Name:q Passive:false Durable:true Exclusive:false AutoDelete:false",
@@ -46,16 +46,16 @@ func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 		}
 	}
 	reply := n.Do(t, "export_definitions")
-	var got, read definitions.File
+	var got, original definitions.File
 	if err := json.Unmarshal([]byte(reply.Message), &got); err != nil {
 		t.Fatal(err)
 	}
-	if err := json.Unmarshal([]byte(strings.Replace(fromRabbitMQ, `"a, b"`, `["a","b"]`, 1)), &read); err != nil {
+	if err := json.Unmarshal([]byte(strings.Replace(rabbitMQExport, `"a, b"`, `["a","b"]`, 1)), &original); err != nil {
 		t.Fatal(err)
 	}
-	if !reflect.DeepEqual(got.Permissions[:1], read.Permissions) || !reflect.DeepEqual(got.TopicPermissions, read.TopicPermissions) ||
-		!reflect.DeepEqual(got.GlobalParameters, read.GlobalParameters) || !reflect.DeepEqual(got.Policies, read.Policies) {
-		t.Errorf("got  %+v\nwant %+v", got, read)
+	if !reflect.DeepEqual(got.Permissions[:1], original.Permissions) || !reflect.DeepEqual(got.TopicPermissions, original.TopicPermissions) ||
+		!reflect.DeepEqual(got.GlobalParameters, original.GlobalParameters) || !reflect.DeepEqual(got.Policies, original.Policies) {
+		t.Errorf("got  %+v\nwant %+v", got, original)
 	}
 	if h := got.VHosts[len(got.VHosts)-1]; h.Description != "d" || h.Metadata.Description != "d" || h.Metadata.DefaultQueueType != "quorum" || string(h.Limits) != `{"max-queues":9}` {
 		t.Errorf("vhost %+v", h)
@@ -116,25 +116,25 @@ func TestImportUserPasswords(t *testing.T) {
 }
 
 func TestImportClearsPassword(t *testing.T) {
-	from, to := &managementtest.Node{}, &managementtest.Node{}
-	from.Bootstrap()
-	from.Apply(meta.UserPut{Name: "guest", Tags: []string{"administrator"}})
-	mustImport(t, to, `{"users":[{"name":"guest","password":"guest"}]}`)
-	mustImport(t, to, exportJSON(t, from))
-	if to.View().User("guest").CheckPassword("guest") {
+	source, target := &managementtest.Node{}, &managementtest.Node{}
+	source.Bootstrap()
+	source.Apply(meta.UserPut{Name: "guest", Tags: []string{"administrator"}})
+	mustImport(t, target, `{"users":[{"name":"guest","password":"guest"}]}`)
+	mustImport(t, target, exportJSON(t, source))
+	if target.View().User("guest").CheckPassword("guest") {
 		t.Error("the default password is still valid")
 	}
-	if output := mustImport(t, to, `{"users":[{"name":"guest","password_hash":""}]}`, "--dry-run=true"); output != "Nothing was changed." {
+	if output := mustImport(t, target, `{"users":[{"name":"guest","password_hash":""}]}`, "--dry-run=true"); output != "Nothing was changed." {
 		t.Errorf("second import: output = %q, want no changes", output)
 	}
 }
 
 func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
-	from, to := &managementtest.Node{}, &managementtest.Node{}
-	from.DeclareIn("old", 1)
-	from.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
-	mustImport(t, to, exportJSON(t, from))
-	if got, want := strings.Join(to.Declared, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
+	source, target := &managementtest.Node{}, &managementtest.Node{}
+	source.DeclareIn("old", 1)
+	source.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
+	mustImport(t, target, exportJSON(t, source))
+	if got, want := strings.Join(target.Declared, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 }
@@ -160,13 +160,13 @@ func TestImportKeepsOmittedFields(t *testing.T) {
 	mustImport(t, n, `{"users":[{"name":"bob","password":"s3cret","tags":["management"],"limits":{"max-channels":7}}],
 		"vhosts":[{"name":"v","description":"d","tags":["t"],"default_queue_type":"quorum"}],
 		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{"max-queues":9}}]}`)
-	first := exportJSON(t, n)
+	firstExport := exportJSON(t, n)
 	if output := mustImport(t, n, `{"users":[{"name":"bob","limits":{}}],"vhosts":[{"name":"v"}],
 		"parameters":[{"component":"vhost-limits","name":"limits","vhost":"v","value":{}}]}`, "--dry-run=true"); output != "Nothing was changed." {
 		t.Errorf("dry run output = %q, want no changes", output)
 	}
 	mustImport(t, n, `{"users":[{"name":"bob","limits":{"max-connections":3}}],"vhosts":[{"name":"v","metadata":{"description":"new"}}]}`)
-	want := strings.NewReplacer(`{"max-channels":7}`, `{"max-channels":7,"max-connections":3}`, `"description":"d"`, `"description":"new"`).Replace(first)
+	want := strings.NewReplacer(`{"max-channels":7}`, `{"max-channels":7,"max-connections":3}`, `"description":"d"`, `"description":"new"`).Replace(firstExport)
 	if got := exportJSON(t, n); got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
@@ -215,9 +215,9 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 
 func TestDryRunListsOnlyMissingObjects(t *testing.T) {
 	n := &managementtest.Node{} // the fake Declare creates nothing
-	mustImport(t, n, fromRabbitMQ)
+	mustImport(t, n, rabbitMQExport)
 	want := "Create: exchange 'x' in vhost 'v'\nCreate: queue 'q' in vhost 'v'\nCreate: binding from 'x' to 'q' in vhost 'v' with routing key '#'\nNothing was changed."
-	if output := mustImport(t, n, fromRabbitMQ, "--dry-run=true"); output != want {
+	if output := mustImport(t, n, rabbitMQExport, "--dry-run=true"); output != want {
 		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 }

@@ -11,7 +11,7 @@ const dryRun = "--dry-run=true"
 
 func TestDryRunOfOwnExportIsEmpty(t *testing.T) {
 	n := &managementtest.Node{}
-	mustImport(t, n, fromRabbitMQ)
+	mustImport(t, n, rabbitMQExport)
 	n.Apply(meta.UserPut{Name: "guest", PasswordHash: meta.HashPassword([4]byte{1, 2, 3, 4}, "guest")}) // the default algorithm, unnamed
 	n.Do(t, "set_global_parameter", "g", `{"b": 1.0, "a": ["<", 12345678901234567890]}`)
 	n.DeclareIn("q", 1)

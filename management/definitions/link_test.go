@@ -45,8 +45,8 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	if err != nil || len(p.Skipped) != 1 {
 		t.Fatalf("Import at startup: %+v, %v", p, err)
 	}
-	if all := definitions.Links(n.View(), "/"); len(all) != 1 || all[0].Name != "u" {
-		t.Errorf("imported %v, want only the upstream", all)
+	if links := definitions.Links(n.View(), "/"); len(links) != 1 || links[0].Name != "u" {
+		t.Errorf("imported %v, want only the upstream", links)
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 func TestPasswordValidators(t *testing.T) {
 	for _, c := range []struct {
-		rules              definitions.Passwords
+		config             definitions.Passwords
 		accepted, rejected string
 	}{
 		{definitions.Passwords{BytesMin: 9, Regexp: "^x"}, "short", "-"},
@@ -22,14 +22,14 @@ func TestPasswordValidators(t *testing.T) {
 		{definitions.Passwords{Validator: definitions.MatchRegexp, Regexp: "[0-9]"}, "a1b", "ab"},
 		{definitions.Passwords{Validator: definitions.MatchRegexp, Regexp: "^(?=.*[a-z])(?=.*[0-9]).{8,}$"}, "abcdefg1", "abcdefgh"},
 	} {
-		if err := c.rules.Validate(); err != nil {
-			t.Errorf("Validate(%+v) = %v, want nil", c.rules, err)
+		if err := c.config.Validate(); err != nil {
+			t.Errorf("Validate(%+v) = %v, want nil", c.config, err)
 		}
-		if p, err := c.rules.New(c.accepted); err != nil || c.accepted != "" && !p.Matches(c.accepted) {
-			t.Errorf("%+v: %q was rejected: %+v, %v", c.rules, c.accepted, p, err)
+		if p, err := c.config.New(c.accepted); err != nil || c.accepted != "" && !p.Matches(c.accepted) {
+			t.Errorf("%+v: %q was rejected: %+v, %v", c.config, c.accepted, p, err)
 		}
-		if p, err := c.rules.New(c.rejected); c.rejected != "-" && err == nil {
-			t.Errorf("%+v: %q was accepted: %+v", c.rules, c.rejected, p)
+		if p, err := c.config.New(c.rejected); c.rejected != "-" && err == nil {
+			t.Errorf("%+v: %q was accepted: %+v", c.config, c.rejected, p)
 		}
 	}
 }
@@ -53,8 +53,8 @@ func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rules := definitions.Passwords{Algorithm: algorithm}
-		p, other := rules.Hash("a"), rules.Hash("a")
+		config := definitions.Passwords{Algorithm: algorithm}
+		p, other := config.Hash("a"), config.Hash("a")
 		if p.Algorithm != algorithm || !p.Matches("a") || p.Matches("b") || p.Hash == other.Hash {
 			t.Errorf("%s: %+v and %+v", name, p, other)
 		}
@@ -68,12 +68,12 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 	n := &managementtest.Node{}
 	hash := func(password string) string { return n.PasswordConfig.Hash(password).Hash }
 	mustImport(t, n, `{"users":[{"name":"ann","password":"a"},{"name":"bob","password":"b"}]}`)
-	soon := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
-	n.Apply(meta.PasswordRotate{Name: "ann", PasswordHash: hash("new"), UntilMs: soon})
+	expiryMs := time.Now().Add(time.Hour).Truncate(time.Second).UnixMilli()
+	n.Apply(meta.PasswordRotate{Name: "ann", PasswordHash: hash("new"), UntilMs: expiryMs})
 	n.Apply(meta.PasswordRotate{Name: "bob", PasswordHash: hash("new")})
 	for _, m := range []*managementtest.Node{{}, n} {
 		mustImport(t, m, exportJSON(t, n))
-		for user, want := range map[string]meta.OldPassword{"ann": {UntilMs: soon}, "bob": {}} {
+		for user, want := range map[string]meta.OldPassword{"ann": {UntilMs: expiryMs}, "bob": {}} {
 			old := m.View().OldPassword(user, 0)
 			if old == nil || old.UntilMs != want.UntilMs || !old.Matches(user[:1]) || !m.View().User(user).CheckPassword("new") {
 				t.Errorf("%s: old password = %+v, want the exported one", user, old)
@@ -106,9 +106,9 @@ func TestParseUntil(t *testing.T) {
 
 // A hash cannot be validated, because its password is unknown.
 func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
-	rules := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
-	n := &managementtest.Node{PasswordConfig: rules}
-	mustImport(t, n, `{"users":[{"name":"ann","password":"swordfish"},{"name":"bob","password_hash":"`+rules.Hash("b").Hash+`"}]}`)
+	config := definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
+	n := &managementtest.Node{PasswordConfig: config}
+	mustImport(t, n, `{"users":[{"name":"ann","password":"swordfish"},{"name":"bob","password_hash":"`+config.Hash("b").Hash+`"}]}`)
 	m := &managementtest.Node{}
 	mustImport(t, m, exportJSON(t, n))
 	for user, password := range map[string]string{"ann": "swordfish", "bob": "b"} {

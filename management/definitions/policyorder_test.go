@@ -22,22 +22,22 @@ const interleavedPolicies = `{"vhosts":[{"name":"a"},{"name":"b"}],
 {"vhost":"b","name":"b-limit","pattern":"","definition":{"max-length-bytes":1}},
 {"vhost":"a","name":"a-exempt","pattern":"s","priority":1,"definition":{"max-length-bytes":1000}}]}`
 
-// orderNode records the changes in their order: the vhost of a policy, and "" for any other change.
-type orderNode struct {
+// orderRecorder records the changes in their order: the vhost of a policy, and "" for any other change.
+type orderRecorder struct {
 	*managementtest.Node
 	vhosts []string
 }
 
-func (n *orderNode) AdministerAll(ctx context.Context, all []meta.Op) (int, error) {
-	for _, op := range all {
+func (n *orderRecorder) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	for _, op := range ops {
 		p, _ := op.(meta.PolicySet)
 		n.vhosts = append(n.vhosts, p.VHost)
 	}
-	return n.Node.AdministerAll(ctx, all)
+	return n.Node.AdministerAll(ctx, ops)
 }
 
 func TestVHostPoliciesImportedConsecutively(t *testing.T) {
-	n := &orderNode{Node: &managementtest.Node{}}
+	n := &orderRecorder{Node: &managementtest.Node{}}
 	if _, err := definitions.Import(t.Context(), n, []byte(interleavedPolicies)); err != nil {
 		t.Fatal(err)
 	}

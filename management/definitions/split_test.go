@@ -9,7 +9,7 @@ import (
 	"warren/management/definitions"
 )
 
-const toSplit = `{
+const sampleDefinitions = `{
 	"users": [{"name": "ann"}], "vhosts": [{"name": "a"}, {"name": "b"}],
 	"permissions": [{"user": "ann", "vhost": "a"}], "global_parameters": [{"name": "g"}],
 	"parameters": [{"vhost": "a", "component": "vhost-limits", "name": "limits"}],
@@ -18,27 +18,27 @@ const toSplit = `{
 	"bindings": [{"vhost": "a", "source": "x", "destination": "q", "destination_type": "queue"},
 		{"vhost": "a", "source": "amq.topic", "destination": "q", "destination_type": "queue"}]}`
 
-// namesIn lists the entries of a piece: by name, permissions by user, bindings by source.
-func namesIn(t *testing.T, p definitions.Piece) string {
+// entryNames lists the entries of a piece: by name, permissions by user, bindings by source.
+func entryNames(t *testing.T, p definitions.Piece) string {
 	var sections map[string][]map[string]string
 	if err := json.Unmarshal(p.File, &sections); err != nil {
 		t.Fatal(err)
 	}
-	var all []string
+	var names []string
 	for _, entries := range sections {
 		for _, e := range entries {
 			switch {
 			case e["source"] != "":
-				all = append(all, e["source"]+">")
+				names = append(names, e["source"]+">")
 			case e["user"] != "":
-				all = append(all, e["user"]+"!")
+				names = append(names, e["user"]+"!")
 			default:
-				all = append(all, e["name"])
+				names = append(names, e["name"])
 			}
 		}
 	}
-	slices.Sort(all)
-	return strings.Join(all, " ")
+	slices.Sort(names)
+	return strings.Join(names, " ")
 }
 
 func TestSplitIncludesDependencies(t *testing.T) {
@@ -51,10 +51,10 @@ func TestSplitIncludesDependencies(t *testing.T) {
 		"vhost":  {new("b"), nil, "b | b q"},
 		"queues": {new("a"), []string{"r", "q"}, "a r | a q x x> | a amq.topic> q"},
 	} {
-		pieces, err := definitions.Split([]byte(toSplit), 1, c.vhost, c.queues)
+		pieces, err := definitions.Split([]byte(sampleDefinitions), 1, c.vhost, c.queues)
 		var got []string
 		for _, p := range pieces {
-			got = append(got, namesIn(t, p))
+			got = append(got, entryNames(t, p))
 		}
 		if err != nil || strings.Join(got, " | ") != c.want {
 			t.Errorf("%s: got %q, %v", name, strings.Join(got, " | "), err)
@@ -64,7 +64,7 @@ func TestSplitIncludesDependencies(t *testing.T) {
 
 func TestSplitRejectsUnknownNames(t *testing.T) {
 	for vhost, want := range map[string]string{"c": "it has no vhost 'c'", "b": "it has no queue 'r' in vhost 'b'"} {
-		if _, err := definitions.Split([]byte(toSplit), 1, &vhost, []string{"r"}); err == nil || err.Error() != want {
+		if _, err := definitions.Split([]byte(sampleDefinitions), 1, &vhost, []string{"r"}); err == nil || err.Error() != want {
 			t.Errorf("got %v, want %s", err, want)
 		}
 	}

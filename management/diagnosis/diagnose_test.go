@@ -34,8 +34,8 @@ func (s *State) setCertificates(c ...api.Certificate) {
 	s.Nodes[0].Listeners = []api.Listener{{Certificates: c}}
 }
 
-// check compares the headline, then each finding with its command.
-func check(t *testing.T, s *State, want ...string) {
+// wantDiagnosis compares the headline, then each finding with its command.
+func wantDiagnosis(t *testing.T, s *State, want ...string) {
 	t.Helper()
 	r := Diagnose(s)
 	got := []string{fmt.Sprint(r.Level, ": ", r.Headline.Text)}
@@ -55,7 +55,7 @@ func check(t *testing.T, s *State, want ...string) {
 }
 
 func TestClusterFindings(t *testing.T) {
-	const allOK, lastSpare = "ok: All is well: 3 nodes, 7 queues.", " The cluster works, but the loss of another node can stop it."
+	const allOK, noToleranceSuffix = "ok: All is well: 3 nodes, 7 queues.", " The cluster works, but the loss of another node can stop it."
 	const day = 24 * time.Hour
 	for _, c := range []struct {
 		name   string
@@ -66,7 +66,7 @@ func TestClusterFindings(t *testing.T) {
 		{"healthy", 3, func(*State) {}, []string{allOK}},
 		{"one node", 1, func(s *State) { s.QueueCount = 1 }, []string{"ok: All is well: 1 node, 1 queue."}},
 		{"one of three nodes down", 3, func(s *State) { s.stopNode(3, 36) }, []string{
-			"warning: node3 has been unreachable for 36 s." + lastSpare, "warning node_down: = $ warren ctl await_online_nodes 3"}},
+			"warning: node3 has been unreachable for 36 s." + noToleranceSuffix, "warning node_down: = $ warren ctl await_online_nodes 3"}},
 		{"node without queue groups down", 5, func(s *State) { s.stopNode(5, 600) }, []string{
 			"warning: node5 has been unreachable for 10 min. The cluster works, and tolerates the loss of 1 more node.",
 			"warning node_down: = $ warren ctl await_online_nodes 5"}},
@@ -86,7 +86,7 @@ func TestClusterFindings(t *testing.T) {
 			"critical: No majority: only 2 of 5 nodes are reachable. Publishing and logins have stopped. Messages in durable queues are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 3"}},
 		{"a replaced node", 4, func(s *State) { s.stopNode(3, 60); s.Members[3].Name = "node3" }, []string{
-			"warning: node3 has been unreachable for 60 s." + lastSpare, "warning node_down: = $ warren ctl forget_cluster_node node3"}},
+			"warning: node3 has been unreachable for 60 s." + noToleranceSuffix, "warning node_down: = $ warren ctl forget_cluster_node node3"}},
 		{"no leader", 3, func(s *State) { s.Groups[1].Leader = "" }, []string{
 			"critical: 1 Raft group has a majority but no leader.", "critical no_leader: = $ warren ctl status"}},
 		{"elections after a start", 3, func(s *State) { s.Groups[1].Leader, s.Groups[2].Leader, s.Nodes[2].UptimeMs = "", "", 2000 }, []string{
@@ -130,64 +130,64 @@ func TestClusterFindings(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := healthyState(c.nodes)
 			c.change(s)
-			check(t, s, c.want...)
+			wantDiagnosis(t, s, c.want...)
 		})
 	}
 }
 
 func TestForgetNodeAdvisedOnlyWithMajority(t *testing.T) {
-	mentions := func(s *State) bool {
+	advisesForget := func(s *State) bool {
 		return slices.ContainsFunc(Diagnose(s).Findings, func(f Finding) bool { return strings.Contains(f.Advice+f.Command, "forget_cluster_node") })
 	}
 	s := healthyState(3)
 	s.stopNode(3, 30)
-	if !mentions(s) {
+	if !advisesForget(s) {
 		t.Error("with a majority, the advice lacks forget_cluster_node")
 	}
 	s.stopNode(2, 3)
-	if mentions(s) {
+	if advisesForget(s) {
 		t.Error("without a majority, the advice has forget_cluster_node")
 	}
 }
 
-// minute returns one minute of steps that all equal s.
-func minute(s Step) []Step {
+// minuteOfSteps returns one minute of steps that all equal s.
+func minuteOfSteps(s Step) []Step {
 	s.Seconds = api.TickSeconds
 	return slices.Repeat([]Step{s}, windowSeconds/api.TickSeconds)
 }
 
 func TestQueueFindings(t *testing.T) {
-	const allOK, one = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
-	const consumers = " $ warren ctl list_consumers -p shop"
-	holding := minute(Step{Ready: 50, Unacked: 10})
+	const allOK, oneWarning = "ok: All is well: 3 nodes, 7 queues.", "warning: The cluster is healthy. 1 thing needs attention."
+	const listConsumersSuffix = " $ warren ctl list_consumers -p shop"
+	unackedSteps := minuteOfSteps(Step{Ready: 50, Unacked: 10})
 	for _, c := range []struct {
 		name string
 		q    Queue
 		want []string
 	}{
-		{"consumers keep up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
-		{"consumers fall behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minute(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
-			one, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100." + consumers}},
-		{"consumers fall behind with uneven traffic", Queue{Consumers: 1, Ready: 135, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{
-			one, "warning falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135." + consumers}},
-		{"consumers catch up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minute(Step{Ready: 81, Acked: 8})}, []string{allOK}},
-		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minute(Step{Acked: 8})}, []string{allOK}},
-		{"nearly constant backlog", Queue{Consumers: 1, Ready: 1015, Steps: minute(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
-		{"stuck", Queue{Consumers: 1, Ready: 50, Unacked: 10, Trend: 1, Steps: holding}, []string{
-			one, "warning stuck_consumers: Consumers of q are stuck: they hold 10 messages and acknowledge none. Ready: 50." + consumers}},
-		{"stuck without a prefetch limit", Queue{Consumers: 1, Unacked: 70, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{
-			one, "warning stuck_consumers: Consumers of q are stuck: they hold 70 messages and acknowledge none. Ready: 0." + consumers}},
-		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, holding...)}, []string{allOK}},
-		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(holding[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
-		{"not stuck while consumers reject", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minute(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
-		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minute(Step{Unacked: 1})}, []string{allOK}},
-		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: holding[:3]}, []string{allOK}},
-		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minute(Step{})}, []string{
-			one, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
-		{"deep without a consumer", Queue{Ready: 1000}, []string{one, "warning no_consumer: Queue q has no consumer. Ready: 1000."}},
+		{"consumers keep up", Queue{Consumers: 1, Ready: 3, Unacked: 10, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 30, Acked: 30})}, []string{allOK}},
+		{"consumers fall behind", Queue{Consumers: 1, Ready: 1100, Unacked: 10, Trend: 4.02, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 10, Acked: 10})}, []string{
+			oneWarning, "warning falling_behind: Consumers of q are falling behind by 4/s. Ready: 1100." + listConsumersSuffix}},
+		{"consumers fall behind with uneven traffic", Queue{Consumers: 1, Ready: 135, Steps: minuteOfSteps(Step{Ready: 81, Acked: 8})}, []string{
+			oneWarning, "warning falling_behind: Consumers of q are falling behind by 0.9/s. Ready: 135." + listConsumersSuffix}},
+		{"consumers catch up", Queue{Consumers: 1, Ready: 135, Trend: -5, Steps: minuteOfSteps(Step{Ready: 81, Acked: 8})}, []string{allOK}},
+		{"one burst", Queue{Consumers: 1, Ready: 900, Steps: minuteOfSteps(Step{Acked: 8})}, []string{allOK}},
+		{"nearly constant backlog", Queue{Consumers: 1, Ready: 1015, Steps: minuteOfSteps(Step{Ready: 1000, Acked: 8})}, []string{allOK}},
+		{"stuck", Queue{Consumers: 1, Ready: 50, Unacked: 10, Trend: 1, Steps: unackedSteps}, []string{
+			oneWarning, "warning stuck_consumers: Consumers of q are stuck: they hold 10 messages and acknowledge none. Ready: 50." + listConsumersSuffix}},
+		{"stuck without a prefetch limit", Queue{Consumers: 1, Unacked: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{
+			oneWarning, "warning stuck_consumers: Consumers of q are stuck: they hold 70 messages and acknowledge none. Ready: 0." + listConsumersSuffix}},
+		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, unackedSteps...)}, []string{allOK}},
+		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(unackedSteps[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
+		{"not stuck while consumers reject", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
+		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1})}, []string{allOK}},
+		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: unackedSteps[:3]}, []string{allOK}},
+		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minuteOfSteps(Step{})}, []string{
+			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
+		{"deep without a consumer", Queue{Ready: 1000}, []string{oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 1000."}},
 		{"shallow without a consumer", Queue{Ready: 999}, []string{allOK}},
 		{"reconnecting consumer", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
-		{"polled", Queue{Ready: 5000, Steps: append(minute(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
+		{"polled", Queue{Ready: 5000, Steps: append(minuteOfSteps(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
 		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
 		{"dead letters", Queue{DeadLetters: true, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
 		{"growing dead-letter queue", Queue{DeadLetters: true, Ready: 325, Trend: 1}, []string{
@@ -197,7 +197,7 @@ func TestQueueFindings(t *testing.T) {
 			s := healthyState(3)
 			c.q.Name = Name{"shop", "q"}
 			s.Queues = []Queue{c.q}
-			check(t, s, c.want...)
+			wantDiagnosis(t, s, c.want...)
 		})
 	}
 }
@@ -219,13 +219,13 @@ func TestHeadlineCountsOmittedFindings(t *testing.T) {
 	}
 }
 
-func TestLoadsAreTheDeepestThenTheBusiestQueues(t *testing.T) {
+func TestTopQueuesSortedByDepthThenRate(t *testing.T) {
 	s := healthyState(3)
 	s.Queues = []Queue{
-		{Name: Name{"/", "idle"}, Steps: minute(Step{})},
-		{Name: Name{"/", "busy"}, Ready: 2, Steps: minute(Step{Ready: 2, Taken: 50})},
-		{Name: Name{"/", "busiest"}, Steps: minute(Step{Acked: 500})},
-		{Name: Name{"/", "slow"}, Ready: 240, Steps: minute(Step{Acked: 10})},
+		{Name: Name{"/", "idle"}, Steps: minuteOfSteps(Step{})},
+		{Name: Name{"/", "busy"}, Ready: 2, Steps: minuteOfSteps(Step{Ready: 2, Taken: 50})},
+		{Name: Name{"/", "busiest"}, Steps: minuteOfSteps(Step{Acked: 500})},
+		{Name: Name{"/", "slow"}, Ready: 240, Steps: minuteOfSteps(Step{Acked: 10})},
 	}
 	var got []string
 	for _, l := range Diagnose(s).Queues {

@@ -21,39 +21,39 @@ import (
 // fakeCluster has the same statistics for all its queues, and for all its vhosts and exchanges.
 type fakeCluster struct {
 	managementtest.Node
-	queue, other    api.Trends
-	oldNode         bool // it counts no unroutable messages by exchange
-	rankDelay       time.Duration
-	ranks, examined atomic.Int64
+	queueTrends, otherTrends  api.Trends
+	isOldVersion              bool // it counts no unroutable messages by exchange
+	rankDelay                 time.Duration
+	rankCalls, examinedQueues atomic.Int64
 }
 
 func (c *fakeCluster) Rank(context.Context, string) map[mq.QueueID]float64 {
-	c.ranks.Add(1)
+	c.rankCalls.Add(1)
 	time.Sleep(c.rankDelay)
-	all := map[mq.QueueID]float64{}
+	ranks := map[mq.QueueID]float64{}
 	for q := range c.View().AllQueues() {
-		all[q.ID] = 1
+		ranks[q.ID] = 1
 	}
-	return all
+	return ranks
 }
 
-func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
+func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (trends []api.Trends) {
 	for _, ref := range refs {
 		switch {
 		case ref.Kind == api.ObjectQueue:
-			c.examined.Add(1)
-			all = append(all, c.queue)
-		case ref.Kind == api.ObjectVHost || ref.Name == "amq.topic" && !c.oldNode:
-			all = append(all, c.other)
+			c.examinedQueues.Add(1)
+			trends = append(trends, c.queueTrends)
+		case ref.Kind == api.ObjectVHost || ref.Name == "amq.topic" && !c.isOldVersion:
+			trends = append(trends, c.otherTrends)
 		default:
-			all = append(all, nil)
+			trends = append(trends, nil)
 		}
 	}
-	return all
+	return trends
 }
 
 func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
-	c := &fakeCluster{queue: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
+	c := &fakeCluster{queueTrends: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
 	c.Counts.NodeID = "a1"
 	c.Cluster = api.Status{Members: []api.Member{{ID: "a1", Name: "node1", Alive: true}}, Groups: []api.Group{{ID: 1, Leader: "a1", Replicas: []string{"a1"}}}}
 	c.Bootstrap()
@@ -63,8 +63,8 @@ func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
 	return c, &diagnosis.Doctor{Status: c, History: c}
 }
 
-// examine returns the kind and the object of each finding.
-func examine(t *testing.T, c *fakeCluster, d *diagnosis.Doctor, user, tag, vhost string) (found []string) {
+// collectFindings returns the kind and the object of each finding.
+func collectFindings(t *testing.T, c *fakeCluster, d *diagnosis.Doctor, user, tag, vhost string) (findings []string) {
 	t.Helper()
 	visibility := &role.Visibility{View: c.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: c.MayUse, ContextErr: t.Context().Err}
 	r, err := d.Examine(t.Context(), visibility.FilteredView(), vhost)
@@ -72,9 +72,9 @@ func examine(t *testing.T, c *fakeCluster, d *diagnosis.Doctor, user, tag, vhost
 		t.Fatal(err)
 	}
 	for _, f := range r.Findings {
-		found = append(found, strings.TrimSpace(fmt.Sprint(f.Kind, " ", f.Object)))
+		findings = append(findings, strings.TrimSpace(fmt.Sprint(f.Kind, " ", f.Object)))
 	}
-	return found
+	return findings
 }
 
 func wantFindings(t *testing.T, got []string, want ...string) {
@@ -89,28 +89,28 @@ func TestFindingsFilteredByRoleAndVHost(t *testing.T) {
 	c.Apply(meta.QueueDeclare{VHost: "/", Name: "secret", Durable: true, Group: 1, Args: mq.Table{
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"},
 	}})
-	c.other = api.Trends{"drop_unroutable": {Past: []int64{0, 2}}}
+	c.otherTrends = api.Trends{"drop_unroutable": {Past: []int64{0, 2}}}
 	c.Apply(meta.UserPut{Name: "ann"})
 	c.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "own"})
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer own", "no_consumer secret", "unroutable amq.topic", "dead_letters dead")
-	wantFindings(t, examine(t, c, d, "guest", "administrator", "other"))
-	wantFindings(t, examine(t, c, d, "ann", "restricted-management", ""), "no_consumer own")
-	wantFindings(t, examine(t, c, d, "stranger", "monitoring", ""))
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "no_consumer own", "no_consumer secret", "unroutable amq.topic", "dead_letters dead")
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", "other"))
+	wantFindings(t, collectFindings(t, c, d, "ann", "restricted-management", ""), "no_consumer own")
+	wantFindings(t, collectFindings(t, c, d, "stranger", "monitoring", ""))
 
-	c.queue, c.oldNode, c.Cluster.Groups[0].Replicas = nil, true, []string{"a1", "b", "c"}
-	wantFindings(t, examine(t, c, d, "ann", "restricted-management", ""), "queue_unavailable own")
-	wantFindings(t, examine(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable /")
+	c.queueTrends, c.isOldVersion, c.Cluster.Groups[0].Replicas = nil, true, []string{"a1", "b", "c"}
+	wantFindings(t, collectFindings(t, c, d, "ann", "restricted-management", ""), "queue_unavailable own")
+	wantFindings(t, collectFindings(t, c, d, "ann", "management", ""), "queue_unavailable dead", "queue_unavailable own", "queue_unavailable secret", "unroutable /")
 }
 
 func TestFindingsFromSamples(t *testing.T) {
 	c, d := newCluster("q")
-	ten := api.Trend{Now: 10, Past: slices.Repeat([]int64{10}, 12)}
-	c.queue = api.Trends{"consumers": {Now: 1}, "messages_ready": ten, "messages_unacknowledged": ten}
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "stuck_consumers q")
-	c.queue["ack"] = api.Trend{Late: 1} // since the latest sample
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""))
-	c.queue["consumers"] = api.Trend{Now: 1, State: &api.QueueState{Backlog: &api.Backlog{Trend: api.Growing, Rate: 4}}}
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "falling_behind q")
+	constantTrend := api.Trend{Now: 10, Past: slices.Repeat([]int64{10}, 12)}
+	c.queueTrends = api.Trends{"consumers": {Now: 1}, "messages_ready": constantTrend, "messages_unacknowledged": constantTrend}
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "stuck_consumers q")
+	c.queueTrends["ack"] = api.Trend{Late: 1} // since the latest sample
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""))
+	c.queueTrends["consumers"] = api.Trend{Now: 1, State: &api.QueueState{Backlog: &api.Backlog{Trend: api.Growing, Rate: 4}}}
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "falling_behind q")
 }
 
 func TestShortlistSharedAndBounded(t *testing.T) {
@@ -120,10 +120,10 @@ func TestShortlistSharedAndBounded(t *testing.T) {
 			c.DeclareIn(fmt.Sprint(i), 1)
 		}
 		for range 2 {
-			examine(t, c, d, "guest", "administrator", "")
+			collectFindings(t, c, d, "guest", "administrator", "")
 		}
 		time.Sleep(time.Hour)
-		if ranks, examined := c.ranks.Load(), c.examined.Load(); ranks != 3 || examined != 2*300 {
+		if ranks, examined := c.rankCalls.Load(), c.examinedQueues.Load(); ranks != 3 || examined != 2*300 {
 			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 3 and 600", ranks, examined)
 		}
 	})
@@ -133,9 +133,9 @@ func TestSlowRankingServesNextRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, d := newCluster("q")
 		c.rankDelay = 1500 * time.Millisecond
-		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "incomplete")
+		wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "incomplete")
 		time.Sleep(5 * time.Second)
-		wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "no_consumer q")
+		wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "no_consumer q")
 		time.Sleep(c.rankDelay)
 	})
 }
@@ -143,7 +143,7 @@ func TestSlowRankingServesNextRequest(t *testing.T) {
 func TestLostMajorityHidesQueueFindings(t *testing.T) {
 	c, d := newCluster("q")
 	c.Cluster.Groups = append(c.Cluster.Groups, api.Group{Replicas: []string{"a1", "b", "c"}})
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "majority_lost")
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "majority_lost")
 }
 
 func TestLinkFindingsFilteredByRoleAndVHost(t *testing.T) {
@@ -151,7 +151,7 @@ func TestLinkFindingsFilteredByRoleAndVHost(t *testing.T) {
 	d.Links = &managementtest.Links{All: []api.LinkStatus{
 		{ID: api.LinkID{Kind: "shovel", VHost: "/", Name: "orders"}, State: api.LinkTerminated, Since: time.Now().Add(-time.Hour), Reason: "EOF"},
 	}}
-	wantFindings(t, examine(t, c, d, "guest", "administrator", ""), "link_down orders")
-	wantFindings(t, examine(t, c, d, "guest", "administrator", "other"))
-	wantFindings(t, examine(t, c, d, "guest", "management", ""))
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "link_down orders")
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", "other"))
+	wantFindings(t, collectFindings(t, c, d, "guest", "management", ""))
 }

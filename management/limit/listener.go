@@ -94,10 +94,10 @@ func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 			protectedCount++
 		}
 	}
-	spareProtected := protectedCount <= limit/2
+	exemptProtected := protectedCount <= limit/2
 	for o := range l.conns {
 		switch {
-		case o.waitStart.IsZero() || o.totalWait(now) < evictionGracePeriod || o.protected && spareProtected:
+		case o.waitStart.IsZero() || o.totalWait(now) < evictionGracePeriod || o.protected && exemptProtected:
 		case slowest == nil, slowest.serving && !o.serving, slowest.serving == o.serving && o.totalWait(now) > slowest.totalWait(now):
 			slowest = o
 		}

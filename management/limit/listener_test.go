@@ -39,7 +39,7 @@ type testServer struct {
 func startServer(t *testing.T, o Options) *testServer {
 	s := &testServer{t: t, pipes: make(pipeListener, 1000), done: make(chan struct{})}
 	s.listener = NewListener(s.pipes, o)
-	large := make([]byte, 64<<10)
+	largeBody := make([]byte, 64<<10)
 	srv := &http.Server{ConnContext: s.listener.ConnContext, Handler: s.listener.Handler(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.RawQuery == "protected" {
 			Protect(r)
@@ -49,7 +49,7 @@ func startServer(t *testing.T, o Options) *testServer {
 		case "/work":
 			<-s.done
 		case "/large":
-			w.Write(large)
+			w.Write(largeBody)
 		}
 	}))}
 	go srv.Serve(s.listener)
@@ -61,26 +61,26 @@ func startServer(t *testing.T, o Options) *testServer {
 }
 
 // send opens a connection. In the background it writes text and then calls the functions.
-func (s *testServer) send(text string, then ...func(net.Conn)) net.Conn {
-	client, ours := net.Pipe()
+func (s *testServer) send(text string, followUps ...func(net.Conn)) net.Conn {
+	client, serverConn := net.Pipe()
 	s.t.Cleanup(func() { client.Close() })
-	s.pipes <- ours
+	s.pipes <- serverConn
 	go func() {
 		io.WriteString(client, text)
-		for _, do := range then {
-			do(client)
+		for _, followUp := range followUps {
+			followUp(client)
 		}
 	}()
 	return client
 }
 
-func (s *testServer) open() int {
+func (s *testServer) openConnections() int {
 	s.listener.mu.Lock()
 	defer s.listener.mu.Unlock()
 	return len(s.listener.conns)
 }
 
-func get(path string) string { return "GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n" }
+func getRequest(path string) string { return "GET " + path + " HTTP/1.1\r\nHost: x\r\n\r\n" }
 
 func readResponse(t *testing.T, c net.Conn) *http.Response {
 	t.Helper()
@@ -94,36 +94,36 @@ func readResponse(t *testing.T, c net.Conn) *http.Response {
 const partialRequest = "PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: 100000\r\n\r\n{"
 
 func TestSlowClientsAreEvicted(t *testing.T) {
-	wait := func(net.Conn) {}
-	drip := func(c net.Conn) {
+	doNothing := func(net.Conn) {}
+	writeSlowly := func(c net.Conn) {
 		for err := error(nil); err == nil; _, err = c.Write([]byte("a")) {
 			time.Sleep(evictionGracePeriod / 10)
 		}
 	}
-	for name, kind := range map[string]struct {
-		sends string
-		then  func(net.Conn)
+	for name, client := range map[string]struct {
+		request  string
+		followUp func(net.Conn)
 	}{
-		"silent":           {"", wait},
-		"dripping headers": {"GET / HTTP/1.1\r\nA: ", drip},
-		"stalled body":     {partialRequest, wait},
-		"dripping body":    {partialRequest, drip},
-		"idle":             {get("/"), func(c net.Conn) { io.Copy(io.Discard, c) }},
-		"not reading":      {get("/large"), wait},
-		"protected":        {get("/large?protected"), wait},
+		"silent":           {"", doNothing},
+		"dripping headers": {"GET / HTTP/1.1\r\nA: ", writeSlowly},
+		"stalled body":     {partialRequest, doNothing},
+		"dripping body":    {partialRequest, writeSlowly},
+		"idle":             {getRequest("/"), func(c net.Conn) { io.Copy(io.Discard, c) }},
+		"not reading":      {getRequest("/large"), doNothing},
+		"protected":        {getRequest("/large?protected"), doNothing},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				const limit = 8
 				s := startServer(t, Options{Connections: limit})
 				for range 3 * limit {
-					s.send(kind.sends, kind.then)
+					s.send(client.request, client.followUp)
 				}
 				time.Sleep(time.Second)
-				began := time.Now()
-				readResponse(t, s.send(get("/")))
-				if took := time.Since(began); took > 0 || s.open() != limit {
-					t.Errorf("the response took %v with %d open connections, want no time and %d", took, s.open(), limit)
+				start := time.Now()
+				readResponse(t, s.send(getRequest("/")))
+				if elapsed := time.Since(start); elapsed > 0 || s.openConnections() != limit {
+					t.Errorf("the response took %v with %d open connections, want no time and %d", elapsed, s.openConnections(), limit)
 				}
 			})
 		})
@@ -133,22 +133,22 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 func TestActiveRequestIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 1})
-		working, next := s.send(get("/work")), s.send(get("/"))
+		activeConn, nextConn := s.send(getRequest("/work")), s.send(getRequest("/"))
 		time.Sleep(time.Minute)
 		close(s.done)
-		readResponse(t, working)
-		readResponse(t, next)
+		readResponse(t, activeConn)
+		readResponse(t, nextConn)
 	})
 }
 
 func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
-		download := s.send(get("/large"))
+		download := s.send(getRequest("/large"))
 		time.Sleep(time.Second)
 		s.send("")
 		time.Sleep(time.Second)
-		readResponse(t, s.send(get("/")))
+		readResponse(t, s.send(getRequest("/")))
 		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {
 			t.Error(err)
 		}
@@ -158,10 +158,10 @@ func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
 func TestProtectedDownloadIsNotEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
-		download := s.send(get("/large?protected"))
+		download := s.send(getRequest("/large?protected"))
 		time.Sleep(time.Second)
 		s.send("")
-		readResponse(t, s.send(get("/")))
+		readResponse(t, s.send(getRequest("/")))
 		if _, err := io.Copy(io.Discard, readResponse(t, download).Body); err != nil {
 			t.Error(err)
 		}
@@ -171,14 +171,14 @@ func TestProtectedDownloadIsNotEvicted(t *testing.T) {
 func TestRequestAndPauseLimits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2, Requests: 2, Pause: 3 * time.Second})
-		c := s.send(get("/") + get("/"))
+		c := s.send(getRequest("/") + getRequest("/"))
 		if first, second := readResponse(t, c), readResponse(t, c); first.Close || !second.Close {
 			t.Errorf("closed after the first request: %v, after the second: %v", first.Close, second.Close)
 		}
-		began := time.Now()
+		start := time.Now()
 		io.Copy(io.Discard, s.send(partialRequest))
-		if time.Since(began) != 3*time.Second {
-			t.Errorf("a stalled body was cut off after %v, want 3s", time.Since(began))
+		if time.Since(start) != 3*time.Second {
+			t.Errorf("a stalled body was cut off after %v, want 3s", time.Since(start))
 		}
 	})
 }

@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-func TestRemovalCountersThatAreZeroHaveNoSeries(t *testing.T) {
+func TestZeroRemovalCountersOmitted(t *testing.T) {
 	n := newTestNode()
 	n.Led[2].Removals = api.Removals{Present: 7, Removed: mq.Removals{mq.Expired: 2}}
 	var b strings.Builder

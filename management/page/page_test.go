@@ -41,16 +41,16 @@ func TestCompressionAndTotalSize(t *testing.T) {
 	for name := range p.bundle().files {
 		compressed := get(p, Prefix+p.bundle().version+"/"+name, "Accept-Encoding", "gzip, br")
 		plain := get(p, Prefix+p.bundle().version+"/"+name)
-		sent := readAll(t, compressed.Body)
-		sum += len(sent)
+		content := readAll(t, compressed.Body)
+		sum += len(content)
 		if compressed.Header.Get("Content-Encoding") == "gzip" {
-			z, err := gzip.NewReader(strings.NewReader(sent))
+			z, err := gzip.NewReader(strings.NewReader(content))
 			if err != nil {
 				t.Fatal(err)
 			}
-			sent = readAll(t, z)
+			content = readAll(t, z)
 		}
-		if got := readAll(t, plain.Body); got != sent || got == "" || plain.Header.Get("Content-Encoding") != "" {
+		if got := readAll(t, plain.Body); got != content || got == "" || plain.Header.Get("Content-Encoding") != "" {
 			t.Errorf("%s: compressed and plain content differ", name)
 		}
 	}
@@ -66,8 +66,8 @@ func TestCacheHeaders(t *testing.T) {
 	if got := first.Header.Get("Cache-Control"); got != "no-cache" {
 		t.Errorf("index: Cache-Control = %q, want no-cache", got)
 	}
-	if again := get(p, "/", "If-None-Match", first.Header.Get("ETag")); again.StatusCode != 304 || readAll(t, again.Body) != "" {
-		t.Errorf("the same page again: %d, want 304 without a body", again.StatusCode)
+	if second := get(p, "/", "If-None-Match", first.Header.Get("ETag")); second.StatusCode != 304 || readAll(t, second.Body) != "" {
+		t.Errorf("the same page again: %d, want 304 without a body", second.StatusCode)
 	}
 	if got := get(p, Prefix+p.bundle().version+"/app.js").Header.Get("Cache-Control"); !strings.Contains(got, "immutable") {
 		t.Errorf("file of this build: Cache-Control = %q, want immutable", got)
@@ -80,7 +80,7 @@ func TestCacheHeaders(t *testing.T) {
 	}
 }
 
-var reference = regexp.MustCompile(`(?:href|src)="([^"]*)"`)
+var referencePattern = regexp.MustCompile(`(?:href|src)="([^"]*)"`)
 
 func TestNoExternalResources(t *testing.T) {
 	p := NewHandler()
@@ -93,7 +93,7 @@ func TestNoExternalResources(t *testing.T) {
 	if got := r.Header.Get("X-Content-Type-Options"); got != "nosniff" {
 		t.Errorf("X-Content-Type-Options is %q", got)
 	}
-	for _, m := range reference.FindAllStringSubmatch(readAll(t, r.Body), -1) {
+	for _, m := range referencePattern.FindAllStringSubmatch(readAll(t, r.Body), -1) {
 		if got := get(p, "/"+m[1]); got.StatusCode != 200 || !strings.Contains(got.Header.Get("Cache-Control"), "immutable") {
 			t.Errorf("the page refers to %s: %d", m[1], got.StatusCode)
 		}
@@ -116,15 +116,15 @@ var (
 	translationLine = regexp.MustCompile(`(?m)^\t'((?:[^'\\]|\\.)*)': '((?:[^'\\]|\\.)*)',$`)
 )
 
-// translations returns the Chinese texts by their English keys.
-func translations(t *testing.T, all map[string]*file) map[string]string {
+// loadTranslations returns the Chinese texts by their English keys.
+func loadTranslations(t *testing.T, bundleFiles map[string]*file) map[string]string {
 	chinese, definedIn := map[string]string{}, map[string]string{}
-	for name, f := range all {
+	for name, f := range bundleFiles {
 		subject, ok := strings.CutPrefix(name, "chinese/")
 		if !ok {
 			continue
 		}
-		if !strings.Contains(string(all["texts.js"].plain), "'"+strings.TrimSuffix(subject, ".js")+"',") {
+		if !strings.Contains(string(bundleFiles["texts.js"].plain), "'"+strings.TrimSuffix(subject, ".js")+"',") {
 			t.Errorf("%s is not among the subjects in texts.js", name)
 		}
 		for _, m := range translationLine.FindAllStringSubmatch(string(f.plain), -1) {
@@ -138,22 +138,22 @@ func translations(t *testing.T, all map[string]*file) map[string]string {
 }
 
 func TestChineseTranslationsComplete(t *testing.T) {
-	all := NewHandler().bundle().files
-	chinese := translations(t, all)
-	var used strings.Builder
+	bundleFiles := NewHandler().bundle().files
+	chinese := loadTranslations(t, bundleFiles)
+	var sources strings.Builder
 	templates, err := os.ReadFile("../diagnosis/texts.go") // the server sends them with its findings
 	if err != nil {
 		t.Fatal(err)
 	}
-	used.Write(templates)
+	sources.Write(templates)
 	for _, m := range regexp.MustCompile(`"(.*)"`).FindAllStringSubmatch(string(templates), -1) {
 		if chinese[m[1]] == "" {
 			t.Errorf("the diagnosis: %q has no translation in chinese/", m[1])
 		}
 	}
-	for name, f := range all {
+	for name, f := range bundleFiles {
 		if path.Dir(name) != "chinese" {
-			used.Write(f.plain)
+			sources.Write(f.plain)
 		}
 		for _, m := range translateCall.FindAllStringSubmatch(string(f.plain), -1) {
 			if chinese[m[1]] == "" {
@@ -161,25 +161,25 @@ func TestChineseTranslationsComplete(t *testing.T) {
 			}
 		}
 	}
-	for english, words := range chinese {
-		if !strings.Contains(used.String(), "'"+english+"'") && !strings.Contains(used.String(), strconv.Quote(strings.ReplaceAll(english, `\'`, "'"))) {
+	for english, translation := range chinese {
+		if !strings.Contains(sources.String(), "'"+english+"'") && !strings.Contains(sources.String(), strconv.Quote(strings.ReplaceAll(english, `\'`, "'"))) {
 			t.Errorf("no file uses %q: remove it from chinese/", english)
 		}
-		for _, m := range placeholder.FindAllStringSubmatch(words, -1) {
+		for _, m := range placeholder.FindAllStringSubmatch(translation, -1) {
 			if !strings.Contains(english, "{"+m[1]) {
-				t.Errorf("%q has {%s}, which the English text lacks", words, m[1])
+				t.Errorf("%q has {%s}, which the English text lacks", translation, m[1])
 			}
 		}
 	}
 }
 
 func TestStyleSheetConcatenation(t *testing.T) {
-	subjects, err := fs.Glob(files, "files/styles/*.css")
-	if err != nil || len(subjects) == 0 {
-		t.Fatalf("the subjects: %v, %v", subjects, err)
+	sheets, err := fs.Glob(files, "files/styles/*.css")
+	if err != nil || len(sheets) == 0 {
+		t.Fatalf("the subjects: %v, %v", sheets, err)
 	}
 	var want strings.Builder
-	for _, name := range append([]string{"files/style.css"}, subjects...) {
+	for _, name := range append([]string{"files/style.css"}, sheets...) {
 		rules, err := files.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

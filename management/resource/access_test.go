@@ -26,21 +26,21 @@ func requiredTag(a access) string {
 // accessTable renders the table in docs/reference/permissions.md: the tag that each method of each path
 // requires.
 func accessTable() string {
-	needs := map[string]map[string]string{}
+	tagsByPath := map[string]map[string]string{}
 	var paths []string
 	for _, rt := range routes() {
 		method, path, _ := strings.Cut(rt.pattern, " ")
-		if needs[path] == nil {
-			needs[path] = map[string]string{}
+		if tagsByPath[path] == nil {
+			tagsByPath[path] = map[string]string{}
 			paths = append(paths, path)
 		}
-		needs[path][method] = requiredTag(rt.access)
+		tagsByPath[path][method] = requiredTag(rt.access)
 	}
 	slices.Sort(paths)
 	var b strings.Builder
 	b.WriteString("| path | GET | PUT | POST | DELETE |\n|---|---|---|---|---|\n")
 	for _, path := range paths {
-		n := needs[path]
+		n := tagsByPath[path]
 		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", path, n["GET"], n["PUT"], n["POST"], n["DELETE"])
 	}
 	return strings.ReplaceAll(b.String(), "|  ", "| ")
@@ -59,13 +59,13 @@ func TestPermissionsDocMatchesRoutes(t *testing.T) {
 // Each route admits the tag that it requires, or administrator, and no other.
 func TestRouteAuthorization(t *testing.T) {
 	tags := []string{"management", "policymaker", "monitoring", "administrator", "restricted-management", "administrator:/", "administrator:other"}
-	sufficient := map[access][]string{public: tags, formLogin: tags, operators: tags, anyVHost: tags, policymakers: {"policymaker", "administrator"}, monitors: {"monitoring", "administrator"}, administrator: {"administrator"}}
+	sufficientTags := map[access][]string{public: tags, formLogin: tags, operators: tags, anyVHost: tags, policymakers: {"policymaker", "administrator"}, monitors: {"monitoring", "administrator"}, administrator: {"administrator"}}
 	n := newTestNode()
 	for _, rt := range routes() {
 		method, path, _ := strings.Cut(rt.pattern, " ")
 		for _, tag := range tags {
-			done := false
-			rt.handle = func(*request) (any, error) { done = true; return nil, nil }
+			handled := false
+			rt.handle = func(*request) (any, error) { handled = true; return nil, nil }
 			r := httptest.NewRequestWithContext(t.Context(), method, "/", nil)
 			if strings.Contains(path, "{vhost}") {
 				r.SetPathValue("vhost", "/")
@@ -73,8 +73,8 @@ func TestRouteAuthorization(t *testing.T) {
 			q := &request{Request: r, ctx: t.Context(), operator: &Operator{User: mq.User{Name: "guest", Tags: []string{tag}}}}
 			q.applyVisibility(servicesOf(n))
 			_, err := rt.execute(q)
-			if allowed := slices.Contains(sufficient[rt.access&^vhostAdmins], tag) || rt.access&vhostAdmins != 0 && tag == "administrator:/"; done != allowed || allowed != (err == nil) || err != nil && toHTTPError(err).code != http.StatusUnauthorized {
-				t.Errorf("%s with the tag %s: done %v, %v", rt.pattern, tag, done, err)
+			if allowed := slices.Contains(sufficientTags[rt.access&^vhostAdmins], tag) || rt.access&vhostAdmins != 0 && tag == "administrator:/"; handled != allowed || allowed != (err == nil) || err != nil && toHTTPError(err).code != http.StatusUnauthorized {
+				t.Errorf("%s with the tag %s: done %v, %v", rt.pattern, tag, handled, err)
 			}
 		}
 	}

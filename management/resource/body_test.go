@@ -6,16 +6,16 @@ import (
 	"testing"
 )
 
-// nested is a table with depth levels of tables and arrays.
-func nested(depth int) string {
+// nestedTable is a table with depth levels of tables and arrays.
+func nestedTable(depth int) string {
 	return `{"a":` + strings.Repeat("[", depth-1) + strings.Repeat("]", depth-1) + "}"
 }
 
 func TestOversizedFieldTablesRejected(t *testing.T) {
-	long := strings.Repeat("k", 256)
+	longKey := strings.Repeat("k", 256)
 	for want, table := range map[string]string{
-		"64 levels":        nested(65),
-		"a key has 256":    `{"a":[{"` + long + `":1}]}`,
+		"64 levels":        nestedTable(65),
+		"a key has 256":    `{"a":[{"` + longKey + `":1}]}`,
 		"limit is 1048576": `{"a":"` + strings.Repeat("v", 1<<20) + `"}`,
 		"150000 values":    `{"a":[` + strings.Repeat("0,", 150_000) + `0]}`,
 	} {
@@ -35,8 +35,8 @@ func TestOversizedFieldTablesRejected(t *testing.T) {
 		}
 	}
 	h := handlerFor(newTestNode(), "guest", "administrator")
-	doRequest(t, h, "POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"routing_key":"`+long+`"}`, 400)
-	doRequest(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nested(64)+`}]}`, 204)
+	doRequest(t, h, "POST", "/api/bindings/%2F/e/amq.direct/e/amq.topic", `{"routing_key":"`+longKey+`"}`, 400)
+	doRequest(t, h, "POST", "/api/definitions", `{"queues":[{"name":"q","arguments":`+nestedTable(64)+`}]}`, 204)
 }
 
 func TestDefinitionsValueLimitIsPerEntry(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 )
 
 // queuedMessage returns a message as a node reports it, with the first shown bytes of its body.
-func queuedMessage(position uint64, body string, shown int) api.Message {
+func queuedMessage(position uint64, body string, shownBytes int) api.Message {
 	m := api.Message{Position: position, State: "ready", PayloadBytes: len(body)}
-	m.Show(append(mq.NewContent("x", "k", []byte{0, 0}, shown), body[:shown]...))
+	m.Show(append(mq.NewContent("x", "k", []byte{0, 0}, shownBytes), body[:shownBytes]...))
 	return m
 }
 
@@ -33,9 +33,9 @@ func TestBrowseByPosition(t *testing.T) {
 	if m := items[1].(object); m["payload"] != "f" || m["truncated"] != true || m["payload_bytes"] != 4.0 || m["payload_encoding"] != "string" {
 		t.Errorf("payload truncated within a character: %v", m)
 	}
-	last := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages?from=9&order=newest&search=a+b&truncate=7", "", 200).(object)
-	if m := last["items"].([]any)[0].(object); last["next"] != nil || m["payload"] != "/wA=" || m["payload_encoding"] != "base64" {
-		t.Errorf("last page: %v", last)
+	lastPage := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages?from=9&order=newest&search=a+b&truncate=7", "", 200).(object)
+	if m := lastPage["items"].([]any)[0].(object); lastPage["next"] != nil || m["payload"] != "/wA=" || m["payload_encoding"] != "base64" {
+		t.Errorf("last page: %v", lastPage)
 	}
 	if want := (api.Browse{From: 9, Newest: true, Count: browseCountDefault, BodyBytes: 7, Search: "a b"}); n.LastBrowse != want {
 		t.Errorf("browse request = %+v", n.LastBrowse)
@@ -64,11 +64,11 @@ func TestBrowseInvalidRequests(t *testing.T) {
 	n.DeclareIn("q", 1)
 	n.DeclareIn("secret", 1)
 	h := handlerFor(n, "guest", "administrator")
-	for _, bad := range []string{
+	for _, suffix := range []string{
 		"?count=0", "?count=501", "?count=x", "?order=up", "?from=-1", "?truncate=65537", "?search=" + strings.Repeat("x", searchBytesMax+1), "/0", "/x", "/3?download=maybe",
 	} {
-		if got := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages"+bad, "", 400).(object); got["reason"] == "" {
-			t.Errorf("%s: response = %v, want a reason", bad, got)
+		if got := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages"+suffix, "", 400).(object); got["reason"] == "" {
+			t.Errorf("%s: response = %v, want a reason", suffix, got)
 		}
 	}
 	doRequest(t, h, "GET", "/api/warren/queues/%2F/none/messages", "", 404)

@@ -8,8 +8,8 @@ import (
 	"warren/management/api"
 )
 
-// column returns one field of each item of a list or a page.
-func column(response any, path string) string {
+// columnValues returns one field of each item of a list or a page.
+func columnValues(response any, path string) string {
 	if page, ok := response.(object); ok {
 		response = page["items"]
 	}
@@ -37,7 +37,7 @@ func TestClientProvidedNames(t *testing.T) {
 		{"consumers?page=1&name=mail", "queue.name", "[letters]"},
 		{"consumers?page=1&name=sms", "queue.name", "[sms]"},
 	} {
-		if got := column(doRequest(t, h, "GET", "/api/"+tt.path, "", 200), tt.field); got != tt.want {
+		if got := columnValues(doRequest(t, h, "GET", "/api/"+tt.path, "", 200), tt.field); got != tt.want {
 			t.Errorf("%s: %s is %s, want %s", tt.path, tt.field, got, tt.want)
 		}
 	}
@@ -51,7 +51,7 @@ func TestQueueHidesOtherUsersConsumerDetails(t *testing.T) {
 		{VHost: "/", Queue: "q", User: "other", Client: "foreign", Unacked: new(2)},
 	}
 	consumers := doRequest(t, handlerFor(n, "guest", "management"), "GET", "/api/queues/%2F/q", "", 200).(object)["consumer_details"]
-	if got := column(consumers, "channel_details.user_provided_name") + column(consumers, "messages_unacknowledged"); got != "[own <nil>][1 <nil>]" {
+	if got := columnValues(consumers, "channel_details.user_provided_name") + columnValues(consumers, "messages_unacknowledged"); got != "[own <nil>][1 <nil>]" {
 		t.Errorf("got %s, want only the user's own client", got)
 	}
 }
@@ -64,10 +64,10 @@ func TestExcludeBuiltInExchangesAndSortBindings(t *testing.T) {
 		n.DeclareIn(queue, 1)
 		n.Bind("x", queue, "", "a", "b")
 	}
-	if got := column(doRequest(t, h, "GET", "/api/exchanges?exclude_built_in=true", "", 200), "name"); got != "[x]" {
+	if got := columnValues(doRequest(t, h, "GET", "/api/exchanges?exclude_built_in=true", "", 200), "name"); got != "[x]" {
 		t.Errorf("the exchanges are %s, want [x]", got)
 	}
-	if got := column(doRequest(t, h, "GET", "/api/exchanges/%2F/x/bindings/source", "", 200), "destination"); got != "[aaa b cc]" {
+	if got := columnValues(doRequest(t, h, "GET", "/api/exchanges/%2F/x/bindings/source", "", 200), "destination"); got != "[aaa b cc]" {
 		t.Errorf("the destinations are %s, want [aaa b cc]", got)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestDelayedMessagesAreListedCancelledAndSent(t *testing.T) {
+func TestListCancelAndSendDelayedMessages(t *testing.T) {
 	n := newTestNode()
 	h := handlerFor(n, "guest", "administrator")
 	const path = "/api/warren/delayed/%2F/amq.direct"

@@ -14,7 +14,7 @@ func TestPolicyPreview(t *testing.T) {
 	n.DeclareIn("other", 1)
 	h := handlerFor(n, "guest", "administrator")
 	n.Apply(meta.PolicySet{Policy: meta.Policy{VHost: "/", Name: "old", Pattern: "^o", ApplyTo: "queues", Definition: mq.Table{{Key: "max-length", Value: int64(5)}}}})
-	before := n.View().Index()
+	indexBefore := n.View().Index()
 	for _, tt := range []struct{ body, want string }{
 		{`{"vhost":"/","name":"new","pattern":"^orders$","priority":1,"apply-to":"queues","definition":{"message-ttl":7}}`,
 			`{"changes":[{"arguments":[{"after":null,"before":5,"key":"x-max-length"},{"after":7,"before":null,"key":"x-message-ttl"}],` +
@@ -37,7 +37,7 @@ func TestPolicyPreview(t *testing.T) {
 	}
 	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"/","name":"x"}`, 400)
 	doRequest(t, h, "POST", "/api/warren/policies/preview", `{"vhost":"nowhere","name":"x"}`, 404)
-	if n.View().Index() != before {
+	if n.View().Index() != indexBefore {
 		t.Error("the preview changed the metadata")
 	}
 }

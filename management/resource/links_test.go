@@ -28,7 +28,7 @@ func newLinkNode() *managementtest.Node {
 	return n
 }
 
-func jsonOf(t *testing.T, v any) string {
+func mustMarshal(t *testing.T, v any) string {
 	t.Helper()
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -46,10 +46,10 @@ func TestLinkParameterRoundTrip(t *testing.T) {
 	if got, want := n.View().Parameter("/", "shovel", "s").Value, `{"dest-uri":"amqp://u:p@b?a=1&b=2","n":9007199254740993,"src-uri":"amqp://"}`; got != want {
 		t.Errorf("stored %s, want %s", got, want)
 	}
-	single := []any{doRequest(t, h, "GET", shovelPath, "", 200)}
+	want := []any{doRequest(t, h, "GET", shovelPath, "", 200)}
 	for _, path := range []string{"", "/shovel", "/shovel/%2F"} {
-		if listed := doRequest(t, h, "GET", "/api/parameters"+path, "", 200); !reflect.DeepEqual(listed, single) {
-			t.Errorf("%s lists %v, want %v", path, listed, single)
+		if listed := doRequest(t, h, "GET", "/api/parameters"+path, "", 200); !reflect.DeepEqual(listed, want) {
+			t.Errorf("%s lists %v, want %v", path, listed, want)
 		}
 	}
 	doRequest(t, h, "DELETE", shovelPath, "", 204)
@@ -62,7 +62,7 @@ type allowVHosts struct{ denyAll }
 func (allowVHosts) Enter(string) error { return nil }
 
 func TestLinkRestrictedToAuthor(t *testing.T) {
-	external := func(tag string) mq.User { return mq.User{Name: "maker", Tags: []string{tag}, Rights: allowVHosts{}} }
+	externalUser := func(tag string) mq.User { return mq.User{Name: "maker", Tags: []string{tag}, Rights: allowVHosts{}} }
 	for name, tt := range map[string]struct {
 		author     mq.User
 		body, user string
@@ -72,9 +72,9 @@ func TestLinkRestrictedToAuthor(t *testing.T) {
 		"policymaker":            {mq.User{Name: "maker", Tags: []string{"policymaker"}}, localShovel, "maker", 201},
 		"vhost's administrator":  {mq.User{Name: "maker", Tags: []string{"administrator:/"}}, localShovel, "maker", 201},
 		"user in the body":       {mq.User{Name: "maker", Tags: []string{"policymaker"}}, `{"user":"guest","value":{}}`, "maker", 201},
-		"external administrator": {external("administrator"), localShovel, "", 201},
-		"external, remote ends":  {external("policymaker"), `{"value":{"src-uri":"amqp://a"}}`, "maker", 201},
-		"external, local end":    {external("policymaker"), localShovel, "", 400},
+		"external administrator": {externalUser("administrator"), localShovel, "", 201},
+		"external, remote ends":  {externalUser("policymaker"), `{"value":{"src-uri":"amqp://a"}}`, "maker", 201},
+		"external, local end":    {externalUser("policymaker"), localShovel, "", 400},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newLinkNode()
@@ -88,13 +88,13 @@ func TestLinkRestrictedToAuthor(t *testing.T) {
 
 func TestExportPreservesLinkUser(t *testing.T) {
 	for _, path := range []string{"/api/definitions", "/api/definitions/%2F"} {
-		from, to := newLinkNode(), newLinkNode()
-		doRequest(t, handlerFor(from, "maker", "policymaker"), "PUT", shovelPath, localShovel, 201)
-		file := jsonOf(t, doRequest(t, handlerFor(from, "guest", "administrator"), "GET", path, "", 200))
-		doRequest(t, handlerFor(to, "maker", "policymaker", "administrator:/"), "POST", path, file, 401)
+		source, target := newLinkNode(), newLinkNode()
+		doRequest(t, handlerFor(source, "maker", "policymaker"), "PUT", shovelPath, localShovel, 201)
+		file := mustMarshal(t, doRequest(t, handlerFor(source, "guest", "administrator"), "GET", path, "", 200))
+		doRequest(t, handlerFor(target, "maker", "policymaker", "administrator:/"), "POST", path, file, 401)
 		for _, file := range []string{file, strings.Replace(file, `"user":"maker","value"`, `"value"`, 1)} { // the second is RabbitMQ's form
-			doRequest(t, handlerFor(to, "guest", "administrator"), "POST", path, file, 204)
-			if p := to.View().Parameter("/", "shovel", "s"); p == nil || p.User != "maker" {
+			doRequest(t, handlerFor(target, "guest", "administrator"), "POST", path, file, 204)
+			if p := target.View().Parameter("/", "shovel", "s"); p == nil || p.User != "maker" {
 				t.Errorf("%s imported %+v", path, p)
 			}
 		}
@@ -119,7 +119,7 @@ func TestMigrationParametersHidden(t *testing.T) {
 	n.Apply(meta.ParameterSet{Parameter: stored})
 	h := handlerFor(n, "guest", "administrator")
 	for _, path := range []string{"parameters", "parameters/migration", "parameters/migration/%2F", "definitions", "definitions/%2F"} {
-		if got := jsonOf(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); strings.Contains(got, "s3cret") {
+		if got := mustMarshal(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); strings.Contains(got, "s3cret") {
 			t.Errorf("%s shows %s", path, got)
 		}
 	}
@@ -134,15 +134,15 @@ func TestMigrationParametersHidden(t *testing.T) {
 
 func newLinkStatusNode() (*managementtest.Node, http.Handler) {
 	n, since := newLinkNode(), time.Date(2030, 1, 2, 3, 4, 5, 0, time.UTC)
-	unknown := api.LinkProgress{Backlog: -1, Remaining: -1}
+	unknownProgress := api.LinkProgress{Backlog: -1, Remaining: -1}
 	n.Links.All = []api.LinkStatus{
 		{
 			ID: api.LinkID{Kind: link.Shovel, VHost: "/", Name: "s"}, Node: "node1", State: api.LinkRunning, Since: since,
 			Fields: map[string]string{"src_queue": "q"}, Progress: api.LinkProgress{Forwarded: 7, Pending: 2, Backlog: 5, Remaining: -1, Once: true, Blocked: "disk"},
 		},
-		{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "q", Upstream: "a"}, State: api.LinkStarting, Progress: unknown},
-		{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "q", Upstream: "b"}, State: api.LinkTerminated, Reason: "refused", Progress: unknown},
-		{ID: api.LinkID{Kind: "migration", VHost: "/", Name: "q"}, State: api.LinkUnknown, Progress: unknown},
+		{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "q", Upstream: "a"}, State: api.LinkStarting, Progress: unknownProgress},
+		{ID: api.LinkID{Kind: link.QueueFederation, VHost: "/", Name: "q", Upstream: "b"}, State: api.LinkTerminated, Reason: "refused", Progress: unknownProgress},
+		{ID: api.LinkID{Kind: "migration", VHost: "/", Name: "q"}, State: api.LinkUnknown, Progress: unknownProgress},
 	}
 	return n, handlerFor(n, "guest", "administrator")
 }
@@ -156,7 +156,7 @@ func TestLinkListsByKind(t *testing.T) {
 		"federation-links/state/down?columns=status,error": `[{"error":"refused","status":"error"}]`,
 		"warren/links?columns=state":                       `[{"state":"running"},{"state":"starting"},{"state":"terminated"},{"state":"unknown"}]`,
 	} {
-		if got := jsonOf(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); got != want {
+		if got := mustMarshal(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); got != want {
 			t.Errorf("%s:\n got %s\nwant %s", path, got, want)
 		}
 	}
@@ -164,14 +164,14 @@ func TestLinkListsByKind(t *testing.T) {
 
 func TestRestartLink(t *testing.T) {
 	n, h := newLinkStatusNode()
-	all := n.Links.All
+	links := n.Links.All
 	doRequest(t, h, "DELETE", "/api/shovels/vhost/%2F/q/restart", "", 404)
 	doRequest(t, h, "DELETE", "/api/shovels/vhost/%2F/s/restart", "", 204)
-	doRequest(t, h, "DELETE", "/api/federation-links/vhost/%2F/"+link.Handle(all[2].ID)+"/node1/restart", "", 204)
-	migration := "/api/warren/links/%2F/" + link.Handle(all[3].ID) + "/restart"
+	doRequest(t, h, "DELETE", "/api/federation-links/vhost/%2F/"+link.Handle(links[2].ID)+"/node1/restart", "", 204)
+	migration := "/api/warren/links/%2F/" + link.Handle(links[3].ID) + "/restart"
 	doRequest(t, handlerFor(n, "maker", "policymaker"), "POST", migration, "", 401)
 	doRequest(t, h, "POST", migration, "", 204)
-	if want := []api.LinkID{all[0].ID, all[2].ID, all[3].ID}; !reflect.DeepEqual(n.Links.Restarted, want) {
+	if want := []api.LinkID{links[0].ID, links[2].ID, links[3].ID}; !reflect.DeepEqual(n.Links.Restarted, want) {
 		t.Errorf("restarted %v, want %v", n.Links.Restarted, want)
 	}
 }
@@ -181,7 +181,7 @@ func TestShovelValueHiddenFromMonitoring(t *testing.T) {
 	doRequest(t, h, "PUT", shovelPath, localShovel, 201)
 	for tag, want := range map[string]bool{"monitoring": false, "administrator": true} {
 		got := doRequest(t, handlerFor(n, "maker", tag), "GET", "/api/shovels/vhost/%2F/s", "", 200)
-		if strings.Contains(jsonOf(t, got), "u:p@") != want {
+		if strings.Contains(mustMarshal(t, got), "u:p@") != want {
 			t.Errorf("%s sees %v", tag, got)
 		}
 	}

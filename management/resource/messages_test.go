@@ -15,9 +15,9 @@ import (
 // messageNode records the published messages, and returns the same message for every get.
 type messageNode struct {
 	*managementtest.Node
-	published []*mq.Publish
-	delivery  mq.Content
-	settled   int
+	published    []*mq.Publish
+	delivery     mq.Content
+	settledCount int
 }
 
 func (n *messageNode) Session(context.Context, mq.User, string) (api.Client, error) {
@@ -39,7 +39,7 @@ func (c *fakeClient) Get(context.Context, string, bool) (mq.Delivery, bool, erro
 }
 
 func (c *fakeClient) Settle(_ context.Context, s mq.Settlement) error {
-	c.node.settled += len(s.Held)
+	c.node.settledCount += len(s.Held)
 	return nil
 }
 
@@ -72,20 +72,20 @@ func TestPublishRejectsInvalidProperties(t *testing.T) {
 func TestGetStopsAtResponseSizeLimit(t *testing.T) {
 	n := &messageNode{Node: newTestNode(), delivery: append(mq.NewContent("", "q", []byte{0, 0}, getBytesMax/2), make([]byte, getBytesMax/2)...)}
 	n.DeclareIn("q", 1)
-	get := func(more string) int {
-		n.settled = 0
+	getAndCount := func(extraFields string) int {
+		n.settledCount = 0
 		w := httptest.NewRecorder()
-		body := `{"count":5,"ackmode":"ack_requeue_false","encoding":"base64"` + more + `}`
+		body := `{"count":5,"ackmode":"ack_requeue_false","encoding":"base64"` + extraFields + `}`
 		handlerFor(n, "guest", "administrator").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "POST", "/api/queues/%2F/q/get", strings.NewReader(body)))
-		if got := bytes.Count(w.Body.Bytes(), []byte(`"payload":`)); got != n.settled {
-			t.Errorf("%d messages returned, but %d settled", got, n.settled)
+		if got := bytes.Count(w.Body.Bytes(), []byte(`"payload":`)); got != n.settledCount {
+			t.Errorf("%d messages returned, but %d settled", got, n.settledCount)
 		}
-		return n.settled
+		return n.settledCount
 	}
-	if got := get(""); got != 2 {
+	if got := getAndCount(""); got != 2 {
 		t.Errorf("%d messages in one response, want 2", got)
 	}
-	if got := get(`,"truncate":10`); got != 5 {
+	if got := getAndCount(`,"truncate":10`); got != 5 {
 		t.Errorf("%d truncated messages, want all 5", got)
 	}
 }

@@ -29,8 +29,8 @@ func TestStartListAndCancelMove(t *testing.T) {
 		}
 		n.ActiveMoves = n.ActiveMoves[:1]
 	}
-	if all := doRequest(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(all) != 1 || all[0].(object)["state"] != "running" {
-		t.Errorf("moves %v", all)
+	if moves := doRequest(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(moves) != 1 || moves[0].(object)["state"] != "running" {
+		t.Errorf("moves %v", moves)
 	}
 	doRequest(t, h, "DELETE", "/api/warren/moves/7-1", "", 204)
 	if m := doRequest(t, h, "GET", "/api/warren/moves/7-1", "", 200).(object); m["state"] != "cancelled" || m["queue"] != "q" {
@@ -38,8 +38,8 @@ func TestStartListAndCancelMove(t *testing.T) {
 	}
 	doRequest(t, h, "GET", "/api/warren/moves/7-2", "", 404)
 	doRequest(t, h, "DELETE", "/api/warren/moves/x", "", 404)
-	if all := doRequest(t, handlerFor(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(all) != 0 {
-		t.Errorf("user without permissions sees %v", all)
+	if moves := doRequest(t, handlerFor(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(moves) != 0 {
+		t.Errorf("user without permissions sees %v", moves)
 	}
 }
 

@@ -24,38 +24,38 @@ func TestOverviewConfiguredLabels(t *testing.T) {
 // degradedNode reports 30 ready messages, and lacks the counts of 12 queues.
 type degradedNode struct{ *managementtest.Node }
 
-func (degradedNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (all []api.Trends) {
+func (degradedNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) (trends []api.Trends) {
 	gaps := api.Doubt{Now: api.NoMajority, Rate: api.NoMajority, Queues: 12}
 	for range refs {
-		all = append(all, api.Trends{"messages_ready": {Now: 30, Doubt: gaps}, "messages_unacknowledged": {Doubt: gaps}, "publish": {Now: 5, Doubt: gaps}})
+		trends = append(trends, api.Trends{"messages_ready": {Now: 30, Doubt: gaps}, "messages_unacknowledged": {Doubt: gaps}, "publish": {Now: 5, Doubt: gaps}})
 	}
-	return all
+	return trends
 }
 
 func TestUnknownTotalsOmitted(t *testing.T) {
 	n := degradedNode{newTestNode()}
 	n.Cluster.Members = []api.Member{{Alive: true}, {}, {}}
-	partial := object{"unknown_queues": 12.0, "messages": 30.0, "messages_ready": 30.0, "messages_unacknowledged": 0.0}
+	wantPartial := object{"unknown_queues": 12.0, "messages": 30.0, "messages_ready": 30.0, "messages_unacknowledged": 0.0}
 	for _, tag := range []string{"administrator", "management"} {
 		h := handlerFor(n, "guest", tag)
 		o, vhost := doRequest(t, h, "GET", "/api/overview", "", 200).(object), doRequest(t, h, "GET", "/api/vhosts/%2F", "", 200).(object)
-		if len(nestedObject(o, "queue_totals"))+len(nestedObject(o, "message_stats")) > 0 || nestedObject(o, "object_totals")["connections"] != nil || !reflect.DeepEqual(o["partial_totals"], partial) {
+		if len(nestedObject(o, "queue_totals"))+len(nestedObject(o, "message_stats")) > 0 || nestedObject(o, "object_totals")["connections"] != nil || !reflect.DeepEqual(o["partial_totals"], wantPartial) {
 			t.Errorf("%s: the overview is %v", tag, o)
 		}
-		if vhost["messages"] != nil || vhost["message_stats"] != nil || !reflect.DeepEqual(vhost["partial_totals"], partial) {
+		if vhost["messages"] != nil || vhost["message_stats"] != nil || !reflect.DeepEqual(vhost["partial_totals"], wantPartial) {
 			t.Errorf("%s: the vhost is %v", tag, vhost)
 		}
 	}
 }
 
 func TestFormerLeaderCountsOmitted(t *testing.T) {
-	former := api.Trends{"messages_ready": {Doubt: api.Doubt{Now: api.NoLeader}}}
+	formerLeaderTrends := api.Trends{"messages_ready": {Doubt: api.Doubt{Now: api.NoLeader}}}
 	o := object{}
-	series.AddTrends(o, former, &api.Ranges{})
+	series.AddTrends(o, formerLeaderTrends, &api.Ranges{})
 	if o["messages_ready"] != nil || o["messages"] != nil {
 		t.Errorf("without a leader: %v", o)
 	}
-	series.AddTrends(o, former.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
+	series.AddTrends(o, formerLeaderTrends.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
 	if o["messages"] != int64(7) {
 		t.Errorf("with the leader's report: %v", o)
 	}

@@ -10,11 +10,11 @@ func TestListedParametersReadableByName(t *testing.T) {
 	doRequest(t, h, "PUT", "/api/vhost-limits/%2F/max-queues", `{"value":5}`, 204)
 	doRequest(t, h, "PUT", "/api/operator-policies/%2F/o", `{"pattern":"","definition":{"max-length":5}}`, 201)
 	listed := doRequest(t, h, "GET", "/api/parameters", "", 200)
-	single := []any{
+	byName := []any{
 		doRequest(t, h, "GET", "/api/parameters/vhost-limits/%2F/limits", "", 200),
 		doRequest(t, h, "GET", "/api/parameters/operator_policy/%2F/o", "", 200),
 	}
-	if !reflect.DeepEqual(listed, single) {
-		t.Errorf("listed as %v, and by name %v", listed, single)
+	if !reflect.DeepEqual(listed, byName) {
+		t.Errorf("listed as %v, and by name %v", listed, byName)
 	}
 }

@@ -15,7 +15,7 @@ import (
 )
 
 func TestReferenceIsCurrent(t *testing.T) {
-	r := reference{openapitest.Load(t)}
+	r := referenceRenderer{openapitest.Load(t)}
 	page, err := template.New("http-api.tmpl").Funcs(template.FuncMap{
 		"sharedResponses": r.sharedResponses, "routeIndex": r.routeIndex, "warrensRoutes": r.warrenRoutes, "schemas": r.schemas,
 		"listParameters": r.listParameters, "rabbitMQsRoutes": rabbitMQRoutes,
@@ -31,8 +31,8 @@ func TestReferenceIsCurrent(t *testing.T) {
 	doctest.Generated(t, "docs/reference/http-api.md", b.String())
 }
 
-// reference renders the generated parts of the page.
-type reference struct{ *openapitest.Document }
+// referenceRenderer renders the generated parts of the page.
+type referenceRenderer struct{ *openapitest.Document }
 
 func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
 
@@ -46,7 +46,7 @@ func headingLink(text string) string {
 	return fmt.Sprintf("[%s](#%s)", text, strings.ReplaceAll(anchor, " ", "-"))
 }
 
-func (r reference) sharedResponses() string {
+func (r referenceRenderer) sharedResponses() string {
 	byStatus := map[string]string{}
 	for _, o := range r.Operations() {
 		for _, response := range o.Responses {
@@ -62,7 +62,7 @@ func (r reference) sharedResponses() string {
 	return out
 }
 
-func (r reference) routeIndex() string {
+func (r referenceRenderer) routeIndex() string {
 	out := tableHead("Route", "Purpose")
 	for _, o := range r.Operations() {
 		out += tableRow(headingLink("`"+o.Pattern()+"`"), o.Summary)
@@ -70,19 +70,19 @@ func (r reference) routeIndex() string {
 	return out
 }
 
-func (r reference) warrenRoutes() (out string) {
+func (r referenceRenderer) warrenRoutes() (out string) {
 	for _, tag := range r.Tags {
 		out += fmt.Sprintf("\n### %s\n\n%s\n", tag.Name, tag.Description)
 		for _, o := range r.Operations() {
 			if slices.Contains(o.Tags, tag.Name) {
-				out += r.operation(o)
+				out += r.renderOperation(o)
 			}
 		}
 	}
 	return out
 }
 
-func (r reference) operation(o *openapitest.Operation) string {
+func (r referenceRenderer) renderOperation(o *openapitest.Operation) string {
 	intro := o.Summary + ". " + o.Description
 	for _, s := range o.Servers {
 		intro = strings.TrimSpace(intro) + " " + s.Description
@@ -96,46 +96,46 @@ func (r reference) operation(o *openapitest.Operation) string {
 	if o.RequestBody != nil {
 		out += "- Request body: " + typeName(o.RequestBody.Content.JSON()) + "\n"
 	}
-	own := slices.DeleteFunc(slices.Clone(o.Parameters), isListParameter)
-	if len(own) < len(o.Parameters) {
+	ownParameters := slices.DeleteFunc(slices.Clone(o.Parameters), isListParameter)
+	if len(ownParameters) < len(o.Parameters) {
 		out += "- Accepts the " + headingLink("list parameters") + "\n"
 	}
-	var shared []string
+	var sharedStatuses []string
 	for _, response := range o.Responses {
 		switch body := response.Value.Content.JSON(); {
 		case response.Value.Ref != "":
-			shared = append(shared, response.Key)
+			sharedStatuses = append(sharedStatuses, response.Key)
 		case body != nil && response.Value.Content["text/plain"].Schema == nil:
 			out += fmt.Sprintf("- Status %s (%s): %s\n", response.Key, typeName(body), response.Value.Description)
 		default:
 			out += fmt.Sprintf("- Status %s: %s\n", response.Key, response.Value.Description)
 		}
 	}
-	if shared != nil {
-		out += "- " + headingLink("Errors") + ": " + strings.Join(shared, ", ") + "\n"
+	if sharedStatuses != nil {
+		out += "- " + headingLink("Errors") + ": " + strings.Join(sharedStatuses, ", ") + "\n"
 	}
-	if len(own) > 0 {
-		out += "\n" + parameterTable(own)
+	if len(ownParameters) > 0 {
+		out += "\n" + parameterTable(ownParameters)
 	}
 	return out
 }
 
 func isListParameter(p openapitest.Parameter) bool { return p.Ref != "" && p.In == "query" }
 
-func (r reference) listParameters() string {
-	all := slices.Clone(r.Operation("GET /api/warren/changes").Parameters)
-	return parameterTable(slices.DeleteFunc(all, func(p openapitest.Parameter) bool { return !isListParameter(p) }))
+func (r referenceRenderer) listParameters() string {
+	parameters := slices.Clone(r.Operation("GET /api/warren/changes").Parameters)
+	return parameterTable(slices.DeleteFunc(parameters, func(p openapitest.Parameter) bool { return !isListParameter(p) }))
 }
 
-func parameterTable(all []openapitest.Parameter) string {
+func parameterTable(parameters []openapitest.Parameter) string {
 	out := tableHead("Parameter", "In", "Type", "Description")
-	for _, p := range all {
-		out += tableRow("`"+p.Name+"`", p.In, typeName(p.Schema), describe(p.Description, p.Schema, p.Required && p.In != "path"))
+	for _, p := range parameters {
+		out += tableRow("`"+p.Name+"`", p.In, typeName(p.Schema), describeWithConstraints(p.Description, p.Schema, p.Required && p.In != "path"))
 	}
 	return out
 }
 
-func (r reference) schemas() (out string) {
+func (r referenceRenderer) schemas() (out string) {
 	requests := map[string]bool{}
 	for _, o := range r.Operations() {
 		if o.RequestBody != nil {
@@ -146,7 +146,7 @@ func (r reference) schemas() (out string) {
 		out += fmt.Sprintf("\n### %s\n\n%s\n\n%s", s.Key, s.Value.Description, tableHead("Field", "Type", "Description"))
 		for _, field := range s.Value.Properties {
 			required := requests[s.Key] && slices.Contains(s.Value.Required, field.Key)
-			out += tableRow("`"+field.Key+"`", typeName(field.Value), describe(field.Value.Description, field.Value, required))
+			out += tableRow("`"+field.Key+"`", typeName(field.Value), describeWithConstraints(field.Value.Description, field.Value, required))
 		}
 		if s.Value.Examples != nil {
 			out += "\n"
@@ -174,8 +174,8 @@ func typeName(s *openapitest.Schema) string {
 	return strings.Join(names, " or ")
 }
 
-// describe appends the constraints of a schema to a description.
-func describe(text string, s *openapitest.Schema, required bool) string {
+// describeWithConstraints appends the constraints of a schema to a description.
+func describeWithConstraints(text string, s *openapitest.Schema, required bool) string {
 	if required {
 		text += " Required."
 	}
@@ -199,18 +199,18 @@ func rabbitMQRoutes() string {
 			methods[route] = append(methods[route], method)
 		}
 	}
-	below := map[string][]string{}
+	entriesBySegment := map[string][]string{}
 	for _, route := range slices.Sorted(maps.Keys(methods)) {
-		first, rest, deeper := strings.Cut(route, "/")
+		first, rest, hasSubpath := strings.Cut(route, "/")
 		entry := strings.Join(methods[route], ", ")
-		if deeper {
+		if hasSubpath {
 			entry += " `/" + rest + "`"
 		}
-		below[first] = append(below[first], entry)
+		entriesBySegment[first] = append(entriesBySegment[first], entry)
 	}
 	out := tableHead("Path", "Methods and subpaths")
-	for _, first := range slices.Sorted(maps.Keys(below)) {
-		out += tableRow("`/api/"+first+"`", strings.Join(below[first], "<br>"))
+	for _, first := range slices.Sorted(maps.Keys(entriesBySegment)) {
+		out += tableRow("`/api/"+first+"`", strings.Join(entriesBySegment[first], "<br>"))
 	}
 	return out
 }

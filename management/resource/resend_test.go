@@ -63,11 +63,11 @@ func newResendNode(outcome mq.Outcome) *resendNode {
 	return n
 }
 
-func (n *resendNode) resend(t *testing.T, message, more string, status int) object {
+func (n *resendNode) resend(t *testing.T, queueAndPosition, extraFields string, status int) object {
 	t.Helper()
-	queue, position, _ := strings.Cut(message, " ")
+	queue, position, _ := strings.Cut(queueAndPosition, " ")
 	path := "/api/warren/queues/%2F/" + queue + "/messages/" + position + "/resend"
-	return doRequest(t, n.handler, "POST", path, `{"exchange":"","routing_key":"to"`+more+`}`, status).(object)
+	return doRequest(t, n.handler, "POST", path, `{"exchange":"","routing_key":"to"`+extraFields+`}`, status).(object)
 }
 
 func TestResendPreservesUneditedFields(t *testing.T) {
@@ -98,13 +98,13 @@ func TestResendKeepsOriginalWithoutConfirm(t *testing.T) {
 
 func TestInvalidResendChangesNothing(t *testing.T) {
 	n := newResendNode(mq.Confirmed)
-	for _, more := range []string{
+	for _, extraFields := range []string{
 		`,"headers":{"small":128}`, `,"headers":{"id":1.5}`, `,"headers":{"price":0.001}`, `,"headers":{"new":99999999999999999999}`,
 		`,"headers":{"x-delay":5}`, `,"headers":{"x-deduplication-header":"a"}`, `,"properties":{"mesage_id":"a"}`, `,"properties":{"priority":256}`,
 		`,"properties":{"headers":{}}`, `,"remove_properties":["headers"]`, `,"payload":"!","payload_encoding":"base64"`, `,"queue_id":"999"`,
 		`,"routing_key":"missing"`, `,"exchange":null`, `,"body":"a"`,
 	} {
-		n.resend(t, "q 1", more, 400)
+		n.resend(t, "q 1", extraFields, 400)
 	}
 	n.resend(t, "q 2", "", 400) // a consumer holds it
 	n.resend(t, "q 3", "", 404)
@@ -120,10 +120,10 @@ func TestResendManyHeadersWithinTimeout(t *testing.T) {
 	for i := range fields {
 		fields[i] = fmt.Sprintf(`"%06d":0`, i)
 	}
-	began := time.Now()
+	start := time.Now()
 	newResendNode(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
-	if took := time.Since(began); took > requestTimeout {
-		t.Errorf("the edit took %v", took)
+	if elapsed := time.Since(start); elapsed > requestTimeout {
+		t.Errorf("the edit took %v", elapsed)
 	}
 }
 

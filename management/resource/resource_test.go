@@ -165,17 +165,17 @@ func TestRotatePassword(t *testing.T) {
 	n := newTestNode()
 	h := handlerFor(n, "guest", "administrator")
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"","password":"a"}`, 201)
-	old := func() any { return doRequest(t, h, "GET", "/api/users/bob", "", 200).(object)["old_password"] }
+	getOldPassword := func() any { return doRequest(t, h, "GET", "/api/users/bob", "", 200).(object)["old_password"] }
 	for _, c := range []struct {
-		body string
-		code int
-		kept bool
+		body            string
+		code            int
+		wantOldPassword bool
 	}{
 		{`{}`, 400, false}, {`{"password":"b","keep_old":"x"}`, 400, false}, {`{"password":"b","keep_old":7}`, 400, false},
 		{`{"password":"b","keep_old":"7d"}`, 204, true}, {`{"password":"a"}`, 204, false}, {`{"password":"b","keep_old":"forever"}`, 204, true},
 	} {
 		doRequest(t, h, "PUT", "/api/warren/users/bob/password", c.body, c.code)
-		if got := old(); (got != nil) != c.kept {
+		if got := getOldPassword(); (got != nil) != c.wantOldPassword {
 			t.Errorf("%s: unexpected old password %v", c.body, got)
 		}
 	}
@@ -183,8 +183,8 @@ func TestRotatePassword(t *testing.T) {
 		t.Errorf("user = %+v, want password b and old password a", u)
 	}
 	doRequest(t, h, "PUT", "/api/users/bob", `{"tags":"management","password":"b"}`, 204)
-	if u := n.View().User("bob"); old() == nil || len(u.Tags) != 1 {
-		t.Errorf("after a tag change: user = %+v, old password = %v", u, old())
+	if u := n.View().User("bob"); getOldPassword() == nil || len(u.Tags) != 1 {
+		t.Errorf("after a tag change: user = %+v, old password = %v", u, getOldPassword())
 	}
 	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 204)
 	doRequest(t, h, "DELETE", "/api/warren/users/bob/old-password", "", 404)
@@ -247,15 +247,15 @@ func TestListPagingSortingAndColumns(t *testing.T) {
 	if got, _ := json.Marshal(page); string(got) != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
-	all := doRequest(t, h, "GET", "/api/queues?sort=messages&sort_reverse=true&columns=name", "", 200).([]any)
-	if len(all) != 5 || all[0].(object)["name"] != "B2" {
-		t.Errorf("sorted by a column with equal values: %v", all)
+	queues := doRequest(t, h, "GET", "/api/queues?sort=messages&sort_reverse=true&columns=name", "", 200).([]any)
+	if len(queues) != 5 || queues[0].(object)["name"] != "B2" {
+		t.Errorf("sorted by a column with equal values: %v", queues)
 	}
-	if all := doRequest(t, h, "GET", "/api/queues/%2F/?name=A&columns=name", "", 200).([]any); len(all) != 5 {
-		t.Errorf("without a page there are %d queues, want all 5", len(all))
+	if queues := doRequest(t, h, "GET", "/api/queues/%2F/?name=A&columns=name", "", 200).([]any); len(queues) != 5 {
+		t.Errorf("without a page there are %d queues, want all 5", len(queues))
 	}
-	if past := doRequest(t, h, "GET", "/api/queues?page=9", "", 200).(object); len(past["items"].([]any)) != 0 {
-		t.Errorf("page after the last = %v, want no items", past)
+	if emptyPage := doRequest(t, h, "GET", "/api/queues?page=9", "", 200).(object); len(emptyPage["items"].([]any)) != 0 {
+		t.Errorf("page after the last = %v, want no items", emptyPage)
 	}
 	doRequest(t, h, "GET", "/api/queues?page=0", "", 400)
 	doRequest(t, h, "GET", "/api/queues?page=1&page_size=501", "", 400)
@@ -274,8 +274,8 @@ func TestSortQueuesByLeader(t *testing.T) {
 		n.DeclareIn(name, 1)
 	}
 	for _, column := range []string{"leader", "node"} {
-		all := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name&sort="+column, "", 200)
-		if got, _ := json.Marshal(all); string(got) != `[{"name":"b"},{"name":"bb"},{"name":"a"},{"name":"aa"}]` {
+		queues := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name&sort="+column, "", 200)
+		if got, _ := json.Marshal(queues); string(got) != `[{"name":"b"},{"name":"bb"},{"name":"a"},{"name":"aa"}]` {
 			t.Errorf("by %s: %s", column, got)
 		}
 	}

@@ -17,19 +17,19 @@ type growingNode struct{ *managementtest.Node }
 
 func (n growingNode) Trends(_ context.Context, refs []api.ObjectRef, r api.Ranges) []api.Trends {
 	t := api.Trend{}
-	for at := r.Lengths.Age / sampleSeconds * sampleSeconds; at >= 0; at -= max(r.Lengths.Step/sampleSeconds, 1) * sampleSeconds {
-		t.Past = append(t.Past, at/sampleSeconds)
+	for age := r.Lengths.Age / sampleSeconds * sampleSeconds; age >= 0; age -= max(r.Lengths.Step/sampleSeconds, 1) * sampleSeconds {
+		t.Past = append(t.Past, age/sampleSeconds)
 	}
 	return []api.Trends{{"messages_ready": t}}
 }
 
 func TestAverageRateIndependentOfInterval(t *testing.T) {
 	h := handlerFor(growingNode{newTestNode()}, "guest", "administrator")
-	for _, wanted := range []string{"1", "5", "7", "10", "12"} {
-		o := doRequest(t, h, "GET", "/api/overview?lengths_age=60&lengths_incr="+wanted, "", 200).(object)
+	for _, interval := range []string{"1", "5", "7", "10", "12"} {
+		o := doRequest(t, h, "GET", "/api/overview?lengths_age=60&lengths_incr="+interval, "", 200).(object)
 		details := o["queue_totals"].(object)["messages_ready_details"].(object)
 		if got := details["avg_rate"]; got != 0.2 {
-			t.Errorf("interval %s s: avg_rate = %v, want 0.2; samples: %v", wanted, got, details["samples"])
+			t.Errorf("interval %s s: avg_rate = %v, want 0.2; samples: %v", interval, got, details["samples"])
 		}
 	}
 }
@@ -38,11 +38,11 @@ func TestUnknownRemovalsOmitted(t *testing.T) {
 	n := newTestNode()
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	h := handlerFor(n, "guest", "administrator")
-	all := doRequest(t, h, "GET", "/api/queues", "", 200).([]any)
-	if len(all) == 0 {
+	queues := doRequest(t, h, "GET", "/api/queues", "", 200).([]any)
+	if len(queues) == 0 {
 		t.Fatal("no queues")
 	}
-	for _, q := range all {
+	for _, q := range queues {
 		if got, ok := q.(object)["removals"]; ok {
 			t.Errorf("%s has %v, which its leader has not reported", q.(object)["name"], got)
 		}

@@ -36,20 +36,20 @@ func newTenantNode(t *testing.T) *managementtest.Node {
 func TestVHostAdministratorScope(t *testing.T) {
 	n := newTenantNode(t)
 	h := handlerFor(n, "ann", "administrator:other")
-	all := `{"configure":".*","write":".*","read":".*"}`
+	fullPermissions := `{"configure":".*","write":".*","read":".*"}`
 	for _, tt := range []struct {
 		method, path, body string
 		want               int
 	}{
-		{"PUT", "/api/permissions/other/bob", all, 204},
+		{"PUT", "/api/permissions/other/bob", fullPermissions, 204},
 		{"PUT", "/api/topic-permissions/other/bob", `{"exchange":"amq.topic","write":"a","read":"b"}`, 201},
 		{"PUT", "/api/policies/other/p", `{"pattern":"^q","definition":{"max-length":5}}`, 201},
 		{"PUT", "/api/vhost-limits/other/max-queues", `{"value":50}`, 204},
 		{"GET", "/api/vhosts/other/permissions", "", 200},
 		{"GET", "/api/parameters/vhost-limits/other/limits", "", 200},
 
-		{"PUT", "/api/permissions/%2F/bob", all, 401},
-		{"PUT", "/api/permissions/%2F/ann", all, 401},
+		{"PUT", "/api/permissions/%2F/bob", fullPermissions, 401},
+		{"PUT", "/api/permissions/%2F/ann", fullPermissions, 401},
 		{"PUT", "/api/policies/%2F/p", `{"pattern":"^q","definition":{"max-length":5}}`, 401},
 		{"PUT", "/api/vhost-limits/%2F/max-queues", `{"value":50}`, 401},
 		{"POST", "/api/warren/policies/preview", `{"vhost":"/","name":"p","pattern":"","definition":{"max-length":5}}`, 401},
@@ -70,8 +70,8 @@ func TestVHostAdministratorScope(t *testing.T) {
 		t.Errorf("administrators = %v, want guest", got)
 	}
 	for path, want := range map[string]int{"/api/permissions": 3, "/api/topic-permissions": 1, "/api/parameters": 1, "/api/policies": 1, "/api/vhosts": 2} {
-		if all := doRequest(t, h, "GET", path, "", 200).([]any); len(all) != want {
-			t.Errorf("GET %s has %v, want %d", path, all, want)
+		if items := doRequest(t, h, "GET", path, "", 200).([]any); len(items) != want {
+			t.Errorf("GET %s has %v, want %d", path, items, want)
 		}
 	}
 	if _, err := n.Administer(t.Context(), meta.PermissionClear{User: "ann", VHost: "other"}); err != nil {
@@ -83,33 +83,33 @@ func TestVHostAdministratorScope(t *testing.T) {
 // connectionNode has a fixed list of connections, and records those that are closed.
 type connectionNode struct {
 	*managementtest.Node
-	all    []api.Connection
-	closed []string
+	connections []api.Connection
+	closedNames []string
 }
 
 func (n *connectionNode) Connections(_ context.Context, name string) []api.Connection {
-	return slices.DeleteFunc(slices.Clone(n.all), func(c api.Connection) bool { return name != "" && c.Name != name })
+	return slices.DeleteFunc(slices.Clone(n.connections), func(c api.Connection) bool { return name != "" && c.Name != name })
 }
 
 func (n *connectionNode) CloseConnection(_ context.Context, c api.Connection, _ string) bool {
-	n.closed = append(n.closed, c.Name)
+	n.closedNames = append(n.closedNames, c.Name)
 	return true
 }
 
 func TestVHostAdministratorClosesConnections(t *testing.T) {
-	n := &connectionNode{Node: newTenantNode(t), all: []api.Connection{
+	n := &connectionNode{Node: newTenantNode(t), connections: []api.Connection{
 		{Name: "1", User: "bob", VHost: "other"}, {Name: "2", User: "bob", VHost: "/"}, {Name: "3", User: "guest", VHost: "other"},
 	}}
 	h := handlerFor(n, "ann", "administrator:other")
-	if all := doRequest(t, h, "GET", "/api/connections", "", 200).([]any); len(all) != 2 {
-		t.Errorf("ann sees %v", all)
+	if visible := doRequest(t, h, "GET", "/api/connections", "", 200).([]any); len(visible) != 2 {
+		t.Errorf("ann sees %v", visible)
 	}
 	doRequest(t, h, "DELETE", "/api/connections/1", "", 204)
 	doRequest(t, h, "DELETE", "/api/connections/2", "", 401)
 	doRequest(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's connection
 	doRequest(t, h, "DELETE", "/api/connections/username/bob", "", 204)
-	if !slices.Equal(n.closed, []string{"1", "1"}) {
-		t.Errorf("ann closed %v, want 1 alone", n.closed)
+	if !slices.Equal(n.closedNames, []string{"1", "1"}) {
+		t.Errorf("ann closed %v, want 1 alone", n.closedNames)
 	}
 }
 
@@ -123,32 +123,32 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 	restricted, unrestricted := handlerFor(n, "bob", "restricted-management"), handlerFor(n, "bob", "restricted-management", "management")
 	values := strings.NewReplacer("{vhost}", "%2F", "{queue}", "hidden.q", "{exchange}", "amq.direct", "{source}", "amq.default",
 		"{destination}", "amq.fanout", "{key}", "hidden.q", "{position}", "1", "{id}", "7-1", "{user}", "bob", "{pattern}", ".*")
-	revealing := 0
+	revealingRoutes := 0
 	for _, rt := range routes() {
 		method, path, _ := strings.Cut(rt.pattern, " ")
 		if method != http.MethodGet {
 			continue
 		}
-		get := func(h http.Handler) bool {
+		revealsHiddenObject := func(h http.Handler) bool {
 			w := httptest.NewRecorder()
 			h.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), method, values.Replace(path)+"?vhost=%2F&exchange=&routing_key=hidden.q", nil))
 			return strings.Contains(w.Body.String(), "hidden.q") || strings.Contains(w.Body.String(), `"amq.direct"`)
 		}
-		if get(restricted) {
+		if revealsHiddenObject(restricted) {
 			t.Errorf("%s reveals an object that bob may not use", rt.pattern)
 		}
-		if get(unrestricted) {
-			revealing++
+		if revealsHiddenObject(unrestricted) {
+			revealingRoutes++
 		}
 	}
-	if revealing < 10 {
-		t.Errorf("only %d routes show the objects to an unrestricted user, want at least 10", revealing)
+	if revealingRoutes < 10 {
+		t.Errorf("only %d routes show the objects to an unrestricted user, want at least 10", revealingRoutes)
 	}
-	if all := doRequest(t, restricted, "GET", "/api/queues", "", 200).([]any); len(all) != 1 || all[0].(object)["name"] != "bob.q" {
-		t.Errorf("bob sees %v", all)
+	if queues := doRequest(t, restricted, "GET", "/api/queues", "", 200).([]any); len(queues) != 1 || queues[0].(object)["name"] != "bob.q" {
+		t.Errorf("bob sees %v", queues)
 	}
-	if all := doRequest(t, unrestricted, "GET", "/api/queues", "", 200).([]any); len(all) != 2 {
-		t.Errorf("with the management tag too, bob sees %v", all)
+	if queues := doRequest(t, unrestricted, "GET", "/api/queues", "", 200).([]any); len(queues) != 2 {
+		t.Errorf("with the management tag too, bob sees %v", queues)
 	}
 	if o := doRequest(t, restricted, "GET", "/api/overview", "", 200).(object); o["object_totals"].(object)["queues"] != 1.0 {
 		t.Errorf("the overview counts %v", o["object_totals"])
@@ -160,12 +160,12 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 type totalsNode struct{ *managementtest.Node }
 
 func (n totalsNode) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []api.Trends {
-	all := make([]api.Trends, len(refs))
+	trends := make([]api.Trends, len(refs))
 	for i, t := range refs {
-		waiting := map[api.ObjectKind]int64{api.ObjectCluster: 1000, api.ObjectVHost: 100, api.ObjectQueue: 10}[t.Kind]
-		all[i] = api.Trends{"messages_ready": {Now: waiting}, "publish": {Now: waiting}, "queue_created": {Now: 3}}
+		count := map[api.ObjectKind]int64{api.ObjectCluster: 1000, api.ObjectVHost: 100, api.ObjectQueue: 10}[t.Kind]
+		trends[i] = api.Trends{"messages_ready": {Now: count}, "publish": {Now: count}, "queue_created": {Now: 3}}
 	}
-	return all
+	return trends
 }
 
 func TestOverviewTotalsFilteredByAccess(t *testing.T) {

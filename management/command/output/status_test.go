@@ -24,7 +24,7 @@ func TestStatusShowsNodesByName(t *testing.T) {
 	if err := Status(&out, st); err != nil {
 		t.Fatal(err)
 	}
-	squeezed := strings.Join(strings.Fields(out.String()), " ")
+	normalized := strings.Join(strings.Fields(out.String()), " ")
 	for _, want := range []string{
 		"cluster warren (c1), as node1 sees it; warren 0.1.0, up 1m2s feature level 5",
 		"node2 b2 127.0.0.1:25673 down",
@@ -37,7 +37,7 @@ func TestStatusShowsNodesByName(t *testing.T) {
 		`/ "bad\x1b[2J" exclusive - node1 ? ? ?`,
 		"... and 1 more queues",
 	} {
-		if !strings.Contains(squeezed, want) {
+		if !strings.Contains(normalized, want) {
 			t.Errorf("the tables lack %q:\n%s", want, out.String())
 		}
 	}

@@ -22,7 +22,7 @@ type scriptedTail struct {
 	closed        bool
 }
 
-func follow(style output.Style, responses ...*api.Tailed) *scriptedTail {
+func newScriptedTail(style output.Style, responses ...*api.Tailed) *scriptedTail {
 	s := &scriptedTail{}
 	s.Print, s.JSON, s.Banner = output.New(&s.out, style), style.Formatter == "json", "banner"
 	s.Warn = func(format string, args ...any) { fmt.Fprintf(&s.warnings, format+"\n", args...) }
@@ -38,7 +38,7 @@ func follow(style output.Style, responses ...*api.Tailed) *scriptedTail {
 	return s
 }
 
-func messages(bodies ...string) *api.Tailed {
+func pollResult(bodies ...string) *api.Tailed {
 	r := &api.Tailed{}
 	for _, body := range bodies {
 		r.Items = append(r.Items, api.TailMessage{Message: api.Message{State: "routed", RoutingKey: "a\tb", Payload: body, PayloadEncoding: "string"}})
@@ -47,15 +47,15 @@ func messages(bodies ...string) *api.Tailed {
 }
 
 func TestMessagePrintedAsOneEscapedLine(t *testing.T) {
-	const hostile = "x\n\x1b[2J\r\u009b\u202e"
+	const controlChars = "x\n\x1b[2J\r\u009b\u202e"
 	for _, formatter := range []string{"", "json"} {
-		s := follow(output.Style{Formatter: formatter, Quiet: true}, messages(hostile, "beyond the count"))
+		s := newScriptedTail(output.Style{Formatter: formatter, Quiet: true}, pollResult(controlChars, "beyond the count"))
 		if s.Count = 1; errors.Join(s.Run(t.Context()), s.Print.Close()) != nil || !s.closed {
 			t.Fatal("the tail failed, or is still open")
 		}
 		line := strings.TrimSuffix(s.out.String(), "\n")
 		var m api.TailMessage
-		if strings.ContainsAny(line, "\n\x1b\r\u009b\u202e") || s.JSON && (json.Unmarshal([]byte(line), &m) != nil || m.Payload != hostile) ||
+		if strings.ContainsAny(line, "\n\x1b\r\u009b\u202e") || s.JSON && (json.Unmarshal([]byte(line), &m) != nil || m.Payload != controlChars) ||
 			!s.JSON && strings.Count(line, "\t") != 4 {
 			t.Errorf("formatter %q printed %q", formatter, line)
 		}
@@ -64,8 +64,8 @@ func TestMessagePrintedAsOneEscapedLine(t *testing.T) {
 
 func TestTailSurvivesShortOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		down := &api.Tailed{Gaps: []api.TailGap{{Node: "two", Reason: api.GapUnreachable}}}
-		s := follow(output.Style{}, messages("before"), nil, nil, down, down, &api.Tailed{Skipped: 7}, messages("after"))
+		gapResult := &api.Tailed{Gaps: []api.TailGap{{Node: "two", Reason: api.GapUnreachable}}}
+		s := newScriptedTail(output.Style{}, pollResult("before"), nil, nil, gapResult, gapResult, &api.Tailed{Skipped: 7}, pollResult("after"))
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(time.Minute, interrupt)
 		if err := s.Run(ctx); err != nil || !s.closed || !strings.HasSuffix(s.out.String(), "after\n") {
@@ -81,7 +81,7 @@ func TestTailSurvivesShortOutage(t *testing.T) {
 
 func TestTailFailsAfterLongOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		if s := follow(output.Style{}, append([]*api.Tailed{{}}, make([]*api.Tailed, 1000)...)...); s.Run(t.Context()) == nil {
+		if s := newScriptedTail(output.Style{}, append([]*api.Tailed{{}}, make([]*api.Tailed, 1000)...)...); s.Run(t.Context()) == nil {
 			t.Error("Run = nil, want an error")
 		}
 	})
