@@ -32,7 +32,7 @@ func runCtl(t *testing.T, n *managementtest.Node, stdin, name string, options ma
 	return stdout, err
 }
 
-// runCtlWithWarnings is ctl that also returns the standard error.
+// runCtlWithWarnings is like runCtl, but also returns the standard error.
 func runCtlWithWarnings(t *testing.T, n *managementtest.Node, stdin, name string, options map[string]string, args ...string) (stdout, warnings string, err error) {
 	t.Helper()
 	srv := httptest.NewServer(NewServer(newSource(n), "0.1.0", slog.New(slog.DiscardHandler)).handler)

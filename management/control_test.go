@@ -16,7 +16,7 @@ import (
 	"warren/mq"
 )
 
-// postCommand sends a command with secret as the Authorization header, and returns the status and the body.
+// postCommand sends a command with an Authorization header, and returns the status and the body.
 func postCommand(t *testing.T, n *managementtest.Node, authorization string, req any) (int, string) {
 	t.Helper()
 	b, err := json.Marshal(req)

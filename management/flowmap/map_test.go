@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// sampleVHost is a sample vhost with statistics and clients.
+// sampleVHost is a fake node with one vhost, its statistics and its clients.
 type sampleVHost struct {
 	managementtest.Node
 	rates   map[string]float64 // of publishes, by the name of a queue or an exchange

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// queuedMessage returns a message as a node reports it, with the first shown bytes of its body.
+// queuedMessage returns a message as a node reports it, with the first shownBytes bytes of its body.
 func queuedMessage(position uint64, body string, shownBytes int) api.Message {
 	m := api.Message{Position: position, State: "ready", PayloadBytes: len(body)}
 	m.Show(append(mq.NewContent("x", "k", []byte{0, 0}, shownBytes), body[:shownBytes]...))
