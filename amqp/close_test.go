@@ -84,7 +84,7 @@ func TestSessionEndsBeforeServerClose(t *testing.T) {
 	s := amqptest.Serve(t, b, amqptest.Config{})
 	for _, closeConn := range []func(c *amqptest.Client){
 		func(c *amqptest.Client) { c.Send(2, &wire.QueueDeclare{}) }, // a protocol error: channel 2 is not open
-		func(*amqptest.Client) { b.Force(mq.Errorf(mq.ConnectionForced, "asked for")) },
+		func(*amqptest.Client) { b.ForceCloseAll(mq.Errorf(mq.ConnectionForced, "asked for")) },
 		func(*amqptest.Client) { s.CloseConnection(s.Connections()[0].Name, "asked for") },
 	} {
 		c := s.Dial(t).Open(1)

@@ -35,7 +35,7 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	for n := range 5 {
 		publish(c, "q", fmt.Sprint(n))
 	}
-	testwait.For(t, "five publishes", func() bool { return b.Waiting() == 5 })
+	testwait.For(t, "five publishes", func() bool { return b.HeldConfirmCount() == 5 })
 	b.Decide(3, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 3}) {
 		t.Errorf("got %+v", m)
@@ -97,7 +97,7 @@ func TestRefusedPublishIsNacked(t *testing.T) {
 	b.HoldConfirms()
 	c := newConfirmClient(t, b)
 	publish(c, "q", "a")
-	testwait.For(t, "the publish", func() bool { return b.Waiting() == 1 })
+	testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() == 1 })
 	b.Decide(1, mq.Refused)
 	if m := amqptest.Expect[wire.BasicNack](c); m.DeliveryTag != 1 || m.Multiple {
 		t.Errorf("got %+v", m)
@@ -107,7 +107,7 @@ func TestRefusedPublishIsNacked(t *testing.T) {
 // An internal error is reported as 541 without details, and closes only the channel.
 func TestInternalErrorHidesDetails(t *testing.T) {
 	b := frontendtest.New()
-	b.Before = func(context.Context, string) error { return fmt.Errorf("secret detail") }
+	b.BeforeCall = func(context.Context, string) error { return fmt.Errorf("secret detail") }
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	closed := c.ExpectClose(1, mq.InternalError)

@@ -73,7 +73,7 @@ func newConn(p *Protocol, base *frontend.Conn) *conn {
 	c.out = &writeQueue{frontend.NewWriteQueue[item](base, &p.itemPool), base.OutputMemory()}
 	c.onPublishWait = func(reason string) {
 		c.flushPending()
-		c.Blocked(reason)
+		c.MarkBlocked(reason)
 	}
 	c.frames = wire.NewReader(base, c.config.FirstFrameMax)
 	return c

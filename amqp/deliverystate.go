@@ -59,7 +59,7 @@ func (o *writeQueue) deliver(c *consumer, d *mq.Delivery) {
 
 // mustPark reports whether the channel-wide limit delays a delivery to c. No-ack consumers are not limited.
 func (state *deliveryState) mustPark(c *consumer) bool {
-	return !c.noAck && (len(state.parkedDeliveries) > 0 || state.globalPrefetch > 0 && state.unacked.Counted() >= state.globalPrefetch)
+	return !c.noAck && (len(state.parkedDeliveries) > 0 || state.globalPrefetch > 0 && state.unacked.PrefetchCount() >= state.globalPrefetch)
 }
 
 // park holds a delivery until the limit allows it.
@@ -105,7 +105,7 @@ func (o *writeQueue) queueGetOk(ch *channel, d *mq.Delivery, noAck bool) {
 // releaseParked sends the parked deliveries that the channel-wide limit allows. The caller holds the lock.
 func (o *writeQueue) releaseParked(state *deliveryState) {
 	n := 0
-	for n < len(state.parkedDeliveries) && !state.closed && (state.globalPrefetch == 0 || state.unacked.Counted() < state.globalPrefetch) {
+	for n < len(state.parkedDeliveries) && !state.closed && (state.globalPrefetch == 0 || state.unacked.PrefetchCount() < state.globalPrefetch) {
 		o.queueDelivery(state.parkedDeliveries[n].consumer, &state.parkedDeliveries[n].delivery)
 		o.releaseMemory(&state.parkedDeliveries[n].delivery)
 		n++

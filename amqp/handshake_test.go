@@ -188,7 +188,7 @@ func TestUpdateSecretExternalBackend(t *testing.T) {
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(0)
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
-	if got := b.Renewed(); got != 1 {
+	if got := b.RenewalCount(); got != 1 {
 		t.Errorf("the session was renewed %d times", got)
 	}
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "stale"})
@@ -273,7 +273,7 @@ func TestStopClosesAllConnections(t *testing.T) {
 func TestBrokerForcesConnectionClose(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
-	b.Force(mq.Errorf(mq.ConnectionForced, "node lost its session"))
+	b.ForceCloseAll(mq.Errorf(mq.ConnectionForced, "node lost its session"))
 	c.ExpectClose(0, mq.ConnectionForced)
 }
 

@@ -24,7 +24,7 @@ import (
 // entered.
 func blockCalls(b *frontendtest.Broker, call string) (entered <-chan struct{}, unblock func()) {
 	arrivals, released := make(chan struct{}, 16), make(chan struct{})
-	b.Before = func(ctx context.Context, c string) error {
+	b.BeforeCall = func(ctx context.Context, c string) error {
 		if c != call {
 			return nil
 		}
@@ -63,7 +63,7 @@ func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 // A postponed publish does not delay settlements on other channels, and keeps its order among the publishes.
 func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	b := frontendtest.New()
-	b.Postpones = true
+	b.PostponePublishes = true
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(2)
 	c.Declare(1, "q")
 	publish(c, "q", "0")
@@ -105,13 +105,13 @@ func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 		"invalid frame":   func(_ *frontendtest.Broker, c *amqptest.Client, _ func()) { c.Write([]byte("HELP ME\r\n")) },
 		"server shutdown": func(_ *frontendtest.Broker, _ *amqptest.Client, stop func()) { stop() },
 		"vhost deleted": func(b *frontendtest.Broker, _ *amqptest.Client, _ func()) {
-			b.Force(mq.Errorf(mq.ConnectionForced, "vhost '/' is deleted"))
+			b.ForceCloseAll(mq.Errorf(mq.ConnectionForced, "vhost '/' is deleted"))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFakeClock(t, func(t *testing.T) {
 				b := frontendtest.New()
-				b.Postpones = true
+				b.PostponePublishes = true
 				ctx, stop := context.WithCancel(t.Context())
 				defer stop()
 				server, client := net.Pipe()
@@ -138,7 +138,7 @@ func TestPublishesBeforeCloseAreRouted(t *testing.T) {
 func TestCloseReportsUnroutedPublishes(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		b := frontendtest.New()
-		b.Postpones = true
+		b.PostponePublishes = true
 		c := amqptest.Pipe(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)
 		blockCalls(b, "publish")
 		publish(c, "q", "1")
@@ -196,7 +196,7 @@ func TestSlowTimeoutClosesChannel(t *testing.T) {
 
 func TestAsyncMethodPanicClosesOnlyItsConnection(t *testing.T) {
 	b := frontendtest.New()
-	b.Before = func(_ context.Context, call string) error {
+	b.BeforeCall = func(_ context.Context, call string) error {
 		if call == "get" {
 			panic("asked for")
 		}
@@ -308,7 +308,7 @@ func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 		amqptest.Expect[wire.BasicConsumeOk](c)
 		amqptest.ExpectContent[wire.BasicDeliver](c)
 		amqptest.ExpectContent[wire.BasicDeliver](c)
-		b.Postpones = true
+		b.PostponePublishes = true
 		_, unblock := blockCalls(b.Broker, "publish")
 		b.onFirstSettle = func() {
 			unblock()

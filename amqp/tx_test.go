@@ -28,7 +28,7 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 		t.Errorf("%d published before the commit", n)
 	}
 	c.Send(1, &wire.TxCommit{})
-	testwait.For(t, "the publishes", func() bool { return b.Waiting() == 2 })
+	testwait.For(t, "the publishes", func() bool { return b.HeldConfirmCount() == 2 })
 	b.Decide(0, mq.Confirmed)
 	c.ExpectNothing(2)
 	b.Decide(0, mq.Confirmed)
@@ -39,7 +39,7 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 func TestCommitHasNoDeadlineDuringAlarm(t *testing.T) {
 	b := frontendtest.New()
 	var hasDeadline atomic.Bool
-	b.Before = func(ctx context.Context, call string) error {
+	b.BeforeCall = func(ctx context.Context, call string) error {
 		if _, ok := ctx.Deadline(); ok && call == "publish" {
 			hasDeadline.Store(true)
 		}
@@ -79,7 +79,7 @@ func TestPartialCommitFails(t *testing.T) {
 		b.HoldConfirms()
 		publish(c, "q", "a")
 		c.Send(1, &wire.TxCommit{})
-		testwait.For(t, "the publish", func() bool { return b.Waiting() == 1 })
+		testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() == 1 })
 		b.Decide(0, outcome)
 		if closed := c.ExpectClose(1, mq.PreconditionFailed); closed.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
 			t.Errorf("got %q", closed.ReplyText)
@@ -101,7 +101,7 @@ func TestFailedCommitRequeuesAckedDeliveries(t *testing.T) {
 	publish(c, "out", "invoice")
 	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag})
 	c.Send(1, &wire.TxCommit{})
-	testwait.For(t, "the publish", func() bool { return b.Waiting() > 0 })
+	testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() > 0 })
 	b.Decide(0, mq.Rejected)
 	c.ExpectClose(1, mq.PreconditionFailed)
 	testwait.For(t, "the requeue", func() bool { return b.Ready("in") == 1 })

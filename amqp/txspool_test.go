@@ -46,7 +46,7 @@ func TestCommitWaitingForOutboxDoesNotStopOtherCommits(t *testing.T) {
 		var publishes atomic.Int32
 		drained := make(chan struct{})
 		defer close(drained)
-		b.broker.Before = func(_ context.Context, call string) error {
+		b.broker.BeforeCall = func(_ context.Context, call string) error {
 			if call == "publish" && publishes.Add(1) == 1 {
 				<-drained
 			}

@@ -23,7 +23,7 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 	for _, g := range []mq.GroupID{1, 2} {
 		atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 			h.declareFilled(t, mq.QueueDeclare{})
-			delayedStep := h.delayStep(queue.Arrive)
+			delayedStep := h.delayStep(queue.StepActivate)
 			relocationDone := h.startRelocation(t, h.nodes[0], 2)
 			deliver := <-delayedStep
 			wantCompleteBackup(t, h.nodes[0]) // both groups have the messages
@@ -68,7 +68,7 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareFilled(t, mq.QueueDeclare{})
 		laggingNode := h.nodes[2]
-		delayedStep := h.delayStep(queue.Arrive)
+		delayedStep := h.delayStep(queue.StepActivate)
 		relocationDone := h.startRelocation(t, h.nodes[0], 2)
 		deliver := <-delayedStep
 		if _, err := laggingNode.Metadata().MayRoute(t.Context()); err != nil { // takes a lease

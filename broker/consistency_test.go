@@ -49,7 +49,7 @@ func (n *testNode) corruptState(t *testing.T, g mq.GroupID) {
 func (h *testCluster) compareReplicas(t *testing.T) {
 	for _, n := range h.nodes {
 		if !n.isCrashed() {
-			n.Compare(t.Context())
+			n.CompareReplicas(t.Context())
 		}
 	}
 }
@@ -85,16 +85,16 @@ func TestDivergedReplicaDetected(t *testing.T) {
 			h.compareReplicas(t)
 			h.wantDamaged(t, 1)
 			for i, n := range h.nodes {
-				if n.Compared(1) != 1000 || n.Mismatches() != 0 {
-					t.Errorf("node %d: compared up to %d, %d mismatches", i+1, n.Compared(1), n.Mismatches())
+				if n.LastComparedIndex(1) != 1000 || n.Mismatches() != 0 {
+					t.Errorf("node %d: compared up to %d, %d mismatches", i+1, n.LastComparedIndex(1), n.Mismatches())
 				}
 			}
 			h.nodes[c.corruptedNode].corruptState(t, 1)
 			h.commitUntil(t, 1, 2000, 5)
 			h.compareReplicas(t)
 			h.wantDamaged(t, 1, c.damaged...)
-			if n := h.nodes[c.damaged[0]]; n.Mismatches() == 0 || n.Compared(1) != 2000 {
-				t.Errorf("compared up to index %d with %d mismatches, want 2000 and a mismatch", n.Compared(1), n.Mismatches())
+			if n := h.nodes[c.damaged[0]]; n.Mismatches() == 0 || n.LastComparedIndex(1) != 2000 {
+				t.Errorf("compared up to index %d with %d mismatches, want 2000 and a mismatch", n.LastComparedIndex(1), n.Mismatches())
 			}
 
 			// A damaged replica is not compared again until it is restored.
@@ -145,7 +145,7 @@ func TestDamagedReplicaRefusesSnapshotUntilRestored(t *testing.T) {
 	h.commitUntil(t, 1, 2000, 5)
 	h.compareReplicas(t)
 	h.wantDamaged(t, 1)
-	if got := h.nodes[1].Compared(1); got != 2000 {
+	if got := h.nodes[1].LastComparedIndex(1); got != 2000 {
 		t.Errorf("compared up to index %d, want 2000", got)
 	}
 }
@@ -167,7 +167,7 @@ func TestDivergedMetadataDetected(t *testing.T) {
 	commitMetadataUntil(1000)
 	h.compareReplicas(t)
 	h.wantDamaged(t, mq.MetadataGroup)
-	if got := h.nodes[2].Compared(mq.MetadataGroup); got != 1000 {
+	if got := h.nodes[2].LastComparedIndex(mq.MetadataGroup); got != 1000 {
 		t.Errorf("compared up to index %d, want 1000", got)
 	}
 	// Node 2 applies a different entry than the others.
@@ -217,8 +217,8 @@ func TestOtherDigestVersionsNotCompared(t *testing.T) {
 	h.mu.Unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	h.nodes[0].Compare(ctx) // no response arrives in time
-	if got := h.nodes[0].Compared(1); got != 0 {
+	h.nodes[0].CompareReplicas(ctx) // no response arrives in time
+	if got := h.nodes[0].LastComparedIndex(1); got != 0 {
 		t.Errorf("compared up to index %d, want 0", got)
 	}
 }
@@ -357,7 +357,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 		case 2:
 			h.reopenShard(t, n, 1, run, saved[n])
 		case 3:
-			n.Compare(t.Context())
+			n.CompareReplicas(t.Context())
 		}
 	}
 	stop()
@@ -377,8 +377,8 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	h.compareReplicas(t)
 	h.wantDamaged(t, 1)
 	for i, n := range h.nodes {
-		if n.Mismatches() != 0 || n.Compared(1) < 3000 {
-			t.Errorf("node %d: %d mismatches, compared up to %d", i+1, n.Mismatches(), n.Compared(1))
+		if n.Mismatches() != 0 || n.LastComparedIndex(1) < 3000 {
+			t.Errorf("node %d: %d mismatches, compared up to %d", i+1, n.Mismatches(), n.LastComparedIndex(1))
 		}
 	}
 }

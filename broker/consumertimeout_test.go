@@ -235,7 +235,7 @@ func TestRecallFromFormerGroupIgnored(t *testing.T) {
 		home, in := h.nodes[2], newRecallInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
-		delayedStep := h.delayStep(queue.Arrive)
+		delayedStep := h.delayStep(queue.StepActivate)
 		relocationDone := h.startRelocation(t, h.nodes[0], 2)
 		arrive := <-delayedStep
 		recall := make(chan testFrame, 1)

@@ -16,7 +16,7 @@ import (
 // answers no request until the returned function cancels the relocation.
 func (h *testCluster) stallRelocation(t *testing.T) (cancelRelocation func()) {
 	t.Helper()
-	delayedStep := h.delayStep(queue.Arrive)
+	delayedStep := h.delayStep(queue.StepActivate)
 	relocationDone := h.startRelocation(t, h.nodes[0], 2)
 	arrive := <-delayedStep
 	catchUp := h.lag(mq.MetadataGroup, h.nodes[0]) // node 0 leads the queue's group

@@ -85,7 +85,7 @@ func TestRetriedChangeDoesNotUndoLaterChange(t *testing.T) {
 		},
 		"bound, with unsorted arguments": {
 			declareFunc(mq.ExchangeBind{Source: "amq.headers", Destination: "x", Args: args("b", "2", "a", "1")}),
-			func(v *meta.View) bool { return v.Bound(binding) }, meta.Unbind{Binding: binding},
+			func(v *meta.View) bool { return v.HasBinding(binding) }, meta.Unbind{Binding: binding},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -23,8 +23,8 @@ func wantError(t *testing.T, err error, code mq.Code, text string) {
 
 func TestConnectionsAreLimitedOverAllNodes(t *testing.T) {
 	for _, c := range []struct{ setting, text string }{
-		{meta.VHostLimits("/"), "access to vhost '/' refused for user 'guest': connection limit (2) is reached"},
-		{meta.UserLimits("guest"), "connection refused for user 'guest': user connection limit (2) is reached"},
+		{meta.VHostLimitsSetting("/"), "access to vhost '/' refused for user 'guest': connection limit (2) is reached"},
+		{meta.UserLimitsSetting("guest"), "connection refused for user 'guest': user connection limit (2) is reached"},
 	} {
 		h := newCluster(t, 3, 1)
 		h.setLimit(t, c.setting, `{"max-connections":2}`)
@@ -43,7 +43,7 @@ func TestConnectionsAreLimitedOverAllNodes(t *testing.T) {
 
 func TestChannelsOfAUserAreLimitedOverAllNodes(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	h.setLimit(t, meta.UserLimits("guest"), `{"max-channels":2}`)
+	h.setLimit(t, meta.UserLimitsSetting("guest"), `{"max-channels":2}`)
 	a, b := h.nodes[0].open(t), h.nodes[1].open(t)
 	for _, s := range []*client{a, b} {
 		if err := s.OpenChannel(t.Context()); err != nil {
@@ -59,7 +59,7 @@ func TestChannelsOfAUserAreLimitedOverAllNodes(t *testing.T) {
 
 func TestQueuesOfAVHostAreLimited(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	h.setLimit(t, meta.VHostLimits("/"), `{"max-queues":1}`)
+	h.setLimit(t, meta.VHostLimitsSetting("/"), `{"max-queues":1}`)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, durableQueue) // it already exists
@@ -72,18 +72,18 @@ func TestLimitsDeletedWithVHostOrUser(t *testing.T) {
 	n := h.nodes[0]
 	for _, op := range []meta.Op{
 		meta.VHostPut{Name: "v"}, meta.UserAdd{Name: "u"},
-		meta.SettingPut{Name: meta.VHostLimits("v"), Value: `{"max-queues":0}`},
-		meta.SettingPut{Name: meta.UserLimits("u"), Value: `{"max-channels":0}`},
+		meta.SettingPut{Name: meta.VHostLimitsSetting("v"), Value: `{"max-queues":0}`},
+		meta.SettingPut{Name: meta.UserLimitsSetting("u"), Value: `{"max-channels":0}`},
 		meta.VHostDelete{Name: "v"}, meta.UserDelete{Name: "u"},
 	} {
 		if _, err := n.Operator().Administer(t.Context(), op); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, ok := n.View().VHostQueues("v"); ok {
+	if _, ok := n.View().VHostQueueLimit("v"); ok {
 		t.Error("the deleted vhost's limit remains")
 	}
-	if _, ok := n.View().UserChannels("u"); ok {
+	if _, ok := n.View().UserChannelLimit("u"); ok {
 		t.Error("the deleted user's limit remains")
 	}
 	if _, err := n.Operator().Administer(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: "9"}); err == nil {

@@ -304,7 +304,7 @@ func TestRelocateKeepsMessageState(t *testing.T) {
 	for _, n := range h.nodes {
 		testwait.For(t, "the former group to drop the messages", func() bool {
 			q := n.state(t, before.Group).Queue(before.ID)
-			return q.Away() && q.Count() == 0
+			return q.IsFrozen() && q.Count() == 0
 		})
 	}
 }
@@ -422,7 +422,7 @@ func TestLateRelocationStepIsHarmless(t *testing.T) {
 	h.mu.Lock()
 	h.dropFrame = func(a, b mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
-		if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.Arrive {
+		if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.StepActivate {
 			return false
 		}
 		delayedFrame, from, to = slices.Clone(f), a, b

@@ -87,7 +87,7 @@ func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID)
 // called.
 func (h *testCluster) relocateWithLag(t *testing.T, laggingNode *testNode, to mq.GroupID) (catchUp func()) {
 	t.Helper()
-	delayedStep := h.delayStep(queue.Arrive)
+	delayedStep := h.delayStep(queue.StepActivate)
 	relocationDone := h.startRelocation(t, h.nodes[0], to)
 	deliver := <-delayedStep
 	catchUp = h.lag(mq.MetadataGroup, laggingNode)
@@ -237,7 +237,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 			return h.delayCall(peer.CallHold, func(*fields.Reader) bool { return true })
 		}),
 	}
-	for name, step := range map[string]queue.Step{"expect": queue.Expect, "place": queue.Place, "arrive": queue.Arrive} {
+	for name, step := range map[string]queue.Step{"expect": queue.StepPrepare, "place": queue.StepCopy, "arrive": queue.StepActivate} {
 		stops[name] = inFlight(func(h *testCluster) <-chan func() { return h.delayStep(step) })
 	}
 	for name, at := range stops {
@@ -302,7 +302,7 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 		s := laggingNode.open(t)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		catchUp := h.relocateWithLag(t, laggingNode, 2)
-		delayedStep := h.delayStep(queue.Place)
+		delayedStep := h.delayStep(queue.StepCopy)
 		relocationBack := h.startRelocation(t, h.nodes[1], 1)
 		deliver := <-delayedStep
 		h.setLeader(1, laggingNode)
@@ -332,7 +332,7 @@ func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
 		home.open(t).holdAll(t, "q", filledCount)
 		other := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
-		delayedStep := h.delayStep(queue.Arrive)
+		delayedStep := h.delayStep(queue.StepActivate)
 		relocationBack := h.startRelocation(t, h.nodes[0], 1)
 		arrive := <-delayedStep
 		catchUp := h.lag(mq.MetadataGroup, home)

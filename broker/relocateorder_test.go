@@ -45,7 +45,7 @@ func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *
 					p.publishTo(t, "", "q", strconv.Itoa(i+1), -1)
 				}
 				test(t, h.nodes[2].open(t), func() func() {
-					from, delayedStep := h.groupOf("q"), h.delayStep(queue.Arrive)
+					from, delayedStep := h.groupOf("q"), h.delayStep(queue.StepActivate)
 					relocationDone := h.startRelocation(t, h.nodes[0], 3-from)
 					arrive := <-delayedStep
 					catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
@@ -145,7 +145,7 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		}); err != nil {
 			t.Fatal(err)
 		}
-		delayedStep := h.delayStep(queue.Arrive)
+		delayedStep := h.delayStep(queue.StepActivate)
 		relocationDone := h.startRelocation(t, h.nodes[0], 2)
 		deliver := <-delayedStep
 		s.settle(t, mq.Ack, first)
@@ -180,7 +180,7 @@ func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 		h.declareFilled(t, mq.QueueDeclare{})
 		s := h.nodes[2].open(t)
 		first := s.mustGet(t, "q")
-		delayedStep := h.delayStep(queue.Arrive) // the step is never delivered
+		delayedStep := h.delayStep(queue.StepActivate) // the step is never delivered
 		relocationDone := h.startRelocation(t, h.nodes[0], 2)
 		<-delayedStep
 		s.settle(t, mq.Ack, first)

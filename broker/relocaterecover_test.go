@@ -14,7 +14,7 @@ import (
 // relocation to group 2 has completed, and that group's log has the messages but not the final Arrive step.
 func (h *testCluster) simulateLostArrival(t *testing.T) {
 	t.Helper()
-	delayedStep := h.delayStep(queue.Arrive)
+	delayedStep := h.delayStep(queue.StepActivate)
 	relocationDone := h.startRelocation(t, h.nodes[0], 2)
 	<-delayedStep
 	q := h.nodes[0].View().Queue("/", "q")
@@ -47,7 +47,7 @@ func TestLostArrivalExpiresMessages(t *testing.T) {
 		s.publishTo(t, "", "q", "expires", 500)
 		h.simulateLostArrival(t)
 		id := h.nodes[0].View().Queue("/", "q").ID
-		testwait.For(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).IsBare() })
+		testwait.For(t, "the message to expire", func() bool { return h.nodes[1].state(t, 2).Queue(id).HasNoContent() })
 	})
 }
 
@@ -80,7 +80,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 				h.runMaintenance(t)
 				id := h.simulateLostRelocation(t, 2)
 				h.runMaintenance(t)
-				if old := h.nodes[1].state(t, 1).Queue(id); !old.IsBare() || old.HasHandovers() {
+				if old := h.nodes[1].state(t, 1).Queue(id); !old.HasNoContent() || old.HasHandovers() {
 					t.Fatalf("the former group keeps %d messages", old.Count())
 				}
 				s.publishTo(t, "", "q", "new", -1)

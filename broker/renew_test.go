@@ -68,7 +68,7 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
-		h.setLimit(t, meta.VHostLimits("/"), `{"max-connections":0}`)
+		h.setLimit(t, meta.VHostLimitsSetting("/"), `{"max-connections":0}`)
 		var client closeRecorder
 		user := mq.User{Name: "someone", Rights: &token{until: time.Now().Add(time.Minute)}}
 		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.record); err == nil {

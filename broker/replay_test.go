@@ -106,7 +106,7 @@ func TestBindAwaitsHistoryDuringRelocation(t *testing.T) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true}, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true})
 		s.publishWithHeaders(t, "news", "k", "old", nil)
-		delayedStep := h.delayStep(queue.Arrive)
+		delayedStep := h.delayStep(queue.StepActivate)
 		relocationDone := h.startRelocation(t, h.nodes[0], 3-h.groupOf("q"))
 		time.AfterFunc(100*time.Millisecond, <-delayedStep)
 		s.mustChange(t, mq.QueueBind{Queue: "q", Exchange: "news"})

@@ -33,16 +33,18 @@ func (b *Broker) replica(g mq.GroupID) consistency.Replica {
 	return nil
 }
 
-// Compare compares the state of this node's replicas with those of other nodes. Call it about once a second;
+// CompareReplicas compares the state of this node's replicas with those of other nodes. Call it about once a second;
 // it takes at most a few seconds.
-func (b *Broker) Compare(ctx context.Context) {
+func (b *Broker) CompareReplicas(ctx context.Context) {
 	b.meta.HashDigests()
 	b.checker.Compare(ctx)
 }
 
-// Compared returns the newest log index at which this node's replica of a group was compared with another, or
+// LastComparedIndex returns the newest log index at which this node's replica of a group was compared with another, or
 // 0.
-func (b *Broker) Compared(g mq.GroupID) (index uint64) { return b.checker.Compared(g) }
+func (b *Broker) LastComparedIndex(g mq.GroupID) (index uint64) {
+	return b.checker.LastComparedIndex(g)
+}
 
 // Mismatches returns how often a local replica was found to differ from another.
 func (b *Broker) Mismatches() uint64 { return b.checker.Mismatches() }

@@ -31,7 +31,7 @@ func TestVHostDefaults(t *testing.T) {
 	if got := v.VHost("qa1").DefaultQueueType; got != "quorum" {
 		t.Errorf("queue type %q, want %q", got, "quorum")
 	}
-	if maxQueues, ok := v.VHostQueues("qa1"); !ok || maxQueues != 1 {
+	if maxQueues, ok := v.VHostQueueLimit("qa1"); !ok || maxQueues != 1 {
 		t.Errorf("%d queues (%v), want 1", maxQueues, ok)
 	}
 	if u := v.User("tester"); u == nil || u.PasswordHash != "first" || !slices.Equal(u.Tags, []string{"monitoring"}) || v.User("worker") != nil {
@@ -47,7 +47,7 @@ func TestVHostDefaults(t *testing.T) {
 	if kind, _ := q.Args.String("x-queue-type"); kind != "quorum" {
 		t.Errorf("a queue without a type has type %q, want %q", kind, "quorum")
 	}
-	if n, _ := q.Effective().Int("x-max-length"); n != 5 {
+	if n, _ := q.EffectiveArgs().Int("x-max-length"); n != 5 {
 		t.Errorf("max-length from the operator policy = %d, want 5", n)
 	}
 	s.mustDeclare(t, mq.QueueDeclare{Name: "t", Durable: true})
@@ -64,10 +64,10 @@ func TestVHostDefaults(t *testing.T) {
 		t.Fatalf("made %d of 2: %v", nApplied, err)
 	}
 	v = n.View()
-	if maxQueues, _ := v.VHostQueues("qa1"); maxQueues != 1 || v.User("tester").PasswordHash != "first" {
+	if maxQueues, _ := v.VHostQueueLimit("qa1"); maxQueues != 1 || v.User("tester").PasswordHash != "first" {
 		t.Errorf("%d queues, user %+v: changed by defaults", maxQueues, v.User("tester"))
 	}
-	if maxQueues, _ := v.VHostQueues("qa2"); maxQueues != 7 || v.VHost("qa2").DefaultQueueType != "classic" || v.Permission("tester", "qa2").Read != "" {
+	if maxQueues, _ := v.VHostQueueLimit("qa2"); maxQueues != 7 || v.VHost("qa2").DefaultQueueType != "classic" || v.Permission("tester", "qa2").Read != "" {
 		t.Errorf("%d queues in vhost %+v, permission %+v", maxQueues, v.VHost("qa2"), v.Permission("tester", "qa2"))
 	}
 

@@ -60,7 +60,7 @@ func (c *Cluster) mergePasses(from string, passes []byte) error {
 // AllowJoin admits the given hosts without a secret for the duration admission.AllowFor, on this node and on
 // the members that it is connected to. Any of those nodes can then admit a new node.
 func (c *Cluster) AllowJoin(ctx context.Context, hosts []netip.Addr) error {
-	if !c.gate.AllowsPlain() || c.gate.Adopting() {
+	if !c.gate.AllowsPlain() || c.gate.IsAdoptingSecret() {
 		return ErrSecretRequired
 	}
 	var calls sync.WaitGroup
@@ -101,8 +101,8 @@ func (c *Cluster) UsesSecret(id string) bool {
 	return id == c.id || c.advertisedAddr.Load() != nil && c.port.UsesCurrentSecret(id)
 }
 
-// AdoptsSecret reports whether this node has a secret, and still admits members without it.
-func (c *Cluster) AdoptsSecret() bool { return c.gate.Adopting() }
+// IsAdoptingSecret reports whether this node has a secret, and still admits members without it.
+func (c *Cluster) IsAdoptingSecret() bool { return c.gate.IsAdoptingSecret() }
 
 // RequireSecret ends the transition to a cluster secret. From then on, members without the secret are
 // refused.

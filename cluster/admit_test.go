@@ -373,7 +373,7 @@ func TestSecretStaysRequiredAfterRecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if first.AdoptsSecret() {
+	if first.IsAdoptingSecret() {
 		t.Error("the node no longer requires its secret")
 	}
 	if l.admitsHelloWithIDs(first, nodes[1], 9) {

@@ -33,7 +33,7 @@ func Check(ctx context.Context, cfg Config) error {
 // checkLogStore rejects a data directory that another LogStore has written. It returns a group whose log is
 // in the WAL, if there is one, and the groups that the WAL must contain.
 func (c *Config) checkLogStore() (walGroupDir string, walGroups []uint64, err error) {
-	boltGroupDir, walGroupDir, walGroups, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).Logs()
+	boltGroupDir, walGroupDir, walGroups, err := raftgroup.Folder(filepath.Join(c.DataDir, identity.GroupsDir)).FindLogs()
 	switch {
 	case err != nil:
 	case c.LogStore == LogStoreBolt && walGroupDir != "":

@@ -119,10 +119,10 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	c.lifelines.Dial = func(ctx context.Context, id string) (net.Conn, error) {
 		return c.dialDirect(ctx, id, port.RoleLifeline, func() {})
 	}
-	c.lifelines.Up = c.lanes.IsUp
+	c.lifelines.LaneUp = c.lanes.IsUp
 	c.lifelines.Incarnation = func(id string) port.Incarnation { return c.port.IncarnationOf(id) }
 	c.lifelines.OnExit = func(id string) { c.crashes.Watch(c.ctx, id) }
-	c.crashes.Ended = c.lifelines.HasEnded
+	c.crashes.LifelineEnded = c.lifelines.HasEnded
 	c.lanes.OnUp = c.onLaneUp
 	c.lanes.OnDown = func(id string) { c.crashes.Watch(c.ctx, id) }
 	c.bootstrapper = member.NewBootstrapper(id, cfg.BootstrapExpect, cfg.Join, c.Call, c.log)
@@ -135,7 +135,7 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 func (c *Cluster) onLaneUp(id string) {
 	c.crashes.MarkAlive(id)
 	c.dialer.OnLaneUp()
-	c.lifelines.Keep(c.ctx, id)
+	c.lifelines.Maintain(c.ctx, id)
 	c.checkLeaders()
 	c.work.Go(func() { c.requestAddresses(c.ctx, id) })
 	c.work.Go(func() { c.exchangePasses(c.ctx, id) })
@@ -397,9 +397,9 @@ func (c *Cluster) openLane(id string) {
 	c.crashes.Watch(c.ctx, id)
 }
 
-// Formed waits until this node belongs to a cluster. It fails if this node cannot join the nodes of its join
+// WaitFormed waits until this node belongs to a cluster. It fails if this node cannot join the nodes of its join
 // list.
-func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
+func (c *Cluster) WaitFormed(ctx context.Context) (member.Formation, error) {
 	select {
 	case <-c.bootstrapper.Done:
 		return c.bootstrapper.Formation, nil
@@ -412,8 +412,8 @@ func (c *Cluster) Formed(ctx context.Context) (member.Formation, error) {
 	}
 }
 
-// Waiting describes why this node is not in a cluster yet; it is empty once the node is in one.
-func (c *Cluster) Waiting() string { return c.bootstrapper.Waiting() }
+// WaitingReason describes why this node is not in a cluster yet; it is empty once the node is in one.
+func (c *Cluster) WaitingReason() string { return c.bootstrapper.WaitingReason() }
 
 // MarkBootstrapped records that the groups requested by Formation.Bootstrap exist, so that no later start
 // creates them again.
@@ -468,11 +468,11 @@ func (c *Cluster) checkLeaders() {
 	}
 }
 
-// Dead reports whether a node's process has certainly exited.
-func (c *Cluster) Dead(id string) bool { return c.crashes.HasCrashed(id) }
+// HasCrashed reports whether a node's process has certainly exited.
+func (c *Cluster) HasCrashed(id string) bool { return c.crashes.HasCrashed(id) }
 
-// Absent reports whether a node's process has exited, and a new probe shows that it has not restarted.
-func (c *Cluster) Absent(ctx context.Context, id string) bool { return c.crashes.IsAbsent(ctx, id) }
+// IsAbsent reports whether a node's process has exited, and a new probe shows that it has not restarted.
+func (c *Cluster) IsAbsent(ctx context.Context, id string) bool { return c.crashes.IsAbsent(ctx, id) }
 
 // UnreachableFor returns how long this node has had no connection to node id, direct or relayed, or 0 if it
 // has one. For a node that exited before this node started, this is the only evidence that it is down.
@@ -497,16 +497,16 @@ func (c *Cluster) Forget(id string) {
 // report a member that stopped before this node started.
 func (c *Cluster) ConnectMember(id string) error {
 	c.openLane(id)
-	return c.Remember(id)
+	return c.SaveAddress(id)
 }
 
-// Remember durably records a member's address, if the address is known. After a restart, this node may need
+// SaveAddress durably records a member's address, if the address is known. After a restart, this node may need
 // the member's vote before it can read the metadata, so node.json must suffice to dial and admit the member.
-func (c *Cluster) Remember(id string) error {
+func (c *Cluster) SaveAddress(id string) error {
 	if id == c.id {
 		return nil
 	}
-	return c.addresses.Remember(id)
+	return c.addresses.SaveMember(id)
 }
 
 // HasForgotten reports whether Forget was called for a node.

@@ -158,7 +158,7 @@ func (n *node) waitFormed(t *testing.T) member.Formation {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
-	f, err := n.Formed(ctx)
+	f, err := n.WaitFormed(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -263,7 +263,7 @@ func TestLaneReconnectsOnBothSides(t *testing.T) {
 			return b.rec.frameCount(a.id) > framesBefore
 		})
 	}
-	if a.Dead(b.id) || b.Dead(a.id) {
+	if a.HasCrashed(b.id) || b.HasCrashed(a.id) {
 		t.Error("a disconnection was reported as a crash")
 	}
 }
@@ -297,8 +297,8 @@ func TestCrashDetectedImmediately(t *testing.T) {
 	begin := time.Now()
 	nodes[2].crash(t)
 	for _, n := range nodes[:2] {
-		clustertest.Eventually(t, "crash noticed", func() bool { return n.Dead(nodes[2].id) && !n.rec.isUp(nodes[2].id) })
-		if n.Dead(nodes[0].id) || n.Dead(nodes[1].id) {
+		clustertest.Eventually(t, "crash noticed", func() bool { return n.HasCrashed(nodes[2].id) && !n.rec.isUp(nodes[2].id) })
+		if n.HasCrashed(nodes[0].id) || n.HasCrashed(nodes[1].id) {
 			t.Error("a live node is reported as dead")
 		}
 	}

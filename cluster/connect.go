@@ -25,7 +25,7 @@ func (c *Cluster) initRelaying() {
 	c.dialer.Redial = c.lanes.Disconnect
 	c.relay = relay.NewRelay()
 	c.relay.Addrs = c.addresses.Find
-	c.relay.Reaches = func(id string) bool { return id != c.id && c.lanes.IsUp(id) && c.dialer.Reaches(id) }
+	c.relay.Reaches = func(id string) bool { return id != c.id && c.lanes.IsUp(id) && c.dialer.ReachesDirectly(id) }
 	c.lanes.OnLost = func(id string, silent bool) {
 		c.dialer.OnLaneLost(id, silent)
 		c.relay.OnLaneLost(id)

@@ -11,7 +11,7 @@ import (
 // The vote promise of a previous process is timed from when this process locked the data directory, because
 // the previous process had exited by then.
 func TestPriorPromiseStartsAtEndOfLastRun(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		const gid, openDelay = 7, 300 * time.Millisecond
 		groups := groupTable{transports: map[uint64]*transport.Transport{}, hasRun: map[uint64]bool{}}
 		lockedAt := time.Now()

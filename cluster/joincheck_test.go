@@ -37,7 +37,7 @@ func (n *node) joinError(t *testing.T) string {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
 	defer cancel()
-	f, err := n.Formed(ctx)
+	f, err := n.WaitFormed(ctx)
 	if err == nil || ctx.Err() != nil {
 		t.Fatalf("formed %+v, %v", f, err)
 	}
@@ -118,7 +118,7 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 		n := startLogged(t, cfg, log)
 		n.waitFormed(t)
 		<-n.bootstrapper.Discovery.FirstRoundDone
-		if missing := n.bootstrapper.Discovery.Missing(); len(missing) > 0 {
+		if missing := n.bootstrapper.Discovery.UnreachedNames(); len(missing) > 0 {
 			t.Errorf("listening on %q: missing %v", listen, missing)
 		}
 		if len(n.Members()) != 1 {

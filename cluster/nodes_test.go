@@ -38,7 +38,7 @@ func waitForLeader(t *testing.T, nodes []*node, groups map[*node][]*raftgroup.Gr
 	t.Helper()
 	clustertest.Eventually(t, fmt.Sprintf("a leader with a lease in group %d", i+1), func() bool {
 		for _, n := range nodes {
-			if _, ok := groups[n][i].Leading(); ok && groups[n][i].Lease() {
+			if _, ok := groups[n][i].LeadingTerm(); ok && groups[n][i].Lease() {
 				leader = n
 				return true
 			}

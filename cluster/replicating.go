@@ -21,10 +21,10 @@ const (
 	replicatingPoll = 10 * time.Millisecond
 )
 
-// Replicating asks a group's leader for the voters, and for the voters that are replicating. The latter are
+// ReplicatingVoters asks a group's leader for the voters, and for the voters that are replicating. The latter are
 // the leader itself, and each follower that accepts requests and has acknowledged every entry that the leader
 // had at the time of the call.
-func (in *inspector) Replicating(ctx context.Context, gid uint64, leader string) (voters, replicating []string, err error) {
+func (in *inspector) ReplicatingVoters(ctx context.Context, gid uint64, leader string) (voters, replicating []string, err error) {
 	r, err := in.fetchReport(ctx, leader, gid)
 	if err != nil {
 		return nil, nil, err

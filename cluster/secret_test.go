@@ -33,7 +33,7 @@ func TestGarbageAfterValidHello(t *testing.T) {
 	for r := port.RoleControl; r < port.RoleEnd; r++ {
 		for _, g := range garbage {
 			h := port.Hello{Role: r, ID: clustertest.NodeA, ClusterID: f.ClusterID}.Append(nil)
-			if resp := clustertest.Exchange(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the response to a valid hello
+			if resp := clustertest.RoundTrip(t, n.Advertised(), append(h, g...)); len(resp) < 44 || resp[5] != 0 { // the response to a valid hello
 				t.Errorf("%s: response = %q", r, resp)
 			}
 		}
@@ -80,7 +80,7 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 			clustertest.Eventually(t, "both nodes log the mismatch", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
-			if _, err := client.Formed(ctx); !errors.Is(err, context.DeadlineExceeded) {
+			if _, err := client.WaitFormed(ctx); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("formed: %v", err)
 			}
 			if len(client.Members()) != 1 || len(server.Members()) != 1 {

@@ -39,7 +39,7 @@ type priorLeases struct {
 
 // remainingLeaseTime returns how long a lease that depends on a previous process can still last.
 func (l *priorLeases) remainingLeaseTime() time.Duration {
-	return time.Until(l.identity.LockedAt.Add(transport.Share(l.heartbeat, transport.OldPromiseShare)))
+	return time.Until(l.identity.LockedAt.Add(transport.FractionOf(l.heartbeat, transport.OldPromiseFraction)))
 }
 
 // requestInvalidation asks a node to invalidate the responses of this node's previous processes, and reports
@@ -93,7 +93,7 @@ func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) 
 	self := l.identity.Get()
 	ids := slices.Concat(l.ackedPeers.priorPeers, voters, slices.Collect(maps.Keys(self.Members)))
 	last, ok := l.confirmedBy(slices.DeleteFunc(ids, func(id string) bool { return id == self.ID }))
-	return last.Add(transport.Share(l.heartbeat, transport.PromiseShare-transport.LeaseShare)), ok
+	return last.Add(transport.FractionOf(l.heartbeat, transport.PromiseFraction-transport.LeaseFraction)), ok
 }
 
 // onInvalidateAcks serves rpc.KindInvalidateAcks.

@@ -46,7 +46,7 @@ func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Du
 	waitConnected(t, nodes)
 	groups, _ := openGroups(t, nodes, 1)
 	waitForLeader(t, nodes, groups, 0)
-	return nodes, transport.Share(heartbeat, transport.PromiseShare)
+	return nodes, transport.FractionOf(heartbeat, transport.PromiseFraction)
 }
 
 func TestFullRestartSkipsPromiseWait(t *testing.T) {
@@ -60,7 +60,7 @@ func TestFullRestartSkipsPromiseWait(t *testing.T) {
 	}
 	// The election must still wait for a margin, because an old leader may have checked its lease just before
 	// it confirmed the invalidation.
-	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.Share(l.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) {
+	if last, _ := l.priorLeases.confirmedBy(nil); time.Since(last) < transport.FractionOf(l.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) {
 		t.Errorf("a leader was elected only %s after the last confirmation", time.Since(last))
 	}
 }
@@ -93,7 +93,7 @@ func TestVotesWithheldWhilePriorLeasePossible(t *testing.T) {
 					})
 				})
 				remaining := n.groups.transport(groups[n][0].ID()).Votes.Remaining(other)
-				if remaining <= transport.Share(n.cfg.HeartbeatTimeout, transport.PromiseShare-transport.LeaseShare) { // only this margin would remain if the prior leases had been released
+				if remaining <= transport.FractionOf(n.cfg.HeartbeatTimeout, transport.PromiseFraction-transport.LeaseFraction) { // only this margin would remain if the prior leases had been released
 					t.Errorf("%s may vote in %s, want the full promise", n.id, remaining)
 				}
 			}

@@ -23,7 +23,7 @@ func (c *Conn) Alarmed() bool { return c.server.alarmReason.Load() != nil }
 
 // MarkBlocked marks the connection as blocked until its publish proceeds. It is the default for
 // mq.Publish.Waits.
-func (c *Conn) Blocked(reason string) { c.setBlocked(true, reason) }
+func (c *Conn) MarkBlocked(reason string) { c.setBlocked(true, reason) }
 
 // unblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
 func (c *Conn) unblockUnlessAlarm() {

@@ -22,7 +22,7 @@ func TestLastBlockNotificationMatchesState(t *testing.T) {
 	s.register(c)
 	for range 20_000 {
 		var wg sync.WaitGroup
-		wg.Go(func() { c.Blocked("low on disk") })
+		wg.Go(func() { c.MarkBlocked("low on disk") })
 		wg.Go(s.Unblock)
 		wg.Wait()
 		if client.blocked != c.blocked.Load() {

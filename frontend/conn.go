@@ -85,7 +85,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 		nc = c.out.spoolConn
 	}
 	c.in = input{nc: nc, createdAt: time.Now(), deadline: deadline, quickAck: quickAck(rawSocket(nc))}
-	c.onBlocked, c.publishAccount = c.Blocked, config.Budget.Account(budget.Publishes)
+	c.onBlocked, c.publishAccount = c.MarkBlocked, config.Budget.Account(budget.Publishes)
 	c.SetWriteDeadline(deadline)
 	return c
 }

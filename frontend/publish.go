@@ -82,7 +82,7 @@ func (ch *Channel) checkAndCountPublish(p *mq.Publish) error {
 // an alarm. A protocol calls it only for messages that it does not pass to Publish or Stage.
 func (ch *Channel) CountPublishes(n, bytes int, confirm bool) {
 	if reason := ch.conn.server.alarmReason.Load(); reason != nil {
-		ch.conn.Blocked(*reason)
+		ch.conn.MarkBlocked(*reason)
 		ch.conn.unblockUnlessAlarm() // the alarm may have cleared meanwhile
 	}
 	if ch.published.Add(uint64(n)) == uint64(n) {

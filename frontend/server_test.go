@@ -109,7 +109,7 @@ func TestForcedClose(t *testing.T) {
 			s.CloseConnection(s.Connections()[0].Name, "by request")
 		},
 		"broker": func(_ *frontendtest.Server, b *frontendtest.Broker) {
-			b.Force(mq.Errorf(mq.ConnectionForced, "user deleted"))
+			b.ForceCloseAll(mq.Errorf(mq.ConnectionForced, "user deleted"))
 		},
 		"shutdown": func(s *frontendtest.Server, _ *frontendtest.Broker) { s.Stop() },
 	} {

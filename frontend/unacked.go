@@ -235,4 +235,4 @@ func (u *UnackedSet[V]) Drain(onRemove func(mq.Held, V)) {
 func (u *UnackedSet[V]) Len() int { return len(u.entries) - u.head - u.removedCount }
 
 // PrefetchCount returns the number of entries, marked or not, that count toward a shared prefetch limit.
-func (u *UnackedSet[V]) Counted() int { return u.prefetchCount }
+func (u *UnackedSet[V]) PrefetchCount() int { return u.prefetchCount }

@@ -58,7 +58,7 @@ func nodeWithMessages() *managementtest.Node {
 		n.DeclareIn(name, 1)
 		for seq := range mq.Seq(2) {
 			m := mq.Stored{Seq: seq + 1, Priority: 2, Content: append(mq.NewContent("", name, []byte{0, 0}, 1), name...)}
-			n.Stored = append(n.Stored, managementtest.StoredMessage{Queue: n.View().Queue("/", name).ID, Message: m})
+			n.StoredMessages = append(n.StoredMessages, managementtest.StoredMessage{Queue: n.View().Queue("/", name).ID, Message: m})
 		}
 	}
 	return n
@@ -71,24 +71,24 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 		t.Fatalf("backup = %q, %v; want a summary of 4 messages", out, err)
 	}
 	target := nodeWithMessages()
-	target.Stored = nil
-	if out, err := runCtl(t, target, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(target.Stored, n.Stored) {
-		t.Errorf("%q, %v: got %v, want %v", out, err, target.Stored, n.Stored)
+	target.StoredMessages = nil
+	if out, err := runCtl(t, target, "", "restore", nil, file); err != nil || out != "4 messages restored; 0 skipped as already restored.\n" || !reflect.DeepEqual(target.StoredMessages, n.StoredMessages) {
+		t.Errorf("%q, %v: got %v, want %v", out, err, target.StoredMessages, n.StoredMessages)
 	}
-	target.Stored = nil
-	if _, err := runCtl(t, target, "", "restore", nil, file, "b"); err != nil || !reflect.DeepEqual(target.Stored, n.Stored[2:]) {
-		t.Errorf("%v: got %v, want those of b", err, target.Stored)
+	target.StoredMessages = nil
+	if _, err := runCtl(t, target, "", "restore", nil, file, "b"); err != nil || !reflect.DeepEqual(target.StoredMessages, n.StoredMessages[2:]) {
+		t.Errorf("%v: got %v, want those of b", err, target.StoredMessages)
 	}
-	target.Stored = nil
-	if out, err := runCtl(t, target, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || target.Stored != nil {
-		t.Errorf("dry run = %q, %v, stored %v; want a summary and no messages stored", out, err, target.Stored)
+	target.StoredMessages = nil
+	if out, err := runCtl(t, target, "", "restore", map[string]string{"dry-run": "true"}, file); err != nil || out != "Nothing was changed.\n4 messages would be restored, except any that were already restored from this backup.\n" || target.StoredMessages != nil {
+		t.Errorf("dry run = %q, %v, stored %v; want a summary and no messages stored", out, err, target.StoredMessages)
 	}
 	backupData, err := runCtl(t, n, "", "backup", nil, "-")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := runCtl(t, target, backupData, "restore", map[string]string{"vhost": "/"}, "-"); err != nil || len(target.Stored) != 4 {
-		t.Errorf("restore from stdin: %v, %v", err, target.Stored)
+	if _, err := runCtl(t, target, backupData, "restore", map[string]string{"vhost": "/"}, "-"); err != nil || len(target.StoredMessages) != 4 {
+		t.Errorf("restore from stdin: %v, %v", err, target.StoredMessages)
 	}
 	for wantErr, args := range map[string][]string{"no queue 'c' in vhost '/'": {file, "c"}, "no such file": {file + "x"}} {
 		if _, err := runCtl(t, target, "", "restore", nil, args...); err == nil || !strings.Contains(err.Error(), wantErr) {
@@ -104,8 +104,8 @@ func TestBackupRestoreRoundTrip(t *testing.T) {
 func TestImportLargeDefinitions(t *testing.T) {
 	n := &managementtest.Node{Tags: map[string][]string{"ann": {"administrator"}}}
 	file := `{"queues":[{"name":"q"}` + strings.Repeat(" ", 16<<20) + `]}`
-	if _, err := runCtl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.Declared) != 1 {
-		t.Errorf("err = %v, declared %v, want one declaration", err, n.Declared)
+	if _, err := runCtl(t, n, file, "import_definitions", nil, "-"); err != nil || len(n.DeclaredOps) != 1 {
+		t.Errorf("err = %v, declared %v, want one declaration", err, n.DeclaredOps)
 	}
 }
 
@@ -183,11 +183,11 @@ func TestRestoreCorruptBackupChangesNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := nodeWithMessages()
-	target.Stored = nil
+	target.StoredMessages = nil
 	for _, b := range []string{valid[:len(valid)-1], valid[:len(valid)/2] + "x" + valid[len(valid)/2+1:], "", "{}"} {
 		var e *client.Error
-		if _, err := runCtl(t, target, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || target.Stored != nil || target.Declared != nil {
-			t.Errorf("restore error = %v, stored %v; want a data error and no changes", err, target.Stored)
+		if _, err := runCtl(t, target, b, "restore", nil, "-"); !errors.As(err, &e) || e.Exit != api.ExitData || !strings.HasSuffix(e.Text, "Nothing was changed.") || target.StoredMessages != nil || target.DeclaredOps != nil {
+			t.Errorf("restore error = %v, stored %v; want a data error and no changes", err, target.StoredMessages)
 		}
 	}
 }
@@ -235,11 +235,11 @@ func TestBackupRequiresAdministrator(t *testing.T) {
 // restoredBindings restores a file, and returns the bindings that the restore declares.
 func restoredBindings(t *testing.T, target *managementtest.Node, args ...string) []string {
 	t.Helper()
-	target.Declared = nil
+	target.DeclaredOps = nil
 	if _, err := runCtl(t, target, "", "restore", nil, args...); err != nil {
 		t.Fatal(err)
 	}
-	return slices.DeleteFunc(target.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
+	return slices.DeleteFunc(target.DeclaredOps, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") })
 }
 
 func TestRestoreRetryCreatesMissingBindings(t *testing.T) {
@@ -277,12 +277,12 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 	}
 	target := &managementtest.Node{}
 	for _, want := range []int{3, 0} { // the second restore finds the queue complete
-		target.Declared = nil
+		target.DeclaredOps = nil
 		for _, p := range pieces {
 			target.Do(t, "restore", append([]string{string(p.File), "/"}, p.Queues...)...)
 			target.DeclareIn("a", 1)
 		}
-		if got := slices.DeleteFunc(target.Declared, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
+		if got := slices.DeleteFunc(target.DeclaredOps, func(op string) bool { return !strings.HasPrefix(op, "QueueBind") }); len(got) != want {
 			t.Errorf("restore declared bindings %q, want %d", got, want)
 		}
 	}

@@ -113,8 +113,8 @@ func TestConnectionAccessByRole(t *testing.T) {
 		if w := requestAs(t, n, "GET", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.getStatus {
 			t.Errorf("%s gets %d, want %d", tt.user, w.Code, tt.getStatus)
 		}
-		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.deleteStatus || (len(n.Closed) == 1) != (w.Code == 204) {
-			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.Closed, tt.deleteStatus)
+		if w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), tt.user); w.Code != tt.deleteStatus || (len(n.ClosedConnections) == 1) != (w.Code == 204) {
+			t.Errorf("%s deletes: %d and closed %q, want %d", tt.user, w.Code, n.ClosedConnections, tt.deleteStatus)
 		}
 	}
 	n := managementtest.SampleNode()
@@ -133,15 +133,15 @@ func TestCloseConnectionReason(t *testing.T) {
 	} {
 		n := managementtest.SampleNode()
 		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest", "X-Reason", tt.header)
-		if want := managementtest.FirstConn + " on a: " + tt.want; w.Code != 204 || len(n.Closed) != 1 || n.Closed[0] != want {
-			t.Errorf("%.20q: %d and closed %q, want %q", tt.header, w.Code, n.Closed, want)
+		if want := managementtest.FirstConn + " on a: " + tt.want; w.Code != 204 || len(n.ClosedConnections) != 1 || n.ClosedConnections[0] != want {
+			t.Errorf("%.20q: %d and closed %q, want %q", tt.header, w.Code, n.ClosedConnections, want)
 		}
 	}
 }
 
 func TestConnectionNotFound(t *testing.T) {
 	n := managementtest.SampleNode()
-	n.Open[1].State = "gone"
+	n.OpenConnections[1].State = "gone"
 	for _, tt := range []struct{ method, name string }{{"GET", "nobody"}, {"DELETE", "nobody"}, {"DELETE", url.PathEscape(managementtest.FirstConn)}} {
 		w := requestAs(t, n, tt.method, "/api/connections/"+tt.name, "guest")
 		if w.Code != 404 || !strings.Contains(w.Body.String(), `"error":"Object Not Found"`) {
@@ -154,8 +154,8 @@ func TestCrossOriginDeleteRejected(t *testing.T) {
 	for header, code := range map[string]int{"http://example.com": 204, "https://evil.example": 403, "": 204} {
 		n := managementtest.SampleNode()
 		w := requestAs(t, n, "DELETE", "/api/connections/"+url.PathEscape(managementtest.FirstConn), "guest", "Origin", header)
-		if w.Code != code || (len(n.Closed) == 1) != (code == 204) {
-			t.Errorf("from %q: %d and closed %q, want %d", header, w.Code, n.Closed, code)
+		if w.Code != code || (len(n.ClosedConnections) == 1) != (code == 204) {
+			t.Errorf("from %q: %d and closed %q, want %d", header, w.Code, n.ClosedConnections, code)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func portAllowingOrigins(origins ...string) api.HTTPPort { return api.HTTPPort{O
 
 func TestCORSPreflight(t *testing.T) {
 	n := managementtest.SampleNode()
-	n.Restricted.HideAllow = true
+	n.HTTPRestrictions.HideAllow = true
 	w := requestViaPort(t, n, portAllowingOrigins(appOrigin), "OPTIONS", "/api/queues/%2F/q", "", "Authorization", "", "Origin", appOrigin, "Access-Control-Request-Headers", "authorization, Warren-Page,x-reason")
 	for name, want := range map[string]string{
 		"Allow-Origin": appOrigin, "Allow-Credentials": "true", "Allow-Methods": "HEAD, GET, PUT, DELETE, OPTIONS", "Allow-Headers": "authorization,x-reason", "Max-Age": "1800",
@@ -79,7 +79,7 @@ func TestLoginBehindHostRewritingProxy(t *testing.T) {
 		r.RemoteAddr, r.Header = localAddr, http.Header{"Origin": {"http://mq.example.com"}, pageHeader: {tt.page}, "Sec-Fetch-Site": {tt.site}}
 		w := httptest.NewRecorder()
 		n := managementtest.SampleNode()
-		n.Local = []string{"guest"}
+		n.LoopbackUserNames = []string{"guest"}
 		NewServer(newSource(n), "0.1.0", slog.New(slog.NewTextHandler(&log, nil))).handler.ServeHTTP(w, r)
 		if warned := strings.Contains(log.String(), "management.public.listen"); w.Code != tt.code || warned != (tt.code == 200) {
 			t.Errorf("%+v: status %d, log %q", tt, w.Code, &log)

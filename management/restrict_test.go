@@ -27,7 +27,7 @@ func basicAuthHeader(user string) []string {
 func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
 	for _, restrictions := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
 		v := newBrowser(t)
-		v.node.Restricted, v.node.Tags["clerk"] = restrictions, []string{"management"}
+		v.node.HTTPRestrictions, v.node.Tags["clerk"] = restrictions, []string{"management"}
 		for _, path := range metricsPaths {
 			for user, want := range map[string]int{"": 401, "stranger": 401, "clerk": 401, "watch": 200, "guest": 200} {
 				var header []string
@@ -105,11 +105,11 @@ func TestPasswordLoginDisabled(t *testing.T) {
 			v.node.Tokens = nil
 		}
 		v.login("guest")
-		v.node.Restricted.NoPasswords = true
+		v.node.HTTPRestrictions.NoPasswords = true
 		v.wantStatus(401, "an earlier session")
 	}
 	v, token := newBrowserWithToken(t)
-	v.node.Restricted.NoPasswords = true
+	v.node.HTTPRestrictions.NoPasswords = true
 	for name, w := range map[string]*httptest.ResponseRecorder{
 		"the API":          v.request("GET", "/api/users", "", basicAuthHeader("guest")...),
 		"a command":        v.request("POST", api.ControlPath, `{"verb":"list_users"}`, basicAuthHeader("guest")...),
@@ -132,7 +132,7 @@ func TestSessionTimeoutEndsActiveSession(t *testing.T) {
 				v.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 			}
 			v.login("guest")
-			v.node.Restricted.SessionTimeout = 10 * time.Minute
+			v.node.HTTPRestrictions.SessionTimeout = 10 * time.Minute
 			v.wantStatus(401, "a session from before the timeout was set")
 			v.login("guest")
 			for range 3 {
@@ -165,7 +165,7 @@ func TestRestrictedChangesRejected(t *testing.T) {
 		{"POST", api.ControlPath, `{"verb":"change_password","args":["root","x"]}`, 0},
 	} {
 		v := newBrowser(t)
-		v.node.Restricted = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
+		v.node.HTTPRestrictions = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
 		v.node.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
 		w := v.request(tt.method, tt.path, tt.body, basicAuthHeader("guest")...)
 		if tt.want != 0 && w.Code != tt.want || tt.want != 204 && tt.want != 405 && !strings.Contains(w.Body.String(), "warren ctl on a node") {
@@ -189,7 +189,7 @@ func TestLocalCLIChangesProtectedUser(t *testing.T) {
 
 func TestUploadRequiresJSONExtension(t *testing.T) {
 	v := newBrowser(t)
-	v.node.Restricted.JSONExtension = true
+	v.node.HTTPRestrictions.JSONExtension = true
 	for name, want := range map[string]int{"d.JSON": 204, "d.txt": 400, "": 400} {
 		form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + name + "\"\r\n\r\n{\"vhosts\":[]}\r\n--b--\r\n"
 		if w := v.request("POST", "/api/definitions", form, append(basicAuthHeader("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
@@ -200,7 +200,7 @@ func TestUploadRequiresJSONExtension(t *testing.T) {
 
 func TestConfiguredResponseHeaders(t *testing.T) {
 	v := newBrowser(t)
-	v.node.Restricted = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
+	v.node.HTTPRestrictions = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
 	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
 		h := v.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
 		if values := h.Values("Content-Security-Policy"); len(values) != policies || values[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {

@@ -12,9 +12,9 @@ func TestPerObjectMetricsReplaceSums(t *testing.T) {
 	n := managementtest.SampleNode()
 	n.Bootstrap()
 	n.Counts.UnroutableDropped, n.Counts.QueueMessagesReady = 4, 3
-	n.Led = []api.LedQueue{{VHost: "/", Name: "orders", Type: "classic", Ready: 3}}
+	n.LedQueues = []api.LedQueue{{VHost: "/", Name: "orders", Type: "classic", Ready: 3}}
 	for _, perObject := range []bool{false, true} {
-		n.Restricted.PerObjectMetrics = perObject
+		n.HTTPRestrictions.PerObjectMetrics = perObject
 		_, body := get(t, n, "/metrics", remoteAddr)
 		for line, want := range map[string]bool{
 			`rabbitmq_queue_messages_ready{vhost="/",queue="orders"} 3`: perObject,

@@ -207,7 +207,7 @@ func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 	v.clientAddr = remoteAddr
 	v.login("watch")
 	v.wantStatus(200, "before")
-	v.node.Local = []string{"watch"}
+	v.node.LoopbackUserNames = []string{"watch"}
 	v.wantStatus(401, "after")
 }
 
@@ -216,7 +216,7 @@ func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 func TestInternalLoginUnavailableDuringImport(t *testing.T) {
 	v := newBrowser(t)
 	v.login("guest")
-	v.node.Loading = true
+	v.node.ImportPending = true
 	v.wantStatus(503, "with a session")
 	if w := v.request("GET", "/api/whoami", "", "Authorization", "Basic Z3Vlc3Q6Z3Vlc3Q="); w.Code != 503 {
 		t.Errorf("with a password: %d %s, want 503", w.Code, w.Body)

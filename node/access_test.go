@@ -29,7 +29,7 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 
 	one = restartWithSecret(t, one).awaitReady()
-	if err := one.members.EnforceSecret(t.Context()); err != nil || !one.cluster.AdoptsSecret() {
+	if err := one.members.EnforceSecret(t.Context()); err != nil || !one.cluster.IsAdoptingSecret() {
 		t.Fatalf("the secret is required before the other member has it: %v", err)
 	}
 	if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
@@ -37,7 +37,7 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 	}
 
 	two = restartWithSecret(t, two).awaitReady()
-	await(t, "the secret to be required", func() bool { return !one.cluster.AdoptsSecret() && !two.cluster.AdoptsSecret() })
+	await(t, "the secret to be required", func() bool { return !one.cluster.IsAdoptingSecret() && !two.cluster.IsAdoptingSecret() })
 	if got := statusWarnings(t, one); got != "" {
 		t.Errorf("status warnings = %q, want none", got)
 	}
@@ -53,7 +53,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 	one = restartWithSecret(t, one)
 	await(t, "the metadata replica to open", func() bool { return one.groups.Get(0) != nil })
 	_ = one.members.EnforceSecret(t.Context()) // fails, or finds the other member
-	if !one.cluster.AdoptsSecret() {
+	if !one.cluster.IsAdoptingSecret() {
 		t.Error("the secret is required, and the other member is locked out")
 	}
 }

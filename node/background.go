@@ -80,7 +80,7 @@ func (n *Node) compareReplicasLoop(ctx context.Context) {
 	for {
 		select {
 		case <-ticker.C:
-			n.broker.Compare(ctx)
+			n.broker.CompareReplicas(ctx)
 		case <-ctx.Done():
 			return
 		}

@@ -164,7 +164,7 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 		declare(t, ch, q)
 		publish(t, ch, q, "in "+q)
 	}
-	if _, err := source.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimits("/"), Value: `{"max-queues":0}`}); err != nil {
+	if _, err := source.metadata.Administer(t.Context(), meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: `{"max-queues":0}`}); err != nil {
 		t.Fatal(err)
 	}
 	file := filepath.Join(t.TempDir(), "x")
@@ -176,7 +176,7 @@ func TestRestoreIgnoresVHostQueueLimit(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if limit, limited := target.broker.View().VHostQueues("/"); !limited || limit != 0 {
+	if limit, limited := target.broker.View().VHostQueueLimit("/"); !limited || limit != 0 {
 		t.Errorf("queue limit of the vhost = %d, limited = %v", limit, limited)
 	}
 	targetCh := target.channel()

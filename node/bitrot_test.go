@@ -127,7 +127,7 @@ func (r *bitrotCluster) runTrial(trial int) {
 	}()
 	r.awaitReady()
 	for id := range mq.GroupID(3) {
-		if g := n.groups.Get(id); g == nil || g.Damaged() != nil || g.Rebuilding() {
+		if g := n.groups.Get(id); g == nil || g.Damaged() != nil || g.IsRebuilding() {
 			r.t.Fatalf("trial %d: group %d of a node that is ready is not healthy", trial, id)
 		}
 	}
@@ -270,7 +270,7 @@ func (r *bitrotCluster) verifyDelivery(q int, d *amqp091.Delivery) {
 func (r *bitrotCluster) transferLeadershipTo(to *testNode) {
 	for _, n := range r.nodes {
 		for _, g := range n.groups.All() {
-			if _, leads := g.Leading(); leads && n != to && g.ID() != uint64(groups.Metadata) {
+			if _, leads := g.LeadingTerm(); leads && n != to && g.ID() != uint64(groups.Metadata) {
 				_ = g.TransferTo(r.t.Context(), to.cluster.ID())
 			}
 		}

@@ -114,7 +114,7 @@ func (p *preparedNode) build() (*Node, error) {
 		NowMs: n.cfg.Tuning.NowMs, Limits: cfg.Tuning.Limits, Budget: n.alarm.Budget, SpooledBytes: n.spool.Bytes,
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
-		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.Absent(ctx, string(id)) },
+		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 	})
 	n.events.Broker = n.broker
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

@@ -37,7 +37,7 @@ func voters(t *testing.T, nodes []*testNode, id mq.GroupID) (out []string) {
 		if g == nil {
 			continue
 		}
-		if _, leads := g.Leading(); !leads {
+		if _, leads := g.LeadingTerm(); !leads {
 			continue
 		}
 		servers, _, err := g.Servers()

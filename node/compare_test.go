@@ -15,7 +15,7 @@ func padLog(t *testing.T, nodes []*testNode, id mq.GroupID, entries int) {
 	await(t, "entries to be committed", func() bool {
 		for _, n := range nodes {
 			g := n.groups.Get(id)
-			term, leads := g.Leading()
+			term, leads := g.LeadingTerm()
 			if !leads {
 				continue
 			}
@@ -49,11 +49,11 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 	padLog(t, nodes, 1, 1000)
 	var follower *testNode
 	for _, n := range nodes {
-		await(t, n.cfg.Name+" to compare", func() bool { return n.broker.Compared(1) >= 1000 })
+		await(t, n.cfg.Name+" to compare", func() bool { return n.broker.LastComparedIndex(1) >= 1000 })
 		if got := n.broker.Mismatches(); got != 0 {
 			t.Errorf("%s: %d mismatches", n.cfg.Name, got)
 		}
-		if _, leads := n.groups.Get(1).Leading(); !leads {
+		if _, leads := n.groups.Get(1).LeadingTerm(); !leads {
 			follower = n
 		}
 	}

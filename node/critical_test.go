@@ -67,7 +67,7 @@ func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	await(t, "every node to be non-critical", func() bool {
 		return !slices.ContainsFunc(nodes, func(n *testNode) bool { return len(n.criticalGroups()) > 0 })
 	})
-	stuckFollower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).Leading(); return !leads })]
+	stuckFollower := nodes[slices.IndexFunc(nodes, func(n *testNode) bool { _, leads := n.groups.Get(1).LeadingTerm(); return !leads })]
 	stuckFollower.cfg.Files.(*failingLogFS).failing.Store(true)
 	publish(t, ch, "q", "on two of three")
 	for _, n := range nodes {
@@ -104,7 +104,7 @@ func TestForgetNodeSuggestsRecoveryOnlyWithoutMajority(t *testing.T) {
 	nodes[2].stop()
 	await(t, "one of the two remaining nodes to become leader", func() bool { return len(one.cluster.Peers()) == 1 && len(voters(t, nodes[:2], 1)) == 3 })
 	follower := one
-	if _, leads := one.groups.Get(1).Leading(); leads {
+	if _, leads := one.groups.Get(1).LeadingTerm(); leads {
 		follower = two
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("for the test"))

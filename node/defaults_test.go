@@ -37,7 +37,7 @@ func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
 	if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
 		t.Errorf("users %+v, %+v", u, v.User("other"))
 	}
-	if limit, _ := v.VHostConnections("main"); limit != 50 {
+	if limit, _ := v.VHostConnectionLimit("main"); limit != 50 {
 		t.Errorf("%d connections, want 50", limit)
 	}
 	if got := len(slices.Collect(v.OperatorPolicies("main"))); got != 1 {

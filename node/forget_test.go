@@ -140,7 +140,7 @@ func TestForgetInitialNodeLostBeforeServing(t *testing.T) {
 	if err := lostNode.cluster.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := lostNode.cluster.Formed(t.Context()); err != nil {
+	if _, err := lostNode.cluster.WaitFormed(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if err := lostNode.cluster.Close(t.Context()); err != nil { // permanently

@@ -108,7 +108,7 @@ func TestConsumerConnectsAfterDeclarationFailsOnFullDisk(t *testing.T) {
 	term := metadata.Term()
 	await(t, "a refused declaration", func() bool { return metadata.Stats().ProposalErrors > 0 })
 	getBody(t, n.channel(), "q")
-	if currentTerm, _ := metadata.Leading(); currentTerm != term {
+	if currentTerm, _ := metadata.LeadingTerm(); currentTerm != term {
 		t.Errorf("metadata term = %d, want %d", currentTerm, term)
 	}
 	stopDeclaring.Store(true)

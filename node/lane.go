@@ -35,7 +35,7 @@ func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 // node's machine loses power. The metadata leader, which is connected to a majority, therefore presumes a
 // node dead after it has been unreachable for deadAfter.
 func (l lane) Dead(id mq.NodeID) bool {
-	return l.c.Dead(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= deadAfter
+	return l.c.HasCrashed(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= deadAfter
 }
 
 // DisconnectedFor returns how long a node has been unable to reach this one.

@@ -16,7 +16,7 @@ import (
 func countLedGroups(n *testNode) (count int) {
 	for id := mq.GroupID(1); id <= 3; id++ {
 		if g := n.groups.Get(id); g != nil {
-			if _, ok := g.Leading(); ok {
+			if _, ok := g.LeadingTerm(); ok {
 				count++
 			}
 		}
@@ -37,7 +37,7 @@ func TestNoLeadershipTransferToRecentlyRestartedNode(t *testing.T) {
 		count := 0
 		for _, n := range []*testNode{one, two} {
 			for id := mq.GroupID(1); id <= 3; id++ {
-				if n.groups.Get(id).LedFor() >= groups.LeaderHoldDown {
+				if n.groups.Get(id).LeadershipDuration() >= groups.LeaderHoldDown {
 					count++
 				}
 			}
@@ -72,7 +72,7 @@ func TestNoLeadershipTransferToNodeWithLaggingMetadata(t *testing.T) {
 	})
 	await(t, "node two to vote in both groups, and node one to have led them for the hold-down time", func() bool {
 		for id := mq.GroupID(1); id <= 2; id++ {
-			if len(voters(t, []*testNode{one, two}, id)) != 2 || one.groups.Get(id).LedFor() < groups.LeaderHoldDown {
+			if len(voters(t, []*testNode{one, two}, id)) != 2 || one.groups.Get(id).LeadershipDuration() < groups.LeaderHoldDown {
 				return false
 			}
 		}

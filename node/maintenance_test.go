@@ -46,7 +46,7 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 	}
 	countLeaderships := func(n *testNode) (count int) {
 		for _, g := range n.groups.All() {
-			if _, leading := g.Leading(); leading {
+			if _, leading := g.LeadingTerm(); leading {
 				count++
 			}
 		}
@@ -81,7 +81,7 @@ func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
 	nodes, laggingID := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
 	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
-	if _, leadsBoth := leader.groups.Get(groups.Metadata).Leading(); leadsBoth { // candidates rotate, so the second node comes first for the second group
+	if _, leadsBoth := leader.groups.Get(groups.Metadata).LeadingTerm(); leadsBoth { // candidates rotate, so the second node comes first for the second group
 		slices.Reverse(others)
 	}
 	laggingID.Store(others[0].cluster.ID())

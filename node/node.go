@@ -134,7 +134,7 @@ const exitDiskHung = 75
 // metadataLedFor returns how long this node has led the metadata, or 0 if it is not the leader.
 func (n *Node) metadataLedFor() time.Duration {
 	if g := n.groups.Get(groups.Metadata); g != nil {
-		return g.LedFor()
+		return g.LeadershipDuration()
 	}
 	return 0
 }
@@ -226,7 +226,7 @@ func (n *Node) joinAndServe(ctx context.Context, cancel func(error)) error {
 	if n.cfg.Begun != nil {
 		n.cfg.Begun(n.reload)
 	}
-	formation, err := n.cluster.Formed(ctx)
+	formation, err := n.cluster.WaitFormed(ctx)
 	if err != nil {
 		return err
 	}

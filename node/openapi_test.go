@@ -116,7 +116,7 @@ func checkRequest(t *testing.T, d *openapitest.Document, o *openapitest.Operatio
 // checkResponse sends a request, and checks the status, the media type and the body against the document.
 func checkResponse(t *testing.T, d *openapitest.Document, o *openapitest.Operation, target, body string, logIn bool, status int) {
 	t.Helper()
-	server := client.Guest("").Over(http.DefaultClient)
+	server := client.Guest("").WithClient(http.DefaultClient)
 	if !logIn {
 		server.User = ""
 	}

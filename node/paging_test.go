@@ -67,7 +67,7 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 	await(t, "a leader with bodies on disk", func() bool {
 		for _, n := range nodes {
 			n.awaitReady()
-			if _, leads := n.groups.Get(1).Leading(); leads && len(n.segmentFiles()) > 0 {
+			if _, leads := n.groups.Get(1).LeadingTerm(); leads && len(n.segmentFiles()) > 0 {
 				leader = n
 			}
 		}
@@ -99,11 +99,11 @@ func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
 	publishNumbered(t, nodes[1].channel(), "again", 100)
 	await(t, "the rebuilt replica to lead again", func() bool {
 		for _, n := range nodes {
-			if _, leads := n.groups.Get(1).Leading(); leads && n != leader {
+			if _, leads := n.groups.Get(1).LeadingTerm(); leads && n != leader {
 				_ = n.groups.Get(1).TransferTo(t.Context(), leader.cluster.ID()) // tried once per term; balancing does the same
 			}
 		}
-		_, leads := leader.groups.Get(1).Leading()
+		_, leads := leader.groups.Get(1).LeadingTerm()
 		return leads
 	})
 	wantNumberedMessages(t, nodes[1].channel(), "again", 0, 99)

@@ -203,7 +203,7 @@ func TestLostReplicaReplacedWhileAnotherIsDamaged(t *testing.T) {
 	running := nodes[:2:2]
 	await(t, "the two remaining nodes to lead both groups", func() bool { return len(voters(t, running, 1)) == 3 && len(voters(t, running, 2)) == 3 })
 	follower := running[1]
-	if _, leads := follower.groups.Get(1).Leading(); leads {
+	if _, leads := follower.groups.Get(1).LeadingTerm(); leads {
 		follower = running[0]
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("a message that cannot be read"))

@@ -33,11 +33,11 @@ func (r *testNode) leadFirstGroup(others []*testNode) {
 	r.t.Helper()
 	await(r.t, r.cfg.Name+" to lead the first group", func() bool {
 		for _, o := range others {
-			if g := o.groups.Get(1); g.LedFor() > 0 {
+			if g := o.groups.Get(1); g.LeadershipDuration() > 0 {
 				_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // retried in the next term if necessary
 			}
 		}
-		_, leads := r.groups.Get(1).Leading()
+		_, leads := r.groups.Get(1).LeadingTerm()
 		return leads
 	})
 }

@@ -49,7 +49,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 			if g == nil {
 				return false
 			}
-			_, leads := g.Leading()
+			_, leads := g.LeadingTerm()
 			return leads && n.serving.Load()
 		})
 		ch := n.channel()
@@ -83,7 +83,7 @@ func TestCriticalWhileOtherReplicaDamaged(t *testing.T) {
 	isNonCritical := func() bool { return len(voters(t, nodes, 1)) == 3 && len(criticalGroups()) == 0 }
 	await(t, "the node to be non-critical", isNonCritical)
 	follower := nodes[1]
-	if _, leads := follower.groups.Get(1).Leading(); leads {
+	if _, leads := follower.groups.Get(1).LeadingTerm(); leads {
 		follower = nodes[2]
 	}
 	follower.groups.Get(1).MarkDamaged(errors.New("for the test"))

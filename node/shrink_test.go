@@ -112,7 +112,7 @@ func TestCriticalIgnoresLeavingNode(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)
 	await(t, "the first node to be non-critical", func() bool { return len(nodes[0].criticalGroups()) == 0 })
-	if err := nodes[0].groups.Propose(t.Context(), meta.Leave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
+	if err := nodes[0].groups.Propose(t.Context(), meta.BeginLeave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
 		t.Fatal(err)
 	}
 	if got := nodes[0].criticalGroups(); !slices.Equal(got, []uint64{0, 1}) {

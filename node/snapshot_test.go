@@ -104,7 +104,7 @@ func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
 func (r *testNode) takeLeadership(id mq.GroupID, others ...*testNode) {
 	r.t.Helper()
 	await(r.t, "the leadership to be handed over", func() bool {
-		if _, leads := r.groups.Get(id).Leading(); leads {
+		if _, leads := r.groups.Get(id).LeadingTerm(); leads {
 			return true
 		}
 		for _, n := range others {
@@ -117,7 +117,7 @@ func (r *testNode) takeLeadership(id mq.GroupID, others ...*testNode) {
 }
 
 func transferLeadership(r *testNode, g *raftgroup.Group) {
-	if _, leads := g.Leading(); leads {
+	if _, leads := g.LeadingTerm(); leads {
 		_ = g.TransferTo(r.t.Context(), r.cluster.ID()) // the next round retries
 	}
 }

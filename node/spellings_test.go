@@ -18,7 +18,7 @@ func TestExternalUsersAreRestrictedUnderEverySpelling(t *testing.T) {
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthHTTP}}
 	cfg.HTTPLogins.User, cfg.HTTPLogins.VHost, cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL, backend.URL, backend.URL, backend.URL
 	n := start(t, cfg).awaitReady()
-	for _, op := range []meta.Op{meta.UserPut{Name: "ann"}, meta.SettingPut{Name: meta.UserLimits("ann"), Value: `{"max-connections":1}`}} {
+	for _, op := range []meta.Op{meta.UserPut{Name: "ann"}, meta.SettingPut{Name: meta.UserLimitsSetting("ann"), Value: `{"max-connections":1}`}} {
 		if _, err := n.metadata.Administer(t.Context(), op); err != nil {
 			t.Fatal(err)
 		}

@@ -38,9 +38,9 @@ func Links(v *meta.View) (all []bridge.Link) {
 
 // CleanupLink returns a link whose purpose is to remove the resources listed in the record of a deleted link.
 // It returns nil if there is no such link.
-func Former(record *meta.Link) *bridge.Link {
+func CleanupLink(record *meta.Link) *bridge.Link {
 	if record.ID.Kind == string(bridge.Shovel) {
-		return shovel.Former(record)
+		return shovel.CleanupLink(record)
 	}
 	return nil
 }

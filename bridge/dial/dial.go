@@ -45,14 +45,14 @@ type Dialer struct {
 }
 
 // Identity identifies the link that connects.
-type As struct {
+type Identity struct {
 	User string // see bridge.Link.User
 	Name string // the connection name that the broker displays
 }
 
 // Dial tries the URIs in random order, and returns the first connection with its URI.
 // The connection closes when ctx ends.
-func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, id As) (*client.Conn, uri.URI, error) {
+func (d *Dialer) Dial(ctx context.Context, uris []uri.URI, id Identity) (*client.Conn, uri.URI, error) {
 	err := errors.New("the link has no URI")
 	for _, i := range rand.Perm(len(uris)) {
 		var c *client.Conn
@@ -73,7 +73,7 @@ func closeOnCancel(ctx context.Context, c *client.Conn) {
 	}
 }
 
-func (d *Dialer) dial(ctx context.Context, u uri.URI, id As) (*client.Conn, error) {
+func (d *Dialer) dial(ctx context.Context, u uri.URI, id Identity) (*client.Conn, error) {
 	o, rules := u.Options(), d.Rules()
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(o.ConnectTimeout, timeoutDefault))
 	defer cancel()
@@ -104,7 +104,7 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, id As) (*client.Conn, erro
 }
 
 // dialRemote connects to a URI's host, with TLS if the URI asks for it.
-func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id As) (net.Conn, error) {
+func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Identity) (net.Conn, error) {
 	limits, err := rules.hostLimitsFor(u)
 	if err != nil {
 		return nil, err

@@ -46,7 +46,7 @@ func newDialer(r Rules) *Dialer { return &Dialer{Rules: func() Rules { return r 
 
 func tryDial(t *testing.T, d *Dialer, user string, texts ...any) error {
 	t.Helper()
-	c, _, err := d.Dial(t.Context(), mustParseURIs(t, texts...), As{User: user})
+	c, _, err := d.Dial(t.Context(), mustParseURIs(t, texts...), Identity{User: user})
 	if err == nil {
 		t.Cleanup(c.Close)
 	}

@@ -12,7 +12,7 @@ import (
 const UnrestrictedUser = "(link)"
 
 // dialLocal opens an in-memory connection to this node.
-func (d *Dialer) dialLocal(u uri.URI, id As) net.Conn {
+func (d *Dialer) dialLocal(u uri.URI, id Identity) net.Conn {
 	clientEnd, serverEnd := net.Pipe()
 	end := localEnd{Conn: serverEnd, restricted: id.User != ""}
 	switch {

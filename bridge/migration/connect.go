@@ -23,7 +23,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	}
 	var lastErr error
 	for _, i := range mathrand.Perm(len(uris)) {
-		conn, _, err := l.service.Dialer.Dial(ctx, uris[i:i+1], dial.As{Name: rounds.Prefix + "link"})
+		conn, _, err := l.service.Dialer.Dial(ctx, uris[i:i+1], dial.Identity{Name: rounds.Prefix + "link"})
 		if err != nil {
 			lastErr = err
 			continue

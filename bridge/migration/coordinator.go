@@ -44,10 +44,10 @@ func (s *Service) coordinate(ctx context.Context, h bridge.Host, initial *state)
 		var result importResult
 		switch st := initial.reload(current.View()); {
 		case st == nil || st.Finished: // the host is about to end this link
-		case st.Stop == "":
+		case st.StopToken == "":
 			result, err = s.synchronize(ctx, current.View(), st)
-		case st.Stop != stopToken:
-			stopToken, stoppedSince = st.Stop, pollStart
+		case st.StopToken != stopToken:
+			stopToken, stoppedSince = st.StopToken, pollStart
 		case time.Since(stoppedSince) > stoppedTimeMax:
 			err = s.resumeLinks(ctx, st)
 		}
@@ -76,7 +76,7 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (res
 	if err != nil {
 		return result, err
 	}
-	if latest := st.reload(s.Metadata.View()); latest == nil || latest.Finished || latest.Stop != st.Stop {
+	if latest := st.reload(s.Metadata.View()); latest == nil || latest.Finished || latest.StopToken != st.StopToken {
 		return result, nil
 	}
 	if result, err = s.importChanges(ctx, v, st, inv.defs); err != nil {
@@ -104,8 +104,8 @@ func (s *Service) synchronize(ctx context.Context, v *meta.View, st *state) (res
 		old, recorded := recordOf(v, key)
 		next := old
 		next.Shovel = shovels[key]
-		if next.Lacks = routeGapsOf(key); next.Lacks.Warren != "" {
-			result.problems = append(result.problems, fmt.Sprintf("%s: %v", key, next.Lacks.obstacle(rounds.Inward)))
+		if next.RouteGaps = routeGapsOf(key); next.RouteGaps.Warren != "" {
+			result.problems = append(result.problems, fmt.Sprintf("%s: %v", key, next.RouteGaps.obstacle(rounds.Inward)))
 		}
 		next = next.withUpdatedSide(len(remoteConsumers[key]), localConsumers[key])
 		switch q := latestView.Queue(key.vhost, key.name); {
@@ -142,7 +142,7 @@ func (r queueRecord) withUpdatedSide(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:
 		r.Returning = onWarren > 0 || onRabbitMQ == 0
-	case onWarren > 0 && onRabbitMQ == 0 && r.Lacks.Warren == "":
+	case onWarren > 0 && onRabbitMQ == 0 && r.RouteGaps.Warren == "":
 		r.Side = api.SideWarren
 	case r.Side == "":
 		r.Side = api.SideRabbitMQ

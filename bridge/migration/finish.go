@@ -142,7 +142,7 @@ func (s *Service) checkRabbitMQUnused(ctx context.Context, st *state, linkConsum
 
 // stopLinks asks the links to stop gracefully, and describes those that are still running after stopWait.
 func (s *Service) stopLinks(ctx context.Context, st *state) (_ *state, running []string, err error) {
-	if st, err = s.updateState(ctx, st, func(st *state) { st.Stop = rand.Text() }); err != nil {
+	if st, err = s.updateState(ctx, st, func(st *state) { st.StopToken = rand.Text() }); err != nil {
 		return st, nil, err
 	}
 	for deadline := time.Now().Add(stopWait); ; {
@@ -150,7 +150,7 @@ func (s *Service) stopLinks(ctx context.Context, st *state) (_ *state, running [
 		v := s.Metadata.View()
 		running = nil
 		for _, r := range recordsOf(v) {
-			if l := links[r.objectKey()]; l.Fields[fieldStopped] != st.Stop && v.Queue(r.stored.VHost, r.Queue) != nil {
+			if l := links[r.objectKey()]; l.Fields[fieldStopped] != st.StopToken && v.Queue(r.stored.VHost, r.Queue) != nil {
 				running = append(running, fmt.Sprintf("%s: %s", r.objectKey(), cmp.Or(l.Reason, l.Progress.Blocked, l.State)))
 			}
 		}
@@ -164,7 +164,7 @@ func (s *Service) stopLinks(ctx context.Context, st *state) (_ *state, running [
 }
 
 func (s *Service) resumeLinks(ctx context.Context, st *state) error {
-	_, err := s.updateState(ctx, st, func(st *state) { st.Stop = "" })
+	_, err := s.updateState(ctx, st, func(st *state) { st.StopToken = "" })
 	return err
 }
 

@@ -108,7 +108,7 @@ func TestFinishImportsChangesWhileLinksStopped(t *testing.T) {
 		ctx, cancel := context.WithTimeout(p.t.Context(), 100*time.Millisecond)
 		defer cancel()
 		web, base := p.warren.HTTP(p.warren.Node(0))
-		if _, err := client.Guest(base).Over(web).Try(ctx, http.MethodPost, api.MigrationPath+"/abandon", nil); err == nil {
+		if _, err := client.Guest(base).WithClient(web).Try(ctx, http.MethodPost, api.MigrationPath+"/abandon", nil); err == nil {
 			p.t.Fatal("the command was not interrupted")
 		}
 		p.rabbit.Bind("orders", "", "amq.fanout")

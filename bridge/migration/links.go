@@ -99,8 +99,8 @@ func (l queueLink) wantedDirection(v *meta.View) (_ rounds.Direction, stop strin
 	switch {
 	case st == nil || !ok:
 		return rounds.Stopped, ""
-	case st.Stop != "":
-		return rounds.Stopped, st.Stop
+	case st.StopToken != "":
+		return rounds.Stopped, st.StopToken
 	}
 	return r.direction(), ""
 }
@@ -163,20 +163,20 @@ func (l queueLink) sessionConfig(ctx context.Context, h bridge.Host) (rounds.Con
 	return rounds.Config{
 		Queue: l.key.name, Ledger: l.ledgerName(), Exchange: l.exchangeName(), Window: client.Window(component, l.migration.ID), Epoch: h.Epoch(),
 		AllowsUserID: allowsUserID, StartedBefore: len(h.State()) > 0,
-		Remote: channelOpener(func(ctx context.Context) (conn *client.Conn, err error) {
+		OpenRemote: channelOpener(func(ctx context.Context) (conn *client.Conn, err error) {
 			conn, relayed, err = l.connect(ctx)
 			return conn, err
 		}),
-		Local: channelOpener(func(ctx context.Context) (*client.Conn, error) {
+		OpenLocal: channelOpener(func(ctx context.Context) (*client.Conn, error) {
 			conn, _, err := h.Dial(ctx, []uri.URI{uri.Local(l.key.vhost)})
 			return conn, err
 		}),
-		Wanted: func() rounds.Direction {
+		WantedDirection: func() rounds.Direction {
 			v, _ := h.View()
 			wanted, _ := l.wantedDirection(v)
 			return wanted
 		},
-		Inspect: func(ctx context.Context) (rounds.Health, error) {
+		QueryHealth: func(ctx context.Context) (rounds.Health, error) {
 			health, err := remote.health(ctx, product, l.key)
 			health.Relayed = relayed
 			return health, err
@@ -193,8 +193,8 @@ func (l queueLink) sessionConfig(ctx context.Context, h bridge.Host) (rounds.Con
 			v, _ := h.View()
 			return l.withRouteObstacles(h, localRules(v.Queue(l.key.vhost, l.key.name)), rounds.Inward, rounds.Outward)
 		},
-		Record: func(ctx context.Context, inDoubt int) error { return recordInDoubt(ctx, h, inDoubt) },
-		Report: func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { copyProgress(p, progress) }) },
+		RecordInDoubt: func(ctx context.Context, inDoubt int) error { return recordInDoubt(ctx, h, inDoubt) },
+		Report:        func(progress rounds.Progress) { h.Report(func(p *bridge.Progress) { copyProgress(p, progress) }) },
 	}, err
 }
 

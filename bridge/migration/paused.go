@@ -246,7 +246,7 @@ func (s *Service) storeStartOffset(ctx context.Context, l pausedLink) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
-	conn, _, err := s.Dialer.Dial(ctx, []uri.URI{localURI}, dial.As{Name: rounds.Prefix + "start"})
+	conn, _, err := s.Dialer.Dial(ctx, []uri.URI{localURI}, dial.Identity{Name: rounds.Prefix + "start"})
 	if err != nil {
 		return err
 	}

@@ -288,13 +288,13 @@ func (p *plan) checkRules(q remoteQueue, rules rounds.Rules) {
 		p.block("%s: %v", key, obstacle)
 		return
 	}
-	if rules.Deliveries > 0 {
-		p.warn("%s has the delivery limit %d: a cut connection during a message's last permitted delivery dead-letters it", key, rules.Deliveries)
+	if rules.DeliveryLimit > 0 {
+		p.warn("%s has the delivery limit %d: a cut connection during a message's last permitted delivery dead-letters it", key, rules.DeliveryLimit)
 	}
 	if q.hasSetting("expires", "") {
 		p.warn("%s expires: the migration keeps it, unless Warren cannot reach RabbitMQ for %v", key, time.Duration(min(q.limit("expires"), math.MaxInt64/int64(time.Millisecond)))*time.Millisecond)
 	}
-	if rules.Length >= 0 || rules.Bytes >= 0 {
+	if rules.MaxLength >= 0 || rules.MaxBytes >= 0 {
 		p.warn("%s discards messages when it is full, so its link waits for consumers to make room; with max-length-bytes, until it is empty", key)
 	}
 }

@@ -32,13 +32,13 @@ var errUnknownPolicy = errors.New("several policies of equal priority match the 
 
 // localRules returns the rules of a queue in this cluster.
 func localRules(q *meta.Queue) rounds.Rules {
-	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: -1, Deliveries: -1}
+	rules := rounds.Rules{MaxLength: -1, MaxBytes: -1, TTLMs: -1, DeliveryLimit: -1}
 	if q == nil { // the link fails when it uses the queue
 		return rules
 	}
 	r := arguments.RulesOf(q)
-	rules.DeadLetters = describeDeadLetterRoute(func(key string) any {
-		value, _ := q.Effective().Get("x-" + key)
+	rules.DeadLetterRoute = describeDeadLetterRoute(func(key string) any {
+		value, _ := q.EffectiveArgs().Get("x-" + key)
 		return value
 	})
 	rules.DelayMs = max(r.Retry.DelayMs(math.MaxUint32, true), r.Retry.DelayMs(math.MaxUint32, false))
@@ -46,9 +46,9 @@ func localRules(q *meta.Queue) rounds.Rules {
 		rules.PublishObstacle = errDelayed
 	}
 	if !r.Refuse || r.DeadLetterRefused { // the limits also apply if refused messages are dead-lettered, because each retry of the link would be
-		rules.Length, rules.Bytes = r.MaxLength, r.MaxBytes
+		rules.MaxLength, rules.MaxBytes = r.MaxLength, r.MaxBytes
 	}
-	if ttl, ok := q.Effective().Int("x-message-ttl"); ok {
+	if ttl, ok := q.EffectiveArgs().Int("x-message-ttl"); ok {
 		rules.TTLMs = ttl
 	}
 	if q.AutoDelete {
@@ -113,17 +113,17 @@ func (q remoteQueue) deliveryLimit(p product) int64 {
 // rules returns the rules of a queue in RabbitMQ. keepsDeadLetters is true if its dead letters are routed to
 // a queue that keeps them.
 func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
-	rules := rounds.Rules{Length: -1, Bytes: -1, TTLMs: q.limit("message-ttl"), Deliveries: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
-	rules.DeadLetters = describeDeadLetterRoute(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
+	rules := rounds.Rules{MaxLength: -1, MaxBytes: -1, TTLMs: q.limit("message-ttl"), DeliveryLimit: q.deliveryLimit(p), DelayMs: q.retryDelayMs()}
+	rules.DeadLetterRoute = describeDeadLetterRoute(func(key string) any { return cmp.Or(q.Arguments["x-"+key], q.Policy[key]) })
 	rules.Bounded = q.hasSetting("overflow", "reject-publish")
 	if overflow := q.settingValues("overflow"); len(overflow) == 0 || overflow[0] != "reject-publish" || overflow[len(overflow)-1] != "reject-publish" {
-		rules.Length, rules.Bytes = q.limit("max-length"), q.limit("max-length-bytes")
+		rules.MaxLength, rules.MaxBytes = q.limit("max-length"), q.limit("max-length-bytes")
 		rules.CountsProperties = q.Type == "quorum" && !p.isWarren()
 	}
 	// A link learns a message's delivery count only when it receives the message, and that delivery may be
 	// the last one permitted.
-	if rules.Deliveries == 0 || rules.Deliveries > 0 && !keepsDeadLetters {
-		rules.ConsumeObstacle = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.Deliveries, q.limitRemedy())
+	if rules.DeliveryLimit == 0 || rules.DeliveryLimit > 0 && !keepsDeadLetters {
+		rules.ConsumeObstacle = fmt.Errorf("RabbitMQ counts a link's cut connection towards the delivery limit %d, and would drop messages: %s", rules.DeliveryLimit, q.limitRemedy())
 	}
 	switch expires := q.limit("expires"); {
 	case q.AutoDelete:
@@ -131,11 +131,11 @@ func (q remoteQueue) rules(p product, keepsDeadLetters bool) rounds.Rules {
 	case expires >= 0 && expires < expiryMin.Milliseconds():
 		rules.PublishObstacle = fmt.Errorf("RabbitMQ deletes the queue after %d ms without use, which a failover can exceed: "+
 			"raise expires to %d or remove it; an argument changes only if the queue is declared anew", expires, expiryMin.Milliseconds())
-	case expires >= 0 && rules.Deliveries >= 0:
+	case expires >= 0 && rules.DeliveryLimit >= 0:
 		rules.PublishObstacle = errors.New("the queue expires in RabbitMQ, and only deliveries would prevent that: remove expires or the delivery limit")
-	case (rules.Length >= 0 || rules.Bytes >= 0) && q.delaysRetries():
+	case (rules.MaxLength >= 0 || rules.MaxBytes >= 0) && q.delaysRetries():
 		rules.PublishObstacle = errDelayed
-	case (rules.Length >= 0 || rules.Bytes >= 0) && expires >= 0 && q.isRenewedByDelivery(p):
+	case (rules.MaxLength >= 0 || rules.MaxBytes >= 0) && expires >= 0 && q.isRenewedByDelivery(p):
 		rules.PublishObstacle = errors.New("the queue expires in RabbitMQ, and the deliveries that prevent that hide its length from a link: " +
 			"set overflow to reject-publish, or remove expires or the length limit")
 	}

@@ -44,7 +44,7 @@ func TestRemoteQueueRules(t *testing.T) {
 		}
 		got := q.rules(product{"RabbitMQ", c.version}, c.deadLetters)
 		if !strings.Contains(fmt.Sprint(got.ConsumeObstacle), c.wantConsumeObstacle) ||
-			!strings.Contains(fmt.Sprint(got.PublishObstacle), c.wantPublishObstacle) || got.Length != c.wantLength ||
+			!strings.Contains(fmt.Sprint(got.PublishObstacle), c.wantPublishObstacle) || got.MaxLength != c.wantLength ||
 			got.CountsProperties != (c.kind == "quorum" && !got.Bounded) {
 			t.Errorf("case %+v: rules = %+v", c, got)
 		}
@@ -124,7 +124,7 @@ func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 		}
 		p := product{"RabbitMQ", "4.3.6"}
 		rules, err := remote.rules(t.Context(), p, q, remote.policySet(t.Context(), p, "v"))
-		if err != nil || rules.Length != c.wantLength || (rules.PublishObstacle != nil) != c.wantUnknownPolicy {
+		if err != nil || rules.MaxLength != c.wantLength || (rules.PublishObstacle != nil) != c.wantUnknownPolicy {
 			t.Errorf("%s: rules = %+v, err = %v", name, rules, err)
 		}
 	}

@@ -192,7 +192,7 @@ func (s *Service) setSide(ctx context.Context, v *meta.View, st *state, selectio
 	}
 	var ops []meta.Op
 	for _, r := range selected {
-		target.Queue, target.Lacks, target.Shovel = r.Queue, r.Lacks, r.Shovel
+		target.Queue, target.RouteGaps, target.Shovel = r.Queue, r.RouteGaps, r.Shovel
 		ops = append(ops, meta.ParameterSet{Parameter: newParameter(r.stored.VHost, r.stored.Name, target)})
 	}
 	notes := []string{fmt.Sprintf("The messages of %s now go to %s.", pluralize(len(selected), "queue"), broker)}

@@ -61,7 +61,7 @@ func (s *Service) dial(ctx context.Context, source api.MigrationSource, vhost, p
 	if err != nil {
 		return nil, err
 	}
-	conn, _, err := s.Dialer.Dial(ctx, uris, dial.As{Name: rounds.Prefix + purpose})
+	conn, _, err := s.Dialer.Dial(ctx, uris, dial.Identity{Name: rounds.Prefix + purpose})
 	return conn, err
 }
 

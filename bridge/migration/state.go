@@ -36,7 +36,7 @@ type state struct {
 	// OwnUsers existed only in this cluster at the start. They are not exported to RabbitMQ.
 	OwnUsers []string `json:"own_users,omitempty"`
 	// StopToken, if set, asks all links to stop gracefully. Each link reports the value once it has stopped.
-	Stop string `json:"stop,omitempty"`
+	StopToken string `json:"stop,omitempty"`
 	// Finished is set once the links have stopped permanently and the paused links are being started.
 	Finished bool `json:"finished,omitempty"`
 
@@ -89,7 +89,7 @@ type queueRecord struct {
 	Returning bool `json:"returning,omitempty"`
 	// RouteGaps names, for each broker, a part of the queue's dead-letter route that the broker lacked at the
 	// last poll.
-	Lacks routeGaps `json:"lacks,omitzero"`
+	RouteGaps routeGaps `json:"lacks,omitzero"`
 	// Shovel names a RabbitMQ shovel that read the queue at the last poll, and that needs each message's
 	// original exchange.
 	Shovel string `json:"shovel,omitempty"`
@@ -112,7 +112,7 @@ func (r queueRecord) obstacle(direction rounds.Direction) error {
 		return fmt.Errorf("RabbitMQ's shovel '%s' needs each message's exchange, which a move does not keep: "+
 			"set its dest-exchange or dest-queue, or switch the queue before you delete the shovel", r.Shovel)
 	}
-	return r.Lacks.obstacle(direction)
+	return r.RouteGaps.obstacle(direction)
 }
 
 func parseRecord(p *meta.Parameter) (r queueRecord, ok bool) {

@@ -72,7 +72,7 @@ func problemsOf(st *state, coordinator api.LinkStatus) []string {
 	switch {
 	case st.Finished:
 		problems = append(problems, "warren migrate finish was interrupted: run it again")
-	case st.Stop != "":
+	case st.StopToken != "":
 		problems = append(problems, "the links are stopping, for warren migrate finish or abandon")
 	case coordinator.Reason != "":
 		problems = append(problems, "definitions and consumers are not being followed: "+coordinator.Reason)

@@ -42,7 +42,7 @@ func (p *pump) pollBacklog() {
 	var reply mq.Reply
 	var err error
 	p.startCall(&b.polling, func(ctx context.Context) error {
-		reply, err = b.queryQueue(ctx, p.ends.Source, p.Inspection(p.host, p.ends.Source))
+		reply, err = b.queryQueue(ctx, p.ends.Source, p.PassiveDeclare(p.host, p.ends.Source))
 		return nil
 	}, func() {
 		b.messages, b.forbidden = int64(reply.Messages), HasCode(err, mq.AccessRefused)

@@ -60,7 +60,7 @@ func (c *Config) streamStart() (start any, ok bool) {
 
 // PassiveDeclare returns the passive declaration of the source queue. If that queue is a Warren stream, the
 // reply counts only the messages that the link has yet to forward.
-func (c *Config) Inspection(h bridge.Host, source *client.Conn) mq.QueueDeclare {
+func (c *Config) PassiveDeclare(h bridge.Host, source *client.Conn) mq.QueueDeclare {
 	d := mq.QueueDeclare{Name: c.Queue, Passive: true}
 	if source.Extended() {
 		view, _ := h.View()

@@ -26,10 +26,10 @@ const rebindInterval = 2 * time.Second
 // is down. The shovel's state lists a buffer from before it is bound until it has been retired (unbound,
 // drained and deleted).
 type buffer struct {
-	URIs    []any     `json:"uris"` // as in the definition, with their passwords
-	Queue   string    `json:"queue"`
-	Binding binding   `json:"binding"`
-	Failed  time.Time `json:"failed,omitzero"` // when retiring it first failed
+	URIs          []any     `json:"uris"` // as in the definition, with their passwords
+	Queue         string    `json:"queue"`
+	Binding       binding   `json:"binding"`
+	FirstFailedAt time.Time `json:"failed,omitzero"` // when retiring it first failed
 	// DedupKey is the shovel's dedup-key, if that was set before any message in the queue arrived. The method
 	// equal ignores it.
 	DedupKey string `json:"dedup_key,omitempty"`
@@ -143,7 +143,7 @@ func (s *shovel) bindBuffer(ctx context.Context, h bridge.Host, st *state) error
 // recordBuffer stores b as the current buffer in the shovel's state. The buffer that it replaces becomes a
 // former buffer.
 func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
-	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.Former) == 0) {
+	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.FormerBuffers) == 0) {
 		return nil
 	}
 	st.setBuffer(b)

@@ -45,15 +45,15 @@ func (s *shovel) inheritBuffer(h bridge.Host, st *state) {
 	view, _ := h.View()
 	from, name := s.source.uris[0], s.bufferName(h)
 	if s.source.exchange == nil && from.IsLocal() && view.Queue(from.VHost(), name) != nil &&
-		!slices.ContainsFunc(st.Former, func(b *buffer) bool { return b.Queue == name }) {
-		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: name})
+		!slices.ContainsFunc(st.FormerBuffers, func(b *buffer) bool { return b.Queue == name }) {
+		st.FormerBuffers = append(st.FormerBuffers, &buffer{URIs: s.source.storedURIs(), Queue: name})
 	}
 }
 
 // retireFormerBuffers retires the former buffers. It skips those that have failed before, unless retryFailed is set.
 func (s *shovel) retireFormerBuffers(ctx context.Context, h bridge.Host, st *state, retryFailed bool) error {
-	for _, b := range slices.Clone(st.Former) {
-		if !b.Failed.IsZero() && !retryFailed {
+	for _, b := range slices.Clone(st.FormerBuffers) {
+		if !b.FirstFailedAt.IsZero() && !retryFailed {
 			continue
 		}
 		err := s.retireBuffer(ctx, h, b, st.Buffer)
@@ -61,11 +61,11 @@ func (s *shovel) retireFormerBuffers(ctx context.Context, h bridge.Host, st *sta
 			return cmp.Or(ctx.Err(), err)
 		}
 		switch {
-		case err == nil || isPermanent(err) || !b.Failed.IsZero() && time.Since(b.Failed) > retireTimeout:
+		case err == nil || isPermanent(err) || !b.FirstFailedAt.IsZero() && time.Since(b.FirstFailedAt) > retireTimeout:
 			b.logAbandoned(h, err)
-			st.Former = slices.DeleteFunc(st.Former, func(x *buffer) bool { return x == b })
-		case b.Failed.IsZero():
-			b.Failed = time.Now()
+			st.FormerBuffers = slices.DeleteFunc(st.FormerBuffers, func(x *buffer) bool { return x == b })
+		case b.FirstFailedAt.IsZero():
+			b.FirstFailedAt = time.Now()
 			b.warn(h, "cannot yet empty and delete the queue of a former src-exchange; retrying", err)
 		default:
 			continue
@@ -95,9 +95,9 @@ func (b *buffer) warn(h bridge.Host, message string, err error) {
 // awaitFormerBroker waits until the broker of a former buffer responds or retireTimeout has passed, and then
 // returns true. It returns false if ctx ends first.
 func (s *shovel) awaitFormerBroker(ctx context.Context, h bridge.Host, former []*buffer) bool {
-	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].Failed), retireDelayMin), retireDelayMax)) {
+	for pump.Sleep(ctx, min(max(time.Since(former[len(former)-1].FirstFailedAt), retireDelayMin), retireDelayMax)) {
 		for _, b := range former {
-			if time.Since(b.Failed) > retireTimeout || withConn(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
+			if time.Since(b.FirstFailedAt) > retireTimeout || withConn(ctx, h, s.urisOf(b), func(*client.Conn) error { return nil }) == nil {
 				return true
 			}
 		}
@@ -163,7 +163,7 @@ func (s *shovel) retireBuffer(ctx context.Context, h bridge.Host, b, current *bu
 // backlogOf returns the number of messages in a former buffer that the shovel has yet to forward.
 func (s *shovel) backlogOf(ctx context.Context, h bridge.Host, c *client.Conn, b *buffer) (int64, error) {
 	reader := pump.Config{ID: s.id, Queue: b.Queue, Buffer: true, OriginalCluster: s.originalCluster}
-	return countIfUnused(ctx, c, reader.Inspection(h, c))
+	return countIfUnused(ctx, c, reader.PassiveDeclare(h, c))
 }
 
 // drainBuffer forwards the messages of a former buffer. They do not count towards src-delete-after.
@@ -236,12 +236,12 @@ func (b *buffer) unbind(ctx context.Context, c *client.Conn) error {
 }
 
 // CleanupLink returns the link that cleans up after a deleted shovel, or nil if its record names no buffer.
-func Former(record *meta.Link) *bridge.Link {
+func CleanupLink(record *meta.Link) *bridge.Link {
 	st, err := decodeState([]byte(record.State))
-	if err != nil || len(st.Former) == 0 {
+	if err != nil || len(st.FormerBuffers) == 0 {
 		return nil
 	}
-	return &bridge.Link{User: st.User, Remove: func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, st.Former) }}
+	return &bridge.Link{User: st.User, Remove: func(ctx context.Context, h bridge.Host) error { return removeBuffers(ctx, h, st.FormerBuffers) }}
 }
 
 // removeBuffers unbinds the buffers of a deleted shovel, and deletes those that are empty.

@@ -63,14 +63,14 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 			return err
 		}
 		readCtx, interrupt := context.WithCancelCause(ctx)
-		if former := slices.Clone(st.Former); len(former) > 0 {
+		if former := slices.Clone(st.FormerBuffers); len(former) > 0 {
 			helpers.Go(func() {
 				if s.awaitFormerBroker(readCtx, h, former) {
 					interrupt(errRetire)
 				}
 			})
 		}
-		err := s.pumpSource(readCtx, h, st, len(st.Former) > 0)
+		err := s.pumpSource(readCtx, h, st, len(st.FormerBuffers) > 0)
 		if err == errUnkeyedForwarded || err == errSourceIsStream {
 			err = s.pumpSource(readCtx, h, st, false)
 		}
@@ -109,19 +109,19 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 	if st.Buffer == nil {
 		// Messages may expire or go to other consumers, so the count alone might never be reached.
 		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == deleteAfterQueueLength
-		cfg.Resumed = st.Started == s.sourceHash()
+		cfg.Resumed = st.StartedSourceHash == s.sourceHash()
 	} else {
 		// UntilEmpty stays unset. A buffer has no other consumers, and it looks empty while its messages
 		// await a retry.
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
 	}
 	if cfg.Buffer && s.deleteAfter != deleteNever {
-		if _, err := countIfUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source)); err != nil {
+		if _, err := countIfUnused(ctx, ends.Source, cfg.PassiveDeclare(h, ends.Source)); err != nil {
 			return err
 		}
 	}
 	if st.Remaining == deleteAfterQueueLength {
-		reply, err := pump.Change(ctx, ends.Source, cfg.Inspection(h, ends.Source))
+		reply, err := pump.Change(ctx, ends.Source, cfg.PassiveDeclare(h, ends.Source))
 		if err != nil {
 			return fmt.Errorf("cannot read the length of the source queue: %w", err)
 		}
@@ -160,7 +160,7 @@ var errUnkeyedForwarded = errors.New("the messages that precede dedup-key have b
 // forwardUnkeyed forwards the messages that entered the buffer before dedup-key was set. It does not
 // deduplicate them, because the key's values need not be unique among those messages.
 func (s *shovel) forwardUnkeyed(ctx context.Context, h bridge.Host, st *state, ends *pump.Ends, cfg pump.Config) error {
-	backlog, err := countIfUnused(ctx, ends.Source, cfg.Inspection(h, ends.Source))
+	backlog, err := countIfUnused(ctx, ends.Source, cfg.PassiveDeclare(h, ends.Source))
 	if err != nil {
 		return err
 	}

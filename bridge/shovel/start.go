@@ -32,7 +32,7 @@ func (s *shovel) sourceHash() string {
 
 func (s *shovel) needsStartOffset(h bridge.Host, st *state) bool {
 	view, _ := h.View()
-	return s.source.queue != "" && st.Started != s.sourceHash() && view.Level() >= meta.LevelStreams
+	return s.source.queue != "" && st.StartedSourceHash != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
 // storeStartOffsetEarly stores the start offset before the shovel connects to its destination, which may be
@@ -46,7 +46,7 @@ func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *s
 	case err == nil:
 		defer c.Close()
 		return s.storeStartOffset(ctx, h, st, c)
-	case len(st.Former) > 0:
+	case len(st.FormerBuffers) > 0:
 		return nil // do not delay the former buffers' backlog for this source
 	}
 	return fmt.Errorf("cannot connect to the source: %w", err)
@@ -62,7 +62,7 @@ func (s *shovel) storeStartOffset(ctx context.Context, h bridge.Host, st *state,
 	if err := s.readerConfig().StoreStart(ctx, view, source); err != nil && !pump.IsAbsent(err) {
 		return ctx.Err()
 	}
-	st.Started = s.sourceHash()
+	st.StartedSourceHash = s.sourceHash()
 	return st.save(ctx, h)
 }
 

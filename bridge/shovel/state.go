@@ -18,16 +18,16 @@ import (
 type state struct {
 	// LimitsHash is a hash of the settings from which Remaining and Deadline were computed. Both are reset
 	// when those settings change.
-	Terms     string    `json:"terms"`
-	Remaining int64     `json:"remaining"` // a count, deleteNever or deleteAfterQueueLength
-	Deadline  time.Time `json:"deadline,omitzero"`
+	LimitsHash string    `json:"terms"`
+	Remaining  int64     `json:"remaining"` // a count, deleteNever or deleteAfterQueueLength
+	Deadline   time.Time `json:"deadline,omitzero"`
 	// StartedSourceHash is the sourceHash of the latest src-queue that has stored the shovel's start offset.
 	// It is set from meta.LevelStreams on.
-	Started string `json:"started,omitempty"`
+	StartedSourceHash string `json:"started,omitempty"`
 
-	Buffer *buffer   `json:"buffer,omitempty"` // the buffer of the latest definition that has reached its source
-	Former []*buffer `json:"former,omitempty"` // buffers that are not yet retired, oldest first
-	User   string    `json:"user,omitempty"`   // the user whose permissions apply to removing the buffers
+	Buffer        *buffer   `json:"buffer,omitempty"` // the buffer of the latest definition that has reached its source
+	FormerBuffers []*buffer `json:"former,omitempty"` // buffers that are not yet retired, oldest first
+	User          string    `json:"user,omitempty"`   // the user whose permissions apply to removing the buffers
 	// Binding is a copy of Buffer.Binding. Nodes at meta.LevelLinks store this field instead of Buffer.
 	Binding binding `json:"binding,omitzero"`
 }
@@ -43,7 +43,7 @@ func decodeState(stored []byte) (*state, error) {
 		return nil, fmt.Errorf("the shovel's state is unreadable; delete the shovel and create it again: %w", err)
 	}
 	if deleted {
-		st.Terms, st.Started = "", ""
+		st.LimitsHash, st.StartedSourceHash = "", ""
 		if st.Buffer != nil {
 			st.setBuffer(nil)
 		}
@@ -54,9 +54,9 @@ func decodeState(stored []byte) (*state, error) {
 // setBuffer makes b the current buffer, and moves the previous one to FormerBuffers.
 func (st *state) setBuffer(b *buffer) {
 	if st.Buffer != nil {
-		st.Former = append(st.Former, st.Buffer)
+		st.FormerBuffers = append(st.FormerBuffers, st.Buffer)
 	}
-	st.Former = slices.DeleteFunc(st.Former, b.equal)
+	st.FormerBuffers = slices.DeleteFunc(st.FormerBuffers, b.equal)
 	if st.Buffer, st.Binding = b, (binding{}); b != nil {
 		st.Binding = b.Binding
 	}
@@ -68,7 +68,7 @@ func (st *state) wasFilledWithDedupKey(b *buffer) (found bool) {
 	if b.equal(st.Buffer) {
 		return b.DedupKey == st.Buffer.DedupKey
 	}
-	for _, known := range append(slices.Clip(st.Former), st.Buffer) {
+	for _, known := range append(slices.Clip(st.FormerBuffers), st.Buffer) {
 		if known != nil && known.Queue == b.Queue {
 			if found = true; known.DedupKey != b.DedupKey {
 				return false
@@ -86,7 +86,7 @@ func (s *shovel) loadState(ctx context.Context, h bridge.Host) (*state, error) {
 		return nil, err
 	}
 	if st.Buffer == nil && st.Binding.Exchange != "" {
-		st.Former = append(st.Former, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
+		st.FormerBuffers = append(st.FormerBuffers, &buffer{URIs: s.source.storedURIs(), Queue: s.bufferName(h), Binding: st.Binding, DedupKey: s.dedupKey})
 		st.Binding, st.User = binding{}, s.user
 		// Save at once. Until then only the definition tells where that queue is, and the definition may be
 		// edited before the source responds.
@@ -94,14 +94,14 @@ func (s *shovel) loadState(ctx context.Context, h bridge.Host) (*state, error) {
 			return nil, err
 		}
 	}
-	if st.Terms == "" {
+	if st.LimitsHash == "" {
 		s.inheritBuffer(h, st)
 	}
 	limitsHash := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %d %d", s.source.addressFields(), s.deleteAfter, s.lifetime)))
-	if st.Terms == limitsHash {
+	if st.LimitsHash == limitsHash {
 		return st, nil
 	}
-	st.Terms, st.Remaining, st.Deadline = limitsHash, s.deleteAfter, time.Time{}
+	st.LimitsHash, st.Remaining, st.Deadline = limitsHash, s.deleteAfter, time.Time{}
 	if s.lifetime > 0 {
 		st.Deadline = time.Now().Add(s.lifetime)
 	} else if len(stored) == 0 {
@@ -117,10 +117,10 @@ func (st *state) save(ctx context.Context, h bridge.Host) error {
 		if err != nil {
 			return err
 		}
-		if len(encoded)+len(meta.DeletedShovel) <= meta.LinkStateBytesMax || len(st.Former) == 0 {
+		if len(encoded)+len(meta.DeletedShovel) <= meta.LinkStateBytesMax || len(st.FormerBuffers) == 0 {
 			return h.Save(ctx, encoded)
 		}
-		st.Former[0].logAbandoned(h, errors.New("the shovel has too many former sources"))
-		st.Former = st.Former[1:]
+		st.FormerBuffers[0].logAbandoned(h, errors.New("the shovel has too many former sources"))
+		st.FormerBuffers = st.FormerBuffers[1:]
 	}
 }

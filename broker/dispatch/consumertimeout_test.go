@@ -34,7 +34,7 @@ func TestRequeueTimedOut(t *testing.T) {
 	if !redeliveries[0].redelivered {
 		t.Error("redelivered = false, want true")
 	}
-	q.Settling(1)
+	q.MarkSettling(1)
 	if requeued, _ := requeueAt(100); requeued != nil {
 		t.Errorf("requeued settling messages %v", requeued)
 	}

@@ -76,8 +76,8 @@ func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
 			q.Settled(seq, seq)
 		}
 	}
-	if len(q.slots.ring) > slotsSparse || !q.Held(1) {
-		t.Errorf("the ring has %d slots; the first message is held: %v", len(q.slots.ring), q.Held(1))
+	if len(q.slots.ring) > slotsSparse || !q.IsHeld(1) {
+		t.Errorf("the ring has %d slots; the first message is held: %v", len(q.slots.ring), q.IsHeld(1))
 	}
 }
 

@@ -102,17 +102,17 @@ func TestPrefetchCreditReturnedOnce(t *testing.T) {
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 3})
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
-	q.Settling(2)
-	q.Settling(2)
+	q.MarkSettling(2)
+	q.MarkSettling(2)
 	wantSeqs(t, "Settling frees one credit", drain(q, l, noLimit), 4)
 	l.settle(q, 2)
 	wantSeqs(t, "its commit frees no more", drain(q, l, noLimit))
 	l.settle(q, 1)
 	wantSeqs(t, "commit without Settling frees one credit", drain(q, l, noLimit), 5)
-	q.Settling(3)
+	q.MarkSettling(3)
 	q.Return(k, []mq.Seq{3})
 	wantSeqs(t, "returned while settling", drain(q, l, noLimit), 3)
-	q.Settling(999)
+	q.MarkSettling(999)
 	l.settle(q, 15, 16)
 	wantSeqs(t, "settling unheld seqs frees no credit", drain(q, l, noLimit))
 	if q.Unacked() != 3 || !slices.Equal(q.HeldSeqs(), []mq.Seq{3, 4, 5}) {
@@ -161,14 +161,14 @@ func TestDetachRequeue(t *testing.T) {
 	if !q.Detach(a, false) || q.Detach(key(5, 5), true) {
 		t.Error("Detach returned the wrong result")
 	}
-	if !q.Held(1) || !q.Held(3) {
+	if !q.IsHeld(1) || !q.IsHeld(3) {
 		t.Error("a cancelled consumer's messages must stay checked out")
 	}
 	l.settle(q, 1)
 	if q.Detach(a, true) {
 		t.Error("second Detach = true, want false")
 	}
-	if q.Held(3) {
+	if q.IsHeld(3) {
 		t.Error("3 must be ready again")
 	}
 	q.DropIncarnation(1)
@@ -293,7 +293,7 @@ func TestSuspendStopsDeliveries(t *testing.T) {
 	q.Suspend(1, true)
 	attach(t, q, Consumer{Key: key(1, 2)})
 	wantSeqs(t, "suspended", drain(q, l, noLimit))
-	if !q.Held(1) {
+	if !q.IsHeld(1) {
 		t.Error("Suspend requeued a held message")
 	}
 	attach(t, q, Consumer{Key: key(2, 1), Prefetch: 1})
@@ -364,7 +364,7 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 	q, l := New(true), newLiveSet(20)
 	a, b := key(1, 1), key(2, 1)
-	q.OpenAt(10)
+	q.InheritHighWater(10)
 	attach(t, q, Consumer{Key: b}, Consumer{Key: a}) // b's node was first to resume
 	if n := q.Claim(a, []mq.Seq{1, 2}, l); n != 2 {
 		t.Fatalf("Claim = %d, want 2", n)
@@ -380,7 +380,7 @@ func TestSingleActiveSurvivesLeaderChange(t *testing.T) {
 func TestClaim(t *testing.T) {
 	q, l := New(false), newLiveSet(20)
 	l.removed[3] = true
-	q.OpenAt(12)
+	q.InheritHighWater(12)
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 4})
 	if n := q.Claim(a, []mq.Seq{5, 2, 3, 40}, l); n != 2 {
@@ -428,7 +428,7 @@ func TestDetachKeepsSettlingMessages(t *testing.T) {
 	q, l := New(false), newLiveSet(3)
 	attach(t, q, Consumer{Key: key(1, 1)})
 	drain(q, l, noLimit)
-	q.Settling(2)
+	q.MarkSettling(2)
 	q.Detach(key(1, 1), true)
 	attach(t, q, Consumer{Key: key(1, 2)})
 	wantSeqs(t, "unacked only", drain(q, l, noLimit), 1, 3)
@@ -463,7 +463,7 @@ func TestReconcileRequeuesLostDeliveries(t *testing.T) {
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 6})
 	drain(q, l, noLimit)
-	q.Settling(2)
+	q.MarkSettling(2)
 	q.Reconcile(k, []mq.Seq{5, 3})
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{2, 3, 5}) {
 		t.Errorf("HeldSeqs = %v, want [2 3 5]", got)
@@ -556,7 +556,7 @@ func deliverAndSettle(t testing.TB, q *Queue, settled mq.Seq) mq.Seq {
 	}
 	settled++
 	seq := (settled - 1) ^ 1 + 1
-	q.Settling(seq)
+	q.MarkSettling(seq)
 	q.Settled(seq, seq)
 	return settled
 }

@@ -92,7 +92,7 @@ func (m *model) newQueue() *Queue {
 // newLeader simulates a leader change. Only the messages and the delivered high-water mark survive.
 func (m *model) newLeader(mark mq.Seq) {
 	m.q, m.inheritedHighWater = m.trackHolds(m.newQueue()), mark
-	m.q.OpenAt(mark)
+	m.q.InheritHighWater(mark)
 	clear(m.held)
 	clear(m.deferred)
 	clear(m.handedOut)
@@ -284,7 +284,7 @@ func (m *model) check(t *rapid.T) {
 		}
 		return true
 	})
-	if got := m.q.Leaving(); got != nSettling {
+	if got := m.q.SettlingCount(); got != nSettling {
 		t.Fatalf("%d are leaving, want %d", got, nSettling)
 	}
 	if got := m.q.HeldSeqs(); !slices.Equal(got, want) || m.q.Unacked() != len(want) {
@@ -294,7 +294,7 @@ func (m *model) check(t *rapid.T) {
 		t.Fatalf("OnHold reported %v, want %v", got, want)
 	}
 	for seq := range m.live.last + 2 {
-		if m.q.Held(seq) != (m.held[seq] != nil) || m.q.IsDeferred(seq) != m.deferred[seq] {
+		if m.q.IsHeld(seq) != (m.held[seq] != nil) || m.q.IsDeferred(seq) != m.deferred[seq] {
 			t.Fatalf("Held(%d) or IsDeferred is wrong", seq)
 		}
 	}
@@ -353,7 +353,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel(rapid.Bool().Draw(t, "single active"), ranks)
 		m.inheritedHighWater = mq.Seq(rapid.IntRange(0, 20).Draw(t, "opened"))
-		m.q.OpenAt(m.inheritedHighWater)
+		m.q.InheritHighWater(m.inheritedHighWater)
 		limit := mq.Seq(20)
 		k := rapid.Custom(func(t *rapid.T) Key {
 			return key(rapid.IntRange(1, 2).Draw(t, "session"), rapid.IntRange(0, 2).Draw(t, "consumer"))
@@ -555,7 +555,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			},
 			"settling": func(t *rapid.T) {
 				for _, seq := range seqList.Draw(t, "seqs") {
-					m.q.Settling(seq)
+					m.q.MarkSettling(seq)
 					if h := m.held[seq]; h != nil {
 						h.settling = true
 					}
@@ -594,7 +594,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 			"unsent": func(t *rapid.T) {
 				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				for _, seq := range seqs {
-					m.q.Unsent(k, []mq.Seq{seq})
+					m.q.ReturnUnsent(k, []mq.Seq{seq})
 					if h := m.held[seq]; h != nil && h.k == k {
 						delete(m.held, seq)
 						m.unsent[seq] = !h.maybeDelivered && !h.settling

@@ -73,9 +73,9 @@ func (q *Queue) Tune(l *tuning.Limits) {
 	q.reserveMax = tuning.Lower(l.ReserveMessages, q.reserveMax)
 }
 
-// OpenAt records that an earlier leader may have handed out every seq up to hw. These are flagged as
+// InheritHighWater records that an earlier leader may have handed out every seq up to hw. These are flagged as
 // redelivered.
-func (q *Queue) OpenAt(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
+func (q *Queue) InheritHighWater(hw mq.Seq) { q.inheritedHighWater = max(q.inheritedHighWater, hw) }
 
 // HandedOut returns the highest seq that this or an earlier leader may have handed out, capped at limit, the
 // delivered high-water mark.
@@ -295,9 +295,9 @@ func (q *Queue) rebuildReturns() {
 	})
 }
 
-// Settling records that a settlement of seq has arrived but is not committed. It frees the holder's prefetch
+// MarkSettling records that a settlement of seq has arrived but is not committed. It frees the holder's prefetch
 // credit; seq stays checked out.
-func (q *Queue) Settling(seq mq.Seq) {
+func (q *Queue) MarkSettling(seq mq.Seq) {
 	s := q.slots.get(seq)
 	i, ok := s.holderIndex()
 	if !ok || s&flagSettling != 0 {
@@ -348,9 +348,9 @@ func (q *Queue) Return(k Key, seqs []mq.Seq) {
 	}
 }
 
-// Unsent is like Return, for messages that never reached k's client. A message that was not delivered before
+// ReturnUnsent is like Return, for messages that never reached k's client. A message that was not delivered before
 // is not flagged as redelivered, unless it goes to a client that has already received a later message.
-func (q *Queue) Unsent(k Key, seqs []mq.Seq) {
+func (q *Queue) ReturnUnsent(k Key, seqs []mq.Seq) {
 	i, ok := q.byKey[k]
 	if !ok {
 		return
@@ -396,9 +396,9 @@ func (q *Queue) Claim(k Key, seqs []mq.Seq, live Live) (n int) {
 	return n
 }
 
-// WasServed records k's latest delivery. The consumer that was served last becomes the single active
+// RecordLatestDelivery records k's latest delivery. The consumer that was served last becomes the single active
 // consumer.
-func (q *Queue) WasServed(k Key, latest Latest) {
+func (q *Queue) RecordLatestDelivery(k Key, latest Latest) {
 	i, known := q.byKey[k]
 	if !known || q.activeHolder == noHolder {
 		return
@@ -448,12 +448,12 @@ func (q *Queue) Reconcile(k Key, held []mq.Seq) {
 // Unacked returns the number of checked-out seqs.
 func (q *Queue) Unacked() int { return q.nHeld }
 
-// Leaving returns the number of checked-out seqs whose removal awaits a commit: those settled by a consumer
+// SettlingCount returns the number of checked-out seqs whose removal awaits a commit: those settled by a consumer
 // or delivered without ack.
-func (q *Queue) Leaving() int { return q.nSettling - q.Withdrawn() }
+func (q *Queue) SettlingCount() int { return q.nSettling - q.Withdrawn() }
 
-// Held reports whether seq is checked out.
-func (q *Queue) Held(seq mq.Seq) bool {
+// IsHeld reports whether seq is checked out.
+func (q *Queue) IsHeld(seq mq.Seq) bool {
 	_, ok := q.slots.get(seq).holderIndex()
 	return ok
 }

@@ -96,7 +96,7 @@ func TestReturnKeepsPositionInRank(t *testing.T) {
 
 func TestNewLeaderFlagsRedeliveredUpToMark(t *testing.T) {
 	r := newRanked(5, 1, 5, 1, 5)
-	r.OpenAt(3)
+	r.InheritHighWater(3)
 	attach(t, r.Queue, Consumer{Key: key(1, 1)})
 	for _, g := range drain(r.Queue, r.live, noLimit) {
 		if g.redelivered != (g.seq <= 3) {

@@ -31,9 +31,9 @@ func (q *Queue) Unthrottle() {
 	q.throttledHolders = q.throttledHolders[:0]
 }
 
-// ThrottledTakeAll reports whether the throttled consumers have credit for all ready messages. count is the
+// ThrottledCanTakeAll reports whether the throttled consumers have credit for all ready messages. count is the
 // number of live messages.
-func (q *Queue) ThrottledTakeAll(count uint64) bool {
+func (q *Queue) ThrottledCanTakeAll(count uint64) bool {
 	credit := uint64(0)
 	for _, i := range q.throttledHolders {
 		if h := &q.holders[i]; h.throttled && h.hasCredit() {

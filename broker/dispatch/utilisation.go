@@ -24,8 +24,8 @@ func (w *waitAverage) at(nowMs int64) float64 {
 	return target + (w.share-target)*math.Exp2(float64(w.sinceMs-nowMs)/halfLifeMs)
 }
 
-// Dispatched updates the utilisation after a dispatch round. count is the number of live messages.
-func (q *Queue) Dispatched(nowMs int64, count uint64) {
+// UpdateUtilisation updates the utilisation after a dispatch round. count is the number of live messages.
+func (q *Queue) UpdateUtilisation(nowMs int64, count uint64) {
 	isWaiting := count > uint64(q.nHeld+q.nDeferred) && !q.CanDeliver()
 	if w := &q.waitAverage; isWaiting != w.waiting {
 		*w = waitAverage{waiting: isWaiting, sinceMs: nowMs, share: w.at(nowMs)}

@@ -4,7 +4,7 @@ import "testing"
 
 func TestUtilisation(t *testing.T) {
 	q := New(false)
-	q.Dispatched(1000, 3)
+	q.UpdateUtilisation(1000, 3)
 	if got := q.Utilisation(2000); got != 0 {
 		t.Errorf("Utilisation = %v without consumers, want 0", got)
 	}
@@ -12,7 +12,7 @@ func TestUtilisation(t *testing.T) {
 	if got := q.Utilisation(1000 + halfLifeMs); got != 0.5 {
 		t.Errorf("%v after messages have waited for one half-life", got)
 	}
-	q.Dispatched(60_000, 0)
+	q.UpdateUtilisation(60_000, 0)
 	for at, want := range map[int64]float64{59_000: 0, 60_000 + 2*halfLifeMs: 0.75, 120_000: 1} {
 		if got := q.Utilisation(at); got != want {
 			t.Errorf("%v at %d ms, want %v", got, at, want)

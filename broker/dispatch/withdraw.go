@@ -101,8 +101,8 @@ func (q *Queue) Restore(seq mq.Seq) {
 	}
 }
 
-// Keep is like Restore, for a seq that was ready when it was withdrawn. Its redelivered flag is unchanged.
-func (q *Queue) Keep(seq mq.Seq) {
+// CancelWithdrawal is like Restore, for a seq that was ready when it was withdrawn. Its redelivered flag is unchanged.
+func (q *Queue) CancelWithdrawal(seq mq.Seq) {
 	s := q.slots.get(seq)
 	i, held := s.holderIndex()
 	switch {

@@ -82,7 +82,7 @@ func TestRestoreKeepsPosition(t *testing.T) {
 	q, l := New(false), newLiveSet(4)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 3})
 	drain(q, l, noLimit) // delivers 1 to 3
-	q.Settling(2)
+	q.MarkSettling(2)
 	var withdrawn []mq.Seq
 	q.WithdrawAll(key(1, 1), func(seq mq.Seq) { withdrawn = append(withdrawn, seq) })
 	q.WithdrawAll(key(9, 9), func(mq.Seq) { t.Error("callback called for an unknown key") })
@@ -92,7 +92,7 @@ func TestRestoreKeepsPosition(t *testing.T) {
 	for _, seq := range []mq.Seq{3, 1, 1, 2, 4} {
 		q.Restore(seq)
 	}
-	if seq, ok := q.First(l); seq != 1 || !ok || q.Withdrawn() != 0 || !q.Held(2) {
+	if seq, ok := q.First(l); seq != 1 || !ok || q.Withdrawn() != 0 || !q.IsHeld(2) {
 		t.Fatalf("First = %d, Withdrawn = %d, want 1, 0", seq, q.Withdrawn())
 	}
 	if got := drain(q, l, noLimit); len(got) != 3 || got[0].seq != 1 || !got[0].redelivered || got[1].seq != 3 {
@@ -135,7 +135,7 @@ func TestDeferredIsNeitherReadyNorCheckedOut(t *testing.T) {
 	if got := drain(q, l, noLimit); len(got) != 2 || got[0].seq != 2 || got[1].seq != 3 {
 		t.Fatalf("handed out %v, want 2 and 3", got)
 	}
-	if held := q.HeldSeqs(); !slices.Equal(held, []mq.Seq{2, 3}) || q.Unacked() != 2 || q.Deferred() != 1 || q.Held(1) {
+	if held := q.HeldSeqs(); !slices.Equal(held, []mq.Seq{2, 3}) || q.Unacked() != 2 || q.Deferred() != 1 || q.IsHeld(1) {
 		t.Fatalf("HeldSeqs = %v, Unacked = %d, Deferred = %d, want [2 3], 2, 1", held, q.Unacked(), q.Deferred())
 	}
 	if seq, ok := q.First(l); ok {
@@ -179,7 +179,7 @@ func TestCancelWithdrawal(t *testing.T) {
 		}
 	}
 	for _, seq := range []mq.Seq{3, 1, 2, 4, 4} {
-		q.Keep(seq)
+		q.CancelWithdrawal(seq)
 	}
 	if _, _, redelivered := q.DeliveryState(1); !redelivered || q.Withdrawn() != 0 {
 		t.Errorf("Withdrawn = %d, first message redelivered = %v", q.Withdrawn(), redelivered)

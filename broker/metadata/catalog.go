@@ -95,7 +95,7 @@ func (m *Replica) Current(ctx context.Context) (meta.Current, error) {
 // the View shows a relocation in progress.
 func (m *Replica) Located(ctx context.Context) (meta.Current, error) {
 	c, err := m.Current(ctx)
-	if err != nil || !c.View().AnyLeaving() {
+	if err != nil || !c.View().HasPendingRelocation() {
 		return c, err
 	}
 	if _, err := m.Propose(ctx); err != nil { // an empty proposal is applied after all committed entries

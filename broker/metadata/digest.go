@@ -68,7 +68,7 @@ func (m *Replica) resetDigests() {
 func (m *Replica) Consistency() consistency.State {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	st := consistency.State{Leads: m.leaderTerm, Led: m.digests.lastLedTerm}
+	st := consistency.State{LeaderTerm: m.leaderTerm, LastLedTerm: m.digests.lastLedTerm}
 	if m.digests.err == nil {
 		st.Digests = slices.Clone(m.digests.All)
 	}

@@ -27,7 +27,7 @@ type hold struct {
 type Settled struct {
 	First, Last mq.Seq
 	Rejected    bool // rejected without requeue rather than acknowledged; from feature level 9 on
-	W           Waiter
+	Waiter      Waiter
 }
 
 // Hold starts holding back a queue's traffic, and waits for the results of everything sent before. Release or
@@ -146,7 +146,7 @@ func (b *Sender) Forget(q mq.QueueID) {
 
 func (h *hold) notifySettlements(o mq.Outcome) {
 	for _, s := range h.settlements {
-		notifyWaiters([]Waiter{s.W}, o)
+		notifyWaiters([]Waiter{s.Waiter}, o)
 	}
 }
 

@@ -81,7 +81,7 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	if err := queue.CheckOps(p.Rest(), nil); err != nil {
 		g.t.Fatal(err)
 	}
-	if unreadable && !g.state.Seen(o) {
+	if unreadable && !g.state.HasSeenBatch(o) {
 		g.sender.Unreadable(o.Seq)
 		return
 	}

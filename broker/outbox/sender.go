@@ -164,7 +164,7 @@ type Message struct {
 	NowMs           int64                  // set if there are any
 	Identity        *queue.Identity        // set for a handover from another group
 	Claim           *mq.Claim              // set for a message that a link publishes exactly once
-	Past            *queue.DeliveryHistory // set for a message restored from a backup
+	History         *queue.DeliveryHistory // set for a message restored from a backup
 	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
 }
 
@@ -261,7 +261,7 @@ func (b *Sender) growBuffer(contentBytes int) {
 // appendMessage appends the operation of one message.
 func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	if m.Identity != nil {
-		return queue.AppendEnqueueHanded(dst, m.Identity, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
+		return queue.AppendEnqueueHandover(dst, m.Identity, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 	}
 	if m.Claim != nil {
 		return queue.AppendEnqueueClaimed(dst, m.Claim, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
@@ -274,10 +274,10 @@ func appendMessage(dst []byte, m *Message, content []byte) []byte {
 
 // appendHistory appends the message's delivery history, which must directly follow it in the same batch.
 func appendHistory(dst []byte, m *Message) []byte {
-	if m.Past == nil {
+	if m.History == nil {
 		return dst
 	}
-	return queue.AppendHistory(dst, *m.Past)
+	return queue.AppendHistory(dst, *m.History)
 }
 
 // countMessage counts an appended message and registers its waiter. Runs with mu held.
@@ -291,7 +291,7 @@ func (b *Sender) countMessage(w Waiter) {
 
 // Settle adds a range of acknowledged messages.
 func (b *Sender) Settle(q mq.QueueID, first, last mq.Seq, w Waiter) bool {
-	return b.Add(q, Settled{First: first, Last: last, W: w})
+	return b.Add(q, Settled{First: first, Last: last, Waiter: w})
 }
 
 // Add adds a settlement. It never blocks: settlements free memory, and are bounded by the number of
@@ -318,8 +318,8 @@ func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	} else {
 		b.settles = queue.AppendSettle(b.settles, q, s.First, s.Last)
 	}
-	if s.W.Confirm != nil {
-		b.settleWaiters = append(b.settleWaiters, b.registerWaiter(s.W))
+	if s.Waiter.Confirm != nil {
+		b.settleWaiters = append(b.settleWaiters, b.registerWaiter(s.Waiter))
 	}
 	b.afterAppend(sizeBefore)
 }

@@ -28,7 +28,7 @@ type Handover struct {
 	// Owed lists the destination queues that do not have the message yet. It is nil before routing.
 	Owed []mq.QueueID
 	// SeenByTails is set if live tails have seen an earlier attempt, whose route was discarded.
-	Shown bool
+	SeenByTails bool
 }
 
 // Parcel is a routed Handover: the message to enqueue, and its targets.

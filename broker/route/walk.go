@@ -193,7 +193,7 @@ func (w *walk) followBinding(b *meta.Binding) error {
 // followAlternate continues with the alternate exchange (RabbitMQ, "Alternate Exchanges"). A missing one is
 // ignored.
 func (w *walk) followAlternate(x *meta.Exchange) error {
-	name, ok := x.Effective().String("alternate-exchange")
+	name, ok := x.EffectiveArgs().String("alternate-exchange")
 	if !ok {
 		w.leaveExchange(x, NoMatch, "")
 		return nil

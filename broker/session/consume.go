@@ -28,7 +28,7 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 			return id, err
 		}
 		if kind, _ := q.Args.String("x-queue-type"); spec.Exclusive && arguments.SingleActive(q) && kind != "quorum" { // as in RabbitMQ
-			return 0, q.InExclusiveUse()
+			return 0, q.ExclusiveUseError()
 		}
 		timeoutMs, err := arguments.ConsumerTimeout(&spec, q, s.home.rules.Load().ConsumerTimeoutMs)
 		if err != nil {

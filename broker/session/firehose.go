@@ -25,7 +25,7 @@ const (
 type traceEvent struct {
 	VHost, User string
 	Queue       string         // of a delivery; "" for a publish
-	Routed      []route.Target // of a publish
+	Targets     []route.Target // of a publish
 	Redelivered bool
 	Content     mq.Content
 }
@@ -129,7 +129,7 @@ func (t *firehoseTracer) publish(e *traceEvent) error {
 	}
 	key := "publish." + exchange
 	if e.Queue == "" {
-		headers = append(headers, mq.Field{Key: "routed_queues", Value: queueNames(v, e.Routed)})
+		headers = append(headers, mq.Field{Key: "routed_queues", Value: queueNames(v, e.Targets)})
 	} else {
 		key = "deliver." + e.Queue
 		redelivered := int32(0)

@@ -26,7 +26,7 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 		return d, false, err
 	}
 	if q.IsStream() {
-		return d, false, q.NotForStreams(mq.NotImplemented, "basic.get")
+		return d, false, q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
 	if arguments.SingleActive(q) {
 		return d, false, mq.Errorf(mq.ResourceLocked, "cannot obtain access to locked queue '%s' in vhost '%s'. basic.get operations are not supported by queues with single active consumer", q.Name, q.VHost)

@@ -131,7 +131,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	}
 	traced, isDirectReply := s.traced.Load(), isReply(p, senderKeys.Keys)
 	if traced {
-		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Routed: targets, Content: p.Content})
+		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Targets: targets, Content: p.Content})
 	}
 	if isDirectReply {
 		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, senderKeys.Keys); err != nil {

@@ -110,10 +110,10 @@ func (s *Session) checkConnectionLimits(ctx context.Context) error {
 		return mq.Errorf(mq.NotAllowed, "connection refused: node connection limit (%d) is reached", limit)
 	}
 	v := s.home.meta.View()
-	if limit, ok := v.VHostConnections(s.vhost); ok && sessions.countCluster(ctx, scope{vhost: s.vhost}) > limit {
+	if limit, ok := v.VHostConnectionLimit(s.vhost); ok && sessions.countCluster(ctx, scope{vhost: s.vhost}) > limit {
 		return mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s': connection limit (%d) is reached", s.vhost, s.user, limit)
 	}
-	if limit, ok := v.UserConnections(s.user); ok && sessions.countCluster(ctx, scope{user: s.user}) > limit {
+	if limit, ok := v.UserConnectionLimit(s.user); ok && sessions.countCluster(ctx, scope{user: s.user}) > limit {
 		return mq.Errorf(mq.NotAllowed, "connection refused for user '%s': user connection limit (%d) is reached", s.user, limit)
 	}
 	return nil
@@ -126,7 +126,7 @@ func (s *Session) OpenChannel(ctx context.Context) error {
 		s.CloseChannel()
 		return mq.Errorf(mq.NotAllowed, "number of channels opened on node '%s' has reached the maximum allowed limit of (%d)", s.home.nodeName(), limit)
 	}
-	limit, ok := s.home.meta.View().UserChannels(s.user)
+	limit, ok := s.home.meta.View().UserChannelLimit(s.user)
 	if !ok || s.home.sessions.countCluster(ctx, scope{user: s.user, channels: true}) <= limit {
 		return nil
 	}

@@ -94,7 +94,7 @@ func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *ou
 	if v == mq.Discard && !rejected && s.mayDeadLetter(first.Queue) {
 		h.tracker.returnMessages(returnBatch{peer.FrameReject, c, slices.Clone(held)})
 	} else {
-		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, W: w})
+		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, Waiter: w})
 	}
 	if o != nil {
 		s.markForFlush(o)

@@ -122,7 +122,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 // isLateForLink reports whether a link's message is for a deleted queue, which may have been deleted because
 // it was empty. A refusal keeps the message at the link's source. Streams have no conditional deletion.
 func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
-	fromLink := op.Flags&queue.FromLink != 0 || op.Claimed() // older nodes do not set the flag
+	fromLink := op.Flags&queue.FromLink != 0 || op.HasClaim() // older nodes do not set the flag
 	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
 }
 
@@ -150,24 +150,24 @@ func (in *batchReceiver) beginSettlement(from mq.NodeID, op queue.Op, incarnatio
 	if st == nil {
 		return
 	}
-	settlingBefore, sender := q.dispatcher.Leaving(), in.l.resumes.currentIncarnation(from, incarnation)
+	settlingBefore, sender := q.dispatcher.SettlingCount(), in.l.resumes.currentIncarnation(from, incarnation)
 	var unheldSeqs []mq.Seq
 	for seq, ok := st.Next(op.First); ok && seq <= op.Last; seq, ok = st.Next(seq + 1) {
 		switch holder, held := q.dispatcher.Holder(seq); {
 		case !held:
 			unheldSeqs = append(unheldSeqs, seq)
 		case holder.Incarnation == sender:
-			q.dispatcher.Settling(seq)
+			q.dispatcher.MarkSettling(seq)
 		}
 	}
 	if len(unheldSeqs) > 0 {
 		q.dispatcher.Claim(settledHolderKey(sender), unheldSeqs, st)
 		for _, seq := range unheldSeqs {
-			q.dispatcher.Settling(seq)
+			q.dispatcher.MarkSettling(seq)
 		}
 	}
 	if !op.Rejected {
-		q.stats.Ack += uint64(q.dispatcher.Leaving() - settlingBefore)
+		q.stats.Ack += uint64(q.dispatcher.SettlingCount() - settlingBefore)
 	}
 	in.l.markDirty(q)
 }

@@ -4,11 +4,11 @@ import "warren/mq"
 
 // bodySizes holds the body sizes of one queue, at 4 bytes for each message. The caller serializes its use.
 type bodySizes struct {
-	blocks map[uint64]*sizeBlock // by seq / sizeBlockSeqs
-	last   mq.Seq                // highest seq added
-	Total  int64
-	Held   int64 // size of the messages that are checked out
-	Known  bool  // set by the caller when it has added all earlier messages
+	blocks     map[uint64]*sizeBlock // by seq / sizeBlockSeqs
+	last       mq.Seq                // highest seq added
+	totalBytes int64
+	heldBytes  int64 // size of the messages that are checked out
+	complete   bool  // set by the caller when it has added all earlier messages
 }
 
 const sizeBlockSeqs = 256
@@ -34,15 +34,15 @@ func (t *bodySizes) Add(seq mq.Seq, bytes int64) {
 	if at := &b.bytes[seq%sizeBlockSeqs]; *at == 0 {
 		*at = uint32(bytes) + 1
 		b.nSizes++
-		t.Total += bytes
+		t.totalBytes += bytes
 		if b.held[seq%sizeBlockSeqs] {
-			t.Held += bytes
+			t.heldBytes += bytes
 		}
 	}
 }
 
-// Hold records whether a message is checked out.
-func (t *bodySizes) Hold(seq mq.Seq, held bool) {
+// setHeld records whether a message is checked out.
+func (t *bodySizes) setHeld(seq mq.Seq, held bool) {
 	number, at := uint64(seq)/sizeBlockSeqs, seq%sizeBlockSeqs
 	b := t.blocks[number]
 	if b == nil && held {
@@ -55,11 +55,11 @@ func (t *bodySizes) Hold(seq mq.Seq, held bool) {
 	b.held[at] = held
 	if held {
 		b.nHeld++
-		t.Held += t.Of(seq)
+		t.heldBytes += t.sizeOf(seq)
 		return
 	}
 	b.nHeld--
-	t.Held -= t.Of(seq)
+	t.heldBytes -= t.sizeOf(seq)
 	t.freeIfEmpty(number, b)
 }
 
@@ -69,8 +69,8 @@ func (t *bodySizes) freeIfEmpty(number uint64, b *sizeBlock) {
 	}
 }
 
-// Of returns the size of a message, or 0 if it is absent.
-func (t *bodySizes) Of(seq mq.Seq) int64 {
+// sizeOf returns the size of a message, or 0 if it is absent.
+func (t *bodySizes) sizeOf(seq mq.Seq) int64 {
 	b := t.blocks[uint64(seq)/sizeBlockSeqs]
 	if b == nil {
 		return 0
@@ -89,9 +89,9 @@ func (t *bodySizes) Remove(first, last mq.Seq) {
 		from, to := max(uint64(first), number*sizeBlockSeqs), min(uint64(last), number*sizeBlockSeqs+sizeBlockSeqs-1)
 		for at := from % sizeBlockSeqs; at <= to%sizeBlockSeqs; at++ {
 			if n := b.bytes[at]; n > 0 {
-				t.Total -= int64(n) - 1
+				t.totalBytes -= int64(n) - 1
 				if b.held[at] {
-					t.Held -= int64(n) - 1
+					t.heldBytes -= int64(n) - 1
 				}
 				b.bytes[at] = 0
 				b.nSizes--

@@ -21,12 +21,12 @@ func TestTotalCountsOnlyPresentMessages(t *testing.T) {
 			want += seq % 3
 		}
 	}
-	if w.Total != want || w.Of(99) != 0 || w.Of(98) != 2 || w.Of(500) != 0 || len(w.blocks) != 2 {
-		t.Errorf("total %d, want %d; %d blocks", w.Total, want, len(w.blocks))
+	if w.totalBytes != want || w.sizeOf(99) != 0 || w.sizeOf(98) != 2 || w.sizeOf(500) != 0 || len(w.blocks) != 2 {
+		t.Errorf("total %d, want %d; %d blocks", w.totalBytes, want, len(w.blocks))
 	}
 	w.Remove(1, 1000)
-	if w.Total != 0 || len(w.blocks) != 0 {
-		t.Errorf("%d bytes in %d blocks are left", w.Total, len(w.blocks))
+	if w.totalBytes != 0 || len(w.blocks) != 0 {
+		t.Errorf("%d bytes in %d blocks are left", w.totalBytes, len(w.blocks))
 	}
 }
 
@@ -34,23 +34,23 @@ func TestHeldCountsCheckedOutMessages(t *testing.T) {
 	w := newBodySizes()
 	wantHeldBytes := func(want int64) {
 		t.Helper()
-		if w.Held != want {
-			t.Fatalf("%d bytes are checked out, want %d", w.Held, want)
+		if w.heldBytes != want {
+			t.Fatalf("%d bytes are checked out, want %d", w.heldBytes, want)
 		}
 	}
-	w.Hold(1, true)
+	w.setHeld(1, true)
 	wantHeldBytes(0) // the message's size is not known yet
 	w.Add(1, 10)
 	w.Add(2, 20)
 	wantHeldBytes(10)
-	w.Hold(2, true)
-	w.Hold(2, true)
+	w.setHeld(2, true)
+	w.setHeld(2, true)
 	wantHeldBytes(30)
-	w.Hold(1, false)
+	w.setHeld(1, false)
 	wantHeldBytes(20)
 	w.Remove(1, 2) // the messages are settled first, and checked in afterwards
 	wantHeldBytes(0)
-	w.Hold(2, false)
+	w.setHeld(2, false)
 	wantHeldBytes(0)
 	if len(w.blocks) != 0 {
 		t.Errorf("%d blocks are left, want 0", len(w.blocks))

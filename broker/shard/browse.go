@@ -221,7 +221,7 @@ func (b *browser) skipReady(st *queue.Queue, q *leaderQueue) bool {
 
 func nextReady(st *queue.Queue, q *leaderQueue, from mq.Seq) (mq.Seq, bool) {
 	seq, ok := st.Next(from)
-	for ok && q != nil && (q.dispatcher.Held(seq) || q.dispatcher.IsDeferred(seq)) {
+	for ok && q != nil && (q.dispatcher.IsHeld(seq) || q.dispatcher.IsDeferred(seq)) {
 		seq, ok = st.Next(seq + 1)
 	}
 	return seq, ok
@@ -240,7 +240,7 @@ func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message
 		case held:
 			m.State = browse.Unacked
 		case q.dispatcher.IsDeferred(seq):
-			m.State, m.DueMs = browse.Waiting, st.Due(seq)
+			m.State, m.DueMs = browse.Waiting, st.DueTime(seq)
 		}
 	}
 	if m.Redelivered {

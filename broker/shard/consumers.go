@@ -86,7 +86,7 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		q.setPrefetch(at.Key, at.Prefetch)
 		cs.l.timeouts.setTimeout(q, at.Key, at.Timeout)
 	} else if err := cs.attach(q, at.Consumer); err != nil {
-		a.Fail(rec.InExclusiveUse())
+		a.Fail(rec.ExclusiveUseError())
 		return
 	}
 	a.OK(nil)
@@ -144,7 +144,7 @@ func (cs *consumers) reattach(q *leaderQueue, a *peer.Attachment, from mq.NodeID
 	}
 	q.dispatcher.DeductUnread(a.Key, a.UnreadMessages, a.UnreadBytes)
 	if a.Served {
-		q.dispatcher.WasServed(a.Key, a.Latest)
+		q.dispatcher.RecordLatestDelivery(a.Key, a.Latest)
 	}
 }
 

@@ -88,9 +88,9 @@ func (ds *deletions) checkConditions(r *conditionalDelete) *mq.Error {
 	r.readyCount = st.Ready
 	switch {
 	case r.ifUnused && st.Consumers > 0:
-		return r.q.rec.InUse()
+		return r.q.rec.InUseError()
 	case r.ifEmpty && (st.Ready > 0 || r.q.dispatcher.Deferred() > 0 || ds.l.moves.isMoving(r.q.id)): // delayed and moving messages are not held by a client, so they count too
-		return r.q.rec.NotEmpty()
+		return r.q.rec.NotEmptyError()
 	}
 	return nil
 }
@@ -256,8 +256,8 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 	ds.l.ensureRecording() // so that the messages are counted
 	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
 	switch {
-	case ds.l.sender.Volatile(id):
-	case ds.l.sender.Unrecorded(id): // wait for their commit, because the log may reject their entry and accept a later one
+	case ds.l.sender.HasUnloggedHandovers(id):
+	case ds.l.sender.HasUncommittedBegin(id): // wait for their commit, because the log may reject their entry and accept a later one
 		ds.l.proposer.Add(proposer.Part{Own: true, Applied: remove})
 	default:
 		remove()
@@ -267,7 +267,7 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 // removeCancelledCopy removes the copy of a queue whose move to this group was cancelled.
 func (ds *deletions) removeCancelledCopy(id mq.QueueID) {
 	attempt := ds.state.Queue(id).Attempt() // so that a later attempt is unaffected
-	ds.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, attempt, nil))
+	ds.l.proposer.Propose(queue.AppendStep(nil, queue.StepDiscard, id, attempt, nil))
 }
 
 // removeLeftovers removes the state of a queue that is deleted, or whose move to this group was cancelled.
@@ -298,7 +298,7 @@ func (ds *deletions) removeLeftoversOfEntry(fx *queue.Effects) {
 		addID(fx.Streamed[i].Queue)
 	}
 	for _, r := range fx.Relocations {
-		if r.Step != queue.Left {
+		if r.Step != queue.StepDiscard {
 			addID(r.Queue)
 		}
 	}
@@ -337,7 +337,7 @@ func (ds *deletions) sweep(view *meta.View) {
 	}
 	ds.state.EachStaged(func(node uint32, incarnation mq.IncarnationID) {
 		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !ds.l.batches.mayContinueMessage(view, node, incarnation) {
-			ds.l.proposer.Propose(queue.AppendUnstage(nil, node, incarnation))
+			ds.l.proposer.Propose(queue.AppendDiscardPartial(nil, node, incarnation))
 		}
 	})
 }

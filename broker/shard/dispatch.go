@@ -166,7 +166,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.l.expiries.removeHeads(q, st, now)
 	}
 	q.dispatcher.Trim(st)
-	q.dispatcher.Dispatched(now, st.Count())
+	q.dispatcher.UpdateUtilisation(now, st.Count())
 	dv.advanceHighWater(q, st)
 	dv.l.exits.commit(q)
 	if q.timeout.shortest > 0 {
@@ -425,7 +425,7 @@ func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered boo
 
 // visibleCounts returns the attempt counts that are shown to a consumer.
 func (dv *deliveries) visibleCounts(q *leaderQueue, seq mq.Seq, redelivered bool) queue.Note {
-	if !redelivered || !q.rules.Counts() {
+	if !redelivered || !q.rules.CountsAttempts() {
 		return queue.Note{}
 	}
 	st := dv.state.Queue(q.id)

@@ -211,7 +211,7 @@ func (xs *exits) restoreOverLimit(q *leaderQueue, shouldRestore func(x pendingEx
 		if x.reason == address.DeliveryLimit {
 			xs.l.returns.restore(q, x.seq)
 		} else {
-			q.dispatcher.Keep(x.seq)
+			q.dispatcher.CancelWithdrawal(x.seq)
 		}
 		xs.l.markDirty(q)
 	}
@@ -244,9 +244,9 @@ func (xs *exits) applyRejected(q *leaderQueue, seq mq.Seq) {
 func (l *leader) ensureRecording() bool {
 	if !l.recordsRemovals {
 		_, local := l.group.Local()
-		l.recordsRemovals = local || l.state.Counting() || l.host.View().Level() >= meta.LevelHandovers
-		if l.recordsRemovals && !l.state.Counting() {
-			l.proposer.Add(proposer.Part{Ops: queue.AppendCount(nil), Own: true, Idle: true})
+		l.recordsRemovals = local || l.state.IsCountingRemovals() || l.host.View().Level() >= meta.LevelHandovers
+		if l.recordsRemovals && !l.state.IsCountingRemovals() {
+			l.proposer.Add(proposer.Part{Ops: queue.AppendStartCounting(nil), Own: true, Idle: true})
 		}
 	}
 	return l.recordsRemovals
@@ -297,7 +297,7 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 
 // withdrawRefused withdraws a refused message for dead-lettering, unless it is checked out.
 func (xs *exits) withdrawRefused(q *leaderQueue, seq mq.Seq) {
-	if !q.dispatcher.Held(seq) {
+	if !q.dispatcher.IsHeld(seq) {
 		xs.withdraw(q, seq, address.MaxLength)
 	}
 }

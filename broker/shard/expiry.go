@@ -66,7 +66,7 @@ func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
 	// window, and will take the ready messages.
-	deliverable := q.dispatcher.CanDeliver() || q.dispatcher.ThrottledTakeAll(st.Count())
+	deliverable := q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())
 	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &excess)
 	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
 		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)

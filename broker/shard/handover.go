@@ -91,7 +91,7 @@ func (hs *handovers) Flush() {
 
 // applyStaged applies a committed change of a handover.
 func (hs *handovers) applyStaged(h *queue.Staged) {
-	hs.l.sender.Staged(h)
+	hs.l.sender.ApplyStaged(h)
 	q := hs.l.queues[h.Queue]
 	switch {
 	case h.Stage == queue.Abandon:
@@ -109,7 +109,7 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 // withdrawInherited withdraws the messages whose handover or rejection began before this leader created the
 // queue's state.
 func (hs *handovers) withdrawInherited(q *leaderQueue, st *queue.Queue) {
-	for seq, why := range hs.l.sender.Leaving(q.id) {
+	for seq, why := range hs.l.sender.MessagesInHandover(q.id) {
 		if why == address.TimedOut {
 			q.dispatcher.Expire(seq)
 		} else {

@@ -139,7 +139,7 @@ func (iq *internalQueues) releaseDue(q *leaderQueue, st *queue.Queue) {
 	for len(d.heap) > 0 {
 		next := d.heap[0]
 		switch {
-		case !st.Live(next.seq) || q.dispatcher.Held(next.seq): // cancelled
+		case !st.Live(next.seq) || q.dispatcher.IsHeld(next.seq): // cancelled
 			heap.Pop(&d.heap)
 		case next.dueMs > now:
 			iq.l.expiries.watchHead(q, next.dueMs)
@@ -179,7 +179,7 @@ func (iq *internalQueues) listDelayed(a peer.Request, rec *meta.Queue, p *fields
 		}
 		for seq, ok := st.Next(from); ok && n < delayedShownMax; seq, ok = st.Next(seq + 1) {
 			from = seq + 1
-			if q.dispatcher.Held(seq) {
+			if q.dispatcher.IsHeld(seq) {
 				continue
 			}
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
@@ -222,7 +222,7 @@ func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 		}
 		for ; len(next) > 0; next = next[1:] {
 			seq := next[0].seq
-			if !st.Live(seq) || q.dispatcher.Held(seq) {
+			if !st.Live(seq) || q.dispatcher.IsHeld(seq) {
 				continue // it was removed or released meanwhile
 			}
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq)) {
@@ -249,7 +249,7 @@ func (iq *internalQueues) sendDelayed(a peer.Request, rec *meta.Queue, p *fields
 	switch {
 	case !iq.l.opened || iq.l.exits.isThrottled(q):
 		a.TryAgain()
-	case st == nil || !st.Live(seq) || q.dispatcher.Held(seq):
+	case st == nil || !st.Live(seq) || q.dispatcher.IsHeld(seq):
 		a.OK(fields.AppendBool(nil, false))
 	default:
 		iq.release(q, seq)
@@ -269,7 +269,7 @@ func (iq *internalQueues) cancelDelayed(a peer.Request, rec *meta.Queue, p *fiel
 	case !iq.l.opened:
 		a.TryAgain()
 		return
-	case st == nil || !st.Live(seq) || iq.l.ensureQueue(rec).dispatcher.Held(seq):
+	case st == nil || !st.Live(seq) || iq.l.ensureQueue(rec).dispatcher.IsHeld(seq):
 		a.OK(fields.AppendBool(nil, false))
 		return
 	}
@@ -324,7 +324,7 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 	q := iq.l.ensureQueue(rec)
 	var seqs []mq.Seq
 	for seq, ok := st.Next(1); ok; seq, ok = st.Next(seq + 1) {
-		if !q.dispatcher.Held(seq) {
+		if !q.dispatcher.IsHeld(seq) {
 			seqs = append(seqs, seq)
 		}
 	}

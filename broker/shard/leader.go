@@ -267,7 +267,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 		// Messages that an earlier leader may have delivered are flagged as redelivered. The high-water mark
 		// can be beyond the last message, but that leader cannot have delivered messages that did not exist
 		// yet.
-		q.dispatcher.OpenAt(min(st.HighWater(), st.Last()))
+		q.dispatcher.InheritHighWater(min(st.HighWater(), st.Last()))
 		q.highWater.proposedSeq = st.HighWater()
 	}
 	l.queues[rec.ID] = q
@@ -310,7 +310,7 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Settled {
 		r := &fx.Settled[i]
 		l.stats.Settled += uint64(r.Last-r.First) + 1
-		l.sender.Settled(r.Queue, r.First, r.Last)
+		l.sender.ApplySettled(r.Queue, r.First, r.Last)
 		if q := l.queues[r.Queue]; q != nil {
 			q.dispatcher.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)

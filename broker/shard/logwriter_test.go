@@ -102,10 +102,10 @@ func (w *logGenerator) appendRandomPart(b []byte) []byte {
 	case 3, 4:
 		return queue.AppendReturn(b, q, w.randomReturns(q, first, last))
 	case 5, 6:
-		return queue.AppendReturnLater(b, q, w.randomReturns(q, first, last))
+		return queue.AppendReturnDelayed(b, q, w.randomReturns(q, first, last))
 	case 7, 8:
 		ops := w.randomOps()
-		return queue.AppendRefusing(b, w.randomOrigin(), w.randomRefusals(), ops)
+		return queue.AppendRefusalBatch(b, w.randomOrigin(), w.randomRefusals(), ops)
 	default:
 		return queue.AppendBatch(b, w.randomOrigin(), w.randomOps())
 	}

@@ -43,16 +43,16 @@ func (ll *lengthLimits) trackSizes(q *leaderQueue) {
 	}
 	w := newBodySizes()
 	for _, seq := range q.dispatcher.HeldSeqs() {
-		w.Hold(seq, true)
+		w.setHeld(seq, true)
 	}
-	q.length.sizes, q.dispatcher.OnHold = w, w.Hold
+	q.length.sizes, q.dispatcher.OnHold = w, w.setHeld
 	ll.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) {
 		if r.Body == nil {
 			w.Add(seq, int64(r.Weight))
 		} else {
 			w.Add(seq, int64(bodySize32(r.Body)))
 		}
-	}, &w.Known)
+	}, &w.complete)
 }
 
 // applySizes updates the tracked sizes when an entry's bodies are stored.
@@ -79,7 +79,7 @@ func (e excess) isPositive() bool { return e.messages > 0 || e.bytes > 0 }
 func (e *excess) subtract(q *leaderQueue, seq mq.Seq) {
 	e.messages--
 	if q.length.sizes != nil {
-		e.bytes -= q.length.sizes.Of(seq)
+		e.bytes -= q.length.sizes.sizeOf(seq)
 	}
 }
 
@@ -91,7 +91,7 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 	if q.rules.MaxLength >= 0 {
 		e.messages = int64(st.Count()) - int64(q.dispatcher.Unacked()) - q.rules.MaxLength
 	}
-	if w := q.length.sizes; w != nil && w.Known && w.Total > q.rules.MaxBytes {
+	if w := q.length.sizes; w != nil && w.complete && w.totalBytes > q.rules.MaxBytes {
 		e.bytes = q.readyBytes() - q.rules.MaxBytes
 	}
 	if e.isPositive() && ll.l.policies.timedOut {
@@ -103,7 +103,7 @@ func (ll *lengthLimits) excessOf(q *leaderQueue, st *queue.Queue) (e excess) {
 
 // readyBytes returns the size of the ready bodies of a queue with a byte limit. Checked-out messages do not
 // count (RabbitMQ, "Queue Length Limit").
-func (q *leaderQueue) readyBytes() int64 { return q.length.sizes.Total - q.length.sizes.Held }
+func (q *leaderQueue) readyBytes() int64 { return q.length.sizes.totalBytes - q.length.sizes.heldBytes }
 
 // A queue with x-overflow=reject-publish refuses a message that would exceed its limit. The leader decides
 // when a batch arrives, and the entry records the decision. Admitted messages count until their entry is
@@ -152,7 +152,7 @@ type admittedCounts struct {
 // decideRefusals returns the refused messages of a batch. It runs after the nodes have resumed.
 func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	o := b.Origin
-	if ll.state.Seen(o) {
+	if ll.state.HasSeenBatch(o) {
 		return nil // a duplicate, which gets the recorded result
 	}
 	a := admission{proposedCopies: ll.admissions[o].proposedCopies + 1}
@@ -189,7 +189,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			}
 			// Bury keeps the refused message for dead-lettering. A link keeps a refused message itself and
 			// retries it, so a dead letter would be a second copy.
-			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.Claimed() && ll.canDeadLetterRefused(q)}
+			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.HasClaim() && ll.canDeadLetterRefused(q)}
 			if x.Bury {
 				r.usedByBatch.deadLettered++
 			}
@@ -245,7 +245,7 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	if excessBlocked := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); excessBlocked > 0 {
 		r.messages, r.credit = r.limits.messages-nDelayed-ready-excessBlocked, 0
 		if q.length.sizes != nil {
-			r.bytes -= q.length.sizes.Held
+			r.bytes -= q.length.sizes.heldBytes
 		}
 	}
 	return r

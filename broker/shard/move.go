@@ -108,7 +108,7 @@ func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawn
 		case st == nil || !st.Live(seq):
 			job.setOutcomeAt(i, peer.MessageGone)
 			continue
-		case q.dispatcher.Held(seq) && !alreadyMoving:
+		case q.dispatcher.IsHeld(seq) && !alreadyMoving:
 			job.setOutcomeAt(i, peer.MessageHeld)
 			continue
 		case alreadyMoving && x.Blocked(): // the sender reports that only once
@@ -156,7 +156,7 @@ func (mv *moves) copyMessages(q *leaderQueue, job *moveJob, to *browse.Destinati
 // applyMoving handles, below feature level 9, the committed start or cancellation of a move.
 func (mv *moves) applyMoving(m *queue.Moving) {
 	if m.To == nil {
-		mv.l.sender.Settled(m.Queue, m.Seq, m.Seq)
+		mv.l.sender.ApplySettled(m.Queue, m.Seq, m.Seq)
 		mv.applyCancelled(m.Queue, m.Seq)
 	} else if q := mv.l.queues[m.Queue]; q != nil { // otherwise inherit finds the move later
 		mv.l.sender.Send(q.id, loggedAddress(q, m), []mq.Seq{m.Seq}, false)
@@ -171,7 +171,7 @@ func loggedAddress(q *leaderQueue, m *queue.Moving) *address.Address {
 // inherit resends the moves that an earlier leader began below feature level 9.
 func (mv *moves) inherit(q *leaderQueue) {
 	mv.state.EachMove(func(m queue.Moving) {
-		if m.Queue == q.id && !q.dispatcher.Held(m.Seq) {
+		if m.Queue == q.id && !q.dispatcher.IsHeld(m.Seq) {
 			q.dispatcher.Withdraw(m.Seq)
 			mv.l.sender.Resend(q.id, loggedAddress(q, &m), m.Seq)
 		}
@@ -205,7 +205,7 @@ func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 	if x.Recorded {
 		ops = queue.AppendHandover(ops, &queue.HandoverOp{Stage: queue.Abandon, Queue: x.Source, Seqs: seqs, Ticket: x.Ticket})
 	} else {
-		ops = queue.AppendStay(ops, x.Source, seqs)
+		ops = queue.AppendCancelMove(ops, x.Source, seqs)
 	}
 	mv.l.proposer.Propose(ops)
 }
@@ -213,10 +213,10 @@ func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 // applyCancelled handles the commit of proposeCancel.
 func (mv *moves) applyCancelled(id mq.QueueID, seq mq.Seq) {
 	if q := mv.l.queues[id]; q != nil {
-		if st := mv.state.Queue(id); st != nil && st.Due(seq) > mv.nowMs() {
-			q.delayRetry(seq, st.Due(seq))
+		if st := mv.state.Queue(id); st != nil && st.DueTime(seq) > mv.nowMs() {
+			q.delayRetry(seq, st.DueTime(seq))
 		} else {
-			q.dispatcher.Keep(seq)
+			q.dispatcher.CancelWithdrawal(seq)
 		}
 		mv.l.markDirty(q)
 	}

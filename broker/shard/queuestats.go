@@ -278,7 +278,7 @@ func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 // counting. They are also unknown while the queue moves between groups, because the counters move with it.
 func (sc *statistics) addRemovals(x *QueueStats, clusterCountsRemovals bool) {
 	q := sc.state.Queue(x.ID)
-	x.RemovalsKnown = clusterCountsRemovals && (q == nil || !q.Away() && !q.Arriving())
+	x.RemovalsKnown = clusterCountsRemovals && (q == nil || !q.IsFrozen() && !q.IsArriving())
 	if x.RemovalsKnown && q != nil {
 		x.Removed, x.StoredCount = sc.state.Removals(x.ID), q.Count()
 	}

@@ -65,7 +65,7 @@ func (s *Replica) Leads() bool {
 // reservation that the log ignored.
 func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
-	if rec == nil || rec.Group != c.group || st != nil && st.Arriving() {
+	if rec == nil || rec.Group != c.group || st != nil && st.IsArriving() {
 		return nil
 	}
 	return rec
@@ -74,7 +74,7 @@ func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 // arrivedAfterView reports whether a queue has arrived in this group, and the View is too old to show it.
 func (c *core) arrivedAfterView(v *meta.View, id mq.QueueID) bool {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
-	return rec != nil && rec.Group != c.group && st != nil && !st.Away()
+	return rec != nil && rec.Group != c.group && st != nil && !st.IsFrozen()
 }
 
 // isInTransit reports whether a queue is arriving or leaving. Requests for it are retried.
@@ -85,7 +85,7 @@ func (rl *relocations) isInTransit(id mq.QueueID) bool {
 // isAway reports whether the log ignores new proposals for a queue.
 func (rl *relocations) isAway(id mq.QueueID) bool {
 	st := rl.state.Queue(id)
-	return rl.blockedQueues[id] || st != nil && st.Away()
+	return rl.blockedQueues[id] || st != nil && st.IsFrozen()
 }
 
 // Copy reads a queue's messages from seq on, encoded for a queue.Place, and returns the next position. An
@@ -120,7 +120,7 @@ func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq,
 			if len(messages)+len(r.Body) > movableBytesMax {
 				break
 			}
-			messages = queue.AppendPlaced(messages, last, mq.Seq(at), r.Flags, r.Priority, r.ExpiryMs, r.Body)
+			messages = queue.AppendCopiedMessage(messages, last, mq.Seq(at), r.Flags, r.Priority, r.ExpiryMs, r.Body)
 			last = mq.Seq(at)
 		}
 		chunk.Release()
@@ -209,7 +209,7 @@ func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []by
 		rl.l.exits.commit(q)
 	}
 	rl.blockedQueues[id] = true
-	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Away, id, attempt, nil))
+	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepFreeze, id, attempt, nil))
 	return rl.departures[id], nil
 }
 
@@ -227,7 +227,7 @@ func (rl *relocations) canLeave(id mq.QueueID) bool {
 func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader) {
 	step := p.Rest()
 	r, err := queue.CheckStep(step)
-	if err != nil || r.Queue != id || r.Step > queue.Arrive {
+	if err != nil || r.Queue != id || r.Step > queue.StepActivate {
 		a.Fail(peer.ErrFrame)
 		return
 	}
@@ -235,14 +235,14 @@ func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader
 	rl.l.requests.add(id, stepRequest, request{Request: a, detail: r})
 	// An Expect step must be last in its entry, because it deletes what remains from the queue's earlier time
 	// in this group.
-	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.Expect})
+	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.StepPrepare})
 }
 
 // encodeDeparture encodes the queue of an Away step for a queue.Arrive; nil if the queue is not away. The
 // state is that after the whole entry, whose later parts may have deleted the queue.
 func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	st := rl.state.Queue(r.Queue)
-	if !r.Done || st == nil || !st.Away() {
+	if !r.Done || st == nil || !st.IsFrozen() {
 		return nil
 	}
 	handedOut := st.HighWater() // the last message that a client may have had
@@ -255,11 +255,11 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 // applyStep handles a committed step of a queue's move.
 func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
-	case queue.Away:
+	case queue.StepFreeze:
 		defer rl.resolveAway(r.Queue) // the metadata may already show that it stays
 		if !r.Done {
 			rl.unblockQueue(r.Queue)
-		} else if st := rl.state.Queue(r.Queue); st != nil && st.Away() {
+		} else if st := rl.state.Queue(r.Queue); st != nil && st.IsFrozen() {
 			rl.blockedQueues[r.Queue] = true // the Back step of an earlier attempt may have unblocked the queue
 		}
 		if done := rl.departures[r.Queue]; done != nil {
@@ -268,17 +268,17 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 			default: // the step was applied twice
 			}
 		}
-	case queue.Back:
+	case queue.StepUnfreeze:
 		if r.Done {
 			rl.unblockQueue(r.Queue)
 		}
 		rl.l.markDirtyByID(r.Queue)
-	case queue.Left:
+	case queue.StepDiscard:
 	default:
-		if r.Step == queue.Expect && r.Done {
+		if r.Step == queue.StepPrepare && r.Done {
 			rl.unblockQueue(r.Queue) // it was away, and comes back
 		}
-		if rec := rl.assignedQueue(r.Queue); r.Step == queue.Arrive && r.Done && rec != nil && !rl.state.Queue(r.Queue).Arriving() {
+		if rec := rl.assignedQueue(r.Queue); r.Step == queue.StepActivate && r.Done && rec != nil && !rl.state.Queue(r.Queue).IsArriving() {
 			rl.l.markDirty(rl.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
@@ -323,18 +323,18 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 	if rec == nil && v.Index() >= meta.DeclaredAt(id) {
 		rl.unblockQueue(id) // it is deleted; Sweep removes it
 	}
-	if rec == nil || st == nil || !st.Away() || v.Index() < meta.AttemptedAt(st.Attempt()) {
+	if rec == nil || st == nil || !st.IsFrozen() || v.Index() < meta.AttemptedAt(st.Attempt()) {
 		return
 	}
 	switch {
 	case rec.Leaving != nil && rec.Leaving.Attempt == st.Attempt():
 	case rec.Group == rl.group: // batches wait for the commit: the log may refuse this entry, and take a later one
-		rl.l.proposer.Propose(queue.AppendStep(nil, queue.Back, id, st.Attempt(), nil))
+		rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepUnfreeze, id, st.Attempt(), nil))
 	default:
 		rl.l.requests.retryGets(id, nil)
 		rl.l.forgetQueue(id)
-		if !st.IsBare() {
-			rl.l.proposer.Propose(queue.AppendStep(nil, queue.Left, id, st.Attempt(), nil))
+		if !st.HasNoContent() {
+			rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepDiscard, id, st.Attempt(), nil))
 		}
 		rl.unblockQueue(id)
 	}
@@ -361,11 +361,11 @@ func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 // changes nothing.
 func (rl *relocations) endLostArrival(id mq.QueueID) {
 	rec, st := rl.assignedQueue(id), rl.state.Queue(id)
-	if rec == nil || !st.Arriving() {
+	if rec == nil || !st.IsArriving() {
 		return
 	}
 	rl.slog.Warn("disaster recovery lost the last step of a queue's move between groups; messages may be missing", "vhost", rec.VHost, "queue", rec.Name)
-	rl.l.proposer.Propose(queue.AppendStep(nil, queue.Arrive, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
+	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepActivate, id, st.Attempt(), rl.state.AppendPartial(nil, id)))
 }
 
 // livesElsewhere reports whether a queue in the replicated state is certainly in another group. That requires
@@ -380,13 +380,13 @@ func (c *core) livesElsewhere(v *meta.View, id mq.QueueID) bool {
 
 // isCancelledCopy reports whether it is certain that a queue's move to this group was cancelled.
 func (c *core) isCancelledCopy(v *meta.View, id mq.QueueID) bool {
-	return !c.state.Queue(id).Away() && c.livesElsewhere(v, id)
+	return !c.state.Queue(id).IsFrozen() && c.livesElsewhere(v, id)
 }
 
 // start blocks the queues that are away, until the leader knows whether they stay.
 func (rl *relocations) start() {
 	rl.state.EachRelocated(func(q *queue.Queue) {
-		if q.Away() {
+		if q.IsFrozen() {
 			rl.blockedQueues[q.ID()] = true
 		}
 	})
@@ -430,7 +430,7 @@ func (rl *relocations) endLostDepartures() {
 		for _, id := range rl.findLostDepartures(current.View()) {
 			rl.l.requests.retryGets(id, nil)
 			rl.l.forgetQueue(id)
-			rl.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.Expect, id, current.PastAttempt(), nil), Own: true, Last: true})
+			rl.l.proposer.Add(proposer.Part{Ops: queue.AppendStep(nil, queue.StepPrepare, id, current.PastAttempt(), nil), Own: true, Last: true})
 		}
 	})
 }

@@ -94,7 +94,7 @@ func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 // requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, it proposes
 // the new counts first.
 func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
-	if !q.rules.Counts() || rt.l.relocations.isAway(q.id) {
+	if !q.rules.CountsAttempts() || rt.l.relocations.isAway(q.id) {
 		q.dispatcher.Return(k, seqs)
 		return
 	}
@@ -103,7 +103,7 @@ func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, failed
 
 // countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
 func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed bool) {
-	if q.rules.Counts() {
+	if q.rules.CountsAttempts() {
 		rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
 	}
 }
@@ -111,7 +111,7 @@ func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed b
 // countIncarnationReturns calls countConsumerReturns for each consumer of an incarnation. The end of a node
 // does not count as a failed attempt.
 func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.IncarnationID) {
-	if !q.rules.Counts() {
+	if !q.rules.CountsAttempts() {
 		return
 	}
 	for _, k := range q.dispatcher.Keys(incarnation) {
@@ -147,7 +147,7 @@ func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each
 	slices.SortFunc(returned, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
 	appendOps := queue.AppendReturn
 	if rule.Any() {
-		appendOps = queue.AppendReturnLater
+		appendOps = queue.AppendReturnDelayed
 	}
 	for chunk := range slices.Chunk(returned, returnsBatchMax) {
 		q.pendingReturns.add(chunk)
@@ -177,8 +177,8 @@ func (rt *returns) applyReturned(r *queue.Returned) {
 
 // restore makes a returned message ready, or delays it until it is due.
 func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
-	if st := rt.state.Queue(q.id); st != nil && st.Due(seq) > rt.nowMs() {
-		q.delayRetry(seq, st.Due(seq))
+	if st := rt.state.Queue(q.id); st != nil && st.DueTime(seq) > rt.nowMs() {
+		q.delayRetry(seq, st.DueTime(seq))
 	} else {
 		q.dispatcher.Restore(seq)
 	}
@@ -207,7 +207,7 @@ func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
 	q.pendingReturns.needsLimitCheck = false
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
-		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.dispatcher.Held(seq) {
+		if !n.Buried && q.rules.Exhausted(n.Failed) && !q.dispatcher.IsHeld(seq) {
 			rt.l.exits.withdrawOverLimit(q, seq, address.DeliveryLimit)
 		}
 	})
@@ -247,7 +247,7 @@ func (rt *returns) handleReturn(q *leaderQueue, kind byte, k dispatch.Key, seqs 
 	case peer.FrameReject:
 		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
 	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
-		q.dispatcher.Unsent(k, seqs)
+		q.dispatcher.ReturnUnsent(k, seqs)
 		rt.stats.Returned += uint64(len(seqs))
 	default:
 		rt.requeue(q, k, seqs, kind == peer.FrameFail)
@@ -293,8 +293,8 @@ func (re *retries) applyRestored(r *queue.Restored) {
 	if q == nil || st == nil || !st.Live(r.Seq) {
 		return
 	}
-	q.dispatcher.OpenAt(min(r.Seq, st.HighWater()))
-	if r.DueMs > re.nowMs() && !q.dispatcher.Held(r.Seq) && !q.dispatcher.IsDeferred(r.Seq) {
+	q.dispatcher.InheritHighWater(min(r.Seq, st.HighWater()))
+	if r.DueMs > re.nowMs() && !q.dispatcher.IsHeld(r.Seq) && !q.dispatcher.IsDeferred(r.Seq) {
 		q.delayRetry(r.Seq, r.DueMs)
 	}
 }
@@ -302,7 +302,7 @@ func (re *retries) applyRestored(r *queue.Restored) {
 // inheritRetries records that an earlier leader delayed messages. releaseDue reads them after the nodes
 // have resumed.
 func (q *leaderQueue) inheritRetries(st *queue.Queue) {
-	st.EachDue(func(mq.Seq, int64) {
+	st.EachDueTime(func(mq.Seq, int64) {
 		if q.retries == nil {
 			q.retries = &delayedRetries{inheritPending: true}
 		}
@@ -314,8 +314,8 @@ func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
 	w, nowMs := q.retries, re.nowMs()
 	if w.inheritPending {
 		w.inheritPending = false
-		st.EachDue(func(seq mq.Seq, dueMs int64) {
-			if dueMs > nowMs && !q.dispatcher.Held(seq) && !q.dispatcher.IsDeferred(seq) {
+		st.EachDueTime(func(seq mq.Seq, dueMs int64) {
+			if dueMs > nowMs && !q.dispatcher.IsHeld(seq) && !q.dispatcher.IsDeferred(seq) {
 				q.delayRetry(seq, dueMs)
 			}
 		})
@@ -342,7 +342,7 @@ func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
 
 // isStale reports whether a message's delay is void: it is settled or purged, or a client holds it.
 func (d delayedMessage) isStale(q *leaderQueue, st *queue.Queue) bool {
-	return !q.dispatcher.IsDeferred(d.seq) || st.Due(d.seq) != d.dueMs
+	return !q.dispatcher.IsDeferred(d.seq) || st.DueTime(d.seq) != d.dueMs
 }
 
 // compact removes stale items from the heap. If slack is positive, it does so only when the heap has more

@@ -274,7 +274,7 @@ func (s *Replica) storeBodiesLocked() {
 	for _, r := range s.effects.Relocations {
 		// The store keeps an empty queue's last chunk for the next message. A queue that has left this group
 		// gets no more messages here, so drop the chunk.
-		if q := s.state.Queue(r.Queue); q != nil && q.Away() && q.Count() == 0 {
+		if q := s.state.Queue(r.Queue); q != nil && q.IsFrozen() && q.Count() == 0 {
 			s.bodies.DropQueue(uint64(r.Queue))
 		}
 	}

@@ -74,7 +74,7 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 		return backup.NewStreamCapture(s.applied, s.streams.Export()), nil
 	}
 	v := s.host.View()
-	isResident := func(id mq.QueueID) bool { return !s.state.Queue(id).Arriving() && !s.livesElsewhere(v, id) }
+	isResident := func(id mq.QueueID) bool { return !s.state.Queue(id).IsArriving() && !s.livesElsewhere(v, id) }
 	return backup.NewCapture(s.applied, s.state, isResident, s.bodies, func(err error) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
@@ -156,9 +156,9 @@ func (s *Replica) takeDigestLocked(index uint64) {
 func (s *Replica) Consistency() consistency.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	st := consistency.State{Led: s.lastLedTerm}
+	st := consistency.State{LastLedTerm: s.lastLedTerm}
 	if s.leader != nil {
-		st.Leads = s.leader.term
+		st.LeaderTerm = s.leader.term
 	}
 	if s.damageErr == nil {
 		st.Digests = slices.Clone(s.digests.All)

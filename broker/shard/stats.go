@@ -64,7 +64,7 @@ func (c *core) countMessages(id mq.QueueID, leaderState *leaderQueue) (st peer.Q
 		st.Ready = q.Count()
 	}
 	if leaderState != nil {
-		nSettling := leaderState.dispatcher.Leaving() // clients have settled these
+		nSettling := leaderState.dispatcher.SettlingCount() // clients have settled these
 		st.Ready -= min(uint64(nSettling), st.Ready)
 		// An expired message counts as ready until its dead letter has arrived. A client that sees an empty
 		// queue therefore finds all messages at their destination.

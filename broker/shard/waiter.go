@@ -48,7 +48,7 @@ func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []by
 			declares := p.More() && p.Bool()
 			w.awaitHandoverCommit, w.ignoreConfirmTimeout = !declares, p.More() && p.Bool()
 		}
-		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.Leaving() > 0 // rejects may be among them
+		w.awaitSettlements = w.awaitHandoverCommit && q.dispatcher.SettlingCount() > 0 // rejects may be among them
 	case peer.CallBarrier: // its response must follow the deliveries for which consumers have credit
 		w.awaitDispatch = true
 	default:
@@ -67,7 +67,7 @@ func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []by
 // every handover is in the log. If those decisions time out, it calls cancel instead, because publishes may
 // be waiting for the outcome of the deletion. Both functions run with mu held.
 func (ws *waiters) beforeDeletion(q *leaderQueue, proceed, cancel func()) {
-	w := &waiter{awaitSettlements: q.dispatcher.Leaving() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
+	w := &waiter{awaitSettlements: q.dispatcher.SettlingCount() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
 		if w.hasUndecidedExits(q) {
 			cancel()
@@ -116,7 +116,7 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 	if w.awaitExits && w.hasUndecidedExits(q) && (w.ignoreConfirmTimeout || !ws.l.policies.timedOut) {
 		return true
 	}
-	if w.awaitHandoverCommit && ws.l.sender.Unrecorded(q.id) {
+	if w.awaitHandoverCommit && ws.l.sender.HasUncommittedBegin(q.id) {
 		w.awaitHandoverCommit = false
 		ws.awaitBarrier(q, w)
 	}

@@ -58,7 +58,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 func emitEvents(m Catalog, v *meta.View, author mq.Author, ops []meta.Op, results []meta.Result, err error) {
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
-		if !audited || v.Unchanged(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
+		if !audited || v.IsNoOp(op) || err == nil && (results[i].Err != nil || results[i].Stale) {
 			continue
 		}
 		e := eventOf(a, author)
@@ -77,7 +77,7 @@ func eventOf(a meta.Audit, author mq.Author) mq.Event {
 func isNoOp(ctx context.Context, m Catalog, ops []meta.Op) (bool, error) {
 	allUnchanged := func(v *meta.View) bool {
 		for _, op := range ops {
-			if !v.Unchanged(op) {
+			if !v.IsNoOp(op) {
 				return false
 			}
 		}
@@ -102,7 +102,7 @@ func summarizeAudits(v *meta.View, ops []meta.Op, results []meta.Result) (audits
 	indexByVHost := map[string]int{} // into audits
 	for i, op := range ops {
 		a, audited := v.AuditOf(op)
-		if !audited || results[i].Err != nil || v.Unchanged(op) {
+		if !audited || results[i].Err != nil || v.IsNoOp(op) {
 			continue
 		}
 		n++

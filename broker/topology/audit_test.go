@@ -54,7 +54,7 @@ func TestAuditRecordsAuthor(t *testing.T) {
 		t.Fatalf("got %q, want %q", got, want)
 	}
 	for s := range f.catalog.View().Settings() {
-		if _, global := meta.GlobalParameterName(s.Name); global || meta.IsLimits(s.Name) {
+		if _, global := meta.GlobalParameterName(s.Name); global || meta.IsLimitsSetting(s.Name) {
 			t.Errorf("setting %q is listed as a global parameter or limit", s.Name)
 		}
 	}
@@ -99,7 +99,7 @@ func TestMaintenanceRequiresUnambiguousNodeName(t *testing.T) {
 // A node is put into maintenance before its removal, which also ends the maintenance.
 func TestAuditNodeRemoval(t *testing.T) {
 	f := newFixture(t)
-	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.Leave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
+	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.BeginLeave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
 		t.Fatal(err)
 	}
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
@@ -129,8 +129,8 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 		meta.TopicPermissionSet{User: "jim", VHost: "/", Exchange: "amq.topic", Read: ".*"},
 		meta.PolicySet{Policy: policy},
 		meta.TracingSet{VHost: "/", On: true},
-		meta.SettingPut{Name: meta.UserLimits("jim"), Value: "{}"},
-		meta.SettingDelete{Name: meta.UserLimits("jim")},
+		meta.SettingPut{Name: meta.UserLimitsSetting("jim"), Value: "{}"},
+		meta.SettingDelete{Name: meta.UserLimitsSetting("jim")},
 		meta.TracingSet{VHost: "/"},
 		meta.PolicyClear{VHost: "/", Name: "p"},
 		meta.TopicPermissionClear{User: "jim", VHost: "/", All: true},
@@ -184,7 +184,7 @@ func TestAuditRecordPerVHost(t *testing.T) {
 	operator := Operator{Catalog: f.catalog, Queues: f.queues, Placement: firstGroupPlacement{}, Incarnation: func() mq.IncarnationID { return f.incarnation }}
 	if _, err := operator.AdministerAll(mq.By(t.Context(), mq.Author{User: "joe", Via: "http"}), []meta.Op{
 		meta.UserPut{Name: "jim"}, meta.VHostPut{Name: "a"}, meta.VHostPut{Name: "b"}, meta.PermissionSet{User: "jim", VHost: "a"},
-		meta.SettingPut{Name: meta.VHostLimits("a"), Value: `{"max-queues":1}`},
+		meta.SettingPut{Name: meta.VHostLimitsSetting("a"), Value: `{"max-queues":1}`},
 	}); err != nil {
 		t.Fatal(err)
 	}

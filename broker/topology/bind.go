@@ -44,9 +44,9 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		if t.deletedWithOwner(ctx, q) {
 			return t.bind(ctx, c, b)
 		}
-		return q.Locked()
+		return q.LockedError()
 	}
-	if v := t.meta.View(); v.Bound(b) {
+	if v := t.meta.View(); v.HasBinding(b) {
 		return t.meta.AwaitVisible(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
 	}
 	r, err := t.propose(ctx, meta.Bind{Binding: b})
@@ -70,14 +70,14 @@ func (t *Editor) unbind(ctx context.Context, c meta.Current, b meta.Binding) err
 			return err
 		}
 	}
-	if !t.meta.View().Bound(b) {
+	if !t.meta.View().HasBinding(b) {
 		return t.awaitDeletionVisible(ctx)
 	}
 	if q := t.meta.View().Queue(b.VHost, b.Destination); !b.ToExchange && q != nil && !t.mayUse(q) {
 		if t.deletedWithOwner(ctx, q) {
 			return t.unbind(ctx, c, b)
 		}
-		return q.Locked()
+		return q.LockedError()
 	}
 	_, err := t.propose(ctx, meta.Unbind{Binding: b})
 	return err

@@ -48,7 +48,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	d := t.queueDeclareOp(name, op)
 	if !generated {
 		if q := t.meta.View().Queue(d.VHost, name); q != nil {
-			if err := q.Equivalent(&d); err != nil {
+			if err := q.CheckEquivalent(&d); err != nil {
 				return mq.Reply{}, err
 			}
 			if r, err := t.existingQueueReply(ctx, q, false); !t.confirmDeleted(ctx, q, err) {
@@ -228,7 +228,7 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 		Durable: op.Durable, AutoDelete: op.AutoDelete, Internal: op.Internal, Args: op.Args,
 	}
 	if x := t.meta.View().Exchange(d.VHost, name); x != nil {
-		if err := x.Equivalent(&d); err != nil {
+		if err := x.CheckEquivalent(&d); err != nil {
 			return err
 		}
 		return t.meta.AwaitVisible(ctx, x.ChangedAt())
@@ -302,7 +302,7 @@ func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
 
 // checkQueueLimit rejects a new queue if its vhost is at the queue limit.
 func checkQueueLimit(v *meta.View, vhost, queue string) error {
-	limit, ok := v.VHostQueues(vhost)
+	limit, ok := v.VHostQueueLimit(vhost)
 	if !ok || int64(v.QueueCountIn(vhost)) < limit {
 		return nil
 	}

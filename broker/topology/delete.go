@@ -25,7 +25,7 @@ func (t *Editor) handleQueueDelete(ctx context.Context, c meta.Current, op mq.Qu
 		if t.deletedWithOwner(ctx, q) {
 			return t.handleQueueDelete(ctx, c, op)
 		}
-		return mq.Reply{}, q.Locked()
+		return mq.Reply{}, q.LockedError()
 	}
 	return t.deleteQueue(ctx, q, op)
 }

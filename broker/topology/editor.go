@@ -158,7 +158,7 @@ func (t *Editor) usableQueue(ctx context.Context, name string) (*meta.Queue, err
 			return q, err
 		}
 		if !t.deletedWithOwner(ctx, q) {
-			return nil, q.Locked()
+			return nil, q.LockedError()
 		}
 	}
 }
@@ -230,7 +230,7 @@ var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 // under its name. Otherwise a later restore would adopt the queue and add the backup's bindings to it.
 func (t *Editor) withRestoreMarkCleared(op meta.Op) []meta.Op {
 	if d, isDeclare := op.(meta.QueueDeclare); isDeclare && !t.restoring {
-		mark := meta.Restoring(d.VHost, d.Name)
+		mark := meta.RestoringSetting(d.VHost, d.Name)
 		if _, marked := t.meta.View().Setting(mark); marked {
 			return []meta.Op{op, meta.SettingDelete{Name: mark}}
 		}

@@ -85,9 +85,9 @@ func (f *fakeQueues) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty 
 	case err != nil:
 		return 0, err
 	case unused && s.Consumers > 0:
-		return 0, q.InUse()
+		return 0, q.InUseError()
 	case empty && s.Ready > 0:
-		return 0, q.NotEmpty()
+		return 0, q.NotEmptyError()
 	}
 	_, err = f.meta.ProposeOnce(ctx, meta.QueueDelete{IfID: q.ID})
 	return s.Ready, err

@@ -63,9 +63,9 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	}
 	switch op := op.(type) { // also delete the object's settings
 	case meta.VHostDelete:
-		ops = append(ops, meta.SettingDelete{Name: meta.VHostLimits(op.Name)})
+		ops = append(ops, meta.SettingDelete{Name: meta.VHostLimitsSetting(op.Name)})
 	case meta.UserDelete:
-		ops = append(ops, meta.SettingDelete{Name: meta.UserLimits(op.Name)}, meta.SettingDelete{Name: meta.UserAbsent(op.Name)})
+		ops = append(ops, meta.SettingDelete{Name: meta.UserLimitsSetting(op.Name)}, meta.SettingDelete{Name: meta.UserAbsentSetting(op.Name)})
 	}
 	results, err := proposeAudited(ctx, o.Catalog, ops...)
 	if err != nil {
@@ -356,7 +356,7 @@ func (o *Operator) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error
 // and restore marks.
 func checkSetting(name string) error {
 	_, global := meta.GlobalParameterName(name)
-	if !global && !meta.IsLimits(name) && !meta.IsRestoring(name) && name != meta.SessionKey {
+	if !global && !meta.IsLimitsSetting(name) && !meta.IsRestoringSetting(name) && name != meta.SessionKey {
 		return fmt.Errorf("setting '%s' is internal and cannot be changed", name)
 	}
 	if len(name) > maxSettingNameBytes {

@@ -29,7 +29,7 @@ func checkPassword(v *meta.View, op meta.Op) error {
 		return nil
 	case p.Algorithm != "" && meta.SaltBytes(p.Algorithm) == 0:
 		return mq.Errorf(mq.PreconditionFailed, "unsupported hashing algorithm '%s'; the supported algorithms are %s", p.Algorithm, meta.HashAlgorithms)
-	case p.Slow() && v.Level() < meta.LevelPasswords:
+	case p.IsSlow() && v.Level() < meta.LevelPasswords:
 		return mq.Errorf(mq.PreconditionFailed, "passwords hashed with %s cannot be used until all nodes are upgraded", p.Algorithm)
 	}
 	return nil

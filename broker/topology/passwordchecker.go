@@ -70,7 +70,7 @@ func (c *PasswordChecker) Check(ctx context.Context, current meta.Current, user,
 	if u := v.User(user); u != nil {
 		for _, p := range v.Passwords(u, c.nowMs()) {
 			switch {
-			case p.Slow():
+			case p.IsSlow():
 				slowHashes = append(slowHashes, p)
 			case c.verify(p, password):
 				return p, nil

@@ -23,7 +23,7 @@ func newCheckerFixture(t *testing.T) *checkerFixture {
 	b := &checkerFixture{t: t, state: meta.New()}
 	b.PasswordChecker = NewPasswordChecker(func() int64 { return b.nowMs })
 	b.verify = func(p meta.Password, password string) bool {
-		if !p.Slow() {
+		if !p.IsSlow() {
 			return p.Matches(password)
 		}
 		b.slowComparisons++

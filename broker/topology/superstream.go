@@ -68,13 +68,13 @@ func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure erro
 		switch op := ops[i].(type) {
 		case meta.ExchangeDeclare:
 			if r.Value != true {
-				failure = firstError(failure, meta.NameTaken("exchange", op.VHost, op.Name))
+				failure = firstError(failure, meta.NameTakenError("exchange", op.VHost, op.Name))
 			}
 		case meta.QueueDeclare:
 			d, _ := r.Value.(meta.Declared)
 			created = d.Created
 			if !created {
-				failure = firstError(failure, meta.NameTaken("queue", op.VHost, op.Name))
+				failure = firstError(failure, meta.NameTakenError("queue", op.VHost, op.Name))
 			}
 		case meta.Bind:
 			if r.Value == true && !created {
@@ -145,7 +145,7 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 	}
 	v, vhost := t.meta.View(), t.identity.VHost
 	if v.Exchange(vhost, op.Name) != nil {
-		return nil, meta.NameTaken("exchange", vhost, op.Name)
+		return nil, meta.NameTakenError("exchange", vhost, op.Name)
 	}
 	if err := t.checkExchangeQuota(v, vhost, op.Name); err != nil {
 		return nil, err
@@ -155,7 +155,7 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 	}}
 	for i, name := range op.Partitions {
 		if v.Queue(vhost, name) != nil {
-			return nil, meta.NameTaken("queue", vhost, name)
+			return nil, meta.NameTakenError("queue", vhost, name)
 		}
 		d := t.queueDeclareOp(name, mq.QueueDeclare{Durable: true, Args: op.Args})
 		if err := firstError(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {

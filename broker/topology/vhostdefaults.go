@@ -21,7 +21,7 @@ type VHostDefaults struct {
 	MaxVHosts int // 0 means unlimited
 }
 
-// VHostLimits are the limits for vhosts whose names match. The first match applies.
+// VHostLimitsSetting are the limits for vhosts whose names match. The first match applies.
 type VHostLimits struct {
 	VHosts string // a regular expression
 	Limits map[string]int64
@@ -48,7 +48,7 @@ func (d *VHostDefaults) Of(vhost string, isUser func(string) bool) (ops []meta.O
 			if err != nil {
 				return nil, err
 			}
-			ops = append(ops, meta.SettingPut{Name: meta.VHostLimits(vhost), Value: string(value)})
+			ops = append(ops, meta.SettingPut{Name: meta.VHostLimitsSetting(vhost), Value: string(value)})
 			break
 		}
 	}

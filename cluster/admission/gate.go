@@ -86,8 +86,8 @@ func (g *Gate) Start() {
 // SetGossip sets the membership view.
 func (g *Gate) SetGossip(gossip Gossip) { g.gossip.Store(&gossip) }
 
-// Adopting reports whether the node has a secret, and still admits members without it.
-func (g *Gate) Adopting() bool { return g.adoptingSecret.Load() }
+// IsAdoptingSecret reports whether the node has a secret, and still admits members without it.
+func (g *Gate) IsAdoptingSecret() bool { return g.adoptingSecret.Load() }
 
 // RequireSecret durably ends the transition to a secret. If the node crashes before that is saved, it again
 // admits members without the secret after its restart, until it has connected to all members.
@@ -97,14 +97,14 @@ func (g *Gate) RequireSecret() {
 }
 
 // AllowsPlain implements port.Gate.
-func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain || g.Adopting() }
+func (g *Gate) AllowsPlain() bool { return !g.policy.Secret || g.policy.Plain || g.IsAdoptingSecret() }
 
 // Decide implements port.Gate. It resolves names only for an unknown peer.
 func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	ownCluster := g.id.Get().ClusterID
 	sameCluster := ownCluster != "" && peer.ClusterID == ownCluster
 	switch {
-	case !g.AllowsPlain() || g.Adopting() && !sameCluster:
+	case !g.AllowsPlain() || g.IsAdoptingSecret() && !sameCluster:
 		return port.RequireSecret
 	case g.policy.AnyHost || peer.Host.IsLoopback():
 		return port.Admit

@@ -66,8 +66,8 @@ func Must(t *testing.T, err error) {
 // Pause sleeps for d, which advances the fake clock inside RunWithFakeClock.
 func Pause(d time.Duration) { <-time.After(d) }
 
-// Bubble runs a test with a fake clock.
-func Bubble(t *testing.T, f func(t *testing.T)) {
+// RunWithFakeClock runs a test with a fake clock.
+func RunWithFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
 	synctest.Test(t, f)
 }
@@ -75,8 +75,8 @@ func Bubble(t *testing.T, f func(t *testing.T)) {
 // Err is an arbitrary error.
 var Err = errors.New("for the test")
 
-// Within returns a context that is done after d or when the test ends.
-func Within(t *testing.T, d time.Duration) context.Context {
+// TimeoutContext returns a context that is done after d or when the test ends.
+func TimeoutContext(t *testing.T, d time.Duration) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), d)
 	t.Cleanup(cancel)
 	return ctx
@@ -119,8 +119,8 @@ var (
 	SecretB = []byte("a secret of thirty-two bytes, #2")
 )
 
-// Exchange sends b to addr, and returns the entire response.
-func Exchange(t *testing.T, addr string, b []byte) []byte {
+// RoundTrip sends b to addr, and returns the entire response.
+func RoundTrip(t *testing.T, addr string, b []byte) []byte {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {

@@ -32,7 +32,7 @@ type Detector struct {
 	Addrs              func(id string) []string
 	Dial               func(ctx context.Context, addr string) (net.Conn, error)
 	LaneUp             func(id string) bool
-	Ended              func(id string) bool                 // reports whether the lifeline ended with the process
+	LifelineEnded      func(id string) bool                 // reports whether the lifeline ended with the process
 	OnCrash            func(ctx context.Context, id string) // once per crash, on a goroutine of its own
 	refusesConnections func(ctx context.Context, id string) bool
 
@@ -123,7 +123,7 @@ func (d *Detector) endWatch(id string, reprobe <-chan struct{}) bool {
 
 func (d *Detector) probe(ctx context.Context, id string, reprobe <-chan struct{}) {
 	for n := 0; !d.LaneUp(id); n++ {
-		if d.Ended(id) && d.refusesConnections(ctx, id) {
+		if d.LifelineEnded(id) && d.refusesConnections(ctx, id) {
 			if d.markCrashed(id) {
 				d.log.Warn("peer is down: its process has exited", "peer", id, "name", d.Name(id))
 				d.work.Go(func() { d.OnCrash(ctx, id) })

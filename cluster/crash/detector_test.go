@@ -22,7 +22,7 @@ func newWatchedPeer() *watchedPeer {
 	p := &watchedPeer{Detector: NewDetector(slog.New(slog.DiscardHandler)), crashes: make(chan time.Time, 10)}
 	p.Name = func(string) string { return "node2" }
 	p.LaneUp = func(string) bool { return p.laneUp.Load() }
-	p.Ended = func(string) bool { return !p.processAlive.Load() }
+	p.LifelineEnded = func(string) bool { return !p.processAlive.Load() }
 	p.refusesConnections = func(context.Context, string) bool { return p.refusesDials.Load() }
 	p.OnCrash = func(context.Context, string) { p.crashes <- time.Now() }
 	return p
@@ -41,7 +41,7 @@ func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 }
 
 func TestWatchRestartsFastProbing(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := newWatchedPeer()
 		defer p.Close()
@@ -65,7 +65,7 @@ func TestWatchRestartsFastProbing(t *testing.T) {
 }
 
 func TestLaneDownWhileWatchEnds(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := newWatchedPeer()
 		defer p.Close()
@@ -86,7 +86,7 @@ func TestLaneDownWhileWatchEnds(t *testing.T) {
 
 // A firewall, or a Kubernetes service without ready endpoints, refuses connections to a live process.
 func TestRefusingLivePeerNotCrashed(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		p := newWatchedPeer()
 		defer p.Close()
@@ -106,7 +106,7 @@ func TestRefusingLivePeerNotCrashed(t *testing.T) {
 
 // Watch must not miss a lane that comes up concurrently.
 func TestLaneUpDuringWatchClearsUnreachable(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := newWatchedPeer()
 		defer p.Close()
 		p.processAlive.Store(true)

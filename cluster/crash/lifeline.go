@@ -24,8 +24,8 @@ import (
 // another proxy, because the proxy closing the connection would look like a crash.
 type Lifelines struct {
 	Dial func(ctx context.Context, id string) (net.Conn, error)
-	// Up reports whether the lane to a member is up. An unreachable member needs no lifeline.
-	Up          func(id string) bool
+	// LaneUp reports whether the lane to a member is up. An unreachable member needs no lifeline.
+	LaneUp      func(id string) bool
 	OnExit      func(id string)                  // a lifeline ended with its process; must not block
 	Incarnation func(id string) port.Incarnation // the newest known process of a node
 
@@ -58,8 +58,8 @@ func NewLifelines() *Lifelines {
 	return &Lifelines{running: map[string]bool{}, lastState: map[string]lifelineState{}, exitedProcess: map[string]port.Incarnation{}}
 }
 
-// Keep maintains a lifeline to a node for as long as its lane is up.
-func (l *Lifelines) Keep(ctx context.Context, id string) {
+// Maintain maintains a lifeline to a node for as long as its lane is up.
+func (l *Lifelines) Maintain(ctx context.Context, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.closed || l.running[id] {
@@ -86,7 +86,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 		} else {
 			l.setState(id, lifelineLost)
 		}
-	} else if l.Up(id) {
+	} else if l.LaneUp(id) {
 		wait := lifelineRetry
 		if errors.Is(err, port.ErrBadRole) {
 			wait = lifelineRetryUnsupported
@@ -95,7 +95,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	redial = ctx.Err() == nil && l.Up(id)
+	redial = ctx.Err() == nil && l.LaneUp(id)
 	if !redial {
 		delete(l.running, id) // the next lane calls Maintain again
 	}

@@ -33,7 +33,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 		{syscall.ETIMEDOUT, false},  // a partition
 		{net.ErrClosed, false},
 	} {
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())
 			l, readErrs := NewLifelines(), make(chan error)
 			defer l.Close()
@@ -41,7 +41,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 			var laneUp atomic.Bool
 			laneUp.Store(true)
 			exits := make(chan string, 1)
-			l.Up = func(string) bool { return laneUp.Load() }
+			l.LaneUp = func(string) bool { return laneUp.Load() }
 			l.OnExit = func(id string) { exits <- id }
 			l.Incarnation = func(string) port.Incarnation { return 1 }
 			l.Dial = func(context.Context, string) (net.Conn, error) {
@@ -50,7 +50,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 				}
 				return blockingConn{readErrs: readErrs}, nil
 			}
-			l.Keep(ctx, "peer")
+			l.Maintain(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
 				t.Error("exited while the lifeline is connected")
@@ -62,7 +62,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 				t.Errorf("%v: exited = %v", c.err, got)
 			}
 			laneUp.Store(true) // another process
-			l.Keep(ctx, "peer")
+			l.Maintain(ctx, "peer")
 			clustertest.Pause(time.Second)
 			if l.state("peer") == lifelineExited {
 				t.Errorf("%v: exited while the next lifeline is connected", c.err)
@@ -75,7 +75,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 
 // The next process may be reachable only through a relay, and so have no lifeline.
 func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		l, readErrs := NewLifelines(), make(chan error, 1)
 		defer l.Close()
@@ -83,11 +83,11 @@ func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 		var process atomic.Uint32
 		process.Store(1)
 		l.Incarnation = func(string) port.Incarnation { return port.Incarnation(process.Load()) }
-		l.Up = func(string) bool { return false }
+		l.LaneUp = func(string) bool { return false }
 		l.OnExit = func(string) {}
 		l.Dial = func(context.Context, string) (net.Conn, error) { return blockingConn{readErrs: readErrs}, nil }
 		readErrs <- io.EOF
-		l.Keep(ctx, "peer")
+		l.Maintain(ctx, "peer")
 		clustertest.Pause(time.Second)
 		if l.state("peer") != lifelineExited {
 			t.Fatal("the exit was not detected")

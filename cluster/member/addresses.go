@@ -148,8 +148,8 @@ func (a *Addresses) Run(ctx context.Context, isMember func(id string) bool) {
 	}
 }
 
-// Remember durably adds a member to node.json. It does nothing if the member has no known address.
-func (a *Addresses) Remember(id string) error {
+// SaveMember durably adds a member to node.json. It does nothing if the member has no known address.
+func (a *Addresses) SaveMember(id string) error {
 	if _, saved := a.id.Get().Members[id]; saved {
 		return nil
 	}

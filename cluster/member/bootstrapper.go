@@ -182,7 +182,7 @@ func (f *Bootstrapper) logWaiting(members []Member) {
 			visibleNodes = append(visibleNodes, m.ID+" at "+m.Addr)
 		}
 	}
-	args := []any{"seen", formatList(visibleNodes), "unreachable", formatList(f.Discovery.Missing())}
+	args := []any{"seen", formatList(visibleNodes), "unreachable", formatList(f.Discovery.UnreachedNames())}
 	switch {
 	case self.Prepared != nil:
 		f.log.Warn("waiting for the node that coordinates the bootstrap; "+
@@ -197,8 +197,8 @@ func (f *Bootstrapper) logWaiting(members []Member) {
 
 func formatList(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
 
-// Waiting describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
-func (f *Bootstrapper) Waiting() string {
+// WaitingReason describes why this node is not in a cluster yet. It is empty before Run, and once the node is in one.
+func (f *Bootstrapper) WaitingReason() string {
 	reason, _ := f.lastWaitingReason.Load().(string)
 	return reason
 }

@@ -218,8 +218,8 @@ func (d *Discovery) recordResult(name string, err error) {
 	d.failures[name] = joinFailure{err: err, at: time.Now()}
 }
 
-// Missing returns the unreached names, each with the reason, sorted.
-func (d *Discovery) Missing() (names []string) {
+// UnreachedNames returns the unreached names, each with the reason, sorted.
+func (d *Discovery) UnreachedNames() (names []string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for name, f := range d.failures {

@@ -98,7 +98,7 @@ func (f *Bootstrapper) requestJoin(ctx context.Context, id string) ([]byte, erro
 	req := fields.AppendString(fields.AppendString(nil, self.Name), self.Addr)
 	b, err := f.call(ctx, id, rpc.KindAdmit, binary.AppendUvarint(slices.Clone(req), uint64(f.Level)))
 	var remote *rpc.RemoteError
-	if errors.As(err, &remote) && remote.Unknown() {
+	if errors.As(err, &remote) && remote.IsUnknownCall() {
 		return f.call(ctx, id, rpc.KindJoin, req)
 	}
 	return b, err

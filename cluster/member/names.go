@@ -9,8 +9,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// NameInUse returns the refusal for a new node that has the same name as the running node m.
-func (m Member) NameInUse() *Refusal {
+// NameInUseError returns the refusal for a new node that has the same name as the running node m.
+func (m Member) NameInUseError() *Refusal {
 	return &Refusal{Why: fmt.Sprintf("the name %q is already used by the running node %s at %s. "+
 		"Start this node with a unique name (--name or WARREN_NAME). To replace the other node, stop it first", m.Name, m.ID, m.Addr)}
 }
@@ -29,7 +29,7 @@ func (f *Bootstrapper) checkName(ctx context.Context, members []Member) error {
 		cancel()
 		responded := err == nil || errors.As(err, new(*rpc.RemoteError))
 		if current := f.id.Get(); responded && current.Prepared == nil && current.ClusterID == "" { // a node that has prepared an attempt must finish it
-			return fmt.Errorf("cannot bootstrap the cluster: %w", m.NameInUse())
+			return fmt.Errorf("cannot bootstrap the cluster: %w", m.NameInUseError())
 		}
 	}
 	return nil

@@ -111,10 +111,10 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 	return moves
 }
 
-// Replaceable returns the nodes that are down and may be replaced. A node with replicas qualifies only if no
+// ReplaceableNodes returns the nodes that are down and may be replaced. A node with replicas qualifies only if no
 // other node with replicas is down. Otherwise a group may have lost two replicas, and a failure of several
 // nodes at once may be temporary.
-func Replaceable(nodes []Node, groups []Group) (ids []string) {
+func ReplaceableNodes(nodes []Node, groups []Group) (ids []string) {
 	replicaCount := newPlan(nodes, groups).replicaCount
 	var downWithReplicas []string
 	for _, n := range nodes {

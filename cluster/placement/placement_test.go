@@ -129,7 +129,7 @@ func TestReplaceable(t *testing.T) {
 		for i := range members {
 			members[i].Alive = !strings.Contains(c.down, members[i].ID)
 		}
-		if got := fmt.Sprint(Replaceable(members, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
+		if got := fmt.Sprint(ReplaceableNodes(members, []Group{queueGroup(1, strings.Fields(c.replicas), "a")})); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}

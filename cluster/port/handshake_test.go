@@ -87,7 +87,7 @@ func TestHelloStatus(t *testing.T) {
 		{"truncated", valid.Append(nil)[:30], -1},
 		{"nothing", nil, -1},
 	} {
-		resp := clustertest.Exchange(t, n.Addr().String(), c.bytes)
+		resp := clustertest.RoundTrip(t, n.Addr().String(), c.bytes)
 		switch {
 		case c.status < 0 && len(resp) != 0:
 			t.Errorf("%s: response = %q, want none", c.name, resp)
@@ -95,7 +95,7 @@ func TestHelloStatus(t *testing.T) {
 			t.Errorf("%s: response = %q, want status %d", c.name, resp, c.status)
 		}
 	}
-	if resp := clustertest.Exchange(t, n.Addr().String(), encodeWith(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
+	if resp := clustertest.RoundTrip(t, n.Addr().String(), encodeWith(func(*Hello) {})); len(resp) != helloResponseBytes || resp[5] != helloOK {
 		t.Errorf("response to a final valid hello = %q, want helloOK", resp)
 	}
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestWarningsAreLimitedPerPeerAndCause(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		w := newWarnings()
 		refusal := func(r Role, status byte) error {
 			return fmt.Errorf("%s: %w", r, HelloResponse{status: status}.err(helloVersion))

@@ -11,7 +11,7 @@ import (
 func TestStaleVoterVotesForNewMember(t *testing.T) {
 	for name, sawNonvoter := range map[string]bool{"unknown": false, "known as a nonvoter": true} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, leader := startMemCluster(t, 4, 3, false)
 				rest := c.others(leader)
 				removed, lagging, added := rest[0], rest[1], rest[2]
@@ -39,7 +39,7 @@ func TestStaleVoterVotesForNewMember(t *testing.T) {
 // The other two replicas still count the removed replica as a voter, but it cannot vote for them because its
 // log is longer.
 func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 4, 4, false)
 		configEntry := func(index, term uint64, nodes []*memNode) *raft.Log {
 			var conf raft.Configuration
@@ -69,7 +69,7 @@ func TestElectionWhenOnlyRemovedReplicaHasRemoval(t *testing.T) {
 }
 
 func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := newConvergedCluster(t)
 		defer c.stop()
 		voter := c.others(leader)[0]
@@ -106,7 +106,7 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 
 // Raft makes a non-voting leader step down only if that leader commits its own demotion.
 func TestCommittedDemotionPreventsCampaign(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := startMemCluster(t, 4, 4, false)
 		rest := c.others(leader)
 		demoted, lagging, upToDate := rest[0], rest[1], rest[2]

@@ -11,7 +11,7 @@ import (
 
 // A notice may be delayed until the follower's log has changed.
 func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
 		c.waitConverged(l)
@@ -35,7 +35,7 @@ func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 }
 
 func TestNewLeaderAnnouncesCommit(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newStoppedCluster(t)
 		defer c.stop()
 		c.start()

@@ -46,8 +46,8 @@ func (g *Group) Damaged() error {
 	return nil
 }
 
-// Rebuilding reports whether this replica is being rebuilt from its peers.
-func (g *Group) Rebuilding() bool { return g.health.State.Load() == transport.Rebuilding }
+// IsRebuilding reports whether this replica is being rebuilt from its peers.
+func (g *Group) IsRebuilding() bool { return g.health.State.Load() == transport.Rebuilding }
 
 // guardedLog wraps the log for one run of Raft. It throttles reads to the Machine's pace, and takes the
 // replica out of service when an entry cannot be read.

@@ -94,7 +94,7 @@ var logKinds = []struct {
 func TestCorruptEntryStopsFollowerWithoutPanic(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				damaged := c.others(l)[0]
@@ -130,7 +130,7 @@ func TestCorruptEntryStopsLeader(t *testing.T) {
 			clustertest.Must(t, c.open(l))
 			defer c.close(l)
 			c.waitStoppedByDamage(l)
-			if _, leads := l.group.Leading(); leads || l.group.Lease() {
+			if _, leads := l.group.LeadingTerm(); leads || l.group.Lease() {
 				t.Error("the damaged replica leads")
 			}
 			if _, err := propose(l.group, "x"); err == nil {
@@ -144,7 +144,7 @@ func TestCorruptEntryStopsLeader(t *testing.T) {
 func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				damaged := c.others(l)[0]
@@ -162,7 +162,7 @@ func TestCorruptEntryStopsRestartInPlace(t *testing.T) {
 func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 	for _, k := range logKinds {
 		t.Run(k.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, k.meta)
 				defer c.stop()
 				lagging, other := c.others(l)[0], c.others(l)[1]
@@ -173,7 +173,7 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 				clustertest.Must(t, c.open(lagging))
 				c.eventually("the leader is damaged", func() bool { return l.group.Damaged() != nil })
 				c.mustPropose(l, "more")
-				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
+				clustertest.Must(t, l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), other.id))
 				c.leader(other)
 				c.rebuildAndConverge(l, other)
 			})
@@ -184,7 +184,7 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 // Leadership may first be offered to the follower that lacks the unreadable entry. Meanwhile Raft rejects
 // offers to other nodes.
 func TestDamagedLeaderRetriesTransfer(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, true)
 		defer c.stop()
 		lagging, other := c.others(l)[0], c.others(l)[1]
@@ -201,7 +201,7 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 				cancel()
 			}
 			clustertest.Pause(time.Second)
-			_, leads := other.group.Leading()
+			_, leads := other.group.LeadingTerm()
 			return leads
 		})
 		c.leader(other)
@@ -214,12 +214,12 @@ func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
 	for _, text := range []string{"CurrentTerm", "conf"} { // a page of values, and the page that refers to it
 		t.Run(text, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := newUncachedCluster(t, false)
 				defer c.stop()
 				damaged, other := c.others(l)[0], c.others(l)[1]
 				corruptInPlace(t, damaged, "*/"+stableFile, text)
-				clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), other.id))
+				clustertest.Must(t, l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), other.id))
 				c.leader(other)
 				c.waitStoppedByDamage(damaged)
 				c.mustPropose(other, "more")
@@ -230,7 +230,7 @@ func TestCorruptStableStoreStopsReplicaAtNextElection(t *testing.T) {
 }
 
 func TestNoVoteIfLastVoteUnreadable(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, false)
 		defer c.stop()
 		damaged := c.others(l)[0]

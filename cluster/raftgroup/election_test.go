@@ -40,7 +40,7 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 
 // The initial members open a group at different times.
 func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute // keeps Raft's own timers from interfering
 		defer c.stop()
@@ -56,7 +56,7 @@ func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 }
 
 func TestFirstElectionWithoutPreferredNode(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
 		c.heartbeat = time.Minute
 		defer c.stop()
@@ -83,7 +83,7 @@ func (c *memCluster) electionOrder() []*memNode {
 // The preferred node may start before the others, which withhold their votes for the same time after their
 // own start.
 func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
 		clustertest.Must(t, c.open(order[0]))
@@ -100,7 +100,7 @@ func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 }
 
 func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
 		withStores(t, order[0], func(s *groupStores) { // its log is shorter than the others'
@@ -131,21 +131,21 @@ func newSlowTimerCluster(t *testing.T) (c *memCluster, leader *memNode, others [
 }
 
 func TestIsolatedLeaderReplacedAfterLease(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		c.net.isolate(l.id, true)
 		begin := time.Now()
 		next := c.leader(others...)
 		took := time.Since(begin)
-		if lease := transport.Share(c.heartbeat, transport.LeaseShare); took < lease-c.heartbeat/5 || took > transport.Share(c.heartbeat, transport.PromiseShare)+2*electionStagger {
+		if lease := transport.FractionOf(c.heartbeat, transport.LeaseFraction); took < lease-c.heartbeat/5 || took > transport.FractionOf(c.heartbeat, transport.PromiseFraction)+2*electionStagger {
 			t.Errorf("%s leads after %s; the lease lasts %s", next.id, took, lease)
 		}
 	})
 }
 
 func TestCrashedLeaderReplacedImmediately(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		c.crash(l)
@@ -158,7 +158,7 @@ func TestCrashedLeaderReplacedImmediately(t *testing.T) {
 }
 
 func TestCrashedLeaderReplacedWhenPreferredIsBehind(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		first, second := others[0], others[1]
@@ -191,7 +191,7 @@ func (c *memCluster) crash(n *memNode) {
 
 // Two simultaneous candidates get one vote each.
 func TestSplitVoteRetriedQuickly(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		for _, n := range others {
@@ -214,7 +214,7 @@ func TestSplitVoteRetriedQuickly(t *testing.T) {
 }
 
 func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
@@ -228,7 +228,7 @@ func TestPartitionedFollowerDoesNotDeposeLeader(t *testing.T) {
 
 // A leader steps down when it sees a newer term on any node.
 func TestElectionFollowsStepDownImmediately(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
@@ -237,7 +237,7 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 		begin := time.Now()
 		c.eventually("a leader of a newer term", func() bool {
 			_, currentTerm, ok := l.group.Leader()
-			_, leads := c.leader().group.Leading()
+			_, leads := c.leader().group.LeadingTerm()
 			return ok && leads && currentTerm > term
 		})
 		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat reveals the term
@@ -248,7 +248,7 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 
 // The node with the longer log was down while the other node raised its term in failed elections.
 func TestVoterWithOlderTermElectedQuickly(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
 		defer c.stop()
 		first, second := order[0], order[1]
@@ -284,7 +284,7 @@ func (f slowVoterTransport) RequestPreVote(id raft.ServerID, _ raft.ServerAddres
 }
 
 func TestPollWaitsForSlowVoter(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, others := newSlowTimerCluster(t)
 		defer c.stop()
 		g := others[0].group
@@ -297,7 +297,7 @@ func TestPollWaitsForSlowVoter(t *testing.T) {
 }
 
 func TestPollDoesNotChangeTerm(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
@@ -316,7 +316,7 @@ func TestPollDoesNotChangeTerm(t *testing.T) {
 }
 
 func TestLastEntryFallsBackToSnapshot(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		_, order := newStoppedCluster(t)
 		withStores(t, order[0], func(s *groupStores) {
 			index, term, err := s.lastEntry()
@@ -335,7 +335,7 @@ func TestLastEntryFallsBackToSnapshot(t *testing.T) {
 }
 
 func TestCandidateWaitsForVotes(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, others := newSlowTimerCluster(t)
 		defer c.stop()
 		for _, n := range c.nodes {

@@ -89,7 +89,7 @@ func newDivergedCluster(t *testing.T) (c *memCluster, disk *faultyDisk) {
 // nor wait for entries after it.
 func TestFullDiskAfterTruncationResetsLastIndex(t *testing.T) {
 	for _, leaderDies := range []bool{false, true} {
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, disk := newDivergedCluster(t)
 			defer c.stop()
 			a, b, lagging := c.nodes[0], c.nodes[1], c.nodes[2]
@@ -117,7 +117,7 @@ func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faul
 	useFaultyDisk(t, l, disk)
 	c.eventually("the leadership transfer", func() bool {
 		_ = first.group.TransferTo(t.Context(), l.id)
-		_, leads := l.group.Leading()
+		_, leads := l.group.LeadingTerm()
 		return leads
 	})
 	return c, l, disk
@@ -126,7 +126,7 @@ func newFaultyLeaderCluster(t *testing.T) (c *memCluster, l *memNode, disk *faul
 // Raft keeps using a configuration that it could not store. No log has it, so no later entry would correct
 // it.
 func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
 		others := c.others(l)
@@ -147,7 +147,7 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 // A leader with a full disk must yield. Otherwise it would be reelected repeatedly, because it has all
 // entries and campaigns first.
 func TestLeaderWithFullDiskIsReplaced(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, disk := newFaultyLeaderCluster(t)
 		defer c.stop()
 		_, term, _ := l.group.Leader()
@@ -173,7 +173,7 @@ func TestFullDiskAtEachMetadataWrite(t *testing.T) {
 		rejected := true
 		nthWrite := 1
 		for ; rejected; nthWrite += step {
-			clustertest.Bubble(t, func(t *testing.T) { rejected = runWithFullDiskAt(t, disks, nthWrite) })
+			clustertest.RunWithFakeClock(t, func(t *testing.T) { rejected = runWithFullDiskAt(t, disks, nthWrite) })
 		}
 		if nthWrite < 4 {
 			t.Errorf("with %d disks, the scenario ended before write %d, want more writes", disks, nthWrite-step)
@@ -196,7 +196,7 @@ func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 	proposeUntilConfirmed := func(text string) {
 		c.eventually(text, func() bool {
 			for _, n := range c.nodes {
-				if _, leads := n.group.Leading(); !leads || c.net.disconnected[n.id] {
+				if _, leads := n.group.LeadingTerm(); !leads || c.net.disconnected[n.id] {
 					continue
 				}
 				if _, err := propose(n.group, text); err == nil {
@@ -233,7 +233,7 @@ func runWithFullDiskAt(t *testing.T, disks, nthWrite int) (rejected bool) {
 // A gap in the log counts as damage, because entries that this replica may have acknowledged are missing. It
 // is not fatal, because the other replicas have those entries.
 func TestLogGapIsDamage(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustProposeMany(l, "e", 10)
 		c.waitConverged(l)

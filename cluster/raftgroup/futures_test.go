@@ -22,13 +22,13 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 		"a snapshot":     func(r *raftRun) raft.Future { return r.Raft.Snapshot() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := startMemCluster(t, 1, 1, false)
 				r := l.group.raft.Load()
 				if err := r.Shutdown().Error(); err != nil {
 					t.Fatal(err)
 				}
-				ctx := clustertest.Within(t, 0)
+				ctx := clustertest.TimeoutContext(t, 0)
 				for range attempts {
 					if err := r.awaitFuture(ctx, func() raft.Future { return submit(r) }, nil); err == nil {
 						t.Error("a future succeeded after the shutdown")
@@ -41,7 +41,7 @@ func TestFutureWaitersExitOnClose(t *testing.T) {
 }
 
 func TestOrphanedProposalsFailOnClose(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 1, 1, false)
 		r := l.group.raft.Load()
 		if err := r.Shutdown().Error(); err != nil {
@@ -64,7 +64,7 @@ func TestOrphanedProposalsFailOnClose(t *testing.T) {
 
 // Only the first Shutdown of a Raft returns a future that waits for its goroutines.
 func TestCloseAfterAbortWaitsForRaft(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.applyGate = make(chan struct{})
 		c.start()

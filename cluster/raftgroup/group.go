@@ -159,7 +159,7 @@ func (g *Group) Lease() bool {
 		g.leadership.wake() // the Machine is not leading yet, or the term changed without a notification
 		return false
 	}
-	window := transport.Share(g.env.Heartbeat, transport.LeaseShare)
+	window := transport.FractionOf(g.env.Heartbeat, transport.LeaseFraction)
 	return r.transport.Lease(term, r.voters(), g.env.Node, window)
 }
 
@@ -228,14 +228,14 @@ func (g *Group) Leader() (id string, term uint64, ok bool) {
 	return string(leader), r.CurrentTerm(), leader != ""
 }
 
-// Leading returns the term of the last Machine.Lead call, unless Follow was called since.
-func (g *Group) Leading() (term uint64, ok bool) {
+// LeadingTerm returns the term of the last Machine.Lead call, unless Follow was called since.
+func (g *Group) LeadingTerm() (term uint64, ok bool) {
 	term = g.leadership.term()
 	return term, term != 0
 }
 
-// LedFor returns how long the Machine has led, or 0 if it follows.
-func (g *Group) LedFor() time.Duration {
+// LeadershipDuration returns how long the Machine has led, or 0 if it follows.
+func (g *Group) LeadershipDuration() time.Duration {
 	if since := g.leadership.leadingSince.Load(); since != nil && g.leadership.term() != 0 {
 		return time.Since(*since)
 	}

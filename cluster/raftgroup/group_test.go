@@ -17,7 +17,7 @@ import (
 )
 
 func TestReplicasApplySameEntriesInOrder(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		if got, err := propose(l.group, "first"); err != nil || got != "did first" {
 			t.Fatalf("result %v, %v", got, err)
@@ -31,7 +31,7 @@ func TestReplicasApplySameEntriesInOrder(t *testing.T) {
 }
 
 func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		var mu sync.Mutex
 		var order []int
@@ -63,7 +63,7 @@ func TestProposalCallbacksRunOnceInOrder(t *testing.T) {
 }
 
 func TestFollowerRejectsProposalImmediately(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		start := time.Now()
 		if _, err := propose(c.others(l)[0].group, "x"); !errors.Is(err, raft.ErrNotLeader) {
@@ -76,7 +76,7 @@ func TestFollowerRejectsProposalImmediately(t *testing.T) {
 }
 
 func TestLeadAndFollowOrdering(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, oldLeader := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(oldLeader, "e", 50)
 		c.net.isolate(oldLeader.id, true)
@@ -85,13 +85,13 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 			t.Errorf("new leader's roles = %q", roles)
 		}
 		c.eventually("the old leader follows", func() bool {
-			_, leading := oldLeader.group.Leading()
+			_, leading := oldLeader.group.LeadingTerm()
 			return !leading
 		})
 		c.net.isolate(oldLeader.id, false)
 		for range 3 { // rotate the leadership
 			l := c.leader()
-			if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), c.others(l)[0].id); err != nil {
+			if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), c.others(l)[0].id); err != nil {
 				t.Logf("transfer: %v", err)
 			}
 			clustertest.Pause(3 * time.Second)
@@ -104,7 +104,7 @@ func TestLeadAndFollowOrdering(t *testing.T) {
 }
 
 func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		clustertest.Pause(5 * time.Second)
 		before := l.group.LastIndex()
@@ -115,7 +115,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 			index := l.machine.Indexes[i]
 			l.machine.Mu.Unlock()
 			for _, n := range c.others(l) {
-				if err := n.group.WaitApplied(clustertest.Within(t, time.Second), index); err != nil {
+				if err := n.group.WaitApplied(clustertest.TimeoutContext(t, time.Second), index); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -131,7 +131,7 @@ func TestMetadataFollowersApplyWithinRoundTrip(t *testing.T) {
 }
 
 func TestIdleMetadataGroupWritesNothing(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
 		c.mustPropose(l, "x")
 		clustertest.Pause(time.Second)
@@ -147,7 +147,7 @@ func TestIdleMetadataGroupWritesNothing(t *testing.T) {
 }
 
 func TestAppliedIndexReachesCommitIndex(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, true)
 		c.start()
 		defer c.stop()
@@ -155,20 +155,20 @@ func TestAppliedIndexReachesCommitIndex(t *testing.T) {
 			l := c.leader()
 			commit := l.group.CommitIndex() // nothing was ever proposed: only Raft's own entries
 			for _, n := range c.nodes {
-				if err := n.group.WaitApplied(clustertest.Within(t, 5*time.Second), commit); err != nil {
+				if err := n.group.WaitApplied(clustertest.TimeoutContext(t, 5*time.Second), commit); err != nil {
 					t.Fatal(err)
 				}
 			}
-			if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), c.others(l)[0].id); err != nil {
+			if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), c.others(l)[0].id); err != nil {
 				t.Fatal(err)
 			}
-			c.eventually("the leader has stepped down", func() bool { _, ok := l.group.Leading(); return !ok })
+			c.eventually("the leader has stepped down", func() bool { _, ok := l.group.LeadingTerm(); return !ok })
 		}
 	})
 }
 
 func TestRestartFromSnapshotAndLog(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustProposeMany(l, "a", 20)
 		c.waitConverged(l)
@@ -191,7 +191,7 @@ func TestRestartFromSnapshotAndLog(t *testing.T) {
 }
 
 func TestLaggingFollowerGetsSnapshot(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		lagging := c.others(l)[0]
 		c.close(lagging)
@@ -215,7 +215,7 @@ func TestLaggingFollowerGetsSnapshot(t *testing.T) {
 }
 
 func TestMembershipChanges(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 1, false)
 		c.start()
 		defer c.stop()
@@ -259,14 +259,14 @@ func TestMembershipChanges(t *testing.T) {
 }
 
 func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		target := c.others(l)[0]
 		c.close(target)
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), target.id); err == nil {
+		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), target.id); err == nil {
 			t.Fatal("a dead node took leadership")
 		}
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), target.id); !errors.Is(err, ErrTransferTried) {
+		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), target.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second try: %v", err)
 		}
 	})
@@ -280,7 +280,7 @@ func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hun
 	clustertest.Pause(2 * time.Second)
 	leader.group.raft.Load().Apply(nil, 0)
 	clustertest.Pause(100 * time.Millisecond)
-	if err := leader.group.TransferTo(clustertest.Within(t, 5*time.Second), hung.id); err == nil {
+	if err := leader.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), hung.id); err == nil {
 		t.Fatal("a node that hangs took leadership")
 	}
 	clustertest.Pause(100 * time.Millisecond) // Raft completes the future just before it ends the transfer
@@ -288,10 +288,10 @@ func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hun
 }
 
 func TestSecondOfferToHungFollowerRejected(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, hung := newHungFollowerCluster(t, 3)
 		clustertest.Pause(transferRetryMin)
-		if err := l.group.StepDownTo(clustertest.Within(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
+		if err := l.group.StepDownTo(clustertest.TimeoutContext(t, 5*time.Second), hung.id); !errors.Is(err, ErrTransferTried) {
 			t.Errorf("second offer: %v", err)
 		}
 		c.mustPropose(l, "x")
@@ -300,7 +300,7 @@ func TestSecondOfferToHungFollowerRejected(t *testing.T) {
 
 // A second offer would block, and leak its goroutine if replication ended first.
 func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, _ := newHungFollowerCluster(t, 2)
 		start := time.Now()
 		c.close(l)
@@ -311,7 +311,7 @@ func TestCloseSkipsSecondOfferToHungFollower(t *testing.T) {
 }
 
 func TestCloseTransfersLeadership(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "x")
 		start := time.Now()
@@ -327,7 +327,7 @@ func TestCloseTransfersLeadership(t *testing.T) {
 }
 
 func TestProposeAfterCloseFails(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()
 		g := c.leader().group
@@ -361,7 +361,7 @@ func corruptSnapshotState(t *testing.T, n *memNode) {
 }
 
 func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, n := startMemCluster(t, 1, 1, false)
 		for _, prefix := range []string{"a", "b", "c"} {
 			c.mustProposeMany(n, prefix, 10)
@@ -381,7 +381,7 @@ func TestCorruptSnapshotFallsBackToPrevious(t *testing.T) {
 }
 
 func TestOpenRejectsMissingEntries(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 1, 1, false)
 		c.start()
 		n := c.leader()

@@ -71,7 +71,7 @@ func checkCopySaved(t *testing.T, witness *memNode) {
 
 func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 	for _, wal := range []bool{true, false} {
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, witness, leader := newLostCommitCluster(t, wal, func(*memNode) {})
 			clustertest.Must(t, c.open(witness))
 			c.waitConverged(leader)
@@ -83,7 +83,7 @@ func TestCommittedEntriesSavedBeforeOverwrite(t *testing.T) {
 }
 
 func TestCommittedMarkSurvivesCrash(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		var mark []byte
 		c, witness, leader := newLostCommitCluster(t, true, func(w *memNode) {
 			clustertest.Pause(2 * committedEvery)
@@ -97,7 +97,7 @@ func TestCommittedMarkSurvivesCrash(t *testing.T) {
 }
 
 func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, witness, leader := newLostCommitCluster(t, true, func(*memNode) {})
 		witness.diskFull.Store(true)
 		clustertest.Must(t, c.open(witness))
@@ -109,7 +109,7 @@ func TestNoOverwriteUntilCopyIsSaved(t *testing.T) {
 }
 
 func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, witness, _ := newLostCommitCluster(t, true, func(w *memNode) { clustertest.Must(t, w.group.Snapshot(t.Context())) })
 		clustertest.Must(t, c.open(witness))
 		c.eventually("the witness is marked as damaged", func() bool { return errors.Is(witness.group.Damaged(), errDiverged) })
@@ -122,7 +122,7 @@ func TestContradictedSnapshotIsSavedAndDamaged(t *testing.T) {
 func TestSameTermConflictIsReplaced(t *testing.T) {
 	for name, committed := range map[string]bool{"committed": true, "uncommitted": false} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
 				b := c.nodes[1]
 				seedSnapshot(t, b, 20, 3)
@@ -191,7 +191,7 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			for _, wal := range []bool{true, false} {
-				clustertest.Bubble(t, func(t *testing.T) {
+				clustertest.RunWithFakeClock(t, func(t *testing.T) {
 					c := newMemCluster(t, 3, 3, false)
 					c.wal, c.cache = wal, -1 // the follower compares what it has stored
 					c.start()
@@ -219,7 +219,7 @@ func TestCheckHistoryDetectsConflicts(t *testing.T) {
 }
 
 func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, oldLeader := newConvergedCluster(t)
 		defer c.stop()
 		c.net.isolate(oldLeader.id, true)
@@ -242,7 +242,7 @@ func TestUncommittedTailOverwrittenWithoutCopy(t *testing.T) {
 func TestSameTermConflictDetectedWithinSnapshot(t *testing.T) {
 	for name, stampOffset := range map[string]time.Duration{"the same leader": 0, "another leader": 1} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, leader := newConvergedCluster(t)
 				defer c.stop()
 				n := c.others(leader)[0]

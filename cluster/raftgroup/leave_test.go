@@ -29,13 +29,13 @@ func newClusterAfterLeave(t *testing.T) (c *memCluster, leader, removed *memNode
 }
 
 func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, removed := newClusterAfterLeave(t)
 		defer c.stop()
 		if f := Folder(removed.dir); !f.HasLeft(testGroup) {
 			t.Error("HasLeft = false, want true")
 		}
-		if _, _, walGroups, err := Folder(removed.dir).Logs(); err != nil || len(walGroups) != 0 {
+		if _, _, walGroups, err := Folder(removed.dir).FindLogs(); err != nil || len(walGroups) != 0 {
 			t.Errorf("known groups = %v, %v, want none", walGroups, err)
 		}
 		if !exists(filepath.Join(c.folder(removed), stableFile)) {
@@ -57,7 +57,7 @@ func TestLeaveKeepsOnlyTermAndVote(t *testing.T) {
 
 // A candidate that missed both the node's removal and its return still requests the node's vote.
 func TestReturningNodeVotesOnlyAfterCatchUp(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, removed := newClusterAfterLeave(t)
 		defer c.stop()
 		term := leader.group.Term()

@@ -74,7 +74,7 @@ func (t *memTransport) serve() {
 	for {
 		select {
 		case rpc := <-t.InmemTransport.Consumer():
-			if r, refused := t.health.Refuse(rpc.Command, raft.RPCHeader{}); refused {
+			if r, refused := t.health.CheckRequest(rpc.Command, raft.RPCHeader{}); refused {
 				rpc.Respond(r.Response, r.Error)
 				continue
 			}
@@ -134,7 +134,7 @@ func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a 
 		err = clustertest.Err
 	}
 	if err == nil && r.Success && r.Term == a.Term {
-		t.notifier.Succeeded(string(to), a)
+		t.notifier.RecordSuccess(string(to), a)
 		if isReplication {
 			t.lastAccepted.Store(string(to), [2]uint64{a.Term, a.PrevLogEntry + uint64(len(a.Entries))})
 		}
@@ -521,7 +521,7 @@ func (c *memCluster) leader(candidates ...*memNode) (leader *memNode) {
 				continue
 			}
 			r := n.group.raft.Load() // Raft learns of a lost leadership first
-			if _, ok := n.group.Leading(); ok && r != nil && r.State() == raft.Leader {
+			if _, ok := n.group.LeadingTerm(); ok && r != nil && r.State() == raft.Leader {
 				leader = n
 				return true
 			}

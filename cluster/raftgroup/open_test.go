@@ -12,7 +12,7 @@ import (
 func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		for _, term := range []uint64{0, 1, 7} {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c := newMemCluster(t, size, size, false)
 				for _, n := range c.nodes {
 					withStores(t, n, func(s *groupStores) { clustertest.Must(t, s.stable.SetUint64(keyCurrentTerm, term)) })
@@ -32,7 +32,7 @@ func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 }
 
 func TestStartupScanSkipsEntryData(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _ := newStoppedCluster(t)
 		defer c.stop()
 		c.start()

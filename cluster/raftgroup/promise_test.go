@@ -23,7 +23,7 @@ func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, ter
 }
 
 func TestPromiseRejectsOtherCandidates(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		isRejected := func(id string, transfer bool) (rejected bool) {
 			v := &raft.RequestVoteRequest{RPCHeader: raft.RPCHeader{ID: []byte(id)}, Term: term + 1, LeadershipTransfer: transfer}
@@ -59,7 +59,7 @@ func TestPromiseRejectsOtherCandidates(t *testing.T) {
 }
 
 func TestNoPromiseToStaleLeader(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p, leader, term := followerPromise(t)
 		clustertest.Pause(p.Duration())
 		p.RecordLeader(leader, term-1)

@@ -22,7 +22,7 @@ import (
 // an idle group after each membership change.
 func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
 	var _ raft.BatchingFSM = (*fsm)(nil)
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, a := startMemCluster(t, 2, 1, false)
 		c.mustPropose(a, "x")
 		if err := a.group.AddVoter(t.Context(), c.nodes[1].id, 0); err != nil {
@@ -56,7 +56,7 @@ func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 // A follower whose uncommitted tail extends past a snapshot installs that snapshot forever (#697), because
 // Raft keeps the tail.
 func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 2, 2, false)
 		a, b := c.nodes[0], c.nodes[1]
 		members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
@@ -102,7 +102,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 // Before Raft is stopped for the wipe, it may have replaced the tail itself, and acknowledged the leader's
 // entries.
 func TestRepairedTailIsNotWiped(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 2, 2, false)
 		c.mustProposeMany(l, "e", 10)
 		c.waitConverged(l)
@@ -141,7 +141,7 @@ func withStores(t *testing.T, n *memNode, f func(*groupStores)) {
 func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 	for _, snapshots := range []bool{false, true} {
 		t.Run(fmt.Sprintf("snapshots=%v", snapshots), func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := startMemCluster(t, 3, 3, false)
 				c.mustProposeMany(l, "a", 30)
 				if snapshots {
@@ -184,7 +184,7 @@ func TestRestartInPlaceAppliesExactlyOnce(t *testing.T) {
 type rejectedFuture struct{ failedApply }
 
 func TestStuckTransferRequestsRestart(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		restarts := 0
 		c := newProposals(2*time.Second, func() { restarts++ })
 		go c.run()
@@ -220,7 +220,7 @@ func TestStuckTransferRequestsRestart(t *testing.T) {
 
 // Raft never completes the futures that are queued when it shuts down.
 func TestFlushCompletesOrphanedProposals(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newProposals(time.Second, func() {})
 		go c.run()
 		unblock := make(chan struct{})

@@ -243,7 +243,7 @@ func (g *Group) restoreTimeouts(r *raftRun) {
 	g.reloadMu.Lock()
 	defer g.reloadMu.Unlock()
 	c := r.ReloadableConfig()
-	if c.HeartbeatTimeout != disabledElectionTimeout || g.Rebuilding() {
+	if c.HeartbeatTimeout != disabledElectionTimeout || g.IsRebuilding() {
 		return
 	}
 	c.HeartbeatTimeout, c.ElectionTimeout = g.env.Heartbeat, g.env.Heartbeat

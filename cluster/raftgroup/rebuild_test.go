@@ -70,7 +70,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 		{"a snapshot's metadata", false, true, func(t *testing.T, n *memNode) { corruptFile(t, n, "*/snapshots/*/meta.json", "Index") }},
 	} {
 		t.Run(k.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c := newMemCluster(t, 3, 3, k.meta)
 				c.start()
 				defer c.stop()
@@ -111,7 +111,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 // An entry is stored only on the leader and on a replica that then loses it. The third node, which lacks the
 // entry, must not be elected with that replica's vote.
 func TestWipedReplicaDoesNotVote(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped, lagging := c.others(l)[0], c.others(l)[1]
@@ -124,8 +124,8 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 		for range 60 {
 			clustertest.Pause(time.Second)
 			for _, n := range []*memNode{wiped, lagging} {
-				if _, leads := n.group.Leading(); leads || n.group.Rebuilding() != (n == wiped) {
-					t.Fatalf("%s leads: %v, is being rebuilt: %v", n.id, leads, n.group.Rebuilding())
+				if _, leads := n.group.LeadingTerm(); leads || n.group.IsRebuilding() != (n == wiped) {
+					t.Fatalf("%s leads: %v, is being rebuilt: %v", n.id, leads, n.group.IsRebuilding())
 				}
 			}
 		}
@@ -146,7 +146,7 @@ func TestWipedReplicaDoesNotVote(t *testing.T) {
 // A rebuild ends at the leader's last index, not its commit index: the leader may commit the rest by counting
 // earlier acknowledgements.
 func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped := c.others(l)[0]
@@ -166,7 +166,7 @@ func TestRebuildWaitsForLeadersLastIndex(t *testing.T) {
 // The entry that a rebuild waits for may be lost with its leader. The rebuild then waits for the next
 // leader's last index.
 func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		wiped, next := c.others(l)[0], c.others(l)[1]
@@ -181,7 +181,7 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 		if wiped.group.health.MayVote() {
 			t.Error("MayVote = true before the rebuild has ended")
 		}
-		clustertest.Must(t, l.group.TransferTo(clustertest.Within(t, 5*time.Second), next.id))
+		clustertest.Must(t, l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), next.id))
 		c.waitRebuilt(wiped)
 	})
 }
@@ -189,7 +189,7 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 // Corruption that only the WAL finds, when it frees old files, is damage too. Otherwise the log would grow
 // until the disk is full.
 func TestCorruptionFoundByWALCleanup(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
 		defer c.stop()
 		damaged := c.others(l)[0]
@@ -218,7 +218,7 @@ func TestCorruptionFoundByWALCleanup(t *testing.T) {
 // A rebuilding replica must not elect itself in an early configuration of which it was the only member. Its
 // timeouts are restored after the rebuild.
 func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, a := startMemCluster(t, 3, 1, false)
 		for _, n := range c.others(a) {
 			clustertest.Must(t, a.group.AddVoter(t.Context(), n.id, 0))
@@ -233,11 +233,11 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 			t.Errorf("election timeout %s", got)
 		}
 		a.group.InjectTimeoutNow()
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), a.id); err == nil {
+		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), a.id); err == nil {
 			t.Error("leadership was transferred to the rebuilding replica")
 		}
 		clustertest.Pause(20 * time.Second)
-		if _, leads := a.group.Leading(); leads || a.group.Stats().State != raft.Follower.String() {
+		if _, leads := a.group.LeadingTerm(); leads || a.group.Stats().State != raft.Follower.String() {
 			t.Errorf("state = %s, want Follower", a.group.Stats().State)
 		}
 		c.net.isolate(l.id, false)
@@ -279,7 +279,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 		}},
 	} {
 		t.Run(k.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, l := startMemCluster(t, 3, 3, false)
 				c.mustProposeMany(l, "e", 30)
 				c.waitConverged(l)
@@ -305,7 +305,7 @@ func TestRebuildResumesAfterCrashAtAnyStep(t *testing.T) {
 // If a replica has lost its term and vote, it must reach all peers, because it may have voted for any of
 // them.
 func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		c.mustPropose(l, "e")
 		c.waitConverged(l)
@@ -332,7 +332,7 @@ func TestLostVoteRecoveryNeedsAllPeers(t *testing.T) {
 // A node whose Raft is restarting does not know its term, so it must not report one to a replica that is
 // recovering a lost vote.
 func TestReportFailsBetweenRuns(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		other := c.others(l)[0]
 		other.group.endRun(false)
@@ -345,14 +345,14 @@ func TestReportFailsBetweenRuns(t *testing.T) {
 
 // A replica with a damaged state and an intact log votes and acknowledges, but does not lead.
 func TestDamagedReplicaDoesNotLead(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		damaged, other := c.others(l)[0], c.others(l)[1]
 		damaged.group.MarkDamaged(clustertest.Err)
 		if err := damaged.group.Damaged(); !errors.Is(err, ErrDamaged) || !errors.Is(err, clustertest.Err) {
 			t.Errorf("Damaged() = %v", err)
 		}
-		if err := l.group.TransferTo(clustertest.Within(t, 5*time.Second), damaged.id); err == nil {
+		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), damaged.id); err == nil {
 			t.Error("the transfer to the damaged replica succeeded")
 		}
 		c.close(l)
@@ -361,7 +361,7 @@ func TestDamagedReplicaDoesNotLead(t *testing.T) {
 		}
 		c.mustPropose(other, "x")
 		clustertest.Pause(time.Minute)
-		if _, leads := damaged.group.Leading(); leads {
+		if _, leads := damaged.group.LeadingTerm(); leads {
 			t.Error("the damaged replica leads")
 		}
 	})
@@ -387,7 +387,7 @@ func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
 // A leader whose snapshots are corrupt still has the state in its Machine.
 func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, false)
 		lagging := c.others(l)[0]
 		c.close(lagging)
@@ -411,7 +411,7 @@ func TestLeaderReplacesCorruptSnapshot(t *testing.T) {
 // A rebuilt replica may vote once it has the last entry that the leader reports. The report must therefore
 // include entries that were sent ahead, whose acknowledgements the leader may count.
 func TestReportIncludesEntriesSentAhead(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l, _ := newSlowTimerCluster(t)
 		defer c.stop()
 		g := l.group

@@ -30,7 +30,7 @@ const recoveredTerm = 1 << 20
 // A replica that installed a leader's snapshot has no entry at the snapshot's index, but all later ones.
 func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		openHooked(t, c, lagging, func(io.Reader) error { return nil })
 		c.waitConverged(leader)
@@ -54,7 +54,7 @@ func TestForceSingleMemberKeepsEntriesAfterSnapshot(t *testing.T) {
 }
 
 func TestForceSingleMemberIsIdempotent(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := newConvergedCluster(t)
 		defer c.stop()
 		survivor := c.others(leader)[0]
@@ -85,7 +85,7 @@ func TestForceSingleMemberIsIdempotent(t *testing.T) {
 // groups can still be recovered.
 func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		clustertest.Must(t, c.open(lagging))
 		c.waitConverged(leader)
@@ -109,7 +109,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 func TestRecoveryDropsEntriesContradictingSnapshot(t *testing.T) {
 	for name, first := range map[string]uint64{"the whole log": 1, "compacted log": 21} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c := newMemCluster(t, 2, 2, false)
 				b := c.nodes[1]
 				withStores(t, b, func(s *groupStores) {

@@ -89,7 +89,7 @@ func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 	t.Parallel() // mostly waits for disk I/O
 	for _, restoreErr := range []error{syscall.ENOSPC, clustertest.Err} {
 		t.Run(restoreErr.Error(), func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c, leader, lagging := newLaggingCluster(t)
 				for range 2 { // it is also unchanged after a restart
 					openHooked(t, c, lagging, func(io.Reader) error { return restoreErr })
@@ -111,7 +111,7 @@ func TestFailedRestoreLeavesReplicaUnchanged(t *testing.T) {
 }
 
 func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		var once sync.Once
 		openHooked(t, c, lagging, func(io.Reader) error {
@@ -133,7 +133,7 @@ func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 	t.Parallel()  // mostly waits for disk I/O
 	for range 3 { // whether the restore still runs is a race
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, leader := newConvergedCluster(t)
 			t.Cleanup(c.stop)
 			lagging := c.others(leader)[0]
@@ -157,7 +157,7 @@ func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 			clustertest.Pause(time.Second)
 			close(c.applyGate)
 			next := c.others(leader)[1] // a new leader continues from the follower's reported index
-			clustertest.Must(t, leader.group.TransferTo(clustertest.Within(t, 10*time.Second), next.id))
+			clustertest.Must(t, leader.group.TransferTo(clustertest.TimeoutContext(t, 10*time.Second), next.id))
 			c.net.isolate(lagging.id, false)
 			c.eventually("a proposal succeeds", func() bool {
 				next = c.leader()
@@ -179,7 +179,7 @@ func corruptSnapshotMeta(t *testing.T, n *memNode) {
 
 // Raft falls back to the previous snapshot, and panics if the log does not reach back to it.
 func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 1, 1, false)
 		for range 2 {
 			c.mustProposeMany(l, "more than the log keeps ", 2*trailingEntries)
@@ -194,7 +194,7 @@ func TestRestartInPlaceWithCorruptSnapshotStopsReplica(t *testing.T) {
 // The log is contiguous from the previous snapshot, but ends before the entries that the replica has
 // acknowledged.
 func TestRestartInPlaceWithCorruptInstalledSnapshotStopsReplica(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader, lagging := newLaggingCluster(t)
 		clustertest.Must(t, c.open(lagging))
 		c.waitConverged(leader)

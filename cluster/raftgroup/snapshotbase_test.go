@@ -54,7 +54,7 @@ func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 // send the snapshot again.
 func TestAppendStartingWithinSnapshotAccepted(t *testing.T) {
 	for _, wal := range []bool{true, false} {
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c := newMemCluster(t, 2, 2, false)
 			c.wal = wal
 			b := c.nodes[1]

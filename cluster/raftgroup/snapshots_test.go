@@ -47,7 +47,7 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 		"writing":   func(b *failingMachine) *atomic.Bool { return &b.failWrite },
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				c := newMemCluster(t, 1, 1, false)
 				var m *failingMachine
 				c.wrapMachine = func(n *memNode) Machine {

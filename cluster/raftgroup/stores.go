@@ -298,7 +298,7 @@ const snapshotsKept = 2
 
 // FindLogs returns the directory of a queue group with its own log, and of one with its entries in the WAL,
 // if such exist. walGroups lists all groups of the second kind that this node has not left.
-func (f Folder) Logs() (boltGroupDir, walGroupDir string, walGroups []uint64, err error) {
+func (f Folder) FindLogs() (boltGroupDir, walGroupDir string, walGroups []uint64, err error) {
 	entries, err := os.ReadDir(string(f))
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return "", "", nil, err

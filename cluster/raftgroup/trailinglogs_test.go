@@ -41,7 +41,7 @@ func TestTrailingCount(t *testing.T) {
 }
 
 func TestTrailingLogsScaleWithState(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		before := l.group.raft.Load().ReloadableConfig()
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 1000)

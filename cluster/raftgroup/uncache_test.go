@@ -9,7 +9,7 @@ import (
 )
 
 func TestFollowerEvictsAppliedEntries(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 3)
 		c.mustProposeMany(l, strings.Repeat("x", 1000), 100)
 		f := c.others(l)[0]

@@ -23,7 +23,7 @@ func fillLog(c *memCluster, l *memNode, mib int) {
 }
 
 func TestSmallStateRecyclesWALFiles(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, _, l := startBodyCluster(t, 1)
 		fillLog(c, l, fillMiB)
 		if s := l.wal.Stats(); s.Recycled == 0 {
@@ -33,7 +33,7 @@ func TestSmallStateRecyclesWALFiles(t *testing.T) {
 }
 
 func TestLargeStateSkipsRecyclingSnapshot(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, machines, l := startBodyCluster(t, 1)
 		machines[l].bodyBytes.Store(4 << 20)
 		fillLog(c, l, fillMiB)

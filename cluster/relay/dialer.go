@@ -369,8 +369,8 @@ func (d *Dialer) closeMatching(match func(*dialedConn) bool) {
 	}
 }
 
-// Reaches reports whether the direct path to a peer is believed to work.
-func (d *Dialer) Reaches(id string) bool {
+// ReachesDirectly reports whether the direct path to a peer is believed to work.
+func (d *Dialer) ReachesDirectly(id string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	p := d.paths[id]

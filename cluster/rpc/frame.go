@@ -64,8 +64,8 @@ type RemoteError struct{ Text string }
 
 func (e *RemoteError) Error() string { return e.Text }
 
-// Unknown reports whether the peer's build does not support the kind of call.
-func (e *RemoteError) Unknown() bool { return strings.HasPrefix(e.Text, errUnknownCall.Error()) }
+// IsUnknownCall reports whether the peer's build does not support the kind of call.
+func (e *RemoteError) IsUnknownCall() bool { return strings.HasPrefix(e.Text, errUnknownCall.Error()) }
 
 // Head is the header of a frame.
 type Head struct {

@@ -66,8 +66,8 @@ func (c *CommitNotifier) Announce(n CommitNotice) {
 	}
 }
 
-// Succeeded is called when a follower has accepted a request from Raft. Heartbeats are ignored.
-func (c *CommitNotifier) Succeeded(to string, a *raft.AppendEntriesRequest) {
+// RecordSuccess is called when a follower has accepted a request from Raft. Heartbeats are ignored.
+func (c *CommitNotifier) RecordSuccess(to string, a *raft.AppendEntriesRequest) {
 	if isHeartbeat(a) {
 		return
 	}

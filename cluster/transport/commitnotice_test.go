@@ -47,7 +47,7 @@ func newRecordingNotifier() *recordingNotifier {
 
 // replicate simulates a successful request from Raft that extends the follower's log to last.
 func (h *recordingNotifier) replicate(term, last, commit uint64) {
-	h.Succeeded("b", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: last - 1, Entries: []*raft.Log{{Index: last}}, LeaderCommitIndex: commit})
+	h.RecordSuccess("b", &raft.AppendEntriesRequest{Term: term, PrevLogEntry: last - 1, Entries: []*raft.Log{{Index: last}}, LeaderCommitIndex: commit})
 	synctest.Wait()
 }
 
@@ -73,7 +73,7 @@ func (h *recordingNotifier) expectSent(t *testing.T, want ...string) {
 }
 
 func TestCommitNoticeSentOnceFollowerHasEntry(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.announce(4, 9, 3)
 		h.expectSent(t)
@@ -90,7 +90,7 @@ func TestCommitNoticeSentOnceFollowerHasEntry(t *testing.T) {
 }
 
 func TestCommitNoticeSkippedIfRaftSentCommit(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 10, 9)
 		h.announce(4, 9, 4)
@@ -99,7 +99,7 @@ func TestCommitNoticeSkippedIfRaftSentCommit(t *testing.T) {
 }
 
 func TestCommitNoticesCoalesce(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.sendGate = make(chan struct{})
 		h.replicate(4, 20, 0)
@@ -114,7 +114,7 @@ func TestCommitNoticesCoalesce(t *testing.T) {
 }
 
 func TestRejectedCommitNoticeWaitsForReplication(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
 		h.rejectNotices.Store(true)
@@ -128,7 +128,7 @@ func TestRejectedCommitNoticeWaitsForReplication(t *testing.T) {
 }
 
 func TestCommitNoticeRetryLimit(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
 		h.connLost.Store(true)
@@ -151,7 +151,7 @@ func TestCommitNoticeRetryLimit(t *testing.T) {
 }
 
 func TestCommitNoticeIgnoresProgressOfEarlierTerm(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
 		h.announce(6, 9, 4)
@@ -164,7 +164,7 @@ func TestCommitNoticeIgnoresProgressOfEarlierTerm(t *testing.T) {
 }
 
 func TestClosedNotifierSendsNothing(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		h := newRecordingNotifier()
 		h.replicate(4, 9, 0)
 		h.close()

@@ -47,7 +47,7 @@ func (h *Health) Degrade(state int32) bool {
 }
 
 // CheckRequest reports whether a request must not reach Raft, and if so returns the response to it.
-func (h *Health) Refuse(cmd any, header raft.RPCHeader) (r raft.RPCResponse, refused bool) {
+func (h *Health) CheckRequest(cmd any, header raft.RPCHeader) (r raft.RPCResponse, refused bool) {
 	state := h.State.Load()
 	if state == Healthy {
 		return r, false

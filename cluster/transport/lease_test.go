@@ -42,7 +42,7 @@ func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 }
 
 func TestLeaseIgnoresInvalidatedAcks(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		var a ackTable
 		voters, begin := []string{"a", "b", "c"}, time.Now()
 		hasLease := func(term uint64) bool { return a.hasLease(term, voters, "a", begin.Add(-time.Minute)) }

@@ -65,8 +65,8 @@ func (p *Pacer) Forward(rpc raft.RPC, send func(raft.RPC) raft.RPCResponse) raft
 	return send(rpc)
 }
 
-// Repeating reports whether Repeat may have work to do.
-func (p *Pacer) Repeating() bool {
+// IsRepeating reports whether Repeat may have work to do.
+func (p *Pacer) IsRepeating() bool {
 	return p != nil && !p.repeatUntil.IsZero() && p.lastCommit < p.Committed.Load() && time.Now().Before(p.repeatUntil)
 }
 
@@ -78,7 +78,7 @@ func (p *Pacer) Repeating() bool {
 // heartbeat that the network delayed by up to RepeatFor. Any other request, such as a vote request, ends the
 // repetitions.
 func (p *Pacer) Repeat(send func(raft.RPC) raft.RPCResponse) {
-	if !p.Repeating() || p.CommitLimit(p.Committed.Load()) <= p.lastCommit {
+	if !p.IsRepeating() || p.CommitLimit(p.Committed.Load()) <= p.lastCommit {
 		return
 	}
 	a := p.heartbeat

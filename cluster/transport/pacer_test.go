@@ -80,7 +80,7 @@ func TestPacerRepeatsBetweenHeartbeats(t *testing.T) {
 		"after a vote":         {func(tr *Transport) { tr.Inject(&raft.RequestVoteRequest{Term: 9}) }, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				tr := New(Options{OnClose: func(*Transport) {}, Votes: noPromise()})
 				defer tr.Close()
 				var limit, lastCommit atomic.Uint64

@@ -20,7 +20,7 @@ func (t *Transport) Receive(q rpc.Request) {
 		t.installSlot.cancelBefore(a.Term)
 	}
 	t.Votes.Observe(q.From, cmd)
-	if r, refused := t.Health.Refuse(cmd, t.header()); refused {
+	if r, refused := t.Health.CheckRequest(cmd, t.header()); refused {
 		q.Respond(encodeResponse(r))
 		return
 	}

@@ -50,7 +50,7 @@ func receiveSnapshot(c net.Conn, head rpc.Head, body []byte, find func(gid uint6
 	if head.Type != rpc.TypeInstall || err != nil || cmd.Size < 0 || !hasValidConfiguration(cmd) {
 		return nil, wire.ErrMalformed
 	}
-	if _, refused := t.Health.Refuse(cmd, t.header()); refused {
+	if _, refused := t.Health.CheckRequest(cmd, t.header()); refused {
 		return nil, errLogDamaged
 	}
 	stop := startKeepAlive(c, head.Group)

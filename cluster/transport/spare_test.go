@@ -61,7 +61,7 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 		{"no voter list", nil, "----"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				l := newLeaderTransport(t, c.voters...)
 				for i, id := range []string{"a", "b", "c", "d"} {
 					l.expectDelay(id, 8, map[byte]time.Duration{'r': spareDelay}[c.wantDelayed[i]])
@@ -72,7 +72,7 @@ func TestOnlySpareVotersDelayed(t *testing.T) {
 }
 
 func TestSpareVoterNotDelayedWhenNeeded(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 8, 0)
 		l.expectDelay("b", 8, spareDelay)
@@ -89,7 +89,7 @@ func TestSpareDelayEndsEarly(t *testing.T) {
 		"close":               func(l *leaderTransport) { l.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			clustertest.Bubble(t, func(t *testing.T) {
+			clustertest.RunWithFakeClock(t, func(t *testing.T) {
 				l := newLeaderTransport(t, "self", "a", "b")
 				l.expectDelay("a", 8, 0)
 				time.AfterFunc(time.Millisecond, func() { trigger(l) })
@@ -100,7 +100,7 @@ func TestSpareDelayEndsEarly(t *testing.T) {
 }
 
 func TestLaggingVoterNotDelayed(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.SendAhead(entryAt(100, 1), 99)
 		l.expectDelay("a", 100, 0)
@@ -111,7 +111,7 @@ func TestLaggingVoterNotDelayed(t *testing.T) {
 // After a full request, Raft may have more entries waiting, and delaying each of those requests would slow
 // the follower's catch-up.
 func TestNoDelayAfterFullRequest(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 30, 0)
 		a, begin := &raft.AppendEntriesRequest{Term: 3, Entries: entriesOf(make([]int, 16)...)}, time.Now()
@@ -122,7 +122,7 @@ func TestNoDelayAfterFullRequest(t *testing.T) {
 }
 
 func TestNoDelayDuringLeadershipTransfer(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.SkipDelay()
 		l.expectDelay("a", 8, 0)
@@ -131,7 +131,7 @@ func TestNoDelayDuringLeadershipTransfer(t *testing.T) {
 }
 
 func TestSendAheadSkipsSpareVoter(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 8, 0)
 		l.expectDelay("b", 8, spareDelay)
@@ -144,7 +144,7 @@ func TestSendAheadSkipsSpareVoter(t *testing.T) {
 }
 
 func TestReplicatedIsMinimumMatchInTerm(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		l := newLeaderTransport(t, "self", "a", "b")
 		l.expectDelay("a", 9, 0)
 		l.expectDelay("b", 7, spareDelay)

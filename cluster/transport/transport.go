@@ -127,7 +127,7 @@ func (t *Transport) start() {
 func (t *Transport) serve() {
 	for {
 		var repeat <-chan time.Time
-		if t.pacer.Load().Repeating() {
+		if t.pacer.Load().IsRepeating() {
 			repeat = time.After(repeatEvery)
 		}
 		select {
@@ -394,7 +394,7 @@ func (t *Transport) awaitResponse(ctx context.Context, to string, s *rpc.Pending
 	}
 	if r.Success && r.Term == a.Term {
 		t.acks.record(to, a.Term, sentAt)
-		t.notifier.Succeeded(to, a)
+		t.notifier.RecordSuccess(to, a)
 	}
 	return nil
 }

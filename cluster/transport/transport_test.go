@@ -43,7 +43,7 @@ func timeToFail(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.
 }
 
 func TestAppendWaitsForAbsentPeer(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, up := newRefusedTransport(t)
 		const downtime = 4 * time.Second
 		timer := time.AfterFunc(downtime, func() { up.Store(true) })
@@ -62,7 +62,7 @@ func TestAppendWaitsForAbsentPeer(t *testing.T) {
 }
 
 func TestAbsentPeerWaitIsBounded(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
 		if took := timeToFail(t, tr, a); took != absentPeerTimeout {
@@ -89,7 +89,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 			}
 		}},
 	} {
-		clustertest.Bubble(t, func(t *testing.T) {
+		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			var open atomic.Bool
 			var requests atomic.Int32
 			tr := newTransportWithPeer(t, func(q rpc.Request) {
@@ -119,7 +119,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 }
 
 func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
@@ -131,7 +131,7 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 // After a dial timeout, the client briefly returns the same error immediately, which must not cause a busy
 // loop.
 func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		hangingClient := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
 			<-ctx.Done()
@@ -155,7 +155,7 @@ func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 }
 
 func TestHeartbeatFailsImmediately(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newRefusedTransport(t)
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
 			t.Errorf("failed after %s", took)

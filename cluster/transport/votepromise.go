@@ -11,10 +11,10 @@ import (
 // VotePromise is a voter's promise to its leader not to vote for another node while the leader's lease may
 // depend on the voter's responses.
 //
-// A leader has a lease while a majority has accepted requests that it sent within LeaseShare of the heartbeat
-// timeout (raftgroup.Group.Lease). A voter grants a vote only when PromiseShare of that timeout has passed
+// A leader has a lease while a majority has accepted requests that it sent within LeaseFraction of the heartbeat
+// timeout (raftgroup.Group.Lease). A voter grants a vote only when PromiseFraction of that timeout has passed
 // since the leader's last request, by which time none of its responses supports the lease. Older builds have
-// longer leases, so the promise lasts for OldPromiseShare while such builds may be present (ShortLeases).
+// longer leases, so the promise lasts for OldPromiseFraction while such builds may be present (ShortLeases).
 // Every electing majority intersects every majority that supports a lease, so the lease has expired when the
 // next leader starts. There are two exceptions. A leader whose process has exited (crash.Lifelines) needs no
 // lease. A leader that transfers leadership gives up its lease first, and the target of the transfer flags
@@ -28,7 +28,7 @@ type VotePromise struct {
 	// PriorReleased returns the time from which the promises of earlier runs are released, or false if that
 	// is unknown. It may be nil.
 	PriorReleased func(voters []string) (since time.Time, ok bool)
-	// ShortLeases reports whether no leader's lease, in any build, is longer than LeaseShare. Nil means
+	// ShortLeases reports whether no leader's lease, in any build, is longer than LeaseFraction. Nil means
 	// unknown.
 	ShortLeases func() bool
 
@@ -60,19 +60,19 @@ const ElectionMax = 300 * time.Millisecond
 
 // Durations of leases and promises.
 const (
-	// LeaseShare and PromiseShare are fractions of the heartbeat timeout. Their difference allows for clock
+	// LeaseFraction and PromiseFraction are fractions of the heartbeat timeout. Their difference allows for clock
 	// drift.
-	LeaseShare   = 0.65
-	PromiseShare = 0.7
-	// OldPromiseShare is for builds whose leases lasted 0.75 of the heartbeat timeout.
-	OldPromiseShare = 0.8
+	LeaseFraction   = 0.65
+	PromiseFraction = 0.7
+	// OldPromiseFraction is for builds whose leases lasted 0.75 of the heartbeat timeout.
+	OldPromiseFraction = 0.8
 	// transferClaimMax is how long after TimeoutNow a node may claim a leadership transfer. This time plus
 	// the duration of a lease fits into leaseSuspension, during which the old leader has no lease. A node
 	// that hung, and therefore receives TimeoutNow late, may still be trusted by the voters; the old leader
 	// then keeps its lease until a heartbeat response shows the new term.
 	transferClaimMax = time.Second
 	// logFailureFraction is the fraction of the heartbeat timeout for which a node does not campaign after a log
-	// failure. If it was the leader, the other voters' promises last for PromiseShare.
+	// failure. If it was the leader, the other voters' promises last for PromiseFraction.
 	logFailureFraction = 1.5
 )
 
@@ -92,21 +92,21 @@ type nodeEvent struct {
 // run can have ended. That run's leader is unknown, but it received nothing after lastRun.
 func NewVotePromise(heartbeat time.Duration, lastRun time.Time, hasExited func(id string) bool) *VotePromise {
 	return &VotePromise{
-		start: time.Now(), PriorUntil: lastRun.Add(Share(heartbeat, OldPromiseShare)), HasExited: hasExited,
-		heartbeat: heartbeat, logFailureYield: Share(heartbeat, logFailureFraction),
+		start: time.Now(), PriorUntil: lastRun.Add(FractionOf(heartbeat, OldPromiseFraction)), HasExited: hasExited,
+		heartbeat: heartbeat, logFailureYield: FractionOf(heartbeat, logFailureFraction),
 	}
 }
 
 // Duration returns how long the promise lasts after the leader's last request.
 func (p *VotePromise) Duration() time.Duration {
 	if p.ShortLeases != nil && p.ShortLeases() {
-		return Share(p.heartbeat, PromiseShare)
+		return FractionOf(p.heartbeat, PromiseFraction)
 	}
-	return Share(p.heartbeat, OldPromiseShare)
+	return FractionOf(p.heartbeat, OldPromiseFraction)
 }
 
-// Share returns the given fraction of d.
-func Share(d time.Duration, fraction float64) time.Duration {
+// FractionOf returns the given fraction of d.
+func FractionOf(d time.Duration, fraction float64) time.Duration {
 	return time.Duration(float64(d) * fraction)
 }
 

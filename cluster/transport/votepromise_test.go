@@ -17,7 +17,7 @@ func noPromise() *VotePromise {
 func noneExited(string) bool { return false }
 
 func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := noPromise()
 		v := raft.RequestVoteRequest{Term: 2, LeadershipTransfer: true} // as Raft sets it after any TimeoutNow
 		if p.OutgoingRequest(v).LeadershipTransfer {
@@ -38,7 +38,7 @@ func TestTransferFlagRequiresRecentTimeoutNow(t *testing.T) {
 // An early leader is a node that sends AppendEntries before this node's Raft has started. It normally gets a
 // vote promise, because Raft will respond and its lease may depend on that. If it has exited, it needs none.
 func TestNoPromiseToExitedEarlyLeader(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := NewVotePromise(time.Second, time.Time{}, func(id string) bool { return id == "crashed" })
 		p.Observe("crashed", &raft.AppendEntriesRequest{Term: 1})
 		if remaining := p.Remaining("x"); remaining != 0 {
@@ -64,7 +64,7 @@ func TestPreVoteBypassesExitedEarlyLeader(t *testing.T) {
 }
 
 func TestEarlyRequestCreatesPromise(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		p := noPromise()
 		clustertest.Pause(time.Second)
 		p.Observe("leader", &raft.AppendEntriesRequest{Term: 1})
@@ -80,7 +80,7 @@ func TestEarlyRequestCreatesPromise(t *testing.T) {
 
 // Leaders of older builds have longer leases.
 func TestPromiseLongerWithOlderBuilds(t *testing.T) {
-	clustertest.Bubble(t, func(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		shortLeases := false
 		p := noPromise()
 		p.ShortLeases = func() bool { return shortLeases }
@@ -91,7 +91,7 @@ func TestPromiseLongerWithOlderBuilds(t *testing.T) {
 			t.Errorf("an older leader may have a lease for %s, and the promise lasts %s", oldLease, remaining)
 		}
 		shortLeases = true
-		if remaining, lease := p.Remaining("x"), Share(time.Second, LeaseShare); remaining <= lease || remaining >= oldLease {
+		if remaining, lease := p.Remaining("x"), FractionOf(time.Second, LeaseFraction); remaining <= lease || remaining >= oldLease {
 			t.Errorf("leases last %s, and the promise lasts %s", lease, remaining)
 		}
 	})

@@ -211,5 +211,5 @@ func (p *cliPage) writeUnavailableCommands() {
 	for _, r := range compat.Replacements() {
 		rows = append(rows, [2]string{"`" + strings.ReplaceAll(r.Names, " ", "`, `") + "`", r.Advice})
 	}
-	p.writeTable("Command", "Advice", append(rows, [2]string{"`rabbitmq-queues shrink`", compat.InsteadOfQueuesShrink}))
+	p.writeTable("Command", "Advice", append(rows, [2]string{"`rabbitmq-queues shrink`", compat.QueuesShrinkAdvice}))
 }

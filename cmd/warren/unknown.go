@@ -56,7 +56,7 @@ func suggestCommand(c *cobra.Command, word string) string {
 	if c.HasParent() {
 		return best
 	}
-	if compat.Instead(word) != "" {
+	if compat.ReplacementAdvice(word) != "" {
 		return "ctl " + word
 	}
 	for _, candidate := range slices.Concat(command.All(), diagnostics.All(), compat.All()) {

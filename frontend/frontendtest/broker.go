@@ -17,11 +17,11 @@ import (
 type Broker struct {
 	// BeforeCall, if set, is called with the method name before each Session.Change, Consume, Get and
 	// Publish. It may block, and the method returns its error.
-	Before func(ctx context.Context, call string) error
+	BeforeCall func(ctx context.Context, call string) error
 	// Alarm, if set, is called by each publish. It may report a reason to wait, and block.
 	Alarm func(waits func(reason string))
 	// PostponePublishes makes every publish that allows it return mq.Postponed.
-	Postpones bool
+	PostponePublishes bool
 	// Rights are given to each user that logs in; nil for internal users.
 	Rights mq.Rights
 
@@ -39,7 +39,7 @@ type Broker struct {
 }
 
 // RenewalCount returns the number of renewed logins.
-func (b *Broker) Renewed() int {
+func (b *Broker) RenewalCount() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.renewalCount
@@ -100,7 +100,7 @@ func (b *Broker) HoldConfirms() {
 }
 
 // HeldConfirmCount returns the number of publishes that wait for Decide.
-func (b *Broker) Waiting() int {
+func (b *Broker) HeldConfirmCount() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return len(b.heldConfirms)
@@ -177,7 +177,7 @@ func (b *Broker) Recall(name string) {
 }
 
 // ForceCloseAll closes every connection with e.
-func (b *Broker) Force(e *mq.Error) {
+func (b *Broker) ForceCloseAll(e *mq.Error) {
 	b.mu.Lock()
 	var closeFuncs []func(*mq.Error)
 	for s := range b.sessions {

@@ -50,10 +50,10 @@ type consumer struct {
 }
 
 func (s *session) runBeforeHook(ctx context.Context, call string) error {
-	if s.broker.Before == nil {
+	if s.broker.BeforeCall == nil {
 		return nil
 	}
-	return s.broker.Before(ctx, call)
+	return s.broker.BeforeCall(ctx, call)
 }
 
 func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
@@ -66,7 +66,7 @@ func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 }
 
 func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	if p.Prompt && s.broker.Postpones {
+	if p.Prompt && s.broker.PostponePublishes {
 		return mq.Postponed, nil
 	}
 	if err := s.runBeforeHook(ctx, "publish"); err != nil {

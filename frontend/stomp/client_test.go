@@ -93,7 +93,7 @@ func (b testCluster) await(what string, ok func() bool) {
 // request calls the HTTP API of node 1.
 func (b testCluster) request(method, path, body string) (status int, response []byte) {
 	web, base := b.HTTP(1)
-	r := testclient.Guest(base).Over(web).Do(b.t, method, path, body)
+	r := testclient.Guest(base).WithClient(web).Do(b.t, method, path, body)
 	return r.StatusCode, r.Body
 }
 

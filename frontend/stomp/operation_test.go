@@ -196,7 +196,7 @@ func TestNoReceiptWithoutMajority(t *testing.T) {
 		}
 		var faults sync.WaitGroup
 		defer faults.Wait()
-		faults.Go(func() { b.Inject(fault.Fault{Kind: fault.AllApart, Lasts: 5 * waitTimeout}) })
+		faults.Go(func() { b.Inject(fault.Fault{Kind: fault.IsolateAll, Lasts: 5 * waitTimeout}) })
 		<-time.After(time.Millisecond)
 		withReceipt.send("SEND", "m", "destination:q", "receipt:r")
 		withoutReceipt.send("SEND", "m", "destination:q")

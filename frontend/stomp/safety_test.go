@@ -127,7 +127,7 @@ func TestClosingConnectionWritesLateAutoAckMessages(t *testing.T) {
 		b := frontendtest.New()
 		c := testCluster{t: t}.newClient(frontendtest.Pipe(t, &slowPauseBroker{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
-		b.Force(mq.Errorf(mq.ConnectionForced, "drained"))
+		b.ForceCloseAll(mq.Errorf(mq.ConnectionForced, "drained"))
 		c.expectMessage("late")
 		c.expectFatal("connection_forced", "drained")
 	})

@@ -100,5 +100,5 @@ func (c *connection) buildPublish(p *mq.Publish, d destination, properties forma
 // wait too, because they may free the memory.
 func (c *connection) prepareToBlock(reason string) {
 	c.session.Flush()
-	c.conn.Blocked(reason)
+	c.conn.MarkBlocked(reason)
 }

@@ -80,7 +80,7 @@ func checkEqual[T any](t *testing.T, what string, got, want T) {
 func (b testCluster) mustRequest(method, path, body string) {
 	b.t.Helper()
 	web, base := b.HTTP(1)
-	testclient.Guest(base).Over(web).Must(b.t, method, "/api/"+path, body)
+	testclient.Guest(base).WithClient(web).Must(b.t, method, "/api/"+path, body)
 }
 
 func (b testCluster) dial(node int) net.Conn {

@@ -200,7 +200,7 @@ func TestSecretUpdate(t *testing.T) {
 			c.call(want, update)
 			c.expectError(io.EOF)
 		}
-		checkEqual(t, "renewals", f.Renewed(), 3)
+		checkEqual(t, "renewals", f.RenewalCount(), 3)
 	})
 }
 

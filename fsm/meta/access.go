@@ -8,9 +8,9 @@ import (
 // EventExchange is the exchange to which the broker publishes its events, if they are enabled.
 const EventExchange = "amq.rabbitmq.event"
 
-// Predeclared returns the exchanges that every vhost is created with (AMQP 0-9-1 §3.1.3, and RabbitMQ's
+// PredeclaredExchanges returns the exchanges that every vhost is created with (AMQP 0-9-1 §3.1.3, and RabbitMQ's
 // trace exchange).
-func Predeclared(vhost string) []ExchangeDeclare {
+func PredeclaredExchanges(vhost string) []ExchangeDeclare {
 	declare := func(name, kind string, internal bool) ExchangeDeclare {
 		return ExchangeDeclare{VHost: vhost, Name: name, Type: kind, Durable: true, Internal: internal}
 	}
@@ -32,7 +32,7 @@ func (s *State) vhostPut(op VHostPut) Result {
 	_, existed := s.vhosts.get([]byte(op.Name))
 	s.vhosts.put([]byte(op.Name), (*VHost)(&op))
 	if !existed {
-		for _, x := range Predeclared(op.Name) {
+		for _, x := range PredeclaredExchanges(op.Name) {
 			s.exchangeDeclare(x)
 		}
 	}

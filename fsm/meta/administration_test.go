@@ -167,7 +167,7 @@ func TestEffectiveArguments(t *testing.T) {
 			t.Fatal(err)
 		}
 		for when, v := range map[string]*View{"before": declaredBefore.state.View(), "after": declaredAfter.state.View(), "restored": restored.View()} {
-			if got := v.Queue("/", "q").Effective(); fmt.Sprint(got) != fmt.Sprint(c.want) {
+			if got := v.Queue("/", "q").EffectiveArgs(); fmt.Sprint(got) != fmt.Sprint(c.want) {
 				t.Errorf("%s, declared %s the policies: got %v, want %v", c.name, when, got, c.want)
 			}
 			if got := v.PolicyArgs("/", "q", c.args); fmt.Sprint(got) != fmt.Sprint(c.want) {
@@ -200,14 +200,14 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 		t.Errorf("queue a is %+v", q)
 	}
 	x := v.Exchange("/", "amq.direct")
-	if ae, _ := x.Effective().String("alternate-exchange"); ae != "ae" || x.Version != version {
+	if ae, _ := x.EffectiveArgs().String("alternate-exchange"); ae != "ae" || x.Version != version {
 		t.Errorf("amq.direct = %+v, want the policy applied and the same Version", x)
 	}
 	if before.Queue("/", "a").Policy() != nil || v.Queue("/", "b").Policy() != nil || v.Queue("v", "a").Policy() != nil {
 		t.Error("the policy applies to an object that it does not match")
 	}
 	l.mustApply(Bind{queueBinding("amq.direct", "a")}) // creates a new exchange record
-	if ae, _ := l.state.View().Exchange("/", "amq.direct").Effective().String("alternate-exchange"); ae != "ae" {
+	if ae, _ := l.state.View().Exchange("/", "amq.direct").EffectiveArgs().String("alternate-exchange"); ae != "ae" {
 		t.Error("the exchange lost its policy after a bind")
 	}
 	if _, changes := l.apply(PolicyClear{VHost: "/", Name: "p", Operator: true}); len(changes) != 0 {

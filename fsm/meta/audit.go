@@ -181,7 +181,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 // isAuditedSetting reports whether changes of a setting are audited. Internal settings, which change only as
 // part of another request, are not.
 func isAuditedSetting(setting string) bool {
-	return setting != SessionKey && !IsRestoring(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
+	return setting != SessionKey && !IsRestoringSetting(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
 		!strings.HasPrefix(setting, userAbsentPrefix)
 }
 

@@ -53,7 +53,7 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 func TestLimitsAuditInfersVHost(t *testing.T) {
 	s := New()
 	if _, _, err := s.Apply(1, 1, AppendEntry(nil, 1, 0,
-		Audit{Action: "parameter.set", Name: VHostLimits("shop")}.Put(2), Audit{Action: "user.put", Name: VHostLimits("shop")}.Put(1),
+		Audit{Action: "parameter.set", Name: VHostLimitsSetting("shop")}.Put(2), Audit{Action: "user.put", Name: VHostLimitsSetting("shop")}.Put(1),
 	)); err != nil {
 		t.Fatal(err)
 	}

@@ -16,8 +16,8 @@ func (q *Queue) Policy() *Policy { return q.policies.policy }
 // OperatorPolicy returns the operator policy in effect for the queue, or nil.
 func (q *Queue) OperatorPolicy() *Policy { return q.policies.operator }
 
-// Effective returns the queue's declared arguments merged with its policies. The result is precomputed.
-func (q *Queue) Effective() mq.Table {
+// EffectiveArgs returns the queue's declared arguments merged with its policies. The result is precomputed.
+func (q *Queue) EffectiveArgs() mq.Table {
 	if q.policies == (appliedPolicies{}) {
 		return q.Args
 	}
@@ -32,8 +32,8 @@ func (q *Queue) setPolicies(a appliedPolicies) {
 // Policy returns the policy in effect for the exchange, or nil.
 func (x *Exchange) Policy() *Policy { return x.policies.policy }
 
-// Effective returns the exchange's declared arguments merged with its policy.
-func (x *Exchange) Effective() mq.Table {
+// EffectiveArgs returns the exchange's declared arguments merged with its policy.
+func (x *Exchange) EffectiveArgs() mq.Table {
 	if x.policies == (appliedPolicies{}) {
 		return x.Args
 	}
@@ -51,9 +51,9 @@ func (v *View) PolicyArgs(vhost, name string, args mq.Table) mq.Table {
 	return ps.match(KindOf(args), name).mergeInto(args, "x-")
 }
 
-// ArgsUnder returns the effective arguments of a queue or an exchange of the given kind. Either policy may be
+// ArgsWithPolicies returns the effective arguments of a queue or an exchange of the given kind. Either policy may be
 // nil.
-func ArgsUnder(policy, operator *Policy, kind string, args mq.Table) mq.Table {
+func ArgsWithPolicies(policy, operator *Policy, kind string, args mq.Table) mq.Table {
 	if kind == ApplyToExchanges {
 		return appliedPolicies{policy, operator}.mergeInto(args, "")
 	}

@@ -10,12 +10,12 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Equivalent checks a redeclaration of the queue (AMQP 0-9-1 §1.7.2.1) and returns RabbitMQ's error if it
+// CheckEquivalent checks a redeclaration of the queue (AMQP 0-9-1 §1.7.2.1) and returns RabbitMQ's error if it
 // differs: 405 if the queue is exclusive to another connection or the exclusive flags differ, and otherwise
 // 406.
-func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
+func (q *Queue) CheckEquivalent(op *QueueDeclare) *mq.Error {
 	if q.Exclusive != op.Exclusive || q.Exclusive && (q.Owner != op.Owner || q.OwnerConn != op.OwnerConn) {
-		return q.Locked()
+		return q.LockedError()
 	}
 	name := fmt.Sprintf("queue '%s' in vhost '%s'", q.Name, q.VHost)
 	if q.Durable != op.Durable {
@@ -35,36 +35,36 @@ func (q *Queue) Equivalent(op *QueueDeclare) *mq.Error {
 	return nil
 }
 
-// Locked returns the error for a client that may not use an exclusive queue.
-func (q *Queue) Locked() *mq.Error {
+// LockedError returns the error for a client that may not use an exclusive queue.
+func (q *Queue) LockedError() *mq.Error {
 	return mq.Errorf(mq.ResourceLocked, "cannot obtain exclusive access to locked queue '%s' in vhost '%s'. "+
 		"It could be originally declared on another connection or the exclusive property value does not match "+
 		"that of the original declaration.", q.Name, q.VHost)
 }
 
-// InExclusiveUse returns the error for a consumer that conflicts with an exclusive consumer.
-func (q *Queue) InExclusiveUse() *mq.Error {
+// ExclusiveUseError returns the error for a consumer that conflicts with an exclusive consumer.
+func (q *Queue) ExclusiveUseError() *mq.Error {
 	return mq.Errorf(mq.AccessRefused, "queue '%s' in vhost '%s' in exclusive use", q.Name, q.VHost)
 }
 
-// InUse returns the error for deleting a queue that has consumers.
-func (q *Queue) InUse() *mq.Error {
+// InUseError returns the error for deleting a queue that has consumers.
+func (q *Queue) InUseError() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' in use", q.Name, q.VHost)
 }
 
-// NotEmpty returns the error for deleting a queue that has messages.
-func (q *Queue) NotEmpty() *mq.Error {
+// NotEmptyError returns the error for deleting a queue that has messages.
+func (q *Queue) NotEmptyError() *mq.Error {
 	return mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' not empty", q.Name, q.VHost)
 }
 
-// NotForStreams returns RabbitMQ's error for an operation that streams do not support.
-func (q *Queue) NotForStreams(code mq.Code, operation string) *mq.Error {
+// StreamUnsupportedError returns RabbitMQ's error for an operation that streams do not support.
+func (q *Queue) StreamUnsupportedError(code mq.Code, operation string) *mq.Error {
 	return mq.Errorf(code, "%s not supported by stream queues queue '%s' in vhost '%s'", operation, q.Name, q.VHost)
 }
 
-// Equivalent checks a redeclaration of the exchange (AMQP 0-9-1 §1.6.2.1) and returns RabbitMQ's 406 if it
+// CheckEquivalent checks a redeclaration of the exchange (AMQP 0-9-1 §1.6.2.1) and returns RabbitMQ's 406 if it
 // differs. Of the arguments, only alternate-exchange is compared.
-func (x *Exchange) Equivalent(op *ExchangeDeclare) *mq.Error {
+func (x *Exchange) CheckEquivalent(op *ExchangeDeclare) *mq.Error {
 	name := fmt.Sprintf("exchange '%s' in vhost '%s'", x.Name, x.VHost)
 	switch {
 	case x.Type != op.Type:

@@ -38,7 +38,7 @@ func TestInternalQueueIndependentOfClientQueue(t *testing.T) {
 	l.mustApply(durableQueue("orders"))
 	l.mustApply(Bind{queueBinding("x", "orders")})
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "orders"})
-	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.Bound(queueBinding("x", "orders")) {
+	if v := l.state.View(); v.Queue("/", "orders") == nil || !v.HasBinding(queueBinding("x", "orders")) {
 		t.Error("the client's queue, or its binding, was deleted with the internal queue of the same name")
 	}
 }

@@ -18,35 +18,35 @@ const (
 	maxQueues, maxChannels = "max-queues", "max-channels"
 )
 
-// VHostLimits returns the name of the setting for a vhost's limits.
-func VHostLimits(vhost string) string { return vhostLimitsPrefix + vhost }
+// VHostLimitsSetting returns the name of the setting for a vhost's limits.
+func VHostLimitsSetting(vhost string) string { return vhostLimitsPrefix + vhost }
 
-// UserLimits returns the name of the setting for a user's limits.
-func UserLimits(user string) string { return userLimitsPrefix + user }
+// UserLimitsSetting returns the name of the setting for a user's limits.
+func UserLimitsSetting(user string) string { return userLimitsPrefix + user }
 
-// GlobalParameter returns the name of the setting for a global parameter.
-func GlobalParameter(name string) string { return globalParameterPrefix + name }
+// GlobalParameterSetting returns the name of the setting for a global parameter.
+func GlobalParameterSetting(name string) string { return globalParameterPrefix + name }
 
-// IsLimits reports whether a setting holds the limits of a vhost or user.
-func IsLimits(setting string) bool {
+// IsLimitsSetting reports whether a setting holds the limits of a vhost or user.
+func IsLimitsSetting(setting string) bool {
 	return strings.HasPrefix(setting, vhostLimitsPrefix) || strings.HasPrefix(setting, userLimitsPrefix)
 }
 
-// GlobalParameterName is the inverse of GlobalParameter. ok is false for any other setting.
+// GlobalParameterName is the inverse of GlobalParameterSetting. ok is false for any other setting.
 func GlobalParameterName(setting string) (name string, ok bool) {
 	return strings.CutPrefix(setting, globalParameterPrefix)
 }
 
 const restoringPrefix = "restoring:"
 
-// Restoring returns the name of the setting that exists while a backup restore creates a queue and its
+// RestoringSetting returns the name of the setting that exists while a backup restore creates a queue and its
 // bindings. The vhost and queue names are hashed to limit the length of the result.
-func Restoring(vhost, queue string) string {
+func RestoringSetting(vhost, queue string) string {
 	return fmt.Sprintf("%s%x", restoringPrefix, sha256.Sum256(nameKey(vhost, queue)))
 }
 
 // IsRestoringSetting reports whether setting is a name returned by RestoringSetting.
-func IsRestoring(setting string) bool { return strings.HasPrefix(setting, restoringPrefix) }
+func IsRestoringSetting(setting string) bool { return strings.HasPrefix(setting, restoringPrefix) }
 
 // SessionKey is the setting that holds the signing key of operator sessions. It is neither a global parameter
 // nor a limit, so listings and definition files omit it.
@@ -62,13 +62,13 @@ const ClusterNameBytesMax = 128
 // SetClusterName returns the operation that sets the cluster's name.
 func SetClusterName(name string) (SettingPut, error) {
 	b, err := json.Marshal(name)
-	return SettingPut{Name: GlobalParameter(clusterNameParameter), Value: string(b)}, err
+	return SettingPut{Name: GlobalParameterSetting(clusterNameParameter), Value: string(b)}, err
 }
 
 // ClusterName returns the cluster's name. It returns false if the name is unset or invalid, since a global
 // parameter may have any value.
 func (v *View) ClusterName() (string, bool) {
-	s, _ := v.Setting(GlobalParameter(clusterNameParameter))
+	s, _ := v.Setting(GlobalParameterSetting(clusterNameParameter))
 	var name string
 	if err := json.Unmarshal([]byte(s), &name); err != nil {
 		return "", false
@@ -76,24 +76,24 @@ func (v *View) ClusterName() (string, bool) {
 	return name, name != "" && len(name) <= ClusterNameBytesMax
 }
 
-// VHostConnections returns a vhost's connection limit, or false if there is none.
-func (v *View) VHostConnections(vhost string) (int64, bool) {
-	return v.lookUpLimit(VHostLimits(vhost), maxConnections)
+// VHostConnectionLimit returns a vhost's connection limit, or false if there is none.
+func (v *View) VHostConnectionLimit(vhost string) (int64, bool) {
+	return v.lookUpLimit(VHostLimitsSetting(vhost), maxConnections)
 }
 
-// VHostQueues returns a vhost's queue limit, or false if there is none.
-func (v *View) VHostQueues(vhost string) (int64, bool) {
-	return v.lookUpLimit(VHostLimits(vhost), maxQueues)
+// VHostQueueLimit returns a vhost's queue limit, or false if there is none.
+func (v *View) VHostQueueLimit(vhost string) (int64, bool) {
+	return v.lookUpLimit(VHostLimitsSetting(vhost), maxQueues)
 }
 
-// UserConnections returns a user's connection limit, or false if there is none.
-func (v *View) UserConnections(user string) (int64, bool) {
-	return v.lookUpLimit(UserLimits(user), maxConnections)
+// UserConnectionLimit returns a user's connection limit, or false if there is none.
+func (v *View) UserConnectionLimit(user string) (int64, bool) {
+	return v.lookUpLimit(UserLimitsSetting(user), maxConnections)
 }
 
-// UserChannels returns a user's channel limit, or false if there is none.
-func (v *View) UserChannels(user string) (int64, bool) {
-	return v.lookUpLimit(UserLimits(user), maxChannels)
+// UserChannelLimit returns a user's channel limit, or false if there is none.
+func (v *View) UserChannelLimit(user string) (int64, bool) {
+	return v.lookUpLimit(UserLimitsSetting(user), maxChannels)
 }
 
 func (v *View) lookUpLimit(setting, key string) (int64, bool) {

@@ -30,7 +30,7 @@ func TestClusterName(t *testing.T) {
 func TestClusterNameInvalidValue(t *testing.T) {
 	l := newLog(t)
 	for _, value := range []string{`7`, `null`, `{"a":1}`, `""`, `nojson`, `"` + strings.Repeat("x", ClusterNameBytesMax+1) + `"`} {
-		l.mustApply(SettingPut{Name: GlobalParameter("cluster_name"), Value: value})
+		l.mustApply(SettingPut{Name: GlobalParameterSetting("cluster_name"), Value: value})
 		if name, ok := l.state.View().ClusterName(); ok {
 			t.Errorf("value %s: ClusterName() = %q, want none", value, name)
 		}

@@ -190,7 +190,7 @@ func TestParameterAuditOmitsValue(t *testing.T) {
 			t.Errorf("%T: %+v", op, a)
 		}
 	}
-	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimits("other")}}); a.withLimitsVHost().VHost != "/" {
+	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimitsSetting("other")}}); a.withLimitsVHost().VHost != "/" {
 		t.Errorf("audit vhost = %q, want the parameter's own vhost", a.withLimitsVHost().VHost)
 	}
 }

@@ -195,7 +195,7 @@ func (m *model) check(t *rapid.T, v *View) {
 		if !slices.Contains(slices.Collect(v.QueuesOf(q.Group)), q) {
 			t.Fatalf("queue %s is not in its group", q.Name)
 		}
-		if got, want := q.Effective(), m.effectiveArgs(q.Name); fmt.Sprint(got) != fmt.Sprint(want) {
+		if got, want := q.EffectiveArgs(), m.effectiveArgs(q.Name); fmt.Sprint(got) != fmt.Sprint(want) {
 			t.Fatalf("queue %s has effective arguments %v, want %v", q.Name, got, want)
 		}
 	}

@@ -164,8 +164,8 @@ func (v *View) IsForgotten(id mq.NodeID) bool {
 	return ok
 }
 
-// Forgotten iterates over the permanently removed nodes.
-func (v *View) Forgotten() iter.Seq[mq.NodeID] {
+// ForgottenNodes iterates over the permanently removed nodes.
+func (v *View) ForgottenNodes() iter.Seq[mq.NodeID] {
 	return func(yield func(mq.NodeID) bool) {
 		for s := range valuesOf(&v.settings, []byte(forgottenPrefix)) {
 			if !yield(mq.NodeID(strings.TrimPrefix(s.Name, forgottenPrefix))) {
@@ -197,8 +197,8 @@ func (v *View) InMaintenance(id mq.NodeID) bool {
 // leavingPrefix is the prefix of the settings that mark nodes that an operator is removing from the cluster.
 const leavingPrefix = "leaving/"
 
-// Leave returns the operations that make a node transfer all of its replicas to other nodes.
-func Leave(id mq.NodeID) []Op {
+// BeginLeave returns the operations that make a node transfer all of its replicas to other nodes.
+func BeginLeave(id mq.NodeID) []Op {
 	return []Op{BeginMaintenance(id), SettingPut{Name: leavingPrefix + string(id), Value: "1"}}
 }
 
@@ -258,8 +258,8 @@ func StreamGroups(v *View) []Group {
 	return slices.DeleteFunc(v.Groups(), func(g Group) bool { return !g.ID.Streams() })
 }
 
-// GroupStarted returns the operation that records that all initial members have started a group.
-func GroupStarted(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
+// MarkGroupStarted returns the operation that records that all initial members have started a group.
+func MarkGroupStarted(id mq.GroupID) Op { return SettingPut{Name: initialMembersSetting(id)} }
 
 // InitialMembers returns the nodes that bootstrap a group, or nil once all have started it. added reports
 // whether the group was added after the cluster's bootstrap.
@@ -274,9 +274,9 @@ func (v *View) InitialMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 // recoveredPrefix is the prefix of the settings that mark finished recoveries, by term.
 const recoveredPrefix = "recovered/"
 
-// Recovered returns the operation that marks a disaster recovery as finished. term is the term that the
+// MarkRecovered returns the operation that marks a disaster recovery as finished. term is the term that the
 // recovery started.
-func Recovered(term uint64) Op {
+func MarkRecovered(term uint64) Op {
 	return SettingPut{Name: recoveredPrefix + strconv.FormatUint(term, 10), Value: "1"}
 }
 

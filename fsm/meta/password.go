@@ -87,8 +87,8 @@ func passwordDigest(algorithm string, salt []byte, password string) []byte {
 	return nil
 }
 
-// Slow reports whether p uses a deliberately slow algorithm.
-func (p Password) Slow() bool { return p.Hash != "" && p.Algorithm == HashPBKDF2 }
+// IsSlow reports whether p uses a deliberately slow algorithm.
+func (p Password) IsSlow() bool { return p.Hash != "" && p.Algorithm == HashPBKDF2 }
 
 // Matches reports whether p is the hash of password.
 func (p Password) Matches(password string) bool {

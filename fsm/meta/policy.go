@@ -262,14 +262,14 @@ func (s *State) deletePolicies(vhost string) {
 	s.rankedPolicies.delete([]byte(vhost))
 }
 
-// FromPolicies returns the keys of the queue's policies with their effective values.
-func (q *Queue) FromPolicies() (out mq.Table) {
+// PolicyValues returns the keys of the queue's policies with their effective values.
+func (q *Queue) PolicyValues() (out mq.Table) {
 	for _, p := range []*Policy{q.Policy(), q.OperatorPolicy()} {
 		if p == nil {
 			continue
 		}
 		for _, f := range p.Definition {
-			if v, ok := q.Effective().Get("x-" + f.Key); ok {
+			if v, ok := q.EffectiveArgs().Get("x-" + f.Key); ok {
 				out = append(out, mq.Field{Key: f.Key, Value: v})
 			}
 		}

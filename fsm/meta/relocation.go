@@ -54,13 +54,15 @@ func (d *decoder) queueRelocate() QueueRelocate {
 // AttemptedAt returns the metadata index at which an attempt began.
 func AttemptedAt(attempt uint64) uint64 { return attempt >> 12 }
 
-// LeavingOf iterates over the queues of a group that have a pending relocation.
-func (v *View) LeavingOf(g mq.GroupID) iter.Seq[*Queue] { return queuesOf(&v.relocatingQueues, g) }
+// RelocatingQueuesOf iterates over the queues of a group that have a pending relocation.
+func (v *View) RelocatingQueuesOf(g mq.GroupID) iter.Seq[*Queue] {
+	return queuesOf(&v.relocatingQueues, g)
+}
 
-// AnyLeaving reports whether any relocation is pending.
-func (v *View) AnyLeaving() bool {
+// HasPendingRelocation reports whether any relocation is pending.
+func (v *View) HasPendingRelocation() bool {
 	for _, g := range v.Groups() {
-		for range v.LeavingOf(g.ID) {
+		for range v.RelocatingQueuesOf(g.ID) {
 			return true
 		}
 	}
@@ -74,8 +76,8 @@ const (
 	spreadPendingSetting = "spread_queues_pending"
 )
 
-// OrderSpread returns the operations that ask the metadata leader to spread queues evenly over groups.
-func (v *View) OrderSpread() []Op {
+// RequestSpread returns the operations that ask the metadata leader to spread queues evenly over groups.
+func (v *View) RequestSpread() []Op {
 	return []Op{SettingPut{Name: spreadSetting, Value: strconv.FormatUint(v.index, 10)}, SettingPut{Name: spreadPendingSetting, Value: "1"}}
 }
 
@@ -85,11 +87,11 @@ func (v *View) SpreadPending() bool {
 	return ok
 }
 
-// SpreadDone returns the operation that marks the spread request as complete.
-func SpreadDone() Op { return SettingDelete{Name: spreadPendingSetting} }
+// MarkSpreadDone returns the operation that marks the spread request as complete.
+func MarkSpreadDone() Op { return SettingDelete{Name: spreadPendingSetting} }
 
-// SpreadOrder returns the ID of the latest spread request, or "".
-func (v *View) SpreadOrder() string {
+// SpreadRequestID returns the ID of the latest spread request, or "".
+func (v *View) SpreadRequestID() string {
 	requestID, _ := v.Setting(spreadSetting)
 	return requestID
 }
@@ -102,7 +104,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	case q.Owner != 0 || q.Role != ClientQueue:
 		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
 	case q.IsStream():
-		return errResult(q.NotForStreams(mq.PreconditionFailed, "moving to another group"))
+		return errResult(q.StreamUnsupportedError(mq.PreconditionFailed, "moving to another group"))
 	case q.Leaving != nil && q.Leaving.To == op.To:
 		return Result{}
 	case q.Leaving != nil:
@@ -189,7 +191,7 @@ func (c Current) DeleteOp(q *Queue) Op {
 func (q *Queue) location() Expected { return Expected{q.ID, q.Group, q.Arrived} }
 
 func (q *Queue) expiresMs() int64 {
-	if ms, ok := q.Effective().Int("x-expires"); ok {
+	if ms, ok := q.EffectiveArgs().Int("x-expires"); ok {
 		return ms
 	}
 	return -1

@@ -38,7 +38,7 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 		t.Error("a completed attempt was aborted")
 	}
 	countIn := func(g mq.GroupID) int { return len(slices.Collect(l.state.View().QueuesOf(g))) }
-	if countIn(1) != 0 || countIn(2) != 1 || len(slices.Collect(l.state.View().LeavingOf(1))) != 0 {
+	if countIn(1) != 0 || countIn(2) != 1 || len(slices.Collect(l.state.View().RelocatingQueuesOf(1))) != 0 {
 		t.Errorf("%d queues in the first group, %d in the second", countIn(1), countIn(2))
 	}
 }
@@ -54,7 +54,7 @@ func TestQueueLeaveValidation(t *testing.T) {
 	}
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
-	if len(slices.Collect(l.state.View().LeavingOf(1))) != 0 {
+	if len(slices.Collect(l.state.View().RelocatingQueuesOf(1))) != 0 {
 		t.Error("a deleted queue has a pending relocation")
 	}
 }
@@ -71,7 +71,7 @@ func TestRelocationSurvivesSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	v := s.View()
-	if q := v.QueueByID(a); q.Leaving == nil || *q.Leaving != *l.state.View().QueueByID(a).Leaving || len(slices.Collect(v.LeavingOf(1))) != 1 {
+	if q := v.QueueByID(a); q.Leaving == nil || *q.Leaving != *l.state.View().QueueByID(a).Leaving || len(slices.Collect(v.RelocatingQueuesOf(1))) != 1 {
 		t.Errorf("got %+v", q)
 	}
 	if q := v.QueueByID(b); q.Group != 2 || q.Arrived == 0 {

@@ -451,7 +451,7 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	if !added || !slices.Equal(members, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, members) {
 		t.Errorf("got %v, %v", members, added)
 	}
-	l.mustApply(GroupStarted(3))
+	l.mustApply(MarkGroupStarted(3))
 	if members, added := l.state.View().InitialMembers(3); !added || len(members) > 0 {
 		t.Errorf("after the start, got %v, %v", members, added)
 	}
@@ -459,7 +459,7 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 
 func TestForgetNodeClearsMaintenance(t *testing.T) {
 	l := newLog(t)
-	l.apply(Leave("n2")...)
+	l.apply(BeginLeave("n2")...)
 	if v := l.state.View(); !v.IsLeaving("n2") || !v.InMaintenance("n2") {
 		t.Error("node is not both leaving and in maintenance")
 	}

@@ -25,7 +25,7 @@ func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	if members, _ := v.InitialMembers(secondAdd.ID); !slices.Equal(members, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(secondAdd.ID).Replicas, members) {
 		t.Errorf("initial members %v, replicas %v", members, v.Group(secondAdd.ID).Replicas)
 	}
-	l.mustApply(GroupStarted(secondAdd.ID))
+	l.mustApply(MarkGroupStarted(secondAdd.ID))
 	l.mustApply(secondAdd)
 	if members, _ := l.state.View().InitialMembers(secondAdd.ID); len(members) > 0 {
 		t.Errorf("initial members = %v after the start, want none", members)
@@ -70,8 +70,8 @@ func TestPolicyMatchingForStreams(t *testing.T) {
 		if (stream.Policy() != nil) != c.wantStream || (queue.Policy() != nil) != c.wantQueue {
 			t.Errorf("%+v: the stream has %v, the queue has %v", c, stream.Policy(), queue.Policy())
 		}
-		if _, ok := stream.Effective().Get("x-consumer-timeout"); ok {
-			t.Errorf("%+v: the stream has the effective arguments %v", c, stream.Effective())
+		if _, ok := stream.EffectiveArgs().Get("x-consumer-timeout"); ok {
+			t.Errorf("%+v: the stream has the effective arguments %v", c, stream.EffectiveArgs())
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestPolicyOverridesStreamArgument(t *testing.T) {
 	l := newStreamLog(t)
 	l.mustApply(streamDeclare("s", mq.Field{Key: "x-max-length-bytes", Value: int64(5)}))
 	l.mustApply(policyOp("p", "", 0, "max-length-bytes", int64(9)))
-	if n, _ := l.state.View().Queue("/", "s").Effective().Int("x-max-length-bytes"); n != 9 {
+	if n, _ := l.state.View().Queue("/", "s").EffectiveArgs().Int("x-max-length-bytes"); n != 9 {
 		t.Errorf("the limit is %d, want 9", n)
 	}
 }

@@ -26,18 +26,18 @@ func (o IfNamesFree) appendTo(dst []byte) []byte {
 	return fields.AppendUint(dst, o.Count)
 }
 
-// NameTaken returns the error for creating an exchange or queue that already exists.
-func NameTaken(kind, vhost, name string) *mq.Error {
+// NameTakenError returns the error for creating an exchange or queue that already exists.
+func NameTakenError(kind, vhost, name string) *mq.Error {
 	return mq.Errorf(mq.ResourceLocked, "%s '%s' in vhost '%s' already exists", kind, name, vhost)
 }
 
 func (s *State) ifNamesFree(op IfNamesFree) Result {
 	if _, ok := s.exchanges.get(nameKey(op.VHost, op.Exchange)); ok {
-		return errResult(NameTaken("exchange", op.VHost, op.Exchange))
+		return errResult(NameTakenError("exchange", op.VHost, op.Exchange))
 	}
 	for _, name := range op.Queues {
 		if _, ok := s.queues.get(nameKey(op.VHost, name)); ok {
-			return errResult(NameTaken("queue", op.VHost, name))
+			return errResult(NameTakenError("queue", op.VHost, name))
 		}
 	}
 	return Result{}
@@ -73,7 +73,7 @@ func (s *State) exchangeDeclare(op ExchangeDeclare) Result {
 		return errResult(vhostNotFoundError(op.VHost))
 	}
 	if x, ok := s.exchanges.get(nameKey(op.VHost, op.Name)); ok {
-		if err := x.Equivalent(&op); err != nil {
+		if err := x.CheckEquivalent(&op); err != nil {
 			return errResult(err)
 		}
 		return Result{Value: false}
@@ -119,7 +119,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		return errResult(vhostNotFoundError(op.VHost))
 	}
 	if q, ok := s.queues.get(nameKey(op.VHost, op.Name)); ok {
-		if err := q.Equivalent(&op); err != nil {
+		if err := q.CheckEquivalent(&op); err != nil {
 			return errResult(err)
 		}
 		return Result{Value: Declared{Queue: q}}

@@ -2,9 +2,9 @@ package meta
 
 import "bytes"
 
-// Unchanged reports whether an operator's operation would have no effect, because the state already matches
+// IsNoOp reports whether an operator's operation would have no effect, because the state already matches
 // it. It is false for an operation that would be refused.
-func (v *View) Unchanged(op Op) bool {
+func (v *View) IsNoOp(op Op) bool {
 	switch op := op.(type) {
 	case VHostPut:
 		return sameEncoding(v.VHost(op.Name), op)

@@ -53,13 +53,13 @@ func (s *State) updateUser(name string, change func(*User)) Result {
 // such setting.
 const userAbsentPrefix = "user-absent:"
 
-// UserAbsent returns the name of a user's userAbsentPrefix setting. The user name is hashed to limit the
+// UserAbsentSetting returns the name of a user's userAbsentPrefix setting. The user name is hashed to limit the
 // length of the result.
-func UserAbsent(user string) string {
+func UserAbsentSetting(user string) string {
 	return fmt.Sprintf("%s%x", userAbsentPrefix, sha256.Sum256([]byte(user)))
 }
 
-// MarkNewUser returns the operations to propose with op: if op creates a user, one that stores the UserAbsent
+// MarkNewUser returns the operations to propose with op: if op creates a user, one that stores the UserAbsentSetting
 // setting, and otherwise none.
 func (v *View) MarkNewUser(op Op) []Op {
 	var name string
@@ -72,13 +72,13 @@ func (v *View) MarkNewUser(op Op) []Op {
 	if name == "" || v.User(name) != nil {
 		return nil
 	}
-	return []Op{SettingPut{Name: UserAbsent(name), Value: strconv.FormatUint(v.index, 10)}}
+	return []Op{SettingPut{Name: UserAbsentSetting(name), Value: strconv.FormatUint(v.index, 10)}}
 }
 
 // UserDeletedSince reports whether a user that existed at a metadata index was deleted after it,
 // even if another user has the name now.
 func (v *View) UserDeletedSince(name string, index uint64) bool {
-	text, _ := v.Setting(UserAbsent(name))
+	text, _ := v.Setting(UserAbsentSetting(name))
 	absentAtIndex, err := strconv.ParseUint(text, 10, 64)
 	return v.User(name) == nil || err == nil && absentAtIndex > index
 }
@@ -214,7 +214,7 @@ func (v *View) MaxSlowHashes() (limit int) {
 	for u := range v.Users() {
 		n := 0
 		for _, p := range v.Passwords(u, 0) { // includes expired ones, for which a dummy hash is compared
-			if p.Slow() {
+			if p.IsSlow() {
 				n++
 			}
 		}

@@ -43,7 +43,7 @@ func TestPasswordRotate(t *testing.T) {
 		if got := l.validHashes(100); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("at expiry: %q", got)
 		}
-		unchanged := l.state.View().Unchanged(c.op)
+		unchanged := l.state.View().IsNoOp(c.op)
 		before := l.state.View().OldPassword("bob", 99)
 		l.mustApply(c.op)
 		if got := l.validHashes(99); !slices.Equal(got, c.want) {

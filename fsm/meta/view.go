@@ -159,8 +159,8 @@ func (v *View) BindingsFrom(vhost, exchange string) iter.Seq[*Binding] {
 	return valuesOf(&v.bindings, sourcePrefix(vhost, exchange))
 }
 
-// Bound reports whether the binding exists.
-func (v *View) Bound(b Binding) bool {
+// HasBinding reports whether the binding exists.
+func (v *View) HasBinding(b Binding) bool {
 	b.Args = sortedArgs(b.Args)
 	return findRecord(v.bindings, sourceKey(&b)) != nil
 }

@@ -87,7 +87,7 @@ func TestRefusedMessageLeavesNoClaim(t *testing.T) {
 	for _, bury := range []bool{false, true} {
 		c := newLinkSender(t)
 		c.log.batch++
-		c.log.apply(AppendRefusing(nil, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Bury: bury}}, c.enqueueOp(1)))
+		c.log.apply(AppendRefusalBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Bury: bury}}, c.enqueueOp(1)))
 		c.checkEnqueued(1, 1, 1)
 	}
 }
@@ -131,7 +131,7 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 			}
 		},
 		"move": func(from, to *State) {
-			if !applyStep(t, to, Expect, 1, nil) || !applyStep(t, to, Place, 1, copyPayload(from, 1, 0)) || !applyStep(t, to, Arrive, 1, from.AppendQueue(nil, 1, 0)) {
+			if !applyStep(t, to, StepPrepare, 1, nil) || !applyStep(t, to, StepCopy, 1, copyPayload(from, 1, 0)) || !applyStep(t, to, StepActivate, 1, from.AppendQueue(nil, 1, 0)) {
 				t.Fatal("the queue did not arrive")
 			}
 		},

@@ -13,17 +13,17 @@ import (
 // dueTimeMax is the latest due time. It leaves headroom so that additions do not overflow.
 const dueTimeMax = 1 << 62
 
-// Due returns when a message may be redelivered, in Unix milliseconds, or 0 if its last return had no delay.
+// DueTime returns when a message may be redelivered, in Unix milliseconds, or 0 if its last return had no delay.
 // A due time that has passed is kept until the next return.
-func (q *Queue) Due(seq mq.Seq) int64 {
+func (q *Queue) DueTime(seq mq.Seq) int64 {
 	if c, k := q.findNote(seq); c != nil && c.dueTimes != nil {
 		return c.dueTimes[k]
 	}
 	return 0
 }
 
-// EachDue calls f with every message that has a due time, in the order of seqs.
-func (q *Queue) EachDue(f func(seq mq.Seq, dueMs int64)) {
+// EachDueTime calls f with every message that has a due time, in the order of seqs.
+func (q *Queue) EachDueTime(f func(seq mq.Seq, dueMs int64)) {
 	q.eachNote(func(seq mq.Seq, _ Note, dueMs int64) {
 		if dueMs != 0 {
 			f(seq, dueMs)
@@ -38,7 +38,7 @@ func (q *Queue) mergeDueTime(seq mq.Seq, dueMs int64, recordedCount, newCount ui
 	case 1:
 		q.setDueTime(seq, dueMs)
 	case 0:
-		q.setDueTime(seq, max(dueMs, q.Due(seq)))
+		q.setDueTime(seq, max(dueMs, q.DueTime(seq)))
 	}
 }
 

@@ -24,11 +24,11 @@ func TestSnapshotVersionWithDueTimes(t *testing.T) {
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
 		t.Errorf("version = %d, want snapshotVersionNotes", v)
 	}
-	apply(t, s, AppendReturnLater(nil, 1, []Returned{{1, 2, 0, 1, 77}}))
+	apply(t, s, AppendReturnDelayed(nil, 1, []Returned{{1, 2, 0, 1, 77}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionDue {
 		t.Errorf("version = %d, want snapshotVersionDue", v)
 	}
-	apply(t, s, AppendReturnLater(nil, 1, []Returned{{1, 2, 0, 2, 0}}))
+	apply(t, s, AppendReturnDelayed(nil, 1, []Returned{{1, 2, 0, 2, 0}}))
 	if v := s.AppendTo(nil)[0]; v != snapshotVersionNotes {
 		t.Errorf("version = %d after the due time was cleared, want snapshotVersionNotes", v)
 	}
@@ -36,7 +36,7 @@ func TestSnapshotVersionWithDueTimes(t *testing.T) {
 
 func TestRestoreRejectsDueTimeInOlderVersion(t *testing.T) {
 	s := New()
-	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnLater(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
+	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)), AppendReturnDelayed(nil, 1, []Returned{{1, 1, 0, 1, 77}}))
 	b := s.AppendTo(nil)
 	if err := New().Restore(b); err != nil {
 		t.Fatal(err)
@@ -56,9 +56,9 @@ func TestDueTimeIndependentOfReturnOrder(t *testing.T) {
 		s := New()
 		apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(1, 1)))
 		for _, returned := range order {
-			apply(t, s, AppendReturnLater(nil, 1, returned))
+			apply(t, s, AppendReturnDelayed(nil, 1, returned))
 		}
-		if got := s.Queue(1).Due(1); got != 3000 {
+		if got := s.Queue(1).DueTime(1); got != 3000 {
 			t.Errorf("%v: due time = %d, want 3000", order, got)
 		}
 	}

@@ -36,7 +36,7 @@ const (
 	partStartCounting      = 0x33 // no payload. Since level 9
 	partRemove             = 0x34 // u8 reason | a range. Since level 9
 	partHandover           = 0x35 // see AppendHandover. Since level 9
-	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusingKeyless. Since level 12
+	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusalBatchNoKeys. Since level 12
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: some parts,
@@ -189,7 +189,7 @@ func checkPart(opcode byte, payload []byte) error {
 	case partMove, partCancelMove:
 		_, err := parseMove(payload, opcode == partMove)
 		return err
-	case byte(Expect), byte(Place), byte(Arrive), byte(Away), byte(Back), byte(Left):
+	case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
 		_, err := parseStep(Step(opcode), payload)
 		return err
 	}

@@ -42,7 +42,7 @@ func (l *handoverLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []S
 // receive sends a handover to queue 1 and reports whether it was enqueued.
 func (l *handoverLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
-	return len(l.applyBatch(AppendEnqueueHanded(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
+	return len(l.applyBatch(AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
 }
 
 func newLogWithMessages(t testingT, n int) *handoverLog {
@@ -103,7 +103,7 @@ func TestDeleteKeepsBegunHandovers(t *testing.T) {
 func TestHandoverBlocksRelocation(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	l.applyBatch(AppendReject(nil, 1, 1, 1))
-	if fx := l.apply(AppendStep(nil, Away, 1, 1, nil)); fx.Relocations[0].Done {
+	if fx := l.apply(AppendStep(nil, StepFreeze, 1, 1, nil)); fx.Relocations[0].Done {
 		t.Error("Away succeeded with a pending handover")
 	}
 }
@@ -194,10 +194,10 @@ func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 func TestCorruptHandoverDataDoesNotPanic(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := newLogWithMessages(t, 4)
-		handoverOp := AppendEnqueueHanded(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
+		handoverOp := AppendEnqueueHandover(nil, &Identity{Source: 7, Ticket: 9, After: []Ticket{3, 4}}, 0, nil, []mq.QueueID{1, 2}, 0, 0, 0, mq.NewContent("", "", nil, 0))
 		entry := AppendBatch(AppendEntry(nil, 1, 0), Origin{Node: 2, Incarnation: 1, Seq: 1}, AppendReject(handoverOp, 1, 1, 2))
 		entry = AppendHandover(entry, &HandoverOp{Stage: Begin, Queue: 1, Seqs: []mq.Seq{1, 3}, Address: []byte("a")})
-		entry = AppendRemove(AppendCount(entry), 1, 4, 4, mq.Expired)
+		entry = AppendRemove(AppendStartCounting(entry), 1, 4, 4, mq.Expired)
 		before := l.s.Hash()
 		if err := l.s.Apply(1, corrupt(t, entry), &Effects{}); err != nil && l.s.Hash() != before {
 			t.Fatalf("a failed entry changed the state: %v", err)

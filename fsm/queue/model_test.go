@@ -88,7 +88,7 @@ func (p part) append(dst []byte) []byte {
 	case byte(Settle):
 		return AppendSettle(dst, p.queues[0], p.first, p.last)
 	case partDiscardPartial:
-		return AppendUnstage(dst, p.origin.Node, p.origin.Incarnation)
+		return AppendDiscardPartial(dst, p.origin.Node, p.origin.Incarnation)
 	case partDrop:
 		return AppendDrop(dst, p.queues[0], p.first, p.last)
 	case partReserve:
@@ -100,14 +100,14 @@ func (p part) append(dst []byte) []byte {
 	case partReturn:
 		return AppendReturn(dst, p.queues[0], p.returned)
 	case partReturnDelayed:
-		return AppendReturnLater(dst, p.queues[0], p.returned)
+		return AppendReturnDelayed(dst, p.queues[0], p.returned)
 	}
 	var ops []byte
 	for _, op := range p.ops {
 		ops = op.append(ops)
 	}
 	if p.kind == partRefusalBatch {
-		return AppendRefusing(dst, p.origin, p.refusals, ops)
+		return AppendRefusalBatch(dst, p.origin, p.refusals, ops)
 	}
 	return AppendBatch(dst, p.origin, ops)
 }
@@ -407,9 +407,9 @@ func (m *model) check(t *rapid.T, s *State) {
 			t.Fatalf("queue %d: got notes %v, want %v", id, notes, want.notes)
 		}
 		due := map[mq.Seq]int64{}
-		got.EachDue(func(seq mq.Seq, dueMs int64) {
-			if due[seq] = dueMs; got.Due(seq) != dueMs {
-				t.Fatalf("queue %d: %d is due at %d and %d", id, seq, dueMs, got.Due(seq))
+		got.EachDueTime(func(seq mq.Seq, dueMs int64) {
+			if due[seq] = dueMs; got.DueTime(seq) != dueMs {
+				t.Fatalf("queue %d: %d is due at %d and %d", id, seq, dueMs, got.DueTime(seq))
 			}
 		})
 		maps.DeleteFunc(want.due, func(_ mq.Seq, dueMs int64) bool { return dueMs == 0 })
@@ -675,12 +675,12 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{}, uint8(0))
 	entry := AppendEntry(nil, term, 1)
 	entry = AppendBatch(entry, Origin{1, 2, 1}, AppendSettle(AppendEnqueue(nil, []mq.QueueID{1, 300}, 1, 2, 3, []byte("xy")), 1, 1, 9))
-	entry = AppendRefusing(entry, Origin{1, 2, 2}, []Refusal{{0, 1, true}, {1, 0, false}}, enqueueOps(2, 1, 300))
+	entry = AppendRefusalBatch(entry, Origin{1, 2, 2}, []Refusal{{0, 1, true}, {1, 0, false}}, enqueueOps(2, 1, 300))
 	entry = AppendReturn(entry, 1, []Returned{{1, 1, 0, 1, 0}, {1, 300, 5, 6, 0}})
-	entry = AppendReturnLater(entry, 1, []Returned{{1, 1, 0, 2, 1 << 40}, {1, 300, 5, 7, 0}})
+	entry = AppendReturnDelayed(entry, 1, []Returned{{1, 1, 0, 2, 1 << 40}, {1, 300, 5, 7, 0}})
 	parts := AppendPart(AppendPart(nil, 0, 9, []byte("\x00\x00\x00\x00")), 4, 9, []byte("\x00\x00xyz"))
 	entry = AppendBatch(entry, Origin{1, 2, 3}, AppendPart(AppendWhole(parts, 9, 3, AppendEnqueue(nil, []mq.QueueID{1}, 0, 0, 0, nil)), 0, 9, []byte{7}))
-	entry = AppendUnstage(entry, 3, 4)
+	entry = AppendDiscardPartial(entry, 3, 4)
 	entry = AppendReserve(entry, 1, 1000)
 	entry = AppendPurge(entry, 300, 9, []mq.Seq{1, 4}, 5)
 	entry = AppendDrop(entry, 1, 0, 1<<63)

@@ -42,9 +42,9 @@ func AppendMove(dst []byte, q mq.QueueID, to []byte, seqs []mq.Seq) []byte {
 	return appendSeqs(dst, partMove, append(head, to...), seqs)
 }
 
-// AppendStay appends the cancellation of moves. It takes effect only in the term in which it was decided,
+// AppendCancelMove appends the cancellation of moves. It takes effect only in the term in which it was decided,
 // because a later leader may already have sent the messages.
-func AppendStay(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
+func AppendCancelMove(dst []byte, q mq.QueueID, seqs []mq.Seq) []byte {
 	return appendSeqs(dst, partCancelMove, binary.AppendUvarint(nil, uint64(q)), seqs)
 }
 

@@ -47,7 +47,7 @@ func AppendPart(dst []byte, offset, total int, b []byte) []byte {
 // operation without content. bodyBytes is the size of the body, which the leader needs before the content is
 // assembled.
 //
-//	uvarint len | ...: uvarint total | uvarint body bytes | an Enqueue, EnqueueOnce, EnqueueFenced or EnqueueHanded
+//	uvarint len | ...: uvarint total | uvarint body bytes | an Enqueue, EnqueueOnce, EnqueueFenced or EnqueueHandover
 func AppendWhole(dst []byte, total, bodyBytes int, enqueue []byte) []byte {
 	dst = append(dst, byte(EnqueueWhole))
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(total))+uvarintLen(uint64(bodyBytes))+len(enqueue)))
@@ -157,9 +157,9 @@ func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard *enq
 	return e, guard, ok
 }
 
-// AppendUnstage appends a part that discards the partial message of an incarnation that has ended. It affects
+// AppendDiscardPartial appends a part that discards the partial message of an incarnation that has ended. It affects
 // only that incarnation, so it may be proposed late or twice.
-func AppendUnstage(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
+func AppendDiscardPartial(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
 	dst = append(dst, partDiscardPartial)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))
 	dst = binary.AppendUvarint(dst, uint64(node))

@@ -146,7 +146,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 			y.send(slices.Concat(partOps(c, 10)...))
 			y.origin.Seq++
 			ops := append(wholeOp(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
-			entry := AppendRefusing(AppendEntry(nil, term, 0), y.origin, x.refusals, ops)
+			entry := AppendRefusalBatch(AppendEntry(nil, term, 0), y.origin, x.refusals, ops)
 			var fx Effects
 			if err := y.s.Apply(term, entry, &fx); err != nil {
 				t.Fatal(err)
@@ -243,11 +243,11 @@ func TestDiscardPartialMatchesIncarnation(t *testing.T) {
 	if node != 1 || incarnation != 5 {
 		t.Fatalf("staged by node %d, incarnation %d, want 1, 5", node, incarnation)
 	}
-	apply(t, x.s, AppendUnstage(AppendUnstage(nil, 1, 4), 2, 5))
+	apply(t, x.s, AppendDiscardPartial(AppendDiscardPartial(nil, 1, 4), 2, 5))
 	if len(x.s.partialBuffers()) != 1 {
 		t.Fatal("parts dropped for another node or incarnation")
 	}
-	apply(t, x.s, AppendUnstage(nil, 1, 5))
+	apply(t, x.s, AppendDiscardPartial(nil, 1, 5))
 	if len(x.s.partialBuffers()) != 0 {
 		t.Error("parts were not dropped")
 	}

@@ -104,7 +104,7 @@ func (q *Queue) countReturn(r Returned, withDueTime bool, fx *Effects) {
 	}
 	n.Failed, n.Acquired = max(n.Failed, r.Failed), max(n.Acquired, r.Acquired)
 	q.notes.sum += q.noteDigestOf(r.Seq) - oldDigest
-	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.Due(r.Seq)})
+	fx.Returned = append(fx.Returned, Returned{q.id, r.Seq, n.Failed, n.Acquired, q.DueTime(r.Seq)})
 }
 
 // markBuried sets Note.Buried for a message that has no note yet.

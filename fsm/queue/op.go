@@ -21,8 +21,8 @@ const (
 	// (multipart.go). Both require feature level 3.
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
-	// EnqueueHanded is an enqueue with an Identity (receipt.go). Since level 9.
-	EnqueueHanded OpKind = 0x17
+	// EnqueueHandover is an enqueue with an Identity (receipt.go). Since level 9.
+	EnqueueHandover OpKind = 0x17
 	// EnqueueClaimed is an enqueue with an mq.Claim (claim.go). Since level 11.
 	EnqueueClaimed OpKind = 0x18
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
@@ -38,7 +38,7 @@ func (k OpKind) isEnqueue() bool { return k == Enqueue || k.hasGuard() || k == E
 
 // hasGuard reports whether the payload starts with an enqueueGuard.
 func (k OpKind) hasGuard() bool {
-	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHanded || k == EnqueueClaimed
+	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHandover || k == EnqueueClaimed
 }
 
 // Op is one operation of a batch, decoded in place.
@@ -135,7 +135,7 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 		}
 		op := Op{Kind: OpKind(opcode)}
 		switch op.Kind {
-		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded, EnqueueClaimed:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueClaimed:
 			e, guard, err := parseAnyEnqueue(op.Kind, payload)
 			if err != nil {
 				return ops, err
@@ -192,7 +192,7 @@ func checkOpsForApply(ops []byte) error {
 			return err
 		}
 		switch OpKind(opcode) {
-		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHanded, EnqueueClaimed:
+		case Enqueue, EnqueueOnce, EnqueueFenced, EnqueueHandover, EnqueueClaimed:
 			_, _, err = parseAnyEnqueue(OpKind(opcode), payload)
 		case EnqueuePart:
 			_, err = parseContentPart(payload)

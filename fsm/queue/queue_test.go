@@ -386,7 +386,7 @@ func TestApplyMalformedRefusals(t *testing.T) {
 		"queues out of order": {{1, 2, false}, {1, 1, false}},
 	} {
 		s := New()
-		err := s.Apply(term, AppendRefusing(AppendEntry(nil, term, 0), o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
+		err := s.Apply(term, AppendRefusalBatch(AppendEntry(nil, term, 0), o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
 		if err == nil || len(s.Queues()) != 0 {
 			t.Errorf("%s: applied, %v", name, err)
 		}
@@ -410,7 +410,7 @@ func TestRefusalRetention(t *testing.T) {
 	for seq := range uint64(n) {
 		// Batches without refusals do not count towards the limit.
 		apply(t, s,
-			AppendRefusing(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueueOps(3, 1)),
+			AppendRefusalBatch(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueueOps(3, 1)),
 			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueueOps(1, 1)))
 	}
 	for seq := range uint64(n) {
@@ -455,7 +455,7 @@ func TestRestoreVersion1(t *testing.T) {
 	if got := s.AppendTo(nil); !bytes.Equal(got, old) {
 		t.Errorf("snapshot without refusals = %x, want the version 1 bytes", got)
 	}
-	apply(t, s, AppendRefusing(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
+	apply(t, s, AppendRefusalBatch(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
 	if got := s.AppendTo(nil); got[0] != 2 {
 		t.Errorf("version = %d, want 2", got[0])
 	}
@@ -463,8 +463,8 @@ func TestRestoreVersion1(t *testing.T) {
 
 func TestRestoreCorruptSnapshotWithNotes(t *testing.T) {
 	s := New()
-	apply(t, s, AppendRefusing(nil, Origin{1, 1, 1}, []Refusal{{0, 0, true}, {2, 0, true}, {2, 1, false}}, enqueueOps(1500, 1, 2)),
-		AppendReturn(nil, 1, []Returned{{1, 1, 1, 2, 0}, {1, 1400, 0, 1, 0}}), AppendReturnLater(nil, 1, []Returned{{1, 3, 0, 1, 9}, {1, 1300, 0, 1, 1 << 50}}))
+	apply(t, s, AppendRefusalBatch(nil, Origin{1, 1, 1}, []Refusal{{0, 0, true}, {2, 0, true}, {2, 1, false}}, enqueueOps(1500, 1, 2)),
+		AppendReturn(nil, 1, []Returned{{1, 1, 1, 2, 0}, {1, 1400, 0, 1, 0}}), AppendReturnDelayed(nil, 1, []Returned{{1, 3, 0, 1, 9}, {1, 1300, 0, 1, 1 << 50}}))
 	good := s.AppendTo(nil)
 	for n := range good {
 		if New().Restore(good[:n]) == nil {
@@ -508,7 +508,7 @@ func TestRefusedContentNotLogged(t *testing.T) {
 		{[]Refusal{{1, 0, true}}, 2},
 		{[]Refusal{{0, 0, true}, {0, 1, false}, {1, 0, false}}, 1},
 	} {
-		part := AppendRefusing(nil, Origin{1, 1, 1}, c.refusals, ops)
+		part := AppendRefusalBatch(nil, Origin{1, 1, 1}, c.refusals, ops)
 		if got := bytes.Count(part, content); got != c.contents {
 			t.Errorf("%v: %d contents in the entry, want %d", c.refusals, got, c.contents)
 		}

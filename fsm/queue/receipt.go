@@ -175,11 +175,11 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 	return b
 }
 
-// AppendEnqueueHanded appends an enqueue of a message that another group hands over. id has
+// AppendEnqueueHandover appends an enqueue of a message that another group hands over. id has
 // one After for each queue. windows, which may be empty, are as for AppendEnqueueOnce.
 //
 //	uvarint len | ...: identity | the payload of an EnqueueFenced
-func AppendEnqueueHanded(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
+func AppendEnqueueHandover(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	head := appendWindows(id.appendTo(nil), nowMs, windows, true)
-	return appendGuarded(dst, EnqueueHanded, head, queues, flags, priority, expiryMs, content)
+	return appendGuarded(dst, EnqueueHandover, head, queues, flags, priority, expiryMs, content)
 }

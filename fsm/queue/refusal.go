@@ -30,20 +30,20 @@ type refusedBatch struct {
 	sum   uint64
 }
 
-// AppendRefusing is like AppendBatch, but some queues refuse some of the messages. refusals must be sorted by
+// AppendRefusalBatch is like AppendBatch, but some queues refuse some of the messages. refusals must be sorted by
 // Message and then Queue, without duplicates. A message that no queue accepts is replaced by a placeholder,
 // so refused content does not grow the log.
 //
 // If Refusal.Bury is set, the queue still records the message's exchange deduplication keys, and therefore
 // discards the publisher's retry. Replicas below feature level 12 behave this way, and their logs must replay
 // unchanged.
-func AppendRefusing(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
+func AppendRefusalBatch(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	return appendRefusalBatch(dst, partRefusalBatch, o, refusals, ops)
 }
 
-// AppendRefusingKeyless is like AppendRefusing, but records no exchange keys for a buried message. It needs
+// AppendRefusalBatchNoKeys is like AppendRefusalBatch, but records no exchange keys for a buried message. It needs
 // feature level 12.
-func AppendRefusingKeyless(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
+func AppendRefusalBatchNoKeys(dst []byte, o Origin, refusals []Refusal, ops []byte) []byte {
 	return appendRefusalBatch(dst, partRefusalBatchNoKeys, o, refusals, ops)
 }
 
@@ -245,8 +245,8 @@ func (n *node) refusedSpansOf(seq uint64) []Span {
 	return nil
 }
 
-// Seen reports whether a batch was applied, or will never be.
-func (s *State) Seen(o Origin) bool {
+// HasSeenBatch reports whether a batch was applied, or will never be.
+func (s *State) HasSeenBatch(o Origin) bool {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.number == o.Node {
 			return o.Incarnation < n.incarnation || o.Incarnation == n.incarnation && o.Seq <= n.lastBatch

@@ -18,12 +18,12 @@ import (
 type Step uint8
 
 const (
-	Expect Step = 0x2D // discards any earlier copy and prepares for the queue's arrival
-	Place  Step = 0x2E // messages: {uvarint seq distance | u8 flags | u8 priority | varint ExpiryMs | uvarint len | content}*
-	Arrive Step = 0x2F // the output of AppendQueue; activates the queue
-	Away   Step = 0x30 // freezes the queue; effective only in the term in which it was decided
-	Back   Step = 0x31 // unfreezes the queue after a failed attempt
-	Left   Step = 0x32 // discards the local copy; the queue stays frozen, so late enqueues are refused
+	StepPrepare  Step = 0x2D // discards any earlier copy and prepares for the queue's arrival
+	StepCopy     Step = 0x2E // messages: {uvarint seq distance | u8 flags | u8 priority | varint ExpiryMs | uvarint len | content}*
+	StepActivate Step = 0x2F // the output of AppendQueue; activates the queue
+	StepFreeze   Step = 0x30 // freezes the queue; effective only in the term in which it was decided
+	StepUnfreeze Step = 0x31 // unfreezes the queue after a failed attempt
+	StepDiscard  Step = 0x32 // discards the local copy; the queue stays frozen, so late enqueues are refused
 )
 
 // phase is the relocation state of a queue.
@@ -53,9 +53,9 @@ func AppendStep(dst []byte, step Step, q mq.QueueID, attempt uint64, payload []b
 	return append(dst, payload...)
 }
 
-// AppendPlaced appends one message of a StepCopy. last is the seq of the previous message, or 0 for the
+// AppendCopiedMessage appends one message of a StepCopy. last is the seq of the previous message, or 0 for the
 // first.
-func AppendPlaced(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs int64, content []byte) []byte {
+func AppendCopiedMessage(dst []byte, last, seq mq.Seq, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(seq-last)), flags, priority)
 	dst = binary.AppendUvarint(binary.AppendVarint(dst, expiryMs), uint64(len(content)))
 	return append(dst, content...)
@@ -99,11 +99,11 @@ func CheckStep(part []byte) (r RelocationResult, err error) {
 		return r, errStep
 	}
 	opcode, payload, rest, err := nextPart(part)
-	if err != nil || len(rest) > 0 || Step(opcode) < Expect || Step(opcode) > Left {
+	if err != nil || len(rest) > 0 || Step(opcode) < StepPrepare || Step(opcode) > StepDiscard {
 		return r, errStep
 	}
 	x, err := parseStep(Step(opcode), payload)
-	if Step(opcode) == Place && err == nil { // later readers rely on valid content
+	if Step(opcode) == StepCopy && err == nil { // later readers rely on valid content
 		for m, b := (copiedMessage{}), x.payload; len(b) > 0 && err == nil; {
 			if b = m.next(b); !validContent(m.content) {
 				err = errStep
@@ -133,13 +133,13 @@ func parseStep(kind Step, b []byte) (x step, err error) {
 	switch {
 	case b == nil || attempt == 0:
 		return x, errStep
-	case kind == Place:
+	case kind == StepCopy:
 		for m := (copiedMessage{}); len(b) > 0; {
 			if b = m.next(b); b == nil {
 				return x, errStep
 			}
 		}
-	case kind == Arrive:
+	case kind == StepActivate:
 		x.finalState, err = restoreQueue(b)
 		if err != nil || x.finalState.id != x.queue {
 			return x, errStep
@@ -193,41 +193,41 @@ func restoreQueue(b []byte) (*Queue, error) {
 func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 	x, _ := parseStep(kind, payload)
 	switch { // the two groups may differ in whether they count removals
-	case kind == Arrive && x.payload[0] >= snapshotVersionCounting:
+	case kind == StepActivate && x.payload[0] >= snapshotVersionCounting:
 		s.startCounting()
-	case kind == Arrive && s.countsRemovals:
+	case kind == StepActivate && s.countsRemovals:
 		x.finalState.startCounting()
 	}
 	q, done := s.Queue(x.queue), false
-	if q == nil && kind == Away { // it never had a message
+	if q == nil && kind == StepFreeze { // it never had a message
 		q = s.ensureQueue(x.queue)
 	}
 	switch {
-	case kind == Expect && (q == nil || q.Attempt() < x.attempt):
+	case kind == StepPrepare && (q == nil || q.Attempt() < x.attempt):
 		if q != nil {
 			s.delete(x.queue, fx)
 		}
 		q = s.ensureQueue(x.queue)
 		q.ensureExtra().attempt, q.phase, done = x.attempt, phaseArriving, true
 	case q == nil || q.Attempt() > x.attempt:
-	case kind == Away:
+	case kind == StepFreeze:
 		if done = q.phase == phaseResident && q.Attempt() < x.attempt && !q.HasHandovers() || q.phase == phaseFrozen; done {
 			s.markDirty(q)
 			q.ensureExtra().attempt, q.phase = x.attempt, phaseFrozen
 		}
 	case q.Attempt() < x.attempt:
-	case kind == Expect:
+	case kind == StepPrepare:
 		done = q.phase == phaseArriving
-	case kind == Place:
+	case kind == StepCopy:
 		done = q.phase == phaseArriving && s.addCopiedMessages(q, x.payload, fx)
-	case kind == Arrive:
+	case kind == StepActivate:
 		done = q.phase == phaseResident || q.phase == phaseArriving && s.completeArrival(q, x.finalState, fx)
-	case kind == Back && q.phase == phaseFrozen:
+	case kind == StepUnfreeze && q.phase == phaseFrozen:
 		s.markDirty(q)
 		q.phase, done = phaseResident, true
-	case kind == Back:
+	case kind == StepUnfreeze:
 		done = q.phase == phaseResident
-	case kind == Left:
+	case kind == StepDiscard:
 		s.markDirty(q)
 		q.phase = phaseFrozen
 		q.settle(1, q.lastSeq, &s.bitmaps, fx)
@@ -330,11 +330,11 @@ func (q *Queue) Attempt() uint64 {
 	return q.extra.attempt
 }
 
-// Away reports whether the queue is in another group, or about to be.
-func (q *Queue) Away() bool { return q.phase == phaseFrozen }
+// IsFrozen reports whether the queue is in another group, or about to be.
+func (q *Queue) IsFrozen() bool { return q.phase == phaseFrozen }
 
-// Arriving reports whether the queue is still being copied to this group.
-func (q *Queue) Arriving() bool { return q.phase == phaseArriving }
+// IsArriving reports whether the queue is still being copied to this group.
+func (q *Queue) IsArriving() bool { return q.phase == phaseArriving }
 
 // EachRelocated calls f for every queue that has had a relocation attempt.
 func (s *State) EachRelocated(f func(q *Queue)) {
@@ -345,8 +345,8 @@ func (s *State) EachRelocated(f func(q *Queue)) {
 	}
 }
 
-// IsBare reports whether the queue has no messages, windows, receipts or claims.
-func (q *Queue) IsBare() bool {
+// HasNoContent reports whether the queue has no messages, windows, receipts or claims.
+func (q *Queue) HasNoContent() bool {
 	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 

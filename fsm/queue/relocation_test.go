@@ -15,7 +15,7 @@ import (
 func copyPayload(s *State, id mq.QueueID, from mq.Seq) (payload []byte) {
 	last := mq.Seq(0)
 	for seq, ok := s.Queue(id).Next(from); ok; seq, ok = s.Queue(id).Next(seq + 1) {
-		payload = AppendPlaced(payload, last, seq, 1, 2, 3, mq.NewContent("", "q", nil, 0))
+		payload = AppendCopiedMessage(payload, last, seq, 1, 2, 3, mq.NewContent("", "q", nil, 0))
 		last = seq
 	}
 	return payload
@@ -62,19 +62,19 @@ func TestRelocationPreservesQueue(t *testing.T) {
 			}
 		}
 		mutateSource(3000)
-		applyStep(t, dest, Expect, 9, nil)
+		applyStep(t, dest, StepPrepare, 9, nil)
 		if source.Queue(1) != nil {
-			applyStep(t, dest, Place, 9, copyPayload(source, 1, 0))
+			applyStep(t, dest, StepCopy, 9, copyPayload(source, 1, 0))
 		}
 		if rapid.Bool().Draw(t, "restart") {
 			dest = snapshotRoundTrip(t, dest)
 		}
 		mutateSource(1500) // during the copy
-		applyStep(t, source, Away, 9, nil)
-		applyStep(t, dest, Place, 9, copyPayload(source, 1, dest.Queue(1).Last()+1))
+		applyStep(t, source, StepFreeze, 9, nil)
+		applyStep(t, dest, StepCopy, 9, copyPayload(source, 1, dest.Queue(1).Last()+1))
 		b := source.AppendQueue(nil, 1, math.MaxUint64)
 		copiedSeqs := liveSeqs(dest, 1)
-		fx := apply(t, dest, stepPart(Arrive, 9, b))
+		fx := apply(t, dest, stepPart(StepActivate, 9, b))
 		if !fx.Relocations[0].Done || !bytes.Equal(dest.AppendQueue(nil, 1, math.MaxUint64), b) {
 			t.Fatalf("relocated queue differs: %+v", fx.Relocations)
 		}
@@ -107,7 +107,7 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	before := liveSeqs(s, 1)
-	applyStep(t, s, Away, 9, nil)
+	applyStep(t, s, StepFreeze, 9, nil)
 	fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2}, append(enqueueOps(2, 2, 1), AppendSettle(nil, 1, 1, 2)...)),
 		AppendDrop(nil, 1, 3, 3), AppendPurge(nil, 1, 5, nil, 1), AppendReserve(nil, 1, 4), AppendReturn(nil, 1, []Returned{{Seq: 4, Failed: 1, Acquired: 1}}),
 		AppendMove(nil, 1, []byte("x"), []mq.Seq{4}))
@@ -121,7 +121,7 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 		t.Error("another queue did not get its messages")
 	}
 	for range 2 { // StepUnfreeze is idempotent
-		if !applyStep(t, s, Back, 9, nil) {
+		if !applyStep(t, s, StepUnfreeze, 9, nil) {
 			t.Error("Back failed")
 		}
 	}
@@ -134,10 +134,10 @@ func TestFreezeIgnoredInLaterTerm(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(5, 1)))
 	var fx Effects
-	if err := s.Apply(term, append(AppendEntry(nil, term-1, 0), stepPart(Away, 9, nil)...), &fx); err != nil || len(fx.Relocations) > 0 {
+	if err := s.Apply(term, append(AppendEntry(nil, term-1, 0), stepPart(StepFreeze, 9, nil)...), &fx); err != nil || len(fx.Relocations) > 0 {
 		t.Errorf("got %+v, %v", fx.Relocations, err)
 	}
-	if s.Queue(1).Away() {
+	if s.Queue(1).IsFrozen() {
 		t.Error("Away from an earlier term froze the queue")
 	}
 }
@@ -152,13 +152,13 @@ func TestStaleAttemptIgnored(t *testing.T) {
 		payload  []byte
 		wantDone bool
 	}{
-		{Expect, 7, nil, true}, {Place, 7, messages, true}, {Place, 7, messages, true},
-		{Expect, 8, nil, true},
-		{Place, 7, messages, false}, {Arrive, 7, finalState, false}, {Expect, 7, nil, false},
-		{Arrive, 8, finalState, false}, // its messages are missing
-		{Place, 8, messages, true}, {Arrive, 8, finalState, true}, {Arrive, 8, finalState, true},
-		{Expect, 8, nil, false}, {Place, 8, messages, false}, {Away, 8, nil, false}, {Away, 9, nil, true}, {Away, 9, nil, true}, {Arrive, 8, finalState, false},
-		{Left, 8, nil, false}, {Left, 9, nil, true}, {Back, 8, nil, false},
+		{StepPrepare, 7, nil, true}, {StepCopy, 7, messages, true}, {StepCopy, 7, messages, true},
+		{StepPrepare, 8, nil, true},
+		{StepCopy, 7, messages, false}, {StepActivate, 7, finalState, false}, {StepPrepare, 7, nil, false},
+		{StepActivate, 8, finalState, false}, // its messages are missing
+		{StepCopy, 8, messages, true}, {StepActivate, 8, finalState, true}, {StepActivate, 8, finalState, true},
+		{StepPrepare, 8, nil, false}, {StepCopy, 8, messages, false}, {StepFreeze, 8, nil, false}, {StepFreeze, 9, nil, true}, {StepFreeze, 9, nil, true}, {StepActivate, 8, finalState, false},
+		{StepDiscard, 8, nil, false}, {StepDiscard, 9, nil, true}, {StepUnfreeze, 8, nil, false},
 	} {
 		if got := applyStep(t, s, x.kind, x.attempt, x.payload); got != x.wantDone {
 			t.Errorf("step %#x of attempt %d: done is %v", x.kind, x.attempt, got)
@@ -176,7 +176,7 @@ func TestCheckStep(t *testing.T) {
 	s := New()
 	apply(t, s, AppendBatch(nil, Origin{1, 1, 1}, enqueueOps(3, 1)))
 	for _, part := range [][]byte{
-		stepPart(Expect, 7, nil), stepPart(Place, 7, copyPayload(s, 1, 0)), stepPart(Arrive, 7, s.AppendQueue(nil, 1, math.MaxUint64)),
+		stepPart(StepPrepare, 7, nil), stepPart(StepCopy, 7, copyPayload(s, 1, 0)), stepPart(StepActivate, 7, s.AppendQueue(nil, 1, math.MaxUint64)),
 	} {
 		if r, err := CheckStep(part); err != nil || r.Queue != 1 || r.Attempt != 7 {
 			t.Errorf("got %+v, %v", r, err)
@@ -190,7 +190,7 @@ func TestCheckStep(t *testing.T) {
 			t.Error("CheckStep accepted a trailing byte")
 		}
 	}
-	for _, part := range [][]byte{AppendDelete(nil, 1), stepPart(Expect, 0, nil), stepPart(Place, 7, AppendPlaced(nil, 0, 1, 0, 0, 0, []byte{1})), AppendStep(nil, Arrive, 2, 7, s.AppendQueue(nil, 1, math.MaxUint64))} {
+	for _, part := range [][]byte{AppendDelete(nil, 1), stepPart(StepPrepare, 0, nil), stepPart(StepCopy, 7, AppendCopiedMessage(nil, 0, 1, 0, 0, 0, []byte{1})), AppendStep(nil, StepActivate, 2, 7, s.AppendQueue(nil, 1, math.MaxUint64))} {
 		if _, err := CheckStep(part); err == nil {
 			t.Errorf("CheckStep accepted %x", part)
 		}
@@ -199,9 +199,9 @@ func TestCheckStep(t *testing.T) {
 
 func TestCopyRejectsHugeSeqGap(t *testing.T) {
 	s := New()
-	applyStep(t, s, Expect, 9, nil)
-	hugeGap := AppendPlaced(AppendPlaced(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
-	if applyStep(t, s, Place, 9, hugeGap) {
+	applyStep(t, s, StepPrepare, 9, nil)
+	hugeGap := AppendCopiedMessage(AppendCopiedMessage(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
+	if applyStep(t, s, StepCopy, 9, hugeGap) {
 		t.Error("Place accepted a seq gap above chunksMax")
 	}
 	if err := s.Audit(); err != nil {

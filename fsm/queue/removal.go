@@ -25,8 +25,8 @@ type Removed struct {
 	Count uint64
 }
 
-// AppendCount appends a part that starts counting. It is idempotent.
-func AppendCount(dst []byte) []byte { return append(dst, partStartCounting, 0) }
+// AppendStartCounting appends a part that starts counting. It is idempotent.
+func AppendStartCounting(dst []byte) []byte { return append(dst, partStartCounting, 0) }
 
 // AppendRemove appends the leader's removal of first..last. Messages that are not live are
 // ignored, so it may be applied twice.
@@ -45,8 +45,8 @@ func parseRemove(b []byte) (r Range, reason mq.Removal, err error) {
 	return r, mq.Removal(b[0]), err
 }
 
-// Counting reports whether the log has had an operation of feature level 9.
-func (s *State) Counting() bool { return s.countsRemovals }
+// IsCountingRemovals reports whether the log has had an operation of feature level 9.
+func (s *State) IsCountingRemovals() bool { return s.countsRemovals }
 
 func (s *State) startCounting() {
 	if s.countsRemovals {

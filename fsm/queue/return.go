@@ -13,9 +13,9 @@ func AppendReturn(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturn, q, returned)
 }
 
-// AppendReturnLater is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
+// AppendReturnDelayed is like AppendReturn, but also replaces each message's due time, possibly with 0 (see
 // Queue.DueTime). AppendReturn leaves the due time unchanged.
-func AppendReturnLater(dst []byte, q mq.QueueID, returned []Returned) []byte {
+func AppendReturnDelayed(dst []byte, q mq.QueueID, returned []Returned) []byte {
 	return appendReturn(dst, partReturnDelayed, q, returned)
 }
 

@@ -112,8 +112,8 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 				m, _ := parseMove(payload, opcode == partMove)
 				s.applyMove(m, opcode == partMove, fx)
 			}
-		case byte(Expect), byte(Place), byte(Arrive), byte(Away), byte(Back), byte(Left):
-			if Step(opcode) != Away || decidedTerm == term {
+		case byte(StepPrepare), byte(StepCopy), byte(StepActivate), byte(StepFreeze), byte(StepUnfreeze), byte(StepDiscard):
+			if Step(opcode) != StepFreeze || decidedTerm == term {
 				s.applyRelocationStep(Step(opcode), payload, fx)
 			}
 		}

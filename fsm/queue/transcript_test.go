@@ -131,7 +131,7 @@ func encodePart(t *testing.T, part string) []byte {
 			refusals = append(refusals, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), bury})
 		}
 		o, ops := parseBatchLine(t, strings.Replace(part, f[1], "", 1))
-		return AppendRefusing(nil, o, refusals, ops)
+		return AppendRefusalBatch(nil, o, refusals, ops)
 	case "enq":
 		return AppendEnqueue(nil, parseNumbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
 	case "settle":
@@ -146,7 +146,7 @@ func encodePart(t *testing.T, part string) []byte {
 		r := parseReturns(t, 0, "0="+f[1])[0]
 		return AppendHistory(nil, DeliveryHistory{Delivered: true, Failed: r.Failed, Acquired: r.Acquired, DueMs: r.DueMs})
 	case "later":
-		return AppendReturnLater(nil, q(), parseReturns(t, q(), f[2]))
+		return AppendReturnDelayed(nil, q(), parseReturns(t, q(), f[2]))
 	case "reserve":
 		return AppendReserve(nil, q(), mq.Seq(parseNumber(t, f[2])))
 	case "purge":
@@ -160,7 +160,7 @@ func encodePart(t *testing.T, part string) []byte {
 	case "move":
 		return AppendMove(nil, q(), []byte(f[3]), parseNumbers[mq.Seq](t, f[2]))
 	case "stay":
-		return AppendStay(nil, q(), parseNumbers[mq.Seq](t, f[2]))
+		return AppendCancelMove(nil, q(), parseNumbers[mq.Seq](t, f[2]))
 	}
 	t.Fatalf("unknown command %q", part)
 	return nil

@@ -229,8 +229,8 @@ func (guard *enqueueGuard) keepsKeyOfBuried(w *Window) bool {
 	return w.ID != OwnWindow && !guard.hasClaim() && (w.Term != 0 || !guard.omitBuriedKeys)
 }
 
-// Claimed reports whether the operation's message was published by a link with an mq.Claim.
-func (op *Op) Claimed() bool { return op.guard != nil && op.guard.hasClaim() }
+// HasClaim reports whether the operation's message was published by a link with an mq.Claim.
+func (op *Op) HasClaim() bool { return op.guard != nil && op.guard.hasClaim() }
 
 // AlreadyAccepted reports whether the queue has accepted the message of op before, from another group or from
 // a link.
@@ -273,12 +273,12 @@ func (q *Queue) addWindow(w *window) {
 	q.ensureExtra().windows = windows
 }
 
-// enqueueGuard is the deduplication header of an EnqueueOnce, EnqueueFenced, EnqueueHanded or EnqueueClaimed.
+// enqueueGuard is the deduplication header of an EnqueueOnce, EnqueueFenced, EnqueueHandover or EnqueueClaimed.
 type enqueueGuard struct {
 	nowMs          int64
 	windows        []byte    // encoded and validated
 	hasTerms       bool      // the windows include terms
-	identity       *Identity // of an EnqueueHanded
+	identity       *Identity // of an EnqueueHandover
 	claim          mq.Claim  // of an EnqueueClaimed
 	omitBuriedKeys bool      // its batch is a partRefusalBatchNoKeys
 }
@@ -353,7 +353,7 @@ var errGuard = errors.New("enqueue once is malformed")
 func parseGuard(b []byte, kind OpKind) (guard enqueueGuard, rest []byte, err error) {
 	guard.hasTerms = kind != EnqueueOnce
 	switch kind {
-	case EnqueueHanded:
+	case EnqueueHandover:
 		guard.identity, b = parseIdentity(b)
 	case EnqueueClaimed:
 		b = parseClaim(b, &guard.claim)

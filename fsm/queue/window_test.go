@@ -291,10 +291,10 @@ func TestBuriedMessageKeys(t *testing.T) {
 		window      Window
 		wantKeyKept bool
 	}{
-		"exchange window":            {AppendRefusingKeyless, exchange, false},
-		"own window":                 {AppendRefusingKeyless, Window{ID: OwnWindow}, false},
-		"source group window":        {AppendRefusingKeyless, source, true},
-		"exchange window, older log": {AppendRefusing, exchange, true},
+		"exchange window":            {AppendRefusalBatchNoKeys, exchange, false},
+		"own window":                 {AppendRefusalBatchNoKeys, Window{ID: OwnWindow}, false},
+		"source group window":        {AppendRefusalBatchNoKeys, source, true},
+		"exchange window, older log": {AppendRefusalBatch, exchange, true},
 	} {
 		l := &dedupLog{t: t, s: New(), seq: 1}
 		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))

@@ -5,8 +5,8 @@ import (
 	"warren/mq"
 )
 
-// Imported is the progress of a restore into a stream.
-type Imported struct {
+// ImportProgress is the progress of a restore into a stream.
+type ImportProgress struct {
 	Source uint64 // identifies the backup, and the stream in it
 	Steps  uint64 // the number of parts imported
 	Next   uint64 // the stream's next offset after the last imported part
@@ -18,12 +18,12 @@ func Import(buf []byte, source uint64, p Part) mq.Content {
 	return p.Append(fields.AppendUint(beginCommand(buf, commandImport), source))
 }
 
-// Imported returns the progress of the stream's restore. It is zero if there has been none.
-func (st *Stream) Imported() Imported { return st.importProgress }
+// ImportProgress returns the progress of the stream's restore. It is zero if there has been none.
+func (st *Stream) ImportProgress() ImportProgress { return st.importProgress }
 
-// Admits reports whether a stream with this progress and the given next offset can import more parts of
+// CanImport reports whether a stream with this progress and the given next offset can import more parts of
 // source. It can only if all messages of the stream came from source. Retention does not affect the result.
-func (i Imported) Admits(source, next uint64) bool {
+func (i ImportProgress) CanImport(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }
 
@@ -31,7 +31,7 @@ func (i Imported) Admits(source, next uint64) bool {
 // earlier part is in the stream, once and at its original offsets, despite retries, lost commands and
 // concurrent publishes.
 func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
-	if !st.importProgress.Admits(source, st.nextOffset) || p.Step != st.importProgress.Steps {
+	if !st.importProgress.CanImport(source, st.nextOffset) || p.Step != st.importProgress.Steps {
 		return
 	}
 	if p.Chunk == nil {
@@ -39,7 +39,7 @@ func (st *Stream) importPart(at LogEntry, source uint64, p Part, fx *Effects) {
 	} else if !st.importChunk(at, p, fx) {
 		return
 	}
-	st.importProgress = Imported{Source: source, Steps: p.Step + 1, Next: st.nextOffset}
+	st.importProgress = ImportProgress{Source: source, Steps: p.Step + 1, Next: st.nextOffset}
 }
 
 func (st *Stream) importChunk(at LogEntry, p Part, fx *Effects) bool {

@@ -77,8 +77,8 @@ func TestImportAcceptsOnlyNextStep(t *testing.T) {
 				t.Fatal(name, err)
 			}
 		}
-		if st := g.Stream(1); st.Imported().Steps != tt.wantSteps || st.Stats().Next != tt.wantNext {
-			t.Errorf("%s: %+v, next offset %d", name, st.Imported(), st.Stats().Next)
+		if st := g.Stream(1); st.ImportProgress().Steps != tt.wantSteps || st.Stats().Next != tt.wantNext {
+			t.Errorf("%s: %+v, next offset %d", name, st.ImportProgress(), st.Stats().Next)
 		}
 	}
 }

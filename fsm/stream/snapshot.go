@@ -58,7 +58,7 @@ func Restore(b []byte) (*State, error) {
 	for n := p.Count(); n > 0 && p.Err() == nil; n-- {
 		st := &Stream{id: mq.QueueID(p.Uint()), config: readConfig(&p), nextOffset: p.Uint(), lastChunk: p.Uint()}
 		st.restoreSegments(&p)
-		st.importProgress = Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+		st.importProgress = ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 		st.publishers.restore(&p)
 		st.offsets.restore(&p)
 		if s.byID[st.id] != nil {

@@ -58,7 +58,7 @@ type Stream struct {
 	bytes          int64        // of all segments
 	publishers     nameTable    // the highest publishing ID of each reference
 	offsets        nameTable
-	importProgress Imported
+	importProgress ImportProgress
 
 	// The open chunk, to which messages of the same log entry are appended. It is not part of the state.
 	openIndex uint64 // index of that log entry

@@ -246,7 +246,7 @@ func PreviewPolicy(v *meta.View, op meta.Op) (policyChanges []PolicyChange, err 
 			before, after = old.OperatorPolicy(), q.OperatorPolicy()
 		}
 		if before != after {
-			changes := argumentChanges(old.Effective(), q.Effective())
+			changes := argumentChanges(old.EffectiveArgs(), q.EffectiveArgs())
 			changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key == "x-"+exchangePolicyKey })
 			policyChanges = append(policyChanges, PolicyChange{"queue", q.Name, policyName(before), policyName(after), changes})
 		}
@@ -256,7 +256,7 @@ func PreviewPolicy(v *meta.View, op meta.Op) (policyChanges []PolicyChange, err 
 		if old.Policy() == x.Policy() {
 			continue
 		}
-		changes := argumentChanges(old.Effective(), x.Effective())
+		changes := argumentChanges(old.EffectiveArgs(), x.EffectiveArgs())
 		changes = slices.DeleteFunc(changes, func(a ArgumentChange) bool { return a.Key != exchangePolicyKey })
 		if len(changes) > 0 {
 			policyChanges = append(policyChanges, PolicyChange{"exchange", x.Name, policyName(old.Policy()), policyName(x.Policy()), changes})

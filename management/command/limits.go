@@ -145,7 +145,7 @@ func (t *task) setVHostLimits(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.putLimits(ctx, meta.VHostLimits(t.VHost), limits)
+	return t.putLimits(ctx, meta.VHostLimitsSetting(t.VHost), limits)
 }
 
 // setUserLimits sets a user's limits. Omitted limits keep their values, as in RabbitMQ.
@@ -154,7 +154,7 @@ func (t *task) setUserLimits(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	setting, limits := meta.UserLimits(t.arg(0)), map[string]int64{}
+	setting, limits := meta.UserLimitsSetting(t.arg(0)), map[string]int64{}
 	maps.Copy(limits, t.storedLimits(setting))
 	maps.Copy(limits, newLimits)
 	return t.putLimits(ctx, setting, limits)
@@ -178,12 +178,12 @@ func (t *task) storedLimits(setting string) (out map[string]int64) {
 }
 
 func (t *task) clearVHostLimits(ctx context.Context) (api.Reply, error) {
-	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.VHostLimits(t.VHost)}, "limits of vhost '"+t.VHost+"'")
+	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.VHostLimitsSetting(t.VHost)}, "limits of vhost '"+t.VHost+"'")
 }
 
 // clearUserLimits removes one limit of a user, or "all".
 func (t *task) clearUserLimits(ctx context.Context) (api.Reply, error) {
-	setting := meta.UserLimits(t.arg(0))
+	setting := meta.UserLimitsSetting(t.arg(0))
 	remaining := t.storedLimits(setting)
 	delete(remaining, t.arg(1))
 	if t.arg(1) == "all" || len(remaining) == 0 {
@@ -202,7 +202,7 @@ func (t *task) listVHostLimits(context.Context) (r api.Reply, err error) {
 		}
 	}
 	for v := range t.view.VHosts() {
-		text, ok := t.view.Setting(meta.VHostLimits(v.Name))
+		text, ok := t.view.Setting(meta.VHostLimitsSetting(v.Name))
 		if ok && (global || v.Name == t.VHost) {
 			r.Rows = append(r.Rows, api.Row{"vhost": v.Name, "limits": text})
 		}
@@ -222,7 +222,7 @@ func (t *task) listUserLimits(context.Context) (r api.Reply, err error) {
 		}
 	}
 	for u := range t.view.Users() {
-		text, ok := t.view.Setting(meta.UserLimits(u.Name))
+		text, ok := t.view.Setting(meta.UserLimitsSetting(u.Name))
 		if ok && (user == "" || u.Name == user) {
 			r.Rows = append(r.Rows, api.Row{"user": u.Name, "limits": text})
 		}

@@ -71,11 +71,11 @@ func (t *task) setGlobalParameter(ctx context.Context) (api.Reply, error) {
 	if !json.Valid([]byte(t.arg(1))) {
 		return api.Reply{}, api.Refused(api.ExitUnavailable, "Could not parse JSON document: %s", t.arg(1))
 	}
-	return t.commitChange(ctx, meta.SettingPut{Name: meta.GlobalParameter(t.arg(0)), Value: t.arg(1)})
+	return t.commitChange(ctx, meta.SettingPut{Name: meta.GlobalParameterSetting(t.arg(0)), Value: t.arg(1)})
 }
 
 func (t *task) clearGlobalParameter(ctx context.Context) (api.Reply, error) {
-	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.GlobalParameter(t.arg(0))}, "global parameter '"+t.arg(0)+"'")
+	return t.commitRemoval(ctx, meta.SettingDelete{Name: meta.GlobalParameterSetting(t.arg(0))}, "global parameter '"+t.arg(0)+"'")
 }
 
 func (t *task) listGlobalParameters(context.Context) (r api.Reply, err error) {
@@ -123,7 +123,7 @@ func (t *task) setParameter(ctx context.Context) (api.Reply, error) {
 	if err != nil {
 		return api.Reply{}, err
 	}
-	return t.putLimits(ctx, meta.VHostLimits(t.VHost), limits)
+	return t.putLimits(ctx, meta.VHostLimitsSetting(t.VHost), limits)
 }
 
 func (t *task) clearParameter(ctx context.Context) (api.Reply, error) {
@@ -137,7 +137,7 @@ func (t *task) clearParameter(ctx context.Context) (api.Reply, error) {
 }
 
 func (t *task) listParameters(context.Context) (r api.Reply, err error) {
-	if text, ok := t.view.Setting(meta.VHostLimits(t.VHost)); ok {
+	if text, ok := t.view.Setting(meta.VHostLimitsSetting(t.VHost)); ok {
 		r.Rows = append(r.Rows, api.Row{"component": definitions.LimitsComponent, "name": definitions.LimitsName, "value": text})
 	}
 	for _, p := range definitions.Links(t.view.Unfiltered(), t.VHost) {

@@ -231,7 +231,7 @@ func queueRow(q *meta.Queue) api.Row {
 	row := api.Row{
 		"name": q.Name, "vhost": q.VHost, "durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive,
 		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": policyName(q.Policy()), "operator_policy": policyName(q.OperatorPolicy()),
-		"effective_policy_definition": string(api.Properties(q.FromPolicies())),
+		"effective_policy_definition": string(api.Properties(q.PolicyValues())),
 	}
 	if _, local := q.Group.Local(); !local {
 		row["group"] = uint64(q.Group)

@@ -26,7 +26,7 @@ func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
 	mustImport(t, n, `{"vhosts":[{"name":"/","default_queue_type":"quorum"}],
 		"policies":[{"name":"p","pattern":"","definition":{"max-length":"5","expires":9.0}}],
 		"queues":[{"name":"q","arguments":{"x-max-length":"5"}}]}`)
-	if got, want := strings.Join(n.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
+	if got, want := strings.Join(n.DeclaredOps, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if got := string(api.Properties(definitions.GivenDefinition(n.View().Policy("/", "p")))); got != `{"expires":9,"max-length":5}` {
@@ -59,7 +59,7 @@ func TestBackupPreservesAnnotation(t *testing.T) {
 	if err := plan.Apply(t.Context(), "guest"); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := strings.Join(target.Declared, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
+	if got, want := strings.Join(target.DeclaredOps, " "), "QueueDeclare{Name:q Durable:true Args:[{x-max-length 5} {x-warren-as-given [{x-max-length 5}]}] Restored:true}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if target.View().Policy("/", "p") == nil {

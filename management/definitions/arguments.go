@@ -20,13 +20,13 @@ import (
 // arguments holds the arguments of a queue, an exchange or a binding, as written to a file.
 type arguments struct {
 	Arguments json.RawMessage `json:"arguments"`
-	Exact     []byte          `json:"amqp_arguments,omitempty"`
+	Encoded   []byte          `json:"amqp_arguments,omitempty"`
 }
 
 func (d *File) exportArguments(t mq.Table) arguments {
 	a := arguments{Arguments: api.Properties(t)}
 	if d.isBackup && len(t) > 0 && !parsesAs(a.Arguments, t) {
-		a.Exact = fieldtable.Append(nil, t)
+		a.Encoded = fieldtable.Append(nil, t)
 	}
 	return a
 }

@@ -47,7 +47,7 @@ func (p *Plan) planBinding(r *record) {
 	if b.Key != "" {
 		r.description += fmt.Sprintf(" with routing key '%s'", b.Key)
 	}
-	p.bindings = append(p.bindings, plannedOp{description: r.description, vhost: b.VHost, op: op, exists: p.view.Bound(b)})
+	p.bindings = append(p.bindings, plannedOp{description: r.description, vhost: b.VHost, op: op, exists: p.view.HasBinding(b)})
 }
 
 // findQueue returns the existing or planned queue with a key, or nil.
@@ -66,7 +66,7 @@ func (p *Plan) findExchange(key objectKey) *meta.Exchange {
 	if x := p.view.Exchange(key.vhost, key.name); x != nil {
 		return x
 	}
-	predeclared := meta.Predeclared(key.vhost)
+	predeclared := meta.PredeclaredExchanges(key.vhost)
 	if i := slices.IndexFunc(predeclared, func(x meta.ExchangeDeclare) bool { return x.Name == key.name }); i >= 0 {
 		return &meta.Exchange{VHost: key.vhost, Name: key.name, Type: predeclared[i].Type}
 	}

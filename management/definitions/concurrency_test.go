@@ -36,7 +36,7 @@ func TestQueuesOverLimitDeclaredSequentially(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			n := &slowNode{Node: &managementtest.Node{}}
 			n.DeclareIn("old", 1)
-			n.Apply(meta.SettingPut{Name: meta.VHostLimits("/"), Value: fmt.Sprintf(`{"max-queues":%d}`, limit)})
+			n.Apply(meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: fmt.Sprintf(`{"max-queues":%d}`, limit)})
 			if _, err := definitions.Import(t.Context(), n, []byte(file)); err != nil {
 				t.Fatal(err)
 			}

@@ -91,7 +91,7 @@ func TestImportLenientParsing(t *testing.T) {
 			if output := mustImport(t, n, c.text); output != "" {
 				t.Errorf("output = %q, want none", output)
 			}
-			if got := strings.Join(n.Declared, " "); got != c.want {
+			if got := strings.Join(n.DeclaredOps, " "); got != c.want {
 				t.Errorf("declared %s\nwant %s", got, c.want)
 			}
 		})
@@ -134,7 +134,7 @@ func TestQueueTypeSurvivesVHostDefault(t *testing.T) {
 	source.DeclareIn("old", 1)
 	source.Apply(meta.VHostPut{Name: "/", DefaultQueueType: "quorum"})
 	mustImport(t, target, exportJSON(t, source))
-	if got, want := strings.Join(target.Declared, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
+	if got, want := strings.Join(target.DeclaredOps, " "), "QueueDeclare{Name:old Durable:true Args:[{x-queue-type classic}]}"; got != want {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 }
@@ -205,7 +205,7 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 	if output != want {
 		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
-	if got := strings.Join(n.Declared, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
+	if got := strings.Join(n.DeclaredOps, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
 		t.Errorf("declared %s", got)
 	}
 	if n.View().Policy("/", "ha") != nil || len(n.View().Policy("/", "both").Definition) != 1 {
@@ -229,8 +229,8 @@ func TestDryRunChangesNothing(t *testing.T) {
 	if want := "Create: vhost 'v'\nCreate: exchange 'x' in vhost 'v'\nNothing was changed."; output != want {
 		t.Errorf("got %q, want %q", output, want)
 	}
-	if len(n.Declared) > 0 || exportJSON(t, n) != before {
-		t.Errorf("dry run made changes; declared %q", n.Declared)
+	if len(n.DeclaredOps) > 0 || exportJSON(t, n) != before {
+		t.Errorf("dry run made changes; declared %q", n.DeclaredOps)
 	}
 }
 

@@ -72,7 +72,7 @@ func vhostMetadataOf(h *meta.VHost) vhostMetadata {
 
 // vhostLimitsJSON returns the limits of a vhost as JSON.
 func vhostLimitsJSON(v *meta.View, vhost string) json.RawMessage {
-	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
+	if text, ok := v.Setting(meta.VHostLimitsSetting(vhost)); ok {
 		return json.RawMessage(text)
 	}
 	return json.RawMessage("{}")
@@ -165,7 +165,7 @@ func export(v *meta.View, d File) File {
 	for u := range v.Users() {
 		x := userDefinition{Name: u.Name, PasswordHash: u.PasswordHash, Algorithm: algorithmOrDefault(u.Password()), Tags: append([]string{}, u.Tags...), Limits: json.RawMessage("{}")}
 		x.OldPassword = OldPasswordOf(v, u.Name)
-		if text, ok := v.Setting(meta.UserLimits(u.Name)); ok {
+		if text, ok := v.Setting(meta.UserLimitsSetting(u.Name)); ok {
 			x.Limits = json.RawMessage(text)
 		}
 		d.Users = append(d.Users, x)
@@ -235,7 +235,7 @@ func ExportVHost(v *meta.View, vhost string) map[string]any {
 }
 
 func (d *File) addVHostObjects(v *meta.View, vhost string) {
-	if text, ok := v.Setting(meta.VHostLimits(vhost)); ok {
+	if text, ok := v.Setting(meta.VHostLimitsSetting(vhost)); ok {
 		d.Parameters = append(d.Parameters, parameterDefinition{vhost, LimitsComponent, LimitsName, json.RawMessage(text), nil, ""})
 	}
 	for p := range v.OperatorPolicies(vhost) {

@@ -216,7 +216,7 @@ func declareConcurrency(v *meta.View, planned []plannedOp) int {
 		}
 	}
 	for vhost, count := range queues {
-		limit, limited := v.VHostQueues(vhost)
+		limit, limited := v.VHostQueueLimit(vhost)
 		if !limited {
 			continue
 		}

@@ -116,7 +116,7 @@ func (p *Plan) planLink(r *record, component, name string) {
 	if old := p.view.Parameter(vhost, component, name); old != nil && old.Value == op.Value && op.User == "" {
 		op.User = old.User
 	}
-	if !p.view.Unchanged(op) {
+	if !p.view.IsNoOp(op) {
 		p.planChange(&p.links, r, r.description, op)
 	}
 }

@@ -85,7 +85,7 @@ func (p *Plan) planOldPassword(r *record, user string, passwordChanged bool) {
 			return
 		}
 	}
-	if passwordChanged || !p.view.Unchanged(op) {
+	if passwordChanged || !p.view.IsNoOp(op) {
 		p.planAdminChange(r, nested.description, op)
 	}
 }

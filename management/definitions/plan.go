@@ -196,7 +196,7 @@ func (p *Plan) planUser(r *record) {
 	}
 	p.planOldPassword(r, name, old == nil || op.PasswordHash != old.PasswordHash)
 	if limits := p.parseLimits(r, "limits", UserLimitNames()); len(limits) > 0 {
-		p.planLimits(&p.adminChanges, r, "limits of "+r.description, meta.UserLimits(name), limits)
+		p.planLimits(&p.adminChanges, r, "limits of "+r.description, meta.UserLimitsSetting(name), limits)
 	}
 }
 
@@ -290,7 +290,7 @@ func (p *Plan) planVHost(r *record) {
 	if old == nil || op.Description != old.Description || op.DefaultQueueType != old.DefaultQueueType || !slices.Equal(op.Tags, old.Tags) {
 		p.planAdminChange(r, r.description, op)
 	}
-	if op := (meta.TracingSet{VHost: name, On: true}); r.flag("tracing", false) && !p.view.Unchanged(op) {
+	if op := (meta.TracingSet{VHost: name, On: true}); r.flag("tracing", false) && !p.view.IsNoOp(op) {
 		p.planAdminChange(r, "tracing of "+r.description, op)
 	}
 }
@@ -307,7 +307,7 @@ func (p *Plan) planPermission(r *record) {
 func (p *Plan) planTopicPermission(r *record) {
 	op := meta.TopicPermissionSet{User: p.requireUser(r), VHost: p.requireVHost(r), Exchange: r.text("exchange", "")}
 	r.description = fmt.Sprintf("topic permissions of user '%s' in vhost '%s'", op.User, op.VHost)
-	if op.Write, op.Read = r.requiredText("write"), r.requiredText("read"); !p.view.Unchanged(op) {
+	if op.Write, op.Read = r.requiredText("write"), r.requiredText("read"); !p.view.IsNoOp(op) {
 		p.planAdminChange(r, r.description, op)
 	}
 }
@@ -322,7 +322,7 @@ func (p *Plan) planParameter(r *record) {
 	case component == LimitsComponent:
 		vhost := p.requireVHost(r)
 		if limits := p.parseLimits(r, "value", VHostLimitNames()); len(limits) > 0 {
-			p.planLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimits(vhost), limits)
+			p.planLimits(&p.vhostLimits, r, fmt.Sprintf("limits of vhost '%s'", vhost), meta.VHostLimitsSetting(vhost), limits)
 		}
 	case component == PolicyComponent:
 		nested := &record{line: r.line, fields: r.object("value"), errs: r.errs, description: r.description}
@@ -344,8 +344,8 @@ func (p *Plan) planGlobalParameter(r *record) {
 		p.errs.add(r.line, "%s: %v", r.description, err)
 		return
 	}
-	if current, ok := p.view.Setting(meta.GlobalParameter(name)); !ok || !sameJSON(current, value) {
-		p.planAdminChange(r, r.description, meta.SettingPut{Name: meta.GlobalParameter(name), Value: string(value)})
+	if current, ok := p.view.Setting(meta.GlobalParameterSetting(name)); !ok || !sameJSON(current, value) {
+		p.planAdminChange(r, r.description, meta.SettingPut{Name: meta.GlobalParameterSetting(name), Value: string(value)})
 	}
 }
 
@@ -408,7 +408,7 @@ func (p *Plan) planPolicy(r *record, name, vhost string, operator bool, annotati
 	for _, key := range droppedKeys {
 		p.recordSkipped(r, "key '%s' of %s: Warren ignores this key; the rest of the policy applies", key, r.description)
 	}
-	if op := (meta.PolicySet{Policy: policy}); !p.view.Unchanged(op) {
+	if op := (meta.PolicySet{Policy: policy}); !p.view.IsNoOp(op) {
 		p.planAdminChange(r, r.description, op)
 	}
 }

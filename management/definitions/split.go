@@ -50,7 +50,7 @@ func (e *entry) dependencies() []entryRef {
 	case "permissions", "topic_permissions":
 		return append(refs, entryRef{"users", "", e.User})
 	case "bindings":
-		return append(refs, entryRef{"exchanges", e.VHost, e.Source}, entryRef{e.To + "s", e.VHost, e.Destination})
+		return append(refs, entryRef{"exchanges", e.VHost, e.Source}, entryRef{e.DestinationType + "s", e.VHost, e.Destination})
 	}
 	return refs
 }
@@ -158,7 +158,7 @@ func (s *splitter) groupPoliciesByVHost(entries []*entry) (groups []entryGroup) 
 func (s *splitter) groupQueuesWithBindings(fileEntries []*entry, vhost string, queues []string) (groups []entryGroup, err error) {
 	bindings := map[string][]*entry{}
 	for _, e := range fileEntries {
-		if e.section == "bindings" && e.To == "queue" && e.VHost == vhost {
+		if e.section == "bindings" && e.DestinationType == "queue" && e.VHost == vhost {
 			bindings[e.Destination] = append(bindings[e.Destination], e)
 		}
 	}

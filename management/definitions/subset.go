@@ -10,13 +10,13 @@ import (
 
 // entryKey holds the fields that identify an entry of a definitions file.
 type entryKey struct {
-	Name        string `json:"name"`
-	VHost       string `json:"vhost"`
-	User        string `json:"user"`
-	Source      string `json:"source"`
-	Destination string `json:"destination"`
-	To          string `json:"destination_type"`
-	Component   string `json:"component"`
+	Name            string `json:"name"`
+	VHost           string `json:"vhost"`
+	User            string `json:"user"`
+	Source          string `json:"source"`
+	Destination     string `json:"destination"`
+	DestinationType string `json:"destination_type"`
+	Component       string `json:"component"`
 }
 
 // Subset returns the part of a Warren export that belongs to one vhost. If queues is empty, the result has
@@ -58,7 +58,7 @@ func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, e
 				keep = len(queues) == 0 || slices.Contains(queues, x.Name)
 				missing = slices.DeleteFunc(missing, func(q string) bool { return q == x.Name })
 			case "bindings":
-				keep = len(queues) == 0 || x.To == "queue" && slices.Contains(queues, x.Destination) && isIncomplete(v, vhost, x.Destination)
+				keep = len(queues) == 0 || x.DestinationType == "queue" && slices.Contains(queues, x.Destination) && isIncomplete(v, vhost, x.Destination)
 				sources[x.Source] = sources[x.Source] || keep
 			case "exchanges":
 				keep = len(queues) == 0 || sources[x.Name]
@@ -81,7 +81,7 @@ func Subset(file []byte, v *meta.View, vhost string, queues []string) ([]byte, e
 
 // isIncomplete reports whether a queue is missing, or the restore that created it was interrupted.
 func isIncomplete(v *meta.View, vhost, queue string) bool {
-	_, marked := v.Setting(meta.Restoring(vhost, queue))
+	_, marked := v.Setting(meta.RestoringSetting(vhost, queue))
 	return marked || v.Queue(vhost, queue) == nil
 }
 
@@ -94,7 +94,7 @@ func RestoreMarkers(v *meta.View, vhost string, queues []string) (before, after 
 		if !isIncomplete(v, vhost, queue) {
 			continue
 		}
-		name := meta.Restoring(vhost, queue)
+		name := meta.RestoringSetting(vhost, queue)
 		if before = append(before, meta.SettingPut{Name: name}); slices.Contains(completeQueues, queue) {
 			after = append(after, meta.SettingDelete{Name: name})
 		}

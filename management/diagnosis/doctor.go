@@ -209,8 +209,8 @@ func countUnroutable(t api.Trends) (n int64) {
 // newQueueState converts the statistics of a queue. isTarget is true if dead letters can be routed to the queue.
 func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
 	ready, unacked := t["messages_ready"], t["messages_unacknowledged"]
-	_, hasDeadLetterExchange := x.Effective().String("x-dead-letter-exchange")
-	_, hasTTL := x.Effective().Int("x-message-ttl")
+	_, hasDeadLetterExchange := x.EffectiveArgs().String("x-dead-letter-exchange")
+	_, hasTTL := x.EffectiveArgs().Int("x-message-ttl")
 	q := Queue{
 		Name: Name{x.VHost, x.Name}, DeadLetters: isTarget && !hasDeadLetterExchange, Delays: hasDeadLetterExchange && hasTTL,
 		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now,

@@ -66,12 +66,12 @@ func (g *graph) isVisible(r Ref) bool {
 // deadLetterEdge returns the path of a queue's dead letters, or nil. A path through the default
 // exchange with a fixed key leads straight to the queue of that name.
 func (g *graph) deadLetterEdge(q *meta.Queue) *Edge {
-	exchange, ok := q.Effective().String("x-dead-letter-exchange")
+	exchange, ok := q.EffectiveArgs().String("x-dead-letter-exchange")
 	if !ok {
 		return nil
 	}
 	e := &Edge{From: Ref{Queue, q.Name}, To: Ref{Exchange, exchange}, Kind: pathDeadLetter}
-	if key, hasKey := q.Effective().String("x-dead-letter-routing-key"); hasKey && exchange == "" {
+	if key, hasKey := q.EffectiveArgs().String("x-dead-letter-routing-key"); hasKey && exchange == "" {
 		e.To = Ref{Queue, key}
 	} else if hasKey {
 		e.Keys = []string{key}
@@ -83,7 +83,7 @@ func (g *graph) deadLetterEdge(q *meta.Queue) *Edge {
 }
 
 func (g *graph) alternateEdge(x *meta.Exchange) *Edge {
-	name, ok := x.Effective().String("alternate-exchange")
+	name, ok := x.EffectiveArgs().String("alternate-exchange")
 	if !ok || !g.isVisible(Ref{Exchange, name}) {
 		return nil
 	}

@@ -22,8 +22,8 @@ func (n *Node) Capture(context.Context) (api.Captured, error) { return fakeSnaps
 type fakeSnapshot struct{ n *Node }
 
 func (c fakeSnapshot) Each(_ context.Context, f func(mq.QueueID, *mq.Stored) error) error {
-	for i := range c.n.Stored {
-		if err := f(c.n.Stored[i].Queue, &c.n.Stored[i].Message); err != nil {
+	for i := range c.n.StoredMessages {
+		if err := f(c.n.StoredMessages[i].Queue, &c.n.StoredMessages[i].Message); err != nil {
 			return err
 		}
 	}
@@ -44,7 +44,7 @@ func (n *Node) RestoreMessages(_ context.Context, target *meta.Queue, _ uint64, 
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, m := range messages {
-		n.Stored = append(n.Stored, StoredMessage{target.ID, m})
+		n.StoredMessages = append(n.StoredMessages, StoredMessage{target.ID, m})
 	}
 	return len(messages), n.Err
 }

@@ -14,7 +14,7 @@ func SampleNode() *Node {
 		Tags: map[string][]string{
 			"guest": {"administrator"}, "watch": {"monitoring"}, "mole": {"management"}, "plain": nil, "poet": {"impersonator"},
 		},
-		Open: []api.Connection{
+		OpenConnections: []api.Connection{
 			{
 				Name: SecondConn, User: "mole", NodeID: "b", Node: "node2",
 				ClientProperties: api.Properties(mq.Table{{Key: "connection_name", Value: "dig"}}), UserProvidedName: "dig",

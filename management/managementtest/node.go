@@ -21,47 +21,47 @@ import (
 type Node struct {
 	NotReady      error          // returned by Ready
 	Counts        api.Stats      // returned by Stats
-	Others        []api.NodeInfo // reports of other nodes, returned by Figures
+	OtherNodes    []api.NodeInfo // reports of other nodes, returned by Figures
 	Cluster       api.Status
 	Err           error // returned by Status, Declare, PurgeQueue, SetLogLevel and others
 	LastMaxQueues int   // argument of the last Status call
 
-	NoMajority     error // returned by Current
-	LoginErr       error
-	Tokens         map[string]mq.User // external users, by password or token
-	ExternalAuth   bool               // an external backend verifies passwords
-	PasswordConfig definitions.Passwords
-	Tags           map[string][]string // by user; each password equals the user name
-	Open           []api.Connection
-	OpenChannels   []api.Channel
-	OpenConsumers  []api.Consumer
-	Led            []api.LedQueue
-	Closed         []string // names and reasons of closed connections, in order
+	NoMajority        error // returned by Current
+	LoginErr          error
+	Tokens            map[string]mq.User // external users, by password or token
+	ExternalAuth      bool               // an external backend verifies passwords
+	PasswordConfig    definitions.Passwords
+	Tags              map[string][]string // by user; each password equals the user name
+	OpenConnections   []api.Connection
+	OpenChannels      []api.Channel
+	OpenConsumers     []api.Consumer
+	LedQueues         []api.LedQueue
+	ClosedConnections []string // names and reasons of closed connections, in order
 
-	Restricted api.Restrictions
-	Links      Links
-	Streams    Streams
+	HTTPRestrictions api.Restrictions
+	Links            Links
+	Streams          Streams
 
-	Provider      api.SignIn // returned by SignIn
-	Secret        string
-	Local         []string
-	Loading       bool        // returned by Importing
-	State         *meta.State // created on first use
-	index         uint64
-	mu            sync.Mutex        // guards Calls while definitions are imported
-	Calls         []string          // descriptions of the recorded calls
-	Declared      []string          // operations passed to Declare, without their zero fields
-	OnQueueStatus func(*meta.Queue) // called by QueueStatus, if set
+	Provider          api.SignIn // returned by SignIn
+	Secret            string
+	LoopbackUserNames []string
+	ImportPending     bool        // returned by Importing
+	State             *meta.State // created on first use
+	index             uint64
+	mu                sync.Mutex        // guards Calls while definitions are imported
+	Calls             []string          // descriptions of the recorded calls
+	DeclaredOps       []string          // operations passed to Declare, without their zero fields
+	OnQueueStatus     func(*meta.Queue) // called by QueueStatus, if set
 
 	Events      []mq.Event    // recorded by Note
-	Refused     []api.Refusal // returned by Refusals
+	RefusalLog  []api.Refusal // returned by Refusals
 	Messages    []api.Message // in every queue
 	LastBrowse  api.Browse    // the last Browse request
 	MoveOrders  []api.MoveOrder
 	ActiveMoves []api.Move
 
-	Stored     []StoredMessage // messages, for backups
-	CaptureErr error           // returned after the last message of a capture
+	StoredMessages []StoredMessage // messages, for backups
+	CaptureErr     error           // returned after the last message of a capture
 }
 
 // Bootstrap initializes the metadata, once, with the user guest and the vhost "/".
@@ -93,7 +93,7 @@ func (n *Node) Note(e mq.Event) {
 
 // Refusals returns RefusalLog.
 func (n *Node) Refusals(context.Context) []api.Refusal {
-	return append([]api.Refusal(nil), n.Refused...)
+	return append([]api.Refusal(nil), n.RefusalLog...)
 }
 
 // Current returns the View, or NoMajority if that is set.
@@ -120,7 +120,7 @@ func (n *Node) OwnFigures() api.NodeInfo {
 }
 
 // OwnConnections returns OpenConnections.
-func (n *Node) OwnConnections() []api.Connection { return n.Open }
+func (n *Node) OwnConnections() []api.Connection { return n.OpenConnections }
 
 func (n *Node) OwnChannels() []api.Channel { return n.OpenChannels }
 
@@ -134,8 +134,8 @@ func (n *Node) OwnExchange(_, name string) uint64 {
 
 // OwnQueues calls visit for each of LedQueues.
 func (n *Node) OwnQueues(visit func(*api.LedQueue)) {
-	for i := range n.Led {
-		visit(&n.Led[i])
+	for i := range n.LedQueues {
+		visit(&n.LedQueues[i])
 	}
 }
 
@@ -178,10 +178,10 @@ func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.C
 }
 
 // LoopbackUsers returns LoopbackUserNames.
-func (n *Node) LoopbackUsers() []string { return n.Local }
+func (n *Node) LoopbackUsers() []string { return n.LoopbackUserNames }
 
 // Importing returns ImportPending.
-func (n *Node) Importing() bool { return n.Loading }
+func (n *Node) Importing() bool { return n.ImportPending }
 
 // AllowJoin returns Err.
 func (n *Node) AllowJoin(context.Context, string) error { return n.Err }
@@ -257,7 +257,7 @@ func (n *Node) Declare(_ context.Context, operator, vhost string, op mq.Op) erro
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.Calls = append(n.Calls, fmt.Sprintf("%s declares in %s %+v", operator, vhost, op))
-	n.Declared = append(n.Declared, formatOp(op))
+	n.DeclaredOps = append(n.DeclaredOps, formatOp(op))
 	return n.Err
 }
 
@@ -311,7 +311,7 @@ func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 
 // Connections returns the matching OpenConnections.
 func (n *Node) Connections(_ context.Context, name string) (out []api.Connection) {
-	for _, c := range n.Open {
+	for _, c := range n.OpenConnections {
 		if name == "" || name == c.Name {
 			out = append(out, c)
 		}
@@ -325,7 +325,7 @@ func (n *Node) Consumers(context.Context, string, string) []api.Consumer { retur
 
 // CloseConnection records the call. It fails for a connection in the state "gone".
 func (n *Node) CloseConnection(_ context.Context, c api.Connection, reason string) bool {
-	n.Closed = append(n.Closed, c.Name+" on "+c.NodeID+": "+reason)
+	n.ClosedConnections = append(n.ClosedConnections, c.Name+" on "+c.NodeID+": "+reason)
 	return c.State != "gone"
 }
 
@@ -352,7 +352,7 @@ func (n *Node) Stop() { n.Calls = append(n.Calls, "stop") }
 
 // Figures returns Counts, followed by OtherNodes.
 func (n *Node) Figures(context.Context) []api.NodeInfo {
-	return append([]api.NodeInfo{{Stats: n.Counts}}, n.Others...)
+	return append([]api.NodeInfo{{Stats: n.Counts}}, n.OtherNodes...)
 }
 
 // Bind binds a queue in vhost "/", with one argument.
@@ -407,7 +407,7 @@ func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 }
 
 // Restrictions returns HTTPRestrictions.
-func (n *Node) Restrictions() api.Restrictions { return n.Restricted }
+func (n *Node) Restrictions() api.Restrictions { return n.HTTPRestrictions }
 
 // SetAppStopped fails with Err.
 func (n *Node) SetAppStopped(context.Context, bool) error { return n.Err }

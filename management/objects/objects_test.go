@@ -15,7 +15,7 @@ import (
 func newTestNode() *managementtest.Node {
 	n := managementtest.SampleNode()
 	n.Bootstrap()
-	n.Led = []api.LedQueue{
+	n.LedQueues = []api.LedQueue{
 		{VHost: "/", Name: "orders", Type: "quorum", Ready: 3, Unacked: 1, Consumers: 2, Messages: mq.MessageStats{Ack: 9},
 			QueueState: api.QueueState{Utilisation: 0.25, HeadTimestamp: new(int64(1800000000)), Backlog: &api.Backlog{AgeMs: 90_500, Trend: api.Draining, Rate: -4}}},
 		{VHost: "/", Name: "a \"b\\\n", Type: "classic"}, {VHost: "v", Name: "orders", Type: "classic", Ready: 7},
@@ -86,7 +86,7 @@ func TestQueryFiltersSamples(t *testing.T) {
 func BenchmarkWriteDetailed100kQueues(b *testing.B) {
 	n := &managementtest.Node{}
 	for i := range 100_000 {
-		n.Led = append(n.Led, api.LedQueue{VHost: "/", Name: fmt.Sprintf("queue-%d", i), Type: "quorum", Ready: 3})
+		n.LedQueues = append(n.LedQueues, api.LedQueue{VHost: "/", Name: fmt.Sprintf("queue-%d", i), Type: "quorum", Ready: 3})
 	}
 	q := Query{families: []string{"queue_coarse_metrics"}}
 	b.ReportAllocs()

@@ -11,7 +11,7 @@ import (
 
 func TestZeroRemovalCountersOmitted(t *testing.T) {
 	n := newTestNode()
-	n.Led[2].Removals = api.Removals{Present: 7, Removed: mq.Removals{mq.Expired: 2}}
+	n.LedQueues[2].Removals = api.Removals{Present: 7, Removed: mq.Removals{mq.Expired: 2}}
 	var b strings.Builder
 	if err := WriteAll(&b, n); err != nil {
 		t.Fatal(err)

@@ -46,8 +46,8 @@ func TestDefinitionsValueLimitIsPerEntry(t *testing.T) {
 	}
 	n := newTestNode()
 	doRequest(t, handlerFor(n, "guest", "administrator"), "POST", "/api/definitions", `{"queues":[`+strings.Join(queues, ",")+`]}`, 204)
-	if len(n.Declared) != len(queues) {
-		t.Errorf("%d queues were declared, want %d", len(n.Declared), len(queues))
+	if len(n.DeclaredOps) != len(queues) {
+		t.Errorf("%d queues were declared, want %d", len(n.DeclaredOps), len(queues))
 	}
 }
 

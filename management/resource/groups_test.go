@@ -14,7 +14,7 @@ func TestListGroups(t *testing.T) {
 		Members: []api.Member{{ID: "a", Name: "node1"}, {ID: "b", Name: "node2"}, {ID: "c", Name: "node3"}},
 		Groups:  []api.Group{{ID: 4, Leader: "a", Term: 7, CommitIndex: 90, Replicas: []string{"a", "b", "c"}, Voters: []string{"a", "b"}}},
 	}}
-	n.Others = []api.NodeInfo{
+	n.OtherNodes = []api.NodeInfo{
 		{Stats: api.Stats{NodeID: "a", Groups: []api.GroupStats{{Group: 4, CommitIndex: 100, AppliedIndex: 100, Leader: true}}}},
 		{Stats: api.Stats{NodeID: "b", Groups: []api.GroupStats{{Group: 4, CommitIndex: 95, AppliedIndex: 40, Rebuilding: true}}}},
 	}

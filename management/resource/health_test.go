@@ -10,8 +10,8 @@ func TestAlivenessDeclaresNothing(t *testing.T) {
 	doRequest(t, handlerFor(n, "watcher", "monitoring"), "GET", "/api/aliveness-test/%2F", "", 200)
 	doRequest(t, handlerFor(n, "watcher", "monitoring"), "GET", "/api/aliveness-test/missing", "", 404)
 	doRequest(t, handlerFor(n, "stranger", "management"), "GET", "/api/aliveness-test/%2F", "", 404)
-	if len(n.Declared) > 0 {
-		t.Errorf("declared %v, want nothing", n.Declared)
+	if len(n.DeclaredOps) > 0 {
+		t.Errorf("declared %v, want nothing", n.DeclaredOps)
 	}
 }
 

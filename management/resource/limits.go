@@ -16,15 +16,15 @@ func limitRoutes() []route {
 			return q.listVHostLimits([]*meta.VHost{q.view.VHost(q.PathValue("vhost"))})
 		}},
 		{"PUT /api/vhost-limits/{vhost}/{limit}", administrator | vhostAdmins, func(q *request) (any, error) {
-			return q.putLimit(meta.VHostLimits(q.PathValue("vhost")), definitions.VHostLimitNames())
+			return q.putLimit(meta.VHostLimitsSetting(q.PathValue("vhost")), definitions.VHostLimitNames())
 		}},
 		{"DELETE /api/vhost-limits/{vhost}/{limit}", administrator | vhostAdmins, func(q *request) (any, error) {
-			return q.removeLimit(meta.VHostLimits(q.PathValue("vhost")))
+			return q.removeLimit(meta.VHostLimitsSetting(q.PathValue("vhost")))
 		}},
 		{"GET /api/user-limits", administrator, func(q *request) (any, error) {
 			out := []object{}
 			for u := range q.view.Users() {
-				if l := q.storedLimits(meta.UserLimits(u.Name)); len(l) > 0 {
+				if l := q.storedLimits(meta.UserLimitsSetting(u.Name)); len(l) > 0 {
 					out = append(out, object{"user": u.Name, "value": l})
 				}
 			}
@@ -35,7 +35,7 @@ func limitRoutes() []route {
 				return nil, err
 			}
 			out := []object{}
-			if l := q.storedLimits(meta.UserLimits(q.PathValue("user"))); len(l) > 0 {
+			if l := q.storedLimits(meta.UserLimitsSetting(q.PathValue("user"))); len(l) > 0 {
 				out = append(out, object{"user": q.PathValue("user"), "value": l})
 			}
 			return out, nil
@@ -44,10 +44,10 @@ func limitRoutes() []route {
 			if _, err := q.userFromPath(); err != nil {
 				return nil, badRequest("no_such_user")
 			}
-			return q.putLimit(meta.UserLimits(q.PathValue("user")), definitions.UserLimitNames())
+			return q.putLimit(meta.UserLimitsSetting(q.PathValue("user")), definitions.UserLimitNames())
 		}},
 		{"DELETE /api/user-limits/{user}/{limit}", administrator, func(q *request) (any, error) {
-			return q.removeLimit(meta.UserLimits(q.PathValue("user")))
+			return q.removeLimit(meta.UserLimitsSetting(q.PathValue("user")))
 		}},
 	}
 }
@@ -55,7 +55,7 @@ func limitRoutes() []route {
 func (q *request) listVHostLimits(vhosts []*meta.VHost) (any, error) {
 	out := []object{}
 	for _, h := range vhosts {
-		if l := q.storedLimits(meta.VHostLimits(h.Name)); len(l) > 0 {
+		if l := q.storedLimits(meta.VHostLimitsSetting(h.Name)); len(l) > 0 {
 			out = append(out, object{"vhost": h.Name, "value": l})
 		}
 	}

@@ -235,9 +235,9 @@ func resendMessage(q *request, x *meta.Queue) (any, error) {
 
 // dropsHead reports whether a queue drops its oldest message when it is full.
 func dropsHead(x *meta.Queue) bool {
-	_, hasCountLimit := x.Effective().Int("x-max-length")
-	_, hasByteLimit := x.Effective().Int("x-max-length-bytes")
-	overflow, _ := x.Effective().String("x-overflow")
+	_, hasCountLimit := x.EffectiveArgs().Int("x-max-length")
+	_, hasByteLimit := x.EffectiveArgs().Int("x-max-length-bytes")
+	overflow, _ := x.EffectiveArgs().String("x-overflow")
 	return (hasCountLimit || hasByteLimit) && !strings.HasPrefix(overflow, "reject-publish")
 }
 

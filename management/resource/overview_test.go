@@ -65,7 +65,7 @@ func TestOverviewOfVHost(t *testing.T) {
 	n := totalsNode{newTenantNode(t)}
 	n.Apply(meta.QueueDeclare{VHost: "other", Name: "q", Durable: true, Group: 1})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
-	n.Open = []api.Connection{{VHost: "other", User: "ann", Channels: 2}, {VHost: "/", User: "ann", Channels: 5}}
+	n.OpenConnections = []api.Connection{{VHost: "other", User: "ann", Channels: 2}, {VHost: "/", User: "ann", Channels: 5}}
 	o := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/overview?vhost=other", "", 200).(object)
 	totals := nestedObject(o, "object_totals")
 	if got := []any{nestedObject(o, "queue_totals")["messages"], totals["queues"], totals["connections"], totals["channels"]}; !reflect.DeepEqual(got, []any{100.0, 1.0, 1.0, 2.0}) {

@@ -27,11 +27,11 @@ func parameterRoutes() []route {
 			if _, err := showLimits(q); err != nil {
 				return nil, err
 			}
-			return q.commitRemoval(meta.SettingDelete{Name: meta.VHostLimits(q.PathValue("vhost"))})
+			return q.commitRemoval(meta.SettingDelete{Name: meta.VHostLimitsSetting(q.PathValue("vhost"))})
 		}},
 		{"GET /api/global-parameters", policymakers, listGlobalParameters},
 		{"GET /api/global-parameters/{name}", policymakers, func(q *request) (any, error) {
-			text, ok := q.view.Setting(meta.GlobalParameter(q.PathValue("name")))
+			text, ok := q.view.Setting(meta.GlobalParameterSetting(q.PathValue("name")))
 			if !ok {
 				return nil, notFound()
 			}
@@ -39,7 +39,7 @@ func parameterRoutes() []route {
 		}},
 		{"PUT /api/global-parameters/{name}", policymakers, withLoaded((*request).parseBody, putGlobalParameter)},
 		{"DELETE /api/global-parameters/{name}", policymakers, func(q *request) (any, error) {
-			return q.commitRemoval(meta.SettingDelete{Name: meta.GlobalParameter(q.PathValue("name"))})
+			return q.commitRemoval(meta.SettingDelete{Name: meta.GlobalParameterSetting(q.PathValue("name"))})
 		}},
 	}
 }
@@ -49,7 +49,7 @@ func parameterRoutes() []route {
 func (q *request) listParameters(vhosts []*meta.VHost, component string) (any, error) {
 	out := []object{}
 	for _, h := range vhosts {
-		text, ok := q.view.Setting(meta.VHostLimits(h.Name))
+		text, ok := q.view.Setting(meta.VHostLimitsSetting(h.Name))
 		if ok && (component == "" || component == definitions.LimitsComponent) {
 			out = append(out, limitsParameterObject(h.Name, text))
 		}
@@ -121,7 +121,7 @@ func showParameter(q *request) (any, error) {
 }
 
 func showLimits(q *request) (any, error) {
-	text, ok := q.view.Setting(meta.VHostLimits(q.PathValue("vhost")))
+	text, ok := q.view.Setting(meta.VHostLimitsSetting(q.PathValue("vhost")))
 	if !ok || q.PathValue("component") != definitions.LimitsComponent || q.PathValue("name") != definitions.LimitsName {
 		return nil, notFound()
 	}
@@ -147,8 +147,8 @@ func putParameter(q *request) (any, error) {
 	if err := json.Unmarshal([]byte(b.JSON("value")), &limits); err != nil {
 		return nil, badRequest("Validation failed\n\n%v\n", err)
 	}
-	_, existed := q.view.Setting(meta.VHostLimits(q.PathValue("vhost")))
-	if _, err := q.putLimits(meta.VHostLimits(q.PathValue("vhost")), limits); err != nil || existed {
+	_, existed := q.view.Setting(meta.VHostLimitsSetting(q.PathValue("vhost")))
+	if _, err := q.putLimits(meta.VHostLimitsSetting(q.PathValue("vhost")), limits); err != nil || existed {
 		return nil, err
 	}
 	return createdResponse{}, nil
@@ -176,7 +176,7 @@ func putGlobalParameter(q *request, b *definitions.Object) (any, error) {
 	if err := b.Err(); err != nil {
 		return nil, err
 	}
-	name := meta.GlobalParameter(q.PathValue("name"))
+	name := meta.GlobalParameterSetting(q.PathValue("name"))
 	_, existed := q.view.Setting(name)
 	return q.commitChange(meta.SettingPut{Name: name, Value: b.JSON("value")}, existed)
 }

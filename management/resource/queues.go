@@ -295,10 +295,10 @@ func queueObject(x *meta.Queue) object {
 	o := object{
 		"name": x.Name, "vhost": x.VHost, "type": queueType(x), "durable": x.Durable, "auto_delete": x.AutoDelete,
 		"exclusive": x.Exclusive, "arguments": args, "policy": nil, "operator_policy": nil, "internal": false, "internal_owner": false,
-		"effective_policy_definition": api.Object(x.FromPolicies()),
+		"effective_policy_definition": api.Object(x.PolicyValues()),
 	}
 	o["group"] = x.Group // see /api/warren/groups
-	if n, ok := x.Effective().Int("x-delivery-limit"); ok {
+	if n, ok := x.EffectiveArgs().Int("x-delivery-limit"); ok {
 		o["delivery_limit"] = n
 	}
 	if p := x.Policy(); p != nil {

@@ -305,8 +305,8 @@ func TestBindingLocationHeader(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), "POST", "/api/bindings/%2F/e/amq.topic/q/q", strings.NewReader(`{"routing_key":"a.~/b","arguments":{"x":1}}`))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
-	if w.Code != 201 || len(n.Declared) != 1 {
-		t.Fatalf("%d %s, declared %q", w.Code, w.Body, n.Declared)
+	if w.Code != 201 || len(n.DeclaredOps) != 1 {
+		t.Fatalf("%d %s, declared %q", w.Code, w.Body, n.DeclaredOps)
 	}
 	n.Bind("amq.topic", "q", "a.~/b", "x", int64(1))
 	b := doRequest(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)

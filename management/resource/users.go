@@ -96,7 +96,7 @@ func (q *request) userObject(u *meta.User) object {
 	}
 	o := object{
 		"name": u.Name, "tags": cloneNonNil(u.Tags), "password_hash": u.PasswordHash, "hashing_algorithm": algorithm,
-		"limits": q.storedLimits(meta.UserLimits(u.Name)),
+		"limits": q.storedLimits(meta.UserLimitsSetting(u.Name)),
 	}
 	if old := definitions.OldPasswordOf(q.view.Unfiltered(), u.Name); old != nil {
 		o["old_password"] = old

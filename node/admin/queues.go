@@ -47,7 +47,7 @@ func (s Queues) Rebalance(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return s.Replicas.Propose(ctx, c.View().OrderSpread()...)
+	return s.Replicas.Propose(ctx, c.View().RequestSpread()...)
 }
 
 // DeleteQueue deletes a queue for an operator.

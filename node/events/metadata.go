@@ -203,9 +203,9 @@ func (emit emitter) settingChanged(old, next *meta.Setting) {
 	setting := cmp.Or(next, old).Name
 	if name, ok := meta.GlobalParameterName(setting); ok {
 		emit.parameterChanged(next != nil, headers{"component": "global", "name": name})
-	} else if user, ok := strings.CutPrefix(setting, meta.UserLimits("")); ok {
+	} else if user, ok := strings.CutPrefix(setting, meta.UserLimitsSetting("")); ok {
 		emit.limitsChanged("user", next, headers{"username": user})
-	} else if vhost, ok := strings.CutPrefix(setting, meta.VHostLimits("")); ok {
+	} else if vhost, ok := strings.CutPrefix(setting, meta.VHostLimitsSetting("")); ok {
 		parameter := headers{"vhost": vhost, "component": definitions.LimitsComponent, "name": "limits"}
 		if next != nil {
 			parameter["value"] = limitFields(next)

@@ -52,7 +52,7 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 // replicas is also down.
 func (h host) nodesWithLeaving(v *meta.View, moveAfter time.Duration) []placement.Node {
 	nodes := h.placementNodes(v)
-	lost := placement.Replaceable(nodes, h.placementGroups(v))
+	lost := placement.ReplaceableNodes(nodes, h.placementGroups(v))
 	for i, n := range nodes {
 		if slices.Contains(lost, n.ID) && h.cluster.UnreachableFor(n.ID) > moveAfter {
 			nodes[i].Leaving = true

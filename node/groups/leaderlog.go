@@ -26,7 +26,7 @@ func (l *Leaders) LogLeadership(ctx context.Context) {
 		}
 		currentTerms := map[uint64]uint64{}
 		for _, g := range l.replicas.All() {
-			if term, ok := g.Leading(); ok {
+			if term, ok := g.LeadingTerm(); ok {
 				currentTerms[g.ID()] = term
 			}
 		}

@@ -39,7 +39,7 @@ func (l *Leaders) Balance(ctx context.Context) {
 		if m.Kind != placement.Transfer || group == nil {
 			continue
 		}
-		if _, leading := group.Leading(); !leading || group.LedFor() < LeaderHoldDown || !slices.Contains(l.otherReachableVoters(group), m.To) {
+		if _, leading := group.LeadingTerm(); !leading || group.LeadershipDuration() < LeaderHoldDown || !slices.Contains(l.otherReachableVoters(group), m.To) {
 			continue
 		}
 		if l.cluster.ConnectedFor(m.To) < LeaderHoldDown || !l.canLead(ctx, group, m.To) {
@@ -71,7 +71,7 @@ func (l *Leaders) TransferLeaderships(ctx context.Context) (done bool) {
 	inMaintenance := l.broker.View().InMaintenance(mq.NodeID(l.cluster.ID()))
 	rotation := 0
 	for _, group := range l.replicas.All() {
-		if _, leading := group.Leading(); leading && (inMaintenance || l.replicas.Damage(mq.GroupID(group.ID())) != nil) {
+		if _, leading := group.LeadingTerm(); leading && (inMaintenance || l.replicas.Damage(mq.GroupID(group.ID())) != nil) {
 			ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 			c := l.probeCandidates(ctx, group, rotation)
 			rotation++
@@ -94,7 +94,7 @@ func (l *Leaders) StepDownAll(ctx context.Context) {
 	var work sync.WaitGroup
 	rotation := 0
 	for _, group := range l.replicas.All() {
-		if _, leading := group.Leading(); leading {
+		if _, leading := group.LeadingTerm(); leading {
 			offset := rotation
 			rotation++
 			work.Go(func() {
@@ -165,7 +165,7 @@ func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 // the desired replicas. Clients are blocked during a transfer, even if it fails, so it skips nodes that have
 // just connected or cannot lead immediately, and does nothing shortly after an election.
 func (l *Leaders) transferToDesiredReplica(ctx context.Context, group *raftgroup.Group, desired []string) {
-	if group.LedFor() < LeaderHoldDown {
+	if group.LeadershipDuration() < LeaderHoldDown {
 		return
 	}
 	candidates := filterParallel(l.otherReachableVoters(group), func(id string) bool {

@@ -49,7 +49,7 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	if group == nil {
 		return &member.Redirect{}
 	}
-	if _, leading := group.Leading(); !leading {
+	if _, leading := group.LeadingTerm(); !leading {
 		leader, _, _ := group.Leader()
 		return &member.Redirect{ID: leader}
 	}
@@ -76,7 +76,7 @@ func (ms *Members) Admit(ctx context.Context, joiner member.Joiner) error {
 	// Record the node before responding: a node that has joined does not ask again, and without a secret it
 	// would be refused after this node restarts. Record it after the commit, so that only members are
 	// recorded.
-	return ms.cluster.Remember(joiner.ID)
+	return ms.cluster.SaveAddress(joiner.ID)
 }
 
 // EndDeadIncarnations ends the incarnations of nodes that are down.
@@ -108,7 +108,7 @@ func (ms *Members) RaiseLevel(ctx context.Context) error {
 func (ms *Members) Reconcile(ctx context.Context, cfg PlacementConfig) error {
 	var errs []error
 	for _, group := range ms.replicas.All() {
-		if _, ok := group.Leading(); !ok {
+		if _, ok := group.LeadingTerm(); !ok {
 			continue
 		}
 		servers, index, err := group.Servers()
@@ -168,7 +168,7 @@ type membership struct {
 }
 
 func (ms *Members) newMembership(v *meta.View, cfg PlacementConfig, id uint64, servers []raftgroup.Server) membership {
-	m := membership{servers: servers, selfID: ms.cluster.ID(), votersMax: replicationFactor, reachableIDs: ms.cluster.Peers(), forgottenIDs: IDs(slices.Collect(v.Forgotten()))}
+	m := membership{servers: servers, selfID: ms.cluster.ID(), votersMax: replicationFactor, reachableIDs: ms.cluster.Peers(), forgottenIDs: IDs(slices.Collect(v.ForgottenNodes()))}
 	if id == uint64(Metadata) {
 		m.votersMax, m.removeOnlyForgotten = mq.VotersMax, true // a joining node is a member before it is in the metadata
 		for _, n := range v.Nodes() {
@@ -313,7 +313,7 @@ func (ms *Members) TrackMembers() (err error) {
 
 // DropForgotten closes the connections to nodes whose removal is complete.
 func (ms *Members) DropForgotten() {
-	for id := range ms.broker.View().Forgotten() {
+	for id := range ms.broker.View().ForgottenNodes() {
 		if !ms.cluster.HasForgotten(string(id)) && ms.replicas.IsRemoved(id) {
 			ms.cluster.Forget(string(id))
 		}

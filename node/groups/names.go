@@ -28,7 +28,7 @@ func (ms *Members) checkName(ctx context.Context, v *meta.View, servers []raftgr
 			continue
 		}
 		if ms.isRunning(ctx, s.ID) {
-			return other.NameInUse()
+			return other.NameInUseError()
 		}
 		// An unregistered member is still starting, or RegisterUnreachable will soon register it as lost.
 		if !registered || slices.Contains(ms.cluster.Peers(), s.ID) {

@@ -139,7 +139,7 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 			}) {
 				return nil
 			}
-			return []meta.Op{meta.GroupStarted(g.ID)}
+			return []meta.Op{meta.MarkGroupStarted(g.ID)}
 		}
 	}
 	groups := meta.QueueGroups(v)

@@ -18,7 +18,7 @@ import (
 // A node that is leaving the cluster is not reliable, because it can lose its vote at any time without a
 // replacement.
 func (r *Replicas) ReliableVoters(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
-	voters, replicating, err := r.cluster.Replicating(ctx, uint64(id), r.leader(id))
+	voters, replicating, err := r.cluster.ReplicatingVoters(ctx, uint64(id), r.leader(id))
 	if err != nil {
 		return nil, nil
 	}

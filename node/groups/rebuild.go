@@ -26,7 +26,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 		if damage == nil {
 			continue
 		}
-		if _, leading := group.Leading(); leading {
+		if _, leading := group.LeadingTerm(); leading {
 			continue // until TransferLeaderships has found a successor
 		}
 		if !r.scheduleRebuild(ctx, id, damage) {
@@ -136,7 +136,7 @@ func (r *Replicas) Damage(id mq.GroupID) error {
 
 // CheckUsable returns an error if the local replica of a group is damaged or being rebuilt.
 func (r *Replicas) CheckUsable(group *raftgroup.Group) error {
-	if group.Rebuilding() {
+	if group.IsRebuilding() {
 		return errors.New("this replica is being rebuilt from its peers")
 	}
 	id := mq.GroupID(group.ID())

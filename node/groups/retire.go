@@ -135,7 +135,7 @@ func (r *Replicas) OnNonMemberQuery(_ context.Context, from string, req []byte) 
 		return []byte{0}, nil
 	}
 	servers, index, err := group.Servers()
-	if _, leads := group.Leading(); err != nil || !leads || !group.Lease() || index == 0 {
+	if _, leads := group.LeadingTerm(); err != nil || !leads || !group.Lease() || index == 0 {
 		return []byte{0}, nil
 	}
 	for _, s := range servers {

@@ -55,7 +55,7 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	if s.moveInProgress || s.balancedView == v || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
-	if order := v.SpreadOrder(); order != s.lastRequest { // older builds do not mark their request as pending
+	if order := v.SpreadRequestID(); order != s.lastRequest { // older builds do not mark their request as pending
 		s.rebalancing = s.rebalancing || s.checkedOnce // a request seen in the first check was meant for the previous leader
 		s.lastRequest = order
 	}
@@ -64,7 +64,7 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	from, to, largeImbalance := placement.Imbalance(count)
 	s.rebalancing = (s.rebalancing || largeImbalance || v.SpreadPending()) && count[from]-count[to] > 1
 	if !s.rebalancing && v.SpreadPending() {
-		return []meta.Op{meta.SpreadDone()}
+		return []meta.Op{meta.MarkSpreadDone()}
 	}
 	if !s.rebalancing {
 		s.balancedView = v

@@ -64,9 +64,9 @@ func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 func TestLinkHasSingleRunnerUnderFaults(t *testing.T) {
 	withShovel(t, func(t *testing.T, home, peer *linktest.Cluster) {
 		kinds := []fault.Kind{fault.Isolate}
-		mayKeepOwner := map[fault.Kind]bool{fault.AllApart: true, fault.KillAll: true, fault.Recover: true}
+		mayKeepOwner := map[fault.Kind]bool{fault.IsolateAll: true, fault.KillAll: true, fault.Recover: true}
 		if !testing.Short() {
-			kinds = append(kinds, fault.Deaf, fault.Mute, fault.Drain, fault.Restart, fault.AllApart, fault.KillAll, fault.Recover)
+			kinds = append(kinds, fault.IsolateInbound, fault.IsolateOutbound, fault.Drain, fault.Restart, fault.IsolateAll, fault.KillAll, fault.Recover)
 		}
 		for _, kind := range kinds {
 			owner := awaitOwner(home)

@@ -83,7 +83,7 @@ func (s *linkSet) deriveLinks(derive func(*meta.View) []bridge.Link) {
 // prefers the link's record in the metadata to the definition cached on this node.
 func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	if record := s.view.Link(id); record != nil && s.links[id] == nil {
-		if link := catalog.Former(record); link != nil {
+		if link := catalog.CleanupLink(record); link != nil {
 			return link
 		}
 	}

@@ -59,7 +59,7 @@ type Config struct {
 	// EndDead ends the incarnations of nodes that are down.
 	EndDead func(context.Context) error
 	// Dial opens a link's connection, which is closed when ctx is done.
-	Dial func(ctx context.Context, uris []uri.URI, as dial.As) (*client.Conn, uri.URI, error)
+	Dial func(ctx context.Context, uris []uri.URI, as dial.Identity) (*client.Conn, uri.URI, error)
 	// CheckURI rejects a URI whose host or files links may not use.
 	CheckURI func(uri.URI) error
 	// ClusterName identifies this cluster to its peers.

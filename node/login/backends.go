@@ -32,7 +32,7 @@ func (i internalBackend) LimitedUsers() iter.Seq[string] {
 	return func(yield func(string) bool) {
 		v := i.View()
 		for u := range v.Users() {
-			if _, limited := v.Setting(meta.UserLimits(u.Name)); limited && !yield(u.Name) {
+			if _, limited := v.Setting(meta.UserLimitsSetting(u.Name)); limited && !yield(u.Name) {
 				return
 			}
 		}

@@ -27,7 +27,7 @@ func (m *Manager) ForgetNode(ctx context.Context, node string) error {
 	}
 	// If the name is unknown, an interrupted command may have already forgotten the node. The metadata keeps
 	// only the IDs of forgotten nodes, so wait for the removal of all of them.
-	return cmp.Or(m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().Forgotten())...), err)
+	return cmp.Or(m.awaitRemoval(ctx, node, slices.Collect(m.Broker.View().ForgottenNodes())...), err)
 }
 
 // awaitRemoval waits until the forgotten nodes are no longer voters of the metadata group. A leader does not

@@ -23,7 +23,7 @@ const (
 // secret yet.
 func (m *Manager) Warnings() []string {
 	all := m.Config().Warnings()
-	if !m.Cluster.AdoptsSecret() && !m.Config().PreviouslyNone && len(m.Config().PreviousSecret) == 0 {
+	if !m.Cluster.IsAdoptingSecret() && !m.Config().PreviouslyNone && len(m.Config().PreviousSecret) == 0 {
 		return all
 	}
 	if ids := m.membersWithoutSecret(m.Broker.View()); len(ids) > 0 {
@@ -47,7 +47,7 @@ func (m *Manager) membersWithoutSecret(v *meta.View) (ids []mq.NodeID) {
 // stale View may lack a member, which would be locked out.
 func (m *Manager) EnforceSecret(ctx context.Context) error {
 	lacksSecret := func(id string) bool { return !m.Cluster.UsesSecret(id) }
-	if !m.Cluster.AdoptsSecret() || len(m.membersWithoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
+	if !m.Cluster.IsAdoptingSecret() || len(m.membersWithoutSecret(m.Broker.View())) > 0 || slices.ContainsFunc(m.Cluster.Peers(), lacksSecret) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)

@@ -44,7 +44,7 @@ func (m *Manager) Shrink(ctx context.Context, node string) error {
 	if err := m.Cluster.CanRemove(ctx, uint64(groups.Metadata), string(id)); err != nil {
 		return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s; start more of the other nodes first", node, err)
 	}
-	if err := m.Replicas.Propose(ctx, meta.Leave(id)...); err != nil {
+	if err := m.Replicas.Propose(ctx, meta.BeginLeave(id)...); err != nil {
 		return err
 	}
 	m.Log.Info("moving replicas off a node before removing it", "id", id, "name", node)

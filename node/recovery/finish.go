@@ -35,7 +35,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		// Mark the group as bootstrapped, so that initial members without a replica wait for o.Alone, the
 		// group's only voter. If they bootstrapped the group themselves, they could elect a second leader.
 		if pending, _ := view().InitialMembers(id); o.Alone != "" && len(pending) > 0 {
-			if err := propose(ctx, meta.GroupStarted(id)); err != nil {
+			if err := propose(ctx, meta.MarkGroupStarted(id)); err != nil {
 				return err
 			}
 		}
@@ -54,7 +54,7 @@ func (p *Plan) Finish(ctx context.Context, view func() *meta.View, propose Propo
 		}
 	}
 	if len(p.Lost) == 0 {
-		return propose(ctx, meta.Recovered(p.Term))
+		return propose(ctx, meta.MarkRecovered(p.Term))
 	}
 	var errs []error
 	for _, id := range p.Lost {

@@ -133,5 +133,5 @@ func (f *Finisher) leaderLacksPlan(ctx context.Context) bool {
 	defer cancel()
 	hasPlan, err := hasPlanCall.Send(ctx, f.Cluster, leader, struct{}{})
 	var remote *rpc.RemoteError
-	return err == nil && !hasPlan || errors.As(err, &remote) && remote.Unknown()
+	return err == nil && !hasPlan || errors.As(err, &remote) && remote.IsUnknownCall()
 }

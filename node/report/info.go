@@ -198,13 +198,13 @@ func (r *Reporter) Stats() api.Stats {
 	s.PeerDetours, s.PeerCarried = uint64(relayedPeers), uint64(relayed)
 	for _, g := range r.Replicas.All() {
 		st := g.Stats()
-		_, leads := g.Leading()
+		_, leads := g.LeadingTerm()
 		s.Groups = append(s.Groups, api.GroupStats{
 			Group: st.Group, Leader: leads, Term: st.Term, CommitIndex: st.CommitIndex,
 			AppliedIndex: st.AppliedIndex, LastIndex: st.LastIndex, SnapshotIndex: st.SnapshotIndex,
-			Damaged: r.Replicas.Damage(mq.GroupID(st.Group)) != nil, Rebuilding: g.Rebuilding(),
+			Damaged: r.Replicas.Damage(mq.GroupID(st.Group)) != nil, Rebuilding: g.IsRebuilding(),
 			CommitLatency: st.CommitLatency,
-			ComparedIndex: r.Broker.Compared(mq.GroupID(st.Group)),
+			ComparedIndex: r.Broker.LastComparedIndex(mq.GroupID(st.Group)),
 		})
 	}
 	for id := range r.Replicas.DamagedUnopened() {

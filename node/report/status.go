@@ -62,7 +62,7 @@ func (r *Reporter) CaughtUp() error {
 		return fmt.Errorf("metadata group: %w", r.Replicas.AnnotateDamage(groups.Metadata, err))
 	}
 	if !v.Initialized() {
-		return errors.New(cmp.Or(r.Cluster.Waiting(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
+		return errors.New(cmp.Or(r.Cluster.WaitingReason(), "the cluster has not formed yet, or the metadata group has no leader") + "; see the node's log")
 	}
 	if err := r.Phase(); err != nil {
 		return err

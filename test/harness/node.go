@@ -58,7 +58,7 @@ func (n *Node) Dir() string { return n.dir }
 func (n *Node) PID() int { return n.cmd.Process.Pid }
 
 // SetExe sets the binary for subsequent starts.
-func (n *Node) Use(exe string) { n.exe = exe }
+func (n *Node) SetExe(exe string) { n.exe = exe }
 
 // Exe returns the binary for subsequent starts.
 func (n *Node) Exe() string { return n.exe }

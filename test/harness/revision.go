@@ -36,7 +36,7 @@ func BaseRevision(t testing.TB) string {
 
 // BuildRevision builds a revision of this repository, after applying edits to its Go files, and returns the
 // binary's path. The test is skipped if the revision is missing, as in a shallow clone.
-func Revision(t testing.TB, rev string, edits ...func(string) string) string {
+func BuildRevision(t testing.TB, rev string, edits ...func(string) string) string {
 	t.Helper()
 	Binary(t) // skips the test with -short
 	git := exec.Command("git", "rev-parse", "--verify", "--quiet", rev+"^{commit}")

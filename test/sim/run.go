@@ -24,9 +24,9 @@ func Run(s *schedule.Schedule) search.Result {
 		case schedule.Queue:
 			limits := s.Clusters[0].Limits
 			workloads[name] = queuedriver.New(w, nil, "vhost", queuemodel.Broker{
-				Latency:         300 * time.Millisecond,
-				DeadLettersKept: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
-				DeadLettersFree: cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
+				Latency:               300 * time.Millisecond,
+				WaitingDeadLettersMax: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
+				UncountedDeadLetters:  cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
 			})
 		case schedule.Stream:
 			workloads[name] = streamdriver.New(w)

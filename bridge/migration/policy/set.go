@@ -123,7 +123,7 @@ func (s Set) Apply(t Target) (all []Settings) {
 	operators := s.candidates(t, true)
 	for _, p := range s.candidates(t, false) {
 		for _, operator := range operators {
-			all = append(all, Settings{s.broker, t.Kind, meta.ArgsUnder(p, operator, t.Kind, t.Args), p, operator})
+			all = append(all, Settings{s.broker, t.Kind, meta.ArgsWithPolicies(p, operator, t.Kind, t.Args), p, operator})
 		}
 	}
 	return all

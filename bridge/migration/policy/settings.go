@@ -27,7 +27,7 @@ type Settings struct {
 
 // Definition returns the merged keys of the policy and the operator policy.
 func (s Settings) Definition() mq.Table {
-	return meta.ArgsUnder(s.policy, s.operator, meta.ApplyToExchanges, nil)
+	return meta.ArgsWithPolicies(s.policy, s.operator, meta.ApplyToExchanges, nil)
 }
 
 // Route returns the exchange for a queue's dead letters or an exchange's unroutable messages, and the

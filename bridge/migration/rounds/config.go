@@ -28,7 +28,7 @@ type Config struct {
 	// Ledger names the link's queue at RabbitMQ, and Exchange the exchange that routes to Ledger and Queue.
 	Ledger, Exchange string
 	// OpenRemote connects to RabbitMQ, and OpenLocal to this cluster.
-	Remote, Local func(context.Context) (Channel, error)
+	OpenRemote, OpenLocal func(context.Context) (Channel, error)
 	// Window and Epoch are the arguments of Channel.Deduplicate.
 	Window, Epoch uint64
 	// RemoteRules and LocalRules return the current rules of the queue in RabbitMQ and in this cluster.
@@ -38,13 +38,13 @@ type Config struct {
 	AllowsUserID func(userID string) bool
 
 	// WantedDirection returns the direction in which the link should currently move messages.
-	Wanted func() Direction
+	WantedDirection func() Direction
 	// QueryHealth queries RabbitMQ's management API.
-	Inspect func(context.Context) (Health, error)
+	QueryHealth func(context.Context) (Health, error)
 	// StartedBefore is true if an earlier session of this link has called RecordInDoubt, on any node.
 	StartedBefore bool
 	// RecordInDoubt durably adds to the number of messages that may have arrived twice.
-	Record func(ctx context.Context, inDoubt int) error
+	RecordInDoubt func(ctx context.Context, inDoubt int) error
 	// Report receives the link's progress.
 	Report func(Progress)
 }

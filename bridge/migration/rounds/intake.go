@@ -73,7 +73,7 @@ func (s *session) receiveRound(ctx context.Context, draining bool) error {
 func (s *session) nextPrefetch() int {
 	largest, largestInMemory := 1, 1
 	for _, m := range s.held {
-		if s.direction == Inward && s.remoteRules.Deliveries >= 0 && 2*m.failures >= s.remoteRules.Deliveries-1 {
+		if s.direction == Inward && s.remoteRules.DeliveryLimit >= 0 && 2*m.failures >= s.remoteRules.DeliveryLimit-1 {
 			return 1
 		}
 		largest, largestInMemory = max(largest, m.size()), max(largestInMemory, m.lease.Bytes())
@@ -110,7 +110,7 @@ func (s *session) cancelConsumer(ctx context.Context) error {
 // requeue. If the queue has no delivery limit, it leaves the messages to be requeued when the channel
 // closes, which keeps their order.
 func (s *session) releaseHeld(ctx context.Context) error {
-	if err := s.cancelConsumer(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.Deliveries < 0 {
+	if err := s.cancelConsumer(ctx); err != nil || len(s.held) == 0 || s.direction == Outward || s.remoteRules.DeliveryLimit < 0 {
 		return err
 	}
 	for _, m := range s.held {

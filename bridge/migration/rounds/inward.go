@@ -24,7 +24,7 @@ func (s *session) openDestination(ctx context.Context) error {
 	if s.local != nil {
 		return nil
 	}
-	local, err := s.Local(ctx)
+	local, err := s.OpenLocal(ctx)
 	if err != nil {
 		return err
 	}
@@ -121,18 +121,18 @@ func (s *session) publishLocally(ctx context.Context, round []*message) (err err
 // reached RabbitMQ's delivery limit, because RabbitMQ removes them when the channel ends. Messages for which
 // the destination has no capacity are left to RabbitMQ's dead-letter route.
 func (s *session) publishLastDeliveries(ctx context.Context) {
-	if s.direction != Inward || s.remoteRules.Deliveries < 0 {
+	if s.direction != Inward || s.remoteRules.DeliveryLimit < 0 {
 		return
 	}
 	_ = s.ledger.receive(ctx, 0) // the channel has usually failed, but keeps its last deliveries
-	atLimit := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.Deliveries })
+	atLimit := slices.DeleteFunc(s.held, func(m *message) bool { return m.failures < s.remoteRules.DeliveryLimit })
 	if len(atLimit) > 0 {
 		atLimit, _ = s.admissiblePrefix(ctx, atLimit) // the caller reports the session's error instead
 	}
 	assignKeys(atLimit)
 	if len(atLimit) > 0 {
 		_ = withStepTimeout(ctx, func(ctx context.Context) error { // the error is ignored, because no further attempt is possible
-			return errors.Join(s.publishLocally(ctx, atLimit), s.Record(ctx, len(atLimit))) // in doubt, because RabbitMQ may also dead-letter them
+			return errors.Join(s.publishLocally(ctx, atLimit), s.RecordInDoubt(ctx, len(atLimit))) // in doubt, because RabbitMQ may also dead-letter them
 		})
 	}
 }

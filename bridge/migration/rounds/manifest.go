@@ -36,21 +36,21 @@ type manifest struct {
 
 // header is stored in the order of its fields.
 type header struct {
-	Version   uint8
-	Direction Direction
-	Refusing  bool   // the queue is bounded (see Rules), or has refused the previous round
-	Relayed   bool   // see Health
-	Expiring  bool   // a message in sending has a TTL, so its receipt may disappear
-	Leader    uint64 // see Health
-	WrittenMs int64
-	Moved     uint64 // messages since the direction last changed
-	Recent    uint32 // messages in the latest round; a crash of RabbitMQ may undo their acknowledgement
-	Open      uint32
-	Sending   uint32
+	Version       uint8
+	Direction     Direction
+	MayRefuse     bool   // the queue is bounded (see Rules), or has refused the previous round
+	Relayed       bool   // see Health
+	HasTTL        bool   // a message in sending has a TTL, so its receipt may disappear
+	Leader        uint64 // see Health
+	WrittenMs     int64
+	Moved         uint64 // messages since the direction last changed
+	LastRoundAcks uint32 // messages in the latest round; a crash of RabbitMQ may undo their acknowledgement
+	UnackedCount  uint32
+	SendingCount  uint32
 }
 
 func (m manifest) encode() []byte {
-	m.Version, m.Open, m.Sending = manifestVersion, uint32(len(m.unacked)), uint32(len(m.sending))
+	m.Version, m.UnackedCount, m.SendingCount = manifestVersion, uint32(len(m.unacked)), uint32(len(m.sending))
 	var b []byte
 	for _, part := range []any{m.header, m.unacked, m.sending} {
 		b, _ = binary.Append(b, binary.BigEndian, part) // all parts have a fixed size
@@ -61,14 +61,14 @@ func (m manifest) encode() []byte {
 func parseManifest(b []byte) (*manifest, error) {
 	m := &manifest{}
 	n, err := binary.Decode(b, binary.BigEndian, &m.header)
-	count := uint64(m.Open) + uint64(m.Sending)
+	count := uint64(m.UnackedCount) + uint64(m.SendingCount)
 	if err != nil || m.Version != manifestVersion || m.Direction != Inward && m.Direction != Outward ||
 		uint64(len(b)-n) != count*uint64(binary.Size(entry{})) {
 		return nil, errors.New("the ledger contains a message that this version cannot read")
 	}
 	all := make([]entry, count)
 	_, err = binary.Decode(b[n:], binary.BigEndian, all)
-	m.unacked, m.sending = all[:m.Open:m.Open], all[m.Open:]
+	m.unacked, m.sending = all[:m.UnackedCount:m.UnackedCount], all[m.UnackedCount:]
 	return m, err
 }
 
@@ -85,12 +85,12 @@ func (m *manifest) trustedEntries(receipts int, health Health, hasIdentities boo
 	case m.Direction == Inward && (ledgerReliable || hasIdentities):
 		return m.unacked, 0
 	case m.Direction == Inward:
-		return nil, len(m.unacked) + int(m.Recent)
-	case !ledgerReliable || m.Refusing || m.Leader != health.Leader:
+		return nil, len(m.unacked) + int(m.LastRoundAcks)
+	case !ledgerReliable || m.MayRefuse || m.Leader != health.Leader:
 		return m.unacked, len(m.sending) // a receipt does not prove that the queue accepted its message
 	}
 	sent := min(receipts, len(m.sending))
-	if m.Expiring {
+	if m.HasTTL {
 		inDoubt = len(m.sending) - sent
 	}
 	return append(m.unacked, m.sending[:sent]...), inDoubt

@@ -60,8 +60,8 @@ type modelQueue struct {
 
 func (q *modelQueue) rules() Rules {
 	return Rules{
-		Length: int64(cmp.Or(q.maxLength, -1)), Bytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
-		Deliveries: q.deliveryLimit, DelayMs: q.redeliveryDelay.Milliseconds(), ConsumeObstacle: q.consumeObstacle,
+		MaxLength: int64(cmp.Or(q.maxLength, -1)), MaxBytes: -1, Bounded: q.capacity > 0, TTLMs: -1,
+		DeliveryLimit: q.deliveryLimit, DelayMs: q.redeliveryDelay.Milliseconds(), ConsumeObstacle: q.consumeObstacle,
 	}
 }
 
@@ -131,14 +131,14 @@ func (w *model) config(wanted func() Direction) Config {
 		}
 	}
 	return Config{
-		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, Remote: open(false), Local: open(true),
+		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, OpenRemote: open(false), OpenLocal: open(true),
 		RemoteRules:  func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
 		LocalRules:   func() Rules { return w.warren.rules() },
-		AllowsUserID: func(id string) bool { return id == "link" }, Wanted: wanted, StartedBefore: w.startedBefore, Report: func(Progress) {},
-		Inspect: func(context.Context) (Health, error) {
+		AllowsUserID: func(id string) bool { return id == "link" }, WantedDirection: wanted, StartedBefore: w.startedBefore, Report: func(Progress) {},
+		QueryHealth: func(context.Context) (Health, error) {
 			return Health{Uptime: time.Since(w.rabbitStartedAt), Alarm: w.alarm, Relayed: w.relayed}, nil
 		},
-		Record: func(_ context.Context, inDoubt int) error {
+		RecordInDoubt: func(_ context.Context, inDoubt int) error {
 			if w.linkNodeDead {
 				return errDisconnected
 			}

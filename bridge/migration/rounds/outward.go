@@ -79,7 +79,7 @@ func (s *session) prepareOutward(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if s.local, err = s.Local(ctx); err != nil {
+	if s.local, err = s.OpenLocal(ctx); err != nil {
 		return err
 	}
 	if err := s.local.RequestIdentities(ctx); err != nil {
@@ -168,5 +168,5 @@ func (s *session) replaceReceipts(ctx context.Context, sent []*message) error {
 	if err := s.writeManifest(ctx, nil); err != nil || refusedCount == 0 || s.remoteRules.Bounded || s.lastRefusal != nil {
 		return err
 	}
-	return s.Record(ctx, refusedCount) // a queue that fails may have stored a message that it refused
+	return s.RecordInDoubt(ctx, refusedCount) // a queue that fails may have stored a message that it refused
 }

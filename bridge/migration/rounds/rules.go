@@ -16,16 +16,16 @@ const rulesMaxAge = 5 * time.Second
 // Rules describes how a queue may discard messages. A negative number means no limit.
 type Rules struct {
 	// MaxLength and MaxBytes are the limits beyond which the queue drops or dead-letters messages.
-	Length, Bytes int64
+	MaxLength, MaxBytes int64
 	// Bounded is set if RabbitMQ's queue may refuse messages when it is full.
 	Bounded bool
 	// CountsProperties is set if MaxBytes covers the properties of messages as well as their bodies.
 	CountsProperties bool
 	TTLMs            int64
 	// DeadLetterRoute describes the route of the queue's dead letters; "" if it has none.
-	DeadLetters string
+	DeadLetterRoute string
 	// DeliveryLimit is the queue's delivery limit, if a link's lost connection counts towards it.
-	Deliveries int64
+	DeliveryLimit int64
 	// DelayMs is the longest that a message waits before it is delivered again.
 	DelayMs int64
 	// ConsumeObstacle is the reason why a link must not consume from the queue, and PublishObstacle why it
@@ -45,9 +45,9 @@ func (r Rules) checkSource(source Rules) error {
 	if r.TTLMs >= 0 && (source.TTLMs < 0 || source.TTLMs > r.TTLMs) {
 		return errors.New("the destination has a shorter message-ttl than the source, and would discard the backlog: set the same on both brokers")
 	}
-	if source.DeadLetters != "" && r.DeadLetters != source.DeadLetters {
+	if source.DeadLetterRoute != "" && r.DeadLetterRoute != source.DeadLetterRoute {
 		return fmt.Errorf("the source's dead letters go to %s, and the destination could discard them: "+
-			"set the same dead-letter-exchange and dead-letter-routing-key on both brokers", source.DeadLetters)
+			"set the same dead-letter-exchange and dead-letter-routing-key on both brokers", source.DeadLetterRoute)
 	}
 	return r.PublishObstacle
 }
@@ -84,7 +84,7 @@ func (s *session) readRules(ctx context.Context) error {
 func (s *session) admissiblePrefix(ctx context.Context, round []*message) (_ []*message, refusal error) {
 	source, destination := s.rules()
 	length, bytes := int64(len(round)), int64(-1)
-	if refusal = destination.checkSource(source); refusal == nil && (destination.Length >= 0 || destination.Bytes >= 0) {
+	if refusal = destination.checkSource(source); refusal == nil && (destination.MaxLength >= 0 || destination.MaxBytes >= 0) {
 		length, bytes, refusal = s.destinationCapacity(ctx, destination, length)
 	}
 	for i, m := range round {
@@ -98,8 +98,8 @@ func (s *session) admissiblePrefix(ctx context.Context, round []*message) (_ []*
 		switch {
 		case refusal != nil:
 		case length <= 0:
-			refusal = fmt.Errorf("the destination has reached its max-length of %d: consume from it, or raise or remove that limit", destination.Length)
-		case destination.Bytes >= 0 && size > bytes:
+			refusal = fmt.Errorf("the destination has reached its max-length of %d: consume from it, or raise or remove that limit", destination.MaxLength)
+		case destination.MaxBytes >= 0 && size > bytes:
 			refusal = errors.New("the destination has max-length-bytes, so it gets only a round that fits, and only while it is empty: " +
 				"consume from it, remove that limit, or set overflow to reject-publish")
 		}
@@ -128,8 +128,8 @@ func (s *session) destinationCapacity(ctx context.Context, limits Rules, wanted 
 	if err != nil && s.direction == Inward {
 		s.closeLocal()
 	}
-	if length, bytes = wanted, -1; limits.Length >= 0 {
-		length = limits.Length - int64(counts.Messages)
+	if length, bytes = wanted, -1; limits.MaxLength >= 0 {
+		length = limits.MaxLength - int64(counts.Messages)
 		// An interrupted round can be published again only while the queue has room for at least one message.
 		// The message that fills the queue therefore gets a round of its own.
 		if s.direction == Inward && length > 1 {
@@ -137,7 +137,7 @@ func (s *session) destinationCapacity(ctx context.Context, limits Rules, wanted 
 		}
 	}
 	if counts.Messages == 0 {
-		bytes = limits.Bytes
+		bytes = limits.MaxBytes
 	}
 	return length, bytes, err
 }

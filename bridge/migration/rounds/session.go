@@ -80,7 +80,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(stopGrace, cancel) })()
 
-	remote, err := cfg.Remote(ctx)
+	remote, err := cfg.OpenRemote(ctx)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (s *session) initialize(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if s.health, err = s.Inspect(ctx); err != nil { // must follow open, so that the result covers the previous channel's whole lifetime
+	if s.health, err = s.QueryHealth(ctx); err != nil { // must follow open, so that the result covers the previous channel's whole lifetime
 		return err
 	}
 	if err := s.readRules(ctx); err != nil {
@@ -136,20 +136,20 @@ func (s *session) initialize(ctx context.Context) error {
 		return err
 	}
 	if inDoubt > 0 {
-		if err := s.Record(ctx, inDoubt); err != nil {
+		if err := s.RecordInDoubt(ctx, inDoubt); err != nil {
 			return err
 		}
 	}
 	if err := s.writeManifest(ctx, nil); err != nil || s.StartedBefore {
 		return err
 	}
-	return s.Record(ctx, 0)
+	return s.RecordInDoubt(ctx, 0)
 }
 
 // resumeFromManifest takes over the state in the last manifest, which may be nil. It returns the number of
 // messages in doubt, that is, of messages that may arrive twice.
 func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int) {
-	wanted := s.Wanted()
+	wanted := s.WantedDirection()
 	s.direction = max(wanted, Inward)
 	if last == nil {
 		if s.StartedBefore {
@@ -157,8 +157,8 @@ func (s *session) resumeFromManifest(last *manifest, receipts int) (inDoubt int)
 		}
 		return 0
 	}
-	s.remoteQueueNacked = last.Refusing
-	last.Refusing = last.Refusing || s.remoteRules.Bounded // a length limit may have been set on the queue after the manifest was written
+	s.remoteQueueNacked = last.MayRefuse
+	last.MayRefuse = last.MayRefuse || s.remoteRules.Bounded // a length limit may have been set on the queue after the manifest was written
 	s.recovered, inDoubt = last.trustedEntries(receipts, s.health, s.ledger.Extended())
 	// If there are too many entries, drop the oldest. They are the most likely to belong to rounds that the
 	// source has acknowledged.
@@ -183,7 +183,7 @@ func (s *session) runRound(ctx context.Context) (done bool, err error) {
 	// Add at most one pollInterval to redeliveryWaited, because the link receives no messages during a slow
 	// exchange with a broker.
 	defer func(start time.Time) { s.redeliveryWaited += min(time.Since(start), pollInterval) }(time.Now())
-	directionChanged := s.Wanted() != s.direction
+	directionChanged := s.WantedDirection() != s.direction
 	if err := withStepTimeout(ctx, func(ctx context.Context) error { return s.doPeriodicWork(ctx, directionChanged) }); err != nil {
 		return false, err
 	}
@@ -241,7 +241,7 @@ func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) err
 	if len(s.recovered) > 0 && s.redeliveryWaited.Milliseconds() > s.redeliveryTimeoutMs(directionChanged) {
 		// Give up on the redeliveries. The messages have expired, have gone to another consumer, or will
 		// arrive too late.
-		if err := s.Record(ctx, len(s.recovered)); err != nil {
+		if err := s.RecordInDoubt(ctx, len(s.recovered)); err != nil {
 			return err
 		}
 		s.recovered = nil
@@ -251,7 +251,7 @@ func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) err
 		return s.measureBacklog(ctx)
 	}
 	if s.health.Alarm {
-		if health, err := s.Inspect(ctx); err == nil {
+		if health, err := s.QueryHealth(ctx); err == nil {
 			s.health = health
 		}
 	}
@@ -338,8 +338,8 @@ func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 		return s.ledger.clear(ctx)
 	}
 	m := manifest{unacked: slices.Clone(s.recovered), header: header{
-		Direction: s.direction, Refusing: s.remoteRules.Bounded || s.remoteQueueNacked, Relayed: s.health.Relayed, Leader: s.health.Leader,
-		WrittenMs: s.manifestWrittenAt.UnixMilli(), Moved: s.movedCount, Recent: uint32(s.lastRoundAcks),
+		Direction: s.direction, MayRefuse: s.remoteRules.Bounded || s.remoteQueueNacked, Relayed: s.health.Relayed, Leader: s.health.Leader,
+		WrittenMs: s.manifestWrittenAt.UnixMilli(), Moved: s.movedCount, LastRoundAcks: uint32(s.lastRoundAcks),
 	}}
 	for _, held := range s.held {
 		if held.inManifest {
@@ -350,7 +350,7 @@ func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 		m.queueLength = s.queueLength
 	}
 	for _, next := range sending {
-		m.sending, m.Expiring = append(m.sending, next.entry), m.Expiring || next.hasTTL()
+		m.sending, m.HasTTL = append(m.sending, next.entry), m.HasTTL || next.hasTTL()
 	}
 	return s.ledger.write(ctx, m)
 }
@@ -372,7 +372,7 @@ func (s *session) backOff(ctx context.Context, directionChanged bool) error {
 	switch waited := time.Since(s.refusedSince); {
 	case directionChanged && waited > directionChangeWait:
 		return withStepTimeout(ctx, s.abandonRound)
-	case waited > refusalWait && s.direction == Inward && s.remoteRules.Deliveries >= 0 && s.held[0].failures+1 >= s.remoteRules.Deliveries:
+	case waited > refusalWait && s.direction == Inward && s.remoteRules.DeliveryLimit >= 0 && s.held[0].failures+1 >= s.remoteRules.DeliveryLimit:
 		return errors.Join(ErrDeliveryLimit, s.lastRefusal, withStepTimeout(ctx, s.releaseHeld))
 	default:
 		return sleep(ctx, min(waited+linger, pollInterval))
@@ -390,7 +390,7 @@ func (s *session) abandonRound(ctx context.Context) error {
 		m.inManifest = false
 	}
 	s.recovered = nil
-	if err := s.Record(ctx, inDoubt); err != nil {
+	if err := s.RecordInDoubt(ctx, inDoubt); err != nil {
 		return err
 	}
 	if err := s.writeManifest(ctx, nil); err != nil {

@@ -620,7 +620,7 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 		}
 		cfg := w.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
-			return Rules{Length: -1, Bytes: limit, CountsProperties: true, TTLMs: -1, Deliveries: -1}, nil
+			return Rules{MaxLength: -1, MaxBytes: limit, CountsProperties: true, TTLMs: -1, DeliveryLimit: -1}, nil
 		}
 		cfg.Report = func(Progress) { moved, w.rabbit.ready = moved+len(w.rabbit.ready), nil }
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)

@@ -57,7 +57,7 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 		s := queueState{highWater: q.HighWater()}
 		if q.HasNotes() {
 			s.notes = map[mq.Seq]deliveryHistory{}
-			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.Due(seq)} })
+			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq)} })
 		}
 		c.queues[id] = s
 	}

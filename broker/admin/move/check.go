@@ -19,7 +19,7 @@ func (o *Order) Check(ctx context.Context) (*permit.Grant, error) {
 		return nil, err
 	}
 	if err = g.Take(ctx, o.Queue); err == nil && o.Queue.IsStream() {
-		err = o.Queue.NotForStreams(mq.NotImplemented, "basic.get")
+		err = o.Queue.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
 	if err != nil || o.Delete {
 		return g, err

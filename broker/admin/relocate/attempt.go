@@ -17,7 +17,7 @@ var errSuperseded = errors.New("a later attempt to move the queue has superseded
 // transferQueue copies the whole queue to its new group. On success the copy is complete and the source no longer
 // changes, so the move may be committed.
 func (t *relocationAttempt) transferQueue() error {
-	if err := t.commitStep(queue.Expect, nil); err != nil {
+	if err := t.commitStep(queue.StepPrepare, nil); err != nil {
 		return err
 	}
 	for round := 0; ; round++ {
@@ -49,7 +49,7 @@ func (t *relocationAttempt) transferQueue() error {
 	if _, err := t.copyAll(false); err != nil {
 		return err
 	}
-	return t.commitStep(queue.Arrive, state)
+	return t.commitStep(queue.StepActivate, state)
 }
 
 // copyAll copies the remaining messages, and returns their size.
@@ -63,7 +63,7 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 		if len(messages) == 0 {
 			return bytes, nil
 		}
-		if err := t.commitStep(queue.Place, messages); err != nil {
+		if err := t.commitStep(queue.StepCopy, messages); err != nil {
 			return bytes, err
 		}
 		bytes += len(messages)

@@ -226,7 +226,7 @@ func (r *Relocator) EndAbandoned(ctx context.Context) error {
 		if r.host.Leads(g.ID) == nil {
 			continue
 		}
-		for q := range v.LeavingOf(g.ID) {
+		for q := range v.RelocatingQueuesOf(g.ID) {
 			r.mu.Lock()
 			runningHere := r.active[q.ID] != nil
 			r.mu.Unlock()

@@ -47,7 +47,7 @@ func (f *Forwarder) Pack(c meta.Current, x *route.Handover) (route.Parcel, error
 // shouldTail reports whether live tails see this attempt to route a handover. They do not see a retry, or an
 // unroutable message that stays in its queue.
 func shouldTail(x *route.Handover, p *route.Parcel) bool {
-	return x.Owed == nil && !x.Shown && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
+	return x.Owed == nil && !x.SeenByTails && (len(p.Targets) > 0 || !x.AtLeastOnce && x.Why != address.Moved)
 }
 
 // Forward sends each parcel to all of its targets, and reports its outcome.

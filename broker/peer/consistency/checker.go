@@ -94,7 +94,7 @@ func findMismatches(local State, remotes map[mq.NodeID]remoteState, replicas int
 			if !ok || remoteSum == m.Sum {
 				continue
 			}
-			localWrong := 2*votes[remoteSum] > replicas || replicas == 2 && t.leaderTerm > local.Led
+			localWrong := 2*votes[remoteSum] > replicas || replicas == 2 && t.leaderTerm > local.LastLedTerm
 			mismatches = append(mismatches, mismatch{id, m, remoteSum, localWrong, votes[remoteSum]})
 		}
 	}
@@ -197,7 +197,7 @@ func (c *Checker) recordProgress(local *localReplica, remotes map[mq.NodeID]remo
 
 // LastComparedIndex returns the newest log index at which the local replica of g was compared with another,
 // or 0.
-func (c *Checker) Compared(g mq.GroupID) (index uint64) {
+func (c *Checker) LastComparedIndex(g mq.GroupID) (index uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if a := c.progress[g]; a != nil {
@@ -295,7 +295,7 @@ func (c *Checker) Serve(req peer.Request, p *fields.Reader) {
 
 func appendDigests(b []byte, g mq.GroupID, st State, since uint64) []byte {
 	newer := slices.DeleteFunc(st.Digests, func(m Digest) bool { return m.Index <= since })
-	b = fields.AppendUint(fields.AppendUint(b, uint64(g)), st.Leads)
+	b = fields.AppendUint(fields.AppendUint(b, uint64(g)), st.LeaderTerm)
 	b = fields.AppendUint(b, uint64(len(newer)))
 	for _, m := range newer {
 		b = fields.AppendUint(fields.AppendUint(b, m.Index), m.Sum)

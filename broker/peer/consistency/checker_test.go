@@ -61,17 +61,17 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 	}{
 		"all agree":                               {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 2)}, "b": {9, digestsOf(1)}}, 3, 0, false},
 		"two others agree":                        {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 3)}, "b": {0, digestsOf(1, 3)}}, 3, 2, true},
-		"local leader is outvoted":                {State{Digests: digestsOf(1, 2), Leads: 5, Led: 5}, remotes{"a": {0, digestsOf(1, 3)}, "b": {0, digestsOf(1, 3)}}, 3, 2, true},
+		"local leader is outvoted":                {State{Digests: digestsOf(1, 2), LeaderTerm: 5, LastLedTerm: 5}, remotes{"a": {0, digestsOf(1, 3)}, "b": {0, digestsOf(1, 3)}}, 3, 2, true},
 		"a remote replica is wrong":               {State{Digests: digestsOf(1, 2)}, remotes{"a": {0, digestsOf(1, 3)}, "b": {7, digestsOf(1, 2)}}, 3, 1, false},
 		"all differ":                              {State{Digests: digestsOf(1)}, remotes{"a": {0, digestsOf(2)}, "b": {7, digestsOf(3)}}, 3, 2, false},
 		"third replica does not respond":          {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}}, 3, 1, false},
 		"third replica is behind":                 {State{Digests: digestsOf(1, 2)}, remotes{"a": {7, digestsOf(1, 3)}, "b": {0, digestsOf(1)}}, 3, 1, false},
 		"no common index":                         {State{Digests: digestsOf(1)}, remotes{"a": {7, []Digest{{2000, 4}}}}, 3, 0, false},
 		"two replicas, local is follower":         {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}}, 2, 1, true},
-		"two replicas, local is leader":           {State{Digests: digestsOf(1), Leads: 7, Led: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
-		"two replicas, no leader":                 {State{Digests: digestsOf(1), Led: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
-		"two replicas, local led a later term":    {State{Digests: digestsOf(1), Led: 8}, remotes{"a": {7, digestsOf(2)}}, 2, 1, false},
-		"two replicas, local led an earlier term": {State{Digests: digestsOf(1), Led: 6}, remotes{"a": {7, digestsOf(2)}}, 2, 1, true},
+		"two replicas, local is leader":           {State{Digests: digestsOf(1), LeaderTerm: 7, LastLedTerm: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
+		"two replicas, no leader":                 {State{Digests: digestsOf(1), LastLedTerm: 7}, remotes{"a": {0, digestsOf(2)}}, 2, 1, false},
+		"two replicas, local led a later term":    {State{Digests: digestsOf(1), LastLedTerm: 8}, remotes{"a": {7, digestsOf(2)}}, 2, 1, false},
+		"two replicas, local led an earlier term": {State{Digests: digestsOf(1), LastLedTerm: 6}, remotes{"a": {7, digestsOf(2)}}, 2, 1, true},
 		"two of four replicas are no majority":    {State{Digests: digestsOf(1)}, remotes{"a": {7, digestsOf(2)}, "b": {0, digestsOf(2)}}, 4, 2, false},
 	} {
 		got := findMismatches(c.local, c.remotes, c.replicas)

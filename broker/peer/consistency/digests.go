@@ -43,7 +43,7 @@ type State struct {
 	Digests []Digest // empty if the replica is known to be damaged
 	// LeaderTerm is the term in which the replica currently leads, or 0. LastLedTerm is the highest term in
 	// which it has led.
-	Leads, Led uint64
+	LeaderTerm, LastLedTerm uint64
 }
 
 // Replica is a replica that can be compared. Its methods must be safe for concurrent use.

@@ -45,12 +45,12 @@ type Address struct {
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.
 func DeadLetter(q *meta.Queue, why Reason) *Address {
-	exchange, ok := q.Effective().String(arguments.DeadLetterExchange)
+	exchange, ok := q.EffectiveArgs().String(arguments.DeadLetterExchange)
 	if !ok {
 		return nil
 	}
 	a := &Address{Why: why, VHost: q.VHost, Queue: q.Name, Exchange: exchange, AtLeastOnce: arguments.RulesOf(q).NeverDropped}
-	a.Key, a.Rekey = q.Effective().String(arguments.DeadLetterRoutingKey)
+	a.Key, a.Rekey = q.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
 	return a
 }
 

@@ -34,12 +34,12 @@ func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost strin
 		}
 	}
 	for q := range v.EachQueue(vhost) {
-		switch name, ok := q.Effective().String(arguments.DeadLetterExchange); {
+		switch name, ok := q.EffectiveArgs().String(arguments.DeadLetterExchange); {
 		case !ok:
 		case name != "":
 			addDestination(name, true)
 		default:
-			key, _ := q.Effective().String(arguments.DeadLetterRoutingKey)
+			key, _ := q.EffectiveArgs().String(arguments.DeadLetterRoutingKey)
 			addDestination(key, false)
 		}
 	}
@@ -48,7 +48,7 @@ func addDeadLetterTargets(targets map[mq.QueueID]bool, v *meta.View, vhost strin
 			addDestination(b.Destination, b.ToExchange)
 		}
 		if x := v.Exchange(vhost, exchanges[i]); x != nil {
-			alternate, _ := x.Effective().String("alternate-exchange")
+			alternate, _ := x.EffectiveArgs().String("alternate-exchange")
 			addDestination(alternate, true)
 		}
 	}

@@ -25,7 +25,7 @@ var errOldLeader = errors.New("the queue's leader runs an older version that can
 // has enough or reaches a bound. Then Next is the position to continue from, even if nothing matched.
 func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) (result browse.Page, err error) {
 	if q.IsStream() {
-		return result, q.NotForStreams(mq.NotImplemented, "basic.get")
+		return result, q.StreamUnsupportedError(mq.NotImplemented, "basic.get")
 	}
 	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
 		return result, err

@@ -114,7 +114,7 @@ func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (pe
 // Purge drops a queue's ready messages and returns their number.
 func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 	if q.IsStream() {
-		return 0, q.NotForStreams(mq.NotImplemented, "queue.purge")
+		return 0, q.StreamUnsupportedError(mq.NotImplemented, "queue.purge")
 	}
 	p, err := c.callAfterResults(ctx, peer.CallPurge, q, nil)
 	if err != nil {
@@ -127,7 +127,7 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 // It returns the number of deleted messages.
 func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
 	if q.IsStream() { // its leader does not know its readers. RabbitMQ ignores both conditions, and deletes the stream.
-		return 0, q.NotForStreams(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
+		return 0, q.StreamUnsupportedError(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
 	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
 	if err != nil {

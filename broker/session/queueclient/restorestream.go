@@ -32,7 +32,7 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	for len(parts) > 0 && before.Source == source && parts[0].Step < before.Steps {
 		parts = parts[1:]
 	}
-	if len(parts) == 0 || !before.Admits(source, next) {
+	if len(parts) == 0 || !before.CanImport(source, next) {
 		return 0, len(parts) == 0, nil
 	}
 	var command mq.Content
@@ -60,10 +60,10 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 }
 
 // importProgress returns the progress of a stream's restore, and its next offset.
-func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.Imported, uint64, error) {
+func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.ImportProgress, uint64, error) {
 	b, err := c.CallQueue(ctx, peer.CallStream, q, streamlog.Query{}.Append(nil))
 	if err != nil {
-		return stream.Imported{}, 0, err
+		return stream.ImportProgress{}, 0, err
 	}
 	response, err := streamlog.ParseResponse(b)
 	return response.Imported, response.Stats.Next, err

@@ -23,7 +23,7 @@ type bundleKey struct {
 }
 
 func (x *Transfer) bundleKey() bundleKey {
-	return bundleKey{x.Source, *x.Address, x.blocked, x.Shown}
+	return bundleKey{x.Source, *x.Address, x.blocked, x.SeenByTails}
 }
 
 func (x *Transfer) isBundle() bool { return x.seqs != nil }
@@ -39,7 +39,7 @@ func (b *Transfer) accepts(x *Transfer) bool {
 // newBundle returns an empty bundle for transfers like x.
 func (c *Sender) newBundle(x *Transfer) *Transfer {
 	b := &Transfer{
-		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, Shown: x.Shown},
+		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, SeenByTails: x.SeenByTails},
 		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, seqs: []mq.Seq{},
 	}
 	c.ensureSource(x.Source).bundles[b] = struct{}{}

@@ -323,7 +323,7 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 			}
 			copyBytes := copiedBytes(&j.parcel)
 			c.charge(x, x.bytes+copyBytes)
-			batchCopyBytes, x.Content, x.Shown = batchCopyBytes+copyBytes, nil, false
+			batchCopyBytes, x.Content, x.SeenByTails = batchCopyBytes+copyBytes, nil, false
 			x.Address, x.parcel = j.Address, j.parcel
 			if x.Owed == nil && x.Recorded {
 				routes.add(x)
@@ -355,7 +355,7 @@ type postponedList struct {
 // rs if the batch is full, or if it must stay behind an earlier transfer of its queue.
 func (c *Sender) postpone(j *job, rs *postponedLists, full bool) bool {
 	x := j.transfer
-	x.Shown = x.Shown || j.Owed == nil
+	x.SeenByTails = x.SeenByTails || j.Owed == nil
 	if i := slices.IndexFunc(*rs, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
 		(*rs)[i].transfers = append((*rs)[i].transfers, x)
 		return true

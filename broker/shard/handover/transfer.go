@@ -234,8 +234,8 @@ func (c *Sender) Transfers(id mq.QueueID) iter.Seq[*Transfer] {
 	return maps.Values(c.sourceOf(id).transfers)
 }
 
-// Leaving iterates over all messages of a queue that have a handover, in no particular order.
-func (c *Sender) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
+// MessagesInHandover iterates over all messages of a queue that have a handover, in no particular order.
+func (c *Sender) MessagesInHandover(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 	return func(yield func(mq.Seq, address.Reason) bool) {
 		for x := range c.Transfers(id) {
 			if !yield(x.Seq, x.Why) {
@@ -255,13 +255,13 @@ func (c *Sender) Leaving(id mq.QueueID) iter.Seq2[mq.Seq, address.Reason] {
 // Blocked returns how many messages of a queue wait for a destination that does not accept them.
 func (c *Sender) Blocked(id mq.QueueID) int { return c.sourceOf(id).nBlocked }
 
-// Unrecorded reports whether the Begin of some handover of a queue is not committed yet.
-func (c *Sender) Unrecorded(id mq.QueueID) bool {
+// HasUncommittedBegin reports whether the Begin of some handover of a queue is not committed yet.
+func (c *Sender) HasUncommittedBegin(id mq.QueueID) bool {
 	return c.sourceOf(id).nUncommitted+len(c.sourceOf(id).uncommittedBundled) > 0
 }
 
-// Volatile reports whether a queue has handovers that are in this leader's memory only.
-func (c *Sender) Volatile(id mq.QueueID) bool { return c.sourceOf(id).nVolatile > 0 }
+// HasUnloggedHandovers reports whether a queue has handovers that are in this leader's memory only.
+func (c *Sender) HasUnloggedHandovers(id mq.QueueID) bool { return c.sourceOf(id).nVolatile > 0 }
 
 func (c *Sender) sourceOf(id mq.QueueID) source {
 	if s := c.sources[id]; s != nil {
@@ -270,8 +270,8 @@ func (c *Sender) sourceOf(id mq.QueueID) source {
 	return source{}
 }
 
-// Staged applies a committed change of a handover.
-func (c *Sender) Staged(h *queue.Staged) {
+// ApplyStaged applies a committed change of a handover.
+func (c *Sender) ApplyStaged(h *queue.Staged) {
 	x := c.Lookup(h.Queue, h.Seq)
 	switch {
 	case x == nil:
@@ -287,9 +287,9 @@ func (c *Sender) Staged(h *queue.Staged) {
 	}
 }
 
-// Settled drops the handovers of first..last, after a committed entry has removed these messages or cancelled
+// ApplySettled drops the handovers of first..last, after a committed entry has removed these messages or cancelled
 // their handovers.
-func (c *Sender) Settled(id mq.QueueID, first, last mq.Seq) {
+func (c *Sender) ApplySettled(id mq.QueueID, first, last mq.Seq) {
 	if len(c.sources)+len(c.pending.lists) == 0 {
 		return
 	}

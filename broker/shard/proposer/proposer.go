@@ -82,7 +82,7 @@ type Part struct {
 	Frame    []byte // contains Ops, and returns to the pool when they are in an entry; may be nil
 	Refusals []queue.Refusal
 	After    []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
-	Keyless  bool   // the cluster's feature level allows queue.AppendRefusingKeyless
+	Keyless  bool   // the cluster's feature level allows queue.AppendRefusalBatchNoKeys
 	Own      bool   // the operations are the leader's
 	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
 	Applied  func() // called when this own part and all earlier parts are applied
@@ -218,9 +218,9 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 			entry = append(entry, x.Ops...)
 			own = append(own, *x)
 		case len(x.Refusals) > 0 && x.Keyless:
-			entry = queue.AppendRefusingKeyless(entry, x.Origin, x.Refusals, x.Ops)
+			entry = queue.AppendRefusalBatchNoKeys(entry, x.Origin, x.Refusals, x.Ops)
 		case len(x.Refusals) > 0:
-			entry = queue.AppendRefusing(entry, x.Origin, x.Refusals, x.Ops)
+			entry = queue.AppendRefusalBatch(entry, x.Origin, x.Refusals, x.Ops)
 		default:
 			entry = queue.AppendBatch(entry, x.Origin, x.Ops)
 		}

@@ -75,9 +75,9 @@ func TestRestoredTimesAreUpperBounds(t *testing.T) {
 
 func TestRelocatedTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
-	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start), queue.Expect, 1, 1, nil))
-	message := queue.AppendPlaced(nil, 0, 7, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
-	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start+10), queue.Place, 1, 1, message))
+	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start), queue.StepPrepare, 1, 1, nil))
+	message := queue.AppendCopiedMessage(nil, 0, 7, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
+	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start+10), queue.StepCopy, 1, 1, message))
 	r.wantTime(1, 7, start+10, false)
 }
 

@@ -26,7 +26,7 @@ func (r *removals) recordRemovals(v *meta.View) (leaseHolders []mq.NodeID) {
 	if r.firstSeen == nil {
 		r.firstSeen = map[mq.NodeID]time.Time{}
 	}
-	for id := range v.Forgotten() {
+	for id := range v.ForgottenNodes() {
 		if r.firstSeen[id].IsZero() {
 			r.firstSeen[id] = time.Now()
 		}

@@ -17,7 +17,7 @@ type Response struct {
 	Stats                  mq.StreamStats
 	Sequence, Offset       uint64 // of the publisher with that reference, and stored under that name
 	HasSequence, HasOffset bool
-	Imported               stream.Imported
+	Imported               stream.ImportProgress
 	Applied                uint64 // the index of the last applied entry, which a snapshot does not raise
 }
 
@@ -38,7 +38,7 @@ func (r *Replica) Serve(id mq.QueueID, query *fields.Reader) ([]byte, error) {
 		if st != nil {
 			resp.Sequence, resp.HasSequence = st.Sequence(name)
 			resp.Offset, resp.HasOffset = st.Offset(name)
-			resp.Imported = st.Imported()
+			resp.Imported = st.ImportProgress()
 		}
 	})
 	var b []byte
@@ -55,7 +55,7 @@ func ParseResponse(b []byte) (resp Response, err error) {
 	p := fields.Read(b)
 	resp.Stats = mq.StreamStats{First: p.Uint(), Next: p.Uint(), LastChunk: p.Uint(), Segments: int(p.Uint())}
 	resp.Sequence, resp.Offset, resp.Applied = p.Uint(), p.Uint(), p.Uint()
-	resp.Imported = stream.Imported{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
+	resp.Imported = stream.ImportProgress{Source: p.Uint(), Steps: p.Uint(), Next: p.Uint()}
 	resp.Stats.FirstMs, resp.Stats.LastMs, resp.Stats.Bytes = p.Int(), p.Int(), p.Int()
 	resp.HasSequence, resp.HasOffset = p.Bool(), p.Bool()
 	return resp, p.Err()

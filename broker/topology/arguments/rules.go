@@ -14,7 +14,7 @@ type Rules struct {
 	DeadLetterRefused   bool        // rejected messages are dead-lettered
 	DeadLetter          bool        // there is a dead-letter exchange
 	ExpiresMs           int64       // how long the queue may be unused; negative means forever
-	Deliveries          int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
+	DeliveryLimit       int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
 	Retry               retryPolicy // delays for requeued messages
 	// NeverDropped means that dead letters wait for capacity, however many there are
 	// (x-dead-letter-strategy).
@@ -25,11 +25,11 @@ type Rules struct {
 // RulesOf reads the arguments and policies of a queue.
 func RulesOf(q *meta.Queue) Rules {
 	r := Rules{MaxLength: intSetting(q, "x-max-length"), MaxBytes: intSetting(q, "x-max-length-bytes")}
-	_, r.DeadLetter = q.Effective().String(DeadLetterExchange)
+	_, r.DeadLetter = q.EffectiveArgs().String(DeadLetterExchange)
 	r.ExpiresMs = Expires(q)
-	r.Deliveries = deliveryLimit(q)
+	r.DeliveryLimit = deliveryLimit(q)
 	r.Retry = retryOf(q)
-	strategy, _ := q.Effective().String("x-dead-letter-strategy")
+	strategy, _ := q.EffectiveArgs().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
 	r.Priorities = prioritiesOf(q)
 	r.Refuse, r.DeadLetterRefused = overflowMode(q)
@@ -39,7 +39,7 @@ func RulesOf(q *meta.Queue) Rules {
 
 // overflowMode reports whether a full queue rejects new messages, and whether it dead-letters them.
 func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
-	overflow, _ := q.Effective().String("x-overflow")
+	overflow, _ := q.EffectiveArgs().String("x-overflow")
 	if overflow != "reject-publish" && overflow != "reject-publish-dlx" {
 		return false, false
 	}
@@ -55,7 +55,7 @@ func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 
 // intSetting returns an effective integer setting of q, or -1 if it is not set.
 func intSetting(q *meta.Queue, key string) int64 {
-	if n, ok := q.Effective().Int(key); ok {
+	if n, ok := q.EffectiveArgs().Int(key); ok {
 		return n
 	}
 	return -1
@@ -66,7 +66,7 @@ const deliveryLimitDefault = 20
 
 // deliveryLimit returns the number of allowed failed attempts; negative means unlimited.
 func deliveryLimit(q *meta.Queue) int64 {
-	if n, ok := q.Effective().Int("x-delivery-limit"); ok {
+	if n, ok := q.EffectiveArgs().Int("x-delivery-limit"); ok {
 		return n
 	}
 	if kind, _ := q.Args.String("x-queue-type"); kind == "quorum" {
@@ -76,11 +76,11 @@ func deliveryLimit(q *meta.Queue) int64 {
 }
 
 // CountsAttempts reports whether the queue counts delivery attempts.
-func (r *Rules) Counts() bool { return r.Deliveries >= 0 || r.Retry.Any() }
+func (r *Rules) CountsAttempts() bool { return r.DeliveryLimit >= 0 || r.Retry.Any() }
 
 // Exhausted reports whether failed exceeds the delivery limit.
 func (r *Rules) Exhausted(failed uint32) bool {
-	return r.Deliveries >= 0 && int64(failed) > r.Deliveries
+	return r.DeliveryLimit >= 0 && int64(failed) > r.DeliveryLimit
 }
 
 // retryPolicy selects the requeued messages that are delayed: those whose delivery failed, those that were
@@ -96,7 +96,7 @@ func retryOf(q *meta.Queue) (r retryPolicy) {
 	if minMs <= 0 {
 		return retryPolicy{}
 	}
-	kind, _ := q.Effective().String(RetryType)
+	kind, _ := q.EffectiveArgs().String(RetryType)
 	r.delayFailed = kind == "all" || kind == "failed"
 	r.Returned = kind == "all" || kind == "returned"
 	r.minMs, r.maxMs = min(minMs, queuearg.DurationMsMax), min(minMs, queuearg.DurationMsMax)

@@ -23,7 +23,7 @@ func TestDeliveryLimit(t *testing.T) {
 		{"classic", args("x-queue-type", "classic"), -1},
 		{"no arguments", nil, -1},
 	} {
-		if got := RulesOf(&meta.Queue{Args: c.args}).Deliveries; got != c.want {
+		if got := RulesOf(&meta.Queue{Args: c.args}).DeliveryLimit; got != c.want {
 			t.Errorf("%s: limit %d, want %d", c.name, got, c.want)
 		}
 	}

@@ -19,16 +19,16 @@ type StreamSettings struct {
 // OfStream reads the arguments and policies of a stream.
 func OfStream(q *meta.Queue) StreamSettings {
 	s := StreamSettings{Config: stream.DefaultConfig, MaxBytes: -1}
-	if n, ok := q.Effective().Int(queuearg.MaxBytes); ok {
+	if n, ok := q.EffectiveArgs().Int(queuearg.MaxBytes); ok {
 		s.MaxBytes = n
 	}
-	if n, ok := q.Effective().Int(queuearg.SegmentBytes); ok {
+	if n, ok := q.EffectiveArgs().Int(queuearg.SegmentBytes); ok {
 		s.Config.SegmentBytes = n
 	}
-	if n, ok := q.Effective().Int(queuearg.FilterBytes); ok {
+	if n, ok := q.EffectiveArgs().Int(queuearg.FilterBytes); ok {
 		s.Config.FilterBytes = uint8(n)
 	}
-	age, _ := q.Effective().String(queuearg.MaxAge)
+	age, _ := q.EffectiveArgs().String(queuearg.MaxAge)
 	s.MaxAgeMs, _ = queuearg.ParseAge(age)
 	return s
 }

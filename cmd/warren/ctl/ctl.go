@@ -90,7 +90,7 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 		return printHelp(path, name, out)
 	}
 	if name == "shrink" && path == "rabbitmq-queues" { // rabbitmq-queues shrink keeps the node in the cluster
-		return client.Fail(api.ExitUnavailable, "%s", compat.InsteadOfQueuesShrink)
+		return client.Fail(api.ExitUnavailable, "%s", compat.QueuesShrinkAdvice)
 	}
 	if name == "autocomplete" {
 		return autocomplete(strings.Join(args, " "), out)

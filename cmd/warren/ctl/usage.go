@@ -25,7 +25,7 @@ func newUsageError(path string, c *command.Command, format string, args ...any) 
 
 // unavailableError returns an error for a RabbitMQ command that Warren lacks, and nil for any other name.
 func unavailableError(name string) error {
-	if advice := compat.Instead(name); advice != "" {
+	if advice := compat.ReplacementAdvice(name); advice != "" {
 		return client.Fail(api.ExitUnavailable, "Command '%s' is not available in Warren. %s", name, advice)
 	}
 	return nil

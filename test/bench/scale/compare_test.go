@@ -67,7 +67,7 @@ func TestTwoBuildsComparison(t *testing.T) {
 	chosen, rounds, duration := scenarios[:1], envInt(roundsEnv, 1), loadTime(t)
 	if rev := os.Getenv(oldEnv); rev != "" {
 		chosen = selectScenarios(t, os.Getenv(scenariosEnv)) // validate the names before the slow build
-		before = &build{name: rev, exe: harness.Revision(t, rev)}
+		before = &build{name: rev, exe: harness.BuildRevision(t, rev)}
 	}
 	after := &build{name: "this build", exe: now}
 	var rows []string
@@ -117,7 +117,7 @@ func loadTime(t *testing.T) time.Duration {
 func startClusterWith(t *testing.T, exe string) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)
 	for i := range nodes {
-		c.Node(i + 1).Use(exe)
+		c.Node(i + 1).SetExe(exe)
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()

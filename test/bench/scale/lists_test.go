@@ -48,7 +48,7 @@ func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
 	before := m.cpuTime()
 	for range rounds {
 		var list []struct{}
-		client.Guest(m.c.Node(1).HTTP()).Over(http.DefaultClient).Decode(m.t, http.StatusOK, http.MethodGet, path, nil, &list)
+		client.Guest(m.c.Node(1).HTTP()).WithClient(http.DefaultClient).Decode(m.t, http.StatusOK, http.MethodGet, path, nil, &list)
 		if len(list) < items {
 			m.t.Fatalf("%s has %d items instead of %d", path, len(list), items)
 		}

@@ -14,7 +14,7 @@ import (
 // apiRequest sends a request to a node as guest, checks the status and returns the body.
 func apiRequest(t *testing.T, n *harness.Node, method, path, body string, want int) string {
 	t.Helper()
-	return string(bytes.TrimSpace(client.Guest(n.HTTP()+"/api").Over(http.DefaultClient).Want(t, want, method, path, body)))
+	return string(bytes.TrimSpace(client.Guest(n.HTTP()+"/api").WithClient(http.DefaultClient).Want(t, want, method, path, body)))
 }
 
 // Each step uses a different node of the cluster.

@@ -71,7 +71,7 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 		}
 	}
 	damagedNode := c.Node(leader)
-	nemesis.Damage(t, damagedNode, queue+".pad0")
+	nemesis.DamageMetadata(t, damagedNode, queue+".pad0")
 	damagedNode.AllowExit()
 	c.Node(laggingNode).Start() // makes the leader read the corrupt entry
 	if code := damagedNode.AwaitExit(); code != 1 {
@@ -104,8 +104,8 @@ func TestCorruptMetadataOnMajorityWaitsForOperator(t *testing.T) {
 	for i := range 3 {
 		c.Node(i + 1).Stop()
 	}
-	nemesis.Damage(t, c.Node(1), queue)
-	original := nemesis.Damage(t, c.Node(2), queue)
+	nemesis.DamageMetadata(t, c.Node(1), queue)
+	original := nemesis.DamageMetadata(t, c.Node(2), queue)
 	for i := range 3 {
 		c.Node(i + 1).Start()
 	}
@@ -115,7 +115,7 @@ func TestCorruptMetadataOnMajorityWaitsForOperator(t *testing.T) {
 	awaitNotReady(t, c, 3, "no leader")
 
 	c.Node(2).Kill()
-	nemesis.Repair(t, c.Node(2), original)
+	nemesis.RepairMetadata(t, c.Node(2), original)
 	c.Node(2).Start()
 	c.WaitReady() // includes node 1, which the other two can rebuild
 	load.Declare(t, load.Channel(t, c.Node(1).URL()), queue+".after", nil)

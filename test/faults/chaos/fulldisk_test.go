@@ -27,7 +27,7 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	}
 	c.WaitReady()
 	var faultRecord past.Record // the node may refuse operations other than publishing and consuming
-	faultRecord.Note("its disk is about to be full", []past.Condition{0, past.Draining}, nil)
+	faultRecord.AddEvent("its disk is about to be full", []past.Condition{0, past.Draining}, nil)
 	w := load.NewWorkload(t, []string{node.URL()}, &faultRecord, "chaos.full.", 0)
 	flows := []load.Flow{{Queue: "q", Period: 10 * time.Millisecond, Prefetch: 50, Backlog: true}}
 	if err := w.Declare(flows); err != nil {

@@ -17,7 +17,7 @@ import (
 // requestJSON sends an API request and reports whether it returned 200 with a valid JSON body.
 func requestJSON(t *testing.T, method, url, body string, response any) bool {
 	t.Helper()
-	r, err := client.Guest(url).Over(http.DefaultClient).Try(t.Context(), method, "", body)
+	r, err := client.Guest(url).WithClient(http.DefaultClient).Try(t.Context(), method, "", body)
 	if err == nil && r.StatusCode != http.StatusOK {
 		t.Logf("%s %s: %d %s", method, url, r.StatusCode, r.Body)
 	}

@@ -112,7 +112,7 @@ func newAMQPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	for priority := range s.publishHeads {
 		s.publishHeads[priority] = appendPublishHead(nil, inputExchange, "", m.load.Size, m.properties(uint8(priority)))
 	}
-	switch m.load.Publishing {
+	switch m.load.PublishMode {
 	case publishConfirms:
 		err = c.call(1, &wire.ConfirmSelect{})
 	case publishTx:
@@ -130,7 +130,7 @@ func (s *amqpSender) appendMessage(dst []byte, number, _ int) []byte {
 
 func (s *amqpSender) appendCommit(dst []byte, sequence int) []byte {
 	s.commitSequence.Store(int64(sequence))
-	if s.load.Publishing == publishTx {
+	if s.load.PublishMode == publishTx {
 		return wire.AppendMethod(dst, 1, &wire.TxCommit{})
 	}
 	return wire.AppendMethod(dst, 1, &wire.ChannelClose{ReplyCode: 200})

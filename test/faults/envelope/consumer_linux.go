@@ -71,7 +71,7 @@ func (r *run) startConsumers() {
 	l := r.load
 	for i := range l.consumerConnections() {
 		// The offset puts a single consumer on a different node from a single publisher.
-		r.consumers = append(r.consumers, &consumer{run: r, node: (i + 1) % l.Nodes, protocol: l.Protocol, acks: l.Acks, prefetch: l.Prefetch})
+		r.consumers = append(r.consumers, &consumer{run: r, node: (i + 1) % l.Nodes, protocol: l.ConsumeProtocol, acks: l.AckMode, prefetch: l.Prefetch})
 	}
 	for i := range l.consumerCount() {
 		s, owner := subscription{queue: i % l.Queues, sink: i % l.sinkCount()}, i
@@ -81,7 +81,7 @@ func (r *run) startConsumers() {
 		c := r.consumers[owner%len(r.consumers)]
 		c.subscriptions = append(c.subscriptions, s)
 	}
-	if l.Dead != none {
+	if l.DeadLetterKind != none {
 		r.consumers = append(r.consumers, &consumer{run: r, protocol: amqp, acks: ackMultiple, prefetch: deadPrefetch, subscriptions: []subscription{{queue: deadQueue}}})
 	}
 	var wg sync.WaitGroup
@@ -173,7 +173,7 @@ func (c *consumer) handleDelivery(d delivery) {
 	if s.queue == deadQueue {
 		s.sink = d.origin
 	}
-	awaitsDeadLetter := c.acks == ackReject && r.load.Dead != none
+	awaitsDeadLetter := c.acks == ackReject && r.load.DeadLetterKind != none
 	if !awaitsDeadLetter && r.tracker.recordArrival(s.sink, d.number) || r.redeliveries.Add(1) <= redeliveriesMax*int64(r.load.Messages*r.load.sinkCount()) {
 		r.recordProgress()
 	}
@@ -209,14 +209,14 @@ func (c *consumer) heldLimit() int {
 func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining bool) error {
 	r, l := c.run, &c.run.load
 	switch {
-	case wasDraining || l.Reading == readFast:
+	case wasDraining || l.ReadMode == readFast:
 	case r.drainGate.isOpen():
-		if l.Reading == readThenReconnect {
+		if l.ReadMode == readThenReconnect {
 			return errReconnect
 		}
-	case l.Reading == readStalled:
+	case l.ReadMode == readStalled:
 		r.drainGate.wait(ctx)
-	case l.Reading != readThenDisconnect:
+	case l.ReadMode != readThenDisconnect:
 		sleep(ctx, slowPause*time.Duration(1+len(r.consumers)/20))
 	case received > l.Messages*l.sinkCount()/len(r.consumers)/earlyDisconnectDivisor:
 		_ = c.flushAcks() // unacknowledged messages are redelivered

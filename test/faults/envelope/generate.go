@@ -115,19 +115,19 @@ func (c generator) randomOptions() Load {
 		l.Nodes = 3
 	}
 	l.Kind = c.pick(durable, durable, durable, durable, transient, exclusive, stream, stream)
-	l.Via, l.Protocol = c.pick(amqp, amqp, amqp, stomp), c.pick(amqp, amqp, amqp, stomp)
+	l.PublishProtocol, l.ConsumeProtocol = c.pick(amqp, amqp, amqp, stomp), c.pick(amqp, amqp, amqp, stomp)
 	if l.Kind == stream {
-		l.Via, l.Protocol = c.pick(l.Via, stream), c.pick(l.Protocol, stream)
+		l.PublishProtocol, l.ConsumeProtocol = c.pick(l.PublishProtocol, stream), c.pick(l.ConsumeProtocol, stream)
 	}
-	l.Publishing, l.Batch = c.pick(publishConfirms, publishConfirms, publishUnconfirmed, publishTx), c.logUniform(10, 100_000)
+	l.PublishMode, l.Batch = c.pick(publishConfirms, publishConfirms, publishUnconfirmed, publishTx), c.logUniform(10, 100_000)
 	l.Start = c.pick(startEarly, startEarly, startLate)
-	l.Reading = c.pick(readFast, readFast, readFast, readSlow, readStalled, readStalled, readThenReconnect, readThenDisconnect)
-	l.Acks = c.pick(ackSingle, ackMultiple, ackAuto, ackAuto, ackReversed, ackReject, ackHolding, ackHolding)
+	l.ReadMode = c.pick(readFast, readFast, readFast, readSlow, readStalled, readStalled, readThenReconnect, readThenDisconnect)
+	l.AckMode = c.pick(ackSingle, ackMultiple, ackAuto, ackAuto, ackReversed, ackReject, ackHolding, ackHolding)
 	if !c.oneIn(3) {
 		l.Prefetch = c.logUniform(1, prefetchMax)
 	}
 	if c.oneIn(4) {
-		l.Urgent = c.logUniform(2, 100)
+		l.UrgentEvery = c.logUniform(2, 100)
 	}
 	if c.oneIn(6) {
 		l.TTL = c.logUniform(1, 2000)
@@ -141,7 +141,7 @@ func (c generator) randomOptions() Load {
 	if c.oneIn(6) {
 		l.Link = c.pick(shovel, shovel, federation)
 	}
-	l.Dead = c.pick(none, durable, durable, transient)
+	l.DeadLetterKind = c.pick(none, durable, durable, transient)
 	l.Event = c.pick(none, none, none, eventPurge, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll)
 	if l.Nodes == 3 && c.oneIn(12) {
 		l.Event = eventPause
@@ -160,7 +160,7 @@ func (l Load) nearestFeasible() Load {
 		l.Event = none
 	}
 	// Links and stream publishers address a queue directly, and would fail or declare it again.
-	if l.Event == eventDelete && (l.Link != none || l.Via == stream) {
+	if l.Event == eventDelete && (l.Link != none || l.PublishProtocol == stream) {
 		l.Event = none
 	}
 	if l.Nodes == 1 && (l.Event == eventRestartAll || l.Event == eventPause) {
@@ -171,14 +171,14 @@ func (l Load) nearestFeasible() Load {
 
 func (l *Load) fitQueues() {
 	if l.Kind == stream {
-		l.Urgent, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDsMax)
-		if l.Acks == ackAuto || l.Acks == ackReject {
-			l.Acks = ackSingle
+		l.UrgentEvery, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDsMax)
+		if l.AckMode == ackAuto || l.AckMode == ackReject {
+			l.AckMode = ackSingle
 		}
 	} else {
-		l.Via, l.Protocol = replaceIfEqual(l.Via, stream, amqp), replaceIfEqual(l.Protocol, stream, amqp)
+		l.PublishProtocol, l.ConsumeProtocol = replaceIfEqual(l.PublishProtocol, stream, amqp), replaceIfEqual(l.ConsumeProtocol, stream, amqp)
 	}
-	if l.Via == stream {
+	if l.PublishProtocol == stream {
 		l.Link, l.Delay = none, 0
 	}
 	if l.Kind == exclusive {
@@ -198,44 +198,44 @@ func (l *Load) fitQueues() {
 		// Limit messages. A low limit would make the load too slow.
 		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
 	}
-	if l.TTL == 0 && l.Acks != ackReject && (l.Limit == 0 || l.Overflow != dropHead) {
-		l.Dead = none
+	if l.TTL == 0 && l.AckMode != ackReject && (l.Limit == 0 || l.Overflow != dropHead) {
+		l.DeadLetterKind = none
 	}
 }
 
 func (l *Load) fitPublishers() {
 	if l.canRefusePublish() { // only a confirm can report the refusal of one message
-		l.Via, l.Publishing = amqp, publishConfirms
+		l.PublishProtocol, l.PublishMode = amqp, publishConfirms
 	}
-	switch l.Via {
+	switch l.PublishProtocol {
 	case stream:
-		l.Size, l.Publishing = min(l.Size, streamSizeMax), publishConfirms
+		l.Size, l.PublishMode = min(l.Size, streamSizeMax), publishConfirms
 	case stomp:
 		l.Size = min(l.Size, stompSizeMax)
 	}
 	l.Publishers = min(l.Publishers, l.Messages)
 	l.Batch = max(1, min(l.Batch, l.Messages, transactionBytes/(l.Size+overheadBytes)))
-	if l.Publishing != publishTx {
+	if l.PublishMode != publishTx {
 		l.Batch = 1
 	}
 }
 
 func (l *Load) fitConsumers() {
 	if l.Kind == exclusive {
-		l.Protocol = amqp
+		l.ConsumeProtocol = amqp
 		if l.disconnects() {
-			l.Reading = readSlow
+			l.ReadMode = readSlow
 		}
 	}
-	if l.Protocol == stream {
-		l.Acks, l.Size = ackSingle, min(l.Size, streamSizeMax)
+	if l.ConsumeProtocol == stream {
+		l.AckMode, l.Size = ackSingle, min(l.Size, streamSizeMax)
 	}
 	switch {
-	case l.Acks == ackAuto:
+	case l.AckMode == ackAuto:
 		l.Prefetch = 0
 	case l.Kind == stream && l.Prefetch == 0:
 		l.Prefetch = prefetchMax
-	case l.Acks == ackHolding && l.Prefetch == 1:
+	case l.AckMode == ackHolding && l.Prefetch == 1:
 		l.Prefetch = 2
 	}
 }

@@ -22,22 +22,22 @@ type Load struct {
 	Publishers  int
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
-	Urgent      int // one in this many messages has high priority; 0 disables priorities
+	UrgentEvery int // one in this many messages has high priority; 0 disables priorities
 	TTL         int // in milliseconds; 0 for none
 	Limit       int // of each queue's length; 0 for none
 	Delay       int // in milliseconds; 0 for none
 
-	Kind       string
-	Overflow   string
-	Dead       string // the kind of the dead-letter queue
-	Link       string // the kind of link that feeds each queue from another vhost
-	Publishing string
-	Via        string
-	Protocol   string
-	Start      string // when the consumers and shovels start
-	Reading    string // how consumers read until the peak; afterwards, all are fast
-	Acks       string
-	Event      string // the fault or operation at the peak
+	Kind            string
+	Overflow        string
+	DeadLetterKind  string // the kind of the dead-letter queue
+	Link            string // the kind of link that feeds each queue from another vhost
+	PublishMode     string
+	PublishProtocol string
+	ConsumeProtocol string
+	Start           string // when the consumers and shovels start
+	ReadMode        string // how consumers read until the peak; afterwards, all are fast
+	AckMode         string
+	Event           string // the fault or operation at the peak
 }
 
 // The values of a Load's options.
@@ -79,16 +79,16 @@ func (l *Load) fields() []field {
 	}
 	return []field{
 		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
-		number("publishers", &l.Publishers, 1), option("via", &l.Via, amqp, stomp, stream),
-		option("publishing", &l.Publishing, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
+		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, stomp, stream),
+		option("publishing", &l.PublishMode, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
 		number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
-		number("urgent", &l.Urgent, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
-		option("overflow", &l.Overflow, dropHead, rejectPublish), option("dead", &l.Dead, none, durable, transient),
+		number("urgent", &l.UrgentEvery, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
+		option("overflow", &l.Overflow, dropHead, rejectPublish), option("dead", &l.DeadLetterKind, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
-		option("protocol", &l.Protocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
-		option("start", &l.Start, startEarly, startLate), option("reading", &l.Reading, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
-		option("acks", &l.Acks, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
+		option("protocol", &l.ConsumeProtocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
+		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
+		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause),
 	}
 }
@@ -151,7 +151,7 @@ func (l Load) consumerConnections() int {
 		return min(l.Connections, l.Queues)
 	}
 	n := min(l.Connections, l.consumerCount())
-	if l.Protocol == stream {
+	if l.ConsumeProtocol == stream {
 		n = max(n, (l.consumerCount()+streamIDsMax-1)/streamIDsMax)
 	}
 	return n
@@ -168,7 +168,7 @@ func (l Load) sinkCount() int {
 
 // hasInMemoryQueues reports whether the load has queues that cannot be paged out. They may block publishers until they are drained.
 func (l Load) hasInMemoryQueues() bool {
-	return l.Kind == transient || l.Kind == exclusive || l.Dead == transient
+	return l.Kind == transient || l.Kind == exclusive || l.DeadLetterKind == transient
 }
 
 // failsNode reports whether the event makes a node fail.
@@ -178,7 +178,7 @@ func (l Load) failsNode() bool {
 
 // disconnects reports whether consumers close their connections with deliveries in transit.
 func (l Load) disconnects() bool {
-	return l.Reading == readThenReconnect || l.Reading == readThenDisconnect
+	return l.ReadMode == readThenReconnect || l.ReadMode == readThenDisconnect
 }
 
 // canRefusePublish reports whether a full queue can refuse a publisher's message.
@@ -191,7 +191,7 @@ func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && qu
 
 // expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) expectsOrder() bool {
-	if l.Delay > 0 || l.Link != none || l.Urgent > 0 {
+	if l.Delay > 0 || l.Link != none || l.UrgentEvery > 0 {
 		return false
 	}
 	if l.Kind == stream {
@@ -215,10 +215,10 @@ func (l Load) allowedRemovalReasons() (reasons []string) {
 			reasons = append(reasons, reason)
 		}
 	}
-	add("expired", l.TTL > 0 && l.Dead == none)
-	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.Dead == none)
+	add("expired", l.TTL > 0 && l.DeadLetterKind == none)
+	add("max_length", l.Limit > 0 && l.Overflow == dropHead && l.DeadLetterKind == none)
 	add("purged", l.Event == eventPurge)
-	add("delivered_without_ack", l.Acks == ackAuto && (l.failsNode() || l.disconnects()))
+	add("delivered_without_ack", l.AckMode == ackAuto && (l.failsNode() || l.disconnects()))
 	return reasons
 }
 
@@ -238,13 +238,13 @@ func (l Load) estimatedCost() time.Duration {
 	if l.Delay > 0 {
 		total += messages * (transfer*hops + stored)
 	}
-	if l.Dead != none {
+	if l.DeadLetterKind != none {
 		total += copies * (transfer*hops + stored)
 	}
 	if l.Link != none {
 		total += copies*(transfer*hops+stored) + float64(l.Queues)*link
 	}
-	if l.Publishing == publishTx {
+	if l.PublishMode == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes
 	}
 	if window := l.messagesPerRoundTrip(); window > 0 {

@@ -36,7 +36,7 @@ func newMessageCodec(l Load) messageCodec {
 }
 
 func (m messageCodec) priority(number int) uint8 {
-	if m.load.Urgent > 0 && number%m.load.Urgent == 0 {
+	if m.load.UrgentEvery > 0 && number%m.load.UrgentEvery == 0 {
 		return highPriority
 	}
 	return 0

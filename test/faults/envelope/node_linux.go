@@ -58,7 +58,7 @@ func (r *run) createNodes(binary string) {
 	for i := range hosts {
 		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
 		n.listeners = map[string]string{amqp: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
-		n.Use(binary)
+		n.SetExe(binary)
 		if len(hosts) == 1 {
 			n.Flags("--join", "")
 		}

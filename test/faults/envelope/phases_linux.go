@@ -89,7 +89,7 @@ func (r *run) publish() {
 }
 
 func (l Load) injectsEventWhilePublishing() bool {
-	return l.Start == startEarly && l.Reading == readFast && l.Event != none
+	return l.Start == startEarly && l.ReadMode == readFast && l.Event != none
 }
 
 // openIdleConnections connects until the load has all its connections, or a node refuses one.
@@ -123,11 +123,11 @@ func (r *run) fillBuffers() {
 		return
 	}
 	sleep(r.ctx, time.Duration(max(l.Delay, l.TTL))*time.Millisecond)
-	if l.Start == startLate && (l.Link != none || l.Delay > 0 || l.Dead != none) {
+	if l.Start == startLate && (l.Link != none || l.Delay > 0 || l.DeadLetterKind != none) {
 		r.awaitLowCPU()
 	}
 	r.consumeGate.open()
-	if l.Reading == readFast {
+	if l.ReadMode == readFast {
 		return
 	}
 	r.awaitLowCPU()
@@ -230,7 +230,7 @@ func (r *run) drain() {
 // toward the memory alarm. If that alarm blocks the publishers, consumers that hold deliveries must
 // acknowledge them, or the run would deadlock.
 func (r *run) awaitPublishers() {
-	mayBlock := r.load.hasInMemoryQueues() && r.load.Acks == ackHolding
+	mayBlock := r.load.hasInMemoryQueues() && r.load.AckMode == ackHolding
 	r.await(func() bool {
 		if mayBlock && !r.releaseGate.isOpen() && sleep(r.ctx, blockedAfter) && r.nodeWithAlarm() != "" {
 			r.releaseHeldDeliveries()

@@ -55,11 +55,11 @@ func (r *run) startPublishers() {
 // publish uses one connection, and returns when all its messages have receipts.
 func (p *publisher) publish(ctx context.Context) error {
 	r := p.run
-	socket, err := r.dial(ctx, p.node, r.load.Via)
+	socket, err := r.dial(ctx, p.node, r.load.PublishProtocol)
 	if err != nil {
 		return err
 	}
-	s, err := senderFactories[r.load.Via](socket, r.messages)
+	s, err := senderFactories[r.load.PublishProtocol](socket, r.messages)
 	if err != nil {
 		return err
 	}
@@ -90,8 +90,8 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 		out = s.appendMessage(out, p.next, sequence)
 		p.next++
 		p.run.sent.Add(1)
-		mustWait := p.next == p.end || l.Publishing == publishTx && sequence%l.Batch == 0
-		if mustWait && l.Publishing != publishConfirms {
+		mustWait := p.next == p.end || l.PublishMode == publishTx && sequence%l.Batch == 0
+		if mustWait && l.PublishMode != publishConfirms {
 			out = s.appendCommit(out, sequence)
 		}
 		if mustWait || len(out) >= writeBytes {
@@ -124,7 +124,7 @@ type receiptTracker struct {
 func (w *receiptTracker) readReceipts(s sender) error {
 	r, hasReceipt, nextCumulative := w.run, newBitset(w.count+1), 1
 	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
-	guaranteesDurability := r.load.Publishing != publishUnconfirmed || r.load.Event != eventRestart && r.load.Event != eventRestartAll
+	guaranteesDurability := r.load.PublishMode != publishUnconfirmed || r.load.Event != eventRestart && r.load.Event != eventRestartAll
 	for int(w.receiptCount.Load()) < w.count {
 		got, err := s.nextReceipt()
 		switch {

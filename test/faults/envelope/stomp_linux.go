@@ -56,7 +56,7 @@ func (s *stompSender) appendMessage(dst []byte, number, sequence int) []byte {
 	if s.load.Delay > 0 {
 		headers = append(headers, "x-delay", strconv.Itoa(s.load.Delay))
 	}
-	switch s.load.Publishing {
+	switch s.load.PublishMode {
 	case publishConfirms:
 		headers = append(headers, "receipt", strconv.Itoa(sequence))
 	case publishTx:

@@ -86,7 +86,7 @@ type suite struct {
 func newSuite(t *testing.T, target string) *suite {
 	s := &suite{t: t, target: target, binary: harness.Binary(t), nextSeed: envUint(t, "SEED", 1)}
 	if revision := os.Getenv("OLD"); revision != "" {
-		s.binary, s.options = harness.Revision(t, revision), " OLD="+revision
+		s.binary, s.options = harness.BuildRevision(t, revision), " OLD="+revision
 	} else if filepath.Base(s.binary) != "warren" {
 		s.options = " " + harness.BinaryEnv + "=" + s.binary
 	}

@@ -41,12 +41,12 @@ func (l Load) declarations(queue int) []wire.Method {
 		}
 	}
 	addArgumentIf(l.Kind == stream, "x-queue-type", "stream")
-	addArgumentIf(l.Urgent > 0, "x-max-priority", int64(highPriority))
+	addArgumentIf(l.UrgentEvery > 0, "x-max-priority", int64(highPriority))
 	addArgumentIf(l.TTL > 0, "x-message-ttl", int64(l.TTL))
 	addArgumentIf(l.Limit > 0, "x-max-length", int64(l.Limit))
 	addArgumentIf(l.Limit > 0, "x-overflow", l.Overflow)
-	addArgumentIf(l.Dead != none, "x-dead-letter-exchange", deadExchange)
-	addArgumentIf(l.Dead != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
+	addArgumentIf(l.DeadLetterKind != none, "x-dead-letter-exchange", deadExchange)
+	addArgumentIf(l.DeadLetterKind != none, "x-dead-letter-routing-key", strconv.Itoa(queue))
 	switch l.Link {
 	case shovel:
 		return []wire.Method{declare}
@@ -68,9 +68,9 @@ func (r *run) declareTopology() {
 		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
 	}
 	r.call(l.sourceVHost(), input)
-	if dead := (subscription{queue: deadQueue}).queueName(); l.Dead != none {
+	if dead := (subscription{queue: deadQueue}).queueName(); l.DeadLetterKind != none {
 		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
-			&wire.QueueDeclare{Queue: dead, Durable: l.Dead == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
+			&wire.QueueDeclare{Queue: dead, Durable: l.DeadLetterKind == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
 	}
 	if l.Kind != exclusive {
 		r.callForQueues("/", l.Queues, l.declarations)
@@ -165,7 +165,7 @@ func (r *run) mustRequest(method, path string, body, response any) {
 
 func (r *run) tryRequest(method, path string, body, response any) error {
 	site := r.nodes[0].Site()
-	resp, err := client.Guest(site.URL).Over(site.Web).Try(r.ctx, method, "/api/"+path, body)
+	resp, err := client.Guest(site.URL).WithClient(site.Web).Try(r.ctx, method, "/api/"+path, body)
 	if err == nil && resp.StatusCode >= 300 {
 		err = fmt.Errorf("%s: %s", resp.Status, resp.Body)
 	}

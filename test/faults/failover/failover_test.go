@@ -46,10 +46,10 @@ func TestFailover(t *testing.T) {
 		}
 	}
 	for _, f := range []Fault{
-		{Name: "kill -9", Do: withStartTime((*harness.Node).Kill), Undo: start, Half: 40 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "SIGSTOP", Do: withStartTime((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, Half: 1500 * time.Millisecond, All: 2 * time.Second},
-		{Name: "SIGTERM", Graceful: true, Do: withStartTime((*harness.Node).Stop), Undo: start, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
-		{Name: "ctl drain", Graceful: true, Do: withStartTime(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, Half: 20 * time.Millisecond, All: 200 * time.Millisecond},
+		{Name: "kill -9", Inject: withStartTime((*harness.Node).Kill), Undo: start, MedianGoal: 40 * time.Millisecond, MaxGoal: 200 * time.Millisecond},
+		{Name: "SIGSTOP", Inject: withStartTime((*harness.Node).Pause), Undo: func(node int) { c.Node(node).Resume() }, MedianGoal: 1500 * time.Millisecond, MaxGoal: 2 * time.Second},
+		{Name: "SIGTERM", Graceful: true, Inject: withStartTime((*harness.Node).Stop), Undo: start, MedianGoal: 20 * time.Millisecond, MaxGoal: 200 * time.Millisecond},
+		{Name: "ctl drain", Graceful: true, Inject: withStartTime(func(n *harness.Node) { ctl(n, "drain") }), Undo: func(node int) { ctl(c.Node(node), "revive") }, MedianGoal: 20 * time.Millisecond, MaxGoal: 200 * time.Millisecond},
 	} {
 		Measure(t, c, f)
 	}

@@ -28,11 +28,11 @@ type Fault struct {
 	// confirm of a message sent after it.
 	Graceful bool
 	// Inject injects the fault and returns the time from which to measure.
-	Do   func(node int) time.Time
-	Undo func(node int)
+	Inject func(node int) time.Time
+	Undo   func(node int)
 	// MedianGoal and MaxGoal are the targets for the publishers' wait, for the median queue and for the
 	// slowest queue.
-	Half, All time.Duration
+	MedianGoal, MaxGoal time.Duration
 }
 
 // Measure repeatedly injects a fault into the node that leads the most queues, and logs how long those queues
@@ -47,7 +47,7 @@ func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 		node, ledQueues := pickVictim(t, c)
 		tr := startTraffic(t, c, node, queues)
 		load.Pause(t.Context(), warmUp)
-		faultStart := f.Do(node)
+		faultStart := f.Inject(node)
 		trialWaits := tr.awaitRecovery(ledQueues, faultStart, time.Now(), f.Graceful)
 		nacks += tr.finish()
 		t.Logf("%s %s: %s, which led %d queues: %v at most", load.FormatTime(faultStart), f.Name, c.Node(node).Name(), len(ledQueues), slices.Max(trialWaits).Round(time.Millisecond/10))
@@ -60,7 +60,7 @@ func Measure(t testing.TB, c *harness.Cluster, f Fault) {
 		return waits[int(share*float64(len(waits)-1))].Round(time.Millisecond / 10)
 	}
 	t.Logf("%-12s %d trials, %d waits: p50 %v (goal %v), p90 %v, max %v (goal %v), %d nacks",
-		f.Name, trials, len(waits), quantile(0.5), f.Half, quantile(0.9), quantile(1), f.All, nacks)
+		f.Name, trials, len(waits), quantile(0.5), f.MedianGoal, quantile(0.9), quantile(1), f.MaxGoal, nacks)
 }
 
 // pickVictim waits until the cluster is healthy, and returns the node that leads the most queues, and those

@@ -62,8 +62,8 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	defer w.Mu.Unlock()
 	w.Check(flows, func(*load.Message, *load.Delivery, *load.Delivery) bool { return true })
 	w.Report(t)
-	slowest := w.LongestWait()
-	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.Confirmed(), slowest.Confirmed.Sub(slowest.Sent).Round(time.Millisecond))
+	slowest := w.SlowestConfirmed()
+	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.ConfirmedCount(), slowest.ConfirmedAt.Sub(slowest.SentAt).Round(time.Millisecond))
 }
 
 func ctl(t *testing.T, c *harness.Cluster, args ...string) {

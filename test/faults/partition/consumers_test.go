@@ -27,7 +27,7 @@ func TestConsumersSurviveBridgeNodeRestart(t *testing.T) {
 	b := newTestbed(t, 3)
 	for round := range 3 {
 		checkConsumersSurvive(b, fmt.Sprintf("round%d", round), func() {
-			b.Set("one link", nemesis.Dropped, nemesis.Both(2, 3)...)
+			b.SetLinks("one link", nemesis.Dropped, nemesis.BothDirections(2, 3)...)
 			b.Pause(exclusionDelay)
 			b.Kill(1)
 			b.Start(1)

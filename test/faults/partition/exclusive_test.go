@@ -18,7 +18,7 @@ func TestExclusiveQueuesSurviveRejectingLink(t *testing.T) {
 	for range 3 {
 		metadataLeader, queueLeader, _ := b.Leaders()
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: metadataLeader, To: queueLeader})
+		b.SetLinks("one direction", nemesis.Refused, nemesis.Link{From: metadataLeader, To: queueLeader})
 		b.Pause(2 * time.Second)
 		b.HealAndWait()
 		b.checkExclusiveQueues(chs, queues, exclusiveMessages)
@@ -31,7 +31,7 @@ func TestPartitionedMetadataLeaderEndsNoSession(t *testing.T) {
 	for range 3 {
 		metadataLeader, _, _ := b.Leaders()
 		chs, queues := b.declareExclusiveQueues(exclusiveMessages)
-		b.Set("outbound links of the metadata leader", nemesis.Refused, b.OutOf(metadataLeader)...)
+		b.SetLinks("outbound links of the metadata leader", nemesis.Refused, b.OutboundLinks(metadataLeader)...)
 		b.Pause(1200 * time.Millisecond)
 		b.HealAndWait()
 		b.Pause(2500 * time.Millisecond) // allow a delayed session expiry to take effect

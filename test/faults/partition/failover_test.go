@@ -13,9 +13,9 @@ import (
 func TestFailover(t *testing.T) {
 	b := newTestbed(t, 3)
 	failover.Measure(t, b.Cluster, failover.Fault{
-		Name: "cut off", Half: 1500 * time.Millisecond, All: 2 * time.Second,
-		Do: func(node int) time.Time {
-			b.Set("a leader is cut off", nemesis.Dropped, append(b.Around(node), nemesis.Both(nemesis.Clients, node)...)...)
+		Name: "cut off", MedianGoal: 1500 * time.Millisecond, MaxGoal: 2 * time.Second,
+		Inject: func(node int) time.Time {
+			b.SetLinks("a leader is cut off", nemesis.Dropped, append(b.NodeLinks(node), nemesis.BothDirections(nemesis.Clients, node)...)...)
 			return time.Now() // applying the rules takes time
 		},
 		Undo: func(int) { b.HealAndWait() },

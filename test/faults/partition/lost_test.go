@@ -26,7 +26,7 @@ func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 	for range messages {
 		<-deliveries
 	}
-	b.Set("clients and node 1", nemesis.Dropped, nemesis.Both(nemesis.Clients, 1)...)
+	b.SetLinks("clients and node 1", nemesis.Dropped, nemesis.BothDirections(nemesis.Clients, 1)...)
 	start := time.Now()
 	redeliveries, err := otherCh.Consume("held", "", false, false, false, false, nil)
 	if err != nil {

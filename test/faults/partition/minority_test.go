@@ -21,7 +21,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	load.Declare(t, ch, "there", nil)
 	replicas := b.Replicas("there")
 	minority := replicas[:2]
-	majority := without(b.All(), minority)
+	majority := without(b.AllNodes(), minority)
 	majorityQueue := b.declareQueueOn(ch, majority)
 	t.Logf("%v are cut off from %v; replicas of a queue are on %v", minority, majority, replicas)
 
@@ -41,7 +41,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.Set("two sides", nemesis.Dropped, nemesis.Between(minority, majority)...)
+	b.SetLinks("two sides", nemesis.Dropped, nemesis.LinksBetween(minority, majority)...)
 	b.Pause(exclusionDelay)
 
 	for i := range backlog {

@@ -86,7 +86,7 @@ func (s *series) nextSeed() (seed int, ok bool) {
 func (s *series) runSchedule(t *testing.T, seed int) {
 	k := s.kinds[seed%len(s.kinds)]
 	t.Run(fmt.Sprintf("%s/seed=%d", k.Name, seed), func(t *testing.T) {
-		o := nemesis.Broken(k) // replaced if the schedule finishes
+		o := nemesis.FailedOutcome(k) // replaced if the schedule finishes
 		defer func() {
 			if !t.Skipped() {
 				s.mu.Lock()

@@ -21,14 +21,14 @@ func TestConfirmCoversNewQueueWithoutMetadataLeader(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
 	metadataLeader, home, third := b.Leaders()
-	checkConfirmsWithStaleView(b, home, third, nemesis.Both(home, metadataLeader))
+	checkConfirmsWithStaleView(b, home, third, nemesis.BothDirections(home, metadataLeader))
 }
 
 func TestConfirmCoversNewQueueInMinority(t *testing.T) {
 	t.Parallel()
 	b := newTestbed(t, 3)
 	_, home, third := b.Leaders()
-	checkConfirmsWithStaleView(b, home, third, b.Around(home))
+	checkConfirmsWithStaleView(b, home, third, b.NodeLinks(home))
 }
 
 // checkConfirmsWithStaleView publishes at a partitioned node that cannot know about a queue declared
@@ -41,7 +41,7 @@ func checkConfirmsWithStaleView(b *testbed, home, other int, cutLinks []nemesis.
 	}
 	load.Declare(t, publisher, "old", nil)
 	bind(t, publisher, "old", "", "copies")
-	b.Set("the publisher's node", nemesis.Dropped, cutLinks...)
+	b.SetLinks("the publisher's node", nemesis.Dropped, cutLinks...)
 	b.Pause(exclusionDelay)
 	declarer := b.channel(other)
 	load.Declare(t, declarer, "new", nil)
@@ -69,7 +69,7 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	if got := b.Cluster.Leader(third, "short"); got != leader {
 		t.Fatalf("queue leader = node%d, want the declaring node%d", got, leader)
 	}
-	b.Set("the queue leader and the metadata leader", nemesis.Dropped, nemesis.Both(leader, metadataLeader)...)
+	b.SetLinks("the queue leader and the metadata leader", nemesis.Dropped, nemesis.BothDirections(leader, metadataLeader)...)
 	b.Pause(exclusionDelay)
 	otherCh := b.channel(third)
 	load.Declare(t, otherCh, "dead", nil)
@@ -106,7 +106,7 @@ func TestDeclaredQueueVisibleAtFormerMetadataLeader(t *testing.T) {
 		metadataLeader, _, _ := b.Leaders()
 		follower, declarer := metadataLeader%3+1, (metadataLeader+1)%3+1
 		ch, oldLeaderCh := b.channel(declarer), b.channel(metadataLeader)
-		b.Set("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadataLeader}) // looks like a crash of the leader
+		b.SetLinks("one direction", nemesis.Refused, nemesis.Link{From: follower, To: metadataLeader}) // looks like a crash of the leader
 		for i, start := 0, time.Now(); time.Since(start) < 2*time.Second; i++ {
 			name := fmt.Sprintf("seen.%d", time.Now().UnixNano())
 			load.Declare(t, ch, name, nil)

@@ -22,7 +22,7 @@ func testOldNodeRejected(t *testing.T, oldBinary string) {
 	newBinary := harness.Binary(t)
 	oldLevel, newLevel := newestLevel(t, harness.BaseRevision(t)), newestLevel(t, "")
 	if oldLevel == newLevel {
-		oldBinary, oldLevel = harness.Revision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
+		oldBinary, oldLevel = harness.BuildRevision(t, lowLevelRevision), newestLevel(t, lowLevelRevision)
 	}
 	c := harness.New(t, 2)
 	n, joiner := c.Node(1), c.Node(2)
@@ -40,7 +40,7 @@ func testOldNodeRejected(t *testing.T, oldBinary string) {
 	}
 
 	// A new node with the older build tries to join.
-	joiner.Use(oldBinary)
+	joiner.SetExe(oldBinary)
 	joiner.Start()
 	joiner.AllowExit()
 	tooOldMessage := regexp.MustCompile(fmt.Sprintf(`the cluster uses feature level %d, .* only (level )?%d: %s`, newLevel, oldLevel, tooOldPattern))
@@ -55,13 +55,13 @@ func testOldNodeRejected(t *testing.T, oldBinary string) {
 
 	// Downgrade the existing node.
 	n.Stop()
-	n.Use(oldBinary)
+	n.SetExe(oldBinary)
 	n.Start()
 	n.AllowExit()
 	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(tooOldPattern).MatchString(n.Log()) {
 		t.Errorf("the older build ended with code %d", code)
 	}
-	n.Use(newBinary)
+	n.SetExe(newBinary)
 	n.Start()
 	c.WaitReady()
 	if d, ok, err := connect(t, n.URL()).Get("q", true); err != nil || !ok || string(d.Body) != "kept" {

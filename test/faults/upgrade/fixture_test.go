@@ -26,7 +26,7 @@ func TestMakeFixtures(t *testing.T) {
 	}
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
-	n.Use(harness.Revision(t, rev, lowerSnapshotThreshold))
+	n.SetExe(harness.BuildRevision(t, rev, lowerSnapshotThreshold))
 	dir := filepath.Dir(n.Dir())
 	n.Start()
 	c.WaitReady()

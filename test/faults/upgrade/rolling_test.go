@@ -37,7 +37,7 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	t.Helper()
 	c := harness.New(t, 3)
 	for i := 1; i <= 3; i++ {
-		c.Node(i).Use(exe)
+		c.Node(i).SetExe(exe)
 		c.Node(i).Env(env...)
 		c.Node(i).Start()
 	}
@@ -47,7 +47,7 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	tr := &rollingRun{t: t, cluster: c, history: &past.Record{}}
 	tr.recordUnavailable(0, "all nodes healthy")
 	tr.Workload = load.NewWorkload(t, c.URLs(), tr.history, "tour.", seed)
-	tr.Late = tr.history.Late
+	tr.MayBeLate = tr.history.MayBeLate
 	tr.flows = append(tr.Flows(), floodFlow)
 	if err := tr.Declare(tr.flows); err != nil {
 		t.Fatal(err)
@@ -67,7 +67,7 @@ func (r *rollingRun) restart(node int, exe string) {
 	r.recordUnavailable(node, n.Name()+" is restarted")
 	n.Stop()
 	stoppedAt := time.Now()
-	n.Use(exe)
+	n.SetExe(exe)
 	n.Start()
 	r.runCtl(node, "await_startup")
 	r.recordUnavailable(0, n.Name()+" serves clients")
@@ -82,7 +82,7 @@ func (r *rollingRun) recordUnavailable(node int, event string) {
 	if node > 0 {
 		nodes[node] = past.Draining
 	}
-	r.history.Note(event, nodes, nil)
+	r.history.AddEvent(event, nodes, nil)
 }
 
 // runCtl runs a `warren ctl` command. For a build that lacks the command, it waits for readiness instead.
@@ -132,15 +132,15 @@ func (r *rollingRun) finish() {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
 	r.Check(r.flows, func(_ *load.Message, acked, _ *load.Delivery) bool {
-		return acked.Committed || r.history.Serves(acked.Node, acked.Acked, acked.Acked.Add(ackLossWindow))
+		return acked.Committed || r.history.Serves(acked.Node, acked.AckedAt, acked.AckedAt.Add(ackLossWindow))
 	})
 	for _, m := range r.Messages {
-		if !m.Rejected.IsZero() && !m.Limited {
+		if !m.RejectedAt.IsZero() && !m.RejectsWhenFull {
 			r.AddViolationLocked("no message is refused", "%v", m)
 		}
 	}
 	r.Report(r.t)
-	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.Confirmed(), elapsed.Round(time.Millisecond), r.Redelivered())
+	r.t.Logf("%d messages confirmed in %v, %d redelivered", r.ConfirmedCount(), elapsed.Round(time.Millisecond), r.RedeliveryCount())
 	r.reportGaps()
 }
 
@@ -148,6 +148,6 @@ func (r *rollingRun) finish() {
 func (r *rollingRun) reportGaps() {
 	gap := r.LongestGap(floodFlow.Queue)
 	r.t.Logf("longest gap between confirms of the busiest queue: %v, from %s on", gap.To.Sub(gap.From).Round(time.Millisecond), load.FormatTime(gap.From))
-	m := r.LongestWait()
-	r.t.Logf("longest wait for a confirm: %v, of %v", m.Confirmed.Sub(m.Sent).Round(time.Millisecond), m)
+	m := r.SlowestConfirmed()
+	r.t.Logf("longest wait for a confirm: %v, of %v", m.ConfirmedAt.Sub(m.SentAt).Round(time.Millisecond), m)
 }

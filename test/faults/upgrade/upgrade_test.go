@@ -21,7 +21,7 @@ func TestRollingRestartAffectsOnlyLocalClients(t *testing.T) {
 }
 
 func TestUpgradeFromOlderRevision(t *testing.T) {
-	oldBinary := harness.Revision(t, harness.BaseRevision(t))
+	oldBinary := harness.BuildRevision(t, harness.BaseRevision(t))
 	t.Run("rolling upgrade", func(t *testing.T) { testRollingUpgrade(t, oldBinary) })
 	t.Run("with cluster secret", func(t *testing.T) {
 		upgradeOnce(t, oldBinary, "WARREN_SECRET=the secret of this cluster")

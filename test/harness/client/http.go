@@ -25,7 +25,7 @@ type API struct {
 func Guest(url string) API { return API{URL: url, User: "guest", Password: "guest"} }
 
 // WithClient returns a copy of a that sends its requests with web.
-func (a API) Over(web *http.Client) API {
+func (a API) WithClient(web *http.Client) API {
 	a.Web = web
 	return a
 }

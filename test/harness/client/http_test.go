@@ -22,7 +22,7 @@ func TestRequestCarriesLoginAndBody(t *testing.T) {
 	}{
 		{API{URL: server.URL}, nil, "||"},
 		{Guest(server.URL), "{", "guest||{"},
-		{Guest(server.URL).Over(server.Client()), []int{1}, "guest|application/json|[1]"},
+		{Guest(server.URL).WithClient(server.Client()), []int{1}, "guest|application/json|[1]"},
 	} {
 		if got := string(tt.api.Must(t, http.MethodPut, "/", tt.body)); got != tt.want {
 			t.Errorf("body %v: the server saw %q, want %q", tt.body, got, tt.want)

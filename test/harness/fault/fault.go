@@ -15,15 +15,15 @@ type Kind string
 
 // Faults of the links between nodes. Clients still reach every node.
 const (
-	Isolate    Kind = "isolate-drop" // Node neither sends nor receives
-	Deaf       Kind = "isolate-in"   // Node receives nothing
-	Mute       Kind = "isolate-out"  // Node sends nothing
-	CutPair    Kind = "pair-cut"     // Node and Peer do not reach each other
-	OneWay     Kind = "pair-oneway"  // Node does not reach Peer
-	AllApart   Kind = "all-apart"    // no node reaches another
-	SlowLinks  Kind = "slow"         // all links have a latency of Amount
-	LossyLinks Kind = "loss"         // all links lose Percent of their packets
-	HoldLink   Kind = "pair-delayed" // bytes from Node to Peer are held back, but connections stay open
+	Isolate         Kind = "isolate-drop" // Node neither sends nor receives
+	IsolateInbound  Kind = "isolate-in"   // Node receives nothing
+	IsolateOutbound Kind = "isolate-out"  // Node sends nothing
+	CutPair         Kind = "pair-cut"     // Node and Peer do not reach each other
+	OneWay          Kind = "pair-oneway"  // Node does not reach Peer
+	IsolateAll      Kind = "all-apart"    // no node reaches another
+	SlowLinks       Kind = "slow"         // all links have a latency of Amount
+	LossyLinks      Kind = "loss"         // all links lose Percent of their packets
+	HoldLink        Kind = "pair-delayed" // bytes from Node to Peer are held back, but connections stay open
 	// ResetLinks makes Percent of Node's writes lose their data and reset the connection.
 	ResetLinks Kind = "reset"
 )
@@ -77,7 +77,7 @@ const (
 // Kinds returns all kinds.
 func Kinds() []Kind {
 	return []Kind{
-		Isolate, Deaf, Mute, CutPair, OneWay, AllApart, SlowLinks, LossyLinks, HoldLink, ResetLinks,
+		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,
 		Kill, KillAll, PowerOff, PowerOffAll, Restart, RestartAll, StallDisk, HangDisk, FailSync,
 		Outage, OutageInTurn, ApprovedOutage,
 		LagMetadata, LagGroup, RestartLagging, ClockJump,
@@ -227,7 +227,7 @@ type Disturbance struct {
 	// its end, and is zero until then.
 	From, To time.Time
 	// EndedNodes lists the nodes whose process or session ended, or whose client connections were closed.
-	Ended []int
+	EndedNodes []int
 	// LosesData means that entries committed before To may be lost or reappear.
 	LosesData bool
 	// ClockShift is how far the wall clock of a node was off.

@@ -20,15 +20,15 @@ func (k Kind) affects(node, peer int, l Link) bool {
 	switch k {
 	case Isolate:
 		return l.From == node || l.To == node
-	case Deaf:
+	case IsolateInbound:
 		return l.To == node
-	case Mute, ResetLinks:
+	case IsolateOutbound, ResetLinks:
 		return l.From == node
 	case CutPair:
 		return l == Link{node, peer} || l == Link{peer, node}
 	case OneWay, HoldLink:
 		return l == Link{node, peer}
-	case AllApart, SlowLinks, LossyLinks:
+	case IsolateAll, SlowLinks, LossyLinks:
 		return true
 	}
 	return false

@@ -22,7 +22,7 @@ const maxRefusalDelay = 10 * time.Second
 func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redelivery *Delivery) bool) {
 	for _, m := range j.Messages {
 		slices.SortStableFunc(m.Deliveries, func(a, b *Delivery) int { return a.At.Compare(b.At) })
-		if !m.Confirmed.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
+		if !m.ConfirmedAt.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
 			j.AddViolationLocked("confirmed is kept", "never delivered: %v", m)
 		}
 		j.checkDeliveryAllowed(m)
@@ -32,7 +32,7 @@ func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redeliv
 	j.checkPriority()
 	unorderedQueues := map[string]bool{}
 	for _, f := range flows {
-		unorderedQueues[f.Queue] = f.Unsorted
+		unorderedQueues[f.Queue] = f.Unordered
 		if f.isSingleActive() {
 			j.checkSingleActive(f.Queue)
 		}
@@ -75,7 +75,7 @@ func (j *Journal) checkDeliveryAllowed(m *Message) {
 		j.AddViolationLocked("what is not committed is not sent", "%v", m)
 	case m.wasRefused():
 		j.AddViolationLocked("what is refused is not kept", "%v", m)
-	case m.Delay > 0 && m.Deliveries[0].At.Before(m.Sent.Add(m.Delay-OrderingTolerance)):
+	case m.Delay > 0 && m.Deliveries[0].At.Before(m.SentAt.Add(m.Delay-OrderingTolerance)):
 		j.AddViolationLocked("delayed is delayed", "by %v: %v", m.Delay, m)
 	}
 }
@@ -85,17 +85,17 @@ func (j *Journal) checkDeliveryAllowed(m *Message) {
 func (j *Journal) checkPriority() {
 	available := map[string][]*Message{} // by queue
 	for _, m := range j.Messages {
-		if m.Priority > 0 && !m.Confirmed.IsZero() && len(m.Deliveries) > 0 && !m.Deliveries[0].Redelivered {
+		if m.Priority > 0 && !m.ConfirmedAt.IsZero() && len(m.Deliveries) > 0 && !m.Deliveries[0].Redelivered {
 			available[m.Queue] = append(available[m.Queue], m)
 		}
 	}
 	for _, m := range j.Messages {
 		for _, d := range m.Deliveries {
-			if d.Requested.IsZero() {
+			if d.RequestedAt.IsZero() {
 				continue
 			}
 			for _, other := range available[m.Queue] {
-				if other.Priority > m.Priority && other.Confirmed.Before(d.Requested) && other.Deliveries[0].Requested.After(d.At) {
+				if other.Priority > m.Priority && other.ConfirmedAt.Before(d.RequestedAt) && other.Deliveries[0].RequestedAt.After(d.At) {
 					j.AddViolationLocked("the most urgent comes first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
 					return
 				}
@@ -118,7 +118,7 @@ func (j *Journal) checkRedelivered(m *Message) {
 	}
 }
 
-func (j *Journal) isLate(d *Delivery) bool { return j.Late != nil && j.Late(d) }
+func (j *Journal) isLate(d *Delivery) bool { return j.MayBeLate != nil && j.MayBeLate(d) }
 
 // checkAcks reports messages that were redelivered after an ack. The broker does not confirm acks, so
 // ackDurable decides whether an ack must have been durable.
@@ -128,7 +128,7 @@ func (j *Journal) checkAcks(m *Message, ackDurable func(m *Message, acked, redel
 			continue
 		}
 		for _, d := range m.Deliveries[:i] {
-			if !d.Acked.IsZero() && redelivery.At.After(d.Acked) && ackDurable(m, d, redelivery) {
+			if !d.AckedAt.IsZero() && redelivery.At.After(d.AckedAt) && ackDurable(m, d, redelivery) {
 				j.AddViolationLocked("an ack is not undone", "%v", m)
 				return
 			}
@@ -147,7 +147,7 @@ func (j *Journal) checkOrder(unorderedQueues map[string]bool) {
 		publisher
 		number int
 	}
-	for consumer, messages := range j.First {
+	for consumer, messages := range j.FirstDeliveries {
 		lastBySession, lastConfirmed := map[session]*Message{}, map[publisher]*Message{}
 		for _, m := range messages {
 			if m.Publisher == "" || unorderedQueues[m.Queue] {
@@ -157,7 +157,7 @@ func (j *Journal) checkOrder(unorderedQueues map[string]bool) {
 			sessionKey := session{publisherKey, m.Session}
 			previous := lastBySession[sessionKey]
 			lastBySession[sessionKey] = m
-			if !m.Confirmed.IsZero() {
+			if !m.ConfirmedAt.IsZero() {
 				if c := lastConfirmed[publisherKey]; c != nil && (previous == nil || c.Number > previous.Number) {
 					previous = c
 				}
@@ -182,7 +182,7 @@ func (j *Journal) Report(t testing.TB) (violated int) {
 		if byGuarantee[b.Guarantee] == nil {
 			guarantees = append(guarantees, b.Guarantee)
 		}
-		byGuarantee[b.Guarantee] = append(byGuarantee[b.Guarantee], b.What)
+		byGuarantee[b.Guarantee] = append(byGuarantee[b.Guarantee], b.Detail)
 	}
 	slices.Sort(guarantees)
 	for _, guarantee := range guarantees {
@@ -193,9 +193,9 @@ func (j *Journal) Report(t testing.TB) (violated int) {
 }
 
 // ConfirmedCount returns the number of confirmed messages. The caller must hold Mu.
-func (j *Journal) Confirmed() (n int) {
+func (j *Journal) ConfirmedCount() (n int) {
 	for _, m := range j.Messages {
-		if !m.Confirmed.IsZero() {
+		if !m.ConfirmedAt.IsZero() {
 			n++
 		}
 	}
@@ -203,7 +203,7 @@ func (j *Journal) Confirmed() (n int) {
 }
 
 // RefusedCount returns the number of messages refused by full queues. The caller must hold Mu.
-func (j *Journal) Refused() (n int) {
+func (j *Journal) RefusedCount() (n int) {
 	for _, m := range j.Messages {
 		if m.wasRefused() {
 			n++
@@ -213,11 +213,11 @@ func (j *Journal) Refused() (n int) {
 }
 
 func (m *Message) wasRefused() bool {
-	return m.Limited && !m.Rejected.IsZero() && m.Rejected.Sub(m.Sent) < maxRefusalDelay
+	return m.RejectsWhenFull && !m.RejectedAt.IsZero() && m.RejectedAt.Sub(m.SentAt) < maxRefusalDelay
 }
 
 // RedeliveryCount returns the number of redeliveries. The caller must hold Mu.
-func (j *Journal) Redelivered() (n int) {
+func (j *Journal) RedeliveryCount() (n int) {
 	for _, m := range j.Messages {
 		for _, d := range m.Deliveries {
 			if d.Redelivered {
@@ -236,8 +236,8 @@ type Gap struct{ From, To time.Time }
 func (j *Journal) LongestGap(queue string) (longest Gap) {
 	var confirmTimes []time.Time
 	for _, m := range j.Messages {
-		if m.Queue == queue && !m.Confirmed.IsZero() {
-			confirmTimes = append(confirmTimes, m.Confirmed)
+		if m.Queue == queue && !m.ConfirmedAt.IsZero() {
+			confirmTimes = append(confirmTimes, m.ConfirmedAt)
 		}
 	}
 	slices.SortFunc(confirmTimes, time.Time.Compare)
@@ -250,10 +250,10 @@ func (j *Journal) LongestGap(queue string) (longest Gap) {
 }
 
 // SlowestConfirmed returns the message with the highest confirm latency. The caller must hold Mu.
-func (j *Journal) LongestWait() *Message {
+func (j *Journal) SlowestConfirmed() *Message {
 	longest := &Message{}
 	for _, m := range j.Messages {
-		if !m.Confirmed.IsZero() && !m.Copies && m.Confirmed.Sub(m.Sent) > longest.Confirmed.Sub(longest.Sent) {
+		if !m.ConfirmedAt.IsZero() && !m.Deduplicated && m.ConfirmedAt.Sub(m.SentAt) > longest.ConfirmedAt.Sub(longest.SentAt) {
 			longest = m
 		}
 	}

@@ -11,7 +11,7 @@ func at(ms int) time.Time { return time.UnixMilli(int64(ms)) }
 
 // ackedDelivery returns a delivery that was acknowledged immediately.
 func ackedDelivery(consumer string, ms int) *Delivery {
-	return &Delivery{At: at(ms), Consumer: consumer, Acked: at(ms)}
+	return &Delivery{At: at(ms), Consumer: consumer, AckedAt: at(ms)}
 }
 
 // ackedRedelivery returns an acknowledged delivery with the redelivered flag set.
@@ -24,43 +24,43 @@ func ackedRedelivery(consumer string, ms int) *Delivery {
 // ackedGet returns an acknowledged delivery that was fetched with basic.get.
 func ackedGet(consumer string, ms int) *Delivery {
 	d := ackedDelivery(consumer, ms)
-	d.Requested = at(ms - 1)
+	d.RequestedAt = at(ms - 1)
 	return d
 }
 
 func TestCheckDetectsViolations(t *testing.T) {
 	flows := []Flow{{Queue: "q"}, {Queue: "single", Args: map[string]any{"x-single-active-consumer": true}}}
 	newMessage := func(m Message, deliveries ...*Delivery) *Message {
-		m.Publisher, m.Sent, m.Deliveries = "p", at(0), deliveries
+		m.Publisher, m.SentAt, m.Deliveries = "p", at(0), deliveries
 		if m.Queue == "" {
 			m.Queue = "q"
 		}
 		return &m
 	}
-	confirmed := Message{Confirmed: at(10)}
-	singleActive := Message{Queue: "single", Confirmed: at(10)}
+	confirmed := Message{ConfirmedAt: at(10)}
+	singleActive := Message{Queue: "single", ConfirmedAt: at(10)}
 	for _, c := range []struct {
 		name          string
 		messages      []*Message
 		lateConsumer  string // consumer whose deliveries count as late
 		wantViolation string
 	}{
-		{name: "no violation", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20)), newMessage(Message{Rejected: at(30)}), newMessage(Message{}, ackedDelivery("a", 40))}},
+		{name: "no violation", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20)), newMessage(Message{RejectedAt: at(30)}), newMessage(Message{}, ackedDelivery("a", 40))}},
 		{name: "a confirmed message is lost", messages: []*Message{newMessage(confirmed)}, wantViolation: "confirmed is kept"},
 		{name: "duplicate without redelivered flag", messages: []*Message{newMessage(confirmed, &Delivery{At: at(20), Consumer: "a"}, ackedDelivery("b", 900))}, wantViolation: "redelivered tells the truth"},
 		{name: "redelivery after ack", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20), ackedRedelivery("b", 900))}, wantViolation: "an ack is not undone"},
 		{name: "a delayed message is early", messages: []*Message{newMessage(Message{Delay: time.Second}, ackedDelivery("a", 800))}, wantViolation: "delayed is delayed"},
 		{name: "a rolled back message is delivered", messages: []*Message{newMessage(Message{RolledBack: true}, ackedDelivery("a", 20))}, wantViolation: "what is not committed is not sent"},
-		{name: "a refused message is delivered", messages: []*Message{newMessage(Message{Limited: true, Rejected: at(15)}, ackedDelivery("a", 20))}, wantViolation: "what is refused is not kept"},
-		{name: "late nack from a full queue", messages: []*Message{newMessage(Message{Limited: true, Rejected: at(20_000)}, ackedDelivery("a", 21_000))}},
+		{name: "a refused message is delivered", messages: []*Message{newMessage(Message{RejectsWhenFull: true, RejectedAt: at(15)}, ackedDelivery("a", 20))}, wantViolation: "what is refused is not kept"},
+		{name: "late nack from a full queue", messages: []*Message{newMessage(Message{RejectsWhenFull: true, RejectedAt: at(20_000)}, ackedDelivery("a", 21_000))}},
 		{
 			name:          "higher priority skipped",
-			messages:      []*Message{newMessage(Message{Confirmed: at(10), Priority: 3}, ackedGet("a", 900)), newMessage(confirmed, ackedGet("a", 20))},
+			messages:      []*Message{newMessage(Message{ConfirmedAt: at(10), Priority: 3}, ackedGet("a", 900)), newMessage(confirmed, ackedGet("a", 20))},
 			wantViolation: "the most urgent comes first",
 		},
 		{
 			name:     "higher priority confirmed later",
-			messages: []*Message{newMessage(Message{Confirmed: at(25), Priority: 3}, ackedGet("a", 900)), newMessage(confirmed, ackedGet("a", 20))},
+			messages: []*Message{newMessage(Message{ConfirmedAt: at(25), Priority: 3}, ackedGet("a", 900)), newMessage(confirmed, ackedGet("a", 20))},
 		},
 		{
 			name:          "two consumers are active",
@@ -79,7 +79,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			j := NewJournal()
-			j.Late = func(d *Delivery) bool { return d.Consumer == c.lateConsumer }
+			j.MayBeLate = func(d *Delivery) bool { return d.Consumer == c.lateConsumer }
 			for i, m := range c.messages {
 				m.ID, m.Number = string(rune('0'+i)), i
 				j.Messages[m.ID] = m

@@ -66,11 +66,11 @@ func (g *Session) recordDelivery(f Flow, d amqp091.Delivery) *Delivery {
 
 // settle acks or requeues a delivery, immediately or after a random delay.
 func (g *Session) settle(f Flow, d amqp091.Delivery, record *Delivery, rnd *rand.Rand) {
-	settle := func() { _ = g.w.timestampOnSuccess(&record.Acked, func() error { return d.Ack(false) }) } // fails only if the connection has closed
-	if rnd.Float64() < f.Requeue {
-		settle = func() { _ = g.w.timestampOnSuccess(&record.Requeued, func() error { return d.Nack(false, true) }) }
+	settle := func() { _ = g.w.timestampOnSuccess(&record.AckedAt, func() error { return d.Ack(false) }) } // fails only if the connection has closed
+	if rnd.Float64() < f.RequeueProbability {
+		settle = func() { _ = g.w.timestampOnSuccess(&record.RequeuedAt, func() error { return d.Nack(false, true) }) }
 	}
-	if rnd.Float64() < f.Hold {
+	if rnd.Float64() < f.HoldProbability {
 		time.AfterFunc(holdMin+time.Duration(rnd.Int64N(int64(holdMax-holdMin))), settle)
 		return
 	}
@@ -86,9 +86,9 @@ func (g *Session) pollQueue(f Flow) error {
 			return fmt.Errorf("get: %w", err)
 		}
 		if ok {
-			record := &Delivery{At: time.Now(), Requested: requestedAt, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
+			record := &Delivery{At: time.Now(), RequestedAt: requestedAt, Consumer: g.String(), Node: g.node, Redelivered: d.Redelivered}
 			g.w.RecordDelivery(d.MessageId, f.Queue, g.clientName(), record)
-			if err := g.w.timestampOnSuccess(&record.Acked, func() error { return d.Ack(false) }); err != nil {
+			if err := g.w.timestampOnSuccess(&record.AckedAt, func() error { return d.Ack(false) }); err != nil {
 				return fmt.Errorf("ack: %w", err)
 			}
 		} else {

@@ -23,7 +23,7 @@ func (w *Workload) declareLoop(node int) {
 			}
 			declaredAt := time.Now()
 			w.Mu.Lock()
-			w.Declared = append(w.Declared, name)
+			w.DeclaredQueues = append(w.DeclaredQueues, name)
 			w.Mu.Unlock()
 			w.checkVisible(name, node, 1+rnd.IntN(len(w.urls)), declaredAt)
 			period := w.scaleInterval(declarePeriod)
@@ -51,7 +51,7 @@ func (w *Workload) checkVisible(name string, declarer, node int, declaredAt time
 // CheckDeclared verifies that every successfully declared queue still exists.
 func (w *Workload) CheckDeclared() {
 	var g *Session
-	for _, name := range w.Declared {
+	for _, name := range w.DeclaredQueues {
 		if g == nil || !g.isOpen() { // a failed passive declare closes the channel
 			var err error
 			if g, err = w.OpenSession(1, "look"); err != nil {

@@ -16,16 +16,16 @@ type Message struct {
 	Number    int // publisher's sequence number, across sessions
 	Node      int // node at which it was published
 
-	Sent       time.Time
-	Confirmed  time.Time // zero if unconfirmed
-	Rejected   time.Time
-	Returned   bool
-	Delay      time.Duration // requested delivery delay
-	Copies     bool          // sent by several publishers and deduplicated
-	Priority   uint8
-	Limited    bool // its queue rejects publishes when full
-	RolledBack bool // published in a transaction that was not committed
-	Deliveries []*Delivery
+	SentAt          time.Time
+	ConfirmedAt     time.Time // zero if unconfirmed
+	RejectedAt      time.Time
+	Returned        bool
+	Delay           time.Duration // requested delivery delay
+	Deduplicated    bool          // sent by several publishers and deduplicated
+	Priority        uint8
+	RejectsWhenFull bool // its queue rejects publishes when full
+	RolledBack      bool // published in a transaction that was not committed
+	Deliveries      []*Delivery
 }
 
 // Delivery is one delivery of a message to a consumer.
@@ -34,23 +34,23 @@ type Delivery struct {
 	Consumer    string // includes the session number
 	Node        int
 	Redelivered bool
-	Requested   time.Time // time of the basic.get; zero for basic.deliver
-	Acked       time.Time // when the ack was sent; zero if it was not
+	RequestedAt time.Time // time of the basic.get; zero for basic.deliver
+	AckedAt     time.Time // when the ack was sent; zero if it was not
 	Committed   bool      // the ack's transaction was committed
-	Requeued    time.Time
+	RequeuedAt  time.Time
 }
 
 // String returns the history of the message.
 func (m *Message) String() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, FormatTime(m.Sent))
+	fmt.Fprintf(&b, "%s at node%d: sent %s", m.ID, m.Node, FormatTime(m.SentAt))
 	addTime := func(label string, at time.Time) {
 		if !at.IsZero() {
 			fmt.Fprintf(&b, " %s %s", label, FormatTime(at))
 		}
 	}
-	addTime("confirmed", m.Confirmed)
-	addTime("rejected", m.Rejected)
+	addTime("confirmed", m.ConfirmedAt)
+	addTime("rejected", m.RejectedAt)
 	if m.Returned {
 		b.WriteString(" returned")
 	}
@@ -62,8 +62,8 @@ func (m *Message) String() string {
 		if d.Redelivered {
 			b.WriteString(" redelivered")
 		}
-		addTime("acked", d.Acked)
-		addTime("requeued", d.Requeued)
+		addTime("acked", d.AckedAt)
+		addTime("requeued", d.RequeuedAt)
 	}
 	return b.String()
 }
@@ -73,17 +73,17 @@ func FormatTime(t time.Time) string { return t.Format("15:04:05.000") }
 
 // Journal records what clients observed in one run.
 type Journal struct {
-	Mu         sync.Mutex // guards the fields below while clients run
-	Messages   map[string]*Message
-	First      map[string][]*Message // first deliveries in order, by consumer
-	Last       map[string]time.Time  // time of the last response from the queue, by client name
-	Silences   []Silence
-	Declared   []string
-	Violations []Violation
+	Mu              sync.Mutex // guards the fields below while clients run
+	Messages        map[string]*Message
+	FirstDeliveries map[string][]*Message // first deliveries in order, by consumer
+	LastResponse    map[string]time.Time  // time of the last response from the queue, by client name
+	Silences        []Silence
+	DeclaredQueues  []string
+	Violations      []Violation
 
 	// MayBeLate reports whether a client may have read a delivery long after its node sent it, for example
 	// just before the node stopped. The order of such a delivery is not checked. It may be nil.
-	Late func(*Delivery) bool
+	MayBeLate func(*Delivery) bool
 }
 
 // Silence is an interval in which a consumer received nothing from its queue.
@@ -95,11 +95,11 @@ type Silence struct {
 }
 
 // Violation is a failure of one of Warren's guarantees.
-type Violation struct{ Guarantee, What string }
+type Violation struct{ Guarantee, Detail string }
 
 // NewJournal returns an empty Journal.
 func NewJournal() *Journal {
-	return &Journal{Messages: map[string]*Message{}, First: map[string][]*Message{}, Last: map[string]time.Time{}}
+	return &Journal{Messages: map[string]*Message{}, FirstDeliveries: map[string][]*Message{}, LastResponse: map[string]time.Time{}}
 }
 
 // AddViolation records a violation with the current time.
@@ -132,9 +132,9 @@ func (j *Journal) recordConfirm(m *Message, ack bool) {
 	defer j.Mu.Unlock()
 	switch now := time.Now(); {
 	case !ack:
-		m.Rejected = now
-	case m.Confirmed.IsZero():
-		m.Confirmed = now
+		m.RejectedAt = now
+	case m.ConfirmedAt.IsZero():
+		m.ConfirmedAt = now
 	}
 }
 
@@ -158,7 +158,7 @@ func (j *Journal) RecordDelivery(id, queue, client string, d *Delivery) {
 	}
 	m.Deliveries = append(m.Deliveries, d)
 	if !d.Redelivered {
-		j.First[d.Consumer] = append(j.First[d.Consumer], m)
+		j.FirstDeliveries[d.Consumer] = append(j.FirstDeliveries[d.Consumer], m)
 	}
 	j.recordActivity(client, d.Node, queue, d.At)
 }
@@ -172,10 +172,10 @@ func (j *Journal) recordEmpty(client string, node int, queue string) {
 
 // recordActivity records a response from a consumer's queue. The caller must hold Mu.
 func (j *Journal) recordActivity(client string, node int, queue string, at time.Time) {
-	if last, ok := j.Last[client]; ok && at.Sub(last) > SilenceMin {
+	if last, ok := j.LastResponse[client]; ok && at.Sub(last) > SilenceMin {
 		j.Silences = append(j.Silences, Silence{client, node, queue, last, at})
 	}
-	j.Last[client] = at
+	j.LastResponse[client] = at
 }
 
 // SilenceMin is the shortest interval without deliveries that is recorded.
@@ -198,7 +198,7 @@ func (j *Journal) ConfirmedSince(queue string, since time.Time) (n int) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()
 	for _, m := range j.Messages {
-		if m.Sent.After(since) && !m.Confirmed.IsZero() && (queue == "" || m.Queue == queue) {
+		if m.SentAt.After(since) && !m.ConfirmedAt.IsZero() && (queue == "" || m.Queue == queue) {
 			n++
 		}
 	}
@@ -211,11 +211,11 @@ func (j *Journal) Outstanding() (missing int, oldest string) {
 	defer j.Mu.Unlock()
 	var first *Message
 	for _, m := range j.Messages {
-		if m.Confirmed.IsZero() || m.Returned || len(m.Deliveries) > 0 {
+		if m.ConfirmedAt.IsZero() || m.Returned || len(m.Deliveries) > 0 {
 			continue
 		}
 		missing++
-		if first == nil || m.Sent.Before(first.Sent) {
+		if first == nil || m.SentAt.Before(first.SentAt) {
 			first = m
 		}
 	}

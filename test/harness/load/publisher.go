@@ -93,8 +93,8 @@ func (g *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.
 func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
 		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
-		Publisher: g.clientName(), Session: g.session, Number: number, Node: g.node, Sent: time.Now(),
-		Limited: f.Limited, Delay: f.TTL,
+		Publisher: g.clientName(), Session: g.session, Number: number, Node: g.node, SentAt: time.Now(),
+		RejectsWhenFull: f.RejectsWhenFull, Delay: f.TTL,
 	}
 	size := f.Bytes
 	if size == 0 {
@@ -113,8 +113,8 @@ func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp
 		m.Priority = uint8(rnd.IntN(f.Priorities))
 		p.Priority = m.Priority
 	}
-	if f.Copies {
-		m.ID, m.Copies = fmt.Sprintf("%s/%d", f.Queue, m.Sent.UnixNano()/int64(g.w.scaleInterval(copyPeriod))), true
+	if f.Deduplicated {
+		m.ID, m.Deduplicated = fmt.Sprintf("%s/%d", f.Queue, m.SentAt.UnixNano()/int64(g.w.scaleInterval(copyPeriod))), true
 		p.Headers[dedupeHeader] = m.ID
 	}
 	p.MessageId = m.ID
@@ -127,7 +127,7 @@ func (g *Session) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmat
 	if f.Exchange != "" {
 		exchange, key = g.w.Prefix+f.Exchange, f.Queue
 	}
-	mandatory := !f.Copies // a dropped duplicate reaches no queue
+	mandatory := !f.Deduplicated // a dropped duplicate reaches no queue
 	return g.Channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, mandatory, false, p)
 }
 

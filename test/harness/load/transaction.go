@@ -78,7 +78,7 @@ func (g *Session) commitLoop(deliveries <-chan pendingAck) {
 		}
 		g.w.Mu.Lock()
 		for _, t := range batch {
-			t.record.Acked, t.record.Committed = time.Now(), true
+			t.record.AckedAt, t.record.Committed = time.Now(), true
 		}
 		g.w.Mu.Unlock()
 	}

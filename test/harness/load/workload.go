@@ -24,9 +24,9 @@ type Rules interface {
 // Workload holds all clients of one run and their Journal.
 type Workload struct {
 	*Journal
-	Prefix    string        // prefix of queue and exchange names
-	Heartbeat time.Duration // heartbeat interval that clients request
-	Slowness  int           // factor by which client intervals are stretched
+	Prefix         string        // prefix of queue and exchange names
+	Heartbeat      time.Duration // heartbeat interval that clients request
+	IntervalFactor int           // factor by which client intervals are stretched
 
 	t     testing.TB
 	urls  []string // of nodes that have clients
@@ -45,7 +45,7 @@ const DefaultHeartbeat = 10 * time.Second
 // NewWorkload returns a Workload for the nodes at urls, without starting clients. seed determines the
 // clients' random choices.
 func NewWorkload(t testing.TB, urls []string, rules Rules, prefix string, seed uint64) *Workload {
-	w := &Workload{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: DefaultHeartbeat, Slowness: 1, seed: seed}
+	w := &Workload{Journal: NewJournal(), t: t, urls: urls, rules: rules, Prefix: prefix, Heartbeat: DefaultHeartbeat, IntervalFactor: 1, seed: seed}
 	w.publishCtx, w.stopPublishing = context.WithCancel(t.Context())
 	w.consumeCtx, w.stopConsuming = context.WithCancel(t.Context())
 	return w
@@ -116,7 +116,9 @@ func (w *Workload) newRand(name string, node int) *rand.Rand {
 	return rand.New(rand.NewPCG(w.seed, sum))
 }
 
-func (w *Workload) scaleInterval(d time.Duration) time.Duration { return d * time.Duration(w.Slowness) }
+func (w *Workload) scaleInterval(d time.Duration) time.Duration {
+	return d * time.Duration(w.IntervalFactor)
+}
 
 // Pause sleeps for d or until ctx is done. Use it to pace load or faults, never to wait for a condition.
 func Pause(ctx context.Context, d time.Duration) {

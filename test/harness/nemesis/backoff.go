@@ -19,7 +19,7 @@ func (b *Testbed) applyLinks() {
 	cutNodes := b.net.nodesCutFromClients()
 	b.net.set(b.links)
 	for _, node := range cutNodes {
-		b.history.Wait(node, b.net.retransmitDeadline(node))
+		b.history.AddBackoff(node, b.net.retransmitDeadline(node))
 	}
 }
 

@@ -28,7 +28,7 @@ func (r *Run) check() {
 		r.checkConfirm(m)
 	}
 	r.checkSilence()
-	if r.Refused() == 0 {
+	if r.RefusedCount() == 0 {
 		r.AddViolationLocked("a queue keeps its limit", "no message was refused although publishers exceed the limit")
 	}
 	r.outages = r.findOutages()
@@ -36,23 +36,23 @@ func (r *Run) check() {
 
 func (r *Run) checkConfirm(m *load.Message) {
 	history := r.history
-	if m.Copies || m.Publisher == "" {
+	if m.Deduplicated || m.Publisher == "" {
 		return
 	}
 	replicas := r.replicasOf(m)
-	if !m.Confirmed.IsZero() && replicas != nil && history.During(m.Node, m.Sent, m.Confirmed)&past.Joining == 0 {
+	if !m.ConfirmedAt.IsZero() && replicas != nil && history.ConditionsDuring(m.Node, m.SentAt, m.ConfirmedAt)&past.Joining == 0 {
 		possible := false
-		history.Between(m.Sent, m.Confirmed.Add(healDelay), func(at past.Moment) { possible = possible || at.Replicated(m.Node, replicas) })
+		history.ForEachMoment(m.SentAt, m.ConfirmedAt.Add(healDelay), func(at past.Moment) { possible = possible || at.CanReplicate(m.Node, replicas) })
 		if !possible {
 			r.AddViolationLocked("confirmed means on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
-	if !m.Confirmed.IsZero() && history.During(m.Node, m.Sent.Add(-leaseMax), m.Confirmed.Add(healDelay)) == past.Minority && !r.mayHaveMovedQuorum(m) {
+	if !m.ConfirmedAt.IsZero() && history.ConditionsDuring(m.Node, m.SentAt.Add(-leaseMax), m.ConfirmedAt.Add(healDelay)) == past.Minority && !r.mayHaveMovedQuorum(m) {
 		r.AddViolationLocked("a minority confirms nothing", "%v", m)
 	}
-	if !m.Rejected.IsZero() && !m.Limited {
-		latency, _ := r.latencyMonitor.maxLatency(span{m.Sent.Add(-settleTime), m.Rejected})
-		if m.Rejected.Sub(m.Sent) > outageSteps*latency && history.Served(m.Node, replicas, m.Sent.Add(-settleTime-outageSteps*latency), m.Sent.Add(rejectAfter)) {
+	if !m.RejectedAt.IsZero() && !m.RejectsWhenFull {
+		latency, _ := r.latencyMonitor.maxLatency(span{m.SentAt.Add(-settleTime), m.RejectedAt})
+		if m.RejectedAt.Sub(m.SentAt) > outageSteps*latency && history.ServesQueue(m.Node, replicas, m.SentAt.Add(-settleTime-outageSteps*latency), m.SentAt.Add(rejectAfter)) {
 			r.AddViolationLocked("a majority serves its clients", "rejected: %v", m)
 		}
 	}
@@ -62,7 +62,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 // nodes were moved to them.
 func (r *Run) mayHaveMovedQuorum(m *load.Message) (moved bool) {
 	if r.kind.replicasMoveFromNodes > 0 {
-		r.history.Between(m.Sent, m.Confirmed, func(at past.Moment) { moved = moved || at.OutvotesLiving(m.Node) })
+		r.history.ForEachMoment(m.SentAt, m.ConfirmedAt, func(at past.Moment) { moved = moved || at.ReachesLiveMajority(m.Node) })
 	}
 	return moved
 }
@@ -78,12 +78,12 @@ func (r *Run) replicasOf(m *load.Message) []int {
 // the ack had time to arrive. A committed ack survives any fault.
 func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bool {
 	if d.Committed {
-		return r.mustHaveArrived(d.Acked, redelivery.At, 1)
+		return r.mustHaveArrived(d.AckedAt, redelivery.At, 1)
 	}
-	faultFree := d.Acked.Before(r.faultSpan.from.Add(-settleTime/2)) || d.Acked.After(r.healedAt.Add(settleTime)) &&
-		(r.restartedAt.IsZero() || d.Acked.Before(r.restartedAt.Add(-settleTime/2)))
-	unaffected := r.history.Served(d.Node, r.replicas[m.Queue], r.faultSpan.from, redelivery.At) && r.history.During(d.Node, r.faultSpan.from, redelivery.At)&past.Lossy == 0
-	return faultFree || unaffected && r.mustHaveArrived(d.Acked, redelivery.At, outageSteps)
+	faultFree := d.AckedAt.Before(r.faultSpan.from.Add(-settleTime/2)) || d.AckedAt.After(r.healedAt.Add(settleTime)) &&
+		(r.restartedAt.IsZero() || d.AckedAt.Before(r.restartedAt.Add(-settleTime/2)))
+	unaffected := r.history.ServesQueue(d.Node, r.replicas[m.Queue], r.faultSpan.from, redelivery.At) && r.history.ConditionsDuring(d.Node, r.faultSpan.from, redelivery.At)&past.Lossy == 0
+	return faultFree || unaffected && r.mustHaveArrived(d.AckedAt, redelivery.At, outageSteps)
 }
 
 // mustHaveArrived reports whether a message sent at the given time must have arrived by deadline. It allows
@@ -103,7 +103,7 @@ func (r *Run) checkLimits() {
 	for _, f := range r.flows {
 		limit, _ := f.Args["x-max-length"].(int32)
 		for _, q := range st.Queues {
-			if f.Limited && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.homes {
+			if f.RejectsWhenFull && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.homes {
 				r.AddViolation("a queue keeps its limit", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
 			}
 		}
@@ -118,7 +118,7 @@ func (r *Run) checkSilence() {
 		}
 		for i := 1; i <= r.homes; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
-			if last := r.Last[name]; r.publishEnd.Sub(last) > maxSilence {
+			if last := r.LastResponse[name]; r.publishEnd.Sub(last) > maxSilence {
 				r.AddViolationLocked("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.FormatTime(last), load.FormatTime(r.publishEnd))
 			}
 		}

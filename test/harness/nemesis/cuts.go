@@ -25,7 +25,7 @@ func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.In
 func isolateNode(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, _, _ := r.pickNodes(rnd)
-		r.Set("isolate one node", v, r.Around(x)...)
+		r.SetLinks("isolate one node", v, r.NodeLinks(x)...)
 		r.Pause(randDuration(rnd, fromMs, toMs))
 	}
 }
@@ -33,14 +33,14 @@ func isolateNode(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 // dropInbound drops all packets from other nodes to one node.
 func dropInbound(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("inbound links", Dropped, r.linksOf(fault.Deaf, x, 0)...)
+	r.SetLinks("inbound links", Dropped, r.linksOf(fault.IsolateInbound, x, 0)...)
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
 // dropOutbound drops all packets from one node to the others.
 func dropOutbound(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("outbound links", Dropped, r.OutOf(x)...)
+	r.SetLinks("outbound links", Dropped, r.OutboundLinks(x)...)
 	r.Pause(randDuration(rnd, 6000, 12000))
 }
 
@@ -48,14 +48,14 @@ func dropOutbound(r *Run, rnd *rand.Rand) {
 func cutLink(v Verdict, fromMs, toMs int) func(*Run, *rand.Rand) {
 	return func(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)
-		r.Set("one link", v, Both(x, y)...)
+		r.SetLinks("one link", v, BothDirections(x, y)...)
 		r.Pause(randDuration(rnd, fromMs, toMs))
 	}
 }
 
 func cutOneDirection(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
+	r.SetLinks("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
 	r.Pause(randDuration(rnd, 7000, 14000))
 }
 
@@ -65,7 +65,7 @@ func flapNode(r *Run, rnd *rand.Rand) {
 	v := randCut(rnd)
 	for remaining := 9 * time.Second; remaining > 0; {
 		down, up := randDuration(rnd, 150, 750), randDuration(rnd, 100, 700)
-		r.Set("isolate one node", v, r.Around(x)...)
+		r.SetLinks("isolate one node", v, r.NodeLinks(x)...)
 		r.Pause(down)
 		r.heal()
 		r.Pause(up)
@@ -77,7 +77,7 @@ func flapNode(r *Run, rnd *rand.Rand) {
 func flapLinks(r *Run, rnd *rand.Rand) {
 	for remaining := 9 * time.Second; remaining > 0; {
 		x, y, _ := r.pickNodes(rnd)
-		r.setOnlyLinks("one link", randCut(rnd), Both(x, y)...)
+		r.setOnlyLinks("one link", randCut(rnd), BothDirections(x, y)...)
 		duration := randDuration(rnd, 100, 800)
 		r.Pause(duration)
 		remaining -= duration
@@ -85,7 +85,7 @@ func flapLinks(r *Run, rnd *rand.Rand) {
 }
 
 func makeLinksLossy(r *Run, rnd *rand.Rand) {
-	r.Set("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
+	r.SetLinks("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
 	r.Pause(10 * time.Second)
 }
 
@@ -93,7 +93,7 @@ func makeLinksLossy(r *Run, rnd *rand.Rand) {
 func isolateInTurn(r *Run, rnd *rand.Rand) {
 	for range 4 {
 		x, _, _ := r.pickNodes(rnd)
-		r.setOnlyLinks("isolate one node", randCut(rnd), r.Around(x)...)
+		r.setOnlyLinks("isolate one node", randCut(rnd), r.NodeLinks(x)...)
 		r.Pause(randDuration(rnd, 1500, 4500))
 	}
 }
@@ -101,21 +101,21 @@ func isolateInTurn(r *Run, rnd *rand.Rand) {
 // swapIsolatedNode isolates one node, then isolates another instead.
 func swapIsolatedNode(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", Dropped, r.Around(x)...)
+	r.SetLinks("isolate one node", Dropped, r.NodeLinks(x)...)
 	r.Pause(randDuration(rnd, 3000, 6000))
-	r.setOnlyLinks("isolate another node", Dropped, r.Around(y)...)
+	r.setOnlyLinks("isolate another node", Dropped, r.NodeLinks(y)...)
 	r.Pause(randDuration(rnd, 4000, 7000))
 }
 
 func isolateAll(r *Run, rnd *rand.Rand) {
-	r.Set("isolate all nodes", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
+	r.SetLinks("isolate all nodes", Dropped, r.linksOf(fault.IsolateAll, 0, 0)...)
 	r.Pause(randDuration(rnd, 3000, 9000))
 }
 
 // cutAllBriefly cuts the whole network repeatedly for a short time.
 func cutAllBriefly(r *Run, rnd *rand.Rand) {
 	for range 8 {
-		r.Set("isolate all nodes", randCut(rnd), r.linksOf(fault.AllApart, 0, 0)...)
+		r.SetLinks("isolate all nodes", randCut(rnd), r.linksOf(fault.IsolateAll, 0, 0)...)
 		r.Pause(randDuration(rnd, 50, 350))
 		r.heal()
 		r.Pause(randDuration(rnd, 200, 1400))
@@ -126,11 +126,11 @@ func cutAllBriefly(r *Run, rnd *rand.Rand) {
 func rejectBriefly(r *Run, rnd *rand.Rand) {
 	for range 6 {
 		x, y, _ := r.pickNodes(rnd)
-		links := Both(x, y)
+		links := BothDirections(x, y)
 		if rnd.IntN(2) == 0 {
-			links = r.Around(x)
+			links = r.NodeLinks(x)
 		}
-		r.Set("some links", Refused, links...)
+		r.SetLinks("some links", Refused, links...)
 		r.Pause(randDuration(rnd, 300, 1800))
 		r.heal()
 		r.Pause(randDuration(rnd, 500, 2500))
@@ -141,7 +141,7 @@ func rejectBriefly(r *Run, rnd *rand.Rand) {
 func rejectOneDirection(r *Run, rnd *rand.Rand) {
 	for range 8 {
 		x, y, _ := r.pickNodes(rnd)
-		r.Set("one direction", Refused, r.linksOf(fault.OneWay, x, y)...)
+		r.SetLinks("one direction", Refused, r.linksOf(fault.OneWay, x, y)...)
 		r.Pause(900 * time.Millisecond)
 		r.heal()
 		r.Pause(1500 * time.Millisecond)
@@ -151,14 +151,14 @@ func rejectOneDirection(r *Run, rnd *rand.Rand) {
 // cutOffClients cuts clients off from one node, which closes their connections after missed heartbeats.
 func cutOffClients(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("clients and one node", Dropped, Both(Clients, x)...)
+	r.SetLinks("clients and one node", Dropped, BothDirections(Clients, x)...)
 	r.Pause(randDuration(rnd, 1000, 12000))
 }
 
 // joinDuringIsolation adds a node while another is isolated.
 func joinDuringIsolation(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", randCut(rnd), append(r.Around(x), Both(x, r.nodeCount+1)...)...)
+	r.SetLinks("isolate one node", randCut(rnd), append(r.NodeLinks(x), BothDirections(x, r.nodeCount+1)...)...)
 	r.Pause(randDuration(rnd, 0, 3000))
 	r.addNode()
 	r.Pause(randDuration(rnd, 2000, 8000))
@@ -169,7 +169,7 @@ func joinPartitioned(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	for i := 1; i <= r.nodeCount; i++ {
 		if i != x {
-			r.Set("one link of the new node", Dropped, Both(i, r.nodeCount+1)...)
+			r.SetLinks("one link of the new node", Dropped, BothDirections(i, r.nodeCount+1)...)
 		}
 	}
 	r.addNode()
@@ -188,7 +188,7 @@ func (r *Run) pickSides(rnd *rand.Rand) (minority, majority []int) {
 // partitionInTwo cuts two nodes off from the others.
 func partitionInTwo(r *Run, rnd *rand.Rand) {
 	minority, majority := r.pickSides(rnd)
-	r.Set("two sides", Dropped, Between(minority, majority)...)
+	r.SetLinks("two sides", Dropped, LinksBetween(minority, majority)...)
 	r.Pause(randDuration(rnd, 7000, 13000))
 }
 
@@ -196,7 +196,7 @@ func partitionInTwo(r *Run, rnd *rand.Rand) {
 // majority.
 func partitionWithBridge(r *Run, rnd *rand.Rand) {
 	minority, majority := r.pickSides(rnd)
-	r.Set("two sides and a bridge", randCut(rnd), Between(minority, majority[1:])...)
+	r.SetLinks("two sides and a bridge", randCut(rnd), LinksBetween(minority, majority[1:])...)
 	r.Pause(randDuration(rnd, 8000, 14000))
 }
 
@@ -211,6 +211,6 @@ func partitionAsRing(r *Run, rnd *rand.Rand) {
 			}
 		}
 	}
-	r.Set("a ring", Dropped, links...)
+	r.SetLinks("a ring", Dropped, links...)
 	r.Pause(randDuration(rnd, 8000, 14000))
 }

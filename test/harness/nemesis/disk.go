@@ -102,7 +102,7 @@ const metadataFile = "groups/00000000/log.bolt"
 
 // DamageMetadata flips a bit in each occurrence of text in a node's metadata log, which may be in use. It
 // returns the original contents.
-func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
+func DamageMetadata(t testing.TB, n *harness.Node, text string) (original []byte) {
 	t.Helper()
 	original, err := os.ReadFile(filepath.Join(n.Dir(), metadataFile))
 	if err != nil {
@@ -131,7 +131,7 @@ func Damage(t testing.TB, n *harness.Node, text string) (original []byte) {
 }
 
 // RepairMetadata restores a stopped node's metadata log to the contents returned by DamageMetadata.
-func Repair(t testing.TB, n *harness.Node, original []byte) {
+func RepairMetadata(t testing.TB, n *harness.Node, original []byte) {
 	t.Helper()
 	if err := os.WriteFile(filepath.Join(n.Dir(), metadataFile), original, 0o600); err != nil {
 		t.Fatal(err)

@@ -22,7 +22,7 @@ func bulkFlows() []load.Flow {
 // fillDisk fills a node's disk until the node reports it.
 func (r *Run) fillDisk(node int) {
 	r.t.Helper()
-	r.conditions[node] = past.Full
+	r.conditions[node] = past.DiskFull
 	r.recordEvent("the disk of %d gets full", node)
 	r.disks[node-1].FillUntilReported(r.Cluster.Node(node))
 	r.recordEvent("%d reports that its disk is full", node)
@@ -41,7 +41,7 @@ func fillLogDisks(r *Run, _ *rand.Rand) {
 	r.fillDisk(next) // while a leader still replicates to it
 	for i := range r.disks {
 		if i != leader-1 && i != next-1 {
-			r.conditions[i+1] = past.Full
+			r.conditions[i+1] = past.DiskFull
 			r.recordEvent("the disk of %d is full", i+1)
 			r.disks[i].Fill()
 		}
@@ -60,7 +60,7 @@ func corruptMetadata(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.Kill(x)
 	r.rebuildExpected = true
-	Damage(r.t, r.Cluster.Node(x), r.Prefix+"A")
+	DamageMetadata(r.t, r.Cluster.Node(x), r.Prefix+"A")
 	maybeNetworkFault(r, rnd)
 	r.conditions[x] = past.Joining
 	r.recordEvent("%d starts on damaged metadata", x)

@@ -26,7 +26,7 @@ func (r *Run) freezeFor(d time.Duration, node int) {
 // killIsolated kills and restarts a node while it is isolated.
 func killIsolated(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", Dropped, r.Around(x)...)
+	r.SetLinks("isolate one node", Dropped, r.NodeLinks(x)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
 	r.killFor(randDuration(rnd, 500, 2000), x)
 	r.Pause(randDuration(rnd, 2000, 5000))
@@ -35,7 +35,7 @@ func killIsolated(r *Run, rnd *rand.Rand) {
 // isolateAndKillOther isolates one node, then kills and restarts a node of the majority.
 func isolateAndKillOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", Dropped, r.Around(x)...)
+	r.SetLinks("isolate one node", Dropped, r.NodeLinks(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
 	r.killFor(randDuration(rnd, 300, 1800), y)
 	r.Pause(randDuration(rnd, 4000, 8000))
@@ -43,24 +43,24 @@ func isolateAndKillOther(r *Run, rnd *rand.Rand) {
 
 func isolateAndFreezeOther(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
-	r.Set("isolate one node", Dropped, r.Around(x)...)
+	r.SetLinks("isolate one node", Dropped, r.NodeLinks(x)...)
 	r.Pause(randDuration(rnd, 1000, 4000))
 	r.freezeFor(randDuration(rnd, 1000, 5000), y)
 	r.Pause(randDuration(rnd, 3000, 6000))
 }
 
 func killAllIsolated(r *Run, rnd *rand.Rand) {
-	r.Set("isolate all nodes", Dropped, r.linksOf(fault.AllApart, 0, 0)...)
+	r.SetLinks("isolate all nodes", Dropped, r.linksOf(fault.IsolateAll, 0, 0)...)
 	r.Pause(randDuration(rnd, 1000, 3000))
-	r.Kill(r.All()...)
-	r.Start(r.All()...)
+	r.Kill(r.AllNodes()...)
+	r.Start(r.AllNodes()...)
 	r.Pause(2 * time.Second)
 }
 
 // freezeBridge cuts the link between two nodes and freezes a third that reaches both.
 func freezeBridge(r *Run, rnd *rand.Rand) {
 	x, y, z := r.pickNodes(rnd)
-	r.Set("one link", Dropped, Both(x, y)...)
+	r.SetLinks("one link", Dropped, BothDirections(x, y)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
 	r.freezeFor(randDuration(rnd, 1000, 4000), z)
 	r.Pause(randDuration(rnd, 3000, 6000))
@@ -68,7 +68,7 @@ func freezeBridge(r *Run, rnd *rand.Rand) {
 
 func killBridge(r *Run, rnd *rand.Rand) {
 	x, y, z := r.pickNodes(rnd)
-	r.Set("one link", Dropped, Both(x, y)...)
+	r.SetLinks("one link", Dropped, BothDirections(x, y)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
 	r.killFor(randDuration(rnd, 500, 2000), z)
 	r.Pause(randDuration(rnd, 4000, 7000))
@@ -86,7 +86,7 @@ func killTwo(r *Run, rnd *rand.Rand) {
 // killInMajority partitions the cluster and kills a node on the majority side.
 func killInMajority(r *Run, rnd *rand.Rand) {
 	minority, majority := r.pickSides(rnd)
-	r.Set("two sides", Dropped, Between(minority, majority)...)
+	r.SetLinks("two sides", Dropped, LinksBetween(minority, majority)...)
 	r.Pause(randDuration(rnd, 2000, 4000))
 	r.killFor(randDuration(rnd, 1000, 2000), majority[0])
 	r.Pause(randDuration(rnd, 5000, 8000))
@@ -98,11 +98,11 @@ func randomFaults(r *Run, rnd *rand.Rand) {
 		x, y, _ := r.pickNodes(rnd)
 		switch rnd.IntN(6) {
 		case 0:
-			r.Set("isolate one node", Dropped, r.Around(x)...)
+			r.SetLinks("isolate one node", Dropped, r.NodeLinks(x)...)
 		case 1:
-			r.Set("one link", Refused, Both(x, y)...)
+			r.SetLinks("one link", Refused, BothDirections(x, y)...)
 		case 2:
-			r.Set("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
+			r.SetLinks("one direction", Dropped, r.linksOf(fault.OneWay, x, y)...)
 		case 3:
 			r.heal()
 		case 4:
@@ -121,7 +121,7 @@ const maxKillDelayMs = 80
 // only after the others are serving.
 func killInTurn(r *Run, rnd *rand.Rand) {
 	for range r.rounds {
-		for _, i := range r.All() {
+		for _, i := range r.AllNodes() {
 			r.awaitService("all nodes are up")
 			r.Pause(randDuration(rnd, 0, maxKillDelayMs))
 			r.Kill(i)
@@ -131,7 +131,7 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 		}
 		r.awaitService("all nodes are up")
 		r.Pause(randDuration(rnd, 0, maxKillDelayMs))
-		r.Kill(r.All()...)
+		r.Kill(r.AllNodes()...)
 		delayLastNode := rnd.IntN(2) == 0
 		for at, i := range rnd.Perm(r.nodeCount) {
 			if at == r.nodeCount-1 && delayLastNode {
@@ -146,7 +146,7 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 
 // stopInTurn gracefully restarts each node in turn.
 func stopInTurn(r *Run, _ *rand.Rand) {
-	for _, i := range r.All() {
+	for _, i := range r.AllNodes() {
 		r.awaitService("all nodes are up")
 		r.Stop(i)
 		r.awaitService("a node has stopped")

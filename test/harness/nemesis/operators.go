@@ -50,13 +50,13 @@ func maybeNetworkFault(r *Run, rnd *rand.Rand) {
 	x, y, _ := r.pickNodes(rnd)
 	switch rnd.IntN(6) {
 	case 0:
-		r.Set("isolate one node", randCut(rnd), r.Around(x)...)
+		r.SetLinks("isolate one node", randCut(rnd), r.NodeLinks(x)...)
 	case 1:
-		r.Set("one link", randCut(rnd), Both(x, y)...)
+		r.SetLinks("one link", randCut(rnd), BothDirections(x, y)...)
 	case 2:
-		r.Set("one direction", randCut(rnd), r.linksOf(fault.OneWay, x, y)...)
+		r.SetLinks("one direction", randCut(rnd), r.linksOf(fault.OneWay, x, y)...)
 	case 3:
-		r.Set("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
+		r.SetLinks("all links", lossy(5+rnd.IntN(16)), r.linksOf(fault.LossyLinks, 0, 0)...)
 	default:
 		r.Pause(randDuration(rnd, 0, 1000))
 		return
@@ -103,7 +103,7 @@ func maybeCutLinkOf(node int) func(*Run, *rand.Rand) {
 		if rnd.IntN(2) == 0 {
 			return
 		}
-		r.Set("one link of the new node", randCut(rnd), Both(node, r.pickOther(rnd, node))...)
+		r.SetLinks("one link of the new node", randCut(rnd), BothDirections(node, r.pickOther(rnd, node))...)
 		r.Pause(randDuration(rnd, 500, 5000))
 		r.heal()
 	}

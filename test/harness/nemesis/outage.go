@@ -25,13 +25,13 @@ func (o outage) String() string {
 // nothing, although the client's node and queue could reach a majority throughout.
 func (r *Run) findOutages() (outages []outage) {
 	addIfServed := func(node int, replicas []int, s span, description string) {
-		if s.to.After(r.faultSpan.from) && s.to.Before(r.publishEnd) && r.history.Served(node, replicas, s.from, s.to) {
+		if s.to.After(r.faultSpan.from) && s.to.Before(r.publishEnd) && r.history.ServesQueue(node, replicas, s.from, s.to) {
 			outages = append(outages, outage{s, description})
 		}
 	}
 	for _, m := range r.Messages {
-		if m.Confirmed.Sub(m.Sent) > load.SilenceMin && !m.Copies {
-			addIfServed(m.Node, r.replicasOf(m), span{m.Sent, m.Confirmed}, m.ID+" waited for its confirm")
+		if m.ConfirmedAt.Sub(m.SentAt) > load.SilenceMin && !m.Deduplicated {
+			addIfServed(m.Node, r.replicasOf(m), span{m.SentAt, m.ConfirmedAt}, m.ID+" waited for its confirm")
 		}
 	}
 	busyQueues := map[string]bool{}

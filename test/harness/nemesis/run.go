@@ -103,13 +103,13 @@ func (s Schedule) start(t *testing.T) *Run {
 	b := startTestbed(t, s.Nodes, cfg)
 	w := load.NewWorkload(t, b.Cluster.URLs()[:s.Nodes], rules{b.history, b.latencyMonitor}, fmt.Sprintf("run%d.", s.Seed), s.Seed)
 	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
-	w.Late = b.history.Late
-	w.Slowness = clientSlowdown
+	w.MayBeLate = b.history.MayBeLate
+	w.IntervalFactor = clientSlowdown
 	r := &Run{Workload: w, Testbed: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
 	r.flows = append(w.Flows(), backlogFlow)
 	r.flows = append(r.flows, k.flows...)
 	if k.skewsClocks {
-		r.flows = slices.DeleteFunc(r.flows, func(f load.Flow) bool { return f.Timed })
+		r.flows = slices.DeleteFunc(r.flows, func(f load.Flow) bool { return f.UsesWallClock })
 	}
 	if err := w.Declare(r.flows); err != nil {
 		t.Fatal(err)
@@ -211,8 +211,8 @@ func (r *Run) compareReplicas() {
 // restartAll kills and restarts all nodes at once. Acks must survive this.
 func (r *Run) restartAll() {
 	r.restartedAt = time.Now()
-	r.Kill(r.All()...)
-	r.Start(r.All()...)
+	r.Kill(r.AllNodes()...)
+	r.Start(r.AllNodes()...)
 	harness.Await(r.t, "the cluster is healthy after a restart of all nodes", func() bool { return r.healthProblem() == "" }, r.healthProblem)
 	if !r.withinHealTimeout(r.restartedAt) {
 		r.AddViolation("the cluster recovers within 30 s", "%v after all nodes were killed and started", time.Since(r.restartedAt))
@@ -224,7 +224,7 @@ func (r *Run) restartAll() {
 func (r *Run) report(start time.Time) Outcome {
 	r.Mu.Lock()
 	defer r.Mu.Unlock()
-	o := Outcome{kind: r.kind.Name, violations: r.Report(r.t), confirmed: r.Confirmed(), recoveryTime: r.healedAt.Sub(r.faultSpan.to)}
+	o := Outcome{kind: r.kind.Name, violations: r.Report(r.t), confirmed: r.ConfirmedCount(), recoveryTime: r.healedAt.Sub(r.faultSpan.to)}
 	if o.violations == 0 && r.t.Failed() {
 		o.violations = 1 // a node exited unexpectedly
 	}
@@ -234,7 +234,7 @@ func (r *Run) report(start time.Time) Outcome {
 		_, latencyDetail := r.latencyMonitor.maxLatency(worst.span)
 		o.outage, longest = worst.length(), fmt.Sprintf("longest outage %v (%s)", worst, latencyDetail)
 	}
-	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.Refused(), r.Redelivered(), longest)
+	r.t.Logf("%s: %d confirmed, %d refused, %d redelivered, %s", r.kind.Name, o.confirmed, r.RefusedCount(), r.RedeliveryCount(), longest)
 	r.t.Logf("%s began after %s, took %s and healed in %s; queues were empty after %s; %s in all", r.kind.Name,
 		formatSeconds(r.faultSpan.from.Sub(start)), formatSeconds(r.faultSpan.to.Sub(r.faultSpan.from)), formatSeconds(o.recoveryTime), formatSeconds(r.drainedAt.Sub(r.publishEnd)), formatSeconds(time.Since(start)))
 	return o

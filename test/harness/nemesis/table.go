@@ -58,4 +58,4 @@ func (t Table) String() string {
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.2f s", d.Seconds()) }
 
 // FailedOutcome returns the outcome of a schedule that did not finish.
-func Broken(k Kind) Outcome { return Outcome{kind: k.Name, violations: 1} }
+func FailedOutcome(k Kind) Outcome { return Outcome{kind: k.Name, violations: 1} }

@@ -58,7 +58,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 		node := b.Cluster.Node(i)
 		node.Env(cfg.env...)
 		if cfg.exe != "" {
-			node.Use(cfg.exe)
+			node.SetExe(cfg.exe)
 		}
 		if cfg.disk != "" {
 			b.disks = append(b.disks, SmallDisk(t, filepath.Join(node.Dir(), cfg.disk)))
@@ -151,14 +151,14 @@ func (b *Testbed) recordEvent(format string, args ...any) {
 			links[l] = past.Loss
 		}
 	}
-	b.history.Note(fmt.Sprintf(format, args...), b.conditions, links)
+	b.history.AddEvent(fmt.Sprintf(format, args...), b.conditions, links)
 }
 
 // Pause sleeps for d or until the test ends.
 func (b *Testbed) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 
 // SetLinks applies a verdict to the given links and leaves the others unchanged.
-func (b *Testbed) Set(description string, v Verdict, links ...Link) {
+func (b *Testbed) SetLinks(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
 		b.t.Fatalf("%s: nodes on loopback have no network of their own", description)
@@ -184,7 +184,7 @@ func (b *Testbed) heal() {
 func (b *Testbed) setOnlyLinks(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	clear(b.links)
-	b.Set(description, v, links...)
+	b.SetLinks(description, v, links...)
 }
 
 // Kill sends SIGKILL to the nodes concurrently.
@@ -247,31 +247,31 @@ func (b *Testbed) Thaw(node int) {
 }
 
 // BothDirections returns the two links between two hosts.
-func Both(a, b int) []Link { return fault.CutPair.Links(a, b, []int{a, b}) }
+func BothDirections(a, b int) []Link { return fault.CutPair.Links(a, b, []int{a, b}) }
 
 // LinksBetween returns all links between two sets of hosts.
-func Between(side, other []int) (links []Link) {
+func LinksBetween(side, other []int) (links []Link) {
 	for _, a := range side {
 		for _, b := range other {
-			links = append(links, Both(a, b)...)
+			links = append(links, BothDirections(a, b)...)
 		}
 	}
 	return links
 }
 
 // NodeLinks returns all links between a node and the others.
-func (b *Testbed) Around(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
+func (b *Testbed) NodeLinks(node int) []Link { return b.linksOf(fault.Isolate, node, 0) }
 
 // OutboundLinks returns the links from a node to the others.
-func (b *Testbed) OutOf(node int) []Link { return b.linksOf(fault.Mute, node, 0) }
+func (b *Testbed) OutboundLinks(node int) []Link { return b.linksOf(fault.IsolateOutbound, node, 0) }
 
 // linksOf returns the links between the nodes that a fault affects.
 func (b *Testbed) linksOf(kind fault.Kind, node, peer int) []Link {
-	return kind.Links(node, peer, b.All())
+	return kind.Links(node, peer, b.AllNodes())
 }
 
 // AllNodes returns the numbers of all nodes.
-func (b *Testbed) All() (nodes []int) {
+func (b *Testbed) AllNodes() (nodes []int) {
 	for i := 1; i <= b.nodeCount; i++ {
 		nodes = append(nodes, i)
 	}

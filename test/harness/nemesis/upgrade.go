@@ -16,7 +16,7 @@ func releasedBinary(t *testing.T) string {
 	if _, err := os.Stat(exe); err == nil {
 		return exe
 	}
-	built := harness.Revision(t, harness.BaseRevision(t))
+	built := harness.BuildRevision(t, harness.BaseRevision(t))
 	if err := os.Rename(built, exe); err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func upgrade(r *Run, rnd *rand.Rand) {
 		maybeFault(r, rnd, x)
 		r.awaitRedundancy()
 		r.Stop(x)
-		r.Cluster.Node(x).Use(harness.Binary(r.t))
+		r.Cluster.Node(x).SetExe(harness.Binary(r.t))
 		maybeNetworkFault(r, rnd)
 		r.Start(x)
 		maybeNetworkFault(r, rnd)

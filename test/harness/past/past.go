@@ -20,19 +20,19 @@ type Condition uint16
 
 // The conditions.
 const (
-	Healthy  Condition = 1 << iota
-	Lossy              // some packets from other nodes are lost
-	Partial            // it reaches a majority, but cannot reach some other node that also reaches a majority
-	Minority           // it reaches less than half of the others
+	Healthy         Condition = 1 << iota
+	Lossy                     // some packets from other nodes are lost
+	PartlyConnected           // it reaches a majority, but cannot reach some other node that also reaches a majority
+	Minority                  // it reaches less than half of the others
 	Frozen
 	Dead
 	Draining // running, but told to serve no clients
 	Joining  // new, and possibly not a member yet
-	Full
+	DiskFull
 )
 
 // servingConditions is the set of conditions in which a node's clients are guaranteed service.
-const servingConditions = Healthy | Lossy | Partial
+const servingConditions = Healthy | Lossy | PartlyConnected
 
 // String returns the condition names joined by "+".
 func (c Condition) String() string {
@@ -69,7 +69,7 @@ type Moment struct {
 	effectiveConditions []Condition // state of each node, from 1, including the effects of link faults
 }
 
-func (m Moment) isRunning(a int) bool { return m.nodes[a]&(Healthy|Draining|Full) != 0 }
+func (m Moment) isRunning(a int) bool { return m.nodes[a]&(Healthy|Draining|DiskFull) != 0 }
 
 // reaches reports whether two running nodes can exchange packets in both directions.
 func (m Moment) reaches(a, b int) bool {
@@ -91,7 +91,7 @@ func (m Moment) reachesMajority(a int) bool { return m.reachableCount(a) > (len(
 
 // ReachesLiveMajority reports whether node a reaches a majority of the nodes that are not dead. Such a
 // majority can form a quorum once the replicas of dead nodes have moved to other nodes.
-func (m Moment) OutvotesLiving(a int) bool {
+func (m Moment) ReachesLiveMajority(a int) bool {
 	liveCount := 0
 	for _, c := range m.nodes[1:] {
 		if c&Dead == 0 {
@@ -114,7 +114,7 @@ func (m Moment) effectiveCondition(a int) Condition {
 		switch {
 		case b == a:
 		case !m.reaches(a, b) && m.reachesMajority(b):
-			return Partial
+			return PartlyConnected
 		case m.links[Link{From: b, To: a}] != 0 || m.links[Link{From: a, To: b}] != 0:
 			if m.reaches(a, b) {
 				c = Lossy
@@ -136,7 +136,7 @@ func (m Moment) connected(a, b int) bool {
 
 // CanReplicate reports whether a message published at home could be confirmed: home is connected to a replica
 // that is connected to a majority of the replicas. If replicas is nil, home must reach all nodes.
-func (m Moment) Replicated(home int, replicas []int) bool {
+func (m Moment) CanReplicate(home int, replicas []int) bool {
 	if replicas == nil {
 		return m.reachableCount(home) == len(m.nodes)-1
 	}
@@ -169,14 +169,14 @@ type backoff struct {
 }
 
 // AddBackoff records that TCP backoff blocks a node's clients until the given time.
-func (p *Record) Wait(node int, until time.Time) {
+func (p *Record) AddBackoff(node int, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.backoffs = append(p.backoffs, backoff{node, time.Now(), until})
 }
 
 // AddEvent records an event, with the state of the nodes and links that results from it.
-func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
+func (p *Record) AddEvent(event string, nodes []Condition, links map[Link]Fault) {
 	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effectiveConditions: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
 		m.effectiveConditions[i] = m.effectiveCondition(i)
@@ -187,7 +187,7 @@ func (p *Record) Note(event string, nodes []Condition, links map[Link]Fault) {
 }
 
 // ForEachMoment calls f for each moment that overlaps the interval.
-func (p *Record) Between(from, to time.Time, f func(Moment)) {
+func (p *Record) ForEachMoment(from, to time.Time, f func(Moment)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for i, m := range p.moments {
@@ -203,7 +203,7 @@ func (p *Record) Between(from, to time.Time, f func(Moment)) {
 // LastChange returns the time of the last event in the interval, or from if there was none.
 func (p *Record) LastChange(from, to time.Time) time.Time {
 	at := from
-	p.Between(from, to, func(m Moment) {
+	p.ForEachMoment(from, to, func(m Moment) {
 		if m.at.After(at) {
 			at = m.at
 		}
@@ -212,17 +212,17 @@ func (p *Record) LastChange(from, to time.Time) time.Time {
 }
 
 // ConditionsDuring returns the set of a node's conditions during the interval.
-func (p *Record) During(node int, from, to time.Time) (c Condition) {
-	p.Between(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
+func (p *Record) ConditionsDuring(node int, from, to time.Time) (c Condition) {
+	p.ForEachMoment(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
 	return c
 }
 
 // ServesQueue reports whether a node's clients were guaranteed service from a queue with these replicas
 // throughout the interval.
-func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
+func (p *Record) ServesQueue(node int, replicas []int, from, to time.Time) bool {
 	ok := true
-	p.Between(from, to, func(m Moment) {
-		ok = ok && m.effectiveConditions[node]&^servingConditions == 0 && m.Replicated(node, replicas)
+	p.ForEachMoment(from, to, func(m Moment) {
+		ok = ok && m.effectiveConditions[node]&^servingConditions == 0 && m.CanReplicate(node, replicas)
 	})
 	return ok && !p.cutOffFromClients(node, from, to)
 }
@@ -231,9 +231,9 @@ func (p *Record) Served(node int, replicas []int, from, to time.Time) bool {
 // link lost packets.
 func (p *Record) AllQuorate(from, to time.Time) bool {
 	ok := true
-	p.Between(from, to, func(m Moment) {
+	p.ForEachMoment(from, to, func(m Moment) {
 		for _, c := range m.effectiveConditions[1:] {
-			ok = ok && c&^(Healthy|Partial|Draining) == 0
+			ok = ok && c&^(Healthy|PartlyConnected|Draining) == 0
 		}
 	})
 	return ok
@@ -252,7 +252,7 @@ func (p *Record) String() string {
 
 // cutOffFromClients reports whether clients could not reach a node at some point in the interval.
 func (p *Record) cutOffFromClients(node int, from, to time.Time) (cut bool) {
-	p.Between(from, to, func(m Moment) {
+	p.ForEachMoment(from, to, func(m Moment) {
 		cut = cut || m.links[Link{From: Clients, To: node}] == Cut || m.links[Link{From: node, To: Clients}] == Cut
 	})
 	p.mu.Lock()
@@ -267,22 +267,22 @@ const readDelayMax = 2 * time.Second
 
 // MayBeLate reports whether a delivery may have been buffered, in the client or in a frozen node, while the
 // cluster considered the node gone and reassigned the message.
-func (p *Record) Late(d *load.Delivery) bool {
-	return p.During(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
+func (p *Record) MayBeLate(d *load.Delivery) bool {
+	return p.ConditionsDuring(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
 }
 
 // MayClose implements load.Rules.
 func (p *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
-	c := p.During(node, from, to)
+	c := p.ConditionsDuring(node, from, to)
 	return c&(Dead|Frozen|Draining|Joining) != 0 || p.cutOffFromClients(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
 }
 
 // Serves implements load.Rules.
 func (p *Record) Serves(node int, from, to time.Time) bool {
-	return p.During(node, from, to)&^servingConditions == 0 && !p.cutOffFromClients(node, from, to)
+	return p.ConditionsDuring(node, from, to)&^servingConditions == 0 && !p.cutOffFromClients(node, from, to)
 }
 
 // Describe implements load.Rules.
 func (p *Record) Describe(node int, from, to time.Time) string {
-	return p.During(node, from, to).String()
+	return p.ConditionsDuring(node, from, to).String()
 }

@@ -11,9 +11,9 @@ func TestServesDuringTCPBackoff(t *testing.T) {
 		var p Record
 		healthy, noFaults := []Condition{0, Healthy, Healthy}, map[Link]Fault{}
 		start := time.Now()
-		p.Note("all is well", healthy, noFaults)
+		p.AddEvent("all is well", healthy, noFaults)
 		time.Sleep(10 * time.Second)
-		p.Wait(1, time.Now().Add(3*time.Second))
+		p.AddBackoff(1, time.Now().Add(3*time.Second))
 		time.Sleep(10 * time.Second)
 		at := func(second int) time.Time { return start.Add(time.Duration(second) * time.Second) }
 		for _, c := range []struct {

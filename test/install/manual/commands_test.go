@@ -75,7 +75,7 @@ func checkCtl(args []string) error {
 	if !namePattern.MatchString(name) || name == "help" {
 		return nil
 	}
-	if compat.Instead(name) != "" { // a command of RabbitMQ, for which ctl names an alternative
+	if compat.ReplacementAdvice(name) != "" { // a command of RabbitMQ, for which ctl names an alternative
 		return nil
 	}
 	commands := ctl.Commands()

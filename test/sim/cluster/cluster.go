@@ -178,7 +178,7 @@ func (c *Cluster) Disturbances() (disturbances []fault.Disturbance) {
 	defer c.mu.Unlock()
 	for _, d := range c.disturbances {
 		disturbances = append(disturbances, d.Disturbance)
-		disturbances[len(disturbances)-1].Ended = slices.Clone(d.Ended)
+		disturbances[len(disturbances)-1].EndedNodes = slices.Clone(d.EndedNodes)
 	}
 	return disturbances
 }

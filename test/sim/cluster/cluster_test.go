@@ -120,7 +120,7 @@ func TestInjectAndHeal(t *testing.T) {
 				if deleteQueue(t, c) == 0 {
 					t.Error("the message is lost")
 				}
-				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].Ended, 1) != slices.Contains(processEndingKinds, kind) {
+				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].EndedNodes, 1) != slices.Contains(processEndingKinds, kind) {
 					t.Errorf("disturbances: %+v", d)
 				}
 				for i, want := range wantMembers[kind] {

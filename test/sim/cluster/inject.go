@@ -27,7 +27,7 @@ func (c *Cluster) Inject(f fault.Fault) {
 func (c *Cluster) injectNow(f fault.Fault) {
 	m := c.member(f.Node)
 	switch f.Kind {
-	case fault.Isolate, fault.Deaf, fault.Mute, fault.CutPair, fault.OneWay, fault.AllApart:
+	case fault.Isolate, fault.IsolateInbound, fault.IsolateOutbound, fault.CutPair, fault.OneWay, fault.IsolateAll:
 		c.impairLinks(f, network.Impairment{Cut: true})
 	case fault.HoldLink:
 		c.impairLinks(f, network.Impairment{Held: true})
@@ -97,8 +97,8 @@ func (c *Cluster) skipFault(f fault.Fault, reason string) {
 // overlapping faults cannot be told apart. The caller holds c.mu.
 func (c *Cluster) recordProcessEnd(m *machine) {
 	for _, d := range c.disturbances {
-		if d.To.IsZero() && !slices.Contains(d.Ended, m.number) {
-			d.Ended = append(d.Ended, m.number)
+		if d.To.IsZero() && !slices.Contains(d.EndedNodes, m.number) {
+			d.EndedNodes = append(d.EndedNodes, m.number)
 		}
 	}
 }

@@ -37,7 +37,7 @@ func Connect(c *cluster.Cluster, node int, vhost string, methods ...wire.Method)
 		return nil, err
 	}
 	s := &Session{conn, wire.NewReader(conn, frameMax)}
-	s.Allow(ResponseWait)
+	s.SetTimeout(ResponseWait)
 	if err = s.handshake(vhost); err == nil {
 		err = s.Call(append([]wire.Method{wire.ChannelOpen{}}, methods...)...)
 	}
@@ -49,16 +49,18 @@ func Connect(c *cluster.Cluster, node int, vhost string, methods ...wire.Method)
 }
 
 // SetTimeout sets the connection's deadline to d from now.
-func (s *Session) Allow(d time.Duration) { _ = s.SetDeadline(time.Now().Add(d)) }
+func (s *Session) SetTimeout(d time.Duration) { _ = s.SetDeadline(time.Now().Add(d)) }
 
 // WriteFrames writes frames. It never blocks, and the next read reports a failure.
-func (s *Session) Put(frames []byte) { _, _ = s.Write(frames) }
+func (s *Session) WriteFrames(frames []byte) { _, _ = s.Write(frames) }
 
 // Send writes a method.
-func (s *Session) Send(channel uint16, m wire.Method) { s.Put(wire.AppendMethod(nil, channel, m)) }
+func (s *Session) Send(channel uint16, m wire.Method) {
+	s.WriteFrames(wire.AppendMethod(nil, channel, m))
+}
 
 func (s *Session) handshake(vhost string) error {
-	s.Put([]byte(wire.ProtocolHeader))
+	s.WriteFrames([]byte(wire.ProtocolHeader))
 	for {
 		m, err := s.Next()
 		switch m := m.(type) {
@@ -108,7 +110,7 @@ func (s *Session) Next() (wire.Method, error) {
 }
 
 // ReadContent reads the properties and the body that follow a basic.deliver.
-func (s *Session) Content() (p format.Properties, body []byte, err error) {
+func (s *Session) ReadContent() (p format.Properties, body []byte, err error) {
 	f, err := s.frames.Next()
 	if err != nil {
 		return p, nil, err
@@ -128,14 +130,14 @@ func (s *Session) Content() (p format.Properties, body []byte, err error) {
 func (s *Session) Publish(exchange, key string, p format.Properties, body []byte) {
 	frames := wire.AppendMethod(nil, 1, wire.BasicPublish{Exchange: []byte(exchange), RoutingKey: []byte(key)})
 	frames = wire.AppendHeader(frames, 1, classBasic, uint64(len(body)), format.AppendProperties(nil, p))
-	s.Put(wire.AppendBody(frames, 1, body, frameMax))
+	s.WriteFrames(wire.AppendBody(frames, 1, body, frameMax))
 }
 
 // AwaitConfirms reads confirms until unconfirmed, which is keyed by delivery tag, is empty. It removes each
 // confirmed message and calls outcome for it.
 func AwaitConfirms[M any](s *Session, unconfirmed map[uint64]M, outcome func(m M, stored bool)) error {
 	for len(unconfirmed) > 0 {
-		s.Allow(ResponseWait)
+		s.SetTimeout(ResponseWait)
 		method, err := s.Next()
 		if err != nil {
 			return err
@@ -155,7 +157,7 @@ func AwaitConfirms[M any](s *Session, unconfirmed map[uint64]M, outcome func(m M
 }
 
 // CallOnce opens a connection, calls the methods, and closes it.
-func Change(c *cluster.Cluster, node int, vhost string, methods ...wire.Method) error {
+func CallOnce(c *cluster.Cluster, node int, vhost string, methods ...wire.Method) error {
 	s, err := Connect(c, node, vhost, methods...)
 	if err != nil {
 		return err

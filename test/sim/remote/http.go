@@ -21,7 +21,7 @@ func Request(c *cluster.Cluster, node int, method, path string, body, result any
 	if body != nil {
 		encoded, _ = json.Marshal(body) // plain data
 	}
-	text, err := Exchange(c, node, method, path, encoded)
+	text, err := RequestRaw(c, node, method, path, encoded)
 	if err == nil && result != nil {
 		return json.Unmarshal(text, result)
 	}
@@ -30,7 +30,7 @@ func Request(c *cluster.Cluster, node int, method, path string, body, result any
 
 // RequestRaw sends a body of any format to the HTTP API of the member at an index, and returns the response
 // body.
-func Exchange(c *cluster.Cluster, node int, method, path string, body []byte) ([]byte, error) {
+func RequestRaw(c *cluster.Cluster, node int, method, path string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ResponseWait)
 	defer cancel()
 	web, base := c.HTTP(c.Node(node))

@@ -46,7 +46,7 @@ func profileOf(w Workload) profile {
 			nodes: []int{1, 3, 3}, groups: []int{2}, tuningProbability: 0.6,
 			programs: []int{2, 4, 4}, mixedPrograms: []int{1}, faults: []int{0, 1, 2, 2, 3, 4, 5},
 			preferredFaults: []fault.Kind{
-				fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Isolate, fault.Deaf, fault.LagMetadata, fault.Drain,
+				fault.Kill, fault.Kill, fault.PowerOff, fault.Restart, fault.Isolate, fault.Isolate, fault.IsolateInbound, fault.LagMetadata, fault.Drain,
 			},
 			triggerProbability: 0.2,
 		}

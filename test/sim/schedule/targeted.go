@@ -38,7 +38,7 @@ func (g *generator) targetCommits() {
 		queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue, queueops.MoveQueue,
 		queueops.MoveMessages, queueops.MoveMessages, queueops.Backup, queueops.Restore, queueops.DeleteVHost,
 		queueops.DeleteQueue, queueops.Settle, queueops.Commit, queueops.SetPolicy, queueops.Cancel)
-	kind := pick(g, fault.LagMetadata, pick(g, fault.LagGroup, fault.LagGroup, fault.Kill, fault.Kill, fault.PowerOff, fault.Mute, fault.Isolate, fault.HoldLink))
+	kind := pick(g, fault.LagMetadata, pick(g, fault.LagGroup, fault.LagGroup, fault.Kill, fault.Kill, fault.PowerOff, fault.IsolateOutbound, fault.Isolate, fault.HoldLink))
 	remaining := pick(g, 1, 2, 4, 4)
 	for i, at := range slices.Backward(indexesOf(g, func(s *queueops.Step) bool { return s.Op == op })) {
 		if g.rnd.IntN(i+1) < remaining {
@@ -121,7 +121,7 @@ func (g *generator) addLatency() {
 	}
 	for range 3 {
 		// Drain transfers the leadership, which fails proposals within a term. The other faults end the term.
-		kind := pick(g, fault.Drain, fault.Drain, fault.Restart, fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Isolate, fault.Deaf, fault.ResetLinks)
+		kind := pick(g, fault.Drain, fault.Drain, fault.Restart, fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Isolate, fault.IsolateInbound, fault.ResetLinks)
 		f := g.injectStep(fault.Draw(g.rnd, kind, c.Nodes), 1)
 		var flow []Step
 		if pick(g, g.Workloads()...) == Queue {

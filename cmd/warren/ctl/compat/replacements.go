@@ -7,11 +7,11 @@ import (
 
 // QueuesShrinkAdvice is the advice for `rabbitmq-queues shrink`. That command keeps the node in its cluster,
 // unlike the shrink of ctl.
-const InsteadOfQueuesShrink = "Queue replicas are placed automatically. To remove a node from the cluster permanently, use 'warren ctl shrink <node>'."
+const QueuesShrinkAdvice = "Queue replicas are placed automatically. To remove a node from the cluster permanently, use 'warren ctl shrink <node>'."
 
 // ReplacementAdvice returns advice on what to use in place of a RabbitMQ command that Warren lacks. It
 // returns "" for any other name.
-func Instead(name string) string {
+func ReplacementAdvice(name string) string {
 	for _, r := range Replacements() {
 		if slices.Contains(strings.Fields(r.Names), name) {
 			return r.Advice

@@ -28,7 +28,7 @@ func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Sessi
 
 func (p *program) sendMessage(s *remote.Session, m *model.Message) {
 	exchange, key := "", p.Origin().Queue
-	if p.Routed() {
+	if p.UsesExchange() {
 		exchange, key = ops.Source, m.Key
 	}
 	properties := format.Properties{
@@ -53,7 +53,7 @@ func (p *program) publish(step ops.Step) {
 		unconfirmed[uint64(len(sent))] = m
 		p.withHistory(func(h *model.History) {
 			m.ID, h.Messages = len(h.Messages), append(h.Messages, m)
-			m.Stream = sent[0].ID
+			m.ConnectionID = sent[0].ID
 		})
 		p.sendMessage(s, m)
 		if step.GapMs > 0 && p.awaitConfirms(s, unconfirmed) != nil {
@@ -84,9 +84,9 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 		return
 	}
 	defer s.Close()
-	s.Allow(time.Hour)
+	s.SetTimeout(time.Hour)
 	defer context.AfterFunc(ctx, func() {
-		s.Allow(remote.ResponseWait)
+		s.SetTimeout(remote.ResponseWait)
 		s.Send(0, wire.ConnectionClose{ReplyCode: 200})
 	})()
 	var held, committing []*model.Delivery
@@ -96,19 +96,19 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 		case nil:
 			return
 		case *wire.BasicDeliver:
-			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, Since: startedAt, Committed: model.Never, Leftover: leftover}
+			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, ConsumerStart: startedAt, CommittedAt: model.Never, Leftover: leftover}
 			held, lastTag = append(held, d), m.DeliveryTag
 			if p.receiveDelivery(s, d) != nil {
 				return
 			}
 		case *wire.TxCommitOk:
-			p.updateDeliveries(committing, func(d *model.Delivery) { d.Committed = p.Now() })
+			p.updateDeliveries(committing, func(d *model.Delivery) { d.CommittedAt = p.Now() })
 			committing = nil
 		}
 		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
 			committing, held = held, nil
 			p.updateDeliveries(committing, func(d *model.Delivery) { d.Acked = true })
-			s.Put(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
+			s.WriteFrames(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
 		}
 	}
 }
@@ -123,7 +123,7 @@ func (p *program) updateDeliveries(deliveries []*model.Delivery, change func(*mo
 
 // receiveDelivery reads the content of a delivery, and records the delivery.
 func (p *program) receiveDelivery(s *remote.Session, d *model.Delivery) error {
-	properties, body, err := s.Content()
+	properties, body, err := s.ReadContent()
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (p *program) receiveDelivery(s *remote.Session, d *model.Delivery) error {
 
 // callMethods calls methods on a new connection.
 func (p *program) callMethods(side, node int, methods ...wire.Method) error {
-	return remote.Change(p.Clusters[side], node, p.vhost, methods...)
+	return remote.CallOnce(p.Clusters[side], node, p.vhost, methods...)
 }
 
 // queueArguments returns the arguments of a queue. Their values are strings and integers.

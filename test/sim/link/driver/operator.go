@@ -118,7 +118,7 @@ func (p *program) setLink(host, node, prefetch int) error {
 		return err
 	}
 	federated := ops.Shared
-	if p.Routed() {
+	if p.UsesExchange() {
 		federated = ops.Source
 	}
 	return p.put(host, node, "/api/policies/"+p.vhost+"/link", object{"pattern": "^" + federated + "$", "definition": object{"federation-upstream": "link"}})

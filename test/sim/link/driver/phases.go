@@ -94,8 +94,8 @@ func (p *program) verify() error {
 	if err := p.await(p.repairLink); err != nil {
 		return err
 	}
-	p.withHistory(func(h *model.History) { h.Healed = p.Now() })
-	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.Routed() || q != p.Origin() })
+	p.withHistory(func(h *model.History) { h.HealedAt = p.Now() })
+	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.UsesExchange() || q != p.Origin() })
 	destinations := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
 	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
 	stop := p.drain(destinations, false)
@@ -148,7 +148,7 @@ func (p *program) probeLink() (err error) {
 	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
 		if p.DeleteAfter != 0 {
 			err = p.checkLinks(0)
-		} else if !p.historySatisfies(func(h *model.History) bool { return model.Flows(h, side) }) {
+		} else if !p.historySatisfies(func(h *model.History) bool { return model.HasCrossedLink(h, side) }) {
 			err = fmt.Errorf("no new message of side %d has crossed the link: %v", side, p.checkLinks(1))
 		}
 		if err != nil {
@@ -161,7 +161,7 @@ func (p *program) probeLink() (err error) {
 
 func (p *program) awaitArrivals() {
 	_ = p.await(func() error { // the model reports the missing messages
-		if !p.historySatisfies(model.Complete) {
+		if !p.historySatisfies(model.AllArrived) {
 			return errors.New("messages are missing")
 		}
 		return nil

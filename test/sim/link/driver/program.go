@@ -35,7 +35,7 @@ func newProgram(w *workload, p ops.Program, number int) *program {
 	return &program{
 		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gatePort: firstGatePort + number,
 		sequencer: runner.Sequencer{},
-		history:   model.History{Program: p, Healed: model.Never},
+		history:   model.History{Program: p, HealedAt: model.Never},
 	}
 }
 
@@ -122,7 +122,7 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 func (p *program) report(result *search.Result) {
 	p.withHistory(func(h *model.History) {
 		var violations []model.Violation
-		if h.Healed != model.Never {
+		if h.HealedAt != model.Never {
 			violations = model.Check(h)
 		}
 		if p.failure != nil {

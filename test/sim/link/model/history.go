@@ -32,7 +32,7 @@ type History struct {
 	Faults      []Fault
 	// HealedAt is when all faults were over, and the operator had repeated the requests with unknown
 	// outcomes.
-	Healed time.Duration
+	HealedAt time.Duration
 }
 
 // Message is a published message. Its span ends with its confirm.
@@ -41,7 +41,7 @@ type Message struct {
 	ID, Side, Priority, Bytes int
 	Key                       string
 	// ConnectionID identifies the publishing connection, by the ID of the first message published on it.
-	Stream int
+	ConnectionID int
 }
 
 func (m *Message) isConfirmed() bool { return m.To != Never }
@@ -56,10 +56,10 @@ type Delivery struct {
 	// Hops is the length of the header x-received-from.
 	Hops int
 	// ConsumerStart is when the consumer that received the delivery started.
-	Since time.Duration
+	ConsumerStart time.Duration
 	// Acked is set if an acknowledgement was sent. CommittedAt is when tx.commit-ok confirmed it, or Never.
-	Acked     bool
-	Committed time.Duration
+	Acked       bool
+	CommittedAt time.Duration
 	// Leftover is set if the message was still in the source after the final removal of the link.
 	Leftover bool
 }
@@ -105,10 +105,10 @@ func (h *History) Timeline() string {
 		events = append(events, event{s.From, fmt.Sprintf("%9.4f %9s ", s.From.Seconds(), end) + fmt.Sprintf(format, args...)})
 	}
 	for _, m := range h.Messages {
-		add(m.Span, "publish m%d side=%d key=%s priority=%d stream=%d", m.ID, m.Side, m.Key, m.Priority, m.Stream)
+		add(m.Span, "publish m%d side=%d key=%s priority=%d stream=%d", m.ID, m.Side, m.Key, m.Priority, m.ConnectionID)
 	}
 	for _, d := range h.Deliveries {
-		add(Span{d.At, d.Committed}, "deliver m%d %v redelivered=%t hops=%d acked=%t leftover=%t", d.ID, d.Place, d.Redelivered, d.Hops, d.Acked, d.Leftover)
+		add(Span{d.At, d.CommittedAt}, "deliver m%d %v redelivered=%t hops=%d acked=%t leftover=%t", d.ID, d.Place, d.Redelivered, d.Hops, d.Acked, d.Leftover)
 	}
 	for _, r := range h.Requests {
 		add(r.Span, "%s side=%d queue=%s key=%s prefetch=%d %s", r.Op, r.Side, r.Queue, r.Key, r.Prefetch, r.Error)
@@ -119,7 +119,7 @@ func (h *History) Timeline() string {
 	for _, f := range h.Faults {
 		add(f.Span, "fault %v side=%d between=%t", f.Fault, f.Side, f.Between)
 	}
-	add(Span{h.Healed, h.Healed}, "healed")
+	add(Span{h.HealedAt, h.HealedAt}, "healed")
 	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	var b strings.Builder
 	for _, e := range events {

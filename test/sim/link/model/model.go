@@ -69,7 +69,7 @@ func Check(h *History) []Violation {
 }
 
 // AllArrived reports whether all messages have arrived that must arrive.
-func Complete(h *History) bool {
+func AllArrived(h *History) bool {
 	j := newChecker(h)
 	for _, m := range h.Messages {
 		for _, r := range h.routes(m) {
@@ -81,10 +81,10 @@ func Complete(h *History) bool {
 
 // HasCrossedLink reports whether a message that was published on a side after h.HealedAt has reached the end
 // of all its routes.
-func Flows(h *History, side int) bool {
+func HasCrossedLink(h *History, side int) bool {
 	j := newChecker(h)
 	return slices.ContainsFunc(h.Messages, func(m *Message) bool {
-		return m.From >= h.Healed && m.Side == side && !slices.ContainsFunc(h.routes(m), func(r route) bool { return len(j.deliveriesOn(m, r)) == 0 })
+		return m.From >= h.HealedAt && m.Side == side && !slices.ContainsFunc(h.routes(m), func(r route) bool { return len(j.deliveriesOn(m, r)) == 0 })
 	})
 }
 
@@ -121,7 +121,7 @@ func (j *checker) checkUniqueness(m *Message, r route) {
 	for i, later := range deliveries {
 		for _, earlier := range deliveries[:i] {
 			unflagged := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
-			removed := earlier.Committed < later.Since || earlier.Committed != Never && later.Place != earlier.Place
+			removed := earlier.CommittedAt < later.ConsumerStart || earlier.CommittedAt != Never && later.Place != earlier.Place
 			if unflagged || removed {
 				j.addViolation(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
 				return
@@ -135,7 +135,7 @@ func (j *checker) checkUniqueness(m *Message, r route) {
 // clusters have healed, clients consume from a source only if the link is two-way or has finished.
 func (j *checker) mayRaceWithLink(d *Delivery) bool {
 	p := &j.Program
-	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.Healed || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
+	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.HealedAt || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
 }
 
 // checkOrder compares a message with the preceding one of its connection, which has the same key and priority.
@@ -150,8 +150,8 @@ func (j *checker) checkOrder(m *Message, r route) {
 		}
 		return nil
 	}
-	for _, earlier := range slices.Backward(j.Messages[m.Stream:m.ID]) {
-		if earlier.Stream != m.Stream {
+	for _, earlier := range slices.Backward(j.Messages[m.ConnectionID:m.ID]) {
+		if earlier.ConnectionID != m.ConnectionID {
 			continue
 		}
 		a, b := firstDelivery(earlier), firstDelivery(m)

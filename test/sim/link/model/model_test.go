@@ -11,7 +11,7 @@ import (
 
 // validHistory returns the history of a shovel that has moved two messages of one connection.
 func validHistory() *History {
-	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, Healed: time.Minute}
+	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, HealedAt: time.Minute}
 	for id := range 2 {
 		h.Messages = append(h.Messages, &Message{Span: Span{time.Second, 2 * time.Second}, ID: id, Key: ops.FirstKey})
 		deliver(h, id, h.Program.Destination())
@@ -22,7 +22,7 @@ func validHistory() *History {
 // deliver adds a delivery to the first consumer of a queue, which commits its acknowledgement.
 func deliver(h *History, id int, q ops.Place) *Delivery {
 	at := time.Duration(3+len(h.Deliveries)) * time.Second
-	d := &Delivery{Place: q, ID: id, At: at, Acked: true, Committed: at + time.Millisecond}
+	d := &Delivery{Place: q, ID: id, At: at, Acked: true, CommittedAt: at + time.Millisecond}
 	h.Deliveries = append(h.Deliveries, d)
 	return d
 }
@@ -36,7 +36,7 @@ func duplicateFirst(h *History) { deliver(h, 0, h.Program.Destination()) }
 func redeliverFirst(h *History) { deliver(h, 0, h.Program.Destination()).Redelivered = true }
 
 func startConsumerLater(h *History) {
-	h.Deliveries[len(h.Deliveries)-1].Since = 4500 * time.Millisecond
+	h.Deliveries[len(h.Deliveries)-1].ConsumerStart = 4500 * time.Millisecond
 }
 
 func leaveInSource(h *History) {

@@ -78,7 +78,7 @@ func (h *History) mayBeErased(m *Message) bool {
 // message.
 func (h *History) mayBeErasedBy(m *Message, counts func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
-		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.Healed) && counts(r) })
+		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.HealedAt) && counts(r) })
 }
 
 // mayBeDiscarded reports whether a message may have been removed. A conditional deletion removes only messages that
@@ -97,7 +97,7 @@ func (h *History) mayLoseMessages() bool {
 
 // bindingsMayHaveLapsed reports whether the bindings on a route may have been missing after they had existed.
 func (h *History) bindingsMayHaveLapsed(m *Message, r route) bool {
-	return h.Program.Routed() && (h.hasDataLoss() ||
+	return h.Program.UsesExchange() && (h.hasDataLoss() ||
 		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
 		r.crossesLink && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
 }
@@ -107,17 +107,17 @@ func (j *checker) mustArrive(m *Message, r route) bool {
 	p := &j.Program
 	unreliable := j.bindingsMayHaveLapsed(m, r) || r.crossesLink && j.mayLoseMessages()
 	switch {
-	case !m.isConfirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.Healed:
+	case !m.isConfirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.HealedAt:
 		return false
 	case p.ReadsStream():
 		return j.mustArriveFromStream(m, r)
-	case !unreliable && (!p.Routed() || m.Key == ops.FirstKey && !(r.crossesLink && p.Late)):
+	case !unreliable && (!p.UsesExchange() || m.Key == ops.FirstKey && !(r.crossesLink && p.Late)):
 		return true
 	}
 	// Bindings reach the other side with a delay, and a link is slow to notice a dead connection. The message
 	// is therefore required only if an earlier message of the same connection arrived, which proves that the
 	// route existed.
-	return slices.ContainsFunc(j.Messages[m.Stream:m.ID], func(earlier *Message) bool {
-		return earlier.Stream == m.Stream && slices.ContainsFunc(j.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
+	return slices.ContainsFunc(j.Messages[m.ConnectionID:m.ID], func(earlier *Message) bool {
+		return earlier.ConnectionID == m.ConnectionID && slices.ContainsFunc(j.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
 	})
 }

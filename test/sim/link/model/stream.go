@@ -7,7 +7,9 @@ import (
 )
 
 // precedes reports whether a is stored before b, given that the source stream contains both messages.
-func precedes(a, b *Message) bool { return a.To < b.From || a.Stream == b.Stream && a.ID < b.ID }
+func precedes(a, b *Message) bool {
+	return a.To < b.From || a.ConnectionID == b.ConnectionID && a.ID < b.ID
+}
 
 func (h *History) hasDataLoss() bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData })
@@ -41,7 +43,7 @@ func (h *History) sourceExistsSince(m *Message) bool {
 			exists = true
 		}
 	}
-	return exists && !h.hasDataLoss() || m.From >= h.Healed
+	return exists && !h.hasDataLoss() || m.From >= h.HealedAt
 }
 
 // checkStart requires that a shovel which starts at the end of a stream omits the older messages.

@@ -144,7 +144,7 @@ func (g generator) publishStep(p *Program, s Step) Step {
 	if p.Kind != Shovel && g.chance(0.3) {
 		s.Side = p.To
 	}
-	if p.Routed() {
+	if p.UsesExchange() {
 		s.Key = pick(g, FirstKey, FirstKey, FirstKey, FirstKey, "b", "c")
 	}
 	if p.Priorities {

@@ -93,7 +93,7 @@ type Place struct {
 func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Queue, p.Side) }
 
 // UsesExchange reports whether clients publish to the exchange Source, and not to a queue.
-func (p *Program) Routed() bool { return p.FromExchange || p.Kind == ExchangeFederation }
+func (p *Program) UsesExchange() bool { return p.FromExchange || p.Kind == ExchangeFederation }
 
 // ReadsStream reports whether clients publish directly to a stream that the link reads.
 func (p *Program) ReadsStream() bool { return p.FromStream && !p.FromExchange }
@@ -141,5 +141,5 @@ func (p *Program) Hosts() []int {
 
 // Reads reports whether a link can consume from a queue.
 func (p *Program) Reads(q Place) bool {
-	return !p.Routed() && (q == p.Origin() || p.TwoWay || p.Kind == Migration)
+	return !p.UsesExchange() && (q == p.Origin() || p.TwoWay || p.Kind == Migration)
 }

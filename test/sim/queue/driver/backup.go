@@ -57,11 +57,11 @@ func (d *Driver) makeBackup(node int, r *history.Request) error {
 			if err != nil {
 				return err
 			}
-			saved := history.Saved{Message: identifyMessage(d.history.Messages, &p, record.Message.Content.Body()), Deaths: parseDeaths(&p), Queue: q.Name}
+			saved := history.SavedMessage{Message: identifyMessage(d.history.Messages, &p, record.Message.Content.Body()), Deaths: parseDeaths(&p), Queue: q.Name}
 			if q.Kind != backup.KindQueue {
 				saved.Queue, saved.Exchange = "", q.Name
 			}
-			r.Saved = append(r.Saved, saved)
+			r.SavedMessages = append(r.SavedMessages, saved)
 		}
 	}
 }

@@ -82,6 +82,6 @@ func (d *Driver) recordListing(node int, kind string, openChannels map[string]*c
 	defer d.mu.Unlock()
 	during := history.Span{From: start, To: d.now()}
 	for name, ch := range openChannels {
-		d.history.Listed = append(d.history.Listed, history.Listed{Span: during, List: kind, Channel: ch.record, Times: rowCounts[name]})
+		d.history.Listings = append(d.history.Listings, history.Listing{Span: during, List: kind, Channel: ch.record, Times: rowCounts[name]})
 	}
 }

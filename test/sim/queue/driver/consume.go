@@ -54,7 +54,7 @@ func (ch *channel) consume(s ops.Step) *history.Request {
 	return ch.call(s, m, func(r *history.Request) func() {
 		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
 		if ch.hasGlobalPrefetch {
-			c.Prefetch, c.Shared = -1, true
+			c.Prefetch, c.GlobalPrefetch = -1, true
 		}
 		ch.driver.history.Consumers = append(ch.driver.history.Consumers, c)
 		ch.consumers = append(ch.consumers, &consumer{tag: tag, record: c})
@@ -93,7 +93,7 @@ func (ch *channel) setPrefetch(s ops.Step) {
 	ch.call(s, wire.BasicQos{PrefetchCount: uint16(s.Count), Global: s.Global}, func(*history.Request) func() {
 		for _, c := range ch.consumers {
 			if s.Global || c.record.Prefetch != s.Count {
-				c.record.Prefetch, c.record.Shared = -1, c.record.Shared || s.Global
+				c.record.Prefetch, c.record.GlobalPrefetch = -1, c.record.GlobalPrefetch || s.Global
 			}
 		}
 		ch.prefetch, ch.hasGlobalPrefetch = s.Count, ch.hasGlobalPrefetch || s.Global

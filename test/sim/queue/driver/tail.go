@@ -37,7 +37,7 @@ func (d *Driver) pollTail(s ops.Step) {
 			query.Set("cursor", page.Cursor)
 			d.mu.Lock()
 			for j := range page.Items {
-				record.Shown = append(record.Shown, identifyTailed(d.history.Messages, &page.Items[j]))
+				record.Messages = append(record.Messages, identifyTailed(d.history.Messages, &page.Items[j]))
 			}
 			d.mu.Unlock()
 		}
@@ -46,9 +46,9 @@ func (d *Driver) pollTail(s ops.Step) {
 }
 
 // identifyTailed identifies a message from the prefix that a tail shows.
-func identifyTailed(published []*history.Message, m *api.TailMessage) history.Tailed {
+func identifyTailed(published []*history.Message, m *api.TailMessage) history.TailMessage {
 	headers, _ := m.Properties["headers"].(map[string]any)
-	shown := history.Tailed{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
+	shown := history.TailMessage{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
 	prefix := []byte(m.Payload)
 	if m.PayloadEncoding == "base64" {
 		prefix, _ = base64.StdEncoding.DecodeString(m.Payload) // a wrong encoding fails the comparison

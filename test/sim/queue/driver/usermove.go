@@ -38,7 +38,7 @@ func (d *Driver) moveAsUser(node int, r *history.Request) error {
 		return fmt.Errorf("no move in the response %q: %w", response, err)
 	}
 	d.mu.Lock()
-	r.Accepted = d.now()
+	r.AcceptedAt = d.now()
 	d.mu.Unlock()
 	return d.watchMove(node, m.ID, r)
 }
@@ -54,7 +54,7 @@ func (d *Driver) retryGroup(node int, r *history.Request) error {
 	}
 	g := inbox.Groups[0]
 	d.mu.Lock()
-	r.Retried, r.Counted = history.Death{Queue: g.Origin, Reason: g.Reason}, d.now()
+	r.RetriedGroup, r.CountedAt = history.Death{Queue: g.Origin, Reason: g.Reason}, d.now()
 	d.mu.Unlock()
 	pause(retryPause)
 	body, _ := json.Marshal(map[string]any{ // plain data

@@ -46,7 +46,7 @@ type History struct {
 	Consumers  []*Consumer
 	Deliveries []*Delivery
 	Tails      []*Tail
-	Listed     []Listed
+	Listings   []Listing
 	Faults     []Fault
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
@@ -69,23 +69,23 @@ type Request struct {
 	// Consumers is the count in queue.declare-ok.
 	Consumers int
 	// SavedMessages are the messages in a backup. Source is the backup that a restore reads.
-	Saved  []Saved
-	Source *Request
+	SavedMessages []SavedMessage
+	Source        *Request
 	// AcceptedAt is when the broker confirmed the start of a user's move, or 0. Progress holds spans in each
 	// of which the move completed at least one step that moved messages.
-	Accepted Time
-	Progress []Span
+	AcceptedAt Time
+	Progress   []Span
 	// RetriedGroup is the origin queue and reason of the dead-letter group that a move retries. CountedAt is
 	// when the client received the group's message count.
-	Retried Death
-	Counted Time
+	RetriedGroup Death
+	CountedAt    Time
 }
 
 // NoResponse is the Error of a request that timed out.
 const NoResponse = "no response"
 
 // SavedMessage is a message in a backup.
-type Saved struct {
+type SavedMessage struct {
 	Message int
 	// Exactly one of Queue and Exchange holds the message.
 	Queue, Exchange string
@@ -150,9 +150,9 @@ type Consumer struct {
 	// Prefetch is the limit that held during the consumer's whole life: 0 for none, -1 if it changed or was shared.
 	Prefetch int
 	// GlobalPrefetch is set if its channel had a global prefetch count.
-	Shared bool
-	End    Span
-	Ending Ending
+	GlobalPrefetch bool
+	End            Span
+	Ending         Ending
 }
 
 // Death is an entry of the x-death header.
@@ -183,11 +183,11 @@ type Delivery struct {
 // Tail is a live tail, with the messages that it has shown.
 type Tail struct {
 	ops.Step
-	Shown []Tailed
+	Messages []TailMessage
 }
 
 // TailMessage is a message in a Tail.
-type Tailed struct {
+type TailMessage struct {
 	// Message is -1 if no such message was published.
 	Message  int
 	Position uint64
@@ -195,7 +195,7 @@ type Tailed struct {
 }
 
 // Listing records how often a list of the HTTP API showed a channel, or its connection.
-type Listed struct {
+type Listing struct {
 	Span
 	List    string
 	Channel *Channel

@@ -46,11 +46,11 @@ func describeTarget(r *Request) string {
 	case r.Empty:
 		return s + " (empty)"
 	case r.Group:
-		return fmt.Sprintf("%s, the group %s %s as counted at %v", s, r.Retried.Queue, r.Retried.Reason, r.Counted)
+		return fmt.Sprintf("%s, the group %s %s as counted at %v", s, r.RetriedGroup.Queue, r.RetriedGroup.Reason, r.CountedAt)
 	case r.AsUser:
-		return fmt.Sprintf("%s as the user, accepted at %v, steps in %v", s, r.Accepted, r.Progress)
+		return fmt.Sprintf("%s as the user, accepted at %v, steps in %v", s, r.AcceptedAt, r.Progress)
 	case r.Op == ops.Backup:
-		return fmt.Sprint(r.Saved)
+		return fmt.Sprint(r.SavedMessages)
 	}
 	return s
 }

@@ -8,7 +8,7 @@ import (
 // checkAccess checks each successful request of the restricted user against the user's credentials.
 func (m *model) checkAccess() {
 	for _, r := range m.Requests {
-		if r.Accepted != 0 {
+		if r.AcceptedAt != 0 {
 			m.checkUserMove(r)
 		}
 		if r.Outcome != history.Done {

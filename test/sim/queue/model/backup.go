@@ -10,7 +10,7 @@ import (
 
 // countSaved returns the number of copies at a location in a backup.
 func countSaved(backup *history.Request, p location) (n int) {
-	for _, s := range backup.Saved {
+	for _, s := range backup.SavedMessages {
 		if savedLocation(s) == p {
 			n++
 		}
@@ -18,7 +18,7 @@ func countSaved(backup *history.Request, p location) (n int) {
 	return n
 }
 
-func savedLocation(s history.Saved) location {
+func savedLocation(s history.SavedMessage) location {
 	return location{s.Message, cmp.Or(s.Queue, s.Exchange), formatDeaths(s.Deaths)}
 }
 
@@ -27,7 +27,7 @@ func (m *model) checkBackups() {
 		if r.Op != ops.Backup || r.Outcome != history.Done {
 			continue
 		}
-		for _, s := range r.Saved {
+		for _, s := range r.SavedMessages {
 			if p := savedLocation(s); s.Message < 0 || !m.skippedMessages[s.Message] && countSaved(r, p) > m.copies[p] {
 				m.addViolation(Backup, "the backup at %v has %v %d times; copies: %d", r.From, p, countSaved(r, p), m.copies[p])
 			} else if m.hasSingleCopy(p) && slices.ContainsFunc(m.deliveries[p], func(d *delivery) bool {

@@ -66,7 +66,7 @@ func (s *historyBuilder) addFault(kind fault.Kind) {
 }
 
 func (s *historyBuilder) violations() (properties []Property) {
-	for _, v := range Check(&s.History, Broker{Latency: 100 * time.Millisecond, DeadLettersKept: 512}) {
+	for _, v := range Check(&s.History, Broker{Latency: 100 * time.Millisecond, WaitingDeadLettersMax: 512}) {
 		properties = append(properties, v.Property)
 	}
 	return properties

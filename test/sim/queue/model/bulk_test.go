@@ -15,7 +15,7 @@ func TestCheckLists(t *testing.T) {
 		withFault, wantViolation bool
 	}{{times: 1}, {times: 0, wantViolation: true}, {times: 2, wantViolation: true}, {times: 0, withFault: true}} {
 		s := newHistoryBuilder()
-		s.Listed = []history.Listed{{Span: s.nextSpan(), Channel: s.channel, Times: c.times}}
+		s.Listings = []history.Listing{{Span: s.nextSpan(), Channel: s.channel, Times: c.times}}
 		if c.withFault {
 			s.addFault(fault.Kill)
 		}

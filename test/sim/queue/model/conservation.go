@@ -138,7 +138,7 @@ func (f *messageChecker) mayBeRefused(s *stay) bool {
 	// letters are waiting.
 	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.arrival), func(x setting) bool {
 		waiting := len(f.staysByQueue[s.name])
-		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.DeadLettersKept || f.truncated))
+		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.WaitingDeadLettersMax || f.truncated))
 	})
 	return full || s.parent != nil && f.mayStayFull(s.name) || f.mayBeDeduplicated(s)
 }
@@ -165,7 +165,7 @@ func (m *model) mayStayFull(queue string) bool {
 	if m.mayHaveSetting(queue, allTime(), setting.keepsDeadLetters) {
 		blockedCount += len(slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool { return routed[s.location] }))
 	}
-	return blockedCount > m.broker.DeadLettersFree
+	return blockedCount > m.broker.UncountedDeadLetters
 }
 
 // mayBeDeduplicated reports whether deduplication may have filtered the message.

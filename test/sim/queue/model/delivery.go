@@ -85,7 +85,7 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 	// The client may have read the delivery late, and a fault may have requeued the message before that.
 	dispatchedAt := max(d.earliestDispatch, d.At-readDelay)
 	during := span{From: dispatchedAt, To: d.settlementDeadline}
-	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.Overtakes; {
+	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.ReordersRequests; {
 	case d.Settlement == ops.Hold || mayTimeOut || d.settlementDeadline == never:
 	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
 		d.settlementCertain = m.faults.noDisruption(span{From: dispatchedAt, To: max(dispatchedAt, d.CommittedAt-m.broker.Latency)})

@@ -24,7 +24,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			if !wrong {
 				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
-			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: []history.Tailed{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
+			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: []history.TailMessage{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
 		}},
 		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
@@ -280,7 +280,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 		{"a backup has no acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
-			s.addRequest(ops.Step{Op: ops.Backup}).Saved = choose(wrong, nil, []history.Saved{{Queue: "q"}})
+			s.addRequest(ops.Step{Op: ops.Backup}).SavedMessages = choose(wrong, nil, []history.SavedMessage{{Queue: "q"}})
 		}},
 	})
 }

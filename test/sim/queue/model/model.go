@@ -18,13 +18,13 @@ type Broker struct {
 	// Latency bounds the time that a frame needs to take effect while there is no fault.
 	Latency time.Duration
 	// WaitingDeadLettersMax is how many dead letters of one queue can wait for capacity in a full queue.
-	DeadLettersKept int
+	WaitingDeadLettersMax int
 	// UncountedDeadLetters is how many waiting dead letters do not count towards the length of their source
 	// queue.
-	DeadLettersFree int
+	UncountedDeadLetters int
 	// ReordersRequests is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
-	Overtakes bool
+	ReordersRequests bool
 	// ReordersReturns is set if a quorum queue requeues messages in the order in which they were returned.
 	ReordersReturns bool
 	// HeaderBytes bounds the bytes that a length limit counts for a message besides its body.

@@ -125,7 +125,7 @@ func TestBackupAccessAndExpiry(t *testing.T) {
 			s.declare("q", nil)
 			s.publish("q")
 			if backup := s.addRequest(ops.Step{Op: ops.Backup}); !wrong {
-				backup.Saved = []history.Saved{{Queue: "q"}}
+				backup.SavedMessages = []history.SavedMessage{{Queue: "q"}}
 			}
 			s.get("q", 0, ops.Ack)
 		}},

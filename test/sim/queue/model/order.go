@@ -45,7 +45,9 @@ func (m *model) checkOrder() {
 // briefly hold a message that the channel cannot accept, and return it (docs/reference/compatibility.md).
 func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	during := span{From: w.arrival.From, To: w.next.At}
-	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool { return c.Shared && m.possibleSubscriptionSpan(c).Overlaps(during) })
+	return slices.ContainsFunc(m.consumers[w.name], func(c *history.Consumer) bool {
+		return c.GlobalPrefetch && m.possibleSubscriptionSpan(c).Overlaps(during)
+	})
 }
 
 // mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before the
@@ -123,14 +125,14 @@ func (w readyPeriod) isFirstDispatch() bool { return w.previous == nil && !w.nex
 // isReadyFor reports whether the message is ready for a frame that a channel sends at t.
 func (m *model) isReadyFor(w readyPeriod, ch *history.Channel, t timestamp) bool {
 	if w.isFirstDispatch() {
-		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.Overtakes
+		return w.message.To < t || w.message.Channel == ch && w.message.From < t && !ch.Transactional && !m.broker.ReordersRequests
 	}
 	p := w.previous
 	if p == nil || !m.requeuesInPlace(w.name) || !m.faults.noDisruption(span{From: p.earliestDispatch, To: w.next.At}) {
 		return false
 	}
 	var connection *history.Connection
-	if ch != nil && !m.broker.Overtakes {
+	if ch != nil && !m.broker.ReordersRequests {
 		connection = ch.Connection
 	}
 	returned := p.Settlement != ops.Hold && p.tookEffectBefore(connection, t) ||
@@ -189,7 +191,7 @@ func (m *model) endsIdleConsumer(r *history.Request) bool {
 	if r.Op != ops.Cancel || !m.faults.undisturbed(r.Span) || m.mayHaveSetting(r.Queue, allTime(), hasArgument("x-single-active-consumer")) {
 		return false
 	}
-	return !m.broker.Overtakes && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
+	return !m.broker.ReordersRequests && slices.ContainsFunc(m.consumers[r.Queue], func(c *history.Consumer) bool {
 		return c.End == r.Span && c.Prefetch == 0 && c.Start.Args == nil && c.Start.To+m.broker.Latency < r.From &&
 			!slices.ContainsFunc(m.Deliveries, func(d *history.Delivery) bool { return d.Consumer == c })
 	})

@@ -13,7 +13,7 @@ func (m *model) checkTails() {
 	for _, t := range m.Tails {
 		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // positions maps a queue position to its message
 		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
-		for _, x := range t.Shown {
+		for _, x := range t.Messages {
 			switch earlierMessage, shown := positions[x.Position]; {
 			case x.Message < 0:
 				m.addViolation(Origin, "the tail of %s shows a message that was not published", subject)

@@ -8,14 +8,14 @@ import (
 )
 
 func TestCheckTails(t *testing.T) {
-	for want, shown := range map[Property][]history.Tailed{
+	for want, shown := range map[Property][]history.TailMessage{
 		"":         {{Position: 1}, {Position: 2}},
 		Origin:     {{Message: -1}},
 		Access:     {{HasBCC: true}},
 		Uniqueness: {{Position: 1}, {Position: 1}},
 	} {
 		var got Property
-		for _, v := range Check(&history.History{Tails: []*history.Tail{{Step: ops.Step{Queue: "q"}, Shown: shown}}}, Broker{}) {
+		for _, v := range Check(&history.History{Tails: []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: shown}}}, Broker{}) {
 			got += v.Property
 		}
 		if got != want {

@@ -8,7 +8,7 @@ import (
 // checkUserMove checks a move by the restricted user against the user's permissions, at the start and at each
 // step.
 func (m *model) checkUserMove(r *history.Request) {
-	start := span{From: r.From, To: r.Accepted}
+	start := span{From: r.From, To: r.AcceptedAt}
 	if !m.password.mayMatch(start, func(s *ops.Step) bool { return s.Password == r.Password }) || !m.mayMove(r, start, r.Key != "") {
 		m.addViolation(Access, "the move at %v began without the right", r.From)
 	}
@@ -41,5 +41,5 @@ func (m *model) mayMove(r *history.Request, during span, hasKey bool) bool {
 // and that the message can have arrived before the group was counted.
 func inRetriedGroup(s *stay, origin int, r *history.Request) bool {
 	d := s.content.deaths[origin]
-	return !s.content.moved && d.Queue == r.Retried.Queue && d.Reason == r.Retried.Reason && s.arrival.From <= r.Counted
+	return !s.content.moved && d.Queue == r.RetriedGroup.Queue && d.Reason == r.RetriedGroup.Reason && s.arrival.From <= r.CountedAt
 }

@@ -36,7 +36,7 @@ func TestUserMovePermissions(t *testing.T) {
 			}
 			h.Requests = append(h.Requests, &history.Request{Step: revocation, Span: spanInSeconds(20, 20), Outcome: history.Done}, &history.Request{
 				Step: ops.Step{Op: ops.MoveMessages, AsUser: true, Queue: "q", ToExchange: "x", Key: "a"},
-				Span: span{From: c.start.From, To: time.Minute}, Accepted: c.start.To, Progress: c.progress,
+				Span: span{From: c.start.From, To: time.Minute}, AcceptedAt: c.start.To, Progress: c.progress,
 			})
 			violations := Check(h, Broker{Latency: time.Millisecond})
 			if slices.ContainsFunc(violations, func(v Violation) bool { return v.Property == Access }) != c.wantViolation {
@@ -52,7 +52,7 @@ func TestRetryMovesOnlyCountedGroup(t *testing.T) {
 		startTime := s.now
 		s.get("q", s.publish("q").ID, ops.Reject)
 		r := s.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "dead", ToOrigin: true, Group: true})
-		r.Retried, r.Counted = history.Death{Queue: "q", Reason: reason}, choose(countedBefore, r.From, startTime)
+		r.RetriedGroup, r.CountedAt = history.Death{Queue: "q", Reason: reason}, choose(countedBefore, r.From, startTime)
 		s.get("q", 0, ops.Ack, rejectedDeath("q"))
 	}
 	checkPairs(t, []historyPair{

@@ -76,7 +76,7 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 
 func (p *program) endTransaction(s *remote.Session, messages map[uint64]*model.Message, rollBack bool) error {
 	defer clear(messages)
-	s.Allow(remote.ResponseWait)
+	s.SetTimeout(remote.ResponseWait)
 	if rollBack {
 		for _, m := range messages {
 			p.withHistory(func(*model.History) { m.RolledBack = true })
@@ -98,7 +98,7 @@ func (p *program) consumeArguments(r *model.Reading) mq.Table {
 	case ops.Offset:
 		args[0].Value = int64(r.Step.Offset)
 	case ops.Time:
-		args[0].Value = p.Epoch.Add(r.Since)
+		args[0].Value = p.Epoch.Add(r.StartTimestamp)
 	case ops.Tracked:
 		args[0].Value = "first"
 		if r.Step.OrNext {
@@ -120,9 +120,9 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 	}
 	defer s.Close()
 	p.recordSubscribed(r)
-	s.Allow(time.Hour)
+	s.SetTimeout(time.Hour)
 	defer context.AfterFunc(ctx, func() {
-		s.Allow(remote.ResponseWait)
+		s.SetTimeout(remote.ResponseWait)
 		p.withHistory(func(*model.History) { s.Send(0, wire.ConnectionClose{ReplyCode: 200}) })
 	})()
 	for {
@@ -131,7 +131,7 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 		if !ok {
 			return errors.Join(errors.New("the consumer has ended"), err)
 		}
-		properties, body, err := s.Content()
+		properties, body, err := s.ReadContent()
 		if err != nil {
 			return err
 		}
@@ -141,7 +141,7 @@ func (p *program) readAMQP(ctx context.Context, r *model.Reading) error {
 			body = nil // recorded as corrupt
 		}
 		p.recordDelivery(r, int(offset), body)
-		p.acknowledge(ctx, r, func() { s.Put(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
+		p.acknowledge(ctx, r, func() { s.WriteFrames(wire.AppendAck(nil, 1, delivery.DeliveryTag, false)) })
 	}
 }
 
@@ -153,13 +153,13 @@ func (p *program) drainQueue() error {
 	}
 	defer s.Close()
 	for {
-		s.Allow(remote.ResponseWait)
+		s.SetTimeout(remote.ResponseWait)
 		s.Send(1, wire.BasicGet{Queue: queueName, NoAck: true})
 		method, err := s.Next()
 		if _, ok := method.(*wire.BasicGetOk); !ok {
 			return err
 		}
-		_, body, err := s.Content()
+		_, body, err := s.ReadContent()
 		if err != nil {
 			return err
 		}

@@ -31,7 +31,7 @@ const partsPerPiece = 7
 // takeBackup downloads a backup, and keeps it if it has the stream.
 func (p *program) takeBackup(node int) error {
 	b := &savedBackup{Span: p.beginSpan()}
-	file, err := remote.Exchange(p.cluster, node, http.MethodPost, api.BackupPath+"?rate=0", nil)
+	file, err := remote.RequestRaw(p.cluster, node, http.MethodPost, api.BackupPath+"?rate=0", nil)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (p *program) sendPieces(restoreBreak *model.Break, results chan<- error) er
 		}
 		var result api.Restored
 		err := await(func() error {
-			text, err := remote.Exchange(p.cluster, i, http.MethodPost, api.RestorePath, pieces[i%len(pieces)].Bytes())
+			text, err := remote.RequestRaw(p.cluster, i, http.MethodPost, api.RestorePath, pieces[i%len(pieces)].Bytes())
 			return cmp.Or(err, json.Unmarshal(text, &result))
 		})
 		switch refused := result.Conflict != ""; {
@@ -121,7 +121,7 @@ func (p *program) startDuringRestore(s ops.Step, results chan<- error) {
 		return
 	}
 	p.withHistory(func(h *model.History) {
-		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.Tracks(s.Name, p.backup.Span)
+		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.BackupHasOffset(s.Name, p.backup.Span)
 	})
 	p.readers.Go(func() { results <- p.perform(s) })
 	time.Sleep(runner.Milliseconds(s.PauseMs))

@@ -242,7 +242,7 @@ func (p *program) subscribeRequest(r *model.Reading) *wire.Subscribe {
 		ops.Next:   {Type: wire.OffsetNext},
 		ops.Active: {Type: wire.OffsetNext},
 		ops.Offset: {Type: wire.OffsetAbsolute, Value: uint64(s.Offset)},
-		ops.Time:   {Type: wire.OffsetTimestamp, Value: uint64(p.Epoch.Add(r.Since).UnixMilli())},
+		ops.Time:   {Type: wire.OffsetTimestamp, Value: uint64(p.Epoch.Add(r.StartTimestamp).UnixMilli())},
 	}[s.Start]}
 	if s.Start == ops.Active {
 		request.Properties = wire.Properties{{Key: "single-active-consumer", Value: "true"}, {Key: "name", Value: s.Name}}
@@ -263,7 +263,7 @@ func (p *program) readNative(ctx context.Context, subscribed *model.Reading) err
 	defer n.conn.Close()
 	r, singleActive := subscribed, subscribed.Step.Start == ops.Active
 	if singleActive {
-		member := &model.Reading{Span: model.Span{From: r.From, To: p.Now()}, Step: r.Step, Ended: model.Never}
+		member := &model.Reading{Span: model.Span{From: r.From, To: p.Now()}, Step: r.Step, EndedAt: model.Never}
 		p.withHistory(func(h *model.History) { h.Members = append(h.Members, member) })
 		defer p.recordEnded(member)
 	} else {
@@ -302,7 +302,7 @@ func (p *program) handleConsumerUpdate(n *nativeConn, update *wire.ConsumerUpdat
 	if !update.Active {
 		return subscribed, n.Send(response)
 	}
-	activePeriod := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, Activated: p.Now(), Ended: model.Never}
+	activePeriod := &model.Reading{Span: subscribed.Span, Step: subscribed.Step, ActivatedAt: p.Now(), EndedAt: model.Never}
 	stored, err := n.Call(&wire.QueryOffset{Reference: activePeriod.Step.Name, Stream: streamName})
 	if err == nil {
 		activePeriod.Step.Offset = int(stored.Number) + 1

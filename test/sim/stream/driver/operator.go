@@ -70,7 +70,7 @@ func (p *program) declare(node int, route ops.Route) error {
 			return err
 		}
 	}
-	return remote.Change(p.cluster, node, p.vhost,
+	return remote.CallOnce(p.cluster, node, p.vhost,
 		amqp.QueueDeclare{
 			Queue: streamName, Durable: true, Passive: route == ops.Native,
 			Arguments: append(p.streamArguments("x-"), mq.Field{Key: "x-queue-type", Value: "stream"}),
@@ -101,7 +101,7 @@ func (p *program) deleteStream(node int, route ops.Route) error {
 	if route == ops.Native {
 		return p.call(node, &wire.Delete{Stream: streamName}, wire.StreamDoesNotExist)
 	}
-	return remote.Change(p.cluster, node, p.vhost, amqp.QueueDelete{Queue: streamName})
+	return remote.CallOnce(p.cluster, node, p.vhost, amqp.QueueDelete{Queue: streamName})
 }
 
 // replaceStream deletes the stream and creates it again, retrying each operation until it succeeds. It records the

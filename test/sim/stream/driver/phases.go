@@ -67,7 +67,7 @@ func (p *program) redeclareIfMissing() error {
 	if p.mayVanishFrom == model.Never {
 		return nil
 	}
-	err := remote.Change(p.cluster, 0, p.vhost, wire.QueueDeclare{Queue: streamName, Passive: true})
+	err := remote.CallOnce(p.cluster, 0, p.vhost, wire.QueueDeclare{Queue: streamName, Passive: true})
 	if err != nil && !strings.Contains(err.Error(), "NOT_FOUND") {
 		return err
 	}
@@ -112,7 +112,7 @@ func (p *program) readAll() error {
 func checkArrived(h *model.History, since time.Duration, firstNewID int) error {
 	newReaders := 0
 	for i, r := range h.Readings {
-		if r.Ended != model.Never || r.Step.Filter != "" {
+		if r.EndedAt != model.Never || r.Step.Filter != "" {
 			continue
 		}
 		if !slices.ContainsFunc(r.Deliveries, func(d model.Delivery) bool { return d.ID >= firstNewID }) {

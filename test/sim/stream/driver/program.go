@@ -164,7 +164,7 @@ func identifyMessage(h *model.History, received []byte) int {
 
 // read records one subscription in r, until ctx or the subscription ends.
 func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error {
-	*r = model.Reading{Span: p.beginSpan(), Step: s, Ended: model.Never}
+	*r = model.Reading{Span: p.beginSpan(), Step: s, EndedAt: model.Never}
 	since := time.Now().Add(-runner.Milliseconds(s.AgoMs))
 	subscribe := p.readNative
 	switch s.Route {
@@ -173,7 +173,7 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 	case ops.STOMP:
 		subscribe, since = p.readSTOMP, since.Truncate(time.Second)
 	}
-	r.Since = since.Sub(p.Epoch)
+	r.StartTimestamp = since.Sub(p.Epoch)
 	err := subscribe(ctx, r)
 	p.recordEnded(r)
 	if ctx.Err() != nil {
@@ -188,7 +188,7 @@ func (p *program) recordSubscribed(r *model.Reading) {
 }
 
 func (p *program) recordEnded(r *model.Reading) {
-	p.withHistory(func(*model.History) { r.Ended = min(r.Ended, p.Now()) })
+	p.withHistory(func(*model.History) { r.EndedAt = min(r.EndedAt, p.Now()) })
 }
 
 func (p *program) recordDelivery(r *model.Reading, offset int, body []byte) {
@@ -210,7 +210,7 @@ func (p *program) acknowledge(ctx context.Context, r *model.Reading, send func()
 		}
 		send()
 		if r.Step.Count == 0 || count < r.Step.Count {
-			r.Acked = r.Deliveries[count-1].Offset + 1
+			r.AckedBelow = r.Deliveries[count-1].Offset + 1
 		}
 	})
 }

@@ -16,11 +16,11 @@ const rebalanceMax = 300 * time.Millisecond
 func (c *checker) checkActive() {
 	for i, a := range c.Readings {
 		for j, b := range c.Readings[:i] {
-			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.isDisturbed(Span{b.From, a.Activated}) {
+			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.isDisturbed(Span{b.From, a.ActivatedAt}) {
 				continue
 			}
-			if a.Activated < b.Ended && b.Activated < a.Ended {
-				c.addViolation(Active, "%s became active at %v, while %s was", a.describe(i), a.Activated, b.describe(j))
+			if a.ActivatedAt < b.EndedAt && b.ActivatedAt < a.EndedAt {
+				c.addViolation(Active, "%s became active at %v, while %s was", a.describe(i), a.ActivatedAt, b.describe(j))
 			}
 			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.isDisturbed(Span{0, a.To}) {
 				c.addViolation(Numbers, "%s did not find the offset %d that %s had stored", a.describe(i), b.Deliveries[n-1].Offset, b.describe(j))
@@ -28,8 +28,8 @@ func (c *checker) checkActive() {
 		}
 	}
 	for _, m := range c.Members {
-		c.checkActiveSelection(m.Step, min(m.Ended, m.To+time.Second)-timestampResolution)
-		c.checkActiveSelection(m.Step, m.Ended-timestampResolution)
+		c.checkActiveSelection(m.Step, min(m.EndedAt, m.To+time.Second)-timestampResolution)
+		c.checkActiveSelection(m.Step, m.EndedAt-timestampResolution)
 	}
 }
 
@@ -41,9 +41,9 @@ func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 	for _, m := range c.Members {
 		switch {
 		case m.Step.Name != group.Name:
-		case m.overlaps(rebalanceSpan) || rebalanceSpan.overlaps(Span{m.Ended, m.Ended}):
+		case m.overlaps(rebalanceSpan) || rebalanceSpan.overlaps(Span{m.EndedAt, m.EndedAt}):
 			return
-		case m.To < at && at < m.Ended:
+		case m.To < at && at < m.EndedAt:
 			if slices.ContainsFunc(members, func(other *Reading) bool { return other.overlaps(Span{m.From, m.To}) }) {
 				return // the order is unknown
 			}
@@ -59,7 +59,7 @@ func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 		index = c.Program.Partition % len(members)
 	}
 	if !slices.ContainsFunc(c.Readings, func(period *Reading) bool {
-		return period.Step.Name == group.Name && period.From == members[index].From && period.Activated <= at && at < period.Ended
+		return period.Step.Name == group.Name && period.From == members[index].From && period.ActivatedAt <= at && at < period.EndedAt
 	}) {
 		c.addViolation(Active, "at %v, number %d of the %d consumers called %q was not active", at, index, len(members), group.Name)
 	}

@@ -72,16 +72,16 @@ type Reading struct {
 	Span
 	Step ops.Step
 	// StartTimestamp is the timestamp of a reader that starts at ops.Time.
-	Since      time.Duration
-	Deliveries []Delivery
+	StartTimestamp time.Duration
+	Deliveries     []Delivery
 	// AckedBelow is the offset below which a Tracked reader has acknowledged all of its deliveries.
-	Acked int
+	AckedBelow int
 	// ActivatedAt is when a single active consumer became active.
-	Activated time.Duration
+	ActivatedAt time.Duration
 	// Deactivated is set if the broker ended the active period.
 	Deactivated bool
 	// EndedAt is when the client closed or lost the subscription, or Never.
-	Ended time.Duration
+	EndedAt time.Duration
 }
 
 // Delivery is a message that a reader has received.
@@ -152,13 +152,13 @@ func (h *History) Timeline() string {
 		add(m.Span, "message %+v", *m)
 	}
 	for i, r := range h.Readings {
-		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.Ended, r.Acked)
+		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.EndedAt, r.AckedBelow)
 		for _, d := range r.Deliveries {
 			add(Span{From: d.At}, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
 		}
 	}
 	for _, m := range h.Members {
-		add(m.Span, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.Ended)
+		add(m.Span, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.EndedAt)
 	}
 	for _, n := range h.Numbers {
 		add(n.Span, "%+v", *n)

@@ -10,7 +10,7 @@ import (
 
 // validHistory returns a history in which message i is published in second i, and one reader gets all five.
 func validHistory() *History {
-	r := &Reading{Span: Span{10 * time.Second, 11 * time.Second}, Step: ops.Step{Start: ops.First}, Ended: Never}
+	r := &Reading{Span: Span{10 * time.Second, 11 * time.Second}, Step: ops.Step{Start: ops.First}, EndedAt: Never}
 	h := &History{Readings: []*Reading{r}, Complete: true}
 	for i := range 5 {
 		at := time.Duration(i) * time.Second
@@ -61,7 +61,7 @@ func TestCheck(t *testing.T) {
 		return func(h *History) {
 			h.Program.Partition = 1
 			for at := range time.Duration(2) {
-				h.Members = append(h.Members, &Reading{Span: atSecond(at), Step: ops.Step{Start: ops.Active, Name: "group", Super: true}, Ended: 9 * time.Second})
+				h.Members = append(h.Members, &Reading{Span: atSecond(at), Step: ops.Step{Start: ops.Active, Name: "group", Super: true}, EndedAt: 9 * time.Second})
 			}
 			h.Readings = append(h.Readings, h.Members[active])
 		}

@@ -49,7 +49,7 @@ func (l *generation) latestStart(r *Reading) int {
 		acked := 0
 		for _, other := range l.Readings {
 			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.mayStartNonEmpty()) && !l.wasReset(other, r) {
-				acked = max(acked, other.Acked)
+				acked = max(acked, other.AckedBelow)
 			}
 		}
 		return acked
@@ -57,7 +57,7 @@ func (l *generation) latestStart(r *Reading) int {
 		return min(r.Step.Offset, l.firstSentAfter(r, r.To))
 	case ops.Time:
 		if !l.ClocksJumped {
-			return l.firstSentAfter(r, r.Since+timestampResolution)
+			return l.firstSentAfter(r, r.StartTimestamp+timestampResolution)
 		}
 		return r.Deliveries[0].Offset
 	case ops.Last:
@@ -71,7 +71,7 @@ func (l *generation) latestStart(r *Reading) int {
 // wasReset reports whether a reset has certainly replaced the offset of one tracked reader before another began.
 func (l *generation) wasReset(earlier, later *Reading) bool {
 	return !l.isDisturbed(Span{earlier.From, later.To}) &&
-		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.Ended <= n.From && n.To <= later.From })
+		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.EndedAt <= n.From && n.To <= later.From })
 }
 
 // firstSentAfter returns the lowest offset of the messages sent after t, or the first offset that the reader
@@ -119,7 +119,7 @@ func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	case ops.Last:
 		return beforeChunkOf(last)
 	case ops.Time:
-		return !l.ClocksJumped && offset <= l.lastStoredBefore(r.Since-timestampResolution)
+		return !l.ClocksJumped && offset <= l.lastStoredBefore(r.StartTimestamp-timestampResolution)
 	case ops.Offset, ops.Active:
 		start := min(r.Step.Offset, last+1)
 		return beforeChunkOf(start) || r.Step.Route != ops.Native && offset < start
@@ -135,7 +135,7 @@ func (l *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range l.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
 			reset := slices.ContainsFunc(l.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
-			offset = other.Acked
+			offset = other.AckedBelow
 			if reset || !l.contains(other.Span) || l.isDisturbed(Span{0, r.To}) {
 				offset = 0
 			}

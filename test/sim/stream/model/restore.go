@@ -46,7 +46,7 @@ func (l *generation) mayTrim() bool {
 	readEnd := Never
 	for _, r := range l.Readings {
 		if l.contains(r.Span) && r.Step.Start == ops.First && len(r.Deliveries) > 0 {
-			readEnd = min(readEnd, r.Ended)
+			readEnd = min(readEnd, r.EndedAt)
 		}
 	}
 	return len(l.possibleRetentions(readEnd)) > 0
@@ -61,7 +61,7 @@ func (l *generation) sequenceCovers(m *Message) bool {
 }
 
 // BackupHasOffset reports whether a backup certainly has the offset of the tracked readers with a name.
-func (h *History) Tracks(name string, backup Span) bool {
+func (h *History) BackupHasOffset(name string, backup Span) bool {
 	return slices.ContainsFunc(h.Readings, func(r *Reading) bool {
 		return r.Step.Name == name && r.To < backup.From &&
 			!slices.ContainsFunc(h.Breaks, func(b *Break) bool { return b.Recovery || b.overlaps(Span{r.From, backup.To}) })
