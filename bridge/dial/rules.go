@@ -55,7 +55,7 @@ func (r Rules) Check(u uri.URI) error {
 	return err
 }
 
-// hostLimits returns the lists of hosts that must all contain the URI's host.
+// hostLimitsFor returns the lists of hosts that must all contain the URI's host.
 func (r Rules) hostLimitsFor(u uri.URI) (hostLimits, error) {
 	all := r.allowedHostLimits()
 	if name := u.Options().Credentials; name != "" {

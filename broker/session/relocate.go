@@ -163,7 +163,7 @@ func (t *tracker) bufferReturnLocked(r returnBatch) bool {
 	return true
 }
 
-// bufferedReturns buffers the returns to queues that are about to leave their group, whose log accepts no more
+// returnBuffer buffers the returns to queues that are about to leave their group, whose log accepts no more
 // delivery counts. The messages stay held until the move ends. The returns then reach the queue's leader
 // ahead of any later settlements, publishes and requests.
 type returnBuffer struct {

@@ -104,7 +104,7 @@ func TestHandoverBlocksRelocation(t *testing.T) {
 	l := newLogWithMessages(t, 1)
 	l.applyBatch(AppendReject(nil, 1, 1, 1))
 	if fx := l.apply(AppendStep(nil, StepFreeze, 1, 1, nil)); fx.Relocations[0].Done {
-		t.Error("Away succeeded with a pending handover")
+		t.Error("StepFreeze succeeded with a pending handover")
 	}
 }
 

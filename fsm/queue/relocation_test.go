@@ -122,11 +122,11 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	}
 	for range 2 { // StepUnfreeze is idempotent
 		if !applyStep(t, s, StepUnfreeze, 9, nil) {
-			t.Error("Back failed")
+			t.Error("StepUnfreeze failed")
 		}
 	}
 	if fx := apply(t, s, AppendDrop(nil, 1, 1, 5)); len(fx.Settled) != 1 {
-		t.Error("settlement ignored after Back")
+		t.Error("settlement ignored after StepUnfreeze")
 	}
 }
 
@@ -138,7 +138,7 @@ func TestFreezeIgnoredInLaterTerm(t *testing.T) {
 		t.Errorf("got %+v, %v", fx.Relocations, err)
 	}
 	if s.Queue(1).IsFrozen() {
-		t.Error("Away from an earlier term froze the queue")
+		t.Error("StepFreeze from an earlier term froze the queue")
 	}
 }
 
@@ -165,7 +165,7 @@ func TestStaleAttemptIgnored(t *testing.T) {
 		}
 	}
 	if got := liveSeqs(s, 1); len(got) != 0 {
-		t.Errorf("live = %v after Left, want none", got)
+		t.Errorf("live = %v after StepDiscard, want none", got)
 	}
 	if err := s.Audit(); err != nil {
 		t.Error(err)
@@ -202,7 +202,7 @@ func TestCopyRejectsHugeSeqGap(t *testing.T) {
 	applyStep(t, s, StepPrepare, 9, nil)
 	hugeGap := AppendCopiedMessage(AppendCopiedMessage(nil, 0, 1, 0, 0, 0, nil), 1, seqMax, 0, 0, 0, nil)
 	if applyStep(t, s, StepCopy, 9, hugeGap) {
-		t.Error("Place accepted a seq gap above chunksMax")
+		t.Error("StepCopy accepted a seq gap above chunksMax")
 	}
 	if err := s.Audit(); err != nil {
 		t.Error(err)
