@@ -118,10 +118,10 @@ const noHolder = -1
 
 // findLevel returns the index of a priority in q.levels.
 func (q *Queue) findLevel(priority int32) (at int, found bool) {
-	if len(q.levels) == 0 || q.levels[0].priority <= priority {
-		return 0, len(q.levels) > 0 && q.levels[0].priority == priority
+	if top := len(q.levels) - 1; top >= 0 && q.levels[top].priority == priority {
+		return top, true
 	}
-	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(p, l.priority) })
+	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(l.priority, p) })
 }
 
 // updateRing adds holder i to its ring or removes it, depending on whether it can receive. It must be called
@@ -178,7 +178,7 @@ func (q *Queue) nextHolder() int32 {
 		}
 		return noHolder
 	}
-	return q.levels[0].first
+	return q.levels[len(q.levels)-1].first
 }
 
 // electActive chooses the single active consumer: the highest priority wins, then the current active
