@@ -119,9 +119,9 @@ func (s *Session) Cancel(ctx context.Context, id mq.ConsumerID) error {
 		s.home.tracker.stopReceiving(c, true)
 	}
 	if c.leaderUnreachable.Load() {
-		s.home.detacher.detachLater(c.asEnded(), keepHeld)
+		s.home.detacher.detachLater(c.detachArguments(), keepHeld)
 	}
-	if c.isIdle() {
+	if c.hasEndedAndSettled() {
 		s.removeConsumer(c)
 	}
 	return err
@@ -134,13 +134,13 @@ func (c *consumer) endWithSession(ctx context.Context) {
 		return
 	}
 	mode := requeueHeld
-	if !c.isIdle() {
+	if !c.hasEndedAndSettled() {
 		mode = failHeld
 	}
 	// If the leader was unreachable before, do not wait for it again. A new leader will not learn of this
 	// consumer, because resumes omit it.
 	if c.leaderUnreachable.Load() || c.detach(ctx, mode) != nil {
-		c.session.home.detacher.detachLater(c.asEnded(), mode)
+		c.session.home.detacher.detachLater(c.detachArguments(), mode)
 	}
 }
 
@@ -167,7 +167,7 @@ func (c *consumer) endWithQueue() {
 
 // detach removes the consumer from its leader. A deleted queue is not an error.
 func (c *consumer) detach(ctx context.Context, mode detachMode) error {
-	return queueclient.IgnoreNotFound(c.session.home.detacher.detach(ctx, c.asEnded(), mode))
+	return queueclient.IgnoreNotFound(c.session.home.detacher.detach(ctx, c.detachArguments(), mode))
 }
 
 // detacher removes ended consumers from their leaders, and retries until a leader responds.

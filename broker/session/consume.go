@@ -69,7 +69,7 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	if closed {
 		err = errSessionClosed
 	}
-	h.detacher.detachLater(c.asEnded(), requeueHeld) // the leader may have attached it
+	h.detacher.detachLater(c.detachArguments(), requeueHeld) // the leader may have attached it
 	return 0, err
 }
 
@@ -168,7 +168,7 @@ func (s *Session) removeConsumer(c *consumer) bool {
 
 // removeIfIdle removes a cancelled consumer that holds no more messages. c may be nil.
 func (c *consumer) removeIfIdle() {
-	if c != nil && c.sink != nil && c.isIdle() {
+	if c != nil && c.sink != nil && c.hasEndedAndSettled() {
 		c.session.removeConsumer(c)
 	}
 }

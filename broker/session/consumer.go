@@ -60,9 +60,9 @@ func (c *consumer) group() mq.GroupID { return mq.GroupID(c.groupID.Load()) }
 // stalledAfter is how long a consumer's socket may accept no data before the consumer counts as stalled.
 const stalledAfter = 50 * time.Millisecond
 
-// isStalled records the arrival of a delivery, and reports whether earlier ones have waited longer than
+// noteDeliveryAndCheckStall records the arrival of a delivery, and reports whether earlier ones have waited longer than
 // stalledAfter.
-func (c *consumer) isStalled(now time.Time) bool {
+func (c *consumer) noteDeliveryAndCheckStall(now time.Time) bool {
 	since := c.unreadSince.Load()
 	if since == 0 {
 		c.unreadSince.Store(now.UnixNano())
@@ -132,10 +132,10 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	return true
 }
 
-// acceptsLate reports whether a consumer, which may be nil, accepts deliveries from a former leader. That
+// acceptsFromFormerLeader reports whether a consumer, which may be nil, accepts deliveries from a former leader. That
 // leader has already settled a no-ack message, so this may be the only copy. If the settlement was not
 // committed, a duplicate follows; both are therefore marked as redelivered.
-func (c *consumer) acceptsLate() bool { return c != nil && c.spec.NoAck }
+func (c *consumer) acceptsFromFormerLeader() bool { return c != nil && c.spec.NoAck }
 
 // passToSink must run without mu: the sink has a lock of its own, which it holds around settlements.
 func (c *consumer) passToSink(d mq.Delivery) {
@@ -232,8 +232,8 @@ func (c *consumer) markAttached() bool {
 	return !c.ended
 }
 
-// isIdle reports whether the consumer has ended and holds no messages.
-func (c *consumer) isIdle() bool {
+// hasEndedAndSettled reports whether the consumer has ended and holds no messages.
+func (c *consumer) hasEndedAndSettled() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.ended && c.unsettledCountLocked() == 0
@@ -293,8 +293,8 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 	return c.isActiveLocked(), c.unacked.Keys()
 }
 
-// asEnded returns the arguments of its detach request.
-func (c *consumer) asEnded() endedConsumer {
+// detachArguments returns the arguments of its detach request.
+func (c *consumer) detachArguments() endedConsumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return endedConsumer{queue: c.queue, consumer: c.id, wasAttached: c.attached, endIndex: c.endIndex}

@@ -58,7 +58,7 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 			continue
 		}
 		t.recallLocked(c, u.Seqs)
-		if c.isIdle() {
+		if c.hasEndedAndSettled() {
 			c.session.removeConsumer(c)
 		}
 	}

@@ -34,11 +34,11 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 			c = t.consumers.get(id)
 		}
 		late := fromFormerLeader || c != nil && c.group() != g
-		if late && !c.acceptsLate() {
+		if late && !c.acceptsFromFormerLeader() {
 			continue // the resume to the queue's current leader did not list it
 		}
 		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body}
-		if c != nil && c.isStalled(now) {
+		if c != nil && c.noteDeliveryAndCheckStall(now) {
 			d.Content = slices.Clone(body) // otherwise a small message would pin the whole frame
 		} else {
 			d.Memory = memory
@@ -69,7 +69,7 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	c := t.consumers.get(d.Consumer)
 	late := t.isFormerLeader(g, from, term) || c != nil && c.group() != g
 	d.Redelivered = d.Redelivered || late
-	if c != nil && (!late || c.acceptsLate()) && c.deliverRef(d, term, body) {
+	if c != nil && (!late || c.acceptsFromFormerLeader()) && c.deliverRef(d, term, body) {
 		return
 	}
 	t.peers.Release(body)

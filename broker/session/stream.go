@@ -131,7 +131,7 @@ func (c *consumer) leaveStream(ctx context.Context) {
 		_ = h.Outboxes.AwaitResults(ctx, c.group())
 	}
 	if c.detach(ctx, requeueHeld) != nil {
-		h.detacher.detachLater(c.asEnded(), requeueHeld)
+		h.detacher.detachLater(c.detachArguments(), requeueHeld)
 	}
 }
 
