@@ -42,15 +42,15 @@ type consumer struct {
 	receiverDone      chan struct{}                 // closed when the goroutine that empties pending ends; nil if there is none
 	unread            peer.InboundCount             // pending, or in the sink and not yet written to the socket
 	lastDelivery      dispatch.Latest
-	endIndex          uint64 // the metadata index at which it began to end
+	endIndex          uint64 // the metadata index when the consumer's cancellation started
 	attached          bool   // a leader has accepted it, so later leaders must too
 	ended             bool   // no delivery may reach the sink any more
 	paused            bool   // about to end: its leader must send nothing more
 	refusesDeliveries bool
 	cancelling        bool // a new leader need not attach it
 
-	// sinkMu is held while a pending delivery is passed to the sink, so that a recall cannot fall between its
-	// entry in unacked and its delivery.
+	// sinkMu is held from adding a pending delivery to unacked until the sink has it. A recall takes the same
+	// lock, so it never finds a delivery in unacked that the sink has not received.
 	sinkMu sync.Mutex
 }
 
@@ -216,8 +216,8 @@ func (c *consumer) end() (ended bool) {
 	return ended
 }
 
-// recordEndLocked records the metadata index at which the consumer began to end. The index tells whether a
-// declaration of the queue came before or after the end.
+// recordEndLocked records the metadata index at which the consumer's cancellation started. The index shows
+// whether a declaration of the queue came before or after the cancellation.
 func (c *consumer) recordEndLocked() {
 	if c.endIndex == 0 {
 		c.endIndex = c.session.home.meta.View().Index()

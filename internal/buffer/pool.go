@@ -50,7 +50,8 @@ func (p *Pool) Get(n int) []byte {
 	return make([]byte, 0, classBytes(class))
 }
 
-// Put returns b's whole backing array to the pool. It must not be used afterwards. It need not be from Get.
+// Put returns b's whole backing array to the pool if its capacity is a size class, and otherwise leaves it to
+// the garbage collector. b must not be used afterwards. It need not be from Get.
 func (p *Pool) Put(b []byte) {
 	if p == nil || cap(b) > 1<<maxBits {
 		return

@@ -14,7 +14,7 @@ const (
 	servedBytes = 2 << 20
 	// servedObjectsMax is the size of the largest request whose samples are cached: one page of a list.
 	servedObjectsMax = 128
-	// noSample marks a sample that has not been complete in any response.
+	// noSample marks a sample for which no response has had the data of all nodes.
 	noSample = math.MinInt64
 )
 
@@ -52,7 +52,7 @@ func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, t := range all {
-		if len(t.Doubt.Past) == 0 { // no samples, or those of a single node
+		if len(t.Doubt.Past) == 0 { // Doubt.Past flags the samples that lack a node's data; empty if there are no samples, or only one node's
 			continue
 		}
 		until, step, n := ticksOf(r, r.Of(name))

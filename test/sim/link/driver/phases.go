@@ -15,9 +15,9 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// awaitTimeout is how long healthy clusters may take for any result. Each delivery restarts it.
+	// awaitTimeout is how long a wait on healthy clusters may last. Each delivery restarts it.
 	awaitTimeout = 45 * time.Second
-	// drainTimeout ends the drain if a link never stops delivering.
+	// drainTimeout bounds every wait, even if a link never stops delivering.
 	drainTimeout = 5 * time.Minute
 	// quietPeriod is how long consumers wait for late duplicates.
 	quietPeriod = time.Second
