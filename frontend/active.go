@@ -2,7 +2,8 @@ package frontend
 
 import (
 	"cmp"
-	"slices"
+
+	"warren/internal/sortby"
 )
 
 // ActiveConnection is a snapshot of a connection that has published messages or has consumers.
@@ -30,6 +31,6 @@ func (s *Server) ActiveConnections(vhost string) (all []ActiveConnection) {
 			all = append(all, a)
 		}
 	}
-	slices.SortFunc(all, func(a, b ActiveConnection) int { return cmp.Compare(a.ID, b.ID) })
+	sortby.Func(all, func(a, b ActiveConnection) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -114,7 +115,7 @@ func (s *Server) Connections() (all []ConnectionInfo) {
 			all = append(all, info)
 		}
 	}
-	slices.SortFunc(all, func(a, b ConnectionInfo) int { return cmp.Compare(a.ID, b.ID) })
+	sortby.Func(all, func(a, b ConnectionInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 
@@ -140,7 +141,7 @@ func (s *Server) Channels() (all []ChannelInfo) {
 			all = append(all, info)
 		}
 	}
-	slices.SortFunc(all, func(a, b ChannelInfo) int {
+	sortby.Func(all, func(a, b ChannelInfo) int {
 		return cmp.Or(cmp.Compare(a.Connection.ID, b.Connection.ID), cmp.Compare(a.Number, b.Number))
 	})
 	return all
@@ -157,7 +158,7 @@ func (s *Server) Consumers() (all []ConsumerInfo) {
 		}
 		c.mu.Unlock()
 	}
-	slices.SortFunc(all, func(a, b ConsumerInfo) int { return cmp.Compare(a.ID, b.ID) })
+	sortby.Func(all, func(a, b ConsumerInfo) int { return cmp.Compare(a.ID, b.ID) })
 	return all
 }
 

@@ -2,7 +2,8 @@ package frontend
 
 import (
 	"cmp"
-	"slices"
+
+	"warren/internal/sortby"
 )
 
 // StreamClient is a snapshot of a publisher or a subscription of the stream protocol.
@@ -41,6 +42,6 @@ func (s *Server) StreamClients() (all []StreamClient) {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b StreamClient) int { return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.ID, b.ID)) })
+	sortby.Func(all, func(a, b StreamClient) int { return cmp.Or(cmp.Compare(a.Conn, b.Conn), cmp.Compare(a.ID, b.ID)) })
 	return all
 }

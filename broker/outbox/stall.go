@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -89,7 +89,7 @@ func (s *Set) Backlogs() (backlogs []Backlog) {
 			backlogs = append(backlogs, b)
 		}
 	}
-	slices.SortFunc(backlogs, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
+	sortby.Func(backlogs, func(a, b Backlog) int { return cmp.Compare(a.Group, b.Group) })
 	return backlogs
 }
 

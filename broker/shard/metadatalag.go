@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -98,7 +99,7 @@ func (ml *metadataLag) resignIfBehind(index uint64) {
 		connectedPeers := ml.lane.Peers()
 		candidates = slices.DeleteFunc(slices.Clone(g.Replicas), func(id mq.NodeID) bool { return !slices.Contains(connectedPeers, id) })
 	}
-	slices.SortStableFunc(candidates, func(a, b mq.NodeID) int {
+	sortby.StableFunc(candidates, func(a, b mq.NodeID) int {
 		return cmp.Compare(ml.knownIndex(b), ml.knownIndex(a))
 	})
 	go ml.transferLeadership(ml.log, candidates) // ends after resignWait

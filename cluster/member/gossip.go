@@ -20,6 +20,7 @@ import (
 
 	"warren/cluster/identity"
 	"warren/cluster/port"
+	"warren/internal/sortby"
 )
 
 const (
@@ -177,7 +178,7 @@ func (g *Gossip) Members() ([]Member, <-chan struct{}) {
 	changed := g.changed
 	g.mu.Unlock()
 	members = append(members, g.localMember())
-	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	sortby.Func(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	return members, changed
 }
 

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/mq"
 	"warren/mq/queuearg"
 )
@@ -109,7 +110,7 @@ func (p *Plan) parseFile(text string) error {
 			s.plan(r)
 		}
 	}
-	slices.SortStableFunc(p.adminChanges, func(a, b plannedOp) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
+	sortby.StableFunc(p.adminChanges, func(a, b plannedOp) int { return cmp.Compare(a.policyVHost(), b.policyVHost()) })
 	return nil
 }
 

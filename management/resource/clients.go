@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/role"
 )
@@ -67,7 +68,7 @@ func (q *request) mayClose(c *api.Connection) bool {
 
 func (q *request) listConnectionsWhere(match func(*api.Connection) bool) (any, error) {
 	connections := slices.DeleteFunc(q.node.Clients.Connections(q.ctx, ""), func(c api.Connection) bool { return !match(&c) })
-	slices.SortFunc(connections, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
+	sortby.Func(connections, func(a, b api.Connection) int { return cmp.Compare(a.Name, b.Name) })
 	return listResponse(q, connections, listSpec[api.Connection]{
 		name:    func(c api.Connection) string { return c.Name },
 		aliases: func(c api.Connection) []string { return []string{c.UserProvidedName} },
@@ -144,7 +145,7 @@ func closeUserConnections(q *request) (any, error) {
 
 func (q *request) listChannelsWhere(match func(*api.Channel) bool) (any, error) {
 	channels := slices.DeleteFunc(q.node.Clients.Channels(q.ctx), func(c api.Channel) bool { return !match(&c) })
-	slices.SortFunc(channels, func(a, b api.Channel) int {
+	sortby.Func(channels, func(a, b api.Channel) int {
 		return cmp.Or(cmp.Compare(a.Connection, b.Connection), cmp.Compare(a.Number, b.Number))
 	})
 	return listResponse(q, channels, listSpec[api.Channel]{
@@ -206,7 +207,7 @@ func (q *request) listConsumers(vhosts []*meta.VHost) (any, error) {
 	for _, h := range vhosts {
 		consumers = append(consumers, q.consumersWhere(h.Name, func(c *api.Consumer) bool { return q.visibility().Client(c.User, c.VHost) })...)
 	}
-	slices.SortStableFunc(consumers, func(a, b api.Consumer) int {
+	sortby.StableFunc(consumers, func(a, b api.Consumer) int {
 		return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Node, b.Node))
 	})
 	return listResponse(q, consumers, listSpec[api.Consumer]{

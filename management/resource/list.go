@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/resource/series"
@@ -181,7 +182,7 @@ func parseColumns(columns string) (paths [][]string) {
 			paths = append(paths, strings.Split(c, "."))
 		}
 	}
-	slices.SortStableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
+	sortby.StableFunc(paths, func(a, b []string) int { return len(b) - len(a) })
 	return paths
 }
 

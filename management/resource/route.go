@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"warren/internal/sortby"
 	"warren/management/api"
 	"warren/management/command"
 	"warren/management/diagnosis"
@@ -125,7 +126,7 @@ func newRouter(routes []route) router {
 		r.routes[len(p.parts)] = append(r.routes[len(p.parts)], p)
 	}
 	for _, candidates := range r.routes { // literal segments take precedence over parameters
-		slices.SortStableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
+		sortby.StableFunc(candidates, func(a, b parsedRoute) int { return slices.CompareFunc(a.parts, b.parts, compareSegments) })
 	}
 	return r
 }

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/internal/sortby"
 	"warren/storage/vfs"
 )
 
@@ -133,7 +134,7 @@ func (w *WAL) recover() (nextSeq uint64, err error) {
 		nextSeq = max(nextSeq, seq+1)
 		files = append(files, f)
 	}
-	slices.SortFunc(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
+	sortby.Func(files, func(a, b recoveredFile) int { return cmp.Compare(a.seq, b.seq) })
 	for _, f := range files {
 		if f.used {
 			continue

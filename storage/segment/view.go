@@ -1,6 +1,6 @@
 package segment
 
-import "slices"
+import "warren/internal/sortby"
 
 // View is a point-in-time capture of a store. It is unaffected by later changes, and may be read from another
 // goroutine.
@@ -51,7 +51,7 @@ func (s *Store) View() *View {
 		}
 		v.queues = append(v.queues, vq)
 	}
-	slices.SortFunc(v.queues, func(a, b queueView) int {
+	sortby.Func(v.queues, func(a, b queueView) int {
 		if a.id < b.id {
 			return -1
 		}

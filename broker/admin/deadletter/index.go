@@ -11,6 +11,7 @@ import (
 
 	"warren/broker/browse"
 	"warren/fsm/meta"
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -270,7 +271,7 @@ func (x *index) summarize() Report {
 			g.Samples = append(g.Samples, Sample{Seq: e.seq, DiedMs: e.diedMs})
 		}
 	}
-	slices.SortStableFunc(r.Groups, func(a, b Group) int { return cmp.Compare(b.Count, a.Count) })
+	sortby.StableFunc(r.Groups, func(a, b Group) int { return cmp.Compare(b.Count, a.Count) })
 	return r
 }
 
