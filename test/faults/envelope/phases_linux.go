@@ -158,7 +158,7 @@ func (r *run) runEvent() {
 		r.callForQueues("/", (l.Queues+1)/2, func(i int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(2 * i)}} })
 		r.deleteDone.open()
 	case eventBackup:
-		if out, err := victims[0].Ctl("backup", filepath.Join(r.dir, "load.backup")); err != nil {
+		if out, err := victims[0].Ctl("backup", "--rate", "0", filepath.Join(r.dir, "load.backup")); err != nil {
 			r.fail("service", "ctl backup: %v: %s", err, out)
 		}
 	case eventRestartAll:
