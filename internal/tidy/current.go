@@ -32,7 +32,7 @@ var primitives = []struct{ names, dirs []string }{
 }
 
 // currentSources are the methods that return a meta.Current.
-var currentSources = []string{"Current", "current", "Leased", "Held"}
+var currentSources = []string{"Current", "currentView", "Leased", "Held"}
 
 // exemptFunctions are the functions that may use a primitive without a meta.Current, and why.
 var exemptFunctions = map[string]string{

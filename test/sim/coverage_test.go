@@ -103,7 +103,7 @@ func TestGeneratorCoversAllFeatures(t *testing.T) {
 // existingFeatures reads the broker's source. Arguments, headers and most exchange types begin with "x-".
 func existingFeatures(t *testing.T) (features []string) {
 	extension := regexp.MustCompile(`^x-[a-z-]*[a-z]$`)
-	labelPrefixes := map[string]string{"exchange.New": "exchange ", "stomp.handle": "STOMP ", "stomp.consumerOf": "STOMP ack:"}
+	labelPrefixes := map[string]string{"exchange.New": "exchange ", "stomp.handleFrame": "STOMP ", "stomp.parseConsumer": "STOMP ack:"}
 	for _, file := range slices.Concat(sourceFiles(t, "../../broker"), sourceFiles(t, "../../mq"), sourceFiles(t, "../../frontend/stomp")) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			if text, ok := stringLiteral(n); ok && extension.MatchString(text) {
