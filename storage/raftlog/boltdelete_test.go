@@ -1,6 +1,8 @@
 package raftlog
 
 import (
+	"encoding/binary"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -28,13 +30,13 @@ func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
+			firstTx := lastTransactionID(t, b)
 			var wg sync.WaitGroup
 			wg.Go(func() {
 				if err := b.DeleteRange(c.from, c.to); err != nil {
 					t.Error(err)
 				}
 			})
-			seen, before := 0, uint64(last)
 			for low, high := uint64(1), uint64(last); low != c.low || high != c.high; {
 				var err error
 				if low, high, err = b.bounds(); err != nil {
@@ -43,14 +45,22 @@ func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 				if deletesSuffix := c.high < last; high > 0 && (deletesSuffix && low != 1 || !deletesSuffix && high != last) {
 					t.Fatalf("bounds = %d..%d: deleted from the wrong end", low, high)
 				}
-				if remaining := high - low; remaining != before {
-					seen, before = seen+1, remaining
-				}
 			}
 			wg.Wait()
-			if seen < 4 {
-				t.Errorf("observed %d steps, want at least 4", seen)
+			if steps := lastTransactionID(t, b) - firstTx; steps < last/deleteStep {
+				t.Errorf("deleted in %d transactions, want at least %d", steps, last/deleteStep)
 			}
 		})
 	}
+}
+
+// lastTransactionID reads the ID of the last commit from bbolt's two meta pages, which commits write in turn.
+func lastTransactionID(t *testing.T, b *Bolt) uint64 {
+	t.Helper()
+	const idOffset = 64 // in a meta page
+	file, err := os.ReadFile(b.path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return max(binary.NativeEndian.Uint64(file[idOffset:]), binary.NativeEndian.Uint64(file[os.Getpagesize()+idOffset:]))
 }
