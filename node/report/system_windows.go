@@ -1,7 +1,7 @@
 package report
 
-// openFiles is not implemented on Windows.
+// openFiles returns zeros on Windows, which has no file descriptor table or limit.
 func openFiles() (open int, maxOpen uint64) { return 0, 0 }
 
-// contextSwitches is not implemented on Windows.
+// contextSwitches returns 0 on Windows, which has no getrusage.
 func contextSwitches() uint64 { return 0 }
