@@ -186,8 +186,8 @@ func TestFramesIgnoredDuringCloseGrace(t *testing.T) {
 			}
 			c.Write(wire.AppendMethod(wire.AppendMethod(nil, 1, &wire.BasicQos{}), 2, &wire.BasicQos{}))
 			_, got := c.Next()
-			_, answered := got.Method.(*wire.BasicQosOk)
-			closed = !answered
+			_, isQosOk := got.Method.(*wire.BasicQosOk)
+			closed = !isQosOk
 		}
 	})
 }

@@ -30,22 +30,22 @@ type budgetFixture struct {
 }
 
 func newBudgetFixture(t *testing.T) *budgetFixture {
-	b := &budgetFixture{t: t, broker: frontendtest.New(), budget: budget.New(0)}
-	b.spool = spool.New(filepath.Join(t.TempDir(), "spool"), b.budget.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
-	return b
+	f := &budgetFixture{t: t, broker: frontendtest.New(), budget: budget.New(0)}
+	f.spool = spool.New(filepath.Join(t.TempDir(), "spool"), f.budget.Account(budget.Deliveries), slog.New(slog.DiscardHandler))
+	return f
 }
 
-func (b *budgetFixture) connect(channels uint16) *amqptest.Client {
-	c := amqptest.Pipe(b.t, b.broker, amqptest.Config{Frontend: frontend.Config{Budget: b.budget, Spool: b.spool, CloseTimeout: time.Second}}).Open(channels)
+func (f *budgetFixture) connect(channels uint16) *amqptest.Client {
+	c := amqptest.Pipe(f.t, f.broker, amqptest.Config{Frontend: frontend.Config{Budget: f.budget, Spool: f.spool, CloseTimeout: time.Second}}).Open(channels)
 	c.Declare(1, "q")
 	return c
 }
 
-func (b *budgetFixture) checkReservedBytes(h budget.Holder, want int64) {
-	b.t.Helper()
+func (f *budgetFixture) checkReservedBytes(h budget.Holder, want int64) {
+	f.t.Helper()
 	synctest.Wait()
-	if b.budget.Account(h).Used() != want {
-		b.t.Errorf("%v: %d bytes are reserved, want %d", h, b.budget.Account(h).Used(), want)
+	if f.budget.Account(h).Used() != want {
+		f.t.Errorf("%v: %d bytes are reserved, want %d", h, f.budget.Account(h).Used(), want)
 	}
 }
 
@@ -70,72 +70,72 @@ func sendBody(c *amqptest.Client, channel uint16, bytes int) {
 
 func TestLargeBodiesWaitForMemoryButSmallOnesDoNot(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
-		first, second, third := b.connect(1), b.connect(1), b.connect(1)
+		f := newBudgetFixture(t)
+		first, second, third := f.connect(1), f.connect(1), f.connect(1)
 		sendPublishHeader(first, 1, largeBytes)
 		synctest.Wait()
 		sendPublishHeader(second, 1, largeBytes)
 		third.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, strings.Repeat("m", 100_000))
-		b.checkReservedBytes(budget.Publishes, largeBytes)
-		if b.broker.Ready("q") != 1 {
+		f.checkReservedBytes(budget.Publishes, largeBytes)
+		if f.broker.Ready("q") != 1 {
 			t.Error("small message is blocked behind the large ones")
 		}
 		sendBody(first, 1, largeBytes)
 		sendBody(second, 1, largeBytes)
-		b.checkReservedBytes(budget.Publishes, 0)
-		if b.broker.Ready("q") != 3 {
-			t.Errorf("%d of 3 messages arrived", b.broker.Ready("q"))
+		f.checkReservedBytes(budget.Publishes, 0)
+		if f.broker.Ready("q") != 3 {
+			t.Errorf("%d of 3 messages arrived", f.broker.Ready("q"))
 		}
 	})
 }
 
 func TestInterleavedBodiesDoNotWaitForEachOther(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
-		c := b.connect(2)
+		f := newBudgetFixture(t)
+		c := f.connect(2)
 		sendPublishHeader(c, 1, largeBytes)
 		sendPublishHeader(c, 2, largeBytes)
 		sendBody(c, 2, largeBytes)
 		sendBody(c, 1, largeBytes)
-		b.checkReservedBytes(budget.Publishes, 0)
-		if b.broker.Ready("q") != 2 {
-			t.Errorf("%d of 2 messages arrived", b.broker.Ready("q"))
+		f.checkReservedBytes(budget.Publishes, 0)
+		if f.broker.Ready("q") != 2 {
+			t.Errorf("%d of 2 messages arrived", f.broker.Ready("q"))
 		}
 	})
 }
 
 func TestTooManyInterleavedBodiesAreRefused(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
-		c := b.connect(4)
+		f := newBudgetFixture(t)
+		c := f.connect(4)
 		for channel := range uint16(4) {
 			sendPublishHeader(c, channel+1, 16<<20)
 		}
 		c.ExpectClose(0, mq.ResourceError)
 		time.Sleep(time.Minute)
-		b.checkReservedBytes(budget.Publishes, 0)
+		f.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestStalledBodyEvictedForWaitingPublisher(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
-		stalledClient, waitingClient := b.connect(1), b.connect(1)
+		f := newBudgetFixture(t)
+		stalledClient, waitingClient := f.connect(1), f.connect(1)
 		sendPublishHeader(stalledClient, 1, largeBytes)
 		time.Sleep(20 * time.Second) // the connection stays open while no other publisher waits
-		b.checkReservedBytes(budget.Publishes, largeBytes)
+		f.checkReservedBytes(budget.Publishes, largeBytes)
 		sendPublishHeader(waitingClient, 1, largeBytes)
 		time.Sleep(5 * time.Second)
 		stalledClient.ExpectClose(0, mq.ResourceError)
 		sendBody(waitingClient, 1, largeBytes)
-		b.checkReservedBytes(budget.Publishes, 0)
+		f.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestNonReadingClientEvictedForWaitingPublisher(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
-		stalledClient, waitingClient := b.connect(2), b.connect(1)
+		f := newBudgetFixture(t)
+		stalledClient, waitingClient := f.connect(2), f.connect(1)
 		sendPublishHeader(waitingClient, 1, largeBytes)
 		sendBody(waitingClient, 1, largeBytes)
 		synctest.Wait()
@@ -145,19 +145,19 @@ func TestNonReadingClientEvictedForWaitingPublisher(t *testing.T) {
 		sendBody(stalledClient, 2, 2048) // the server's reader blocks until the client reads the response
 		sendPublishHeader(waitingClient, 1, largeBytes)
 		time.Sleep(time.Minute)
-		if b.budget.Account(budget.Publishes).Waiting() > 0 {
+		if f.budget.Account(budget.Publishes).Waiting() > 0 {
 			t.Fatal("the other publisher still waits")
 		}
 		sendBody(waitingClient, 1, largeBytes)
-		b.checkReservedBytes(budget.Publishes, 0)
+		f.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
+		f := newBudgetFixture(t)
 		beginTx := func(bytes int) *amqptest.Client {
-			c := b.connect(1)
+			c := f.connect(1)
 			c.Send(1, &wire.TxSelect{})
 			amqptest.Expect[wire.TxSelectOk](c)
 			sendPublishHeader(c, 1, uint64(bytes))
@@ -171,8 +171,8 @@ func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 			publish(committingClient, "q", body)
 		}
 		synctest.Wait()
-		if b.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
-			t.Errorf("transactions have %d bytes in memory, want less than two messages", b.budget.Account(budget.Transactions).Used())
+		if f.budget.Account(budget.Transactions).Used() >= 2*largeBytes {
+			t.Errorf("transactions have %d bytes in memory, want less than two messages", f.budget.Account(budget.Transactions).Used())
 		}
 		committingClient.Send(1, &wire.TxCommit{})
 		amqptest.Expect[wire.TxCommitOk](committingClient)
@@ -184,20 +184,20 @@ func TestTransactionsOverBudgetSpillToDisk(t *testing.T) {
 		}
 		inMemoryClient.Close()
 		abortingClient.Close()
-		b.checkReservedBytes(budget.Transactions, 0)
-		b.checkReservedBytes(budget.Publishes, 0)
+		f.checkReservedBytes(budget.Transactions, 0)
+		f.checkReservedBytes(budget.Publishes, 0)
 	})
 }
 
 func TestRejectedPublishWithoutConfirmsClosesConnection(t *testing.T) {
 	for outcome, wantClose := range map[mq.Outcome]bool{mq.Confirmed: false, mq.Refused: false, mq.Rejected: true, mq.Gone: false} {
 		withFakeClock(t, func(t *testing.T) {
-			b := newBudgetFixture(t)
-			c := b.connect(1)
-			b.broker.HoldConfirms()
+			f := newBudgetFixture(t)
+			c := f.connect(1)
+			f.broker.HoldConfirms()
 			publish(c, "q", "m")
 			synctest.Wait()
-			b.broker.Decide(0, outcome)
+			f.broker.Decide(0, outcome)
 			if wantClose {
 				c.ExpectClose(0, mq.ConnectionForced)
 			} else {

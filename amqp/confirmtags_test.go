@@ -13,8 +13,8 @@ import (
 func TestEveryTagIsConfirmedOnce(t *testing.T) {
 	for seed := range uint64(40) {
 		rnd := rand.New(rand.NewPCG(seed, 2))
-		b := newHarness(t)
-		c := newConfirmTracker(b.conn.out, b.slot.ch)
+		h := newHarness(t)
+		c := newConfirmTracker(h.conn.out, h.slot.ch)
 		const tags = 3000
 		want, received := [tags + 1]mq.Outcome{}, [tags + 1]mq.Outcome{}
 		var pendingTags []uint64
@@ -48,7 +48,7 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 				t.Fatalf("seed %d: tag %d: outcome = %d, want %d", seed, tag, received[tag], want[tag])
 			}
 		}
-		if got := b.server.Stats().Confirmed + b.server.Stats().Rejected; got != tags {
+		if got := h.server.Stats().Confirmed + h.server.Stats().Rejected; got != tags {
 			t.Fatalf("seed %d: confirmed and rejected publishes = %d, want one for each tag", seed, got)
 		}
 	}
@@ -56,8 +56,8 @@ func TestEveryTagIsConfirmedOnce(t *testing.T) {
 
 // A channel may close while the management API is listing it.
 func TestPendingCountIsZeroAfterClose(t *testing.T) {
-	b := newHarness(t)
-	c := newConfirmTracker(b.conn.out, b.slot.ch)
+	h := newHarness(t)
+	c := newConfirmTracker(h.conn.out, h.slot.ch)
 	c.nextTag()
 	c.nextTag()
 	c.recordOutcome(1, mq.Confirmed)

@@ -22,10 +22,10 @@ type fuzzer struct {
 	c      *amqptest.Client
 	script []byte
 
-	mu         sync.Mutex // guards all below, which the reader and the script share
-	channels   map[uint16]*fuzzedChannel
-	closing    bool // the connection is closing, so responses are no longer checked
-	violations []string
+	mu             sync.Mutex // guards all below, which the reader and the script share
+	channels       map[uint16]*fuzzedChannel
+	checksDisabled bool // the connection is closing, so responses are no longer checked
+	violations     []string
 }
 
 // fuzzedChannel is the client's model of one channel.
@@ -35,7 +35,7 @@ type fuzzedChannel struct {
 	confirmed       map[uint64]bool
 	confirmMode     bool
 	lastTag         uint64 // of the last delivery
-	untracked       bool   // a close is in progress, so responses are unpredictable
+	checksDisabled  bool   // a close is in progress, so responses are unpredictable
 }
 
 // nextByte returns the next byte of the script, or 0 at its end.
@@ -187,7 +187,7 @@ func (f *fuzzer) sendNextFrame() bool {
 		}
 		out = append([]byte{f.nextByte() % 9, 0, byte(number), 0, 0, 0, byte(len(payload))}, payload...)
 		out = append(out, 0xCE-f.nextByte()%2)
-		ch.untracked = true
+		ch.checksDisabled = true
 		f.stopChecking()
 	case kind < 5: // a message, or part of one
 		body := make([]byte, f.nextByte()%16)
@@ -198,7 +198,7 @@ func (f *fuzzer) sendNextFrame() bool {
 		if complete {
 			out = wire.AppendBody(append(out, header...), number, body, wire.FrameMin)
 		} else {
-			ch.untracked = true
+			ch.checksDisabled = true
 			f.stopChecking() // any further frame on this channel closes the connection
 		}
 		if ch.confirmMode {
@@ -219,7 +219,7 @@ func (f *fuzzer) sendNextFrame() bool {
 }
 
 // stopChecking stops the checking of responses. The caller holds mu.
-func (f *fuzzer) stopChecking() { f.closing = true }
+func (f *fuzzer) stopChecking() { f.checksDisabled = true }
 
 func (f *fuzzer) recordViolation(format string, args ...any) {
 	f.violations = append(f.violations, fmt.Sprintf(format, args...))
@@ -263,7 +263,7 @@ func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 	}
 	switch m := m.(type) {
 	case *wire.ConnectionClose:
-		f.closing = true
+		f.checksDisabled = true
 		go func() {
 			f.write(wire.AppendMethod(nil, 0, &wire.ConnectionCloseOk{}))
 			f.c.Conn.Close() // as clients do
@@ -274,7 +274,7 @@ func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 	case *wire.ChannelClose:
 		// The server ignores frames until it receives close-ok, and then rejects them because the channel is
 		// not open.
-		ch.untracked, f.closing = true, true
+		ch.checksDisabled, f.checksDisabled = true, true
 		go f.write(wire.AppendMethod(nil, number, &wire.ChannelCloseOk{}))
 	case *wire.BasicDeliver:
 		f.checkDeliveryTag(number, ch, m.DeliveryTag)
@@ -291,7 +291,7 @@ func (f *fuzzer) checkMethod(number uint16, m wire.Method) {
 }
 
 func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
-	if f.closing || ch.untracked {
+	if f.checksDisabled || ch.checksDisabled {
 		return
 	}
 	got := reflect.TypeOf(m).Elem()
@@ -300,20 +300,20 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 	}
 	if len(ch.expectedReplies) == 0 || ch.expectedReplies[0] != got {
 		f.recordViolation("channel %d: got reply %v, want the first of %v", number, got, ch.expectedReplies)
-		f.closing = true
+		f.checksDisabled = true
 		return
 	}
 	ch.expectedReplies = ch.expectedReplies[1:]
 	if got == reflect.TypeFor[wire.ChannelCloseOk]() {
-		awaited := ch.expectedReplies
-		*ch = fuzzedChannel{expectedReplies: awaited, confirmed: map[uint64]bool{}}
-		ch.untracked = true // it may already be reopened, with tags starting from 1
+		remainingReplies := ch.expectedReplies
+		*ch = fuzzedChannel{expectedReplies: remainingReplies, confirmed: map[uint64]bool{}}
+		ch.checksDisabled = true // it may already be reopened, with tags starting from 1
 	}
 }
 
 // checkDeliveryTag checks that delivery tags are consecutive.
 func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) {
-	if !f.closing && !ch.untracked && tag != ch.lastTag+1 {
+	if !f.checksDisabled && !ch.checksDisabled && tag != ch.lastTag+1 {
 		f.recordViolation("channel %d: delivery %d after %d", number, tag, ch.lastTag)
 	}
 	ch.lastTag = tag
@@ -321,7 +321,7 @@ func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) 
 
 // checkConfirm checks that a confirm covers a published message that was not confirmed before.
 func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, multiple bool) {
-	if f.closing || ch.untracked {
+	if f.checksDisabled || ch.checksDisabled {
 		return
 	}
 	first := tag
@@ -350,17 +350,17 @@ func FuzzConnection(f *testing.F) {
 	b := frontendtest.New()
 	s := amqptest.Serve(f, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}})
 	f.Fuzz(func(t *testing.T, script []byte) {
-		z := &fuzzer{t: t, c: s.Dial(t), script: script[:min(len(script), 1024)], channels: map[uint16]*fuzzedChannel{}}
-		z.c.Open(3)
+		client := &fuzzer{t: t, c: s.Dial(t), script: script[:min(len(script), 1024)], channels: map[uint16]*fuzzedChannel{}}
+		client.c.Open(3)
 		var reader sync.WaitGroup
-		reader.Go(z.checkOutput)
-		for len(z.script) > 0 && z.sendNextFrame() {
+		reader.Go(client.checkOutput)
+		for len(client.script) > 0 && client.sendNextFrame() {
 		}
-		z.write(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: 200}))
+		client.write(wire.AppendMethod(nil, 0, &wire.ConnectionClose{ReplyCode: 200}))
 		reader.Wait()
-		z.c.Conn.Close()
-		for _, fault := range z.violations {
-			t.Error(fault)
+		client.c.Conn.Close()
+		for _, violation := range client.violations {
+			t.Error(violation)
 		}
 		if n := s.Stats().Crashes; n != 0 {
 			t.Fatalf("%d panics", n)

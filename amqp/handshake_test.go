@@ -174,17 +174,17 @@ func TestUpdateSecretInternalUser(t *testing.T) {
 	}
 }
 
-// allowAll grants every permission.
-type allowAll struct{}
+// allowAllRights grants every permission.
+type allowAllRights struct{}
 
-func (allowAll) Enter(string) error            { return nil }
-func (allowAll) Use(_, _, _, _ string) error   { return nil }
-func (allowAll) Route(_, _, _, _ string) error { return nil }
-func (allowAll) Until() time.Time              { return time.Time{} }
+func (allowAllRights) Enter(string) error            { return nil }
+func (allowAllRights) Use(_, _, _, _ string) error   { return nil }
+func (allowAllRights) Route(_, _, _, _ string) error { return nil }
+func (allowAllRights) Until() time.Time              { return time.Time{} }
 
 func TestUpdateSecretExternalBackend(t *testing.T) {
 	b := frontendtest.New()
-	b.Rights = allowAll{}
+	b.Rights = allowAllRights{}
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(0)
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
@@ -251,20 +251,20 @@ func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 func TestStopClosesAllConnections(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
-	responsive, unresponsive, handshaking := s.Dial(t).Open(1), s.Dial(t).Open(1), s.Dial(t)
-	handshaking.Write([]byte(wire.ProtocolHeader))
-	amqptest.Expect[wire.ConnectionStart](handshaking)
+	responsiveClient, silentClient, handshakingClient := s.Dial(t).Open(1), s.Dial(t).Open(1), s.Dial(t)
+	handshakingClient.Write([]byte(wire.ProtocolHeader))
+	amqptest.Expect[wire.ConnectionStart](handshakingClient)
 	stopped := make(chan struct{})
 	go func() { s.Stop(); close(stopped) }()
-	closed := responsive.ExpectClose(0, mq.ConnectionForced)
+	closed := responsiveClient.ExpectClose(0, mq.ConnectionForced)
 	if closed.ReplyText != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
 		t.Errorf("got %q", closed.ReplyText)
 	}
-	responsive.Send(0, &wire.ConnectionCloseOk{})
-	responsive.ExpectEOF()
-	handshaking.ExpectEOF()
+	responsiveClient.Send(0, &wire.ConnectionCloseOk{})
+	responsiveClient.ExpectEOF()
+	handshakingClient.ExpectEOF()
 	<-stopped // although one client never sends close-ok
-	unresponsive.ExpectClose(0, mq.ConnectionForced)
+	silentClient.ExpectClose(0, mq.ConnectionForced)
 	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
 		t.Errorf("stats after Stop = %+v", st)
 	}

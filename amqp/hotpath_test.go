@@ -86,9 +86,9 @@ type harness struct {
 
 func newHarness(t testing.TB) *harness {
 	pipe, _ := net.Pipe()
-	b, accepted := &harness{socket: &nullSocket{Conn: pipe}, session: &nullSession{}}, make(captureProtocol)
-	b.server = frontend.New(b.session, frontend.Config{}, slog.New(slog.DiscardHandler))
-	go b.server.ServeConn(t.Context(), b.socket, accepted)
+	h, accepted := &harness{socket: &nullSocket{Conn: pipe}, session: &nullSession{}}, make(captureProtocol)
+	h.server = frontend.New(h.session, frontend.Config{}, slog.New(slog.DiscardHandler))
+	go h.server.ServeConn(t.Context(), h.socket, accepted)
 	c := newConn(New(func() Config { return Config{} }), <-accepted)
 	err := c.Login("PLAIN", "guest", "guest")
 	if err == nil {
@@ -98,15 +98,15 @@ func newHarness(t testing.TB) *harness {
 		t.Fatal(err)
 	}
 	c.frameMax, c.channelMax = 131072, 2047
-	b.conn, b.encode = c, newEncoder(c).encode
+	h.conn, h.encode = c, newEncoder(c).encode
 	c.dispatchFrame(methodFrame(&wire.ChannelOpen{}))
-	b.slot = c.slots[1]
-	b.flushOutput()
-	return b
+	h.slot = c.slots[1]
+	h.flushOutput()
+	return h
 }
 
 // flushOutput encodes and flushes everything in the write queue, as the writer does.
-func (b *harness) flushOutput() { _ = b.conn.out.WriteQueued(b.encode) } // a nullSocket never fails
+func (h *harness) flushOutput() { _ = h.conn.out.WriteQueued(h.encode) } // a nullSocket never fails
 
 func methodFrame(m wire.Method) wire.Frame { return decodeFrame(wire.AppendMethod(nil, 1, m)) }
 
@@ -123,51 +123,51 @@ func publishFrames(bodyBytes int) [3]wire.Frame {
 	}
 }
 
-func (b *harness) publish(frames *[3]wire.Frame) {
+func (h *harness) publish(frames *[3]wire.Frame) {
 	for _, f := range frames {
-		b.conn.dispatchFrame(f)
+		h.conn.dispatchFrame(f)
 	}
 }
 
 // startConsumer starts a consumer on channel 1.
-func (b *harness) startConsumer() *consumer {
-	k := &consumer{out: b.conn.out, ch: b.slot.ch, tag: "amq.ctag-0123456789012345678901"}
-	b.conn.out.startConsumer(k, 1, nil)
+func (h *harness) startConsumer() *consumer {
+	k := &consumer{out: h.conn.out, ch: h.slot.ch, tag: "amq.ctag-0123456789012345678901"}
+	h.conn.out.startConsumer(k, 1, nil)
 	return k
 }
 
 func TestPublishAllocs(t *testing.T) {
-	b := newHarness(t)
+	h := newHarness(t)
 	frames := publishFrames(1024)
-	if n := testing.AllocsPerRun(1000, func() { b.publish(&frames) }); n > 0 {
+	if n := testing.AllocsPerRun(1000, func() { h.publish(&frames) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
 
 func TestRetainedContentIsNotReused(t *testing.T) {
-	b := newHarness(t)
+	h := newHarness(t)
 	frames := publishFrames(1)
 	for i := range 100 {
-		b.session.retain, frames[2].Payload[0] = i%2 == 0, byte(i)
-		b.publish(&frames)
+		h.session.retain, frames[2].Payload[0] = i%2 == 0, byte(i)
+		h.publish(&frames)
 	}
 	for i := range 50 {
-		if got := b.session.retained[i].Body()[0]; got != byte(2*i) {
+		if got := h.session.retained[i].Body()[0]; got != byte(2*i) {
 			t.Fatalf("message %d has the body of message %d", 2*i, got)
 		}
 	}
 }
 
 func TestConfirmedPublishAllocs(t *testing.T) {
-	b := newHarness(t)
-	b.session.autoConfirm = true
-	b.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
+	h := newHarness(t)
+	h.session.autoConfirm = true
+	h.conn.dispatchFrame(methodFrame(&wire.ConfirmSelect{NoWait: true}))
 	frames := publishFrames(1024)
 	n := testing.AllocsPerRun(1000, func() {
 		for range 64 {
-			b.publish(&frames)
+			h.publish(&frames)
 		}
-		b.flushOutput()
+		h.flushOutput()
 	})
 	if n > 36 { // normally 0, but 32 with the race detector, under which sync.Pool drops items
 		t.Errorf("%v allocations for 64 publishes", n)
@@ -175,8 +175,8 @@ func TestConfirmedPublishAllocs(t *testing.T) {
 }
 
 func TestDeliverAndAckAllocs(t *testing.T) {
-	b := newHarness(t)
-	k := b.startConsumer()
+	h := newHarness(t)
+	k := h.startConsumer()
 	d := mq.Delivery{Consumer: 1, Queue: 1, Content: append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)}
 	tag := uint64(0)
 	ack := wire.AppendMethod(nil, 1, &wire.BasicAck{DeliveryTag: 1})
@@ -186,36 +186,36 @@ func TestDeliverAndAckAllocs(t *testing.T) {
 			d.Seq++
 			k.Deliver(d)
 		}
-		b.flushOutput()
+		h.flushOutput()
 		for range 64 {
 			tag++
 			f.Payload[11] = byte(tag)
 			f.Payload[10] = byte(tag >> 8)
 			f.Payload[9] = byte(tag >> 16)
-			b.conn.dispatchFrame(f)
+			h.conn.dispatchFrame(f)
 		}
-		b.conn.flushPending()
+		h.conn.flushPending()
 	})
 	if n > 1 {
 		t.Errorf("%v allocations for 64 deliveries", n)
 	}
-	if b.session.settledCount != int(tag) || b.session.drainedCount != int(tag) {
-		t.Errorf("settled %d, drained %d of %d", b.session.settledCount, b.session.drainedCount, tag)
+	if h.session.settledCount != int(tag) || h.session.drainedCount != int(tag) {
+		t.Errorf("settled %d, drained %d of %d", h.session.settledCount, h.session.drainedCount, tag)
 	}
 }
 
 func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		b := newHarness(t)
-		allocated := func() int { n, _ := b.conn.Buffers(); return n }
+		h := newHarness(t)
+		allocated := func() int { n, _ := h.conn.Buffers(); return n }
 		before := allocated()
 		content := append(mq.NewContent("x", "key", []byte{0, 0}, 1024), make([]byte, 1024)...)
-		b.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
+		h.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Content: content})
 		queuedBytes, batchBytes := allocated()-before, 0
-		defer b.conn.out.Finish()
-		go b.conn.out.Run(func(batch []item) error {
+		defer h.conn.out.Finish()
+		go h.conn.out.Run(func(batch []item) error {
 			batchBytes = allocated() - before
-			return b.encode(batch)
+			return h.encode(batch)
 		}, frontend.Keepalive{})
 		synctest.Wait()
 		if queuedBytes != len(content) || batchBytes != len(content) || allocated() != 0 {
@@ -279,12 +279,12 @@ func (m *clearingMemory) Release() {
 
 func TestDeliveryMemoryReleasedOnceAfterCopy(t *testing.T) {
 	const bodyBytes = 300_000 // several frames, and several writes
-	b := newHarness(t)
-	b.socket.output = new(bytes.Buffer)
+	h := newHarness(t)
+	h.socket.output = new(bytes.Buffer)
 	m := &clearingMemory{content: append(mq.NewContent("x", "key", []byte{0, 0}, bodyBytes), bytes.Repeat([]byte{0xAA}, bodyBytes)...)}
-	b.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
-	b.flushOutput()
-	if n := bytes.Count(b.socket.output.Bytes(), []byte{0xAA}); n != bodyBytes || m.releases != 1 {
+	h.startConsumer().Deliver(mq.Delivery{Consumer: 1, Queue: 1, Seq: 1, Content: m.content, Memory: m})
+	h.flushOutput()
+	if n := bytes.Count(h.socket.output.Bytes(), []byte{0xAA}); n != bodyBytes || m.releases != 1 {
 		t.Errorf("%d bytes of the body were written, and it was released %d times", n, m.releases)
 	}
 }

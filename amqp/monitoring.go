@@ -30,21 +30,21 @@ func (c *conn) NotifyBlocked(blocked bool, reason string) {
 func (o *writeQueue) fillChannelState(ch *channel, state *frontend.ChannelState) {
 	state.Transactional, state.Prefetch = ch.transactional.Load(), int(ch.sharedPrefetch.Load())
 	state.Uncommitted, state.AcksUncommitted = int(ch.uncommitted.publishes.Load()), int(ch.uncommitted.settlements.Load())
-	if k := ch.sharedConfirms.Load(); k != nil {
-		state.Confirm, state.Unconfirmed = true, k.pendingCount()
+	if confirms := ch.sharedConfirms.Load(); confirms != nil {
+		state.Confirm, state.Unconfirmed = true, confirms.pendingCount()
 	}
 	o.Lock()
 	defer o.Unlock()
-	l := &ch.deliveries
-	state.GlobalLimit, state.Unacked = l.globalPrefetch, l.unacked.Len()
+	deliveries := &ch.deliveries
+	state.GlobalLimit, state.Unacked = deliveries.globalPrefetch, deliveries.unacked.Len()
 }
 
 // pendingCount returns the number of publishes that have no outcome yet.
 func (c *confirmTracker) pendingCount() (n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for _, k := range c.window[c.head:] {
-		if k == confirmPending {
+	for _, state := range c.window[c.head:] {
+		if state == confirmPending {
 			n++
 		}
 	}

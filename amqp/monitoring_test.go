@@ -20,9 +20,9 @@ func TestListConnections(t *testing.T) {
 	if got := s.Connections(); len(got) != 0 {
 		t.Fatalf("Connections() = %v, want none", got)
 	}
-	handshaking := s.Dial(t) // never gets past the handshake
-	defer handshaking.Conn.Close()
-	handshaking.Start("guest", "guest")
+	handshakingClient := s.Dial(t) // never gets past the handshake
+	defer handshakingClient.Conn.Close()
+	handshakingClient.Start("guest", "guest")
 	properties := amqp091.NewConnectionProperties()
 	properties.SetClientConnectionName("mole")
 	client := must[*amqp091.Connection](t)(amqp091.DialConfig("amqp://guest:guest@"+s.Addr, amqp091.Config{Properties: properties, Heartbeat: 17e9}))

@@ -55,36 +55,36 @@ func (s *slot) handlePublish(payload []byte) error {
 	if m.Immediate {
 		return mq.Errorf(mq.NotImplemented, "immediate=true")
 	}
-	a := &s.incoming
-	a.names = append(append(a.names[:0], m.Exchange...), m.RoutingKey...)
-	a.exchangeLen = len(m.Exchange)
-	a.mandatory = m.Mandatory
-	a.stage = stageHeader
+	msg := &s.incoming
+	msg.names = append(append(msg.names[:0], m.Exchange...), m.RoutingKey...)
+	msg.exchangeLen = len(m.Exchange)
+	msg.mandatory = m.Mandatory
+	msg.stage = stageHeader
 	return nil
 }
 
 // handleContentFrame handles a content header or body frame.
 func (s *slot) handleContentFrame(f wire.Frame) error {
-	a := &s.incoming
+	msg := &s.incoming
 	switch {
-	case a.stage == stageNone:
+	case msg.stage == stageNone:
 		s.class, s.method = 0, 0
 		return mq.Errorf(mq.UnexpectedFrame, "expected method frame, got non method frame instead")
-	case a.stage == stageHeader && f.Type == wire.FrameHeader:
+	case msg.stage == stageHeader && f.Type == wire.FrameHeader:
 		return s.handleHeader(f.Payload)
-	case a.stage == stageBody && f.Type == wire.FrameBody:
-		if uint64(len(f.Payload)) > a.remainingBytes {
+	case msg.stage == stageBody && f.Type == wire.FrameBody:
+		if uint64(len(f.Payload)) > msg.remainingBytes {
 			return mq.Errorf(mq.FrameError, "content body frame exceeds remaining content size")
 		}
-		a.publish.Content = growContent(a.publish.Content, len(f.Payload), a.remainingBytes)
-		a.publish.Content = append(a.publish.Content, f.Payload...)
-		a.remainingBytes -= uint64(len(f.Payload))
-		if a.remainingBytes > 0 {
+		msg.publish.Content = growContent(msg.publish.Content, len(f.Payload), msg.remainingBytes)
+		msg.publish.Content = append(msg.publish.Content, f.Payload...)
+		msg.remainingBytes -= uint64(len(f.Payload))
+		if msg.remainingBytes > 0 {
 			return nil
 		}
 		return s.submitPublish()
 	}
-	return a.unexpectedFrameError()
+	return msg.unexpectedFrameError()
 }
 
 // growContent ensures capacity for n more bytes. It doubles the capacity until 1/fullAllocDivisor of the message has
@@ -114,7 +114,7 @@ func (s *slot) handleHeader(payload []byte) error {
 	if properties, err = s.conn.Intercept(properties, bodyBytes); err != nil {
 		return err
 	}
-	a := &s.incoming
+	msg := &s.incoming
 	deliveryMode, priority, expiration, _, _, err := format.PeekProperties(properties)
 	if err != nil {
 		return err
@@ -124,12 +124,12 @@ func (s *slot) handleHeader(payload []byte) error {
 	if fault == nil {
 		fault = expirationErr
 	}
-	a.publish = mq.Publish{
-		Mandatory: a.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
+	msg.publish = mq.Publish{
+		Mandatory: msg.mandatory, Persistent: deliveryMode == 2, Priority: priority, ExpirationMs: expirationMs, Fault: fault,
 		Content: s.newContent(properties, int(min(bodyBytes, initialBodyBytesMax))), Mark: s.takeMark(),
 	}
-	a.remainingBytes = bodyBytes
-	a.stage = stageBody
+	msg.remainingBytes = bodyBytes
+	msg.stage = stageBody
 	if bodyBytes == 0 {
 		return s.submitPublish()
 	}
@@ -138,14 +138,14 @@ func (s *slot) handleHeader(payload []byte) error {
 
 // newContent allocates the current message, with capacity for bodyBytes of its body.
 func (s *slot) newContent(properties []byte, bodyBytes int) mq.Content {
-	a := &s.incoming
-	exchange, key := unsafeString(a.names[:a.exchangeLen]), unsafeString(a.names[a.exchangeLen:])
+	msg := &s.incoming
+	exchange, key := unsafeString(msg.names[:msg.exchangeLen]), unsafeString(msg.names[msg.exchangeLen:])
 	bytes := mq.HeadBytes(exchange, key, properties) + bodyBytes
-	if a.pooledBuffer = nil; s.ch.tx != nil || bytes > pooledBytesMax { // a transaction keeps its messages
+	if msg.pooledBuffer = nil; s.ch.tx != nil || bytes > pooledBytesMax { // a transaction keeps its messages
 		return mq.NewContent(exchange, key, properties, bodyBytes)
 	}
-	a.pooledBuffer = s.conn.protocol.contentPool.Get(bytes)
-	return mq.ContentIn(a.pooledBuffer, exchange, key, properties)
+	msg.pooledBuffer = s.conn.protocol.contentPool.Get(bytes)
+	return mq.ContentIn(msg.pooledBuffer, exchange, key, properties)
 }
 
 // unsafeString returns b as a string without copying. The result must not be retained.
@@ -153,9 +153,9 @@ func unsafeString(b []byte) string { return unsafe.String(unsafe.SliceData(b), l
 
 // submitPublish passes a complete message to the broker.
 func (s *slot) submitPublish() error {
-	a, ch, c := &s.incoming, s.ch, s.conn
-	a.stage = stageNone
-	p := &a.publish
+	msg, ch, c := &s.incoming, s.ch, s.conn
+	msg.stage = stageNone
+	p := &msg.publish
 	if !s.asyncOwner { // only the reader may set the field
 		c.needsQuickAck = ch.confirms == nil
 	}

@@ -275,7 +275,7 @@ type settleHookBroker struct {
 	*frontendtest.Broker
 	onFirstSettle func()
 	calls         atomic.Int64
-	settled       atomic.Int64 // number of messages settled
+	settledCount  atomic.Int64 // number of messages settled
 }
 
 type settleHookSession struct {
@@ -289,7 +289,7 @@ func (b *settleHookBroker) Open(ctx context.Context, u mq.User, vhost string, fo
 }
 
 func (s *settleHookSession) Settle(ctx context.Context, t mq.Settlement) error {
-	s.b.settled.Add(int64(len(t.Held)))
+	s.b.settledCount.Add(int64(len(t.Held)))
 	if s.b.calls.Add(1) == 1 {
 		s.b.onFirstSettle()
 	}
@@ -320,7 +320,7 @@ func TestAcksAroundPostponedPublishSettledOnce(t *testing.T) {
 		c.Write(wire.AppendMethod(burst, 1, &wire.BasicAck{DeliveryTag: 2}))
 		c.Send(1, &wire.ChannelClose{ReplyCode: 200})
 		amqptest.Expect[wire.ChannelCloseOk](c)
-		if got := b.settled.Load(); got != 2 {
+		if got := b.settledCount.Load(); got != 2 {
 			t.Errorf("settled = %d, want 2", got)
 		}
 	})

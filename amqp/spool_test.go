@@ -24,10 +24,10 @@ func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
 		s := spool.New(filepath.Join(t.TempDir(), "spool"), account, slog.New(slog.DiscardHandler))
 		go s.Run(t.Context())
 		config := amqptest.Config{Frontend: frontend.Config{Spool: s}}
-		publisher, stalled := amqptest.Pipe(t, b, config).Open(1), amqptest.Pipe(t, b, config).Open(1)
-		stalled.Declare(1, "q")
-		stalled.Send(1, &wire.BasicConsume{Queue: "q", NoAck: true})
-		amqptest.Expect[wire.BasicConsumeOk](stalled)
+		publisher, stalledConsumer := amqptest.Pipe(t, b, config).Open(1), amqptest.Pipe(t, b, config).Open(1)
+		stalledConsumer.Declare(1, "q")
+		stalledConsumer.Send(1, &wire.BasicConsume{Queue: "q", NoAck: true})
+		amqptest.Expect[wire.BasicConsumeOk](stalledConsumer)
 		body := func(i int) string { return fmt.Sprint(i, strings.Repeat("m", 100_000)) }
 		for i := range messages {
 			publisher.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, body(i))
@@ -37,7 +37,7 @@ func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
 			t.Errorf("stalled: %d bytes in memory and %d messages without credit, want 0 and %d", account.Used(), b.Undrained(), messages)
 		}
 		for i := range messages {
-			if _, got := amqptest.ExpectContent[wire.BasicDeliver](stalled); got.Body != body(i) {
+			if _, got := amqptest.ExpectContent[wire.BasicDeliver](stalledConsumer); got.Body != body(i) {
 				t.Fatalf("delivery %d has the body %.10q", i, got.Body)
 			}
 		}

@@ -20,15 +20,15 @@ import (
 
 // fillTransactionAccount fills the memory account for transactions, and returns a function that opens a
 // transaction with one spooled message. All connections share a server.
-func (b *budgetFixture) fillTransactionAccount() (begin func(bytes int) *amqptest.Client) {
-	server := frontend.New(b.broker, frontend.Config{Budget: b.budget, Spool: b.spool}, slog.New(slog.DiscardHandler))
+func (f *budgetFixture) fillTransactionAccount() (begin func(bytes int) *amqptest.Client) {
+	server := frontend.New(f.broker, frontend.Config{Budget: f.budget, Spool: f.spool}, slog.New(slog.DiscardHandler))
 	protocol := amqp.New(func() amqp.Config { return amqp.Config{} })
 	var conns sync.WaitGroup
-	b.t.Cleanup(conns.Wait)
+	f.t.Cleanup(conns.Wait)
 	begin = func(bytes int) *amqptest.Client {
 		clientEnd, serverEnd := net.Pipe()
 		conns.Go(func() { server.ServeConn(context.Background(), serverEnd, protocol) })
-		c := amqptest.NewClient(b.t, clientEnd).Open(1)
+		c := amqptest.NewClient(f.t, clientEnd).Open(1)
 		c.Declare(1, "q")
 		c.Send(1, &wire.TxSelect{})
 		amqptest.Expect[wire.TxSelectOk](c)
@@ -42,63 +42,63 @@ func (b *budgetFixture) fillTransactionAccount() (begin func(bytes int) *amqptes
 
 func TestCommitWaitingForOutboxDoesNotStopOtherCommits(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
-		b := newBudgetFixture(t)
+		f := newBudgetFixture(t)
 		var publishes atomic.Int32
-		drained := make(chan struct{})
-		defer close(drained)
-		b.broker.BeforeCall = func(_ context.Context, call string) error {
+		outboxFree := make(chan struct{})
+		defer close(outboxFree)
+		f.broker.BeforeCall = func(_ context.Context, call string) error {
 			if call == "publish" && publishes.Add(1) == 1 {
-				<-drained
+				<-outboxFree
 			}
 			return nil
 		}
-		begin := b.fillTransactionAccount()
-		blocked, healthy := begin(largeBytes), begin(largeBytes)
-		blocked.Send(1, &wire.TxCommit{})
+		begin := f.fillTransactionAccount()
+		blockedClient, otherClient := begin(largeBytes), begin(largeBytes)
+		blockedClient.Send(1, &wire.TxCommit{})
 		synctest.Wait()
-		healthy.Send(1, &wire.TxCommit{})
-		amqptest.Expect[wire.TxCommitOk](healthy)
+		otherClient.Send(1, &wire.TxCommit{})
+		amqptest.Expect[wire.TxCommitOk](otherClient)
 	})
 }
 
 func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		const commits, inMemoryMax = 6, 2
-		b := newBudgetFixture(t)
+		f := newBudgetFixture(t)
 		var publishes atomic.Int32
-		var alarmed atomic.Bool // the destination of the next publish has an alarm
+		var alarmActive atomic.Bool // the destination of the next publish has an alarm
 		alarmEnded := make(chan struct{})
-		endAlarm := sync.OnceFunc(func() { alarmed.Store(false); close(alarmEnded) })
+		endAlarm := sync.OnceFunc(func() { alarmActive.Store(false); close(alarmEnded) })
 		defer endAlarm()
-		b.broker.Alarm = func(waits func(string)) {
-			if !alarmed.Load() {
+		f.broker.Alarm = func(waits func(string)) {
+			if !alarmActive.Load() {
 				return
 			}
 			if waits("low on memory"); publishes.Add(1) <= inMemoryMax { // further commits cancel their publish and retry later
 				<-alarmEnded
 			}
 		}
-		begin := b.fillTransactionAccount()
-		baseline := b.budget.Account(budget.Transactions).Used()
-		alarmed.Store(true)
+		begin := f.fillTransactionAccount()
+		baseline := f.budget.Account(budget.Transactions).Used()
+		alarmActive.Store(true)
 		for range commits {
 			begin(largeBytes).Send(1, &wire.TxCommit{})
 			synctest.Wait()
 		}
 		time.Sleep(12 * time.Second) // long enough for the commits to retry
-		if retainedBytes := b.budget.Account(budget.Transactions).Used() - baseline; retainedBytes >= (inMemoryMax+1)*largeBytes || b.broker.Ready("q") != 0 {
-			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", retainedBytes, b.broker.Ready("q"))
+		if retainedBytes := f.budget.Account(budget.Transactions).Used() - baseline; retainedBytes >= (inMemoryMax+1)*largeBytes || f.broker.Ready("q") != 0 {
+			t.Errorf("blocked commits keep %d bytes in memory and have published %d messages", retainedBytes, f.broker.Ready("q"))
 		}
-		alarmed.Store(false)
-		healthy := begin(largeBytes)
-		healthy.Send(1, &wire.TxCommit{})
-		amqptest.Expect[wire.TxCommitOk](healthy)
+		alarmActive.Store(false)
+		otherClient := begin(largeBytes)
+		otherClient.Send(1, &wire.TxCommit{})
+		amqptest.Expect[wire.TxCommitOk](otherClient)
 
 		endAlarm()
 		time.Sleep(10 * time.Second)
-		if got := b.broker.Ready("q"); got != commits+1 {
+		if got := f.broker.Ready("q"); got != commits+1 {
 			t.Errorf("%d messages arrived, want %d", got, commits+1)
 		}
-		b.checkReservedBytes(budget.Transactions, baseline)
+		f.checkReservedBytes(budget.Transactions, baseline)
 	})
 }

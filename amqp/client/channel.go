@@ -22,8 +22,8 @@ type Channel struct {
 	number          uint16
 	lifetime        lifetime
 	requestLock     chan struct{} // holds a value during a request
-	response        chan wire.Method
-	closeOk         chan struct{} // receives a value after channel.close-ok
+	responses       chan wire.Method
+	closeOkReceived chan struct{} // receives a value after channel.close-ok
 	lastConsumerTag atomic.Pointer[string]
 	discardContent  atomic.Bool     // see DiscardContent
 	incoming        incomingMessage // owned by the connection's reader
@@ -37,8 +37,8 @@ type Channel struct {
 func newChannel(c *Conn, number uint16) *Channel {
 	return &Channel{
 		Deliveries: newInbox[Delivery](), Confirms: newInbox[Confirm](),
-		conn: c, number: number, lifetime: newLifetime(c.life.ctx),
-		requestLock: make(chan struct{}, 1), response: make(chan wire.Method, 1), closeOk: make(chan struct{}, 1),
+		conn: c, number: number, lifetime: newLifetime(c.lifetime.ctx),
+		requestLock: make(chan struct{}, 1), responses: make(chan wire.Method, 1), closeOkReceived: make(chan struct{}, 1),
 	}
 }
 
@@ -61,7 +61,7 @@ func (ch *Channel) Close(ctx context.Context) error {
 		return ch.Err()
 	}
 	select {
-	case <-ch.closeOk:
+	case <-ch.closeOkReceived:
 		return nil
 	case <-ch.conn.Done():
 		return ch.conn.Err()
@@ -116,7 +116,7 @@ func call[Response wire.Method](ctx context.Context, ch *Channel, request wire.M
 	ch.send(request)
 	var err error
 	select {
-	case m := <-ch.response:
+	case m := <-ch.responses:
 		if response, ok := m.(Response); ok {
 			return response, nil
 		}

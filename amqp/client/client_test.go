@@ -32,30 +32,30 @@ type fakeServer struct {
 	in *wire.Reader
 }
 
-func (p *fakeServer) send(channel uint16, m wire.Method) {
-	_, _ = p.nc.Write(wire.AppendMethod(nil, channel, m))
+func (server *fakeServer) send(channel uint16, m wire.Method) {
+	_, _ = server.nc.Write(wire.AppendMethod(nil, channel, m))
 }
 
 // respond waits for a method and sends m on the same channel, unless m is nil.
-func (p *fakeServer) respond(m wire.Method) {
+func (server *fakeServer) respond(m wire.Method) {
 	for {
-		f, err := p.in.Next()
+		f, err := server.in.Next()
 		if err != nil {
 			return
 		}
 		if f.Type == wire.FrameMethod {
 			if m != nil {
-				p.send(f.Channel, m)
+				server.send(f.Channel, m)
 			}
 			return
 		}
 	}
 }
 
-func (p *fakeServer) deliver(tag uint64, properties, body []byte) error {
+func (server *fakeServer) deliver(tag uint64, properties, body []byte) error {
 	frames := wire.AppendMethod(nil, 1, &wire.BasicDeliver{DeliveryTag: tag, Exchange: []byte("x"), RoutingKey: []byte("k")})
 	frames = wire.AppendHeader(frames, 1, classBasic, uint64(len(body)), properties)
-	_, err := p.nc.Write(wire.AppendBody(frames, 1, body, wire.FrameMaxDefault))
+	_, err := server.nc.Write(wire.AppendBody(frames, 1, body, wire.FrameMaxDefault))
 	return err
 }
 
@@ -68,14 +68,14 @@ func withConnMemory(t *testing.T, memory Memory, test func(*testing.T, *fakeServ
 	synctest.Test(t, func(t *testing.T) {
 		clientEnd, serverEnd := net.Pipe()
 		defer serverEnd.Close()
-		p := &fakeServer{t, serverEnd, wire.NewReader(serverEnd, 0)}
+		server := &fakeServer{t, serverEnd, wire.NewReader(serverEnd, 0)}
 		go func() {
 			_, _ = io.ReadFull(serverEnd, make([]byte, len(wire.ProtocolHeader)))
-			p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN"})
-			p.respond(&wire.ConnectionTune{FrameMax: math.MaxUint32})
-			p.respond(nil)
-			p.respond(&wire.ConnectionOpenOk{})
-			p.respond(&wire.ChannelOpenOk{})
+			server.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN"})
+			server.respond(&wire.ConnectionTune{FrameMax: math.MaxUint32})
+			server.respond(nil)
+			server.respond(&wire.ConnectionOpenOk{})
+			server.respond(&wire.ChannelOpenOk{})
 		}()
 		c, err := Open(t.Context(), clientEnd, Config{Memory: memory})
 		if err != nil {
@@ -87,15 +87,15 @@ func withConnMemory(t *testing.T, memory Memory, test func(*testing.T, *fakeServ
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		test(t, p, c, ch)
+		test(t, server, c, ch)
 	})
 }
 
 func TestDeliveryPreservesPropertyBytes(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
+	withConn(t, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
 		properties := []byte{0x88, 0, 0, 0} // an empty content type and priority 0, both explicitly present
 		body := bytes.Repeat([]byte("b"), 3*wire.FrameMaxDefault)
-		_ = p.deliver(7, properties, body)
+		_ = server.deliver(7, properties, body)
 		<-ch.Deliveries.Ready()
 		got := ch.Deliveries.Take(10)
 		if want := append(mq.NewContent("x", "k", properties, 0), body...); len(got) != 1 || got[0].Tag != 7 || !bytes.Equal(got[0].Content, want) {
@@ -106,11 +106,11 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 
 // deliverInBackground delivers the given number of 1 MiB messages in the background and then calls onDone. It returns a
 // counter of the messages sent.
-func (p *fakeServer) deliverInBackground(messages int, onDone func()) *atomic.Int64 {
+func (server *fakeServer) deliverInBackground(messages int, onDone func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
 		for tag := range messages {
-			if p.deliver(uint64(tag+1), nil, make([]byte, 1<<20)) != nil {
+			if server.deliver(uint64(tag+1), nil, make([]byte, 1<<20)) != nil {
 				return
 			}
 			sent.Add(1)
@@ -122,8 +122,8 @@ func (p *fakeServer) deliverInBackground(messages int, onDone func()) *atomic.In
 }
 
 func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		sent := p.deliverInBackground(24, func() {})
+	withConn(t, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
+		sent := server.deliverInBackground(24, func() {})
 		if n := sent.Load(); n != windowMax>>20 {
 			t.Fatalf("the client read %d MiB", n)
 		}
@@ -138,8 +138,8 @@ func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
 }
 
 func TestResponseNotBlockedByUntakenDeliveries(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		p.deliverInBackground(24, func() { p.respond(&wire.TxCommitOk{}) })
+	withConn(t, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
+		server.deliverInBackground(24, func() { server.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err != nil {
 			t.Error(err)
 		}
@@ -162,13 +162,13 @@ func TestPublishBlocksWhenServerDoesNotRead(t *testing.T) {
 
 func TestUnsentRepliesAreBounded(t *testing.T) {
 	for _, request := range []wire.Method{&wire.ChannelFlow{}, &wire.ChannelClose{}} {
-		withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
+		withConn(t, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
 			ch.Ack(1, false) // blocks the writer
 			synctest.Wait()
 			if _, closing := request.(*wire.ChannelClose); closing {
-				p.send(1, &wire.BasicCancel{})
+				server.send(1, &wire.BasicCancel{})
 			}
-			_, _ = p.nc.Write(bytes.Repeat(wire.AppendMethod(nil, 1, request), 10_000))
+			_, _ = server.nc.Write(bytes.Repeat(wire.AppendMethod(nil, 1, request), 10_000))
 			synctest.Wait()
 			if n := c.out.meter.Bytes(); n > 1<<10 {
 				t.Errorf("%T: %d bytes of replies are buffered", request, n)
@@ -178,8 +178,8 @@ func TestUnsentRepliesAreBounded(t *testing.T) {
 }
 
 func TestOversizedFrameRejected(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, _ *Channel) {
-		_, _ = p.nc.Write([]byte{wire.FrameBody, 0, 1, 0x10, 0, 0, 0}) // 256 MiB
+	withConn(t, func(t *testing.T, server *fakeServer, c *Conn, _ *Channel) {
+		_, _ = server.nc.Write([]byte{wire.FrameBody, 0, 1, 0x10, 0, 0, 0}) // 256 MiB
 		synctest.Wait()
 		if c.Err() == nil {
 			t.Error("connection is still open after an oversized frame header")
@@ -188,9 +188,9 @@ func TestOversizedFrameRejected(t *testing.T) {
 }
 
 func TestReadAheadIsBounded(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
+	withConn(t, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
 		c.flow.meter.Add(overrunBytesMax - 1<<20) // simulate earlier deliveries
-		p.deliverInBackground(4, func() { p.respond(&wire.TxCommitOk{}) })
+		server.deliverInBackground(4, func() { server.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
 			t.Errorf("got %v", err)
 		}
@@ -208,8 +208,8 @@ func TestMissedHeartbeatsCloseConnection(t *testing.T) {
 }
 
 func TestChannelErrorKeepsConnectionOpen(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
-		go p.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - no queue 'q'"})
+	withConn(t, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
+		go server.respond(&wire.ChannelClose{ReplyCode: mq.NotFound, ReplyText: "NOT_FOUND - no queue 'q'"})
 		_, err := ch.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
 		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Error() != "NOT_FOUND - no queue 'q'" || c.Err() != nil {
 			t.Errorf("err = %v, connection error = %v", err, c.Err())
@@ -218,11 +218,11 @@ func TestChannelErrorKeepsConnectionOpen(t *testing.T) {
 }
 
 func TestAbandonedRequestClosesChannel(t *testing.T) {
-	withConn(t, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
+	withConn(t, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		_ = ch.Commit(ctx)
-		p.respond(&wire.TxCommitOk{})
+		server.respond(&wire.TxCommitOk{})
 		if err := ch.Commit(t.Context()); err == nil {
 			t.Error("second Commit succeeded with the late response to the first")
 		}

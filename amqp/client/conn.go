@@ -33,7 +33,7 @@ type Conn struct {
 	flow             *flowControl
 	lastRunNumber    atomic.Uint64 // the run number that the last call of Deduplicate sent
 	blockedReason    atomic.Pointer[string]
-	life             lifetime
+	lifetime         lifetime
 
 	mu          sync.Mutex // guards channels and lastChannel
 	channels    map[uint16]*Channel
@@ -53,22 +53,22 @@ func newLifetime(parent context.Context) lifetime {
 
 // Open performs the handshake on nc, which it then owns. ctx limits only the handshake.
 func Open(ctx context.Context, nc net.Conn, config Config) (*Conn, error) {
-	c := &Conn{nc: nc, channels: map[uint16]*Channel{}, life: newLifetime(context.Background())}
-	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlowControl(config.Memory, c.life.end)
-	context.AfterFunc(c.life.ctx, func() { nc.Close() })
-	stop := context.AfterFunc(ctx, func() { c.life.end(context.Cause(ctx)) })
+	c := &Conn{nc: nc, channels: map[uint16]*Channel{}, lifetime: newLifetime(context.Background())}
+	c.in, c.out, c.flow = wire.NewReader(timedReader{c}, 0), newWriter(config.Memory.Account), newFlowControl(config.Memory, c.lifetime.end)
+	context.AfterFunc(c.lifetime.ctx, func() { nc.Close() })
+	stop := context.AfterFunc(ctx, func() { c.lifetime.end(context.Cause(ctx)) })
 	err := c.handshake(config)
 	if !stop() {
 		err = fmt.Errorf("the AMQP handshake did not finish: %w", context.Cause(ctx))
 	}
 	if err != nil {
-		c.life.end(err)
+		c.lifetime.end(err)
 		return nil, err
 	}
 	c.hasLinkExtension, c.acceptsEvidence = hasCapability(c.serverProperties, wire.LinkCapability), hasCapability(c.serverProperties, wire.EvidenceCapability)
 	c.lastRunNumber.Store(initialRunNumber(config.Serial))
-	go func() { c.life.end(c.readLoop()) }()
-	go func() { c.life.end(c.out.run(c.life.ctx, nc, c.heartbeat/2, c.frameMax)) }()
+	go func() { c.lifetime.end(c.readLoop()) }()
+	go func() { c.lifetime.end(c.out.run(c.lifetime.ctx, nc, c.heartbeat/2, c.frameMax)) }()
 	return c, nil
 }
 
@@ -90,10 +90,10 @@ func (c *Conn) Blocked() string {
 }
 
 // Done is closed when the connection has ended.
-func (c *Conn) Done() <-chan struct{} { return c.life.ctx.Done() }
+func (c *Conn) Done() <-chan struct{} { return c.lifetime.ctx.Done() }
 
 // Err returns why the connection has ended, or nil. An *mq.Error comes from the server.
-func (c *Conn) Err() error { return context.Cause(c.life.ctx) }
+func (c *Conn) Err() error { return context.Cause(c.lifetime.ctx) }
 
 // Close sends the frames that are still buffered, and closes the connection. It waits at most
 // closeTimeout for the server. It releases all leases, so it must also be called after a failure.
@@ -105,7 +105,7 @@ func (c *Conn) Close() {
 	select {
 	case <-c.Done():
 	case <-timeout.C:
-		c.life.end(ErrClosed)
+		c.lifetime.end(ErrClosed)
 	}
 }
 

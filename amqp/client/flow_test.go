@@ -17,13 +17,13 @@ import (
 )
 
 func newMemory(t *testing.T, limit int64) Memory {
-	memory, _ := newWatchedMemory(t, limit)
+	memory, _ := newMemoryWithSpoolCheck(t, limit)
 	return memory
 }
 
-// newWatchedMemory is like newMemory, and also returns a function that reports whether the spool holds a
+// newMemoryWithSpoolCheck is like newMemory, and also returns a function that reports whether the spool holds a
 // body.
-func newWatchedMemory(t *testing.T, limit int64) (_ Memory, isSpooling func() bool) {
+func newMemoryWithSpoolCheck(t *testing.T, limit int64) (_ Memory, isSpooling func() bool) {
 	path := filepath.Join(t.TempDir(), "spool")
 	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(path)}, func() bool {
 		_, err := os.Stat(path)
@@ -38,9 +38,9 @@ func randomBytes(n int) []byte {
 }
 
 // readBody returns the body of the next publish, or the error that interrupted it.
-func (p *fakeServer) readBody() (body []byte, _ error) {
+func (server *fakeServer) readBody() (body []byte, _ error) {
 	for size := uint64(math.MaxUint64); uint64(len(body)) < size; {
-		switch f, err := p.in.Next(); {
+		switch f, err := server.in.Next(); {
 		case err != nil:
 			return nil, err
 		case f.Type == wire.FrameHeader:
@@ -54,13 +54,13 @@ func (p *fakeServer) readBody() (body []byte, _ error) {
 
 func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 	for _, usedByOthers := range []int64{0, 8 << 20} {
-		memory, isSpooling := newWatchedMemory(t, 8<<20)
+		memory, isSpooling := newMemoryWithSpoolCheck(t, 8<<20)
 		memory.Account.Add(usedByOthers)
-		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
+		withConnMemory(t, memory, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
 			var bodies [][]byte
 			for _, size := range []int{0, 1, smallBodyBytes, smallBodyBytes + 1, blockBytes, 7, transferBytesMax + 1, 3<<20 + 5} {
 				bodies = append(bodies, randomBytes(size))
-				_ = p.deliver(1, nil, bodies[len(bodies)-1])
+				_ = server.deliver(1, nil, bodies[len(bodies)-1])
 			}
 			synctest.Wait()
 			if used := memory.Account.Used(); used > memory.Account.Limit()+windowMin {
@@ -73,7 +73,7 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 				}
 			}()
 			for i, want := range bodies {
-				if got, err := p.readBody(); err != nil || !bytes.Equal(got, want) {
+				if got, err := server.readBody(); err != nil || !bytes.Equal(got, want) {
 					t.Errorf("body of %d bytes was published as %d bytes, err = %v", len(want), len(got), err)
 				}
 				if loaded, err := deliveries[i].Load(); err != nil || !bytes.Equal(loaded.Body(), want) {
@@ -93,16 +93,16 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 
 func TestConnectionUsesHalfOfAccount(t *testing.T) {
 	memory := newMemory(t, 8<<20)
-	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, _ *Conn, _ *Channel) {
-		if sent := p.deliverInBackground(8, func() {}); sent.Load() != 4 {
+	withConnMemory(t, memory, func(t *testing.T, server *fakeServer, _ *Conn, _ *Channel) {
+		if sent := server.deliverInBackground(8, func() {}); sent.Load() != 4 {
 			t.Errorf("the client read %d MiB, want 4", sent.Load())
 		}
 	})
 }
 
 func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
-	withConnMemory(t, newMemory(t, 1<<20), func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		sent := p.deliverInBackground(4, func() { p.respond(&wire.TxCommitOk{}) })
+	withConnMemory(t, newMemory(t, 1<<20), func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
+		sent := server.deliverInBackground(4, func() { server.respond(&wire.TxCommitOk{}) })
 		result := make(chan error)
 		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
 		synctest.Wait()
@@ -123,10 +123,10 @@ func TestCloseReleasesMemoryAndSpool(t *testing.T) {
 		"connection": func(_ *testing.T, c *Conn, _ *Channel) { c.Close() },
 		"channel":    func(t *testing.T, _ *Conn, ch *Channel) { _ = ch.Close(t.Context()) },
 	} {
-		memory, isSpooling := newWatchedMemory(t, 3<<20)
-		withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
+		memory, isSpooling := newMemoryWithSpoolCheck(t, 3<<20)
+		withConnMemory(t, memory, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
 			stop := c.ReadAhead()
-			p.deliverInBackground(8, func() { p.respond(&wire.ChannelCloseOk{}) })
+			server.deliverInBackground(8, func() { server.respond(&wire.ChannelCloseOk{}) })
 			stop()
 			if memory.Account.Used() > 3<<20 || !isSpooling() {
 				t.Fatalf("reading ahead took %d bytes; spooled: %t", memory.Account.Used(), isSpooling())
@@ -141,16 +141,16 @@ func TestCloseReleasesMemoryAndSpool(t *testing.T) {
 }
 
 func TestPublishOfReleasedBodyFails(t *testing.T) {
-	withConnMemory(t, newMemory(t, 1), func(t *testing.T, p *fakeServer, _ *Conn, ch *Channel) {
-		_ = p.deliver(1, nil, randomBytes(blockBytes))
-		_ = p.deliver(2, nil, randomBytes(blockBytes)) // keeps the file open
+	withConnMemory(t, newMemory(t, 1), func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
+		_ = server.deliver(1, nil, randomBytes(blockBytes))
+		_ = server.deliver(2, nil, randomBytes(blockBytes)) // keeps the file open
 		synctest.Wait()
 		d := ch.Deliveries.Take(1)[0]
-		stale := Publishing{Content: d.Content, Spooled: d.Lease.Spooled()}
+		releasedMessage := Publishing{Content: d.Content, Spooled: d.Lease.Spooled()}
 		d.Lease.Release()
-		_ = p.deliver(3, nil, randomBytes(blockBytes))
-		_, _ = ch.Publish(t.Context(), stale)
-		if _, err := p.readBody(); err == nil || !errors.Is(ch.Err(), errReleased) {
+		_ = server.deliver(3, nil, randomBytes(blockBytes))
+		_, _ = ch.Publish(t.Context(), releasedMessage)
+		if _, err := server.readBody(); err == nil || !errors.Is(ch.Err(), errReleased) {
 			t.Errorf("server error = %v, channel error = %v, want errReleased", err, ch.Err())
 		}
 	})
@@ -158,8 +158,8 @@ func TestPublishOfReleasedBodyFails(t *testing.T) {
 
 func TestSpoolFailureClosesConnection(t *testing.T) {
 	memory := Memory{Account: budget.NewAccount(1), Spool: NewSpool(filepath.Join(t.TempDir(), "missing", "spool"))}
-	withConnMemory(t, memory, func(t *testing.T, p *fakeServer, c *Conn, ch *Channel) {
-		p.deliverInBackground(1, func() {})
+	withConnMemory(t, memory, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
+		server.deliverInBackground(1, func() {})
 		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "cannot be kept on disk") || ch.Deliveries.Len() > 0 {
 			t.Errorf("got %v and %d deliveries", err, ch.Deliveries.Len())
 		}

@@ -169,7 +169,7 @@ func (ch *Channel) receiveHeader(payload []byte) error {
 	}
 	in.inBody, in.remainingBytes = true, size
 	isWanted := func() bool { return !in.isReturn && !ch.discardContent.Load() }
-	lease, err := ch.conn.flow.acquireLease(ch.conn.life.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), isWanted)
+	lease, err := ch.conn.flow.acquireLease(ch.conn.lifetime.ctx, mq.HeadBytes(in.exchange, in.key, properties), int(size), isWanted)
 	if lease != (Lease{}) {
 		in.delivery.Lease, in.delivery.Content = lease, mq.NewContent(in.exchange, in.key, properties, int(size)-lease.spooled.Len())
 	}
@@ -204,7 +204,7 @@ func (ch *Channel) receiveMethod(m wire.Method) {
 		ch.conn.removeChannel(ch.number)
 	case *wire.ChannelCloseOk:
 		ch.conn.removeChannel(ch.number)
-		signal(ch.closeOk)
+		signal(ch.closeOkReceived)
 	default:
 		ch.deliverResponse(m)
 	}
@@ -218,7 +218,7 @@ func (ch *Channel) beginDelivery(tag uint64, redelivered bool, exchange, key []b
 
 func (ch *Channel) deliverResponse(m wire.Method) {
 	select {
-	case ch.response <- m:
+	case ch.responses <- m:
 	default: // no request is waiting
 	}
 }

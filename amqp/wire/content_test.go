@@ -115,7 +115,7 @@ func TestHotPathDoesNotAllocate(t *testing.T) {
 	}
 }
 
-func BenchmarkPublishIn(b *testing.B) {
+func BenchmarkDecodePublish(b *testing.B) {
 	publish, header, body := publishFrames()
 	in := append(append(bytes.Clone(publish), header...), body...)
 	stream := bytes.NewReader(nil)
@@ -146,7 +146,7 @@ func BenchmarkPublishIn(b *testing.B) {
 	}
 }
 
-func BenchmarkDeliverOut(b *testing.B) {
+func BenchmarkEncodeDelivery(b *testing.B) {
 	_, header, body := publishFrames()
 	_, _, properties, err := ParseHeader(payload(header))
 	if err != nil {
@@ -163,7 +163,7 @@ func BenchmarkDeliverOut(b *testing.B) {
 	b.SetBytes(int64(len(dst)))
 }
 
-func BenchmarkAckInOut(b *testing.B) {
+func BenchmarkDecodeAndEncodeAck(b *testing.B) {
 	ack := payload(AppendAck(nil, 1, 9, true))
 	dst := make([]byte, 0, 64)
 	var m BasicAck

@@ -15,14 +15,14 @@ const malformedUTF8 = "Malformed UTF-8 in shortstr"
 // decoder reads a method's arguments from a slice. The first error is recorded in fault, and all later reads
 // return zero values.
 type decoder struct {
-	b     []byte
-	fault string
+	b       []byte
+	errText string
 }
 
 // fail records the first fault and discards the remaining input.
-func (d *decoder) fail(fault string) {
-	if d.fault == "" {
-		d.fault = fault
+func (d *decoder) fail(reason string) {
+	if d.errText == "" {
+		d.errText = reason
 	}
 	d.b = nil
 }
@@ -117,11 +117,11 @@ func (d *decoder) finish(name string) error {
 	if len(d.b) > 0 {
 		d.fail("trailing octets")
 	}
-	switch d.fault {
+	switch d.errText {
 	case "":
 		return nil
 	case malformedUTF8:
-		return mq.Errorf(mq.FrameError, "%s", d.fault)
+		return mq.Errorf(mq.FrameError, "%s", d.errText)
 	}
-	return mq.Errorf(mq.SyntaxError, "cannot decode '%s': %s", name, d.fault)
+	return mq.Errorf(mq.SyntaxError, "cannot decode '%s': %s", name, d.errText)
 }
