@@ -67,7 +67,7 @@ func TestDeleteOkPrecedesConsumerCancel(t *testing.T) {
 	c.Send(1, &wire.QueueDelete{Queue: "q"})
 	amqptest.Expect[wire.QueueDeleteOk](c)
 	if got := amqptest.Expect[wire.BasicCancel](c); got.ConsumerTag != "t" || !got.NoWait {
-		t.Errorf("got %+v", got)
+		t.Errorf("basic.cancel = %+v, want tag t with no-wait", got)
 	}
 	c.Declare(1, "q")
 	consume(c, wire.BasicConsume{ConsumerTag: "t"}) // the tag is free again

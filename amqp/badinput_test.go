@@ -85,13 +85,13 @@ func TestMalformedInput(t *testing.T) {
 				t.Errorf("memory grew by %d bytes", growth)
 			}
 			if !strings.Contains(closed.ReplyText, tt.text) || closed.ClassID != tt.class || closed.MethodID != tt.method {
-				t.Errorf("got %+v", closed)
+				t.Errorf("close = %+v, want the case's text, class and method", closed)
 			}
 			other.ExpectNothing(1)
 		})
 	}
 	if n := s.Stats().Crashes; n != 0 {
-		t.Errorf("%d panics", n)
+		t.Errorf("panics = %d, want 0", n)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestDeclaredBodySizeIsNotPreallocated(t *testing.T) {
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
 	if growth := int64(heapBytes()) - int64(before); growth > 160<<20 {
-		t.Errorf("100 GiB announced: memory grew by %d MiB", growth>>20)
+		t.Errorf("memory grew by %d MiB for 100 GiB of declared bodies, want at most 160 MiB", growth>>20)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestTooManyChannelsClosesConnection(t *testing.T) {
 	}
 	closed := c.ExpectClose(0, mq.NotAllowed)
 	if want := "NOT_ALLOWED - number of channels opened (2047) has reached the negotiated channel_max (2047)"; closed.ReplyText != want || closed.ClassID != 0 {
-		t.Errorf("got %q", closed.ReplyText)
+		t.Errorf("reply text = %q, want the channel_max error without a class id", closed.ReplyText)
 	}
 	c.Conn.Close()
 	<-sent
@@ -147,7 +147,7 @@ func TestClosingChannelIgnoresFramesUntilCloseOk(t *testing.T) {
 	c.Send(1, &wire.QueueDeclare{Queue: "missing", Passive: true})
 	closed := c.ExpectClose(1, mq.NotFound)
 	if closed.ReplyText != "NOT_FOUND - no queue 'missing' in vhost '/'" || closed.ClassID != 50 || closed.MethodID != 10 {
-		t.Errorf("got %+v", closed)
+		t.Errorf("close = %+v, want NOT_FOUND for queue.declare", closed)
 	}
 	c.Publish(1, wire.BasicPublish{Exchange: []byte("missing")}, format.Properties{}, "late")
 	c.Send(1, &wire.QueueDeclare{Queue: "late"})
@@ -244,7 +244,7 @@ func TestChannelErrors(t *testing.T) {
 				channel = 0
 			}
 			if closed := c.ExpectClose(channel, tt.code); !strings.Contains(closed.ReplyText, tt.text) {
-				t.Errorf("got %q", closed.ReplyText)
+				t.Errorf("reply text = %q, want it to contain %q", closed.ReplyText, tt.text)
 			}
 			if !tt.closesConnection {
 				c.ExpectNothing(2)

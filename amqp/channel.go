@@ -139,7 +139,6 @@ func (s *slot) openChannel() error {
 	return nil
 }
 
-// handleChannelClose handles the client's channel.close.
 func (s *slot) handleChannelClose() {
 	ch := s.ch
 	s.flushBeforeClose()
@@ -173,7 +172,6 @@ func (s *slot) releaseChannel(ch *channel, code mq.Code, onReleased func()) {
 	_ = release(c.Context())
 }
 
-// reply sends a method on the channel.
 func (s *slot) reply(m wire.Method) { s.conn.out.reply(s.ch, m) }
 
 // changeTopology executes a topology change and, if it succeeds, calls onSuccess with the reply.

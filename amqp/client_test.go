@@ -61,7 +61,7 @@ func TestGoClientPublishConsumeGet(t *testing.T) {
 	}
 	for _, d := range confirms {
 		if ok := must[bool](t)(d.WaitContext(t.Context())); !ok {
-			t.Fatalf("%d is not confirmed", d.DeliveryTag)
+			t.Fatalf("publish %d was not confirmed", d.DeliveryTag)
 		}
 	}
 	if err := ch.Qos(100, 0, false); err != nil {
@@ -71,7 +71,7 @@ func TestGoClientPublishConsumeGet(t *testing.T) {
 	for n := range messages - 1 {
 		d := <-deliveries
 		if string(d.Body) != fmt.Sprint(n) || d.Headers["n"] != int32(n) || d.Redelivered {
-			t.Fatalf("got %q %v at %d", d.Body, d.Headers, n)
+			t.Fatalf("body = %q, headers = %v, want a first delivery of message %d", d.Body, d.Headers, n)
 		}
 		if n%10 == 9 {
 			if err := d.Ack(true); err != nil {
@@ -87,10 +87,10 @@ func TestGoClientPublishConsumeGet(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d, ok, err := ch.Get(q.Name, true); err != nil || !ok || !d.Redelivered || string(d.Body) != fmt.Sprint(messages-1) {
-		t.Fatalf("got %q %v %v", d.Body, ok, err)
+		t.Fatalf("Get = %q, %v, %v; want the last message, redelivered", d.Body, ok, err)
 	}
 	if _, ok, err := ch.Get(q.Name, true); ok || err != nil {
-		t.Fatalf("got %v %v", ok, err)
+		t.Fatalf("Get = %v, %v; want an empty queue", ok, err)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestGoClientTransactions(t *testing.T) {
 	}
 	d, ok, err := ch.Get(q.Name, true)
 	if err != nil || !ok || string(d.Body) != "yes" || d.MessageCount != 0 {
-		t.Fatalf("got %q %v %v", d.Body, ok, err)
+		t.Fatalf("Get = %q, %v, %v; want only the committed message", d.Body, ok, err)
 	}
 }
 
@@ -124,22 +124,21 @@ func TestGoClientErrorsAndReturns(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := <-returns; r.ReplyCode != 312 || string(r.Body) != "x" {
-		t.Errorf("got %+v", r)
+		t.Errorf("return = %+v, want code 312 with the body", r)
 	}
 	_, err := ch.QueueDeclarePassive("nowhere", false, false, false, false, nil)
 	if e, ok := err.(*amqp091.Error); !ok || e.Code != 404 {
-		t.Errorf("got %v", err)
+		t.Errorf("passive declare error = %v, want code 404", err)
 	}
 	closed := c.NotifyClose(make(chan *amqp091.Error, 1))
 	ch = openChannel(t, c)
 	_ = ch.Qos(1, 1, false) // prefetch_size
 	if e := <-closed; e == nil || e.Code != 540 {
-		t.Errorf("got %v", e)
+		t.Errorf("close error = %v, want code 540", e)
 	}
 }
 
-// Mixes asynchronous and inline methods on many channels and connections. With -race it checks slot
-// ownership.
+// The test mixes asynchronous and inline methods, so that the race detector checks the ownership of slots.
 func TestConcurrentChannels(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{})
@@ -189,7 +188,7 @@ func publishAndConsume(ctx context.Context, c *amqp091.Connection, queue string)
 			select {
 			case d := <-deliveries:
 				if string(d.Body) != fmt.Sprint(n) {
-					return fmt.Errorf("%s: got %q at %d", queue, d.Body, n)
+					return fmt.Errorf("%s: body = %q, want %d", queue, d.Body, n)
 				}
 				if err := d.Ack(false); err != nil {
 					return err
@@ -200,7 +199,7 @@ func publishAndConsume(ctx context.Context, c *amqp091.Connection, queue string)
 		}
 		for _, d := range confirms {
 			if ok, err := d.WaitContext(ctx); !ok || err != nil {
-				return fmt.Errorf("%s: confirm %v %v", queue, ok, err)
+				return fmt.Errorf("%s: confirmed = %v, err = %v", queue, ok, err)
 			}
 		}
 		if err := ch.Close(); err != nil {

@@ -34,7 +34,7 @@ func TestServerLingersAfterCloseOk(t *testing.T) {
 	})
 }
 
-// Reading the queued output may take longer than CloseTimeout.
+// Close-ok must arrive even if reading the queued output takes longer than CloseTimeout.
 func TestSlowReaderReceivesCloseOk(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{CloseTimeout: time.Second}}).Open(1)

@@ -13,9 +13,9 @@ import (
 type Config struct {
 	// ClusterName returns the name for the server properties; nil for none.
 	ClusterName func() string
-	// Lineage identifies the cluster and its history. A non-empty value enables the protocol extension for
-	// links. It must differ between any two clusters, and must change whenever the cluster may reuse queue
-	// ids or message sequence numbers.
+	// Lineage is a string that identifies the cluster and its history. A non-empty value enables the protocol
+	// extension for links. It must differ between any two clusters, and must change whenever the cluster may
+	// reuse queue ids or message sequence numbers.
 	Lineage string
 
 	FrameMax      uint32        // maximum frame size in bytes; default 131072, minimum 8192

@@ -36,7 +36,7 @@ type confirmTracker struct {
 	window  []confirmState
 	head    int
 	baseTag uint64
-	// outOfOrderTrackers holds the tags whose outcome arrived while an older tag was pending.
+	// outOfOrderTags holds the tags whose outcome arrived while an older tag was pending.
 	outOfOrderTags []uint64
 	writeScheduled bool // an itemConfirms is in the write queue
 	closed         bool // the channel has closed, so no more confirms are sent

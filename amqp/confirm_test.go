@@ -35,22 +35,22 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	for n := range 5 {
 		publish(c, "q", fmt.Sprint(n))
 	}
-	testwait.For(t, "five publishes", func() bool { return b.HeldConfirmCount() == 5 })
+	testwait.For(t, "five publishes to reach the broker", func() bool { return b.HeldConfirmCount() == 5 })
 	b.Decide(3, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 3}) {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a single ack of tag 3", m)
 	}
 	b.Decide(1, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 1}) {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a single ack of tag 1", m)
 	}
 	b.Decide(5, mq.Rejected)
 	if m := amqptest.Expect[wire.BasicNack](c); m.DeliveryTag != 5 || m.Multiple {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a single nack of tag 5", m)
 	}
 	b.Decide(4, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 4}) {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a single ack of tag 4", m)
 	}
 	b.Decide(2, mq.Confirmed)
 	if m := amqptest.Expect[wire.BasicAck](c); *m != (wire.BasicAck{DeliveryTag: 2}) {
@@ -59,8 +59,7 @@ func TestConfirmsAreCoalescedInTagOrder(t *testing.T) {
 	c.ExpectNothing(2)
 }
 
-// As in RabbitMQ, basic.return precedes the ack of the returned message (§1.8.3.9 and the confirms
-// extension).
+// See §1.8.3.9 and RabbitMQ's confirms extension.
 func TestReturnPrecedesAck(t *testing.T) {
 	b := frontendtest.New()
 	c := newConfirmClient(t, b)
@@ -68,19 +67,17 @@ func TestReturnPrecedesAck(t *testing.T) {
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("nowhere"), Mandatory: true}, props, "body")
 	m, got := amqptest.ExpectContent[wire.BasicReturn](c)
 	if m.ReplyCode != mq.NoRoute || m.ReplyText != "NO_ROUTE" || string(m.RoutingKey) != "nowhere" || got.Body != "body" || got.Properties.MessageID != "m1" {
-		t.Errorf("got %+v %+v", m, got)
+		t.Errorf("return = %+v, content = %+v; want NO_ROUTE with the published message", m, got)
 	}
 	if ack := amqptest.Expect[wire.BasicAck](c); ack.DeliveryTag != 1 {
-		t.Errorf("got %+v", ack)
+		t.Errorf("got %+v, want an ack of tag 1", ack)
 	}
-	publish(c, "nowhere", "") // not mandatory: acked
+	publish(c, "nowhere", "") // a message without the mandatory flag is only acked
 	if ack := amqptest.Expect[wire.BasicAck](c); ack.DeliveryTag != 2 {
-		t.Errorf("got %+v", ack)
+		t.Errorf("got %+v, want an ack of tag 2", ack)
 	}
 }
 
-// A publish to a missing exchange closes the channel, and nothing is confirmed
-// after that.
 func TestNoConfirmsAfterChannelClose(t *testing.T) {
 	b := frontendtest.New()
 	b.HoldConfirms()
@@ -97,14 +94,13 @@ func TestRefusedPublishIsNacked(t *testing.T) {
 	b.HoldConfirms()
 	c := newConfirmClient(t, b)
 	publish(c, "q", "a")
-	testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() == 1 })
+	testwait.For(t, "the publish to reach the broker", func() bool { return b.HeldConfirmCount() == 1 })
 	b.Decide(1, mq.Refused)
 	if m := amqptest.Expect[wire.BasicNack](c); m.DeliveryTag != 1 || m.Multiple {
-		t.Errorf("got %+v", m)
+		t.Errorf("got %+v, want a single nack of tag 1", m)
 	}
 }
 
-// An internal error is reported as 541 without details, and closes only the channel.
 func TestInternalErrorHidesDetails(t *testing.T) {
 	b := frontendtest.New()
 	b.BeforeCall = func(context.Context, string) error { return fmt.Errorf("secret detail") }
@@ -112,7 +108,7 @@ func TestInternalErrorHidesDetails(t *testing.T) {
 	c.Send(1, &wire.QueueDeclare{Queue: "q"})
 	closed := c.ExpectClose(1, mq.InternalError)
 	if closed.ReplyText != "INTERNAL_ERROR - operation queue.declare failed, see the broker's log" {
-		t.Errorf("got %q", closed.ReplyText)
+		t.Errorf("reply text = %q, want no details of the error", closed.ReplyText)
 	}
 	c.ExpectNothing(2)
 }

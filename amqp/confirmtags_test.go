@@ -98,7 +98,7 @@ func applyConfirms(t *testing.T, frames []byte, received []mq.Outcome) {
 		}
 		for k := oldest; multiple && k < tag; k++ { // amqp091-go applies the outcome to all of these
 			if received[k] != mq.Pending && received[k] != o {
-				t.Fatalf("multiple of %d covers %d, which was confirmed with another outcome", tag, k)
+				t.Fatalf("confirm of tag %d with multiple covers tag %d, which was confirmed with another outcome", tag, k)
 			}
 		}
 		for k := tag - 1; multiple && k > 0; k-- {

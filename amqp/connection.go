@@ -317,7 +317,7 @@ func (c *conn) queueFinalMethod() {
 		c.closedByClient = false
 		c.serverClose.CompareAndSwap(nil, &wire.ConnectionClose{ReplyCode: e.Code, ReplyText: e.Error()})
 	}
-	// Queued output gets the same timeout as awaitClientClose.
+	// The client gets as long to read the queued output as awaitClientClose gives it to close the socket.
 	if c.closedByClient {
 		c.SetWriteDeadline(time.Now().Add(c.config.LingerTimeout))
 		c.out.queueFinal(&wire.ConnectionCloseOk{})

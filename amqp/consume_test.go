@@ -26,13 +26,13 @@ func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	publish(c, "q", "early")
 	tag := consume(c, wire.BasicConsume{}) // an empty name refers to the last declared queue
 	if !strings.HasPrefix(tag, "amq.ctag-") {
-		t.Errorf("got tag %q", tag)
+		t.Errorf("consumer tag = %q, want the prefix amq.ctag-", tag)
 	}
 	d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 	if d.ConsumerTag != tag || d.DeliveryTag != 1 || d.Redelivered || got.Body != "early" {
-		t.Errorf("got %+v %q", d, got.Body)
+		t.Errorf("delivery = %+v, body = %q; want a first delivery with tag 1", d, got.Body)
 	}
-	testwait.For(t, "link credit", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "the link credit to be returned", func() bool { return b.Undrained() == 0 })
 }
 
 func TestMultiFrameBody(t *testing.T) {
@@ -42,11 +42,11 @@ func TestMultiFrameBody(t *testing.T) {
 	body := strings.Repeat("0123456789", 400_000)
 	publish(c, "q", body)
 	if _, got := amqptest.ExpectContent[wire.BasicDeliver](c); got.Body != body {
-		t.Errorf("got %d bytes", len(got.Body))
+		t.Errorf("delivered body of %d bytes differs from the published one", len(got.Body))
 	}
 }
 
-// §1.8.3.13: single, multiple and tag 0.
+// §1.8.3.13: an ack covers one delivery, all up to its tag (multiple), or all of them (multiple with tag 0).
 func TestAckSingleAndMultiple(t *testing.T) {
 	b := frontendtest.New()
 	c := amqptest.Pipe(t, b, amqptest.Config{}).Open(1)
@@ -61,13 +61,13 @@ func TestAckSingleAndMultiple(t *testing.T) {
 	c.Send(1, &wire.BasicAck{DeliveryTag: 4, Multiple: true})
 	c.ExpectNothing(1)
 	if got, want := fmt.Sprint(b.Settled()), fmt.Sprint([]mq.Verdict{mq.Ack, mq.Discard, mq.Ack, mq.Ack}); got != want {
-		t.Errorf("got %v want %v", got, want)
+		t.Errorf("verdicts = %v, want %v", got, want)
 	}
 	c.Send(1, &wire.BasicAck{Multiple: true})
 	c.Send(1, &wire.BasicAck{Multiple: true}) // nothing is outstanding, which is not an error in RabbitMQ either
 	c.ExpectNothing(1)
 	if got := b.Settled(); len(got) != 6 {
-		t.Errorf("got %v", got)
+		t.Errorf("verdicts = %v, want 6", got)
 	}
 	c.Send(1, &wire.BasicAck{DeliveryTag: 5}) // already acknowledged
 	c.ExpectClose(1, mq.PreconditionFailed)
@@ -97,7 +97,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 			b.Recall("q")
 			for tag := uint64(3); tag <= 4; tag++ {
 				if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != tag || !d.Redelivered {
-					t.Fatalf("got %+v", d)
+					t.Fatalf("delivery = %+v, want a redelivery with tag %d", d, tag)
 				}
 			}
 			c.Send(1, tt.send)
@@ -108,7 +108,7 @@ func TestSettlementOfRecalledDeliveryIgnored(t *testing.T) {
 			c.Send(1, &wire.BasicAck{DeliveryTag: 4, Multiple: true})
 			c.ExpectNothing(1)
 			if n := len(b.Settled()); n != 2 {
-				t.Errorf("%d settled in the end, want 2", n)
+				t.Errorf("settled = %d after acking the redeliveries, want 2", n)
 			}
 			c.Send(1, &wire.BasicAck{DeliveryTag: 5})
 			c.ExpectClose(1, mq.PreconditionFailed)
@@ -139,10 +139,10 @@ func TestRecallFreesChannelPrefetch(t *testing.T) {
 		c.Send(1, &wire.BasicAck{DeliveryTag: d.DeliveryTag})
 	}
 	c.ExpectNothing(1)
-	testwait.For(t, "the link credit of every delivery", func() bool { return b.Undrained() == 0 })
+	testwait.For(t, "the link credit of every delivery to be returned", func() bool { return b.Undrained() == 0 })
 }
 
-// §1.8.3.16: recover requeues all unacknowledged messages, which are then redelivered.
+// See §1.8.3.16.
 func TestRecoverRedelivers(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "q")
@@ -151,7 +151,7 @@ func TestRecoverRedelivers(t *testing.T) {
 	amqptest.Expect[wire.BasicDeliver](c)
 	c.Send(1, &wire.BasicRecoverAsync{Requeue: true})
 	if d := amqptest.Expect[wire.BasicDeliver](c); d.DeliveryTag != 2 || !d.Redelivered {
-		t.Errorf("got %+v", d)
+		t.Errorf("delivery = %+v, want a redelivery with tag 2", d)
 	}
 }
 
@@ -177,13 +177,13 @@ func TestGlobalQosLimitsTheChannel(t *testing.T) {
 	c.ExpectNothing(2)
 	c.Send(1, &wire.BasicQos{PrefetchCount: 3, Global: true}) // takes effect immediately
 	if _, got := c.Next(); got.Body != "3" {
-		t.Errorf("got %+v", got)
+		t.Errorf("got %+v, want the delivery of message 3", got)
 	}
 	amqptest.Expect[wire.BasicQosOk](c)
-	c.Send(1, &wire.BasicCancel{ConsumerTag: "q"}) // requeues the parked delivery
+	c.Send(1, &wire.BasicCancel{ConsumerTag: "q"}) // requeues the delivery that the limit held back
 	amqptest.Expect[wire.BasicCancelOk](c)
 	if n := b.Ready("q"); n != 1 {
-		t.Errorf("got %d ready", n)
+		t.Errorf("ready = %d, want 1", n)
 	}
 }
 
@@ -203,21 +203,21 @@ func TestChannelCloseRequeuesUnacked(t *testing.T) {
 	amqptest.Expect[wire.ChannelCloseOk](c)
 	amqptest.Expect[wire.ChannelOpenOk](c)
 	if n := b.Ready("q"); n != 2 {
-		t.Errorf("got %d ready", n)
+		t.Errorf("ready = %d, want 2", n)
 	}
 	c.Send(1, &wire.BasicGet{Queue: "q", NoAck: true})
 	m, got := amqptest.ExpectContent[wire.BasicGetOk](c)
 	if m.DeliveryTag != 1 || !m.Redelivered || m.MessageCount != 1 || got.Body != "1" {
-		t.Errorf("got %+v %q", m, got.Body)
+		t.Errorf("get-ok = %+v, body = %q; want message 1, redelivered", m, got.Body)
 	}
 	if st := s.Stats(); st.Consumers != 0 || st.Channels != 2 {
-		t.Errorf("got %+v", st)
+		t.Errorf("stats = %+v, want 0 consumers and 2 channels", st)
 	}
 	c.Close()
 	testwait.For(t, "the connection to close", func() bool { return s.Stats().Connections == 0 })
 }
 
-// RabbitMQ's consumer_cancel_notify.
+// This is RabbitMQ's consumer_cancel_notify extension.
 func TestQueueDeleteCancelsConsumers(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
@@ -226,7 +226,7 @@ func TestQueueDeleteCancelsConsumers(t *testing.T) {
 	other.Send(1, &wire.QueueDelete{Queue: "q"})
 	amqptest.Expect[wire.QueueDeleteOk](other)
 	if m := amqptest.Expect[wire.BasicCancel](c); m.ConsumerTag != "t" || !m.NoWait {
-		t.Errorf("got %+v", m)
+		t.Errorf("basic.cancel = %+v, want tag t with no-wait", m)
 	}
 	c.Send(1, &wire.BasicCancel{ConsumerTag: "t"}) // simultaneous with the server's cancel, and still acknowledged
 	amqptest.Expect[wire.BasicCancelOk](c)
@@ -237,7 +237,7 @@ func TestQueueNameHandling(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Send(1, &wire.QueueDeclare{Queue: "a\r\nb"})
 	if ok := amqptest.Expect[wire.QueueDeclareOk](c); ok.Queue != "ab" {
-		t.Errorf("got %q", ok.Queue)
+		t.Errorf("queue name = %q, want ab", ok.Queue)
 	}
 	c.Send(1, &wire.QueueDeclare{})
 	generated := amqptest.Expect[wire.QueueDeclareOk](c).Queue
@@ -250,7 +250,7 @@ func TestQueueNameHandling(t *testing.T) {
 	amqptest.Expect[wire.BasicGetEmpty](c)
 	c.Send(1, &wire.AccessRequest{})
 	if ok := amqptest.Expect[wire.AccessRequestOk](c); ok.Ticket != 1 {
-		t.Errorf("got %+v", ok)
+		t.Errorf("access.request-ok = %+v, want ticket 1", ok)
 	}
 }
 
@@ -265,7 +265,7 @@ func TestSessionEndsBeforeCloseOk(t *testing.T) {
 	other.ExpectClose(1, mq.ResourceLocked)
 	c.Close()
 	if n := b.Sessions(); n != 1 {
-		t.Errorf("got %d sessions", n)
+		t.Errorf("sessions = %d, want 1", n)
 	}
 }
 
@@ -283,7 +283,7 @@ func TestQosResizesLiveConsumers(t *testing.T) {
 	amqptest.Expect[wire.BasicDeliver](c)
 	c.ExpectNothing(1)
 	c.Send(1, &wire.BasicQos{PrefetchCount: 3})
-	for range 2 { // while the channel waits for the broker
+	for range 2 { // these arrive before qos-ok, while the channel waits for the broker
 		amqptest.Expect[wire.BasicDeliver](c)
 	}
 	amqptest.Expect[wire.BasicQosOk](c)

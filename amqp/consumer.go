@@ -22,7 +22,7 @@ type consumer struct {
 	supportsCancelNotify bool         // the client understands basic.cancel
 	lineageHash          *lineageHash // used to compute message identities for a link; nil unless the link requested them
 
-	credit credit // limits its unacknowledged deliveries
+	credit credit // limits the consumer's unacknowledged deliveries
 	// resizeLock is held while the consumer's credit is sent to the broker. It is a Go channel, because a
 	// goroutine that waits for a mutex keeps the simulated clock of tests from advancing.
 	resizeLock   chan struct{}
@@ -31,7 +31,7 @@ type consumer struct {
 
 	id              mq.ConsumerID
 	started         bool          // basic.consume-ok is queued
-	cancelling      bool          // the client is cancelling it, so no basic.cancel is sent
+	cancelling      bool          // the client is cancelling the consumer, so no basic.cancel is sent
 	ended           bool          // no more deliveries are sent
 	cancelledEarly  bool          // Cancelled was called before started was set
 	earlyDeliveries []mq.Delivery // deliveries that arrived before started was set

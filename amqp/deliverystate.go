@@ -17,9 +17,9 @@ type deliveryState struct {
 	// globalPrefetch is the channel-wide prefetch count (basic.qos global), or 0. See enforceLimit.
 	globalPrefetch int
 	limiterWake    chan struct{} // wakes enforceLimit; nil if it is not running
-	throttled      bool          // a consumer's credit is below the limit
-	// parkedDeliveries holds the deliveries that exceed the limit, oldest first. The consumers' credit bounds its
-	// length.
+	throttled      bool          // the credit of at least one consumer is below globalPrefetch
+	// parkedDeliveries holds the deliveries that are delayed because they would exceed globalPrefetch, oldest
+	// first. The consumers' credit bounds its length.
 	parkedDeliveries []parkedDelivery
 	lastUnparkTime   time.Time // when a parked delivery was last sent
 	// orphans are deliveries that arrived after their channel or consumer ended. They must be requeued.
@@ -222,7 +222,6 @@ func (o *writeQueue) dropUnsent(c *consumer, d *mq.Delivery) {
 	o.releaseMemory(d)
 }
 
-// takeOrphans removes and returns the channel's orphans.
 func (o *writeQueue) takeOrphans(ch *channel) []mq.Held {
 	o.Lock()
 	defer o.Unlock()
@@ -378,7 +377,6 @@ func (o *writeQueue) hasEnded(c *consumer) bool {
 	return c.ended
 }
 
-// endConsumer takes the lock and calls removeConsumer.
 func (o *writeQueue) endConsumer(c *consumer) {
 	o.Lock()
 	defer o.Unlock()

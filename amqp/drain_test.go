@@ -31,7 +31,7 @@ func TestDrainDuringHandshakeClosesAfterOpenOk(t *testing.T) {
 	c.Send(0, &wire.ConnectionOpen{VirtualHost: "/"})
 	amqptest.Expect[wire.ConnectionOpenOk](c)
 	if m := amqptest.Expect[wire.ConnectionClose](c); m.ReplyCode != mq.ConnectionForced {
-		t.Errorf("got %+v", m)
+		t.Errorf("close = %+v, want CONNECTION_FORCED", m)
 	}
 	if got := b.server.Dial(t).ReadAll(); len(got) > 0 {
 		t.Errorf("next client received %q, want nothing", got)

@@ -13,7 +13,7 @@ type encoder struct {
 	frameMax uint32
 	isLink   bool
 
-	outOfOrderTrackers []*confirmTracker // the confirm trackers that have unsent out-of-order outcomes
+	outOfOrderTrackers []*confirmTracker // the trackers that have unsent out-of-order confirms
 	encodeOutOfOrder   func()            // encodeOutOfOrderConfirms, allocated once
 }
 
@@ -96,14 +96,12 @@ func (w *encoder) encodeItem(it *item) (err error) {
 	return err
 }
 
-// encodeDeliver encodes a basic.deliver with its content.
 func (w *encoder) encodeDeliver(it *item) error {
 	it.consumer.ch.CountDelivery(it.consumer.noAck, it.redelivered)
 	w.Buf = wire.AppendDeliver(w.Buf, it.channel, it.consumer.tag, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey())
 	return w.encodeContent(it)
 }
 
-// encodeGetOk encodes a basic.get-ok with its message.
 func (w *encoder) encodeGetOk(it *item) error {
 	w.Buf = wire.AppendGetOk(w.Buf, it.channel, it.tag, it.redelivered, it.content.Exchange(), it.content.RoutingKey(), it.remainingMessages)
 	return w.encodeContent(it)

@@ -45,7 +45,6 @@ func (s *batchingSession) Flush() {
 	s.BrokerSession.Flush()
 }
 
-// The reader flushes earlier publishes and settlements before it blocks, whatever the reason.
 func TestReaderFlushesBeforeBlocking(t *testing.T) {
 	flow := wire.AppendMethod(nil, 1, &wire.ChannelFlow{Active: true})
 	ack := wire.AppendMethod(nil, 2, &wire.BasicAck{DeliveryTag: 1})

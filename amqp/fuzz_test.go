@@ -24,7 +24,7 @@ type fuzzer struct {
 
 	mu             sync.Mutex // guards all below, which the reader and the script share
 	channels       map[uint16]*fuzzedChannel
-	checksDisabled bool // the connection is closing, so responses are no longer checked
+	checksDisabled bool // set when the connection is closing, because responses are then unpredictable
 	violations     []string
 }
 
@@ -35,7 +35,7 @@ type fuzzedChannel struct {
 	confirmed       map[uint64]bool
 	confirmMode     bool
 	lastTag         uint64 // of the last delivery
-	checksDisabled  bool   // a close is in progress, so responses are unpredictable
+	checksDisabled  bool   // set while the channel may be closing
 }
 
 // nextByte returns the next byte of the script, or 0 at its end.
@@ -61,7 +61,6 @@ func (f *fuzzer) nextExchangeName() string {
 
 func (f *fuzzer) nextConsumerTag() string { return []string{"c", "d", ""}[f.nextByte()%3] }
 
-// nextMethod returns the next method of the script.
 func (f *fuzzer) nextMethod() wire.Method {
 	switch f.nextByte() % 32 {
 	case 0, 1, 2:
@@ -218,7 +217,7 @@ func (f *fuzzer) sendNextFrame() bool {
 	return f.write(out)
 }
 
-// stopChecking stops the checking of responses. The caller holds mu.
+// The caller holds mu.
 func (f *fuzzer) stopChecking() { f.checksDisabled = true }
 
 func (f *fuzzer) recordViolation(format string, args ...any) {
@@ -314,7 +313,7 @@ func (f *fuzzer) checkReply(number uint16, ch *fuzzedChannel, m wire.Method) {
 // checkDeliveryTag checks that delivery tags are consecutive.
 func (f *fuzzer) checkDeliveryTag(number uint16, ch *fuzzedChannel, tag uint64) {
 	if !f.checksDisabled && !ch.checksDisabled && tag != ch.lastTag+1 {
-		f.recordViolation("channel %d: delivery %d after %d", number, tag, ch.lastTag)
+		f.recordViolation("channel %d: delivery tag %d follows %d, want consecutive tags", number, tag, ch.lastTag)
 	}
 	ch.lastTag = tag
 }
@@ -337,7 +336,7 @@ func (f *fuzzer) checkConfirm(number uint16, ch *fuzzedChannel, tag uint64, mult
 		ch.confirmed[n] = true
 	}
 	if tag > ch.publishCount || newlyConfirmed == 0 {
-		f.recordViolation("channel %d: confirm of %d (multiple=%v), %d published", number, tag, multiple, ch.publishCount)
+		f.recordViolation("channel %d: duplicate or unknown confirm of tag %d (multiple=%v) after %d publishes", number, tag, multiple, ch.publishCount)
 	}
 }
 
@@ -363,7 +362,7 @@ func FuzzConnection(f *testing.F) {
 			t.Error(violation)
 		}
 		if n := s.Stats().Crashes; n != 0 {
-			t.Fatalf("%d panics", n)
+			t.Fatalf("panics = %d, want 0", n)
 		}
 		other := s.Dial(t).Open(1)
 		other.Send(1, &wire.QueueDelete{Queue: "q"})

@@ -20,14 +20,14 @@ import (
 	"warren/mq/format"
 )
 
-// §4.2.2, and the server properties of RabbitMQ that clients use to select features.
+// Clients select features by these properties, so they must match RabbitMQ's (see also §4.2.2).
 func TestConnectionStartProperties(t *testing.T) {
 	for _, header := range []string{wire.ProtocolHeader, "AMQP\x01\x01\x00\x09"} {
 		c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{Frontend: frontend.Config{Version: "1.2.3"}, AMQP: amqp.Config{ClusterName: func() string { return "burrow" }}})
 		c.Write([]byte(header))
 		start := amqptest.Expect[wire.ConnectionStart](c)
 		if start.Mechanisms != "PLAIN AMQPLAIN" || start.Locales != "en_US" || start.VersionMajor != 0 || start.VersionMinor != 9 {
-			t.Errorf("got %+v", start)
+			t.Errorf("connection.start = %+v, want version 0-9, PLAIN and AMQPLAIN, and en_US", start)
 		}
 		for key, want := range map[string]string{"product": "Warren", "version": mq.RabbitMQVersion, "warren_version": "1.2.3", "cluster_name": "burrow"} {
 			if got, _ := start.ServerProperties.String(key); got != want {
@@ -50,7 +50,7 @@ func TestUnsupportedProtocolHeader(t *testing.T) {
 		c := s.Dial(t)
 		_, _ = c.Conn.Write([]byte(sent)) // the server may close before it has read everything
 		if got := string(c.ReadAll()); got != wire.ProtocolHeader {
-			t.Errorf("%.10q: got %q", sent, got)
+			t.Errorf("%.10q: response = %q, want the protocol header", sent, got)
 		}
 	}
 }
@@ -75,12 +75,12 @@ func TestLoginFailureWithCapability(t *testing.T) {
 	c.Send(0, &wire.ConnectionStartOk{Mechanism: "PLAIN", Response: "\x00guest\x00wrong", ClientProperties: mq.Table{{Key: "capabilities", Value: caps}}})
 	closed := c.ExpectClose(0, mq.AccessRefused)
 	if want := "ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. For details see the broker logfile."; closed.ReplyText != want {
-		t.Errorf("got %q", closed.ReplyText)
+		t.Errorf("reply text = %q, want %q", closed.ReplyText, want)
 	}
 	c.Send(0, &wire.ConnectionCloseOk{})
 	c.ExpectEOF()
 	if n := s.Stats().AuthFailures; n != 1 {
-		t.Errorf("got %d failures", n)
+		t.Errorf("authentication failures = %d, want 1", n)
 	}
 	if event.Action != mq.ActionLogin || event.By.User != "guest" || event.Result != mq.EventRefused || event.Reason != "PLAIN login refused: user 'guest' - invalid credentials" {
 		t.Errorf("audit event = %+v", event)
@@ -112,7 +112,7 @@ func TestHandshakeErrors(t *testing.T) {
 			c.Send(0, &tuneOk)
 			closed := c.ExpectClose(0, mq.NotAllowed)
 			if !strings.HasPrefix(closed.ReplyText, "NOT_ALLOWED - negotiated ") {
-				t.Errorf("got %q", closed.ReplyText)
+				t.Errorf("reply text = %q, want a negotiation error", closed.ReplyText)
 			}
 		}
 	})
@@ -123,7 +123,7 @@ func TestHandshakeErrors(t *testing.T) {
 		c.Send(0, &wire.ConnectionOpen{VirtualHost: "nowhere"})
 		closed := c.ExpectClose(0, mq.NotAllowed)
 		if closed.ReplyText != "NOT_ALLOWED - vhost nowhere not found" || closed.ClassID != 10 || closed.MethodID != 40 {
-			t.Errorf("got %q", closed.ReplyText)
+			t.Errorf("reply text = %q, want a missing vhost error for connection.open", closed.ReplyText)
 		}
 	})
 	t.Run("an unexpected method is 504", func(t *testing.T) {
@@ -154,7 +154,7 @@ func TestHandshakeErrors(t *testing.T) {
 		c.ExpectEOF()
 		other.ExpectNothing(1)
 		if n := s.Stats().Crashes; n != 1 {
-			t.Errorf("got %d crashes", n)
+			t.Errorf("panics = %d, want 1", n)
 		}
 	})
 }
@@ -174,7 +174,6 @@ func TestUpdateSecretInternalUser(t *testing.T) {
 	}
 }
 
-// allowAllRights grants every permission.
 type allowAllRights struct{}
 
 func (allowAllRights) Enter(string) error            { return nil }
@@ -189,11 +188,11 @@ func TestUpdateSecretExternalBackend(t *testing.T) {
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "guest"})
 	amqptest.Expect[wire.ConnectionUpdateSecretOk](c)
 	if got := b.RenewalCount(); got != 1 {
-		t.Errorf("the session was renewed %d times", got)
+		t.Errorf("the session was renewed %d times, want 1", got)
 	}
 	c.Send(0, &wire.ConnectionUpdateSecret{NewSecret: "stale"})
 	if m := amqptest.Expect[wire.ConnectionClose](c); m.ReplyCode != mq.NotAllowed {
-		t.Errorf("a wrong secret: got %+v", m)
+		t.Errorf("close after a wrong secret = %+v, want NOT_ALLOWED", m)
 	}
 }
 
@@ -220,7 +219,7 @@ func TestHeartbeatSendAndTimeout(t *testing.T) {
 			t.Errorf("dropped after %v, want 2 s to 2.25 s", took)
 		}
 		if want := wire.AppendHeartbeat(nil); len(got) < 3*len(want) || string(got[:len(want)]) != string(want) {
-			t.Errorf("got %q", got)
+			t.Errorf("output = %q, want at least three heartbeats", got)
 		}
 		testwait.For(t, "the session to end", func() bool { return b.Sessions() == 0 })
 	})
@@ -242,12 +241,12 @@ func TestHeartbeatTimeoutWhileOutputIsBlocked(t *testing.T) {
 		c.Write(append(gets, wire.AppendHeartbeat(nil)...)) // the client's last write
 		time.Sleep(time.Minute)
 		if n := b.Sessions(); n != 0 || b.Ready("q") != messages {
-			t.Errorf("after six heartbeats %d sessions are left, and %d of %d messages are requeued", n, b.Ready("q"), messages)
+			t.Errorf("after six heartbeat intervals %d sessions are left, and %d of %d messages are requeued", n, b.Ready("q"), messages)
 		}
 	})
 }
 
-// §1.4.2.8, with RabbitMQ's reply text.
+// The server closes connections as in §1.4.2.8, with RabbitMQ's reply text.
 func TestStopClosesAllConnections(t *testing.T) {
 	b := frontendtest.New()
 	s := amqptest.Serve(t, b, amqptest.Config{Frontend: frontend.Config{CloseTimeout: 2 * time.Second}})
@@ -258,12 +257,12 @@ func TestStopClosesAllConnections(t *testing.T) {
 	go func() { s.Stop(); close(stopped) }()
 	closed := responsiveClient.ExpectClose(0, mq.ConnectionForced)
 	if closed.ReplyText != "CONNECTION_FORCED - broker forced connection closure with reason 'shutdown'" {
-		t.Errorf("got %q", closed.ReplyText)
+		t.Errorf("reply text = %q, want RabbitMQ's text for a shutdown", closed.ReplyText)
 	}
 	responsiveClient.Send(0, &wire.ConnectionCloseOk{})
 	responsiveClient.ExpectEOF()
 	handshakingClient.ExpectEOF()
-	<-stopped // although one client never sends close-ok
+	<-stopped // Stop returns although silentClient never sends close-ok
 	silentClient.ExpectClose(0, mq.ConnectionForced)
 	if st := s.Stats(); st.Connections != 0 || st.Channels != 0 || b.Sessions() != 0 {
 		t.Errorf("stats after Stop = %+v", st)
@@ -285,7 +284,7 @@ func TestBlockedSentOnlyToPublishers(t *testing.T) {
 	c.ExpectNothing(1)
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "x")
 	if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk" {
-		t.Errorf("got %+v", m)
+		t.Errorf("connection.blocked = %+v, want the alarm's reason", m)
 	}
 	s.Unblock()
 	amqptest.Expect[wire.ConnectionUnblocked](c)
@@ -302,7 +301,7 @@ func TestWaitingPublishSendsBlockedAndUnblocked(t *testing.T) {
 	for range 2 {
 		c.Publish(1, wire.BasicPublish{RoutingKey: []byte("q")}, format.Properties{}, "x")
 		if m := amqptest.Expect[wire.ConnectionBlocked](c); m.Reason != "low on disk elsewhere" {
-			t.Errorf("got %+v", m)
+			t.Errorf("connection.blocked = %+v, want the alarm's reason", m)
 		}
 		resume <- struct{}{}
 		amqptest.Expect[wire.ConnectionUnblocked](c)
@@ -310,7 +309,7 @@ func TestWaitingPublishSendsBlockedAndUnblocked(t *testing.T) {
 }
 
 func TestTLSListener(t *testing.T) {
-	https := httptest.NewTLSServer(nil) // has a certificate
+	https := httptest.NewTLSServer(nil) // started only for its certificate
 	conf := &tls.Config{Certificates: https.TLS.Certificates}
 	https.Close()
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{}, func(ln net.Listener) net.Listener { return tls.NewListener(ln, conf) })

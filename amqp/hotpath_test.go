@@ -129,7 +129,6 @@ func (h *harness) publish(frames *[3]wire.Frame) {
 	}
 }
 
-// startConsumer starts a consumer on channel 1.
 func (h *harness) startConsumer() *consumer {
 	k := &consumer{out: h.conn.out, ch: h.slot.ch, tag: "amq.ctag-0123456789012345678901"}
 	h.conn.out.startConsumer(k, 1, nil)
@@ -140,7 +139,7 @@ func TestPublishAllocs(t *testing.T) {
 	h := newHarness(t)
 	frames := publishFrames(1024)
 	if n := testing.AllocsPerRun(1000, func() { h.publish(&frames) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations per publish, want 0", n)
 	}
 }
 
@@ -170,7 +169,7 @@ func TestConfirmedPublishAllocs(t *testing.T) {
 		h.flushOutput()
 	})
 	if n > 36 { // normally 0, but 32 with the race detector, under which sync.Pool drops items
-		t.Errorf("%v allocations for 64 publishes", n)
+		t.Errorf("%v allocations for 64 publishes, want at most 36", n)
 	}
 }
 
@@ -197,10 +196,10 @@ func TestDeliverAndAckAllocs(t *testing.T) {
 		h.conn.flushPending()
 	})
 	if n > 1 {
-		t.Errorf("%v allocations for 64 deliveries", n)
+		t.Errorf("%v allocations for 64 deliveries, want at most 1", n)
 	}
 	if h.session.settledCount != int(tag) || h.session.drainedCount != int(tag) {
-		t.Errorf("settled %d, drained %d of %d", h.session.settledCount, h.session.drainedCount, tag)
+		t.Errorf("settled = %d, link credit returned = %d, want %d each", h.session.settledCount, h.session.drainedCount, tag)
 	}
 }
 

@@ -54,7 +54,7 @@ func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {
 		amqptest.Expect[wire.BasicDeliver](c)
 		time.Sleep(10 * time.Millisecond)
 		if ready := b.Ready("q"); ready != 1 {
-			t.Errorf("%d messages are ready after 10 ms, want the parked one", ready)
+			t.Errorf("%d messages are ready after 10 ms, want the one that exceeded the limit", ready)
 		}
 	})
 }

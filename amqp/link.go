@@ -11,22 +11,23 @@ import (
 	"warren/mq/format"
 )
 
-// linkState is a channel's state in the protocol extension for links (ADR 0049).
+// linkState is a channel's state in the protocol extension that links use to identify and deduplicate
+// messages (ADR 0049).
 type linkState struct {
 	lineageHash *lineageHash // nil before link.identify
-	claim       mq.Claim     // the fields that link.deduplicate has set
-	mark        *mq.Mark     // the link.mark that applies to the next publish
+	claim       mq.Claim     // the deduplication parameters that link.deduplicate has set
+	mark        *mq.Mark     // the key and target queue that link.mark has set for the next publish
 }
 
-// lineageHash is a hash of Config.Lineage.
+// lineageHash is a hash of Config.Lineage, which identifies the cluster and its history.
 type lineageHash [16]byte
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // messageIdentity returns an id that is the same for each delivery of a message and differs between messages.
 // A queue's id is never reused within one Config.Lineage, and the queue's sequence numbers only increase,
-// even when it moves to another group. Only a restore from an older backup repeats sequence numbers; see
-// mq.Evidence.
+// even when it moves to another group. Only a restore from an older backup repeats sequence numbers;
+// mq.Evidence handles that case.
 func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, c mq.Content) (id [16]byte) {
 	sum := uint64(crc32.Checksum(c.Body(), castagnoli))
 	binary.BigEndian.PutUint64(id[:], binary.BigEndian.Uint64(h[:])^uint64(q))
@@ -37,7 +38,6 @@ func (h *lineageHash) messageIdentity(q mq.QueueID, seq mq.Seq, c mq.Content) (i
 // isLink reports whether both peers have announced the extension.
 func (c *conn) isLink() bool { return c.caps.links && c.config.Lineage != "" }
 
-// handleLinkMethod handles a method of the class link.
 func (s *slot) handleLinkMethod(m wire.Method) error {
 	if !s.conn.isLink() {
 		return errUnimplemented

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// openAsLink opens channel 1. It reports whether the server has announced the extension.
+// openAsLink connects and opens channel 1. It reports whether the server announced the link extension.
 func openAsLink(t *testing.T, lineage string, clientAnnounces bool) (*amqptest.Client, bool) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{AMQP: amqp.Config{Lineage: lineage}})
 	c.Write([]byte(wire.ProtocolHeader))
@@ -27,8 +27,8 @@ func openAsLink(t *testing.T, lineage string, clientAnnounces bool) (*amqptest.C
 	return c, serverAnnounced
 }
 
-// The server announces the extension only if Config.Lineage is set, because otherwise the cluster may have
-// nodes that cannot apply a claim.
+// The server announces the extension only if Config.Lineage is set. Without it, the cluster may have nodes
+// that cannot deduplicate a link's publishes.
 func TestLinkExtensionRequiresBothPeers(t *testing.T) {
 	for lineage, clientAnnounces := range map[string]bool{"": true, "c1": false} {
 		c, serverAnnounced := openAsLink(t, lineage, clientAnnounces)

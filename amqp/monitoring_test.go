@@ -20,7 +20,7 @@ func TestListConnections(t *testing.T) {
 	if got := s.Connections(); len(got) != 0 {
 		t.Fatalf("Connections() = %v, want none", got)
 	}
-	handshakingClient := s.Dial(t) // never gets past the handshake
+	handshakingClient := s.Dial(t) // never completes the handshake
 	defer handshakingClient.Conn.Close()
 	handshakingClient.Start("guest", "guest")
 	properties := amqp091.NewConnectionProperties()
@@ -42,7 +42,7 @@ func TestListConnections(t *testing.T) {
 	}
 	if c.User != "guest" || c.VHost != "/" || c.Mechanism != "PLAIN" || c.State != "running" || c.Heartbeat.Seconds() != 17 ||
 		c.PeerHost != "127.0.0.1" || c.Host != "127.0.0.1" || c.PeerPort == 0 || c.Port == 0 || c.OpenedAt.IsZero() || c.BytesReceived == 0 || c.BytesSent == 0 {
-		t.Errorf("got %+v", c)
+		t.Errorf("unexpected connection info: %+v", c)
 	}
 	if err := ch.Close(); err != nil {
 		t.Fatal(err)
@@ -53,14 +53,14 @@ func TestListConnections(t *testing.T) {
 	if err := client.Close(); err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "the connection to go", func() bool { return len(s.Connections()) == 0 })
+	testwait.For(t, "the connection to be removed from the list", func() bool { return len(s.Connections()) == 0 })
 }
 
 func TestCloseConnectionByName(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	c, other := s.Dial(t).Open(1), s.Dial(t).Open(1)
 	name := c.Conn.LocalAddr().String() + " -> " + s.Addr
-	testwait.For(t, "both to be listed", func() bool { return len(s.Connections()) == 2 })
+	testwait.For(t, "both connections to be listed", func() bool { return len(s.Connections()) == 2 })
 	if s.CloseConnection(name+"0", "no") {
 		t.Error("CloseConnection succeeded for an unknown name")
 	}
@@ -68,7 +68,7 @@ func TestCloseConnectionByName(t *testing.T) {
 		t.Fatal("the connection was not found")
 	}
 	if got := c.ExpectClose(0, mq.ConnectionForced).ReplyText; got != "CONNECTION_FORCED - Closed via management plugin" {
-		t.Errorf("reply text = %q", got)
+		t.Errorf("reply text = %q, want the operator's reason", got)
 	}
 	other.ExpectNothing(1)
 }
@@ -102,8 +102,8 @@ func TestStatsByAckAndConfirmMode(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish(confirmChannel, 4)
-	testwait.For(t, "seven messages", func() bool { return s.Stats().Published == 7 })
-	testwait.For(t, "four confirms", func() bool { return s.Stats().Confirmed == 4 })
+	testwait.For(t, "seven publishes to be counted", func() bool { return s.Stats().Published == 7 })
+	testwait.For(t, "four confirms to be counted", func() bool { return s.Stats().Confirmed == 4 })
 	get := func(autoAck bool) {
 		if d, ok, err := ch.Get(q.Name, autoAck); err != nil || !ok {
 			t.Fatal(ok, err)
@@ -185,7 +185,7 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 			}
 		}
 	}
-	testwait.For(t, "six messages of two publishers", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
+	testwait.For(t, "six messages from two publishers to be counted", func() bool { return s.Stats().Published == 6 && s.Stats().Publishers == 2 })
 	if st := s.Stats(); st.PublishedSizes[0] != 4 || st.PublishedSizes[1] != 2 || st.PublishedBytes != 402 {
 		t.Errorf("sizes are %v, %d bytes in total", st.PublishedSizes, st.PublishedBytes)
 	}
@@ -199,7 +199,6 @@ func TestStatsPublishersAndMessageSizes(t *testing.T) {
 	testwait.For(t, "the other publisher to close", func() bool { return s.Stats().Publishers == 0 })
 }
 
-// A vhost's traffic counters persist after its channels and connections close.
 func TestVHostTrafficOutlivesConnections(t *testing.T) {
 	s := amqptest.Serve(t, frontendtest.New(), amqptest.Config{})
 	totalTraffic := func() (total frontend.Traffic) {

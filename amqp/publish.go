@@ -63,7 +63,6 @@ func (s *slot) handlePublish(payload []byte) error {
 	return nil
 }
 
-// handleContentFrame handles a content header or body frame.
 func (s *slot) handleContentFrame(f wire.Frame) error {
 	msg := &s.incoming
 	switch {

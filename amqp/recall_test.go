@@ -10,7 +10,8 @@ import (
 	"warren/mq"
 )
 
-// If recalled deliveries were written, their redeliveries would wait behind them and time out too.
+// The broker recalls (requeues) deliveries after a consumer timeout. If the writer still sent them, their
+// redeliveries would wait behind them and time out too.
 func TestWriterSkipsRecalledDeliveries(t *testing.T) {
 	b := frontendtest.New()
 	c, other := amqptest.Pipe(t, b, amqptest.Config{}).Open(1), amqptest.Pipe(t, b, amqptest.Config{}).Open(1)

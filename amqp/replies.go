@@ -30,8 +30,8 @@ func (s *slot) consumeReplies(m *wire.BasicConsume, k *consumer) error {
 	return nil
 }
 
-// withReplyTo replaces a reply-to property of replyQueue with the channel's reply address. Other properties
-// are unchanged. It returns a fault if the channel has no reply consumer.
+// withReplyTo replaces a reply-to property that names replyQueue with the channel's reply address. Other
+// properties are unchanged. It returns an error if the channel has no reply consumer.
 func (s *slot) withReplyTo(properties []byte) (_ []byte, fault *mq.Error) {
 	if string(format.PeekReplyTo(properties)) != replyQueue {
 		return properties, nil

@@ -18,7 +18,7 @@ func publishRequest(c *amqptest.Client, channel uint16, replyTo string) {
 	c.Publish(channel, wire.BasicPublish{RoutingKey: []byte("rpc")}, p, "question")
 }
 
-// RabbitMQ, "Direct Reply-To".
+// See "Direct Reply-To" in RabbitMQ's documentation.
 func TestDirectReplyRoundTrip(t *testing.T) {
 	c := amqptest.Pipe(t, frontendtest.New(), amqptest.Config{}).Open(1)
 	c.Declare(1, "rpc")
@@ -28,12 +28,12 @@ func TestDirectReplyRoundTrip(t *testing.T) {
 	_, got := amqptest.ExpectContent[wire.BasicGetOk](c)
 	p := got.Properties
 	if !strings.HasPrefix(p.ReplyTo, replyQueue+".") || p.CorrelationID != "7" || p.ContentType != "text" || got.Body != "question" {
-		t.Fatalf("got %+v %q", p, got.Body)
+		t.Fatalf("request has properties %+v and body %q, want only reply-to changed", p, got.Body)
 	}
 	c.Publish(1, wire.BasicPublish{RoutingKey: []byte(p.ReplyTo)}, format.Properties{}, "answer")
 	d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 	if d.ConsumerTag != tag || d.Redelivered || got.Body != "answer" {
-		t.Errorf("got %+v %q", d, got.Body)
+		t.Errorf("delivery = %+v, body = %q; want the reply", d, got.Body)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestOrdinaryReplyToIsUnchanged(t *testing.T) {
 		publishRequest(c, 1, replyTo)
 		c.Send(1, &wire.BasicGet{Queue: "rpc", NoAck: true})
 		if _, got := amqptest.ExpectContent[wire.BasicGetOk](c); got.Properties.ReplyTo != replyTo {
-			t.Errorf("got %q want %q", got.Properties.ReplyTo, replyTo)
+			t.Errorf("reply-to = %q, want %q", got.Properties.ReplyTo, replyTo)
 		}
 	}
 }
@@ -56,7 +56,7 @@ func TestReplyConsumerRestrictions(t *testing.T) {
 		m.Queue = replyQueue
 		c.Send(channel, &m)
 		if got := c.ExpectClose(channel, mq.PreconditionFailed); got.ReplyText != "PRECONDITION_FAILED - "+text || got.ClassID != 60 || got.MethodID != 20 {
-			t.Errorf("got %+v", got)
+			t.Errorf("close = %+v, want %q for basic.consume", got, text)
 		}
 	}
 	expectRefused(1, wire.BasicConsume{}, "reply consumer cannot acknowledge")
@@ -71,7 +71,7 @@ func TestReplyConsumerRestrictions(t *testing.T) {
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	c.Send(3, &wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "b"})
 	if got := amqptest.Expect[wire.ConnectionClose](c); got.ReplyText != "NOT_ALLOWED - attempt to reuse consumer tag 'b'" {
-		t.Errorf("got %+v", got)
+		t.Errorf("close = %+v, want an error for the reused consumer tag", got)
 	}
 }
 
@@ -81,7 +81,7 @@ func TestDirectReplyRequiresConsumerOnSameChannel(t *testing.T) {
 	consume(c, wire.BasicConsume{Queue: replyQueue, NoAck: true, ConsumerTag: "a"})
 	publishRequest(c, 2, replyQueue)
 	if got := c.ExpectClose(2, mq.PreconditionFailed); got.ReplyText != "PRECONDITION_FAILED - fast reply consumer does not exist" || got.ClassID != 60 || got.MethodID != 40 {
-		t.Errorf("got %+v", got)
+		t.Errorf("close = %+v, want an error for the missing reply consumer", got)
 	}
 	c.Send(1, &wire.BasicCancel{ConsumerTag: "a"})
 	amqptest.Expect[wire.BasicCancelOk](c)

@@ -10,8 +10,8 @@ import (
 // settlementBatchMax is the number of batched settlements at which they are flushed.
 const settlementBatchMax = 256
 
-// settlementBatch holds settlements with one verdict that have not been passed to the broker. They are marked
-// in the channel's deliveryState.
+// settlementBatch holds settlements that have the same verdict and have not been passed to the broker yet.
+// Their deliveries are marked as settled in the channel's deliveryState.
 type settlementBatch struct {
 	verdict mq.Verdict
 	held    []mq.Held

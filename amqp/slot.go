@@ -40,7 +40,7 @@ type slot struct {
 	// class and method identify the current method, for error reports.
 	class, method uint16
 
-	busy atomic.Bool // the reader's view of asyncOwner; only the reader sets it to true
+	busy atomic.Bool // asyncOwner as the reader sees it; only the reader sets it to true
 	// publishingWithoutConfirms is set from the first publish without a confirm until the slot is no longer busy.
 	publishingWithoutConfirms atomic.Bool
 	mu                        sync.Mutex // guards all below
@@ -128,7 +128,6 @@ func (s *slot) rejectUnlessJustClosed(f wire.Frame) error {
 	return notOpenError(f)
 }
 
-// isChannelOpen reports whether a frame is channel.open.
 func isChannelOpen(f wire.Frame) bool {
 	class, method, ok := wire.MethodID(f.Payload)
 	return ok && f.Type == wire.FrameMethod && class == classChannel && method == methodOpen

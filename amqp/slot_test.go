@@ -55,7 +55,7 @@ func TestAsyncMethodBlocksOnlyItsChannel(t *testing.T) {
 	amqptest.Expect[wire.BasicConsumeOk](c)
 	for n := range 100 {
 		if _, got := amqptest.ExpectContent[wire.BasicDeliver](c); got.Body != fmt.Sprint(n) {
-			t.Fatalf("got %q at %d", got.Body, n)
+			t.Fatalf("body = %q, want %d", got.Body, n)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	c.Declare(1, "q")
 	publish(c, "q", "0")
 	publish(c, "q", "1")
-	testwait.For(t, "two messages", func() bool { return b.Ready("q") == 2 })
+	testwait.For(t, "two messages to be enqueued", func() bool { return b.Ready("q") == 2 })
 	c.Send(2, &wire.BasicQos{PrefetchCount: 1})
 	amqptest.Expect[wire.BasicQosOk](c)
 	c.Send(2, &wire.BasicConsume{Queue: "q"})
@@ -83,7 +83,7 @@ func TestPostponedPublishBlocksOnlyItsChannel(t *testing.T) {
 	for n := range 4 {
 		d, got := amqptest.ExpectContent[wire.BasicDeliver](c)
 		if got.Body != fmt.Sprint(n+1) {
-			t.Fatalf("got %q at %d", got.Body, n+1)
+			t.Fatalf("body = %q, want %d", got.Body, n+1)
 		}
 		if n == 0 {
 			unblock()
@@ -148,7 +148,7 @@ func TestCloseReportsUnroutedPublishes(t *testing.T) {
 		time.Sleep(29 * time.Second)
 		c.ExpectClose(0, mq.ConnectionForced)
 		if took := time.Since(start); took != 30*time.Second {
-			t.Errorf("closed after %v", took)
+			t.Errorf("closed after %v, want 30 s", took)
 		}
 	})
 }
@@ -176,7 +176,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	unblock()
 	amqptest.Expect[wire.QueueDeclareOk](c)
 	<-sent
-	testwait.For(t, "all messages", func() bool { return b.Ready("q") == 200 })
+	testwait.For(t, "all messages to be enqueued", func() bool { return b.Ready("q") == 200 })
 }
 
 func TestSlowTimeoutClosesChannel(t *testing.T) {
@@ -188,7 +188,7 @@ func TestSlowTimeoutClosesChannel(t *testing.T) {
 		c.Send(1, &wire.BasicConsume{Queue: "q"})
 		closed := c.ExpectClose(1, mq.InternalError)
 		if closed.ReplyText != "INTERNAL_ERROR - operation basic.consume did not complete within 20ms" || closed.MethodID != 20 {
-			t.Errorf("got %+v", closed)
+			t.Errorf("close = %+v, want a timeout of basic.consume", closed)
 		}
 		c.ExpectNothing(2)
 	})
@@ -210,7 +210,7 @@ func TestAsyncMethodPanicClosesOnlyItsConnection(t *testing.T) {
 	c.Send(0, &wire.ConnectionCloseOk{})
 	c.ExpectEOF()
 	other.ExpectNothing(1)
-	testwait.For(t, "its session to end", func() bool { return b.Sessions() == 1 })
+	testwait.For(t, "the failed connection's session to end", func() bool { return b.Sessions() == 1 })
 }
 
 func TestDisconnectCancelsAsyncMethods(t *testing.T) {
@@ -266,7 +266,7 @@ func TestChannelMaxCountsOpenChannels(t *testing.T) {
 	open(1)
 	c.Send(2, &wire.ChannelOpen{})
 	if closed := c.ExpectClose(0, mq.NotAllowed); closed.ReplyText != "NOT_ALLOWED - number of channels opened (2) has reached the negotiated channel_max (2)" {
-		t.Errorf("got %q", closed.ReplyText)
+		t.Errorf("reply text = %q, want the channel_max error", closed.ReplyText)
 	}
 }
 
@@ -275,7 +275,7 @@ type settleHookBroker struct {
 	*frontendtest.Broker
 	onFirstSettle func()
 	calls         atomic.Int64
-	settledCount  atomic.Int64 // number of messages settled
+	settledCount  atomic.Int64
 }
 
 type settleHookSession struct {

@@ -34,7 +34,7 @@ func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
 		}
 		<-time.After(time.Second)
 		if account.Used() != 0 || b.Undrained() != messages {
-			t.Errorf("stalled: %d bytes in memory and %d messages without credit, want 0 and %d", account.Used(), b.Undrained(), messages)
+			t.Errorf("before reading: %d bytes in memory and %d deliveries with unreturned link credit, want 0 and %d", account.Used(), b.Undrained(), messages)
 		}
 		for i := range messages {
 			if _, got := amqptest.ExpectContent[wire.BasicDeliver](stalledConsumer); got.Body != body(i) {
@@ -43,7 +43,7 @@ func TestSpooledDeliveriesFreeMemoryAndReturnCreditOnceRead(t *testing.T) {
 		}
 		<-time.After(time.Second)
 		if s.Bytes() != 0 || b.Undrained() != 0 {
-			t.Errorf("after reading: %d bytes on disk and %d messages without credit, want none", s.Bytes(), b.Undrained())
+			t.Errorf("after reading: %d bytes on disk and %d deliveries with unreturned link credit, want none", s.Bytes(), b.Undrained())
 		}
 	})
 }

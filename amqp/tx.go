@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// tx holds the work of a transactional channel until tx.commit. Its settlements stay marked in the channel's
-// deliveryState until then.
+// tx holds the publishes and settlements of a transactional channel until tx.commit. Until then, the settled
+// deliveries stay in the channel's deliveryState, marked as settled.
 type tx struct {
 	publishes   *frontend.Transaction
 	bytes       int

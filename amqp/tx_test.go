@@ -25,17 +25,16 @@ func TestCommitWaitsForEveryPublish(t *testing.T) {
 	publish(c, "q", "b")
 	c.ExpectNothing(2)
 	if n := b.Ready("q"); n != 0 {
-		t.Errorf("%d published before the commit", n)
+		t.Errorf("ready = %d before the commit, want 0", n)
 	}
 	c.Send(1, &wire.TxCommit{})
-	testwait.For(t, "the publishes", func() bool { return b.HeldConfirmCount() == 2 })
+	testwait.For(t, "both publishes to reach the broker", func() bool { return b.HeldConfirmCount() == 2 })
 	b.Decide(0, mq.Confirmed)
 	c.ExpectNothing(2)
 	b.Decide(0, mq.Confirmed)
 	amqptest.Expect[wire.TxCommitOk](c)
 }
 
-// During an alarm a commit blocks without a deadline, like any publish.
 func TestCommitHasNoDeadlineDuringAlarm(t *testing.T) {
 	b := frontendtest.New()
 	var hasDeadline atomic.Bool
@@ -79,10 +78,10 @@ func TestPartialCommitFails(t *testing.T) {
 		b.HoldConfirms()
 		publish(c, "q", "a")
 		c.Send(1, &wire.TxCommit{})
-		testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() == 1 })
+		testwait.For(t, "the publish to reach the broker", func() bool { return b.HeldConfirmCount() == 1 })
 		b.Decide(0, outcome)
 		if closed := c.ExpectClose(1, mq.PreconditionFailed); closed.ReplyText != "PRECONDITION_FAILED - partial tx completion" {
-			t.Errorf("got %q", closed.ReplyText)
+			t.Errorf("reply text = %q, want partial tx completion", closed.ReplyText)
 		}
 	}
 }
@@ -101,10 +100,10 @@ func TestFailedCommitRequeuesAckedDeliveries(t *testing.T) {
 	publish(c, "out", "invoice")
 	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag})
 	c.Send(1, &wire.TxCommit{})
-	testwait.For(t, "the publish", func() bool { return b.HeldConfirmCount() > 0 })
+	testwait.For(t, "the publish to reach the broker", func() bool { return b.HeldConfirmCount() > 0 })
 	b.Decide(0, mq.Rejected)
 	c.ExpectClose(1, mq.PreconditionFailed)
-	testwait.For(t, "the requeue", func() bool { return b.Ready("in") == 1 })
+	testwait.For(t, "the delivery to be requeued", func() bool { return b.Ready("in") == 1 })
 }
 
 // §1.9.2.5 (tx): a rollback discards publishes and settlements. Acknowledged messages become unacknowledged
@@ -123,13 +122,13 @@ func TestRollbackDiscardsPublishesAndAcks(t *testing.T) {
 	c.Send(1, &wire.TxRollback{})
 	amqptest.Expect[wire.TxRollbackOk](c)
 	if n := b.Ready("q"); n != 0 || len(b.Settled()) != 0 {
-		t.Errorf("ready %d, settled %v", n, b.Settled())
+		t.Errorf("after the rollback: ready = %d, verdicts = %v; want none", n, b.Settled())
 	}
 	c.Send(1, &wire.BasicAck{DeliveryTag: got.DeliveryTag}) // this ack is committed
 	c.Send(1, &wire.TxCommit{})
 	amqptest.Expect[wire.TxCommitOk](c)
 	if got := b.Settled(); len(got) != 1 || got[0] != mq.Ack {
-		t.Errorf("settled %v", got)
+		t.Errorf("verdicts = %v, want one ack", got)
 	}
 }
 

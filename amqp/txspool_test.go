@@ -66,7 +66,7 @@ func TestCommitsBlockedByAlarmUseBoundedMemory(t *testing.T) {
 		const commits, inMemoryMax = 6, 2
 		f := newBudgetFixture(t)
 		var publishes atomic.Int32
-		var alarmActive atomic.Bool // the destination of the next publish has an alarm
+		var alarmActive atomic.Bool // makes subsequent publishes wait for the alarm
 		alarmEnded := make(chan struct{})
 		endAlarm := sync.OnceFunc(func() { alarmActive.Store(false); close(alarmEnded) })
 		defer endAlarm()

@@ -47,8 +47,8 @@ type item struct {
 	method            wire.Method
 }
 
-// mustBeSent reports whether the item is a no-ack message, which its queue has already removed, or the
-// basic.consume-ok that must precede such messages.
+// mustBeSent reports whether the item must be written even if the connection is closing. That applies to a
+// no-ack message, which its queue has already removed, and to the basic.consume-ok that must precede it.
 func (it *item) mustBeSent() bool {
 	return it.kind == itemGetOk && it.noAck || (it.kind == itemDeliver || it.kind == itemMethod) && it.consumer != nil && it.consumer.noAck
 }
@@ -80,7 +80,6 @@ func (o *writeQueue) queueMethod(channel uint16, m wire.Method) {
 	o.add(&item{channel: channel, method: m})
 }
 
-// isClosing reports whether BeginClosing was called.
 func (o *writeQueue) isClosing() bool {
 	o.Lock()
 	defer o.Unlock()

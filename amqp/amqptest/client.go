@@ -45,7 +45,7 @@ func (c *Client) Write(b []byte) {
 	}
 }
 
-// Send sends one method.
+// Send sends one method on a channel.
 func (c *Client) Send(channel uint16, m wire.Method) {
 	c.T.Helper()
 	c.Write(wire.AppendMethod(nil, channel, m))

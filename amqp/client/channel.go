@@ -23,13 +23,13 @@ type Channel struct {
 	lifetime        lifetime
 	requestLock     chan struct{} // holds a value during a request
 	responses       chan wire.Method
-	closeOkReceived chan struct{} // receives a value after channel.close-ok
+	closeOkReceived chan struct{} // signalled when channel.close-ok arrives
 	lastConsumerTag atomic.Pointer[string]
 	discardContent  atomic.Bool     // see DiscardContent
 	incoming        incomingMessage // owned by the connection's reader
 	nextIdentity    [16]byte        // the message identity of the next delivery; owned by the connection's reader
 
-	// The lock of the connection's writer guards the rest.
+	// The lock of the connection's writer guards the fields below.
 	lastFrameQueued bool
 	publishCount    uint64
 }

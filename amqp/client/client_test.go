@@ -104,8 +104,7 @@ func TestDeliveryPreservesPropertyBytes(t *testing.T) {
 	})
 }
 
-// deliverInBackground delivers the given number of 1 MiB messages in the background and then calls onDone. It returns a
-// counter of the messages sent.
+// deliverInBackground delivers 1 MiB messages and then calls onDone. It returns the count of messages sent.
 func (server *fakeServer) deliverInBackground(messages int, onDone func()) *atomic.Int64 {
 	sent := new(atomic.Int64)
 	go func() {
@@ -125,7 +124,7 @@ func TestReaderPausesUntilLeasesAreReleased(t *testing.T) {
 	withConn(t, func(t *testing.T, server *fakeServer, _ *Conn, ch *Channel) {
 		sent := server.deliverInBackground(24, func() {})
 		if n := sent.Load(); n != windowMax>>20 {
-			t.Fatalf("the client read %d MiB", n)
+			t.Fatalf("the client read %d MiB, want windowMax", n)
 		}
 		for _, d := range ch.Deliveries.Take(5) {
 			d.Lease.Release()
@@ -192,7 +191,7 @@ func TestReadAheadIsBounded(t *testing.T) {
 		c.flow.meter.Add(overrunBytesMax - 1<<20) // simulate earlier deliveries
 		server.deliverInBackground(4, func() { server.respond(&wire.TxCommitOk{}) })
 		if err := ch.Commit(t.Context()); err == nil || !strings.Contains(err.Error(), "prefetch") {
-			t.Errorf("got %v", err)
+			t.Errorf("Commit error = %v, want one that mentions the prefetch count", err)
 		}
 	})
 }
@@ -202,7 +201,7 @@ func TestMissedHeartbeatsCloseConnection(t *testing.T) {
 		begin := time.Now()
 		<-ch.Done()
 		if waited := time.Since(begin); waited != 2*heartbeatDefault || !strings.Contains(ch.Err().Error(), "heartbeats") {
-			t.Errorf("after %v: %v", waited, ch.Err())
+			t.Errorf("closed after %v with %v, want missed heartbeats after two intervals", waited, ch.Err())
 		}
 	})
 }
@@ -237,6 +236,6 @@ func TestHandshakeErrorOmitsPeerBytes(t *testing.T) {
 		_, _ = serverEnd.Write([]byte("SSH-2.0-private banner\r\n"))
 	}()
 	if _, err := Open(t.Context(), clientEnd, Config{}); err != errNotAMQP {
-		t.Errorf("got %v", err)
+		t.Errorf("Open error = %v, want errNotAMQP", err)
 	}
 }

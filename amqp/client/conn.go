@@ -24,16 +24,17 @@ type Conn struct {
 	nc               net.Conn
 	serverProperties mq.Table
 	hasLinkExtension bool
-	acceptsEvidence  bool
-	frameMax         uint32
-	channelMax       uint16
-	heartbeat        time.Duration // 0 for none
-	in               *wire.Reader
-	out              *writer
-	flow             *flowControl
-	lastRunNumber    atomic.Uint64 // the run number that the last call of Deduplicate sent
-	blockedReason    atomic.Pointer[string]
-	lifetime         lifetime
+	// acceptsEvidence is set if the server announced wire.EvidenceCapability.
+	acceptsEvidence bool
+	frameMax        uint32
+	channelMax      uint16
+	heartbeat       time.Duration // 0 for none
+	in              *wire.Reader
+	out             *writer
+	flow            *flowControl
+	lastRunNumber   atomic.Uint64 // the wire.LinkDeduplicate.Run that Channel.Deduplicate last sent
+	blockedReason   atomic.Pointer[string]
+	lifetime        lifetime
 
 	mu          sync.Mutex // guards channels and lastChannel
 	channels    map[uint16]*Channel
@@ -95,8 +96,8 @@ func (c *Conn) Done() <-chan struct{} { return c.lifetime.ctx.Done() }
 // Err returns why the connection has ended, or nil. An *mq.Error comes from the server.
 func (c *Conn) Err() error { return context.Cause(c.lifetime.ctx) }
 
-// Close sends the frames that are still buffered, and closes the connection. It waits at most
-// closeTimeout for the server. It releases all leases, so it must also be called after a failure.
+// Close sends the frames that are still buffered, and closes the connection. It waits at most closeTimeout
+// for the server. It releases the Lease of every delivery, so it must also be called after a failure.
 func (c *Conn) Close() {
 	c.flow.close()
 	c.out.finish(&wire.ConnectionClose{ReplyCode: replySuccess, ReplyText: "closed"})

@@ -19,9 +19,9 @@ const consumerTimeout = 365 * 24 * time.Hour
 type Delivery struct {
 	Tag         uint64
 	Redelivered bool
-	Content     mq.Content // has no body if the body is in Lease.Spooled; nil after DiscardContent
+	Content     mq.Content // has no body if the body is spooled to disk (see Lease.Spooled); nil after DiscardContent
 	Lease       Lease
-	Identity    [16]byte // zero without RequestIdentities
+	Identity    [16]byte // identifies the message across redeliveries; zero without RequestIdentities
 }
 
 // Load returns the complete message in memory, for a caller that needs a body of a known, moderate size.

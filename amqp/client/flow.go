@@ -15,7 +15,8 @@ const (
 	windowMax = 20 << 20
 	// spoolWindow is the size of a connection's spooled bodies at which its reader pauses.
 	spoolWindow = 2 << 20
-	// overrunBytesMax is the size of the held deliveries at which the connection fails while it reads ahead.
+	// overrunBytesMax limits the unreleased deliveries while the reader ignores the window (see ReadAhead).
+	// Above it, the connection fails.
 	overrunBytesMax = 2 * bodyBytesMax
 
 	// The bounds of transferBytes.
@@ -201,9 +202,9 @@ func (l *Lease) Release() {
 
 type behindDeliveriesKey struct{}
 
-// BehindDeliveries returns a context for requests that respect the window: the response is read only after
-// the preceding deliveries have fit into the window, so the caller must keep releasing leases while it waits.
-// A request with any other context makes the connection read beyond its window.
+// BehindDeliveries returns a context that disables read-ahead for a request. The response is then read only
+// after the preceding deliveries have fit into the window, so the caller must keep releasing leases while it
+// waits. A request with any other context makes the connection read beyond its window.
 func BehindDeliveries(ctx context.Context) context.Context {
 	return context.WithValue(ctx, behindDeliveriesKey{}, true)
 }
@@ -216,7 +217,7 @@ func (c *Conn) ReadAhead() (stop func()) { return c.flow.beginReadAhead() }
 // deliveries that the server has sent.
 func (c *Conn) Congested() bool { return c.flow.isCongested() }
 
-// Share returns the memory that the connection can expect for its deliveries.
+// Share returns the bytes of memory that the connection can expect to have for its deliveries.
 func (c *Conn) Share() int {
 	return int(max((c.flow.meter.Bytes()+c.flow.windowBytes())/2, windowMin))
 }

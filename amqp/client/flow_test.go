@@ -21,8 +21,7 @@ func newMemory(t *testing.T, limit int64) Memory {
 	return memory
 }
 
-// newMemoryWithSpoolCheck is like newMemory, and also returns a function that reports whether the spool holds a
-// body.
+// newMemoryWithSpoolCheck also returns a function that reports whether the spool holds a body.
 func newMemoryWithSpoolCheck(t *testing.T, limit int64) (_ Memory, isSpooling func() bool) {
 	path := filepath.Join(t.TempDir(), "spool")
 	return Memory{Account: budget.NewAccount(limit), Spool: NewSpool(path)}, func() bool {
@@ -64,7 +63,7 @@ func TestBodyRoundTripInMemoryAndSpooled(t *testing.T) {
 			}
 			synctest.Wait()
 			if used := memory.Account.Used(); used > memory.Account.Limit()+windowMin {
-				t.Errorf("%d bytes are in memory", used)
+				t.Errorf("%d bytes are in memory, want at most the limit plus windowMin", used)
 			}
 			deliveries := ch.Deliveries.Take(math.MaxInt)
 			go func() {
@@ -107,7 +106,7 @@ func TestBehindDeliveriesDisablesReadAhead(t *testing.T) {
 		go func() { result <- ch.Commit(BehindDeliveries(t.Context())) }()
 		synctest.Wait()
 		if sent.Load() != spoolWindow>>20 {
-			t.Errorf("the client read %d MiB", sent.Load())
+			t.Errorf("the client read %d MiB, want spoolWindow", sent.Load())
 		}
 		for _, d := range ch.Deliveries.Take(math.MaxInt) {
 			d.Lease.Release()
@@ -161,7 +160,7 @@ func TestSpoolFailureClosesConnection(t *testing.T) {
 	withConnMemory(t, memory, func(t *testing.T, server *fakeServer, c *Conn, ch *Channel) {
 		server.deliverInBackground(1, func() {})
 		if err := c.Err(); err == nil || !strings.Contains(err.Error(), "cannot be kept on disk") || ch.Deliveries.Len() > 0 {
-			t.Errorf("got %v and %d deliveries", err, ch.Deliveries.Len())
+			t.Errorf("connection error = %v with %d deliveries, want a spool error and none", err, ch.Deliveries.Len())
 		}
 	})
 }

@@ -27,7 +27,7 @@ type Config struct {
 	Heartbeat             time.Duration // negative for none
 	FrameMax              uint32
 	ChannelMax            uint16
-	Serial                uint64 // increases with each connection of a link within an epoch; see Deduplicate
+	Serial                uint64 // orders the connections of one link; see Channel.Deduplicate
 	Memory                Memory
 }
 

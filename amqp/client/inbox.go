@@ -9,7 +9,7 @@ type Inbox[T any] struct {
 
 	mu     sync.Mutex
 	items  []T
-	closed bool // it accepts no more items
+	closed bool // set when the channel ends; put then rejects items
 }
 
 func newInbox[T any]() *Inbox[T] { return &Inbox[T]{ready: make(chan struct{}, 1)} }

@@ -15,19 +15,19 @@ import (
 
 var errNoLinkExtension = errors.New("the peer is not a Warren cluster at feature level 11 or higher")
 
-// A run number identifies one call of Deduplicate. serialShift is the bit position of Config.Serial in it;
-// the lower bits count the connection's calls.
+// A run number identifies one call of Deduplicate. Its high bits, from serialShift, hold Config.Serial. Its
+// low bits count the connection's calls.
 const serialShift = 32
 
 // Extended reports whether the server has Warren's extension for links (ADR 0049).
 func (c *Conn) Extended() bool { return c.hasLinkExtension }
 
-// AcceptsEvidence reports whether the server accepts Publishing.Evidence, the data with which a queue detects
-// a key that a restored source has reused; see mq.Evidence.
+// AcceptsEvidence reports whether the server accepts Publishing.Evidence. A queue uses that data to detect
+// that a source cluster, restored from a backup, has reused a deduplication key.
 func (c *Conn) AcceptsEvidence() bool { return c.acceptsEvidence }
 
-// initialRunNumber returns a connection's initial run number. A host that was restored from a backup repeats its
-// epoch and serials, so the lower bits are random to keep it from reusing an earlier run number.
+// initialRunNumber returns a connection's first run number. A cluster that was restored from a backup repeats
+// its epoch and Config.Serial values, so the low bits are random to avoid reusing a run number.
 func initialRunNumber(serial uint64) uint64 {
 	if serial == 0 {
 		return 0
@@ -57,11 +57,12 @@ func Window(names ...string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Deduplicate makes each queue accept at most one message for each Publishing.Key within the given window of
-// the logged-in user. A queue remembers a message's key until this channel publishes a Number that exceeds
-// the message's Number by keys. The queue also retains the keys that earlier channels published. Once the
-// queue has a message from this channel, it rejects messages from older channels. Channels are ordered by
-// epoch, then by Config.Serial, then by the order of their calls.
+// Deduplicate makes each queue accept at most one message for each Publishing.Key within the given window,
+// which is private to the logged-in user. keys is how long a queue remembers a key: until this channel
+// publishes a Publishing.Number that is higher by keys. The queue also retains the keys of earlier channels.
+//
+// Once a queue has a message from this channel, it rejects messages from older channels. Channels are ordered
+// by epoch, then by Config.Serial, then by the order of their calls.
 func (ch *Channel) Deduplicate(ctx context.Context, window, epoch uint64, keys uint32) error {
 	if !ch.conn.hasLinkExtension {
 		return errNoLinkExtension

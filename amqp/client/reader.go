@@ -14,7 +14,8 @@ import (
 const (
 	// bodyBytesMax is the highest max_message_size of RabbitMQ and Warren.
 	bodyBytesMax = 512 << 20
-	// untakenConfirmsMax is far above the number of publishes that a link leaves unconfirmed.
+	// untakenConfirmsMax limits the confirms in a channel's Inbox. It is far above the number of publishes
+	// that a link leaves unconfirmed.
 	untakenConfirmsMax = 1 << 17
 	// frameBytesMax is the highest frame_max. The reader accepts it whatever has been negotiated,
 	// because a server cannot split a content header.

@@ -32,14 +32,15 @@ type largeBody struct {
 	source  io.ReaderAt
 }
 
-// unsentRepliesMax limits the replies in the buffer, because the reader adds them without waiting.
+// unsentRepliesMax limits the buffered replies to the server's requests, because the reader adds them without
+// waiting.
 const unsentRepliesMax = 64
 
 // writer sends frames on its own goroutine. Frames that are added during a write are batched into the next.
 type writer struct {
 	wake          chan struct{}
 	buffers       sync.Pool    // of *[]byte; the garbage collector empties it, so an idle connection has none
-	unsentReplies atomic.Int32 // replies to server requests that are in unsent
+	unsentReplies atomic.Int32 // the number of replies to server requests in the unsent batch
 
 	mu       sync.Mutex
 	unsent   batch

@@ -6,7 +6,6 @@ type AccessRequest struct {
 	Exclusive, Passive, Active, Write, Read bool
 }
 
-// ID returns class 30, method 10.
 func (AccessRequest) ID() (class, method uint16) { return 30, 10 }
 
 func (m *AccessRequest) decode(d *decoder) {
@@ -24,7 +23,6 @@ type AccessRequestOk struct {
 	Ticket uint16
 }
 
-// ID returns class 30, method 11.
 func (AccessRequestOk) ID() (class, method uint16) { return 30, 11 }
 
 func (m *AccessRequestOk) decode(d *decoder) {

@@ -12,7 +12,6 @@ type BasicQos struct {
 	Global        bool
 }
 
-// ID returns class 60, method 10.
 func (BasicQos) ID() (class, method uint16) { return 60, 10 }
 
 func (m *BasicQos) decode(d *decoder) {
@@ -30,7 +29,6 @@ func (m BasicQos) append(dst []byte) []byte {
 // BasicQosOk is the response to basic.qos.
 type BasicQosOk struct{ noArguments }
 
-// ID returns class 60, method 11.
 func (BasicQosOk) ID() (class, method uint16) { return 60, 11 }
 
 // BasicConsume starts a consumer.
@@ -40,7 +38,6 @@ type BasicConsume struct {
 	Arguments                         mq.Table
 }
 
-// ID returns class 60, method 20.
 func (BasicConsume) ID() (class, method uint16) { return 60, 20 }
 
 func (m *BasicConsume) decode(d *decoder) {
@@ -64,7 +61,6 @@ type BasicConsumeOk struct {
 	ConsumerTag string
 }
 
-// ID returns class 60, method 21.
 func (BasicConsumeOk) ID() (class, method uint16) { return 60, 21 }
 
 func (m *BasicConsumeOk) decode(d *decoder) {
@@ -81,7 +77,6 @@ type BasicCancel struct {
 	NoWait      bool
 }
 
-// ID returns class 60, method 30.
 func (BasicCancel) ID() (class, method uint16) { return 60, 30 }
 
 func (m *BasicCancel) decode(d *decoder) {
@@ -99,7 +94,6 @@ type BasicCancelOk struct {
 	ConsumerTag string
 }
 
-// ID returns class 60, method 31.
 func (BasicCancelOk) ID() (class, method uint16) { return 60, 31 }
 
 func (m *BasicCancelOk) decode(d *decoder) {
@@ -117,7 +111,6 @@ type BasicPublish struct {
 	Mandatory, Immediate bool
 }
 
-// ID returns class 60, method 40.
 func (BasicPublish) ID() (class, method uint16) { return 60, 40 }
 
 func (m *BasicPublish) decode(d *decoder) {
@@ -141,7 +134,6 @@ type BasicReturn struct {
 	Exchange, RoutingKey []byte
 }
 
-// ID returns class 60, method 50.
 func (BasicReturn) ID() (class, method uint16) { return 60, 50 }
 
 func (m *BasicReturn) decode(d *decoder) {
@@ -166,7 +158,6 @@ type BasicDeliver struct {
 	Exchange, RoutingKey []byte
 }
 
-// ID returns class 60, method 60.
 func (BasicDeliver) ID() (class, method uint16) { return 60, 60 }
 
 func (m *BasicDeliver) decode(d *decoder) {
@@ -191,7 +182,6 @@ type BasicGet struct {
 	NoAck bool
 }
 
-// ID returns class 60, method 70.
 func (BasicGet) ID() (class, method uint16) { return 60, 70 }
 
 func (m *BasicGet) decode(d *decoder) {
@@ -214,7 +204,6 @@ type BasicGetOk struct {
 	MessageCount         uint32
 }
 
-// ID returns class 60, method 71.
 func (BasicGetOk) ID() (class, method uint16) { return 60, 71 }
 
 func (m *BasicGetOk) decode(d *decoder) {
@@ -236,7 +225,6 @@ func (m BasicGetOk) append(dst []byte) []byte {
 // BasicGetEmpty is the response to basic.get if the queue is empty.
 type BasicGetEmpty struct{}
 
-// ID returns class 60, method 72.
 func (BasicGetEmpty) ID() (class, method uint16) { return 60, 72 }
 
 func (*BasicGetEmpty) decode(d *decoder) {
@@ -253,7 +241,6 @@ type BasicAck struct {
 	Multiple    bool
 }
 
-// ID returns class 60, method 80.
 func (BasicAck) ID() (class, method uint16) { return 60, 80 }
 
 func (m *BasicAck) decode(d *decoder) {
@@ -272,7 +259,6 @@ type BasicReject struct {
 	Requeue     bool
 }
 
-// ID returns class 60, method 90.
 func (BasicReject) ID() (class, method uint16) { return 60, 90 }
 
 func (m *BasicReject) decode(d *decoder) {
@@ -290,7 +276,6 @@ type BasicRecoverAsync struct {
 	Requeue bool
 }
 
-// ID returns class 60, method 100.
 func (BasicRecoverAsync) ID() (class, method uint16) { return 60, 100 }
 
 func (m *BasicRecoverAsync) decode(d *decoder) {
@@ -306,7 +291,6 @@ type BasicRecover struct {
 	Requeue bool
 }
 
-// ID returns class 60, method 110.
 func (BasicRecover) ID() (class, method uint16) { return 60, 110 }
 
 func (m *BasicRecover) decode(d *decoder) {
@@ -320,7 +304,6 @@ func (m BasicRecover) append(dst []byte) []byte {
 // BasicRecoverOk is the response to basic.recover.
 type BasicRecoverOk struct{ noArguments }
 
-// ID returns class 60, method 111.
 func (BasicRecoverOk) ID() (class, method uint16) { return 60, 111 }
 
 // BasicNack rejects deliveries, or reports failed publishes (RabbitMQ).
@@ -329,7 +312,6 @@ type BasicNack struct {
 	Multiple, Requeue bool
 }
 
-// ID returns class 60, method 120.
 func (BasicNack) ID() (class, method uint16) { return 60, 120 }
 
 func (m *BasicNack) decode(d *decoder) {

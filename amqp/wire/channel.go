@@ -3,7 +3,6 @@ package wire
 // ChannelOpen opens a channel.
 type ChannelOpen struct{}
 
-// ID returns class 20, method 10.
 func (ChannelOpen) ID() (class, method uint16) { return 20, 10 }
 
 func (*ChannelOpen) decode(d *decoder) {
@@ -17,7 +16,6 @@ func (ChannelOpen) append(dst []byte) []byte {
 // ChannelOpenOk is the response to channel.open.
 type ChannelOpenOk struct{}
 
-// ID returns class 20, method 11.
 func (ChannelOpenOk) ID() (class, method uint16) { return 20, 11 }
 
 func (*ChannelOpenOk) decode(d *decoder) {
@@ -33,7 +31,6 @@ type ChannelFlow struct {
 	Active bool
 }
 
-// ID returns class 20, method 20.
 func (ChannelFlow) ID() (class, method uint16) { return 20, 20 }
 
 func (m *ChannelFlow) decode(d *decoder) {
@@ -49,7 +46,6 @@ type ChannelFlowOk struct {
 	Active bool
 }
 
-// ID returns class 20, method 21.
 func (ChannelFlowOk) ID() (class, method uint16) { return 20, 21 }
 
 func (m *ChannelFlowOk) decode(d *decoder) {
@@ -63,7 +59,6 @@ func (m ChannelFlowOk) append(dst []byte) []byte {
 // ChannelClose closes the channel. ClassID and MethodID identify the method that failed, if any.
 type ChannelClose ConnectionClose
 
-// ID returns class 20, method 40.
 func (ChannelClose) ID() (class, method uint16) { return 20, 40 }
 
 func (m *ChannelClose) decode(d *decoder) { (*ConnectionClose)(m).decode(d) }
@@ -73,5 +68,4 @@ func (m ChannelClose) append(dst []byte) []byte { return ConnectionClose(m).appe
 // ChannelCloseOk is the response to channel.close.
 type ChannelCloseOk struct{ noArguments }
 
-// ID returns class 20, method 41.
 func (ChannelCloseOk) ID() (class, method uint16) { return 20, 41 }

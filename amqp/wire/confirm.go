@@ -5,7 +5,6 @@ type ConfirmSelect struct {
 	NoWait bool
 }
 
-// ID returns class 85, method 10.
 func (ConfirmSelect) ID() (class, method uint16) { return 85, 10 }
 
 func (m *ConfirmSelect) decode(d *decoder) {
@@ -19,5 +18,4 @@ func (m ConfirmSelect) append(dst []byte) []byte {
 // ConfirmSelectOk is the response to confirm.select (RabbitMQ).
 type ConfirmSelectOk struct{ noArguments }
 
-// ID returns class 85, method 11.
 func (ConfirmSelectOk) ID() (class, method uint16) { return 85, 11 }

@@ -12,7 +12,6 @@ type ConnectionStart struct {
 	Mechanisms, Locales        string
 }
 
-// ID returns class 10, method 10.
 func (ConnectionStart) ID() (class, method uint16) { return 10, 10 }
 
 func (m *ConnectionStart) decode(d *decoder) {
@@ -37,7 +36,6 @@ type ConnectionStartOk struct {
 	Mechanism, Response, Locale string
 }
 
-// ID returns class 10, method 11.
 func (ConnectionStartOk) ID() (class, method uint16) { return 10, 11 }
 
 func (m *ConnectionStartOk) decode(d *decoder) {
@@ -59,7 +57,6 @@ type ConnectionSecure struct {
 	Challenge string
 }
 
-// ID returns class 10, method 20.
 func (ConnectionSecure) ID() (class, method uint16) { return 10, 20 }
 
 func (m *ConnectionSecure) decode(d *decoder) {
@@ -75,7 +72,6 @@ type ConnectionSecureOk struct {
 	Response string
 }
 
-// ID returns class 10, method 21.
 func (ConnectionSecureOk) ID() (class, method uint16) { return 10, 21 }
 
 func (m *ConnectionSecureOk) decode(d *decoder) {
@@ -93,7 +89,6 @@ type ConnectionTune struct {
 	Heartbeat  uint16
 }
 
-// ID returns class 10, method 30.
 func (ConnectionTune) ID() (class, method uint16) { return 10, 30 }
 
 func (m *ConnectionTune) decode(d *decoder) {
@@ -111,7 +106,6 @@ func (m ConnectionTune) append(dst []byte) []byte {
 // ConnectionTuneOk sets the negotiated limits; 0 requests no limit.
 type ConnectionTuneOk ConnectionTune
 
-// ID returns class 10, method 31.
 func (ConnectionTuneOk) ID() (class, method uint16) { return 10, 31 }
 
 func (m *ConnectionTuneOk) decode(d *decoder) { (*ConnectionTune)(m).decode(d) }
@@ -123,7 +117,6 @@ type ConnectionOpen struct {
 	VirtualHost string
 }
 
-// ID returns class 10, method 40.
 func (ConnectionOpen) ID() (class, method uint16) { return 10, 40 }
 
 func (m *ConnectionOpen) decode(d *decoder) {
@@ -141,7 +134,6 @@ func (m ConnectionOpen) append(dst []byte) []byte {
 // ConnectionOpenOk is the response to connection.open.
 type ConnectionOpenOk struct{}
 
-// ID returns class 10, method 41.
 func (ConnectionOpenOk) ID() (class, method uint16) { return 10, 41 }
 
 func (*ConnectionOpenOk) decode(d *decoder) {
@@ -159,7 +151,6 @@ type ConnectionClose struct {
 	ClassID, MethodID uint16
 }
 
-// ID returns class 10, method 50.
 func (ConnectionClose) ID() (class, method uint16) { return 10, 50 }
 
 func (m *ConnectionClose) decode(d *decoder) {
@@ -179,7 +170,6 @@ func (m ConnectionClose) append(dst []byte) []byte {
 // ConnectionCloseOk is the response to connection.close.
 type ConnectionCloseOk struct{ noArguments }
 
-// ID returns class 10, method 51.
 func (ConnectionCloseOk) ID() (class, method uint16) { return 10, 51 }
 
 // ConnectionBlocked notifies a publisher that it is blocked (RabbitMQ).
@@ -187,7 +177,6 @@ type ConnectionBlocked struct {
 	Reason string
 }
 
-// ID returns class 10, method 60.
 func (ConnectionBlocked) ID() (class, method uint16) { return 10, 60 }
 
 func (m *ConnectionBlocked) decode(d *decoder) {
@@ -201,7 +190,6 @@ func (m ConnectionBlocked) append(dst []byte) []byte {
 // ConnectionUnblocked notifies a publisher that it is no longer blocked (RabbitMQ).
 type ConnectionUnblocked struct{ noArguments }
 
-// ID returns class 10, method 61.
 func (ConnectionUnblocked) ID() (class, method uint16) { return 10, 61 }
 
 // ConnectionUpdateSecret replaces the credentials of a live connection (RabbitMQ).
@@ -209,7 +197,6 @@ type ConnectionUpdateSecret struct {
 	NewSecret, Reason string
 }
 
-// ID returns class 10, method 70.
 func (ConnectionUpdateSecret) ID() (class, method uint16) { return 10, 70 }
 
 func (m *ConnectionUpdateSecret) decode(d *decoder) {
@@ -225,5 +212,4 @@ func (m ConnectionUpdateSecret) append(dst []byte) []byte {
 // ConnectionUpdateSecretOk is the response to connection.update-secret (RabbitMQ).
 type ConnectionUpdateSecretOk struct{ noArguments }
 
-// ID returns class 10, method 71.
 func (ConnectionUpdateSecretOk) ID() (class, method uint16) { return 10, 71 }

@@ -8,18 +8,18 @@ import (
 	"warren/mq/fieldtable"
 )
 
-// malformedUTF8 is the only decoding fault that is a FRAME_ERROR. The text is RabbitMQ's
+// malformedUTF8 is the only decoding error that is a FRAME_ERROR. The text is RabbitMQ's
 // (rabbit_binary_parser:assert_utf8).
 const malformedUTF8 = "Malformed UTF-8 in shortstr"
 
-// decoder reads a method's arguments from a slice. The first error is recorded in fault, and all later reads
-// return zero values.
+// decoder reads a method's arguments from a slice. The first error is recorded in errText, and all later
+// reads return zero values.
 type decoder struct {
 	b       []byte
 	errText string
 }
 
-// fail records the first fault and discards the remaining input.
+// fail records the first error and discards the remaining input.
 func (d *decoder) fail(reason string) {
 	if d.errText == "" {
 		d.errText = reason

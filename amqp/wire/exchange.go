@@ -12,7 +12,6 @@ type ExchangeDeclare struct {
 	Arguments                                      mq.Table
 }
 
-// ID returns class 40, method 10.
 func (ExchangeDeclare) ID() (class, method uint16) { return 40, 10 }
 
 func (m *ExchangeDeclare) decode(d *decoder) {
@@ -34,7 +33,6 @@ func (m ExchangeDeclare) append(dst []byte) []byte {
 // ExchangeDeclareOk is the response to exchange.declare.
 type ExchangeDeclareOk struct{ noArguments }
 
-// ID returns class 40, method 11.
 func (ExchangeDeclareOk) ID() (class, method uint16) { return 40, 11 }
 
 // ExchangeDelete deletes an exchange.
@@ -43,7 +41,6 @@ type ExchangeDelete struct {
 	IfUnused, NoWait bool
 }
 
-// ID returns class 40, method 20.
 func (ExchangeDelete) ID() (class, method uint16) { return 40, 20 }
 
 func (m *ExchangeDelete) decode(d *decoder) {
@@ -61,7 +58,6 @@ func (m ExchangeDelete) append(dst []byte) []byte {
 // ExchangeDeleteOk is the response to exchange.delete.
 type ExchangeDeleteOk struct{ noArguments }
 
-// ID returns class 40, method 21.
 func (ExchangeDeleteOk) ID() (class, method uint16) { return 40, 21 }
 
 // ExchangeBind binds one exchange to another (RabbitMQ).
@@ -71,7 +67,6 @@ type ExchangeBind struct {
 	Arguments                       mq.Table
 }
 
-// ID returns class 40, method 30.
 func (ExchangeBind) ID() (class, method uint16) { return 40, 30 }
 
 func (m *ExchangeBind) decode(d *decoder) {
@@ -95,13 +90,11 @@ func (m ExchangeBind) append(dst []byte) []byte {
 // ExchangeBindOk is the response to exchange.bind (RabbitMQ).
 type ExchangeBindOk struct{ noArguments }
 
-// ID returns class 40, method 31.
 func (ExchangeBindOk) ID() (class, method uint16) { return 40, 31 }
 
 // ExchangeUnbind undoes exchange.bind (RabbitMQ).
 type ExchangeUnbind ExchangeBind
 
-// ID returns class 40, method 40.
 func (ExchangeUnbind) ID() (class, method uint16) { return 40, 40 }
 
 func (m *ExchangeUnbind) decode(d *decoder) { (*ExchangeBind)(m).decode(d) }
@@ -111,5 +104,4 @@ func (m ExchangeUnbind) append(dst []byte) []byte { return ExchangeBind(m).appen
 // ExchangeUnbindOk is the response to exchange.unbind (RabbitMQ); its id is 51, not 41.
 type ExchangeUnbindOk struct{ noArguments }
 
-// ID returns class 40, method 51.
 func (ExchangeUnbindOk) ID() (class, method uint16) { return 40, 51 }

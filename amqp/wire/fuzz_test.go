@@ -44,7 +44,7 @@ func FuzzDecode(f *testing.F) {
 		})
 		// The limit covers all five decoders and the re-encoding, plus a constant.
 		if limit := 20*allocationFactorMax*len(b) + 1<<20; got > uint64(limit) {
-			t.Errorf("%d bytes allocated for %d", got, len(b))
+			t.Errorf("%d bytes allocated for %d bytes of input", got, len(b))
 		}
 	})
 }
@@ -66,14 +66,14 @@ func fuzzMethod(t *testing.T, b []byte) {
 	}
 	first := AppendMethod(nil, 1, m)
 	if len(payload(first)) != len(b) && !hasReservedString(m) {
-		t.Fatalf("%s: %d octets in, %d out", MethodName(m.ID()), len(b), len(payload(first)))
+		t.Fatalf("%s: decoded %d octets, re-encoded %d", MethodName(m.ID()), len(b), len(payload(first)))
 	}
 	decoded, err := ParseMethod(payload(first))
 	if err != nil {
 		t.Fatalf("%s does not decode again: %v", MethodName(m.ID()), err)
 	}
 	if second := AppendMethod(nil, 1, decoded); !bytes.Equal(first, second) {
-		t.Fatalf("%s: encoded %x, then %x", MethodName(m.ID()), first, second)
+		t.Fatalf("%s: first encoding = %x, second = %x", MethodName(m.ID()), first, second)
 	}
 	fuzzHotPath(t, b, m)
 }
@@ -126,14 +126,14 @@ func fuzzTable(t *testing.T, b []byte) {
 	}
 	first := fieldtable.Append(nil, table)
 	if len(first)+len(rest) != len(b) {
-		t.Fatalf("%d octets in, %d out and %d left", len(b), len(first), len(rest))
+		t.Fatalf("input has %d octets, but %d were re-encoded and %d left over", len(b), len(first), len(rest))
 	}
 	decoded, _, err := fieldtable.Parse(first)
 	if err != nil {
 		t.Fatalf("table does not decode again: %v", err)
 	}
 	if second := fieldtable.Append(nil, decoded); !bytes.Equal(first, second) {
-		t.Fatalf("encoded %x, then %x", first, second)
+		t.Fatalf("first encoding = %x, second = %x", first, second)
 	}
 }
 
@@ -149,11 +149,11 @@ func fuzzProperties(t *testing.T, b []byte) {
 	}
 	if peekErr != nil || mode != p.DeliveryMode || priority != p.Priority || string(expiration) != p.Expiration ||
 		string(userID) != p.UserID || p.Has(format.HasHeaders) != (headers != nil) {
-		t.Fatalf("peeked %d %d %q %x %q %v of %+v", mode, priority, expiration, headers, userID, peekErr, p)
+		t.Fatalf("PeekProperties = %d, %d, %q, %x, %q, %v; want the values of %+v", mode, priority, expiration, headers, userID, peekErr, p)
 	}
 	fuzzPeekProperty(t, b, &p)
 	if first := format.AppendProperties(nil, p); len(first) != len(b) {
-		t.Fatalf("%d octets in, %d out", len(b), len(first))
+		t.Fatalf("decoded %d octets, re-encoded %d", len(b), len(first))
 	} else if headers == nil && !bytes.Equal(first, b) {
 		t.Fatalf("encoded %x, want %x", first, b)
 	}
@@ -162,7 +162,7 @@ func fuzzProperties(t *testing.T, b []byte) {
 func fuzzPeekProperty(t *testing.T, b []byte, p *format.Properties) {
 	c := mq.NewContent("", "", b, 0)
 	if got := format.MessageID(c); p.Has(format.HasMessageID) != (got != nil) || string(got) != p.MessageID {
-		t.Fatalf("peeked message-id %q of %+v", got, p)
+		t.Fatalf("MessageID = %q, want that of %+v", got, p)
 	}
 	want := *p
 	want.Headers = slices.DeleteFunc(slices.Clone(p.Headers), func(f mq.Field) bool { return f.Key == "BCC" })

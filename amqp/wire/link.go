@@ -8,7 +8,7 @@ import "warren/mq"
 // LinkCapability is the extension's name in the capabilities of client and server.
 const LinkCapability = "warren.links"
 
-// EvidenceCapability is announced by a server that accepts LinkMark.Evidence.
+// EvidenceCapability is the capability of a server that accepts LinkMark.Evidence.
 const EvidenceCapability = "warren.links.evidence"
 
 // The ids of the class link, and of its methods that are sent for each message.
@@ -22,13 +22,11 @@ const (
 // of consumers that start afterwards.
 type LinkIdentify struct{ noArguments }
 
-// ID returns class 200, method 10.
 func (LinkIdentify) ID() (class, method uint16) { return ClassLink, 10 }
 
 // LinkIdentifyOk is the response to link.identify.
 type LinkIdentifyOk struct{ noArguments }
 
-// ID returns class 200, method 11.
 func (LinkIdentifyOk) ID() (class, method uint16) { return ClassLink, 11 }
 
 // LinkIdentity identifies the message of the basic.deliver or basic.get-ok that follows it.
@@ -36,7 +34,6 @@ type LinkIdentity struct {
 	Identity [16]byte
 }
 
-// ID returns class 200, method 12.
 func (LinkIdentity) ID() (class, method uint16) { return ClassLink, MethodIdentity }
 
 func (m *LinkIdentity) decode(d *decoder) { copy(m.Identity[:], d.take(len(m.Identity))) }
@@ -50,7 +47,6 @@ type LinkDeduplicate struct {
 	Keys               uint32
 }
 
-// ID returns class 200, method 20.
 func (LinkDeduplicate) ID() (class, method uint16) { return ClassLink, 20 }
 
 func (m *LinkDeduplicate) decode(d *decoder) {
@@ -64,22 +60,21 @@ func (m LinkDeduplicate) append(dst []byte) []byte {
 // LinkDeduplicateOk is the response to link.deduplicate.
 type LinkDeduplicateOk struct{ noArguments }
 
-// ID returns class 200, method 21.
 func (LinkDeduplicateOk) ID() (class, method uint16) { return ClassLink, 21 }
 
 // evidenceBytes is the encoded size of an mq.Evidence.
 const evidenceBytes = 9
 
-// LinkMark applies to the channel's next basic.publish; see mq.Mark.
+// LinkMark sets the deduplication key and the target queue of the channel's next basic.publish; see mq.Mark.
 type LinkMark struct {
 	Key    [16]byte // zero for none
 	Number uint64
 	Queue  string // empty for a message that is routed
-	// Evidence lets a queue detect a Key that a restored source has reused. It is omitted if its Round is 0.
+	// Evidence lets a queue detect that a cluster restored from a backup has reused Key. It is not encoded if
+	// its Round is 0.
 	Evidence mq.Evidence
 }
 
-// ID returns class 200, method 22.
 func (LinkMark) ID() (class, method uint16) { return ClassLink, MethodMark }
 
 func (m *LinkMark) decode(d *decoder) {

@@ -15,7 +15,6 @@ type Method interface {
 	append(dst []byte) []byte
 }
 
-// decodable is a Method that can be decoded into.
 type decodable interface {
 	Method
 	decode(*decoder)

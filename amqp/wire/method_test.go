@@ -16,7 +16,7 @@ func unhex(t testing.TB, s string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
 	if err != nil {
-		t.Fatalf("bad test: %v", err)
+		t.Fatalf("invalid hex in the test: %v", err)
 	}
 	return b
 }
@@ -94,7 +94,7 @@ func TestZeroMethodRoundTrip(t *testing.T) {
 			continue
 		}
 		if reencoded := AppendMethod(nil, 1, got); !bytes.Equal(reencoded, frame) {
-			t.Errorf("%s: encoded %x, then %x", g.name, frame, reencoded)
+			t.Errorf("%s: first encoding = %x, second = %x", g.name, frame, reencoded)
 		}
 	}
 }
@@ -147,13 +147,13 @@ func TestParsePublishAcceptsNonUTF8RoutingKey(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(p.RoutingKey) != "\xc3\x28" || !p.Mandatory || p.Immediate {
-		t.Errorf("got %+v", p)
+		t.Errorf("publish = %+v, want the raw routing key and only mandatory set", p)
 	}
 }
 
 func TestMethodNameUnknown(t *testing.T) {
 	if got := MethodName(60, 200); got != "60.200" {
-		t.Errorf("got %q", got)
+		t.Errorf("MethodName = %q, want 60.200", got)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestReplyTextTruncatedAtRuneBoundary(t *testing.T) {
 			got := m.(*ChannelClose).ReplyText
 			prefix, hasEllipsis := strings.CutSuffix(got, "...")
 			if !strings.HasPrefix(text, prefix) || !utf8.ValidString(got) || len(got) > 255 || len(got) < 252 || hasEllipsis != (len(text) > 255) {
-				t.Errorf("%d x and %s: cut to %d bytes %q", n, char, len(got), got)
+				t.Errorf("%d ASCII bytes followed by %s: wrongly truncated to %d bytes: %q", n, char, len(got), got)
 			}
 		}
 	}

@@ -79,7 +79,6 @@ var methodSet = map[[2]uint16]struct {
 	{200, 22}: {"link.mark", newMethod[LinkMark]},
 }
 
-// newMethod returns an empty method to decode into.
 func newMethod[M any, P interface {
 	*M
 	decodable

@@ -12,7 +12,6 @@ type QueueDeclare struct {
 	Arguments                                       mq.Table
 }
 
-// ID returns class 50, method 10.
 func (QueueDeclare) ID() (class, method uint16) { return 50, 10 }
 
 func (m *QueueDeclare) decode(d *decoder) {
@@ -35,7 +34,6 @@ type QueueDeclareOk struct {
 	MessageCount, ConsumerCount uint32
 }
 
-// ID returns class 50, method 11.
 func (QueueDeclareOk) ID() (class, method uint16) { return 50, 11 }
 
 func (m *QueueDeclareOk) decode(d *decoder) {
@@ -57,7 +55,6 @@ type QueueBind struct {
 	Arguments                   mq.Table
 }
 
-// ID returns class 50, method 20.
 func (QueueBind) ID() (class, method uint16) { return 50, 20 }
 
 func (m *QueueBind) decode(d *decoder) {
@@ -81,7 +78,6 @@ func (m QueueBind) append(dst []byte) []byte {
 // QueueBindOk is the response to queue.bind.
 type QueueBindOk struct{ noArguments }
 
-// ID returns class 50, method 21.
 func (QueueBindOk) ID() (class, method uint16) { return 50, 21 }
 
 // QueuePurge removes the ready messages of a queue.
@@ -90,7 +86,6 @@ type QueuePurge struct {
 	NoWait bool
 }
 
-// ID returns class 50, method 30.
 func (QueuePurge) ID() (class, method uint16) { return 50, 30 }
 
 func (m *QueuePurge) decode(d *decoder) {
@@ -110,7 +105,6 @@ type QueuePurgeOk struct {
 	MessageCount uint32
 }
 
-// ID returns class 50, method 31.
 func (QueuePurgeOk) ID() (class, method uint16) { return 50, 31 }
 
 func (m *QueuePurgeOk) decode(d *decoder) {
@@ -127,7 +121,6 @@ type QueueDelete struct {
 	IfUnused, IfEmpty, NoWait bool
 }
 
-// ID returns class 50, method 40.
 func (QueueDelete) ID() (class, method uint16) { return 50, 40 }
 
 func (m *QueueDelete) decode(d *decoder) {
@@ -147,7 +140,6 @@ type QueueDeleteOk struct {
 	MessageCount uint32
 }
 
-// ID returns class 50, method 41.
 func (QueueDeleteOk) ID() (class, method uint16) { return 50, 41 }
 
 func (m *QueueDeleteOk) decode(d *decoder) {
@@ -164,7 +156,6 @@ type QueueUnbind struct {
 	Arguments                   mq.Table
 }
 
-// ID returns class 50, method 50.
 func (QueueUnbind) ID() (class, method uint16) { return 50, 50 }
 
 func (m *QueueUnbind) decode(d *decoder) {
@@ -186,5 +177,4 @@ func (m QueueUnbind) append(dst []byte) []byte {
 // QueueUnbindOk is the response to queue.unbind.
 type QueueUnbindOk struct{ noArguments }
 
-// ID returns class 50, method 51.
 func (QueueUnbindOk) ID() (class, method uint16) { return 50, 51 }

@@ -36,7 +36,7 @@ func TestFrameEncoding(t *testing.T) {
 			t.Errorf("%s: decoded %+v, %v", name, f, err)
 		}
 		if _, err := r.Next(); err != io.EOF {
-			t.Errorf("%s: then %v, want io.EOF", name, err)
+			t.Errorf("%s: error after the frame = %v, want io.EOF", name, err)
 		}
 	}
 	if got := AppendHeartbeat(nil); !bytes.Equal(got, unhex(t, "08 0000 00000000 ce")) {
@@ -77,7 +77,7 @@ func TestBadFrames(t *testing.T) {
 			if c.permanent {
 				checkError(t, err, c.code, c.text)
 			} else if err != nil || f.Type != FrameHeartbeat {
-				t.Errorf("then %+v, %v", f, err)
+				t.Errorf("next frame = %+v, %v; want the heartbeat", f, err)
 			}
 		})
 	}
@@ -106,7 +106,7 @@ func TestTruncatedFrameReturnsUnexpectedEOF(t *testing.T) {
 	frame := AppendAck(nil, 1, 1, false)
 	for n := 1; n < len(frame); n++ {
 		if _, err := NewReader(bytes.NewReader(frame[:n]), 0).Next(); err != io.ErrUnexpectedEOF {
-			t.Errorf("after %d octets: %v", n, err)
+			t.Errorf("truncated to %d octets: err = %v, want io.ErrUnexpectedEOF", n, err)
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestNextResumesAfterTimeout(t *testing.T) {
 	}
 	r.r = bytes.NewReader(frame[5:])
 	if f, err := r.Next(); err != nil || !bytes.Equal(f.Payload, payload(frame)) {
-		t.Errorf("%+v, %v", f, err)
+		t.Errorf("Next after a timeout = %+v, %v; want the complete frame", f, err)
 	}
 }
 
@@ -204,7 +204,7 @@ func TestBufferShrinksWhenIdle(t *testing.T) {
 		}
 	}
 	if len(r.buf) != bufferBytesMax {
-		t.Fatalf("busy connection holds %d bytes", len(r.buf))
+		t.Fatalf("busy reader's buffer = %d bytes, want bufferBytesMax", len(r.buf))
 	}
 	for range 5*smallReadsMax + 1 {
 		r.r = bytes.NewReader(AppendHeartbeat(nil))
@@ -213,7 +213,7 @@ func TestBufferShrinksWhenIdle(t *testing.T) {
 		}
 	}
 	if len(r.buf) != bufferBytesMin {
-		t.Errorf("idle connection holds %d bytes", len(r.buf))
+		t.Errorf("idle reader's buffer = %d bytes, want bufferBytesMin", len(r.buf))
 	}
 }
 
@@ -224,7 +224,7 @@ func TestDeclaredFrameSizeDoesNotGrowBuffer(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(r.buf) > bufferBytesMin {
-		t.Errorf("%d bytes of buffer for %d of input", len(r.buf), len(in))
+		t.Errorf("buffer grew to %d bytes for %d bytes of input", len(r.buf), len(in))
 	}
 }
 
@@ -249,7 +249,7 @@ func TestBodyIsSplitToFitFrameMax(t *testing.T) {
 				t.Fatal(err)
 			}
 			if c.frameMax >= FrameMin && len(f.Payload)+FrameOverhead > int(c.frameMax) {
-				t.Errorf("frame-max %d: a frame of %d", c.frameMax, len(f.Payload)+FrameOverhead)
+				t.Errorf("frame-max %d: got a frame of %d bytes", c.frameMax, len(f.Payload)+FrameOverhead)
 			}
 			frames++
 			got = append(got, f.Payload...)
