@@ -188,7 +188,7 @@ func TestTransportSuppliesHandshakeNameAndLogin(t *testing.T) {
 	if got := s.Connections()[0]; got.Protocol != "Tunnel LINES 1" || got.User != "ann" {
 		t.Errorf("got %+v", got)
 	}
-	refused := dial(t, s)
-	fmt.Fprint(refused, "?")
-	refused.expectEOF()
+	refusedClient := dial(t, s)
+	fmt.Fprint(refusedClient, "?")
+	refusedClient.expectEOF()
 }

@@ -15,20 +15,20 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
 		var u UnackedSet[uint64]
-		live, marked := map[uint64]mq.Held{}, map[uint64]mq.Held{}
+		liveByTag, markedByTag := map[uint64]mq.Held{}, map[uint64]mq.Held{}
 		tag, maxRecalledTag := uint64(0), uint64(0)
 		for range 2000 {
 			switch rnd.IntN(7) {
 			case 0, 1:
 				tag += uint64(1 + rnd.IntN(2)*rnd.IntN(3))
 				h := mq.Held{Consumer: mq.ConsumerID(tag % 3), Seq: mq.Seq(tag)}
-				live[tag] = h
+				liveByTag[tag] = h
 				u.Add(tag, h, tag%2 == 0, tag)
 			case 2:
 				target, multiple := rnd.Uint64N(tag+2), rnd.IntN(20) == 0
 				got, ok := u.Mark(target, multiple, nil)
-				_, want := live[target]
-				if _, found := marked[target]; target == 0 && multiple || target > 0 && target <= maxRecalledTag && !found {
+				_, want := liveByTag[target]
+				if _, found := markedByTag[target]; target == 0 && multiple || target > 0 && target <= maxRecalledTag && !found {
 					want = true
 				}
 				if ok != want {
@@ -36,56 +36,56 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				}
 				for _, h := range got {
 					k := uint64(h.Seq)
-					if _, found := live[k]; !found || k > target && target != 0 || k != target && !multiple {
+					if _, found := liveByTag[k]; !found || k > target && target != 0 || k != target && !multiple {
 						t.Fatalf("seed %d: Mark(%d, %v) wrongly marked %d", seed, target, multiple, k)
 					}
-					marked[k] = live[k]
-					delete(live, k)
+					markedByTag[k] = liveByTag[k]
+					delete(liveByTag, k)
 				}
 				if ok && multiple {
-					for k := range live {
+					for k := range liveByTag {
 						if k <= target || target == 0 {
 							t.Fatalf("seed %d: Mark(%d, true) did not mark %d", seed, target, k)
 						}
 					}
 				}
 			case 3:
-				u.RemoveMarked(len(marked))
-				clear(marked)
+				u.RemoveMarked(len(markedByTag))
+				clear(markedByTag)
 			case 5:
-				maxRecalledTag = max(maxRecalledTag, recallRandomEntries(rnd, &u, live, tag))
+				maxRecalledTag = max(maxRecalledTag, recallRandomEntries(rnd, &u, liveByTag, tag))
 			case 6:
 				target := rnd.Uint64N(tag + 2)
-				h, want := live[target]
+				h, want := liveByTag[target]
 				value, ok := u.Get(target)
 				if taken := u.Take(target, nil); ok != want || ok != (len(taken) == 1) || ok && (value != target || taken[0] != h) {
 					t.Fatalf("seed %d: Get(%d) = %d, %v and Take = %v, want found = %v", seed, target, value, ok, taken, want)
 				}
-				delete(live, target)
+				delete(liveByTag, target)
 			case 4:
 				if rnd.IntN(4) == 0 {
 					u.Unmark()
-					for k, h := range marked {
-						live[k] = h
+					for k, h := range markedByTag {
+						liveByTag[k] = h
 					}
-					clear(marked)
+					clear(markedByTag)
 				}
 			}
-			counted := 0
-			for k := range live {
-				counted += int(1 - k%2)
+			wantPrefetchCount := 0
+			for k := range liveByTag {
+				wantPrefetchCount += int(1 - k%2)
 			}
-			for k := range marked {
-				counted += int(1 - k%2)
+			for k := range markedByTag {
+				wantPrefetchCount += int(1 - k%2)
 			}
-			if u.prefetchCount != counted || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != counted || u.Len() != len(live)+len(marked) {
-				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.prefetchCount, counted, u.Len(), len(live)+len(marked))
+			if u.prefetchCount != wantPrefetchCount || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != wantPrefetchCount || u.Len() != len(liveByTag)+len(markedByTag) {
+				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.prefetchCount, wantPrefetchCount, u.Len(), len(liveByTag)+len(markedByTag))
 			}
 		}
 		var rest []mq.Held
 		u.Drain(func(h mq.Held, _ uint64) { rest = append(rest, h) })
-		if len(rest) != len(live)+len(marked) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
-			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(live)+len(marked))
+		if len(rest) != len(liveByTag)+len(markedByTag) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
+			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(liveByTag)+len(markedByTag))
 		}
 	}
 }

@@ -90,9 +90,9 @@ func TestCreditReturnedOnlyAfterWrite(t *testing.T) {
 	})
 }
 
-func TestWaitNotFullEnds(t *testing.T) {
+func TestWaitNotFullUnblocks(t *testing.T) {
 	large := string(make([]byte, UncreditedBytesMax+1))
-	for name, end := range map[string]func(*testing.T, *textQueue, context.CancelFunc){
+	for name, unblock := range map[string]func(*testing.T, *textQueue, context.CancelFunc){
 		"client reads":   func(t *testing.T, q *textQueue, _ context.CancelFunc) { q.expect(t, large) },
 		"queue closes":   func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.BeginClosing() },
 		"socket fails":   func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.client.Close() },
@@ -109,7 +109,7 @@ func TestWaitNotFullEnds(t *testing.T) {
 				if !q.IsStalled() {
 					t.Error("IsStalled = false while the client does not read")
 				}
-				end(t, q, cancel)
+				unblock(t, q, cancel)
 				waiting.Wait()
 			})
 		})

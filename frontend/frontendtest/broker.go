@@ -19,7 +19,7 @@ type Broker struct {
 	// Publish. It may block, and the method returns its error.
 	BeforeCall func(ctx context.Context, call string) error
 	// Alarm, if set, is called by each publish. It may report a reason to wait, and block.
-	Alarm func(waits func(reason string))
+	Alarm func(onWait func(reason string))
 	// PostponePublishes makes every publish that allows it return mq.Postponed.
 	PostponePublishes bool
 	// Rights are given to each user that logs in; nil for internal users.

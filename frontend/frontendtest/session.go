@@ -199,21 +199,21 @@ func (s *session) Cancel(_ context.Context, id mq.ConsumerID) error {
 	return nil
 }
 
-func (s *session) Settle(_ context.Context, t mq.Settlement) error {
+func (s *session) Settle(_ context.Context, settlement mq.Settlement) error {
 	b := s.broker
 	b.mu.Lock()
-	for _, h := range t.Held {
-		b.verdicts = append(b.verdicts, t.Verdict)
+	for _, h := range settlement.Held {
+		b.verdicts = append(b.verdicts, settlement.Verdict)
 		for _, q := range b.queues {
 			if q.id == h.Queue {
-				q.settle(h.Seq, t.Verdict)
+				q.settle(h.Seq, settlement.Verdict)
 				q.dispatch()
 			}
 		}
 	}
 	b.mu.Unlock()
-	if t.Confirm != nil {
-		t.Confirm.Confirm(t.Tag, mq.Confirmed)
+	if settlement.Confirm != nil {
+		settlement.Confirm.Confirm(settlement.Tag, mq.Confirmed)
 	}
 	return nil
 }

@@ -15,8 +15,8 @@ import (
 )
 
 func TestClientAckIsCumulativeWithinItsSubscription(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendConfirmed("other", "0")
 		c.sendConfirmed("q", "1", "2", "3")
 		c.sendWithReceipt("SUBSCRIBE", "", "id:o", "destination:other", "ack:client")
@@ -25,16 +25,16 @@ func TestClientAckIsCumulativeWithinItsSubscription(t *testing.T) {
 		first, second := c.expectMessage("1"), c.expectMessage("2")
 		c.expectMessage("3")
 		c.sendWithReceipt("ACK", "", second)
-		b.awaitQueueCounts("other 0 1; q 0 1")
+		tc.awaitQueueCounts("other 0 1; q 0 1")
 		c.send("ACK", "", first)
 		c.expectFatal("precondition_failed", "unknown delivery tag 2")
-		b.awaitQueueCounts("other 1 0; q 1 0")
+		tc.awaitQueueCounts("other 1 0; q 1 0")
 	})
 }
 
 func TestIndividualAckAndPrefetch(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendConfirmed("q", "1", "2", "3", "4")
 		c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:q", "ack:client-individual", "prefetch-count:2")
 		c.expectMessage("1")
@@ -47,7 +47,7 @@ func TestIndividualAckAndPrefetch(t *testing.T) {
 		c.send("ACK", "", third)
 		c.expectError("Subscription not found", "has no subscription")
 		c.disconnect()
-		c = b.connect()
+		c = tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
 		c.expectMessage("1", "redelivered:true")
 		c.expectMessage("4", "redelivered:false")
@@ -55,27 +55,27 @@ func TestIndividualAckAndPrefetch(t *testing.T) {
 }
 
 func TestOlderVersionsAcknowledgeByMessageID(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
 		for version, value := range map[string]string{"1.0": `a\b`, "1.1": `a\\b`} {
-			c := b.connect("accept-version:" + version)
+			c := tc.connect("accept-version:" + version)
 			c.sendWithReceipt("SEND", "", "destination:q", "path:"+value)
 			c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:q", "ack:client")
 			c.frames.Version = wire.V10 // decode as 1.0, which leaves escape sequences unchanged
 			c.sendWithReceipt("ACK", "", "message-id:"+c.expect("MESSAGE", "ack:(none)", "path:"+value).Get("message-id", ""))
 			c.disconnect()
-			b.awaitQueueCounts("q 0 0")
+			tc.awaitQueueCounts("q 0 0")
 		}
 	})
 }
 
 func TestNackRequeuesOrDeadLetters(t *testing.T) {
-	for _, discards := range []bool{false, true} {
-		withNode(t, func(c *node.Config) { c.STOMP.NackDiscards = discards }, func(t *testing.T, b testCluster) {
+	for _, nackDiscards := range []bool{false, true} {
+		withNode(t, func(c *node.Config) { c.STOMP.NackDiscards = nackDiscards }, func(t *testing.T, tc testCluster) {
 			requeue, discard := "ignored:", "requeue:false"
-			if discards {
+			if nackDiscards {
 				requeue, discard = "requeue:true", "ignored:"
 			}
-			c := b.connect()
+			c := tc.connect()
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:dead")
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client", "x-dead-letter-exchange:", "x-dead-letter-routing-key:dead")
 			c.send("SEND", "m", "destination:q")
@@ -87,21 +87,21 @@ func TestNackRequeuesOrDeadLetters(t *testing.T) {
 }
 
 func TestConsumerTimeoutRedeliversAndIgnoresLateAck(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, func(c *node.Config) { c.ConsumerTimeoutMs = 5000 }, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendConfirmed("q", "m")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client-individual")
 		expiredID, redeliveredID := c.expectMessage("m"), c.expectMessage("m", "redelivered:true")
 		c.sendWithReceipt("ACK", "", expiredID)
-		checkEqual(t, "unacknowledged", b.formatList("channels", "messages_unacknowledged"), "1")
+		checkEqual(t, "unacknowledged", tc.formatList("channels", "messages_unacknowledged"), "1")
 		c.sendWithReceipt("ACK", "", redeliveredID)
-		b.awaitQueueCounts("q 0 0")
+		tc.awaitQueueCounts("q 0 0")
 	})
 }
 
 func TestConsumerPriority(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "id:low", "destination:q")
 		c.sendWithReceipt("SUBSCRIBE", "", "id:high", "destination:q", "x-priority:5")
 		for range 3 {
@@ -112,8 +112,8 @@ func TestConsumerPriority(t *testing.T) {
 }
 
 func TestTransactionsTakeEffectAtCommit(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendConfirmed("in", "1", "2")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:in", "ack:client")
 		first, second := c.expectMessage("1"), c.expectMessage("2")
@@ -126,36 +126,36 @@ func TestTransactionsTakeEffectAtCommit(t *testing.T) {
 		c.send("BEGIN", "", "transaction:open")
 		c.expectError("Bad transaction", "has already begun")
 		c.sendWithReceipt("ABORT", "", "transaction:aborted")
-		b.awaitQueueCounts("in 0 2; out 0 0")
-		checkEqual(t, "uncommitted", b.formatList("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
+		tc.awaitQueueCounts("in 0 2; out 0 0")
+		checkEqual(t, "uncommitted", tc.formatList("channels", "messages_uncommitted", "acks_uncommitted"), "2 4")
 		c.send("COMMIT", "", "transaction:committed", "receipt:commit")
 		c.expect("RECEIPT", "receipt-id:committed")
 		c.expect("RECEIPT", "receipt-id:commit")
 		c.disconnect()
-		b.awaitQueueCounts("in 0 0; out 1 0")
+		tc.awaitQueueCounts("in 0 0; out 1 0")
 	})
 }
 
 func TestTransactionsAreBounded(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.TxMessageMax = 20 }, func(t *testing.T, b testCluster) {
+	withNode(t, func(c *node.Config) { c.TxMessageMax = 20 }, func(t *testing.T, tc testCluster) {
 		for _, limit := range []struct {
 			messages, bytes int
 			detail          string
 		}{{21, 0, "maximum of 20 uncommitted"}, {17, 4_000_000, "larger than 67108864 bytes"}} {
-			c := b.connect()
+			c := tc.connect()
 			c.sendWithReceipt("BEGIN", "", "transaction:t")
 			for range limit.messages {
 				c.send("SEND", strings.Repeat("x", limit.bytes), "destination:q", "transaction:t")
 			}
 			c.expectFatal("precondition_failed", limit.detail)
 		}
-		b.awaitQueueCounts("q 0 0")
+		tc.awaitQueueCounts("q 0 0")
 	})
 }
 
 func TestReceiptsFollowFrameOrder(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c, frames := b.connect(), ""
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c, frames := tc.connect(), ""
 		for i := range 300 { // alternate a routed SEND, an unroutable SEND (confirmed at once) and a BEGIN
 			frames += encodeFrame([]string{"SEND\ndestination:q", "SEND\ndestination:/topic/unbound", fmt.Sprint("BEGIN\ntransaction:", i)}[i%3], "", fmt.Sprint("receipt:", i))
 		}
@@ -163,27 +163,27 @@ func TestReceiptsFollowFrameOrder(t *testing.T) {
 		for i := range 301 {
 			c.expect("RECEIPT", fmt.Sprint("receipt-id:", i))
 		}
-		checkEqual(t, "messages", must(b.openAMQPChannel().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
+		checkEqual(t, "messages", must(tc.openAMQPChannel().QueueDeclarePassive("q", true, false, false, false, nil)).Messages, 101)
 	})
 }
 
 func TestRejectedMessageGetsNoReceipt(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		must(b.openAMQPChannel().QueueDeclare("full", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
-		b.connect().sendConfirmed("/amq/queue/full", "fits")
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		must(tc.openAMQPChannel().QueueDeclare("full", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
+		tc.connect().sendConfirmed("/amq/queue/full", "fits")
 		const send, begin = "SEND\ndestination:/amq/queue/full", "BEGIN\ntransaction:t"
 		for _, commands := range [][]string{
 			{send + "\nreceipt:r", "DISCONNECT\nreceipt:later"},
 			{send, "DISCONNECT\nreceipt:r"},
 			{begin, send + "\ntransaction:t", "COMMIT\ntransaction:t\nreceipt:r"},
 		} {
-			c := b.connect()
+			c := tc.connect()
 			for _, command := range commands {
 				c.send(command, "")
 			}
 			c.expectFatal("Message rejected", "a queue is full", "receipt-id:r")
 		}
-		c := b.connect()
+		c := tc.connect()
 		c.send(send, "") // without a receipt, a full queue does not end the connection
 		c.sendConfirmed("other", "m")
 		c.send(begin, "")
@@ -196,15 +196,15 @@ func TestRejectedMessageGetsNoReceipt(t *testing.T) {
 // The subscriber's socket is full when it disconnects, and more messages are in flight.
 func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 	for _, mode := range []string{"auto", "client"} {
-		withNode(t, nil, func(t *testing.T, b testCluster) {
+		withNode(t, nil, func(t *testing.T, tc testCluster) {
 			const messages = 400
-			c, padding := b.connect(), strings.Repeat(" ", 50_000)
+			c, padding := tc.connect(), strings.Repeat(" ", 50_000)
 			for i := range messages {
 				c.send("SEND", strconv.Itoa(i)+padding, "destination:q")
 			}
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:"+mode)
 			<-time.After(10 * time.Second)
-			if ready, _ := strconv.Atoi(b.formatList("queues", "messages_ready")); ready < messages/2 {
+			if ready, _ := strconv.Atoi(tc.formatList("queues", "messages_ready")); ready < messages/2 {
 				t.Errorf("%s: only %d of %d messages are still in the queue", mode, ready, messages)
 			}
 			c.send("DISCONNECT", "", "receipt:r")
@@ -217,31 +217,31 @@ func TestStalledSubscriberDisconnectLosesNoMessages(t *testing.T) {
 			if mode == "client" {
 				received = 0
 			}
-			b.awaitQueueCounts(fmt.Sprintf("q %d 0", messages-received))
+			tc.awaitQueueCounts(fmt.Sprintf("q %d 0", messages-received))
 		})
 	}
 }
 
 func TestUnreadResponsesThrottleAndCloseClient(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect("heart-beat:5000,0")
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect("heart-beat:5000,0")
 		must(io.WriteString(c, strings.Repeat(encodeFrame("ABORT", "", "receipt:"+strings.Repeat("r", 1000)), 8000)))
 		<-time.After(10 * time.Second)
-		if bytesRead := must(strconv.Atoi(b.formatList("connections", "recv_oct"))); bytesRead == 0 || bytesRead > 2<<20 {
+		if bytesRead := must(strconv.Atoi(tc.formatList("connections", "recv_oct"))); bytesRead == 0 || bytesRead > 2<<20 {
 			t.Errorf("node read %d bytes from a client that reads no responses, want 1 byte to 2 MiB", bytesRead)
 		}
-		b.awaitList("", "connections", "name")
+		tc.awaitList("", "connections", "name")
 	})
 }
 
 func TestLargeMessagePreservesOrder(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c, large := b.connect(), strings.Repeat("0123456789", 300_000)
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c, large := tc.connect(), strings.Repeat("0123456789", 300_000)
 		c.sendConfirmed("q", "before", large, "after")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q", "ack:client")
 		c.expectMessage("before")
 		c.expectMessage(large)
 		c.sendWithReceipt("ACK", "", c.expectMessage("after"))
-		b.awaitQueueCounts("q 0 0")
+		tc.awaitQueueCounts("q 0 0")
 	})
 }

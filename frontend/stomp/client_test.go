@@ -85,26 +85,26 @@ func checkEqual[T comparable](t *testing.T, what string, got, want T) {
 	}
 }
 
-func (b testCluster) await(what string, ok func() bool) {
-	b.t.Helper()
-	testwait.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.For(b.t, what, ok)
+func (tc testCluster) await(what string, ok func() bool) {
+	tc.t.Helper()
+	testwait.Poller{Interval: 100 * time.Millisecond, Timeout: waitTimeout}.For(tc.t, what, ok)
 }
 
 // request calls the HTTP API of node 1.
-func (b testCluster) request(method, path, body string) (status int, response []byte) {
-	web, base := b.HTTP(1)
-	r := testclient.Guest(base).WithClient(web).Do(b.t, method, path, body)
+func (tc testCluster) request(method, path, body string) (status int, response []byte) {
+	web, base := tc.HTTP(1)
+	r := testclient.Guest(base).WithClient(web).Do(tc.t, method, path, body)
 	return r.StatusCode, r.Body
 }
 
 // formatList fetches a list from the HTTP API and formats the given fields of each object. It separates fields with
 // spaces, and the sorted objects with "; ".
-func (b testCluster) formatList(path string, fields ...string) string {
-	_, response := b.request("GET", "/api/"+path, "")
+func (tc testCluster) formatList(path string, fields ...string) string {
+	_, response := tc.request("GET", "/api/"+path, "")
 	var objects []map[string]any
 	decoder := json.NewDecoder(bytes.NewReader(response))
 	if decoder.UseNumber(); decoder.Decode(&objects) != nil {
-		b.t.Fatalf("%s: %s", path, response)
+		tc.t.Fatalf("%s: %s", path, response)
 	}
 	var rows []string
 	for _, o := range objects {
@@ -118,33 +118,33 @@ func (b testCluster) formatList(path string, fields ...string) string {
 	return strings.Join(rows, "; ")
 }
 
-func (b testCluster) awaitList(want, path string, fields ...string) {
-	b.t.Helper()
+func (tc testCluster) awaitList(want, path string, fields ...string) {
+	tc.t.Helper()
 	var got string
 	defer func() {
 		if got != want {
-			b.t.Logf("the last result was %q", got)
+			tc.t.Logf("the last result was %q", got)
 		}
 	}()
-	b.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = b.formatList(path, fields...); return got == want })
+	tc.await(fmt.Sprintf("%s %v to be %q", path, fields, want), func() bool { got = tc.formatList(path, fields...); return got == want })
 }
 
 // awaitQueueCounts waits until the queues match want, which has the form "NAME READY UNACKED; ...".
-func (b testCluster) awaitQueueCounts(want string) {
-	b.t.Helper()
-	b.awaitList(want, "queues", "name", "messages_ready", "messages_unacknowledged")
+func (tc testCluster) awaitQueueCounts(want string) {
+	tc.t.Helper()
+	tc.awaitList(want, "queues", "name", "messages_ready", "messages_unacknowledged")
 }
 
-func (b testCluster) ctl(verb string, args ...string) {
-	b.t.Helper()
-	if status, response := b.request("POST", api.ControlPath, string(must(json.Marshal(api.Request{Verb: verb, Args: args, VHost: "/"})))); status != http.StatusOK {
-		b.t.Fatalf("%s: %d %s", verb, status, response)
+func (tc testCluster) ctl(verb string, args ...string) {
+	tc.t.Helper()
+	if status, response := tc.request("POST", api.ControlPath, string(must(json.Marshal(api.Request{Verb: verb, Args: args, VHost: "/"})))); status != http.StatusOK {
+		tc.t.Fatalf("%s: %d %s", verb, status, response)
 	}
 }
 
-func (b testCluster) openAMQPChannel() *amqp091.Channel {
+func (tc testCluster) openAMQPChannel() *amqp091.Channel {
 	conn := must(amqp091.DialConfig("amqp://guest:guest@simulated/", amqp091.Config{
-		Dial: func(string, string) (net.Conn, error) { return b.DialAMQP(b.t.Context(), 1) },
+		Dial: func(string, string) (net.Conn, error) { return tc.DialAMQP(tc.t.Context(), 1) },
 	}))
 	return must(conn.Channel())
 }
@@ -156,18 +156,18 @@ type client struct {
 	frames *wire.Reader
 }
 
-func (b testCluster) newClient(nc net.Conn) *client {
-	return &client{nc, b.t, wire.NewReader(nc, 1<<30)}
+func (tc testCluster) newClient(nc net.Conn) *client {
+	return &client{nc, tc.t, wire.NewReader(nc, 1<<30)}
 }
 
-func (b testCluster) dial(node int) *client {
-	return b.newClient(must(b.Dial(b.t.Context(), node, stompPort)))
+func (tc testCluster) dial(node int) *client {
+	return tc.newClient(must(tc.Dial(tc.t.Context(), node, stompPort)))
 }
 
 // connect logs in to node 1, with STOMP 1.2 unless the headers name another version.
-func (b testCluster) connect(headers ...string) *client {
-	b.t.Helper()
-	return b.dial(1).login(headers...)
+func (tc testCluster) connect(headers ...string) *client {
+	tc.t.Helper()
+	return tc.dial(1).login(headers...)
 }
 
 func (c *client) login(headers ...string) *client {

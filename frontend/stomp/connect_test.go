@@ -14,7 +14,7 @@ import (
 )
 
 func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
 		for _, c := range [][3]string{
 			{"CONNECT", "host:/", "version:1.0"},
 			{"CONNECT", "accept-version:1.0,1.1", "version:1.1"},
@@ -23,7 +23,7 @@ func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 			{"CONNECT", "heart-beat:100,0", "heart-beat:0,1000"},
 			{"CONNECT", "login: guest", "heart-beat:0,0"},
 		} {
-			client := b.dial(1)
+			client := tc.dial(1)
 			client.send(c[0], "", c[1])
 			if f := client.expect("CONNECTED", c[2]); !strings.HasPrefix(f.Get("server", ""), "Warren/") || f.Get("session", "") == "" {
 				t.Errorf("got %q", f)
@@ -34,7 +34,7 @@ func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 }
 
 func TestRefusedConnectClosesConnection(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
 		for _, c := range [][3]string{
 			{"accept-version:2.0", "Version mismatch", "Supported versions are 1.0,1.1,1.2\n"},
 			{"passcode:wrong", "Bad CONNECT", "Access refused for user 'guest'"},
@@ -44,7 +44,7 @@ func TestRefusedConnectClosesConnection(t *testing.T) {
 			{"heart-beat:soon", "Processing error", "'heart-beat' must be two numbers"},
 			{"passcode:" + strings.Repeat("x", 70_000), "Frame too large", "65536 bytes"},
 		} {
-			client := b.dial(1)
+			client := tc.dial(1)
 			client.send("CONNECT", "", c[0])
 			client.expectFatal(c[1], c[2])
 		}
@@ -52,23 +52,23 @@ func TestRefusedConnectClosesConnection(t *testing.T) {
 }
 
 func TestFramesBeforeLoginRejected(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		lateClient, silentClient := b.dial(1), b.dial(1)
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		lateClient, silentClient := tc.dial(1), tc.dial(1)
 		for _, c := range []*client{lateClient, silentClient} {
 			c.send("SEND", "", "destination:/queue/q")
 			c.expectError("Illegal command", "You must log in using CONNECT first")
 		}
 		lateClient.login()
 		silentClient.expectEOF()
-		b.awaitQueueCounts("")
+		tc.awaitQueueCounts("")
 		lateClient.send("CONNECT", "")
 		lateClient.expectFatal("Illegal command", "already logged in")
 	})
 }
 
 func TestDefaultGuestIsLimitedToLoopback(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, b testCluster) {
-		c := b.dial(1)
+	withNode(t, func(c *node.Config) { c.LoopbackUsers = []string{"guest"} }, func(t *testing.T, tc testCluster) {
+		c := tc.dial(1)
 		c.send("CONNECT", "")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
 	})
@@ -78,17 +78,17 @@ func TestImplicitConnectUsesDefaults(t *testing.T) {
 	withNode(t, func(c *node.Config) {
 		s := &c.STOMP
 		s.ImplicitConnect, s.HideServerInfo, s.DefaultUser, s.DefaultPass, s.DefaultVHost = true, true, "ann", "secret", "v"
-	}, func(t *testing.T, b testCluster) {
-		c := b.dial(1)
+	}, func(t *testing.T, tc testCluster) {
+		c := tc.dial(1)
 		c.send("SEND", "", "destination:/queue/q")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'ann'")
 
-		b.ctl("add_user", "ann", "secret")
-		b.ctl("add_vhost", "v")
-		b.request("PUT", "/api/permissions/v/ann", `{"configure":".*","write":".*","read":".*"}`)
-		b.dial(1).sendWithReceipt("SEND", "first", "destination: /queue/q")
-		b.awaitList("v q 1", "queues", "vhost", "name", "messages")
-		c = b.dial(1)
+		tc.ctl("add_user", "ann", "secret")
+		tc.ctl("add_vhost", "v")
+		tc.request("PUT", "/api/permissions/v/ann", `{"configure":".*","write":".*","read":".*"}`)
+		tc.dial(1).sendWithReceipt("SEND", "first", "destination: /queue/q")
+		tc.awaitList("v q 1", "queues", "vhost", "name", "messages")
+		c = tc.dial(1)
 		c.send("CONNECT", "")
 		c.expect("CONNECTED", "server:(none)")
 	})
@@ -96,34 +96,34 @@ func TestImplicitConnectUsesDefaults(t *testing.T) {
 
 func TestCertificateLogin(t *testing.T) {
 	dir := t.TempDir()
-	pair := func(name string) certificate.Pair {
+	certFiles := func(name string) certificate.Pair {
 		return certificate.Pair{CertFile: filepath.Join(dir, name+".pem"), KeyFile: filepath.Join(dir, name+".key")}
 	}
 	withNode(t, func(c *node.Config) { // issue the certificates here, so that they are valid in simulated time
 		ca, file := must(certificate.NewAuthority("authority")), filepath.Join(dir, "ca.pem")
-		must(0, errors.Join(ca.Write(file), ca.Issue("server", nil, pair("server")), ca.Issue("ann", nil, pair("ann"))))
-		c.AMQPTLS.Options = certificate.Options{Pairs: []certificate.Pair{pair("server")}, CAFile: file, Verify: true, Depth: 1}
+		must(0, errors.Join(ca.Write(file), ca.Issue("server", nil, certFiles("server")), ca.Issue("ann", nil, certFiles("ann"))))
+		c.AMQPTLS.Options = certificate.Options{Pairs: []certificate.Pair{certFiles("server")}, CAFile: file, Verify: true, Depth: 1}
 		c.Certificates = certificate.Naming{From: certificate.CommonName}
 		c.STOMP.Listen, c.STOMP.TLSListen, c.STOMP.CertificateLogin = "", c.STOMP.Listen, true
-	}, func(t *testing.T, b testCluster) {
+	}, func(t *testing.T, tc testCluster) {
 		dial := func() *client {
-			ann := must(tls.LoadX509KeyPair(pair("ann").CertFile, pair("ann").KeyFile))
-			return b.newClient(tls.Client(b.dial(1).Conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ann}}))
+			ann := must(tls.LoadX509KeyPair(certFiles("ann").CertFile, certFiles("ann").KeyFile))
+			return tc.newClient(tls.Client(tc.dial(1).Conn, &tls.Config{InsecureSkipVerify: true, Certificates: []tls.Certificate{ann}}))
 		}
 		unknownUser := dial()
 		unknownUser.send("CONNECT", "")
 		unknownUser.expectError("Bad CONNECT", "Access refused for user 'ann'")
-		b.ctl("add_user", "ann", "unused")
-		b.ctl("set_permissions", "ann", ".*", ".*", ".*")
+		tc.ctl("add_user", "ann", "unused")
+		tc.ctl("set_permissions", "ann", ".*", ".*", ".*")
 		dial().login()
 		dial().login("login:guest", "passcode:guest")
-		b.awaitList("ann EXTERNAL true; guest PLAIN true", "connections", "user", "auth_mechanism", "ssl")
+		tc.awaitList("ann EXTERNAL true; guest PLAIN true", "connections", "user", "auth_mechanism", "ssl")
 	})
 }
 
 func TestHeartbeatsInBothDirections(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect("heart-beat:2000,1000")
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect("heart-beat:2000,1000")
 		for range 20 { // respond to each of the server's heartbeats
 			start, beat := time.Now(), make([]byte, 1)
 			if _, err := c.Read(beat); err != nil || beat[0] != '\n' || time.Since(start) > time.Second {
@@ -140,7 +140,7 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 }
 
 func TestBadFrameErrors(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, b testCluster) {
+	withNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, tc testCluster) {
 		for _, bad := range [][3]string{
 			{"SEND\nno colon\n\n\x00", "Malformed frame", "name:value"},
 			{"SEND\ncontent-length:1\n\nab\x00", "Malformed frame", "content-length"},
@@ -148,7 +148,7 @@ func TestBadFrameErrors(t *testing.T) {
 			{encodeFrame("SEND", strings.Repeat("x", 200_000)), "Frame too large", "200000 bytes"},
 			{encodeFrame("SEND", strings.Repeat("x", 100_001), "destination:q"), "precondition_failed", "message size 100001 is larger than configured max size 100000"},
 		} {
-			c := b.connect()
+			c := tc.connect()
 			must(io.WriteString(c, encodeFrame("SEND", "", "destination:q", "receipt:before")+bad[0]))
 			c.expect("RECEIPT", "receipt-id:before")
 			c.expectFatal(bad[1], bad[2])
@@ -157,8 +157,8 @@ func TestBadFrameErrors(t *testing.T) {
 }
 
 func TestRejectedFrameKeepsConnectionOpen(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		for _, bad := range [][3]string{
 			{"NOPE", "Bad command", `Could not interpret command "NOPE"` + "\n"},
 			{"SEND", "Missing destination", `"SEND" must include a 'destination' header`},
@@ -191,14 +191,14 @@ func TestRejectedFrameKeepsConnectionOpen(t *testing.T) {
 			c.send(bad[0], "", "receipt:r")
 			c.expectError(bad[1], bad[2], "receipt-id:r", "content-type:text/plain", "version:1.0,1.1,1.2")
 		}
-		b.awaitQueueCounts("")
+		tc.awaitQueueCounts("")
 		c.disconnect()
 	})
 }
 
 func TestBrokerErrorClosesConnection(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		b.connect().sendConfirmed("/queue/plain", "")
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		tc.connect().sendConfirmed("/queue/plain", "")
 		for _, bad := range [][3]string{
 			{"SEND\ndestination:/exchange/missing/k", "not_found", "NOT_FOUND - no exchange 'missing' in vhost '/'"},
 			{"SUBSCRIBE\ndestination:/exchange/missing/k", "not_found", "no exchange 'missing'"},
@@ -208,10 +208,10 @@ func TestBrokerErrorClosesConnection(t *testing.T) {
 			{"SEND\ndestination:/queue/plain\nuser-id:eve", "precondition_failed", "user_id property set to 'eve'"},
 			{"SEND\ndestination:/queue/plain\nCC:other", "precondition_failed", "CC"},
 		} {
-			c := b.connect()
+			c := tc.connect()
 			c.send(bad[0], "", "receipt:r")
 			c.expectFatal(bad[1], bad[2], "receipt-id:r")
 		}
-		b.awaitQueueCounts("plain 1 0")
+		tc.awaitQueueCounts("plain 1 0")
 	})
 }

@@ -25,9 +25,9 @@ type unackedDelivery struct {
 	subscription *subscription
 	tag          uint64
 	next         *unackedDelivery // see subscription.oldestUnacked
-	// claimed is set by the writer before it sends the message, or by the code that returns the message to its
+	// taken is set by the writer before it sends the message, or by the code that returns the message to its
 	// queue. Only the first to set it proceeds.
-	claimed atomic.Bool
+	taken atomic.Bool
 }
 
 func (s *subscription) pushUnacked(u *unackedDelivery) {
@@ -75,7 +75,7 @@ func (s *subscription) Recalled(seqs []mq.Seq) {
 	state := &s.out.deliveries
 	s.out.Lock()
 	defer s.out.Unlock()
-	state.unacked.Recall(s.deliveryConsumerID, seqs, func(_ uint64, u *unackedDelivery) { u.claimed.Store(true) })
+	state.unacked.Recall(s.deliveryConsumerID, seqs, func(_ uint64, u *unackedDelivery) { u.taken.Store(true) })
 	for s.oldestUnacked != nil { // the list must not grow for a client that never acknowledges
 		if _, ok := state.unacked.Get(s.oldestUnacked.tag); ok {
 			break
@@ -217,7 +217,7 @@ func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 	o.Lock()
 	defer o.Unlock()
 	o.deliveries.unacked.Drain(func(h mq.Held, u *unackedDelivery) {
-		if u.claimed.Swap(true) {
+		if u.taken.Swap(true) {
 			sent = append(sent, h)
 		} else {
 			unsent = append(unsent, h)

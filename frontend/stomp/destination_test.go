@@ -13,8 +13,8 @@ import (
 )
 
 func TestDestinationRouting(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		for _, d := range [][3]string{ // the destination in SUBSCRIBE, in SEND, and expected in MESSAGE
 			{"/queue/a%2Fb", "/queue/a%2Fb", "/queue/a%2Fb"},
 			{"/amq/queue/a%2Fb", "/reply-queue/a/b", "/queue/a%2Fb"},
@@ -30,20 +30,20 @@ func TestDestinationRouting(t *testing.T) {
 			c.sendWithReceipt("UNSUBSCRIBE", "", "id:s")
 		}
 		c.sendWithReceipt("SEND", "dropped", "destination:/amq/queue/missing")
-		b.awaitQueueCounts("a/b 0 0; bare 0 0")
+		tc.awaitQueueCounts("a/b 0 0; bare 0 0")
 	})
 }
 
 func TestTopicSettings(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, func(c *node.Config) { c.STOMP.TopicSlashes = true }, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/a/b")
 		c.send("SEND", "m", "destination:/topic/a%2Fb")
 		c.expectMessage("m", "destination:/topic/a/b", "subscription:(none)")
 		c.sendWithReceipt("UNSUBSCRIBE", "", "destination:/topic/a/b")
 	})
-	withNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, func(c *node.Config) { c.STOMP.TopicExchange = "amq.direct" }, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/k")
 		c.send("SEND", "m", "destination:/exchange/amq.direct/k")
 		c.expectMessage("m")
@@ -51,8 +51,8 @@ func TestTopicSettings(t *testing.T) {
 }
 
 func TestHeadersSetQueueProperties(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		for i, headers := range []string{
 			"destination:/queue/a\nx-max-length: 5\nx-dead-letter-exchange:dlx\nx-overflow:reject-publish",
 			"destination:/queue/b\ndurable:false",
@@ -65,57 +65,57 @@ func TestHeadersSetQueueProperties(t *testing.T) {
 			c.sendWithReceipt("SUBSCRIBE", "", fmt.Sprint("id:", i), headers)
 		}
 		c.sendWithReceipt("SEND", "", "destination:/queue/h", "persistent:false")
-		b.awaitList("a true false false; b false true true; c true false true; d false true true; e true false true; f true false false; g true false false; h true false false",
+		tc.awaitList("a true false false; b false true true; c true false true; d false true true; e true false true; f true false false; g true false false; h true false false",
 			"queues", "name", "durable", "exclusive", "auto_delete")
-		if got := b.formatList("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
+		if got := tc.formatList("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
 			t.Errorf("arguments: %s", got)
 		}
 		c.sendWithReceipt("SEND", "", "destination:/queue/h", "x-max-length:1") // the argument is ignored, because this connection has already declared the queue
 		c.disconnect()
-		b.awaitList("a; f; g; h", "queues", "name")
+		tc.awaitList("a; f; g; h", "queues", "name")
 	})
 }
 
 func TestDurableSubscriptionQueueNameMatchesRabbitMQ(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
 		const queue, durable = "stomp-subscription-8EPtr9ONKCdlx9ItFCr-9Q", "destination:/topic/d\nid:1234\ndurable:true\nauto-delete:false"
-		c := b.connect()
+		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", durable)
 		c.sendWithReceipt("UNSUBSCRIBE", "", "id:1234")
 		c.sendConfirmed("/topic/d", "while away")
 		c.disconnect()
-		b.awaitQueueCounts(queue + " 1 0")
-		c = b.connect()
+		tc.awaitQueueCounts(queue + " 1 0")
+		c = tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", durable)
 		c.expectMessage("while away")
 		c.sendWithReceipt("UNSUBSCRIBE", "", durable)
-		b.awaitQueueCounts("")
+		tc.awaitQueueCounts("")
 		c.disconnect()
 	})
 }
 
 func TestDeletedQueueCancelsSubscriptionAndIsRedeclared(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		for range 2 {
 			c.sendWithReceipt("SUBSCRIBE", "", "id:s", "destination:/queue/q")
-			b.ctl("delete_queue", "q")
+			tc.ctl("delete_queue", "q")
 			c.expectError("Server cancelled subscription", `No more messages will be delivered for "id='s'".`, "subscription:s")
 		}
-		b.awaitList("", "consumers", "consumer_tag")
+		tc.awaitList("", "consumers", "consumer_tag")
 		c.sendConfirmed("/queue/q", "kept")
-		b.awaitQueueCounts("q 1 0")
+		tc.awaitQueueCounts("q 1 0")
 		c.sendWithReceipt("BEGIN", "", "transaction:t")
 		c.send("SEND", "kept", "destination:/queue/q", "transaction:t")
-		b.ctl("delete_queue", "q")
+		tc.ctl("delete_queue", "q")
 		c.sendWithReceipt("COMMIT", "", "transaction:t")
-		b.awaitQueueCounts("q 1 0")
+		tc.awaitQueueCounts("q 1 0")
 	})
 }
 
 func TestReplyToRouting(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		requester, server := b.connect(), b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		requester, server := tc.connect(), tc.connect()
 		server.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/requests")
 		roundTrip := func(replyTo, subscription string) string {
 			requester.send("SEND", "question", "destination:/queue/requests", "reply-to:"+replyTo)
@@ -133,16 +133,16 @@ func TestReplyToRouting(t *testing.T) {
 		requester.sendWithReceipt("SUBSCRIBE", "", "id:direct", "destination:/amq/queue/amq.rabbitmq.reply-to")
 		roundTrip("amq.rabbitmq.reply-to", "direct")
 		requester.disconnect()
-		b.awaitQueueCounts("requests 0 0")
+		tc.awaitQueueCounts("requests 0 0")
 	})
 }
 
 func TestHeadersMapToAMQPProperties(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, b testCluster) {
-		b.connect().sendWithReceipt("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
+	withNode(t, func(c *node.Config) { c.Stamps.Node = stamp.Overwrite }, func(t *testing.T, tc testCluster) {
+		tc.connect().sendWithReceipt("SEND", "a\x00b", "destination:/queue/q", "content-length:3", "content-type:text/plain", "content-encoding:gzip",
 			"persistent:true", "priority:7", "correlation-id:c", "reply-to:r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000",
 			"type:t", "user-id:guest", "app-id:app", `a\cb:c\nd`)
-		d, _, _ := b.openAMQPChannel().Get("q", true)
+		d, _, _ := tc.openAMQPChannel().Get("q", true)
 		checkEqual(t, "message", fmt.Sprintf("%q %v", d.Body, []any{d.ContentType, d.ContentEncoding, d.DeliveryMode, d.Priority, d.CorrelationId, d.ReplyTo,
 			d.Expiration, d.MessageId, d.Timestamp.Unix(), d.Type, d.UserId, d.AppId, d.Headers}),
 			`"a\x00b" [text/plain gzip 2 7 c r 60000 m 1700000000 t guest app map[a:b:c`+"\n"+`d content-length:3 receipt:done x-routed-by:node1]]`)
@@ -150,10 +150,10 @@ func TestHeadersMapToAMQPProperties(t *testing.T) {
 }
 
 func TestAMQPPropertiesMapToHeaders(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/q")
-		must(0, b.openAMQPChannel().Publish("", "elsewhere", false, false, amqp091.Publishing{
+		must(0, tc.openAMQPChannel().Publish("", "elsewhere", false, false, amqp091.Publishing{
 			ContentType: "text/plain", ContentEncoding: "gzip", DeliveryMode: 2, Priority: 7, CorrelationId: "c", ReplyTo: "r", Expiration: "60000",
 			MessageId: "m", Timestamp: time.Unix(1700000000, 0), Type: "t", AppId: "app", Body: []byte("ab"),
 			Headers: amqp091.Table{
@@ -171,12 +171,12 @@ func TestAMQPPropertiesMapToHeaders(t *testing.T) {
 }
 
 func TestExpirationAndPriorityTakeEffect(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SEND", "expires", "destination:/queue/q", "x-max-priority:5", "expiration:100", "priority:5")
 		c.sendWithReceipt("SEND", "low", "destination:/queue/q", "priority:1")
 		c.sendWithReceipt("SEND", "high", "destination:/queue/q", "priority:4")
-		b.awaitQueueCounts("q 2 0")
+		tc.awaitQueueCounts("q 2 0")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:/queue/q")
 		c.expectMessage("high")
 		c.expectMessage("low")

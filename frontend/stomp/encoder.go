@@ -61,7 +61,7 @@ func (w *encoder) encode(items []item) error {
 // appendDelivery encodes a MESSAGE, unless its delivery has gone back to the queue.
 func (w *encoder) appendDelivery(it *item) {
 	d := &it.delivery
-	if it.unacked == nil || !it.unacked.claimed.Swap(true) {
+	if it.unacked == nil || !it.unacked.taken.Swap(true) {
 		w.appendMessage(it)
 		w.out.channel.CountDelivery(it.unacked == nil, d.Redelivered)
 	}

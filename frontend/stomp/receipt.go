@@ -39,11 +39,11 @@ type response struct {
 	// subscriptionToStart is a subscription whose messages must follow the response.
 	subscriptionToStart *subscription
 
-	outcomes
+	opSummary
 }
 
-// outcomes summarizes the operations between two responses.
-type outcomes struct {
+// opSummary summarizes the operations between two responses.
+type opSummary struct {
 	pendingOps       int
 	pendingNoReceipt int        // how many pending operations are messages without a receipt, which have no deadline
 	failureOutcome   mq.Outcome // the outcome of a failed operation that the client must be told about; mq.Pending if none
@@ -66,16 +66,16 @@ const (
 	operationBits = 2
 )
 
-// responses holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
-type responses struct {
-	queue            []response
-	firstNumber      uint64   // the number of queue[0]
-	nextOutcomes     outcomes // of the operations since the last response
-	dropOutcome      mq.Outcome
-	failed           bool // an operation has failed, so no further response is sent
-	hasRejection     bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
-	unconfirmedCount int  // the number of unconfirmed messages with a receipt
-	usesConfirms     bool // a message with a receipt has been published
+// responseQueue holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
+type responseQueue struct {
+	queue               []response
+	firstResponseNumber uint64    // the number of queue[0]
+	nextOutcomes        opSummary // of the operations since the last response
+	lastDropOutcome     mq.Outcome
+	failed              bool // an operation has failed, so no further response is sent
+	hasRejection        bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
+	unconfirmedCount    int  // the number of unconfirmed messages with a receipt
+	usesConfirms        bool // a message with a receipt has been published
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.
@@ -91,7 +91,7 @@ func (o *writeQueue) expectConfirm(op operation) uint64 {
 		r.unconfirmedCount++
 		r.usesConfirms = true
 	}
-	return (r.firstNumber+uint64(len(r.queue)))<<operationBits | uint64(op)
+	return (r.firstResponseNumber+uint64(len(r.queue)))<<operationBits | uint64(op)
 }
 
 // Confirm implements mq.Confirmer.
@@ -103,13 +103,13 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	lost := op == publishWithoutReceipt && o.conn.ReportUnconfirmed(outcome) != nil
 	o.Lock()
 	r := &o.responses
-	group := &r.nextOutcomes
-	if i := tag>>operationBits - r.firstNumber; i < uint64(len(r.queue)) {
-		group = &r.queue[i].outcomes
+	counts := &r.nextOutcomes
+	if i := tag>>operationBits - r.firstResponseNumber; i < uint64(len(r.queue)) {
+		counts = &r.queue[i].opSummary
 	}
-	group.pendingOps--
+	counts.pendingOps--
 	if op == publishWithoutReceipt {
-		group.pendingNoReceipt--
+		counts.pendingNoReceipt--
 	} else if outcome == mq.Rejected {
 		r.hasRejection = true
 	}
@@ -120,9 +120,9 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 	case !outcome.Nacked():
 	case op == publishWithoutReceipt && !lost:
 		// A full queue does not disconnect a publisher that asked for no receipt.
-		group.dropOutcome = outcome
+		counts.dropOutcome = outcome
 	default:
-		group.failureOutcome, group.failureWithoutReceipt = outcome, group.failureWithoutReceipt || op == publishWithoutReceipt
+		counts.failureOutcome, counts.failureWithoutReceipt = outcome, counts.failureWithoutReceipt || op == publishWithoutReceipt
 	}
 	o.sendDueResponsesAndUnlock()
 }
@@ -130,7 +130,7 @@ func (o *writeQueue) Confirm(tag uint64, outcome mq.Outcome) {
 // queueResponse queues a response that is sent once all earlier operations are confirmed.
 func (o *writeQueue) queueResponse(r response) {
 	o.Lock()
-	r.outcomes, o.responses.nextOutcomes = o.responses.nextOutcomes, outcomes{}
+	r.opSummary, o.responses.nextOutcomes = o.responses.nextOutcomes, opSummary{}
 	o.responses.queue = append(o.responses.queue, r)
 	o.AddUncredited(r.bytes())
 	o.sendDueResponsesAndUnlock()
@@ -151,7 +151,7 @@ func (o *writeQueue) sendDueResponsesAndUnlock() {
 	for !r.failed && failure == nil && len(r.queue) > 0 && r.queue[0].pendingOps == 0 {
 		failure = o.sendResponseLocked(&r.queue[0])
 		r.queue[0] = response{}
-		r.queue, r.firstNumber = r.queue[1:], r.firstNumber+1
+		r.queue, r.firstResponseNumber = r.queue[1:], r.firstResponseNumber+1
 	}
 	if !r.failed && failure == nil && r.hasRejection {
 		failure = r.earlyFailure()
@@ -171,13 +171,13 @@ func (o *writeQueue) sendDueResponsesAndUnlock() {
 // earlyFailure returns the first failure among the waiting responses, if only pending messages without a
 // receipt delay it. The broker may hold such messages for a whole outage, and a client that asked for a
 // receipt must not wait that long.
-func (r *responses) earlyFailure() *fault {
+func (r *responseQueue) earlyFailure() *fault {
 	for i := range r.queue {
-		switch w := &r.queue[i]; {
-		case w.pendingOps > w.pendingNoReceipt:
+		switch resp := &r.queue[i]; {
+		case resp.pendingOps > resp.pendingNoReceipt:
 			return nil
-		case w.failureOutcome != mq.Pending:
-			return messageRejectedFault(w.failureOutcome).withReceiptID(w.receipt)
+		case resp.failureOutcome != mq.Pending:
+			return messageRejectedFault(resp.failureOutcome).withReceiptID(resp.receipt)
 		}
 	}
 	return nil
@@ -193,10 +193,10 @@ func (o *writeQueue) EndHold() { o.conn.EndHold() }
 func (o *writeQueue) sendResponseLocked(resp *response) *fault {
 	r := &o.responses
 	if resp.dropOutcome != mq.Pending {
-		r.dropOutcome = resp.dropOutcome
+		r.lastDropOutcome = resp.dropOutcome
 	}
 	if resp.failureOutcome == mq.Pending && resp.cumulative {
-		resp.failureOutcome = r.dropOutcome
+		resp.failureOutcome = r.lastDropOutcome
 	}
 	if resp.failureOutcome != mq.Pending {
 		return messageRejectedFault(resp.failureOutcome).withReceiptID(resp.receipt)

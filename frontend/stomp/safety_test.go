@@ -18,9 +18,9 @@ import (
 )
 
 func TestFailedCommitAcknowledgesNothing(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		must(b.openAMQPChannel().QueueDeclare("out", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		must(tc.openAMQPChannel().QueueDeclare("out", true, false, false, false, amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish"}))
+		c := tc.connect()
 		c.sendConfirmed("/amq/queue/out", "fits")
 		c.sendConfirmed("in", "request")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:in", "ack:client")
@@ -30,7 +30,7 @@ func TestFailedCommitAcknowledgesNothing(t *testing.T) {
 		c.send("ACK", "", request, "transaction:t")
 		c.send("COMMIT", "", "transaction:t", "receipt:r")
 		c.expectFatal("Message rejected", "a queue is full", "receipt-id:r")
-		b.awaitQueueCounts("in 1 0; out 1 0")
+		tc.awaitQueueCounts("in 1 0; out 1 0")
 	})
 }
 
@@ -42,11 +42,11 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 		"SUBSCRIBE\ndestination:/topic/\xff", "SUBSCRIBE\ndestination:/topic/t\nx-queue-name:\xff",
 	} {
 		t.Run(command, func(t *testing.T) {
-			withNode(t, nil, func(t *testing.T, b testCluster) {
-				c := b.connect()
+			withNode(t, nil, func(t *testing.T, tc testCluster) {
+				c := tc.connect()
 				c.send(command, "", "receipt:r")
 				c.expectError("Invalid destination", "UTF-8", "receipt-id:r")
-				b.awaitQueueCounts("")
+				tc.awaitQueueCounts("")
 			})
 		})
 	}
@@ -54,8 +54,8 @@ func TestUnusableNamesAreRejected(t *testing.T) {
 
 // stomp.js and other clients trim the names of headers.
 func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SEND", "m", "destination:q", "user-id :admin", "\ufeffuser-id:admin", "\tack:x", "content-length :0", " other :kept")
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")
 		c.expectMessage("m", "user-id :(none)", "\ufeffuser-id:(none)", "\tack:(none)", "content-length :(none)", " other :kept")
@@ -63,17 +63,17 @@ func TestPaddedHeaderCannotSpoofBrokerHeader(t *testing.T) {
 }
 
 func TestAuthMechanismsCanForbidPasswords(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, b testCluster) {
-		c := b.dial(1)
+	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"EXTERNAL"} }, func(t *testing.T, tc testCluster) {
+		c := tc.dial(1)
 		c.send("CONNECT", "", "login:guest", "passcode:guest")
 		c.expectFatal("Bad CONNECT", "Access refused")
 	})
-	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, b testCluster) { b.connect() })
+	withNode(t, func(c *node.Config) { c.Mechanisms = []string{"AMQPLAIN"} }, func(t *testing.T, tc testCluster) { tc.connect() })
 }
 
 func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, b testCluster) {
-		c := b.dial(1)
+	withNode(t, func(c *node.Config) { c.STOMP.DefaultUser, c.STOMP.DefaultPass = "visitor", "guest" }, func(t *testing.T, tc testCluster) {
+		c := tc.dial(1)
 		c.send("CONNECT", "", "login:guest")
 		c.expectFatal("Bad CONNECT", "Access refused for user 'guest'")
 	})
@@ -82,9 +82,9 @@ func TestDefaultPasswordOnlyForDefaultUser(t *testing.T) {
 // Each new consumer gets its own link credit, even while the previous consumer's messages still wait
 // for the socket, so credit alone does not bound the memory.
 func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
-	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, b testCluster) {
+	withNode(t, func(c *node.Config) { c.ConsumerMax = 1 }, func(t *testing.T, tc testCluster) {
 		const messages, rounds = 300, 100
-		c := b.connect()
+		c := tc.connect()
 		for range messages {
 			c.sendConfirmed("q", strings.Repeat(" ", 10_000))
 		}
@@ -93,7 +93,7 @@ func TestResubscribingWithoutReadingHoldsBoundedMemory(t *testing.T) {
 			c.send("UNSUBSCRIBE", "", "id:s")
 		}
 		time.Sleep(10 * time.Second)
-		if ready := must(strconv.Atoi(b.formatList("queues", "messages_ready"))); ready < messages/2 {
+		if ready := must(strconv.Atoi(tc.formatList("queues", "messages_ready"))); ready < messages/2 {
 			t.Errorf("only %d of %d messages are still in the queue", ready, messages)
 		}
 		for range messages { // reading lets the connection continue
@@ -108,8 +108,8 @@ type slowPauseBroker struct {
 	frontend.BrokerSession
 }
 
-func (b *slowPauseBroker) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (_ frontend.BrokerSession, err error) {
-	b.BrokerSession, err = b.Broker.Open(ctx, user, vhost, forced)
+func (b *slowPauseBroker) Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (_ frontend.BrokerSession, err error) {
+	b.BrokerSession, err = b.Broker.Open(ctx, user, vhost, forceClose)
 	return b, err
 }
 

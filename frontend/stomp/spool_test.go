@@ -11,14 +11,14 @@ import (
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
-	withNode(t, limitDeliveryMemory, func(t *testing.T, b testCluster) {
+	withNode(t, limitDeliveryMemory, func(t *testing.T, tc testCluster) {
 		const messages = 40
 		body := func(i int) string { return strconv.Itoa(i) + strings.Repeat(" ", 50_000) }
-		subscribers := []*client{b.connect(), b.connect(), b.connect()}
+		subscribers := []*client{tc.connect(), tc.connect(), tc.connect()}
 		for _, c := range subscribers {
 			c.sendWithReceipt("SUBSCRIBE", "", "destination:/topic/news")
 		}
-		publisher := b.connect()
+		publisher := tc.connect()
 		for i := range messages {
 			publisher.sendWithReceipt("SEND", body(i), "destination:/topic/news")
 		}

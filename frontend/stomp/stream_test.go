@@ -3,8 +3,8 @@ package stomp_test
 import "testing"
 
 func TestSubscriptionsReadStreams(t *testing.T) {
-	withNode(t, nil, func(t *testing.T, b testCluster) {
-		c := b.connect()
+	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		c := tc.connect()
 		c.sendWithReceipt("SEND", "0", "destination:/queue/s", "x-queue-type:stream", "x-max-age:1h", "x-stream-filter-value:a")
 		c.sendWithReceipt("SEND", "1", "destination:/queue/s", "x-stream-filter-value:b")
 		c.sendWithReceipt("SEND", "2", "destination:/queue/s")

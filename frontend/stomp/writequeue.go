@@ -26,7 +26,7 @@ type writeQueue struct {
 	closeWithFault func(*fault) // closes the connection; called without the lock
 
 	// The queue's lock guards these, because they decide the order of the output.
-	responses  responses
+	responses  responseQueue
 	deliveries deliveryState
 }
 

@@ -77,19 +77,19 @@ func checkEqual[T any](t *testing.T, what string, got, want T) {
 }
 
 // mustRequest calls the HTTP API of node 1.
-func (b testCluster) mustRequest(method, path, body string) {
-	b.t.Helper()
-	web, base := b.HTTP(1)
-	testclient.Guest(base).WithClient(web).Must(b.t, method, "/api/"+path, body)
+func (tc testCluster) mustRequest(method, path, body string) {
+	tc.t.Helper()
+	web, base := tc.HTTP(1)
+	testclient.Guest(base).WithClient(web).Must(tc.t, method, "/api/"+path, body)
 }
 
-func (b testCluster) dial(node int) net.Conn {
-	conn := must(b.Dial(b.t.Context(), node, streamPort))
-	b.t.Cleanup(func() { conn.Close() })
+func (tc testCluster) dial(node int) net.Conn {
+	conn := must(tc.Dial(tc.t.Context(), node, streamPort))
+	tc.t.Cleanup(func() { conn.Close() })
 	return conn
 }
 
-func (b testCluster) connect(node int) *client { return connectAs(b.t, b.dial(node), "guest") }
+func (tc testCluster) connect(node int) *client { return connectAs(tc.t, tc.dial(node), "guest") }
 
 // client fails the test if the server does not send what the test expects.
 type client struct {

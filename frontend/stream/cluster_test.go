@@ -13,41 +13,41 @@ import (
 )
 
 func TestStreamServedByEveryNode(t *testing.T) {
-	withCluster(t, 3, nil, func(b testCluster) {
-		b.connect(1).createStreamAndPublisher("p").publish(1, "a", "b")
+	withCluster(t, 3, nil, func(tc testCluster) {
+		tc.connect(1).createStreamAndPublisher("p").publish(1, "a", "b")
 
-		second := b.connect(2)
-		checkEqual(t, "sequence", second.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 2)
-		second.call(wire.OK, &wire.DeclarePublisher{Stream: "s", Reference: "p"})
-		second.publish(2, "duplicate", "c")
-		second.call(wire.NoOffset, &wire.QueryOffset{Reference: "r", Stream: "s"})
-		second.send(&wire.StoreOffset{Reference: "r", Stream: "s", Offset: 1})
-		checkEqual(t, "stored offset", second.call(wire.OK, &wire.QueryOffset{Reference: "r", Stream: "s"}).Number, 1)
+		node2Client := tc.connect(2)
+		checkEqual(t, "sequence", node2Client.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 2)
+		node2Client.call(wire.OK, &wire.DeclarePublisher{Stream: "s", Reference: "p"})
+		node2Client.publish(2, "duplicate", "c")
+		node2Client.call(wire.NoOffset, &wire.QueryOffset{Reference: "r", Stream: "s"})
+		node2Client.send(&wire.StoreOffset{Reference: "r", Stream: "s", Offset: 1})
+		checkEqual(t, "stored offset", node2Client.call(wire.OK, &wire.QueryOffset{Reference: "r", Stream: "s"}).Number, 1)
 
-		third := b.connect(3)
-		third.send(&wire.Metadata{Streams: []string{"s", "none"}})
-		third.expect(&wire.MetadataResponse{
-			Brokers: []wire.Broker{{Host: third.Properties.Get("advertised_host"), Port: streamPort}},
+		node3Client := tc.connect(3)
+		node3Client.send(&wire.Metadata{Streams: []string{"s", "none"}})
+		node3Client.expect(&wire.MetadataResponse{
+			Brokers: []wire.Broker{{Host: node3Client.Properties.Get("advertised_host"), Port: streamPort}},
 			Streams: []wire.StreamMetadata{{Name: "s", Code: wire.OK}, {Name: "none", Code: wire.StreamDoesNotExist, Leader: wire.NoLeader}},
 		})
-		third.call(wire.OK, &wire.ExchangeCommandVersions{Versions: wire.Versions()})
-		third.call(wire.OK, subscribeFromFirst(1))
-		checkEqual(t, "committed chunk", third.expectChunk("0: a b").Committed, 2)
-		third.expectNoFrame()
-		third.send(&wire.Credit{Credit: 1})
-		third.expectChunk("2: c")
+		node3Client.call(wire.OK, &wire.ExchangeCommandVersions{Versions: wire.Versions()})
+		node3Client.call(wire.OK, subscribeFromFirst(1))
+		checkEqual(t, "committed chunk", node3Client.expectChunk("0: a b").Committed, 2)
+		node3Client.expectNoFrame()
+		node3Client.send(&wire.Credit{Credit: 1})
+		node3Client.expectChunk("2: c")
 
-		second.call(wire.OK, &wire.Delete{Stream: "s"})
-		second.expectStreamUnavailable("s")
-		third.expectStreamUnavailable("s") // a subscriber without credit is notified too
-		third.call(wire.OK, &wire.Unsubscribe{})
+		node2Client.call(wire.OK, &wire.Delete{Stream: "s"})
+		node2Client.expectStreamUnavailable("s")
+		node3Client.expectStreamUnavailable("s") // a subscriber without credit is notified too
+		node3Client.call(wire.OK, &wire.Unsubscribe{})
 	})
 }
 
 func TestResponseCodesMatchRabbitMQ(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
-		b.mustRequest("PUT", "queues/%2f/queue", `{"durable":true}`)
-		c := b.connect(1).createStreamAndPublisher("p")
+	withCluster(t, 1, nil, func(tc testCluster) {
+		tc.mustRequest("PUT", "queues/%2f/queue", `{"durable":true}`)
+		c := tc.connect(1).createStreamAndPublisher("p")
 		c.call(wire.OK, subscribeFromFirst(0))
 		longName := strings.Repeat("x", 256)
 		for want, requests := range map[wire.Code][]wire.Request{
@@ -82,8 +82,8 @@ func TestResponseCodesMatchRabbitMQ(t *testing.T) {
 }
 
 func TestOffsetsFiltersAndConversion(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
-		c := b.connect(1).createStreamAndPublisher("")
+	withCluster(t, 1, nil, func(tc testCluster) {
+		c := tc.connect(1).createStreamAndPublisher("")
 		statistics := func() (values []int64) {
 			for _, s := range c.call(wire.OK, &wire.StreamStats{Stream: "s"}).Statistics {
 				values = append(values, s.Value)
@@ -103,7 +103,7 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 		}
 		c.call(wire.OK, subscribeFromFirst(9, wire.Property{Key: "filter.0", Value: "blue"}, wire.Property{Key: "match-unfiltered", Value: "true"}))
 		c.expectChunk("2: blue blue")
-		b.mustRequest("POST", "exchanges/%2f/amq.default/publish", `{"routing_key":"s","payload":"old","payload_encoding":"string","properties":{}}`)
+		tc.mustRequest("POST", "exchanges/%2f/amq.default/publish", `{"routing_key":"s","payload":"old","payload_encoding":"string","properties":{}}`)
 		if d := receive[*wire.Deliver](c); !bytes.HasSuffix(d.Entries(), []byte("\x00\x53\x75\xa0\x03old")) {
 			t.Errorf("no AMQP 1.0 data section: %q", d.Entries())
 		}
@@ -111,8 +111,8 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 }
 
 func TestInvalidEntryEndsOnlyNamedPublisher(t *testing.T) {
-	withCluster(t, 1, func(c *node.Config) { c.MaxMessageBytes = 1000 }, func(b testCluster) {
-		c := b.connect(1).createStreamAndPublisher("p")
+	withCluster(t, 1, func(c *node.Config) { c.MaxMessageBytes = 1000 }, func(tc testCluster) {
+		c := tc.connect(1).createStreamAndPublisher("p")
 		c.send(publishFrame(1, "a", strings.Repeat("x", 1001), "b"))
 		c.expect(publishErrorFrame(wire.PreconditionFailed, 2, 3))
 		c.expect(&wire.PublishConfirm{IDs: []uint64{1}})
@@ -120,19 +120,19 @@ func TestInvalidEntryEndsOnlyNamedPublisher(t *testing.T) {
 		checkEqual(t, "sequence", c.call(wire.OK, &wire.QueryPublisherSequence{Reference: "p", Stream: "s"}).Number, 1)
 
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
-		overCompressed := chunk.Entry{0x90, 0, 1, 0x7F, 0, 0, 0, 0, 0, 0, 1, 0}
-		c.send(&wire.Publish{Entries: append([]mq.StreamEntry{{ID: 1, Entry: overCompressed}}, publishFrame(2, "c").Entries...)})
+		oversizedSubBatch := chunk.Entry{0x90, 0, 1, 0x7F, 0, 0, 0, 0, 0, 0, 1, 0}
+		c.send(&wire.Publish{Entries: append([]mq.StreamEntry{{ID: 1, Entry: oversizedSubBatch}}, publishFrame(2, "c").Entries...)})
 		c.expect(publishErrorFrame(wire.PreconditionFailed, 1))
 		c.expect(&wire.PublishConfirm{IDs: []uint64{2}})
 	})
 }
 
 func TestPermissionsApplyToEachCommand(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
-		b.connect(1).createStreamAndPublisher("")
-		b.mustRequest("PUT", "users/u", `{"password":"u","tags":""}`)
-		b.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"^s$","read":""}`)
-		c := connectAs(t, b.dial(1), "u")
+	withCluster(t, 1, nil, func(tc testCluster) {
+		tc.connect(1).createStreamAndPublisher("")
+		tc.mustRequest("PUT", "users/u", `{"password":"u","tags":""}`)
+		tc.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"^s$","read":""}`)
+		c := connectAs(t, tc.dial(1), "u")
 		for _, request := range []wire.Request{
 			&wire.Create{Stream: "s"}, &wire.Create{Stream: "t"}, &wire.Delete{Stream: "s"}, subscribeFromFirst(1), &wire.QueryOffset{Stream: "s"}, &wire.StreamStats{Stream: "s"},
 		} {
@@ -140,7 +140,7 @@ func TestPermissionsApplyToEachCommand(t *testing.T) {
 		}
 		c.call(wire.OK, &wire.DeclarePublisher{Stream: "s"})
 		c.publish(1, "m")
-		b.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"","read":""}`)
+		tc.mustRequest("PUT", "permissions/%2f/u", `{"configure":"","write":"","read":""}`)
 		c.send(publishFrame(2, "m"))
 		c.expect(publishErrorFrame(wire.AccessRefused, 2))
 		c.expectStreamUnavailable("s")
@@ -148,8 +148,8 @@ func TestPermissionsApplyToEachCommand(t *testing.T) {
 }
 
 func TestStalledSubscriberDoesNotDelayConfirms(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
-		publisher, slowSubscriber := b.connect(1).createStreamAndPublisher(""), b.connect(1)
+	withCluster(t, 1, nil, func(tc testCluster) {
+		publisher, slowSubscriber := tc.connect(1).createStreamAndPublisher(""), tc.connect(1)
 		slowSubscriber.call(wire.OK, subscribeFromFirst(1000))
 		const count = 20
 		for id := range uint64(count) {

@@ -42,8 +42,8 @@ type fakeStream struct {
 	fake *fakeServer
 }
 
-func (f *fakeServer) Open(ctx context.Context, user mq.User, vhost string, forced func(*mq.Error)) (frontend.BrokerSession, error) {
-	s, err := f.Broker.Open(ctx, user, vhost, forced)
+func (f *fakeServer) Open(ctx context.Context, user mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := f.Broker.Open(ctx, user, vhost, forceClose)
 	return fakeSession{s, f}, err
 }
 

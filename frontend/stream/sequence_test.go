@@ -13,8 +13,8 @@ func (c *client) querySequence(reference string) uint64 {
 }
 
 func TestSequenceQueryNotEvictedByOtherReferences(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
-		oldPublisher, c := b.connect(1).createStreamAndPublisher("p"), b.connect(1)
+	withCluster(t, 1, nil, func(tc testCluster) {
+		oldPublisher, c := tc.connect(1).createStreamAndPublisher("p"), tc.connect(1)
 		oldPublisher.publish(1, "a")
 		for i := range 255 {
 			c.querySequence(strconv.Itoa(i))
@@ -27,29 +27,29 @@ func TestSequenceQueryNotEvictedByOtherReferences(t *testing.T) {
 }
 
 func TestDeclareFailsOnlyIfOtherPublisherRaisedSequence(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
+	withCluster(t, 1, nil, func(tc testCluster) {
 		declare := &wire.DeclarePublisher{Stream: "s", Reference: "p"}
-		c, other := b.connect(1).createStreamAndPublisher("p"), b.connect(1)
+		c, otherClient := tc.connect(1).createStreamAndPublisher("p"), tc.connect(1)
 		c.querySequence("p")
 		c.publish(1, "a")
 		c.call(wire.OK, &wire.DeletePublisher{})
 		c.call(wire.OK, declare) // succeeds, because the client's own message raised the sequence
 
-		other.call(wire.OK, declare)
+		otherClient.call(wire.OK, declare)
 		checkEqual(t, "sequence", c.querySequence("p"), 1)
-		other.publish(2, "b")
+		otherClient.publish(2, "b")
 		c.call(wire.OK, &wire.DeletePublisher{})
 		c.call(wire.StreamNotAvailable, declare)
 	})
 }
 
 func TestDeclareFailsOnStaleSequenceAfterFencedPublish(t *testing.T) {
-	withCluster(t, 1, nil, func(b testCluster) {
+	withCluster(t, 1, nil, func(tc testCluster) {
 		declare := &wire.DeclarePublisher{Stream: "s", Reference: "p"}
-		c, other := b.connect(1).createStreamAndPublisher("p"), b.connect(1)
-		other.call(wire.OK, declare)
+		c, otherClient := tc.connect(1).createStreamAndPublisher("p"), tc.connect(1)
+		otherClient.call(wire.OK, declare)
 		checkEqual(t, "sequence", c.querySequence("p"), 0)
-		other.publish(1, "a")
+		otherClient.publish(1, "a")
 		c.send(publishFrame(1, "fenced"))
 		c.expectStreamUnavailable("s")
 		c.call(wire.StreamNotAvailable, declare)

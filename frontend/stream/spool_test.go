@@ -11,10 +11,10 @@ import (
 
 func TestStalledSubscribersDoNotStarveOthers(t *testing.T) {
 	limitDeliveryMemory := func(c *node.Config) { c.Tuning.Limits.DeliveryMemoryBytes = 200_000 }
-	withCluster(t, 1, limitDeliveryMemory, func(b testCluster) {
+	withCluster(t, 1, limitDeliveryMemory, func(tc testCluster) {
 		const chunks = 20
 		body := strings.Repeat("x", 100<<10)
-		publisher, subscribers := b.connect(1).createStreamAndPublisher(""), []*client{b.connect(1), b.connect(1), b.connect(1)}
+		publisher, subscribers := tc.connect(1).createStreamAndPublisher(""), []*client{tc.connect(1), tc.connect(1), tc.connect(1)}
 		for _, c := range subscribers {
 			c.call(wire.OK, subscribeFromFirst(1000))
 		}

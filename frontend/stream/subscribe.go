@@ -234,10 +234,10 @@ func (s *subscription) sendChunk(ctx context.Context, cursor mq.StreamCursor, ch
 	if d.HasCommitted {
 		d.Committed = s.lastChunkOffset(ctx, h)
 	}
-	turnCtx, cancel := context.WithCancel(ctx)
+	acquireCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stop := evictWhileIdle(cursor, cancel)
-	err := c.out.acquireDelivery(turnCtx)
+	err := c.out.acquireDelivery(acquireCtx)
 	if stop(); err != nil {
 		return cmp.Or(ctx.Err(), errStalled)
 	}

@@ -127,10 +127,10 @@ func FuzzReader(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, stream []byte, version uint8, limit uint16) {
 		v := Version(version % 3)
-		whole, err := decodeAll(bytes.NewReader(stream), v, int(limit))
-		pieces, errPieces := decodeAll(iotest.OneByteReader(bytes.NewReader(stream)), v, int(limit))
-		if !slices.Equal(whole, pieces) || err.Error() != errPieces.Error() {
-			t.Fatalf("whole: %q, %v; byte by byte: %q, %v", whole, err, pieces, errPieces)
+		wholeFrames, err := decodeAll(bytes.NewReader(stream), v, int(limit))
+		bytewiseFrames, bytewiseErr := decodeAll(iotest.OneByteReader(bytes.NewReader(stream)), v, int(limit))
+		if !slices.Equal(wholeFrames, bytewiseFrames) || err.Error() != bytewiseErr.Error() {
+			t.Fatalf("whole: %q, %v; byte by byte: %q, %v", wholeFrames, err, bytewiseFrames, bytewiseErr)
 		}
 		r := NewReader(bytes.NewReader(stream), int(limit))
 		for err = nil; err == nil; _, err = r.Next() {

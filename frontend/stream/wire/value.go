@@ -18,8 +18,8 @@ func property(c *codec, p *Property) {
 }
 
 // Get returns the value of a key, or "".
-func (all Properties) Get(key string) string {
-	for _, p := range all {
+func (props Properties) Get(key string) string {
+	for _, p := range props {
 		if p.Key == key {
 			return p.Value
 		}
@@ -28,17 +28,17 @@ func (all Properties) Get(key string) string {
 }
 
 // Map converts the properties to a map.
-func (all Properties) Map() map[string]string {
-	m := make(map[string]string, len(all))
-	for _, p := range slices.Backward(all) { // backward, so that the first of duplicate keys wins, as in Get
+func (props Properties) Map() map[string]string {
+	m := make(map[string]string, len(props))
+	for _, p := range slices.Backward(props) { // backward, so that the first of duplicate keys wins, as in Get
 		m[p.Key] = p.Value
 	}
 	return m
 }
 
 // Table converts the properties to a table of strings.
-func (all Properties) Table() (t mq.Table) {
-	for _, p := range all {
+func (props Properties) Table() (t mq.Table) {
+	for _, p := range props {
 		t = append(t, mq.Field{Key: p.Key, Value: p.Value})
 	}
 	return t

@@ -14,18 +14,18 @@ import (
 )
 
 var (
-	head  = Header{Correlation: 7}
-	pairs = Properties{{Key: "k", Value: "v"}}
+	header           = Header{Correlation: 7}
+	sampleProperties = Properties{{Key: "k", Value: "v"}}
 )
 
-const pairsHex = " 00000001 00016b 000176"
+const samplePropertiesHex = " 00000001 00016b 000176"
 
 // examples pairs each command with its encoding according to the protocol's grammar, without the size prefix.
 var examples = []struct {
 	cmd Command
 	hex string
 }{
-	{&DeclarePublisher{head, 1, "r", "s"}, "0001 0001 00000007 01 000172 000173"},
+	{&DeclarePublisher{header, 1, "r", "s"}, "0001 0001 00000007 01 000172 000173"},
 	{&Publish{Publisher: 1, Entries: []mq.StreamEntry{{ID: 2, Entry: chunk.AppendEntry(nil, []byte("m"))}}}, "0002 0001 01 00000001 0000000000000002 00000001 6d"},
 	{
 		&Publish{Filtered: true, Entries: []mq.StreamEntry{{Filter: []byte("f"), Entry: chunk.Entry{0, 0, 0, 0}}, {Entry: chunk.Entry{0x90, 0, 2, 0, 0, 0, 9, 0, 0, 0, 1, 5}}}},
@@ -33,42 +33,42 @@ var examples = []struct {
 	},
 	{&PublishConfirm{1, []uint64{2}}, "0003 0001 01 00000001 0000000000000002"},
 	{&PublishError{1, []Failure{{2, PublisherDoesNotExist}}}, "0004 0001 01 00000001 0000000000000002 0012"},
-	{&QueryPublisherSequence{head, "r", "s"}, "0005 0001 00000007 000172 000173"},
-	{&DeletePublisher{head, 1}, "0006 0001 00000007 01"},
-	{&Subscribe{head, 1, "s", OffsetSpec{OffsetAbsolute, 3}, 4, pairs}, "0007 0001 00000007 01 000173 0004 0000000000000003 0004" + pairsHex},
+	{&QueryPublisherSequence{header, "r", "s"}, "0005 0001 00000007 000172 000173"},
+	{&DeletePublisher{header, 1}, "0006 0001 00000007 01"},
+	{&Subscribe{header, 1, "s", OffsetSpec{OffsetAbsolute, 3}, 4, sampleProperties}, "0007 0001 00000007 01 000173 0004 0000000000000003 0004" + samplePropertiesHex},
 	{&Deliver{1, true, 2, make([]byte, 48)}, "0008 0002 01 0000000000000002" + strings.Repeat("00", 48)},
 	{&Credit{1, 2}, "0009 0001 01 0002"},
 	{&CreditResponse{SubscriptionIDDoesNotExist, 1}, "8009 0001 0004 01"},
 	{&StoreOffset{"r", "s", 3}, "000a 0001 000172 000173 0000000000000003"},
-	{&QueryOffset{head, "r", "s"}, "000b 0001 00000007 000172 000173"},
+	{&QueryOffset{header, "r", "s"}, "000b 0001 00000007 000172 000173"},
 	{&Response{To: KeyQueryOffset, Correlation: 7, Code: NoOffset}, "800b 0001 00000007 0013 0000000000000000"},
-	{&Unsubscribe{head, 1}, "000c 0001 00000007 01"},
-	{&Create{head, "s", pairs}, "000d 0001 00000007 000173" + pairsHex},
-	{&Delete{head, "s"}, "000e 0001 00000007 000173"},
-	{&Metadata{head, []string{"s"}}, "000f 0001 00000007 00000001 000173"},
+	{&Unsubscribe{header, 1}, "000c 0001 00000007 01"},
+	{&Create{header, "s", sampleProperties}, "000d 0001 00000007 000173" + samplePropertiesHex},
+	{&Delete{header, "s"}, "000e 0001 00000007 000173"},
+	{&Metadata{header, []string{"s"}}, "000f 0001 00000007 00000001 000173"},
 	{
 		&MetadataResponse{7, []Broker{{1, "h", 2}}, []StreamMetadata{{"s", OK, 1, []uint16{3}}}},
 		"800f 0001 00000007 00000001 0001 000168 00000002 00000001 000173 0001 0001 00000001 0003",
 	},
 	{&MetadataUpdate{StreamNotAvailable, "s"}, "0010 0001 0006 000173"},
-	{&PeerProperties{head, pairs}, "0011 0001 00000007" + pairsHex},
-	{&SaslHandshake{head}, "0012 0001 00000007"},
-	{&SaslAuthenticate{head, "m", []byte{1}}, "0013 0001 00000007 00016d 00000001 01"},
+	{&PeerProperties{header, sampleProperties}, "0011 0001 00000007" + samplePropertiesHex},
+	{&SaslHandshake{header}, "0012 0001 00000007"},
+	{&SaslAuthenticate{header, "m", []byte{1}}, "0013 0001 00000007 00016d 00000001 01"},
 	{&Tune{1, 2}, "0014 0001 00000001 00000002"},
-	{&Open{head, "/"}, "0015 0001 00000007 00012f"},
-	{&Response{To: KeyOpen, Correlation: 7, Code: OK, Properties: pairs}, "8015 0001 00000007 0001" + pairsHex},
-	{&Close{head, FrameTooLarge, "r"}, "0016 0001 00000007 000e 000172"},
+	{&Open{header, "/"}, "0015 0001 00000007 00012f"},
+	{&Response{To: KeyOpen, Correlation: 7, Code: OK, Properties: sampleProperties}, "8015 0001 00000007 0001" + samplePropertiesHex},
+	{&Close{header, FrameTooLarge, "r"}, "0016 0001 00000007 000e 000172"},
 	{&Heartbeat{}, "0017 0001"},
-	{&Route{head, "k", "s"}, "0018 0001 00000007 00016b 000173"},
-	{&Partitions{head, "s"}, "0019 0001 00000007 000173"},
-	{&ConsumerUpdate{head, 1, true}, "001a 0001 00000007 01 01"},
+	{&Route{header, "k", "s"}, "0018 0001 00000007 00016b 000173"},
+	{&Partitions{header, "s"}, "0019 0001 00000007 000173"},
+	{&ConsumerUpdate{header, 1, true}, "001a 0001 00000007 01 01"},
 	{&Response{To: KeyConsumerUpdate, Correlation: 7, Code: OK, Offset: OffsetSpec{Type: OffsetNext}}, "801a 0001 00000007 0001 0003"},
-	{&ExchangeCommandVersions{head, []VersionRange{{KeyDeliver, 1, 2}}}, "001b 0001 00000007 00000001 0008 0001 0002"},
-	{&StreamStats{head, "s"}, "001c 0001 00000007 000173"},
+	{&ExchangeCommandVersions{header, []VersionRange{{KeyDeliver, 1, 2}}}, "001b 0001 00000007 00000001 0008 0001 0002"},
+	{&StreamStats{header, "s"}, "001c 0001 00000007 000173"},
 	{&Response{To: KeyStreamStats, Code: OK, Statistics: []Statistic{{"k", -1}}}, "801c 0001 00000000 0001 00000001 00016b ffffffffffffffff"},
-	{&CreateSuperStream{head, "s", []string{"p"}, []string{"k"}, pairs}, "001d 0001 00000007 000173 00000001 000170 00000001 00016b" + pairsHex},
-	{&DeleteSuperStream{head, "s"}, "001e 0001 00000007 000173"},
-	{&ResolveOffsetSpec{head, "s", OffsetSpec{Type: OffsetLast}, pairs}, "001f 0001 00000007 000173 0002" + pairsHex},
+	{&CreateSuperStream{header, "s", []string{"p"}, []string{"k"}, sampleProperties}, "001d 0001 00000007 000173 00000001 000170 00000001 00016b" + samplePropertiesHex},
+	{&DeleteSuperStream{header, "s"}, "001e 0001 00000007 000173"},
+	{&ResolveOffsetSpec{header, "s", OffsetSpec{Type: OffsetLast}, sampleProperties}, "001f 0001 00000007 000173 0002" + samplePropertiesHex},
 }
 
 func decodeBytes(b []byte) (Command, error) {
@@ -132,10 +132,10 @@ func FuzzFrames(f *testing.F) {
 		f.Add(Append(Append(nil, e.cmd), &Heartbeat{}))
 	}
 	f.Fuzz(func(t *testing.T, input []byte) {
-		whole, bytewise := NewReader(bytes.NewReader(input), 1<<16), NewReader(iotest.OneByteReader(bytes.NewReader(input)), 1<<16)
+		wholeReader, bytewiseReader := NewReader(bytes.NewReader(input), 1<<16), NewReader(iotest.OneByteReader(bytes.NewReader(input)), 1<<16)
 		for {
-			frame, err := whole.Next()
-			if other, otherErr := bytewise.Next(); !reflect.DeepEqual(frame, other) || !reflect.DeepEqual(err, otherErr) {
+			frame, err := wholeReader.Next()
+			if other, otherErr := bytewiseReader.Next(); !reflect.DeepEqual(frame, other) || !reflect.DeepEqual(err, otherErr) {
 				t.Fatalf("got %v, %v and %v, %v", frame, err, other, otherErr)
 			}
 			if err != nil {
@@ -143,8 +143,8 @@ func FuzzFrames(f *testing.F) {
 			}
 			if cmd, err := Decode(frame); err == nil {
 				encoded := Append(nil, cmd)
-				if again, err := decodeBytes(encoded); err != nil || !bytes.Equal(Append(nil, again), encoded) {
-					t.Fatalf("%+v became %+v, %v", cmd, again, err)
+				if redecoded, err := decodeBytes(encoded); err != nil || !bytes.Equal(Append(nil, redecoded), encoded) {
+					t.Fatalf("%+v became %+v, %v", cmd, redecoded, err)
 				}
 			}
 		}
