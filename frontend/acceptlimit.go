@@ -9,14 +9,13 @@ import (
 	"time"
 )
 
-// AcceptLimits limit new client connections; 0 means no limit.
+// AcceptLimits limits new client connections. A zero field means no limit.
 type AcceptLimits struct {
 	PerAddress int // open connections of one address
 	PerSecond  int // new connections per second
 }
 
-// acceptLimiter limits client connections before their handshake, by address and by rate. Server.Serve also limits
-// them by the free file descriptors.
+// acceptLimiter limits client connections before their handshake, by address and by rate.
 type acceptLimiter struct {
 	mu            sync.Mutex
 	openByAddress map[netip.Addr]int // the number of open connections

@@ -21,7 +21,7 @@ func TestAddressLimitAffectsOnlyThatAddress(t *testing.T) {
 		}
 	}
 	if got := limiter.Acquire(addrA, limits, now); !strings.Contains(got, "connection_max_per_address") {
-		t.Errorf("refusal above the limit = %q", got)
+		t.Errorf("refusal above the limit = %q, want it to name the setting", got)
 	}
 	if got := limiter.Acquire(addrB, limits, now); got != "" {
 		t.Errorf("refusal for another address = %q, want none", got)

@@ -11,7 +11,7 @@ type ActiveConnection struct {
 	ConnectionInfo
 	Exchanges         []string // the exchanges that the connection has published to
 	ActiveChannels    []uint16 // the open channels that have published or have consumers
-	PublishedOnClosed bool     // it has also published on a channel that is closed
+	PublishedOnClosed bool     // the connection has published on a channel that has since closed
 }
 
 // ActiveConnections returns the publishers and consumers of a vhost, oldest first.

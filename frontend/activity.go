@@ -20,8 +20,8 @@ const (
 // Activity describes one step for Config.Observe.
 type Activity struct {
 	Kind ActivityKind
-	// Connection is read-only, and valid only during the call. For a login, the only field of Details that is
-	// set is Protocol, which then has no version.
+	// Connection is read-only, and valid only during the call. For a login, its Details hold only the
+	// protocol's name, without a version.
 	Connection *ConnectionInfo
 	Channel    uint16
 	Tag        string         // the consumer tag

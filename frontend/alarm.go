@@ -6,11 +6,11 @@ type BlockNotifier interface {
 	NotifyBlocked(blocked bool, reason string)
 }
 
-// Block marks each connection as blocked when it next publishes. The broker, not the Server,
-// holds the publishes back.
+// Block starts a resource alarm: each connection is marked as blocked when it next publishes. The broker, not
+// the Server, delays the publishes.
 func (s *Server) Block(reason string) { s.alarmReason.Store(&reason) }
 
-// Unblock reverses Block.
+// Unblock ends the alarm and unblocks all connections.
 func (s *Server) Unblock() {
 	s.alarmReason.Store(nil)
 	for _, c := range s.connections() {
@@ -21,7 +21,7 @@ func (s *Server) Unblock() {
 // Alarmed reports whether Server.Block is in effect.
 func (c *Conn) Alarmed() bool { return c.server.alarmReason.Load() != nil }
 
-// MarkBlocked marks the connection as blocked until its publish proceeds. It is the default for
+// MarkBlocked marks the connection as blocked until its publish proceeds. It is the default for the callback
 // mq.Publish.Waits.
 func (c *Conn) MarkBlocked(reason string) { c.setBlocked(true, reason) }
 
@@ -32,7 +32,6 @@ func (c *Conn) unblockUnlessAlarm() {
 	}
 }
 
-// setBlocked records whether an alarm blocks the connection.
 func (c *Conn) setBlocked(blocked bool, reason string) {
 	if c.blockedByAlarm.Load() == blocked {
 		return
@@ -43,8 +42,8 @@ func (c *Conn) setBlocked(blocked bool, reason string) {
 	c.notifyBlockedLocked(reason)
 }
 
-// BeginHold implements mq.HoldListener. It is called when the broker starts to hold back publishes. The
-// connection is blocked until each BeginHold has had its EndHold.
+// BeginHold implements mq.HoldListener. It is called when the broker starts to delay the connection's
+// publishes. The connection is blocked until each BeginHold is matched by an EndHold.
 func (c *Conn) BeginHold(reason string) { c.addHolds(1, reason) }
 
 // EndHold implements mq.HoldListener.

@@ -26,7 +26,7 @@ func TestLastBlockNotificationMatchesState(t *testing.T) {
 		wg.Go(s.Unblock)
 		wg.Wait()
 		if client.blocked != c.blocked.Load() {
-			t.Fatalf("last notification: blocked = %v", client.blocked)
+			t.Fatalf("last notification: blocked = %v, which differs from the connection's state", client.blocked)
 		}
 		s.Unblock()
 	}

@@ -63,18 +63,21 @@ type Session interface {
 	FindStream(ctx context.Context, name string) (replicas []string, err error)
 }
 
-// BrokerSession is a Session with the methods that a protocol reaches only through Conn and
-// Channel, which apply the limits and keep the lists and counters.
+// BrokerSession extends Session with the methods that a protocol must not call directly. Conn and Channel
+// wrap them to apply limits, to list connections and consumers, and to count messages.
 type BrokerSession interface {
 	Session
 	// ID is the number by which the broker's lists refer to the session.
 	ID() uint64
-	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct reply. It
-	// blocks while an outbox is full, while an alarm is raised, and while this node refreshes its metadata;
-	// in the last case p.Prompt makes it return mq.Postponed instead. If p.Waits cancels ctx, Publish returns
-	// that error, and no queue has received the message. If the metadata leader is unreachable and
-	// p.Unconfirmed is set, Publish holds the message and returns mq.Pending. It does not retain p. It
-	// retains p.Content unless it sets p.Copied.
+	// Publish routes a message. It returns mq.Pending, mq.Unroutable, or mq.Confirmed for a direct reply.
+	//
+	// It blocks while the outgoing buffer for a queue's group is full, during a resource alarm, and while
+	// this node refreshes its metadata. In the last case it returns mq.Postponed instead if p.Prompt
+	// (non-blocking) is set. If the callback p.Waits cancels ctx, Publish returns that error, and no queue
+	// has received the message. If the metadata leader is unreachable and p.Unconfirmed is set, Publish holds
+	// the message and returns mq.Pending.
+	//
+	// It does not retain p. It retains p.Content unless it sets p.Copied.
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	// Check returns the error that Publish would return, without publishing.
 	Check(ctx context.Context, p *mq.Publish) error

@@ -28,8 +28,9 @@ type Channel struct {
 
 type consumerEntry struct{ tag, queue string }
 
-// OpenChannel opens and lists a channel, unless the user or the node is at its limit. The number must not be
-// in use. Any goroutine may call fillState, to get the state that only the protocol has.
+// OpenChannel opens and registers a channel, unless the user or the node is at its channel limit. The number
+// must not be in use. fillState supplies the protocol's part of the channel's state, and may be called from
+// any goroutine.
 func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Channel, error) {
 	if err := c.session.OpenChannel(c.ctx); err != nil {
 		return nil, err
@@ -53,8 +54,8 @@ func (c *Conn) ChannelCount() int {
 	return len(c.channels)
 }
 
-// Close removes the channel and its consumers from the lists. The protocol still has to cancel
-// the consumers and settle their deliveries.
+// Close unregisters the channel and its consumers. The protocol must still cancel the consumers and settle
+// their deliveries.
 func (ch *Channel) Close() {
 	if !ch.markClosed() {
 		return
@@ -91,13 +92,13 @@ func (ch *Channel) markClosed() bool {
 	return true
 }
 
-// Consume starts a consumer and lists it under the client's tag; see BrokerSession.Consume.
+// Consume starts a consumer and registers it under the client's tag; see BrokerSession.Consume.
 func (ch *Channel) Consume(ctx context.Context, tag string, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	spec.Tag, spec.MaxMessageBytes = tag, int(ch.conn.Config.MaxMessageBytes)
 	return ch.addConsumer(tag, spec, func() (mq.ConsumerID, error) { return ch.conn.session.Consume(ctx, spec, sink) })
 }
 
-// ConsumeReplies starts and lists a consumer of direct replies; see BrokerSession.Replies.
+// ConsumeReplies starts and registers a consumer of direct replies; see BrokerSession.Replies.
 func (ch *Channel) ConsumeReplies(tag string, sink mq.Sink) (id mq.ConsumerID, name string, err error) {
 	id, err = ch.addConsumer(tag, mq.ConsumeSpec{}, func() (id mq.ConsumerID, err error) {
 		id, name, err = ch.conn.session.Replies(sink)
@@ -128,8 +129,8 @@ func (ch *Channel) addConsumer(tag string, spec mq.ConsumeSpec, start func() (mq
 	return id, nil
 }
 
-// RemoveConsumer removes a consumer from the lists after Session.Cancel or Sink.Cancelled.
-// A Sink may call it, and a second call has no effect.
+// RemoveConsumer unregisters a consumer after Session.Cancel or Sink.Cancelled. A Sink may call it, and a
+// second call has no effect.
 func (ch *Channel) RemoveConsumer(id mq.ConsumerID) {
 	ch.conn.mu.Lock()
 	defer ch.conn.mu.Unlock()

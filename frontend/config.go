@@ -25,7 +25,7 @@ type Config struct {
 	MaxMessageBytes int64 // maximum body size; default 16 MiB
 	ConsumerMax     int   // maximum consumers per channel; default unlimited
 	TxMessageMax    int   // maximum publishes per transaction, enforced by the protocol; default unlimited
-	// Entrance holds the limits on new connections, by address and by rate.
+	// Entrance limits the acceptance of new connections, by address and by rate.
 	Entrance AcceptLimits
 	Socket   Socket
 	// Spool, if not nil, stores on disk the output of clients that do not read. A listener that adds layers
@@ -34,8 +34,8 @@ type Config struct {
 
 	Budget *budget.Budget // limits the memory of incoming messages and open transactions; nil for no limit
 
-	Stamps stamp.Options // added to each published message; default none
-	Node   string        // this node's name in stamps
+	Stamps stamp.Options // the timestamp and node name to add to each published message; default none
+	Node   string        // the node name that Stamps adds
 
 	// Mechanisms are the configured SASL mechanisms. If they name only External, no protocol accepts a password.
 	Mechanisms []string
@@ -43,7 +43,8 @@ type Config struct {
 	CertificateUser func(*x509.Certificate) (string, error)
 	// Audit receives logins and refusals.
 	Audit func(mq.Event)
-	// Observe receives the activities of clients. It must not block or call the Server.
+	// Observe is called for logins, and when connections, channels and consumers start and end. It must not
+	// block or call the Server.
 	Observe func(Activity)
 }
 

@@ -17,10 +17,11 @@ import (
 	"warren/mq"
 )
 
-// Client is a protocol's side of a connection after the handshake. Any goroutine may call it.
+// Client is the protocol's handler of a connection after the handshake. Any goroutine may call it.
 type Client interface {
-	// Close asks the protocol to send the reason and end the connection: for a drain, a shutdown,
-	// an operator's command, a deleted user or a panic. It must not block. Conn.InterruptWithTimeout follows it.
+	// Close asks the protocol to send the reason and end the connection. It is called for a drain, a
+	// shutdown, an operator's command, a deleted user or a panic, and is followed by
+	// Conn.InterruptWithTimeout. It must not block.
 	Close(reason *mq.Error)
 	// Buffers returns the bytes that the connection has allocated for reading and writing, and the
 	// bytes of the messages that wait for the socket.
@@ -90,7 +91,7 @@ func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, p
 	return c
 }
 
-// Start ends the handshake and its deadline, and lists the connection. It must follow a successful
+// Start ends the handshake, clears its deadline and registers the connection. It must follow a successful
 // Open. If the connection was closed during the handshake, Start calls client.Close.
 func (c *Conn) Start(client Client, d Details) {
 	c.in.deadline = time.Time{}
@@ -117,8 +118,8 @@ func (c *Conn) Start(client Client, d Details) {
 	}
 }
 
-// Context is for all requests to the broker. After a login it names the user for the audit trail.
-// It outlasts Shutdown by up to CloseTimeout, so that requests in progress can finish.
+// Context returns the context for all requests to the broker. After a login it names the user for the audit
+// trail. It ends up to CloseTimeout after Shutdown, so that requests in progress can finish.
 func (c *Conn) Context() context.Context { return c.ctx }
 
 // Cancel ends Context.
@@ -146,8 +147,8 @@ func (c *Conn) forceClose(reason *mq.Error) {
 	}
 }
 
-// InterruptWithTimeout is Interrupt with a time limit: requests to the broker fail after CloseTimeout, and writes
-// fail when they have blocked for that long in total.
+// InterruptWithTimeout calls Interrupt and limits the rest of the close: requests to the broker fail after
+// CloseTimeout, and writes fail when they have blocked for that long in total.
 func (c *Conn) InterruptWithTimeout() {
 	time.AfterFunc(c.Config.CloseTimeout, c.cancel)
 	c.setWriteDeadline(time.Now().Add(c.Config.CloseTimeout), true)
@@ -188,7 +189,7 @@ func (c *Conn) release() {
 	c.CloseSession()
 }
 
-// errInternal is the client's view of a panic.
+// errInternal is the error that the client receives after a panic.
 var errInternal = mq.Errorf(mq.InternalError, "internal error, see the broker's log")
 
 // Recover confines a panic to the connection, and closes it. Each goroutine that a protocol

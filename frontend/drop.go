@@ -27,8 +27,8 @@ func (r dropReporter) Confirm(_ uint64, o mq.Outcome) {
 	}
 }
 
-// ReportUnconfirmed handles the outcome of a publish with mq.Publish.Unconfirmed. If a failure dropped the
-// message, it counts and logs the drop, and returns the reason with which the connection must be closed.
+// ReportUnconfirmed handles the outcome of a publish for which the client requested no confirm. If a failure
+// dropped the message, it counts and logs the drop, and returns the reason to close the connection with.
 //
 // A refusal by a full queue is not a failure. The loss of a transient queue's node is counted but does not
 // close the connection: it is equivalent to deleting the queue, and an RPC server must not be disconnected
@@ -64,7 +64,6 @@ func (c *Conn) countDrop(reason string) {
 	}
 }
 
-// dropLogLimiter limits the rate of log lines about dropped publishes.
 type dropLogLimiter struct {
 	mu          sync.Mutex
 	lastLogTime time.Time

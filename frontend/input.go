@@ -71,7 +71,8 @@ func (c *Conn) Read(b []byte) (int, error) {
 // case the Read fails anyway.
 func (in *input) abortRead() { _ = in.nc.SetReadDeadline(time.Unix(1, 0)) }
 
-// Interrupt marks the connection as closing. Read fails, and Server.Connections omits the connection.
+// Interrupt marks the connection as closing. From then on Read fails, and Server.Connections omits the
+// connection.
 func (c *Conn) Interrupt() {
 	if !c.in.interrupted.Swap(true) {
 		c.in.abortRead()

@@ -23,8 +23,8 @@ func (c *Conn) User() string { return c.info.User }
 // VHost returns the virtual host that the client opened, or tried to.
 func (c *Conn) VHost() string { return c.info.VHost }
 
-// Login authenticates the client with a password or a token. An error is an *mq.Error that
-// Refuse has reported; the protocol sends it and returns.
+// Login authenticates the client with a password or a token. Any error is an *mq.Error that is already logged
+// and audited. The protocol must send it to the client and end the connection.
 func (c *Conn) Login(mechanism, user, password string) error {
 	if c.IsPreauthenticated() {
 		u := *c.nc.(Internal).User()
@@ -82,7 +82,6 @@ func (c *Conn) login(creds mq.Credentials) error {
 	return nil
 }
 
-// recordLogin records a successful login.
 func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
 	c.server.counters.logins.Add(1)
 	creds.Password = ""

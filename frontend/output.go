@@ -37,13 +37,13 @@ func (c *Conn) Write(b []byte) (int, error) {
 // returns, and nothing may be added afterwards.
 func (c *Conn) OutputMemory() *budget.Meter { return &c.out.spoolConn.Memory }
 
-// isSpooled reports whether written bytes are on disk, because the client does not read and memory is short.
-// The writer then continues to write what is queued, but returns no credit for it. When its queue is empty,
-// it releases its buffers and calls flushSpool.
+// isSpooled reports whether written bytes are waiting on disk, which happens if the client does not read
+// while memory is short. The writer then continues to write queued output, but returns no link credit for it.
+// When its queue is empty, the writer releases its buffers and calls flushSpool.
 func (c *Conn) isSpooled() bool { return c.out.spoolConn.Spooled() }
 
-// flushSpool waits until the socket has taken the spooled bytes, or further output should be spooled.
-// Only the goroutine that writes calls it.
+// flushSpool writes the spooled bytes to the socket. It returns early if memory pressure requires more output
+// to be spooled first. Only the writer goroutine calls it.
 func (c *Conn) flushSpool() error {
 	if c.out.closeTimeoutActive.Load() {
 		defer c.addBlockedTime(c.renewWriteDeadline())

@@ -10,8 +10,9 @@ import (
 	"warren/mq"
 )
 
-// Intercept checks the size of an incoming message and returns its encoded properties with the
-// configured stamps. A protocol calls it for each message, before it allocates the content.
+// Intercept checks the size of an incoming message, and returns its encoded properties with the timestamp and
+// node name that Config.Stamps selects. A protocol calls it for each message, before it allocates the
+// content.
 func (c *Conn) Intercept(properties []byte, bodyBytes uint64) ([]byte, error) {
 	if err := c.checkSize(bodyBytes); err != nil {
 		return nil, err
@@ -29,8 +30,8 @@ func (c *Conn) checkSize(bodyBytes uint64) error {
 	return nil
 }
 
-// Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets p.Waits, that
-// function must call Conn.MarkBlocked.
+// Publish counts a message and passes it to BrokerSession.Publish. If the protocol sets the callback p.Waits,
+// the callback must call Conn.MarkBlocked.
 func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return 0, err
@@ -38,7 +39,8 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 	return ch.PublishStaged(ctx, p)
 }
 
-// Stage counts a message of a transaction, and returns the error that Publish would return.
+// Stage validates and counts a message of a transaction without publishing it. It returns the error that
+// Publish would return.
 func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return err

@@ -36,8 +36,8 @@ type ConnectionInfo struct {
 	TLS         *tls.ConnectionState // nil without TLS; read-only
 	OpenedAt    time.Time
 
-	// OutsideAdministrator is set if an external backend gave the user the tag administrator.
-	// The tags of internal users are in the metadata.
+	// OutsideAdministrator is set if an external authentication backend gave the user the tag administrator.
+	// It is never set for internal users, whose tags are in the metadata.
 	OutsideAdministrator bool
 
 	State                    string // running or blocked

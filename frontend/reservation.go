@@ -12,15 +12,15 @@ import (
 // reservation.
 
 const (
-	// ReserveAbove is the size above which an incoming message needs a Reservation. Smaller ones count as
-	// the connection's buffer.
+	// ReserveAbove is the size above which an incoming message needs a Reservation. A smaller message is
+	// treated as part of the connection's read buffer.
 	ReserveAbove = 16 << 10
-	// While the publish account is full, messages of up to overdraftMessageBytesMax may exceed it by
-	// overdraftBytes in total, so that they do not wait behind larger messages. The sum of the two constants
-	// is below the lowest limit that the account can have.
+	// When the memory account for publishes is full, messages of up to overdraftMessageBytesMax may still
+	// exceed its limit, by overdraftBytes in total. They therefore do not wait behind larger messages. The
+	// sum of the two constants is below the lowest limit that the account can have.
 	overdraftBytes, overdraftMessageBytesMax = 2 << 20, 1 << 20
-	// A connection that is already receiving a large message cannot wait for more memory, so it may exceed
-	// the account by the account's limit or by interleavedBytesMin, whichever is larger.
+	// A connection that is already receiving a large message cannot wait for memory for a second one. It may
+	// instead exceed the account's limit, by that limit again or by interleavedBytesMin, whichever is larger.
 	interleavedBytesMin = 32 << 20
 	// contendedReadBytes is the maximum size of a read while any connection waits for a reservation. It
 	// limits the unreserved input that a connection has buffered by the time it must wait itself.

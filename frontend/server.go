@@ -152,5 +152,5 @@ func (s *Server) Drain(reason string) {
 // Draining reports whether Drain is in effect.
 func (s *Server) Draining() bool { return s.drainReason.Load() != nil }
 
-// Revive reverses Drain.
+// Revive ends a Drain, so that the Server accepts connections again.
 func (s *Server) Revive() { s.drainReason.Store(nil) }

@@ -22,16 +22,16 @@ func TestListsAndCountersCoverAnyProtocol(t *testing.T) {
 	name := c.LocalAddr().String() + " -> " + s.Addr
 	if got := s.Connections(); len(got) != 1 || got[0].Name != name || got[0].Protocol != "LINES 1" || got[0].User != "guest" ||
 		got[0].Channels != 1 || got[0].BytesReceived == 0 || got[0].BytesSent == 0 {
-		t.Errorf("connections: %+v", got)
+		t.Errorf("Connections() = %+v, want only the open connection", got)
 	}
 	if got := s.Channels(); len(got) != 1 || got[0].Number != 1 || got[0].Consumers != 1 {
-		t.Errorf("channels: %+v", got)
+		t.Errorf("Channels() = %+v, want channel 1 with one consumer", got)
 	}
 	if got := s.Consumers(); len(got) != 1 || got[0].Tag != "tag" || got[0].Connection != name {
-		t.Errorf("consumers: %+v", got)
+		t.Errorf("Consumers() = %+v, want the client's consumer", got)
 	}
 	if got := s.Stats(); got.Logins != 2 || got.Published != 1 || got.PublishedBytes != 5 || got.Publishers != 1 || got.Consumers != 1 {
-		t.Errorf("counters: %+v", got)
+		t.Errorf("Stats() = %+v, want 2 logins, 1 publish of 5 bytes and 1 consumer", got)
 	}
 	c.Close()
 	testwait.For(t, "the connection to end", func() bool { return s.Stats().ConnectionsClosed == 1 })
@@ -84,7 +84,7 @@ func TestLoginAuditIncludesProtocol(t *testing.T) {
 		}
 	}
 	if got := s.Stats(); got.AuthFailures != 1 || got.LoginsFailed != 1 || got.Logins != 1 {
-		t.Errorf("counters: %+v", got)
+		t.Errorf("Stats() = %+v, want 1 failed and 1 successful login", got)
 	}
 }
 
@@ -186,7 +186,7 @@ func TestTransportSuppliesHandshakeNameAndLogin(t *testing.T) {
 	s := frontendtest.Serve(t, frontendtest.New(), frontend.Config{}, lineProtocol{}, func(ln net.Listener) net.Listener { return tunnelListener{ln} })
 	dial(t, s).mustRun("!transport-login", "open /")
 	if got := s.Connections()[0]; got.Protocol != "Tunnel LINES 1" || got.User != "ann" {
-		t.Errorf("got %+v", got)
+		t.Errorf("connection = %+v, want the transport's name and user", got)
 	}
 	refusedClient := dial(t, s)
 	fmt.Fprint(refusedClient, "?")

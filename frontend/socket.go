@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Socket has the TCP options of client connections. The zero value sends small writes at once
-// and detects a dead peer after a minute.
+// Socket holds the TCP options of client connections. The zero value disables Nagle's algorithm, and detects
+// a dead peer after a minute.
 type Socket struct {
 	Delay       bool // enables Nagle's algorithm
 	NoKeepAlive bool
@@ -17,7 +17,7 @@ type Socket struct {
 	LingerSeconds int
 }
 
-// apply sets the options. That fails only on a closed socket, which the next read reports.
+// apply sets the options. It ignores errors: they occur only on a closed socket, which the next read reports.
 func (o *Socket) apply(nc net.Conn) {
 	t, ok := nc.(*net.TCPConn)
 	if !ok {

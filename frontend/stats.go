@@ -27,7 +27,7 @@ type Stats struct {
 	PublishedBytes uint64
 }
 
-// SizeBounds are the buckets of RabbitMQ's histogram of message sizes.
+// SizeBounds are the upper bounds of the buckets in RabbitMQ's histogram of message sizes.
 var SizeBounds = [...]int{100, 1000, 10_000, 100_000, 1000_000, 10_000_000, 50_000_000, 100_000_000}
 
 // counters are the source of Stats. Any goroutine adds to them.

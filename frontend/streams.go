@@ -19,7 +19,7 @@ type StreamClient struct {
 
 	Credits    int
 	Consumed   uint64 // messages
-	Offset     uint64 // of the next message to deliver
+	Offset     uint64 // the offset of the next message to deliver
 	Active     bool
 	Status     string // up; for a single active consumer, single_active or waiting
 	Properties map[string]string

@@ -18,8 +18,8 @@ type Traffic struct {
 	Messages                 mq.MessageStats
 }
 
-// EachTraffic visits every open connection, followed by its channels. If sample is set, it marks
-// them as sampled.
+// EachTraffic visits the totals of each vhost's closed connections, and then every open connection followed
+// by its channels. If sample is set, Traffic.First reports whether this is the first such visit.
 func (s *Server) EachTraffic(sample bool, visit func(*Traffic)) {
 	s.mu.Lock()
 	closedTraffic := maps.Clone(s.closedTraffic)
@@ -52,7 +52,7 @@ func (c *Conn) eachTraffic(sample bool, visit func(*Traffic)) {
 	}
 }
 
-// Add adds other traffic.
+// Add adds the counts of o to t.
 func (t *Traffic) Add(o *Traffic) {
 	t.BytesReceived, t.BytesSent = t.BytesReceived+o.BytesReceived, t.BytesSent+o.BytesSent
 	t.Messages.Add(&o.Messages)

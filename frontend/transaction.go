@@ -28,9 +28,10 @@ var errTxMetadata = mq.Errorf(mq.PreconditionFailed, "this node has no memory fo
 // txMemory counts the bytes that the open transactions of a connection keep in memory.
 type txMemory struct{ messages, metadata atomic.Int64 }
 
-// Transaction keeps the messages of an open transaction in order: in memory while the node's account has
-// space, and the rest in the spool. Waiting for memory instead could deadlock, because only a commit frees
-// it. Only the goroutine that runs its channel may use a Transaction. Closing the channel discards it.
+// Transaction keeps the messages of an open transaction in order. They are in memory while the node's memory
+// account for transactions has space, and in the spool file after that. Waiting for memory instead could
+// deadlock, because only a commit frees it. Only the goroutine that runs the channel may use a Transaction.
+// Closing the channel discards it.
 type Transaction struct {
 	channel        *Channel
 	memoryMessages []mq.Publish
@@ -39,7 +40,7 @@ type Transaction struct {
 
 	spoolBuffer  *spool.Buffer // the messages that follow memoryMessages; nil if there are none
 	spooledCount int
-	marks        map[int]*mq.Mark // of spooled messages, by their position
+	marks        map[int]*mq.Mark // the link fields of spooled messages, by position in the spool
 }
 
 // NewTransaction returns an empty transaction, which can be used again after Commit or Discard.
@@ -90,8 +91,8 @@ func (t *Transaction) tryReserveMemory(bytes int64) bool {
 
 // ReserveMetadata charges memory that the protocol keeps for the transaction until Commit or Discard.
 // Metadata cannot be spooled, so it is accepted even if messages have filled the account. It is refused if
-// the connection would have more metadata than the account's limit minus the metadata of the whole node.
-// One connection therefore leaves half of the limit to others.
+// the connection's metadata would exceed the part of the account's limit that the node's metadata leaves
+// unused. One connection can therefore take at most half of the limit.
 func (t *Transaction) ReserveMetadata(bytes int) error {
 	c, n := t.channel.conn, int64(bytes)
 	unused := t.account().Limit() - c.server.txMetadataBytes.Load()
@@ -110,8 +111,8 @@ func (t *Transaction) countMetadata(bytes int64) {
 	t.channel.conn.server.txMetadataBytes.Add(bytes)
 }
 
-// PublishFunc passes a message and the context to Channel.PublishStaged, and must not replace p.Waits. If it
-// returns the context's error, it may be called again for the same message.
+// PublishFunc publishes one message of a commit by calling Channel.PublishStaged. It must not replace the
+// callback p.Waits. If it returns the context's error, it may be called again for the same message.
 type PublishFunc func(ctx context.Context, p *mq.Publish) error
 
 // Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.

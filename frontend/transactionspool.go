@@ -11,15 +11,15 @@ import (
 	"warren/mq"
 )
 
-// A commit reads spooled messages back one at a time. It does not reserve their memory from the transaction
-// account, which other clients can keep full, or from the publish account, which this connection's reader may
-// hold.
+// A commit reads its spooled messages back into memory one at a time. It cannot reserve that memory from the
+// transaction account, which other clients can keep full, or from the publish account, which this
+// connection's reader may hold.
 //
-// Instead, all commits share an allowance of txLoadBytes. So that a blocked commit does not stop the others,
-// it moves its reservation to a second allowance of txBlockedBytes. If that is also full, a commit that is
-// blocked by an alarm drops the message from memory and retries later. A commit that waits for space in an
-// outbox cannot retry, because other queues may already have the message. That wait ends when the queue's
-// leader makes progress or the message is rejected.
+// Instead, all commits share an allowance of txLoadBytes. A commit that blocks moves its reservation to a
+// second allowance, txBlockedBytes, so that it does not stop other commits. If the second allowance is full
+// too, a commit that is blocked by an alarm drops the message from memory and retries later. A commit that
+// waits for space in a queue group's outgoing buffer cannot retry, because other queues may already have the
+// message. That wait ends when the group's leader makes progress or the message is rejected.
 
 const (
 	// txLoadBytes limits the messages that running commits have read back.

@@ -22,7 +22,7 @@ type Transport interface {
 	Handshake(ctx context.Context) error
 }
 
-// HasTransport reports whether the connection has a Transport, which keeps the boundaries of writes.
+// HasTransport reports whether the connection has a Transport layer, which sends each write as one message.
 func (c *Conn) HasTransport() bool {
 	_, found := findLayer[Transport](c.nc)
 	return found
@@ -41,8 +41,8 @@ func (c *Conn) TransportCredentials() (user, password string, ok bool) {
 	return "", "", false
 }
 
-// Internal is a connection that this process makes to itself, for the local end of a link.
-// The limits on incoming connections do not apply to it.
+// Internal is a connection that this process makes to itself, for the local end of a link. AcceptLimits do
+// not apply to it.
 type Internal interface {
 	// User returns the user that the connection is logged in as, or nil if it must log in with credentials.
 	User() *mq.User

@@ -10,9 +10,9 @@ import (
 // emptyUnackedCapMax is the largest capacity that an empty UnackedSet retains.
 const emptyUnackedCapMax = 1024
 
-// UnackedSet holds unacknowledged deliveries by delivery tag, each with a value V of the protocol. Tags only
-// increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the front.
-// The zero value is empty. The lock of the connection's WriteQueue guards it.
+// UnackedSet holds unacknowledged deliveries by delivery tag, each with a protocol-specific value V. Tags
+// only increase and most settlements cover the oldest, so it is a slice in tag order that shrinks from the
+// front. The zero value is empty. The lock of the connection's WriteQueue guards it.
 type UnackedSet[V any] struct {
 	entries      []unackedEntry[V] // [head:] in use
 	head         int
@@ -26,8 +26,8 @@ type UnackedSet[V any] struct {
 	// minLiveTag is a lower bound on the tags of live entries. A transaction leaves its settlements marked,
 	// and the next settlement with multiple must not scan them again.
 	minLiveTag uint64
-	// maxRecalledTag is the highest tag that the broker recalled. A tag up to it that is not outstanding may have
-	// been recalled, so settling it is not an error.
+	// maxRecalledTag is the highest tag that the broker recalled (requeued after a consumer timeout). An
+	// unknown tag up to it may have been recalled, so settling that tag is not an error.
 	maxRecalledTag uint64
 }
 

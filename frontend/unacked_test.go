@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// Compares UnackedSet with a map under random pushes, settlements, recalls and rollbacks. Gaps in the tags
-// simulate no-ack deliveries.
+// The test compares UnackedSet with a map under random additions, settlements, recalls and rollbacks. Gaps in
+// the tags simulate no-ack deliveries.
 func TestUnackedSetMatchesModel(t *testing.T) {
 	for seed := range uint64(50) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -79,13 +79,13 @@ func TestUnackedSetMatchesModel(t *testing.T) {
 				wantPrefetchCount += int(1 - k%2)
 			}
 			if u.prefetchCount != wantPrefetchCount || u.CountFor(0)+u.CountFor(1)+u.CountFor(2) != wantPrefetchCount || u.Len() != len(liveByTag)+len(markedByTag) {
-				t.Fatalf("seed %d: Counted = %d, want %d; Len = %d, want %d", seed, u.prefetchCount, wantPrefetchCount, u.Len(), len(liveByTag)+len(markedByTag))
+				t.Fatalf("seed %d: prefetchCount = %d, want %d; Len = %d, want %d", seed, u.prefetchCount, wantPrefetchCount, u.Len(), len(liveByTag)+len(markedByTag))
 			}
 		}
 		var rest []mq.Held
 		u.Drain(func(h mq.Held, _ uint64) { rest = append(rest, h) })
 		if len(rest) != len(liveByTag)+len(markedByTag) || !slices.IsSortedFunc(rest, func(a, b mq.Held) int { return int(a.Seq) - int(b.Seq) }) {
-			t.Fatalf("seed %d: drained %d of %d", seed, len(rest), len(liveByTag)+len(markedByTag))
+			t.Fatalf("seed %d: Drain returned %d entries, want %d in tag order", seed, len(rest), len(liveByTag)+len(markedByTag))
 		}
 	}
 }
@@ -122,7 +122,7 @@ func TestUnackedSetCompactsBehindOldTag(t *testing.T) {
 		u.RemoveMarked(1)
 	}
 	if cap(u.entries) > 4096 || u.prefetchCount != 1 {
-		t.Errorf("capacity = %d, counted = %d, want at most 4096 and 1", cap(u.entries), u.prefetchCount)
+		t.Errorf("capacity = %d, prefetchCount = %d, want at most 4096 and 1", cap(u.entries), u.prefetchCount)
 	}
 }
 

@@ -23,8 +23,8 @@ func (s *creditSession) Drained(_ mq.ConsumerID, messages, bytes int) {
 	s.messages, s.bytes = s.messages+messages, s.bytes+bytes
 }
 
-// textQueue is a running WriteQueue of strings, which are written verbatim. Each item counts both as a
-// delivery and as uncredited output.
+// textQueue is a running WriteQueue of strings, which are written verbatim. Each item uses link credit, as a
+// delivery does, and also counts against UncreditedBytesMax, as a response does.
 type textQueue struct {
 	*WriteQueue[string]
 	client  net.Conn // has no buffer, so a write blocks until the test reads
@@ -93,10 +93,10 @@ func TestCreditReturnedOnlyAfterWrite(t *testing.T) {
 func TestWaitNotFullUnblocks(t *testing.T) {
 	large := string(make([]byte, UncreditedBytesMax+1))
 	for name, unblock := range map[string]func(*testing.T, *textQueue, context.CancelFunc){
-		"client reads":   func(t *testing.T, q *textQueue, _ context.CancelFunc) { q.expect(t, large) },
-		"queue closes":   func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.BeginClosing() },
-		"socket fails":   func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.client.Close() },
-		"context cancel": func(_ *testing.T, _ *textQueue, cancel context.CancelFunc) { cancel() },
+		"client reads":         func(t *testing.T, q *textQueue, _ context.CancelFunc) { q.expect(t, large) },
+		"queue closes":         func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.BeginClosing() },
+		"socket fails":         func(_ *testing.T, q *textQueue, _ context.CancelFunc) { q.client.Close() },
+		"context is cancelled": func(_ *testing.T, _ *textQueue, cancel context.CancelFunc) { cancel() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withTextQueue(t, Keepalive{}, func(t *testing.T, q *textQueue, _ chan<- struct{}) {

@@ -10,9 +10,9 @@ const (
 	creditMessages, creditBytes = 64, 256 << 10
 )
 
-// Writer is the output of a protocol's encoder. It writes to the socket. Once the socket has taken a
-// delivery, the Writer returns its link credit to the broker, which allows further
-// deliveries. It belongs to the goroutine that calls WriteQueue.Run.
+// Writer is the output of a protocol's encoder. It writes to the socket, and returns the link credit of
+// written deliveries to the broker, which then sends more. It belongs to the goroutine that calls
+// WriteQueue.Run.
 type Writer struct {
 	// Buf holds the output that Flush writes. The encoder calls AcquireBuffer and then appends to it.
 	Buf []byte
@@ -161,7 +161,8 @@ func (w *Writer) CountDelivery(c *Credit, consumer mq.ConsumerID, contentBytes i
 	c.bytes += contentBytes
 }
 
-// CountUncredited records that output which was passed to WriteQueue.AddUncredited is encoded.
+// CountUncredited records that the encoder has encoded output which link credit does not bound, such as a
+// response; see WriteQueue.AddUncredited.
 func (w *Writer) CountUncredited(bytes int) { w.uncreditedBytes += int64(bytes) }
 
 // ReleaseUncredited subtracts the bytes recorded by CountUncredited from the queue's uncredited output, which

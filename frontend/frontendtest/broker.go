@@ -18,7 +18,8 @@ type Broker struct {
 	// BeforeCall, if set, is called with the method name before each Session.Change, Consume, Get and
 	// Publish. It may block, and the method returns its error.
 	BeforeCall func(ctx context.Context, call string) error
-	// Alarm, if set, is called by each publish. It may report a reason to wait, and block.
+	// Alarm, if set, is called by each publish to simulate a resource alarm. It may pass a reason to onWait,
+	// and block.
 	Alarm func(onWait func(reason string))
 	// PostponePublishes makes every publish that allows it return mq.Postponed.
 	PostponePublishes bool
@@ -92,7 +93,7 @@ func (b *Broker) Open(_ context.Context, user mq.User, vhost string, forceClose 
 	return s, nil
 }
 
-// HoldConfirms makes publishes wait for Decide.
+// HoldConfirms withholds the confirm of each later publish until Decide is called for it.
 func (b *Broker) HoldConfirms() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -106,7 +107,7 @@ func (b *Broker) HeldConfirmCount() int {
 	return len(b.heldConfirms)
 }
 
-// Decide reports the outcome of the publish with the given tag.
+// Decide sends the withheld confirm of the publish with the given tag, with outcome o.
 func (b *Broker) Decide(tag uint64, o mq.Outcome) {
 	b.mu.Lock()
 	var confirmer mq.Confirmer
@@ -131,7 +132,7 @@ func (b *Broker) Sessions() int {
 	return len(b.sessions)
 }
 
-// Undrained returns the number of deliveries whose link credit has not been returned.
+// Undrained returns the number of deliveries whose link credit has not been returned by Session.Drained.
 func (b *Broker) Undrained() int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -155,8 +156,8 @@ func (b *Broker) Ready(name string) int {
 	return 0
 }
 
-// Recall recalls all unacknowledged deliveries of a queue's consumers, as a consumer timeout does, and delivers
-// them again.
+// Recall requeues all unacknowledged deliveries of a queue's consumers, as a consumer timeout does, and
+// delivers them again.
 func (b *Broker) Recall(name string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -104,7 +104,7 @@ func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	return mq.Pending, nil
 }
 
-// Check reports injected faults and missing exchanges.
+// Check returns an error for a missing exchange, or else p.Fault.
 func (s *session) Check(_ context.Context, p *mq.Publish) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
@@ -151,7 +151,7 @@ func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: spec, sink: sink}
 	s.consumers[c.id] = c
 	q.consumers = append(q.consumers, c)
-	q.dispatch() // before consume-ok, which the interface allows
+	q.dispatch() // may deliver before Consume returns, which mq.Sink allows
 	return c.id, nil
 }
 
@@ -224,7 +224,6 @@ func (s *session) Drained(_ mq.ConsumerID, messages, _ int) {
 	s.broker.undrainedCount -= messages
 }
 
-// OpenChannel applies no limit.
 func (s *session) OpenChannel(context.Context) error { return nil }
 func (s *session) CloseChannel()                     {}
 func (s *session) Exchanges() []string               { return nil }
@@ -275,7 +274,7 @@ func (c *consumer) hasCredit(n uint32) bool {
 	return n == 0 || n != mq.NoCredit && c.unackedCount < int(n)
 }
 
-// dequeue takes the first ready message out of the queue.
+// dequeue removes the first ready message and returns it as a delivery.
 func (q *queue) dequeue(s *session, c *consumer, noAck bool) mq.Delivery {
 	m := q.ready[0]
 	q.ready = q.ready[1:]
@@ -309,7 +308,6 @@ func (q *queue) settle(seq mq.Seq, v mq.Verdict) {
 	q.ready = slices.Insert(q.ready, i, u.message)
 }
 
-// Renew implements frontend.BrokerSession.
 func (s *session) Renew(mq.User) error {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()
@@ -317,10 +315,9 @@ func (s *session) Renew(mq.User) error {
 	return nil
 }
 
-// CheckConsumer implements frontend.Session.
 func (s *session) CheckConsumer(mq.ConsumerID) error { return nil }
 
-// OpenStream finds no stream: this broker has only queues.
+// OpenStream always fails, because the Broker has no streams.
 func (s *session) OpenStream(ctx context.Context, name string, _ mq.StreamAccess) (mq.Stream, error) {
 	_, err := s.FindStream(ctx, name)
 	return nil, err

@@ -20,7 +20,7 @@ const probeBytes = 1 << 10
 // bytes until the next Flush. The writer must call Flush before it waits for more output, and before Close.
 type Conn struct {
 	net.Conn
-	// Memory counts the connection's output that is in memory. The protocol maintains it.
+	// Memory counts the bytes of the connection's output that are in memory. The protocol updates it.
 	Memory budget.Meter
 
 	inner        net.Conn
@@ -73,8 +73,8 @@ func (c *Conn) Write(b []byte) (int, error) {
 	}
 }
 
-// Flush writes the spooled bytes to the socket. It returns early, and Spooled stays true, if the connection's
-// output in memory should be spooled first.
+// Flush writes the spooled bytes to the socket. If memory pressure interrupts it, Flush returns early and
+// Spooled stays true, so that the caller can spool its remaining output.
 func (c *Conn) Flush() error {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()

@@ -44,7 +44,7 @@ type backlog struct {
 
 func (l *backlog) isEmpty() bool { return len(l.blocks) == 0 }
 
-// append stores as much of b as the disk takes, and returns that count.
+// append stores as much of b as the disk accepts, and returns the number of bytes stored.
 func (l *backlog) append(f *blockFile, b []byte) (stored int) {
 	for stored < len(b) {
 		n, err := l.appendPiece(f, b[stored:])

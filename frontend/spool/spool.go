@@ -28,8 +28,8 @@ import (
 // lets a client that is reading receive its messages without spooling.
 const checkInterval = 5 * time.Millisecond
 
-// Spool is the file and the connections of one node. It is safe for concurrent use. With a nil *Spool,
-// output stays in memory and is not counted.
+// Spool holds a node's spool file and the connections that may use it. It is safe for concurrent use. With a
+// nil *Spool, output stays in memory and is not counted.
 type Spool struct {
 	account     *budget.Account
 	file        blockFile

@@ -27,7 +27,7 @@ func startSpool(t *testing.T, path string) *Spool {
 	return s
 }
 
-// connect returns both ends of a connection without a buffer.
+// connect returns both ends of an unbuffered connection.
 func connect(t *testing.T, s *Spool) (server *Conn, client net.Conn) {
 	serverEnd, clientEnd := net.Pipe()
 	server = s.Wrap(serverEnd)

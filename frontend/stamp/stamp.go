@@ -13,7 +13,7 @@ import (
 // Mode selects whether a stamp is added, and what happens to one that the publisher has set.
 type Mode uint8
 
-// The modes.
+// Off adds no stamp. Keep adds one unless the publisher has set it. Overwrite always sets it.
 const (
 	Off Mode = iota
 	Keep

@@ -15,6 +15,7 @@ import (
 
 func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		// Each case is a command, a header to send, and a header that CONNECTED must have.
 		for _, c := range [][3]string{
 			{"CONNECT", "host:/", "version:1.0"},
 			{"CONNECT", "accept-version:1.0,1.1", "version:1.1"},
@@ -26,7 +27,7 @@ func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 			client := tc.dial(1)
 			client.send(c[0], "", c[1])
 			if f := client.expect("CONNECTED", c[2]); !strings.HasPrefix(f.Get("server", ""), "Warren/") || f.Get("session", "") == "" {
-				t.Errorf("got %q", f)
+				t.Errorf("CONNECTED = %q, want the headers server and session", f)
 			}
 			client.disconnect()
 		}
@@ -35,6 +36,7 @@ func TestConnectNegotiatesVersionAndHeartbeats(t *testing.T) {
 
 func TestRefusedConnectClosesConnection(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, tc testCluster) {
+		// Each case is a header to send, and the message and detail of the expected ERROR.
 		for _, c := range [][3]string{
 			{"accept-version:2.0", "Version mismatch", "Supported versions are 1.0,1.1,1.2\n"},
 			{"passcode:wrong", "Bad CONNECT", "Access refused for user 'guest'"},
@@ -127,7 +129,7 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 		for range 20 { // respond to each of the server's heartbeats
 			start, beat := time.Now(), make([]byte, 1)
 			if _, err := c.Read(beat); err != nil || beat[0] != '\n' || time.Since(start) > time.Second {
-				t.Fatalf("got %q, %v after %v", beat, err, time.Since(start))
+				t.Fatalf("read %q, %v after %v; want a heartbeat within a second", beat, err, time.Since(start))
 			}
 			must(io.WriteString(c, "\n"))
 		}
@@ -141,6 +143,7 @@ func TestHeartbeatsInBothDirections(t *testing.T) {
 
 func TestBadFrameErrors(t *testing.T) {
 	withNode(t, func(c *node.Config) { c.STOMP.FrameBytesMax, c.MaxMessageBytes = 200_000, 100_000 }, func(t *testing.T, tc testCluster) {
+		// Each case is the input, and the message and detail of the expected ERROR.
 		for _, bad := range [][3]string{
 			{"SEND\nno colon\n\n\x00", "Malformed frame", "name:value"},
 			{"SEND\ncontent-length:1\n\nab\x00", "Malformed frame", "content-length"},
@@ -159,6 +162,7 @@ func TestBadFrameErrors(t *testing.T) {
 func TestRejectedFrameKeepsConnectionOpen(t *testing.T) {
 	withNode(t, nil, func(t *testing.T, tc testCluster) {
 		c := tc.connect()
+		// Each case is a frame, and the message and detail of the expected ERROR.
 		for _, bad := range [][3]string{
 			{"NOPE", "Bad command", `Could not interpret command "NOPE"` + "\n"},
 			{"SEND", "Missing destination", `"SEND" must include a 'destination' header`},

@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// pauseTimeout is how long the end of a connection waits for its deliveries to stop.
+	// pauseTimeout is how long a closing connection waits for its deliveries to stop.
 	pauseTimeout = 4 * time.Second
 	// lingerTimeout is how long a client may take, after its DISCONNECT, to read the remaining frames. It is
 	// also how long a publish may wait for the broker after the socket has failed.
@@ -61,8 +61,8 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	}
 }
 
-// connection handles the frames of one client, one at a time and in their order. Its fields belong
-// to the goroutine that reads the socket, unless their comment or their type states otherwise.
+// connection handles the frames of one client, one at a time and in order. Unless noted otherwise, its fields
+// belong to the goroutine that reads the socket.
 type connection struct {
 	// These do not change after the handshake.
 	conn          *frontend.Conn
@@ -91,7 +91,7 @@ type connection struct {
 	disconnectReceipt receipt // the receipt header of that DISCONNECT
 
 	closeReason     atomic.Pointer[fault] // why the server closes the connection
-	readBufferBytes atomic.Int64          // the size of the buffer of frames
+	readBufferBytes atomic.Int64          // the size of the frame reader's buffer
 }
 
 // Read flushes the batched publishes and settlements to the broker, and then reads from the socket.
@@ -137,7 +137,7 @@ func (c *connection) readLoop(f *wire.Frame) {
 	}
 }
 
-// reserveFrame waits for the memory of a large frame, and of the message that is copied from it.
+// reserveFrame blocks until memory is reserved for a large frame and for the message that is copied from it.
 func (c *connection) reserveFrame(frameBytes int) (err error) {
 	c.reservation, err = c.conn.ReserveInput(2*int64(frameBytes), func() {
 		c.session.Flush()

@@ -102,15 +102,17 @@ func (s *subscription) Cancelled(error) {
 	}
 }
 
-// addEndMarker queues the end marker of a subscription that the client has ended.
+// addEndMarker queues the end marker of a subscription that the client has ended. An end marker is an item
+// that follows the subscription's last message in the queue.
 func (o *writeQueue) addEndMarker(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
 	o.addEndMarkerLocked(s, nil)
 }
 
-// addEndMarkerLocked queues a subscription's end marker, with an optional frame. If unsent messages may precede it,
-// the marker counts as backlogBytes of additional uncredited output until it is written.
+// addEndMarkerLocked queues a subscription's end marker, with an optional frame. If unsent messages may
+// precede the marker, it is charged an extra backlogBytes against frontend.UncreditedBytesMax until it is
+// written.
 func (o *writeQueue) addEndMarkerLocked(s *subscription, frame []byte) {
 	it := item{frame: frame, uncreditedBytes: frontend.ItemBytes + len(frame)}
 	if len(s.earlyItems) > 0 || o.QueuedBytesLocked() > 0 {
@@ -132,7 +134,7 @@ func (o *writeQueue) addAfterStartLocked(s *subscription, it item) {
 	s.earlyItems = append(s.earlyItems, it)
 }
 
-// startSubscription lets the messages of a subscription go to the client.
+// startSubscription queues the messages that a subscription has buffered, and ends the buffering.
 func (o *writeQueue) startSubscription(s *subscription) {
 	o.Lock()
 	defer o.Unlock()
@@ -147,7 +149,7 @@ func (o *writeQueue) startSubscriptionLocked(s *subscription) {
 	delete(o.deliveries.awaitingStart, s)
 }
 
-// register lists a subscription whose consumer exists, unless the broker has already cancelled it.
+// register adds a subscription after its consumer was created, unless the broker has already cancelled it.
 func (o *writeQueue) register(s *subscription, id mq.ConsumerID) (registered bool) {
 	o.Lock()
 	defer o.Unlock()
@@ -161,7 +163,8 @@ func (o *writeQueue) register(s *subscription, id mq.ConsumerID) (registered boo
 	return true
 }
 
-// unregister removes a subscription that the client ends. The client is not notified if its queue is deleted meanwhile.
+// unregister removes a subscription that the client ends. If its queue is deleted meanwhile, the client is
+// not notified.
 func (o *writeQueue) unregister(s *subscription) {
 	o.Lock()
 	defer o.Unlock()

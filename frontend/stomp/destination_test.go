@@ -68,7 +68,7 @@ func TestHeadersSetQueueProperties(t *testing.T) {
 		tc.awaitList("a true false false; b false true true; c true false true; d false true true; e true false true; f true false false; g true false false; h true false false",
 			"queues", "name", "durable", "exclusive", "auto_delete")
 		if got := tc.formatList("queues", "name", "arguments"); !strings.HasPrefix(got, "a map[x-dead-letter-exchange:dlx x-max-length:5") || strings.Contains(got, "x-overflow") {
-			t.Errorf("arguments: %s", got)
+			t.Errorf("queue arguments = %s, want x-dead-letter-exchange and x-max-length but no x-overflow", got)
 		}
 		c.sendWithReceipt("SEND", "", "destination:/queue/h", "x-max-length:1") // the argument is ignored, because this connection has already declared the queue
 		c.disconnect()
@@ -126,7 +126,7 @@ func TestReplyToRouting(t *testing.T) {
 		}
 		first := roundTrip("/temp-queue/t", "/temp-queue/t")
 		if second := roundTrip("/temp-queue/t", "/temp-queue/t"); second != first || !strings.HasPrefix(first, "/reply-queue/amq.gen-") {
-			t.Errorf("reply-to was %q, then %q", first, second)
+			t.Errorf("reply-to was %q, then %q; want the same generated queue", first, second)
 		}
 		requester.sendWithReceipt("SUBSCRIBE", "", "id:named", "destination:/topic/answers")
 		checkEqual(t, "reply-to", roundTrip("/topic/answers", "named"), "/topic/answers")
@@ -165,7 +165,7 @@ func TestAMQPPropertiesMapToHeaders(t *testing.T) {
 			"reply-to:/reply-queue/r", "expiration:60000", "amqp-message-id:m", "timestamp:1700000000", "type:t", "app-id:app",
 			"text:a:\n", "number:-5", "flag:(none)", "nul:(none)", "BCC:(none)", "content-length:2")
 		if strings.Contains(fmt.Sprint(f.Headers), "forged") {
-			t.Errorf("got %q", f.Headers)
+			t.Errorf("headers = %q, want no forged values", f.Headers)
 		}
 	})
 }

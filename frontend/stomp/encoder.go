@@ -25,9 +25,10 @@ type encoder struct {
 	headers []wire.Header // scratch
 }
 
-// encode writes a batch. It returns credit after every frontend.WriteBytes of messages, and at the end.
+// encode writes a batch. It returns link credit to the broker after every frontend.WriteBytes of messages,
+// and at the end of the batch.
 func (w *encoder) encode(items []item) error {
-	w.ReturnCredit() // for output that has left the spool since the last batch
+	w.ReturnCredit() // returns the credit of output that was flushed from the spool since the last batch
 	w.buf = w.buffers.Get(2 * frontend.WriteBytes)
 	defer func() { w.buffers.Put(w.buf); w.buf = nil }() // an idle connection has no buffer
 	messageBytes := 0

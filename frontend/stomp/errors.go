@@ -9,8 +9,8 @@ import (
 )
 
 // fault is an error that the client receives as an ERROR frame. The texts match RabbitMQ's where it has an
-// equivalent error. Some faults leave the connection open, as they do in RabbitMQ, although the specification
-// requires closing it after every ERROR.
+// equivalent error. The specification requires closing the connection after every ERROR, but some faults
+// leave it open, as in RabbitMQ.
 type fault struct {
 	message, detail string
 	headers         []wire.Header
@@ -44,7 +44,7 @@ func brokerFault(e *mq.Error) *fault {
 	return &fault{message: strings.ToLower(name), detail: e.Error(), cause: e}
 }
 
-// frameFault converts an error of the codec.
+// frameFault converts a decoding error to a fault that closes the connection.
 func frameFault(e *wire.Error) *fault {
 	if e.TooLarge {
 		return fatal(mq.FrameError, "Frame too large", "%s\n", e.Cause)

@@ -44,9 +44,9 @@ func parseQueueDeclaration(f *wire.Frame, d destination) (mq.QueueDeclare, error
 	return q, values.err
 }
 
-// parseQueueArguments returns the queue arguments among the headers. It accepts exactly the arguments that RabbitMQ
-// does: with any other, redeclaring a queue that was migrated from RabbitMQ could fail on a mismatch. The
-// broker validates the values.
+// parseQueueArguments returns the queue arguments among the headers. It accepts exactly the arguments that
+// RabbitMQ accepts. An additional argument could make the redeclaration of a queue that was migrated from
+// RabbitMQ fail as inequivalent. The broker validates the values.
 func parseQueueArguments(values *headerValues) (args mq.Table) {
 	for _, h := range values.frame.Headers {
 		switch h.Name {
@@ -106,8 +106,8 @@ func randomName(prefix string) string {
 	return prefix + base64.RawURLEncoding.EncodeToString(b[:])
 }
 
-// declareOnce declares the queue of a /queue destination, unless this connection has declared it
-// before. Later frames then need not repeat its arguments.
+// declareOnce declares the queue of a /queue destination, unless this connection has declared it before.
+// Later frames therefore need not repeat the queue's arguments.
 func (c *connection) declareOnce(f *wire.Frame, d destination) error {
 	if d.kind != kindQueue || c.declaredQueues[d.key] {
 		return nil

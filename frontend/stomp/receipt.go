@@ -42,12 +42,12 @@ type response struct {
 	opSummary
 }
 
-// opSummary summarizes the operations between two responses.
+// opSummary summarizes the operations (publishes and settlements) between two consecutive responses.
 type opSummary struct {
 	pendingOps       int
 	pendingNoReceipt int        // how many pending operations are messages without a receipt, which have no deadline
-	failureOutcome   mq.Outcome // the outcome of a failed operation that the client must be told about; mq.Pending if none
-	dropOutcome      mq.Outcome // the outcome of a refused message without a receipt; mq.Pending if none
+	failureOutcome   mq.Outcome // the outcome of a failure that must be reported to the client; mq.Pending if none
+	dropOutcome      mq.Outcome // the outcome of a dropped message that requested no receipt; mq.Pending if none
 	// failureWithoutReceipt is set if the failed operation is a message without a receipt. The failure must
 	// then be reported even if no response is queued after it.
 	failureWithoutReceipt bool
@@ -70,12 +70,13 @@ const (
 type responseQueue struct {
 	queue               []response
 	firstResponseNumber uint64    // the number of queue[0]
-	nextOutcomes        opSummary // of the operations since the last response
-	lastDropOutcome     mq.Outcome
-	failed              bool // an operation has failed, so no further response is sent
-	hasRejection        bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
-	unconfirmedCount    int  // the number of unconfirmed messages with a receipt
-	usesConfirms        bool // a message with a receipt has been published
+	nextOutcomes        opSummary // the operations since the last response was queued
+	// lastDropOutcome is the last dropOutcome of a response that has been sent.
+	lastDropOutcome  mq.Outcome
+	failed           bool // an operation has failed, so no further response is sent
+	hasRejection     bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
+	unconfirmedCount int  // the number of unconfirmed messages with a receipt
+	usesConfirms     bool // a message with a receipt has been published
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.
@@ -168,9 +169,9 @@ func (o *writeQueue) sendDueResponsesAndUnlock() {
 	}
 }
 
-// earlyFailure returns the first failure among the waiting responses, if only pending messages without a
-// receipt delay it. The broker may hold such messages for a whole outage, and a client that asked for a
-// receipt must not wait that long.
+// earlyFailure returns the first failure among the waiting responses, provided that the only operations still
+// pending before it are messages without a receipt. The broker may hold such messages for a whole outage, and
+// a client that asked for a receipt must not wait that long for its error.
 func (r *responseQueue) earlyFailure() *fault {
 	for i := range r.queue {
 		switch resp := &r.queue[i]; {

@@ -10,7 +10,7 @@ import (
 	"warren/mq/format"
 )
 
-// pooledBytesMax bounds the messages whose memory is reused.
+// pooledBytesMax is the size of the largest message that uses a pooled buffer.
 const pooledBytesMax = 256 << 10
 
 func (c *connection) handleSend(f *wire.Frame, r receipt) error {
@@ -96,8 +96,8 @@ func (c *connection) buildPublish(p *mq.Publish, d destination, properties forma
 	return nil
 }
 
-// prepareToBlock runs before a publish waits for the end of an alarm. Earlier acknowledgements must not
-// wait too, because they may free the memory.
+// prepareToBlock runs before a publish blocks on a resource alarm. It flushes earlier acknowledgements,
+// because they may free the memory that ends the alarm.
 func (c *connection) prepareToBlock(reason string) {
 	c.session.Flush()
 	c.conn.MarkBlocked(reason)

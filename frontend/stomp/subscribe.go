@@ -45,12 +45,13 @@ type subscription struct {
 
 	// The writeQueue's lock guards these.
 	id                 mq.ConsumerID // does not change after register
-	started            bool          // the receipt of its SUBSCRIBE is queued
+	started            bool          // the receipt of the SUBSCRIBE is queued, so messages may follow
 	ended              bool
 	earlyItems         []item        // items that arrived before started was set
 	deliveryConsumerID mq.ConsumerID // the same as id, but taken from a delivery, which can arrive before register
-	// With ack:client, its unacknowledged deliveries form a list, so that a cumulative acknowledgement does not
-	// scan those of other subscriptions. The list may include recalled ones.
+	// With ack:client, the unacknowledged deliveries form a linked list, so that a cumulative acknowledgement
+	// does not scan those of other subscriptions. The list may include deliveries that the broker has since
+	// requeued.
 	oldestUnacked, newestUnacked *unackedDelivery
 
 	linkCredit frontend.Credit // owned by the writer
@@ -163,8 +164,8 @@ func (c *connection) subscribeToQueue(f *wire.Frame, s *subscription, spec mq.Co
 	return err
 }
 
-// subscribeToExchange declares a queue, consumes from it and then binds it. In this order, an auto-delete
-// queue is cleaned up with its consumer if the binding is refused.
+// subscribeToExchange declares a queue, consumes from it and then binds it. The consumer precedes the binding
+// so that, if the binding is refused, an auto-delete queue is deleted together with the consumer.
 func (c *connection) subscribeToExchange(f *wire.Frame, s *subscription, spec mq.ConsumeSpec) error {
 	q, err := parseQueueDeclaration(f, s.destination)
 	if err != nil {
@@ -267,7 +268,7 @@ func (c *connection) unsubscribe(f *wire.Frame, r receipt) error {
 }
 
 // requeueUnacked stops the consumers of a closing connection, and then requeues the unacknowledged messages.
-// In this order, the next single active consumer starts with those messages. Messages with ack:auto cannot be
+// This order lets the next single active consumer start with those messages. Messages with ack:auto cannot be
 // requeued; once the consumers are paused, all of them are in the writeQueue.
 func (c *connection) requeueUnacked() {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.conn.Context()), pauseTimeout)

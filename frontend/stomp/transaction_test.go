@@ -36,7 +36,7 @@ func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
 			c.send("SEND", strings.Repeat("x", 14_000), "destination:/queue/q", name)
 		}
 		if synctest.Wait(); account.Used() > 2*txAccountBytes {
-			t.Errorf("one connection keeps %d bytes in memory", account.Used())
+			t.Errorf("one connection keeps %d bytes in memory, want at most twice the account's limit", account.Used())
 		}
 		c.Close()
 		synctest.Wait()
@@ -60,7 +60,7 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 				c, _ := connectWithTxAccount(t)
 				c.sendWithReceipt("BEGIN", "", "transaction:t")
 				var frames []byte
-				for i := range txAccountBytes / textBytes * 3 / 4 { // one connection gets half of the share
+				for i := range txAccountBytes / textBytes * 3 / 4 { // one connection may use only half of the account
 					frames = append(frames, encode(strconv.Itoa(i)+strings.Repeat("x", textBytes))...)
 				}
 				go func() { _, _ = c.Write(frames) }() // the server may stop reading

@@ -15,7 +15,7 @@ import (
 	"warren/frontend/stomp"
 )
 
-// webPipe is a transport like WebSocket. Each read of its peer returns one write.
+// webPipe is a fake WebSocket transport. Each read by its peer returns the bytes of one write.
 type webPipe struct{ net.Conn }
 
 func (webPipe) TransportName() string               { return "Web" }

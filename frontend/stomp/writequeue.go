@@ -7,8 +7,8 @@ import (
 )
 
 const (
-	// backlogBytes is charged as uncredited output for each ended subscription that still has unsent
-	// messages. Each new consumer gets its own link credit, so without the charge a client that
+	// backlogBytes is charged against frontend.UncreditedBytesMax for each ended subscription that still has
+	// unsent messages. Each new consumer gets its own link credit, so without the charge a client that
 	// subscribes and unsubscribes repeatedly could queue unlimited output.
 	backlogBytes = frontend.UncreditedBytesMax / 8
 	// scratchCapMax is the largest capacity of a scratch slice that a connection retains.
@@ -33,7 +33,7 @@ type writeQueue struct {
 // item is an encoded frame or a message.
 type item struct {
 	frame           []byte
-	uncreditedBytes int // bytes to release when it is written
+	uncreditedBytes int // bytes charged against frontend.UncreditedBytesMax until the item is written
 
 	subscription *subscription // nil unless it is a message
 	delivery     mq.Delivery
@@ -41,7 +41,7 @@ type item struct {
 	unacked      *unackedDelivery // nil with ack:auto
 }
 
-// memoryBytes is what the item counts for in the node's budget.
+// memoryBytes returns the item's size in the node's memory budget.
 func (it *item) memoryBytes() int64 {
 	return int64(frontend.ItemBytes + len(it.frame) + len(it.delivery.Content))
 }

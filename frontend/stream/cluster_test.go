@@ -99,7 +99,7 @@ func TestOffsetsFiltersAndConversion(t *testing.T) {
 		}
 		checkEqual(t, "statistics", statistics(), []int64{0, 2, 2, 3})
 		for offsetType, want := range map[wire.OffsetType]uint64{wire.OffsetFirst: 0, wire.OffsetLast: 2, wire.OffsetNext: 4, wire.OffsetTimestamp: 0} {
-			checkEqual(t, "resolved", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: offsetType}}).Offset.Value, want)
+			checkEqual(t, "resolved offset", c.call(wire.OK, &wire.ResolveOffsetSpec{Stream: "s", Offset: wire.OffsetSpec{Type: offsetType}}).Offset.Value, want)
 		}
 		c.call(wire.OK, subscribeFromFirst(9, wire.Property{Key: "filter.0", Value: "blue"}, wire.Property{Key: "match-unfiltered", Value: "true"}))
 		c.expectChunk("2: blue blue")

@@ -47,7 +47,7 @@ type connection struct {
 
 	tasks            sync.WaitGroup // the goroutines of publishers and subscriptions
 	acceptsDeliverV2 atomic.Bool
-	readBufferBytes  atomic.Int64 // the size of the buffer of frames
+	readBufferBytes  atomic.Int64 // the size of the frame reader's buffer
 	closeReason      atomic.Pointer[mq.Error]
 }
 
@@ -117,7 +117,7 @@ func (c *connection) waitNotFull() {
 	}
 }
 
-// reserveFrame waits for the memory of a large frame.
+// reserveFrame blocks until memory is reserved for a large frame.
 func (c *connection) reserveFrame(frameBytes int) (err error) {
 	c.reservation, err = c.conn.ReserveInput(int64(frameBytes), func() {
 		c.session.Flush()
@@ -126,7 +126,7 @@ func (c *connection) reserveFrame(frameBytes int) (err error) {
 	return err
 }
 
-// releaseFrame reverses reserveFrame, once no frame is in use.
+// releaseFrame releases the memory that reserveFrame reserved. No frame may be in use.
 func (c *connection) releaseFrame() {
 	if c.reservation == (frontend.Reservation{}) {
 		return

@@ -161,7 +161,7 @@ func TestPublishHasNoPerMessageAllocs(t *testing.T) {
 	withFakeServer(t, stream.Config{}, func(f *fakeServer) {
 		c, frame := f.connectPublisher(), publishFrame(1, strings.Fields(strings.Repeat("m ", 1000))...)
 		if n := testing.AllocsPerRun(20, func() { c.send(frame); must(c.Frames.Next()) }); n > 50 {
-			t.Errorf("%v allocations for 1000 messages", n)
+			t.Errorf("%v allocations for 1000 messages, want at most 50", n)
 		}
 	})
 }
@@ -186,7 +186,7 @@ func TestHandshakeRefusals(t *testing.T) {
 		properties := f.connect().Properties
 		checkEqual(t, "address", properties.Get("advertised_host")+":"+properties.Get("advertised_port"), "balancer:1")
 		_, err = wire.Connect(f.dial(), "guest", "guest", "/")
-		checkEqual(t, "beyond the limit", wire.CodeOf(err), wire.VHostAccessFailure)
+		checkEqual(t, "code beyond the connection limit", wire.CodeOf(err), wire.VHostAccessFailure)
 	})
 }
 

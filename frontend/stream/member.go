@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// member is the part that publishers and subscriptions have in common.
+// member is a publisher or a subscription of a connection. It holds the state that both have in common.
 type member struct {
 	id         uint8
 	streamName string
@@ -21,7 +21,7 @@ type member struct {
 	failed     chan struct{} // signalled when the member cannot continue
 }
 
-// openMember opens a stream for a new member. The caller passes it to watchMember, or calls close.
+// openMember opens a stream for a new member. The caller must pass the member to watchMember, or close it.
 func (c *connection) openMember(ctx context.Context, id uint8, name string, access mq.StreamAccess) (member, error) {
 	stream, err := c.session.OpenStream(ctx, name, access)
 	if err != nil {
@@ -100,7 +100,7 @@ func (c *connection) endMembersLocked(match func(*member) bool) (found bool) {
 	return found
 }
 
-// recheckPermissions ends the members whose access a new secret does not grant.
+// recheckPermissions ends the members that the user may no longer use after a secret update.
 func (c *connection) recheckPermissions() {
 	ctx, cancel := c.requestContext()
 	defer cancel()

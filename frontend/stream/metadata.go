@@ -7,8 +7,8 @@ import (
 	"warren/frontend/stream/wire"
 )
 
-// buildMetadataResponse builds the response that tells a client where to publish and consume. Every node serves every
-// stream, so this node's address replaces that of any node without an advertised host. By default the
+// buildMetadataResponse builds the response that tells a client where to publish and consume. Every node
+// serves every stream, so this node's address is used for any node without an advertised host. By default the
 // response therefore names this node as the leader and lists no replicas, and the client needs only the
 // address that it is already connected to.
 func (c *connection) buildMetadataResponse(ctx context.Context, m *wire.Metadata) *wire.MetadataResponse {

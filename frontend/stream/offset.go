@@ -10,7 +10,8 @@ import (
 )
 
 const (
-	// offsetsWaitMax is how long stored offsets may delay the response to Unsubscribe or Close.
+	// offsetsWaitMax is how long the response to Unsubscribe or Close waits for stored offsets to be
+	// committed.
 	offsetsWaitMax = 2 * time.Second
 	// offsetStreamsMax bounds the length of connection.offsetStreams.
 	offsetStreamsMax = 256

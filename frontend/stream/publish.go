@@ -14,11 +14,11 @@ const (
 	failureBytes = 10
 )
 
-// batch gathers the consecutive Publish frames of one publisher that one read has returned, so that
-// a client that sends each message in a frame of its own does not cause an Append for each.
+// batch collects the entries of consecutive Publish frames that have the same publisher and arrived in one
+// read. A client that sends one message per frame therefore does not cause one Append per message.
 type batch struct {
 	publisher uint8
-	entries   []mq.StreamEntry // they refer to the reader's buffer
+	entries   []mq.StreamEntry // the entries alias the frame reader's buffer
 	frame     wire.Publish     // scratch
 	ids       []uint64         // scratch
 }
@@ -121,7 +121,8 @@ func (c *connection) appendEntries(p *publisher, entries []mq.StreamEntry) bool 
 	return false
 }
 
-// endPublisher waits for the confirms of a publisher's earlier entries, and then leaves its stream.
+// endPublisher waits for the confirms of a publisher's earlier entries. It then ends all of the connection's
+// publishers and subscriptions of that stream.
 func (c *connection) endPublisher(p *publisher) {
 	c.awaitConfirms(p)
 	c.leaveStreamOf(&p.member)

@@ -36,11 +36,11 @@ type pendingConfirm struct {
 	entryCount int
 }
 
-// fencer is implemented by a replicated mq.Stream. Entries of an earlier publisher with the same reference
-// may still be in flight on another connection or node.
+// fencer is implemented by a replicated mq.Stream. When a publisher is declared, entries of an earlier
+// publisher with the same reference (publisher name) may still be in flight on another connection or node.
 type fencer interface {
-	// Fence makes the stream refuse those entries. If they were stored, the new publisher's entries would be
-	// dropped as duplicates.
+	// Fence makes the stream refuse the earlier publisher's entries. If they were stored, the new publisher's
+	// entries would be dropped as duplicates.
 	Fence(ctx context.Context, reference string) error
 }
 

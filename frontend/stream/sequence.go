@@ -8,10 +8,11 @@ import (
 	"warren/mq"
 )
 
-// Some clients query a reference's sequence (its highest publishing ID) first, and then declare its
-// publisher. Earlier publishers are fenced only by the declaration, so their entries can raise the sequence
-// between the two requests. The client's first messages would then be confirmed but dropped as duplicates.
-// Such a declaration therefore fails, with a code that makes clients retry from the query.
+// A reference is a publisher's name, and its sequence is the highest publishing ID stored under that name.
+// Some clients query the sequence first, and then declare the publisher. Only the declaration fences (blocks)
+// earlier publishers with the same reference, so their entries can raise the sequence between the two
+// requests. The client's first messages would then be confirmed but dropped as duplicates. Such a declaration
+// therefore fails, with a code that makes clients retry from the query.
 
 // sequenceQueriesMax bounds connection.sequenceQueries. It is the number of publishers that a connection can
 // have.

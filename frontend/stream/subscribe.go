@@ -18,10 +18,11 @@ import (
 // propertyBytesMax bounds the memory that the properties of a subscription keep.
 const propertyBytesMax = 256 << 10
 
-// errStalled means that a chunk was not sent, because its buffer had to be freed while the client did not read.
+// errStalled means that a chunk was not sent, because the cursor's buffer had to be freed while the client
+// was not reading.
 var errStalled = errors.New("the client does not read")
 
-// rewinder is the cursor of a replicated mq.Stream.
+// rewinder is implemented by the cursor of a replicated mq.Stream, whose read buffer can be freed.
 type rewinder interface {
 	// Rewind frees the buffer, and makes Next continue with the chunk of an offset.
 	Rewind(offset uint64)
@@ -45,15 +46,15 @@ type subscription struct {
 
 	pendingUpdate *pendingUpdate // guarded by connection.mu
 
-	credit      atomic.Int64  // chunks
+	credit      atomic.Int64  // the number of chunks that the client allows
 	creditAdded chan struct{} // a signal that credit has risen
 
-	// These are for operators.
+	// Statistics for the management API.
 	status                    atomic.Value // string
 	consumedCount, nextOffset atomic.Uint64
 
 	// These belong to the subscription's goroutine.
-	committedOffset    uint64 // see wire.Deliver
+	committedOffset    uint64 // the first offset of the stream's last chunk, as last queried
 	committedQueriedAt time.Time
 }
 
@@ -125,7 +126,6 @@ func (c *connection) prepareSubscription(ctx context.Context, s *subscription) (
 	}, nil
 }
 
-// run is the subscription's goroutine.
 func (s *subscription) run(work func() error) {
 	c := s.connection
 	defer c.conn.Recover("subscription")

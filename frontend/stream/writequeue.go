@@ -31,7 +31,7 @@ type writeQueue struct {
 // output is a sequence of encoded frames.
 type output struct {
 	frames          []byte
-	uncreditedBytes int // bytes of the frames other than Deliver
+	uncreditedBytes int // bytes of the frames other than Deliver, which count against frontend.UncreditedBytesMax
 }
 
 func newSignal() chan struct{} { return make(chan struct{}, 1) }

@@ -32,13 +32,13 @@ type Conn struct {
 	frame      ws.Header // the current data frame
 	offset     int64     // the bytes of its payload that were read
 	fragmented bool      // the current message continues in another frame
-	readErr    error     // ends all reads
+	readErr    error     // once set, all reads fail with it
 
 	// pendingPong is the payload of the latest ping, until it is answered.
 	pendingPong atomic.Pointer[[]byte]
 
 	writeMu  sync.Mutex // held while a frame is written
-	writeErr error      // ends all writes, because a frame may be incomplete
+	writeErr error      // once set, all writes fail with it, because a frame may be incomplete
 }
 
 // NetConn returns the underlying connection.

@@ -16,7 +16,6 @@ import (
 	"github.com/gobwas/ws"
 )
 
-// singleConnListener is a listener that returns one connection.
 type singleConnListener struct {
 	net.Listener
 	conn net.Conn
@@ -122,7 +121,7 @@ func TestHandshakeSelectsPreferredSubprotocol(t *testing.T) {
 
 func TestHandshakeLimitsRequestSize(t *testing.T) {
 	if _, _, err := connect(t, Options{}, httpRequest("/ws", "Cookie: "+strings.Repeat("x", requestBytesMax))); !errors.Is(err, errRequestTooLong) {
-		t.Fatalf("got %v", err)
+		t.Fatalf("handshake error = %v, want errRequestTooLong", err)
 	}
 }
 
@@ -157,7 +156,7 @@ func TestReadJoinsFramesSentWithRequest(t *testing.T) {
 	server, _ := mustConnect(t, Options{}, maskedFrame(ws.OpText, false, "one")+maskedFrame(ws.OpPong, true, "x")+maskedFrame(ws.OpContinuation, true, medium)+
 		maskedFrame(ws.OpBinary, true, "")+maskedFrame(ws.OpBinary, true, long)+maskedFrame(ws.OpClose, true, "")+maskedFrame(ws.OpText, true, "late"))
 	if got, err := io.ReadAll(server); string(got) != "one"+medium+long || err != nil {
-		t.Fatalf("got %d bytes, %v", len(got), err)
+		t.Fatalf("read %d bytes, %v; want the data frames before the close frame", len(got), err)
 	}
 }
 
@@ -174,7 +173,7 @@ func TestReadResumesAfterTimeoutAtAnyByte(t *testing.T) {
 			}
 		}
 		if string(got) != payload {
-			t.Fatalf("got %q", got)
+			t.Fatalf("read %q, want %q", got, payload)
 		}
 	})
 }
@@ -215,7 +214,7 @@ func TestInvalidFrameClosesWithProtocolError(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			server, c := mustConnect(t, Options{}, input)
 			if got, err := io.ReadAll(server); len(got) > 0 || err == nil {
-				t.Fatalf("got %q, %v", got, err)
+				t.Fatalf("read %q, %v; want only an error", got, err)
 			}
 			go server.CloseWrite()
 			c.expect(t, ws.OpClose, "\x03\xea")
@@ -228,7 +227,7 @@ func TestCloseDoesNotWaitForClient(t *testing.T) {
 		server, _ := mustConnect(t, Options{}, "")
 		start := time.Now()
 		if server.Close(); time.Since(start) > closeTimeout {
-			t.Fatalf("Close took %v", time.Since(start))
+			t.Fatalf("Close took %v, want at most closeTimeout", time.Since(start))
 		}
 	})
 }

@@ -135,7 +135,7 @@ func FuzzReader(f *testing.F) {
 		r := NewReader(bytes.NewReader(stream), int(limit))
 		for err = nil; err == nil; _, err = r.Next() {
 			if r.BufferBytes() > max(bufferBytesMin, 2*min(len(stream), int(limit))) {
-				t.Fatalf("the buffer has %d bytes", r.BufferBytes())
+				t.Fatalf("the buffer grew to %d bytes, more than twice the input", r.BufferBytes())
 			}
 		}
 	})
@@ -154,7 +154,7 @@ func FuzzAppend(f *testing.F) {
 		r.Version = v
 		got, err := r.Next()
 		if err != nil || !bytes.Equal(got.Body, body) || len(got.Headers) > 1+min(len(body), 1) {
-			t.Fatalf("got %q, %v", got, err)
+			t.Fatalf("decoded %q, %v; want the same body and no additional header", got, err)
 		}
 		if omitted := name == "" || name == "content-length" || strings.Contains(name+value, "\x00"); v > V10 && !omitted && got.Headers[0] != h {
 			t.Fatalf("got %q, want %q", got.Headers[0], h)

@@ -3,14 +3,13 @@ package wire
 // Request is a command that has a response.
 type Request interface {
 	Command
-	// Head returns the part that all requests have.
+	// Head returns the request's Header.
 	Head() *Header
 }
 
 // Header begins each request. The response repeats Correlation.
 type Header struct{ Correlation uint32 }
 
-// Head implements Request.
 func (h *Header) Head() *Header { return h }
 
 // DeclarePublisher creates a publisher. A Reference enables deduplication.
@@ -230,7 +229,7 @@ func (m *SaslAuthenticate) fields(c *codec) {
 	c.bytes(&m.Data)
 }
 
-// Tune has the limits that the server proposes, or that the client accepts. Zero means none.
+// Tune holds the limits that the server proposes, or that the client accepts. Zero means no limit.
 type Tune struct {
 	FrameBytesMax    uint32
 	HeartbeatSeconds uint32
@@ -321,7 +320,7 @@ func (m *ConsumerUpdate) fields(c *codec) {
 	c.flag(&m.Active)
 }
 
-// ExchangeCommandVersions has the versions that the client implements.
+// ExchangeCommandVersions lists the command versions that the client implements.
 type ExchangeCommandVersions struct {
 	Header
 	Versions []VersionRange

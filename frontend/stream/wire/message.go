@@ -7,7 +7,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// Publish has the entries of one publisher.
+// Publish carries the entries of one publisher.
 type Publish struct {
 	Publisher uint8
 	Filtered  bool // version 2, in which each entry has a filter value
@@ -45,7 +45,7 @@ func (c *codec) version2Flag(v *bool) {
 	}
 }
 
-// PublishConfirm has the publishing IDs of entries that are stored.
+// PublishConfirm lists the publishing IDs of entries that were stored.
 type PublishConfirm struct {
 	Publisher uint8
 	IDs       []uint64
@@ -58,7 +58,7 @@ func (m *PublishConfirm) fields(c *codec) {
 	array(c, &m.IDs, u64[uint64])
 }
 
-// PublishError has the publishing IDs of entries that are refused.
+// PublishError lists the publishing IDs of entries that were refused.
 type PublishError struct {
 	Publisher uint8
 	Failures  []Failure
@@ -80,10 +80,10 @@ func (m *PublishError) fields(c *codec) {
 	})
 }
 
-// Deliver has one chunk for a subscription.
+// Deliver carries one chunk to a subscription.
 type Deliver struct {
 	Subscription uint8
-	HasCommitted bool   // version 2
+	HasCommitted bool   // the frame has version 2, which includes Committed
 	Committed    uint64 // the first offset of the stream's last chunk
 	Chunk        []byte // as chunk.Chunk.Deliver returns it
 }

@@ -9,7 +9,7 @@ import (
 // Property is a pair of strings.
 type Property struct{ Key, Value string }
 
-// Properties are the protocol's maps, in the order of the frame.
+// Properties is a map of the protocol, with its entries in frame order.
 type Properties []Property
 
 func property(c *codec, p *Property) {
@@ -44,7 +44,7 @@ func (props Properties) Table() (t mq.Table) {
 	return t
 }
 
-// VersionRange has the versions of one command.
+// VersionRange is the range of supported versions of one command.
 type VersionRange struct {
 	Key      Key
 	Min, Max uint16

@@ -136,7 +136,7 @@ func FuzzFrames(f *testing.F) {
 		for {
 			frame, err := wholeReader.Next()
 			if other, otherErr := bytewiseReader.Next(); !reflect.DeepEqual(frame, other) || !reflect.DeepEqual(err, otherErr) {
-				t.Fatalf("got %v, %v and %v, %v", frame, err, other, otherErr)
+				t.Fatalf("whole input: %v, %v; byte by byte: %v, %v", frame, err, other, otherErr)
 			}
 			if err != nil {
 				return
@@ -144,7 +144,7 @@ func FuzzFrames(f *testing.F) {
 			if cmd, err := Decode(frame); err == nil {
 				encoded := Append(nil, cmd)
 				if redecoded, err := decodeBytes(encoded); err != nil || !bytes.Equal(Append(nil, redecoded), encoded) {
-					t.Fatalf("%+v became %+v, %v", cmd, redecoded, err)
+					t.Fatalf("round trip changed %+v to %+v, err = %v", cmd, redecoded, err)
 				}
 			}
 		}
