@@ -97,7 +97,7 @@ func TestFilterAccuracy(t *testing.T) {
 	}
 }
 
-func TestFilterUnfiltered(t *testing.T) {
+func TestFilterOnChunkWithoutFilterValues(t *testing.T) {
 	c := buildChunk(0, Record{Data: subBatch})
 	if c.Matches(Filter{Values: []string{"eu"}}) || !c.Matches(Filter{Values: []string{"eu"}, Unfiltered: true}) || !c.Matches(Filter{}) {
 		t.Fail()

@@ -21,21 +21,21 @@ func (set *Property) takeFirst() Property {
 type reader struct {
 	unreadProperties Property
 	rest             []byte
-	fault            string
+	errText          string
 }
 
 func newReader(b []byte) reader {
 	if len(b) < 2 {
-		return reader{fault: "too short"}
+		return reader{errText: "too short"}
 	}
 	present := Property(binary.BigEndian.Uint16(b))
 	if present&hasUnknown != 0 { // an unknown property cannot be skipped
-		return reader{fault: "unknown property flags"}
+		return reader{errText: "unknown property flags"}
 	}
 	return reader{unreadProperties: present, rest: b[2:]}
 }
 
-func (r *reader) fail(fault string) { *r = reader{fault: fault} }
+func (r *reader) fail(fault string) { *r = reader{errText: fault} }
 
 // next returns the next property and its bytes, or nil after an error. The bytes exclude the length prefix of
 // a short string, but include that of the headers.
@@ -68,8 +68,8 @@ func (r *reader) finish() error {
 	if len(r.rest) > 0 {
 		r.fail("trailing octets")
 	}
-	if r.fault != "" {
-		return mq.Errorf(mq.SyntaxError, "cannot decode 'content properties': %s", r.fault)
+	if r.errText != "" {
+		return mq.Errorf(mq.SyntaxError, "cannot decode 'content properties': %s", r.errText)
 	}
 	return nil
 }

@@ -9,13 +9,13 @@ import (
 )
 
 func TestWithReplyToPreservesOtherProperties(t *testing.T) {
-	full := Properties{
+	allProperties := Properties{
 		Present: ^hasUnknown, ContentType: "text", ContentEncoding: "gzip", Headers: mq.Table{{Key: "k", Value: "v"}},
 		DeliveryMode: 2, Priority: 3, CorrelationID: "c", ReplyTo: "here", Expiration: "4", MessageID: "m",
 		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a", clusterID: "r",
 	}
 	for name, p := range map[string]Properties{
-		"all":  full,
+		"all":  allProperties,
 		"only": {Present: HasReplyTo, ReplyTo: "here"},
 		"some": {Present: HasHeaders | HasPriority | HasReplyTo | HasTimestamp, Priority: 1, ReplyTo: "here", Timestamp: time.Unix(5, 0).UTC()},
 	} {

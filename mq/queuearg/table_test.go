@@ -12,22 +12,22 @@ import (
 func TestReplicatedColumnsArePinned(t *testing.T) {
 	const advice = "Replicas act on this column, so old and new nodes would disagree in a rolling upgrade. " +
 		"Put the change behind a new feature level in fsm/meta before you edit this test."
-	var compared []string
-	merged := map[Merge][]string{}
+	var comparedKeys []string
+	keysByMerge := map[Merge][]string{}
 	for r := range All() {
 		if r.Compared {
-			compared = append(compared, r.Key())
+			comparedKeys = append(comparedKeys, r.Key())
 		}
 		if r.Merge != ArgumentWins {
-			merged[r.Merge] = append(merged[r.Merge], PolicyKey(r.Key()).Key())
-			slices.Sort(merged[r.Merge])
+			keysByMerge[r.Merge] = append(keysByMerge[r.Merge], PolicyKey(r.Key()).Key())
+			slices.Sort(keysByMerge[r.Merge])
 		}
 	}
 	want := "expires message-ttl dead-letter-exchange dead-letter-routing-key dead-letter-strategy max-length max-length-bytes " +
 		"max-in-memory-length max-in-memory-bytes max-priority overflow queue-mode single-active-consumer queue-type " +
 		"delivery-limit quorum-initial-group-size queue-leader-locator consumer-timeout " +
 		"max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size" // stream-only arguments, since feature level 13
-	if got := strings.Join(compared, " "); got != want {
+	if got := strings.Join(comparedKeys, " "); got != want {
 		t.Errorf("Compared has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
 	want = fmt.Sprint(map[Merge][]string{
@@ -35,24 +35,24 @@ func TestReplicatedColumnsArePinned(t *testing.T) {
 		LowestLimitWins: {"delivery-limit"}, HigherPolicyWins: {"delayed-retry-min"},
 		LowestWins: strings.Fields("consumer-timeout delayed-retry-max expires max-in-memory-bytes max-in-memory-length max-length max-length-bytes message-ttl"),
 	})
-	if got := fmt.Sprint(merged); got != want {
+	if got := fmt.Sprint(keysByMerge); got != want {
 		t.Errorf("Merge has changed. %s\ngot  %s\nwant %s", advice, got, want)
 	}
 }
 
 func TestStreamColumnsArePinned(t *testing.T) {
 	keys := map[StreamSupport]string{}
-	var streamsOnly string
+	var streamOnlyKeys string
 	for r := range All() {
 		if r.Streams != QueuesOnly {
 			keys[r.Streams] += " " + r.Key()
 		}
 		if r.Support == StreamsOnly {
-			streamsOnly += " " + r.Key()
+			streamOnlyKeys += " " + r.Key()
 		}
 	}
 	for _, c := range [][2]string{
-		{streamsOnly, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
+		{streamOnlyKeys, " max-age stream-max-segment-size-bytes stream-filter-size-bytes initial-cluster-size"},
 		{keys[StreamSupports], " max-length-bytes queue-type queue-leader-locator max-age stream-max-segment-size-bytes stream-filter-size-bytes"},
 		{keys[StreamIgnores], " alternate-exchange quorum-target-group-size federation-upstream federation-upstream-set federation-upstream-pattern" +
 			" member-placement-tag initial-cluster-size"},
@@ -86,7 +86,7 @@ func TestMergeRulesArePinned(t *testing.T) {
 func TestRowsAreComplete(t *testing.T) {
 	seen := map[string]bool{}
 	for r := range All() {
-		for fault, found := range map[string]bool{
+		for problem, hasProblem := range map[string]bool{
 			"has two rows":                          seen[r.Key()],
 			"is neither an argument nor a key":      !r.IsArgument() && r.Policy == NoPolicy,
 			"is refused, but a policy may set it":   r.Support == Refused && r.Policy != NoPolicy,
@@ -98,8 +98,8 @@ func TestRowsAreComplete(t *testing.T) {
 			"has a Merge rule that needs a number":  r.Merge >= LowestWins && r.Type != Integer,
 			"has a Description that breaks a table": strings.ContainsAny(r.Description, "|\n"),
 		} {
-			if found {
-				t.Errorf("%s %s", r.Name, fault)
+			if hasProblem {
+				t.Errorf("%s %s", r.Name, problem)
 			}
 		}
 		seen[r.Key()] = true

@@ -111,19 +111,19 @@ func readBodiesWithLimit(t *testing.T, c chunk.Chunk, maxMessageBytes int) (bodi
 func TestSubBatches(t *testing.T) {
 	twoMessages := encodeMessages("a", "b")
 	for codec := range byte(codecCount) {
-		packed := compress(t, codec, twoMessages)
+		compressed := compress(t, codec, twoMessages)
 		cases := map[string]struct {
 			entry chunk.Entry
 			want  string
 		}{
-			"intact":                  {makeSubBatch(codec, 2, uint32(len(twoMessages)), packed), "a b"},
-			"wrong uncompressed size": {makeSubBatch(codec, 2, 1, packed), "a b"},
-			"fewer messages":          {makeSubBatch(codec, 4, 0, packed), "a b ! !"},
-			"more messages":           {makeSubBatch(codec, 1, 0, packed), "a"},
-			"truncated":               {makeSubBatch(codec, 2, 0, packed[:20]), "! !"},
+			"intact":                  {makeSubBatch(codec, 2, uint32(len(twoMessages)), compressed), "a b"},
+			"wrong uncompressed size": {makeSubBatch(codec, 2, 1, compressed), "a b"},
+			"fewer messages":          {makeSubBatch(codec, 4, 0, compressed), "a b ! !"},
+			"more messages":           {makeSubBatch(codec, 1, 0, compressed), "a"},
+			"truncated":               {makeSubBatch(codec, 2, 0, compressed[:20]), "! !"},
 			"empty":                   {makeSubBatch(codec, 2, 0, nil), "! !"},
 			"invalid data":            {makeSubBatch(codec, 2, 0, []byte("neither compressed nor messages")), "! !"},
-			"unknown codec":           {makeSubBatch(7, 2, 0, packed), "! !"},
+			"unknown codec":           {makeSubBatch(7, 2, 0, compressed), "! !"},
 		}
 		for name, c := range cases {
 			// The second sub-batch shows that a decoder recovers from a failure.
@@ -157,15 +157,15 @@ func TestJavaClientFrames(t *testing.T) {
 func TestUnpackingStopsAtLimit(t *testing.T) {
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
 		for size, want := range map[int]string{messageBytesLimit: strings.Repeat("a", messageBytesLimit), messageBytesLimit + 1: "!", 1 << 20: "!"} {
-			packed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
-			if got := readBodies(t, makeChunk(chunk.Wire, makeSubBatch(codec, 1, 10, packed))); got[0] != want {
+			compressed := compress(t, codec, chunk.AppendEntry(nil, bytes.Repeat([]byte("a"), size)))
+			if got := readBodies(t, makeChunk(chunk.Wire, makeSubBatch(codec, 1, 10, compressed))); got[0] != want {
 				t.Errorf("codec %d, %d bytes: got a body of %d bytes, want %d", codec, size, len(got[0]), len(want))
 			}
 		}
 		// The error would differ if the decoder reached the corrupt end.
-		damaged := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
+		corruptData := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
 		w := window{unpacker: NewUnpacker()}
-		if err := w.open(makeSubBatch(codec, 1, 0, damaged), messageBytesLimit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
+		if err := w.open(makeSubBatch(codec, 1, 0, corruptData), messageBytesLimit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
 			t.Errorf("codec %d: %v", codec, err)
 		}
 	}
@@ -188,11 +188,11 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 	// One raw block, in a frame with a window of 32 MiB.
 	largeWindowFrame := append([]byte{0x28, 0xb5, 0x2f, 0xfd, 0, 15 << 3, byte(len(data)<<3 | 1), byte(len(data) >> 5), 0}, data...)
 	for codec := byte(codecGzip); codec <= codecZstd; codec++ {
-		packed := compress(t, codec, data)
+		compressed := compress(t, codec, data)
 		if codec == codecZstd {
-			packed = largeWindowFrame
+			compressed = largeWindowFrame
 		}
-		c, before := makeChunk(chunk.Wire, makeSubBatch(codec, 2, 0, packed)), liveHeapBytes()
+		c, before := makeChunk(chunk.Wire, makeSubBatch(codec, 2, 0, compressed)), liveHeapBytes()
 		for range readers {
 			next, stop := iter.Pull2(u.Contents(c, "s", messageBytesLimit))
 			defer stop()
@@ -201,7 +201,7 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 			}
 		}
 		if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > bytesMax {
-			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(packed), bytesPerReader)
+			t.Errorf("codec %d: each reader of a sub-batch of %d bytes keeps %d bytes", codec, len(compressed), bytesPerReader)
 		}
 	}
 }
@@ -264,9 +264,9 @@ func TestSubBatchesLargerThanAWindow(t *testing.T) {
 			t.Errorf("%s: got %.3q", c.name, got)
 		}
 	}
-	damaged := compress(t, codecGzip, encodeMessages("a", bodyOfSize("b", 2*windowBytes)))
-	damaged[len(damaged)-5]++ // the checksum
-	if got := readBodiesWithLimit(t, makeChunk(chunk.Wire, makeSubBatch(codecGzip, 2, 0, damaged)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
+	corruptData := compress(t, codecGzip, encodeMessages("a", bodyOfSize("b", 2*windowBytes)))
+	corruptData[len(corruptData)-5]++ // the checksum
+	if got := readBodiesWithLimit(t, makeChunk(chunk.Wire, makeSubBatch(codecGzip, 2, 0, corruptData)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
 		t.Errorf("damage after the first window: got %.3q", got)
 	}
 }
