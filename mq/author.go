@@ -11,7 +11,7 @@ type Author struct {
 
 type authorKey struct{}
 
-// By returns a context that attributes operations to a.
+// By returns a context that carries a as the Author of its operations.
 func By(ctx context.Context, a Author) context.Context {
 	return context.WithValue(ctx, authorKey{}, a)
 }

@@ -1,7 +1,7 @@
 package mq
 
-// DeadLetters counts messages that were sent to a dead-letter exchange. The counts are grouped by the queue's
-// dead-letter strategy, and by the Removal reason that would have applied if the queue had no such exchange.
+// DeadLetters counts messages that were sent to a dead-letter exchange, by the queue's dead-letter strategy
+// and by cause. The cause is the Removal reason that would have applied if the queue had no such exchange.
 type DeadLetters struct{ AtMostOnce, AtLeastOnce Removals }
 
 // Count counts one message.

@@ -19,7 +19,7 @@ type Delivery struct {
 // Memory is a reference-counted buffer. It is reused after the last Release.
 type Memory interface{ Release() }
 
-// Held identifies a delivery that the client has not settled.
+// Held identifies an unacknowledged delivery: one that the client holds and has not settled.
 type Held struct {
 	Consumer ConsumerID
 	Group    GroupID
@@ -58,8 +58,8 @@ type Publish struct {
 	Priority   uint8
 	// ExpirationMs is the message's own time to live; negative means none.
 	ExpirationMs int64
-	// Fault, if set, is an error in the properties. Publish returns it after checking the exchange
-	// and the publisher's permissions.
+	// Fault, if set, is an error that the front end found in the properties. Publish returns it after
+	// checking the exchange and the publisher's permissions.
 	Fault *Error
 	// Confirm, if set, is called once with Tag and Confirmed, Rejected, Refused or Gone.
 	// It is called only if Publish returned Pending.
@@ -74,7 +74,8 @@ type Publish struct {
 	// Prompt requests a non-blocking publish: Publish returns Postponed instead of waiting for this node's
 	// metadata to catch up. It has no effect during an alarm.
 	Prompt bool
-	// Mark holds a link's target queue and deduplication claim. It is nil for other publishers.
+	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
+	// publishers.
 	Mark *Mark
 	// Copied is set by Publish if it returns Pending and retains no part of Content.
 	// The caller may then reuse that memory.
@@ -145,9 +146,9 @@ type Sink interface {
 	Cancelled(reason error)
 }
 
-// Recaller is a Sink that is notified when the broker requeues its deliveries after a consumer
-// timeout. Recalled follows their Deliver and precedes their redelivery. Settling the recalled
-// deliveries then has no effect. The rules of Sink apply.
+// Recaller is a Sink that is notified when the broker recalls its deliveries, that is, requeues them after a
+// consumer timeout. Recalled is called after their Deliver and before their redelivery. Settling a recalled
+// delivery has no effect. The rules of Sink apply.
 type Recaller interface {
 	Recalled([]Seq)
 }

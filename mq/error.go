@@ -39,15 +39,16 @@ var codeNames = map[Code]string{
 type Error struct {
 	Code Code
 	Text string // RabbitMQ's wording, without the code's name
-	// ChannelOnly makes a hard code close the channel instead of the connection. For example, a declare that
-	// finds no quorum returns 541 without affecting other channels.
+	// ChannelOnly makes an error whose code would close the connection close only the channel. For example, a
+	// declare that finds no quorum returns 541 without affecting other channels.
 	ChannelOnly bool
 	// Why is the detailed cause of a refusal, such as the pattern, claim or limit that applied. It is for
 	// logs and operators, and is never sent to clients.
 	Why string
 	// Object is the exchange or queue to which access was refused. It is also for logs and operators.
 	Object string
-	// Undecided marks a refused login for which a backend that may know the user did not respond.
+	// Undecided marks a login refusal that is not definite, because a backend that may know the user did not
+	// respond.
 	Undecided bool
 }
 

@@ -19,7 +19,6 @@ type Event struct {
 // EventResult is the outcome of an audited action.
 type EventResult string
 
-// The results of events.
 const (
 	EventDone    EventResult = "ok"
 	EventRefused EventResult = "refused"

@@ -1,10 +1,11 @@
 package mq
 
-// ClaimKeysMax is the maximum of Claim.Keys. It is also the number of keys that a queue retains from the
-// earlier senders of a window.
+// ClaimKeysMax is the maximum of Claim.Keys. It is also the number of keys that a queue retains from earlier
+// Senders with the same Claim.Window.
 const ClaimKeysMax = 1 << 16
 
-// Mark is the part of a publish that only a link sets. It is never stored with the content.
+// Mark holds the fields of a publish that only a link sets: a target queue and a deduplication key. It is
+// never stored with the content.
 type Mark struct {
 	// Queue, if set, receives the message without routing. The content keeps its exchange and routing key.
 	Queue string
@@ -16,20 +17,20 @@ type Claim struct {
 	Owner  uint64 // identifies the user; the session sets it
 	Window uint64 // the namespace of Key; identifies the link among its owner's links
 	Sender Sender
-	// Number increases with the Sender's publishes. A queue remembers Key until the same Sender publishes a
-	// Number that exceeds this one by Keys.
+	// Number increases with each publish of the Sender. Keys is how long a queue remembers Key: until the
+	// same Sender publishes a Number that is higher by Keys.
 	Keys   uint32
 	Number uint64
 	Key    [16]byte // zero for a message without a claim
 	Evidence
 }
 
-// Evidence lets a queue evaluate a claim after a cluster was restored from an older backup. Such a cluster
-// reuses keys for different messages, and its epochs go backward. Evidence is zero if the link or the cluster
-// does not support it.
+// Evidence is additional data with which a queue deduplicates correctly after a cluster was restored from an
+// older backup. Such a cluster reuses keys for different messages, and its Sender epochs go backward.
+// Evidence is zero if the link or the cluster does not support it.
 type Evidence struct {
-	// Round starts at 1 in each channel. After a nack, the link waits until it has no publish in flight,
-	// confirms that it is still assigned to its node, and then increments Round.
+	// Round counts the link's attempts on one channel, starting at 1. After a nack, the link waits until it
+	// has no publish in flight, confirms that it is still assigned to its node, and then increments Round.
 	Round uint32
 	// Checksum distinguishes messages with the same key. It is 0 for none.
 	Checksum uint32

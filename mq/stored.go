@@ -7,9 +7,9 @@ type Stored struct {
 	Seq             Seq // position in the queue
 	Flags, Priority uint8
 	ExpiryMs        int64 // wall clock, in milliseconds since 1970; 0 if it does not expire
-	// Delivered indicates that a consumer may have received the message. Acquired counts its requeues, and
-	// Failed those that were failed attempts; both are 0 in queues that do not count them. DueMs is the time
-	// of the next delivery attempt, or 0.
+	// Delivered is set if a consumer may have received the message. Acquired counts the message's requeues,
+	// and Failed counts the requeues that were failed attempts. Both are 0 in queues that do not count them.
+	// DueMs is the time of the next delivery attempt, or 0.
 	Delivered        bool
 	Failed, Acquired uint32
 	DueMs            int64

@@ -15,7 +15,7 @@ type StreamGroupSpec struct {
 
 // StreamMember is a consumer's membership in a group. One goroutine at a time may use it.
 type StreamMember interface {
-	// AwaitTurn blocks until the consumer becomes active. The consumer may receive messages until the
+	// AwaitTurn blocks until the consumer becomes the active one. The consumer may receive messages until the
 	// returned context is cancelled, which also happens when ctx is cancelled. The caller must then call
 	// Release or Leave.
 	AwaitTurn(ctx context.Context) (turn context.Context, err error)

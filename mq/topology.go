@@ -28,8 +28,8 @@ type (
 		Name                                    string // if empty, the broker generates a name
 		Passive, Durable, Exclusive, AutoDelete bool
 		Args                                    Table
-		// Restored marks a queue that is restored from a backup. It may have a name reserved for the broker,
-		// and keeps its restore marker. Clients cannot set it.
+		// Restored marks a queue that is being restored from a backup. Such a queue may have a name that is
+		// reserved for the broker, and keeps the marker of its restore. Clients cannot set this field.
 		Restored bool
 	}
 	QueueDelete struct {

@@ -26,11 +26,11 @@ type User struct {
 // Has reports whether the user has the given tag.
 func (u *User) Has(tag string) bool { return slices.Contains(u.Tags, tag) }
 
-// Rights are one user's permissions in an external backend. The methods are safe for concurrent use, and may
-// block up to the backend's timeout. A nil error grants access. Otherwise the error is the reason for the
+// Rights checks one user's permissions in an external backend. The methods are safe for concurrent use, and
+// may block up to the backend's timeout. A nil error grants access. Otherwise the error is the reason for the
 // denial, for logs and operators.
 type Rights interface {
-	// Enter checks access to a vhost.
+	// Enter checks whether the user may access a vhost.
 	Enter(vhost string) error
 	// Use checks a permission (configure, write or read) on a queue or an exchange. The default exchange is
 	// "amq.default".

@@ -45,7 +45,7 @@ func checkPublishable(t *testing.T, c mq.Content) format.Properties {
 		t.Fatal(err)
 	}
 	if p.Has(format.HasExpiration) && format.TTL(c) < 0 {
-		t.Fatalf("expiration %q", p.Expiration)
+		t.Fatalf("invalid expiration %q", p.Expiration)
 	}
 	if size := len(c.Properties()); size > 127<<10 {
 		t.Fatalf("properties of %d bytes do not fit in a frame of 128 KiB", size)
@@ -202,7 +202,7 @@ func FuzzToContent(f *testing.F) {
 		c := ToContent(message, "s")
 		checkPublishable(t, c)
 		if len(c.Body()) > len(message) {
-			t.Fatalf("a body of %d bytes from a message of %d", len(c.Body()), len(message))
+			t.Fatalf("body has %d bytes, more than the %d of the message", len(c.Body()), len(message))
 		}
 	})
 }

@@ -9,10 +9,11 @@ import (
 	"warren/mq"
 )
 
-// deathGrowthBytes bounds how much larger an entry of x-death is than its entry of x-opt-deaths.
+// deathGrowthBytes bounds how much an entry of x-opt-deaths grows when it is converted to x-death.
 const deathGrowthBytes = 32
 
-// deathEntry is one entry of the header x-death, or of the annotation x-opt-deaths.
+// deathEntry records one dead-lettering of a message. It is an entry of the header x-death, or of the
+// annotation x-opt-deaths.
 type deathEntry struct {
 	queue, reason, exchange string
 	count                   int64
@@ -46,8 +47,8 @@ func isValidDeathHeader(entries []any) bool {
 	})
 }
 
-// appendDeaths appends the value of x-opt-deaths. The header has only the time of the first death, which is
-// therefore also used as the time of the last.
+// appendDeaths appends the value of x-opt-deaths for the entries of x-death. An x-death entry has only the
+// time of the first dead-lettering, so that is used for both first-time and last-time.
 func appendDeaths(dst []byte, entries []any) []byte {
 	dst, arrayStart := beginCompound(dst, codeArray)
 	for i, entry := range entries {

@@ -33,7 +33,7 @@ func TestStoredFormatIsStable(t *testing.T) {
 		"d92e71ac00000012000000000000000090000300000009000000027a7a000000016d57524e5354524d460000000100000000" +
 		"0000000700000000000003e8000000000000002c506014d8"
 	if got := hex.EncodeToString(b); got != want {
-		t.Errorf("got %s", got)
+		t.Errorf("encoding = %s, want %s", got, want)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestSubBatchOffsets(t *testing.T) {
 		offsets = append(offsets, offset)
 	}
 	if next := sampleChunk(7).Header().Next(); fmt.Sprint(offsets) != "[7 10]" || next != 11 {
-		t.Errorf("offsets %v, next %d", offsets, next)
+		t.Errorf("offsets = %v, next = %d; want [7 10] and 11", offsets, next)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestParseTruncatedChunk(t *testing.T) {
 	c := sampleChunk(0)
 	for n := range len(c) {
 		if _, _, err := Parse(c[:n]); err != ErrShort {
-			t.Fatalf("%d bytes: %v", n, err)
+			t.Fatalf("Parse of the first %d bytes = %v, want ErrShort", n, err)
 		}
 	}
 }
@@ -93,7 +93,7 @@ func TestFilterAccuracy(t *testing.T) {
 		}
 	}
 	if falsePositives > 5 {
-		t.Errorf("%d false positives", falsePositives)
+		t.Errorf("%d false positives, want at most 5", falsePositives)
 	}
 }
 

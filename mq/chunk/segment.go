@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// A segment file is a head, chunks and, once it is sealed, a footer:
+// A segment file consists of a head, chunks and, once it is sealed, a footer with an index (see Mark):
 //
 //	head:   "WRNSTRM1" | u64 stream | u64 first offset | u64 term | u64 index | u32 CRC-32C
 //	footer: "WRNSTRMF" | u32 marks | marks x (u64 offset | i64 milliseconds | i64 position) | u32 CRC-32C
@@ -35,7 +35,6 @@ func (s SegmentID) String() string {
 	return fmt.Sprintf(segmentIDFormat, s.Stream, s.First, s.Term, s.Index)
 }
 
-// FileName returns the name of the segment's file.
 func (s SegmentID) FileName() string { return s.String() + ".seg" }
 
 // AppendHead appends the head of the segment's file.
@@ -52,7 +51,8 @@ func appendChecksum(dst []byte, start int) []byte {
 	return binary.BigEndian.AppendUint32(dst, crc32.Checksum(dst[start:], castagnoli))
 }
 
-// Mark locates one chunk of a segment, so that a reader need not scan the file from its start.
+// Mark is an index entry that locates one chunk of a segment, so that a reader need not scan the file from
+// its start.
 type Mark struct {
 	Offset   uint64
 	TimeMs   int64

@@ -149,8 +149,8 @@ func Parse(b []byte) (t mq.Table, rest []byte, err error) {
 	return t, b[4+n:], nil
 }
 
-// Decode decodes the entries of a table, without the length prefix. The strings share one copy of b. fault
-// describes a decoding error, and is empty on success.
+// Decode decodes the entries of a table, without the length prefix. The strings share one copy of b. fault is
+// the text of a decoding error, and is empty on success.
 func Decode(b []byte) (t mq.Table, fault string) {
 	if len(b) == 0 {
 		return nil, ""

@@ -74,7 +74,7 @@ func TestRoundTripPreservesOrderAndDuplicateKeys(t *testing.T) {
 	want := mq.Table{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}, {Key: "b", Value: "3"}}
 	got, _, err := Parse(Append(nil, want))
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %v, %v", got, err)
+		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
 
@@ -84,7 +84,7 @@ func TestNestingDepthLimit(t *testing.T) {
 			b := nestedTable(letter, n)
 			_, _, err := Parse(b)
 			if ok && err != nil || ok != (Check(b) == "") {
-				t.Errorf("%d of %c: %v, check %q", n, letter, err, Check(b))
+				t.Errorf("%d levels of type %c: Parse error = %v, Check = %q", n, letter, err, Check(b))
 			}
 			if !ok {
 				checkError(t, err, mq.SyntaxError, "nested too deep")
@@ -135,7 +135,7 @@ func TestParseAllocationIsBounded(t *testing.T) {
 			}
 		})
 		if limit := allocationFactorMax * len(b); got > uint64(limit) {
-			t.Errorf("%s: %d bytes allocated for %d", name, got, len(b))
+			t.Errorf("%s: %d bytes allocated for %d bytes of input", name, got, len(b))
 		}
 	}
 }
@@ -143,7 +143,7 @@ func TestParseAllocationIsBounded(t *testing.T) {
 func TestAppendPanicsOnUnsupportedType(t *testing.T) {
 	defer func() {
 		if r := recover(); r == nil || !strings.Contains(r.(string), "int in a field table") {
-			t.Errorf("recovered %v", r)
+			t.Errorf("panic value = %v, want one that names the type", r)
 		}
 	}()
 	Append(nil, mq.Table{{Key: "k", Value: 1}})
@@ -178,7 +178,7 @@ func unhex(t testing.TB, s string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
 	if err != nil {
-		t.Fatalf("bad test: %v", err)
+		t.Fatalf("invalid hex in the test: %v", err)
 	}
 	return b
 }

@@ -57,8 +57,8 @@ func appendKeys(keys [][]byte, list []any) [][]byte {
 	return keys
 }
 
-// HideBlindKeys returns a stored message without its BCC header, for delivery to a client. The header is
-// stored for dead-letter routing. A message without one is not copied.
+// HideBlindKeys returns a stored message without its BCC (blind carbon copy) header, for delivery to a
+// client. The stored message keeps the header for dead-letter routing. A message without one is not copied.
 func HideBlindKeys(c mq.Content) mq.Content {
 	return SenderKeys{hasBCC: MayHaveBlindKeys(c)}.Strip(c)
 }
@@ -68,10 +68,10 @@ func MayHaveBlindKeys(c mq.Content) bool {
 	return bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(bccHeader))
 }
 
-// BlindKeys returns the keys of the BCC header.
+// BlindKeys returns the routing keys in the BCC header.
 func BlindKeys(headers mq.Table) [][]byte { return appendHeaderKeys(nil, headers, bccHeader) }
 
-// WithBlindKeys sets the BCC header, unless there are no keys.
+// WithBlindKeys sets the BCC header to the given routing keys, unless there are none.
 func WithBlindKeys(c mq.Content, keys []any) mq.Content {
 	if len(keys) == 0 {
 		return c

@@ -35,7 +35,7 @@ func TestReadSenderKeys(t *testing.T) {
 			keys = append(keys, string(k))
 		}
 		if err != nil || !slices.Equal(keys, c.keys) || got.hasBCC != c.hasBCC {
-			t.Errorf("%s: got %q, blind %v, %v", c.name, keys, got.hasBCC, err)
+			t.Errorf("%s: keys = %q, hasBCC = %v, err = %v; want %q, %v", c.name, keys, got.hasBCC, err, c.keys, c.hasBCC)
 		}
 	}
 }
@@ -48,7 +48,7 @@ func TestReadSenderKeysWithoutCCDoesNotAllocate(t *testing.T) {
 				t.Fatal(keys, err)
 			}
 		}); n != 0 {
-			t.Errorf("%+v: %v allocations", p, n)
+			t.Errorf("%+v: %v allocations, want 0", p, n)
 		}
 	}
 }

@@ -14,8 +14,9 @@ const (
 	acquiredCountHeader = "x-acquired-count" // deliveries that ended with a requeue
 )
 
-// WithCounts returns a copy of a message, or of its head, with the delivery count headers. They replace any
-// headers of the same names that the publisher set. If acquired is 0, it returns c.
+// WithCounts returns a copy of a message, or of its Head, with the headers x-delivery-count (failed) and
+// x-acquired-count (acquired). They replace any headers of the same names that the publisher set. If acquired
+// is 0, it returns c.
 func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 	if acquired == 0 {
 		return c

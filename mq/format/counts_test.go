@@ -28,6 +28,6 @@ func TestWithCountsOnHeadMatchesWholeMessage(t *testing.T) {
 	c := Encode("x", "key", Properties{}, []byte("body"))
 	head, whole := WithCounts(c.Head(), 1, 2), WithCounts(c, 1, 2)
 	if !bytes.Equal(whole.Head(), head) || !bytes.Equal(whole.Body(), c.Body()) {
-		t.Errorf("head %q, message %q", head, whole)
+		t.Errorf("edited head = %q, want the head of %q", head, whole)
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// Deaths is the x-death header: an entry for each queue and reason, the latest first.
-// A publisher can write the header too, so an entry can lack any field.
+// Deaths is the x-death header, which records a message's dead-letterings: one entry for each queue and
+// reason, the latest first. A publisher can write the header too, so an entry can lack any field.
 type Deaths []any
 
 // ReadDeaths returns the x-death header.

@@ -10,7 +10,7 @@ import (
 func TestDelayAcceptsAnyNumericType(t *testing.T) {
 	for _, c := range []struct {
 		v, wantNegated any
-		want           int64 // 0: none
+		want           int64 // 0 if the message is not delayed
 	}{
 		{uint8(200), int64(-200), 200}, {int64(1 << 32), nil, 0}, {"1500", "-1500", 1500}, {"soon", nil, 0},
 		{1000.0, int64(-1000), 1000}, {float32(2.9), int64(-2), 2}, {-1.0, nil, 0}, {math.NaN(), nil, 0}, {math.Inf(1), nil, 0}, {0.5, nil, 0},
@@ -24,7 +24,7 @@ func TestDelayAcceptsAnyNumericType(t *testing.T) {
 			continue
 		}
 		if got := negateDelay(c.v); got != c.wantNegated {
-			t.Errorf("%T %v becomes %v, want %v", c.v, c.v, got, c.wantNegated)
+			t.Errorf("negateDelay(%T %v) = %v, want %v", c.v, c.v, got, c.wantNegated)
 		}
 	}
 }

@@ -13,15 +13,15 @@ func TestEditsPreserveOtherFieldBytes(t *testing.T) {
 	const nonCanonical = "\x01aL\x00\x00\x00\x00\x00\x00\x00\x05\x01bt\x07"
 	c := append(mq.NewContent("x", "k", []byte("\xa0\x10\x01t\x00\x00\x00\x0f"+nonCanonical+"\x02me"), 4), "body"...)
 	for name, edited := range map[string]mq.Content{
-		"header":    WithHeader(c, "new", "v"),
-		"entry":     WithHeaderEntry(c, "new", mq.Table{{Key: "k", Value: "v"}}),
-		"copies":    WithoutCopies(WithHeader(c, "CC", []any{"q"})),
-		"property":  WithoutProperty(c, HasUserID),
-		"overrides": WithOverrides(c, Properties{Present: HasPriority, Priority: 3}),
+		"WithHeader":      WithHeader(c, "new", "v"),
+		"WithHeaderEntry": WithHeaderEntry(c, "new", mq.Table{{Key: "k", Value: "v"}}),
+		"WithoutCopies":   WithoutCopies(WithHeader(c, "CC", []any{"q"})),
+		"WithoutProperty": WithoutProperty(c, HasUserID),
+		"WithOverrides":   WithOverrides(c, Properties{Present: HasPriority, Priority: 3}),
 	} {
 		p, err := Decode(edited)
 		if err != nil || p.ContentType != "t" || !bytes.Contains(edited.Properties(), []byte(nonCanonical)) || string(edited.Body()) != "body" {
-			t.Errorf("%s: %q, %v", name, edited, err)
+			t.Errorf("%s = %q, %v; want the other fields unchanged", name, edited, err)
 		}
 	}
 }
@@ -37,13 +37,13 @@ func TestEditedProperties(t *testing.T) {
 		got  mq.Content
 		want Properties
 	}{
-		"first header":    {WithHeader(noHeaders, "a", "1"), withHeaders(field("a", "1"))},
-		"replaced header": {WithHeader(message(withHeaders(field("a", "0"), field("b", "2"))), "a", "1"), withHeaders(field("b", "2"), field("a", "1"))},
-		"removed header":  {WithoutHeader(message(withHeaders(field("a", "0"), field("b", "a"))), "a"), withHeaders(field("b", "a"))},
-		"second entry":    {WithHeaderEntry(message(withHeaders(field("a", []any{"old"}))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
-		"not an array":    {WithHeaderEntry(message(withHeaders(field("a", "old"))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
-		"copies":          {WithoutCopies(message(withHeaders(field("CC", []any{"q"}), field("BCC", []any{"r"})))), withHeaders(field("x-original-cc", []any{"q"}))},
-		"no user":         {WithoutProperty(noHeaders, HasUserID), Properties{}},
+		"first header":       {WithHeader(noHeaders, "a", "1"), withHeaders(field("a", "1"))},
+		"replaced header":    {WithHeader(message(withHeaders(field("a", "0"), field("b", "2"))), "a", "1"), withHeaders(field("b", "2"), field("a", "1"))},
+		"removed header":     {WithoutHeader(message(withHeaders(field("a", "0"), field("b", "a"))), "a"), withHeaders(field("b", "a"))},
+		"second entry":       {WithHeaderEntry(message(withHeaders(field("a", []any{"old"}))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
+		"not an array":       {WithHeaderEntry(message(withHeaders(field("a", "old"))), "a", entry), withHeaders(field("a", []any{entry, "old"}))},
+		"CC and BCC removed": {WithoutCopies(message(withHeaders(field("CC", []any{"q"}), field("BCC", []any{"r"})))), withHeaders(field("x-original-cc", []any{"q"}))},
+		"user-id removed":    {WithoutProperty(noHeaders, HasUserID), Properties{}},
 		"overrides": {WithOverrides(noHeaders, Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}),
 			Properties{Present: HasUserID | HasType, UserID: "you", Type: "t"}},
 	} {
@@ -57,7 +57,7 @@ func TestMalformedPropertiesAreNotEdited(t *testing.T) {
 	for _, list := range []string{"", "\x80\x00\x09short", "\x20\x00\x00\x00\x00\x03\x01a?"} {
 		c := mq.NewContent("x", "k", []byte(list), 0)
 		if got := WithHeader(c, "a", "1"); !bytes.Equal(got, c) {
-			t.Errorf("%q became %q", c, got)
+			t.Errorf("WithHeader(%q) = %q, want it unchanged", c, got)
 		}
 	}
 }

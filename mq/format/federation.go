@@ -35,13 +35,14 @@ func Hops(headers mq.Table) []any {
 	return hops
 }
 
-// Admits reports whether an exchange link may forward a message to the site, given the message's Hops. The
-// message must have made fewer than maxHops hops and must not have passed the site.
+// Admits reports whether an exchange link may forward a message to the site. hops is the result of Hops for
+// the message. The message must have made fewer than maxHops hops and must not have passed the site.
 func (s Site) Admits(hops []any, maxHops int64) bool {
 	return len(hops) == 0 || int64(len(hops)) < maxHops && !s.In(hops)
 }
 
-// BoundFrom is the argument of a binding that lists the links that it has passed, the latest first.
+// BoundFrom is the binding argument that lists the federation links through which the binding has propagated,
+// the latest first.
 const BoundFrom = "x-bound-from"
 
 // FederationPurpose is the argument that marks the queues and exchanges of federation links.
@@ -53,16 +54,15 @@ func HasFederationPurpose(args mq.Table) bool {
 	return purpose == FederationPurpose.Value
 }
 
-// RelaysOf returns the names of the two relay exchanges through which a federation link's queue may be bound.
+// RelaysOf returns the names of the two intermediate (relay) exchanges through which a federation link's
+// queue may be bound.
 func RelaysOf(queue string) []string { return []string{queue + " A", queue + " B"} }
 
-// AwaitingBindings returns a copy of c with an empty BCC header, which is the marker that AwaitsBindings
-// detects.
+// AwaitingBindings returns a copy of c with an empty BCC header. The upstream uses this marker for a message
+// whose BCC keys it cannot disclose, because the link has no bindings on the upstream.
 func AwaitingBindings(c mq.Content) mq.Content { return WithHeader(c, bccHeader, []any{}) }
 
-// AwaitsBindings reports whether a message from a link's queue has an empty BCC header. The upstream sets
-// that marker if the message has BCC keys that it cannot disclose, because the link has no bindings on the
-// upstream.
+// AwaitsBindings reports whether a message from a link's queue has the marker that AwaitingBindings sets.
 func AwaitsBindings(headers mq.Table) bool {
 	v, _ := headers.Get(bccHeader)
 	keys, isArray := v.([]any)

@@ -17,7 +17,7 @@ func (set *Property) takeFirst() Property {
 }
 
 // reader iterates over a property list without allocating. It stops at the first error, which is recorded in
-// fault.
+// errText.
 type reader struct {
 	unreadProperties Property
 	rest             []byte

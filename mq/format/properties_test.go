@@ -44,10 +44,10 @@ func TestPropertiesEncoding(t *testing.T) {
 			mode, priority, expiration, headers, userID, err := PeekProperties(b)
 			if err != nil || mode != c.p.DeliveryMode || priority != c.p.Priority ||
 				string(expiration) != c.p.Expiration || string(userID) != c.p.UserID {
-				t.Errorf("peeked %d %d %q %q, %v", mode, priority, expiration, userID, err)
+				t.Errorf("PeekProperties: mode = %d, priority = %d, expiration = %q, user ID = %q, err = %v", mode, priority, expiration, userID, err)
 			}
 			if c.p.Has(HasHeaders) != (headers != nil) || headers != nil && !bytes.Equal(headers, fieldtable.Append(nil, c.p.Headers)) {
-				t.Errorf("peeked headers %x", headers)
+				t.Errorf("PeekProperties returned the wrong headers: %x", headers)
 			}
 			for n := range b {
 				_, err := ParseProperties(b[:n:n])
@@ -85,7 +85,7 @@ func unhex(t testing.TB, s string) []byte {
 	t.Helper()
 	b, err := hex.DecodeString(strings.ReplaceAll(s, " ", ""))
 	if err != nil {
-		t.Fatalf("bad test: %v", err)
+		t.Fatalf("invalid hex in the test: %v", err)
 	}
 	return b
 }

@@ -15,13 +15,13 @@ func TestWithReplyToPreservesOtherProperties(t *testing.T) {
 		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a", clusterID: "r",
 	}
 	for name, p := range map[string]Properties{
-		"all":  allProperties,
-		"only": {Present: HasReplyTo, ReplyTo: "here"},
-		"some": {Present: HasHeaders | HasPriority | HasReplyTo | HasTimestamp, Priority: 1, ReplyTo: "here", Timestamp: time.Unix(5, 0).UTC()},
+		"all properties":  allProperties,
+		"only reply-to":   {Present: HasReplyTo, ReplyTo: "here"},
+		"some properties": {Present: HasHeaders | HasPriority | HasReplyTo | HasTimestamp, Priority: 1, ReplyTo: "here", Timestamp: time.Unix(5, 0).UTC()},
 	} {
 		b := AppendProperties(nil, p)
 		if got := string(PeekReplyTo(b)); got != "here" {
-			t.Errorf("%s: got %q", name, got)
+			t.Errorf("%s: PeekReplyTo = %q, want here", name, got)
 		}
 		got, err := ParseProperties(WithReplyTo(b, "there, and longer"))
 		if err != nil {

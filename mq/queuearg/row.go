@@ -1,8 +1,9 @@
 // Package queuearg is the table of queue arguments and policy keys, with one row for each.
 //
-// Validation, the merging of policies, the comparison on redeclaration, definitions import, the
-// help of ctl, the web UI, docs/reference/arguments.md and the model checker's generator read
-// the rows. The package is deterministic, and does not know how an argument takes effect.
+// The rows drive validation, the merging of policies, the comparison on redeclaration and the import of
+// definitions. They are also the source of the help of ctl, the web UI's forms, docs/reference/arguments.md
+// and the model checker's inputs. The package is deterministic, and does not know how an argument takes
+// effect.
 package queuearg
 
 import (
@@ -22,19 +23,19 @@ type Row struct {
 	Name string // with "x-", unless the row is only a policy key
 	Type Type
 
-	Range    Range    // bounds an Integer or, if not zero, the length of a Text
+	Range    Range    // the valid range of an Integer or, if not zero, of the length of a Text
 	Values   []string // the allowed values of a Text; in a policy they also apply to Any
 	Requires string   // another argument that a declaration must have
-	Invalid  string   // RabbitMQ's error if Range, Values or Requires is violated; %v is the value
-	Exact    bool     // the HTTP API and definitions do not convert a string to this Integer
+	Invalid  string   // RabbitMQ's error text if Range, Values or Requires is violated; %v is the value
+	Exact    bool     // the HTTP API and imported definitions must give this Integer as a number, not as a string
 
 	Policy      Policy
 	PolicyRange Range  // replaces Range in a policy if it is not zero
-	Noun        string // completes the policy error "VALUE is not a valid ..."
+	Noun        string // the description in the policy error "VALUE is not a valid ..."
 
 	// Replicated state depends on the next three fields, on Support being StreamsOnly, and on the order of
 	// the Compared rows. Changing any of them, or adding a row that sets one, requires a new feature level.
-	Compared bool // a redeclaration must repeat the value
+	Compared bool // a redeclaration must have the same value
 	Merge    Merge
 	Streams  StreamSupport
 
@@ -139,7 +140,7 @@ func (r Row) Key() string { return strings.TrimPrefix(r.Name, "x-") }
 // Documented reports whether help and suggestions list the row.
 func (r Row) Documented() bool { return r.Description != "" }
 
-// Fault validates v, the argument's value in args. It returns RabbitMQ's error text, or "".
+// Fault validates v, the argument's value in args. It returns RabbitMQ's error text, or "" if v is valid.
 func (r Row) Fault(v any, args mq.Table) string {
 	s, isText := v.(string)
 	_, isBoolean := v.(bool)

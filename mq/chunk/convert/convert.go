@@ -16,7 +16,7 @@ import (
 // ErrorHeader marks an empty placeholder for a message that cannot be read. Its value is the reason.
 const ErrorHeader = "x-stream-error"
 
-// publishedErrorHeader replaces the ErrorHeader of an empty message that a client has published.
+// publishedErrorHeader is the new name of an ErrorHeader that a client has set on an empty message.
 const publishedErrorHeader = "x-original-stream-error"
 
 // Contents yields each message of a chunk with its offset. A content is valid until the next iteration.

@@ -149,7 +149,7 @@ func TestJavaClientFrames(t *testing.T) {
 		data, _ := hex.DecodeString(c.data)
 		want := []string{strings.Repeat("a", 100), "b"}
 		if got := readBodies(t, makeChunk(chunk.Wire, makeSubBatch(c.codec, 2, 0, data))); !slices.Equal(got, want) {
-			t.Errorf("%s: got %q", name, got)
+			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestUnpackingStopsAtLimit(t *testing.T) {
 		corruptData := append(compress(t, codec, make([]byte, 1<<20)), "damage"...)
 		w := window{unpacker: NewUnpacker()}
 		if err := w.open(makeSubBatch(codec, 1, 0, corruptData), messageBytesLimit); err == nil || !strings.Contains(err.Error(), "unpacks to more than") {
-			t.Errorf("codec %d: %v", codec, err)
+			t.Errorf("codec %d: err = %v, want the size limit error", codec, err)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestIdleReaderDoesNotRetainDecoder(t *testing.T) {
 			next, stop := iter.Pull2(u.Contents(c, "s", messageBytesLimit))
 			defer stop()
 			if _, content, _ := next(); string(content.Body()) != "a" {
-				t.Fatalf("codec %d: got %q", codec, content)
+				t.Fatalf("codec %d: first message = %q, want the body a", codec, content)
 			}
 		}
 		if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > bytesMax {
@@ -215,11 +215,11 @@ func TestIdleReaderRetainsOneWindow(t *testing.T) {
 		next, stop := iter.Pull2(u.Contents(c, "s", 16<<20))
 		defer stop()
 		if _, content, _ := next(); len(content.Body()) != windowBytes/10 {
-			t.Fatalf("got %d bytes", len(content.Body()))
+			t.Fatalf("body has %d bytes, want a tenth of the window", len(content.Body()))
 		}
 	}
 	if bytesPerReader := (liveHeapBytes() - before) / readers; bytesPerReader > 3*windowBytes {
-		t.Errorf("each reader keeps %d bytes", bytesPerReader)
+		t.Errorf("each reader keeps %d bytes, want at most three windows", bytesPerReader)
 	}
 }
 
@@ -261,13 +261,13 @@ func TestSubBatchesLargerThanAWindow(t *testing.T) {
 		e := makeSubBatch(codec, uint16(len(c.bodies)+c.missingMessages), 0, compress(t, codec, append(encodeMessages(c.bodies...), c.tail...)))
 		got := readBodiesWithLimit(t, makeChunk(chunk.Wire, e, makeSubBatch(codec, 1, 0, compress(t, codec, encodeMessages("z")))), 16<<20)
 		if want := slices.Concat(c.bodies, slices.Repeat([]string{"!"}, c.missingMessages), []string{"z"}); !slices.Equal(got, want) {
-			t.Errorf("%s: got %.3q", c.name, got)
+			t.Errorf("%s: got %.3q, want %.3q", c.name, got, want)
 		}
 	}
 	corruptData := compress(t, codecGzip, encodeMessages("a", bodyOfSize("b", 2*windowBytes)))
 	corruptData[len(corruptData)-5]++ // the checksum
 	if got := readBodiesWithLimit(t, makeChunk(chunk.Wire, makeSubBatch(codecGzip, 2, 0, corruptData)), 16<<20); !slices.Equal(got, []string{"!", "!"}) {
-		t.Errorf("damage after the first window: got %.3q", got)
+		t.Errorf("corruption after the first window: got %.3q, want two placeholders", got)
 	}
 }
 
@@ -308,7 +308,7 @@ func TestContentChunks(t *testing.T) {
 	a, b := format.Encode("", "s", format.Properties{}, []byte("a")), format.Encode("", "s", format.Properties{}, []byte("b"))
 	c := makeChunk(chunk.Content, a, b)
 	if got := readBodies(t, makeChunk(chunk.Content, a, []byte{9}, b)); !slices.Equal(got, []string{"a", "!", "b"}) {
-		t.Errorf("got %q", got)
+		t.Errorf("bodies = %q, want a placeholder between a and b", got)
 	}
 	wire := makeChunk(chunk.Wire, encodeMessages("a"), encodeMessages("b"))
 	for _, source := range []chunk.Chunk{c, wire} {
@@ -334,7 +334,7 @@ func FuzzSubBatch(f *testing.F) {
 			size += len(body)
 		}
 		if accepted && size > uncompressedBytesMax(e, messageBytesLimit)+e.Records() {
-			t.Fatalf("unpacked %d bytes", size)
+			t.Fatalf("unpacked %d bytes, more than the limit", size)
 		}
 	})
 }

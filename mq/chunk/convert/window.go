@@ -68,8 +68,8 @@ func (w *window) nextMessage() ([]byte, error) {
 	}
 }
 
-// advance advances the window to the next message. The window includes all of that message if its length is
-// known.
+// advance moves the window to the start of the next message. The window includes all of that message if its
+// length is known.
 func (w *window) advance() error {
 	start, length := w.end-int64(len(w.unread)), int64(0)
 	if len(w.unread) >= lengthBytes {
