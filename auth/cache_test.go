@@ -55,23 +55,23 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 			}
 			return u.Rights
 		}
-		ann := login("ann", "a", "10.0.0.1")
+		annRights := login("ann", "a", "10.0.0.1")
 		for _, tt := range []struct {
 			name string
 			call func()
 			want int
 		}{
-			{"the same password from another address", func() { ann = login("ann", "a", "10.0.0.2") }, 0},
+			{"the same password from another address", func() { annRights = login("ann", "a", "10.0.0.2") }, 0},
 			{"another password", func() { login("ann", "b", "") }, 1},
 			{"a name and a password with the same concatenation", func() { login("anna", "", "") }, 1},
-			{"a vhost", func() { ann.Enter("v") }, 1},
-			{"the same vhost", func() { ann.Enter("v") }, 0},
+			{"a vhost", func() { annRights.Enter("v") }, 1},
+			{"the same vhost", func() { annRights.Enter("v") }, 0},
 			{"the same vhost from another address", func() { login("ann", "a", "10.0.0.3").Enter("v") }, 1},
-			{"a queue", func() { ann.Use("v", "queue", "q", "read") }, 1},
+			{"a queue", func() { annRights.Use("v", "queue", "q", "read") }, 1},
 			{"the same queue from another address", func() { login("ann", "a", "10.0.0.3").Use("v", "queue", "q", "read") }, 0},
-			{"another permission", func() { ann.Use("v", "queue", "q", "write") }, 1},
+			{"another permission", func() { annRights.Use("v", "queue", "q", "write") }, 1},
 			{"the same queue for another login", func() { login("ann", "b", "").Use("v", "queue", "q", "read") }, 1},
-			{"a routing key", func() { ann.Route("v", "x", "k", "write") }, 1},
+			{"a routing key", func() { annRights.Route("v", "x", "k", "write") }, 1},
 			{"after the TTL", func() { time.Sleep(time.Minute); login("ann", "a", "").Use("v", "queue", "q", "read") }, 2},
 		} {
 			if got := b.callsDuring(tt.call); got != tt.want {

@@ -36,9 +36,9 @@ func (b *fakeBackend) Authorize(_ context.Context, user mq.User, _ mq.Credential
 }
 
 func TestChainTriesBackendsInOrder(t *testing.T) {
-	red, blue := &fakeBackend{users: map[string]string{"ann": "r", "bob": "r"}, tag: "red"}, &fakeBackend{users: map[string]string{"ann": "b", "cat": "b"}, tag: "blue"}
-	down := &fakeBackend{err: errors.New("connection refused")}
-	bothBackends := Chain{{"red", red, red}, {"blue", blue, blue}}
+	redBackend, blueBackend := &fakeBackend{users: map[string]string{"ann": "r", "bob": "r"}, tag: "red"}, &fakeBackend{users: map[string]string{"ann": "b", "cat": "b"}, tag: "blue"}
+	downBackend := &fakeBackend{err: errors.New("connection refused")}
+	bothBackends := Chain{{"red", redBackend, redBackend}, {"blue", blueBackend, blueBackend}}
 	for _, tt := range []struct {
 		name                string
 		c                   Chain
@@ -48,10 +48,10 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		{"first backend accepts", bothBackends, "ann", "r", "red", ""},
 		{"second backend accepts", bothBackends, "ann", "b", "blue", ""},
 		{"all backends refuse", bothBackends, "ann", "x", "", "red: not in the red book; blue: not in the blue book"},
-		{"one backend is down", Chain{{"down", down, down}, {"blue", blue, blue}}, "cat", "b", "blue", ""},
-		{"one backend is down and the other refuses", Chain{{"down", down, down}, {"blue", blue, blue}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
-		{"separate authorization backend", Chain{{"split", red, blue}}, "ann", "r", "blue", ""},
-		{"authorization backend refuses", Chain{{"split", red, blue}}, "bob", "r", "", "split: not in the blue book"},
+		{"one backend is down", Chain{{"down", downBackend, downBackend}, {"blue", blueBackend, blueBackend}}, "cat", "b", "blue", ""},
+		{"one backend is down and the other refuses", Chain{{"down", downBackend, downBackend}, {"blue", blueBackend, blueBackend}}, "dan", "b", "", "down: connection refused; blue: not in the blue book"},
+		{"separate authorization backend", Chain{{"split", redBackend, blueBackend}}, "ann", "r", "blue", ""},
+		{"authorization backend refuses", Chain{{"split", redBackend, blueBackend}}, "bob", "r", "", "split: not in the blue book"},
 	} {
 		u, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: tt.user, Password: tt.password})
 		var e *mq.Error
@@ -63,21 +63,21 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		}
 	}
 	var e *mq.Error
-	if _, err := (Chain{{"down", down, down}}).Login(t.Context(), mq.Credentials{}); !errors.As(err, &e) || e.Code != mq.InternalError || e.Why != "down: connection refused" {
+	if _, err := (Chain{{"down", downBackend, downBackend}}).Login(t.Context(), mq.Credentials{}); !errors.As(err, &e) || e.Code != mq.InternalError || e.Why != "down: connection refused" {
 		t.Errorf("only backend is down: got %v", err)
 	}
 }
 
 func TestRefusalIsUndecidedIfBackendIsDown(t *testing.T) {
-	down, blue := &fakeBackend{err: errors.New("connection refused")}, &fakeBackend{users: map[string]string{"cat": "b"}, tag: "blue"}
+	downBackend, blueBackend := &fakeBackend{err: errors.New("connection refused")}, &fakeBackend{users: map[string]string{"cat": "b"}, tag: "blue"}
 	for _, tt := range []struct {
 		name string
 		c    Chain
 		want bool
 	}{
-		{"all backends respond", Chain{{"blue", blue, blue}, {"blue", blue, blue}}, false},
-		{"first backend is down", Chain{{"down", down, down}, {"blue", blue, blue}}, true},
-		{"last backend is down", Chain{{"blue", blue, blue}, {"down", down, down}}, true},
+		{"all backends respond", Chain{{"blue", blueBackend, blueBackend}, {"blue", blueBackend, blueBackend}}, false},
+		{"first backend is down", Chain{{"down", downBackend, downBackend}, {"blue", blueBackend, blueBackend}}, true},
+		{"last backend is down", Chain{{"blue", blueBackend, blueBackend}, {"down", downBackend, downBackend}}, true},
 	} {
 		_, err := tt.c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 		var e *mq.Error

@@ -15,8 +15,8 @@ import (
 
 func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		red := &fakeBackend{users: map[string]string{"ann": "a", "bob": "b"}, tag: "red"}
-		g := NewGuard(Chain{{"red", red, red}})
+		backend := &fakeBackend{users: map[string]string{"ann": "a", "bob": "b"}, tag: "red"}
+		g := NewGuard(Chain{{"red", backend, backend}})
 		timedLogin := func(address, user, password string) (time.Duration, error) {
 			begin := time.Now()
 			_, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Address: address})
@@ -52,8 +52,8 @@ func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 
 func TestGuardFailuresExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		red := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "red"}
-		g := NewGuard(Chain{{"red", red, red}})
+		backend := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "red"}
+		g := NewGuard(Chain{{"red", backend, backend}})
 		failLogins := func(times int) time.Duration {
 			begin := time.Now()
 			for range times {
@@ -75,15 +75,15 @@ func TestGuardFailuresExpire(t *testing.T) {
 
 func TestGuardIgnoresBackendOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		down, red := &fakeBackend{err: errors.New("connection refused"), users: map[string]string{"ann": "a"}}, &fakeBackend{tag: "red"}
-		g := NewGuard(Chain{{"down", down, down}, {"red", red, red}})
+		downBackend, otherBackend := &fakeBackend{err: errors.New("connection refused"), users: map[string]string{"ann": "a"}}, &fakeBackend{tag: "red"}
+		g := NewGuard(Chain{{"down", downBackend, downBackend}, {"red", otherBackend, otherBackend}})
 		ann := mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}
 		for range 2 * undelayedFailures {
 			if _, err := g.Login(t.Context(), ann); err == nil {
 				t.Fatal("login succeeded although no backend accepted it")
 			}
 		}
-		down.err = nil
+		downBackend.err = nil
 		begin := time.Now()
 		if _, err := g.Login(t.Context(), ann); err != nil || time.Since(begin) > 0 {
 			t.Errorf("after an outage: delay = %v, err = %v; want an immediate login", time.Since(begin), err)
@@ -94,8 +94,8 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 func TestGuardDoesNotThrottleTokens(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const expiredToken, validToken = "eyJhbGciOiJSUzI1NiJ9.e30.YQ", "eyJhbGciOiJSUzI1NiJ9.e30.Yg"
-		red := &fakeBackend{users: map[string]string{"app": validToken}, tag: "red"}
-		g := NewGuard(Chain{{"red", red, red}})
+		backend := &fakeBackend{users: map[string]string{"app": validToken}, tag: "red"}
+		g := NewGuard(Chain{{"red", backend, backend}})
 		for range 2 * undelayedFailures {
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "app", Password: expiredToken})
 		}
@@ -115,20 +115,20 @@ func TestGuardSerializesConcurrentAttempts(t *testing.T) {
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann"})
 		}
 		var mu sync.Mutex
-		rejected := 0
+		throttledCount := 0
 		for range 1000 {
 			wg.Go(func() {
 				_, err := g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann"})
 				if err != nil && strings.Contains(err.(*mq.Error).Why, "too many failed logins") {
 					mu.Lock()
-					rejected++
+					throttledCount++
 					mu.Unlock()
 				}
 			})
 		}
 		wg.Wait()
-		if backendCalls := backend.count() - undelayedFailures; backendCalls > 30 || backendCalls+rejected != 1000 {
-			t.Errorf("of 1000 concurrent attempts, %d reached the backend and %d were rejected", backendCalls, rejected)
+		if backendCalls := backend.count() - undelayedFailures; backendCalls > 30 || backendCalls+throttledCount != 1000 {
+			t.Errorf("of 1000 concurrent attempts, %d reached the backend and %d were rejected", backendCalls, throttledCount)
 		}
 		for i := range 3 * failureEntriesMax {
 			g.recordFailure(uint64(i), 0, time.Now())
@@ -141,21 +141,21 @@ func TestGuardSerializesConcurrentAttempts(t *testing.T) {
 
 // refusingBackend refuses and counts all logins.
 type refusingBackend struct {
-	mu sync.Mutex
-	n  int
+	mu         sync.Mutex
+	loginCount int
 }
 
 func (a *refusingBackend) count() int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	return a.n
+	return a.loginCount
 }
 
 func (a *refusingBackend) Login(_ context.Context, c mq.Credentials) (mq.User, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.n++
-	return mq.User{}, mq.LoginRefused(c.Mechanism, fmt.Sprint("no ", a.n))
+	a.loginCount++
+	return mq.User{}, mq.LoginRefused(c.Mechanism, fmt.Sprint("no ", a.loginCount))
 }
 
 func (a *refusingBackend) Authorize(_ context.Context, user mq.User, _ mq.Credentials) (mq.User, error) {

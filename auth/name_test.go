@@ -41,8 +41,8 @@ func TestFoldName(t *testing.T) {
 
 func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		red := &fakeBackend{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
-		g := NewGuard(Chain{{"red", red, red}})
+		backend := &fakeBackend{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
+		g := NewGuard(Chain{{"red", backend, backend}})
 		timedLogin := func(user, password string) time.Duration {
 			begin := time.Now()
 			_, _ = g.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password})

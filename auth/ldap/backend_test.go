@@ -44,7 +44,7 @@ func mustParseQuery(t *testing.T, text string) Query {
 	return q
 }
 
-var appBind = Bind{DN: "uid=app,ou=People," + baseDN, Password: "app-secret"}
+var serviceAccountBind = Bind{DN: "uid=app,ou=People," + baseDN, Password: "app-secret"}
 
 // describeError classifies a login error and includes its reason.
 func describeError(err error) string {
@@ -62,15 +62,15 @@ func TestLogin(t *testing.T) {
 	d := realOrFakeDirectory(t)
 	defaults := func(*Config) {}
 	byMail := func(c *Config) {
-		c.UserDN, c.Lookup = "${username}@example.com", Lookup{Attribute: "mail", Base: baseDN, Bind: appBind}
+		c.UserDN, c.Lookup = "${username}@example.com", Lookup{Attribute: "mail", Base: baseDN, Bind: serviceAccountBind}
 	}
 	byUID := func(c *Config) {
-		c.UserDN, c.Lookup = "${username}", Lookup{Attribute: "uid", Base: baseDN, Bind: appBind}
+		c.UserDN, c.Lookup = "${username}", Lookup{Attribute: "uid", Base: baseDN, Bind: serviceAccountBind}
 	}
 	lookupAfterBind := func(c *Config) {
 		c.UserBind, c.UserDN, c.Lookup = c.UserDN, "${username}", Lookup{Attribute: "uid", Base: baseDN}
 	}
-	withServiceAccount := func(c *Config) { c.OtherBind = appBind }
+	withServiceAccount := func(c *Config) { c.OtherBind = serviceAccountBind }
 	withDomainPattern := func(c *Config) { c.UserDN = "uid=${ad_user},ou=People," + baseDN }
 	const specialChars = "cat, ou=Groups (x)*"
 	for _, tt := range []struct {
@@ -142,7 +142,7 @@ func TestQueryEvaluation(t *testing.T) {
 
 func TestResourceTopicAndTagQueries(t *testing.T) {
 	b := realOrFakeDirectory(t).newBackend(func(c *Config) {
-		c.OtherBind = appBind
+		c.OtherBind = serviceAccountBind
 		c.Resource = mustParseQuery(t, `{for, [{permission, configure, {in_group, "cn=admins,ou=Groups,dc=example,dc=com"}}, {permission, write, {equals, "${resource} ${name}", "queue q"}}, {permission, read, {constant, true}}]}`)
 		c.Topic = mustParseQuery(t, `{match, "${routing_key}", "^${username}\\."}`)
 		var err error
@@ -236,9 +236,9 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 	if got := login(func(c *Config) { c.Timeout = 50 * time.Millisecond }); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
 		t.Errorf("hung: got %q", got)
 	}
-	stopped := startDirectory(t, nil, false)
-	stopped.stop()
-	if got := login(func(c *Config) { c.Port = stopped.port }); !strings.HasPrefix(got, "undecided: LDAP server 127.0.0.1: ") {
+	stoppedDirectory := startDirectory(t, nil, false)
+	stoppedDirectory.stop()
+	if got := login(func(c *Config) { c.Port = stoppedDirectory.port }); !strings.HasPrefix(got, "undecided: LDAP server 127.0.0.1: ") {
 		t.Errorf("stopped: got %q", got)
 	}
 }

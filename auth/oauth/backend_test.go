@@ -88,7 +88,7 @@ func TestLoginDerivesUserAndRightsFromToken(t *testing.T) {
 }
 
 func TestInvalidTokenReasons(t *testing.T) {
-	p, untrusted := oauthtest.New(issuer), oauthtest.New(issuer)
+	p, untrustedProvider := oauthtest.New(issuer), oauthtest.New(issuer)
 	validToken := p.Token(nil)
 	head, rest, _ := strings.Cut(validToken, ".")
 	payload, signature, _ := strings.Cut(rest, ".")
@@ -103,7 +103,7 @@ func TestInvalidTokenReasons(t *testing.T) {
 		"alg none":                 {encode([]byte(`{"alg":"none"}`)) + "." + payload + ".", `"none" is not supported`},
 		"symmetric":                {oauthtest.Sign(map[string]any{"aud": "rabbitmq"}, jose.HS256, secret), `"HS256" is not supported`},
 		"tampered payload":         {head + "." + encode([]byte(`{"aud":"rabbitmq","sub":"root"}`)) + "." + signature, "signature does not match the key"},
-		"untrusted provider":       {untrusted.Token(nil), "which " + issuer + " does not have"},
+		"untrusted provider":       {untrustedProvider.Token(nil), "which " + issuer + " does not have"},
 		"wrong audience":           {p.Token(map[string]any{"aud": []string{"shop", "mail"}}), `is "shop" "mail", expected "rabbitmq"`},
 		"no audience":              {p.Token(map[string]any{"aud": nil}), `no audience (aud), expected "rabbitmq"`},
 		"expired":                  {p.Token(map[string]any{"exp": 1}), "expired at 1970-01-01T00:00:01Z"},

@@ -13,9 +13,9 @@ func TestCertificateChainDepthLimit(t *testing.T) {
 		t.Fatal(err)
 	}
 	verify := f.client.Transport.(*http.Transport).TLSClientConfig.VerifyConnection
-	for length, accepted := range map[int]bool{2: true, 3: true, 4: false} { // the length includes the leaf and the root
+	for length, wantAccepted := range map[int]bool{2: true, 3: true, 4: false} { // the length includes the leaf and the root
 		err := verify(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{make([]*x509.Certificate, length)}})
-		if (err == nil) != accepted {
+		if (err == nil) != wantAccepted {
 			t.Errorf("a chain of %d: %v", length, err)
 		}
 	}

@@ -25,33 +25,33 @@ type fakeServer struct {
 }
 
 func newFakeServer(t *testing.T, responses map[string]string) *fakeServer {
-	b := &fakeServer{responses: responses}
-	b.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	server := &fakeServer{responses: responses}
+	server.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost && r.URL.RawQuery != "" {
 			t.Errorf("POST request has the query %s in its URL", r.URL.RawQuery)
 		}
 		r.ParseForm()
-		b.requests = append(b.requests, r.Method+" "+r.URL.Path+" "+r.Form.Encode())
+		server.requests = append(server.requests, r.Method+" "+r.URL.Path+" "+r.Form.Encode())
 		status, text := http.StatusOK, "allow"
-		if a, ok := b.responses[r.URL.Path]; ok {
+		if a, ok := server.responses[r.URL.Path]; ok {
 			fmt.Sscanf(a, "%d", &status)
 			_, text, _ = strings.Cut(a, " ")
 		}
 		w.WriteHeader(status)
 		fmt.Fprint(w, text)
 	}))
-	t.Cleanup(b.Close)
-	return b
+	t.Cleanup(server.Close)
+	return server
 }
 
-func (b *fakeServer) config() Config {
-	return Config{User: b.URL + "/user", VHost: b.URL + "/vhost", Resource: b.URL + "/resource", Topic: b.URL + "/topic", Timeout: time.Minute, ConnectTimeout: time.Minute}
+func (server *fakeServer) config() Config {
+	return Config{User: server.URL + "/user", VHost: server.URL + "/vhost", Resource: server.URL + "/resource", Topic: server.URL + "/topic", Timeout: time.Minute, ConnectTimeout: time.Minute}
 }
 
 func TestRequestsMatchRabbitMQ(t *testing.T) {
 	for method, post := range map[string]bool{"GET": false, "POST": true} {
-		b := newFakeServer(t, map[string]string{"/user": "200 Allow Administrator policymaker\n"})
-		c := b.config()
+		server := newFakeServer(t, map[string]string{"/user": "200 Allow Administrator policymaker\n"})
+		c := server.config()
 		c.Post = post
 		u, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "a&b", Password: "p=1 &", Address: "10.0.0.1"})
 		if err != nil || u.Name != "a&b" || fmt.Sprint(u.Tags) != "[administrator policymaker]" {
@@ -67,20 +67,20 @@ func TestRequestsMatchRabbitMQ(t *testing.T) {
 			" /topic name=x&permission=write&resource=topic&routing_key=a.b&tags=administrator+policymaker&username=a%26b&variable_map.username=a%26b&variable_map.vhost=%2F&vhost=%2F",
 		}
 		for i := range want {
-			if i >= len(b.requests) || b.requests[i] != method+want[i] {
-				t.Fatalf("requests:\n%s\nwant with %s\n%s", strings.Join(b.requests, "\n"), method, strings.Join(want, "\n"))
+			if i >= len(server.requests) || server.requests[i] != method+want[i] {
+				t.Fatalf("requests:\n%s\nwant with %s\n%s", strings.Join(server.requests, "\n"), method, strings.Join(want, "\n"))
 			}
 		}
 	}
 }
 
 func TestCertificateLoginOmitsPassword(t *testing.T) {
-	b := newFakeServer(t, nil)
-	if _, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "EXTERNAL", User: "ann"}); err != nil {
+	server := newFakeServer(t, nil)
+	if _, err := New(server.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "EXTERNAL", User: "ann"}); err != nil {
 		t.Fatal(err)
 	}
-	if b.requests[0] != "GET /user username=ann" {
-		t.Errorf("requests = %q", b.requests)
+	if server.requests[0] != "GET /user username=ann" {
+		t.Errorf("requests = %q", server.requests)
 	}
 }
 
@@ -99,8 +99,8 @@ func TestResponseClassification(t *testing.T) {
 		"200 ":                      {false, "expected allow or deny"},
 		"200 <html>It works!</html": {false, "expected allow or deny"},
 	} {
-		b := newFakeServer(t, map[string]string{"/user": response, "/vhost": response})
-		_, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
+		server := newFakeServer(t, map[string]string{"/user": response, "/vhost": response})
+		_, err := New(server.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
 		var e *mq.Error
 		got := ""
 		if errors.As(err, &e) {
@@ -111,7 +111,7 @@ func TestResponseClassification(t *testing.T) {
 		if (e != nil) != want.refused || !strings.Contains(got, want.why) {
 			t.Errorf("%q: got %v because %q, want %q", response, err, got, want.why)
 		}
-		r := rights{Backend: New(b.config(), nil)}
+		r := rights{Backend: New(server.config(), nil)}
 		if err := r.Enter("/"); err == nil || !strings.Contains(err.Error(), strings.ReplaceAll(want.why, "/user", "/vhost")) {
 			t.Errorf("%q: the vhost is refused with %v", response, err)
 		}
@@ -119,8 +119,8 @@ func TestResponseClassification(t *testing.T) {
 }
 
 func TestTagPreservesVHostCase(t *testing.T) {
-	b := newFakeServer(t, map[string]string{"/user": "200 ALLOW Administrator:Shop Monitoring"})
-	u, err := New(b.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
+	server := newFakeServer(t, map[string]string{"/user": "200 ALLOW Administrator:Shop Monitoring"})
+	u, err := New(server.config(), nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"})
 	if want := "[administrator:Shop monitoring]"; err != nil || fmt.Sprint(u.Tags) != want {
 		t.Errorf("got the tags %v, %v, want %s", u.Tags, err, want)
 	}
@@ -195,15 +195,15 @@ func TestUnreachableServerErrorOmitsCredentials(t *testing.T) {
 }
 
 func TestConfigValidate(t *testing.T) {
-	complete := Config{User: "http://h/u", VHost: "http://h/v", Resource: "https://h/r", Topic: "http://h/t"}
-	if err := complete.Validate(true); err != nil {
+	completeConfig := Config{User: "http://h/u", VHost: "http://h/v", Resource: "https://h/r", Topic: "http://h/t"}
+	if err := completeConfig.Validate(true); err != nil {
 		t.Error(err)
 	}
-	loginOnly := Config{User: "http://h/u"}
-	if err := loginOnly.Validate(false); err != nil {
+	loginOnlyConfig := Config{User: "http://h/u"}
+	if err := loginOnlyConfig.Validate(false); err != nil {
 		t.Error(err)
 	}
-	if err := loginOnly.Validate(true); err == nil || !strings.Contains(err.Error(), "auth_http.vhost_path") {
+	if err := loginOnlyConfig.Validate(true); err == nil || !strings.Contains(err.Error(), "auth_http.vhost_path") {
 		t.Errorf("got %v", err)
 	}
 	for _, bad := range []string{"", "h/u", "/auth", "ftp://h/u", "http://", (&url.URL{Opaque: "x"}).String()} {
@@ -214,8 +214,8 @@ func TestConfigValidate(t *testing.T) {
 }
 
 func TestRedirectIsNotFollowed(t *testing.T) {
-	other := newFakeServer(t, nil)
-	redirectServer := httptest.NewServer(http.RedirectHandler(other.URL+"/user", http.StatusTemporaryRedirect))
+	targetServer := newFakeServer(t, nil)
+	redirectServer := httptest.NewServer(http.RedirectHandler(targetServer.URL+"/user", http.StatusTemporaryRedirect))
 	defer redirectServer.Close()
 	for _, post := range []bool{false, true} {
 		c := Config{User: redirectServer.URL + "/user", Post: post, Timeout: time.Minute, ConnectTimeout: time.Minute}
@@ -224,7 +224,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 			t.Errorf("got %v, want the redirect status", err)
 		}
 	}
-	if len(other.requests) > 0 {
-		t.Errorf("the redirect target received %q", other.requests)
+	if len(targetServer.requests) > 0 {
+		t.Errorf("the redirect target received %q", targetServer.requests)
 	}
 }
