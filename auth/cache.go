@@ -23,8 +23,8 @@ func (d Denial) Error() string { return string(d) }
 // cacheEntriesMax limits a Cache to a few megabytes.
 const cacheEntriesMax = 20_000
 
-// Uncached is a Backend whose results are never cached. The internal backend is one, because a deleted or
-// changed user must be refused immediately.
+// Uncached is implemented by a Backend whose results must never be cached. The internal backend implements
+// it, because a deleted or changed user must be refused immediately.
 type Uncached interface {
 	Backend
 	Uncached()
@@ -90,7 +90,6 @@ func (c *Cache) lookupUser(backend Backend, operation string, creds mq.Credentia
 	return user, nil
 }
 
-// keyFor returns the cache key of a request.
 func (c *Cache) keyFor(parts ...string) (key cacheKey) {
 	h := hmac.New(sha256.New, c.secret[:])
 	for _, p := range parts {
@@ -140,17 +139,17 @@ type cachedRights struct {
 	loginKey, address string
 }
 
-// Enter implements mq.Rights. Its result is cached per client address.
+// Enter checks access to a vhost. The result is cached per client address.
 func (r *cachedRights) Enter(vhost string) error {
 	return r.cachedCheck(func() error { return r.Rights.Enter(vhost) }, "enter", r.address, vhost)
 }
 
-// Use implements mq.Rights.
+// Use checks access to a queue or an exchange.
 func (r *cachedRights) Use(vhost, kind, name, permission string) error {
 	return r.cachedCheck(func() error { return r.Rights.Use(vhost, kind, name, permission) }, "use", vhost, kind, name, permission)
 }
 
-// Route implements mq.Rights.
+// Route checks access to a routing key.
 func (r *cachedRights) Route(vhost, exchange, key, permission string) error {
 	return r.cachedCheck(func() error { return r.Rights.Route(vhost, exchange, key, permission) }, "route", vhost, exchange, key, permission)
 }

@@ -51,7 +51,7 @@ func TestCacheHitsAndExpiry(t *testing.T) {
 		login := func(user, password, address string) mq.Rights {
 			u, err := c.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: user, Password: password, Address: address})
 			if err != nil || u.Name != user {
-				t.Fatalf("got %+v, %v", u, err)
+				t.Fatalf("Login = %+v, %v; want user %q", u, err, user)
 			}
 			return u.Rights
 		}
@@ -100,12 +100,12 @@ func TestCacheRefusalsOption(t *testing.T) {
 		got := b.callsDuring(func() {
 			for range 2 {
 				if _, err := c.Login(t.Context(), mq.Credentials{User: "ann"}); !errors.Is(err, tt.err) {
-					t.Errorf("got %v", err)
+					t.Errorf("Login error = %v, want %v", err, tt.err)
 				}
 			}
 		})
 		if got != tt.want {
-			t.Errorf("%v, refusals %v: %d backend calls, want %d", tt.err, tt.cacheRefusals, got, tt.want)
+			t.Errorf("%v, cacheRefusals = %v: %d backend calls, want %d", tt.err, tt.cacheRefusals, got, tt.want)
 		}
 	}
 }

@@ -57,14 +57,14 @@ func TestChainTriesBackendsInOrder(t *testing.T) {
 		var e *mq.Error
 		switch {
 		case tt.wantTag != "" && (err != nil || !u.Has(tt.wantTag)):
-			t.Errorf("%s: got %+v, %v", tt.name, u, err)
+			t.Errorf("%s: Login = %+v, %v; want the tag %q", tt.name, u, err, tt.wantTag)
 		case tt.wantTag == "" && (!errors.As(err, &e) || e.Why != tt.wantReason):
-			t.Errorf("%s: got %v", tt.name, err)
+			t.Errorf("%s: Login error = %v, want the reason %q", tt.name, err, tt.wantReason)
 		}
 	}
 	var e *mq.Error
 	if _, err := (Chain{{"down", downBackend, downBackend}}).Login(t.Context(), mq.Credentials{}); !errors.As(err, &e) || e.Code != mq.InternalError || e.Why != "down: connection refused" {
-		t.Errorf("only backend is down: got %v", err)
+		t.Errorf("only backend is down: err = %v, want an internal error with the backend's reason", err)
 	}
 }
 

@@ -23,7 +23,7 @@ const (
 )
 
 // Guard throttles password guessing. After repeated failures for one name from one address, it delays further
-// attempts for that pair only. All spellings of a name count as one.
+// attempts for that pair only. Variants of a name, such as those in another case, count as one name.
 type Guard struct {
 	Chain
 	// Restrictions may be nil. It must be set before the first login.
@@ -148,8 +148,8 @@ func (g *Guard) failuresLocked(key uint64, now time.Time) failureRecord {
 	return record
 }
 
-// resetFailures clears the count after a successful login. Failures under another spelling are kept, because
-// that may be another user: a login by "Ann" must not reset the guesses at "ann".
+// resetFailures clears the count after a successful login. It keeps failures under a variant of the name,
+// which may belong to another user: a login by "Ann" must not reset the guesses at "ann".
 func (g *Guard) resetFailures(key, nameHash uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

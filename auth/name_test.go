@@ -88,13 +88,13 @@ func TestRestrictionsApplyToAllSpellings(t *testing.T) {
 	loopbackOnly, withLimits := fakeRestrictions{loopback: []string{"ann"}}, fakeRestrictions{limited: []string{"ann"}}
 	for _, name := range append(spellingsOfAnn(), "ann") {
 		if got := refusalReason(loopbackOnly, name, "p", false); !strings.Contains(got, "loopback_users") {
-			t.Errorf("%q from another machine: %q", name, got)
+			t.Errorf("%q from another machine: refusal = %q, want loopback_users", name, got)
 		}
 		if got := refusalReason(loopbackOnly, name, "p", true); got != "" {
-			t.Errorf("%q from this machine: %q", name, got)
+			t.Errorf("%q from this machine: refusal = %q, want none", name, got)
 		}
 		if got := refusalReason(withLimits, name, "p", false); strings.Contains(got, "user limits") == (name == "ann") {
-			t.Errorf("%q with limits on ann: %q", name, got)
+			t.Errorf("%q with limits on ann: refusal = %q, want one unless the name is exactly ann", name, got)
 		}
 	}
 	const token = "eyJa.b.c"

@@ -10,14 +10,14 @@ import (
 // Restrictions are the settings that restrict users by name. They also apply to the users of external
 // backends. The methods must be safe for concurrent use.
 type Restrictions interface {
-	// LoopbackUsers may log in only from the node's own machine.
+	// LoopbackUsers returns the users who may log in only from the node's own machine.
 	LoopbackUsers() []string
-	// LimitedUsers have a limit on their connections or channels.
+	// LimitedUsers returns the users who have a limit on their connections or channels.
 	LimitedUsers() iter.Seq[string]
 }
 
-// checkRestrictions checks a login that a backend has accepted. A backend may accept many spellings of a
-// name, and the restrictions on that name must apply to all of them.
+// checkRestrictions checks a login that a backend has accepted. A backend may accept several spellings of one
+// name, such as "ann" and "Ann", and the restrictions on that name must apply to all of them.
 func checkRestrictions(r Restrictions, user mq.User, c mq.Credentials) error {
 	if r == nil || user.Rights == nil { // the cluster's own users have one spelling, and are checked by their backend
 		return nil

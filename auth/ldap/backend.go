@@ -183,17 +183,17 @@ type rights struct {
 	user *directoryUser
 }
 
-// Enter evaluates the vhost query.
+// Enter checks access to a vhost.
 func (r *rights) Enter(vhost string) error {
 	return r.evalQuery("vhost_access", &r.b.config.VHost, map[string]string{"vhost": vhost})
 }
 
-// Use evaluates the resource query.
+// Use checks access to a queue or an exchange.
 func (r *rights) Use(vhost, kind, name, permission string) error {
 	return r.evalQuery("resource_access", &r.b.config.Resource, map[string]string{"vhost": vhost, "resource": kind, "name": name, "permission": permission})
 }
 
-// Route evaluates the topic query.
+// Route checks access to a routing key.
 func (r *rights) Route(vhost, exchange, key, permission string) error {
 	return r.evalQuery("topic_access", &r.b.config.Topic, map[string]string{"vhost": vhost, "resource": "topic", "name": exchange, "permission": permission, "routing_key": key})
 }

@@ -157,17 +157,17 @@ func TestResourceTopicAndTagQueries(t *testing.T) {
 			continue
 		}
 		for name, err := range map[string]error{
-			"configure":     u.Rights.Use("prod", "queue", "q", "configure"),
-			"write":         u.Rights.Use("prod", "queue", "q", "write"),
-			"write another": u.Rights.Use("prod", "exchange", "q", "write"),
-			"read":          u.Rights.Use("prod", "queue", "x", "read"),
-			"enter":         u.Rights.Enter("prod"),
-			"a key":         u.Rights.Route("prod", "x", user+".b", "write"),
-			"another key":   u.Rights.Route("prod", "x", "x"+user+".b", "write"),
+			"configure":                  u.Rights.Use("prod", "queue", "q", "configure"),
+			"write":                      u.Rights.Use("prod", "queue", "q", "write"),
+			"write to another resource":  u.Rights.Use("prod", "exchange", "q", "write"),
+			"read":                       u.Rights.Use("prod", "queue", "x", "read"),
+			"access the vhost":           u.Rights.Enter("prod"),
+			"own routing key":            u.Rights.Route("prod", "x", user+".b", "write"),
+			"another user's routing key": u.Rights.Route("prod", "x", "x"+user+".b", "write"),
 		} {
 			wantRefused := strings.Contains(name, "another") || name == "configure" && user == "bob"
 			if (err != nil) != wantRefused {
-				t.Errorf("%s, %s: got %v", user, name, err)
+				t.Errorf("%s, %s: err = %v, want refused = %v", user, name, err, wantRefused)
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func TestStaleConnectionsFailOnlyOneLogin(t *testing.T) {
 		return b.withConn(t.Context(), identity{}, true, func(*ldap.Conn) error { return openConns(n - 1) })
 	}
 	if err := openConns(3); err != nil || d.dials.Load() != 3 {
-		t.Fatalf("there are %d connections, %v", d.dials.Load(), err)
+		t.Fatalf("connections = %d, err = %v; want 3", d.dials.Load(), err)
 	}
 	d.stallConnections()
 	login := func(ctx context.Context) error {
@@ -234,12 +234,12 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 		return describeError(err)
 	}
 	if got := login(func(c *Config) { c.Timeout = 50 * time.Millisecond }); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
-		t.Errorf("hung: got %q", got)
+		t.Errorf("unresponsive server: got %q, want an undecided login", got)
 	}
 	stoppedDirectory := startDirectory(t, nil, false)
 	stoppedDirectory.stop()
 	if got := login(func(c *Config) { c.Port = stoppedDirectory.port }); !strings.HasPrefix(got, "undecided: LDAP server 127.0.0.1: ") {
-		t.Errorf("stopped: got %q", got)
+		t.Errorf("stopped server: got %q, want an undecided login", got)
 	}
 }
 

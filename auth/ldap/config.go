@@ -25,7 +25,7 @@ type Config struct {
 	// UserBind is the pattern for the name in a user's bind, if that differs from UserDN.
 	UserBind string
 	Lookup   Lookup
-	// OtherBind is the identity for all requests except password checks.
+	// OtherBind is the identity for all requests other than password checks.
 	OtherBind Bind
 	// GroupBase is the search base of {in_group_nested, …}. If empty, Lookup.Base is used.
 	GroupBase string

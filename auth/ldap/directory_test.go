@@ -74,7 +74,6 @@ func startDirectory(t *testing.T, tlsConfig *tls.Config, startTLS bool) *fakeDir
 	return d
 }
 
-// loadEntries reads the entries in testdata.
 func loadEntries(t *testing.T) (entries []*ldap.Entry) {
 	text, err := os.ReadFile("testdata/people.ldif")
 	if err != nil {

@@ -25,7 +25,7 @@ type bindRejectedError struct{ error }
 type pool struct {
 	config    *Config
 	tlsConfig *tls.Config
-	slots     chan struct{} // one for each connection that is in use
+	slots     chan struct{} // a semaphore that limits the connections in use
 
 	mu     sync.Mutex
 	idle   []*conn // guarded by mu

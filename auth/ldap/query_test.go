@@ -56,7 +56,7 @@ func TestParseQueryErrors(t *testing.T) {
 		}
 	}
 	if _, err := ParseTags(`[{administrator}]`); err == nil || !strings.Contains(err.Error(), "not a pair of a tag and a query") {
-		t.Errorf("got %v", err)
+		t.Errorf("ParseTags error = %v, want a missing query error", err)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestUnknownResultDoesNotGrantAccess(t *testing.T) {
 func TestVariablesAreEscaped(t *testing.T) {
 	values := map[string]string{"username": `.*`, "vhost": "prod", "name": `a,ou=Admins`, "user_dn": "uid=a,ou=b"}
 	if reason, _ := evalOffline(t, `{match, "${vhost}", "^${username}$"}`, values); reason == "" {
-		t.Error("a user whose name is a regular expression may enter any vhost")
+		t.Error("a user whose name is a regular expression was granted access to any vhost")
 	}
 	for p, want := range map[pattern]string{
 		"cn=${name},dc=x":     `cn=a\,ou\=Admins,dc=x`,

@@ -25,7 +25,7 @@ const (
 	tokenBytesMax = 64 << 10
 	// clockSkewMax is how far the provider's clock may be ahead of this node's.
 	clockSkewMax = time.Minute
-	// tagPrefix begins scopes that are tags.
+	// tagPrefix is the prefix of scopes that grant a user tag.
 	tagPrefix = "tag:"
 )
 

@@ -18,7 +18,7 @@ import (
 // responseBytesMax limits the size of a provider's response.
 const responseBytesMax = 1 << 20
 
-// fetcher makes HTTP requests to a provider.
+// fetcher makes HTTP requests to an identity provider.
 type fetcher struct{ client *http.Client }
 
 // newFetcher returns a fetcher with the TLS settings of p.

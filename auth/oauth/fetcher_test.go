@@ -16,7 +16,7 @@ func TestCertificateChainDepthLimit(t *testing.T) {
 	for length, wantAccepted := range map[int]bool{2: true, 3: true, 4: false} { // the length includes the leaf and the root
 		err := verify(tls.ConnectionState{VerifiedChains: [][]*x509.Certificate{make([]*x509.Certificate, length)}})
 		if (err == nil) != wantAccepted {
-			t.Errorf("a chain of %d: %v", length, err)
+			t.Errorf("chain of %d certificates: err = %v, want accepted = %v", length, err, wantAccepted)
 		}
 	}
 }

@@ -41,7 +41,6 @@ type Server struct {
 	Aliases map[string][]string
 }
 
-// prefix returns the prefix of the scopes of s.
 func (s *Server) prefix() string {
 	if s.Prefix == nil {
 		return s.ID + "."
@@ -80,7 +79,6 @@ type Provider struct {
 // discoveryPath is the default path of the discovery document (OpenID Connect Discovery 1.0, section 4).
 const discoveryPath = ".well-known/openid-configuration"
 
-// discoveryURL returns the URL of the provider's discovery document.
 func (p *Provider) discoveryURL() string {
 	path := p.DiscoveryPath
 	if path == "" {

@@ -52,7 +52,7 @@ func TestScopeMatching(t *testing.T) {
 			err = r.Route(tt.vhost, tt.name, tt.key, tt.permission)
 		}
 		if (err == nil) != tt.want {
-			t.Errorf("%s for %s of %q in %q by %q: got %v, want %v", tt.scope, tt.permission, tt.name, tt.vhost, tt.key, err, tt.want)
+			t.Errorf("scope %s, permission %s, resource %q, vhost %q, key %q: err = %v, want granted = %v", tt.scope, tt.permission, tt.name, tt.vhost, tt.key, err, tt.want)
 		}
 	}
 }
@@ -94,7 +94,7 @@ func FuzzScope(f *testing.F) {
 		}
 		for _, permission := range []string{"configure", "write", "read"} {
 			if r.Use(vhost, "queue", name, permission) == nil && (!strings.HasPrefix(text, permission+":") || r.Enter(vhost) != nil) {
-				t.Errorf("%q grants %s, and Enter returns %v", text, permission, r.Enter(vhost))
+				t.Errorf("%q grants %s, and the vhost check returns %v", text, permission, r.Enter(vhost))
 			}
 			if r.Route(vhost, name, text, permission) == nil && r.Use(vhost, "exchange", name, permission) != nil {
 				t.Errorf("%q grants topic access without access to the exchange", text)

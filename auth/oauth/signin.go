@@ -24,7 +24,7 @@ type SignInOptions struct {
 	Provider string
 	// PageQuery and TokenQuery are extra parameters for the authorization and token requests.
 	PageQuery, TokenQuery url.Values
-	// Passwords keeps the form for username and password available.
+	// Passwords also allows logins with a username and a password.
 	Passwords bool
 }
 

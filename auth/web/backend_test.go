@@ -80,7 +80,7 @@ func TestCertificateLoginOmitsPassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	if server.requests[0] != "GET /user username=ann" {
-		t.Errorf("requests = %q", server.requests)
+		t.Errorf("requests = %q, want a login without a password", server.requests)
 	}
 }
 
@@ -109,11 +109,11 @@ func TestResponseClassification(t *testing.T) {
 			got = err.Error()
 		}
 		if (e != nil) != want.refused || !strings.Contains(got, want.why) {
-			t.Errorf("%q: got %v because %q, want %q", response, err, got, want.why)
+			t.Errorf("%q: err = %v with reason %q, want reason %q", response, err, got, want.why)
 		}
 		r := rights{Backend: New(server.config(), nil)}
 		if err := r.Enter("/"); err == nil || !strings.Contains(err.Error(), strings.ReplaceAll(want.why, "/user", "/vhost")) {
-			t.Errorf("%q: the vhost is refused with %v", response, err)
+			t.Errorf("%q: vhost check = %v, want the same reason as for the login", response, err)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestConfigValidate(t *testing.T) {
 		t.Error(err)
 	}
 	if err := loginOnlyConfig.Validate(true); err == nil || !strings.Contains(err.Error(), "auth_http.vhost_path") {
-		t.Errorf("got %v", err)
+		t.Errorf("Validate error = %v, want a missing vhost_path", err)
 	}
 	for _, bad := range []string{"", "h/u", "/auth", "ftp://h/u", "http://", (&url.URL{Opaque: "x"}).String()} {
 		if err := (&Config{User: bad}).Validate(false); err == nil {
