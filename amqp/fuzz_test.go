@@ -217,7 +217,7 @@ func (f *fuzzer) sendNextFrame() bool {
 	return f.write(out)
 }
 
-// The caller holds mu.
+// stopChecking must be called with mu held.
 func (f *fuzzer) stopChecking() { f.checksDisabled = true }
 
 func (f *fuzzer) recordViolation(format string, args ...any) {

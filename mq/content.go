@@ -53,6 +53,7 @@ func ParseContent(b []byte) (Content, bool) {
 	return Content(b), true
 }
 
+// Exchange returns the name of the exchange that the message was published to.
 func (c Content) Exchange() []byte { return c[1 : 1+int(c[0])] }
 
 // RoutingKey returns the key that the message was published with.
@@ -71,6 +72,7 @@ func (c Content) Properties() []byte {
 // Head returns the message without its body. The result is a valid Content.
 func (c Content) Head() Content { return c[: len(c)-len(c.Body()) : len(c)-len(c.Body())] }
 
+// Body returns the message's body.
 func (c Content) Body() []byte {
 	pos := c.propertiesOffset()
 	return c[pos+4+int(binary.BigEndian.Uint32(c[pos:])):]

@@ -29,7 +29,7 @@ type Claim struct {
 // older backup. Such a cluster reuses keys for different messages, and its Sender epochs go backward.
 // Evidence is zero if the link or the cluster does not support it.
 type Evidence struct {
-	// Round counts the link's attempts on one channel, starting at 1. After a nack, the link waits until it
+	// Round is a per-channel generation number that starts at 1. After a nack, the link waits until it
 	// has no publish in flight, confirms that it is still assigned to its node, and then increments Round.
 	Round uint32
 	// Checksum distinguishes messages with the same key. It is 0 for none.

@@ -24,17 +24,16 @@ type Conn struct {
 	nc               net.Conn
 	serverProperties mq.Table
 	hasLinkExtension bool
-	// acceptsEvidence is set if the server announced wire.EvidenceCapability.
-	acceptsEvidence bool
-	frameMax        uint32
-	channelMax      uint16
-	heartbeat       time.Duration // 0 for none
-	in              *wire.Reader
-	out             *writer
-	flow            *flowControl
-	lastRunNumber   atomic.Uint64 // the wire.LinkDeduplicate.Run that Channel.Deduplicate last sent
-	blockedReason   atomic.Pointer[string]
-	lifetime        lifetime
+	acceptsEvidence  bool // the server announced wire.EvidenceCapability
+	frameMax         uint32
+	channelMax       uint16
+	heartbeat        time.Duration // 0 for none
+	in               *wire.Reader
+	out              *writer
+	flow             *flowControl
+	lastRunNumber    atomic.Uint64 // the wire.LinkDeduplicate.Run that Channel.Deduplicate last sent
+	blockedReason    atomic.Pointer[string]
+	lifetime         lifetime
 
 	mu          sync.Mutex // guards channels and lastChannel
 	channels    map[uint16]*Channel

@@ -69,14 +69,13 @@ const (
 // responseQueue holds the responses of a connection in the order of their frames. The writeQueue's lock guards it.
 type responseQueue struct {
 	queue               []response
-	firstResponseNumber uint64    // the number of queue[0]
-	nextOutcomes        opSummary // the operations since the last response was queued
-	// lastDropOutcome is the last dropOutcome of a response that has been sent.
-	lastDropOutcome  mq.Outcome
-	failed           bool // an operation has failed, so no further response is sent
-	hasRejection     bool // an operation other than publishWithoutReceipt had the outcome mq.Rejected
-	unconfirmedCount int  // the number of unconfirmed messages with a receipt
-	usesConfirms     bool // a message with a receipt has been published
+	firstResponseNumber uint64     // the number of queue[0]
+	nextOutcomes        opSummary  // the operations since the last response was queued
+	lastDropOutcome     mq.Outcome // the last dropOutcome among the responses that have left the queue
+	failed              bool       // an operation has failed, so no further response is sent
+	hasRejection        bool       // an operation other than publishWithoutReceipt had the outcome mq.Rejected
+	unconfirmedCount    int        // the number of unconfirmed messages with a receipt
+	usesConfirms        bool       // a message with a receipt has been published
 }
 
 // expectConfirm registers an operation, and returns the tag for its confirm.

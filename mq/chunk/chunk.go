@@ -143,6 +143,7 @@ func Parse(b []byte) (c Chunk, rest []byte, err error) {
 	return c, b[len(c):], nil
 }
 
+// Header decodes the chunk's header.
 func (c Chunk) Header() Header {
 	be, d := binary.BigEndian, c.Deliver()
 	return Header{
