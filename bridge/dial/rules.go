@@ -106,7 +106,7 @@ type hostLimits []hostLimit
 
 // check returns an error unless every list contains the address. ip is the address that the host resolved to.
 // Before resolution ip is the zero value, and a name passes if it could resolve into a listed network.
-func (all hostLimits) check(address string, ip netip.Addr) error {
+func (limits hostLimits) check(address string, ip netip.Addr) error {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return err
@@ -114,7 +114,7 @@ func (all hostLimits) check(address string, ip netip.Addr) error {
 	if literal, err := netip.ParseAddr(host); err == nil {
 		ip = literal
 	}
-	for _, l := range all {
+	for _, l := range limits {
 		if !slices.ContainsFunc(l.hosts, func(h Host) bool { return h.matches(host, ip, port) }) {
 			return fmt.Errorf("%s does not allow %s", l.key, address)
 		}
@@ -187,12 +187,12 @@ func (h Host) matches(host string, ip netip.Addr, port string) bool {
 }
 
 // String returns the text that ParseHosts reads.
-func (all Hosts) String() string {
-	if all != nil && len(all) == 0 {
+func (hosts Hosts) String() string {
+	if hosts != nil && len(hosts) == 0 {
 		return "none"
 	}
-	texts := make([]string, len(all))
-	for i, h := range all {
+	texts := make([]string, len(hosts))
+	for i, h := range hosts {
 		texts[i] = h.text
 	}
 	return strings.Join(texts, ",")

@@ -28,14 +28,14 @@ const (
 	suffixB relaySuffix = "B"
 )
 
-func (l relaySuffix) other() relaySuffix {
-	if l == suffixA {
+func (s relaySuffix) other() relaySuffix {
+	if s == suffixA {
 		return suffixB
 	}
 	return suffixA
 }
 
-func (l relaySuffix) relayName(queue string) string { return queue + " " + string(l) }
+func (s relaySuffix) relayName(queue string) string { return queue + " " + string(s) }
 
 // queueName returns the name of the link's queue in a vhost of the upstream.
 func (l *exchangeLink) queueName(cluster, vhost string) (string, error) {

@@ -23,7 +23,7 @@ type importResult struct {
 	failedVHosts []string
 }
 
-func (o importResult) isIncomplete() bool { return len(o.failedVHosts) > 0 }
+func (r importResult) isIncomplete() bool { return len(r.failedVHosts) > 0 }
 
 // importChanges imports the definitions that are new or have changed since the last call on any node. Each
 // version of a definition is imported once, so a user or a binding that is later deleted in this cluster

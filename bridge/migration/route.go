@@ -158,10 +158,10 @@ func compareRoutes(localDefs, remoteDefs inventory) func(objectKey) routeGaps {
 }
 
 // obstacle returns why no message may move in a direction, or nil.
-func (l routeGaps) obstacle(direction rounds.Direction) error {
-	missing, to := l.Warren, "Warren"
+func (g routeGaps) obstacle(direction rounds.Direction) error {
+	missing, to := g.Warren, "Warren"
 	if direction == rounds.Outward {
-		missing, to = l.RabbitMQ, "RabbitMQ"
+		missing, to = g.RabbitMQ, "RabbitMQ"
 	}
 	if missing == "" {
 		return nil

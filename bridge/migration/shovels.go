@@ -158,8 +158,8 @@ func (d definition) lacksDestination(all []definition, v *meta.View) bool {
 	})
 }
 
-func (p objectKey) isStream(v *meta.View) bool {
-	q := v.Queue(p.vhost, p.name)
+func (k objectKey) isStream(v *meta.View) bool {
+	q := v.Queue(k.vhost, k.name)
 	return q != nil && q.IsStream()
 }
 

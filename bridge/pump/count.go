@@ -8,11 +8,11 @@ import (
 
 // limitProgress is the progress towards Config.Limit.
 type limitProgress struct {
-	admitted          int64 // deliveries within the limit
-	settled           int64 // acknowledged, and committed if the channel has transactions
-	checkpointed      int64 // the value of settled at the last checkpoint
-	checkpointRunning bool
-	checkpointDue     bool // a tick has passed since the last checkpoint
+	admitted            int64 // deliveries within the limit
+	settled             int64 // acknowledged, and committed if the channel has transactions
+	settledAtCheckpoint int64 // the value of settled at the last checkpoint
+	checkpointRunning   bool
+	checkpointDue       bool // a tick has passed since the last checkpoint
 }
 
 // admitDelivery reports whether another delivery is within the limit, and counts it.
@@ -46,14 +46,14 @@ func (p *pump) checkpointCapacity() int {
 		return math.MaxInt
 	}
 	published := p.count.admitted - int64(len(p.waiting))
-	return int(p.count.checkpointed + 3*int64(p.Prefetch) - published)
+	return int(p.count.settledAtCheckpoint + 3*int64(p.Prefetch) - published)
 }
 
 // checkpointIfDue stores the remaining count when that is due. The count includes only acknowledged messages, so a
 // crash makes the link forward too many messages rather than too few.
 func (p *pump) checkpointIfDue() {
 	c := &p.count
-	if !p.usesCheckpoints() || c.checkpointRunning || c.settled == c.checkpointed || !c.checkpointDue && c.settled-c.checkpointed < int64(p.Prefetch) {
+	if !p.usesCheckpoints() || c.checkpointRunning || c.settled == c.settledAtCheckpoint || !c.checkpointDue && c.settled-c.settledAtCheckpoint < int64(p.Prefetch) {
 		return
 	}
 	c.checkpointDue = false
@@ -63,5 +63,5 @@ func (p *pump) checkpointIfDue() {
 			return fmt.Errorf("cannot store the remaining count: %w", err)
 		}
 		return nil
-	}, func() { c.checkpointed = settled })
+	}, func() { c.settledAtCheckpoint = settled })
 }

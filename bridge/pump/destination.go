@@ -20,8 +20,8 @@ const (
 
 // destination is the state of the publishing channel.
 type destination struct {
-	ch         *client.Channel
-	publishing bool // a batch is being written
+	ch           *client.Channel
+	writingBatch bool // a batch is being written
 	// window is the number of messages that may await a confirm. It starts at 1, returns to 1 after a nack,
 	// and grows with each confirm. A message that is always refused is therefore eventually retried alone, so
 	// later messages neither overtake it nor are repeated with it.
@@ -56,7 +56,7 @@ func (p *pump) preparePublishing(m *Message) client.Publishing {
 func (p *pump) publishBatch() {
 	d := &p.destination
 	capacity := min(d.window-p.inFlight, p.checkpointCapacity(), p.windowCapacity())
-	if d.publishing || capacity <= 0 || len(p.waiting) == 0 || len(p.nacked) > 0 || p.ends.Destination.Blocked() != "" {
+	if d.writingBatch || capacity <= 0 || len(p.waiting) == 0 || len(p.nacked) > 0 || p.ends.Destination.Blocked() != "" {
 		return
 	}
 	batch := p.takeBatch(capacity)
@@ -76,7 +76,7 @@ func (p *pump) publishBatch() {
 		}
 	}
 	markAckableInMode(NoAck)
-	p.startCall(&d.publishing, func(ctx context.Context) error {
+	p.startCall(&d.writingBatch, func(ctx context.Context) error {
 		for i, m := range publishings {
 			publishings[i] = client.Publishing{} // drop the reference, because the message's memory may be released before the batch ends
 			if _, err := d.ch.Publish(ctx, m); err != nil {

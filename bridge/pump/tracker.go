@@ -41,23 +41,23 @@ type tracker struct {
 }
 
 // enqueue appends a message that is to be published.
-func (l *tracker) enqueue(e *entry) {
-	l.waiting = append(l.waiting, e)
-	l.trackUnacked(e)
+func (t *tracker) enqueue(e *entry) {
+	t.waiting = append(t.waiting, e)
+	t.trackUnacked(e)
 }
 
 // trackUnacked appends a delivery to unacked only. Callers other than enqueue use it for deliveries that are
 // not to be published.
-func (l *tracker) trackUnacked(e *entry) { l.unacked = append(l.unacked, e) }
+func (t *tracker) trackUnacked(e *entry) { t.unacked = append(t.unacked, e) }
 
-func (l *tracker) pendingCount() int { return len(l.waiting) + l.inFlight + len(l.nacked) }
+func (t *tracker) pendingCount() int { return len(t.waiting) + t.inFlight + len(t.nacked) }
 
 // unsettledCount returns the number of deliveries that have not been acknowledged.
-func (l *tracker) unsettledCount() int { return l.prefixCount + len(l.unacked) }
+func (t *tracker) unsettledCount() int { return t.prefixCount + len(t.unacked) }
 
 // dropContents frees the pending messages, which can then no longer be published.
-func (l *tracker) dropContents() {
-	for _, e := range slices.Concat(l.nacked, l.sent, l.waiting) {
+func (t *tracker) dropContents() {
+	for _, e := range slices.Concat(t.nacked, t.sent, t.waiting) {
 		if e != nil {
 			e.dropContent()
 		}
@@ -65,8 +65,8 @@ func (l *tracker) dropContents() {
 }
 
 // oldestPending returns the pending message with the lowest tag, or nil.
-func (l *tracker) oldestPending() (first *entry) {
-	for _, list := range [...][]*entry{l.nacked, l.sent, l.waiting} {
+func (t *tracker) oldestPending() (first *entry) {
+	for _, list := range [...][]*entry{t.nacked, t.sent, t.waiting} {
 		if len(list) > 0 && (first == nil || list[0].tag < first.tag) {
 			first = list[0]
 		}
@@ -75,32 +75,32 @@ func (l *tracker) oldestPending() (first *entry) {
 }
 
 // takeBatch returns up to n waiting messages, which the caller must publish in order.
-func (l *tracker) takeBatch(n int) []*entry {
-	n = min(n, len(l.waiting))
-	batch := l.waiting[:n:n]
-	l.waiting, l.sent, l.inFlight = l.waiting[n:], append(l.sent, batch...), l.inFlight+n
+func (t *tracker) takeBatch(n int) []*entry {
+	n = min(n, len(t.waiting))
+	batch := t.waiting[:n:n]
+	t.waiting, t.sent, t.inFlight = t.waiting[n:], append(t.sent, batch...), t.inFlight+n
 	return batch
 }
 
 // recordConfirm records a confirm or a nack. It returns the number of messages that the destination has
 // accepted, and how many of those may be duplicates.
-func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, inDoubt int) {
-	if seq <= l.baseSeq || seq-l.baseSeq > uint64(len(l.sent)) {
+func (t *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, inDoubt int) {
+	if seq <= t.baseSeq || seq-t.baseSeq > uint64(len(t.sent)) {
 		return 0, 0
 	}
-	end := int(seq - l.baseSeq)
+	end := int(seq - t.baseSeq)
 	from := end - 1
 	if multiple {
 		from = 0
 	}
-	for _, e := range l.sent[from:end] {
+	for _, e := range t.sent[from:end] {
 		if e == nil {
 			continue
 		}
-		l.inFlight--
+		t.inFlight--
 		if nacked {
 			e.maybeDuplicate = true // a nack does not prove that no queue has the message
-			l.nacked = append(l.nacked, e)
+			t.nacked = append(t.nacked, e)
 			continue
 		}
 		accepted++
@@ -110,37 +110,37 @@ func (l *tracker) recordConfirm(seq uint64, multiple, nacked bool) (accepted, in
 		e.dropContent()
 		e.ackable = true
 	}
-	clear(l.sent[from:end])
-	for len(l.sent) > 0 && l.sent[0] == nil {
-		l.sent, l.baseSeq = l.sent[1:], l.baseSeq+1
+	clear(t.sent[from:end])
+	for len(t.sent) > 0 && t.sent[0] == nil {
+		t.sent, t.baseSeq = t.sent[1:], t.baseSeq+1
 	}
 	return accepted, inDoubt
 }
 
 // requeueNacked puts the nacked messages back in front of the waiting ones.
-func (l *tracker) requeueNacked() {
-	slices.SortFunc(l.nacked, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
-	l.waiting, l.nacked = append(l.nacked, l.waiting...), nil
+func (t *tracker) requeueNacked() {
+	slices.SortFunc(t.nacked, func(a, b *entry) int { return cmp.Compare(a.tag, b.tag) })
+	t.waiting, t.nacked = append(t.nacked, t.waiting...), nil
 }
 
 // extendPrefix moves the ackable deliveries at the front of unacked into the prefix.
-func (l *tracker) extendPrefix() {
-	for len(l.unacked) > 0 && l.unacked[0].ackable {
-		l.prefixCount, l.prefixTag = l.prefixCount+1, l.unacked[0].tag
-		l.unacked[0], l.unacked = nil, l.unacked[1:]
+func (t *tracker) extendPrefix() {
+	for len(t.unacked) > 0 && t.unacked[0].ackable {
+		t.prefixCount, t.prefixTag = t.prefixCount+1, t.unacked[0].tag
+		t.unacked[0], t.unacked = nil, t.unacked[1:]
 	}
 }
 
 // takePrefix removes the ackable deliveries at the front. It returns their number and last tag.
-func (l *tracker) takePrefix() (n int, last uint64) {
-	l.extendPrefix()
-	n, l.prefixCount = l.prefixCount, 0
-	return n, l.prefixTag
+func (t *tracker) takePrefix() (n int, last uint64) {
+	t.extendPrefix()
+	n, t.prefixCount = t.prefixCount, 0
+	return n, t.prefixTag
 }
 
 // takeAckable removes all ackable deliveries, and returns their tags.
-func (l *tracker) takeAckable() (tags []uint64) {
-	l.unacked = slices.DeleteFunc(l.unacked, func(e *entry) bool {
+func (t *tracker) takeAckable() (tags []uint64) {
+	t.unacked = slices.DeleteFunc(t.unacked, func(e *entry) bool {
 		if e.ackable {
 			tags = append(tags, e.tag)
 		}

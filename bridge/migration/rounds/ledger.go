@@ -91,7 +91,7 @@ func (l *ledger) open(ctx context.Context, startedBefore bool) (m *manifest, rec
 	if length, ok := p.Headers.Int(lengthHeader); ok {
 		m.queueLength = &length
 	}
-	_, m.unreliable = p.Headers.Get(pairedHeader)
+	_, m.restartDetected = p.Headers.Get(pairedHeader)
 	return m, len(l.tags) - l.latestManifestIndex - 1, err
 }
 

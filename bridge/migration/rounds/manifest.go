@@ -29,9 +29,9 @@ type manifest struct {
 	// queueLength is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
 	// the queue had consumers.
 	queueLength *int64
-	// unreliable is set if there is evidence of a restart of the ledger's or the queue's process. It is not
+	// restartDetected is set if there is evidence of a restart of the ledger's or the queue's process. It is not
 	// stored.
-	unreliable bool
+	restartDetected bool
 }
 
 // header is stored in the order of its fields.
@@ -80,7 +80,7 @@ func parseManifest(b []byte) (*manifest, error) {
 // running. Trusting a wrong entry would lose a message, so in case of doubt the method risks a duplicate
 // instead.
 func (m *manifest) trustedEntries(receipts int, health Health, hasIdentities bool) (trusted []entry, inDoubt int) {
-	ledgerReliable := !m.unreliable && !m.Relayed && !health.Relayed && health.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
+	ledgerReliable := !m.restartDetected && !m.Relayed && !health.Relayed && health.Uptime > time.Since(time.UnixMilli(m.WrittenMs))+clockMargin
 	switch {
 	case m.Direction == Inward && (ledgerReliable || hasIdentities):
 		return m.unacked, 0

@@ -36,7 +36,7 @@ func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int)
 			return err
 		}
 	}
-	m.unreliable = true
+	m.restartDetected = true
 	return nil
 }
 
