@@ -91,7 +91,7 @@ type Progress struct {
 	Oldest    time.Time // when the oldest pending message was received
 	Backlog   int64     // messages that wait at the source, or -1 if unknown
 	Remaining int64     // messages until the link finishes, or -1 if unlimited
-	Once      bool      // the destination removes the duplicates that a reconnect causes
+	Once      bool      // delivery is exactly-once: the destination removes the duplicates that a reconnect causes
 	// InDoubt counts the messages that may have arrived twice.
 	InDoubt uint64
 	// Fields supplement Link.Fields, for example with the URIs that are in use.

@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// timeoutDefault limits one attempt, from resolving the host to opening the vhost.
+	// timeoutDefault limits one connection attempt, from resolving the host to opening the vhost.
 	timeoutDefault   = 10 * time.Second
 	passwordBytesMax = 64 << 10
 )
@@ -103,7 +103,6 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, id Identity) (*client.Conn
 	return client.Open(ctx, nc, config)
 }
 
-// dialRemote connects to a URI's host, with TLS if the URI asks for it.
 func (d *Dialer) dialRemote(ctx context.Context, u uri.URI, rules Rules, id Identity) (net.Conn, error) {
 	limits, err := rules.hostLimitsFor(u)
 	if err != nil {

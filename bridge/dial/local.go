@@ -43,7 +43,7 @@ type linkAddr struct{}
 func (linkAddr) Network() string { return "memory" }
 func (linkAddr) String() string  { return "link" }
 
-// allRights permits everything.
+// allRights is an mq.Rights that permits every operation and never expires.
 type allRights struct{}
 
 func (allRights) Enter(string) error            { return nil }

@@ -29,7 +29,7 @@ type Credentials struct {
 	Hosts              Hosts // the only hosts that receive the password
 }
 
-// Validate reports incomplete rules.
+// Validate returns an error if a set of credentials lacks its user, password file or hosts.
 func (r Rules) Validate() error {
 	for name, c := range r.Credentials {
 		if c.User == "" || c.PasswordFile == "" || c.Hosts == nil {

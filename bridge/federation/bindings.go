@@ -17,7 +17,7 @@ type bindings struct {
 	source, relay string      // the upstream exchange, and the relay exchange that is bound to it
 	queue         string      // the link's queue at the upstream, which is bound to the relay
 	hasSentinel   bool        // a sentinel exchange detects the deletion of source
-	from, to      format.Site // messages flow from the site from to the site to; bindings travel the other way
+	from, to      format.Site // messages flow from "from" to "to"; bindings are propagated in the opposite direction
 	label         string      // the name of the local exchange in the boundFrom argument
 	maxHops       int64
 

@@ -218,7 +218,7 @@ func isBlocked(h bridge.Host) (blocked bool) {
 	return blocked
 }
 
-// followBindings sends each change of the local bindings until it fails.
+// followBindings sends each change of the local bindings to the upstream, until an error occurs.
 func (l *exchangeLink) followBindings(ctx context.Context, h bridge.Host, ends *pump.Ends, bs *bindings) error {
 	requests := controlConn{host: h, primary: ends}
 	defer requests.close()

@@ -61,7 +61,7 @@ func canFederate(q *meta.Queue, u *upstream) bool {
 	return !q.IsStream() && !format.HasFederationPurpose(q.Args) && (u.queue != "" || !generated)
 }
 
-// link is the part that exchange links and queue links share.
+// link holds the state that exchange links and queue links share.
 type link struct {
 	upstream
 	id         bridge.ID

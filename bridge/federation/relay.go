@@ -20,7 +20,6 @@ import (
 // internalPurpose is the argument that marks a queue or exchange as internal to federation.
 var internalPurpose = format.FederationPurpose
 
-// relaySuffix distinguishes the two relays.
 type relaySuffix string
 
 const (
@@ -52,7 +51,6 @@ func (l *exchangeLink) queueName(cluster, vhost string) (string, error) {
 	return name, nil
 }
 
-// queueArguments returns the arguments of the link's queue.
 func (l *exchangeLink) queueArguments() mq.Table {
 	args := mq.Table{internalPurpose, {Key: "x-queue-type", Value: l.queueType}}
 	if l.expiresMs > 0 {
@@ -66,10 +64,10 @@ func (l *exchangeLink) queueArguments() mq.Table {
 
 func lockName(queue string) string { return queue + " L" }
 
-// lockUpstreamQueue declares an exclusive queue that guards the deletion of a link's relays and queue. Without the lock,
-// two connections could each delete the relay that the other one keeps. That can happen if two upstreams
-// point to the same cluster, or if the link's former host is still running. The lock is released at the
-// latest when its connection closes.
+// lockUpstreamQueue declares an exclusive queue that guards the deletion of a link's relays and queue.
+// Without the lock, two connections could each delete the relay that the other one keeps. That can happen if
+// two upstreams point to the same cluster, or if the link's former host is still running. The lock is
+// released at the latest when its connection closes.
 func lockUpstreamQueue(ctx context.Context, c *client.Conn, queue string) error {
 	_, err := pump.Change(ctx, c, exclusiveQueue(lockName(queue)))
 	if pump.HasCode(err, mq.ResourceLocked) {

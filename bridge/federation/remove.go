@@ -29,7 +29,7 @@ func (l *exchangeLink) remove(ctx context.Context, h bridge.Host) error {
 	defer c.Close() // deletes the exclusive queues
 	queue, err := l.queueName(h.ClusterName(), address.VHost())
 	if err != nil {
-		return nil // it was never declared
+		return nil // the name is too long, so the queue was never declared
 	}
 	// Addresses and cluster names cannot show whether two upstreams are the same cluster. A marker queue can:
 	// it is declared here, and looked up through each other upstream.

@@ -82,7 +82,7 @@ func (u *upstream) readCommonKeys(o jsonkey.Object) {
 	o.Finish()
 }
 
-// parseUpstream reads the value of an UpstreamComponent in a vhost.
+// parseUpstream parses the value of an UpstreamComponent parameter in a vhost.
 func parseUpstream(vhost, name, value string) (u upstream, err error) {
 	o, isObject := jsonkey.Decode([]byte(value))
 	if !isObject {
@@ -105,13 +105,12 @@ func parseUpstream(vhost, name, value string) (u upstream, err error) {
 	return u, o.Err()
 }
 
-// setMember is an item of a set.
 type setMember struct {
 	upstream string
 	settings json.RawMessage
 }
 
-// parseSet reads the members of a SetComponent.
+// parseSet parses the value of a SetComponent parameter.
 func parseSet(value string) (members []setMember, _ error) {
 	var items []json.RawMessage
 	if json.Unmarshal([]byte(value), &items) != nil || items == nil {

@@ -32,13 +32,13 @@ func Decode(value []byte) (Object, bool) {
 	return o, ok
 }
 
-// Err returns the first error.
+// Err returns the first error that Fail recorded.
 func (o Object) Err() error { return *o.err }
 
 // Unread returns the keys that have not been read, with their values.
 func (o Object) Unread() map[string]any { return o.values }
 
-// Fail records an error of a key, unless there is an earlier one.
+// Fail records an error for a key, unless an earlier error has been recorded.
 func (o Object) Fail(key, format string, args ...any) {
 	if *o.err == nil {
 		*o.err = fmt.Errorf("%s%s: %s", o.path, key, fmt.Sprintf(format, args...))

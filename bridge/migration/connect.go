@@ -13,9 +13,9 @@ import (
 	"warren/mq"
 )
 
-// connect connects to the RabbitMQ node that hosts the link's classic queues. Those are its ledger (see
-// package rounds), and the migrated queue if that is classic. If no address leads to such a node, connect
-// uses any node and returns relayed as true; see rounds.Health.
+// connect connects to the RabbitMQ node that hosts the link's classic queues: the ledger, in which the link
+// records its progress (see package rounds), and the migrated queue if that is classic. If no address leads
+// to such a node, connect uses any node and returns relayed as true; see rounds.Health.
 func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _ error) {
 	uris, err := amqpURIs(l.migration.Source, l.key.vhost)
 	if err != nil {
@@ -35,7 +35,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 		}
 		conn.Close()
 	}
-	if lastErr != nil { // The address that failed may be that of the right node, so report the error unless no single node hosts both queues.
+	if lastErr != nil { // the unreachable address may belong to the node that hosts both queues, if there is such a node
 		if shared, err := l.placement(ctx).areOnSameNode(l.key.name, l.ledgerName()); shared || err != nil {
 			return nil, false, lastErr
 		}

@@ -126,7 +126,7 @@ func (r rabbitMQ) listDefinitions(ctx context.Context, kind string) (all []defin
 func localDefinitions(v *meta.View) (inventory, error) {
 	exported := definitions.Export(v)
 	exported.Product = "Warren"       // keeps parseDefinitions from narrowing the policies
-	file, _ := json.Marshal(exported) // cannot fail: own contains only JSON types
+	file, _ := json.Marshal(exported) // cannot fail: exported contains only JSON types
 	return parseDefinitions(file)
 }
 

@@ -67,13 +67,14 @@ type queueLink struct {
 	key       objectKey
 }
 
-// linkState is the state that a queueLink keeps in the metadata. It exists once the link has a ledger.
+// linkState is the state that a queueLink keeps in the metadata. It is first saved once the link has created
+// its ledger, the queue at RabbitMQ that records its progress (see package rounds).
 type linkState struct {
 	InDoubt uint64 `json:"in_doubt"`
 }
 
 func parseLinkState(state []byte) (s linkState) {
-	_ = json.Unmarshal(state, &s) // it is empty before the first Save
+	_ = json.Unmarshal(state, &s) // state is empty before the first Save
 	return s
 }
 
@@ -91,8 +92,8 @@ func (l queueLink) exchangeName() string {
 	return l.ledgerName() + "." + shortName(l.key.vhost) + topicSuffix
 }
 
-// wantedDirection returns the direction in which v tells the link to move messages, and the value of
-// state.StopToken.
+// wantedDirection returns the direction in which the link should move messages according to v, and the value
+// of state.StopToken.
 func (l queueLink) wantedDirection(v *meta.View) (_ rounds.Direction, stop string) {
 	st := l.migration.reload(v)
 	r, ok := recordOf(v, l.key)

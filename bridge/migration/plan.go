@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	// A stored message needs about messageOverhead bytes beside its body. For a time it is
-	// on disk twice: in the Raft log, and in the store of bodies.
+	// A stored message needs about messageOverhead bytes in addition to its body. It is temporarily on disk
+	// twice: in the Raft log and in the body store.
 	messageOverhead = 300
 	copiesOnDisk    = 2
 	// manyLinks is the number of links at which the plan starts to warn about their connections.
 	manyLinks = 1000
-	// sampleLedger is a typical ledger name, for testing whether a policy or permission pattern matches the
-	// ledgers.
+	// sampleLedger is a typical name of a ledger, the queue in which a link records its progress (see package
+	// rounds). It is used to test whether a policy or permission pattern matches the ledgers.
 	sampleLedger = rounds.Prefix + "ledger"
 )
 
-// plan is a MigrationPlan with the facts that it was made from.
+// plan is a MigrationPlan together with the data that it was computed from.
 type plan struct {
 	api.MigrationPlan
 	source     api.MigrationSource // includes the discovered AMQP addresses

@@ -45,7 +45,7 @@ func localRules(q *meta.Queue) rounds.Rules {
 	if r.DropsHead() && r.Retry.Any() {
 		rules.PublishObstacle = errDelayed
 	}
-	if !r.Refuse || r.DeadLetterRefused { // the limits also apply if refused messages are dead-lettered, because each retry of the link would be
+	if !r.Refuse || r.DeadLetterRefused { // the limits also apply if refused messages are dead-lettered, because every retry by the link would be dead-lettered
 		rules.MaxLength, rules.MaxBytes = r.MaxLength, r.MaxBytes
 	}
 	if ttl, ok := q.EffectiveArgs().Int("x-message-ttl"); ok {

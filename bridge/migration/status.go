@@ -51,7 +51,6 @@ func (s *Service) Status(ctx context.Context) (api.MigrationStatus, error) {
 	return status, nil
 }
 
-// linkStatuses returns the status of the migration's links.
 func (s *Service) linkStatuses(ctx context.Context, st *state) (queues map[objectKey]api.LinkStatus, coordinator api.LinkStatus, _ error) {
 	all, err := s.Manager.List(ctx)
 	queues = map[objectKey]api.LinkStatus{}

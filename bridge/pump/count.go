@@ -10,7 +10,7 @@ import (
 type limitProgress struct {
 	admitted            int64 // deliveries within the limit
 	settled             int64 // acknowledged, and committed if the channel has transactions
-	settledAtCheckpoint int64 // the value of settled at the last checkpoint
+	settledAtCheckpoint int64
 	checkpointRunning   bool
 	checkpointDue       bool // a tick has passed since the last checkpoint
 }

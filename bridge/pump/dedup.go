@@ -33,12 +33,11 @@ const (
 // This fails to compile if the window for the highest prefetch exceeds what a destination accepts.
 const _ = uint(mq.ClaimKeysMax - windowKeys*prefetchMax)
 
-// dedupState is the state of deduplication.
 type dedupState struct {
 	enabled bool
 	scope   string // see dedupScope; empty if the source provides message identities
 
-	fenceRound     uint32 // counts the confirmations of the host (see retryNacked); 0 if the destination does not support mq.Evidence
+	fenceRound     uint32 // incremented each time retryNacked confirms the host; 0 if the destination does not support mq.Evidence
 	checksums      bool   // send checksums; set only if every node that may host the link later sends them too
 	confirmingHost bool   // a call of Host.Confirm is running
 

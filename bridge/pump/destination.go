@@ -21,7 +21,7 @@ const (
 // destination is the state of the publishing channel.
 type destination struct {
 	ch           *client.Channel
-	writingBatch bool // a batch is being written
+	writingBatch bool
 	// window is the number of messages that may await a confirm. It starts at 1, returns to 1 after a nack,
 	// and grows with each confirm. A message that is always refused is therefore eventually retried alone, so
 	// later messages neither overtake it nor are repeated with it.
@@ -52,7 +52,6 @@ func (p *pump) preparePublishing(m *Message) client.Publishing {
 	return client.Publishing{Content: m.Content, Queue: m.Queue, Mandatory: m.Queue != "" || len(m.Content.Exchange()) == 0}
 }
 
-// publishBatch sends the next batch.
 func (p *pump) publishBatch() {
 	d := &p.destination
 	capacity := min(d.window-p.inFlight, p.checkpointCapacity(), p.windowCapacity())
@@ -87,7 +86,6 @@ func (p *pump) publishBatch() {
 	}, func() { markAckableInMode(OnPublish) })
 }
 
-// processConfirms processes the destination's confirms, nacks and returns.
 func (p *pump) processConfirms() error {
 	d := &p.destination
 	if d.sawReturn {

@@ -78,7 +78,7 @@ func (p *pump) openChannels(ctx context.Context) (err error) {
 	return p.enableDedup(ctx)
 }
 
-// forward is the main loop.
+// forward runs the pump's main loop.
 func (p *pump) forward(ctx context.Context) (err error) {
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
@@ -163,7 +163,6 @@ func (p *pump) startCall(busy *bool, call func(context.Context) error, done func
 	})
 }
 
-// reportProgress passes the current progress to the host.
 func (p *pump) reportProgress() {
 	d := &p.destination
 	current := bridge.Progress{

@@ -149,7 +149,6 @@ func (p *pump) mustHold(c mq.Content, check func(mq.Content) error) bool {
 	return p.source.holdErr != nil
 }
 
-// sendAcks acknowledges the deliveries that are marked as ackable.
 func (p *pump) sendAcks() {
 	s := &p.source
 	if s.transactional && s.requestInFlight {

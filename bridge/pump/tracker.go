@@ -8,7 +8,7 @@ import (
 	"warren/amqp/client"
 )
 
-// entry is one delivery.
+// entry is the state of one delivery from the source.
 type entry struct {
 	tag            uint64
 	receivedAt     time.Time

@@ -35,7 +35,6 @@ type buffer struct {
 	DedupKey string `json:"dedup_key,omitempty"`
 }
 
-// binding is the binding of a buffer.
 type binding struct {
 	Exchange string `json:"exchange"`
 	Key      string `json:"key"`

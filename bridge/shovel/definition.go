@@ -53,7 +53,7 @@ type definition struct {
 	dedupKey                        string
 }
 
-// end has the settings that the source and the destination have in common.
+// end holds the settings of a shovel's source or destination.
 type end struct {
 	prefix      string // "src-" or "dest-"
 	protocol    string

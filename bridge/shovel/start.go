@@ -47,7 +47,7 @@ func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *s
 		defer c.Close()
 		return s.storeStartOffset(ctx, h, st, c)
 	case len(st.FormerBuffers) > 0:
-		return nil // do not delay the former buffers' backlog for this source
+		return nil // an unreachable source must not delay the draining of former buffers
 	}
 	return fmt.Errorf("cannot connect to the source: %w", err)
 }

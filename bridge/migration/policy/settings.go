@@ -10,7 +10,8 @@ import (
 	"warren/mq/queuearg"
 )
 
-// LimitKeys returns the keys by which a queue discards stored messages, whether or not it has consumers.
+// LimitKeys returns the policy keys that make a queue discard stored messages, whether or not it has
+// consumers.
 func LimitKeys() []string {
 	return []string{"max-length", "max-length-bytes", "message-ttl", "expires", "max-age"}
 }
@@ -79,7 +80,7 @@ func (s Settings) dropsHead() bool {
 	return !refuses && (s.limit("max-length") >= 0 || s.limit("max-length-bytes") >= 0)
 }
 
-// stricterKeys returns the keys by which s can discard a message that other would keep.
+// stricterKeys returns the keys whose values in s can discard a message that other would keep.
 func (s Settings) stricterKeys(other Settings) (keys []string) {
 	differs := func(key string) bool { return fmt.Sprint(s.value(key)) != fmt.Sprint(other.value(key)) }
 	if s.kind == meta.ApplyToExchanges {

@@ -9,10 +9,9 @@ import (
 // Prefix begins the names of the queues, exchanges and consumers that a migration creates.
 const Prefix = "warren.migration."
 
-// Direction is the way that messages travel. The values are stored in ledgers.
+// Direction is the direction in which a link moves messages. The values are stored in ledgers.
 type Direction uint8
 
-// The directions.
 const (
 	Stopped Direction = iota
 	Inward            // from RabbitMQ to this cluster

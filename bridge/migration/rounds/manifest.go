@@ -12,13 +12,13 @@ const (
 	clockMargin = 2 * time.Second
 )
 
-// entry stands for a message that the destination may have, and that the source still has.
+// entry identifies a message that the source still has and that the destination may already have.
 type entry struct {
 	ID  [16]byte // the message's identity, or else the hash of its content
 	Key [16]byte // inward: the key under which it is published
 }
 
-// manifest is the state of a link, as a message in its ledger.
+// manifest is the state of a link. It is stored as a message in the link's ledger (see the package comment).
 type manifest struct {
 	header
 	// unacked lists the messages that have not been acknowledged at the source. In the outward direction,
@@ -29,12 +29,12 @@ type manifest struct {
 	// queueLength is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
 	// the queue had consumers.
 	queueLength *int64
-	// restartDetected is set if there is evidence of a restart of the ledger's or the queue's process. It is not
-	// stored.
+	// restartDetected is set if the process of the ledger or of the queue appears to have restarted. It is
+	// not stored.
 	restartDetected bool
 }
 
-// header is stored in the order of its fields.
+// header is the fixed-size part of a manifest. Its fields are encoded in declaration order.
 type header struct {
 	Version       uint8
 	Direction     Direction

@@ -20,9 +20,9 @@ const growthWait = 5 * time.Second
 // *.*.*.
 const receiptKey = Prefix + "receipt._._._._._._._._._._._._._"
 
-// verifyReceipts marks a manifest as unreliable if the queue has grown by fewer messages than there are
-// receipts. A queue process that restarts, or that is cut off, loses unconfirmed messages while the ledger
-// keeps their receipts.
+// verifyReceipts sets m.restartDetected if the queue has grown by fewer messages than there are receipts. A
+// queue process that restarts, or that is cut off, loses unconfirmed messages while the ledger keeps their
+// receipts.
 func (s *session) verifyReceipts(ctx context.Context, m *manifest, receipts int) error {
 	if m == nil || m.queueLength == nil || receipts == 0 {
 		return nil
