@@ -66,10 +66,10 @@ func TestRestrictedLinkNeedsListedLoopback(t *testing.T) {
 	wantError(t, tryDial(t, newDialer(Rules{AllowedHosts: mustParseHosts(t, s.Addr)}), "alice", "amqp://"+s.Addr), "")
 }
 
-// silentNetwork never completes a connection.
-type silentNetwork struct{}
+// hangingNetwork never completes a connection.
+type hangingNetwork struct{}
 
-func (silentNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
+func (hangingNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 	<-ctx.Done()
 	return nil, ctx.Err()
 }
@@ -77,7 +77,7 @@ func (silentNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 func TestDialContextTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := newDialer(Rules{})
-		d.Network = silentNetwork{}
+		d.Network = hangingNetwork{}
 		_, err := d.DialContext(context.Background(), "tcp", "192.0.2.1:15672")
 		wantError(t, err, "deadline exceeded")
 	})

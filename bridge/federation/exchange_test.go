@@ -152,7 +152,7 @@ func TestRingDeliversOncePerCluster(t *testing.T) {
 }
 
 // publishWhile publishes numbered messages to x, one per interval, while disturb runs. It returns their count.
-func publishWhile(t *testing.T, c *linktest.Cluster, interval time.Duration, disturb func()) (count int) {
+func publishWhile(t *testing.T, c *linktest.Cluster, interval time.Duration, action func()) (count int) {
 	ch, done := c.Channel(), make(chan struct{})
 	var publisher sync.WaitGroup
 	publisher.Go(func() {
@@ -170,7 +170,7 @@ func publishWhile(t *testing.T, c *linktest.Cluster, interval time.Duration, dis
 	})
 	defer publisher.Wait()
 	defer close(done)
-	disturb()
+	action()
 	return
 }
 

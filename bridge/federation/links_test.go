@@ -12,20 +12,20 @@ import (
 	"warren/mq"
 )
 
-// metadata is a View that a test changes.
-type metadata struct {
+// testMetadata is a View that a test changes.
+type testMetadata struct {
 	*meta.View
 	t *testing.T
 }
 
-func newMetadata(t *testing.T, ops ...meta.Op) *metadata {
-	m := &metadata{meta.New().View(), t}
+func newMetadata(t *testing.T, ops ...meta.Op) *testMetadata {
+	m := &testMetadata{meta.New().View(), t}
 	m.apply(meta.ClusterInit{ClusterID: "c", Groups: [][]mq.NodeID{{"n"}}, DefaultUser: "guest", DefaultVHost: "shop"})
 	m.apply(ops...)
 	return m
 }
 
-func (m *metadata) apply(ops ...meta.Op) {
+func (m *testMetadata) apply(ops ...meta.Op) {
 	m.t.Helper()
 	for _, op := range ops {
 		var r meta.Result

@@ -15,7 +15,7 @@ import (
 	"warren/test/sim/network"
 )
 
-var slowLink = network.Impairment{Latency: 50 * time.Millisecond}
+var highLatency = network.Impairment{Latency: 50 * time.Millisecond}
 
 func uriWithLogin(c *linktest.Cluster, login string) string {
 	return strings.Replace(c.URIs()[0], "guest:guest", login, 1)
@@ -89,7 +89,7 @@ func TestAutoDeleteUpstreamSurvivesReconnects(t *testing.T) {
 		up.Publish("", "q", linktest.Numbered(30)...)
 		federate(down, up, object{"prefetch-count": 2})
 		deliveries := consume(t, down, 0)
-		down.Impair(up.Cluster, slowLink)
+		down.Impair(up.Cluster, highLatency)
 		var got []amqp091.Delivery
 		for i := range 10 {
 			got = append(got, receive(t, deliveries, 3)...)
@@ -115,7 +115,7 @@ func TestAutoDeleteUpstreamKeptWithoutConfigureAccess(t *testing.T) {
 		up.Do(http.MethodPut, "/api/permissions/%2F/link", object{"configure": "", "write": "", "read": ".*"}, nil)
 		down.SetParameter("federation-upstream", "up", object{"uri": uriWithLogin(up, "link:p"), "prefetch-count": 2})
 		down.SetPolicy("federate", "^q$", "all", object{"federation-upstream": "up"})
-		down.Impair(up.Cluster, slowLink)
+		down.Impair(up.Cluster, highLatency)
 		deliveries := consume(t, down, 0)
 		<-time.After(15 * time.Second) // the link pauses
 		receive(t, deliveries, 30)
@@ -262,11 +262,11 @@ func TestBindNowaitAvoidsRoundTrips(t *testing.T) {
 		for _, key := range linktest.Numbered(count) {
 			bindOutQueue(down, key)
 		}
-		down.Impair(up.Cluster, slowLink)
+		down.Impair(up.Cluster, highLatency)
 		start := time.Now()
 		federate(down, up, object{"bind-nowait": true})
 		down.AwaitFederation(1)
-		if elapsed := time.Since(start); elapsed > count*2*slowLink.Latency {
+		if elapsed := time.Since(start); elapsed > count*2*highLatency.Latency {
 			t.Errorf("the link started in %v", elapsed)
 		}
 	})
@@ -306,7 +306,7 @@ func TestBacklogKeepsBCCAfterExchangeDeletion(t *testing.T) {
 		bindOutQueue(down, "to.*")
 		federate(down, up, object{"prefetch-count": 2})
 		down.AwaitFederation(1)
-		down.Impair(up.Cluster, slowLink)
+		down.Impair(up.Cluster, highLatency)
 		up.With(func(ch *amqp091.Channel) error {
 			err := ch.Tx()
 			for range count {
@@ -331,7 +331,7 @@ func TestAutoDeleteQueueCreatedDuringPauseSurvives(t *testing.T) {
 		})
 		declareAutoDelete(up, true)
 		up.Publish("", "q", linktest.Numbered(30)...)
-		down.Impair(up.Cluster, slowLink)
+		down.Impair(up.Cluster, highLatency)
 		deliveries := consume(t, down, 0)
 		<-time.After(15 * time.Second) // the link pauses again
 		receive(t, deliveries, 30)

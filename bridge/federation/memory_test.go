@@ -46,8 +46,8 @@ func (c meteredConn) Read(p []byte) (int, error) {
 // congestingMiB exceeds what a link reads ahead: the pump and the connection hold 8 MiB each.
 const congestingMiB = 22
 
-// runBlocked runs a test with an exchange link whose destination is full. congest fills the link's connection.
-func runBlocked(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func())) {
+// withBlockedLink runs a test with an exchange link whose destination is full. congest fills the link's connection.
+func withBlockedLink(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func())) {
 	meter := meteredNetwork{bytes: new(atomic.Int64), dials: new(atomic.Int64)}
 	configure := func(_ int, cfg *node.Config) {
 		cfg.Network = meteredNetwork{cfg.Network.(*network.Host), meter.bytes, meter.dials}
@@ -69,7 +69,7 @@ func runBlocked(t *testing.T, test func(t *testing.T, up, down *linktest.Cluster
 }
 
 func TestBlockedLinkUpdatesBindingsWithoutReadAhead(t *testing.T) {
-	runBlocked(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
+	withBlockedLink(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
 		congest()
 		<-time.After(6 * time.Second) // includes a check of the sentinel
 		down.Bind("out", "b", "x")
@@ -81,7 +81,7 @@ func TestBlockedLinkUpdatesBindingsWithoutReadAhead(t *testing.T) {
 }
 
 func TestBlockedLinkLimitsRedials(t *testing.T) {
-	runBlocked(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
+	withBlockedLink(t, func(t *testing.T, up, down *linktest.Cluster, meter meteredNetwork, congest func()) {
 		congest()
 		up.Do(http.MethodPut, "/api/vhost-limits/%2F/max-connections", object{"value": 1}, nil)
 		before := meter.dials.Load()

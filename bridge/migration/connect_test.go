@@ -13,11 +13,11 @@ import (
 
 func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	for _, c := range []struct {
-		queue      location
-		locator    string // the node that RabbitMQ chooses for a new queue
-		inUse      bool   // a ledger with a manifest is on that node
-		wantDirect bool
-		wantLedger bool
+		queue       location
+		locator     string // the node that RabbitMQ chooses for a new queue
+		ledgerInUse bool   // a ledger with a manifest is on that node
+		wantDirect  bool
+		wantLedger  bool
 	}{
 		{location{"classic", "a"}, "a", false, true, true},
 		{location{"quorum", "b"}, "a", false, true, true},
@@ -27,7 +27,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 		{location{"classic", "b"}, "a", false, false, false}, // only a connection to node b may declare the ledger
 	} {
 		queues := map[string]location{"orders": c.queue}
-		if c.inUse {
+		if c.ledgerInUse {
 			queues["ledger"] = location{"classic", c.locator}
 		}
 		p := placement{"orders", "ledger", func(name string) (location, error) {
@@ -39,7 +39,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 		direct, err := p.isOnConnNode(func(op mq.Op) error { // on node a
 			switch op := op.(type) {
 			case mq.QueueDelete:
-				if c.inUse && op.IfEmpty {
+				if c.ledgerInUse && op.IfEmpty {
 					return mq.Errorf(mq.PreconditionFailed, "not empty")
 				}
 				delete(queues, op.Name)
@@ -65,7 +65,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 
 // failingAPI fails each request whose URL contains failPattern.
 type failingAPI struct {
-	fixedAPI
+	stubAPI
 	failPattern string
 }
 
@@ -73,13 +73,13 @@ func (a failingAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	if strings.Contains(r.URL.String(), a.failPattern) {
 		return nil, io.ErrUnexpectedEOF
 	}
-	return a.fixedAPI.RoundTrip(r)
+	return a.stubAPI.RoundTrip(r)
 }
 
 // A link repeats its interrupted round if Health.Leader has changed.
 func TestLostRequestIsNotLeaderChange(t *testing.T) {
 	const status = "/api/queues/quorum/v/q/status"
-	paths := fixedAPI{
+	paths := stubAPI{
 		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 		"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
 		status:            `[{"Term":3}]`,
@@ -102,15 +102,15 @@ func TestLostRequestIsNotLeaderChange(t *testing.T) {
 	}
 }
 
-// statusAPI responds to one path with an error status.
-type statusAPI struct {
-	fixedAPI
+// errorStatusAPI responds to one path with an error status.
+type errorStatusAPI struct {
+	stubAPI
 	path   string
 	status int
 }
 
-func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := a.fixedAPI.RoundTrip(r)
+func (a errorStatusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+	response, err := a.stubAPI.RoundTrip(r)
 	if r.URL.Path == a.path {
 		response.StatusCode = a.status
 	}
@@ -121,7 +121,7 @@ func (a statusAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 	const path = "/api/queues/quorum/v/q/status"
 	fetchLeader := func(status int) (uint64, error) {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: errorStatusAPI{stubAPI{
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 			"/api/nodes":      `[{"running":true,"uptime":3600000}]`,
 			path:              `[{"Term":3}]`,
@@ -138,7 +138,7 @@ func TestProxyErrorIsNotLeaderChange(t *testing.T) {
 }
 
 func TestHealthSkipsTermWhileNodeDown(t *testing.T) {
-	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: statusAPI{fixedAPI{
+	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://proxy"}}, &http.Client{Transport: errorStatusAPI{stubAPI{
 		"/api/queues/v/q": `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 		"/api/nodes":      `[{"running":true,"uptime":3600000},{"running":false}]`,
 	}, "/api/queues/quorum/v/q/status", http.StatusGatewayTimeout}}}
@@ -151,7 +151,7 @@ func TestHealthSkipsTermWhileNodeDown(t *testing.T) {
 // returned.
 func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 	fetchLeader := func(running string) uint64 {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: stubAPI{
 			"/api/queues/v/q":               `{"vhost":"v","name":"q","type":"quorum","leader":"rabbit@a"}`,
 			"/api/nodes":                    `[{"running":true,"uptime":3600000},{"running":` + running + `,"uptime":3600000}]`,
 			"/api/queues/quorum/v/q/status": `[{"Term":3}]`,
@@ -173,7 +173,7 @@ func TestFollowerOutageIsNotLeaderChange(t *testing.T) {
 func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	const definition = `{"max-length":5,"overflow":"reject-publish"}`
 	for _, kind := range []string{"classic", "quorum"} {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: currentAPI{fixedAPI{
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: staleStatsAPI{stubAPI{
 			"/api/policies/v": `[{"vhost":"v","name":"p","pattern":"^q","definition":` + definition + `}]`, "/api/operator-policies/v": `[]`,
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"` + kind + `","effective_policy_definition":[]}`,
 			"current":         `{"effective_policy_definition":` + definition + `}`,
@@ -189,13 +189,13 @@ func TestBoundedDetectedDespiteStaleStats(t *testing.T) {
 	}
 }
 
-// currentAPI serves the response stored under "current" for requests that bypass the statistics.
-type currentAPI struct{ fixedAPI }
+// staleStatsAPI serves the response stored under "current" for requests that bypass the statistics.
+type staleStatsAPI struct{ stubAPI }
 
-func (a currentAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a staleStatsAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	if r.URL.Query().Has("disable_stats") {
 		r = r.Clone(r.Context())
 		r.URL.Path = "current"
 	}
-	return a.fixedAPI.RoundTrip(r)
+	return a.stubAPI.RoundTrip(r)
 }

@@ -46,13 +46,13 @@ func TestEditPausesShovelAfterInterruptedImport(t *testing.T) {
 	}
 }
 
-// fullNode rejects new vhosts until hasCapacity is set.
-type fullNode struct {
+// vhostLimitedNode rejects new vhosts until hasCapacity is set.
+type vhostLimitedNode struct {
 	*managementtest.Node
 	hasCapacity bool
 }
 
-func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+func (n *vhostLimitedNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
 	for _, op := range ops {
 		if _, ok := op.(meta.VHostPut); ok && !n.hasCapacity {
 			return 0, errors.New("too many vhosts")
@@ -62,7 +62,7 @@ func (n *fullNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error
 }
 
 func TestShovelImportedAfterFailedVHostImport(t *testing.T) {
-	n := &fullNode{Node: &managementtest.Node{}}
+	n := &vhostLimitedNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[{"name":"new"}],"parameters":[{"vhost":"new","component":"shovel","name":"s",
 		"value":{"src-uri":"amqp:///new","src-exchange":"amq.fanout","dest-uri":"amqp:///new","dest-queue":"out"}}]}`))
@@ -113,34 +113,34 @@ func TestPollReportsMissingRoutes(t *testing.T) {
 	}
 }
 
-// stoppingNode, if stopAfterPolicy is set, rejects all changes after the next policy change.
-type stoppingNode struct {
+// crashAfterPolicyNode, if crashAfterPolicy is set, rejects all changes after the next policy change.
+type crashAfterPolicyNode struct {
 	*managementtest.Node
-	stopAfterPolicy, stopped bool
+	crashAfterPolicy, crashed bool
 }
 
-func (n *stoppingNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
-	if n.stopped {
+func (n *crashAfterPolicyNode) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
+	if n.crashed {
 		return 0, errors.New("crashed")
 	}
 	for _, op := range ops {
 		if _, ok := op.(meta.PolicySet); ok {
-			n.stopped = n.stopAfterPolicy
+			n.crashed = n.crashAfterPolicy
 		}
 	}
 	return n.Node.AdministerAll(ctx, ops)
 }
 
 func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
-	n := &stoppingNode{Node: &managementtest.Node{}}
+	n := &crashAfterPolicyNode{Node: &managementtest.Node{}}
 	n.AllowLinks()
 	for _, limit := range []string{"1000", "1", "1000"} {
-		n.stopAfterPolicy, n.stopped = limit == "1", false
+		n.crashAfterPolicy, n.crashed = limit == "1", false
 		remoteDefs, err := parseDefinitions([]byte(`{"vhosts":[],"policies":[{"vhost":"/","name":"p","pattern":"","definition":{"max-length":` + limit + `}}]}`))
 		if err == nil {
 			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
 		}
-		if n.stopped != n.stopAfterPolicy || err != nil && !n.stopAfterPolicy {
+		if n.crashed != n.crashAfterPolicy || err != nil && !n.crashAfterPolicy {
 			t.Fatalf("the import of the limit %s: error %v", limit, err)
 		}
 	}

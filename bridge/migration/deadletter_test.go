@@ -12,10 +12,10 @@ import (
 	"warren/management/api"
 )
 
-// fixedAPI serves fixed responses by path.
-type fixedAPI map[string]string
+// stubAPI serves fixed responses by path.
+type stubAPI map[string]string
 
-func (a fixedAPI) RoundTrip(r *http.Request) (*http.Response, error) {
+func (a stubAPI) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	body, found := a[r.URL.Path]
 	if !found {
@@ -66,7 +66,7 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 	} {
 		toKind, to, _ := strings.Cut(c.destination, " ")
 		orders := `{"vhost":"v","name":"orders","type":"quorum","durable":true,"arguments":{"x-dead-letter-exchange":"dlx"` + c.args + `}}`
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: stubAPI{
 			"/api/queues/v/orders":     orders,
 			"/api/queues/v/dead":       `{"durable":true,"node":"up"}`,
 			"/api/queues/v/killed":     `{"durable":true,"node":"down","state":"running"}`,

@@ -15,9 +15,9 @@ import (
 
 // These tests cover the rules by which either broker discards messages.
 
-const expiry = 5 * time.Minute
+const shortestAllowedExpiry = 5 * time.Minute
 
-func (p brokerPair) awaitReason(text string) {
+func (p brokerPair) awaitBlockedReason(text string) {
 	p.t.Helper()
 	p.warren.Await("a reason with "+text, func() bool { return strings.Contains(p.status().Queues[0].Reason, text) })
 }
@@ -41,10 +41,10 @@ func TestLinkedQueueExpiryRestartsAfterFinish(t *testing.T) {
 
 func TestLinkedQueueDoesNotExpireAtSource(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		p.rabbit.SetPolicy("brief", "^orders$", "queues", linktest.Object{"expires": expiry.Milliseconds()})
+		p.rabbit.SetPolicy("brief", "^orders$", "queues", linktest.Object{"expires": shortestAllowedExpiry.Milliseconds()})
 		p.rabbit.Publish("", "orders", linktest.Numbered(3)...)
 		p.migrate("start", p.source)
-		<-time.After(expiry + 45*time.Second)
+		<-time.After(shortestAllowedExpiry + 45*time.Second)
 		if !exists(p.rabbit, "/api/queues/%2F/orders") {
 			t.Fatal("the queue has expired")
 		}
@@ -53,7 +53,7 @@ func TestLinkedQueueDoesNotExpireAtSource(t *testing.T) {
 
 func TestShortExpiryBlocksLink(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		shortExpiry := linktest.Object{"expires": expiry.Milliseconds() - 1}
+		shortExpiry := linktest.Object{"expires": shortestAllowedExpiry.Milliseconds() - 1}
 		p.rabbit.SetPolicy("brief", "^orders$", "queues", shortExpiry)
 		p.expectRefusal("start", p.source, "raise expires")
 		p.rabbit.Do(http.MethodDelete, "/api/policies/%2F/brief", nil, nil)
@@ -63,7 +63,7 @@ func TestShortExpiryBlocksLink(t *testing.T) {
 		<-time.After(10 * time.Second)
 		p.expectRefusal("back", api.MigrationSelection{}, "raise expires")
 		p.warren.Publish("", "orders", "0")
-		p.awaitReason("raise expires")
+		p.awaitBlockedReason("raise expires")
 		p.migrate("switch", api.MigrationSelection{})
 		p.warren.AwaitReady("orders", 1)
 	})
@@ -76,7 +76,7 @@ func TestLinkDoesNotConsumeAutoDeleteQueue(t *testing.T) {
 		p.warren.Do(http.MethodDelete, "/api/queues/%2F/orders", nil, nil)
 		p.warren.Do(http.MethodPut, "/api/queues/%2F/orders", linktest.Object{"durable": true, "auto_delete": true}, nil)
 		p.warren.Publish("", "orders", linktest.Numbered(3)...)
-		p.awaitReason("auto-delete")
+		p.awaitBlockedReason("auto-delete")
 		p.migrate("abandon", nil)
 		p.warren.AwaitReady("orders", 3)
 	})
@@ -102,7 +102,7 @@ func TestDestinationLimitKeepsBacklog(t *testing.T) {
 					to.SetPolicy("short", "^orders$", "queues", linktest.Object{key: value})
 					<-time.After(10 * time.Second)
 					from.Publish("", "orders", linktest.Numbered(20)...)
-					p.awaitReason(key)
+					p.awaitBlockedReason(key)
 					to.Do(http.MethodDelete, "/api/policies/%2F/short", nil, nil)
 					to.AwaitReady("orders", 20)
 				})
@@ -134,7 +134,7 @@ func TestStoppedLinkDoesNotCountAsDelivery(t *testing.T) {
 		p.rabbit.SetPolicy("full", "^once$", "queues", linktest.Object{"max-length": 0})
 		<-time.After(10 * time.Second)
 		p.warren.Publish("", "once", linktest.Numbered(3)...)
-		p.awaitReason("max-length")
+		p.awaitBlockedReason("max-length")
 		p.migrate("abandon", nil)
 		p.warren.AwaitReady("once", 3)
 	})

@@ -18,9 +18,9 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// exemptOrders gives RabbitMQ a length limit for all queues, and a policy of higher priority that exempts the
+// limitAllExceptOrders gives RabbitMQ a length limit for all queues, and a policy of higher priority that exempts the
 // queue "orders".
-func (p brokerPair) exemptOrders(definition linktest.Object) {
+func (p brokerPair) limitAllExceptOrders(definition linktest.Object) {
 	p.rabbit.Do(http.MethodPut, "/api/policies/%2F/orders", linktest.Object{"pattern": "^orders$", "priority": 1, "definition": definition}, nil)
 	p.rabbit.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1})
 }
@@ -36,27 +36,27 @@ func TestPoliciesImportedAtomically(t *testing.T) {
 		<-time.After(time.Second)
 		p.warren.Do(http.MethodDelete, "/api/users/leaver", nil, nil)
 		p.rabbit.Do(http.MethodPut, "/api/permissions/%2F/leaver", linktest.Object{"configure": "", "write": "", "read": ""}, nil)
-		p.exemptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
-		p.checkExemption()
+		p.limitAllExceptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
+		p.checkOrdersNotLimited()
 	})
 }
 
 func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 	unsupported := linktest.Object{"ha-mode": "all"}
 	for name, changes := range map[string]struct{ before, during func(brokerPair) }{
-		"exemption set before the start":        {func(p brokerPair) { p.exemptOrders(unsupported) }, func(brokerPair) {}},
-		"exemption set together with the limit": {func(brokerPair) {}, func(p brokerPair) { p.exemptOrders(unsupported) }},
+		"exemption set before the start":        {func(p brokerPair) { p.limitAllExceptOrders(unsupported) }, func(brokerPair) {}},
+		"exemption set together with the limit": {func(brokerPair) {}, func(p brokerPair) { p.limitAllExceptOrders(unsupported) }},
 		"pattern of the exemption edited": {
 			func(p brokerPair) { p.setPolicyWithPriority(p.rabbit, "orders", "^invoices$", 1, unsupported) },
-			func(p brokerPair) { p.exemptOrders(unsupported) },
+			func(p brokerPair) { p.limitAllExceptOrders(unsupported) },
 		},
 		"keys of the exemption edited": {
-			func(p brokerPair) { p.exemptOrders(linktest.Object{"ha-mode": "all", "max-length": 1}) },
-			func(p brokerPair) { p.exemptOrders(unsupported) },
+			func(p brokerPair) { p.limitAllExceptOrders(linktest.Object{"ha-mode": "all", "max-length": 1}) },
+			func(p brokerPair) { p.limitAllExceptOrders(unsupported) },
 		},
 		"exemption added above an existing limit": {
 			func(p brokerPair) { p.rabbit.SetPolicy("all", "^[^w]", "queues", linktest.Object{"max-length": 1}) },
-			func(p brokerPair) { p.exemptOrders(unsupported) },
+			func(p brokerPair) { p.limitAllExceptOrders(unsupported) },
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -67,16 +67,16 @@ func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 				changes.during(p)
 				<-time.After(10 * time.Second)
 				p.warren.Publish("", "orders", linktest.Numbered(20)...)
-				p.checkExemption()
+				p.checkOrdersNotLimited()
 				p.migrate("finish", nil)
 			})
 		})
 	}
 }
 
-// checkExemption waits until the limit set by exemptOrders is imported, and checks that the queue "orders"
+// checkOrdersNotLimited waits until the limit set by limitAllExceptOrders is imported, and checks that the queue "orders"
 // keeps its 20 messages.
-func (p brokerPair) checkExemption() {
+func (p brokerPair) checkOrdersNotLimited() {
 	p.t.Helper()
 	p.warren.Await("the limiting policy to be imported", func() bool { return exists(p.warren, "/api/policies/%2F/all") })
 	<-time.After(10 * time.Second)
@@ -136,7 +136,7 @@ func TestVHostKeepsPoliciesWhileImportFails(t *testing.T) {
 		p.rabbit.Do(http.MethodPut, "/api/vhosts/other", nil, nil)
 		p.migrate("start", p.source)
 		p.breakImport()
-		p.exemptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
+		p.limitAllExceptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
 		p.rabbit.Do(http.MethodPut, "/api/policies/other/p", linktest.Object{"pattern": "^q", "definition": linktest.Object{"max-length": 1}}, nil)
 		p.warren.Await("the policy of the other vhost", func() bool { return exists(p.warren, "/api/policies/other/p") })
 		p.expectRefusal("finish", nil, "vhost '/' keeps its former policies")
@@ -152,14 +152,14 @@ func TestExemptionKeptWhileLimitEditPending(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
 		exempt := linktest.Object{"dead-letter-exchange": "amq.fanout"}
 		p.rabbit.DeclareQueue("logs", nil)
-		p.exemptOrders(exempt)
+		p.limitAllExceptOrders(exempt)
 		p.migrate("start", p.source)
 		p.migrate("switch", api.MigrationSelection{})
 		p.warren.Publish("", "orders", linktest.Numbered(20)...)
 		p.breakImport()
 		p.setPolicyWithPriority(p.rabbit, "all", "^logs$", 0, linktest.Object{"max-length": 0})
 		p.setPolicyWithPriority(p.rabbit, "orders", "^invoices$", 1, exempt)
-		p.checkExemption()
+		p.checkOrdersNotLimited()
 	})
 }
 
@@ -222,8 +222,8 @@ func TestStartKeepsLocalDeadLetterExchange(t *testing.T) {
 	}
 }
 
-// declareRetry declares a queue whose policy dead-letters its expired messages to the queue "orders".
-func (p brokerPair) declareRetry(c *linktest.Cluster, args amqp.Table, policy linktest.Object) {
+// declareRetryQueue declares a queue whose policy dead-letters its expired messages to the queue "orders".
+func (p brokerPair) declareRetryQueue(c *linktest.Cluster, args amqp.Table, policy linktest.Object) {
 	policy["dead-letter-exchange"] = "amq.fanout"
 	p.setPolicyWithPriority(c, "dead-letters", "^(retry|audit)$", 0, policy)
 	c.DeclareQueue("retry", args)
@@ -241,7 +241,7 @@ func (p brokerPair) checkDeadLettersArrived() {
 
 func TestBackKeepsRemoteDeadLetterExchange(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		p.declareRetry(p.rabbit, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
+		p.declareRetryQueue(p.rabbit, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
 		p.migrate("start", p.source)
 		p.rabbit.Publish("", "retry", linktest.Numbered(20)...)
 		p.setPolicyWithPriority(p.warren, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
@@ -252,7 +252,7 @@ func TestBackKeepsRemoteDeadLetterExchange(t *testing.T) {
 
 func TestLocalPolicyCannotHideImportedDeadLetterExchange(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		p.declareRetry(p.rabbit, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
+		p.declareRetryQueue(p.rabbit, amqp.Table{"x-message-ttl": 30_000}, linktest.Object{})
 		p.setPolicyWithPriority(p.warren, "own", ".*", 1, linktest.Object{"overflow": "reject-publish"})
 		p.expectRefusal("start", p.source, "because of the dead-letter-exchange of queue 'retry'")
 		p.setPolicyWithPriority(p.warren, "own", "^own", 1, linktest.Object{"overflow": "reject-publish"})
@@ -268,7 +268,7 @@ func TestExpiringMessagesWaitForDeadLetterExchange(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
 				p.rabbit.DeclareQueue("audit", nil)
 				p.migrate("start", p.source)
-				p.declareRetry(p.warren, args, linktest.Object{"max-length": 1000}) // "back" does not export this policy, because it would limit the queue "audit"
+				p.declareRetryQueue(p.warren, args, linktest.Object{"max-length": 1000}) // "back" does not export this policy, because it would limit the queue "audit"
 				var message amqp.Publishing
 				if args == nil {
 					message.Expiration = "30000"
@@ -341,7 +341,7 @@ func TestBackKeepsWarrenOnlyExemption(t *testing.T) {
 		p.setPolicyWithPriority(p.warren, "exempt", "^orders$", 1, linktest.Object{"delivery-limit": 5})
 		p.warren.Publish("", "orders", linktest.Numbered(20)...)
 		p.migrate("back", api.MigrationSelection{Queues: []string{"audit"}})
-		p.checkExemption()
+		p.checkOrdersNotLimited()
 	})
 }
 
@@ -359,7 +359,7 @@ func TestV3LeaderLocatorExcludesClassicQueues(t *testing.T) {
 		p.migrate("switch", api.MigrationSelection{})
 		<-time.After(10 * time.Second)
 		p.warren.Publish("", "orders", linktest.Numbered(20)...)
-		p.checkExemption()
+		p.checkOrdersNotLimited()
 	})
 }
 

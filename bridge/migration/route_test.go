@@ -13,9 +13,9 @@ import (
 	simnet "warren/test/sim/network"
 )
 
-// startWithRetries starts a migration whose source has 3 messages in the queue "retry". After a minute they
+// startWithRetryBacklog starts a migration whose source has 3 messages in the queue "retry". After a minute they
 // are dead-lettered to the queue "kept", through an exchange and its alternate exchange.
-func (p brokerPair) startWithRetries(exchange string) {
+func (p brokerPair) startWithRetryBacklog(exchange string) {
 	p.rabbit.DeclareExchange("dead", "direct")
 	p.rabbit.DeclareExchange("rest", "fanout")
 	p.rabbit.SetPolicy("rest", "^"+exchange+"$", "exchanges", linktest.Object{"alternate-exchange": "rest"})
@@ -50,7 +50,7 @@ func TestSwitchLosesNoDeadLetters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
-				p.startWithRetries(c.exchange)
+				p.startWithRetryBacklog(c.exchange)
 				c.change(p)
 				status, text := p.warren.Request(http.MethodPost, api.MigrationPath+"/switch", api.MigrationSelection{Queues: []string{"retry"}})
 				<-time.After(90 * time.Second)
@@ -64,7 +64,7 @@ func TestSwitchLosesNoDeadLetters(t *testing.T) {
 
 func TestBackWaitsForDeadLetterRoute(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		p.startWithRetries("dead")
+		p.startWithRetryBacklog("dead")
 		p.migrate("switch", api.MigrationSelection{})
 		p.warren.AwaitReady("retry", 3)
 		p.rabbit.Do(http.MethodDelete, "/api/bindings/%2F/e/rest/q/kept/key", nil, nil)
@@ -89,7 +89,7 @@ func (p brokerPair) checkDeadLettersKept(action string, body any) {
 	}
 }
 
-func declareRetries(c *linktest.Cluster, kind string) {
+func declareRetryTopology(c *linktest.Cluster, kind string) {
 	c.DeclareExchange("dead", kind)
 	c.DeclareQueue("kept", nil)
 	c.DeclareQueue("retry", amqp.Table{"x-message-ttl": 60_000, "x-dead-letter-exchange": "dead"})
@@ -109,7 +109,7 @@ func TestBackKeepsWarrenOnlyDeadLetters(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
-				declareRetries(p.rabbit, "direct")
+				declareRetryTopology(p.rabbit, "direct")
 				p.migrate("start", p.source)
 				p.migrate("switch", api.MigrationSelection{})
 				change(p)
@@ -122,7 +122,7 @@ func TestBackKeepsWarrenOnlyDeadLetters(t *testing.T) {
 
 func TestShovelOnBothBrokersIsDeadLetterRoute(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.SetParameter("shovel", "s", deadLetterShovel)
 		p.rabbit.AwaitShovel("s", "running")
 		p.migrate("start", p.source)
@@ -133,8 +133,8 @@ func TestShovelOnBothBrokersIsDeadLetterRoute(t *testing.T) {
 
 func TestStartKeepsLocalBacklogDeadLetters(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
-		declareRetries(p.warren, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
+		declareRetryTopology(p.warren, "fanout")
 		p.warren.Bind("kept", "", "dead")
 		p.warren.Publish("", "retry", linktest.Numbered(3)...)
 		p.checkDeadLettersKept("start", p.source)
@@ -159,7 +159,7 @@ func TestBackKeepsExportedQueueDeadLetters(t *testing.T) {
 
 func TestSwitchKeepsChainedDeadLetters(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Bind("kept", "key", "dead")
 		p.rabbit.DeclareQueue("first", amqp.Table{"x-message-ttl": 30_000, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "retry"})
 		p.migrate("start", p.source)
@@ -181,7 +181,7 @@ func TestLinkWaitsForDestinationRoute(t *testing.T) {
 	for _, command := range []string{"switch", "back"} {
 		t.Run(command, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
-				declareRetries(p.rabbit, "fanout")
+				declareRetryTopology(p.rabbit, "fanout")
 				p.rabbit.Bind("kept", "key", "dead")
 				p.migrate("start", p.source)
 				p.migrate(command, api.MigrationSelection{})
@@ -234,7 +234,7 @@ func TestLinkWaitsForDownstreamDeadLetterExchange(t *testing.T) {
 
 func TestBackKeepsDeadLettersWithDifferentShovelKey(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "direct")
+		declareRetryTopology(p.rabbit, "direct")
 		oldDefinition := maps.Clone(deadLetterShovel)
 		oldDefinition["src-exchange-key"] = "former"
 		p.rabbit.SetParameter("shovel", "s", oldDefinition)
@@ -275,7 +275,7 @@ func TestMissingRouteDoesNotDuplicateRound(t *testing.T) {
 
 func TestSwitchRefusedWhileDeadLetterQueueLimited(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Bind("kept", "", "dead")
 		p.migrate("start", p.source)
 		p.warren.SetPolicy("short", "^kept$", "queues", linktest.Object{"message-ttl": 1})
@@ -304,7 +304,7 @@ func TestSwitchKeepsDeadLettersBehindShovel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
-				declareRetries(p.rabbit, "fanout")
+				declareRetryTopology(p.rabbit, "fanout")
 				p.rabbit.Bind("kept", "key", "amq.fanout")
 				p.rabbit.SetParameter("shovel", "s", c.shovel)
 				p.rabbit.AwaitShovel("s", "running")
@@ -322,7 +322,7 @@ func TestSwitchKeepsDeadLettersBehindShovel(t *testing.T) {
 func TestSwitchKeepsReaddressedDeadLetters(t *testing.T) {
 	byKey := linktest.Object{"src-uri": "amqp://", "src-exchange": "dead", "dest-uri": "amqp://", "dest-exchange": "amq.direct", "dest-exchange-key": "key"}
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Bind("kept", "key", "amq.direct")
 		p.rabbit.SetParameter("shovel", "s", byKey)
 		p.rabbit.AwaitShovel("s", "running")
@@ -339,7 +339,7 @@ func TestSwitchKeepsReaddressedDeadLetters(t *testing.T) {
 
 func TestSwitchKeepsDeadLettersShoveledToOwnExchange(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		p.rabbit.Do(http.MethodPost, "/api/bindings/%2F/e/dead/e/amq.fanout", linktest.Object{}, nil)
 		p.rabbit.Do(http.MethodPut, "/api/vhosts/far", linktest.Object{}, nil)
 		p.rabbit.Do(http.MethodPut, "/api/permissions/far/mover", linktest.Object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
@@ -362,7 +362,7 @@ func TestSwitchKeepsDeadLettersShoveledToOwnExchange(t *testing.T) {
 func TestOtherShovelBufferIsNotDeadLetterRoute(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
 		const limitPath = "/api/vhost-limits/%2F/max-queues"
-		declareRetries(p.rabbit, "fanout")
+		declareRetryTopology(p.rabbit, "fanout")
 		other := maps.Clone(deadLetterShovel)
 		other["dest-queue"] = "orders"
 		p.rabbit.SetParameter("shovel", "s 2", other)

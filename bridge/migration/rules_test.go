@@ -53,7 +53,7 @@ func TestRemoteQueueRules(t *testing.T) {
 
 // The error for a queue with a delivery limit ends with the shell command that removes the limit.
 func TestDeliveryLimitErrorSuggestsPolicyCommand(t *testing.T) {
-	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+	remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: stubAPI{
 		"/api/queues/it's/plain":          `{"operator_policy":null}`,
 		"/api/queues/it's/a.'q":           `{"operator_policy":"cap"}`,
 		"/api/operator-policies/it's/cap": `{"priority":7,"definition":{"max-length":10000000}}`,
@@ -114,7 +114,7 @@ func TestClassicQueueRulesDerivedFromPolicyList(t *testing.T) {
 		"equal priorities":                 {limitPolicy + "," + otherPolicy, `{"max-length":5}`, 5, false},
 		"equal priorities for a new queue": {limitPolicy + "," + otherPolicy, `[]`, -1, true},
 	} {
-		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: fixedAPI{
+		remote := rabbitMQ{api.MigrationSource{URLs: []string{"http://rabbit"}}, &http.Client{Transport: stubAPI{
 			"/api/policies/v": "[" + c.policies + "]", "/api/operator-policies/v": `[]`,
 			"/api/queues/v/q": `{"vhost":"v","name":"q","type":"classic","effective_policy_definition":` + c.reportedPolicy + `}`,
 		}}}

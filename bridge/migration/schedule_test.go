@@ -23,12 +23,12 @@ type shovelModel struct {
 	brokerPair
 	random *rand.Rand
 
-	defined            bool // RabbitMQ has the shovel
+	definedInRabbitMQ  bool // RabbitMQ has the shovel
 	refusesConnections bool // Warren's connection limit is 0
 	listedByWarren     bool // Warren has listed the shovel, as paused or running
 	mustForward        bool // Warren knew the shovel before it had the stream, or the shovel has run
-	published          []string
-	required           []string
+	publishedBodies    []string
+	requiredBodies     []string
 }
 
 func (m *shovelModel) hasStream() bool { return exists(m.warren, "/api/queues/%2F/events") }
@@ -40,7 +40,7 @@ func (m *shovelModel) updateExpectations() {
 }
 
 func (m *shovelModel) defineShovel() {
-	m.defined = true
+	m.definedInRabbitMQ = true
 	m.rabbit.SetParameter("shovel", "s", linktest.Object{
 		"src-uri": "amqp://", "src-queue": "events", "src-predeclared": true, "dest-uri": "amqp://", "dest-queue": "orders",
 		"src-prefetch-count": 1 + m.random.IntN(10), "reconnect-delay": 1 + m.random.IntN(10),
@@ -48,8 +48,8 @@ func (m *shovelModel) defineShovel() {
 }
 
 func (m *shovelModel) deleteShovel() {
-	if m.defined {
-		m.defined = false
+	if m.definedInRabbitMQ {
+		m.definedInRabbitMQ = false
 		m.rabbit.ClearParameter("shovel", "s")
 	}
 }
@@ -62,14 +62,14 @@ func (m *shovelModel) publish() {
 	if !m.hasStream() {
 		return
 	}
-	body := fmt.Sprint(len(m.published))
+	body := fmt.Sprint(len(m.publishedBodies))
 	if m.refusesConnections {
 		m.setVHostLimit("max-connections", -1)
 		defer m.setVHostLimit("max-connections", 0)
 	}
 	m.warren.Publish("", "events", body)
-	if m.published = append(m.published, body); m.mustForward {
-		m.required = append(m.required, body)
+	if m.publishedBodies = append(m.publishedBodies, body); m.mustForward {
+		m.requiredBodies = append(m.requiredBodies, body)
 	}
 }
 
@@ -144,10 +144,10 @@ func TestShovelSchedules(t *testing.T) {
 				var got []string
 				p.warren.Await("the last message", func() bool {
 					got = append(got, linktest.Bodies(p.warren.Drain("orders", 0))...)
-					return slices.Contains(got, m.published[len(m.published)-1])
+					return slices.Contains(got, m.publishedBodies[len(m.publishedBodies)-1])
 				})
-				if len(got) < len(m.required) || len(got) > len(m.published) || !slices.Equal(got, m.published[len(m.published)-len(got):]) {
-					t.Errorf("the shovel forwarded %q, want a suffix of %q that includes %q", got, m.published, m.required)
+				if len(got) < len(m.requiredBodies) || len(got) > len(m.publishedBodies) || !slices.Equal(got, m.publishedBodies[len(m.publishedBodies)-len(got):]) {
+					t.Errorf("the shovel forwarded %q, want a suffix of %q that includes %q", got, m.publishedBodies, m.requiredBodies)
 				}
 			})
 		})
@@ -199,7 +199,7 @@ func TestPolicySchedules(t *testing.T) {
 	for seed := range *seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withBrokers(t, func(p brokerPair) {
-				m, holder := &policyModel{p, rand.New(rand.NewPCG(seed, 0)), p.warren}, p.rabbit
+				m, backlogBroker := &policyModel{p, rand.New(rand.NewPCG(seed, 0)), p.warren}, p.rabbit
 				p.rabbit.DeclareQueue("idle", nil)
 				p.rabbit.DeclareQueue("orders.quorum", amqp.Table{"x-queue-type": "quorum"})
 				p.setPolicyWithPriority(p.rabbit, "orders", "^orders", 1, linktest.Object{"dead-letter-exchange": "amq.fanout"})
@@ -207,17 +207,17 @@ func TestPolicySchedules(t *testing.T) {
 				p.migrate("start", p.source)
 				if seed%2 == 0 {
 					p.migrate("switch", api.MigrationSelection{})
-					m.editedBroker, holder = p.rabbit, p.warren
+					m.editedBroker, backlogBroker = p.rabbit, p.warren
 				}
 				for _, queue := range queues {
-					holder.Publish("", queue, linktest.Numbered(20)...)
+					backlogBroker.Publish("", queue, linktest.Numbered(20)...)
 				}
 				for range 25 {
 					m.runRandomStep()
 				}
 				<-time.After(10 * time.Second)
 				for _, queue := range queues {
-					if n := holder.Ready(queue); n != 20 {
+					if n := backlogBroker.Ready(queue); n != 20 {
 						t.Errorf("%s has %d of 20 messages", queue, n)
 					}
 				}

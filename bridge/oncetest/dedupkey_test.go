@@ -17,20 +17,20 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// plainNetwork hides the link capability, so that a node treats its peers as RabbitMQ.
-type plainNetwork struct{ port.Network }
+// noExtensionNetwork hides the link capability, so that a node treats its peers as RabbitMQ.
+type noExtensionNetwork struct{ port.Network }
 
-func (n plainNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+func (n noExtensionNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	nc, err := n.Network.Dial(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
-	return plainConn{nc}, nil
+	return noExtensionConn{nc}, nil
 }
 
-type plainConn struct{ net.Conn }
+type noExtensionConn struct{ net.Conn }
 
-func (c plainConn) Read(p []byte) (int, error) {
+func (c noExtensionConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if i := bytes.Index(p[:n], []byte(wire.LinkCapability)); i >= 0 {
 		p[i] = '_'
@@ -39,8 +39,8 @@ func (c plainConn) Read(p []byte) (int, error) {
 }
 
 func TestDedupKeysScopedToDefinition(t *testing.T) {
-	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
+	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, east, west := c[0], c[1], c[2]
 		for _, step := range []struct {
 			edit     string
@@ -71,8 +71,8 @@ func TestDedupKeysScopedToDefinition(t *testing.T) {
 
 // The destination takes a message whose confirmation is lost, and the shovel is then edited.
 func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
-	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
+	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
 		setShovel := func(key, value string) {
 			host.SetParameter("shovel", "s", linktest.Object{
@@ -111,8 +111,8 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 		"a backlog without keys":            {object{"src-exchange": "amq.fanout", "dest-uri": "amqp:///missing"}, withDedupKey("src-queue", "in"), ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-			linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, clusters []*linktest.Cluster) {
+			hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+			linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, clusters []*linktest.Cluster) {
 				host, source := clusters[0], clusters[1]
 				setShovel := func(keys object) {
 					definition := object{"src-uri": source.URIs(), "dest-uri": "amqp://", "dest-queue": "out"}
@@ -144,8 +144,8 @@ func TestEditedExchangeSourceDropsNothing(t *testing.T) {
 }
 
 func TestAddedDedupKeyAppliesAfterBacklog(t *testing.T) {
-	usePlainNetwork := func(_ int, cfg *node.Config) { cfg.Network = plainNetwork{cfg.Network} }
-	linktest.RunWith(t, []int{1, 1}, usePlainNetwork, func(t *testing.T, c []*linktest.Cluster) {
+	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
+	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {
 		host, source := c[0], c[1]
 		definition := linktest.Object{"src-uri": source.URIs(), "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"}
 		setAndPublish := func(id string, bodies ...string) {

@@ -31,8 +31,8 @@ func awaitNext[T any](t *testing.T, ch *client.Channel, ready <-chan struct{}, t
 	}
 }
 
-// peek receives the first message of the queue "in", and breaks its connection.
-func peek(t *testing.T, c *linktest.Cluster) client.Delivery {
+// receiveWithoutAck receives the first message of the queue "in", and breaks its connection.
+func receiveWithoutAck(t *testing.T, c *linktest.Cluster) client.Delivery {
 	t.Helper()
 	conn, socket := connect(t, c, "guest", 0)
 	defer socket.Close()
@@ -75,9 +75,9 @@ func TestRedeliveryKeepsIdentityAndDeliveryCount(t *testing.T) {
 	linktest.Run(t, []int{1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 1})
 		c[0].Publish("", "in", "body")
-		first := peek(t, c[0])
+		first := receiveWithoutAck(t, c[0])
 		for range 3 {
-			if d := peek(t, c[0]); d.Identity != first.Identity || !bytes.Equal(d.Content, first.Content) {
+			if d := receiveWithoutAck(t, c[0]); d.Identity != first.Identity || !bytes.Equal(d.Content, first.Content) {
 				t.Fatalf("got %x %q, want %x %q", d.Identity, d.Content, first.Identity, first.Content)
 			}
 		}
@@ -92,7 +92,7 @@ func TestEqualMessagesHaveDifferentIdentities(t *testing.T) {
 				c.DeclareQueue("in", nil)
 				for range 2 {
 					c.Publish("", "in", "body")
-					seen[peek(t, c).Identity] = true
+					seen[receiveWithoutAck(t, c).Identity] = true
 					c.Drain("in", 1)
 				}
 				c.Do("DELETE", "/api/queues/%2F/in", nil, nil)
@@ -110,10 +110,10 @@ func TestRecoveryChangesIdentities(t *testing.T) {
 	linktest.Run(t, []int{3}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[0].Publish("", "in", "body")
-		before := peek(t, c[0])
+		before := receiveWithoutAck(t, c[0])
 		c[0].Inject(fault.Fault{Kind: fault.Recover})
 		check(t, c[0].Heal())
-		if peek(t, c[0]).Identity == before.Identity {
+		if receiveWithoutAck(t, c[0]).Identity == before.Identity {
 			t.Error("the identity did not change after the recovery")
 		}
 	})

@@ -32,63 +32,63 @@ type faultyConn struct {
 	net.Conn
 	dropReads atomic.Bool // the server's bytes are lost
 
-	mu      sync.Mutex
-	holding bool // the client's bytes and its close are delayed
-	held    []byte
+	mu           sync.Mutex
+	delayWrites  bool // the client's bytes and its close are delayed
+	delayedBytes []byte
 }
 
-func (v *faultyConn) Read(p []byte) (int, error) {
+func (c *faultyConn) Read(p []byte) (int, error) {
 	for {
-		if n, err := v.Conn.Read(p); err != nil || !v.dropReads.Load() {
+		if n, err := c.Conn.Read(p); err != nil || !c.dropReads.Load() {
 			return n, err
 		}
 	}
 }
 
-func (v *faultyConn) Write(p []byte) (int, error) {
-	if v.bufferIfHolding(p) {
+func (c *faultyConn) Write(p []byte) (int, error) {
+	if c.bufferIfDelaying(p) {
 		return len(p), nil
 	}
-	return v.Conn.Write(p)
+	return c.Conn.Write(p)
 }
 
-func (v *faultyConn) Close() error {
-	if v.bufferIfHolding(nil) {
+func (c *faultyConn) Close() error {
+	if c.bufferIfDelaying(nil) {
 		return nil
 	}
-	return v.Conn.Close()
+	return c.Conn.Close()
 }
 
-func (v *faultyConn) bufferIfHolding(p []byte) bool {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	if v.holding {
-		v.held = append(v.held, p...)
+func (c *faultyConn) bufferIfDelaying(p []byte) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.delayWrites {
+		c.delayedBytes = append(c.delayedBytes, p...)
 	}
-	return v.holding
+	return c.delayWrites
 }
 
-func (v *faultyConn) holdWrites() {
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.holding = true
+func (c *faultyConn) holdWrites() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.delayWrites = true
 }
 
 // deliverHeld sends the delayed bytes.
-func (v *faultyConn) deliverHeld(t *testing.T) {
-	v.mu.Lock()
-	held := v.held
-	v.mu.Unlock()
-	_, err := v.Conn.Write(held)
+func (c *faultyConn) deliverHeld(t *testing.T) {
+	c.mu.Lock()
+	held := c.delayedBytes
+	c.mu.Unlock()
+	_, err := c.Conn.Write(held)
 	check(t, err)
 }
 
 // releaseWrites sends the delayed bytes, and ends the delay.
-func (v *faultyConn) releaseWrites(t *testing.T) {
-	v.deliverHeld(t)
-	v.mu.Lock()
-	defer v.mu.Unlock()
-	v.holding, v.held = false, nil
+func (c *faultyConn) releaseWrites(t *testing.T) {
+	c.deliverHeld(t)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.delayWrites, c.delayedBytes = false, nil
 }
 
 // connect logs in as a user whose password is its name.
@@ -97,10 +97,10 @@ func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*cl
 	nc, err := c.DialAMQP(t.Context(), c.Node(c.Via))
 	check(t, err)
 	t.Cleanup(func() { nc.Close() })
-	v := &faultyConn{Conn: nc}
-	conn, err := client.Open(t.Context(), v, client.Config{VHost: "/", User: user, Password: user, Heartbeat: -1, Serial: serial})
+	faulty := &faultyConn{Conn: nc}
+	conn, err := client.Open(t.Context(), faulty, client.Config{VHost: "/", User: user, Password: user, Heartbeat: -1, Serial: serial})
 	check(t, err)
-	return conn, v
+	return conn, faulty
 }
 
 // prefetch is small, so that a few messages fill the destination's window.
@@ -108,12 +108,12 @@ const prefetch = 5
 
 // fixture has the queue "in" in the cluster src, and the queue "out" in the cluster dst.
 type fixture struct {
-	t         *testing.T
-	src, dst  *linktest.Cluster
-	published []string
-	runs      uint64
-	epoch     atomic.Uint64 // the highest epoch so far
-	level     int           // the feature level of the cluster that hosts the next run
+	t            *testing.T
+	src, dst     *linktest.Cluster
+	published    []string
+	runCount     uint64
+	highestEpoch atomic.Uint64 // the highest epoch so far
+	level        int           // the feature level of the cluster that hosts the next run
 }
 
 func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {
@@ -122,37 +122,37 @@ func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {
 	return &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
 }
 
-func withFixture(t *testing.T, size int, test func(r *fixture)) {
+func withFixture(t *testing.T, size int, test func(f *fixture)) {
 	linktest.Run(t, []int{size, size}, func(t *testing.T, c []*linktest.Cluster) { test(newFixture(t, c)) })
 }
 
-func (r *fixture) publish(count int) {
-	first := len(r.published)
+func (f *fixture) publish(count int) {
+	first := len(f.published)
 	for i := range count {
-		r.published = append(r.published, fmt.Sprintf("%04d", first+i))
+		f.published = append(f.published, fmt.Sprintf("%04d", first+i))
 	}
-	r.src.Publish("", "in", r.published[first:]...)
+	f.src.Publish("", "in", f.published[first:]...)
 }
 
 // publishAndAwait publishes messages, and waits until the destination has as many as were published.
-func (r *fixture) publishAndAwait(count int) {
-	r.t.Helper()
-	r.publish(count)
-	r.dst.Await("the messages to arrive", func() bool { return r.dst.Ready("out") >= len(r.published) })
+func (f *fixture) publishAndAwait(count int) {
+	f.t.Helper()
+	f.publish(count)
+	f.dst.Await("the messages to arrive", func() bool { return f.dst.Ready("out") >= len(f.published) })
 }
 
 // awaitSettled waits until the source queue has neither ready nor unacknowledged messages.
-func (r *fixture) awaitSettled() {
-	r.t.Helper()
-	r.src.Await("the source to be empty", func() bool { return fetchQueueInfo(r.src, "in").Messages == 0 })
+func (f *fixture) awaitSettled() {
+	f.t.Helper()
+	f.src.Await("the source to be empty", func() bool { return fetchQueueInfo(f.src, "in").Messages == 0 })
 }
 
 // checkExactlyOnce checks that the destination has each published message once.
-func (r *fixture) checkExactlyOnce() {
-	r.t.Helper()
-	r.awaitSettled()
-	if got := slices.Sorted(slices.Values(linktest.Bodies(r.dst.Drain("out", 0)))); !slices.Equal(got, r.published) {
-		r.t.Errorf("%d messages arrived, want %d: %v", len(got), len(r.published), got)
+func (f *fixture) checkExactlyOnce() {
+	f.t.Helper()
+	f.awaitSettled()
+	if got := slices.Sorted(slices.Values(linktest.Bodies(f.dst.Drain("out", 0)))); !slices.Equal(got, f.published) {
+		f.t.Errorf("%d messages arrived, want %d: %v", len(got), len(f.published), got)
 	}
 }
 
@@ -181,44 +181,44 @@ func (r *pumpRun) View() (*meta.View, <-chan struct{}) { return r.view, nil }
 func (r *pumpRun) Report(func(*bridge.Progress))       {}
 
 func (r *pumpRun) Confirm(context.Context) error {
-	if r.epoch < r.fixture.epoch.Load() {
+	if r.epoch < r.fixture.highestEpoch.Load() {
 		return errors.New("the link has another host")
 	}
 	return nil
 }
 
-func (r *fixture) startPump(epoch uint64) *pumpRun {
-	return r.startPumpWith(epoch, pump.Config{ToQueue: "out"})
+func (f *fixture) startPump(epoch uint64) *pumpRun {
+	return f.startPumpWith(epoch, pump.Config{ToQueue: "out"})
 }
 
-func (r *fixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
+func (f *fixture) startPumpWith(epoch uint64, cfg pump.Config) *pumpRun {
 	cfg.Queue, cfg.Prefetch = "in", prefetch
-	r.runs++
-	r.epoch.Store(max(r.epoch.Load(), epoch))
+	f.runCount++
+	f.highestEpoch.Store(max(f.highestEpoch.Load(), epoch))
 	state := meta.New()
-	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(r.level)}))
-	check(r.t, err)
-	x, ends := &pumpRun{fixture: r, view: state.View(), epoch: epoch}, &pump.Ends{}
-	ends.Source, x.source = connect(r.t, r.src, "guest", r.runs)
-	ends.Destination, x.destination = connect(r.t, r.dst, "guest", r.runs)
-	ctx, cancel := context.WithCancel(r.t.Context())
+	_, _, err := state.Apply(1, 1, meta.AppendEntry(nil, 1, 0, meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{{"a1"}}}, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(f.level)}))
+	check(f.t, err)
+	run, ends := &pumpRun{fixture: f, view: state.View(), epoch: epoch}, &pump.Ends{}
+	ends.Source, run.source = connect(f.t, f.src, "guest", f.runCount)
+	ends.Destination, run.destination = connect(f.t, f.dst, "guest", f.runCount)
+	ctx, cancel := context.WithCancel(f.t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		r.t.Logf("the run of epoch %d ended: %v", epoch, pump.Run(ctx, x, ends, cfg))
+		f.t.Logf("the run of epoch %d ended: %v", epoch, pump.Run(ctx, run, ends, cfg))
 		ends.Close()
 	})
-	x.stop = func() {
+	run.stop = func() {
 		cancel()
 		wg.Wait()
 	}
-	r.t.Cleanup(x.stop)
-	return x
+	f.t.Cleanup(run.stop)
+	return run
 }
 
 // startWarmPump starts a run and forwards enough messages for the pump to use its whole prefetch.
-func (r *fixture) startWarmPump(epoch uint64) *pumpRun {
-	x := r.startPump(epoch)
-	r.publishAndAwait(2 * prefetch)
-	r.awaitSettled()
-	return x
+func (f *fixture) startWarmPump(epoch uint64) *pumpRun {
+	run := f.startPump(epoch)
+	f.publishAndAwait(2 * prefetch)
+	f.awaitSettled()
+	return run
 }

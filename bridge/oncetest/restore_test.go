@@ -11,15 +11,15 @@ import (
 )
 
 // publishIdentical publishes messages with the same body, and the same id.
-func (r *fixture) publishIdentical(id string) {
-	want := r.src.Ready("in") + prefetch
-	r.src.With(func(ch *amqp091.Channel) (err error) {
+func (f *fixture) publishIdentical(id string) {
+	want := f.src.Ready("in") + prefetch
+	f.src.With(func(ch *amqp091.Channel) (err error) {
 		for i := 0; i < prefetch && err == nil; i++ {
 			err = ch.Publish("", "in", false, false, amqp091.Publishing{MessageId: id, Body: []byte("{}")})
 		}
 		return err
 	})
-	r.src.AwaitReady("in", want)
+	f.src.AwaitReady("in", want)
 }
 
 // A restored source reuses its sequence numbers for new messages.
@@ -32,26 +32,26 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 		"redelivered, with other id": {id: "new", redelivered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFixture(t, 1, func(r *fixture) {
-				restore := cluster.Copy(r.src.Cluster)
-				check(r.t, r.src.Heal())
-				r.publishIdentical("old")
-				first := r.startPump(1)
-				r.awaitSettled()
+			withFixture(t, 1, func(f *fixture) {
+				restore := cluster.Copy(f.src.Cluster)
+				check(f.t, f.src.Heal())
+				f.publishIdentical("old")
+				first := f.startPump(1)
+				f.awaitSettled()
 				first.stop()
 
 				restore()
-				check(r.t, r.src.Heal())
-				r.publishIdentical(c.id)
+				check(f.t, f.src.Heal())
+				f.publishIdentical(c.id)
 				if c.redelivered {
-					peek(r.t, r.src)
-					r.src.AwaitReady("in", prefetch)
+					receiveWithoutAck(f.t, f.src)
+					f.src.AwaitReady("in", prefetch)
 				}
-				r.runs = 0 // a restored host reuses its epoch and its connection serial numbers
-				r.startPump(1)
-				r.awaitSettled()
-				if got := r.dst.Ready("out"); got != 2*prefetch {
-					r.t.Errorf("%d messages arrived, want %d", got, 2*prefetch)
+				f.runCount = 0 // a restored host reuses its epoch and its connection serial numbers
+				f.startPump(1)
+				f.awaitSettled()
+				if got := f.dst.Ready("out"); got != 2*prefetch {
+					f.t.Errorf("%d messages arrived, want %d", got, 2*prefetch)
 				}
 			})
 		})
@@ -60,23 +60,23 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 
 // The restarts raise the link's epoch, and the restore lowers it.
 func TestShovelResumesAfterRestore(t *testing.T) {
-	withFixture(t, 1, func(r *fixture) {
-		r.src.SetParameter("shovel", "s", linktest.Object{
-			"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-queue": "out", "reconnect-delay": 1,
+	withFixture(t, 1, func(f *fixture) {
+		f.src.SetParameter("shovel", "s", linktest.Object{
+			"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-queue": "out", "reconnect-delay": 1,
 		})
-		restore := cluster.Copy(r.src.Cluster)
+		restore := cluster.Copy(f.src.Cluster)
 		for range 2 {
-			check(r.t, r.src.Heal())
-			r.src.Kill(r.src.Node(0))()
+			check(f.t, f.src.Heal())
+			f.src.Kill(f.src.Node(0))()
 		}
-		check(r.t, r.src.Heal())
-		r.publishAndAwait(prefetch)
-		r.awaitSettled()
+		check(f.t, f.src.Heal())
+		f.publishAndAwait(prefetch)
+		f.awaitSettled()
 
 		restore()
-		check(r.t, r.src.Heal())
-		r.publishAndAwait(prefetch)
-		r.checkExactlyOnce()
+		check(f.t, f.src.Heal())
+		f.publishAndAwait(prefetch)
+		f.checkExactlyOnce()
 	})
 }
 
@@ -84,16 +84,16 @@ func TestShovelResumesAfterRestore(t *testing.T) {
 func TestInDoubtMessagesArriveOnceAcrossUpgrade(t *testing.T) {
 	for _, nextLevel := range []int{11, 12} {
 		t.Run(fmt.Sprint("level ", nextLevel), func(t *testing.T) {
-			withFixture(t, 1, func(r *fixture) {
-				r.level = 11
-				first := r.startWarmPump(1)
+			withFixture(t, 1, func(f *fixture) {
+				f.level = 11
+				first := f.startWarmPump(1)
 				first.destination.dropReads.Store(true)
-				r.publishAndAwait(prefetch)
+				f.publishAndAwait(prefetch)
 				first.stop()
 
-				r.level = nextLevel
-				r.startPump(2)
-				r.checkExactlyOnce()
+				f.level = nextLevel
+				f.startPump(2)
+				f.checkExactlyOnce()
 			})
 		})
 	}

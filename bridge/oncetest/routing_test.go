@@ -19,52 +19,52 @@ var toExchange = pump.Config{Transform: func(m *pump.Message) bool {
 }}
 
 func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
-	withFixture(t, 1, func(r *fixture) {
+	withFixture(t, 1, func(f *fixture) {
 		queues := linktest.Numbered(8)
-		r.dst.DeclareExchange("x", "x-random")
+		f.dst.DeclareExchange("x", "x-random")
 		for _, queue := range queues {
-			r.dst.DeclareQueue(queue, nil)
-			r.dst.Bind(queue, "", "x")
+			f.dst.DeclareQueue(queue, nil)
+			f.dst.Bind(queue, "", "x")
 		}
-		first := r.startPumpWith(1, toExchange)
-		r.publish(2 * prefetch)
-		r.awaitSettled()
+		first := f.startPumpWith(1, toExchange)
+		f.publish(2 * prefetch)
+		f.awaitSettled()
 		first.destination.dropReads.Store(true)
-		r.publish(prefetch)
+		f.publish(prefetch)
 		<-time.After(time.Second)
 		first.stop()
 
-		r.startPumpWith(1, toExchange)
-		r.awaitSettled()
+		f.startPumpWith(1, toExchange)
+		f.awaitSettled()
 		var got []string
 		for _, queue := range queues {
-			got = append(got, linktest.Bodies(r.dst.Drain(queue, 0))...)
+			got = append(got, linktest.Bodies(f.dst.Drain(queue, 0))...)
 		}
 		slices.Sort(got)
-		if !slices.Equal(got, r.published) {
+		if !slices.Equal(got, f.published) {
 			t.Errorf("the queues had %v", got)
 		}
 	})
 }
 
 func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
-	withFixture(t, 1, func(r *fixture) {
-		r.dst.With(func(ch *amqp091.Channel) error {
+	withFixture(t, 1, func(f *fixture) {
+		f.dst.With(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-message-deduplication", true, false, false, false, amqp091.Table{"x-cache-size": 100})
 		})
-		r.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "amq.fanout"})
-		r.dst.Bind("small", "", "x")
-		r.dst.DeclareQueue("dead", nil)
-		r.dst.Bind("dead", "", "amq.fanout")
-		r.startPumpWith(1, toExchange)
-		r.publish(2)
+		f.dst.DeclareQueue("small", amqp091.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx", "x-dead-letter-exchange": "amq.fanout"})
+		f.dst.Bind("small", "", "x")
+		f.dst.DeclareQueue("dead", nil)
+		f.dst.Bind("dead", "", "amq.fanout")
+		f.startPumpWith(1, toExchange)
+		f.publish(2)
 		<-time.After(time.Second)
-		got := linktest.Bodies(r.dst.Drain("small", 1))
-		r.awaitSettled()
-		if got = append(got, linktest.Bodies(r.dst.Drain("small", 0))...); !slices.Equal(got, r.published) {
-			t.Errorf("the queue had %v, want %v", got, r.published)
+		got := linktest.Bodies(f.dst.Drain("small", 1))
+		f.awaitSettled()
+		if got = append(got, linktest.Bodies(f.dst.Drain("small", 0))...); !slices.Equal(got, f.published) {
+			t.Errorf("the queue had %v, want %v", got, f.published)
 		}
-		if dead := linktest.Bodies(r.dst.Drain("dead", 0)); len(dead) > 0 {
+		if dead := linktest.Bodies(f.dst.Drain("dead", 0)); len(dead) > 0 {
 			t.Errorf("attempts that the link repeated were dead-lettered: %v", dead)
 		}
 	})

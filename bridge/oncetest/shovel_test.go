@@ -15,10 +15,10 @@ import (
 func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 	for _, mode := range []string{"push", "pull"} {
 		t.Run(mode, func(t *testing.T) {
-			withFixture(t, 3, func(r *fixture) {
-				host, shovel := r.src, linktest.Object{"src-uri": "amqp://", "dest-uri": r.dst.URIs()}
+			withFixture(t, 3, func(f *fixture) {
+				host, shovel := f.src, linktest.Object{"src-uri": "amqp://", "dest-uri": f.dst.URIs()}
 				if mode == "pull" {
-					host, shovel = r.dst, linktest.Object{"src-uri": r.src.URIs(), "dest-uri": "amqp://"}
+					host, shovel = f.dst, linktest.Object{"src-uri": f.src.URIs(), "dest-uri": "amqp://"}
 				}
 				shovel["src-queue"], shovel["dest-queue"], shovel["reconnect-delay"] = "in", "out", 1
 				host.SetParameter("shovel", "s", shovel)
@@ -27,51 +27,51 @@ func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 					nodeName func() string
 				}{
 					{host, func() string { return host.AwaitShovel("s", "running")["node"].(string) }},
-					{r.src, func() string { return fetchQueueInfo(r.src, "in").Node }},
-					{r.dst, func() string { return fetchQueueInfo(r.dst, "out").Node }},
+					{f.src, func() string { return fetchQueueInfo(f.src, "in").Node }},
+					{f.dst, func() string { return fetchQueueInfo(f.dst, "out").Node }},
 				} {
-					r.publishAndAwait(2 * prefetch)
-					r.awaitSettled()
+					f.publishAndAwait(2 * prefetch)
+					f.awaitSettled()
 					node := victim.cluster.NodeNamed(victim.nodeName())
-					repair := r.dst.Stall(r.src)
-					r.publishAndAwait(prefetch)
+					repair := f.dst.Stall(f.src)
+					f.publishAndAwait(prefetch)
 					restart := victim.cluster.Kill(node)
-					r.src.Reset(r.dst)
+					f.src.Reset(f.dst)
 					repair()
 					restart()
-					check(r.t, victim.cluster.Heal())
+					check(f.t, victim.cluster.Heal())
 				}
-				r.checkExactlyOnce()
+				f.checkExactlyOnce()
 			})
 		})
 	}
 }
 
 func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
-	t.Run("with keys", func(t *testing.T) { deleteEmptyDestination(t, true) })
-	t.Run("without keys", func(t *testing.T) { deleteEmptyDestination(t, false) }) // as from RabbitMQ
+	t.Run("with keys", func(t *testing.T) { testDeleteEmptyDestination(t, true) })
+	t.Run("without keys", func(t *testing.T) { testDeleteEmptyDestination(t, false) }) // as from RabbitMQ
 }
 
-// deleteEmptyDestination deletes the destination queue while messages arrive. The shovel declares the queue
+// testDeleteEmptyDestination deletes the destination queue while messages arrive. The shovel declares the queue
 // again.
-func deleteEmptyDestination(t *testing.T, deduplicate bool) {
-	withFixture(t, 3, func(r *fixture) {
-		r.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
+func testDeleteEmptyDestination(t *testing.T, deduplicate bool) {
+	withFixture(t, 3, func(f *fixture) {
+		f.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-queue": "out", "deduplicate": deduplicate})
 		for round := range deletionRounds {
-			r.publishDuringDeletion(t, "out", round)
+			f.publishDuringDeletion(t, "out", round)
 		}
 	})
 }
 
 func TestQueueDeletionCausesNoDuplicatesInOthers(t *testing.T) {
-	withFixture(t, 3, func(r *fixture) {
-		r.dst.Bind("out", "", "amq.fanout")
-		r.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": r.dst.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
+	withFixture(t, 3, func(f *fixture) {
+		f.dst.Bind("out", "", "amq.fanout")
+		f.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-exchange": "amq.fanout", "deduplicate": false})
 		for round := range deletionRounds {
-			r.dst.DeclareQueue("subscriber", nil)
-			r.dst.Bind("subscriber", "", "amq.fanout")
-			r.publishDuringDeletion(t, "subscriber", round)
-			r.dst.With(func(ch *amqp091.Channel) error {
+			f.dst.DeclareQueue("subscriber", nil)
+			f.dst.Bind("subscriber", "", "amq.fanout")
+			f.publishDuringDeletion(t, "subscriber", round)
+			f.dst.With(func(ch *amqp091.Channel) error {
 				_, err := ch.QueueDelete("subscriber", false, false, false)
 				return err
 			})
@@ -83,21 +83,21 @@ const deletionRounds = 40
 
 // publishDuringDeletion deletes a queue if it is empty, and checks that each message reaches "out" once. The
 // round number shifts the time of the deletion relative to the arrival of the messages.
-func (r *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
-	r.src.AwaitShovel("s", "running")
-	r.dst.Via = round % 3
-	publisher, operator, done := r.src.Channel(), r.dst.Channel(), make(chan struct{})
+func (f *fixture) publishDuringDeletion(t *testing.T, queue string, round int) {
+	f.src.AwaitShovel("s", "running")
+	f.dst.Via = round % 3
+	publisher, operator, done := f.src.Channel(), f.dst.Channel(), make(chan struct{})
 	go func() {
 		defer close(done)
 		<-time.After(time.Duration(round) * time.Millisecond)
 		_, _ = operator.QueueDelete(queue, false, true, false) // fails if a message has arrived
 	}()
 	<-time.After(10 * time.Millisecond)
-	r.published = linktest.Numbered(10)
-	for _, body := range r.published {
+	f.published = linktest.Numbered(10)
+	for _, body := range f.published {
 		check(t, publisher.Publish("", "in", false, false, amqp091.Publishing{Body: []byte(body)}))
 	}
 	<-done
 	<-time.After(10 * time.Second)
-	r.checkExactlyOnce()
+	f.checkExactlyOnce()
 }

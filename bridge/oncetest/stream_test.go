@@ -14,16 +14,16 @@ import (
 var streamType = amqp091.Table{"x-queue-type": "stream"}
 
 // withStream is like withFixture, but "in" is a stream. It starts the first run.
-func withStream(t *testing.T, test func(r *fixture, first *pumpRun)) {
+func withStream(t *testing.T, test func(f *fixture, first *pumpRun)) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
-		first := r.startPump(1)
+		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		first := f.startPump(1)
 		waitUntilIdle()
-		r.publishAndAwait(2 * prefetch)
+		f.publishAndAwait(2 * prefetch)
 		waitUntilIdle()
-		test(r, first)
+		test(f, first)
 	})
 }
 
@@ -32,51 +32,51 @@ func withStream(t *testing.T, test func(r *fixture, first *pumpRun)) {
 func waitUntilIdle() { <-time.After(time.Second) }
 
 // checkStreamedOnce checks that the destination has each message of the source stream once.
-func (r *fixture) checkStreamedOnce() {
-	r.t.Helper()
-	r.publishAndAwait(1)
+func (f *fixture) checkStreamedOnce() {
+	f.t.Helper()
+	f.publishAndAwait(1)
 	waitUntilIdle()
-	if got := linktest.Bodies(r.dst.Drain("out", 0)); !slices.Equal(got, r.published) {
-		r.t.Errorf("%d messages arrived, want %d: %v", len(got), len(r.published), got)
+	if got := linktest.Bodies(f.dst.Drain("out", 0)); !slices.Equal(got, f.published) {
+		f.t.Errorf("%d messages arrived, want %d: %v", len(got), len(f.published), got)
 	}
 }
 
 func TestStreamInDoubtMessagesArriveOnce(t *testing.T) {
-	withStream(t, func(r *fixture, first *pumpRun) {
+	withStream(t, func(f *fixture, first *pumpRun) {
 		first.destination.dropReads.Store(true)
-		r.publishAndAwait(prefetch)
+		f.publishAndAwait(prefetch)
 		first.stop()
-		r.startPump(1)
-		r.checkStreamedOnce()
+		f.startPump(1)
+		f.checkStreamedOnce()
 	})
 }
 
 // Unlike a queue, a stream gives each message to both hosts.
 func TestStreamExactlyOnceWithStaleHost(t *testing.T) {
-	withStream(t, func(r *fixture, _ *pumpRun) {
-		second := r.startPump(2)
+	withStream(t, func(f *fixture, _ *pumpRun) {
+		second := f.startPump(2)
 		waitUntilIdle()
 		second.destination.holdWrites()
-		r.publishAndAwait(prefetch)
+		f.publishAndAwait(prefetch)
 		second.destination.releaseWrites(t)
-		r.checkStreamedOnce()
+		f.checkStreamedOnce()
 	})
 }
 
 func TestLateAckDoesNotRewindStream(t *testing.T) {
-	withStream(t, func(r *fixture, first *pumpRun) {
+	withStream(t, func(f *fixture, first *pumpRun) {
 		first.source.holdWrites()
-		r.publishAndAwait(prefetch)
+		f.publishAndAwait(prefetch)
 		first.stop()
 
-		second := r.startPump(1)
-		r.publishAndAwait(manyWindows)
+		second := f.startPump(1)
+		f.publishAndAwait(manyWindows)
 		waitUntilIdle()
 		second.stop()
 		first.source.deliverHeld(t)
 		waitUntilIdle()
-		r.startPump(1)
-		r.checkStreamedOnce()
+		f.startPump(1)
+		f.checkStreamedOnce()
 	})
 }
 
@@ -84,16 +84,16 @@ func TestInDoubtMessagesEnterStreamOnce(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)
 		c[1].DeclareQueue("out", streamType)
-		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
-		first := r.startWarmPump(1)
+		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		first := f.startWarmPump(1)
 		first.destination.dropReads.Store(true)
-		r.publishAndAwait(prefetch)
+		f.publishAndAwait(prefetch)
 		first.stop()
-		r.dst.Kill(r.dst.Node(0))()
-		check(t, r.dst.Heal())
-		r.startPump(1)
-		r.awaitSettled()
-		r.dst.AwaitReady("out", len(r.published))
+		f.dst.Kill(f.dst.Node(0))()
+		check(t, f.dst.Heal())
+		f.startPump(1)
+		f.awaitSettled()
+		f.dst.AwaitReady("out", len(f.published))
 	})
 }
 
@@ -102,22 +102,22 @@ func TestStreamExactlyOnceWhenOffsetNotStored(t *testing.T) {
 	linktest.Run(t, []int{3, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", streamType)
 		c[1].DeclareQueue("out", nil)
-		r := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
-		first := r.startPump(1)
+		f := &fixture{t: t, src: c[0], dst: c[1], level: meta.LevelNewest}
+		first := f.startPump(1)
 		waitUntilIdle()
 		first.destination.holdWrites()
-		r.publish(manyWindows)
+		f.publish(manyWindows)
 		waitUntilIdle()
-		restarts := []func(){r.src.Kill(r.src.Node(1)), r.src.Kill(r.src.Node(2))}
+		restarts := []func(){f.src.Kill(f.src.Node(1)), f.src.Kill(f.src.Node(2))}
 		first.destination.releaseWrites(t)
 		waitUntilIdle()
-		restarts = append(restarts, r.src.Kill(r.src.Node(0)))
+		restarts = append(restarts, f.src.Kill(f.src.Node(0)))
 		first.stop()
 		for _, restart := range restarts {
 			restart()
 		}
-		check(t, r.src.Heal())
-		r.startPump(1)
-		r.checkStreamedOnce()
+		check(t, f.src.Heal())
+		f.startPump(1)
+		f.checkStreamedOnce()
 	})
 }

@@ -19,7 +19,7 @@ func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 		"queue 'a long name' in vhost '/' process is st...":                         false,
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, c := newPeer(t, "4.3.0")
+			p, c := newFakeBroker(t, "4.3.0")
 			defer c.Close()
 			p.withLock(func() { p.notFoundText = text })
 			if err := DeleteEmpty(t.Context(), c, "q"); (err == nil) != absent {
@@ -36,7 +36,7 @@ func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 
 func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, c := newPeer(t, "4.3.0")
+		p, c := newFakeBroker(t, "4.3.0")
 		defer c.Close()
 		p.withLock(func() { p.queueLength, p.noConsumers = 1, true })
 		if err := DeleteEmpty(t.Context(), c, "q"); !errors.Is(err, ErrNotEmpty) || slices.Contains(p.takeEvents(), "delete") {
@@ -49,7 +49,7 @@ func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 func TestDeleteEmptyKeepsRabbitMQStream(t *testing.T) {
 	for stream, want := range map[bool]error{true: ErrUnconditional, false: nil} {
 		synctest.Test(t, func(t *testing.T) {
-			p, c := newPeer(t, "4.3.0")
+			p, c := newFakeBroker(t, "4.3.0")
 			defer c.Close()
 			p.withLock(func() { p.isStream, p.noConsumers = stream, true })
 			err := DeleteEmpty(t.Context(), c, "q")

@@ -20,9 +20,9 @@ import (
 	"warren/mq/format"
 )
 
-// peer is a scripted broker. It responds to requests, and records all other methods. The pump's own channel
+// fakeBroker is a scripted broker. It responds to requests, and records all other methods. The pump's own channel
 // has the number 1.
-type peer struct {
+type fakeBroker struct {
 	out chan []byte
 	nc  net.Conn
 
@@ -36,9 +36,9 @@ type peer struct {
 	notFoundText string // the text with which a passive declaration is refused
 }
 
-func newPeer(t *testing.T, version string, properties ...mq.Field) (*peer, *client.Conn) {
+func newFakeBroker(t *testing.T, version string, properties ...mq.Field) (*fakeBroker, *client.Conn) {
 	clientEnd, serverEnd := net.Pipe()
-	p := &peer{out: make(chan []byte, 1000), nc: serverEnd}
+	p := &fakeBroker{out: make(chan []byte, 1000), nc: serverEnd}
 	p.send(0, &wire.ConnectionStart{Mechanisms: "PLAIN", ServerProperties: append(mq.Table{{Key: "version", Value: version}}, properties...)})
 	go p.readLoop()
 	go func() {
@@ -60,20 +60,20 @@ func newPeer(t *testing.T, version string, properties ...mq.Field) (*peer, *clie
 	return p, c
 }
 
-func (p *peer) withLock(do func()) {
+func (p *fakeBroker) withLock(do func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	do()
 }
 
-func (p *peer) send(channel uint16, m wire.Method) { p.out <- wire.AppendMethod(nil, channel, m) }
+func (p *fakeBroker) send(channel uint16, m wire.Method) { p.out <- wire.AppendMethod(nil, channel, m) }
 
-func (p *peer) sendContent(m wire.Method, c mq.Content) {
+func (p *fakeBroker) sendContent(m wire.Method, c mq.Content) {
 	frames := wire.AppendHeader(wire.AppendMethod(nil, 1, m), 1, 60, uint64(len(c.Body())), c.Properties())
 	p.out <- wire.AppendBody(frames, 1, c.Body(), wire.FrameMaxDefault)
 }
 
-func (p *peer) readLoop() {
+func (p *fakeBroker) readLoop() {
 	if _, err := io.ReadFull(p.nc, make([]byte, len(wire.ProtocolHeader))); err != nil {
 		return
 	}
@@ -107,7 +107,7 @@ func (p *peer) readLoop() {
 	}
 }
 
-func (p *peer) handle(m wire.Method) wire.Method {
+func (p *fakeBroker) handle(m wire.Method) wire.Method {
 	recordSettlement := func(verb string, tag uint64, multiple bool) {
 		p.events = append(p.events, verb+map[bool]string{false: " ", true: " .."}[multiple]+fmt.Sprint(tag))
 	}
@@ -169,8 +169,8 @@ func (p *peer) handle(m wire.Method) wire.Method {
 type fixture struct {
 	bridge.Host
 	t                   *testing.T
-	source, destination *peer
-	tag                 uint64
+	source, destination *fakeBroker
+	lastDeliveryTag     uint64
 	cancel              context.CancelFunc
 	result              chan error
 
@@ -182,35 +182,35 @@ func (*fixture) View() (*meta.View, <-chan struct{}) { return new(meta.View), ni
 
 func (*fixture) Epoch() uint64 { return 1 }
 
-func (r *fixture) Report(update func(*bridge.Progress)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	update(&r.lastProgress)
+func (f *fixture) Report(update func(*bridge.Progress)) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	update(&f.lastProgress)
 }
 
 // withFixture runs a test in a synctest bubble. The configuration is built inside it, because it may contain
 // a channel.
-func withFixture(t *testing.T, version string, configure func(*Config), test func(r *fixture), properties ...mq.Field) {
+func withFixture(t *testing.T, version string, configure func(*Config), test func(f *fixture), properties ...mq.Field) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
-		r, ends := &fixture{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
-		r.source, ends.Source = newPeer(t, version, properties...)
-		r.destination, ends.Destination = newPeer(t, version, properties...)
+		f, ends := &fixture{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
+		f.source, ends.Source = newFakeBroker(t, version, properties...)
+		f.destination, ends.Destination = newFakeBroker(t, version, properties...)
 		var cfg Config
 		configure(&cfg)
 		var wg sync.WaitGroup
-		wg.Go(func() { r.result <- Run(ctx, r, ends, cfg) })
+		wg.Go(func() { f.result <- Run(ctx, f, ends, cfg) })
 		defer ends.Close()
 		defer wg.Wait()
 		defer cancel()
 		if cfg.Active == nil {
-			r.expectSourceEvents("consume")
+			f.expectSourceEvents("consume")
 		}
-		test(r)
+		test(f)
 	})
 }
 
-func withPump(t *testing.T, cfg Config, test func(r *fixture)) {
+func withPump(t *testing.T, cfg Config, test func(f *fixture)) {
 	withFixture(t, "4.3.0", func(c *Config) { *c = cfg }, test)
 }
 
@@ -218,85 +218,85 @@ func newContent(body string, headers ...mq.Field) mq.Content {
 	return format.Encode("x", "k", format.Properties{Present: format.HasHeaders, Headers: headers}, []byte(body))
 }
 
-func (r *fixture) deliverContent(c mq.Content, redelivered bool) {
-	r.tag++
-	r.source.sendContent(&wire.BasicDeliver{DeliveryTag: r.tag, Redelivered: redelivered, Exchange: c.Exchange(), RoutingKey: c.RoutingKey()}, c)
+func (f *fixture) deliverContent(c mq.Content, redelivered bool) {
+	f.lastDeliveryTag++
+	f.source.sendContent(&wire.BasicDeliver{DeliveryTag: f.lastDeliveryTag, Redelivered: redelivered, Exchange: c.Exchange(), RoutingKey: c.RoutingKey()}, c)
 }
 
 // deliver delivers one message for each letter.
-func (r *fixture) deliver(bodies string) {
+func (f *fixture) deliver(bodies string) {
 	for _, body := range bodies {
-		r.deliverContent(newContent(string(body)), false)
+		f.deliverContent(newContent(string(body)), false)
 	}
 	synctest.Wait()
 }
 
-func (r *fixture) respond(m wire.Method) {
+func (f *fixture) respond(m wire.Method) {
 	synctest.Wait()
-	r.destination.send(1, m)
+	f.destination.send(1, m)
 	synctest.Wait()
 }
 
-func (r *fixture) confirm(seq uint64) { r.respond(&wire.BasicAck{DeliveryTag: seq, Multiple: true}) }
+func (f *fixture) confirm(seq uint64) { f.respond(&wire.BasicAck{DeliveryTag: seq, Multiple: true}) }
 
 // warmUp forwards three messages, which grows the pump's window to four unconfirmed messages.
-func (r *fixture) warmUp() {
-	r.deliver("123")
-	r.confirm(1)
-	r.confirm(3)
-	r.expectPublished("123")
-	r.source.takeEvents()
-	r.destination.takeEvents()
+func (f *fixture) warmUp() {
+	f.deliver("123")
+	f.confirm(1)
+	f.confirm(3)
+	f.expectPublished("123")
+	f.source.takeEvents()
+	f.destination.takeEvents()
 }
 
-func (p *peer) takeEvents() (events []string) {
+func (p *fakeBroker) takeEvents() (events []string) {
 	synctest.Wait()
 	p.withLock(func() { events, p.events = p.events, nil })
 	return events
 }
 
-func (p *peer) takePublished() (all []mq.Content) {
+func (p *fakeBroker) takePublished() (all []mq.Content) {
 	synctest.Wait()
 	p.withLock(func() { all, p.published = p.published, nil })
 	return all
 }
 
 // expectSourceEvents checks the source's events since the last call.
-func (r *fixture) expectSourceEvents(want ...string) {
-	r.t.Helper()
-	if got := r.source.takeEvents(); !slices.Equal(got, want) {
-		r.t.Fatalf("source events = %q, want %q", got, want)
+func (f *fixture) expectSourceEvents(want ...string) {
+	f.t.Helper()
+	if got := f.source.takeEvents(); !slices.Equal(got, want) {
+		f.t.Fatalf("source events = %q, want %q", got, want)
 	}
 }
 
 // expectPublished checks the bodies that have been published since the last call.
-func (r *fixture) expectPublished(want string) {
-	r.t.Helper()
+func (f *fixture) expectPublished(want string) {
+	f.t.Helper()
 	var got []byte
-	for _, c := range r.destination.takePublished() {
+	for _, c := range f.destination.takePublished() {
 		got = append(got, c.Body()...)
 	}
 	if string(got) != want {
-		r.t.Fatalf("published %q, want %q", got, want)
+		f.t.Fatalf("published %q, want %q", got, want)
 	}
 }
 
-func (r *fixture) progress() bridge.Progress {
+func (f *fixture) progress() bridge.Progress {
 	synctest.Wait()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.lastProgress
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.lastProgress
 }
 
 // expectError waits for Run to return an error that contains text.
-func (r *fixture) expectError(text string) {
-	r.t.Helper()
+func (f *fixture) expectError(text string) {
+	f.t.Helper()
 	select {
-	case err := <-r.result:
+	case err := <-f.result:
 		if err == nil || !strings.Contains(err.Error(), text) {
-			r.t.Fatalf("Run returned %v, want %q", err, text)
+			f.t.Fatalf("Run returned %v, want %q", err, text)
 		}
 	case <-time.After(time.Hour):
-		r.t.Fatal("Run did not return")
+		f.t.Fatal("Run did not return")
 	}
 }

@@ -38,7 +38,7 @@ func startBufferingFrom(c *linktest.Cluster, source any) {
 	awaitTerminationReason(c, "cannot connect to the destination")
 }
 
-func forwardFrom(c *linktest.Cluster, source any, key string) {
+func setForwardingShovel(c *linktest.Cluster, source any, key string) {
 	c.SetParameter("shovel", "s", object{"src-uri": source, "src-exchange": "amq.direct", "src-exchange-key": key, "dest-uri": "amqp://", "dest-queue": "out"})
 }
 
@@ -60,7 +60,7 @@ func TestURIEditForwardsBacklogWhenOldBrokerReturns(t *testing.T) {
 		startBufferingFrom(c, oldSource.URIs())
 		oldSource.Publish("amq.direct", "old", "backlog")
 		repair := c.Cut(oldSource)
-		forwardFrom(c, "amqp://", "old")
+		setForwardingShovel(c, "amqp://", "old")
 		c.AwaitShovel("s", "running")
 		c.Publish("amq.direct", "old", "new")
 		expectBodies(t, c.Drain("out", 1), "new")
@@ -75,7 +75,7 @@ func TestEditToOtherSourceAddressKeepsBinding(t *testing.T) {
 		c, source := clusters[0], clusters[1]
 		startBufferingFrom(c, source.URIs()[0])
 		source.Publish("amq.direct", "old", "backlog")
-		forwardFrom(c, source.URIs()[1], "old")
+		setForwardingShovel(c, source.URIs()[1], "old")
 		for range 20 {
 			source.Publish("amq.direct", "old", "new")
 			<-time.After(300 * time.Millisecond)
@@ -119,7 +119,7 @@ func TestRecreatedShovelDropsOldBinding(t *testing.T) {
 		startBufferingFrom(c, source.URIs())
 		repair := c.Cut(source)
 		c.ClearParameter("shovel", "s")
-		forwardFrom(c, source.URIs(), "new")
+		setForwardingShovel(c, source.URIs(), "new")
 		repair()
 		c.AwaitShovel("s", "running")
 		source.Publish("amq.direct", "old", "unbound")

@@ -20,27 +20,27 @@ import (
 // delayedConn delays the write of one AMQP method, and all later writes.
 type delayedConn struct {
 	net.Conn
-	method []byte // the class ID and method ID to delay
-	mu     sync.Mutex
-	held   []byte
+	method       []byte // the class ID and method ID to delay
+	mu           sync.Mutex
+	delayedBytes []byte
 }
 
-func (l *delayedConn) Write(p []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.held == nil && !bytes.Contains(p, l.method) {
-		return l.Conn.Write(p)
+func (c *delayedConn) Write(p []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.delayedBytes == nil && !bytes.Contains(p, c.method) {
+		return c.Conn.Write(p)
 	}
-	l.held = append(l.held, p...)
+	c.delayedBytes = append(c.delayedBytes, p...)
 	return len(p), nil
 }
 
-func (l *delayedConn) Close() error { return nil }
+func (c *delayedConn) Close() error { return nil }
 
-func (l *delayedConn) flushDelayed(t *testing.T) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if n, err := l.Conn.Write(l.held); n == 0 || err != nil {
+func (c *delayedConn) flushDelayed(t *testing.T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if n, err := c.Conn.Write(c.delayedBytes); n == 0 || err != nil {
 		t.Fatalf("delivered %d bytes: %v", n, err)
 	}
 }

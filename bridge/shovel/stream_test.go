@@ -248,7 +248,7 @@ func TestMessageWithErrorHeaderForwarded(t *testing.T) {
 			withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 				c.DeclareQueue("in", amqp091.Table{"x-queue-type": kind})
 				c.DeclareQueue("out", nil)
-				publishInOrder(t, c, mq.Table{{Key: convert.ErrorHeader, Value: "copied"}, {Key: mq.StreamOffsetHeader, Value: int64(0)}})
+				publishWithOrderedHeaders(t, c, mq.Table{{Key: convert.ErrorHeader, Value: "copied"}, {Key: mq.StreamOffsetHeader, Value: int64(0)}})
 				c.Publish("", "in", "after")
 				c.SetParameter("shovel", "s", localShovel(object{"src-queue": "in", "src-consumer-args": object{"x-stream-offset": "first"}, "dest-queue": "out"}))
 				expectBodies(t, c.Drain("out", 2), "", "after")
@@ -257,9 +257,9 @@ func TestMessageWithErrorHeaderForwarded(t *testing.T) {
 	}
 }
 
-// publishInOrder publishes an empty message to the queue "in". Unlike amqp091, it keeps the order of the headers.
-func publishInOrder(t *testing.T, c *linktest.Cluster, headers mq.Table) {
-	conn, _, err := (&storedHost{cluster: c}).Dial(t.Context(), localURIs())
+// publishWithOrderedHeaders publishes an empty message to the queue "in". Unlike amqp091, it keeps the order of the headers.
+func publishWithOrderedHeaders(t *testing.T, c *linktest.Cluster, headers mq.Table) {
+	conn, _, err := (&fakeHost{cluster: c}).Dial(t.Context(), localURIs())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -23,17 +23,17 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// storedHost is a bridge.Host that runs a shovel with local URIs, starting from a given state.
-type storedHost struct {
+// fakeHost is a bridge.Host that runs a shovel with local URIs, starting from a given state.
+type fakeHost struct {
 	bridge.Host
 	cluster    *linktest.Cluster
 	state      []byte
 	brokerDown bool
 	view       *meta.View              // nil means empty metadata
-	wrap       func(net.Conn) net.Conn // wraps each connection; may be nil
+	wrapConn   func(net.Conn) net.Conn // wraps each connection; may be nil
 }
 
-func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
+func (h *fakeHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, uri.URI, error) {
 	if h.brokerDown {
 		return nil, uris[0], errors.New("the broker is down")
 	}
@@ -41,33 +41,33 @@ func (h *storedHost) Dial(ctx context.Context, uris []uri.URI) (*client.Conn, ur
 	if err != nil {
 		return nil, uris[0], err
 	}
-	if h.wrap != nil {
-		nc = h.wrap(nc)
+	if h.wrapConn != nil {
+		nc = h.wrapConn(nc)
 	}
 	conn, err := client.Open(ctx, nc, client.Config{VHost: uris[0].VHost(), User: "guest", Password: "guest"})
 	return conn, uris[0], err
 }
 
-func (h *storedHost) Save(_ context.Context, state []byte) error {
+func (h *fakeHost) Save(_ context.Context, state []byte) error {
 	h.state = state
 	return nil
 }
 
-func (h *storedHost) View() (*meta.View, <-chan struct{}) {
+func (h *fakeHost) View() (*meta.View, <-chan struct{}) {
 	return cmp.Or(h.view, meta.New().View()), nil
 }
 
-func (h *storedHost) State() []byte               { return h.state }
-func (*storedHost) Report(func(*bridge.Progress)) {}
-func (*storedHost) ClusterName() string           { return "" }
-func (*storedHost) Log() *slog.Logger             { return slog.New(slog.DiscardHandler) }
+func (h *fakeHost) State() []byte               { return h.state }
+func (*fakeHost) Report(func(*bridge.Progress)) {}
+func (*fakeHost) ClusterName() string           { return "" }
+func (*fakeHost) Log() *slog.Logger             { return slog.New(slog.DiscardHandler) }
 
 // runExchangeShovel runs a shovel from amq.fanout until it fails or is idle.
-func (h *storedHost) runExchangeShovel(t *testing.T, source, destination string) {
+func (h *fakeHost) runExchangeShovel(t *testing.T, source, destination string) {
 	h.runShovel(t, `"src-uri":"`+source+`","src-exchange":"amq.fanout"`, destination)
 }
 
-func (h *storedHost) runShovel(t *testing.T, sourceKeys, destination string) {
+func (h *fakeHost) runShovel(t *testing.T, sourceKeys, destination string) {
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
 	value := `{` + sourceKeys + `,"dest-uri":"` + destination + `","dest-queue":"out","deduplicate":false}`
@@ -79,7 +79,7 @@ func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)
 		c.Do(http.MethodPut, "/api/permissions/other/guest", object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
-		h := &storedHost{cluster: c}
+		h := &fakeHost{cluster: c}
 		h.runExchangeShovel(t, "amqp://", "amqp:///missing")
 		c.Publish("amq.fanout", "", "backlog")
 		var stored object
@@ -115,7 +115,7 @@ func TestStreamStartWithOldSourceVersion(t *testing.T) {
 		if _, _, err := metadata.Apply(1, 1, meta.AppendEntry(nil, 1, 0, level)); err != nil {
 			t.Fatal(err)
 		}
-		h := &storedHost{cluster: c, view: metadata.View(), wrap: func(nc net.Conn) net.Conn { return oldNodeConn{nc} }}
+		h := &fakeHost{cluster: c, view: metadata.View(), wrapConn: func(nc net.Conn) net.Conn { return oldNodeConn{nc} }}
 		c.DeclareQueue("in", amqp091.Table{"x-queue-type": "stream"})
 		c.Publish("", "in", "history")
 		h.runShovel(t, `"src-uri":"amqp://","src-queue":"in"`, "amqp:///missing")

@@ -32,7 +32,7 @@ const (
 	lostResponse                   // the frame takes effect, and its connection ends
 	lateFrame                      // the link's node dies; RabbitMQ gets the frame after a successor has connected
 	ledgerRestart                  // the frame takes effect except on the ledger, whose process restarts, and its connection ends
-	crash                          // RabbitMQ restarts, and keeps only part of the frame's effects
+	brokerCrash                    // RabbitMQ restarts, and keeps only part of the frame's effects
 )
 
 type storedMessage struct {
@@ -85,7 +85,7 @@ func (q *modelQueue) requeue(m *storedMessage, failed bool) {
 	q.ready = slices.Insert(q.ready, pos, m)
 }
 
-type model struct {
+type brokerModel struct {
 	rabbit, warren, ledger modelQueue
 	relayed                bool // see Health
 	channels               []*modelChannel
@@ -103,46 +103,46 @@ type model struct {
 	maxHeldBytes   int // the most bytes that the link has held at once
 }
 
-func newModel() *model {
-	return &model{
+func newModel() *brokerModel {
+	return &brokerModel{
 		rabbit: modelQueue{deliveryLimit: -1}, warren: modelQueue{deliveryLimit: -1, dedupKeys: map[[16]byte]bool{}}, ledger: modelQueue{deliveryLimit: -1},
 		rabbitStartedAt: time.Now().Add(-time.Hour),
 	}
 }
 
-func (w *model) enqueue(q *modelQueue, content mq.Content) bool {
+func (sim *brokerModel) enqueue(q *modelQueue, content mq.Content) bool {
 	if q.stopped || q.capacity > 0 && len(q.ready) >= q.capacity {
 		return false
 	}
-	w.serial++
-	q.ready = append(q.ready, &storedMessage{content: content, serial: w.serial})
+	sim.serial++
+	q.ready = append(q.ready, &storedMessage{content: content, serial: sim.serial})
 	return true
 }
 
-func (w *model) config(wanted func() Direction) Config {
+func (sim *brokerModel) config(wanted func() Direction) Config {
 	open := func(local bool) func(context.Context) (Channel, error) {
 		return func(context.Context) (Channel, error) {
-			if w.linkNodeDead {
+			if sim.linkNodeDead {
 				return nil, errDisconnected
 			}
-			ch := &modelChannel{w: w, local: local, unacked: map[uint64]unackedMessage{}}
-			w.channels = append(w.channels, ch)
+			ch := &modelChannel{sim: sim, local: local, unacked: map[uint64]unackedMessage{}}
+			sim.channels = append(sim.channels, ch)
 			return ch, nil
 		}
 	}
 	return Config{
 		Queue: queueName, Ledger: ledgerName, Exchange: ledgerName, OpenRemote: open(false), OpenLocal: open(true),
-		RemoteRules:  func(context.Context) (Rules, error) { return w.rabbit.rules(), nil },
-		LocalRules:   func() Rules { return w.warren.rules() },
-		AllowsUserID: func(id string) bool { return id == "link" }, WantedDirection: wanted, StartedBefore: w.startedBefore, Report: func(Progress) {},
+		RemoteRules:  func(context.Context) (Rules, error) { return sim.rabbit.rules(), nil },
+		LocalRules:   func() Rules { return sim.warren.rules() },
+		AllowsUserID: func(id string) bool { return id == "link" }, WantedDirection: wanted, StartedBefore: sim.startedBefore, Report: func(Progress) {},
 		QueryHealth: func(context.Context) (Health, error) {
-			return Health{Uptime: time.Since(w.rabbitStartedAt), Alarm: w.alarm, Relayed: w.relayed}, nil
+			return Health{Uptime: time.Since(sim.rabbitStartedAt), Alarm: sim.alarm, Relayed: sim.relayed}, nil
 		},
 		RecordInDoubt: func(_ context.Context, inDoubt int) error {
-			if w.linkNodeDead {
+			if sim.linkNodeDead {
 				return errDisconnected
 			}
-			w.startedBefore, w.inDoubt = true, w.inDoubt+inDoubt
+			sim.startedBefore, sim.inDoubt = true, sim.inDoubt+inDoubt
 			return nil
 		},
 	}
@@ -151,38 +151,38 @@ func (w *model) config(wanted func() Direction) Config {
 type unackedMessage struct {
 	*storedMessage
 	queue    *modelQueue
-	consumer *consumer
+	consumer *modelConsumer
 }
 
-type consumer struct {
+type modelConsumer struct {
 	queue             *modelQueue
 	prefetch, unacked int
 }
 
 type modelChannel struct {
-	w                          *model
+	sim                        *brokerModel
 	local                      bool
 	disconnected, openAtBroker bool
 	transactional              bool
-	consumers                  []*consumer
+	consumers                  []*modelConsumer
 	unacked                    map[uint64]unackedMessage
 	tag, seq                   uint64
-	publishes                  []func() // uncommitted
-	settlements                []func()
+	uncommittedPublishes       []func() // uncommitted
+	uncommittedSettlements     []func()
 	confirms                   []client.Confirm
 	unconfirmed                []*storedMessage // in RabbitMQ's queue, but not confirmed
 }
 
 // sendFrame applies the effect of a frame, subject to the fault of this step.
 func (ch *modelChannel) sendFrame(effect func()) error {
-	w := ch.w
+	sim := ch.sim
 	if ch.disconnected {
 		return errDisconnected
 	}
-	if w.steps++; w.onStep != nil {
-		w.onStep()
+	if sim.steps++; sim.onStep != nil {
+		sim.onStep()
 	}
-	kind, injected := w.faults[w.steps]
+	kind, injected := sim.faults[sim.steps]
 	switch {
 	case !injected:
 		effect()
@@ -190,10 +190,10 @@ func (ch *modelChannel) sendFrame(effect func()) error {
 	case kind == lostResponse:
 		effect()
 	case kind == lateFrame:
-		w.linkNodeDead = true
-		for _, other := range w.channels {
-			if other.disconnected = true; !other.local && !other.openAtBroker && w.applyLateFrame == nil && len(other.consumers) > 0 {
-				other.openAtBroker, w.applyLateFrame = true, func() {
+		sim.linkNodeDead = true
+		for _, other := range sim.channels {
+			if other.disconnected = true; !other.local && !other.openAtBroker && sim.applyLateFrame == nil && len(other.consumers) > 0 {
+				other.openAtBroker, sim.applyLateFrame = true, func() {
 					if other == ch {
 						effect()
 					}
@@ -204,8 +204,8 @@ func (ch *modelChannel) sendFrame(effect func()) error {
 		}
 	case kind == ledgerRestart:
 		ch.restartLedger(effect)
-	case kind == crash:
-		w.crash(ch, effect)
+	case kind == brokerCrash:
+		sim.crash(ch, effect)
 		return errDisconnected
 	}
 	ch.Disconnect()
@@ -214,20 +214,20 @@ func (ch *modelChannel) sendFrame(effect func()) error {
 
 // restartLedger leaves the ledger with the persistent messages that it had before a frame.
 func (ch *modelChannel) restartLedger(effect func()) {
-	w, kept := ch.w, slices.Clone(ch.w.ledger.ready)
-	for _, other := range w.channels {
-		for _, h := range other.unacked {
-			if h.queue == &w.ledger {
-				kept = append(kept, h.storedMessage)
+	sim, kept := ch.sim, slices.Clone(ch.sim.ledger.ready)
+	for _, other := range sim.channels {
+		for _, delivery := range other.unacked {
+			if delivery.queue == &sim.ledger {
+				kept = append(kept, delivery.storedMessage)
 			}
 		}
 	}
 	effect()
-	for _, other := range w.channels {
+	for _, other := range sim.channels {
 		other.Disconnect()
 	}
 	slices.SortFunc(kept, func(a, b *storedMessage) int { return int(a.serial) - int(b.serial) })
-	w.ledger.ready = slices.DeleteFunc(kept, func(m *storedMessage) bool {
+	sim.ledger.ready = slices.DeleteFunc(kept, func(m *storedMessage) bool {
 		p, _ := format.Decode(m.content)
 		return p.DeliveryMode == 1
 	})
@@ -236,32 +236,32 @@ func (ch *modelChannel) restartLedger(effect func()) {
 // crash restarts RabbitMQ, and keeps the most dangerous partial effects: half of a transaction's
 // acknowledgements without its manifest, and receipts without their messages. It marks all messages as
 // redelivered.
-func (w *model) crash(current *modelChannel, effect func()) {
+func (sim *brokerModel) crash(current *modelChannel, effect func()) {
 	if !current.local {
-		current.publishes, current.settlements = nil, current.settlements[:len(current.settlements)/2]
+		current.uncommittedPublishes, current.uncommittedSettlements = nil, current.uncommittedSettlements[:len(current.uncommittedSettlements)/2]
 	}
 	effect()
-	for _, ch := range w.channels {
+	for _, ch := range sim.channels {
 		if !ch.local {
-			w.rabbit.ready = slices.DeleteFunc(w.rabbit.ready, func(m *storedMessage) bool { return slices.Contains(ch.unconfirmed, m) })
+			sim.rabbit.ready = slices.DeleteFunc(sim.rabbit.ready, func(m *storedMessage) bool { return slices.Contains(ch.unconfirmed, m) })
 			ch.Disconnect()
 		}
 	}
 	current.Disconnect()
-	for _, m := range w.rabbit.ready {
+	for _, m := range sim.rabbit.ready {
 		m.redelivered = true
 	}
-	w.rabbitStartedAt = time.Now()
+	sim.rabbitStartedAt = time.Now()
 }
 
 func (ch *modelChannel) queue(name string) *modelQueue {
 	switch {
 	case ch.local:
-		return &ch.w.warren
+		return &ch.sim.warren
 	case name == ledgerName:
-		return &ch.w.ledger
+		return &ch.sim.ledger
 	}
-	return &ch.w.rabbit
+	return &ch.sim.rabbit
 }
 
 func (ch *modelChannel) Change(_ context.Context, op mq.Op) (reply mq.Reply, _ error) {
@@ -269,8 +269,8 @@ func (ch *modelChannel) Change(_ context.Context, op mq.Op) (reply mq.Reply, _ e
 		declare, _ := op.(mq.QueueDeclare)
 		q := ch.queue(declare.Name)
 		reply.Messages = uint32(len(q.ready))
-		for _, other := range ch.w.channels {
-			if slices.ContainsFunc(other.consumers, func(c *consumer) bool { return c.queue == q }) {
+		for _, other := range ch.sim.channels {
+			if slices.ContainsFunc(other.consumers, func(c *modelConsumer) bool { return c.queue == q }) {
 				reply.Consumers++
 			}
 		}
@@ -280,7 +280,7 @@ func (ch *modelChannel) Change(_ context.Context, op mq.Op) (reply mq.Reply, _ e
 
 func (ch *modelChannel) Consume(_ context.Context, _ string, spec mq.ConsumeSpec) error {
 	return ch.sendFrame(func() {
-		ch.consumers = append(ch.consumers, &consumer{queue: ch.queue(spec.Queue), prefetch: int(spec.Prefetch)})
+		ch.consumers = append(ch.consumers, &modelConsumer{queue: ch.queue(spec.Queue), prefetch: int(spec.Prefetch)})
 	})
 }
 
@@ -289,25 +289,25 @@ func (ch *modelChannel) Cancel(context.Context) error {
 }
 
 func (ch *modelChannel) Ack(tag uint64, _ bool) {
-	ch.settle(tag, func(h unackedMessage) { h.queue.unacked-- })
+	ch.settle(tag, func(delivery unackedMessage) { delivery.queue.unacked-- })
 }
 
 func (ch *modelChannel) Requeue(tag uint64, _ bool) {
-	ch.settle(tag, func(h unackedMessage) { h.queue.requeue(h.storedMessage, false) })
+	ch.settle(tag, func(delivery unackedMessage) { delivery.queue.requeue(delivery.storedMessage, false) })
 }
 
 func (ch *modelChannel) settle(tag uint64, do func(unackedMessage)) {
 	_ = ch.sendFrame(func() {
-		ch.atCommit(&ch.settlements, func() {
-			h := ch.unacked[tag]
+		ch.applyOrDeferUntilCommit(&ch.uncommittedSettlements, func() {
+			delivery := ch.unacked[tag]
 			delete(ch.unacked, tag)
-			h.consumer.unacked-- // panics for an unknown tag
-			do(h)
+			delivery.consumer.unacked-- // panics for an unknown tag
+			do(delivery)
 		})
 	})
 }
 
-func (ch *modelChannel) atCommit(list *[]func(), effect func()) {
+func (ch *modelChannel) applyOrDeferUntilCommit(list *[]func(), effect func()) {
 	if ch.transactional {
 		*list = append(*list, effect)
 	} else {
@@ -321,33 +321,33 @@ func (ch *modelChannel) SelectTx(context.Context) error {
 
 func (ch *modelChannel) Commit(context.Context) error {
 	return ch.sendFrame(func() {
-		for _, effect := range slices.Concat(ch.publishes, ch.settlements) {
+		for _, effect := range slices.Concat(ch.uncommittedPublishes, ch.uncommittedSettlements) {
 			effect()
 		}
-		ch.publishes, ch.settlements = nil, nil
+		ch.uncommittedPublishes, ch.uncommittedSettlements = nil, nil
 	})
 }
 
 func (ch *modelChannel) Publish(_ context.Context, p client.Publishing) (uint64, error) {
-	w := ch.w
-	if w.alarm && !ch.local {
+	sim := ch.sim
+	if sim.alarm && !ch.local {
 		panic("a publish during an alarm blocks the connection")
 	}
 	ch.seq++
 	return ch.seq, ch.sendFrame(func() {
-		ch.atCommit(&ch.publishes, func() {
+		ch.applyOrDeferUntilCommit(&ch.uncommittedPublishes, func() {
 			accepted := true
 			switch {
 			case ch.local:
-				accepted = w.warren.dedupKeys[p.Key] || w.enqueue(&w.warren, p.Content)
-				w.warren.dedupKeys[p.Key] = accepted
+				accepted = sim.warren.dedupKeys[p.Key] || sim.enqueue(&sim.warren, p.Content)
+				sim.warren.dedupKeys[p.Key] = accepted
 			case len(p.Content.Exchange()) > 0:
-				if accepted = w.enqueue(&w.rabbit, p.Content); accepted {
-					ch.unconfirmed = append(ch.unconfirmed, w.rabbit.ready[len(w.rabbit.ready)-1])
+				if accepted = sim.enqueue(&sim.rabbit, p.Content); accepted {
+					ch.unconfirmed = append(ch.unconfirmed, sim.rabbit.ready[len(sim.rabbit.ready)-1])
 				}
 				fallthrough
 			default:
-				w.enqueue(&w.ledger, p.Content)
+				sim.enqueue(&sim.ledger, p.Content)
 			}
 			ch.confirms = append(ch.confirms, client.Confirm{Seq: ch.seq, Outcome: map[bool]mq.Outcome{true: mq.Confirmed, false: mq.Rejected}[accepted]})
 		})
@@ -372,11 +372,11 @@ func (ch *modelChannel) Receive(ctx context.Context, wait time.Duration) (delive
 	return deliveries, confirms, err
 }
 
-func (ch *modelChannel) deliver(c *consumer) client.Delivery {
+func (ch *modelChannel) deliver(c *modelConsumer) client.Delivery {
 	m := c.queue.ready[0]
 	c.queue.ready, c.queue.unacked, c.unacked, ch.tag = c.queue.ready[1:], c.queue.unacked+1, c.unacked+1, ch.tag+1
 	ch.unacked[ch.tag] = unackedMessage{m, c.queue, c}
-	ch.w.maxHeldBytes = max(ch.w.maxHeldBytes, c.unacked*len(m.content))
+	ch.sim.maxHeldBytes = max(ch.sim.maxHeldBytes, c.unacked*len(m.content))
 	d := client.Delivery{Tag: ch.tag, Redelivered: m.redelivered || m.failures > 0, Content: m.content}
 	if ch.local {
 		binary.BigEndian.PutUint64(d.Identity[:], m.serial)

@@ -13,29 +13,29 @@ import (
 	"warren/mq/format"
 )
 
-// sample has runs of equal messages, so rounds cannot be distinguished by their content.
-const sample = "aaaaaaaaaabaab"
+// sampleBodies has runs of equal messages, so rounds cannot be distinguished by their content.
+const sampleBodies = "aaaaaaaaaabaab"
 
 func newContent(body string) mq.Content {
 	return format.Encode("events", "key", format.Properties{}, []byte(body))
 }
 
 // newFilledModel returns a model with the sample at the source. An earlier consumer has requeued all of it.
-func newFilledModel(direction Direction) *model {
-	w := newModel()
-	source, _ := w.queuesFor(direction)
-	for _, body := range sample {
-		w.enqueue(source, newContent(string(body)))
+func newFilledModel(direction Direction) *brokerModel {
+	sim := newModel()
+	source, _ := sim.queuesFor(direction)
+	for _, body := range sampleBodies {
+		sim.enqueue(source, newContent(string(body)))
 		source.ready[len(source.ready)-1].redelivered = true
 	}
-	return w
+	return sim
 }
 
-func (w *model) queuesFor(direction Direction) (source, destination *modelQueue) {
+func (sim *brokerModel) queuesFor(direction Direction) (source, destination *modelQueue) {
 	if direction == Inward {
-		return &w.rabbit, &w.warren
+		return &sim.rabbit, &sim.warren
 	}
-	return &w.warren, &w.rabbit
+	return &sim.warren, &sim.rabbit
 }
 
 func bodies(q *modelQueue) string {
@@ -47,11 +47,11 @@ func bodies(q *modelQueue) string {
 }
 
 // runSession runs one session, which stops once the source is empty.
-func (w *model) runSession(t *testing.T, direction Direction) error {
-	source, _ := w.queuesFor(direction)
-	applyLate := w.applyLateFrame
-	w.linkNodeDead = false
-	err := Run(t.Context(), w.config(func() Direction {
+func (sim *brokerModel) runSession(t *testing.T, direction Direction) error {
+	source, _ := sim.queuesFor(direction)
+	applyLate := sim.applyLateFrame
+	sim.linkNodeDead = false
+	err := Run(t.Context(), sim.config(func() Direction {
 		if len(source.ready)+source.unacked == 0 {
 			return Stopped
 		}
@@ -61,22 +61,22 @@ func (w *model) runSession(t *testing.T, direction Direction) error {
 		if err == nil {
 			t.Fatal("a session ran while RabbitMQ still had the previous channel")
 		}
-		w.applyLateFrame = nil
+		sim.applyLateFrame = nil
 		applyLate()
 	}
 	return err
 }
 
 // moveAll runs sessions until the source is empty.
-func (w *model) moveAll(t *testing.T, direction Direction) {
-	source, _ := w.queuesFor(direction)
+func (sim *brokerModel) moveAll(t *testing.T, direction Direction) {
+	source, _ := sim.queuesFor(direction)
 	for range 100 {
-		if w.runSession(t, direction) == nil && len(source.ready) == 0 {
+		if sim.runSession(t, direction) == nil && len(source.ready) == 0 {
 			return
 		}
 		time.Sleep(time.Second)
 	}
-	t.Fatalf("faults %v: the source keeps %q", w.faults, bodies(source))
+	t.Fatalf("faults %v: the source keeps %q", sim.faults, bodies(source))
 }
 
 // atEveryStep runs a test in both directions, for each step of a run without faults.
@@ -84,9 +84,9 @@ func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step
 	for name, direction := range map[string]Direction{"inward": Inward, "outward": Outward} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w := newFilledModel(direction)
-				w.moveAll(t, direction)
-				for step := 1; step <= w.steps; step++ {
+				sim := newFilledModel(direction)
+				sim.moveAll(t, direction)
+				for step := 1; step <= sim.steps; step++ {
 					test(t, direction, step)
 				}
 			})
@@ -98,12 +98,12 @@ func TestDisconnectKeepsExactlyOnceAndOrder(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for _, kind := range []faultKind{lostFrame, lostResponse, lateFrame} {
 			for _, secondFaultOffset := range []int{0, 8 + step%11, 19 + step%23} { // a second disconnect during the recovery
-				w := newFilledModel(direction)
-				w.rabbit.deliveryLimit = 20 // redeliveries get headers
-				w.faults = map[int]faultKind{step + secondFaultOffset: faultKind(step % 3), step: kind}
-				w.moveAll(t, direction)
-				if _, destination := w.queuesFor(direction); bodies(destination) != sample {
-					t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(destination), sample)
+				sim := newFilledModel(direction)
+				sim.rabbit.deliveryLimit = 20 // redeliveries get headers
+				sim.faults = map[int]faultKind{step + secondFaultOffset: faultKind(step % 3), step: kind}
+				sim.moveAll(t, direction)
+				if _, destination := sim.queuesFor(direction); bodies(destination) != sampleBodies {
+					t.Fatalf("faults %v: got %q, want %q", sim.faults, bodies(destination), sampleBodies)
 				}
 			}
 		}
@@ -112,37 +112,37 @@ func TestDisconnectKeepsExactlyOnceAndOrder(t *testing.T) {
 
 func TestReversalCompletesInterruptedRound(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.runSession(t, direction)
-		origin, _ := w.queuesFor(direction)
-		w.moveAll(t, Inward+Outward-direction)
-		if got := bodies(origin); len(got) != len(sample) || strings.Count(got, "b") != strings.Count(sample, "b") {
-			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sample)
+		sim := newFilledModel(direction)
+		sim.faults = map[int]faultKind{step: lostResponse}
+		_ = sim.runSession(t, direction)
+		origin, _ := sim.queuesFor(direction)
+		sim.moveAll(t, Inward+Outward-direction)
+		if got := bodies(origin); len(got) != len(sampleBodies) || strings.Count(got, "b") != strings.Count(sampleBodies, "b") {
+			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sampleBodies)
 		}
 	})
 }
 
 // wantAtLeastOnce fails if messages are missing, or if the duplicates exceed those that the link has reported.
-func wantAtLeastOnce(t *testing.T, w *model, got string) {
+func wantAtLeastOnce(t *testing.T, sim *brokerModel, got string) {
 	t.Helper()
 	for _, body := range []string{"a", "b"} {
-		if strings.Count(got, body) < strings.Count(sample, body) {
-			t.Fatalf("faults %v: got %q, which lacks a message of %q", w.faults, got, sample)
+		if strings.Count(got, body) < strings.Count(sampleBodies, body) {
+			t.Fatalf("faults %v: got %q, which lacks a message of %q", sim.faults, got, sampleBodies)
 		}
 	}
-	if duplicates := len(got) - len(sample); duplicates > w.inDoubt {
-		t.Fatalf("faults %v: %d duplicates, but %d reported", w.faults, duplicates, w.inDoubt)
+	if duplicates := len(got) - len(sampleBodies); duplicates > sim.inDoubt {
+		t.Fatalf("faults %v: %d duplicates, but %d reported", sim.faults, duplicates, sim.inDoubt)
 	}
 }
 
 func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		w.faults = map[int]faultKind{step: crash}
-		w.moveAll(t, direction)
-		_, destination := w.queuesFor(direction)
-		wantAtLeastOnce(t, w, bodies(destination))
+		sim := newFilledModel(direction)
+		sim.faults = map[int]faultKind{step: brokerCrash}
+		sim.moveAll(t, direction)
+		_, destination := sim.queuesFor(direction)
+		wantAtLeastOnce(t, sim, bodies(destination))
 	})
 }
 
@@ -150,69 +150,69 @@ func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 // expired.
 func TestSecondConsumerCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.runSession(t, direction)
-		source, destination := w.queuesFor(direction)
+		sim := newFilledModel(direction)
+		sim.faults = map[int]faultKind{step: lostResponse}
+		_ = sim.runSession(t, direction)
+		source, destination := sim.queuesFor(direction)
 		n := min(5, len(source.ready))
 		consumed := bodies(&modelQueue{ready: source.ready[:n]})
 		source.ready = source.ready[n:]
-		w.moveAll(t, direction)
-		wantAtLeastOnce(t, w, consumed+bodies(destination))
+		sim.moveAll(t, direction)
+		wantAtLeastOnce(t, sim, consumed+bodies(destination))
 	})
 }
 
 func TestFullDestinationLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		_, destination := w.queuesFor(direction)
-		destination.capacity, w.faults = 3, map[int]faultKind{step: lostResponse}
+		sim := newFilledModel(direction)
+		_, destination := sim.queuesFor(direction)
+		destination.capacity, sim.faults = 3, map[int]faultKind{step: lostResponse}
 		consumed := ""
-		w.onStep = func() {
-			if w.steps%40 == 0 {
+		sim.onStep = func() {
+			if sim.steps%40 == 0 {
 				consumed += bodies(destination)
 				destination.ready = nil
 			}
 		}
-		w.moveAll(t, direction)
-		wantAtLeastOnce(t, w, consumed+bodies(destination))
+		sim.moveAll(t, direction)
+		wantAtLeastOnce(t, sim, consumed+bodies(destination))
 	})
 }
 
 func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
-		w.rabbit.deliveryLimit, w.faults = 3, map[int]faultKind{}
+		sim := newModel()
+		sim.rabbit.deliveryLimit, sim.faults = 3, map[int]faultKind{}
 		for i := range 40 {
-			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i, " ")))
+			sim.enqueue(&sim.rabbit, newContent(fmt.Sprint(i, " ")))
 		}
-		want := bodies(&w.rabbit)
-		w.onStep = func() {
-			if w.rabbit.unacked > 1 { // whenever the link holds more than one message
-				w.faults[w.steps] = lostFrame
+		want := bodies(&sim.rabbit)
+		sim.onStep = func() {
+			if sim.rabbit.unacked > 1 { // whenever the link holds more than one message
+				sim.faults[sim.steps] = lostFrame
 			}
 		}
-		w.moveAll(t, Inward)
-		if got := bodies(&w.warren); got != want || w.rabbit.dropped > 0 {
-			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q", w.rabbit.dropped, got)
+		sim.moveAll(t, Inward)
+		if got := bodies(&sim.warren); got != want || sim.rabbit.dropped > 0 {
+			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q", sim.rabbit.dropped, got)
 		}
 	})
 }
 
 func TestLastDeliveryPublishedDespiteDisconnect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
-		w.rabbit.deliveryLimit, w.faults = 3, map[int]faultKind{}
-		w.enqueue(&w.rabbit, newContent("a"))
-		w.rabbit.ready[0].failures = 3
-		w.onStep = func() {
-			if w.rabbit.unacked > 0 {
-				w.faults[w.steps] = lostFrame
+		sim := newModel()
+		sim.rabbit.deliveryLimit, sim.faults = 3, map[int]faultKind{}
+		sim.enqueue(&sim.rabbit, newContent("a"))
+		sim.rabbit.ready[0].failures = 3
+		sim.onStep = func() {
+			if sim.rabbit.unacked > 0 {
+				sim.faults[sim.steps] = lostFrame
 			}
 		}
-		w.moveAll(t, Inward)
-		if w.rabbit.dropped != 1 || bodies(&w.warren) != "a" || len(format.Headers(w.warren.ready[0].content)) > 0 {
-			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q; want the message without its counts", w.rabbit.dropped, bodies(&w.warren))
+		sim.moveAll(t, Inward)
+		if sim.rabbit.dropped != 1 || bodies(&sim.warren) != "a" || len(format.Headers(sim.warren.ready[0].content)) > 0 {
+			t.Fatalf("RabbitMQ dropped %d messages, and Warren has %q; want the message without its counts", sim.rabbit.dropped, bodies(&sim.warren))
 		}
 	})
 }
@@ -222,15 +222,15 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, requeues := range []int64{0, 1, 19} {
 			for step := 1; step < 100; step++ {
-				w := newModel()
-				w.rabbit.deliveryLimit, w.faults = 20, map[int]faultKind{step: lostFrame}
-				for i, body := range sample {
-					w.enqueue(&w.rabbit, format.WithCounts(newContent(string(body)), 20, 20))
-					w.rabbit.ready[i].requeues, w.rabbit.ready[i].redelivered = requeues, requeues > 0
+				sim := newModel()
+				sim.rabbit.deliveryLimit, sim.faults = 20, map[int]faultKind{step: lostFrame}
+				for i, body := range sampleBodies {
+					sim.enqueue(&sim.rabbit, format.WithCounts(newContent(string(body)), 20, 20))
+					sim.rabbit.ready[i].requeues, sim.rabbit.ready[i].redelivered = requeues, requeues > 0
 				}
-				w.moveAll(t, Inward)
-				if bodies(&w.warren) != sample {
-					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&w.warren), sample)
+				sim.moveAll(t, Inward)
+				if bodies(&sim.warren) != sampleBodies {
+					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&sim.warren), sampleBodies)
 				}
 			}
 		}
@@ -239,10 +239,10 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 
 func TestOutwardStripsDeliveryCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
-		w.enqueue(&w.warren, format.WithCounts(newContent("a"), 2, 3))
-		w.moveAll(t, Outward)
-		if c := w.rabbit.ready[0].content; strings.Contains(string(c), deliveryCount) || strings.Contains(string(c), acquiredCount) {
+		sim := newModel()
+		sim.enqueue(&sim.warren, format.WithCounts(newContent("a"), 2, 3))
+		sim.moveAll(t, Outward)
+		if c := sim.rabbit.ready[0].content; strings.Contains(string(c), deliveryCount) || strings.Contains(string(c), acquiredCount) {
 			t.Fatalf("RabbitMQ got the headers %v", format.Headers(c))
 		}
 	})
@@ -250,49 +250,49 @@ func TestOutwardStripsDeliveryCounts(t *testing.T) {
 
 func TestRejectedMessageReleasedBeforeDeliveryLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFilledModel(Inward)
-		w.rabbit.deliveryLimit, w.warren.capacity = 1, 1
-		if err := w.runSession(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
+		sim := newFilledModel(Inward)
+		sim.rabbit.deliveryLimit, sim.warren.capacity = 1, 1
+		if err := sim.runSession(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
 			t.Fatalf("got %v, want ErrDeliveryLimit", err)
 		}
-		if got := bodies(&w.warren) + bodies(&w.rabbit); got != sample || w.rabbit.ready[0].failures > 0 {
-			t.Fatalf("the brokers have %q, with %d failed deliveries", got, w.rabbit.ready[0].failures)
+		if got := bodies(&sim.warren) + bodies(&sim.rabbit); got != sampleBodies || sim.rabbit.ready[0].failures > 0 {
+			t.Fatalf("the brokers have %q, with %d failed deliveries", got, sim.rabbit.ready[0].failures)
 		}
 	})
 }
 
 func TestInwardWorksDuringAlarm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFilledModel(Inward)
-		w.alarm = true
-		w.moveAll(t, Inward)
-		if got := bodies(&w.warren); got != sample {
-			t.Fatalf("got %q, want %q", got, sample)
+		sim := newFilledModel(Inward)
+		sim.alarm = true
+		sim.moveAll(t, Inward)
+		if got := bodies(&sim.warren); got != sampleBodies {
+			t.Fatalf("got %q, want %q", got, sampleBodies)
 		}
 	})
 }
 
 func TestLargeMessagesReducePrefetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, large := newModel(), newContent(strings.Repeat("x", 1<<20))
+		sim, large := newModel(), newContent(strings.Repeat("x", 1<<20))
 		for range 24 {
-			w.enqueue(&w.warren, large)
+			sim.enqueue(&sim.warren, large)
 		}
-		w.moveAll(t, Outward)
-		if len(w.rabbit.ready) != 24 || w.maxHeldBytes > 2*roundBytesMax {
-			t.Fatalf("moved %d messages, and held up to %d bytes", len(w.rabbit.ready), w.maxHeldBytes)
+		sim.moveAll(t, Outward)
+		if len(sim.rabbit.ready) != 24 || sim.maxHeldBytes > 2*roundBytesMax {
+			t.Fatalf("moved %d messages, and held up to %d bytes", len(sim.rabbit.ready), sim.maxHeldBytes)
 		}
 	})
 }
 
 func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
+		sim := newModel()
 		for _, id := range []string{"link", "other"} {
-			w.enqueue(&w.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
+			sim.enqueue(&sim.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
 		}
-		w.moveAll(t, Outward)
-		first, second := w.rabbit.ready[0].content, w.rabbit.ready[1].content
+		sim.moveAll(t, Outward)
+		first, second := sim.rabbit.ready[0].content, sim.rabbit.ready[1].content
 		if string(first.RoutingKey()) != "key" || string(format.UserID(first)) != "link" || format.UserID(second) != nil {
 			t.Fatalf("got %q and %q", first, second)
 		}
@@ -301,12 +301,12 @@ func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 
 func TestRatePredictsCompletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
+		sim := newModel()
 		for range 8 * roundMax {
-			w.enqueue(&w.rabbit, newContent("a"))
+			sim.enqueue(&sim.rabbit, newContent("a"))
 		}
-		w.onStep = func() { time.Sleep(2 * time.Millisecond) }
-		cfg := w.config(func() Direction { return Direction(min(len(w.rabbit.ready), int(Inward))) })
+		sim.onStep = func() { time.Sleep(2 * time.Millisecond) }
+		cfg := sim.config(func() Direction { return Direction(min(len(sim.rabbit.ready), int(Inward))) })
 		var predicted time.Time
 		cfg.Report = func(p Progress) {
 			if predicted.IsZero() && p.Rate > 0 {
@@ -327,14 +327,14 @@ func TestRatePredictsCompletion(t *testing.T) {
 // that the link spends on its own work must not count towards that wait.
 func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		w.faults = map[int]faultKind{step: lostResponse}
-		_ = w.runSession(t, direction)
-		w.onStep = func() { time.Sleep(time.Second) }
-		origin, _ := w.queuesFor(direction)
-		w.moveAll(t, Inward+Outward-direction)
-		if got := bodies(origin); len(got) != len(sample) {
-			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sample)
+		sim := newFilledModel(direction)
+		sim.faults = map[int]faultKind{step: lostResponse}
+		_ = sim.runSession(t, direction)
+		sim.onStep = func() { time.Sleep(time.Second) }
+		origin, _ := sim.queuesFor(direction)
+		sim.moveAll(t, Inward+Outward-direction)
+		if got := bodies(origin); len(got) != len(sampleBodies) {
+			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sampleBodies)
 		}
 	})
 }
@@ -344,17 +344,17 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := range 30 {
-			w := newFilledModel(Outward)
-			w.rabbit.stopped = true
-			w.onStep = func() {
-				if w.faults == nil && w.inDoubt > 0 { // the link has noted the first refusal
-					w.faults = map[int]faultKind{w.steps + step: lostResponse}
+			sim := newFilledModel(Outward)
+			sim.rabbit.stopped = true
+			sim.onStep = func() {
+				if sim.faults == nil && sim.inDoubt > 0 { // the link has noted the first refusal
+					sim.faults = map[int]faultKind{sim.steps + step: lostResponse}
 				}
 			}
-			_ = w.runSession(t, Outward)
-			w.rabbit.stopped = false
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			_ = sim.runSession(t, Outward)
+			sim.rabbit.stopped = false
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
@@ -362,17 +362,17 @@ func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := newFilledModel(Outward)
-			w.rabbit.stopped = true
-			w.onStep = func() {
-				if w.faults == nil && w.inDoubt > 0 { // the link has noted the first refusal
-					w.faults = map[int]faultKind{w.steps + 10: lostResponse, w.steps + 10 + step: lostResponse}
+			sim := newFilledModel(Outward)
+			sim.rabbit.stopped = true
+			sim.onStep = func() {
+				if sim.faults == nil && sim.inDoubt > 0 { // the link has noted the first refusal
+					sim.faults = map[int]faultKind{sim.steps + 10: lostResponse, sim.steps + 10 + step: lostResponse}
 				}
 			}
-			_, _ = w.runSession(t, Outward), w.runSession(t, Outward)
-			w.rabbit.stopped = false
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			_, _ = sim.runSession(t, Outward), sim.runSession(t, Outward)
+			sim.rabbit.stopped = false
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
@@ -380,13 +380,13 @@ func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
 func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := newFilledModel(Outward)
-			w.relayed, w.rabbit.stopped = true, true // only the ledger gets the publishes
-			w.faults = map[int]faultKind{step: lostResponse}
-			_ = w.runSession(t, Outward)
-			w.rabbit.stopped = false
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			sim := newFilledModel(Outward)
+			sim.relayed, sim.rabbit.stopped = true, true // only the ledger gets the publishes
+			sim.faults = map[int]faultKind{step: lostResponse}
+			_ = sim.runSession(t, Outward)
+			sim.rabbit.stopped = false
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
@@ -395,12 +395,12 @@ func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
-			w := newFilledModel(Outward)
-			w.rabbit.stopped, w.faults = true, map[int]faultKind{step: lostResponse}
-			_ = w.runSession(t, Outward)
-			w.relayed, w.rabbit.stopped = true, false
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			sim := newFilledModel(Outward)
+			sim.rabbit.stopped, sim.faults = true, map[int]faultKind{step: lostResponse}
+			_ = sim.runSession(t, Outward)
+			sim.relayed, sim.rabbit.stopped = true, false
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
@@ -409,28 +409,28 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 // redelivered.
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFilledModel(Outward)
+		sim := newFilledModel(Outward)
 		stale := manifest{header: header{Direction: Outward}, unacked: make([]entry, recoveredMax)}
-		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
-		w.onStep = func() {
-			if w.faults == nil && len(w.rabbit.ready) > 0 {
-				w.faults = map[int]faultKind{w.steps: lostFrame}
+		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
+		sim.onStep = func() {
+			if sim.faults == nil && len(sim.rabbit.ready) > 0 {
+				sim.faults = map[int]faultKind{sim.steps: lostFrame}
 			}
 		}
-		w.moveAll(t, Outward)
-		if got := bodies(&w.rabbit); got != sample {
-			t.Fatalf("got %q, want %q", got, sample)
+		sim.moveAll(t, Outward)
+		if got := bodies(&sim.rabbit); got != sampleBodies {
+			t.Fatalf("got %q, want %q", got, sampleBodies)
 		}
 	})
 }
 
 func TestLedgerRestartLosesNothing(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		w.faults = map[int]faultKind{step: ledgerRestart}
-		w.moveAll(t, direction)
-		_, destination := w.queuesFor(direction)
-		wantAtLeastOnce(t, w, bodies(destination))
+		sim := newFilledModel(direction)
+		sim.faults = map[int]faultKind{step: ledgerRestart}
+		sim.moveAll(t, direction)
+		_, destination := sim.queuesFor(direction)
+		wantAtLeastOnce(t, sim, bodies(destination))
 	})
 }
 
@@ -438,43 +438,43 @@ func TestLedgerRestartLosesNothing(t *testing.T) {
 func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
-			w := newFilledModel(Outward)
-			w.faults = map[int]faultKind{step: lostResponse}
-			w.onStep = func() { w.rabbit.stopped = w.steps == step }
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			sim := newFilledModel(Outward)
+			sim.faults = map[int]faultKind{step: lostResponse}
+			sim.onStep = func() { sim.rabbit.stopped = sim.steps == step }
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
 
 func TestConsumeObstaclePreventsConsuming(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w, start := newFilledModel(Inward), time.Now()
-		w.rabbit.consumeObstacle = errors.New("delivery limit")
-		w.onStep = func() {
+		sim, start := newFilledModel(Inward), time.Now()
+		sim.rabbit.consumeObstacle = errors.New("delivery limit")
+		sim.onStep = func() {
 			if time.Since(start) > time.Minute {
-				w.rabbit.consumeObstacle = nil
-			} else if w.rabbit.unacked > 0 {
+				sim.rabbit.consumeObstacle = nil
+			} else if sim.rabbit.unacked > 0 {
 				t.Fatal("the link has received a message")
 			}
 		}
-		w.moveAll(t, Inward)
-		if bodies(&w.warren) != sample {
-			t.Fatalf("got %q, want %q", bodies(&w.warren), sample)
+		sim.moveAll(t, Inward)
+		if bodies(&sim.warren) != sampleBodies {
+			t.Fatalf("got %q, want %q", bodies(&sim.warren), sampleBodies)
 		}
 	})
 }
 
 func TestLevel11ManifestTrusted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newFilledModel(Outward)
+		sim := newFilledModel(Outward)
 		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
-		w.enqueue(&w.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
-		w.enqueue(&w.ledger, newContent("a"))
-		w.enqueue(&w.rabbit, newContent("a"))
-		w.moveAll(t, Outward)
-		if bodies(&w.rabbit) != sample || w.inDoubt > 0 {
-			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&w.rabbit), w.inDoubt, sample)
+		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
+		sim.enqueue(&sim.ledger, newContent("a"))
+		sim.enqueue(&sim.rabbit, newContent("a"))
+		sim.moveAll(t, Outward)
+		if bodies(&sim.rabbit) != sampleBodies || sim.inDoubt > 0 {
+			t.Fatalf("got %q with %d possible duplicates, want %q", bodies(&sim.rabbit), sim.inDoubt, sampleBodies)
 		}
 	})
 }
@@ -483,16 +483,16 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 // another message.
 func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
-		w := newFilledModel(direction)
-		origin, destination := w.queuesFor(direction)
-		destination.maxLength, w.faults = len(sample), map[int]faultKind{step: lostResponse}
+		sim := newFilledModel(direction)
+		origin, destination := sim.queuesFor(direction)
+		destination.maxLength, sim.faults = len(sampleBodies), map[int]faultKind{step: lostResponse}
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second) // the link may wait for capacity
 		defer cancel()
-		_ = Run(ctx, w.config(func() Direction { return direction }))
-		w.moveAll(t, Inward+Outward-direction)
-		wantAtLeastOnce(t, w, bodies(origin))
-		if len(origin.ready) > len(sample)+1 {
-			t.Fatalf("faults %v: got %q, want %q", w.faults, bodies(origin), sample)
+		_ = Run(ctx, sim.config(func() Direction { return direction }))
+		sim.moveAll(t, Inward+Outward-direction)
+		wantAtLeastOnce(t, sim, bodies(origin))
+		if len(origin.ready) > len(sampleBodies)+1 {
+			t.Fatalf("faults %v: got %q, want %q", sim.faults, bodies(origin), sampleBodies)
 		}
 	})
 }
@@ -500,23 +500,23 @@ func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog = 200
-		w := newModel()
+		sim := newModel()
 		for i := range backlog {
-			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
+			sim.enqueue(&sim.rabbit, newContent(fmt.Sprint(i)))
 		}
-		w.warren.maxLength = backlog + 1
-		w.onStep = func() {
-			if len(w.warren.ready) == backlog {
-				w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+		sim.warren.maxLength = backlog + 1
+		sim.onStep = func() {
+			if len(sim.warren.ready) == backlog {
+				sim.faults, sim.onStep = map[int]faultKind{sim.steps: lateFrame}, nil
 			}
 		}
-		if w.runSession(t, Inward) == nil {
+		if sim.runSession(t, Inward) == nil {
 			t.Fatal("the connection was not cut")
 		}
-		w.onStep = func() { time.Sleep(20 * time.Millisecond) }
-		w.moveAll(t, Outward)
-		if len(w.rabbit.ready) != backlog {
-			t.Fatalf("got %d messages, want %d", len(w.rabbit.ready), backlog)
+		sim.onStep = func() { time.Sleep(20 * time.Millisecond) }
+		sim.moveAll(t, Outward)
+		if len(sim.rabbit.ready) != backlog {
+			t.Fatalf("got %d messages, want %d", len(sim.rabbit.ready), backlog)
 		}
 	})
 }
@@ -527,27 +527,27 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 	for _, nextDirection := range []Direction{Inward, Outward} {
 		synctest.Test(t, func(t *testing.T) {
 			const backlog = 130 * roundMax
-			w := newModel()
+			sim := newModel()
 			for i := range backlog {
-				w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
-				w.rabbit.ready[i].redelivered = true
+				sim.enqueue(&sim.rabbit, newContent(fmt.Sprint(i)))
+				sim.rabbit.ready[i].redelivered = true
 			}
-			w.rabbit.quorum = true
-			w.onStep = func() {
-				if len(w.warren.ready) == 5 {
-					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+			sim.rabbit.quorum = true
+			sim.onStep = func() {
+				if len(sim.warren.ready) == 5 {
+					sim.faults, sim.onStep = map[int]faultKind{sim.steps: lateFrame}, nil
 				}
 			}
-			if w.runSession(t, Inward) == nil {
+			if sim.runSession(t, Inward) == nil {
 				t.Fatal("the connection was not cut")
 			}
-			w.onStep = func() {
-				if w.steps%roundMax == 0 {
+			sim.onStep = func() {
+				if sim.steps%roundMax == 0 {
 					time.Sleep(pollInterval)
 				}
 			}
-			w.moveAll(t, nextDirection)
-			if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
+			sim.moveAll(t, nextDirection)
+			if got := len(sim.rabbit.ready) + len(sim.warren.ready); got != backlog {
 				t.Errorf("direction %d: got %d messages, want %d", nextDirection, got, backlog)
 			}
 		})
@@ -557,25 +557,25 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const backlog, cuts = 60 * roundMax, 16
-		w := newModel()
+		sim := newModel()
 		for i := range backlog {
-			w.enqueue(&w.rabbit, newContent(fmt.Sprint(i)))
-			w.rabbit.ready[i].redelivered = true
+			sim.enqueue(&sim.rabbit, newContent(fmt.Sprint(i)))
+			sim.rabbit.ready[i].redelivered = true
 		}
-		w.rabbit.quorum = true
+		sim.rabbit.quorum = true
 		for range cuts {
-			before := len(w.warren.ready)
-			w.onStep = func() {
-				if len(w.warren.ready) == before+2*roundMax {
-					w.faults, w.onStep = map[int]faultKind{w.steps: lateFrame}, nil
+			before := len(sim.warren.ready)
+			sim.onStep = func() {
+				if len(sim.warren.ready) == before+2*roundMax {
+					sim.faults, sim.onStep = map[int]faultKind{sim.steps: lateFrame}, nil
 				}
 			}
-			if w.runSession(t, Inward) == nil {
+			if sim.runSession(t, Inward) == nil {
 				t.Fatal("the connection was not cut")
 			}
 		}
-		w.moveAll(t, Inward)
-		if got := len(w.rabbit.ready) + len(w.warren.ready); got != backlog {
+		sim.moveAll(t, Inward)
+		if got := len(sim.rabbit.ready) + len(sim.warren.ready); got != backlog {
 			t.Errorf("got %d messages, want %d", got, backlog)
 		}
 	})
@@ -585,19 +585,19 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 // link consumes under a delivery limit only if the queue has a dead-letter route.
 func TestLastDeliveryDisplacesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newModel()
-		w.enqueue(&w.warren, newContent("old"))
-		w.enqueue(&w.rabbit, newContent("last"))
-		w.warren.maxLength, w.rabbit.deliveryLimit, w.rabbit.ready[0].failures = 1, 20, 20
-		w.onStep = func() {
-			if w.rabbit.unacked > 0 {
-				w.channels[0].Disconnect()
+		sim := newModel()
+		sim.enqueue(&sim.warren, newContent("old"))
+		sim.enqueue(&sim.rabbit, newContent("last"))
+		sim.warren.maxLength, sim.rabbit.deliveryLimit, sim.rabbit.ready[0].failures = 1, 20, 20
+		sim.onStep = func() {
+			if sim.rabbit.unacked > 0 {
+				sim.channels[0].Disconnect()
 			}
 		}
-		if err := w.runSession(t, Inward); err == nil || w.rabbit.dropped != 1 {
-			t.Fatalf("got %v and %d dead letters, want a disconnect and 1", err, w.rabbit.dropped)
+		if err := sim.runSession(t, Inward); err == nil || sim.rabbit.dropped != 1 {
+			t.Fatalf("got %v and %d dead letters, want a disconnect and 1", err, sim.rabbit.dropped)
 		}
-		if got := bodies(&w.warren); got != "old" {
+		if got := bodies(&sim.warren); got != "old" {
 			t.Fatalf("a queue with the max-length 1 received %q", got)
 		}
 	})
@@ -606,23 +606,23 @@ func TestLastDeliveryDisplacesNothing(t *testing.T) {
 func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, size = 1000, 300
-		w := newModel()
+		sim := newModel()
 		for range 9 {
-			w.enqueue(&w.warren, format.Encode("", "", format.Properties{
+			sim.enqueue(&sim.warren, format.Encode("", "", format.Properties{
 				Present: format.HasHeaders, Headers: mq.Table{{Key: "trace", Value: strings.Repeat("x", size)}},
 			}, []byte("a")))
 		}
 		moved := 0
-		w.onStep = func() {
-			if n := len(w.rabbit.ready); n*size > limit {
+		sim.onStep = func() {
+			if n := len(sim.rabbit.ready); n*size > limit {
 				t.Fatalf("a queue of %d bytes received %d messages of more than %d", limit, n, size)
 			}
 		}
-		cfg := w.config(func() Direction { return Outward })
+		cfg := sim.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
 			return Rules{MaxLength: -1, MaxBytes: limit, CountsProperties: true, TTLMs: -1, DeliveryLimit: -1}, nil
 		}
-		cfg.Report = func(Progress) { moved, w.rabbit.ready = moved+len(w.rabbit.ready), nil }
+		cfg.Report = func(Progress) { moved, sim.rabbit.ready = moved+len(sim.rabbit.ready), nil }
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		if _ = Run(ctx, cfg); moved != 9 {
@@ -634,27 +634,27 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 func TestUnknownLimitsBlockSending(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const outage = time.Minute
-		w, start := newModel(), time.Now()
-		cfg := w.config(func() Direction { return Outward })
+		sim, start := newModel(), time.Now()
+		cfg := sim.config(func() Direction { return Outward })
 		cfg.RemoteRules = func(context.Context) (Rules, error) {
 			if since := time.Since(start); since > 0 && since < outage {
 				return Rules{}, errDisconnected
 			}
-			return w.rabbit.rules(), nil
+			return sim.rabbit.rules(), nil
 		}
 		queued := false
-		w.onStep = func() {
+		sim.onStep = func() {
 			if since := time.Since(start); !queued && since > 2*rulesMaxAge {
 				queued = true
-				w.enqueue(&w.warren, format.Encode("", "", format.Properties{}, []byte("a")))
-			} else if since < outage && len(w.rabbit.ready) > 0 {
+				sim.enqueue(&sim.warren, format.Encode("", "", format.Properties{}, []byte("a")))
+			} else if since < outage && len(sim.rabbit.ready) > 0 {
 				t.Fatalf("a message has moved after %v", since)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*outage)
 		defer cancel()
-		if _ = Run(ctx, cfg); len(w.rabbit.ready) != 1 {
-			t.Fatalf("%d messages have moved after the outage, want 1", len(w.rabbit.ready))
+		if _ = Run(ctx, cfg); len(sim.rabbit.ready) != 1 {
+			t.Fatalf("%d messages have moved after the outage, want 1", len(sim.rabbit.ready))
 		}
 	})
 }
@@ -662,13 +662,13 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 func TestDelayedRedeliveryCausesNoDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		for nextDirection, delay := range map[Direction]time.Duration{direction: 2 * redeliveryWait, Inward + Outward - direction: redeliveryWait} {
-			w := newFilledModel(direction)
-			source, _ := w.queuesFor(direction)
-			source.redeliveryDelay, w.faults = delay, map[int]faultKind{step: lostResponse}
-			_ = w.runSession(t, direction)
-			w.moveAll(t, nextDirection)
-			if got := bodies(&w.rabbit) + bodies(&w.warren); len(got) != len(sample) {
-				t.Fatalf("faults %v, delay %v: got %q, want %q", w.faults, delay, got, sample)
+			sim := newFilledModel(direction)
+			source, _ := sim.queuesFor(direction)
+			source.redeliveryDelay, sim.faults = delay, map[int]faultKind{step: lostResponse}
+			_ = sim.runSession(t, direction)
+			sim.moveAll(t, nextDirection)
+			if got := bodies(&sim.rabbit) + bodies(&sim.warren); len(got) != len(sampleBodies) {
+				t.Fatalf("faults %v, delay %v: got %q, want %q", sim.faults, delay, got, sampleBodies)
 			}
 		}
 	})
@@ -678,22 +678,22 @@ func TestDelayedRedeliveryCausesNoDuplicates(t *testing.T) {
 func TestDisconnectAtNewLimitLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
-			w := newFilledModel(Outward)
-			w.channels = []*modelChannel{{w: w, consumers: []*consumer{{queue: &w.rabbit}}}}
-			w.onStep = func() {
-				if w.faults == nil && len(w.rabbit.ready) > 0 {
-					w.rabbit.capacity, w.faults = 3, map[int]faultKind{w.steps + step: lostResponse}
+			sim := newFilledModel(Outward)
+			sim.channels = []*modelChannel{{sim: sim, consumers: []*modelConsumer{{queue: &sim.rabbit}}}}
+			sim.onStep = func() {
+				if sim.faults == nil && len(sim.rabbit.ready) > 0 {
+					sim.rabbit.capacity, sim.faults = 3, map[int]faultKind{sim.steps + step: lostResponse}
 				}
 			}
-			_ = w.runSession(t, Outward)
+			_ = sim.runSession(t, Outward)
 			liftAt := time.Now().Add(time.Minute)
-			w.onStep = func() {
+			sim.onStep = func() {
 				if time.Now().After(liftAt) {
-					w.rabbit.capacity = 0
+					sim.rabbit.capacity = 0
 				}
 			}
-			w.moveAll(t, Outward)
-			wantAtLeastOnce(t, w, bodies(&w.rabbit))
+			sim.moveAll(t, Outward)
+			wantAtLeastOnce(t, sim, bodies(&sim.rabbit))
 		}
 	})
 }
