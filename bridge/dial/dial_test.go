@@ -21,7 +21,7 @@ import (
 	"warren/mq"
 )
 
-// recordingBroker is a broker that accepts every login and records logins and sessions.
+// recordingBroker accepts every login, and records logins and sessions.
 type recordingBroker struct {
 	frontend.Broker
 	logins       chan mq.Credentials
@@ -104,7 +104,7 @@ func TestNamedCredentialsFromFile(t *testing.T) {
 }
 
 func TestTLSVerifiesServerName(t *testing.T) {
-	web := httptest.NewTLSServer(nil) // for its certificate, which names 127.0.0.1
+	web := httptest.NewTLSServer(nil) // used only for its certificate, which names 127.0.0.1
 	defer web.Close()
 	roots := x509.NewCertPool()
 	roots.AddCert(web.Certificate())

@@ -24,7 +24,6 @@ const (
 	messageBytes    = 256 << 10
 )
 
-// backlogBodies returns distinct messages.
 func backlogBodies() (bodies []string) {
 	for _, number := range linktest.Numbered(backlogMessages) {
 		bodies = append(bodies, number+strings.Repeat(".", messageBytes))

@@ -109,7 +109,7 @@ func TestRenamedUpstreamKeepsCompleteRelay(t *testing.T) {
 	})
 }
 
-// slowNetwork delays the connections to one address.
+// slowNetwork delays each dial of one address.
 type slowNetwork struct {
 	*network.Host
 	address *atomic.Value

@@ -12,7 +12,6 @@ import (
 	"warren/mq"
 )
 
-// testMetadata is a View that a test changes.
 type testMetadata struct {
 	*meta.View
 	t *testing.T
@@ -123,7 +122,7 @@ func TestInternalObjectsAreNotFederated(t *testing.T) {
 	for _, l := range Links(m.View) {
 		names = append(names, l.ID.Name)
 		if l.Fields["uri"] != "amqp://h" || l.ReconnectDelay != time.Second || l.Remove != nil {
-			t.Errorf("%s has the fields %v, the delay %v, and cleans up: %t", l.ID.Name, l.Fields, l.ReconnectDelay, l.Remove != nil)
+			t.Errorf("%s: Fields = %v, ReconnectDelay = %v, has Remove = %t", l.ID.Name, l.Fields, l.ReconnectDelay, l.Remove != nil)
 		}
 	}
 	if !slices.Equal(names, []string{"x", "q"}) {

@@ -46,7 +46,7 @@ func TestLinkRemovalKeepsBacklog(t *testing.T) {
 				removeLink(up, down)
 				<-time.After(20 * time.Second)
 				if left, arrived := up.Ready("federation: x -> "+clusterName(down)), down.Ready("out"); left+arrived != 10 {
-					t.Errorf("%d messages are left and %d arrived, want 10 in all", left, arrived)
+					t.Errorf("%d messages at the upstream and %d downstream, want 10 in total", left, arrived)
 				}
 			})
 		})
@@ -267,7 +267,7 @@ func TestBindNowaitAvoidsRoundTrips(t *testing.T) {
 		federate(down, up, object{"bind-nowait": true})
 		down.AwaitFederation(1)
 		if elapsed := time.Since(start); elapsed > count*2*highLatency.Latency {
-			t.Errorf("the link started in %v", elapsed)
+			t.Errorf("the link took %v to start, want less than one round trip per binding", elapsed)
 		}
 	})
 }

@@ -53,13 +53,13 @@ func TestQueueLinkFetchesOnlyOnDemand(t *testing.T) {
 		up.Publish("amq.direct", "k", linktest.Numbered(count)...)
 		<-time.After(5 * time.Second)
 		if left := up.Ready("q"); left != count {
-			t.Fatalf("%d messages are left without a consumer", left)
+			t.Fatalf("the upstream has %d messages, want all of them while the local queue has no consumer", left)
 		}
 
 		deliveries := consume(t, down, 0)
 		<-time.After(5 * time.Second)
 		if left := up.Ready("q"); left == count || left < count-10 {
-			t.Fatalf("%d of %d messages are left with a consumer that took one", left, count)
+			t.Fatalf("the upstream has %d of %d messages, want only a few to be fetched for one delivery", left, count)
 		}
 		got := receive(t, deliveries, count)
 		if !slices.Equal(linktest.Bodies(got), linktest.Numbered(count)) {
@@ -85,13 +85,13 @@ func TestMutuallyFederatedQueuesDoNotBounce(t *testing.T) {
 		<-time.After(5 * time.Second)
 		for _, d := range receive(t, deliveries, 10) {
 			if len(receivedFrom(d)) > 0 {
-				t.Fatalf("message %s was forwarded, hops: %v", d.Body, receivedFrom(d))
+				t.Fatalf("message %s has hops %v, want none", d.Body, receivedFrom(d))
 			}
 		}
 		c[0].Publish("", "q", linktest.Numbered(10)...)
 		for _, d := range receive(t, deliveries, 10) {
 			if h := receivedFrom(d); len(h) != 1 || h[0].(amqp091.Table)["visit-count"] != int64(1) {
-				t.Fatalf("message %s was forwarded, hops: %v", d.Body, h)
+				t.Fatalf("message %s has hops %v, want one with visit-count 1", d.Body, h)
 			}
 		}
 	})

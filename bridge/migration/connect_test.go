@@ -15,7 +15,7 @@ func TestLedgerPlacedOnConnectionNode(t *testing.T) {
 	for _, c := range []struct {
 		queue       location
 		locator     string // the node that RabbitMQ chooses for a new queue
-		ledgerInUse bool   // a ledger with a manifest is on that node
+		ledgerInUse bool   // a non-empty ledger already exists on that node
 		wantDirect  bool
 		wantLedger  bool
 	}{
@@ -91,14 +91,14 @@ func TestLostRequestIsNotLeaderChange(t *testing.T) {
 	}
 	before, _ := fetchLeader("//b")
 	if after, err := fetchLeader("//a"); err != nil || after != before {
-		t.Errorf("through the second node: got the leader %d and the error %v, want %d", after, err, before)
+		t.Errorf("with the first node down: leader = %d, err = %v, want %d", after, err, before)
 	}
 	if after, err := fetchLeader(status); err == nil && after != before {
 		t.Errorf("a failed request changed the leader from %d to %d", before, after)
 	}
 	delete(paths, status)
 	if _, err := fetchLeader("//b"); err != nil {
-		t.Errorf("a version without the route, with one node down: %v", err)
+		t.Errorf("without the status endpoint and with one node down: err = %v, want nil", err)
 	}
 }
 

@@ -141,10 +141,10 @@ func TestRevertedLimitReimportedAfterCrash(t *testing.T) {
 			_, err = (&Service{Metadata: n}).importChanges(t.Context(), n.View(), &state{stored: &meta.Parameter{VHost: "/"}}, remoteDefs.defs)
 		}
 		if n.crashed != n.crashAfterPolicy || err != nil && !n.crashAfterPolicy {
-			t.Fatalf("the import of the limit %s: error %v", limit, err)
+			t.Fatalf("importing max-length %s: unexpected crash state or error: %v", limit, err)
 		}
 	}
 	if limit, _ := n.View().Policy("/", "p").Definition.Int("max-length"); limit != 1000 {
-		t.Errorf("the limit is %d", limit)
+		t.Errorf("max-length = %d, want 1000", limit)
 	}
 }

@@ -71,7 +71,7 @@ func TestDeliveryLimitRequiresDeadLetterRoute(t *testing.T) {
 			"/api/queues/v/dead":       `{"durable":true,"node":"up"}`,
 			"/api/queues/v/killed":     `{"durable":true,"node":"down","state":"running"}`,
 			"/api/queues/v/retry":      `{"durable":true,"arguments":{"x-message-ttl":1000,"x-dead-letter-exchange":""}}`,
-			"/api/queues/v/delay":      `{"durable":true,"arguments":{"x-dead-letter-exchange":""}}`, // for messages with their own TTL
+			"/api/queues/v/delay":      `{"durable":true,"arguments":{"x-dead-letter-exchange":""}}`, // dead-letters messages that have their own TTL
 			"/api/queues/v/partner":    `{"durable":true,"type":"quorum","effective_policy_definition":{"dead-letter-exchange":"dlx"}}`,
 			"/api/queues/v/short":      `{"durable":true,"arguments":{"x-max-length":10,"x-overflow":"reject-publish"}}`,
 			"/api/queues/v/small":      `{"durable":true,"type":"quorum","effective_policy_definition":{"max-length-bytes":1000}}`,

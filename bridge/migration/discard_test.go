@@ -13,13 +13,11 @@ import (
 	simnet "warren/test/sim/network"
 )
 
-// These tests cover the rules by which either broker discards messages.
-
 const shortestAllowedExpiry = 5 * time.Minute
 
 func (p brokerPair) awaitBlockedReason(text string) {
 	p.t.Helper()
-	p.warren.Await("a reason with "+text, func() bool { return strings.Contains(p.status().Queues[0].Reason, text) })
+	p.warren.Await("the link's blocked reason to contain "+text, func() bool { return strings.Contains(p.status().Queues[0].Reason, text) })
 }
 
 func TestLinkedQueueExpiryRestartsAfterFinish(t *testing.T) {
@@ -34,7 +32,7 @@ func TestLinkedQueueExpiryRestartsAfterFinish(t *testing.T) {
 		p.warren.AwaitReady("orders", 3)
 		<-time.After(22 * time.Second)
 		if exists(p.warren, "/api/queues/%2F/orders") {
-			t.Error("the queue does not expire after the migration")
+			t.Error("the queue did not expire after the migration")
 		}
 	})
 }
@@ -46,7 +44,7 @@ func TestLinkedQueueDoesNotExpireAtSource(t *testing.T) {
 		p.migrate("start", p.source)
 		<-time.After(shortestAllowedExpiry + 45*time.Second)
 		if !exists(p.rabbit, "/api/queues/%2F/orders") {
-			t.Fatal("the queue has expired")
+			t.Fatal("the queue expired during the migration")
 		}
 	})
 }
@@ -230,7 +228,7 @@ func TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates(t *testing.T) {
 		}
 		<-time.After(delay + time.Minute)
 		if duplicates, left := p.warren.Ready("retried"), p.rabbit.Ready("retried"); arrived != count || duplicates+left > 0 {
-			t.Errorf("%d of %d messages arrived, %d came again and %d are left: %+v", arrived, count, duplicates, left, p.status().Queues)
+			t.Errorf("%d of %d messages arrived, with %d duplicates and %d left at the source: %+v", arrived, count, duplicates, left, p.status().Queues)
 		}
 	})
 }
@@ -246,6 +244,6 @@ func TestPlanWarnsOfDeduplicatingQueue(t *testing.T) {
 				return
 			}
 		}
-		t.Errorf("got the obstacles %+v", plan.Obstacles)
+		t.Errorf("obstacles = %+v, want a deduplication warning", plan.Obstacles)
 	})
 }

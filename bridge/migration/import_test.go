@@ -32,7 +32,7 @@ func TestRedeclaredQueueGetsBindings(t *testing.T) {
 				p.rabbit.Bind("orders", "", "amq.fanout")
 				p.migrate("start", p.source)
 				p.awaitSide("orders", api.SideRabbitMQ)
-				repair := p.warren.Cut(p.rabbit) // no poll sees the deletion
+				repair := p.warren.Cut(p.rabbit) // keeps the coordinator from observing the deletion
 				p.warren.Do(http.MethodDelete, "/api/queues/%2F/orders", nil, nil)
 				p.rabbit.Do(http.MethodDelete, "/api/queues/%2F/orders", nil, nil)
 				p.rabbit.DeclareQueue("orders", c.args)
@@ -169,7 +169,7 @@ func TestExchangeShovelDoesNotDeclareDestination(t *testing.T) {
 		var audit struct{ Type string }
 		p.warren.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
 		if audit.Type != "stream" {
-			t.Errorf("the destination is a %s queue", audit.Type)
+			t.Errorf("destination queue type = %s, want stream", audit.Type)
 		}
 		p.warren.Await("the shovel to get its full definition", func() bool { return len(p.status().PausedLinks) == 0 })
 	})
@@ -213,7 +213,7 @@ func TestShovelDeletedWhilePendingStaysDeleted(t *testing.T) {
 		p.warren.Publish("amq.fanout", "", "once")
 		<-time.After(10 * time.Second)
 		if n := p.rabbit.Ready("audit"); n != 1 || exists(p.warren, shovelPath) {
-			t.Errorf("1 message became %d; the shovel exists: %v", n, exists(p.warren, shovelPath))
+			t.Errorf("got %d messages, shovel exists = %v; want 1 and false", n, exists(p.warren, shovelPath))
 		}
 	})
 }
@@ -239,7 +239,7 @@ func TestShovelDeletedWithPendingEditStaysDeleted(t *testing.T) {
 		p.warren.Publish("amq.fanout", "", "once")
 		<-time.After(10 * time.Second)
 		if n := p.rabbit.Ready("orders"); n != 1 || exists(p.warren, shovelPath) {
-			t.Errorf("1 message became %d; the shovel exists: %v", n, exists(p.warren, shovelPath))
+			t.Errorf("got %d messages, shovel exists = %v; want 1 and false", n, exists(p.warren, shovelPath))
 		}
 	})
 }

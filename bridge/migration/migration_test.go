@@ -66,7 +66,7 @@ func (p brokerPair) status() (status api.MigrationStatus) {
 
 func (p brokerPair) awaitSide(queue, side string) {
 	p.t.Helper()
-	p.warren.Await(queue+" on the side "+side, func() bool {
+	p.warren.Await(queue+" to be running on side "+side, func() bool {
 		return slices.ContainsFunc(p.status().Queues, func(q api.MigrationQueue) bool {
 			return q.Name == queue && q.Side == side && q.State == api.LinkRunning
 		})
@@ -100,7 +100,7 @@ func TestPlanReportsObstaclesWithoutChanges(t *testing.T) {
 		conn, _ := p.consume(p.rabbit, "fragile")
 		defer conn.Close()
 		var plan api.MigrationPlan
-		p.warren.Await("the backlog in the plan", func() bool {
+		p.warren.Await("the plan to report the backlog", func() bool {
 			p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 			return len(plan.Queues) == 2 && plan.Queues[1].Messages == 5
 		})
@@ -162,7 +162,7 @@ func TestSideFollowsConsumersExceptAfterBack(t *testing.T) {
 		p.rabbit.AwaitReady("later", 1)
 		<-time.After(10 * time.Second)
 		if q := p.status().Queues[1]; q.Side != api.SideRabbitMQ || q.WarrenConsumers != 1 || q.RabbitMQConsumers != 0 {
-			t.Errorf("after back: %+v", q)
+			t.Errorf("queue status after migrate back = %+v", q)
 		}
 		conn.Close()
 		p.expectRefusal("switch", api.MigrationSelection{Queues: []string{"none"}}, "no queue 'none'")
@@ -216,7 +216,7 @@ func TestFinishRequiresIdleSourceAndStartsShovels(t *testing.T) {
 
 		p.migrate("finish", nil)
 		p.warren.AwaitShovel("s", "running")
-		p.rabbit.Await("the removal of the ledgers", func() bool {
+		p.rabbit.Await("the ledgers to be deleted", func() bool {
 			_, text := p.rabbit.Request(http.MethodGet, "/api/definitions", nil)
 			return !strings.Contains(string(text), "warren.migration.")
 		})
@@ -362,7 +362,7 @@ func TestMessagesOverBudgetMoveBothWays(t *testing.T) {
 		setWatermark("0")
 		p.migrate("back", api.MigrationSelection{})
 		if got := linktest.Bodies(p.rabbit.Drain("orders", len(bodies))); !slices.Equal(got, bodies) {
-			t.Errorf("%d messages returned, and differ from those that left", len(got))
+			t.Errorf("the %d messages that moved back differ from those that were published", len(got))
 		}
 	})
 }

@@ -74,8 +74,8 @@ func TestUnsupportedPolicyStillHidesLimit(t *testing.T) {
 	}
 }
 
-// checkOrdersNotLimited waits until the limit set by limitAllExceptOrders is imported, and checks that the queue "orders"
-// keeps its 20 messages.
+// checkOrdersNotLimited waits until the limit set by limitAllExceptOrders is imported, and checks that the
+// queue "orders" keeps its 20 messages.
 func (p brokerPair) checkOrdersNotLimited() {
 	p.t.Helper()
 	p.warren.Await("the limiting policy to be imported", func() bool { return exists(p.warren, "/api/policies/%2F/all") })
@@ -138,7 +138,7 @@ func TestVHostKeepsPoliciesWhileImportFails(t *testing.T) {
 		p.breakImport()
 		p.limitAllExceptOrders(linktest.Object{"dead-letter-exchange": "amq.fanout"})
 		p.rabbit.Do(http.MethodPut, "/api/policies/other/p", linktest.Object{"pattern": "^q", "definition": linktest.Object{"max-length": 1}}, nil)
-		p.warren.Await("the policy of the other vhost", func() bool { return exists(p.warren, "/api/policies/other/p") })
+		p.warren.Await("the other vhost's policy to be imported", func() bool { return exists(p.warren, "/api/policies/other/p") })
 		p.expectRefusal("finish", nil, "vhost '/' keeps its former policies")
 		if exists(p.warren, "/api/policies/%2F/orders") || exists(p.warren, "/api/policies/%2F/all") {
 			t.Error("a policy was imported although the vhost's import fails")
@@ -351,7 +351,7 @@ func TestV3LeaderLocatorExcludesClassicQueues(t *testing.T) {
 		p.setPolicyWithPriority(p.rabbit, "all", "^orders", 0, limit)
 		p.rabbit.DeclareQueue("orders.log", amqp.Table{"x-queue-type": "stream"})
 		if status, _ := p.warren.Request(http.MethodPost, api.MigrationPath+"/start", p.source); status < 400 {
-			t.Error("a policy that must reach a stream, but not a classic queue, was accepted")
+			t.Error("start accepted a policy that RabbitMQ applies to streams but not to classic queues")
 			p.migrate("abandon", nil)
 		}
 		p.rabbit.Do(http.MethodDelete, "/api/queues/%2F/orders.log", nil, nil)

@@ -194,7 +194,7 @@ func TestLinkWaitsForDestinationRoute(t *testing.T) {
 				from.Publish("", "retry", linktest.Numbered(3)...)
 				<-time.After(10 * time.Second)
 				if n := to.Ready("retry"); n != 0 {
-					t.Fatalf("%d messages have moved", n)
+					t.Fatalf("%d messages moved without a dead-letter route, want 0", n)
 				}
 				to.Bind("kept", "key", "dead")
 				to.AwaitReady("retry", 3)
@@ -399,7 +399,7 @@ func TestRepublishedMessageIsNotReceipt(t *testing.T) {
 				repair()
 				<-time.After(2 * time.Minute)
 				if n := p.rabbit.Ready("orders") + p.warren.Ready("orders"); n != 2 {
-					t.Errorf("2 messages became %d", n)
+					t.Errorf("got %d messages, want 2", n)
 				}
 			})
 		})
@@ -420,7 +420,7 @@ func TestDisconnectWithDelayedRetryCausesNoDuplicates(t *testing.T) {
 				p.migrate(name, api.MigrationSelection{})
 				<-time.After(5 * time.Minute)
 				if n := p.rabbit.Ready("work") + p.warren.Ready("work"); n != 1 {
-					t.Errorf("1 message became %d", n)
+					t.Errorf("got %d messages, want 1", n)
 				}
 			})
 		})

@@ -23,7 +23,7 @@ type shovelModel struct {
 	brokerPair
 	random *rand.Rand
 
-	definedInRabbitMQ  bool // RabbitMQ has the shovel
+	definedInRabbitMQ  bool
 	refusesConnections bool // Warren's connection limit is 0
 	listedByWarren     bool // Warren has listed the shovel, as paused or running
 	mustForward        bool // Warren knew the shovel before it had the stream, or the shovel has run

@@ -214,7 +214,7 @@ func TestUnimportedShovelEditKeepsLocalShovel(t *testing.T) {
 		p.migrate("start", p.source)
 		definition["src-delete-after"] = "never"
 		p.rabbit.SetParameter("shovel", "s", definition)
-		p.warren.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		p.warren.Await("the shovel to be listed as paused", func() bool { return len(p.status().PausedLinks) > 0 })
 		if !exists(p.warren, shovelPath) {
 			t.Error("the shovel was deleted")
 		}
@@ -318,7 +318,7 @@ func TestShovelWaitsForFailedStreamImport(t *testing.T) {
 		var events struct{ Type string }
 		p.warren.Do(http.MethodGet, "/api/queues/%2F/events", nil, &events)
 		if events.Type != "stream" {
-			t.Errorf("the source is a %s queue, so the shovel takes its messages from the stream's other readers", events.Type)
+			t.Errorf("source queue type = %s, want stream", events.Type)
 		}
 	})
 }
@@ -331,7 +331,7 @@ func TestFinishWaitsForPausedShovelStream(t *testing.T) {
 		p.warren.Do(http.MethodPut, limitPath, linktest.Object{"value": 1}, nil)
 		p.rabbit.DeclareQueue("events", amqp.Table{"x-queue-type": "stream"})
 		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "events", "dest-uri": "amqp://", "dest-queue": "orders"})
-		p.warren.Await("the paused shovel", func() bool { return len(p.status().PausedLinks) > 0 })
+		p.warren.Await("the shovel to be listed as paused", func() bool { return len(p.status().PausedLinks) > 0 })
 		p.rabbit.ClearParameter("shovel", "s")
 		<-time.After(10 * time.Second)
 		p.expectRefusal("finish", nil, "queue limit")
@@ -363,7 +363,7 @@ func TestQueueReplacedByStreamLosesLink(t *testing.T) {
 				p.warren.Publish("", "events", "new")
 				<-time.After(10 * time.Second)
 				if n := p.rabbit.Ready("orders") + p.warren.Ready("orders"); n != 2 {
-					t.Errorf("2 messages became %d", n)
+					t.Errorf("got %d messages, want 2", n)
 				}
 				if queues := p.status().Queues; len(queues) != 1 {
 					t.Errorf("the stream has a link: %+v", queues)
@@ -400,7 +400,7 @@ func TestStreamShovelWaitsForDestinationImport(t *testing.T) {
 				var audit struct{ Type string }
 				p.warren.Do(http.MethodGet, "/api/queues/%2F/audit", nil, &audit)
 				if n := p.warren.Ready("audit"); audit.Type != "stream" || n != 1 {
-					t.Errorf("the destination is a %s queue with %d messages", audit.Type, n)
+					t.Errorf("destination is a %s queue with %d messages, want a stream with 1", audit.Type, n)
 				}
 			})
 		})
@@ -415,7 +415,7 @@ func TestPlanReportsAMQP10Shovel(t *testing.T) {
 		var plan api.MigrationPlan
 		p.warren.Do(http.MethodPost, api.MigrationPath+"/plan", p.source, &plan)
 		if text := fmt.Sprint(plan.Obstacles); !strings.Contains(text, "uses AMQP 1.0") || strings.Contains(text, "also runs on Warren") {
-			t.Errorf("the obstacles are %s", text)
+			t.Errorf("obstacles = %s, want only the AMQP 1.0 warning for the shovel", text)
 		}
 	})
 }
@@ -490,7 +490,7 @@ func TestFederationDownstreamGetsWarrenPublishes(t *testing.T) {
 		p.warren.Publish("amq.fanout", "", "moved")
 		<-time.After(10 * time.Second)
 		if n := p.rabbit.Ready(queue); n != 2 {
-			t.Errorf("the downstream gets %d of 2 messages", n)
+			t.Errorf("the downstream's queue has %d messages, want 2", n)
 		}
 	})
 }

@@ -69,7 +69,8 @@ func TestDedupKeysScopedToDefinition(t *testing.T) {
 	})
 }
 
-// The destination takes a message whose confirmation is lost, and the shovel is then edited.
+// The destination accepts a message, the acknowledgement to the source is lost, and the shovel is then
+// edited.
 func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
 	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {

@@ -31,7 +31,7 @@ func awaitNext[T any](t *testing.T, ch *client.Channel, ready <-chan struct{}, t
 	}
 }
 
-// receiveWithoutAck receives the first message of the queue "in", and breaks its connection.
+// receiveWithoutAck receives the first message of the queue "in", and then drops the connection.
 func receiveWithoutAck(t *testing.T, c *linktest.Cluster) client.Delivery {
 	t.Helper()
 	conn, socket := connect(t, c, "guest", 0)
@@ -142,7 +142,7 @@ func TestDedupWindowsIsolatedPerUser(t *testing.T) {
 		_, err := newPublisher(t, c[0], "other", 2)(m)
 		check(t, err)
 		if got, err := newPublisher(t, c[0], "guest", 1)(m); got != mq.Confirmed || c[0].Ready("out") != 2 {
-			t.Errorf("the outcome is %d, and the queue has %d messages: %v", got, c[0].Ready("out"), err)
+			t.Errorf("outcome = %d, ready = %d, err = %v; want a confirm and 2 messages", got, c[0].Ready("out"), err)
 		}
 	})
 }
@@ -163,7 +163,7 @@ func TestDirectPublishKeepsAddress(t *testing.T) {
 		}
 		got := c[0].Drain("out", 0)
 		if len(got) != 2 || got[0].Exchange != "amq.direct" || got[0].RoutingKey != "key" || len(got[0].Headers) > 0 || c[0].Ready("bound") != 1 {
-			t.Errorf("the queue had %+v, and the bound one %d messages", got, c[0].Ready("bound"))
+			t.Errorf("out = %+v, bound has %d messages; want 2 messages with their original address, and 1", got, c[0].Ready("bound"))
 		}
 		if outcome, err := publish(client.Publishing{Content: newContent("", "out"), Queue: "missing", Mandatory: true}); outcome != mq.Unroutable {
 			t.Errorf("a message for a missing queue has the outcome %d: %v", outcome, err)

@@ -30,10 +30,10 @@ func check(t *testing.T, err error) {
 // faultyConn is a client connection that can drop incoming bytes and delay outgoing ones.
 type faultyConn struct {
 	net.Conn
-	dropReads atomic.Bool // the server's bytes are lost
+	dropReads atomic.Bool // Read discards the bytes from the server
 
 	mu           sync.Mutex
-	delayWrites  bool // the client's bytes and its close are delayed
+	delayWrites  bool // writes and Close are delayed
 	delayedBytes []byte
 }
 
@@ -74,7 +74,7 @@ func (c *faultyConn) holdWrites() {
 	c.delayWrites = true
 }
 
-// deliverHeld sends the delayed bytes.
+// deliverHeld sends the bytes that were written since holdWrites. Later writes are still delayed.
 func (c *faultyConn) deliverHeld(t *testing.T) {
 	c.mu.Lock()
 	held := c.delayedBytes
@@ -106,14 +106,14 @@ func connect(t *testing.T, c *linktest.Cluster, user string, serial uint64) (*cl
 // prefetch is small, so that a few messages fill the destination's window.
 const prefetch = 5
 
-// fixture has the queue "in" in the cluster src, and the queue "out" in the cluster dst.
+// fixture connects the queue "in" in the cluster src to the queue "out" in the cluster dst.
 type fixture struct {
 	t            *testing.T
 	src, dst     *linktest.Cluster
 	published    []string
 	runCount     uint64
-	highestEpoch atomic.Uint64 // the highest epoch so far
-	level        int           // the feature level of the cluster that hosts the next run
+	highestEpoch atomic.Uint64
+	level        int // the feature level of the cluster that hosts the next run
 }
 
 func newFixture(t *testing.T, c []*linktest.Cluster) *fixture {

@@ -27,7 +27,7 @@ func TestMessagesHeldByDeadConnectionArriveOnce(t *testing.T) {
 
 		f.startPump(1)
 		f.publishAndAwait(manyWindows)
-		first.source.Conn.Close() // only now does the source redeliver them
+		first.source.Conn.Close() // closing the connection makes the source redeliver its messages
 		f.checkExactlyOnce()
 	})
 }
@@ -45,7 +45,7 @@ func TestLatePublishesOfEarlierRunRejected(t *testing.T) {
 				f.startPump(epoch)
 				f.publishAndAwait(manyWindows)
 				first.destination.deliverHeld(f.t)
-				<-time.After(time.Second) // a refusal has no effect to wait for
+				<-time.After(time.Second) // a rejected publish has no observable effect to wait for
 				f.checkExactlyOnce()
 			})
 		})
@@ -80,7 +80,7 @@ func TestRetriesCauseNoDuplicatesInOtherQueues(t *testing.T) {
 		}
 		slices.Sort(small)
 		if !slices.Equal(small, f.published) {
-			t.Errorf("the small queue had %v", small)
+			t.Errorf("the length-limited queue received %v, want each message once", small)
 		}
 		f.checkExactlyOnce()
 	})

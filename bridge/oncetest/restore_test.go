@@ -28,8 +28,8 @@ func TestRestoredSourceMessagesArrive(t *testing.T) {
 		id          string
 		redelivered bool
 	}{
-		"equal messages":             {id: "old"},
-		"redelivered, with other id": {id: "new", redelivered: true},
+		"equal messages":              {id: "old"},
+		"redelivered with another ID": {id: "new", redelivered: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFixture(t, 1, func(f *fixture) {

@@ -42,7 +42,7 @@ func TestRandomExchangeRoutesRetryToSameQueue(t *testing.T) {
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, f.published) {
-			t.Errorf("the queues had %v", got)
+			t.Errorf("the queues received %v, want each message once", got)
 		}
 	})
 }
@@ -62,7 +62,7 @@ func TestDedupExchangeAcceptsRetryAfterNack(t *testing.T) {
 		got := linktest.Bodies(f.dst.Drain("small", 1))
 		f.awaitSettled()
 		if got = append(got, linktest.Bodies(f.dst.Drain("small", 0))...); !slices.Equal(got, f.published) {
-			t.Errorf("the queue had %v, want %v", got, f.published)
+			t.Errorf("the queue received %v, want %v", got, f.published)
 		}
 		if dead := linktest.Bodies(f.dst.Drain("dead", 0)); len(dead) > 0 {
 			t.Errorf("attempts that the link repeated were dead-lettered: %v", dead)

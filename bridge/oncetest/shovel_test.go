@@ -49,7 +49,7 @@ func TestShovelExactlyOnceAcrossNodeKills(t *testing.T) {
 
 func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 	t.Run("with keys", func(t *testing.T) { testDeleteEmptyDestination(t, true) })
-	t.Run("without keys", func(t *testing.T) { testDeleteEmptyDestination(t, false) }) // as from RabbitMQ
+	t.Run("without keys", func(t *testing.T) { testDeleteEmptyDestination(t, false) }) // like a shovel that reads from RabbitMQ
 }
 
 // testDeleteEmptyDestination deletes the destination queue while messages arrive. The shovel declares the queue

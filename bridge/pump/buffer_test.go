@@ -7,7 +7,8 @@ import (
 	"testing/synctest"
 )
 
-// RabbitMQ 4.3 deletes a classic queue whose node is stopped with all its messages, in spite of if-empty.
+// If the node of a classic queue is stopped, RabbitMQ 4.3 ignores if-empty and deletes the queue with its
+// messages.
 func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 	for text, absent := range map[string]bool{
 		"no queue 'q' in vhost '/'":                                                 true,
@@ -45,7 +46,7 @@ func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 	})
 }
 
-// RabbitMQ 4.3 ignores if-empty for a stream, whose count lacks the messages of the last seconds.
+// RabbitMQ 4.3 ignores if-empty for a stream, and a stream's message count can be several seconds old.
 func TestDeleteEmptyKeepsRabbitMQStream(t *testing.T) {
 	for stream, want := range map[bool]error{true: ErrUnconditional, false: nil} {
 		synctest.Test(t, func(t *testing.T) {

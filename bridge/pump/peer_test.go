@@ -20,8 +20,8 @@ import (
 	"warren/mq/format"
 )
 
-// fakeBroker is a scripted broker. It responds to requests, and records all other methods. The pump's own channel
-// has the number 1.
+// fakeBroker is a scripted broker. It responds to requests, and records all other methods. The pump's own
+// channel has the number 1.
 type fakeBroker struct {
 	out chan []byte
 	nc  net.Conn
@@ -128,7 +128,7 @@ func (p *fakeBroker) handle(m wire.Method) wire.Method {
 		return &wire.LinkDeduplicateOk{}
 	case *wire.TxSelect:
 		return &wire.TxSelectOk{}
-	case *wire.TxCommit: // the test responds
+	case *wire.TxCommit: // the test sends the response itself
 		p.events = append(p.events, "commit")
 	case *wire.BasicQos:
 		return &wire.BasicQosOk{}
@@ -165,7 +165,7 @@ func (p *fakeBroker) handle(m wire.Method) wire.Method {
 	return nil
 }
 
-// fixture is a pump between two scripted peers.
+// fixture runs a pump between two fake brokers, and serves as its bridge.Host.
 type fixture struct {
 	bridge.Host
 	t                   *testing.T

@@ -71,7 +71,7 @@ func TestToQueueIsMandatoryAndDropsCC(t *testing.T) {
 			t.Errorf("published %q", c)
 		}
 		if events := f.destination.takeEvents(); !slices.Equal(events, []string{"mandatory"}) {
-			t.Errorf("the destination saw %q", events)
+			t.Errorf("destination events = %q, want [mandatory]", events)
 		}
 	})
 }
@@ -92,7 +92,7 @@ func TestNackRetriedInOrderWithBackoff(t *testing.T) {
 		<-time.After(backoffMin)
 		f.expectPublished("")
 		if p := f.progress(); p.Blocked == "" || p.Pending != 3 {
-			t.Errorf("while refused: %+v", p)
+			t.Errorf("progress during the backoff = %+v", p)
 		}
 		<-time.After(backoffMin)
 		f.expectPublished("a")
@@ -101,7 +101,7 @@ func TestNackRetriedInOrderWithBackoff(t *testing.T) {
 		f.confirm(10)
 		f.expectSourceEvents("ack ..4", "ack ..7")
 		if p := f.progress(); p.Blocked != "" || p.Pending != 0 || p.Forwarded != 7 {
-			t.Errorf("afterwards: %+v", p)
+			t.Errorf("progress after the retry = %+v", p)
 		}
 	})
 }
@@ -188,14 +188,14 @@ func TestLimitRequeuesSurplus(t *testing.T) {
 		f.confirm(1)
 		<-time.After(tickInterval)
 		if p := f.progress(); p.Remaining != 2 || remaining.Load() != 2 {
-			t.Errorf("%d remain, and %d are stored", p.Remaining, remaining.Load())
+			t.Errorf("remaining = %d, checkpointed = %d; want 2 and 2", p.Remaining, remaining.Load())
 		}
 		f.confirm(3)
 		f.expectError(bridge.ErrFinished.Error())
 		f.expectPublished("abc")
 		f.expectSourceEvents("ack ..1", "ack ..3", "cancel", "requeue ..4", "close")
 		if n := remaining.Load(); n != 0 {
-			t.Errorf("%d are stored", n)
+			t.Errorf("checkpointed remaining count = %d, want 0", n)
 		}
 	})
 }
@@ -216,7 +216,7 @@ func TestUntilEmptyFinishesBeforeLimit(t *testing.T) {
 		f.source.withLock(func() { f.source.queueLength = 4 })
 		<-time.After(time.Minute)
 		if p := f.progress(); p.Backlog != 4 || len(f.result) > 0 {
-			t.Fatalf("with a backlog: %+v", p)
+			t.Fatalf("progress = %+v, want a running pump with a backlog of 4", p)
 		}
 		f.source.withLock(func() { f.source.queueLength = 0 })
 		f.expectError(bridge.ErrFinished.Error())
@@ -294,7 +294,7 @@ func TestStopsRetryingNearDeliveryLimit(t *testing.T) {
 			<-time.After(time.Minute)
 			f.expectSourceEvents("cancel", "requeue ..1", "close")
 			if blocked := len(f.result) == 0 && strings.Contains(f.progress().Blocked, "no exchange 'x'"); blocked != wantBlocked {
-				t.Errorf("%s: parked is %t", version, blocked)
+				t.Errorf("%s: blocked until restart = %t", version, blocked)
 			}
 		})
 	}

@@ -21,7 +21,7 @@ func linksAccount(c *linktest.Cluster) api.BudgetAccount {
 
 func TestStalledShovelsDoNotBlockOthers(t *testing.T) {
 	smallHost := func(cluster int, cfg *node.Config) {
-		if cluster == 0 { // cluster 0 has the smallest budget, and no queues that its alarm could block
+		if cluster == 0 { // gives cluster 0 the smallest budget; it has no queues that the resulting alarm could block
 			cfg.MemoryHighWatermarkBytes = 1
 		}
 	}

@@ -104,7 +104,7 @@ func TestAMQP10ShovelStaysTerminated(t *testing.T) {
 	}
 	link := newLink(&meta.Parameter{VHost: "/", Name: "s", Value: string(value)})
 	if err := link.Run(t.Context(), nil); !errors.Is(err, errAMQP10) || link.ReconnectDelay != 0 {
-		t.Errorf("Run returned %v, and is repeated after %v", err, link.ReconnectDelay)
+		t.Errorf("Run returned %v with ReconnectDelay %v; want errAMQP10 and 0", err, link.ReconnectDelay)
 	}
 	want := map[string]string{
 		"src_protocol": "amqp091", "src_uri": "amqp://", "src_queue": "in", "dest_protocol": "amqp10", "dest_uri": "amqp://peer", "dest_address": "out",

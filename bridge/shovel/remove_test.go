@@ -41,7 +41,7 @@ func (c *delayedConn) flushDelayed(t *testing.T) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if n, err := c.Conn.Write(c.delayedBytes); n == 0 || err != nil {
-		t.Fatalf("delivered %d bytes: %v", n, err)
+		t.Fatalf("wrote %d delayed bytes, err = %v; want a delayed write", n, err)
 	}
 }
 

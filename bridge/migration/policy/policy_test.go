@@ -59,19 +59,19 @@ func TestRisksOf(t *testing.T) {
 		"a limit above the default":                              {rabbit4, quorum, nil, newPolicy("limit", "", 0, "delivery-limit", 50), ""},
 		"a delivery limit on a version without a default":        {rabbit3, quorum, nil, newPolicy("limit", "", 0, "delivery-limit", 50), "delivery-limit"},
 		"a key for another queue type":                           {rabbit4, classic, nil, newPolicy("limit", "", 0, "delivery-limit", 5, "max-length", 1), ""},
-		"the same on Warren":                                     {Warren, classic, nil, newPolicy("limit", "", 0, "delivery-limit", 5, "max-length", 1), "max-length"},
+		"a key for another queue type on Warren":                 {Warren, classic, nil, newPolicy("limit", "", 0, "delivery-limit", 5, "max-length", 1), "max-length"},
 		"a limit with a stream's filter":                         {rabbit4, classic, nil, newPolicy("limit", "", 0, "stream-filter-size-bytes", 32, "max-length-bytes", 1), "max-length-bytes"},
-		"that filter on Warren":                                  {Warren, classic, nil, newPolicy("limit", "", 0, "stream-filter-size-bytes", 32, "max-length-bytes", 1), ""},
+		"a limit with a stream's filter on Warren":               {Warren, classic, nil, newPolicy("limit", "", 0, "stream-filter-size-bytes", 32, "max-length-bytes", 1), ""},
 		"max-age hidden by a queue-version policy":               {rabbit4, stream, policies{exempt}, newPolicy("age", "", 0, "max-age", "1D"), ""},
-		"that version on Warren":                                 {Warren, stream, policies{exempt}, newPolicy("age", "", 0, "max-age", "1D"), "max-age"},
+		"max-age below a queue-version policy on Warren":         {Warren, stream, policies{exempt}, newPolicy("age", "", 0, "max-age", "1D"), "max-age"},
 		"max-age hidden by a delayed-retry policy":               {rabbit4, stream, policies{newPolicy("a", "", 1, "delayed-retry-type", "all", "delayed-retry-min", 1)}, newPolicy("age", "", 0, "max-age", "1D"), ""},
 		"a pattern that counts bytes":                            {rabbit4, accentedQueue, nil, newPolicy("limit", "^.{7}$", 0, "max-length", 1), "max-length"},
-		"that pattern on Warren":                                 {Warren, accentedQueue, nil, newPolicy("limit", "^.{7}$", 0, "max-length", 1), ""},
-		"a literal accent":                                       {rabbit4, accentedQueue, nil, newPolicy("limit", "^grö", 0, "max-length", 1), "max-length"},
-		"an accent in another case":                              {rabbit4, accentedQueue, nil, newPolicy("limit", "(?i)^GRÖ", 0, "max-length", 1), ""},
-		"a tie on Warren":                                        {Warren, classic, policies{newPolicy("a", "", 0, "queue-version", 2)}, limit, ""},
-		"a tie on RabbitMQ":                                      {rabbit4, classic, policies{newPolicy("a", "", 0, "queue-version", 2)}, limit, "max-length"},
-		"a pattern for RabbitMQ only":                            {rabbit4, classic, policies{newPolicy("a", `(.)\1`, 1, "queue-version", 2)}, limit, "max-length"},
+		"a pattern that counts bytes on Warren":                  {Warren, accentedQueue, nil, newPolicy("limit", "^.{7}$", 0, "max-length", 1), ""},
+		"a non-ASCII pattern":                                    {rabbit4, accentedQueue, nil, newPolicy("limit", "^grö", 0, "max-length", 1), "max-length"},
+		"a case-insensitive non-ASCII pattern":                   {rabbit4, accentedQueue, nil, newPolicy("limit", "(?i)^GRÖ", 0, "max-length", 1), ""},
+		"equal priorities on Warren":                             {Warren, classic, policies{newPolicy("a", "", 0, "queue-version", 2)}, limit, ""},
+		"equal priorities on RabbitMQ":                           {rabbit4, classic, policies{newPolicy("a", "", 0, "queue-version", 2)}, limit, "max-length"},
+		"a pattern that only RabbitMQ supports":                  {rabbit4, classic, policies{newPolicy("a", `(.)\1`, 1, "queue-version", 2)}, limit, "max-length"},
 	} {
 		before := NewSet(c.broker, c.before...)
 		got := ""
@@ -94,6 +94,6 @@ func TestComparePrefersOtherRisksToDeliveryLimit(t *testing.T) {
 	}
 	limited := NewSet(Warren, newPolicy("limit", "", 0, "delivery-limit", 5))
 	if risk, _ := Compare(q, limited.Apply(q), NewSet("4.3.6", newPolicy("dead", "", 0, "dead-letter-exchange", "x")).Apply(q)); risk.Key != "dead-letter-exchange" {
-		t.Errorf("with a limit on Warren, too: %+v", risk)
+		t.Errorf("with a delivery limit on Warren and a dead-letter exchange on RabbitMQ: %+v", risk)
 	}
 }

@@ -15,9 +15,6 @@ import (
 	"warren/mq/format"
 )
 
-// This file models both brokers. The model runs in the session's goroutine. Each frame from the link is a
-// step, at which a fault can be injected.
-
 const (
 	queueName  = "orders"
 	ledgerName = Prefix + "test"
@@ -85,6 +82,8 @@ func (q *modelQueue) requeue(m *storedMessage, failed bool) {
 	q.ready = slices.Insert(q.ready, pos, m)
 }
 
+// brokerModel simulates RabbitMQ's queue, the link's ledger and Warren's queue. It runs in the session's
+// goroutine. Each frame from the link is a step, at which a fault can be injected.
 type brokerModel struct {
 	rabbit, warren, ledger modelQueue
 	relayed                bool // see Health
@@ -159,6 +158,7 @@ type modelConsumer struct {
 	prefetch, unacked int
 }
 
+// modelChannel implements Channel on a brokerModel. If local is set, it is connected to Warren.
 type modelChannel struct {
 	sim                        *brokerModel
 	local                      bool
@@ -167,7 +167,7 @@ type modelChannel struct {
 	consumers                  []*modelConsumer
 	unacked                    map[uint64]unackedMessage
 	tag, seq                   uint64
-	uncommittedPublishes       []func() // uncommitted
+	uncommittedPublishes       []func()
 	uncommittedSettlements     []func()
 	confirms                   []client.Confirm
 	unconfirmed                []*storedMessage // in RabbitMQ's queue, but not confirmed
@@ -212,7 +212,7 @@ func (ch *modelChannel) sendFrame(effect func()) error {
 	return errDisconnected
 }
 
-// restartLedger leaves the ledger with the persistent messages that it had before a frame.
+// restartLedger applies a frame, and then resets the ledger to the persistent messages that it had before.
 func (ch *modelChannel) restartLedger(effect func()) {
 	sim, kept := ch.sim, slices.Clone(ch.sim.ledger.ready)
 	for _, other := range sim.channels {

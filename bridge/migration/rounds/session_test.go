@@ -13,14 +13,15 @@ import (
 	"warren/mq/format"
 )
 
-// sampleBodies has runs of equal messages, so rounds cannot be distinguished by their content.
+// sampleBodies has one letter per message. It contains runs of equal messages, so rounds cannot be
+// distinguished by their content.
 const sampleBodies = "aaaaaaaaaabaab"
 
 func newContent(body string) mq.Content {
 	return format.Encode("events", "key", format.Properties{}, []byte(body))
 }
 
-// newFilledModel returns a model with the sample at the source. An earlier consumer has requeued all of it.
+// newFilledModel returns a model whose source queue holds sampleBodies, all marked as redelivered.
 func newFilledModel(direction Direction) *brokerModel {
 	sim := newModel()
 	source, _ := sim.queuesFor(direction)
@@ -76,10 +77,10 @@ func (sim *brokerModel) moveAll(t *testing.T, direction Direction) {
 		}
 		time.Sleep(time.Second)
 	}
-	t.Fatalf("faults %v: the source keeps %q", sim.faults, bodies(source))
+	t.Fatalf("faults %v: the source still has %q after 100 sessions", sim.faults, bodies(source))
 }
 
-// atEveryStep runs a test in both directions, for each step of a run without faults.
+// atEveryStep counts the steps of a fault-free run, and calls test once for each step in each direction.
 func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step int)) {
 	for name, direction := range map[string]Direction{"inward": Inward, "outward": Outward} {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +119,7 @@ func TestReversalCompletesInterruptedRound(t *testing.T) {
 		origin, _ := sim.queuesFor(direction)
 		sim.moveAll(t, Inward+Outward-direction)
 		if got := bodies(origin); len(got) != len(sampleBodies) || strings.Count(got, "b") != strings.Count(sampleBodies, "b") {
-			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sampleBodies)
+			t.Fatalf("disconnect at step %d: got %q, want a permutation of %q", step, got, sampleBodies)
 		}
 	})
 }
@@ -230,7 +231,7 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 				}
 				sim.moveAll(t, Inward)
 				if bodies(&sim.warren) != sampleBodies {
-					t.Fatalf("%d requeues, cut at step %d: got %q, want %q", requeues, step, bodies(&sim.warren), sampleBodies)
+					t.Fatalf("%d requeues, disconnect at step %d: got %q, want %q", requeues, step, bodies(&sim.warren), sampleBodies)
 				}
 			}
 		}
@@ -318,7 +319,7 @@ func TestRatePredictsCompletion(t *testing.T) {
 			t.Fatal(err)
 		}
 		if estimateError := time.Since(predicted).Abs(); estimateError > time.Since(start)/3 {
-			t.Fatalf("the first estimate missed the end by %v, of %v", estimateError, time.Since(start))
+			t.Fatalf("the first estimate was off by %v in a run of %v", estimateError, time.Since(start))
 		}
 	})
 }
@@ -334,7 +335,7 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 		origin, _ := sim.queuesFor(direction)
 		sim.moveAll(t, Inward+Outward-direction)
 		if got := bodies(origin); len(got) != len(sampleBodies) {
-			t.Fatalf("cut at step %d: got %q, want the letters of %q", step, got, sampleBodies)
+			t.Fatalf("disconnect at step %d: got %q, want as many messages as in %q", step, got, sampleBodies)
 		}
 	})
 }
@@ -455,7 +456,7 @@ func TestConsumeObstaclePreventsConsuming(t *testing.T) {
 			if time.Since(start) > time.Minute {
 				sim.rabbit.consumeObstacle = nil
 			} else if sim.rabbit.unacked > 0 {
-				t.Fatal("the link has received a message")
+				t.Fatal("the link consumed a message despite ConsumeObstacle")
 			}
 		}
 		sim.moveAll(t, Inward)
@@ -511,7 +512,7 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 			}
 		}
 		if sim.runSession(t, Inward) == nil {
-			t.Fatal("the connection was not cut")
+			t.Fatal("the session succeeded, want a disconnect")
 		}
 		sim.onStep = func() { time.Sleep(20 * time.Millisecond) }
 		sim.moveAll(t, Outward)
@@ -539,7 +540,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 				}
 			}
 			if sim.runSession(t, Inward) == nil {
-				t.Fatal("the connection was not cut")
+				t.Fatal("the session succeeded, want a disconnect")
 			}
 			sim.onStep = func() {
 				if sim.steps%roundMax == 0 {
@@ -571,7 +572,7 @@ func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
 				}
 			}
 			if sim.runSession(t, Inward) == nil {
-				t.Fatal("the connection was not cut")
+				t.Fatal("the session succeeded, want a disconnect")
 			}
 		}
 		sim.moveAll(t, Inward)
@@ -615,7 +616,7 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 		moved := 0
 		sim.onStep = func() {
 			if n := len(sim.rabbit.ready); n*size > limit {
-				t.Fatalf("a queue of %d bytes received %d messages of more than %d", limit, n, size)
+				t.Fatalf("a queue limited to %d bytes received %d messages of over %d bytes each", limit, n, size)
 			}
 		}
 		cfg := sim.config(func() Direction { return Outward })
@@ -648,7 +649,7 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 				queued = true
 				sim.enqueue(&sim.warren, format.Encode("", "", format.Properties{}, []byte("a")))
 			} else if since < outage && len(sim.rabbit.ready) > 0 {
-				t.Fatalf("a message has moved after %v", since)
+				t.Fatalf("a message moved at %v, while the limits were unknown", since)
 			}
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 2*outage)
