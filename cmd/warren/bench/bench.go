@@ -120,8 +120,8 @@ func (o *options) validate() error {
 		return fmt.Errorf("--publishers and --consumers: the sum must be between 1 and %d, and neither may be negative", benchClientsMax)
 	case o.queues < 1 || o.queues > benchClientsMax:
 		return fmt.Errorf("--queues %d: must be between 1 and %d", o.queues, benchClientsMax)
-	case o.sizeBytes < stampBytes || o.sizeBytes > benchSizeMax:
-		return fmt.Errorf("--size %d: must be between %d and %d, because each body contains a sequence number and a timestamp", o.sizeBytes, stampBytes, benchSizeMax)
+	case o.sizeBytes < bodyHeaderBytes || o.sizeBytes > benchSizeMax:
+		return fmt.Errorf("--size %d: must be between %d and %d, because each body contains a sequence number and a timestamp", o.sizeBytes, bodyHeaderBytes, benchSizeMax)
 	case o.confirmWindow < 0 || o.confirmWindow > benchWindowMax:
 		return fmt.Errorf("--confirm-window %d: must be between 0 and %d", o.confirmWindow, benchWindowMax)
 	case o.prefetch < 0 || o.prefetch > 65535:

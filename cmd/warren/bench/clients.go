@@ -11,9 +11,9 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// stampBytes is the size of a body's header: u32 publisher | u64 sequence number | i64 scheduled send time,
+// bodyHeaderBytes is the size of a body's header: u32 publisher | u64 sequence number | i64 scheduled send time,
 // in ns on the run's clock.
-const stampBytes = 20
+const bodyHeaderBytes = 20
 
 // startConsumers starts the consumers. Queues are assigned round-robin to consumers, or consumers to queues
 // if there are fewer queues.
@@ -75,7 +75,7 @@ func (r *benchRun) consume(deliveries <-chan amqp091.Delivery) {
 }
 
 func (r *benchRun) recordDelivery(body []byte) {
-	if len(body) < stampBytes {
+	if len(body) < bodyHeaderBytes {
 		r.counters.foreignDeliveries.Add(1)
 		return
 	}

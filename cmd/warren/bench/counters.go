@@ -32,18 +32,18 @@ func newCounters(publishers int) *counters {
 	return &counters{start: time.Now(), perPublisher: make([]publisherCounters, publishers)}
 }
 
-func (t *counters) sinceStart() time.Duration { return time.Since(t.start) }
+func (c *counters) sinceStart() time.Duration { return time.Since(c.start) }
 
-func (t *counters) recordSent(publisher int) {
-	t.published.Add(1)
-	p := &t.perPublisher[publisher]
+func (c *counters) recordSent(publisher int) {
+	c.published.Add(1)
+	p := &c.perPublisher[publisher]
 	p.mu.Lock()
 	p.sent++
 	p.mu.Unlock()
 }
 
-func (t *counters) recordConfirm(publisher int, seq uint64, ack bool) {
-	p := &t.perPublisher[publisher]
+func (c *counters) recordConfirm(publisher int, seq uint64, ack bool) {
+	p := &c.perPublisher[publisher]
 	p.mu.Lock()
 	p.usesConfirms = true
 	if ack {
@@ -51,36 +51,36 @@ func (t *counters) recordConfirm(publisher int, seq uint64, ack bool) {
 	}
 	p.mu.Unlock()
 	if !ack {
-		t.nacked.Add(1)
+		c.nacked.Add(1)
 		return
 	}
-	t.confirmed.Add(1)
+	c.confirmed.Add(1)
 }
 
 // seqMax limits the size of the bitsets if a body comes from another application.
 const seqMax = 1 << 34
 
-func (t *counters) recordConsumed(publisher int, seq uint64) {
-	if publisher >= len(t.perPublisher) || seq > seqMax {
-		t.foreignDeliveries.Add(1)
+func (c *counters) recordConsumed(publisher int, seq uint64) {
+	if publisher >= len(c.perPublisher) || seq > seqMax {
+		c.foreignDeliveries.Add(1)
 		return
 	}
-	p := &t.perPublisher[publisher]
+	p := &c.perPublisher[publisher]
 	p.mu.Lock()
 	duplicate := p.consumed.set(seq)
 	p.mu.Unlock()
 	if duplicate {
-		t.duplicates.Add(1)
+		c.duplicates.Add(1)
 	}
-	t.consumed.Add(1)
+	c.consumed.Add(1)
 }
 
 // lostCount returns the number of messages that were confirmed, or sent by a publisher without confirms, and have
 // not been consumed.
-func (t *counters) lostCount() uint64 {
+func (c *counters) lostCount() uint64 {
 	var n uint64
-	for i := range t.perPublisher {
-		p := &t.perPublisher[i]
+	for i := range c.perPublisher {
+		p := &c.perPublisher[i]
 		p.mu.Lock()
 		if p.usesConfirms {
 			n += p.confirmed.countNotIn(&p.consumed)

@@ -31,17 +31,17 @@ type percentiles struct {
 
 // printJSON prints the result as JSON.
 func printJSON(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) error {
-	t := r.counters
+	c := r.counters
 	res := result{
-		Published: t.published.Load(), Confirmed: t.confirmed.Load(), Consumed: t.consumed.Load(),
-		Duplicates: t.duplicates.Load(), Rejected: t.nacked.Load(),
+		Published: c.published.Load(), Confirmed: c.confirmed.Load(), Consumed: c.consumed.Load(),
+		Duplicates: c.duplicates.Load(), Rejected: c.nacked.Load(),
 		PublishSeconds: publishTime.Seconds(), Seconds: totalTime.Seconds(),
 	}
 	if r.confirmWindow > 0 {
 		res.ConfirmMs = r.confirmLatency.percentilesMs()
 	}
 	if r.options.consumers > 0 {
-		res.Lost, res.EndToEndMs = t.lostCount(), r.endToEndLatency.percentilesMs()
+		res.Lost, res.EndToEndMs = c.lostCount(), r.endToEndLatency.percentilesMs()
 	}
 	return json.NewEncoder(out).Encode(res)
 }

@@ -59,17 +59,17 @@ var reportedQuantiles = []float64{0.5, 0.95, 0.99, 0.999, 1}
 
 // printResult prints the final report.
 func printResult(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) {
-	t := r.counters
+	c := r.counters
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	printRate := func(label string, n uint64, elapsed time.Duration) {
 		fmt.Fprintf(w, "%s\t%d\t%.0f/s\t%.1f MB/s\n", label, n, float64(n)/elapsed.Seconds(), float64(n)*float64(r.sizeBytes)/1e6/elapsed.Seconds())
 	}
-	printRate("published", t.published.Load(), publishTime)
+	printRate("published", c.published.Load(), publishTime)
 	if r.confirmWindow > 0 {
-		printRate("confirmed", t.confirmed.Load(), publishTime)
+		printRate("confirmed", c.confirmed.Load(), publishTime)
 	}
 	if r.options.consumers > 0 {
-		printRate("consumed", t.consumed.Load(), totalTime)
+		printRate("consumed", c.consumed.Load(), totalTime)
 	}
 	fmt.Fprintln(w, "\nlatency\tp50\tp95\tp99\tp99.9\tmax")
 	printLatency := func(label string, h *histogram) {
@@ -87,7 +87,7 @@ func printResult(out io.Writer, r *benchRun, publishTime, totalTime time.Duratio
 	}
 	w.Flush()
 	if r.options.consumers > 0 {
-		fmt.Fprintf(out, "\nlost %d, duplicates %d, nacked %d\n", t.lostCount(), t.duplicates.Load(), t.nacked.Load())
+		fmt.Fprintf(out, "\nlost %d, duplicates %d, nacked %d\n", c.lostCount(), c.duplicates.Load(), c.nacked.Load())
 	}
 }
 

@@ -24,8 +24,8 @@ const (
 // If a file has both forms of a key, the newer form takes precedence.
 func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
-	secure, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
-	if secure {
+	useTLS, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set
+	if useTLS {
 		prefix, legacy["port"] = "management.ssl.", "15672" // the legacy listener's default port is the same with TLS
 	}
 	for _, key := range slices.Sorted(maps.Keys(r.values)) {
@@ -35,7 +35,7 @@ func (r *configReader) applyLegacyListener() error {
 		case !ok:
 		case strings.HasPrefix(suffix, "server.") && settings.IsPortOption(suffix[len("server."):]):
 			legacy[suffix[len("server."):]] = r.values[key]
-		case isTLS && !secure:
+		case isTLS && !useTLS:
 			r.cfg.Ignore(key)
 		case isTLS || suffix == "port" || suffix == "ip":
 			legacy[option] = r.values[key]

@@ -8,31 +8,31 @@ import (
 	"warren/node/settings"
 )
 
-// adviseNodeName warns if RABBITMQ_NODE_NAME, a variable of Bitnami's image, differs from the node's name.
+// warnIgnoredNodeName warns if RABBITMQ_NODE_NAME, a variable of Bitnami's image, differs from the node's name.
 // The variable has no effect.
-func (r *configReader) adviseNodeName() {
+func (r *configReader) warnIgnoredNodeName() {
 	if name := r.getenv("RABBITMQ_NODE_NAME"); name != "" && name != r.cfg.Name {
 		r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("RABBITMQ_NODE_NAME has no effect: the node is named %s; set WARREN_NAME to change that", r.cfg.Name))
 	}
 }
 
-// adviseOAuth warns if the web UI offers an OAuth login although no authentication backend accepts its
+// warnIgnoredOAuth warns if the web UI offers an OAuth login although no authentication backend accepts its
 // tokens.
-func adviseOAuth(c *node.Config) {
+func warnIgnoredOAuth(c *node.Config) {
 	if c.OAuth.SignIn.Enabled && !c.UsesBackend(settings.AuthOAuth) {
 		c.Advice = append(c.Advice, "management.oauth_enabled has no effect until auth_backends includes oauth2")
 	}
 }
 
-// advisePasswords warns if options are set for a password validator that is not selected.
-func advisePasswords(c, defaults *node.Config) {
-	advise := func(key, validator string) {
+// warnIgnoredValidatorOptions warns if options are set for a password validator that is not selected.
+func warnIgnoredValidatorOptions(c, defaults *node.Config) {
+	warn := func(key, validator string) {
 		c.Advice = append(c.Advice, "credential_validator."+key+" has no effect without credential_validator.validation_backend = "+validator)
 	}
 	if p := &c.Passwords; p.Validator != definitions.MinLength && p.BytesMin != defaults.Passwords.BytesMin {
-		advise("min_length", definitions.MinLength)
+		warn("min_length", definitions.MinLength)
 	}
 	if p := &c.Passwords; p.Validator != definitions.MatchRegexp && p.Regexp != "" {
-		advise("regexp", definitions.MatchRegexp)
+		warn("regexp", definitions.MatchRegexp)
 	}
 }

@@ -73,7 +73,7 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	if path == "" {
 		path = getenv("WARREN_CONFIG")
 	}
-	getenv, cfg.Unused, err = completeEnv(path, getenv)
+	getenv, cfg.Unused, err = extendEnv(path, getenv)
 	if err != nil {
 		return cfg, err
 	}
@@ -103,10 +103,10 @@ func Load(flags *pflag.FlagSet, getenv func(string) string) (node.Config, error)
 	r.readFormation().setJoinAddresses(&cfg, localHost(getenv))
 	applyTLSDefaults(&cfg, &defaults)
 	r.finalizeLog()
-	r.adviseNodeName()
-	adviseOAuth(&cfg)
-	advisePasswords(&cfg, &defaults)
-	adviseDefaultUser(&cfg, &defaults)
+	r.warnIgnoredNodeName()
+	warnIgnoredOAuth(&cfg)
+	warnIgnoredValidatorOptions(&cfg, &defaults)
+	warnDefaultPassword(&cfg, &defaults)
 	if cfg.BootstrapExpect == expectUnset {
 		cfg.BootstrapExpect = 1
 		if len(cfg.Join) > 0 {

@@ -52,11 +52,11 @@ func (r *configReader) applyKey(key, value string) error {
 		err = r.table.Set(key, value)
 	}
 	switch unknown := errors.Is(err, settings.ErrUnknownKey); {
-	case unknown && (isIgnoredKey(key) || !closedFamily.MatchString(key) && r.isToleratedKey(key, value)):
+	case unknown && (isIgnoredKey(key) || !strictPrefixPattern.MatchString(key) && r.isToleratedKey(key, value)):
 		r.cfg.Ignore(key)
-		adviseOfConsequence(r.cfg, key, value)
-	case unknown && closedFamily.MatchString(key):
-		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearestKey(key, r.familyKeys(key)))
+		warnIgnoredKey(r.cfg, key, value)
+	case unknown && strictPrefixPattern.MatchString(key):
+		return fmt.Errorf("%s: unknown key; the nearest known one is %q", key, nearestKey(key, r.keysWithSamePrefix(key)))
 	case unknown:
 		return fmt.Errorf("unknown key %q; the nearest known one is %q", key, nearestKey(key, append(r.effectiveKeys(), ignoredKeys...)))
 	case err != nil:
@@ -65,16 +65,16 @@ func (r *configReader) applyKey(key, value string) error {
 	return nil
 }
 
-// closedFamily matches the key prefixes (families) under which an unknown key is an error, and the suggested
+// strictPrefixPattern matches the key prefixes (families) under which an unknown key is an error, and the suggested
 // correction is taken from the same family.
-var closedFamily = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
+var strictPrefixPattern = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
 
-// familyKeys returns the documented keys that have the same family prefix as key. Their placeholders are
+// keysWithSamePrefix returns the documented keys that have the same family prefix as key. Their placeholders are
 // replaced by the corresponding parts of key.
-func (r *configReader) familyKeys(key string) (all []string) {
+func (r *configReader) keysWithSamePrefix(key string) (all []string) {
 	keyParts := strings.Split(key, ".")
 	for _, row := range r.table.Rows {
-		if row.Text == "" || !strings.HasPrefix(row.Key, closedFamily.FindString(key)) {
+		if row.Text == "" || !strings.HasPrefix(row.Key, strictPrefixPattern.FindString(key)) {
 			continue
 		}
 		parts := strings.Split(row.Key, ".")
@@ -97,8 +97,8 @@ func (r *configReader) effectiveKeys() (all []string) {
 			all = append(all, row.Key)
 		}
 	}
-	for _, r := range restrictions() {
-		all = append(all, strings.Fields(r.keys)...)
+	for _, restricted := range restrictions() {
+		all = append(all, strings.Fields(restricted.keys)...)
 	}
 	return all
 }

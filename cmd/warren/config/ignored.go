@@ -84,8 +84,8 @@ auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_pee
 
 func isIgnoredKey(key string) bool { return matchesAnyPattern(ignoredKeys, key) }
 
-// consequences lists ignored keys whose lack of effect a user would notice.
-func consequences() []struct{ keys, values, text string } {
+// ignoredKeyWarnings lists ignored keys whose lack of effect a user would notice.
+func ignoredKeyWarnings() []struct{ keys, values, text string } {
 	return []struct{ keys, values, text string }{ // empty values matches everything except false, none and infinity
 		{"log.syslog log.journald", "true", "the log is not sent to syslog or journald; forward the console output with the service manager"},
 		{"event_exchange.protocol", "amqp_1_0", "events have the format of AMQP 0-9-1"},
@@ -114,9 +114,9 @@ func consequences() []struct{ keys, values, text string } {
 	}
 }
 
-// adviseOfConsequence adds advice for an ignored key if its value would have had a visible effect.
-func adviseOfConsequence(c *node.Config, key, value string) {
-	for _, row := range consequences() {
+// warnIgnoredKey adds advice for an ignored key if its value would have had a visible effect.
+func warnIgnoredKey(c *node.Config, key, value string) {
+	for _, row := range ignoredKeyWarnings() {
 		isNoticeable := slices.Contains(strings.Fields(row.values), value) || row.values == "" && !slices.Contains([]string{"false", "none", "infinity"}, value)
 		if advice := key + " has no effect: " + row.text; isNoticeable && matchesAnyPattern(strings.Fields(row.keys), key) && !slices.Contains(c.Advice, advice) {
 			c.Advice = append(c.Advice, advice)
@@ -124,18 +124,18 @@ func adviseOfConsequence(c *node.Config, key, value string) {
 	}
 }
 
-// openFamilies are the key prefixes under which unknown keys are tolerated. Files that earlier Warren
+// lenientPrefixes are the key prefixes under which unknown keys are tolerated. Files that earlier Warren
 // releases accepted have keys under these prefixes that RabbitMQ 4.3 does not know.
-var openFamilies = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
+var lenientPrefixes = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
-// typoTolerantKeys matches the keys in openFamilies whose misspellings earlier releases accepted, unless the
+// typoTolerantKeys matches the keys in lenientPrefixes whose misspellings earlier releases accepted, unless the
 // misspelled key contained a word that suggests access control.
 var typoTolerantKeys = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
 
-// isToleratedKey reports whether an unknown key is in openFamilies, and does not look like an attempt to
+// isToleratedKey reports whether an unknown key is in lenientPrefixes, and does not look like an attempt to
 // restrict access.
 func (r *configReader) isToleratedKey(key, value string) bool {
-	for _, family := range openFamilies {
+	for _, family := range lenientPrefixes {
 		name, ok := strings.CutPrefix(key, family)
 		if !ok {
 			continue

@@ -56,8 +56,8 @@ func (r *configReader) fileValue(key string) (value string, ok bool) {
 // applyImageVariables applies all image variables except those of the default user.
 func (r *configReader) applyImageVariables() error {
 	var all []entry
-	for _, family := range []func() ([]entry, error){r.imageDefinitionsEntries, r.imageListenerEntries, r.imageLDAPEntries} {
-		entries, err := family()
+	for _, readEntries := range []func() ([]entry, error){r.imageDefinitionsEntries, r.imageListenerEntries, r.imageLDAPEntries} {
+		entries, err := readEntries()
 		if err != nil {
 			return err
 		}
@@ -90,8 +90,8 @@ func (r *configReader) imageNumericEntries() (all []entry) {
 	isSize := func(v string) bool { _, err := api.ParseSize(v); return err == nil && !isFraction(v) }
 	applied := map[string]bool{}
 	for _, v := range []struct {
-		name, key, families string
-		valid               func(string) bool
+		name, key, overridingPrefixes string
+		valid                         func(string) bool
 	}{
 		{"RABBITMQ_NODE_PORT", "listeners.tcp.default", "listeners.tcp", isPort},
 		{"RABBITMQ_NODE_PORT_NUMBER", "listeners.tcp.default", "listeners.tcp", isPort},
@@ -107,7 +107,7 @@ func (r *configReader) imageNumericEntries() (all []entry) {
 		}
 		// Do not open a plaintext port in addition to a TLS port.
 		hasTLSPort := v.key == "management.tcp.port" && r.getenv("RABBITMQ_MANAGEMENT_SSL_CERTFILE")+r.getenv("RABBITMQ_MANAGEMENT_SSL_CERT_FILE") != ""
-		if applied[v.name] = v.valid(value) && !hasTLSPort && !r.hasKeyWithPrefix(strings.Fields(v.families)...); applied[v.name] {
+		if applied[v.name] = v.valid(value) && !hasTLSPort && !r.hasKeyWithPrefix(strings.Fields(v.overridingPrefixes)...); applied[v.name] {
 			all = append(all, entry{v.key, value, v.name})
 		}
 	}
@@ -260,9 +260,9 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 	return c.SetLoopbackUser(c.DefaultUser, strconv.FormatBool(!allowed))
 }
 
-// adviseDefaultUser warns of a default user other than guest that has RabbitMQ's well-known password. By
+// warnDefaultPassword warns of a default user other than guest that has RabbitMQ's well-known password. By
 // default, loopback_users restricts only guest.
-func adviseDefaultUser(c, defaults *node.Config) {
+func warnDefaultPassword(c, defaults *node.Config) {
 	if c.DefaultUser != defaults.DefaultUser && c.DefaultPass == defaults.DefaultPass && (c.LoadDefinitions == "" || c.KeepDefaultUser) {
 		c.Advice = append(c.Advice, fmt.Sprintf("the default user %s gets the password \"guest\": set default_pass or RABBITMQ_DEFAULT_PASS", c.DefaultUser))
 	}

@@ -27,7 +27,7 @@ func (r *configReader) readConfig(path string) error {
 	if err != nil {
 		return fmt.Errorf("cannot read configuration: %w", err)
 	}
-	r.cfg.Advice = append(r.cfg.Advice, s.advice...)
+	r.cfg.Advice = append(r.cfg.Advice, s.warnings...)
 	if r.cfg.ConfigFiles = s.dottedFiles; s.erlangFile != "" {
 		r.cfg.ConfigFiles = append(r.cfg.ConfigFiles, s.erlangFile)
 	}
@@ -63,36 +63,36 @@ type pluginList struct {
 
 // readPlugins reads the list of enabled plugins. The file may be missing, because RabbitMQ creates it itself.
 // It may also be a directory, because Docker mounts a missing file as one.
-func (r *configReader) readPlugins(path string) (l pluginList, err error) {
+func (r *configReader) readPlugins(path string) (list pluginList, err error) {
 	hasFile := exists(path) && !isDir(path)
-	l.names, l.origin = plugins.FromEnvironment(r.getenv, hasFile)
-	if l.origin == "" && hasFile {
+	list.names, list.origin = plugins.FromEnvironment(r.getenv, hasFile)
+	if list.origin == "" && hasFile {
 		text, err := readFile(path)
 		if err != nil {
-			return l, err
+			return list, err
 		}
-		l.origin = path
-		if l.names, err = plugins.Parse(text); errors.Is(err, plugins.ErrTrustStore) {
-			return l, fmt.Errorf("%s: %w", path, err)
+		list.origin = path
+		if list.names, err = plugins.Parse(text); errors.Is(err, plugins.ErrTrustStore) {
+			return list, fmt.Errorf("%s: %w", path, err)
 		} else if err != nil {
 			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("%s is ignored: %v", path, err))
 		}
 	}
-	if err := plugins.Check(l.names); err != nil {
-		return l, fmt.Errorf("%s: %w", l.origin, err)
+	if err := plugins.Check(list.names); err != nil {
+		return list, fmt.Errorf("%s: %w", list.origin, err)
 	}
-	return l, nil
+	return list, nil
 }
 
 // applyPlugins sets the keys that the enabled plugins imply, and warns of the plugins that Warren does not
 // support.
-func (r *configReader) applyPlugins(l pluginList) error {
+func (r *configReader) applyPlugins(list pluginList) error {
 	var implied []entry
-	for _, name := range l.names {
+	for _, name := range list.names {
 		if p, builtIn := plugins.Find(name); !builtIn {
-			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the plugin %s in %s is not supported: %s", name, l.origin, plugins.Consequence(name)))
+			r.cfg.Advice = append(r.cfg.Advice, fmt.Sprintf("the plugin %s in %s is not supported: %s", name, list.origin, plugins.Consequence(name)))
 		} else if p.Key != "" && r.values[p.Key] == "" {
-			implied = append(implied, entry{p.Key, p.Value, l.origin})
+			implied = append(implied, entry{p.Key, p.Value, list.origin})
 		}
 	}
 	return r.applyEntries(implied)

@@ -25,7 +25,7 @@ credential_validator.regexp = ^[a-z]+$
 	if err := c.Validate(); err != nil {
 		t.Error(err)
 	}
-	advisePasswords(&c, new(node.Default()))
+	warnIgnoredValidatorOptions(&c, new(node.Default()))
 	if len(c.Advice) != 1 || !strings.Contains(c.Advice[0], "regexp has no effect") {
 		t.Errorf("the advice is %q", c.Advice)
 	}

@@ -41,7 +41,7 @@ var protocols = []protocol{
 // no such list, the keys do open their ports. All entries of a protocol without any port are dropped, so that
 // an error in them cannot keep the node from starting.
 func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry, error) {
-	all = r.closeWebSTOMP(all)
+	all = r.dropDisabledWebSTOMPKeys(all)
 	served := map[string]bool{}
 	for _, p := range protocols {
 		opensPort := func(e entry) bool { return matchesAnyPattern(strings.Fields(p.portKeys), e.key) && e.value != "none" }
@@ -61,17 +61,17 @@ func (r *configReader) selectProtocols(all []entry, enabled pluginList) ([]entry
 	return all, nil
 }
 
-// closeWebSTOMP drops the Web STOMP keys for the port and IP address if "web_stomp.tcp.listener = none" is
+// dropDisabledWebSTOMPKeys drops the Web STOMP keys for the port and IP address if "web_stomp.tcp.listener = none" is
 // set. As in RabbitMQ, the order of the keys does not matter.
-func (r *configReader) closeWebSTOMP(all []entry) []entry {
-	closed := false
+func (r *configReader) dropDisabledWebSTOMPKeys(all []entry) []entry {
+	disabled := false
 	for _, e := range all {
 		if strings.HasPrefix(e.key, "web_stomp.tcp.listen") {
-			closed = e.key == "web_stomp.tcp.listener" && e.value == "none"
+			disabled = e.key == "web_stomp.tcp.listener" && e.value == "none"
 		}
 	}
 	return r.ignoreEntries(all, func(e entry) bool {
-		return closed && slices.Contains([]string{"web_stomp.port", "web_stomp.tcp.port", "web_stomp.tcp.ip"}, e.key)
+		return disabled && slices.Contains([]string{"web_stomp.port", "web_stomp.tcp.port", "web_stomp.tcp.ip"}, e.key)
 	})
 }
 

@@ -261,11 +261,11 @@ func (p *page) writeIgnoredKeys() {
 	}
 	rows = append(rows, []string{"any prefix of TLS options", formatCode(ignoredTLSOptions(), ", ")})
 	p.writeTable("Prefix | Keys", rows)
-	p.writeParagraph("An unknown key under " + formatCode(openFamilies, ", ") + " is also ignored, unless it resembles a known key, disables something, " +
+	p.writeParagraph("An unknown key under " + formatCode(lenientPrefixes, ", ") + " is also ignored, unless it resembles a known key, disables something, " +
 		"or contains a word about access, such as `auth`, `ssl` or `ip`.")
 	p.writeParagraph("Some ignored keys cause an additional warning, because Warren behaves differently from what they request:")
 	rows = nil
-	for _, c := range consequences() {
+	for _, c := range ignoredKeyWarnings() {
 		rows = append(rows, []string{formatCode(strings.Fields(c.keys), "<br>"), formatSentence(c.text)})
 	}
 	p.writeTable("Key | Warren's behavior", rows)

@@ -21,7 +21,7 @@ type sources struct {
 	dottedFiles []string // in the order in which they are read
 	erlangFile  string   // read last; empty if there is none
 	pluginsFile string   // enabled_plugins; empty if there is none
-	advice      []string
+	warnings    []string
 }
 
 // findSources finds the files as RabbitMQ does. path comes from --config or WARREN_CONFIG, and
@@ -34,7 +34,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		case path == "" || filepath.Base(path) == "rabbitmq.conf" && path == getenv("WARREN_CONFIG"): // as the image sets it
 			mainPath = envPath
 		case envPath+".config" != path:
-			s.advice = append(s.advice, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, envPath))
+			s.warnings = append(s.warnings, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, envPath))
 		}
 	}
 	additional, err := additionalFiles(cmp.Or(path, mainPath), getenv("RABBITMQ_CONFIG_FILES"))
@@ -66,38 +66,38 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 		}
 	}
 	if mainPath != path && exists(path) {
-		s.dottedFiles = append(s.displacedFiles([]string{path}, s.dottedFiles, "RABBITMQ_CONFIG_FILE"), s.dottedFiles...)
+		s.dottedFiles = append(s.defaultFilesToKeep([]string{path}, s.dottedFiles, "RABBITMQ_CONFIG_FILE"), s.dottedFiles...)
 	}
 	if defaults, _ := additionalFiles(path, ""); getenv("RABBITMQ_CONFIG_FILES") != "" { // the error is ignored, because the variable may replace an unreadable conf.d
-		additional = append(s.displacedFiles(defaults, additional, "RABBITMQ_CONFIG_FILES"), additional...)
+		additional = append(s.defaultFilesToKeep(defaults, additional, "RABBITMQ_CONFIG_FILES"), additional...)
 	}
 	s.dottedFiles = append(s.dottedFiles, slices.DeleteFunc(additional, func(file string) bool { return slices.Contains(s.dottedFiles, file) })...)
-	s.adviseUnreadFiles(mainPath)
+	s.warnUnreadFiles(mainPath)
 	if s.erlangFile == "" {
 		s.erlangFile = advanced
 	} else if advanced != "" && advanced != s.erlangFile {
-		s.advice = append(s.advice, fmt.Sprintf("%s is ignored because %s exists, as in RabbitMQ: merge the two files", advanced, s.erlangFile))
+		s.warnings = append(s.warnings, fmt.Sprintf("%s is ignored because %s exists, as in RabbitMQ: merge the two files", advanced, s.erlangFile))
 	}
 	return s, nil
 }
 
-// adviseUnreadFiles warns of the files in a conf.d directory next to the main file that are not read.
-func (s *sources) adviseUnreadFiles(mainPath string) {
+// warnUnreadFiles warns of the files in a conf.d directory next to the main file that are not read.
+func (s *sources) warnUnreadFiles(mainPath string) {
 	for _, file := range filesIn(findBeside(mainPath, "conf.d"), ".conf") {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(s.dottedFiles, file) {
-			s.advice = append(s.advice, file+" is not read: set RABBITMQ_CONFIG_FILES to its directory")
+			s.warnings = append(s.warnings, file+" is not read: set RABBITMQ_CONFIG_FILES to its directory")
 		}
 	}
 }
 
-// displacedFiles returns the default files that are not among those named by a variable. RabbitMQ would skip
+// defaultFilesToKeep returns the default files that are not among those named by a variable. RabbitMQ would skip
 // them. They are read here because they may hold the cluster secret or a restriction. The image's defaults
 // file is skipped, because the operator did not write it.
-func (s *sources) displacedFiles(defaults, envFiles []string, variable string) (files []string) {
+func (s *sources) defaultFilesToKeep(defaults, envFiles []string, variable string) (files []string) {
 	for _, file := range defaults {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(envFiles, file) {
 			files = append(files, file)
-			s.advice = append(s.advice, fmt.Sprintf("%s is read before the files in %s, unlike in RabbitMQ: remove it if you do not need it", file, variable))
+			s.warnings = append(s.warnings, fmt.Sprintf("%s is read before the files in %s, unlike in RabbitMQ: remove it if you do not need it", file, variable))
 		}
 	}
 	return files
@@ -126,7 +126,7 @@ func (s *sources) findMainFile(mainPath string) {
 	}
 	// RabbitMQ would skip the dotted file. It is read here, because it may hold the keys that only Warren has.
 	if s.erlangFile = classic; len(s.dottedFiles) > 0 {
-		s.advice = append(s.advice, fmt.Sprintf("%s is read after %s, and overrides it: keep only one of the two files", classic, s.dottedFiles[0]))
+		s.warnings = append(s.warnings, fmt.Sprintf("%s is read after %s, and overrides it: keep only one of the two files", classic, s.dottedFiles[0]))
 	}
 }
 

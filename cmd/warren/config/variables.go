@@ -21,9 +21,9 @@ var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS 
 var envFileVariables = strings.Fields(`NODE_IP_ADDRESS NODE_PORT CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE ENABLED_PLUGINS ENABLED_PLUGINS_FILE
 	SERVER_ERL_ARGS SERVER_ADDITIONAL_ERL_ARGS SERVER_START_ARGS DEFAULT_USER DEFAULT_PASS DEFAULT_VHOST`)
 
-// completeEnv adds the variables of rabbitmq-env.conf and of NAME_FILE to an environment. It also returns the
+// extendEnv adds the variables of rabbitmq-env.conf and of NAME_FILE to an environment. It also returns the
 // file's variables that have no effect.
-func completeEnv(path string, getenv func(string) string) (complete func(string) string, unused []string, err error) {
+func extendEnv(path string, getenv func(string) string) (extendedGetenv func(string) string, unused []string, err error) {
 	added := map[string]string{}
 	file, err := findUniqueFile("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
 	if err != nil {

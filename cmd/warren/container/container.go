@@ -124,7 +124,7 @@ func prepareDataDir(c *cobra.Command, dropRoot bool) error {
 		return nil
 	}
 	if dropRoot {
-		if err := dropPrivileges(dir, v.mayOwnParent(dir)); err != nil {
+		if err := dropPrivileges(dir, v.canChownParent(dir)); err != nil {
 			log.Warn("cannot drop privileges; the node runs as root", "reason", err)
 		}
 	}

@@ -45,9 +45,9 @@ func parseMounts(text string) mounts {
 }
 
 // findContaining returns the mount that contains dir, excluding the container's root file system.
-func (all mounts) findContaining(dir string) (m mount, found bool) {
+func (ms mounts) findContaining(dir string) (m mount, found bool) {
 	for ; dir != "/" && dir != "."; dir = path.Dir(dir) {
-		if m, found = all[dir]; found {
+		if m, found = ms[dir]; found {
 			break
 		}
 	}

@@ -234,8 +234,8 @@ func (v *volumes) rabbitMQDataDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// mayOwnParent reports whether the directory above the data directory is a volume for the broker
+// canChownParent reports whether the directory above the data directory is a volume for the broker
 // that holds none of RabbitMQ's data.
-func (v *volumes) mayOwnParent(dir string) bool {
+func (v *volumes) canChownParent(dir string) bool {
 	return slices.Contains(v.roots(), path.Dir(dir)) && len(v.rabbitMQDataDirs()) == 0
 }

@@ -49,22 +49,22 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	} else if last := len(words) - 1; last >= 0 && needsValue(words[last]) {
 		option, words = words[last], words[:last]
 	}
-	r := parser{flags: allFlags()}
-	r.flags.ParseErrorsAllowlist.UnknownFlags = true
-	_ = r.flags.Parse(words) // an invalid line is completed as far as it was read
-	r.command = findCommand(r.flags.Arg(0))
+	p := parser{flags: allFlags()}
+	p.flags.ParseErrorsAllowlist.UnknownFlags = true
+	_ = p.flags.Parse(words) // an invalid line is completed as far as it was read
+	p.command = findCommand(p.flags.Arg(0))
 
 	var candidates []string
 	placeholder := ""
-	switch args := r.flags.Args(); {
+	switch args := p.flags.Args(); {
 	case option != "":
-		for _, o := range optionsOf(r.command) {
+		for _, o := range optionsOf(p.command) {
 			if option == "--"+o.Name || option == "-"+o.Letter {
 				placeholder = o.Value
 			}
 		}
 	case strings.HasPrefix(partial, "-"):
-		for _, o := range optionsOf(r.command) {
+		for _, o := range optionsOf(p.command) {
 			candidates = append(candidates, cobra.CompletionWithDesc("--"+o.Name, o.Help))
 		}
 	case len(args) == 0 || len(args) == 1 && args[0] == "help":
@@ -72,15 +72,15 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 			candidates = append(candidates, cobra.CompletionWithDesc(c.Name, c.Help))
 		}
 		candidates = append(candidates, cobra.CompletionWithDesc("help", "Show help for a command"))
-	case r.command == nil:
-	case r.command.TakesColumns():
-		for _, t := range slices.Concat(r.command.Columns, r.command.Optional) {
+	case p.command == nil:
+	case p.command.TakesColumns():
+		for _, t := range slices.Concat(p.command.Columns, p.command.Optional) {
 			if !slices.Contains(args, t.Name) {
 				candidates = append(candidates, cobra.CompletionWithDesc(t.Name, t.Help))
 			}
 		}
 	default:
-		placeholder = placeholderAt(r.command, len(args)-1)
+		placeholder = placeholderAt(p.command, len(args)-1)
 	}
 	switch placeholder {
 	case "<path>", "<pidfile>":
@@ -88,7 +88,7 @@ func complete(ctx context.Context, words []string, partial string) ([]string, co
 	case "<directory>":
 		return nil, cobra.ShellCompDirectiveFilterDirs
 	}
-	candidates = append(candidates, r.placeholderValues(ctx, placeholder)...)
+	candidates = append(candidates, p.placeholderValues(ctx, placeholder)...)
 	return slices.DeleteFunc(candidates, func(s string) bool { return !strings.HasPrefix(s, partial) }), cobra.ShellCompDirectiveNoFileComp
 }
 
@@ -117,16 +117,16 @@ func placeholderAt(c *command.Command, index int) string {
 }
 
 // placeholderValues returns the words that may replace a placeholder.
-func (r *parser) placeholderValues(ctx context.Context, placeholder string) []string {
+func (p *parser) placeholderValues(ctx context.Context, placeholder string) []string {
 	switch placeholder {
 	case "<queue>":
-		return r.lookUpNames(ctx, "list_queues", "name")
+		return p.lookUpNames(ctx, "list_queues", "name")
 	case "<exchange>":
-		return r.lookUpNames(ctx, "list_exchanges", "name")
+		return p.lookUpNames(ctx, "list_exchanges", "name")
 	case "<vhost>":
-		return r.lookUpNames(ctx, "list_vhosts", "name")
+		return p.lookUpNames(ctx, "list_vhosts", "name")
 	case "<username>":
-		return r.lookUpNames(ctx, "list_users", "user")
+		return p.lookUpNames(ctx, "list_users", "user")
 	}
 	if placeholder == "" || strings.Contains(placeholder, "<") {
 		return nil
@@ -139,8 +139,8 @@ func (r *parser) placeholderValues(ctx context.Context, placeholder string) []st
 var plainName = regexp.MustCompile(`^[\pL\pN_/][\pL\pN_/.:@+-]*$`)
 
 // lookUpNames returns a column of a list from a local node. It never contacts another machine or sends a password.
-func (r *parser) lookUpNames(ctx context.Context, list, column string) (names []string) {
-	l := command.Line{Nodes: r.nodes()}
+func (p *parser) lookUpNames(ctx context.Context, list, column string) (names []string) {
+	l := command.Line{Nodes: p.nodes()}
 	l.Nodes.User, l.Nodes.Password = "", ""
 	if nodes, err := l.Nodes.Find(); err != nil || nodes[0].Secret == "" {
 		return nil
@@ -151,7 +151,7 @@ func (r *parser) lookUpNames(ctx context.Context, list, column string) (names []
 	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
-	rows, _ := l.List(ctx, list, r.option("vhost"), columns...) // on error, offer no names
+	rows, _ := l.List(ctx, list, p.option("vhost"), columns...) // on error, offer no names
 	for _, row := range rows {
 		if name, _ := row[column].(string); plainName.MatchString(name) {
 			names = append(names, name)

@@ -99,17 +99,17 @@ func run(ctx context.Context, path string, words []string, in io.Reader, out, wa
 	if c == nil {
 		return cmp.Or(unavailableError(name), newUsageError(path, nil, "Command '%s' not found.%s", name, suggestName(name, commandNames())))
 	}
-	r := parser{path: path, command: c, flags: flags, args: args}
-	if err := r.validate(ctx, in); err != nil {
+	p := parser{path: path, command: c, flags: flags, args: args}
+	if err := p.validate(ctx, in); err != nil {
 		return err
 	}
-	timeout, err := r.timeout()
+	timeout, err := p.timeout()
 	if err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	l := r.buildLine(in, out)
+	l := p.buildLine(in, out)
 	var warned sync.Map // the report command runs many commands that give the same warning
 	l.Warn = func(text string) {
 		if _, repeated := warned.LoadOrStore(text, true); !repeated {
@@ -127,27 +127,27 @@ type parser struct {
 	args    []string
 }
 
-func (r *parser) option(name string) string { return r.flags.Lookup(name).Value.String() }
+func (p *parser) option(name string) string { return p.flags.Lookup(name).Value.String() }
 
-func (r *parser) usageError(format string, args ...any) error {
-	return newUsageError(r.path, r.command, "Error (argument validation): "+format, args...)
+func (p *parser) usageError(format string, args ...any) error {
+	return newUsageError(p.path, p.command, "Error (argument validation): "+format, args...)
 }
 
 // buildLine builds the command.Line. It is called after validate.
-func (r *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
-	l := &command.Line{Program: r.path, Command: r.command, Nodes: r.nodes(), Args: r.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
-	r.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })
+func (p *parser) buildLine(in io.Reader, out io.Writer) *command.Line {
+	l := &command.Line{Program: p.path, Command: p.command, Nodes: p.nodes(), Args: p.args, Options: map[string]string{}, Explicit: map[string]bool{}, In: in, Out: out}
+	p.flags.VisitAll(func(f *pflag.Flag) { l.Options[f.Name], l.Explicit[f.Name] = f.Value.String(), f.Changed })
 	if !l.Switch("table-headers") {
 		l.Options["no-table-headers"] = "true"
 	}
-	if r.command.Has("user") {
-		r.resolveUserOption(l)
+	if p.command.Has("user") {
+		p.resolveUserOption(l)
 	}
 	return l
 }
 
-func (r *parser) nodes() client.Nodes {
-	n := client.Nodes{Wanted: r.option("node"), DataDir: r.option("data-dir"), User: r.option("user"), Password: r.option("password")}
+func (p *parser) nodes() client.Nodes {
+	n := client.Nodes{Wanted: p.option("node"), DataDir: p.option("data-dir"), User: p.option("user"), Password: p.option("password")}
 	if n.DataDir == "" {
 		n.DataDir = DefaultDataDir()
 	}
@@ -157,8 +157,8 @@ func (r *parser) nodes() client.Nodes {
 // resolveUserOption decides whether --user names the login user or is the command's own --user option. It
 // names the login user only if there is a password that belongs to it: one from --password, or one from the
 // environment while WARREN_USER is unset.
-func (r *parser) resolveUserOption(l *command.Line) {
-	switch login := r.flags.Lookup("user").DefValue; {
+func (p *parser) resolveUserOption(l *command.Line) {
+	switch login := p.flags.Lookup("user").DefValue; {
 	case l.Explicit["user"] && l.Nodes.Password == "":
 		l.Nodes.User = ""
 	case l.Explicit["user"] && login != "" && !l.Explicit["password"]:
@@ -187,74 +187,74 @@ func exists(path string) bool {
 }
 
 // validate rejects a command line that rabbitmqctl would also reject.
-func (r *parser) validate(ctx context.Context, in io.Reader) (err error) {
+func (p *parser) validate(ctx context.Context, in io.Reader) (err error) {
 	general := generalFlags()
-	r.flags.Visit(func(f *pflag.Flag) {
-		if err == nil && general.Lookup(f.Name) == nil && !r.command.Has(f.Name) {
-			err = r.usageError("Invalid options for this command:\n--%s%s", f.Name, suggestOption(f.Name, r.command))
+	p.flags.Visit(func(f *pflag.Flag) {
+		if err == nil && general.Lookup(f.Name) == nil && !p.command.Has(f.Name) {
+			err = p.usageError("Invalid options for this command:\n--%s%s", f.Name, suggestOption(f.Name, p.command))
 		}
 	})
 	if err != nil {
 		return err
 	}
-	for _, o := range r.command.Options {
-		value := r.option(o.Name)
+	for _, o := range p.command.Options {
+		value := p.option(o.Name)
 		if _, err := strconv.ParseInt(value, 10, 64); o.Integer && value != "" && err != nil {
-			return r.usageError("Invalid options for this command:\n--%s : %s", o.Name, value)
+			return p.usageError("Invalid options for this command:\n--%s : %s", o.Name, value)
 		}
-		if valid := strings.Fields(o.OneOf); len(valid) > 0 && r.flags.Changed(o.Name) && !slices.Contains(valid, value) {
-			return r.usageError("--%s must be %s, not '%s'", o.Name, strings.Join(valid, " or "), value)
+		if valid := strings.Fields(o.OneOf); len(valid) > 0 && p.flags.Changed(o.Name) && !slices.Contains(valid, value) {
+			return p.usageError("--%s must be %s, not '%s'", o.Name, strings.Join(valid, " or "), value)
 		}
 	}
-	switch formatter := r.option("formatter"); {
-	case r.command.Formatter != "" && r.flags.Changed("formatter") && formatter != r.command.Formatter:
-		return r.usageError("Only %s formatter is supported", r.command.Formatter)
-	case r.command.Formatter == "" && !slices.Contains(strings.Split(formatters, "|"), formatter):
-		return r.usageError("there is no formatter '%s'. Use one of: %s", formatter, strings.ReplaceAll(formatters, "|", ", "))
+	switch formatter := p.option("formatter"); {
+	case p.command.Formatter != "" && p.flags.Changed("formatter") && formatter != p.command.Formatter:
+		return p.usageError("Only %s formatter is supported", p.command.Formatter)
+	case p.command.Formatter == "" && !slices.Contains(strings.Split(formatters, "|"), formatter):
+		return p.usageError("there is no formatter '%s'. Use one of: %s", formatter, strings.ReplaceAll(formatters, "|", ", "))
 	}
-	if r.command.Password == len(r.args)+1 {
+	if p.command.Password == len(p.args)+1 {
 		password, err := ReadPassword(ctx, in)
 		if err != nil {
 			return err
 		}
-		r.args = append(r.args, password)
+		p.args = append(p.args, password)
 	}
-	switch numArgs := r.command.NumArgs; {
-	case len(r.args) < numArgs.Min:
-		return r.usageError("not enough arguments.")
-	case numArgs.Max >= 0 && len(r.args) > numArgs.Max:
-		return r.usageError("too many arguments.")
+	switch numArgs := p.command.NumArgs; {
+	case len(p.args) < numArgs.Min:
+		return p.usageError("not enough arguments.")
+	case numArgs.Max >= 0 && len(p.args) > numArgs.Max:
+		return p.usageError("too many arguments.")
 	}
-	return r.checkColumns()
+	return p.checkColumns()
 }
 
 // checkColumns validates the arguments of a list command, which name its columns.
-func (r *parser) checkColumns() error {
-	if !r.command.TakesColumns() {
+func (p *parser) checkColumns() error {
+	if !p.command.TakesColumns() {
 		return nil
 	}
-	r.args = strings.FieldsFunc(strings.Join(r.args, ","), func(c rune) bool { return c == ',' || c == ' ' })
-	known := slices.Concat(r.command.ColumnNames(), r.command.Empty)
-	unknown := slices.DeleteFunc(slices.Clone(r.args), func(a string) bool { return slices.Contains(known, a) })
+	p.args = strings.FieldsFunc(strings.Join(p.args, ","), func(c rune) bool { return c == ',' || c == ' ' })
+	known := slices.Concat(p.command.ColumnNames(), p.command.Empty)
+	unknown := slices.DeleteFunc(slices.Clone(p.args), func(a string) bool { return slices.Contains(known, a) })
 	if len(unknown) > 0 {
-		return r.usageError("Info key(s) %s are not supported%s", strings.Join(unknown, ","), suggestName(unknown[0], known))
+		return p.usageError("Info key(s) %s are not supported%s", strings.Join(unknown, ","), suggestName(unknown[0], known))
 	}
-	if len(r.args) == 0 {
-		r.args = command.Names(r.command.Columns)
+	if len(p.args) == 0 {
+		p.args = command.Names(p.command.Columns)
 	}
 	return nil
 }
 
-func (r *parser) timeout() (time.Duration, error) {
-	switch value := r.option("timeout"); value {
+func (p *parser) timeout() (time.Duration, error) {
+	switch value := p.option("timeout"); value {
 	case "":
-		return time.Duration(cmp.Or(r.command.Seconds, timeoutSeconds)) * time.Second, nil
+		return time.Duration(cmp.Or(p.command.Seconds, timeoutSeconds)) * time.Second, nil
 	case "infinity", "-1":
 		return 24 * time.Hour, nil
 	default:
 		n, err := strconv.ParseUint(value, 10, 31)
 		if err != nil || n == 0 {
-			return 0, r.usageError("Invalid options for this command:\n--timeout : %s", value)
+			return 0, p.usageError("Invalid options for this command:\n--timeout : %s", value)
 		}
 		return time.Duration(n) * time.Second, nil
 	}

@@ -23,9 +23,9 @@ type Options struct {
 	TLS        *TLS // nil for none
 }
 
-// ballast is the disk space that each node reserves to recover from a full disk. It is small because a local
+// diskBallast is the disk space that each node reserves to recover from a full disk. It is small because a local
 // cluster typically shares a laptop's disk.
-const ballast = "32MiB"
+const diskBallast = "32MiB"
 
 // webSTOMPOffset is the distance from a node's STOMP port to its Web STOMP port. RabbitMQ's default Web STOMP
 // port, 15674, cannot be used because it is the third node's HTTP port.
@@ -104,7 +104,7 @@ func Plan(o Options) ([]Node, error) {
 	for i := range plan {
 		p := &plan[i]
 		p.args = []string{
-			"server", "--name", p.Name, "--data-dir", p.DataDir, "--disk-ballast", ballast,
+			"server", "--name", p.Name, "--data-dir", p.DataDir, "--disk-ballast", diskBallast,
 			"--amqp-listen", strings.TrimSuffix(p.AMQP+","+p.amqp6, ","), "--http-listen", p.http, "--metrics-listen", cmp.Or(p.metrics, "none"),
 			"--cluster-listen", p.cluster, "--cluster-advertise", p.cluster,
 			"--log-level", o.LogLevel,

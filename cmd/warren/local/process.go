@@ -36,7 +36,7 @@ func startProcess(p Node, exe string, exited chan<- *Process) (*Process, error) 
 	n.cmd = exec.Command(exe, p.args...)
 	n.cmd.Stdout, n.cmd.Stderr = log, log
 	n.cmd.SysProcAttr = nodeAttributes()
-	n.cmd.Env = append(slices.DeleteFunc(os.Environ(), isForeignVariable), parentVariable+"=1")
+	n.cmd.Env = append(slices.DeleteFunc(os.Environ(), isExcludedVariable), parentVariable+"=1")
 	if n.stdin, err = n.cmd.StdinPipe(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", p.Name, err)
 	}
@@ -98,8 +98,8 @@ func (n *Process) logTail() string {
 	return strings.TrimSpace(string(b))
 }
 
-// isForeignVariable reports whether a variable of a developer's shell is meant for an application or for an
+// isExcludedVariable reports whether a variable of a developer's shell is meant for an application or for an
 // installed RabbitMQ, and must not configure a local cluster.
-func isForeignVariable(variable string) bool {
+func isExcludedVariable(variable string) bool {
 	return strings.HasPrefix(variable, "RABBITMQ_") && !strings.HasPrefix(variable, "RABBITMQ_DEFAULT_")
 }

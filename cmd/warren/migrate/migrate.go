@@ -60,8 +60,8 @@ continues after this command returns. RabbitMQ needs its management plugin.`,
 		{Use: "status", Short: "Show each queue's side, backlog, time left and possible duplicates", Args: cobra.NoArgs, RunE: o.runStatus},
 		o.selectionCommand("switch", "Carry the messages of the named queues, or of all, to Warren"),
 		o.selectionCommand("back", "Create new definitions in RabbitMQ, and carry the messages of the named queues, or of all, there"),
-		o.plainCommand("finish", "End the migration once RabbitMQ has no clients or messages, and start shovels and federation"),
-		o.plainCommand("abandon", "End the migration, and leave all messages where they are"),
+		o.noArgsCommand("finish", "End the migration once RabbitMQ has no clients or messages, and start shovels and federation"),
+		o.noArgsCommand("abandon", "End the migration, and leave all messages where they are"),
 	} {
 		c.AddCommand(prepare(sub))
 	}
@@ -125,7 +125,7 @@ func (o *options) selectionCommand(name, short string) *cobra.Command {
 	return c
 }
 
-func (o *options) plainCommand(name, short string) *cobra.Command {
+func (o *options) noArgsCommand(name, short string) *cobra.Command {
 	return &cobra.Command{Use: name, Short: short, Args: cobra.NoArgs, RunE: func(c *cobra.Command, _ []string) error { return o.runAction(c, name, struct{}{}) }}
 }
 

@@ -13,8 +13,8 @@ import (
 	"warren/node/logging"
 )
 
-// outputs holds the destinations of a node's log and audit trail.
-type outputs struct {
+// logOutputSet holds the destinations of a node's log and audit trail.
+type logOutputSet struct {
 	stdout, stderr io.Writer
 	level          slog.LevelVar
 	handler        *logging.Handler
@@ -22,15 +22,15 @@ type outputs struct {
 	logConsole, logFile, audit output
 }
 
-func newOutputs(stdout, stderr io.Writer) *outputs {
-	o := &outputs{stdout: stdout, stderr: stderr}
+func newLogOutputSet(stdout, stderr io.Writer) *logOutputSet {
+	o := &logOutputSet{stdout: stdout, stderr: stderr}
 	o.handler = logging.NewHandler(&o.level)
 	return o
 }
 
 // open applies a configuration. It reopens files even if their paths are unchanged, because log rotation may
 // have moved them. If a file cannot be opened, nothing changes.
-func (o *outputs) open(cfg *node.Config) error {
+func (o *logOutputSet) open(cfg *node.Config) error {
 	audit, err := openFile("log.audit.file", cfg.AuditFile, logging.Rotation{})
 	if err != nil {
 		return err

@@ -18,7 +18,7 @@ func logMessages(log string) string {
 
 func TestConsoleLogToStdout(t *testing.T) {
 	var stdout, stderr strings.Builder
-	out, cfg := newOutputs(&stdout, &stderr), node.Config{}
+	out, cfg := newLogOutputSet(&stdout, &stderr), node.Config{}
 	cfg.Log.Stdout = true
 	if err := out.open(&cfg); err != nil {
 		t.Fatal(err)
@@ -32,7 +32,7 @@ func TestConsoleLogToStdout(t *testing.T) {
 func TestLogDestinations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "warren.log")
 	var console strings.Builder
-	out := newOutputs(nil, &console)
+	out := newLogOutputSet(nil, &console)
 	for _, c := range []struct {
 		line          string
 		cfg           node.Config
@@ -66,7 +66,7 @@ func TestLogDestinations(t *testing.T) {
 func TestAuditDestinations(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.json")
 	var console strings.Builder
-	out := newOutputs(nil, &console)
+	out := newLogOutputSet(nil, &console)
 	for _, c := range []struct {
 		line          string
 		cfg           node.Config
@@ -91,7 +91,7 @@ func TestAuditDestinations(t *testing.T) {
 
 func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	var console strings.Builder
-	out := newOutputs(nil, &console)
+	out := newLogOutputSet(nil, &console)
 	if err := out.open(&node.Config{LogFile: filepath.Join(t.TempDir(), "warren.log")}); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +106,7 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 
 func TestLogLinesSanitized(t *testing.T) {
 	var console strings.Builder
-	out := newOutputs(nil, &console)
+	out := newLogOutputSet(nil, &console)
 	if err := out.open(&node.Config{AuditConsole: true}); err != nil {
 		t.Fatal(err)
 	}
@@ -125,7 +125,7 @@ func TestAuditFileNotRotated(t *testing.T) {
 	cfg := node.Config{LogFile: dir + "/warren.log", AuditFile: dir + "/./warren.log"}
 	cfg.Log.Rotation.Bytes = 1
 	var console strings.Builder
-	out := newOutputs(nil, &console)
+	out := newLogOutputSet(nil, &console)
 	if err := out.open(&cfg); err != nil {
 		t.Fatal(err)
 	}

@@ -36,7 +36,7 @@ func handleSIGHUP(ctx context.Context, stop, reload func()) {
 
 // newReloadFunc returns a function that loads the configuration and applies it to the logs and the node. An
 // invalid configuration changes nothing.
-func newReloadFunc(load func() (node.Config, error), logOutputs *outputs, apply func(node.Config), log *slog.Logger) func() {
+func newReloadFunc(load func() (node.Config, error), logOutputs *logOutputSet, apply func(node.Config), log *slog.Logger) func() {
 	return func() {
 		cfg, err := load()
 		if err == nil {

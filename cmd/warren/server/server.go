@@ -57,7 +57,7 @@ func Command() *cobra.Command {
 		Long:       serverHelp,
 		Example:    serverExamples,
 		SuggestFor: []string{"start", "run"},
-		Args:       noArguments,
+		Args:       rejectArguments,
 		RunE: func(c *cobra.Command, _ []string) error {
 			return service.Run(c.Context(), func(ctx context.Context) error { return serve(ctx, c) })
 		},
@@ -66,8 +66,8 @@ func Command() *cobra.Command {
 	return c
 }
 
-// noArguments refuses an argument, which is most likely a configuration file.
-func noArguments(_ *cobra.Command, args []string) error {
+// rejectArguments refuses an argument, which is most likely a configuration file.
+func rejectArguments(_ *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
@@ -103,7 +103,7 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		cfg.Advice = append(cfg.Advice, advice...)
 		return config.Print(c.OutOrStdout(), &cfg)
 	}
-	out := newOutputs(c.OutOrStdout(), c.ErrOrStderr())
+	out := newLogOutputSet(c.OutOrStdout(), c.ErrOrStderr())
 	if err := out.open(&cfg); err != nil {
 		return err
 	}

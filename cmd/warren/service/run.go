@@ -44,21 +44,21 @@ func serviceConfig(program string, args []string) *host.Config {
 type privateService struct{ host.Service }
 
 // Install creates the default directory and then installs the service.
-func (c *privateService) Install() error {
+func (p *privateService) Install() error {
 	if err := makePrivateDir(filepath.Dir(defaultPaths().data)); err != nil {
 		return err
 	}
-	return c.Service.Install()
+	return p.Service.Install()
 }
 
 // Uninstall stops the node first, because Windows would leave it running.
-func (c *privateService) Uninstall() error {
-	if status, err := c.Status(); err == nil && status == host.StatusRunning {
-		if err := c.Stop(); err != nil {
+func (p *privateService) Uninstall() error {
+	if status, err := p.Status(); err == nil && status == host.StatusRunning {
+		if err := p.Stop(); err != nil {
 			return err
 		}
 	}
-	return c.Service.Uninstall()
+	return p.Service.Uninstall()
 }
 
 // windowsService adapts a node to the Windows service manager.
@@ -75,9 +75,9 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 	if runtime.GOOS != "windows" || host.Interactive() {
 		return run(ctx)
 	}
-	n := &windowsService{run: run, runErr: make(chan error, 1)}
-	n.ctx, n.stop = context.WithCancel(ctx)
-	s, err := host.New(n, serviceConfig("", nil))
+	w := &windowsService{run: run, runErr: make(chan error, 1)}
+	w.ctx, w.stop = context.WithCancel(ctx)
+	s, err := host.New(w, serviceConfig("", nil))
 	if err != nil {
 		return err
 	}
@@ -86,11 +86,11 @@ func Run(ctx context.Context, run func(context.Context) error) error {
 
 // Start runs the node in the background, because it must not block. If the node exits by itself, so does the
 // process, and the service manager restarts it.
-func (n *windowsService) Start(s host.Service) error {
+func (w *windowsService) Start(s host.Service) error {
 	go func() {
-		err := n.run(n.ctx)
-		if n.ctx.Err() != nil {
-			n.runErr <- err
+		err := w.run(w.ctx)
+		if w.ctx.Err() != nil {
+			w.runErr <- err
 			return
 		}
 		if eventLog, openErr := s.SystemLogger(nil); openErr == nil { // the error may be in no log file
@@ -102,7 +102,7 @@ func (n *windowsService) Start(s host.Service) error {
 }
 
 // Stop shuts the node down gracefully and waits for it to exit.
-func (n *windowsService) Stop(host.Service) error {
-	n.stop()
-	return <-n.runErr
+func (w *windowsService) Stop(host.Service) error {
+	w.stop()
+	return <-w.runErr
 }

@@ -53,8 +53,8 @@ func Command() *cobra.Command {
 	c := &cobra.Command{Use: "service", Short: "Install and control a node as a system service", Long: serviceHelp, Example: serviceExamples}
 	c.AddCommand(installCommand())
 	for _, a := range []struct {
-		name, short, done string
-		do                func(manager) error
+		name, short, resultText string
+		do                      func(manager) error
 	}{
 		{"start", "Start the service", "started", manager.Start},
 		{"stop", "Stop the service", "stopped", manager.Stop},
@@ -75,7 +75,7 @@ func Command() *cobra.Command {
 			if err != nil {
 				return withAdminHint(err)
 			}
-			_, err = fmt.Fprintln(c.OutOrStdout(), "The warren service is "+a.done+".")
+			_, err = fmt.Fprintln(c.OutOrStdout(), "The warren service is "+a.resultText+".")
 			return err
 		}})
 	}

@@ -30,8 +30,8 @@ func (s *systemd) unitPath() string { return filepath.Join(s.root, "/etc/systemd
 
 // checkNotPackaged returns an error if a package installed the service.
 func (s *systemd) checkNotPackaged() error {
-	for _, folder := range []string{"/usr/lib/systemd/system", "/lib/systemd/system"} {
-		if _, err := os.Stat(filepath.Join(s.root, folder, unitName)); err == nil {
+	for _, dir := range []string{"/usr/lib/systemd/system", "/lib/systemd/system"} {
+		if _, err := os.Stat(filepath.Join(s.root, dir, unitName)); err == nil {
 			return errors.New("the warren service was installed by a package: use apt or dnf to upgrade or remove it")
 		}
 	}
@@ -147,7 +147,7 @@ var hiddenDirs = []string{"/home/", "/root/", "/run/user/", "/tmp/", "/var/tmp/"
 func unitText(program string, args []string) (string, error) {
 	words := []string{quoteUnitWord(program)}
 	for _, a := range append([]string{program}, args...) {
-		if slices.ContainsFunc(hiddenDirs, func(folder string) bool { return strings.HasPrefix(a, folder) }) {
+		if slices.ContainsFunc(hiddenDirs, func(dir string) bool { return strings.HasPrefix(a, dir) }) {
 			return "", fmt.Errorf("the service cannot access %s, because systemd hides home and temporary directories from it: "+
 				"use another location, such as /usr/local/bin for the executable", a)
 		}

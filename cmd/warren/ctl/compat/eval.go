@@ -129,7 +129,7 @@ func evaluate(expression string, calls map[string]string) (string, error) {
 	if err != nil || len(sequence.Parts) == 0 {
 		return "", errUnsupported
 	}
-	values, ok := valuesOf(sequence.Parts, calls)
+	values, ok := formatTerms(sequence.Parts, calls)
 	if !ok {
 		return "", errUnsupported
 	}
@@ -155,10 +155,10 @@ func evaluate(expression string, calls map[string]string) (string, error) {
 
 func isOperator(value string) bool { return strings.HasSuffix(value, "='") }
 
-// valuesOf prints terms with the values of their calls. It fails for a call that is not known.
-func valuesOf(terms []erlang.Term, calls map[string]string) (values []string, ok bool) {
+// formatTerms prints terms with the values of their calls. It fails for a call that is not known.
+func formatTerms(terms []erlang.Term, calls map[string]string) (values []string, ok bool) {
 	for _, t := range terms {
-		parts, ok := valuesOf(t.Parts, calls)
+		parts, ok := formatTerms(t.Parts, calls)
 		value := t.String()
 		switch {
 		case t.Kind == erlang.List:

@@ -24,10 +24,10 @@ const (
 
 // The mailer is too slow for most of each cycle. It then catches up, so that its backlog can grow again.
 const (
-	mailerCycle    = 30 * time.Minute
-	mailerSlowFor  = 25 * time.Minute
-	mailerSlowPace = 900 * time.Millisecond
-	mailerFastPace = 30 * time.Millisecond
+	mailerCycle     = 30 * time.Minute
+	mailerSlowFor   = 25 * time.Minute
+	mailerSlowDelay = 900 * time.Millisecond
+	mailerFastDelay = 30 * time.Millisecond
 )
 
 // services returns the clients of a shop that opened at start.
@@ -35,19 +35,19 @@ func services(start time.Time) []service {
 	rate := func(mean float64, period time.Duration) func() float64 {
 		return func() float64 { return mean * loadFactor(time.Since(start), period) }
 	}
-	ackAtOnce := func(*amqp.Delivery) outcome { return outcome{} }
-	mail := func(*amqp.Delivery) outcome { return outcome{duration: mailerPace(time.Since(start))} }
+	ackImmediately := func(*amqp.Delivery) outcome { return outcome{} }
+	mail := func(*amqp.Delivery) outcome { return outcome{duration: mailerDelay(time.Since(start))} }
 	return []service{
 		{"storefront", []task{publisher(rate(orderRate, 170*time.Second), orderEvents())}},
-		{"payment-worker", []task{consumer("payments", 10, withOrder(pay)), consumer("fraud-checks", 10, ackAtOnce)}},
+		{"payment-worker", []task{consumer("payments", 10, withOrder(pay)), consumer("fraud-checks", 10, ackImmediately)}},
 		{"mailer", []task{consumer("emails", 5, mail)}},
-		{"warehouse", []task{consumer("inventory", 20, ackAtOnce), consumer("shipping.eu", 10, withOrder(ship)), consumer("shipping.us", 10, withOrder(ship))}},
+		{"warehouse", []task{consumer("inventory", 20, ackImmediately), consumer("shipping.eu", 10, withOrder(ship)), consumer("shipping.us", 10, withOrder(ship))}},
 		{"sms-gateway", []task{consumer("sms", 1, withOrder(sendSMS))}},
-		{"billing", []task{consumer("invoices", 20, ackAtOnce)}},
+		{"billing", []task{consumer("invoices", 20, ackImmediately)}},
 		{"catalog-service", []task{publisher(rate(priceRate, 260*time.Second), priceEvent)}},
-		{"search-indexer", []task{consumer("search-index", 50, ackAtOnce), consumer("price-cache", 50, ackAtOnce)}},
+		{"search-indexer", []task{consumer("search-index", 50, ackImmediately), consumer("price-cache", 50, ackImmediately)}},
 		{"click-tracker", []task{publisher(rate(clickRate, 110*time.Second), clickEvent)}},
-		{"analytics-collector", []task{consumer("analytics", 100, ackAtOnce)}},
+		{"analytics-collector", []task{consumer("analytics", 100, ackImmediately)}},
 	}
 }
 
@@ -57,11 +57,11 @@ func loadFactor(elapsed, period time.Duration) float64 {
 	return 1 + 0.22*math.Sin(x) + 0.08*math.Sin(x*math.E)
 }
 
-func mailerPace(elapsed time.Duration) time.Duration {
+func mailerDelay(elapsed time.Duration) time.Duration {
 	if elapsed%mailerCycle < mailerSlowFor {
-		return mailerSlowPace
+		return mailerSlowDelay
 	}
-	return mailerFastPace
+	return mailerFastDelay
 }
 
 // withOrder decodes the body for handle, and rejects a message that is not an order.

@@ -60,7 +60,7 @@ func TestInvalidOrderRejected(t *testing.T) {
 func TestMailerBacklogCycle(t *testing.T) {
 	backlog, peak := 0.0, 0.0
 	for elapsed := time.Duration(0); elapsed < mailerCycle; elapsed += time.Second {
-		backlog = max(0, backlog+orderRate-1/mailerPace(elapsed).Seconds())
+		backlog = max(0, backlog+orderRate-1/mailerDelay(elapsed).Seconds())
 		peak = max(peak, backlog)
 	}
 	if peak < 1000 || peak > queueLengthMax || backlog > 0 {
