@@ -19,7 +19,7 @@ func rejectUnknown(c *cobra.Command) {
 	if !c.HasSubCommands() {
 		return
 	}
-	c.Flags().SetInterspersed(false) // the flags after an unknown command are not c's
+	c.Flags().SetInterspersed(false) // flags after an unknown subcommand must not be parsed as flags of c
 	c.Args = cobra.ArbitraryArgs
 	c.RunE = func(c *cobra.Command, args []string) error {
 		if len(args) == 0 {
@@ -65,7 +65,7 @@ func suggestCommand(c *cobra.Command, word string) string {
 	return best
 }
 
-// flagError adds a pointer to the help to an error in a command's flags.
+// flagError extends a flag parsing error with a hint to run --help.
 func flagError(c *cobra.Command, err error) error {
 	return fmt.Errorf("%w. Run \"%s --help\" for usage", err, c.CommandPath())
 }

@@ -75,7 +75,6 @@ func commands() []command {
 
 func (c command) hasName(name string) bool { return slices.Contains(strings.Split(c.names, ","), name) }
 
-// hasField reports whether the command has a field.
 func (c command) hasField(field string) bool {
 	return field == "vhost" && strings.Contains(c.route, "{vhost}") || slices.ContainsFunc(strings.Fields(c.fields), func(f string) bool {
 		name, _, _ := strings.Cut(strings.TrimSuffix(f, "?"), "=")
@@ -105,8 +104,8 @@ Commands:
 
 var placeholderPattern = regexp.MustCompile(`\{\w+\}`)
 
-// methodAndPath returns the command's HTTP method, and its path with the placeholders filled in. It rejects an empty
-// name, because the path would then refer to another resource.
+// methodAndPath returns the command's HTTP method, and its path with the placeholders filled in. It rejects
+// an empty name, because the path would then refer to another resource.
 func (l *commandLine) methodAndPath() (method, path string, err error) {
 	method, path, _ = strings.Cut(l.command.route, " ")
 	if l.options["vhost"] == "" {

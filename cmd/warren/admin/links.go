@@ -5,8 +5,8 @@ import (
 	"strings"
 )
 
-// linkCommands are the commands about shovels and federation. Those that declare a link take the keys of
-// its parameter as fields.
+// linkCommands returns the commands for shovels and federation. The fields of a command that declares a link
+// become the keys of the link's runtime parameter.
 func linkCommands() []command {
 	const (
 		shovel   = "name source_uri destination_uri source_queue? source_exchange? source_exchange_routing_key? destination_queue? destination_exchange? destination_exchange_routing_key? ackmode? reconnect_delay? predeclared_source? predeclared_destination?"
@@ -27,12 +27,12 @@ func linkCommands() []command {
 	}
 }
 
-// declaresLink reports whether the command's fields are the keys of a parameter.
+// declaresLink reports whether the command declares a shovel or a federation upstream.
 func (c command) declaresLink() bool {
 	return c.hasName("shovels declare_amqp091") || c.hasName("federation declare_upstream")
 }
 
-// linkValue returns the parameter that the fields describe.
+// linkValue converts a command's fields to the value of a runtime parameter.
 func linkValue(fields map[string]any) map[string]any {
 	specialKeys := map[string]string{
 		"ackmode": "ack-mode", "predeclared_source": "src-predeclared", "predeclared_destination": "dest-predeclared",

@@ -25,7 +25,6 @@ func decodeJSON(text []byte, into any) error {
 	return d.Decode(into)
 }
 
-// printResult prints the result of a successful request.
 func (l *commandLine) printResult(out io.Writer, response []byte) error {
 	text := l.command.output
 	switch {
@@ -121,7 +120,7 @@ func cellText(value any, column string) string {
 		}
 		return strings.Join(parts, ",")
 	}
-	text, _ := json.Marshal(value) // it was decoded from JSON
+	text, _ := json.Marshal(value) // cannot fail: value was decoded from JSON
 	return strings.TrimPrefix(string(text), "{}")
 }
 

@@ -134,7 +134,7 @@ func (o *options) validate() error {
 	return nil
 }
 
-// progressWriter returns the writer for progress output.
+// progressWriter returns out, or io.Discard if only the JSON report is to be printed.
 func (o *options) progressWriter(out io.Writer) io.Writer {
 	if o.json {
 		return io.Discard
@@ -206,7 +206,7 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	return err
 }
 
-// declareQueues declares empty queues.
+// declareQueues declares and purges the queues.
 func declareQueues(url string, o options) error {
 	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {

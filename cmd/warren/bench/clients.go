@@ -101,7 +101,8 @@ func (r *benchRun) forEachPublisher(do func(id int) error) error {
 	return errors.Join(errs...)
 }
 
-// connectPublishers runs before the clock starts, so that slow logins do not count as latency.
+// connectPublishers connects all publishers. It is called before the measurement starts, so that slow logins
+// do not count as latency.
 func (r *benchRun) connectPublishers() ([]publisher, error) {
 	publishers := make([]publisher, r.publishers)
 	err := r.forEachPublisher(func(id int) (err error) {

@@ -25,7 +25,7 @@ type publisherCounters struct {
 	sent         uint64
 	consumed     bitset // by sequence number
 	confirmed    bitset // by sequence number
-	usesConfirms bool   // the publisher uses confirms, so only confirmed messages can be lost
+	usesConfirms bool   // if set, only confirmed messages count as lost
 }
 
 func newCounters(publishers int) *counters {
@@ -92,7 +92,7 @@ func (c *counters) lostCount() uint64 {
 	return n
 }
 
-// bitset is a set of small numbers that are mostly dense.
+// bitset is a set of non-negative integers. It grows to fit the largest element.
 type bitset struct {
 	words []uint64
 	count uint64

@@ -29,7 +29,6 @@ type percentiles struct {
 	Max  float64 `json:"max"`
 }
 
-// printJSON prints the result as JSON.
 func printJSON(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) error {
 	c := r.counters
 	res := result{

@@ -38,7 +38,6 @@ func printLive(ctx context.Context, r *benchRun, begin time.Time, out io.Writer,
 	}
 }
 
-// progressBar renders the progress of publishing.
 func progressBar(elapsed, total time.Duration) string {
 	const width = 20
 	filled := int(min(1, float64(elapsed)/float64(total)) * width)
@@ -54,10 +53,9 @@ func progressBar(elapsed, total time.Duration) string {
 	return string(append(b, ']'))
 }
 
-// reportedQuantiles are the percentiles of a result.
+// reportedQuantiles are the latency quantiles in the final report.
 var reportedQuantiles = []float64{0.5, 0.95, 0.99, 0.999, 1}
 
-// printResult prints the final report.
 func printResult(out io.Writer, r *benchRun, publishTime, totalTime time.Duration) {
 	c := r.counters
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)

@@ -12,7 +12,6 @@ import (
 	"warren/node/settings"
 )
 
-// Keys that finalizeAccess reads.
 const (
 	metricsListenerKey   = "prometheus.tcp.listener"
 	managementMetricsKey = "management.metrics.authentication.enabled"
@@ -20,8 +19,8 @@ const (
 	legacyPrefix         = settings.LegacyPrefix
 )
 
-// applyLegacyListener reads management.listener.* as management.tcp.* or management.ssl.*, after all files.
-// If a file has both forms of a key, the newer form takes precedence.
+// applyLegacyListener translates the management.listener.* keys to management.tcp.* or management.ssl.*. It
+// runs after all files have been read. If both forms of a key are set, the newer form takes precedence.
 func (r *configReader) applyLegacyListener() error {
 	prefix, legacy := "management.tcp.", map[string]string{}
 	useTLS, _ := settings.ParseBool(r.values[legacyPrefix+"ssl"]) // false if it is not set

@@ -16,7 +16,7 @@ import (
 	"warren/node/settings"
 )
 
-// configFileBytesMax bounds a configuration file.
+// configFileBytesMax is the maximum size of a configuration file.
 const configFileBytesMax = 1 << 20
 
 // configReader reads configuration files, one after the other, into a Config.
@@ -65,12 +65,12 @@ func (r *configReader) applyKey(key, value string) error {
 	return nil
 }
 
-// strictPrefixPattern matches the key prefixes (families) under which an unknown key is an error, and the suggested
-// correction is taken from the same family.
+// strictPrefixPattern matches the key prefixes under which an unknown key is an error. The error suggests a
+// known key with the same prefix.
 var strictPrefixPattern = regexp.MustCompile(`^(ssl_options|(management|prometheus)\.ssl|stream|stomp|web_stomp|web_amqp|auth_(backends|cache|http|ldap|oauth2))\.`)
 
-// keysWithSamePrefix returns the documented keys that have the same family prefix as key. Their placeholders are
-// replaced by the corresponding parts of key.
+// keysWithSamePrefix returns the documented keys that share key's prefix, as matched by strictPrefixPattern.
+// Their placeholders are replaced by the corresponding parts of key.
 func (r *configReader) keysWithSamePrefix(key string) (all []string) {
 	keyParts := strings.Split(key, ".")
 	for _, row := range r.table.Rows {

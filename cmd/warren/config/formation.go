@@ -22,7 +22,6 @@ type formation struct {
 	targetSize  int // target_cluster_size_hint; 0 if unset
 }
 
-// readFormation returns the values of the cluster_formation.* keys.
 func (r *configReader) readFormation() *formation {
 	size, _ := strconv.Atoi(r.values["cluster_formation.target_cluster_size_hint"]) // validated by its table row
 	backend := strings.TrimPrefix(strings.TrimPrefix(r.values["cluster_formation.peer_discovery_backend"], "rabbit_"), "peer_discovery_")
@@ -88,7 +87,6 @@ func (f *formation) setJoinAddresses(c *node.Config, host hostNames) {
 	}
 }
 
-// hostNames holds the names of this machine.
 type hostNames struct{ short, long string }
 
 // localHost returns the names of this machine. A StatefulSet pod has its fully qualified name in /etc/hosts;

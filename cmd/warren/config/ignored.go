@@ -84,7 +84,7 @@ auth_ldap.ssl_options.hostname_verification auth_ldap.ssl_options.fail_if_no_pee
 
 func isIgnoredKey(key string) bool { return matchesAnyPattern(ignoredKeys, key) }
 
-// ignoredKeyWarnings lists ignored keys whose lack of effect a user would notice.
+// ignoredKeyWarnings returns the warnings for ignored keys whose lack of effect a user would notice.
 func ignoredKeyWarnings() []struct{ keys, values, text string } {
 	return []struct{ keys, values, text string }{ // empty values matches everything except false, none and infinity
 		{"log.syslog log.journald", "true", "the log is not sent to syslog or journald; forward the console output with the service manager"},
@@ -128,12 +128,12 @@ func warnIgnoredKey(c *node.Config, key, value string) {
 // releases accepted have keys under these prefixes that RabbitMQ 4.3 does not know.
 var lenientPrefixes = strings.Fields(`management. prometheus. tcp_listen_options. distribution.listener.`)
 
-// typoTolerantKeys matches the keys in lenientPrefixes whose misspellings earlier releases accepted, unless the
-// misspelled key contained a word that suggests access control.
+// typoTolerantKeys matches the keys under lenientPrefixes whose misspellings earlier releases accepted,
+// unless the misspelled key contained a word that suggests access control.
 var typoTolerantKeys = regexp.MustCompile(`^(oauth_|listener\.|ssl\.[^l])`)
 
-// isToleratedKey reports whether an unknown key is in lenientPrefixes, and does not look like an attempt to
-// restrict access.
+// isToleratedKey reports whether an unknown key has one of lenientPrefixes, and does not look like an attempt
+// to restrict access.
 func (r *configReader) isToleratedKey(key, value string) bool {
 	for _, family := range lenientPrefixes {
 		name, ok := strings.CutPrefix(key, family)
@@ -152,7 +152,6 @@ func (r *configReader) isToleratedKey(key, value string) bool {
 	return false
 }
 
-// matchesAnyPattern reports whether key matches one of the patterns.
 func matchesAnyPattern(patterns []string, key string) bool {
 	parts := strings.Split(key, ".")
 	return slices.ContainsFunc(patterns, func(pattern string) bool { return matchParts(strings.Split(pattern, "."), parts) })

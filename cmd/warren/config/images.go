@@ -16,8 +16,8 @@ import (
 	"warren/node/settings"
 )
 
-// This file reads the variables of Bitnami's image, some of which RabbitMQ's own image had before 3.9. As in
-// those images, they apply only to keys that the files do not set.
+// This file reads the environment variables of Bitnami's container image, some of which RabbitMQ's own image
+// also had before 3.9. As in those images, they apply only to keys that the configuration files do not set.
 
 // boolVariable reads a variable that is yes or no. An unset one is false.
 func (r *configReader) boolVariable(name string) (bool, error) {
@@ -41,7 +41,7 @@ func (r *configReader) hasKeyWithPrefix(prefixes ...string) bool {
 	return false
 }
 
-// fileValuePattern returns the value that the files set for key, either directly or as part of a listener's address.
+// fileValue returns the value that the files set for key, either directly or as part of a listener's address.
 func (r *configReader) fileValue(key string) (value string, ok bool) {
 	if value, ok = r.values[key]; ok {
 		return value, true
@@ -79,9 +79,9 @@ func (r *configReader) applyImageVariables() error {
 	return r.applyEntries(all)
 }
 
-// imageNumericEntries returns the entries for ports and for memory and disk limits. A variable is ignored if a file
-// sets a key of its family or if its value is invalid: Kubernetes sets variables that end in _PORT to the URL
-// of a service.
+// imageNumericEntries returns the entries for ports and for memory and disk limits. A variable is ignored if
+// a file sets a related key. It is also ignored if its value is invalid, because Kubernetes sets variables
+// that end in _PORT to the URL of a service.
 func (r *configReader) imageNumericEntries() (all []entry) {
 	const memory = "vm_memory_high_watermark."
 	isPort := func(v string) bool { n, err := settings.ParseWhole(v, 16); return err == nil && n > 0 }
@@ -241,7 +241,7 @@ func (r *configReader) applyImageUser(defaults *node.Config) error {
 		if r.getenv("RABBITMQ_DEFAULT_PASS")+r.getenv("WARREN_DEFAULT_PASS") == "" || !hasPassword {
 			c.DefaultPass = cmp.Or(password, c.DefaultPass)
 		}
-	case password != "" && password != defaults.DefaultPass && !hasPassword: // the password "guest" is taken to be meant for the user guest
+	case password != "" && password != defaults.DefaultPass && !hasPassword: // the password "guest" is assumed to belong to the user guest
 		if c.DefaultPass = password; !hasUserName {
 			c.DefaultUser = "user" // Bitnami's default
 			c.Advice = append(c.Advice, "RABBITMQ_PASSWORD is set without a user name, so the default user is named \"user\", as in Bitnami's image: "+

@@ -107,7 +107,7 @@ func (r *configReader) applyEntries(entries []entry) error {
 	return nil
 }
 
-// readFile reads a configuration file, with its line ends as \n.
+// readFile reads a configuration file, and converts its line endings to LF.
 func readFile(path string) (string, error) {
 	b, err := textfile.Read(path, configFileBytesMax)
 	if err != nil {
@@ -152,7 +152,7 @@ func (r *configReader) readDottedFiles(paths []string) (defaults, all []entry, e
 func (r *configReader) prependArguments(fileEntries []entry) (all []entry, err error) {
 	for _, name := range argumentVariables {
 		if strings.HasPrefix(name, "ERL_") && !strings.Contains(r.getenv(name), "-rabbit") {
-			continue // it is for other Erlang programs
+			continue // the variable is meant for other Erlang programs
 		}
 		arguments, err := classic.ParseArguments(r.getenv(name))
 		if err != nil {

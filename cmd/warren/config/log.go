@@ -46,6 +46,6 @@ func (r *configReader) resolveLogFile() {
 		c.Advice = append(c.Advice, fmt.Sprintf("no log file is written: %s is not a writable directory", dir))
 		return
 	}
-	_, _ = probe.Close(), os.Remove(probe.Name()) // it is empty
+	_, _ = probe.Close(), os.Remove(probe.Name()) // errors are harmless: the file is empty
 	c.LogFile = filepath.Join(dir, cmp.Or(c.LogFile, c.Name+".log"))
 }

@@ -9,7 +9,7 @@ import (
 	"warren/cmd/warren/config/plugins"
 )
 
-// protocol is a family of keys that belongs to a plugin with ports of its own.
+// protocol describes the configuration keys of a plugin that opens its own ports.
 type protocol struct {
 	plugin, prefix string
 	portKeys       string // patterns of the keys that open a port

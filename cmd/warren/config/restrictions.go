@@ -10,7 +10,7 @@ import (
 // restriction is a group of RabbitMQ keys that can restrict access, and that Warren does not implement.
 type restriction struct {
 	keys string // patterns, as in ignoredKeys
-	// allowed lists the values that every node already satisfies. Any other value is rejected.
+	// allowed lists the values that Warren satisfies without configuration. Any other value is rejected.
 	allowed string
 	advice  string
 }

@@ -16,7 +16,7 @@ const imageDefaults = "10-defaults.conf"
 // imageConfig is the image's WARREN_CONFIG. As in RabbitMQ's image, the file need not exist.
 const imageConfig = "/etc/rabbitmq/rabbitmq.conf"
 
-// sources are the files of a configuration.
+// sources lists the files from which the configuration is read.
 type sources struct {
 	dottedFiles []string // in the order in which they are read
 	erlangFile  string   // read last; empty if there is none
@@ -31,7 +31,7 @@ func findSources(path string, getenv func(string) string) (s sources, err error)
 	if envPath := getenv("RABBITMQ_CONFIG_FILE"); envPath != "" {
 		switch {
 		case envPath == path || envPath+".conf" == path:
-		case path == "" || filepath.Base(path) == "rabbitmq.conf" && path == getenv("WARREN_CONFIG"): // as the image sets it
+		case path == "" || filepath.Base(path) == "rabbitmq.conf" && path == getenv("WARREN_CONFIG"): // the container image sets WARREN_CONFIG to such a path
 			mainPath = envPath
 		case envPath+".config" != path:
 			s.warnings = append(s.warnings, fmt.Sprintf("reading %s instead of RABBITMQ_CONFIG_FILE (%s)", path, envPath))
@@ -90,9 +90,9 @@ func (s *sources) warnUnreadFiles(mainPath string) {
 	}
 }
 
-// defaultFilesToKeep returns the default files that are not among those named by a variable. RabbitMQ would skip
-// them. They are read here because they may hold the cluster secret or a restriction. The image's defaults
-// file is skipped, because the operator did not write it.
+// defaultFilesToKeep returns the default files that are not among those named by a variable. RabbitMQ would
+// skip them. Warren reads them because they may hold the cluster secret or an access restriction. The image's
+// defaults file is skipped, because the operator did not write it.
 func (s *sources) defaultFilesToKeep(defaults, envFiles []string, variable string) (files []string) {
 	for _, file := range defaults {
 		if filepath.Base(file) != imageDefaults && !slices.Contains(envFiles, file) {
@@ -124,7 +124,7 @@ func (s *sources) findMainFile(mainPath string) {
 	if !exists(classic) {
 		return
 	}
-	// RabbitMQ would skip the dotted file. It is read here, because it may hold the keys that only Warren has.
+	// RabbitMQ would skip the dotted file. Warren reads it, because it may hold Warren-specific keys.
 	if s.erlangFile = classic; len(s.dottedFiles) > 0 {
 		s.warnings = append(s.warnings, fmt.Sprintf("%s is read after %s, and overrides it: keep only one of the two files", classic, s.dottedFiles[0]))
 	}

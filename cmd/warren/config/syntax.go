@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// nestingMax bounds includes, and values that refer to other keys.
+// nestingMax limits the depth of include directives and of $(NAME) references.
 const nestingMax = 8
 
 // parseDottedFile reads the dotted `key = value` form of RabbitMQ's configuration files.
@@ -39,7 +39,7 @@ func (r *configReader) parseDottedFile(path, text string) ([]entry, error) {
 // line is an entry whose value is not yet expanded.
 type line struct {
 	entry
-	literal bool // the value is the text of a file
+	literal bool // the value was read from a file, and is not expanded
 	hasHash bool // the value contains a #, which RabbitMQ would treat as the start of a comment
 }
 

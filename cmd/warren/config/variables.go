@@ -9,7 +9,8 @@ import (
 	"strings"
 )
 
-// fileVariables can be given as NAME_FILE, which names a file with the value.
+// fileVariables lists the environment variables whose value may instead be read from the file that NAME_FILE
+// names.
 var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS RABBITMQ_DEFAULT_VHOST
 	WARREN_DEFAULT_USER WARREN_DEFAULT_PASS WARREN_DEFAULT_VHOST RABBITMQ_USERNAME RABBITMQ_PASSWORD RABBITMQ_VHOST
 	RABBITMQ_LOAD_DEFINITIONS RABBITMQ_MANAGEMENT_BIND_IP RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS
@@ -21,8 +22,8 @@ var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS 
 var envFileVariables = strings.Fields(`NODE_IP_ADDRESS NODE_PORT CONFIG_FILE CONFIG_FILES ADVANCED_CONFIG_FILE ENABLED_PLUGINS ENABLED_PLUGINS_FILE
 	SERVER_ERL_ARGS SERVER_ADDITIONAL_ERL_ARGS SERVER_START_ARGS DEFAULT_USER DEFAULT_PASS DEFAULT_VHOST`)
 
-// extendEnv adds the variables of rabbitmq-env.conf and of NAME_FILE to an environment. It also returns the
-// file's variables that have no effect.
+// extendEnv returns a getenv function that also sees the variables from rabbitmq-env.conf and from NAME_FILE
+// files. It also returns the variables in rabbitmq-env.conf that have no effect.
 func extendEnv(path string, getenv func(string) string) (extendedGetenv func(string) string, unused []string, err error) {
 	added := map[string]string{}
 	file, err := findUniqueFile("rabbitmq-env.conf", "RABBITMQ_CONF_ENV_FILE", getenv, path, getenv("RABBITMQ_CONFIG_FILE"))
@@ -53,9 +54,9 @@ func extendEnv(path string, getenv func(string) string) (extendedGetenv func(str
 }
 
 var (
-	// shellWord is a word of the shell: quoted parts, commands to substitute, and other characters.
+	// shellWord matches a shell word: quoted strings, command substitutions and unquoted characters.
 	shellWord = `(?:'[^']*'|"(?:[^"\\]|\\.)*"|\$\([^)]*\)|` + "`[^`]*`" + `|\\.|[^\s;&|<>()'"\\` + "`])*"
-	// shellStatement is an assignment, or a statement that sets no variable.
+	// shellStatement matches an assignment, or a statement that sets no variable.
 	shellStatement = regexp.MustCompile(`(?s)^(?:(?:export[ \t]+)?(\w+)=(` + shellWord + `)|#[^\n]*|(?:ulimit|umask|export)[ \t][-\w \t]*|[\s;]+)`)
 	shellPart      = regexp.MustCompile(`(?s)'[^']*'|"(?:[^"\\]|\\.)*"|(?:\\.|[^'"\\])+`)
 	shellExpansion = regexp.MustCompile(`(?s)\\.|\$\w+|\$\{\w+\}|[$` + "`]")

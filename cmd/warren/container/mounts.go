@@ -14,7 +14,7 @@ type mount struct {
 	temporary bool // known to be deleted with its container or pod
 }
 
-// mounts are indexed by mount point.
+// mounts maps mount points to their file systems.
 type mounts map[string]mount
 
 var (

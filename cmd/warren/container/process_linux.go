@@ -55,8 +55,8 @@ func isMountPoint(dir string) bool {
 }
 
 // dropPrivileges switches from root to the user who owns the data, or to the image's user if there is no data
-// yet. It changes the owner of dir and, if parent is set, of its parent, but of no file. After an error the
-// process is still root and can use the directory.
+// yet. It changes the owner of dir and, if chownParent is set, of its parent, but not of their contents.
+// After an error the process is still root and can use the directory.
 func dropPrivileges(dir string, chownParent bool) error {
 	if os.Geteuid() != 0 {
 		return nil
@@ -84,7 +84,7 @@ func dropPrivileges(dir string, chownParent bool) error {
 	return cmp.Or(syscall.Setgid(gid), syscall.Setuid(uid))
 }
 
-// otherGroups are the groups that the container was given besides root's, such as an fsGroup.
+// otherGroups returns the process's supplementary groups other than root's, such as a Kubernetes fsGroup.
 func otherGroups() (groups []int) {
 	all, _ := os.Getgroups() // on error, the node later reports any file that it cannot read
 	for _, g := range all {

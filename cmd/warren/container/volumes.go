@@ -117,7 +117,7 @@ func (v *volumes) newNodeDir() string {
 
 // recordedDir is the directory that an earlier start wrote into locationFile; empty if there is none.
 func (v *volumes) recordedDir() string {
-	text, _ := os.ReadFile(v.root + locationFile) // the file is an additional safeguard, and may be missing
+	text, _ := os.ReadFile(v.root + locationFile) // the file is optional
 	return strings.TrimSpace(string(text))
 }
 
@@ -151,8 +151,8 @@ func (v *volumes) dirsWithData() (dirs []string) {
 	return dirs
 }
 
-// serverDir returns the directory that has the node's data. It chooses an empty one only if there
-// is no sign of data elsewhere.
+// serverDir returns the directory that holds the node's data. It chooses an empty directory only if no data
+// is found or recorded elsewhere.
 func (v *volumes) serverDir() (string, error) {
 	switch found := v.dirsWithData(); {
 	case len(found) == 1:
@@ -234,8 +234,8 @@ func (v *volumes) rabbitMQDataDirs() (dirs []string) {
 	return slices.Compact(dirs)
 }
 
-// canChownParent reports whether the directory above the data directory is a volume for the broker
-// that holds none of RabbitMQ's data.
+// canChownParent reports whether the owner of the data directory's parent may be changed. That is the case if
+// the parent is one of roots and no RabbitMQ data is present.
 func (v *volumes) canChownParent(dir string) bool {
 	return slices.Contains(v.roots(), path.Dir(dir)) && len(v.rabbitMQDataDirs()) == 0
 }

@@ -16,7 +16,7 @@ const (
 	lineWidth = 100
 	// nameWidth is the longest name whose description starts on the same line.
 	nameWidth = 34
-	// optionsInUsageMax is how many options a usage line spells out.
+	// optionsInUsageMax is the maximum number of options that a usage line lists individually.
 	optionsInUsageMax = 4
 )
 

@@ -12,7 +12,7 @@ import (
 	"warren/management/client"
 )
 
-// The states of a plugin, as RabbitMQ's JSON has them.
+// The states of a plugin, as named in RabbitMQ's JSON output.
 const (
 	stateExplicit   = "enabled"
 	stateImplicit   = "implicit"

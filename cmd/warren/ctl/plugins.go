@@ -105,7 +105,7 @@ func (t *pluginTool) run() error {
 	return client.Fail(api.ExitUsage, "Command '%s' not found.\n%s", verb, pluginsUsage)
 }
 
-// pluginsFile is the path at which a node looks for the file: beside its configuration.
+// pluginsFile returns the path at which a node looks for enabled_plugins: next to its configuration file.
 func pluginsFile() string {
 	var paths []string
 	for _, config := range []string{os.Getenv("RABBITMQ_CONFIG_FILE"), os.Getenv("WARREN_CONFIG")} {
@@ -120,7 +120,7 @@ func pluginsFile() string {
 			return path
 		}
 	}
-	return append(paths, filepath.Join("/etc/warren", plugins.FileName))[0] // the package's directory
+	return append(paths, filepath.Join("/etc/warren", plugins.FileName))[0] // the configuration directory of the .deb and .rpm packages
 }
 
 func (t *pluginTool) readEnabled() error {
@@ -196,8 +196,8 @@ func (t *pluginTool) checkNames(names []string) error {
 	return nil
 }
 
-// writeEnabled replaces the list. A failure is only a warning if a node behaves the same with both lists.
-// The file is written in place, because containers often have it as a mount of its own.
+// writeEnabled replaces the list of enabled plugins. A failure is only a warning if a node behaves the same
+// with both lists. The file is written in place, because containers often mount it as a single file.
 func (t *pluginTool) writeEnabled(next []string, force bool) error {
 	if !force && slices.Equal(next, slices.Compact(slices.Sorted(slices.Values(t.enabled)))) {
 		return nil

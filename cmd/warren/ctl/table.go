@@ -35,7 +35,7 @@ func findCommand(name string) *command.Command {
 
 const (
 	formatters = "table|pretty_table|json|csv"
-	// valueAnnotation holds the command.Option.Value of a general option.
+	// valueAnnotation is the flag annotation that holds a general option's value placeholder, such as <node>.
 	valueAnnotation = "value"
 )
 
@@ -83,7 +83,7 @@ func allFlags() *pflag.FlagSet {
 	for _, c := range Commands() {
 		for _, o := range c.Options {
 			if f.Lookup(o.Name) != nil {
-				continue // another command has it, too
+				continue // another command has already defined it
 			}
 			switch defaultValue := o.Default.(type) {
 			case bool:

@@ -79,7 +79,7 @@ func (n *Process) commandLine() string {
 	return strings.Join(words, " ")
 }
 
-// logTail is the end of the node's log.
+// logTail returns the end of the node's log.
 func (n *Process) logTail() string {
 	f, err := os.Open(n.logPath)
 	if err != nil {
@@ -98,8 +98,8 @@ func (n *Process) logTail() string {
 	return strings.TrimSpace(string(b))
 }
 
-// isExcludedVariable reports whether a variable of a developer's shell is meant for an application or for an
-// installed RabbitMQ, and must not configure a local cluster.
+// isExcludedVariable reports whether an environment variable must not be passed to the nodes, because it is
+// meant for an application or for an installed RabbitMQ.
 func isExcludedVariable(variable string) bool {
 	return strings.HasPrefix(variable, "RABBITMQ_") && !strings.HasPrefix(variable, "RABBITMQ_DEFAULT_")
 }

@@ -22,7 +22,7 @@ import (
 
 const (
 	passwordVariable = "RABBITMQ_PASSWORD"
-	// requestTimeout exceeds the node's own limit.
+	// requestTimeout is longer than the node's own timeout for a request.
 	requestTimeout = 6 * time.Minute
 )
 

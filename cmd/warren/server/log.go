@@ -79,7 +79,7 @@ func openFile(key, path string, rotation logging.Rotation) (*logging.File, error
 
 // output writes lines to the console, a file, both or neither.
 type output struct {
-	mu      sync.Mutex    // guards what follows
+	mu      sync.Mutex    // guards console and file
 	console io.Writer     // nil if console output is off
 	file    *logging.File // nil if there is none
 }

@@ -66,7 +66,7 @@ func Command() *cobra.Command {
 	return c
 }
 
-// rejectArguments refuses an argument, which is most likely a configuration file.
+// rejectArguments returns an error for any positional argument, which is most likely a configuration file.
 func rejectArguments(_ *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil

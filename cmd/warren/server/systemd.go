@@ -14,7 +14,7 @@ import (
 // in package node). Without systemd, the notifier does nothing.
 type systemdNotifier struct {
 	log       *slog.Logger
-	readySent atomic.Bool // READY has been sent
+	readySent atomic.Bool
 }
 
 // newSystemdNotifier returns a notifier that reports STOPPING when ctx ends.

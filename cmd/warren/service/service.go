@@ -165,7 +165,6 @@ func writeConfiguration(path, log string) error {
 	return errors.Join(err, f.Close())
 }
 
-// servicePaths are the locations of a service's files.
 type servicePaths struct{ config, data, log string } // log is "" if the system collects the log
 
 func defaultPaths() servicePaths {

@@ -44,7 +44,7 @@ func scalarOrUnlimited(value string) converter {
 	}
 }
 
-// verbatim passes the term on as text.
+// verbatim converts a term to its Erlang source text.
 func verbatim(s *Setting, key string, t *erlang.Term) error {
 	s.add(key, t.String())
 	return nil

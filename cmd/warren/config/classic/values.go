@@ -10,8 +10,6 @@ import (
 	"warren/internal/erlang"
 )
 
-// Converters for individual parameters.
-
 // convertListener converts Port, {Host, Port} or {Host, Port, Family}.
 func convertListener(s *Setting, key string, t *erlang.Term) error {
 	if t.Kind == erlang.Number {

@@ -10,7 +10,7 @@ import (
 // Plugin is a plugin whose feature is built in.
 type Plugin struct {
 	Name, Description string
-	// Needs are the plugins that RabbitMQ enables with it.
+	// Needs lists the plugins that RabbitMQ enables as dependencies of this one.
 	Needs []string
 	// Key is the configuration key that enabling the plugin sets to Value, which turns its feature on.
 	Key, Value string
@@ -105,7 +105,7 @@ func Default() (names []string) {
 	return names
 }
 
-// Consequence describes the missing feature of a plugin that is not built in.
+// Consequence returns a sentence that tells the user what is missing because a plugin is not built in.
 func Consequence(name string) string {
 	for _, row := range [][2]string{
 		{"amqp1_0", "AMQP 1.0 clients cannot connect"},

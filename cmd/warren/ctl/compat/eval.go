@@ -15,7 +15,7 @@ import (
 	"warren/management/command/output"
 )
 
-// expressionBytesMax bounds the file of eval_file.
+// expressionBytesMax is the maximum size of the file that eval_file reads.
 const expressionBytesMax = 64 << 10
 
 // evalCommands returns the commands with which probes and playbooks evaluate Erlang expressions.
@@ -155,7 +155,7 @@ func evaluate(expression string, calls map[string]string) (string, error) {
 
 func isOperator(value string) bool { return strings.HasSuffix(value, "='") }
 
-// formatTerms prints terms with the values of their calls. It fails for a call that is not known.
+// formatTerms formats terms, replacing each call by its value. It returns false if a call is unknown.
 func formatTerms(terms []erlang.Term, calls map[string]string) (values []string, ok bool) {
 	for _, t := range terms {
 		parts, ok := formatTerms(t.Parts, calls)

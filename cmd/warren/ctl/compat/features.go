@@ -87,7 +87,7 @@ func enableFlag(ctx context.Context, l *command.Line) error {
 	return nil
 }
 
-// usedFeatures returns the names of the deprecated features that show in the metadata.
+// usedFeatures returns the names of the deprecated features that policies or queues use.
 func usedFeatures(ctx context.Context, l *command.Line) (names []string, err error) {
 	mirrors, err := mirroringPolicies(ctx, l, userPolicy, operatorPolicy)
 	if err != nil {

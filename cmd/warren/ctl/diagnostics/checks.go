@@ -63,7 +63,7 @@ func stateCommands() []command.Command {
 	}
 }
 
-// clusterChecks are the probes of alarms, metadata and membership.
+// clusterChecks returns the checks of alarms, metadata and membership.
 func clusterChecks() []command.Command {
 	return []command.Command{
 		{
@@ -201,7 +201,7 @@ func checkClusterSize(ctx context.Context, l *command.Line) error {
 	if err != nil {
 		return err
 	}
-	expected, _ := strconv.Atoi(text) // 0 without the key
+	expected, _ := strconv.Atoi(text) // 0 if the key is not set
 	if up, target := len(s.Running()), max(expected, len(s.Members), 1); up < target {
 		return client.Fail(api.ExitUnavailable, "Target cluster size has not been reached on node %s: %d of %d nodes are up", s.Node, up, target)
 	}

@@ -54,7 +54,7 @@ func memoryBreakdown(ctx context.Context, l *command.Line) error {
 		return err
 	}
 	bytesOf := func(r api.Row) float64 {
-		n, _ := strconv.ParseFloat(output.Cell(r["bytes"]), 64) // a node sends numbers
+		n, _ := strconv.ParseFloat(output.Cell(r["bytes"]), 64) // the node always sends a number
 		return n
 	}
 	sortby.StableFunc(rows, func(a, b api.Row) int { return cmp.Compare(bytesOf(b), bytesOf(a)) })

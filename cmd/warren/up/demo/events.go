@@ -69,7 +69,7 @@ func (o order) event() event {
 	}}
 }
 
-// orderEvents returns a source of new orders, for one goroutine at a time.
+// orderEvents returns a generator of new orders. It is not safe for concurrent use.
 func orderEvents() func() event {
 	var serial uint64
 	return func() event {

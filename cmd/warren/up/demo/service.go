@@ -128,7 +128,7 @@ func (ch channel) send(ctx context.Context, events []event) error {
 	return nil
 }
 
-// publisher publishes the events of next, at a rate in messages per second.
+// publisher returns a task that publishes the events that next generates, at rate messages per second.
 func publisher(rate func() float64, next func() event) task {
 	return func(ctx context.Context, ch channel) {
 		ticks := time.NewTicker(publishTick)
@@ -156,8 +156,8 @@ type outcome struct {
 	publish  []event
 }
 
-// consumer handles the messages of a queue one at a time. It does not wait for confirms of the
-// messages that it publishes, because a slow disk would then make it a second slow consumer.
+// consumer returns a task that handles a queue's messages one at a time. The task does not wait for confirms
+// of the messages that it publishes, because a slow disk would then turn it into an unintended slow consumer.
 func consumer(queue string, prefetch int, handle func(*amqp.Delivery) outcome) task {
 	return func(ctx context.Context, ch channel) {
 		if ch.Qos(prefetch, 0, false) != nil {
