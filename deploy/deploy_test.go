@@ -98,7 +98,7 @@ func TestUpgradeKeepsServiceDisabled(t *testing.T) {
 
 func TestInstallWithDeletedConfigFile(t *testing.T) {
 	h := newFakeHost(t)
-	if err := os.Remove(filepath.Join(h.root, "etc/warren/warren.conf")); err != nil { // dpkg does not bring it back
+	if err := os.Remove(filepath.Join(h.root, "etc/warren/warren.conf")); err != nil { // dpkg does not restore a deleted configuration file
 		t.Fatal(err)
 	}
 	h.runScript("after-install", "configure", "0.1")
@@ -106,7 +106,7 @@ func TestInstallWithDeletedConfigFile(t *testing.T) {
 
 func TestOnlyPurgeRemovesConfig(t *testing.T) {
 	h := newFakeHost(t)
-	for _, action := range []string{"remove", "upgrade", "1", "0", "purge"} { // 0 is the removal of an rpm
+	for _, action := range []string{"remove", "upgrade", "1", "0", "purge"} { // rpm passes 0 when the package is removed
 		h.runScript("after-remove", action)
 		if h.exists("etc/warren/conf.d/own.conf") == (action == "purge") || !h.exists("var/lib/warren/node.json") {
 			t.Errorf("after %s config exists = %v, data exists = %v", action, h.exists("etc/warren/conf.d/own.conf"), h.exists("var/lib/warren/node.json"))
