@@ -12,12 +12,12 @@ import (
 	"warren/node"
 )
 
-// vars maps the names of environment variables or files to their contents. In the contents, DIR stands for
+// stringMap maps the names of environment variables or files to their contents. In the contents, DIR stands for
 // the directory that holds the files.
-type vars = map[string]string
+type stringMap = map[string]string
 
 // runCheck simulates `server --check` in the image, with files mounted.
-func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
+func runCheck(t *testing.T, files, env stringMap, args ...string) (string, error) {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name, text string) {
@@ -33,7 +33,7 @@ func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
 	for name, text := range files {
 		write(name, text)
 	}
-	all := vars{"WARREN_CONFIG": filepath.Join(dir, "rabbitmq.conf")}
+	all := stringMap{"WARREN_CONFIG": filepath.Join(dir, "rabbitmq.conf")}
 	for name, value := range env {
 		all[name] = strings.ReplaceAll(value, "DIR", dir)
 	}
@@ -50,14 +50,14 @@ func runCheck(t *testing.T, files, env vars, args ...string) (string, error) {
 	return strings.ReplaceAll(out.String(), dir, "DIR"), err
 }
 
-// sourceCase is a configuration with the expected output lines or error substring.
-type sourceCase struct {
-	files, env    vars
+// configCase is a configuration with the expected output lines or error substring.
+type configCase struct {
+	files, env    stringMap
 	args          []string
 	want, wantErr string
 }
 
-func runCases(t *testing.T, cases map[string]sourceCase) {
+func runCases(t *testing.T, cases map[string]configCase) {
 	t.Helper()
 	for name, c := range cases {
 		got, err := runCheck(t, c.files, c.env, c.args...)
@@ -78,56 +78,56 @@ func runCases(t *testing.T, cases map[string]sourceCase) {
 func erlangHeartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " + seconds + "}]}]." }
 
 func TestFileLookupMatchesRabbitMQ(t *testing.T) {
-	runCases(t, map[string]sourceCase{
-		"advanced alone":  {files: vars{"advanced.config": erlangHeartbeat("1")}, want: "heartbeat = 1"},
-		"classic alone":   {files: vars{"rabbitmq.config": erlangHeartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
-		"only comments":   {files: vars{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
-		"advanced last":   {files: vars{"advanced.config": erlangHeartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
-		"both main files": {files: vars{"rabbitmq.config": erlangHeartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
+	runCases(t, map[string]configCase{
+		"advanced alone":  {files: stringMap{"advanced.config": erlangHeartbeat("1")}, want: "heartbeat = 1"},
+		"classic alone":   {files: stringMap{"rabbitmq.config": erlangHeartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
+		"only comments":   {files: stringMap{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
+		"advanced last":   {files: stringMap{"advanced.config": erlangHeartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
+		"both main files": {files: stringMap{"rabbitmq.config": erlangHeartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
 		"classic before advanced": {
-			files: vars{"rabbitmq.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is ignored",
+			files: stringMap{"rabbitmq.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is ignored",
 		},
-		"by flag":          {files: vars{"x.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
-		"dotted by flag":   {files: vars{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
-		"in a directory":   {files: vars{"a.conf": "", "advanced.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
-		"main by variable": {files: vars{"o/x.config": erlangHeartbeat("1")}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
-		"more by variable": {files: vars{"o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
-		"by a pattern":     {files: vars{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
+		"by flag":          {files: stringMap{"x.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"dotted by flag":   {files: stringMap{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"in a directory":   {files: stringMap{"a.conf": "", "advanced.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
+		"main by variable": {files: stringMap{"o/x.config": erlangHeartbeat("1")}, env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
+		"more by variable": {files: stringMap{"o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
+		"by a pattern":     {files: stringMap{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
 		"advanced by variable": {
-			files: vars{"x.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
+			files: stringMap{"x.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, env: stringMap{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
 		},
-		"missing main":     {env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
-		"missing more":     {env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
-		"missing advanced": {env: vars{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wantErr: "RABBITMQ_ADVANCED_CONFIG_FILE"},
+		"missing main":     {env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
+		"missing more":     {env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
+		"missing advanced": {env: stringMap{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wantErr: "RABBITMQ_ADVANCED_CONFIG_FILE"},
 		"a list is replaced": {
-			files: vars{"rabbitmq.conf": "listeners.tcp.a = 1\nlisteners.tcp.b = 2", "advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 3}]}]}].`},
+			files: stringMap{"rabbitmq.conf": "listeners.tcp.a = 1\nlisteners.tcp.b = 2", "advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 3}]}]}].`},
 			want:  "listeners.tcp.default = 127.0.0.1:3\n# rabbit.tcp_listeners in DIR/advanced.config:1 replaces listeners.tcp.a, listeners.tcp.b",
 		},
 		"static shovels": {
-			files: vars{"advanced.config": `[{rabbitmq_shovel, [{shovels, [{s, [{source, [{uris, ["amqp://u:p@a"]}]}]}]}]}].`},
+			files: stringMap{"advanced.config": `[{rabbitmq_shovel, [{shovels, [{s, [{source, [{uris, ["amqp://u:p@a"]}]}]}]}]}].`},
 			want:  "# rabbitmq_shovel.shovels in DIR/advanced.config:1 has no effect: static shovels do not run",
 		},
-		"plugins": {files: vars{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# the plugin rabbitmq_mqtt in DIR/enabled_plugins is not supported: MQTT clients cannot connect"},
+		"plugins": {files: stringMap{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# the plugin rabbitmq_mqtt in DIR/enabled_plugins is not supported: MQTT clients cannot connect"},
 		"a plugin turns a feature on": {
-			files: vars{"enabled_plugins": "[rabbitmq_message_timestamp]."}, want: "message_interceptors.incoming.set_header_timestamp.overwrite = false",
+			files: stringMap{"enabled_plugins": "[rabbitmq_message_timestamp]."}, want: "message_interceptors.incoming.set_header_timestamp.overwrite = false",
 		},
-		"the plugin for events": {files: vars{"enabled_plugins": "[rabbitmq_event_exchange]."}, want: "event_exchange.enabled = true"},
+		"the plugin for events": {files: stringMap{"enabled_plugins": "[rabbitmq_event_exchange]."}, want: "event_exchange.enabled = true"},
 		"a key overrides the plugin for events": {
-			files: vars{"enabled_plugins": "[rabbitmq_event_exchange].", "rabbitmq.conf": "event_exchange.enabled = false"}, want: "event_exchange.enabled = false",
+			files: stringMap{"enabled_plugins": "[rabbitmq_event_exchange].", "rabbitmq.conf": "event_exchange.enabled = false"}, want: "event_exchange.enabled = false",
 		},
 		"the vhost of events in Erlang terms": {
-			files: vars{"advanced.config": `[{rabbitmq_event_exchange, [{vhost, <<"audit">>}]}].`}, want: "event_exchange.vhost = audit",
+			files: stringMap{"advanced.config": `[{rabbitmq_event_exchange, [{vhost, <<"audit">>}]}].`}, want: "event_exchange.vhost = audit",
 		},
 		"plugins in a variable": {
-			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_management,rabbitmq_top"},
+			files: stringMap{"enabled_plugins": "[rabbitmq_trust_store]."}, env: stringMap{"RABBITMQ_ENABLED_PLUGINS": "rabbitmq_management,rabbitmq_top"},
 			want: "# the plugin rabbitmq_top in RABBITMQ_ENABLED_PLUGINS is not supported",
 		},
 		"file overrides Bitnami's variable": {
-			files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wantErr: "rabbitmq_trust_store restricts access",
+			files: stringMap{"enabled_plugins": "[rabbitmq_trust_store]."}, env: stringMap{"RABBITMQ_PLUGINS": "rabbitmq_management"}, wantErr: "rabbitmq_trust_store restricts access",
 		},
-		"trust store in a variable":          {env: vars{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wantErr: "rabbitmq_trust_store restricts access"},
-		"trust store":                        {files: vars{"enabled_plugins": "[rabbitmq_trust_store]."}, wantErr: "rabbitmq_trust_store restricts access"},
-		"file overrides the image's default": {files: vars{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
+		"trust store in a variable":          {env: stringMap{"RABBITMQ_PLUGINS": "rabbitmq_management rabbitmq_trust_store"}, wantErr: "rabbitmq_trust_store restricts access"},
+		"trust store":                        {files: stringMap{"enabled_plugins": "[rabbitmq_trust_store]."}, wantErr: "rabbitmq_trust_store restricts access"},
+		"file overrides the image's default": {files: stringMap{"rabbitmq.conf": "loopback_users.guest = true"}, want: "loopback_users = guest"},
 	})
 }
 
@@ -148,12 +148,12 @@ func TestConfigFromPipe(t *testing.T) {
 	}
 }
 
-func advancedConfig(app, parameters string) vars {
-	return vars{"advanced.config": "[\n{" + app + ", [" + parameters + "]}]."}
+func advancedConfig(app, parameters string) stringMap {
+	return stringMap{"advanced.config": "[\n{" + app + ", [" + parameters + "]}]."}
 }
 
 func TestErlangSettings(t *testing.T) {
-	runCases(t, map[string]sourceCase{
+	runCases(t, map[string]configCase{
 		"users": {
 			files: advancedConfig("rabbit", `{default_user, <<"boss">>}, {default_pass, <<"$(a) #b">>}, {default_user_tags, [monitoring]},
 				{default_permissions, [<<"c">>, <<"w">>, <<"r">>]}, {loopback_users, [<<"boss">>, <<"a.b">>]}, {auth_mechanisms, ['PLAIN']}`),
@@ -176,7 +176,7 @@ func TestErlangSettings(t *testing.T) {
 			want:  "prometheus.tcp.listen = none\nprometheus.authentication.enabled = true",
 		},
 		"ldap": {
-			files: vars{"advanced.config": `[{rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, [rabbit_auth_backend_internal]}, rabbit_auth_backend_ldap]}]},
+			files: stringMap{"advanced.config": `[{rabbit, [{auth_backends, [{rabbit_auth_backend_ldap, [rabbit_auth_backend_internal]}, rabbit_auth_backend_ldap]}]},
 				{rabbitmq_auth_backend_ldap, [{servers, ["h"]}, {other_bind, {"cn=a", "b"}}, {tag_queries, [{management, {constant, true}}]},
 				{resource_access_query, {match, {string, "${name}"}, {string, "^a\\."}}}]}].`},
 			want: "auth_backends.1.authz = internal\nauth_backends.2 = ldap\nauth_ldap.other_bind.user_dn = cn=a\nauth_ldap.queries.tags = [{management, {constant, true}}]\n" +
@@ -225,7 +225,7 @@ func TestErlangTLSSettingsMatchDottedKeys(t *testing.T) {
 }
 
 func TestInvalidErlangRestrictionsRejected(t *testing.T) {
-	cases := map[string]sourceCase{}
+	cases := map[string]configCase{}
 	for _, c := range [][3]string{
 		{"rabbit", `{default_pass, {encrypted, <<"s3cret">>}}`, "advanced.config:2: rabbit.default_pass: encrypted"},
 		{"rabbit", `{ssl_options, [{password, {encrypted, <<"s3cret">>}}]}`, "encrypted"},
@@ -250,24 +250,24 @@ func TestInvalidErlangRestrictionsRejected(t *testing.T) {
 		{"rabbitmq_managment", `{disable_basic_auth, true}`, "is unknown"},
 		{"rabbitmq_trust_store", `{directory, "d"}`, "is unknown"},
 	} {
-		cases[c[1]] = sourceCase{files: advancedConfig(c[0], c[1]), wantErr: c[2]}
+		cases[c[1]] = configCase{files: advancedConfig(c[0], c[1]), wantErr: c[2]}
 	}
 	runCases(t, cases)
 }
 
 func TestErlangArgumentsAndEnvFile(t *testing.T) {
-	arguments := func(text string) vars { return vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": text} }
-	script := func(text string) vars { return vars{"rabbitmq-env.conf": text} }
-	runCases(t, map[string]sourceCase{
+	arguments := func(text string) stringMap { return stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": text} }
+	script := func(text string) stringMap { return stringMap{"rabbitmq-env.conf": text} }
+	runCases(t, map[string]configCase{
 		"arguments": {
 			env:  arguments(`+S 2:2 -rabbit loopback_users [<<"guest">>] heartbeat 5 -lager x y -rabbitmq_management listener [{ip,"127.0.0.1"}]`),
 			want: "loopback_users = guest\nheartbeat = 5\nmanagement.tcp.listen = 127.0.0.1:15672",
 		},
-		"files win":        {env: arguments(`-rabbit heartbeat 5`), files: vars{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat in"},
+		"files win":        {env: arguments(`-rabbit heartbeat 5`), files: stringMap{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat in"},
 		"no value":         {env: arguments(`-rabbit loopback_users`), wantErr: "a value is missing"},
 		"another file":     {env: arguments(`-config /x`), wantErr: "-config: this setting is unknown"},
 		"TLS, no secret":   {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wantErr: "cluster.secret_file"},
-		"TLS and a secret": {env: arguments(`-proto_dist inet_tls`), files: vars{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
+		"TLS and a secret": {env: arguments(`-proto_dist inet_tls`), files: stringMap{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
 		"script": {
 			files: script("#!/bin/sh\nulimit -n 4096\nNODENAME=rabbit@$(hostname -s)\nIP=127.0.0.1 # here\nexport NODE_IP_ADDRESS=\"${IP}\"\n" +
 				"SERVER_ADDITIONAL_ERL_ARGS=\"-rabbit \\\n default_user <<\\\"a\\\">>\"' heartbeat 5'\n"),
@@ -280,55 +280,55 @@ func TestErlangArgumentsAndEnvFile(t *testing.T) {
 
 func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
 	const loopbackListener = "management.tcp.listen = 127.0.0.1:15672"
-	runCases(t, map[string]sourceCase{
+	runCases(t, map[string]configCase{
 		"main file": {
-			files: vars{"rabbitmq.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILE": "DIR/o/x"},
+			files: stringMap{"rabbitmq.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/x"},
 			want: loopbackListener + "\nheartbeat = 1\n# DIR/rabbitmq.conf is read before",
 		},
 		"conf.d": {
-			files: vars{"conf.d/20.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: vars{"RABBITMQ_CONFIG_FILES": "DIR/o"},
+			files: stringMap{"conf.d/20.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"},
 			want: loopbackListener + "\nheartbeat = 1\n# DIR/conf.d/20.conf is read before",
 		},
 		"address": {
-			files: vars{"rabbitmq.conf": loopbackListener, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
+			files: stringMap{"rabbitmq.conf": loopbackListener, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
 			want:  "management.tcp.listen = 127.0.0.1:1",
 		},
 	})
 }
 
 func TestUnknownSettingRejectedOnlyIfRestrictive(t *testing.T) {
-	cases := map[string]sourceCase{
+	cases := map[string]configCase{
 		"parameter":   {files: advancedConfig("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
 		"kernel":      {files: advancedConfig("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
 		"application": {files: advancedConfig("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
 		"mistyped":    {files: advancedConfig("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
 		"misplaced":   {files: advancedConfig("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
-		"no value":    {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
+		"no value":    {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
 	}
 	for key := range strings.FieldsSeq(`management.tcp.backlog management.disable_metrics_collector management.cors.allow_methods
 		prometheus.enabled tcp_listen_options.reuseaddr distribution.listener.port_range`) {
-		cases[key] = sourceCase{files: vars{"rabbitmq.conf": key + " = true"}, want: "# " + key + " is not supported and is ignored"}
+		cases[key] = configCase{files: stringMap{"rabbitmq.conf": key + " = true"}, want: "# " + key + " is not supported and is ignored"}
 	}
 	for key := range strings.FieldsSeq(`management.tcp.pi management.ip management.basic_auth prometheus.enabled prometheus.tcp.bind
 		tcp_listen_options.ifaddr distribution.listener.inteface other.backlog`) {
-		cases["refused "+key] = sourceCase{files: vars{"rabbitmq.conf": key + " = false"}, wantErr: "unknown key"}
+		cases["refused "+key] = configCase{files: stringMap{"rabbitmq.conf": key + " = false"}, wantErr: "unknown key"}
 	}
 	runCases(t, cases)
 }
 
 func TestNonRestrictiveSourcesAccepted(t *testing.T) {
-	runCases(t, map[string]sourceCase{
-		"socket option":       {env: vars{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
-		"malformed plugins":   {files: vars{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is ignored"},
-		"plugins not mounted": {files: vars{"enabled_plugins/x": ""}},
-		"but the trust store": {files: vars{"enabled_plugins": "[rabbitmq_trust_store,]."}, wantErr: "rabbitmq_trust_store restricts access"},
+	runCases(t, map[string]configCase{
+		"socket option":       {env: stringMap{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
+		"malformed plugins":   {files: stringMap{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is ignored"},
+		"plugins not mounted": {files: stringMap{"enabled_plugins/x": ""}},
+		"but the trust store": {files: stringMap{"enabled_plugins": "[rabbitmq_trust_store,]."}, wantErr: "rabbitmq_trust_store restricts access"},
 	})
 }
 
 func TestRestrictionsNeverSilentlyDropped(t *testing.T) {
-	confFile := func(text string) vars { return vars{"rabbitmq.conf": text} }
-	otherMainFileEnv := vars{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
-	runCases(t, map[string]sourceCase{
+	confFile := func(text string) stringMap { return stringMap{"rabbitmq.conf": text} }
+	otherMainFileEnv := stringMap{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
+	runCases(t, map[string]configCase{
 		"quotes":         {files: confFile(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
 		"brackets":       {files: confFile("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
 		"a boolean":      {files: confFile("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
@@ -339,27 +339,27 @@ func TestRestrictionsNeverSilentlyDropped(t *testing.T) {
 		"a semicolon":    {files: confFile("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
 		"a quoted name":  {files: confFile(`loopback_users."ops" = true`), wantErr: "without quotes"},
 		"an escaped dot against a variable": {
-			files: confFile("default_user = a.b\nloopback_users.a\\.b = true"), env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
+			files: confFile("default_user = a.b\nloopback_users.a\\.b = true"), env: stringMap{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
 		},
 		"a variable beside another first user": {
 			files: confFile("default_user = ops"), want: "loopback_users = ops",
-			env: vars{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false", "RABBITMQ_USERNAME": "user", "RABBITMQ_PASSWORD": "x"},
+			env: stringMap{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false", "RABBITMQ_USERNAME": "user", "RABBITMQ_PASSWORD": "x"},
 		},
 		"variables beside the main file": {
-			files: vars{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "default_user = ops",
+			files: stringMap{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "default_user = ops",
 		},
 		"plugins beside the main file": {
-			files: vars{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "trust_store",
+			files: stringMap{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "trust_store",
 		},
 		"TLS for LDAP in a file": {
-			files: vars{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
-			env: vars{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
+			files: stringMap{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
+			env: stringMap{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
 		},
 		"two advanced files": {
-			files: vars{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "both exist",
+			files: stringMap{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "both exist",
 		},
 		"another conf.d": {
-			files: vars{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "# DIR/m/conf.d/20.conf is not read",
+			files: stringMap{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "# DIR/m/conf.d/20.conf is not read",
 		},
 	})
 }

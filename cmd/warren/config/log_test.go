@@ -3,7 +3,7 @@ package config
 import "testing"
 
 func TestLogKeys(t *testing.T) {
-	const all = `log.console.formatter = json
+	const logKeys = `log.console.formatter = json
 log.console.stdio = stdout
 log.file.formatter = json
 log.file.level = error
@@ -12,19 +12,19 @@ log.file.rotation.date = $D0
 log.file.rotation.count = 5
 log.file.rotation.compress = true
 log.connection.level = warning`
-	runCases(t, map[string]sourceCase{
-		"all":                                  {files: conf(all), want: all},
-		"a wrong value":                        {files: conf("log.file.rotation.date = daily"), want: "# log.file.rotation.date is ignored"},
-		"a directory":                          {files: conf("node_name = n\nlog.dir = DIR"), want: "log.file = DIR/n.log"},
-		"a file in it":                         {files: conf("log.dir = DIR\nlog.file = a.log"), want: "log.file = DIR/a.log"},
-		"the image's directory":                {files: conf("log.file = a.log"), env: vars{"WARREN_LOG_DIR": "DIR"}, want: "log.file = DIR/a.log"},
-		"the image's directory without a file": {env: vars{"WARREN_LOG_DIR": "DIR"}, want: "log.file = false"},
-		"no file in it":                        {files: conf("log.dir = DIR\nlog.file = false"), want: "log.file = false"},
-		"no such directory":                    {files: conf("log.dir = DIR/none"), want: "log.file = false\n# no log file is written: DIR/none"},
-		"verbose category":                     {files: conf("log.queue.level = debug"), want: "log.console.level = debug\nlog.default.level = info"},
-		"syslog alone":                         {files: conf("log.console = false\nlog.syslog = true"), want: "log.console = true\n# log.syslog has no effect: the log is not sent"},
+	runCases(t, map[string]configCase{
+		"all":                                  {files: rabbitMQConf(logKeys), want: logKeys},
+		"a wrong value":                        {files: rabbitMQConf("log.file.rotation.date = daily"), want: "# log.file.rotation.date is ignored"},
+		"a directory":                          {files: rabbitMQConf("node_name = n\nlog.dir = DIR"), want: "log.file = DIR/n.log"},
+		"a file in it":                         {files: rabbitMQConf("log.dir = DIR\nlog.file = a.log"), want: "log.file = DIR/a.log"},
+		"the image's directory":                {files: rabbitMQConf("log.file = a.log"), env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = DIR/a.log"},
+		"the image's directory without a file": {env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = false"},
+		"no file in it":                        {files: rabbitMQConf("log.dir = DIR\nlog.file = false"), want: "log.file = false"},
+		"no such directory":                    {files: rabbitMQConf("log.dir = DIR/none"), want: "log.file = false\n# no log file is written: DIR/none"},
+		"verbose category":                     {files: rabbitMQConf("log.queue.level = debug"), want: "log.console.level = debug\nlog.default.level = info"},
+		"syslog alone":                         {files: rabbitMQConf("log.console = false\nlog.syslog = true"), want: "log.console = true\n# log.syslog has no effect: the log is not sent"},
 		"in Erlang terms": {
-			files: vars{"advanced.config": "[{rabbit, [{log, [{file, [{level, debug}]}, {categories, [{connection, [{level, none}]}]}]}]}]."},
+			files: stringMap{"advanced.config": "[{rabbit, [{log, [{file, [{level, debug}]}, {categories, [{connection, [{level, none}]}]}]}]}]."},
 			want:  "log.file.level = debug\nlog.connection.level = none",
 		},
 	})

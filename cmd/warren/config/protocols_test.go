@@ -12,7 +12,7 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 	)
 	for _, c := range []struct {
 		text, plugins string
-		env           vars
+		env           stringMap
 		want          string
 	}{
 		{want: ""},
@@ -21,7 +21,7 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 		{text: "web_stomp.tcp.port = 2", want: "Web STOMP :2"},
 		{text: bothPorts, plugins: "rabbitmq_management", want: ""},
 		{text: bothPorts, plugins: "rabbitmq_stomp", want: "STOMP :1"},
-		{text: bothPorts, plugins: "rabbitmq_management", env: vars{"WARREN_WEB_STOMP_LISTEN": "3"}, want: "Web STOMP :3"},
+		{text: bothPorts, plugins: "rabbitmq_management", env: stringMap{"WARREN_WEB_STOMP_LISTEN": "3"}, want: "Web STOMP :3"},
 		{text: "web_amqp.tcp.port = 4", plugins: "rabbitmq_management", want: "Web AMQP :4"},
 		{plugins: "rabbitmq_web_amqp", want: ""},
 		{plugins: "rabbitmq_stomp", want: "STOMP :61613"},
@@ -40,7 +40,7 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 		{text: tlsKeys + "stream.listeners.tcp = none\nstream.listeners.ssl.1 = 5551\nstream.proxy_protocol = true", plugins: "rabbitmq_stream", want: "stream :5551 TLS PROXY"},
 		{text: bothPorts + "proxy_protocol = true\nweb_stomp.proxy_protocol = true", want: "STOMP :1, Web STOMP :2 PROXY"},
 	} {
-		env := vars{"RABBITMQ_ENABLED_PLUGINS": c.plugins, "WARREN_WEB_STOMP_LISTEN": c.env["WARREN_WEB_STOMP_LISTEN"]}
+		env := stringMap{"RABBITMQ_ENABLED_PLUGINS": c.plugins, "WARREN_WEB_STOMP_LISTEN": c.env["WARREN_WEB_STOMP_LISTEN"]}
 		cfg, err := loadText(t, c.text, env)
 		var ports []string
 		for _, p := range cfg.Places() {
@@ -55,7 +55,7 @@ func TestProtocolPortsOpenOnlyIfConfigured(t *testing.T) {
 }
 
 func TestSTOMPSettingsCheckedOnlyWithOpenPort(t *testing.T) {
-	cases := map[string]sourceCase{}
+	cases := map[string]configCase{}
 	for _, c := range []struct{ file, text, wantErr string }{
 		{"rabbitmq.conf", "web_stomp.allow_orgins.1 = https://a", `the nearest known one is "web_stomp.allow_origins.1"`},
 		{"rabbitmq.conf", "web_stomp.allow_origins.1 = *.example.com", "must be * or an origin"},
@@ -66,8 +66,8 @@ func TestSTOMPSettingsCheckedOnlyWithOpenPort(t *testing.T) {
 		{"advanced.config", "[{rabbitmq_stomp, [{default_user, []}]}].", "must have a login and a passcode"},
 		{"advanced.config", "[{rabbitmq_web_stomp, [{ssl_config, [{verify_fun, x}]}]}].", "cannot run Erlang code"},
 	} {
-		cases[c.text] = sourceCase{files: vars{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wantErr: c.wantErr}
-		cases[c.text+" without a port"] = sourceCase{files: vars{c.file: c.text}, want: "heartbeat = 60"}
+		cases[c.text] = configCase{files: stringMap{c.file: c.text, "enabled_plugins": "[rabbitmq_web_stomp]."}, wantErr: c.wantErr}
+		cases[c.text+" without a port"] = configCase{files: stringMap{c.file: c.text}, want: "heartbeat = 60"}
 	}
 	runCases(t, cases)
 }
@@ -75,8 +75,8 @@ func TestSTOMPSettingsCheckedOnlyWithOpenPort(t *testing.T) {
 func TestSTOMPSettings(t *testing.T) {
 	const erlang = `[{rabbitmq_stomp, [{tcp_listeners, [{"127.0.0.1", 1}]}, {default_user, [{login, <<"a">>}, {passcode, "s3cret"}]}, {implicit_connect, true}]},
 		{rabbitmq_web_stomp, [{tcp_config, [{port, 2}, {backlog, 9}]}, {allow_origins, ["https://A.example.com"]}, {ws_frame, binary}]}].`
-	runCases(t, map[string]sourceCase{
-		"Erlang terms": {files: vars{"advanced.config": erlang, "enabled_plugins": "[rabbitmq_web_stomp]."}, want: `stomp.listeners.tcp.default = 127.0.0.1:1
+	runCases(t, map[string]configCase{
+		"Erlang terms": {files: stringMap{"advanced.config": erlang, "enabled_plugins": "[rabbitmq_web_stomp]."}, want: `stomp.listeners.tcp.default = 127.0.0.1:1
 			stomp.default_user = a
 			stomp.default_pass = ********
 			stomp.implicit_connect = true
@@ -84,21 +84,21 @@ func TestSTOMPSettings(t *testing.T) {
 			web_stomp.allow_origins.1 = https://a.example.com
 			web_stomp.ws_frame = binary
 			# web_stomp.tcp.backlog is not supported`},
-		"plugin omitted": {files: vars{"advanced.config": erlang, "enabled_plugins": "[]."},
+		"plugin omitted": {files: stringMap{"advanced.config": erlang, "enabled_plugins": "[]."},
 			want: "# the stomp.* keys open no port, because DIR/enabled_plugins does not list rabbitmq_stomp"},
-		"no TCP listener": {files: vars{"advanced.config": "[{rabbitmq_web_stomp, [{tcp_config, []}]}].", "enabled_plugins": "[rabbitmq_web_stomp]."},
+		"no TCP listener": {files: stringMap{"advanced.config": "[{rabbitmq_web_stomp, [{tcp_config, []}]}].", "enabled_plugins": "[rabbitmq_web_stomp]."},
 			want: "stomp.listeners.tcp.default = :61613"},
-		"flag": {files: conf("stomp.default_vhost = v"), args: []string{"--stomp-listen", "1"}, want: "stomp.listeners.tcp.default = :1\nstomp.default_vhost = v"},
+		"flag": {files: rabbitMQConf("stomp.default_vhost = v"), args: []string{"--stomp-listen", "1"}, want: "stomp.listeners.tcp.default = :1\nstomp.default_vhost = v"},
 	})
 }
 
 func TestStreamSettings(t *testing.T) {
 	const erlang = `[{rabbitmq_stream, [{tcp_listeners, [{"127.0.0.1", 1}]}, {advertised_host, "a"}, {heartbeat, 0}, {initial_credits, 5}]}].`
-	runCases(t, map[string]sourceCase{
-		"Erlang terms": {files: vars{"advanced.config": erlang}, want: `stream.listeners.tcp.default = 127.0.0.1:1
+	runCases(t, map[string]configCase{
+		"Erlang terms": {files: stringMap{"advanced.config": erlang}, want: `stream.listeners.tcp.default = 127.0.0.1:1
 			stream.advertised_host = a
 			stream.heartbeat = 0`},
-		"typo":                 {files: vars{"rabbitmq.conf": "stream.listener.tcp.1 = 127.0.0.1:1", "enabled_plugins": "[rabbitmq_stream]."}, wantErr: `"stream.listeners.tcp.1"`},
-		"error without a port": {files: vars{"advanced.config": "[{rabbitmq_stream, [{tcp_listeners, x}]}]."}, want: "heartbeat = 60"},
+		"typo":                 {files: stringMap{"rabbitmq.conf": "stream.listener.tcp.1 = 127.0.0.1:1", "enabled_plugins": "[rabbitmq_stream]."}, wantErr: `"stream.listeners.tcp.1"`},
+		"error without a port": {files: stringMap{"advanced.config": "[{rabbitmq_stream, [{tcp_listeners, x}]}]."}, want: "heartbeat = 60"},
 	})
 }

@@ -100,12 +100,12 @@ In a key, ~NAME~, ~ID~ and ~TAG~ stand for a name that you choose, and ~N~ for t
 
 `
 
-// page builds Markdown.
-type page struct{ strings.Builder }
+// markdownPage builds Markdown.
+type markdownPage struct{ strings.Builder }
 
-func (p *page) writeParagraph(s string) { p.WriteString(s + "\n\n") }
+func (p *markdownPage) writeParagraph(s string) { p.WriteString(s + "\n\n") }
 
-func (p *page) writeTable(header string, rows [][]string) {
+func (p *markdownPage) writeTable(header string, rows [][]string) {
 	fmt.Fprintf(p, "| %s |\n|%s\n", header, strings.Repeat("---|", 1+strings.Count(header, "|")))
 	for _, row := range rows {
 		fmt.Fprintf(p, "| %s |\n", strings.Join(row, " | "))
@@ -132,7 +132,7 @@ func headingLink(heading string) string {
 }
 
 func referencePage() string {
-	var p page
+	var p markdownPage
 	p.WriteString(doctest.Header("node/settings (the rows of the keys) and cmd/warren/config/reference_*_test.go") + strings.ReplaceAll(pageIntro, "~", "`"))
 	var contents []string
 	for _, s := range sections() {
@@ -177,7 +177,7 @@ func (e *entryDoc) cells() []string {
 	return []string{formatCode(append(names, strings.Fields(e.Env)...), "<br>"), defaultText, effect, text}
 }
 
-func (p *page) writeVariables() {
+func (p *markdownPage) writeVariables() {
 	p.writeParagraph("## Environment variables")
 	p.writeParagraph("An empty variable is treated as not set. The variables of `warren ctl` are in the [command reference](cli.md).")
 	for _, group := range variableDocs() {
@@ -199,7 +199,7 @@ func (p *page) writeVariables() {
 	p.writeParagraph(formatCode(envFileVariables, ", "))
 }
 
-func (p *page) writePlugins() {
+func (p *markdownPage) writePlugins() {
 	p.writeParagraph("## Plugins")
 	p.writeParagraph("Warren loads no Erlang plugins. The following features are built in. Most of them are active even if `enabled_plugins` does not list them. " +
 		"Any other plugin in that file causes a warning that names the missing feature, except `rabbitmq_trust_store`, which is [refused](#refused-settings).")
@@ -218,7 +218,7 @@ func (p *page) writePlugins() {
 	})
 }
 
-func (p *page) writeRefusedSettings() {
+func (p *markdownPage) writeRefusedSettings() {
 	p.writeParagraph("## Refused settings")
 	p.writeParagraph("Warren never ignores a setting that restricts access. If it cannot enforce such a setting, the node does not start, and `warren server --check` fails.")
 	var rows [][]string
@@ -242,7 +242,7 @@ func (p *page) writeRefusedSettings() {
 	p.writeParagraph(formatCode(alwaysAccepted, ", "))
 }
 
-func (p *page) writeIgnoredKeys() {
+func (p *markdownPage) writeIgnoredKeys() {
 	p.writeParagraph("## Ignored keys")
 	p.writeParagraph("These keys of RabbitMQ 4.3 tune its internals or configure features that Warren does not have. The node starts and lists them in one warning. " +
 		"`*` stands for one part of a key, and `**` for all remaining parts. The keys in the tables above are not ignored, even if they match a pattern.")

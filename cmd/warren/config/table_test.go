@@ -61,7 +61,7 @@ func TestEveryConfigFieldRoundTrips(t *testing.T) {
 	uncovered, defaults := fieldValues(node.Config{}), loader.loadWithout("")
 	forEachKey(func(key string, row *settings.Row) {
 		withKey, _ := loader.load(key, row.Example) // another test reports the errors
-		changed, lostInPrint := changedFields(withKey, defaults), changedFields(withKey, readBack(t, &withKey))
+		changed, lostInPrint := changedFields(withKey, defaults), changedFields(withKey, reparsePrinted(t, &withKey))
 		for _, path := range changed {
 			delete(uncovered, path)
 			if slices.Contains(lostInPrint, path) && !fieldsWithoutKey.MatchString(path) && !unprintedFields.MatchString(path) && !strings.Contains(key, ".certificates.") {
@@ -76,8 +76,8 @@ func TestEveryConfigFieldRoundTrips(t *testing.T) {
 	}
 }
 
-// readBack reads the printed settings of c, and checks that the result prints the same.
-func readBack(t *testing.T, c *node.Config) node.Config {
+// reparsePrinted reads the printed settings of c, and checks that the result prints the same.
+func reparsePrinted(t *testing.T, c *node.Config) node.Config {
 	printed := c.Unmasked()
 	var text strings.Builder
 	for _, s := range printed {

@@ -4,7 +4,7 @@ import "testing"
 
 func TestValueFormats(t *testing.T) {
 	const policy = "default_policies.operator.p."
-	cases := map[string]sourceCase{}
+	cases := map[string]configCase{}
 	for _, c := range []struct{ key, value, want string }{
 		{"vm_memory_high_watermark.absolute", "2Gi", "2147483648"},
 		{"vm_memory_high_watermark.absolute", "2G", "2000000000"},
@@ -43,36 +43,38 @@ func TestValueFormats(t *testing.T) {
 		if c.key == policy+"apply_to" {
 			text += "\n" + policy + "max_length = 1"
 		}
-		cases[text] = sourceCase{files: vars{"rabbitmq.conf": text}, want: c.key + " = " + c.want}
+		cases[text] = configCase{files: stringMap{"rabbitmq.conf": text}, want: c.key + " = " + c.want}
 	}
 	runCases(t, cases)
 }
 
-func conf(text string) vars { return vars{"rabbitmq.conf": text} }
+func rabbitMQConf(text string) stringMap { return stringMap{"rabbitmq.conf": text} }
 
 func TestReferencesAndIncludes(t *testing.T) {
-	runCases(t, map[string]sourceCase{
-		"a key":           {files: conf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: vars{"N": "1"}, want: "default_user = v-1"},
-		"a cycle":         {files: conf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
-		"a file":          {files: vars{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
-		"an empty file":   {files: vars{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
-		"no such file":    {files: conf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},
-		"include":         {files: vars{"rabbitmq.conf": "heartbeat = 1\ninclude more/*.conf # all\nchannel_max = 3", "more/a.conf": "heartbeat = 2\nchannel_max = 2"}, want: "heartbeat = 2\nchannel_max = 3"},
-		"include nothing": {files: conf("include more/*.conf"), want: "# no files are included from DIR/more"},
-		"include missing": {files: conf("include a.conf"), wantErr: "a.conf"},
-		"include itself":  {files: conf("include rabbitmq.conf"), wantErr: "include directives form a cycle"},
-		"# in a password": {files: conf("default_pass = 12#34"), want: "password = 12#34\n# DIR/rabbitmq.conf:1: the value of default_pass includes a #"},
+	runCases(t, map[string]configCase{
+		"a key":           {files: rabbitMQConf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: stringMap{"N": "1"}, want: "default_user = v-1"},
+		"a cycle":         {files: rabbitMQConf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
+		"a file":          {files: stringMap{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
+		"an empty file":   {files: stringMap{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
+		"no such file":    {files: rabbitMQConf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},
+		"include":         {files: stringMap{"rabbitmq.conf": "heartbeat = 1\ninclude more/*.conf # all\nchannel_max = 3", "more/a.conf": "heartbeat = 2\nchannel_max = 2"}, want: "heartbeat = 2\nchannel_max = 3"},
+		"include nothing": {files: rabbitMQConf("include more/*.conf"), want: "# no files are included from DIR/more"},
+		"include missing": {files: rabbitMQConf("include a.conf"), wantErr: "a.conf"},
+		"include itself":  {files: rabbitMQConf("include rabbitmq.conf"), wantErr: "include directives form a cycle"},
+		"# in a password": {files: rabbitMQConf("default_pass = 12#34"), want: "password = 12#34\n# DIR/rabbitmq.conf:1: the value of default_pass includes a #"},
 	})
 }
 
 func TestNonRestrictiveRabbitMQSettingsAccepted(t *testing.T) {
-	rabbit := func(settings string) vars { return vars{"advanced.config": "[{rabbit, [" + settings + "]}]."} }
-	runCases(t, map[string]sourceCase{
-		"no session timeout": {files: conf("management.login_session_timeout = 0"), want: "# management.login_session_timeout = 0 is ignored"},
-		"no cache":           {files: conf("auth_backends.1 = cache\nauth_cache.cached_backend = internal\nauth_cache.cache_ttl = 0"), want: "auth_cache.cache_ttl = 0"},
-		"arithmetic":         {files: rabbit("{consumer_timeout, 2 * 60 * 1000}"), want: "consumer_timeout = 120000"},
-		"raw option":         {files: rabbit("{tcp_listen_options, [{raw, 6, 18, <<9000:32/native>>}, {nodelay, false}]}"), want: "tcp_listen_options.nodelay = false\n# tcp_listen_options.raw 6/18"},
-		"raw restriction":    {files: rabbit(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wantErr: "may restrict access"},
-		"no local users":     {env: vars{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit loopback_users none"}, want: "loopback_users = none"},
+	rabbitSettings := func(settings string) stringMap {
+		return stringMap{"advanced.config": "[{rabbit, [" + settings + "]}]."}
+	}
+	runCases(t, map[string]configCase{
+		"no session timeout": {files: rabbitMQConf("management.login_session_timeout = 0"), want: "# management.login_session_timeout = 0 is ignored"},
+		"no cache":           {files: rabbitMQConf("auth_backends.1 = cache\nauth_cache.cached_backend = internal\nauth_cache.cache_ttl = 0"), want: "auth_cache.cache_ttl = 0"},
+		"arithmetic":         {files: rabbitSettings("{consumer_timeout, 2 * 60 * 1000}"), want: "consumer_timeout = 120000"},
+		"raw option":         {files: rabbitSettings("{tcp_listen_options, [{raw, 6, 18, <<9000:32/native>>}, {nodelay, false}]}"), want: "tcp_listen_options.nodelay = false\n# tcp_listen_options.raw 6/18"},
+		"raw restriction":    {files: rabbitSettings(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wantErr: "may restrict access"},
+		"no local users":     {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit loopback_users none"}, want: "loopback_users = none"},
 	})
 }

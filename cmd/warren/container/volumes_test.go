@@ -24,8 +24,8 @@ func mountinfoLine(source, point, options, fsType string) string {
 	return fmt.Sprintf("40 30 8:1 %s %s %s,relatime master:1 - %s /dev/sda1 rw\n", source, point, options, fsType)
 }
 
-// containerWith returns volumes with the given mounts, empty files and NAME=value variables.
-func containerWith(t *testing.T, mountinfo, files string, env ...string) *volumes {
+// newTestVolumes returns volumes with the given mounts, empty files and NAME=value variables.
+func newTestVolumes(t *testing.T, mountinfo, files string, env ...string) *volumes {
 	t.Helper()
 	v := &volumes{root: t.TempDir(), mounts: parseMounts(mountinfoLine("/", "/", "rw", "overlay") + mountinfo)}
 	v.getenv = func(name string) string {
@@ -78,7 +78,7 @@ func TestDataDirSelection(t *testing.T) {
 		"RabbitMQ's volume moved to the default path": {mounts: bindMount(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
 		"the parent of mnesia":                        {mounts: bindMount(rabbitMQDir), files: mnesiaDir + "/warren/node.json", want: mnesiaDir + "/warren"},
 	} {
-		v := containerWith(t, c.mounts, c.files, c.env)
+		v := newTestVolumes(t, c.mounts, c.files, c.env)
 		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {
 			t.Errorf("%s: the server has %q, %v, and a client %q, want %q", name, got, err, v.clientDir(), c.want)
 		}
@@ -86,7 +86,7 @@ func TestDataDirSelection(t *testing.T) {
 }
 
 func TestMultipleDataDirsRejected(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQDir+"/warren/node.json")
+	v := newTestVolumes(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), defaultVolume+"/node.json "+defaultVolume+"/control.json "+rabbitMQDir+"/warren/node.json")
 	if _, err := v.serverDir(); err == nil || !strings.Contains(err.Error(), rabbitMQDir+"/warren and in "+defaultVolume) {
 		t.Errorf("got %v, want both directories named", err)
 	}
@@ -96,7 +96,7 @@ func TestMultipleDataDirsRejected(t *testing.T) {
 }
 
 func TestSameVolumeAtTwoPaths(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume), defaultVolume+"/node.json")
+	v := newTestVolumes(t, bindMount(defaultVolume), defaultVolume+"/node.json")
 	must(t, os.Symlink("warren", v.root+rabbitMQDir))
 	if got, err := v.serverDir(); got != defaultVolume || err != nil {
 		t.Errorf("got %q, %v", got, err)
@@ -104,7 +104,7 @@ func TestSameVolumeAtTwoPaths(t *testing.T) {
 }
 
 func TestMissingVolumeRejected(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), "")
+	v := newTestVolumes(t, bindMount(defaultVolume)+bindMount(rabbitMQDir), "")
 	must(t, v.createDataDir(rabbitMQDir+"/warren"))
 	if _, err := v.serverDir(); err != nil {
 		t.Errorf("with an emptied volume: %v", err)
@@ -116,7 +116,7 @@ func TestMissingVolumeRejected(t *testing.T) {
 }
 
 func TestClientUsesRecordedDataDir(t *testing.T) {
-	v := containerWith(t, bindMount(defaultVolume)+bindMount("/data"), "/data/warren/node.json")
+	v := newTestVolumes(t, bindMount(defaultVolume)+bindMount("/data"), "/data/warren/node.json")
 	must(t, v.createDataDir("/data/warren"))
 	if got := v.clientDir(); got != "/data/warren" {
 		t.Errorf("got %s", got)
@@ -124,7 +124,7 @@ func TestClientUsesRecordedDataDir(t *testing.T) {
 }
 
 func TestRabbitMQDataDetection(t *testing.T) {
-	v := containerWith(t, bindMount(rabbitMQDir)+bindMount("/data"),
+	v := newTestVolumes(t, bindMount(rabbitMQDir)+bindMount("/data"),
 		mnesiaDir+"/rabbit@a/msg_stores/x "+mnesiaDir+"/rabbit@a-plugins-expand/x "+mnesiaDir+"/rabbit@b.pid "+mnesiaDir+"/rabbit@c/warren/node.json "+
 			mnesiaDir+"/rabbit@d-warren/node.json /data/msg_stores/x", "RABBITMQ_MNESIA_DIR=/data")
 	if got, want := v.rabbitMQDataDirs(), []string{"/data", mnesiaDir + "/rabbit@a"}; !slices.Equal(got, want) {

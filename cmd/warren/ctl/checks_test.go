@@ -15,9 +15,9 @@ import (
 	"warren/test/harness"
 )
 
-// fakeNodeWithRows starts a fake node that returns fixed rows for each command in rows and rejects the
+// startFakeNode starts a fake node that returns fixed rows for each command in rows and rejects the
 // others. It returns the directory with its control file.
-func fakeNodeWithRows(t *testing.T, rows map[string][]api.Row) (dir string) {
+func startFakeNode(t *testing.T, rows map[string][]api.Row) (dir string) {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
@@ -32,10 +32,10 @@ func fakeNodeWithRows(t *testing.T, rows map[string][]api.Row) (dir string) {
 	return dir
 }
 
-// unhealthyNode is a node with every fault that a check looks for.
-func unhealthyNode(t *testing.T) (dir string) {
+// startUnhealthyNode is a node with every fault that a check looks for.
+func startUnhealthyNode(t *testing.T) (dir string) {
 	_, closedPort, _ := net.SplitHostPort(harness.FreeAddress(t))
-	return fakeNodeWithRows(t, map[string][]api.Row{
+	return startFakeNode(t, map[string][]api.Row{
 		"status": {{
 			"node": "a", "node_id": "1", "not_ready": "group 1 has no leader",
 			"members": []api.Member{{ID: "1", Name: "a", Alive: true, Alarm: "low on disk"}, {ID: "2", Name: "b", Alarm: "low on memory"}},
@@ -55,10 +55,10 @@ func unhealthyNode(t *testing.T) (dir string) {
 }
 
 func TestEveryCheckCanFail(t *testing.T) {
-	unhealthy := unhealthyNode(t)
+	unhealthy := startUnhealthyNode(t)
 	nodes := map[string]string{
-		"check_if_metadata_store_is_initialized":           fakeNodeWithRows(t, nil),
-		"check_if_metadata_store_is_initialized_with_data": fakeNodeWithRows(t, map[string][]api.Row{"list_vhosts": {}}),
+		"check_if_metadata_store_is_initialized":           startFakeNode(t, nil),
+		"check_if_metadata_store_is_initialized_with_data": startFakeNode(t, map[string][]api.Row{"list_vhosts": {}}),
 	}
 	for _, c := range Commands() {
 		if !strings.Contains(c.Name, "check") && !strings.HasPrefix(c.Name, "has_") {
@@ -83,7 +83,7 @@ func TestEveryCheckCanFail(t *testing.T) {
 
 // The exit codes are those of RabbitMQ 4.3.
 func TestUnhealthyNodeReports(t *testing.T) {
-	dir := unhealthyNode(t)
+	dir := startUnhealthyNode(t)
 	for _, s := range []ctlStep{
 		{"alarms", 0, "Free disk space alarm on node a\nMemory alarm on node b"},
 		{"alarms --formatter json", 0, `{"global":["Memory alarm on node b"],"local":["Free disk space alarm on node a"],"message":"Node a reported alarms","result":"ok"}`},
@@ -110,8 +110,8 @@ const erlangProbe = `{ true, booted } = { rabbit:is_booted(node()), booted },
 	{ [], quiet } = { rabbit:alarms(), quiet }, [] /= rabbit_networking:active_listeners(), healthy.`
 
 func TestListenerChecksFailWithoutListenerInfo(t *testing.T) {
-	anonymous := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a"}}})
-	(&ctlStep{"check_port_connectivity", 69, "Error:\na lists its listeners only after a login..."}).check(t, anonymous)
-	oldVersionNode := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
+	nodeWithoutListeners := startFakeNode(t, map[string][]api.Row{"status": {{"node": "a"}}})
+	(&ctlStep{"check_port_connectivity", 69, "Error:\na lists its listeners only after a login..."}).check(t, nodeWithoutListeners)
+	oldVersionNode := startFakeNode(t, map[string][]api.Row{"status": {{"node": "a", "listeners": []api.Row{{"protocol": "https", "port": 1}}}}})
 	(&ctlStep{"check_certificate_expiration", 69, "Error:\na does not report the certificates of port 1..."}).check(t, oldVersionNode)
 }

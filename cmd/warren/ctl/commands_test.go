@@ -37,10 +37,10 @@ func runCtl(t *testing.T, in string, args ...string) (out string, exit int, errT
 	c.SetIn(strings.NewReader(in))
 	c.SetArgs(args)
 	err := c.ExecuteContext(t.Context())
-	var x *client.Error
+	var cmdErr *client.Error
 	switch {
-	case errors.As(err, &x):
-		return b.String(), x.Exit, x.Text
+	case errors.As(err, &cmdErr):
+		return b.String(), cmdErr.Exit, cmdErr.Text
 	case err != nil:
 		return b.String(), 1, err.Error()
 	}
@@ -481,12 +481,12 @@ func TestHelpCoversAllCommands(t *testing.T) {
 	if exit != 0 {
 		t.Fatalf("exit %d", exit)
 	}
-	for _, v := range Commands() {
-		if !strings.Contains(overview, "  "+v.Name+" ") && !strings.Contains(overview, "  "+v.Name+"\n") {
-			t.Errorf("the list lacks %s", v.Name)
+	for _, c := range Commands() {
+		if !strings.Contains(overview, "  "+c.Name+" ") && !strings.Contains(overview, "  "+c.Name+"\n") {
+			t.Errorf("the list lacks %s", c.Name)
 		}
-		if page, exit, _ := runCtl(t, "", "help", v.Name); exit != 0 || !strings.Contains(page, "rabbitmqctl [options] "+v.Name) {
-			t.Errorf("help of %s: %d %s", v.Name, exit, page)
+		if page, exit, _ := runCtl(t, "", "help", c.Name); exit != 0 || !strings.Contains(page, "rabbitmqctl [options] "+c.Name) {
+			t.Errorf("help of %s: %d %s", c.Name, exit, page)
 		}
 	}
 	if out, exit, _ := runCtl(t, "", "add_user", "--help"); exit != 0 || !strings.Contains(out, "rabbitmqctl [options] add_user [--pre-hashed-password] <username>") {
@@ -512,15 +512,15 @@ func checkConsumers(t *testing.T, dir string, ch *amqp091.Channel) {
 		}
 	}
 	file := filepath.Join(dir, "definitions.json")
-	for _, v := range command.All() {
+	for _, c := range command.All() {
 		// list_stream_group_consumers needs an existing group; test/sim/streamgroup runs it.
-		if !v.TakesColumns() || v.Name == "list_stream_group_consumers" {
+		if !c.TakesColumns() || c.Name == "list_stream_group_consumers" {
 			continue
 		}
-		columns := slices.Concat(v.ColumnNames(), v.Empty)
-		out, exit, errText := runCtl(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", v.Name}, columns)...)
+		columns := slices.Concat(c.ColumnNames(), c.Empty)
+		out, exit, errText := runCtl(t, "", slices.Concat([]string{"--data-dir", dir, "-q", "--no-table-headers", c.Name}, columns)...)
 		if line, _, _ := strings.Cut(out, "\n"); exit != 0 || line != "" && strings.Count(line, "\t") != len(columns)-1 {
-			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", v.Name, exit, out, errText)
+			t.Errorf("%s with all of RabbitMQ's columns: exit %d, %s%s", c.Name, exit, out, errText)
 		}
 	}
 	for _, s := range []ctlStep{

@@ -31,8 +31,8 @@ func completions(t *testing.T, args ...string) string {
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-// mockNode serves requests and leaves a control file in the returned directory.
-func mockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
+// startMockNode serves requests and leaves a control file in the returned directory.
+func startMockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
 	t.Helper()
 	srv := httptest.NewServer(serve)
 	t.Cleanup(srv.Close)
@@ -48,7 +48,7 @@ func mockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
 }
 
 func TestCompletion(t *testing.T) {
-	dir, _ := mockNode(t, func(w http.ResponseWriter, r *http.Request) {
+	dir, _ := startMockNode(t, func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
 		_ = json.NewDecoder(r.Body).Decode(&req)
 		name := req.Verb + "@" + req.VHost
@@ -83,7 +83,7 @@ func TestCompletion(t *testing.T) {
 }
 
 func TestCompletionQueriesOnlyLocalNodes(t *testing.T) {
-	_, url := mockNode(t, func(http.ResponseWriter, *http.Request) { t.Error("the node got a request") })
+	_, url := startMockNode(t, func(http.ResponseWriter, *http.Request) { t.Error("the node got a request") })
 	if got := completions(t, "ctl", "--data-dir", t.TempDir(), "--node", url, "--user", "u", "--password", "p", "purge_queue", ""); got != ":4" {
 		t.Errorf("got %q", got)
 	}
@@ -92,7 +92,7 @@ func TestCompletionQueriesOnlyLocalNodes(t *testing.T) {
 func TestCompletionTimeout(t *testing.T) {
 	done := make(chan struct{})
 	defer close(done)
-	dir, _ := mockNode(t, func(http.ResponseWriter, *http.Request) { <-done })
+	dir, _ := startMockNode(t, func(http.ResponseWriter, *http.Request) { <-done })
 	if got := completions(t, "ctl", "--data-dir", dir, "purge_queue", ""); got != ":4" {
 		t.Errorf("got %q", got)
 	}

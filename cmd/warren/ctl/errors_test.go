@@ -59,7 +59,7 @@ func TestTypoSuggestions(t *testing.T) {
 }
 
 func TestAMQPPortDetected(t *testing.T) {
-	_, url := mockNode(t, func(w http.ResponseWriter, _ *http.Request) {
+	_, url := startMockNode(t, func(w http.ResponseWriter, _ *http.Request) {
 		if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 			_, _ = conn.Write([]byte("AMQP\x00\x00\x09\x01"))
 			conn.Close()
@@ -72,7 +72,7 @@ func TestAMQPPortDetected(t *testing.T) {
 
 func TestClosedConnectionHintsAtClusterPort(t *testing.T) {
 	for _, linger := range []int{-1, 0} { // 0 resets the connection
-		_, url := mockNode(t, func(w http.ResponseWriter, _ *http.Request) {
+		_, url := startMockNode(t, func(w http.ResponseWriter, _ *http.Request) {
 			if conn, _, err := http.NewResponseController(w).Hijack(); err == nil {
 				_ = conn.(*net.TCPConn).SetLinger(linger)
 				conn.Close()
@@ -85,7 +85,7 @@ func TestClosedConnectionHintsAtClusterPort(t *testing.T) {
 }
 
 func TestMissingLoginVersusMissingNode(t *testing.T) {
-	_, url := mockNode(t, func(http.ResponseWriter, *http.Request) {})
+	_, url := startMockNode(t, func(http.ResponseWriter, *http.Request) {})
 	checkFails(t, "list_queues --node "+url, api.ExitUnavailable, "this command needs a login")
 	checkFails(t, "list_queues --node "+harness.FreeAddress(t), api.ExitUnavailable, "is it running?")
 }
@@ -95,7 +95,7 @@ func TestRemoteNodeNameSuggestsAddress(t *testing.T) {
 }
 
 func TestMessagesUseInvokedProgramName(t *testing.T) {
-	dir, _ := mockNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) })
+	dir, _ := startMockNode(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) })
 	var out strings.Builder
 	err := run(t.Context(), "warren ctl", []string{"--data-dir", dir, "add_user", "app", "secret"}, nil, &out, &out)
 	if err != nil || !strings.Contains(out.String(), "'warren ctl help set_permissions'") {

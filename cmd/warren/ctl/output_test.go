@@ -61,7 +61,7 @@ func TestStdoutContainsOnlyData(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "expression"), []byte("node().\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	mock := runnerWithReply(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
+	mock := newCtlRunner(t, api.Reply{Rows: []api.Row{{"listeners": []api.Row{{"port": 1}}, "members": []api.Member{{ID: "1", Name: "1"}}}}})
 	samples := sampleArguments(dir)
 	for _, outputFlag := range []string{"--formatter=json", "--formatter=csv", "-q", "--silent"} {
 		for _, c := range Commands() {

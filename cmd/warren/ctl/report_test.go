@@ -14,9 +14,9 @@ import (
 	"warren/management/command"
 )
 
-// reportingNode starts a fake node with the vhosts "/" and "v", on which list_channels fails. It appends each
+// startRecordingNode starts a fake node with the vhosts "/" and "v", on which list_channels fails. It appends each
 // request to requests.
-func reportingNode(t *testing.T, requests *[]string) (dir string) {
+func startRecordingNode(t *testing.T, requests *[]string) (dir string) {
 	t.Helper()
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var req api.Request
@@ -49,7 +49,7 @@ func reportingNode(t *testing.T, requests *[]string) (dir string) {
 
 func TestReportCoversAllVHosts(t *testing.T) {
 	var requests []string
-	dir := reportingNode(t, &requests)
+	dir := startRecordingNode(t, &requests)
 	out, exit, errText := runCtl(t, "", "--data-dir", dir, "report")
 	if exit != 0 {
 		t.Fatalf("exit %d: %s%s", exit, out, errText)
@@ -79,7 +79,7 @@ func TestReportCoversAllVHosts(t *testing.T) {
 
 func TestReportRejectsOtherFormatters(t *testing.T) {
 	var requests []string
-	dir := reportingNode(t, &requests)
+	dir := startRecordingNode(t, &requests)
 	if _, exit, errText := runCtl(t, "", "--data-dir", dir, "report", "--formatter", "json"); exit != 64 || !strings.Contains(errText, "Only report formatter is supported") || len(requests) > 0 {
 		t.Errorf("json: exit %d, %s; requests = %q", exit, errText, requests)
 	}

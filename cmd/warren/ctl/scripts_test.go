@@ -145,12 +145,12 @@ func TestStopAppRefusesClientsUntilStartApp(t *testing.T) {
 }
 
 func TestJoinClusterSucceedsForAMember(t *testing.T) {
-	dir := fakeNodeWithRows(t, map[string][]api.Row{"status": {{"node_id": "2", "members": []api.Member{{ID: "1", Name: "warren@first"}}}}})
+	dir := startFakeNode(t, map[string][]api.Row{"status": {{"node_id": "2", "members": []api.Member{{ID: "1", Name: "warren@first"}}}}})
 	(&ctlStep{"join_cluster rabbit@first", 0, "The node is already a member of this cluster"}).check(t, dir)
 }
 
 func TestNodeScopedCommandRejectsOtherMember(t *testing.T) {
-	dir := fakeNodeWithRows(t, map[string][]api.Row{
+	dir := startFakeNode(t, map[string][]api.Row{
 		"status":   {{"node": "warren@a", "node_id": "1", "members": []api.Member{{ID: "1", Name: "warren@a"}, {ID: "2", Name: "warren@b"}}}},
 		"stop_app": {}, "stop": {}, "drain": {}, "list_users": {},
 	})

@@ -11,8 +11,8 @@ import (
 	"warren/test/harness"
 )
 
-// runnerWithReply returns a function that runs command lines against a fake node with a fixed reply.
-func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string {
+// newCtlRunner returns a function that runs command lines against a fake node with a fixed reply.
+func newCtlRunner(t *testing.T, reply api.Reply) func(args ...string) string {
 	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(reply) }))
 	t.Cleanup(srv.Close)
 	return func(args ...string) string {
@@ -28,8 +28,8 @@ func runnerWithReply(t *testing.T, reply api.Reply) func(args ...string) string 
 func TestNoOutputHasControlCharacters(t *testing.T) {
 	const controls = "\x1b\r\x7f\u009b\u202e"
 	const name = "a" + controls + "z"
-	runWithRows := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
-	runWithMessage := runnerWithReply(t, api.Reply{Message: name})
+	runWithRows := newCtlRunner(t, api.Reply{Rows: []api.Row{{"name": name, "arguments": []any{[]any{"k", "longstr", name}}}}})
+	runWithMessage := newCtlRunner(t, api.Reply{Message: name})
 	outputs := []string{runWithMessage("add_vhost", name), runWithMessage("export_definitions", "-"), runWithRows("report")}
 	for _, formatter := range []string{"table", "pretty_table", "csv", "json"} {
 		outputs = append(outputs, runWithRows("list_queues", "name", "arguments", "-p", name, "--formatter", formatter))
@@ -50,7 +50,7 @@ func TestCSVHasNoFormulas(t *testing.T) {
 		"=1+1": "'=1+1", "+a": "'+a", "-a": "'-a", "@SUM(A1)": "'@SUM(A1)", " =a": "' =a", "a;=b": "a;'=b", "-1+1": "'-1+1",
 		"a-b=c": "a-b=c", -1: "-1",
 	} {
-		ctl := runnerWithReply(t, api.Reply{Rows: []api.Row{{"name": value}}})
+		ctl := newCtlRunner(t, api.Reply{Rows: []api.Row{{"name": value}}})
 		if got := ctl("list_queues", "name", "-s", "--formatter", "csv"); got != want+"\n" {
 			t.Errorf("%v is printed as %q, want %q", value, got, want)
 		}

@@ -12,8 +12,8 @@ import (
 	"warren/management/api"
 )
 
-// run runs the command against a node that gives a response, and returns the request's body and the output.
-func run(t *testing.T, response any, args ...string) (body map[string]any, out string, err error) {
+// runMigrate runs the command against a node that gives a response, and returns the request's body and the output.
+func runMigrate(t *testing.T, response any, args ...string) (body map[string]any, out string, err error) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewDecoder(r.Body).Decode(&body)
 		_ = json.NewEncoder(w).Encode(response)
@@ -32,7 +32,7 @@ func run(t *testing.T, response any, args ...string) (body map[string]any, out s
 func TestPasswordFromEnvOrStdin(t *testing.T) {
 	for variable, want := range map[string]string{"": "typed", "set": "set"} {
 		t.Setenv(passwordVariable, variable)
-		body, _, err := run(t, api.MigrationResult{}, "start", "http://admin@rabbit1:15672")
+		body, _, err := runMigrate(t, api.MigrationResult{}, "start", "http://admin@rabbit1:15672")
 		if err != nil || body["user"] != "admin" || body["password"] != want || body["urls"].([]any)[0] != "http://rabbit1:15672" {
 			t.Errorf("sent %v, %v; want the password %q", body, err, want)
 		}
@@ -40,21 +40,21 @@ func TestPasswordFromEnvOrStdin(t *testing.T) {
 }
 
 func TestMalformedURLErrorOmitsPassword(t *testing.T) {
-	if _, out, err := run(t, nil, "plan", "http://admin:se/cret@rabbit1"); err == nil || strings.Contains(out, "cret") {
+	if _, out, err := runMigrate(t, nil, "plan", "http://admin:se/cret@rabbit1"); err == nil || strings.Contains(out, "cret") {
 		t.Errorf("got %v:\n%s", err, out)
 	}
 }
 
 func TestPlanFailsOnBlockingObstacle(t *testing.T) {
 	plan := api.MigrationPlan{Obstacles: []api.MigrationObstacle{{Blocking: true, Text: "too little disk"}}}
-	if _, out, err := run(t, plan, "plan", "http://admin@rabbit1"); err == nil || !strings.Contains(out, "Blocking obstacles:\n  too little disk") {
+	if _, out, err := runMigrate(t, plan, "plan", "http://admin@rabbit1"); err == nil || !strings.Contains(out, "Blocking obstacles:\n  too little disk") {
 		t.Errorf("got %v:\n%s", err, out)
 	}
 }
 
 func TestStatusShowsProgressAndEscapesNames(t *testing.T) {
 	status := api.MigrationStatus{Backlog: 300, Moved: 100, SecondsLeft: 90, InDoubt: 7, Queues: []api.MigrationQueue{{Name: "a\x1b[2J\nb"}}}
-	_, out, err := run(t, status, "status")
+	_, out, err := runMigrate(t, status, "status")
 	for _, want := range []string{"100 moved, 300 left (25% done)", "Time left: 1m30s", "Possible duplicates: 7", `[2J\nb`} {
 		if err != nil || !strings.Contains(out, want) || strings.Contains(out, "\x1b") {
 			t.Errorf("got %v, want %q in:\n%s", err, want, out)

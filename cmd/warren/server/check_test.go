@@ -50,7 +50,7 @@ ssl_options.keyfile = DIR/a.key
 	return dir, config
 }
 
-func execute(t *testing.T, args ...string) error {
+func runServer(t *testing.T, args ...string) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // ends a node that should not have started
 	defer cancel()
@@ -88,7 +88,7 @@ func TestCheckMatchesStartupErrors(t *testing.T) {
 	for extraLines, want := range cases {
 		_, config := writeTestConfig(t, extraLines)
 		for _, args := range [][]string{{"--config", config, "--check"}, {"--config", config}} {
-			if err := execute(t, args...); err == nil || !strings.Contains(err.Error(), want) {
+			if err := runServer(t, args...); err == nil || !strings.Contains(err.Error(), want) {
 				t.Errorf("%q with %q: %v, want an error with %q", extraLines, args[2:], err, want)
 			}
 		}
@@ -102,7 +102,7 @@ func TestCheckHasNoSideEffects(t *testing.T) {
 	}
 	defer listener.Close()
 	dir, config := writeTestConfig(t, "log.file = DIR/warren.log\nlisteners.tcp.default = "+listener.Addr().String())
-	if err := execute(t, "--config", config, "--check"); err != nil {
+	if err := runServer(t, "--config", config, "--check"); err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"data", "warren.log"} {

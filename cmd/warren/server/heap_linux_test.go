@@ -11,7 +11,7 @@ import (
 // The loader of a position-independent executable relocates pages of the program, and then makes them
 // read-only. Such pages look as if they could be discarded and read from the file again, which would undo the
 // relocation.
-func TestTrimmingKeepsRelocatedPagesOfTheProgram(t *testing.T) {
+func TestTrimHeapKeepsRelocatedPages(t *testing.T) {
 	program, err := os.Open("/proc/self/exe")
 	if err != nil {
 		t.Skip(err)

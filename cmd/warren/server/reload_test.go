@@ -73,7 +73,7 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 		}
 		t.Fatalf("the log has no %s", want)
 	}
-	hangup := func() {
+	sendSIGHUP := func() {
 		if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
@@ -88,7 +88,7 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 		if err := os.Rename(logFile, logFile+".1"); err != nil {
 			t.Fatal(err)
 		}
-		hangup()
+		sendSIGHUP()
 		expectLog(step.want)
 		expectNotify("RELOADING=1\nMONOTONIC_USEC=")
 		expectNotify("READY=1")

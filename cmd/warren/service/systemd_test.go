@@ -50,8 +50,8 @@ func fakeSystemd(t *testing.T, active string) (s *systemd, calls func() string) 
 		}
 	}
 	t.Setenv("PATH", root+":"+os.Getenv("PATH"))
-	for _, folder := range []string{"/etc/systemd/system", "/usr/lib/systemd/system"} {
-		if err := os.MkdirAll(filepath.Join(root, folder), 0o755); err != nil {
+	for _, dir := range []string{"/etc/systemd/system", "/usr/lib/systemd/system"} {
+		if err := os.MkdirAll(filepath.Join(root, dir), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

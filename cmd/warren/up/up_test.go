@@ -107,8 +107,8 @@ func freeBasePort(t *testing.T, n int) int {
 	return 0
 }
 
-// startUp runs `up` over fake nodes.
-func startUp(t *testing.T, o local.Options) (out *outputBuffer, stop func(), result <-chan error) {
+// startUpCommand runs `up` over fake nodes.
+func startUpCommand(t *testing.T, o local.Options) (out *outputBuffer, stop func(), result <-chan error) {
 	t.Helper()
 	exe, err := os.Executable()
 	if err != nil {
@@ -125,7 +125,7 @@ func startUp(t *testing.T, o local.Options) (out *outputBuffer, stop func(), res
 func TestUpPrintsAndStopsNodes(t *testing.T) {
 	t.Setenv(fakeNodeVariable, "ready")
 	o := local.Options{Nodes: 3, DataDir: t.TempDir(), BasePort: freeBasePort(t, 3)}
-	out, stop, result := startUp(t, o)
+	out, stop, result := startUpCommand(t, o)
 	out.await(t, "The cluster is ready")
 	for i := range 3 {
 		for _, want := range []string{
@@ -154,7 +154,7 @@ func TestUpPrintsAndStopsNodes(t *testing.T) {
 func TestUpReportsExitedNode(t *testing.T) {
 	t.Setenv(fakeNodeVariable, "ready")
 	o := local.Options{Nodes: 2, DataDir: t.TempDir(), BasePort: freeBasePort(t, 2)}
-	out, stop, result := startUp(t, o)
+	out, stop, result := startUpCommand(t, o)
 	out.await(t, "The cluster is ready")
 	if p, err := os.FindProcess(pidOf(t, out.String(), "node2")); err != nil || p.Kill() != nil {
 		t.Fatal(err)
@@ -186,7 +186,7 @@ func pidOf(t *testing.T, table, name string) int {
 
 func TestUpReportsStartupFailure(t *testing.T) {
 	t.Setenv(fakeNodeVariable, "broken")
-	_, _, result := startUp(t, local.Options{Nodes: 1, DataDir: t.TempDir(), BasePort: freeBasePort(t, 1)})
+	_, _, result := startUpCommand(t, local.Options{Nodes: 1, DataDir: t.TempDir(), BasePort: freeBasePort(t, 1)})
 	err := <-result
 	if err == nil || !strings.Contains(err.Error(), "the disk is on fire") || !strings.Contains(err.Error(), "exit status 3") {
 		t.Errorf("up = %v, want the exit status and the log's end", err)

@@ -18,23 +18,23 @@ func newDelivery(t *testing.T, e event) *amqp.Delivery {
 }
 
 func TestEarlyOrdersCoverAllFailures(t *testing.T) {
-	var payments, shipments, stalls int
+	var failedPayments, failedShipments, stalls int
 	next := orderEvents()
 	for range 2 * orderRate {
 		d := newDelivery(t, next())
 		if withOrder(pay)(d).reject {
-			payments++
+			failedPayments++
 			continue // the order goes no further
 		}
 		if withOrder(ship)(d).reject {
-			shipments++
+			failedShipments++
 		}
 		if withOrder(sendSMS)(d).duration > smsTTL {
 			stalls++
 		}
 	}
-	if payments != 1 || shipments != 1 || stalls != 1 {
-		t.Errorf("got %d failed payments, %d failed shipments and %d stalls, want one of each", payments, shipments, stalls)
+	if failedPayments != 1 || failedShipments != 1 || stalls != 1 {
+		t.Errorf("got %d failed payments, %d failed shipments and %d stalls, want one of each", failedPayments, failedShipments, stalls)
 	}
 }
 
