@@ -6,7 +6,6 @@ import (
 	"testing"
 )
 
-// run runs the command line and returns what it printed.
 func run(t *testing.T, args ...string) (string, error) {
 	t.Helper()
 	var out bytes.Buffer
@@ -37,7 +36,7 @@ func TestVersionAndHelp(t *testing.T) {
 func TestRabbitMQCommandNames(t *testing.T) {
 	for _, path := range []string{"/usr/sbin/rabbitmqctl", "rabbitmq-diagnostics", "rabbitmq-streams", "rabbitmq-queues.exe", "rabbitmq-plugins.exe"} {
 		if got := commandFor(path); got.Name() == "warren" {
-			t.Errorf("%s is warren", path)
+			t.Errorf("commandFor(%q) returned the root command", path)
 		}
 	}
 }

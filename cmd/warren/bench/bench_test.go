@@ -31,13 +31,13 @@ func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
 	c.recordConsumed(0, 7)
 	c.recordSent(1) // without confirms, it counts as lost until it is consumed
 	if got := c.lostCount(); got != 1 {
-		t.Errorf("unconfirmed one: lost %d, want 1", got)
+		t.Errorf("after an unconfirmed publish: lost %d, want 1", got)
 	}
 	c.recordConsumed(1, 0)
 	c.recordConsumed(2, 0)
 	c.recordConsumed(0, math.MaxUint64)
 	if c.lostCount() != 0 || c.duplicates.Load() != 1 || c.foreignDeliveries.Load() != 2 {
-		t.Errorf("lost %d, duplicates %d, without sender %d; want 0, 1, 2", c.lostCount(), c.duplicates.Load(), c.foreignDeliveries.Load())
+		t.Errorf("lost %d, duplicates %d, foreign deliveries %d; want 0, 1, 2", c.lostCount(), c.duplicates.Load(), c.foreignDeliveries.Load())
 	}
 }
 
@@ -64,10 +64,10 @@ func TestHistogramPrecision(t *testing.T) {
 		}
 		upperBound := bucketUpperBound(i)
 		if upperBound < v || float64(upperBound-v) > float64(v)/32 {
-			t.Errorf("%d is in the bucket up to %d", v, upperBound)
+			t.Errorf("value %d: bucket upper bound = %d, want within 1/32 above it", v, upperBound)
 		}
 		if i > 0 && bucketUpperBound(i-1) >= v {
-			t.Errorf("%d is in bucket %d, but %d reaches to %d", v, i, i-1, bucketUpperBound(i-1))
+			t.Errorf("%d is in bucket %d, but bucket %d has the upper bound %d", v, i, i-1, bucketUpperBound(i-1))
 		}
 	}
 	if got := h.percentiles(0.5); got[0] != 0 {
@@ -76,7 +76,7 @@ func TestHistogramPrecision(t *testing.T) {
 	for i := range 1000 {
 		h.add(time.Duration(i+1) * time.Millisecond)
 	}
-	h.add(-time.Second) // a clock that jumped
+	h.add(-time.Second) // a negative duration, as after a clock jump
 	got := h.percentiles(0.5, 0.99, 1)
 	for i, want := range []time.Duration{500 * time.Millisecond, 990 * time.Millisecond, time.Second} {
 		if got[i] < want-want/16 || got[i] > want+want/16 {
@@ -109,7 +109,7 @@ func TestProgressBar(t *testing.T) {
 		want    string
 	}{{0, "[....................]"}, {5 * time.Second, "[##########..........]"}, {time.Minute, "[####################]"}} {
 		if got := progressBar(tt.elapsed, 10*time.Second); got != tt.want {
-			t.Errorf("bar(%v) = %s, want %s", tt.elapsed, got, tt.want)
+			t.Errorf("progressBar(%v) = %s, want %s", tt.elapsed, got, tt.want)
 		}
 	}
 }
@@ -146,6 +146,6 @@ func TestJSONOmitsUnmeasuredLatencies(t *testing.T) {
 		t.Fatal(err)
 	}
 	if strings.Contains(out.String(), "_ms") {
-		t.Errorf("without confirms and consumers: %s", &out)
+		t.Errorf("output = %s, want no latencies without confirms and consumers", &out)
 	}
 }

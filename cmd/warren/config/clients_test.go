@@ -38,13 +38,13 @@ disk_free_limit.relative = 1.5
 		t.Errorf("got %+v", c)
 	}
 	if s := c.Socket; !s.Delay || !s.NoKeepAlive || s.SendBytes != 32768 || s.ReceiveBytes != 65536 || !s.Linger || s.LingerSeconds != 5 {
-		t.Errorf("sockets are %+v", s)
+		t.Errorf("socket options = %+v", s)
 	}
 	if c.MemoryHighWatermarkBytes != 2e9 || c.DiskFreeLimitMemory != 1.5 {
-		t.Errorf("limits are %d and %v", c.MemoryHighWatermarkBytes, c.DiskFreeLimitMemory)
+		t.Errorf("MemoryHighWatermarkBytes = %d, DiskFreeLimitMemory = %v", c.MemoryHighWatermarkBytes, c.DiskFreeLimitMemory)
 	}
 	if got := strings.Join(c.Advice, "; "); !strings.Contains(got, "max_message_size is set to 134217728") || !strings.Contains(got, ".relative is ignored") {
-		t.Errorf("advice %q", got)
+		t.Errorf("warnings = %q", got)
 	}
 	if strings.Join(c.Unused, " ") != "tcp_listen_options.backlog" {
 		t.Errorf("unused keys = %q", c.Unused)

@@ -60,11 +60,11 @@ func TestConfigDirectoryOrder(t *testing.T) {
 	for path, want := range map[string][2]string{"rabbitmq.conf": {"last", "first"}, "warren.conf": {"last", "warren"}, "conf.d": {"last", "warren"}} {
 		c, err := loadConfig(t, nil, "--config", filepath.Join(dir, path))
 		if err != nil || c.Name != want[0] || c.ClusterName != want[1] || c.HeartbeatSeconds != 7 {
-			t.Errorf("%s: %v, node %s of %s, heartbeat %d", path, err, c.Name, c.ClusterName, c.HeartbeatSeconds)
+			t.Errorf("%s: err = %v, node name = %s, cluster name = %s, heartbeat = %d", path, err, c.Name, c.ClusterName, c.HeartbeatSeconds)
 		}
 	}
 	if _, err := loadConfig(t, nil, "--config", t.TempDir()); err == nil || !strings.Contains(err.Error(), "there is no .conf file in") {
-		t.Errorf("an empty folder: %v", err)
+		t.Errorf("empty directory: err = %v", err)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 		utf16 += string(c) + "\x00"
 	}
 	for name, text := range map[string]string{
-		"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "an old Mac": strings.ReplaceAll(text, "\n", "\r"),
+		"Windows": strings.ReplaceAll(text, "\n", "\r\n"), "classic Mac OS": strings.ReplaceAll(text, "\n", "\r"),
 		"UTF-16": utf16, "byte order mark": "\ufeff" + text, "Latin-1": "# caf\xe9\n" + text,
 	} {
 		path := filepath.Join(t.TempDir(), "c.conf")
@@ -100,7 +100,7 @@ func TestFileEncodingsAndLineEndings(t *testing.T) {
 			t.Fatal(err)
 		}
 		if c, err := loadConfig(t, nil, "--config", path); err != nil || c.HeartbeatSeconds != 7 || c.Name != "n" {
-			t.Errorf("%s: %v, heartbeat %d of %s", name, err, c.HeartbeatSeconds, c.Name)
+			t.Errorf("%s: err = %v, heartbeat = %d, node name = %s", name, err, c.HeartbeatSeconds, c.Name)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestDefinitionsKeyAliases(t *testing.T) {
 	for _, key := range []string{"load_definitions", "definitions.local.path", "management.load_definitions"} {
 		dir, c := t.TempDir(), node.Default()
 		if err := readText(&c, "rabbitmq.conf", key+" = "+dir); err != nil || c.LoadDefinitions != dir || len(c.Unused) > 0 {
-			t.Errorf("%s: definitions in %q, unused keys %q, %v", key, c.LoadDefinitions, c.Unused, err)
+			t.Errorf("%s: LoadDefinitions = %q, unused keys = %q, err = %v", key, c.LoadDefinitions, c.Unused, err)
 		}
 	}
 }

@@ -20,20 +20,20 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		wantExpect           int
 		wantAdvice           string
 	}{
-		{"a list of nodes", "cluster_formation.peer_discovery_backend = classic_config" + nodes, "a.example:25700 b.example:25700", 2, ""},
-		{"a list without its backend", nodes, "a.example:25700 b.example:25700", 2, ""},
-		{"some of the nodes", nodes + "cluster_formation.target_cluster_size_hint = 3", "a.example:25700 b.example:25700", 3, ""},
-		{"this node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-1", "", expectUnset, ""},
-		{"another node alone", "cluster_formation.classic_config.nodes.1 = rabbit@web-2", "web-2:25700", expectUnset, ""},
-		{"two on one host", strings.ReplaceAll(nodes, "b.example", "a.example"), "a.example:25700", 2, "lists the host a.example twice"},
-		{"a list that another backend does not read", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.target_cluster_size_hint = 2" + nodes, "", expectUnset, "is ignored because the peer discovery backend is dns; the dns peer discovery backend needs"},
+		{"node list", "cluster_formation.peer_discovery_backend = classic_config" + nodes, "a.example:25700 b.example:25700", 2, ""},
+		{"node list without a backend", nodes, "a.example:25700 b.example:25700", 2, ""},
+		{"partial node list", nodes + "cluster_formation.target_cluster_size_hint = 3", "a.example:25700 b.example:25700", 3, ""},
+		{"only this node listed", "cluster_formation.classic_config.nodes.1 = rabbit@web-1", "", expectUnset, ""},
+		{"only another node listed", "cluster_formation.classic_config.nodes.1 = rabbit@web-2", "web-2:25700", expectUnset, ""},
+		{"two nodes on one host", strings.ReplaceAll(nodes, "b.example", "a.example"), "a.example:25700", 2, "lists the host a.example twice"},
+		{"node list with the DNS backend", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.target_cluster_size_hint = 2" + nodes, "", expectUnset, "is ignored because the peer discovery backend is dns; the dns peer discovery backend needs"},
 		{"explicit join addresses", nodes + "cluster.join = c:1\ncluster.bootstrap_expect = 5", "c:1", 5, ""},
 		{"DNS", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_dns\ncluster_formation.dns.hostname = all.example\ncluster_formation.target_cluster_size_hint = 3", "all.example:25700", 3, ""},
 		{"DNS without a size", "cluster_formation.peer_discovery_backend = dns\ncluster_formation.dns.hostname = all.example", "all.example:25700", expectUnset, "target_cluster_size_hint"},
 		{"Kubernetes", "cluster_formation.peer_discovery_backend = rabbit_peer_discovery_k8s\ncluster_formation.target_cluster_size_hint = 3", "nodes.prod:25700", 3, ""},
 		{"second pod with size hint 1", "cluster_formation.peer_discovery_backend = k8s\ncluster_formation.target_cluster_size_hint = 1", "nodes.prod:25700", expectUnset, ""},
 		{"Consul", "cluster_formation.peer_discovery_backend = consul", "", expectUnset, "backend consul is not supported"},
-		{"nothing", "heartbeat = 1", "", expectUnset, ""},
+		{"no formation keys", "heartbeat = 1", "", expectUnset, ""},
 	} {
 		c := node.Default()
 		c.ClusterListen, c.BootstrapExpect = "10.0.0.1:25700", expectUnset
@@ -43,7 +43,7 @@ cluster_formation.classic_config.nodes.2 = rabbit@b.example
 		}
 		r.readFormation().setJoinAddresses(&c, hostNames{"web-1", "web-1.nodes.prod"})
 		if got := strings.Join(c.Join, " "); got != tt.wantJoin || c.BootstrapExpect != tt.wantExpect {
-			t.Errorf("%s: joins %q and expects %d, want %q and %d", tt.name, got, c.BootstrapExpect, tt.wantJoin, tt.wantExpect)
+			t.Errorf("%s: Join = %q, BootstrapExpect = %d, want %q and %d", tt.name, got, c.BootstrapExpect, tt.wantJoin, tt.wantExpect)
 		}
 		if got := strings.Join(c.Advice, "; "); !strings.Contains(got, tt.wantAdvice) || (got == "") != (tt.wantAdvice == "") {
 			t.Errorf("%s: advice %q, want %q in it", tt.name, got, tt.wantAdvice)
@@ -59,7 +59,7 @@ func TestFirstPodBootstrapsSingleNodeCluster(t *testing.T) {
 	c := node.Default()
 	f.setJoinAddresses(&c, hostNames{"web-0", "web-0.nodes.prod"})
 	if len(c.Join) > 0 || c.BootstrapExpect != 1 {
-		t.Errorf("joins %q and expects %d", c.Join, c.BootstrapExpect)
+		t.Errorf("Join = %q, BootstrapExpect = %d, want none and 1", c.Join, c.BootstrapExpect)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestFullyQualifiedHostName(t *testing.T) {
 		t.Errorf("got %q", got)
 	}
 	if got := longName(hosts, "web"); got != "web" {
-		t.Errorf("got %q for a host that is not there", got)
+		t.Errorf("longName of an unlisted host = %q, want web", got)
 	}
 	short, err := os.Hostname()
 	if err != nil {
@@ -88,6 +88,6 @@ func TestClusterPortFlagAppliesToDiscoveredNodes(t *testing.T) {
 	}
 	c, err := loadConfig(t, nil, "--config", path, "--cluster-listen", "25701")
 	if err != nil || !slices.Equal(c.Join, []string{"a:25701", "b:25701"}) || c.BootstrapExpect != 2 {
-		t.Errorf("%v: joins %q, expects %d", err, c.Join, c.BootstrapExpect)
+		t.Errorf("err = %v, Join = %q, BootstrapExpect = %d", err, c.Join, c.BootstrapExpect)
 	}
 }

@@ -146,27 +146,26 @@ func TestJoinDisablesBootstrapByDefault(t *testing.T) {
 	} {
 		c, err := loadConfig(t, nil, tt.args...)
 		if err != nil || c.BootstrapExpect != tt.want {
-			t.Errorf("%q: expects %d (%v), want %d", tt.args, c.BootstrapExpect, err, tt.want)
+			t.Errorf("%q: BootstrapExpect = %d (err = %v), want %d", tt.args, c.BootstrapExpect, err, tt.want)
 		}
 	}
 }
 
 func TestErrorsNameTheirSource(t *testing.T) {
 	if _, err := loadConfig(t, nil, "--bootstrap-expect", "x"); err == nil || !strings.Contains(err.Error(), "--bootstrap-expect") {
-		t.Errorf("a bad flag: %v", err)
+		t.Errorf("invalid flag: err = %v, want it to name the flag", err)
 	}
 	if _, err := loadConfig(t, map[string]string{"WARREN_HEARTBEAT": "x"}); err == nil || !strings.Contains(err.Error(), "WARREN_HEARTBEAT") {
-		t.Errorf("a bad variable: %v", err)
+		t.Errorf("invalid variable: err = %v, want it to name the variable", err)
 	}
 	if _, err := loadConfig(t, nil, "--config", "/no/such/file"); err == nil || !strings.Contains(err.Error(), "read configuration") {
-		t.Errorf("a missing file: %v", err)
+		t.Errorf("missing file: err = %v, want a read error", err)
 	}
 	if _, err := loadConfig(t, nil, "--amqp-listen", "nowhere"); err == nil || !strings.Contains(err.Error(), "AMQP listen address") {
-		t.Errorf("a bad address: %v", err)
+		t.Errorf("invalid address: err = %v, want it to name the listener", err)
 	}
 }
 
-// readText reads text as a configuration file.
 func readText(c *node.Config, path, text string) error {
 	r := newConfigReader(c, func(name string) string { return map[string]string{"SEED_USER": "bob"}[name] })
 	return r.parseAndApply(path, text)

@@ -5,10 +5,10 @@ import "testing"
 func TestLabelKeys(t *testing.T) {
 	const labelKeys = "product.name = Acme\nproduct.version = 9.9\ncluster_tags.region = eu\nnode_tags.zone = a"
 	runCases(t, map[string]configCase{
-		"dotted": {files: rabbitMQConf(labelKeys), want: labelKeys},
-		"in Erlang terms": {
+		"dotted keys": {files: rabbitMQConf(labelKeys), want: labelKeys},
+		"Erlang terms": {
 			files: stringMap{"advanced.config": `[{rabbit, [{product_name, "Acme"}, {product_version, "9.9"}]}].`}, want: "product.name = Acme\nproduct.version = 9.9",
 		},
-		"Bitnami's name": {env: stringMap{"RABBITMQ_NODE_NAME": "rabbit@stats"}, want: "# RABBITMQ_NODE_NAME has no effect"},
+		"Bitnami node name": {env: stringMap{"RABBITMQ_NODE_NAME": "rabbit@stats"}, want: "# RABBITMQ_NODE_NAME has no effect"},
 	})
 }

@@ -50,7 +50,8 @@ func runCheck(t *testing.T, files, env stringMap, args ...string) (string, error
 	return strings.ReplaceAll(out.String(), dir, "DIR"), err
 }
 
-// configCase is a configuration with the expected output lines or error substring.
+// configCase is a configuration, with either the lines that its output must contain or a substring of its
+// error.
 type configCase struct {
 	files, env    stringMap
 	args          []string
@@ -79,27 +80,27 @@ func erlangHeartbeat(seconds string) string { return "[{rabbit, [{heartbeat, " +
 
 func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 	runCases(t, map[string]configCase{
-		"advanced alone":  {files: stringMap{"advanced.config": erlangHeartbeat("1")}, want: "heartbeat = 1"},
-		"classic alone":   {files: stringMap{"rabbitmq.config": erlangHeartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
-		"only comments":   {files: stringMap{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
-		"advanced last":   {files: stringMap{"advanced.config": erlangHeartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
-		"both main files": {files: stringMap{"rabbitmq.config": erlangHeartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
-		"classic before advanced": {
+		"only advanced.config":      {files: stringMap{"advanced.config": erlangHeartbeat("1")}, want: "heartbeat = 1"},
+		"only rabbitmq.config":      {files: stringMap{"rabbitmq.config": erlangHeartbeat("1")}, want: "heartbeat = 1\nloopback_users = none"},
+		"only comments":             {files: stringMap{"advanced.config": "% nothing\n"}, want: "heartbeat = 60"},
+		"advanced.config read last": {files: stringMap{"advanced.config": erlangHeartbeat("1"), "conf.d/z.conf": "heartbeat = 2"}, want: "heartbeat = 1"},
+		"both main files":           {files: stringMap{"rabbitmq.config": erlangHeartbeat("1"), "rabbitmq.conf": "heartbeat = 2\nchannel_max = 3"}, want: "heartbeat = 1\nchannel_max = 3"},
+		"rabbitmq.config hides advanced.config": {
 			files: stringMap{"rabbitmq.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, want: "heartbeat = 1\n# DIR/advanced.config is ignored",
 		},
-		"by flag":          {files: stringMap{"x.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
-		"dotted by flag":   {files: stringMap{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
-		"in a directory":   {files: stringMap{"a.conf": "", "advanced.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
-		"main by variable": {files: stringMap{"o/x.config": erlangHeartbeat("1")}, env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
-		"more by variable": {files: stringMap{"o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
-		"by a pattern":     {files: stringMap{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
-		"advanced by variable": {
+		"Erlang file from --config":        {files: stringMap{"x.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"dotted file from --config":        {files: stringMap{"x.config": "heartbeat = 1"}, args: []string{"--config", "DIR/x.config"}, want: "heartbeat = 1"},
+		"directory from --config":          {files: stringMap{"a.conf": "", "advanced.config": erlangHeartbeat("1")}, args: []string{"--config", "DIR"}, want: "heartbeat = 1"},
+		"main file from a variable":        {files: stringMap{"o/x.config": erlangHeartbeat("1")}, env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/x"}, want: "heartbeat = 1\nloopback_users = none"},
+		"additional files from a variable": {files: stringMap{"o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, want: "heartbeat = 1\nloopback_users = guest"},
+		"additional files from a pattern":  {files: stringMap{"o/x.conf": "heartbeat = 1", "o/y": "?"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o/*.conf"}, want: "heartbeat = 1"},
+		"advanced.config from a variable": {
 			files: stringMap{"x.config": erlangHeartbeat("1"), "advanced.config": erlangHeartbeat("2")}, env: stringMap{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, want: "heartbeat = 1",
 		},
-		"missing main":     {env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
-		"missing more":     {env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
-		"missing advanced": {env: stringMap{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wantErr: "RABBITMQ_ADVANCED_CONFIG_FILE"},
-		"a list is replaced": {
+		"missing main file":        {env: stringMap{"RABBITMQ_CONFIG_FILE": "DIR/o/rabbitmq.conf"}, wantErr: "read configuration"},
+		"missing additional files": {env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"}, wantErr: "RABBITMQ_CONFIG_FILES"},
+		"missing advanced.config":  {env: stringMap{"RABBITMQ_ADVANCED_CONFIG_FILE": "DIR/x"}, wantErr: "RABBITMQ_ADVANCED_CONFIG_FILE"},
+		"Erlang list replaces dotted keys": {
 			files: stringMap{"rabbitmq.conf": "listeners.tcp.a = 1\nlisteners.tcp.b = 2", "advanced.config": `[{rabbit, [{tcp_listeners, [{"127.0.0.1", 3}]}]}].`},
 			want:  "listeners.tcp.default = 127.0.0.1:3\n# rabbit.tcp_listeners in DIR/advanced.config:1 replaces listeners.tcp.a, listeners.tcp.b",
 		},
@@ -107,15 +108,15 @@ func TestFileLookupMatchesRabbitMQ(t *testing.T) {
 			files: stringMap{"advanced.config": `[{rabbitmq_shovel, [{shovels, [{s, [{source, [{uris, ["amqp://u:p@a"]}]}]}]}]}].`},
 			want:  "# rabbitmq_shovel.shovels in DIR/advanced.config:1 has no effect: static shovels do not run",
 		},
-		"plugins": {files: stringMap{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# the plugin rabbitmq_mqtt in DIR/enabled_plugins is not supported: MQTT clients cannot connect"},
-		"a plugin turns a feature on": {
+		"unsupported plugin": {files: stringMap{"enabled_plugins": "[rabbitmq_management,rabbitmq_mqtt]."}, want: "# the plugin rabbitmq_mqtt in DIR/enabled_plugins is not supported: MQTT clients cannot connect"},
+		"plugin enables a feature": {
 			files: stringMap{"enabled_plugins": "[rabbitmq_message_timestamp]."}, want: "message_interceptors.incoming.set_header_timestamp.overwrite = false",
 		},
-		"the plugin for events": {files: stringMap{"enabled_plugins": "[rabbitmq_event_exchange]."}, want: "event_exchange.enabled = true"},
-		"a key overrides the plugin for events": {
+		"event exchange plugin": {files: stringMap{"enabled_plugins": "[rabbitmq_event_exchange]."}, want: "event_exchange.enabled = true"},
+		"key overrides the event exchange plugin": {
 			files: stringMap{"enabled_plugins": "[rabbitmq_event_exchange].", "rabbitmq.conf": "event_exchange.enabled = false"}, want: "event_exchange.enabled = false",
 		},
-		"the vhost of events in Erlang terms": {
+		"event exchange vhost in Erlang terms": {
 			files: stringMap{"advanced.config": `[{rabbitmq_event_exchange, [{vhost, <<"audit">>}]}].`}, want: "event_exchange.vhost = audit",
 		},
 		"plugins in a variable": {
@@ -188,7 +189,7 @@ func TestErlangSettings(t *testing.T) {
 			want: "auth_oauth2.jwks_uri = https://idp.test/k\nauth_oauth2.algorithms.1 = ES256\nauth_oauth2.https.cacertfile = ca\n" +
 				"auth_oauth2.scope_aliases.1.scope = x y\nauth_oauth2.resource_servers.1.id = a.b",
 		},
-		"another protocol": {files: advancedConfig("rabbitmq_mqtt", `{default_pass, {encrypted, <<"x">>}}`), want: "# rabbitmq_mqtt.default_pass in DIR/advanced.config:2 is not supported and is ignored"},
+		"unsupported protocol": {files: advancedConfig("rabbitmq_mqtt", `{default_pass, {encrypted, <<"x">>}}`), want: "# rabbitmq_mqtt.default_pass in DIR/advanced.config:2 is not supported and is ignored"},
 	})
 }
 
@@ -263,18 +264,18 @@ func TestErlangArgumentsAndEnvFile(t *testing.T) {
 			env:  arguments(`+S 2:2 -rabbit loopback_users [<<"guest">>] heartbeat 5 -lager x y -rabbitmq_management listener [{ip,"127.0.0.1"}]`),
 			want: "loopback_users = guest\nheartbeat = 5\nmanagement.tcp.listen = 127.0.0.1:15672",
 		},
-		"files win":        {env: arguments(`-rabbit heartbeat 5`), files: stringMap{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat in"},
-		"no value":         {env: arguments(`-rabbit loopback_users`), wantErr: "a value is missing"},
-		"another file":     {env: arguments(`-config /x`), wantErr: "-config: this setting is unknown"},
-		"TLS, no secret":   {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wantErr: "cluster.secret_file"},
-		"TLS and a secret": {env: arguments(`-proto_dist inet_tls`), files: stringMap{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
-		"script": {
+		"file overrides argument": {env: arguments(`-rabbit heartbeat 5`), files: stringMap{"rabbitmq.conf": "heartbeat = 6"}, want: "heartbeat = 6\n# rabbit.heartbeat in"},
+		"missing value":           {env: arguments(`-rabbit loopback_users`), wantErr: "a value is missing"},
+		"-config flag":            {env: arguments(`-config /x`), wantErr: "-config: this setting is unknown"},
+		"TLS without a secret":    {env: arguments(`-proto_dist inet_tls -ssl_dist_optfile /x`), wantErr: "cluster.secret_file"},
+		"TLS with a secret":       {env: arguments(`-proto_dist inet_tls`), files: stringMap{"rabbitmq.conf": "cluster.secret = 0123456789abcdef"}},
+		"env file": {
 			files: script("#!/bin/sh\nulimit -n 4096\nNODENAME=rabbit@$(hostname -s)\nIP=127.0.0.1 # here\nexport NODE_IP_ADDRESS=\"${IP}\"\n" +
 				"SERVER_ADDITIONAL_ERL_ARGS=\"-rabbit \\\n default_user <<\\\"a\\\">>\"' heartbeat 5'\n"),
 			want: "listeners.tcp.default = 127.0.0.1:5672\ndefault_user = a\nheartbeat = 5\n# NODENAME in DIR/rabbitmq-env.conf:3 is not supported and is ignored",
 		},
 		"computed value": {files: script("IP=`hostname -i`\nNODE_IP_ADDRESS=$IP"), wantErr: "rabbitmq-env.conf:2: the value of NODE_IP_ADDRESS needs a shell"},
-		"another script": {files: script(". /etc/other"), wantErr: "rabbitmq-env.conf:1: shell commands are not supported"},
+		"sourced script": {files: script(". /etc/other"), wantErr: "rabbitmq-env.conf:1: shell commands are not supported"},
 	})
 }
 
@@ -289,7 +290,7 @@ func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
 			files: stringMap{"conf.d/20.conf": loopbackListener + "\nheartbeat = 2", "o/x.conf": "heartbeat = 1"}, env: stringMap{"RABBITMQ_CONFIG_FILES": "DIR/o"},
 			want: loopbackListener + "\nheartbeat = 1\n# DIR/conf.d/20.conf is read before",
 		},
-		"address": {
+		"listen address": {
 			files: stringMap{"rabbitmq.conf": loopbackListener, "advanced.config": "[{rabbitmq_management, [{tcp_config, [{port, 1}]}]}]."},
 			want:  "management.tcp.listen = 127.0.0.1:1",
 		},
@@ -298,12 +299,12 @@ func TestRabbitMQSourcesDoNotHideWarrenSources(t *testing.T) {
 
 func TestUnknownSettingRejectedOnlyIfRestrictive(t *testing.T) {
 	cases := map[string]configCase{
-		"parameter":   {files: advancedConfig("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
-		"kernel":      {files: advancedConfig("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
-		"application": {files: advancedConfig("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
-		"mistyped":    {files: advancedConfig("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
-		"misplaced":   {files: advancedConfig("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
-		"no value":    {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
+		"unknown parameter":   {files: advancedConfig("rabbit", `{rates_mode, none}`), want: "# rabbit.rates_mode in DIR/advanced.config:2 is not supported and is ignored"},
+		"kernel parameter":    {files: advancedConfig("kernel", `{inet6, true}`), want: "# kernel.inet6 in"},
+		"unknown application": {files: advancedConfig("rabbitmq_recent_history_exchange", `{length, 20}`), want: "# rabbitmq_recent_history_exchange.length in"},
+		"mistyped limit":      {files: advancedConfig("rabbit", `{conection_max, 9}`), wantErr: "is unknown"},
+		"misplaced listener":  {files: advancedConfig("rabbit", `{rabbitmq_management, [{tcp_config, [{ip, "::1"}]}]}`), wantErr: "is unknown"},
+		"missing value":       {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbitmq_prometheus true"}, want: "# rabbitmq_prometheus.true in"},
 	}
 	for key := range strings.FieldsSeq(`management.tcp.backlog management.disable_metrics_collector management.cors.allow_methods
 		prometheus.enabled tcp_listen_options.reuseaddr distribution.listener.port_range`) {
@@ -318,10 +319,10 @@ func TestUnknownSettingRejectedOnlyIfRestrictive(t *testing.T) {
 
 func TestNonRestrictiveSourcesAccepted(t *testing.T) {
 	runCases(t, map[string]configCase{
-		"socket option":       {env: stringMap{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
-		"malformed plugins":   {files: stringMap{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is ignored"},
-		"plugins not mounted": {files: stringMap{"enabled_plugins/x": ""}},
-		"but the trust store": {files: stringMap{"enabled_plugins": "[rabbitmq_trust_store,]."}, wantErr: "rabbitmq_trust_store restricts access"},
+		"socket option":               {env: stringMap{"RABBITMQ_SERVER_ERL_ARGS": "+K true -kernel inet_default_listen_options [{raw,6,18,<<9000:64/native>>}]"}},
+		"malformed plugins":           {files: stringMap{"enabled_plugins": "[rabbitmq_management,]."}, want: "# DIR/enabled_plugins is ignored"},
+		"plugins file is a directory": {files: stringMap{"enabled_plugins/x": ""}},
+		"malformed trust store list":  {files: stringMap{"enabled_plugins": "[rabbitmq_trust_store,]."}, wantErr: "rabbitmq_trust_store restricts access"},
 	})
 }
 
@@ -329,36 +330,36 @@ func TestRestrictionsNeverSilentlyDropped(t *testing.T) {
 	confFile := func(text string) stringMap { return stringMap{"rabbitmq.conf": text} }
 	otherMainFileEnv := stringMap{"RABBITMQ_CONFIG_FILE": "DIR/m/rabbitmq.conf"}
 	runCases(t, map[string]configCase{
-		"quotes":         {files: confFile(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
-		"brackets":       {files: confFile("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
-		"a boolean":      {files: confFile("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
-		"no value":       {files: confFile("loopback_users ="), wantErr: "must be none or a comma-separated list"},
-		"no comma":       {files: confFile("loopback_users = guest admin"), wantErr: "must be none or a comma-separated list"},
-		"an escaped dot": {files: confFile(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
-		"an Erlang term": {files: advancedConfig("rabbit", "{prevent_startup_if_node_was_reset, true}"), wantErr: "prevent_startup_if_node_was_reset"},
-		"a semicolon":    {files: confFile("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
-		"a quoted name":  {files: confFile(`loopback_users."ops" = true`), wantErr: "without quotes"},
-		"an escaped dot against a variable": {
+		"quoted list":         {files: confFile(`loopback_users = "guest"`), wantErr: "must be none or a comma-separated list"},
+		"bracketed list":      {files: confFile("loopback_users = [guest]"), wantErr: "must be none or a comma-separated list"},
+		"boolean value":       {files: confFile("loopback_users = true"), wantErr: "must be none or a comma-separated list"},
+		"empty value":         {files: confFile("loopback_users ="), wantErr: "must be none or a comma-separated list"},
+		"missing comma":       {files: confFile("loopback_users = guest admin"), wantErr: "must be none or a comma-separated list"},
+		"escaped dot":         {files: confFile(`loopback_users.john\.doe = true`), want: "loopback_users = john.doe"},
+		"Erlang term":         {files: advancedConfig("rabbit", "{prevent_startup_if_node_was_reset, true}"), wantErr: "prevent_startup_if_node_was_reset"},
+		"semicolon separator": {files: confFile("loopback_users = guest;ops"), wantErr: "must be none or a comma-separated list"},
+		"quoted name":         {files: confFile(`loopback_users."ops" = true`), wantErr: "without quotes"},
+		"key with an escaped dot overrides a variable": {
 			files: confFile("default_user = a.b\nloopback_users.a\\.b = true"), env: stringMap{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "true"}, want: "loopback_users = a.b",
 		},
-		"a variable beside another first user": {
+		"variable restricts the configured default user": {
 			files: confFile("default_user = ops"), want: "loopback_users = ops",
 			env: stringMap{"RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS": "false", "RABBITMQ_USERNAME": "user", "RABBITMQ_PASSWORD": "x"},
 		},
-		"variables beside the main file": {
+		"env file next to the main file": {
 			files: stringMap{"m/rabbitmq-env.conf": "DEFAULT_USER=ops", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "default_user = ops",
 		},
-		"plugins beside the main file": {
+		"plugins file next to the main file": {
 			files: stringMap{"m/enabled_plugins": "[rabbitmq_trust_store].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "trust_store",
 		},
-		"TLS for LDAP in a file": {
+		"LDAP TLS switch from a file": {
 			files: stringMap{"tls": "yes"}, want: "auth_ldap.use_ssl = true",
 			env: stringMap{"RABBITMQ_ENABLE_LDAP": "yes", "RABBITMQ_LDAP_SERVERS": "127.0.0.1", "RABBITMQ_LDAP_TLS_FILE": "DIR/tls"},
 		},
 		"two advanced files": {
 			files: stringMap{"advanced.config": "[].", "m/advanced.config": "[].", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, wantErr: "both exist",
 		},
-		"another conf.d": {
+		"unread conf.d directory": {
 			files: stringMap{"m/conf.d/20.conf": "default_user = a", "m/rabbitmq.conf": ""}, env: otherMainFileEnv, want: "# DIR/m/conf.d/20.conf is not read",
 		},
 	})

@@ -13,17 +13,17 @@ log.file.rotation.count = 5
 log.file.rotation.compress = true
 log.connection.level = warning`
 	runCases(t, map[string]configCase{
-		"all":                                  {files: rabbitMQConf(logKeys), want: logKeys},
-		"a wrong value":                        {files: rabbitMQConf("log.file.rotation.date = daily"), want: "# log.file.rotation.date is ignored"},
-		"a directory":                          {files: rabbitMQConf("node_name = n\nlog.dir = DIR"), want: "log.file = DIR/n.log"},
-		"a file in it":                         {files: rabbitMQConf("log.dir = DIR\nlog.file = a.log"), want: "log.file = DIR/a.log"},
-		"the image's directory":                {files: rabbitMQConf("log.file = a.log"), env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = DIR/a.log"},
-		"the image's directory without a file": {env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = false"},
-		"no file in it":                        {files: rabbitMQConf("log.dir = DIR\nlog.file = false"), want: "log.file = false"},
-		"no such directory":                    {files: rabbitMQConf("log.dir = DIR/none"), want: "log.file = false\n# no log file is written: DIR/none"},
-		"verbose category":                     {files: rabbitMQConf("log.queue.level = debug"), want: "log.console.level = debug\nlog.default.level = info"},
-		"syslog alone":                         {files: rabbitMQConf("log.console = false\nlog.syslog = true"), want: "log.console = true\n# log.syslog has no effect: the log is not sent"},
-		"in Erlang terms": {
+		"all keys":                         {files: rabbitMQConf(logKeys), want: logKeys},
+		"invalid value":                    {files: rabbitMQConf("log.file.rotation.date = daily"), want: "# log.file.rotation.date is ignored"},
+		"log.dir":                          {files: rabbitMQConf("node_name = n\nlog.dir = DIR"), want: "log.file = DIR/n.log"},
+		"log.dir with file name":           {files: rabbitMQConf("log.dir = DIR\nlog.file = a.log"), want: "log.file = DIR/a.log"},
+		"WARREN_LOG_DIR with file name":    {files: rabbitMQConf("log.file = a.log"), env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = DIR/a.log"},
+		"WARREN_LOG_DIR without file name": {env: stringMap{"WARREN_LOG_DIR": "DIR"}, want: "log.file = false"},
+		"log.dir with file disabled":       {files: rabbitMQConf("log.dir = DIR\nlog.file = false"), want: "log.file = false"},
+		"missing directory":                {files: rabbitMQConf("log.dir = DIR/none"), want: "log.file = false\n# no log file is written: DIR/none"},
+		"verbose category":                 {files: rabbitMQConf("log.queue.level = debug"), want: "log.console.level = debug\nlog.default.level = info"},
+		"syslog only":                      {files: rabbitMQConf("log.console = false\nlog.syslog = true"), want: "log.console = true\n# log.syslog has no effect: the log is not sent"},
+		"Erlang terms": {
 			files: stringMap{"advanced.config": "[{rabbit, [{log, [{file, [{level, debug}]}, {categories, [{connection, [{level, none}]}]}]}]}]."},
 			want:  "log.file.level = debug\nlog.connection.level = none",
 		},
@@ -36,7 +36,7 @@ func TestIgnoredKeyAdviceDependsOnValue(t *testing.T) {
 		"mqtt.listeners.tcp.1 = 1883": 1, "mqtt.listeners.tcp = none": 0, "hipe_compile = true": 0,
 	} {
 		if c, err := loadText(t, text, nil); err != nil || len(c.Advice) != want {
-			t.Errorf("%s: %q, %v", text, c.Advice, err)
+			t.Errorf("%s: warnings = %q, err = %v", text, c.Advice, err)
 		}
 	}
 }

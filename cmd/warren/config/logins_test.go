@@ -99,7 +99,7 @@ heartbeat = 7
 		t.Fatalf("%v, in\n%s", err, &printed)
 	}
 	if reparsed.LDAPLogins.Lookup.Bind.Password == "a#b" {
-		t.Error("a password is shown")
+		t.Error("the printed settings contain the password")
 	}
 	reparsed.LDAPLogins.Lookup.Bind.Password = "a#b"
 	if !reflect.DeepEqual(reparsed.LDAPLogins, l) {

@@ -27,7 +27,7 @@ credential_validator.regexp = ^[a-z]+$
 	}
 	warnIgnoredValidatorOptions(&c, new(node.Default()))
 	if len(c.Advice) != 1 || !strings.Contains(c.Advice[0], "regexp has no effect") {
-		t.Errorf("the advice is %q", c.Advice)
+		t.Errorf("warnings = %q, want one about regexp", c.Advice)
 	}
 	if err := readText(&c, "f", "password_hashing_module = bcrypt"); err == nil || !strings.Contains(err.Error(), "must be sha256") {
 		t.Errorf("got %v", err)

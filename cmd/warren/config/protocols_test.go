@@ -88,7 +88,7 @@ func TestSTOMPSettings(t *testing.T) {
 			want: "# the stomp.* keys open no port, because DIR/enabled_plugins does not list rabbitmq_stomp"},
 		"no TCP listener": {files: stringMap{"advanced.config": "[{rabbitmq_web_stomp, [{tcp_config, []}]}].", "enabled_plugins": "[rabbitmq_web_stomp]."},
 			want: "stomp.listeners.tcp.default = :61613"},
-		"flag": {files: rabbitMQConf("stomp.default_vhost = v"), args: []string{"--stomp-listen", "1"}, want: "stomp.listeners.tcp.default = :1\nstomp.default_vhost = v"},
+		"port from a flag": {files: rabbitMQConf("stomp.default_vhost = v"), args: []string{"--stomp-listen", "1"}, want: "stomp.listeners.tcp.default = :1\nstomp.default_vhost = v"},
 	})
 }
 

@@ -21,7 +21,6 @@ func TestReferenceIsCurrent(t *testing.T) {
 
 func allRows() []settings.Row { return settings.NewReader(&node.Config{}).Rows }
 
-// documentedRows returns the rows that have a description.
 func documentedRows() []settings.Row {
 	return slices.DeleteFunc(allRows(), func(row settings.Row) bool { return row.Text == "" })
 }
@@ -100,7 +99,6 @@ In a key, ~NAME~, ~ID~ and ~TAG~ stand for a name that you choose, and ~N~ for t
 
 `
 
-// markdownPage builds Markdown.
 type markdownPage struct{ strings.Builder }
 
 func (p *markdownPage) writeParagraph(s string) { p.WriteString(s + "\n\n") }

@@ -17,7 +17,7 @@ import (
 	"warren/node/settings"
 )
 
-// These tests check the statements of docs/reference/configuration.md against the parser.
+// These tests check docs/reference/configuration.md against the parser.
 
 // placeholderPattern matches the parts of a documented key that the operator chooses.
 var placeholderPattern = regexp.MustCompile(`\b(NAME|ID|TAG|N|OPTION)\b`)
@@ -147,7 +147,7 @@ func TestDocumentedKeysTakeEffect(t *testing.T) {
 		running.Reload(&next)
 		want := row.Effect == settings.OnReload || row.Effect == settings.ForNewConnections || row.Effect == settings.UntilBootstrap
 		if got := sameSettings(running, next); got != want && key != "definitions.import_backend" {
-			t.Errorf("%s has the effect %d, but a reload applies it: %v", key, row.Effect, got)
+			t.Errorf("%s: documented Effect = %d, but applied by reload = %v", key, row.Effect, got)
 		}
 	})
 }

@@ -44,7 +44,9 @@ func schemaKeys(t *testing.T) map[string]string {
 	return all
 }
 
-// classifyKey applies a key and returns how it was treated. A key whose value is rejected counts as read.
+// classifyKey applies a key and returns its class, as named in testdata/rabbitmq-keys.txt: "read" (supported,
+// even if the value is rejected), "checked" (an unsupported restriction), "meaningless" (ignored) or
+// "unknown".
 func classifyKey(key string) string {
 	c := node.Default()
 	r := newConfigReader(&c, func(string) string { return "" })
@@ -89,7 +91,7 @@ func TestMistypedRestrictionNeverIgnored(t *testing.T) {
 			typo := slices.Clone(parts)
 			typo[i] += "x"
 			if mistyped := strings.Join(typo, "."); part != "1" && classifyKey(mistyped) == "meaningless" {
-				t.Errorf("%s is skipped", mistyped)
+				t.Errorf("the mistyped key %s is ignored, want an error", mistyped)
 			}
 		}
 	}
@@ -195,11 +197,11 @@ func TestListenerInterfaces(t *testing.T) {
 		"distribution.listener.interface = 0.0.0.0":                          {":15672", "", ":25672"},
 	} {
 		if c, err := loadText(t, text, nil); err != nil || [3]string{c.HTTPListen, c.HTTPTLS.Listen, c.ClusterListen} != want {
-			t.Errorf("%s: %q, %q and %q, want %q (%v)", text, c.HTTPListen, c.HTTPTLS.Listen, c.ClusterListen, want, err)
+			t.Errorf("%s: HTTP = %q, HTTPS = %q, cluster = %q, want %q (%v)", text, c.HTTPListen, c.HTTPTLS.Listen, c.ClusterListen, want, err)
 		}
 	}
 	if c, err := loadText(t, "", map[string]string{"RABBITMQ_NODE_IP_ADDRESS": "::1"}); err != nil || c.AMQPListen != "[::1]:5672" {
-		t.Errorf("AMQP is on %s, %v", c.AMQPListen, err)
+		t.Errorf("AMQPListen = %s, err = %v", c.AMQPListen, err)
 	}
 }
 
@@ -220,7 +222,7 @@ func TestManagementMetricsInheritRestrictions(t *testing.T) {
 		clientCertKeys + "prometheus.tcp.port = 15692": false,
 	} {
 		if c, err := loadText(t, text, nil); err != nil || c.Restrictions.ManagementMetricsLogin != want {
-			t.Errorf("%s: a login is needed: %t, want %t (%v)", text, c.Restrictions.ManagementMetricsLogin, want, err)
+			t.Errorf("%s: ManagementMetricsLogin = %t, want %t (%v)", text, c.Restrictions.ManagementMetricsLogin, want, err)
 		}
 	}
 }
@@ -241,6 +243,6 @@ ssl_options.ciphers.1 = TLS_AES_256_GCM_SHA384
 ssl_options.ciphers.2 = ECDHE-RSA-AES256-GCM-SHA384
 `, nil)
 	if err != nil || !slices.Equal(c.AMQPTLS.Versions, []uint16{tls.VersionTLS12}) {
-		t.Errorf("the versions are %x, %v", c.AMQPTLS.Versions, err)
+		t.Errorf("TLS versions = %x, err = %v; want only TLS 1.2", c.AMQPTLS.Versions, err)
 	}
 }

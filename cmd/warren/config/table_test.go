@@ -76,7 +76,7 @@ func TestEveryConfigFieldRoundTrips(t *testing.T) {
 	}
 }
 
-// reparsePrinted reads the printed settings of c, and checks that the result prints the same.
+// reparsePrinted parses the printed settings of c, and checks that the result prints identically.
 func reparsePrinted(t *testing.T, c *node.Config) node.Config {
 	printed := c.Unmasked()
 	var text strings.Builder

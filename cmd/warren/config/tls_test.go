@@ -62,7 +62,7 @@ ssl_cert_login_san_index = 1
 		t.Errorf("HTTP: got  %+v\nwant %+v", c.HTTPTLS, http)
 	}
 	if c.AMQPListen != "" {
-		t.Errorf("AMQP is served in the clear on %s", c.AMQPListen)
+		t.Errorf("plaintext AMQP listener = %s, want none", c.AMQPListen)
 	}
 	if want := (certificate.Naming{From: certificate.SubjectAlternativeName, Alternative: certificate.Email, Index: 1}); c.Certificates != want {
 		t.Errorf("certificate login settings = %+v, want %+v", c.Certificates, want)
@@ -75,7 +75,7 @@ ssl_cert_login_san_index = 1
 	}
 	for _, want := range []string{"tlsv1.1 is not supported", "DHE-RSA-AES256-SHA is not supported"} {
 		if !strings.Contains(strings.Join(c.Advice, "\n"), want) {
-			t.Errorf("the advice %q does not say that %s", c.Advice, want)
+			t.Errorf("warnings = %q, want one containing %q", c.Advice, want)
 		}
 	}
 }

@@ -52,16 +52,16 @@ func rabbitMQConf(text string) stringMap { return stringMap{"rabbitmq.conf": tex
 
 func TestReferencesAndIncludes(t *testing.T) {
 	runCases(t, map[string]configCase{
-		"a key":           {files: rabbitMQConf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: stringMap{"N": "1"}, want: "default_user = v-1"},
-		"a cycle":         {files: rabbitMQConf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
-		"a file":          {files: stringMap{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
-		"an empty file":   {files: stringMap{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
-		"no such file":    {files: rabbitMQConf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},
-		"include":         {files: stringMap{"rabbitmq.conf": "heartbeat = 1\ninclude more/*.conf # all\nchannel_max = 3", "more/a.conf": "heartbeat = 2\nchannel_max = 2"}, want: "heartbeat = 2\nchannel_max = 3"},
-		"include nothing": {files: rabbitMQConf("include more/*.conf"), want: "# no files are included from DIR/more"},
-		"include missing": {files: rabbitMQConf("include a.conf"), wantErr: "a.conf"},
-		"include itself":  {files: rabbitMQConf("include rabbitmq.conf"), wantErr: "include directives form a cycle"},
-		"# in a password": {files: rabbitMQConf("default_pass = 12#34"), want: "password = 12#34\n# DIR/rabbitmq.conf:1: the value of default_pass includes a #"},
+		"key reference":           {files: rabbitMQConf("default_user = $(default_vhost)-$( N )\ndefault_vhost = v"), env: stringMap{"N": "1"}, want: "default_user = v-1"},
+		"reference cycle":         {files: rabbitMQConf("default_user = $(default_vhost)\ndefault_vhost = $(default_user)"), wantErr: "references form a cycle"},
+		"file reference":          {files: stringMap{"rabbitmq.conf": "default_pass = $(< p )", "p": "a#$(b)\r\n"}, want: "password = a#$(b)"},
+		"empty file":              {files: stringMap{"rabbitmq.conf": "cluster.secret = $(<p)", "p": "\n"}, wantErr: "p is empty"},
+		"missing file":            {files: rabbitMQConf("default_pass = $(<p)"), wantErr: "rabbitmq.conf:1"},
+		"include":                 {files: stringMap{"rabbitmq.conf": "heartbeat = 1\ninclude more/*.conf # all\nchannel_max = 3", "more/a.conf": "heartbeat = 2\nchannel_max = 2"}, want: "heartbeat = 2\nchannel_max = 3"},
+		"include without matches": {files: rabbitMQConf("include more/*.conf"), want: "# no files are included from DIR/more"},
+		"missing include":         {files: rabbitMQConf("include a.conf"), wantErr: "a.conf"},
+		"include cycle":           {files: rabbitMQConf("include rabbitmq.conf"), wantErr: "include directives form a cycle"},
+		"# in a password":         {files: rabbitMQConf("default_pass = 12#34"), want: "password = 12#34\n# DIR/rabbitmq.conf:1: the value of default_pass includes a #"},
 	})
 }
 
@@ -70,11 +70,11 @@ func TestNonRestrictiveRabbitMQSettingsAccepted(t *testing.T) {
 		return stringMap{"advanced.config": "[{rabbit, [" + settings + "]}]."}
 	}
 	runCases(t, map[string]configCase{
-		"no session timeout": {files: rabbitMQConf("management.login_session_timeout = 0"), want: "# management.login_session_timeout = 0 is ignored"},
-		"no cache":           {files: rabbitMQConf("auth_backends.1 = cache\nauth_cache.cached_backend = internal\nauth_cache.cache_ttl = 0"), want: "auth_cache.cache_ttl = 0"},
-		"arithmetic":         {files: rabbitSettings("{consumer_timeout, 2 * 60 * 1000}"), want: "consumer_timeout = 120000"},
-		"raw option":         {files: rabbitSettings("{tcp_listen_options, [{raw, 6, 18, <<9000:32/native>>}, {nodelay, false}]}"), want: "tcp_listen_options.nodelay = false\n# tcp_listen_options.raw 6/18"},
-		"raw restriction":    {files: rabbitSettings(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wantErr: "may restrict access"},
-		"no local users":     {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit loopback_users none"}, want: "loopback_users = none"},
+		"no session timeout":     {files: rabbitMQConf("management.login_session_timeout = 0"), want: "# management.login_session_timeout = 0 is ignored"},
+		"zero cache TTL":         {files: rabbitMQConf("auth_backends.1 = cache\nauth_cache.cached_backend = internal\nauth_cache.cache_ttl = 0"), want: "auth_cache.cache_ttl = 0"},
+		"arithmetic":             {files: rabbitSettings("{consumer_timeout, 2 * 60 * 1000}"), want: "consumer_timeout = 120000"},
+		"raw tuning option":      {files: rabbitSettings("{tcp_listen_options, [{raw, 6, 18, <<9000:32/native>>}, {nodelay, false}]}"), want: "tcp_listen_options.nodelay = false\n# tcp_listen_options.raw 6/18"},
+		"restrictive raw option": {files: rabbitSettings(`{tcp_listen_options, [{raw, 1, 25, <<"eth0">>}]}`), wantErr: "may restrict access"},
+		"no loopback users":      {env: stringMap{"RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS": "-rabbit loopback_users none"}, want: "loopback_users = none"},
 	})
 }

@@ -18,7 +18,7 @@ func TestLockedPIDFileNotReplaced(t *testing.T) {
 	removeSecond, err := writePID(path)
 	removeSecond()
 	if err == nil || !exists(path) {
-		t.Errorf("after a second server: error %v, the file exists: %v", err, exists(path))
+		t.Errorf("second writePID: err = %v, file exists = %v; want an error and true", err, exists(path))
 	}
 	removeFirst()
 	if exists(path) {

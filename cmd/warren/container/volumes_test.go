@@ -59,28 +59,28 @@ func TestDataDirSelection(t *testing.T) {
 		"an anonymous volume":                         {mounts: anonymousVolume(defaultVolume), want: defaultVolume},
 		"RabbitMQ's path":                             {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), want: rabbitMQDir + "/warren"},
 		"an unrecognised volume":                      {mounts: bindMount(defaultVolume) + bindMount(rabbitMQDir), want: rabbitMQDir + "/warren"},
-		"mnesia":                                      {mounts: anonymousVolume(defaultVolume) + bindMount(mnesiaDir), want: mnesiaDir + "/warren"},
+		"mount at the mnesia directory":               {mounts: anonymousVolume(defaultVolume) + bindMount(mnesiaDir), want: mnesiaDir + "/warren"},
 		"mnesia in an emptyDir":                       {mounts: emptyDir(rabbitMQDir) + bindMount(mnesiaDir), want: mnesiaDir + "/warren"},
 		"one node's directory":                        {mounts: bindMount(mnesiaDir + "/rabbit@a"), want: mnesiaDir + "/rabbit@a/warren"},
 		"Bitnami's path":                              {mounts: bindMount("/bitnami"), want: "/bitnami/warren"},
-		"only the cookie":                             {mounts: mountinfoLine("/c", rabbitMQDir+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
+		"only the cookie file mounted":                {mounts: mountinfoLine("/c", rabbitMQDir+"/.erlang.cookie", "rw", "ext4"), want: defaultVolume},
 		"an emptyDir beside a volume":                 {mounts: bindMount(defaultVolume) + emptyDir(rabbitMQDir), want: defaultVolume},
 		"a tmpfs beside a volume":                     {mounts: bindMount(defaultVolume) + mountinfoLine("/", rabbitMQDir, "rw", "tmpfs"), want: defaultVolume},
 		"only an emptyDir":                            {mounts: emptyDir(rabbitMQDir), want: rabbitMQDir + "/warren"},
 		"a read-only mount":                           {mounts: bindMount(defaultVolume) + mountinfoLine("/old", rabbitMQDir, "ro", "ext4"), want: defaultVolume},
-		"a base in a mount":                           {mounts: bindMount(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
-		"a node's directory in a mount":               {mounts: bindMount("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
-		"a base outside every mount":                  {mounts: anonymousVolume(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
+		"MNESIA_BASE in a mount":                      {mounts: bindMount(`/my\040data`), env: "RABBITMQ_MNESIA_BASE=/my data/mq/", want: "/my data/mq/warren"},
+		"MNESIA_DIR in a mount":                       {mounts: bindMount("/data"), env: "RABBITMQ_MNESIA_DIR=/data/a", want: "/data/a-warren"},
+		"MNESIA_BASE outside all mounts":              {mounts: anonymousVolume(defaultVolume), env: "RABBITMQ_MNESIA_BASE=/data", want: defaultVolume},
 		"RabbitMQ's data in the default volume":       {mounts: bindMount(defaultVolume), files: defaultVolume + "/mnesia/rabbit@a/x", want: defaultVolume + "/warren"},
 		"data in the default volume":                  {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: defaultVolume + "/node.json", want: defaultVolume},
 		"data without node.json":                      {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: defaultVolume + "/groups/0", want: defaultVolume},
 		"default volume moved to RabbitMQ's path":     {mounts: anonymousVolume(defaultVolume) + bindMount(rabbitMQDir), files: rabbitMQDir + "/node.json", want: rabbitMQDir},
 		"RabbitMQ's volume moved to the default path": {mounts: bindMount(defaultVolume), files: defaultVolume + "/warren/node.json", want: defaultVolume + "/warren"},
-		"the parent of mnesia":                        {mounts: bindMount(rabbitMQDir), files: mnesiaDir + "/warren/node.json", want: mnesiaDir + "/warren"},
+		"data below a mounted parent directory":       {mounts: bindMount(rabbitMQDir), files: mnesiaDir + "/warren/node.json", want: mnesiaDir + "/warren"},
 	} {
 		v := newTestVolumes(t, c.mounts, c.files, c.env)
 		if got, err := v.serverDir(); got != c.want || err != nil || v.clientDir() != c.want {
-			t.Errorf("%s: the server has %q, %v, and a client %q, want %q", name, got, err, v.clientDir(), c.want)
+			t.Errorf("%s: serverDir() = %q, %v; clientDir() = %q, want %q", name, got, err, v.clientDir(), c.want)
 		}
 	}
 }

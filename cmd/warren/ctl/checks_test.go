@@ -32,7 +32,7 @@ func startFakeNode(t *testing.T, rows map[string][]api.Row) (dir string) {
 	return dir
 }
 
-// startUnhealthyNode is a node with every fault that a check looks for.
+// startUnhealthyNode starts a fake node that has every fault that a check looks for.
 func startUnhealthyNode(t *testing.T) (dir string) {
 	_, closedPort, _ := net.SplitHostPort(harness.FreeAddress(t))
 	return startFakeNode(t, map[string][]api.Row{

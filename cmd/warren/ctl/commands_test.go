@@ -67,7 +67,7 @@ func startNode(t *testing.T, dir string, changes ...func(*node.Config)) (amqp st
 	t.Cleanup(func() {
 		cancel()
 		if err := <-runErr; err != nil {
-			t.Errorf("the node ended with %v", err)
+			t.Errorf("node.Run returned %v", err)
 		}
 		if t.Failed() {
 			t.Log(log.String())
@@ -95,7 +95,7 @@ type ctlStep struct {
 	want string
 }
 
-// splitWords splits at blanks outside of single quotes.
+// splitWords splits a line at spaces outside single quotes.
 func splitWords(line string) (out []string) {
 	for i, part := range strings.Split(line, "'") {
 		if i%2 == 1 {
@@ -304,11 +304,11 @@ func checkEnvironment(t *testing.T, dir, amqp string) {
 		t.Fatalf("%v in\n%s", err, text)
 	}
 	if got.Name != "node1" || got.DataDir != filepath.Join(dir, "node1") || got.AMQPListen != amqp || got.DefaultPass == "guest" || got.LogLevel != slog.LevelDebug || got.DiskFreeLimitBytes != 1e9 || got.MemoryHighWatermarkBytes != 2e9 {
-		t.Errorf("the environment is not this node's:\n%s", text)
+		t.Errorf("the printed settings do not match the node's:\n%s", text)
 	}
 	var all map[string]string
 	if out, _, _ := runCtl(t, "", "--data-dir", dir, "--formatter", "json", "environment"); json.Unmarshal([]byte(out), &all) != nil || all["node_name"] != "node1" {
-		t.Errorf("as JSON it is %s", out)
+		t.Errorf("JSON output = %s, want node_name node1", out)
 	}
 }
 
@@ -483,7 +483,7 @@ func TestHelpCoversAllCommands(t *testing.T) {
 	}
 	for _, c := range Commands() {
 		if !strings.Contains(overview, "  "+c.Name+" ") && !strings.Contains(overview, "  "+c.Name+"\n") {
-			t.Errorf("the list lacks %s", c.Name)
+			t.Errorf("the help overview lacks %s", c.Name)
 		}
 		if page, exit, _ := runCtl(t, "", "help", c.Name); exit != 0 || !strings.Contains(page, "rabbitmqctl [options] "+c.Name) {
 			t.Errorf("help of %s: %d %s", c.Name, exit, page)

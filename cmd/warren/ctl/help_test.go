@@ -40,7 +40,7 @@ func TestExamplesParse(t *testing.T) {
 		for _, example := range c.Examples {
 			flags := allFlags()
 			if err := flags.Parse(splitWords(redirection.ReplaceAllString(example, ""))); err != nil || flags.Arg(0) != c.Name {
-				t.Errorf("%s is not a call of %s: %v", example, c.Name, err)
+				t.Errorf("example %q does not parse as %s: %v", example, c.Name, err)
 				continue
 			}
 			input := ""

@@ -21,7 +21,7 @@ func TestListenersReportsAllProtocols(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ports := map[string]string{} // by the protocol
+	ports := map[string]string{} // maps each protocol to its port
 	allocateAddress := func(protocol string) string {
 		address := harness.FreeAddress(t)
 		_, ports[protocol], _ = net.SplitHostPort(address)
@@ -36,7 +36,7 @@ func TestListenersReportsAllProtocols(t *testing.T) {
 	out, _, _ := runCtl(t, "", "--data-dir", dir, "listeners")
 	for protocol, port := range ports {
 		if !strings.Contains(out, "port: "+port+", protocol: "+protocol+", purpose: ") {
-			t.Errorf("%s at port %s is not among\n%s", protocol, port, out)
+			t.Errorf("the %s listener on port %s is missing from\n%s", protocol, port, out)
 		}
 		if _, exit, errText := runCtl(t, "", "--data-dir", dir, "-q", "check_port_listener", port); exit != 0 {
 			t.Errorf("%s: %s", protocol, errText)

@@ -18,7 +18,7 @@ func openPTY(t *testing.T) (ptmx, tty *os.File) {
 	t.Helper()
 	ptmx, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
-		t.Skip("no terminals here: ", err)
+		t.Skip("pseudo-terminals are unavailable: ", err)
 	}
 	t.Cleanup(func() { ptmx.Close() })
 	var number, unlocked int32

@@ -61,7 +61,7 @@ func TestPluginCommands(t *testing.T) {
 		{"", 64, ""}, {"dig", 64, ""}, {"enable", 64, ""}, {"list (", 64, ""},
 	})
 	if b, err := os.ReadFile(filepath.Join(dir, "enabled_plugins")); string(b) != "[rabbitmq_management,rabbitmq_top].\n" {
-		t.Errorf("the file is %q, %v", b, err)
+		t.Errorf("enabled_plugins = %q, %v", b, err)
 	}
 }
 

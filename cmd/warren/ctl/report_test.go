@@ -25,7 +25,7 @@ func startRecordingNode(t *testing.T, requests *[]string) (dir string) {
 			*requests = append(*requests, req.Verb+" "+req.VHost)
 		}
 		if req.Verb == "list_parameters" && req.Options["redact"] == "" {
-			t.Error("the report asks for the passwords of links")
+			t.Error("list_parameters was sent without the redact option")
 		}
 		switch req.Verb {
 		case "list_channels":

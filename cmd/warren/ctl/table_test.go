@@ -17,19 +17,19 @@ func TestCommandDefinitionsValid(t *testing.T) {
 	options := map[string]command.Option{}
 	for _, c := range Commands() {
 		if names[c.Name] {
-			t.Errorf("%s is there twice", c.Name)
+			t.Errorf("%s is defined twice", c.Name)
 		}
 		names[c.Name] = true
 		if c.Help == "" || c.Do == nil && c.Local == nil {
-			t.Errorf("%s has no help, or nothing to do", c.Name)
+			t.Errorf("%s has no help text or no implementation", c.Name)
 		}
 		if c.NumArgs.Max >= 0 && c.NumArgs.Min > c.NumArgs.Max || c.Password > 0 && c.Password != c.NumArgs.Max {
-			t.Errorf("%s: a password that comes from the standard input is the last of %+v arguments", c.Name, c.NumArgs)
+			t.Errorf("%s: NumArgs = %+v, want Min <= Max and any password as the last argument", c.Name, c.NumArgs)
 		}
 		for _, o := range c.Options { // options are parsed before the command is known
 			o.Value, o.Help = "", ""
 			if other, known := options[o.Name]; known && other != o {
-				t.Errorf("%s takes --%s in another form than other commands", c.Name, o.Name)
+				t.Errorf("%s defines --%s differently from another command", c.Name, o.Name)
 			}
 			options[o.Name] = o
 		}
@@ -60,14 +60,14 @@ func TestRabbitMQCommandsSupportedOrExplained(t *testing.T) {
 		tool, name := fields[0], fields[1]
 		if fields[2] == "works" {
 			if findCommand(name) == nil && name != "help" && name != "autocomplete" || unavailableError(name) != nil {
-				t.Errorf("%s %s does not work", tool, name)
+				t.Errorf("%s %s is listed as supported, but is not implemented", tool, name)
 			}
 			continue
 		}
 		var cmdErr *client.Error
 		err := run(t.Context(), tool, []string{"--data-dir", t.TempDir(), name, "argument"}, nil, io.Discard, io.Discard)
 		if !errors.As(err, &cmdErr) || cmdErr.Exit != api.ExitUnavailable || cmdErr.Down || strings.Count(cmdErr.Text, ". ") == 0 {
-			t.Errorf("%s %s does not say what to use: %v", tool, name, err)
+			t.Errorf("%s %s returned %v, want an error that names an alternative", tool, name, err)
 		}
 	}
 }

@@ -5,11 +5,11 @@ import "testing"
 func TestPlanRejectsInvalidOptions(t *testing.T) {
 	for _, o := range []Options{{Nodes: 0, BasePort: 5672}, {Nodes: 33, BasePort: 5672}, {Nodes: 3, BasePort: 0}, {Nodes: 3, BasePort: 45534}, {Nodes: 3, BasePort: 5672, STOMPPort: 65434}} {
 		if _, err := Plan(o); err == nil {
-			t.Errorf("Plan(%+v) gave no error", o)
+			t.Errorf("Plan(%+v) succeeded, want an error", o)
 		}
 	}
 	if _, err := Plan(Options{Nodes: 3, BasePort: 45533}); err != nil {
-		t.Errorf("the highest base port: %v", err)
+		t.Errorf("Plan with the highest valid base port: %v", err)
 	}
 }
 

@@ -12,7 +12,8 @@ import (
 	"warren/management/api"
 )
 
-// runMigrate runs the command against a node that gives a response, and returns the request's body and the output.
+// runMigrate runs the command against a fake node with a fixed response. It returns the request body and the
+// command's output.
 func runMigrate(t *testing.T, response any, args ...string) (body map[string]any, out string, err error) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewDecoder(r.Body).Decode(&body)

@@ -18,7 +18,7 @@ func TestShouldTrim(t *testing.T) {
 		{"busy", heapStats{allocated: before.allocated + 100<<20, reclaimable: 200 << 20}, false},
 	} {
 		if got := tt.now.shouldTrim(before); got != tt.want {
-			t.Errorf("%s: %v", tt.name, got)
+			t.Errorf("%s: shouldTrim = %v", tt.name, got)
 		}
 	}
 }
@@ -81,6 +81,6 @@ func TestReadHeapCountsAllocations(t *testing.T) {
 	garbage := make([]byte, 64<<20)
 	runtime.KeepAlive(garbage)
 	if now := readHeap(); now.allocated-before.allocated < 64<<20 {
-		t.Errorf("before %+v, now %+v", before, now)
+		t.Errorf("heap stats went from %+v to %+v, want 64 MiB more allocated", before, now)
 	}
 }

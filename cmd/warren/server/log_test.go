@@ -11,7 +11,7 @@ import (
 	"warren/node"
 )
 
-// logMessages joins the messages of a log.
+// logMessages returns the concatenated msg fields of a log.
 func logMessages(log string) string {
 	return regexp.MustCompile(`.* msg=(.*)\n`).ReplaceAllString(log, "$1")
 }
@@ -25,7 +25,7 @@ func TestConsoleLogToStdout(t *testing.T) {
 	}
 	slog.New(out.handler).Info("a")
 	if logMessages(stdout.String()) != "a" || stderr.Len() > 0 {
-		t.Errorf("standard output has %q, and standard error %q", &stdout, &stderr)
+		t.Errorf("stdout = %q, stderr = %q", &stdout, &stderr)
 	}
 }
 
@@ -100,7 +100,7 @@ func TestFileErrorDoesNotAffectConsole(t *testing.T) {
 	}
 	slog.New(out.handler).Info("full")
 	if logMessages(console.String()) != "full" {
-		t.Errorf("the console has %q", console.String())
+		t.Errorf("console = %q, want the message", console.String())
 	}
 }
 
@@ -134,6 +134,6 @@ func TestAuditFileNotRotated(t *testing.T) {
 		slog.New(out.handler).Info("a")
 	}
 	if b, _ := os.ReadFile(cfg.AuditFile); strings.Count(string(b), " event\n") != 2 || !strings.Contains(console.String(), "not rotated") {
-		t.Errorf("the file has %q, and the console %q", b, &console)
+		t.Errorf("file = %q, console = %q; want both events and a warning", b, &console)
 	}
 }

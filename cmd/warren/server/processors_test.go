@@ -13,7 +13,7 @@ func TestLowLoadUsesOneProcessor(t *testing.T) {
 		load       float64
 		wantSingle bool
 	}{
-		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // for two seconds
+		{0, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true}, // the load has been low for lowLoadDelay
 		{time.Second, 0.7, true}, {time.Second, 0.9, false}, // above loadHigh
 		{time.Second, 0.1, false}, {time.Second, 0.7, false}, {time.Second, 0.1, false}, {time.Second, 0.1, false}, {time.Second, 0.1, true},
 	} {

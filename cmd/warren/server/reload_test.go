@@ -71,7 +71,7 @@ func TestSIGHUPReloadsConfig(t *testing.T) {
 				return
 			}
 		}
-		t.Fatalf("the log has no %s", want)
+		t.Fatalf("the log ended without %q", want)
 	}
 	sendSIGHUP := func() {
 		if err := syscall.Kill(os.Getpid(), syscall.SIGHUP); err != nil {

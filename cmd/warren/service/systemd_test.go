@@ -30,7 +30,7 @@ func TestUnitText(t *testing.T) {
 		}
 	}
 	if _, err := unitText("/home/bob/warren", []string{"server", "--data-dir", "/var/lib/warren"}); err == nil || !strings.Contains(err.Error(), "cannot access /home/bob/warren") {
-		t.Errorf("a program that the service cannot see: %v", err)
+		t.Errorf("program in a home directory: err = %v, want an access error", err)
 	}
 }
 
@@ -95,7 +95,7 @@ func TestServiceLifecycleKeepsData(t *testing.T) {
 		}
 	}
 	if err := s.Uninstall(); !errors.Is(err, host.ErrNotInstalled) {
-		t.Errorf("removed twice: %v", err)
+		t.Errorf("second Uninstall = %v, want ErrNotInstalled", err)
 	}
 }
 
@@ -113,7 +113,7 @@ func TestPackagedServiceNotModified(t *testing.T) {
 		t.Errorf("systemctl calls = %s, want none", got)
 	}
 	if err := checkRunning(s); err == nil || err.Error() != "The warren service is stopped." {
-		t.Errorf("a stopped service: %v", err)
+		t.Errorf("checkRunning of a stopped service = %v", err)
 	}
 }
 
@@ -123,7 +123,7 @@ func TestInstallRejectsCheckFlag(t *testing.T) {
 		t.Fatal(err)
 	}
 	if args, err := serverArgs(flags); err == nil {
-		t.Errorf("the service would run warren %v", args)
+		t.Errorf("serverArgs = %v, want an error", args)
 	}
 }
 

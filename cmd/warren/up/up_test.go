@@ -107,7 +107,7 @@ func freeBasePort(t *testing.T, n int) int {
 	return 0
 }
 
-// startUpCommand runs `up` over fake nodes.
+// startUpCommand runs `up` in the background, with the test binary as the node executable.
 func startUpCommand(t *testing.T, o local.Options) (out *outputBuffer, stop func(), result <-chan error) {
 	t.Helper()
 	exe, err := os.Executable()
@@ -168,7 +168,7 @@ func TestUpReportsExitedNode(t *testing.T) {
 	}
 }
 
-// pidOf reads a node's pid from the table.
+// pidOf returns a node's PID from the table that `up` prints.
 func pidOf(t *testing.T, table, name string) int {
 	t.Helper()
 	for line := range strings.Lines(table) {
