@@ -41,7 +41,7 @@ func debianFiles(arch string) (all []file, err error) {
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
-	if err := download(dir, arch); err != nil {
+	if err := downloadPackages(dir, arch); err != nil {
 		return nil, err
 	}
 	for name, patterns := range packageFiles {
@@ -49,23 +49,23 @@ func debianFiles(arch string) (all []file, err error) {
 		if len(found) != 1 {
 			return nil, fmt.Errorf("apt-get downloaded %d files for %s", len(found), name)
 		}
-		files, err := extract(found[0], append(patterns, "usr/share/doc/"+name+"/copyright"))
+		files, err := extractFiles(found[0], append(patterns, "usr/share/doc/"+name+"/copyright"))
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
-		control, err := run(dir, "dpkg-deb", "--field", found[0])
+		control, err := runCommand(dir, "dpkg-deb", "--field", found[0])
 		if err != nil {
 			return nil, err
 		}
 		// Vulnerability scanners read status.d. It also names the version of each package's source.
 		all = append(append(all, files...), file{path: "var/lib/dpkg/status.d/" + name, mode: 0o644, content: string(control)})
 	}
-	return bundle(all), nil
+	return bundleCertificates(all), nil
 }
 
-// download fetches the packages into dir. apt-get verifies the signature of each index and the
+// downloadPackages fetches the packages into dir. apt-get verifies the signature of each index and the
 // checksum of each package. It uses the machine's proxy settings, but none of its lists or hooks.
-func download(dir, arch string) error {
+func downloadPackages(dir, arch string) error {
 	keyring := cmp.Or(os.Getenv("DEBIAN_KEYRING"), "/usr/share/keyrings/debian-archive-keyring.gpg")
 	if _, err := os.Stat(keyring); err != nil {
 		return fmt.Errorf("%w: install debian-archive-keyring, or set DEBIAN_KEYRING", err)
@@ -87,32 +87,32 @@ Dir::Etc { SourceList "DIR/sources.list"; SourceParts "DIR/none"; Preferences "D
 	if err != nil {
 		return err
 	}
-	if _, err := run(dir, "apt-get", "--config-file", "apt.conf", "update"); err != nil {
+	if _, err := runCommand(dir, "apt-get", "--config-file", "apt.conf", "update"); err != nil {
 		return err
 	}
 	args := []string{"--config-file", "apt.conf", "download"}
 	for name := range packageFiles {
 		args = append(args, name)
 	}
-	_, err = run(dir, "apt-get", args...)
+	_, err = runCommand(dir, "apt-get", args...)
 	return err
 }
 
-func run(dir, program string, args ...string) ([]byte, error) {
-	var complaints bytes.Buffer
+func runCommand(dir, program string, args ...string) ([]byte, error) {
+	var stderr bytes.Buffer
 	c := exec.Command(program, args...)
-	c.Dir, c.Stderr = dir, &complaints
+	c.Dir, c.Stderr = dir, &stderr
 	out, err := c.Output()
 	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, &complaints)
+		return nil, fmt.Errorf("%s %s: %w\n%s", program, strings.Join(args, " "), err, &stderr)
 	}
 	return out, nil
 }
 
-// extract returns the files and links of a package that match the patterns. A pattern without a
+// extractFiles returns the files and links of a package that match the patterns. A pattern without a
 // match is an error: the package has changed, and the image would be incomplete.
-func extract(deb string, patterns []string) (files []file, err error) {
-	archive, err := run("", "dpkg-deb", "--fsys-tarfile", deb)
+func extractFiles(deb string, patterns []string) (files []file, err error) {
+	archive, err := runCommand("", "dpkg-deb", "--fsys-tarfile", deb)
 	if err != nil {
 		return nil, err
 	}
@@ -142,8 +142,8 @@ func extract(deb string, patterns []string) (files []file, err error) {
 	return files, nil
 }
 
-// bundle replaces the individual certificates with the file that update-ca-certificates would write.
-func bundle(files []file) (rest []file) {
+// bundleCertificates replaces the individual certificates with the file that update-ca-certificates would write.
+func bundleCertificates(files []file) (rest []file) {
 	slices.SortFunc(files, byPath)
 	var all strings.Builder
 	for _, f := range files {

@@ -70,14 +70,14 @@ func warrenFiles(program, ownVolume []byte, version string) []file {
 		{path: "usr/share/warren/image", mode: 0o644, content: version + "\n"}, // lets the binary detect the image
 		{path: "usr/local/bin/docker-entrypoint.sh", mode: 0o755, content: entrypoint},
 		{path: "usr/local/bin/rabbitmqadmin", link: "../../bin/warren"},
-		{path: "etc/rabbitmq/conf.d/10-defaults.conf", mode: 0o644, owner: user,
+		{path: "etc/rabbitmq/conf.d/10-defaults.conf", mode: 0o644, owner: nodeUID,
 			content: "# As in RabbitMQ's image: clients outside the container do not connect over loopback.\nloopback_users.guest = false\n"},
 	}
 	// As in RabbitMQ's image, a container may run as any user. Docker gives a new volume the owner
 	// and mode of its mount point in the image, and makes it root's if the image lacks that directory.
 	for dir := range strings.FieldsSeq(`etc/rabbitmq/ etc/rabbitmq/conf.d/ var/log/rabbitmq/ var/lib/warren/ var/lib/rabbitmq/ var/lib/rabbitmq/mnesia/
 		bitnami/ bitnami/rabbitmq/ bitnami/rabbitmq/mnesia/ opt/bitnami/rabbitmq/.rabbitmq/mnesia/`) {
-		files = append(files, file{path: dir, mode: 0o1777, owner: user})
+		files = append(files, file{path: dir, mode: 0o1777, owner: nodeUID})
 	}
 	for name := range strings.FieldsSeq(linkNames) {
 		files = append(files, file{path: "usr/bin/" + name, link: "warren"}, file{path: "opt/rabbitmq/sbin/" + name, link: "../../../usr/bin/warren"})
@@ -85,8 +85,8 @@ func warrenFiles(program, ownVolume []byte, version string) []file {
 	return files
 }
 
-// archive writes files as a layer, in the order of their paths and with the directories above them.
-func archive(files []file, when time.Time) ([]byte, error) {
+// buildLayerTar returns a tar archive of the files and their parent directories, sorted by path.
+func buildLayerTar(files []file, modTime time.Time) ([]byte, error) {
 	for i := 0; i < len(files); i++ {
 		parent := path.Dir(strings.TrimSuffix(files[i].path, "/")) + "/"
 		if parent != "./" && !slices.ContainsFunc(files, func(f file) bool { return f.path == parent }) {
@@ -97,7 +97,7 @@ func archive(files []file, when time.Time) ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	for _, f := range files {
-		h := &tar.Header{Name: f.path, Mode: f.mode, Uid: f.owner, Gid: f.owner, Size: int64(len(f.content)), ModTime: when, Typeflag: tar.TypeReg}
+		h := &tar.Header{Name: f.path, Mode: f.mode, Uid: f.owner, Gid: f.owner, Size: int64(len(f.content)), ModTime: modTime, Typeflag: tar.TypeReg}
 		if f.link != "" {
 			h.Typeflag, h.Linkname, h.Mode = tar.TypeSymlink, f.link, 0o777
 		} else if strings.HasSuffix(f.path, "/") {

@@ -20,34 +20,34 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 )
 
-// user is the node's UID. It matches RabbitMQ's image, so that volumes can be reused.
-const user = 999
+// nodeUID is the node's UID. It matches RabbitMQ's image, so that volumes can be reused.
+const nodeUID = 999
 
 func main() {
 	log.SetFlags(0)
 	binary := flag.String("binary", "", "the program")
-	helper := flag.String("own-volume", "", "the program of cmd/own-volume")
+	ownVolumePath := flag.String("own-volume", "", "the program of cmd/own-volume")
 	arch := flag.String("arch", "amd64", "what it runs on")
 	version := flag.String("version", "dev", "its version")
-	to := flag.String("to", "warren.tar", "the archive")
+	outputPath := flag.String("to", "warren.tar", "the archive")
 	flag.Parse()
-	if err := write(*binary, *helper, *arch, *version, *to); err != nil {
+	if err := writeImage(*binary, *ownVolumePath, *arch, *version, *outputPath); err != nil {
 		log.Fatal(err)
 	}
 }
 
-func write(binary, helper, arch, version, to string) error {
+func writeImage(binary, ownVolumePath, arch, version, outputPath string) error {
 	program, err := os.ReadFile(binary)
 	if err != nil {
 		return err
 	}
-	ownVolume, err := os.ReadFile(helper)
+	ownVolume, err := os.ReadFile(ownVolumePath)
 	if err != nil {
 		return fmt.Errorf("-own-volume: %w", err)
 	}
-	when := time.Unix(0, 0).UTC()
+	created := time.Unix(0, 0).UTC()
 	if s, err := strconv.ParseInt(os.Getenv("SOURCE_DATE_EPOCH"), 10, 64); err == nil {
-		when = time.Unix(s, 0).UTC()
+		created = time.Unix(s, 0).UTC()
 	}
 	debian, err := debianFiles(arch)
 	if err != nil {
@@ -58,26 +58,26 @@ func write(binary, helper, arch, version, to string) error {
 	if err != nil {
 		return err
 	}
-	if image, err = withLayer(image, warrenFiles(program, ownVolume, version), when); err != nil {
+	if image, err = withLayer(image, warrenFiles(program, ownVolume, version), created); err != nil {
 		return err
 	}
-	image, err = mutate.ConfigFile(image, config(image, arch, version, when))
+	image, err = mutate.ConfigFile(image, imageConfig(image, arch, version, created))
 	if err != nil {
 		return err
 	}
 	tags := map[name.Tag]v1.Image{}
-	for _, v := range []string{version, "latest"} { // the second is for deploy/compose.yaml
+	for _, v := range []string{version, "latest"} { // deploy/compose.yaml uses the tag "latest"
 		tag, err := name.NewTag("warren:" + v)
 		if err != nil {
 			return err
 		}
 		tags[tag] = image
 	}
-	return tarball.MultiWriteToFile(to, tags)
+	return tarball.MultiWriteToFile(outputPath, tags)
 }
 
-func withLayer(image v1.Image, files []file, when time.Time) (v1.Image, error) {
-	b, err := archive(files, when)
+func withLayer(image v1.Image, files []file, created time.Time) (v1.Image, error) {
+	b, err := buildLayerTar(files, created)
 	if err != nil {
 		return nil, err
 	}
@@ -88,16 +88,16 @@ func withLayer(image v1.Image, files []file, when time.Time) (v1.Image, error) {
 	return mutate.AppendLayers(image, layer)
 }
 
-// config returns the runtime configuration, which has the variables and directory of RabbitMQ's image.
-func config(image v1.Image, arch, version string, when time.Time) *v1.ConfigFile {
+// imageConfig returns the runtime configuration, which has the variables and directory of RabbitMQ's image.
+func imageConfig(image v1.Image, arch, version string, created time.Time) *v1.ConfigFile {
 	c, err := image.ConfigFile()
 	if err != nil {
 		log.Fatal(err)
 	}
 	c = c.DeepCopy()
-	c.OS, c.Architecture, c.Created = "linux", arch, v1.Time{Time: when}
+	c.OS, c.Architecture, c.Created = "linux", arch, v1.Time{Time: created}
 	c.Config = v1.Config{
-		User: strconv.Itoa(user), WorkingDir: "/var/lib/warren",
+		User: strconv.Itoa(nodeUID), WorkingDir: "/var/lib/warren",
 		Entrypoint: []string{"/usr/local/bin/docker-entrypoint.sh"}, Cmd: []string{"rabbitmq-server"},
 		Env: []string{
 			"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/var/lib/warren",
