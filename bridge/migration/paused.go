@@ -218,12 +218,12 @@ func (s *Service) startLink(ctx context.Context, l pausedLink) error {
 
 // setLink creates a paused link in this cluster. If the link is valid, the operations in first are committed
 // before it.
-func (s *Service) setLink(ctx context.Context, l pausedLink, first ...meta.Op) error {
+func (s *Service) setLink(ctx context.Context, l pausedLink, firstOps ...meta.Op) error {
 	plan, err := definitions.Read(encodeDefinitions([]definition{l.definition}), s.Metadata, "/")
 	if err != nil {
 		return err
 	}
-	if err := s.commit(ctx, first); err != nil {
+	if err := s.commit(ctx, firstOps); err != nil {
 		return err
 	}
 	return plan.Apply(ctx, importer)
