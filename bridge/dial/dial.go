@@ -143,8 +143,7 @@ func (d *Dialer) tlsConfig(u uri.URI, rules Rules) (*tls.Config, error) {
 	return d.TLS(o)
 }
 
-// DialContext opens a TCP connection if Rules.AllowedHosts permits the address. It is meant for an
-// http.Transport.
+// DialContext opens a TCP connection for an http.Transport, if Rules.AllowedHosts permits the address.
 func (d *Dialer) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeoutDefault) // net/http continues a dial after its request has ended
 	defer cancel()

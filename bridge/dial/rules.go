@@ -75,8 +75,7 @@ func (r Rules) allowedHostLimits() hostLimits {
 	return hostLimits{{"links.allowed_hosts", r.AllowedHosts}}
 }
 
-// resolveFiles returns the options with the full paths of their files. It fails if a file is outside
-// FilesDir.
+// resolveFiles returns the options with full file paths. It fails if a file is outside FilesDir.
 func (r Rules) resolveFiles(o uri.TLS) (uri.TLS, error) {
 	for _, file := range []*string{&o.CAFile, &o.CertFile, &o.KeyFile} {
 		if *file == "" {

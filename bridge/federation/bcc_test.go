@@ -34,8 +34,7 @@ func TestRedeliveryWithDifferentBCCDeduplicated(t *testing.T) {
 	})
 }
 
-// The link holds messages whose BCC keys the upstream has masked according to one binding. That binding is
-// then replaced.
+// A binding is replaced while the link holds messages whose BCC keys the upstream has masked for it.
 func TestBlockedLinkKeepsBCCAcrossRebind(t *testing.T) {
 	linktest.Run(t, []int{1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		const count = 10

@@ -136,8 +136,7 @@ func TestDeclaredAutoDeleteUpstreamRemovedWithLocalQueue(t *testing.T) {
 	})
 }
 
-// A polling link has no consumer, so the upstream queue looks empty and unused while the link holds a
-// message.
+// A polling link has no consumer, so the upstream queue looks unused while the link holds a message.
 func TestRemovalKeepsQueueWithUnackedMessage(t *testing.T) {
 	linktest.Run(t, []int{1, 1, 1}, func(t *testing.T, c []*linktest.Cluster) {
 		up, declarer, holder := c[0], c[1], c[2]

@@ -72,8 +72,7 @@ func (l *queueLink) run(ctx context.Context, h bridge.Host) error {
 	return l.pumpAndWatch(ctx, h, ends, cfg, func(ctx context.Context) error { return l.followDemand(ctx, demandHost, active) })
 }
 
-// declaredMarker returns the state that the link saves after it has declared an auto-delete queue at this
-// upstream.
+// declaredMarker returns the state that the link saves after declaring an auto-delete upstream queue.
 func (l *queueLink) declaredMarker() string { return "declared at " + l.uris[0].String() }
 
 // declaration returns a declaration of the upstream queue with the properties of the local queue.

@@ -136,8 +136,7 @@ func (d definition) isStream() bool {
 	return d.text("type") == "stream" || d.child("arguments").text("x-queue-type") == "stream"
 }
 
-// withUpdatedSide returns r with Side and Returning updated for the numbers of the queue's consumers on the
-// two brokers.
+// withUpdatedSide returns r with Side and Returning updated for the queue's consumer count on each broker.
 func (r queueRecord) withUpdatedSide(onRabbitMQ, onWarren int) queueRecord {
 	switch {
 	case r.Returning:

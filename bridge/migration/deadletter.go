@@ -11,8 +11,7 @@ import (
 	"warren/broker/topology/exchange"
 )
 
-// deadLetterSearch is the state of a search in RabbitMQ for a queue that receives every dead letter of
-// sourceQueue.
+// deadLetterSearch searches RabbitMQ for a queue that receives every dead letter of sourceQueue.
 type deadLetterSearch struct {
 	remote      rabbitMQ
 	policies    func() (policy.Set, error)

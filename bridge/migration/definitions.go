@@ -54,8 +54,7 @@ type definition struct {
 	section section
 }
 
-// inventory holds a broker's definitions, except those that the migration has created and those that identify
-// the cluster.
+// inventory holds a broker's definitions, except the migration's own and the cluster's name and ID.
 type inventory struct {
 	broker policy.Broker
 	defs   []definition
@@ -149,8 +148,7 @@ func (d definition) identity() string {
 	return identity(d.section.name, values...)
 }
 
-// identity returns a string that identifies a definition, given its section and the values of the section's
-// keys.
+// identity returns a definition's unique ID, built from its section and the values of the section's keys.
 func identity(section string, values ...string) string {
 	for _, value := range values {
 		section += strconv.Quote(value)

@@ -133,8 +133,8 @@ func (s *Service) advanceLink(ctx context.Context, l pausedLink, all []definitio
 	}
 	var ops []meta.Op
 	if marker := l.marker(); running {
-		// Delete the shovel's former definition. It would run forever, or forward messages that also reach
-		// the new source.
+		// Delete the former definition. It would run forever, or forward messages that also reach the new
+		// source.
 		ops = append(ops, meta.ParameterClear{VHost: marker.VHost, Component: shovel.Component, Name: l.text("name")},
 			meta.ParameterClear{VHost: marker.VHost, Component: component, Name: marker.Name})
 	}
@@ -198,8 +198,7 @@ func (l pausedLink) hasMarker(v *meta.View) bool {
 	return v.Parameter(marker.VHost, component, marker.Name) != nil
 }
 
-// runningDefinition returns the definition with which the shovel is running in this cluster, if the migration
-// has set it.
+// runningDefinition returns the shovel's current definition in this cluster, if the migration has set it.
 func (l pausedLink) runningDefinition(v *meta.View) (_ definition, ok bool) {
 	p := v.Parameter(l.text("vhost"), shovel.Component, l.text("name"))
 	var value map[string]any
@@ -216,8 +215,7 @@ func (s *Service) startLink(ctx context.Context, l pausedLink) error {
 	return s.setLink(ctx, l)
 }
 
-// setLink creates a paused link in this cluster. If the link is valid, the operations in first are committed
-// before it.
+// setLink creates a paused link in this cluster. If the link is valid, firstOps are committed beforehand.
 func (s *Service) setLink(ctx context.Context, l pausedLink, firstOps ...meta.Op) error {
 	plan, err := definitions.Read(encodeDefinitions([]definition{l.definition}), s.Metadata, "/")
 	if err != nil {

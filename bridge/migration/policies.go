@@ -66,8 +66,7 @@ func (s *Service) importVHostPolicies(ctx context.Context, vhost string, policie
 	return plan.Apply(ctx, importer)
 }
 
-// importRisks returns the ways in which the policies of plan could make targets discard more messages than
-// they do in v.
+// importRisks returns the ways in which plan's policies could make targets discard more messages than in v.
 func importRisks(v *meta.View, plan *definitions.Plan, targets []policy.Target) []policy.Risk {
 	before := policy.FromView(v)
 	return before.RisksOf(before.With(plan.Policies()...), targets)

@@ -35,8 +35,7 @@ func findQueueOfOtherType(p meta.Policy, onlyType string, targets []policy.Targe
 	return policy.Target{}, false
 }
 
-// narrowPolicies edits RabbitMQ's policies so that Warren applies them only to the queues to which RabbitMQ
-// would.
+// narrowPolicies edits RabbitMQ's policies so that they match the same queues in Warren as in RabbitMQ.
 func (inv inventory) narrowPolicies() {
 	targets := targetsOf(inv.defs)
 	var exchangePolicies []meta.Policy

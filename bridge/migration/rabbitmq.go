@@ -175,8 +175,7 @@ const queueColumns = "?columns=vhost,name,type,node,leader,state,durable,exclusi
 
 func (q remoteQueue) objectKey() objectKey { return objectKey{q.VHost, q.Name} }
 
-// notReadyCount returns the number of messages that await an acknowledgement, a delayed retry or a dead-letter
-// target.
+// notReadyCount returns how many messages await an acknowledgement, a delayed retry or dead-lettering.
 func (q remoteQueue) notReadyCount() int64 { return q.Messages - q.Ready }
 
 func (q remoteQueue) isRunning() bool {

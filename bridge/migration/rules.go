@@ -185,8 +185,7 @@ func (q remoteQueue) liftLimitCommand() string {
 
 func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
-// rules returns the rules of a queue that the API has listed. policies returns the policies of the queue's
-// vhost.
+// rules returns the rules of a queue that the API has listed. policies returns the policies of its vhost.
 func (r rabbitMQ) rules(ctx context.Context, p product, q remoteQueue, policies func() (policy.Set, error)) (_ rounds.Rules, err error) {
 	known := true
 	if !p.isWarren() {

@@ -82,8 +82,7 @@ func (d definition) shovelRoute() [4]any {
 	return [4]any{d.sourceExchange(), d.sourceKey(), d.localDestination(), fmt.Sprint(value["dest-exchange-key"])}
 }
 
-// bufferPrefix returns the prefix of the name of the queue through which this broker's shovel d reads its
-// src-exchange.
+// bufferPrefix returns the name prefix of the queue through which the shovel d reads its src-exchange.
 func (inv inventory) bufferPrefix(d definition) string {
 	switch {
 	case inv.broker == policy.Warren && d.hasLocalSource():

@@ -123,8 +123,7 @@ func TestPausedShovelKeepsLocalShovelOfSameName(t *testing.T) {
 	})
 }
 
-// exchangeShovel returns the definition of a shovel from amq.fanout to the queue "orders", with additional
-// keys.
+// exchangeShovel returns the definition of a shovel from amq.fanout to the queue "orders", plus keys.
 func exchangeShovel(keys linktest.Object) linktest.Object {
 	definition := linktest.Object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp://", "dest-queue": "orders"}
 	maps.Copy(definition, keys)

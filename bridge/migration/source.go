@@ -54,8 +54,7 @@ func amqpURIs(source api.MigrationSource, vhost string) (all []uri.URI, _ error)
 	return all, nil
 }
 
-// dial connects to a vhost at the source. The connection's name distinguishes it from the applications'
-// connections.
+// dial connects to a vhost at the source, under a connection name that identifies it as the migration's.
 func (s *Service) dial(ctx context.Context, source api.MigrationSource, vhost, purpose string) (*client.Conn, error) {
 	uris, err := amqpURIs(source, vhost)
 	if err != nil {

@@ -84,11 +84,9 @@ func (k objectKey) compare(other objectKey) int {
 type queueRecord struct {
 	Queue string `json:"queue"`
 	Side  string `json:"side"`
-	// Returning keeps Side at RabbitMQ after "warren migrate back", until the queue's consumers have moved
-	// there.
+	// Returning keeps Side at RabbitMQ after "warren migrate back", until the consumers have moved there.
 	Returning bool `json:"returning,omitempty"`
-	// RouteGaps names, for each broker, a part of the queue's dead-letter route that the broker lacked at the
-	// last poll.
+	// RouteGaps names a part of the queue's dead-letter route that each broker lacked at the last poll.
 	RouteGaps routeGaps `json:"lacks,omitzero"`
 	// Shovel names a RabbitMQ shovel that read the queue at the last poll, and that needs each message's
 	// original exchange.

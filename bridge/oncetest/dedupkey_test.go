@@ -69,8 +69,7 @@ func TestDedupKeysScopedToDefinition(t *testing.T) {
 	})
 }
 
-// The destination accepts a message, the acknowledgement to the source is lost, and the shovel is then
-// edited.
+// The shovel is edited after the destination has accepted a message whose acknowledgement is lost.
 func TestDedupKeyAppliesToRetiredBuffer(t *testing.T) {
 	hideExtension := func(_ int, cfg *node.Config) { cfg.Network = noExtensionNetwork{cfg.Network} }
 	linktest.RunWith(t, []int{1, 1}, hideExtension, func(t *testing.T, c []*linktest.Cluster) {

@@ -104,8 +104,7 @@ func TestEqualMessagesHaveDifferentIdentities(t *testing.T) {
 	})
 }
 
-// A recovery can take a queue back to an earlier state, so its sequence numbers may be reused for other
-// messages.
+// A recovery can roll a queue back, so its sequence numbers may be reused for other messages.
 func TestRecoveryChangesIdentities(t *testing.T) {
 	linktest.Run(t, []int{3}, func(t *testing.T, c []*linktest.Cluster) {
 		c[0].DeclareQueue("in", nil)

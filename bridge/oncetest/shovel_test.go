@@ -52,8 +52,7 @@ func TestDeleteEmptyDestinationLosesNothing(t *testing.T) {
 	t.Run("without keys", func(t *testing.T) { testDeleteEmptyDestination(t, false) }) // like a shovel that reads from RabbitMQ
 }
 
-// testDeleteEmptyDestination deletes the destination queue while messages arrive. The shovel declares the queue
-// again.
+// testDeleteEmptyDestination deletes the destination queue while messages arrive. The shovel redeclares it.
 func testDeleteEmptyDestination(t *testing.T, deduplicate bool) {
 	withFixture(t, 3, func(f *fixture) {
 		f.src.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "in", "dest-uri": f.dst.URIs(), "dest-queue": "out", "deduplicate": deduplicate})

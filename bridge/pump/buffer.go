@@ -23,8 +23,7 @@ import (
 // DeleteEmpty sees all messages.
 
 const (
-	// routeWait is how long DeleteEmpty waits for messages that were routed to a buffer before it was
-	// unbound.
+	// routeWait is how long DeleteEmpty waits for messages routed to a buffer before it was unbound.
 	routeWait = 2 * time.Second
 
 	lockAttempts = 10

@@ -7,8 +7,7 @@ import (
 	"testing/synctest"
 )
 
-// If the node of a classic queue is stopped, RabbitMQ 4.3 ignores if-empty and deletes the queue with its
-// messages.
+// RabbitMQ 4.3 ignores if-empty for a classic queue on a stopped node, and deletes it with its messages.
 func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 	for text, absent := range map[string]bool{
 		"no queue 'q' in vhost '/'":                                                 true,

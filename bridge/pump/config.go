@@ -14,6 +14,7 @@ import (
 // of messages that a failure can lose.
 type AckMode uint8
 
+// The acknowledgement modes. Only OnConfirm never loses a message.
 const (
 	OnConfirm AckMode = iota // after the destination has confirmed it
 	OnPublish                // after it has been published

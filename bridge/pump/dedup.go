@@ -104,8 +104,7 @@ func (p *pump) assignNumberAndKey(m *client.Publishing, d *client.Delivery) {
 			p.dedup.heldFrom, p.dedup.heldTo = cmp.Or(p.dedup.heldFrom, m.Number), m.Number
 		}
 		if p.dedup.checksums {
-			// Omit BCC from the checksum: whether a delivery shows it depends on the source's version and
-			// bindings.
+			// Omit BCC, because its presence in a delivery depends on the source's version and bindings.
 			m.Evidence.Checksum = format.PropertiesChecksum(format.WithoutCopies(d.Content))
 		}
 		return

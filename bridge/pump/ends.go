@@ -22,8 +22,7 @@ type Ends struct {
 	cancel  context.CancelFunc
 }
 
-// Connect dials both ends. The connections outlive ctx, so that Run can stop gracefully. The caller must
-// close them.
+// Connect dials both ends. The caller must close them. They outlive ctx, so that Run can stop gracefully.
 func Connect(ctx context.Context, h bridge.Host, source, destination []uri.URI) (_ *Ends, err error) {
 	connCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer context.AfterFunc(ctx, cancel)()

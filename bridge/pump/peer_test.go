@@ -188,8 +188,7 @@ func (f *fixture) Report(update func(*bridge.Progress)) {
 	update(&f.lastProgress)
 }
 
-// withFixture runs a test in a synctest bubble. The configuration is built inside it, because it may contain
-// a channel.
+// withFixture runs a test in a synctest bubble. configure runs inside it, because it may create a channel.
 func withFixture(t *testing.T, version string, configure func(*Config), test func(f *fixture), properties ...mq.Field) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

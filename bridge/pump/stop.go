@@ -68,8 +68,7 @@ func (p *pump) releaseSource(ctx context.Context) bool {
 		return false
 	}
 	if s.consuming && p.Buffer {
-		// Lock the buffer first. Without its consumer, the queue looks empty and unused until the requeue has
-		// arrived.
+		// Lock the buffer first. Without its consumer, it looks empty and unused until the requeue arrives.
 		p.startCall(&s.requestInFlight, p.lockBuffer, p.cancelConsumer)
 	} else if s.consuming {
 		p.cancelConsumer()

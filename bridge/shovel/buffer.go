@@ -139,8 +139,7 @@ func (s *shovel) bindBuffer(ctx context.Context, h bridge.Host, st *state) error
 	return nil
 }
 
-// recordBuffer stores b as the current buffer in the shovel's state. The buffer that it replaces becomes a
-// former buffer.
+// recordBuffer saves b as the shovel's current buffer. The buffer that it replaces becomes a former buffer.
 func (s *shovel) recordBuffer(ctx context.Context, h bridge.Host, st *state, b *buffer) error {
 	if b.equal(st.Buffer) && (b == nil || b.DedupKey == st.Buffer.DedupKey) && (st.User == s.user || b == nil && len(st.FormerBuffers) == 0) {
 		return nil

@@ -8,8 +8,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// startBufferingShovel creates a shovel from amq.fanout whose destination is down, and returns the name of
-// its buffer.
+// startBufferingShovel creates a shovel from amq.fanout to a missing vhost, and returns its buffer's name.
 func startBufferingShovel(c *linktest.Cluster) string {
 	c.SetParameter("shovel", "s", object{"src-uri": "amqp://", "src-exchange": "amq.fanout", "dest-uri": "amqp:///missing", "dest-queue": "out"})
 	awaitTerminationReason(c, "cannot connect to the destination")

@@ -30,12 +30,11 @@ const (
 	retireTimeout  = 7 * 24 * time.Hour
 )
 
-// errRetire interrupts the reading of the current source when the broker of a former buffer is reachable
-// again.
+// errRetire interrupts reading from the current source when a former buffer's broker is reachable again.
 var errRetire = errors.New("a former queue can be retired")
 
-// forwardError is a failure to forward a buffer's messages. Unlike other errors from retireBuffer, it ends
-// the run.
+// forwardError is a failure to forward a buffer's messages. It is the only retireBuffer error that ends a
+// run.
 type forwardError struct{ error }
 
 // inheritBuffer adopts the buffer that a deleted shovel of the same name has left, as a former buffer to
@@ -105,8 +104,7 @@ func (s *shovel) awaitFormerBroker(ctx context.Context, h bridge.Host, former []
 	return false
 }
 
-// retireBuffer retires a former buffer. If the current source is the same queue, it only removes the former
-// binding.
+// retireBuffer retires a former buffer, or only removes its binding if the current source is the same queue.
 func (s *shovel) retireBuffer(ctx context.Context, h bridge.Host, b, current *buffer) error {
 	uris, sameName := s.urisOf(b), b.Queue == s.source.queue || current != nil && b.Queue == current.Queue
 	sameBinding := current != nil && b.Binding == current.Binding

@@ -84,8 +84,7 @@ func (s *shovel) forward(ctx context.Context, h bridge.Host, st *state) error {
 	}
 }
 
-// pumpSource forwards the messages of the current source. mayPoll lets it read an auto-delete src-queue with
-// basic.get.
+// pumpSource forwards the current source's messages. mayPoll allows basic.get for an auto-delete src-queue.
 func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPoll bool) error {
 	ends, err := s.connect(ctx, h, s.source.uris)
 	if err != nil {
@@ -111,8 +110,8 @@ func (s *shovel) pumpSource(ctx context.Context, h bridge.Host, st *state, mayPo
 		cfg.Queue, cfg.UntilEmpty = s.source.queue, s.deleteAfter == deleteAfterQueueLength
 		cfg.Resumed = st.StartedSourceHash == s.sourceHash()
 	} else {
-		// UntilEmpty stays unset. A buffer has no other consumers, and it looks empty while its messages
-		// await a retry.
+		// Leave UntilEmpty unset: a buffer has no other consumers, and looks empty while messages await a
+		// retry.
 		cfg.Queue, cfg.Buffer = st.Buffer.Queue, true
 	}
 	if cfg.Buffer && s.deleteAfter != deleteNever {

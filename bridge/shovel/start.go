@@ -35,8 +35,7 @@ func (s *shovel) needsStartOffset(h bridge.Host, st *state) bool {
 	return s.source.queue != "" && st.StartedSourceHash != s.sourceHash() && view.Level() >= meta.LevelStreams
 }
 
-// storeStartOffsetEarly stores the start offset before the shovel connects to its destination, which may be
-// down.
+// storeStartOffsetEarly stores the start offset before the shovel dials its destination, which may be down.
 func (s *shovel) storeStartOffsetEarly(ctx context.Context, h bridge.Host, st *state) error {
 	if !s.needsStartOffset(h, st) {
 		return nil

@@ -74,8 +74,7 @@ func (h *fakeHost) runShovel(t *testing.T, sourceKeys, destination string) {
 	t.Log(shovel.NewLink(&meta.Parameter{VHost: "/", Name: "s", Value: value}).Run(ctx, h))
 }
 
-// A state stored at meta.LevelLinks has no URI, so the buffer can be located only through the shovel's
-// definition.
+// A state stored at meta.LevelLinks has no URI, so only the shovel's definition can locate the buffer.
 func TestUpgradeWithSourceDownKeepsBuffer(t *testing.T) {
 	withSingleNode(t, func(t *testing.T, c *linktest.Cluster) {
 		c.Do(http.MethodPut, "/api/vhosts/other", object{}, nil)

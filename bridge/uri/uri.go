@@ -121,15 +121,13 @@ func (u URI) Options() Options {
 	return u.options()
 }
 
-// WithDefaultVHost returns a copy of u that uses vhost if u names no vhost. The result of String does not
-// change.
+// WithDefaultVHost returns a copy of u that uses vhost if u names none. String is not affected.
 func (u URI) WithDefaultVHost(vhost string) URI {
 	u.defaultVHost = vhost
 	return u
 }
 
-// VHost returns the vhost. If the URI names none, it returns the default set by WithDefaultVHost, or else
-// "/".
+// VHost returns the URI's vhost, or else the default set by WithDefaultVHost, or else "/".
 func (u URI) VHost() string {
 	if u.vhost == nil {
 		return cmp.Or(u.defaultVHost, "/")

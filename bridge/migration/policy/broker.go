@@ -16,8 +16,7 @@ type Broker string
 // other's policy keys.
 const Warren Broker = ""
 
-// NoType is the queue type of a policy whose keys require different queue types, so that it applies to no
-// queue.
+// NoType is the queue type of a policy that applies to no queue, because its keys require different types.
 const NoType = "no_queues"
 
 // defaultDeliveryLimit is the default delivery limit of a quorum queue in Warren, and in RabbitMQ from 4.0.

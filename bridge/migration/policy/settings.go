@@ -10,8 +10,7 @@ import (
 	"warren/mq/queuearg"
 )
 
-// LimitKeys returns the policy keys that make a queue discard stored messages, whether or not it has
-// consumers.
+// LimitKeys returns the policy keys that make a queue discard stored messages even without consumers.
 func LimitKeys() []string {
 	return []string{"max-length", "max-length-bytes", "message-ttl", "expires", "max-age"}
 }

@@ -12,6 +12,7 @@ const Prefix = "warren.migration."
 // Direction is the direction in which a link moves messages. The values are stored in ledgers.
 type Direction uint8
 
+// The directions. Stopped means that no messages move.
 const (
 	Stopped Direction = iota
 	Inward            // from RabbitMQ to this cluster

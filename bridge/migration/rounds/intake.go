@@ -11,8 +11,7 @@ import (
 const (
 	// linger is how long the session waits for more messages before it moves a round that is not full.
 	linger = 20 * time.Millisecond
-	// prefetchGrowth is the largest factor by which the prefetch count rises in one step. The count starts at
-	// 1.
+	// prefetchGrowth is the largest factor by which the prefetch count, initially 1, rises in one step.
 	prefetchGrowth = 8
 	// measureInterval is the interval between measurements of the backlog.
 	measureInterval = 2 * time.Second

@@ -29,8 +29,8 @@ type manifest struct {
 	// queueLength is the length of RabbitMQ's queue before the messages in sending were published. It is nil if
 	// the queue had consumers.
 	queueLength *int64
-	// restartDetected is set if the process of the ledger or of the queue appears to have restarted. It is
-	// not stored.
+	// restartDetected is set if the ledger's or the queue's process seems to have restarted. It is not
+	// stored.
 	restartDetected bool
 }
 

@@ -239,8 +239,7 @@ func (s *session) moveNextRound(ctx context.Context) error {
 // refreshInterval, and otherwise measures the backlog.
 func (s *session) doPeriodicWork(ctx context.Context, directionChanged bool) error {
 	if len(s.recovered) > 0 && s.redeliveryWaited.Milliseconds() > s.redeliveryTimeoutMs(directionChanged) {
-		// Give up on the redeliveries. The messages have expired, have gone to another consumer, or will
-		// arrive too late.
+		// Stop waiting. The messages have expired, have gone to another consumer, or will arrive too late.
 		if err := s.RecordInDoubt(ctx, len(s.recovered)); err != nil {
 			return err
 		}
@@ -328,8 +327,7 @@ func (s *session) ackAccepted(round []*message) {
 	s.movedCount += uint64(s.lastRoundAcks)
 }
 
-// writeManifest records in the ledger the unacknowledged messages, and the messages that are about to be sent
-// to RabbitMQ.
+// writeManifest records in the ledger the unacknowledged messages and those about to be sent to RabbitMQ.
 func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 	s.manifestWrittenAt = time.Now()
 	if s.health.Alarm {
@@ -355,8 +353,7 @@ func (s *session) writeManifest(ctx context.Context, sending []*message) error {
 	return s.ledger.write(ctx, m)
 }
 
-// finishRound records the outcome of a round. refusal is nil, or why the destination did not accept all of
-// it.
+// finishRound records the outcome of a round. refusal is nil if the destination accepted all its messages.
 func (s *session) finishRound(forwarded int, refusal error) {
 	if s.lastRefusal == nil {
 		s.refusedSince = time.Now()

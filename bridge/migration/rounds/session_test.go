@@ -145,8 +145,7 @@ func TestRabbitMQCrashCountsDuplicates(t *testing.T) {
 	})
 }
 
-// A second consumer takes the messages of an interrupted round. The link would behave the same if they
-// expired.
+// A second consumer takes the messages of an interrupted round. To the link, this looks like expiry.
 func TestSecondConsumerCountsDuplicates(t *testing.T) {
 	atEveryStep(t, func(t *testing.T, direction Direction, step int) {
 		sim := newFilledModel(direction)
@@ -239,8 +238,7 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 	})
 }
 
-// A RabbitMQ node reports a growing uptime long before its queues have started. Until they have, they refuse
-// messages.
+// A RabbitMQ node reports a growing uptime long before its queues have started and accept messages.
 func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for step := range 30 {
@@ -305,8 +303,7 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 	})
 }
 
-// Each disconnect after the acknowledgement of a round leaves ledger entries whose messages are never
-// redelivered.
+// A disconnect after a round is acknowledged leaves ledger entries whose messages are never redelivered.
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Outward)
