@@ -38,8 +38,7 @@ func addVersionFlag(root *cobra.Command) {
 	}
 }
 
-// versionText returns the version, the commit if the build recorded it, the Go version, the platform and the
-// feature level.
+// versionText returns the version, commit (if recorded), Go version, platform and feature level.
 func versionText() string {
 	commit := ""
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -40,8 +40,7 @@ func (r *benchRun) startConsumers() error {
 // ackFlushInterval is the longest time that an acknowledgement is delayed for batching.
 const ackFlushInterval = 5 * time.Millisecond
 
-// consume reads deliveries until the channel closes. A consumer that is alone on its channel acknowledges in
-// batches.
+// consume reads deliveries until the channel closes. The only consumer on a channel acknowledges in batches.
 func (r *benchRun) consume(deliveries <-chan amqp091.Delivery) {
 	batch := 1
 	if r.queues <= r.options.consumers {

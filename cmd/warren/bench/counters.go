@@ -123,8 +123,7 @@ func (b *bitset) countNotIn(other *bitset) (n uint64) {
 	return n
 }
 
-// histogram counts durations in buckets whose width is at most 1/32 of their value. It is safe for concurrent
-// use.
+// histogram counts durations in buckets at most 1/32 as wide as their value. It is safe for concurrent use.
 type histogram struct {
 	buckets  [histogramBuckets]atomic.Uint64
 	maxNanos atomic.Int64
@@ -163,8 +162,7 @@ func bucketUpperBound(i int) uint64 {
 	return (1<<histogramPrecisionBits+mantissa+1)<<(exponent-1) - 1
 }
 
-// percentiles returns the values at the given quantiles (ascending, 0 to 1), or zeros if the histogram is
-// empty.
+// percentiles returns the values at the given quantiles (ascending, 0 to 1), or zeros if h is empty.
 func (h *histogram) percentiles(quantiles ...float64) []time.Duration {
 	var counts [histogramBuckets]uint64
 	var total uint64

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// printLive prints the rates every second until ctx ends. On a terminal each line overwrites the previous
-// one.
+// printLive prints the rates every second until ctx ends. On a terminal, each line overwrites the last.
 func printLive(ctx context.Context, r *benchRun, begin time.Time, out io.Writer, terminal bool) {
 	tick := time.NewTicker(benchTick)
 	defer tick.Stop()

@@ -16,8 +16,7 @@ func (r *configReader) warnIgnoredNodeName() {
 	}
 }
 
-// warnIgnoredOAuth warns if the web UI offers an OAuth login although no authentication backend accepts its
-// tokens.
+// warnIgnoredOAuth warns if the web UI offers an OAuth login, but no backend accepts OAuth tokens.
 func warnIgnoredOAuth(c *node.Config) {
 	if c.OAuth.SignIn.Enabled && !c.UsesBackend(settings.AuthOAuth) {
 		c.Advice = append(c.Advice, "management.oauth_enabled has no effect until auth_backends includes oauth2")

@@ -84,8 +84,7 @@ func (r *configReader) readPlugins(path string) (list pluginList, err error) {
 	return list, nil
 }
 
-// applyPlugins sets the keys that the enabled plugins imply, and warns of the plugins that Warren does not
-// support.
+// applyPlugins sets the keys that the enabled plugins imply, and warns of unsupported plugins.
 func (r *configReader) applyPlugins(list pluginList) error {
 	var implied []entry
 	for _, name := range list.names {

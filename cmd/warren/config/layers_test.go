@@ -50,8 +50,7 @@ func runCheck(t *testing.T, files, env stringMap, args ...string) (string, error
 	return strings.ReplaceAll(out.String(), dir, "DIR"), err
 }
 
-// configCase is a configuration, with either the lines that its output must contain or a substring of its
-// error.
+// configCase is a configuration, with either its expected output lines or a substring of its error.
 type configCase struct {
 	files, env    stringMap
 	args          []string

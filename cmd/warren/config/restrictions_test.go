@@ -27,8 +27,7 @@ func loadText(t *testing.T, text string, env map[string]string) (node.Config, er
 	return loadConfig(t, env, "--config", path)
 }
 
-// schemaKeys maps each of RabbitMQ's keys to its expected class. User-defined parts of a key are replaced by
-// 1.
+// schemaKeys maps each RabbitMQ key, with its user-defined parts replaced by 1, to its expected class.
 func schemaKeys(t *testing.T) map[string]string {
 	t.Helper()
 	text, err := os.ReadFile("testdata/rabbitmq-keys.txt")

@@ -130,8 +130,7 @@ func (r *configReader) readIncludes(pattern string, depth int) (all []line, err 
 	return all, nil
 }
 
-// expandReferences replaces $(NAME) in the value of a key by the value of another key, or by a variable of the
-// environment.
+// expandReferences replaces each $(NAME) in a key's value by another key's value or an environment variable.
 func (r *configReader) expandReferences(key, value string, depth int) (out string, err error) {
 	if depth == 0 {
 		return "", errors.New("the $(NAME) references form a cycle or are nested too deeply")

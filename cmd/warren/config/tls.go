@@ -7,8 +7,7 @@ import (
 	"warren/node/settings"
 )
 
-// listenUnset marks a plaintext listener that was not configured. Its default depends on whether TLS is
-// enabled.
+// listenUnset marks an unconfigured plaintext listener, whose default depends on whether TLS is enabled.
 const listenUnset = "unsaid"
 
 // applyTLSDefaults fills in the listener settings that were not configured. If only HTTPS is configured, the

@@ -9,8 +9,7 @@ import (
 	"strings"
 )
 
-// fileVariables lists the environment variables whose value may instead be read from the file that NAME_FILE
-// names.
+// fileVariables lists the environment variables whose value may be read from the file named by NAME_FILE.
 var fileVariables = strings.Fields(`RABBITMQ_DEFAULT_USER RABBITMQ_DEFAULT_PASS RABBITMQ_DEFAULT_VHOST
 	WARREN_DEFAULT_USER WARREN_DEFAULT_PASS WARREN_DEFAULT_VHOST RABBITMQ_USERNAME RABBITMQ_PASSWORD RABBITMQ_VHOST
 	RABBITMQ_LOAD_DEFINITIONS RABBITMQ_MANAGEMENT_BIND_IP RABBITMQ_MANAGEMENT_ALLOW_WEB_ACCESS

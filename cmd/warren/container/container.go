@@ -25,8 +25,7 @@ const (
 
 func inImage() bool { return exists(imageFile) }
 
-// Client makes c, a command that connects to a node, locate the node's data directory when it runs in the
-// image.
+// Client makes the client command c locate the node's data directory when it runs in the image.
 func Client(c *cobra.Command) *cobra.Command {
 	c.PreRunE = func(*cobra.Command, []string) error {
 		if !inImage() || os.Getenv(dataVariable) != "" {

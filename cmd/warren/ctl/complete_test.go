@@ -31,8 +31,7 @@ func completions(t *testing.T, args ...string) string {
 	return strings.Join(strings.Fields(out.String()), " ")
 }
 
-// startMockNode starts a server with the given handler, and writes its control file to the returned
-// directory.
+// startMockNode starts a server with the given handler, and writes its control file to dir.
 func startMockNode(t *testing.T, serve http.HandlerFunc) (dir, url string) {
 	t.Helper()
 	srv := httptest.NewServer(serve)

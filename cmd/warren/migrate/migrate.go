@@ -92,8 +92,7 @@ The password is read from ` + passwordVariable + `, or else from standard input.
 	return c
 }
 
-// parseSource separates the login from the URLs. Its errors do not quote the URLs, which may contain a
-// password.
+// parseSource separates the login from the URLs. Errors do not quote the URLs, which may hold a password.
 func parseSource(urls, amqp []string) (api.MigrationSource, error) {
 	source := api.MigrationSource{AMQP: amqp}
 	for _, text := range urls {

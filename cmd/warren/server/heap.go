@@ -15,8 +15,7 @@ import (
 const (
 	// paceInterval is how often the collector's CPU use is sampled.
 	paceInterval = time.Second
-	// The headroom is unchanged while the collector's share of the CPU time is between gcShareLow and
-	// gcShareHigh.
+	// The headroom is unchanged while the collector's CPU share is between gcShareLow and gcShareHigh.
 	gcShareLow, gcShareHigh = 0.03, 0.08
 	// headroomMin is the minimum headroom. Up to headroomBase is allowed however small the live heap is.
 	headroomMin, headroomBase = 4 << 20, 8 << 20

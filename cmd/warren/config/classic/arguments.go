@@ -20,8 +20,7 @@ type Arguments struct {
 // flagPattern matches the beginning of a flag.
 var flagPattern = regexp.MustCompile(`(?:^|\s)[-+][A-Za-z]\w*`)
 
-// ignoredFlags lists the flags that only tune the Erlang runtime. All flags that begin with a plus sign are
-// ignored too.
+// ignoredFlags lists the flags that only tune the Erlang runtime. Flags that begin with + are also ignored.
 const ignoredFlags = `pa pz sname name noinput noshell detached hidden smp env heart start_epmd epmd* erl_epmd_port
 	no_epmd connect_all dist_listen init_debug boot ssl_dist_opt*`
 

@@ -10,8 +10,7 @@ import (
 	"warren/internal/erlang"
 )
 
-// converter adds the entries for a term to a setting. Its errors never quote the value, which may be a
-// password.
+// converter adds a term's entries to a setting. Its errors never quote the value, which may be a password.
 type converter func(s *Setting, key string, t *erlang.Term) error
 
 func (s *Setting) add(key, value string) { s.Entries = append(s.Entries, Entry{key, value}) }

@@ -88,8 +88,7 @@ func convertBackend(s *Setting, key string, t *erlang.Term) error {
 	return errors.Join(scalar(s, key+".authn", &t.Parts[0]), scalar(s, key+".authz", authz))
 }
 
-// nameSet returns a converter that maps a list of names to key.name = true. It first adds the entry
-// clearDefault.
+// nameSet returns a converter that adds clearDefault, and then key.name = true for each name in a list.
 func nameSet(clearDefault Entry) converter {
 	return func(s *Setting, key string, t *erlang.Term) error {
 		names, err := textsOf(t)

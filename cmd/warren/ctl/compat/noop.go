@@ -59,8 +59,7 @@ func noopCommands() []command.Command {
 	}
 }
 
-// noopCommand returns a command that only prints why it does nothing. It fails if precondition is not nil and
-// fails.
+// noopCommand returns a command that checks precondition, if it is set, and prints why it does nothing.
 func noopCommand(name, explanation string, precondition func(context.Context, *command.Line) error) command.Command {
 	reason, details, _ := strings.Cut(explanation, ". ")
 	reason = strings.TrimSuffix(reason, ".")
