@@ -93,7 +93,7 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 		} else {
 			x.Idle = false
 			for _, id := range op.Queues {
-				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLateForLink(&op, id)
+				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLinkMessageForDeletedQueue(&op, id)
 				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
 					refusingQueues[q] = true
 				}
@@ -119,9 +119,9 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	}
 }
 
-// isLateForLink reports whether a link's message is for a deleted queue, which may have been deleted because
+// isLinkMessageForDeletedQueue reports whether a link's message is for a deleted queue, which may have been deleted because
 // it was empty. A refusal keeps the message at the link's source. Streams have no conditional deletion.
-func (c *core) isLateForLink(op *queue.Op, id mq.QueueID) bool {
+func (c *core) isLinkMessageForDeletedQueue(op *queue.Op, id mq.QueueID) bool {
 	fromLink := op.Flags&queue.FromLink != 0 || op.HasClaim() // older nodes do not set the flag
 	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
 }

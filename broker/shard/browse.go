@@ -232,10 +232,10 @@ func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message
 	m := browse.Message{Seq: seq, Redelivered: seq <= st.HighWater(), Deliveries: st.Note(seq).Acquired}
 	held := false
 	if q != nil {
-		var leaving bool
-		held, leaving, m.Redelivered = q.dispatcher.DeliveryState(seq)
+		var isLeaving bool
+		held, isLeaving, m.Redelivered = q.dispatcher.DeliveryState(seq)
 		switch {
-		case leaving:
+		case isLeaving:
 			m.State = browse.Leaving
 		case held:
 			m.State = browse.Unacked

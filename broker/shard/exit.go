@@ -151,12 +151,12 @@ func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) 
 	}
 	st, e := xs.state.Queue(q.id), &q.exits
 	var to *address.Address
-	var letters []mq.Seq
+	var deadLetterSeqs []mq.Seq
 	send := func() {
-		if len(letters) > 0 {
-			xs.l.sender.Send(q.id, to, letters, xs.l.ensureRecording())
+		if len(deadLetterSeqs) > 0 {
+			xs.l.sender.Send(q.id, to, deadLetterSeqs, xs.l.ensureRecording())
 		}
-		letters = nil
+		deadLetterSeqs = nil
 	}
 	for ; len(e.undecided) > 0 && e.undecided[0].confirmationNumber < confirmation; e.undecided = e.undecided[1:] {
 		x := e.undecided[0]
@@ -171,12 +171,12 @@ func (xs *exits) decideBy(rec *meta.Queue, q *leaderQueue, confirmation uint64) 
 			q.remove(x.seq, removalReason(x.reason))
 			continue
 		}
-		if len(letters) == 0 || to.Why != x.reason || x.seq < letters[len(letters)-1] {
+		if len(deadLetterSeqs) == 0 || to.Why != x.reason || x.seq < deadLetterSeqs[len(deadLetterSeqs)-1] {
 			send()
 			to = address.DeadLetter(rec, x.reason)
 		}
 		xs.stats.countLetter(to)
-		letters = append(letters, x.seq)
+		deadLetterSeqs = append(deadLetterSeqs, x.seq)
 	}
 	send()
 	if len(e.undecided) == 0 {

@@ -107,11 +107,11 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 // watchHead sets the expiry of a queue's head. 0 and ExpiresAtOnce end the watch.
 func (ex *expiries) watchHead(q *leaderQueue, headMs int64) {
 	q.expiry.headMs = max(0, headMs)
-	ex.reposition(q)
+	ex.updateHeapPosition(q)
 }
 
-// reposition updates a queue's position in the heap.
-func (ex *expiries) reposition(q *leaderQueue) {
+// updateHeapPosition updates a queue's position in the heap.
+func (ex *expiries) updateHeapPosition(q *leaderQueue) {
 	watched := q.expiry.dueMs != 0
 	q.expiry.dueMs = q.expiry.headMs
 	if q.expiry.dueMs == 0 || q.expiry.retryMs != 0 && q.expiry.retryMs < q.expiry.dueMs {
@@ -199,11 +199,11 @@ func (h *dueHeap) Pop() any {
 // forget removes a queue from the heap.
 func (ex *expiries) forget(q *leaderQueue) {
 	q.expiry.headMs, q.expiry.retryMs = 0, 0
-	ex.reposition(q)
+	ex.updateHeapPosition(q)
 }
 
 // watchRetry sets the time of a queue's first delayed retry; 0 if it has none.
 func (ex *expiries) watchRetry(q *leaderQueue, dueMs int64) {
 	q.expiry.retryMs = dueMs
-	ex.reposition(q)
+	ex.updateHeapPosition(q)
 }

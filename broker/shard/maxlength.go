@@ -166,7 +166,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			return
 		}
 		for position, id := range op.Queues {
-			if ll.isLateForLink(&op, id) {
+			if ll.isLinkMessageForDeletedQueue(&op, id) {
 				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position)})
 				continue
 			}

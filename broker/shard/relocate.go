@@ -245,11 +245,11 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	if !r.Done || st == nil || !st.IsFrozen() {
 		return nil
 	}
-	handedOut := st.HighWater() // the last message that a client may have had
+	lastDelivered := st.HighWater() // the last message that a client may have had
 	if q := rl.l.queues[r.Queue]; q != nil {
-		handedOut = q.dispatcher.HandedOut(handedOut)
+		lastDelivered = q.dispatcher.HandedOut(lastDelivered)
 	}
-	return rl.state.AppendQueue(nil, r.Queue, handedOut)
+	return rl.state.AppendQueue(nil, r.Queue, lastDelivered)
 }
 
 // applyStep handles a committed step of a queue's move.

@@ -17,9 +17,9 @@ const unbundleMax = 32
 
 // bundleKey holds the fields that the transfers of a bundle share.
 type bundleKey struct {
-	source         mq.QueueID
-	to             address.Address
-	blocked, shown bool
+	source               mq.QueueID
+	to                   address.Address
+	blocked, seenByTails bool
 }
 
 func (x *Transfer) bundleKey() bundleKey {

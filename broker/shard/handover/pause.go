@@ -12,9 +12,9 @@ import (
 
 // pause describes why a list is paused.
 type pause struct {
-	targets     []route.Target // destinations of the list's first transfer
-	growsMemory bool           // the copies of that message are much larger than the original
-	nBlocked    int            // how many entries of the list are marked as blocked
+	targets         []route.Target // destinations of the list's first transfer
+	increasesMemory bool           // the copies of that message are much larger than the original
+	nBlocked        int            // how many entries of the list are marked as blocked
 }
 
 // pauseFor returns the pause that a routed job needs, or nil.
@@ -25,7 +25,7 @@ func (c *Sender) pauseFor(j *job) *pause {
 			queues += len(to.Queues)
 		}
 	}
-	p := pause{targets: j.parcel.Targets, growsMemory: queues*len(j.parcel.Content) > len(j.Content)+len(j.Content)/4}
+	p := pause{targets: j.parcel.Targets, increasesMemory: queues*len(j.parcel.Content) > len(j.Content)+len(j.Content)/4}
 	if !c.mustWait(&p) {
 		return nil
 	}
@@ -43,7 +43,7 @@ func (c *Sender) mustWait(p *pause) bool {
 		// If source and destination are in the same node's memory, the waiting messages may themselves be the
 		// cause of the alarm. They proceed if the handover uses little more memory than it frees. Otherwise
 		// they wait until consumers have emptied the destinations.
-		return to.Group != c.group || p.growsMemory && slices.ContainsFunc(to.Queues, c.hasMessages)
+		return to.Group != c.group || p.increasesMemory && slices.ContainsFunc(to.Queues, c.hasMessages)
 	})
 }
 

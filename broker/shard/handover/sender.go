@@ -306,7 +306,7 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 		c.routeJob(current, &batch[i])
 	}
 	c.withShardLock(func() {
-		var routes routes
+		var routes routeOps
 		var postponed postponedLists
 		batchCopyBytes := 0
 		for i := range batch {
@@ -353,11 +353,11 @@ type postponedList struct {
 
 // postpone adds a routed job to a backlog or to rs, and reports whether it did either. The job always goes to
 // rs if the batch is full, or if it must stay behind an earlier transfer of its queue.
-func (c *Sender) postpone(j *job, rs *postponedLists, full bool) bool {
+func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) bool {
 	x := j.transfer
 	x.SeenByTails = x.SeenByTails || j.Owed == nil
-	if i := slices.IndexFunc(*rs, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
-		(*rs)[i].transfers = append((*rs)[i].transfers, x)
+	if i := slices.IndexFunc(*postponed, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
+		(*postponed)[i].transfers = append((*postponed)[i].transfers, x)
 		return true
 	}
 	if l := c.backlogFor(x, j.parcel.Targets); l != nil {
@@ -366,8 +366,8 @@ func (c *Sender) postpone(j *job, rs *postponedLists, full bool) bool {
 		c.addToBacklog(x, l)
 		return true
 	}
-	if p := c.pauseFor(j); p != nil || full {
-		*rs = append(*rs, postponedList{[]*Transfer{x}, p})
+	if p := c.pauseFor(j); p != nil || batchFull {
+		*postponed = append(*postponed, postponedList{[]*Transfer{x}, p})
 		return true
 	}
 	return false
@@ -410,10 +410,10 @@ func (c *Sender) setRemaining(x *Transfer, queues []mq.QueueID) {
 	x.Owed = queues
 }
 
-// routes are Route operations in transfer order. Adjacent transfers share an operation where possible.
-type routes []queue.HandoverOp
+// routeOps are Route operations in transfer order. Adjacent transfers share an operation where possible.
+type routeOps []queue.HandoverOp
 
-func (rs *routes) add(x *Transfer) {
+func (rs *routeOps) add(x *Transfer) {
 	to := x.Address.Append(nil, x.parcel.Queues())
 	if n := len(*rs); n > 0 {
 		op := &(*rs)[n-1]
@@ -425,7 +425,7 @@ func (rs *routes) add(x *Transfer) {
 	*rs = append(*rs, queue.HandoverOp{Stage: queue.Route, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket, Address: to})
 }
 
-func (rs routes) propose(c *Sender) {
+func (rs routeOps) propose(c *Sender) {
 	for i := range rs {
 		rs[i].Source = c.state.Source()
 		if rs[i].Source == 0 {

@@ -77,7 +77,7 @@ type source struct {
 	bundles            map[*Transfer]struct{}
 	uncommittedBundled map[mq.Seq]struct{} // bundled transfers whose Begin is not committed
 	nUncommitted       int                 // transfers whose Begin is proposed and not committed
-	nVolatile          int                 // transfers that are not Recorded
+	nUnlogged          int                 // transfers that are not Recorded
 	nBlocked           int
 	nCountedRefused    int
 }
@@ -202,7 +202,7 @@ func (s *source) markBeginCommitted(seq mq.Seq) {
 func (s *source) count(x *Transfer, sign int) {
 	switch {
 	case !x.Recorded:
-		s.nVolatile += sign
+		s.nUnlogged += sign
 	case !x.beginCommitted:
 		s.nUncommitted += sign
 	}
@@ -261,7 +261,7 @@ func (c *Sender) HasUncommittedBegin(id mq.QueueID) bool {
 }
 
 // HasUnloggedHandovers reports whether a queue has handovers that are in this leader's memory only.
-func (c *Sender) HasUnloggedHandovers(id mq.QueueID) bool { return c.sourceOf(id).nVolatile > 0 }
+func (c *Sender) HasUnloggedHandovers(id mq.QueueID) bool { return c.sourceOf(id).nUnlogged > 0 }
 
 func (c *Sender) sourceOf(id mq.QueueID) source {
 	if s := c.sources[id]; s != nil {

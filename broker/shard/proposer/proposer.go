@@ -320,7 +320,7 @@ func (p *Proposer) retry() {
 type pace struct {
 	inMemory        bool // the log is in this node's memory: there is nothing to share
 	lastEntryAt     time.Time
-	full            bool          // some parts did not fit, and do not wait
+	lastEntryFull   bool          // some parts did not fit, and do not wait
 	lastCommitTime  time.Duration // duration of the last commit
 	batches         int           // urgent batches in the last entry
 	expectedBatches int           // the batches of the last entry, plus those that arrived during its commit
@@ -328,7 +328,7 @@ type pace struct {
 
 // delay returns how long an entry of these parts waits for more.
 func (p *pace) delay(queued summary, inFlight int) time.Duration {
-	if p.inMemory || p.full || p.lastCommitTime >= quickCommit {
+	if p.inMemory || p.lastEntryFull || p.lastCommitTime >= quickCommit {
 		return 0
 	}
 	noBatchInFlight := inFlight == 0 || p.batches == 0 // a batch does not wait for settlements
@@ -340,7 +340,7 @@ func (p *pace) delay(queued summary, inFlight int) time.Duration {
 
 // begin records an entry with a number of urgent batches; rest did not fit.
 func (p *pace) begin(batches int, rest summary) {
-	p.lastEntryAt, p.batches, p.full = time.Now(), batches, rest.urgent() > 0
+	p.lastEntryAt, p.batches, p.lastEntryFull = time.Now(), batches, rest.urgent() > 0
 }
 
 // end records the commit of an entry.

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-const start = 1_800_000_000_000
+const startMs = 1_800_000_000_000
 
 // replica applies entries to a state and its Timeline.
 type replica struct {
@@ -46,50 +46,50 @@ func (r *replica) settle(ms int64, id mq.QueueID, first, last mq.Seq) {
 func (r *replica) wantTime(id mq.QueueID, seq mq.Seq, wantMs int64, wantExact bool) {
 	r.t.Helper()
 	if ms, exact := r.At(id, seq); ms != wantMs || exact != wantExact {
-		r.t.Errorf("message %d of queue %d: %+d ms, exact %v; want %+d ms, exact %v", seq, id, ms-start, exact, wantMs-start, wantExact)
+		r.t.Errorf("message %d of queue %d: %+d ms, exact %v; want %+d ms, exact %v", seq, id, ms-startMs, exact, wantMs-startMs, wantExact)
 	}
 }
 
 func TestEnqueueTimeFromEntry(t *testing.T) {
 	r := newReplica(t)
-	r.publish(start, 2, 1, 2)
-	r.publish(start+5000, 1, 2)
-	r.publish(start-9000, 1, 1) // a new leader's clock is behind
-	r.wantTime(1, 2, start, true)
-	r.wantTime(1, 3, start-9000, true)
-	r.wantTime(2, 2, start, true)
-	r.wantTime(2, 3, start+5000, true)
+	r.publish(startMs, 2, 1, 2)
+	r.publish(startMs+5000, 1, 2)
+	r.publish(startMs-9000, 1, 1) // a new leader's clock is behind
+	r.wantTime(1, 2, startMs, true)
+	r.wantTime(1, 3, startMs-9000, true)
+	r.wantTime(2, 2, startMs, true)
+	r.wantTime(2, 3, startMs+5000, true)
 }
 
 func TestRestoredTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
-	r.publish(start, 1, 1, 2)
-	r.Timeline = Restored(start + 90_000)
-	r.wantTime(1, 1, start+90_000, false)
-	r.publish(start+2000, 1, 1) // the log is replayed
-	r.publish(start+4000, 1, 1)
-	r.wantTime(1, 1, start+2000, false)
-	r.wantTime(2, 1, start+2000, false)
-	r.wantTime(1, 3, start+4000, true)
+	r.publish(startMs, 1, 1, 2)
+	r.Timeline = Restored(startMs + 90_000)
+	r.wantTime(1, 1, startMs+90_000, false)
+	r.publish(startMs+2000, 1, 1) // the log is replayed
+	r.publish(startMs+4000, 1, 1)
+	r.wantTime(1, 1, startMs+2000, false)
+	r.wantTime(2, 1, startMs+2000, false)
+	r.wantTime(1, 3, startMs+4000, true)
 }
 
 func TestRelocatedTimesAreUpperBounds(t *testing.T) {
 	r := newReplica(t)
-	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start), queue.StepPrepare, 1, 1, nil))
+	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, startMs), queue.StepPrepare, 1, 1, nil))
 	message := queue.AppendCopiedMessage(nil, 0, 7, 0, 0, 0, mq.NewContent("", "q", []byte{0, 0}, 0))
-	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, start+10), queue.StepCopy, 1, 1, message))
-	r.wantTime(1, 7, start+10, false)
+	r.apply(queue.AppendStep(queue.AppendEntry(nil, 1, startMs+10), queue.StepCopy, 1, 1, message))
+	r.wantTime(1, 7, startMs+10, false)
 }
 
 func TestOldMessageKeepsExactTime(t *testing.T) {
 	r := newReplica(t)
-	r.publish(start, 1, 1)
+	r.publish(startMs, 1, 1)
 	for i := range int64(3 * spansMax) {
-		r.publish(start+(i+1)*2000, 1, 1)
-		r.settle(start+(i+1)*2000, 1, 2, mq.Seq(i+1))
+		r.publish(startMs+(i+1)*2000, 1, 1)
+		r.settle(startMs+(i+1)*2000, 1, 2, mq.Seq(i+1))
 	}
-	r.wantTime(1, 1, start, true)
-	r.wantTime(1, 3*spansMax+1, start+3*spansMax*2000, true)
+	r.wantTime(1, 1, startMs, true)
+	r.wantTime(1, 3*spansMax+1, startMs+3*spansMax*2000, true)
 }
 
 func TestLongBacklogAccuracy(t *testing.T) {
@@ -103,7 +103,7 @@ func TestLongBacklogAccuracy(t *testing.T) {
 		{"random", func() int64 { return int64(random.ExpFloat64() * 700) }, 0.95},
 		{"bursts", func() int64 { return 10 + 200_000*(random.Int64N(100)/99) }, 0},
 	} {
-		r, now, times := newReplica(t), int64(start), []int64(nil)
+		r, now, times := newReplica(t), int64(startMs), []int64(nil)
 		for range 20_000 {
 			now += tt.pause()
 			r.publish(now, 1, 1)
@@ -127,9 +127,9 @@ func TestLongBacklogAccuracy(t *testing.T) {
 
 func TestEmptyAndDeletedQueuesAreFreed(t *testing.T) {
 	r := newReplica(t)
-	r.publish(start, 1, 1, 2, 3)
-	r.apply(queue.AppendDelete(queue.AppendEntry(nil, 1, start), 2))
-	r.settle(start+sweepMs, 1, 1, 1)
+	r.publish(startMs, 1, 1, 2, 3)
+	r.apply(queue.AppendDelete(queue.AppendEntry(nil, 1, startMs), 2))
+	r.settle(startMs+sweepMs, 1, 1, 1)
 	if len(r.queues) != 1 || r.queues[3] == nil {
 		t.Errorf("records remain for %v, want queue 3 alone", r.queues)
 	}
