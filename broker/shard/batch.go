@@ -19,7 +19,7 @@ type batchReceiver struct {
 	// senders holds, for each connected node, the incarnation in its latest batch. A node that was
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders           map[mq.NodeID]mq.IncarnationID
-	results           map[mq.NodeID][]byte         // gathered during one Apply
+	results           map[mq.NodeID][]byte         // results of each node's batches, collected during one Apply
 	nBlockedQueues    int                          // queues blocked by a conditional deletion
 	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
 	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
@@ -51,7 +51,8 @@ type batch struct {
 	policiesUnconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
 }
 
-// blockedBatch is a batch that waits, because it or an earlier one has messages for a blocked queue.
+// blockedBatch is a batch that is deferred because it, or an earlier batch of its node, has messages for a
+// blocked queue.
 type blockedBatch struct {
 	origin queue.Origin
 	ops    []byte
@@ -82,13 +83,13 @@ func (in *batchReceiver) deferIfBlocked(from mq.NodeID, o queue.Origin, ops []by
 
 // admit validates a batch, and proposes or defers it.
 func (in *batchReceiver) admit(from mq.NodeID, x batch) {
-	// Checked before it is proposed: a bad peer must not get bytes into the
-	// log that no replica can apply.
+	// Validate the batch first, so that a faulty peer cannot add an entry to the log that no replica can
+	// apply.
 	o, ops := x.Origin, x.Ops
 	refusingQueues := map[*leaderQueue]bool{}
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
-			x.Idle = x.Idle && !op.Rejected // a dead letter may wait for it
+			x.Idle = x.Idle && !op.Rejected // a reject is urgent, because dead-lettering waits for its commit
 			in.beginSettlement(from, op, o.Incarnation)
 		} else {
 			x.Idle = false
@@ -119,8 +120,9 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	}
 }
 
-// isLinkMessageForDeletedQueue reports whether a link's message is for a deleted queue, which may have been deleted because
-// it was empty. A refusal keeps the message at the link's source. Streams have no conditional deletion.
+// isLinkMessageForDeletedQueue reports whether a link published op to a deleted queue. Such a message is
+// refused, so that it stays at the link's source, because the queue may have been deleted for being empty.
+// Streams have no conditional deletion.
 func (c *core) isLinkMessageForDeletedQueue(op *queue.Op, id mq.QueueID) bool {
 	fromLink := op.Flags&queue.FromLink != 0 || op.HasClaim() // older nodes do not set the flag
 	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
@@ -200,7 +202,7 @@ func (in *batchReceiver) deferBatch(from mq.NodeID, o queue.Origin, ops []byte) 
 	if len(waiting) == 0 && !in.hitsBlockedQueue(ops) {
 		return false
 	}
-	if n := len(waiting); n == 0 || waiting[n-1].origin.Incarnation != o.Incarnation || waiting[n-1].origin.Seq < o.Seq { // or it is a duplicate
+	if n := len(waiting); n == 0 || waiting[n-1].origin.Incarnation != o.Incarnation || waiting[n-1].origin.Seq < o.Seq { // otherwise the batch is a duplicate
 		in.deferredBatches[from] = append(waiting, blockedBatch{o, ops})
 	}
 	return true
@@ -237,19 +239,17 @@ func (in *batchReceiver) unblock(q *leaderQueue) {
 	in.admitDeferred()
 }
 
-// anyBlocked reports whether any queue may be blocked.
 func (in *batchReceiver) anyBlocked() bool {
 	return in.nBlockedQueues+len(in.l.relocations.blockedQueues)+len(in.l.arrivals.awaitedNodes) > 0
 }
 
-// admitDeferred admits the deferred batches that are not blocked any more.
 func (in *batchReceiver) admitDeferred() {
 	waiting := in.deferredBatches
 	in.deferredBatches = map[mq.NodeID][]blockedBatch{}
 	for node, batches := range waiting {
 		for _, b := range batches {
 			if !in.anyBlocked() || !in.deferBatch(node, b.origin, b.ops) {
-				in.admit(node, batch{Part: proposer.Part{Origin: b.origin, Ops: b.ops, Idle: true}}) // an urgent batch has already waited longer than an idle one would, so it is marked idle
+				in.admit(node, batch{Part: proposer.Part{Origin: b.origin, Ops: b.ops, Idle: true}}) // Idle is safe: even an urgent batch has already waited longer than an idle one would
 			}
 		}
 	}
@@ -288,11 +288,11 @@ func (in *batchReceiver) forgetNode(id mq.NodeID) {
 	delete(in.deferredBatches, id)
 }
 
-// addResult gathers the result of one batch for the node that sent it.
+// addResult buffers the result of a batch for the node that sent it.
 func (in *batchReceiver) addResult(r *queue.Result) {
 	node, ok := in.origins[r.Origin.Node]
 	if !ok {
-		return // replayed from an earlier term; that node resends it
+		return // the batch was replayed from an earlier term, and its node will resend it
 	}
 	f := in.results[node]
 	f = fields.AppendUint(f, uint64(r.Origin.Incarnation))
@@ -377,7 +377,6 @@ func (in *batchReceiver) deferForLimits(from mq.NodeID, x *batch, refusing map[*
 	return false
 }
 
-// lastDeferredByNode returns the origin of each node's last deferred batch.
 func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	last := map[mq.NodeID]queue.Origin{}
 	for node, batches := range in.deferredBatches {
@@ -386,7 +385,7 @@ func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	return last
 }
 
-// proposeDeferredUntilOpen proposes the batches that have waited for the leader to open.
+// proposeDeferredUntilOpen proposes the batches that deferUntilOpen deferred.
 func (in *batchReceiver) proposeDeferredUntilOpen() {
 	for _, x := range in.batchesBeforeOpen {
 		in.propose(x)

@@ -41,7 +41,6 @@ func (t *bodySizes) Add(seq mq.Seq, bytes int64) {
 	}
 }
 
-// setHeld records whether a message is checked out.
 func (t *bodySizes) setHeld(seq mq.Seq, held bool) {
 	number, at := uint64(seq)/sizeBlockSeqs, seq%sizeBlockSeqs
 	b := t.blocks[number]
@@ -78,7 +77,6 @@ func (t *bodySizes) sizeOf(seq mq.Seq) int64 {
 	return max(0, int64(b.bytes[seq%sizeBlockSeqs])-1)
 }
 
-// Remove removes the sizes of first..last.
 func (t *bodySizes) Remove(first, last mq.Seq) {
 	last = min(last, t.last)
 	for number := uint64(first) / sizeBlockSeqs; number <= uint64(last)/sizeBlockSeqs && len(t.blocks) > 0; number++ {

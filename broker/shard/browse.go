@@ -21,11 +21,10 @@ import (
 const (
 	browsersMax = 2 // concurrent requests of a group; others are retried
 	browseTime  = 100 * time.Millisecond
-	browseBytes = 16 << 20 // of scanned messages
+	browseBytes = 16 << 20 // maximum size of the messages scanned
 	pageBytes   = 256 << 10
 )
 
-// serveBrowse starts a browser for a request.
 func (l *leader) serveBrowse(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	query := browse.ReadQuery(p)
 	if p.Err() != nil {
@@ -54,12 +53,11 @@ type browser struct {
 	out          []byte
 }
 
-// isResponseFull reports whether the response has reached a bound.
 func (b *browser) isResponseFull() bool {
 	return b.nFound >= b.query.Count || len(b.out) >= pageBytes || b.scannedBytes >= browseBytes || time.Since(b.startTime) >= browseTime
 }
 
-// serve responds with messages in queue order, or in the reverse order.
+// serve responds with messages in queue order or in reverse order.
 func (b *browser) serve() {
 	defer func() { <-b.l.browseSlots }()
 	if b.query.ByDue {
@@ -227,7 +225,8 @@ func nextReady(st *queue.Queue, q *leaderQueue, from mq.Seq) (mq.Seq, bool) {
 	return seq, ok
 }
 
-// describeMessage returns the state of a live message. If q is nil, this leader has delivered nothing.
+// describeMessage returns the state of a live message. q is nil if this leader has delivered nothing from the
+// queue.
 func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message {
 	m := browse.Message{Seq: seq, Redelivered: seq <= st.HighWater(), Deliveries: st.Note(seq).Acquired}
 	held := false
@@ -252,7 +251,7 @@ func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message
 	return m
 }
 
-// appendMatches adds the messages that match to the response.
+// appendMatches adds the messages that match the search to the response.
 func (b *browser) appendMatches(chunk *segment.UncachedRead, msgs []browse.Message) {
 	emptyContent := mq.NewContent("", "", nil, 0)
 	for i := range msgs {

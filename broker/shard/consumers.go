@@ -36,7 +36,7 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 	cs.l.dispatch()
 }
 
-// attach adds a consumer, or changes one.
+// attach adds a consumer, or updates an existing one.
 func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 	err := q.dispatcher.Attach(c)
 	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
@@ -73,13 +73,13 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		return
 	}
 	if cs.l.resumes.resumedNodes[a.From] != incarnation || !cs.l.opened {
-		a.TryAgain() // a resume is in transit: the requester's would omit this consumer, and another node's may contain an exclusive one
+		a.TryAgain() // a resume is pending: the requester's would omit this consumer, and another node's may report an exclusive consumer
 		return
 	}
 	at.Incarnation = incarnation
 	q := cs.l.ensureQueue(rec)
 	if q.deletion.inProgress {
-		a.TryAgain() // it is being deleted
+		a.TryAgain() // the queue is being deleted
 		return
 	}
 	if isUpdate {
@@ -117,7 +117,7 @@ func (cs *consumers) serveDetach(a peer.Request, rec *meta.Queue, p *fields.Read
 	}
 	q.forgetRefused(k)
 	existed := q.dispatcher.Detach(k, requeue)
-	// A consumer that is unknown here has ended under an earlier leader, or before its node resumed.
+	// A consumer that this leader does not know ended under an earlier leader, or before its node resumed.
 	if existed || wasAttached && q.deletion.lastUse.allowsAutoDelete(late) {
 		q.noteConsumerEnd(endIndex)
 	}
@@ -189,7 +189,8 @@ func (cs *consumers) reconcile(q *leaderQueue, incarnation mq.IncarnationID, rep
 	cs.l.markDirty(q)
 }
 
-// refusedConsumer waits until a queue is not in exclusive use any more.
+// refusedConsumer is a reported consumer that could not be reattached because another consumer has exclusive
+// use of the queue. It is attached when that consumer has left.
 type refusedConsumer struct {
 	peer.Attachment
 	from mq.NodeID

@@ -22,7 +22,6 @@ const (
 	timeoutScanMax     = time.Second
 )
 
-// timeouts enforces consumer timeouts.
 type timeouts struct{ featureBase }
 
 type queueTimeout struct {
@@ -49,7 +48,6 @@ func (ts *timeouts) noteTimeout(q *leaderQueue, timeout uint32) {
 	}
 }
 
-// setTimeout changes a consumer's timeout.
 func (ts *timeouts) setTimeout(q *leaderQueue, k dispatch.Key, timeout uint32) {
 	q.dispatcher.SetTimeout(k, timeout)
 	if r := q.findRefused(k); r != nil {
@@ -95,7 +93,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 		ts.slog.Warn("consumer timed out; its unacknowledged messages were requeued", "vhost", q.rec.VHost, "queue", q.rec.Name,
 			"peer", ts.l.resumes.nodeOf[k.Incarnation], "deliveries", len(seqs))
 		ts.sendRecall(q, k, seqs)
-		if q.rules.Retry.Returned { // otherwise they are ready, and nothing is proposed
+		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
 			ts.l.returns.proposeCounts(q, false, func(each func(mq.Seq)) {
 				for _, seq := range seqs {
 					q.dispatcher.Withdraw(seq)
@@ -111,7 +109,6 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 	}
 }
 
-// forget stops the timer of a queue.
 func (ts *timeouts) forget(q *leaderQueue) {
 	if q.timeout.timer != nil {
 		q.timeout.timer.Stop()

@@ -28,8 +28,8 @@ type deletions struct{ featureBase }
 type queueDeletion struct {
 	inProgress       bool   // the queue is being deleted, so it accepts no consumer, get or declare
 	consumerEnded    bool   // a consumer has ended since the last one was attached
-	consumerEndIndex uint64 // the metadata index at the latest end of a consumer
-	retryPending     bool   // its auto-deletion has failed, and is repeated unless a client declares it
+	consumerEndIndex uint64 // the metadata index at which a consumer last ended
+	retryPending     bool   // an auto-deletion has failed, and is retried unless a client declares the queue
 	lastUse          lastUse
 }
 
@@ -39,7 +39,7 @@ type lastUse uint8
 const (
 	useUnknown lastUse = iota
 	useConsume         // a consumer was attached
-	useDeclare         // it was declared while it had no consumer
+	useDeclare         // the queue was declared while it had no consumer
 )
 
 // allowsAutoDelete reports whether the end of a consumer that is unknown to this leader may trigger an
@@ -47,7 +47,6 @@ const (
 // earlier leader may therefore have accepted a declare, and confirmed messages, since the consumer ended.
 func (u lastUse) allowsAutoDelete(late bool) bool { return u == useConsume || u == useUnknown && !late }
 
-// conditionalDelete is a conditional deletion in progress.
 type conditionalDelete struct {
 	request           peer.Request
 	q                 *leaderQueue
@@ -68,7 +67,7 @@ func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Read
 	}
 	r.q = ds.l.ensureQueue(rec)
 	if r.q.deletion.inProgress {
-		a.TryAgain() // it is being deleted
+		a.TryAgain() // another deletion is in progress
 		return
 	}
 	if e := ds.checkConditions(r); e != nil {
@@ -111,10 +110,10 @@ func (ds *deletions) continueDelete(r *conditionalDelete) {
 	}
 }
 
-// deleteQueue is the only way in which a leader deletes a queue. The leader has decided by its own View,
-// which may be stale. So the queue is deleted only if a current View has it in this group, this node still
-// leads, the queue is not about to leave, no expired message waits to be dead-lettered, and stillValid
-// returns true for that View. stillValid runs with mu held, and done without.
+// deleteQueue is the only way in which a leader deletes a queue. The leader's own View may be stale, so the
+// queue is deleted only if a current View has it in this group, this node still leads, the queue is not about
+// to leave, no expired message waits to be dead-lettered, and stillValid returns true for that View.
+// stillValid is called with mu held, and done without it.
 func (ds *deletions) deleteQueue(q *leaderQueue, timeout time.Duration, stillValid func(*meta.View, *meta.Queue) bool, done func(deleted bool, err error)) {
 	confirm := func(c meta.Current) bool {
 		ds.mu.Lock()
@@ -140,7 +139,7 @@ func (ds *deletions) finishDelete(r *conditionalDelete, deleted bool, err error)
 	case err != nil:
 		r.request.Fail(err)
 	case !deleted:
-		r.request.TryAgain() // the conditions are checked again, by the leader that has the queue then
+		r.request.TryAgain() // the retry checks the conditions again, possibly on another leader
 	default:
 		r.request.OK(fields.AppendUint(fields.AppendUint(nil, r.readyCount), ds.host.View().Index()))
 	}
@@ -188,7 +187,6 @@ func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	}
 }
 
-// autoDeleteRetryDelay is the delay before a failed auto-deletion is repeated.
 const autoDeleteRetryDelay = time.Second
 
 // finishDeleteUnused handles the outcome of deleteUnused. If retry is set, the auto-deletion is repeated later.
@@ -257,7 +255,7 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 	remove := func() { ds.l.proposer.Add(proposer.Part{Ops: queue.AppendDelete(nil, id), Own: true, Last: true}) }
 	switch {
 	case ds.l.sender.HasUnloggedHandovers(id):
-	case ds.l.sender.HasUncommittedBegin(id): // wait for their commit, because the log may reject their entry and accept a later one
+	case ds.l.sender.HasUncommittedBegin(id): // wait for the Begin to commit, because the log may reject its entry and accept a later one
 		ds.l.proposer.Add(proposer.Part{Own: true, Applied: remove})
 	default:
 		remove()
@@ -266,7 +264,7 @@ func (ds *deletions) removeQueue(id mq.QueueID) {
 
 // removeCancelledCopy removes the copy of a queue whose move to this group was cancelled.
 func (ds *deletions) removeCancelledCopy(id mq.QueueID) {
-	attempt := ds.state.Queue(id).Attempt() // so that a later attempt is unaffected
+	attempt := ds.state.Queue(id).Attempt() // naming the attempt protects the copy of a later attempt
 	ds.l.proposer.Propose(queue.AppendStep(nil, queue.StepDiscard, id, attempt, nil))
 }
 

@@ -39,7 +39,7 @@ type deliveries struct {
 type output struct {
 	*peer.Destination
 	node     mq.NodeID
-	frame    []byte // nil if there are none
+	frame    []byte // nil if no deliveries are buffered
 	messages int
 }
 
@@ -109,7 +109,6 @@ func (l *leader) dispatchLater() {
 	})
 }
 
-// flushAll sends the buffered deliveries.
 func (dv *deliveries) flushAll() {
 	for _, out := range dv.outputs {
 		dv.flush(out)
@@ -352,7 +351,8 @@ func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue) {
 	if q.dispatcher.Consumers() == 0 && len(dv.l.requests.list(q.id, getRequest)) == 0 {
 		return
 	}
-	// While no message is beyond the mark, the next mark can share an entry with later messages.
+	// If no message is beyond the committed mark, the proposal is not urgent, and can share a log entry with
+	// later messages.
 	needed := st.Last() > st.HighWater()
 	step := tuning.Lower((dv.limits.ReserveMessages+1)/2, reserveStep)
 	if want := q.dispatcher.WantReserve(); want >= q.highWater.proposedSeq+mq.Seq(step) {
@@ -378,7 +378,6 @@ func (c *core) canLend(to mq.NodeID) bool {
 	return to == c.lane.Self() || c.host.View().Level() >= meta.LevelParts
 }
 
-// newDispatcher returns a dispatcher for a queue.
 func (dv *deliveries) newDispatcher(q *leaderQueue) *dispatch.Queue {
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))

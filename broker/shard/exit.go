@@ -23,7 +23,7 @@ import (
 // wait for a blocked destination. Further messages stay at the head of the queue until the count falls.
 const WithdrawnMax = 4096
 
-// withdrawnMax is WithdrawnMax, or a lower limit.
+// withdrawnMax returns WithdrawnMax, or a lower limit if one is configured.
 func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, WithdrawnMax) }
 
 // exits removes the messages that leave a queue by the leader's decision.
@@ -37,17 +37,17 @@ type pendingExit struct {
 	seq                mq.Seq
 	reason             address.Reason
 	overLimit          bool   // the message leaves only if the queue's limit still applies
-	confirmationNumber uint64 // policies.confirmationNumber when the message was withdrawn
+	confirmationNumber uint64 // policies.confirmationsBegun when the message was withdrawn
 }
 
 // queueExits are the messages that are leaving one queue.
 type queueExits struct {
 	undecided      []pendingExit // in the order of withdrawal
 	nOverLimit     int           // number of undecided entries with overLimit set
-	rulesConfirmed bool          // the rules were confirmed for this one dispatch; see awaitsRules
+	rulesConfirmed bool          // the rules were confirmed, which allows one dispatch; see policies.awaitsRules
 	removals       []removal
-	headOnDisk     bool // a head is on disk, and may be due to be dead-lettered
-	queueDeleted   bool // the queue is deleted, so no message can wait at its head
+	headOnDisk     bool // the first message is on disk, and may be due for dead-lettering
+	queueDeleted   bool // the queue is deleted, so throttling must not leave messages in it
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.
@@ -56,7 +56,7 @@ type removal struct {
 	reason      mq.Removal
 }
 
-// withdraw withdraws a message that leaves its queue under any policy. The caller must call commit
+// withdraw withdraws a message that leaves its queue whatever the policy. The caller must call commit
 // afterwards.
 func (xs *exits) withdraw(q *leaderQueue, seq mq.Seq, why address.Reason) {
 	xs.add(q, pendingExit{seq: seq, reason: why})
@@ -255,8 +255,8 @@ func (l *leader) ensureRecording() bool {
 // removalLogEvery is the minimum interval between log lines for one removal reason.
 const removalLogEvery = time.Minute
 
-// removalLog bounds the log lines about removals that no consumer requested. The first is logged at once,
-// and later ones are summed up.
+// removalLog rate-limits, per reason, the log lines about removals that no consumer requested. The first
+// removal is logged at once, and later ones are logged as a total.
 type removalLog [len(mq.Removals{})]struct {
 	timerSet bool
 	count    uint64

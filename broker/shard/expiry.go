@@ -33,11 +33,12 @@ type queueExpiry struct {
 	mayExpire bool  // false only if no message in the queue has an expiry
 	headMs    int64 // when the head expires, if it is watched
 	retryMs   int64 // when the first delayed retry is due
-	dueMs     int64 // the earlier of the two, while the queue is in the heap
-	index     int   // its position in the heap
+	dueMs     int64 // the earlier of headMs and retryMs; 0 if the queue is not in the heap
+	index     int   // position in expiries.heads
 }
 
-// isExpired reports whether the next message must not be delivered.
+// isExpired reports whether a message has expired. A message with a TTL of 0 expires only if it is
+// redelivered.
 func isExpired(expiryMs, nowMs int64, redelivered bool) bool {
 	if expiryMs == queue.ExpiresAtOnce {
 		return redelivered
@@ -104,13 +105,12 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 	return soonestMs
 }
 
-// watchHead sets the expiry of a queue's head. 0 and ExpiresAtOnce end the watch.
+// watchHead sets the time at which a queue's first message expires. 0 and ExpiresAtOnce cancel the watch.
 func (ex *expiries) watchHead(q *leaderQueue, headMs int64) {
 	q.expiry.headMs = max(0, headMs)
 	ex.updateHeapPosition(q)
 }
 
-// updateHeapPosition updates a queue's position in the heap.
 func (ex *expiries) updateHeapPosition(q *leaderQueue) {
 	watched := q.expiry.dueMs != 0
 	q.expiry.dueMs = q.expiry.headMs
@@ -181,7 +181,6 @@ func (h dueHeap) Swap(i, j int) {
 	h[i].expiry.index, h[j].expiry.index = i, j
 }
 
-// Push and Pop implement heap.Interface.
 func (h *dueHeap) Push(x any) {
 	q := x.(*leaderQueue)
 	q.expiry.index = len(*h)
@@ -196,7 +195,6 @@ func (h *dueHeap) Pop() any {
 	return q
 }
 
-// forget removes a queue from the heap.
 func (ex *expiries) forget(q *leaderQueue) {
 	q.expiry.headMs, q.expiry.retryMs = 0, 0
 	ex.updateHeapPosition(q)

@@ -46,7 +46,7 @@ func TestApplyWaitsForThePagerWithinABatch(t *testing.T) {
 				entries = append(entries, fanoutEntry(uint64(i+1), messages/count, queues))
 			}
 			if bodies, effects := applyAndMeasurePeaks(r, entries); bodies > tinyMemory+1<<20 || effects > 10_000 {
-				t.Errorf("bodies took %d bytes, and the effects of %d messages were held", bodies, effects)
+				t.Errorf("peak body memory = %d bytes, peak pending effects = %d; want both within their limits", bodies, effects)
 			}
 			r.mu.Lock()
 			defer r.mu.Unlock()

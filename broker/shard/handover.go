@@ -19,7 +19,7 @@ import (
 type handovers struct {
 	featureBase
 	sync.Locker
-	removals map[mq.QueueID][]removal // since the last Flush
+	removals map[mq.QueueID][]removal // removals to propose at the next Flush
 }
 
 func (hs *handovers) stop() { hs.l.sender.Stop() }

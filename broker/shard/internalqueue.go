@@ -58,8 +58,8 @@ const (
 
 // delaySchedule orders the messages of a delayed exchange by due time, at 16 bytes each.
 type delaySchedule struct {
-	heap     delayHeap // unordered until sorted is set
-	complete bool      // it includes all messages that were present when the term began
+	heap     delayHeap // not in heap order until sorted is set
+	complete bool      // the heap includes all messages that were present when the term began
 	sorted   bool
 }
 
@@ -80,7 +80,6 @@ func (d delayedMessage) before(e delayedMessage) bool {
 	return d.dueMs < e.dueMs || d.dueMs == e.dueMs && d.seq < e.seq
 }
 
-// Push and Pop implement heap.Interface.
 func (d *delayHeap) Push(x any) { *d = append(*d, x.(delayedMessage)) }
 
 func (d *delayHeap) Pop() any {
@@ -90,7 +89,6 @@ func (d *delayHeap) Pop() any {
 	return x
 }
 
-// add records a new message.
 func (d *delaySchedule) add(x delayedMessage) {
 	if d.sorted {
 		heap.Push(&d.heap, x)
@@ -111,7 +109,7 @@ func (d delayHeap) earliest(n int) (all []delayedMessage) {
 	if len(d) == 0 {
 		return nil
 	}
-	next := []int{0} // positions in d whose parents are in all, in order
+	next := []int{0} // indexes in d of the candidates (whose parents are in all), earliest first
 	for len(next) > 0 && len(all) < n {
 		at := next[0]
 		all, next = append(all, d[at]), next[1:]
@@ -336,7 +334,7 @@ func (iq *internalQueues) listRecent(a peer.Request, rec *meta.Queue) {
 			if !iq.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seqs[0])) {
 				return false
 			}
-			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // not gone meanwhile
+			if r, ok := iq.bodies.Get(uint64(q.id), uint64(seqs[0])); ok { // skip a message that was removed meanwhile
 				size += len(r.Body)
 				if size <= historyBytesMax {
 					records = append(records, r)

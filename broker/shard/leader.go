@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// leader makes the decisions for a group's queues during one term. It holds the queues and routes
-// events to its features. Its state is not replicated, and ends with the term.
+// leader makes the decisions for a group's queues during one term. It holds the queues and routes events to
+// its features. Its state is not replicated, and ends with the term.
 //
 // Methods of the leader and of its features require core.mu, unless their comment states otherwise.
 type leader struct {
@@ -29,7 +29,7 @@ type leader struct {
 	dispatchRetryPending bool           // a timer will repeat the dispatch
 	reportWaitEnded      bool           // a moved queue has stopped waiting for reports, so dispatch admits its batches
 	requests             requestTable
-	lastToken            uint64 // identifies a purge or a conditional deletion
+	lastToken            uint64 // the last token issued; a token identifies a purge or a conditional deletion
 	proposer             *proposer.Proposer
 	sender               *handover.Sender
 
@@ -122,11 +122,11 @@ type leaderQueue struct {
 	rec            *meta.Queue
 	rules          arguments.Rules
 	dispatcher     *dispatch.Queue
-	stats          mq.MessageStats // while this node has led
+	stats          mq.MessageStats // counted while this node has led the queue
 	lastPurgeToken uint64
 	dirty          bool
 
-	blocked          bool              // batchReceiver: batches for it wait
+	blocked          bool              // batchReceiver: batches for the queue are deferred
 	refusedConsumers []refusedConsumer // consumers
 	highWater        highWaterProposal // deliveries
 	turns            windowTurns       // deliveries
@@ -139,7 +139,7 @@ type leaderQueue struct {
 	delays           *delaySchedule    // internalQueues; nil until the first dispatch
 	deletion         queueDeletion     // deletions
 	idleTimer        idleTimer         // queueTTL
-	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers of it since it moved here
+	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers since the queue moved here
 	waiters          []*waiter         // waiters, in the order of arrival
 	watches          []*demandWatch    // demands
 	sampling         queueSampling     // statistics
@@ -200,7 +200,6 @@ func (l *leader) after(delay time.Duration, f func()) *time.Timer {
 // stillServes reports whether q is still valid: the term has not ended, and the queue is not forgotten.
 func (l *leader) stillServes(q *leaderQueue) bool { return !l.termEnded && l.queues[q.id] == q }
 
-// eachQueue calls f for each of the leader's queues.
 func (l *leader) eachQueue(f func(*leaderQueue)) {
 	for _, q := range l.queues {
 		f(q)
@@ -242,7 +241,6 @@ func (l *leader) findQueue(id mq.QueueID) *leaderQueue {
 	return nil
 }
 
-// markDirty marks a queue for the next dispatch.
 func (l *leader) markDirty(q *leaderQueue) {
 	l.statistics.markChanged(q)
 	if !q.dirty {
@@ -349,7 +347,6 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 	l.deletions.removeLeftoversOfEntry(fx)
 }
 
-// applyEnqueued handles a message that has entered a queue.
 func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	q := l.findQueue(m.Queue)
 	if q == nil {
@@ -365,7 +362,6 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 	if q.delays != nil {
 		q.delays.add(delayedMessage{m.ExpiryMs, m.Seq})
 	}
-	// A buried message is one that the full queue refused but keeps for dead-lettering.
 	if m.Buried {
 		l.exits.withdrawRefused(q, m.Seq)
 	}

@@ -185,7 +185,6 @@ func (w *logGenerator) randomContent() []byte {
 	return append(mq.NewContent("x", "key", []byte{0, 0}, n), bytes.Repeat([]byte{byte(w.rng.IntN(256))}, n)...)
 }
 
-// apply applies the entry to the expected state.
 func (w *logGenerator) apply(e peer.LogEntry) {
 	var fx queue.Effects
 	if err := w.state.Apply(e.Term, e.Data, &fx); err != nil {

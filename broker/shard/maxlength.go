@@ -110,7 +110,7 @@ func (q *leaderQueue) readyBytes() int64 { return q.length.sizes.totalBytes - q.
 // applied, so the limit holds for batches in close succession. Messages that consumers can take at once
 // need no capacity (RabbitMQ delivers each before it takes the next).
 
-// capacity is how much a refusing queue can still take.
+// capacity is how much more a queue that refuses publishes can accept.
 type capacity struct {
 	admissionNumber uint64         // the admission for which it was computed
 	limits          limits         // the limits in force for that admission
@@ -119,7 +119,7 @@ type capacity struct {
 	usedByBatch     admittedCounts // capacity used by this batch
 }
 
-// limits are the rules by which a queue refuses. A negative number means no limit.
+// limits are the rules by which a queue refuses publishes. A negative number means no limit.
 type limits struct {
 	messages, bytes int64
 	deadLetter      bool
@@ -137,7 +137,7 @@ func (q *leaderQueue) declaredLimits() limits {
 	return limitsOf(arguments.RulesOf(&meta.Queue{Args: q.rec.Args}))
 }
 
-// admission is the capacity that a batch takes. A batch that is resent can be in several entries in flight.
+// admission is the capacity reserved for a batch. A resent batch can be in several entries in flight.
 type admission struct {
 	queues         []admittedCounts // per queue, as decided for the latest copy of the batch
 	proposedCopies int              // copies of the batch that are proposed and have no result yet
@@ -153,14 +153,14 @@ type admittedCounts struct {
 func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	o := b.Origin
 	if ll.state.HasSeenBatch(o) {
-		return nil // a duplicate, which gets the recorded result
+		return nil // the batch is a duplicate, and gets the recorded result
 	}
 	a := admission{proposedCopies: ll.admissions[o].proposedCopies + 1}
-	ll.releaseAdmission(o) // a duplicate that was not applied
+	ll.releaseAdmission(o) // release the capacity of an earlier copy that was not applied
 	ll.lastAdmission++
 	var affectedQueues []*leaderQueue
 	message := uint32(0)
-	// The batch has been checked: there is no error.
+	// The batch has already been validated, so CheckOps cannot fail.
 	_ = queue.CheckOps(b.Ops, func(op queue.Op) {
 		if op.Kind != queue.Enqueue {
 			return

@@ -20,10 +20,10 @@ import (
 const aheadPoll = 10 * time.Millisecond
 
 const (
-	// BehindMax is how long a leader's View may lack queues that other nodes know. The whole group waits
-	// meanwhile.
+	// BehindMax is how long a leader's View may lack queues that other nodes know before the leader resigns.
+	// The whole group waits meanwhile.
 	BehindMax = 3 * time.Second
-	// resignEvery is how often such a leader logs that, and tries to transfer its leadership.
+	// resignEvery is how often a lagging leader logs a warning and tries to transfer its leadership.
 	resignEvery = 30 * time.Second
 	// resignWait is the timeout of that transfer.
 	resignWait = 5 * time.Second
@@ -64,7 +64,7 @@ func (ml *metadataLag) deferResume(from mq.NodeID) {
 	a := ml.aheadNodes[from]
 	ml.l.after(aheadPoll, func() {
 		switch {
-		case ml.aheadNodes[from] != a: // its connection was lost, or the leader was announced
+		case ml.aheadNodes[from] != a: // the node's connection was lost, or the leader was announced to it again
 		case a.index > ml.host.View().Index():
 			ml.resignIfBehind(a.index)
 			ml.deferResume(from)
@@ -86,7 +86,7 @@ type viewLag struct {
 // nodes with newer metadata.
 func (ml *metadataLag) resignIfBehind(index uint64) {
 	v, now := ml.host.View(), time.Now()
-	if v.Index() >= ml.viewLag.index { // it has advanced since
+	if v.Index() >= ml.viewLag.index { // the View has reached the previously awaited index, so a new lag begins
 		ml.viewLag = viewLag{index, now}
 	}
 	if now.Sub(ml.viewLag.since) < BehindMax || now.Before(ml.resignAt) {

@@ -67,7 +67,7 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.Fail(peer.ErrFrame)
 		return
 	case existingJob != nil:
-		mv.l.requests.take(existingJob.queue, moveRequest, job.id) // its connection was lost
+		mv.l.requests.take(existingJob.queue, moveRequest, job.id) // replace the earlier request, whose connection was lost
 		mv.l.requests.add(existingJob.queue, moveRequest, request{Request: a, key: job.id})
 		return
 	case mv.repeatResponse(job.id, a):
@@ -111,7 +111,7 @@ func (mv *moves) withdraw(q *leaderQueue, job *moveJob, deletes bool) (withdrawn
 		case q.dispatcher.IsHeld(seq) && !alreadyMoving:
 			job.setOutcomeAt(i, peer.MessageHeld)
 			continue
-		case alreadyMoving && x.Blocked(): // the sender reports that only once
+		case alreadyMoving && x.Blocked(): // the sender reports a blocked transfer only once, and has already done so
 			job.setOutcomeAt(i, peer.MessageWaits)
 			continue
 		case !alreadyMoving:
@@ -252,7 +252,6 @@ func (mv *moves) finishMessage(key messageKey, outcome byte) {
 	delete(mv.cancelOutcomes, key)
 }
 
-// finishCopy records the outcome of a copy.
 func (mv *moves) finishCopy(x *handover.Transfer, outcome handover.Outcome) {
 	if job := mv.activeJobs[x.To.Copy]; job != nil {
 		job.setOutcome(x.Seq, moveOutcome(outcome))
@@ -271,7 +270,6 @@ func (job *moveJob) setOutcomeAt(i int, outcome byte) {
 	job.nPending--
 }
 
-// respondIfDone responds when all outcomes of a job are known.
 func (mv *moves) respondIfDone(job *moveJob) {
 	if job.nPending > 0 || mv.activeJobs[job.id] != job {
 		return
@@ -286,7 +284,7 @@ func (mv *moves) respondIfDone(job *moveJob) {
 	}
 }
 
-// repeatResponse responds to a duplicate of a finished job.
+// repeatResponse resends the response if the job with this ID has finished, and reports whether it did.
 func (mv *moves) repeatResponse(id uint64, a peer.Request) bool {
 	at := slices.IndexFunc(mv.finishedJobs, func(job *moveJob) bool { return job.id == id })
 	if at >= 0 {

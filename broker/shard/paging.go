@@ -48,7 +48,6 @@ func (s *Replica) Damaged() error {
 	return s.damageErr
 }
 
-// newBodies returns an empty store for this shard.
 func (s *Replica) newBodies() (bodies *segment.Store) {
 	if s.folder == nil {
 		bodies = segment.NewStore(bodySize32)

@@ -16,7 +16,7 @@ import (
 // metadata leader to confirm that the policies are current. At most one such confirmation is in progress.
 type policies struct {
 	featureBase
-	confirmationsBegun uint64             // how many confirmations have begun
+	confirmationsBegun uint64
 	timedOut           bool               // the confirmation in progress is older than confirmTimeout
 	cancel             context.CancelFunc // cancels the confirmation in progress; nil if there is none
 	waitingQueues      map[*leaderQueue]bool
@@ -74,7 +74,7 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 }
 
 // confirmTimeout is how long consumers and requests wait for the metadata leader to confirm the rules of a
-// queue. Then they proceed, and length limits drop nothing until the confirmation.
+// queue. After that they proceed, but length limits drop no message until the confirmation arrives.
 const confirmTimeout = time.Second
 
 func (ps *policies) stop() {
@@ -94,7 +94,7 @@ func (ps *policies) awaitsRules(q *leaderQueue) bool {
 	return e.nOverLimit > 0 && !confirmed && !ps.timedOut
 }
 
-// requestConfirmation dispatches a queue again with metadata that are current after this call.
+// requestConfirmation asks the metadata leader to confirm the metadata, and dispatches q again when it has.
 func (ps *policies) requestConfirmation(q *leaderQueue) {
 	ps.waitingQueues[q] = true
 	if ps.cancel != nil {
@@ -123,7 +123,6 @@ func (ps *policies) requestCurrent(ctx context.Context, confirmation uint64) {
 	}
 }
 
-// applyConfirmation handles the result of a confirmation.
 func (ps *policies) applyConfirmation(current meta.Current, confirmation uint64, lastBatches map[mq.NodeID]queue.Origin) {
 	ps.stop()
 	waiting := ps.waitingQueues

@@ -77,7 +77,7 @@ type statistics struct {
 }
 
 type queueSampling struct {
-	changed  bool // the queue is in statistics.changed
+	changed  bool // the queue is in statistics.changedQueues
 	reported bool // ChangedQueues has returned the queue
 }
 
@@ -86,7 +86,6 @@ func (sc *statistics) stop() { sc.savedCounters.save(sc.l.queues) }
 // Depth counts the messages in one or more queues.
 type Depth struct{ Ready, Unacked uint64 }
 
-// Add adds the depth of other queues.
 func (d *Depth) Add(o Depth) { d.Ready, d.Unacked = d.Ready+o.Ready, d.Unacked+o.Unacked }
 
 func (d Depth) sub(o Depth) Depth { return Depth{d.Ready - o.Ready, d.Unacked - o.Unacked} }
@@ -140,7 +139,6 @@ func (sc *statistics) replaceSample(id mq.QueueID, sample queueSample) {
 	sc.lastSamples[id] = sample
 }
 
-// addDepth adds delta to the total depth and to the depth of a vhost.
 func (sc *statistics) addDepth(vhost string, delta Depth) {
 	sc.totalDepth.Add(delta)
 	depth := sc.vhostDepths[vhost]
@@ -250,7 +248,6 @@ func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	return all
 }
 
-// queueStats returns the statistics of a queue.
 func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 	st, last := sc.l.queueCounts(id), sc.lastSamples[id]
 	x := QueueStats{

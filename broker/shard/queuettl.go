@@ -22,7 +22,7 @@ const (
 	idleMsMax = math.MaxInt64 / 2 / int64(time.Millisecond)
 )
 
-// queueTTL deletes the queues whose x-expires is over.
+// queueTTL deletes the queues whose x-expires period has elapsed.
 type queueTTL struct{ featureBase }
 
 func (qt *queueTTL) stop()              { qt.l.eachQueue(qt.forget) }

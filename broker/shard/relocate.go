@@ -14,17 +14,18 @@ import (
 	"warren/mq"
 )
 
-// A queue moves to another group while clients use it (broker/admin/relocate). The source leader reads out its
-// messages, stops its deliveries, and logs its departure. The destination leader appends the messages to
-// its log. Once the metadata show the queue there, all nodes report its consumers and unacknowledged
-// messages to that leader, as after a failover.
+// A queue can move to another group while clients use it (broker/admin/relocate). The source leader reads the
+// queue's messages, stops its deliveries, and logs its departure with a StepFreeze. From then on the queue is
+// "away": the source's log ignores proposals for it. The destination leader appends the messages to its own
+// log. Once the metadata show the queue there, all nodes report its consumers and unacknowledged messages to
+// that leader, as after a failover.
 
 const (
 	// leavePoll is how often a leaving queue is checked while it has dead letters in transit.
 	leavePoll = 5 * time.Millisecond
-	// copyBytes is about how much of a queue is read at once.
+	// copyBytes is the approximate number of bytes that one Copy call reads.
 	copyBytes = 1 << 20
-	// movableBytesMax is the largest message that can move: it has to fit a frame between nodes.
+	// movableBytesMax is the size of the largest message that can move, because it must fit in one frame.
 	movableBytesMax = 31 << 20
 )
 
@@ -39,9 +40,9 @@ var (
 // relocations moves queues out of this group and into it.
 type relocations struct {
 	featureBase
-	departures map[mq.QueueID]chan []byte // by paused queue; closed at the end of the term; gets nil if the queue did not leave
-	// blockedQueues holds the queues that are away (their departure is logged) or about to be, and whose move
-	// may still be cancelled. Batches for them wait, because the log would refuse them.
+	departures map[mq.QueueID]chan []byte // per paused queue: receives its encoded state, or nil if it did not leave; closed when the term ends
+	// blockedQueues holds the queues that are away or about to be, and whose move may still be cancelled.
+	// Batches for them are deferred, because the log would refuse them.
 	blockedQueues map[mq.QueueID]bool
 }
 
@@ -88,7 +89,7 @@ func (rl *relocations) isAway(id mq.QueueID) bool {
 	return rl.blockedQueues[id] || st != nil && st.IsFrozen()
 }
 
-// Copy reads a queue's messages from seq on, encoded for a queue.Place, and returns the next position. An
+// Copy reads a queue's messages from seq on, encoded for a queue.StepCopy, and returns the next position. An
 // empty result marks the end.
 func (s *Replica) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next mq.Seq, err error) {
 	maxBytes := tuning.Lower(s.limits.RegroupPageBytes, copyBytes)
@@ -148,7 +149,7 @@ func (rl *relocations) pause(id mq.QueueID) error {
 	return nil
 }
 
-// Unpause ends Pause. A queue that is away stays away until the metadata show its group.
+// Unpause reverses Pause. A queue that is away stays so until the metadata show the outcome of its move.
 func (s *Replica) Unpause(id mq.QueueID) { s.withLeader(func(l *leader) { l.relocations.unpause(id) }) }
 
 func (rl *relocations) unpause(id mq.QueueID) {
@@ -162,7 +163,7 @@ func (rl *relocations) unpause(id mq.QueueID) {
 	}
 }
 
-// Leave commits the departure of a paused queue, and returns its state for a queue.Arrive step. After an
+// Leave commits the departure of a paused queue, and returns its state for a queue.StepActivate. After an
 // error it is unknown whether the departure was committed; the metadata determine where the queue ends up.
 func (s *Replica) Leave(ctx context.Context, id mq.QueueID, attempt uint64) (state []byte, err error) {
 	for {
@@ -233,19 +234,20 @@ func (rl *relocations) serveStep(a peer.Request, id mq.QueueID, p *fields.Reader
 	}
 	r.Done = true
 	rl.l.requests.add(id, stepRequest, request{Request: a, detail: r})
-	// An Expect step must be last in its entry, because it deletes what remains from the queue's earlier time
+	// A StepPrepare must be last in its entry, because it deletes what remains from the queue's earlier time
 	// in this group.
 	rl.l.proposer.Add(proposer.Part{Ops: step, Own: true, Last: r.Step == queue.StepPrepare})
 }
 
-// encodeDeparture encodes the queue of an Away step for a queue.Arrive; nil if the queue is not away. The
-// state is that after the whole entry, whose later parts may have deleted the queue.
+// encodeDeparture encodes the state of the queue that a StepFreeze has frozen, for a queue.StepActivate. It
+// returns nil if the queue is not away. It encodes the state after the whole entry, whose later parts may
+// have deleted the queue.
 func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	st := rl.state.Queue(r.Queue)
 	if !r.Done || st == nil || !st.IsFrozen() {
 		return nil
 	}
-	lastDelivered := st.HighWater() // the last message that a client may have had
+	lastDelivered := st.HighWater() // the last message that a client may have received
 	if q := rl.l.queues[r.Queue]; q != nil {
 		lastDelivered = q.dispatcher.HandedOut(lastDelivered)
 	}
@@ -256,11 +258,11 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
 	case queue.StepFreeze:
-		defer rl.resolveAway(r.Queue) // the metadata may already show that it stays
+		defer rl.resolveAway(r.Queue) // the metadata may already show that the move was cancelled
 		if !r.Done {
 			rl.unblockQueue(r.Queue)
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.IsFrozen() {
-			rl.blockedQueues[r.Queue] = true // the Back step of an earlier attempt may have unblocked the queue
+			rl.blockedQueues[r.Queue] = true // the StepUnfreeze of an earlier attempt may have unblocked the queue
 		}
 		if done := rl.departures[r.Queue]; done != nil {
 			select {
@@ -276,10 +278,10 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	case queue.StepDiscard:
 	default:
 		if r.Step == queue.StepPrepare && r.Done {
-			rl.unblockQueue(r.Queue) // it was away, and comes back
+			rl.unblockQueue(r.Queue) // the queue left this group earlier, and is moving back
 		}
 		if rec := rl.assignedQueue(r.Queue); r.Step == queue.StepActivate && r.Done && rec != nil && !rl.state.Queue(r.Queue).IsArriving() {
-			rl.l.markDirty(rl.l.ensureQueue(rec)) // see endLostArrival: no change of the metadata follows
+			rl.l.markDirty(rl.l.ensureQueue(rec)) // after endLostArrival, no metadata change follows that would activate the queue
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}
 		rl.l.requests.respond(r.Queue, stepRequest, func(a request) bool { return a.detail == want }, func(a peer.Request) { a.OK(fields.AppendBool(nil, r.Done)) })
@@ -297,7 +299,7 @@ func (rl *relocations) queueRelocated(c *meta.QueueRelocated) {
 	} else {
 		rl.resolveAway(c.Queue.ID)
 	}
-	if c.Queue.Group != rl.group && rl.host.View().IsDeleted(c.Queue.ID) { // QueueDeleted goes to its new group
+	if c.Queue.Group != rl.group && rl.host.View().IsDeleted(c.Queue.ID) { // QueueDeleted is called only on the queue's new group
 		rl.l.forgetQueue(c.Queue.ID)
 		rl.l.deletions.removeLeftovers(c.Queue.ID)
 	}
@@ -315,7 +317,7 @@ func (rl *relocations) unblockQueue(id mq.QueueID) {
 	}
 }
 
-// resolveAway restores or removes a queue that is away, if the View has the end of its attempt.
+// resolveAway unfreezes or removes a queue that is away, once the View shows how its move attempt ended.
 func (rl *relocations) resolveAway(id mq.QueueID) {
 	rl.endLostArrival(id)
 	v, st := rl.host.View(), rl.state.Queue(id)
@@ -328,7 +330,7 @@ func (rl *relocations) resolveAway(id mq.QueueID) {
 	}
 	switch {
 	case rec.Leaving != nil && rec.Leaving.Attempt == st.Attempt():
-	case rec.Group == rl.group: // batches wait for the commit: the log may refuse this entry, and take a later one
+	case rec.Group == rl.group: // the move was cancelled; batches stay deferred until the commit, because the log may refuse this entry and accept a later one
 		rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepUnfreeze, id, st.Attempt(), nil))
 	default:
 		rl.l.requests.retryGets(id, nil)
@@ -356,7 +358,7 @@ func (c *core) assignedQueue(id mq.QueueID) *meta.Queue {
 // group's log.
 //
 // This is safe on any leader, however old its state. When the attempt began, the queue was in another group,
-// and the metadata assign it to this group only after an Arrive step of that attempt or a later one is
+// and the metadata assign it to this group only after a StepActivate of that attempt or a later one is
 // committed here. Unless a recovery has lost that step, it precedes the step proposed here, which then
 // changes nothing.
 func (rl *relocations) endLostArrival(id mq.QueueID) {
@@ -401,8 +403,8 @@ func (rl *relocations) resolveAllAway() {
 	}
 }
 
-// findLostDepartures lists the queues that a View has in another group, although this group's log has no
-// step of a move: warren recover has kept the move in the metadata alone, or the View is old.
+// findLostDepartures returns the queues that v assigns to another group although this group's log has no step
+// of a move. Either "warren recover" has kept the move only in the metadata, or v is stale.
 func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 	for _, id := range c.state.Queues() {
 		if rec := v.QueueByID(id); rec != nil && rec.Group != c.group && rec.Leaving == nil && c.state.Queue(id).Attempt() == 0 {
@@ -412,13 +414,13 @@ func (c *core) findLostDepartures(v *meta.View) (ids []mq.QueueID) {
 	return ids
 }
 
-// endLostDepartures takes mu, and removes the old copies of the queues that findLostDepartures lists. An
-// Expect step empties a copy and gives it an attempt number. The copy then looks like the result of a
+// endLostDepartures takes mu, and removes the old copies of the queues that findLostDepartures returns. A
+// StepPrepare empties a copy and gives it an attempt number. The copy then looks like the result of a
 // cancelled move (see isCancelledCopy), and removeLeftoversOfEntry removes it.
 //
 // This is safe only with current metadata: if a recovery has lost the steps in the new group, an old View
 // makes the live queue look like such a copy. A later move to this group has a higher attempt number than the
-// one used here, so these steps either precede its Expect step or change nothing.
+// one used here, so these steps either precede its StepPrepare or change nothing.
 func (rl *relocations) endLostDepartures() {
 	ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 	defer cancel()

@@ -33,8 +33,8 @@ func newArrivals() *arrivals {
 // isAwaited reports whether a moved queue waits for reports.
 func (ar *arrivals) isAwaited(id mq.QueueID) bool { return len(ar.awaitedNodes[id]) > 0 }
 
-// earlySettlement is a settlement in a queue that is not known here yet. Its messages must not be
-// delivered.
+// earlySettlement is a settlement for a queue that is not in the View yet. The settled messages must not be
+// delivered again.
 type earlySettlement struct {
 	from        mq.NodeID
 	op          queue.Op
@@ -48,7 +48,7 @@ func (ar *arrivals) awaitReports(q *leaderQueue) {
 	for node := range ar.l.resumes.resumedNodes {
 		ar.awaitNode(q, node)
 	}
-	for _, n := range v.Nodes() { // also those that were disconnected a moment ago
+	for _, n := range v.Nodes() { // also await nodes that disconnected only a moment ago
 		if _, running := v.Incarnation(n.ID); running && !ar.isNodeLost(n.ID) {
 			ar.awaitNode(q, n.ID)
 		}
@@ -60,7 +60,8 @@ func (ar *arrivals) awaitReports(q *leaderQueue) {
 	}
 }
 
-// unknownArrival is later than any index that a node reports, unless the node is lost.
+// unknownArrival is an arrival index higher than any that a node can report. Only the index recorded for a
+// lost node exceeds it.
 const unknownArrival = ^uint64(0) - 1
 
 // arrivedAt returns the metadata index at which a queue moved to this group, or 0 if it has always been here.
@@ -118,7 +119,7 @@ func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
 	}
 }
 
-// endWait ends the wait for the reports on a moved queue. The caller dispatches.
+// endWait ends the wait for the reports on a moved queue. The caller must call dispatch afterwards.
 func (ar *arrivals) endWait(id mq.QueueID) {
 	delete(ar.awaitedNodes, id)
 	ar.l.reportWaitEnded = true
@@ -171,7 +172,7 @@ type movedReturn struct {
 	kind byte
 }
 
-// parseReturns reads the end of a FrameRelocated, which an older build does not send.
+// parseReturns reads the returned messages at the end of a FrameRelocated. Older builds omit them.
 func parseReturns(p *fields.Reader) (all []movedReturn) {
 	if !p.More() {
 		return nil
@@ -237,7 +238,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 // applyReport applies a report, or defers it until the View has its queue.
 func (ar *arrivals) applyReport(x *queueReport) {
 	if ar.l.resumes.resumedNodes[x.from] != x.incarnation || ar.reportGeneration[x.from] != x.generation {
-		return // a full report replaces it
+		return // a later full report supersedes this one
 	}
 	v := ar.host.View()
 	rec := ar.residentQueue(v, x.queue)
@@ -262,7 +263,7 @@ func (ar *arrivals) applyReport(x *queueReport) {
 	}
 	ar.l.consumers.reconcile(q, x.incarnation, reported, heldByConsumer)
 	if st := ar.state.Queue(q.id); st != nil {
-		for _, r := range x.returns { // before any dispatch, so they keep their positions
+		for _, r := range x.returns { // apply the returns before any dispatch, so that the messages keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.dispatcher.Claim(k, r.Seqs, st)
 			ar.l.returns.handleReturn(q, r.kind, k, r.Seqs)

@@ -33,7 +33,6 @@ func newTestReplica(t *testing.T) *testReplica {
 	return w
 }
 
-// reset replaces the shard with an empty one.
 func (w *testReplica) reset() {
 	if w.Replica != nil {
 		w.Close()

@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// Serve serves a request to this group's leader.
+// Serve handles a request to this group's leader.
 func (s *Replica) Serve(a peer.Request, kind byte, p *fields.Reader) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,13 +51,13 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	case kind == peer.CallStep:
 		l.relocations.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
-		a.TryAgain() // declared, but not yet applied here
+		a.TryAgain() // the queue is declared, but this node has not applied the declaration yet
 	case rec == nil:
 		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
 	case !l.isServable(view, id):
 		a.TryAgain() // the requester looks up the queue's group again
 	case rec.Role != meta.ClientQueue && !l.log.Lease():
-		a.TryAgain() // another node may have committed more
+		a.TryAgain() // another leader may have committed later entries
 	case rec.Role != meta.ClientQueue:
 		l.internalQueues.serveRequest(a, kind, rec, p)
 	case kind == peer.CallStream:
@@ -87,8 +87,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	}
 }
 
-// isServable reports whether a queue lives in this group, and is not in transit. The wait for the nodes'
-// reports on a moved queue begins with its leaderQueue, so that is created first.
+// isServable reports whether a queue is in this group and not in transit. For a moved queue it first creates
+// the leaderQueue, because that starts the wait for the nodes' reports.
 func (l *leader) isServable(v *meta.View, id mq.QueueID) bool {
 	rec := l.residentQueue(v, id)
 	if rec != nil && rec.Arrived != 0 {
@@ -97,11 +97,10 @@ func (l *leader) isServable(v *meta.View, id mq.QueueID) bool {
 	return rec != nil && !l.relocations.isInTransit(id)
 }
 
-// isUpToDate reports whether this leader knows the messages and consumers that its queues have now: the
-// resumes are in, and no other node can have committed more.
+// isUpToDate reports whether this leader knows the current messages and consumers of its queues: all nodes
+// have resumed, and no other node can have committed later entries.
 func (l *leader) isUpToDate() bool { return l.opened && l.log.Lease() }
 
-// serveStat responds with the counts of a queue.
 func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	if q := l.queues[rec.ID]; q != nil && q.deletion.inProgress {
 		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
@@ -109,7 +108,7 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	}
 	if p.More() && p.Bool() { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
-		_ = p.More() && p.Bool() // whether a deletion follows: see postpone
+		_ = p.More() && p.Bool() // skip the flag that announces a deletion; see waiters.postpone
 		if passive := p.More() && p.Bool(); !passive {
 			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
 			if q.dispatcher.Consumers() == 0 {
@@ -154,7 +153,7 @@ func (l *leader) isPurging(q *leaderQueue) bool {
 	return slices.ContainsFunc(l.requests.list(q.id, purgeRequest), func(r request) bool { return r.key == q.lastPurgeToken })
 }
 
-// requestKind is the event that a request waits for.
+// requestKind identifies the event that a request waits for. Each constant's comment names the event.
 type requestKind uint8
 
 const (
@@ -206,7 +205,6 @@ func (t requestTable) remove(id mq.QueueID, kind requestKind, done func(request)
 	t.set(id, kind, slices.DeleteFunc(t.list(id, kind), done))
 }
 
-// take removes and returns the request with a key.
 func (t requestTable) take(id mq.QueueID, kind requestKind, key uint64) (r request, ok bool) {
 	all := t.list(id, kind)
 	if i := slices.IndexFunc(all, func(r request) bool { return r.key == key }); i >= 0 {
@@ -227,7 +225,8 @@ func (t requestTable) respond(id mq.QueueID, kind requestKind, match func(reques
 	})
 }
 
-// retryGets makes the senders of waiting gets repeat those that are still wanted.
+// retryGets responds to the matching basic.get requests with TryAgain. Their nodes resend those that a client
+// still waits for.
 func (t requestTable) retryGets(id mq.QueueID, match func(request) bool) {
 	t.respond(id, getRequest, match, peer.Request.TryAgain)
 }
@@ -250,7 +249,6 @@ func (t requestTable) failQueue(rec *meta.Queue) {
 	t.respond(rec.ID, cancelRequest, nil, noExchange)
 }
 
-// sentBy selects the requests of one node.
 func sentBy(node mq.NodeID) func(request) bool {
 	return func(r request) bool { return r.From == node }
 }

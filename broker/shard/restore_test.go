@@ -280,7 +280,7 @@ func TestTransferredSnapshotIncludesSegments(t *testing.T) {
 		t.Fatal(err)
 	}
 	if reopened.dumpMessages(t) != want {
-		t.Error("after a snapshot of its own the messages differ")
+		t.Error("the messages differ after restoring a local snapshot")
 	}
 }
 

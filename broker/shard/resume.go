@@ -23,7 +23,7 @@ const (
 	lostWait = 400 * time.Millisecond
 	// nextIncarnationWait is how long a node may take to report under its next incarnation.
 	nextIncarnationWait = 10 * time.Second
-	// lostNodePoll is how often a leader checks for nodes that it need not await.
+	// lostNodePoll is how often a leader checks whether an awaited node is lost.
 	lostNodePoll = 50 * time.Millisecond
 )
 
@@ -116,7 +116,7 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 		return
 	}
 	rs.l.arrivals.markAllReported(from, reportIndex)
-	if incarnation == 0 { // it has just started, and has neither consumers nor an incarnation yet
+	if incarnation == 0 { // the node has just started, and has neither consumers nor an incarnation yet
 		consumers, held = nil, nil
 	}
 	rs.registerIncarnation(from, incarnation)
@@ -125,7 +125,7 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	for _, a := range consumers {
 		rec := rs.residentQueue(view, a.Queue)
 		if rec == nil {
-			continue // deleted or moved: its node learns that from its own metadata
+			continue // the queue was deleted or moved; the node learns that from its own metadata
 		}
 		a.Incarnation = incarnation
 		reported[a.Key] = true
@@ -145,8 +145,8 @@ func (rs *resumes) applyReport(from mq.NodeID, incarnation mq.IncarnationID, rep
 	rs.l.dispatch()
 }
 
-// hasEnded reports whether an incarnation has ended. An incarnation that is newer than the View has not: it
-// may be a node's next one.
+// hasEnded reports whether an incarnation has ended. It returns false for an incarnation that is newer than
+// the View, which may be a node's next one.
 func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
 	_, alive := v.IncarnationNode(incarnation)
 	return !alive && uint64(incarnation) <= v.Index()
@@ -211,21 +211,22 @@ func parseAttachments(p *fields.Reader) []peer.Attachment {
 	return out
 }
 
-// readUnread reads the amount of deliveries that the clients of these consumers have not read.
+// readUnread reads, for each consumer, how many deliveries and bytes its client has not read yet.
 func readUnread(p *fields.Reader, consumers []peer.Attachment) {
 	for i := range consumers {
 		consumers[i].ReadUnread(p)
 	}
 }
 
-// readServed reads which of these consumers have had deliveries. An older build omits it.
+// readServed reads, for each consumer, whether it has received a delivery. Older builds omit these flags.
 func readServed(p *fields.Reader, consumers []peer.Attachment) {
 	for i := range consumers {
 		consumers[i].Served = p.More() && p.Bool()
 	}
 }
 
-// readLatest reads the latest deliveries of these consumers. An older build leaves out the later lists.
+// readLatest reads the latest delivery of each consumer. It is encoded as three lists, of which older builds
+// omit the later ones.
 func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].Latest.Seq = mq.Seq(p.Uint())
@@ -268,8 +269,8 @@ func (rs *resumes) registerIncarnation(from mq.NodeID, incarnation mq.Incarnatio
 	}
 }
 
-// dropIncarnation ends the consumers of an incarnation. They may have ended at any time since it was
-// suspended, so their end deletes no queue that was declared after that.
+// dropIncarnation ends the consumers of an incarnation. They may have ended at any time since the incarnation
+// was suspended, so their end must not auto-delete a queue that was declared after the suspension.
 func (rs *resumes) dropIncarnation(incarnation mq.IncarnationID) {
 	endedAt, suspended := rs.suspendIndex[incarnation]
 	if !suspended {
@@ -296,7 +297,7 @@ func (s *Replica) IncarnationEnded(incarnation mq.IncarnationID) {
 
 func (rs *resumes) endIncarnation(incarnation mq.IncarnationID) {
 	if node, ok := rs.nodeOf[incarnation]; ok && rs.resumedNodes[node] == incarnation {
-		rs.awaitNextIncarnation(node) // its connection is up
+		rs.awaitNextIncarnation(node) // the node is still connected
 		return
 	}
 	rs.dropIncarnation(incarnation)
@@ -342,7 +343,6 @@ func (c *core) isNodeLost(id mq.NodeID) bool {
 	return c.lane.DisconnectedFor(id) >= lostWait || c.lane.Dead(id)
 }
 
-// stopAwaitingLostNodes stops waiting for the reports of lost nodes.
 func (rs *resumes) stopAwaitingLostNodes() {
 	for id := range rs.awaitedNodes {
 		if rs.isNodeLost(id) {
@@ -399,7 +399,6 @@ func (rs *resumes) currentIncarnation(node mq.NodeID, sender mq.IncarnationID) m
 	return sender
 }
 
-// announce announces this leader to a node.
 func (rs *resumes) announce(to mq.NodeID) {
 	f := fields.AppendUint([]byte{peer.FrameLead}, uint64(rs.group))
 	rs.announcedTo[to] = rs.lane.Send(to, fields.AppendUint(f, rs.l.term))

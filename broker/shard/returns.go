@@ -24,8 +24,8 @@ import (
 // Clients do not see that interval. The message keeps its place: no later message is delivered or fetched,
 // and a request that reads or changes the queue waits for the returns that came before it.
 
-// returnsBatchMax is how many returns fill a log entry, and how many delayed retries one dispatch
-// releases. It bounds the time for which they hold the lock.
+// returnsBatchMax is the maximum number of returns in one log entry, and of delayed retries that one dispatch
+// releases. It bounds how long either holds the lock.
 const returnsBatchMax = 1 << 14
 
 // returns requeues the messages that consumers return, and counts their delivery attempts.
@@ -34,7 +34,7 @@ type returns struct{ featureBase }
 // pendingReturns holds the returned messages of a queue whose counts are proposed and not committed.
 type pendingReturns struct {
 	bySeq               ordered.Map[mq.Seq, pendingReturn]
-	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // those that go back to their place at once
+	undelayedSeqs       ordered.Map[mq.Seq, struct{}] // the messages that are requeued without a delay
 	remainingByProposal ordered.Map[uint64, int]      // number of uncommitted messages in each proposal
 	lastProposal        uint64
 	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery
@@ -48,7 +48,7 @@ type pendingReturn struct {
 	proposal         uint64
 }
 
-// add notes the messages of one proposal.
+// add records the messages of one proposal.
 func (r *pendingReturns) add(returned []queue.Returned) {
 	r.lastProposal++
 	for _, x := range returned {
@@ -155,8 +155,9 @@ func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each
 	}
 }
 
-// applyReturned handles the committed counts of a message: it is requeued, delayed, or over its delivery
-// limit. Counts that this leader does not await are an earlier leader's, or duplicates.
+// applyReturned handles the committed counts of a message, which is then requeued, delayed, or withdrawn for
+// exceeding its delivery limit. It ignores counts that this leader does not await: they are duplicates, or
+// were proposed by an earlier leader.
 func (rt *returns) applyReturned(r *queue.Returned) {
 	q := rt.l.queues[r.Queue]
 	if q == nil {
@@ -184,14 +185,13 @@ func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
 	}
 }
 
-// forgetReturns forgets returns of messages that are gone.
+// forgetReturns drops the pending returns of the removed messages first..last.
 func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
 	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
 
-// inherit continues an earlier leader's work on counted, delayed and buried messages (those that a full queue
-// refused but keeps for dead-lettering). The delivery limit is checked after the nodes have resumed: a policy
-// may have lowered it for messages that clients hold.
+// inherit continues an earlier leader's work on counted, delayed and buried messages. The delivery limit is
+// checked after the nodes have resumed, because a policy may have lowered it for messages that clients hold.
 func (rt *returns) inherit(q *leaderQueue, st *queue.Queue) {
 	st.EachNote(func(seq mq.Seq, n queue.Note) {
 		if n.Buried {
@@ -218,7 +218,7 @@ func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
 func (s *Replica) Returned(kind byte, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
 	held := peer.ReadUnacked(p)
-	if p.Err() == nil { // otherwise the next resume corrects it
+	if p.Err() == nil { // after a malformed frame, the node's next resume corrects the state
 		s.withTerm(term, func(l *leader) { l.returns.applyFrame(kind, incarnation, held) })
 	}
 }
@@ -231,7 +231,7 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 			continue
 		}
 		k := dispatch.Key{Incarnation: incarnation, Consumer: h.Consumer}
-		if rt.l.relocations.isAway(h.Queue) { // nothing can be counted here; their node returns them again to the queue's next group
+		if rt.l.relocations.isAway(h.Queue) { // the returns cannot be counted here; the node sends them again to the queue's next group
 			q.dispatcher.Return(k, h.Seqs)
 			rt.l.markDirty(q)
 			continue
@@ -309,7 +309,7 @@ func (q *leaderQueue) inheritRetries(st *queue.Queue) {
 	})
 }
 
-// releaseDue makes the due messages ready, and watches the next one.
+// releaseDue makes the due messages ready, and sets the timer for the next one.
 func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
 	w, nowMs := q.retries, re.nowMs()
 	if w.inheritPending {
@@ -340,7 +340,8 @@ func (re *retries) releaseDue(q *leaderQueue, st *queue.Queue) {
 	re.l.expiries.watchRetry(q, w.dueHeap[0].dueMs)
 }
 
-// isStale reports whether a message's delay is void: it is settled or purged, or a client holds it.
+// isStale reports whether a heap item is obsolete, because its message was settled or purged, or a client
+// holds it.
 func (d delayedMessage) isStale(q *leaderQueue, st *queue.Queue) bool {
 	return !q.dispatcher.IsDeferred(d.seq) || st.DueTime(d.seq) != d.dueMs
 }

@@ -86,7 +86,7 @@ type core struct {
 	// prioritizedQueues are the queues in which a message has had a priority. A leader need not look for
 	// priorities in the others. Each replica derives the same set from the log and from snapshots.
 	prioritizedQueues map[mq.QueueID]bool
-	damageErr         error // a message on this node's disk cannot be read, or the state is wrong
+	damageErr         error // set if a message on this node's disk cannot be read, or the state is corrupt
 	enqueueTimes      timeline.Timeline
 	savedCounters     savedCounters
 	viewLag           viewLag // see metadataLag.resignIfBehind
@@ -113,7 +113,7 @@ type Options struct {
 	Staging *budget.Account
 }
 
-// New returns a shard with no messages and no log; Start gives it one.
+// New returns a Replica with no messages. Start must be called to give it a log.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
 		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
@@ -126,10 +126,9 @@ func New(g mq.GroupID, o Options) *Replica {
 	return s
 }
 
-// Group returns the replica's group.
 func (s *Replica) Group() mq.GroupID { return s.group }
 
-// StartLocal gives the shard a log that is in this node's memory only, and makes it lead.
+// StartLocal gives the shard an in-memory log, and makes this node its leader.
 func (s *Replica) StartLocal(term uint64) {
 	s.Start(&localLog{shard: s, term: term})
 	s.Lead(term)
@@ -180,7 +179,7 @@ func (s *Replica) Apply(batch []peer.LogEntry) {
 		s.applyEffectsLocked()
 		s.countStagedLocked(s.state.StagedBytes())
 	}
-	clear(s.effects.Enqueued) // it would keep the last message alive
+	clear(s.effects.Enqueued) // do not keep the last message reachable
 	s.entry = peer.LogEntry{}
 	s.respondLocked()
 }
@@ -332,10 +331,10 @@ func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 	done(nil, nil)
 }
 
-// Lease always holds: no other node can lead a local log.
+// Lease always returns true, because no other node can lead a local log.
 func (l *localLog) Lease() bool { return true }
 
-// TransferTo always fails, because no other node can lead a local log.
+// TransferTo always fails.
 func (l *localLog) TransferTo(context.Context, string) error {
 	return errors.New("this log is in the memory of one node")
 }

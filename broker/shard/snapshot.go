@@ -45,7 +45,6 @@ func (s *Replica) BodyBytes() int64 {
 	return s.bodies.Total()
 }
 
-// Snapshot captures the shard's current state.
 func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -58,9 +57,10 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	return &capturedSnapshot{snapshot.Capture{State: s.state.Capture(), Prioritized: slices.Collect(maps.Keys(s.prioritizedQueues)), Bodies: s.bodies.View()}, s}, nil
 }
 
-// Capture captures the queues for a backup. Only a leader with a lease serves it, because it has all
-// confirmed messages. Its View may be stale, so it includes every complete queue that may live here. The
-// backup's reader chooses between two groups by current metadata.
+// Capture captures the queues for a backup. It requires a leader with a lease, because only such a leader is
+// certain to have all confirmed messages. The leader's View may be stale, so the capture includes every
+// complete queue that may belong to this group. If two groups include the same queue, the backup's reader
+// chooses between them using current metadata.
 func (s *Replica) Capture() (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -91,7 +91,7 @@ func (s *Replica) checkUndamaged() error {
 	return nil
 }
 
-// WriteTo writes the captured state, in the background.
+// WriteTo writes the captured state. It runs in the background, without mu.
 func (c *capturedSnapshot) WriteTo(w io.Writer) (n int64, err error) {
 	if err := c.shard.checkUndamaged(); err != nil {
 		return 0, err
@@ -166,11 +166,12 @@ func (s *Replica) Consistency() consistency.State {
 	return st
 }
 
-// Differs implements consistency.Replica.
+// Differs implements consistency.Replica. It marks the replica as damaged because its digest at differs from
+// that of the other replicas.
 func (s *Replica) Differs(at consistency.Digest, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if slices.Contains(s.digests.All, at) { // else it was restored meanwhile
+	if slices.Contains(s.digests.All, at) { // otherwise the replica has been restored since it took that digest
 		s.markDamaged(err)
 	}
 }

@@ -22,7 +22,6 @@ type Stats struct {
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
 }
 
-// Add adds the counts of another shard.
 func (a *Stats) Add(b Stats) {
 	a.Enqueued += b.Enqueued
 	a.Delivered += b.Delivered
@@ -50,12 +49,10 @@ func (a *Stats) countExit(why address.Reason) {
 	}
 }
 
-// countLetter counts a message that is dead-lettered.
 func (a *Stats) countLetter(to *address.Address) {
 	a.Letters.Count(removalReason(to.Why), to.AtLeastOnce)
 }
 
-// queueCounts returns the counts of a queue.
 func (l *leader) queueCounts(id mq.QueueID) peer.QueueStat { return l.countMessages(id, l.queues[id]) }
 
 // countMessages returns the counts of a queue. leaderState is nil if no leader on this node has state for it.
@@ -87,7 +84,6 @@ func (s *Replica) Stat(id mq.QueueID) peer.QueueStat {
 	return s.leader.queueCounts(id)
 }
 
-// Stats returns a copy of the counters.
 func (s *Replica) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -97,7 +93,7 @@ func (s *Replica) Stats() Stats {
 // ContentBytes returns the size of all messages, including their properties.
 func (s *Replica) ContentBytes() int64 { return s.BodyBytes() }
 
-// Leading reports whether this node dispatches the group, and in which term.
+// Leading reports whether this node leads the group, and in which term.
 func (s *Replica) Leading() (term uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -118,10 +114,10 @@ func (s *Replica) Applied() uint64 {
 type Status struct {
 	Open     bool        // every node has resumed, so dispatch has begun
 	Resumed  []mq.NodeID // nodes that have resumed
-	HeldBack int         // batches that wait for Open
-	Admitted int         // batches that are not applied, with messages for queues that may refuse them
+	HeldBack int         // batches that are deferred until Open is true
+	Admitted int         // unapplied batches with messages for queues that may refuse them
 
-	Gathered, Urgent int // batches that wait for an entry, and how many of them are not idle
+	Gathered, Urgent int // batches that wait for a log entry, and how many of them are urgent
 	GatheredBytes    int
 	// Blocked counts the queues with a conditional deletion in progress, and BlockedBatches the batches that
 	// wait for its outcome.
@@ -131,9 +127,9 @@ type Status struct {
 	DeadLettering, DeadLettersDone int
 
 	Known       bool  // the leader has state for the queue
-	Gets        int   // basic.gets that wait
+	Gets        int   // pending basic.get requests
 	Deleting    bool  // the queue is being deleted
-	Withdrawn   int   // messages that are leaving
+	Withdrawn   int   // messages that are withdrawn from consumers and about to leave the queue
 	Returning   int   // messages whose return is not committed
 	Delayed     int   // messages that wait before they are tried again
 	RetryAtMs   int64 // when the first of them is due; 0 if there is none

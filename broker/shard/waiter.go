@@ -27,7 +27,7 @@ type waiter struct {
 
 	barrierPending bool
 	reachedExits   bool // it has reached the awaitExits stage
-	// confirmationNumber is the value of policies.confirmationNumber when reachedExits was set.
+	// confirmationNumber is the value of policies.confirmationsBegun when reachedExits was set.
 	confirmationNumber uint64
 
 	proceed func()
@@ -96,7 +96,7 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 		ws.awaitBarrier(q, w)
 	}
 	if w.awaitDispatch {
-		if q.dirty || ws.l.arrivals.isAwaited(q.id) { // it waits for resumes, or for a lease
+		if q.dirty || ws.l.arrivals.isAwaited(q.id) { // the dispatch is waiting for resumes or for a lease
 			return true
 		}
 		w.awaitDispatch = false
@@ -147,7 +147,6 @@ func (ws *waiters) runReady(q *leaderQueue) {
 	}
 }
 
-// forget cancels the waiters of a queue.
 func (*waiters) forget(q *leaderQueue) {
 	for _, w := range q.waiters {
 		w.cancel()

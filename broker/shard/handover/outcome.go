@@ -20,7 +20,8 @@ const (
 	moveRefusalsMax = 3
 )
 
-// result is the outcome of a parcel. remaining is set if only some of its queues accepted it.
+// result is the outcome of sending a parcel (a routed message). If only some of its queues accepted it,
+// remaining lists the others.
 type result struct {
 	tag       uint64
 	outcome   mq.Outcome
@@ -30,7 +31,8 @@ type result struct {
 // Confirm implements route.ParcelConfirmer.
 func (c *Sender) Confirm(tag uint64, o mq.Outcome) { c.Owed(tag, o, nil) }
 
-// Owed implements route.ParcelConfirmer.
+// Owed implements route.ParcelConfirmer. It reports an outcome together with the queues that have not
+// accepted the message.
 func (c *Sender) Owed(tag uint64, o mq.Outcome, remaining []mq.QueueID) {
 	c.mu.Lock()
 	c.results = append(c.results, result{tag, o, remaining})
@@ -69,7 +71,7 @@ func (c *Sender) handleResult(x *Transfer, res result) {
 		c.endTransfer(x, Arrived)
 	case mq.Refused:
 		c.handleRefusal(x)
-	default: // a node has ended
+	default: // the outcome is unknown, because a destination's node has ended
 		x.maybeReceived, x.unconfirmedQueues = true, slices.Concat(x.unconfirmedQueues, x.Owed)
 		c.parkForRetry(x)
 	}

@@ -53,7 +53,6 @@ type messageRead struct {
 	bytes  int // as counted in pendingLists.readBytes and in the account
 }
 
-// add appends a transfer to its queue's list.
 func (ls *pendingLists) add(x *Transfer) {
 	previous := cmp.Or(ls.lastOf(x.Source), ls.lastAdded)
 	pq := ls.ensureList(x.Source)
@@ -88,7 +87,7 @@ func (ls *pendingLists) prepend(pq *pendingList, transfers []*Transfer) {
 	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
-// schedule queues a queue's list for service, if it exists.
+// schedule adds a queue's pending list, if it has one, to the lists to serve.
 func (ls *pendingLists) schedule(id mq.QueueID) {
 	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
 		pq.scheduled = true
@@ -122,7 +121,6 @@ func (ls *pendingLists) next() *pendingList {
 	return pq
 }
 
-// pop removes the first transfer of a list.
 func (ls *pendingLists) pop(pq *pendingList) {
 	pq.transfers[0] = nil
 	pq.transfers = pq.transfers[1:]
@@ -139,7 +137,7 @@ func (c *Sender) Loaded(id mq.QueueID) {
 	}
 }
 
-// takeBatch puts the next transfers in flight.
+// takeBatch marks the next pending transfers as in flight, and returns them as jobs for routing.
 func (c *Sender) takeBatch() (batch []job) {
 	blocked := false
 	for len(batch) < batchMax && c.hasCapacity() {
@@ -181,7 +179,7 @@ func (c *Sender) takeFrom(pq *pendingList, batch []job) []job {
 		r, ok, wait := c.loadMessage(pq, x)
 		switch {
 		case pq.neededBytes > 0 && n > 0:
-			c.pending.schedule(pq.id) // the list waits behind the other lists
+			c.pending.schedule(pq.id) // the list has had part of its turn, so it waits behind the other lists
 		case pq.neededBytes > 0:
 			pq.scheduled, c.pending.starvedLists = true, append(c.pending.starvedLists, pq)
 		}
@@ -277,7 +275,7 @@ func (c *Sender) readAhead(pq *pendingList) {
 		read := &messageRead{bytes: bytes}
 		pq.reads[x.Seq] = read
 		c.pending.readBytes += bytes
-		c.bodies.Fetch(uint64(x.Source), uint64(x.Seq), func(r segment.Record) { // with the Shard's lock held
+		c.bodies.Fetch(uint64(x.Source), uint64(x.Seq), func(r segment.Record) { // called with the Shard's lock held
 			read.record, read.loaded = r, true
 			if len(pq.transfers) > 0 && pq.reads[pq.transfers[0].Seq] == read {
 				c.Loaded(pq.id)

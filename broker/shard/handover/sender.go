@@ -30,17 +30,17 @@ import (
 // Limits on a group's transfers in flight (steps 2 and 3). See also Sender.hasCapacity.
 const (
 	inFlightBytesMax = 4 << 20
-	// batchMax is how many messages are fetched at once, under the Shard's lock.
+	// batchMax is how many messages are fetched at once under the Shard's lock.
 	batchMax = 64
 	// transfersMax is how many Transfers a group has before it bundles new ones, and how many it parks before
 	// it adds new ones to a backlog.
 	transfersMax = 4096
-	// inFlightCongested replaces the in-flight limit while too many transfers are parked. Each full queue adds
-	// its in-flight transfers to the parked ones before its first refusal is known.
+	// inFlightCongested replaces the in-flight limit while too many transfers are parked. The limit is
+	// lowered because all in-flight transfers to a full queue become parked, and they are sent before its
+	// first refusal is known.
 	inFlightCongested = 16
 )
 
-// limits are the limits in effect for one Sender.
 type limits struct {
 	dedupWindow  int // route.DeadLettersRemembered, or less
 	inFlight     int // number of transfers
@@ -65,7 +65,7 @@ type Node interface {
 	View() *meta.View
 	// Leased blocks until it has current metadata and the node can send to groups.
 	Leased(ctx context.Context) (meta.Current, error)
-	// Pack routes a message; see route.Router.Pack.
+	// Pack routes a message, and returns it as a parcel for its destination groups; see route.Router.Pack.
 	Pack(c meta.Current, x *route.Handover) (route.Parcel, error)
 	// Forward sends parcels and reports each outcome to the confirmer. It must not block.
 	Forward(parcels []route.Parcel, to route.ParcelConfirmer)
@@ -99,7 +99,7 @@ type Options struct {
 	Shard   Shard
 	Log     *slog.Logger
 	Limits  tuning.Limits
-	Transit *Transit // the node's; nil is unlimited
+	Transit *Transit // shared by the node's Senders; nil means no limits
 }
 
 // Sender performs the handovers of one group for its leader.
@@ -121,7 +121,7 @@ type Sender struct {
 	sources            map[mq.QueueID]*source
 	pending            pendingLists
 	tickets            *ticketIndex
-	nTransfers         int // number in sources, excluding bundles
+	nTransfers         int // number of transfers in sources, excluding bundles
 	pausedLists        []*pendingList
 	retryQueues        map[string]*retryQueue
 	retryQueueByTarget map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
@@ -297,7 +297,7 @@ type job struct {
 	// dropped is rerouted at the risk of a duplicate.
 	noReroute   bool
 	parcel      route.Parcel
-	awaitsRoute bool // it is unroutable and must not be dropped
+	awaitsRoute bool // the message is unroutable and must not be dropped
 }
 
 // routeBatch routes a batch and proposes the new routes.
@@ -351,8 +351,8 @@ type postponedList struct {
 	pause     *pause
 }
 
-// postpone adds a routed job to a backlog or to rs, and reports whether it did either. The job always goes to
-// rs if the batch is full, or if it must stay behind an earlier transfer of its queue.
+// postpone adds a routed job to a backlog or to postponed, and reports whether it did either. The job is
+// always postponed if the batch is full, or if it must stay behind an earlier transfer of its queue.
 func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) bool {
 	x := j.transfer
 	x.SeenByTails = x.SeenByTails || j.Owed == nil
@@ -385,7 +385,7 @@ func (c *Sender) routeJob(current meta.Current, j *job) {
 	if tryRoute() || j.noReroute {
 		return
 	}
-	if j.Owed != nil { // all of its queues are deleted
+	if j.Owed != nil { // all of its remaining destination queues are deleted
 		j.Owed = nil
 		if tryRoute() {
 			return
@@ -396,7 +396,8 @@ func (c *Sender) routeJob(current meta.Current, j *job) {
 	if !j.awaitsRoute {
 		return
 	}
-	// This is the only case in which a policy changes an address: the operator corrects an unroutable one.
+	// If the address is unroutable and the operator has corrected the policy, use the new address. In no
+	// other case does a policy change an address.
 	if to := address.DeadLetter(q, j.Why); to != nil && (to.Exchange != j.Exchange || to.Key != j.Key || to.Rekey != j.Rekey) {
 		to.AtLeastOnce, j.Address = true, to
 		tryRoute()

@@ -46,10 +46,10 @@ type Transfer struct {
 	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
 
-	retryQueue *retryQueue  // the one that last released it
-	tag        uint64       // while in flight
+	retryQueue *retryQueue  // the retry queue that last released the transfer
+	tag        uint64       // identifies the transfer while it is in flight
 	sentAt     time.Time    // when it was last passed to the outboxes; zero while it waits for its route
-	parcel     route.Parcel // while in flight; once it is sent, only its targets
+	parcel     route.Parcel // set while in flight; after it is sent, only Targets is kept
 }
 
 // Blocked reports whether Shard.Blocked was called for the transfer.
@@ -104,7 +104,7 @@ func (c *Sender) Inherit(state *queue.State) error {
 	type entry struct { // smaller than a queue.Handover
 		queue mq.QueueID
 		seq   mq.Seq
-		rank  uint64 // ticket order, followed by those without a ticket in Turn order
+		rank  uint64 // the ticket; handovers without a ticket sort last, by Turn
 	}
 	var all []entry
 	for _, id := range state.Queues() {
@@ -174,7 +174,6 @@ func (c *Sender) register(x *Transfer) {
 	}
 }
 
-// unregister reverses register.
 func (c *Sender) unregister(x *Transfer) {
 	s := c.sources[x.Source]
 	s.count(x, -1)

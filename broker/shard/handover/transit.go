@@ -21,7 +21,7 @@ const (
 type Transit struct {
 	// Account limits the memory of messages that are loaded for a handover or in flight.
 	Account *budget.Account
-	// LowOnMemory reports whether the node that has a group has a memory alarm. It may be nil.
+	// LowOnMemory reports whether the node that hosts an in-memory group has a memory alarm. It may be nil.
 	LowOnMemory func(mq.GroupID) bool
 
 	mu             sync.Mutex

@@ -24,28 +24,32 @@ const (
 	// Parts that arrive meanwhile share the next entry. Safety does not depend on the number: outcomes arrive
 	// in order, and after one failure all later parts are repeated.
 	entriesInFlightDefault = 2
-	// settleWait is how long idle parts wait to share an entry. Settlements outside a transaction are
-	// idle, because their credit is returned before the commit. With an enqueue they cost no extra fsync.
+	// settleWait is how long idle parts (see Part.Idle) wait to share an entry. Settlements outside a
+	// transaction are idle, because their credit is returned before the commit. If they share an entry with
+	// an enqueue, they cost no extra fsync.
 	settleWait = 5 * time.Millisecond
 	// refusalBytes is about how much a refusal adds to an entry.
 	refusalBytes = 2
-	// idlePartsMax is the number of idle parts that get an entry without waiting.
+	// idlePartsMax is the number of idle parts at which an entry is proposed without further waiting.
 	idlePartsMax = 16
-	// proposeRetry is the delay after a failed proposal: during a leadership transfer all fail at once.
-	// It doubles up to proposeRetryMax, because each retry makes all nodes resend their batches.
+	// proposeRetry is the delay after a failed proposal. It is needed because all proposals fail immediately
+	// during a leadership transfer. The delay doubles up to proposeRetryMax, because each retry makes all
+	// nodes resend their batches.
 	proposeRetry    = 10 * time.Millisecond
 	proposeRetryMax = 16 * proposeRetry
 	// entryPace is the interval between entries while more batches are expected.
 	entryPace = 2 * time.Millisecond
-	// paceBytes is the size from which parts do not wait, because an entry's overhead is then small.
+	// paceBytes is the size at or above which parts are not delayed, because the overhead of an entry is then
+	// small.
 	paceBytes = 16 << 10
-	// quickCommit is the commit time from which parts do not wait: they accumulate during the commit.
+	// quickCommit is the commit time at or above which parts are not delayed, because enough of them
+	// accumulate during a commit.
 	quickCommit = 2 * time.Millisecond
 )
 
 // Options are the dependencies of a Proposer.
 type Options struct {
-	Mu      *sync.Mutex // the leader's: held by callers of all methods, and during callbacks
+	Mu      *sync.Mutex // the leader's mutex; held by callers of all methods, and during callbacks
 	Log     peer.GroupLog
 	Local   bool // the log is in this node's memory
 	Term    uint64
@@ -60,13 +64,13 @@ type Options struct {
 type Proposer struct {
 	o             Options
 	parts         []Part
-	queued        summary                   // of parts
+	queued        summary                   // totals of parts
 	batches       map[queue.Origin]struct{} // the nodes' batches in parts
 	idleSince     time.Time                 // arrival of the oldest idle part; zero if there is none
 	inFlight      int
-	path          pipeline.Path // of a commit
+	path          pipeline.Path // observed commit latency, which sets the number of entries in flight
 	pace          pace
-	paceTimer     *time.Timer   // ends the wait of the pace; nil until it is needed
+	paceTimer     *time.Timer   // ends a pacing delay; nil until it is needed
 	failed        bool          // nothing is proposed until the next retry
 	retryDelay    time.Duration // the last retry's delay; 0 after a success
 	partsToRepeat []Part        // the leader's own parts of failed entries
@@ -79,14 +83,14 @@ type Proposer struct {
 type Part struct {
 	Origin   queue.Origin
 	Ops      []byte
-	Frame    []byte // contains Ops, and returns to the pool when they are in an entry; may be nil
+	Frame    []byte // the buffer that contains Ops; returned to the pool once Ops is copied into an entry; may be nil
 	Refusals []queue.Refusal
 	After    []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
 	Keyless  bool   // the cluster's feature level allows queue.AppendRefusalBatchNoKeys
 	Own      bool   // the operations are the leader's
-	Idle     bool   // no client waits for the commit: settlements only, or a mark that is not needed yet
-	Applied  func() // called when this own part and all earlier parts are applied
-	Last     bool   // ends its entry: it is slow to apply, or deletes a queue, which has no order with an enqueue in one entry
+	Idle     bool   // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
+	Applied  func() // for an Own part: called when it and all earlier parts are applied
+	Last     bool   // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
 }
 
 // New returns a Proposer, which proposes nothing until Run is called.
@@ -108,7 +112,6 @@ func (p *Proposer) Backlog() (parts, urgent, bytes int) {
 // Propose queues operations of the leader.
 func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
 
-// Add queues a part.
 func (p *Proposer) Add(x Part) {
 	p.parts = append(p.parts, x)
 	p.queued.add(&x, 1)
@@ -136,7 +139,7 @@ func (p *Proposer) ExpediteOwn() {
 	}
 }
 
-// Has reports whether a node's batch is queued and in no entry yet.
+// Has reports whether a node's batch is queued and has not been put into an entry yet.
 func (p *Proposer) Has(o queue.Origin) bool {
 	_, queued := p.batches[o]
 	return queued
@@ -181,7 +184,8 @@ func (p *Proposer) Run() {
 	}
 }
 
-// nextEntry builds an entry of the queued parts, unless they must wait. own are the leader's parts in it.
+// nextEntry builds an entry from the queued parts, or returns nil if they must wait. own lists the leader's
+// parts in the entry.
 func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 	p.o.Mu.Lock()
 	defer p.o.Mu.Unlock()
@@ -225,7 +229,7 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 			entry = queue.AppendBatch(entry, x.Origin, x.Ops)
 		}
 		entry = append(entry, x.After...)
-		p.o.Buffers.Put(x.Frame) // after a refusal its node sends it again
+		p.o.Buffers.Put(x.Frame) // if the proposal fails, the node resends the batch
 	}
 	p.pace.begin(before.batches-p.queued.batches, p.queued)
 	p.dropParts(n)
@@ -248,7 +252,8 @@ func (p *Proposer) dropParts(n int) {
 	}
 }
 
-// allocate returns memory for an entry. A local log returns it to the pool; Raft gives no such signal.
+// allocate returns a buffer for an entry. Only a local log uses the pool, because Raft does not report when
+// it has finished with an entry.
 func (p *Proposer) allocate(bytes int) []byte {
 	if p.pace.inMemory {
 		return p.o.Buffers.Get(bytes)
@@ -256,7 +261,6 @@ func (p *Proposer) allocate(bytes int) []byte {
 	return mq.Uncleared(bytes)
 }
 
-// finishEntry handles the outcome of a proposal.
 func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 	p.o.Mu.Lock()
 	defer p.o.Mu.Unlock()
@@ -272,7 +276,8 @@ func (p *Proposer) finishEntry(own []Part, began time.Time, err error) {
 		p.failed = true
 	}
 	if p.failed {
-		// Also if only an earlier entry failed: a part may depend on it, and has to follow it again.
+		// Repeat the parts even if only an earlier entry failed, because they may depend on that entry and
+		// must be applied after it.
 		p.partsToRepeat = append(p.partsToRepeat, own...)
 	} else {
 		p.retryDelay = 0
@@ -300,7 +305,8 @@ func (p *Proposer) retry() {
 	if p.stopped {
 		return
 	}
-	// The nodes also resend the batches that are queued here: two copies would become four.
+	// Drop the queued batches, because the nodes resend them too. Otherwise each retry would double the
+	// copies.
 	own := slices.DeleteFunc(p.parts, func(x Part) bool { return !x.Own })
 	p.parts = append(p.partsToRepeat, own...)
 	p.queued, p.idleSince = summary{}, time.Time{}
@@ -318,15 +324,15 @@ func (p *Proposer) retry() {
 // and some messages, whatever its size. A batch waits only if another is expected, so a client that
 // publishes one message at a time is not delayed.
 type pace struct {
-	inMemory        bool // the log is in this node's memory: there is nothing to share
+	inMemory        bool // the log is in this node's memory, so an entry has no cost worth sharing
 	lastEntryAt     time.Time
-	lastEntryFull   bool          // some parts did not fit, and do not wait
+	lastEntryFull   bool          // the last entry was full, so the remaining parts are not delayed
 	lastCommitTime  time.Duration // duration of the last commit
 	batches         int           // urgent batches in the last entry
 	expectedBatches int           // the batches of the last entry, plus those that arrived during its commit
 }
 
-// delay returns how long an entry of these parts waits for more.
+// delay returns how long the queued parts should wait for more parts.
 func (p *pace) delay(queued summary, inFlight int) time.Duration {
 	if p.inMemory || p.lastEntryFull || p.lastCommitTime >= quickCommit {
 		return 0
@@ -338,7 +344,8 @@ func (p *pace) delay(queued summary, inFlight int) time.Duration {
 	return entryPace - time.Since(p.lastEntryAt)
 }
 
-// begin records an entry with a number of urgent batches; rest did not fit.
+// begin records that an entry with the given number of urgent batches was built. rest describes the parts
+// that did not fit.
 func (p *pace) begin(batches int, rest summary) {
 	p.lastEntryAt, p.batches, p.lastEntryFull = time.Now(), batches, rest.urgent() > 0
 }
@@ -348,17 +355,17 @@ func (p *pace) end(began time.Time, queued summary) {
 	p.lastCommitTime, p.expectedBatches = time.Since(began), p.batches+queued.batches
 }
 
-// summary describes a list of parts.
+// summary holds the totals of a list of parts.
 type summary struct {
 	batches int // urgent batches of nodes
-	own     int // urgent parts of the leader: a delivery may depend on them
+	own     int // urgent parts of the leader, on which a delivery may depend
 	bytes   int
 }
 
 // urgent returns the number of parts that are not idle.
 func (g summary) urgent() int { return g.batches + g.own }
 
-// add counts a part, or with -1 takes it out.
+// add adds a part to the totals, or removes it if sign is -1.
 func (g *summary) add(x *Part, sign int) {
 	g.bytes += sign * len(x.Ops)
 	switch {

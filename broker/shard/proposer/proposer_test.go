@@ -24,7 +24,7 @@ func TestDeletionEndsItsEntry(t *testing.T) {
 	}
 	for _, want := range []int{2, 2} {
 		if _, own := p.nextEntry(); len(own) != want {
-			t.Fatalf("an entry of %d parts, want %d", len(own), want)
+			t.Fatalf("entry has %d parts, want %d", len(own), want)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
 		}
 		p.Add(batchOf(2))
 		if entry, _ := p.nextEntry(); entry == nil || len(p.parts) > 0 {
-			t.Fatal("two batches wait although no more are expected")
+			t.Fatal("both expected batches are queued, but no entry was proposed")
 		}
 	})
 }
@@ -93,7 +93,7 @@ func TestEntryWaitsAtMostItsPace(t *testing.T) {
 		p.nextEntry()
 		<-p.kick
 		if entry, _ := p.nextEntry(); entry == nil || time.Since(began) > entryPace {
-			t.Fatalf("a batch waits after %v", time.Since(began))
+			t.Fatalf("batch was delayed for %v, want at most entryPace", time.Since(began))
 		}
 	})
 }
@@ -108,7 +108,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 			for i := range entriesInFlightDefault {
 				p.Add(batchOf(1))
 				if entry, _ := p.nextEntry(); entry == nil {
-					t.Errorf("group %d commits after %v, and a batch waits with %d entries in flight", c.group, c.commit, i)
+					t.Errorf("group %d, commit time %v: batch was delayed with %d entries in flight", c.group, c.commit, i)
 				}
 			}
 		})
@@ -132,7 +132,7 @@ func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
 		}
 		p.Add(batchOf(1))
 		if entry, _ := p.nextEntry(); entry == nil {
-			t.Fatal("a batch waits for settlements")
+			t.Fatal("batch was delayed by an in-flight entry of settlements")
 		}
 	})
 }
@@ -146,7 +146,7 @@ func TestPaceIsOffAfterFullEntry(t *testing.T) {
 		}
 		for range entriesInFlightDefault {
 			if entry, _ := p.nextEntry(); entry == nil {
-				t.Fatal("a deletion waits although the last entry was full")
+				t.Fatal("deletion was delayed although the last entry was full")
 			}
 		}
 	})
@@ -159,7 +159,7 @@ func TestLargeBatchDoesNotWait(t *testing.T) {
 		large.Ops = make([]byte, paceBytes)
 		p.Add(large)
 		if entry, _ := p.nextEntry(); entry == nil {
-			t.Fatal("a large batch waits for another one")
+			t.Fatal("large batch was delayed")
 		}
 	})
 }
@@ -197,7 +197,7 @@ func TestRetriesBackOff(t *testing.T) {
 		}
 		propose(nil)
 		if got := propose(errRefused); got != proposeRetry {
-			t.Errorf("after a success and a refusal the resend delay is %v", got)
+			t.Errorf("after a success and a refusal the resend delay is %v, want proposeRetry", got)
 		}
 	})
 }
@@ -212,7 +212,7 @@ func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 		p.ExpediteOwn()
 		<-p.kick
 		if _, own := p.nextEntry(); len(own) != 1 || p.queued.urgent() != 0 {
-			t.Errorf("%d parts were proposed, and %d count as urgent", len(own), p.queued.urgent())
+			t.Errorf("proposed parts = %d, urgent parts still queued = %d; want 1 and 0", len(own), p.queued.urgent())
 		}
 	})
 }
@@ -247,7 +247,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 			_, own := p.nextEntry()
 			p.finishEntry(own, time.Now(), nil)
 			if !slices.Equal(applied, added) || resends != 1 {
-				t.Errorf("entry %d failed: applied %v, with %d resends", failingEntry, applied, resends)
+				t.Errorf("entry %d failed: applied %v with %d resends, want all parts in order with 1 resend", failingEntry, applied, resends)
 			}
 		})
 	}

@@ -133,7 +133,8 @@ func (r *Reader) openLinked() error {
 	return CheckBodies(r.State, bodies)
 }
 
-// CheckBodies checks that exactly the live messages have bodies: both were captured together.
+// CheckBodies checks that every live message has a body and every body has a live message. This must hold
+// because the state and the bodies were captured together.
 func CheckBodies(state *queue.State, bodies *segment.Store) (err error) {
 	missingBodies := map[mq.QueueID]uint64{}
 	for _, id := range state.Queues() {
