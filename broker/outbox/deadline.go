@@ -80,7 +80,7 @@ func (b *Sender) checkDeadlines(now time.Time) {
 // ones that are still queued, which are dropped. Runs with mu held.
 func (b *Sender) takeWaiters(match func(*Waiter) bool) (taken []Waiter) {
 	b.eachBatch(func(x *batch) {
-		for _, ws := range [][]Waiter{x.messageWaiters, x.settleWaiters} {
+		for _, ws := range [][]Waiter{x.messageWaiters, x.settlementWaiters} {
 			for i := range ws {
 				if ws[i].Confirm != nil && match(&ws[i]) {
 					taken = append(taken, ws[i])

@@ -122,7 +122,7 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 
 // notify reports the batch's result to its waiters.
 func (s *sentBatch) notify() {
-	notifyWaiters(s.settleWaiters, mq.Confirmed)
+	notifyWaiters(s.settlementWaiters, mq.Confirmed)
 	ranges := s.refused
 	for _, w := range s.messageWaiters { // waiters and ranges are both in message order
 		for len(ranges) > 0 && ranges[0].Last < w.messageIndex {
@@ -177,7 +177,7 @@ func (b *Sender) End(o mq.Outcome) {
 		settleOutcome = mq.Confirmed
 	}
 	for i := range batches {
-		notifyWaiters(batches[i].settleWaiters, settleOutcome)
+		notifyWaiters(batches[i].settlementWaiters, settleOutcome)
 		notifyWaiters(batches[i].messageWaiters, o)
 	}
 	notifyWaiters(queuedLarge, o)

@@ -98,16 +98,16 @@ type Sender struct {
 // batch holds settlements and messages. They are separate because settlements may be sent without the
 // messages, but not vice versa.
 type batch struct {
-	settles        []byte
-	settleWaiters  []Waiter
-	messages       []byte
-	messageWaiters []Waiter
-	messageCount   uint32
-	partCount      int       // parts of large messages
-	startedAt      time.Time // when its first operation was added
+	settlements       []byte
+	settlementWaiters []Waiter
+	messages          []byte
+	messageWaiters    []Waiter
+	messageCount      uint32
+	partCount         int       // parts of large messages
+	startedAt         time.Time // when its first operation was added
 }
 
-func (b *batch) size() int { return len(b.settles) + len(b.messages) }
+func (b *batch) size() int { return len(b.settlements) + len(b.messages) }
 
 type sentBatch struct {
 	batch
@@ -119,7 +119,7 @@ type sentBatch struct {
 
 // urgentFlag returns peer.Urgent if a client waits for one of the batch's settlements.
 func (s *sentBatch) urgentFlag() uint64 {
-	if len(s.settleWaiters) > 0 {
+	if len(s.settlementWaiters) > 0 {
 		return peer.Urgent
 	}
 	return 0
@@ -314,12 +314,12 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	sizeBefore := b.size()
 	if s.Rejected {
-		b.settles = queue.AppendReject(b.settles, q, s.First, s.Last)
+		b.settlements = queue.AppendReject(b.settlements, q, s.First, s.Last)
 	} else {
-		b.settles = queue.AppendSettle(b.settles, q, s.First, s.Last)
+		b.settlements = queue.AppendSettle(b.settlements, q, s.First, s.Last)
 	}
 	if s.Waiter.Confirm != nil {
-		b.settleWaiters = append(b.settleWaiters, b.registerWaiter(s.Waiter))
+		b.settlementWaiters = append(b.settlementWaiters, b.registerWaiter(s.Waiter))
 	}
 	b.afterAppend(sizeBefore)
 }
@@ -338,7 +338,7 @@ func (b *Sender) afterAppend(sizeBefore int) {
 	if len(b.messages) >= b.limits.batchBytes {
 		b.queuedBatches = append(b.queuedBatches, b.takeMessages())
 	}
-	if len(b.settles) >= batchBytes {
+	if len(b.settlements) >= batchBytes {
 		b.sealOne()
 	}
 }
@@ -435,8 +435,8 @@ func (b *Sender) sealOne() {
 	case len(b.messages) > 0:
 		s.batch = b.takeMessages()
 	}
-	s.settles, s.settleWaiters = b.settles, b.settleWaiters
-	b.settles, b.settleWaiters = nil, nil
+	s.settlements, s.settlementWaiters = b.settlements, b.settlementWaiters
+	b.settlements, b.settlementWaiters = nil, nil
 	if s.size() == 0 {
 		return
 	}
@@ -461,6 +461,6 @@ func (b *Sender) transmit(s *sentBatch) {
 	f = fields.AppendUint(f, uint64(b.Origin.Node)|s.urgentFlag())
 	f = fields.AppendUint(f, uint64(b.Origin.Incarnation))
 	f = fields.AppendUint(f, s.seq)
-	f = append(f, s.settles...)
+	f = append(f, s.settlements...)
 	b.lane.SendOwned(b.leader, append(f, s.messages...))
 }

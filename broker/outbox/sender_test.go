@@ -65,7 +65,7 @@ func TestMessageBatchesInFlightAreLimited(t *testing.T) {
 			withMessages++
 		}
 	}
-	if withMessages != maxBatchesInFlight || len(b.window) != n || len(b.settles) > 0 {
+	if withMessages != maxBatchesInFlight || len(b.window) != n || len(b.settlements) > 0 {
 		t.Fatalf("%d of %d batches in flight have messages, want maxBatchesInFlight", withMessages, len(b.window))
 	}
 	done := make(chan error, 1)

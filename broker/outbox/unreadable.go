@@ -46,7 +46,7 @@ func (b *Sender) Unreadable(seq uint64) {
 
 // clearBatch replaces a batch with an empty one, and returns its waiters. Runs with mu held.
 func (b *Sender) clearBatch(s *sentBatch) []Waiter {
-	waiters := append(s.settleWaiters, s.messageWaiters...)
+	waiters := append(s.settlementWaiters, s.messageWaiters...)
 	b.releaseBatch(s)
 	s.batch = batch{}
 	if !s.hasResult {
@@ -64,7 +64,7 @@ func (b *Sender) dropFrom(i int) (waiters []Waiter) {
 		waiters = append(waiters, b.clearBatch(&b.window[i])...)
 	}
 	for _, x := range append(b.queuedBatches, b.batch) {
-		waiters = append(append(waiters, x.settleWaiters...), x.messageWaiters...)
+		waiters = append(append(waiters, x.settlementWaiters...), x.messageWaiters...)
 		b.addPendingBytes(-x.size())
 		b.largeQueue.partsInFlight -= x.partCount
 	}

@@ -54,7 +54,7 @@ func (b *Sender) AwaitPublishes(ctx context.Context) error {
 	unsent, next := b.watchUnsent(), b.nextSeq // the next batch takes all settlements
 	err := b.waitWhile(ctx, func() bool {      // waits only if too many batches are in flight
 		b.sendBatches(true)
-		return unsent() || len(b.settles) > 0 && b.nextSeq == next
+		return unsent() || len(b.settlements) > 0 && b.nextSeq == next
 	})
 	last := b.nextSeq - 1
 	if err != nil {

@@ -238,14 +238,14 @@ const targetsScanned = 32
 
 // targetFor returns the target for a client's queue, and adds it if necessary.
 func (w *walk) targetFor(class targetClass, windows []queue.Window) *Target {
-	fits := func(t Target) bool {
+	matches := func(t Target) bool {
 		return class == targetClass{t.Group, t.ttlMs} && t.KeepMs == keepNone && slices.Equal(t.Windows, windows)
 	}
-	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], fits); at >= 0 {
+	if at := slices.IndexFunc(w.targets[:min(len(w.targets), targetsScanned)], matches); at >= 0 {
 		return &w.targets[at]
 	}
 	for _, at := range w.byClass[class] {
-		if fits(w.targets[at]) {
+		if matches(w.targets[at]) {
 			return &w.targets[at]
 		}
 	}

@@ -76,16 +76,16 @@ func (c *consumer) noteDeliveryAndCheckStall(now time.Time) bool {
 // term of the leader that sent the message.
 func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 	c.mu.Lock()
-	accepted, queued := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
+	accepted, hasPending := c.acceptLocked(&d, term, len(d.Content)), c.pending.Len() > 0
 	switch {
 	case !accepted:
-	case queued:
+	case hasPending:
 		c.pending.Add(peer.NewInboundDelivery(d, nil, nil))
 	case !c.spec.NoAck:
 		c.unacked.Set(d.Seq, struct{}{})
 	}
 	c.mu.Unlock()
-	if accepted && !queued {
+	if accepted && !hasPending {
 		c.passToSink(d)
 	}
 	return accepted
@@ -96,9 +96,9 @@ func (c *consumer) deliver(d mq.Delivery, term uint64) bool {
 func (c *consumer) deliverRef(d mq.Delivery, term uint64, body *peer.Body) bool {
 	h := c.session.home
 	c.mu.Lock()
-	queued := c.pending.Len() > 0
+	hasPending := c.pending.Len() > 0
 	c.mu.Unlock()
-	if !queued && !h.peers.Flow.Account.Full() { // pending stays empty, because calls do not overlap
+	if !hasPending && !h.peers.Flow.Account.Full() { // pending stays empty, because calls do not overlap
 		if content, ok := h.peers.TakeLocal(body); ok {
 			d.Content = content
 			return c.deliver(d, term)

@@ -33,18 +33,18 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		if c == nil || c.id != id {
 			c = t.consumers.get(id)
 		}
-		late := fromFormerLeader || c != nil && c.group() != g
-		if late && !c.acceptsFromFormerLeader() {
+		isStale := fromFormerLeader || c != nil && c.group() != g
+		if isStale && !c.acceptsFromFormerLeader() {
 			continue // the resume to the queue's current leader did not list it
 		}
-		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || late, Content: body}
+		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || isStale, Content: body}
 		if c != nil && c.noteDeliveryAndCheckStall(now) {
 			d.Content = slices.Clone(body) // otherwise a small message would pin the whole frame
 		} else {
 			d.Memory = memory
 			memory.Hold()
 		}
-		if (c == nil || !c.deliver(d, term)) && !late {
+		if (c == nil || !c.deliver(d, term)) && !isStale {
 			refused = append(refused, peer.Unacked{Queue: q, Consumer: id, Seqs: []mq.Seq{seq}})
 			t.detachRefusingConsumer(c, &d)
 		}
@@ -67,13 +67,13 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
 	c := t.consumers.get(d.Consumer)
-	late := t.isFormerLeader(g, from, term) || c != nil && c.group() != g
-	d.Redelivered = d.Redelivered || late
-	if c != nil && (!late || c.acceptsFromFormerLeader()) && c.deliverRef(d, term, body) {
+	isStale := t.isFormerLeader(g, from, term) || c != nil && c.group() != g
+	d.Redelivered = d.Redelivered || isStale
+	if c != nil && (!isStale || c.acceptsFromFormerLeader()) && c.deliverRef(d, term, body) {
 		return
 	}
 	t.peers.Release(body)
-	if !late {
+	if !isStale {
 		t.sendReturn(peer.FrameReturn, g, peer.Leader{Node: from, Term: term}, peer.Unacked{Queue: d.Queue, Consumer: d.Consumer, Seqs: []mq.Seq{d.Seq}})
 		t.detachRefusingConsumer(c, &d)
 	}

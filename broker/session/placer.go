@@ -30,20 +30,20 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	if p.rules.Load().NoStreams {
 		return mq.Errorf(mq.PreconditionFailed, "streams are disabled on this node: queue_types.stream.enabled is false")
 	}
-	v := p.awaitFirstLevel(ctx)
+	v := p.awaitFeatureLevel(ctx)
 	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
 		return err
 	}
 	return p.addStreamGroups(ctx)
 }
 
-// firstLevelWait bounds the wait for a new cluster's feature level.
-const firstLevelWait = 5 * time.Second
+// featureLevelWait bounds the wait for a new cluster's feature level.
+const featureLevelWait = 5 * time.Second
 
-// awaitFirstLevel returns the View once the cluster has left level 1, or after firstLevelWait. The
+// awaitFeatureLevel returns the View once the cluster has left level 1, or after featureLevelWait. The
 // followers of a new cluster can admit clients before its leader has raised the level.
-func (p *Placer) awaitFirstLevel(ctx context.Context) *meta.View {
-	ctx, cancel := context.WithTimeout(ctx, firstLevelWait)
+func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
+	ctx, cancel := context.WithTimeout(ctx, featureLevelWait)
 	defer cancel()
 	for {
 		v, changed := p.watch()

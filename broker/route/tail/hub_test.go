@@ -16,20 +16,20 @@ import (
 
 const tailedQueue = 7
 
-// reader polls one tap.
-type reader struct {
+// tapReader polls one tap.
+type tapReader struct {
 	testing.TB
 	hub *Hub
 	Request
 }
 
-func openReader(t testing.TB, f Filter) *reader {
-	r := &reader{t, New(func() int64 { return 1 }), Request{Owner: Owner{"ann", 1}, Subject: Subject{Queue: tailedQueue}, Filter: f}}
+func openReader(t testing.TB, f Filter) *tapReader {
+	r := &tapReader{t, New(func() int64 { return 1 }), Request{Owner: Owner{"ann", 1}, Subject: Subject{Queue: tailedQueue}, Filter: f}}
 	r.read()
 	return r
 }
 
-func (r *reader) read() Batch {
+func (r *tapReader) read() Batch {
 	r.Helper()
 	b, err := r.hub.Read(r.Request)
 	if err != nil {
