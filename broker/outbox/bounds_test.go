@@ -119,11 +119,11 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 		const outage = 10 * peer.ResponseTimeout
 		time.Sleep(outage)
 		if age := b.backlog().Age; age != outage || h.count() != 0 || h.holdsBegun != 1 || h.holdsEnded != 0 {
-			t.Fatalf("in the outage: age %v, %d outcomes, %d holds begun, %d ended", age, h.count(), h.holdsBegun, h.holdsEnded)
+			t.Fatalf("during the outage: age %v, %d outcomes, %d holds begun, %d ended; want the outage's length, 0, 1 and 0", age, h.count(), h.holdsBegun, h.holdsEnded)
 		}
 		b.Result(1, queue.Applied, nil)
 		if backlog := b.backlog(); backlog.Bytes != 0 || h.count() != 3 || h.holdsEnded != 1 {
-			t.Errorf("after the outage: %+v, %d outcomes, %d holds ended", backlog, h.count(), h.holdsEnded)
+			t.Errorf("after the outage: %+v, %d outcomes, %d holds ended; want an empty backlog, 3 and 1", backlog, h.count(), h.holdsEnded)
 		}
 	})
 }

@@ -41,7 +41,7 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 			t.Error("Release of a different attempt ended the hold")
 		}
 		if settled, _ := b.QueueLeft(7); len(settled) != 1 || settled[0].First != 1 || settled[0].Last != 3 {
-			t.Errorf("held settlements = %+v", settled)
+			t.Errorf("held settlements = %+v, want the range 1..3", settled)
 		}
 		synctest.Wait()
 		if err := <-blocked; !errors.Is(err, ErrRelocated) {

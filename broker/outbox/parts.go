@@ -19,8 +19,8 @@ import (
 const (
 	// PartBytes is the size of one part. A content up to this size is sent whole.
 	PartBytes = 256 << 10
-	// maxPartsInFlight limits the parts without a result, and so the data ahead of any other message, here
-	// and at the leader.
+	// maxPartsInFlight limits the parts without a result. It thereby limits the data that is queued ahead of
+	// any other message, both on this node and at the leader.
 	maxPartsInFlight = 2
 	// WholeBytesMax is the largest content that can be sent whole while some node does not support parts. It
 	// must fit in a frame.
@@ -51,7 +51,6 @@ type largeMessage struct {
 	done      bool // fully added to batches, or dropped
 }
 
-// needsParts reports whether m is sent in parts.
 func (l *partsQueue) needsParts(m *Message) bool {
 	return len(m.Content) > l.partBytes && l.supported()
 }

@@ -67,8 +67,8 @@ func (g *fakeGroup) addMessage(n int) (tag uint64) {
 	return w.Tag
 }
 
-// applyNext applies the next frame and delivers its result, unless lost is set. With unreadable, the leader
-// cannot decode the frame.
+// applyNext applies the next frame and delivers its result, unless lost is set. If unreadable is set, it
+// simulates a leader that cannot decode the frame.
 func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	g.t.Helper()
 	g.sender.mu.Lock()
@@ -101,7 +101,6 @@ func (g *fakeGroup) applyNext(lost, unreadable bool) {
 	}
 }
 
-// applyAll applies frames until none is left.
 func (g *fakeGroup) applyAll() {
 	for g.sender.SendAll(); len(g.frames) > 0; g.sender.SendAll() {
 		g.applyNext(false, false)

@@ -14,7 +14,6 @@ import (
 	"warren/mq"
 )
 
-// Bounds of an outbox.
 const (
 	// outboxBytes is the number of pending bytes at which publishers wait.
 	outboxBytes = 8 << 20
@@ -44,7 +43,8 @@ const (
 	maxBatchesInFlight = queue.RefusalsKept
 )
 
-// limits are the bounds in effect for one outbox: the constants of the same names, or lower values.
+// limits are the bounds in effect for one outbox. Each is the constant of the same name, or a lower
+// configured value.
 type limits struct{ outboxBytes, batchBytes, maxBatchesInFlight int }
 
 // Origin identifies an outbox to the state machines, which track the applied batches of each node.
@@ -70,15 +70,15 @@ type Sender struct {
 	nextSeq          uint64        // number of the next batch
 	batch                          // the batch being filled
 	queuedBatches    []batch       // complete batches of messages that wait for a number, in order
-	takeCount        uint64        // calls of takeMessages
+	takeCount        uint64        // number of calls to takeMessages
 	window           []sentBatch   // sent batches, from the oldest without a result
 	messageBatches   int           // batches in window that hold messages, not only parts
-	latency          time.Duration // from sending the latest such batch to its result
-	path             pipeline.Path // to the leader
+	latency          time.Duration // time from sending the latest message batch until its result
+	path             pipeline.Path // observed latency to the leader
 	pendingBytes     int           // in the current batch, queuedBatches and window; changed by addPendingBytes
 	memory           budget.Meter  // the same bytes, in the node's budget
 	largeQueue       partsQueue
-	dropCount        uint64 // how often all unanswered messages were dropped
+	dropCount        uint64 // number of times that all pending messages were dropped; see Chain
 	freeWaiterSlices [][]Waiter
 	lastBatchBytes   int                  // message bytes only
 	holds            map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
@@ -161,7 +161,7 @@ type Message struct {
 	ExpiryMs        int64
 	Content         mq.Content
 	Windows         []queue.Window         // deduplication windows
-	NowMs           int64                  // set if there are any
+	NowMs           int64                  // set if Windows is not empty
 	Identity        *queue.Identity        // set for a handover from another group
 	Claim           *mq.Claim              // set for a message that a link publishes exactly once
 	History         *queue.DeliveryHistory // set for a message restored from a backup
@@ -364,7 +364,7 @@ func (b *Sender) watchUnsent() (unsent func() bool) {
 		last++
 	}
 	return func() bool {
-		return b.takeCount-uint64(len(b.queuedBatches)) < last && len(b.messages)+len(b.queuedBatches) > 0 // the second test covers dropped messages
+		return b.takeCount-uint64(len(b.queuedBatches)) < last && len(b.messages)+len(b.queuedBatches) > 0 // the second condition handles dropped messages
 	}
 }
 

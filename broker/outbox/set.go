@@ -31,7 +31,8 @@ type Set struct {
 	senders map[mq.GroupID]*Sender
 }
 
-// NewSet returns an empty Set. The caller holds resumeLock while it handles a leader's announcement.
+// NewSet returns an empty Set. resumeLock is the lock that the Set's owner holds while it handles a leader's
+// announcement.
 func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.Account, resumeLock sync.Locker) *Set {
 	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock, senders: map[mq.GroupID]*Sender{}}
 }
@@ -48,14 +49,14 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	if o := s.Get(g); o != nil {
 		return o, nil
 	}
-	s.resumeLock.Lock() // an announcement either comes later and finds the Sender, or came earlier and is read below
+	s.resumeLock.Lock() // so that a leader's announcement either finds the new Sender, or is seen by the Leader call below
 	defer s.resumeLock.Unlock()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if o := s.senders[g]; o != nil {
 		return o, nil
 	}
-	if s.meta.IsGroupGone(g) { // with mu held: the View changes before End looks for the Sender
+	if s.meta.IsGroupGone(g) { // check with mu held, because the View changes before End looks for the Sender
 		return nil, peer.ErrGroupGone
 	}
 	number, id := s.peers.Incarnation()

@@ -66,10 +66,9 @@ func (b *Sender) endStall() {
 type Backlog struct {
 	Group mq.GroupID
 	Bytes int
-	Age   time.Duration // of the oldest operation
+	Age   time.Duration // age of the oldest operation
 }
 
-// backlog returns the state of the outbox.
 func (b *Sender) backlog() Backlog {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -106,7 +105,7 @@ func (s *Set) FinishUnconfirmed(ctx context.Context) (abandoned int) {
 func (b *Sender) finishUnconfirmed(ctx context.Context) int {
 	b.mu.Lock()
 	b.sealAll()
-	_ = b.waitWhile(ctx, func() (pending bool) { // after an error, the rest is abandoned
+	_ = b.waitWhile(ctx, func() (pending bool) { // if ctx ends, the remaining publishes are abandoned
 		b.eachMessageWaiter(func(w Waiter) { pending = pending || w.Unconfirmed })
 		return pending
 	})

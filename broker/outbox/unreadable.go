@@ -6,11 +6,12 @@ import (
 	"warren/mq"
 )
 
-// ErrBroken refuses a message because an earlier one of its Chain may have been dropped.
+// ErrBroken is returned for a message that is refused because an earlier message of its Chain may have been
+// dropped.
 var ErrBroken = errors.New("an earlier message may have been dropped")
 
-// Chain links one publisher's messages to a stream group: none is committed after an earlier one was
-// dropped with an unreadable batch. The zero value is an empty Chain. Sender.mu guards it.
+// Chain links the messages that one publisher sends to a stream group. Once one of them is dropped with an
+// unreadable batch, no later one is committed. The zero value is an empty Chain. Sender.mu guards it.
 type Chain struct {
 	started   bool
 	dropCount uint64 // Sender.dropCount when the first message was added

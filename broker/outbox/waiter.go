@@ -15,7 +15,7 @@ type Waiter struct {
 	// NoDeadline disables the timeout. Dead letters set it, because they would only be resent to the same
 	// outbox.
 	NoDeadline bool
-	// Unconfirmed is mq.Publish.Unconfirmed. Such a waiter has no deadline either.
+	// Unconfirmed is set if the publisher does not use confirms. Such a waiter has no deadline either.
 	Unconfirmed bool
 }
 
@@ -44,7 +44,6 @@ func Join(n int, target Waiter) Waiter {
 	return Waiter{Confirm: j, NoDeadline: target.NoDeadline, Unconfirmed: target.Unconfirmed}
 }
 
-// Confirm records one group's outcome.
 func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	switch o {
 	case mq.Rejected:

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// costlyVisits is the number of visited trie nodes from which a match result is cached.
+	// costlyVisits is the number of visited trie nodes at or above which a match result is cached.
 	costlyVisits = 256
 	// maxCostlyCacheSize limits the sum of cached destinations and key bytes.
 	maxCostlyCacheSize = 1 << 18

@@ -12,8 +12,8 @@ import (
 )
 
 // DeadLettersRemembered is the number of handovers from one source group that a queue remembers in order to
-// discard duplicates; see Handover.Window. The sender must have fewer handovers than that which it might
-// resend.
+// discard duplicates; see Handover.Window. A sender must keep the number of handovers that it might resend
+// below this limit.
 const DeadLettersRemembered = 2048
 
 // Handover is a message that leaves its queue for other queues: a dead letter, a message whose
@@ -40,7 +40,6 @@ type Parcel struct {
 	Tag     uint64     // identifies its confirm
 }
 
-// Queues lists the queues of all targets.
 func (p *Parcel) Queues() (all []mq.QueueID) {
 	for i := range p.Targets {
 		all = append(all, p.Targets[i].Queues...)
@@ -56,7 +55,7 @@ func (p *Parcel) Refusable() bool {
 // ParcelConfirmer receives the outcome of each parcel once.
 type ParcelConfirmer interface {
 	mq.Confirmer
-	// Owed replaces Confirm when some queues have the parcel and those in owed do not.
+	// Owed is called instead of Confirm if only some queues have accepted the parcel. owed lists the others.
 	Owed(tag uint64, o mq.Outcome, owed []mq.QueueID)
 }
 

@@ -66,7 +66,7 @@ type Message struct {
 	TTLMs           int64 // per-message TTL; negative means none
 	Content         mq.Content
 	Windows         []queue.Window // in addition to the windows of its targets
-	NowMs           int64          // set if there are any
+	NowMs           int64          // set if there are any windows
 	Receipt         *queue.Receipt // set for a handover that has a ticket
 	Claim           *mq.Claim      // set for a message that a link publishes exactly once
 }

@@ -9,7 +9,6 @@ import (
 	"warren/mq"
 )
 
-// Path reports every step, including the reason that routing ends.
 func TestPathReportsEachStep(t *testing.T) {
 	r := newFixture(t)
 	r.apply(

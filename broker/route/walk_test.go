@@ -17,7 +17,6 @@ import (
 	"warren/mq"
 )
 
-// fixture holds metadata and a Router.
 type fixture struct {
 	t      rapid.TB
 	router *Router
@@ -232,7 +231,7 @@ func TestRouteUsesCallersView(t *testing.T) {
 					want++
 				}
 				if reached != want {
-					t.Errorf("%d queues are reached, %d are bound", reached, want)
+					t.Errorf("routed to %d queues, want %d", reached, want)
 					return
 				}
 			}

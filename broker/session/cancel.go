@@ -26,8 +26,8 @@ import (
 // its queue.
 const formerLeaderTimeout = time.Second
 
-// AwaitPublishes returns when this node's publishes are in a consumer's queue, and the leader has
-// delivered as many of them as consumers have credit for.
+// AwaitPublishes waits until this node's publishes have reached a consumer's queue, and the leader has
+// delivered as many of them as the consumers have credit for.
 func (s *Session) AwaitPublishes(ctx context.Context, id mq.ConsumerID) error {
 	c, h := s.consumer(id), s.home
 	if c == nil || c.stream != nil { // a stream keeps its messages for the next consumer
@@ -59,7 +59,7 @@ func (s *Session) Pause(ctx context.Context, id mq.ConsumerID) error {
 	if c.spec.NoAck {
 		c.setFlag(&c.cancelling)
 	}
-	err := queueclient.IgnoreNotFound(c.sendSettings(ctx)) // a leader applies this even while it refuses to detach
+	err := queueclient.IgnoreNotFound(c.sendSettings(ctx)) // a leader applies new settings even while it refuses to detach
 	if err == nil && c.spec.NoAck {
 		err = c.drain(ctx)
 	}
@@ -75,7 +75,7 @@ func (c *consumer) drain(ctx context.Context) error {
 	if err := c.detach(ctx, keepHeld); err != nil {
 		return err
 	}
-	if c.wasResumed.Load() { // the response is a barrier only for the current leader's deliveries
+	if c.wasResumed.Load() { // the detach response follows only the current leader's deliveries, not those of former leaders
 		c.awaitSenders(ctx)
 	}
 	return c.awaitPending(ctx)
@@ -148,14 +148,14 @@ func (c *consumer) endWithSession(ctx context.Context) {
 // deletion, and reach its sink first.
 func (c *consumer) endWithQueue() {
 	end := func() {
-		if c.session.removeConsumer(c) { // a consumer that is still being attached gets a 404 instead
+		if c.session.removeConsumer(c) { // a consumer that is still being attached gets a NotFound error instead
 			c.sink.Cancelled(meta.NoQueue(c.queue.VHost, c.queue.Name))
 		}
 	}
 	switch {
 	case !c.spec.NoAck:
 		end()
-	case c.hasFlag(&c.cancelling): // drain is running; its detach deleted the auto-delete queue
+	case c.hasFlag(&c.cancelling): // drain is running, and its detach deleted the auto-delete queue
 	default: // the deletion may have overtaken the consumer's deliveries, even if this node is the leader
 		go func() { // bounded by peer.PieceTimeout per fetched piece
 			c.awaitSenders(context.Background())
@@ -194,7 +194,7 @@ type endedConsumer struct {
 	consumer    mq.ConsumerID
 	endIndex    uint64 // the metadata index when the consumer ended; 0 if unknown
 	wasAttached bool   // a leader is known to have attached it
-	background  bool   // the request is sent in the background, any time after the end
+	background  bool   // the request is sent in the background, possibly long after the consumer ended
 }
 
 // detach sends a peer.CallDetach. If held messages are requeued, earlier settlements are sent first.
@@ -222,13 +222,13 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 	key := struct {
 		mq.ConsumerID
 		detachMode
-		endedAt uint64 // 0 in the request of tracker.detachRefusingConsumer, which alone would not delete an auto-delete queue
+		endedAt uint64 // 0 for tracker.detachRefusingConsumer, whose request does not delete an auto-delete queue and so must not replace one that does
 	}{x.consumer, mode, x.endIndex}
 	if _, running := d.activeRetries.LoadOrStore(key, true); running {
 		return
 	}
 	x.background = true
-	go func() { // ends with a leader's response, or with the node
+	go func() { // ends when a leader responds or the node closes
 		defer d.activeRetries.Delete(key)
 		for !d.isClosed() {
 			start := time.Now()
@@ -236,7 +236,7 @@ func (d *detacher) detachLater(x endedConsumer, mode detachMode) {
 			if err != nil {
 				d.slog.Debug("consumer not detached", "queue", x.queue.Name, "err", err)
 			}
-			if err == nil || time.Since(start) < peer.ChangeWait { // an error before the timeout is a response
+			if err == nil || time.Since(start) < peer.ChangeWait { // an error before the timeout came from a leader, so retrying is pointless
 				return
 			}
 		}

@@ -75,8 +75,8 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 
 // requestAttach asks the leader to attach the consumer or, if updateOnly is set, to update its settings. A
 // resume that is sent before the response arrives does not list the consumer, so the request is then
-// repeated. If the queue is deleted before the response, the result is a 404. The sink is not cancelled in
-// that case, and can be used for the next queue of that name.
+// repeated. If the queue is deleted before the response, requestAttach returns a NotFound error. The sink is
+// not cancelled in that case, and can be used for the next queue of that name.
 func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	h := c.session.home
 	request := func(incarnation mq.IncarnationID) []byte {
@@ -116,7 +116,7 @@ func (s *Session) Resize(ctx context.Context, id mq.ConsumerID, prefetch, credit
 }
 
 // updateLeader sends the consumer's settings to its leader. If ctx ends first, it continues in the
-// background: a leader that keeps an old limit may never deliver again.
+// background, because a leader that keeps an old limit might never deliver again.
 func (c *consumer) updateLeader(ctx context.Context) {
 	h := c.session.home
 	err := c.sendSettings(ctx)
@@ -124,7 +124,7 @@ func (c *consumer) updateLeader(ctx context.Context) {
 		return
 	}
 	h.slog.Debug("consumer's settings not sent yet", "queue", c.queue.Name, "err", err)
-	go func() { // ends with the leader's response, the consumer or the node
+	go func() { // ends when the leader responds, the consumer ends or the node closes
 		ctx, cancel := context.WithTimeout(context.Background(), peer.ChangeWait)
 		defer cancel()
 		_ = c.sendSettings(ctx) // while this call runs, other failed updates start no goroutine
@@ -177,7 +177,7 @@ func (s *Session) traceDelivery(queue string, d *mq.Delivery) {
 	s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Queue: queue, Redelivered: d.Redelivered, Content: d.Content})
 }
 
-// Drained returns the link credit of deliveries that the client's socket has taken.
+// Drained returns link credit to the leader for deliveries that were written to the client's socket.
 func (s *Session) Drained(id mq.ConsumerID, messages, bytes int) {
 	switch c := s.home.consumers.get(id); {
 	case c == nil:

@@ -44,6 +44,6 @@ func TestAttachFailsForLocallyDeletedQueue(t *testing.T) {
 		t.Errorf("attach = %v, want NotFound", err)
 	}
 	if n := h.Stats().Consumers; n > 0 {
-		t.Errorf("%d consumers remain on the deleted queue", n)
+		t.Errorf("consumers on the deleted queue = %d, want 0", n)
 	}
 }

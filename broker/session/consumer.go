@@ -22,19 +22,19 @@ type consumer struct {
 	spec              mq.ConsumeSpec
 	sink              mq.Sink       // nil for the pseudo-consumer of basic.get
 	stream            *streamReader // nil unless its queue is a stream
-	groupID           atomic.Uint64 // its queue's group; changes with tracker.resumeMu held
+	groupID           atomic.Uint64 // the queue's group; changed with tracker.resumeMu held
 	queueArrivalIndex atomic.Uint64 // the metadata index of the queue's last relocation, or 0; changes with groupID
 
-	settingsSem       chan struct{} // cap 1; held while its settings are sent to the leader
+	settingsSem       chan struct{} // a semaphore, held while the settings are sent to the leader
 	retryingSettings  atomic.Bool   // its settings are being sent in the background
-	wasResumed        atomic.Bool   // more than one leader may have delivered to it
+	wasResumed        atomic.Bool   // more than one leader may have delivered to the consumer
 	leaderUnreachable atomic.Bool   // its leader did not respond when it was paused or cancelled
 	// unreadSince is the arrival time of the first delivery since the last socket write, in Unix nanoseconds,
 	// or 0.
 	unreadSince atomic.Int64
 
 	mu                sync.Mutex
-	timeoutMs         uint64                        // how long it may hold a delivery; 0 is unlimited
+	timeoutMs         uint64                        // how long the consumer may hold a delivery; 0 is unlimited
 	prefetch          uint32                        // spec.Prefetch, until Resize
 	credit            uint32                        // its share of the channel's limit: spec.Credit, until Resize
 	unacked           ordered.Map[mq.Seq, struct{}] // delivered, and not settled by its client
@@ -43,18 +43,17 @@ type consumer struct {
 	unread            peer.InboundCount             // pending, or in the sink and not yet written to the socket
 	lastDelivery      dispatch.Latest
 	endIndex          uint64 // the metadata index when the consumer's cancellation started
-	attached          bool   // a leader has accepted it, so later leaders must too
+	attached          bool   // a leader has attached the consumer, so later leaders must attach it too
 	ended             bool   // no delivery may reach the sink any more
-	paused            bool   // about to end: its leader must send nothing more
+	paused            bool   // the consumer is about to end, so its leader must send nothing more
 	refusesDeliveries bool
-	cancelling        bool // a new leader need not attach it
+	cancelling        bool // the consumer is being cancelled, so a new leader need not attach it
 
 	// sinkMu is held from adding a pending delivery to unacked until the sink has it. A recall takes the same
 	// lock, so it never finds a delivery in unacked that the sink has not received.
 	sinkMu sync.Mutex
 }
 
-// group returns its queue's group.
 func (c *consumer) group() mq.GroupID { return mq.GroupID(c.groupID.Load()) }
 
 // stalledAfter is how long a consumer's socket may accept no data before the consumer counts as stalled.
@@ -132,15 +131,16 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 	return true
 }
 
-// acceptsFromFormerLeader reports whether a consumer, which may be nil, accepts deliveries from a former leader. That
-// leader has already settled a no-ack message, so this may be the only copy. If the settlement was not
-// committed, a duplicate follows; both are therefore marked as redelivered.
+// acceptsFromFormerLeader reports whether c, which may be nil, accepts deliveries from a former leader. Only
+// a no-ack consumer does: that leader has already settled the message, so the delivery may be the only copy.
+// If the settlement was not committed, a duplicate follows, so both are marked as redelivered.
 func (c *consumer) acceptsFromFormerLeader() bool { return c != nil && c.spec.NoAck }
 
-// passToSink must run without mu: the sink has a lock of its own, which it holds around settlements.
+// passToSink passes a delivery to the sink. The caller must not hold mu, because the sink holds its own lock
+// while it settles messages.
 func (c *consumer) passToSink(d mq.Delivery) {
 	if c.session.traced.Load() {
-		d.Memory = nil // never released: the firehose reads it later
+		d.Memory = nil // the buffer is never released for reuse, because the firehose tracer reads it later
 		c.session.traceDelivery(c.queue.Name, &d)
 	}
 	c.sink.Deliver(d)
@@ -256,10 +256,11 @@ func (c *consumer) attachment() peer.Attachment {
 	return a
 }
 
-// prefetchLimitLocked returns how many unsettled deliveries the leader may send: dispatch.Consumer's Prefetch.
+// prefetchLimitLocked returns how many unsettled deliveries the leader may send, for
+// dispatch.Consumer.Prefetch.
 func (c *consumer) prefetchLimitLocked() uint32 {
 	switch {
-	case c.paused: // regardless of the feature level, which is 1 in a new cluster; if an older leader still delivers, this node refuses the messages
+	case c.paused: // the feature level is ignored, because it is 1 in a new cluster; if an older leader still delivers, this node refuses the messages
 		return mq.NoCredit
 	case c.spec.NoAck && !c.attached: // see Session.attach
 		return mq.NoCredit
@@ -293,7 +294,6 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 	return c.isActiveLocked(), c.unacked.Keys()
 }
 
-// detachArguments returns the arguments of its detach request.
 func (c *consumer) detachArguments() endedConsumer {
 	c.mu.Lock()
 	defer c.mu.Unlock()

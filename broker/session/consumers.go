@@ -136,12 +136,13 @@ type Consumer struct {
 	Active   bool // false while another consumer is the single active one
 
 	Exclusive bool
-	Single    bool   // its queue has a single active consumer
-	TimeoutMs uint64 // 0: none
+	Single    bool   // the queue has x-single-active-consumer set
+	TimeoutMs uint64 // 0 means no timeout
 }
 
-// Consumers lists this node's consumers in a vhost, or of one queue if it is named, by ID. It asks
-// leaders for their single active consumers. If a leader does not respond, none is active.
+// Consumers lists this node's consumers in a vhost, sorted by ID. If queue is not empty, it lists only that
+// queue's consumers. It asks the leaders which single active consumers are active; if a leader does not
+// respond, its consumers are reported as inactive.
 func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consumer) {
 	for _, c := range h.consumers.listMatching(func(c *consumer) bool { return c.queue.VHost == vhost && (queue == "" || c.queue.Name == queue) }) {
 		singleActive := arguments.SingleActive(c.queue)

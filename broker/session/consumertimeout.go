@@ -50,11 +50,11 @@ func (t *tracker) handleRecall(from mq.NodeID, p *fields.Reader) {
 	t.resumeMu.RLock()
 	defer t.resumeMu.RUnlock()
 	if t.isFormerLeader(g, from, term) {
-		return // the resume to the current leader listed them as held
+		return // the resume to the current leader listed the messages as held
 	}
 	for _, u := range recalled {
 		c := t.consumers.get(u.Consumer)
-		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed them
+		if c == nil || c.queue.ID != u.Queue || c.group() != g { // after a relocation, the resume to the new group listed the messages
 			continue
 		}
 		t.recallLocked(c, u.Seqs)

@@ -35,7 +35,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		}
 		isStale := fromFormerLeader || c != nil && c.group() != g
 		if isStale && !c.acceptsFromFormerLeader() {
-			continue // the resume to the queue's current leader did not list it
+			continue // the resume to the queue's current leader did not list the message
 		}
 		d := mq.Delivery{Consumer: id, Group: g, Queue: q, Seq: seq, Redelivered: redelivered || isStale, Content: body}
 		if c != nil && c.noteDeliveryAndCheckStall(now) {
@@ -151,7 +151,7 @@ func (t *tracker) abandonPending(c *consumer, d *peer.InboundDelivery, err error
 	}
 	c.mu.Unlock()
 	if len(dropped) == 0 {
-		return // a resume has dropped it
+		return // a resume has already dropped the delivery
 	}
 	t.slog.Debug("large message not fetched", "queue", c.queue.Name, "err", err)
 	t.returnDroppedLocked(c, dropped)
@@ -176,7 +176,7 @@ func (t *tracker) stopReceiving(c *consumer, end bool) {
 func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
 	leader, ok := t.peers.Leader(c.group())
 	if !ok || len(dropped) == 0 || c.spec.NoAck {
-		return // the next resume does not list them
+		return // the next resume will not list the messages, which requeues them
 	}
 	seqs := make([]mq.Seq, len(dropped))
 	for i, d := range dropped {

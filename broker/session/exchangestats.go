@@ -13,8 +13,8 @@ import (
 // ExchangeStats are the counts of one exchange.
 type ExchangeStats struct {
 	VHost, Name       string
-	In                uint64 // messages
-	Out               uint64 // copies of them for queues
+	In                uint64 // messages published to the exchange
+	Out               uint64 // copies routed to queues
 	Dropped, Returned uint64 // unroutable messages, without and with the mandatory flag
 	First             bool   // EachExchange has not returned this exchange before
 }

@@ -15,7 +15,7 @@ import (
 
 const traceExchange = "amq.rabbitmq.trace"
 
-// Bounds of the events that wait to be published. Further events are dropped: tracing never blocks.
+// Limits on the events that wait to be published. Further events are dropped, so that tracing never blocks.
 const (
 	maxTraceEvents = 4096
 	maxTraceBytes  = 16 << 20
@@ -24,8 +24,8 @@ const (
 // traceEvent is a publish or a delivery.
 type traceEvent struct {
 	VHost, User string
-	Queue       string         // of a delivery; "" for a publish
-	Targets     []route.Target // of a publish
+	Queue       string         // set for a delivery; "" for a publish
+	Targets     []route.Target // set for a publish
 	Redelivered bool
 	Content     mq.Content
 }
@@ -44,7 +44,7 @@ type firehoseTracer struct {
 
 	mu           sync.Mutex
 	pending      []traceEvent
-	bytes        int // of the events that wait or are being published
+	bytes        int // size of the events that are pending or being published
 	running      bool
 	droppedCount uint64
 }

@@ -169,7 +169,7 @@ func (s *Session) ensureGetter(q *meta.Queue) *consumer {
 	s.home.tracker.add(c)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if other := s.getters[q.ID]; other != nil { // from another channel
+	if other := s.getters[q.ID]; other != nil { // another channel has created one meanwhile
 		s.home.consumers.remove(c)
 		return other
 	}

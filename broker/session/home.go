@@ -86,7 +86,6 @@ type Rules struct {
 	NoStreams bool
 }
 
-// New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
@@ -238,7 +237,6 @@ type Stats struct {
 	QueuesDeclared      uint64 // includes redeclarations, but not passive ones
 }
 
-// Stats returns the current statistics.
 func (h *Home) Stats() Stats {
 	return Stats{h.Replies.Stats(), h.sessions.size(), h.consumers.count(), h.queuesDeclared.Load()}
 }

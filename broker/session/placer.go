@@ -37,11 +37,10 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	return p.addStreamGroups(ctx)
 }
 
-// featureLevelWait bounds the wait for a new cluster's feature level.
 const featureLevelWait = 5 * time.Second
 
-// awaitFeatureLevel returns the View once the cluster has left level 1, or after featureLevelWait. The
-// followers of a new cluster can admit clients before its leader has raised the level.
+// awaitFeatureLevel returns the View once the cluster's feature level exceeds 1, or after featureLevelWait.
+// The followers of a new cluster can admit clients before its leader has raised the level.
 func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
 	ctx, cancel := context.WithTimeout(ctx, featureLevelWait)
 	defer cancel()
@@ -59,8 +58,8 @@ func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
 }
 
 // GroupFor picks the group of a new durable queue or stream, round-robin. It prefers groups that this node
-// leads, so that a client's messages do not cross the network twice. With
-// x-queue-leader-locator=balanced it uses all groups that have a leader.
+// leads, so that a client's messages do not cross the network twice. With x-queue-leader-locator=balanced it
+// uses all groups that have a leader.
 func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
 	groups, counter := meta.QueueGroups(p.view()), &p.queueCounter
 	if meta.DeclaresStream(args) {

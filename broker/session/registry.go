@@ -61,7 +61,6 @@ func (r *registry) remove(s *Session) {
 	}
 }
 
-// addChannels changes the number of a session's channels.
 func (r *registry) addChannels(s *Session, n int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -132,7 +131,7 @@ func (r *registry) addCountLocked(s *Session, channels bool, n int64) {
 	}
 }
 
-// count returns the count on this node.
+// count returns the number of connections or channels in a scope on this node.
 func (r *registry) count(key scope) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -208,7 +207,8 @@ func (r *registry) sweepOrphans() {
 	}
 }
 
-// deleteOrphans gives up if the metadata leader does not respond within ChangeWait. The next sweep retries.
+// deleteOrphans deletes exclusive queues that have no session. It gives up if the metadata leader does not
+// respond within peer.ChangeWait; the next sweep then retries.
 func (r *registry) deleteOrphans(queues []mq.QueueID) {
 	if err := r.deleteQueues(context.Background(), queues); err != nil && !r.isClosed() {
 		r.slog.Warn("failed to delete the exclusive queues of closed connections", "queues", len(queues), "err", err)

@@ -123,7 +123,7 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	buffered := t.bufferedReturns.take(q.ID)
 	returns := fields.AppendUint(nil, uint64(len(buffered)))
 	for _, r := range buffered {
-		returns = r.release().Append(fields.AppendUint(append(returns, r.kind), 1)) // a list of one
+		returns = r.release().Append(fields.AppendUint(append(returns, r.kind), 1)) // 1 is the length of the encoded list
 	}
 	if source == nil || destination == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle

@@ -66,7 +66,8 @@ func isReplyName(name string) bool {
 	return strings.HasPrefix(topology.Clean(name), directreply.Prefix)
 }
 
-// checkReplyName refuses a reply-to name that the client may not read, or that has no node.
+// checkReplyName returns an error if the client may not read a reply-to name, or if the name refers to no
+// cluster member.
 func (s *Session) checkReplyName(ctx context.Context, name string) error {
 	c, err := s.home.meta.Current(ctx)
 	if err != nil {
@@ -81,7 +82,8 @@ func (s *Session) checkReplyName(ctx context.Context, name string) error {
 	return nil
 }
 
-// refuseReplyName refuses to consume from a reply-to name. format takes the name and the vhost.
+// refuseReplyName returns an error if name is a reply-to name, which cannot be consumed from. format is the
+// error's text, with verbs for the name and the vhost.
 func (s *Session) refuseReplyName(ctx context.Context, name string, code mq.Code, format string) error {
 	if !isReplyName(name) {
 		return nil

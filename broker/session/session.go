@@ -27,7 +27,7 @@ type Session struct {
 	conn         uint64
 	claimOwnerID uint64
 	topology     *topology.Editor
-	closeConn    func(*mq.Error) // closes the connection
+	closeConn    func(*mq.Error)
 	closeOnce    sync.Once
 	routes       routeCache
 	unrouted     unroutedQueue
@@ -39,16 +39,16 @@ type Session struct {
 	readsStreams atomic.Bool // it has had a consumer of a stream
 
 	mu              sync.Mutex
-	expiry          *time.Timer      // of the user's login; nil if it does not expire
+	expiry          *time.Timer      // closes the connection when the user's login expires; nil if it never does
 	toFlush         []*outbox.Sender // the outboxes that Publish and Settle have used since the last Flush
 	consumers       map[mq.ConsumerID]*consumer
-	getters         map[mq.QueueID]*consumer   // hold the messages of basic.get
+	getters         map[mq.QueueID]*consumer   // pseudo-consumers that hold the messages of basic.get
 	requesters      map[mq.ConsumerID]struct{} // consumers of direct replies
 	exclusiveQueues map[mq.QueueID]struct{}    // nil once Close deletes them
 	closed          bool
 }
 
-// start completes a new session, before any other goroutine can find it.
+// start initializes a new session. It must be called before other goroutines can find the session.
 func (s *Session) start(conn uint64, user mq.User) {
 	h := s.home
 	s.conn, s.claimOwnerID = conn, claimOwner(user.Name)

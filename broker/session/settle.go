@@ -45,8 +45,8 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 }
 
 const (
-	// maxRangeLength is how many deliveries are settled as one range, and how many a session rejects or
-	// requeues before it waits for their leader.
+	// maxRangeLength is the maximum number of deliveries that are settled as one range. It is also the number
+	// that a session may reject or requeue before it waits for the leader.
 	maxRangeLength = 1 << 13
 	// throttleTimeout bounds that wait, because settlements must proceed if the leader hangs.
 	throttleTimeout = time.Second

@@ -32,7 +32,7 @@ type tracker struct {
 	// settlement or return changes the held messages. A new leader therefore learns of each message
 	// exactly once, as either held or settled.
 	resumeMu       sync.RWMutex
-	resumeCounts   map[mq.GroupID]uint64 // how many were sent to each group
+	resumeCounts   map[mq.GroupID]uint64 // number of resumes sent to each group
 	lastRelocation uint64                // the metadata index of the last move whose consumers were resumed
 }
 
@@ -57,7 +57,7 @@ func (t *tracker) beginIncarnation(number uint32, id mq.IncarnationID) {
 
 // add registers a consumer under its queue's current group.
 func (t *tracker) add(c *consumer) {
-	t.resumeMu.RLock() // a concurrent move either finds the consumer, or is in the View
+	t.resumeMu.RLock() // so that a concurrent move either finds the consumer or is already in the View
 	defer t.resumeMu.RUnlock()
 	t.consumers.add(c, cmp.Or(t.meta.View().QueueByID(c.queue.ID), c.queue))
 }
@@ -108,7 +108,7 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	t.peers.SetLeader(g, from, term)
 	if g == mq.MetadataGroup {
 		if known && previous.Node != from {
-			t.meta.Lease.LeaderChanged() // only now do requests stop going to the former leader
+			t.meta.Lease.LeaderChanged() // requests go to the former leader until SetLeader has been called
 		}
 		t.meta.ReportApplied(t.meta.View().Index())
 	}

@@ -19,8 +19,8 @@ import (
 const (
 	// holdAfter is how long a publish waits for the routing lease before it is held.
 	holdAfter = 500 * time.Millisecond
-	// holdNoticeAfter is how long messages are held before their publisher is notified. An election is
-	// shorter.
+	// holdNoticeAfter is how long messages are held before their publisher is notified. It exceeds the
+	// duration of an election.
 	holdNoticeAfter = 2 * time.Second
 	// unroutedBytesMax bounds the held messages of one session.
 	unroutedBytesMax = 8 << 20
@@ -103,7 +103,7 @@ func (set *unroutedSet) awaitAllRouted(ctx context.Context) int {
 	queues := slices.Collect(maps.Keys(set.queues))
 	set.mu.Unlock()
 	for _, q := range queues {
-		_ = q.awaitEmpty(context.Background()) // cancel ends it
+		_ = q.awaitEmpty(context.Background()) // set.cancel ends this wait
 	}
 	return int(set.abandoned.Load())
 }

@@ -1,8 +1,8 @@
-// Package alarm tracks which nodes are short of memory or disk, and blocks publishers for them.
+// Package alarm tracks which nodes are low on memory or disk space, and blocks the affected publishers.
 //
-// An alarm blocks the publishers that are connected to its node, and those elsewhere whose
-// messages go to queues that its node leads. Consumers and other publishers continue (RabbitMQ
-// blocks all publishers of a cluster). The package does not know how a shortage is detected.
+// An alarm blocks the publishers that are connected to its node, and publishers on other nodes whose messages
+// go to queues that its node leads. Consumers and all other publishers continue, unlike in RabbitMQ, which
+// blocks all publishers of a cluster. The package does not detect the shortages itself.
 package alarm
 
 import (
@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	reasonBytesMax = 255 // bounds a peer's text
+	reasonBytesMax = 255 // limits the length of a reason received from a peer
 	// recheckInterval is how often a blocked publisher checks whether its queue has a new leader.
 	recheckInterval = 250 * time.Millisecond
 )
@@ -35,7 +35,6 @@ type Table struct {
 	changed chan struct{} // closed and replaced whenever an alarm is raised or cleared
 }
 
-// New returns a Table without alarms.
 func New(peers *peer.Peers) *Table {
 	return &Table{peers: peers, reasons: map[mq.NodeID]string{}, changed: make(chan struct{})}
 }
@@ -110,7 +109,7 @@ func (t *Table) ReceiveAlarm(from mq.NodeID, p *fields.Reader) {
 
 // ForgetAlarm clears the alarm of a disconnected peer.
 func (t *Table) ForgetAlarm(node mq.NodeID) {
-	if node != t.peers.Self() { // a node's lane to itself can be cut, too
+	if node != t.peers.Self() { // the local alarm must survive the loss of the node's lane to itself
 		t.set(node, "")
 	}
 }

@@ -163,7 +163,7 @@ type parcelConfirms struct {
 	undelivered []mq.QueueID
 }
 
-// Confirm records the outcome of target i.
+// Confirm records the outcome of the target with index i.
 func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
 	p.mu.Lock()
 	if o.Nacked() {

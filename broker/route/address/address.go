@@ -23,11 +23,11 @@ const (
 	DeliveryLimit Reason = "delivery_limit"
 )
 
-// The other reasons.
+// Reasons for handovers that are not dead letters.
 const (
 	DelayOver Reason = "delayed"
 	Moved     Reason = "moved"
-	Copied    Reason = "copied" // the message itself stays
+	Copied    Reason = "copied" // the original stays in its queue
 )
 
 // Address is the reason and destination of a handover. It is fixed when the handover begins, and does not
@@ -35,12 +35,12 @@ const (
 // is immutable.
 type Address struct {
 	Why          Reason
-	VHost, Queue string // of the source; a delayed exchange's queue has the name of the exchange
-	// Exchange is the dead-letter exchange. With Rekey, Key replaces the message's routing keys.
+	VHost, Queue string // the source queue; a delayed exchange's queue has the name of the exchange
+	// Exchange is the dead-letter exchange. If Rekey is set, Key replaces the message's routing keys.
 	Exchange, Key string
 	Rekey         bool
 	AtLeastOnce   bool                // a dead letter waits instead of being dropped (x-dead-letter-strategy)
-	To            *browse.Destination // of a message that is moved or copied; nil otherwise
+	To            *browse.Destination // set for a message that is moved or copied; nil otherwise
 }
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.

@@ -84,7 +84,7 @@ func TestTapKeepsBoundedCopyWithoutBCC(t *testing.T) {
 			t.Errorf("message %d: kept %d of %d body bytes with capacity %d, want a copy of BodyBytesMax", i, len(m.Content.Body()), m.BodyBytes, cap(m.Content))
 		}
 		if bytes.Contains(m.Content, []byte("secret")) || m.NoProperties != (i == 2) {
-			t.Errorf("message %d has the properties %.40q", i, m.Content.Properties())
+			t.Errorf("message %d has unexpected properties %.40q", i, m.Content.Properties())
 		}
 	}
 }
@@ -147,7 +147,7 @@ func TestTokenBoundToUserAndSubject(t *testing.T) {
 		r.hub.OfferEnqueued(newEnqueued("k", "", nil))
 		change(&r.Request)
 		if b := r.read(); len(b.Messages) != 0 || b.Continues {
-			t.Errorf("another %s read %+v", name, b)
+			t.Errorf("read with a different %s = %+v, want an empty batch from a new tap", name, b)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestTapExpiresWithLease(t *testing.T) {
 			t.Error("the tap outlived its lease")
 		}
 		if r.read().Continues {
-			t.Error("the interruption is not reported")
+			t.Error("Continues = true after the tap expired, want false")
 		}
 		r.Close = true
 		r.read()

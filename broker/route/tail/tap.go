@@ -12,7 +12,7 @@ import (
 
 // Limits of one tap.
 const (
-	BodyBytesMax       = 8 << 10  // kept and searched, of each body
+	BodyBytesMax       = 8 << 10  // how much of each body is kept and searched
 	propertiesBytesMax = 16 << 10 // larger properties are omitted
 
 	// Between two reads, a tap keeps and searches at most this much. It skips further messages.
@@ -38,7 +38,7 @@ type Message struct {
 	TimeMs       int64      `json:"time"`
 	Seq          mq.Seq     `json:"seq,omitempty"` // in its queue
 	State        State      `json:"state"`
-	BodyBytes    int        `json:"body_bytes"` // of the whole body
+	BodyBytes    int        `json:"body_bytes"` // size of the whole body
 	NoProperties bool       `json:"no_properties,omitempty"`
 	Content      mq.Content `json:"content"` // without a BCC header, and with at most BodyBytesMax of its body
 }
@@ -63,7 +63,7 @@ type tap struct {
 	leaseTimer *time.Timer
 	expiresAt  time.Time
 	lastToken  uint64 // the token of the last read
-	lastBatch  Batch  // its result, for a reader that did not receive it
+	lastBatch  Batch  // the last read's result, in case the reader did not receive it
 
 	full          atomic.Bool
 	searchedBytes atomic.Int64

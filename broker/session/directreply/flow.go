@@ -11,11 +11,11 @@ import (
 	"warren/mq"
 )
 
-// Bounds of the replies in flight to one node. They are reached while the node or the network is slow, or
-// the node has no memory for deliveries.
+// Limits on the replies in flight to one node. They are reached while the node or the network is slow, or the
+// node has no memory for deliveries.
 const (
-	inFlightBytesMax = 8 << 20         // sent and not reported as received; then publishers wait
-	reportBytes      = 256 << 10       // received between two reports
+	inFlightBytesMax = 8 << 20         // unacknowledged bytes at which publishers wait
+	reportBytes      = 256 << 10       // bytes that a node receives before it reports them to the sender
 	peerTimeout      = 5 * time.Second // how long a publisher waits before its reply is dropped
 )
 
@@ -26,8 +26,8 @@ type flow struct {
 	droppedReplies atomic.Uint64
 
 	mu              sync.Mutex
-	creditFreed     *sync.Cond        // on mu: inFlight has fallen
-	inFlight        map[mq.NodeID]int // bytes that a peer has not reported
+	creditFreed     *sync.Cond        // signaled when inFlight decreases; uses mu
+	inFlight        map[mq.NodeID]int // bytes sent to a peer that it has not reported as received
 	unreportedBytes map[mq.NodeID]int // bytes from a peer that were not reported to it
 }
 
@@ -37,8 +37,8 @@ func newFlow(lane peer.Lane, whenSpace func(func())) *flow {
 	return f
 }
 
-// send sends a reply, or drops it if the peer is down or too slow. The receiver must pass the
-// same bytes to countReceived. The error is that of ctx.
+// send sends a reply, or drops it if the peer is down or too slow. The receiver must pass the same byte count
+// to countReceived. If send returns an error, it is ctx.Err().
 func (f *flow) send(ctx context.Context, to mq.NodeID, frame []byte, bytes int) (sent bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,7 +91,7 @@ func (f *flow) readReport(from mq.NodeID, p *fields.Reader) {
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.inFlight[from] -= int(min(n, uint64(f.inFlight[from]))) // bounded: a peer's numbers must not overflow
+	f.inFlight[from] -= int(min(n, uint64(f.inFlight[from]))) // clamp n, so that a faulty peer cannot cause an overflow
 	f.creditFreed.Broadcast()
 }
 

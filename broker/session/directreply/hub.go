@@ -82,14 +82,15 @@ func (h *Hub) findRequester(vhost string, id mq.ConsumerID, key []byte) *request
 	return r
 }
 
-// Drained returns the credit of replies that a requester's socket has taken.
+// Drained returns credit for replies that were written to a requester's socket.
 func (h *Hub) Drained(id mq.ConsumerID, messages, bytes int) {
 	if r := h.get(id); r != nil {
 		r.markWritten(messages, bytes)
 	}
 }
 
-// resolveName returns the address in a reply-to name and its node, or "" if it names no member.
+// resolveName returns the address in a reply-to name, and its node. The node is "" if the name is invalid or
+// refers to no cluster member.
 func (h *Hub) resolveName(name string) (address, mq.NodeID) {
 	a, ok := parseAddress(name)
 	if !ok {
@@ -212,7 +213,7 @@ func (h *Hub) dropReply(body *peer.Body) {
 	}
 }
 
-// Stats holds the statistics of a Hub.
+// Stats holds a Hub's statistics.
 type Stats struct {
 	Requesters          uint64
 	Replies, ReplyBytes uint64 // not yet written to requesters' sockets

@@ -37,7 +37,7 @@ type requester struct {
 	backlog    backlog
 	fetching   bool        // the first body of the backlog is being fetched
 	stallTimer *time.Timer // set while the requester is beyond its credit
-	stalled    bool        // the socket has taken nothing for stallTimeout
+	stalled    bool        // no reply has been written to the socket for stallTimeout
 	ended      bool
 }
 
@@ -90,7 +90,8 @@ func (r *requester) dropFirstLocked() {
 	r.hub.droppedReplies.Add(1)
 }
 
-// fetchFirst completes the first reply. It drops the reply if the publisher's node is lost.
+// fetchFirst fetches the body of the first reply, and delivers it. It drops the reply if the publisher's node
+// is lost.
 func (r *requester) fetchFirst(d *peer.InboundDelivery) {
 	err := d.Fetch(func() {
 		r.mu.Lock()
@@ -109,7 +110,8 @@ func (r *requester) fetchFirst(d *peer.InboundDelivery) {
 	r.deliverBacklogLocked()
 }
 
-// startStallTimerLocked drops further replies unless the socket takes one within stallTimeout.
+// startStallTimerLocked starts a timer that marks the requester as stalled, unless a reply is written to its
+// socket within stallTimeout.
 func (r *requester) startStallTimerLocked() {
 	if r.stallTimer != nil {
 		return
@@ -133,7 +135,7 @@ func (r *requester) stopStallTimerLocked() {
 	}
 }
 
-// markWritten counts replies that the socket has taken.
+// markWritten records that replies were written to the socket.
 func (r *requester) markWritten(messages, bytes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

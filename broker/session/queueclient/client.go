@@ -105,7 +105,7 @@ func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (pe
 		return peer.QueueStat{}, err
 	}
 	st := peer.QueueStat{Ready: p.Uint(), Unacked: p.Uint(), Consumers: uint32(p.Uint())}
-	if p.More() { // an older leader sends no more
+	if p.More() { // an older leader omits these fields
 		st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())
 	}
 	return st, p.Err()
@@ -126,7 +126,7 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 // DeleteIf deletes a queue if it has no consumers (unused), no ready messages (empty), or both.
 // It returns the number of deleted messages.
 func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {
-	if q.IsStream() { // its leader does not know its readers. RabbitMQ ignores both conditions, and deletes the stream.
+	if q.IsStream() { // RabbitMQ ignores both conditions and deletes the stream; here the leader does not know the stream's readers
 		return 0, q.StreamUnsupportedError(mq.PreconditionFailed, "queue.delete with if-unused or if-empty")
 	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))

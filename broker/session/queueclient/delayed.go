@@ -53,7 +53,8 @@ func (c *Client) takeDelayed(ctx context.Context, kind byte, vhost, exchange str
 	return p.Bool(), cmp.Or(err, p.Err())
 }
 
-// callDelayed calls the queue that stores a delayed exchange's messages. A missing exchange is a 404.
+// callDelayed sends a request to the internal queue that stores a delayed exchange's messages. It returns a
+// NotFound error if the exchange does not exist.
 func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange string, args []byte) ([]byte, error) {
 	v := c.meta.View()
 	if v.Exchange(vhost, exchange) == nil {

@@ -15,12 +15,13 @@ import (
 
 var errNotStream = errors.New("the parts of a stream cannot be restored into a queue")
 
-// RestoreStream imports consecutive parts of a backup into a stream, and returns how many messages
-// entered it. source names the backup's stream. A part enters once, however often it is restored.
+// RestoreStream imports consecutive parts of a backup into a stream, and returns the number of messages
+// imported. source identifies the stream in the backup. Each part is imported at most once, however often it
+// is restored.
 //
-// complete is true if the stream's leader, under its lease, reports all parts up to the last as taken.
-// It is false if the stream cannot take them, because it has other messages, lacks earlier parts, or has
-// told a publisher that its reference is unknown.
+// complete is true if the stream's leader, holding its lease, reports that all parts are imported. It is
+// false if the stream cannot import them, because it has other messages, lacks earlier parts, or has already
+// reported a publisher's reference as unknown.
 func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64, parts []stream.Part) (restored int, complete bool, err error) {
 	if !q.IsStream() {
 		return 0, false, errNotStream
@@ -46,7 +47,7 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	}); err != nil {
 		return 0, false, err
 	}
-	after, _, err := c.importProgress(ctx, q) // a confirm does not say whether the stream took the part
+	after, _, err := c.importProgress(ctx, q) // a confirm does not show whether the stream imported the part
 	if err != nil {
 		return 0, false, err
 	}

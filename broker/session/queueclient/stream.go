@@ -27,7 +27,8 @@ func (c *Client) Created(ctx context.Context, q *meta.Queue) error {
 	return c.AwaitCommands(ctx, q.Group)
 }
 
-// SendCommand submits a command of package stream, without waiting. The caller bounds their number.
+// SendCommand submits a command of package stream without waiting for its result. The caller must limit the
+// number of outstanding commands.
 func (c *Client) SendCommand(g mq.GroupID, id mq.QueueID, command mq.Content) error {
 	sender, err := c.outboxes.Open(g)
 	if err != nil {
