@@ -107,9 +107,9 @@ func (h *holder) maxHeld() uint64 {
 	return uint64(h.Prefetch)
 }
 
-// level is the round-robin ring of the consumers of one priority that can receive. It exists only while it is
+// priorityRing is the round-robin ring of the consumers of one priority that can receive. It exists only while it is
 // not empty. first gets the next message.
-type level struct {
+type priorityRing struct {
 	priority int32
 	first    int32
 }
@@ -121,7 +121,7 @@ func (q *Queue) findLevel(priority int32) (at int, found bool) {
 	if top := len(q.levels) - 1; top >= 0 && q.levels[top].priority == priority {
 		return top, true
 	}
-	return slices.BinarySearchFunc(q.levels, priority, func(l level, p int32) int { return cmp.Compare(l.priority, p) })
+	return slices.BinarySearchFunc(q.levels, priority, func(l priorityRing, p int32) int { return cmp.Compare(l.priority, p) })
 }
 
 // updateRing adds holder i to its ring or removes it, depending on whether it can receive. It must be called
@@ -141,7 +141,7 @@ func (q *Queue) updateRing(i int32) {
 	}
 	if at, found := q.findLevel(h.Priority); !found {
 		h.prev, h.next = i, i
-		q.levels = slices.Insert(q.levels, at, level{h.Priority, i})
+		q.levels = slices.Insert(q.levels, at, priorityRing{h.Priority, i})
 	} else { // insert at the end of the ring
 		first := q.levels[at].first
 		h.next, h.prev = first, q.holders[first].prev

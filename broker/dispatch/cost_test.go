@@ -112,11 +112,11 @@ func TestRemovingHoldersIsLinear(t *testing.T) {
 }
 
 func TestAttachingAndDetachingIsLinear(t *testing.T) {
-	for name, single := range map[string]bool{"shared": false, "single active": true} {
+	for name, singleActive := range map[string]bool{"shared": false, "single active": true} {
 		t.Run(name, func(t *testing.T) {
 			costtest.Linear(t, 16_000, func(n int) func() {
 				return func() {
-					q := New(single)
+					q := New(singleActive)
 					for i := range n {
 						if err := q.Attach(Consumer{Key: key(1, i)}); err != nil {
 							t.Fatal(err)

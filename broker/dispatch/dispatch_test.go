@@ -36,7 +36,9 @@ func (l *liveSet) settle(q *Queue, seqs ...mq.Seq) {
 
 const noLimit = mq.Seq(math.MaxUint64)
 
-func key(session, consumer int) Key { return Key{mq.IncarnationID(session), mq.ConsumerID(consumer)} }
+func key(incarnation, consumer int) Key {
+	return Key{mq.IncarnationID(incarnation), mq.ConsumerID(consumer)}
+}
 
 // fataler is the common subset of *testing.T and *rapid.T.
 type fataler interface {
@@ -71,8 +73,8 @@ func drain(q *Queue, l Live, limit mq.Seq) (all []delivery) {
 }
 
 func seqsOf(all []delivery) (s []mq.Seq) {
-	for _, g := range all {
-		s = append(s, g.seq)
+	for _, d := range all {
+		s = append(s, d.seq)
 	}
 	return s
 }
@@ -88,8 +90,8 @@ func TestRoundRobin(t *testing.T) {
 	q, l := New(false), newLiveSet(7)
 	attach(t, q, Consumer{Key: key(1, 1)}, Consumer{Key: key(1, 2)}, Consumer{Key: key(2, 1)})
 	var order []Key
-	for _, g := range drain(q, l, noLimit) {
-		order = append(order, g.k)
+	for _, d := range drain(q, l, noLimit) {
+		order = append(order, d.k)
 	}
 	a, b, c := key(1, 1), key(1, 2), key(2, 1)
 	if want := []Key{a, b, c, a, b, c, a}; !slices.Equal(order, want) {
@@ -137,9 +139,9 @@ func TestReturnedRedeliveredInOrder(t *testing.T) {
 	q, l := New(false), newLiveSet(10)
 	k := key(1, 1)
 	attach(t, q, Consumer{Key: k, Prefetch: 5})
-	for _, g := range drain(q, l, noLimit) {
-		if g.redelivered {
-			t.Errorf("%d is flagged as redelivered", g.seq)
+	for _, d := range drain(q, l, noLimit) {
+		if d.redelivered {
+			t.Errorf("%d is flagged as redelivered", d.seq)
 		}
 	}
 	q.Return(key(9, 9), []mq.Seq{1})
@@ -252,8 +254,8 @@ func TestPriorities(t *testing.T) {
 	low, high := key(1, 1), key(1, 2)
 	attach(t, q, Consumer{Key: low, Priority: -1}, Consumer{Key: high, Priority: 10, Prefetch: 2})
 	var order []Key
-	for _, g := range drain(q, l, 3) {
-		order = append(order, g.k)
+	for _, d := range drain(q, l, 3) {
+		order = append(order, d.k)
 	}
 	if want := []Key{high, high, low}; !slices.Equal(order, want) {
 		t.Errorf("got %v, want %v", order, want)
@@ -312,9 +314,9 @@ func TestSingleActiveConsumer(t *testing.T) {
 		t.Helper()
 		all := drain(q, l, noLimit)
 		wantSeqs(t, step, all, want...)
-		for _, g := range all {
-			if g.k != k {
-				t.Errorf("%s: wrong consumer %v got seq %d", step, g.k, g.seq)
+		for _, d := range all {
+			if d.k != k {
+				t.Errorf("%s: wrong consumer %v got seq %d", step, d.k, d.seq)
 			}
 		}
 	}
@@ -354,9 +356,9 @@ func TestSingleActiveResumesAfterAbortedSwitch(t *testing.T) {
 	}
 	l.settle(q, 1)
 	q.Detach(b, true)
-	for _, g := range drain(q, l, noLimit) {
-		if g.k != a || g.seq != 2 {
-			t.Errorf("consumer %v got seq %d, want consumer a and seq 2", g.k, g.seq)
+	for _, d := range drain(q, l, noLimit) {
+		if d.k != a || d.seq != 2 {
+			t.Errorf("consumer %v got seq %d, want consumer a and seq 2", d.k, d.seq)
 		}
 	}
 }
@@ -396,12 +398,12 @@ func TestClaim(t *testing.T) {
 	q.Return(b, []mq.Seq{6})
 	q.Detach(a, true)
 	attach(t, q, Consumer{Key: b})
-	for _, g := range drain(q, l, noLimit) {
-		if g.redelivered != (g.seq <= 12) {
-			t.Errorf("seq %d: redelivered = %v, want true only up to seq 12", g.seq, g.redelivered)
+	for _, d := range drain(q, l, noLimit) {
+		if d.redelivered != (d.seq <= 12) {
+			t.Errorf("seq %d: redelivered = %v, want true only up to seq 12", d.seq, d.redelivered)
 		}
-		if g.seq == 3 || g.k != b {
-			t.Errorf("delivery = %v, want a seq other than 3, for consumer b", g)
+		if d.seq == 3 || d.k != b {
+			t.Errorf("delivery = %v, want a seq other than 3, for consumer b", d)
 		}
 	}
 	if q.Unacked() != 19 {
@@ -417,9 +419,9 @@ func TestReturnedClaimIsRedelivered(t *testing.T) {
 	q.Return(k, []mq.Seq{4})
 	all := drain(q, l, noLimit)
 	wantSeqs(t, "each once, in order", all, 1, 2, 3, 4, 5)
-	for _, g := range all {
-		if g.redelivered != (g.seq == 4) {
-			t.Errorf("delivery = %v, want only seq 4 redelivered", g)
+	for _, d := range all {
+		if d.redelivered != (d.seq == 4) {
+			t.Errorf("delivery = %v, want only seq 4 redelivered", d)
 		}
 	}
 }

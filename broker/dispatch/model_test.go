@@ -29,7 +29,7 @@ type model struct {
 	consumers          map[Key]*modelConsumer
 	ring               []Key // consumers that can receive, in round-robin order
 	suspended          map[mq.IncarnationID]bool
-	nAttaches          int
+	attachCount        int
 	clockStarted       bool // SetTime has been called
 	now                uint32
 	timeouts           map[Key]uint32 // of all holders
@@ -44,15 +44,15 @@ type modelHeld struct {
 
 type modelConsumer struct {
 	Consumer
-	messages, bytes, age int
+	messages, bytes, attachOrder int
 }
 
 // modelDefaultRank is the default rank of a ranked model.
 const modelDefaultRank = 2
 
-func newModel(single bool, ranks int) *model {
+func newModel(singleActive bool, ranks int) *model {
 	m := &model{
-		singleActive: single, live: newLiveSet(0), ranks: ranks, rank: map[mq.Seq]uint8{},
+		singleActive: singleActive, live: newLiveSet(0), ranks: ranks, rank: map[mq.Seq]uint8{},
 		held: map[mq.Seq]*modelHeld{}, deferred: map[mq.Seq]bool{}, handedOut: map[mq.Seq]bool{}, unsent: map[mq.Seq]bool{}, fresh: map[mq.Seq]bool{},
 		consumers: map[Key]*modelConsumer{}, suspended: map[mq.IncarnationID]bool{}, timeouts: map[Key]uint32{},
 	}
@@ -120,7 +120,7 @@ func (m *model) canReceive(k Key) bool {
 // updateRing recomputes ring. A consumer that regains credit goes to the end.
 func (m *model) updateRing() {
 	m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
-	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].age - m.consumers[b].age })
+	ks := slices.SortedFunc(maps.Keys(m.consumers), func(a, b Key) int { return m.consumers[a].attachOrder - m.consumers[b].attachOrder })
 	for _, k := range ks {
 		if m.canReceive(k) && !slices.Contains(m.ring, k) {
 			m.ring = append(m.ring, k)
@@ -211,8 +211,8 @@ func (m *model) checkNext(t *rapid.T, limit mq.Seq) {
 }
 
 func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool) {
-	overtaken := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handedOut)))
-	if want := overtaken || !m.unsent[seq] && (m.handedOut[seq] || seq <= m.inheritedHighWater); redelivered != want {
+	outOfOrder := redelivered && m.unsent[seq] && seq < slices.Max(slices.Collect(maps.Keys(m.handedOut)))
+	if want := outOfOrder || !m.unsent[seq] && (m.handedOut[seq] || seq <= m.inheritedHighWater); redelivered != want {
 		t.Fatalf("seq %d: redelivered = %v, but the model disagrees", seq, redelivered)
 	}
 	if !redelivered && !m.unsent[seq] {
@@ -467,11 +467,11 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				attach(t, m.q, c)
 				// Reattaching moves the consumer to the end of the ring.
 				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return k == c.Key })
-				age := m.nAttaches
+				age := m.attachCount
 				if old := m.consumers[c.Key]; old != nil {
-					age = old.age
+					age = old.attachOrder
 				}
-				m.nAttaches++
+				m.attachCount++
 				m.consumers[c.Key] = &modelConsumer{c, LinkMessages, LinkBytes, age}
 				m.timeouts[c.Key] = c.Timeout
 				m.updateRing()
@@ -650,11 +650,11 @@ func TestRoundRobinIsFair(t *testing.T) {
 			attach(t, q, Consumer{Key: key(1+i%2, i)})
 		}
 		deliveryCounts := map[Key]int{}
-		for i, g := range drain(q, l, noLimit) {
-			if g.seq != mq.Seq(i+1) || g.redelivered {
-				t.Fatalf("message %d is %v", i, g)
+		for i, d := range drain(q, l, noLimit) {
+			if d.seq != mq.Seq(i+1) || d.redelivered {
+				t.Fatalf("message %d is %v", i, d)
 			}
-			deliveryCounts[g.k]++
+			deliveryCounts[d.k]++
 		}
 		least, most := n, 0
 		for i := range consumers {

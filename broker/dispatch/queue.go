@@ -47,11 +47,11 @@ type Queue struct {
 
 	byKey                 map[Key]int32 // never ranged over
 	holders               []holder
-	freeHolders           []int32     // unused indexes in holders
-	levels                []level     // highest priority last, since deliveries add and remove that level
-	credit                int         // total credit of the consumers in rings
-	exclusiveHolder       int32       // the exclusive consumer, or noHolder
-	standby               standbyList // empty unless singleActive
+	freeHolders           []int32        // unused indexes in holders
+	levels                []priorityRing // highest priority last, since deliveries add and remove that level
+	credit                int            // total credit of the consumers in rings
+	exclusiveHolder       int32          // the exclusive consumer, or noHolder
+	standby               standbyList    // empty unless singleActive
 	nAttached             int
 	totalMaxHeld          uint64 // sum of maxHeld over the attached consumers
 	lastAttachOrder       uint64

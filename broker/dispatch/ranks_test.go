@@ -53,9 +53,9 @@ func TestOrderByRankThenSeq(t *testing.T) {
 			attach(t, r.Queue, Consumer{Key: key(1, 1)})
 			all := drain(r.Queue, r.live, noLimit)
 			wantSeqs(t, "order", all, c.want...)
-			for _, g := range all {
-				if g.redelivered {
-					t.Errorf("%d is flagged as redelivered", g.seq)
+			for _, d := range all {
+				if d.redelivered {
+					t.Errorf("%d is flagged as redelivered", d.seq)
 				}
 			}
 			if r.ranks.isSorted() {
@@ -98,9 +98,9 @@ func TestNewLeaderFlagsRedeliveredUpToMark(t *testing.T) {
 	r := newRanked(5, 1, 5, 1, 5)
 	r.InheritHighWater(3)
 	attach(t, r.Queue, Consumer{Key: key(1, 1)})
-	for _, g := range drain(r.Queue, r.live, noLimit) {
-		if g.redelivered != (g.seq <= 3) {
-			t.Errorf("seq %d: redelivered = %v, want true only up to seq 3", g.seq, g.redelivered)
+	for _, d := range drain(r.Queue, r.live, noLimit) {
+		if d.redelivered != (d.seq <= 3) {
+			t.Errorf("seq %d: redelivered = %v, want true only up to seq 3", d.seq, d.redelivered)
 		}
 	}
 }
@@ -243,13 +243,13 @@ func TestRankedNoLossOrDuplicate(t *testing.T) {
 			attach(t, r.Queue, Consumer{Key: key(1, i), Prefetch: uint32(rapid.IntRange(0, 5).Draw(t, "prefetch"))})
 		}
 		for range rapid.IntRange(0, 10).Draw(t, "rounds") {
-			for _, g := range drain(r.Queue, r.live, limit) {
+			for _, d := range drain(r.Queue, r.live, limit) {
 				switch rapid.IntRange(0, 2).Draw(t, "outcome") {
 				case 0:
-					r.Return(g.k, []mq.Seq{g.seq})
+					r.Return(d.k, []mq.Seq{d.seq})
 				case 1:
-					consumed[g.seq]++
-					r.live.settle(r.Queue, g.seq)
+					consumed[d.seq]++
+					r.live.settle(r.Queue, d.seq)
 				}
 			}
 			r.publish(rapid.SliceOfN(rapid.Uint8Range(0, 9), 0, 20).Draw(t, "more")...)

@@ -101,8 +101,8 @@ func TestRestoreKeepsPosition(t *testing.T) {
 }
 
 func TestCredit(t *testing.T) {
-	for _, single := range []bool{false, true} {
-		q, l := New(single), newLiveSet(1000)
+	for _, singleActive := range []bool{false, true} {
+		q, l := New(singleActive), newLiveSet(1000)
 		if got := q.Credit(); got != 0 {
 			t.Errorf("credit without consumers = %d, want 0", got)
 		}
@@ -112,12 +112,12 @@ func TestCredit(t *testing.T) {
 		for got := q.Credit(); ; got = q.Credit() {
 			if _, _, _, _, ok := q.Next(l, noLimit); !ok {
 				if got != 0 {
-					t.Errorf("single=%v: credit = %d, but Next delivers nothing", single, got)
+					t.Errorf("single=%v: credit = %d, but Next delivers nothing", singleActive, got)
 				}
 				break
 			}
 			if creditAfter := q.Credit(); creditAfter != got-1 {
-				t.Errorf("single=%v: credit went from %d to %d after one delivery", single, got, creditAfter)
+				t.Errorf("single=%v: credit went from %d to %d after one delivery", singleActive, got, creditAfter)
 			}
 		}
 	}

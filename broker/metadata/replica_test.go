@@ -149,10 +149,10 @@ func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 		(<-log.pending).done(nil, errors.New("injected failure"))
 		synctest.Wait()
 		lane.mu.Lock()
-		answered := len(lane.kinds)
+		responses := len(lane.kinds)
 		lane.mu.Unlock()
-		if answered != 3 || len(log.pending) > 0 {
-			t.Errorf("%d of 3 changes are answered, %d entries are in flight", answered, len(log.pending))
+		if responses != 3 || len(log.pending) > 0 {
+			t.Errorf("%d of 3 changes are answered, %d entries are in flight", responses, len(log.pending))
 		}
 		m.Lead(2)
 		m.submitProposals(lane, 1, 1)

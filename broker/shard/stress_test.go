@@ -35,7 +35,7 @@ type stressGroup struct {
 
 	mu        sync.Mutex // guards the following, which consumers read
 	log       []peer.LogEntry
-	want      *queue.State
+	wantState *queue.State
 	digests   []uint64 // by index
 	published map[messageKey]queue.Enqueued
 }
@@ -269,7 +269,7 @@ func (p *stressGroup) publish() {
 		p.liveQueues = slices.Delete(p.liveQueues, i, i+1)
 	default:
 		id := p.liveQueues[r.IntN(len(p.liveQueues))]
-		if st := p.want.Queue(id); st != nil {
+		if st := p.wantState.Queue(id); st != nil {
 			first, _ := st.Next(1)
 			if r.IntN(3) == 0 {
 				first = mq.Seq(r.Uint64N(uint64(st.Last()) + 1))
@@ -302,7 +302,7 @@ func (p *stressGroup) commit(entry []byte) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var fx queue.Effects
-	if err := p.want.Apply(1, entry, &fx); err != nil {
+	if err := p.wantState.Apply(1, entry, &fx); err != nil {
 		p.t.Fatal(err)
 	}
 	for i := range fx.Enqueued {
@@ -310,7 +310,7 @@ func (p *stressGroup) commit(entry []byte) {
 		p.published[messageKey{m.Queue, m.Seq}] = *m
 	}
 	p.log = append(p.log, peer.LogEntry{Index: uint64(len(p.log) + 1), Term: 1, Data: entry})
-	p.digests = append(p.digests, p.want.Digest())
+	p.digests = append(p.digests, p.wantState.Digest())
 }
 
 // catchUp applies up to limit entries and checks the node's state.
@@ -582,7 +582,7 @@ func TestNoLossUnderMemoryPressureAndDiskFaults(t *testing.T) {
 }
 
 func runStress(t *testing.T, seed uint64) {
-	p := &stressGroup{t: t, rand: rand.New(rand.NewPCG(seed, 11)), want: queue.New(), digests: []uint64{0}, published: map[messageKey]queue.Enqueued{}}
+	p := &stressGroup{t: t, rand: rand.New(rand.NewPCG(seed, 11)), wantState: queue.New(), digests: []uint64{0}, published: map[messageKey]queue.Enqueued{}}
 	for i := range p.nodes {
 		n := &stressNode{group: p, dir: fmt.Sprintf("/data/%d", i), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		p.nodes[i] = n

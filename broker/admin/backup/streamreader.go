@@ -84,14 +84,14 @@ func (s *streamReader) emit(p stream.Part) error {
 // publishing IDs come last, because with them the stream would drop the missing messages as duplicates when a
 // publisher resends them.
 func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error {
-	sequences, err := s.emitOffsets(ctx)
+	publishingIDs, err := s.emitOffsets(ctx)
 	if err != nil {
 		return err
 	}
 	if err := s.emitChunks(ctx, first, next); err != nil {
 		return err
 	}
-	for _, names := range sequences {
+	for _, names := range publishingIDs {
 		if err := s.emit(stream.Part{Names: names}); err != nil {
 			return err
 		}

@@ -47,9 +47,9 @@ const (
 // entry is one message.
 type entry struct {
 	seq                     mq.Seq
-	diedMs                  int64
+	deadLetteredMs          int64
 	cause                   unique.Handle[browse.Cause]
-	isDeadLetter            bool // diedMs and cause are set
+	isDeadLetter            bool // deadLetteredMs and cause are set
 	isUnverified, isLeaving bool
 }
 
@@ -238,7 +238,7 @@ func newEntry(m *browse.Message, queue string) entry {
 	e := entry{seq: m.Seq, isLeaving: m.State == browse.Leaving}
 	switch cause, diedMs, ok := browse.Death(m.Content, queue); {
 	case ok && m.DeadLetter:
-		e.isDeadLetter, e.cause, e.diedMs = true, unique.Make(cause), diedMs
+		e.isDeadLetter, e.cause, e.deadLetteredMs = true, unique.Make(cause), diedMs
 	case ok:
 		e.isUnverified = true
 	}
@@ -263,12 +263,12 @@ func (x *index) summarize() Report {
 		i, known := groups[e.cause]
 		if !known {
 			i, groups[e.cause] = len(r.Groups), len(r.Groups)
-			r.Groups = append(r.Groups, Group{DeadLetters: browse.DeadLetters{Cause: e.cause.Value(), First: e.seq}, FirstMs: e.diedMs})
+			r.Groups = append(r.Groups, Group{DeadLetters: browse.DeadLetters{Cause: e.cause.Value(), First: e.seq}, FirstMs: e.deadLetteredMs})
 		}
 		g := &r.Groups[i]
-		g.Count, g.Last, g.FirstMs, g.LastMs = g.Count+1, e.seq, min(g.FirstMs, e.diedMs), max(g.LastMs, e.diedMs)
+		g.Count, g.Last, g.FirstMs, g.LastMs = g.Count+1, e.seq, min(g.FirstMs, e.deadLetteredMs), max(g.LastMs, e.deadLetteredMs)
 		if len(g.Samples) < samplesMax {
-			g.Samples = append(g.Samples, Sample{Seq: e.seq, DiedMs: e.diedMs})
+			g.Samples = append(g.Samples, Sample{Seq: e.seq, DiedMs: e.deadLetteredMs})
 		}
 	}
 	sortby.StableFunc(r.Groups, func(a, b Group) int { return cmp.Compare(b.Count, a.Count) })

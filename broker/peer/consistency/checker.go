@@ -28,9 +28,9 @@ type Checker struct {
 
 	compareMu sync.Mutex // serializes Compare
 
-	mu         sync.Mutex
-	progress   map[mq.GroupID]*groupProgress
-	mismatches uint64
+	mu            sync.Mutex
+	progress      map[mq.GroupID]*groupProgress
+	mismatchCount uint64
 }
 
 // Group is a group and the nodes that have replicas of it.
@@ -190,7 +190,7 @@ func (c *Checker) recordProgress(local *localReplica, remotes map[mq.NodeID]remo
 			}
 		}
 	}
-	c.mismatches += uint64(len(newMismatches))
+	c.mismatchCount += uint64(len(newMismatches))
 	g.unresolved = len(mismatches) > 0
 	return newMismatches
 }
@@ -212,7 +212,7 @@ func (c *Checker) LastComparedIndex(g mq.GroupID) (index uint64) {
 func (c *Checker) Mismatches() uint64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.mismatches
+	return c.mismatchCount
 }
 
 // digestQuery selects the digests of a group after an index.

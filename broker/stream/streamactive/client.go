@@ -128,16 +128,16 @@ func (cl *Client) reportNowLocked(g mq.GroupID) *reporter {
 }
 
 func (r *reporter) run() {
-	for pause := reportInterval; ; {
+	for delay := reportInterval; ; {
 		select {
 		case <-r.reportDue:
-		case <-time.After(pause):
+		case <-time.After(delay):
 		case <-r.client.ctx.Done():
 			return
 		}
-		pause = reportInterval
+		delay = reportInterval
 		if !r.sendReport() {
-			pause = peer.CallRetryMin
+			delay = peer.CallRetryMin
 		}
 		if r.removeIfIdle() {
 			return

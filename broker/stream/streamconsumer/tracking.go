@@ -87,8 +87,8 @@ func (c *Consumer) storeOffsetLocked() {
 	if t.name == "" || t.inFlight > 0 && !c.stopped {
 		return
 	}
-	if floor := c.offsets.lowestUnfinished(); floor > t.lastSent && c.stream.Track(t.name, floor, storeOutcome{c}, 0) == nil {
-		t.lastSent = floor
+	if offset := c.offsets.lowestUnfinished(); offset > t.lastSent && c.stream.Track(t.name, offset, storeConfirmer{c}, 0) == nil {
+		t.lastSent = offset
 		t.inFlight++
 	}
 }
@@ -97,19 +97,19 @@ func (c *Consumer) storeOffsetLocked() {
 // that await an outcome.
 func (c *Consumer) Store(confirmer mq.Confirmer, tag uint64) {
 	c.mu.Lock()
-	floor := c.offsets.lowestUnfinished()
+	offset := c.offsets.lowestUnfinished()
 	c.mu.Unlock()
 	if !c.Tracks() {
 		confirmer.Confirm(tag, mq.Confirmed)
-	} else if c.stream.Track(c.storeState.name, floor, confirmer, tag) != nil {
+	} else if c.stream.Track(c.storeState.name, offset, confirmer, tag) != nil {
 		confirmer.Confirm(tag, mq.Rejected)
 	}
 }
 
-// storeOutcome receives the outcomes of a consumer's stores. A failed store is superseded by the next.
-type storeOutcome struct{ *Consumer }
+// storeConfirmer receives the outcomes of a consumer's stores. A failed store is superseded by the next.
+type storeConfirmer struct{ *Consumer }
 
-func (c storeOutcome) Confirm(uint64, mq.Outcome) {
+func (c storeConfirmer) Confirm(uint64, mq.Outcome) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.storeState.inFlight--
