@@ -50,11 +50,10 @@ func ReadQuery(p *fields.Reader) Query {
 // State is the state of a message in a queue.
 type State uint8
 
-// The states.
 const (
 	Ready   State = iota
 	Unacked       // delivered to a consumer
-	Leaving       // acknowledged, expired or dead-lettered, but not yet committed
+	Leaving       // acknowledged, expired or dead-lettered, but the removal is not committed yet
 	Waiting       // waiting for a retry
 )
 
@@ -67,11 +66,11 @@ func (s State) String() string {
 type Message struct {
 	Seq         mq.Seq // its position
 	State       State
-	Redelivered bool   // the flag of its current or next delivery
+	Redelivered bool   // the redelivered flag of its current or next delivery
 	Deliveries  uint32 // a lower bound: only some queues count every delivery
 	DueMs       int64  // time of its next attempt; 0 if none or unknown
 	BodyBytes   int    // size of the whole body
-	DeadLetter  bool   // the broker wrote its x-death header, not a publisher; only with Query.Stored
+	DeadLetter  bool   // the broker, not a publisher, wrote its x-death header; set only with Query.Stored
 	Content     mq.Content
 }
 

@@ -10,8 +10,9 @@ import (
 
 // Destination is the target of a move or copy.
 type Destination struct {
-	// Queue, if not empty, is the target queue. Returns means that the messages were dead-lettered from it,
-	// and get back their original exchange and key; otherwise they keep their current ones.
+	// Queue, if not empty, is the target queue. Returns is set if the messages were dead-lettered from that
+	// queue; they then get back their original exchange and routing key. Otherwise they keep their current
+	// ones.
 	Queue   string
 	Returns bool
 	// Exchange is the target if Queue is empty. Messages are published with Key or, if OwnKey is set, with
@@ -77,7 +78,7 @@ func Death(c mq.Content, currentQueue string) (cause Cause, atMs int64, ok bool)
 }
 
 // DeadLetters selects the dead letters with one cause between two positions of a queue. A later arrival has a
-// higher position, even if it is a message that was retried and has died again.
+// higher position, even if it is a message that was retried and dead-lettered again.
 type DeadLetters struct {
 	Cause
 	First, Last mq.Seq
@@ -93,8 +94,8 @@ func (d *DeadLetters) Include(m *Message, currentQueue string) bool {
 	return ok && cause == d.Cause
 }
 
-// ReturnsWith returns the exchange and routing key for a message that is moved back to a queue: those it had
-// before its latest death there.
+// ReturnsWith returns the exchange and routing key for a message that is moved back to a queue: those that it
+// had before that queue last dead-lettered it.
 func ReturnsWith(c mq.Content, queue string) (exchange, key string) {
 	deaths := format.ReadDeaths(format.Headers(c))
 	for i := range deaths {

@@ -97,7 +97,7 @@ func (q *Queue) detachHolder(i int32) {
 		q.nDetached += h.nHeld
 		q.removeFromTotals(i)
 	}
-	h.NoAck = false // messages that it claims later need a settlement
+	h.NoAck = false // messages that the holder claims later must be settled
 	q.releaseIfUnused(i)
 }
 
@@ -113,7 +113,6 @@ func (q *Queue) addToTotals(i int32) {
 	}
 }
 
-// removeFromTotals undoes addToTotals.
 func (q *Queue) removeFromTotals(i int32) {
 	h := &q.holders[i]
 	q.totalMaxHeld -= h.maxHeld()

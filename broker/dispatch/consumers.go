@@ -20,10 +20,9 @@ type Key struct {
 	Consumer    mq.ConsumerID
 }
 
-// Consumer holds a consumer's settings.
 type Consumer struct {
 	Key
-	Prefetch  uint32 // limit of unsettled deliveries; 0 means unlimited, mq.NoCredit none
+	Prefetch  uint32 // limit of unsettled deliveries; 0 means unlimited, and mq.NoCredit allows none
 	NoAck     bool   // the leader settles each delivery; Prefetch is ignored unless it is mq.NoCredit
 	Exclusive bool
 	Priority  int32
@@ -75,9 +74,9 @@ type holder struct {
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent
 
 	heldSeqs      heldList
-	countedCredit int // its part of Queue.credit
+	countedCredit int // its contribution to Queue.credit
 
-	inRing     bool // in the ring of its level
+	inRing     bool // in the priorityRing of its priority
 	prev, next int32
 }
 
@@ -107,8 +106,8 @@ func (h *holder) maxHeld() uint64 {
 	return uint64(h.Prefetch)
 }
 
-// priorityRing is the round-robin ring of the consumers of one priority that can receive. It exists only while it is
-// not empty. first gets the next message.
+// priorityRing is the round-robin ring of the consumers of one priority that can receive. It exists only
+// while it is not empty. The holder at index first gets the next message.
 type priorityRing struct {
 	priority int32
 	first    int32

@@ -30,7 +30,7 @@ func TestRequeueTimedOut(t *testing.T) {
 		t.Errorf("requeued %v, next = %d; want [1], 0", requeued, next)
 	}
 	redeliveries := drain(q, l, noLimit)
-	wantSeqs(t, "again", redeliveries, 1)
+	wantSeqs(t, "after the timeout", redeliveries, 1)
 	if !redeliveries[0].redelivered {
 		t.Error("redelivered = false, want true")
 	}

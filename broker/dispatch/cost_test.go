@@ -37,7 +37,7 @@ func TestPurgedRanksScannedOnce(t *testing.T) {
 		q, live := newAlternatingRanksQueue(n+int(nAfterPurged)), &countingLive{lastKept: 1, firstAfterGap: n + 1, last: n + nAfterPurged}
 		q.Trim(live)
 		if live.steps > 4*n {
-			t.Errorf("%d steps for %d purged messages, with %d behind them", live.steps, n, nAfterPurged)
+			t.Errorf("Trim took %d steps for %d purged messages followed by %d live ones, want a single scan", live.steps, n, nAfterPurged)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestClaimedMessagesScannedOnce(t *testing.T) {
 		drain(q, live, noLimit)
 	}
 	if live.steps > 2*n {
-		t.Errorf("%d steps for %d claimed messages", live.steps, n)
+		t.Errorf("%d steps for %d claimed messages, want a single scan", live.steps, n)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestOneHeldMessageDoesNotGrowTheRing(t *testing.T) {
 		}
 	}
 	if len(q.slots.ring) > slotsSparse || !q.IsHeld(1) {
-		t.Errorf("the ring has %d slots; the first message is held: %v", len(q.slots.ring), q.IsHeld(1))
+		t.Errorf("ring slots = %d, IsHeld(1) = %v; want at most slotsSparse, true", len(q.slots.ring), q.IsHeld(1))
 	}
 }
 

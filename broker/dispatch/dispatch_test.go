@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// liveSet is a queue's content for tests.
+// liveSet is a Live that contains the seqs up to last, except the removed ones.
 type liveSet struct {
 	last    mq.Seq
 	removed map[mq.Seq]bool
@@ -106,11 +106,11 @@ func TestPrefetchCreditReturnedOnce(t *testing.T) {
 	wantSeqs(t, "up to prefetch", drain(q, l, noLimit), 1, 2, 3)
 	q.MarkSettling(2)
 	q.MarkSettling(2)
-	wantSeqs(t, "Settling frees one credit", drain(q, l, noLimit), 4)
+	wantSeqs(t, "MarkSettling frees one credit", drain(q, l, noLimit), 4)
 	l.settle(q, 2)
-	wantSeqs(t, "its commit frees no more", drain(q, l, noLimit))
+	wantSeqs(t, "commit after MarkSettling frees no more credit", drain(q, l, noLimit))
 	l.settle(q, 1)
-	wantSeqs(t, "commit without Settling frees one credit", drain(q, l, noLimit), 5)
+	wantSeqs(t, "commit without MarkSettling frees one credit", drain(q, l, noLimit), 5)
 	q.MarkSettling(3)
 	q.Return(k, []mq.Seq{3})
 	wantSeqs(t, "returned while settling", drain(q, l, noLimit), 3)
@@ -125,9 +125,9 @@ func TestPrefetchCreditReturnedOnce(t *testing.T) {
 func TestAutoAckHasNoPrefetch(t *testing.T) {
 	q, l := New(false), newLiveSet(5)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 1, NoAck: true})
-	wantSeqs(t, "all", drain(q, l, noLimit), 1, 2, 3, 4, 5)
+	wantSeqs(t, "no-ack ignores prefetch", drain(q, l, noLimit), 1, 2, 3, 4, 5)
 	if q.Unacked() != 5 {
-		t.Errorf("%d are checked out until the leader has settled them, want 5", q.Unacked())
+		t.Errorf("Unacked = %d before the leader settles, want 5", q.Unacked())
 	}
 	q.Settled(1, 5)
 	if q.Unacked() != 0 {
@@ -171,11 +171,11 @@ func TestDetachRequeue(t *testing.T) {
 		t.Error("second Detach = true, want false")
 	}
 	if q.IsHeld(3) {
-		t.Error("3 must be ready again")
+		t.Error("seq 3 is still held after Detach with requeue")
 	}
 	q.DropIncarnation(1)
 	if q.Unacked() != 0 || q.Consumers() != 0 || len(q.byKey) != 0 {
-		t.Errorf("%d checked out, %d consumers, %d keys are left", q.Unacked(), q.Consumers(), len(q.byKey))
+		t.Errorf("Unacked = %d, Consumers = %d, keys = %d; want all 0", q.Unacked(), q.Consumers(), len(q.byKey))
 	}
 	attach(t, q, Consumer{Key: key(2, 1)})
 	wantSeqs(t, "remaining messages", drain(q, l, noLimit), 2, 3, 4, 5, 6)
@@ -225,10 +225,10 @@ func TestLinkCredit(t *testing.T) {
 		t.Fatalf("got %d messages, want %d", n, LinkMessages)
 	}
 	q.AddLinkCredit(k, 2, 0)
-	wantSeqs(t, "two more", drain(q, l, noLimit), LinkMessages+1, LinkMessages+2)
+	wantSeqs(t, "credit for two more messages", drain(q, l, noLimit), LinkMessages+1, LinkMessages+2)
 	q.AddLinkCredit(k, 5, 0)
 	q.Sent(k, LinkBytes+100, LinkBytes)
-	wantSeqs(t, "no bytes left", drain(q, l, noLimit))
+	wantSeqs(t, "no byte credit", drain(q, l, noLimit))
 	q.AddLinkCredit(k, 0, 100)
 	wantSeqs(t, "still no byte credit", drain(q, l, noLimit))
 	q.AddLinkCredit(k, 0, 1)
@@ -242,7 +242,7 @@ func TestLinkCredit(t *testing.T) {
 	}
 	attach(t, q, Consumer{Key: k})
 	if n := len(drain(q, l, noLimit)); n != 3*LinkMessages-2*LinkMessages-7 {
-		t.Errorf("got %d messages after a resume", n)
+		t.Errorf("got %d messages after a resume, want all remaining ones", n)
 	}
 	if _, _, ok := q.Take(newLiveSet(3*LinkMessages+1), noLimit, key(1, 0), false); !ok {
 		t.Error("Take failed, although it needs no credit")
@@ -290,7 +290,7 @@ func TestExclusive(t *testing.T) {
 func TestSuspendStopsDeliveries(t *testing.T) {
 	q, l := New(false), newLiveSet(10)
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
-	wantSeqs(t, "before", drain(q, l, 1), 1)
+	wantSeqs(t, "before the suspension", drain(q, l, 1), 1)
 	q.Suspend(1, true)
 	q.Suspend(1, true)
 	attach(t, q, Consumer{Key: key(1, 2)})
@@ -386,13 +386,13 @@ func TestClaim(t *testing.T) {
 	a, b := key(1, 1), key(2, 1)
 	attach(t, q, Consumer{Key: a, Prefetch: 4})
 	if n := q.Claim(a, []mq.Seq{5, 2, 3, 40}, l); n != 2 {
-		t.Errorf("claimed %d, want 2", n)
+		t.Errorf("Claim = %d, want 2", n)
 	}
 	if n := q.Claim(b, []mq.Seq{5, 6}, l); n != 1 {
-		t.Errorf("the other claimed %d, want 1", n)
+		t.Errorf("Claim by another consumer = %d, want 1", n)
 	}
 	if n := q.Claim(a, []mq.Seq{5, 2}, l); n != 2 {
-		t.Errorf("again: %d, want 2", n)
+		t.Errorf("repeated Claim = %d, want 2", n)
 	}
 	wantSeqs(t, "remaining prefetch credit", drain(q, l, 12), 1, 4)
 	q.Return(b, []mq.Seq{6})
@@ -498,7 +498,7 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 	l := newLiveSet(n)
 	k := key(1, 1)
 	for seq := mq.Seq(1); seq <= mq.Seq(n); seq++ {
-		q.cursor = seq // the cursor is there already, but the test's Next is slow
+		q.cursor = seq // a no-op: the cursor is already at seq
 		if got, _, ok := q.Take(l, noLimit, k, false); !ok || got != seq {
 			t.Fatalf("got %d, want %d", got, seq)
 		}

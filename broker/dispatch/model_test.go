@@ -47,7 +47,6 @@ type modelConsumer struct {
 	messages, bytes, attachOrder int
 }
 
-// modelDefaultRank is the default rank of a ranked model.
 const modelDefaultRank = 2
 
 func newModel(singleActive bool, ranks int) *model {
@@ -217,7 +216,7 @@ func (m *model) checkOut(t *rapid.T, seq mq.Seq, k Key, noAck, redelivered bool)
 	}
 	if !redelivered && !m.unsent[seq] {
 		if m.fresh[seq] || seq < m.highestFresh && m.ranks == 1 {
-			t.Fatalf("%d is handed out as fresh after %d", seq, m.highestFresh)
+			t.Fatalf("seq %d was delivered as a first delivery after seq %d", seq, m.highestFresh)
 		}
 		m.fresh[seq], m.highestFresh = true, seq
 	}
@@ -285,7 +284,7 @@ func (m *model) check(t *rapid.T) {
 		return true
 	})
 	if got := m.q.SettlingCount(); got != nSettling {
-		t.Fatalf("%d are leaving, want %d", got, nSettling)
+		t.Fatalf("SettlingCount = %d, want %d", got, nSettling)
 	}
 	if got := m.q.HeldSeqs(); !slices.Equal(got, want) || m.q.Unacked() != len(want) {
 		t.Fatalf("checked out: %v (%d), want %v", got, m.q.Unacked(), want)
@@ -295,7 +294,7 @@ func (m *model) check(t *rapid.T) {
 	}
 	for seq := range m.live.last + 2 {
 		if m.q.IsHeld(seq) != (m.held[seq] != nil) || m.q.IsDeferred(seq) != m.deferred[seq] {
-			t.Fatalf("Held(%d) or IsDeferred is wrong", seq)
+			t.Fatalf("IsHeld or IsDeferred differs from the model for seq %d", seq)
 		}
 	}
 	if m.q.Deferred() != len(m.deferred) {
@@ -334,10 +333,10 @@ func (m *model) check(t *rapid.T) {
 		holders[k] = true
 	}
 	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.nHeapEntries {
-		t.Fatalf("%d holders, want %d; %d returned, in heaps %d", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
+		t.Fatalf("%d holders, want %d; %d requeued seqs, %d heap entries", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
 	}
 	if first, found := m.firstReady(); found && m.q.ranks.isSorted() && first > m.q.WantReserve() {
-		t.Fatalf("%d comes next, and the mark is wanted at %d", first, m.q.WantReserve())
+		t.Fatalf("next ready seq %d is above WantReserve = %d", first, m.q.WantReserve())
 	}
 }
 
@@ -352,11 +351,11 @@ func TestRankedQueueMatchesModel(t *testing.T) {
 func checkAgainstModel(t *testing.T, ranks int) {
 	rapid.Check(t, func(t *rapid.T) {
 		m := newModel(rapid.Bool().Draw(t, "single active"), ranks)
-		m.inheritedHighWater = mq.Seq(rapid.IntRange(0, 20).Draw(t, "opened"))
+		m.inheritedHighWater = mq.Seq(rapid.IntRange(0, 20).Draw(t, "inherited high-water mark"))
 		m.q.InheritHighWater(m.inheritedHighWater)
 		limit := mq.Seq(20)
 		k := rapid.Custom(func(t *rapid.T) Key {
-			return key(rapid.IntRange(1, 2).Draw(t, "session"), rapid.IntRange(0, 2).Draw(t, "consumer"))
+			return key(rapid.IntRange(1, 2).Draw(t, "incarnation"), rapid.IntRange(0, 2).Draw(t, "consumer"))
 		})
 		seq := rapid.Custom(func(t *rapid.T) mq.Seq { return mq.Seq(rapid.IntRange(1, int(m.live.last)+1).Draw(t, "seq")) })
 		seqList := rapid.SliceOfN(seq, 0, 8)
@@ -476,7 +475,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				m.timeouts[c.Key] = c.Timeout
 				m.updateRing()
 			},
-			"resize": func(t *rapid.T) {
+			"set prefetch": func(t *rapid.T) {
 				k, prefetch := k.Draw(t, "key"), rapid.SampledFrom([]uint32{0, 1, 2, 3, 4, mq.NoCredit}).Draw(t, "prefetch")
 				m.q.SetPrefetch(k, prefetch)
 				if c := m.consumers[k]; c != nil {
@@ -496,13 +495,13 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 				m.updateRing()
 			},
-			"drop session": func(t *rapid.T) { m.dropIncarnation(rapid.IntRange(1, 2).Draw(t, "session")) },
-			"next session": func(t *rapid.T) {
-				s := rapid.IntRange(1, 2).Draw(t, "session")
+			"drop incarnation": func(t *rapid.T) { m.dropIncarnation(rapid.IntRange(1, 2).Draw(t, "incarnation")) },
+			"rename incarnation": func(t *rapid.T) {
+				s := rapid.IntRange(1, 2).Draw(t, "incarnation")
 				m.dropIncarnation(3 - s)
 				m.renameIncarnation(s, 3-s)
 			},
-			"time passes": func(t *rapid.T) {
+			"advance time": func(t *rapid.T) {
 				m.now += uint32(rapid.IntRange(1, 5).Draw(t, "time"))
 				m.q.SetTime(m.now)
 				if !m.clockStarted {
@@ -530,13 +529,13 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 			},
 			"suspend": func(t *rapid.T) {
-				s, on := mq.IncarnationID(rapid.IntRange(1, 2).Draw(t, "session")), rapid.Bool().Draw(t, "on")
+				s, on := mq.IncarnationID(rapid.IntRange(1, 2).Draw(t, "incarnation")), rapid.Bool().Draw(t, "on")
 				m.q.Suspend(s, on)
 				m.suspended[s] = on
 				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
 				m.updateRing()
 			},
-			"link": func(t *rapid.T) {
+			"add link credit": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
 				m.q.AddLinkCredit(k, 1, bytes)
 				if c := m.consumers[k]; c != nil {
@@ -544,7 +543,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				}
 				m.updateRing()
 			},
-			"unread": func(t *rapid.T) {
+			"deduct unread": func(t *rapid.T) {
 				k, bytes := k.Draw(t, "key"), rapid.IntRange(0, 9<<20).Draw(t, "bytes")
 				m.q.DeductUnread(k, 1, bytes)
 				if c := m.consumers[k]; c != nil {
@@ -553,7 +552,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 				m.ring = slices.DeleteFunc(m.ring, func(k Key) bool { return !m.canReceive(k) })
 				m.updateRing()
 			},
-			"settling": func(t *rapid.T) {
+			"mark settling": func(t *rapid.T) {
 				for _, seq := range seqList.Draw(t, "seqs") {
 					m.q.MarkSettling(seq)
 					if h := m.held[seq]; h != nil {
@@ -591,7 +590,7 @@ func checkAgainstModel(t *testing.T, ranks int) {
 					m.updateRing()
 				}
 			},
-			"unsent": func(t *rapid.T) {
+			"return unsent": func(t *rapid.T) {
 				k, seqs := k.Draw(t, "key"), seqList.Draw(t, "seqs")
 				for _, seq := range seqs {
 					m.q.ReturnUnsent(k, []mq.Seq{seq})
@@ -652,7 +651,7 @@ func TestRoundRobinIsFair(t *testing.T) {
 		deliveryCounts := map[Key]int{}
 		for i, d := range drain(q, l, noLimit) {
 			if d.seq != mq.Seq(i+1) || d.redelivered {
-				t.Fatalf("message %d is %v", i, d)
+				t.Fatalf("delivery %d = %v, want the next seq, not redelivered", i, d)
 			}
 			deliveryCounts[d.k]++
 		}
@@ -662,7 +661,7 @@ func TestRoundRobinIsFair(t *testing.T) {
 			least, most = min(least, c), max(most, c)
 		}
 		if most-least > 1 {
-			t.Fatalf("deliveries per consumer: max %d, min %d", most, least)
+			t.Fatalf("deliveries per consumer: max %d, min %d; want a difference of at most 1", most, least)
 		}
 	})
 }
@@ -714,7 +713,7 @@ func TestSlotTableMatchesMap(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, all) {
-			t.Fatalf("walked %v, want %v", got, all)
+			t.Fatalf("each visited %v, want %v", got, all)
 		}
 		if len(o.ring) > slotsMax {
 			t.Fatalf("ring has %d slots, want at most slotsMax", len(o.ring))

@@ -42,7 +42,7 @@ type Queue struct {
 	nHeld              int        // outstanding and checked out
 	nSettling          int        // held seqs that are settling or withdrawn
 	nDetached          int        // held seqs whose holder is not an attached consumer
-	checkoutTimes      *slotTable // checkout times; nil until SetTime is called
+	checkoutTimes      *slotTable // nil until SetTime is called
 	now                uint32     // see SetTime
 
 	byKey                 map[Key]int32 // never ranged over
@@ -99,7 +99,7 @@ func (q *Queue) Next(live Live, limit mq.Seq) (seq mq.Seq, k Key, noAck, redeliv
 	h.served = true
 	redelivered = q.recordDelivery(i, seq) || redelivered
 	q.checkOut(seq, i, h.NoAck, redelivered)
-	if h.inRing { // it can still receive: move it to the end of its ring
+	if h.inRing { // the consumer can still receive, so move it to the end of its ring
 		at, _ := q.findLevel(h.Priority)
 		q.levels[at].first = h.next
 	}

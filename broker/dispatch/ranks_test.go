@@ -122,7 +122,7 @@ func TestClaimKeepsRank(t *testing.T) {
 	if n := r.Claim(a, []mq.Seq{4, 5, 1, 99}, r.live); n != 3 {
 		t.Fatalf("Claim = %d, want 3", n)
 	}
-	wantSeqs(t, "the others", drain(r.Queue, r.live, noLimit), 2, 3)
+	wantSeqs(t, "unclaimed messages", drain(r.Queue, r.live, noLimit), 2, 3)
 	r.Reconcile(a, []mq.Seq{5})
 	wantSeqs(t, "after Reconcile", drain(r.Queue, r.live, noLimit), 2, 4, 1)
 	r.DropIncarnation(1)
@@ -196,7 +196,7 @@ func TestSpanMemoryPerMessage(t *testing.T) {
 		}
 	}
 	if capacity > n+3*blockSpans {
-		t.Errorf("capacity of %d spans, for %d messages", capacity, n)
+		t.Errorf("capacity = %d spans for %d messages, want about one span per message", capacity, n)
 	}
 }
 

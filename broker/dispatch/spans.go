@@ -20,7 +20,6 @@ type spans struct {
 	head   int      // index of the first span in the first block
 }
 
-// push adds a span at the end.
 func (r *spans) push(x span) {
 	if n := len(r.blocks); n == 0 || len(r.blocks[n-1]) == blockSpans {
 		r.blocks = append(r.blocks, nil)
@@ -29,7 +28,6 @@ func (r *spans) push(x span) {
 	*b = append(*b, x)
 }
 
-// first returns the first span, nil if there is none.
 func (r *spans) first() *span {
 	if len(r.blocks) == 0 || len(r.blocks[0]) == 0 {
 		return nil
@@ -37,7 +35,6 @@ func (r *spans) first() *span {
 	return &r.blocks[0][r.head]
 }
 
-// last returns the last span, nil if there is none.
 func (r *spans) last() *span {
 	if r.first() == nil {
 		return nil
@@ -46,7 +43,7 @@ func (r *spans) last() *span {
 	return &b[len(b)-1]
 }
 
-// advance takes the first seq off the first span.
+// advance removes the first seq from the first span.
 func (r *spans) advance() {
 	x := r.first()
 	x.first++
@@ -55,7 +52,6 @@ func (r *spans) advance() {
 	}
 }
 
-// pop removes the first span.
 func (r *spans) pop() {
 	r.head++
 	switch {

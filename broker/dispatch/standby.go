@@ -23,7 +23,7 @@ func (s *standbyList) remove(h *holder) {
 	}
 }
 
-// first returns the holder that comes first, or noHolder.
+// first returns the index of the preferred consumer's holder, or noHolder if the list is empty.
 func (s *standbyList) first() int32 {
 	_, level, ok := s.levels.First()
 	if !ok {

@@ -32,8 +32,8 @@ func (q *Queue) UpdateUtilisation(nowMs int64, count uint64) {
 	}
 }
 
-// Utilisation is the recent share of the time, from 0 to 1, in which no message had to wait for
-// a consumer with credit. It is 0 without consumers.
+// Utilisation returns the fraction of recent time in which no message had to wait for a consumer with credit.
+// It returns 0 if the queue has no consumers.
 func (q *Queue) Utilisation(nowMs int64) float64 {
 	if q.nAttached == 0 {
 		return 0

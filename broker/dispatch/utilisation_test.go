@@ -10,12 +10,12 @@ func TestUtilisation(t *testing.T) {
 	}
 	q.nAttached = 1 // one consumer, without credit
 	if got := q.Utilisation(1000 + halfLifeMs); got != 0.5 {
-		t.Errorf("%v after messages have waited for one half-life", got)
+		t.Errorf("Utilisation = %v after messages waited for one half-life, want 0.5", got)
 	}
 	q.UpdateUtilisation(60_000, 0)
 	for at, want := range map[int64]float64{59_000: 0, 60_000 + 2*halfLifeMs: 0.75, 120_000: 1} {
 		if got := q.Utilisation(at); got != want {
-			t.Errorf("%v at %d ms, want %v", got, at, want)
+			t.Errorf("Utilisation = %v at %d ms, want %v", got, at, want)
 		}
 	}
 }

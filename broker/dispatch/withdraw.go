@@ -134,7 +134,7 @@ func (q *Queue) Defer(seq mq.Seq) {
 	q.nDeferred++
 }
 
-// Deferred returns the number of deferred seqs.
+// Deferred returns the number of seqs set aside by Defer.
 func (q *Queue) Deferred() int { return q.nDeferred }
 
 // IsDeferred reports whether seq is deferred.

@@ -12,20 +12,20 @@ func TestFirstPeeksHead(t *testing.T) {
 	attach(t, q, Consumer{Key: key(1, 1), Prefetch: 2})
 	for range 2 {
 		if seq, ok := q.First(l); seq != 1 || !ok {
-			t.Fatalf("got %d, %v; want 1", seq, ok)
+			t.Fatalf("First = %d, %v; want 1", seq, ok)
 		}
 	}
 	drain(q, l, noLimit)
 	if seq, ok := q.First(l); seq != 3 || !ok {
-		t.Fatalf("got %d, %v; want 3: the others are checked out", seq, ok)
+		t.Fatalf("First = %d, %v; want 3, because the others are checked out", seq, ok)
 	}
 	q.Return(key(1, 1), []mq.Seq{2})
 	if seq, ok := q.First(l); seq != 2 || !ok {
-		t.Fatalf("got %d, %v; want 2: it was returned", seq, ok)
+		t.Fatalf("First = %d, %v; want the returned seq 2", seq, ok)
 	}
 	l.settle(q, 1, 2, 3)
 	if seq, ok := q.First(l); ok {
-		t.Fatalf("got %d of an empty queue", seq)
+		t.Fatalf("First = %d for an empty queue, want none", seq)
 	}
 }
 
@@ -39,13 +39,13 @@ func TestWithdrawnNotDelivered(t *testing.T) {
 	var held []mq.Seq
 	q.WithdrawFrom(key(1, 1), []mq.Seq{2, 3, 4}, func(seq mq.Seq) { held = append(held, seq) })
 	if !slices.Equal(held, []mq.Seq{3}) || q.Withdrawn() != 3 || q.Unacked() != 3 {
-		t.Fatalf("withdrew %v from the consumer; Withdrawn = %d, Unacked = %d", held, q.Withdrawn(), q.Unacked())
+		t.Fatalf("withdrew %v from the consumer; Withdrawn = %d, Unacked = %d; want [3], 3, 3", held, q.Withdrawn(), q.Unacked())
 	}
 	q.DropIncarnation(1)
 	q.Claim(key(2, 1), []mq.Seq{1, 2, 3}, l)
 	attach(t, q, Consumer{Key: key(2, 1)})
 	if got := drain(q, l, noLimit); len(got) != 1 || got[0].seq != 4 {
-		t.Fatalf("handed out %v, want 4 alone", got)
+		t.Fatalf("deliveries = %v, want only seq 4", got)
 	}
 	l.settle(q, 1, 2, 3)
 	if q.Withdrawn() != 0 || q.Unacked() != 1 {
@@ -157,7 +157,7 @@ func TestDeferSkipsHeldMessages(t *testing.T) {
 	q.Defer(1)
 	q.Defer(2)
 	if q.IsDeferred(1) || !q.IsDeferred(2) || q.Unacked() != 1 || q.Withdrawn() != 0 {
-		t.Fatalf("%d deferred, %d checked out, %d to the leader", q.Deferred(), q.Unacked(), q.Withdrawn())
+		t.Fatalf("Deferred = %d, Unacked = %d, Withdrawn = %d; want 1, 1, 0", q.Deferred(), q.Unacked(), q.Withdrawn())
 	}
 	if q.Claim(key(1, 1), []mq.Seq{2}, l) != 1 || q.Deferred() != 0 {
 		t.Fatal("Claim did not take the deferred message")
@@ -175,14 +175,14 @@ func TestCancelWithdrawal(t *testing.T) {
 	for seq := range mq.Seq(4) {
 		q.Withdraw(seq + 1)
 		if held, leaving, _ := q.DeliveryState(seq + 1); !held || !leaving {
-			t.Errorf("message %d is not leaving", seq+1)
+			t.Errorf("DeliveryState(%d) does not report the withdrawal", seq+1)
 		}
 	}
 	for _, seq := range []mq.Seq{3, 1, 2, 4, 4} {
 		q.CancelWithdrawal(seq)
 	}
 	if _, _, redelivered := q.DeliveryState(1); !redelivered || q.Withdrawn() != 0 {
-		t.Errorf("Withdrawn = %d, first message redelivered = %v", q.Withdrawn(), redelivered)
+		t.Errorf("Withdrawn = %d, first message redelivered = %v; want 0, true", q.Withdrawn(), redelivered)
 	}
 	attach(t, q, Consumer{Key: key(1, 2)})
 	got := drain(q, l, noLimit)
@@ -191,7 +191,7 @@ func TestCancelWithdrawal(t *testing.T) {
 	}
 	for i, d := range got {
 		if d.seq != mq.Seq(i+1) || d.redelivered != (i == 0) {
-			t.Errorf("delivery %d: %+v", i, d)
+			t.Errorf("delivery %d = %+v, want seqs in order and only the first redelivered", i, d)
 		}
 	}
 }

@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// Propose commits operations and returns when every live node has applied
-// them, this one included. They are applied twice if a response is lost; see ProposeOnce.
+// Propose commits operations, and returns when every live node, including this one, has applied them. If a
+// response is lost they may be applied twice; see ProposeOnce.
 func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
@@ -193,7 +193,7 @@ func (m *Replica) IsGroupGone(g mq.GroupID) bool {
 	}
 	v := m.View()
 	if uint64(s) > v.Index() {
-		return false // not applied here yet
+		return false // this node has not applied the incarnation's start yet
 	}
 	_, ok := v.IncarnationNode(s)
 	return !ok

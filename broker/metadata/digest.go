@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// maxPendingViews limits the Views that wait to be hashed.
+	// maxPendingViews limits the number of Views that wait to be hashed.
 	maxPendingViews = 4
 )
 

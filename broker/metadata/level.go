@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// RaiseLevel returns the operations that raise the cluster's level to the highest that all members support.
-// It returns nil if there is nothing to raise or this node is not the leader.
+// RaiseLevel returns the operations that raise the cluster's feature level to the highest that all members
+// support. It returns nil if the level cannot be raised or this node is not the leader.
 func (m *Replica) RaiseLevel() []meta.Op {
 	if !m.Leads() {
 		return nil
@@ -34,7 +34,6 @@ func (m *Replica) MinReportedLevel(nodes ...mq.NodeID) int {
 	return 0
 }
 
-// minLevel implements Replica.MinReportedLevel.
 func (v *visibility) minLevel(nodes ...mq.NodeID) int {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -23,7 +23,7 @@ type Replica struct {
 	peers         *peer.Peers
 	slog          *slog.Logger
 	nowMs         func() int64
-	level         int         // the level that this node advertises
+	level         int         // the feature level that this node advertises
 	fatal         func(error) // terminates the process
 	Lease         *ViewLease
 	onChange      func([]meta.Change) // called in order, after the View has them; must not block
@@ -56,7 +56,7 @@ type Replica struct {
 type Options struct {
 	NowMs func() int64 // wall clock in milliseconds
 	Log   *slog.Logger
-	Level int         // the level that this node advertises
+	Level int         // the feature level that this node advertises
 	Fatal func(error) // terminates the process
 	// Changed is called with the changes of applied entries, in order, after the View contains them. It must
 	// not block.
@@ -98,7 +98,6 @@ func (m *Replica) Start(log peer.GroupLog) {
 	m.wg.Go(m.run)
 }
 
-// applyResult holds the index of an entry and the results of its operations.
 type applyResult struct {
 	index   uint64
 	results []meta.Result
@@ -392,7 +391,6 @@ func (m *Replica) run() {
 	}
 }
 
-// isStopped reports whether Stop was called.
 func (m *Replica) isStopped() bool {
 	select {
 	case <-m.done:
@@ -488,7 +486,7 @@ func (m *Replica) respondWhenVisible(v *visibility, req peer.Request, index uint
 		if visible {
 			req.OK(reply)
 		} else {
-			req.TryAgain() // committed; the next leader will find it done and confirm its visibility
+			req.TryAgain() // the change is committed; the retry finds it applied, and the next leader confirms its visibility
 		}
 	})
 }

@@ -119,7 +119,7 @@ func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
 			}
 		}
 		if ok, _ := lane.countResponses(); ok != 8 {
-			t.Errorf("%d of 8 changes are answered", ok)
+			t.Errorf("%d OK responses, want 8", ok)
 		}
 	})
 }
@@ -152,12 +152,12 @@ func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 		responses := len(lane.kinds)
 		lane.mu.Unlock()
 		if responses != 3 || len(log.pending) > 0 {
-			t.Errorf("%d of 3 changes are answered, %d entries are in flight", responses, len(log.pending))
+			t.Errorf("responses = %d, entries in flight = %d; want 3 and 0", responses, len(log.pending))
 		}
 		m.Lead(2)
 		m.submitProposals(lane, 1, 1)
 		if len(log.pending) != 1 {
-			t.Error("nothing is proposed in the next term")
+			t.Error("no entry was proposed in the next term")
 		}
 	})
 }
@@ -196,7 +196,7 @@ func TestBatchSplitAtSizeLimit(t *testing.T) {
 			committed += m.commitNext(t, log, index)
 		}
 		if ok, _ := lane.countResponses(); ok != count {
-			t.Errorf("%d of %d changes are answered", ok, count)
+			t.Errorf("%d OK responses, want %d", ok, count)
 		}
 	})
 }

@@ -129,7 +129,6 @@ func (l *ViewLease) await(ctx context.Context, withDeadline bool) error {
 	}
 }
 
-// startRenewingLocked starts renewLoop unless it is running.
 func (l *ViewLease) startRenewingLocked() {
 	if !l.renewing {
 		l.renewing, l.lastResponse = true, l.now()

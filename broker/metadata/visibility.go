@@ -108,7 +108,6 @@ func (v *visibility) whenVisible(index uint64, done func(visible bool)) {
 	v.notifyAndUnlock()
 }
 
-// recordApplied records a node's applied index and level.
 func (v *visibility) recordApplied(node mq.NodeID, index uint64, level int) {
 	v.mu.Lock()
 	v.levels[node] = level

@@ -26,21 +26,23 @@ const (
 	windowBytesMin    = 1 << 20
 	windowBytesMax    = 16 << 20
 	callsPerWindow    = 4
-	// deliveryOverheadBytes is what a delivery takes at its receiver in addition to its content.
+	// deliveryOverheadBytes is the memory that a delivery uses at its receiver in addition to its content.
 	deliveryOverheadBytes = 128
-	// narrowLinkBytes is each consumer's link credit while clients leave much output unread.
+	// narrowLinkBytes is each consumer's link credit while this node's clients have a lot of unread output.
 	narrowLinkBytes = 256 << 10
 )
 
 // FlowOptions describe the memory of this node's clients.
 type FlowOptions struct {
-	Account *budget.Account // of the deliveries that wait for sockets
-	// SpooledBytes returns how much output waits on disk instead. It may be nil.
+	Account *budget.Account // memory of the deliveries that wait to be written to sockets
+	// SpooledBytes returns the size of the output that is spooled to disk rather than kept in memory. It may
+	// be nil.
 	SpooledBytes func() int64
 	WindowBytes  int // lowers the window; see tuning.Limits
 }
 
-// Flow is both sides of a node's flow control for deliveries. It is safe for concurrent use.
+// Flow implements the sending and receiving sides of a node's flow control for deliveries. It is safe for
+// concurrent use.
 type Flow struct {
 	FlowOptions // must not change after the first delivery
 
@@ -77,7 +79,7 @@ func (f *Flow) WhenSpace(grant func()) {
 		grant()
 		return
 	}
-	go func() { // the peers' windows bound the number of these goroutines; they end because the account empties when connections close
+	go func() { // the peers' windows bound the number of these goroutines; each ends at the latest when the connections close
 		_ = f.Account.WaitForSpace(context.Background())
 		grant()
 	}()
@@ -101,16 +103,16 @@ func (f *Flow) LinkBytes() int {
 	return dispatch.LinkBytes
 }
 
-// Destination is the flow control of the deliveries to one node.
+// Destination holds the flow control state for deliveries to one node.
 type Destination struct {
-	// Frames limits the messages that travel in frames, and Loans the large ones until their bodies are
-	// fetched. They are separate, so that a large message does not delay small ones.
+	// Frames limits the messages that are sent in frames. Loans limits the large messages whose bodies have
+	// not been fetched yet. The windows are separate, so that a large message does not delay small ones.
 	Frames, Loans Window
 
 	node           mq.NodeID
 	calls          *calls
 	linkBytes      atomic.Int64
-	callBytes      atomic.Int64 // how much is sent between two calls
+	callBytes      atomic.Int64 // bytes sent between two CallWindow requests
 	bytesSinceCall atomic.Int64 // bytes added to Frames since the last CallWindow
 }
 

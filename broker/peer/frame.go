@@ -34,14 +34,14 @@ const (
 	FrameDirectBodyRef            // a FrameDirect with a reference to its body
 	FrameBodyRelease              // fetching node to the body's owner: releases a referenced body
 	FrameUnsent                   // home to leader: requeues messages that never reached a client
-	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns kept meanwhile
+	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns buffered during the move
 )
 
 // SomeRefused is a flag in a result's code: ranges of refused messages follow the result.
 const SomeRefused = 0x80
 
-// BatchUnreadable is a result code in addition to those of queue.Code: the leader
-// cannot decode the batch. Nodes support it from LevelFenced on.
+// BatchUnreadable is a result code in addition to those of queue.Code. It means that the leader cannot decode
+// the batch. Nodes support it from meta.LevelFenced on.
 const BatchUnreadable = 0x7f
 
 // ErrFrame is the error for a frame that cannot be decoded.
@@ -104,7 +104,7 @@ type Unacked struct {
 	Queue    mq.QueueID
 	Consumer mq.ConsumerID
 	Seqs     []mq.Seq
-	Timeout  uint32 // of the consumer, in TimeoutUnit; only a resume has it
+	Timeout  uint32 // the consumer's timeout in TimeoutUnit; set only in a resume
 }
 
 // Append encodes the list, without Timeout.
@@ -113,7 +113,7 @@ func (h Unacked) Append(b []byte) []byte {
 	b = fields.AppendUint(b, uint64(h.Consumer))
 	b = fields.AppendUint(b, uint64(len(h.Seqs)))
 	var last mq.Seq
-	for _, s := range h.Seqs { // as differences: mostly one byte each
+	for _, s := range h.Seqs { // delta-encoded, so most take one byte
 		b = fields.AppendInt(b, int64(s)-int64(last))
 		last = s
 	}
@@ -145,7 +145,7 @@ func ReadTimeouts(p *fields.Reader, held []Unacked) {
 	}
 }
 
-// TimeoutUnit is the unit of time in dispatch; 32 bits hold 13 years.
+// TimeoutUnit is the unit of time in package dispatch. With it, 32 bits cover 13 years.
 const TimeoutUnit = 100 * time.Millisecond
 
 // timeoutUnits converts milliseconds to TimeoutUnit, rounding up.

@@ -14,7 +14,7 @@ type InboundDelivery struct {
 	Body *Body // nil if the content came in the frame
 
 	peers  *Peers
-	ctx    context.Context // of the fetch
+	ctx    context.Context // governs the fetch of Body
 	cancel context.CancelFunc
 }
 

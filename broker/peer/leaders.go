@@ -14,7 +14,7 @@ type leaderTable struct {
 	changed chan struct{} // closed and replaced at every change
 }
 
-// Leader identifies the leader of a group.
+// Leader identifies a group's leader.
 type Leader struct {
 	Node mq.NodeID
 	Term uint64
@@ -31,7 +31,6 @@ func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	return l.byGroup[g].Term <= term
 }
 
-// set records a leader announcement.
 func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -54,7 +53,6 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	return groups
 }
 
-// remove drops a deleted group.
 func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
 	delete(l.byGroup, g)

@@ -70,7 +70,6 @@ func (l *Bodies) Count() int {
 	return len(l.loans)
 }
 
-// loanContent returns the message of a loan.
 func (l *Bodies) loanContent(borrower mq.NodeID, number uint64) (mq.Content, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

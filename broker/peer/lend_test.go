@@ -66,7 +66,7 @@ func TestLoanReleasedOnlyByBorrower(t *testing.T) {
 			t.Errorf("%s: error = %v, want loan open = %v", x.name, err, x.wantOpen)
 		}
 		if open := len(l.loans) == 1; open != x.wantOpen {
-			t.Errorf("%s: loan open = %v", x.name, open)
+			t.Errorf("%s: loan open = %v, want the opposite", x.name, open)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestBodyRoundTrip(t *testing.T) {
 	p := new(fields.Read(f))
 	m := ReadBody("node1", p)
 	if p.Err() != nil || m.Number != 7 || m.Size() != len(c) || !bytes.Equal(m.Head, c.Head()) {
-		t.Errorf("got %+v, %v", m, p.Err())
+		t.Errorf("ReadBody = %+v, %v; want the encoded reference", m, p.Err())
 	}
 	for n := range f {
 		if m := ReadBody("node1", new(fields.Read(f[:n:n]))); m != nil {
@@ -100,7 +100,7 @@ func TestBodyRoundTrip(t *testing.T) {
 	} {
 		p := new(fields.Read(f))
 		if m := ReadBody("node1", p); m != nil || p.Err() == nil {
-			t.Errorf("%s: got %+v", name, m)
+			t.Errorf("%s: ReadBody = %+v, want nil and a failed reader", name, m)
 		}
 	}
 }

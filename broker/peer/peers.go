@@ -50,7 +50,7 @@ func (ps *Peers) BeginIncarnation(number uint32, id mq.IncarnationID) {
 	close(ps.currentIncarnation.Swap(&incarnation{number, id, make(chan struct{})}).superseded)
 }
 
-// AwaitIncarnation waits until this node has an incarnation. Nothing can be sent to a group before.
+// AwaitIncarnation waits until this node has an incarnation. Until then it cannot send to any group.
 func (ps *Peers) AwaitIncarnation(ctx context.Context) error {
 	for {
 		r := ps.currentIncarnation.Load()

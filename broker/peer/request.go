@@ -38,8 +38,8 @@ const (
 	CallRelocate                 // move a queue to another group
 	CallBarrier                  // respond after all earlier frames, in both directions
 	CallStep                     // apply one step of a queue's move to this group
-	CallWithdraw                 // refuse an earlier CallGet that still waits
-	CallDemand                   // respond when a queue begins or ceases to want federated messages
+	CallWithdraw                 // cancel an earlier CallGet that is still waiting
+	CallDemand                   // respond when a queue's demand for federated messages changes
 	CallStream                   // return a stream's statistics, a publishing ID and a stored offset
 	CallStreamRead               // any replica: seek or read in a stream's files
 	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
@@ -58,11 +58,11 @@ const (
 // The outcome of each message in a response to CallMove.
 const (
 	MessageMoved   = iota // or copied, or deleted
-	MessageGone           // it had already left the queue
-	MessageHeld           // it stays: a consumer holds it, or it is being transferred
-	MessageRefused        // it stays: a destination queue is full
-	MessageLost           // it stays: there is no destination queue
-	MessageWaits          // it leaves once a full destination queue accepts it
+	MessageGone           // the message had already left the queue
+	MessageHeld           // not moved: a consumer holds the message, or it is already being transferred
+	MessageRefused        // not moved: a destination queue is full
+	MessageLost           // not moved: there is no destination queue
+	MessageWaits          // the message is moved once a full destination queue accepts it
 )
 
 // ErrGroupGone is the client error for a transient queue whose node's incarnation has ended.
@@ -79,9 +79,10 @@ const (
 
 // Timeouts for a leader that does not respond.
 const (
-	// ResponseTimeout is longer than any election. Together with DeadlineCheckInterval it is less than three
-	// heartbeats of 10 s: Go's client closes a connection that it cannot write to for that long, and a node
-	// stops reading while a large message waits.
+	// ResponseTimeout is how long a publish waits for a leader. It is longer than any election. Its sum with
+	// DeadlineCheckInterval is less than three heartbeats of 10 s, because the Go AMQP client closes a
+	// connection to which it cannot write for that long, and a node stops reading from a connection while a
+	// large message waits.
 	ResponseTimeout = 20 * time.Second
 	// DeadlineCheckInterval is how often an outbox checks its deadlines, and so how late a timeout can be.
 	DeadlineCheckInterval = 5 * time.Second
@@ -198,7 +199,6 @@ func (c *calls) removeUnsent(id uint64) bool {
 	return pending
 }
 
-// decodeReply decodes a response into its payload or its error.
 func decodeReply(b []byte) ([]byte, error) {
 	if len(b) == 0 {
 		return nil, errRetry // connection lost
@@ -218,7 +218,6 @@ func decodeReply(b []byte) ([]byte, error) {
 	}
 }
 
-// handleReply handles a FrameReply.
 func (c *calls) handleReply(p *fields.Reader) {
 	id := p.Uint()
 	if p.Err() != nil {

@@ -8,14 +8,14 @@ import (
 // Window limits the bytes of deliveries in flight from all leaders on this node to one other node. Queues
 // that find it closed wait, and are served in FIFO order. It is safe for concurrent use.
 type Window struct {
-	closedCount *atomic.Int32 // of the node's windows
+	closedCount *atomic.Int32 // number of this node's windows that are closed; shared by all of them
 
 	mu       sync.Mutex
 	used     int
 	limit    int
 	waiters  []func()
-	isClosed bool // it is full, or has waiters
-	serving  bool // a goroutine calls the waiters
+	isClosed bool // the window is full or has waiters
+	serving  bool // a goroutine is running serveWaiters
 }
 
 // State reports whether the window is full, and whether queues wait for it. A queue may send if neither is

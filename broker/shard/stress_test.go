@@ -252,7 +252,7 @@ func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
 	})
 }
 
-// publish adds an entry to the log.
+// publish appends a random entry to the log.
 func (p *stressGroup) publish() {
 	r := p.rand
 	entry := queue.AppendEntry(nil, 1, 0)
@@ -326,10 +326,10 @@ func (n *stressNode) catchUp(limit int) {
 		t.Fatalf("digest at index %d differs from the expected state", n.appliedIndex)
 	}
 	if err := snapformat.CheckBodies(n.state, n.bodies); err != nil {
-		t.Fatalf("at %d: %v", n.appliedIndex, err)
+		t.Fatalf("CheckBodies at index %d: %v", n.appliedIndex, err)
 	}
 	if n.damageErr != nil {
-		t.Fatalf("damaged: %v", n.damageErr)
+		t.Fatalf("replica is damaged: %v", n.damageErr)
 	}
 }
 
@@ -508,7 +508,7 @@ func (p *stressGroup) runRandomAction() {
 		}
 	}
 	if hot := n.pager.Stats().HotBytes; hot > stressMax+2<<20 {
-		p.t.Errorf("%d bytes of bodies are in memory", hot)
+		p.t.Errorf("%d bytes of bodies are in memory, want at most about stressMax", hot)
 	}
 	n.mu.Lock()
 	crashed := n.crashedDisk

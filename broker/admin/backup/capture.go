@@ -13,8 +13,8 @@ import (
 // ErrNotLeader means that another node leads the group, or may do so.
 var ErrNotLeader = errors.New("another node is the leader of this group")
 
-// maxMemoryBytes limits the part of a capture that stays in memory. A larger capture is written to disk
-// first, because it keeps its messages even after they have left their queues.
+// maxMemoryBytes limits the part of a capture that stays in memory. A larger capture is first written to
+// disk, because a capture retains its messages even after they have left their queues.
 const maxMemoryBytes = 64 << 20
 
 // Capture is a snapshot of a group's queues at one log index.
@@ -64,7 +64,8 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 	return c
 }
 
-// prepare makes the capture ready to be retained for a long time.
+// prepare readies the capture for long retention: it waits until streams are written, and moves large sets of
+// bodies to disk.
 func (c *Capture) prepare() error {
 	if c.streams != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), captureTimeout)
@@ -105,7 +106,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 			}
 			seq := c.seq
 			c.seq++
-			if c.chunk.Has(uint64(seq)) && !c.queues[c.queue].notes[seq].Buried { // skip messages that were refused to their publisher
+			if c.chunk.Has(uint64(seq)) && !c.queues[c.queue].notes[seq].Buried { // buried messages were refused to their publisher, so skip them
 				return c.queue, c.message(seq), true, nil
 			}
 		}
@@ -145,7 +146,6 @@ func (c *Capture) releaseChunk() {
 	}
 }
 
-// release frees the capture's resources.
 func (c *Capture) release() {
 	if c.streams != nil {
 		c.streams.Release()

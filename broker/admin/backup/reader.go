@@ -48,12 +48,12 @@ type Metadata interface {
 	AwaitVisible(ctx context.Context, index uint64) error
 }
 
-// Open makes the leaders of all groups capture them, at about the same time. The caller must close the
-// Reader.
+// Open asks the leaders of all groups to capture their groups at about the same time. The caller must close
+// the Reader.
 //
-// A queue that is relocated meanwhile may be in the captures of both its groups, or in neither. The capture
-// is therefore repeated until no relocation ends between a View from before it and one from after. Each queue
-// is then complete in the group that the later View names.
+// A queue that is relocated meanwhile may be in the captures of both its groups, or in neither. Open
+// therefore compares a View from before the captures with one from after, and repeats the captures until no
+// relocation has ended in between. Each queue is then complete in the group that the later View names.
 func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 	before, err := m.Located(ctx)
 	if err != nil {
@@ -94,7 +94,6 @@ func anyRelocated(since, latest *meta.View) bool {
 	return false
 }
 
-// captureAll captures each group once.
 func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader, error) {
 	groups := c.View().Groups()
 	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
@@ -157,7 +156,6 @@ func (r *Reader) Close(ctx context.Context) {
 	}
 }
 
-// position is a read position in a capture.
 type position struct {
 	queue mq.QueueID
 	seq   mq.Seq

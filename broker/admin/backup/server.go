@@ -39,7 +39,7 @@ var (
 type Server struct {
 	capture    func(mq.GroupID) (*Capture, error)
 	lentBodies *peer.Bodies
-	// pageBytes and lendAbove are the constants, or lower limits.
+	// pageBytes and lendAbove are the constants pageBytes and peer.LendAbove, or lower configured limits.
 	pageBytes, lendAbove int
 
 	mu       sync.Mutex
@@ -106,7 +106,6 @@ func (s *Server) renewCapture(number uint64) *heldCapture {
 	return nil
 }
 
-// serveCapture captures a group.
 func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 	s.mu.Lock()
 	count := 0

@@ -41,7 +41,7 @@ func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID
 		s.id, s.step = id, 0
 		q := r.view.QueueByID(id)
 		if q == nil {
-			continue // it was deleted during the backup
+			continue // the stream was deleted during the backup
 		}
 		if err := s.emitParts(ctx, first, next); err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
@@ -99,11 +99,11 @@ func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error 
 	return nil
 }
 
-// emitChunks emits the chunks from one offset up to another, and fails unless each is intact and follows
-// its predecessor. It holds one chunk and one page at a time.
+// emitChunks emits the chunks from offset up to end. It fails if a chunk is corrupt or does not follow its
+// predecessor. It holds one chunk and one page in memory at a time.
 func (s *streamReader) emitChunks(ctx context.Context, offset, end uint64) error {
 	var buf, unread []byte
-	for position := int64(0); offset < end; { // the position of unread
+	for position := int64(0); offset < end; { // position is that of unread within the stream's bytes
 		c, rest, err := chunk.Parse(unread)
 		if errors.Is(err, chunk.ErrShort) {
 			page, err := s.call(ctx, opChunks, position+int64(len(unread)))

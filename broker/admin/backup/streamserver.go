@@ -10,17 +10,17 @@ import (
 	"warren/mq"
 )
 
-// A peer.CallBackup creates, renews and releases the capture of a stream group like any other. A
-// peer.CallStreamBackup reads it, and may be repeated:
+// The capture of a stream group is created, renewed and released with peer.CallBackup, like any other
+// capture. It is read with peer.CallStreamBackup requests, which may be repeated:
 //
 //	u8 operation | uvarint number of the capture | uvarint stream | uvarint position
 //
 // An empty response marks the end.
 const (
-	opStream = iota // the first stream from that ID on: uvarint ID | uvarint first offset | uvarint next offset
-	opChunks        // bytes of the stream's concatenated chunks
-	opNames         // the stream.Names with the position as their index
-	opVerify        // the chunk at the position is corrupt: check the file
+	opStream = iota // returns the first stream at or after the ID: uvarint ID | uvarint first offset | uvarint next offset
+	opChunks        // returns bytes of the stream's concatenated chunks, from the position on
+	opNames         // returns the stream.Names whose index is the position
+	opVerify        // reports that the chunk at the position is corrupt, so that the server checks its file
 )
 
 // NewStreamCapture returns the capture of a stream group. It takes ownership of streams.

@@ -17,9 +17,10 @@ import (
 )
 
 const (
-	// scanTime is how long a scan starts new requests. The next scan continues where it ended.
+	// scanTime is how long a scan keeps starting new requests. The next scan continues where the previous one
+	// stopped.
 	scanTime = time.Second
-	// scanTimeout is when a scan stops waiting for a leader.
+	// scanTimeout is how long a scan waits for a leader.
 	scanTimeout = 4 * time.Second
 	// indexTTL is how long the index of a queue outlives its last use.
 	indexTTL = 2 * time.Minute
@@ -35,13 +36,12 @@ type Queues interface {
 // work between scans.
 type Inbox struct {
 	queues     Queues
-	entryCount atomic.Int64 // of all indexes
+	entryCount atomic.Int64 // total number of entries in all indexes
 
 	mu      sync.Mutex
 	indexes map[mq.QueueID]*index
 }
 
-// New returns an empty Inbox.
 func New(queues Queues) *Inbox { return &Inbox{queues: queues, indexes: map[mq.QueueID]*index{}} }
 
 // Report is the result of a scan for one queue.
@@ -60,7 +60,7 @@ type Report struct {
 	Err error
 }
 
-// Group is the dead letters of one queue that have the same cause.
+// Group describes the dead letters of one queue that have the same cause.
 type Group struct {
 	browse.DeadLetters
 	Count           uint64
@@ -72,7 +72,7 @@ type Group struct {
 type Sample struct {
 	Seq       mq.Seq
 	DiedMs    int64
-	Key       string // the routing key before its death
+	Key       string // the routing key before the message was dead-lettered
 	Body      []byte
 	BodyBytes int
 }

@@ -108,7 +108,7 @@ func checkGroups(t *testing.T, r Report, complete bool, want ...string) {
 	for _, g := range r.Groups {
 		got = append(got, fmt.Sprintf("%s %s: %d at %d-%d", g.Origin, g.Reason, g.Count, g.First, g.Last))
 		if g.FirstMs != int64(g.First)*1000 || g.LastMs != int64(g.Last)*1000 {
-			t.Errorf("the times of %+v are wrong", g)
+			t.Errorf("group %+v: FirstMs and LastMs do not match First and Last", g)
 		}
 	}
 	if !slices.Equal(got, want) || r.Complete != complete || r.Err != nil {
@@ -129,20 +129,20 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 
 		checkGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2500 at 6-2505", "a expired: 5 at 1-5")
 		if l.contentReads+l.positionReads > 0 {
-			t.Errorf("an unchanged queue: %d messages were read and %d listed", l.contentReads, l.positionReads)
+			t.Errorf("scan of an unchanged queue read %d messages and %d positions, want none", l.contentReads, l.positionReads)
 		}
 
 		l.messages["dead"] = slices.Delete(l.messages["dead"], 100, 101) // the number of messages stays the same
 		l.addDeadLetters("dead", "a", "expired", 1)
 		checkGroups(t, l.scan(t, in, "dead")[0], true, "a rejected: 2499 at 6-2505", "a expired: 6 at 1-2506")
 		if l.contentReads != 1 {
-			t.Errorf("%d messages were read for one arrival", l.contentReads)
+			t.Errorf("%d messages were read after one arrived, want 1", l.contentReads)
 		}
 
 		time.Sleep(indexTTL + time.Second)
 		synctest.Wait()
 		if len(in.indexes) > 0 || in.entryCount.Load() != 0 {
-			t.Errorf("an unused inbox keeps %d indexes and %d entries", len(in.indexes), in.entryCount.Load())
+			t.Errorf("unused inbox has %d indexes and %d entries, want none", len(in.indexes), in.entryCount.Load())
 		}
 	})
 }
@@ -161,7 +161,7 @@ func TestLimitsMakeReportIncomplete(t *testing.T) {
 			l.addDeadLetters("other", fmt.Sprint(i), "expired", 1)
 		}
 		if r := l.scan(t, New(l), "other")[0]; r.Complete || len(r.Groups) != causesMax {
-			t.Errorf("%d groups, complete: %v", len(r.Groups), r.Complete)
+			t.Errorf("groups = %d, Complete = %v; want causesMax, false", len(r.Groups), r.Complete)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func TestUnavailableQueueDoesNotAffectOthers(t *testing.T) {
 		l.addDeadLetters("dead", "a", "rejected", 2)
 		reports := l.scan(t, New(l), "silent", "dead")
 		if r := reports[0]; r.Err == nil || r.Complete || !r.Listed {
-			t.Errorf("the unavailable queue: %+v", r)
+			t.Errorf("report of the unavailable queue = %+v, want it listed and incomplete, with an error", r)
 		}
 		checkGroups(t, reports[1], true, "a rejected: 2 at 1-2")
 	})
@@ -183,7 +183,7 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 		l := newFakeQueues(t)
 		in := New(l)
 		if r := l.scan(t, in, "other")[0]; r.Listed || !r.Complete {
-			t.Errorf("an empty queue: %+v", r)
+			t.Errorf("report of an empty queue = %+v, want it complete and not listed", r)
 		}
 		l.addDeadLetters("other", "a", "maxlen", 20)
 		l.scan(t, in, "other")

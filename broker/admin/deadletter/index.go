@@ -22,9 +22,10 @@ import (
 const (
 	// queueEntriesMax is how many of a queue's oldest messages are counted.
 	queueEntriesMax = 100_000
-	// nodeEntriesMax bounds all indexes together, to about 32 MB. Beyond it, a queue gets only headersPage entries.
+	// nodeEntriesMax limits all indexes together to about 32 MB. Beyond it, each queue gets only headersPage
+	// entries.
 	nodeEntriesMax = 1_000_000
-	// causesMax is the number of groups at which the indexing of a queue stops.
+	// causesMax is the number of distinct causes at which the indexing of a queue stops.
 	causesMax = 100
 
 	headersPage   = 1000   // messages per request for headers
@@ -44,7 +45,7 @@ const (
 	backoffFactor = 3
 )
 
-// entry is one message.
+// entry describes one indexed message.
 type entry struct {
 	seq                     mq.Seq
 	deadLetteredMs          int64
@@ -65,15 +66,15 @@ type index struct {
 	expiry    *time.Timer  // guarded by inbox.mu
 	updatedNs atomic.Int64 // the time of the last update
 
-	sem        chan struct{} // a lock for the other fields
-	entries    []entry       // by position, without omissions
+	sem        chan struct{} // a semaphore that guards the fields below
+	entries    []entry       // sorted by position; no message is skipped
 	extent     queueExtent   // the queue's extent when the entries were last verified
 	complete   bool          // the entries reach extent.newestSeq
 	lastReport Report
 	nextUpdate time.Time
 }
 
-// fillReport updates the index if that is due and there is time, and fills in r.
+// fillReport updates the index, if an update is due and the deadline has not passed, and then fills in r.
 func (x *index) fillReport(ctx context.Context, r *Report, deadline time.Time) {
 	select {
 	case x.sem <- struct{}{}:
@@ -275,8 +276,8 @@ func (x *index) summarize() Report {
 	return r
 }
 
-// fillSamples completes the samples of groups, from the last report where possible. It omits a sample whose
-// message has left, or for which there is no time.
+// fillSamples completes the samples of groups, reusing those of the last report where possible. It omits a
+// sample if its message has left the queue or the deadline has passed.
 func (x *index) fillSamples(ctx context.Context, q *meta.Queue, groups []Group, deadline time.Time) error {
 	previous := map[mq.Seq]Sample{}
 	for _, g := range x.lastReport.Groups {
@@ -284,7 +285,7 @@ func (x *index) fillSamples(ctx context.Context, q *meta.Queue, groups []Group, 
 			previous[s.Seq] = s
 		}
 	}
-	deadline = deadline.Add(scanTime / 2) // a long count must leave time for samples
+	deadline = deadline.Add(scanTime / 2) // extend the deadline, so that a long count leaves time for samples
 	for i := range groups {
 		g := &groups[i]
 		wanted := g.Samples

@@ -19,9 +19,8 @@ const (
 	// maxFinishedOrders and finishedOrderTTL limit the history of finished orders.
 	maxFinishedOrders = 100
 	finishedOrderTTL  = 24 * time.Hour
-	// stepMessages is the number of messages per step.
-	stepMessages = 256
-	// stepTimeout is longer than any election.
+	stepMessages      = 256
+	// stepTimeout limits each request of a step. It is longer than any election.
 	stepTimeout = time.Minute
 	// alarmPollInterval is how often an order that is blocked by an alarm rechecks it.
 	alarmPollInterval = 250 * time.Millisecond
@@ -33,7 +32,7 @@ var ErrTooMany = mq.Errorf(mq.PreconditionFailed, "this node is already moving m
 // Mover executes this node's orders. It is safe for concurrent use.
 type Mover struct {
 	queues  Queues
-	stepMax int // messages of one step
+	stepMax int // maximum number of messages in one step
 	stop    context.CancelFunc
 	ctx     context.Context // ends with the node
 	wg      sync.WaitGroup
@@ -48,7 +47,6 @@ type job struct {
 	cancelled chan struct{} // closed by Cancel
 }
 
-// New returns a Mover without orders.
 func New(queues Queues, l tuning.Limits) *Mover {
 	// A step that copies messages may be repeated, so the destination queues must be able to remember the
 	// deduplication keys of a whole step.
@@ -136,7 +134,6 @@ func (x *job) isCancelled() bool {
 	}
 }
 
-// run executes an order and records its result.
 func (m *Mover) run(x *job) {
 	err := m.execute(x)
 	var mqErr *mq.Error

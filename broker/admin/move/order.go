@@ -17,8 +17,9 @@ type Order struct {
 	Queue  *meta.Queue // the source
 	Seqs   []mq.Seq    // the messages; nil for all that are present at the start
 	Search string      // only messages that contain this text; "" for all
-	// DeadLetters, if not nil, selects a group of dead letters instead, of which Expected were counted. This
-	// node applies the selection, and the leader gets positions, so an older leader cannot move other messages.
+	// DeadLetters, if not nil, selects a group of dead letters instead. Expected is the number of messages
+	// that were counted in that group. This node applies the selection and sends only positions to the
+	// leader, so that an older leader cannot move other messages.
 	DeadLetters *browse.DeadLetters
 	Expected    uint64
 
@@ -30,7 +31,8 @@ type Order struct {
 
 	// Permit holds the operator's rights. An order without one is internal, and is not checked.
 	Permit *permit.Permit
-	// By is the operator. Refused, if not nil, is called with the permission error that ends the order.
+	// By is the operator's name. Refused, if not nil, is called with the permission error that ends the
+	// order.
 	By      string
 	Refused func(*mq.Error)
 }
@@ -41,7 +43,6 @@ func (o *Order) needsContent() bool { return o.Origin || o.DeadLetters != nil ||
 // State is the status of an order.
 type State string
 
-// The states.
 const (
 	Running   State = "running"
 	Done      State = "done"
@@ -54,11 +55,11 @@ type Progress struct {
 	Number uint64 // unique within this node's process
 	Order  *Order
 	State  State
-	// Total is the known number of messages to process. Moved were processed, Stayed remain in the source,
-	// and Taken had already left it.
+	// Total is the known number of messages to process. Of these, Moved have been moved, copied or deleted,
+	// Stayed remain in the source queue, and Taken had already left it.
 	Total, Moved, Stayed, Taken uint64
 	Reason                      string // why the first message stayed, or the order failed
-	Waits                       string // the alarm that currently blocks it
+	Waits                       string // the reason of the alarm that currently blocks the order, or ""
 	Began, Ended                time.Time
 }
 
@@ -78,8 +79,8 @@ type Queues interface {
 // Outcome counts the results of one step.
 type Outcome struct {
 	Moved, Taken uint64
-	// These messages stay in the source: a consumer holds them, a destination is full, or there is no
-	// destination.
+	// Held, Full and Nowhere count the messages that stay in the source queue because, respectively, a
+	// consumer holds them, a destination is full, or there is no destination.
 	Held, Full, Nowhere uint64
 	Waiting             uint64 // in transfer until a full destination accepts them
 }

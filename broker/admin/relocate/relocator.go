@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// stepTimeout is longer than any election.
+	// stepTimeout limits the commit of one step. It is longer than any election.
 	stepTimeout = 30 * time.Second
 	// pausedStepTimeout replaces stepTimeout while the queue's clients are paused.
 	pausedStepTimeout = 2 * time.Second
@@ -72,7 +72,6 @@ type relocation struct {
 	requests []peer.Request // waiting for the outcome
 }
 
-// New returns an idle Relocator.
 func New(host Host, peers *peer.Peers, log *slog.Logger) *Relocator {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Relocator{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}
@@ -190,7 +189,7 @@ func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
 	t := &relocationAttempt{relocator: r, queue: q.ID, from: q.Group, to: q.Leaving.To, attempt: q.Leaving.Attempt, shard: s}
 	err := t.transferQueue()
 	switch moved := r.finishAttempt(t, err != nil); {
-	case moved: // even if the response was lost
+	case moved: // the move succeeded, even if a response was lost
 		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
 		return nil
 	case r.host.View().QueueByID(q.ID) == nil:
@@ -241,7 +240,6 @@ func (r *Relocator) EndAbandoned(ctx context.Context) error {
 	return nil
 }
 
-// relocationAttempt is the state of one attempt.
 type relocationAttempt struct {
 	relocator *Relocator
 	queue     mq.QueueID

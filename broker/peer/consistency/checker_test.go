@@ -25,7 +25,7 @@ func TestDigestsAdvance(t *testing.T) {
 				t.Fatalf("%s: Next = %d, want below the entry's index", name, m.Next)
 			}
 			if got, known := m.Advance(s.index); got != s.wantIndex && s.wantKnown || known != s.wantKnown {
-				t.Errorf("%s: Advance(%d) = %d, %v", name, s.index, got, known)
+				t.Errorf("%s: Advance(%d) = %d, %v, which differs from the expected step", name, s.index, got, known)
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func TestCompareTrustsMajorityOrLeader(t *testing.T) {
 	} {
 		got := findMismatches(c.local, c.remotes, c.replicas)
 		if len(got) != c.mismatches || slices.ContainsFunc(got, func(d mismatch) bool { return d.localWrong }) != c.localWrong {
-			t.Errorf("%s: compare = %+v, want %d mismatches and localWrong = %v", name, got, c.mismatches, c.localWrong)
+			t.Errorf("%s: findMismatches = %+v, want %d mismatches and localWrong = %v", name, got, c.mismatches, c.localWrong)
 		}
 	}
 }

@@ -18,9 +18,10 @@ type Digests struct {
 	Next uint64
 }
 
-// Advance is called before applying an entry whose index exceeds Next. It returns the index for which the
-// current state is to be hashed. The state machine does not see every index, so that is a multiple of
-// digestInterval between the previous entry and this one.
+// Advance is called before applying an entry whose index exceeds Next. It returns the index under which the
+// digest of the current state is recorded: a multiple of digestInterval between the previous entry and this
+// one. (The state machine does not see every log index.) known is false if the state's position in the log is
+// unknown, in which case no digest may be taken.
 func (m *Digests) Advance(index uint64) (digestIndex uint64, known bool) {
 	digestIndex, known = (index-1)/digestInterval*digestInterval, m.Next != 0
 	m.Next = digestIndex + digestInterval

@@ -1,9 +1,9 @@
 // Package timeline records when the messages of a group entered their queues.
 //
-// Messages have no stored time, but each log entry has the clock of the leader that proposed it.
-// Every replica builds a Timeline from the entries that it applies, so the times survive a failover.
-// They are not in snapshots, and do not move with a queue to another group: for those messages only
-// the latest possible time is known.
+// Messages have no stored time, but each log entry carries the clock of the leader that proposed it. Every
+// replica builds a Timeline from the entries that it applies, so the times survive a failover. The times are
+// not saved in snapshots, and do not move with a queue to another group. For restored or moved messages, only
+// an upper bound on the time is known.
 package timeline
 
 import (
@@ -20,23 +20,24 @@ const (
 	resolutionMs = 1000
 	// spansMax bounds the memory of one queue. Beyond it, neighbouring spans are merged.
 	spansMax = 128
-	// toleranceDivisor makes a time exact if it is within 2% of the message's age.
+	// toleranceDivisor sets the tolerance: a time counts as exact if its error is at most 2% of the message's
+	// age.
 	toleranceDivisor = 50
 	// sweepMs is how often the records of empty queues are freed.
 	sweepMs = 60_000
 )
 
-// Timeline has the enqueue times of one replica's messages. The zero value suits an empty state.
-// It is not safe for concurrent use.
+// Timeline holds the enqueue times of one replica's messages. The zero value is the Timeline of an empty
+// state. It is not safe for concurrent use.
 type Timeline struct {
 	queues       map[mq.QueueID]*history
 	restoredMs   int64 // the messages of the snapshot were enqueued at or before this time
 	justRestored bool  // no entry has been applied since the snapshot
-	latestMs     int64 // of the last entry
+	latestMs     int64 // time of the last applied entry
 	sweptMs      int64
 }
 
-// history has the times of one queue.
+// history holds the enqueue times of one queue.
 type history struct {
 	spans    []span // ordered by seq
 	placedMs int64  // when messages last arrived from another group, or 0
@@ -46,7 +47,7 @@ type history struct {
 type span struct {
 	first, last  mq.Seq
 	fromMs, toMs int64
-	errorMs      int64 // the most by which an interpolated time is wrong
+	errorMs      int64 // maximum error of an interpolated time
 }
 
 // Restored returns the Timeline of a state that was read from a snapshot at nowMs.

@@ -21,7 +21,8 @@ import (
 const (
 	// maxCheckInterval is the longest time between two checks.
 	maxCheckInterval = 10 * time.Second
-	// minCheckInterval is the shortest, so that small segments do not cause a check for each log entry.
+	// minCheckInterval is the shortest time between two checks. It prevents small segments from causing a
+	// check for each log entry.
 	minCheckInterval = 100 * time.Millisecond
 )
 
@@ -104,9 +105,9 @@ func (k *Keeper) run(ctx context.Context) {
 // checkStreams sends the commands that are due.
 //
 // A trim is irreversible, so the order matters. The segments and the time are observed first, and the
-// metadata are confirmed afterwards. A message is therefore never judged by a policy that was removed
-// before it was published. A trim names an offset, so it removes no more if it is applied late, or
-// after this node has lost the leadership.
+// metadata are confirmed afterwards. A message is therefore never trimmed under a policy that was removed
+// before the message was published. A trim names an offset, so it removes no additional messages if it is
+// applied late or after this node has lost its leadership.
 func (k *Keeper) checkStreams(ctx context.Context) error {
 	if !k.group.Leads() {
 		return nil

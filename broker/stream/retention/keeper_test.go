@@ -68,7 +68,7 @@ func (f *fixture) checkFirstOffset(want uint64) {
 	f.t.Helper()
 	f.runKeeper()
 	if f.streams.Stream(f.id).Stats().First != want {
-		f.t.Errorf("got %+v, want the first offset %d", f.streams.Stream(f.id).Stats(), want)
+		f.t.Errorf("stats = %+v, want first offset %d", f.streams.Stream(f.id).Stats(), want)
 	}
 }
 

@@ -26,7 +26,6 @@ type Client struct {
 	reporters map[mq.GroupID]*reporter
 }
 
-// NewClient returns a Client without consumers.
 func NewClient(peers *peer.Peers, awaitResults func(context.Context, mq.GroupID) error) *Client {
 	cl := &Client{peers: peers, awaitResults: awaitResults, reporters: map[mq.GroupID]*reporter{}}
 	cl.ctx, cl.stop = context.WithCancel(context.Background())
@@ -36,7 +35,8 @@ func NewClient(peers *peer.Peers, awaitResults func(context.Context, mq.GroupID)
 // Close ends all reports.
 func (cl *Client) Close() { cl.stop() }
 
-// Join adds a consumer of a stream in g, and returns when the leader has given it its rank.
+// Join adds a consumer of a stream in g. It returns once the leader has assigned the consumer its rank, which
+// is its position in the join order.
 func (cl *Client) Join(ctx context.Context, g mq.GroupID, c Consumer) (mq.StreamMember, error) {
 	m := &member{Consumer: c, client: cl, joinResult: make(chan error, 1), turns: make(chan context.Context, 1)}
 	cl.mu.Lock()
@@ -71,7 +71,7 @@ func (cl *Client) Serve(req peer.Request, p *fields.Reader) {
 	req.OK(nil)
 }
 
-// Group is the consumers of one stream that have the same name, in the order in which they joined.
+// Group holds the consumers of one stream that have the same name, in the order in which they joined.
 type Group struct {
 	Stream    *meta.Queue
 	Consumers []*Consumer // at least one

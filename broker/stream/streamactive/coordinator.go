@@ -12,11 +12,11 @@ import (
 	"warren/mq"
 )
 
-// Leadership returns the term in which this node leads a group, and its start. ok is false unless
-// the node holds the group's lease, which proves that no other node grants anything.
+// Leadership returns the term in which this node leads a group, and when that term began. ok is false unless
+// the node holds the group's Raft lease, which proves that no other node is granting leases to consumers.
 type Leadership func(mq.GroupID) (term uint64, termStart time.Time, ok bool)
 
-// Absence probes a node, and reports whether its process is certainly not running.
+// Absence probes a node, and reports whether its process is certain to be stopped.
 type Absence func(context.Context, mq.NodeID) bool
 
 // Coordinator chooses the active consumers in the stream groups that this node leads. It has no
@@ -32,7 +32,6 @@ type Coordinator struct {
 	rosters map[mq.GroupID]*roster
 }
 
-// NewCoordinator returns a Coordinator without consumers.
 func NewCoordinator(peers *peer.Peers, currentView func(context.Context) (meta.Current, error), leadership Leadership, isStopped Absence) *Coordinator {
 	return &Coordinator{peers: peers, currentView: currentView, leadership: leadership, isStopped: isStopped, rosters: map[mq.GroupID]*roster{}}
 }

@@ -50,15 +50,16 @@ func (m *member) applyVerdictLocked(v verdict, leaseEnd time.Time) {
 	case m.phase == phaseActive:
 		m.endTurnLocked()
 	case v.granted && m.reportedPhase == phaseWaiting && remaining > 0:
-		// The grant for a member that was reported as active only renews a lease. It starts no turn,
-		// because another leader may have chosen a successor since that lease ran out.
+		// A grant for a member that was reported as active only renews its lease. Such a grant must not start
+		// a turn, because another leader may have chosen a successor since that lease expired.
 		turn, end := context.WithCancel(m.client.ctx)
 		m.phase, m.endTurn, m.leaseEnd, m.leaseTimer = phaseActive, end, leaseEnd, time.AfterFunc(remaining, end)
 		m.turns <- turn
 	}
 }
 
-// expireTurnLocked ends a turn whose lease is over. After a pause of the process, the timer may be late.
+// expireTurnLocked ends the turn if its lease has expired. leaseTimer alone is not enough, because it may
+// fire late after the process was paused.
 func (m *member) expireTurnLocked() {
 	if m.phase == phaseActive && !time.Now().Before(m.leaseEnd) {
 		m.endTurnLocked()

@@ -39,7 +39,7 @@ const (
 	phaseStopping       // its turn has ended, but it may still store an offset
 )
 
-// Consumer is a member of a group.
+// Consumer is a member of a consumer group, in which at most one member is active at a time.
 type Consumer struct {
 	Stream       mq.QueueID
 	Name         string
@@ -72,9 +72,9 @@ func readConsumers(p *fields.Reader) (consumers []*Consumer) {
 	return consumers
 }
 
-// verdict is the response for one consumer of a report.
+// verdict is the leader's response for one consumer in a report.
 type verdict struct {
-	rank    uint64 // 0 refuses the consumer: its group has another partition index
+	rank    uint64 // 0 means that the consumer is refused, because its group has another partition index
 	granted bool
 }
 

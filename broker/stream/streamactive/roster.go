@@ -37,7 +37,7 @@ type groupKey struct {
 
 func (c *Consumer) key() groupKey { return groupKey{c.Stream, c.Name} }
 
-// group is the members of a group, by rank.
+// group holds the members of a consumer group, sorted by rank (join order).
 type group []*Consumer
 
 // preferredMember returns the member that should be active.
@@ -48,7 +48,8 @@ func (g group) preferredMember() *Consumer {
 	return g[max(slices.IndexFunc(g, (*Consumer).Active), 0)]
 }
 
-// mayBeActive reports whether a member may be active now. A turn begins only while all members wait.
+// mayBeActive reports whether a member may be active now. A waiting member becomes active only when all
+// members are waiting.
 func (r *roster) mayBeActive(g group, c *Consumer) bool {
 	if c.phase == phaseActive {
 		return !r.allLeasesKnown || g.preferredMember() == c

@@ -24,7 +24,7 @@ func newConsumer(rank uint64, p phase) *Consumer {
 func TestNewLeaderWaitsForUnknownLeases(t *testing.T) {
 	r := newRoster(2, time.Now())
 	if granted, wake := submitReport(r, "a", 0, newConsumer(1, phaseWaiting)); granted || !slices.Equal(wake, []mq.NodeID{"b", "c"}) {
-		t.Errorf("before the other nodes have reported: granted %v, woke %v", granted, wake)
+		t.Errorf("before the other nodes have reported: granted = %v, nodes to wake = %v; want false, [b c]", granted, wake)
 	}
 	submitReport(r, "b", 0)
 	if granted, _ := submitReport(r, "a", leaseDuration, newConsumer(1, phaseWaiting)); granted {
@@ -52,10 +52,10 @@ func TestStoppingConsumerDelaysSuccessor(t *testing.T) {
 	submitReport(r, "c", 0)
 	submitReport(r, "b", 0, newConsumer(2, phaseStopping))
 	if granted, _ := submitReport(r, "a", 0, newConsumer(1, phaseWaiting)); granted {
-		t.Error("granted while another consumer stops")
+		t.Error("granted while another consumer is stopping")
 	}
 	if _, wake := submitReport(r, "b", 0, newConsumer(2, phaseWaiting)); !slices.Equal(wake, []mq.NodeID{"a"}) {
-		t.Errorf("woke %v instead of the successor's node", wake)
+		t.Errorf("nodes to wake = %v, want the successor's node a", wake)
 	}
 }
 

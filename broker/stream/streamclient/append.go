@@ -16,7 +16,7 @@ const (
 	// commandBytes is the size at which a publish is split. It is below outbox.PartBytes, so only a
 	// single large entry is sent in parts.
 	commandBytes = 200 << 10
-	// entryOverhead bounds the bytes that a command has for an entry's ID and the length of its filter.
+	// entryOverhead is an upper bound on the bytes that a command uses for an entry's ID and filter length.
 	entryOverhead = 16
 )
 
@@ -113,7 +113,7 @@ func (s *Stream) flush() {
 	}
 }
 
-// nextCommandSize returns the number of entries in the next command, and a bound of their size.
+// nextCommandSize returns the number of entries in the next command, and an upper bound on their size.
 func nextCommandSize(entries []mq.StreamEntry) (n, bytes int) {
 	for ; n < len(entries); n++ {
 		size := entryOverhead + len(entries[n].Filter) + len(entries[n].Entry)
@@ -125,7 +125,6 @@ func nextCommandSize(entries []mq.StreamEntry) (n, bytes int) {
 	return n, bytes
 }
 
-// sendCommand enqueues one command.
 func (s *Stream) sendCommand(ctx context.Context, o *outbox.Sender, reference string, entries []mq.StreamEntry, bytes int, result *appendConfirmer) error {
 	if s.appendFailed.Load() {
 		return errEarlierFailure
@@ -149,7 +148,6 @@ func (s *Stream) sendCommand(ctx context.Context, o *outbox.Sender, reference st
 	return err
 }
 
-// outcomeChan receives one outcome.
 type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }

@@ -63,7 +63,6 @@ type sharedStream struct {
 	extentCache extentCache
 }
 
-// New returns a Client without open streams.
 func New(o Options) *Client {
 	c := &Client{Options: o, openStreams: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, readSemaphores: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
@@ -72,7 +71,7 @@ func New(o Options) *Client {
 	return c
 }
 
-// Open opens a stream for an operator, without checks of permissions.
+// Open opens a stream for an operator, without checking permissions.
 func (c *Client) Open(q *meta.Queue) mq.Stream { return c.OpenFor(q, User{}) }
 
 // OpenFor opens a stream for a session.
@@ -166,7 +165,7 @@ type ReaderInfo struct {
 	Queue  mq.QueueID
 	Conn   uint64 // 0 for an operator
 	Name   string
-	Offset uint64 // the next to be read
+	Offset uint64 // the next offset to be read
 }
 
 // Readers lists this node's cursors.

@@ -12,7 +12,7 @@ import (
 	"warren/mq/chunk/convert"
 )
 
-// readBytes is the largest size of one read. A larger chunk takes several.
+// readBytes is the maximum size of one read. A larger chunk takes several reads.
 const readBytes = 256 << 10
 
 // cursor implements mq.StreamCursor.
@@ -28,9 +28,9 @@ type cursor struct {
 	pacing
 	reservation
 
-	target         streamlog.Target   // of a seek
+	target         streamlog.Target   // what the next seek looks for
 	hasPosition    bool               // pos and expectedOffset are valid
-	pos            streamlog.Position // of the first byte of unread
+	pos            streamlog.Position // position of the first byte of unread
 	expectedOffset uint64             // the first offset of the chunk that starts at pos
 	buf            []byte             // from the pool
 	bufBytes       int                // the size that was requested for buf
@@ -39,7 +39,7 @@ type cursor struct {
 
 func (c *cursor) Start() uint64 { return c.start }
 
-// Rewind makes Next continue with the chunk of an offset.
+// Rewind makes Next continue with the chunk that contains offset.
 func (c *cursor) Rewind(offset uint64) {
 	c.discardBuffer()
 	c.hasPosition, c.neededBytes = false, 0
@@ -123,7 +123,8 @@ func (c *cursor) takeChunk(unpacks bool) (chunk.Chunk, error) {
 	return next, nil
 }
 
-// seek finds the chunk of the next offset, or the first chunk if retention has removed that one.
+// seek positions the cursor at the chunk that contains the next offset, or at the first chunk if retention
+// has removed that offset.
 func (c *cursor) seek(ctx context.Context) error {
 	c.target.Offset = c.nextOffset.Load()
 	at, first, err := c.source().seek(ctx, c.target)

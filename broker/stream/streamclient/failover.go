@@ -20,17 +20,17 @@ const (
 	responseTimeout = 2 * time.Second
 	// failureBackoff is how long a cursor avoids a failed replica, if others work.
 	failureBackoff = 30 * time.Second
-	// retryMin and retryMax bound the pause after all replicas have failed.
+	// retryMin and retryMax bound the delay after all replicas have failed.
 	retryMin = 20 * time.Millisecond
 	retryMax = time.Second
 )
 
-// replicaChoice is the replica that a cursor reads.
+// replicaChoice records which replica a cursor reads from, and which replicas have failed.
 type replicaChoice struct {
 	node         mq.NodeID
 	remote       remoteSource
-	switchOffset uint64 // the next offset of the replica that switchIfBehind last chose, at that time
-	failures     int    // since the last valid chunk or empty poll
+	switchOffset uint64 // the end offset of the replica that switchIfBehind last chose, at the time of the switch
+	failures     int    // failures since the last valid chunk or empty poll
 	failedAt     map[mq.NodeID]time.Time
 }
 
@@ -109,7 +109,8 @@ func (c *cursor) checkInterrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// failOver switches to the next replica, and then pauses if all have failed in a row.
+// failOver switches to the next replica. If all replicas have failed in succession, it then waits before
+// returning.
 func (c *cursor) failOver(ctx context.Context, cause error) error {
 	if c.failedAt == nil {
 		c.failedAt = map[mq.NodeID]time.Time{}

@@ -29,13 +29,13 @@ const (
 	readBytesMin = 16 << 10
 )
 
-// errNoSpace means that a cursor has freed its buffer, and has to wait for the account.
+// errNoSpace means that the memory account is full, so the cursor has freed its buffer and must wait.
 var errNoSpace = errors.New("the memory for reading streams is full")
 
 // idleReaders are the readers that hold a buffer while they wait for their clients.
 type idleReaders struct {
 	mu        sync.Mutex
-	evictions map[*time.Timer]time.Time // timers set to idleTimeout, with the end of their grace
+	evictions map[*time.Timer]time.Time // pending evictions; each timer is set to idleTimeout, and maps to the end of its grace period
 	waiters   int                       // cursors that wait for the account
 }
 
@@ -57,7 +57,8 @@ func (r *idleReaders) add(grace time.Duration, evict func()) (stop func()) {
 	}
 }
 
-// addWaiter evicts all idle readers, and those that become idle before removeWaiter, after their grace.
+// addWaiter registers a cursor that waits for memory. Until removeWaiter is called, each idle reader is
+// evicted as soon as its grace period ends.
 func (r *idleReaders) addWaiter() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -76,13 +77,13 @@ func (r *idleReaders) removeWaiter() {
 	r.waiters--
 }
 
-// reservation is a cursor's part of the account.
+// reservation is a cursor's share of the memory account.
 type reservation struct {
 	reservedBytes int
 	idleTime      time.Duration // total idle time since the memory was reserved
 	neededBytes   int           // the reservation that its next chunk needs, if an attempt has failed
-	readSize      int           // of one read from this node's replica
-	tookChunk     bool          // it has taken a chunk since the last read
+	readSize      int           // size of one read from this node's replica
+	tookChunk     bool          // the cursor has returned a chunk since its last read
 }
 
 // WhileIdle marks the reader as waiting for its client, until it calls stop. If the cursor should free its
@@ -123,7 +124,7 @@ func (c *cursor) tryReserve(bytes int) error {
 	return nil
 }
 
-// awaitSpace reserves the bytes that the last attempt could not.
+// awaitSpace waits for and reserves the memory that the last tryReserve could not get.
 func (c *cursor) awaitSpace(ctx context.Context) error {
 	if c.neededBytes == 0 || c.reservedBytes > 0 {
 		return nil
@@ -137,7 +138,7 @@ func (c *cursor) awaitSpace(ctx context.Context) error {
 	return err
 }
 
-// shouldFreeBuffer reports whether a cursor should free a buffer that ends with the start of a chunk.
+// shouldFreeBuffer reports whether a cursor should free a buffer that holds only the beginning of a chunk.
 func (c *cursor) shouldFreeBuffer() bool {
 	return c.tookChunk && (c.client.Account.Waiting() > 0 || c.reservedBytes > 2*readBytes && c.client.Account.UnderPressure())
 }

@@ -14,7 +14,8 @@ const (
 	rateGrowth = 1.25
 	// idleReset is the time without a read after which the limit is lifted.
 	idleReset = 5 * time.Second
-	// burstWindow is the time for which unused rate is saved, so that late timers do not lower the rate.
+	// burstWindow is how much unused time may accumulate as a burst allowance, so that late timers do not
+	// lower the rate.
 	burstWindow = 20 * time.Millisecond
 	// delayMax bounds one wait. Readers that are cancelled while they wait would otherwise leave a debt
 	// that grows without limit.
@@ -29,7 +30,7 @@ type Pacer struct {
 
 	mu          sync.Mutex
 	rate        float64   // bytes per second; 0 is unlimited
-	nextReadAt  time.Time // when all reads so far are within the rate
+	nextReadAt  time.Time // the time at which all reads so far are within the rate
 	periodStart time.Time
 	bytes       int // read in this period
 }
@@ -61,7 +62,7 @@ func (p *Pacer) Charge(bytes int) time.Duration {
 	return max(0, p.nextReadAt.Sub(now))
 }
 
-// adjustRate sets the rate for the next period from the one that has ended.
+// adjustRate sets the rate for the next period, based on the period that has just ended.
 func (p *Pacer) adjustRate(elapsed time.Duration) {
 	contended, usedRate := p.isContended(), float64(p.bytes)/elapsed.Seconds()
 	switch {

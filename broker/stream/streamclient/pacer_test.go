@@ -49,7 +49,7 @@ func TestLimitResetsAfterIdle(t *testing.T) {
 		simulateReads(p, time.Second)
 		time.Sleep(2 * idleReset)
 		if delay := p.Charge(RateMin); delay != 0 {
-			t.Errorf("the first read after a pause waits %v", delay)
+			t.Errorf("delay of the first read after an idle period = %v, want 0", delay)
 		}
 	})
 }

@@ -46,7 +46,8 @@ func (r *remoteSource) newRequest(op byte) []byte {
 	return fields.AppendUint(fields.AppendUint([]byte{op}, uint64(r.queue.Group)), uint64(r.queue.ID))
 }
 
-// call returns the results of a request.
+// call sends a request, and returns a reader for its results. wait is how long the other node may wait for
+// new data.
 func (r *remoteSource) call(ctx context.Context, request []byte, wait time.Duration) (*fields.Reader, error) {
 	ctx, cancel := context.WithTimeout(ctx, wait+responseTimeout)
 	defer cancel()

@@ -16,11 +16,12 @@ import (
 )
 
 const (
-	// requestsMax bounds the requests of other nodes that wait or read here. Each has a goroutine.
+	// requestsMax limits the requests from other nodes that are waiting or reading here. Each uses a
+	// goroutine.
 	requestsMax = 8192
 	// readsMax bounds the requests that hold a buffer and wait for the disk.
 	readsMax = 16
-	// verifyInterval is the least time between two checks of one segment.
+	// verifyInterval is the minimum time between two checks of one segment.
 	verifyInterval = time.Minute
 )
 

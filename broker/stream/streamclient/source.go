@@ -12,7 +12,7 @@ import (
 // errIdle means that a replica has had no new chunk for pollTimeout.
 var errIdle = errors.New("the replica has no new chunk")
 
-// source is one replica of a stream. seek and read return errIdle at its end.
+// source is one replica of a stream. seek and read return errIdle at the end of the replica's data.
 type source interface {
 	extent(ctx context.Context) (streamlog.Extent, error)
 	// seek returns the position and the first offset of a target's chunk.
@@ -23,7 +23,7 @@ type source interface {
 	verify(chunk.SegmentID)
 }
 
-// buffer provides memory once there are bytes to read.
+// buffer is the destination of a read. It allocates memory only once there are bytes to read.
 type buffer interface {
 	// extend returns errNoSpace if the node's account is full.
 	extend(n int) ([]byte, error)
@@ -77,7 +77,7 @@ func (l localSource) read(ctx context.Context, pos streamlog.Position, dst buffe
 
 func (l localSource) verify(id chunk.SegmentID) { l.client.server.verifySegment(l.replica(), id) }
 
-// readFull reads bytes that Await has reported.
+// readFull fills b from pos. Replica.Await must have reported that many bytes as available.
 func readFull(ctx context.Context, r *streamlog.Replica, pos streamlog.Position, b []byte) error {
 	n, err := r.ReadAt(ctx, pos, b)
 	if err == nil && n < len(b) { // a snapshot has replaced the files

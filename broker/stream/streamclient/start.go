@@ -44,8 +44,8 @@ func (s *Stream) openCursor(ctx context.Context, spec mq.StreamReadSpec) (c *cur
 	return c, nil
 }
 
-// resolveStart returns the offset of a start. Any replica can resolve a start that it contains, but only the
-// leader knows the end of the stream.
+// resolveStart returns the offset at which a cursor starts. Any replica can resolve a start position that it
+// contains, but only the leader knows the end of the stream.
 func (s *Stream) resolveStart(ctx context.Context, c *cursor, start mq.StreamStart) (uint64, error) {
 	if start.Kind != mq.StartNext && start.Kind != mq.StartLast {
 		var extent streamlog.Extent

@@ -20,7 +20,7 @@ import (
 type User struct {
 	Conn   uint64
 	Access *topology.Access
-	// Touch records an outbox for Flush, which sends the batches that the session has gathered.
+	// Touch records an outbox for the next Flush. Flush sends the batches that the session has filled.
 	Touch func(*outbox.Sender)
 	Flush func()
 }

@@ -40,7 +40,8 @@ func (s *Stream) StoreStart(ctx context.Context, name string, offset uint64) (ui
 	return 0, errNotFenced
 }
 
-// ResetOffset stores the offset 0, after fencing the tracked stores of the name's stopped consumers.
+// ResetOffset stores the offset 0 under name. It first fences the name's stopped consumers, so that their
+// pending updates are refused.
 func (s *Stream) ResetOffset(ctx context.Context, name string) error {
 	if _, err := s.fenceEarlierSenders(ctx, offsetWindow(name)); err != nil {
 		return err
@@ -61,8 +62,9 @@ func (s *Stream) Track(name string, offset uint64, c mq.Confirmer, tag uint64) e
 	})
 }
 
-// trackConfirmer receives the outcome of a Track. It repeats a refused store while the handle is open, because
-// a running consumer must keep storing after a reset, and after another consumer has used its name.
+// trackConfirmer receives the outcome of a Track. It repeats a refused update while the handle is open,
+// because a running consumer must keep storing its offset after a reset, and after another consumer has used
+// its name.
 type trackConfirmer struct {
 	stream    *Stream
 	name      string

@@ -59,12 +59,12 @@ type Consumer struct {
 	deliverMu sync.Mutex
 
 	mu          sync.Mutex
-	changed     sync.Cond // there may be credit, or a reason to stop waiting for it
+	changed     sync.Cond // signaled when there may be credit, or a reason to stop waiting for it
 	cancelRead  func()
 	started     bool
 	stopped     bool
 	needsRewind bool   // the pass has ended, because a message was returned or the consumer has stalled
-	limit       uint32 // of unsettled deliveries; see SetLimit
+	limit       uint32 // maximum number of unsettled deliveries; see SetLimit
 	unread      struct{ messages, bytes int }
 	offsets     offsetTracker
 	storeState  storeState
@@ -123,7 +123,7 @@ func (c *Consumer) close() {
 	c.stream.Close()
 }
 
-// run ends at Stop, or with the stream.
+// run delivers messages until Stop is called or the stream is deleted.
 func (c *Consumer) run(id mq.ConsumerID, deliver func(mq.Delivery)) {
 	defer c.close()
 	d := mq.Delivery{Consumer: id, Group: c.queue.Group, Queue: c.queue.ID}
@@ -154,7 +154,6 @@ func (c *Consumer) beginPass() (_ context.Context, ok bool) {
 	return nil, false
 }
 
-// endPass makes the consumer begin a new pass.
 func (c *Consumer) endPass() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

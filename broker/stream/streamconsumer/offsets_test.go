@@ -23,7 +23,7 @@ func TestRequeueInReverseIsLinear(t *testing.T) {
 				}
 			}
 			if tracker.unsettled.Len() != n || tracker.lowestUnfinished() != 0 || tracker.nextDue() != uint64(n) {
-				t.Fatalf("unsettled = %d, floor = %d, next due = %d; want all unsettled from offset 0", tracker.unsettled.Len(), tracker.lowestUnfinished(), tracker.nextDue())
+				t.Fatalf("unsettled = %d, lowest unfinished = %d, next due = %d; want all unsettled from offset 0", tracker.unsettled.Len(), tracker.lowestUnfinished(), tracker.nextDue())
 			}
 		}
 	})

@@ -7,11 +7,11 @@ import (
 	"warren/mq"
 )
 
-// With tracking, the stream stores the consumer's floor, its lowest unfinished offset, under the consumer's
-// name. A store may be late or lost, which repeats messages. No message is skipped, because every stored
-// value was once the floor, and the start offset is committed before the first delivery.
+// With offset tracking, the consumer's lowest unfinished offset is stored in the stream under the consumer's
+// name. An update may be late or lost, which causes redeliveries. No message is skipped, because every stored
+// value was once the lowest unfinished offset, and the start offset is committed before the first delivery.
 
-// storeState is the state of a consumer's stores.
+// storeState tracks the offset updates that a consumer has sent.
 type storeState struct {
 	name     string // empty without tracking
 	lastSent uint64 // the last offset that was sent to the stream
@@ -33,8 +33,8 @@ func EnsureStart(ctx context.Context, s Stream, q *meta.Queue, spec *mq.ConsumeS
 	return loadOrStoreStart(ctx, s, o)
 }
 
-// openCursor starts at the consumer's stored offset if it has one, and stores the start. That also
-// opens the outbox, which later stores must not do while they hold a lock.
+// openCursor opens a cursor at the consumer's stored offset, if it has one, and stores the start offset.
+// Storing it also opens the outbox, which later updates must not do because they hold a lock.
 func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, error) {
 	if o.offsetName == "" {
 		return s.Read(ctx, o.read)
@@ -62,8 +62,9 @@ func openCursor(ctx context.Context, s Stream, o options) (mq.StreamCursor, erro
 	return nil, err
 }
 
-// loadOrStoreStart returns the stored offset, or else stores the consumer's own start. StoreStart looks for the
-// offset again, because a restore may have added it and later messages while that start was resolved.
+// loadOrStoreStart returns the stored offset. If there is none, it stores and returns the start that the
+// consumer requested. StoreStart checks for a stored offset again, because a restore may have added one, and
+// later messages, while the requested start was being resolved.
 func loadOrStoreStart(ctx context.Context, s Stream, o options) (mq.StreamStart, error) {
 	offset, known, err := s.StoredOffset(ctx, o.offsetName)
 	if err == nil && !known {
@@ -74,14 +75,13 @@ func loadOrStoreStart(ctx context.Context, s Stream, o options) (mq.StreamStart,
 	return mq.StreamStart{Kind: mq.StartOffset, Offset: offset}, err
 }
 
-// outcomeChan receives one outcome.
 type outcomeChan chan mq.Outcome
 
 func (a outcomeChan) Confirm(_ uint64, o mq.Outcome) { a <- o }
 
-// storeOffsetLocked sends the floor if it has risen. A running consumer has at most one store in flight. A stopped
-// consumer sends each store at once, so that its successor on this node finds the offset. The number of those
-// stores is bounded by its unsettled deliveries.
+// storeOffsetLocked sends the lowest unfinished offset to the stream if it has risen. A running consumer has
+// at most one update in flight. A stopped consumer sends each update at once, so that its successor on this
+// node finds the offset; its unsettled deliveries bound the number of those updates.
 func (c *Consumer) storeOffsetLocked() {
 	t := &c.storeState
 	if t.name == "" || t.inFlight > 0 && !c.stopped {
@@ -93,8 +93,8 @@ func (c *Consumer) storeOffsetLocked() {
 	}
 }
 
-// Store stores the floor, and reports the outcome to a confirmer. The caller must limit the number of calls
-// that await an outcome.
+// Store stores the lowest unfinished offset, and reports the outcome to confirmer. The caller must limit the
+// number of calls that await an outcome.
 func (c *Consumer) Store(confirmer mq.Confirmer, tag uint64) {
 	c.mu.Lock()
 	offset := c.offsets.lowestUnfinished()
@@ -106,7 +106,8 @@ func (c *Consumer) Store(confirmer mq.Confirmer, tag uint64) {
 	}
 }
 
-// storeConfirmer receives the outcomes of a consumer's stores. A failed store is superseded by the next.
+// storeConfirmer receives the outcomes of a consumer's offset updates. A failed update is superseded by the
+// next one.
 type storeConfirmer struct{ *Consumer }
 
 func (c storeConfirmer) Confirm(uint64, mq.Outcome) {

@@ -9,9 +9,10 @@ import (
 )
 
 // A publisher continues after the publishing ID that it has queried. If a restore then raised that ID, the
-// new messages would be confirmed and dropped as duplicates. Queries and restores therefore share a claim
-// window, in which a query is the later sender: once the log has a query's claim, the stream refuses the
-// publishing IDs of a restore. The window is that of the empty reference, which no named publisher uses.
+// publisher's new messages would be confirmed but dropped as duplicates. To prevent this, queries and
+// restores share a claim window, in which a query counts as the later sender. Once the log has a query's
+// claim, the stream therefore refuses the publishing IDs of a restore. They use the window of the empty
+// reference, which no named publisher uses.
 
 // QueryClaim returns the claim that must be committed before a stream that could still be restored
 // reports a reference as unknown. All queries have the same key, so the window does not grow.
@@ -19,8 +20,8 @@ func QueryClaim() *mq.Claim {
 	return &mq.Claim{Owner: queue.ReferenceOwner, Window: chunk.Hash(""), Sender: mq.Sender{Epoch: 1}, Keys: 1, Key: [16]byte{1}}
 }
 
-// RestoreClaim returns the claim of a restore's step that has publishing IDs. Its key is unique, because
-// a step that the stream has ignored must be repeatable.
+// RestoreClaim returns the claim for a restore step that contains publishing IDs. Its key is unique, so that
+// a step that the stream has ignored can be repeated.
 func RestoreClaim(step uint64) *mq.Claim {
 	c := QueryClaim()
 	c.Sender, c.Number = mq.Sender{}, step

@@ -11,16 +11,16 @@ import (
 	"warren/storage/streamfile"
 )
 
-// Export is the streams of a group at one log index, for a backup. It keeps their files until Release.
-// Unlike a Capture, it may be taken by any goroutine, and therefore between an Apply and its Write.
+// Export is a point-in-time view of a group's streams, for a backup. It retains their files until Release.
+// Unlike a Capture, it may be taken by any goroutine, and therefore also between an Apply and its Write.
 type Export struct {
-	Streams []Exported // by ID
+	Streams []Exported // sorted by ID
 	folder  *streamfile.Folder
 	unpin   func() error
 	replica *Replica
 }
 
-// Exported is one stream of an Export.
+// Exported describes one stream of an Export.
 type Exported struct {
 	ID          mq.QueueID
 	First, Next uint64 // offsets
@@ -30,7 +30,7 @@ type Exported struct {
 
 var errReplaced = errors.New("a snapshot replaced the replica during its capture: run the backup again")
 
-// Export captures the replica without I/O. Await must succeed before a read.
+// Export captures the replica without I/O. The caller must call Await successfully before reading.
 func (r *Replica) Export() *Export {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -87,7 +87,7 @@ func (x *Export) ReadAt(s *Exported, position int64, b []byte) (int, error) {
 	}
 	n, err := file.ReadAt(b[:min(int64(len(b)), file.End-fileOffset)], fileOffset)
 	if err != nil {
-		_ = x.replica.classifyReadError(file, err) // marks the replica, if it still has the file
+		_ = x.replica.classifyReadError(file, err) // marks the replica as damaged if it still owns the file
 	}
 	return n, err
 }
@@ -100,5 +100,5 @@ func (x *Export) Verify(s *Exported, position int64) error {
 	return nil
 }
 
-// Release ends the export.
+// Release allows the export's files to be removed.
 func (x *Export) Release() { x.replica.logRemovalError(x.unpin()) }

@@ -78,7 +78,7 @@ func startReplica(t *testing.T, fs *vfs.Mem, useOldest bool) (*testReplica, *sna
 	return r, store
 }
 
-// The log before the snapshot is not replayed, so the snapshot's files must have survived.
+// The log before a snapshot is not replayed, so the snapshot's files must survive a power cut.
 func TestPowerCutLosesNoData(t *testing.T) {
 	random, fs := rand.New(rand.NewPCG(1, 2)), vfs.NewMem()
 	if err := fs.MkdirAll("/group"); err != nil || fs.SyncDir("/") != nil {
@@ -95,11 +95,11 @@ func TestPowerCutLosesNoData(t *testing.T) {
 	for i, crashed := range crashStates {
 		r, store := startReplica(t, crashed, i%3 == 0)
 		if err := r.checkContents(); err != nil {
-			t.Fatalf("cut %d, at the snapshot of entry %d: %v", i, r.index, err)
+			t.Fatalf("power cut %d, after restoring the snapshot at index %d: %v", i, r.index, err)
 		}
 		r.applyLog(store)
 		if err := r.checkContents(); err != nil || r.Digest() != original.Digest() {
-			t.Fatalf("cut %d, after the replay: %v", i, err)
+			t.Fatalf("power cut %d: contents or digest differ after the replay: %v", i, err)
 		}
 	}
 	t.Logf("%d power cuts", len(crashStates))

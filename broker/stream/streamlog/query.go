@@ -12,18 +12,18 @@ import (
 // name. It is the body of a peer.CallStream, after the stream's ID.
 type Query struct{ Name string }
 
-// Response answers a Query.
+// Response is the result of a Query.
 type Response struct {
 	Stats                  mq.StreamStats
-	Sequence, Offset       uint64 // of the publisher with that reference, and stored under that name
+	Sequence, Offset       uint64 // the publishing ID and the consumer offset stored under Query.Name
 	HasSequence, HasOffset bool
 	Imported               stream.ImportProgress
-	Applied                uint64 // the index of the last applied entry, which a snapshot does not raise
+	Applied                uint64 // the index of the last applied entry; restoring a snapshot does not raise it
 }
 
 var errMalformedQuery = errors.New("query of a stream is malformed")
 
-// Append appends the query.
+// Append appends the encoded query to dst.
 func (q Query) Append(dst []byte) []byte { return fields.AppendString(dst, q.Name) }
 
 // Serve returns the encoded Response to an encoded Query.

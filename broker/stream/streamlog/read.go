@@ -39,7 +39,7 @@ type Target struct {
 type span struct {
 	stream.Segment
 	folder *streamfile.Folder
-	marks  []chunk.Mark // nil if they are in the footer
+	marks  []chunk.Mark // the segment's index of chunk positions; nil if it must be read from the footer
 }
 
 // Seek returns the position and the header of a target's chunk. It waits until this replica has written one.
@@ -70,7 +70,8 @@ func (r *Replica) visibleExtentLocked(id mq.QueueID) extent {
 	return r.writtenExtents[id]
 }
 
-// findSegmentLocked returns the segment with a target's chunk, if that chunk and the segment's marks can be read.
+// findSegmentLocked returns the segment that contains a target's chunk, if both the chunk and the segment's
+// marks are readable.
 func (r *Replica) findSegmentLocked(id mq.QueueID, t Target) (span, bool) {
 	written := r.visibleExtentLocked(id)
 	if written.next <= t.Offset || written.lastMs < t.TimeMs {
@@ -87,7 +88,7 @@ func (r *Replica) findSegmentLocked(id mq.QueueID, t Target) (span, bool) {
 	return s, s.SegmentID == written.segment
 }
 
-// seek scans the headers from the last mark before a target.
+// seek finds a target's chunk by scanning chunk headers, starting at the last mark before the target.
 func (s *span) seek(t Target) (pos int64, h chunk.Header, err error) {
 	marks := s.marks
 	if marks == nil {
@@ -119,7 +120,7 @@ func (s *span) seek(t Target) (pos int64, h chunk.Header, err error) {
 const (
 	// seekBytes is the size of one read of a scan.
 	seekBytes = 16 << 10
-	// seeksMax bounds the scans at a time. Each has a buffer and the marks of a segment.
+	// seeksMax limits the number of concurrent seeks. Each holds a buffer and the marks of a segment.
 	seeksMax = 8
 )
 
@@ -239,7 +240,7 @@ type readWaiters struct {
 	readers int
 }
 
-// waitUntil returns when ready, which runs with mu held, returns true.
+// waitUntil blocks until ready returns true. ready is called with mu held.
 func (r *Replica) waitUntil(ctx context.Context, id mq.QueueID, ready func() bool) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -25,8 +25,8 @@ const (
 	deletedTTL = 10 * time.Minute
 )
 
-// Replica has the streams of one group. Apply, Write, Capture and Restore are called by the goroutine
-// that applies the log. The other methods are safe for concurrent use.
+// Replica holds the streams of one group. Apply, Write, Capture and Restore are called by the goroutine that
+// applies the log. The other methods are safe for concurrent use.
 type Replica struct {
 	cache         *streamfile.Cache // shared by all replicas of the node
 	dir           string
@@ -37,9 +37,9 @@ type Replica struct {
 	stopOnce      sync.Once
 	segmentSealed chan struct{}
 
-	fx       stream.Effects // since the last Write
+	fx       stream.Effects // effects applied since the last Write
 	buf      []byte
-	writeErr error // a write was abandoned, so the files lack a part of the state
+	writeErr error // set if a write was abandoned, in which case the files lack part of the state
 
 	mu              sync.Mutex // never held during I/O
 	state           *stream.State
@@ -66,13 +66,14 @@ func Open(cache *streamfile.Cache, dir string, log *slog.Logger) (*Replica, erro
 	return r, err
 }
 
-// newFolder makes a folder for the files of one state. Its name is unique, because a capture keeps
-// its folder after a restore or after Close.
+// newFolder creates a folder for the files of one state. Its name is unique, because a capture retains its
+// folder after a restore or Close.
 func (r *Replica) newFolder() (*streamfile.Folder, error) {
 	return r.cache.Create(filepath.Join(r.dir, strings.ToLower(rand.Text()[:12])))
 }
 
-// OnDamage sets the callback for a file that is not as it was written. It must be called before any use.
+// OnDamage sets the function that is called when a file is missing or corrupt. It must be called before the
+// replica is used.
 func (r *Replica) OnDamage(f func(error)) { r.onDamage = f }
 
 // Apply applies the effects of one log entry to the state. The entry's memory must stay valid until Write.

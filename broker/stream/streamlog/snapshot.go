@@ -8,16 +8,16 @@ import (
 	"warren/storage/streamfile"
 )
 
-// Capture is the streams of a group at one log index. It keeps their files until Release.
+// Capture is a snapshot of a group's streams at one log index. It retains their files until Release.
 type Capture struct {
-	State    []byte // as stream.State.AppendTo wrote it
+	State    []byte // encoded by stream.State.AppendTo
 	segments []stream.Segment
 	folder   *streamfile.Folder
 	unpin    func() error
 	replica  *Replica
 }
 
-// Capture captures the replica. Write must have followed the last Apply.
+// Capture takes a snapshot of the replica. Write must have been called since the last Apply.
 func (r *Replica) Capture() (*Capture, error) {
 	if r.writeErr != nil {
 		return nil, r.writeErr
@@ -63,7 +63,7 @@ func (c *Capture) Link(link func(name, path string, bytes int64, id string) erro
 	return nil
 }
 
-// Release ends the capture.
+// Release allows the capture's files to be removed.
 func (c *Capture) Release() { c.replica.logRemovalError(c.unpin()) }
 
 // Restored is a snapshot that is ready to replace a replica's contents.
