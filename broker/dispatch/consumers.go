@@ -20,6 +20,7 @@ type Key struct {
 	Consumer    mq.ConsumerID
 }
 
+// Consumer holds a consumer's settings.
 type Consumer struct {
 	Key
 	Prefetch  uint32 // limit of unsettled deliveries; 0 means unlimited, and mq.NoCredit allows none

@@ -40,6 +40,7 @@ type Parcel struct {
 	Tag     uint64     // identifies its confirm
 }
 
+// Queues lists the queues of all targets.
 func (p *Parcel) Queues() (all []mq.QueueID) {
 	for i := range p.Targets {
 		all = append(all, p.Targets[i].Queues...)

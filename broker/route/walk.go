@@ -32,6 +32,7 @@ type Router struct {
 	exchanges routerCache
 }
 
+// New returns a Router with an empty cache.
 func New(nowMs func() int64, locality func(*meta.Queue) exchange.Locality) *Router {
 	return &Router{nowMs: nowMs, locality: locality}
 }

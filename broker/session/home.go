@@ -86,6 +86,7 @@ type Rules struct {
 	NoStreams bool
 }
 
+// New returns a Home without clients.
 func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	h := &Home{peers: peers, meta: m, slog: o.Log, nowMs: o.NowMs, passwords: topology.NewPasswordChecker(o.NowMs)}
 	h.rules.Store(&o.Rules)
@@ -237,6 +238,7 @@ type Stats struct {
 	QueuesDeclared      uint64 // includes redeclarations, but not passive ones
 }
 
+// Stats returns the current statistics.
 func (h *Home) Stats() Stats {
 	return Stats{h.Replies.Stats(), h.sessions.size(), h.consumers.count(), h.queuesDeclared.Load()}
 }

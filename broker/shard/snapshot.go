@@ -45,6 +45,7 @@ func (s *Replica) BodyBytes() int64 {
 	return s.bodies.Total()
 }
 
+// Snapshot captures the shard's current state.
 func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,6 +22,7 @@ type Stats struct {
 	Letters                                                      mq.DeadLetters // messages sent to a dead-letter exchange
 }
 
+// Add adds the counts of another shard.
 func (a *Stats) Add(b Stats) {
 	a.Enqueued += b.Enqueued
 	a.Delivered += b.Delivered
@@ -84,6 +85,7 @@ func (s *Replica) Stat(id mq.QueueID) peer.QueueStat {
 	return s.leader.queueCounts(id)
 }
 
+// Stats returns a copy of the counters.
 func (s *Replica) Stats() Stats {
 	s.mu.Lock()
 	defer s.mu.Unlock()

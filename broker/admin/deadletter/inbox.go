@@ -42,6 +42,7 @@ type Inbox struct {
 	indexes map[mq.QueueID]*index
 }
 
+// New returns an empty Inbox.
 func New(queues Queues) *Inbox { return &Inbox{queues: queues, indexes: map[mq.QueueID]*index{}} }
 
 // Report is the result of a scan for one queue.

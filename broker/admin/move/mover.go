@@ -47,6 +47,7 @@ type job struct {
 	cancelled chan struct{} // closed by Cancel
 }
 
+// New returns a Mover without orders.
 func New(queues Queues, l tuning.Limits) *Mover {
 	// A step that copies messages may be repeated, so the destination queues must be able to remember the
 	// deduplication keys of a whole step.

@@ -78,7 +78,7 @@ type Queues interface {
 
 // Outcome counts the results of one step.
 type Outcome struct {
-	Moved, Taken uint64
+	Moved, Taken uint64 // messages that were processed, and those that had already left the queue
 	// Held, Full and Nowhere count the messages that stay in the source queue because, respectively, a
 	// consumer holds them, a destination is full, or there is no destination.
 	Held, Full, Nowhere uint64

@@ -72,6 +72,7 @@ type relocation struct {
 	requests []peer.Request // waiting for the outcome
 }
 
+// New returns an idle Relocator.
 func New(host Host, peers *peer.Peers, log *slog.Logger) *Relocator {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Relocator{host: host, peers: peers, slog: log, ctx: ctx, stop: stop, active: map[mq.QueueID]*relocation{}}

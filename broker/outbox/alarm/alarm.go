@@ -35,6 +35,7 @@ type Table struct {
 	changed chan struct{} // closed and replaced whenever an alarm is raised or cleared
 }
 
+// New returns a Table without alarms.
 func New(peers *peer.Peers) *Table {
 	return &Table{peers: peers, reasons: map[mq.NodeID]string{}, changed: make(chan struct{})}
 }

@@ -33,6 +33,7 @@ type Checker struct {
 	mismatchCount uint64
 }
 
+// Group is a group and the nodes that have replicas of it.
 type Group struct {
 	ID      mq.GroupID
 	Members []mq.NodeID

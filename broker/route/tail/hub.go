@@ -57,6 +57,7 @@ type Hub struct {
 	taps map[Owner]*tap
 }
 
+// New returns a Hub without taps.
 func New(nowMs func() int64) *Hub { return &Hub{nowMs: nowMs, taps: map[Owner]*tap{}} }
 
 // Active reports whether any tap is open. While none is, this check is the only cost that tails add to a

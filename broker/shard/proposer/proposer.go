@@ -112,6 +112,7 @@ func (p *Proposer) Backlog() (parts, urgent, bytes int) {
 // Propose queues operations of the leader.
 func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
 
+// Add queues a part.
 func (p *Proposer) Add(x Part) {
 	p.parts = append(p.parts, x)
 	p.queued.add(&x, 1)

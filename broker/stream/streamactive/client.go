@@ -26,6 +26,7 @@ type Client struct {
 	reporters map[mq.GroupID]*reporter
 }
 
+// NewClient returns a Client without consumers.
 func NewClient(peers *peer.Peers, awaitResults func(context.Context, mq.GroupID) error) *Client {
 	cl := &Client{peers: peers, awaitResults: awaitResults, reporters: map[mq.GroupID]*reporter{}}
 	cl.ctx, cl.stop = context.WithCancel(context.Background())

@@ -32,6 +32,7 @@ type Coordinator struct {
 	rosters map[mq.GroupID]*roster
 }
 
+// NewCoordinator returns a Coordinator without consumers.
 func NewCoordinator(peers *peer.Peers, currentView func(context.Context) (meta.Current, error), leadership Leadership, isStopped Absence) *Coordinator {
 	return &Coordinator{peers: peers, currentView: currentView, leadership: leadership, isStopped: isStopped, rosters: map[mq.GroupID]*roster{}}
 }

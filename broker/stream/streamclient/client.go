@@ -63,6 +63,7 @@ type sharedStream struct {
 	extentCache extentCache
 }
 
+// New returns a Client without open streams.
 func New(o Options) *Client {
 	c := &Client{Options: o, openStreams: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, readSemaphores: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
