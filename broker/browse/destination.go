@@ -30,7 +30,6 @@ func (d *Destination) Append(b []byte) []byte {
 	return fields.AppendUint(b, d.Copy)
 }
 
-// maxNameBytes is the maximum length of an AMQP name or routing key.
 const maxNameBytes = 255
 
 // ReadDestination decodes the output of Append. It fails p if a name is too long for a message.

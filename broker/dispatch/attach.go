@@ -101,7 +101,6 @@ func (q *Queue) detachHolder(i int32) {
 	q.releaseIfUnused(i)
 }
 
-// addToTotals adds an attached consumer to the queue's sums and indexes.
 func (q *Queue) addToTotals(i int32) {
 	h := &q.holders[i]
 	q.totalMaxHeld += h.maxHeld()

@@ -116,7 +116,6 @@ type priorityRing struct {
 
 const noHolder = -1
 
-// findLevel returns the index of a priority in q.levels.
 func (q *Queue) findLevel(priority int32) (at int, found bool) {
 	if top := len(q.levels) - 1; top >= 0 && q.levels[top].priority == priority {
 		return top, true
@@ -193,7 +192,6 @@ func (q *Queue) electActive() {
 	}
 }
 
-// ensureHolder returns the index of k's holder, creating it if necessary.
 func (q *Queue) ensureHolder(k Key) int32 {
 	if i, ok := q.byKey[k]; ok {
 		return i
@@ -211,7 +209,6 @@ func (q *Queue) ensureHolder(k Key) int32 {
 	return i
 }
 
-// releaseIfUnused frees holder i if it is detached and holds no messages.
 func (q *Queue) releaseIfUnused(i int32) {
 	if h := &q.holders[i]; !h.attached && h.nHeld == 0 {
 		delete(q.byKey, h.Key)

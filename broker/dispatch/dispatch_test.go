@@ -61,7 +61,6 @@ type delivery struct {
 	redelivered bool
 }
 
-// drain calls Next until it returns no delivery.
 func drain(q *Queue, l Live, limit mq.Seq) (all []delivery) {
 	for {
 		seq, k, _, redelivered, ok := q.Next(l, limit)

@@ -31,7 +31,6 @@ func (l *heldList) checkIn(seq mq.Seq, held int) {
 	}
 }
 
-// appendHeld records that seq was checked out to holder i.
 func (q *Queue) appendHeld(i int32, seq mq.Seq) {
 	l, held := &q.holders[i].heldSeqs, q.holders[i].nHeld
 	switch l.seqs = append(l.seqs, seq); {

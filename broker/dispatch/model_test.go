@@ -58,7 +58,6 @@ func newModel(singleActive bool, ranks int) *model {
 	return m
 }
 
-// trackHolds records the calls of q.OnHold.
 func (m *model) trackHolds(q *Queue) *Queue {
 	m.onHoldSeqs = map[mq.Seq]bool{}
 	q.OnHold = func(seq mq.Seq, held bool) {
@@ -136,7 +135,6 @@ func (m *model) holdsMessages(k Key) bool {
 	return false
 }
 
-// requeueTimedOut models Queue.RequeueTimedOut.
 func (m *model) requeueTimedOut() (requeued []mq.Seq, next uint32, pending bool) {
 	for _, seq := range slices.Sorted(maps.Keys(m.held)) {
 		h := m.held[seq]
@@ -160,7 +158,6 @@ func (m *model) requeueTimedOut() (requeued []mq.Seq, next uint32, pending bool)
 
 func (m *model) firstReady() (mq.Seq, bool) { return m.firstReadyFrom(0) }
 
-// firstReadyFrom returns the first ready seq of the ranks at or after from.
 func (m *model) firstReadyFrom(from int) (first mq.Seq, found bool) {
 	for seq := mq.Seq(1); seq <= m.live.last; seq++ {
 		if !m.live.removed[seq] && m.held[seq] == nil && !m.deferred[seq] && int(m.rank[seq]) >= from && (!found || m.rank[seq] < m.rank[first]) {
@@ -272,7 +269,6 @@ func (m *model) renameIncarnation(from, to int) {
 	}
 }
 
-// check compares the queue with the model.
 func (m *model) check(t *rapid.T) {
 	want := slices.Sorted(maps.Keys(m.held))
 	nSettling := 0

@@ -27,7 +27,6 @@ func (s slot) isReady() bool { return s == slotReturned || s == slotUnsent }
 
 func (s slot) isHeldBy(i int32) bool { return s&^slotFlags == holderBase+slot(i) }
 
-// holderIndex returns the holder's index, if the seq is checked out.
 func (s slot) holderIndex() (holder int32, ok bool) {
 	return int32(s&^slotFlags) - int32(holderBase), s&^slotFlags >= holderBase
 }

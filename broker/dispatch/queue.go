@@ -252,7 +252,6 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 	q.releaseIfUnused(i)
 }
 
-// requeueHeld makes a held seq ready again.
 func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 	q.checkIn(seq, s)
 	q.clearCheckoutTime(seq)

@@ -101,7 +101,6 @@ func (r *ranks) addFresh(rank uint8, first, last mq.Seq) {
 
 func (r *ranks) markNonEmpty(rank uint8) { r.nonEmpty[rank/64] |= 1 << (rank % 64) }
 
-// nextNonEmpty returns the first rank at or after from that may be non-empty.
 func (r *ranks) nextNonEmpty(from int) (rank int, ok bool) {
 	for w := from / 64; w < len(r.nonEmpty); w++ {
 		word := r.nonEmpty[w]
@@ -115,7 +114,6 @@ func (r *ranks) nextNonEmpty(from int) (rank int, ok bool) {
 	return 0, false
 }
 
-// hasNonDefault reports whether a rank other than the default may be non-empty.
 func (r *ranks) hasNonDefault() bool {
 	others := r.nonEmpty
 	others[r.defaultRank/64] &^= 1 << (r.defaultRank % 64)
@@ -137,7 +135,6 @@ func (r *ranks) maybeStopSorting(cursor *mq.Seq) {
 	r.sorted, r.nonEmpty = false, [len(r.nonEmpty)]uint64{}
 }
 
-// heap returns the heap of a rank's requeued messages.
 func (r *ranks) heap(rank int) *returnHeap {
 	if rank == int(r.defaultRank) {
 		return r.defaultReturns

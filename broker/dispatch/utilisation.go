@@ -2,7 +2,6 @@ package dispatch
 
 import "math"
 
-// halfLifeMs is the half-life of the utilisation average.
 const halfLifeMs = 1000
 
 // waitAverage is a moving average of the fraction of time in which messages waited for a consumer with

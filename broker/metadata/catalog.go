@@ -56,7 +56,6 @@ func (m *Replica) AwaitVisible(ctx context.Context, index uint64) error {
 	return err
 }
 
-// advanceVisibleIndex records that every live node has applied index.
 func (m *Replica) advanceVisibleIndex(index uint64) {
 	for seen := m.visibleIndex.Load(); seen < index && !m.visibleIndex.CompareAndSwap(seen, index); {
 		seen = m.visibleIndex.Load()

@@ -33,7 +33,6 @@ func (l *manualLog) TransferTo(context.Context, string) error {
 	return errors.New("no other replica")
 }
 
-// recordingLane records the kind of each response.
 type recordingLane struct {
 	peertest.Isolated
 	mu    sync.Mutex
@@ -67,7 +66,6 @@ func (l *recordingLane) Send(_ mq.NodeID, frame []byte) bool {
 	return true
 }
 
-// newTestLeader returns a single-node metadata leader.
 func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	lane, log := &recordingLane{}, &manualLog{pending: make(chan pendingEntry, 100)}
 	m := New(peer.New(lane, nil), Options{NowMs: func() int64 { return 1 }, Log: slog.New(slog.DiscardHandler)})
@@ -83,7 +81,6 @@ func newTestLeader(t *testing.T) (*Replica, *manualLog, *recordingLane) {
 	return m, log, lane
 }
 
-// submitProposals submits count requests, each with opsPerRequest operations.
 func (m *Replica) submitProposals(lane peer.Lane, count, opsPerRequest int) {
 	for i := range count {
 		var ops []meta.Op

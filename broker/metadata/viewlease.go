@@ -180,7 +180,6 @@ func (l *ViewLease) waitForResponse(ctx context.Context, timeout time.Duration) 
 	}
 }
 
-// renewLoop renews the lease while it is in use.
 func (l *ViewLease) renewLoop() {
 	lastUsed := l.now()
 	for {

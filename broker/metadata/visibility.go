@@ -48,7 +48,6 @@ type visibility struct {
 	lagCount      uint64                     // number of exclusions
 }
 
-// grantedLease is the leader's record of a node's lease.
 type grantedLease struct {
 	expiresAt time.Time
 	index     uint64 // known to be applied; kept after the connection is lost
@@ -171,7 +170,6 @@ func (v *visibility) armTimerLocked(now time.Time, wait time.Duration) {
 	v.timer.Reset(wait)
 }
 
-// minAppliedLocked returns the lowest applied index of the live nodes.
 func (v *visibility) minAppliedLocked() uint64 {
 	lowest := v.appliedIndex[v.lane.Self()]
 	for _, p := range v.lane.Peers() {

@@ -7,7 +7,6 @@ import (
 	"warren/mq"
 )
 
-// confirmRecorder records outcomes by tag.
 type confirmRecorder struct {
 	mu       sync.Mutex
 	outcomes map[uint64]mq.Outcome

@@ -120,7 +120,6 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 	}
 }
 
-// notify reports the batch's result to its waiters.
 func (s *sentBatch) notify() {
 	notifyWaiters(s.settlementWaiters, mq.Confirmed)
 	ranges := s.refused

@@ -258,7 +258,6 @@ func (b *Sender) growBuffer(contentBytes int) {
 	}
 }
 
-// appendMessage appends the operation of one message.
 func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	if m.Identity != nil {
 		return queue.AppendEnqueueHandover(dst, m.Identity, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)

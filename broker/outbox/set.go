@@ -138,7 +138,6 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 	}
 }
 
-// readRefused reads the ranges of a batch's refused messages.
 func readRefused(p *fields.Reader) []queue.Span {
 	ranges, rest := queue.ParseSpans(p.Rest())
 	if rest == nil {

@@ -45,7 +45,6 @@ func ReadBody(lender mq.NodeID, p *fields.Reader) *Body {
 	return &Body{lender, number, head, int(n)}
 }
 
-// fetchLimiter limits concurrent fetches from each node.
 type fetchLimiter struct {
 	mu         sync.Mutex
 	semaphores map[mq.NodeID]chan struct{} // cap maxConcurrentPieces
@@ -156,7 +155,6 @@ func (ps *Peers) fetchInto(ctx context.Context, m *Body, body []byte) error {
 	return context.Cause(ctx)
 }
 
-// fetchPiece fetches the piece that begins at offset.
 func (ps *Peers) fetchPiece(ctx context.Context, m *Body, body []byte, offset int) error {
 	sem := ps.fetches.semaphoreFor(m.Lender)
 	select {

@@ -148,7 +148,6 @@ func ReadTimeouts(p *fields.Reader, held []Unacked) {
 // TimeoutUnit is the unit of time in package dispatch. With it, 32 bits cover 13 years.
 const TimeoutUnit = 100 * time.Millisecond
 
-// timeoutUnits converts milliseconds to TimeoutUnit, rounding up.
 func timeoutUnits(timeoutMs uint64) uint32 {
 	unitMs := uint64(TimeoutUnit.Milliseconds())
 	return uint32(min((min(timeoutMs, math.MaxUint64-unitMs)+unitMs-1)/unitMs, math.MaxUint32-1))

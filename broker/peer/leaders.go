@@ -24,7 +24,6 @@ func newLeaderTable() *leaderTable {
 	return &leaderTable{byGroup: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
 }
 
-// isCurrentTerm reports whether term is at least the known term of g.
 func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

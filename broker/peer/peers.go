@@ -156,7 +156,6 @@ func (ps *Peers) ClientError(ctx context.Context, g mq.GroupID, err error) error
 	return ps.leaderTimeoutError(g, err)
 }
 
-// leaderTimeoutError returns the client error for a group that did not respond in time.
 func (ps *Peers) leaderTimeoutError(g mq.GroupID, err error) error {
 	if errors.Is(err, context.Canceled) {
 		return err

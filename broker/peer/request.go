@@ -248,7 +248,6 @@ func (w *pendingCall) accept(reply []byte) []byte {
 	return reply
 }
 
-// failAll fails every request to a peer whose connection is gone.
 func (c *calls) failAll(peer mq.NodeID) {
 	var failed []pendingCall
 	c.mu.Lock()

@@ -7,7 +7,6 @@ import (
 	"warren/mq"
 )
 
-// recordingLane is a Lane that keeps the latest frame.
 type recordingLane struct {
 	Lane
 	frame []byte

@@ -17,7 +17,6 @@ import (
 // enqueue operation may have.
 const maxDedupWindows = 32
 
-// dedupKey returns a message's deduplication key, if it has one.
 func dedupKey(headers mq.Table) (k queue.Key, ok bool) {
 	sum, ok := format.DedupKey(headers)
 	return queue.Key(sum[:]), ok

@@ -49,7 +49,6 @@ func (w *walk) addInternalQueue(q *meta.Queue, keepMs int64) {
 	}
 }
 
-// hasNoStoreHeader reports whether HistoryNoStore is set to true.
 func hasNoStoreHeader(headers mq.Table) bool {
 	v, _ := headers.Get(HistoryNoStore)
 	noStore, _ := v.(bool)

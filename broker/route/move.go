@@ -20,7 +20,6 @@ import (
 // and both must arrive.
 const copyWindowBit = 1 << 62
 
-// buildMovedMessage builds the message that arrives at d.
 func buildMovedMessage(d *browse.Destination, flags uint8, c mq.Content) (rewrittenMessage, error) {
 	p, err := format.Decode(c)
 	if err != nil {
@@ -45,7 +44,6 @@ func buildMovedMessage(d *browse.Destination, flags uint8, c mq.Content) (rewrit
 	return b, nil
 }
 
-// copyKey returns the identity of a copy.
 func (x *Handover) copyKey() (k queue.Key) {
 	b := binary.BigEndian.AppendUint64(nil, x.To.Copy)
 	b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, uint64(x.Source)), uint64(x.Seq))

@@ -154,7 +154,6 @@ func (w *walk) visit(x *meta.Exchange) error {
 	return nil
 }
 
-// followBindings follows the matching bindings of an exchange.
 func (w *walk) followBindings(x *meta.Exchange) error {
 	r, err := w.router.exchanges.get(x)
 	if err != nil {

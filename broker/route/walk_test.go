@@ -32,7 +32,6 @@ func newFixture(t rapid.TB) *fixture {
 	return r
 }
 
-// apply commits operations, as one entry.
 func (r *fixture) apply(ops ...meta.Op) {
 	r.t.Helper()
 	for i, result := range r.tryApply(ops...) {
@@ -110,7 +109,6 @@ var keyedTypes = []string{"direct", "fanout", "topic", "x-consistent-hash", "x-m
 
 var exchangeTypes = append([]string{"headers", "x-random"}, keyedTypes...)
 
-// drawChange generates a change to exchange e or its bindings.
 func drawChange(t *rapid.T) meta.Op {
 	kind := rapid.SampledFrom(keyedTypes).Draw(t, "type")
 	b := nthBinding(kind, rapid.IntRange(0, 11).Draw(t, "binding"))
@@ -157,7 +155,6 @@ func TestIncrementalRouterEqualsRebuiltRouter(t *testing.T) {
 	})
 }
 
-// countedMatcher counts the changes applied to it.
 type countedMatcher struct {
 	exchange.Matcher[*meta.Binding]
 	changes *int

@@ -9,7 +9,6 @@ import (
 	"warren/mq/format"
 )
 
-// rewrittenMessage is a message rewritten for a handover.
 type rewrittenMessage struct {
 	content  mq.Content
 	exchange string   // the exchange that routes it
@@ -24,7 +23,6 @@ func (b *rewrittenMessage) toMessage(priority uint8) Message {
 	return Message{Flags: b.flags & (queue.Persistent | queue.ExplicitPriority | queue.TrustedDeathHeaders), Priority: priority, TTLMs: b.ttlMs, Content: b.content}
 }
 
-// buildDeadLetter builds the dead letter of a message.
 func buildDeadLetter(to *address.Address, flags uint8, c mq.Content, atMs int64) (rewrittenMessage, error) {
 	letter, err := format.WithDeath(c, &format.Death{
 		Queue: to.Queue, Reason: string(to.Why), AtMs: atMs, Exchange: to.Exchange, Key: to.Key, Rekey: to.Rekey,

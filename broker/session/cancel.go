@@ -179,7 +179,6 @@ type detacher struct {
 	activeRetries sync.Map // the requests of detachLater that are in progress
 }
 
-// detachMode selects how a leader treats a detached consumer's unacknowledged messages.
 type detachMode uint8
 
 const (

@@ -157,7 +157,6 @@ func (c *consumer) nextPending() *peer.InboundDelivery {
 	return c.pending.First()
 }
 
-// awaitPending waits until no delivery is pending, or ctx ends.
 func (c *consumer) awaitPending(ctx context.Context) error {
 	c.mu.Lock()
 	done := c.receiverDone
@@ -232,7 +231,6 @@ func (c *consumer) markAttached() bool {
 	return !c.ended
 }
 
-// hasEndedAndSettled reports whether the consumer has ended and holds no messages.
 func (c *consumer) hasEndedAndSettled() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -12,7 +12,6 @@ import (
 	"warren/mq"
 )
 
-// consumers indexes a node's consumers by ID, by group and by queue.
 type consumers struct {
 	mu      sync.RWMutex
 	lastID  mq.ConsumerID

@@ -24,7 +24,6 @@ func TestRecallReportsOnlyUnsettledDeliveries(t *testing.T) {
 	}
 }
 
-// recallSink records recalled deliveries.
 type recallSink struct{ recalled []mq.Seq }
 
 func (*recallSink) Deliver(mq.Delivery)      {}

@@ -106,7 +106,6 @@ func (t *firehoseTracer) hasMemoryAlarm(g mq.GroupID) bool {
 	return inMemory && t.LowOnMemory(g)
 }
 
-// publish builds the trace message of an event and offers it to its queues.
 func (t *firehoseTracer) publish(e *traceEvent) error {
 	v := t.View()
 	x := v.Exchange(e.VHost, traceExchange)

@@ -55,7 +55,6 @@ func (s *Session) Get(ctx context.Context, queue string, noAck bool) (d mq.Deliv
 	}
 }
 
-// getResult is a leader's response to a peer.CallGet.
 type getResult struct {
 	found    bool
 	delivery mq.Delivery

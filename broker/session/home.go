@@ -116,7 +116,6 @@ func New(peers *peer.Peers, m *metadata.Replica, o Options) *Home {
 	return h
 }
 
-// nodeName returns the name by which operators know this node.
 func (h *Home) nodeName() string {
 	if n := h.meta.View().NodeByID(h.peers.Self()); n != nil {
 		return n.Name

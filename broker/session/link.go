@@ -40,7 +40,6 @@ func linkFlag(p *mq.Publish, targets []route.Target) uint8 {
 	return 0
 }
 
-// isReply reports whether a publish is addressed to a consumer of direct replies.
 func isReply(p *mq.Publish, extraKeys [][]byte) bool {
 	return directreply.IsReply(p.Content, extraKeys) && !p.Direct()
 }

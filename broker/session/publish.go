@@ -20,7 +20,6 @@ import (
 
 const maxCachedRoutes = 1024
 
-// routeCache caches a session's routing results until the metadata changes.
 type routeCache struct {
 	mu      sync.Mutex
 	view    *meta.View

@@ -131,7 +131,6 @@ func (r *registry) addCountLocked(s *Session, channels bool, n int64) {
 	}
 }
 
-// count returns the number of connections or channels in a scope on this node.
 func (r *registry) count(key scope) int64 {
 	r.mu.RLock()
 	defer r.mu.RUnlock()
@@ -163,7 +162,6 @@ func (r *registry) countCluster(ctx context.Context, key scope) int64 {
 	return n.Load()
 }
 
-// serveCount responds to a peer.CallCount.
 func (r *registry) serveCount(req peer.Request, p *fields.Reader) {
 	key := scope{p.Text(), p.Text(), p.Bool()}
 	if p.Err() != nil {
@@ -184,14 +182,12 @@ func (r *registry) queueCreated(q *meta.Queue) {
 	}
 }
 
-// queueDeleted removes an exclusive queue from its session.
 func (r *registry) queueDeleted(q *meta.Queue) {
 	if s := r.get(q.OwnerConn); q.Exclusive && s != nil {
 		s.removeExclusive(q.ID)
 	}
 }
 
-// sweepOrphans deletes the exclusive queues that have no session.
 func (r *registry) sweepOrphans() {
 	local := mq.LocalGroup(r.peers.IncarnationID())
 	var orphans []mq.QueueID

@@ -13,7 +13,6 @@ import (
 	"warren/mq"
 )
 
-// newHome returns a single-node Home with the vhost "/".
 func newHome(lane peer.Lane, rules Rules) *Home {
 	log, now := slog.New(slog.DiscardHandler), func() int64 { return 0 }
 	peers := peer.New(lane, func(mq.GroupID) bool { return false })

@@ -25,7 +25,6 @@ func (s *Session) Replies(sink mq.Sink) (mq.ConsumerID, string, error) {
 	return id, s.home.Replies.Add(id, s.vhost, s.user, sink), nil
 }
 
-// removeRequester ends a consumer of direct replies, if it belongs to this session.
 func (s *Session) removeRequester(id mq.ConsumerID) {
 	s.mu.Lock()
 	_, owned := s.requesters[id]

@@ -84,7 +84,6 @@ func (s *Session) setPermissions(user mq.User) {
 	s.routes.reset()
 }
 
-// scheduleExpiry closes the connection when its login expires.
 func (s *Session) scheduleExpiry(user mq.User) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +102,6 @@ func (s *Session) scheduleExpiry(user mq.User) {
 // forceClose closes the client's connection. Only the first call has an effect.
 func (s *Session) forceClose(err *mq.Error) { s.closeOnce.Do(func() { s.closeConn(err) }) }
 
-// checkConnectionLimits refuses a registered session that exceeds a limit.
 func (s *Session) checkConnectionLimits(ctx context.Context) error {
 	sessions := s.home.sessions
 	if limit := s.home.rules.Load().ConnectionMax; limit > 0 && sessions.count(scope{}) > int64(limit) {

@@ -56,7 +56,6 @@ func (r *streamReader) stop() {
 	}
 }
 
-// consumeStream starts a consumer of a stream.
 func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	h := s.home
 	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), h.Streams.Unpacker, q, &spec, h.nowMs())
@@ -113,7 +112,6 @@ func (c *consumer) withLeaderTimeout(ctx context.Context) (context.Context, cont
 	return context.WithTimeout(ctx, streamLeaderWait)
 }
 
-// cancelStream ends and detaches a consumer of a stream.
 func (c *consumer) cancelStream(ctx context.Context) {
 	c.end()
 	c.leaveStream(ctx)

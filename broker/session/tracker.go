@@ -114,7 +114,6 @@ func (t *tracker) handleLead(from mq.NodeID, p *fields.Reader) {
 	}
 }
 
-// handleResend resends the pending batches to the current leader.
 func (t *tracker) handleResend(from mq.NodeID, p *fields.Reader) {
 	g, term := mq.GroupID(p.Uint()), p.Uint()
 	t.resumeMu.Lock()

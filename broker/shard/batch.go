@@ -288,7 +288,6 @@ func (in *batchReceiver) forgetNode(id mq.NodeID) {
 	delete(in.deferredBatches, id)
 }
 
-// addResult buffers the result of a batch for the node that sent it.
 func (in *batchReceiver) addResult(r *queue.Result) {
 	node, ok := in.origins[r.Origin.Node]
 	if !ok {
@@ -385,7 +384,6 @@ func (in *batchReceiver) lastDeferredByNode() map[mq.NodeID]queue.Origin {
 	return last
 }
 
-// proposeDeferredUntilOpen proposes the batches that deferUntilOpen deferred.
 func (in *batchReceiver) proposeDeferredUntilOpen() {
 	for _, x := range in.batchesBeforeOpen {
 		in.propose(x)

@@ -251,7 +251,6 @@ func describeMessage(st *queue.Queue, q *leaderQueue, seq mq.Seq) browse.Message
 	return m
 }
 
-// appendMatches adds the messages that match the search to the response.
 func (b *browser) appendMatches(chunk *segment.UncachedRead, msgs []browse.Message) {
 	emptyContent := mq.NewContent("", "", nil, 0)
 	for i := range msgs {

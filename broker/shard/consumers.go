@@ -36,7 +36,6 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 	cs.l.dispatch()
 }
 
-// attach adds a consumer, or updates an existing one.
 func (cs *consumers) attach(q *leaderQueue, c dispatch.Consumer) error {
 	err := q.dispatcher.Attach(c)
 	q.deletion.consumerEnded, q.idleTimer.hadConsumer = q.deletion.consumerEnded && err != nil, q.idleTimer.hadConsumer || err == nil
@@ -205,7 +204,6 @@ func (q *leaderQueue) findRefused(k dispatch.Key) *refusedConsumer {
 	return nil
 }
 
-// setPrefetch changes the prefetch count of an attached or refused consumer.
 func (q *leaderQueue) setPrefetch(k dispatch.Key, prefetch uint32) {
 	q.dispatcher.SetPrefetch(k, prefetch)
 	if r := q.findRefused(k); r != nil {
@@ -213,7 +211,6 @@ func (q *leaderQueue) setPrefetch(k dispatch.Key, prefetch uint32) {
 	}
 }
 
-// addCredit gives link credit back to an attached or refused consumer.
 func (q *leaderQueue) addCredit(k dispatch.Key, messages, bytes int) {
 	q.dispatcher.AddLinkCredit(k, messages, bytes)
 	if r := q.findRefused(k); r != nil {

@@ -116,7 +116,6 @@ func (ts *timeouts) forget(q *leaderQueue) {
 	}
 }
 
-// sendRecall notifies a consumer's node that deliveries were requeued.
 func (ts *timeouts) sendRecall(q *leaderQueue, k dispatch.Key, seqs []mq.Seq) {
 	f := fields.AppendUint([]byte{peer.FrameRecall}, uint64(ts.group))
 	f = fields.AppendUint(f, ts.l.term)

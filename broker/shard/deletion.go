@@ -54,7 +54,6 @@ type conditionalDelete struct {
 	readyCount        uint64 // messages that are deleted with the queue
 }
 
-// serveDelete begins a conditional deletion.
 func (ds *deletions) serveDelete(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	r := &conditionalDelete{request: a, ifUnused: p.Bool(), ifEmpty: p.Bool()}
 	if p.Err() != nil {

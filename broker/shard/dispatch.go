@@ -43,7 +43,6 @@ type output struct {
 	messages int
 }
 
-// highWaterProposal is the latest proposal for a queue's delivered high-water mark.
 type highWaterProposal struct {
 	proposedSeq mq.Seq
 	idle        bool // the proposal may still be waiting to share a log entry
@@ -253,7 +252,6 @@ func (dv *deliveries) sendBodyRef(out *output, q *leaderQueue, k dispatch.Key, s
 	return len(head) + bodyBytes
 }
 
-// appendDelivery adds one message to the frame for a node.
 func (dv *deliveries) appendDelivery(out *output, q *leaderQueue, k dispatch.Key, seq mq.Seq, redelivered bool, content []byte) (bytes int) {
 	f := out.frame
 	if f == nil {
@@ -321,7 +319,6 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 	dv.l.exits.commit(q)
 }
 
-// respondToGet responds with a message, or with a reference to its body.
 func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, seq mq.Seq, redelivered bool, c mq.Content) {
 	kind, content := byte(peer.GotWhole), mq.Content(nil)
 	if dv.sendsByReference(c, a.From) {
@@ -373,7 +370,6 @@ func (c *core) sendsByReference(m mq.Content, to mq.NodeID) bool {
 	return len(m) > c.maxInlineBytes() && c.canLend(to)
 }
 
-// canLend reports whether a node can fetch lent bodies.
 func (c *core) canLend(to mq.NodeID) bool {
 	return to == c.lane.Self() || c.host.View().Level() >= meta.LevelParts
 }
@@ -422,7 +418,6 @@ func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered boo
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }
 
-// visibleCounts returns the attempt counts that are shown to a consumer.
 func (dv *deliveries) visibleCounts(q *leaderQueue, seq mq.Seq, redelivered bool) queue.Note {
 	if !redelivered || !q.rules.CountsAttempts() {
 		return queue.Note{}

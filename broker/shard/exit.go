@@ -23,7 +23,6 @@ import (
 // wait for a blocked destination. Further messages stay at the head of the queue until the count falls.
 const WithdrawnMax = 4096
 
-// withdrawnMax returns WithdrawnMax, or a lower limit if one is configured.
 func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, WithdrawnMax) }
 
 // exits removes the messages that leave a queue by the leader's decision.
@@ -32,7 +31,6 @@ type exits struct {
 	logLines removalLog
 }
 
-// pendingExit is a withdrawn message that awaits a decision.
 type pendingExit struct {
 	seq                mq.Seq
 	reason             address.Reason
@@ -40,7 +38,6 @@ type pendingExit struct {
 	confirmationNumber uint64 // policies.confirmationsBegun when the message was withdrawn
 }
 
-// queueExits are the messages that are leaving one queue.
 type queueExits struct {
 	undecided      []pendingExit // in the order of withdrawal
 	nOverLimit     int           // number of undecided entries with overLimit set
@@ -252,7 +249,6 @@ func (l *leader) ensureRecording() bool {
 	return l.recordsRemovals
 }
 
-// removalLogEvery is the minimum interval between log lines for one removal reason.
 const removalLogEvery = time.Minute
 
 // removalLog rate-limits, per reason, the log lines about removals that no consumer requested. The first

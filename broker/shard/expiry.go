@@ -148,7 +148,6 @@ func (ex *expiries) stop() {
 	}
 }
 
-// dispatchDue dispatches the queues whose heads have expired, or whose retries are due.
 func (ex *expiries) dispatchDue() {
 	now := ex.nowMs()
 	ex.armedMs = 0
@@ -170,7 +169,6 @@ func (ex *expiries) dispatchDue() {
 	ex.l.dispatch()
 }
 
-// dueHeap is a min-heap of queues by due time.
 type dueHeap []*leaderQueue
 
 func (h dueHeap) Len() int           { return len(h) }

@@ -89,7 +89,6 @@ func (hs *handovers) Flush() {
 	hs.l.dispatch()
 }
 
-// applyStaged applies a committed change of a handover.
 func (hs *handovers) applyStaged(h *queue.Staged) {
 	hs.l.sender.ApplyStaged(h)
 	q := hs.l.queues[h.Queue]

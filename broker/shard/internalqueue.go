@@ -63,7 +63,6 @@ type delaySchedule struct {
 	sorted   bool
 }
 
-// delayHeap is a min-heap of messages by due time.
 type delayHeap []delayedMessage
 
 type delayedMessage struct {
@@ -97,7 +96,6 @@ func (d *delaySchedule) add(x delayedMessage) {
 	d.heap = append(d.heap, x)
 }
 
-// loadDelays reads the due times of a queue's messages.
 func (iq *internalQueues) loadDelays(q *leaderQueue) *delaySchedule {
 	d := &delaySchedule{}
 	iq.l.scanBodies(q, func(seq mq.Seq, r *segment.Record) { d.heap = append(d.heap, delayedMessage{r.ExpiryMs, seq}) }, &d.complete)
@@ -200,7 +198,6 @@ func (iq *internalQueues) appendDelayed(out []byte, q *leaderQueue, seq mq.Seq) 
 	return fields.AppendUint(out, uint64(len(c.Body())))
 }
 
-// listNextDue serves CallNextDue.
 func (iq *internalQueues) listNextDue(a peer.Request, rec *meta.Queue) {
 	q := iq.l.ensureQueue(rec)
 	var out []byte

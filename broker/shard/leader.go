@@ -222,7 +222,6 @@ func (s *Replica) PeerDown(id mq.NodeID) {
 	})
 }
 
-// markDirtyByID marks a queue for the next dispatch, if the leader has state for it.
 func (l *leader) markDirtyByID(id mq.QueueID) {
 	if q := l.queues[id]; q != nil {
 		l.markDirty(q)
@@ -249,7 +248,6 @@ func (l *leader) markDirty(q *leaderQueue) {
 	}
 }
 
-// ensureQueue returns the leaderQueue of a queue, and creates it at the first use.
 func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	if q := l.queues[rec.ID]; q != nil {
 		return q
@@ -288,7 +286,6 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	return q
 }
 
-// applyEffects passes the effects of one entry to the features.
 func (l *leader) applyEffects(fx *queue.Effects) {
 	for i := range fx.Results {
 		l.lengths.applyResult(&fx.Results[i])

@@ -14,7 +14,6 @@ import (
 	"warren/mq"
 )
 
-// replyLane counts the responses to each request.
 type replyLane struct {
 	peertest.Isolated
 	responses map[uint64]int

@@ -75,7 +75,6 @@ type excess struct{ messages, bytes int64 }
 
 func (e excess) isPositive() bool { return e.messages > 0 || e.bytes > 0 }
 
-// subtract deducts one message.
 func (e *excess) subtract(q *leaderQueue, seq mq.Seq) {
 	e.messages--
 	if q.length.sizes != nil {
@@ -222,7 +221,6 @@ func (ll *lengthLimits) isCapacityUnknown(q *leaderQueue) bool {
 	return q.rules.Refuse && ll.l.arrivals.isAwaited(q.id)
 }
 
-// capacityOf returns the capacity available to a batch.
 func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	r := capacity{admissionNumber: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(q.dispatcher.Credit()), usedByBatch: admittedCounts{id: q.id}}
 	if unconfirmed {
@@ -251,7 +249,6 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	return r
 }
 
-// tryReserve reserves capacity for a message, and reports whether it fits.
 func (r *capacity) tryReserve(bodyBytes int64) bool {
 	switch {
 	case r.credit > 0:

@@ -18,7 +18,6 @@ import (
 // handed over (broker/shard/handover); the log records that before it is sent. It leaves its queue when the
 // destinations have it. If they refuse it, it keeps its position.
 
-// messageKey identifies a message within a group.
 type messageKey struct {
 	queue mq.QueueID
 	seq   mq.Seq
@@ -40,7 +39,6 @@ type moves struct {
 	cancelOutcomes map[messageKey]byte     // outcomes of cancelled moves, until the cancellation is committed
 }
 
-// moveJob is the progress of one request.
 type moveJob struct {
 	id       uint64
 	queue    mq.QueueID
@@ -189,7 +187,6 @@ func (mv *moves) isMoving(id mq.QueueID) bool {
 	return false
 }
 
-// moveOutcome converts the outcome of a handover to its code in a response.
 func moveOutcome(outcome handover.Outcome) byte {
 	return [...]byte{
 		handover.Arrived: peer.MessageMoved, handover.Unroutable: peer.MessageLost, handover.Refused: peer.MessageRefused, handover.Missing: peer.MessageGone,
@@ -210,7 +207,6 @@ func (mv *moves) proposeCancel(x *handover.Transfer, outcome handover.Outcome) {
 	mv.l.proposer.Propose(ops)
 }
 
-// applyCancelled handles the commit of proposeCancel.
 func (mv *moves) applyCancelled(id mq.QueueID, seq mq.Seq) {
 	if q := mv.l.queues[id]; q != nil {
 		if st := mv.state.Queue(id); st != nil && st.DueTime(seq) > mv.nowMs() {
@@ -224,7 +220,6 @@ func (mv *moves) applyCancelled(id mq.QueueID, seq mq.Seq) {
 	mv.finishMessage(key, mv.cancelOutcomes[key])
 }
 
-// applySettled handles the removal of first..last from a queue.
 func (mv *moves) applySettled(id mq.QueueID, first, last mq.Seq) {
 	if len(mv.jobByMessage) == 0 {
 		return
@@ -242,7 +237,6 @@ func (mv *moves) applySettled(id mq.QueueID, first, last mq.Seq) {
 	}
 }
 
-// finishMessage records a message's outcome in the job that waits for it.
 func (mv *moves) finishMessage(key messageKey, outcome byte) {
 	if job := mv.jobByMessage[key]; job != nil {
 		delete(mv.jobByMessage, key)

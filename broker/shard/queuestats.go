@@ -314,7 +314,6 @@ func (sc *statistics) bytesOf(id mq.QueueID, st peer.QueueStat, sampleSize int) 
 	return b
 }
 
-// unackedBytesOf returns a queue's share of UnackedBytes.
 func (sc *statistics) unackedBytesOf(id mq.QueueID, st peer.QueueStat) uint64 {
 	if st.Unacked == 0 {
 		return 0

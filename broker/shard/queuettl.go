@@ -22,7 +22,6 @@ const (
 	idleMsMax = math.MaxInt64 / 2 / int64(time.Millisecond)
 )
 
-// queueTTL deletes the queues whose x-expires period has elapsed.
 type queueTTL struct{ featureBase }
 
 func (qt *queueTTL) stop()              { qt.l.eachQueue(qt.forget) }
@@ -53,7 +52,6 @@ func (t *idleTimer) endMs(nowMs func() int64) int64 {
 	return nowMs() + time.Until(t.deadline).Milliseconds()
 }
 
-// restart restarts the idle time of a queue.
 func (qt *queueTTL) restart(q *leaderQueue) {
 	if q.rules.ExpiresMs >= 0 && qt.l.queues[q.id] == q {
 		q.idleTimer.migrating = isMigrating(qt.host.View(), q.rec)

@@ -254,7 +254,6 @@ func (rl *relocations) encodeDeparture(r *queue.RelocationResult) []byte {
 	return rl.state.AppendQueue(nil, r.Queue, lastDelivered)
 }
 
-// applyStep handles a committed step of a queue's move.
 func (rl *relocations) applyStep(r *queue.RelocationResult) {
 	switch r.Step {
 	case queue.StepFreeze:

@@ -109,7 +109,6 @@ func (ar *arrivals) recheckAwaited(q *leaderQueue) {
 	}
 }
 
-// markReported records a node's report on a moved queue.
 func (ar *arrivals) markReported(id mq.QueueID, node mq.NodeID) {
 	if awaited := ar.awaitedNodes[id]; awaited != nil {
 		delete(awaited, node)
@@ -155,7 +154,6 @@ func (ar *arrivals) markAllReported(node mq.NodeID, index uint64) {
 	}
 }
 
-// queueReport is a node's report on one queue.
 type queueReport struct {
 	from        mq.NodeID
 	incarnation mq.IncarnationID

@@ -45,7 +45,6 @@ func (w *testReplica) reset() {
 	w.Replica = New(1, Options{NowMs: func() int64 { return 0 }, Folder: folder, Log: slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn}))})
 }
 
-// saveSnapshot takes a snapshot that covers the given number of entries.
 func (w *testReplica) saveSnapshot(entries int) {
 	snap, err := w.Snapshot()
 	if err != nil {
@@ -59,7 +58,6 @@ func (w *testReplica) saveSnapshot(entries int) {
 	w.lastSnapshot, w.snapshotEntries = b.Bytes(), entries
 }
 
-// restoreAndReplay restores a snapshot and applies the entries after it.
 func (w *testReplica) restoreAndReplay(snapshot []byte, after []peer.LogEntry) {
 	if snapshot != nil {
 		if err := w.Restore(bytes.NewReader(snapshot)); err != nil {

@@ -53,7 +53,6 @@ func newFollowerShard(t testing.TB, fs vfs.FS, dir string) *followerShard {
 	return r
 }
 
-// encodeMessage returns the stored form of a message.
 func encodeMessage(body string) []byte {
 	return append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...)
 }
@@ -80,7 +79,6 @@ func (r *followerShard) apply(entry []byte) {
 	r.Apply([]peer.LogEntry{{Index: r.applied + 1, Term: 1, Data: entry}})
 }
 
-// saveSnapshot takes a snapshot, and returns its id.
 func (r *followerShard) saveSnapshot(t testing.TB) string {
 	t.Helper()
 	snap, err := r.Snapshot()
@@ -101,7 +99,6 @@ func (r *followerShard) saveSnapshot(t testing.TB) string {
 	return k.ID()
 }
 
-// loadSnapshot restores one of the shard's own snapshots.
 func (r *followerShard) loadSnapshot(t testing.TB, id string) error {
 	t.Helper()
 	in, err := r.snapshots.LocalOpen(id)
@@ -112,7 +109,6 @@ func (r *followerShard) loadSnapshot(t testing.TB, id string) error {
 	return r.Restore(in)
 }
 
-// dumpMessages returns a dump of all messages, loading them from disk if necessary.
 func (r *followerShard) dumpMessages(t testing.TB) string {
 	t.Helper()
 	var b strings.Builder

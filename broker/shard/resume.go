@@ -152,7 +152,6 @@ func hasEnded(v *meta.View, incarnation mq.IncarnationID) bool {
 	return !alive && uint64(incarnation) <= v.Index()
 }
 
-// groupHeld groups a node's unacknowledged messages by resident queue and consumer.
 func (rs *resumes) groupHeld(view *meta.View, held []peer.Unacked) map[mq.QueueID]map[mq.ConsumerID]peer.Unacked {
 	heldByQueue := map[mq.QueueID]map[mq.ConsumerID]peer.Unacked{}
 	for _, h := range held {
@@ -199,7 +198,6 @@ func (rs *resumes) checkNextIncarnation(node mq.NodeID, deadline time.Time) {
 	rs.l.dispatch()
 }
 
-// parseAttachments reads a list of consumers, each with its queue.
 func parseAttachments(p *fields.Reader) []peer.Attachment {
 	var out []peer.Attachment
 	for range p.Count() {
@@ -369,7 +367,6 @@ func (rs *resumes) checkDeadline() {
 	}
 }
 
-// openIfResumed starts dispatch when every node has resumed.
 func (rs *resumes) openIfResumed() {
 	if rs.l.opened || len(rs.awaitedNodes) > 0 {
 		return

@@ -42,13 +42,11 @@ type pendingReturns struct {
 	needsLimitCheck bool
 }
 
-// pendingReturn holds the proposed counts of a message.
 type pendingReturn struct {
 	failed, acquired uint32
 	proposal         uint64
 }
 
-// add records the messages of one proposal.
 func (r *pendingReturns) add(returned []queue.Returned) {
 	r.lastProposal++
 	for _, x := range returned {
@@ -185,7 +183,6 @@ func (rt *returns) restore(q *leaderQueue, seq mq.Seq) {
 	}
 }
 
-// forgetReturns drops the pending returns of the removed messages first..last.
 func (q *leaderQueue) forgetReturns(first, last mq.Seq) {
 	q.pendingReturns.bySeq.Ascend(first, func(seq mq.Seq, _ pendingReturn) bool { return seq <= last && q.pendingReturns.remove(seq) })
 }
@@ -241,7 +238,6 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 	rt.l.dispatch()
 }
 
-// handleReturn applies a return of the given kind to those of seqs that k holds.
 func (rt *returns) handleReturn(q *leaderQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
 	switch kind {
 	case peer.FrameReject:
@@ -276,7 +272,6 @@ type delayedRetries struct {
 	inheritPending bool // the messages that an earlier leader delayed are not in dueHeap yet
 }
 
-// delayRetry delays a withdrawn message.
 func (q *leaderQueue) delayRetry(seq mq.Seq, dueMs int64) {
 	if q.retries == nil {
 		q.retries = &delayedRetries{}

@@ -33,7 +33,6 @@ func TestCommittingManyReturnsIsLinear(t *testing.T) {
 	})
 }
 
-// returnCountingLog records the most returns that one entry had.
 type returnCountingLog struct {
 	localLog
 	maxReturns int

@@ -18,7 +18,6 @@ import (
 	"warren/storage/segment"
 )
 
-// capturedSnapshot is a snapshot of a Replica that has not been written yet.
 type capturedSnapshot struct {
 	snapshot.Capture
 	shard *Replica

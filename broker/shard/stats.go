@@ -40,7 +40,6 @@ func (a *Stats) Add(b Stats) {
 	a.Letters.Add(&b.Letters)
 }
 
-// countExit counts a message that is dropped or dead-lettered.
 func (a *Stats) countExit(why address.Reason) {
 	switch why {
 	case address.TimedOut:

@@ -73,7 +73,6 @@ func (l *leader) serveStream(a peer.Request, rec *meta.Queue, p *fields.Reader) 
 	}
 }
 
-// capturedStreams is a snapshot of a stream group that has not been written yet.
 type capturedStreams struct {
 	state   [][]byte
 	streams *streamlog.Capture

@@ -70,7 +70,6 @@ type stressNode struct {
 
 var errInjected = errors.New("injected fault")
 
-// faultInjector returns the fault injector of a node's disk.
 func (n *stressNode) faultInjector(disk *vfs.Mem) func(op vfs.Op, name string) error {
 	return func(op vfs.Op, _ string) error {
 		n.mu.Lock()
@@ -100,7 +99,6 @@ func (n *stressNode) faultInjector(disk *vfs.Mem) func(op vfs.Op, name string) e
 	}
 }
 
-// open starts a node on a disk.
 func (n *stressNode) open(disk *vfs.Mem) {
 	t, log := n.group.t, slog.New(slog.DiscardHandler)
 	n.mu.Lock()
@@ -252,7 +250,6 @@ func (n *stressNode) scanAll(s *Replica, id mq.QueueID) {
 	})
 }
 
-// publish appends a random entry to the log.
 func (p *stressGroup) publish() {
 	r := p.rand
 	entry := queue.AppendEntry(nil, 1, 0)
@@ -333,7 +330,6 @@ func (n *stressNode) catchUp(limit int) {
 	}
 }
 
-// startSnapshot captures a snapshot and writes it in the background.
 func (n *stressNode) startSnapshot() {
 	if n.appliedIndex == 0 {
 		return
@@ -366,7 +362,6 @@ func (n *stressNode) markCompacted(at uint64) {
 	n.mu.Unlock()
 }
 
-// installSnapshot installs the other node's newest snapshot.
 func (n *stressNode) installSnapshot(from *stressNode) {
 	list, err := from.snapshots.List()
 	if err != nil || len(list) == 0 || list[0].Index <= n.appliedIndex {
@@ -453,7 +448,6 @@ func (n *stressNode) copyFile(src *snapshot.Reader, a *snapshot.Receiver, l snap
 	return a.Finish(l.Index)
 }
 
-// injectFault enables a random disk fault.
 func (n *stressNode) injectFault() {
 	r := n.group.rand
 	n.mu.Lock()

@@ -33,7 +33,6 @@ type Reader struct {
 	wg       sync.WaitGroup
 }
 
-// captureRef identifies a capture on a node.
 type captureRef struct {
 	group  mq.GroupID
 	node   mq.NodeID
@@ -123,7 +122,6 @@ func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader
 	return r, nil
 }
 
-// keepAlive renews the captures until Close.
 func (r *Reader) keepAlive(ctx context.Context) {
 	tick := time.NewTicker(keepAliveInterval)
 	defer tick.Stop()
@@ -213,7 +211,6 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 	return ctx.Err()
 }
 
-// fetchPage requests the messages from a position on.
 func (r *Reader) fetchPage(ctx context.Context, c captureRef, pos position) ([]byte, error) {
 	request := fields.AppendUint([]byte{opPage}, c.number)
 	request = fields.AppendUint(fields.AppendUint(request, uint64(pos.queue)), uint64(pos.seq))

@@ -13,7 +13,6 @@ import (
 	"warren/storage/segment"
 )
 
-// signalLane signals each sent frame.
 type signalLane struct {
 	peertest.Isolated
 	sent chan struct{}

@@ -49,7 +49,6 @@ func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID
 	}
 }
 
-// streamReader reads one stream of a capture.
 type streamReader struct {
 	*Reader
 	ref   captureRef

@@ -45,7 +45,6 @@ const (
 	backoffFactor = 3
 )
 
-// entry describes one indexed message.
 type entry struct {
 	seq                     mq.Seq
 	deadLetteredMs          int64

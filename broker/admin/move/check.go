@@ -85,7 +85,6 @@ func (o *Order) checksMessages() bool {
 	return o.Permit != nil && !o.Permit.Unrestricted() && !o.Delete
 }
 
-// errorText returns the text of an error for operators.
 func errorText(err error) string {
 	if mqErr := (*mq.Error)(nil); errors.As(err, &mqErr) {
 		return mqErr.Text

@@ -83,7 +83,6 @@ func (m *Mover) Begin(o *Order) (number uint64, err error) {
 	return x.Number, nil
 }
 
-// pruneLocked drops finished orders that are too old or too many.
 func (m *Mover) pruneLocked() {
 	finishedCount := 0
 	for _, x := range slices.Backward(m.jobs) {
@@ -161,7 +160,6 @@ func (m *Mover) run(x *job) {
 
 var errNoProgress = errors.New("the messages remain in the source queue")
 
-// execute processes the order's messages step by step.
 func (m *Mover) execute(x *job) error {
 	next, err := m.selectMessages(x)
 	if err != nil {
@@ -257,7 +255,6 @@ func (m *Mover) movedCount(x *job) uint64 {
 	return x.Moved
 }
 
-// throttle enforces the order's rate.
 func (m *Mover) throttle(x *job, moved uint64, took time.Duration) {
 	if x.Order.Rate <= 0 {
 		return
@@ -347,7 +344,6 @@ func (m *Mover) selectBySeq(x *job) func() ([]browse.Message, error) {
 	}
 }
 
-// updateTotal sets the order's total to the queue's length.
 func (m *Mover) updateTotal(x *job) error {
 	ctx, cancel := context.WithTimeout(m.ctx, stepTimeout)
 	defer cancel()

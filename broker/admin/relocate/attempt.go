@@ -74,7 +74,6 @@ func (t *relocationAttempt) copyAll(throttle bool) (bytes int, err error) {
 	}
 }
 
-// commitStep commits a step through the leader of the new group.
 func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 	timeout := stepTimeout
 	if !t.pausedAt.IsZero() {
@@ -113,7 +112,6 @@ func (t *relocationAttempt) holdOnAllNodes() error {
 	return errors.Join(errs...)
 }
 
-// sleep waits for d, or until the Relocator is closed.
 func (t *relocationAttempt) sleep(d time.Duration) {
 	if d <= 0 {
 		return

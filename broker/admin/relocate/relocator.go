@@ -66,7 +66,6 @@ type Relocator struct {
 	active map[mq.QueueID]*relocation
 }
 
-// relocation is the move of one queue in progress.
 type relocation struct {
 	to       mq.GroupID
 	requests []peer.Request // waiting for the outcome

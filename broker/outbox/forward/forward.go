@@ -150,7 +150,6 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 	}
 }
 
-// parcelConfirms combines the confirms of a parcel's targets.
 type parcelConfirms struct {
 	confirmer route.ParcelConfirmer
 	tag       uint64

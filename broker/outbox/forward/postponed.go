@@ -16,7 +16,6 @@ import (
 // source's leader keeps the original messages and counts postponed transfers as in flight, which bounds their
 // number.
 
-// retryInterval is how often the first postponed transfer is retried.
 const retryInterval = 5 * time.Millisecond
 
 func (f *Forwarder) hasPostponed(source mq.QueueID) bool {
@@ -26,7 +25,6 @@ func (f *Forwarder) hasPostponed(source mq.QueueID) bool {
 	return ok
 }
 
-// postpone puts a transfer behind the postponed ones of its source.
 func (f *Forwarder) postpone(source mq.QueueID, t transfer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

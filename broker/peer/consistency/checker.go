@@ -44,14 +44,12 @@ func New(peers *peer.Peers, log *slog.Logger, groups func() []Group, find func(m
 	return &Checker{peers: peers, slog: log, groups: groups, replica: find, progress: map[mq.GroupID]*groupProgress{}}
 }
 
-// groupProgress records how far a replica has been compared.
 type groupProgress struct {
 	comparedIndex map[mq.NodeID]uint64 // per node, the newest index that was compared
 	// unresolved is set while a digest differs and the faulty replica is unknown.
 	unresolved bool
 }
 
-// remoteState is the state reported by another node's replica.
 type remoteState struct {
 	leaderTerm uint64 // 0 if it is not the leader
 	digests    []Digest
@@ -101,7 +99,6 @@ func findMismatches(local State, remotes map[mq.NodeID]remoteState, replicas int
 	return mismatches
 }
 
-// localReplica is a replica on this node and the members of its group.
 type localReplica struct {
 	group   mq.GroupID
 	replica Replica
@@ -215,7 +212,6 @@ func (c *Checker) Mismatches() uint64 {
 	return c.mismatchCount
 }
 
-// digestQuery selects the digests of a group after an index.
 type digestQuery struct {
 	group mq.GroupID
 	since uint64

@@ -16,7 +16,6 @@ import (
 
 const tailedQueue = 7
 
-// tapReader polls one tap.
 type tapReader struct {
 	testing.TB
 	hub *Hub

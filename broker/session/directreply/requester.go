@@ -135,7 +135,6 @@ func (r *requester) stopStallTimerLocked() {
 	}
 }
 
-// markWritten records that replies were written to the socket.
 func (r *requester) markWritten(messages, bytes int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

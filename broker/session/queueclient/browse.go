@@ -50,7 +50,6 @@ func (c *Client) Browse(ctx context.Context, q *meta.Queue, query browse.Query) 
 	}
 }
 
-// browsePage requests one page, and fetches it if it is too large for a frame.
 func (c *Client) browsePage(ctx context.Context, q *meta.Queue, query *browse.Query) (browse.Page, error) {
 	request := query.Append(fields.AppendUint(nil, uint64(q.ID)))
 	var page []byte

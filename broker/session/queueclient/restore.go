@@ -109,7 +109,6 @@ func (c *Client) checkRestored(ctx context.Context, q *meta.Queue, anyRefused bo
 // restoreWindowBit distinguishes the window IDs of backup sources from those of groups.
 const restoreWindowBit = 1 << 63
 
-// restoredMessage converts a stored message to an outbox message.
 func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
 		Flags: stored.Flags &^ (queue.Refusable | queue.FromLink | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
@@ -122,7 +121,6 @@ func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
 	return m
 }
 
-// restoreConfirmer counts the outcomes of a Restore.
 type restoreConfirmer struct {
 	done chan struct{}
 

@@ -60,7 +60,6 @@ func (c *Client) RestoreStream(ctx context.Context, q *meta.Queue, source uint64
 	return restored, true, nil
 }
 
-// importProgress returns the progress of a stream's restore, and its next offset.
 func (c *Client) importProgress(ctx context.Context, q *meta.Queue) (stream.ImportProgress, uint64, error) {
 	b, err := c.CallQueue(ctx, peer.CallStream, q, streamlog.Query{}.Append(nil))
 	if err != nil {

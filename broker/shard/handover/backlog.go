@@ -60,7 +60,6 @@ func (l *retryQueue) coversAll(targets []route.Target) bool {
 	})
 }
 
-// addToBacklog moves a transfer that is not in flight into a bundle of l.
 func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 	c.markBlocked(x)
 	key := x.bundleKey()
@@ -98,7 +97,6 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 	}
 }
 
-// releaseWholeBacklog makes all bundles of a backlog pending again.
 func (c *Sender) releaseWholeBacklog(l *retryQueue) {
 	for _, b := range l.bundles {
 		c.makePending(b)
@@ -106,7 +104,6 @@ func (c *Sender) releaseWholeBacklog(l *retryQueue) {
 	l.bundles, l.openBundles, l.nBundled = nil, nil, 0
 }
 
-// uncountReleased removes x from the count of transfers released from its backlog.
 func (x *Transfer) uncountReleased() {
 	if x.fromBacklog != nil {
 		x.fromBacklog.nReleased--

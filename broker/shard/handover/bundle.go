@@ -12,10 +12,8 @@ import (
 //
 // ApplySettled does not search bundles. Removed messages are skipped when they are unbundled.
 
-// unbundleMax is how many transfers are taken out of a pending bundle at once.
 const unbundleMax = 32
 
-// bundleKey holds the fields that the transfers of a bundle share.
 type bundleKey struct {
 	source               mq.QueueID
 	to                   address.Address
@@ -36,7 +34,6 @@ func (b *Transfer) accepts(x *Transfer) bool {
 	return b != nil && b.isBundle() && x.canBundle() && b.bundleKey() == x.bundleKey()
 }
 
-// newBundle returns an empty bundle for transfers like x.
 func (c *Sender) newBundle(x *Transfer) *Transfer {
 	b := &Transfer{
 		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, SeenByTails: x.SeenByTails},
@@ -88,7 +85,6 @@ func (c *Sender) isLive(id mq.QueueID, seq mq.Seq) bool {
 	return q != nil && q.Live(seq)
 }
 
-// unbundleFirst expands the start of the bundle at the head of a list into transfers.
 func (c *Sender) unbundleFirst(pq *pendingList) {
 	b := pq.transfers[0]
 	var unbundled []*Transfer
@@ -106,7 +102,6 @@ func (c *Sender) unbundleFirst(pq *pendingList) {
 	}
 }
 
-// mergeBundles merges adjacent bundles of a list, starting at index from.
 func (c *Sender) mergeBundles(pq *pendingList, from int) {
 	kept := pq.transfers[:max(from, 1)]
 	for _, x := range pq.transfers[len(kept):] {

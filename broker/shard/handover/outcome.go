@@ -77,7 +77,6 @@ func (c *Sender) handleResult(x *Transfer, res result) {
 	}
 }
 
-// handleRefusal handles a transfer that a full queue has refused.
 func (c *Sender) handleRefusal(x *Transfer) {
 	x.refusals++
 	x.unconfirmedQueues = slices.DeleteFunc(slices.Clone(x.unconfirmedQueues), func(id mq.QueueID) bool { return slices.Contains(x.Owed, id) })
@@ -115,7 +114,6 @@ func (c *Sender) deadLettersOnRefusal(id mq.QueueID) bool {
 	return q != nil && arguments.RulesOf(q).DeadLetterRefused
 }
 
-// handleUnroutable handles a transfer that has no destination in the metadata at index.
 func (c *Sender) handleUnroutable(x *Transfer, wait bool, index uint64) {
 	c.clearInFlight(x)
 	switch {

@@ -24,7 +24,6 @@ const (
 	readAheadBytes    = 2 << 20
 )
 
-// pendingLists holds the transfers that are waiting to be routed.
 type pendingLists struct {
 	lists          map[mq.QueueID]*pendingList // no list is empty
 	scheduledLists []*pendingList              // lists to serve, in order
@@ -46,7 +45,6 @@ type pendingList struct {
 	reads map[mq.Seq]*messageRead
 }
 
-// messageRead is an individual read of a message from disk.
 type messageRead struct {
 	record segment.Record
 	loaded bool
@@ -87,7 +85,6 @@ func (ls *pendingLists) prepend(pq *pendingList, transfers []*Transfer) {
 	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
 }
 
-// schedule adds a queue's pending list, if it has one, to the lists to serve.
 func (ls *pendingLists) schedule(id mq.QueueID) {
 	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
 		pq.scheduled = true

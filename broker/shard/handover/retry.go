@@ -68,7 +68,6 @@ func (c *Sender) ensureRetryQueue(key string) *retryQueue {
 
 func (l *retryQueue) size() int { return len(l.transfers) + l.nBundled }
 
-// setRetryQueue records that x is about to wait in l.
 func (c *Sender) setRetryQueue(x *Transfer, l *retryQueue) {
 	if x.retryQueue != nil && x.retryQueue != l {
 		c.releaseParked(x.retryQueue, 2) // its previous destination has accepted it
@@ -159,7 +158,6 @@ func (c *Sender) makePending(x *Transfer) {
 	c.wake()
 }
 
-// oldestFirst is a heap of transfers in start order.
 type oldestFirst []*Transfer
 
 func (h oldestFirst) Len() int           { return len(h) }

@@ -280,7 +280,6 @@ func (c *Sender) markInFlight(x *Transfer, r segment.Record) job {
 	return job{transfer: x, Handover: x.Handover, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
 }
 
-// clearInFlight undoes markInFlight.
 func (c *Sender) clearInFlight(x *Transfer) {
 	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
@@ -300,7 +299,6 @@ type job struct {
 	awaitsRoute bool // the message is unroutable and must not be dropped
 }
 
-// routeBatch routes a batch and proposes the new routes.
 func (c *Sender) routeBatch(current meta.Current, batch []job) {
 	for i := range batch {
 		c.routeJob(current, &batch[i])
@@ -373,7 +371,6 @@ func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) boo
 	return false
 }
 
-// routeJob finds the destination queues of a job.
 func (c *Sender) routeJob(current meta.Current, j *job) {
 	tryRoute := func() bool {
 		var err error
@@ -404,7 +401,6 @@ func (c *Sender) routeJob(current meta.Current, j *job) {
 	}
 }
 
-// setRemaining sets the queues that a transfer has yet to reach.
 func (c *Sender) setRemaining(x *Transfer, queues []mq.QueueID) {
 	c.tickets.remove(x.Ticket, x.Owed)
 	c.tickets.add(x.Ticket, queues)

@@ -51,7 +51,6 @@ func (c *Sender) stall(x *Transfer, overdue bool) {
 	c.wake()
 }
 
-// unstall removes the stalled transfer with this tag, if any.
 func (c *Sender) unstall(tag uint64) {
 	if x, ok := c.stalls.transfers[tag]; ok {
 		delete(c.stalls.transfers, tag)

@@ -181,7 +181,6 @@ func (c *Sender) unregister(x *Transfer) {
 	c.nTransfers--
 }
 
-// dropIfDrained removes a source that has no transfers.
 func (c *Sender) dropIfDrained(id mq.QueueID) {
 	if s := c.sources[id]; len(s.transfers)+len(s.bundles) == 0 {
 		delete(c.sources, id)
@@ -189,7 +188,6 @@ func (c *Sender) dropIfDrained(id mq.QueueID) {
 	}
 }
 
-// markBeginCommitted records that a bundled transfer no longer waits for its Begin.
 func (s *source) markBeginCommitted(seq mq.Seq) {
 	delete(s.uncommittedBundled, seq)
 	if len(s.uncommittedBundled) == 0 {

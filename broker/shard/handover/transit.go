@@ -29,7 +29,6 @@ type Transit struct {
 	stalledBytes   int
 }
 
-// countStalled adds a stalled transfer to the counters, or removes it if sign is -1.
 func (t *Transit) countStalled(x stalledTransfer, sign int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -56,7 +55,6 @@ func (t *Transit) stallStatus(targets []route.Target) (unresponsive bool, stalle
 	return len(t.overdueByGroup) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdueByGroup[to.Group] > 0 }), t.stalledBytes
 }
 
-// transitBytes returns the memory to reserve for a message.
 func transitBytes(contentBytes int) int { return contentBytes + transferOverhead }
 
 // reservation is one Sender's share of the account. The Shard's lock guards it.

@@ -363,10 +363,8 @@ type summary struct {
 	bytes   int
 }
 
-// urgent returns the number of parts that are not idle.
 func (g summary) urgent() int { return g.batches + g.own }
 
-// add adds a part to the totals, or removes it if sign is -1.
 func (g *summary) add(x *Part, sign int) {
 	g.bytes += sign * len(x.Ops)
 	switch {

@@ -37,7 +37,6 @@ type Timeline struct {
 	sweptMs      int64
 }
 
-// history holds the enqueue times of one queue.
 type history struct {
 	spans    []span // ordered by seq
 	placedMs int64  // when messages last arrived from another group, or 0

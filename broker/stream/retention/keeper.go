@@ -166,7 +166,6 @@ func (k *Keeper) sendCommands(c meta.Current, o observation) error {
 	return nil
 }
 
-// observation is the state of a stream at one time.
 type observation struct {
 	id       mq.QueueID
 	nowMs    int64

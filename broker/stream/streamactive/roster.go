@@ -72,7 +72,6 @@ func (r *roster) groups() map[groupKey]group {
 	return groups
 }
 
-// dropExpiredReports drops the reports of nodes whose leases are over.
 func (r *roster) dropExpiredReports(now time.Time, isDead func(mq.NodeID) bool) {
 	maps.DeleteFunc(r.reports, func(id mq.NodeID, n report) bool { return now.Sub(n.receivedAt) > leaseWithMargin || isDead(id) })
 }

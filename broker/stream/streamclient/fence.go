@@ -92,7 +92,6 @@ func (s *Stream) newClaim(sender *mq.Sender, window uint64) *mq.Claim {
 	return c
 }
 
-// sendAndAwait sends a message, and waits for its outcome.
 func sendAndAwait(ctx context.Context, o *outbox.Sender, m *outbox.Message) (outcome mq.Outcome, err error) {
 	result := make(outcomeChan, 1)
 	if err := o.Enqueue(ctx, m, outbox.Waiter{Confirm: result}); err != nil {

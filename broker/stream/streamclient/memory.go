@@ -77,7 +77,6 @@ func (r *idleReaders) removeWaiter() {
 	r.waiters--
 }
 
-// reservation is a cursor's share of the memory account.
 type reservation struct {
 	reservedBytes int
 	idleTime      time.Duration // total idle time since the memory was reserved

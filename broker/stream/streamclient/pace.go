@@ -7,7 +7,6 @@ import (
 	"warren/mq/chunk"
 )
 
-// pacing is a cursor's state for the node's Pacer.
 type pacing struct {
 	unchargedBytes int    // read and not yet charged to the pacer; reset by a short read, which shows that no more data follows
 	wasThrottled   bool   // the pacer has asked for a wait at least once

@@ -34,7 +34,6 @@ const (
 	transfersMax = 8
 )
 
-// remoteSource is another node's replica.
 type remoteSource struct {
 	client  *Client
 	queue   *meta.Queue

@@ -30,7 +30,6 @@ type buffer interface {
 	preferredSize() int
 }
 
-// localSource is this node's replica.
 type localSource struct {
 	client *Client
 	queue  *meta.Queue

@@ -64,7 +64,6 @@ func (s *Stream) checkOpen() error {
 	return errClosed
 }
 
-// checkAccess checks the handle and a permission of its user.
 func (s *Stream) checkAccess(ctx context.Context, access mq.StreamAccess) error {
 	if err := s.checkOpen(); err != nil {
 		return err

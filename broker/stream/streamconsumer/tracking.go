@@ -11,7 +11,6 @@ import (
 // name. An update may be late or lost, which causes redeliveries. No message is skipped, because every stored
 // value was once the lowest unfinished offset, and the start offset is committed before the first delivery.
 
-// storeState tracks the offset updates that a consumer has sent.
 type storeState struct {
 	name     string // empty without tracking
 	lastSent uint64 // the last offset that was sent to the stream

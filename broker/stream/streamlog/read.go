@@ -234,7 +234,6 @@ func (s span) ReadAt(b []byte, position int64) (int, error) {
 	return len(b), nil
 }
 
-// readWaiters tracks the readers that wait for the next Write of one stream.
 type readWaiters struct {
 	wake    chan struct{}
 	readers int
