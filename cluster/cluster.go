@@ -214,32 +214,32 @@ func (c *Cluster) Start(ctx context.Context) error {
 		return errors.New("start cluster: no lane handler")
 	}
 	secrets := [][]byte{c.cfg.Secret, c.cfg.PreviousSecret}
-	m, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, secrets, c.gate, c.cfg.Fatal, c.log)
+	clusterPort, err := port.Listen(ctx, c.cfg.Network, c.cfg.Listen, c.identity, secrets, c.gate, c.cfg.Fatal, c.log)
 	if err != nil {
 		return err
 	}
-	advertised, ip, err := member.Advertised(ctx, c.cfg.Advertise, m.Addr(), c.cfg.Join)
+	advertised, ip, err := member.Advertised(ctx, c.cfg.Advertise, clusterPort.Addr(), c.cfg.Join)
 	if err != nil {
-		m.Stop()
+		clusterPort.Stop()
 		return fmt.Errorf("find the advertised address: %w", err)
 	}
 	c.gate.Start()
-	m.Advertised.Store(&advertised)
-	c.serveRoles(m)
-	c.port = m
+	clusterPort.Advertised.Store(&advertised)
+	c.serveRoles(clusterPort)
+	c.port = clusterPort
 	c.advertisedAddr.Store(&advertised) // publishes c.port too
 	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect}
-	g, err := member.StartGossip(c.identity, self, m, ip, c.log)
+	g, err := member.StartGossip(c.identity, self, clusterPort, ip, c.log)
 	if err != nil {
-		m.Stop()
+		clusterPort.Stop()
 		return err
 	}
 	c.gossip = g
 	c.gate.SetGossip(g)
 	discovery := member.NewDiscovery(c.cfg.Join, c.cfg.Recognize, c.addresses, g, c.bootstrapper.Done, c.log)
 	c.bootstrapper.Gossip, c.bootstrapper.Discovery = g, discovery
-	c.log.Info("listening for cluster connections", "listen", m.Addr().String(), "advertise", advertised, "secret", len(c.cfg.Secret) > 0)
-	m.Serve(c.ctx)
+	c.log.Info("listening for cluster connections", "listen", clusterPort.Addr().String(), "advertise", advertised, "secret", len(c.cfg.Secret) > 0)
+	clusterPort.Serve(c.ctx)
 	c.work.Go(func() { c.followGossip(c.ctx) })
 	c.work.Go(func() { discovery.Run(c.ctx) })
 	c.work.Go(func() { c.addresses.Run(c.ctx, c.isMember) })
@@ -259,7 +259,7 @@ func (c *Cluster) entryBuffers() *buffer.Pool {
 }
 
 // serveRoles installs the handlers for accepted connections.
-func (c *Cluster) serveRoles(m *port.Port) {
+func (c *Cluster) serveRoles(p *port.Port) {
 	serveRaft := func(_ context.Context, conn net.Conn, h port.Hello) {
 		err := c.priorLeases.ackedPeers.add(h.ID)
 		if err == nil {
@@ -267,8 +267,8 @@ func (c *Cluster) serveRoles(m *port.Port) {
 		}
 		c.logConnError(h, err)
 	}
-	m.Accept[port.RoleControl], m.Accept[port.RoleData] = serveRaft, serveRaft
-	m.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
+	p.Accept[port.RoleControl], p.Accept[port.RoleData] = serveRaft, serveRaft
+	p.Accept[port.RoleLane] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		if c.addresses.IsForgotten(h.ID) {
 			return // a removed node learns of its removal through a call instead
 		}
@@ -279,16 +279,16 @@ func (c *Cluster) serveRoles(m *port.Port) {
 		case <-c.ctx.Done(): // the lane may never take over the connection
 		}
 	}
-	m.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
+	p.Accept[port.RoleBulk] = func(_ context.Context, conn net.Conn, h port.Hello) {
 		c.logConnError(h, transport.ServeBulk(conn, c.groups.transport))
 	}
-	m.Accept[port.RoleLifeline] = func(_ context.Context, conn net.Conn, _ port.Hello) { crash.Drain(conn) }
-	c.relay.Connect = m.DialRaw
-	m.Accept[port.RoleRelay] = c.relay.Serve
-	m.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
+	p.Accept[port.RoleLifeline] = func(_ context.Context, conn net.Conn, _ port.Hello) { crash.Drain(conn) }
+	c.relay.Connect = p.DialRaw
+	p.Accept[port.RoleRelay] = c.relay.Serve
+	p.Accept[port.RoleCall] = func(ctx context.Context, conn net.Conn, h port.Hello) {
 		c.logConnError(h, rpc.Serve(conn, h, nil, func(q rpc.Request) { c.handlers.Handle(ctx, q) }))
 	}
-	m.OnHello = c.onHello
+	p.OnHello = c.onHello
 }
 
 func (c *Cluster) logConnError(h port.Hello, err error) {

@@ -17,8 +17,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// recorder is a lane.Handler that records events, and checks the order of PeerUp, Frame and PeerDown.
-type recorder struct {
+// laneRecorder is a lane.Handler that records events, and checks the order of PeerUp, Frame and PeerDown.
+type laneRecorder struct {
 	mu              sync.Mutex
 	up              map[string]bool
 	upCounts        map[string]int
@@ -28,11 +28,11 @@ type recorder struct {
 	block           chan struct{} // if set, Frame waits for it
 }
 
-func newRecorder() *recorder {
-	return &recorder{up: map[string]bool{}, upCounts: map[string]int{}, downCounts: map[string]int{}, frames: map[string][][]byte{}}
+func newLaneRecorder() *laneRecorder {
+	return &laneRecorder{up: map[string]bool{}, upCounts: map[string]int{}, downCounts: map[string]int{}, frames: map[string][][]byte{}}
 }
 
-func (r *recorder) PeerUp(id string) {
+func (r *laneRecorder) PeerUp(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.up[id] {
@@ -42,7 +42,7 @@ func (r *recorder) PeerUp(id string) {
 	r.upCounts[id]++
 }
 
-func (r *recorder) PeerDown(id string) {
+func (r *laneRecorder) PeerDown(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.up[id] {
@@ -52,7 +52,7 @@ func (r *recorder) PeerDown(id string) {
 	r.downCounts[id]++
 }
 
-func (r *recorder) Frame(from string, frame []byte) {
+func (r *laneRecorder) Frame(from string, frame []byte) {
 	if r.block != nil {
 		<-r.block
 	}
@@ -64,25 +64,25 @@ func (r *recorder) Frame(from string, frame []byte) {
 	r.frames[from] = append(r.frames[from], frame)
 }
 
-func (r *recorder) isUp(id string) bool {
+func (r *laneRecorder) isUp(id string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.up[id]
 }
 
-func (r *recorder) frameCount(id string) int {
+func (r *laneRecorder) frameCount(id string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return len(r.frames[id])
 }
 
-func (r *recorder) upCount(id string) int {
+func (r *laneRecorder) upCount(id string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.upCounts[id]
 }
 
-func (r *recorder) checkOrder(t *testing.T) {
+func (r *laneRecorder) checkOrder(t *testing.T) {
 	t.Helper()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,7 +94,7 @@ func (r *recorder) checkOrder(t *testing.T) {
 // node is a Cluster under test.
 type node struct {
 	*Cluster
-	rec *recorder
+	rec *laneRecorder
 	cfg Config
 }
 
@@ -115,7 +115,7 @@ func startNodeWithLog(t *testing.T, cfg Config, log *slog.Logger, prepare func(*
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := &node{Cluster: c, rec: newRecorder(), cfg: cfg}
+	n := &node{Cluster: c, rec: newLaneRecorder(), cfg: cfg}
 	c.Handle(n.rec)
 	if prepare != nil {
 		prepare(c)
@@ -425,8 +425,8 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	}
 }
 
-// startLogged starts a node that logs into w.
-func startLogged(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
+// startNodeWithLogBuffer starts a node that logs into w.
+func startNodeWithLogBuffer(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
 	t.Helper()
 	return startNodeWithLog(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)
 }

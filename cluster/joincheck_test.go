@@ -88,7 +88,7 @@ func TestMemberIgnoresForeignJoinAddress(t *testing.T) {
 	n.stop(t)
 	n.cfg.Join = append(n.cfg.Join, other.Advertised())
 	log := new(clustertest.LogBuffer)
-	restarted := startLogged(t, n.cfg, log)
+	restarted := startNodeWithLogBuffer(t, n.cfg, log)
 	if f := restarted.waitFormed(t); f.ClusterID != nodes[0].identity.Get().ClusterID {
 		t.Errorf("formed %+v", f)
 	}
@@ -115,7 +115,7 @@ func TestDiscoveryIgnoresOwnAddresses(t *testing.T) {
 			cfg.Join = append(cfg.Join, net.JoinHostPort(h, port))
 		}
 		log := new(clustertest.LogBuffer)
-		n := startLogged(t, cfg, log)
+		n := startNodeWithLogBuffer(t, cfg, log)
 		n.waitFormed(t)
 		<-n.bootstrapper.Discovery.FirstRoundDone
 		if missing := n.bootstrapper.Discovery.UnreachedNames(); len(missing) > 0 {
@@ -206,7 +206,7 @@ func TestJoinReportsWrongService(t *testing.T) {
 	cfg.Recognize = recognize
 	cfg.Join = []string{wrongAddr, unusedAddr(t)} // a node may still start there
 	log := new(clustertest.LogBuffer)
-	n := startLogged(t, cfg, log)
+	n := startNodeWithLogBuffer(t, cfg, log)
 	clustertest.Eventually(t, "a warning", func() bool { return log.Has("this is the wrong port") })
 	select {
 	case err := <-n.bootstrapper.Failed:

@@ -71,12 +71,12 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 			cfg := loopbackConfig(t)
 			cfg.Secret = c.serverSecret
 			serverLog := new(clustertest.LogBuffer)
-			server := startLogged(t, cfg, serverLog)
+			server := startNodeWithLogBuffer(t, cfg, serverLog)
 			server.waitFormed(t)
 			cfg = loopbackConfig(t)
 			cfg.Secret, cfg.Join = c.clientSecret, []string{server.Advertised()}
 			clientLog := new(clustertest.LogBuffer)
-			client := startLogged(t, cfg, clientLog)
+			client := startNodeWithLogBuffer(t, cfg, clientLog)
 			clustertest.Eventually(t, "both nodes log the mismatch", func() bool { return clientLog.Has(c.clientLog) && serverLog.Has(c.serverLog) })
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()

@@ -61,10 +61,10 @@ type Gate struct {
 
 // Open reads the gate's state from the node's data directory, and writes nothing. forgotten reports whether a node
 // was removed from the cluster.
-func Open(policy Policy, id *identity.Identity, forgotten func(id string) bool, log *slog.Logger) *Gate {
+func Open(policy Policy, id *identity.Identity, isForgotten func(id string) bool, log *slog.Logger) *Gate {
 	file := openFile(id.Dir, log)
 	g := &Gate{
-		policy: policy, id: id, isForgotten: forgotten, trustedHosts: newTrustedHosts(policy.Join),
+		policy: policy, id: id, isForgotten: isForgotten, trustedHosts: newTrustedHosts(policy.Join),
 		file: file, expelled: make(chan struct{}), lastPeer: map[netip.Addr]port.Peer{},
 	}
 	secretOptional, storedSecret := !policy.Secret || policy.Plain, file.get().Secret

@@ -10,10 +10,10 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// discard is a Machine that keeps nothing.
-type discard struct{ journal }
+// discardMachine is a Machine that keeps nothing.
+type discardMachine struct{ journal }
 
-func (*discard) Apply(batch []Entry) []any { return make([]any, len(batch)) }
+func (*discardMachine) Apply(batch []Entry) []any { return make([]any, len(batch)) }
 
 // BenchmarkPropose measures the combined cost of Raft, its log and proposals for a group of three in one
 // process, without sockets.
@@ -25,7 +25,7 @@ func BenchmarkPropose(b *testing.B) {
 				if err := c.open(n); err != nil {
 					b.Fatal(err)
 				}
-				n.group.fsm.machine = &discard{}
+				n.group.fsm.machine = &discardMachine{}
 			}
 			l := c.leader()
 			var wg sync.WaitGroup

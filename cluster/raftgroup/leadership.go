@@ -76,7 +76,7 @@ func (l *leadership) run(ctx context.Context) {
 
 // reconcile brings the Machine's role in line with Raft's.
 func (l *leadership) reconcile(ctx context.Context) {
-	var refusedSince time.Time
+	var rejectedSince time.Time
 	for {
 		r := l.group.raft.Load()
 		term, leads := r.leaderTerm()
@@ -99,9 +99,9 @@ func (l *leadership) reconcile(ctx context.Context) {
 		}
 		if errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			switch {
-			case refusedSince.IsZero():
-				refusedSince = time.Now()
-			case time.Since(refusedSince) > l.group.transferStuckAfter():
+			case rejectedSince.IsZero():
+				rejectedSince = time.Now()
+			case time.Since(rejectedSince) > l.group.transferStuckAfter():
 				l.requestRestart(restartReason{description: "a leadership transfer is stuck"})
 				return
 			}

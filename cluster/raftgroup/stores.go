@@ -40,7 +40,7 @@ func (s *groupStores) close() error { return s.stable.Close() }
 func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*groupStores, error) {
 	dir := env.Folder.Dir(gid)
 	for _, fs := range slices.Compact([]vfs.FS{vfs.OS{}, env.files()}) {
-		if err := makeFolder(fs, env.Folder, dir); err != nil {
+		if err := createGroupDir(fs, env.Folder, dir); err != nil {
 			return nil, err
 		}
 	}
@@ -61,9 +61,9 @@ func openStores(env Environment, gid uint64, meta bool, log *slog.Logger) (*grou
 	return s, nil
 }
 
-// makeFolder creates a group's directory durably, since losing the directory in a power cut would lose its
+// createGroupDir creates a group's directory durably, since losing the directory in a power cut would lose its
 // votes and entries. Each directory on the path may be new, so all are synced.
-func makeFolder(fs vfs.FS, parent Folder, dir string) error {
+func createGroupDir(fs vfs.FS, parent Folder, dir string) error {
 	if err := fs.MkdirAll(dir); err != nil {
 		return err
 	}

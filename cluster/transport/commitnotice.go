@@ -8,9 +8,9 @@ import (
 )
 
 const (
-	// noticeTries and noticeRetryDelay limit the retries of a notice. All retries together take less time
+	// noticeRetriesMax and noticeRetryDelay limit the retries of a notice. All retries together take less time
 	// than the timeout for which a metadata change waits for a lagging node.
-	noticeTries      = 8
+	noticeRetriesMax = 8
 	noticeRetryDelay = 50 * time.Millisecond
 )
 
@@ -104,7 +104,7 @@ func (c *CommitNotifier) maybeSend(id string, p *followerProgress) {
 		})
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if err != nil && p.sendErrors < noticeTries {
+		if err != nil && p.sendErrors < noticeRetriesMax {
 			p.sendErrors++
 			time.AfterFunc(noticeRetryDelay, func() { c.retry(id, p) })
 			return

@@ -144,7 +144,7 @@ func TestCommitNoticeRetryLimit(t *testing.T) {
 		h.connLost.Store(true)
 		h.announce(4, 10, 4)
 		clustertest.Pause(time.Minute)
-		if tries := len(h.takeSent()); tries != 1+noticeTries {
+		if tries := len(h.takeSent()); tries != 1+noticeRetriesMax {
 			t.Errorf("tried %d times", tries)
 		}
 	})

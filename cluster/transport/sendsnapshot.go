@@ -213,16 +213,16 @@ func (s *sender) sendState(data io.Reader) ([]byte, error) {
 			break
 		}
 		if err != nil { // the last chunk; the terminator follows
-			data = eof{}
+			data = emptyReader{}
 		}
 	}
 	a := <-result
 	return a.body, a.err
 }
 
-type eof struct{}
+type emptyReader struct{}
 
-func (eof) Read([]byte) (int, error) { return 0, io.EOF }
+func (emptyReader) Read([]byte) (int, error) { return 0, io.EOF }
 
 // remoteErrorOr returns the receiver's error if it has sent one, and otherwise err.
 func remoteErrorOr(c net.Conn, result <-chan installResult, err error) error {

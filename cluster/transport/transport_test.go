@@ -19,8 +19,8 @@ import (
 	"warren/cluster/rpc"
 )
 
-// newRefusedTransport returns a transport whose peer refuses connections. It needs a fake clock.
-func newRefusedTransport(t *testing.T) (tr *Transport, up *atomic.Bool) {
+// newTransportWithDownPeer returns a transport whose peer refuses connections. It needs a fake clock.
+func newTransportWithDownPeer(t *testing.T) (tr *Transport, up *atomic.Bool) {
 	up = new(atomic.Bool)
 	refuse := func(context.Context, string, port.Role) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 	tr = New(Options{
@@ -44,7 +44,7 @@ func timeToFail(t *testing.T, tr *Transport, a *raft.AppendEntriesRequest) time.
 
 func TestAppendWaitsForAbsentPeer(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		tr, up := newRefusedTransport(t)
+		tr, up := newTransportWithDownPeer(t)
 		const downtime = 4 * time.Second
 		timer := time.AfterFunc(downtime, func() { up.Store(true) })
 		defer timer.Stop()
@@ -63,7 +63,7 @@ func TestAppendWaitsForAbsentPeer(t *testing.T) {
 
 func TestAbsentPeerWaitIsBounded(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		tr, _ := newRefusedTransport(t)
+		tr, _ := newTransportWithDownPeer(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
 		if took := timeToFail(t, tr, a); took != absentPeerTimeout {
 			t.Errorf("failed after %s", took)
@@ -120,7 +120,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 
 func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		tr, _ := newRefusedTransport(t)
+		tr, _ := newTransportWithDownPeer(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
 			t.Errorf("failed after %s", took)
@@ -132,7 +132,7 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 // loop.
 func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		tr, _ := newRefusedTransport(t)
+		tr, _ := newTransportWithDownPeer(t)
 		hangingClient := rpc.NewClient(func(ctx context.Context, _ string, _ port.Role) (net.Conn, error) {
 			<-ctx.Done()
 			return nil, ctx.Err()
@@ -156,7 +156,7 @@ func TestRetryAfterDialTimeoutDoesNotSpin(t *testing.T) {
 
 func TestHeartbeatFailsImmediately(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
-		tr, _ := newRefusedTransport(t)
+		tr, _ := newTransportWithDownPeer(t)
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
 			t.Errorf("failed after %s", took)
 		}
