@@ -113,8 +113,8 @@ func (l lan) expectRefused(cfg Config, refusal string) *node {
 	return n
 }
 
-// admitsHelloWithIDs reports whether n accepts a hello from a machine that presents only a member's ids, without a
-// secret.
+// admitsHelloWithIDs reports whether n accepts a hello from a machine that has no secret, and presents only a
+// member's node id and cluster id.
 func (l lan) admitsHelloWithIDs(n, member *node, machine int) bool {
 	l.t.Helper()
 	c, err := l.Host(machine).Dial(l.t.Context(), n.cfg.Listen)
@@ -252,7 +252,7 @@ func TestFormerMemberAddressNotTrusted(t *testing.T) {
 		return m.Seen == clusterAddrOf(12)
 	})
 	if nodes[0].gate.KnowsHost(network.Address(2)) {
-		t.Error("the former address may send gossip")
+		t.Error("gossip is still accepted from the member's former address")
 	}
 	if l.admitsHelloWithIDs(nodes[0], nodes[1], 2) {
 		t.Error("a hello with only a member's ids was admitted from its former address")
@@ -356,7 +356,7 @@ func TestSecretStaysRequiredAfterUpgrade(t *testing.T) {
 	l := newLAN(t)
 	n := l.restart(l.startJoinedCluster(2, Access{Secret: clustertest.SecretA})[0], withoutAdmissionFile(t))
 	if n.gate.AllowsPlain() {
-		t.Error("an upgrade admits nodes without the secret")
+		t.Error("after an upgrade, the node admits peers without the secret")
 	}
 }
 

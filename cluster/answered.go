@@ -98,7 +98,7 @@ func (a *ackedPeers) save() error {
 	if err == nil {
 		err = vfs.OS{}.SyncDir(a.dir)
 	}
-	if err != nil { // a full disk must not stop this node from responding
+	if err != nil { // without the file, the next process just waits longer; a full disk must not stop this node from responding
 		return a.remove()
 	}
 	a.onDisk = append([]string{}, ids...)

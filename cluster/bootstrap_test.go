@@ -156,7 +156,7 @@ func TestStandaloneNodeBootstrapsOnce(t *testing.T) {
 	n.stop(t)
 	restarted := startNode(t, n.cfg, nil)
 	if g := restarted.waitFormed(t); g.Bootstrap || g.ClusterID != f.ClusterID || restarted.id != n.id {
-		t.Errorf("formation %+v", g)
+		t.Errorf("formation after the restart = %+v", g)
 	}
 }
 
@@ -179,7 +179,8 @@ func TestLostIdentityIsNotReplaced(t *testing.T) {
 	}
 }
 
-// Gossip still lists the crashed node as alive, and its lower id would take precedence.
+// Gossip still lists the crashed node as alive. It has the lowest id, so it would keep the name from its
+// replacement.
 func TestCrashedInitialNodeReplacedUnderSameName(t *testing.T) {
 	t.Parallel() // mostly waits
 	dirs, _ := threeIdentityDirs(t)

@@ -27,7 +27,7 @@ const (
 	linkReject // open connections are reset too
 )
 
-// attach routes a node's connections over the links. Pass it to start as prepare.
+// attach routes a node's connections over the links. Pass it to startNode as prepare.
 func (w *faultyLinks) attach(c *Cluster) {
 	c.cfg.Network = faultyNetwork{links: w, id: c.id}
 }
@@ -39,7 +39,6 @@ type faultyNetwork struct {
 	id    string
 }
 
-// Dial implements port.Network.
 func (n faultyNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	key := [2]string{n.id, addr}
 	switch n.links.state(key) {

@@ -40,7 +40,8 @@ const (
 	// pingIntervalMin and pingIntervalMax bound the ping interval that a peer may report.
 	pingIntervalMin = 50 * time.Millisecond
 	pingIntervalMax = time.Second
-	// pingIntervalTries is the number of attempts to request it, pingIntervalMax apart.
+	// pingIntervalTries is the number of attempts to request a peer's ping interval. They are pingIntervalMax
+	// apart.
 	pingIntervalTries = 5
 )
 
@@ -70,7 +71,7 @@ func (c *Cluster) requestPingInterval(ctx context.Context, id string) {
 	}
 }
 
-// onPingInterval returns the interval in milliseconds.
+// onPingInterval returns this node's ping interval in milliseconds.
 func (c *Cluster) onPingInterval(context.Context, string, []byte) ([]byte, error) {
 	return binary.AppendUvarint(nil, uint64(lane.PingInterval.Milliseconds())), nil
 }

@@ -67,7 +67,7 @@ func (c *corruptingProxy) forward(in net.Conn) {
 	}
 }
 
-// An older node's hello has no flags.
+// The hello of a node on an older build has no flags.
 func TestOlderDialerNeedsNoChecksums(t *testing.T) {
 	n := startNode(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)

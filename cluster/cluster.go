@@ -131,7 +131,6 @@ func New(cfg Config, log *slog.Logger) (*Cluster, error) {
 	return c, nil
 }
 
-// onLaneUp starts the exchanges that follow a new connection to a peer.
 func (c *Cluster) onLaneUp(id string) {
 	c.crashes.MarkAlive(id)
 	c.dialer.OnLaneUp()
@@ -147,7 +146,6 @@ func (c *Cluster) onLaneUp(id string) {
 	})
 }
 
-// registerCalls installs the handlers of the cluster's own requests.
 func (c *Cluster) registerCalls() {
 	c.bootstrapper.Register(c.handlers)
 	c.handlers.On(rpc.KindAddresses, c.onAddresses)
@@ -258,7 +256,6 @@ func (c *Cluster) entryBuffers() *buffer.Pool {
 	return c.Buffers()
 }
 
-// serveRoles installs the handlers for accepted connections.
 func (c *Cluster) serveRoles(p *port.Port) {
 	serveRaft := func(_ context.Context, conn net.Conn, h port.Hello) {
 		err := c.priorLeases.ackedPeers.add(h.ID)
@@ -453,7 +450,6 @@ func (c *Cluster) Members() []member.Member {
 	return members
 }
 
-// nameOf returns the name that gossip reports for another node.
 func (c *Cluster) nameOf(id string) string {
 	if m, ok := c.gossip.Member(id); ok {
 		return m.Name

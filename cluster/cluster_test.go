@@ -153,7 +153,6 @@ func (n *node) stopRaft() {
 	}
 }
 
-// waitFormed waits for the node to belong to a cluster.
 func (n *node) waitFormed(t *testing.T) member.Formation {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clustertest.Timeout)
@@ -194,7 +193,7 @@ func startThreeNodesWith(t *testing.T, change func(*Config), prepare func(*Clust
 
 func waitConnected(t *testing.T, nodes []*node) {
 	t.Helper()
-	clustertest.Eventually(t, "all lanes and lifelines up", func() bool {
+	clustertest.Eventually(t, "all lanes and lifelines to be connected", func() bool {
 		for _, a := range nodes {
 			for _, b := range nodes {
 				if !a.rec.isUp(b.id) || a != b && !a.lifelines.IsConnected(b.id) {
@@ -297,7 +296,7 @@ func TestCrashDetectedImmediately(t *testing.T) {
 	begin := time.Now()
 	nodes[2].crash(t)
 	for _, n := range nodes[:2] {
-		clustertest.Eventually(t, "crash noticed", func() bool { return n.HasCrashed(nodes[2].id) && !n.rec.isUp(nodes[2].id) })
+		clustertest.Eventually(t, "the crash to be detected", func() bool { return n.HasCrashed(nodes[2].id) && !n.rec.isUp(nodes[2].id) })
 		if n.HasCrashed(nodes[0].id) || n.HasCrashed(nodes[1].id) {
 			t.Error("a live node is reported as dead")
 		}
@@ -311,7 +310,7 @@ func TestRestartOnAnotherPort(t *testing.T) {
 	waitConnected(t, nodes)
 	for i := range nodes {
 		n := nodes[i]
-		clustertest.Eventually(t, "addresses saved", func() bool {
+		clustertest.Eventually(t, "the members' addresses to be saved", func() bool {
 			for _, other := range nodes {
 				if other != n && n.identity.Get().Members[other.id] != other.Advertised() {
 					return false
@@ -414,7 +413,7 @@ func TestCall(t *testing.T) {
 		t.Error("a call of an unknown kind succeeded")
 	}
 	if got, err := a.Call(t.Context(), a.id, rpc.KindNode, []byte("me")); err != nil || string(got) != a.id+" said me" {
-		t.Errorf("to itself: %q, %v", got, err)
+		t.Errorf("call to the node itself = %q, %v", got, err)
 	}
 }
 
@@ -425,7 +424,6 @@ func TestDataDirectoryIsLocked(t *testing.T) {
 	}
 }
 
-// startNodeWithLogBuffer starts a node that logs into w.
 func startNodeWithLogBuffer(t *testing.T, cfg Config, w *clustertest.LogBuffer) *node {
 	t.Helper()
 	return startNodeWithLog(t, cfg, slog.New(slog.NewTextHandler(w, nil)), nil)

@@ -40,15 +40,16 @@ type Config struct {
 	// Level is the newest feature level that this build supports. If a higher level is in use, the node
 	// neither opens the data directory nor is admitted to the cluster. Default: 0, unspecified.
 	Level int
-	// ShortLeases is the feature level from which no leader's lease is longer than this build's, so that vote
-	// promises can be shorter. Default: 0, which disables the shorter promises.
+	// ShortLeases is the feature level at which all nodes use leader leases no longer than this build's. From
+	// that level on, a voter withholds its vote for a shorter time (transport.VotePromise). Default: 0,
+	// never.
 	ShortLeases int
 	// Stamps is the feature level from which all nodes can decode the timestamps in replication requests
 	// (transport.Pacer.Stamp). Default: 0, which disables the timestamps.
 	Stamps int
 	Access
-	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. Leases and the wait for a
-	// silent leader are fractions of it (transport.VotePromise). Default: 2 s.
+	// HeartbeatTimeout is Raft's heartbeat, election and leader lease timeout. The duration of a lease and
+	// the wait for a silent leader are fractions of it (transport.VotePromise). Default: 2 s.
 	HeartbeatTimeout time.Duration
 	// LogCacheBytes is the size of each group's cache of recent entries. The groups of a WAL share 16 times
 	// as much. Default: 1 MiB.
@@ -152,5 +153,4 @@ func (c *Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// defaultFetchBytesPerSecond is the default of Config.FetchBytesPerSecond.
 const defaultFetchBytesPerSecond = 64 << 20

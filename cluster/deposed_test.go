@@ -10,8 +10,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// A deposed leader must learn the follower's higher term. Raft alone would advance one term per election, and
-// the node would be deposed again each time.
+// A deposed leader must learn the follower's higher term. Otherwise its own term would advance by only one
+// per election, and the follower would depose it again each time.
 func TestDeposedLeaderLearnsFollowerTerm(t *testing.T) {
 	t.Parallel() // mostly waits
 	nodes := startThreeNodes(t, nil)

@@ -11,7 +11,6 @@ import (
 	"warren/cluster/identity"
 )
 
-// startTwoNodes starts two nodes that bootstrap a cluster.
 func startTwoNodes(t *testing.T, prepare func(*Cluster)) (first, second *node) {
 	t.Helper()
 	cfg := loopbackConfig(t)

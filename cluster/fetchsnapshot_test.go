@@ -15,10 +15,9 @@ import (
 	"warren/storage/vfs"
 )
 
-// snapshotFileSizes are the sizes of a snapshot's files.
 var snapshotFileSizes = []int{1 << 10, 1 << 10, 300 << 10, 2<<20 + 1}
 
-// fileMachine is a journal whose snapshots have files, which are the same on each node.
+// fileMachine is a journal whose snapshots include files. The files are the same on every node.
 type fileMachine struct {
 	journal
 	dir string

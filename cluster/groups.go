@@ -113,9 +113,9 @@ func (t *groupTable) deregister(tr *transport.Transport) {
 }
 
 // newTransport creates and registers the transport for one run of a group's Raft. The previous run may have
-// promised its vote to a leader that the new run does not know, so the promise is timed from the end of the
-// previous run. lockedAt is the time since which no other process has run this replica, or zero if none ever
-// did.
+// promised a leader not to vote for another node (transport.VotePromise). The new run does not know that
+// leader, so it withholds all votes for a period that starts at the end of the previous run. lockedAt is the
+// time since which no other process has run this replica, or zero if none ever did.
 func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt time.Time, snapshots *snapshot.Store) *transport.Transport {
 	endedAt, inThisProcess := c.groups.lastRun(gid, lockedAt)
 	p := transport.NewVotePromise(c.cfg.HeartbeatTimeout, endedAt, c.crashes.HasCrashed)
@@ -125,7 +125,7 @@ func (c *Cluster) newTransport(gid uint64, health *transport.Health, lockedAt ti
 	}
 	voters, buffers := p.Voters, c.entryBuffers()
 	if gid == 0 {
-		voters = nil  // a change of the metadata waits for every node
+		voters = nil  // metadata changes wait for every node, so no follower may be treated as spare
 		buffers = nil // the metadata group's log is always a Bolt file, which never returns buffers
 	}
 	t := transport.New(transport.Options{
@@ -168,7 +168,7 @@ func (c *Cluster) OpenGroup(gid uint64, m raftgroup.Machine, o raftgroup.Options
 	return g, err
 }
 
-// environment returns the storage part of a group's Environment.
+// environment returns a group's Environment with only the storage fields set.
 func (c *Cluster) environment() raftgroup.Environment {
 	return raftgroup.Environment{Node: c.id, Folder: c.folder(), Files: c.cfg.Files, Log: c.log, Fatal: c.cfg.Fatal, CacheMax: c.cfg.LogCacheBytes, WAL: c.wal}
 }

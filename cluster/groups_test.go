@@ -45,7 +45,7 @@ func TestShortLeasesRequireRecordedLevel(t *testing.T) {
 	}{{7, false}, {8, true}} {
 		clustertest.Must(t, n.RecordLevel(c.level))
 		if got := n.usesShortLeases(); got != c.wantShort {
-			t.Errorf("at level %d: %v", c.level, got)
+			t.Errorf("at level %d: usesShortLeases = %v", c.level, got)
 		}
 	}
 }

@@ -137,7 +137,7 @@ func TestFastFailoverAfterLeaderCrash(t *testing.T) {
 	took := time.Since(begin)
 	commitEntries(t, groups[leader][0], 1)
 	if took > heartbeat*3/4 { // a timeout-based failover takes at least this long
-		t.Errorf("took %s", took)
+		t.Errorf("the failover took %s", took)
 	}
 	t.Logf("a new leader after %s", took)
 }

@@ -71,7 +71,6 @@ func waitFrameDelivered(t *testing.T, from, to *node) {
 	})
 }
 
-// waitCallSucceeds waits until a call succeeds.
 func waitCallSucceeds(t *testing.T, from, to *node) {
 	t.Helper()
 	clustertest.Eventually(t, "a call from "+from.id+" to "+to.id, func() bool {

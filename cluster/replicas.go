@@ -74,7 +74,6 @@ func (in *inspector) CanForget(ctx context.Context, gid uint64, node string) err
 	return in.checkMajorityWithout(ctx, gid, node, absenceDown)
 }
 
-// absenceReason is the reason why a group has to work without a node's replica.
 type absenceReason uint8
 
 const (
@@ -129,13 +128,14 @@ func (in *inspector) checkMajorityWithout(ctx context.Context, gid uint64, node 
 	return nil
 }
 
-// ErrNoMajority means that the running nodes cannot elect a group's leader, however long they wait.
+// ErrNoMajority means that too few of a group's replicas are running to elect a leader, so waiting does not
+// help.
 var ErrNoMajority = errors.New("too few of the group's replicas are running to elect a leader")
 
 // lacksMajority reports whether too few voters have responded, or too few are healthy, to elect a leader. The
-// caller passes the voters of the longest log, as warren recover does, so that recover accepts any group for
-// which the result is true. If no replica is healthy, the damaged ones count as running, because they may
-// look intact to recover.
+// caller passes the voters of the replica with the longest log. `warren recover` uses the same voters, and
+// therefore accepts any group for which the result is true. If no replica is healthy, the damaged ones count
+// as running, because `warren recover` may see them as intact.
 func lacksMajority(voters []string, healthy map[string]bool) bool {
 	running, intact := countRunning(voters, healthy)
 	return running <= len(voters)/2 || intact > 0 && intact <= len(voters)/2
@@ -250,7 +250,6 @@ func (in *inspector) peerHasForgotten(ctx context.Context, peer, id string) bool
 	return err == nil && d.Bool() && d.End() == nil
 }
 
-// onForgotten serves KindForgotten.
 func (in *inspector) onForgotten(_ context.Context, _ string, id []byte) ([]byte, error) {
 	return fields.AppendBool(nil, in.addresses.IsForgotten(string(id))), nil
 }

@@ -14,7 +14,7 @@ import (
 	"warren/cluster/transport"
 )
 
-// Each role closes the connection or responds with an error, and the node keeps running.
+// For every role, the node must close the connection or respond with an error, and keep running.
 func TestGarbageAfterValidHello(t *testing.T) {
 	n := startNode(t, loopbackConfig(t), nil)
 	f := n.waitFormed(t)
@@ -81,7 +81,7 @@ func TestSecretMismatchLoggedOnBothSides(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 			defer cancel()
 			if _, err := client.WaitFormed(ctx); !errors.Is(err, context.DeadlineExceeded) {
-				t.Errorf("formed: %v", err)
+				t.Errorf("WaitFormed = %v, want a timeout", err)
 			}
 			if len(client.Members()) != 1 || len(server.Members()) != 1 {
 				t.Error("the nodes see each other")

@@ -60,12 +60,12 @@ func (s Survivor) Replay(m raftgroup.Machine) error {
 	return s.node.folder().Replay(s.node.environment(), 0, true, m, s.node.log)
 }
 
-// RecoveryPlan describes how a survivor continues.
+// RecoveryPlan describes the changes that let a surviving node run without the lost nodes.
 type RecoveryPlan struct {
-	SoleMember  []raftgroup.ReplicaState // groups of which it becomes the only member
+	SoleMember  []raftgroup.ReplicaState // groups of which the survivor becomes the only member
 	Recreate    []uint64                 // groups that restart empty
 	Term        uint64                   // newer than any earlier term
-	Incarnation uint32                   // of the cluster: only nodes with the same one communicate
+	Incarnation uint32                   // the cluster's new incarnation; only nodes with the same one communicate
 	Lost        []string                 // the nodes that are no longer members
 }
 

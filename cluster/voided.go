@@ -18,13 +18,13 @@ import (
 // priorLeases determines when a restarted node may vote again.
 //
 // A leader's lease may depend on responses from the node's previous process. The node does not know which
-// leaders got them, so it would have to withhold its votes until the last such lease has expired
+// leaders received them, so it would have to withhold its votes until the last such lease has expired
 // (transport.VotePromise), even after a restart of all nodes, when no lease exists.
 //
-// It therefore asks each peer, as soon as their lane is up, to invalidate those responses
-// (Transport.InvalidateAcks). It may vote once every node that may have received a response has confirmed.
-// Otherwise it waits for the full time. A leader that loses its lease this way regains it with the next
-// heartbeat.
+// To avoid that wait, the node asks each peer, as soon as their lane is up, to invalidate those responses
+// (Transport.InvalidateAcks). The node may vote once every peer that may have received a response has
+// confirmed, or else once the leases have expired. A leader that loses its lease this way regains it with the
+// next heartbeat.
 type priorLeases struct {
 	identity   *identity.Identity
 	ackedPeers *ackedPeers
@@ -33,7 +33,7 @@ type priorLeases struct {
 	log        *slog.Logger
 
 	mu              sync.Mutex
-	confirmed       map[string]bool // the nodes that have confirmed
+	confirmed       map[string]bool // the nodes that have confirmed the invalidation
 	lastConfirmedAt time.Time
 }
 
@@ -96,7 +96,6 @@ func (l *priorLeases) releasedSince(voters []string) (since time.Time, ok bool) 
 	return last.Add(transport.FractionOf(l.heartbeat, transport.PromiseFraction-transport.LeaseFraction)), ok
 }
 
-// onInvalidateAcks serves rpc.KindInvalidateAcks.
 func (t *groupTable) onInvalidateAcks(_ context.Context, from string, _ []byte) ([]byte, error) {
 	for _, tr := range t.allTransports() {
 		tr.InvalidateAcks(from)

@@ -18,7 +18,7 @@ import (
 func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string)) (restarted []*node, groups map[*node][]*raftgroup.Group) {
 	t.Helper()
 	for _, n := range nodes {
-		clustertest.Eventually(t, "addresses saved", func() bool { return len(n.identity.Get().Members) == len(nodes)-1 })
+		clustertest.Eventually(t, "the members' addresses to be saved", func() bool { return len(n.identity.Get().Members) == len(nodes)-1 })
 	}
 	for _, n := range nodes {
 		n.crash(t)
@@ -38,7 +38,8 @@ func restartAll(t *testing.T, nodes []*node, count int, tamper func(dir string))
 
 func noTamper(string) {}
 
-// startLongPromiseGroup starts three nodes with a group whose vote promises last for about half a minute.
+// startLongPromiseGroup starts three nodes with a group whose voters withhold their votes for about half a
+// minute after contact with a leader (transport.VotePromise).
 func startLongPromiseGroup(t *testing.T) (nodes []*node, promiseDuration time.Duration) {
 	t.Helper()
 	const heartbeat = 40 * time.Second

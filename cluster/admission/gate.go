@@ -28,13 +28,13 @@ type Policy struct {
 	// AnyHost admits every host, unless the secret is required.
 	AnyHost bool
 	// Secret is true if the node has a secret. Cookie is true if that secret is the Erlang cookie, which
-	// older builds did not use as a secret.
+	// older builds ignored.
 	Secret, Cookie bool
 	// Plain lets a node with a secret also accept peers that have none.
 	Plain bool
 }
 
-// Gossip is the membership view that admitted peers have gossiped.
+// Gossip lists the nodes that admitted peers have reported through gossip.
 type Gossip interface {
 	Member(id string) (member.Member, bool)
 	Members() ([]member.Member, <-chan struct{})
@@ -59,8 +59,8 @@ type Gate struct {
 	lastPeer map[netip.Addr]port.Peer // the node of the last handshake with each host
 }
 
-// Open reads the gate's state from the node's data directory, and writes nothing. forgotten reports whether a node
-// was removed from the cluster.
+// Open reads the gate's state from the node's data directory, and writes nothing. isForgotten reports whether
+// a node was removed from the cluster.
 func Open(policy Policy, id *identity.Identity, isForgotten func(id string) bool, log *slog.Logger) *Gate {
 	file := openFile(id.Dir, log)
 	g := &Gate{
@@ -83,14 +83,13 @@ func (g *Gate) Start() {
 	})
 }
 
-// SetGossip sets the membership view.
 func (g *Gate) SetGossip(gossip Gossip) { g.gossip.Store(&gossip) }
 
 // IsAdoptingSecret reports whether the node has a secret, and still admits members without it.
 func (g *Gate) IsAdoptingSecret() bool { return g.adoptingSecret.Load() }
 
-// RequireSecret durably ends the transition to a secret. If the node crashes before that is saved, it again
-// admits members without the secret after its restart, until it has connected to all members.
+// RequireSecret durably ends the transition to a secret. If the node crashes before the change is saved, it
+// again admits members without the secret after its restart, until it has connected to all members.
 func (g *Gate) RequireSecret() {
 	g.adoptingSecret.Store(false)
 	g.file.update(func(s *state) { s.Secret = secretRequired })
@@ -111,7 +110,7 @@ func (g *Gate) Decide(ctx context.Context, peer port.Peer) port.Verdict {
 	case g.isKnown(peer.ID) && g.isPeerHost(peer.Host):
 		return port.Admit
 	case sameCluster && g.isMember(peer.ID) && g.Pass(peer.ID) == nil:
-		return port.Admit // a member on an older build, which has no pass (membership key)
+		return port.Admit // the member runs an older build, which has no pass (see passes.go)
 	}
 	g.trustedHosts.refresh(ctx)
 	switch {
@@ -130,8 +129,8 @@ func (g *Gate) KnowsHost(host netip.Addr) bool {
 	return g.policy.AnyHost || host.IsLoopback() || g.isPeerHost(host) || g.trustedHosts.has(host)
 }
 
-// OnHandshake implements port.Gate. It drops the hosts of the node's earlier processes, which may have been
-// reassigned to other machines.
+// OnHandshake implements port.Gate. It forgets the hosts of the peer's earlier processes, because those
+// addresses may have been reassigned to other machines.
 func (g *Gate) OnHandshake(peer port.Peer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -150,10 +149,9 @@ func (g *Gate) Expel() { g.expelOnce.Do(func() { close(g.expelled) }) }
 // Expelled returns a channel that is closed when a peer reports that this node was removed from the cluster.
 func (g *Gate) Expelled() <-chan struct{} { return g.expelled }
 
-// Allow admits a host for AllowFor.
+// Allow admits a host for the duration AllowFor.
 func (g *Gate) Allow(host netip.Addr) { g.trustedHosts.allow(host) }
 
-// isMember reports whether a node belongs to this node's cluster.
 func (g *Gate) isMember(id string) bool {
 	f := g.id.Get()
 	_, inNodeFile := f.Members[id]
@@ -161,8 +159,8 @@ func (g *Gate) isMember(id string) bool {
 	return !g.isForgotten(id) && (inNodeFile || alive && m.ClusterID == f.ClusterID)
 }
 
-// isKnown reports whether a node is a member or was admitted by one. A new node therefore needs admission by
-// a single member, regardless of which node leads.
+// isKnown reports whether a node is a member or was admitted by a member. A new node therefore needs to be
+// admitted by only one member, which need not be the leader.
 func (g *Gate) isKnown(id string) bool {
 	_, alive := g.aliveMember(id)
 	return alive && !g.isForgotten(id) || g.isMember(id)
@@ -178,8 +176,8 @@ func (g *Gate) aliveMember(id string) (member.Member, bool) {
 	return m, ok && m.Alive
 }
 
-// isPeerHost reports whether any known node is on a host. It need not be the connecting node, since members
-// relay connections for each other.
+// isPeerHost reports whether any known node runs on a host. That node need not be the one that is connecting,
+// since members relay connections for each other.
 func (g *Gate) isPeerHost(host netip.Addr) bool {
 	g.mu.Lock()
 	last, ok := g.lastPeer[host]

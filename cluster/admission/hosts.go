@@ -29,7 +29,7 @@ type trustedHosts struct {
 	mu           sync.Mutex
 	joinHosts    map[netip.Addr]bool
 	resolvedAt   time.Time
-	allowedUntil map[netip.Addr]time.Time // expiry times
+	allowedUntil map[netip.Addr]time.Time
 }
 
 func newTrustedHosts(join []string) *trustedHosts {

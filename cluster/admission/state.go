@@ -32,7 +32,6 @@ type state struct {
 	Passes map[string][]byte `json:"passes,omitempty"` // by node id
 }
 
-// ensurePass generates a node's pass if it has none.
 func (s *state) ensurePass(id string) {
 	if s.Passes[id] == nil {
 		s.Passes[id] = make([]byte, passBytes)

@@ -29,13 +29,10 @@ func Wake(c chan struct{}) {
 // Closed is a context that ends when a channel is closed.
 type Closed <-chan struct{}
 
-// Deadline implements context.Context.
 func (Closed) Deadline() (time.Time, bool) { return time.Time{}, false }
 
-// Value implements context.Context.
 func (Closed) Value(any) any { return nil }
 
-// Done implements context.Context.
 func (e Closed) Done() <-chan struct{} { return e }
 
 // Err implements context.Context.

@@ -9,8 +9,8 @@ import (
 	"sync"
 )
 
-// Journal is a state machine that records its entries and role changes. A test adds Apply and Snapshot to make
-// it a raftgroup.Machine, because the tests of raftgroup import this package.
+// Journal is a state machine that records its entries and role changes. This package cannot import raftgroup,
+// whose tests import it, so each test adds the Apply and Snapshot methods of raftgroup.Machine itself.
 type Journal struct {
 	Mu      sync.Mutex
 	Entries []string

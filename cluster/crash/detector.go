@@ -16,24 +16,24 @@ import (
 
 const (
 	probeTimeout = 300 * time.Millisecond
-	// The first probeFastMax probes are frequent: an exiting process closes its sockets one by one, and its
-	// listener may be the last.
+	// The first probeFastMax probes are frequent, because an exiting process closes its sockets one by one,
+	// and may close its listener last.
 	probeFastEvery = 10 * time.Millisecond
 	probeFastMax   = 20
 	probeSlowEvery = time.Second
 )
 
-// Detector detects crashed peers. A peer has crashed if its lifeline ended with its process, its lane is
-// down, and its port refuses connections, so that no new process is running. A peer that hangs or is
-// unreachable has not crashed.
+// Detector detects crashed peers. A peer has crashed if its lifeline (see Lifelines) was closed by the exit
+// of its process, its lane is down, and its port refuses connections, which shows that no new process is
+// running. A peer that hangs or is unreachable has not crashed.
 type Detector struct {
 	log                *slog.Logger
 	Name               func(id string) string // for the log
 	Addrs              func(id string) []string
 	Dial               func(ctx context.Context, addr string) (net.Conn, error)
 	LaneUp             func(id string) bool
-	LifelineEnded      func(id string) bool                 // reports whether the lifeline ended with the process
-	OnCrash            func(ctx context.Context, id string) // once per crash, on a goroutine of its own
+	LifelineEnded      func(id string) bool                 // reports whether the peer's exit closed its lifeline
+	OnCrash            func(ctx context.Context, id string) // called once per crash, on its own goroutine
 	refusesConnections func(ctx context.Context, id string) bool
 
 	mu           sync.Mutex
@@ -82,8 +82,8 @@ func (d *Detector) MarkAlive(id string) {
 	d.mu.Unlock()
 }
 
-// Watch probes a peer until its lane is up. If the peer is already watched, fast probing restarts: a lane
-// that was up briefly may have ended in a crash.
+// Watch probes a peer until its lane is up. If the peer is already watched, fast probing restarts, because
+// the lane may have been up briefly and then ended in a crash.
 func (d *Detector) Watch(ctx context.Context, id string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -28,7 +28,6 @@ func newWatchedPeer() *watchedPeer {
 	return p
 }
 
-// awaitCrash waits until the crash is detected.
 func (p *watchedPeer) awaitCrash(t *testing.T) time.Time {
 	t.Helper()
 	select {

@@ -37,7 +37,6 @@ type Lifelines struct {
 	work          sync.WaitGroup
 }
 
-// lifelineState is the state of one lifeline.
 type lifelineState uint8
 
 const (
@@ -58,7 +57,7 @@ func NewLifelines() *Lifelines {
 	return &Lifelines{running: map[string]bool{}, lastState: map[string]lifelineState{}, exitedProcess: map[string]port.Incarnation{}}
 }
 
-// Maintain maintains a lifeline to a node for as long as its lane is up.
+// Maintain keeps a lifeline to a node open for as long as the node's lane is up.
 func (l *Lifelines) Maintain(ctx context.Context, id string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -97,7 +96,7 @@ func (l *Lifelines) runOnce(ctx context.Context, id string) (redial bool) {
 	defer l.mu.Unlock()
 	redial = ctx.Err() == nil && l.LaneUp(id)
 	if !redial {
-		delete(l.running, id) // the next lane calls Maintain again
+		delete(l.running, id) // Maintain is called again when the lane comes up
 	}
 	return redial
 }
@@ -125,7 +124,7 @@ func (l *Lifelines) state(id string) lifelineState {
 // IsConnected reports whether there is a lifeline to a node.
 func (l *Lifelines) IsConnected(id string) bool { return l.state(id) == lifelineConnected }
 
-// HasEnded reports whether the last lifeline to a node ended with its process.
+// HasEnded reports whether the last lifeline to a node was closed by the exit of the node's process.
 func (l *Lifelines) HasEnded(id string) bool { return l.state(id) == lifelineExited }
 
 // Close waits for the goroutines of Maintain, which end with their context.

@@ -73,7 +73,7 @@ func TestOnlyEOFMeansExit(t *testing.T) {
 	}
 }
 
-// The next process may be reachable only through a relay, and so have no lifeline.
+// The node's next process may be reachable only through a relay, and then has no lifeline.
 func TestExitDoesNotApplyToNextIncarnation(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())

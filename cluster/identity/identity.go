@@ -139,7 +139,7 @@ func readNodeFile(dir string) (f *File, intact bool, err error) {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		if _, err := os.Stat(filepath.Join(dir, GroupsDir)); err == nil {
-			// A new id would forget the votes that the old one cast.
+			// With a new id, the node could vote again in terms in which it has already voted.
 			return nil, false, fmt.Errorf("%s is missing, but %s contains Raft groups: restore the file, or start with an empty data directory", path, dir)
 		}
 		return nil, false, nil
@@ -194,7 +194,6 @@ func repairNodeFile(b []byte) *File {
 	return nil
 }
 
-// checksum computes the value of f.Checksum.
 func (f *File) checksum() (string, error) {
 	withoutChecksum := *f
 	withoutChecksum.Checksum = ""

@@ -40,7 +40,7 @@ func TestCheckLevelIgnoresCorruptFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if err := (&Identity{Dir: dir}).CheckLevel(3); err != nil {
-			t.Errorf("%q: %v", b, err)
+			t.Errorf("file content %q: CheckLevel = %v", b, err)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func TestCheckLinks(t *testing.T) {
 			return os.Link(old, name)
 		})
 		if (err != nil) != c.want || err != nil && (!errors.Is(err, c.err) || !strings.Contains(err.Error(), "does not support hard links")) {
-			t.Errorf("%v: %v", c.err, err)
+			t.Errorf("link error %v: CheckLinks = %v", c.err, err)
 		}
 	}
 	if left, _ := os.ReadDir(dir); len(left) != 2 {

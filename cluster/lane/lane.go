@@ -20,7 +20,6 @@ import (
 	"warren/internal/buffer"
 )
 
-// Limits and timeouts.
 const (
 	// FrameBytesMax is the largest frame that can be sent or received.
 	FrameBytesMax = 32 << 20
@@ -303,7 +302,6 @@ func (ls *Lanes) Close() {
 	ls.work.Wait()
 }
 
-// closeConn closes the current connection, if any.
 func (l *lane) closeConn() {
 	if c := l.currentConn(); c != nil {
 		c.Close()

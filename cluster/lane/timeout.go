@@ -34,7 +34,6 @@ func (l *lane) peerNoticeDelay(err error) time.Duration {
 	return time.Duration(l.silenceMax.Load())
 }
 
-// Read implements io.Reader.
 func (a *timeoutReader) Read(b []byte) (int, error) {
 	limit, began := a.silenceMax(), time.Now()
 	for steps := 0; ; {

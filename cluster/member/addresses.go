@@ -17,7 +17,7 @@ import (
 // saveEvery bounds how often a new address is written to node.json.
 const saveEvery = 500 * time.Millisecond
 
-// hintsMax bounds the addresses that are tried for one node.
+// hintsMax limits the number of addresses that are tried for one node.
 const hintsMax = 4
 
 // Addresses tracks the addresses of nodes. An address is confirmed if it comes from a successful connection

@@ -25,12 +25,12 @@ func TestAdvertisedSkipsImplicitLoopback(t *testing.T) {
 		{[]string{"localhost:1", "me:1"}, "127.0.0.1"},
 	} {
 		if got := outboundAddr(t.Context(), c.join, route); got.String() != c.want {
-			t.Errorf("with %v: %s, want %s", c.join, got, c.want)
+			t.Errorf("join list %v: address = %s, want %s", c.join, got, c.want)
 		}
 	}
 	fallback := outboundAddr(t.Context(), nil, route)
 	if got := outboundAddr(t.Context(), []string{"me:1"}, route); got != fallback {
-		t.Errorf("with its own name alone: %s, want %s", got, fallback)
+		t.Errorf("join list with only this host: address = %s, want %s", got, fallback)
 	}
 
 	name, err := os.Hostname()
@@ -42,6 +42,6 @@ func TestAdvertisedSkipsImplicitLoopback(t *testing.T) {
 		t.Skipf("the host name does not resolve: %v", err)
 	}
 	if advertised != net.JoinHostPort(name, "7") || ip.Port() != 7 || ip.Addr().IsLoopback() && !fallback.IsLoopback() {
-		t.Errorf("%s is %s for gossip, and this host has the address %s", advertised, ip, fallback)
+		t.Errorf("advertised = %s, gossip address = %s; this host's address is %s", advertised, ip, fallback)
 	}
 }

@@ -82,7 +82,7 @@ func (f *Bootstrapper) coordinateAttempt(ctx context.Context, p *identity.Bootst
 	if !f.endAttempt(p, true) {
 		return
 	}
-	for _, id := range p.InitialMembers[1:] { // an optimisation: they also poll
+	for _, id := range p.InitialMembers[1:] { // only an optimization, since the participants also poll
 		cctx, cancel := context.WithTimeout(ctx, bootstrapCallTimeout)
 		if _, err := f.call(cctx, id, rpc.KindCommit, req); err != nil {
 			f.log.Debug("failed to notify an initial node of the bootstrap", "peer", id, "err", err)

@@ -55,7 +55,7 @@ type Bootstrapper struct {
 
 	Done      chan struct{} // closed when formed
 	Formation Formation     // valid once Done is closed
-	Failed    chan error    // cap 1: why this node cannot continue with its join list
+	Failed    chan error    // cap 1: the error that prevents this node from using its join list
 }
 
 // NewBootstrapper returns a Bootstrapper for a cluster of expect initial members, including this node. The
@@ -162,8 +162,8 @@ func (f *Bootstrapper) anyInCluster(members []Member) bool {
 	return slices.ContainsFunc(members, func(m Member) bool { return m.Alive && m.ClusterID != "" })
 }
 
-// candidates returns the ids of the nodes that would bootstrap the cluster: the f.expect lowest ids among the
-// visible nodes without a cluster, at most one per name. Any other nodes join later.
+// candidates returns the ids of the nodes that would bootstrap the cluster: the f.expectedNodes lowest ids
+// among the visible nodes without a cluster, at most one per name. Any other nodes join later.
 func (f *Bootstrapper) candidates(members []Member) (ids []string) {
 	for i, m := range members { // in order of id
 		nameTaken := slices.ContainsFunc(members[:i], func(o Member) bool { return o.Alive && sameName(o, m) })

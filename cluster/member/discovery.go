@@ -19,15 +19,15 @@ const (
 	fastInterval = 200 * time.Millisecond // initial interval while some addresses are unreached
 	slowInterval = time.Second            // replaces fastInterval after fastPeriod
 	idleInterval = 5 * time.Second        // interval when no address is left to reach
-	// fastPeriod is how long after its start a node searches quickly, for nodes that were started with
-	// it.
+	// fastPeriod is how long a node searches at fastInterval after its start, when its peers are likely
+	// starting too.
 	fastPeriod          = 10 * time.Second
 	lookupTimeout       = 2 * time.Second
 	discoverConcurrency = 16 // addresses tried concurrently
 )
 
-// Discovery searches for other nodes for the node's lifetime. It tries the join list, which it resolves again
-// each time, and the members' last addresses in node.json.
+// Discovery searches for other nodes for as long as this node runs. It tries the join list, which it resolves
+// again each time, and the members' last addresses in node.json. A "name" is one such host:port.
 type Discovery struct {
 	joinList       []string
 	recognize      func(ctx context.Context, addr string) string

@@ -25,7 +25,7 @@ import (
 
 const (
 	metaVersion  = 1
-	metaPrepared = 1 << 0 // flag: part of a bootstrap whose outcome is unknown
+	metaPrepared = 1 << 0 // flag: the node has prepared a bootstrap attempt whose outcome is unknown
 	// NameBytesMax is the maximum length of a node's name.
 	NameBytesMax = 128
 	// leaveTimeout is how long a stopping node waits for its leave message to be sent.
@@ -148,7 +148,7 @@ func (g *Gossip) announce() {
 	g.announceSem <- struct{}{}
 	defer func() { <-g.announceSem }()
 	if err := g.list.UpdateNode(leaveTimeout); err != nil {
-		g.log.Debug("announce", "err", err) // the next push/pull carries it
+		g.log.Debug("announce", "err", err) // the next push/pull exchange sends the metadata anyway
 	}
 }
 
@@ -162,7 +162,6 @@ func (g *Gossip) Stop() {
 	}
 }
 
-// localMember returns this node's Member.
 func (g *Gossip) localMember() Member {
 	f := g.id.Get()
 	m := g.self
@@ -205,10 +204,8 @@ func (g *Gossip) updateMember(n *memberlist.Node, alive bool) {
 
 // memberlist holds its lock during these callbacks, so they must not block.
 
-// NotifyJoin implements memberlist.EventDelegate.
 func (g *Gossip) NotifyJoin(n *memberlist.Node) { g.updateMember(n, true) }
 
-// NotifyUpdate implements memberlist.EventDelegate.
 func (g *Gossip) NotifyUpdate(n *memberlist.Node) { g.updateMember(n, true) }
 
 // NotifyLeave implements memberlist.EventDelegate. The node has died or left.
@@ -234,7 +231,6 @@ func (g *Gossip) NotifyAlive(n *memberlist.Node) error {
 	return nil
 }
 
-// NodeMeta implements memberlist.Delegate.
 func (g *Gossip) NodeMeta(int) []byte { return appendMeta(nil, g.localMember()) }
 
 // NotifyMsg implements memberlist.Delegate. User messages are not used.
@@ -246,14 +242,12 @@ func (g *Gossip) GetBroadcasts(int, int) [][]byte { return nil }
 // LocalState implements memberlist.Delegate. All state is in the node metadata.
 func (g *Gossip) LocalState(bool) []byte { return nil }
 
-// MergeRemoteState implements memberlist.Delegate.
 func (g *Gossip) MergeRemoteState([]byte, bool) {}
 
 // gossipLog forwards memberlist's log to slog at a low level. Most of its warnings are about absent nodes,
 // which other components report better.
 type gossipLog struct{ log *slog.Logger }
 
-// Write implements io.Writer for one line.
 func (w gossipLog) Write(line []byte) (int, error) {
 	level := slog.LevelDebug
 	if bytes.Contains(line, []byte("[ERR]")) && !bytes.Contains(line, []byte(net.ErrClosed.Error())) { // the port closes at shutdown

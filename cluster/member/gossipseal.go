@@ -53,7 +53,6 @@ type sealedStream struct {
 	unread bytes.Reader
 }
 
-// Write implements net.Conn.
 func (s *sealedStream) Write(payload []byte) (int, error) {
 	header := binary.BigEndian.AppendUint32([]byte{sealedMessage}, uint32(len(payload)+sealedOverhead))
 	if _, err := s.Conn.Write(seal(bytes.Clone(header), s.key, payload, header)); err != nil {
@@ -62,7 +61,6 @@ func (s *sealedStream) Write(payload []byte) (int, error) {
 	return len(payload), nil
 }
 
-// Read implements net.Conn.
 func (s *sealedStream) Read(p []byte) (int, error) {
 	if s.unread.Len() == 0 {
 		payload, err := s.readMessage()

@@ -96,17 +96,14 @@ func (w *gossipTransport) acceptStream(ctx context.Context, c net.Conn, _ port.H
 	}
 }
 
-// FinalAdvertiseAddr implements memberlist.Transport.
 func (w *gossipTransport) FinalAdvertiseAddr(string, int) (net.IP, int, error) {
 	return w.advertise.Addr().Unmap().AsSlice(), int(w.advertise.Port()), nil
 }
 
-// WriteTo implements memberlist.Transport.
 func (w *gossipTransport) WriteTo(b []byte, addr string) (time.Time, error) {
 	return w.WriteToAddress(b, memberlist.Address{Addr: addr})
 }
 
-// WriteToAddress implements memberlist.NodeAwareTransport.
 func (w *gossipTransport) WriteToAddress(b []byte, a memberlist.Address) (time.Time, error) {
 	to, err := netip.ParseAddrPort(a.Addr)
 	if err != nil {
@@ -119,15 +116,12 @@ func (w *gossipTransport) WriteToAddress(b []byte, a memberlist.Address) (time.T
 	return time.Now(), err
 }
 
-// PacketCh implements memberlist.Transport.
 func (w *gossipTransport) PacketCh() <-chan *memberlist.Packet { return w.inPackets }
 
-// DialTimeout implements memberlist.Transport.
 func (w *gossipTransport) DialTimeout(addr string, timeout time.Duration) (net.Conn, error) {
 	return w.DialAddressTimeout(memberlist.Address{Addr: addr}, timeout)
 }
 
-// DialAddressTimeout implements memberlist.NodeAwareTransport.
 func (w *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(await.Closed(w.closed), timeout)
 	defer cancel()
@@ -142,10 +136,8 @@ func (w *gossipTransport) DialAddressTimeout(a memberlist.Address, timeout time.
 	return sealStream(c, w.port.GossipKeyOf(c)), nil
 }
 
-// StreamCh implements memberlist.Transport.
 func (w *gossipTransport) StreamCh() <-chan net.Conn { return w.inStreams }
 
-// Shutdown implements memberlist.Transport.
 func (w *gossipTransport) Shutdown() error {
 	w.once.Do(func() {
 		close(w.closed)

@@ -24,21 +24,20 @@ type Joiner struct {
 	Level          int // the node's Config.Level; 0 if its build is too old to send it
 }
 
-// JoinHandler decides on the metadata leader whether a node may join, and makes it a member. It may
-// be called again for the same node. It returns a *Redirect on a node that does not lead, and a
-// *Refusal for a node that can never join.
+// JoinHandler decides whether a node may join, and makes it a member. It may be called again for the same
+// node. It returns a *Redirect unless it runs on the metadata leader, and a *Refusal for a node that can
+// never join.
 type JoinHandler func(ctx context.Context, joiner Joiner) error
 
-// Redirect is a JoinHandler's error that names the deciding node. ID is empty if no leader is known.
+// Redirect is the error with which a JoinHandler refers a request to the leader. ID is empty if no leader is
+// known.
 type Redirect struct{ ID string }
 
-// Error implements error.
 func (r *Redirect) Error() string { return "ask node " + r.ID }
 
 // Refusal is the reason why a node cannot join until an operator intervenes.
 type Refusal struct{ Why string }
 
-// Error implements error.
 func (r *Refusal) Error() string { return r.Why }
 
 // Responses to KindAdmit and KindJoin. joinRefused is sent only for KindAdmit.
@@ -48,8 +47,8 @@ const (
 	joinRefused // the reason follows
 )
 
-// tryJoin asks the visible members, and the nodes that they redirect to, to admit this node. An
-// error is final.
+// tryJoin asks the visible members, and the nodes that they redirect to, to admit this node. It reports
+// whether the node has joined. An error means that retrying will not help.
 func (f *Bootstrapper) tryJoin(ctx context.Context, members []Member) (bool, error) {
 	asked := map[string]bool{}
 	var targets []string

@@ -29,7 +29,6 @@ type foreignPeer struct {
 	description string // from Config.Recognize
 }
 
-// Error implements error.
 func (s *foreignPeer) Error() string {
 	switch {
 	case s.isCopy:
@@ -123,7 +122,6 @@ func (d *Discovery) checkJoinTargets(self *identity.File) error {
 	return foreign.joinError(d.gossip.id.Dir)
 }
 
-// firstRoundDone reports whether every name has been tried.
 func (d *Discovery) firstRoundDone() bool {
 	select {
 	case <-d.FirstRoundDone:

@@ -16,7 +16,7 @@ func TestImbalance(t *testing.T) {
 		{map[uint64]int{1: 23, 2: 10}, 1, 2, true},
 	} {
 		if largest, smallest, exceeded := Imbalance(c.queueCounts); largest != c.wantLargest || smallest != c.wantSmallest || exceeded != c.wantExceeded {
-			t.Errorf("%v: %d, %d, %v", c.queueCounts, largest, smallest, exceeded)
+			t.Errorf("Imbalance(%v) = %d, %d, %v", c.queueCounts, largest, smallest, exceeded)
 		}
 	}
 }

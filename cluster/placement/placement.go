@@ -31,7 +31,6 @@ type Group struct {
 // Kind is the type of a Move.
 type Kind uint8
 
-// The kinds of moves.
 const (
 	Replicate Kind = iota // set the group's replicas to Move.Replicas
 	Transfer              // transfer the group's leadership to Move.To
@@ -291,7 +290,7 @@ func (p *plan) balanceLeaders(streams bool) (Move, bool) {
 	bestGap := 1 // a transfer helps only if the source leads at least two more groups than the target
 	for _, g := range p.groups {
 		if g.Streams != streams || !slices.Contains(p.eligibleIDs, g.Leader) {
-			continue // also if the group has no eligible leader
+			continue // the group is of the other kind, or has no eligible leader
 		}
 		for _, to := range p.eligibleIDs {
 			d := p.leaderCount[g.key(g.Leader)] - p.leaderCount[g.key(to)]

@@ -14,7 +14,6 @@ type prefixedConn struct {
 	prefix []byte
 }
 
-// Read implements net.Conn.
 func (b *prefixedConn) Read(p []byte) (int, error) {
 	if len(b.prefix) > 0 {
 		n := copy(p, b.prefix)
@@ -63,7 +62,6 @@ type trackedConn struct {
 	key  *secretKey // used in the handshake
 }
 
-// Inner returns the connection that the handshake produced.
 func (c *trackedConn) Inner() net.Conn { return c.Conn }
 
 // Close closes the socket without a TLS close_notify, which could block on a peer that does not read.
@@ -84,7 +82,6 @@ type CloseNotifier struct {
 	Closed chan struct{}
 }
 
-// Inner returns the wrapped connection.
 func (h *CloseNotifier) Inner() net.Conn { return h.Conn }
 
 // Close closes the connection.

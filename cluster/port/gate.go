@@ -22,11 +22,10 @@ type Peer struct {
 // Verdict is a Gate's decision about a peer.
 type Verdict uint8
 
-// The verdicts.
 const (
 	Refuse        Verdict = iota
 	Admit                 // the hello is checked like any other
-	Challenge             // admit the peer if it proves that it has this node's pass (see Gate.Pass)
+	Challenge             // admit the peer if it proves that it has this node's pass, a random key that only members know
 	Expelled              // refuse the peer, and report that it was removed from the cluster
 	RequireSecret         // refuse the peer, and report that it needs the secret
 )
@@ -39,7 +38,8 @@ type Gate interface {
 	Decide(ctx context.Context, peer Peer) Verdict
 	// KnowsHost reports whether a host may send packets without a secret. It does not block.
 	KnowsHost(host netip.Addr) bool
-	// Pass returns the key with which members prove their membership to a node, or nil.
+	// Pass returns a node's pass, or nil. The pass is a random key with which members prove their membership
+	// to that node.
 	Pass(id string) []byte
 	// OnHandshake is called after each successful handshake.
 	OnHandshake(peer Peer)
@@ -72,7 +72,7 @@ func (p *Port) checkAdmission(ctx context.Context, c net.Conn, peer Peer) error 
 	return notAdmittedError(peer.Host)
 }
 
-// challengePeer reports whether a peer has this node's pass.
+// challengePeer asks a peer to prove that it has this node's pass, and reports whether the proof is valid.
 func (p *Port) challengePeer(c net.Conn, peer string) bool {
 	self, nonce := p.id.Get().ID, identity.NewID()
 	if _, err := c.Write(HelloResponse{status: helloChallenge, ID: self, ClusterID: nonce}.append(nil)); err != nil {
@@ -86,8 +86,8 @@ func (p *Port) challengePeer(c net.Conn, peer string) bool {
 	return len(pass) > 0 && hmac.Equal(got, membershipProof(pass, nonce, peer))
 }
 
-// answerChallenge responds to a challenge and reads the verdict. A node without the pass sends a wrong proof,
-// in order to receive the refusal.
+// answerChallenge responds to a challenge and reads the verdict. A node that lacks the challenger's pass
+// still sends a proof, which is wrong, so that it receives the reason for the refusal.
 func (p *Port) answerChallenge(c net.Conn, challenge HelloResponse) (HelloResponse, error) {
 	if _, err := c.Write(membershipProof(p.gate.Pass(challenge.ID), challenge.ClusterID, p.id.Get().ID)); err != nil {
 		return HelloResponse{}, fmt.Errorf("prove membership: %w", err)

@@ -25,7 +25,7 @@ const (
 	RoleEnd                      // one past the last
 )
 
-// String names the role in logs.
+// String returns the role's name for log messages.
 func (r Role) String() string {
 	names := [...]string{"?", "raft-control", "raft-data", "lane", "bulk", "gossip", "call", "via", "life"}
 	if int(r) < len(names) {

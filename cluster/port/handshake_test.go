@@ -19,7 +19,6 @@ func TestHelloRoundTrip(t *testing.T) {
 	}
 }
 
-// admitAllGate admits every peer.
 type admitAllGate struct{ Gate }
 
 func (admitAllGate) AllowsPlain() bool                    { return true }

@@ -26,7 +26,6 @@ func TestFailedRelayedHandshakeDoesNotConfirmSecret(t *testing.T) {
 	}
 }
 
-// secretGate requires the secret.
 type secretGate struct{ admitAllGate }
 
 func (secretGate) AllowsPlain() bool { return false }

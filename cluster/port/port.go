@@ -323,7 +323,6 @@ func (p *Port) dialWith(ctx context.Context, key *secretKey, addr, target string
 	return &trackedConn{Conn: conn, raw: raw, port: p, key: key}, w, nil
 }
 
-// recordHandshake records a completed handshake.
 func (p *Port) recordHandshake(peer Peer, key *secretKey) {
 	p.keys.setPeerKey(peer.ID, peerKey{key: key, confirmed: true})
 	p.gate.OnHandshake(peer)

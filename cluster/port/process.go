@@ -22,8 +22,8 @@ const (
 	// connection and to identify itself. A restarted node waits this long if its old address is dead.
 	probeConnectTimeout = 200 * time.Millisecond
 	probeTimeout        = time.Second
-	// A process concludes that it is a duplicate after peers have reported that for duplicateMin, with no
-	// more than duplicateGapMax between two reports.
+	// A process concludes that it is a duplicate once peers have kept reporting so for duplicateMin, with at
+	// most duplicateGapMax between two reports.
 	duplicateMin    = time.Second
 	duplicateGapMax = 10 * time.Second
 )

@@ -11,7 +11,7 @@ import (
 const (
 	// warnEvery is how often the log repeats a warning about one peer with one cause.
 	warnEvery = time.Minute
-	// warningsMax bounds the warnings that are remembered: any host can connect to the port.
+	// warningsMax limits the warnings that are remembered, because any host can connect to the port.
 	warningsMax = 1024
 )
 

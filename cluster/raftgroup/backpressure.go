@@ -29,15 +29,15 @@ const (
 	batchEntries = 16
 )
 
-// rangeSizer is a log that knows the sizes of its entries. A log.bolt does not implement it.
+// rangeSizer is a log that knows the sizes of its entries. The Bolt log does not implement it.
 type rangeSizer interface {
-	// LastIndexWithin returns the last index up to to such that the entries between after and that index
-	// total less than bytes.
+	// LastIndexWithin returns the highest index i <= to such that the entries in (after, i] total less than
+	// bytes.
 	LastIndexWithin(after, to uint64, bytes int64) uint64
 }
 
-// applyLimit returns how far Raft may run ahead of the Machine. The range always includes an unapplied entry
-// with data, so the Machine makes progress.
+// applyLimit returns the highest index, at most to, that Raft may queue for the Machine without exceeding
+// bytes. The range always includes an unapplied entry with data, so the Machine makes progress.
 func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	if log, ok := g.stores.log.(rangeSizer); ok {
 		return log.LastIndexWithin(g.fsm.applied.Load(), to, bytes)
@@ -45,8 +45,8 @@ func (g *Group) applyLimit(to uint64, bytes int64) uint64 {
 	return to
 }
 
-// unappliedBytesLimit returns how many bytes of entries may wait for the Machine: half of the node's memory
-// for entries that is not used by the cache or by other groups, at least aheadBytesMin, and at most limit.
+// unappliedBytesLimit returns how many bytes of entries may wait for the Machine. That is half of the entry
+// memory that the cache and the node's other groups leave free, but at least aheadBytesMin and at most limit.
 func (g *Group) unappliedBytesLimit(limit int64) int64 {
 	usedByOthers := max(g.env.Memory.Used()-g.fsm.unappliedBytes.Bytes(), 0)
 	return min(limit, max(aheadBytesMin, (g.env.Memory.Limit()-usedByOthers)/2))
@@ -94,15 +94,15 @@ func (r *raftRun) appliesNext(index uint64) bool {
 	return index == max(r.lastRead.Load(), r.AppliedIndex())+1
 }
 
-// markRead records that an entry is read to be applied.
+// markRead records that Raft has read the entry at index in order to apply it.
 func (r *raftRun) markRead(index uint64) {
 	for old := r.lastRead.Load(); old < index && !r.lastRead.CompareAndSwap(old, index); old = r.lastRead.Load() {
 	}
 }
 
 // mayRead reports whether Raft may read an entry now. One batch is always allowed, because Raft collects a
-// batch before it passes any of it to the Machine. A follower uses the fixed limit even if its allowance has
-// dropped since it learned the commit index, because it could not respond to its leader while blocked.
+// batch before it passes any of it to the Machine. A follower uses the fixed limit even if memory has become
+// scarce since it learned the commit index, because a blocked follower cannot respond to its leader.
 func (g *Group) mayRead(r *raftRun, index uint64) bool {
 	if index <= g.fsm.applied.Load()+batchEntries {
 		return true

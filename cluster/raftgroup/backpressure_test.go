@@ -169,7 +169,7 @@ func TestEntryLargerThanLimitIsApplied(t *testing.T) {
 		l = c.leader()
 		c.waitConverged(l)
 		if took := time.Since(begin); took > time.Minute {
-			t.Errorf("took %s", took)
+			t.Errorf("the replay took %s", took)
 		}
 	})
 }

@@ -104,7 +104,8 @@ func TestUnknownCandidateNeedsNewerLogAndNoPromise(t *testing.T) {
 	})
 }
 
-// Raft makes a non-voting leader step down only if that leader commits its own demotion.
+// Raft makes a non-voting leader step down only if that leader commits its own demotion. A replica whose
+// demotion is already committed must therefore not be elected.
 func TestCommittedDemotionPreventsCampaign(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, leader := startMemCluster(t, 4, 4, false)

@@ -9,7 +9,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A notice may be delayed until the follower's log has changed.
+// A commit notice, with which a leader announces its commit index, may arrive after the follower's log has
+// changed.
 func TestCommitNoticeRejectedOnLogMismatch(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 3, 3, true)
@@ -45,7 +46,7 @@ func TestNewLeaderAnnouncesCommit(t *testing.T) {
 			c.eventually("the follower has the commit index", func() bool { return n.group.CommitIndex() == l.group.CommitIndex() })
 		}
 		if took := time.Since(begin); took > 100*time.Millisecond {
-			t.Errorf("took %s", took)
+			t.Errorf("the followers learned the commit index after %s", took)
 		}
 	})
 }

@@ -19,8 +19,8 @@ const (
 	// committedFile, in a group's directory, identifies a committed entry: index, term, and a CRC-32 of both.
 	// Raft itself forgets the commit index at each start.
 	//
-	// The file is only evidence for checkHistory: no entry is applied because of it. So it needs no ordering
-	// with the log's writes. An old value or a missing file only hides the newest commits, and a value is
+	// Only checkHistory uses the file, and no entry is applied because of it, so its writes need not be
+	// ordered with the log's. An old value or a missing file only hides the newest commits, and a value is
 	// used only if the log has exactly that entry.
 	committedFile = "committed"
 	// committedEvery is the minimum interval between writes of the file. It is synced when the group closes.

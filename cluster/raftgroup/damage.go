@@ -57,13 +57,12 @@ type guardedLog struct {
 	run   *raftRun
 }
 
-// headReader is a log that can read an entry without its data, except for configuration entries. A log.bolt
+// headReader is a log that can read an entry without its data, except for configuration entries. The Bolt log
 // does not implement it.
 type headReader interface {
 	GetHead(index uint64, l *raft.Log) error
 }
 
-// GetLog implements raft.LogStore.
 func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	toApply := w.group.throttleRead(index)
 	read := w.groupLog.GetLog
@@ -95,8 +94,8 @@ func (w guardedLog) GetLog(index uint64, l *raft.Log) error {
 	return err
 }
 
-// mayPanic reports whether Raft v1.8.0 panics if it cannot read an entry: at startup, and when it applies. It
-// returns true if in doubt.
+// mayPanic reports whether Raft v1.8.0 would panic if it could not read the entry at index. It panics at
+// startup, and when it reads an entry to apply it. If in doubt, mayPanic returns true.
 func (r *raftRun) mayPanic(index uint64) bool {
 	raft := r.startedRaft.Load()
 	return raft == nil || index > raft.AppliedIndex() && index <= raft.CommitIndex()
@@ -128,7 +127,6 @@ func (r *raftRun) abortAfterTruncation(g *Group, cause error) {
 	runtime.Goexit() // as in failAndExit
 }
 
-// StoreLogs implements raft.LogStore.
 func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	r := w.run.startedRaft.Load()
 	isLeader := r != nil && r.State() == raft.Leader
@@ -155,12 +153,10 @@ func (w guardedLog) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// changesMembers reports whether logs contains a configuration entry.
 func changesMembers(logs []*raft.Log) bool {
 	return slices.ContainsFunc(logs, func(l *raft.Log) bool { return l.Type == raft.LogConfiguration })
 }
 
-// DeleteRange implements raft.LogStore.
 func (w guardedLog) DeleteRange(first, last uint64) error {
 	end, err := w.LastIndex()
 	if err == nil {
@@ -215,7 +211,6 @@ var (
 // noCandidate is an address that no node has.
 var noCandidate = []byte("\x00")
 
-// Get implements raft.StableStore.
 func (w *guardedStable) Get(k []byte) ([]byte, error) {
 	v, err := w.StableStore.Get(k)
 	if errors.Is(err, raftlog.ErrDamaged) {
@@ -227,7 +222,6 @@ func (w *guardedStable) Get(k []byte) ([]byte, error) {
 	return v, err
 }
 
-// GetUint64 implements raft.StableStore.
 func (w *guardedStable) GetUint64(k []byte) (uint64, error) {
 	v, err := w.StableStore.GetUint64(k)
 	if errors.Is(err, raftlog.ErrDamaged) {
@@ -236,7 +230,6 @@ func (w *guardedStable) GetUint64(k []byte) (uint64, error) {
 	return v, err
 }
 
-// Set implements raft.StableStore.
 func (w *guardedStable) Set(k, v []byte) (err error) {
 	if bytes.Equal(k, keyVoteCandidate) {
 		err = w.storeVote()
@@ -259,7 +252,6 @@ func (w *guardedStable) storeVote() error {
 	return w.StableStore.SetUint64(keyVoteTerm, w.pendingVoteTerm)
 }
 
-// SetUint64 implements raft.StableStore.
 func (w *guardedStable) SetUint64(k []byte, v uint64) error {
 	if bytes.Equal(k, keyVoteTerm) {
 		w.pendingVoteTerm = v

@@ -181,8 +181,8 @@ func TestDamagedLeaderServesUntilTransfer(t *testing.T) {
 	}
 }
 
-// Leadership may first be offered to the follower that lacks the unreadable entry. Meanwhile Raft rejects
-// offers to other nodes.
+// The leader may first offer leadership to the follower that lacks the unreadable entry. While that transfer
+// is in progress, Raft rejects offers to other nodes, so the leader must retry.
 func TestDamagedLeaderRetriesTransfer(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newUncachedCluster(t, true)

@@ -179,9 +179,10 @@ func rotatedRank(voters []string, self string, gid uint64) int {
 	return (at - int(gid%uint64(n)) + n) % n
 }
 
-// campaign makes this node a candidate immediately, in a term after seenTerm. A candidate that has lost would
-// wait for an election timeout before its next attempt. So it is first made a follower by a vote request with
-// a later term and an empty log, which gets no vote but resets Raft's state.
+// campaign makes this node a candidate immediately, in a term after seenTerm. Raft makes a candidate that has
+// lost wait for an election timeout before its next attempt. To skip that wait, campaign first turns the node
+// into a follower by injecting a vote request with a later term and an empty log, which gets no vote but
+// resets Raft's state.
 func (g *Group) campaign(r *raftRun, seenTerm uint64) {
 	r.transport.Promise().RecordVote(g.env.Node)
 	term := r.CurrentTerm()

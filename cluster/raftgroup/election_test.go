@@ -38,7 +38,7 @@ func newStoppedCluster(t *testing.T) (c *memCluster, order []*memNode) {
 	return c, c.electionOrder()
 }
 
-// The initial members open a group at different times.
+// The initial members open a group at different times. The preferred node is the first in election order.
 func TestFirstElectionWaitsForPreferredNode(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 3, 3, false)
@@ -80,8 +80,8 @@ func (c *memCluster) electionOrder() []*memNode {
 	return nodes
 }
 
-// The preferred node may start before the others, which withhold their votes for the same time after their
-// own start.
+// The first node in election order may restart before the others. Each node withholds its vote for a fixed
+// time after its own restart.
 func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, order := newStoppedCluster(t)
@@ -93,7 +93,7 @@ func TestElectionAfterRestartWaitsForLateVoters(t *testing.T) {
 		}
 		begin := time.Now()
 		l := c.leader()
-		if took := time.Since(begin); l != order[0] || took > c.net.startPromise+100*time.Millisecond { // the others' promise, plus one poll
+		if took := time.Since(begin); l != order[0] || took > c.net.startPromise+100*time.Millisecond { // the time for which the others withhold their votes, plus one poll
 			t.Errorf("%s leads after %s, want %s", l.id, took, order[0].id)
 		}
 	})
@@ -241,7 +241,7 @@ func TestElectionFollowsStepDownImmediately(t *testing.T) {
 			return ok && leads && currentTerm > term
 		})
 		if took := time.Since(begin); took > c.heartbeat/4 { // the next heartbeat reveals the term
-			t.Errorf("took %s", took)
+			t.Errorf("the election took %s", took)
 		}
 	})
 }

@@ -12,8 +12,9 @@ import (
 const exportBytes = 4 << 20
 
 // Export writes a copy of this replica into another folder on the same file system, replacing any earlier
-// copy: links to the files of its newest snapshot, and the later entries in a log.bolt. The replica may be in
-// use. The term is written last, so that Inspect reports a copy interrupted by a crash as unfit.
+// copy. The copy consists of hard links to the files of the newest snapshot, and a log.bolt with the later
+// entries. The replica may be in use. The term is written last, so that Inspect reports a copy that a crash
+// interrupted as unusable.
 func (g *Group) Export(to Folder) (err error) {
 	g.history.exportMu.RLock()
 	defer g.history.exportMu.RUnlock()
@@ -48,7 +49,7 @@ func (s *groupStores) copyTo(to *groupStores, snapshots string) error {
 	var batch []*raft.Log
 	bytes := 0
 	err = s.forEachAfter(base, func(l *raft.Log) error {
-		batch, bytes = append(batch, l), bytes+len(l.Data)+exportBytes/1024 // the overhead also limits their number
+		batch, bytes = append(batch, l), bytes+len(l.Data)+exportBytes/1024 // the per-entry overhead also limits the number of entries in a batch
 		if bytes < exportBytes {
 			return nil
 		}

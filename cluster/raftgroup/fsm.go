@@ -151,7 +151,6 @@ func (f *fsm) watch() (uint64, <-chan struct{}) {
 	return f.applied.Load(), f.changed
 }
 
-// Snapshot captures the Machine for Raft.
 func (f *fsm) Snapshot() (raft.FSMSnapshot, error) {
 	if f.lastSeen.index < f.applied.Load() {
 		return nil, errReplaying

@@ -21,8 +21,8 @@ type futureWaits struct {
 	fieldIndex sync.Map // by future type: the index of its ShutdownCh field, an []int
 }
 
-// setShutdownCh makes f.Error return when q is closed. Call it before Error, the only reader of the field. It
-// runs for each entry, so it caches the field's index.
+// setShutdownCh makes f.Error return when q is closed. Call it before f.Error, the only reader of the
+// ShutdownCh field. The field's index is cached, because this runs for every entry.
 func (q *futureWaits) setShutdownCh(f raft.Future) {
 	v := reflect.ValueOf(f)
 	if v.Kind() != reflect.Pointer { // an error future, which is already complete

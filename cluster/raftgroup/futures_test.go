@@ -9,8 +9,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// testing/synctest panics if a goroutine leaks. After a shutdown, Raft still queues requests up to its
-// channels' capacity, and completes none of them.
+// After a shutdown, Raft still queues requests up to its channels' capacity, and completes none of them. The
+// test relies on testing/synctest, which panics if a goroutine leaks.
 func TestFutureWaitersExitOnClose(t *testing.T) {
 	const attempts = 20 // Raft selects randomly between two ready channels
 	for name, submit := range map[string]func(r *raftRun) raft.Future{

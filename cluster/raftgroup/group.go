@@ -130,7 +130,8 @@ func (g *Group) Propose(data []byte, done func(result any, err error)) {
 type spaceReserver interface{ Reserve(data []byte) error }
 
 // submit passes a proposal to Raft. Raft steps down if its log rejects an entry, so that a replica with free
-// space can lead. A sole voter has no successor, so it rejects the proposal itself and stays the leader.
+// space can lead. A sole voter has no successor, so submit rejects a proposal that does not fit before Raft
+// sees it.
 func (g *Group) submit(r *raftRun, data []byte) raft.ApplyFuture {
 	if log, ok := g.stores.log.(spaceReserver); ok && len(r.voters()) == 1 {
 		if err := log.Reserve(data); err != nil {

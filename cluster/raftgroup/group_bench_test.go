@@ -10,7 +10,6 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// discardMachine is a Machine that keeps nothing.
 type discardMachine struct{ journal }
 
 func (*discardMachine) Apply(batch []Entry) []any { return make([]any, len(batch)) }

@@ -70,7 +70,7 @@ func TestFollowerRejectsProposalImmediately(t *testing.T) {
 			t.Errorf("got %v", err)
 		}
 		if took := time.Since(start); took > 10*time.Millisecond {
-			t.Errorf("took %s", took)
+			t.Errorf("the rejection took %s", took)
 		}
 	})
 }
@@ -264,10 +264,10 @@ func TestTransferOfferedOncePerPeerAndTerm(t *testing.T) {
 		target := c.others(l)[0]
 		c.close(target)
 		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), target.id); err == nil {
-			t.Fatal("a dead node took leadership")
+			t.Fatal("TransferTo a stopped node succeeded")
 		}
 		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), target.id); !errors.Is(err, ErrTransferTried) {
-			t.Errorf("second try: %v", err)
+			t.Errorf("second TransferTo = %v, want ErrTransferTried", err)
 		}
 	})
 }
@@ -281,7 +281,7 @@ func newHungFollowerCluster(t *testing.T, nodes int) (c *memCluster, leader, hun
 	leader.group.raft.Load().Apply(nil, 0)
 	clustertest.Pause(100 * time.Millisecond)
 	if err := leader.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), hung.id); err == nil {
-		t.Fatal("a node that hangs took leadership")
+		t.Fatal("TransferTo a hung node succeeded")
 	}
 	clustertest.Pause(100 * time.Millisecond) // Raft completes the future just before it ends the transfer
 	return c, leader, hung
@@ -318,7 +318,7 @@ func TestCloseTransfersLeadership(t *testing.T) {
 		c.close(l)
 		c.leader(c.others(l)...)
 		if took := time.Since(start); took > 500*time.Millisecond {
-			t.Errorf("the next leader took %s", took)
+			t.Errorf("the next leader was elected after %s", took)
 		}
 		if _, roles := l.machine.Read(); roles[len(roles)-1] != "follow" {
 			t.Errorf("old leader's roles = %q", roles)
@@ -398,7 +398,7 @@ func TestOpenRejectsMissingEntries(t *testing.T) {
 			t.Fatal("a replica that lost entries was opened")
 		}
 		if err := c.open(n); err == nil || !strings.Contains(err.Error(), "damaged") {
-			t.Fatalf("second try: %v", err)
+			t.Fatalf("second open = %v, want ErrDamaged", err)
 		}
 	})
 }

@@ -89,8 +89,8 @@ func (g *Group) checkHistory(r *raftRun, cmd any, prevStamp time.Time) error {
 	return nil
 }
 
-// isStaleTerm reports whether Raft will reject the leader of term. An earlier leader may lack committed
-// entries.
+// isStaleTerm reports whether Raft will reject the leader of term. Such a leader may legitimately lack
+// committed entries.
 func (r *raftRun) isStaleTerm(term uint64) bool { return term < r.startedRaft.Load().CurrentTerm() }
 
 // firstConflict returns the first conflict between a request's entries, including its previous entry, and
@@ -164,7 +164,7 @@ func (g *Group) conflictAt(leaderEntry *raft.Log, mark entryID) (c conflict, fou
 }
 
 // stampsDiffer reports whether two entries were appended at different times. The leader that appends an entry
-// stamps it, and every replica stores that stamp.
+// sets its timestamp, and every replica stores that timestamp unchanged.
 func stampsDiffer(a, b *raft.Log) bool {
 	return !a.AppendedAt.IsZero() && !b.AppendedAt.IsZero() && !a.AppendedAt.Equal(b.AppendedAt)
 }

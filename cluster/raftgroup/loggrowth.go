@@ -24,8 +24,8 @@ func (g *logGrowth) add(bytes, count int64) {
 // mark returns the current totals. Only the goroutine that calls add may call it.
 func (g *logGrowth) mark() growthMark { return growthMark{g.bytes.Load(), g.count.Load()} }
 
-// markCovered records that a snapshot taken at m is on disk. A newer one may exist already, if a leader sent it
-// while this one was being written.
+// markCovered records that a snapshot taken at m is on disk. A newer snapshot may exist already, if a leader
+// sent one while the local snapshot was being written.
 func (g *logGrowth) markCovered(m growthMark) {
 	g.coverMu.Lock()
 	defer g.coverMu.Unlock()

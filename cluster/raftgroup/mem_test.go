@@ -144,14 +144,12 @@ func (t *memTransport) AppendEntries(id raft.ServerID, to raft.ServerAddress, a 
 	return err
 }
 
-// Progress implements Transport.
 func (t *memTransport) Progress(follower string, term uint64) (match uint64, accepts bool) {
 	stored, _ := t.lastAccepted.Load(follower)
 	last, _ := stored.([2]uint64)
 	return last[1], last[0] == term
 }
 
-// AnnounceCommit implements Transport.
 func (t *memTransport) AnnounceCommit(n transport.CommitNotice) { t.notifier.Announce(n) }
 
 func (t *memTransport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
@@ -190,7 +188,6 @@ func (t *memTransport) forward(rpc raft.RPC) {
 	}
 }
 
-// SetPacer implements Transport.
 func (t *memTransport) SetPacer(p *transport.Pacer) { t.pacer.Store(p) }
 
 // cloneCommand copies a vote request, so that the receiver can modify it.
@@ -206,7 +203,6 @@ func cloneCommand(cmd any) any {
 	return cmd
 }
 
-// senderOf returns the id of a command's sender.
 func senderOf(cmd any) string {
 	if h, ok := cmd.(raft.WithRPCHeader); ok {
 		return string(h.GetRPCHeader().ID)
@@ -214,7 +210,6 @@ func senderOf(cmd any) string {
 	return ""
 }
 
-// Promise implements Transport.
 func (t *memTransport) Promise() *transport.VotePromise { return t.promise }
 
 func (t *memTransport) Inject(cmd any) {

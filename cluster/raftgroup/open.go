@@ -49,7 +49,7 @@ type Transport interface {
 	Lease(term uint64, voters []string, selfID string, window time.Duration) bool
 	// Inject passes a request to this node's Raft, as if another node had sent it.
 	Inject(cmd any)
-	// Promise returns this node's promise to the group's leader.
+	// Promise returns the state that keeps this node from voting while its leader's lease may depend on it.
 	Promise() *transport.VotePromise
 	// AnnounceCommit sends the commit index to each follower as soon as it has the entry.
 	AnnounceCommit(n transport.CommitNotice)

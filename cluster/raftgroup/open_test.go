@@ -7,8 +7,8 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// A crash between storing the first term and the first entry leaves a group that is not bootstrapped,
-// whatever term an older build has stored since.
+// A crash between storing the first term and storing the first entry leaves a group that is not bootstrapped.
+// The next start must complete the bootstrap, even if an older build has raised the stored term since.
 func TestInterruptedBootstrapCompletesOnRestart(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		for _, term := range []uint64{0, 1, 7} {

@@ -10,7 +10,8 @@ import (
 	"warren/cluster/transport"
 )
 
-// followerPromise returns the VotePromise of a follower that has just had contact with its leader.
+// followerPromise returns the VotePromise of a follower that has just had contact with its leader, and
+// therefore must not vote for another node yet.
 func followerPromise(t *testing.T) (p *transport.VotePromise, leader string, term uint64) {
 	c, l, others := newSlowTimerCluster(t)
 	t.Cleanup(c.stop)

@@ -34,8 +34,8 @@ func TestIdleSnapshotAfterMembershipChange(t *testing.T) {
 	})
 }
 
-// RestoreCommittedLogs blocks NewRaft forever and loses membership entries; pre-vote must be on; Raft's own
-// snapshot threshold misfires.
+// RestoreCommittedLogs must be off, because it blocks NewRaft forever and loses membership entries. Pre-vote
+// must be on. Raft's own snapshot threshold must be disabled, because it triggers at the wrong times.
 func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 	for _, meta := range []bool{false, true} {
 		g := &Group{opts: Options{Meta: meta}, log: slog.New(slog.DiscardHandler),
@@ -53,8 +53,8 @@ func TestRaftConfigAvoidsKnownDefects(t *testing.T) {
 	}
 }
 
-// A follower whose uncommitted tail extends past a snapshot installs that snapshot forever (#697), because
-// Raft keeps the tail.
+// Raft keeps a follower's uncommitted entries that extend past a leader's snapshot, and then installs that
+// snapshot again and again (hashicorp/raft #697).
 func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c := newMemCluster(t, 2, 2, false)
@@ -86,7 +86,7 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 		defer c.stop()
 		l := c.leader()
 		if l != a {
-			t.Fatalf("%s leads, whose log is older", l.id)
+			t.Fatalf("%s leads, although its log is older", l.id)
 		}
 		c.mustPropose(a, "new")
 		c.waitConverged(a)
@@ -99,8 +99,8 @@ func TestUncommittedTailPastSnapshotIsWiped(t *testing.T) {
 	})
 }
 
-// Before Raft is stopped for the wipe, it may have replaced the tail itself, and acknowledged the leader's
-// entries.
+// Before Raft is stopped so that the log can be wiped, it may have replaced the uncommitted entries itself,
+// and acknowledged the leader's entries.
 func TestRepairedTailIsNotWiped(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := startMemCluster(t, 2, 2, false)

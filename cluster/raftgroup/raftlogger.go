@@ -18,9 +18,9 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 	return l
 }
 
-// isRoutineLogMessage reports whether a message is harmless regardless of its level. Such a message reports
-// either an unresponsive peer or a new leader. Raft logs the former many times a second per group, and the
-// lane already logs it once. The latter follows every restart.
+// isRoutineLogMessage reports whether a message is harmless regardless of its level. Messages about an
+// unresponsive peer are, because Raft logs them many times a second per group, and the lane already logs the
+// failure once. So are messages about a new leader, which follow every restart.
 func isRoutineLogMessage(msg string) bool {
 	for _, prefix := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
 		if strings.HasPrefix(msg, prefix) {

@@ -108,7 +108,6 @@ type scanDetector struct {
 	run *raftRun
 }
 
-// SetHeartbeatHandler implements raft.Transport.
 func (s scanDetector) SetHeartbeatHandler(f func(raft.RPC)) {
 	s.run.initialScanDone.Store(true)
 	s.Transport.SetHeartbeatHandler(f)
@@ -163,7 +162,7 @@ func (g *Group) endRun(last bool) {
 	}
 	g.proposals.flush(ErrClosed, last)
 	if r != nil {
-		r.futures.close() // after flush, or the proposals' goroutine might complete some of them itself
+		r.futures.close() // after flush; otherwise the proposals goroutine might complete some proposals itself
 	}
 }
 

@@ -101,7 +101,7 @@ func TestDamagedReplicaRejectedAndRebuilt(t *testing.T) {
 				c.mustPropose(next, "last")
 				c.waitConverged(next)
 				if got, _ := next.machine.Read(); len(got) != count+21 {
-					t.Errorf("%d entries", len(got))
+					t.Errorf("the leader has applied %d entries", len(got))
 				}
 			})
 		})
@@ -186,8 +186,8 @@ func TestRebuildRetargetsAfterLeaderChange(t *testing.T) {
 	})
 }
 
-// Corruption that only the WAL finds, when it frees old files, is damage too. Otherwise the log would grow
-// until the disk is full.
+// Corruption that the WAL finds only when it frees old files must also mark the replica as damaged. Otherwise
+// the log would grow until the disk is full.
 func TestCorruptionFoundByWALCleanup(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		c, l := newConvergedCluster(t)
@@ -230,7 +230,7 @@ func TestRebuildingReplicaNeverCampaigns(t *testing.T) {
 		c.net.isolate(l.id, true) // so that the new log stays empty
 		c.rebuild(a)
 		if got := a.group.raft.Load().ReloadableConfig().ElectionTimeout; got != disabledElectionTimeout {
-			t.Errorf("election timeout %s", got)
+			t.Errorf("election timeout = %s, want it disabled", got)
 		}
 		a.group.InjectTimeoutNow()
 		if err := l.group.TransferTo(clustertest.TimeoutContext(t, 5*time.Second), a.id); err == nil {

@@ -7,11 +7,11 @@ import "time"
 // has been compacted.
 const (
 	reclaimEvery = 10 * time.Second
-	// reclaimBytes is the size of the files held only by snapshots at which a snapshot is taken regardless of
-	// load.
+	// reclaimBytes is the size of the files that only snapshots still link, above which a snapshot is taken
+	// regardless of load.
 	reclaimBytes = 256 << 20
-	// reclaimBytesMin is the gain in free space at which a snapshot is taken, if it is cheap. The gain is
-	// reduced by twice the size of the messages that the snapshot must write. It must also exceed
+	// reclaimBytesMin is the minimum gain for which a snapshot is taken otherwise. The gain is the space that
+	// the snapshot frees, minus twice the size of the messages that it must write. The gain must also exceed
 	// reclaimGrowthRatio times the log's growth since the last check, so that a busy group waits for
 	// SnapshotBytes instead.
 	reclaimBytesMin    = 16 << 20
@@ -27,8 +27,8 @@ type reclaimCheck struct {
 	snapshotCurrent             bool  // the newest snapshot is current, so no new one is needed
 }
 
-// checkReclaimable checks the group for reclaimable space. An idle group is examined only once more, and
-// costs nothing after that.
+// checkReclaimable checks the group for reclaimable space. Once a group is idle, it is examined one more
+// time, and later checks return early.
 func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
 	check := reclaimCheck{appliedIndex: g.fsm.applied.Load(), snapshotCount: g.snapshots.taken.Load(), logBytes: g.fsm.logGrowth.bytesSinceSnapshot()}
 	check.snapshotCurrent = g.fsm.logGrowth.entriesSinceSnapshot() == 0
@@ -50,10 +50,10 @@ func (g *Group) checkReclaimable(previous reclaimCheck) reclaimCheck {
 	return check
 }
 
-// isSnapshotWorthwhile reports whether a snapshot frees enough space. heldBytes is the size of the files that only
-// snapshots hold, logBytes the log's growth since the last snapshot, recentGrowthMiB its growth since the last
-// check, and bodyBytes the size of the stored messages. The snapshot writes only the messages that are not in
-// segments yet, which amount to at most logBytes.
+// isSnapshotWorthwhile reports whether a snapshot frees enough space. heldBytes is the size of the files that
+// only snapshots link, logBytes the log's growth since the last snapshot, recentGrowth its growth since the
+// last check, and bodyBytes the size of the stored messages. The snapshot writes only the messages that are
+// not in segments yet, which amount to at most logBytes.
 func isSnapshotWorthwhile(heldBytes, logBytes, recentGrowth, bodyBytes int64) bool {
 	gain := heldBytes + logBytes - 2*min(bodyBytes, logBytes)
 	return heldBytes > reclaimBytes || gain > reclaimBytesMin && gain > reclaimGrowthRatio*recentGrowth

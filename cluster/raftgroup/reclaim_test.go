@@ -151,7 +151,7 @@ func TestIsSnapshotWorthwhile(t *testing.T) {
 		{"a busy group that could reclaim much", 257, 100, 100, 10_000, true},
 	} {
 		if got := isSnapshotWorthwhile(c.heldMiB*mib, c.logMiB*mib, c.recentGrowthMiB*mib, c.bodyMiB*mib); got != c.want {
-			t.Errorf("%s: %v", c.name, got)
+			t.Errorf("%s: isSnapshotWorthwhile = %v", c.name, got)
 		}
 	}
 }

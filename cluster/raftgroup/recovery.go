@@ -127,7 +127,7 @@ func (s *groupStores) replay(m Machine) error {
 }
 
 // ForceSingleMember makes this node the only member of a group whose majority is permanently lost. The
-// replica must be closed, and its state must still be inspected, the result of Inspect.
+// replica must be closed, and unchanged since the call of Inspect that returned inspected.
 //
 // The replica's data is untouched: the new configuration is appended as one more entry, which also commits
 // any uncommitted entries. term must be newer than any term that a member can have reached, so that no log

@@ -97,7 +97,7 @@ func TestReplicaWithCorruptSnapshotIsUnfit(t *testing.T) {
 			c.close(n)
 			withStoppedReplica(t, n, func(_ Environment, state ReplicaState, _ *slog.Logger) {
 				if state.Unfit == "" {
-					t.Errorf("%s is fit, with entries up to %d", n.id, state.LastIndex)
+					t.Errorf("%s is reported as usable, with entries up to %d", n.id, state.LastIndex)
 				}
 			})
 		}

@@ -31,7 +31,6 @@ func newLaggingCluster(t *testing.T) (c *memCluster, leader, lagging *memNode) {
 	return c, leader, lagging
 }
 
-// laggingEntries is the number of entries that the lagging node has.
 const laggingEntries = 20
 
 // hookedMachine is a journal that calls a hook before it restores a leader's snapshot.
@@ -70,7 +69,6 @@ func openHooked(t *testing.T, c *memCluster, lagging *memNode, hook func(io.Read
 	return m
 }
 
-// checkUnchanged checks that a leader's snapshot has left a replica unchanged.
 func checkUnchanged(t *testing.T, lagging *memNode) {
 	t.Helper()
 	if got, _ := lagging.machine.Read(); len(got) > laggingEntries {
@@ -78,7 +76,7 @@ func checkUnchanged(t *testing.T, lagging *memNode) {
 	}
 	newest, err := lagging.group.stores.snapshots.HighestIndex()
 	if err != nil || newest > lagging.group.LastIndex() {
-		t.Errorf("a snapshot up to %d stays, and the log ends at %d; %v", newest, lagging.group.LastIndex(), err)
+		t.Errorf("a snapshot up to index %d was kept, but the log ends at %d; %v", newest, lagging.group.LastIndex(), err)
 	}
 	if err := lagging.group.Damaged(); err != nil || len(lagging.fatal) > 0 {
 		t.Fatalf("damaged: %v, %d fatal errors", err, len(lagging.fatal))
@@ -132,7 +130,7 @@ func TestSnapshotCorruptedBeforeRestoreIsResent(t *testing.T) {
 // may be on disk without having been restored.
 func TestRestartInPlaceDiscardsUnrestoredSnapshot(t *testing.T) {
 	t.Parallel()  // mostly waits for disk I/O
-	for range 3 { // whether the restore still runs is a race
+	for range 3 { // repeated, because the restore races with the restart
 		clustertest.RunWithFakeClock(t, func(t *testing.T) {
 			c, leader := newConvergedCluster(t)
 			t.Cleanup(c.stop)

@@ -36,12 +36,12 @@ func (l scriptedLeader) send(prev, prevTerm uint64, terms ...uint64) bool {
 	return l.AppendEntries("", raft.ServerAddress(l.to.id), &a, &r) == nil && r.Success
 }
 
-// seedSnapshot gives a closed replica of a group of a and b an empty snapshot.
+// seedSnapshot stores an empty snapshot, with the members a and b, in a closed replica.
 func seedSnapshot(t *testing.T, n *memNode, index, term uint64) {
 	withStores(t, n, func(s *groupStores) { storeSnapshot(t, s, index, term) })
 }
 
-// storeSnapshot is seedSnapshot for open stores.
+// storeSnapshot is like seedSnapshot, but for stores that are already open.
 func storeSnapshot(t *testing.T, s *groupStores, index, term uint64) {
 	members := raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 	sink, err := s.snapshots.Create(raft.SnapshotVersionMax, index, term, members, 1, nil)

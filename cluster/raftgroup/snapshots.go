@@ -25,7 +25,6 @@ const (
 	snapshotRetryMax = time.Minute
 )
 
-// snapshotCounters are the statistics of a group's snapshots.
 type snapshotCounters struct {
 	taken, failed, lastIndex atomic.Uint64
 	lastBytes                atomic.Int64
@@ -145,7 +144,6 @@ func (g *Group) snapshotNow(ctx context.Context, r *raftRun) error {
 	return nil
 }
 
-// recordNewestSnapshot records the newest snapshot's index and size.
 func (g *Group) recordNewestSnapshot() {
 	if list, err := g.stores.snapshots.List(); err == nil && len(list) > 0 {
 		g.snapshots.lastIndex.Store(list[0].Index)

@@ -74,7 +74,7 @@ func TestFailedSnapshotIsRetried(t *testing.T) {
 				}
 				s = l.group.Stats()
 				if s.SnapshotErrors < 3 || s.SnapshotErrors > 6 {
-					t.Errorf("%d tries within two minutes", s.SnapshotErrors)
+					t.Errorf("%d snapshot attempts in two minutes, want 3 to 6", s.SnapshotErrors)
 				}
 				if s.FirstIndex != before.FirstIndex || s.BytesSinceSnapshot < SnapshotBytes {
 					t.Errorf("the log begins at %d instead of %d, BytesSinceSnapshot = %d", s.FirstIndex, before.FirstIndex, s.BytesSinceSnapshot)
@@ -104,6 +104,6 @@ func TestOlderSnapshotDoesNotLowerCoverage(t *testing.T) {
 	g.markCovered(older)
 	g.add(7, 1)
 	if b, n := g.bytesSinceSnapshot(), g.entriesSinceSnapshot(); b != 7 || n != 1 {
-		t.Errorf("%d bytes of %d entries", b, n)
+		t.Errorf("growth = %d bytes in %d entries, want 7 in 1", b, n)
 	}
 }

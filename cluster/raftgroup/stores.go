@@ -112,9 +112,9 @@ func (s *groupStores) openLog(env Environment, dir string, gid uint64, meta bool
 	return nil
 }
 
-// check rejects stores that lack acknowledged entries. The log must continue the newest listed snapshot, and
-// together they must reach every snapshot that has become unreadable. A snapshot's state is verified when it
-// is restored.
+// check rejects stores that lack acknowledged entries. The log must start no later than just after the newest
+// readable snapshot, and the two together must reach the index of every unreadable snapshot. A snapshot's
+// state is verified when it is restored.
 func (s *groupStores) check() error {
 	_, base, err := s.snapshotBase()
 	if err != nil {
@@ -184,8 +184,9 @@ func (s *groupStores) bootstrap(members []string) error {
 	return nil
 }
 
-// wipeLog empties a log that contradicts the newest snapshot at its index. If the entry matches by now, Raft
-// repaired the log before it was stopped and may have acknowledged later entries, so the log is kept.
+// wipeLog empties a log that contradicts the newest snapshot at the snapshot's index. If the log's entry
+// matches the snapshot, Raft repaired the log before it was stopped and may have acknowledged later entries,
+// so the log is kept.
 func (s *groupStores) wipeLog() error {
 	list, err := s.snapshots.List()
 	if err != nil || len(list) == 0 {
@@ -286,9 +287,8 @@ func (f Folder) Has(gid uint64) bool {
 // A group's files. LogFile holds the entries, term and vote. stableFile holds only the term and vote, if the
 // entries are in the node's WAL.
 const (
-	LogFile    = "log.bolt"
-	stableFile = "stable.bolt"
-	// snapshotsDir is in the same directory.
+	LogFile      = "log.bolt"
+	stableFile   = "stable.bolt"
 	snapshotsDir = "snapshots"
 )
 

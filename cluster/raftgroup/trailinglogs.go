@@ -16,8 +16,8 @@ import (
 // flight. The exception is a leader that has just replaced its own log with a snapshot; beforeRestore detects
 // that case.
 const (
-	// trailingEntries are kept, unless they exceed trailingBytes or pin an old file. trailingEntriesMin are
-	// always kept, which is more than a leader may have in flight.
+	// trailingEntries is the usual number of entries to keep. Fewer are kept if they exceed trailingBytes or
+	// pin an old WAL file, but at least trailingEntriesMin, which is more than a leader may have in flight.
 	trailingEntries    = 256
 	trailingBytes      = 32 << 20
 	trailingEntriesMin = 16
@@ -30,7 +30,7 @@ const (
 	trailingEntriesMax = 64 << 10
 )
 
-// tailSizer is a log that knows the sizes of its entries. A log.bolt does not implement it.
+// tailSizer is a log that knows the sizes of its entries. The Bolt log does not implement it.
 type tailSizer interface {
 	// CountNewestWithin returns how many of the newest entries, up to limit, fit in bytes.
 	CountNewestWithin(bytes int64, limit int) uint64
@@ -40,8 +40,7 @@ type tailSizer interface {
 	BytesBefore(newest uint64) int64
 }
 
-// trailingCount returns how many entries to keep after a snapshot of a state with the given bytes of
-// messages.
+// trailingCount returns how many entries to keep after a snapshot of a state that has stateBytes of messages.
 func trailingCount(log tailSizer, stateBytes int64) uint64 {
 	minCount := max(min(log.CountNewestWithin(trailingBytes, trailingEntries), log.RecentEntryCount()), trailingEntriesMin)
 	return max(minCount, log.CountNewestWithin(min(stateBytes/trailingDivisor, trailingBytesMax), trailingEntriesMax))
@@ -60,7 +59,7 @@ func (g *Group) updateTrailingLogs(r *raftRun) error {
 	}
 	g.reloadMu.Lock()
 	defer g.reloadMu.Unlock()
-	c := r.ReloadableConfig() // all fields: Raft applies zero values too
+	c := r.ReloadableConfig() // start from the current values, because ReloadConfig also applies zero values
 	c.TrailingLogs = tuning.Lower(g.env.Tuning.Limits.QueueTrailingEntries, trailingCount(log, stateBytes))
 	if err := r.ReloadConfig(c); err != nil {
 		return fmt.Errorf("set how much of the log stays: %w", err)

@@ -73,11 +73,11 @@ func (g *Group) transferBeforeClose(ctx context.Context) {
 
 // transferLog remembers the peers that were offered leadership in the current term.
 //
-// Each offer puts a request into a channel of capacity one, which Raft's replication goroutine for
-// that peer reads between two RPCs. While an RPC hangs, the request of a failed offer stays there,
-// and a second offer blocks without a timeout. The leader then refuses every proposal, and two
-// goroutines leak if the term ends (hashicorp/raft #696). So an offer is repeated only to a peer
-// that has accepted entries long after the previous one.
+// Each offer puts a request into a channel of capacity one, which Raft's replication goroutine for that peer
+// reads between two RPCs. While an RPC hangs, the request of a failed offer stays there, and a second offer
+// blocks without a timeout. The leader then refuses every proposal, and two goroutines leak if the term ends
+// (hashicorp/raft #696). An offer is therefore repeated only if the peer is accepting entries and
+// transferRetryMin has passed since the previous offer.
 type transferLog struct {
 	mu        sync.Mutex
 	term      uint64

@@ -48,7 +48,7 @@ func TestPartialVoteDoesNotElectStaleCandidate(t *testing.T) {
 		lagging.group.InjectTimeoutNow()
 		c.leader(a)
 		if got, _ := a.machine.Read(); len(got) != 19 {
-			t.Errorf("%d of 19 confirmed entries are there", len(got))
+			t.Errorf("the leader has %d of 19 confirmed entries", len(got))
 		}
 	})
 }

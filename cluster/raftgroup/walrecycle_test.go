@@ -8,7 +8,7 @@ import (
 	"warren/cluster/clustertest"
 )
 
-// fillMiB is too small to trigger a snapshot for any other reason.
+// fillMiB is an amount of log data that is too small to trigger a snapshot for any reason but WAL recycling.
 const fillMiB = 15
 
 // fillLog writes mib MiB to a WAL with 1 MiB files. The machine keeps none of the data.
@@ -27,7 +27,7 @@ func TestSmallStateRecyclesWALFiles(t *testing.T) {
 		c, _, l := startBodyCluster(t, 1)
 		fillLog(c, l, fillMiB)
 		if s := l.wal.Stats(); s.Recycled == 0 {
-			t.Errorf("%d files, %d recycled", s.Files, s.Recycled)
+			t.Errorf("the WAL has %d files and recycled %d, want some recycled", s.Files, s.Recycled)
 		}
 	})
 }
@@ -38,7 +38,7 @@ func TestLargeStateSkipsRecyclingSnapshot(t *testing.T) {
 		machines[l].bodyBytes.Store(4 << 20)
 		fillLog(c, l, fillMiB)
 		if n := l.group.Stats().Snapshots; n > 0 {
-			t.Errorf("%d snapshots", n)
+			t.Errorf("%d snapshots were taken, want none", n)
 		}
 	})
 }

@@ -28,7 +28,8 @@ const (
 	// probably down.
 	unreachableMin = 250 * time.Millisecond
 	unreachableMax = 2 * time.Second
-	// unsupportedFor is how long a peer whose build cannot relay is skipped.
+	// unsupportedFor is how long a peer is not asked again after its build turned out not to support
+	// relaying.
 	unsupportedFor = time.Minute
 
 	// probeInterval is how often a broken direct path is probed. The path must work for a hold time,
@@ -79,10 +80,8 @@ type dialedConn struct {
 	via    string // the relay node; empty if direct
 }
 
-// Inner returns the wrapped connection.
 func (c *dialedConn) Inner() net.Conn { return c.Conn }
 
-// Close closes the connection.
 func (c *dialedConn) Close() error {
 	c.dialer.mu.Lock()
 	if p := c.dialer.paths[c.id]; p != nil {

@@ -29,8 +29,8 @@ const (
 )
 
 const (
-	// relayedMax limits the connections that a node relays. Each uses two 32 KiB buffers with a secret, and
-	// two kernel pipes without.
+	// relayedMax limits the connections that a node relays. Each uses two 32 KiB buffers if the cluster has a
+	// secret, and two kernel pipes otherwise.
 	relayedMax = 512
 	// relayConnectTimeout limits the dial to the target.
 	relayConnectTimeout = time.Second
@@ -94,8 +94,8 @@ func (r *Relay) Serve(ctx context.Context, conn net.Conn, h port.Hello) {
 	r.mu.Unlock()
 }
 
-// OnLaneLost closes the connections relayed to or from a peer whose lane has ended. Their endpoints would
-// take seconds to notice.
+// OnLaneLost closes the connections relayed to or from a peer whose lane has ended, because their endpoints
+// would take seconds to notice the failure.
 func (r *Relay) OnLaneLost(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

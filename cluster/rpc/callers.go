@@ -14,7 +14,6 @@ import (
 	"warren/cluster/wire"
 )
 
-// response is the result of a call.
 type response struct {
 	body []byte
 	err  error

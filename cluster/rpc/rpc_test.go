@@ -69,9 +69,9 @@ func TestOversizedFrameKeepsConnection(t *testing.T) {
 	if _, err := call([]byte("much")); err == nil || !strings.Contains(err.Error(), wire.ErrTooLong.Error()) {
 		t.Errorf("oversized response: %v", err)
 	}
-	c.out.Push(NewFrame(Head{Type: TypeVote}, oversized, nil)) // like a build without the sender's check
+	c.out.Push(NewFrame(Head{Type: TypeVote}, oversized, nil)) // simulates an older build, which does not check the size before sending
 	if b, err := call([]byte("as ever")); err != nil || b != "as ever" {
-		t.Errorf("afterwards: %q, %v", b, err)
+		t.Errorf("call after the oversized frames = %q, %v", b, err)
 	}
 	if getConn() != c {
 		t.Error("the connection was lost")

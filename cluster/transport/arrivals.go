@@ -44,7 +44,8 @@ type bufferedRequest struct {
 	accepted bool        // Raft has responded with success
 }
 
-// add records a request that was read into body, and drops the oldest ones beyond recycleBytesLimit.
+// add records a request that was read into body, and drops the oldest requests beyond recycleCountMax or
+// keepBytes.
 func (q *recycleQueue) add(pool *buffer.Pool, body []byte, a *raft.AppendEntriesRequest, keepBytes int) *bufferedRequest {
 	x := &bufferedRequest{memory: pool.Share(body), term: a.Term, entries: a.Entries}
 	q.mu.Lock()
@@ -62,7 +63,6 @@ func (q *recycleQueue) remove(i int) {
 	q.requests = slices.Delete(q.requests, i, i+1)
 }
 
-// recordResponse records Raft's response to a request.
 func (q *recycleQueue) recordResponse(x *bufferedRequest, r raft.RPCResponse) {
 	a, _ := r.Response.(*raft.AppendEntriesResponse)
 	q.mu.Lock()
@@ -97,9 +97,10 @@ func (t *Transport) MemoryOf(l *raft.Log) *buffer.Shared {
 	return nil
 }
 
-// Recycle implements raftgroup.Transport. It holds the lock throughout, so that no request whose entries
-// enter the cache after uncache is marked as accepted meanwhile. The term is read after uncache, so if this
-// node becomes the leader later, it finds none of the released entries in the cache.
+// Recycle implements raftgroup.Transport. It holds the lock throughout, so a request whose entries enter the
+// cache after the call of uncache cannot be marked as accepted and released by this call. The term is read
+// after uncache, so if this node becomes the leader later, it finds none of the released entries in the
+// cache.
 func (t *Transport) Recycle(upTo uint64, uncache func(upTo uint64), term func() uint64) {
 	q := &t.recycler
 	q.mu.Lock()

@@ -98,7 +98,7 @@ func TestRecycleQueueIsBounded(t *testing.T) {
 	}
 }
 
-// A former leader must not send entries, because they may be the next leader's, in a buffer that is reused
+// A former leader must not send entries. They may have come from the next leader, in a buffer that is reused
 // before they are written to the connection.
 func TestFormerLeaderSendsNoEntries(t *testing.T) {
 	l := newLeaderTransport(t)

@@ -5,9 +5,10 @@ import (
 	"sync"
 )
 
-// laggingCandidates holds the nodes that requested a pre-vote in a term with a shorter log than this node's.
-// They are unlikely to get this node's vote, so this node need not wait for their turn to campaign. The set
-// affects which node campaigns first, and whether a non-voter must campaign, but never the result of a vote.
+// laggingCandidates holds the nodes that requested a pre-vote in the given term with a shorter log than this
+// node's. Voters take turns to campaign, and this node need not wait for the turns of these nodes, which are
+// unlikely to get its vote. The set affects which node campaigns first, and whether a non-voter must
+// campaign, but never the result of a vote.
 type laggingCandidates struct {
 	mu   sync.Mutex
 	term uint64

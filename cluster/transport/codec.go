@@ -101,7 +101,7 @@ func decodeAppend(b []byte) (*raft.AppendEntriesRequest, error) {
 	return a, endAppend(&d, a)
 }
 
-// endAppend reads the stamp that may follow a request.
+// endAppend reads the optional timestamp after a request (see stamp.go), and checks that no bytes remain.
 func endAppend(d *wire.Decoder, a *raft.AppendEntriesRequest) error {
 	if isStamp(d.Rest()) {
 		*stampOf(a) = d.Take(stampBytes)
@@ -189,8 +189,7 @@ func encodeInstall(i *raft.InstallSnapshotRequest) []byte {
 	return binary.AppendVarint(dst, i.Size)
 }
 
-// decodeInstall decodes a request, and the list of files that follows it if
-// there are any.
+// decodeInstall decodes a request, and the optional list of files that follows it.
 func decodeInstall(b []byte) (*raft.InstallSnapshotRequest, []snapshot.File, error) {
 	d := wire.Decode(b)
 	i := &raft.InstallSnapshotRequest{RPCHeader: readRPCHeader(&d), SnapshotVersion: raft.SnapshotVersion(d.Int()),

@@ -8,8 +8,8 @@ import (
 )
 
 const (
-	// noticeRetriesMax and noticeRetryDelay limit the retries of a notice. All retries together take less time
-	// than the timeout for which a metadata change waits for a lagging node.
+	// noticeRetriesMax and noticeRetryDelay limit the retries of a notice. All retries together take less
+	// time than a metadata change waits for a lagging node.
 	noticeRetriesMax = 8
 	noticeRetryDelay = 50 * time.Millisecond
 )
@@ -40,11 +40,10 @@ type CommitNotice struct{ Term, Index, EntryTerm uint64 }
 
 // followerProgress is the notifier's state for one follower.
 type followerProgress struct {
-	term    uint64 // the term of the other fields
-	match   uint64 // its log matches the leader's up to here
-	commit  uint64 // the commit index that it knows
-	sending bool   // a notice is in flight or waits for a retry
-	// sendErrors is the number of consecutive send errors.
+	term       uint64 // the term of the other fields
+	match      uint64 // its log matches the leader's up to here
+	commit     uint64 // the commit index that it knows
+	sending    bool   // a notice is in flight or waits for a retry
 	sendErrors int
 }
 

@@ -145,7 +145,7 @@ func TestCommitNoticeRetryLimit(t *testing.T) {
 		h.announce(4, 10, 4)
 		clustertest.Pause(time.Minute)
 		if tries := len(h.takeSent()); tries != 1+noticeRetriesMax {
-			t.Errorf("tried %d times", tries)
+			t.Errorf("the notice was sent %d times", tries)
 		}
 	})
 }

@@ -25,7 +25,7 @@ const (
 	fetchTriesMax = 3
 	// filesMax limits the files of a snapshot.
 	filesMax = 512 << 10
-	// installBytesMax limits the request that lists them.
+	// installBytesMax limits the size of an install request, which lists the snapshot's files.
 	installBytesMax = 64 << 20
 	// checksumBytes is the size of the CRC-32C before the data of a fetch response.
 	checksumBytes = 4

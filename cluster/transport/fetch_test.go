@@ -28,7 +28,6 @@ const groupID = 5
 
 var testMembers = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b"}}}
 
-// leaderStore is a leader's snapshot store.
 type leaderStore struct {
 	t     testing.TB
 	fs    *vfs.Mem
@@ -284,7 +283,7 @@ func TestFetchOnlyMissingData(t *testing.T) {
 	}
 	f.checkSnapshot(10, a, b)
 	if got := f.counters.Stats(); got.FetchedBytes != uint64(a.Bytes+b.Bytes) || got.FetchedFiles != 2 || got.SkippedBytes != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("fetch stats = %+v", got)
 	}
 	c, grown := clustertest.Segment(3, 1000), clustertest.Segment(2, 300)
 	o.takeSnapshot(20, a, grown, c)
@@ -394,7 +393,7 @@ func TestFetchRetriesOnChecksumMismatch(t *testing.T) {
 	}
 	f.checkSnapshot(10, a)
 	if got := f.counters.Stats(); got.BadChecksums == 0 || got.FetchedBytes != uint64(a.Bytes) {
-		t.Errorf("%+v", got)
+		t.Errorf("fetch stats = %+v", got)
 	}
 	f = newFakeFollower(t)
 	if err := f.fetchFrom(o, func(c net.Conn) net.Conn { return &corruptingConn{c, 1000} }); err == nil || len(f.installs) != 0 {
@@ -481,7 +480,7 @@ func TestSnapshotRejectedWithoutFreeSpace(t *testing.T) {
 		t.Errorf("got %v", err)
 	}
 	if got := f.counters.Stats(); got.Refused != 1 || got.FetchedBytes != 0 {
-		t.Errorf("%+v", got)
+		t.Errorf("fetch stats = %+v", got)
 	}
 	f.freeBytes++
 	if err := f.fetchFrom(o, noWrap); err != nil {

@@ -6,11 +6,13 @@ import (
 	"sync/atomic"
 )
 
-// errOlderInstall aborts a snapshot in favour of a later one, or of a leader with a later term.
+// errOlderInstall aborts a snapshot transfer that a later snapshot, or a leader with a later term, has
+// superseded.
 var errOlderInstall = errors.New("a later snapshot or leader has come meanwhile")
 
-// installSlot admits one incoming snapshot at a time per group, and prefers the latest. A leader that resends
-// has abandoned its earlier transfer, and of two leaders the higher term wins.
+// installSlot admits one incoming snapshot at a time per group, and prefers the latest. If a leader sends
+// another snapshot, it has abandoned its earlier transfer. Between two leaders, the one with the higher term
+// wins.
 type installSlot struct {
 	busy chan struct{} // cap 1: full during a transfer
 	term atomic.Uint64 // the term of latest; 0 if none
@@ -54,7 +56,6 @@ func (s *installSlot) acquire(in *install) error {
 	return nil
 }
 
-// release frees the slot.
 func (s *installSlot) release(in *install) {
 	s.mu.Lock()
 	if s.latest == in {

@@ -25,7 +25,7 @@ func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 		{"not a voter itself", 5, "x", 2 * time.Second, false},
 	} {
 		if got := a.hasLease(c.term, voters, c.self, now.Add(-c.age)); got != c.want {
-			t.Errorf("%s: got %t", c.name, got)
+			t.Errorf("%s: hasLease = %t", c.name, got)
 		}
 	}
 	if !a.hasLease(9, []string{"a"}, "a", now) {
@@ -33,7 +33,7 @@ func TestLeaseRequiresQuorumInTerm(t *testing.T) {
 	}
 	a.suspend()
 	if a.hasLease(5, voters, "a", now.Add(-2*time.Second)) {
-		t.Error("has a lease while suspended")
+		t.Error("hasLease = true while the lease is suspended")
 	}
 	a.record("b", 6, now)
 	if !a.hasLease(6, voters, "a", now.Add(-time.Second)) {
@@ -64,7 +64,7 @@ func TestLeaseIgnoresInvalidatedAcks(t *testing.T) {
 		clustertest.Pause(time.Millisecond)
 		a.record("b", 6, time.Now())
 		if !hasLease(6) {
-			t.Error("the next process's ack does not count")
+			t.Error("an ack sent after the invalidation does not count")
 		}
 	})
 }

@@ -7,17 +7,18 @@ import (
 )
 
 // Raft v1.8.0 rejects a candidate that is not a voter in the receiver's configuration. A replica that was
-// down during a membership change would reject the new member forever: it needs a leader to learn of the
-// change, and the new member needs its vote to lead.
+// down during a membership change would reject the new member forever: the replica needs a leader to learn of
+// the change, and the new member needs the replica's vote to lead.
 //
 // The transport therefore applies the membership check only to candidates whose log is not newer than the
 // receiver's. A newer log may hold a configuration that the receiver lacks. This is safe:
 //
 //   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for a log
 //     that is at least as new as its own; the candidate counts a majority of its own configuration.
-//   - Leases do not depend on it: VotePromise.Enforce applies the promise first, to every candidate.
-//   - A removed member still cannot raise the term of a replica that knows of the removal, since its log ends
-//     before or with that replica's. It cannot depose a leader, because of the promise.
+//   - Leases do not depend on the check. VotePromise.Enforce first rejects every candidate while a leader's
+//     lease may be valid. For the same reason, a removed member cannot depose a leader.
+//   - A removed member still cannot raise the term of a replica that knows of the removal, because the
+//     removed member's log is not newer than that replica's.
 //   - A damaged replica sends no vote requests, and one that is being rebuilt receives none (Health).
 
 // mayBeNewMember reports whether a candidate is not a voter here, and has a newer log than this replica.

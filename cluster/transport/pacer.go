@@ -15,15 +15,17 @@ type Pacer struct {
 	CommitLimit func(commit uint64) uint64
 	// RepeatFor is how long after a leader's request Repeat may raise the commit index.
 	RepeatFor time.Duration
-	// Allowance, if set, lowers the limit on request bytes kept for reuse. Any goroutine may call it.
+	// Allowance, if set, returns how many bytes of requests may be kept for buffer reuse, at most limit. Any
+	// goroutine may call it.
 	Allowance func(limit int64) int64
 	// Check, if set, is called with a leader's request before Limit, and rejects it by returning an error.
-	// prev is the leader's Stamp of the previous entry, or the zero time.
+	// prev is the time at which the leader appended the request's previous entry, or the zero time.
 	Check func(cmd any, prev time.Time) error
 	// Stamp, if set, returns when an entry of this replica's log was appended, or the zero time if that is
 	// unknown. The replication goroutines call it.
 	Stamp func(index uint64) time.Time
-	// Trim, if set, removes the part of a request that Raft cannot, and need not, compare with its log.
+	// Trim, if set, removes the entries of a request that the replica's snapshot covers. Raft cannot compare
+	// them with its log, and does not need to.
 	Trim func(a *raft.AppendEntriesRequest)
 	// Snapshotting, if set, is a semaphore of capacity 1 that is held while Raft takes or installs a
 	// snapshot. Raft v1.8.0 can do both concurrently, and treats the snapshot that finishes last as its
@@ -36,7 +38,7 @@ type Pacer struct {
 
 	lastCommit  uint64                    // the commit index of the last request that Raft accepted
 	heartbeat   raft.AppendEntriesRequest // has the leader and term of that request
-	repeatUntil time.Time                 // zero unless no other request has followed that request, and CommitLimit lowered its commit index
+	repeatUntil time.Time                 // the deadline for Repeat; zero unless that request is the latest one and CommitLimit lowered its commit index
 }
 
 // Forward passes a request to Raft through send, unless Check rejects it, and returns the response.
@@ -71,8 +73,8 @@ func (p *Pacer) IsRepeating() bool {
 }
 
 // Repeat sends Raft a copy of the leader's heartbeat with a higher commit index, if CommitLimit has advanced.
-// Without it, a follower with little memory for entries would apply only one Allowance of entries per
-// heartbeat.
+// Without it, a follower with little memory for entries would apply only as many entries per heartbeat as fit
+// in that memory.
 //
 // This is safe because the copy has the leader and term of the last request, so Raft cannot tell it from a
 // heartbeat that the network delayed by up to RepeatFor. Any other request, such as a vote request, ends the
@@ -169,7 +171,8 @@ func isReplication(cmd any) bool {
 }
 
 // Limit rewrites a request's commit index before Raft gets it, and returns the value to pass to
-// RecordResponse. A heartbeat, which has no commit index, carries the one that was held back.
+// RecordResponse. A heartbeat has no commit index of its own, and is given the one that was held back
+// earlier.
 func (p *Pacer) Limit(a *raft.AppendEntriesRequest) (commit uint64) {
 	commit = safeCommit(a)
 	a.LeaderCommitIndex = p.CommitLimit(max(commit, p.Committed.Load()))

@@ -24,7 +24,6 @@ type replicationResult struct {
 	acceptedAt time.Time // zero if the request failed or was refused
 }
 
-// recordProgress records the result of a replication request.
 func (t *Transport) recordProgress(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse, err error) {
 	p := &t.progress
 	p.mu.Lock()

@@ -64,8 +64,8 @@ func (l *Limiter) availableAfter(now time.Time, n int) time.Time {
 const burst = 50 * time.Millisecond
 
 // rateExemption lets a snapshot transfer exceed the Limiter's rate by twice the bytes that its group
-// replicates during the transfer. The follower then catches up with a stream of any write rate, because each
-// further snapshot that it needs is less than half as large as the previous one.
+// replicates during the transfer. The follower can then catch up regardless of the group's write rate,
+// because each further snapshot that it needs is less than half as large as the previous one.
 type rateExemption struct {
 	replicatedBytes *atomic.Uint64
 	initialBytes    uint64 // the initial value of replicatedBytes

@@ -18,8 +18,8 @@ import (
 	"warren/storage/snapshot"
 )
 
-// freeSpaceMin is the disk space that must stay free. A snapshot that needs it is rejected, because a log
-// that cannot grow terminates the process.
+// freeSpaceMin is the disk space that must stay free. A snapshot that would use part of it is rejected,
+// because the process exits if its log cannot grow.
 const freeSpaceMin = 64 << 20
 
 var errNoSpace = errors.New("not enough disk space on this node for the snapshot")
@@ -58,8 +58,7 @@ func receiveSnapshot(c net.Conn, head rpc.Head, body []byte, find func(gid uint6
 	return t.receiveSnapshot(c, cmd, files)
 }
 
-// hasValidConfiguration reports whether the configuration in a request can be decoded. Raft would panic if
-// not.
+// hasValidConfiguration reports whether the configuration in a request can be decoded. Raft panics otherwise.
 func hasValidConfiguration(cmd *raft.InstallSnapshotRequest) (ok bool) {
 	defer func() { ok = recover() == nil }()
 	if cmd.SnapshotVersion > 0 {
@@ -168,7 +167,6 @@ type chunkReader struct {
 	err       error
 }
 
-// Read implements io.Reader.
 func (p *chunkReader) Read(b []byte) (int, error) {
 	if p.err != nil {
 		return 0, p.err

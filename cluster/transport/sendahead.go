@@ -13,18 +13,18 @@ import (
 )
 
 // In Raft v1.8.0 a leader writes an entry to its disk before it sends it, so a confirm would take two
-// sequential syncs. Instead, entries are sent as soon as Raft passes them to the leader's log, and the
-// response is used for Raft's own request.
+// sequential syncs. Instead, the transport sends entries ahead, as soon as Raft passes them to the leader's
+// log. When Raft later replicates those entries, it gets the response to that earlier request.
 //
 // This is safe:
 //
-//   - Raft counts the leader as having an entry only once its log has synced it, and asks for the followers'
-//     responses no earlier. So the commit rule is unchanged.
-//   - Followers may have an entry that the leader failed to store, or lost in a crash. The leader's term is
-//     over then, since Raft steps down when its log fails. So no other entry gets the same index in the same
-//     term. To a later leader it is like any entry that was in flight when its leader failed.
-//   - A request that overtakes another, or follows a lost one, is rejected by the follower's Raft, since the
-//     previous entry is missing. Raft's own request is then sent as usual.
+//   - Raft counts the leader as having an entry only once the leader's log has synced it, and sees the
+//     followers' responses only after that, so the commit rule is unchanged.
+//   - Followers may have an entry that the leader failed to store, or lost in a crash. Raft steps down when
+//     its log fails, so in both cases the leader's term is over, and no other entry gets the same index in
+//     that term. A later leader treats the entry like any other that was in flight when its leader failed.
+//   - The follower's Raft rejects a request that overtakes another, or follows a lost one, since the previous
+//     entry is missing. Raft's own request is then sent as usual.
 const (
 	// aheadRequestsMax limits the requests per follower that are ahead of Raft's own.
 	aheadRequestsMax = pipeline.DepthMax
@@ -33,7 +33,7 @@ const (
 	aheadQueueBytesMax = requestBytesMax
 )
 
-// sendAheadTracker tracks the entries that were sent to followers before Raft asked for it.
+// sendAheadTracker tracks the entries that were sent to followers before Raft replicated them.
 type sendAheadTracker struct {
 	mu        sync.Mutex
 	followers map[string]*aheadFollower

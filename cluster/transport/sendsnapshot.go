@@ -41,7 +41,6 @@ var (
 // (TypeState). The state is sent in chunks (u32 length, bytes), ending with a zero length. The receiver's
 // response comes last. At any time before that, it may send FlagWorking frames or an error.
 
-// sender sends one snapshot.
 type sender struct {
 	conn      net.Conn
 	timeout   time.Duration
@@ -50,7 +49,7 @@ type sender struct {
 	counters  *FetchCounters
 }
 
-// send sends the snapshot in data. A snapshot.Reader pins its files while it is open, and so for the whole
+// send sends the snapshot in data. A snapshot.Reader pins its files while it is open, which covers the whole
 // transfer.
 func (s *sender) send(ctx context.Context, gid uint64, q *raft.InstallSnapshotRequest, data io.Reader) ([]byte, error) {
 	var files []snapshot.File

@@ -122,7 +122,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		return nil
 	}
 	select {
-	case <-f.wake: // left from an earlier delay
+	case <-f.wake: // discards a signal left from an earlier delay
 	default:
 	}
 	return f.wake

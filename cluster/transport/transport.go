@@ -81,12 +81,14 @@ type Options struct {
 	Reachable   func(id string) bool // the lane to the peer is up, or does not exist
 	DialBulk    func(ctx context.Context, id string) (net.Conn, error)
 	OnClose     func(*Transport) // removes the transport from the node's table
-	Votes       *VotePromise     // to the group's leader
+	Votes       *VotePromise     // withholds this node's vote while the leader's lease may depend on it
 	Health      *Health          // what this replica may do
 	Log         *slog.Logger
-	// Voters returns the group's voters. If it is nil, no follower is spare: all get each entry immediately.
+	// Voters returns the group's voters. If it is nil, no follower is spare, and all get each entry
+	// immediately.
 	Voters func() []string
-	// Stamps reports whether all nodes can decode a stamp (setPrevStamp). Nil means that they cannot.
+	// Stamps reports whether all nodes can decode the timestamp in a request (see stamp.go). Nil means that
+	// they cannot.
 	Stamps func() bool
 	// Buffers receives the buffers of requests whose entries are applied. If it is nil, none is reused.
 	Buffers *buffer.Pool
@@ -94,7 +96,7 @@ type Options struct {
 	Snapshots   *snapshot.Store        // stores incoming snapshots
 	BulkTimeout time.Duration          // idle timeout of bulk connections; 0: bulkIdleTimeout
 	Rate        *Limiter               // shared by the node
-	Retains     bool                   // the group retains all its data, so a transfer must be faster than its writes; see rateExemption
+	Retains     bool                   // the group keeps all its data, so a snapshot transfer must outpace the group's writes; see rateExemption
 	Fetches     *FetchCounters         // shared by the node
 	FreeBytes   func() (uint64, error) // free disk space
 }
@@ -144,7 +146,6 @@ func (t *Transport) serve() {
 // AnnounceCommit implements raftgroup.Transport.
 func (t *Transport) AnnounceCommit(n CommitNotice) { t.notifier.Announce(n) }
 
-// sendNotice implements CommitNotifier.Send.
 func (t *Transport) sendNotice(to string, a *raft.AppendEntriesRequest) (bool, error) {
 	a.RPCHeader = t.header()
 	body, _ := encodeAppend(a)
@@ -345,7 +346,6 @@ func countFitting(entries []*raft.Log) int {
 	return len(entries)
 }
 
-// sendAppend sends one request.
 func (t *Transport) sendAppend(to string, a *raft.AppendEntriesRequest, r *raft.AppendEntriesResponse) error {
 	body, data := encodeAppend(a)
 	sentAt := time.Now()

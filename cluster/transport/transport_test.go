@@ -55,7 +55,7 @@ func TestAppendWaitsForAbsentPeer(t *testing.T) {
 			up.Store(false)
 			timer.Reset(downtime)
 			if took := timeToFail(t, tr, a); took < downtime || took > downtime+absentPollInterval {
-				t.Errorf("failed after %s, the peer was away for %s", took, downtime)
+				t.Errorf("the request failed after %s, want the peer's downtime of %s", took, downtime)
 			}
 		}
 	})
@@ -66,11 +66,11 @@ func TestAbsentPeerWaitIsBounded(t *testing.T) {
 		tr, _ := newTransportWithDownPeer(t)
 		a := &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}
 		if took := timeToFail(t, tr, a); took != absentPeerTimeout {
-			t.Errorf("failed after %s", took)
+			t.Errorf("the request failed after %s, want absentPeerTimeout", took)
 		}
 		time.AfterFunc(time.Second, func() { tr.Close() })
 		if took := timeToFail(t, tr, a); took != time.Second {
-			t.Errorf("failed after %s, the group was closed after a second", took)
+			t.Errorf("the request failed after %s, want 1s, when the group was closed", took)
 		}
 	})
 }
@@ -109,7 +109,7 @@ func TestAppendResumesWhenPeerOpensGroup(t *testing.T) {
 				t.Errorf("%s: got %v after %s, and the group opened after %s", c.name, err, took, openDelay)
 			}
 			if n := requests.Load(); n > 1+int32(openDelay/absentRetryInterval)+1 {
-				t.Errorf("%s: %d requests while it was not open", c.name, n)
+				t.Errorf("%s: %d requests were sent while the group was not open", c.name, n)
 			}
 			if err := tr.AppendEntries("", "peer", a, new(raft.AppendEntriesResponse)); err != nil {
 				t.Errorf("%s: %v", c.name, err)
@@ -123,7 +123,7 @@ func TestAbsentPeerWaitEndsOnNewTerm(t *testing.T) {
 		tr, _ := newTransportWithDownPeer(t)
 		time.AfterFunc(3*time.Second, func() { tr.Votes.leader.Store(&leaderTerm{"peer", 4}) })
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 7, PrevLogTerm: 2}); took > absentRetryInterval {
-			t.Errorf("failed after %s", took)
+			t.Errorf("the request failed after %s, want at most absentRetryInterval", took)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestHeartbeatFailsImmediately(t *testing.T) {
 	clustertest.RunWithFakeClock(t, func(t *testing.T) {
 		tr, _ := newTransportWithDownPeer(t)
 		if took := timeToFail(t, tr, &raft.AppendEntriesRequest{Term: 3}); took != 0 {
-			t.Errorf("failed after %s", took)
+			t.Errorf("the heartbeat failed after %s, want no delay", took)
 		}
 	})
 }

@@ -58,7 +58,6 @@ type VotePromise struct {
 // ElectionMax is the time allowed for an election in progress.
 const ElectionMax = 300 * time.Millisecond
 
-// Durations of leases and promises.
 const (
 	// LeaseFraction and PromiseFraction are fractions of the heartbeat timeout. Their difference allows for clock
 	// drift.
@@ -66,10 +65,10 @@ const (
 	PromiseFraction = 0.7
 	// OldPromiseFraction is for builds whose leases lasted 0.75 of the heartbeat timeout.
 	OldPromiseFraction = 0.8
-	// transferClaimMax is how long after TimeoutNow a node may claim a leadership transfer. This time plus
-	// the duration of a lease fits into leaseSuspension, during which the old leader has no lease. A node
-	// that hung, and therefore receives TimeoutNow late, may still be trusted by the voters; the old leader
-	// then keeps its lease until a heartbeat response shows the new term.
+	// transferClaimMax is how long after receiving TimeoutNow a node may flag its vote requests as a
+	// leadership transfer. This time plus the duration of a lease fits into leaseSuspension, during which the
+	// old leader has no lease. The voters may still trust a node that hung and therefore received TimeoutNow
+	// late. In that case the old leader keeps its lease until a heartbeat response shows the new term.
 	transferClaimMax = time.Second
 	// logFailureFraction is the fraction of the heartbeat timeout for which a node does not campaign after a log
 	// failure. If it was the leader, the other voters' promises last for PromiseFraction.
@@ -206,8 +205,8 @@ func (p *VotePromise) priorPromiseEnd() time.Time {
 }
 
 // OutgoingRequest returns the vote request to send to peers. Raft sets LeadershipTransfer for every election
-// that its own timer did not start, and voters trust the flag regardless of their leader. So the flag is kept
-// only if this node has just received TimeoutNow from a leader.
+// that its own timer did not start, and voters grant such a request even while they have a leader. The flag
+// is therefore kept only if this node has just received TimeoutNow from a leader.
 func (p *VotePromise) OutgoingRequest(v raft.RequestVoteRequest) *raft.RequestVoteRequest {
 	v.LeadershipTransfer = v.LeadershipTransfer && p.remainingAfter(&p.timeoutNowReceivedAt, transferClaimMax) > 0
 	return &v
@@ -220,8 +219,8 @@ func (p *VotePromise) RecordLogFailure() { p.storeNow(&p.logFailedAt) }
 // RecordTransfer records that this node is sending TimeoutNow.
 func (p *VotePromise) RecordTransfer() { p.storeNow(&p.timeoutNowSentAt) }
 
-// YieldFor returns how long this node leaves elections to others: to the target of its leadership transfer,
-// or to nodes that can write to their disks.
+// YieldFor returns how long this node must not campaign, so that the target of its leadership transfer, or a
+// node with a working disk, can win the election.
 func (p *VotePromise) YieldFor() time.Duration {
 	return max(p.remainingAfter(&p.timeoutNowSentAt, transferClaimMax), p.remainingAfter(&p.logFailedAt, p.logFailureYield))
 }

@@ -33,7 +33,6 @@ func encodeRecords(t *testing.T, pieces ...[]byte) []byte {
 	return sent.Bytes()
 }
 
-// readerConn is a connection that reads from Reader.
 type readerConn struct {
 	net.Conn
 	io.Reader

@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// PushNow is like Push, but may also write the queued frames on the caller's goroutine, as far as that does
-// not block. It does so if GOMAXPROCS is 1, as it is under light load, and nothing was written recently. This
-// saves a goroutine switch. It also sends the frame before the caller blocks in a disk write, which would
-// delay the writer goroutine.
+// PushNow is like Push, but may also write the queued frames on the caller's goroutine, as far as it can
+// without blocking. It does so if nothing was written recently and GOMAXPROCS is 1, which is the node's
+// setting under light load. An inline write saves a goroutine switch. It also sends the frame before the
+// caller blocks in a disk write, which would delay the writer goroutine.
 func (q *SendQueue) PushNow(f Frame) (ok, full bool) {
 	if f.Bytes() > inlineBytesMax || runtime.GOMAXPROCS(0) > 1 {
 		return q.Push(f)

@@ -90,7 +90,6 @@ func TestPushAndPushNowPreserveOrder(t *testing.T) {
 	}
 }
 
-// The write must happen on the caller's goroutine.
 func TestPushNowWritesInlineWhenIdle(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	from, to := loopbackPair(t)
