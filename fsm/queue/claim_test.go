@@ -10,16 +10,16 @@ import (
 
 // linkSender publishes into queue 1 as one channel of a link.
 type linkSender struct {
-	log   *handoverLog
+	log   *testLog
 	claim mq.Claim
 }
 
 func newLinkSender(t *testing.T) linkSender {
-	return linkSender{&handoverLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
+	return linkSender{&testLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
 }
 
-// successor returns the link's next channel.
-func (c linkSender) successor() linkSender {
+// nextChannel returns the link's next channel.
+func (c linkSender) nextChannel() linkSender {
 	c.claim.Sender.Run++
 	c.claim.Number = 0
 	return c
@@ -61,11 +61,11 @@ func TestInDoubtClaimsSurviveLaterSenders(t *testing.T) {
 	c := newLinkSender(t)
 	c.checkEnqueued(1, 4, 4)
 	for i := 1; i <= 3; i++ {
-		c = c.successor()
+		c = c.nextChannel()
 		c.checkEnqueued(i*1000, i*1000+99, 100)
 	}
 	c.checkEnqueued(1, 4, 0)
-	c = c.successor() // the repeated keys are still in doubt, so they must be kept for the next sender too
+	c = c.nextChannel() // the repeated keys are still in doubt, so they must be kept for the next sender too
 	c.checkEnqueued(1, 4, 0)
 }
 
@@ -94,7 +94,7 @@ func TestRefusedMessageLeavesNoClaim(t *testing.T) {
 
 func TestClaimsIsolatedByOwnerAndWindow(t *testing.T) {
 	c := newLinkSender(t)
-	otherUser, otherLink := c.successor(), c.successor()
+	otherUser, otherLink := c.nextChannel(), c.nextChannel()
 	otherUser.claim.Owner++
 	otherLink.claim.Window++
 	otherUser.checkEnqueued(1, 2, 2)
@@ -110,7 +110,7 @@ func TestClaimEvictionTargetsHeaviestOwner(t *testing.T) {
 	for range claimsWeightMax/windowWeight + 10 {
 		heavyOwner.claim.Window++
 		heavyOwner.checkEnqueued(1, 1, 1)
-		heavyOwner = heavyOwner.successor()
+		heavyOwner = heavyOwner.nextChannel()
 		heavyOwner.checkEnqueued(2, 2, 1)
 	}
 	weight := 0
@@ -139,7 +139,7 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 	for name, transfer := range transfers {
 		oldSender := newLinkSender(t)
 		oldSender.checkEnqueued(1, 4, 4)
-		c, next := oldSender.successor(), New()
+		c, next := oldSender.nextChannel(), New()
 		c.checkEnqueued(5, 6, 2)
 		transfer(c.log.s, next)
 		if c.log.s = next; name == "move" {
@@ -185,7 +185,7 @@ func TestChecksumAndFreshFlagDistinguishEqualKeys(t *testing.T) {
 		{true, mq.Evidence{Round: 1, Checksum: 7}, 0},
 	} {
 		if step.newSender {
-			c = c.successor()
+			c = c.nextChannel()
 		}
 		c.claim.Evidence = step.evidence
 		if enqueued, _ := c.publish(1, 1); enqueued != step.wantEnqueued {
@@ -193,7 +193,7 @@ func TestChecksumAndFreshFlagDistinguishEqualKeys(t *testing.T) {
 		}
 	}
 	c.checkEnqueued(2, 2, 1)
-	c = c.successor()
+	c = c.nextChannel()
 	c.claim.Checksum++
 	c.checkEnqueued(2, 2, 1)
 }
@@ -201,14 +201,14 @@ func TestChecksumAndFreshFlagDistinguishEqualKeys(t *testing.T) {
 // After a cluster is restored from an older copy, its link has a lower epoch than the queue has seen. The
 // link is refused once, and accepted in its next round.
 func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
-	restored := newLinkSender(t)
-	preRestore := restored
-	preRestore.claim.Sender.Epoch = 9
-	preRestore.checkEnqueued(1, 1, 1)
+	restoredLink := newLinkSender(t)
+	linkBeforeRestore := restoredLink
+	linkBeforeRestore.claim.Sender.Epoch = 9
+	linkBeforeRestore.checkEnqueued(1, 1, 1)
 	checkRefused := func(round uint32) {
 		t.Helper()
-		restored.claim.Round = round
-		if _, refused := restored.publish(2, 2); !refused {
+		restoredLink.claim.Round = round
+		if _, refused := restoredLink.publish(2, 2); !refused {
 			t.Fatalf("publish in round %d was accepted, want it refused", round)
 		}
 	}
@@ -216,16 +216,16 @@ func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
 	checkRefused(5)
 	snapshot := New()
 	q := snapshot.ensureQueue(1)
-	if rest := q.restoreClaims(append(restored.log.s.Queue(1).appendClaims(nil), 0)); len(rest) != 1 {
+	if rest := q.restoreClaims(append(restoredLink.log.s.Queue(1).appendClaims(nil), 0)); len(rest) != 1 {
 		t.Fatal("a snapshot with a refusal cannot be restored")
 	}
-	restored.claim.Round = 6
-	if _, outdated := q.checkClaim(&restored.claim); outdated {
+	restoredLink.claim.Round = 6
+	if _, outdated := q.checkClaim(&restoredLink.claim); outdated {
 		t.Error("the snapshot lost the refusal")
 	}
-	restored.checkEnqueued(1, 2, 1)
+	restoredLink.checkEnqueued(1, 2, 1)
 
-	successor := restored.successor()
+	successor := restoredLink.nextChannel()
 	successor.checkEnqueued(3, 3, 1)
 	checkRefused(6)
 }

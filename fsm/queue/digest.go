@@ -87,7 +87,7 @@ func (s *State) mutableQueue(id mq.QueueID) *Queue {
 	return q
 }
 
-func (n *node) digest() uint64 {
+func (n *homeNode) digest() uint64 {
 	h := mix(mix(mix(seedNode, uint64(n.number)), uint64(n.incarnation)), n.lastBatch)
 	for i := range n.refusedBatches {
 		h = mix(h, n.refusedBatches[i].sum)

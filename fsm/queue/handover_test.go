@@ -10,15 +10,15 @@ import (
 	"warren/mq"
 )
 
-// handoverLog applies entries of one term to a state.
-type handoverLog struct {
+// testLog applies entries of one term to a state.
+type testLog struct {
 	t     testingT
 	s     *State
 	term  uint64
 	batch uint64
 }
 
-func (l *handoverLog) apply(parts ...[]byte) *Effects {
+func (l *testLog) apply(parts ...[]byte) *Effects {
 	fx := &Effects{}
 	if err := l.s.Apply(l.term, append(AppendEntry(nil, l.term, 0), slices.Concat(parts...)...), fx); err != nil {
 		l.t.Fatalf("%v", err)
@@ -26,12 +26,12 @@ func (l *handoverLog) apply(parts ...[]byte) *Effects {
 	return fx
 }
 
-func (l *handoverLog) applyBatch(ops []byte) *Effects {
+func (l *testLog) applyBatch(ops []byte) *Effects {
 	l.batch++
 	return l.apply(AppendBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: l.batch}, ops))
 }
 
-func (l *handoverLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged {
+func (l *testLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Staged {
 	op := HandoverOp{Stage: stage, Queue: 1, Seqs: seqs, Ticket: ticket, Source: 7}
 	if stage != Abandon {
 		op.Address = []byte{'a', byte(stage)}
@@ -40,13 +40,13 @@ func (l *handoverLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []S
 }
 
 // receive sends a handover to queue 1 and reports whether it was enqueued.
-func (l *handoverLog) receive(ticket, after Ticket) bool {
+func (l *testLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
 	return len(l.applyBatch(AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
 }
 
-func newLogWithMessages(t testingT, n int) *handoverLog {
-	l := &handoverLog{t: t, s: New(), term: 1}
+func newLogWithMessages(t testingT, n int) *testLog {
+	l := &testLog{t: t, s: New(), term: 1}
 	l.applyBatch(enqueueOps(n, 1))
 	return l
 }
@@ -74,10 +74,10 @@ func TestHandoverIgnoredInLaterTerm(t *testing.T) {
 // `warren recover` reverts a group to an older state and continues in a much later term. Its new tickets must
 // differ from those of the lost state.
 func TestTicketsUniqueAfterRecovery(t *testing.T) {
-	lostLog, receiver := newLogWithMessages(t, 100), &handoverLog{t: t, s: New(), term: 1}
+	lostLog, receiver := newLogWithMessages(t, 100), &testLog{t: t, s: New(), term: 1}
 	survivor := newLogWithMessages(t, 100)
 	survivor.term += 1 << 20
-	for _, source := range []*handoverLog{lostLog, survivor} {
+	for _, source := range []*testLog{lostLog, survivor} {
 		for seq := mq.Seq(1); seq <= 100; seq++ {
 			source.applyStage(Begin, 0, seq)
 			if !receiver.receive(source.applyStage(Route, 0, seq)[0].Ticket, 0) {
@@ -124,7 +124,7 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 // The source sends its pending tickets in any order and any number of times, and abandons some of them.
 func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		l := &handoverLog{t: t, s: New(), term: 1}
+		l := &testLog{t: t, s: New(), term: 1}
 		var pending []Ticket
 		var sent [][2]Ticket
 		last, accepted := Ticket(0), map[Ticket]bool{}
@@ -162,10 +162,10 @@ func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const n = 12
-		plain, restarted := newLogWithMessages(t, n), newLogWithMessages(t, n)
+		original, restarted := newLogWithMessages(t, n), newLogWithMessages(t, n)
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			kind, seq := rapid.IntRange(0, 7).Draw(t, "kind"), mq.Seq(rapid.IntRange(1, n).Draw(t, "seq"))
-			for _, l := range []*handoverLog{plain, restarted} {
+			for _, l := range []*testLog{original, restarted} {
 				h, _ := l.s.Queue(1).Handover(seq)
 				switch kind {
 				case int(Begin), int(Route), int(Abandon):
@@ -181,10 +181,10 @@ func TestHandoversAndRemovalsSurviveSnapshots(t *testing.T) {
 				}
 			}
 			restarted.s = snapshotRoundTrip(t, restarted.s)
-			if plain.s.Digest() != restarted.s.Digest() || !bytes.Equal(plain.s.AppendTo(nil), restarted.s.AppendTo(nil)) {
+			if original.s.Digest() != restarted.s.Digest() || !bytes.Equal(original.s.AppendTo(nil), restarted.s.AppendTo(nil)) {
 				t.Fatalf("the states differ after a snapshot")
 			}
-			if err := plain.s.Audit(); err != nil {
+			if err := original.s.Audit(); err != nil {
 				t.Fatal(err)
 			}
 		}

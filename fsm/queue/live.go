@@ -51,10 +51,10 @@ type extraState struct {
 	windows []*window // deduplication windows
 	attempt uint64    // the latest relocation attempt
 
-	removalCounts *mq.Removals // removals by reason; nil while all counters are 0
-	handovers     *handovers   // nil if there is none
-	receipts      []receipts   // tickets of accepted handovers, one element per source group, in order of first arrival
-	claims        claims       // deduplication keys of links
+	removalCounts *mq.Removals     // removals by reason; nil while all counters are 0
+	handovers     *handovers       // nil if there is none
+	receipts      []sourceReceipts // tickets of accepted handovers, one element per source group, in order of first arrival
+	claims        claims           // deduplication keys of links
 }
 
 func (q *Queue) ensureExtra() *extraState {

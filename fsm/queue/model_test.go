@@ -46,14 +46,14 @@ func (m *model) ensureQueue(id mq.QueueID) *modelQueue {
 	return m.queues[id]
 }
 
-// part is one part of an entry, or one operation of a batch.
-type part struct {
+// modelPart is one part of an entry, or one operation of a batch.
+type modelPart struct {
 	kind          byte
 	queues        []mq.QueueID
 	first, last   mq.Seq
 	except        []mq.Seq
 	origin        Origin
-	ops           []part
+	ops           []modelPart
 	refusals      []Refusal
 	returned      []Returned
 	guard         *modelGuard     // of an Enqueue
@@ -68,7 +68,7 @@ type modelGuard struct {
 	windows []Window
 }
 
-func (p part) append(dst []byte) []byte {
+func (p modelPart) appendTo(dst []byte) []byte {
 	switch p.kind {
 	case byte(Enqueue):
 		if o := p.guard; o != nil {
@@ -104,7 +104,7 @@ func (p part) append(dst []byte) []byte {
 	}
 	var ops []byte
 	for _, op := range p.ops {
-		ops = op.append(ops)
+		ops = op.appendTo(ops)
 	}
 	if p.kind == partRefusalBatch {
 		return AppendRefusalBatch(dst, p.origin, p.refusals, ops)
@@ -125,8 +125,8 @@ type modelMessage struct {
 	content         string
 }
 
-// outcome holds the effects of a sequence of parts, in a form that does not depend on entry boundaries.
-type outcome struct {
+// modelEffects holds the effects of a sequence of parts, in a form that does not depend on entry boundaries.
+type modelEffects struct {
 	results  []Result
 	enqueued []modelMessage
 	settled  map[modelSeq]bool
@@ -137,7 +137,7 @@ type outcome struct {
 	deleted  []mq.QueueID
 }
 
-func (h *outcome) addEffects(t *rapid.T, fx *Effects) {
+func (h *modelEffects) addEffects(t *rapid.T, fx *Effects) {
 	if h.settled == nil {
 		h.settled = map[modelSeq]bool{}
 	}
@@ -163,7 +163,7 @@ func (h *outcome) addEffects(t *rapid.T, fx *Effects) {
 	}
 }
 
-func (m *model) apply(p part, h *outcome) {
+func (m *model) apply(p modelPart, h *modelEffects) {
 	switch p.kind {
 	case partDiscardPartial:
 		if n := m.nodes[p.origin.Node]; n != nil && n.incarnation == p.origin.Incarnation {
@@ -204,7 +204,7 @@ func (m *model) apply(p part, h *outcome) {
 }
 
 // enqueue adds a message to the queues that accept it, and reports whether any queue refused it.
-func (m *model) enqueue(p part, content string, refusals []Refusal, h *outcome) (refused bool) {
+func (m *model) enqueue(p modelPart, content string, refusals []Refusal, h *modelEffects) (refused bool) {
 	refused = len(refusals) > 0
 	for position, id := range p.queues {
 		refusalIndex := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == position })
@@ -261,7 +261,7 @@ func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 	return true, false
 }
 
-func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *outcome) (n uint64) {
+func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *modelEffects) (n uint64) {
 	if q := m.queues[id]; q != nil {
 		for seq := range q.live {
 			if seq >= first && seq <= last && !slices.Contains(except, seq) {
@@ -277,7 +277,7 @@ func (m *model) settle(id mq.QueueID, first, last mq.Seq, except []mq.Seq, h *ou
 	return n
 }
 
-func (m *model) applyBatch(p part, h *outcome) {
+func (m *model) applyBatch(p modelPart, h *modelEffects) {
 	n := m.nodes[p.origin.Node]
 	if n == nil {
 		n = &modelNode{refused: map[uint64][]Span{}}
@@ -306,7 +306,7 @@ func (m *model) applyBatch(p part, h *outcome) {
 	h.results = append(h.results, r)
 }
 
-func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
+func (m *model) applyOps(n *modelNode, p modelPart, h *modelEffects) (runs []Span) {
 	message, prevEnqueued := uint32(0), []modelMessage(nil)
 	for _, op := range p.ops {
 		content, complete, enqueuedStart := "body", true, len(h.enqueued)
@@ -344,7 +344,7 @@ func (m *model) applyOps(n *modelNode, p part, h *outcome) (runs []Span) {
 }
 
 // restoreHistory models State.restoreHistory.
-func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *outcome) {
+func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *modelEffects) {
 	for _, e := range enqueued {
 		if e.buried {
 			continue
@@ -362,7 +362,7 @@ func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *ou
 }
 
 // addPart models node.addPart.
-func (n *modelNode) addPart(op part) {
+func (n *modelNode) addPart(op modelPart) {
 	if op.offset == 0 {
 		n.partialMessage, n.total = nil, op.total
 	}
@@ -439,8 +439,8 @@ func (m *model) check(t *rapid.T, s *State) {
 }
 
 // drawParts generates the parts of a log. It enqueues in bulk, so that queues span several chunks.
-func drawParts(t *rapid.T) []part {
-	var parts []part
+func drawParts(t *rapid.T) []modelPart {
+	var parts []modelPart
 	next := map[uint32]*Origin{}
 	queue := rapid.SampledFrom([]mq.QueueID{1, 2, 7 << 12})
 	seq := rapid.Custom(func(t *rapid.T) mq.Seq {
@@ -451,7 +451,7 @@ func drawParts(t *rapid.T) []part {
 	})
 	for range rapid.IntRange(1, 25).Draw(t, "parts") {
 		q := queue.Draw(t, "queue")
-		p := part{queues: []mq.QueueID{q}, first: seq.Draw(t, "first")}
+		p := modelPart{queues: []mq.QueueID{q}, first: seq.Draw(t, "first")}
 		p.last = p.first + mq.Seq(rapid.SampledFrom([]int{0, 0, 1, 5, 64, 700, 2048}).Draw(t, "span"))
 		p.kind = rapid.SampledFrom([]byte{partBatch, partBatch, partBatch, partRefusalBatch, partRefusalBatch, partReturn, partReturnDelayed, partReturnDelayed, partDrop, partReserve, partPurge, partDelete, partDiscardPartial}).Draw(t, "kind")
 		switch p.kind {
@@ -517,12 +517,12 @@ func drawRefusals(t *rapid.T) (refusals []Refusal) {
 	return refusals
 }
 
-func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[mq.Seq]) (ops []part) {
+func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Generator[mq.Seq]) (ops []modelPart) {
 	for range rapid.IntRange(0, 4).Draw(t, "ops") {
 		if rapid.Bool().Draw(t, "settle") {
 			first := seq.Draw(t, "first")
 			last := first + mq.Seq(rapid.SampledFrom([]int{0, 0, 1, 9, 64, 1500}).Draw(t, "span"))
-			ops = append(ops, part{kind: byte(Settle), queues: []mq.QueueID{queue.Draw(t, "queue")}, first: first, last: last})
+			ops = append(ops, modelPart{kind: byte(Settle), queues: []mq.QueueID{queue.Draw(t, "queue")}, first: first, last: last})
 			continue
 		}
 		if rapid.IntRange(0, 3).Draw(t, "history") == 0 {
@@ -530,7 +530,7 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 			if p.Acquired > 0 {
 				p.Failed, p.DueMs = rapid.Uint32Range(0, p.Acquired).Draw(t, "failed"), rapid.SampledFrom([]int64{0, 7}).Draw(t, "due")
 			}
-			ops = append(ops, part{kind: byte(EnqueuedHistory), history: p})
+			ops = append(ops, modelPart{kind: byte(EnqueuedHistory), history: p})
 			continue
 		}
 		ids := rapid.SliceOfNDistinct(queue, 1, 3, rapid.ID[mq.QueueID]).Draw(t, "queues")
@@ -539,7 +539,7 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 			continue
 		}
 		for range rapid.SampledFrom([]int{1, 1, 2, 30, 70, 1100}).Draw(t, "messages") {
-			ops = append(ops, part{kind: byte(Enqueue), queues: ids, guard: drawGuard(t)})
+			ops = append(ops, modelPart{kind: byte(Enqueue), queues: ids, guard: drawGuard(t)})
 		}
 	}
 	return ops
@@ -547,7 +547,7 @@ func drawBatch(t *rapid.T, queue *rapid.Generator[mq.QueueID], seq *rapid.Genera
 
 // drawMultipart generates some consecutive parts of a message, and sometimes its EnqueueWhole. A later batch
 // may or may not continue the message.
-func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
+func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []modelPart) {
 	content := append(mq.NewContent("x", "k", []byte{0, 0}, 0), rapid.SampledFrom([]string{"0123456789", "abcdefghij"}).Draw(t, "body")...)
 	if rapid.IntRange(0, 9).Draw(t, "malformed") == 0 {
 		content[0] = 200 // a name length beyond the end of the content
@@ -560,11 +560,11 @@ func drawMultipart(t *rapid.T, ids []mq.QueueID) (ops []part) {
 		if i < parts-1 {
 			b = b[:partBytes]
 		}
-		ops = append(ops, part{kind: byte(EnqueuePart), offset: i * partBytes, total: len(content), bytes: b})
+		ops = append(ops, modelPart{kind: byte(EnqueuePart), offset: i * partBytes, total: len(content), bytes: b})
 	}
 	if last == parts-1 && rapid.IntRange(0, 3).Draw(t, "end") > 0 {
 		total := len(content) - rapid.SampledFrom([]int{0, 0, 0, 0, 1}).Draw(t, "other length")
-		ops = append(ops, part{kind: byte(EnqueueWhole), total: total, queues: ids, guard: drawGuard(t)})
+		ops = append(ops, modelPart{kind: byte(EnqueueWhole), total: total, queues: ids, guard: drawGuard(t)})
 	}
 	return ops
 }
@@ -588,7 +588,7 @@ func drawGuard(t *rapid.T) *modelGuard {
 const term = 4
 
 // applyParts applies each part as its own entry. If join(i), part i+1 shares the entry of part i.
-func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h outcome) {
+func applyParts(t *rapid.T, s *State, parts []modelPart, join func(i int) bool) (h modelEffects) {
 	var fx Effects
 	var entry []byte
 	for i, p := range parts {
@@ -599,7 +599,7 @@ func applyParts(t *rapid.T, s *State, parts []part, join func(i int) bool) (h ou
 		if entry == nil {
 			entry = AppendEntry(nil, decidedTerm, int64(i))
 		}
-		entry = p.append(entry)
+		entry = p.appendTo(entry)
 		if i+1 < len(parts) && join(i) && parts[i].stale == parts[i+1].stale {
 			continue
 		}
@@ -618,7 +618,7 @@ func neverJoin(int) bool { return false }
 func TestStateMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		parts := drawParts(t)
-		m, want := newModel(), outcome{settled: map[modelSeq]bool{}}
+		m, want := newModel(), modelEffects{settled: map[modelSeq]bool{}}
 		for _, p := range parts {
 			m.apply(p, &want)
 		}

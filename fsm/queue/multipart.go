@@ -118,7 +118,7 @@ func (g *stagingBuffer) add(b []byte) {
 }
 
 // addPart adds the next part.
-func (n *node) addPart(p contentPart) {
+func (n *homeNode) addPart(p contentPart) {
 	if p.offset == 0 {
 		n.partialMessage = newStagingBuffer(p.total)
 	}
@@ -132,7 +132,7 @@ func (n *node) addPart(p contentPart) {
 
 // takeContent clears the staging buffer and returns its content. ok is false unless the content has total bytes
 // and is well formed, which later readers rely on.
-func (n *node) takeContent(total uint64) (content []byte, ok bool) {
+func (n *homeNode) takeContent(total uint64) (content []byte, ok bool) {
 	g := n.partialMessage
 	n.partialMessage = nil
 	if g == nil || g.total != total || uint64(len(g.bytes)) != total {
@@ -144,7 +144,7 @@ func (n *node) takeContent(total uint64) (content []byte, ok bool) {
 
 // decodeEnqueue decodes an enqueue of any kind. If a multipart message is incomplete or malformed, ok is
 // false and e has no queues.
-func (n *node) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard *enqueueGuard, ok bool) {
+func (n *homeNode) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard *enqueueGuard, ok bool) {
 	if kind != EnqueueWhole {
 		e, guard, _ = parseAnyEnqueue(kind, payload)
 		return e, guard, true
@@ -176,7 +176,7 @@ func parseDiscardPartial(b []byte) (node uint32, incarnation mq.IncarnationID, e
 }
 
 func (s *State) discardPartial(number uint32, incarnation mq.IncarnationID) {
-	i := slices.IndexFunc(s.nodes, func(n node) bool { return n.number == number })
+	i := slices.IndexFunc(s.nodes, func(n homeNode) bool { return n.number == number })
 	if i >= 0 && s.nodes[i].incarnation == incarnation {
 		s.nodes[i].partialMessage = nil
 	}
@@ -264,13 +264,13 @@ func (s *State) restorePartials(b []byte) error {
 		return errSnapshot
 	}
 	sizes := make(map[uint32]uint64, count)
-	var order []*node
+	var order []*homeNode
 	for range count {
 		var number, total, size uint64
 		number, b = uvarint(b)
 		total, b = uvarint(b)
 		size, b = uvarint(b)
-		i := slices.IndexFunc(s.nodes, func(n node) bool { return uint64(n.number) == number })
+		i := slices.IndexFunc(s.nodes, func(n homeNode) bool { return uint64(n.number) == number })
 		if b == nil || i < 0 || total > WholeBytesMax || size == 0 || size > total || size > uint64(len(b)) {
 			return errSnapshot
 		}

@@ -24,15 +24,15 @@ func wholeOp(c mq.Content, queues ...mq.QueueID) []byte {
 	return AppendWhole(nil, len(c), len(c.Body()), AppendEnqueue(nil, queues, 1, 2, 3, nil))
 }
 
-// sender simulates a home node that sends consecutive batches.
-type sender struct {
+// batchSender simulates a home node that sends consecutive batches.
+type batchSender struct {
 	t      *testing.T
 	s      *State
 	origin Origin
 }
 
 // send applies ops as one batch and returns the effects.
-func (x *sender) send(ops ...[]byte) *Effects {
+func (x *batchSender) send(ops ...[]byte) *Effects {
 	x.t.Helper()
 	x.origin.Seq++
 	fx := new(Effects)
@@ -52,7 +52,7 @@ func enqueuedContents(fx *Effects) (contents []string) {
 	return contents
 }
 
-func (x *sender) checkRefused(fx *Effects, runs ...Span) {
+func (x *batchSender) checkRefused(fx *Effects, runs ...Span) {
 	x.t.Helper()
 	if got := fx.Results[0].Refused; !slices.Equal(got, runs) {
 		x.t.Errorf("refused %v, want %v", got, runs)
@@ -63,8 +63,8 @@ func (x *sender) checkRefused(fx *Effects, runs ...Span) {
 }
 
 func TestMultipartEnqueuedOnCompletion(t *testing.T) {
-	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
-	y := &sender{t: t, s: x.s, origin: Origin{Node: 2, Incarnation: 6}}
+	x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+	y := &batchSender{t: t, s: x.s, origin: Origin{Node: 2, Incarnation: 6}}
 	a, b := testContent("the one of the first node"), testContent("another one")
 	pa, pb := partOps(a, 10), partOps(b, 10)
 	x.send(pa[0])
@@ -108,7 +108,7 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 		"incarnation changed":         {slices.Concat(parts[:2]...), nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+			x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 			for _, op := range ops {
 				if op == nil {
 					x.origin.Incarnation, x.origin.Seq = 6, 0
@@ -142,7 +142,7 @@ func TestMultipartWithRefusals(t *testing.T) {
 		"following message": {[]Refusal{{1, 0, false}}, []string{string(c), string(c)}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			y := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+			y := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 			y.send(slices.Concat(partOps(c, 10)...))
 			y.origin.Seq++
 			ops := append(wholeOp(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
@@ -167,8 +167,8 @@ func TestMultipartWithRefusals(t *testing.T) {
 func TestRestoreBetweenParts(t *testing.T) {
 	c := testContent("0123456789012345678901234567890123456789")
 	parts := partOps(c, 10)
-	x := &sender{t: t, s: New(), origin: Origin{Node: 3, Incarnation: 5}}
-	y := &sender{t: t, s: x.s, origin: Origin{Node: 9, Incarnation: 6}}
+	x := &batchSender{t: t, s: New(), origin: Origin{Node: 3, Incarnation: 5}}
+	y := &batchSender{t: t, s: x.s, origin: Origin{Node: 9, Incarnation: 6}}
 	y.send(parts[0])
 	for i, p := range append(parts, wholeOp(c, 1)) {
 		r := New()
@@ -193,7 +193,7 @@ func TestRestoreBetweenParts(t *testing.T) {
 func TestCaptureUnaffectedByLaterParts(t *testing.T) {
 	c := testContent("0123456789012345678901234567890123456789")
 	parts := partOps(c, 10)
-	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+	x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0], parts[1])
 	captured := x.s.Capture()
 	want := slices.Concat(captured...)
@@ -213,7 +213,7 @@ func TestCaptureUnaffectedByLaterParts(t *testing.T) {
 }
 
 func TestRestoreMalformedStagedParts(t *testing.T) {
-	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+	x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(partOps(testContent("0123456789"), 100)[0])
 	good := x.s.AppendTo(nil)
 	n := len(testContent("0123456789"))
@@ -235,7 +235,7 @@ func TestRestoreMalformedStagedParts(t *testing.T) {
 
 func TestDiscardPartialMatchesIncarnation(t *testing.T) {
 	parts := partOps(testContent("0123456789012345678901234567890123456789"), 10)
-	x := &sender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
+	x := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 	x.send(parts[0])
 	var node uint32
 	var incarnation mq.IncarnationID

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// note is a Note with its position. Few messages have one, and it is removed with the message.
-type note struct {
+// noteEntry is a Note with its position. Few messages have one, and it is removed with the message.
+type noteEntry struct {
 	offset uint16 // seq modulo chunkSeqs
 	Note
 }
@@ -23,7 +23,7 @@ type Note struct {
 // noteChunk holds the notes of one chunk in seq order, which bounds the cost of an insertion.
 type noteChunk struct {
 	number   uint64
-	notes    []note
+	notes    []noteEntry
 	dueTimes []int64 // parallel to notes; nil until a note has a due time
 }
 
@@ -43,7 +43,7 @@ func (t *notes) find(number uint64) (int, bool) {
 
 // find returns the index of the first note at or after offset at.
 func (c *noteChunk) find(at uint16) (int, bool) {
-	return slices.BinarySearchFunc(c.notes, at, func(n note, at uint16) int { return cmp.Compare(n.offset, at) })
+	return slices.BinarySearchFunc(c.notes, at, func(n noteEntry, at uint16) int { return cmp.Compare(n.offset, at) })
 }
 
 // ensureNote returns the note of a live message, creating it if necessary.
@@ -59,7 +59,7 @@ func (q *Queue) ensureNote(seq mq.Seq) *Note {
 	c := &q.notes.chunks[i]
 	k, found := c.find(at)
 	if !found {
-		c.notes = slices.Insert(c.notes, k, note{offset: at})
+		c.notes = slices.Insert(c.notes, k, noteEntry{offset: at})
 		if c.dueTimes != nil {
 			c.dueTimes = slices.Insert(c.dueTimes, k, 0)
 		}

@@ -71,8 +71,8 @@ func parseIdentity(b []byte) (id *Identity, rest []byte) {
 	return id, b
 }
 
-// receipts holds the tickets of one source that a queue will not accept again.
-type receipts struct {
+// sourceReceipts holds the tickets of one source that a queue will not accept again.
+type sourceReceipts struct {
 	source     uint64
 	doneRanges []ticketRange // ascending, neither overlapping nor adjacent
 }
@@ -80,14 +80,14 @@ type receipts struct {
 // ticketRange is the range (after, last].
 type ticketRange struct{ after, last Ticket }
 
-func (q *Queue) allReceipts() []receipts {
+func (q *Queue) allReceipts() []sourceReceipts {
 	if q.extra == nil {
 		return nil
 	}
 	return q.extra.receipts
 }
 
-func (q *Queue) receiptsOf(source uint64) *receipts {
+func (q *Queue) receiptsOf(source uint64) *sourceReceipts {
 	all := q.allReceipts()
 	for i := range all {
 		if all[i].source == source {
@@ -114,7 +114,7 @@ func (q *Queue) hasReceived(id *Identity) bool {
 func (q *Queue) recordReceipt(id *Identity, position uint32) {
 	r := q.receiptsOf(id.Source)
 	if r == nil {
-		q.ensureExtra().receipts = append(q.allReceipts(), receipts{source: id.Source})
+		q.ensureExtra().receipts = append(q.allReceipts(), sourceReceipts{source: id.Source})
 		r = q.receiptsOf(id.Source)
 	}
 	x := ticketRange{id.After[position], id.Ticket}
@@ -126,7 +126,7 @@ func (q *Queue) recordReceipt(id *Identity, position uint32) {
 	r.doneRanges = slices.Replace(r.doneRanges, from, to, x)
 }
 
-func (r *receipts) digest() uint64 {
+func (r *sourceReceipts) digest() uint64 {
 	h := mix(seedWindow, r.source)
 	for _, x := range r.doneRanges {
 		h = mix(mix(h, uint64(x.after)), uint64(x.last))
@@ -154,7 +154,7 @@ func (q *Queue) appendReceipts(dst []byte) []byte {
 func (q *Queue) restoreReceipts(b []byte) []byte {
 	sources, b := uvarint(b)
 	for range sources {
-		var r receipts
+		var r sourceReceipts
 		var n uint64
 		r.source, b = uvarint(b)
 		if n, b = uvarint(b); n == 0 || q.receiptsOf(r.source) != nil {

@@ -171,7 +171,7 @@ func (r *refusalReader) next() bool {
 
 // applyRefusalBatch is like applyOps for a batch with refusals. It returns the refused messages: those that
 // applyOps would return, and those listed in r, even if they were replaced by a placeholder without queues.
-func (s *State) applyRefusalBatch(n *node, ops []byte, r refusalReader, omitBuriedKeys bool, fx *Effects) (runs []Span) {
+func (s *State) applyRefusalBatch(n *homeNode, ops []byte, r refusalReader, omitBuriedKeys bool, fx *Effects) (spans []Span) {
 	hasRefusal, enqueuedStart := r.next(), len(fx.Enqueued)
 	for message := uint32(0); len(ops) > 0; {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -202,41 +202,41 @@ func (s *State) applyRefusalBatch(n *node, ops []byte, r refusalReader, omitBuri
 			hasRefusal = r.next()
 		}
 		if isRefused {
-			runs = appendSpan(runs, message)
+			spans = appendSpan(spans, message)
 		}
 		for hasRefusal && r.current.Message == message {
 			hasRefusal = r.next()
 		}
 		message++
 	}
-	return runs
+	return spans
 }
 
-func appendSpan(runs []Span, message uint32) []Span {
-	if n := len(runs); n > 0 && runs[n-1].Last+1 == message {
-		runs[n-1].Last = message
-		return runs
+func appendSpan(spans []Span, message uint32) []Span {
+	if n := len(spans); n > 0 && spans[n-1].Last+1 == message {
+		spans[n-1].Last = message
+		return spans
 	}
-	return append(runs, Span{message, message})
+	return append(spans, Span{message, message})
 }
 
 // recordRefusedSpans records the refusals of the node's newest batch. A resent batch gets the same result, so no
 // later leader confirms a refused message or refuses a confirmed one. RefusalsKept explains why dropping the
 // oldest record is safe.
-func (n *node) recordRefusedSpans(seq uint64, runs []Span) {
-	if len(runs) == 0 {
+func (n *homeNode) recordRefusedSpans(seq uint64, spans []Span) {
+	if len(spans) == 0 {
 		return
 	}
 	if len(n.refusedBatches) == RefusalsKept {
 		n.refusedBatches = append(n.refusedBatches[:0], n.refusedBatches[1:]...)
 	}
-	r := refusedBatch{seq: seq, spans: runs}
+	r := refusedBatch{seq: seq, spans: spans}
 	r.sum = r.digest()
 	n.refusedBatches = append(n.refusedBatches, r)
 }
 
 // refusedSpansOf returns which messages of a batch were refused.
-func (n *node) refusedSpansOf(seq uint64) []Span {
+func (n *homeNode) refusedSpansOf(seq uint64) []Span {
 	for i := len(n.refusedBatches) - 1; i >= 0; i-- {
 		if n.refusedBatches[i].seq == seq {
 			return n.refusedBatches[i].spans
@@ -268,10 +268,10 @@ func appendRefusedBatches(dst []byte, batches []refusedBatch) []byte {
 }
 
 // AppendSpans appends runs, which must be ascending and not adjacent.
-func AppendSpans(dst []byte, runs []Span) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(runs)))
+func AppendSpans(dst []byte, spans []Span) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(spans)))
 	next := uint32(0)
-	for _, r := range runs {
+	for _, r := range spans {
 		dst = binary.AppendUvarint(dst, uint64(r.First-next))
 		dst = binary.AppendUvarint(dst, uint64(r.Last-r.First))
 		next = r.Last
@@ -280,7 +280,7 @@ func AppendSpans(dst []byte, runs []Span) []byte {
 }
 
 // ParseSpans reads what AppendSpans wrote. rest is nil if b is malformed.
-func ParseSpans(b []byte) (runs []Span, rest []byte) {
+func ParseSpans(b []byte) (spans []Span, rest []byte) {
 	n, b := uvarint(b)
 	if b == nil || n > uint64(len(b))/2 {
 		return nil, nil
@@ -298,12 +298,12 @@ func ParseSpans(b []byte) (runs []Span, rest []byte) {
 		if next > 1<<32-1 {
 			return nil, nil
 		}
-		runs = append(runs, Span{uint32(first), uint32(next)})
+		spans = append(spans, Span{uint32(first), uint32(next)})
 	}
-	return runs, b
+	return spans, b
 }
 
-func (n *node) restoreRefusedBatches(b []byte) ([]byte, error) {
+func (n *homeNode) restoreRefusedBatches(b []byte) ([]byte, error) {
 	batches, b := uvarint(b)
 	if b == nil || batches > RefusalsKept {
 		return nil, errSnapshot

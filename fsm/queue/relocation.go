@@ -67,7 +67,7 @@ func AppendCopiedMessage(dst []byte, last, seq mq.Seq, flags, priority uint8, ex
 func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte {
 	q := *s.Queue(id)
 	q.highWater = min(q.highWater, delivered)
-	return s.appendArrival(dst, &q)
+	return s.appendActivation(dst, &q)
 }
 
 // AppendPartial appends the payload of a StepActivate for a queue that is still being copied to this group,
@@ -76,10 +76,10 @@ func (s *State) AppendQueue(dst []byte, id mq.QueueID, delivered mq.Seq) []byte 
 func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 	q := *s.Queue(id)
 	q.highWater = q.lastSeq
-	return s.appendArrival(dst, &q)
+	return s.appendActivation(dst, &q)
 }
 
-func (s *State) appendArrival(dst []byte, q *Queue) []byte {
+func (s *State) appendActivation(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	switch {
 	case q.hasClaims():
@@ -118,18 +118,18 @@ func validContent(content []byte) bool {
 	return ok
 }
 
-// step is the payload of a Step.
-type step struct {
+// stepPayload is the payload of a Step.
+type stepPayload struct {
 	queue      mq.QueueID
 	attempt    uint64
 	payload    []byte
 	finalState *Queue // only for StepActivate
 }
 
-func parseStep(kind Step, b []byte) (x step, err error) {
+func parseStep(kind Step, b []byte) (x stepPayload, err error) {
 	id, b := uvarint(b)
 	attempt, b := uvarint(b)
-	x = step{queue: mq.QueueID(id), attempt: attempt, payload: b}
+	x = stepPayload{queue: mq.QueueID(id), attempt: attempt, payload: b}
 	switch {
 	case b == nil || attempt == 0:
 		return x, errStep

@@ -11,7 +11,7 @@ import (
 )
 
 // drawEntries groups parts into entries at random.
-func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
+func drawEntries(t *rapid.T, parts []modelPart) (entries [][]byte) {
 	var entry []byte
 	for i, p := range parts {
 		decidedTerm := uint64(term)
@@ -21,7 +21,7 @@ func drawEntries(t *rapid.T, parts []part) (entries [][]byte) {
 		if entry == nil {
 			entry = AppendEntry(nil, decidedTerm, int64(i))
 		}
-		entry = p.append(entry)
+		entry = p.appendTo(entry)
 		if i+1 < len(parts) && parts[i].stale == parts[i+1].stale && rapid.Bool().Draw(t, "join") {
 			continue
 		}

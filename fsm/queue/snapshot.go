@@ -281,7 +281,7 @@ func restore(b []byte) (*State, error) {
 		if k := len(s.nodes); b == nil || number > 1<<32-1 || k > 0 && s.nodes[k-1].number >= uint32(number) {
 			return nil, errSnapshot
 		}
-		s.nodes = append(s.nodes, node{number: uint32(number), incarnation: mq.IncarnationID(incarnation), lastBatch: last})
+		s.nodes = append(s.nodes, homeNode{number: uint32(number), incarnation: mq.IncarnationID(incarnation), lastBatch: last})
 		if version >= snapshotVersionNotes {
 			var err error
 			if b, err = s.nodes[len(s.nodes)-1].restoreRefusedBatches(b); err != nil {

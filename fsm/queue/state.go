@@ -11,9 +11,9 @@ import (
 // goroutine at a time.
 type State struct {
 	byID         map[mq.QueueID]*Queue
-	sortedQueues []*Queue // sorted by id, because map order differs between replicas
-	nodes        []node   // by number
-	lastQueue    *Queue   // lookup cache: most operations use the same queue as the previous one
+	sortedQueues []*Queue   // sorted by id, because map order differs between replicas
+	nodes        []homeNode // by number
+	lastQueue    *Queue     // lookup cache: most operations use the same queue as the previous one
 	bitmaps      bitmapPool
 	digestSum    uint64   // sum of the queues' digests, excluding changes to queues in dirty
 	dirty        []*Queue // queues changed since the last Digest
@@ -26,9 +26,9 @@ type State struct {
 	lastTurn       uint64 // the last Handover.Turn
 }
 
-// node is the state kept for a home node: its latest incarnation and last applied batch. There is one for
+// homeNode is the state kept for a home node: its latest incarnation and last applied batch. There is one for
 // every node that has published to the group.
-type node struct {
+type homeNode struct {
 	number         uint32
 	incarnation    mq.IncarnationID
 	lastBatch      uint64
@@ -123,7 +123,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 
 // admitBatch returns the result for a batch. It also returns the node if the batch is next in sequence and
 // must be applied.
-func (s *State) admitBatch(o Origin) (Result, *node) {
+func (s *State) admitBatch(o Origin) (Result, *homeNode) {
 	n := s.ensureNode(o.Node)
 	if o.Incarnation > n.incarnation {
 		n.incarnation, n.lastBatch, n.refusedBatches, n.partialMessage = o.Incarnation, 0, nil, nil
@@ -149,7 +149,7 @@ func (s *State) admitBatch(o Origin) (Result, *node) {
 // applyOps applies the operations of a batch from n. It returns the messages that were refused, for example
 // because their sender is outdated or some of their parts are missing. The sender then knows not to
 // acknowledge these messages at their source.
-func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
+func (s *State) applyOps(n *homeNode, ops []byte, fx *Effects) (refused []Span) {
 	message, enqueuedStart := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -179,7 +179,7 @@ func (s *State) applyOps(n *node, ops []byte, fx *Effects) (refused []Span) {
 
 // applyNonEnqueue applies an operation that completes no message. fx.Enqueued[enqueuedStart:] holds what the
 // previous operation enqueued.
-func (s *State) applyNonEnqueue(n *node, kind OpKind, payload []byte, enqueuedStart int, fx *Effects) {
+func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueuedStart int, fx *Effects) {
 	switch kind {
 	case EnqueuePart:
 		p, _ := parseContentPart(payload)
@@ -368,13 +368,13 @@ func (s *State) queueIndex(id mq.QueueID) (int, bool) {
 }
 
 // ensureNode returns the state of a node, creating it if necessary. The pointer is valid until the next call.
-func (s *State) ensureNode(number uint32) *node {
+func (s *State) ensureNode(number uint32) *homeNode {
 	i := 0
 	for i < len(s.nodes) && s.nodes[i].number < number {
 		i++
 	}
 	if i == len(s.nodes) || s.nodes[i].number != number {
-		s.nodes = slices.Insert(s.nodes, i, node{number: number})
+		s.nodes = slices.Insert(s.nodes, i, homeNode{number: number})
 	}
 	return &s.nodes[i]
 }

@@ -31,12 +31,12 @@ func importCommands(t *testing.T) (commands []mq.Content) {
 	for step := range uint64(3) {
 		commands = append(commands, Import(nil, testSource, Part{Step: step, Chunk: chunkOf(500+step, nil)}))
 	}
-	names := newGroup(t).apply(publishCommand("p", 1, 8), StoreOffset("a", 501), StoreOffset("b", 502)).Names()
+	names := newTestGroup(t).apply(publishCommand("p", 1, 8), StoreOffset("a", 501), StoreOffset("b", 502)).Names()
 	return append(commands, Import(nil, testSource, Part{Step: 3, Names: names[0]}))
 }
 
 func TestImportPreservesOffsetsTimesAndNames(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	st := g.apply(append([]mq.Content{StoreOffset("b", 500)}, importCommands(t)...)...)
 	if s := st.Stats(); s.First != 500 || s.Next != 503 || s.FirstMs != 500 || s.LastMs != 502 || s.Bytes != int64(chunk.SegmentHeadBytes+3*len(chunkOf(0, nil))) {
 		t.Errorf("stats = %+v, want offsets and times 500 to 502 in three chunks", s)
@@ -69,7 +69,7 @@ func TestImportAcceptsOnlyNextStep(t *testing.T) {
 		"gap in the offsets":     {[]mq.Content{c[0], secondPart(testSource, chunkOf(502, nil))}, 1, 501},
 		"earlier time":           {[]mq.Content{c[0], secondPart(testSource, chunkOf(501, func(h *chunk.Header, _ *chunk.Record) { h.TimeMs = 1 }))}, 1, 501},
 	} {
-		g := newGroup(t)
+		g := newTestGroup(t)
 		for _, command := range tt.commands {
 			g.apply(command)
 			var err error
@@ -84,7 +84,7 @@ func TestImportAcceptsOnlyNextStep(t *testing.T) {
 }
 
 func TestImportedChunkIsClosed(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(importCommands(t)[0], publishCommand("", 1, 1))
 	if w := g.fx.Writes; len(w) != 2 || w[1].Header.First != 501 || w[1].Chunk != nil {
 		t.Errorf("writes = %+v, want a new chunk at offset 501", w)
@@ -108,14 +108,14 @@ func TestImportInvalidPart(t *testing.T) {
 		parts[name] = Part{Chunk: chunkOf(0, change)}
 	}
 	for name, p := range parts {
-		if g := newGroup(t); g.Command(g.entry, 1, Import(nil, testSource, p), &g.fx) == nil || g.Stream(1) != nil {
+		if g := newTestGroup(t); g.Command(g.entry, 1, Import(nil, testSource, p), &g.fx) == nil || g.Stream(1) != nil {
 			t.Errorf("%s: invalid part was imported", name)
 		}
 	}
 }
 
 func TestImportPreservesNameOrder(t *testing.T) {
-	from, to := newGroup(t), newGroup(t)
+	from, to := newTestGroup(t), newTestGroup(t)
 	for i := range 1000 {
 		from.apply(StoreOffset(strconv.Itoa(i)+strings.Repeat("n", 200), uint64(i)))
 	}

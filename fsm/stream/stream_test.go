@@ -9,19 +9,19 @@ import (
 	"warren/mq/chunk"
 )
 
-// group wraps a State. Each call of apply is one log entry.
-type group struct {
+// testGroup wraps a State. Each call of apply is one log entry.
+type testGroup struct {
 	*State
 	t     testing.TB
 	entry LogEntry
 	fx    Effects
 }
 
-func newGroup(t testing.TB) *group {
-	return &group{State: New(), t: t, entry: LogEntry{Term: 1, NowMs: 1000}}
+func newTestGroup(t testing.TB) *testGroup {
+	return &testGroup{State: New(), t: t, entry: LogEntry{Term: 1, NowMs: 1000}}
 }
 
-func (g *group) apply(commands ...mq.Content) *Stream {
+func (g *testGroup) apply(commands ...mq.Content) *Stream {
 	g.fx.Reset()
 	g.entry.Index++
 	for _, c := range commands {
@@ -41,7 +41,7 @@ func publishCommand(reference string, size int, ids ...uint64) mq.Content {
 }
 
 func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	for _, step := range []struct {
 		reference string
 		ids       []uint64
@@ -57,7 +57,7 @@ func TestDeduplicatesOnlyNamedPublishers(t *testing.T) {
 }
 
 func TestChunkBoundaries(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(publishCommand("", 200<<10, 1, 2, 3), publishCommand("", 1, 4))
 	g.Add(g.entry, 1, mq.NewContent("", "", nil, 0), &g.fx)
 	g.entry.Index++
@@ -72,7 +72,7 @@ func TestChunkBoundaries(t *testing.T) {
 }
 
 func TestChunkSizeGrowsWithStream(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(publishCommand("", 1, make([]uint64, 600)...))
 	var entries []uint16
 	for _, w := range g.fx.Writes {
@@ -84,7 +84,7 @@ func TestChunkSizeGrowsWithStream(t *testing.T) {
 }
 
 func TestTimesNeverDecrease(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(publishCommand("", 1, 1))
 	g.entry.NowMs = 5
 	if last := g.apply(publishCommand("", 1, 1)).Stats().LastMs; last != 1000 {
@@ -93,7 +93,7 @@ func TestTimesNeverDecrease(t *testing.T) {
 }
 
 func TestTrimKeepsLastSegment(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 1, FilterBytes: 16}))
 	for range 3 {
 		g.apply(publishCommand("", 1, 1, 2))
@@ -106,7 +106,7 @@ func TestTrimKeepsLastSegment(t *testing.T) {
 }
 
 func TestFileCountBoundedWithTinySegments(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 1}))
 	for range 20_000 {
 		g.apply(publishCommand("", 1, 1))
@@ -130,7 +130,7 @@ func TestNameTableEvictsOldest(t *testing.T) {
 }
 
 func TestRaiseOffset(t *testing.T) {
-	g := newGroup(t)
+	g := newTestGroup(t)
 	g.apply(publishCommand("", 1, 1, 2, 3))
 	for i, step := range []struct {
 		command    mq.Content
@@ -142,8 +142,8 @@ func TestRaiseOffset(t *testing.T) {
 	}
 }
 
-func sampleGroup(t testing.TB) *group {
-	g := newGroup(t)
+func sampleGroup(t testing.TB) *testGroup {
+	g := newTestGroup(t)
 	g.apply(Configure(Config{SegmentBytes: 300, FilterBytes: 20}), StoreOffset("b", 1), StoreOffset("a", 7))
 	for id := range uint64(5) {
 		g.apply(publishCommand("p", 100, id))
@@ -157,8 +157,8 @@ func TestRestoredStateMatchesOriginal(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	restored := &group{State: state, t: t, entry: g.entry}
-	for _, x := range []*group{g, restored} {
+	restored := &testGroup{State: state, t: t, entry: g.entry}
+	for _, x := range []*testGroup{g, restored} {
 		x.apply(publishCommand("p", 100, 4, 5), Trim(2))
 		x.apply(publishCommand("p", 100, 6))
 	}
