@@ -7,11 +7,12 @@ import (
 	"warren/mq"
 )
 
-// A link publishes a message again if it does not know whether the first attempt arrived. Each such message
-// carries an mq.Claim with a key, a number and a sender, which identifies the link's channel. A queue accepts
-// the message only once, because it keeps the key for as long as the link may repeat the message:
-//   - A key of the current sender is kept until the numbers of its later claims show that the sender has
-//     acknowledged the message at the source.
+// A link publishes a message again if it does not know whether the first attempt arrived. Each message of a
+// link carries an mq.Claim with a key, a sequence number and a sender, which identifies the link's channel. A
+// queue accepts the message only once, because it keeps the key in the link's claim window for as long as the
+// link may repeat the message:
+//   - A key of the current sender is kept until the sequence numbers of later claims show that the sender has
+//     acknowledged the message at its source.
 //   - The keys of earlier senders are kept regardless of how many messages follow. The source may redeliver
 //     their messages much later, for example when it notices that a connection is dead.
 //   - A message that arrives from an earlier (outdated) sender is refused, because its key may have been
@@ -39,7 +40,6 @@ const (
 // the owner is a hash of the user name.
 const ReferenceOwner = 1
 
-// claims are a queue's claim windows.
 type claims struct {
 	windows []*claimWindow // the most recently used is last
 	weight  int            // of all windows
@@ -98,7 +98,6 @@ func (q *Queue) claimWindows() []*claimWindow {
 
 func (q *Queue) hasClaims() bool { return len(q.claimWindows()) > 0 }
 
-// findClaimWindow returns a claim's window, or nil.
 func (q *Queue) findClaimWindow(c *mq.Claim) *claimWindow {
 	if q.extra == nil {
 		return nil
@@ -163,9 +162,9 @@ func (w *claimWindow) recordKey(c *mq.Claim) {
 	w.earlierKeys.shrink()
 }
 
-// evict frees memory at the expense of the owner that uses the most, so that a user cannot displace the keys
-// of a user who needs fewer. It removes the oldest keys of earlier senders or, if the owner has no such keys,
-// the owner's least recently used window.
+// evict frees memory of the owner that uses the most, so that a user cannot displace the keys of a user who
+// has fewer. It removes the oldest keys of earlier senders or, if the owner has no such keys, the owner's
+// least recently used window.
 func (cs *claims) evict() {
 	owner := cs.heaviestOwner()
 	at := slices.IndexFunc(cs.windows, func(w *claimWindow) bool { return w.owner == owner })
@@ -245,11 +244,11 @@ func parseClaimSender(b []byte, c *mq.Claim) []byte {
 	return b
 }
 
-// AppendEnqueueClaimed appends an enqueue of a link's message. windows, which may be empty, are as
-// for AppendEnqueueOnce.
+// AppendEnqueueClaimed appends an operation that enqueues a link's message. The deduplication windows, which
+// may be empty, are the same as for AppendEnqueueOnce.
 //
 //	uvarint len | ...: uvarint owner | uvarint window | uvarint epoch | uvarint run | [evidence] |
-//	                   uvarint keys | uvarint number | key | the payload of an EnqueueFenced
+//	  uvarint keys | uvarint number | key | the payload of an EnqueueFenced
 func AppendEnqueueClaimed(dst []byte, c *mq.Claim, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	head := appendEvidence(appendClaimSender(make([]byte, 0, 96), c.Owner, c.Window, c.Sender), c.Evidence)
 	head = append(binary.AppendUvarint(binary.AppendUvarint(head, uint64(c.Keys)), c.Number), c.Key[:]...)

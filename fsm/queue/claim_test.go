@@ -18,7 +18,7 @@ func newLinkSender(t *testing.T) linkSender {
 	return linkSender{&testLog{t: t, s: New(), term: 1}, mq.Claim{Owner: 1, Window: 1, Sender: mq.Sender{Epoch: 1, Run: 1}, Keys: 4}}
 }
 
-// nextChannel returns the link's next channel.
+// nextChannel returns the sender that replaces c after the link has reconnected.
 func (c linkSender) nextChannel() linkSender {
 	c.claim.Sender.Run++
 	c.claim.Number = 0
@@ -65,7 +65,7 @@ func TestInDoubtClaimsSurviveLaterSenders(t *testing.T) {
 		c.checkEnqueued(i*1000, i*1000+99, 100)
 	}
 	c.checkEnqueued(1, 4, 0)
-	c = c.nextChannel() // the repeated keys are still in doubt, so they must be kept for the next sender too
+	c = c.nextChannel() // the source may repeat these keys yet again, so they must be kept for the next sender too
 	c.checkEnqueued(1, 4, 0)
 }
 
@@ -132,7 +132,7 @@ func TestClaimsSurviveSnapshotAndRelocation(t *testing.T) {
 		},
 		"move": func(from, to *State) {
 			if !applyStep(t, to, StepPrepare, 1, nil) || !applyStep(t, to, StepCopy, 1, copyPayload(from, 1, 0)) || !applyStep(t, to, StepActivate, 1, from.AppendQueue(nil, 1, 0)) {
-				t.Fatal("the queue did not arrive")
+				t.Fatal("the relocation of the queue failed")
 			}
 		},
 	}
@@ -163,7 +163,7 @@ func TestClaimWindowShrinks(t *testing.T) {
 	c.claim.Number += 9_999
 	c.checkEnqueued(20_000, 20_000, 1)
 	if w := &c.log.s.Queue(1).claimWindows()[0].currentKeys; w.peakKeys > 10 || cap(w.entries) > 10 {
-		t.Errorf("cap(seen) = %d, peak = %d, want at most 10", cap(w.entries), w.peakKeys)
+		t.Errorf("cap(entries) = %d, peak = %d, want at most 10", cap(w.entries), w.peakKeys)
 	}
 	c.checkEnqueued(20_000, 20_000, 0)
 	if err := c.log.s.Audit(); err != nil {
@@ -198,8 +198,8 @@ func TestChecksumAndFreshFlagDistinguishEqualKeys(t *testing.T) {
 	c.checkEnqueued(2, 2, 1)
 }
 
-// After a cluster is restored from an older copy, its link has a lower epoch than the queue has seen. The
-// link is refused once, and accepted in its next round.
+// After a cluster is restored from an older copy, its link has a lower epoch than the destination queue has
+// seen. The queue refuses the link once, and accepts its next attempt (mq.Evidence.Round).
 func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
 	restoredLink := newLinkSender(t)
 	linkBeforeRestore := restoredLink
@@ -212,7 +212,7 @@ func TestRefusedSenderTakesOverInNextRound(t *testing.T) {
 			t.Fatalf("publish in round %d was accepted, want it refused", round)
 		}
 	}
-	checkRefused(5) // the first refusal may come in any round, because a full queue also causes new rounds
+	checkRefused(5) // the first refusal may come in any round, because a link also retries when the queue is full
 	checkRefused(5)
 	snapshot := New()
 	q := snapshot.ensureQueue(1)

@@ -158,7 +158,7 @@ func (q *Queue) holeDigest(word, set uint64) (sum uint64) {
 	return sum
 }
 
-// rangeHoleDigest returns the holeDigest of lo..hi, which may be empty.
+// rangeHoleDigest returns the holeDigest of all seqs in lo..hi. The range may be empty.
 func (q *Queue) rangeHoleDigest(lo, hi mq.Seq) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
@@ -168,8 +168,8 @@ func (q *Queue) rangeHoleDigest(lo, hi mq.Seq) (sum uint64) {
 	return sum
 }
 
-// bitmapHoleDigest returns the holeDigest of the seqs in lo..hi whose bit in b is set or, if flip is all
-// ones, clear. The range must be within b's chunk.
+// bitmapHoleDigest returns the holeDigest of the seqs in lo..hi whose bit in b is set. If flip is all ones,
+// it uses the seqs whose bit is clear instead. The range must be within b's chunk.
 func (q *Queue) bitmapHoleDigest(b *bitmap, lo, hi mq.Seq, flip uint64) (sum uint64) {
 	for seq := lo; seq <= hi; {
 		end := min(hi, seq|(wordSeqs-1))
@@ -225,7 +225,6 @@ func (c *noteChunk) digest(k int) uint64 {
 	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].offset), c.notes[k].Note, due)
 }
 
-// computeNoteSum recomputes notes.sum.
 func (q *Queue) computeNoteSum() (sum uint64) {
 	q.eachNote(func(seq mq.Seq, n Note, dueMs int64) { sum += noteDigest(seq, n, dueMs) })
 	return sum
@@ -248,7 +247,6 @@ func (w *window) digest() uint64 {
 	return h
 }
 
-// computeKeySum recomputes window.sum.
 func (w *window) computeKeySum() (sum uint64) {
 	for i := range w.entries {
 		if !w.entries[i].forgotten {

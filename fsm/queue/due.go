@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// A returned message may be delayed until a wall-clock due time that its leader computed. The state only
-// stores that time, in the note that counts the return, so that the next leader uses the same time.
+// A returned message may be delayed until a wall-clock due time that the leader computed. The state only
+// stores that time, next to the message's return counts (Note), so that the next leader uses the same time.
 
 // dueTimeMax is the latest due time. It leaves headroom so that additions do not overflow.
 const dueTimeMax = 1 << 62
@@ -53,7 +53,6 @@ func (q *Queue) setDueTime(seq mq.Seq, dueMs int64) {
 	}
 }
 
-// hasDueTimes reports whether any message has a due time.
 func (q *Queue) hasDueTimes() bool {
 	return q.notes != nil && slices.ContainsFunc(q.notes.chunks, func(c noteChunk) bool {
 		return slices.ContainsFunc(c.dueTimes, func(dueMs int64) bool { return dueMs != 0 })

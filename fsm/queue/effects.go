@@ -46,7 +46,7 @@ type Range struct {
 	First, Last mq.Seq
 }
 
-// Reserved is a queue's delivered high-water mark after a reservation.
+// Reserved reports a queue's delivered high-water mark after a reservation (AppendReserve).
 type Reserved struct {
 	Queue     mq.QueueID
 	HighWater mq.Seq
@@ -84,7 +84,7 @@ type Effects struct {
 	Filtered    uint64 // enqueues dropped by deduplication
 	Enqueued    []Enqueued
 	Streamed    []Enqueued // replaces Enqueued after State.SetStreamMode; without Seq
-	Placed      []Enqueued // copied from another group, and not yet deliverable
+	Placed      []Enqueued // copied from another group by a relocation, and not yet deliverable
 	Settled     []Range    // maximal runs of removed messages
 	Removed     []Removed  // reasons for the removals, once the group counts them
 	Reserved    []Reserved
@@ -103,7 +103,7 @@ type Effects struct {
 	enqueuedBytes int
 }
 
-// flushMessages and flushBytes are how much is enqueued before Effects.Flush is called.
+// Effects.Flush is called once flushMessages messages or flushBytes bytes have been enqueued.
 const (
 	flushMessages = 4096
 	flushBytes    = 4 << 20

@@ -39,8 +39,9 @@ const (
 	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusalBatchNoKeys. Since level 12
 )
 
-// AppendEntry appends an entry's header. decidedTerm is the term in which its parts were decided: some parts,
-// such as a purge, have no effect in any other term. nowMs does not affect the state; see EntryTime.
+// AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
+// parts. Some parts, such as a purge, have no effect if they are logged in another term. nowMs does not
+// affect the state; see EntryTime.
 func AppendEntry(dst []byte, decidedTerm uint64, nowMs int64) []byte {
 	dst = append(dst, entryMagic, entryVersion)
 	dst = binary.AppendUvarint(dst, decidedTerm)
@@ -112,7 +113,8 @@ func AppendDelete(dst []byte, q mq.QueueID) []byte {
 	return binary.AppendUvarint(dst, uint64(q))
 }
 
-// AppendDrop is AppendRemove without a reason, for clusters below feature level 9.
+// AppendDrop appends the removal of first..last from q. Unlike AppendRemove it records no reason, for
+// clusters below feature level 9.
 func AppendDrop(dst []byte, q mq.QueueID, first, last mq.Seq) []byte {
 	return appendRange(dst, partDrop, q, first, last)
 }

@@ -14,10 +14,10 @@ import (
 // The rules in this file have no effect on a claim without these fields, so entries written at feature level
 // 11 replay with the same results.
 
-// findKey reports whether the window has already accepted the claim's message, and returns the key under which
-// to record it. That key includes the message's checksum. find also looks for the plain key, which a sender
-// without evidence may have recorded. If c.Fresh is set, the source has never delivered the message before,
-// so the keys of earlier senders are not searched.
+// findKey reports whether the window has already accepted the claim's message, and returns the key under
+// which to record it. That key includes the message's checksum. findKey also looks for the key without the
+// checksum, which a claim without mq.Evidence may have recorded. If c.Fresh is set, the source has never
+// delivered the message before, so the keys of earlier senders are not searched.
 func (w *claimWindow) findKey(c *mq.Claim) (key Key, accepted bool) {
 	keyWithChecksum := Key(c.Key)
 	binary.BigEndian.PutUint32(keyWithChecksum[:], binary.BigEndian.Uint32(keyWithChecksum[:])^c.Checksum)
@@ -52,10 +52,10 @@ func (q *Queue) recordOutdatedSender(c *mq.Claim) {
 }
 
 // allowsTakeover reports whether the claim's sender may replace the window's sender, although it has a lower
-// epoch or run. That requires that the window refused it in the previous round. A link starts a new round
-// only after confirming that its node still hosts the link. That confirmation fails if the link has really
-// moved, because the new host is assigned before it publishes. The window's sender must therefore date from
-// before a restore.
+// epoch or run. It may if the window refused it in the previous round. A link starts a new round only after
+// confirming that its node still hosts the link. If the link had moved to another node, that confirmation
+// would fail, because the new host is assigned before it publishes. A link that starts a new round is
+// therefore the current one, and the window's sender must date from before a restore.
 func (w *claimWindow) allowsTakeover(c *mq.Claim) bool {
 	return c.Round > 1 && w.earlierKeys.has(refusalKey(c.Sender, c.Round-1), 0)
 }

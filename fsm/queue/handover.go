@@ -45,7 +45,7 @@ type Handover struct {
 	Turn uint64
 }
 
-// Stage is a change of handovers that a leader proposes.
+// Stage is a kind of change to a message's handover, which a leader proposes.
 type Stage uint8
 
 const (
@@ -55,7 +55,7 @@ const (
 	Rejected              // appears in effects only: a Reject operation was applied
 )
 
-// Staged is the effect of a Stage on one message, with its record after the change.
+// Staged reports that a Stage was applied to one message, and holds the message's record after the change.
 type Staged struct {
 	Stage Stage
 	Handover
@@ -70,7 +70,7 @@ type HandoverOp struct {
 	// makes them idempotent.
 	Ticket  Ticket
 	Address []byte // for Begin and Route
-	// Source becomes the identity of the group if it has none yet; see State.Source. For Route.
+	// Source, in a Route, becomes the group's ID if the group has none yet; see State.Source.
 	Source uint64
 }
 
@@ -171,7 +171,7 @@ func (h *Handover) digest() uint64 {
 // HasHandovers reports whether any message of the queue has a handover record.
 func (q *Queue) HasHandovers() bool { return q.extra != nil && q.extra.handovers != nil }
 
-// Handover returns the record of a message, or a blank one and false.
+// Handover returns the handover record of a message. If there is none, it returns an empty record and false.
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 	blank := Handover{Queue: q.id, Seq: seq}
 	if q.HasHandovers() {

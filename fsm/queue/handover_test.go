@@ -39,7 +39,7 @@ func (l *testLog) applyStage(stage Stage, ticket Ticket, seqs ...mq.Seq) []Stage
 	return l.apply(AppendHandover(nil, &op)).Staged
 }
 
-// receive sends a handover to queue 1 and reports whether it was enqueued.
+// receive applies a handover from another group to queue 1, and reports whether the message was enqueued.
 func (l *testLog) receive(ticket, after Ticket) bool {
 	id := &Identity{Source: 7, Ticket: ticket, After: []Ticket{after}}
 	return len(l.applyBatch(AppendEnqueueHandover(nil, id, 0, nil, []mq.QueueID{1}, 0, 0, 0, mq.NewContent("", "", nil, 0))).Enqueued) == 1
@@ -121,7 +121,8 @@ func TestRemovalCountingStartsAtLevel9(t *testing.T) {
 	}
 }
 
-// The source sends its pending tickets in any order and any number of times, and abandons some of them.
+// The source group sends its pending handovers in any order and any number of times, and abandons some of
+// them.
 func TestReceiptsAcceptEachTicketOnce(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := &testLog{t: t, s: New(), term: 1}

@@ -20,7 +20,7 @@ const (
 	historyCounts    = 2
 )
 
-// Restored is a message that was enqueued with a DeliveryHistory.
+// Restored reports a message that was enqueued from a backup, together with its DeliveryHistory.
 type Restored struct {
 	Queue mq.QueueID
 	Seq   mq.Seq

@@ -6,16 +6,16 @@ import (
 	"warren/mq"
 )
 
-// A queue tracks its live messages in chunks of 1024 seqs. A chunk is only a count until a message in its
-// middle is settled; then it gets a bitmap. Messages settled at the front use no memory. 50 million messages
-// take under a megabyte, and an empty queue about a hundred bytes.
+// A queue tracks its live messages in chunks of 1024 seqs. A chunk stores only a count until a message in its
+// middle is settled, and then gets a bitmap. Messages settled at the front use no memory. Fifty million
+// messages take under a megabyte, and an empty queue about a hundred bytes.
 const (
 	chunkBits = 10
 	chunkSeqs = 1 << chunkBits
 	wordSeqs  = 64
 )
 
-// bitmap has a bit for every seq of a chunk that is live.
+// bitmap has one bit for each seq of a chunk, which is set if the message is live.
 type bitmap [chunkSeqs / wordSeqs]uint64
 
 // chunk covers chunkSeqs consecutive seqs. Without a bitmap, it has no live seq if liveCount is 0; otherwise
@@ -46,7 +46,6 @@ type Queue struct {
 	summedDigest uint64      // this queue's contribution to State.digestSum
 }
 
-// extraState holds the fields that few queues need.
 type extraState struct {
 	windows []*window // deduplication windows
 	attempt uint64    // the latest relocation attempt
@@ -64,7 +63,6 @@ func (q *Queue) ensureExtra() *extraState {
 	return q.extra
 }
 
-// ID returns the queue's id.
 func (q *Queue) ID() mq.QueueID { return q.id }
 
 // Count returns the number of live messages.

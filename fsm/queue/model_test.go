@@ -60,7 +60,7 @@ type modelPart struct {
 	offset, total int             // of an EnqueuePart; total also of an EnqueueWhole
 	bytes         []byte          // of an EnqueuePart
 	history       DeliveryHistory // of an EnqueuedHistory
-	stale         bool            // decided in another term
+	stale         bool            // the leader decided on the part in an earlier term than the one in which it is logged
 }
 
 type modelGuard struct {
@@ -228,7 +228,6 @@ func (m *model) enqueue(p modelPart, content string, refusals []Refusal, h *mode
 	return refused
 }
 
-// admit models Queue.admit.
 func (q *modelQueue) admit(o *modelGuard, bury bool) (admitted, stale bool) {
 	if bury { // a buried message bypasses OwnWindow
 		o = &modelGuard{nowMs: o.nowMs, windows: slices.DeleteFunc(slices.Clone(o.windows), func(w Window) bool { return w.ID == OwnWindow })}
@@ -343,7 +342,6 @@ func (m *model) applyOps(n *modelNode, p modelPart, h *modelEffects) (runs []Spa
 	return runs
 }
 
-// restoreHistory models State.restoreHistory.
 func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *modelEffects) {
 	for _, e := range enqueued {
 		if e.buried {
@@ -361,7 +359,6 @@ func (m *model) restoreHistory(p DeliveryHistory, enqueued []modelMessage, h *mo
 	}
 }
 
-// addPart models node.addPart.
 func (n *modelNode) addPart(op modelPart) {
 	if op.offset == 0 {
 		n.partialMessage, n.total = nil, op.total
@@ -400,7 +397,7 @@ func (m *model) check(t *rapid.T, s *State) {
 		got.EachNote(func(seq mq.Seq, n Note) {
 			notedSeqs = append(notedSeqs, seq)
 			if notes[seq] = n; got.Note(seq) != n {
-				t.Fatalf("queue %d: note of %d is %v and %v", id, seq, n, got.Note(seq))
+				t.Fatalf("queue %d, seq %d: EachNote yields %v, but Note returns %v", id, seq, n, got.Note(seq))
 			}
 		})
 		if !maps.Equal(notes, want.notes) || !slices.IsSorted(notedSeqs) || got.HasNotes() != (len(notedSeqs) > 0) {
@@ -409,7 +406,7 @@ func (m *model) check(t *rapid.T, s *State) {
 		due := map[mq.Seq]int64{}
 		got.EachDueTime(func(seq mq.Seq, dueMs int64) {
 			if due[seq] = dueMs; got.DueTime(seq) != dueMs {
-				t.Fatalf("queue %d: %d is due at %d and %d", id, seq, dueMs, got.DueTime(seq))
+				t.Fatalf("queue %d, seq %d: EachDueTime yields %d, but DueTime returns %d", id, seq, dueMs, got.DueTime(seq))
 			}
 		})
 		maps.DeleteFunc(want.due, func(_ mq.Seq, dueMs int64) bool { return dueMs == 0 })
@@ -429,7 +426,7 @@ func (m *model) check(t *rapid.T, s *State) {
 			next = append(next, seq)
 		}
 		if !slices.Equal(next, live) {
-			t.Fatalf("queue %d: Next walks %v, want %v", id, next, live)
+			t.Fatalf("queue %d: Next yields %v, want %v", id, next, live)
 		}
 	}
 	slices.Sort(ids)

@@ -16,7 +16,6 @@ import (
 // move and its destination. From then on no leader delivers the message, and every leader keeps sending it
 // until the destination has it.
 
-// destinationBytesMax is the maximum size of an encoded destination.
 const destinationBytesMax = 1 << 10
 
 // move is a live message that is being moved.

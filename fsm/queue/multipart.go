@@ -182,7 +182,7 @@ func (s *State) discardPartial(number uint32, incarnation mq.IncarnationID) {
 	}
 }
 
-// EachStaged calls f for every node that has a partial message.
+// EachStaged calls f for every node that has a partial message, that is, an incomplete multipart message.
 func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.partialMessage != nil {
@@ -191,8 +191,8 @@ func (s *State) EachStaged(f func(node uint32, incarnation mq.IncarnationID)) {
 	}
 }
 
-// NewStagingBytes returns the total size of the messages whose first part is in entry. It ignores malformed
-// input.
+// NewStagingBytes returns the memory that applying entry would allocate for partial messages: the total size
+// of the messages whose first part is in entry. It ignores malformed input.
 func NewStagingBytes(entry []byte) (bytes int64) {
 	if len(entry) < 2 {
 		return 0

@@ -58,7 +58,7 @@ func (x *batchSender) checkRefused(fx *Effects, runs ...Span) {
 		x.t.Errorf("refused %v, want %v", got, runs)
 	}
 	if len(x.s.partialBuffers()) > 0 {
-		x.t.Error("staged parts were not released")
+		x.t.Error("the partial message was not released")
 	}
 }
 
@@ -84,7 +84,7 @@ func TestMultipartEnqueuedOnCompletion(t *testing.T) {
 		t.Errorf("got %+v", e)
 	}
 	if x.s.AppendTo(nil)[0] != snapshotVersion {
-		t.Error("snapshot version is above 1 with no staged parts")
+		t.Error("snapshot version is above 1, although there is no partial message")
 	}
 }
 
@@ -241,7 +241,7 @@ func TestDiscardPartialMatchesIncarnation(t *testing.T) {
 	var incarnation mq.IncarnationID
 	x.s.EachStaged(func(n uint32, s mq.IncarnationID) { node, incarnation = n, s })
 	if node != 1 || incarnation != 5 {
-		t.Fatalf("staged by node %d, incarnation %d, want 1, 5", node, incarnation)
+		t.Fatalf("the partial message belongs to node %d, incarnation %d, want 1, 5", node, incarnation)
 	}
 	apply(t, x.s, AppendDiscardPartial(AppendDiscardPartial(nil, 1, 4), 2, 5))
 	if len(x.s.partialBuffers()) != 1 {

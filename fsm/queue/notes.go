@@ -8,13 +8,13 @@ import (
 	"warren/mq"
 )
 
-// noteEntry is a Note with its position. Few messages have one, and it is removed with the message.
+// noteEntry is a Note with its position in a chunk.
 type noteEntry struct {
 	offset uint16 // seq modulo chunkSeqs
 	Note
 }
 
-// Note is the optional replicated state of a live message.
+// Note is extra replicated state that only few live messages have. It is removed with the message.
 type Note struct {
 	Buried           bool   // the message was refused, and is enqueued only to be dead-lettered
 	Failed, Acquired uint32 // failed deliveries, and all deliveries that ended in a return
@@ -41,7 +41,7 @@ func (t *notes) find(number uint64) (int, bool) {
 	return slices.BinarySearchFunc(t.chunks, number, func(c noteChunk, number uint64) int { return cmp.Compare(c.number, number) })
 }
 
-// find returns the index of the first note at or after offset at.
+// find returns the index of the first note whose offset is at least at, and whether that offset equals at.
 func (c *noteChunk) find(at uint16) (int, bool) {
 	return slices.BinarySearchFunc(c.notes, at, func(n noteEntry, at uint16) int { return cmp.Compare(n.offset, at) })
 }
@@ -235,7 +235,8 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 	return b, nil
 }
 
-// restoreNote reads the fields that bits selects into the note of seq. It returns nil if b is malformed.
+// restoreNote reads the fields that the flags in bits select into the note of seq. It returns nil if b is
+// malformed.
 func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 	n := q.ensureNote(seq)
 	n.Buried = bits&noteBuried != 0

@@ -14,16 +14,17 @@ type OpKind uint8
 const (
 	Enqueue     OpKind = 0x11 // adds a message to one or more queues
 	EnqueueOnce OpKind = 0x13 // an Enqueue with deduplication (AppendEnqueueOnce)
-	// EnqueueFenced is an EnqueueOnce that is refused once the queue has seen a later term of its source. It
-	// may be sent only at a feature level at which all nodes can read it.
+	// EnqueueFenced is like EnqueueOnce, but the queue refuses the message if it has seen a later term of the
+	// sending group. It may be sent only at a feature level at which all nodes can read it.
 	EnqueueFenced OpKind = 0x14
 	// EnqueuePart carries part of a large message's content, and EnqueueWhole enqueues the assembled message
 	// (multipart.go). Both require feature level 3.
 	EnqueuePart  OpKind = 0x15
 	EnqueueWhole OpKind = 0x16
-	// EnqueueHandover is an enqueue with an Identity (receipt.go). Since level 9.
+	// EnqueueHandover enqueues a message that another group hands over (receipt.go). It needs feature level
+	// 9.
 	EnqueueHandover OpKind = 0x17
-	// EnqueueClaimed is an enqueue with an mq.Claim (claim.go). Since level 11.
+	// EnqueueClaimed enqueues a link's message with its mq.Claim (claim.go). It needs feature level 11.
 	EnqueueClaimed OpKind = 0x18
 	Settle         OpKind = 0x20 // acknowledges a range of one queue
 	// EnqueuedHistory carries the delivery history of the preceding message (history.go). It may be sent only
@@ -36,7 +37,7 @@ const (
 // isEnqueue reports whether the operation enqueues a message.
 func (k OpKind) isEnqueue() bool { return k == Enqueue || k.hasGuard() || k == EnqueueWhole }
 
-// hasGuard reports whether the payload starts with an enqueueGuard.
+// hasGuard reports whether the payload starts with a deduplication header (enqueueGuard).
 func (k OpKind) hasGuard() bool {
 	return k == EnqueueOnce || k == EnqueueFenced || k == EnqueueHandover || k == EnqueueClaimed
 }
@@ -230,7 +231,8 @@ func (e *enqueue) appendQueues(dst []mq.QueueID) []mq.QueueID {
 	return dst
 }
 
-// parseAnyEnqueue parses an enqueue with or without a guard. guard is nil for a plain Enqueue.
+// parseAnyEnqueue parses an enqueue of any kind. guard is its deduplication header, or nil for a plain
+// Enqueue.
 func parseAnyEnqueue(kind OpKind, b []byte) (e enqueue, guard *enqueueGuard, err error) {
 	if kind.hasGuard() {
 		var g enqueueGuard
@@ -250,7 +252,7 @@ var errEnqueue = errors.New("enqueue is malformed")
 
 func parseEnqueue(b []byte) (e enqueue, err error) {
 	n, b := uvarint(b)
-	if b == nil || n > uint64(len(b)) { // a queue is at least a byte
+	if b == nil || n > uint64(len(b)) { // each queue id takes at least one byte
 		return e, errEnqueue
 	}
 	e.queues = b

@@ -23,7 +23,8 @@ type Identity struct {
 	After []Ticket
 }
 
-// Receipt is the Identity of a handover for all of its queues, before they are split among operations.
+// Receipt identifies a handover like Identity does, but covers all destination queues. The sender derives an
+// Identity from it for each operation.
 type Receipt struct {
 	Source uint64
 	Ticket Ticket
@@ -71,7 +72,7 @@ func parseIdentity(b []byte) (id *Identity, rest []byte) {
 	return id, b
 }
 
-// sourceReceipts holds the tickets of one source that a queue will not accept again.
+// sourceReceipts holds the tickets of one source group that a queue will not accept again.
 type sourceReceipts struct {
 	source     uint64
 	doneRanges []ticketRange // ascending, neither overlapping nor adjacent
@@ -110,7 +111,8 @@ func (q *Queue) hasReceived(id *Identity) bool {
 	return i < len(r.doneRanges) && r.doneRanges[i].after < id.Ticket
 }
 
-// recordReceipt records the message. position is the queue's index in the operation.
+// recordReceipt records that the queue has received the message. position is the queue's index in the
+// operation.
 func (q *Queue) recordReceipt(id *Identity, position uint32) {
 	r := q.receiptsOf(id.Source)
 	if r == nil {
@@ -175,8 +177,9 @@ func (q *Queue) restoreReceipts(b []byte) []byte {
 	return b
 }
 
-// AppendEnqueueHandover appends an enqueue of a message that another group hands over. id has
-// one After for each queue. windows, which may be empty, are as for AppendEnqueueOnce.
+// AppendEnqueueHandover appends an operation that enqueues a message that another group hands over. id.After
+// has one element for each queue. The deduplication windows, which may be empty, are the same as for
+// AppendEnqueueOnce.
 //
 //	uvarint len | ...: identity | the payload of an EnqueueFenced
 func AppendEnqueueHandover(dst []byte, id *Identity, nowMs int64, windows []Window, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {

@@ -102,7 +102,7 @@ func stripRefusedMessages(ops []byte, refusals []Refusal) []byte {
 		switch {
 		case acceptingQueues > 0:
 			out = append(out, raw...)
-		case OpKind(opcode) == EnqueueWhole: // must still release the staged parts
+		case OpKind(opcode) == EnqueueWhole: // the operation must still release the partial message
 			out = AppendWhole(out, int(end.total), int(end.bodyBytes), AppendEnqueue(nil, nil, 0, 0, 0, nil))
 		default:
 			out = AppendEnqueue(out, nil, 0, 0, 0, nil)
@@ -245,7 +245,7 @@ func (n *homeNode) refusedSpansOf(seq uint64) []Span {
 	return nil
 }
 
-// HasSeenBatch reports whether a batch was applied, or will never be.
+// HasSeenBatch reports whether a batch was already applied, or belongs to an incarnation that has ended.
 func (s *State) HasSeenBatch(o Origin) bool {
 	for i := range s.nodes {
 		if n := &s.nodes[i]; n.number == o.Node {
@@ -257,7 +257,7 @@ func (s *State) HasSeenBatch(o Origin) bool {
 
 // appendRefusedBatches appends a node's refusals:
 //
-//	uvarint batches, each: uvarint seq | uvarint runs, each: uvarint distance from the previous run | uvarint last-first
+//	uvarint batches, each: uvarint seq | uvarint spans, each: uvarint distance from the previous span | uvarint last-first
 func appendRefusedBatches(dst []byte, batches []refusedBatch) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(batches)))
 	for _, batch := range batches {
@@ -267,7 +267,7 @@ func appendRefusedBatches(dst []byte, batches []refusedBatch) []byte {
 	return dst
 }
 
-// AppendSpans appends runs, which must be ascending and not adjacent.
+// AppendSpans appends spans, which must be ascending and not adjacent.
 func AppendSpans(dst []byte, spans []Span) []byte {
 	dst = binary.AppendUvarint(dst, uint64(len(spans)))
 	next := uint32(0)

@@ -32,7 +32,7 @@ type phase uint8
 const (
 	phaseResident phase = iota
 	phaseArriving       // being copied to this group
-	phaseFrozen         // in another group, or about to be
+	phaseFrozen         // the queue has moved to another group, or is about to move
 	numPhases
 )
 
@@ -41,7 +41,7 @@ type RelocationResult struct {
 	Queue   mq.QueueID
 	Attempt uint64
 	Step    Step
-	Done    bool // succeeded, in this entry or earlier; false if a later attempt has begun or messages are missing
+	Done    bool // the step succeeded, now or earlier; false if a later attempt has begun or messages are missing
 }
 
 // AppendStep appends a step of an attempt.
@@ -118,7 +118,6 @@ func validContent(content []byte) bool {
 	return ok
 }
 
-// stepPayload is the payload of a Step.
 type stepPayload struct {
 	queue      mq.QueueID
 	attempt    uint64
@@ -199,7 +198,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 		x.finalState.startCounting()
 	}
 	q, done := s.Queue(x.queue), false
-	if q == nil && kind == StepFreeze { // it never had a message
+	if q == nil && kind == StepFreeze { // the queue has never had a message
 		q = s.ensureQueue(x.queue)
 	}
 	switch {
@@ -330,7 +329,7 @@ func (q *Queue) Attempt() uint64 {
 	return q.extra.attempt
 }
 
-// IsFrozen reports whether the queue is in another group, or about to be.
+// IsFrozen reports whether the queue has moved to another group, or is about to move.
 func (q *Queue) IsFrozen() bool { return q.phase == phaseFrozen }
 
 // IsArriving reports whether the queue is still being copied to this group.
@@ -350,7 +349,6 @@ func (q *Queue) HasNoContent() bool {
 	return q.count == 0 && len(q.windows()) == 0 && len(q.allReceipts()) == 0 && !q.hasClaims()
 }
 
-// wasRelocated reports whether the queue has had a relocation attempt.
 func (q *Queue) wasRelocated() bool { return q.Attempt() != 0 }
 
 // appendRelocationState appends the relocation state of the queues that have one:

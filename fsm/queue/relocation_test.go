@@ -82,7 +82,7 @@ func TestRelocationPreservesQueue(t *testing.T) {
 			for seq := r.First; seq <= r.Last; seq++ {
 				at, found := slices.BinarySearch(copiedSeqs, seq)
 				if !found {
-					t.Fatalf("message %d was settled but never placed", seq)
+					t.Fatalf("message %d was settled but never copied", seq)
 				}
 				copiedSeqs = slices.Delete(copiedSeqs, at, at+1)
 			}
@@ -161,7 +161,7 @@ func TestStaleAttemptIgnored(t *testing.T) {
 		{StepDiscard, 8, nil, false}, {StepDiscard, 9, nil, true}, {StepUnfreeze, 8, nil, false},
 	} {
 		if got := applyStep(t, s, x.kind, x.attempt, x.payload); got != x.wantDone {
-			t.Errorf("step %#x of attempt %d: done is %v", x.kind, x.attempt, got)
+			t.Errorf("step %#x of attempt %d: Done = %v", x.kind, x.attempt, got)
 		}
 	}
 	if got := liveSeqs(s, 1); len(got) != 0 {

@@ -18,7 +18,7 @@ import (
 // count. It reuses the index of mq.Acknowledged, because that count is derived and not stored.
 const removedBeforeCounting = mq.Acknowledged
 
-// Removed is the number of messages that left one queue for one reason.
+// Removed reports how many messages left one queue for one reason.
 type Removed struct {
 	Queue mq.QueueID
 	Why   mq.Removal
@@ -45,7 +45,8 @@ func parseRemove(b []byte) (r Range, reason mq.Removal, err error) {
 	return r, mq.Removal(b[0]), err
 }
 
-// IsCountingRemovals reports whether the log has had an operation of feature level 9.
+// IsCountingRemovals reports whether the group counts removals, which it does from its first operation of
+// feature level 9.
 func (s *State) IsCountingRemovals() bool { return s.countsRemovals }
 
 func (s *State) startCounting() {
@@ -106,7 +107,7 @@ func (s *State) countRemoved(q *Queue, reason mq.Removal, n uint64, fx *Effects)
 	fx.Removed = append(fx.Removed, Removed{q.id, reason, n})
 }
 
-// Removals returns why messages have left a queue since the group began to count.
+// Removals returns how many messages have left a queue for each reason since the group began to count.
 func (s *State) Removals(id mq.QueueID) (n mq.Removals) {
 	q := s.Queue(id)
 	if q == nil || !s.countsRemovals || q.phase != phaseResident {

@@ -137,7 +137,8 @@ func TestDigestSkipsUnchangedQueues(t *testing.T) {
 	}
 }
 
-// sampleState returns a state with holes, windows, refusals, notes and due times.
+// sampleState returns a state with gaps between live messages, deduplication windows, refusals, notes and due
+// times.
 func sampleState(t testing.TB) *State {
 	s := New()
 	ops := enqueueOps(2500, 1, 300)

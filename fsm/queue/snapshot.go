@@ -49,7 +49,7 @@ const (
 )
 
 const (
-	runFull   = 0 // everything live between front and the last seq
+	runFull   = 0 // all of the chunk's seqs between the queue's front and its last seq are live
 	runEmpty  = 1
 	runBitmap = 2
 )
@@ -110,7 +110,6 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	return dst
 }
 
-// appendInVersion appends the queue in the given version.
 func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	dst = q.appendTo(dst)
 	if version >= snapshotVersionNotes {

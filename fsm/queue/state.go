@@ -7,8 +7,7 @@ import (
 	"warren/mq"
 )
 
-// State is the replicated state of one queue group. It belongs to one
-// goroutine at a time.
+// State is the replicated state of one queue group. It is not safe for concurrent use.
 type State struct {
 	byID         map[mq.QueueID]*Queue
 	sortedQueues []*Queue   // sorted by id, because map order differs between replicas
@@ -177,8 +176,8 @@ func (s *State) applyOps(n *homeNode, ops []byte, fx *Effects) (refused []Span) 
 	return refused
 }
 
-// applyNonEnqueue applies an operation that completes no message. fx.Enqueued[enqueuedStart:] holds what the
-// previous operation enqueued.
+// applyNonEnqueue applies an operation that enqueues no message. fx.Enqueued[enqueuedStart:] holds the
+// messages that the previous operation enqueued.
 func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueuedStart int, fx *Effects) {
 	switch kind {
 	case EnqueuePart:
@@ -353,7 +352,7 @@ func (s *State) ensureQueue(id mq.QueueID) *Queue {
 }
 
 func (s *State) queueIndex(id mq.QueueID) (int, bool) {
-	if n := len(s.sortedQueues); n == 0 || s.sortedQueues[n-1].id < id { // ids grow
+	if n := len(s.sortedQueues); n == 0 || s.sortedQueues[n-1].id < id { // fast path: a new queue usually has the highest id
 		return n, false
 	}
 	return slices.BinarySearchFunc(s.sortedQueues, id, func(q *Queue, id mq.QueueID) int {

@@ -17,7 +17,7 @@ type Key [KeyBytes]byte
 
 // Limits on a queue's deduplication state.
 const (
-	// KeysMax is the maximum number of keys in a window: 64 MiB.
+	// KeysMax is the maximum number of keys in a window. That many keys use 64 MiB.
 	KeysMax = 1 << 20
 	// windowsMax is the maximum number of windows of a queue. A new one evicts the oldest.
 	windowsMax = 64
@@ -35,9 +35,9 @@ type Window struct {
 	Key       Key // of the message
 	// Term is the term in which the source's leader sent the message, or 0. A window refuses terms below the
 	// highest that it has seen, because a deposed leader's message may arrive after its key was evicted. If
-	// Keys is 0, the window also refuses a repetition of the highest term. Restoring a backup relies on that:
-	// it uses each message's position as its Term. No build sent such windows before LevelBackups, so older
-	// logs replay unchanged.
+	// Keys is 0, the window also refuses a second message with the highest term. Restoring a backup relies on
+	// that rule, by using each message's position as its Term. No build sent such windows before
+	// LevelBackups, so older logs replay unchanged.
 	Term uint64
 }
 
@@ -51,7 +51,7 @@ const OwnWindow uint64 = 0
 // order, not on their layout in memory, so all replicas agree.
 type window struct {
 	id             uint64
-	byKey          map[Key]uint64 // arrival number; never iterated
+	byKey          map[Key]uint64 // each key's arrival number; never iterated
 	entries        []keyEntry     // in arrival order; entries[0] has number base
 	base           uint64
 	forgottenCount int    // entries that are no longer in byKey
@@ -80,7 +80,7 @@ func (w *window) has(k Key, nowMs int64) bool {
 // add adds a key. It then evicts from the front while the oldest key has expired or the number of keys
 // exceeds capacity.
 func (w *window) add(k keyEntry, capacity uint32, nowMs int64) {
-	if n, ok := w.byKey[k.key]; ok { // expired, or its message is being handed over
+	if n, ok := w.byKey[k.key]; ok { // the old entry has expired, or its message is being handed over
 		w.forget(n)
 	}
 	w.byKey[k.key] = w.base + uint64(len(w.entries))
@@ -254,7 +254,6 @@ func (q *Queue) alreadyAccepted(guard *enqueueGuard) bool {
 	return false
 }
 
-// hasTerms reports whether any window has a term.
 func (q *Queue) hasTerms() bool {
 	return slices.ContainsFunc(q.windows(), func(w *window) bool { return w.term != 0 })
 }
@@ -340,7 +339,8 @@ func appendWindows(dst []byte, nowMs int64, windows []Window, withTerms bool) []
 	return dst
 }
 
-// appendGuarded appends an operation whose payload is guard and then that of an Enqueue.
+// appendGuarded appends an operation whose payload is the deduplication header guard, followed by an Enqueue
+// payload.
 func appendGuarded(dst []byte, kind OpKind, guard []byte, queues []mq.QueueID, flags, priority uint8, expiryMs int64, content []byte) []byte {
 	_, head, _, _ := nextPart(AppendEnqueue(make([]byte, 0, 64), queues, flags, priority, expiryMs, nil))
 	dst = binary.AppendUvarint(append(dst, byte(kind)), uint64(len(guard)+len(head)+len(content)))

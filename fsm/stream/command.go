@@ -46,7 +46,7 @@ func StoreOffset(name string, offset uint64) mq.Content {
 	return fields.AppendUint(fields.AppendString(beginCommand(nil, commandStoreOffset), name), offset)
 }
 
-// RaiseOffset is like StoreOffset, but for a consumer's progress. It lowers a stored offset only if that
+// RaiseOffset is like StoreOffset, but records a consumer's progress. It lowers a stored offset only if that
 // offset is beyond the end of the stream. A delayed command from a former consumer therefore cannot rewind
 // the current consumer.
 func RaiseOffset(name string, offset uint64) mq.Content {

@@ -23,7 +23,7 @@ type Write struct {
 	Footer   []chunk.Mark   // nil for a chunk
 }
 
-// writesKept bounds the memory that Reset keeps.
+// writesKept limits the capacity of Effects.Writes that Reset keeps.
 const writesKept = 64
 
 // Reset empties fx and releases the log entries.

@@ -12,8 +12,9 @@ type ImportProgress struct {
 	Next   uint64 // the stream's next offset after the last imported part
 }
 
-// Import returns the command that restores one part of a source, reusing buf. A stream ignores the command
-// unless it is the next step, so the sender must read the outcome from Stream.ImportProgress.
+// Import returns the command that restores one part of a backup, reusing buf. A stream ignores the command
+// unless the part is the next one in sequence, so the sender must read the outcome from
+// Stream.ImportProgress.
 func Import(buf []byte, source uint64, p Part) mq.Content {
 	return p.Append(fields.AppendUint(beginCommand(buf, commandImport), source))
 }
@@ -22,7 +23,8 @@ func Import(buf []byte, source uint64, p Part) mq.Content {
 func (st *Stream) ImportProgress() ImportProgress { return st.importProgress }
 
 // CanImport reports whether a stream with this progress and the given next offset can import more parts of
-// source. It can only if all messages of the stream came from source. Retention does not affect the result.
+// source. That requires that all of the stream's messages came from source. Retention does not affect the
+// result.
 func (i ImportProgress) CanImport(source, next uint64) bool {
 	return next == i.Next && (i.Steps == 0 || i.Source == source)
 }

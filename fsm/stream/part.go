@@ -10,10 +10,9 @@ import (
 	"warren/mq/chunk"
 )
 
-// Part is one step of a stream's backup. It has either a Chunk or Names. Chunks are in the order of
-// their offsets.
+// Part is one piece of a stream's backup. It holds either a Chunk or Names. Chunks are in offset order.
 type Part struct {
-	Step  uint64 // counted from 0 in each stream
+	Step  uint64 // the part's position in its stream's backup, counted from 0
 	Chunk chunk.Chunk
 	Names Names
 }
@@ -58,7 +57,7 @@ func (p Part) Append(dst []byte) []byte {
 	return append(append(dst, partNames), p.Names...)
 }
 
-// ParsePart reads all of b, and shares its bytes. It accepts only what a stream could have stored.
+// ParsePart decodes all of b. The result aliases b. It accepts only data that a stream could have stored.
 func ParsePart(b []byte) (Part, error) {
 	r := fields.Read(b)
 	step, kind, data := r.UpTo(importedValueMax), r.Byte(), r.Rest()
@@ -73,7 +72,7 @@ func ParsePart(b []byte) (Part, error) {
 }
 
 // isValidChunk reports whether b is a chunk with valid checksums and a header that matches its entries.
-// Readers rely on the latter without checking it.
+// Readers trust the header without checking it.
 func isValidChunk(b []byte) bool {
 	c, rest, err := chunk.Parse(b)
 	if err != nil || len(rest) > 0 {

@@ -9,7 +9,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// The state as bytes, which are the same on every replica. Times are varints, and other numbers uvarints:
+// The snapshot format. Equal states have equal bytes on every replica. Times are varints, other numbers
+// uvarints:
 //
 //	u8 version | streams, each: id | segment bytes | u8 filter bytes | next | last chunk
 //	  | segments, each: first | term | index | first time | last time | end | bytes

@@ -14,7 +14,7 @@ import (
 	"warren/mq/chunk"
 )
 
-// State is the replicated state of one stream group. It belongs to one goroutine at a time.
+// State is the replicated state of one stream group. It is not safe for concurrent use.
 type State struct {
 	byID          map[mq.QueueID]*Stream
 	sortedStreams []*Stream // sorted by ID
@@ -30,7 +30,7 @@ type LogEntry struct {
 // New returns the state before the first entry.
 func New() *State { return &State{byID: map[mq.QueueID]*Stream{}} }
 
-// Stream returns a stream, or nil if no entry has named it since its deletion.
+// Stream returns a stream, or nil if it was deleted or no entry has referred to it yet.
 func (s *State) Stream(id mq.QueueID) *Stream { return s.byID[id] }
 
 // Streams returns the IDs of all streams in ascending order.

@@ -43,7 +43,7 @@ type Segment struct {
 	chunk.SegmentID
 	FirstMs, LastMs int64 // the times of its first and its last chunk
 	End             int64 // the position after its last chunk
-	Bytes           int64 // End, and the footer of a sealed segment
+	Bytes           int64 // End, plus the size of the footer if the segment is sealed
 }
 
 // Stream is one stream of a State.
@@ -154,7 +154,7 @@ func (st *Stream) sealBytes() int64 {
 	return max(st.config.SegmentBytes, st.bytes/segmentDivisor)
 }
 
-// beginSegment seals the last segment, and adds one.
+// beginSegment seals the last segment, and starts a new one.
 func (st *Stream) beginSegment(at LogEntry, timeMs int64, fx *Effects) *Segment {
 	if s := st.lastSegment(); s != nil {
 		fx.addWrite(s.SegmentID, s.End).Footer = st.marks

@@ -112,7 +112,7 @@ func TestFileCountBoundedWithTinySegments(t *testing.T) {
 		g.apply(publishCommand("", 1, 1))
 	}
 	if g.fileCount > 500 || g.fileCount != g.Stream(1).Stats().Segments {
-		t.Errorf("%d files", g.fileCount)
+		t.Errorf("file count = %d, want at most 500 and one per segment", g.fileCount)
 	}
 }
 
@@ -189,7 +189,7 @@ func FuzzCommand(f *testing.F) {
 		g.entry.Index++
 		err := g.Command(g.entry, 1, append(mq.NewContent("", "", nil, 0), body...), &g.fx)
 		if err != nil && !bytes.Equal(before, g.AppendTo(nil)) {
-			t.Fatal("the state has changed")
+			t.Fatal("a rejected command changed the state")
 		}
 		if _, err := Restore(g.AppendTo(nil)); err != nil {
 			t.Fatal(err)
