@@ -17,12 +17,12 @@ type Limits struct {
 type Calls[Key comparable, In, Out any] struct {
 	mu      sync.Mutex
 	running int
-	waiting []*call[Key, In, Out] // oldest first
+	waiting []*mergedCall[Key, In, Out] // oldest first
 }
 
-type call[Key comparable, In, Out any] struct {
+type mergedCall[Key comparable, In, Out any] struct {
 	key        Key
-	cancelled  <-chan struct{} // Done channel of the context that all its callers share
+	ctxDone    <-chan struct{} // Done channel of the context that all its callers share
 	in         []In
 	weight     int
 	turn, done chan struct{}
@@ -51,16 +51,16 @@ func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In
 
 // join appends in to a waiting call, at the returned offset. If none matches, it creates a call and sets
 // isFirst.
-func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *call[Key, In, Out], offset int, isFirst bool) {
+func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []In, weight int) (_ *mergedCall[Key, In, Out], offset int, isFirst bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, w := range c.waiting {
-		if w.key == key && w.cancelled == ctx.Done() && w.weight < l.Weight {
+		if w.key == key && w.ctxDone == ctx.Done() && w.weight < l.Weight {
 			offset, w.in, w.weight = len(w.in), append(w.in, in...), w.weight+weight
 			return w, offset, false
 		}
 	}
-	next := &call[Key, In, Out]{key: key, cancelled: ctx.Done(), in: slices.Clip(in), weight: weight, turn: make(chan struct{}), done: make(chan struct{})}
+	next := &mergedCall[Key, In, Out]{key: key, ctxDone: ctx.Done(), in: slices.Clip(in), weight: weight, turn: make(chan struct{}), done: make(chan struct{})}
 	if c.running < l.Running {
 		c.running++
 		close(next.turn)
@@ -71,7 +71,7 @@ func (c *Calls[Key, In, Out]) join(ctx context.Context, l Limits, key Key, in []
 }
 
 // awaitTurn returns nil when a call has its turn, or withdraws the call when ctx ends.
-func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *call[Key, In, Out]) error {
+func (c *Calls[Key, In, Out]) awaitTurn(ctx context.Context, w *mergedCall[Key, In, Out]) error {
 	select {
 	case <-w.turn:
 		return nil

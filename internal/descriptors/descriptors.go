@@ -49,9 +49,9 @@ func (l Limit) RefusesLink(fd uintptr) bool { return uint64(fd)+l.reserve()/4*3 
 
 // InReserve reports whether the socket underlying c has a descriptor in the reserve.
 func InReserve(c net.Conn) (reserved bool) {
-	type layered interface{ NetConn() net.Conn }
-	for upper, ok := c.(layered); ok; upper, ok = c.(layered) {
-		c = upper.NetConn()
+	type wrapper interface{ NetConn() net.Conn }
+	for outer, ok := c.(wrapper); ok; outer, ok = c.(wrapper) {
+		c = outer.NetConn()
 	}
 	socket, ok := c.(syscall.Conn)
 	if !ok {

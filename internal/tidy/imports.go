@@ -41,11 +41,11 @@ var prohibitions = []struct {
 	},
 }
 
-// socketless lists the folders that may not import net.
-var socketless = []string{"mq", "amqp/wire", "broker", "fsm", "storage"}
+// socketFreeDirs lists the folders that may not import net.
+var socketFreeDirs = []string{"mq", "amqp/wire", "broker", "fsm", "storage"}
 
-// thirdParty maps each module to the folders that may import it. Tests may import any of them.
-var thirdParty = map[string][]string{
+// thirdPartyModules maps each module to the folders that may import it. Tests may import any of them.
+var thirdPartyModules = map[string][]string{
 	"github.com/hashicorp/raft":              {"cluster/raftgroup", "cluster/transport", "storage/raftlog", "storage/snapshot"},
 	"github.com/hashicorp/raft-boltdb":       {"storage/raftlog"},
 	"go.etcd.io/bbolt":                       {"storage/raftlog"},
@@ -75,8 +75,8 @@ var thirdParty = map[string][]string{
 	"golang.org/x/tools":                     {"internal/tidy"},
 }
 
-// testOnly lists the modules that only tests may import.
-var testOnly = []string{"pgregory.net/rapid", "github.com/anishathalye/porcupine", "github.com/go-asn1-ber/asn1-ber"}
+// testOnlyModules lists the modules that only tests may import.
+var testOnlyModules = []string{"pgregory.net/rapid", "github.com/anishathalye/porcupine", "github.com/go-asn1-ber/asn1-ber"}
 
 // Imports reports imports that break the order of the subsystems, a prohibition or the table of modules.
 func Imports(t *Tree) (violations []Violation) {
@@ -97,12 +97,12 @@ func checkImport(f *File, path string) string {
 		return checkOwnImport(f, dir)
 	}
 	if first, _, _ := strings.Cut(path, "/"); !strings.Contains(first, ".") { // the standard library
-		if first == "net" && !f.Test && within(f.Dir, socketless...) {
+		if first == "net" && !f.Test && within(f.Dir, socketFreeDirs...) {
 			return "it must work without sockets"
 		}
 		return ""
 	}
-	for name, users := range thirdParty {
+	for name, users := range thirdPartyModules {
 		if within(path, name) {
 			if f.Test || within(f.Dir, users...) {
 				return ""
@@ -110,7 +110,7 @@ func checkImport(f *File, path string) string {
 			return "the module is confined to " + strings.Join(users, ", ")
 		}
 	}
-	if f.Test && within(path, testOnly...) {
+	if f.Test && within(path, testOnlyModules...) {
 		return ""
 	}
 	return "a new dependency needs a record in docs/internals/adr"
