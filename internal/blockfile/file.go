@@ -58,7 +58,8 @@ func (f *File) Release(block int) {
 		f.usedBitmap = f.usedBitmap[:n-1]
 	}
 	f.firstFreeWord = min(f.firstFreeWord, block/64, len(f.usedBitmap))
-	// A failure below leaves unused space in the file, until it is deleted or created again.
+	// Errors are ignored: a failure only leaves unused space in the file, until it is deleted or created
+	// again.
 	switch needed := 64 * len(f.usedBitmap); {
 	case needed == 0:
 		_ = errors.Join(f.file.Close(), os.Remove(f.path))

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// Account counts the bytes of one holder. It is safe for concurrent use, and takes a lock only while
-// it is full or callers wait.
+// Account counts the bytes that one component (a Holder) keeps in memory. It is safe for concurrent use, and
+// takes a lock only while it is full or callers wait.
 type Account struct {
 	used, limit atomic.Int64
 	waiterCount atomic.Int32
@@ -26,7 +26,8 @@ type waiter struct {
 	granted chan struct{}
 }
 
-// NewAccount returns an account that is not part of a Budget, for tests and for parts of an account's limit.
+// NewAccount returns an account that is not part of a Budget. It is for tests, and for subdividing another
+// account's limit.
 func NewAccount(limit int64) *Account {
 	a := &Account{}
 	a.init(limit)
@@ -38,7 +39,7 @@ func (a *Account) init(limit int64) {
 	a.limit.Store(limit)
 }
 
-// Limit returns the use at which the account is full.
+// Limit returns the number of bytes at which the account is full.
 func (a *Account) Limit() int64 {
 	if a == nil {
 		return math.MaxInt64
@@ -77,7 +78,8 @@ func (a *Account) Full() bool { return a.Used() >= a.Limit() || a.Waiting() > 0 
 // itself starts doing so at that point, so that the account seldom fills.
 func (a *Account) UnderPressure() bool { return a.Used() > a.Limit()/4*3 }
 
-// Pressure returns a channel, for one receiver, that is signaled by a reservation under pressure.
+// Pressure returns a channel that is signaled when a reservation leaves the account UnderPressure. It
+// supports only one receiver.
 func (a *Account) Pressure() <-chan struct{} {
 	if a == nil {
 		return nil
@@ -113,7 +115,7 @@ func (a *Account) recordFull() {
 	}
 }
 
-// recordProgress restarts the time that Stalled reports. Below the limit it costs one load.
+// recordProgress resets the duration that Stalled reports. Below the limit it costs one atomic load.
 func (a *Account) recordProgress() {
 	if a.fullSince.Load() != nil {
 		a.fullSince.Store(nil)
@@ -157,8 +159,9 @@ func (a *Account) addIfBelowLimit(bytes int64) bool {
 	return false
 }
 
-// Reserve waits until the account is below its limit, and reserves bytes. Callers are served in the order
-// of arrival. A caller must not hold bytes of this account that only its own progress frees.
+// Reserve waits until the account is below its limit, and reserves bytes. Callers are served in the order of
+// arrival. To avoid a deadlock, a caller must not hold bytes of this account that it releases only after
+// Reserve returns.
 func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 	if a.TryReserve(bytes) {
 		return nil
@@ -190,9 +193,9 @@ func (a *Account) Reserve(ctx context.Context, bytes int64) error {
 // add only a small amount before it waits again.
 func (a *Account) WaitForSpace(ctx context.Context) error { return a.Reserve(ctx, 0) }
 
-// WithSpace waits until the account has space, and calls produce, which adds about bytes to it. The bytes are
-// reserved during the call so that other callers keep waiting, unless they are few and the account is not
-// full.
+// WithSpace waits until the account has space, and calls produce, which is expected to add roughly the given
+// number of bytes to the account. Those bytes are reserved during the call so that other callers keep
+// waiting. The reservation is skipped for at most unreservedBytesMax bytes if the account is not full.
 func (a *Account) WithSpace(ctx context.Context, bytes int64, produce func()) error {
 	if bytes > unreservedBytesMax || a.Full() {
 		if err := a.Reserve(ctx, bytes); err != nil {
@@ -204,7 +207,7 @@ func (a *Account) WithSpace(ctx context.Context, bytes int64, produce func()) er
 	return nil
 }
 
-// unreservedBytesMax is how much each running caller of WithSpace can add beyond the limit.
+// unreservedBytesMax is how far each concurrent caller of WithSpace can exceed the limit.
 const unreservedBytesMax = 16 << 10
 
 func (a *Account) admitWaiters() {

@@ -95,7 +95,8 @@ func (b *Budget) Override(h Holder, limit int64) {
 	b.accounts[h].SetLimit(limit)
 }
 
-// Lower fixes a holder's limit for a test, unless bytes is 0. It must be called before the budget is shared.
+// Lower sets a fixed limit for a holder in a test, unless bytes is 0. It must be called before the budget is
+// shared.
 func (b *Budget) Lower(h Holder, bytes int) {
 	if bytes > 0 {
 		b.Override(h, int64(bytes))

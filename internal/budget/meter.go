@@ -5,8 +5,9 @@ import "sync/atomic"
 // meterStep is the unit in which a Meter reserves.
 const meterStep = 4 << 10
 
-// Meter counts the bytes of one user of an Account, such as a connection. It changes the account only in
-// steps, so that small messages do not contend for it. It is safe for concurrent use.
+// Meter counts the bytes of one user of an Account, such as a connection. It updates the account only in
+// multiples of meterStep, so that small messages do not contend for the account. It is safe for concurrent
+// use.
 type Meter struct {
 	Account *Account
 	bytes   atomic.Int64

@@ -7,13 +7,13 @@ import (
 	"sync"
 )
 
-// Limits must be the same in all uses of one Calls.
+// Limits configures a Calls. Every call of Do on the same Calls must pass the same Limits.
 type Limits struct {
 	Running int // the number of calls that run at once
 	Weight  int // a waiting call accepts no more inputs once it has this weight
 }
 
-// Calls merges calls that have the same key and are cancelled together. Its zero value is ready for use.
+// Calls merges waiting calls that have the same key and the same context. Its zero value is ready for use.
 type Calls[Key comparable, In, Out any] struct {
 	mu      sync.Mutex
 	running int
@@ -30,9 +30,9 @@ type mergedCall[Key comparable, In, Out any] struct {
 	err        error
 }
 
-// Do returns the outputs for in. Either it calls run, or a concurrent caller with the same key calls its run
-// with the inputs of both. run returns one output for each input, or an error for all. Cancelling ctx ends
-// the wait for a turn.
+// Do returns the outputs for the inputs in. It either calls run itself, or adds in to the waiting call of
+// another caller with the same key, whose run function then processes the inputs of both. run must return one
+// output for each input, or an error for all. Cancelling ctx ends the wait for a turn.
 func (c *Calls[Key, In, Out]) Do(ctx context.Context, l Limits, key Key, in []In, weight int, run func([]In) ([]Out, error)) ([]Out, error) {
 	shared, offset, isFirst := c.join(ctx, l, key, in, weight)
 	if isFirst {

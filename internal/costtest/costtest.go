@@ -7,18 +7,19 @@ import (
 )
 
 const (
-	// smallRuns is the number of small runs that make up the large one. Quadratic work takes this many times
-	// longer in one run.
+	// smallRuns is the number of small runs that together have the size of the large run. If the work is
+	// quadratic, the large run takes this many times longer than all small runs together.
 	smallRuns = 32
-	// ratioMax allows for cache effects and logarithmic factors.
+	// ratioMax is how many times longer the large run may take. It allows for cache effects and logarithmic
+	// factors.
 	ratioMax = 5
-	// attempts is how often the ratio must be exceeded for a failure.
+	// attempts is how many measurements must exceed ratioMax before the test fails.
 	attempts = 4
 )
 
-// Linear fails the test if work of size n takes much longer than the same amount in small runs. prepare sets
-// up a run of the given size, and returns the work to be timed. For linear work both sides take about equally
-// long, so a busy machine slows them equally.
+// Linear fails the test if one run of size n takes much longer than several small runs of the same total
+// size. prepare sets up a run of the given size, and returns the work to be timed. For linear work both
+// measurements take about equally long, so a busy machine slows them equally.
 func Linear(t testing.TB, n int, prepare func(n int) (work func())) {
 	t.Helper()
 	var small, large time.Duration

@@ -17,7 +17,7 @@ import (
 // ErrReserved is the error for a connection that is refused to protect the reserve.
 var ErrReserved = errors.New("the node's remaining file descriptors are reserved for storage and cluster connections: raise the limit (LimitNOFILE, ulimit -n)")
 
-// streamFilesMax bounds the open stream files under a high limit.
+// streamFilesMax caps the number of open stream files when the descriptor limit is high.
 const streamFilesMax = 4096
 
 // Limit is the number of descriptors that a process may have open.
@@ -41,10 +41,12 @@ func (l Limit) StreamFiles() int { return int(min(l.reserve()/8, streamFilesMax)
 // HTTPConnections returns how many connections each HTTP port may have once the reserve is in use.
 func (l Limit) HTTPConnections() int { return int(l.reserve() / 16) }
 
-// refusesClient reports whether a descriptor is in the reserve.
+// refusesClient reports whether a client connection with descriptor fd must be refused, because fd is in the
+// reserve.
 func (l Limit) refusesClient(fd uintptr) bool { return uint64(fd)+l.reserve() >= uint64(l) }
 
-// RefusesLink reports whether a link's socket is beyond the first quarter of the reserve.
+// RefusesLink reports whether a link's connection with descriptor fd must be refused, because fd is beyond
+// the first quarter of the reserve.
 func (l Limit) RefusesLink(fd uintptr) bool { return uint64(fd)+l.reserve()/4*3 >= uint64(l) }
 
 // InReserve reports whether the socket underlying c has a descriptor in the reserve.

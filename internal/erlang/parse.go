@@ -9,7 +9,6 @@ import (
 	"strings"
 )
 
-// depthMax is the maximum nesting depth of terms.
 const depthMax = 64
 
 // SyntaxError is an error in the text of a term. Its message quotes none of the text, which may
@@ -162,7 +161,6 @@ func (p *parser) parseSequence(end string, element func() (Term, error)) (terms 
 	}
 }
 
-// parseMapEntry parses an entry of a map.
 func (p *parser) parseMapEntry(depth int) (Term, error) {
 	key, err := p.parseTerm(depth)
 	if err != nil {
@@ -253,8 +251,8 @@ var (
 	functionPattern = regexp.MustCompile(`^fun\s+\w+:\w+/[0-9]+`)
 )
 
-// unescape returns the character of an escape sequence. Before any other character a backslash
-// has no effect.
+// unescape returns the character for an escape sequence. An empty sequence means that the backslash precedes
+// an ordinary character, and has no effect.
 func unescape(sequence string) string {
 	if sequence == "" {
 		return ""

@@ -62,7 +62,8 @@ func (t *Term) String() string {
 	return quote(t.Text, `'`)
 }
 
-// unquotedAtom matches the atoms that need no quotes. It also matches Erlang's reserved words, which do.
+// unquotedAtom matches the atoms that need no quotes. It also matches Erlang's reserved words, which do need
+// them.
 var unquotedAtom = regexp.MustCompile(`^[a-z][A-Za-z0-9_@]*$`)
 
 func quote(text, mark string) string {

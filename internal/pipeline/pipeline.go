@@ -16,7 +16,7 @@ const (
 	Slow = 4 * time.Millisecond
 )
 
-// Path is the latency of the requests to one destination. The zero value is a path that is not slow.
+// Path tracks the lowest latency of the requests to one destination. The zero value counts as a fast path.
 type Path struct {
 	hasSample  bool
 	minLatency time.Duration

@@ -8,10 +8,10 @@ import "time"
 type Map[K comparable, V any] struct {
 	maxEntries int
 	ttl        time.Duration
-	// Put writes to current. When current holds half of maxEntries or is ttl old, it replaces previous, so
-	// expiry needs no scan.
+	// Put writes to current. Once current holds half of maxEntries or has existed for ttl, it replaces
+	// previous, so expiry needs no scan.
 	current, previous map[K]V
-	rotateAt          time.Time // when current is ttl old
+	rotateAt          time.Time // when current will have existed for ttl
 }
 
 // New returns a Map of at most maxEntries entries.

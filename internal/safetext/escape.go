@@ -9,9 +9,9 @@ import (
 	"unicode/utf8"
 )
 
-// Escape returns b with control characters other than tab and line feed, bidirectional controls and
-// Unicode line separators written as \uXXXX, and invalid UTF-8 as \xXX. Compact JSON can have these
-// characters only in strings, where the escapes mean the same: it stays valid and loses nothing.
+// Escape returns b with control characters other than tab and line feed, bidirectional controls and Unicode
+// line separators written as \uXXXX, and invalid UTF-8 as \xXX. Compact JSON can have these characters only
+// inside strings, where the escapes have the same meaning, so it stays valid and keeps its value.
 func Escape(b []byte) []byte {
 	var out []byte
 	copiedUpTo := 0

@@ -59,7 +59,6 @@ func wrapTCP(t *net.TCPConn) net.Conn {
 	return c
 }
 
-// Read implements net.Conn.
 func (c *conn) Read(b []byte) (int, error) {
 	if len(b) == 0 {
 		return 0, nil
@@ -92,7 +91,6 @@ func (r *readState) read(fd uintptr) (done bool) {
 	}
 }
 
-// Write implements net.Conn.
 func (c *conn) Write(b []byte) (int, error) {
 	w := &c.out
 	w.mu.Lock()
@@ -103,7 +101,6 @@ func (c *conn) Write(b []byte) (int, error) {
 	return w.bytes, err
 }
 
-// WriteAll implements VectorWriter.
 func (c *conn) WriteAll(bufs net.Buffers) error {
 	c.out.mu.Lock()
 	defer c.out.mu.Unlock()
@@ -111,7 +108,6 @@ func (c *conn) WriteAll(bufs net.Buffers) error {
 	return err
 }
 
-// WriteNow implements VectorWriter.
 func (c *conn) WriteNow(bufs net.Buffers) (rest net.Buffers) {
 	if !c.out.mu.TryLock() {
 		return bufs

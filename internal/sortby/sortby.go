@@ -1,7 +1,7 @@
-// Package sortby sorts with little machine code, for reports and other cold paths.
+// Package sortby provides sort functions that add little machine code, for reports and other cold paths.
 //
-// Each element type that slices.SortFunc or slices.SortStableFunc is used with adds 10 to 50 kB to the
-// program. These functions share one copy of the algorithm, and are somewhat slower.
+// slices.SortFunc and slices.SortStableFunc add 10 to 50 kB to the program for each element type. The
+// functions in this package share one copy of the algorithm, and are somewhat slower.
 package sortby
 
 import "sort"

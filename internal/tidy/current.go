@@ -8,8 +8,9 @@ import (
 )
 
 // This file enforces that no irreversible action is based on stale metadata. The meta.Current type lets the
-// compiler check most of that. Two cases remain: the construction of a meta.Current, and calls of primitives,
-// which are irreversible methods in packages that do not import that type.
+// compiler check most of that rule. This file checks the two remaining cases: the construction of a
+// meta.Current, and calls of "primitives", which are irreversible methods in packages that do not import that
+// type.
 
 const metaPackage = module + "/fsm/meta"
 
@@ -22,12 +23,12 @@ const currentFile = "fsm/meta/current.go"
 // primitives lists the irreversible methods that take no meta.Current, and the packages in which those names
 // are checked.
 var primitives = []struct{ names, dirs []string }{
-	{ // members of groups, replicas, nodes
+	{ // changes to group membership, replicas and nodes
 		[]string{"AddVoter", "AddNonvoter", "DemoteVoter", "RemoveServer", "LeaveGroup", "OpenGroup", "MarkBootstrapped", "Forget", "removeReplica", "openOne", "tryOpenWith"},
 		[]string{"node"},
 	},
 	{[]string{"Propose"}, []string{"node"}},
-	{[]string{"decideBy"}, []string{"broker/shard"}}, // whether a message is dropped or dead-lettered
+	{[]string{"decideBy"}, []string{"broker/shard"}}, // decides whether a message is dropped or dead-lettered
 	{[]string{"AllowPublish", "AllowTopic", "AllowUserID"}, []string{"broker", "node", "management"}},
 }
 
@@ -112,9 +113,9 @@ func (f *File) isMeta(e ast.Expr, name string) bool {
 	return false
 }
 
-// Irreversibles reports functions that call a primitive with possibly stale metadata. A caller must take and
-// use a meta.Current, or obtain one before the primitive. It must not take a View, or read one before it has
-// the Current: Views that are read afterwards are at least as new.
+// Irreversibles reports functions that call a primitive with possibly stale metadata. Such a function must
+// take and use a meta.Current, or obtain one before it calls the primitive. It must not take a View, or read
+// one before it has the Current. A View that it reads afterwards is at least as new as the Current.
 func Irreversibles(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
 		for _, d := range f.AST.Decls {

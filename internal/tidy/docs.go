@@ -7,8 +7,8 @@ import (
 
 // Docs reports packages and exported identifiers without a doc comment.
 //
-// A constant needs none if its group has one or if it has a declared type. A one-line method needs none, such
-// as those of sealed interfaces, sort and error. Package main and tests are exempt.
+// A constant needs no comment if its group has one or if it has a declared type. Neither does a one-line
+// method, such as those that implement error or sort.Interface. Package main and tests are exempt.
 func Docs(t *Tree) (violations []Violation) {
 	documented := map[string]bool{} // directories with a package comment
 	first := map[string]*File{}     // the file to report
@@ -71,7 +71,7 @@ func (t *Tree) checkDeclarationDocs(d *ast.GenDecl) (violations []Violation) {
 	if d.Doc != nil || d.Tok == token.IMPORT {
 		return nil
 	}
-	typed := false // constants of a type, which the type's comment covers
+	typed := false // the constant has a declared type, whose comment documents it
 	for _, s := range d.Specs {
 		switch s := s.(type) {
 		case *ast.TypeSpec:

@@ -24,22 +24,22 @@ type Limits struct {
 	// log. A follower that is further behind needs the snapshot. Minimum: 1.
 	MetaTrailingEntries, QueueTrailingEntries int
 
-	// BatchBytes is the size at which an outbox sends a batch although others are in flight. Minimum: 1.
+	// BatchBytes is the size at which an outbox sends a batch even if other batches are in flight. Minimum:
+	// 1.
 	BatchBytes int
-	// BatchesInFlight is how many batches with messages an outbox may have unanswered. Minimum: 1.
+	// BatchesInFlight is how many of an outbox's batches with messages may await a response. Minimum: 1.
 	BatchesInFlight int
-	// OutboxBytes is how much an outbox may have unanswered before publishers wait. Minimum: 1.
+	// OutboxBytes is how many of an outbox's bytes may await a response before publishers block. Minimum: 1.
 	OutboxBytes int
 	// EntryBytes is the size up to which batches share an entry of a queue group. Minimum: 1.
 	EntryBytes int
 	// EntriesInFlight is how many entries of a queue group may be uncommitted. Minimum: 1.
 	EntriesInFlight int
 
-	// PartBytes is the size above which a message goes to its group in parts, and the size of
-	// a part. Minimum: 128.
+	// PartBytes is the size of the parts in which a larger message is sent to its group. Minimum: 128.
 	PartBytes int
-	// LendAboveBytes is the size above which the receiving node fetches the body of a delivery,
-	// a direct reply, a browsed page or a message of a backup. Minimum: 1.
+	// LendAboveBytes is the size above which a body is not sent inline, but fetched by the receiving node. It
+	// applies to deliveries, direct replies, browsed pages and the messages of a backup. Minimum: 1.
 	LendAboveBytes int
 	// PieceBytes is how much of such a body one request fetches. Minimum: 128.
 	PieceBytes int
@@ -49,15 +49,17 @@ type Limits struct {
 	// ChunkBytes is how many bytes of bodies are paged out and in together. Minimum: 1.
 	ChunkBytes int
 
-	// ReserveMessages is how far the delivered high-water mark is reserved ahead of dispatch. Minimum: 1.
+	// ReserveMessages is how far ahead of its deliveries a leader commits the delivered high-water mark.
+	// Minimum: 1.
 	ReserveMessages int
 	// LinkMessages is a consumer's link credit: how many deliveries may be on their way to its
 	// socket. Minimum: 1.
 	LinkMessages int
 
-	// WithdrawnMax is how many messages a leader may be removing from a queue at one time on its own
-	// initiative. At that limit, reject-publish-dlx refuses a message without dead-lettering it. Blocked dead
-	// letters beyond the limit count towards the length limit of a queue that refuses publishes. Minimum: 1.
+	// WithdrawnMax is how many removals that the leader itself started, rather than a consumer, may be in
+	// progress in a queue. At that limit, reject-publish-dlx refuses a message without dead-lettering it.
+	// Blocked dead letters beyond the limit count towards the length limit of a queue that refuses publishes.
+	// Minimum: 1.
 	WithdrawnMax int
 	// RefusedMax is how many dead letters of one queue may wait for space in a full queue. The limit for a
 	// whole group is 32 times that. Further dead letters are dropped unless the strategy is at-least-once.
@@ -70,9 +72,10 @@ type Limits struct {
 	// It applies to copies, and to all handovers below feature level 9. Minimum: 8.
 	KeysRemembered int
 
-	// RegroupPageBytes is how much of a queue is copied to its new group at once. Minimum: 1.
+	// RegroupPageBytes is how many bytes of a queue are copied at once when it moves to another group.
+	// Minimum: 1.
 	RegroupPageBytes int
-	// MoveStepMessages is how many messages one step of a move takes. It is also bounded by an
+	// MoveStepMessages is how many messages are moved to another queue in one step. It is also bounded by an
 	// eighth of KeysRemembered. Minimum: 1.
 	MoveStepMessages int
 	// BackupPageBytes is how much of a backup one request reads. Minimum: 1.
@@ -84,7 +87,8 @@ type Limits struct {
 	DeliveryMemoryBytes int
 }
 
-// Lower returns the value in effect for a field of Limits.
+// Lower returns the value in effect for a field of Limits: the lower of limit and production, or production
+// if limit is 0.
 func Lower[T int | int64 | uint64](limit int, production T) T {
 	if limit == 0 {
 		return production

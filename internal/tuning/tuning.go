@@ -1,6 +1,5 @@
-// Package tuning holds the hooks by which a test changes the limits and the timing
-// of a whole node. No configuration key sets them, and their zero values are the
-// behaviour in production.
+// Package tuning holds the hooks with which a test changes the limits and the timing of a whole node. No
+// configuration key sets them, and their zero values give the production behaviour.
 package tuning
 
 import "time"
@@ -9,11 +8,11 @@ import "time"
 type Tuning struct {
 	// Limits lower the sizes of batches, windows and pages.
 	Limits Limits
-	// BeforeApply is called before a batch of committed entries is applied to the state machine
-	// of a Raft group (0 is the metadata), also during the replay after a restart. No mutex is
-	// held, so it may block. That also delays the group's snapshots, and the node cannot stop
-	// until it returns. If it blocks for a millisecond or more, only one entry is applied before
-	// the next call. Transient queues have no Raft group, and it is not called for them.
+	// BeforeApply is called before a batch of committed entries is applied to the state machine of a Raft
+	// group (0 is the metadata group), including during the replay after a restart. No mutex is held, so the
+	// hook may block. Blocking also delays the group's snapshots and the node's shutdown. If the hook blocks
+	// for a millisecond or more, only one entry is applied before the next call. It is not called for
+	// transient queues, which have no Raft group.
 	BeforeApply func(group uint32)
 	// ClockOffset is added to the wall clock of NowMs. It is called with mutexes held, and
 	// must not block.
