@@ -20,6 +20,7 @@ import (
 	"warren/internal/buffer"
 )
 
+// Limits and timeouts.
 const (
 	// FrameBytesMax is the largest frame that can be sent or received.
 	FrameBytesMax = 32 << 20

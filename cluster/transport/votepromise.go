@@ -58,6 +58,7 @@ type VotePromise struct {
 // ElectionMax is the time allowed for an election in progress.
 const ElectionMax = 300 * time.Millisecond
 
+// Durations of leases and promises.
 const (
 	// LeaseFraction and PromiseFraction are fractions of the heartbeat timeout. Their difference allows for clock
 	// drift.

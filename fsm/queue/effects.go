@@ -91,7 +91,7 @@ type Effects struct {
 	Returned    []Returned
 	Restored    []Restored
 	Moving      []Moving
-	Staged      []Staged
+	Staged      []Staged // changes of handovers
 	Purged      []Purged
 	Relocations []RelocationResult
 	Deleted     []mq.QueueID
