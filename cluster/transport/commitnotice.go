@@ -44,7 +44,7 @@ type followerProgress struct {
 	match      uint64 // its log matches the leader's up to here
 	commit     uint64 // the commit index that it knows
 	sending    bool   // a notice is in flight or waits for a retry
-	sendErrors int
+	sendErrors int    // consecutive failures
 }
 
 // needsNotice reports whether n should be sent to the follower now.

@@ -15,8 +15,8 @@ import (
 //
 //   - Raft's safety does not depend on the check. A replica still votes once in a term, and only for a log
 //     that is at least as new as its own; the candidate counts a majority of its own configuration.
-//   - Leases do not depend on the check. VotePromise.Enforce first rejects every candidate while a leader's
-//     lease may be valid. For the same reason, a removed member cannot depose a leader.
+//   - Leases do not depend on the check. VotePromise.Enforce first withholds the vote while a leader's
+//     lease may depend on it, for members and non-members alike. A removed member thus cannot depose a leader.
 //   - A removed member still cannot raise the term of a replica that knows of the removal, because the
 //     removed member's log is not newer than that replica's.
 //   - A damaged replica sends no vote requests, and one that is being rebuilt receives none (Health).

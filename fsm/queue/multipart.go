@@ -11,7 +11,7 @@ import (
 
 // A message that is too large for one entry is sent in parts, each in its own batch, followed by an
 // EnqueueWhole. A node's batches are applied once and in order, and a node sends one multipart message at a
-// time. Every replica assembles the parts in node.partialMessage, and enqueues the message when it is
+// time. Every replica assembles the parts in a stagingBuffer, and enqueues the message when it is
 // complete. Other messages may be interleaved.
 //
 // A part that does not continue the previous one discards the buffer. An EnqueueWhole with incomplete content
