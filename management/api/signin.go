@@ -9,9 +9,9 @@ type SignIn interface {
 	Passwords() bool
 	// Begin returns the URL of the provider's login page, which redirects the browser to back with the state
 	// and an authorization code.
-	Begin(ctx context.Context, back, state, proof string) (address string, err error)
+	Begin(ctx context.Context, redirectURI, state, verifier string) (address string, err error)
 	// Finish exchanges the code for an access token and, if available, a refresh token.
-	Finish(ctx context.Context, back, code, proof string) (token, renewal string, err error)
+	Finish(ctx context.Context, redirectURI, code, verifier string) (token, refreshToken string, err error)
 	// Renew exchanges a refresh token for a new access token and the next refresh token.
-	Renew(ctx context.Context, renewal string) (token, next string, err error)
+	Renew(ctx context.Context, refreshToken string) (token, nextRefreshToken string, err error)
 }
