@@ -98,7 +98,6 @@ func (c *gzipResponseWriter) sendHeader(size int) {
 	c.ResponseWriter.WriteHeader(cmp.Or(c.code, http.StatusOK))
 }
 
-// finish ends the response.
 func (c *gzipResponseWriter) finish() {
 	c.sendHeader(0)
 	if c.gzip != nil {

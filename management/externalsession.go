@@ -39,7 +39,6 @@ const (
 	cookiePartsMax = 8
 )
 
-// issueExternalSession stores session in the client's cookies.
 func (s *Server) issueExternalSession(w http.ResponseWriter, r *http.Request, key string, session externalSession, user *mq.User) {
 	if session.Timeout == 0 {
 		session.Timeout = s.source.API.Restrictions().SessionTimeout
@@ -92,7 +91,6 @@ func (s *Server) authByExternalSession(w http.ResponseWriter, r *http.Request) (
 	return o, true
 }
 
-// encryptCookie encrypts a value for a cookie.
 func encryptCookie(key string, v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

@@ -136,7 +136,6 @@ var (
 	channelAndExchangeScopes = []string{"channel", "exchange"}
 )
 
-// expandMessageMetrics expands messageMetrics into entries of nodeMetrics.
 func expandMessageMetrics() (metrics []metric) {
 	for _, m := range messageMetrics {
 		for _, scope := range m.scopes {
@@ -266,7 +265,6 @@ func newConstMetric(name, help string, kind prometheus.ValueType, value float64,
 	return prometheus.MustNewConstMetric(prometheus.NewDesc(name, help, nil, labels), kind, value)
 }
 
-// collectProcess adds the counters of the runtime and of logins.
 func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
 	out <- newConstMetric("rabbitmq_erlang_gc_runs_total", "Garbage collection cycles completed", counter, float64(f.Runtime.Cycles), nil)
 	out <- newConstMetric("rabbitmq_erlang_gc_reclaimed_bytes_total", "Bytes reclaimed by the garbage collector", counter, float64(f.Runtime.Reclaimed), nil)
@@ -281,7 +279,6 @@ func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
 	}
 }
 
-// collectBudget adds the use of the memory budget by holder.
 func collectBudget(out chan<- prometheus.Metric, accounts []api.BudgetAccount) {
 	for _, a := range accounts {
 		holder := prometheus.Labels{"holder": a.Holder}

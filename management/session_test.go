@@ -102,7 +102,7 @@ func TestSessionInvalidation(t *testing.T) {
 	} {
 		v := newBrowser(t)
 		v.login("guest")
-		v.wantStatus(200, "before")
+		v.wantStatus(200, "with the initial session")
 		change(v)
 		v.wantStatus(401, name)
 	}
@@ -190,7 +190,7 @@ func TestSessionKeyNotExposed(t *testing.T) {
 	v.login("guest")
 	key, ok := v.node.View().Setting(meta.SessionKey)
 	if !ok || len(key) < 32 {
-		t.Fatalf("the key is %q", key)
+		t.Fatalf("session key = %q, want at least 32 bytes", key)
 	}
 	for _, path := range []string{"/api/definitions", "/api/global-parameters", "/api/parameters", "/api/global-parameters/" + meta.SessionKey, "/api/overview", "/api/vhost-limits"} {
 		if body := v.request("GET", path, "").Body.String(); strings.Contains(body, key) {
@@ -198,7 +198,7 @@ func TestSessionKeyNotExposed(t *testing.T) {
 		}
 	}
 	for _, s := range definitions.Export(v.node.View()).GlobalParameters {
-		t.Errorf("the definitions have %+v", s)
+		t.Errorf("exported definitions contain %+v, want no global parameters", s)
 	}
 }
 
@@ -206,9 +206,9 @@ func TestRemoteSessionEndsForLoopbackUser(t *testing.T) {
 	v := newBrowser(t)
 	v.clientAddr = remoteAddr
 	v.login("watch")
-	v.wantStatus(200, "before")
+	v.wantStatus(200, "before the user is restricted to loopback")
 	v.node.LoopbackUserNames = []string{"watch"}
-	v.wantStatus(401, "after")
+	v.wantStatus(401, "after the user is restricted to loopback")
 }
 
 // The startup import may change the password, so neither the password nor its session is accepted until the

@@ -53,7 +53,6 @@ type Error struct {
 	Reason string `json:"reason"`
 }
 
-// Error returns the reason.
 func (e *Error) Error() string { return e.Reason }
 
 // ControlFileName is the file in a node's data directory that local commands use to find the node, and to

@@ -61,7 +61,7 @@ type LinkProgress struct {
 	Oldest    time.Time `json:"oldest,omitzero"` // when the oldest pending message was received
 	Backlog   int64     `json:"backlog"`         // messages waiting at the source; -1 if unknown
 	Remaining int64     `json:"remaining"`       // messages left until the link finishes; -1 if unlimited
-	Once      bool      `json:"once"`            // the destination removes duplicates
+	Once      bool      `json:"once"`            // delivery is exactly-once: the destination removes duplicates
 	InDoubt   uint64    `json:"in_doubt"`        // messages that may have arrived twice
 }
 

@@ -36,7 +36,7 @@ type StreamShare struct {
 	Slowest *uint64 `json:"slowest,omitempty"`
 }
 
-// StreamShares are the shares of one stream, sorted by node.
+// StreamShares holds one StreamShare per node for a single stream, sorted by node.
 type StreamShares []StreamShare
 
 // Stats returns the statistics of the leader's replica, or nil if the leader has not responded.

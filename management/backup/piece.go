@@ -42,7 +42,6 @@ func (p *Piece) AddPart(part stream.Part) {
 	p.Records++
 }
 
-// Bytes returns the encoded piece.
 func (p *Piece) Bytes() []byte { return p.b }
 
 // ParsedPiece is a decoded Piece.

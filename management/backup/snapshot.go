@@ -48,7 +48,6 @@ type Snapshot struct {
 	definitions []byte
 }
 
-// Close releases the capture.
 func (s *Snapshot) Close(ctx context.Context) { s.captured.Close(ctx) }
 
 // Write writes the backup. After an error the output has no end record, so a Reader rejects it.

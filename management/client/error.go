@@ -36,7 +36,6 @@ func errRefused(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...), refused: true}
 }
 
-// Error returns the text.
 func (e *Error) Error() string { return e.Text }
 
 // Fail returns an Error whose text has the prefix "Error:".
@@ -44,7 +43,6 @@ func Fail(exit int, format string, args ...any) error {
 	return &Error{Exit: exit, Text: "Error:\n" + fmt.Sprintf(format, args...)}
 }
 
-// errNoNode returns an Error for the case that no node is reachable.
 func errNoNode(format string, args ...any) error {
 	return &Error{Exit: api.ExitUnavailable, Text: "Error:\n" + fmt.Sprintf(format, args...), Down: true}
 }

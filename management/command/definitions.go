@@ -102,7 +102,6 @@ func exportDefinitionsFile(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// importDefinitionsFile sends a definitions file to a node for import.
 func importDefinitionsFile(ctx context.Context, l *Line) error {
 	input := l.In
 	if len(l.Args) > 0 && l.Args[0] != stdioPath {

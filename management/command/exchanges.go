@@ -85,7 +85,6 @@ func (t *task) listBindings(context.Context) (r api.Reply, err error) {
 	return r, nil
 }
 
-// delayedMessageCommands returns the commands for exchanges of type x-delayed-message.
 func delayedMessageCommands() []Command {
 	return []Command{
 		{
@@ -123,7 +122,6 @@ func delayedMessageCommands() []Command {
 	}
 }
 
-// exchangeFromArg returns the exchange named by the first argument.
 func (t messageTask) exchangeFromArg() (*meta.Exchange, error) { return t.findExchange(t.arg(0)) }
 
 func (t messageTask) findExchange(name string) (*meta.Exchange, error) {

@@ -17,7 +17,7 @@ func TestListTopology(t *testing.T) {
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "q", Key: "k"}})
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "amq.fanout", ToExchange: true}})
 	if rows := n.Do(t, "list_exchanges").Rows; len(rows) != 7 || rows[1]["name"] != "amq.direct" || rows[1]["type"] != "direct" {
-		t.Errorf("exchanges are %v", rows)
+		t.Errorf("list_exchanges = %v, want 7 exchanges with amq.direct second", rows)
 	}
 	var got []string
 	for _, r := range n.Do(t, "list_bindings").Rows {

@@ -168,7 +168,6 @@ func (t *task) putLimits(ctx context.Context, setting string, limits map[string]
 	return t.commitChange(ctx, op)
 }
 
-// storedLimits returns the limits stored in a setting.
 func (t *task) storedLimits(setting string) (out map[string]int64) {
 	text, _ := t.view.Setting(setting)
 	if json.Unmarshal([]byte(text), &out) != nil {

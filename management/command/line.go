@@ -66,7 +66,6 @@ func (l *Line) explainTimeout(ctx context.Context, err error) error {
 	return errors.New(text)
 }
 
-// warn writes a warning to standard error.
 func (l *Line) warn(format string, args ...any) {
 	if l.Warn != nil {
 		l.Warn("Warning: " + fmt.Sprintf(format, args...))

@@ -15,19 +15,19 @@ func TestShovelSetListDelete(t *testing.T) {
 	n := &managementtest.Node{}
 	n.AllowLinks()
 	if _, err := n.Execute(t.Context(), "set_parameter", "shovel", "s", `{"src-uri": amqp://u:s3cret@a}`); err == nil || strings.Contains(err.Error(), "s3cret") {
-		t.Errorf("invalid JSON: error %v", err)
+		t.Errorf("invalid JSON: error = %v, want an error that omits the password", err)
 	}
 	for _, removeCommand := range [][]string{{"delete_shovel", "s"}, {"clear_parameter", "shovel", "s"}} {
 		n.Do(t, "set_parameter", "shovel", "s", `{"src-uri": "amqp://u:s3cret@a"}`)
 		if got := fmt.Sprint(n.Do(t, "list_parameters").Rows); got != `[map[component:shovel name:s value:{"src-uri":"amqp://u:s3cret@a"}]]` {
-			t.Errorf("listed %s", got)
+			t.Errorf("list_parameters = %s, want the shovel with its full URI", got)
 		}
 		if got := fmt.Sprint(n.Do(t, "list_parameters", "--redact=true").Rows); strings.Contains(got, "s3cret") {
-			t.Errorf("redacted %s", got)
+			t.Errorf("list_parameters --redact = %s, want no password", got)
 		}
 		n.Do(t, removeCommand[0], removeCommand[1:]...)
 		if _, err := n.Execute(t.Context(), removeCommand[0], removeCommand[1:]...); err == nil {
-			t.Errorf("%s succeeds twice", removeCommand[0])
+			t.Errorf("second %s succeeded, want an error", removeCommand[0])
 		}
 	}
 }
@@ -43,10 +43,10 @@ func TestRestartFederationLinkByID(t *testing.T) {
 	}
 	rows := n.Do(t, "federation_status", "--only-down=true").Rows
 	if len(rows) != 1 {
-		t.Fatalf("listed %v", rows)
+		t.Fatalf("rows = %v, want one row", rows)
 	}
 	n.Do(t, "restart_federation_link", rows[0]["id"].(string))
 	if !slices.Equal(n.Links.Restarted, []api.LinkID{failedID}) {
-		t.Errorf("restarted %v", n.Links.Restarted)
+		t.Errorf("restarted links = %v, want only the failed link", n.Links.Restarted)
 	}
 }

@@ -40,7 +40,6 @@ const (
 	listPayloadBytes = 256
 )
 
-// messageCommands returns the commands that read messages without removing them.
 func messageCommands() []Command {
 	return []Command{
 		{
@@ -83,7 +82,6 @@ func messageCommands() []Command {
 
 func (t messageTask) caller() api.Caller { return api.Caller{User: *t.operator, Command: true} }
 
-// queueFromArg returns the queue named by argument i.
 func (t messageTask) queueFromArg(i int) (*meta.Queue, error) {
 	if err := requireVHost(t.task); err != nil {
 		return nil, err

@@ -77,7 +77,6 @@ func moveCommands() []Command {
 	}
 }
 
-// parseMoveOrder reads the options of move_messages.
 func (t messageTask) parseMoveOrder() (o api.MoveOrder, err error) {
 	hasOption := func(option string) bool { _, ok := t.Options[option]; return ok }
 	o = api.MoveOrder{
@@ -168,7 +167,6 @@ func (t messageTask) moveMessages(ctx context.Context) (r api.Reply, err error) 
 	}
 }
 
-// describeMove describes a move that has finished or failed.
 func describeMove(m api.Move) string {
 	text, verb := formatCount(m.Moved, "message")+" processed", "remain"
 	if m.Failed == 1 {

@@ -188,7 +188,6 @@ func printEnvironment(ctx context.Context, l *Line) error {
 	return nil
 }
 
-// listSettings returns the node's effective configuration.
 func (t nodeTask) listSettings(context.Context) (r api.Reply, err error) {
 	for _, s := range t.process.Environment() {
 		r.Rows = append(r.Rows, api.Row{"key": s.Key, "value": s.Value})

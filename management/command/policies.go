@@ -22,7 +22,6 @@ import (
 // policyBannerSuffix ends the banners of the commands that set a policy.
 const policyBannerSuffix = `for pattern "%s" to "%s" with priority "%s" for vhost "%s" ...`
 
-// policyCommands returns the commands for regular and operator policies.
 func policyCommands() []Command {
 	return []Command{
 		{
@@ -139,7 +138,6 @@ func (t *task) setPolicy(ctx context.Context) (api.Reply, error) {
 	return t.commitChange(ctx, meta.PolicySet{Policy: p})
 }
 
-// parsePolicy returns the policy that the arguments describe.
 func (t *task) parsePolicy() (p meta.Policy, err error) {
 	if err := requireVHost(t); err != nil {
 		return p, err

@@ -18,7 +18,7 @@ func TestSetAndListPolicies(t *testing.T) {
 	n.Do(t, "set_policy", "b", "^q", `{"max-length":5}`)
 	n.Do(t, "set_operator_policy", "o", "^q", `{"max-length":4}`)
 	if d := n.View().Policy("/", "a").Definition; fmt.Sprint(d) != "[{dead-letter-exchange x} {max-length 10}]" || d[1].Value != int64(10) {
-		t.Errorf("the definition is %#v", d)
+		t.Errorf("definition = %#v, want dead-letter-exchange x and an int64 max-length of 10", d)
 	}
 	got, _ := json.Marshal(n.Do(t, "list_policies").Rows)
 	const want = `[{"apply-to":"all","definition":"{\"max-length\":5}","name":"b","pattern":"^q","priority":0,"vhost":"/"},` +
@@ -40,7 +40,7 @@ func TestSetAndListPolicies(t *testing.T) {
 		}
 	}
 	if a := fmt.Sprint(row["arguments"]); a != "[[x-max-length signedint 8]]" {
-		t.Errorf("arguments are %s", a)
+		t.Errorf("arguments = %s, want x-max-length as signedint 8", a)
 	}
 	if _, hasCount := leaderlessRow["messages"]; hasCount || leaderlessRow["state"] != "down" {
 		t.Errorf("queue without a leader = %v, want state down and no counts", leaderlessRow)

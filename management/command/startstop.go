@@ -111,7 +111,6 @@ func processExists(pid int) bool {
 	return !errors.Is(err, os.ErrProcessDone) && !errors.Is(err, syscall.ESRCH)
 }
 
-// ping checks that a node's process responds.
 func ping(ctx context.Context, l *Line) error {
 	if err := l.Nodes.Alive(ctx); err != nil {
 		return err
@@ -135,7 +134,6 @@ func (l *Line) checkStarted(ctx context.Context) error {
 	return nil
 }
 
-// awaitStartup returns when a node is ready to serve clients.
 func awaitStartup(ctx context.Context, l *Line) error {
 	err := Await(ctx, func() error { return l.checkStarted(ctx) })
 	if err != nil && context.Cause(ctx) == context.DeadlineExceeded {
@@ -158,7 +156,6 @@ func awaitOnlineNodes(ctx context.Context, l *Line) error {
 	})
 }
 
-// stopCommands returns the commands that stop a node, or its service to clients.
 func stopCommands() []Command {
 	return []Command{
 		{
@@ -316,7 +313,6 @@ func readPID(path string) (int, error) {
 	return 0, client.Fail(api.ExitUnavailable, "could not read pid from file %s. File contents: %s", path, output.Printable(string(b)))
 }
 
-// awaitExit waits until the process has exited.
 func awaitExit(ctx context.Context, pid int) error {
 	tick := time.NewTicker(exitPollInterval)
 	defer tick.Stop()

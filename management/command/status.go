@@ -36,7 +36,6 @@ const (
 	QueuesShownMax = 100000
 )
 
-// printStatus prints one node's view of the cluster.
 func printStatus(ctx context.Context, l *Line) error {
 	if l.Switch("memory") {
 		return printMemory(ctx, l)
@@ -230,7 +229,6 @@ func (l *Line) MemoryOwners(ctx context.Context) ([]api.Row, error) {
 	return reply.Rows, err
 }
 
-// printMemory prints a node's memory use by component.
 func printMemory(ctx context.Context, l *Line) error {
 	rows, err := l.MemoryOwners(ctx)
 	if err != nil {

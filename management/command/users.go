@@ -131,7 +131,6 @@ func userTagCommands() []Command {
 	}
 }
 
-// requireUser returns an error if the user does not exist.
 func (t *task) requireUser(name string) error {
 	if t.view.User(name) == nil {
 		return api.Refused(api.ExitNoUser, "User \"%s\" does not exist", name)
@@ -230,5 +229,4 @@ func (t userTask) listUsers(context.Context) (r api.Reply, err error) {
 // cloneNonNil returns a copy of s that encodes as [] instead of null when empty.
 func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
-// requireUserArg returns an error if the user named by the first argument does not exist.
 func requireUserArg(t *task) error { return t.requireUser(t.arg(0)) }

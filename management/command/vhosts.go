@@ -45,7 +45,6 @@ func vhostEditCommands() []Command {
 	}
 }
 
-// vhostLifecycleCommands returns the commands that protect, delete and list vhosts.
 func vhostLifecycleCommands() []Command {
 	return []Command{
 		{
@@ -220,7 +219,6 @@ func (t *task) setTracing(ctx context.Context) (api.Reply, error) {
 	return api.Reply{Message: fmt.Sprintf("Trace %s for vhost %s", state, t.VHost)}, err
 }
 
-// requireVHost returns an error if the request's vhost does not exist.
 func requireVHost(t *task) error {
 	if t.view.VHost(t.VHost) == nil {
 		return api.Refused(api.ExitData, "Virtual host '%s' does not exist", t.VHost)

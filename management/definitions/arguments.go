@@ -42,7 +42,6 @@ func parsesAs(object json.RawMessage, t mq.Table) bool {
 	return bytes.Equal(fieldtable.Append(nil, r.table("arguments")), fieldtable.Append(nil, want))
 }
 
-// readArguments reads the arguments of a record.
 func (p *Plan) readArguments(r *record) mq.Table {
 	const encodedKey = "amqp_arguments"
 	if !p.isBackup || !r.has(encodedKey) {

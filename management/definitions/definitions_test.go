@@ -58,14 +58,14 @@ func TestRabbitMQDefinitionsRoundTrip(t *testing.T) {
 		t.Errorf("got  %+v\nwant %+v", got, original)
 	}
 	if h := got.VHosts[len(got.VHosts)-1]; h.Description != "d" || h.Metadata.Description != "d" || h.Metadata.DefaultQueueType != "quorum" || string(h.Limits) != `{"max-queues":9}` {
-		t.Errorf("vhost %+v", h)
+		t.Errorf("exported vhost = %+v, want its description, default queue type and limits", h)
 	}
 	if len(got.Parameters) != 2 || string(got.Parameters[0].Value) != `{"max-queues":9}` || got.Parameters[1].Component != "operator_policy" {
-		t.Errorf("parameters: %s", reply.Message)
+		t.Errorf("export = %s, want two parameters: the vhost limits and the operator policy", reply.Message)
 	}
 	for _, u := range got.Users {
 		if u.Name == "bob" && (string(u.Limits) != `{"max-channels":7}` || u.PasswordHash != "aGFzaA==") || u.Name == "old" && len(u.Tags) != 2 {
-			t.Errorf("user %+v", u)
+			t.Errorf("exported user = %+v, want the imported limits, password hash and tags", u)
 		}
 	}
 }
@@ -206,7 +206,7 @@ Skipped: binding from 'jms' to 'q' in vhost '/': 'jms' does not exist and is not
 		t.Errorf("got\n%s\nwant\n%s", output, want)
 	}
 	if got := strings.Join(n.DeclaredOps, " "); got != "QueueDeclare{Name:q Durable:true} QueueBind{Queue:q Exchange:amq.fanout}" {
-		t.Errorf("declared %s", got)
+		t.Errorf("operations = %s, want a declare and a bind of q", got)
 	}
 	if n.View().Policy("/", "ha") != nil || len(n.View().Policy("/", "both").Definition) != 1 {
 		t.Error("unsupported policies or keys were imported")

@@ -70,7 +70,6 @@ func vhostMetadataOf(h *meta.VHost) vhostMetadata {
 	return vhostMetadata{h.Description, append([]string{}, h.Tags...), kind}
 }
 
-// vhostLimitsJSON returns the limits of a vhost as JSON.
 func vhostLimitsJSON(v *meta.View, vhost string) json.RawMessage {
 	if text, ok := v.Setting(meta.VHostLimitsSetting(vhost)); ok {
 		return json.RawMessage(text)

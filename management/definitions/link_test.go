@@ -33,17 +33,17 @@ func TestInvalidLinkFailsImportButNotStartup(t *testing.T) {
 	n, file := &managementtest.Node{}, []byte(strings.Replace(linksFile, "src-uri", "invalid", 1))
 	n.AllowLinks()
 	if _, err := definitions.Read(file, n, "/"); err == nil || !strings.Contains(err.Error(), "shovel 's' in vhost '/': invalid: unknown key (line 3)") {
-		t.Errorf("error %v", err)
+		t.Errorf("Read error = %v, want an unknown key in shovel 's' on line 3", err)
 	}
 	if p, err := definitions.ReadWithoutLinks(file, n, "/"); err != nil || len(p.SkippedLinks) != 2 || p.NewLinks() != nil {
-		t.Errorf("without links: %+v, %v", p, err)
+		t.Errorf("ReadWithoutLinks = %+v, %v; want 2 skipped links and no new ones", p, err)
 	}
 	if p, err := definitions.ReadBackup([]byte(linksFile), n, "/"); err != nil || p.NewLinks() != nil {
-		t.Errorf("ReadBackup: %+v, %v", p, err)
+		t.Errorf("ReadBackup = %+v, %v; want no new links", p, err)
 	}
 	p, err := definitions.Import(t.Context(), n, file)
 	if err != nil || len(p.Skipped) != 1 {
-		t.Fatalf("Import at startup: %+v, %v", p, err)
+		t.Fatalf("Import at startup = %+v, %v; want one skipped entry", p, err)
 	}
 	if links := definitions.Links(n.View(), "/"); len(links) != 1 || links[0].Name != "u" {
 		t.Errorf("imported %v, want only the upstream", links)
@@ -60,6 +60,6 @@ func TestLinksSkippedBelowFeatureLevel(t *testing.T) {
 		t.Fatalf("plan = %+v, %v; want 2 skipped links and 3 skipped entries", p, err)
 	}
 	if got := n.View().Policy("/", "p").Definition; len(got) != 1 || definitions.Links(n.View(), "/") != nil {
-		t.Errorf("the policy is %v, and the links are %v", got, definitions.Links(n.View(), "/"))
+		t.Errorf("policy = %v, links = %v; want one policy key and no links", got, definitions.Links(n.View(), "/"))
 	}
 }

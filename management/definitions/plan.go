@@ -214,7 +214,6 @@ func (p *Plan) readHashAlgorithm(r *record, hash string) string {
 	return name
 }
 
-// parseLimits parses an object of integer limits.
 func (p *Plan) parseLimits(r *record, key string, validNames []string) map[string]int64 {
 	object := r.object(key)
 	limits := map[string]int64{}

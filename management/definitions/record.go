@@ -32,7 +32,6 @@ const (
 	shortStringBytesMax = 255
 )
 
-// errorList collects the errors of a file.
 type errorList []string
 
 func (f *errorList) add(line int, format string, args ...any) {

@@ -105,7 +105,6 @@ func (l *Listener) admit(c *conn, limit int) (admitted bool, slowest *conn) {
 	return false, slowest
 }
 
-// conn is an open connection.
 type conn struct {
 	net.Conn
 	listener *Listener

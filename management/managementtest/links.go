@@ -18,10 +18,8 @@ type Links struct {
 	Restarted []api.LinkID
 }
 
-// List returns All.
 func (l *Links) List(context.Context) ([]api.LinkStatus, error) { return l.Local(), nil }
 
-// Local returns All.
 func (l *Links) Local() []api.LinkStatus { return slices.Clone(l.All) }
 
 // Restart adds to Restarted.

@@ -49,7 +49,6 @@ func (n *Node) BeginMove(ctx context.Context, caller api.Caller, q *meta.Queue, 
 	return "7-1", nil
 }
 
-// Moves returns ActiveMoves.
 func (n *Node) Moves(context.Context) []api.Move { return append([]api.Move(nil), n.ActiveMoves...) }
 
 // Move looks up a move in ActiveMoves.

@@ -109,7 +109,6 @@ func (n *Node) ControlSecret() string { return n.Secret }
 // OwnUsers reports true unless ExternalAuth is set.
 func (n *Node) OwnUsers() bool { return !n.ExternalAuth }
 
-// SignIn returns Provider.
 func (n *Node) SignIn() api.SignIn { return n.Provider }
 
 func (n *Node) Ready() error { return n.NotReady }
@@ -119,7 +118,6 @@ func (n *Node) OwnFigures() api.NodeInfo {
 	return api.NodeInfo{Stats: n.Counts, MemoryLimit: 1000, Files: 7, DiskAlarm: true}
 }
 
-// OwnConnections returns OpenConnections.
 func (n *Node) OwnConnections() []api.Connection { return n.OpenConnections }
 
 func (n *Node) OwnChannels() []api.Channel { return n.OpenChannels }
@@ -177,39 +175,28 @@ func (n *Node) LoginByCertificate(_ context.Context, c *x509.Certificate, _ mq.C
 	return mq.User{Name: c.Subject.CommonName, Tags: tags}, nil
 }
 
-// LoopbackUsers returns LoopbackUserNames.
 func (n *Node) LoopbackUsers() []string { return n.LoopbackUserNames }
 
-// Importing returns ImportPending.
 func (n *Node) Importing() bool { return n.ImportPending }
 
-// AllowJoin returns Err.
 func (n *Node) AllowJoin(context.Context, string) error { return n.Err }
 
-// ForgetNode returns Err.
 func (n *Node) ForgetNode(context.Context, string) error { return n.Err }
 
-// Shrink returns Err.
 func (n *Node) Shrink(context.Context, string) error { return n.Err }
 
-// RegroupQueue returns Err.
 func (n *Node) RegroupQueue(context.Context, *meta.Queue, uint64) error { return n.Err }
 
-// Rebalance returns Err.
 func (n *Node) Rebalance(context.Context) error { return n.Err }
 
-// Drain returns Err.
 func (n *Node) Drain(context.Context) error { return n.Err }
 
-// Revive returns Err.
 func (n *Node) Revive(context.Context) error { return n.Err }
 
-// ReloadCertificates returns Err.
 func (n *Node) ReloadCertificates() error { return n.Err }
 
 func (n *Node) View() *meta.View { return n.Bootstrap().View() }
 
-// Passwords returns PasswordConfig.
 func (n *Node) Passwords() *definitions.Passwords { return &n.PasswordConfig }
 
 // Administer applies a change.
@@ -230,7 +217,6 @@ func (n *Node) AdministerAll(ctx context.Context, ops []meta.Op) (int, error) {
 	return len(ops), nil
 }
 
-// SetMaintenance returns Err.
 func (n *Node) SetMaintenance(context.Context, string, bool) error { return n.Err }
 
 // CheckChange rejects one fixed permission pattern, and accepts all other changes.
@@ -249,7 +235,6 @@ func (n *Node) CheckDeclaration(_ string, op mq.Op) error {
 	return nil
 }
 
-// CheckBinding accepts every binding.
 func (n *Node) CheckBinding(*meta.Exchange, *meta.Binding, *meta.Queue) error { return nil }
 
 // Declare records the declaration.
@@ -388,7 +373,6 @@ func (n *Node) Trends(_ context.Context, refs []api.ObjectRef, _ api.Ranges) []a
 	return trends
 }
 
-// Rank returns no values.
 func (n *Node) Rank(context.Context, string) map[mq.QueueID]float64 { return nil }
 
 func (n *Node) Leader(*meta.Queue) mq.NodeID { return "a1" }
@@ -406,11 +390,8 @@ func (n *Node) MayUse(user mq.User, vhost string) func(kind, name string) bool {
 	return func(_, name string) bool { return p != nil && p.Read != "" && strings.HasPrefix(name, p.Read) }
 }
 
-// Restrictions returns HTTPRestrictions.
 func (n *Node) Restrictions() api.Restrictions { return n.HTTPRestrictions }
 
-// SetAppStopped fails with Err.
 func (n *Node) SetAppStopped(context.Context, bool) error { return n.Err }
 
-// AppStopped always returns false.
 func (n *Node) AppStopped() bool { return false }

@@ -21,7 +21,6 @@ func (s *Streams) Clients(context.Context, string, string) []api.StreamClient {
 	return slices.Clone(s.All)
 }
 
-// LocalShares returns no shares.
 func (n *Node) LocalShares([]mq.QueueID) []api.StreamShare { return nil }
 
 // DeclareStream initializes the cluster at the feature level of streams, and adds a stream to the vhost "/".

@@ -15,7 +15,8 @@ import (
 	"warren/mq"
 )
 
-// Node provides the local node's objects. No method contacts another node.
+// Node provides the local node's objects. No method contacts another node, so the Own methods report only
+// what this node holds.
 type Node interface {
 	View() *meta.View
 	OwnFigures() api.NodeInfo

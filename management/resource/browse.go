@@ -135,7 +135,6 @@ func browseMessage(q *request, x *meta.Queue) (any, error) {
 	return fileResponse{name, m.Body}, nil
 }
 
-// messageFromPath returns the message at the position that the path names.
 func (q *request) messageFromPath(x *meta.Queue, bodyBytes int) (*api.Message, error) {
 	position, err := strconv.ParseUint(q.PathValue("position"), 10, 64)
 	if err != nil || position == 0 {

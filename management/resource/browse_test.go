@@ -25,17 +25,17 @@ func TestBrowseByPosition(t *testing.T) {
 	page := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages?count=2", "", 200).(object)
 	items := page["items"].([]any)
 	if len(items) != 2 || page["next"] != 9.0 || page["scanned"] != 3.0 {
-		t.Fatalf("page %v", page)
+		t.Fatalf("page = %v, want 2 items, next 9 and 3 scanned", page)
 	}
 	if m := items[0].(object); m["position"] != 3.0 || m["payload"] != "three" || m["truncated"] != false || m["routing_key"] != "k" || m["payload_encoding"] != "string" {
-		t.Errorf("message %v", m)
+		t.Errorf("first message = %v, want the complete message at position 3", m)
 	}
 	if m := items[1].(object); m["payload"] != "f" || m["truncated"] != true || m["payload_bytes"] != 4.0 || m["payload_encoding"] != "string" {
-		t.Errorf("payload truncated within a character: %v", m)
+		t.Errorf("second message = %v, want the payload truncated at a character boundary", m)
 	}
 	lastPage := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages?from=9&order=newest&search=a+b&truncate=7", "", 200).(object)
 	if m := lastPage["items"].([]any)[0].(object); lastPage["next"] != nil || m["payload"] != "/wA=" || m["payload_encoding"] != "base64" {
-		t.Errorf("last page: %v", lastPage)
+		t.Errorf("last page = %v, want a base64 payload and no next position", lastPage)
 	}
 	if want := (api.Browse{From: 9, Newest: true, Count: browseCountDefault, BodyBytes: 7, Search: "a b"}); n.LastBrowse != want {
 		t.Errorf("browse request = %+v", n.LastBrowse)
@@ -48,7 +48,7 @@ func TestShowAndDownloadMessage(t *testing.T) {
 	n.Messages = []api.Message{queuedMessage(3, "<b>three</b>", 12)}
 	h := handlerFor(n, "guest", "management")
 	if m := doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages/3", "", 200).(object); m["payload"] != "<b>three</b>" {
-		t.Errorf("message %v", m)
+		t.Errorf("message = %v, want the payload unescaped", m)
 	}
 	doRequest(t, h, "GET", "/api/warren/queues/%2F/q/messages/2", "", 404)
 	w := httptest.NewRecorder()
@@ -83,7 +83,7 @@ func TestDownloadJSONPayloadFileName(t *testing.T) {
 	w := httptest.NewRecorder()
 	handlerFor(n, "guest", "management").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), "GET", "/api/warren/queues/%2F/q/messages/3?download=1", nil))
 	if got := w.Header().Get("Content-Disposition"); got != "attachment; filename=q-3.json" {
-		t.Errorf("Content-Disposition is %q", got)
+		t.Errorf("Content-Disposition = %q, want an attachment named q-3.json", got)
 	}
 }
 
@@ -94,11 +94,11 @@ func TestDeadLetterGroupsSortedBySize(t *testing.T) {
 	h := handlerFor(n, "guest", "management")
 	groups := doRequest(t, h, "GET", "/api/warren/dead-letters", "", 200).(object)["groups"].([]any)
 	if g := groups[0].(object); len(groups) != 2 || g["queue"] != "b" || g["origin_missing"] != true {
-		t.Errorf("groups %v", groups)
+		t.Errorf("groups = %v, want two, the first for the missing queue b", groups)
 	}
 	groups = doRequest(t, h, "GET", "/api/warren/dead-letters/%2F?queue=a", "", 200).(object)["groups"].([]any)
 	if len(groups) != 1 || groups[0].(object)["queue"] != "a" {
-		t.Errorf("groups of one queue: %v", groups)
+		t.Errorf("groups filtered by queue = %v, want only queue a", groups)
 	}
 	doRequest(t, h, "GET", "/api/warren/dead-letters/none", "", 404)
 }

@@ -6,7 +6,6 @@ import (
 	"warren/management/api"
 )
 
-// delayedMessageRoutes returns the routes for messages in exchanges of type x-delayed-message.
 func delayedMessageRoutes() []route {
 	handler := func(send bool) func(*request) (any, error) {
 		return func(q *request) (any, error) { return q.sendOrCancelDelayed(send) }
@@ -25,7 +24,6 @@ func delayedMessageRoutes() []route {
 	}
 }
 
-// sendOrCancelDelayed cancels a delayed message, or sends it immediately.
 func (q *request) sendOrCancelDelayed(send bool) (any, error) {
 	x, err := q.exchangeFromPath("exchange")
 	if err != nil {

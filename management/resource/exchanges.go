@@ -49,7 +49,6 @@ func (q *request) exchangeName(param string) string {
 	return ""
 }
 
-// exchangeFromPath returns the exchange that a path parameter names.
 func (q *request) exchangeFromPath(param string) (*meta.Exchange, error) {
 	x := q.view.Exchange(q.PathValue("vhost"), q.exchangeName(param))
 	if x == nil {

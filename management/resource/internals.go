@@ -124,7 +124,6 @@ func memoryObject(f *api.NodeInfo, relative bool) object {
 	return out
 }
 
-// showNodeMemory returns a route that shows a node's memory breakdown.
 func showNodeMemory(relative bool) func(*request) (any, error) {
 	return func(q *request) (any, error) {
 		for _, m := range q.fetchMembers() {

@@ -62,7 +62,6 @@ func (q *request) listVHostLimits(vhosts []*meta.VHost) (any, error) {
 	return out, nil
 }
 
-// storedLimits returns the limits stored in a setting.
 func (q *request) storedLimits(setting string) map[string]int64 {
 	out := map[string]int64{}
 	if text, ok := q.view.Setting(setting); ok {

@@ -241,7 +241,6 @@ func dropsHead(x *meta.Queue) bool {
 	return (hasCountLimit || hasByteLimit) && !strings.HasPrefix(overflow, "reject-publish")
 }
 
-// applyEdits returns the edited message.
 func (b *resendBody) applyEdits(original mq.Content) (*mq.Publish, error) {
 	p, err := format.Decode(original)
 	if err != nil {
@@ -320,7 +319,6 @@ func (q *request) sendToQueue(vhost string, m *mq.Publish) error {
 	return nil
 }
 
-// publishAndWait publishes a message, and waits for its outcome.
 func (q *request) publishAndWait(c api.Client, m *mq.Publish) (mq.Outcome, error) {
 	confirmed := make(confirmChan, 1)
 	m.Confirm = confirmed

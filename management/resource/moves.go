@@ -27,7 +27,6 @@ func moveRoutes() []route {
 	}
 }
 
-// moveBody is the body of a request that starts a move.
 type moveBody struct {
 	Messages *[]uint64 `json:"messages"`
 	Search   string    `json:"search"`
@@ -175,7 +174,6 @@ func redactMove(q *request, m *api.Move) {
 	}
 }
 
-// moveFromPath returns the move that the path names.
 func (q *request) moveFromPath() (m api.Move, err error) {
 	m, found := q.node.Moves.Move(q.ctx, q.PathValue("id"))
 	if !found {

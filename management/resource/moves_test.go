@@ -30,16 +30,16 @@ func TestStartListAndCancelMove(t *testing.T) {
 		n.ActiveMoves = n.ActiveMoves[:1]
 	}
 	if moves := doRequest(t, h, "GET", "/api/warren/moves", "", 200).([]any); len(moves) != 1 || moves[0].(object)["state"] != "running" {
-		t.Errorf("moves %v", moves)
+		t.Errorf("moves = %v, want one running move", moves)
 	}
 	doRequest(t, h, "DELETE", "/api/warren/moves/7-1", "", 204)
 	if m := doRequest(t, h, "GET", "/api/warren/moves/7-1", "", 200).(object); m["state"] != "cancelled" || m["queue"] != "q" {
-		t.Errorf("move %v", m)
+		t.Errorf("move = %v, want a cancelled move of queue q", m)
 	}
 	doRequest(t, h, "GET", "/api/warren/moves/7-2", "", 404)
 	doRequest(t, h, "DELETE", "/api/warren/moves/x", "", 404)
 	if moves := doRequest(t, handlerFor(n, "nobody", "management"), "GET", "/api/warren/moves", "", 200).([]any); len(moves) != 0 {
-		t.Errorf("user without permissions sees %v", moves)
+		t.Errorf("user without permissions sees %v, want no moves", moves)
 	}
 }
 
@@ -87,13 +87,13 @@ func TestOtherUsersMoveIsRedacted(t *testing.T) {
 	ann := handlerFor(n, "ann", "restricted-management")
 	for _, path := range []string{"", "/7-1", "/7-2", "/7-3"} {
 		if got := fmt.Sprint(doRequest(t, ann, "GET", "/api/warren/moves"+path, "", 200)); strings.Contains(got, "hidden") {
-			t.Errorf("moves%s: %s", path, got)
+			t.Errorf("GET moves%s = %s, want no mention of the hidden queue", path, got)
 		}
 	}
 	doRequest(t, ann, "GET", "/api/warren/moves/7-4", "", 404)
 	doRequest(t, ann, "DELETE", "/api/warren/moves/7-4", "", 404)
 	doRequest(t, ann, "POST", "/api/warren/queues/%2F/mine/moves", `{"to":{"queue":"hidden"}}`, 400)
 	if m := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/warren/moves/7-1", "", 200).(object); m["to"] != "queue hidden" {
-		t.Errorf("an administrator sees %v", m)
+		t.Errorf("an administrator sees %v, want the hidden queue as the destination", m)
 	}
 }

@@ -195,7 +195,6 @@ func fieldsWithPrefix(o object, prefixes ...string) object {
 	return out
 }
 
-// exchangeTypes lists the supported exchange types.
 func exchangeTypes() (objects []object) {
 	for _, x := range [][2]string{
 		{"direct", "Routes to bindings with the message's routing key"}, {"fanout", "Routes to all bindings"},

@@ -40,10 +40,10 @@ func TestUnknownTotalsOmitted(t *testing.T) {
 		h := handlerFor(n, "guest", tag)
 		o, vhost := doRequest(t, h, "GET", "/api/overview", "", 200).(object), doRequest(t, h, "GET", "/api/vhosts/%2F", "", 200).(object)
 		if len(nestedObject(o, "queue_totals"))+len(nestedObject(o, "message_stats")) > 0 || nestedObject(o, "object_totals")["connections"] != nil || !reflect.DeepEqual(o["partial_totals"], wantPartial) {
-			t.Errorf("%s: the overview is %v", tag, o)
+			t.Errorf("%s: overview = %v, want the incomplete totals only under partial_totals", tag, o)
 		}
 		if vhost["messages"] != nil || vhost["message_stats"] != nil || !reflect.DeepEqual(vhost["partial_totals"], wantPartial) {
-			t.Errorf("%s: the vhost is %v", tag, vhost)
+			t.Errorf("%s: vhost = %v, want the incomplete totals only under partial_totals", tag, vhost)
 		}
 	}
 }
@@ -53,11 +53,11 @@ func TestFormerLeaderCountsOmitted(t *testing.T) {
 	o := object{}
 	series.AddTrends(o, formerLeaderTrends, &api.Ranges{})
 	if o["messages_ready"] != nil || o["messages"] != nil {
-		t.Errorf("without a leader: %v", o)
+		t.Errorf("queue without a leader = %v, want no message counts", o)
 	}
 	series.AddTrends(o, formerLeaderTrends.Add(api.Trends{"messages_ready": {Now: 7}, "consumers": {}}), &api.Ranges{})
 	if o["messages"] != int64(7) {
-		t.Errorf("with the leader's report: %v", o)
+		t.Errorf("queue with the leader's report = %v, want 7 messages", o)
 	}
 }
 
@@ -69,7 +69,7 @@ func TestOverviewOfVHost(t *testing.T) {
 	o := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/overview?vhost=other", "", 200).(object)
 	totals := nestedObject(o, "object_totals")
 	if got := []any{nestedObject(o, "queue_totals")["messages"], totals["queues"], totals["connections"], totals["channels"]}; !reflect.DeepEqual(got, []any{100.0, 1.0, 1.0, 2.0}) {
-		t.Errorf("messages, queues, connections and channels: %v", got)
+		t.Errorf("messages, queues, connections and channels = %v, want [100 1 1 2]", got)
 	}
 	doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/overview?vhost=missing", "", 404)
 	doRequest(t, handlerFor(n, "eve", "management"), "GET", "/api/overview?vhost=other", "", 404)

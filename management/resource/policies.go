@@ -89,7 +89,6 @@ func (q *request) putPolicy(isOperator bool) (any, error) {
 	return q.commitChange(meta.PolicySet{Policy: p}, q.policyFromPath(isOperator) != nil)
 }
 
-// readPolicy builds a policy from a request body.
 func (q *request) readPolicy(b *definitions.Object, vhost, name string, isOperator bool) (meta.Policy, error) {
 	b.Require("pattern", "definition")
 	p := meta.Policy{

@@ -66,7 +66,6 @@ func queueAction(q *request) (any, error) {
 	return nil, b.Err()
 }
 
-// queueFromPath returns the queue that the path names.
 func (q *request) queueFromPath() (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("queue"))
 	if x == nil {
@@ -238,7 +237,6 @@ func hasLeaderCounts(t api.Trends) bool {
 	return ok
 }
 
-// nodeNames maps the members' IDs to their names.
 func (q *request) nodeNames() map[mq.NodeID]string {
 	names := map[mq.NodeID]string{}
 	for _, n := range q.view.Nodes() {

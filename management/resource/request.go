@@ -195,7 +195,6 @@ func (rt *route) execute(q *request) (any, error) {
 	return v, err
 }
 
-// writeResponse writes the result of a route.
 func writeResponse(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Cache-Control", "no-cache")
 	w.Header().Set("Vary", "accept, accept-encoding, origin")
@@ -267,7 +266,6 @@ func toHTTPError(err error) *httpError {
 	return &httpError{http.StatusServiceUnavailable, "service_unavailable", err.Error()}
 }
 
-// boolParam returns a boolean query parameter.
 func (q *request) boolParam(name string) bool { return q.URL.Query().Get(name) == "true" }
 
 // commitChange commits a metadata change. The response is 201 unless the object existed.

@@ -83,7 +83,7 @@ func TestResendPreservesUneditedFields(t *testing.T) {
 		t.Errorf("published %+v with the body %q, want %+v", p, sent.Content.Body(), want)
 	}
 	if got["removed"] != true || !slices.Equal(n.Calls, []string{"remove 1 of q"}) {
-		t.Errorf("response %v after %q", got, n.Calls)
+		t.Errorf("response = %v, calls = %q; want the original message removed", got, n.Calls)
 	}
 }
 
@@ -91,7 +91,7 @@ func TestResendKeepsOriginalWithoutConfirm(t *testing.T) {
 	for _, outcome := range []mq.Outcome{mq.Unroutable, mq.Rejected, mq.Refused, mq.Gone} {
 		n := newResendNode(outcome)
 		if got := n.resend(t, "q 1", "", 400); len(n.Calls) > 0 || !strings.Contains(got["reason"].(string), "original message is unchanged") {
-			t.Errorf("outcome %d: %v after %q", outcome, got, n.Calls)
+			t.Errorf("outcome %d: response = %v, calls = %q; want the original message unchanged", outcome, got, n.Calls)
 		}
 	}
 }
@@ -123,7 +123,7 @@ func TestResendManyHeadersWithinTimeout(t *testing.T) {
 	start := time.Now()
 	newResendNode(mq.Confirmed).resend(t, "q 1", `,"headers":{`+strings.Join(fields, ",")+"}", 400)
 	if elapsed := time.Since(start); elapsed > requestTimeout {
-		t.Errorf("the edit took %v", elapsed)
+		t.Errorf("the edit took %v, want at most the request timeout", elapsed)
 	}
 }
 
@@ -138,7 +138,7 @@ func TestResendToQueueRejectsCC(t *testing.T) {
 	n := newResendNode(mq.Confirmed)
 	got := n.resend(t, "q 1", `,"headers":{"CC":["busy"]}`, 400)
 	if len(n.published) > 0 || !strings.Contains(got["reason"].(string), "CC") {
-		t.Errorf("response %v after %d publishes", got, len(n.published))
+		t.Errorf("response = %v after %d publishes, want a refusal that names CC and no publish", got, len(n.published))
 	}
 	n.resend(t, "q 1", `,"headers":{"CC":["to"]}`, 200)
 	n.resend(t, "q 1", `,"headers":{"CC":["busy"]},"exchange":"amq.direct"`, 200)

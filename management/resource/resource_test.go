@@ -130,11 +130,11 @@ func TestUserAndPermissionRoutes(t *testing.T) {
 	doRequest(t, h, "PUT", "/api/users/bob", `{"password":"x","tags":["monitoring"]}`, 204)
 	u := doRequest(t, h, "GET", "/api/users/bob", "", 200).(object)
 	if tags, _ := json.Marshal(u["tags"]); string(tags) != `["monitoring"]` || u["password_hash"] == "" || u["hashing_algorithm"] != "rabbit_password_hashing_sha256" {
-		t.Errorf("user %v", u)
+		t.Errorf("user = %v, want the monitoring tag and a SHA-256 password hash", u)
 	}
 	doRequest(t, h, "PUT", "/api/permissions/%2F/bob", `{"configure":".*","write":"^q","read":""}`, 201)
 	if p := doRequest(t, h, "GET", "/api/permissions/%2F/bob", "", 200).(object); p["write"] != "^q" || p["vhost"] != "/" {
-		t.Errorf("permission %v", p)
+		t.Errorf("permission = %v, want write ^q in vhost /", p)
 	}
 	doRequest(t, h, "PUT", "/api/permissions/%2F/nobody", `{"configure":"","write":"","read":""}`, 400)
 	doRequest(t, h, "PUT", "/api/permissions/nowhere/bob", `{"configure":"","write":"","read":""}`, 400)
@@ -196,7 +196,7 @@ func TestUndefinedDefaultQueueTypeIsClassic(t *testing.T) {
 	h := handlerFor(newTestNode(), "guest", "administrator")
 	doRequest(t, h, "PUT", "/api/vhosts/v", `{"default_queue_type":"undefined"}`, 201)
 	if got := doRequest(t, h, "GET", "/api/vhosts/v", "", 200).(object)["default_queue_type"]; got != "classic" {
-		t.Errorf("default_queue_type is %v", got)
+		t.Errorf("default_queue_type = %v, want classic", got)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestVHostProtectionSurvivesUpdate(t *testing.T) {
 		doRequest(t, h, "DELETE", "/api/vhosts/v", "", 412)
 	}
 	if tags, _ := json.Marshal(doRequest(t, h, "GET", "/api/vhosts/v", "", 200).(object)["tags"]); string(tags) != `["c"]` {
-		t.Errorf("tags %s", tags)
+		t.Errorf("tags = %s, want only c", tags)
 	}
 	doRequest(t, h, "DELETE", "/api/vhosts/v/deletion/protection", "", 204)
 	doRequest(t, h, "DELETE", "/api/vhosts/v", "", 204)
@@ -276,7 +276,7 @@ func TestSortQueuesByLeader(t *testing.T) {
 	for _, column := range []string{"leader", "node"} {
 		queues := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues?columns=name&sort="+column, "", 200)
 		if got, _ := json.Marshal(queues); string(got) != `[{"name":"b"},{"name":"bb"},{"name":"a"},{"name":"aa"}]` {
-			t.Errorf("by %s: %s", column, got)
+			t.Errorf("queues sorted by %s = %s, want b, bb, a, aa", column, got)
 		}
 	}
 }
@@ -311,7 +311,7 @@ func TestBindingLocationHeader(t *testing.T) {
 	n.Bind("amq.topic", "q", "a.~/b", "x", int64(1))
 	b := doRequest(t, h, "GET", "/api/bindings/%2F/e/amq.topic/q/"+w.Header().Get("Location"), "", 200).(object)
 	if b["routing_key"] != "a.~/b" || b["destination_type"] != "queue" {
-		t.Errorf("binding %v", b)
+		t.Errorf("binding = %v, want a queue binding with routing key a.~/b", b)
 	}
 }
 
@@ -344,13 +344,13 @@ func TestImportVHostDefinitionsIntoAnother(t *testing.T) {
 	}
 	doRequest(t, h, "POST", "/api/definitions/other", string(exported), 204)
 	if calls := strings.Join(n.Calls, "\n"); !strings.Contains(calls, "in other {Name:q") {
-		t.Errorf("calls = %q", calls)
+		t.Errorf("calls = %q, want q declared in vhost other", calls)
 	}
 	n.Calls = nil // from a whole cluster's file, only vhost-scoped entries are imported
 	doRequest(t, h, "POST", "/api/definitions/other", `{"users":[{"name":"eve","tags":""}],"vhosts":[{"name":"new"}],
 		"queues":[{"name":"q","vhost":"/"}],"policies":[{"name":"p","vhost":"/","pattern":"","definition":{"max-length":5}}]}`, 204)
 	if v := n.View(); len(n.Calls) != 1 || !strings.Contains(n.Calls[0], "in other {Name:q") || v.Policy("other", "p") == nil || v.User("eve") != nil || v.VHost("new") != nil {
-		t.Errorf("calls = %q, policy %v", n.Calls, v.Policy("other", "p"))
+		t.Errorf("calls = %q, policy = %v; want only the queue and the policy imported, into vhost other", n.Calls, v.Policy("other", "p"))
 	}
 }
 

@@ -44,7 +44,6 @@ func streamRoutes() []route {
 	}
 }
 
-// streamFromPath returns the stream that the path names.
 func streamFromPath(q *request) (*meta.Queue, error) {
 	x := q.view.Queue(q.PathValue("vhost"), q.PathValue("stream"))
 	switch {

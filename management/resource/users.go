@@ -66,7 +66,6 @@ func userRoutes() []route {
 // cloneNonNil returns a copy that encodes as [] instead of null when empty.
 func cloneNonNil(s []string) []string { return append([]string{}, s...) }
 
-// userFromPath returns the user that the path names.
 func (q *request) userFromPath() (*meta.User, error) {
 	u := q.view.User(q.PathValue("user"))
 	if u == nil {

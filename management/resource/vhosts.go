@@ -41,7 +41,6 @@ func vhostRoutes() []route {
 	}
 }
 
-// vhostFromPath returns the vhost that the path names.
 func (q *request) vhostFromPath() (*meta.VHost, error) {
 	h := q.view.VHost(q.PathValue("vhost"))
 	if h == nil {

@@ -102,14 +102,14 @@ func TestVHostAdministratorClosesConnections(t *testing.T) {
 	}}
 	h := handlerFor(n, "ann", "administrator:other")
 	if visible := doRequest(t, h, "GET", "/api/connections", "", 200).([]any); len(visible) != 2 {
-		t.Errorf("ann sees %v", visible)
+		t.Errorf("ann sees %v, want 2 connections", visible)
 	}
 	doRequest(t, h, "DELETE", "/api/connections/1", "", 204)
 	doRequest(t, h, "DELETE", "/api/connections/2", "", 401)
 	doRequest(t, h, "DELETE", "/api/connections/3", "", 401) // an administrator's connection
 	doRequest(t, h, "DELETE", "/api/connections/username/bob", "", 204)
 	if !slices.Equal(n.closedNames, []string{"1", "1"}) {
-		t.Errorf("ann closed %v, want 1 alone", n.closedNames)
+		t.Errorf("ann closed %v, want only connection 1", n.closedNames)
 	}
 }
 
@@ -145,13 +145,13 @@ func TestRestrictedUserSeesNoHiddenObjects(t *testing.T) {
 		t.Errorf("only %d routes show the objects to an unrestricted user, want at least 10", revealingRoutes)
 	}
 	if queues := doRequest(t, restricted, "GET", "/api/queues", "", 200).([]any); len(queues) != 1 || queues[0].(object)["name"] != "bob.q" {
-		t.Errorf("bob sees %v", queues)
+		t.Errorf("bob sees %v, want only bob.q", queues)
 	}
 	if queues := doRequest(t, unrestricted, "GET", "/api/queues", "", 200).([]any); len(queues) != 2 {
-		t.Errorf("with the management tag too, bob sees %v", queues)
+		t.Errorf("with the management tag too, bob sees %v, want 2 queues", queues)
 	}
 	if o := doRequest(t, restricted, "GET", "/api/overview", "", 200).(object); o["object_totals"].(object)["queues"] != 1.0 {
-		t.Errorf("the overview counts %v", o["object_totals"])
+		t.Errorf("object_totals = %v, want 1 queue", o["object_totals"])
 	}
 	doRequest(t, restricted, "DELETE", "/api/queues/%2F/hidden.q", "", 404)
 }
