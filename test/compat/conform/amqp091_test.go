@@ -25,8 +25,8 @@ var allowedFailures = map[string]string{
 	"TestPlaintextDialTLS": "skips itself unless its address has RabbitMQ's default port",
 }
 
-// otherTests names the group of amqp091-go tests that do not test recovery.
-const otherTests = "all but recovery"
+// nonRecoveryGroup names the group of amqp091-go tests that do not test recovery.
+const nonRecoveryGroup = "all but recovery"
 
 // amqp091LogBytes limits the output shown for a failed test.
 const amqp091LogBytes = 4 << 10
@@ -44,25 +44,25 @@ func TestAMQP091GoIntegration(t *testing.T) {
 	}
 	dir := copyModule(t, amqp091Module)
 	// The unit tests do not use the broker, and some of them fail on a busy machine.
-	unit := listTests(t, dir, "-tags=")
-	parts := map[string][]string{}
+	unitTests := listTests(t, dir, "-tags=")
+	groups := map[string][]string{}
 	for _, test := range listTests(t, dir) {
-		part := otherTests
+		group := nonRecoveryGroup
 		switch {
-		case slices.Contains(unit, test):
+		case slices.Contains(unitTests, test):
 			continue
-		case strings.HasPrefix(test, "TestConnectionRecovery") && len(parts["recovery"]) <= len(parts["more recovery"]):
-			part = "recovery"
+		case strings.HasPrefix(test, "TestConnectionRecovery") && len(groups["recovery"]) <= len(groups["more recovery"]):
+			group = "recovery"
 		case strings.HasPrefix(test, "TestConnectionRecovery"):
-			part = "more recovery"
+			group = "more recovery"
 		}
-		parts[part] = append(parts[part], test)
+		groups[group] = append(groups[group], test)
 	}
-	for part, tests := range parts {
-		t.Run(part, func(t *testing.T) {
+	for group, tests := range groups {
+		t.Run(group, func(t *testing.T) {
 			t.Parallel()
 			args := []string(nil)
-			if part != otherTests {
+			if group != nonRecoveryGroup {
 				args = append(args, "-cpu", "1")
 			}
 			runIntegrationTests(t, tests, args...)
@@ -131,20 +131,20 @@ func runIntegrationTests(t *testing.T, tests []string, args ...string) {
 	results.check(t)
 }
 
-// unfinished is the outcome of a test that hung or crashed the process.
-const unfinished = "did not end"
+// outcomeUnfinished is the outcome of a test that hung or crashed the process.
+const outcomeUnfinished = "did not end"
 
-// results are the outcomes of a run of `go test -json`.
-type results struct {
+// testResults are the outcomes of a run of `go test -json`.
+type testResults struct {
 	outcome map[string]string // pass, fail, skip or unfinished, by test; subtests too
 	log     map[string]*strings.Builder
 	seconds map[string]float64 // by test
 	passed  int
 }
 
-func readResults(t *testing.T, r io.Reader) *results {
+func readResults(t *testing.T, r io.Reader) *testResults {
 	t.Helper()
-	res := &results{outcome: map[string]string{}, log: map[string]*strings.Builder{}, seconds: map[string]float64{}}
+	res := &testResults{outcome: map[string]string{}, log: map[string]*strings.Builder{}, seconds: map[string]float64{}}
 	lines := bufio.NewScanner(r)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
@@ -162,7 +162,7 @@ func readResults(t *testing.T, r io.Reader) *results {
 			}
 			res.log[e.Test].WriteString(e.Output)
 		case "run":
-			res.outcome[e.Test] = unfinished
+			res.outcome[e.Test] = outcomeUnfinished
 		case "pass", "fail", "skip":
 			res.outcome[e.Test], res.seconds[e.Test] = e.Action, e.Elapsed
 			if e.Test != "" && e.Action == "pass" {
@@ -176,7 +176,7 @@ func readResults(t *testing.T, r io.Reader) *results {
 	return res
 }
 
-func (r *results) output(test string) string {
+func (r *testResults) output(test string) string {
 	b := r.log[test]
 	if b == nil {
 		return ""
@@ -189,38 +189,38 @@ func (r *results) output(test string) string {
 }
 
 // check fails t unless all tests outside allowedFailures passed, and logs the counts.
-func (r *results) check(t *testing.T) {
+func (r *testResults) check(t *testing.T) {
 	t.Helper()
-	excused := 0
+	allowedCount := 0
 	failed := false
 	for _, test := range slices.Sorted(maps.Keys(r.outcome)) {
 		outcome := r.outcome[test]
 		if test == "" || outcome == "pass" {
 			continue
 		}
-		top, _, _ := strings.Cut(test, "/")
-		if why, ok := allowedFailures[top]; ok {
-			t.Logf("%s: %s, excused: it %s", test, outcome, why)
-			excused++
+		topLevelTest, _, _ := strings.Cut(test, "/")
+		if reason, ok := allowedFailures[topLevelTest]; ok {
+			t.Logf("%s: %s, excused: it %s", test, outcome, reason)
+			allowedCount++
 			continue
 		}
 		failed = true
 		t.Errorf("%s: %s\n%s", test, outcome, r.output(test))
 	}
-	if r.outcome[""] != "pass" && !failed && excused == 0 {
+	if r.outcome[""] != "pass" && !failed && allowedCount == 0 {
 		t.Errorf("the run as a whole did not pass:\n%s", r.output(""))
 	}
-	t.Logf("%d tests of %s passed, %d were excused", r.passed, amqp091Module, excused)
-	r.showSlowest(t)
+	t.Logf("%d tests of %s passed, %d were excused", r.passed, amqp091Module, allowedCount)
+	r.logSlowest(t)
 }
 
-// slowestShown is the number of slowest tests that are logged.
-const slowestShown = 5
+// slowestLogged is the number of slowest tests that are logged.
+const slowestLogged = 5
 
-func (r *results) showSlowest(t *testing.T) {
+func (r *testResults) logSlowest(t *testing.T) {
 	t.Helper()
 	tests := slices.SortedFunc(maps.Keys(r.seconds), func(a, b string) int { return cmp.Compare(r.seconds[b], r.seconds[a]) })
-	for _, test := range tests[:min(len(tests), slowestShown+1)] {
+	for _, test := range tests[:min(len(tests), slowestLogged+1)] {
 		if test != "" {
 			t.Logf("%6.1f s %s", r.seconds[test], test)
 		}

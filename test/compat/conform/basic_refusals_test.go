@@ -12,7 +12,7 @@ type publishRefusal struct {
 	name, source, feature string
 	exchange, key         string
 	flags                 uint8
-	p                     amqp.Publishing
+	msg                   amqp.Publishing
 	want                  string
 }
 
@@ -20,15 +20,15 @@ func TestPublishIsRefused(t *testing.T) {
 	for _, f := range []publishRefusal{
 		{name: "missing exchange", source: "AMQP 0-9-1 §1.8.3.7.1", exchange: "conform-none", want: "channel 404 60.40 NOT_FOUND - no exchange 'conform-none' in vhost '/'"},
 		{name: "immediate flag", source: `RabbitMQ "Specification": immediate`, flags: immediate, want: "connection 540 60.40 NOT_IMPLEMENTED - immediate=true"},
-		{name: "user-id of another user", source: `RabbitMQ "Validated User-ID"`, p: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
-		{name: "non-numeric expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
-		{name: "negative expiration", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "-1"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '-1': {value_negative,-1}"},
-		{name: "expiration with a unit", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "10s"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '10s': {leftover_string,\"s\"}"},
-		{name: "expiration too large", source: `RabbitMQ "Time-to-Live"`, p: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
+		{name: "user-id of another user", source: `RabbitMQ "Validated User-ID"`, msg: amqp.Publishing{UserId: "mallory"}, want: "channel 406 60.40 PRECONDITION_FAILED - user_id property set to 'mallory' but authenticated user was 'guest'"},
+		{name: "non-numeric expiration", source: `RabbitMQ "Time-to-Live"`, msg: amqp.Publishing{Expiration: "soon"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration 'soon': no_integer"},
+		{name: "negative expiration", source: `RabbitMQ "Time-to-Live"`, msg: amqp.Publishing{Expiration: "-1"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '-1': {value_negative,-1}"},
+		{name: "expiration with a unit", source: `RabbitMQ "Time-to-Live"`, msg: amqp.Publishing{Expiration: "10s"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '10s': {leftover_string,\"s\"}"},
+		{name: "expiration too large", source: `RabbitMQ "Time-to-Live"`, msg: amqp.Publishing{Expiration: "315360000001"}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid expiration '315360000001': {value_too_large,315360000001}"},
 		{name: "non-array CC header", source: `RabbitMQ "Sender-selected Distribution"`, feature: "CC and BCC",
-			exchange: "amq.direct", p: amqp.Publishing{Headers: amqp.Table{"CC": "q"}}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,\"CC\",longstr}"},
+			exchange: "amq.direct", msg: amqp.Publishing{Headers: amqp.Table{"CC": "q"}}, want: "channel 406 60.40 PRECONDITION_FAILED - invalid message: {unacceptable_type_in_header,\"CC\",longstr}"},
 		{name: "direct reply-to without a reply consumer", source: `RabbitMQ "Direct Reply-to"`, feature: "direct reply-to",
-			exchange: "amq.direct", p: amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to"}, want: "channel 406 60.40 PRECONDITION_FAILED - fast reply consumer does not exist"},
+			exchange: "amq.direct", msg: amqp.Publishing{ReplyTo: "amq.rabbitmq.reply-to"}, want: "channel 406 60.40 PRECONDITION_FAILED - fast reply consumer does not exist"},
 	} {
 		t.Run(f.name, func(t *testing.T) {
 			var features []string
@@ -36,8 +36,8 @@ func TestPublishIsRefused(t *testing.T) {
 				features = append(features, f.feature)
 			}
 			r := newFixture(t, f.source, features...).openRaw()
-			f.p.Body = []byte("m")
-			r.publish(f.exchange, f.key, f.flags, f.p)
+			f.msg.Body = []byte("m")
+			r.publish(f.exchange, f.key, f.flags, f.msg)
 			r.wantRefusal(f.want)
 		})
 	}
@@ -54,7 +54,7 @@ func TestPublishToInternalExchangeRefused(t *testing.T) {
 }
 
 func TestConsumeIsRefused(t *testing.T) {
-	twice := func(second func(q string) payload) func(*fixture) []payload {
+	afterFirstConsumer := func(second func(q string) payload) func(*fixture) []payload {
 		return func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			return []payload{basicConsume(q, "one", 0, nil), second(q)}
@@ -62,9 +62,9 @@ func TestConsumeIsRefused(t *testing.T) {
 	}
 	testRefusals(t, []refusal{
 		{name: "duplicate consumer tag", source: "AMQP 0-9-1 §1.8.3.3.2",
-			requests: twice(func(q string) payload { return basicConsume(q, "one", 0, nil) }), want: "connection 530 60.20 NOT_ALLOWED - attempt to reuse consumer tag 'one'"},
+			requests: afterFirstConsumer(func(q string) payload { return basicConsume(q, "one", 0, nil) }), want: "connection 530 60.20 NOT_ALLOWED - attempt to reuse consumer tag 'one'"},
 		{name: "exclusive consumer on a queue in use", source: "AMQP 0-9-1 §1.8.3.3.5",
-			requests: twice(func(q string) payload { return basicConsume(q, "two", exclusiveConsume, nil) }), want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
+			requests: afterFirstConsumer(func(q string) payload { return basicConsume(q, "two", exclusiveConsume, nil) }), want: "channel 403 60.20 ACCESS_REFUSED - queue 'conform-q-ID' in vhost '/' in exclusive use"},
 		{name: "queue has an exclusive consumer", source: "AMQP 0-9-1 §1.8.3.3.5", requests: func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			c.openRaw().call(basicConsume(q, "one", exclusiveConsume, nil), 60, 21)
@@ -98,18 +98,18 @@ func TestGetIsRefused(t *testing.T) {
 			q := c.queue("q", amqp.Table{"x-single-active-consumer": true, "x-queue-type": "quorum"})
 			return []payload{basicGet(q, true)}
 		}, want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain access to locked queue 'conform-q-ID' in vhost '/'. basic.get operations are not supported by <<\"quorum\">> queues with single active consumer",
-			warren: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain access to locked queue 'conform-q-ID' in vhost '/'. basic.get operations are not supported by queues with single active consumer",
-			why:    "there is one queue engine"},
+			wantOnWarren: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain access to locked queue 'conform-q-ID' in vhost '/'. basic.get operations are not supported by queues with single active consumer",
+			reason:       "there is one queue engine"},
 	})
 }
 
 func TestSettlementsAreRefused(t *testing.T) {
 	// afterGet sends methods after fetching a message with delivery tag 1.
-	afterGet := func(then ...payload) func(*fixture) []payload {
+	afterGet := func(methods ...payload) func(*fixture) []payload {
 		return func(c *fixture) []payload {
 			q := c.queue("q", nil)
 			c.channel().sendBodies("", q, "m")
-			return append([]payload{basicGet(q, false)}, then...)
+			return append([]payload{basicGet(q, false)}, methods...)
 		}
 	}
 	withoutDelivery := func(m payload) func(*fixture) []payload { return func(*fixture) []payload { return []payload{m} } }
@@ -133,12 +133,12 @@ func TestSettlementsAreRefused(t *testing.T) {
 }
 
 func TestMixedModesAreRefused(t *testing.T) {
-	modes := func(ms ...payload) func(*fixture) []payload { return func(*fixture) []payload { return ms } }
+	fixedRequests := func(methods ...payload) func(*fixture) []payload { return func(*fixture) []payload { return methods } }
 	testRefusals(t, []refusal{
-		{name: "tx after confirm", source: `RabbitMQ "Confirms"`, requests: modes(confirmSelect(), txSelect()), want: "channel 406 90.10 PRECONDITION_FAILED - cannot switch from confirm to tx mode"},
-		{name: "confirm after tx", source: `RabbitMQ "Confirms"`, requests: modes(txSelect(), confirmSelect()), want: "channel 406 85.10 PRECONDITION_FAILED - cannot switch from tx to confirm mode"},
-		{name: "commit without a transaction", source: "AMQP 0-9-1 §1.9.2.3", requests: modes(txCommit()), want: "channel 406 90.20 PRECONDITION_FAILED - channel is not transactional"},
-		{name: "rollback without a transaction", source: "AMQP 0-9-1 §1.9.2.5", requests: modes(txRollback()), want: "channel 406 90.30 PRECONDITION_FAILED - channel is not transactional"},
+		{name: "tx after confirm", source: `RabbitMQ "Confirms"`, requests: fixedRequests(confirmSelect(), txSelect()), want: "channel 406 90.10 PRECONDITION_FAILED - cannot switch from confirm to tx mode"},
+		{name: "confirm after tx", source: `RabbitMQ "Confirms"`, requests: fixedRequests(txSelect(), confirmSelect()), want: "channel 406 85.10 PRECONDITION_FAILED - cannot switch from tx to confirm mode"},
+		{name: "commit without a transaction", source: "AMQP 0-9-1 §1.9.2.3", requests: fixedRequests(txCommit()), want: "channel 406 90.20 PRECONDITION_FAILED - channel is not transactional"},
+		{name: "rollback without a transaction", source: "AMQP 0-9-1 §1.9.2.5", requests: fixedRequests(txRollback()), want: "channel 406 90.30 PRECONDITION_FAILED - channel is not transactional"},
 	})
 }
 

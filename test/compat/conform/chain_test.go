@@ -11,8 +11,8 @@ const (
 	alternateSource = `RabbitMQ "Alternate Exchanges"`
 )
 
-// alternate returns the arguments that set an alternate exchange.
-func alternate(name string) amqp.Table { return amqp.Table{"alternate-exchange": name} }
+// alternateExchangeArgs returns the arguments that set an alternate exchange.
+func alternateExchangeArgs(name string) amqp.Table { return amqp.Table{"alternate-exchange": name} }
 
 func TestExchangeBindingRoutes(t *testing.T) {
 	c := newFixture(t, e2eSource)
@@ -22,7 +22,7 @@ func TestExchangeBindingRoutes(t *testing.T) {
 	l := c.channel()
 	l.sendBodies(x, "other", "no")
 	l.sendBodies(x, "k", "yes")
-	d := l.take(q)
+	d := l.getAutoAck(q)
 	equal(t, "body", string(d.Body), "yes")
 	equal(t, "exchange", d.Exchange, x)
 	equal(t, "routing key", d.RoutingKey, "k")
@@ -48,7 +48,7 @@ func TestExchangeBindingCycle(t *testing.T) {
 	a, b := c.boundQueue("a", x, "", nil), c.boundQueue("b", y, "", nil)
 	l.sendBodies(x, "", "m")
 	for _, q := range []string{a, b} {
-		equal(t, "body", string(l.take(q).Body), "m")
+		equal(t, "body", string(l.getAutoAck(q).Body), "m")
 		l.wantEmpty(q)
 	}
 }
@@ -60,7 +60,7 @@ func TestExchangeBindingToSelf(t *testing.T) {
 	c.must(l.ExchangeBind(x, "", x, false, nil))
 	q := c.boundQueue("q", x, "", nil)
 	l.sendBodies(x, "", "m")
-	l.take(q)
+	l.getAutoAck(q)
 	l.wantEmpty(q)
 }
 
@@ -73,7 +73,7 @@ func TestExchangeBindingDiamondDeliversOnce(t *testing.T) {
 	q := c.boundQueue("q", y, "", nil)
 	c.bind(q, z, "", nil)
 	l.sendBodies(x, "", "m")
-	l.take(q)
+	l.getAutoAck(q)
 	l.wantEmpty(q)
 }
 
@@ -85,7 +85,7 @@ func TestExchangeBindingToInternalExchange(t *testing.T) {
 	c.must(l.ExchangeBind(inner, "", x, false, nil))
 	q := c.boundQueue("q", inner, "", nil)
 	l.sendBodies(x, "", "m")
-	equal(t, "body", string(l.take(q).Body), "m")
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestExchangeUnbindDeletesAutoDeleteSource(t *testing.T) {
@@ -100,62 +100,62 @@ func TestExchangeUnbindDeletesAutoDeleteSource(t *testing.T) {
 func TestAlternateExchangeReceivesUnroutable(t *testing.T) {
 	c := newFixture(t, alternateSource)
 	ae := c.exchange("ae", "fanout", nil)
-	x := c.exchange("x", "direct", alternate(ae))
-	q, rest := c.boundQueue("q", x, "k", nil), c.boundQueue("rest", ae, "", nil)
+	x := c.exchange("x", "direct", alternateExchangeArgs(ae))
+	q, unroutedQueue := c.boundQueue("q", x, "k", nil), c.boundQueue("rest", ae, "", nil)
 	l := c.channel()
 	l.sendBodies(x, "k", "routed")
 	l.sendBodies(x, "other", "lost")
-	equal(t, "routed message", string(l.take(q).Body), "routed")
-	d := l.take(rest)
+	equal(t, "routed message", string(l.getAutoAck(q).Body), "routed")
+	d := l.getAutoAck(unroutedQueue)
 	equal(t, "next message", string(d.Body), "lost")
 	equal(t, "exchange", d.Exchange, x)
-	l.wantEmpty(rest)
+	l.wantEmpty(unroutedQueue)
 }
 
 func TestAlternateExchangeChain(t *testing.T) {
 	c := newFixture(t, alternateSource)
 	second := c.exchange("second", "fanout", nil)
-	first := c.exchange("first", "direct", alternate(second))
-	x := c.exchange("x", "direct", alternate(first))
+	first := c.exchange("first", "direct", alternateExchangeArgs(second))
+	x := c.exchange("x", "direct", alternateExchangeArgs(first))
 	q := c.boundQueue("q", second, "", nil)
 	l := c.channel()
 	l.sendBodies(x, "k", "m")
-	equal(t, "body", string(l.take(q).Body), "m")
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestAlternateExchangeCycle(t *testing.T) {
 	c := newFixture(t, alternateSource)
-	x := c.exchange("x", "direct", alternate(c.name("y")))
-	y := c.exchange("y", "direct", alternate(x))
+	x := c.exchange("x", "direct", alternateExchangeArgs(c.name("y")))
+	y := c.exchange("y", "direct", alternateExchangeArgs(x))
 	r := c.openRaw()
 	r.publish(y, "k", mandatory, textMessage("m"))
-	equal(t, "reply code of the return", string(r.want(60, 50).rest[:2]), "\x01\x38")
+	equal(t, "reply code of the return", string(r.wantMethod(60, 50).body[:2]), "\x01\x38")
 }
 
 func TestAlternateExchangeMissing(t *testing.T) {
 	c := newFixture(t, alternateSource)
-	x := c.exchange("x", "direct", alternate(c.name("none")))
+	x := c.exchange("x", "direct", alternateExchangeArgs(c.name("none")))
 	r := c.openRaw()
 	r.publish(x, "k", mandatory, textMessage("m"))
-	r.want(60, 50)
+	r.wantMethod(60, 50)
 }
 
 func TestAlternateExchangeSatisfiesMandatory(t *testing.T) {
 	c := newFixture(t, alternateSource)
 	ae := c.exchange("ae", "fanout", nil)
-	x := c.exchange("x", "direct", alternate(ae))
+	x := c.exchange("x", "direct", alternateExchangeArgs(ae))
 	c.boundQueue("q", ae, "", nil)
 	r := c.openRaw()
 	r.call(confirmSelect(), 85, 11)
 	r.publish(x, "k", mandatory, textMessage("m"))
-	r.want(60, 80)
+	r.wantMethod(60, 80)
 }
 
 func TestAlternateExchangeSkippedAfterExchangeBindingMatch(t *testing.T) {
 	c := newFixture(t, alternateSource)
-	ae, nowhere := c.exchange("ae", "fanout", nil), c.exchange("nowhere", "direct", nil)
-	x := c.exchange("x", "direct", alternate(ae))
-	c.must(c.channel().ExchangeBind(nowhere, "k", x, false, nil))
+	ae, unboundExchange := c.exchange("ae", "fanout", nil), c.exchange("nowhere", "direct", nil)
+	x := c.exchange("x", "direct", alternateExchangeArgs(ae))
+	c.must(c.channel().ExchangeBind(unboundExchange, "k", x, false, nil))
 	q := c.boundQueue("q", ae, "", nil)
 	l := c.channel()
 	l.sendBodies(x, "k", "m")
@@ -164,6 +164,6 @@ func TestAlternateExchangeSkippedAfterExchangeBindingMatch(t *testing.T) {
 
 func TestAlternateExchangeRedeclare(t *testing.T) {
 	c := newFixture(t, alternateSource)
-	x := c.exchange("x", "direct", alternate("amq.fanout"))
-	c.must(c.channel().ExchangeDeclare(x, "direct", true, false, false, false, alternate("amq.fanout")))
+	x := c.exchange("x", "direct", alternateExchangeArgs("amq.fanout"))
+	c.must(c.channel().ExchangeDeclare(x, "direct", true, false, false, false, alternateExchangeArgs("amq.fanout")))
 }

@@ -29,10 +29,10 @@ func (c *fixture) dial() *amqp.Connection {
 // testChannel is an AMQP channel whose helpers fail the test on errors.
 type testChannel struct {
 	*amqp.Channel
-	c          *fixture
-	closed     chan *amqp.Error
-	returned   chan amqp.Return
-	confirming bool // the channel is in confirm mode
+	c             *fixture
+	closeErrs     chan *amqp.Error
+	returns       chan amqp.Return
+	inConfirmMode bool // the channel is in confirm mode
 }
 
 // channel opens a channel on a new connection to the next node.
@@ -45,8 +45,8 @@ func (c *fixture) channelOn(conn *amqp.Connection) *testChannel {
 	c.Helper()
 	ch := client.Open(c, conn)
 	l := &testChannel{Channel: ch, c: c}
-	l.closed = ch.NotifyClose(make(chan *amqp.Error, 1))
-	l.returned = ch.NotifyReturn(make(chan amqp.Return, 16))
+	l.closeErrs = ch.NotifyClose(make(chan *amqp.Error, 1))
+	l.returns = ch.NotifyReturn(make(chan amqp.Return, 16))
 	return l
 }
 
@@ -78,9 +78,9 @@ func (c *fixture) exchange(what, kind string, args amqp.Table) string {
 }
 
 // boundQueue declares a queue and binds it.
-func (c *fixture) boundQueue(what, exchange, key string, args amqp.Table) string {
+func (c *fixture) boundQueue(label, exchange, key string, args amqp.Table) string {
 	c.Helper()
-	q := c.queue(what, nil)
+	q := c.queue(label, nil)
 	c.bind(q, exchange, key, args)
 	return q
 }
@@ -119,7 +119,7 @@ func (l *testChannel) queueExists(queue string) bool {
 	l.c.Helper()
 	l.publish("", queue, true, textMessage("are you there?"))
 	select {
-	case <-l.returned:
+	case <-l.returns:
 		return false
 	default:
 		return true
@@ -128,9 +128,9 @@ func (l *testChannel) queueExists(queue string) bool {
 
 func (l *testChannel) publish(exchange, key string, mandatory bool, p amqp.Publishing) (acked bool) {
 	l.c.Helper()
-	if !l.confirming {
+	if !l.inConfirmMode {
 		l.c.must(l.Confirm(false))
-		l.confirming = true
+		l.inConfirmMode = true
 	}
 	ctx, cancel := context.WithTimeout(l.c.Context(), waitTimeout)
 	defer cancel()
@@ -153,14 +153,14 @@ func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
 	}
 }
 
-// take waits for a message and fetches it with auto-ack.
-func (l *testChannel) take(queue string) amqp.Delivery {
+// getAutoAck waits for a message and fetches it with auto-ack.
+func (l *testChannel) getAutoAck(queue string) amqp.Delivery {
 	l.c.Helper()
-	return l.fetch(queue, true)
+	return l.awaitGet(queue, true)
 }
 
-// fetch polls a queue with basic.get until it returns a message.
-func (l *testChannel) fetch(queue string, autoAck bool) amqp.Delivery {
+// awaitGet polls a queue with basic.get until it returns a message.
+func (l *testChannel) awaitGet(queue string, autoAck bool) amqp.Delivery {
 	l.c.Helper()
 	var d amqp.Delivery
 	l.c.await("a message in "+queue, func() bool {
@@ -174,13 +174,13 @@ func (l *testChannel) fetch(queue string, autoAck bool) amqp.Delivery {
 	return d
 }
 
-// takeBodies takes n messages and returns their bodies in order.
-func (l *testChannel) takeBodies(queue string, n int) (all []string) {
+// getBodies takes n messages and returns their bodies in order.
+func (l *testChannel) getBodies(queue string, n int) (bodies []string) {
 	l.c.Helper()
 	for range n {
-		all = append(all, string(l.take(queue).Body))
+		bodies = append(bodies, string(l.getAutoAck(queue).Body))
 	}
-	return all
+	return bodies
 }
 
 // wantEmpty checks that basic.get returns no message.
@@ -191,8 +191,8 @@ func (l *testChannel) wantEmpty(queue string) {
 	}
 }
 
-// depth returns the number of ready messages, from a passive declare.
-func (l *testChannel) depth(queue string) int {
+// readyCount returns the number of ready messages, from a passive declare.
+func (l *testChannel) readyCount(queue string) int {
 	l.c.Helper()
 	q, err := l.QueueDeclarePassive(queue, true, false, false, false, nil)
 	if err != nil {
@@ -210,8 +210,8 @@ func (l *testChannel) consume(queue, tag string, autoAck bool, args amqp.Table) 
 	return ds
 }
 
-// prefetch sets the prefetch count of subsequent consumers.
-func (l *testChannel) prefetch(n int) *testChannel {
+// withPrefetch sets the prefetch count of subsequent consumers.
+func (l *testChannel) withPrefetch(n int) *testChannel {
 	l.c.Helper()
 	if err := l.Qos(n, 0, false); err != nil {
 		l.c.Fatal(err)
@@ -219,11 +219,11 @@ func (l *testChannel) prefetch(n int) *testChannel {
 	return l
 }
 
-// next waits for a value from a Go channel.
-func next[T any](t testing.TB, from <-chan T) (v T) {
+// receive waits for a value from a Go channel.
+func receive[T any](t testing.TB, values <-chan T) (v T) {
 	t.Helper()
 	select {
-	case v, ok := <-from:
+	case v, ok := <-values:
 		if !ok {
 			t.Fatal("the Go channel is closed, want another value")
 		}
@@ -235,10 +235,10 @@ func next[T any](t testing.TB, from <-chan T) (v T) {
 }
 
 // wantNothing checks that no value arrives within quietTime.
-func wantNothing[T any](t testing.TB, from <-chan T) {
+func wantNothing[T any](t testing.TB, values <-chan T) {
 	t.Helper()
 	select {
-	case v, ok := <-from:
+	case v, ok := <-values:
 		if ok {
 			t.Errorf("got %v, want nothing", v)
 		}
@@ -247,9 +247,9 @@ func wantNothing[T any](t testing.TB, from <-chan T) {
 }
 
 // await polls cond until it returns true.
-func (c *fixture) await(what string, cond func() bool) {
+func (c *fixture) await(description string, cond func() bool) {
 	c.Helper()
-	testwait.Poller{Interval: pollInterval, Timeout: waitTimeout}.For(c, what, cond)
+	testwait.Poller{Interval: pollInterval, Timeout: waitTimeout}.For(c, description, cond)
 }
 
 // must fails the test on an unexpected error.

@@ -11,7 +11,7 @@ import (
 
 func TestServerGeneratesConsumerTag(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.3.2")
-	tag, _ := shortString(c.openRaw().call(basicConsume(c.queue("q", nil), "", 0, nil), 60, 21).rest)
+	tag, _ := shortString(c.openRaw().call(basicConsume(c.queue("q", nil), "", 0, nil), 60, 21).body)
 	if !strings.HasPrefix(tag, "amq.ctag-") {
 		t.Errorf("consumer tag = %q, want prefix amq.ctag-", tag)
 	}
@@ -35,7 +35,7 @@ func TestConsumerTagReusableAfterCancel(t *testing.T) {
 
 func TestCancelUnknownTagSucceeds(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §1.8.3.5").openRaw()
-	tag, _ := shortString(r.call(basicCancel("nobody"), 60, 31).rest)
+	tag, _ := shortString(r.call(basicCancel("nobody"), 60, 31).body)
 	equal(t, "tag", tag, "nobody")
 }
 
@@ -45,7 +45,7 @@ func TestConsumeOkPrecedesFirstDelivery(t *testing.T) {
 	c.channel().sendBodies("", q, "1", "2")
 	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
-	r.want(60, 60)
+	r.wantMethod(60, 60)
 }
 
 func TestDeliveryFields(t *testing.T) {
@@ -54,7 +54,7 @@ func TestDeliveryFields(t *testing.T) {
 	q := c.boundQueue("q", x, "#", nil)
 	d := c.channel().consume(q, "tag", true, nil)
 	c.channel().sendBodies(x, "a.key", "m")
-	got := next(t, d)
+	got := receive(t, d)
 	equal(t, "consumer", got.ConsumerTag, "tag")
 	equal(t, "exchange", got.Exchange, x)
 	equal(t, "key", got.RoutingKey, "a.key")
@@ -67,11 +67,11 @@ func TestDeliveryTagsSharedByConsumeAndGet(t *testing.T) {
 	a, b := c.queue("a", nil), c.queue("b", nil)
 	l := c.channel()
 	l.sendBodies("", b, "m")
-	equal(t, "first", l.fetch(b, false).DeliveryTag, 1)
+	equal(t, "first", l.awaitGet(b, false).DeliveryTag, 1)
 	d := l.consume(a, "", false, nil)
 	c.channel().sendBodies("", a, "m", "m")
-	equal(t, "second", next(t, d).DeliveryTag, 2)
-	equal(t, "third", next(t, d).DeliveryTag, 3)
+	equal(t, "second", receive(t, d).DeliveryTag, 2)
+	equal(t, "third", receive(t, d).DeliveryTag, 3)
 }
 
 func TestConsumersRoundRobin(t *testing.T) {
@@ -84,8 +84,8 @@ func TestConsumersRoundRobin(t *testing.T) {
 		l.sendBodies("", q, fmt.Sprint(i))
 	}
 	for range 5 {
-		next(t, a)
-		next(t, b)
+		receive(t, a)
+		receive(t, b)
 	}
 }
 
@@ -93,12 +93,12 @@ func TestPrefetchLimitsDeliveries(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "1", "2", "3")
-	d := c.channel().prefetch(2).consume(q, "", false, nil)
-	first := next(t, d)
-	next(t, d)
+	d := c.channel().withPrefetch(2).consume(q, "", false, nil)
+	first := receive(t, d)
+	receive(t, d)
 	wantNothing(t, d)
 	c.must(first.Ack(false))
-	equal(t, "after an ack", string(next(t, d).Body), "3")
+	equal(t, "after an ack", string(receive(t, d).Body), "3")
 }
 
 func TestPrefetchIsPerConsumer(t *testing.T) {
@@ -106,10 +106,10 @@ func TestPrefetchIsPerConsumer(t *testing.T) {
 	a, b := c.queue("a", nil), c.queue("b", nil)
 	c.channel().sendBodies("", a, "1", "2")
 	c.channel().sendBodies("", b, "1", "2")
-	l := c.channel().prefetch(1)
+	l := c.channel().withPrefetch(1)
 	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
-	next(t, da)
-	next(t, db)
+	receive(t, da)
+	receive(t, db)
 	wantNothing(t, da)
 	wantNothing(t, db)
 }
@@ -117,13 +117,13 @@ func TestPrefetchIsPerConsumer(t *testing.T) {
 func TestPrefetchChangeWithExistingConsumer(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.channel().prefetch(1)
+	l := c.channel().withPrefetch(1)
 	d := l.consume(q, "", false, nil)
-	l.prefetch(3)
+	l.withPrefetch(3)
 	c.channel().sendBodies("", q, "1", "2")
-	next(t, d)
-	if differs(t, false, true, "without global, consumers with ack take the new count at once") {
-		next(t, d)
+	receive(t, d)
+	if expectedForBroker(t, false, true, "without global, consumers with ack take the new count at once") {
+		receive(t, d)
 		return
 	}
 	wantNothing(t, d)
@@ -133,19 +133,19 @@ func TestPrefetchIgnoredWithAutoAck(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "1", "2", "3")
-	d := c.channel().prefetch(1).consume(q, "", true, nil)
+	d := c.channel().withPrefetch(1).consume(q, "", true, nil)
 	for range 3 {
-		next(t, d)
+		receive(t, d)
 	}
 }
 
 func TestPrefetchIgnoredByGet(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.channel().prefetch(1)
+	l := c.channel().withPrefetch(1)
 	l.sendBodies("", q, "1", "2")
-	l.fetch(q, false)
-	l.fetch(q, false)
+	l.awaitGet(q, false)
+	l.awaitGet(q, false)
 }
 
 func TestGlobalPrefetch(t *testing.T) {
@@ -156,7 +156,7 @@ func TestGlobalPrefetch(t *testing.T) {
 	l := c.channel()
 	c.must(l.Qos(3, 0, true))
 	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
-	either := func() {
+	receiveFromEither := func() {
 		t.Helper()
 		select {
 		case <-da:
@@ -166,10 +166,10 @@ func TestGlobalPrefetch(t *testing.T) {
 		}
 	}
 	for range 3 {
-		either()
+		receiveFromEither()
 	}
-	if differs(t, true, false, "global prefetch is enforced, not ignored") {
-		either()
+	if expectedForBroker(t, true, false, "global prefetch is enforced, not ignored") {
+		receiveFromEither()
 		return
 	}
 	wantNothing(t, da)
@@ -180,17 +180,17 @@ func TestConsumerPriorities(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Priorities"`)
 	q := c.queue("q", nil)
 	low := c.channel().consume(q, "", true, amqp.Table{"x-priority": -1})
-	high := c.channel().prefetch(2).consume(q, "", false, amqp.Table{"x-priority": 10})
-	middle := c.channel().prefetch(1).consume(q, "", false, nil)
+	high := c.channel().withPrefetch(2).consume(q, "", false, amqp.Table{"x-priority": 10})
+	middle := c.channel().withPrefetch(1).consume(q, "", false, nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3", "4")
-	equal(t, "high", string(next(t, high).Body)+string(next(t, high).Body), "12")
-	equal(t, "middle", string(next(t, middle).Body), "3")
-	equal(t, "low", string(next(t, low).Body), "4")
+	equal(t, "high", string(receive(t, high).Body)+string(receive(t, high).Body), "12")
+	equal(t, "middle", string(receive(t, middle).Body), "3")
+	equal(t, "low", string(receive(t, low).Body), "4")
 }
 
 func TestSingleActiveConsumerFailover(t *testing.T) {
-	for name, end := range map[string]func(l *testChannel) error{
+	for name, stopConsumer := range map[string]func(l *testChannel) error{
 		"consumer cancelled": func(l *testChannel) error { return l.Cancel("first", false) },
 		"channel closed":     func(l *testChannel) error { return l.Close() },
 		"connection closed":  nil,
@@ -204,16 +204,16 @@ func TestSingleActiveConsumerFailover(t *testing.T) {
 			b := c.channel().consume(q, "second", true, nil)
 			l := c.channel()
 			l.sendBodies("", q, "1", "2")
-			next(t, a)
-			next(t, a)
+			receive(t, a)
+			receive(t, a)
 			wantNothing(t, b)
-			if end == nil {
+			if stopConsumer == nil {
 				c.must(conn.Close())
 			} else {
-				c.must(end(first))
+				c.must(stopConsumer(first))
 			}
 			l.sendBodies("", q, "3")
-			equal(t, "second consumer's body", string(next(t, b).Body), "3")
+			equal(t, "second consumer's body", string(receive(t, b).Body), "3")
 		})
 	}
 }
@@ -225,12 +225,12 @@ func TestSingleActiveConsumerFailoverRedeliversUnacked(t *testing.T) {
 	a := first.consume(q, "", false, nil)
 	b := c.channel().consume(q, "", true, nil)
 	c.channel().sendBodies("", q, "1", "2")
-	c.must(next(t, a).Ack(false))
-	next(t, a)
+	c.must(receive(t, a).Ack(false))
+	receive(t, a)
 	c.must(first.Close())
-	again := next(t, b)
-	equal(t, "body", string(again.Body), "2")
-	equal(t, "redelivered", again.Redelivered, true)
+	redelivered := receive(t, b)
+	equal(t, "body", string(redelivered.Body), "2")
+	equal(t, "redelivered", redelivered.Redelivered, true)
 }
 
 func TestSingleActiveConsumerPreemptedAfterAck(t *testing.T) {
@@ -239,7 +239,7 @@ func TestSingleActiveConsumerPreemptedAfterAck(t *testing.T) {
 	low := c.channel().consume(q, "", false, nil)
 	l := c.channel()
 	l.sendBodies("", q, "1")
-	d := next(t, low)
+	d := receive(t, low)
 	high := c.channel().consume(q, "", true, amqp.Table{"x-priority": 1})
 	wantNothing(t, high)
 	c.must(d.Ack(false))
@@ -275,8 +275,8 @@ func TestCancelKeepsUnackedMessages(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.5")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "1")
-	l := c.channel().prefetch(1)
-	d := next(t, l.consume(q, "tag", false, nil))
+	l := c.channel().withPrefetch(1)
+	d := receive(t, l.consume(q, "tag", false, nil))
 	c.must(l.Cancel("tag", false))
 	c.channel().wantEmpty(q)
 	c.must(d.Ack(false))
@@ -291,7 +291,7 @@ func TestQueueDeleteCancelsConsumer(t *testing.T) {
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
 	_, err := c.channel().QueueDelete(q, false, false, false)
 	c.must(err)
-	tag, _ := shortString(r.want(60, 30).rest)
+	tag, _ := shortString(r.wantMethod(60, 30).body)
 	equal(t, "tag", tag, "tag")
 	r.call(basicQos(0, 1, false), 60, 11)
 }
@@ -313,7 +313,7 @@ func TestConsumeNoWait(t *testing.T) {
 	r := c.openRaw()
 	r.send(basicConsume(q, "tag", 8, nil))
 	c.channel().sendBodies("", q, "m")
-	r.want(60, 60)
+	r.wantMethod(60, 60)
 }
 
 func TestNoLocalIgnored(t *testing.T) {
@@ -322,7 +322,7 @@ func TestNoLocalIgnored(t *testing.T) {
 	r := c.openRaw()
 	r.call(basicConsume(q, "tag", noLocal|noAck, nil), 60, 21)
 	r.publish("", q, 0, textMessage("own"))
-	r.want(60, 60)
+	r.wantMethod(60, 60)
 }
 
 func TestGetReportsMessageCount(t *testing.T) {
@@ -330,8 +330,8 @@ func TestGetReportsMessageCount(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3")
-	equal(t, "remaining messages", l.take(q).MessageCount, 2)
-	equal(t, "remaining messages", l.take(q).MessageCount, 1)
+	equal(t, "remaining messages", l.getAutoAck(q).MessageCount, 2)
+	equal(t, "remaining messages", l.getAutoAck(q).MessageCount, 1)
 }
 
 func TestGetFromEmptyQueue(t *testing.T) {
@@ -348,12 +348,12 @@ func TestDirectReplyTo(t *testing.T) {
 	client, server := c.channel(), c.channel()
 	replies := client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo, CorrelationId: "7", Body: []byte("question")}))
-	request := server.take(q)
+	request := server.getAutoAck(q)
 	if !strings.HasPrefix(request.ReplyTo, replyTo+".") {
 		t.Fatalf("reply-to is %q", request.ReplyTo)
 	}
 	c.must(server.Publish("", request.ReplyTo, false, false, amqp.Publishing{CorrelationId: request.CorrelationId, Body: []byte("answer")}))
-	got := next(t, replies)
+	got := receive(t, replies)
 	equal(t, "reply", string(got.Body)+got.CorrelationId, "answer7")
 	equal(t, "exchange", got.Exchange, "")
 	equal(t, "routing key", got.RoutingKey, request.ReplyTo)
@@ -365,12 +365,12 @@ func TestDirectReplyToPassiveDeclare(t *testing.T) {
 	client, server := c.channel(), c.channel()
 	client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo}))
-	to := server.take(q).ReplyTo
-	_, err := server.QueueDeclarePassive(to, false, false, false, false, nil)
+	replyTo := server.getAutoAck(q).ReplyTo
+	_, err := server.QueueDeclarePassive(replyTo, false, false, false, false, nil)
 	c.must(err)
 	c.must(client.Close())
 	c.await("the reply queue to disappear", func() bool {
-		_, err := c.channel().QueueDeclarePassive(to, false, false, false, false, nil)
+		_, err := c.channel().QueueDeclarePassive(replyTo, false, false, false, false, nil)
 		return err != nil
 	})
 }
@@ -381,10 +381,10 @@ func TestDirectReplyToDropsLateReply(t *testing.T) {
 	client, server := c.channel(), c.channel()
 	client.consume(replyTo, "", true, nil)
 	c.must(client.Publish("", q, false, false, amqp.Publishing{ReplyTo: replyTo}))
-	to := server.take(q).ReplyTo
+	replyTo := server.getAutoAck(q).ReplyTo
 	c.must(client.Close())
-	c.must(server.Publish("", to, true, false, textMessage("late")))
-	wantNothing(t, server.returned)
+	c.must(server.Publish("", replyTo, true, false, textMessage("late")))
+	wantNothing(t, server.returns)
 }
 
 func TestConsumerTimeoutRedelivers(t *testing.T) {
@@ -393,14 +393,14 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 	c.channel().sendBodies("", q, "m")
 	r := c.openRaw()
 	r.call(basicConsume(q, "tag", 0, nil), 60, 21)
-	r.want(60, 60)
+	r.wantMethod(60, 60)
 	r.readContent()
-	if differs(t, true, false, "a slow message does not end the consumer") {
-		r.want(60, 30)
-		equal(t, "redelivered", c.channel().take(q).Redelivered, true)
+	if expectedForBroker(t, true, false, "a slow message does not end the consumer") {
+		r.wantMethod(60, 30)
+		equal(t, "redelivered", c.channel().getAutoAck(q).Redelivered, true)
 		return
 	}
-	tag, rest := shortString(r.want(60, 60).rest)
+	tag, rest := shortString(r.wantMethod(60, 60).body)
 	equal(t, "consumer", tag, "tag")
 	equal(t, "redelivered", rest[8], 1)
 }

@@ -14,9 +14,9 @@ import (
 const dlxSource = `RabbitMQ "Dead Letter Exchanges"`
 
 // deadLetterTo returns queue arguments that route dead letters to queue.
-func deadLetterTo(queue string, more ...amqp.Table) amqp.Table {
+func deadLetterTo(queue string, extraArgs ...amqp.Table) amqp.Table {
 	args := amqp.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": queue}
-	for _, m := range more {
+	for _, m := range extraArgs {
 		maps.Copy(args, m)
 	}
 	return args
@@ -51,14 +51,14 @@ func formatDeath(count int, exchange, queue, reason string, keys ...any) string 
 }
 
 func TestDeadLetters(t *testing.T) {
-	reject := func(c *fixture, q string) { c.must(c.channel().fetch(q, false).Reject(false)) }
+	reject := func(c *fixture, q string) { c.must(c.channel().awaitGet(q, false).Reject(false)) }
 	for _, f := range []struct {
 		name, reason string
 		args         amqp.Table
 		trigger      func(c *fixture, q string)
 	}{
 		{"basic.reject", "rejected", nil, reject},
-		{"basic.nack", "rejected", nil, func(c *fixture, q string) { c.must(c.channel().fetch(q, false).Nack(false, false)) }},
+		{"basic.nack", "rejected", nil, func(c *fixture, q string) { c.must(c.channel().awaitGet(q, false).Nack(false, false)) }},
 		{"queue TTL", "expired", amqp.Table{"x-message-ttl": 50}, func(*fixture, string) {}},
 		{"length limit", "maxlen", amqp.Table{"x-max-length": 1}, func(c *fixture, q string) { c.channel().sendBodies("", q, "next") }},
 	} {
@@ -68,7 +68,7 @@ func TestDeadLetters(t *testing.T) {
 			q := c.queue("q", deadLetterTo(dead, f.args))
 			c.channel().sendBodies("", q, "m")
 			f.trigger(c, q)
-			d := c.channel().take(dead)
+			d := c.channel().getAutoAck(dead)
 			equal(t, "body", string(d.Body), "m")
 			equal(t, "x-death", formatDeaths(t, d), formatDeath(1, "", q, f.reason, q))
 			for _, which := range []string{"first", "last"} {
@@ -80,7 +80,7 @@ func TestDeadLetters(t *testing.T) {
 			equal(t, "routing key", d.RoutingKey, dead)
 			wantRedelivered := false
 			if f.name == "basic.reject" {
-				wantRedelivered = differs(t, true, false, "the dead-letter queue has not delivered it before")
+				wantRedelivered = expectedForBroker(t, true, false, "the dead-letter queue has not delivered it before")
 			}
 			equal(t, "redelivered", d.Redelivered, wantRedelivered)
 			equal(t, "headers", len(d.Headers), 7)
@@ -97,8 +97,8 @@ func TestDeadLetterKeepsRoutingKey(t *testing.T) {
 	dead := c.boundQueue("dead", dlx, "the.key", nil)
 	l := c.channel()
 	l.sendBodies(x, "the.key", "m")
-	c.must(l.fetch(q, false).Reject(false))
-	d := l.take(dead)
+	c.must(l.awaitGet(q, false).Reject(false))
+	d := l.getAutoAck(dead)
 	equal(t, "exchange", d.Exchange, dlx)
 	equal(t, "routing key", d.RoutingKey, "the.key")
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, x, q, "rejected", "the.key"))
@@ -110,7 +110,7 @@ func TestDeadLetterRecordsOriginalExpiration(t *testing.T) {
 	q := c.queue("q", deadLetterTo(dead))
 	l := c.channel()
 	l.send("", q, expiringMessage("m", "50"))
-	d := l.take(dead)
+	d := l.getAutoAck(dead)
 	equal(t, "expiration", d.Expiration, "")
 	entry := strings.Replace(formatDeath(1, "", q, "expired", q), "queue=", "original-expiration=50(string) queue=", 1)
 	equal(t, "x-death", formatDeaths(t, d), entry)
@@ -124,8 +124,8 @@ func TestDeadLetterKeepsProperties(t *testing.T) {
 	p := textMessage("m")
 	p.MessageId, p.ContentType, p.Priority, p.Headers = "id", "text/plain", 3, amqp.Table{"mine": "kept"}
 	l.send("", q, p)
-	c.must(l.fetch(q, false).Reject(false))
-	d := l.take(dead)
+	c.must(l.awaitGet(q, false).Reject(false))
+	d := l.getAutoAck(dead)
 	equal(t, "properties", fmt.Sprint(d.MessageId, d.ContentType, d.Priority, d.DeliveryMode, d.Headers["mine"]), "idtext/plain3 2kept")
 }
 
@@ -135,13 +135,13 @@ func TestClientXDeathIgnored(t *testing.T) {
 	q := c.queue("q", deadLetterTo(dead))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(false))
-	d := l.take(dead)
+	c.must(l.awaitGet(q, false).Reject(false))
+	d := l.getAutoAck(dead)
 	back := textMessage("m")
 	back.Headers = d.Headers
 	l.send("", q, back)
-	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.take(dead)), formatDeath(1, "", q, "rejected", q))
+	c.must(l.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, l.getAutoAck(dead)), formatDeath(1, "", q, "rejected", q))
 }
 
 func TestXDeathListsNewestFirst(t *testing.T) {
@@ -151,8 +151,8 @@ func TestXDeathListsNewestFirst(t *testing.T) {
 	first := c.queue("first", deadLetterTo(second))
 	l := c.channel()
 	l.sendBodies("", first, "m")
-	c.must(l.fetch(first, false).Reject(false))
-	d := l.take(dead)
+	c.must(l.awaitGet(first, false).Reject(false))
+	d := l.getAutoAck(dead)
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, "", second, "expired", second)+"; "+formatDeath(1, "", first, "rejected", first))
 	equal[any](t, "first", d.Headers["x-first-death-queue"], first)
 	equal[any](t, "last", d.Headers["x-last-death-queue"], second)
@@ -167,12 +167,12 @@ func TestDeadLetterCycleWithoutRejectIsDropped(t *testing.T) {
 	c.declare(other, deadLetterTo(q, amqp.Table{"x-message-ttl": 50}))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	empty := 0 // consecutive empty polls; the message may be in transit between the queues
+	emptyPolls := 0 // consecutive empty polls; the message may be in transit between the queues
 	c.await("the message to be dropped", func() bool {
-		if empty++; l.depth(q)+l.depth(other) > 0 {
-			empty = 0
+		if emptyPolls++; l.readyCount(q)+l.readyCount(other) > 0 {
+			emptyPolls = 0
 		}
-		return empty > 10
+		return emptyPolls > 10
 	})
 	wantNothing(t, l.consume(q, "", true, nil))
 	wantNothing(t, l.consume(other, "", true, nil))
@@ -186,7 +186,7 @@ func TestDeadLetterCycleWithRejectContinues(t *testing.T) {
 	l := c.channel()
 	l.sendBodies("", q, "m")
 	for i := range 3 {
-		d := l.fetch(q, false)
+		d := l.awaitGet(q, false)
 		if i == 2 {
 			equal(t, "x-death", formatDeaths(t, d), formatDeath(2, "", other, "expired", other)+"; "+formatDeath(2, "", q, "rejected", q))
 		}
@@ -200,8 +200,8 @@ func TestDeadLetterToSameQueue(t *testing.T) {
 	c.declare(q, deadLetterTo(q))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.take(q)), formatDeath(1, "", q, "rejected", q))
+	c.must(l.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, l.getAutoAck(q)), formatDeath(1, "", q, "rejected", q))
 }
 
 func TestDeadLetterToMissingExchangeDropped(t *testing.T) {
@@ -209,8 +209,8 @@ func TestDeadLetterToMissingExchangeDropped(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": c.name("none")})
 	l := c.channel()
 	l.sendBodies("", q, "1", "2")
-	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "next message", string(l.take(q).Body), "2")
+	c.must(l.awaitGet(q, false).Reject(false))
+	equal(t, "next message", string(l.getAutoAck(q).Body), "2")
 	l.wantEmpty(q)
 }
 
@@ -219,7 +219,7 @@ func TestRejectWithoutDeadLetterExchangeDrops(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(false))
+	c.must(l.awaitGet(q, false).Reject(false))
 	l.wantEmpty(q)
 }
 
@@ -229,8 +229,8 @@ func TestRequeueDoesNotDeadLetter(t *testing.T) {
 	q := c.queue("q", deadLetterTo(dead))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(true))
-	equal(t, "body", string(l.take(q).Body), "m")
+	c.must(l.awaitGet(q, false).Reject(true))
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 	l.wantEmpty(dead)
 }
 
@@ -256,8 +256,8 @@ func TestDeadLetterUsesAlternateExchange(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": dlx})
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "body", string(l.take(dead).Body), "m")
+	c.must(l.awaitGet(q, false).Reject(false))
+	equal(t, "body", string(l.getAutoAck(dead).Body), "m")
 }
 
 func TestDeadLetterOrder(t *testing.T) {
@@ -270,7 +270,7 @@ func TestDeadLetterOrder(t *testing.T) {
 		want = append(want, fmt.Sprint(i))
 	}
 	l.sendBodies("", q, want...)
-	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(dead, 20)), fmt.Sprint(want))
+	equal(t, "delivery order", fmt.Sprint(c.channel().getBodies(dead, 20)), fmt.Sprint(want))
 }
 
 func TestDeadLettersKeepCCButNotBCC(t *testing.T) {
@@ -284,8 +284,8 @@ func TestDeadLettersKeepCCButNotBCC(t *testing.T) {
 	p := textMessage("m")
 	p.Headers = amqp.Table{"CC": []any{"cc"}, "BCC": []any{"bcc"}}
 	l.send(x, "key", p)
-	c.must(l.fetch(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.take(dead)), formatDeath(1, x, q, "rejected", "key", "cc"))
+	c.must(l.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, l.getAutoAck(dead)), formatDeath(1, x, q, "rejected", "key", "cc"))
 }
 
 func TestDeadLetterAtLeastOnce(t *testing.T) {
@@ -294,8 +294,8 @@ func TestDeadLetterAtLeastOnce(t *testing.T) {
 	q := c.queue("q", deadLetterTo(dead, amqp.Table{"x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.must(l.fetch(q, false).Reject(false))
-	d := l.take(dead)
+	c.must(l.awaitGet(q, false).Reject(false))
+	d := l.getAutoAck(dead)
 	equal(t, "body", string(d.Body), "m")
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, "", q, "rejected", q))
 }

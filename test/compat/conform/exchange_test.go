@@ -96,7 +96,7 @@ func TestDefaultExchangeRouting(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §3.1.3.1")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "m")
-	d := c.channel().take(q)
+	d := c.channel().getAutoAck(q)
 	equal(t, "exchange", d.Exchange, "")
 	equal(t, "routing key", d.RoutingKey, q)
 }
@@ -109,7 +109,7 @@ func TestDirectExchangeRouting(t *testing.T) {
 	for _, key := range []string{"a", "a.b", "a.*", "#", "A.B", "a.b.c"} {
 		l.sendBodies(x, key, key)
 	}
-	equal(t, "routed message", string(l.take(q).Body), "a.b")
+	equal(t, "routed message", string(l.getAutoAck(q).Body), "a.b")
 	l.wantEmpty(q)
 }
 
@@ -119,8 +119,8 @@ func TestFanoutExchangeRouting(t *testing.T) {
 	a, b := c.boundQueue("a", x, "one", nil), c.boundQueue("b", x, "two", nil)
 	l := c.channel()
 	l.sendBodies(x, "three", "m")
-	equal(t, "message in queue a", string(l.take(a).Body), "m")
-	equal(t, "message in queue b", string(l.take(b).Body), "m")
+	equal(t, "message in queue a", string(l.getAutoAck(a).Body), "m")
+	equal(t, "message in queue b", string(l.getAutoAck(b).Body), "m")
 }
 
 func TestMultipleBindingsDeliverOnce(t *testing.T) {
@@ -130,7 +130,7 @@ func TestMultipleBindingsDeliverOnce(t *testing.T) {
 	c.bind(q, x, "*.b", nil)
 	l := c.channel()
 	l.sendBodies(x, "a.b", "m")
-	l.take(q)
+	l.getAutoAck(q)
 	l.wantEmpty(q)
 }
 
@@ -153,7 +153,7 @@ func TestBindingsDistinguishedByArguments(t *testing.T) {
 	l := c.channel()
 	c.must(l.QueueUnbind(q, "k", x, amqp.Table{"n": 1}))
 	l.sendBodies(x, "k", "m")
-	equal(t, "routed after unbind", string(l.take(q).Body), "m")
+	equal(t, "routed after unbind", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestUnbindMissingBinding(t *testing.T) {
@@ -162,7 +162,7 @@ func TestUnbindMissingBinding(t *testing.T) {
 }
 
 func TestTopicPatterns(t *testing.T) {
-	for _, f := range []struct{ pattern, yes, no string }{
+	for _, f := range []struct{ pattern, matching, nonMatching string }{
 		{"a.b", "a.b", "a a.b.c b.a a.B"},
 		{"*", "a b", "a.b a. -"},
 		{"#", "a a.b a.b.c .. -", ""},
@@ -184,10 +184,10 @@ func TestTopicPatterns(t *testing.T) {
 			x := c.exchange("x", "topic", nil)
 			q := c.boundQueue("q", x, f.pattern, nil)
 			l := c.channel()
-			for _, key := range append(strings.Fields(f.no), strings.Fields(f.yes)...) {
+			for _, key := range append(strings.Fields(f.nonMatching), strings.Fields(f.matching)...) {
 				l.sendBodies(x, strings.TrimSuffix(key, "-"), key)
 			}
-			equal(t, "routed message", fmt.Sprint(l.takeBodies(q, len(strings.Fields(f.yes)))), fmt.Sprint(strings.Fields(f.yes)))
+			equal(t, "routed message", fmt.Sprint(l.getBodies(q, len(strings.Fields(f.matching)))), fmt.Sprint(strings.Fields(f.matching)))
 			l.wantEmpty(q)
 		})
 	}
@@ -196,9 +196,9 @@ func TestTopicPatterns(t *testing.T) {
 func TestHeadersMatch(t *testing.T) {
 	type tables []amqp.Table
 	for _, f := range []struct {
-		name    string
-		binding amqp.Table
-		yes, no tables
+		name                  string
+		binding               amqp.Table
+		matching, nonMatching tables
 	}{
 		{"all is the default", amqp.Table{"a": 1, "b": "x"},
 			tables{{"a": 1, "b": "x"}, {"a": 1, "b": "x", "c": true}}, tables{{"a": 1}, {"b": "x"}, {"a": 2, "b": "x"}, {}}},
@@ -230,9 +230,9 @@ func TestHeadersMatch(t *testing.T) {
 				}
 				return sent
 			}
-			send("no ", f.no)
-			want := send("yes ", f.yes)
-			equal(t, "routed message", fmt.Sprint(l.takeBodies(q, len(want))), fmt.Sprint(want))
+			send("no ", f.nonMatching)
+			want := send("yes ", f.matching)
+			equal(t, "routed message", fmt.Sprint(l.getBodies(q, len(want))), fmt.Sprint(want))
 			l.wantEmpty(q)
 		})
 	}
@@ -248,7 +248,7 @@ func TestHeadersMatchIgnoresIntegerWidth(t *testing.T) {
 			p := textMessage("m")
 			p.Headers = amqp.Table{"a": header}
 			l.send(x, "", p)
-			equal(t, "routed message", string(l.take(q).Body), "m")
+			equal(t, "routed message", string(l.getAutoAck(q).Body), "m")
 		})
 	}
 }

@@ -13,23 +13,23 @@ func TestConsistentHashByRoutingKey(t *testing.T) {
 	x := c.exchange("x", "x-consistent-hash", nil)
 	a, b := c.boundQueue("a", x, "1", nil), c.boundQueue("b", x, "1", nil)
 	l := c.channel()
-	const keys, times = 50, 2
-	for range times {
+	const keys, rounds = 50, 2
+	for range rounds {
 		for k := range keys {
 			l.sendBodies(x, fmt.Sprint("key", k), fmt.Sprint(k))
 		}
 	}
-	na, nb := l.depth(a), l.depth(b)
-	equal(t, "messages in both queues", na+nb, keys*times)
-	if na == 0 || nb == 0 || na%times != 0 {
+	na, nb := l.readyCount(a), l.readyCount(b)
+	equal(t, "messages in both queues", na+nb, keys*rounds)
+	if na == 0 || nb == 0 || na%rounds != 0 {
 		t.Errorf("%d in one queue and %d in the other", na, nb)
 	}
 	inA := map[string]int{}
-	for _, body := range l.takeBodies(a, na) {
+	for _, body := range l.getBodies(a, na) {
 		inA[body]++
 	}
 	for body, n := range inA {
-		equal(t, "count of "+body, n, times)
+		equal(t, "count of "+body, n, rounds)
 	}
 }
 
@@ -43,7 +43,7 @@ func TestConsistentHashByHeader(t *testing.T) {
 		p.Headers = amqp.Table{"h": "same"}
 		l.send(x, fmt.Sprint(i), p)
 	}
-	depths := []int{l.depth(a), l.depth(b)}
+	depths := []int{l.readyCount(a), l.readyCount(b)}
 	slices.Sort(depths)
 	equal(t, "depths", fmt.Sprint(depths), "[0 40]")
 }
@@ -58,7 +58,7 @@ func TestConsistentHashByProperty(t *testing.T) {
 		p.MessageId = "same"
 		l.send(x, fmt.Sprint(i), p)
 	}
-	depths := []int{l.depth(a), l.depth(b)}
+	depths := []int{l.readyCount(a), l.readyCount(b)}
 	slices.Sort(depths)
 	equal(t, "depths", fmt.Sprint(depths), "[0 40]")
 }
@@ -73,7 +73,7 @@ func TestRandomExchangeRoutesToOneQueue(t *testing.T) {
 			for i := range 60 {
 				l.sendBodies(x, fmt.Sprint(i), "m")
 			}
-			na, nb := l.depth(a), l.depth(b)
+			na, nb := l.readyCount(a), l.readyCount(b)
 			equal(t, "messages in both queues", na+nb, 60)
 			if na == 0 || nb == 0 {
 				t.Errorf("%d in one queue and %d in the other", na, nb)
@@ -90,7 +90,7 @@ func TestModulusHashIsStablePerKey(t *testing.T) {
 	for range 20 {
 		l.sendBodies(x, "same", "m")
 	}
-	depths := []int{l.depth(a), l.depth(b)}
+	depths := []int{l.readyCount(a), l.readyCount(b)}
 	slices.Sort(depths)
 	equal(t, "depths", fmt.Sprint(depths), "[0 20]")
 }
@@ -101,11 +101,11 @@ func TestRecentHistoryReplaysOnBind(t *testing.T) {
 	l := c.channel()
 	l.sendBodies(x, "", "1", "2", "3")
 	q := c.boundQueue("q", x, "", nil)
-	got := l.takeBodies(q, 2)
+	got := l.getBodies(q, 2)
 	slices.Sort(got)
 	equal(t, "history", fmt.Sprint(got), "[2 3]")
 	l.sendBodies(x, "", "4")
-	equal(t, "message after the history", string(l.take(q).Body), "4")
+	equal(t, "message after the history", string(l.getAutoAck(q).Body), "4")
 }
 
 func TestRecentHistoryNoStoreHeader(t *testing.T) {
@@ -117,7 +117,7 @@ func TestRecentHistoryNoStoreHeader(t *testing.T) {
 	l.send(x, "", p)
 	l.sendBodies(x, "", "known")
 	q := c.boundQueue("q", x, "", nil)
-	equal(t, "history", string(l.take(q).Body), "known")
+	equal(t, "history", string(l.getAutoAck(q).Body), "known")
 	l.wantEmpty(q)
 }
 
@@ -129,5 +129,5 @@ func TestLocalRandomExchangeRouting(t *testing.T) {
 	c.must(err)
 	c.must(l.QueueBind(q, "", x, false, nil))
 	l.sendBodies(x, "any", "m")
-	equal(t, "body", string(l.take(q).Body), "m")
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 }

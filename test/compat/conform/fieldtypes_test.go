@@ -23,12 +23,12 @@ func fieldTypes() map[string]any {
 // readHeaders reads the next message and returns its encoded headers.
 func (r *rawClient) readHeaders(class, method uint16) string {
 	r.c.Helper()
-	r.want(class, method)
+	r.wantMethod(class, method)
 	head := r.next()
-	if head.kind != frameHeader || binary.BigEndian.Uint16(head.rest[12:])&(1<<13) == 0 {
+	if head.kind != frameHeader || binary.BigEndian.Uint16(head.body[12:])&(1<<13) == 0 {
 		r.c.Fatalf("got %v, want a content header with headers", head)
 	}
-	table := head.rest[14:]
+	table := head.body[14:]
 	table = table[4 : 4+binary.BigEndian.Uint32(table)]
 	r.next() // the body
 	return string(table)
@@ -42,7 +42,7 @@ func TestHeaderTypesRoundTrip(t *testing.T) {
 			for _, headers := range []amqp.Table{{"h": v}, {"h": amqp.Table{"h": []any{v}}}} {
 				r.call(confirmSelect(), 85, 11)
 				r.publish("", q, 0, amqp.Publishing{Headers: headers, Body: []byte("m")})
-				r.want(60, 80)
+				r.wantMethod(60, 80)
 				r.send(basicGet(q, true))
 				equal(t, "headers", fmt.Sprintf("%x", r.readHeaders(60, 71)), fmt.Sprintf("%x", payload(nil).table(headers)[4:]))
 			}
@@ -144,10 +144,10 @@ func TestHeadersMatchAcrossTypes(t *testing.T) {
 	}
 	t.Run("timestamps", func(t *testing.T) {
 		c := newFixture(t, `RabbitMQ "Exchanges": headers`)
-		equal(t, "routed", c.headerMatches(time.Unix(77, 0), time.Unix(77, 0)), differs(t, false, true, why))
+		equal(t, "routed", c.headerMatches(time.Unix(77, 0), time.Unix(77, 0)), expectedForBroker(t, false, true, why))
 	})
 	t.Run("a timestamp and a number", func(t *testing.T) {
 		c := newFixture(t, `RabbitMQ "Exchanges": headers`)
-		equal(t, "routed", c.headerMatches(time.Unix(77, 0), int64(77)), differs(t, true, false, why))
+		equal(t, "routed", c.headerMatches(time.Unix(77, 0), int64(77)), expectedForBroker(t, true, false, why))
 	})
 }

@@ -19,7 +19,7 @@ var unsupportedFeatures = []string{}
 type fixture struct {
 	*testing.T
 	id        string // suffix of all resource names
-	dialled   int    // connections so far
+	nextNode  int    // connections so far
 	queues    []string
 	exchanges []string
 }
@@ -41,7 +41,7 @@ func newFixture(t *testing.T, source string, feature ...string) *fixture {
 	c := &fixture{T: t, id: uniqueID()}
 	hash := fnv.New32()
 	hash.Write([]byte(t.Name()))
-	c.dialled = int(hash.Sum32() % 1024) // spread the tests' first connections over the nodes
+	c.nextNode = int(hash.Sum32() % 1024) // spread the tests' first connections over the nodes
 	t.Cleanup(c.cleanup)
 	return c
 }
@@ -59,8 +59,8 @@ func (c *fixture) name(what string) string { return "conform-" + what + "-" + c.
 // nextAddress returns the node addresses in round-robin order.
 func (c *fixture) nextAddress() string {
 	all := addresses()
-	c.dialled++
-	return all[c.dialled%len(all)]
+	c.nextNode++
+	return all[c.nextNode%len(all)]
 }
 
 // cleanup deletes the declared queues and exchanges.
@@ -93,9 +93,9 @@ func (c *fixture) cleanup() {
 
 func onWarren() bool { return os.Getenv(productEnv) == "Warren" }
 
-// differs returns the expected value for the broker under test where Warren deliberately differs from
+// expectedForBroker returns the expected value for the broker under test where Warren deliberately differs from
 // RabbitMQ. See docs/reference/compatibility.md.
-func differs[T any](t testing.TB, rabbit, warren T, reason string) T {
+func expectedForBroker[T any](t testing.TB, rabbit, warren T, reason string) T {
 	t.Helper()
 	if onWarren() {
 		t.Logf("differs from RabbitMQ: %s", reason)

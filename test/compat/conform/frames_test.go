@@ -46,13 +46,13 @@ func TestChannelMaxEnforced(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §1.4.2.6.1").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 	r.sendOn(0, tuneOk(2, 131072, 0), connectionOpen("/"))
-	r.want(10, 41)
+	r.wantMethod(10, 41)
 	r.sendOn(1, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 	r.sendOn(2, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 	r.sendOn(3, channelOpen())
 	r.wantRefusal("connection 530 0.0 NOT_ALLOWED - number of channels opened (2) has reached the negotiated channel_max (2)")
 }
@@ -60,7 +60,7 @@ func TestChannelMaxEnforced(t *testing.T) {
 func TestChannelNumberMayExceedChannelMax(t *testing.T) {
 	r := newFixture(t, `RabbitMQ "Channels": channel_max limits how many are open`).openRaw()
 	r.sendOn(2048, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 }
 
 func TestHeaderWithoutPublishRefused(t *testing.T) {
@@ -111,8 +111,8 @@ func TestMaxMessageSizeEnforced(t *testing.T) {
 	const size = 16<<20 + 1
 	r.write(frame(frameHeader, 1, contentHeader(60, size, []byte{0, 0})))
 	if !onWarren() { // RabbitMQ refuses only after reading the whole body
-		for left := size; left > 0; left -= 100_000 {
-			r.write(frame(frameBody, 1, make([]byte, min(left, 100_000))))
+		for remaining := size; remaining > 0; remaining -= 100_000 {
+			r.write(frame(frameBody, 1, make([]byte, min(remaining, 100_000))))
 		}
 	}
 	r.wantRefusal("channel 406 60.40 PRECONDITION_FAILED - message size 16777217 is larger than configured max size 16777216")
@@ -120,14 +120,14 @@ func TestMaxMessageSizeEnforced(t *testing.T) {
 
 func TestUnknownMethodRefused(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §2.3.1")
-	c.openRaw().sendAndWantRefusal(differs(t, "connection 501 60.200 FRAME_ERROR - cannot decode <<>>",
+	c.openRaw().sendAndWantRefusal(expectedForBroker(t, "connection 501 60.200 FRAME_ERROR - cannot decode <<>>",
 		"connection 503 60.200 COMMAND_INVALID - unimplemented method 60.200", "503 COMMAND_INVALID is the specification's name for it"),
 		method(60, 200))
 }
 
 func TestTruncatedMethodRefused(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.4")
-	c.openRaw().sendAndWantRefusal(differs(t, "connection 501 50.10 FRAME_ERROR - cannot decode <<0,0>>",
+	c.openRaw().sendAndWantRefusal(expectedForBroker(t, "connection 501 50.10 FRAME_ERROR - cannot decode <<0,0>>",
 		"connection 502 50.10 SYNTAX_ERROR - cannot decode 'queue.declare': too short", "502 SYNTAX_ERROR is the specification's name for it"), method(50, 10).short(0))
 }
 
@@ -135,7 +135,7 @@ func TestClosingChannelIgnoresMethods(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.5.2.5")
 	r := c.openRaw()
 	r.send(queueDeclare(c.name("none"), passive, nil), queueDeclare("", exclusive, nil), basicQos(0, 1, false))
-	r.want(20, 40)
+	r.wantMethod(20, 40)
 	r.wantNothing()
 }
 
@@ -143,11 +143,11 @@ func TestChannelErrorLeavesOtherChannelsOpen(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.5")
 	r := c.openRaw()
 	r.sendOn(2, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 	r.send(queueDeclare(c.name("none"), passive, nil))
-	r.want(20, 40)
+	r.wantMethod(20, 40)
 	r.sendOn(2, basicQos(0, 1, false))
-	equal(t, "channel of qos-ok", r.want(60, 11).channel, 2)
+	equal(t, "channel of qos-ok", r.wantMethod(60, 11).channel, 2)
 }
 
 func TestContentOnUnopenedChannelRefused(t *testing.T) {
@@ -160,13 +160,13 @@ func TestContentOnUnopenedChannelRefused(t *testing.T) {
 func TestFramesAfterChannelCloseIgnored(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.5.2.5")
 	r, q := c.openRaw(), c.queue("q", nil)
-	late := frame(frameMethod, 1, channelClose())
-	late = append(late, frame(frameMethod, 1, basicAck(7, false))...)
-	late = append(late, frame(frameMethod, 1, basicPublish("", q, 0))...)
-	late = append(late, frame(frameHeader, 1, contentHeader(60, 4, []byte{0, 0}))...)
-	late = append(late, frame(frameBody, 1, []byte("late"))...)
-	r.write(late)
-	r.want(20, 41)
+	frames := frame(frameMethod, 1, channelClose())
+	frames = append(frames, frame(frameMethod, 1, basicAck(7, false))...)
+	frames = append(frames, frame(frameMethod, 1, basicPublish("", q, 0))...)
+	frames = append(frames, frame(frameHeader, 1, contentHeader(60, 4, []byte{0, 0}))...)
+	frames = append(frames, frame(frameBody, 1, []byte("late"))...)
+	r.write(frames)
+	r.wantMethod(20, 41)
 	r.wantNothing()
 	r.call(channelOpen(), 20, 11)
 	c.channel().wantEmpty(q)
@@ -183,7 +183,7 @@ func TestFlowStopIsNotImplemented(t *testing.T) {
 }
 
 func TestFlowStartSucceeds(t *testing.T) {
-	equal(t, "active", newFixture(t, "AMQP 0-9-1 §1.5.2.3").openRaw().call(method(20, 20).octet(1), 20, 21).rest[0], 1)
+	equal(t, "active", newFixture(t, "AMQP 0-9-1 §1.5.2.3").openRaw().call(method(20, 20).octet(1), 20, 21).body[0], 1)
 }
 
 func TestAccessRequestSucceeds(t *testing.T) {

@@ -29,7 +29,7 @@ func TestUnknownProtocolHeader(t *testing.T) {
 			}
 			want := "AMQP\x00\x00\x09\x01"
 			if !strings.HasPrefix(header, "AMQP\x00") {
-				want = differs(t, "AMQP\x03\x01\x00\x00", want, "there is no AMQP 1.0")
+				want = expectedForBroker(t, "AMQP\x03\x01\x00\x00", want, "there is no AMQP 1.0")
 			}
 			equal(t, "response", fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
 			r.wantSocketClosed()
@@ -40,19 +40,19 @@ func TestUnknownProtocolHeader(t *testing.T) {
 func TestAMQP09HeaderAccepted(t *testing.T) {
 	r := newFixture(t, "RabbitMQ: rabbit_reader").dialRaw()
 	r.write([]byte("AMQP\x01\x01\x00\x09"))
-	r.want(10, 10)
+	r.wantMethod(10, 10)
 }
 
 func TestConnectionStartFields(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.4.2.1")
 	start := c.dialRaw().sendProtocolHeader()
-	if start.rest[0] != 0 || start.rest[1] != 9 {
-		t.Errorf("version %d-%d, want 0-9", start.rest[0], start.rest[1])
+	if start.body[0] != 0 || start.body[1] != 9 {
+		t.Errorf("version %d-%d, want 0-9", start.body[0], start.body[1])
 	}
-	rest := start.rest[2:]
+	rest := start.body[2:]
 	rest = rest[4+binary.BigEndian.Uint32(rest):]
 	mechanisms, rest := string(rest[4:4+binary.BigEndian.Uint32(rest)]), rest[4+binary.BigEndian.Uint32(rest):]
-	want := differs(t, "PLAIN AMQPLAIN ANONYMOUS", "PLAIN AMQPLAIN", "no access without a user: there is no ANONYMOUS")
+	want := expectedForBroker(t, "PLAIN AMQPLAIN ANONYMOUS", "PLAIN AMQPLAIN", "no access without a user: there is no ANONYMOUS")
 	equal(t, "mechanisms", mechanisms, want)
 	equal(t, "locales", string(rest[4:]), "en_US")
 }
@@ -78,10 +78,10 @@ func TestDirectReplyToCapability(t *testing.T) {
 
 func TestServerProperties(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.4.2.1.3")
-	about := c.dial().Properties
+	serverProperties := c.dial().Properties
 	for _, key := range []string{"product", "version", "platform", "copyright", "information", "cluster_name"} {
-		if s, ok := about[key].(string); !ok || s == "" {
-			t.Errorf("%s: got %v, want a non-empty string", key, about[key])
+		if s, ok := serverProperties[key].(string); !ok || s == "" {
+			t.Errorf("%s: got %v, want a non-empty string", key, serverProperties[key])
 		}
 	}
 }
@@ -90,7 +90,7 @@ func TestConnectionTuneDefaults(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §1.4.2.5").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-	tune := r.want(10, 30).rest
+	tune := r.wantMethod(10, 30).body
 	equal(t, "channel-max", binary.BigEndian.Uint16(tune), 2047)
 	equal(t, "frame-max", binary.BigEndian.Uint32(tune[2:]), 131072)
 	equal(t, "heartbeat", binary.BigEndian.Uint16(tune[6:]), 60)
@@ -98,7 +98,7 @@ func TestConnectionTuneDefaults(t *testing.T) {
 
 func TestLoginsAreRefused(t *testing.T) {
 	const refused = "connection 403 0.0 ACCESS_REFUSED - Login was refused using authentication mechanism PLAIN. For details see the broker logfile."
-	for _, f := range []struct{ name, mechanism, response, want, warren string }{
+	for _, f := range []struct{ name, mechanism, response, want, wantOnWarren string }{
 		{"wrong password", "PLAIN", "\x00guest\x00wrong", refused, refused},
 		{"unknown user", "PLAIN", "\x00nobody\x00guest", refused, refused},
 		{"empty password", "PLAIN", "\x00guest\x00", refused, refused},
@@ -109,8 +109,8 @@ func TestLoginsAreRefused(t *testing.T) {
 			r := newFixture(t, `RabbitMQ "Authentication Failure Notifications"`).dialRaw()
 			r.sendProtocolHeader()
 			r.sendOn(0, r.startOk(f.mechanism, f.response, allCapabilities()))
-			if f.warren != f.want {
-				f.want = differs(t, f.want, f.warren, handshakeErrorReason)
+			if f.wantOnWarren != f.want {
+				f.want = expectedForBroker(t, f.want, f.wantOnWarren, handshakeErrorReason)
 			}
 			r.wantRefusal(f.want)
 		})
@@ -129,15 +129,15 @@ func TestAMQPLAINLogin(t *testing.T) {
 	r.sendProtocolHeader()
 	response := payload(nil).table(amqp.Table{"LOGIN": "guest", "PASSWORD": "guest"})
 	r.sendOn(0, r.startOk("AMQPLAIN", string(response[4:]), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 }
 
 func TestTuneOkOutOfRangeIsRefused(t *testing.T) {
 	for _, f := range []struct {
-		name     string
-		channels uint16
-		frameMax uint32
-		warren   string
+		name         string
+		channels     uint16
+		frameMax     uint32
+		wantOnWarren string
 	}{
 		{"too many channels", 2048, 131072, "connection 530 0.0 NOT_ALLOWED - negotiated channel_max = 2048 is higher than the maximum allowed value (2047)"},
 		{"frames too large", 2047, 131073, "connection 530 0.0 NOT_ALLOWED - negotiated frame_max = 131073 is higher than the maximum allowed value (131072)"},
@@ -147,26 +147,26 @@ func TestTuneOkOutOfRangeIsRefused(t *testing.T) {
 			r := newFixture(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
 			r.sendProtocolHeader()
 			r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-			r.want(10, 30)
+			r.wantMethod(10, 30)
 			r.sendOn(0, tuneOk(f.channels, f.frameMax, 60))
-			r.wantRefusal(differs(t, socketClosed, f.warren, handshakeErrorReason))
+			r.wantRefusal(expectedForBroker(t, socketClosed, f.wantOnWarren, handshakeErrorReason))
 		})
 	}
 }
 
 func TestTuneOkZeroMeansNoLimit(t *testing.T) {
-	for name, tuned := range map[string]payload{
+	for name, tuneOK := range map[string]payload{
 		"channel-max": tuneOk(0, 131072, 0), "frame-max": tuneOk(2047, 0, 0),
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newFixture(t, "AMQP 0-9-1 §1.4.2.6").dialRaw()
 			r.sendProtocolHeader()
 			r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-			r.want(10, 30)
-			r.sendOn(0, tuned)
-			if differs(t, false, true, "0 is the specification's 'no limit'") {
+			r.wantMethod(10, 30)
+			r.sendOn(0, tuneOK)
+			if expectedForBroker(t, false, true, "0 is the specification's 'no limit'") {
 				r.sendOn(0, connectionOpen("/"))
-				r.want(10, 41)
+				r.wantMethod(10, 41)
 				return
 			}
 			r.wantRefusal(socketClosed)
@@ -178,7 +178,7 @@ func TestMissingVHostRefused(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §1.4.2.7").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 0), connectionOpen("nowhere"))
 	r.wantRefusal("connection 530 10.40 NOT_ALLOWED - vhost nowhere not found")
 }
@@ -187,20 +187,20 @@ func TestOutOfOrderHandshakeMethodRefused(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §2.2.4").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, connectionOpen("/"))
-	r.wantRefusal(differs(t, socketClosed, "connection 504 0.0 CHANNEL_ERROR - unexpected method in connection state starting", handshakeErrorReason))
+	r.wantRefusal(expectedForBroker(t, socketClosed, "connection 504 0.0 CHANNEL_ERROR - unexpected method in connection state starting", handshakeErrorReason))
 }
 
 func TestChannelMethodDuringHandshakeRefused(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §2.2.4").dialRaw()
 	r.sendProtocolHeader()
 	r.send(channelOpen())
-	r.wantRefusal(differs(t, socketClosed, "connection 505 0.0 UNEXPECTED_FRAME - type 1 on channel 1 in connection state starting", handshakeErrorReason))
+	r.wantRefusal(expectedForBroker(t, socketClosed, "connection 505 0.0 UNEXPECTED_FRAME - type 1 on channel 1 in connection state starting", handshakeErrorReason))
 }
 
 func TestConnectionClose(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §1.4.2.9").openRaw()
 	r.sendOn(0, connectionClose())
-	r.want(10, 51)
+	r.wantMethod(10, 51)
 }
 
 func TestMethodsAfterConnectionCloseIgnored(t *testing.T) {
@@ -208,16 +208,16 @@ func TestMethodsAfterConnectionCloseIgnored(t *testing.T) {
 	r := c.openRaw()
 	r.sendOn(0, connectionClose())
 	r.send(basicQos(0, 1, false))
-	r.want(10, 51)
+	r.wantMethod(10, 51)
 }
 
 func TestServerSendsHeartbeats(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §4.2.7").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 1), connectionOpen("/"))
-	r.want(10, 41)
+	r.wantMethod(10, 41)
 	head, err := r.in.Peek(8)
 	if err != nil {
 		t.Fatal(err)
@@ -229,9 +229,9 @@ func TestMissedHeartbeatsCloseConnection(t *testing.T) {
 	r := newFixture(t, "AMQP 0-9-1 §4.2.7").dialRaw()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 1), connectionOpen("/"))
-	r.want(10, 41)
+	r.wantMethod(10, 41)
 	r.wantSocketClosed()
 }
 
@@ -240,7 +240,7 @@ func TestAMQPLAINAcceptsByteArrays(t *testing.T) {
 	r.sendProtocolHeader()
 	response := payload(nil).table(amqp.Table{"LOGIN": []byte("guest"), "PASSWORD": []byte("guest")})
 	r.sendOn(0, r.startOk("AMQPLAIN", string(response[4:]), allCapabilities()))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 }
 
 func TestUpdateSecretIgnoresPassword(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 // one.
 const largeBytes = 8<<20 - 12345
 
-// largeBody returns a random body.
-func largeBody(c *fixture) []byte {
+// randomLargeBody returns a random body.
+func randomLargeBody(c *fixture) []byte {
 	body := make([]byte, largeBytes)
 	_, err := rand.Read(body)
 	c.must(err)
@@ -34,43 +34,43 @@ func (c *fixture) wantBody(what string, got amqp.Delivery, want []byte) {
 
 func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.6")
-	q, body := c.queue("q", nil), largeBody(c)
-	from := c.channel()
+	q, body := c.queue("q", nil), randomLargeBody(c)
+	getter := c.channel()
 	for range addresses() {
 		l := c.channel()
-		from.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
-		got := l.fetch(q, false)
+		getter.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
+		got := l.awaitGet(q, false)
 		c.wantBody("got", got, body)
-		equal(t, "next message", l.takeBodies(q, 1)[0], "behind it")
+		equal(t, "next message", l.getBodies(q, 1)[0], "behind it")
 		c.must(got.Nack(false, true))
-		ds := l.prefetch(1).consume(q, "", false, nil)
-		again := next(t, ds)
-		if !again.Redelivered {
+		ds := l.withPrefetch(1).consume(q, "", false, nil)
+		delivered := receive(t, ds)
+		if !delivered.Redelivered {
 			t.Error("redelivered = false, want true")
 		}
-		again.Redelivered = false
-		c.wantBody("delivered", again, body)
-		c.must(again.Ack(false))
-		from.send("", q, textMessage("next"))
-		d := next(t, ds)
+		delivered.Redelivered = false
+		c.wantBody("delivered", delivered, body)
+		c.must(delivered.Ack(false))
+		getter.send("", q, textMessage("next"))
+		d := receive(t, ds)
 		equal(t, "next", string(d.Body), "next")
 		c.must(d.Ack(false))
 		c.must(l.Close())
 	}
-	from.wantEmpty(q)
+	getter.wantEmpty(q)
 }
 
 func TestLargeReplyFromEveryNode(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Direct Reply-to"`, "direct reply-to")
-	q, body := c.queue("q", nil), largeBody(c)
+	q, body := c.queue("q", nil), randomLargeBody(c)
 	requester := c.channel()
 	replies := requester.consume(replyTo, "", true, nil)
 	for range addresses() {
 		requester.send("", q, amqp.Publishing{ReplyTo: replyTo})
 		responder := c.channel()
-		to := responder.take(q).ReplyTo
-		responder.send("", to, amqp.Publishing{Body: body}, textMessage("behind it"))
-		c.wantBody("a reply", next(t, replies), body)
-		equal(t, "the next reply", string(next(t, replies).Body), "behind it")
+		replyTo := responder.getAutoAck(q).ReplyTo
+		responder.send("", replyTo, amqp.Publishing{Body: body}, textMessage("behind it"))
+		c.wantBody("a reply", receive(t, replies), body)
+		equal(t, "the next reply", string(receive(t, replies).Body), "behind it")
 	}
 }

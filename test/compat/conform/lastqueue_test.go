@@ -10,13 +10,13 @@ func TestLastQueueIsPerChannel(t *testing.T) {
 	r := c.openRaw()
 	r.call(queueDeclare(c.queue("q", nil), durable, nil), 50, 11)
 	r.sendOn(2, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 	r.sendOn(2, basicGet("", true))
 	r.wantRefusal("channel 404 60.70 NOT_FOUND - no previously declared queue")
 }
 
 func TestLastQueueResetOnReopen(t *testing.T) {
-	for name, end := range map[string]func(c *fixture, r *rawClient){
+	for name, disconnect := range map[string]func(c *fixture, r *rawClient){
 		"after the client's close": func(_ *fixture, r *rawClient) { r.call(channelClose(), 20, 41); r.call(channelOpen(), 20, 11) },
 		"after an error": func(c *fixture, r *rawClient) {
 			r.sendAndWantRefusal("channel 404 50.10 NOT_FOUND - no queue 'conform-none-ID' in vhost '/'", queueDeclare(c.name("none"), passive, nil))
@@ -26,7 +26,7 @@ func TestLastQueueResetOnReopen(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §1.7.2.3.1")
 			r := c.openRaw()
 			r.call(queueDeclare(c.queue("q", nil), durable, nil), 50, 11)
-			end(c, r)
+			disconnect(c, r)
 			r.sendAndWantRefusal("channel 404 50.30 NOT_FOUND - no previously declared queue", queuePurge(""))
 		})
 	}
@@ -54,7 +54,7 @@ func TestEmptyBindingKeyWithNamedQueue(t *testing.T) {
 	l := c.channel()
 	l.sendBodies(x, q, "by the queue's name")
 	l.sendBodies(x, "", "by the empty key")
-	equal(t, "body", string(l.take(q).Body), "by the empty key")
+	equal(t, "body", string(l.getAutoAck(q).Body), "by the empty key")
 	l.wantEmpty(q)
 }
 
@@ -67,7 +67,7 @@ func TestDeleteOkPrecedesCancel(t *testing.T) {
 	r.call(basicConsume(q, "one", 0, nil), 60, 21)
 	r.call(basicConsume(q, "two", 0, nil), 60, 21)
 	r.call(queueDelete(q, 0), 50, 41)
-	r.want(60, 30)
-	r.want(60, 30)
+	r.wantMethod(60, 30)
+	r.wantMethod(60, 30)
 	r.call(basicCancel("one"), 60, 31)
 }

@@ -25,7 +25,7 @@ func expiringMessage(body, ms string) amqp.Publishing {
 func (c *fixture) awaitEmpty(queue string) {
 	c.Helper()
 	l := c.channel()
-	c.await("an empty queue "+queue, func() bool { return l.depth(queue) == 0 })
+	c.await("an empty queue "+queue, func() bool { return l.readyCount(queue) == 0 })
 	l.wantEmpty(queue)
 }
 
@@ -63,7 +63,7 @@ func TestTTLDoesNotExpireUnacked(t *testing.T) {
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	d := l.fetch(q, false)
+	d := l.awaitGet(q, false)
 	l.sendBodies("", marker, "m")
 	c.awaitEmpty(marker)
 	c.must(d.Ack(false))
@@ -77,7 +77,7 @@ func TestTTLExpiresOnRequeue(t *testing.T) {
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	d := l.fetch(q, false)
+	d := l.awaitGet(q, false)
 	l.sendBodies("", marker, "m")
 	c.awaitEmpty(marker)
 	c.must(d.Nack(false, true))
@@ -89,7 +89,7 @@ func TestZeroTTLDeliversToWaitingConsumer(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-message-ttl": 0})
 	d := c.channel().consume(q, "", true, nil)
 	c.channel().sendBodies("", q, "m")
-	equal(t, "body", string(next(t, d).Body), "m")
+	equal(t, "body", string(receive(t, d).Body), "m")
 }
 
 func TestZeroQueueTTLDropsWithoutConsumer(t *testing.T) {
@@ -114,8 +114,8 @@ func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
 	l.send("", q, expiringMessage("short", "50"))
 	l.send("", marker, expiringMessage("m", "300"))
 	c.awaitEmpty(marker)
-	equal(t, "queue depth", l.depth(q), 2)
-	equal(t, "first", string(l.take(q).Body), "forever")
+	equal(t, "queue depth", l.readyCount(q), 2)
+	equal(t, "first", string(l.getAutoAck(q).Body), "forever")
 	c.awaitEmpty(q)
 }
 
@@ -124,7 +124,7 @@ func TestExpirationPropertyPreserved(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.send("", q, expiringMessage("m", "600000"))
-	equal(t, "expiration", l.take(q).Expiration, "600000")
+	equal(t, "expiration", l.getAutoAck(q).Expiration, "600000")
 }
 
 func TestMaxLengthDropsHead(t *testing.T) {
@@ -132,7 +132,7 @@ func TestMaxLengthDropsHead(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 2})
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3", "4")
-	equal(t, "remaining messages", fmt.Sprint(l.takeBodies(q, 2)), "[3 4]")
+	equal(t, "remaining messages", fmt.Sprint(l.getBodies(q, 2)), "[3 4]")
 	l.wantEmpty(q)
 }
 
@@ -143,9 +143,9 @@ func TestMaxLengthBytesCountsOnlyBodies(t *testing.T) {
 	p := textMessage(strings.Repeat("a", 10))
 	p.Headers = amqp.Table{"long": strings.Repeat("x", 100)}
 	l.send("", q, p, p)
-	equal(t, "depth within the limit", l.depth(q), 2)
+	equal(t, "depth within the limit", l.readyCount(q), 2)
 	l.sendBodies("", q, "b")
-	equal(t, "depth after overflow", l.depth(q), 2)
+	equal(t, "depth after overflow", l.readyCount(q), 2)
 }
 
 func TestMaxLengthAndBytesBothApply(t *testing.T) {
@@ -153,7 +153,7 @@ func TestMaxLengthAndBytesBothApply(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 10, "x-max-length-bytes": 5})
 	l := c.channel()
 	l.sendBodies("", q, "aaa", "bbb")
-	equal(t, "remaining messages", l.depth(q), 1)
+	equal(t, "remaining messages", l.readyCount(q), 1)
 }
 
 func TestZeroMaxLengthDropsAll(t *testing.T) {
@@ -161,7 +161,7 @@ func TestZeroMaxLengthDropsAll(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 0})
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	c.await("an empty queue", func() bool { return l.depth(q) == 0 })
+	c.await("an empty queue", func() bool { return l.readyCount(q) == 0 })
 }
 
 func TestZeroMaxLengthDeliversToWaitingConsumer(t *testing.T) {
@@ -169,7 +169,7 @@ func TestZeroMaxLengthDeliversToWaitingConsumer(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 0})
 	d := c.channel().consume(q, "", true, nil)
 	c.channel().sendBodies("", q, "m")
-	equal(t, "body", string(next(t, d).Body), "m")
+	equal(t, "body", string(receive(t, d).Body), "m")
 }
 
 func TestMaxLengthExcludesUnacked(t *testing.T) {
@@ -177,9 +177,9 @@ func TestMaxLengthExcludesUnacked(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
 	l := c.channel()
 	l.sendBodies("", q, "1")
-	l.fetch(q, false)
+	l.awaitGet(q, false)
 	l.sendBodies("", q, "2")
-	equal(t, "body", string(l.take(q).Body), "2")
+	equal(t, "body", string(l.getAutoAck(q).Body), "2")
 }
 
 func TestMaxLengthEnforcedOnRequeue(t *testing.T) {
@@ -187,11 +187,11 @@ func TestMaxLengthEnforcedOnRequeue(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
 	l := c.channel()
 	l.sendBodies("", q, "1")
-	d := l.fetch(q, false)
+	d := l.awaitGet(q, false)
 	l.sendBodies("", q, "2")
 	c.must(d.Nack(false, true))
-	c.await("one message", func() bool { return l.depth(q) == 1 })
-	equal(t, "remaining messages", string(l.take(q).Body), "2")
+	c.await("one message", func() bool { return l.readyCount(q) == 1 })
+	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "2")
 }
 
 func TestMaxLengthDeadLettersDropped(t *testing.T) {
@@ -200,7 +200,7 @@ func TestMaxLengthDeadLettersDropped(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
 	l := c.channel()
 	l.sendBodies("", q, "1", "2")
-	d := l.take(dead)
+	d := l.getAutoAck(dead)
 	equal(t, "dropped", string(d.Body), "1")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
@@ -211,7 +211,7 @@ func TestRejectPublish(t *testing.T) {
 	l := c.channel()
 	equal(t, "first", l.trySend("", q, textMessage("1")), true)
 	equal(t, "second", l.trySend("", q, textMessage("2")), false)
-	equal(t, "remaining messages", string(l.take(q).Body), "1")
+	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "1")
 	equal(t, "third", l.trySend("", q, textMessage("3")), true)
 }
 
@@ -222,7 +222,7 @@ func TestRejectPublishWithoutConfirms(t *testing.T) {
 	r := c.openRaw()
 	r.publish("", q, 0, textMessage("2"))
 	r.wantNothing()
-	equal(t, "depth", c.channel().depth(q), 1)
+	equal(t, "depth", c.channel().readyCount(q), 1)
 }
 
 func TestRejectPublishWithOneFullQueue(t *testing.T) {
@@ -234,7 +234,7 @@ func TestRejectPublishWithOneFullQueue(t *testing.T) {
 	unlimited := c.boundQueue("roomy", x, "", nil)
 	l := c.channel()
 	equal(t, "confirmed", l.trySend(x, "", textMessage("2")), false)
-	equal(t, "message in the other queue", string(l.take(unlimited).Body), "2")
+	equal(t, "message in the other queue", string(l.getAutoAck(unlimited).Body), "2")
 }
 
 func TestRejectPublishDLX(t *testing.T) {
@@ -245,7 +245,7 @@ func TestRejectPublishDLX(t *testing.T) {
 	l := c.channel()
 	equal(t, "first", l.trySend("", q, textMessage("1")), true)
 	equal(t, "second", l.trySend("", q, textMessage("2")), false)
-	d := l.take(dead)
+	d := l.getAutoAck(dead)
 	equal(t, "dead letter", string(d.Body), "2")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
@@ -259,7 +259,7 @@ func deliveryOrder(c *fixture, queue string, priorities ...uint8) string {
 		m.Priority = p
 		l.send("", queue, m)
 	}
-	return fmt.Sprint(l.takeBodies(queue, len(priorities)))
+	return fmt.Sprint(l.getBodies(queue, len(priorities)))
 }
 
 func TestPriorityOrder(t *testing.T) {
@@ -290,8 +290,8 @@ func TestRequeueKeepsPriority(t *testing.T) {
 	high.Priority = 5
 	l.sendBodies("", q, "low")
 	l.send("", q, high)
-	c.must(l.fetch(q, false).Nack(false, true))
-	equal(t, "delivery order", fmt.Sprint(l.takeBodies(q, 2)), "[high low]")
+	c.must(l.awaitGet(q, false).Nack(false, true))
+	equal(t, "delivery order", fmt.Sprint(l.getBodies(q, 2)), "[high low]")
 }
 
 func TestMaxLengthDropsHighestPriority(t *testing.T) {
@@ -302,5 +302,5 @@ func TestMaxLengthDropsHighestPriority(t *testing.T) {
 	high.Priority = 5
 	l.send("", q, high)
 	l.sendBodies("", q, "low")
-	equal(t, "remaining messages", string(l.take(q).Body), "low")
+	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "low")
 }

@@ -21,7 +21,7 @@ func TestPropertiesRoundTrip(t *testing.T) {
 			"table": amqp.Table{"in": "side"}, "list": []any{"a", int32(2)}, "bytes": []byte{0, 255}},
 	}
 	c.channel().send("", q, sent)
-	got := c.channel().take(q)
+	got := c.channel().getAutoAck(q)
 	back := amqp.Publishing{
 		ContentType: got.ContentType, ContentEncoding: got.ContentEncoding, DeliveryMode: got.DeliveryMode, Priority: got.Priority,
 		CorrelationId: got.CorrelationId, ReplyTo: got.ReplyTo, Expiration: got.Expiration, MessageId: got.MessageId,
@@ -37,17 +37,17 @@ func TestNoPropertiesAdded(t *testing.T) {
 	q := c.queue("q", nil)
 	r := c.openRaw()
 	r.publish("", q, 0, amqp.Publishing{Body: []byte("m")})
-	c.await("the message", func() bool { return c.channel().depth(q) == 1 })
+	c.await("the message", func() bool { return c.channel().readyCount(q) == 1 })
 	r.call(basicGet(q, true), 60, 71)
 	head := r.next()
-	equal(t, "property flags", binary.BigEndian.Uint16(head.rest[12:]), 0)
+	equal(t, "property flags", binary.BigEndian.Uint16(head.body[12:]), 0)
 }
 
 func TestEmptyBody(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.6.2")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "")
-	equal(t, "body size", len(c.channel().take(q).Body), 0)
+	equal(t, "body size", len(c.channel().getAutoAck(q).Body), 0)
 }
 
 func TestMultiFrameBody(t *testing.T) {
@@ -55,7 +55,7 @@ func TestMultiFrameBody(t *testing.T) {
 	q := c.queue("q", nil)
 	body := strings.Repeat("0123456789abcdef", 1<<16)
 	c.channel().sendBodies("", q, body)
-	if got := string(c.channel().take(q).Body); got != body {
+	if got := string(c.channel().getAutoAck(q).Body); got != body {
 		t.Errorf("got %d octets, want the %d that were sent", len(got), len(body))
 	}
 }
@@ -69,7 +69,7 @@ func TestBodyInOneByteFrames(t *testing.T) {
 	for _, b := range "abc" {
 		r.write(frame(frameBody, 1, []byte{byte(b)}))
 	}
-	equal(t, "body", string(c.channel().take(q).Body), "abc")
+	equal(t, "body", string(c.channel().getAutoAck(q).Body), "abc")
 }
 
 func TestInterleavedChannelFrames(t *testing.T) {
@@ -77,14 +77,14 @@ func TestInterleavedChannelFrames(t *testing.T) {
 	q := c.queue("q", nil)
 	r := c.openRaw()
 	r.sendOn(2, channelOpen())
-	r.want(20, 11)
+	r.wantMethod(20, 11)
 	r.send(basicPublish("", q, 0))
 	r.sendOn(2, basicPublish("", q, 0))
 	r.write(frame(frameHeader, 1, contentHeader(60, 1, []byte{0, 0})))
 	r.write(frame(frameHeader, 2, contentHeader(60, 1, []byte{0, 0})))
 	r.write(frame(frameBody, 2, []byte("2")))
 	r.write(frame(frameBody, 1, []byte("1")))
-	got := c.channel().takeBodies(q, 2)
+	got := c.channel().getBodies(q, 2)
 	if got[0] == got[1] {
 		t.Errorf("bodies = %v, want two distinct messages", got)
 	}
@@ -97,7 +97,7 @@ func TestMandatoryUnroutableReturned(t *testing.T) {
 	p.MessageId = "id"
 	p.Headers = amqp.Table{"h": "v"}
 	c.must(l.Publish("amq.direct", c.name("k"), true, false, p))
-	returned := next(t, l.returned)
+	returned := receive(t, l.returns)
 	equal(t, "code", returned.ReplyCode, 312)
 	equal(t, "text", returned.ReplyText, "NO_ROUTE")
 	equal(t, "exchange", returned.Exchange, "amq.direct")
@@ -111,7 +111,7 @@ func TestMandatoryRoutedNotReturned(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.7.3")
 	l := c.channel()
 	c.must(l.Publish("", c.queue("q", nil), true, false, textMessage("m")))
-	wantNothing(t, l.returned)
+	wantNothing(t, l.returns)
 }
 
 func TestUnroutableDropped(t *testing.T) {
@@ -126,9 +126,9 @@ func TestReturnPrecedesConfirm(t *testing.T) {
 	r := c.openRaw()
 	r.call(confirmSelect(), 85, 11)
 	r.publish("", c.name("none"), mandatory, textMessage("m"))
-	r.want(60, 50)
+	r.wantMethod(60, 50)
 	r.readContent()
-	r.want(60, 80)
+	r.wantMethod(60, 80)
 }
 
 func TestUnroutableConfirmed(t *testing.T) {
@@ -144,7 +144,7 @@ func TestConfirmTagsStartAtOne(t *testing.T) {
 	r.call(confirmSelect(), 85, 11)
 	for tag := uint64(1); tag <= 3; tag++ {
 		r.publish("", q, 0, textMessage("m"))
-		equal(t, "tag", binary.BigEndian.Uint64(r.want(60, 80).rest), tag)
+		equal(t, "tag", binary.BigEndian.Uint64(r.wantMethod(60, 80).body), tag)
 	}
 }
 
@@ -154,10 +154,10 @@ func TestConfirmSelectIsIdempotent(t *testing.T) {
 	r := c.openRaw()
 	r.call(confirmSelect(), 85, 11)
 	r.publish("", q, 0, textMessage("1"))
-	r.want(60, 80)
+	r.wantMethod(60, 80)
 	r.call(confirmSelect(), 85, 11)
 	r.publish("", q, 0, textMessage("2"))
-	equal(t, "tag", binary.BigEndian.Uint64(r.want(60, 80).rest), 2)
+	equal(t, "tag", binary.BigEndian.Uint64(r.wantMethod(60, 80).body), 2)
 }
 
 func TestBurstConfirmedExactlyOnce(t *testing.T) {
@@ -170,19 +170,19 @@ func TestBurstConfirmedExactlyOnce(t *testing.T) {
 		r.publish("", q, 0, textMessage("m"))
 	}
 	seen := map[uint64]bool{}
-	for low := uint64(1); len(seen) < n; {
-		f := r.want(60, 80)
-		tag := binary.BigEndian.Uint64(f.rest)
-		if f.rest[8] == 0 {
-			low = tag // the confirm covers only this tag
+	for lowestUnconfirmed := uint64(1); len(seen) < n; {
+		f := r.wantMethod(60, 80)
+		tag := binary.BigEndian.Uint64(f.body)
+		if f.body[8] == 0 {
+			lowestUnconfirmed = tag // the confirm covers only this tag
 		}
-		for ; low <= tag; low++ {
-			if f.rest[8] == 0 && seen[low] {
-				t.Fatalf("%d is confirmed twice", low)
+		for ; lowestUnconfirmed <= tag; lowestUnconfirmed++ {
+			if f.body[8] == 0 && seen[lowestUnconfirmed] {
+				t.Fatalf("%d is confirmed twice", lowestUnconfirmed)
 			}
-			seen[low] = true
+			seen[lowestUnconfirmed] = true
 		}
-		for low = 1; seen[low]; low++ {
+		for lowestUnconfirmed = 1; seen[lowestUnconfirmed]; lowestUnconfirmed++ {
 		}
 	}
 	r.wantNothing()
@@ -198,7 +198,7 @@ func TestConfirmWaitsForAllQueues(t *testing.T) {
 	c.channel().sendBodies(x, "", "m")
 	l := c.channel()
 	for _, q := range queues {
-		equal(t, "depth of "+q, l.depth(q), 1)
+		equal(t, "depth of "+q, l.readyCount(q), 1)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestNoConfirmForMissingExchange(t *testing.T) {
 	r := c.openRaw()
 	r.call(confirmSelect(), 85, 11)
 	r.publish(c.name("none"), "", 0, textMessage("m"))
-	r.want(20, 40)
+	r.wantMethod(20, 40)
 }
 
 func TestPublishOrderPreserved(t *testing.T) {
@@ -219,7 +219,7 @@ func TestPublishOrderPreserved(t *testing.T) {
 		want = append(want, fmt.Sprint(i))
 		c.must(l.Publish("", q, false, false, textMessage(want[i])))
 	}
-	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(q, 100)), fmt.Sprint(want))
+	equal(t, "delivery order", fmt.Sprint(c.channel().getBodies(q, 100)), fmt.Sprint(want))
 }
 
 func TestCCAndBCCRouting(t *testing.T) {
@@ -230,7 +230,7 @@ func TestCCAndBCCRouting(t *testing.T) {
 	l := c.channel()
 	l.send("", a, p)
 	for _, q := range []string{a, b, d} {
-		got := l.take(q)
+		got := l.getAutoAck(q)
 		equal(t, "routing key", got.RoutingKey, a)
 		equal(t, "CC", fmt.Sprint(got.Headers["CC"]), fmt.Sprint([]any{b}))
 		if _, ok := got.Headers["BCC"]; ok {
@@ -248,7 +248,7 @@ func TestCCDeliversOnce(t *testing.T) {
 	p.Headers = amqp.Table{"CC": []any{"b"}}
 	l := c.channel()
 	l.send(x, "a", p)
-	l.take(q)
+	l.getAutoAck(q)
 	l.wantEmpty(q)
 }
 
@@ -259,6 +259,6 @@ func TestCCSatisfiesMandatory(t *testing.T) {
 	p.Headers = amqp.Table{"CC": []any{q}}
 	l := c.channel()
 	c.must(l.Publish("", c.name("none"), true, false, p))
-	wantNothing(t, l.returned)
-	l.take(q)
+	wantNothing(t, l.returns)
+	l.getAutoAck(q)
 }

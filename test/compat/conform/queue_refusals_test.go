@@ -89,25 +89,25 @@ func TestQueueArgumentsAreRefused(t *testing.T) {
 }
 
 func TestExclusiveQueueLockedForOtherConnections(t *testing.T) {
-	locked := func(m func(q string) payload) func(*fixture) []payload {
+	onExclusiveQueue := func(method func(q string) payload) func(*fixture) []payload {
 		return func(c *fixture) []payload {
 			q := c.name("q")
 			owner := c.openRaw()
 			owner.call(queueDeclare(q, exclusive, nil), 50, 11)
 			owner.call(queueBind(q, "amq.direct", "k", nil), 50, 21)
-			return []payload{m(q)}
+			return []payload{method(q)}
 		}
 	}
 	const source = "AMQP 0-9-1 §1.7.2.1.5"
 	testRefusals(t, []refusal{
-		{name: "declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, exclusive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "passive declare", source: source, requests: locked(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "bind", source: source, requests: locked(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 405 50.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "unbind", source: source, requests: locked(func(q string) payload { return queueUnbind(q, "amq.direct", "k", nil) }), want: "channel 405 50.50 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "purge", source: source, requests: locked(queuePurge), want: "channel 405 50.30 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "delete", source: source, requests: locked(func(q string) payload { return queueDelete(q, 0) }), want: "channel 405 50.40 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "consume", source: source, requests: locked(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 405 60.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
-		{name: "get", source: source, requests: locked(func(q string) payload { return basicGet(q, true) }), want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "declare", source: source, requests: onExclusiveQueue(func(q string) payload { return queueDeclare(q, exclusive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "passive declare", source: source, requests: onExclusiveQueue(func(q string) payload { return queueDeclare(q, passive, nil) }), want: "channel 405 50.10 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "bind", source: source, requests: onExclusiveQueue(func(q string) payload { return queueBind(q, "amq.direct", "k", nil) }), want: "channel 405 50.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "unbind", source: source, requests: onExclusiveQueue(func(q string) payload { return queueUnbind(q, "amq.direct", "k", nil) }), want: "channel 405 50.50 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "purge", source: source, requests: onExclusiveQueue(queuePurge), want: "channel 405 50.30 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "delete", source: source, requests: onExclusiveQueue(func(q string) payload { return queueDelete(q, 0) }), want: "channel 405 50.40 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "consume", source: source, requests: onExclusiveQueue(func(q string) payload { return basicConsume(q, "", 0, nil) }), want: "channel 405 60.20 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
+		{name: "get", source: source, requests: onExclusiveQueue(func(q string) payload { return basicGet(q, true) }), want: "channel 405 60.70 RESOURCE_LOCKED - cannot obtain exclusive access to locked queue 'conform-q-ID' in vhost '/'. It could be originally declared on another connection or the exclusive property value does not match that of the original declaration."},
 	})
 }
 
@@ -146,12 +146,12 @@ func TestQueueDeleteIsRefused(t *testing.T) {
 		{name: "if-unused with a consumer of a quorum queue", source: `RabbitMQ "Quorum Queues"`, requests: func(c *fixture) []payload {
 			q := c.queue("q", amqp.Table{"x-queue-type": "quorum"})
 			return []payload{basicConsume(q, "", 0, nil), queueDelete(q, ifUnused)}
-		}, want: "connection 540 50.40 NOT_IMPLEMENTED - cannot delete queue 'conform-q-ID' in vhost '/'. queue.delete operations with if-unused flag set are not supported by quorum queues", warren: "channel 406 50.40 PRECONDITION_FAILED - queue 'conform-q-ID' in vhost '/' in use", why: "there is one queue engine"},
+		}, want: "connection 540 50.40 NOT_IMPLEMENTED - cannot delete queue 'conform-q-ID' in vhost '/'. queue.delete operations with if-unused flag set are not supported by quorum queues", wantOnWarren: "channel 406 50.40 PRECONDITION_FAILED - queue 'conform-q-ID' in vhost '/' in use", reason: "there is one queue engine"},
 		{name: "if-empty with a message in a quorum queue", source: `RabbitMQ "Quorum Queues"`, requests: func(c *fixture) []payload {
 			q := c.queue("q", amqp.Table{"x-queue-type": "quorum"})
 			c.channel().sendBodies("", q, "m")
 			return []payload{queueDelete(q, ifEmpty)}
-		}, want: "connection 540 50.40 NOT_IMPLEMENTED - cannot delete queue 'conform-q-ID' in vhost '/'. queue.delete operations with if-empty flag set are not supported by quorum queues", warren: "channel 406 50.40 PRECONDITION_FAILED - queue 'conform-q-ID' in vhost '/' not empty", why: "there is one queue engine"},
+		}, want: "connection 540 50.40 NOT_IMPLEMENTED - cannot delete queue 'conform-q-ID' in vhost '/'. queue.delete operations with if-empty flag set are not supported by quorum queues", wantOnWarren: "channel 406 50.40 PRECONDITION_FAILED - queue 'conform-q-ID' in vhost '/' not empty", reason: "there is one queue engine"},
 	})
 }
 

@@ -12,15 +12,15 @@ func TestQueueRedeclareReturnsCounts(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2")
-	again, err := l.QueueDeclare(q, true, false, false, false, nil)
+	redeclared, err := l.QueueDeclare(q, true, false, false, false, nil)
 	c.must(err)
-	equal(t, "messages", again.Messages, 2)
-	equal(t, "consumers", again.Consumers, 0)
-	c.channel().prefetch(1).consume(q, "", false, nil)
+	equal(t, "messages", redeclared.Messages, 2)
+	equal(t, "consumers", redeclared.Consumers, 0)
+	c.channel().withPrefetch(1).consume(q, "", false, nil)
 	c.await("1 ready message and 1 consumer", func() bool {
-		again, err := l.QueueDeclarePassive(q, true, false, false, false, nil)
+		redeclared, err := l.QueueDeclarePassive(q, true, false, false, false, nil)
 		c.must(err)
-		return again.Messages == 1 && again.Consumers == 1
+		return redeclared.Messages == 1 && redeclared.Consumers == 1
 	})
 }
 
@@ -56,7 +56,7 @@ func TestRedeclareQuorumAsClassic(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Quorum Queues"`)
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum"})
 	_, err := c.channel().QueueDeclare(q, true, false, false, false, amqp.Table{"x-queue-type": "classic"})
-	if differs(t, true, false, "they are one engine") {
+	if expectedForBroker(t, true, false, "they are one engine") {
 		wantErrorCode(t, err, 406)
 		return
 	}
@@ -139,7 +139,7 @@ func TestBindWithEmptyNameAndKey(t *testing.T) {
 	c.must(err)
 	c.must(l.QueueBind("", "", x, false, nil))
 	c.channel().sendBodies(x, q, "m")
-	equal(t, "routed message", string(l.take(q).Body), "m")
+	equal(t, "routed message", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestPassiveDeclareSetsLastQueue(t *testing.T) {
@@ -170,7 +170,7 @@ func TestTransientQueueVisibleToOtherConnections(t *testing.T) {
 	c.must(err)
 	c.queues = append(c.queues, q)
 	c.channel().sendBodies("", q, "m")
-	equal(t, "body", string(c.channel().take(q).Body), "m")
+	equal(t, "body", string(c.channel().getAutoAck(q).Body), "m")
 }
 
 func TestExclusiveQueueDeletedWithConnection(t *testing.T) {
@@ -199,7 +199,7 @@ func TestExclusiveQueueAcceptsAnyPublisher(t *testing.T) {
 	_, err := l.QueueDeclare(q, false, false, true, false, nil)
 	c.must(err)
 	c.channel().sendBodies("", q, "m")
-	equal(t, "body", string(l.take(q).Body), "m")
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestAutoDeleteQueueDeletedOnLastCancel(t *testing.T) {
@@ -234,8 +234,8 @@ func TestAutoDeleteQueueKeptIfNeverConsumed(t *testing.T) {
 	c.must(err)
 	c.queues = append(c.queues, q)
 	l.sendBodies("", q, "m")
-	l.take(q)
-	equal(t, "messages", l.depth(q), 0)
+	l.getAutoAck(q)
+	equal(t, "messages", l.readyCount(q), 0)
 }
 
 func TestPurgeKeepsUnacked(t *testing.T) {
@@ -243,12 +243,12 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2", "3")
-	held := l.fetch(q, false)
+	held := l.awaitGet(q, false)
 	n, err := l.QueuePurge(q, false)
 	c.must(err)
 	equal(t, "purged", n, 2)
 	c.must(held.Nack(false, true))
-	equal(t, "remaining messages", string(l.take(q).Body), "1")
+	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "1")
 	l.wantEmpty(q)
 }
 
@@ -280,7 +280,7 @@ func TestQueueDeleteIfEmptyIgnoresUnacked(t *testing.T) {
 	q := c.queue("q", nil)
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	l.fetch(q, false)
+	l.awaitGet(q, false)
 	_, err := l.QueueDelete(q, false, true, false)
 	c.must(err)
 }
@@ -301,7 +301,7 @@ func TestQueueDeclareNoWait(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.7")
 	r, q := c.openRaw(), c.name("q")
 	r.send(queueDeclare(q, durable|noWait, nil), queueDeclare(q, passive, nil))
-	r.want(50, 11)
+	r.wantMethod(50, 11)
 	c.queues = append(c.queues, q)
 	r.wantNothing()
 }
@@ -318,7 +318,7 @@ func TestConsumerPreventsQueueExpiry(t *testing.T) {
 	l := c.channel()
 	l.consume(q, "", true, nil)
 	c.awaitDeleted(c.queue("marker", amqp.Table{"x-expires": 5000}))
-	l.depth(q)
+	l.readyCount(q)
 }
 
 func TestGetPreventsQueueExpiry(t *testing.T) {
@@ -329,7 +329,7 @@ func TestGetPreventsQueueExpiry(t *testing.T) {
 	l.sendBodies("", marker, "m")
 	c.await("the expiry time to pass", func() bool {
 		l.wantEmpty(q)
-		return l.depth(marker) == 0
+		return l.readyCount(marker) == 0
 	})
 }
 

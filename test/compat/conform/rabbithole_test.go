@@ -14,8 +14,8 @@ import (
 
 const rabbitHoleModule = "github.com/michaelklishin/rabbit-hole/v2@v2.12.0"
 
-// awaitLinks is added to rabbit-hole's tests. It waits until no link is still connecting.
-const awaitLinks = `package rabbithole
+// awaitLinksSource is added to rabbit-hole's tests. It waits until no link is still connecting.
+const awaitLinksSource = `package rabbithole
 
 import "time"
 
@@ -35,26 +35,26 @@ func awaitLinks() {
 }
 `
 
-// startForLinks starts a cluster whose links may connect only to the cluster's own AMQP listeners. It
+// startClusterForLinks starts a cluster whose links may connect only to the cluster's own AMQP listeners. It
 // rewrites the link URIs in rabbit-hole's tests to point at those listeners.
-func startForLinks(t *testing.T, dir string) *harness.Cluster {
+func startClusterForLinks(t *testing.T, dir string) *harness.Cluster {
 	c := harness.New(t, 3)
-	own := []string{c.Node(1).AMQP(), c.Node(2).AMQP(), c.Node(3).AMQP()}
-	allowed := strings.Join(own, ",")
+	amqpAddrs := []string{c.Node(1).AMQP(), c.Node(2).AMQP(), c.Node(3).AMQP()}
+	allowed := strings.Join(amqpAddrs, ",")
 	config := filepath.Join(t.TempDir(), "warren.conf")
 	if err := os.WriteFile(config, []byte("links.allowed_hosts = "+allowed), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	for i := range own {
+	for i := range amqpAddrs {
 		c.Node(i+1).Flags("--config", config)
 		c.Node(i + 1).Start()
 	}
 	c.WaitReady()
-	if out, err := c.Node(2).Ctl("environment"); err != nil || !strings.Contains(out, "links.allowed_hosts = "+own[0]) {
+	if out, err := c.Node(2).Ctl("environment"); err != nil || !strings.Contains(out, "links.allowed_hosts = "+amqpAddrs[0]) {
 		t.Fatalf("links are not limited to %s: %v\n%s", allowed, err, out)
 	}
 	for i, host := range []string{"127.0.0.1/", "localhost/", "example.com/", "128.0.0.1/", "128.0.0.7/", "server-name/", `server-name"`} {
-		replaceInTree(t, dir, "amqp://"+host, "amqp://"+own[i%len(own)]+host[len(host)-1:])
+		replaceInTree(t, dir, "amqp://"+host, "amqp://"+amqpAddrs[i%len(amqpAddrs)]+host[len(host)-1:])
 	}
 	return c
 }
@@ -79,10 +79,10 @@ func TestRabbitHole(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "module")
 	copyTree(t, module.Dir, dir)
 
-	if err := os.WriteFile(filepath.Join(dir, "await_test.go"), []byte(awaitLinks), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(dir, "await_test.go"), []byte(awaitLinksSource), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	n := startForLinks(t, dir).Node(2)
+	n := startClusterForLinks(t, dir).Node(2)
 	replaceInTree(t, dir, "http://127.0.0.1:15672", n.HTTP())
 	replaceInTree(t, dir, "localhost:5672", n.AMQP())
 	port := n.AMQP()[strings.LastIndex(n.AMQP(), ":")+1:]

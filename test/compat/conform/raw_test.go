@@ -27,7 +27,7 @@ type receivedFrame struct {
 	channel uint16
 	class   uint16 // method frames only
 	method  uint16 // method frames only
-	rest    []byte // the payload, or a method's arguments
+	body    []byte // the payload, or a method's arguments
 }
 
 func (f receivedFrame) String() string {
@@ -49,13 +49,13 @@ func (f receivedFrame) isClose() bool { return f.is(10, 50) || f.is(20, 40) }
 // formatClose formats a close method as "channel 404 50.10 NOT_FOUND - ...": the scope, reply code, failing
 // method and reply text.
 func (f receivedFrame) formatClose() string {
-	what := "channel"
+	scope := "channel"
 	if f.class == 10 {
-		what = "connection"
+		scope = "connection"
 	}
-	code := binary.BigEndian.Uint16(f.rest)
-	text, rest := shortString(f.rest[2:])
-	return fmt.Sprintf("%s %d %d.%d %s", what, code, binary.BigEndian.Uint16(rest), binary.BigEndian.Uint16(rest[2:]), text)
+	code := binary.BigEndian.Uint16(f.body)
+	text, rest := shortString(f.body[2:])
+	return fmt.Sprintf("%s %d %d.%d %s", scope, code, binary.BigEndian.Uint16(rest), binary.BigEndian.Uint16(rest[2:]), text)
 }
 
 // shortString splits a short string from what follows it.
@@ -100,16 +100,16 @@ func (r *rawClient) handshake(capabilities amqp.Table) {
 	r.c.Helper()
 	r.sendProtocolHeader()
 	r.sendOn(0, r.startOk("PLAIN", r.plainResponse(), capabilities))
-	r.want(10, 30)
+	r.wantMethod(10, 30)
 	r.sendOn(0, tuneOk(2047, 131072, 0), connectionOpen("/"))
-	r.want(10, 41)
+	r.wantMethod(10, 41)
 }
 
 // sendProtocolHeader sends the protocol header and reads connection.start.
 func (r *rawClient) sendProtocolHeader() receivedFrame {
 	r.c.Helper()
 	r.write([]byte("AMQP\x00\x00\x09\x01"))
-	return r.want(10, 10)
+	return r.wantMethod(10, 10)
 }
 
 // plainResponse returns the SASL PLAIN response.
@@ -174,10 +174,10 @@ func (r *rawClient) read() (receivedFrame, error) {
 		if _, err := io.ReadFull(r.in, body); err != nil {
 			return receivedFrame{}, err
 		}
-		f := receivedFrame{kind: head[0], channel: binary.BigEndian.Uint16(head[1:]), rest: body[:len(body)-1]}
+		f := receivedFrame{kind: head[0], channel: binary.BigEndian.Uint16(head[1:]), body: body[:len(body)-1]}
 		if f.kind == frameMethod {
-			f.class, f.method = binary.BigEndian.Uint16(f.rest), binary.BigEndian.Uint16(f.rest[2:])
-			f.rest = f.rest[4:]
+			f.class, f.method = binary.BigEndian.Uint16(f.body), binary.BigEndian.Uint16(f.body[2:])
+			f.body = f.body[4:]
 		}
 		if f.kind != frameHeartbeat {
 			return f, nil
@@ -195,8 +195,8 @@ func (r *rawClient) next() receivedFrame {
 	return f
 }
 
-// want returns the next frame, which must be the given method.
-func (r *rawClient) want(class, method uint16) receivedFrame {
+// wantMethod returns the next frame, which must be the given method.
+func (r *rawClient) wantMethod(class, method uint16) receivedFrame {
 	r.c.Helper()
 	f := r.next()
 	if !f.is(class, method) {
@@ -209,7 +209,7 @@ func (r *rawClient) want(class, method uint16) receivedFrame {
 func (r *rawClient) call(m payload, class, method uint16) receivedFrame {
 	r.c.Helper()
 	r.send(m)
-	return r.want(class, method)
+	return r.wantMethod(class, method)
 }
 
 // readContent reads a content header and body, and returns the body.
@@ -220,8 +220,8 @@ func (r *rawClient) readContent() string {
 		r.c.Fatalf("got %v, want a content header", head)
 	}
 	var body strings.Builder
-	for size := binary.BigEndian.Uint64(head.rest[4:]); uint64(body.Len()) < size; {
-		body.Write(r.next().rest)
+	for size := binary.BigEndian.Uint64(head.body[4:]); uint64(body.Len()) < size; {
+		body.Write(r.next().body)
 	}
 	return body.String()
 }
@@ -243,8 +243,8 @@ func (r *rawClient) readRefusal() string {
 		case f.is(20, 40):
 			r.sendOn(f.channel, method(20, 41))
 			r.sendOn(f.channel, channelOpen())
-			if again := r.next(); !again.is(20, 11) || again.channel != f.channel {
-				r.c.Errorf("open channel %d again: %v", f.channel, again)
+			if reply := r.next(); !reply.is(20, 11) || reply.channel != f.channel {
+				r.c.Errorf("open channel %d again: %v", f.channel, reply)
 			}
 			return f.formatClose()
 		case f.is(10, 50):

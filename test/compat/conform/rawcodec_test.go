@@ -34,11 +34,11 @@ func (p payload) str(s string) payload      { return append(append(p, byte(len(s
 func (p payload) longstr(s string) payload  { return append(p.long(uint32(len(s))), s...) }
 
 func (p payload) table(t amqp.Table) payload {
-	var inside payload
+	var entries payload
 	for _, key := range slices.Sorted(maps.Keys(t)) {
-		inside = inside.str(key).value(t[key])
+		entries = entries.str(key).value(t[key])
 	}
-	return p.longstr(string(inside))
+	return p.longstr(string(entries))
 }
 
 // value appends a field's type and value (AMQP 0-9-1 §4.2.5.5, with the types
@@ -83,11 +83,11 @@ func (p payload) value(v any) payload {
 	case string:
 		return append(p, 'S').longstr(v)
 	case []any:
-		var inside payload
+		var elements payload
 		for _, item := range v {
-			inside = inside.value(item)
+			elements = elements.value(item)
 		}
-		return append(p, 'A').longstr(string(inside))
+		return append(p, 'A').longstr(string(elements))
 	case amqp.Table:
 		return append(p, 'F').table(v)
 	}

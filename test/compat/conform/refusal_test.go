@@ -15,7 +15,7 @@ type refusal struct {
 	requests func(c *fixture) []payload
 	want     string // in the format of formatClose; "ID" stands for the test's name suffix
 
-	warren, why string // Warren's error if it deliberately differs, and the reason
+	wantOnWarren, reason string // Warren's error if it deliberately differs, and the reason
 }
 
 // testRefusals runs each case as a subtest on its own connection.
@@ -29,8 +29,8 @@ func testRefusals(t *testing.T, all []refusal) {
 			}
 			c := newFixture(t, f.source, features...)
 			want := f.want
-			if f.why != "" {
-				want = differs(t, f.want, f.warren, f.why)
+			if f.reason != "" {
+				want = expectedForBroker(t, f.want, f.wantOnWarren, f.reason)
 			}
 			c.openRaw().sendAndWantRefusal(want, f.requests(c)...)
 		})

@@ -9,22 +9,22 @@ import (
 )
 
 // fetchThreeUnacked returns a queue and a channel that holds three of its messages unacknowledged.
-func (c *fixture) fetchThreeUnacked() (queue string, l *testChannel, held []amqp.Delivery) {
+func (c *fixture) fetchThreeUnacked() (queue string, l *testChannel, unacked []amqp.Delivery) {
 	c.Helper()
 	queue = c.queue("q", nil)
 	l = c.channel()
 	l.sendBodies("", queue, "1", "2", "3")
 	for range 3 {
-		held = append(held, l.fetch(queue, false))
+		unacked = append(unacked, l.awaitGet(queue, false))
 	}
-	return queue, l, held
+	return queue, l, unacked
 }
 
 func TestAcks(t *testing.T) {
 	for _, f := range []struct {
-		name string
-		do   func(l *testChannel, held []amqp.Delivery) error
-		left []string // after the channel closes
+		name          string
+		settle        func(l *testChannel, unacked []amqp.Delivery) error
+		wantRemaining []string // after the channel closes
 	}{
 		{"ack one", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(false) }, []string{"1", "3"}},
 		{"ack multiple", func(_ *testChannel, h []amqp.Delivery) error { return h[1].Ack(true) }, []string{"3"}},
@@ -40,10 +40,10 @@ func TestAcks(t *testing.T) {
 		t.Run(f.name, func(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §1.8.3.13")
 			q, l, held := c.fetchThreeUnacked()
-			c.must(f.do(l, held))
+			c.must(f.settle(l, held))
 			c.must(l.Close())
 			other := c.channel()
-			equal(t, "remaining messages", fmt.Sprint(other.takeBodies(q, len(f.left))), fmt.Sprint(f.left))
+			equal(t, "remaining messages", fmt.Sprint(other.getBodies(q, len(f.wantRemaining))), fmt.Sprint(f.wantRemaining))
 			other.wantEmpty(q)
 		})
 	}
@@ -63,7 +63,7 @@ func TestRequeueRestoresOrder(t *testing.T) {
 	for _, i := range []int{2, 0, 1} {
 		c.must(held[i].Nack(false, true))
 	}
-	equal(t, "delivery order", fmt.Sprint(l.takeBodies(q, 4)), "[1 2 3 4]")
+	equal(t, "delivery order", fmt.Sprint(l.getBodies(q, 4)), "[1 2 3 4]")
 }
 
 func TestRedeliveredFlag(t *testing.T) {
@@ -79,11 +79,11 @@ func TestRedeliveredFlag(t *testing.T) {
 			l := c.channel()
 			l.sendBodies("", q, "m")
 			if f != nil {
-				d := l.fetch(q, false)
+				d := l.awaitGet(q, false)
 				equal(t, "redelivered on first delivery", d.Redelivered, false)
 				c.must(f(l, d))
 			}
-			equal(t, "redelivered", c.channel().take(q).Redelivered, f != nil)
+			equal(t, "redelivered", c.channel().getAutoAck(q).Redelivered, f != nil)
 		})
 	}
 }
@@ -95,10 +95,10 @@ func TestConnectionCloseRequeues(t *testing.T) {
 	l := c.channelOn(conn)
 	l.sendBodies("", q, "1", "2")
 	d := l.consume(q, "", false, nil)
-	next(t, d)
-	next(t, d)
+	receive(t, d)
+	receive(t, d)
 	c.must(conn.Close())
-	equal(t, "delivery order", fmt.Sprint(c.channel().takeBodies(q, 2)), "[1 2]")
+	equal(t, "delivery order", fmt.Sprint(c.channel().getBodies(q, 2)), "[1 2]")
 }
 
 func TestSocketCloseRequeues(t *testing.T) {
@@ -108,7 +108,7 @@ func TestSocketCloseRequeues(t *testing.T) {
 	r := c.openRaw()
 	r.call(basicGet(q, false), 60, 71)
 	r.nc.Close()
-	equal(t, "redelivered", c.channel().take(q).Redelivered, true)
+	equal(t, "redelivered", c.channel().getAutoAck(q).Redelivered, true)
 }
 
 func TestRecoverRequeuesAllUnacked(t *testing.T) {
@@ -123,7 +123,7 @@ func TestRecoverRequeuesAllUnacked(t *testing.T) {
 	r.call(basicRecover(true), 60, 111)
 	l := c.channel()
 	for _, want := range []string{"1", "2"} {
-		d := l.take(q)
+		d := l.getAutoAck(q)
 		equal(t, "body", string(d.Body), want)
 		equal(t, "redelivered", d.Redelivered, true)
 	}
@@ -143,7 +143,7 @@ func TestAutoAckNotRequeuedOnClose(t *testing.T) {
 	l := c.channelOn(conn)
 	d := l.consume(q, "", true, nil)
 	l.sendBodies("", q, "m")
-	next(t, d)
+	receive(t, d)
 	c.must(conn.Close())
 	c.channel().wantEmpty(q)
 }
@@ -151,14 +151,14 @@ func TestAutoAckNotRequeuedOnClose(t *testing.T) {
 func TestRequeueDeliversToOtherConsumer(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Negative Acknowledgements"`)
 	q := c.queue("q", nil)
-	a := c.channel().prefetch(2).consume(q, "", false, nil)
+	a := c.channel().withPrefetch(2).consume(q, "", false, nil)
 	l := c.channel()
 	l.sendBodies("", q, "1", "2")
-	first := next(t, a)
-	next(t, a)
-	b := c.channel().prefetch(1).consume(q, "", false, amqp.Table{"x-priority": 5})
+	first := receive(t, a)
+	receive(t, a)
+	b := c.channel().withPrefetch(1).consume(q, "", false, amqp.Table{"x-priority": 5})
 	c.must(first.Nack(false, true))
-	equal(t, "other consumer's body", string(next(t, b).Body), "1")
+	equal(t, "other consumer's body", string(receive(t, b).Body), "1")
 }
 
 func TestDeliveryLimitDrops(t *testing.T) {
@@ -167,7 +167,7 @@ func TestDeliveryLimitDrops(t *testing.T) {
 	l := c.channel()
 	l.sendBodies("", q, "m")
 	for range 3 {
-		c.must(l.fetch(q, false).Reject(true))
+		c.must(l.awaitGet(q, false).Reject(true))
 	}
 	c.await("the message to be dropped", func() bool { _, ok, err := l.Get(q, false); c.must(err); return !ok })
 }
@@ -180,9 +180,9 @@ func TestDeliveryLimitDeadLetters(t *testing.T) {
 	l := c.channel()
 	l.sendBodies("", q, "m")
 	for range 2 {
-		c.must(l.fetch(q, false).Reject(true))
+		c.must(l.awaitGet(q, false).Reject(true))
 	}
-	equal[any](t, "reason", l.take(dead).Headers["x-first-death-reason"], "delivery_limit")
+	equal[any](t, "reason", l.getAutoAck(dead).Headers["x-first-death-reason"], "delivery_limit")
 }
 
 func TestDeliveryCount(t *testing.T) {
@@ -200,12 +200,12 @@ func TestDeliveryCount(t *testing.T) {
 			q := c.queue("q", amqp.Table{"x-queue-type": "quorum", "x-delivery-limit": 5})
 			l := c.channel()
 			l.sendBodies("", q, "m")
-			d := l.fetch(q, false)
+			d := l.awaitGet(q, false)
 			equal[any](t, "at first", d.Headers["x-delivery-count"], nil)
 			c.must(f.requeue(l, d))
-			again := c.channel().take(q)
-			equal(t, "x-delivery-count", again.Headers["x-delivery-count"], f.want)
-			equal(t, "redelivered", again.Redelivered, true)
+			redelivered := c.channel().getAutoAck(q)
+			equal(t, "x-delivery-count", redelivered.Headers["x-delivery-count"], f.want)
+			equal(t, "redelivered", redelivered.Redelivered, true)
 		})
 	}
 }
@@ -216,16 +216,16 @@ func TestDeliveryLimitIgnoresNacks(t *testing.T) {
 	l := c.channel()
 	l.sendBodies("", q, "m")
 	for range 4 {
-		c.must(l.fetch(q, false).Nack(false, true))
+		c.must(l.awaitGet(q, false).Nack(false, true))
 	}
-	equal(t, "body", string(l.take(q).Body), "m")
+	equal(t, "body", string(l.getAutoAck(q).Body), "m")
 }
 
 func TestDelayedRetry(t *testing.T) {
 	const delay = 6 * time.Second // longer than any other latency
 	for _, f := range []struct {
-		kind           string
-		reject, delays bool
+		kind              string
+		reject, wantDelay bool
 	}{
 		{"all", true, true}, {"all", false, true},
 		{"failed", true, true}, {"failed", false, false},
@@ -241,19 +241,19 @@ func TestDelayedRetry(t *testing.T) {
 				"x-delayed-retry-min": delay.Milliseconds(), "x-delayed-retry-max": delay.Milliseconds()})
 			l := c.channel()
 			l.sendBodies("", q, "m")
-			d := l.fetch(q, false)
+			d := l.awaitGet(q, false)
 			start := time.Now().Truncate(time.Millisecond) // brokers use millisecond precision
 			if f.reject {
 				c.must(d.Reject(true))
 			} else {
 				c.must(d.Nack(false, true))
 			}
-			if f.delays {
+			if f.wantDelay {
 				l.wantEmpty(q)
 			}
-			again := l.take(q)
-			equal(t, "redelivered", again.Redelivered, true)
-			equal(t, "delayed", time.Since(start) >= delay, f.delays)
+			redelivered := l.getAutoAck(q)
+			equal(t, "redelivered", redelivered.Redelivered, true)
+			equal(t, "delayed", time.Since(start) >= delay, f.wantDelay)
 		})
 	}
 }

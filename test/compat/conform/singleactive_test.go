@@ -17,14 +17,14 @@ func TestSingleActiveConsumerSwitchesWithUnacked(t *testing.T) {
 			a := first.consume(q, "first", false, nil)
 			b := c.channel().consume(q, "second", true, nil)
 			l.sendBodies("", q, "1")
-			held := next(t, a)
+			unacked := receive(t, a)
 			c.must(first.Cancel("first", false))
 			l.sendBodies("", q, "2")
-			equal(t, "second consumer's body", string(next(t, b).Body), "2")
-			c.must(held.Reject(true)) // the first channel can still settle it
-			again := next(t, b)
-			equal(t, "requeued body", string(again.Body), "1")
-			equal(t, "redelivered", again.Redelivered, true)
+			equal(t, "second consumer's body", string(receive(t, b).Body), "2")
+			c.must(unacked.Reject(true)) // the first channel can still settle it
+			redelivered := receive(t, b)
+			equal(t, "requeued body", string(redelivered.Body), "1")
+			equal(t, "redelivered", redelivered.Redelivered, true)
 		})
 	}
 }
@@ -36,9 +36,9 @@ func TestSingleActiveConsumerResubscribesLast(t *testing.T) {
 	a := first.consume(q, "first", true, nil)
 	b := c.channel().consume(q, "second", true, nil)
 	c.must(first.Cancel("first", false))
-	again := first.consume(q, "first", true, nil)
+	resubscribed := first.consume(q, "first", true, nil)
 	l.sendBodies("", q, "1")
-	equal(t, "second consumer's body", string(next(t, b).Body), "1")
-	wantNothing(t, again)
+	equal(t, "second consumer's body", string(receive(t, b).Body), "1")
+	wantNothing(t, resubscribed)
 	wantNothing(t, a)
 }

@@ -8,9 +8,9 @@ func TestTxPublishVisibleAfterCommit(t *testing.T) {
 	l := c.channel()
 	c.must(l.Tx())
 	c.must(l.Publish("", q, false, false, textMessage("m")))
-	equal(t, "depth before commit", c.channel().depth(q), 0)
+	equal(t, "depth before commit", c.channel().readyCount(q), 0)
 	c.must(l.TxCommit())
-	equal(t, "depth at the end of the transaction", c.channel().depth(q), 1)
+	equal(t, "depth at the end of the transaction", c.channel().readyCount(q), 1)
 }
 
 func TestTxRollbackDiscardsPublish(t *testing.T) {
@@ -21,7 +21,7 @@ func TestTxRollbackDiscardsPublish(t *testing.T) {
 	c.must(l.Publish("", q, false, false, textMessage("m")))
 	c.must(l.TxRollback())
 	c.must(l.TxCommit())
-	equal(t, "depth at the end of the transaction", c.channel().depth(q), 0)
+	equal(t, "depth at the end of the transaction", c.channel().readyCount(q), 0)
 }
 
 func TestTxUncommittedAckDiscarded(t *testing.T) {
@@ -30,9 +30,9 @@ func TestTxUncommittedAckDiscarded(t *testing.T) {
 	c.channel().sendBodies("", q, "m")
 	l := c.channel()
 	c.must(l.Tx())
-	c.must(l.fetch(q, false).Ack(false))
+	c.must(l.awaitGet(q, false).Ack(false))
 	c.must(l.Close())
-	again := c.channel().fetch(q, true)
+	again := c.channel().awaitGet(q, true)
 	equal(t, "redelivered", again.Redelivered, true)
 }
 
@@ -42,7 +42,7 @@ func TestTxCommitAppliesAck(t *testing.T) {
 	c.channel().sendBodies("", q, "m")
 	l := c.channel()
 	c.must(l.Tx())
-	c.must(l.fetch(q, false).Ack(false))
+	c.must(l.awaitGet(q, false).Ack(false))
 	c.must(l.TxCommit())
 	c.must(l.Close())
 	c.channel().wantEmpty(q)
@@ -54,7 +54,7 @@ func TestTxAckAgainAfterRollback(t *testing.T) {
 	c.channel().sendBodies("", q, "m")
 	l := c.channel()
 	c.must(l.Tx())
-	d := l.fetch(q, false)
+	d := l.awaitGet(q, false)
 	c.must(d.Ack(false))
 	c.must(l.TxRollback())
 	l.wantEmpty(q) // it is not delivered again
@@ -70,10 +70,10 @@ func TestTxCommitAppliesNack(t *testing.T) {
 	c.channel().sendBodies("", q, "m")
 	l := c.channel()
 	c.must(l.Tx())
-	c.must(l.fetch(q, false).Nack(false, true))
+	c.must(l.awaitGet(q, false).Nack(false, true))
 	c.channel().wantEmpty(q)
 	c.must(l.TxCommit())
-	equal(t, "body", string(c.channel().take(q).Body), "m")
+	equal(t, "body", string(c.channel().getAutoAck(q).Body), "m")
 }
 
 func TestTxSelectIsIdempotent(t *testing.T) {
@@ -91,9 +91,9 @@ func TestTxMandatoryReturnedAtCommit(t *testing.T) {
 	r.publish("", c.name("none"), mandatory, textMessage("m"))
 	r.wantNothing()
 	r.send(txCommit())
-	r.want(60, 50)
+	r.wantMethod(60, 50)
 	r.readContent()
-	r.want(90, 21)
+	r.wantMethod(90, 21)
 }
 
 func TestTxMissingExchangeRefusedBeforeCommit(t *testing.T) {

@@ -18,16 +18,16 @@ import (
 
 // client sends the contract's requests to one broker.
 type client struct {
-	t         *testing.T
-	api       string
-	metrics   string            // base URL for metrics, which RabbitMQ serves on a separate port
-	retries   int               // see maxRetries
-	expand    *strings.Replacer // replaces placeholders in paths with broker-generated names
-	normalize *strings.Replacer // replaces broker-generated names in responses with placeholders
+	t                *testing.T
+	api              string
+	metrics          string            // base URL for metrics, which RabbitMQ serves on a separate port
+	retries          int               // see maxRetries
+	pathReplacer     *strings.Replacer // replaces placeholders in paths with broker-generated names
+	responseReplacer *strings.Replacer // replaces broker-generated names in responses with placeholders
 }
 
 func newClient(t *testing.T, api string) *client {
-	return &client{t: t, api: api, metrics: api, expand: strings.NewReplacer(), normalize: strings.NewReplacer()}
+	return &client{t: t, api: api, metrics: api, pathReplacer: strings.NewReplacer(), responseReplacer: strings.NewReplacer()}
 }
 
 // comparedHeaders are the response headers that the contract covers. Allow is recorded only for OPTIONS
@@ -36,13 +36,13 @@ var comparedHeaders = []string{"Allow", "Content-Type", "Content-Disposition", "
 
 func (a *client) do(t *testing.T, q *request) response {
 	t.Helper()
-	resp, body := a.send(t, q.method, a.expand.Replace(q.path), q.user, q.header, q.body)
+	resp, body := a.send(t, q.method, a.pathReplacer.Replace(q.path), q.user, q.header, q.body)
 	out := response{status: resp.StatusCode}
 	if strings.HasPrefix(q.path, "/metrics") {
 		out.fields = shapeOfMetrics(string(body))
 		return out
 	}
-	out.fields = shapeOf(body, a.normalize)
+	out.fields = shapeOf(body, a.responseReplacer)
 	for _, h := range comparedHeaders {
 		v := resp.Header.Get(h)
 		switch {
@@ -94,8 +94,8 @@ var users = [][2]string{{"admin", "administrator"}, {"watch", "monitoring"}, {"p
 // vhosts lists the contract's vhosts, escaped for paths.
 var vhosts = []string{"contract", "a%2Fb%20c"}
 
-// clean deletes the vhosts and users of an earlier run.
-func (a *client) clean() {
+// deleteLeftovers deletes the vhosts and users of an earlier run.
+func (a *client) deleteLeftovers() {
 	a.t.Helper()
 	for _, v := range vhosts {
 		a.send(a.t, "DELETE", "/api/vhosts/"+v, "guest", [2]string{}, "")
@@ -203,7 +203,7 @@ func (a *client) connect() {
 	}
 	a.awaitStats()
 	name := a.connectionName()
-	a.expand = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
+	a.pathReplacer = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
 	var nodes []struct{ Name string }
 	if err := json.Unmarshal(a.mustSend("GET", "/api/nodes", ""), &nodes); err != nil {
 		a.t.Fatal(err)
@@ -212,7 +212,7 @@ func (a *client) connect() {
 	for _, n := range nodes {
 		replacements = append(replacements, n.Name, "{node}")
 	}
-	a.normalize = strings.NewReplacer(replacements...)
+	a.responseReplacer = strings.NewReplacer(replacements...)
 }
 
 // expectedStats lists text that responses contain once the broker's statistics reflect connect. RabbitMQ adds
@@ -231,16 +231,16 @@ var expectedRabbitMQStats = []struct{ path, text string }{
 // awaitStats waits until the broker's statistics reflect connect.
 func (a *client) awaitStats() {
 	a.t.Helper()
-	all := expectedStats
+	expected := expectedStats
 	if bytes.Contains(a.mustSend("GET", "/api/overview", ""), []byte("RabbitMQ")) {
-		all = append(all, expectedRabbitMQStats...)
+		expected = append(expected, expectedRabbitMQStats...)
 	}
-	for _, c := range all {
-		var last []byte
+	for _, c := range expected {
+		var body []byte
 		harness.Await(a.t, c.text+" is in "+c.path, func() bool {
-			last = a.mustSend("GET", "/api/"+c.path, "")
-			return bytes.Contains(last, []byte(c.text))
-		}, func() string { return string(last) })
+			body = a.mustSend("GET", "/api/"+c.path, "")
+			return bytes.Contains(body, []byte(c.text))
+		}, func() string { return string(body) })
 	}
 }
 

@@ -28,54 +28,54 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found %d request files, %v", len(files), err)
 	}
-	rabbit := strings.TrimSuffix(os.Getenv(rabbitEnv), "/")
+	rabbitURL := strings.TrimSuffix(os.Getenv(rabbitEnv), "/")
 	var a *client
-	if rabbit != "" {
-		a = newClient(t, rabbit)
+	if rabbitURL != "" {
+		a = newClient(t, rabbitURL)
 	} else {
 		a = newClient(t, harness.Start(t, 3).Node(2).HTTP())
 	}
-	a.clean()
+	a.deleteLeftovers()
 	a.setUp()
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
-		all, err := parse(string(text))
+		all, err := parseRequests(string(text))
 		if err != nil {
 			t.Fatalf("%s: %v", file, err)
 		}
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			for i := range all {
-				if rabbit != "" {
+				if rabbitURL != "" {
 					all[i].want = a.do(t, &all[i])
 				} else if diffs := a.compare(t, &all[i]); len(diffs) > 0 {
 					t.Errorf("%s\n  %s", all[i].line, strings.Join(diffs, "\n  "))
 				}
 			}
 		})
-		if rabbit != "" {
+		if rabbitURL != "" {
 			if err := os.WriteFile(file, []byte(formatFile(all)), 0o644); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
-	if rabbit != "" {
-		a.clean()
+	if rabbitURL != "" {
+		a.deleteLeftovers()
 	}
 }
 
 // request is an HTTP request and its recorded response.
 type request struct {
-	before string // comments and empty lines
-	line   string
-	method string
-	path   string
-	user   string // "" for no login
-	header [2]string
-	body   string
-	want   response
+	preamble string // comments and empty lines
+	line     string
+	method   string
+	path     string
+	user     string // "" for no login
+	header   [2]string
+	body     string
+	want     response
 }
 
 // response is the part of an HTTP response that the contract covers.
@@ -85,41 +85,41 @@ type response struct {
 	fields  fields
 }
 
-// parse parses a file of requests. A request is a line
+// parseRequests parses a file of requests. A request is a line
 //
 //	> GET /api/overview as watch If-None-Match=x {"the": "body"}
 //
 // in which only the method and path are required. It is followed by the response: the status and headers,
 // then the fields of the body.
-func parse(text string) (all []request, err error) {
-	before := ""
+func parseRequests(text string) (requests []request, err error) {
+	preamble := ""
 	var q *request
 	for line := range strings.Lines(text) {
-		bare := strings.TrimRight(line, "\n")
+		trimmed := strings.TrimRight(line, "\n")
 		switch {
-		case strings.HasPrefix(bare, "> "):
-			all = append(all, request{before: before, line: strings.TrimPrefix(bare, "> "), user: "admin"})
-			q, before = &all[len(all)-1], ""
-			if err := q.parseLine(strings.TrimPrefix(bare, "> ")); err != nil {
+		case strings.HasPrefix(trimmed, "> "):
+			requests = append(requests, request{preamble: preamble, line: strings.TrimPrefix(trimmed, "> "), user: "admin"})
+			q, preamble = &requests[len(requests)-1], ""
+			if err := q.parseLine(strings.TrimPrefix(trimmed, "> ")); err != nil {
 				return nil, err
 			}
-		case bare == "" || strings.HasPrefix(bare, "#"):
-			before += line
+		case trimmed == "" || strings.HasPrefix(trimmed, "#"):
+			preamble += line
 		case q == nil:
-			return nil, fmt.Errorf("%q precedes the first request", bare)
-		case strings.HasPrefix(bare, "  "):
-			q.want.fields = append(q.want.fields, parseFields(bare)...)
+			return nil, fmt.Errorf("%q precedes the first request", trimmed)
+		case strings.HasPrefix(trimmed, "  "):
+			q.want.fields = append(q.want.fields, parseFields(trimmed)...)
 		default:
-			head, rest, _ := strings.Cut(bare, " ")
+			head, rest, _ := strings.Cut(trimmed, " ")
 			if _, err := fmt.Sscan(head, &q.want.status); err != nil {
-				return nil, fmt.Errorf("%q is not a status", bare)
+				return nil, fmt.Errorf("%q is not a status", trimmed)
 			}
 			if rest != "" {
 				q.want.headers = strings.Split(rest, " | ")
 			}
 		}
 	}
-	return all, nil
+	return requests, nil
 }
 
 func (q *request) parseLine(line string) error {
@@ -147,7 +147,7 @@ func (q *request) parseLine(line string) error {
 func formatFile(all []request) string {
 	var b bytes.Buffer
 	for _, q := range all {
-		fmt.Fprintf(&b, "%s%s\n%d", q.before, "> "+q.line, q.want.status)
+		fmt.Fprintf(&b, "%s%s\n%d", q.preamble, "> "+q.line, q.want.status)
 		if len(q.want.headers) > 0 {
 			fmt.Fprintf(&b, " %s", strings.Join(q.want.headers, " | "))
 		}

@@ -22,35 +22,35 @@ var ignoredFields = regexp.MustCompile(`(^|[.\]])(` +
 type difference struct {
 	request string // regular expressions for the request and for the field or header
 	field   string
-	why     string
+	reason  string
 }
 
 const (
-	all       = `.*`
+	matchAll  = `.*`
 	allFields = `\S*` // excludes the status and headers
 )
 
 var differences = []difference{
 	// Only in RabbitMQ.
-	{all, `(.*[.\]])?(message_bytes_dlx|messages_(dlx|delayed|active_priorities|by_priority.*|.*_ram|ready_returned))`, "messages are not counted by kind"},
+	{matchAll, `(.*[.\]])?(message_bytes_dlx|messages_(dlx|delayed|active_priorities|by_priority.*|.*_ram|ready_returned))`, "messages are not counted by kind"},
 	{`GET /api/queues/contract(/orders)?`, `(\[\]\.)?head_message_timestamp`, "queues of all types show the same fields"},
 	{`GET /api/queues/contract/orders`, `(exclusive|single_active)_consumer_tag`, "RabbitMQ calls the first consumer of any quorum queue the single active one"},
 	{`GET /api/queues/(contract|detailed)`, `\[\]\.(exclusive|single_active)_consumer_tag`, "lists do not ask all nodes for their consumers"},
 	{`GET /api/queues/contract/orders`, `message(s_ram|_bytes.*)`, "RabbitMQ counts a part of a message's head in quorum queues; bodies stay in memory while there is capacity"},
 	{`GET /api/vhosts/(a%2Fb%20c|contract-2)`, `(messages|recv_oct|send_oct).*`, "zero counters are reported too"},
-	{all, `(.*[.\]])?(publishers|delayed_retry)`, "not measured"},
-	{all, `(.*[.\]])?idle_since`, "queues have it after 5 to 10 s without use, and channels do not"},
-	{all, `(.*[.\]])?owner_pid_details.*`, "an exclusive queue belongs to a session, which does not record its connection"},
-	{`GET /api/users/admin/queues`, all, "see owner_pid_details"},
-	{all, `(.*[.\]])?(recv|send)_cnt`, "bytes are counted, and packets are not"},
-	{`GET /api/auth/attempts/.*`, all, "the metrics count logins"},
+	{matchAll, `(.*[.\]])?(publishers|delayed_retry)`, "not measured"},
+	{matchAll, `(.*[.\]])?idle_since`, "queues have it after 5 to 10 s without use, and channels do not"},
+	{matchAll, `(.*[.\]])?owner_pid_details.*`, "an exclusive queue belongs to a session, which does not record its connection"},
+	{`GET /api/users/admin/queues`, matchAll, "see owner_pid_details"},
+	{matchAll, `(.*[.\]])?(recv|send)_cnt`, "bytes are counted, and packets are not"},
+	{`GET /api/auth/attempts/.*`, matchAll, "the metrics count logins"},
 	{`GET /api/(feature-flags|deprecated-features).*`, `.*\.(callbacks.*|desc|doc_url|provided_by|require_level|stability)`, "the entries are listed for tools, and all have the same details"},
 	{`GET /api/nodes`, `.*(config_files|log_files|auth_mechanisms).*`, "a node does not name its configuration files, and has other mechanisms"},
 	{`GET /api/(global-parameters|definitions).*`, `(global_parameters)?\[\]\.(name|value)`, "there are no cluster_tags"},
-	{`GET /api/?`, all, "RabbitMQ's description of its API is not here"},
-	{`.*amqp10`, all, "AMQP 1.0 is not here"},
-	{`.*node-is-quorum-critical`, all, "the test cluster has three nodes instead of one"},
-	{`.*replicas/on/\{node\}/grow.*`, all, "there is nothing to grow, and a hook that fails stops an upgrade"},
+	{`GET /api/?`, matchAll, "RabbitMQ's description of its API is not here"},
+	{`.*amqp10`, matchAll, "AMQP 1.0 is not here"},
+	{`.*node-is-quorum-critical`, matchAll, "the test cluster has three nodes instead of one"},
+	{`.*replicas/on/\{node\}/grow.*`, matchAll, "there is nothing to grow, and a hook that fails stops an upgrade"},
 
 	{`GET /api/overview.*`, `message_stats\.disk_.*`, "messages on disk are a cache here"},
 	{`GET /api/nodes`, `\[\]\.(context_switches|gc_.*|io_.*|mnesia_.*|msg_store_.*|queue_index_.*)_details.*`, "these have no rate"},
@@ -70,10 +70,10 @@ var differences = []difference{
 	{`GET /metrics/(per-object|detailed).*`, `rabbitmq_(detailed_)?(channel_(get|messages)_.*|queue_(exchange_)?messages_published_total|exchange_messages_(confirmed|unroutable).*)`, "messages are counted for each queue and exchange, and not for pairs of a channel and one of these"},
 
 	// Only in Warren, or improved in Warren.
-	{all, `(.*\.)?message_stats\..*`, "zero counters are reported too"},
+	{matchAll, `(.*\.)?message_stats\..*`, "zero counters are reported too"},
 	{`GET /api/overview.*`, `sample_retention_policies.*`, "the samples of Warren"},
 	{`GET /api/queues/contract\?disable_stats=true.*`, `\[\]\.(leader|node|state|consumers)`, "the leader is known without querying other nodes"},
-	{all, `(.*[.\]])?(warren_version|release_series_support_status|global_prefetch_count)`, "additional fields"},
+	{matchAll, `(.*[.\]])?(warren_version|release_series_support_status|global_prefetch_count)`, "additional fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `(\[\]\.)?(leader|members|online|group|policy|operator_policy|exclusive|internal|internal_owner|effective_policy_definition)(\[\])?`, "queues of all types are replicated, and show the same fields"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?removals\..*`, "RabbitMQ does not count removals by reason"},
 	{`GET /api/(queues|users/admin/queues).*`, `((items)?\[\]\.)?(oldest_message_age.*|backlog_(trend|rate)|time_to_empty)`, "RabbitMQ reports no age or trend"},
@@ -84,19 +84,19 @@ var differences = []difference{
 	{`GET /api/queues.*`, `((items)?\[\]\.)?arguments(\.x-queue-type)?`, "a type is shown only if it was declared: tools replace a queue whose arguments differ from theirs"},
 	{`GET /api/connections/username/.*`, allFields, "connections look the same in every list"},
 	{`GET .*columns=.*`, allFields, "columns are picked wherever they are asked for, also below the first level"},
-	{`GET /api/bindings\?page=.*`, all, "bindings have pages, too"},
-	{`GET /api/vhosts/.* as (mole|watch)`, all, "a user who can list a vhost can also get it"},
-	{`GET /api/queues/contract/nothing/bindings`, all, "RabbitMQ reports a default binding for a missing queue"},
-	{`GET .*name=\(&use_regex=true`, all, "an invalid expression is an error instead of an empty page"},
+	{`GET /api/bindings\?page=.*`, matchAll, "bindings have pages, too"},
+	{`GET /api/vhosts/.* as (mole|watch)`, matchAll, "a user who can list a vhost can also get it"},
+	{`GET /api/queues/contract/nothing/bindings`, matchAll, "RabbitMQ reports a default binding for a missing queue"},
+	{`GET .*name=\(&use_regex=true`, matchAll, "an invalid expression is an error instead of an empty page"},
 	{`POST /api/bindings/.*`, `Location: orders/k~.*`, "the end of the key is a hash, which clients take as it is"},
-	{`POST /api/bindings/.*"routing_key":7.*`, all, "a number is accepted as a string, as in definitions"},
-	{`PUT .*"durable":false.*quorum.*`, all, "see docs/reference/compatibility.md: there is one queue engine"},
+	{`POST /api/bindings/.*"routing_key":7.*`, matchAll, "a number is accepted as a string, as in definitions"},
+	{`PUT .*"durable":false.*quorum.*`, matchAll, "see docs/reference/compatibility.md: there is one queue engine"},
 	{`GET /api/definitions.*`, `.*(internal|auto_delete|durable|arguments|vhosts\[\]\.(description|tags)).*|exchanges.*|Etag.*|Content-Disposition.*`, "internal and auto-delete exchanges are exported, and transient queues are not"},
 	{`.* as (plain|nobody)`, `error|reason`, "a refused user gets the reason"},
 	{`PUT /api/policies/.*("nonsense":5|"max-length":"x").*`, `reason`, "keys and values are quoted as in JSON, not as Erlang terms, and a misspelt key gets a suggestion"},
-	{`POST /api/login \{.*`, all, "a login in the header counts"},
-	{`.*/actions \{"action":"sync"\}`, all, "an action of RabbitMQ 3 for which nothing has to be done succeeds"},
-	{`.*/health/checks/(protocol-listener|reached-target|node-is-mirror).*`, all, "answers and paths of RabbitMQ 3 are kept"},
+	{`POST /api/login \{.*`, matchAll, "a login in the header counts"},
+	{`.*/actions \{"action":"sync"\}`, matchAll, "an action of RabbitMQ 3 for which nothing has to be done succeeds"},
+	{`.*/health/checks/(protocol-listener|reached-target|node-is-mirror).*`, matchAll, "answers and paths of RabbitMQ 3 are kept"},
 }
 
 func isKnownDifference(request, field string) bool {

@@ -20,8 +20,8 @@ func shapeOfMetrics(body string) (all fields) {
 	types, found := map[string]string{}, map[string]string{}
 	for line := range strings.Lines(body) {
 		line = strings.TrimSpace(line)
-		if about, ok := strings.CutPrefix(line, "# TYPE "); ok {
-			name, kind, _ := strings.Cut(about, " ")
+		if declaration, ok := strings.CutPrefix(line, "# TYPE "); ok {
+			name, kind, _ := strings.Cut(declaration, " ")
 			types[name] = kind
 		}
 		m := sampleLine.FindStringSubmatch(line)

@@ -33,22 +33,22 @@ func shapeOf(body []byte, names *strings.Replacer) fields {
 	if err := d.Decode(&v); err != nil {
 		return fields{{"", "no-json"}}
 	}
-	s := shape{names, map[string]map[string]bool{}}
+	s := fieldCollector{names, map[string]map[string]bool{}}
 	s.walk("", v)
 	var all fields
-	for _, key := range slices.Sorted(maps.Keys(s.found)) {
-		all = append(all, field{key, mergeValues(slices.Sorted(maps.Keys(s.found[key])))})
+	for _, key := range slices.Sorted(maps.Keys(s.values)) {
+		all = append(all, field{key, mergeValues(slices.Sorted(maps.Keys(s.values[key])))})
 	}
 	return all
 }
 
-// shape collects the distinct values of each field.
-type shape struct {
-	names *strings.Replacer
-	found map[string]map[string]bool
+// fieldCollector collects the distinct values of each field.
+type fieldCollector struct {
+	names  *strings.Replacer
+	values map[string]map[string]bool
 }
 
-func (s *shape) walk(key string, v any) {
+func (s *fieldCollector) walk(key string, v any) {
 	if ignoredFields.MatchString(key) {
 		return
 	}
@@ -56,10 +56,10 @@ func (s *shape) walk(key string, v any) {
 		v = "" // free text, which in RabbitMQ may contain Erlang terms
 	}
 	add := func(value string) {
-		if s.found[key] == nil {
-			s.found[key] = map[string]bool{}
+		if s.values[key] == nil {
+			s.values[key] = map[string]bool{}
 		}
-		s.found[key][value] = true
+		s.values[key][value] = true
 	}
 	switch v := v.(type) {
 	case map[string]any:
@@ -165,17 +165,17 @@ func parseFields(line string) (all fields) {
 var equivalentValues = map[string]string{"[]": "{}", `""`: "null", "0.0": "0"}
 
 // compare describes the fields that differ.
-func (all fields) compare(got fields, excused func(string) bool) (diffs []string) {
-	has := map[string]string{}
+func (want fields) compare(got fields, isKnown func(string) bool) (diffs []string) {
+	gotValues := map[string]string{}
 	for _, f := range got {
-		has[f.key] = f.value
+		gotValues[f.key] = f.value
 	}
 	wanted := map[string]bool{}
-	for _, f := range all {
+	for _, f := range want {
 		wanted[f.key] = true
-		value, ok := has[f.key]
+		value, ok := gotValues[f.key]
 		switch {
-		case ok && (value == f.value || equivalentValues[f.value] == value) || excused(f.key):
+		case ok && (value == f.value || equivalentValues[f.value] == value) || isKnown(f.key):
 		case !ok:
 			diffs = append(diffs, fmt.Sprintf("missing %s:%s", f.key, f.value))
 		default:
@@ -183,7 +183,7 @@ func (all fields) compare(got fields, excused func(string) bool) (diffs []string
 		}
 	}
 	for _, f := range got {
-		if !wanted[f.key] && !excused(f.key) {
+		if !wanted[f.key] && !isKnown(f.key) {
 			diffs = append(diffs, fmt.Sprintf("unexpected %s:%s", f.key, f.value))
 		}
 	}

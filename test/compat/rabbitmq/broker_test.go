@@ -24,12 +24,12 @@ type object = map[string]any
 
 // broker is one test's vhost at RabbitMQ or Warren. Its methods fail the test on an error.
 type broker struct {
-	t     *testing.T
-	uri   string // with the login and the vhost
-	vhost string
-	http  string
-	login *url.Userinfo
-	conn  *amqp091.Connection
+	t             *testing.T
+	uri           string // with the login and the vhost
+	vhost         string
+	managementURL string
+	login         *url.Userinfo
+	conn          *amqp091.Connection
 }
 
 // newBrokers starts a Warren node with the given flags, and creates a vhost of the same name at both brokers.
@@ -51,14 +51,14 @@ func startWarren(t *testing.T, size int, flags ...string) *harness.Node {
 }
 
 func newBroker(t *testing.T, amqp, web, vhost string) *broker {
-	b := &broker{t: t, vhost: vhost, http: web}
+	b := &broker{t: t, vhost: vhost, managementURL: web}
 	u, err := url.Parse(amqp)
 	b.check(err)
 	u.Path, u.RawPath = "/"+vhost, ""
 	b.uri, b.login = u.String(), u.User
-	b.do(http.MethodPut, "/api/vhosts/"+vhost, object{}, nil)
+	b.mustRequest(http.MethodPut, "/api/vhosts/"+vhost, object{}, nil)
 	t.Cleanup(func() { b.request(http.MethodDelete, "/api/vhosts/"+vhost, nil) })
-	b.do(http.MethodPut, "/api/permissions/"+vhost+"/"+u.User.Username(), object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
+	b.mustRequest(http.MethodPut, "/api/permissions/"+vhost+"/"+u.User.Username(), object{"configure": ".*", "write": ".*", "read": ".*"}, nil)
 	b.conn, err = amqp091.Dial(b.uri)
 	b.check(err)
 	t.Cleanup(func() { b.conn.Close() })
@@ -78,12 +78,12 @@ func (b *broker) check(err error) {
 func (b *broker) request(method, path string, body any) (status int, response []byte) {
 	b.t.Helper()
 	password, _ := b.login.Password()
-	r := client.API{URL: b.http, User: b.login.Username(), Password: password, Web: http.DefaultClient}.Do(b.t, method, path, body)
+	r := client.API{URL: b.managementURL, User: b.login.Username(), Password: password, Web: http.DefaultClient}.Do(b.t, method, path, body)
 	return r.StatusCode, r.Body
 }
 
-// do is like request, but requires success. It decodes the response into result unless that is nil.
-func (b *broker) do(method, path string, body, result any) {
+// mustRequest is like request, but requires success. It decodes the response into result unless that is nil.
+func (b *broker) mustRequest(method, path string, body, result any) {
 	b.t.Helper()
 	status, response := b.request(method, path, body)
 	if status >= http.StatusMultipleChoices {
@@ -100,7 +100,7 @@ func (b *broker) parameterPath(component, name string) string {
 
 func (b *broker) setParameter(component, name string, value any) {
 	b.t.Helper()
-	b.do(http.MethodPut, b.parameterPath(component, name), object{"value": value}, nil)
+	b.mustRequest(http.MethodPut, b.parameterPath(component, name), object{"value": value}, nil)
 }
 
 // awaitStatus waits until the list at /api/RESOURCE/VHOST has an object that satisfies ok.
@@ -109,7 +109,7 @@ func (b *broker) awaitStatus(resource string, ok func(object) bool) {
 	var all []object
 	harness.Await(b.t, "a status in "+resource, func() bool {
 		all = nil
-		b.do(http.MethodGet, "/api/"+resource+"/"+b.vhost, nil, &all)
+		b.mustRequest(http.MethodGet, "/api/"+resource+"/"+b.vhost, nil, &all)
 		return slices.ContainsFunc(all, ok)
 	}, func() string { return fmt.Sprint(all) })
 }
@@ -155,7 +155,7 @@ func (b *broker) readyCount(queue string) (count int) {
 	b.withChannel(func(ch *amqp091.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		count = q.Messages
-		if refusal, ok := errors.AsType[*amqp091.Error](err); ok && refusal.Code == amqp091.NotFound {
+		if amqpErr, ok := errors.AsType[*amqp091.Error](err); ok && amqpErr.Code == amqp091.NotFound {
 			count, err = -1, nil
 		}
 		return err
@@ -169,8 +169,8 @@ func (b *broker) awaitReady(queue string, count int) {
 		func() bool { return b.readyCount(queue) == count }, func() string { return fmt.Sprint(b.readyCount(queue)) })
 }
 
-// take waits until a queue has exactly count ready messages, and removes them.
-func (b *broker) take(queue string, count int) (all []amqp091.Delivery) {
+// drain waits until a queue has exactly count ready messages, and removes them.
+func (b *broker) drain(queue string, count int) (deliveries []amqp091.Delivery) {
 	b.t.Helper()
 	b.awaitReady(queue, count)
 	b.withChannel(func(ch *amqp091.Channel) error {
@@ -179,9 +179,9 @@ func (b *broker) take(queue string, count int) (all []amqp091.Delivery) {
 			if !ok {
 				return fmt.Errorf("%s has lost a message: %v", queue, err)
 			}
-			all = append(all, d)
+			deliveries = append(deliveries, d)
 		}
 		return nil
 	})
-	return all
+	return deliveries
 }

@@ -20,7 +20,7 @@ func federate(down, up *broker, pattern string, settings object) {
 	down.t.Helper()
 	settings["uri"] = strings.TrimSuffix(up.uri, "/"+up.vhost) // a URI without a vhost selects the vhost that has the downstream's name
 	down.setParameter("federation-upstream", "up", settings)
-	down.do(http.MethodPut, "/api/policies/"+down.vhost+"/federate", object{"pattern": pattern, "definition": object{"federation-upstream": "up"}}, nil)
+	down.mustRequest(http.MethodPut, "/api/policies/"+down.vhost+"/federate", object{"pattern": pattern, "definition": object{"federation-upstream": "up"}}, nil)
 	down.awaitStatus("federation-links", func(s object) bool { return s["status"] == "running" })
 }
 
@@ -50,7 +50,7 @@ func (b *broker) awaitRelayedBindings(want ...string) (relayed []object) {
 	b.t.Helper()
 	harness.Await(b.t, fmt.Sprintf("the bindings %q", want), func() bool {
 		relayed = nil
-		b.do(http.MethodGet, "/api/exchanges/"+b.vhost+"/amq.topic/bindings/source", nil, &relayed)
+		b.mustRequest(http.MethodGet, "/api/exchanges/"+b.vhost+"/amq.topic/bindings/source", nil, &relayed)
 		relayed = slices.DeleteFunc(relayed, func(binding object) bool { return binding["destination_type"] == "queue" })
 		var keys []string
 		for _, binding := range relayed {
@@ -87,25 +87,25 @@ func TestFederatedExchange(t *testing.T) {
 		down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
 		binding := up.awaitRelayedBindings("new.*")[0]
 
-		up.publish("amq.topic", "old", numbered(1)...)
-		up.publish("amq.topic", "new.1", numbered(3000)...)
-		checkNumbered(t, down.take("out", 3000))
-		m := everyField()
+		up.publish("amq.topic", "old", numberedMessages(1)...)
+		up.publish("amq.topic", "new.1", numberedMessages(3000)...)
+		checkNumberedMessages(t, down.drain("out", 3000))
+		m := messageWithAllFields()
 		m.UserId = up.login.Username()
 		up.publish("amq.topic", "new.2", m)
-		d := down.take("out", 1)[0]
-		checkEveryField(t, d)
+		d := down.drain("out", 1)[0]
+		checkAllFields(t, d)
 
 		name := "federation: amq.topic -> " + down.clusterName()
 		var queue, relay object
-		up.do(http.MethodGet, "/api/queues/"+up.vhost+"/"+url.PathEscape(name), nil, &queue)
-		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
+		up.mustRequest(http.MethodGet, "/api/queues/"+up.vhost+"/"+url.PathEscape(name), nil, &queue)
+		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
 		results = append(results, formatAnonymized([]any{
 			d.Exchange, d.RoutingKey, d.UserId, d.Headers["x-received-from"], binding["destination"], binding["arguments"], queue["durable"], queue["arguments"],
 			relay["type"], relay["durable"], relay["auto_delete"], relay["internal"], relay["arguments"],
 		}, up, down))
 
-		down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
+		down.mustRequest(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
 		up.awaitRelayedBindings()
 	})
 	checkSameLinkResults(t, results)
@@ -122,17 +122,17 @@ func TestFederatedHistoryIsNotRepeated(t *testing.T) {
 	down.declareQueue("out", nil)
 	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
 	federate(down, up, "^x$", object{"bind-nowait": true})
-	up.publish("x", "a", numbered(3)...)
+	up.publish("x", "a", numberedMessages(3)...)
 	down.awaitReady("out", 3)
 	down.declareQueue("late", nil)
 	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
 	harness.Await(t, "the next relayed binding", func() bool {
 		var relayed []object
-		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
 		return len(relayed) == 2 && relayed[0]["destination"] == relayed[1]["destination"]
 	}, func() string { return "" })
 	up.publish("x", "a", amqp091.Publishing{Body: []byte("last")})
-	if got := down.take("out", 4); string(got[3].Body) != "last" {
+	if got := down.drain("out", 4); string(got[3].Body) != "last" {
 		t.Errorf("the fourth message is %q", got[3].Body)
 	}
 }
@@ -150,10 +150,10 @@ func TestFederatedExchangeReboundAfterDeletion(t *testing.T) {
 	up.withChannel(declare)
 	harness.Await(t, "the binding", func() bool {
 		var relayed []object
-		up.do(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
 		return len(relayed) > 0
 	}, func() string { return "" })
-	down.do(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
+	down.mustRequest(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
 	up.awaitReady("federation: x -> "+down.clusterName(), -1)
 }
 
@@ -163,7 +163,7 @@ func TestFederatedQueueKeepsAutoDeleteUpstream(t *testing.T) {
 		_, err := ch.QueueDeclare("out", true, true, false, false, nil)
 		return err
 	})
-	up.publish("", "out", numbered(200)...)
+	up.publish("", "out", numberedMessages(200)...)
 	down.declareQueue("out", nil)
 	federate(down, up, "^out$", object{"prefetch-count": 2})
 	down.withChannel(func(ch *amqp091.Channel) error {
@@ -189,9 +189,9 @@ func TestFederatedQueue(t *testing.T) {
 		down.declareQueue("out", nil)
 		federate(down, up, "^out$", object{"trust-user-id": true})
 		up.subscribe("k")
-		m := everyField()
+		m := messageWithAllFields()
 		m.UserId, m.Headers["CC"] = up.login.Username(), []any{"elsewhere"}
-		up.publish("amq.topic", "k", append(numbered(count), m)...)
+		up.publish("amq.topic", "k", append(numberedMessages(count), m)...)
 		up.awaitReady("out", count+1)
 
 		var got []amqp091.Delivery
@@ -208,10 +208,10 @@ func TestFederatedQueue(t *testing.T) {
 			}
 			return err
 		})
-		checkNumbered(t, got[:count])
+		checkNumberedMessages(t, got[:count])
 		d := got[count]
-		checkEveryField(t, d)
-		for key := range everyField().Headers {
+		checkAllFields(t, d)
+		for key := range messageWithAllFields().Headers {
 			delete(d.Headers, key)
 		}
 		results = append(results, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
@@ -232,12 +232,12 @@ func TestFederatedPairHasNoLoop(t *testing.T) {
 		b.awaitRelayedBindings("#")
 		// If the request looped back, it would travel over the same link as the reply and arrive first.
 		// Receiving the reply therefore proves that there is no loop.
-		b.publish("amq.topic", "request", numbered(1)...)
-		pair[1-i].take("out", 1)
-		pair[1-i].publish("amq.topic", "reply", numbered(1)...)
-		pair[1-i].take("out", 1)
+		b.publish("amq.topic", "request", numberedMessages(1)...)
+		pair[1-i].drain("out", 1)
+		pair[1-i].publish("amq.topic", "reply", numberedMessages(1)...)
+		pair[1-i].drain("out", 1)
 		var keys []string
-		for _, d := range b.take("out", 2) {
+		for _, d := range b.drain("out", 2) {
 			keys = append(keys, d.RoutingKey)
 		}
 		if !reflect.DeepEqual(keys, []string{"request", "reply"}) {

@@ -10,25 +10,25 @@ import (
 	amqp091 "github.com/rabbitmq/amqp091-go"
 )
 
-// numbered returns persistent messages whose bodies and ids are "0", "1" and so on.
-func numbered(count int) (all []amqp091.Publishing) {
+// numberedMessages returns persistent messages whose bodies and ids are "0", "1" and so on.
+func numberedMessages(count int) (msgs []amqp091.Publishing) {
 	for i := range count {
-		all = append(all, amqp091.Publishing{DeliveryMode: amqp091.Persistent, MessageId: strconv.Itoa(i), Body: []byte(strconv.Itoa(i))})
+		msgs = append(msgs, amqp091.Publishing{DeliveryMode: amqp091.Persistent, MessageId: strconv.Itoa(i), Body: []byte(strconv.Itoa(i))})
 	}
-	return all
+	return msgs
 }
 
-func checkNumbered(t *testing.T, all []amqp091.Delivery) {
+func checkNumberedMessages(t *testing.T, deliveries []amqp091.Delivery) {
 	t.Helper()
-	for i, d := range all {
+	for i, d := range deliveries {
 		if string(d.Body) != strconv.Itoa(i) {
 			t.Fatalf("message %d has the body %q", i, d.Body)
 		}
 	}
 }
 
-// everyField returns a message with a header of every field type, and all properties but user-id.
-func everyField() amqp091.Publishing {
+// messageWithAllFields returns a message with a header of every field type, and all properties but user-id.
+func messageWithAllFields() amqp091.Publishing {
 	at := time.Unix(1_700_000_000, 0)
 	return amqp091.Publishing{
 		ContentType: "text/plain", ContentEncoding: "identity", DeliveryMode: amqp091.Persistent, Priority: 3, CorrelationId: "c",
@@ -42,10 +42,10 @@ func everyField() amqp091.Publishing {
 	}
 }
 
-// checkEveryField compares a delivery with everyField. It may have further headers.
-func checkEveryField(t *testing.T, d amqp091.Delivery) {
+// checkAllFields compares a delivery with messageWithAllFields. It may have further headers.
+func checkAllFields(t *testing.T, d amqp091.Delivery) {
 	t.Helper()
-	want := everyField()
+	want := messageWithAllFields()
 	got := amqp091.Publishing{
 		ContentType: d.ContentType, ContentEncoding: d.ContentEncoding, DeliveryMode: d.DeliveryMode, Priority: d.Priority, CorrelationId: d.CorrelationId,
 		ReplyTo: d.ReplyTo, Expiration: d.Expiration, MessageId: d.MessageId, Timestamp: d.Timestamp, Type: d.Type, AppId: d.AppId, Body: d.Body,

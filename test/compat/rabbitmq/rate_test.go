@@ -24,7 +24,7 @@ func TestShovelRate(t *testing.T) {
 	from := newBroker(t, amqp, web, "rate-from")
 	to := newBroker(t, cmp.Or(os.Getenv("RABBITMQ_PEER_URL"), amqp), cmp.Or(os.Getenv("RABBITMQ_PEER_HTTP"), web), "rate-to")
 	var nodes []object
-	from.do("GET", "/api/nodes", nil, &nodes)
+	from.mustRequest("GET", "/api/nodes", nil, &nodes)
 	rabbit := shovelRate(from, to, count)
 
 	a, b := startWarren(t, len(nodes)), startWarren(t, len(nodes))
@@ -37,8 +37,8 @@ func TestShovelRate(t *testing.T) {
 
 // shovelRate returns the messages per second, from the creation of the shovel to the last arrival.
 func shovelRate(from, to *broker, count int) float64 {
-	from.declareQueue("in", quorum)
-	to.declareQueue("out", quorum)
+	from.declareQueue("in", quorumArgs)
+	to.declareQueue("out", quorumArgs)
 	messages := slices.Repeat([]amqp091.Publishing{{DeliveryMode: amqp091.Persistent, Body: make([]byte, 1024)}}, count)
 	for batch := range slices.Chunk(messages, 5000) {
 		from.publish("", "in", batch...)

@@ -12,11 +12,11 @@ import (
 	"warren/test/harness"
 )
 
-var quorum = amqp091.Table{"x-queue-type": "quorum"}
+var quorumArgs = amqp091.Table{"x-queue-type": "quorum"}
 
 // setShovel creates the shovel "s" at host, from queue "in" to queue "out". Entries of more override the
 // definition, and a nil value removes a key.
-func setShovel(host, from, to *broker, more object) {
+func setShovel(host, from, to *broker, overrides object) {
 	host.t.Helper()
 	uri := func(b *broker) string {
 		if b == host {
@@ -25,7 +25,7 @@ func setShovel(host, from, to *broker, more object) {
 		return b.uri
 	}
 	value := object{"src-uri": uri(from), "src-queue": "in", "dest-uri": uri(to), "dest-queue": "out"}
-	for key, v := range more {
+	for key, v := range overrides {
 		if value[key] = v; v == nil {
 			delete(value, key)
 		}
@@ -44,14 +44,14 @@ func TestShovelKeepsOrderAndEveryField(t *testing.T) {
 			if strings.HasSuffix(name, "pulls") {
 				from, to = to, from
 			}
-			from.declareQueue("in", quorum)
-			from.publish("", "in", numbered(3000)...)
+			from.declareQueue("in", quorumArgs)
+			from.publish("", "in", numberedMessages(3000)...)
 			setShovel(host, from, to, object{"dest-add-forward-headers": true, "dest-add-timestamp-header": true})
-			checkNumbered(t, to.take("out", 3000))
+			checkNumberedMessages(t, to.drain("out", 3000))
 
-			from.publish("", "in", everyField())
-			d := to.take("out", 1)[0]
-			checkEveryField(t, d)
+			from.publish("", "in", messageWithAllFields())
+			d := to.drain("out", 1)[0]
+			checkAllFields(t, d)
 			if _, ok := d.Headers["x-shovelled-timestamp"].(int64); !ok || strings.Contains(fmt.Sprint(d.Headers["x-shovelled"]), "guest") {
 				t.Errorf("the shovel's headers are wrong: %v", d.Headers)
 			}
@@ -65,8 +65,8 @@ func TestShovelForwardHeaderMatchesRabbitMQ(t *testing.T) {
 	for _, b := range []*broker{rabbit, warren} {
 		setShovel(b, b, b, object{"src-queue": nil, "src-exchange": "amq.topic", "src-exchange-key": "#", "add-forward-headers": true})
 		b.awaitStatus("shovels", func(s object) bool { return s["state"] == "running" })
-		b.publish("amq.topic", "k", numbered(1)...)
-		entry := b.take("out", 1)[0].Headers["x-shovelled"].([]any)[0].(amqp091.Table)
+		b.publish("amq.topic", "k", numberedMessages(1)...)
+		entry := b.drain("out", 1)[0].Headers["x-shovelled"].([]any)[0].(amqp091.Table)
 		entry["shovelled-by"] = entry["shovelled-by"] != ""
 		entries = append(entries, entry)
 	}
@@ -78,7 +78,7 @@ func TestShovelForwardHeaderMatchesRabbitMQ(t *testing.T) {
 func TestFailingShovelPreservesDeliveryLimit(t *testing.T) {
 	rabbit, warren := newBrokers(t)
 	rabbit.declareQueue("in", amqp091.Table{"x-queue-type": "quorum", "x-delivery-limit": 2})
-	rabbit.publish("", "in", numbered(50)...)
+	rabbit.publish("", "in", numberedMessages(50)...)
 	setShovel(warren, rabbit, warren, object{"dest-queue": nil, "dest-exchange": "late", "reconnect-delay": 0.05})
 	warren.awaitStatus("shovels", func(s object) bool { return strings.Contains(fmt.Sprint(s["reason"]), "no exchange 'late'") })
 	rabbit.awaitStatus("queues", func(q object) bool {
@@ -88,18 +88,18 @@ func TestFailingShovelPreservesDeliveryLimit(t *testing.T) {
 	})
 	warren.declareQueue("out", nil)
 	setShovel(warren, rabbit, warren, nil)
-	checkNumbered(t, warren.take("out", 50))
+	checkNumberedMessages(t, warren.drain("out", 50))
 }
 
 func TestShovelWaitsForFullDestination(t *testing.T) {
 	rabbit, warren := newBrokers(t)
 	rabbit.declareQueue("out", amqp091.Table{"x-max-length": 10, "x-overflow": "reject-publish"})
 	warren.declareQueue("in", nil)
-	warren.publish("", "in", numbered(30)...)
+	warren.publish("", "in", numberedMessages(30)...)
 	setShovel(warren, warren, rabbit, nil)
 	seen := map[string]bool{}
 	for range 3 {
-		for _, d := range rabbit.take("out", 10) {
+		for _, d := range rabbit.drain("out", 10) {
 			seen[string(d.Body)] = true
 		}
 	}
@@ -112,21 +112,21 @@ func TestShovelSurvivesDestinationDeletion(t *testing.T) {
 	rabbit, warren := newBrokers(t)
 	setShovel(warren, warren, rabbit, object{"reconnect-delay": 1})
 	warren.awaitStatus("shovels", func(s object) bool { return s["state"] == "running" })
-	rabbit.do(http.MethodDelete, "/api/queues/"+rabbit.vhost+"/out", nil, nil)
-	warren.publish("", "in", numbered(100)...)
-	checkNumbered(t, rabbit.take("out", 100))
+	rabbit.mustRequest(http.MethodDelete, "/api/queues/"+rabbit.vhost+"/out", nil, nil)
+	warren.publish("", "in", numberedMessages(100)...)
+	checkNumberedMessages(t, rabbit.drain("out", 100))
 }
 
 func TestShovelDeleteAfterWithDedupKey(t *testing.T) {
 	rabbit, warren := newBrokers(t)
-	rabbit.declareQueue("in", quorum)
-	rabbit.publish("", "in", append(numbered(100), numbered(150)...)...)
+	rabbit.declareQueue("in", quorumArgs)
+	rabbit.publish("", "in", append(numberedMessages(100), numberedMessages(150)...)...)
 	setShovel(warren, rabbit, warren, object{"dedup-key": "message-id", "src-delete-after": 220})
 	harness.Await(t, "the shovel to delete itself", func() bool {
 		status, _ := warren.request(http.MethodGet, warren.parameterPath("shovel", "s"), nil)
 		return status == http.StatusNotFound
 	}, func() string { return fmt.Sprint(warren.readyCount("out")) })
-	checkNumbered(t, warren.take("out", 120))
+	checkNumberedMessages(t, warren.drain("out", 120))
 	rabbit.awaitReady("in", 30)
 }
 
@@ -138,13 +138,13 @@ func TestShovelDeletesSourceQueue(t *testing.T) {
 		queue = q["name"].(string)
 		return q["durable"] == true && strings.HasPrefix(queue, "shovel: ")
 	})
-	warren.do(http.MethodDelete, warren.parameterPath("shovel", "s"), nil, nil)
+	warren.mustRequest(http.MethodDelete, warren.parameterPath("shovel", "s"), nil, nil)
 	rabbit.awaitReady(queue, -1)
 }
 
 // RabbitMQ supports conditional deletion only for classic queues.
 func TestShovelForwardsBacklogAfterEdit(t *testing.T) {
-	for kind, left := range map[string]int{"classic": -1, "quorum": 0} {
+	for kind, wantRemaining := range map[string]int{"classic": -1, "quorum": 0} {
 		t.Run(kind, func(t *testing.T) {
 			rabbit, warren := newBrokers(t)
 			setShovel(warren, rabbit, warren, object{
@@ -160,9 +160,9 @@ func TestShovelForwardsBacklogAfterEdit(t *testing.T) {
 			rabbit.declareQueue("in", nil)
 			rabbit.publish("", "in", amqp091.Publishing{Body: []byte("new")})
 			setShovel(warren, rabbit, warren, nil)
-			warren.take("out", 2)
+			warren.drain("out", 2)
 			rabbit.publish("amq.fanout", "", amqp091.Publishing{Body: []byte("unbound")})
-			rabbit.awaitReady(queue, left)
+			rabbit.awaitReady(queue, wantRemaining)
 		})
 	}
 }
