@@ -136,7 +136,7 @@ const outcomeUnfinished = "did not end"
 
 // testResults are the outcomes of a run of `go test -json`.
 type testResults struct {
-	outcome map[string]string // pass, fail, skip or unfinished, by test; subtests too
+	outcome map[string]string // by test or subtest: pass, fail, skip or outcomeUnfinished
 	log     map[string]*strings.Builder
 	seconds map[string]float64 // by test
 	passed  int
@@ -200,7 +200,7 @@ func (r *testResults) check(t *testing.T) {
 		}
 		topLevelTest, _, _ := strings.Cut(test, "/")
 		if reason, ok := allowedFailures[topLevelTest]; ok {
-			t.Logf("%s: %s, excused: it %s", test, outcome, reason)
+			t.Logf("%s: %s, allowed because it %s", test, outcome, reason)
 			allowedCount++
 			continue
 		}
@@ -210,7 +210,7 @@ func (r *testResults) check(t *testing.T) {
 	if r.outcome[""] != "pass" && !failed && allowedCount == 0 {
 		t.Errorf("the run as a whole did not pass:\n%s", r.output(""))
 	}
-	t.Logf("%d tests of %s passed, %d were excused", r.passed, amqp091Module, allowedCount)
+	t.Logf("%d tests of %s passed, %d were allowed to fail or skip", r.passed, amqp091Module, allowedCount)
 	r.logSlowest(t)
 }
 

@@ -11,7 +11,6 @@ const (
 	alternateSource = `RabbitMQ "Alternate Exchanges"`
 )
 
-// alternateExchangeArgs returns the arguments that set an alternate exchange.
 func alternateExchangeArgs(name string) amqp.Table { return amqp.Table{"alternate-exchange": name} }
 
 func TestExchangeBindingRoutes(t *testing.T) {

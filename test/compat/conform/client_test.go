@@ -32,7 +32,7 @@ type testChannel struct {
 	c             *fixture
 	closeErrs     chan *amqp.Error
 	returns       chan amqp.Return
-	inConfirmMode bool // the channel is in confirm mode
+	inConfirmMode bool
 }
 
 // channel opens a channel on a new connection to the next node.
@@ -77,7 +77,6 @@ func (c *fixture) exchange(what, kind string, args amqp.Table) string {
 	return name
 }
 
-// boundQueue declares a queue and binds it.
 func (c *fixture) boundQueue(label, exchange, key string, args amqp.Table) string {
 	c.Helper()
 	q := c.queue(label, nil)
@@ -88,7 +87,7 @@ func (c *fixture) boundQueue(label, exchange, key string, args amqp.Table) strin
 func (c *fixture) bind(queue, exchange, key string, args amqp.Table) {
 	c.Helper()
 	if err := c.channel().QueueBind(queue, key, exchange, false, args); err != nil {
-		c.Fatalf("bind %s to %s by %q with %v: %v", queue, exchange, key, args, err)
+		c.Fatalf("bind %s to %s with key %q and arguments %v: %v", queue, exchange, key, args, err)
 	}
 }
 
@@ -102,7 +101,7 @@ func (l *testChannel) send(exchange, key string, ps ...amqp.Publishing) {
 	l.c.Helper()
 	for _, p := range ps {
 		if !l.trySend(exchange, key, p) {
-			l.c.Fatalf("%q to %q by %q was not confirmed", p.Body, exchange, key)
+			l.c.Fatalf("message %q to exchange %q with key %q was not confirmed", p.Body, exchange, key)
 		}
 	}
 }
@@ -145,7 +144,6 @@ func (l *testChannel) publish(exchange, key string, mandatory bool, p amqp.Publi
 	return acked
 }
 
-// sendBodies sends a message for each body.
 func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
 	l.c.Helper()
 	for _, b := range bodies {
@@ -153,7 +151,7 @@ func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
 	}
 }
 
-// getAutoAck waits for a message and fetches it with auto-ack.
+// getAutoAck waits for a message and gets it with auto-ack.
 func (l *testChannel) getAutoAck(queue string) amqp.Delivery {
 	l.c.Helper()
 	return l.awaitGet(queue, true)
@@ -174,7 +172,7 @@ func (l *testChannel) awaitGet(queue string, autoAck bool) amqp.Delivery {
 	return d
 }
 
-// getBodies takes n messages and returns their bodies in order.
+// getBodies gets n messages with auto-ack and returns their bodies in order.
 func (l *testChannel) getBodies(queue string, n int) (bodies []string) {
 	l.c.Helper()
 	for range n {
@@ -252,7 +250,6 @@ func (c *fixture) await(description string, cond func() bool) {
 	testwait.Poller{Interval: pollInterval, Timeout: waitTimeout}.For(c, description, cond)
 }
 
-// must fails the test on an unexpected error.
 func (c *fixture) must(err error) {
 	c.Helper()
 	if err != nil {

@@ -31,7 +31,7 @@ func formatDeaths(t testing.TB, d amqp.Delivery) string {
 		e, _ := e.(amqp.Table)
 		at, ok := e["time"].(time.Time)
 		if !ok || time.Since(at).Abs() > time.Hour {
-			t.Errorf("time of death is %v", e["time"])
+			t.Errorf("unexpected x-death time %v", e["time"])
 		}
 		var fields []string
 		for _, key := range slices.Sorted(maps.Keys(e)) {
@@ -167,7 +167,7 @@ func TestDeadLetterCycleWithoutRejectIsDropped(t *testing.T) {
 	c.declare(other, deadLetterTo(q, amqp.Table{"x-message-ttl": 50}))
 	l := c.channel()
 	l.sendBodies("", q, "m")
-	emptyPolls := 0 // consecutive empty polls; the message may be in transit between the queues
+	emptyPolls := 0 // consecutive; the message may be in transit between the queues
 	c.await("the message to be dropped", func() bool {
 		if emptyPolls++; l.readyCount(q)+l.readyCount(other) > 0 {
 			emptyPolls = 0

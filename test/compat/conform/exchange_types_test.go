@@ -22,7 +22,7 @@ func TestConsistentHashByRoutingKey(t *testing.T) {
 	na, nb := l.readyCount(a), l.readyCount(b)
 	equal(t, "messages in both queues", na+nb, keys*rounds)
 	if na == 0 || nb == 0 || na%rounds != 0 {
-		t.Errorf("%d in one queue and %d in the other", na, nb)
+		t.Errorf("unexpected distribution: %d messages in one queue and %d in the other", na, nb)
 	}
 	inA := map[string]int{}
 	for _, body := range l.getBodies(a, na) {
@@ -76,7 +76,7 @@ func TestRandomExchangeRoutesToOneQueue(t *testing.T) {
 			na, nb := l.readyCount(a), l.readyCount(b)
 			equal(t, "messages in both queues", na+nb, 60)
 			if na == 0 || nb == 0 {
-				t.Errorf("%d in one queue and %d in the other", na, nb)
+				t.Errorf("unexpected distribution: %d messages in one queue and %d in the other", na, nb)
 			}
 		})
 	}

@@ -19,7 +19,7 @@ var unsupportedFeatures = []string{}
 type fixture struct {
 	*testing.T
 	id        string // suffix of all resource names
-	nextNode  int    // connections so far
+	nextNode  int    // counter that selects the node for the next connection
 	queues    []string
 	exchanges []string
 }

@@ -156,7 +156,8 @@ func TestContentOnUnopenedChannelRefused(t *testing.T) {
 	r.wantRefusal("connection 505 0.0 UNEXPECTED_FRAME - expected method frame, got non method frame instead")
 }
 
-// A thread may still send on a channel that another thread is closing.
+// Frames that follow channel.close must be ignored, because one client thread may still send on a channel
+// that another thread is closing.
 func TestFramesAfterChannelCloseIgnored(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.5.2.5")
 	r, q := c.openRaw(), c.queue("q", nil)

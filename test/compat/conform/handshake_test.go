@@ -52,7 +52,7 @@ func TestConnectionStartFields(t *testing.T) {
 	rest := start.body[2:]
 	rest = rest[4+binary.BigEndian.Uint32(rest):]
 	mechanisms, rest := string(rest[4:4+binary.BigEndian.Uint32(rest)]), rest[4+binary.BigEndian.Uint32(rest):]
-	want := expectedForBroker(t, "PLAIN AMQPLAIN ANONYMOUS", "PLAIN AMQPLAIN", "no access without a user: there is no ANONYMOUS")
+	want := expectedForBroker(t, "PLAIN AMQPLAIN ANONYMOUS", "PLAIN AMQPLAIN", "Warren requires a user, so it does not offer ANONYMOUS")
 	equal(t, "mechanisms", mechanisms, want)
 	equal(t, "locales", string(rest[4:]), "en_US")
 }

@@ -13,7 +13,6 @@ import (
 // one.
 const largeBytes = 8<<20 - 12345
 
-// randomLargeBody returns a random body.
 func randomLargeBody(c *fixture) []byte {
 	body := make([]byte, largeBytes)
 	_, err := rand.Read(body)

@@ -21,7 +21,6 @@ func expiringMessage(body, ms string) amqp.Publishing {
 	return p
 }
 
-// awaitEmpty waits until a queue is empty.
 func (c *fixture) awaitEmpty(queue string) {
 	c.Helper()
 	l := c.channel()

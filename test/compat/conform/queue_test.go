@@ -56,7 +56,7 @@ func TestRedeclareQuorumAsClassic(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Quorum Queues"`)
 	q := c.queue("q", amqp.Table{"x-queue-type": "quorum"})
 	_, err := c.channel().QueueDeclare(q, true, false, false, false, amqp.Table{"x-queue-type": "classic"})
-	if expectedForBroker(t, true, false, "they are one engine") {
+	if expectedForBroker(t, true, false, "classic and quorum queues share one engine") {
 		wantErrorCode(t, err, 406)
 		return
 	}
@@ -333,7 +333,6 @@ func TestGetPreventsQueueExpiry(t *testing.T) {
 	})
 }
 
-// awaitDeleted waits until a queue is gone.
 func (c *fixture) awaitDeleted(queue string) {
 	c.Helper()
 	l := c.channel()

@@ -14,7 +14,8 @@ import (
 
 const rabbitHoleModule = "github.com/michaelklishin/rabbit-hole/v2@v2.12.0"
 
-// awaitLinksSource is added to rabbit-hole's tests. It waits until no link is still connecting.
+// awaitLinksSource is a Go file that is added to rabbit-hole's tests. It waits until no link is still
+// connecting.
 const awaitLinksSource = `package rabbithole
 
 import "time"

@@ -112,7 +112,6 @@ func (r *rawClient) sendProtocolHeader() receivedFrame {
 	return r.wantMethod(10, 10)
 }
 
-// plainResponse returns the SASL PLAIN response.
 func (r *rawClient) plainResponse() string {
 	uri, err := amqp.ParseURI(addresses()[0])
 	r.c.must(err)
@@ -244,7 +243,7 @@ func (r *rawClient) readRefusal() string {
 			r.sendOn(f.channel, method(20, 41))
 			r.sendOn(f.channel, channelOpen())
 			if reply := r.next(); !reply.is(20, 11) || reply.channel != f.channel {
-				r.c.Errorf("open channel %d again: %v", f.channel, reply)
+				r.c.Errorf("reopen channel %d: got %v, want channel.open-ok", f.channel, reply)
 			}
 			return f.formatClose()
 		case f.is(10, 50):
@@ -255,7 +254,6 @@ func (r *rawClient) readRefusal() string {
 	}
 }
 
-// wantSocketClosed checks that the broker closes the socket.
 func (r *rawClient) wantSocketClosed() {
 	r.c.Helper()
 	if f, err := r.read(); err == nil || !errors.Is(err, io.EOF) && !isReset(err) {

@@ -94,7 +94,6 @@ func (p payload) value(v any) payload {
 	panic(fmt.Sprintf("no field type for %T", v))
 }
 
-// frame encodes a complete frame.
 func frame(kind uint8, channel uint16, p []byte) []byte {
 	b := payload{kind}.short(channel).long(uint32(len(p)))
 	return append(append(b, p...), frameEnd)

@@ -201,7 +201,7 @@ func TestDeliveryCount(t *testing.T) {
 			l := c.channel()
 			l.sendBodies("", q, "m")
 			d := l.awaitGet(q, false)
-			equal[any](t, "at first", d.Headers["x-delivery-count"], nil)
+			equal[any](t, "x-delivery-count of the first delivery", d.Headers["x-delivery-count"], nil)
 			c.must(f.requeue(l, d))
 			redelivered := c.channel().getAutoAck(q)
 			equal(t, "x-delivery-count", redelivered.Headers["x-delivery-count"], f.want)

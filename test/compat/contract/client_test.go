@@ -105,7 +105,6 @@ func (a *client) deleteLeftovers() {
 	}
 }
 
-// mustSend sends a request that must succeed.
 func (a *client) mustSend(method, path, body string) []byte {
 	a.t.Helper()
 	resp, b := a.send(a.t, method, path, "guest", [2]string{}, body)
@@ -215,8 +214,8 @@ func (a *client) connect() {
 	a.responseReplacer = strings.NewReplacer(replacements...)
 }
 
-// expectedStats lists text that responses contain once the broker's statistics reflect connect. RabbitMQ adds
-// the fields gradually over several seconds.
+// expectedStats lists text that responses contain once the broker's statistics include the traffic created by
+// client.connect. RabbitMQ adds the fields gradually over several seconds.
 var expectedStats = []struct{ path, text string }{
 	{"queues/contract/orders", `"messages":3`}, {"queues/contract/orders", `"messages_unacknowledged":1`}, {"queues/contract/orders", `"consumers":1`},
 	{"connections", "the contract"}, {"channels", `"consumer_count":3`},
@@ -228,7 +227,7 @@ var expectedRabbitMQStats = []struct{ path, text string }{
 	{"connections", "recv_oct_details"}, {"channels", "message_stats"}, {"nodes", "cluster_links"}, {"overview", "deliver_get"}, {"vhosts", "recv_oct"},
 }
 
-// awaitStats waits until the broker's statistics reflect connect.
+// awaitStats waits until the broker's responses contain the expected statistics.
 func (a *client) awaitStats() {
 	a.t.Helper()
 	expected := expectedStats
@@ -237,7 +236,7 @@ func (a *client) awaitStats() {
 	}
 	for _, c := range expected {
 		var body []byte
-		harness.Await(a.t, c.text+" is in "+c.path, func() bool {
+		harness.Await(a.t, c.text+" appears in "+c.path, func() bool {
 			body = a.mustSend("GET", "/api/"+c.path, "")
 			return bytes.Contains(body, []byte(c.text))
 		}, func() string { return string(body) })
@@ -259,6 +258,6 @@ func (a *client) connectionName() string {
 			return c.Name
 		}
 	}
-	a.t.Fatalf("no connection is in the vhost of the contract: %+v", all)
+	a.t.Fatalf("no connection to the contract vhost among %+v", all)
 	return ""
 }

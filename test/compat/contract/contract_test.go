@@ -68,7 +68,7 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 
 // request is an HTTP request and its recorded response.
 type request struct {
-	preamble string // comments and empty lines
+	preamble string // the comments and empty lines that precede the request
 	line     string
 	method   string
 	path     string

@@ -22,7 +22,7 @@ const (
 	textMax   = 140 // longer strings are recorded by type only
 )
 
-// shapeOf returns the fields of a JSON body, after applying names to its strings and keys.
+// shapeOf returns the fields of a JSON body. It applies the names replacer to every key and string value.
 func shapeOf(body []byte, names *strings.Replacer) fields {
 	if len(bytes.TrimSpace(body)) == 0 {
 		return nil

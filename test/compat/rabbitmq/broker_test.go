@@ -19,7 +19,6 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// object is a JSON object.
 type object = map[string]any
 
 // broker is one test's vhost at RabbitMQ or Warren. Its methods fail the test on an error.
@@ -114,7 +113,6 @@ func (b *broker) awaitStatus(resource string, ok func(object) bool) {
 	}, func() string { return fmt.Sprint(all) })
 }
 
-// withChannel calls do with a new channel.
 func (b *broker) withChannel(do func(ch *amqp091.Channel) error) {
 	b.t.Helper()
 	ch, err := b.conn.Channel()

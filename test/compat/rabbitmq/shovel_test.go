@@ -14,8 +14,8 @@ import (
 
 var quorumArgs = amqp091.Table{"x-queue-type": "quorum"}
 
-// setShovel creates the shovel "s" at host, from queue "in" to queue "out". Entries of more override the
-// definition, and a nil value removes a key.
+// setShovel creates the shovel "s" at host, from queue "in" to queue "out". Entries in overrides replace
+// those of the definition, and a nil value removes a key.
 func setShovel(host, from, to *broker, overrides object) {
 	host.t.Helper()
 	uri := func(b *broker) string {
