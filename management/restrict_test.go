@@ -26,25 +26,25 @@ func basicAuthHeader(user string) []string {
 
 func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
 	for _, restrictions := range []api.Restrictions{{MetricsLogin: true, NoPasswords: true}, {ManagementMetricsLogin: true}} {
-		v := newBrowser(t)
-		v.node.HTTPRestrictions, v.node.Tags["clerk"] = restrictions, []string{"management"}
+		b := newBrowser(t)
+		b.node.HTTPRestrictions, b.node.Tags["clerk"] = restrictions, []string{"management"}
 		for _, path := range metricsPaths {
 			for user, want := range map[string]int{"": 401, "stranger": 401, "clerk": 401, "watch": 200, "guest": 200} {
 				var header []string
 				if user != "" {
 					header = basicAuthHeader(user)
 				}
-				if w := v.request("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
+				if w := b.request("GET", path, "", header...); w.Code != want || want == 401 && strings.Contains(w.Body.String(), "rabbitmq_") {
 					t.Errorf("%+v: %s as %q = %d, want %d", restrictions, path, user, w.Code, want)
 				}
 			}
 			w := httptest.NewRecorder()
-			metricsHandler(newSource(v.node), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
+			metricsHandler(newSource(b.node), "0.1.0", slog.New(slog.DiscardHandler)).ServeHTTP(w, httptest.NewRequest("GET", path, nil))
 			if (w.Code == 401) != restrictions.MetricsLogin {
 				t.Errorf("%+v: %s on the metrics port = %d", restrictions, path, w.Code)
 			}
 		}
-		if w := v.request("GET", "/healthz", ""); w.Code != 200 {
+		if w := b.request("GET", "/healthz", ""); w.Code != 200 {
 			t.Errorf("%+v: a probe gets %d", restrictions, w.Code)
 		}
 	}
@@ -99,48 +99,48 @@ func TestSecureCookieOverHTTPS(t *testing.T) {
 
 func TestPasswordLoginDisabled(t *testing.T) {
 	for _, external := range []bool{false, true} {
-		v := newBrowser(t)
-		v.node.ExternalAuth, v.node.Tokens = external, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+		b := newBrowser(t)
+		b.node.ExternalAuth, b.node.Tokens = external, map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 		if !external {
-			v.node.Tokens = nil
+			b.node.Tokens = nil
 		}
-		v.login("guest")
-		v.node.HTTPRestrictions.NoPasswords = true
-		v.wantStatus(401, "an earlier session")
+		b.login("guest")
+		b.node.HTTPRestrictions.NoPasswords = true
+		b.wantStatus(401, "an earlier session")
 	}
-	v, token := newBrowserWithToken(t)
-	v.node.HTTPRestrictions.NoPasswords = true
+	b, token := newBrowserWithToken(t)
+	b.node.HTTPRestrictions.NoPasswords = true
 	for name, w := range map[string]*httptest.ResponseRecorder{
-		"the API":          v.request("GET", "/api/users", "", basicAuthHeader("guest")...),
-		"a command":        v.request("POST", api.ControlPath, `{"verb":"list_users"}`, basicAuthHeader("guest")...),
-		"a backup":         v.request("POST", api.BackupPath, `{}`, basicAuthHeader("guest")...),
-		"the page's form":  v.request("POST", sessionPath, `{"username":"guest","password":"guest"}`),
-		"RabbitMQ's login": v.request("POST", "/api/login", "username=guest&password=guest"),
+		"the API":          b.request("GET", "/api/users", "", basicAuthHeader("guest")...),
+		"a command":        b.request("POST", api.ControlPath, `{"verb":"list_users"}`, basicAuthHeader("guest")...),
+		"a backup":         b.request("POST", api.BackupPath, `{}`, basicAuthHeader("guest")...),
+		"the page's form":  b.request("POST", sessionPath, `{"username":"guest","password":"guest"}`),
+		"RabbitMQ's login": b.request("POST", "/api/login", "username=guest&password=guest"),
 	} {
 		if w.Code != 401 || !strings.Contains(w.Body.String(), "disable_basic_auth") {
 			t.Errorf("%s: response = %d %s, want 401 that names disable_basic_auth", name, w.Code, w.Body)
 		}
 	}
-	v.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)
+	b.wantMonitoringTag("with a token", "Authorization", "Bearer "+token)
 }
 
 func TestSessionTimeoutEndsActiveSession(t *testing.T) {
 	for _, external := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			v := newBrowser(t)
-			if v.node.ExternalAuth = external; external {
-				v.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
+			b := newBrowser(t)
+			if b.node.ExternalAuth = external; external {
+				b.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}
 			}
-			v.login("guest")
-			v.node.HTTPRestrictions.SessionTimeout = 10 * time.Minute
-			v.wantStatus(401, "a session from before the timeout was set")
-			v.login("guest")
+			b.login("guest")
+			b.node.HTTPRestrictions.SessionTimeout = 10 * time.Minute
+			b.wantStatus(401, "a session from before the timeout was set")
+			b.login("guest")
 			for range 3 {
 				time.Sleep(3 * time.Minute)
-				v.wantStatus(200, "before the timeout")
+				b.wantStatus(200, "before the timeout")
 			}
 			time.Sleep(2 * time.Minute)
-			v.wantStatus(401, "after the timeout")
+			b.wantStatus(401, "after the timeout")
 		})
 	}
 }
@@ -164,14 +164,14 @@ func TestRestrictedChangesRejected(t *testing.T) {
 		{"POST", api.ControlPath, `{"verb":"set_user_tags","args":["root","management"]}`, 0},
 		{"POST", api.ControlPath, `{"verb":"change_password","args":["root","x"]}`, 0},
 	} {
-		v := newBrowser(t)
-		v.node.HTTPRestrictions = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
-		v.node.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
-		w := v.request(tt.method, tt.path, tt.body, basicAuthHeader("guest")...)
+		b := newBrowser(t)
+		b.node.HTTPRestrictions = api.Restrictions{NoOperatorPolicyChanges: true, NoReplicaOperations: true}
+		b.node.Apply(meta.UserPut{Name: "root", Tags: []string{"protected"}})
+		w := b.request(tt.method, tt.path, tt.body, basicAuthHeader("guest")...)
 		if tt.want != 0 && w.Code != tt.want || tt.want != 204 && tt.want != 405 && !strings.Contains(w.Body.String(), "warren ctl on a node") {
 			t.Errorf("%s %s %s = %d %s, want %d", tt.method, tt.path, tt.body, w.Code, w.Body, tt.want)
 		}
-		if u := v.node.View().User("root"); u == nil || u.PasswordHash != "" || !slices.Equal(u.Tags, []string{"protected"}) {
+		if u := b.node.View().User("root"); u == nil || u.PasswordHash != "" || !slices.Equal(u.Tags, []string{"protected"}) {
 			t.Errorf("%s %s %s has changed the user to %+v", tt.method, tt.path, tt.body, u)
 		}
 	}
@@ -188,26 +188,26 @@ func TestLocalCLIChangesProtectedUser(t *testing.T) {
 }
 
 func TestUploadRequiresJSONExtension(t *testing.T) {
-	v := newBrowser(t)
-	v.node.HTTPRestrictions.JSONExtension = true
+	b := newBrowser(t)
+	b.node.HTTPRestrictions.JSONExtension = true
 	for name, want := range map[string]int{"d.JSON": 204, "d.txt": 400, "": 400} {
 		form := "--b\r\nContent-Disposition: form-data; name=\"file\"; filename=\"" + name + "\"\r\n\r\n{\"vhosts\":[]}\r\n--b--\r\n"
-		if w := v.request("POST", "/api/definitions", form, append(basicAuthHeader("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
+		if w := b.request("POST", "/api/definitions", form, append(basicAuthHeader("guest"), "Content-Type", "multipart/form-data; boundary=b")...); w.Code != want {
 			t.Errorf("%q: %d %s, want %d", name, w.Code, w.Body, want)
 		}
 	}
 }
 
 func TestConfiguredResponseHeaders(t *testing.T) {
-	v := newBrowser(t)
-	v.node.HTTPRestrictions = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
+	b := newBrowser(t)
+	b.node.HTTPRestrictions = api.Restrictions{HideAllow: true, Headers: map[string]string{"Content-Security-Policy": "img-src 'none'", "X-Frame-Options": "DENY"}}
 	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
-		h := v.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
+		h := b.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
 		if values := h.Values("Content-Security-Policy"); len(values) != policies || values[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
 			t.Errorf("%s has the headers %v", path, h)
 		}
 	}
-	if w := v.request("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
+	if w := b.request("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
 		t.Errorf("a wrong method gets %d with the headers %v", w.Code, w.Header())
 	}
 }

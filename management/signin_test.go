@@ -53,30 +53,30 @@ func (p *fakeProvider) Renew(_ context.Context, renewal string) (token, next str
 
 func TestSessionTokenRenewal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newBrowser(t)
-		v.node.Tokens = map[string]mq.User{}
-		p := &fakeProvider{tokens: v.node.Tokens}
-		v.node.Provider = p
-		if w := v.request("POST", sessionPath, `{"username":"guest","password":"guest"}`); w.Code != 401 {
+		b := newBrowser(t)
+		b.node.Tokens = map[string]mq.User{}
+		p := &fakeProvider{tokens: b.node.Tokens}
+		b.node.Provider = p
+		if w := b.request("POST", sessionPath, `{"username":"guest","password":"guest"}`); w.Code != 401 {
 			t.Errorf("with a password: %d, want 401", w.Code)
 		}
-		_, state, _ := strings.Cut(v.request("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
-		if w := v.request("GET", signInCallbackPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
+		_, state, _ := strings.Cut(b.request("GET", signInPath+"?from=http://example.com/", "").Header().Get("Location"), "state=")
+		if w := b.request("GET", signInCallbackPath+"?code=c&state=other", ""); w.Header().Get("Location") != "/?login=again" {
 			t.Errorf("wrong state: redirect to %s, want /?login=again", w.Header().Get("Location"))
 		}
-		v.request("GET", signInCallbackPath+"?code=c&state="+state, "")
-		v.wantStatus(200, "after the login")
+		b.request("GET", signInCallbackPath+"?code=c&state="+state, "")
+		b.wantStatus(200, "after the login")
 		if p.renewals != 0 {
 			t.Error("the token was renewed immediately")
 		}
 		time.Sleep(time.Hour - renewBefore)
-		v.wantStatus(200, "shortly before the token expires")
-		v.wantStatus(200, "with the next token")
+		b.wantStatus(200, "shortly before the token expires")
+		b.wantStatus(200, "with the next token")
 		if p.currentToken != "c+" || p.renewals != 1 {
 			t.Errorf("the token is %q after %d renewals, want c+ after one", p.currentToken, p.renewals)
 		}
 		p.failRenewals = true
 		time.Sleep(time.Hour - renewBefore)
-		v.wantStatus(200, "renewal fails while the token is still valid")
+		b.wantStatus(200, "renewal fails while the token is still valid")
 	})
 }

@@ -34,10 +34,10 @@ func (c *fixture) wantBody(what string, got amqp.Delivery, want []byte) {
 func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.2.6")
 	q, body := c.queue("q", nil), randomLargeBody(c)
-	getter := c.channel()
+	publisher := c.channel()
 	for range addresses() {
 		l := c.channel()
-		getter.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
+		publisher.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
 		got := l.awaitGet(q, false)
 		c.wantBody("got", got, body)
 		equal(t, "next message", l.getBodies(q, 1)[0], "behind it")
@@ -50,13 +50,13 @@ func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 		delivered.Redelivered = false
 		c.wantBody("delivered", delivered, body)
 		c.must(delivered.Ack(false))
-		getter.send("", q, textMessage("next"))
+		publisher.send("", q, textMessage("next"))
 		d := receive(t, ds)
 		equal(t, "next", string(d.Body), "next")
 		c.must(d.Ack(false))
 		c.must(l.Close())
 	}
-	getter.wantEmpty(q)
+	publisher.wantEmpty(q)
 }
 
 func TestLargeReplyFromEveryNode(t *testing.T) {

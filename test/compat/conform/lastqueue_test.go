@@ -16,7 +16,7 @@ func TestLastQueueIsPerChannel(t *testing.T) {
 }
 
 func TestLastQueueResetOnReopen(t *testing.T) {
-	for name, disconnect := range map[string]func(c *fixture, r *rawClient){
+	for name, closeAndReopen := range map[string]func(c *fixture, r *rawClient){
 		"after the client's close": func(_ *fixture, r *rawClient) { r.call(channelClose(), 20, 41); r.call(channelOpen(), 20, 11) },
 		"after an error": func(c *fixture, r *rawClient) {
 			r.sendAndWantRefusal("channel 404 50.10 NOT_FOUND - no queue 'conform-none-ID' in vhost '/'", queueDeclare(c.name("none"), passive, nil))
@@ -26,7 +26,7 @@ func TestLastQueueResetOnReopen(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §1.7.2.3.1")
 			r := c.openRaw()
 			r.call(queueDeclare(c.queue("q", nil), durable, nil), 50, 11)
-			disconnect(c, r)
+			closeAndReopen(c, r)
 			r.sendAndWantRefusal("channel 404 50.30 NOT_FOUND - no previously declared queue", queuePurge(""))
 		})
 	}

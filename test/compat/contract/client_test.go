@@ -34,15 +34,15 @@ func newClient(t *testing.T, api string) *client {
 // requests and 405 responses.
 var comparedHeaders = []string{"Allow", "Content-Type", "Content-Disposition", "Etag", "Location", "Www-Authenticate"}
 
-func (a *client) do(t *testing.T, q *request) response {
+func (cl *client) do(t *testing.T, q *request) response {
 	t.Helper()
-	resp, body := a.send(t, q.method, a.pathReplacer.Replace(q.path), q.user, q.header, q.body)
+	resp, body := cl.send(t, q.method, cl.pathReplacer.Replace(q.path), q.user, q.header, q.body)
 	out := response{status: resp.StatusCode}
 	if strings.HasPrefix(q.path, "/metrics") {
 		out.fields = shapeOfMetrics(string(body))
 		return out
 	}
-	out.fields = shapeOf(body, a.responseReplacer)
+	out.fields = shapeOf(body, cl.responseReplacer)
 	for _, h := range comparedHeaders {
 		v := resp.Header.Get(h)
 		switch {
@@ -56,11 +56,11 @@ func (a *client) do(t *testing.T, q *request) response {
 	return out
 }
 
-func (a *client) send(t *testing.T, method, path, user string, header [2]string, body string) (*http.Response, []byte) {
+func (cl *client) send(t *testing.T, method, path, user string, header [2]string, body string) (*http.Response, []byte) {
 	t.Helper()
-	api := a.api
+	api := cl.api
 	if strings.HasPrefix(path, "/metrics") {
-		api = a.metrics
+		api = cl.metrics
 	}
 	r, err := http.NewRequestWithContext(t.Context(), method, api+path, strings.NewReader(body))
 	if err != nil {
@@ -95,35 +95,35 @@ var users = [][2]string{{"admin", "administrator"}, {"watch", "monitoring"}, {"p
 var vhosts = []string{"contract", "a%2Fb%20c"}
 
 // deleteLeftovers deletes the vhosts and users of an earlier run.
-func (a *client) deleteLeftovers() {
-	a.t.Helper()
+func (cl *client) deleteLeftovers() {
+	cl.t.Helper()
 	for _, v := range vhosts {
-		a.send(a.t, "DELETE", "/api/vhosts/"+v, "guest", [2]string{}, "")
+		cl.send(cl.t, "DELETE", "/api/vhosts/"+v, "guest", [2]string{}, "")
 	}
 	for _, u := range users {
-		a.send(a.t, "DELETE", "/api/users/"+u[0], "guest", [2]string{}, "")
+		cl.send(cl.t, "DELETE", "/api/users/"+u[0], "guest", [2]string{}, "")
 	}
 }
 
-func (a *client) mustSend(method, path, body string) []byte {
-	a.t.Helper()
-	resp, b := a.send(a.t, method, path, "guest", [2]string{}, body)
+func (cl *client) mustSend(method, path, body string) []byte {
+	cl.t.Helper()
+	resp, b := cl.send(cl.t, method, path, "guest", [2]string{}, body)
 	if resp.StatusCode >= 300 {
-		a.t.Fatalf("%s %s: %d %s", method, path, resp.StatusCode, b)
+		cl.t.Fatalf("%s %s: %d %s", method, path, resp.StatusCode, b)
 	}
 	return b
 }
 
 // setUp creates the resources that the requests refer to.
-func (a *client) setUp() {
-	a.t.Helper()
+func (cl *client) setUp() {
+	cl.t.Helper()
 	for _, u := range users {
-		a.mustSend("PUT", "/api/users/"+u[0], `{"password":"`+u[0]+`","tags":"`+u[1]+`"}`)
+		cl.mustSend("PUT", "/api/users/"+u[0], `{"password":"`+u[0]+`","tags":"`+u[1]+`"}`)
 	}
 	for _, v := range vhosts {
-		a.mustSend("PUT", "/api/vhosts/"+v, `{"description":"of the contract","tags":["test"]}`)
-		a.mustSend("PUT", "/api/permissions/"+v+"/guest", `{"configure":".*","write":".*","read":".*"}`)
-		a.mustSend("PUT", "/api/permissions/"+v+"/admin", `{"configure":".*","write":".*","read":".*"}`)
+		cl.mustSend("PUT", "/api/vhosts/"+v, `{"description":"of the contract","tags":["test"]}`)
+		cl.mustSend("PUT", "/api/permissions/"+v+"/guest", `{"configure":".*","write":".*","read":".*"}`)
+		cl.mustSend("PUT", "/api/permissions/"+v+"/admin", `{"configure":".*","write":".*","read":".*"}`)
 	}
 	for _, x := range [][2]string{
 		{"permissions/%2F/admin", `{"configure":".*","write":".*","read":".*"}`},
@@ -143,20 +143,20 @@ func (a *client) setUp() {
 		{"cluster-name", `{"name":"contract"}`},
 		{"global-parameters/contract", `{"value":{"a":1}}`},
 	} {
-		a.mustSend("PUT", "/api/"+x[0], x[1])
+		cl.mustSend("PUT", "/api/"+x[0], x[1])
 	}
 	for _, x := range [][2]string{
 		{"orders/q/orders", `{"routing_key":"new.#"}`}, {"orders/q/classic", `{"routing_key":"old.*","arguments":{"x":1}}`},
 		{"amq.direct/e/orders", `{"routing_key":"through"}`},
 	} {
-		a.mustSend("POST", "/api/bindings/contract/e/"+x[0], x[1])
+		cl.mustSend("POST", "/api/bindings/contract/e/"+x[0], x[1])
 	}
-	a.connect()
+	cl.connect()
 }
 
 // connect opens a connection with two channels and three consumers, and publishes messages.
-func (a *client) connect() {
-	a.t.Helper()
+func (cl *client) connect() {
+	cl.t.Helper()
 	var o struct {
 		Node      string
 		Listeners []struct {
@@ -164,8 +164,8 @@ func (a *client) connect() {
 			Port     int
 		}
 	}
-	if err := json.Unmarshal(a.mustSend("GET", "/api/overview", ""), &o); err != nil {
-		a.t.Fatal(err)
+	if err := json.Unmarshal(cl.mustSend("GET", "/api/overview", ""), &o); err != nil {
+		cl.t.Fatal(err)
 	}
 	port := 0
 	for _, l := range o.Listeners {
@@ -173,18 +173,18 @@ func (a *client) connect() {
 		case "amqp":
 			port = l.Port
 		case "http/prometheus":
-			a.metrics = "http://127.0.0.1:" + strconv.Itoa(l.Port)
+			cl.metrics = "http://127.0.0.1:" + strconv.Itoa(l.Port)
 		}
 	}
-	conn := testclient.ConnectConfig(a.t, "amqp://admin:admin@127.0.0.1:"+strconv.Itoa(port)+"/contract", amqp.Config{
+	conn := testclient.ConnectConfig(cl.t, "amqp://admin:admin@127.0.0.1:"+strconv.Itoa(port)+"/contract", amqp.Config{
 		Properties: amqp.Table{"connection_name": "contract", "product": "the contract"},
 	})
-	first := testclient.Open(a.t, conn)
-	second := testclient.Open(a.t, conn)
+	first := testclient.Open(cl.t, conn)
+	second := testclient.Open(cl.t, conn)
 	check := func(err error) {
-		a.t.Helper()
+		cl.t.Helper()
 		if err != nil {
-			a.t.Fatal(err)
+			cl.t.Fatal(err)
 		}
 	}
 	check(first.Confirm(false))
@@ -200,18 +200,18 @@ func (a *client) connect() {
 		_, err := second.Consume(q, "of "+q, false, false, false, false, amqp.Table{"of": q})
 		check(err)
 	}
-	a.awaitStats()
-	name := a.connectionName()
-	a.pathReplacer = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
+	cl.awaitStats()
+	name := cl.connectionName()
+	cl.pathReplacer = strings.NewReplacer("{node}", url.PathEscape(o.Node), "{port}", strconv.Itoa(port), "{connection}", url.PathEscape(name), "{channel}", url.PathEscape(name)+"%20(2)")
 	var nodes []struct{ Name string }
-	if err := json.Unmarshal(a.mustSend("GET", "/api/nodes", ""), &nodes); err != nil {
-		a.t.Fatal(err)
+	if err := json.Unmarshal(cl.mustSend("GET", "/api/nodes", ""), &nodes); err != nil {
+		cl.t.Fatal(err)
 	}
 	replacements := []string{name, "{connection}"}
 	for _, n := range nodes {
 		replacements = append(replacements, n.Name, "{node}")
 	}
-	a.responseReplacer = strings.NewReplacer(replacements...)
+	cl.responseReplacer = strings.NewReplacer(replacements...)
 }
 
 // expectedStats lists text that responses contain once the broker's statistics include the traffic created by
@@ -228,36 +228,36 @@ var expectedRabbitMQStats = []struct{ path, text string }{
 }
 
 // awaitStats waits until the broker's responses contain the expected statistics.
-func (a *client) awaitStats() {
-	a.t.Helper()
+func (cl *client) awaitStats() {
+	cl.t.Helper()
 	expected := expectedStats
-	if bytes.Contains(a.mustSend("GET", "/api/overview", ""), []byte("RabbitMQ")) {
+	if bytes.Contains(cl.mustSend("GET", "/api/overview", ""), []byte("RabbitMQ")) {
 		expected = append(expected, expectedRabbitMQStats...)
 	}
 	for _, c := range expected {
 		var body []byte
-		harness.Await(a.t, c.text+" appears in "+c.path, func() bool {
-			body = a.mustSend("GET", "/api/"+c.path, "")
+		harness.Await(cl.t, c.text+" appears in "+c.path, func() bool {
+			body = cl.mustSend("GET", "/api/"+c.path, "")
 			return bytes.Contains(body, []byte(c.text))
 		}, func() string { return string(body) })
 	}
 }
 
 // connectionName returns the broker's name for the test's connection.
-func (a *client) connectionName() string {
-	a.t.Helper()
+func (cl *client) connectionName() string {
+	cl.t.Helper()
 	var all []struct {
 		Name  string
 		VHost string
 	}
-	if err := json.Unmarshal(a.mustSend("GET", "/api/connections", ""), &all); err != nil {
-		a.t.Fatal(err)
+	if err := json.Unmarshal(cl.mustSend("GET", "/api/connections", ""), &all); err != nil {
+		cl.t.Fatal(err)
 	}
 	for _, c := range all {
 		if c.VHost == "contract" {
 			return c.Name
 		}
 	}
-	a.t.Fatalf("no connection to the contract vhost among %+v", all)
+	cl.t.Fatalf("no connection to the contract vhost among %+v", all)
 	return ""
 }

@@ -29,14 +29,14 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 		t.Fatalf("found %d request files, %v", len(files), err)
 	}
 	rabbitURL := strings.TrimSuffix(os.Getenv(rabbitEnv), "/")
-	var a *client
+	var cl *client
 	if rabbitURL != "" {
-		a = newClient(t, rabbitURL)
+		cl = newClient(t, rabbitURL)
 	} else {
-		a = newClient(t, harness.Start(t, 3).Node(2).HTTP())
+		cl = newClient(t, harness.Start(t, 3).Node(2).HTTP())
 	}
-	a.deleteLeftovers()
-	a.setUp()
+	cl.deleteLeftovers()
+	cl.setUp()
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		if err != nil {
@@ -49,8 +49,8 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
 			for i := range all {
 				if rabbitURL != "" {
-					all[i].want = a.do(t, &all[i])
-				} else if diffs := a.compare(t, &all[i]); len(diffs) > 0 {
+					all[i].want = cl.do(t, &all[i])
+				} else if diffs := cl.compare(t, &all[i]); len(diffs) > 0 {
 					t.Errorf("%s\n  %s", all[i].line, strings.Join(diffs, "\n  "))
 				}
 			}
@@ -62,7 +62,7 @@ func TestHTTPAPIMatchesRabbitMQ(t *testing.T) {
 		}
 	}
 	if rabbitURL != "" {
-		a.deleteLeftovers()
+		cl.deleteLeftovers()
 	}
 }
 
@@ -161,16 +161,16 @@ func formatFile(all []request) string {
 const maxRetries = 50
 
 // compare sends a request and returns the differences from the recorded response.
-func (a *client) compare(t *testing.T, q *request) []string {
+func (cl *client) compare(t *testing.T, q *request) []string {
 	t.Helper()
 	ticker := time.NewTicker(100 * time.Millisecond)
 	defer ticker.Stop()
 	for {
-		diffs := compare(q, a.do(t, q))
-		if len(diffs) == 0 || q.method != http.MethodGet || a.retries >= maxRetries {
+		diffs := compare(q, cl.do(t, q))
+		if len(diffs) == 0 || q.method != http.MethodGet || cl.retries >= maxRetries {
 			return diffs
 		}
-		a.retries++
+		cl.retries++
 		<-ticker.C
 	}
 }

@@ -16,15 +16,15 @@ import (
 )
 
 // federate federates the exchanges and queues that match a pattern, and waits for the link.
-func federate(down, up *broker, pattern string, settings object) {
-	down.t.Helper()
-	settings["uri"] = strings.TrimSuffix(up.uri, "/"+up.vhost) // a URI without a vhost selects the vhost that has the downstream's name
-	down.setParameter("federation-upstream", "up", settings)
-	down.mustRequest(http.MethodPut, "/api/policies/"+down.vhost+"/federate", object{"pattern": pattern, "definition": object{"federation-upstream": "up"}}, nil)
-	down.awaitStatus("federation-links", func(s object) bool { return s["status"] == "running" })
+func federate(downstream, upstream *broker, pattern string, settings object) {
+	downstream.t.Helper()
+	settings["uri"] = strings.TrimSuffix(upstream.uri, "/"+upstream.vhost) // a URI without a vhost selects the vhost that has the downstream's name
+	downstream.setParameter("federation-upstream", "up", settings)
+	downstream.mustRequest(http.MethodPut, "/api/policies/"+downstream.vhost+"/federate", object{"pattern": pattern, "definition": object{"federation-upstream": "up"}}, nil)
+	downstream.awaitStatus("federation-links", func(s object) bool { return s["status"] == "running" })
 }
 
-func runInBothDirections(t *testing.T, test func(t *testing.T, up, down *broker)) {
+func runInBothDirections(t *testing.T, test func(t *testing.T, upstream, downstream *broker)) {
 	t.Run("from RabbitMQ", func(t *testing.T) {
 		rabbit, warren := newBrokers(t)
 		test(t, rabbit, warren)
@@ -64,9 +64,9 @@ func (b *broker) awaitRelayedBindings(want ...string) (relayed []object) {
 
 // formatAnonymized formats v in Go syntax. It replaces the cluster names, the upstream's host and the vhost
 // with placeholders, so that the results of both directions can be compared.
-func formatAnonymized(v any, up, down *broker) string {
-	address, _ := url.Parse(up.uri)
-	return strings.NewReplacer(up.clusterName(), "UP", down.clusterName(), "DOWN", address.Host, "HOST", up.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
+func formatAnonymized(v any, upstream, downstream *broker) string {
+	address, _ := url.Parse(upstream.uri)
+	return strings.NewReplacer(upstream.clusterName(), "UP", downstream.clusterName(), "DOWN", address.Host, "HOST", upstream.vhost, "VHOST").Replace(fmt.Sprintf("%#v", v))
 }
 
 // checkSameLinkResults checks that both brokers' links produced the same headers and topology. results has
@@ -80,94 +80,94 @@ func checkSameLinkResults(t *testing.T, results []string) {
 
 func TestFederatedExchange(t *testing.T) {
 	var results []string
-	runInBothDirections(t, func(t *testing.T, up, down *broker) {
-		down.subscribe("old")
-		federate(down, up, `^amq\.topic$`, object{"max-hops": 2, "expires": 600_000, "message-ttl": 300_000, "queue-type": "quorum"})
-		down.subscribe("new.*")
-		down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
-		binding := up.awaitRelayedBindings("new.*")[0]
+	runInBothDirections(t, func(t *testing.T, upstream, downstream *broker) {
+		downstream.subscribe("old")
+		federate(downstream, upstream, `^amq\.topic$`, object{"max-hops": 2, "expires": 600_000, "message-ttl": 300_000, "queue-type": "quorum"})
+		downstream.subscribe("new.*")
+		downstream.withChannel(func(ch *amqp091.Channel) error { return ch.QueueUnbind("out", "old", "amq.topic", nil) })
+		binding := upstream.awaitRelayedBindings("new.*")[0]
 
-		up.publish("amq.topic", "old", numberedMessages(1)...)
-		up.publish("amq.topic", "new.1", numberedMessages(3000)...)
-		checkNumberedMessages(t, down.drain("out", 3000))
+		upstream.publish("amq.topic", "old", numberedMessages(1)...)
+		upstream.publish("amq.topic", "new.1", numberedMessages(3000)...)
+		checkNumberedMessages(t, downstream.drain("out", 3000))
 		m := messageWithAllFields()
-		m.UserId = up.login.Username()
-		up.publish("amq.topic", "new.2", m)
-		d := down.drain("out", 1)[0]
+		m.UserId = upstream.login.Username()
+		upstream.publish("amq.topic", "new.2", m)
+		d := downstream.drain("out", 1)[0]
 		checkAllFields(t, d)
 
-		name := "federation: amq.topic -> " + down.clusterName()
+		name := "federation: amq.topic -> " + downstream.clusterName()
 		var queue, relay object
-		up.mustRequest(http.MethodGet, "/api/queues/"+up.vhost+"/"+url.PathEscape(name), nil, &queue)
-		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
+		upstream.mustRequest(http.MethodGet, "/api/queues/"+upstream.vhost+"/"+url.PathEscape(name), nil, &queue)
+		upstream.mustRequest(http.MethodGet, "/api/exchanges/"+upstream.vhost+"/"+url.PathEscape(name+" B"), nil, &relay)
 		results = append(results, formatAnonymized([]any{
 			d.Exchange, d.RoutingKey, d.UserId, d.Headers["x-received-from"], binding["destination"], binding["arguments"], queue["durable"], queue["arguments"],
 			relay["type"], relay["durable"], relay["auto_delete"], relay["internal"], relay["arguments"],
-		}, up, down))
+		}, upstream, downstream))
 
-		down.mustRequest(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
-		up.awaitRelayedBindings()
+		downstream.mustRequest(http.MethodDelete, "/api/policies/"+downstream.vhost+"/federate", nil, nil)
+		upstream.awaitRelayedBindings()
 	})
 	checkSameLinkResults(t, results)
 }
 
 // RabbitMQ needs the plugin rabbitmq_recent_history_exchange.
 func TestFederatedHistoryIsNotRepeated(t *testing.T) {
-	up, down := newBrokers(t)
-	for _, b := range []*broker{up, down} {
+	upstream, downstream := newBrokers(t)
+	for _, b := range []*broker{upstream, downstream} {
 		b.withChannel(func(ch *amqp091.Channel) error {
 			return ch.ExchangeDeclare("x", "x-recent-history", true, false, false, false, nil)
 		})
 	}
-	down.declareQueue("out", nil)
-	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
-	federate(down, up, "^x$", object{"bind-nowait": true})
-	up.publish("x", "a", numberedMessages(3)...)
-	down.awaitReady("out", 3)
-	down.declareQueue("late", nil)
-	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
+	downstream.declareQueue("out", nil)
+	downstream.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "a", "x", false, nil) })
+	federate(downstream, upstream, "^x$", object{"bind-nowait": true})
+	upstream.publish("x", "a", numberedMessages(3)...)
+	downstream.awaitReady("out", 3)
+	downstream.declareQueue("late", nil)
+	downstream.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("late", "b", "x", false, nil) })
 	harness.Await(t, "the next relayed binding", func() bool {
 		var relayed []object
-		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		upstream.mustRequest(http.MethodGet, "/api/exchanges/"+upstream.vhost+"/x/bindings/source", nil, &relayed)
 		return len(relayed) == 2 && relayed[0]["destination"] == relayed[1]["destination"]
 	}, func() string { return "" })
-	up.publish("x", "a", amqp091.Publishing{Body: []byte("last")})
-	if got := down.drain("out", 4); string(got[3].Body) != "last" {
+	upstream.publish("x", "a", amqp091.Publishing{Body: []byte("last")})
+	if got := downstream.drain("out", 4); string(got[3].Body) != "last" {
 		t.Errorf("the fourth message is %q", got[3].Body)
 	}
 }
 
 func TestFederatedExchangeReboundAfterDeletion(t *testing.T) {
-	up, down := newBrokers(t)
+	upstream, downstream := newBrokers(t)
 	declare := func(ch *amqp091.Channel) error {
 		return ch.ExchangeDeclare("x", "topic", true, false, false, false, nil)
 	}
-	down.withChannel(declare)
-	down.declareQueue("out", nil)
-	down.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "k", "x", false, nil) })
-	federate(down, up, "^x$", object{})
-	up.withChannel(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
-	up.withChannel(declare)
+	downstream.withChannel(declare)
+	downstream.declareQueue("out", nil)
+	downstream.withChannel(func(ch *amqp091.Channel) error { return ch.QueueBind("out", "k", "x", false, nil) })
+	federate(downstream, upstream, "^x$", object{})
+	upstream.withChannel(func(ch *amqp091.Channel) error { return ch.ExchangeDelete("x", false, false) })
+	upstream.withChannel(declare)
 	harness.Await(t, "the binding", func() bool {
 		var relayed []object
-		up.mustRequest(http.MethodGet, "/api/exchanges/"+up.vhost+"/x/bindings/source", nil, &relayed)
+		upstream.mustRequest(http.MethodGet, "/api/exchanges/"+upstream.vhost+"/x/bindings/source", nil, &relayed)
 		return len(relayed) > 0
 	}, func() string { return "" })
-	down.mustRequest(http.MethodDelete, "/api/policies/"+down.vhost+"/federate", nil, nil)
-	up.awaitReady("federation: x -> "+down.clusterName(), -1)
+	downstream.mustRequest(http.MethodDelete, "/api/policies/"+downstream.vhost+"/federate", nil, nil)
+	upstream.awaitReady("federation: x -> "+downstream.clusterName(), -1)
 }
 
 func TestFederatedQueueKeepsAutoDeleteUpstream(t *testing.T) {
-	up, down := newBrokers(t)
-	up.withChannel(func(ch *amqp091.Channel) error {
+	upstream, downstream := newBrokers(t)
+	upstream.withChannel(func(ch *amqp091.Channel) error {
 		_, err := ch.QueueDeclare("out", true, true, false, false, nil)
 		return err
 	})
-	up.publish("", "out", numberedMessages(200)...)
-	down.declareQueue("out", nil)
-	federate(down, up, "^out$", object{"prefetch-count": 2})
-	down.withChannel(func(ch *amqp091.Channel) error {
-		down.check(ch.Qos(1, 0, false))
+	upstream.publish("", "out", numberedMessages(200)...)
+	downstream.declareQueue("out", nil)
+	federate(downstream, upstream, "^out$", object{"prefetch-count": 2})
+	downstream.withChannel(func(ch *amqp091.Channel) error {
+		downstream.check(ch.Qos(1, 0, false))
 		deliveries, err := ch.Consume("out", "", false, false, false, false, nil)
 		for i := 0; i < 200 && err == nil; i++ {
 			select {
@@ -179,24 +179,24 @@ func TestFederatedQueueKeepsAutoDeleteUpstream(t *testing.T) {
 		}
 		return err
 	})
-	up.awaitReady("out", 0)
+	upstream.awaitReady("out", 0)
 }
 
 func TestFederatedQueue(t *testing.T) {
 	var results []string
-	runInBothDirections(t, func(t *testing.T, up, down *broker) {
+	runInBothDirections(t, func(t *testing.T, upstream, downstream *broker) {
 		const count = 3000
-		down.declareQueue("out", nil)
-		federate(down, up, "^out$", object{"trust-user-id": true})
-		up.subscribe("k")
+		downstream.declareQueue("out", nil)
+		federate(downstream, upstream, "^out$", object{"trust-user-id": true})
+		upstream.subscribe("k")
 		m := messageWithAllFields()
-		m.UserId, m.Headers["CC"] = up.login.Username(), []any{"elsewhere"}
-		up.publish("amq.topic", "k", append(numberedMessages(count), m)...)
-		up.awaitReady("out", count+1)
+		m.UserId, m.Headers["CC"] = upstream.login.Username(), []any{"elsewhere"}
+		upstream.publish("amq.topic", "k", append(numberedMessages(count), m)...)
+		upstream.awaitReady("out", count+1)
 
 		var got []amqp091.Delivery
-		down.withChannel(func(ch *amqp091.Channel) error {
-			down.check(ch.Qos(10, 0, false))
+		downstream.withChannel(func(ch *amqp091.Channel) error {
+			downstream.check(ch.Qos(10, 0, false))
 			deliveries, err := ch.Consume("out", "", false, false, false, false, nil)
 			for err == nil && len(got) <= count {
 				select {
@@ -214,7 +214,7 @@ func TestFederatedQueue(t *testing.T) {
 		for key := range messageWithAllFields().Headers {
 			delete(d.Headers, key)
 		}
-		results = append(results, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, up, down))
+		results = append(results, formatAnonymized([]any{d.Exchange, d.RoutingKey, d.UserId, d.Headers}, upstream, downstream))
 	})
 	checkSameLinkResults(t, results)
 }
