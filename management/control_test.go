@@ -94,24 +94,24 @@ func TestCommandsFilterByPermission(t *testing.T) {
 	}
 	for _, verb := range []string{"list_queues", "list_exchanges", "list_bindings"} {
 		if code, body := runAs("bob", verb); code != 200 || strings.Contains(body, "hidden.q") || strings.Contains(body, "amq.direct") {
-			t.Errorf("%s by bob: %d %s", verb, code, body)
+			t.Errorf("%s by bob = %d %s, want 200 without the objects he cannot access", verb, code, body)
 		}
 	}
 	if _, body := runAs("bob", "list_queues"); !strings.Contains(body, "bob.q") {
-		t.Errorf("bob sees %s", body)
+		t.Errorf("list_queues by bob = %s, want bob.q listed", body)
 	}
 	if code, body := runAs("ann", "set_permissions", "bob", "^bob", "", ""); code != 200 {
-		t.Errorf("ann sets bob's permissions: %d %s", code, body)
+		t.Errorf("set_permissions of bob by ann = %d %s, want 200", code, body)
 	}
 	if code, body := runAs("bob", "list_queues", strings.Repeat("x", smallRequestBytesMax)); code != 400 || !strings.Contains(body, "too large") {
-		t.Errorf("oversized command by bob: %d %s", code, body)
+		t.Errorf("oversized command by bob = %d %s, want 400 for a request that is too large", code, body)
 	}
 	for verb, args := range map[string][]string{
 		"set_permissions": {"guest", "", "", ""}, "clear_permissions": {"guest"},
 		"set_topic_permissions": {"guest", "amq.topic", "", ""}, "clear_topic_permissions": {"guest"},
 	} {
 		if code, body := runAs("ann", verb, args...); code != 400 || !strings.Contains(body, "is an administrator") {
-			t.Errorf("%s of an administrator by ann: %d %s", verb, code, body)
+			t.Errorf("%s of an administrator by ann = %d %s, want a refusal with status 400", verb, code, body)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestCommandErrorsMatchRabbitMQ(t *testing.T) {
 	}
 	n.Err = mq.Errorf(mq.InternalError, "no answer from the leader")
 	if code, body := postCommand(t, n, "Bearer s", managementtest.Request("purge_queue", "q")); code != 503 || !strings.Contains(body, `"exit":69`) {
-		t.Errorf("without a leader: %d %s", code, body)
+		t.Errorf("purge_queue without a leader = %d %s, want 503 with exit code 69", code, body)
 	}
 }
 

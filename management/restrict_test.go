@@ -45,7 +45,7 @@ func TestMetricsLoginRequiresMonitoringTag(t *testing.T) {
 			}
 		}
 		if w := b.request("GET", "/healthz", ""); w.Code != 200 {
-			t.Errorf("%+v: a probe gets %d", restrictions, w.Code)
+			t.Errorf("%+v: GET /healthz = %d, want 200", restrictions, w.Code)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestPublicPortHidesMetricsAndStatus(t *testing.T) {
 			w = get(location)
 		}
 		if w.Code != 404 && w.Code != 403 {
-			t.Errorf("%s = %d %.80s", path, w.Code, w.Body)
+			t.Errorf("%s = %d %.80s, want 403 or 404", path, w.Code, w.Body)
 		}
 	}
 	for path, want := range map[string]int{"/": 200, "/readyz": 200, "/api/queues": 401} {
@@ -79,7 +79,7 @@ func TestPublicPortHidesMetricsAndStatus(t *testing.T) {
 func TestStatusRejectsProxiedRequests(t *testing.T) {
 	for _, name := range []string{"Forwarded", "X-Forwarded-For", "X-Real-IP"} {
 		if w := newBrowser(t).request("GET", "/api/warren/status", "", name, "192.0.2.1"); w.Code != 403 {
-			t.Errorf("with %s: %d", name, w.Code)
+			t.Errorf("with header %s: status = %d, want 403", name, w.Code)
 		}
 	}
 }
@@ -204,10 +204,10 @@ func TestConfiguredResponseHeaders(t *testing.T) {
 	for path, policies := range map[string]int{"/": 2, "/api/whoami": 1, "/api/nothing": 1} { // the page keeps its own policy
 		h := b.request("GET", path, "", append(basicAuthHeader("guest"), "Accept", "text/html")...).Result().Header
 		if values := h.Values("Content-Security-Policy"); len(values) != policies || values[0] != "img-src 'none'" || h.Get("X-Frame-Options") != "DENY" || h["Allow"] != nil {
-			t.Errorf("%s has the headers %v", path, h)
+			t.Errorf("%s has unexpected headers: %v", path, h)
 		}
 	}
 	if w := b.request("PUT", "/api/whoami", ""); w.Code != http.StatusMethodNotAllowed || w.Result().Header.Get("Allow") == "" {
-		t.Errorf("a wrong method gets %d with the headers %v", w.Code, w.Header())
+		t.Errorf("PUT /api/whoami = %d with headers %v, want 405 with an Allow header", w.Code, w.Header())
 	}
 }

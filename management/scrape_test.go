@@ -24,7 +24,7 @@ func TestPerObjectMetricsReplaceSums(t *testing.T) {
 			`# TYPE rabbitmq_build_info gauge`:                          true,
 		} {
 			if got := strings.Contains(body, "\n"+line+"\n"); got != want {
-				t.Errorf("per object %v: has %s: %v", perObject, line, got)
+				t.Errorf("perObject = %v: presence of line %s = %v, want the opposite", perObject, line, got)
 			}
 		}
 		for line := range strings.Lines(body) { // Prometheus rejects duplicate metrics

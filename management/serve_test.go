@@ -70,7 +70,7 @@ func TestIdleClientsDoNotBlockProbe(t *testing.T) {
 		c := dialAndSend(t, address, probe)
 		c.SetDeadline(time.Now().Add(idleTimeout / 4))
 		if r, err := http.ReadResponse(bufio.NewReader(c), nil); err != nil || r.StatusCode != 200 {
-			t.Errorf("with %+v: %v, %v", o, r, err)
+			t.Errorf("with options %+v: response = %v, %v; want status 200", o, r, err)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestRequestTimeoutClosesIdleConnection(t *testing.T) {
 		c := dialAndSend(t, address, text)
 		c.SetDeadline(time.Now().Add(headerTimeout - time.Second))
 		if _, err := io.Copy(io.Discard, c); err != nil {
-			t.Errorf("after %q: %v", text, err)
+			t.Errorf("read after sending %q: %v, want the server to close the connection", text, err)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestResponseCompression(t *testing.T) {
 			body, err := io.ReadAll(r.Body)
 			r.Body.Close()
 			if err != nil || r.StatusCode != 200 || !strings.HasSuffix(string(body), "\n") || r.Uncompressed != (isLarge && !disabled) {
-				t.Errorf("%s, off: %v: status %d, %d bytes, compressed: %v, %v", path, disabled, r.StatusCode, len(body), r.Uncompressed, err)
+				t.Errorf("%s, compression disabled: %v: status %d, %d bytes, compressed: %v, %v", path, disabled, r.StatusCode, len(body), r.Uncompressed, err)
 			}
 		}
 	}

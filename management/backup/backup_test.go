@@ -59,7 +59,7 @@ func TestWriteReadRoundTrip(t *testing.T) {
 		x, err := r.Next()
 		if err != nil {
 			if i != len(want) {
-				t.Errorf("%d messages: %v", i, err)
+				t.Errorf("unexpected message count %d (error: %v)", i, err)
 			}
 			return
 		}
@@ -88,11 +88,11 @@ func TestCheckDetectsTruncationAndCorruption(t *testing.T) {
 		t.Error("Check accepted trailing data")
 	}
 	if _, err := Check(strings.NewReader("PGDMP\x01")); err == nil || errors.Is(err, errDamaged) {
-		t.Errorf("foreign file: err = %v", err)
+		t.Errorf("foreign file: err = %v, want an error other than errDamaged", err)
 	}
 	binary.LittleEndian.PutUint32(file[len(magic):], version+1)
 	if _, err := Check(bytes.NewReader(file)); err == nil || !strings.Contains(err.Error(), "use a newer version") {
-		t.Errorf("newer version: err = %v", err)
+		t.Errorf("newer version: err = %v, want advice to use a newer version", err)
 	}
 }
 

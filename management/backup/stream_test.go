@@ -49,7 +49,7 @@ func TestGoldenFilesRoundTrip(t *testing.T) {
 			t.Fatalf("%s: contents = %+v, %v; want 3 messages", name, contents, err)
 		}
 		var records []Record
-		for n := 1; ; n++ { // a record is valid only until its Reader's next one
+		for n := 1; ; n++ { // a record is valid only until the next read from its Reader
 			r, _ := NewReader(bytes.NewReader(file))
 			var x Record
 			for range n {
@@ -97,7 +97,7 @@ func TestInvalidRecordsRejected(t *testing.T) {
 		}
 		_, fileErr := Check(bytes.NewReader(encodeBackup(h, append([]Record{{Definitions: []byte("{}")}, {Queue: tt.queue}}, tt.records...))))
 		if _, pieceErr := ReadPiece(p.Bytes()); (fileErr == nil) != tt.valid || (pieceErr == nil) != tt.valid {
-			t.Errorf("%s: in a file %v, in a piece %v", name, fileErr, pieceErr)
+			t.Errorf("%s: wrong validation result: file error = %v, piece error = %v", name, fileErr, pieceErr)
 		}
 	}
 }

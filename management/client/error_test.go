@@ -19,7 +19,7 @@ func TestDataDirHintOnlyForDefaultAddress(t *testing.T) {
 		}
 		text := explainDialError(nodes[0], &net.OpError{Op: "dial", Err: errors.New("refused")}).Error()
 		if strings.Contains(text, dir) != wantHint || strings.Contains(text, "--data-dir") != wantHint {
-			t.Errorf("--node %q: %s", nodeOption, text)
+			t.Errorf("--node %q: data directory hint is wrongly present or missing: %s", nodeOption, text)
 		}
 	}
 }

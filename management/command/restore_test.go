@@ -120,7 +120,7 @@ func TestRestoreWaitsForDataDirectory(t *testing.T) {
 	dir, url := filepath.Join(t.TempDir(), "fresh"), startUnreadyNode(t, "the cluster is not formed", 2)
 	out := &hookWriter{onFirstWrite: func() { writeControlFile(t, dir, url) }}
 	if err := restoreEmptyBackup(t.Context(), dir, out); err != nil || !strings.HasPrefix(out.text.String(), "Waiting up to ") {
-		t.Errorf("got %v, with the output %q", err, &out.text)
+		t.Errorf("error = %v, output = %q; want success after a waiting notice", err, &out.text)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestRestoreDoesNotWaitForStartedNode(t *testing.T) {
 		writeControlFile(t, dir, startUnreadyNode(t, reason, failedChecks))
 		err := restoreEmptyBackup(t.Context(), dir, out)
 		if (err == nil) != (failedChecks == 0) || strings.Contains(out.text.String(), "Waiting") {
-			t.Errorf("%s: got %v, with the output %q", reason, err, &out.text)
+			t.Errorf("%s: error = %v, output = %q; want a result without waiting", reason, err, &out.text)
 		}
 	}
 }

@@ -70,7 +70,7 @@ func TestUnresponsiveQueuesInvalidArguments(t *testing.T) {
 	n.Bootstrap()
 	for _, s := range []string{"0", "-1", "21", "x", "99999999999999999999"} {
 		if _, err := n.Execute(t.Context(), "list_unresponsive_queues", "--queue-timeout="+s); err == nil {
-			t.Errorf("--queue-timeout %s: %v", s, err)
+			t.Errorf("--queue-timeout %s: error = %v, want an error", s, err)
 		}
 	}
 	if _, err := n.Execute(t.Context(), "list_unresponsive_queues", "-p nope"); err == nil {

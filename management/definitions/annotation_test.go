@@ -30,7 +30,7 @@ func TestNoAnnotationBelowFeatureLevel(t *testing.T) {
 		t.Errorf("declared %s\nwant %s", got, want)
 	}
 	if got := string(api.Properties(definitions.GivenDefinition(n.View().Policy("/", "p")))); got != `{"expires":9,"max-length":5}` {
-		t.Errorf("the policy is %s", got)
+		t.Errorf("policy = %s, want expires 9 and max-length 5", got)
 	}
 }
 
@@ -73,7 +73,7 @@ func TestHeadersAreNotNormalized(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := string(api.Properties(o.Table("headers"))); got != `{"expires":"5","x-max-length":"5"}` {
-		t.Errorf("read as %s", got)
+		t.Errorf("headers = %s, want the values kept as strings", got)
 	}
 }
 

@@ -12,13 +12,13 @@ const dryRun = "--dry-run=true"
 func TestDryRunOfOwnExportIsEmpty(t *testing.T) {
 	n := &managementtest.Node{}
 	mustImport(t, n, rabbitMQExport)
-	n.Apply(meta.UserPut{Name: "guest", PasswordHash: meta.HashPassword([4]byte{1, 2, 3, 4}, "guest")}) // the default algorithm, unnamed
+	n.Apply(meta.UserPut{Name: "guest", PasswordHash: meta.HashPassword([4]byte{1, 2, 3, 4}, "guest")}) // leaves the algorithm unset, which selects the default
 	n.Do(t, "set_global_parameter", "g", `{"b": 1.0, "a": ["<", 12345678901234567890]}`)
 	n.DeclareIn("q", 1)
 	n.Apply(meta.Bind{Binding: meta.Binding{VHost: "/", Source: "amq.topic", Destination: "q", Key: "orders.#"}})
 	n.Bind("amq.headers", "q", "", "price", int64(5))
 	if got := mustImport(t, n, exportJSON(t, n), dryRun); got != "Nothing was changed." {
-		t.Errorf("got\n%s", got)
+		t.Errorf("dry run of the node's own export reports changes:\n%s", got)
 	}
 }
 

@@ -56,7 +56,7 @@ func TestHashUsesConfiguredAlgorithm(t *testing.T) {
 		config := definitions.Passwords{Algorithm: algorithm}
 		p, other := config.Hash("a"), config.Hash("a")
 		if p.Algorithm != algorithm || !p.Matches("a") || p.Matches("b") || p.Hash == other.Hash {
-			t.Errorf("%s: %+v and %+v", name, p, other)
+			t.Errorf("%s: passwords = %+v and %+v, want different hashes, the first matching only its own password", name, p, other)
 		}
 	}
 	if name, err := definitions.ParseAlgorithm("scrypt"); err == nil {
@@ -84,7 +84,7 @@ func TestOldPasswordsRoundTrip(t *testing.T) {
 		{"name":"cid","password":"c","old_password":{"password_hash":"`+hash("x")+`","until":"2001-02-03T04:05:06Z"}}]}`)
 	for user, want := range map[string]bool{"ann": true, "bob": false, "cid": false} {
 		if old := n.View().OldPassword(user, 0); (old != nil) != want {
-			t.Errorf("%s after another import: %+v", user, old)
+			t.Errorf("%s: unexpected old password after a second import: %+v", user, old)
 		}
 	}
 	if _, err := definitions.Read([]byte(`{"users":[{"name":"eve","old_password":{"password_hash":"YQ==","until":"soon"}}]}`), n, "/"); err == nil || !strings.Contains(err.Error(), "'until' must be a time") {
@@ -117,6 +117,6 @@ func TestImportValidatesPasswordsButNotHashes(t *testing.T) {
 		}
 	}
 	if _, err := definitions.Read([]byte(`{"users":[{"name":"eve","password":"e"}]}`), n, "/"); err == nil || !strings.Contains(err.Error(), "user 'eve': ") {
-		t.Errorf("a short password: %v", err)
+		t.Errorf("import with a short password: error = %v, want an error that names the user", err)
 	}
 }

@@ -18,11 +18,11 @@ import (
 	"warren/mq"
 )
 
-// fakeCluster has the same statistics for all its queues, and for all its vhosts and exchanges.
+// fakeCluster reports queueTrends for every queue, and otherTrends for every vhost and exchange.
 type fakeCluster struct {
 	managementtest.Node
 	queueTrends, otherTrends  api.Trends
-	isOldVersion              bool // it counts no unroutable messages by exchange
+	isOldVersion              bool // old versions do not count unroutable messages per exchange
 	rankDelay                 time.Duration
 	rankCalls, examinedQueues atomic.Int64
 }

@@ -126,7 +126,7 @@ func TestMapEdgesAndRates(t *testing.T) {
 		t.Errorf("a queue without a leader has statistics: %+v", n)
 	}
 	if n := m.findNode(Publisher, "web"); n.Connections != 2 || *n.Rate != 8 {
-		t.Errorf("two connections of one name: %+v", n)
+		t.Errorf("publisher node = %+v, want 2 connections with a total rate of 8", n)
 	}
 	if !m.findNode(Exchange, "gone").Missing || m.findNode(Exchange, "amq.topic") != nil || m.Truncated {
 		t.Errorf("want a missing alternate exchange, no unused built-in exchange, and no truncation: %+v", m)
@@ -189,7 +189,7 @@ func TestLargeMapKeepsBusyQueues(t *testing.T) {
 	for _, centre := range []*Ref{nil, {Exchange, "notify"}} {
 		m := s.buildMap(t, "guest", "administrator", centre)
 		if !m.Truncated || len(m.Nodes) > queuesMax+10 {
-			t.Errorf("around %v: %d nodes, truncated %v", centre, len(m.Nodes), m.Truncated)
+			t.Errorf("around %v: %d nodes, truncated = %v; want a map truncated to the limit", centre, len(m.Nodes), m.Truncated)
 		}
 		if centre == nil && m.findNode(Queue, "pay") == nil {
 			t.Error("a busy queue was omitted")

@@ -104,13 +104,13 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 		request  string
 		followUp func(net.Conn)
 	}{
-		"silent":           {"", doNothing},
-		"dripping headers": {"GET / HTTP/1.1\r\nA: ", writeSlowly},
-		"stalled body":     {partialRequest, doNothing},
-		"dripping body":    {partialRequest, writeSlowly},
-		"idle":             {getRequest("/"), func(c net.Conn) { io.Copy(io.Discard, c) }},
-		"not reading":      {getRequest("/large"), doNothing},
-		"protected":        {getRequest("/large?protected"), doNothing},
+		"silent":       {"", doNothing},
+		"slow headers": {"GET / HTTP/1.1\r\nA: ", writeSlowly},
+		"stalled body": {partialRequest, doNothing},
+		"slow body":    {partialRequest, writeSlowly},
+		"idle":         {getRequest("/"), func(c net.Conn) { io.Copy(io.Discard, c) }},
+		"not reading":  {getRequest("/large"), doNothing},
+		"protected":    {getRequest("/large?protected"), doNothing},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

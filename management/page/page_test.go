@@ -91,11 +91,11 @@ func TestNoExternalResources(t *testing.T) {
 		}
 	}
 	if got := r.Header.Get("X-Content-Type-Options"); got != "nosniff" {
-		t.Errorf("X-Content-Type-Options is %q", got)
+		t.Errorf("X-Content-Type-Options = %q, want nosniff", got)
 	}
 	for _, m := range referencePattern.FindAllStringSubmatch(readAll(t, r.Body), -1) {
 		if got := get(p, "/"+m[1]); got.StatusCode != 200 || !strings.Contains(got.Header.Get("Cache-Control"), "immutable") {
-			t.Errorf("the page refers to %s: %d", m[1], got.StatusCode)
+			t.Errorf("referenced file %s: status = %d, want 200 with immutable caching", m[1], got.StatusCode)
 		}
 	}
 	for name, f := range p.bundle().files {

@@ -74,7 +74,7 @@ func TestRouteAuthorization(t *testing.T) {
 			q.applyVisibility(servicesOf(n))
 			_, err := rt.execute(q)
 			if allowed := slices.Contains(sufficientTags[rt.access&^vhostAdmins], tag) || rt.access&vhostAdmins != 0 && tag == "administrator:/"; handled != allowed || allowed != (err == nil) || err != nil && toHTTPError(err).code != http.StatusUnauthorized {
-				t.Errorf("%s with the tag %s: done %v, %v", rt.pattern, tag, handled, err)
+				t.Errorf("%s with the tag %s: wrong access decision: handled = %v, error = %v", rt.pattern, tag, handled, err)
 			}
 		}
 	}

@@ -55,6 +55,6 @@ func TestErrorRedactsURLPassword(t *testing.T) {
 	body := `{"properties":{},"routing_key":"","payload":"","payload_encoding":"amqp://svc:hidden@host"}`
 	got := fmt.Sprint(doRequest(t, handlerFor(newTestNode(), "guest", "administrator"), "POST", "/api/exchanges/%2F/amq.direct/publish", body, 400))
 	if !strings.Contains(got, "svc:xxxxx@host") {
-		t.Errorf("the response is %s", got)
+		t.Errorf("response = %s, want the password redacted", got)
 	}
 }

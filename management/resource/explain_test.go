@@ -64,7 +64,7 @@ func TestChangesFilteredByVHost(t *testing.T) {
 	h := handlerFor(n, "guest", "administrator")
 	for query, want := range map[string]int{"": 3, "?vhost=%2F": 1, "?vhost=other": 1, "?vhost=nowhere": 0} {
 		if got := doRequest(t, h, "GET", "/api/warren/changes"+query, "", 200).([]any); len(got) != want {
-			t.Errorf("query %q returned %v", query, got)
+			t.Errorf("query %q returned the wrong number of changes: %v", query, got)
 		}
 	}
 }

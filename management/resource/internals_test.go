@@ -13,6 +13,6 @@ func TestFormLoginAcceptsLongToken(t *testing.T) {
 	r := httptest.NewRequestWithContext(t.Context(), http.MethodPost, "/api/login", strings.NewReader(url.Values{"username": {"ann"}, "password": {want}}.Encode()))
 	formToBasicAuth(r)
 	if user, password, _ := r.BasicAuth(); user != "ann" || password != want {
-		t.Errorf("%q has a password of %d bytes", user, len(password))
+		t.Errorf("unexpected credentials: user %q with a password of %d bytes", user, len(password))
 	}
 }

@@ -95,7 +95,7 @@ func TestExportPreservesLinkUser(t *testing.T) {
 		for _, file := range []string{file, strings.Replace(file, `"user":"maker","value"`, `"value"`, 1)} { // the second is RabbitMQ's form
 			doRequest(t, handlerFor(target, "guest", "administrator"), "POST", path, file, 204)
 			if p := target.View().Parameter("/", "shovel", "s"); p == nil || p.User != "maker" {
-				t.Errorf("%s imported %+v", path, p)
+				t.Errorf("%s imported %+v, want a shovel owned by maker", path, p)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func TestMigrationParametersHidden(t *testing.T) {
 	h := handlerFor(n, "guest", "administrator")
 	for _, path := range []string{"parameters", "parameters/migration", "parameters/migration/%2F", "definitions", "definitions/%2F"} {
 		if got := mustMarshal(t, doRequest(t, h, "GET", "/api/"+path, "", 200)); strings.Contains(got, "s3cret") {
-			t.Errorf("%s shows %s", path, got)
+			t.Errorf("%s reveals the password: %s", path, got)
 		}
 	}
 	for method, status := range map[string]int{"GET": 404, "DELETE": 404, "PUT": 400} {
@@ -128,7 +128,7 @@ func TestMigrationParametersHidden(t *testing.T) {
 	}
 	doRequest(t, h, "POST", "/api/definitions", `{"parameters":[{"vhost":"/","component":"migration","name":"m","value":1}]}`, 204)
 	if p := n.View().Parameter("/", "migration", "m"); p == nil || *p != stored {
-		t.Errorf("the parameter became %+v", p)
+		t.Errorf("parameter = %+v, want it unchanged", p)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestShovelValueHiddenFromMonitoring(t *testing.T) {
 	for tag, want := range map[string]bool{"monitoring": false, "administrator": true} {
 		got := doRequest(t, handlerFor(n, "maker", tag), "GET", "/api/shovels/vhost/%2F/s", "", 200)
 		if strings.Contains(mustMarshal(t, got), "u:p@") != want {
-			t.Errorf("%s sees %v", tag, got)
+			t.Errorf("wrong URI redaction for tag %s: %v", tag, got)
 		}
 	}
 }

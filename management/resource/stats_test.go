@@ -56,7 +56,7 @@ func TestStatsMissingFromOlderLeaderOmitted(t *testing.T) {
 	q := doRequest(t, handlerFor(n, "guest", "administrator"), "GET", "/api/queues/%2F/q", "", 200).(object)
 	for _, name := range []string{"memory", "consumer_utilisation", "consumer_capacity", "head_message_timestamp", "idle_since", "messages_ready_ram", "oldest_message_age", "backlog_rate"} {
 		if got, ok := q[name]; ok {
-			t.Errorf("%s is %v", name, got)
+			t.Errorf("%s = %v, want the field omitted", name, got)
 		}
 	}
 }
