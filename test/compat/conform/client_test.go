@@ -43,10 +43,10 @@ func (c *fixture) channel() *testChannel {
 
 func (c *fixture) channelOn(conn *amqp.Connection) *testChannel {
 	c.Helper()
-	ch := client.Open(c, conn)
-	l := &testChannel{Channel: ch, c: c}
-	l.closeErrs = ch.NotifyClose(make(chan *amqp.Error, 1))
-	l.returns = ch.NotifyReturn(make(chan amqp.Return, 16))
+	amqpChannel := client.Open(c, conn)
+	l := &testChannel{Channel: amqpChannel, c: c}
+	l.closeErrs = amqpChannel.NotifyClose(make(chan *amqp.Error, 1))
+	l.returns = amqpChannel.NotifyReturn(make(chan amqp.Return, 16))
 	return l
 }
 
