@@ -18,10 +18,10 @@ func TestExchangeBindingRoutes(t *testing.T) {
 	x, y := c.exchange("x", "direct", nil), c.exchange("y", "fanout", nil)
 	c.must(c.channel().ExchangeBind(y, "k", x, false, nil))
 	q := c.boundQueue("q", y, "", nil)
-	l := c.channel()
-	l.sendBodies(x, "other", "no")
-	l.sendBodies(x, "k", "yes")
-	d := l.getAutoAck(q)
+	ch := c.channel()
+	ch.sendBodies(x, "other", "no")
+	ch.sendBodies(x, "k", "yes")
+	d := ch.getAutoAck(q)
 	equal(t, "body", string(d.Body), "yes")
 	equal(t, "exchange", d.Exchange, x)
 	equal(t, "routing key", d.RoutingKey, "k")
@@ -30,70 +30,70 @@ func TestExchangeBindingRoutes(t *testing.T) {
 func TestExchangeUnbind(t *testing.T) {
 	c := newFixture(t, e2eSource)
 	x, y := c.exchange("x", "direct", nil), c.exchange("y", "fanout", nil)
-	l := c.channel()
-	c.must(l.ExchangeBind(y, "k", x, false, nil))
-	c.must(l.ExchangeUnbind(y, "k", x, false, nil))
+	ch := c.channel()
+	c.must(ch.ExchangeBind(y, "k", x, false, nil))
+	c.must(ch.ExchangeUnbind(y, "k", x, false, nil))
 	q := c.boundQueue("q", y, "", nil)
-	l.sendBodies(x, "k", "m")
-	l.wantEmpty(q)
+	ch.sendBodies(x, "k", "m")
+	ch.wantEmpty(q)
 }
 
 func TestExchangeBindingCycle(t *testing.T) {
 	c := newFixture(t, e2eSource)
 	x, y := c.exchange("x", "fanout", nil), c.exchange("y", "fanout", nil)
-	l := c.channel()
-	c.must(l.ExchangeBind(y, "", x, false, nil))
-	c.must(l.ExchangeBind(x, "", y, false, nil))
+	ch := c.channel()
+	c.must(ch.ExchangeBind(y, "", x, false, nil))
+	c.must(ch.ExchangeBind(x, "", y, false, nil))
 	a, b := c.boundQueue("a", x, "", nil), c.boundQueue("b", y, "", nil)
-	l.sendBodies(x, "", "m")
+	ch.sendBodies(x, "", "m")
 	for _, q := range []string{a, b} {
-		equal(t, "body", string(l.getAutoAck(q).Body), "m")
-		l.wantEmpty(q)
+		equal(t, "body", string(ch.getAutoAck(q).Body), "m")
+		ch.wantEmpty(q)
 	}
 }
 
 func TestExchangeBindingToSelf(t *testing.T) {
 	c := newFixture(t, e2eSource)
 	x := c.exchange("x", "fanout", nil)
-	l := c.channel()
-	c.must(l.ExchangeBind(x, "", x, false, nil))
+	ch := c.channel()
+	c.must(ch.ExchangeBind(x, "", x, false, nil))
 	q := c.boundQueue("q", x, "", nil)
-	l.sendBodies(x, "", "m")
-	l.getAutoAck(q)
-	l.wantEmpty(q)
+	ch.sendBodies(x, "", "m")
+	ch.getAutoAck(q)
+	ch.wantEmpty(q)
 }
 
 func TestExchangeBindingDiamondDeliversOnce(t *testing.T) {
 	c := newFixture(t, e2eSource)
 	x, y, z := c.exchange("x", "fanout", nil), c.exchange("y", "fanout", nil), c.exchange("z", "fanout", nil)
-	l := c.channel()
-	c.must(l.ExchangeBind(y, "", x, false, nil))
-	c.must(l.ExchangeBind(z, "", x, false, nil))
+	ch := c.channel()
+	c.must(ch.ExchangeBind(y, "", x, false, nil))
+	c.must(ch.ExchangeBind(z, "", x, false, nil))
 	q := c.boundQueue("q", y, "", nil)
 	c.bind(q, z, "", nil)
-	l.sendBodies(x, "", "m")
-	l.getAutoAck(q)
-	l.wantEmpty(q)
+	ch.sendBodies(x, "", "m")
+	ch.getAutoAck(q)
+	ch.wantEmpty(q)
 }
 
 func TestExchangeBindingToInternalExchange(t *testing.T) {
 	c := newFixture(t, e2eSource)
-	l, x, inner := c.channel(), c.exchange("x", "fanout", nil), c.name("inner")
-	c.must(l.ExchangeDeclare(inner, "fanout", true, false, true, false, nil))
+	ch, x, inner := c.channel(), c.exchange("x", "fanout", nil), c.name("inner")
+	c.must(ch.ExchangeDeclare(inner, "fanout", true, false, true, false, nil))
 	c.exchanges = append(c.exchanges, inner)
-	c.must(l.ExchangeBind(inner, "", x, false, nil))
+	c.must(ch.ExchangeBind(inner, "", x, false, nil))
 	q := c.boundQueue("q", inner, "", nil)
-	l.sendBodies(x, "", "m")
-	equal(t, "body", string(l.getAutoAck(q).Body), "m")
+	ch.sendBodies(x, "", "m")
+	equal(t, "body", string(ch.getAutoAck(q).Body), "m")
 }
 
 func TestExchangeUnbindDeletesAutoDeleteSource(t *testing.T) {
 	c := newFixture(t, e2eSource)
-	l, x, y := c.channel(), c.name("x"), c.exchange("y", "fanout", nil)
-	c.must(l.ExchangeDeclare(x, "fanout", true, true, false, false, nil))
-	c.must(l.ExchangeBind(y, "", x, false, nil))
-	c.must(l.ExchangeUnbind(y, "", x, false, nil))
-	wantErrorCode(t, l.ExchangeDeclarePassive(x, "fanout", true, true, false, false, nil), 404)
+	ch, x, y := c.channel(), c.name("x"), c.exchange("y", "fanout", nil)
+	c.must(ch.ExchangeDeclare(x, "fanout", true, true, false, false, nil))
+	c.must(ch.ExchangeBind(y, "", x, false, nil))
+	c.must(ch.ExchangeUnbind(y, "", x, false, nil))
+	wantErrorCode(t, ch.ExchangeDeclarePassive(x, "fanout", true, true, false, false, nil), 404)
 }
 
 func TestAlternateExchangeReceivesUnroutable(t *testing.T) {
@@ -101,14 +101,14 @@ func TestAlternateExchangeReceivesUnroutable(t *testing.T) {
 	ae := c.exchange("ae", "fanout", nil)
 	x := c.exchange("x", "direct", alternateExchangeArgs(ae))
 	q, unroutedQueue := c.boundQueue("q", x, "k", nil), c.boundQueue("rest", ae, "", nil)
-	l := c.channel()
-	l.sendBodies(x, "k", "routed")
-	l.sendBodies(x, "other", "lost")
-	equal(t, "routed message", string(l.getAutoAck(q).Body), "routed")
-	d := l.getAutoAck(unroutedQueue)
+	ch := c.channel()
+	ch.sendBodies(x, "k", "routed")
+	ch.sendBodies(x, "other", "lost")
+	equal(t, "routed message", string(ch.getAutoAck(q).Body), "routed")
+	d := ch.getAutoAck(unroutedQueue)
 	equal(t, "next message", string(d.Body), "lost")
 	equal(t, "exchange", d.Exchange, x)
-	l.wantEmpty(unroutedQueue)
+	ch.wantEmpty(unroutedQueue)
 }
 
 func TestAlternateExchangeChain(t *testing.T) {
@@ -117,9 +117,9 @@ func TestAlternateExchangeChain(t *testing.T) {
 	first := c.exchange("first", "direct", alternateExchangeArgs(second))
 	x := c.exchange("x", "direct", alternateExchangeArgs(first))
 	q := c.boundQueue("q", second, "", nil)
-	l := c.channel()
-	l.sendBodies(x, "k", "m")
-	equal(t, "body", string(l.getAutoAck(q).Body), "m")
+	ch := c.channel()
+	ch.sendBodies(x, "k", "m")
+	equal(t, "body", string(ch.getAutoAck(q).Body), "m")
 }
 
 func TestAlternateExchangeCycle(t *testing.T) {
@@ -156,9 +156,9 @@ func TestAlternateExchangeSkippedAfterExchangeBindingMatch(t *testing.T) {
 	x := c.exchange("x", "direct", alternateExchangeArgs(ae))
 	c.must(c.channel().ExchangeBind(unboundExchange, "k", x, false, nil))
 	q := c.boundQueue("q", ae, "", nil)
-	l := c.channel()
-	l.sendBodies(x, "k", "m")
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies(x, "k", "m")
+	ch.wantEmpty(q)
 }
 
 func TestAlternateExchangeRedeclare(t *testing.T) {

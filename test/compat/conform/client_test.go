@@ -44,10 +44,10 @@ func (c *fixture) channel() *testChannel {
 func (c *fixture) channelOn(conn *amqp.Connection) *testChannel {
 	c.Helper()
 	amqpChannel := client.Open(c, conn)
-	l := &testChannel{Channel: amqpChannel, c: c}
-	l.closeErrs = amqpChannel.NotifyClose(make(chan *amqp.Error, 1))
-	l.returns = amqpChannel.NotifyReturn(make(chan amqp.Return, 16))
-	return l
+	ch := &testChannel{Channel: amqpChannel, c: c}
+	ch.closeErrs = amqpChannel.NotifyClose(make(chan *amqp.Error, 1))
+	ch.returns = amqpChannel.NotifyReturn(make(chan amqp.Return, 16))
+	return ch
 }
 
 // queue declares a durable queue with a name private to the test.
@@ -97,74 +97,74 @@ func textMessage(body string) amqp.Publishing {
 }
 
 // send publishes messages and waits for their confirms.
-func (l *testChannel) send(exchange, key string, ps ...amqp.Publishing) {
-	l.c.Helper()
+func (ch *testChannel) send(exchange, key string, ps ...amqp.Publishing) {
+	ch.c.Helper()
 	for _, p := range ps {
-		if !l.trySend(exchange, key, p) {
-			l.c.Fatalf("message %q to exchange %q with key %q was not confirmed", p.Body, exchange, key)
+		if !ch.trySend(exchange, key, p) {
+			ch.c.Fatalf("message %q to exchange %q with key %q was not confirmed", p.Body, exchange, key)
 		}
 	}
 }
 
 // trySend publishes a message and reports whether it was acked.
-func (l *testChannel) trySend(exchange, key string, p amqp.Publishing) bool {
-	l.c.Helper()
-	return l.publish(exchange, key, false, p)
+func (ch *testChannel) trySend(exchange, key string, p amqp.Publishing) bool {
+	ch.c.Helper()
+	return ch.publish(exchange, key, false, p)
 }
 
 // queueExists probes a queue with a mandatory message. Unlike a declare, this does not count as using the
 // queue.
-func (l *testChannel) queueExists(queue string) bool {
-	l.c.Helper()
-	l.publish("", queue, true, textMessage("are you there?"))
+func (ch *testChannel) queueExists(queue string) bool {
+	ch.c.Helper()
+	ch.publish("", queue, true, textMessage("are you there?"))
 	select {
-	case <-l.returns:
+	case <-ch.returns:
 		return false
 	default:
 		return true
 	}
 }
 
-func (l *testChannel) publish(exchange, key string, mandatory bool, p amqp.Publishing) (acked bool) {
-	l.c.Helper()
-	if !l.inConfirmMode {
-		l.c.must(l.Confirm(false))
-		l.inConfirmMode = true
+func (ch *testChannel) publish(exchange, key string, mandatory bool, p amqp.Publishing) (acked bool) {
+	ch.c.Helper()
+	if !ch.inConfirmMode {
+		ch.c.must(ch.Confirm(false))
+		ch.inConfirmMode = true
 	}
-	ctx, cancel := context.WithTimeout(l.c.Context(), waitTimeout)
+	ctx, cancel := context.WithTimeout(ch.c.Context(), waitTimeout)
 	defer cancel()
-	d, err := l.PublishWithDeferredConfirm(exchange, key, mandatory, false, p)
+	d, err := ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, p)
 	if err != nil {
-		l.c.Fatal(err)
+		ch.c.Fatal(err)
 	}
 	acked, err = d.WaitContext(ctx)
 	if err != nil {
-		l.c.Fatalf("wait for the confirm of %q: %v", p.Body, err)
+		ch.c.Fatalf("wait for the confirm of %q: %v", p.Body, err)
 	}
 	return acked
 }
 
-func (l *testChannel) sendBodies(exchange, key string, bodies ...string) {
-	l.c.Helper()
+func (ch *testChannel) sendBodies(exchange, key string, bodies ...string) {
+	ch.c.Helper()
 	for _, b := range bodies {
-		l.send(exchange, key, textMessage(b))
+		ch.send(exchange, key, textMessage(b))
 	}
 }
 
 // getAutoAck waits for a message and gets it with auto-ack.
-func (l *testChannel) getAutoAck(queue string) amqp.Delivery {
-	l.c.Helper()
-	return l.awaitGet(queue, true)
+func (ch *testChannel) getAutoAck(queue string) amqp.Delivery {
+	ch.c.Helper()
+	return ch.awaitGet(queue, true)
 }
 
 // awaitGet polls a queue with basic.get until it returns a message.
-func (l *testChannel) awaitGet(queue string, autoAck bool) amqp.Delivery {
-	l.c.Helper()
+func (ch *testChannel) awaitGet(queue string, autoAck bool) amqp.Delivery {
+	ch.c.Helper()
 	var d amqp.Delivery
-	l.c.await("a message in "+queue, func() bool {
-		got, ok, err := l.Get(queue, autoAck)
+	ch.c.await("a message in "+queue, func() bool {
+		got, ok, err := ch.Get(queue, autoAck)
 		if err != nil {
-			l.c.Fatalf("get from %s: %v", queue, err)
+			ch.c.Fatalf("get from %s: %v", queue, err)
 		}
 		d = got
 		return ok
@@ -173,48 +173,48 @@ func (l *testChannel) awaitGet(queue string, autoAck bool) amqp.Delivery {
 }
 
 // getBodies gets n messages with auto-ack and returns their bodies in order.
-func (l *testChannel) getBodies(queue string, n int) (bodies []string) {
-	l.c.Helper()
+func (ch *testChannel) getBodies(queue string, n int) (bodies []string) {
+	ch.c.Helper()
 	for range n {
-		bodies = append(bodies, string(l.getAutoAck(queue).Body))
+		bodies = append(bodies, string(ch.getAutoAck(queue).Body))
 	}
 	return bodies
 }
 
 // wantEmpty checks that basic.get returns no message.
-func (l *testChannel) wantEmpty(queue string) {
-	l.c.Helper()
-	if d, ok, err := l.Get(queue, true); err != nil || ok {
-		l.c.Errorf("got %q, %v from %s, want nothing", d.Body, err, queue)
+func (ch *testChannel) wantEmpty(queue string) {
+	ch.c.Helper()
+	if d, ok, err := ch.Get(queue, true); err != nil || ok {
+		ch.c.Errorf("got %q, %v from %s, want nothing", d.Body, err, queue)
 	}
 }
 
 // readyCount returns the number of ready messages, from a passive declare.
-func (l *testChannel) readyCount(queue string) int {
-	l.c.Helper()
-	q, err := l.QueueDeclarePassive(queue, true, false, false, false, nil)
+func (ch *testChannel) readyCount(queue string) int {
+	ch.c.Helper()
+	q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 	if err != nil {
-		l.c.Fatalf("declare %s passively: %v", queue, err)
+		ch.c.Fatalf("declare %s passively: %v", queue, err)
 	}
 	return q.Messages
 }
 
-func (l *testChannel) consume(queue, tag string, autoAck bool, args amqp.Table) <-chan amqp.Delivery {
-	l.c.Helper()
-	ds, err := l.Consume(queue, tag, autoAck, false, false, false, args)
+func (ch *testChannel) consume(queue, tag string, autoAck bool, args amqp.Table) <-chan amqp.Delivery {
+	ch.c.Helper()
+	ds, err := ch.Consume(queue, tag, autoAck, false, false, false, args)
 	if err != nil {
-		l.c.Fatalf("consume from %s: %v", queue, err)
+		ch.c.Fatalf("consume from %s: %v", queue, err)
 	}
 	return ds
 }
 
 // withPrefetch sets the prefetch count of subsequent consumers.
-func (l *testChannel) withPrefetch(n int) *testChannel {
-	l.c.Helper()
-	if err := l.Qos(n, 0, false); err != nil {
-		l.c.Fatal(err)
+func (ch *testChannel) withPrefetch(n int) *testChannel {
+	ch.c.Helper()
+	if err := ch.Qos(n, 0, false); err != nil {
+		ch.c.Fatal(err)
 	}
-	return l
+	return ch
 }
 
 // receive waits for a value from a Go channel.

@@ -65,10 +65,10 @@ func TestDeliveryFields(t *testing.T) {
 func TestDeliveryTagsSharedByConsumeAndGet(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.1.1")
 	a, b := c.queue("a", nil), c.queue("b", nil)
-	l := c.channel()
-	l.sendBodies("", b, "m")
-	equal(t, "first", l.awaitGet(b, false).DeliveryTag, 1)
-	d := l.consume(a, "", false, nil)
+	ch := c.channel()
+	ch.sendBodies("", b, "m")
+	equal(t, "first", ch.awaitGet(b, false).DeliveryTag, 1)
+	d := ch.consume(a, "", false, nil)
 	c.channel().sendBodies("", a, "m", "m")
 	equal(t, "second", receive(t, d).DeliveryTag, 2)
 	equal(t, "third", receive(t, d).DeliveryTag, 3)
@@ -79,9 +79,9 @@ func TestConsumersRoundRobin(t *testing.T) {
 	q := c.queue("q", nil)
 	a := c.channel().consume(q, "", true, nil)
 	b := c.channel().consume(q, "", true, nil)
-	l := c.channel()
+	ch := c.channel()
 	for i := range 10 {
-		l.sendBodies("", q, fmt.Sprint(i))
+		ch.sendBodies("", q, fmt.Sprint(i))
 	}
 	for range 5 {
 		receive(t, a)
@@ -106,8 +106,8 @@ func TestPrefetchIsPerConsumer(t *testing.T) {
 	a, b := c.queue("a", nil), c.queue("b", nil)
 	c.channel().sendBodies("", a, "1", "2")
 	c.channel().sendBodies("", b, "1", "2")
-	l := c.channel().withPrefetch(1)
-	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
+	ch := c.channel().withPrefetch(1)
+	da, db := ch.consume(a, "", false, nil), ch.consume(b, "", false, nil)
 	receive(t, da)
 	receive(t, db)
 	wantNothing(t, da)
@@ -117,9 +117,9 @@ func TestPrefetchIsPerConsumer(t *testing.T) {
 func TestPrefetchChangeWithExistingConsumer(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.channel().withPrefetch(1)
-	d := l.consume(q, "", false, nil)
-	l.withPrefetch(3)
+	ch := c.channel().withPrefetch(1)
+	d := ch.consume(q, "", false, nil)
+	ch.withPrefetch(3)
 	c.channel().sendBodies("", q, "1", "2")
 	receive(t, d)
 	if expectedForBroker(t, false, true, "without global, consumers with ack take the new count at once") {
@@ -142,10 +142,10 @@ func TestPrefetchIgnoredWithAutoAck(t *testing.T) {
 func TestPrefetchIgnoredByGet(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Consumer Prefetch"`)
 	q := c.queue("q", nil)
-	l := c.channel().withPrefetch(1)
-	l.sendBodies("", q, "1", "2")
-	l.awaitGet(q, false)
-	l.awaitGet(q, false)
+	ch := c.channel().withPrefetch(1)
+	ch.sendBodies("", q, "1", "2")
+	ch.awaitGet(q, false)
+	ch.awaitGet(q, false)
 }
 
 func TestGlobalPrefetch(t *testing.T) {
@@ -153,9 +153,9 @@ func TestGlobalPrefetch(t *testing.T) {
 	a, b := c.queue("a", nil), c.queue("b", nil)
 	c.channel().sendBodies("", a, "1", "2")
 	c.channel().sendBodies("", b, "1", "2")
-	l := c.channel()
-	c.must(l.Qos(3, 0, true))
-	da, db := l.consume(a, "", false, nil), l.consume(b, "", false, nil)
+	ch := c.channel()
+	c.must(ch.Qos(3, 0, true))
+	da, db := ch.consume(a, "", false, nil), ch.consume(b, "", false, nil)
 	receiveFromEither := func() {
 		t.Helper()
 		select {
@@ -182,17 +182,17 @@ func TestConsumerPriorities(t *testing.T) {
 	low := c.channel().consume(q, "", true, amqp.Table{"x-priority": -1})
 	high := c.channel().withPrefetch(2).consume(q, "", false, amqp.Table{"x-priority": 10})
 	middle := c.channel().withPrefetch(1).consume(q, "", false, nil)
-	l := c.channel()
-	l.sendBodies("", q, "1", "2", "3", "4")
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2", "3", "4")
 	equal(t, "high", string(receive(t, high).Body)+string(receive(t, high).Body), "12")
 	equal(t, "middle", string(receive(t, middle).Body), "3")
 	equal(t, "low", string(receive(t, low).Body), "4")
 }
 
 func TestSingleActiveConsumerFailover(t *testing.T) {
-	for name, stopConsumer := range map[string]func(l *testChannel) error{
-		"consumer cancelled": func(l *testChannel) error { return l.Cancel("first", false) },
-		"channel closed":     func(l *testChannel) error { return l.Close() },
+	for name, stopConsumer := range map[string]func(ch *testChannel) error{
+		"consumer cancelled": func(ch *testChannel) error { return ch.Cancel("first", false) },
+		"channel closed":     func(ch *testChannel) error { return ch.Close() },
 		"connection closed":  nil,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -202,8 +202,8 @@ func TestSingleActiveConsumerFailover(t *testing.T) {
 			first := c.channelOn(conn)
 			a := first.consume(q, "first", true, nil)
 			b := c.channel().consume(q, "second", true, nil)
-			l := c.channel()
-			l.sendBodies("", q, "1", "2")
+			ch := c.channel()
+			ch.sendBodies("", q, "1", "2")
 			receive(t, a)
 			receive(t, a)
 			wantNothing(t, b)
@@ -212,7 +212,7 @@ func TestSingleActiveConsumerFailover(t *testing.T) {
 			} else {
 				c.must(stopConsumer(first))
 			}
-			l.sendBodies("", q, "3")
+			ch.sendBodies("", q, "3")
 			equal(t, "second consumer's body", string(receive(t, b).Body), "3")
 		})
 	}
@@ -237,14 +237,14 @@ func TestSingleActiveConsumerPreemptedAfterAck(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Quorum Queues": single active consumer`)
 	q := c.queue("q", amqp.Table{"x-single-active-consumer": true, "x-queue-type": "quorum"})
 	low := c.channel().consume(q, "", false, nil)
-	l := c.channel()
-	l.sendBodies("", q, "1")
+	ch := c.channel()
+	ch.sendBodies("", q, "1")
 	d := receive(t, low)
 	high := c.channel().consume(q, "", true, amqp.Table{"x-priority": 1})
 	wantNothing(t, high)
 	c.must(d.Ack(false))
 	c.await("a delivery to the higher-priority consumer", func() bool {
-		l.sendBodies("", q, "2")
+		ch.sendBodies("", q, "2")
 		select {
 		case <-high:
 			return true
@@ -275,12 +275,12 @@ func TestCancelKeepsUnackedMessages(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.5")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "1")
-	l := c.channel().withPrefetch(1)
-	d := receive(t, l.consume(q, "tag", false, nil))
-	c.must(l.Cancel("tag", false))
+	ch := c.channel().withPrefetch(1)
+	d := receive(t, ch.consume(q, "tag", false, nil))
+	c.must(ch.Cancel("tag", false))
 	c.channel().wantEmpty(q)
 	c.must(d.Ack(false))
-	c.must(l.Close())
+	c.must(ch.Close())
 	c.channel().wantEmpty(q)
 }
 
@@ -328,10 +328,10 @@ func TestNoLocalIgnored(t *testing.T) {
 func TestGetReportsMessageCount(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.11.5")
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "1", "2", "3")
-	equal(t, "remaining messages", l.getAutoAck(q).MessageCount, 2)
-	equal(t, "remaining messages", l.getAutoAck(q).MessageCount, 1)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2", "3")
+	equal(t, "remaining messages", ch.getAutoAck(q).MessageCount, 2)
+	equal(t, "remaining messages", ch.getAutoAck(q).MessageCount, 1)
 }
 
 func TestGetFromEmptyQueue(t *testing.T) {

@@ -95,10 +95,10 @@ func TestDeadLetterKeepsRoutingKey(t *testing.T) {
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": dlx})
 	c.bind(q, x, "", nil)
 	dead := c.boundQueue("dead", dlx, "the.key", nil)
-	l := c.channel()
-	l.sendBodies(x, "the.key", "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.sendBodies(x, "the.key", "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	d := ch.getAutoAck(dead)
 	equal(t, "exchange", d.Exchange, dlx)
 	equal(t, "routing key", d.RoutingKey, "the.key")
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, x, q, "rejected", "the.key"))
@@ -108,9 +108,9 @@ func TestDeadLetterRecordsOriginalExpiration(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead))
-	l := c.channel()
-	l.send("", q, expiringMessage("m", "50"))
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.send("", q, expiringMessage("m", "50"))
+	d := ch.getAutoAck(dead)
 	equal(t, "expiration", d.Expiration, "")
 	entry := strings.Replace(formatDeath(1, "", q, "expired", q), "queue=", "original-expiration=50(string) queue=", 1)
 	equal(t, "x-death", formatDeaths(t, d), entry)
@@ -120,12 +120,12 @@ func TestDeadLetterKeepsProperties(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead))
-	l := c.channel()
+	ch := c.channel()
 	p := textMessage("m")
 	p.MessageId, p.ContentType, p.Priority, p.Headers = "id", "text/plain", 3, amqp.Table{"mine": "kept"}
-	l.send("", q, p)
-	c.must(l.awaitGet(q, false).Reject(false))
-	d := l.getAutoAck(dead)
+	ch.send("", q, p)
+	c.must(ch.awaitGet(q, false).Reject(false))
+	d := ch.getAutoAck(dead)
 	equal(t, "properties", fmt.Sprint(d.MessageId, d.ContentType, d.Priority, d.DeliveryMode, d.Headers["mine"]), "idtext/plain3 2kept")
 }
 
@@ -133,15 +133,15 @@ func TestClientXDeathIgnored(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead))
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	d := ch.getAutoAck(dead)
 	back := textMessage("m")
 	back.Headers = d.Headers
-	l.send("", q, back)
-	c.must(l.awaitGet(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.getAutoAck(dead)), formatDeath(1, "", q, "rejected", q))
+	ch.send("", q, back)
+	c.must(ch.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, ch.getAutoAck(dead)), formatDeath(1, "", q, "rejected", q))
 }
 
 func TestXDeathListsNewestFirst(t *testing.T) {
@@ -149,10 +149,10 @@ func TestXDeathListsNewestFirst(t *testing.T) {
 	dead := c.queue("dead", nil)
 	second := c.queue("second", deadLetterTo(dead, amqp.Table{"x-message-ttl": 50}))
 	first := c.queue("first", deadLetterTo(second))
-	l := c.channel()
-	l.sendBodies("", first, "m")
-	c.must(l.awaitGet(first, false).Reject(false))
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.sendBodies("", first, "m")
+	c.must(ch.awaitGet(first, false).Reject(false))
+	d := ch.getAutoAck(dead)
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, "", second, "expired", second)+"; "+formatDeath(1, "", first, "rejected", first))
 	equal[any](t, "first", d.Headers["x-first-death-queue"], first)
 	equal[any](t, "last", d.Headers["x-last-death-queue"], second)
@@ -165,17 +165,17 @@ func TestDeadLetterCycleWithoutRejectIsDropped(t *testing.T) {
 	other := c.name("other")
 	q := c.queue("q", deadLetterTo(other, amqp.Table{"x-message-ttl": 50}))
 	c.declare(other, deadLetterTo(q, amqp.Table{"x-message-ttl": 50}))
-	l := c.channel()
-	l.sendBodies("", q, "m")
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
 	emptyPolls := 0 // consecutive; the message may be in transit between the queues
 	c.await("the message to be dropped", func() bool {
-		if emptyPolls++; l.readyCount(q)+l.readyCount(other) > 0 {
+		if emptyPolls++; ch.readyCount(q)+ch.readyCount(other) > 0 {
 			emptyPolls = 0
 		}
 		return emptyPolls > 10
 	})
-	wantNothing(t, l.consume(q, "", true, nil))
-	wantNothing(t, l.consume(other, "", true, nil))
+	wantNothing(t, ch.consume(q, "", true, nil))
+	wantNothing(t, ch.consume(other, "", true, nil))
 }
 
 func TestDeadLetterCycleWithRejectContinues(t *testing.T) {
@@ -183,10 +183,10 @@ func TestDeadLetterCycleWithRejectContinues(t *testing.T) {
 	other := c.name("other")
 	q := c.queue("q", deadLetterTo(other))
 	c.declare(other, deadLetterTo(q, amqp.Table{"x-message-ttl": 20}))
-	l := c.channel()
-	l.sendBodies("", q, "m")
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
 	for i := range 3 {
-		d := l.awaitGet(q, false)
+		d := ch.awaitGet(q, false)
 		if i == 2 {
 			equal(t, "x-death", formatDeaths(t, d), formatDeath(2, "", other, "expired", other)+"; "+formatDeath(2, "", q, "rejected", q))
 		}
@@ -198,54 +198,54 @@ func TestDeadLetterToSameQueue(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	q := c.name("q")
 	c.declare(q, deadLetterTo(q))
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.getAutoAck(q)), formatDeath(1, "", q, "rejected", q))
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, ch.getAutoAck(q)), formatDeath(1, "", q, "rejected", q))
 }
 
 func TestDeadLetterToMissingExchangeDropped(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": c.name("none")})
-	l := c.channel()
-	l.sendBodies("", q, "1", "2")
-	c.must(l.awaitGet(q, false).Reject(false))
-	equal(t, "next message", string(l.getAutoAck(q).Body), "2")
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	equal(t, "next message", string(ch.getAutoAck(q).Body), "2")
+	ch.wantEmpty(q)
 }
 
 func TestRejectWithoutDeadLetterExchangeDrops(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	ch.wantEmpty(q)
 }
 
 func TestRequeueDoesNotDeadLetter(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead))
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(true))
-	equal(t, "body", string(l.getAutoAck(q).Body), "m")
-	l.wantEmpty(dead)
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(true))
+	equal(t, "body", string(ch.getAutoAck(q).Body), "m")
+	ch.wantEmpty(dead)
 }
 
 func TestPurgeAndDeleteDoNotDeadLetter(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead))
-	l := c.channel()
-	l.sendBodies("", q, "1")
-	_, err := l.QueuePurge(q, false)
+	ch := c.channel()
+	ch.sendBodies("", q, "1")
+	_, err := ch.QueuePurge(q, false)
 	c.must(err)
-	l.sendBodies("", q, "2")
-	_, err = l.QueueDelete(q, false, false, false)
+	ch.sendBodies("", q, "2")
+	_, err = ch.QueueDelete(q, false, false, false)
 	c.must(err)
-	wantNothing(t, l.consume(dead, "", true, nil))
+	wantNothing(t, ch.consume(dead, "", true, nil))
 }
 
 func TestDeadLetterUsesAlternateExchange(t *testing.T) {
@@ -254,22 +254,22 @@ func TestDeadLetterUsesAlternateExchange(t *testing.T) {
 	dlx := c.exchange("dlx", "direct", amqp.Table{"alternate-exchange": ae})
 	dead := c.boundQueue("dead", ae, "", nil)
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": dlx})
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	equal(t, "body", string(l.getAutoAck(dead).Body), "m")
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	equal(t, "body", string(ch.getAutoAck(dead).Body), "m")
 }
 
 func TestDeadLetterOrder(t *testing.T) {
 	c := newFixture(t, dlxSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", deadLetterTo(dead, amqp.Table{"x-message-ttl": 50}))
-	l := c.channel()
+	ch := c.channel()
 	var want []string
 	for i := range 20 {
 		want = append(want, fmt.Sprint(i))
 	}
-	l.sendBodies("", q, want...)
+	ch.sendBodies("", q, want...)
 	equal(t, "delivery order", fmt.Sprint(c.channel().getBodies(dead, 20)), fmt.Sprint(want))
 }
 
@@ -280,22 +280,22 @@ func TestDeadLettersKeepCCButNotBCC(t *testing.T) {
 	x := c.exchange("x", "fanout", nil)
 	q := c.queue("q", amqp.Table{"x-dead-letter-exchange": dlx})
 	c.bind(q, x, "", nil)
-	l := c.channel()
+	ch := c.channel()
 	p := textMessage("m")
 	p.Headers = amqp.Table{"CC": []any{"cc"}, "BCC": []any{"bcc"}}
-	l.send(x, "key", p)
-	c.must(l.awaitGet(q, false).Reject(false))
-	equal(t, "x-death", formatDeaths(t, l.getAutoAck(dead)), formatDeath(1, x, q, "rejected", "key", "cc"))
+	ch.send(x, "key", p)
+	c.must(ch.awaitGet(q, false).Reject(false))
+	equal(t, "x-death", formatDeaths(t, ch.getAutoAck(dead)), formatDeath(1, x, q, "rejected", "key", "cc"))
 }
 
 func TestDeadLetterAtLeastOnce(t *testing.T) {
 	c := newFixture(t, dlxSource, "at-least-once")
 	dead := c.queue("dead", amqp.Table{"x-queue-type": "quorum"})
 	q := c.queue("q", deadLetterTo(dead, amqp.Table{"x-queue-type": "quorum", "x-dead-letter-strategy": "at-least-once", "x-overflow": "reject-publish"}))
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.must(l.awaitGet(q, false).Reject(false))
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.must(ch.awaitGet(q, false).Reject(false))
+	d := ch.getAutoAck(dead)
 	equal(t, "body", string(d.Body), "m")
 	equal(t, "x-death", formatDeaths(t, d), formatDeath(1, "", q, "rejected", q))
 }

@@ -49,9 +49,9 @@ func TestExchangeDeleteRemovesBindings(t *testing.T) {
 	q := c.boundQueue("q", x, "", nil)
 	c.must(c.channel().ExchangeDelete(x, false, false))
 	c.must(c.channel().ExchangeDeclare(x, "fanout", true, false, false, false, nil))
-	l := c.channel()
-	l.sendBodies(x, "", "nobody hears this")
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies(x, "", "nobody hears this")
+	ch.wantEmpty(q)
 }
 
 func TestExchangeNameStripsNewlines(t *testing.T) {
@@ -62,34 +62,34 @@ func TestExchangeNameStripsNewlines(t *testing.T) {
 
 func TestAutoDeleteExchangeDeletedOnLastUnbind(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Exchanges"`)
-	l, x, q := c.channel(), c.name("x"), c.queue("q", nil)
-	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
+	ch, x, q := c.channel(), c.name("x"), c.queue("q", nil)
+	c.must(ch.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.bind(q, x, "1", nil)
 	c.bind(q, x, "2", nil)
-	c.must(l.QueueUnbind(q, "1", x, nil))
-	c.must(l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
-	c.must(l.QueueUnbind(q, "2", x, nil))
+	c.must(ch.QueueUnbind(q, "1", x, nil))
+	c.must(ch.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
+	c.must(ch.QueueUnbind(q, "2", x, nil))
 	wantErrorCode(t, c.channel().ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
 }
 
 func TestAutoDeleteExchangeDeletedWithLastQueue(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Exchanges"`)
-	l, x, q := c.channel(), c.name("x"), c.queue("q", nil)
-	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
+	ch, x, q := c.channel(), c.name("x"), c.queue("q", nil)
+	c.must(ch.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.bind(q, x, "1", nil)
-	if _, err := l.QueueDelete(q, false, false, false); err != nil {
+	if _, err := ch.QueueDelete(q, false, false, false); err != nil {
 		t.Fatal(err)
 	}
-	wantErrorCode(t, l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
+	wantErrorCode(t, ch.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil), 404)
 }
 
 func TestAutoDeleteExchangeKeptIfNeverBound(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Exchanges"`)
-	l, x := c.channel(), c.name("x")
-	c.must(l.ExchangeDeclare(x, "direct", true, true, false, false, nil))
+	ch, x := c.channel(), c.name("x")
+	c.must(ch.ExchangeDeclare(x, "direct", true, true, false, false, nil))
 	c.exchanges = append(c.exchanges, x)
-	c.must(l.QueueUnbind(c.queue("q", nil), "k", x, nil))
-	c.must(l.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
+	c.must(ch.QueueUnbind(c.queue("q", nil), "k", x, nil))
+	c.must(ch.ExchangeDeclarePassive(x, "direct", true, true, false, false, nil))
 }
 
 func TestDefaultExchangeRouting(t *testing.T) {
@@ -105,22 +105,22 @@ func TestDirectExchangeRouting(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §3.1.3.1")
 	x := c.exchange("x", "direct", nil)
 	q := c.boundQueue("q", x, "a.b", nil)
-	l := c.channel()
+	ch := c.channel()
 	for _, key := range []string{"a", "a.b", "a.*", "#", "A.B", "a.b.c"} {
-		l.sendBodies(x, key, key)
+		ch.sendBodies(x, key, key)
 	}
-	equal(t, "routed message", string(l.getAutoAck(q).Body), "a.b")
-	l.wantEmpty(q)
+	equal(t, "routed message", string(ch.getAutoAck(q).Body), "a.b")
+	ch.wantEmpty(q)
 }
 
 func TestFanoutExchangeRouting(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §3.1.3.2")
 	x := c.exchange("x", "fanout", nil)
 	a, b := c.boundQueue("a", x, "one", nil), c.boundQueue("b", x, "two", nil)
-	l := c.channel()
-	l.sendBodies(x, "three", "m")
-	equal(t, "message in queue a", string(l.getAutoAck(a).Body), "m")
-	equal(t, "message in queue b", string(l.getAutoAck(b).Body), "m")
+	ch := c.channel()
+	ch.sendBodies(x, "three", "m")
+	equal(t, "message in queue a", string(ch.getAutoAck(a).Body), "m")
+	equal(t, "message in queue b", string(ch.getAutoAck(b).Body), "m")
 }
 
 func TestMultipleBindingsDeliverOnce(t *testing.T) {
@@ -128,10 +128,10 @@ func TestMultipleBindingsDeliverOnce(t *testing.T) {
 	x := c.exchange("x", "topic", nil)
 	q := c.boundQueue("q", x, "a.*", nil)
 	c.bind(q, x, "*.b", nil)
-	l := c.channel()
-	l.sendBodies(x, "a.b", "m")
-	l.getAutoAck(q)
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies(x, "a.b", "m")
+	ch.getAutoAck(q)
+	ch.wantEmpty(q)
 }
 
 func TestBindIsIdempotent(t *testing.T) {
@@ -139,10 +139,10 @@ func TestBindIsIdempotent(t *testing.T) {
 	x := c.exchange("x", "direct", nil)
 	q := c.boundQueue("q", x, "k", nil)
 	c.bind(q, x, "k", nil)
-	l := c.channel()
-	c.must(l.QueueUnbind(q, "k", x, nil))
-	l.sendBodies(x, "k", "m")
-	l.wantEmpty(q)
+	ch := c.channel()
+	c.must(ch.QueueUnbind(q, "k", x, nil))
+	ch.sendBodies(x, "k", "m")
+	ch.wantEmpty(q)
 }
 
 func TestBindingsDistinguishedByArguments(t *testing.T) {
@@ -150,10 +150,10 @@ func TestBindingsDistinguishedByArguments(t *testing.T) {
 	x := c.exchange("x", "direct", nil)
 	q := c.boundQueue("q", x, "k", amqp.Table{"n": 1})
 	c.bind(q, x, "k", amqp.Table{"n": 2})
-	l := c.channel()
-	c.must(l.QueueUnbind(q, "k", x, amqp.Table{"n": 1}))
-	l.sendBodies(x, "k", "m")
-	equal(t, "routed after unbind", string(l.getAutoAck(q).Body), "m")
+	ch := c.channel()
+	c.must(ch.QueueUnbind(q, "k", x, amqp.Table{"n": 1}))
+	ch.sendBodies(x, "k", "m")
+	equal(t, "routed after unbind", string(ch.getAutoAck(q).Body), "m")
 }
 
 func TestUnbindMissingBinding(t *testing.T) {
@@ -183,12 +183,12 @@ func TestTopicPatterns(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §3.1.3.3")
 			x := c.exchange("x", "topic", nil)
 			q := c.boundQueue("q", x, f.pattern, nil)
-			l := c.channel()
+			ch := c.channel()
 			for _, key := range append(strings.Fields(f.nonMatching), strings.Fields(f.matching)...) {
-				l.sendBodies(x, strings.TrimSuffix(key, "-"), key)
+				ch.sendBodies(x, strings.TrimSuffix(key, "-"), key)
 			}
-			equal(t, "routed message", fmt.Sprint(l.getBodies(q, len(strings.Fields(f.matching)))), fmt.Sprint(strings.Fields(f.matching)))
-			l.wantEmpty(q)
+			equal(t, "routed message", fmt.Sprint(ch.getBodies(q, len(strings.Fields(f.matching)))), fmt.Sprint(strings.Fields(f.matching)))
+			ch.wantEmpty(q)
 		})
 	}
 }
@@ -220,20 +220,20 @@ func TestHeadersMatch(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §3.1.3.4")
 			x := c.exchange("x", "headers", nil)
 			q := c.boundQueue("q", x, "key that says nothing", f.binding)
-			l := c.channel()
+			ch := c.channel()
 			send := func(prefix string, all tables) (sent []string) {
 				for i, headers := range all {
 					p := textMessage(fmt.Sprint(prefix, i))
 					p.Headers = headers
-					l.send(x, "k", p)
+					ch.send(x, "k", p)
 					sent = append(sent, string(p.Body))
 				}
 				return sent
 			}
 			send("no ", f.nonMatching)
 			want := send("yes ", f.matching)
-			equal(t, "routed message", fmt.Sprint(l.getBodies(q, len(want))), fmt.Sprint(want))
-			l.wantEmpty(q)
+			equal(t, "routed message", fmt.Sprint(ch.getBodies(q, len(want))), fmt.Sprint(want))
+			ch.wantEmpty(q)
 		})
 	}
 }
@@ -244,11 +244,11 @@ func TestHeadersMatchIgnoresIntegerWidth(t *testing.T) {
 			c := newFixture(t, "AMQP 0-9-1 §3.1.3.4")
 			x := c.exchange("x", "headers", nil)
 			q := c.boundQueue("q", x, "", amqp.Table{"a": int32(1)})
-			l := c.channel()
+			ch := c.channel()
 			p := textMessage("m")
 			p.Headers = amqp.Table{"a": header}
-			l.send(x, "", p)
-			equal(t, "routed message", string(l.getAutoAck(q).Body), "m")
+			ch.send(x, "", p)
+			equal(t, "routed message", string(ch.getAutoAck(q).Body), "m")
 		})
 	}
 }

@@ -36,13 +36,13 @@ func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 	q, body := c.queue("q", nil), randomLargeBody(c)
 	publisher := c.channel()
 	for range addresses() {
-		l := c.channel()
+		ch := c.channel()
 		publisher.send("", q, amqp.Publishing{Body: body, DeliveryMode: amqp.Persistent}, textMessage("behind it"))
-		got := l.awaitGet(q, false)
+		got := ch.awaitGet(q, false)
 		c.wantBody("got", got, body)
-		equal(t, "next message", l.getBodies(q, 1)[0], "behind it")
+		equal(t, "next message", ch.getBodies(q, 1)[0], "behind it")
 		c.must(got.Nack(false, true))
-		ds := l.withPrefetch(1).consume(q, "", false, nil)
+		ds := ch.withPrefetch(1).consume(q, "", false, nil)
 		delivered := receive(t, ds)
 		if !delivered.Redelivered {
 			t.Error("redelivered = false, want true")
@@ -54,7 +54,7 @@ func TestLargeMessageIntactOnEveryNode(t *testing.T) {
 		d := receive(t, ds)
 		equal(t, "next", string(d.Body), "next")
 		c.must(d.Ack(false))
-		c.must(l.Close())
+		c.must(ch.Close())
 	}
 	publisher.wantEmpty(q)
 }

@@ -51,11 +51,11 @@ func TestEmptyBindingKeyWithNamedQueue(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.3")
 	x := c.exchange("x", "direct", nil)
 	q := c.boundQueue("q", x, "", nil)
-	l := c.channel()
-	l.sendBodies(x, q, "by the queue's name")
-	l.sendBodies(x, "", "by the empty key")
-	equal(t, "body", string(l.getAutoAck(q).Body), "by the empty key")
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies(x, q, "by the queue's name")
+	ch.sendBodies(x, "", "by the empty key")
+	equal(t, "body", string(ch.getAutoAck(q).Body), "by the empty key")
+	ch.wantEmpty(q)
 }
 
 // Client libraries raise an error from any pending call when basic.cancel arrives, so delete-ok must come

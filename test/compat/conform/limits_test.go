@@ -23,9 +23,9 @@ func expiringMessage(body, ms string) amqp.Publishing {
 
 func (c *fixture) awaitEmpty(queue string) {
 	c.Helper()
-	l := c.channel()
-	c.await("an empty queue "+queue, func() bool { return l.readyCount(queue) == 0 })
-	l.wantEmpty(queue)
+	ch := c.channel()
+	c.await("an empty queue "+queue, func() bool { return ch.readyCount(queue) == 0 })
+	ch.wantEmpty(queue)
 }
 
 func TestQueueTTL(t *testing.T) {
@@ -60,13 +60,13 @@ func TestTTLDoesNotExpireUnacked(t *testing.T) {
 	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 5000})
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	d := l.awaitGet(q, false)
-	l.sendBodies("", marker, "m")
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	d := ch.awaitGet(q, false)
+	ch.sendBodies("", marker, "m")
 	c.awaitEmpty(marker)
 	c.must(d.Ack(false))
-	c.must(l.Close())
+	c.must(ch.Close())
 	c.channel().wantEmpty(q)
 }
 
@@ -74,10 +74,10 @@ func TestTTLExpiresOnRequeue(t *testing.T) {
 	c := newFixture(t, ttlSource)
 	q := c.queue("q", amqp.Table{"x-message-ttl": 5000})
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 5500})
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	d := l.awaitGet(q, false)
-	l.sendBodies("", marker, "m")
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	d := ch.awaitGet(q, false)
+	ch.sendBodies("", marker, "m")
 	c.awaitEmpty(marker)
 	c.must(d.Nack(false, true))
 	c.awaitEmpty(q)
@@ -108,59 +108,59 @@ func TestZeroMessageTTLDropsWithoutConsumer(t *testing.T) {
 func TestTTLExpiresOnlyAtQueueHead(t *testing.T) {
 	c := newFixture(t, ttlSource)
 	q, marker := c.queue("q", nil), c.queue("marker", nil)
-	l := c.channel()
-	l.sendBodies("", q, "forever")
-	l.send("", q, expiringMessage("short", "50"))
-	l.send("", marker, expiringMessage("m", "300"))
+	ch := c.channel()
+	ch.sendBodies("", q, "forever")
+	ch.send("", q, expiringMessage("short", "50"))
+	ch.send("", marker, expiringMessage("m", "300"))
 	c.awaitEmpty(marker)
-	equal(t, "queue depth", l.readyCount(q), 2)
-	equal(t, "first", string(l.getAutoAck(q).Body), "forever")
+	equal(t, "queue depth", ch.readyCount(q), 2)
+	equal(t, "first", string(ch.getAutoAck(q).Body), "forever")
 	c.awaitEmpty(q)
 }
 
 func TestExpirationPropertyPreserved(t *testing.T) {
 	c := newFixture(t, ttlSource)
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.send("", q, expiringMessage("m", "600000"))
-	equal(t, "expiration", l.getAutoAck(q).Expiration, "600000")
+	ch := c.channel()
+	ch.send("", q, expiringMessage("m", "600000"))
+	equal(t, "expiration", ch.getAutoAck(q).Expiration, "600000")
 }
 
 func TestMaxLengthDropsHead(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 2})
-	l := c.channel()
-	l.sendBodies("", q, "1", "2", "3", "4")
-	equal(t, "remaining messages", fmt.Sprint(l.getBodies(q, 2)), "[3 4]")
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2", "3", "4")
+	equal(t, "remaining messages", fmt.Sprint(ch.getBodies(q, 2)), "[3 4]")
+	ch.wantEmpty(q)
 }
 
 func TestMaxLengthBytesCountsOnlyBodies(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length-bytes": 20})
-	l := c.channel()
+	ch := c.channel()
 	p := textMessage(strings.Repeat("a", 10))
 	p.Headers = amqp.Table{"long": strings.Repeat("x", 100)}
-	l.send("", q, p, p)
-	equal(t, "depth within the limit", l.readyCount(q), 2)
-	l.sendBodies("", q, "b")
-	equal(t, "depth after overflow", l.readyCount(q), 2)
+	ch.send("", q, p, p)
+	equal(t, "depth within the limit", ch.readyCount(q), 2)
+	ch.sendBodies("", q, "b")
+	equal(t, "depth after overflow", ch.readyCount(q), 2)
 }
 
 func TestMaxLengthAndBytesBothApply(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 10, "x-max-length-bytes": 5})
-	l := c.channel()
-	l.sendBodies("", q, "aaa", "bbb")
-	equal(t, "remaining messages", l.readyCount(q), 1)
+	ch := c.channel()
+	ch.sendBodies("", q, "aaa", "bbb")
+	equal(t, "remaining messages", ch.readyCount(q), 1)
 }
 
 func TestZeroMaxLengthDropsAll(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 0})
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	c.await("an empty queue", func() bool { return l.readyCount(q) == 0 })
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	c.await("an empty queue", func() bool { return ch.readyCount(q) == 0 })
 }
 
 func TestZeroMaxLengthDeliversToWaitingConsumer(t *testing.T) {
@@ -174,32 +174,32 @@ func TestZeroMaxLengthDeliversToWaitingConsumer(t *testing.T) {
 func TestMaxLengthExcludesUnacked(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
-	l := c.channel()
-	l.sendBodies("", q, "1")
-	l.awaitGet(q, false)
-	l.sendBodies("", q, "2")
-	equal(t, "body", string(l.getAutoAck(q).Body), "2")
+	ch := c.channel()
+	ch.sendBodies("", q, "1")
+	ch.awaitGet(q, false)
+	ch.sendBodies("", q, "2")
+	equal(t, "body", string(ch.getAutoAck(q).Body), "2")
 }
 
 func TestMaxLengthEnforcedOnRequeue(t *testing.T) {
 	c := newFixture(t, limitSource)
 	q := c.queue("q", amqp.Table{"x-max-length": 1})
-	l := c.channel()
-	l.sendBodies("", q, "1")
-	d := l.awaitGet(q, false)
-	l.sendBodies("", q, "2")
+	ch := c.channel()
+	ch.sendBodies("", q, "1")
+	d := ch.awaitGet(q, false)
+	ch.sendBodies("", q, "2")
 	c.must(d.Nack(false, true))
-	c.await("one message", func() bool { return l.readyCount(q) == 1 })
-	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "2")
+	c.await("one message", func() bool { return ch.readyCount(q) == 1 })
+	equal(t, "remaining messages", string(ch.getAutoAck(q).Body), "2")
 }
 
 func TestMaxLengthDeadLettersDropped(t *testing.T) {
 	c := newFixture(t, limitSource)
 	dead := c.queue("dead", nil)
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	l := c.channel()
-	l.sendBodies("", q, "1", "2")
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2")
+	d := ch.getAutoAck(dead)
 	equal(t, "dropped", string(d.Body), "1")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
@@ -207,11 +207,11 @@ func TestMaxLengthDeadLettersDropped(t *testing.T) {
 func TestRejectPublish(t *testing.T) {
 	c := newFixture(t, limitSource, "reject-publish")
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish"})
-	l := c.channel()
-	equal(t, "first", l.trySend("", q, textMessage("1")), true)
-	equal(t, "second", l.trySend("", q, textMessage("2")), false)
-	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "1")
-	equal(t, "third", l.trySend("", q, textMessage("3")), true)
+	ch := c.channel()
+	equal(t, "first", ch.trySend("", q, textMessage("1")), true)
+	equal(t, "second", ch.trySend("", q, textMessage("2")), false)
+	equal(t, "remaining messages", string(ch.getAutoAck(q).Body), "1")
+	equal(t, "third", ch.trySend("", q, textMessage("3")), true)
 }
 
 func TestRejectPublishWithoutConfirms(t *testing.T) {
@@ -231,9 +231,9 @@ func TestRejectPublishWithOneFullQueue(t *testing.T) {
 	c.channel().sendBodies("", full, "1")
 	c.bind(full, x, "", nil)
 	unlimited := c.boundQueue("roomy", x, "", nil)
-	l := c.channel()
-	equal(t, "confirmed", l.trySend(x, "", textMessage("2")), false)
-	equal(t, "message in the other queue", string(l.getAutoAck(unlimited).Body), "2")
+	ch := c.channel()
+	equal(t, "confirmed", ch.trySend(x, "", textMessage("2")), false)
+	equal(t, "message in the other queue", string(ch.getAutoAck(unlimited).Body), "2")
 }
 
 func TestRejectPublishDLX(t *testing.T) {
@@ -241,10 +241,10 @@ func TestRejectPublishDLX(t *testing.T) {
 	dead := c.queue("dead", nil)
 	q := c.queue("q", amqp.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx",
 		"x-dead-letter-exchange": "", "x-dead-letter-routing-key": dead})
-	l := c.channel()
-	equal(t, "first", l.trySend("", q, textMessage("1")), true)
-	equal(t, "second", l.trySend("", q, textMessage("2")), false)
-	d := l.getAutoAck(dead)
+	ch := c.channel()
+	equal(t, "first", ch.trySend("", q, textMessage("1")), true)
+	equal(t, "second", ch.trySend("", q, textMessage("2")), false)
+	d := ch.getAutoAck(dead)
 	equal(t, "dead letter", string(d.Body), "2")
 	equal[any](t, "reason", d.Headers["x-first-death-reason"], "maxlen")
 }
@@ -252,13 +252,13 @@ func TestRejectPublishDLX(t *testing.T) {
 // deliveryOrder publishes messages with the given priorities and returns their indexes in delivery order.
 func deliveryOrder(c *fixture, queue string, priorities ...uint8) string {
 	c.Helper()
-	l := c.channel()
+	ch := c.channel()
 	for i, p := range priorities {
 		m := textMessage(fmt.Sprint(i))
 		m.Priority = p
-		l.send("", queue, m)
+		ch.send("", queue, m)
 	}
-	return fmt.Sprint(l.getBodies(queue, len(priorities)))
+	return fmt.Sprint(ch.getBodies(queue, len(priorities)))
 }
 
 func TestPriorityOrder(t *testing.T) {
@@ -284,22 +284,22 @@ func TestPriorityIgnoredWithoutMaxPriority(t *testing.T) {
 func TestRequeueKeepsPriority(t *testing.T) {
 	c := newFixture(t, prioritySource, "x-max-priority")
 	q := c.queue("q", amqp.Table{"x-max-priority": 5})
-	l := c.channel()
+	ch := c.channel()
 	high := textMessage("high")
 	high.Priority = 5
-	l.sendBodies("", q, "low")
-	l.send("", q, high)
-	c.must(l.awaitGet(q, false).Nack(false, true))
-	equal(t, "delivery order", fmt.Sprint(l.getBodies(q, 2)), "[high low]")
+	ch.sendBodies("", q, "low")
+	ch.send("", q, high)
+	c.must(ch.awaitGet(q, false).Nack(false, true))
+	equal(t, "delivery order", fmt.Sprint(ch.getBodies(q, 2)), "[high low]")
 }
 
 func TestMaxLengthDropsHighestPriority(t *testing.T) {
 	c := newFixture(t, prioritySource, "x-max-priority")
 	q := c.queue("q", amqp.Table{"x-max-priority": 5, "x-max-length": 1})
-	l := c.channel()
+	ch := c.channel()
 	high := textMessage("high")
 	high.Priority = 5
-	l.send("", q, high)
-	l.sendBodies("", q, "low")
-	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "low")
+	ch.send("", q, high)
+	ch.sendBodies("", q, "low")
+	equal(t, "remaining messages", string(ch.getAutoAck(q).Body), "low")
 }

@@ -92,12 +92,12 @@ func TestInterleavedChannelFrames(t *testing.T) {
 
 func TestMandatoryUnroutableReturned(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.9")
-	l := c.channel()
+	ch := c.channel()
 	p := textMessage("back")
 	p.MessageId = "id"
 	p.Headers = amqp.Table{"h": "v"}
-	c.must(l.Publish("amq.direct", c.name("k"), true, false, p))
-	returned := receive(t, l.returns)
+	c.must(ch.Publish("amq.direct", c.name("k"), true, false, p))
+	returned := receive(t, ch.returns)
 	equal(t, "code", returned.ReplyCode, 312)
 	equal(t, "text", returned.ReplyText, "NO_ROUTE")
 	equal(t, "exchange", returned.Exchange, "amq.direct")
@@ -109,9 +109,9 @@ func TestMandatoryUnroutableReturned(t *testing.T) {
 
 func TestMandatoryRoutedNotReturned(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.8.3.7.3")
-	l := c.channel()
-	c.must(l.Publish("", c.queue("q", nil), true, false, textMessage("m")))
-	wantNothing(t, l.returns)
+	ch := c.channel()
+	c.must(ch.Publish("", c.queue("q", nil), true, false, textMessage("m")))
+	wantNothing(t, ch.returns)
 }
 
 func TestUnroutableDropped(t *testing.T) {
@@ -196,9 +196,9 @@ func TestConfirmWaitsForAllQueues(t *testing.T) {
 		queues = append(queues, c.boundQueue(name, x, "", nil))
 	}
 	c.channel().sendBodies(x, "", "m")
-	l := c.channel()
+	ch := c.channel()
 	for _, q := range queues {
-		equal(t, "depth of "+q, l.readyCount(q), 1)
+		equal(t, "depth of "+q, ch.readyCount(q), 1)
 	}
 }
 
@@ -213,11 +213,11 @@ func TestNoConfirmForMissingExchange(t *testing.T) {
 func TestPublishOrderPreserved(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §4.7")
 	q := c.queue("q", nil)
-	l := c.channel()
+	ch := c.channel()
 	var want []string
 	for i := range 100 {
 		want = append(want, fmt.Sprint(i))
-		c.must(l.Publish("", q, false, false, textMessage(want[i])))
+		c.must(ch.Publish("", q, false, false, textMessage(want[i])))
 	}
 	equal(t, "delivery order", fmt.Sprint(c.channel().getBodies(q, 100)), fmt.Sprint(want))
 }
@@ -227,10 +227,10 @@ func TestCCAndBCCRouting(t *testing.T) {
 	a, b, d := c.queue("a", nil), c.queue("b", nil), c.queue("d", nil)
 	p := textMessage("m")
 	p.Headers = amqp.Table{"CC": []any{b}, "BCC": []any{d}}
-	l := c.channel()
-	l.send("", a, p)
+	ch := c.channel()
+	ch.send("", a, p)
 	for _, q := range []string{a, b, d} {
-		got := l.getAutoAck(q)
+		got := ch.getAutoAck(q)
 		equal(t, "routing key", got.RoutingKey, a)
 		equal(t, "CC", fmt.Sprint(got.Headers["CC"]), fmt.Sprint([]any{b}))
 		if _, ok := got.Headers["BCC"]; ok {
@@ -246,10 +246,10 @@ func TestCCDeliversOnce(t *testing.T) {
 	c.bind(q, x, "b", nil)
 	p := textMessage("m")
 	p.Headers = amqp.Table{"CC": []any{"b"}}
-	l := c.channel()
-	l.send(x, "a", p)
-	l.getAutoAck(q)
-	l.wantEmpty(q)
+	ch := c.channel()
+	ch.send(x, "a", p)
+	ch.getAutoAck(q)
+	ch.wantEmpty(q)
 }
 
 func TestCCSatisfiesMandatory(t *testing.T) {
@@ -257,8 +257,8 @@ func TestCCSatisfiesMandatory(t *testing.T) {
 	q := c.queue("q", nil)
 	p := textMessage("m")
 	p.Headers = amqp.Table{"CC": []any{q}}
-	l := c.channel()
-	c.must(l.Publish("", c.name("none"), true, false, p))
-	wantNothing(t, l.returns)
-	l.getAutoAck(q)
+	ch := c.channel()
+	c.must(ch.Publish("", c.name("none"), true, false, p))
+	wantNothing(t, ch.returns)
+	ch.getAutoAck(q)
 }

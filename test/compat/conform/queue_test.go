@@ -10,15 +10,15 @@ import (
 func TestQueueRedeclareReturnsCounts(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.2")
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "1", "2")
-	redeclared, err := l.QueueDeclare(q, true, false, false, false, nil)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2")
+	redeclared, err := ch.QueueDeclare(q, true, false, false, false, nil)
 	c.must(err)
 	equal(t, "messages", redeclared.Messages, 2)
 	equal(t, "consumers", redeclared.Consumers, 0)
 	c.channel().withPrefetch(1).consume(q, "", false, nil)
 	c.await("1 ready message and 1 consumer", func() bool {
-		redeclared, err := l.QueueDeclarePassive(q, true, false, false, false, nil)
+		redeclared, err := ch.QueueDeclarePassive(q, true, false, false, false, nil)
 		c.must(err)
 		return redeclared.Messages == 1 && redeclared.Consumers == 1
 	})
@@ -91,10 +91,10 @@ func TestQueueArgumentBoundaries(t *testing.T) {
 
 func TestServerNamedQueue(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.2")
-	l := c.channel()
-	a, err := l.QueueDeclare("", false, false, true, false, nil)
+	ch := c.channel()
+	a, err := ch.QueueDeclare("", false, false, true, false, nil)
 	c.must(err)
-	b, err := l.QueueDeclare("", false, false, true, false, nil)
+	b, err := ch.QueueDeclare("", false, false, true, false, nil)
 	c.must(err)
 	if !strings.HasPrefix(a.Name, "amq.gen-") || a.Name == b.Name {
 		t.Errorf("names = %q and %q, want distinct names with prefix amq.gen-", a.Name, b.Name)
@@ -103,10 +103,10 @@ func TestServerNamedQueue(t *testing.T) {
 
 func TestServerNamedQueuePassiveDeclare(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.2")
-	l := c.channel()
-	q, err := l.QueueDeclare("", false, false, true, false, nil)
+	ch := c.channel()
+	q, err := ch.QueueDeclare("", false, false, true, false, nil)
 	c.must(err)
-	_, err = l.QueueDeclarePassive(q.Name, false, false, true, false, nil)
+	_, err = ch.QueueDeclarePassive(q.Name, false, false, true, false, nil)
 	c.must(err)
 }
 
@@ -134,12 +134,12 @@ func TestEmptyQueueNameUsesLastQueue(t *testing.T) {
 
 func TestBindWithEmptyNameAndKey(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.3.3")
-	l, q, x := c.channel(), c.name("q"), c.exchange("x", "direct", nil)
-	_, err := l.QueueDeclare(q, false, false, true, false, nil)
+	ch, q, x := c.channel(), c.name("q"), c.exchange("x", "direct", nil)
+	_, err := ch.QueueDeclare(q, false, false, true, false, nil)
 	c.must(err)
-	c.must(l.QueueBind("", "", x, false, nil))
+	c.must(ch.QueueBind("", "", x, false, nil))
 	c.channel().sendBodies(x, q, "m")
-	equal(t, "routed message", string(l.getAutoAck(q).Body), "m")
+	equal(t, "routed message", string(ch.getAutoAck(q).Body), "m")
 }
 
 func TestPassiveDeclareSetsLastQueue(t *testing.T) {
@@ -187,31 +187,31 @@ func TestExclusiveQueueSharedAcrossChannels(t *testing.T) {
 	conn, q := c.dial(), c.name("q")
 	_, err := c.channelOn(conn).QueueDeclare(q, false, false, true, false, nil)
 	c.must(err)
-	l := c.channelOn(conn)
-	_, err = l.QueueDeclare(q, false, false, true, false, nil)
+	ch := c.channelOn(conn)
+	_, err = ch.QueueDeclare(q, false, false, true, false, nil)
 	c.must(err)
-	l.consume(q, "", true, nil)
+	ch.consume(q, "", true, nil)
 }
 
 func TestExclusiveQueueAcceptsAnyPublisher(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.5")
-	l, q := c.channel(), c.name("q")
-	_, err := l.QueueDeclare(q, false, false, true, false, nil)
+	ch, q := c.channel(), c.name("q")
+	_, err := ch.QueueDeclare(q, false, false, true, false, nil)
 	c.must(err)
 	c.channel().sendBodies("", q, "m")
-	equal(t, "body", string(l.getAutoAck(q).Body), "m")
+	equal(t, "body", string(ch.getAutoAck(q).Body), "m")
 }
 
 func TestAutoDeleteQueueDeletedOnLastCancel(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.6")
-	l, q := c.channel(), c.name("q")
-	_, err := l.QueueDeclare(q, true, true, false, false, nil)
+	ch, q := c.channel(), c.name("q")
+	_, err := ch.QueueDeclare(q, true, true, false, false, nil)
 	c.must(err)
-	l.consume(q, "one", true, nil)
+	ch.consume(q, "one", true, nil)
 	other := c.channel()
 	other.consume(q, "two", true, nil)
-	c.must(l.Cancel("one", false))
-	_, err = l.QueueDeclarePassive(q, true, true, false, false, nil)
+	c.must(ch.Cancel("one", false))
+	_, err = ch.QueueDeclarePassive(q, true, true, false, false, nil)
 	c.must(err)
 	c.must(other.Cancel("two", false))
 	c.awaitDeleted(q)
@@ -219,45 +219,45 @@ func TestAutoDeleteQueueDeletedOnLastCancel(t *testing.T) {
 
 func TestAutoDeleteQueueDeletedOnChannelClose(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.6")
-	l, q := c.channel(), c.name("q")
-	_, err := l.QueueDeclare(q, true, true, false, false, nil)
+	ch, q := c.channel(), c.name("q")
+	_, err := ch.QueueDeclare(q, true, true, false, false, nil)
 	c.must(err)
-	l.consume(q, "one", true, nil)
-	c.must(l.Close())
+	ch.consume(q, "one", true, nil)
+	c.must(ch.Close())
 	c.awaitDeleted(q)
 }
 
 func TestAutoDeleteQueueKeptIfNeverConsumed(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.1.6")
-	l, q := c.channel(), c.name("q")
-	_, err := l.QueueDeclare(q, true, true, false, false, nil)
+	ch, q := c.channel(), c.name("q")
+	_, err := ch.QueueDeclare(q, true, true, false, false, nil)
 	c.must(err)
 	c.queues = append(c.queues, q)
-	l.sendBodies("", q, "m")
-	l.getAutoAck(q)
-	equal(t, "messages", l.readyCount(q), 0)
+	ch.sendBodies("", q, "m")
+	ch.getAutoAck(q)
+	equal(t, "messages", ch.readyCount(q), 0)
 }
 
 func TestPurgeKeepsUnacked(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.7")
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "1", "2", "3")
-	held := l.awaitGet(q, false)
-	n, err := l.QueuePurge(q, false)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2", "3")
+	held := ch.awaitGet(q, false)
+	n, err := ch.QueuePurge(q, false)
 	c.must(err)
 	equal(t, "purged", n, 2)
 	c.must(held.Nack(false, true))
-	equal(t, "remaining messages", string(l.getAutoAck(q).Body), "1")
-	l.wantEmpty(q)
+	equal(t, "remaining messages", string(ch.getAutoAck(q).Body), "1")
+	ch.wantEmpty(q)
 }
 
 func TestQueueDeleteReturnsMessageCount(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.10")
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "1", "2", "3")
-	n, err := l.QueueDelete(q, false, false, false)
+	ch := c.channel()
+	ch.sendBodies("", q, "1", "2", "3")
+	n, err := ch.QueueDelete(q, false, false, false)
 	c.must(err)
 	equal(t, "deleted", n, 3)
 }
@@ -278,10 +278,10 @@ func TestQueueDeleteIfUnusedAndEmpty(t *testing.T) {
 func TestQueueDeleteIfEmptyIgnoresUnacked(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.9.3")
 	q := c.queue("q", nil)
-	l := c.channel()
-	l.sendBodies("", q, "m")
-	l.awaitGet(q, false)
-	_, err := l.QueueDelete(q, false, true, false)
+	ch := c.channel()
+	ch.sendBodies("", q, "m")
+	ch.awaitGet(q, false)
+	_, err := ch.QueueDelete(q, false, true, false)
 	c.must(err)
 }
 
@@ -289,12 +289,12 @@ func TestQueueDeleteRemovesBindings(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.7.2.9")
 	x := c.exchange("x", "fanout", nil)
 	q := c.boundQueue("q", x, "", nil)
-	l := c.channel()
-	_, err := l.QueueDelete(q, false, false, false)
+	ch := c.channel()
+	_, err := ch.QueueDelete(q, false, false, false)
 	c.must(err)
 	c.declare(q, nil)
-	l.sendBodies(x, "", "m")
-	l.wantEmpty(q)
+	ch.sendBodies(x, "", "m")
+	ch.wantEmpty(q)
 }
 
 func TestQueueDeclareNoWait(t *testing.T) {
@@ -315,26 +315,26 @@ func TestUnusedQueueExpires(t *testing.T) {
 func TestConsumerPreventsQueueExpiry(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Time-to-Live"`, "x-expires")
 	q := c.queue("q", amqp.Table{"x-expires": 5000})
-	l := c.channel()
-	l.consume(q, "", true, nil)
+	ch := c.channel()
+	ch.consume(q, "", true, nil)
 	c.awaitDeleted(c.queue("marker", amqp.Table{"x-expires": 5000}))
-	l.readyCount(q)
+	ch.readyCount(q)
 }
 
 func TestGetPreventsQueueExpiry(t *testing.T) {
 	c := newFixture(t, `RabbitMQ "Time-to-Live"`, "x-expires")
 	q := c.queue("q", amqp.Table{"x-expires": 5000})
 	marker := c.queue("marker", amqp.Table{"x-message-ttl": 7500})
-	l := c.channel()
-	l.sendBodies("", marker, "m")
+	ch := c.channel()
+	ch.sendBodies("", marker, "m")
 	c.await("the expiry time to pass", func() bool {
-		l.wantEmpty(q)
-		return l.readyCount(marker) == 0
+		ch.wantEmpty(q)
+		return ch.readyCount(marker) == 0
 	})
 }
 
 func (c *fixture) awaitDeleted(queue string) {
 	c.Helper()
-	l := c.channel()
-	c.await("the deletion of "+queue, func() bool { return !l.queueExists(queue) })
+	ch := c.channel()
+	c.await("the deletion of "+queue, func() bool { return !ch.queueExists(queue) })
 }

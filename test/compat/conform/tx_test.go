@@ -5,22 +5,22 @@ import "testing"
 func TestTxPublishVisibleAfterCommit(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.Publish("", q, false, false, textMessage("m")))
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.Publish("", q, false, false, textMessage("m")))
 	equal(t, "depth before commit", c.channel().readyCount(q), 0)
-	c.must(l.TxCommit())
+	c.must(ch.TxCommit())
 	equal(t, "depth at the end of the transaction", c.channel().readyCount(q), 1)
 }
 
 func TestTxRollbackDiscardsPublish(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.Publish("", q, false, false, textMessage("m")))
-	c.must(l.TxRollback())
-	c.must(l.TxCommit())
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.Publish("", q, false, false, textMessage("m")))
+	c.must(ch.TxRollback())
+	c.must(ch.TxCommit())
 	equal(t, "depth at the end of the transaction", c.channel().readyCount(q), 0)
 }
 
@@ -28,10 +28,10 @@ func TestTxUncommittedAckDiscarded(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "m")
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.awaitGet(q, false).Ack(false))
-	c.must(l.Close())
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.awaitGet(q, false).Ack(false))
+	c.must(ch.Close())
 	again := c.channel().awaitGet(q, true)
 	equal(t, "redelivered", again.Redelivered, true)
 }
@@ -40,11 +40,11 @@ func TestTxCommitAppliesAck(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "m")
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.awaitGet(q, false).Ack(false))
-	c.must(l.TxCommit())
-	c.must(l.Close())
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.awaitGet(q, false).Ack(false))
+	c.must(ch.TxCommit())
+	c.must(ch.Close())
 	c.channel().wantEmpty(q)
 }
 
@@ -52,15 +52,15 @@ func TestTxAckAgainAfterRollback(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "m")
-	l := c.channel()
-	c.must(l.Tx())
-	d := l.awaitGet(q, false)
+	ch := c.channel()
+	c.must(ch.Tx())
+	d := ch.awaitGet(q, false)
 	c.must(d.Ack(false))
-	c.must(l.TxRollback())
-	l.wantEmpty(q) // it is not delivered again
+	c.must(ch.TxRollback())
+	ch.wantEmpty(q) // it is not delivered again
 	c.must(d.Ack(false))
-	c.must(l.TxCommit())
-	c.must(l.Close())
+	c.must(ch.TxCommit())
+	c.must(ch.Close())
 	c.channel().wantEmpty(q)
 }
 
@@ -68,20 +68,20 @@ func TestTxCommitAppliesNack(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
 	q := c.queue("q", nil)
 	c.channel().sendBodies("", q, "m")
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.awaitGet(q, false).Nack(false, true))
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.awaitGet(q, false).Nack(false, true))
 	c.channel().wantEmpty(q)
-	c.must(l.TxCommit())
+	c.must(ch.TxCommit())
 	equal(t, "body", string(c.channel().getAutoAck(q).Body), "m")
 }
 
 func TestTxSelectIsIdempotent(t *testing.T) {
 	c := newFixture(t, "AMQP 0-9-1 §1.9")
-	l := c.channel()
-	c.must(l.Tx())
-	c.must(l.Tx())
-	c.must(l.TxCommit())
+	ch := c.channel()
+	c.must(ch.Tx())
+	c.must(ch.Tx())
+	c.must(ch.TxCommit())
 }
 
 func TestTxMandatoryReturnedAtCommit(t *testing.T) {
