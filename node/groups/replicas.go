@@ -136,7 +136,7 @@ func (r *Replicas) Reopen(now time.Time) {
 		}
 		id := mq.GroupID(gid)
 		if r.cluster.HasLeft(uint64(id)) { // a crash may have left some of its files
-			r.markRetired(id)
+			r.markForDeletion(id)
 			if err := r.removeReplica(id); err != nil {
 				r.slog.Warn("failed to delete the files of a removed replica", "group", uint64(id), "err", err)
 			}

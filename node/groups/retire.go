@@ -29,7 +29,7 @@ const (
 // replica is reopened.
 func (r *Replicas) Retire(ctx context.Context) error {
 	v := r.broker.View()
-	if len(r.retiredGroups()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.isUnassigned(v, mq.GroupID(g.ID())) }) {
+	if len(r.groupsToDelete()) == 0 && !slices.ContainsFunc(r.All(), func(g *raftgroup.Group) bool { return r.isUnassigned(v, mq.GroupID(g.ID())) }) {
 		return nil
 	}
 	c, err := r.currentView(ctx)
@@ -60,11 +60,11 @@ func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {
 				return ctx.Err()
 			}
 		}
-		r.markRetired(id)
+		r.markForDeletion(id)
 		r.unregister(id)
 	}
 	var errs []error // a deletion that fails on a full disk is retried in the next round
-	for _, id := range r.retiredGroups() {
+	for _, id := range r.groupsToDelete() {
 		if rec := c.View().Group(id); rec == nil || !hasReplicaOn(*rec, r.cluster.ID()) {
 			errs = append(errs, r.removeReplica(id))
 		}
@@ -75,15 +75,15 @@ func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {
 // memberQueryInterval is the delay between membership queries while a replica is closed.
 const memberQueryInterval = 100 * time.Millisecond
 
-// markRetired marks a closed replica for deletion.
-func (r *Replicas) markRetired(id mq.GroupID) {
+// markForDeletion marks a closed replica for deletion.
+func (r *Replicas) markForDeletion(id mq.GroupID) {
 	r.mu.Lock()
 	r.pendingDeletion[id] = true
 	r.mu.Unlock()
 }
 
-// retiredGroups returns the replicas that are marked for deletion.
-func (r *Replicas) retiredGroups() []mq.GroupID {
+// groupsToDelete returns the replicas that are marked for deletion.
+func (r *Replicas) groupsToDelete() []mq.GroupID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(maps.Keys(r.pendingDeletion))

@@ -55,9 +55,9 @@ func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op 
 	if s.moveInProgress || s.balancedView == v || time.Now().Before(s.nextMoveAt) || v.Level() < meta.LevelRelocation || !s.allNodesAvailable() {
 		return nil
 	}
-	if order := v.SpreadRequestID(); order != s.lastRequest { // older builds do not mark their request as pending
+	if requestID := v.SpreadRequestID(); requestID != s.lastRequest { // older builds do not mark their request as pending
 		s.rebalancing = s.rebalancing || s.checkedOnce // a request seen in the first check was meant for the previous leader
-		s.lastRequest = order
+		s.lastRequest = requestID
 	}
 	s.checkedOnce = true
 	count := countQueues(v)

@@ -130,14 +130,14 @@ func (s *Set) open(p Endpoint, log *slog.Logger) error {
 		return err
 	}
 	s.listeners = append(s.listeners, l)
-	plain := l.Listener
+	rawListener := l.Listener
 	if p.Proxied {
-		l.Listener = proxyListener{plain}
+		l.Listener = proxyListener{rawListener}
 	}
 	if _, port, _ := net.SplitHostPort(p.Address); !p.Use.ForClients() || port == "0" || p.Network != nil {
 		return nil // an ephemeral port is released when its socket stops listening
 	}
-	admit, err := refuse(plain)
+	admit, err := refuse(rawListener)
 	s.admitFuncs = append(s.admitFuncs, admit)
 	return err
 }

@@ -60,13 +60,13 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 	tick := time.NewTicker(shrinkPollInterval)
 	defer tick.Stop()
 	for {
-		replicas, neededErr := m.countReplicas(ctx, id), m.Replicas.CanRemove(ctx, groups.Metadata, string(id))
+		replicas, quorumErr := m.countReplicas(ctx, id), m.Replicas.CanRemove(ctx, groups.Metadata, string(id))
 		switch v := m.Broker.View(); {
 		case v.IsForgotten(id): // by another command
 			return nil
 		case !v.IsLeaving(id):
 			return api.Refused(api.ExitSoftware, "node %s was revived during the shrink", node)
-		case replicas == 0 && neededErr == nil:
+		case replicas == 0 && quorumErr == nil:
 			return m.recordRemoval(ctx, id, node)
 		}
 		transient, blockedErr := m.checkBlockingNodes(id, node)
@@ -78,7 +78,7 @@ func (m *Manager) forgetWhenUnneeded(ctx context.Context, id mq.NodeID, node str
 		case <-ctx.Done():
 			switch {
 			case replicas == 0:
-				return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s", node, neededErr)
+				return api.Refused(api.ExitUnavailable, "the metadata group still needs node %s: %s", node, quorumErr)
 			case blockedErr != nil:
 				return blockedErr
 			}

@@ -86,14 +86,14 @@ func trendOf(samples []depthSample) (trend string, rate float64) {
 // the next, and in total by more than noise. To ignore spikes, it compares the minimum of each third for a
 // rise, and the maximum for a fall.
 func isSustainedChange(window []depthSample, sign int64) bool {
-	var floors [3]int64
-	for i := range floors {
-		floors[i] = math.MaxInt64
+	var minima [3]int64
+	for i := range minima {
+		minima[i] = math.MaxInt64
 		for _, x := range window[i*len(window)/3 : (i+1)*len(window)/3] {
-			floors[i] = min(floors[i], sign*x.depth)
+			minima[i] = min(minima[i], sign*x.depth)
 		}
 	}
-	return floors[0] < floors[1] && floors[1] < floors[2] && float64(floors[2]-floors[0]) > noiseThreshold(window) &&
+	return minima[0] < minima[1] && minima[1] < minima[2] && float64(minima[2]-minima[0]) > noiseThreshold(window) &&
 		float64(sign)*slope(window[len(window)/3:]) > 0
 }
 

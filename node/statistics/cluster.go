@@ -131,7 +131,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 
 // Rank returns a column's nonzero values by queue, or nil if the column is not one that queue leaders report.
 func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64 {
-	ranked, ok := h.Sampler.Rank(column)
+	values, ok := h.Sampler.Rank(column)
 	if !ok {
 		return nil
 	}
@@ -146,13 +146,13 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 			return decodeRanking(b, after)
 		})
 	}, func(peer string, remote []Ranked, err error) {
-		ranked = append(ranked, remote...)
+		values = append(values, remote...)
 		if err != nil {
 			h.Peers.Log.Debug("node left out of the order of queues", "peer", peer, "err", err)
 		}
 	})
 	all := map[mq.QueueID]float64{}
-	for _, q := range ranked {
+	for _, q := range values {
 		all[q.ID] += float64(q.Value) / 1000
 	}
 	return all

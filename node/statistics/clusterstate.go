@@ -91,16 +91,16 @@ func (r *clusterState) equal(o *clusterState) bool {
 
 // recordState records the cluster state of the current tick, and an empty state for ticks skipped since
 // previous.
-func (s *Sampler) recordState(previous int64, now clusterState) {
+func (s *Sampler) recordState(previousTick int64, state clusterState) {
 	if n := len(s.states); n > 0 && s.tick <= s.states[n-1].From {
 		return // the clock was set back
 	}
-	if len(s.states) > 0 && s.tick > previous+1 {
-		s.states = append(s.states, clusterState{From: max(previous, s.states[len(s.states)-1].From) + 1})
+	if len(s.states) > 0 && s.tick > previousTick+1 {
+		s.states = append(s.states, clusterState{From: max(previousTick, s.states[len(s.states)-1].From) + 1})
 	}
-	if n := len(s.states); n == 0 || !s.states[n-1].equal(&now) {
-		now.From = s.tick
-		s.states = append(s.states, now)
+	if n := len(s.states); n == 0 || !s.states[n-1].equal(&state) {
+		state.From = s.tick
+		s.states = append(s.states, state)
 	}
 	s.states = slices.Delete(s.states, 0, max(0, len(s.states)-statesMax))
 }
@@ -137,7 +137,7 @@ func (c *coverage) stateAt(tick int64) *clusterState {
 
 // estimateForNode derives the coverage of an older node, which reports none, from the local coverage.
 func (c *coverage) estimateForNode(node string) *coverage {
-	convert := func(r clusterState) clusterState {
+	estimateState := func(r clusterState) clusterState {
 		state := clusterState{From: r.From}
 		if slices.Contains(r.Up, node) {
 			state.Up, state.Majority, state.Groups = r.Up, r.Majority, r.Groups
@@ -145,9 +145,9 @@ func (c *coverage) estimateForNode(node string) *coverage {
 		}
 		return state
 	}
-	estimate := &coverage{Now: convert(c.Now), Last: c.Last}
+	estimate := &coverage{Now: estimateState(c.Now), Last: c.Last}
 	for _, r := range c.Past {
-		estimate.Past = append(estimate.Past, convert(r))
+		estimate.Past = append(estimate.Past, estimateState(r))
 	}
 	return estimate
 }

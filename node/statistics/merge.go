@@ -98,8 +98,8 @@ func (c *coverageCheck) markTotalGaps(t *api.Trend, name string, ref api.ObjectR
 // time.
 func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.Trends) {
 	leader := slices.IndexFunc(parts, func(t api.Trends) bool { _, leads := t["consumers"]; return leads })
-	_, local := g.Local()
-	leaderMoved := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
+	_, isLocal := g.Local()
+	leaderChanged := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
 	for _, name := range queueNames {
 		t, found := sum[name]
 		if leader != noNode && !found {
@@ -110,11 +110,11 @@ func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.
 			t.Doubt = api.Doubt{Now: c.current.leaderGap(), Rate: c.current.leaderGap(), Queues: 1}
 		case isQueueLength(name):
 			t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate
-			if leaderMoved {
+			if leaderChanged {
 				t.Doubt.Rate = api.LeaderChanged
 			}
 		}
-		if !local {
+		if !isLocal {
 			c.markSampleGaps(&t, name, func(i int, end, start *tickCoverage) api.Gap {
 				j := end.leaderIndex(g)
 				switch {

@@ -264,9 +264,9 @@ func (s *Sampler) latestVHostRow(vhost string) []int64 {
 
 // vhostRows returns the rows of all vhosts that have messages or have had clients on this node. It also calls
 // visit with the traffic of each connection and channel.
-func (s *Sampler) vhostRows(sample bool, visit func(*frontend.Traffic)) map[string][]int64 {
+func (s *Sampler) vhostRows(recordSample bool, visit func(*frontend.Traffic)) map[string][]int64 {
 	sums := map[string]*frontend.Traffic{}
-	s.src.Clients.EachTraffic(sample, func(t *frontend.Traffic) {
+	s.src.Clients.EachTraffic(recordSample, func(t *frontend.Traffic) {
 		sum := sums[t.VHost]
 		if sum == nil {
 			sum = &frontend.Traffic{}
@@ -341,9 +341,9 @@ func (s *Sampler) beginTick(tick int64, total []int64) {
 }
 
 // recordRow adds a row for an object. If first is set, the object is new and its values were 0 before.
-func (s *Sampler) recordRow(k key, first bool, row []int64) {
+func (s *Sampler) recordRow(k key, isNew bool, row []int64) {
 	var before []int64
-	if first {
+	if isNew {
 		before = make([]int64, len(row))
 	}
 	s.objects.add(k, s.tick, before, row)

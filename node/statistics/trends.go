@@ -115,10 +115,10 @@ func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 
 // finderFor returns a seriesFinder for an object, which must be called with s.mu held. If idle is set, the
 // series includes the time without changes; see store.extendedSeries.
-func (s *Sampler) finderFor(k key, since int64, idleRow []int64, idle bool) seriesFinder {
+func (s *Sampler) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
 	return func(from, step int64) *series {
 		st, row := s.storeFor(k, from, step, idleRow)
-		if !idle {
+		if !includeIdle {
 			return st.get(k)
 		}
 		return st.extendedSeries(k, since, row)
