@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// DeadLetters counts the dead letters in those of the given queues that the caller may read. If scanAll is
-// set, it scans every queue. Otherwise it only probes the queues that no dead-letter exchange routes to.
+// DeadLetters counts the dead letters in those of the given queues that the caller may read. It scans the
+// queues that a dead-letter exchange routes to, and only probes the others, unless scanAll is set.
 func (s Messages) DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, scanAll bool) (api.Inbox, error) {
 	out := api.Inbox{Groups: []api.DeadLetterGroup{}, Queues: []api.DeadLetterQueue{}, Complete: true}
 	queues = slices.DeleteFunc(slices.Clone(queues), (*meta.Queue).IsStream) // messages cannot be removed from a stream

@@ -16,7 +16,6 @@ import (
 // Messages reads and publishes messages with a caller's permissions.
 type Messages struct{ Broker *broker.Broker }
 
-// newPermit returns the object that checks a caller's permissions in a vhost.
 func newPermit(b *broker.Broker, caller api.Caller, vhost string) *permit.Permit {
 	h := permit.Holder{User: caller.User, VHost: vhost, HasRole: role.HasManagementAccess}
 	if caller.Command {

@@ -50,7 +50,7 @@ func (s Queues) Rebalance(ctx context.Context) error {
 	return s.Replicas.Propose(ctx, c.View().RequestSpread()...)
 }
 
-// DeleteQueue deletes a queue for an operator.
+// DeleteQueue deletes a queue on behalf of an operator.
 func (s Queues) DeleteQueue(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (uint32, error) {
 	return s.Broker.Operator().DeleteQueueAs(ctx, operator, q, ifUnused, ifEmpty)
 }

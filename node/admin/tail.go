@@ -24,11 +24,11 @@ import (
 const readTap = peers.Call[tail.Request, tapResponse](peers.Tail)
 
 // tapTimeout is how long a poll waits for a node. A tap is the buffer in which a node collects messages for a
-// tail, and it expires unless it is read within tail.Lease. tapTimeout is much shorter, so that waiting for
-// one node does not make the taps on other nodes expire.
+// live tail. It expires unless it is read within tail.Lease. tapTimeout is much shorter than that, so that
+// waiting for one node does not make the taps on other nodes expire.
 const tapTimeout = 2 * time.Second
 
-// tapResponse is a node's part of a poll.
+// tapResponse is one node's response to a poll.
 type tapResponse struct {
 	tail.Batch
 	Gap string `json:"gap,omitempty"` // why the node's messages are missing
@@ -63,7 +63,7 @@ type cursor struct {
 
 const cursorBytesMax = 4096
 
-// cursorFor returns the cursor of a poll, or a new one for the first.
+// cursorFor decodes the cursor of a poll, or returns a new cursor for the first poll.
 func cursorFor(req *api.Tail) (c cursor, err error) {
 	if req.Cursor == "" {
 		c = cursor{ID: rand.Uint64()}
@@ -195,7 +195,6 @@ func (s Tails) readPeerTap(ctx context.Context, id mq.NodeID, r tail.Request) ta
 	return response
 }
 
-// mergeResponse adds one node's response to the result of a poll.
 func mergeResponse(out *api.Tailed, node string, r *tapResponse, isFirstPoll bool, isVisible func(mq.Content) (bool, error)) error {
 	if r.Gap == "" && !r.Continues && !isFirstPoll {
 		r.Gap = api.GapInterrupted

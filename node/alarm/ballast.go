@@ -37,15 +37,14 @@ const (
 	ballastRetryDelay = time.Minute
 )
 
-// ballast is a file that reserves disk space.
 type ballast struct {
 	path    string
 	maxSize uint64 // the largest useful size
 	size    uint64 // 0 if the file does not exist
 }
 
-// newBallast adopts the file of an earlier incarnation. bodyMemory is the memory for message bodies,
-// and limit the maximum size of the file, or 0.
+// newBallast returns the ballast of a data directory, reusing an existing file. bodyMemory is the memory for
+// message bodies. limit is the maximum size of the file, or 0 for no limit.
 func newBallast(dir string, bodyMemory int64, limit uint64) ballast {
 	b := ballast{
 		path:    filepath.Join(dir, ballastFile),

@@ -30,8 +30,9 @@ func (a *Monitor) adjustQueueAccountLimit(used, limit uint64) {
 	queues.SetLimit((queues.Used() + max(remaining/2, growthMin)) / 3 * 4) // pressure begins at three quarters
 }
 
-// collector forces garbage collections above the memory limit. Go's collector runs only on allocation, which
-// is rare on a node with blocked publishers, and it exceeds its soft limit when it is short of CPU time.
+// collector forces garbage collections while memory use exceeds the limit. Go's collector alone is not
+// sufficient: it runs only on allocation, which is rare while publishers are blocked, and it exceeds its soft
+// limit when it is short of CPU time.
 type collector struct {
 	freeMemory    func()    // may be nil
 	nextRunAt     time.Time // earliest time of the next collection

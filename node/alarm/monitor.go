@@ -92,8 +92,7 @@ func (a *Monitor) Configure(c *settings.Config) {
 	a.Wake()
 }
 
-// diskFree returns the bytes available to an unprivileged user on the disk that holds dir, and the disk's
-// size.
+// diskFree returns the bytes available to an unprivileged user on the disk of dir, and the disk's size.
 func diskFree(dir string) (free, size uint64, ok bool) {
 	free, size, err := vfs.Space(dir)
 	return free, size, err == nil
@@ -141,7 +140,6 @@ func (a *Monitor) checkLocked() string {
 	return strings.Join(reasons, "; ")
 }
 
-// formatReason formats the reason for one alarm.
 func formatReason(resource string, measured bool, format string, bytes, limit uint64) string {
 	if !measured {
 		return "low on " + resource + ", and the current amount cannot be read"
@@ -173,7 +171,6 @@ func (a *Monitor) updateAlarmLocked(raised *bool, measured, limited bool, used, 
 	return *raised
 }
 
-// setMemoryLimit changes the memory limit until the node stops.
 func (a *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -192,7 +189,6 @@ func (a *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
 	a.setSoftLimit(limit)
 }
 
-// setMinDiskFree changes the minimum free disk space until the node stops.
 func (a *Monitor) setMinDiskFree(bytes uint64) {
 	a.mu.Lock()
 	a.diskFreeBytes = bytes

@@ -37,13 +37,11 @@ type Trail struct {
 
 type loginKey struct{ user, host string }
 
-// New returns the trail of a node. Each event is written to w with one Write call. If w is nil, nothing is
-// written.
+// New returns the trail of a node. It writes each event to w with one Write call. w may be nil.
 func New(node string, w io.Writer) *Trail {
 	return &Trail{node: node, w: w, logins: map[loginKey]time.Time{}}
 }
 
-// eventJSON is the JSON form of an event.
 type eventJSON struct {
 	Time    string         `json:"time"`
 	Node    string         `json:"node"`

@@ -19,7 +19,6 @@ type Authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-// certLifetime is the lifetime of the certificates.
 const certLifetime = 365 * 24 * time.Hour
 
 // NewAuthority creates a self-signed authority. Its key is never written to disk.

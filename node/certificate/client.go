@@ -14,8 +14,7 @@ import (
 type Client struct {
 	// Pair is presented to a server that requests a certificate. If it is empty, none is presented.
 	Pair Pair
-	// CAFile holds the servers' authorities and the issuers of Pair. If it is empty, the system roots are
-	// used.
+	// CAFile holds the servers' authorities and the issuers of Pair. The default is the system roots.
 	CAFile string
 	// Anybody makes the client accept any server certificate, like tls.Config.InsecureSkipVerify.
 	Anybody bool
@@ -27,8 +26,7 @@ type Client struct {
 	Versions, Ciphers []uint16
 }
 
-// Config reads the files and returns the TLS configuration. The client certificate is reread for each
-// connection.
+// Config reads the files and returns a TLS configuration that rereads the certificate for each connection.
 func (c *Client) Config() (*tls.Config, error) {
 	out := &tls.Config{MinVersion: tls.VersionTLS12, CipherSuites: c.Ciphers, ServerName: c.ServerName, InsecureSkipVerify: c.Anybody}
 	if len(c.Versions) > 0 {
@@ -58,7 +56,6 @@ func (c *Client) Config() (*tls.Config, error) {
 	return out, err
 }
 
-// readAuthorities reads CAFile.
 func (c *Client) readAuthorities() ([]*x509.Certificate, error) {
 	text, err := textfile.Read(c.CAFile, fileBytesMax)
 	if err != nil {
@@ -79,7 +76,6 @@ func (c *Client) readChain() (*tls.Certificate, error) {
 	return cert, err
 }
 
-// read loads the certificate and key from the files of p.
 func (p *Pair) read() (*tls.Certificate, error) {
 	cert, err := textfile.Read(p.CertFile, fileBytesMax)
 	if err != nil {

@@ -75,8 +75,7 @@ func ParseVersion(name string) (uint16, error) {
 	return 0, fmt.Errorf("%q is neither tlsv1.2 nor tlsv1.3", name)
 }
 
-// defaultCipherSuites returns the TLS 1.2 cipher suites that have forward secrecy and authenticated
-// encryption.
+// defaultCipherSuites returns the TLS 1.2 suites with forward secrecy and authenticated encryption.
 func defaultCipherSuites() []uint16 {
 	var out []uint16
 	for _, c := range tls.CipherSuites() {

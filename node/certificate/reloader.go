@@ -153,8 +153,7 @@ func (o *Options) load(old *loadedConfig) (*loadedConfig, error) {
 	return l, nil
 }
 
-// configureClientAuth lists the authorities in l and, if o.Verify is set, enables client certificate
-// verification.
+// configureClientAuth adds the authorities to l and, if o.Verify is set, enables client verification.
 func (o *Options) configureClientAuth(l *loadedConfig, authorities []*x509.Certificate) {
 	pool := x509.NewCertPool()
 	for _, c := range authorities {

@@ -49,8 +49,7 @@ func (p *Publisher) activityEvent(a *frontend.Activity) (key string, h headers) 
 	return "consumer.created", h
 }
 
-// pid returns an identifier in the format of an Erlang PID for a channel, or for its connection if channel is
-// 0.
+// pid returns an identifier formatted as an Erlang PID for a channel, or for the connection if channel is 0.
 func (p *Publisher) pid(c *frontend.ConnectionInfo, channel uint16) string {
 	return fmt.Sprintf("<%s.%d.%d.%d>", p.Config().Name, p.Started.UnixMilli(), c.ID, channel)
 }

@@ -39,8 +39,9 @@ func (p *Publisher) Prepare(ctx context.Context) error {
 	return results[0].Error()
 }
 
-// Declare creates a missing exchange if this node is the metadata leader: after a reload has enabled events,
-// or after the vhost was recreated. It does not recreate a vhost that an operator has deleted.
+// Declare creates the exchange if it is missing and this node is the metadata leader. The exchange is missing
+// after a reload has enabled events, or after its vhost was recreated. Declare does not recreate a deleted
+// vhost.
 func (p *Publisher) Declare(ctx context.Context) error {
 	if !p.Enabled() || p.exchangeExists(p.Broker.View()) {
 		return nil
@@ -59,8 +60,7 @@ func (p *Publisher) exchangeExists(v *meta.View) bool {
 	return v.Exchange(p.vhost(), meta.EventExchange) != nil
 }
 
-// exchangeDeclareOp returns the operation that declares the exchange. It is idempotent and valid at every feature
-// level.
+// exchangeDeclareOp returns an operation that is idempotent and valid at every feature level.
 func (p *Publisher) exchangeDeclareOp() meta.ExchangeDeclare {
 	return meta.ExchangeDeclare{VHost: p.vhost(), Name: meta.EventExchange, Type: "topic", Durable: true, Internal: true}
 }

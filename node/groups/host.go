@@ -13,7 +13,7 @@ import (
 	"warren/mq"
 )
 
-// host holds the node's components that all types of this package share. Its methods are read-only.
+// host holds the node components that the types of this package share. Its methods change no state.
 type host struct {
 	cluster *cluster.Cluster
 	broker  *broker.Broker
@@ -61,7 +61,6 @@ func (h host) nodesWithLeaving(v *meta.View, moveAfter time.Duration) []placemen
 	return nodes
 }
 
-// notInMaintenance returns the ids of the nodes that are not in maintenance mode.
 func (h host) notInMaintenance(ids []string) []string {
 	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return h.broker.View().InMaintenance(mq.NodeID(id)) })
 }

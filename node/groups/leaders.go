@@ -146,7 +146,6 @@ func (l *Leaders) transferToFirst(ctx context.Context, group *raftgroup.Group, c
 	}
 }
 
-// otherReachableVoters returns the reachable voters of a group, excluding this node.
 func (l *Leaders) otherReachableVoters(group *raftgroup.Group) (out []string) {
 	servers, _, err := group.Servers()
 	if err != nil {

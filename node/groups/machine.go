@@ -9,13 +9,10 @@ import (
 	"warren/cluster/raftgroup"
 )
 
-// This file adapts the types of packages broker and cluster to each other.
-
 // shardMachine adapts a shard to raftgroup.Machine.
 type shardMachine struct{ *shard.Replica }
 
-// Apply applies committed entries. The results are nil, because the shard responds to the sending nodes
-// itself.
+// Apply applies committed entries. The results are nil, because the shard itself responds to the senders.
 func (m shardMachine) Apply(batch []raftgroup.Entry) []any {
 	m.Replica.Apply(toLogEntries(batch))
 	return make([]any, len(batch))

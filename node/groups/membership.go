@@ -269,7 +269,8 @@ func (m *membership) awaitsReplacement(id string) bool {
 
 // canLoseVoter reports whether a voter can be removed or demoted, which requires that a majority of the
 // remaining voters has caught up. Otherwise the group could commit nothing until they catch up, and a single
-// node would hold the committed entries meanwhile. A voter that is forgotten and down can always be removed.
+// node would hold the committed entries meanwhile. A voter that is down and was removed from the cluster can
+// always be dropped.
 func (m *membership) canLoseVoter(id string, caughtUp func(id string) bool) bool {
 	if slices.Contains(m.forgottenIDs, id) && !slices.Contains(m.reachableIDs, id) {
 		return true
@@ -302,8 +303,7 @@ func filterParallel(ids []string, keep func(id string) bool) (out []string) {
 	return out
 }
 
-// TrackMembers makes this node track all other members. A member that is not tracked is never detected as
-// down.
+// TrackMembers makes this node track all other members, so that it detects when one is down.
 func (ms *Members) TrackMembers() (err error) {
 	for _, n := range ms.broker.View().Nodes() {
 		err = errors.Join(err, ms.cluster.ConnectMember(string(n.ID)))

@@ -27,7 +27,7 @@ func (r *Replicas) RebuildDamaged(ctx context.Context) {
 			continue
 		}
 		if _, leading := group.LeadingTerm(); leading {
-			continue // until TransferLeaderships has found a successor
+			continue // retried after TransferLeaderships has moved the leadership
 		}
 		if !r.scheduleRebuild(ctx, id, damage) {
 			continue
@@ -64,8 +64,7 @@ func (r *Replicas) DamagedUnopened() map[mq.GroupID]error {
 	return out
 }
 
-// scheduleRebuild marks a replica for rebuilding if its peers can rebuild it, and reports whether it is
-// marked.
+// scheduleRebuild marks a replica for rebuilding if its peers can rebuild it, and reports whether it did.
 func (r *Replicas) scheduleRebuild(ctx context.Context, id mq.GroupID, damage error) bool {
 	err := r.cluster.CanRebuild(ctx, uint64(id))
 	if err == nil {

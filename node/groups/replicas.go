@@ -225,8 +225,7 @@ func (r *Replicas) hasBootstrapped() bool {
 	return r.bootstrapped
 }
 
-// tryOpen opens a replica that is on disk. A failure does not affect other replicas and is retried with
-// backoff.
+// tryOpen opens a replica that is on disk. A failure is retried with backoff and affects no other replica.
 func (r *Replicas) tryOpen(id mq.GroupID, now time.Time) { r.tryOpenWith(id, nil, now) }
 
 // tryOpenWith opens a replica, or creates it if it does not exist. A replica without a log is bootstrapped
@@ -274,8 +273,7 @@ func (r *Replicas) openOne(id mq.GroupID, initial []string) (*raftgroup.Group, e
 	return group, nil
 }
 
-// addShard adds an empty shard with an empty directory. It also returns the check for the group's file
-// format.
+// addShard adds an empty shard with an empty directory. It also returns the check for the group's files.
 func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, error) {
 	dir := r.cluster.GroupDir(uint64(id))
 	if id.Streams() {

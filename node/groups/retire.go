@@ -75,14 +75,12 @@ func (r *Replicas) retireUnassigned(ctx context.Context, c meta.Current) error {
 // memberQueryInterval is the delay between membership queries while a replica is closed.
 const memberQueryInterval = 100 * time.Millisecond
 
-// markForDeletion marks a closed replica for deletion.
 func (r *Replicas) markForDeletion(id mq.GroupID) {
 	r.mu.Lock()
 	r.pendingDeletion[id] = true
 	r.mu.Unlock()
 }
 
-// groupsToDelete returns the replicas that are marked for deletion.
 func (r *Replicas) groupsToDelete() []mq.GroupID {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -146,7 +144,6 @@ func (r *Replicas) OnNonMemberQuery(_ context.Context, from string, req []byte) 
 	return []byte{1}, nil
 }
 
-// deleteShardFiles removes the files that a group's shard has left.
 func (r *Replicas) deleteShardFiles(id mq.GroupID) error {
 	dir := r.cluster.GroupDir(uint64(id))
 	if id.Streams() {

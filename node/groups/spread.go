@@ -46,8 +46,8 @@ func (s *Spreader) SpreadQueues(ctx context.Context) error {
 	})
 }
 
-// startNextMove starts the next move. If none is needed, it returns the operation that completes an operator's
-// request.
+// startNextMove starts the next move. If none is needed, it returns the operation that marks an operator's
+// rebalance request as done.
 func (s *Spreader) startNextMove(ctx context.Context, c meta.Current) []meta.Op {
 	v := c.View()
 	s.mu.Lock()

@@ -122,8 +122,7 @@ func linksPerNode(v *meta.View, offers map[mq.NodeID]mq.IncarnationID) map[mq.No
 	return load
 }
 
-// chooseNode returns preferred if it is in load or load is empty, and otherwise the node with the fewest
-// links.
+// chooseNode returns preferred if it is in load or load is empty, and otherwise the least loaded node.
 func chooseNode(load map[mq.NodeID]int, preferred mq.NodeID) mq.NodeID {
 	if _, ok := load[preferred]; ok || len(load) == 0 {
 		return preferred

@@ -51,7 +51,7 @@ func (h *host) View() (*meta.View, <-chan struct{}) { return h.cfg.Metadata.Watc
 // ClusterName implements bridge.Host.
 func (h *host) ClusterName() string { return h.cfg.ClusterName() }
 
-// AwaitDemand serves queue federation. See Config.AwaitDemand.
+// AwaitDemand waits until a federated queue's demand differs from known. See Config.AwaitDemand.
 func (h *host) AwaitDemand(ctx context.Context, q *meta.Queue, known bool) (bool, error) {
 	return h.cfg.AwaitDemand(ctx, q, known)
 }

@@ -9,8 +9,8 @@ import (
 	"warren/fsm/meta"
 )
 
-// After the links have been derived from a View, the next derivation is delayed by pauseFactor times the
-// duration of this one, within pauseMin and pauseMax. That limits the CPU time spent on it.
+// Deriving the links from a View is expensive. To limit its CPU time, the next derivation is delayed by
+// pauseFactor times the duration of the last one, within pauseMin and pauseMax.
 const (
 	pauseFactor = 20
 	pauseMin    = 20 * time.Millisecond
@@ -90,7 +90,7 @@ func (s *linkSet) deletedLink(id meta.LinkID) *bridge.Link {
 	return s.deletedLinks[id]
 }
 
-// addDeleted adds to s.deletedLinks those links of earlier that were deleted but still have a record.
+// addDeleted adds to s.deletedLinks the links in earlier that were deleted but still have a metadata record.
 func (s *linkSet) addDeleted(earlier map[meta.LinkID]*bridge.Link) {
 	for id, l := range earlier {
 		if s.links[id] == nil && s.view.Link(id) != nil {

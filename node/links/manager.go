@@ -27,7 +27,7 @@ const (
 	tickInterval = 200 * time.Millisecond
 	// requestTimeout limits a loop's requests to other nodes. The next round retries them.
 	requestTimeout = time.Second
-	// opsMax keeps an entry below 1 MiB.
+	// opsMax is the maximum number of operations per proposal. It keeps a log entry below 1 MiB.
 	opsMax = 1000
 )
 
@@ -183,7 +183,7 @@ func (m *Manager) Restart(ctx context.Context, id api.LinkID) error {
 // Components returns the components that parameters can have.
 func (m *Manager) Components() []string { return catalog.Components() }
 
-// Check validates the value of a parameter, and returns the permissions that its local ends need.
+// Check validates a link parameter, and returns the permissions that its connections to this cluster need.
 func (m *Manager) Check(component, vhost string, value []byte) (uses []api.LinkUse, err error) {
 	requirements, err := catalog.Check(component, vhost, value)
 	if err != nil {
@@ -208,7 +208,6 @@ func ownerNode(v *meta.View, record *meta.Link) (mq.NodeID, bool) {
 	return v.IncarnationNode(record.Owner)
 }
 
-// describeLink returns a human-readable name for a link.
 func describeLink(id meta.LinkID) string {
 	if id.Upstream != "" {
 		return fmt.Sprintf("%s '%s' from '%s' in vhost '%s'", id.Kind, id.Name, id.Upstream, id.VHost)
@@ -216,7 +215,6 @@ func describeLink(id meta.LinkID) string {
 	return fmt.Sprintf("%s '%s' in vhost '%s'", id.Kind, id.Name, id.VHost)
 }
 
-// linkLogger returns a logger with the attributes that identify a link.
 func (m *Manager) linkLogger(id meta.LinkID) *slog.Logger {
 	log := m.cfg.Log.With("kind", id.Kind, "vhost", id.VHost, "link", id.Name)
 	if id.Upstream != "" {

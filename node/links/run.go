@@ -30,7 +30,7 @@ const (
 	removeGiveUpAfter    = time.Hour
 )
 
-// runner executes one assignment for a link.
+// runner runs or cleans up one link, as its assignment requires.
 type runner struct {
 	*Manager
 	assignment

@@ -34,8 +34,7 @@ type status struct {
 	progress bridge.Progress
 }
 
-// prepareStatus returns the status of a link that is about to start, after resetting it to the starting
-// state. It creates and registers the status if this node has none for the link.
+// prepareStatus resets a link's status to the starting state and returns it, creating it if necessary.
 func (m *Manager) prepareStatus(id meta.LinkID, epoch uint64, link *bridge.Link) *status {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -58,8 +57,7 @@ func (s *status) beginAttempt() {
 	s.resetLocked(api.LinkStarting)
 }
 
-// endAttempt records the end of a connection attempt. If failed is set, reason also becomes the link's last
-// error.
+// endAttempt records the end of a connection attempt. If failed is set, reason becomes the last error.
 func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

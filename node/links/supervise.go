@@ -64,8 +64,7 @@ func (s *supervisor) reconcileTasks(ctx context.Context, set *linkSet) error {
 	return nil
 }
 
-// updateAssignments derives this node's assignments from set, and discards the status of links that have
-// none.
+// updateAssignments derives this node's assignments from set, and discards the status of other links.
 func (s *supervisor) updateAssignments(set *linkSet) {
 	self := s.cfg.Incarnation()
 	if _, live := set.view.IncarnationNode(self); !live {

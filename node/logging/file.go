@@ -77,7 +77,6 @@ func Open(path string, r Rotation) (*File, error) {
 	return f, nil
 }
 
-// open opens the file at f.path and makes it the current file.
 func (f *File) open() error {
 	file, err := os.OpenFile(f.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o640)
 	if err != nil {

@@ -20,8 +20,7 @@ type Options struct {
 	Stdout bool
 	// FileLevel is the minimum level for the file. Nil selects the console's level.
 	FileLevel *slog.Level
-	// Categories holds the minimum level of each category. It applies in addition to the levels of the
-	// outputs.
+	// Categories holds the minimum level of each category, which applies in addition to an output's level.
 	Categories map[string]slog.Level
 	Rotation   Rotation
 }

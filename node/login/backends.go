@@ -39,7 +39,7 @@ func (i internalBackend) LimitedUsers() iter.Seq[string] {
 	}
 }
 
-// Uncached marks the backend as an auth.Uncached.
+// Uncached implements auth.Uncached: this backend's responses are never cached.
 func (internalBackend) Uncached() {}
 
 var _ auth.Uncached = internalBackend{}

@@ -48,7 +48,7 @@ func (o *Operators) Importing() bool { return o.Config().LoadDefinitions != "" &
 // LoopbackUsers returns the users that may log in only from this machine.
 func (o *Operators) LoopbackUsers() []string { return o.Config().LoopbackUsers }
 
-// OwnUsers reports whether the internal backend both authenticates and authorizes users.
+// OwnUsers reports whether the cluster's internal user database both authenticates and authorizes users.
 func (o *Operators) OwnUsers() bool { return o.Backends.config.UsesOwnUsers() }
 
 // SignIn returns the identity provider for single sign-on, or nil.

@@ -12,8 +12,7 @@ import (
 )
 
 const (
-	// expulsionCheckDelay is how long a node waits before it first asks its peers whether it is still a
-	// member.
+	// expulsionCheckDelay is how long a node waits before it first asks whether it is still a member.
 	expulsionCheckDelay    = 3 * time.Second
 	expulsionCheckInterval = 5 * time.Second
 	expulsionQueryTimeout  = time.Second // per peer
@@ -72,7 +71,7 @@ func (m *Manager) isExpelled(ctx context.Context) bool {
 	return false
 }
 
-// HandlePeers registers the handler for other nodes' AwaitExpulsion.
+// HandlePeers registers the handler that tells another node whether it was removed from the cluster.
 func (m *Manager) HandlePeers() {
 	expelledCall.Handle(m.Cluster, func(_ context.Context, from string, _ struct{}) (bool, error) {
 		return m.Replicas.IsRemoved(mq.NodeID(from)), nil

@@ -134,7 +134,7 @@ func (m *Manager) forgetReplaced(ctx context.Context, c meta.Current) error {
 	}
 	for _, peer := range v.Nodes() {
 		if aliveByName[peer.Name] && !aliveByID[string(peer.ID)] && m.Cluster.UnreachableFor(string(peer.ID)) > replaceAfter {
-			return m.forgetDownNode(ctx, string(peer.ID)) // must not wait: the same goroutine removes the voter
+			return m.forgetDownNode(ctx, string(peer.ID)) // no awaitRemoval here: this goroutine also removes the voter
 		}
 	}
 	return nil

@@ -49,8 +49,7 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	return out
 }
 
-// findByName returns the nodes whose name or ID is node, split into those that are up and those that are
-// down.
+// findByName returns the running and the stopped or unreachable nodes whose name or ID is node.
 func (m *Manager) findByName(node string) (up, down []mq.NodeID) {
 	alive := append(m.Cluster.Peers(), m.Cluster.ID())
 	for _, peer := range m.Broker.View().Nodes() {

@@ -16,14 +16,14 @@ import (
 // shrinkPollInterval is how often the removal of a node checks its progress.
 const shrinkPollInterval = 200 * time.Millisecond
 
-// explainTimeout is how long Shrink may take to explain a timeout.
+// explainTimeout is how long Shrink may take to find out why it has timed out.
 const explainTimeout = time.Second
 
 // Shrink moves a node's replicas to other nodes, if there are enough of them, and then removes the node
 // permanently. It succeeds only once the node can be shut down safely. A node that is down is removed as by
 // ForgetNode.
 func (m *Manager) Shrink(ctx context.Context, node string) error {
-	if _, err := m.Broker.Current(ctx); err != nil { // the Views below are at least as new
+	if _, err := m.Broker.Current(ctx); err != nil { // ensures that the Views read below are current
 		return err
 	}
 	up, down := m.findByName(node)

@@ -23,7 +23,7 @@ func (l *Loader) Bootstrap(ctx context.Context) error {
 	if buildErr == nil {
 		return err
 	}
-	if err := l.Members.RaiseLevel(ctx); err != nil { // regular expressions may need a feature level that is not reached yet
+	if err := l.Members.RaiseLevel(ctx); err != nil { // the configured regular expressions may need a higher feature level
 		return err
 	}
 	return l.Broker.Metadata().Decide(ctx, decide)

@@ -77,8 +77,9 @@ func (l *Loader) Import(ctx context.Context) error {
 	}
 	for refusals, start := 0, time.Now(); ; {
 		level := l.Broker.View().Level()
-		// A new cluster is at level 1, and must not skip its streams and their bindings at first: it would
-		// drop the messages that its first clients publish to them.
+		// A new cluster starts at level 1, which does not support streams. The import retries for a while
+		// instead of skipping them, because otherwise the first messages published to those streams would be
+		// dropped.
 		err := l.importFiles(ctx, files, level == 1 && time.Since(start) < initialLevelWait)
 		if err == nil {
 			l.progress.Store(nil)
@@ -112,7 +113,7 @@ func (l *Loader) needsHigherLevel(files Files, level int) bool {
 	return level < meta.LevelNewest && checkAtLevel(l.Config(), files, level) != nil
 }
 
-// awaitLevelAbove waits for the feature level to rise, but only until the next attempt is due.
+// awaitLevelAbove waits up to levelWait for the feature level to exceed level.
 func (l *Loader) awaitLevelAbove(ctx context.Context, level int) {
 	ctx, cancel := context.WithTimeout(ctx, levelWait)
 	defer cancel()
@@ -134,11 +135,11 @@ func (l *Loader) awaitGroups(ctx context.Context) {
 	})
 }
 
-// importFiles makes one attempt. With needStreams it fails if it has to skip streams.
+// importFiles makes one attempt to import the files. If needStreams is set, skipping a stream is an error.
 func (l *Loader) importFiles(ctx context.Context, files Files, needStreams bool) error {
 	ctx, cancel := context.WithTimeout(ctx, importTimeout)
 	defer cancel()
-	c, err := l.Broker.Current(ctx) // the import compares the files with Views that are at least as new
+	c, err := l.Broker.Current(ctx) // ensures that the import compares the files with current metadata
 	if err != nil {
 		return err
 	}

@@ -21,10 +21,10 @@ const (
 	callTimeout = time.Second
 )
 
-// ErrUnfinished is returned for a membership change before the node is Recovered.
+// ErrUnfinished is returned for a membership change that is requested during a recovery.
 var ErrUnfinished = errors.New("the cluster is finishing a recovery")
 
-// Finisher commits, on a running node, the metadata changes of the plan written by warren recover.
+// Finisher runs on a started node and commits the metadata changes of the Plan that "warren recover" wrote.
 type Finisher struct {
 	Plan     *Plan // nil if there is none
 	DataDir  string
@@ -60,7 +60,7 @@ func (f *Finisher) Advance(ctx context.Context) error {
 		return nil
 	}
 	if propose := f.Proposer(ctx); propose != nil {
-		if _, err := f.Broker.Current(ctx); err != nil { // the Views that Finish reads are at least as new
+		if _, err := f.Broker.Current(ctx); err != nil { // ensures that Finish reads current metadata
 			return err
 		}
 		if err := f.Plan.Finish(ctx, f.Broker.View, propose); err != nil {

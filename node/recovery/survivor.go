@@ -47,7 +47,7 @@ func Inspect(ctx context.Context, dir string, fatal func(error), log *slog.Logge
 	}
 	v := m.View()
 	for _, n := range v.Nodes() {
-		if !v.IsForgotten(n.ID) { // Plan.Done needs lost nodes that are not removed yet; older builds can list removed ones
+		if !v.IsForgotten(n.ID) { // older builds can still list removed nodes, and Plan.Done relies on their absence from Plan.Lost
 			r.Names[string(n.ID)] = n.Name
 		}
 	}

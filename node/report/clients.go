@@ -71,8 +71,7 @@ func (cs *Clients) HandlePeers() {
 	})
 }
 
-// Connections returns all connections, or those with the given name. The search for a name stops at the first
-// node that has it.
+// Connections returns all connections, or those with the given name on the first node that has any.
 func (cs *Clients) Connections(ctx context.Context, name string) []api.Connection {
 	all := cs.localConnections(name)
 	found := func() bool { return name != "" && len(all) > 0 }

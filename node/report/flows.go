@@ -14,7 +14,7 @@ import (
 	"warren/node/peers"
 )
 
-// flowsTimeout is how long a flow map waits for the clients of other nodes.
+// flowsTimeout is how long List waits for other nodes.
 const flowsTimeout = 2 * time.Second
 
 // flowsPage is the response to peers.Flows. There is only one page, because a flow map is bounded.
@@ -23,7 +23,7 @@ type flowsPage[T any] struct {
 	More    bool `json:"more,omitempty"`
 }
 
-// Flows lists the publishers and consumers of a vhost for its flow map.
+// Flows lists the publishers and consumers of a vhost for the flow map, the web UI's diagram of message flow.
 type Flows struct {
 	*Clients
 	// Trends returns this node's samples, and Members the number of nodes in the cluster.
@@ -59,7 +59,8 @@ func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) 
 	return all, complete && responded >= f.Members()
 }
 
-// localClients returns the oldest clients on this node.
+// localClients returns up to flowmap.ClientsMax of this node's clients in a vhost, oldest first. complete is
+// false if there are more.
 func (f Flows) localClients(ctx context.Context, vhost string) (all []flowmap.Client, complete bool) {
 	queues := map[api.ObjectRef][]string{} // by channel
 	for _, c := range f.localConsumers(ctx, vhost, "") {

@@ -77,7 +77,6 @@ func (r *Reporter) Info() api.NodeInfo {
 	return info
 }
 
-// budgetAccounts returns the use of this node's memory budget.
 func (r *Reporter) budgetAccounts() (all []api.BudgetAccount) {
 	for _, u := range r.Alarm.Budget.Usage() {
 		all = append(all, api.BudgetAccount{
@@ -114,7 +113,7 @@ func readRuntimeStats() api.Runtime {
 	}
 }
 
-// OwnFigures returns Info with a breakdown of memory use.
+// OwnFigures returns this node's Info, with a breakdown of its memory use.
 func (r *Reporter) OwnFigures() api.NodeInfo {
 	info, c := r.Info(), r.Cluster.Stats()
 	info.Held = api.Held{

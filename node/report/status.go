@@ -106,9 +106,9 @@ func (r *Reporter) CaughtUp() error {
 	return nil
 }
 
-// lostMajority reports whether a queue group lacks a majority of running nodes. Both incarnations and
-// connections count: a starting node has no incarnation yet, and an unreachable node keeps its incarnation
-// for a while.
+// lostMajority reports whether a queue group lacks a majority of running nodes. A node counts as running if
+// it has an incarnation or is connected: a starting node has no incarnation yet, and an unreachable node
+// keeps its incarnation for a while.
 func (r *Reporter) lostMajority(v *meta.View, g *meta.Group) bool {
 	if g == nil { // the metadata group
 		return false

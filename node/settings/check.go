@@ -29,8 +29,8 @@ func (c *Config) allTLSLists() (lists []tlsLists) {
 		tlsLists{"auth_ldap.ssl_options.", c.UsesBackend(AuthLDAP) && (l.UseSSL || l.StartTLS), &l.TLS.Versions, l.TLS.Ciphers})
 }
 
-// SetTLSVersions applies the versions of Erlang's ssl application to each TLS listener or client that lists
-// none.
+// SetTLSVersions applies RabbitMQ's global ssl.versions setting to each TLS listener or client without its
+// own list.
 func (r *Reader) SetTLSVersions(versions []string) error {
 	for _, lists := range r.config.allTLSLists() {
 		if r.List(lists.prefix+"versions") != nil {

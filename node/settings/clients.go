@@ -73,7 +73,7 @@ func parseFirstFrame(v string) (int64, error) {
 }
 
 // stampMode returns the value for a key that adds a header or property to published messages. Setting the key
-// enables the stamp, and its Boolean value selects whether the stamp overwrites the publisher's value.
+// enables the addition, and its Boolean value selects whether the publisher's own value is overwritten.
 func stampMode(p *stamp.Mode) value {
 	return parsedValue(p, func(v string) (stamp.Mode, error) {
 		overwrite, err := ParseBool(v)

@@ -110,7 +110,7 @@ type Config struct {
 	AddressConnectionMax, ConnectionRate int
 	// ConsumerMax limits the consumers of a channel, and TxMessageMax the publishes of a transaction.
 	ConsumerMax, TxMessageMax int
-	// Stamps are added to each message that a client publishes.
+	// Stamps selects the timestamp and node name that are added to each published message.
 	Stamps stamp.Options
 	// HandshakeTimeout is the time that a client has to log in.
 	HandshakeTimeout time.Duration
@@ -131,7 +131,8 @@ type Config struct {
 	// multiple of TotalMemory. If both are 0, the threshold depends on the disk's size.
 	DiskFreeLimitBytes  uint64
 	DiskFreeLimitMemory float64
-	// BallastBytes limits the disk space that is reserved for a full disk; 0 selects a size.
+	// BallastBytes limits the disk space that is reserved for recovery from a full disk; 0 selects the
+	// default.
 	BallastBytes uint64
 	// BodyMemoryBytes limits the memory for message bodies of durable queues; see BodyMemory.
 	BodyMemoryBytes uint64
@@ -163,7 +164,7 @@ type Config struct {
 	NoConsoleLog bool
 	// LogLevel is the least severe level that is logged.
 	LogLevel slog.Level
-	// Log has the formats, the further levels and the rotation.
+	// Log holds the log formats, the file and category levels, and the rotation settings.
 	Log logging.Options
 	// AuditFile is the path of the audit log. AuditConsole also writes the audit log to the console.
 	AuditFile    string
@@ -182,7 +183,7 @@ type Config struct {
 	LogLevelVar *slog.LevelVar
 	// Audit receives the audit log, one line of JSON per Write.
 	Audit io.Writer
-	// HoldMemory sets the process's soft memory limit; 0 removes it. The node calls it at startup and when
+	// HoldMemory sets the Go runtime's soft memory limit; 0 removes it. The node calls it at startup and when
 	// the memory alarm's threshold changes.
 	HoldMemory func(bytes uint64)
 	// FreeMemory collects garbage and returns it to the operating system. The node calls it above the
@@ -194,10 +195,10 @@ type Config struct {
 	// Fatal replaces os.Exit after an error such as a failed fsync. If it returns, the node must
 	// have no further effect on any other process.
 	Fatal func(error)
-	// Begun is called once, when the node starts looking for its cluster. It receives the function that
-	// reloads the configuration, which must not be called concurrently.
+	// Begun is a hook that is called once, when the node starts looking for its cluster. It receives the
+	// function that reloads the configuration, which must not be called concurrently.
 	Begun func(reload func(Config))
-	// Served is called once, when the node starts accepting clients.
+	// Served is a hook that is called once, when the node starts accepting clients.
 	Served func()
 	// Tuning is for tests.
 	Tuning tuning.Tuning
@@ -234,8 +235,8 @@ func (c *Config) TotalMemory() uint64 {
 	return total
 }
 
-// BodyMemoryCeiling returns the memory that bodies may take while none can be written to disk. With 0,
-// the pager allows a little more than BodyMemory.
+// BodyMemoryCeiling returns the memory that message bodies may use while they cannot be written to disk. It
+// returns 0 if the total memory is unknown; the pager then allows a little more than BodyMemory.
 func (c *Config) BodyMemoryCeiling() int64 {
 	return int64(bodyMemoryCeilingFraction * float64(c.TotalMemory()))
 }

@@ -157,7 +157,6 @@ func cutPlaceholder(key string) (before, after string, found bool) {
 	return key, "", false
 }
 
-// withPrefix adds a prefix to the keys and aliases of rows.
 func withPrefix(prefix string, rows []Row) []Row {
 	for i := range rows {
 		rows[i].Key = prefix + rows[i].Key
@@ -178,7 +177,6 @@ func printIf(condition bool, rows []Row) []Row {
 	return rows
 }
 
-// markLenient marks rows as Lenient.
 func markLenient(rows []Row) []Row {
 	for i := range rows {
 		rows[i].Lenient = true

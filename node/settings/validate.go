@@ -16,7 +16,7 @@ import (
 // Bounds of the fields. They match RabbitMQ's where it has any.
 const (
 	frameBytesMin      = 8192
-	frameBytesMax      = 16 << 20  // one frame is one read buffer
+	frameBytesMax      = 16 << 20  // a frame must fit into one read buffer
 	firstFrameBytesMax = 128 << 10 // before a client has logged in
 	messageBytesMax    = 128 << 20 // queue.BodyBytesMax
 	bootstrapExpectMax = 64
@@ -102,7 +102,6 @@ func (c *Config) clientErrors() (errs []error) {
 	return errs
 }
 
-// defaultsErrors checks the defaults of new clusters and vhosts.
 func (c *Config) defaultsErrors() (errs []error) {
 	check := func(name string, err error) {
 		if err != nil {

@@ -61,7 +61,6 @@ func (v value) printWhen(condition bool) value {
 // printIfSet prints the field unless it has the zero value.
 func (v value) printIfSet() value { return v.printWhen(!reflect.ValueOf(v.field).Elem().IsZero()) }
 
-// neverPrint never prints the field.
 func (v value) neverPrint() value { return v.printWhen(false) }
 
 // secret masks the field.
@@ -76,7 +75,7 @@ func (v value) withNameFilter(accepts func(name string) bool) value {
 	return v
 }
 
-// afterSet makes the value call the function after whenever the field has been set.
+// afterSet returns v with a hook that runs whenever the field has been set.
 func (v value) afterSet(after func()) value {
 	set := v.set
 	v.set = func(names []string, text string) error {
@@ -239,8 +238,7 @@ func hostValue(p *string, defaultPort string) value {
 	})
 }
 
-// noneValue returns a value that accepts only "none", which resets the field. hint is appended to the error
-// message.
+// noneValue returns a value that accepts only "none", which resets the field. hint is appended to errors.
 func noneValue[T any](p *T, hint string) value {
 	return parsedValue(p, func(v string) (zero T, err error) {
 		if v != "none" {
@@ -285,8 +283,7 @@ func mapValue[M ~map[string]V, V any](m *M, newValue func(*V) value) value {
 // errSkipped omits an entry from a list.
 var errSkipped = errors.New("skipped")
 
-// listValue returns the value for a slice whose elements come from the keys KEY.N. It omits entries that do not
-// parse.
+// listValue returns the value for a slice that the keys KEY.N fill. It omits entries that do not parse.
 func listValue[T any](r *Reader, key string, p *[]T, parse func(string) (T, error)) value {
 	v := namedSetter(p, func(name, text string) error {
 		r.putListEntry(key, name, text)

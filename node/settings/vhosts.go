@@ -23,7 +23,7 @@ type NewVHosts struct {
 	Policies []DefaultPolicy
 	// Users are created if they do not exist, and get permissions in the vhost.
 	Users []DefaultUser
-	// Most limits the number of vhosts; 0 means no limit.
+	// Most is the maximum number of vhosts; 0 means no limit.
 	Most int
 }
 

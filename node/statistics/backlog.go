@@ -9,12 +9,12 @@ import (
 )
 
 const (
-	// trendTicks is the window of a queue's trend.
+	// trendTicks is the number of sampling intervals (ticks) from which a queue's trend is computed.
 	trendTicks = 60 / tickSeconds
-	// growingTicks and drainingTicks are how long a queue must have changed in one direction.
+	// A queue must have grown for growingTicks, or shrunk for drainingTicks, to count as growing or draining.
 	growingTicks  = 30 / tickSeconds
 	drainingTicks = 15 / tickSeconds
-	// noiseMin is the change in depth up to which there is never a trend.
+	// noiseMin is the largest change in depth that is always treated as noise.
 	noiseMin = 2
 )
 
@@ -38,7 +38,6 @@ func (s *Sampler) Backlog(q *shard.QueueStats) *api.Backlog {
 	return b
 }
 
-// depthSample is one sample of a queue.
 type depthSample struct{ depth, published int64 }
 
 // recentSamples returns the samples in the trend window that were taken in the current term, oldest first.

@@ -32,7 +32,8 @@ type History struct {
 type trendsRequest struct {
 	Refs   []api.ObjectRef `json:"things"`
 	Ranges api.Ranges      `json:"ranges"`
-	// Covered requests the node's coverage too. An older node neither sets nor reads it.
+	// Covered requests the node's coverage, which lists the nodes and groups that its samples account for.
+	// Older builds neither set nor read it.
 	Covered bool `json:"covered,omitempty"`
 }
 
@@ -63,7 +64,6 @@ func (s *nodeSample) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*nodeSampleFields)(s))
 }
 
-// localSample returns this node's response to a request.
 func (s *Sampler) localSample(r *trendsRequest) nodeSample {
 	if !r.Covered {
 		return nodeSample{Trends: s.Trends(r.Refs, &r.Ranges)}

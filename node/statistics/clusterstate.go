@@ -14,13 +14,13 @@ import (
 // are reported as gaps.
 const statesMax = 512
 
-// clusterState is the cluster as one node saw it, from a tick until the next state.
+// clusterState is one node's view of the cluster, from a sampling tick until the next recorded state.
 type clusterState struct {
 	From     int64        `json:"t"`
 	Up       []string     `json:"u,omitempty"` // the reachable members, including the node; empty if it took no sample
 	Majority bool         `json:"m,omitempty"` // Up is a majority of the members
 	Groups   []mq.GroupID `json:"g,omitempty"` // the replicated groups that had queues or a leader
-	Led      []mq.GroupID `json:"l,omitempty"` // the groups whose queues are in its samples
+	Led      []mq.GroupID `json:"l,omitempty"` // the groups that the node led, whose queues its samples include
 
 	terms   map[mq.GroupID]uint64 // the term of each group in Led
 	leaders map[mq.GroupID]string // the leaders known to the node
@@ -89,8 +89,8 @@ func (r *clusterState) equal(o *clusterState) bool {
 		maps.Equal(r.terms, o.terms) && maps.Equal(r.leaders, o.leaders)
 }
 
-// recordState records the cluster state of the current tick, and an empty state for ticks skipped since
-// previous.
+// recordState records the cluster state of the current tick. It records an empty state for any ticks that
+// were skipped since the tick previous.
 func (s *Sampler) recordState(previousTick int64, state clusterState) {
 	if n := len(s.states); n > 0 && s.tick <= s.states[n-1].From {
 		return // the clock was set back

@@ -27,7 +27,7 @@ func (s *Sampler) resetCoarse(level int, tick int64) {
 }
 
 // recordCoarse copies rows from each store to the next coarser one, if an interval of the coarser store has
-// ended since the previous tick.
+// ended since the previous tick. A row holds an object's metric values at one tick.
 func (s *Sampler) recordCoarse(previous int64) {
 	finer := s.objects
 	for level, st := range s.coarse {

@@ -137,8 +137,8 @@ func (m *tickCoverage) leaderGap() api.Gap {
 	return api.NoLeader
 }
 
-// gapSince returns the reason why the cluster-wide increase of a counter between the tick earlier and the
-// tick m is unknown, or 0 if it is known.
+// gapSince returns the reason why the cluster-wide increase of a counter from the tick of earlier to the tick
+// of m is unknown, or 0 if it is known.
 func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(m.gap, earlier.gap)
 	if gap == 0 && !slices.Equal(m.hasSample, earlier.hasSample) {

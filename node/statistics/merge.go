@@ -7,7 +7,8 @@ import (
 	"warren/mq"
 )
 
-// merge sums the nodes' samples for the i-th object of a request, and marks the incomplete values.
+// merge sums the nodes' samples for the i-th object of a request. In each api.Trend it sets Doubt, which
+// records the values that are incomplete (gaps) and why.
 func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 	sum, parts := api.Trends{}, make([]api.Trends, len(c.samples))
 	for j, s := range c.samples {
@@ -35,8 +36,8 @@ func isQueueLength(name string) bool {
 	return name == "messages_ready" || name == "messages_unacknowledged"
 }
 
-// markSampleGaps sets the gap of each requested sample of t. gap receives the coverage at the end and at the
-// start of the sample's step.
+// markSampleGaps records why each requested sample of t is incomplete, if it is. The function gap returns
+// that reason, given the coverage at the end and at the start of the sample's interval.
 func (c *coverageCheck) markSampleGaps(t *api.Trend, name string, gap func(i int, end, start *tickCoverage) api.Gap) {
 	requested := c.ranges.Of(name)
 	if requested.Step == 0 {
@@ -44,10 +45,10 @@ func (c *coverageCheck) markSampleGaps(t *api.Trend, name string, gap func(i int
 	}
 	until, step, n := ticksOf(c.ranges, requested)
 	if !api.IsGauge(name) {
-		n-- // the steps between the samples
+		n-- // a counter has one increase between each pair of samples
 		t.Doubt.Late = gap(-1, c.current, c.coverageAt(until))
 	}
-	if c.ranges.Idle && n > len(t.Past) { // the nodes that had the remaining samples may be lost
+	if c.ranges.Idle && n > len(t.Past) { // the missing samples may have been on nodes that are lost
 		t.Past = append(t.Past, make([]int64, n-len(t.Past))...)
 	}
 	t.Doubt.Past = make([]api.Gap, len(t.Past))

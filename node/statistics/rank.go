@@ -11,7 +11,7 @@ import (
 	"warren/mq"
 )
 
-// columnMetrics returns the queue metrics whose sum is the column.
+// columnMetrics returns the queue metrics that are summed for a sortable column of the queue list.
 func columnMetrics(column string) []string {
 	column = strings.TrimSuffix(strings.TrimPrefix(column, "message_stats."), "_details.rate")
 	switch {

@@ -60,14 +60,13 @@ type Sampler struct {
 	metadataIndexes series         // metadata log index at each tick
 }
 
-// New returns a Sampler without samples.
+// New returns an empty Sampler.
 func New(src Sources) *Sampler {
 	s := &Sampler{src: src, vhosts: map[string][]int64{}, startTick: time.Now().Unix() / tickSeconds}
 	s.reset(s.startTick)
 	return s
 }
 
-// reset discards all samples.
 func (s *Sampler) reset(tick int64) {
 	s.totals, s.states, s.metadataIndexes = [len(totalSpans)]series{}, nil, series{}
 	s.objects = newStore(objectTicks, objectBytes)
@@ -211,7 +210,7 @@ func (s *Sampler) recordQueues(state *clusterState) {
 	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
 		if q.IsLeader {
 			s.objects.add(queueKey(q.ID), s.tick, queueRowBefore(q), queueRow(q))
-		} else if term(q.ID, state) == 0 { // a former leader does not know the length before this row
+		} else if term(q.ID, state) == 0 { // this node no longer leads the queue, so its previous length is unknown
 			s.objects.add(queueKey(q.ID), s.tick, nil, queueRow(q))
 		}
 	})
@@ -254,7 +253,6 @@ func (s *Sampler) recordVHosts(rows map[string][]int64) {
 	}
 }
 
-// latestVHostRow returns the row of a vhost at the latest tick.
 func (s *Sampler) latestVHostRow(vhost string) []int64 {
 	if row := s.vhosts[vhost]; row != nil {
 		return row
@@ -340,7 +338,7 @@ func (s *Sampler) beginTick(tick int64, total []int64) {
 	}
 }
 
-// recordRow adds a row for an object. If first is set, the object is new and its values were 0 before.
+// recordRow adds a row for an object. The earlier values of a new object are 0.
 func (s *Sampler) recordRow(k key, isNew bool, row []int64) {
 	var before []int64
 	if isNew {

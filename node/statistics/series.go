@@ -18,7 +18,6 @@ type series struct {
 // seriesBytes is the fixed overhead of a series.
 const seriesBytes = 96
 
-// bytes returns the memory used by s.
 func (s *series) bytes() int { return seriesBytes + 16*len(s.newestRow) + cap(s.deltas) }
 
 // add appends a row. Ticks must ascend, and all rows must have the same length.
@@ -40,10 +39,9 @@ func (s *series) add(tick int64, row []int64) {
 	copy(s.newestRow, row)
 }
 
-// empty reports whether there is no row.
 func (s *series) empty() bool { return s.newestRow == nil }
 
-// trim drops the rows that are not in effect at tick before or later.
+// trim drops the rows that were superseded at or before the given tick.
 func (s *series) trim(before int64) {
 	rest := s.deltas
 	for len(rest) > 0 {

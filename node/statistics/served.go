@@ -47,12 +47,12 @@ func (x *servedSamples) expired(tick int64) bool {
 	return x.lastTick+int64(len(x.values))*x.step < tick
 }
 
-// reconcile replaces an object's samples with those served earlier, and caches the new complete ones.
+// reconcile replaces an object's samples in all with the cached ones, and caches the new complete samples.
 func (s *servedCache) reconcile(ref api.ObjectRef, all api.Trends, r *api.Ranges) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for name, t := range all {
-		if len(t.Doubt.Past) == 0 { // Doubt.Past flags the samples that lack a node's data; empty if there are no samples, or only one node's
+		if len(t.Doubt.Past) == 0 { // Doubt.Past marks incomplete samples; it is empty unless the samples are sums over nodes
 			continue
 		}
 		until, step, n := ticksOf(r, r.Of(name))
@@ -94,7 +94,7 @@ func (s *servedCache) extendEntry(k servedKey, until int64, n int) *servedSample
 	return x
 }
 
-// evict discards the less recently used half.
+// evict discards the least recently used half of the entries.
 func (s *servedCache) evict() {
 	var accesses []uint64
 	for _, x := range s.entries {
@@ -104,7 +104,6 @@ func (s *servedCache) evict() {
 	s.removeLocked(func(_ servedKey, x *servedSamples) bool { return x.lastAccess < accesses[len(accesses)/2] })
 }
 
-// remove discards the matching entries.
 func (s *servedCache) remove(match func(servedKey, *servedSamples) bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

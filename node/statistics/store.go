@@ -33,8 +33,7 @@ func newStore(ticks int64, bytes int) *store {
 }
 
 // add records a row for an object. For a new object, before is the row that was in effect until then, or nil
-// if that is unknown. If even the latest rows of all objects do not fit, those added later in a tick are
-// dropped.
+// if that is unknown. If the store is still full after pruning, add drops the row and the object's history.
 func (s *store) add(k key, tick int64, before, row []int64) {
 	if s.bytes > s.bytesMax-headroomBytes && s.prunedAt != tick {
 		s.prunedAt = tick
@@ -60,7 +59,6 @@ func (s *store) add(k key, tick int64, before, row []int64) {
 	s.bytes += x.bytes()
 }
 
-// remove discards the history of an object.
 func (s *store) remove(k key) {
 	if x := s.byKey[k]; x != nil {
 		s.bytes -= x.bytes() + keyBytes
@@ -68,7 +66,6 @@ func (s *store) remove(k key) {
 	}
 }
 
-// get returns the history of an object, or nil.
 func (s *store) get(k key) *series { return s.byKey[k] }
 
 // extendedSeries returns the history of an object, extended back to tick from or as far as the store is
@@ -85,7 +82,6 @@ func (s *store) extendedSeries(k key, from int64, idleRow []int64) *series {
 	return &x
 }
 
-// each calls visit for every object of a kind.
 func (s *store) each(kind byte, visit func(key, *series)) {
 	for k, x := range s.byKey {
 		if k.Kind == kind {

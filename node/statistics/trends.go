@@ -74,10 +74,10 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 }
 
 func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Trends {
-	// The samples from before this node led are those of the former leader.
+	// Samples from before this node became the queue's leader come from the former leader.
 	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
 	all := s.buildTrends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.IsLeader), queueNames, queueRow(q), r)
-	if q.IsLeader { // the gauges also show that the leader has responded
+	if q.IsLeader { // the presence of these gauges also tells the merging node that the leader has responded
 		for name, value := range queueGauges {
 			all[name] = api.Trend{Now: int64(value(q))}
 		}
@@ -113,8 +113,8 @@ func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
 	return from
 }
 
-// finderFor returns a seriesFinder for an object, which must be called with s.mu held. If idle is set, the
-// series includes the time without changes; see store.extendedSeries.
+// finderFor returns a seriesFinder for an object, which must be called with s.mu held. If includeIdle is set,
+// the series also covers the periods without changes; see store.extendedSeries.
 func (s *Sampler) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
 	return func(from, step int64) *series {
 		st, row := s.storeFor(k, from, step, idleRow)

@@ -51,7 +51,7 @@ func (r *Reporter) HandlePeers() {
 	})
 }
 
-// Shares implements api.Streams.
+// Shares implements api.Streams. For each stream it returns the replica and reader state of each node.
 func (r *Reporter) Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]api.StreamShares {
 	ctx, cancel := context.WithTimeout(ctx, peerTimeout)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"warren/node/peers"
 )
 
-// Tracking implements api.Streams.
+// Tracking implements api.Streams. It returns a stream's stored consumer offsets and publishing IDs.
 func (r *Reporter) Tracking(ctx context.Context, q *meta.Queue) ([]api.StreamTracking, error) {
 	// Stats waits until the offsets that this node has submitted are stored, and fails if the stream has no
 	// leader.
