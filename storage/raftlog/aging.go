@@ -11,13 +11,13 @@ const recentFiles = 3
 
 // signalAged signals Aged for the groups with entries in f. It does so at most once each time the writer
 // starts a new file.
-func (k *recycler) signalAged(f *walFile) {
-	filesStarted := k.filesStarted.Load()
-	if k.filesAtAgedSignal == filesStarted {
+func (rc *recycler) signalAged(f *walFile) {
+	filesStarted := rc.filesStarted.Load()
+	if rc.filesAtAgedSignal == filesStarted {
 		return
 	}
-	k.filesAtAgedSignal = filesStarted
-	for _, g := range k.w.allGroups() {
+	rc.filesAtAgedSignal = filesStarted
+	for _, g := range rc.w.allGroups() {
 		if g.hasEntriesIn(f) {
 			signal(g.agedCh)
 		}

@@ -16,30 +16,30 @@ const (
 )
 
 // idleSinceLastCheck reports whether no file has been started since the previous call.
-func (k *recycler) idleSinceLastCheck() bool {
-	filesStarted := k.filesStarted.Load()
-	idle := filesStarted == k.filesAtIdleCheck
-	k.filesAtIdleCheck = filesStarted
+func (rc *recycler) idleSinceLastCheck() bool {
+	filesStarted := rc.filesStarted.Load()
+	idle := filesStarted == rc.filesAtIdleCheck
+	rc.filesAtIdleCheck = filesStarted
 	return idle
 }
 
 // compactIdle releases the files that an idle log does not need. To guarantee termination, it rewrites at
 // most as many files as exist when it starts.
-func (k *recycler) compactIdle() {
-	k.w.mu.Lock()
-	k.idleBudget = len(k.w.files)
-	k.w.mu.Unlock()
-	k.cleanAll()
-	k.idleBudget = 0
-	k.dropSpares(idleSpares)
+func (rc *recycler) compactIdle() {
+	rc.w.mu.Lock()
+	rc.idleBudget = len(rc.w.files)
+	rc.w.mu.Unlock()
+	rc.cleanAll()
+	rc.idleBudget = 0
+	rc.dropSpares(idleSpares)
 }
 
 // dropSpares removes all but keep spare files. The prepare goroutine may take one concurrently.
-func (k *recycler) dropSpares(keep int) {
-	for len(k.spares) > keep {
+func (rc *recycler) dropSpares(keep int) {
+	for len(rc.spares) > keep {
 		select {
-		case f := <-k.spares:
-			k.discard(f)
+		case f := <-rc.spares:
+			rc.discard(f)
 		default:
 		}
 	}
@@ -47,8 +47,8 @@ func (k *recycler) dropSpares(keep int) {
 
 // isSparse reports whether garbage exceeds live data by more than idleFiles files. Compaction then frees more
 // than it rewrites.
-func (k *recycler) isSparse() bool {
-	w := k.w
+func (rc *recycler) isSparse() bool {
+	w := rc.w
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	garbage, live := -idleFiles*w.opts.FileBytes, int64(0)

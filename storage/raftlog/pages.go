@@ -38,8 +38,8 @@ func (p *pageBuffer) withPrefix(records []byte) []byte {
 }
 
 // advance records that bytes of the records passed to withPrefix were written.
-func (p *pageBuffer) advance(bytes int) {
-	end := p.prefixLen + bytes
+func (p *pageBuffer) advance(n int) {
+	end := p.prefixLen + n
 	last := p.mem[end-end%vfs.PageBytes : end]
 	if len(p.mem) > pageBufferBytesMax {
 		p.mem = vfs.Pages(vfs.PageBytes)

@@ -62,62 +62,62 @@ type preparedFile struct {
 	err  error
 }
 
-func (k *recycler) init(w *WAL, nextSeq uint64) {
-	*k = recycler{
+func (rc *recycler) init(w *WAL, nextSeq uint64) {
+	*rc = recycler{
 		w: w, nextSeq: nextSeq, prepared: make(chan preparedFile), spares: make(chan *walFile, sparesMax),
 		wakeCh: make(chan struct{}, 1), stop: make(chan struct{}),
 	}
 }
 
-func (k *recycler) start() {
-	k.wg.Go(k.prepareLoop)
-	k.wg.Go(k.cleanLoop)
-	k.wake()
+func (rc *recycler) start() {
+	rc.wg.Go(rc.prepareLoop)
+	rc.wg.Go(rc.cleanLoop)
+	rc.wake()
 }
 
 // close stops the goroutines. It is called after the last write.
-func (k *recycler) close() {
-	close(k.stop)
-	k.wg.Wait()
+func (rc *recycler) close() {
+	close(rc.stop)
+	rc.wg.Wait()
 }
 
-func (k *recycler) wake() { signal(k.wakeCh) }
+func (rc *recycler) wake() { signal(rc.wakeCh) }
 
-func (k *recycler) notifyDiskFull() {
-	k.diskFull.Store(true)
-	k.wake()
+func (rc *recycler) notifyDiskFull() {
+	rc.diskFull.Store(true)
+	rc.wake()
 }
 
 // nextFile returns a file of at least minSize bytes. One goroutine creates all files, so they are used in
 // sequence order.
-func (k *recycler) nextFile(minSize int64) (*walFile, error) {
-	prepared := <-k.prepared
+func (rc *recycler) nextFile(minSize int64) (*walFile, error) {
+	prepared := <-rc.prepared
 	if prepared.err != nil {
-		prepared = <-k.prepared // the error may be stale
+		prepared = <-rc.prepared // the error may be stale
 	}
 	if prepared.err != nil {
 		return nil, prepared.err
 	}
-	k.filesStarted.Add(1)
+	rc.filesStarted.Add(1)
 	if prepared.file.size >= minSize {
 		return prepared.file, nil
 	}
 	if err := prepared.file.f.Allocate(minSize); err != nil {
-		k.discard(prepared.file)
+		rc.discard(prepared.file)
 		return nil, err
 	}
 	prepared.file.size = minSize
 	return prepared.file, nil
 }
 
-func (k *recycler) prepareLoop() {
+func (rc *recycler) prepareLoop() {
 	for {
-		f, err := k.createFile(k.w.opts.FileBytes)
+		f, err := rc.createFile(rc.w.opts.FileBytes)
 		select {
-		case k.prepared <- preparedFile{f, err}:
-		case <-k.stop:
+		case rc.prepared <- preparedFile{f, err}:
+		case <-rc.stop:
 			if err == nil {
-				k.discard(f)
+				rc.discard(f)
 			}
 			return
 		}
@@ -125,18 +125,18 @@ func (k *recycler) prepareLoop() {
 }
 
 // discard closes and removes an unused file. After a crash, recovery removes it.
-func (k *recycler) discard(f *walFile) {
-	if err := errors.Join(f.f.Close(), k.w.fs.Remove(f.path)); err != nil {
-		k.w.opts.Log.Warn("failed to delete an unused Raft log file", "file", f.path, "err", err)
+func (rc *recycler) discard(f *walFile) {
+	if err := errors.Join(f.f.Close(), rc.w.fs.Remove(f.path)); err != nil {
+		rc.w.opts.Log.Warn("failed to delete an unused Raft log file", "file", f.path, "err", err)
 	}
 }
 
 // createFile creates the next file. It syncs the header before the rename, and the directory before any
 // record is written.
-func (k *recycler) createFile(size int64) (*walFile, error) {
-	seq := k.nextSeq
-	path := filepath.Join(k.w.dir, fmt.Sprintf("%016x%s", seq, walSuffix))
-	f, tmp, err := k.reuseOrAllocate(path, size)
+func (rc *recycler) createFile(size int64) (*walFile, error) {
+	seq := rc.nextSeq
+	path := filepath.Join(rc.w.dir, fmt.Sprintf("%016x%s", seq, walSuffix))
+	f, tmp, err := rc.reuseOrAllocate(path, size)
 	if err != nil {
 		return nil, err
 	}
@@ -150,63 +150,63 @@ func (k *recycler) createFile(size int64) (*walFile, error) {
 		err = f.f.Sync() // includes the size and the allocation
 	}
 	if err == nil {
-		err = k.w.fs.Rename(tmp, path)
+		err = rc.w.fs.Rename(tmp, path)
 	}
 	if err == nil {
-		err = k.w.fs.SyncDir(k.w.dir)
+		err = rc.w.fs.SyncDir(rc.w.dir)
 	}
 	if err != nil {
-		return nil, errors.Join(err, f.f.Close(), k.w.fs.Remove(tmp), k.w.fs.Remove(path))
+		return nil, errors.Join(err, f.f.Close(), rc.w.fs.Remove(tmp), rc.w.fs.Remove(path))
 	}
-	k.nextSeq++
+	rc.nextSeq++
 	return f, nil
 }
 
 // reuseOrAllocate returns a spare file, or a new one of the given size, and its temporary name.
-func (k *recycler) reuseOrAllocate(path string, size int64) (f *walFile, tmp string, err error) {
+func (rc *recycler) reuseOrAllocate(path string, size int64) (f *walFile, tmp string, err error) {
 	select {
-	case f := <-k.spares:
-		k.w.filesRecycled.Add(1)
+	case f := <-rc.spares:
+		rc.w.filesRecycled.Add(1)
 		return &walFile{f: f.f, size: f.size, writtenTo: f.writtenTo}, f.path, nil
 	default:
 	}
 	tmp = path + newSuffix
-	file, err := k.w.fs.Create(tmp)
+	file, err := rc.w.fs.Create(tmp)
 	if err != nil {
 		return nil, "", err
 	}
 	file.BypassCache()
 	if err := allocateWithHeadroom(file, size); err != nil {
-		return nil, "", errors.Join(err, file.Close(), k.w.fs.Remove(tmp))
+		return nil, "", errors.Join(err, file.Close(), rc.w.fs.Remove(tmp))
 	}
 	return &walFile{f: file, size: size}, tmp, nil
 }
 
-func (k *recycler) cleanLoop() {
+func (rc *recycler) cleanLoop() {
 	ticker := time.NewTicker(idleInterval)
 	defer ticker.Stop()
 	for {
 		select {
-		case <-k.wakeCh:
-			k.cleanAll()
+		case <-rc.wakeCh:
+			rc.cleanAll()
 		case <-ticker.C:
-			if k.idleSinceLastCheck() {
-				k.compactIdle()
+			if rc.idleSinceLastCheck() {
+				rc.compactIdle()
 			}
-		case <-k.stop:
+		case <-rc.stop:
 			return
 		}
 	}
 }
 
-func (k *recycler) cleanAll() {
+func (rc *recycler) cleanAll() {
 	for more, err := true, error(nil); more; {
-		if more, err = k.cleanOldest(); err != nil {
-			k.w.opts.Log.Error("failed to release an old Raft log file", "err", err)
+		if more, err = rc.cleanOldest(); err != nil {
+			rc.w.opts.Log.Error("failed to release an old Raft log file", "err", err)
 			return
 		}
 		select {
-		case <-k.stop:
+		case <-rc.stop:
 			return
 		default:
 		}
@@ -215,8 +215,8 @@ func (k *recycler) cleanAll() {
 
 // cleanOldest takes one step towards releasing the oldest file, and reports whether another may be possible.
 // Files are released in order, because a record must outlive the earlier entries that it replaces or deletes.
-func (k *recycler) cleanOldest() (more bool, err error) {
-	w := k.w
+func (rc *recycler) cleanOldest() (more bool, err error) {
+	w := rc.w
 	if w.hasUnrepairedCorruption() {
 		return false, nil
 	}
@@ -232,37 +232,37 @@ func (k *recycler) cleanOldest() (more bool, err error) {
 	threshold := snapshotThresholdFiles + snapshotThresholdFilesPerGroup*groups
 	switch live := oldest.liveBytes.Load(); {
 	case live == 0:
-		return true, k.retire(oldest)
-	case time.Since(k.lastRewriteFailure) >= diskFullInterval &&
-		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*threshold || k.idleBudget > 0 && k.isSparse()):
-		more, err := k.rewriteLiveEntries(oldest)
+		return true, rc.retire(oldest)
+	case time.Since(rc.lastRewriteFailure) >= diskFullInterval &&
+		(live <= min(rewriteBytesMax, w.opts.FileBytes/16) || files > 2*threshold || rc.idleBudget > 0 && rc.isSparse()):
+		more, err := rc.rewriteLiveEntries(oldest)
 		if vfs.IsFull(err) || vfs.IsOutOfDescriptors(err) { // avoid a busy loop: the failure wakes the recycler
-			k.lastRewriteFailure = time.Now()
+			rc.lastRewriteFailure = time.Now()
 		}
 		return more, err
-	case files > threshold || k.shouldRequestSnapshots():
-		k.requestSnapshots(oldest)
+	case files > threshold || rc.shouldRequestSnapshots():
+		rc.requestSnapshots(oldest)
 	case files > recentFiles:
-		k.signalAged(oldest)
+		rc.signalAged(oldest)
 	}
 	return false, nil
 }
 
 // shouldRequestSnapshots reports whether a full disk calls for snapshots, at most once per diskFullInterval.
-func (k *recycler) shouldRequestSnapshots() bool {
-	if time.Since(k.lastSnapshotRequest) < diskFullInterval || !k.diskFull.Swap(false) {
+func (rc *recycler) shouldRequestSnapshots() bool {
+	if time.Since(rc.lastSnapshotRequest) < diskFullInterval || !rc.diskFull.Swap(false) {
 		return false
 	}
-	k.lastSnapshotRequest = time.Now()
+	rc.lastSnapshotRequest = time.Now()
 	return true
 }
 
 // retire removes a file without live entries from the log. The removal is durable before the next file is
 // retired, because recovery treats a missing file between two others as corruption.
-func (k *recycler) retire(f *walFile) error {
-	w := k.w
+func (rc *recycler) retire(f *walFile) error {
+	w := rc.w
 	spare := f.path + spareSuffix
-	if len(k.spares) == cap(k.spares) || f.size != w.opts.FileBytes {
+	if len(rc.spares) == cap(rc.spares) || f.size != w.opts.FileBytes {
 		spare = ""
 		if err := w.fs.Remove(f.path); err != nil {
 			return err
@@ -288,7 +288,7 @@ func (k *recycler) retire(f *walFile) error {
 	w.mu.Lock()
 	w.files = slices.Delete(w.files, 0, 1)
 	w.mu.Unlock()
-	k.idleBudget--
+	rc.idleBudget--
 	if spare == "" {
 		return f.f.Close()
 	}
@@ -298,7 +298,7 @@ func (k *recycler) retire(f *walFile) error {
 		w.opts.Log.Warn("failed to evict an old Raft log file from the page cache", "file", spare, "err", err)
 	}
 	// Readers with a stale ref get a checksum mismatch, and look the entry up again.
-	k.spares <- &walFile{f: f.f, path: spare, size: f.size, writtenTo: f.writtenTo} // does not block: this is the only sender
+	rc.spares <- &walFile{f: f.f, path: spare, size: f.size, writtenTo: f.writtenTo} // does not block: this is the only sender
 	return nil
 }
 
@@ -309,8 +309,8 @@ type liveEntry struct {
 }
 
 // rewriteLiveEntries copies one chunk of f's live entries to the active file.
-func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
-	for _, g := range k.w.allGroups() {
+func (rc *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
+	for _, g := range rc.w.allGroups() {
 		list, bytes, err := g.readLiveEntries(f)
 		if errors.Is(err, ErrDamaged) { // Raft may never read this entry, so report it
 			g.corruption.Store(&err)
@@ -322,13 +322,13 @@ func (k *recycler) rewriteLiveEntries(f *walFile) (more bool, err error) {
 		if len(list) == 0 {
 			continue
 		}
-		if err := k.w.submit(&request{group: g, op: opRewrite, rewrites: list, bytes: bytes}, false); err != nil {
+		if err := rc.w.submit(&request{group: g, op: opRewrite, rewrites: list, bytes: bytes}, false); err != nil {
 			if errors.Is(err, ErrClosed) {
 				err = nil
 			}
 			return false, err
 		}
-		k.w.entriesRewritten.Add(uint64(len(list)))
+		rc.w.entriesRewritten.Add(uint64(len(list)))
 		return true, nil
 	}
 	return true, nil // the entries were deleted meanwhile
@@ -383,8 +383,8 @@ func (w *WAL) applyRewrite(g *GroupLog, list []liveEntry) {
 }
 
 // requestSnapshots signals Pinned for the groups with entries in f.
-func (k *recycler) requestSnapshots(f *walFile) {
-	for _, g := range k.w.allGroups() {
+func (rc *recycler) requestSnapshots(f *walFile) {
+	for _, g := range rc.w.allGroups() {
 		if g.hasEntriesIn(f) {
 			signal(g.pinnedCh)
 		}

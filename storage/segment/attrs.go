@@ -8,15 +8,15 @@ type slotAttrs struct{ bySlot []msgAttrs }
 
 // computeAttrs sets the attributes of a resident chunk, keeping the flags in flagMask.
 func (c *chunkView) computeAttrs(flagMask uint8) {
-	first := true
+	isFirst := true
 	c.attrs = nil
 	for slot := c.deadPrefix; slot < c.slots; slot++ {
 		r := &c.recs[slot]
 		m := msgAttrs{r.flags & flagMask, r.prio}
 		switch {
 		case c.isDead(slot):
-		case first:
-			c.commonAttrs, first = m, false
+		case isFirst:
+			c.commonAttrs, isFirst = m, false
 		case c.attrs != nil:
 			c.attrs.bySlot[slot] = m
 		case m != c.commonAttrs:

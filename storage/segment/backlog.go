@@ -31,11 +31,11 @@ func (s *Store) addToBacklog(c *chunk) {
 }
 
 // removeFromBacklog moves a chunk that a reader has reached back to the main ring.
-func (s *Store) removeFromBacklog(h *resident) {
-	h.inBacklog = false
-	h.unlink()
-	s.ring.push(h)
-	s.folder.pager.backlogBytes.Add(-h.memory())
+func (s *Store) removeFromBacklog(mem *resident) {
+	mem.inBacklog = false
+	mem.unlink()
+	s.ring.push(mem)
+	s.folder.pager.backlogBytes.Add(-mem.memory())
 }
 
 // backlogExceeds reports whether the backlog in memory exceeds a multiple of its limit.
@@ -48,17 +48,17 @@ func (s *Store) selectBacklogVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil
 	}
-	for h := s.backlog.root.next; h != &s.backlog.root && bytes > 0; {
-		next := h.next
+	for mem := s.backlog.root.next; mem != &s.backlog.root && bytes > 0; {
+		next := mem.next
 		switch {
-		case h.chunk.writing:
-		case h.queue.needsSoon(h.chunk):
-			s.removeFromBacklog(h)
+		case mem.chunk.writing:
+		case mem.queue.needsSoon(mem.chunk):
+			s.removeFromBacklog(mem)
 		default:
-			bytes -= h.pageOutCost()
-			batch = s.evictOrBatch(h, batch)
+			bytes -= mem.pageOutCost()
+			batch = s.evictOrBatch(mem, batch)
 		}
-		h = next
+		mem = next
 	}
 	return batch
 }

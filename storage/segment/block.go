@@ -71,38 +71,38 @@ func (p *blockPool) take(i int) []byte {
 // never returned a body from it: such a body may still be queued for a client's socket, and only the garbage
 // collector knows when it is unused. Followers never read and leaders deliver with Peek, so both reuse most
 // blocks.
-func (s *Store) freeBlock(h *resident, i int) {
-	b := h.blocks[i]
+func (s *Store) freeBlock(mem *resident, i int) {
+	b := mem.blocks[i]
 	if b == nil {
 		return
 	}
-	h.blocks[i] = nil
-	retained := h.retainedBlocks&(1<<i) != 0
-	if h.ownedBlocks&(1<<i) == 0 {
-		s.releaseRef(h, i, retained)
+	mem.blocks[i] = nil
+	retained := mem.retainedBlocks&(1<<i) != 0
+	if mem.ownedBlocks&(1<<i) == 0 {
+		s.releaseRef(mem, i, retained)
 		return
 	}
 	if !retained {
 		s.freeBlocks.put(b)
 	}
-	s.countChunkMemory(h, -int64(len(b)))
+	s.countChunkMemory(mem, -int64(len(b)))
 }
 
 // freeLeadingBlocks frees the blocks before the one that holds the first live message. Blocks are filled in
 // order, so those blocks hold only dropped bodies. It frees nothing if the first live message is in memory
 // shared with other queues, because an earlier block may then still be in use for new bodies.
 func (c *chunk) freeLeadingBlocks(s *Store) {
-	h := c.mem
-	if h == nil || c.captured || c.liveCount == 0 {
+	mem := c.mem
+	if mem == nil || c.captured || c.liveCount == 0 {
 		return
 	}
-	first := int(h.recs[c.deadPrefix].block)
-	if h.ownedBlocks&(1<<first) == 0 {
+	first := int(mem.recs[c.deadPrefix].block)
+	if mem.ownedBlocks&(1<<first) == 0 {
 		return
 	}
 	for i := range first {
-		if h.ownedBlocks&(1<<i) != 0 {
-			s.freeBlock(h, i)
+		if mem.ownedBlocks&(1<<i) != 0 {
+			s.freeBlock(mem, i)
 		}
 	}
 }

@@ -93,11 +93,11 @@ func (c *chunk) accepts(seq uint64, n int, maxBytes int64) bool {
 	if c.sealed {
 		return false
 	}
-	h := c.mem
+	mem := c.mem
 	if c.slots == 0 {
-		return h.putBytes == 0
+		return mem.putBytes == 0
 	}
-	return seq-c.first < chunkSlots && h.putBytes+int64(n) <= maxBytes && len(h.blocks) < blocksMax
+	return seq-c.first < chunkSlots && mem.putBytes+int64(n) <= maxBytes && len(mem.blocks) < blocksMax
 }
 
 // skipTo makes seq the chunk's next slot.
@@ -115,8 +115,8 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 // unshare detaches a chunk that is still being filled from its captures, so that its blocks can be freed
 // individually again. The captured blocks are never reused.
 func (c *chunk) unshare() {
-	if h := c.mem; c.captured && !c.sealed {
-		h.blocks, h.retainedBlocks = slices.Clone(h.blocks), h.retainedBlocks|(1<<len(h.blocks)-1)
+	if mem := c.mem; c.captured && !c.sealed {
+		mem.blocks, mem.retainedBlocks = slices.Clone(mem.blocks), mem.retainedBlocks|(1<<len(mem.blocks)-1)
 		c.captured = false
 	}
 }
@@ -178,12 +178,12 @@ func (c *chunk) drop(s *Store, first, last uint64) (freed usage) {
 }
 
 func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
-	h := c.mem
+	mem := c.mem
 	for slot := max(from, int(c.deadPrefix)); slot <= to; slot++ {
 		if c.isDead(slot) {
 			continue
 		}
-		r := &h.recs[slot]
+		r := &mem.recs[slot]
 		freed.add(usage{int64(r.bytes), int64(r.weight)})
 		c.liveCount--
 		if slot == int(c.deadPrefix) {
@@ -191,9 +191,9 @@ func (c *chunk) dropResident(s *Store, from, to int) (freed usage) {
 		} else {
 			c.markDead(slot)
 		}
-		if ref := h.refOf(int(r.block)); ref != nil {
+		if ref := mem.refOf(int(r.block)); ref != nil {
 			if ref.liveCount--; ref.liveCount == 0 && !c.captured {
-				s.freeBlock(h, int(r.block))
+				s.freeBlock(mem, int(r.block))
 			}
 		}
 	}

@@ -77,21 +77,21 @@ func (s *Store) evict(bytes int64, skipNeeded bool) (freed int64) {
 	if s.closed {
 		return 0
 	}
-	for h := s.ring.root.next; h != &s.ring.root && freed < bytes; {
-		next := h.next
-		c := h.chunk
-		if h.loadedFromDisk && !c.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(c)) {
-			freed += h.bytes
-			s.evictChunk(h.queue, c)
+	for mem := s.ring.root.next; mem != &s.ring.root && freed < bytes; {
+		next := mem.next
+		c := mem.chunk
+		if mem.loadedFromDisk && !c.writing && !s.isReserved(mem) && !(skipNeeded && mem.queue.needsSoon(c)) {
+			freed += mem.bytes
+			s.evictChunk(mem.queue, c)
 		}
-		h = next
+		mem = next
 	}
 	return freed
 }
 
 // isReserved reports whether a chunk stays in memory for the reader that waited for it.
-func (s *Store) isReserved(h *resident) bool {
-	return h.reservedUntil != 0 && s.folder.pager.now() < h.reservedUntil
+func (s *Store) isReserved(mem *resident) bool {
+	return mem.reservedUntil != 0 && s.folder.pager.now() < mem.reservedUntil
 }
 
 // now reads the Pager's clock.

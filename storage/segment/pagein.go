@@ -215,16 +215,16 @@ func (p *Pager) readChunk(req *readRequest) {
 
 // installLoadedChunk makes a loaded chunk resident.
 func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
-	h := &resident{recs: l.recs, blocks: l.blocks, currentBlock: -1, loadedFromDisk: true}
+	mem := &resident{recs: l.recs, blocks: l.blocks, currentBlock: -1, loadedFromDisk: true}
 	if p := s.folder.pager; c.loadState == loadAwaited {
-		h.reservedUntil = p.now() + p.initialReservation<<qu.missedReservations
+		mem.reservedUntil = p.now() + p.initialReservation<<qu.missedReservations
 	}
 	c.loadState = loadNone
 	for slot := range c.expiries {
-		c.expiries[slot] = h.recs[slot].expiryMs
+		c.expiries[slot] = mem.recs[slot].expiryMs
 	}
-	s.attachResident(qu, c, h)
-	s.countChunkMemory(h, l.bytes)
+	s.attachResident(qu, c, mem)
+	s.countChunkMemory(mem, l.bytes)
 	s.folder.pager.loadedBytes.Add(l.bytes)
 	c.captured, c.sealed = true, true
 	qu.pagedOutChunks--
@@ -232,7 +232,7 @@ func (s *Store) installLoadedChunk(qu *queue, c *chunk, l loadedExtent) {
 	live := usage{}
 	for slot := int(c.deadPrefix); slot < int(c.slots); slot++ {
 		if !c.isDead(slot) {
-			live.add(usage{int64(h.recs[slot].bytes), int64(h.recs[slot].weight)})
+			live.add(usage{int64(mem.recs[slot].bytes), int64(mem.recs[slot].weight)})
 		}
 	}
 	s.total.sub(c.usage) // replace the estimate

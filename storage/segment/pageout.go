@@ -18,13 +18,13 @@ func (s *Store) selectVictims(bytes int64) (batch []victim) {
 	}
 	for _, skipNeeded := range []bool{true, false} {
 		for _, r := range []*ring{&s.backlog, &s.ring} {
-			for h := r.root.next; h != &r.root && bytes > 0; {
-				next := h.next
-				if !h.chunk.writing && !s.isReserved(h) && !(skipNeeded && h.queue.needsSoon(h.chunk)) {
-					bytes -= h.pageOutCost()
-					batch = s.evictOrBatch(h, batch)
+			for mem := r.root.next; mem != &r.root && bytes > 0; {
+				next := mem.next
+				if !mem.chunk.writing && !s.isReserved(mem) && !(skipNeeded && mem.queue.needsSoon(mem.chunk)) {
+					bytes -= mem.pageOutCost()
+					batch = s.evictOrBatch(mem, batch)
 				}
-				h = next
+				mem = next
 			}
 		}
 		if len(batch) > 0 || bytes <= 0 {
@@ -36,11 +36,11 @@ func (s *Store) selectVictims(bytes int64) (batch []victim) {
 
 // pageOutCost returns the larger of the chunk's memory and the bytes that paging it out writes. The latter is
 // larger if the chunk shares bodies with other queues.
-func (h *resident) pageOutCost() int64 { return max(h.memory(), h.chunk.usage.bytes) }
+func (mem *resident) pageOutCost() int64 { return max(mem.memory(), mem.chunk.usage.bytes) }
 
 // evictOrBatch evicts a chunk that needs no write, and otherwise adds it to batch.
-func (s *Store) evictOrBatch(h *resident, batch []victim) []victim {
-	switch c, qu := h.chunk, h.queue; {
+func (s *Store) evictOrBatch(mem *resident, batch []victim) []victim {
+	switch c, qu := mem.chunk, mem.queue; {
 	case c.liveCount == 0: // a tail; other chunks are released with their last message
 		s.releaseChunk(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]

@@ -214,9 +214,9 @@ func (d *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 func (d *fixture) checkMemory(t fataler) {
 	memory, shares := int64(0), map[*share]bool{nil: true}
 	for _, r := range []*ring{&d.ring, &d.backlog} {
-		for h := r.root.next; h != &r.root; h = h.next {
-			memory += h.bytes
-			for _, use := range h.refs {
+		for mem := r.root.next; mem != &r.root; mem = mem.next {
+			memory += mem.bytes
+			for _, use := range mem.refs {
 				if !shares[use.share] {
 					shares[use.share] = true
 					memory += use.share.bytes

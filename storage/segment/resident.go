@@ -52,50 +52,50 @@ type resident struct {
 	inBacklog      bool // in Store.backlog, and counted in Pager.backlogBytes
 }
 
-func (h *resident) addRec(s *Store, r rec) {
-	if len(h.recs) == cap(h.recs) {
-		growth := min(cap(h.recs), chunkSlots-cap(h.recs))
-		if cap(h.recs) < recsSlowGrowthMax {
-			growth = max(recsMin, cap(h.recs)/2)
+func (mem *resident) addRec(s *Store, r rec) {
+	if len(mem.recs) == cap(mem.recs) {
+		growth := min(cap(mem.recs), chunkSlots-cap(mem.recs))
+		if cap(mem.recs) < recsSlowGrowthMax {
+			growth = max(recsMin, cap(mem.recs)/2)
 		}
-		h.recs = append(make([]rec, 0, cap(h.recs)+growth), h.recs...)
-		if h.recsAliased {
-			growth, h.recsAliased = cap(h.recs), false
+		mem.recs = append(make([]rec, 0, cap(mem.recs)+growth), mem.recs...)
+		if mem.recsAliased {
+			growth, mem.recsAliased = cap(mem.recs), false
 		}
-		s.countChunkMemory(h, int64(growth)*recBytes)
+		s.countChunkMemory(mem, int64(growth)*recBytes)
 	}
-	h.recs = append(h.recs, r)
+	mem.recs = append(mem.recs, r)
 }
 
 // addBody copies a body into a block, and stores its location in r.
-func (h *resident) addBody(s *Store, r *rec, body []byte) {
+func (mem *resident) addBody(s *Store, r *rec, body []byte) {
 	r.bytes = uint32(len(body))
-	h.putBytes += int64(len(body))
-	if h.currentBlock < 0 || len(h.blocks[h.currentBlock])-h.currentBlockUsed < len(body) {
-		h.currentBlock, h.currentBlockUsed = len(h.blocks), 0
-		h.ownedBlocks |= 1 << h.currentBlock
-		growthTarget := min(h.putBytes-int64(len(body)), max(shortQueueBlockBytes, h.queue.usage.bytes))
+	mem.putBytes += int64(len(body))
+	if mem.currentBlock < 0 || len(mem.blocks[mem.currentBlock])-mem.currentBlockUsed < len(body) {
+		mem.currentBlock, mem.currentBlockUsed = len(mem.blocks), 0
+		mem.ownedBlocks |= 1 << mem.currentBlock
+		growthTarget := min(mem.putBytes-int64(len(body)), max(shortQueueBlockBytes, mem.queue.usage.bytes))
 		b := s.freeBlocks.get(len(body), max(blockBytesMin, 2*len(body), int(growthTarget)))
-		h.blocks = append(h.blocks, b)
-		s.countChunkMemory(h, int64(len(b)))
+		mem.blocks = append(mem.blocks, b)
+		s.countChunkMemory(mem, int64(len(b)))
 	}
-	r.block, r.off = uint8(h.currentBlock), uint32(h.currentBlockUsed)
-	h.currentBlockUsed += copy(h.blocks[h.currentBlock][h.currentBlockUsed:], body)
+	r.block, r.off = uint8(mem.currentBlock), uint32(mem.currentBlockUsed)
+	mem.currentBlockUsed += copy(mem.blocks[mem.currentBlock][mem.currentBlockUsed:], body)
 }
 
 // usesShare reports whether the chunk has a block that it did not allocate.
-func (h *resident) usesShare() bool { return h.ownedBlocks != 1<<len(h.blocks)-1 }
+func (mem *resident) usesShare() bool { return mem.ownedBlocks != 1<<len(mem.blocks)-1 }
 
 // memory returns the chunk's memory, including its portion of the memory shared with other queues.
-func (h *resident) memory() int64 { return h.bytes + h.sharedPart }
+func (mem *resident) memory() int64 { return mem.bytes + mem.sharedPart }
 
 // record returns the message in slot. mayRetain means that the caller may retain the body.
-func (h *resident) record(slot int, mayRetain bool) Record {
-	r := &h.recs[slot]
+func (mem *resident) record(slot int, mayRetain bool) Record {
+	r := &mem.recs[slot]
 	if mayRetain {
-		h.retainedBlocks |= 1 << r.block
+		mem.retainedBlocks |= 1 << r.block
 	}
-	return r.record(h.blocks)
+	return r.record(mem.blocks)
 }
 
 func (r *rec) record(blocks [][]byte) Record {
@@ -105,32 +105,32 @@ func (r *rec) record(blocks [][]byte) Record {
 
 // reset reinitializes a chunk that no reader has retained. It keeps the block being filled, if any.
 func (c *chunk) reset(s *Store) {
-	h := c.mem
+	mem := c.mem
 	var keptBlock []byte
-	for i := range h.blocks {
-		if i == h.currentBlock {
-			keptBlock = h.blocks[i]
+	for i := range mem.blocks {
+		if i == mem.currentBlock {
+			keptBlock = mem.blocks[i]
 		} else {
-			s.freeBlock(h, i)
+			s.freeBlock(mem, i)
 		}
 	}
-	clear(h.blocks)
-	if h.recsAliased {
-		h.recs = nil
+	clear(mem.blocks)
+	if mem.recsAliased {
+		mem.recs = nil
 	}
-	s.addExtraDiskBytes(h, -h.extraDiskBytes)
-	bytes := int64(cap(h.recs))*recBytes + int64(len(keptBlock))
-	s.countChunkMemory(h, bytes-h.bytes)
+	s.addExtraDiskBytes(mem, -mem.extraDiskBytes)
+	bytes := int64(cap(mem.recs))*recBytes + int64(len(keptBlock))
+	s.countChunkMemory(mem, bytes-mem.bytes)
 	if c.file != nil {
 		c.file.unref()
 	}
-	*c = chunk{mem: h}
-	*h = resident{
-		recs: h.recs[:0], blocks: h.blocks[:0], refs: h.refs[:0], currentBlock: -1,
-		bytes: h.bytes, prev: h.prev, next: h.next, chunk: c, queue: h.queue,
+	*c = chunk{mem: mem}
+	*mem = resident{
+		recs: mem.recs[:0], blocks: mem.blocks[:0], refs: mem.refs[:0], currentBlock: -1,
+		bytes: mem.bytes, prev: mem.prev, next: mem.next, chunk: c, queue: mem.queue,
 	}
 	if keptBlock != nil {
-		h.blocks, h.currentBlock, h.ownedBlocks = append(h.blocks, keptBlock), 0, 1
+		mem.blocks, mem.currentBlock, mem.ownedBlocks = append(mem.blocks, keptBlock), 0, 1
 	}
 }
 
@@ -139,13 +139,13 @@ type ring struct{ root resident }
 
 func (r *ring) init() { r.root.prev, r.root.next = &r.root, &r.root }
 
-func (r *ring) push(h *resident) {
-	h.prev, h.next = r.root.prev, &r.root
-	h.prev.next, r.root.prev = h, h
+func (r *ring) push(mem *resident) {
+	mem.prev, mem.next = r.root.prev, &r.root
+	mem.prev.next, r.root.prev = mem, mem
 }
 
 // unlink removes a chunk from its ring.
-func (h *resident) unlink() {
-	h.prev.next, h.next.prev = h.next, h.prev
-	h.prev, h.next = nil, nil
+func (mem *resident) unlink() {
+	mem.prev.next, mem.next.prev = mem.next, mem.prev
+	mem.prev, mem.next = nil, nil
 }

@@ -190,55 +190,55 @@ func (s *Store) putShared(t Target, x *sharedMessage, m *Record) {
 	if c == nil {
 		return
 	}
-	if x.startsLongRun() && c.mem.endsWithSet(x.share.setHash) {
+	if x.startsLongRun() && c.mem.endsInRunFor(x.share.setHash) {
 		c = s.startChunk(qu, t.Seq)
 	}
 	c.skipTo(s, t.Seq)
-	h, r := c.mem, x.rec
-	block := h.blockOf(x.share)
-	if block < 0 && s.folder != nil && len(m.Body) < copyBytes && len(h.blocks) >= blocksMax/2 {
+	mem, r := c.mem, x.rec
+	block := mem.blockIndexOf(x.share)
+	if block < 0 && s.folder != nil && len(m.Body) < copyBytes && len(mem.blocks) >= blocksMax/2 {
 		s.putCopy(t, m)
 		return
 	}
 	if block < 0 {
-		block = h.addRef(s, x)
+		block = mem.addRef(s, x)
 	}
 	r.block = uint8(block)
-	if !h.aliasRec(x.share, block) {
-		h.addRec(s, r)
+	if !mem.aliasRec(x.share, block) {
+		mem.addRec(s, r)
 	}
 	size := int64(r.bytes)
-	ref, ownBytes := &h.refs[block], size/int64(x.queues)
+	ref, ownBytes := &mem.refs[block], size/int64(x.queues)
 	ref.liveCount, ref.bytes, ref.ownBytes = ref.liveCount+1, ref.bytes+size, ref.ownBytes+ownBytes
-	h.putBytes += size
-	s.addSharedPart(h, ownBytes)
-	s.addExtraDiskBytes(h, size-ownBytes)
+	mem.putBytes += size
+	s.addSharedPart(mem, ownBytes)
+	s.addExtraDiskBytes(mem, size-ownBytes)
 	s.countMessage(qu, c, t.Seq, &r)
 }
 
 func (x *sharedMessage) startsLongRun() bool { return len(x.share.recs) == 1 }
 
-// endsWithSet reports whether the chunk's last message is in a run for the given set of queues.
-func (h *resident) endsWithSet(setHash uint64) bool {
-	if len(h.recs) == 0 {
+// endsInRunFor reports whether the chunk's last message is in a run for the given set of queues.
+func (mem *resident) endsInRunFor(setHash uint64) bool {
+	if len(mem.recs) == 0 {
 		return false
 	}
-	ref := h.refOf(int(h.recs[len(h.recs)-1].block))
+	ref := mem.refOf(int(mem.recs[len(mem.recs)-1].block))
 	return ref != nil && ref.share.setHash == setHash
 }
 
 // refOf returns a block's share reference, or nil if it is not in a share.
-func (h *resident) refOf(block int) *shareRef {
-	if block < len(h.refs) && h.refs[block].share != nil {
-		return &h.refs[block]
+func (mem *resident) refOf(block int) *shareRef {
+	if block < len(mem.refs) && mem.refs[block].share != nil {
+		return &mem.refs[block]
 	}
 	return nil
 }
 
-// blockOf returns the block that refers to the run sh, or -1. A big body always gets its own block.
-func (h *resident) blockOf(sh *share) int {
-	for i := len(h.refs) - 1; i >= 0 && sh.setHash != 0; i-- {
-		if h.refs[i].share == sh {
+// blockIndexOf returns the block that refers to the run sh, or -1. A big body always gets its own block.
+func (mem *resident) blockIndexOf(sh *share) int {
+	for i := len(mem.refs) - 1; i >= 0 && sh.setHash != 0; i-- {
+		if mem.refs[i].share == sh {
 			return i
 		}
 	}
@@ -246,52 +246,52 @@ func (h *resident) blockOf(sh *share) int {
 }
 
 // addRef adds the message's block, and returns its number.
-func (h *resident) addRef(s *Store, x *sharedMessage) int {
-	for len(h.refs) < len(h.blocks) {
-		h.refs = append(h.refs, shareRef{})
+func (mem *resident) addRef(s *Store, x *sharedMessage) int {
+	for len(mem.refs) < len(mem.blocks) {
+		mem.refs = append(mem.refs, shareRef{})
 	}
-	h.refs, h.blocks = append(h.refs, shareRef{share: x.share}), append(h.blocks, x.block)
+	mem.refs, mem.blocks = append(mem.refs, shareRef{share: x.share}), append(mem.blocks, x.block)
 	x.share.refs++
-	s.countChunkMemory(h, refBytes)
-	return len(h.blocks) - 1
+	s.countChunkMemory(mem, refBytes)
+	return len(mem.blocks) - 1
 }
 
 // aliasRec adds the run's last record to the chunk without a copy, and reports whether it could. That is
 // possible only if the chunk's records are already a slice of the run's preceding records.
-func (h *resident) aliasRec(run *share, block int) bool {
-	have, end := len(h.recs), len(run.recs)
-	if block != 0 || have >= end || cap(h.recs) > 0 && &h.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
+func (mem *resident) aliasRec(run *share, block int) bool {
+	have, end := len(mem.recs), len(run.recs)
+	if block != 0 || have >= end || cap(mem.recs) > 0 && &mem.recs[:max(have, 1)][0] != &run.recs[end-1-have] {
 		return false
 	}
-	h.recs, h.recsAliased = run.recs[end-1-have:end:end], true // no spare capacity, so addRec copies
+	mem.recs, mem.recsAliased = run.recs[end-1-have:end:end], true // no spare capacity, so addRec copies
 	return true
 }
 
 // releaseRef releases a block's share reference, if any. retained means that a reader may have retained the
 // data.
-func (s *Store) releaseRef(h *resident, block int, retained bool) {
-	ref := h.refOf(block)
+func (s *Store) releaseRef(mem *resident, block int, retained bool) {
+	ref := mem.refOf(block)
 	if ref == nil {
 		return
 	}
-	s.addSharedPart(h, -ref.ownBytes)
-	s.addExtraDiskBytes(h, -min(h.extraDiskBytes, ref.bytes-ref.ownBytes))
+	s.addSharedPart(mem, -ref.ownBytes)
+	s.addExtraDiskBytes(mem, -min(mem.extraDiskBytes, ref.bytes-ref.ownBytes))
 	ref.share.retained = ref.share.retained || retained
 	s.releaseShare(ref.share)
 	*ref = shareRef{}
 }
 
 // addSharedPart adjusts the shared memory attributed to a chunk.
-func (s *Store) addSharedPart(h *resident, bytes int64) {
-	if h.sharedPart += bytes; h.inBacklog {
+func (s *Store) addSharedPart(mem *resident, bytes int64) {
+	if mem.sharedPart += bytes; mem.inBacklog {
 		s.folder.pager.backlogBytes.Add(bytes)
 	}
 }
 
 // addExtraDiskBytes adjusts the amount by which a chunk's extent will exceed its memory.
-func (s *Store) addExtraDiskBytes(h *resident, bytes int64) {
+func (s *Store) addExtraDiskBytes(mem *resident, bytes int64) {
 	if s.folder != nil && bytes != 0 {
-		h.extraDiskBytes += bytes
+		mem.extraDiskBytes += bytes
 		s.folder.pager.extraDiskBytes.Add(bytes)
 	}
 }

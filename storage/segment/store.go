@@ -155,36 +155,36 @@ func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
 }
 
 // attachResident gives a chunk its in-memory part.
-func (s *Store) attachResident(qu *queue, c *chunk, h *resident) {
-	h.chunk, h.queue = c, qu
-	c.mem = h
+func (s *Store) attachResident(qu *queue, c *chunk, mem *resident) {
+	mem.chunk, mem.queue = c, qu
+	c.mem = mem
 	if s.folder != nil {
-		s.ring.push(h)
+		s.ring.push(mem)
 	}
 }
 
 // detachResident removes a chunk's in-memory part.
 func (s *Store) detachResident(c *chunk) {
-	h := c.mem
-	if h.loadedFromDisk {
-		s.folder.pager.loadedBytes.Add(-h.bytes)
+	mem := c.mem
+	if mem.loadedFromDisk {
+		s.folder.pager.loadedBytes.Add(-mem.bytes)
 	}
-	for i := range h.refs {
-		s.releaseRef(h, i, true)
+	for i := range mem.refs {
+		s.releaseRef(mem, i, true)
 	}
-	s.addExtraDiskBytes(h, -h.extraDiskBytes)
-	s.countChunkMemory(h, -h.bytes)
+	s.addExtraDiskBytes(mem, -mem.extraDiskBytes)
+	s.countChunkMemory(mem, -mem.bytes)
 	if s.folder != nil {
-		h.unlink()
+		mem.unlink()
 	}
 	c.mem = nil
 }
 
 // countChunkMemory records memory that a chunk allocates or frees.
-func (s *Store) countChunkMemory(h *resident, bytes int64) {
-	h.bytes += bytes
+func (s *Store) countChunkMemory(mem *resident, bytes int64) {
+	mem.bytes += bytes
 	s.countMemory(bytes)
-	if h.inBacklog {
+	if mem.inBacklog {
 		s.folder.pager.backlogBytes.Add(bytes)
 	}
 }
@@ -353,10 +353,10 @@ func (s *Store) queue(q uint64) *queue {
 // releaseChunk frees the memory and the extent of a dead chunk.
 func (s *Store) releaseChunk(qu *queue, c *chunk) {
 	c.released = true
-	if h := c.mem; h != nil {
-		for i := range h.blocks {
+	if mem := c.mem; mem != nil {
+		for i := range mem.blocks {
 			if !c.captured {
-				s.freeBlock(h, i)
+				s.freeBlock(mem, i)
 			}
 		}
 		s.detachResident(c)

@@ -22,17 +22,17 @@ func (s *Store) Arrive(files []File, checkSpace func(bytes int64) error) (*Recei
 // Lacks is the former name of Missing.
 //
 // Deprecated: Use Missing.
-func (a *Receiver) Lacks() []MissingFile { return a.Missing() }
+func (rcv *Receiver) Lacks() []MissingFile { return rcv.Missing() }
 
 // Here is the former name of Reused.
 //
 // Deprecated: Use Reused.
-func (a *Receiver) Here() (files int, bytes int64) { return a.Reused() }
+func (rcv *Receiver) Here() (files int, bytes int64) { return rcv.Reused() }
 
 // KeepState is the former name of WriteState.
 //
 // Deprecated: Use WriteState.
-func (a *Receiver) KeepState(r io.Reader, bytes int64) error { return a.WriteState(r, bytes) }
+func (rcv *Receiver) KeepState(r io.Reader, bytes int64) error { return rcv.WriteState(r, bytes) }
 
 // Restored is the former name of MarkRestored.
 //

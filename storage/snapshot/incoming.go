@@ -107,33 +107,33 @@ func (s *Store) dropIncoming() error {
 
 // stagedPath returns the base path of a staged file. It uses a hash, because a peer's input is unsafe in a
 // path, and hashes only the ID, so that a longer file with the same ID can resume from this one.
-func (a *Receiver) stagedPath(f *File) string {
+func (rcv *Receiver) stagedPath(f *File) string {
 	sum := sha256.Sum256([]byte(f.ID))
-	return filepath.Join(a.dir, hex.EncodeToString(sum[:16]))
+	return filepath.Join(rcv.dir, hex.EncodeToString(sum[:16]))
 }
 
 // completePath returns the path of a completely received file.
-func (a *Receiver) completePath(f *File) string {
-	return a.stagedPath(f) + "-" + strconv.FormatInt(f.Bytes, 10)
+func (rcv *Receiver) completePath(f *File) string {
+	return rcv.stagedPath(f) + "-" + strconv.FormatInt(f.Bytes, 10)
 }
 
 // pruneStaged removes the staged files that are not needed, and returns the complete ones by stagedPath.
-func (a *Receiver) pruneStaged() (map[string]localFile, error) {
+func (rcv *Receiver) pruneStaged() (map[string]localFile, error) {
 	wanted, complete := map[string]bool{}, map[string]localFile{}
-	for i := range a.files {
-		wanted[a.stagedPath(&a.files[i])] = true
+	for i := range rcv.files {
+		wanted[rcv.stagedPath(&rcv.files[i])] = true
 	}
-	names, err := a.store.fs.List(a.dir)
+	names, err := rcv.store.fs.List(rcv.dir)
 	for _, name := range names {
 		hash, length, _ := strings.Cut(strings.TrimSuffix(name, partSuffix), "-")
-		base, path := filepath.Join(a.dir, hash), filepath.Join(a.dir, name)
+		base, path := filepath.Join(rcv.dir, hash), filepath.Join(rcv.dir, name)
 		bytes, _ := strconv.ParseInt(length, 10, 64)
 		switch {
 		case wanted[base] && path == base+partSuffix:
 		case wanted[base] && bytes > 0 && complete[base].bytes == 0:
 			complete[base] = localFile{path, bytes}
 		default:
-			err = errors.Join(err, a.store.fs.Remove(path))
+			err = errors.Join(err, rcv.store.fs.Remove(path))
 		}
 	}
 	return complete, err
@@ -141,27 +141,27 @@ func (a *Receiver) pruneStaged() (map[string]localFile, error) {
 
 // planTransfer determines which data is present, and removes unneeded files. It writes no data until
 // checkSpace has accepted the total.
-func (a *Receiver) planTransfer(checkSpace func(bytes int64) error) error {
-	complete, err := a.pruneStaged()
+func (rcv *Receiver) planTransfer(checkSpace func(bytes int64) error) error {
+	complete, err := rcv.pruneStaged()
 	if err != nil {
 		return err
 	}
-	local := a.store.linkedByID()
-	localByIndex := make([]localData, len(a.files))
+	local := rcv.store.linkedByID()
+	localByIndex := make([]localData, len(rcv.files))
 	neededBytes := int64(0)
-	for i := range a.files {
-		b, err := a.findLocalData(i, complete[a.stagedPath(&a.files[i])], local[a.files[i].ID])
+	for i := range rcv.files {
+		data, err := rcv.findLocalData(i, complete[rcv.stagedPath(&rcv.files[i])], local[rcv.files[i].ID])
 		if err != nil {
 			return err
 		}
-		localByIndex[i] = b
-		neededBytes += b.neededBytes
+		localByIndex[i] = data
+		neededBytes += data.neededBytes
 	}
 	if err := checkSpace(neededBytes); err != nil {
 		return err
 	}
-	for i := range a.files {
-		if err := a.prepareFile(i, localByIndex[i]); err != nil {
+	for i := range rcv.files {
+		if err := rcv.prepareFile(i, localByIndex[i]); err != nil {
 			return err
 		}
 	}
@@ -209,43 +209,43 @@ func (s *Store) linkedByID() map[string]localFile {
 
 // findLocalData determines how much of file i is present. It links a complete copy from a local snapshot, if
 // there is one.
-func (a *Receiver) findLocalData(i int, staged, linked localFile) (b localData, err error) {
-	f, base := &a.files[i], a.stagedPath(&a.files[i])
+func (rcv *Receiver) findLocalData(i int, staged, linked localFile) (data localData, err error) {
+	f, base := &rcv.files[i], rcv.stagedPath(&rcv.files[i])
 	if staged.bytes > f.Bytes {
-		return localData{complete: true}, a.store.fs.Rename(staged.path, a.completePath(f))
+		return localData{complete: true}, rcv.store.fs.Rename(staged.path, rcv.completePath(f))
 	} else if staged.bytes == f.Bytes {
 		return localData{complete: true}, nil
 	}
-	if err := a.checkLocalFile(linked, f); err != nil {
-		a.store.log.Warn("cannot reuse a local file for an incoming snapshot", "file", linked.path, "err", err)
+	if err := rcv.checkLocalFile(linked, f); err != nil {
+		rcv.store.log.Warn("cannot reuse a local file for an incoming snapshot", "file", linked.path, "err", err)
 		linked = localFile{}
 	}
 	if linked.bytes >= f.Bytes {
-		if err := a.store.fs.Link(linked.path, a.completePath(f)); !errors.Is(err, fs.ErrNotExist) {
+		if err := rcv.store.fs.Link(linked.path, rcv.completePath(f)); !errors.Is(err, fs.ErrNotExist) {
 			return localData{complete: true, stalePath: staged.path}, err
 		}
 		linked = localFile{} // the snapshot was removed meanwhile
 	}
-	b.prefixFile, b.stalePath = linked, staged.path
-	if staged.bytes > b.prefixFile.bytes { // staged for an earlier snapshot, when the file was shorter
-		b.prefixFile = staged
+	data.prefixFile, data.stalePath = linked, staged.path
+	if staged.bytes > data.prefixFile.bytes { // staged for an earlier snapshot, when the file was shorter
+		data.prefixFile = staged
 	}
-	b.partBytes, err = a.fileSize(base + partSuffix)
-	b.neededBytes = max(0, f.Bytes-b.partBytes) // also correct if a copy replaces the partial file
-	return b, err
+	data.partBytes, err = rcv.fileSize(base + partSuffix)
+	data.neededBytes = max(0, f.Bytes-data.partBytes) // also correct if a copy replaces the partial file
+	return data, err
 }
 
 // checkLocalFile checks a file of a local snapshot, if there is one. A file that is to be extended is checked
 // in full, because corruption in it would make every download fail.
-func (a *Receiver) checkLocalFile(local localFile, f *File) error {
-	check := a.store.check
+func (rcv *Receiver) checkLocalFile(local localFile, f *File) error {
+	check := rcv.store.check
 	if local.bytes < f.Bytes {
-		check = a.store.checkAll
+		check = rcv.store.checkAll
 	}
 	if check == nil || local.bytes == 0 {
 		return nil
 	}
-	in, err := a.store.fs.Open(local.path)
+	in, err := rcv.store.fs.Open(local.path)
 	if err != nil {
 		return err
 	}
@@ -255,9 +255,9 @@ func (a *Receiver) checkLocalFile(local localFile, f *File) error {
 // prepareFile records file i as complete or missing. A missing file resumes from its partial file, or from a
 // copy of a shorter complete one.
 func (a *Receiver) prepareFile(i int, b localData) (err error) {
-	f, base, from := &a.files[i], a.stagedPath(&a.files[i]), b.partBytes
-	if from < b.prefixFile.bytes {
-		from, err = a.copyPrefix(b.prefixFile, base+partSuffix)
+	f, base, resumeOffset := &a.files[i], a.stagedPath(&a.files[i]), b.partBytes
+	if resumeOffset < b.prefixFile.bytes {
+		resumeOffset, err = a.copyPrefix(b.prefixFile, base+partSuffix)
 	}
 	if err == nil && b.stalePath != "" {
 		err = a.store.fs.Remove(b.stalePath)
@@ -269,23 +269,23 @@ func (a *Receiver) prepareFile(i int, b localData) (err error) {
 		a.countReused(f.Bytes)
 		return nil
 	}
-	if from >= f.Bytes { // staged for a longer version; the extra bytes are harmless
+	if resumeOffset >= f.Bytes { // staged for a longer version; the extra bytes are harmless
 		a.countReused(f.Bytes)
 		return a.Finish(i)
 	}
-	a.reusedBytes += from
-	a.missing = append(a.missing, MissingFile{File: *f, Index: i, From: from})
+	a.reusedBytes += resumeOffset
+	a.missing = append(a.missing, MissingFile{File: *f, Index: i, From: resumeOffset})
 	return nil
 }
 
-func (a *Receiver) countReused(bytes int64) {
-	a.reusedFiles++
-	a.reusedBytes += bytes
+func (rcv *Receiver) countReused(bytes int64) {
+	rcv.reusedFiles++
+	rcv.reusedBytes += bytes
 }
 
 // fileSize returns the size of a file, or 0 if it does not exist.
-func (a *Receiver) fileSize(name string) (int64, error) {
-	f, err := a.store.fs.Open(name)
+func (rcv *Receiver) fileSize(name string) (int64, error) {
+	f, err := rcv.store.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return 0, nil
 	}
@@ -298,15 +298,15 @@ func (a *Receiver) fileSize(name string) (int64, error) {
 
 // copyPrefix starts a file with a copy of a shorter one with the same ID. A link would expose the appended
 // bytes to the snapshot or the writer of the original.
-func (a *Receiver) copyPrefix(from localFile, to string) (int64, error) {
-	in, err := a.store.fs.Open(from.path)
+func (rcv *Receiver) copyPrefix(from localFile, to string) (int64, error) {
+	in, err := rcv.store.fs.Open(from.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return a.fileSize(to)
+		return rcv.fileSize(to)
 	}
 	if err != nil {
 		return 0, err
 	}
-	out, err := a.store.fs.Create(to)
+	out, err := rcv.store.fs.Create(to)
 	if err != nil {
 		return 0, errors.Join(err, in.Close())
 	}

@@ -60,25 +60,25 @@ func (s *Store) StartReceive(files []File, checkSpace func(bytes int64) error) (
 	if busy {
 		return nil, errAlreadyReceiving
 	}
-	a := &Receiver{store: s, dir: s.stagingDir(), files: files}
-	err := s.fs.MkdirAll(a.dir)
+	rcv := &Receiver{store: s, dir: s.stagingDir(), files: files}
+	err := s.fs.MkdirAll(rcv.dir)
 	if err == nil {
-		err = s.fs.SyncDir(filepath.Dir(a.dir))
+		err = s.fs.SyncDir(filepath.Dir(rcv.dir))
 	}
 	if err == nil {
-		err = a.planTransfer(checkSpace)
+		err = rcv.planTransfer(checkSpace)
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("receive a snapshot: %w", err), a.Close(false))
+		return nil, errors.Join(fmt.Errorf("receive a snapshot: %w", err), rcv.Close(false))
 	}
-	return a, nil
+	return rcv, nil
 }
 
 // Missing returns the files that the peer must send, in list order.
-func (a *Receiver) Missing() []MissingFile { return a.missing }
+func (rcv *Receiver) Missing() []MissingFile { return rcv.missing }
 
 // Reused returns the number of files that were already complete, and the bytes present in all files.
-func (a *Receiver) Reused() (files int, bytes int64) { return a.reusedFiles, a.reusedBytes }
+func (rcv *Receiver) Reused() (files int, bytes int64) { return rcv.reusedFiles, rcv.reusedBytes }
 
 // partSyncBytes is how much is written between syncs, which bounds the delay for the log's syncs on the same
 // disk.
@@ -86,51 +86,51 @@ const partSyncBytes = 16 << 20
 
 // WriteAt writes to a missing file. Writes must be sequential from MissingFile.From to the end, and be
 // followed by Finish before the next file.
-func (a *Receiver) WriteAt(index int, b []byte, off int64) error {
-	err := a.openPart(index)
+func (rcv *Receiver) WriteAt(index int, b []byte, off int64) error {
+	err := rcv.openPart(index)
 	if err == nil {
-		_, err = a.partFile.WriteAt(b, off)
+		_, err = rcv.partFile.WriteAt(b, off)
 	}
-	if a.unsyncedBytes += len(b); err == nil && a.unsyncedBytes >= partSyncBytes {
-		a.unsyncedBytes = 0
-		if err = a.partFile.SyncData(); err != nil {
-			err = errors.Join(err, a.dropPart())
+	if rcv.unsyncedBytes += len(b); err == nil && rcv.unsyncedBytes >= partSyncBytes {
+		rcv.unsyncedBytes = 0
+		if err = rcv.partFile.SyncData(); err != nil {
+			err = errors.Join(err, rcv.dropPart())
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("receive %s: %w", a.files[index].Name, err)
+		return fmt.Errorf("receive %s: %w", rcv.files[index].Name, err)
 	}
 	return nil
 }
 
 // dropPart removes the file being written. After a failed sync its content is unknown, and a later sync would
 // not report that.
-func (a *Receiver) dropPart() error {
-	return errors.Join(a.closePart(), a.store.fs.Remove(a.stagedPath(&a.files[a.partIndex])+partSuffix))
+func (rcv *Receiver) dropPart() error {
+	return errors.Join(rcv.closePart(), rcv.store.fs.Remove(rcv.stagedPath(&rcv.files[rcv.partIndex])+partSuffix))
 }
 
-func (a *Receiver) openPart(index int) error {
-	if a.partFile != nil && a.partIndex == index {
+func (rcv *Receiver) openPart(index int) error {
+	if rcv.partFile != nil && rcv.partIndex == index {
 		return nil
 	}
-	if err := a.closePart(); err != nil {
+	if err := rcv.closePart(); err != nil {
 		return err
 	}
-	name := a.stagedPath(&a.files[index]) + partSuffix
-	f, err := a.store.fs.Edit(name)
+	name := rcv.stagedPath(&rcv.files[index]) + partSuffix
+	f, err := rcv.store.fs.Edit(name)
 	if errors.Is(err, fs.ErrNotExist) {
-		f, err = a.store.fs.Create(name)
+		f, err = rcv.store.fs.Create(name)
 	}
 	if err != nil {
 		return err
 	}
-	a.partFile, a.partIndex = f, index
+	rcv.partFile, rcv.partIndex = f, index
 	return nil
 }
 
-func (a *Receiver) closePart() error {
-	f := a.partFile
-	if a.partFile = nil; f == nil {
+func (rcv *Receiver) closePart() error {
+	f := rcv.partFile
+	if rcv.partFile = nil; f == nil {
 		return nil
 	}
 	return f.Close()
@@ -139,38 +139,38 @@ func (a *Receiver) closePart() error {
 // Finish completes a file. Its data is synced before it gets the name from which a snapshot links it, so no
 // snapshot is incomplete after a crash. Syncing the name only avoids a second transfer. A file that does not
 // match its ID, or cannot be synced, is removed.
-func (a *Receiver) Finish(index int) error {
-	err := a.openPart(index)
+func (rcv *Receiver) Finish(index int) error {
+	err := rcv.openPart(index)
 	if err == nil {
-		err = a.finishFile(&a.files[index])
+		err = rcv.finishFile(&rcv.files[index])
 	}
 	if err != nil {
-		return fmt.Errorf("finish %s: %w", a.files[index].Name, err)
+		return fmt.Errorf("finish %s: %w", rcv.files[index].Name, err)
 	}
 	return nil
 }
 
-func (a *Receiver) finishFile(f *File) error {
-	err := a.store.checkAll(a.partFile, f.Bytes, f.ID)
+func (rcv *Receiver) finishFile(f *File) error {
+	err := rcv.store.checkAll(rcv.partFile, f.Bytes, f.ID)
 	if err == nil {
-		err = a.partFile.Sync()
+		err = rcv.partFile.Sync()
 	}
 	if err != nil {
-		return errors.Join(err, a.dropPart())
+		return errors.Join(err, rcv.dropPart())
 	}
-	if err := a.closePart(); err != nil {
+	if err := rcv.closePart(); err != nil {
 		return err
 	}
-	if err := a.store.fs.Rename(a.stagedPath(f)+partSuffix, a.completePath(f)); err != nil {
+	if err := rcv.store.fs.Rename(rcv.stagedPath(f)+partSuffix, rcv.completePath(f)); err != nil {
 		return err
 	}
-	return a.store.fs.SyncDir(a.dir)
+	return rcv.store.fs.SyncDir(rcv.dir)
 }
 
 // WriteState stores the state, which must be exactly bytes long. The staged file is not synced, because Raft
 // copies it into a snapshot, which is synced.
-func (a *Receiver) WriteState(r io.Reader, bytes int64) error {
-	f, err := a.store.fs.Create(filepath.Join(a.dir, incomingState))
+func (rcv *Receiver) WriteState(r io.Reader, bytes int64) error {
+	f, err := rcv.store.fs.Create(filepath.Join(rcv.dir, incomingState))
 	if err != nil {
 		return fmt.Errorf("receive state: %w", err)
 	}
@@ -192,33 +192,33 @@ func (a *Receiver) WriteState(r io.Reader, bytes int64) error {
 
 // Offer returns a reader of the state. When Raft copies it into a snapshot with this index and term, the
 // files are linked in too; see Sink.ReadFrom.
-func (a *Receiver) Offer(index, term uint64) (io.Reader, error) {
-	f, err := a.store.fs.Open(filepath.Join(a.dir, incomingState))
+func (rcv *Receiver) Offer(index, term uint64) (io.Reader, error) {
+	f, err := rcv.store.fs.Open(filepath.Join(rcv.dir, incomingState))
 	if err != nil {
 		return nil, fmt.Errorf("receive state: %w", err)
 	}
-	a.reader = &stateReader{file: f}
-	a.store.mu.Lock()
-	a.store.offeredSnapshot = &offeredSnapshot{a, index, term}
-	a.store.mu.Unlock()
-	return a.reader, nil
+	rcv.reader = &stateReader{file: f}
+	rcv.store.mu.Lock()
+	rcv.store.offeredSnapshot = &offeredSnapshot{rcv, index, term}
+	rcv.store.mu.Unlock()
+	return rcv.reader, nil
 }
 
 // Close ends the transfer. If installed is set, Raft has the snapshot and the received files are removed.
 // Otherwise they are kept for the next attempt. Further reads of the state fail.
-func (a *Receiver) Close(installed bool) error {
-	err := a.closePart()
-	if a.reader != nil {
-		err = errors.Join(err, a.reader.close())
+func (rcv *Receiver) Close(installed bool) error {
+	err := rcv.closePart()
+	if rcv.reader != nil {
+		err = errors.Join(err, rcv.reader.close())
 	}
-	a.store.mu.Lock()
-	defer a.store.mu.Unlock()
-	obsolete := filepath.Join(a.dir, incomingState)
-	if installed || a.corrupt {
-		obsolete = a.dir
+	rcv.store.mu.Lock()
+	defer rcv.store.mu.Unlock()
+	obsolete := filepath.Join(rcv.dir, incomingState)
+	if installed || rcv.corrupt {
+		obsolete = rcv.dir
 	}
-	err = errors.Join(err, a.store.fs.Remove(obsolete))
-	a.store.offeredSnapshot, a.store.receiving = nil, false
+	err = errors.Join(err, rcv.store.fs.Remove(obsolete))
+	rcv.store.offeredSnapshot, rcv.store.receiving = nil, false
 	return err
 }
 
@@ -250,24 +250,24 @@ func (r *stateReader) close() error {
 // only to install a peer's snapshot. Local snapshots use Write and Link, so a concurrent local snapshot at
 // the same index is not mistaken for the peer's. If the Receiver was closed meanwhile, reading the state
 // fails, so a snapshot is never completed without its files.
-func (k *Sink) ReadFrom(r io.Reader) (int64, error) {
-	k.fromPeer = true
-	if err := k.linkOffered(); err != nil {
+func (s *Sink) ReadFrom(r io.Reader) (int64, error) {
+	s.fromPeer = true
+	if err := s.linkOffered(); err != nil {
 		return 0, err
 	}
-	return copyTo(k, r)
+	return copyTo(s, r)
 }
 
-func (k *Sink) linkOffered() error {
-	k.store.mu.Lock()
-	o := k.store.offeredSnapshot
-	k.store.mu.Unlock()
-	if o == nil || o.index != k.meta.Index || o.term != k.meta.Term {
+func (s *Sink) linkOffered() error {
+	s.store.mu.Lock()
+	o := s.store.offeredSnapshot
+	s.store.mu.Unlock()
+	if o == nil || o.index != s.meta.Index || o.term != s.meta.Term {
 		return nil
 	}
 	for i := range o.receiver.files {
 		f := &o.receiver.files[i]
-		if err := k.Link(f.Name, o.receiver.completePath(f), f.Bytes, f.ID); err != nil {
+		if err := s.Link(f.Name, o.receiver.completePath(f), f.Bytes, f.ID); err != nil {
 			return err
 		}
 	}

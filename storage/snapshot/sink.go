@@ -43,65 +43,65 @@ type Sink struct {
 }
 
 // ID implements raft.SnapshotSink.
-func (k *Sink) ID() string { return k.meta.ID }
+func (s *Sink) ID() string { return s.meta.ID }
 
 // Write buffers state, and writes it in blocks.
-func (k *Sink) Write(b []byte) (int, error) {
-	if k.closed {
-		return 0, errors.Join(errors.New("write to an ended snapshot"), k.err)
+func (s *Sink) Write(b []byte) (int, error) {
+	if s.closed {
+		return 0, errors.Join(errors.New("write to an ended snapshot"), s.err)
 	}
 	written := 0
-	for len(b) > 0 && k.writeErr == nil {
-		n := min(len(b), blockHeader+blockBytes-len(k.block))
-		k.block = append(k.block, b[:n]...)
+	for len(b) > 0 && s.writeErr == nil {
+		n := min(len(b), blockHeader+blockBytes-len(s.block))
+		s.block = append(s.block, b[:n]...)
 		b = b[n:]
 		written += n
-		if len(k.block) == blockHeader+blockBytes {
-			k.writeErr = k.writeBlock()
+		if len(s.block) == blockHeader+blockBytes {
+			s.writeErr = s.writeBlock()
 		}
 	}
-	k.meta.Size += int64(written)
-	return written, k.writeErr
+	s.meta.Size += int64(written)
+	return written, s.writeErr
 }
 
 // Link adds the first bytes of the file at path to the snapshot, as a hard link called name. The caller must
 // have synced those bytes and must never change them, but may append more. For id, see File.
-func (k *Sink) Link(name, path string, bytes int64, id string) error {
+func (s *Sink) Link(name, path string, bytes int64, id string) error {
 	f := File{Name: name, Bytes: bytes, ID: id}
 	switch {
-	case k.closed:
-		return errors.Join(errors.New("link into an ended snapshot"), k.err)
+	case s.closed:
+		return errors.Join(errors.New("link into an ended snapshot"), s.err)
 	case !f.valid():
 		return fmt.Errorf("link %s into snapshot: bad name, id or length", name)
 	}
-	if err := k.store.fs.Link(path, filepath.Join(k.tmpDir, name)); err != nil {
-		k.writeErr = errors.Join(k.writeErr, fmt.Errorf("link %s into snapshot: %w", name, err))
-		return k.writeErr
+	if err := s.store.fs.Link(path, filepath.Join(s.tmpDir, name)); err != nil {
+		s.writeErr = errors.Join(s.writeErr, fmt.Errorf("link %s into snapshot: %w", name, err))
+		return s.writeErr
 	}
-	k.files = append(k.files, f)
+	s.files = append(s.files, f)
 	return nil
 }
 
-func (k *Sink) writeBlock() error {
-	payload := k.block[blockHeader:]
+func (s *Sink) writeBlock() error {
+	payload := s.block[blockHeader:]
 	if len(payload) == 0 {
 		return nil
 	}
-	binary.LittleEndian.PutUint32(k.block, uint32(len(payload)))
-	binary.LittleEndian.PutUint32(k.block[4:], blockSum(k.blocksWritten, payload))
-	if _, err := k.file.Write(k.block); err != nil {
+	binary.LittleEndian.PutUint32(s.block, uint32(len(payload)))
+	binary.LittleEndian.PutUint32(s.block[4:], blockSum(s.blocksWritten, payload))
+	if _, err := s.file.Write(s.block); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.blocksWritten++
-	k.bytes += int64(len(k.block))
-	k.block = k.block[:blockHeader]
-	if k.bytes-k.flushedBytes < vfs.StepBytes {
+	s.blocksWritten++
+	s.bytes += int64(len(s.block))
+	s.block = s.block[:blockHeader]
+	if s.bytes-s.flushedBytes < vfs.StepBytes {
 		return nil
 	}
-	if err := vfs.WriteOut(k.file, k.flushedBytes, k.bytes); err != nil {
+	if err := vfs.WriteOut(s.file, s.flushedBytes, s.bytes); err != nil {
 		return fmt.Errorf("write snapshot: %w", err)
 	}
-	k.flushedBytes = k.bytes
+	s.flushedBytes = s.bytes
 	return nil
 }
 
@@ -114,64 +114,64 @@ func blockSum(number uint64, payload []byte) uint32 {
 
 // Close makes the snapshot durable and lists it. Once Close returns nil, Raft may discard its log up to the
 // snapshot's index.
-func (k *Sink) Close() error {
-	if k.closed {
-		return k.err
+func (s *Sink) Close() error {
+	if s.closed {
+		return s.err
 	}
-	k.closed = true
-	if k.fromPeer { // before the rename, so that it is never mistaken for restored
-		k.writeErr = errors.Join(k.writeErr, k.store.markUnrestored(k.meta.ID))
+	s.closed = true
+	if s.fromPeer { // before the rename, so that it is never mistaken for restored
+		s.writeErr = errors.Join(s.writeErr, s.store.markUnrestored(s.meta.ID))
 	}
-	k.err = k.finish()
-	if k.err != nil {
-		k.err = errors.Join(k.err, k.store.fs.Remove(k.tmpDir))
-		if k.fromPeer { // the rename may have taken effect
-			k.err = errors.Join(k.err, k.store.DiscardUnrestored(true))
+	s.err = s.finish()
+	if s.err != nil {
+		s.err = errors.Join(s.err, s.store.fs.Remove(s.tmpDir))
+		if s.fromPeer { // the rename may have taken effect
+			s.err = errors.Join(s.err, s.store.DiscardUnrestored(true))
 		}
-		return k.err
+		return s.err
 	}
-	k.store.reapOrWarn() // a failure does not affect this snapshot
-	if err := k.store.dropIncoming(); err != nil {
-		k.store.log.Warn("failed to delete partially received snapshots", "err", err)
+	s.store.reapOrWarn() // a failure does not affect this snapshot
+	if err := s.store.dropIncoming(); err != nil {
+		s.store.log.Warn("failed to delete partially received snapshots", "err", err)
 	}
 	return nil
 }
 
-func (k *Sink) finish() error {
-	err := k.writeErr
+func (s *Sink) finish() error {
+	err := s.writeErr
 	if err == nil {
-		err = k.writeBlock()
+		err = s.writeBlock()
 	}
 	if err == nil {
-		err = k.file.Sync()
+		err = s.file.Sync()
 	}
-	if err := errors.Join(err, k.file.Close()); err != nil {
+	if err := errors.Join(err, s.file.Close()); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
-	k.block = nil
-	if err := k.store.writeMeta(k.tmpDir, metadata{k.meta, k.files}); err != nil {
+	s.block = nil
+	if err := s.store.writeMeta(s.tmpDir, metadata{s.meta, s.files}); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	// This sync makes the names of the state, metadata and linked files durable. The contents of linked files
 	// were synced before Link.
-	if err := k.store.fs.SyncDir(k.tmpDir); err != nil {
+	if err := s.store.fs.SyncDir(s.tmpDir); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
-	if err := k.store.fs.Rename(k.tmpDir, filepath.Join(k.store.dir, k.meta.ID)); err != nil {
+	if err := s.store.fs.Rename(s.tmpDir, filepath.Join(s.store.dir, s.meta.ID)); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
-	if err := k.store.fs.SyncDir(k.store.dir); err != nil {
+	if err := s.store.fs.SyncDir(s.store.dir); err != nil {
 		return fmt.Errorf("finish snapshot: %w", err)
 	}
 	return nil
 }
 
 // Cancel abandons the snapshot. After Close it does nothing.
-func (k *Sink) Cancel() error {
-	if k.closed {
+func (s *Sink) Cancel() error {
+	if s.closed {
 		return nil
 	}
-	k.closed, k.err = true, errCancelled
-	k.block = nil
-	return errors.Join(k.file.Close(), k.store.fs.Remove(k.tmpDir))
+	s.closed, s.err = true, errCancelled
+	s.block = nil
+	return errors.Join(s.file.Close(), s.store.fs.Remove(s.tmpDir))
 }

@@ -369,9 +369,9 @@ func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 	quarantinedCount := 0
 	var expired []string
 	for _, name := range names {
-		coveringCount, listed := 0, strings.HasSuffix(name, tmpSuffix)
+		coveringCount, isKept := 0, strings.HasSuffix(name, tmpSuffix)
 		for _, m := range intact {
-			listed = listed || m.ID == name
+			isKept = isKept || m.ID == name
 			if m.Index >= parseIndex(name) {
 				coveringCount++
 			}
@@ -381,7 +381,7 @@ func (s *Store) reapDamaged(intact []*raft.SnapshotMeta, retain int) error {
 		} else if coveringCount < retain {
 			continue // its metadata may be only temporarily unreadable
 		}
-		if !listed && (coveringCount >= retain || quarantinedCount >= 2) {
+		if !isKept && (coveringCount >= retain || quarantinedCount >= 2) {
 			expired = append(expired, name)
 		}
 	}

@@ -214,9 +214,9 @@ func (f *Folder) Close() error {
 
 // updateAndRemove calls do with the lock held. It then removes the files that do returns, and the folder if
 // it is closed and unpinned.
-func (f *Folder) updateAndRemove(do func() (toRemove []string)) (err error) {
+func (f *Folder) updateAndRemove(update func() (toRemove []string)) (err error) {
 	f.mu.Lock()
-	toRemove := do()
+	toRemove := update()
 	closed := f.closed && f.totalPins == 0
 	f.mu.Unlock()
 	for _, name := range toRemove {
