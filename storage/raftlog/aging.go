@@ -2,15 +2,15 @@ package raftlog
 
 import "slices"
 
-// The first write to a block takes twice as long as later ones, and more CPU time, because the file system
-// must mark the block as used. A busy log should therefore cycle through a few files. That requires early
-// snapshots, which are cheap for groups with short queues.
+// The first write to a disk block takes twice as long as later ones, and more CPU time, because the file
+// system must mark the block as used. A busy WAL should therefore reuse a few files. A file can be reused
+// only after snapshots cover its entries, so the groups are asked for early snapshots, which are cheap if
+// their queues are short.
 
-// recentFiles is the number of newest files for which Aged is not signaled.
+// recentFiles is the number of newest files that are not yet due for recycling.
 const recentFiles = 3
 
-// signalAged signals Aged for the groups with entries in f. It does so at most once each time the writer
-// starts a new file.
+// signalAged signals the Aged channel of the groups with entries in f, at most once per new WAL file.
 func (rc *recycler) signalAged(f *walFile) {
 	filesStarted := rc.filesStarted.Load()
 	if rc.filesAtAgedSignal == filesStarted {
@@ -24,8 +24,8 @@ func (rc *recycler) signalAged(f *walFile) {
 	}
 }
 
-// Aged is signaled when the group has entries in a file that is due for recycling. The group should take a
-// snapshot if that is cheap.
+// Aged returns a channel that is signaled when the group has entries in a file that is due for recycling. The
+// group should then take a snapshot if that is cheap.
 func (g *GroupLog) Aged() <-chan struct{} { return g.agedCh }
 
 // RecentEntryCount returns how many of the newest entries are in files that are not due for recycling.

@@ -235,7 +235,6 @@ func (b *Bolt) GetLog(index uint64, l *raft.Log) error {
 	return b.readEntry(index, l)
 }
 
-// readEntry reads and verifies one entry from the file.
 func (b *Bolt) readEntry(index uint64, l *raft.Log) error {
 	*l = raft.Log{}
 	err := b.runRecovering(func() error { return b.BoltStore.GetLog(index, l) })

@@ -36,8 +36,8 @@ func (b *Bolt) Close() error {
 }
 
 // verifyIfNoEntries verifies the page structure before a term or vote is written, because a corrupt page
-// would crash the process in bbolt. It does so only while the file has no entries: that takes a few pages,
-// and such writes are rare.
+// would crash the process in bbolt. It skips a file with log entries; one without them has only a few pages
+// to check.
 func (b *Bolt) verifyIfNoEntries() error {
 	first, err := b.FirstIndex()
 	if err == nil && first == 0 {

@@ -22,11 +22,10 @@ const (
 	boltEntryOverhead = 256
 )
 
-// Pinned is signaled when the file is larger than the disk's free space. The file never shrinks, but a
-// snapshot lets new entries reuse the pages of old ones.
+// Pinned returns a channel that requests a snapshot when the file is larger than the disk's free space. The
+// file never shrinks, but a snapshot lets new entries reuse the pages of old ones.
 func (b *Bolt) Pinned() <-chan struct{} { return b.pinnedCh }
 
-// requestSnapshotIfLowSpace signals Pinned if less than size bytes are free.
 func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 	if free, _, err := vfs.Space(filepath.Dir(b.path)); err == nil && free < uint64(size) {
 		select {
@@ -36,8 +35,7 @@ func (b *Bolt) requestSnapshotIfLowSpace(size int64) {
 	}
 }
 
-// Reserve preallocates space for an entry with this data, or returns the error that storing it on a full disk
-// would cause.
+// Reserve preallocates space for an entry with this data. On a full disk it fails as StoreLogs would.
 func (b *Bolt) Reserve(data []byte) (diskFullErr error) {
 	err := b.write("reserve room", func() error {
 		err := b.preallocate([]*raft.Log{{Data: data}})

@@ -132,7 +132,6 @@ func (w *WAL) commitBatch() {
 	}
 }
 
-// switchToFile makes f the active file.
 func (w *WAL) switchToFile(f *walFile) {
 	if w.off > headerBytes {
 		w.prevSeq, w.prevEnd = w.file.seq, w.off

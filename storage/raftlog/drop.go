@@ -39,8 +39,8 @@ func (w *WAL) applyDrop(g *GroupLog) {
 	w.rebuiltGroups[g.gid] = true
 }
 
-// hasUnrepairedCorruption reports whether corruption may affect a group that has not been rebuilt. Until then
-// no file is deleted, so a restart detects it again.
+// hasUnrepairedCorruption reports whether corruption may affect a group that has not been rebuilt. While it
+// does, no file is deleted, so that a restart detects the corruption again.
 func (w *WAL) hasUnrepairedCorruption() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 //
 // It deliberately does not implement raft.MonotonicLogStore, although it has no gaps. With such a store, Raft
 // v1.8.0 deletes a follower's whole log when it installs a snapshot. If the snapshot arrives late, that
-// includes acknowledged entries after it, and Raft still cites the last of them when it votes. Without the
-// interface Raft keeps those entries and skips the ones that a newer snapshot covers, so an entry beyond the
-// end restarts the log.
+// includes acknowledged entries after it, although Raft still uses the last of them when it votes. Without
+// the interface, Raft keeps those entries and skips the ones that a newer snapshot covers. Storing an entry
+// beyond the end of the log therefore discards all earlier entries.
 type GroupLog struct {
 	wal *WAL
 	gid uint64
@@ -177,7 +177,6 @@ func (r *entryRef) matches(rec *record, gid, index uint64) bool {
 	return rec.gid == gid && rec.index == index && rec.term == r.term && rec.payloadLen == r.size
 }
 
-// readHead implements GetHead.
 func (r *entryRef) readHead(gid, index uint64, l *raft.Log) error {
 	var b [recordHeaderBytes]byte
 	if _, err := r.file.f.ReadAt(b[:], int64(r.off)); err != nil {
@@ -234,8 +233,7 @@ func (g *GroupLog) DeleteRange(first, last uint64) error {
 	return nil
 }
 
-// Pinned is signaled when this group's entries keep the oldest file from being released. A snapshot would
-// release it.
+// Pinned returns a channel that requests a snapshot when the group's entries keep the oldest file in use.
 func (g *GroupLog) Pinned() <-chan struct{} { return g.pinnedCh }
 
 // CorruptionErr returns an error if a corrupt entry of this group keeps an old file from being released.

@@ -2,8 +2,8 @@ package raftlog
 
 import "time"
 
-// A busy log accumulates spare files, and files that are retained because an earlier one holds a few entries
-// of an idle group. Both are worth their space under load, and are released when the log is idle.
+// A busy WAL accumulates unused files that wait for reuse, and files that cannot be released because an
+// earlier file holds a few entries of an idle group. Both kinds are released once the WAL is idle.
 const (
 	// idleInterval is how long the log must go without starting a file to count as idle.
 	idleInterval = 15 * time.Second

@@ -37,7 +37,7 @@ func (p *pageBuffer) withPrefix(records []byte) []byte {
 	return p.mem[:p.prefixLen+len(records)]
 }
 
-// advance records that bytes of the records passed to withPrefix were written.
+// advance records that the given number of bytes were written, and keeps the new last partial page.
 func (p *pageBuffer) advance(n int) {
 	end := p.prefixLen + n
 	last := p.mem[end-end%vfs.PageBytes : end]

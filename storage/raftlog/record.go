@@ -86,7 +86,6 @@ type record struct {
 	payloadCRC uint32
 }
 
-// diskSize returns the size of the record in its file.
 func (r *record) diskSize() int64 { return recordHeaderBytes + int64(paddedSize(int(r.payloadLen))) }
 
 func appendRecordHeader(dst []byte, r *record, seed uint32) []byte {
@@ -131,7 +130,6 @@ func appendEntry(dst []byte, k recordKind, gid uint64, l *raft.Log, seed uint32)
 	return dst
 }
 
-// entryDiskSize returns the size of an entry's record.
 func entryDiskSize(l *raft.Log) int {
 	return recordHeaderBytes + paddedSize(len(l.Data)+len(l.Extensions))
 }
@@ -155,7 +153,6 @@ func looksLikeBatchAt(b []byte, off int64) bool {
 	return recordKind(b[12]) == kindBatch && binary.LittleEndian.Uint64(b[24:]) == uint64(off)
 }
 
-// payloadOK reports whether payload matches the record's checksum.
 func (r *record) payloadOK(payload []byte, seed uint32) bool {
 	return crc32.Update(seed, castagnoli, payload) == r.payloadCRC
 }

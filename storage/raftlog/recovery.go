@@ -58,7 +58,6 @@ func (r *readAheadReader) peek(off int64, n int64) ([]byte, error) {
 	return r.buf[off-r.base:][:n], nil
 }
 
-// readHeader reads the header of the record at off.
 func (r *readAheadReader) readHeader(off int64, seed uint32) (record, bool, error) {
 	b, err := r.peek(off, recordHeaderBytes)
 	if err != nil {
@@ -340,7 +339,6 @@ func (w *WAL) markGroupCorrupt(gid uint64, err error) {
 	}
 }
 
-// replayRecord applies a record to its group.
 func (w *WAL) replayRecord(rec *record, f *walFile, off int64) {
 	if rec.kind == kindBatch {
 		return

@@ -99,8 +99,8 @@ func (w *WAL) ensureSpace() error {
 	return w.fail(err)
 }
 
-// enterLowSpaceMode fails all requests of the batch with cause, except those that must not fail. The
-// remaining requests may not use the space that is reserved for other groups.
+// enterLowSpaceMode fails the batch's requests with cause, except those that must not fail. Those may not use
+// the space that is reserved for other groups.
 func (w *WAL) enterLowSpaceMode(cause error) error {
 	end, reserved := w.off+recordHeaderBytes, int64(w.truncatedLogs)*w.replaceReserve()
 	for _, r := range w.batch {

@@ -56,7 +56,6 @@ func (t *tailCache) get(index uint64, l *raft.Log) bool {
 	return true
 }
 
-// deleteRange removes the entries first..last.
 func (t *tailCache) deleteRange(first, last uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -81,7 +80,6 @@ func (t *tailCache) deleteRange(first, last uint64) {
 	}
 }
 
-// evict removes the entries up to index.
 func (t *tailCache) evict(index uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -90,7 +88,6 @@ func (t *tailCache) evict(index uint64) {
 	}
 }
 
-// evictOldest removes the oldest entry, if any.
 func (t *tailCache) evictOldest() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

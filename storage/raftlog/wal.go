@@ -168,7 +168,7 @@ func (w *WAL) open() error {
 	return w.write(w.appendBatchRecord(w.pages.appendSlice()))
 }
 
-// Fresh reports whether OpenWAL found no file.
+// Fresh reports whether the WAL is new: OpenWAL found no existing file.
 func (w *WAL) Fresh() bool { return w.foundNoFiles }
 
 // Group returns a group's log, which is empty if the WAL has no entries for it. If the log may be corrupt,
@@ -195,7 +195,6 @@ func (w *WAL) groupLocked(gid uint64) *GroupLog {
 	return g
 }
 
-// allGroups returns a snapshot of w.groups.
 func (w *WAL) allGroups() []*GroupLog {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -25,8 +25,7 @@ type watchdog struct {
 	generation int // identifies the monitored write
 }
 
-// newWatchdog returns a watchdog that calls onSlow when a write takes longer than slowAfter, and onHung when
-// it takes longer than hungAfter.
+// newWatchdog returns a watchdog that calls onSlow once a write has taken slowAfter, and onHung at hungAfter.
 func newWatchdog(slowAfter, hungAfter time.Duration, onSlow, onHung func()) *watchdog {
 	step := max(hungAfter/watchdogSteps, time.Millisecond)
 	return &watchdog{step: step, slowSteps: max(1, int(slowAfter/step)), onSlow: onSlow, onHung: onHung}

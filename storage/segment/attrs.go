@@ -3,10 +3,10 @@ package segment
 // msgAttrs are the attributes of a message that are available even while it is paged out.
 type msgAttrs struct{ flags, prio uint8 }
 
-// slotAttrs holds the attributes of a chunk whose messages differ, at two bytes per slot.
+// slotAttrs holds the attributes of each message of a chunk, if they are not all equal.
 type slotAttrs struct{ bySlot []msgAttrs }
 
-// computeAttrs sets the attributes of a resident chunk, keeping the flags in flagMask.
+// computeAttrs derives commonAttrs or attrs from an in-memory chunk's records, keeping the flags in flagMask.
 func (c *chunkView) computeAttrs(flagMask uint8) {
 	isFirst := true
 	c.attrs = nil

@@ -1,10 +1,9 @@
 package segment
 
-// A chunk becomes backlog when it is full, still has live messages, and its queue starts the next chunk.
-// Consumers rarely need such a chunk soon, so a Pager may page out backlog even while it is within its
-// budget. All other chunks are at a queue's tail or at a reader's position, and would have to be read back at
-// once. The backlog has its own ring, so that selecting chunks from it does not visit the tail of every
-// queue.
+// The backlog consists of the full chunks between a queue's readers and its tail. Consumers rarely need such
+// a chunk soon, so a Pager may page it out even while memory is within the budget. All other chunks are at a
+// queue's tail or at a reader's position, and would have to be read back immediately. The backlog chunks are
+// kept in their own list, so that selecting them does not visit the tail of every queue.
 
 // backlogChunks is the number of full backlog chunks that stay in memory. While consumers lag their
 // publishers by less than that, bodies are written only to the log and are not paged out.
@@ -20,7 +19,7 @@ func (s *Store) addToBacklog(c *chunk) {
 		return
 	}
 	if p := s.folder.pager; p.backlogBytesMax.Load() > 0 {
-		c.sealed, c.mem.inBacklog = true, true // an unsealed chunk could be reset, which would corrupt Pager.backlogBytes
+		c.sealed, c.mem.inBacklog = true, true // seal it, because resetting the chunk would corrupt Pager.backlogBytes
 		c.mem.unlink()
 		s.backlog.push(c.mem)
 		p.backlogBytes.Add(c.mem.memory())
@@ -43,7 +42,7 @@ func (p *Pager) backlogExceeds(factor float64) bool {
 	return float64(p.backlogBytes.Load()) > factor*float64(p.backlogBytesMax.Load())
 }
 
-// selectBacklogVictims is selectVictims for the backlog only. It skips chunks that a reader is about to use.
+// selectBacklogVictims selects backlog chunks to page out, except those that a reader is about to use.
 func (s *Store) selectBacklogVictims(bytes int64) (batch []victim) {
 	if s.closed {
 		return nil

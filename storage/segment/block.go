@@ -49,7 +49,6 @@ func (p *blockPool) get(n, preferredSize int) []byte {
 	return b[:cap(b)] // use the allocator's rounding
 }
 
-// put returns a block to the pool.
 func (p *blockPool) put(b []byte) {
 	if len(b) == blockBytesMax && p.sharedPool != nil {
 		p.sharedPool.Put(b)

@@ -38,8 +38,9 @@ func (v usage) fraction(n, total int64) usage {
 	return usage{v.bytes / total * n, v.weight / total * n}
 }
 
-// chunk holds consecutive messages of one queue: in memory, in an extent of a file, or both. Only this struct
-// stays in memory for a paged-out chunk.
+// chunk holds consecutive messages of one queue: in memory, in an extent of a file, or both. Each sequence
+// number has a slot, which is live until its message is dropped. Only this struct stays in memory for a
+// paged-out chunk.
 type chunk struct {
 	first     uint64     // slot i is message first+i
 	usage     usage      // of the live messages; an estimate if some were dropped while paged out
@@ -85,7 +86,6 @@ const (
 	loadFailed              // the extent is corrupt
 )
 
-// expiryUnknown marks an unknown expiry time.
 const expiryUnknown = math.MinInt64
 
 // accepts reports whether message seq, of n bytes, fits in this chunk of at most maxBytes.
@@ -105,15 +105,15 @@ func (c *chunk) skipTo(s *Store, seq uint64) {
 	if c.slots == 0 {
 		c.first = seq
 	}
-	for uint64(c.slots) < seq-c.first { // settled before the snapshot being restored
+	for uint64(c.slots) < seq-c.first { // the skipped messages were settled before the snapshot that is being restored
 		c.markDead(int(c.slots))
 		c.mem.addRec(s, rec{hole: true})
 		c.slots++
 	}
 }
 
-// unshare detaches a chunk that is still being filled from its captures, so that its blocks can be freed
-// individually again. The captured blocks are never reused.
+// unshare copies the block list of an unsealed chunk that a view has captured, so that the chunk can free its
+// blocks individually again. The captured blocks are never reused.
 func (c *chunk) unshare() {
 	if mem := c.mem; c.captured && !c.sealed {
 		mem.blocks, mem.retainedBlocks = slices.Clone(mem.blocks), mem.retainedBlocks|(1<<len(mem.blocks)-1)
@@ -129,7 +129,6 @@ func (c *chunk) dropStaleExtent() {
 	}
 }
 
-// spans reports whether seq is one of the chunk's slots.
 func (c *chunk) spans(seq uint64) bool {
 	return seq >= c.first && seq-c.first < uint64(c.slots)
 }

@@ -7,8 +7,8 @@ const (
 	compactBytes = 128 << 20
 )
 
-// retireEmptyFiles releases current files that hold no live extent. A drained, idle group would otherwise
-// keep one forever. It runs on the writer goroutine.
+// retireEmptyFiles releases the files that are open for appending but hold no live extent. An idle group with
+// empty queues would otherwise keep such a file forever. It runs on the writer goroutine.
 func (p *Pager) retireEmptyFiles() {
 	for _, s := range p.storesBySize() {
 		if s.folder == nil {
@@ -38,8 +38,7 @@ func (p *Pager) compactOneFile() {
 	}
 }
 
-// sparsestFile returns the file with the lowest utilization, or nil if none is sparse. It runs on the writer
-// goroutine.
+// sparsestFile returns the least utilized file, or nil if none is sparse. It runs on the writer goroutine.
 func (s *Store) sparsestFile() *file {
 	if s.folder == nil {
 		return nil
@@ -112,7 +111,7 @@ func (p *Pager) compact(s *Store, f *file) error {
 	return err
 }
 
-// reload reads a victim's messages from their old extent.
+// reload reads the messages of a chunk that is being compacted from its old extent.
 func (v *victim) reload(from chunkView) error {
 	l, err := from.load(v.queue.id)
 	if err != nil {

@@ -72,7 +72,6 @@ func (p *Pager) evict(bytes int64, skipNeeded bool) {
 	}
 }
 
-// evict is Pager.evict for one store.
 func (s *Store) evict(bytes int64, skipNeeded bool) (freed int64) {
 	if s.closed {
 		return 0
@@ -94,7 +93,7 @@ func (s *Store) isReserved(mem *resident) bool {
 	return mem.reservedUntil != 0 && s.folder.pager.now() < mem.reservedUntil
 }
 
-// now reads the Pager's clock.
+// now returns the time since the Pager was created.
 func (p *Pager) now() time.Duration { return time.Since(p.epoch) }
 
 // stillNeeded reports whether the chunk should still be read. It cancels a prefetch that does not fit in the

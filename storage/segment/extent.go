@@ -155,7 +155,6 @@ func (c *chunkView) load(q uint64) (loadedExtent, error) {
 	return l, nil
 }
 
-// read fills b from the beginning of the extent.
 func (c *chunkView) read(b []byte) error { return c.readAt(b, 0) }
 
 // readAt fills b from offset off of the extent, in reads of at most ioBytesMax.

@@ -33,7 +33,6 @@ func (s *Store) Fetch(q, seq uint64, onRead func(Record)) {
 	}
 }
 
-// serveFetch serves a request from Fetch.
 func (p *Pager) serveFetch(req *readRequest) {
 	r, err := req.view.readMessage(req.queue.id, req.seq, &p.indexBuf)
 	p.stats.bytesIn.Add(uint64(req.view.indexBytes() + len(r.Body)))

@@ -104,7 +104,7 @@ func (f *file) flushUnsynced() error {
 }
 
 // flushRange flushes part of a large body right after it is written. Otherwise the kernel would flush 128 MiB
-// at once, and delay the log by 80 ms. An error counts as a failed sync.
+// at once, which delays writes to the Raft log by about 80 ms. An error counts as a failed sync.
 func (f *file) flushRange(from, to int64) error {
 	f.syncMu.Lock()
 	defer f.syncMu.Unlock()
@@ -205,7 +205,6 @@ func (f *Folder) Bytes() (n int64) {
 	return n
 }
 
-// listFiles returns the files of the folder.
 func (f *Folder) listFiles() []*file {
 	f.pager.mu.Lock()
 	defer f.pager.mu.Unlock()
@@ -370,7 +369,6 @@ func appendFileHeader(dst []byte, number uint64, id [fileIDBytes]byte) []byte {
 	return dst
 }
 
-// checkFileHeader verifies a file header and its id.
 func checkFileHeader(head []byte, id string) error {
 	switch {
 	case string(head[:len(fileMagic)]) != fileMagic || binary.LittleEndian.Uint32(head[len(fileMagic):]) != fileVersion ||

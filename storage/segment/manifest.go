@@ -26,7 +26,7 @@ import (
 // an estimate: older versions stored the messages' size there.
 const manifestVersion = 1
 
-// The bits of a chunk in a manifest.
+// Flag bits of a chunk in a manifest.
 const (
 	manifestDead    = 1 // some slot above the prefix is dead
 	manifestAttrs   = 2 // the messages differ in flags or priority

@@ -3,14 +3,13 @@ package segment
 import "maps"
 
 const (
-	// Up to prefetchChunks chunks after a reader's position are prefetched, if each is at most
-	// prefetchBytesMax.
+	// A read prefetches up to prefetchChunks following chunks, if each is at most prefetchBytesMax.
 	prefetchChunks   = 2
 	prefetchBytesMax = 2 * chunkBytes
 )
 
-// readRequest is a job for the reader goroutine: a whole chunk, its index if scan is set, or one message if
-// onRead is set.
+// readRequest asks the reader goroutine for a whole chunk, for its index if scan is set, or for one message
+// if onRead is set.
 type readRequest struct {
 	store    *Store
 	queue    *queue

@@ -41,7 +41,7 @@ func (mem *resident) pageOutCost() int64 { return max(mem.memory(), mem.chunk.us
 // evictOrBatch evicts a chunk that needs no write, and otherwise adds it to batch.
 func (s *Store) evictOrBatch(mem *resident, batch []victim) []victim {
 	switch c, qu := mem.chunk, mem.queue; {
-	case c.liveCount == 0: // a tail; other chunks are released with their last message
+	case c.liveCount == 0: // only a tail chunk can be empty; other chunks are released with their last message
 		s.releaseChunk(qu, c)
 		qu.chunks = qu.chunks[:len(qu.chunks)-1]
 	case c.file != nil:
@@ -56,7 +56,7 @@ func (s *Store) evictOrBatch(mem *resident, batch []victim) []victim {
 	return batch
 }
 
-// needsSoon reports whether c is an open tail, the reader's chunk, or the one after that.
+// needsSoon reports whether c is still being filled, is being read, or is the next chunk to be read.
 func (q *queue) needsSoon(c *chunk) bool {
 	if c == q.tail() && !c.sealed {
 		return true
@@ -88,11 +88,11 @@ func (s *Store) finishPageOut(v *victim) {
 	c := v.chunk
 	c.writing = false
 	switch {
-	case v.view.file == nil: // stays in memory
+	case v.view.file == nil: // the write failed, so the chunk stays in memory
 	case c.released || c.liveCount == 0 || int(c.slots) != v.view.slots: // the chunk was released, emptied or extended during the write
 		v.view.releaseExtent()
 	default:
-		if c.file != nil { // moved
+		if c.file != nil { // compaction has moved the extent
 			c.file.unref()
 		}
 		c.file, c.extentAt, c.size, c.storedCount = v.view.file, v.view.extentAt, v.view.size, v.view.storedCount

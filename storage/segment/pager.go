@@ -39,8 +39,7 @@ type Pager struct {
 
 	residentBytes atomic.Int64 // memory of all stores
 	loadedBytes   atomic.Int64 // the part of residentBytes that was read from disk
-	// extraDiskBytes is how much more space the resident chunks will need on disk than in memory. A body that
-	// several queues share in memory is written once for each queue.
+	// extraDiskBytes is the value that Unwritten returns.
 	extraDiskBytes atomic.Int64
 
 	wakeWriter      chan struct{} // cap 1: wakes the writer goroutine
@@ -73,7 +72,7 @@ type pagerCounters struct{ chunksOut, chunksIn, bytesOut, bytesIn atomic.Uint64 
 
 // PagerStats holds the counters of a Pager.
 type PagerStats struct {
-	HotBytes, BudgetBytes int64  // memory used by chunks, and its limit
+	HotBytes, BudgetBytes int64  // memory used by in-memory chunks, and its limit
 	ChunksOut, ChunksIn   uint64 // written and read
 	BytesOut, BytesIn     uint64
 }
@@ -98,7 +97,7 @@ type Limits struct {
 	Account *budget.Account
 	// CacheBytes is the memory above which bodies are paged out. If 0, it follows the Account's limit.
 	CacheBytes int64
-	// MostBytes limits the memory while writes fail; see WaitForPageOut.
+	// MostBytes is the hard memory limit, which applies while writes fail; see WaitForPageOut.
 	MostBytes int64
 }
 
@@ -135,8 +134,8 @@ func (p *Pager) budget() int64 {
 	return CacheOfLimit(p.memory.Limit())
 }
 
-// Unwritten returns how much more space the resident bodies will need on disk than in memory. A shared body
-// is written once for each queue.
+// Unwritten returns how many more bytes the in-memory bodies will need on disk than they use in memory,
+// because a body that several queues share is written once for each queue.
 func (p *Pager) Unwritten() int64 { return p.extraDiskBytes.Load() }
 
 // Tune lowers the size of chunks. It must be called before the Pager has a store.
@@ -324,7 +323,6 @@ func (p *Pager) reclaimDiskSpace() {
 	p.removeUnusedFiles()
 }
 
-// compactFiles releases the empty files, and compacts one sparse file.
 func (p *Pager) compactFiles() {
 	p.retireEmptyFiles()
 	p.compactOneFile()
@@ -346,7 +344,6 @@ func (p *Pager) pageOut(selectVictims victimSelector) bool {
 	return false
 }
 
-// storesBySize returns the stores in descending order of memory.
 func (p *Pager) storesBySize() []*Store {
 	p.mu.Lock()
 	stores := slices.Clone(p.stores)

@@ -73,8 +73,9 @@ func (q *queue) removeChunk(i int) {
 // drainedMax is how many queues may keep the memory of a drained tail chunk.
 const drainedMax = 32
 
-// drainedRing tracks the most recently drained queues. A busy queue drains every few messages and must not
-// allocate each time, but a hundred thousand idle queues must not keep a chunk each.
+// drainedRing tracks the queues that became empty most recently. Only these keep their empty tail chunk: a
+// busy queue empties every few messages and must not allocate each time, but a hundred thousand idle queues
+// must not keep a chunk each.
 type drainedRing struct {
 	queues [drainedMax]*queue
 	next   int

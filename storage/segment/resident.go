@@ -39,8 +39,7 @@ type resident struct {
 	bytes          int64 // memory that the chunk allocated itself
 	sharedPart     int64 // the chunk's portion of the memory shared with other queues
 	extraDiskBytes int64 // the chunk's contribution to Pager.extraDiskBytes
-	// reservedUntil is when, on the Pager's clock, the reservation for a waiting reader ends. It is 0 after a
-	// read.
+	// reservedUntil is the time (see Pager.now) until which the chunk is kept for a waiting reader, or 0.
 	reservedUntil time.Duration
 
 	// Links in one of the store's rings.
@@ -144,7 +143,6 @@ func (r *ring) push(mem *resident) {
 	mem.prev.next, r.root.prev = mem, mem
 }
 
-// unlink removes a chunk from its ring.
 func (mem *resident) unlink() {
 	mem.prev.next, mem.next.prev = mem.next, mem.prev
 	mem.prev, mem.next = nil, nil

@@ -54,7 +54,7 @@ func (f *Folder) freezeFiles(files []restoredFile) {
 	}
 }
 
-// linkFromSnapshot links a snapshot's file into the folder. It uses a new name, because the old one may be in
+// linkFromSnapshot links a snapshot's file into the folder under a new name, because the old name may be in
 // use or about to be removed.
 func (f *Folder) linkFromSnapshot(x *restoredFile, snapshotDir string) error {
 	fs := f.pager.fs

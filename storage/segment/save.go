@@ -37,7 +37,7 @@ func (v *View) Save() error {
 	return v.sync()
 }
 
-// Unload is like Save, but does not sync. It lets a slow reader of the view avoid retaining memory.
+// Unload is like Save, but does not sync. It frees the view's memory while a slow reader uses the view.
 func (v *View) Unload() error {
 	f := v.store.folder
 	if f == nil {
@@ -67,7 +67,6 @@ func (v *View) Unload() error {
 	return v.store.saveBatch(w, batch)
 }
 
-// saveBatch writes a batch.
 func (s *Store) saveBatch(w *writer, batch []pendingSave) error {
 	s.owner.Lock()
 	for i := range batch {

@@ -23,9 +23,9 @@ const (
 	longRunBytes    = chunkBytes / 2
 	// In a store that pages, a body smaller than copyBytes is copied instead of shared once the chunk has
 	// used half of its blocks. Otherwise messages that alternate between runs would use up a chunk's blocks
-	// early, and more chunks would enlarge the index.
+	// early, and the additional chunks would enlarge the index.
 	copyBytes = 1 << 10
-	// refBytes is the memory of a ref and its block's slice.
+	// refBytes is the size of a shareRef plus the slice header of its block.
 	refBytes = 56
 )
 
@@ -267,8 +267,7 @@ func (mem *resident) aliasRec(run *share, block int) bool {
 	return true
 }
 
-// releaseRef releases a block's share reference, if any. retained means that a reader may have retained the
-// data.
+// releaseRef releases a block's share reference, if any. retained is true if a reader may still use the data.
 func (s *Store) releaseRef(mem *resident, block int, retained bool) {
 	ref := mem.refOf(block)
 	if ref == nil {

@@ -16,7 +16,7 @@ type Record struct {
 	Weight uint32
 }
 
-// Owner is the user of a Store. Its lock guards the Store, and is held by callers and by the Pager.
+// Owner is the component that uses a Store. Its lock guards the Store; callers and the Pager both take it.
 type Owner interface {
 	sync.Locker
 	// Arrived is called, with the lock held, when requested messages of queue q are in memory. They may be
@@ -44,7 +44,7 @@ type Store struct {
 	pagedOutChunks int          // number of chunks that are only on disk
 	closed         bool
 
-	// lastUsedQueue caches the queue last used, because consecutive calls usually concern the same queue.
+	// lastUsedQueue caches a lookup, because consecutive calls usually concern the same queue.
 	lastUsedQueue *queue
 
 	runs         map[uint64]*share // the last run of each set of queues, while it is in use
@@ -154,7 +154,6 @@ func (s *Store) startChunk(qu *queue, seq uint64) *chunk {
 	return c
 }
 
-// attachResident gives a chunk its in-memory part.
 func (s *Store) attachResident(qu *queue, c *chunk, mem *resident) {
 	mem.chunk, mem.queue = c, qu
 	c.mem = mem
@@ -163,7 +162,6 @@ func (s *Store) attachResident(qu *queue, c *chunk, mem *resident) {
 	}
 }
 
-// detachResident removes a chunk's in-memory part.
 func (s *Store) detachResident(c *chunk) {
 	mem := c.mem
 	if mem.loadedFromDisk {

@@ -84,7 +84,7 @@ func (c *chunkView) nextLive(seq uint64) (uint64, bool) {
 	return 0, false
 }
 
-// nearestLive returns the first live message at or after seq, or, if backward is set, the last at or before
+// nearestLive returns the first live message at or after seq or, if backward is set, the last at or before
 // it.
 func (c *chunk) nearestLive(seq uint64, backward bool) (uint64, bool) {
 	first, last, step := int(c.deadPrefix), int(c.slots)-1, 1

@@ -77,7 +77,6 @@ func Clear(files vfs.FS, dir string) error {
 	return errors.Join(files.Remove(dir), files.Remove(filepath.Join(parent, incomingDir)), files.SyncDir(parent))
 }
 
-// stagingDir returns the directory for incoming snapshots.
 func (s *Store) stagingDir() string { return filepath.Join(filepath.Dir(s.dir), incomingDir) }
 
 // cleanIncoming removes the staged files that are invalid after a restart.
@@ -94,8 +93,7 @@ func (s *Store) cleanIncoming() error {
 	return err
 }
 
-// dropIncoming removes the staged files of failed transfers, which a newer snapshot has superseded. It does
-// nothing during a transfer.
+// dropIncoming removes the staged files of superseded transfers. It does nothing during a transfer.
 func (s *Store) dropIncoming() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -207,8 +205,7 @@ func (s *Store) linkedByID() map[string]localFile {
 	return out
 }
 
-// findLocalData determines how much of file i is present. It links a complete copy from a local snapshot, if
-// there is one.
+// findLocalData determines how much of file i is present. It links any complete copy in a local snapshot.
 func (rcv *Receiver) findLocalData(i int, staged, linked localFile) (data localData, err error) {
 	f, base := &rcv.files[i], rcv.stagedPath(&rcv.files[i])
 	if staged.bytes > f.Bytes {

@@ -63,7 +63,6 @@ func (r *Reader) quarantineIfDamaged(err error) error {
 	return err
 }
 
-// readBlock reads and verifies the next block of the state.
 func (r *Reader) readBlock() error {
 	if r.bytesRead == r.meta.Size {
 		return io.EOF

@@ -80,8 +80,7 @@ func (rcv *Receiver) Missing() []MissingFile { return rcv.missing }
 // Reused returns the number of files that were already complete, and the bytes present in all files.
 func (rcv *Receiver) Reused() (files int, bytes int64) { return rcv.reusedFiles, rcv.reusedBytes }
 
-// partSyncBytes is how much is written between syncs, which bounds the delay for the log's syncs on the same
-// disk.
+// partSyncBytes is how much is written between syncs. It bounds how long they delay the Raft log's syncs.
 const partSyncBytes = 16 << 20
 
 // WriteAt writes to a missing file. Writes must be sequential from MissingFile.From to the end, and be

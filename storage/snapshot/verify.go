@@ -18,8 +18,7 @@ type Verifier struct {
 // VerifyFiles sets the Verifier. It must be called before any transfer.
 func (s *Store) VerifyFiles(v Verifier) { s.verifier = v }
 
-// checkAll runs the checks set by CheckFiles and VerifyFiles on a file that was downloaded or is about to be
-// extended.
+// checkAll runs the checks set by CheckFiles and VerifyFiles on a downloaded file, or on one to be extended.
 func (s *Store) checkAll(f io.ReaderAt, bytes int64, id string) error {
 	if s.check != nil {
 		if err := s.check(f, bytes, id); err != nil {

@@ -93,7 +93,6 @@ func (c *Cache) evict(path string) {
 	}
 }
 
-// evictDir evicts all files of a directory.
 func (c *Cache) evictDir(dir string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

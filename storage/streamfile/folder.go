@@ -196,7 +196,7 @@ func (f *Folder) unpinLocked(names []string) (toRemove []string) {
 	return toRemove
 }
 
-// Remove removes a file.
+// Remove removes a file. A pinned file is removed when its last pin is released.
 func (f *Folder) Remove(name string) error {
 	return f.updateAndRemove(func() []string {
 		if f.pinCounts[name] == 0 {
@@ -207,13 +207,13 @@ func (f *Folder) Remove(name string) error {
 	})
 }
 
-// Close removes the folder.
+// Close removes the folder, as soon as no file is pinned.
 func (f *Folder) Close() error {
 	return f.updateAndRemove(func() []string { f.closed = true; return nil })
 }
 
-// updateAndRemove calls do with the lock held. It then removes the files that do returns, and the folder if
-// it is closed and unpinned.
+// updateAndRemove calls update with the lock held. It then removes the files that update returns, and the
+// folder if it is closed and unpinned.
 func (f *Folder) updateAndRemove(update func() (toRemove []string)) (err error) {
 	f.mu.Lock()
 	toRemove := update()

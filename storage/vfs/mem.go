@@ -172,7 +172,6 @@ func (c *crashSimulator) recoverNode(n *memNode) *memNode {
 	return survivor
 }
 
-// addDurableChild adds an entry that survived a crash to a directory.
 func (n *memNode) addDurableChild(name string, child *memNode) {
 	n.children[name], n.durableChildren[name] = child, child
 }

@@ -6,7 +6,7 @@ type WritebackRecorder struct {
 	*Mem
 	Syncs      int   // number of file syncs
 	MostSynced int64 // most bytes flushed by one sync
-	MostSent   int64 // largest range passed to WriteOut
+	MostSent   int64 // largest range passed to one WriteOut call
 }
 
 type recordedFile struct {
