@@ -118,41 +118,41 @@ func (b *ballast) allocate(bytes uint64) error {
 }
 
 // ReleaseBallast deletes the ballast if the disk is nearly full.
-func (a *Monitor) ReleaseBallast() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	free, size, ok := a.DiskSpace(a.dir)
-	if !ok || !a.ballast.shouldRelease(free, size) {
+func (m *Monitor) ReleaseBallast() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free, size, ok := m.DiskSpace(m.dir)
+	if !ok || !m.ballast.shouldRelease(free, size) {
 		return
 	}
-	bytes := a.ballast.size
-	if err := a.ballast.remove(); err != nil {
-		a.slog.Error("disk is full", "err", err)
+	bytes := m.ballast.size
+	if err := m.ballast.remove(); err != nil {
+		m.slog.Error("disk is full", "err", err)
 		return
 	}
-	a.slog.Warn("disk is nearly full; released the reserved disk space", "free_mib", free>>20, "reserved_mib", bytes>>20)
+	m.slog.Warn("disk is nearly full; released the reserved disk space", "free_mib", free>>20, "reserved_mib", bytes>>20)
 }
 
 // refillBallast brings the ballast to its target size, if the disk has enough free bytes.
-func (a *Monitor) refillBallast() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	free, size, ok := a.DiskSpace(a.dir)
-	if !ok || time.Since(a.ballastFailedAt) < ballastRetryDelay {
+func (m *Monitor) refillBallast() {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	free, size, ok := m.DiskSpace(m.dir)
+	if !ok || time.Since(m.ballastFailedAt) < ballastRetryDelay {
 		return
 	}
-	if err := a.ballast.shrink(size); err != nil {
-		a.ballastFailedAt = time.Now()
-		a.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetryDelay)
+	if err := m.ballast.shrink(size); err != nil {
+		m.ballastFailedAt = time.Now()
+		m.slog.Warn("failed to shrink the reserved disk space", "err", err, "retry", ballastRetryDelay)
 		return
 	}
-	if !a.ballast.shouldGrow(free, size, a.diskLimitLocked(size)) {
+	if !m.ballast.shouldGrow(free, size, m.diskLimitLocked(size)) {
 		return
 	}
-	if err := a.ballast.allocate(a.ballast.targetSize(size)); err != nil {
-		a.ballastFailedAt = time.Now()
-		a.slog.Warn("failed to reserve disk space", "err", err, "retry", ballastRetryDelay)
+	if err := m.ballast.allocate(m.ballast.targetSize(size)); err != nil {
+		m.ballastFailedAt = time.Now()
+		m.slog.Warn("failed to reserve disk space", "err", err, "retry", ballastRetryDelay)
 		return
 	}
-	a.slog.Info("reserved disk space for emergencies", "free_mib", free>>20, "reserved_mib", a.ballast.size>>20)
+	m.slog.Info("reserved disk space for emergencies", "free_mib", free>>20, "reserved_mib", m.ballast.size>>20)
 }

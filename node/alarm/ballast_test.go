@@ -12,7 +12,7 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 	const mib = 1 << 20
 	dir := t.TempDir()
 	var free uint64
-	a := &Monitor{
+	m := &Monitor{
 		dir: dir, slog: slog.New(slog.DiscardHandler), ballast: newBallast(dir, 1<<30, 0),
 		DiskSpace: func(string) (uint64, uint64, bool) { return free, 1000 * mib, true },
 	}
@@ -32,8 +32,8 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 		{73, true},
 	} {
 		free = c.freeMiB * mib
-		a.ReleaseBallast()
-		a.refillBallast()
+		m.ReleaseBallast()
+		m.refillBallast()
 		info, err := os.Stat(path)
 		if (err == nil) != c.want || err == nil && info.Size() != 20*mib {
 			t.Fatalf("with %d MiB free: %v, want ballast present = %v", c.freeMiB, info, c.want)
@@ -79,17 +79,17 @@ func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		a := &Monitor{
+		m := &Monitor{
 			dir: dir, slog: slog.New(slog.DiscardHandler), ballast: newBallast(dir, 1<<30, 0),
 			DiskSpace: func(string) (uint64, uint64, bool) { return uint64(c.free * mib), 1000 * mib, true },
 		}
-		a.refillBallast()
+		m.refillBallast()
 		size := int64(0)
 		if info, err := os.Stat(path); err == nil {
 			size = info.Size()
 		}
-		if size != c.want*mib || a.ballast.size != uint64(size) {
-			t.Errorf("existing %d MiB, %d MiB free: file size = %d MiB, recorded size = %d MiB", c.existing, c.free, size/mib, a.ballast.size/mib)
+		if size != c.want*mib || m.ballast.size != uint64(size) {
+			t.Errorf("existing %d MiB, %d MiB free: file size = %d MiB, recorded size = %d MiB", c.existing, c.free, size/mib, m.ballast.size/mib)
 		}
 	}
 }

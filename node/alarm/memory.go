@@ -21,8 +21,8 @@ const (
 // adjustQueueAccountLimit adjusts the limit of the budget account for in-memory queues. The account then signals
 // pressure, which triggers a new measurement, before the queues have used half of the remaining memory.
 // Publishers never block on this account, so only a timely alarm can stop them.
-func (a *Monitor) adjustQueueAccountLimit(used, limit uint64) {
-	queues := a.Budget.Account(budget.MemoryQueues)
+func (m *Monitor) adjustQueueAccountLimit(used, limit uint64) {
+	queues := m.Budget.Account(budget.MemoryQueues)
 	remaining := int64(min(limit-min(used, limit), 1<<60))
 	if used > limit {
 		remaining = 1 << 60 // the alarm is already raised; the periodic check will clear it
@@ -41,25 +41,25 @@ type collector struct {
 }
 
 // collectGarbage keeps garbage from raising or sustaining the memory alarm.
-func (a *Monitor) collectGarbage() {
-	c := &a.gc
+func (m *Monitor) collectGarbage() {
+	c := &m.gc
 	if c.freeMemory == nil {
 		return
 	}
-	a.mu.Lock()
-	used, ok := a.MemoryUsed()
-	limit, limited := a.memoryLimitLocked()
-	alarmRaised := a.memory
-	a.mu.Unlock()
+	m.mu.Lock()
+	used, ok := m.MemoryUsed()
+	limit, limited := m.memoryLimitLocked()
+	alarmRaised := m.memory
+	m.mu.Unlock()
 	if !ok || !limited || !alarmRaised && used <= limit {
 		c.collectionDue = true
 		return
 	}
-	if !alarmRaised && uint64(a.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
+	if !alarmRaised && uint64(m.Budget.Account(budget.MemoryQueues).Used()) > limit/4 {
 		return // the queues may be growing fast, so raise the alarm first
 	}
 	budgetUsed := int64(0)
-	for _, u := range a.Budget.Usage() {
+	for _, u := range m.Budget.Usage() {
 		budgetUsed += u.Used
 	}
 	c.peakUsed = max(c.peakUsed, budgetUsed)

@@ -91,13 +91,13 @@ func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
 }
 
 func TestUnwrittenBodiesCountAsUsedDiskSpace(t *testing.T) {
-	a := &Monitor{
+	m := &Monitor{
 		MemoryUsed: func() (uint64, bool) { return 0, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 10 << 30, 100 << 30, true },
 		Unwritten:  func() int64 { return 9 << 30 },
 	}
-	a.poll()
-	if _, disk := a.Raised(); !disk {
+	m.poll()
+	if _, disk := m.Raised(); !disk {
 		t.Error("no disk alarm")
 	}
 }

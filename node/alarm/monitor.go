@@ -72,24 +72,24 @@ type alarmState struct{ memory, disk, measurementFailed bool }
 
 // New returns a Monitor with the limits of a configuration.
 func New(c *settings.Config, log *slog.Logger) *Monitor {
-	a := &Monitor{
+	m := &Monitor{
 		dir: c.DataDir, slog: log, ballast: newBallast(c.DataDir, c.BodyMemory(), c.BallastBytes), totalMemory: c.TotalMemory(),
 		MemoryUsed: memory.Used, DiskSpace: diskFree, setSoftLimit: c.HoldMemory, wake: make(chan struct{}, 1), Budget: budget.New(c.BudgetWatermark()),
 		gc: collector{freeMemory: c.FreeMemory},
 	}
-	a.Configure(c)
-	return a
+	m.Configure(c)
+	return m
 }
 
 // Configure applies the limits of a configuration.
-func (a *Monitor) Configure(c *settings.Config) {
+func (m *Monitor) Configure(c *settings.Config) {
 	disk := c.DiskFreeLimitBytes
 	if disk == 0 {
-		disk = uint64(c.DiskFreeLimitMemory * float64(a.totalMemory))
+		disk = uint64(c.DiskFreeLimitMemory * float64(m.totalMemory))
 	}
-	a.setMinDiskFree(disk)
-	a.setMemoryLimit(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
-	a.Wake()
+	m.setMinDiskFree(disk)
+	m.setMemoryLimit(c.MemoryHighWatermark, c.MemoryHighWatermarkBytes)
+	m.Wake()
 }
 
 // diskFree returns the bytes available to an unprivileged user on the disk of dir, and the disk's size.
@@ -99,42 +99,42 @@ func diskFree(dir string) (free, size uint64, ok bool) {
 }
 
 // memoryLimitLocked returns the memory use above which publishers are blocked, if it is known.
-func (a *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
-	if a.memoryBytes > 0 {
-		return a.memoryBytes, true
+func (m *Monitor) memoryLimitLocked() (bytes uint64, known bool) {
+	if m.memoryBytes > 0 {
+		return m.memoryBytes, true
 	}
-	return uint64(a.memoryFraction * float64(a.totalMemory)), a.totalMemory > 0
+	return uint64(m.memoryFraction * float64(m.totalMemory)), m.totalMemory > 0
 }
 
 // poll measures the resources and returns the alarm's reason, or "". changed is true if the alarm state
 // differs from that of the previous call.
-func (a *Monitor) poll() (reason string, changed bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	reason = a.checkLocked()
-	changed, a.lastReported = a.alarmState != a.lastReported, a.alarmState
+func (m *Monitor) poll() (reason string, changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	reason = m.checkLocked()
+	changed, m.lastReported = m.alarmState != m.lastReported, m.alarmState
 	return reason, changed
 }
 
 // checkLocked measures the resources and returns the alarm's reason, or "".
-func (a *Monitor) checkLocked() string {
+func (m *Monitor) checkLocked() string {
 	var reasons []string
-	a.measurementFailed = false
-	used, measured := a.MemoryUsed()
-	limit, limited := a.memoryLimitLocked()
-	if measured && limited && a.Budget != nil {
-		a.adjustQueueAccountLimit(used, limit)
+	m.measurementFailed = false
+	used, measured := m.MemoryUsed()
+	limit, limited := m.memoryLimitLocked()
+	if measured && limited && m.Budget != nil {
+		m.adjustQueueAccountLimit(used, limit)
 	}
-	if a.updateAlarmLocked(&a.memory, measured, limited, float64(used), float64(limit)) {
+	if m.updateAlarmLocked(&m.memory, measured, limited, float64(used), float64(limit)) {
 		reasons = append(reasons, formatReason("memory", measured, "%d MiB used, the limit is %d MiB", used, limit))
 	}
-	free, size, measured := a.DiskSpace(a.dir)
-	if a.Unwritten != nil {
-		free -= min(free, uint64(max(a.Unwritten(), 0)))
+	free, size, measured := m.DiskSpace(m.dir)
+	if m.Unwritten != nil {
+		free -= min(free, uint64(max(m.Unwritten(), 0)))
 	}
-	limit = a.diskLimitLocked(size)
+	limit = m.diskLimitLocked(size)
 	// Less free space is worse, so limit and value swap places.
-	if a.updateAlarmLocked(&a.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
+	if m.updateAlarmLocked(&m.disk, measured, limit > 0 || !measured, float64(limit), float64(free)) {
 		reasons = append(reasons, formatReason("disk", measured, "%d MiB free, the minimum is %d MiB", free, limit))
 	}
 	return strings.Join(reasons, "; ")
@@ -148,21 +148,21 @@ func formatReason(resource string, measured bool, format string, bytes, limit ui
 }
 
 // diskLimitLocked returns the number of bytes that must stay free on a disk of the given size.
-func (a *Monitor) diskLimitLocked(size uint64) uint64 {
-	if a.diskFreeBytes > 0 {
-		return a.diskFreeBytes
+func (m *Monitor) diskLimitLocked(size uint64) uint64 {
+	if m.diskFreeBytes > 0 {
+		return m.diskFreeBytes
 	}
 	return min(diskFreeDefault, uint64(diskFreeFraction*float64(size)))
 }
 
 // updateAlarmLocked raises one alarm above its limit, and clears it below clearFraction of the limit or when
 // there is no limit. The alarm keeps its state while the measurement fails.
-func (a *Monitor) updateAlarmLocked(raised *bool, measured, limited bool, used, limit float64) bool {
+func (m *Monitor) updateAlarmLocked(raised *bool, measured, limited bool, used, limit float64) bool {
 	switch {
 	case !limited:
 		*raised = false
 	case !measured:
-		a.measurementFailed = a.measurementFailed || *raised
+		m.measurementFailed = m.measurementFailed || *raised
 	case *raised:
 		*raised = used > clearFraction*limit
 	default:
@@ -171,50 +171,50 @@ func (a *Monitor) updateAlarmLocked(raised *bool, measured, limited bool, used, 
 	return *raised
 }
 
-func (a *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.memoryFraction, a.memoryBytes = fraction, bytes
-	limit, known := a.memoryLimitLocked()
+func (m *Monitor) setMemoryLimit(fraction float64, bytes uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.memoryFraction, m.memoryBytes = fraction, bytes
+	limit, known := m.memoryLimitLocked()
 	if known {
-		a.Budget.SetWatermark(limit)
+		m.Budget.SetWatermark(limit)
 	}
-	if a.setSoftLimit == nil {
+	if m.setSoftLimit == nil {
 		return
 	}
 	limit = uint64(softLimitFraction * float64(limit))
 	if limit < softLimitMin {
-		limit = uint64(softLimitFraction * float64(a.totalMemory))
+		limit = uint64(softLimitFraction * float64(m.totalMemory))
 	}
-	a.setSoftLimit(limit)
+	m.setSoftLimit(limit)
 }
 
-func (a *Monitor) setMinDiskFree(bytes uint64) {
-	a.mu.Lock()
-	a.diskFreeBytes = bytes
-	a.mu.Unlock()
+func (m *Monitor) setMinDiskFree(bytes uint64) {
+	m.mu.Lock()
+	m.diskFreeBytes = bytes
+	m.mu.Unlock()
 }
 
 // Limits returns the limits in effect, with the default disk limit resolved.
-func (a *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes uint64) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	_, size, _ := a.DiskSpace(a.dir)
-	return a.memoryFraction, a.memoryBytes, a.diskLimitLocked(size)
+func (m *Monitor) Limits() (memoryFraction float64, memoryBytes, diskFreeBytes uint64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	_, size, _ := m.DiskSpace(m.dir)
+	return m.memoryFraction, m.memoryBytes, m.diskLimitLocked(size)
 }
 
 // Run checks memory and disk until ctx ends. It calls notify when the alarm is raised, changes its
 // cause, or is cleared; the reason is then empty.
-func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
+func (m *Monitor) Run(ctx context.Context, notify func(reason string)) {
 	ticker := time.NewTicker(checkInterval)
 	defer ticker.Stop()
 	for queuesGrowing := false; ; {
 		if !queuesGrowing {
-			a.ReleaseBallast()
-			a.refillBallast()
+			m.ReleaseBallast()
+			m.refillBallast()
 		}
-		a.collectGarbage()
-		if reason, changed := a.poll(); changed {
+		m.collectGarbage()
+		if reason, changed := m.poll(); changed {
 			notify(reason)
 		}
 		if queuesGrowing && !await.For(ctx, growthCheckInterval) {
@@ -223,8 +223,8 @@ func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 		queuesGrowing = false
 		select {
 		case <-ticker.C:
-		case <-a.wake:
-		case <-a.Budget.Account(budget.MemoryQueues).Pressure():
+		case <-m.wake:
+		case <-m.Budget.Account(budget.MemoryQueues).Pressure():
 			queuesGrowing = true
 		case <-ctx.Done():
 			return
@@ -233,39 +233,39 @@ func (a *Monitor) Run(ctx context.Context, notify func(reason string)) {
 }
 
 // Wake makes Run check before its next tick.
-func (a *Monitor) Wake() { await.Wake(a.wake) }
+func (m *Monitor) Wake() { await.Wake(m.wake) }
 
 // SetMemoryHighWatermark sets the memory use above which publishers are blocked, until the node stops. The
 // limit is bytes if that is not 0, and otherwise a fraction of the total memory.
-func (a *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
+func (m *Monitor) SetMemoryHighWatermark(fraction float64, bytes uint64) error {
 	if bytes == 0 && (fraction < 0 || fraction > 1 || math.IsNaN(fraction)) {
 		return fmt.Errorf("memory high watermark %v: must be 0 to 1", fraction)
 	}
-	a.setMemoryLimit(fraction, bytes)
-	a.Wake()
+	m.setMemoryLimit(fraction, bytes)
+	m.Wake()
 	return nil
 }
 
 // SetDiskFreeLimit sets the minimum free disk space, until the node stops. 0 selects the default.
-func (a *Monitor) SetDiskFreeLimit(bytes uint64) {
-	a.setMinDiskFree(bytes)
-	a.Wake()
+func (m *Monitor) SetDiskFreeLimit(bytes uint64) {
+	m.setMinDiskFree(bytes)
+	m.Wake()
 }
 
 // Raised returns the state of both alarms at the last measurement.
-func (a *Monitor) Raised() (memory, disk bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.memory, a.disk
+func (m *Monitor) Raised() (memory, disk bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.memory, m.disk
 }
 
 // Describe adds the measurements, limits and alarms to info.
-func (a *Monitor) Describe(info *api.NodeInfo) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	info.Memory, _ = a.MemoryUsed()
-	info.MemoryLimit, _ = a.memoryLimitLocked()
-	free, size, _ := a.DiskSpace(a.dir)
-	info.DiskFree, info.DiskLimit = free, a.diskLimitLocked(size)
-	info.MemoryAlarm, info.DiskAlarm = a.memory, a.disk
+func (m *Monitor) Describe(info *api.NodeInfo) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	info.Memory, _ = m.MemoryUsed()
+	info.MemoryLimit, _ = m.memoryLimitLocked()
+	free, size, _ := m.DiskSpace(m.dir)
+	info.DiskFree, info.DiskLimit = free, m.diskLimitLocked(size)
+	info.MemoryAlarm, info.DiskAlarm = m.memory, m.disk
 }

@@ -12,7 +12,7 @@ import (
 
 func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 	used := uint64(700)
-	a := &Monitor{
+	m := &Monitor{
 		totalMemory: 1000, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 40, 1 << 40, true },
@@ -22,7 +22,7 @@ func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 		want bool
 	}{{700, true}, {710, false}, {900, false}, {100, true}, {200, false}} {
 		used = c.used
-		if _, changed := a.poll(); changed != c.want {
+		if _, changed := m.poll(); changed != c.want {
 			t.Errorf("with %d bytes used: changed = %v, want %v", c.used, changed, c.want)
 		}
 	}
@@ -30,7 +30,7 @@ func TestAlarmIgnoresChangingMeasurements(t *testing.T) {
 
 func TestAlarmHysteresis(t *testing.T) {
 	var used, free uint64
-	a := &Monitor{
+	m := &Monitor{
 		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return free, 100 << 30, true },
@@ -50,33 +50,33 @@ func TestAlarmHysteresis(t *testing.T) {
 		{100, 2200, ""},
 	} {
 		used, free = c.usedMiB<<20, c.freeMiB<<20
-		if got := pollReason(a); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := pollReason(m); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("with %d MiB used and %d MiB free: %q, want %q", c.usedMiB, c.freeMiB, got, c.want)
 		}
 	}
 }
 
 func TestDefaultLimitOnSmallDisk(t *testing.T) {
-	a := &Monitor{
+	m := &Monitor{
 		MemoryUsed: func() (uint64, bool) { return 0, true },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true },
 	}
-	if got := pollReason(a); got != "" {
+	if got := pollReason(m); got != "" {
 		t.Errorf("with 1 of 10 GiB free: %s", got)
 	}
-	a.setMinDiskFree(2 << 30)
-	if got := pollReason(a); got == "" {
+	m.setMinDiskFree(2 << 30)
+	if got := pollReason(m); got == "" {
 		t.Error("no alarm below the configured limit")
 	}
 }
 
 func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
-	a := &Monitor{
+	m := &Monitor{
 		memoryBytes: 1, diskFreeBytes: 1 << 40,
 		MemoryUsed: func() (uint64, bool) { return 0, false },
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 0, 0, false },
 	}
-	if got := pollReason(a); got != "" {
+	if got := pollReason(m); got != "" {
 		t.Error(got)
 	}
 }
@@ -84,7 +84,7 @@ func TestFailedMeasurementRaisesNoAlarm(t *testing.T) {
 func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	var used, free uint64
 	readable := true
-	a := &Monitor{
+	m := &Monitor{
 		totalMemory: 1000 << 20, memoryFraction: 0.6,
 		MemoryUsed: func() (uint64, bool) { return used, readable },
 		DiskSpace: func(string) (uint64, uint64, bool) {
@@ -111,7 +111,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		{"within limits", 100, 5000, true, false, false, true},
 	} {
 		used, free, readable = c.usedMiB<<20, c.freeMiB<<20, c.readable
-		reason, changed := a.poll()
+		reason, changed := m.poll()
 		if memory, disk := strings.Contains(reason, "low on memory"), strings.Contains(reason, "low on disk"); memory != c.memory || disk != c.disk || changed != c.changed {
 			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
@@ -120,10 +120,10 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 		}
 	}
 	used, readable = 700<<20, true
-	a.poll()
+	m.poll()
 	readable = false
-	a.totalMemory = 0 // removes the limit
-	if reason, _ := a.poll(); reason != "" {
+	m.totalMemory = 0 // removes the limit
+	if reason, _ := m.poll(); reason != "" {
 		t.Errorf("without a limit: %q", reason)
 	}
 }
@@ -142,7 +142,7 @@ func TestSystemMemoryAndDiskMeasurements(t *testing.T) {
 
 func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 	softLimit := uint64(1)
-	a := &Monitor{totalMemory: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
+	m := &Monitor{totalMemory: 2000 << 20, setSoftLimit: func(bytes uint64) { softLimit = bytes }}
 	for _, c := range []struct {
 		fraction float64
 		bytes    uint64
@@ -154,7 +154,7 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 		{0.6, 100 << 20, 85},
 		{0.6, 50 << 20, 1700},
 	} {
-		a.setMemoryLimit(c.fraction, c.bytes)
+		m.setMemoryLimit(c.fraction, c.bytes)
 		if softLimit>>20 != c.wantMiB {
 			t.Errorf("with a limit of %v or %d bytes: soft limit = %d MiB, want %d", c.fraction, c.bytes, softLimit>>20, c.wantMiB)
 		}
@@ -183,10 +183,10 @@ func TestDiskLimitRelativeToMemory(t *testing.T) {
 }
 
 func TestEnvironmentShowsChangedLimits(t *testing.T) {
-	a := &Monitor{DiskSpace: func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true }}
-	a.setMemoryLimit(0, 7<<20)
+	m := &Monitor{DiskSpace: func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true }}
+	m.setMemoryLimit(0, 7<<20)
 	var c settings.Config
-	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes, c.DiskFreeLimitBytes = a.Limits()
+	c.MemoryHighWatermark, c.MemoryHighWatermarkBytes, c.DiskFreeLimitBytes = m.Limits()
 	all := c.Environment()
 	for _, want := range []api.Setting{
 		{Key: "vm_memory_high_watermark.absolute", Value: "7340032"},

@@ -38,29 +38,29 @@ type linkSetCache struct {
 }
 
 // forView returns the links of v, or those of a newer View. It derives them only if their inputs have changed.
-func (w *linkSetCache) forView(v *meta.View) *linkSet {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	old := w.last
+func (c *linkSetCache) forView(v *meta.View) *linkSet {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	old := c.last
 	if old != nil && v.Index() <= old.view.Index() {
 		return old
 	}
-	w.last = &linkSet{view: v, topologyDelay: pauseMin}
+	c.last = &linkSet{view: v, topologyDelay: pauseMin}
 	if !v.HasLinks() {
-		return w.last
+		return c.last
 	}
 	if old == nil {
 		old = &linkSet{}
 	}
 	if old.links == nil || old.isOutdated(v) {
-		w.last.deriveLinks(w.derive)
+		c.last.deriveLinks(c.derive)
 	} else {
-		w.last.links, w.last.dependsOnTopology = old.links, old.dependsOnTopology
+		c.last.links, c.last.dependsOnTopology = old.links, old.dependsOnTopology
 		old = &linkSet{deletedLinks: old.deletedLinks} // no link was deleted
 	}
-	w.last.addDeleted(old.deletedLinks)
-	w.last.addDeleted(old.links)
-	return w.last
+	c.last.addDeleted(old.deletedLinks)
+	c.last.addDeleted(old.links)
+	return c.last
 }
 
 func (s *linkSet) isOutdated(v *meta.View) bool {

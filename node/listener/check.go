@@ -47,8 +47,8 @@ func Check(ctx context.Context, endpoints []Endpoint) error {
 	return nil
 }
 
-func (p *Endpoint) listenError(err error) error {
-	return fmt.Errorf("cannot listen for %s on %s: %w", p.Use, p.Address, err)
+func (e *Endpoint) listenError(err error) error {
+	return fmt.Errorf("cannot listen for %s on %s: %w", e.Use, e.Address, err)
 }
 
 // resolveBindAddr returns the address that a listener would have, or an error if this process may not bind to

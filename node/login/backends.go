@@ -55,61 +55,61 @@ type Backends struct {
 
 // NewBackends builds the backends configured in c.
 func NewBackends(c *settings.Config, log *slog.Logger) (*Backends, error) {
-	l := &Backends{config: c, log: log, internal: &internalBackend{}}
-	l.byName = map[string]auth.Backend{settings.AuthInternal: l.internal}
+	bs := &Backends{config: c, log: log, internal: &internalBackend{}}
+	bs.byName = map[string]auth.Backend{settings.AuthInternal: bs.internal}
 	var chain auth.Chain
 	for _, s := range c.AuthSteps() {
-		step, err := l.buildStep(s)
+		step, err := bs.buildStep(s)
 		if err != nil {
 			return nil, err
 		}
 		chain = append(chain, step)
 	}
-	l.Guard = auth.NewGuard(chain)
-	l.Restrictions = l.internal
-	return l, nil
+	bs.Guard = auth.NewGuard(chain)
+	bs.Restrictions = bs.internal
+	return bs, nil
 }
 
-func (l *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
-	authn, err := l.backend(s.Authn)
-	authz, err2 := l.backend(s.Authz)
+func (bs *Backends) buildStep(s settings.AuthStep) (auth.Step, error) {
+	authn, err := bs.backend(s.Authn)
+	authz, err2 := bs.backend(s.Authz)
 	return auth.Step{Name: s.Authn, Authn: authn, Authz: authz}, errors.Join(err, err2)
 }
 
 // backend returns the named backend, building it on first use.
-func (l *Backends) backend(name string) (auth.Backend, error) {
-	if b, ok := l.byName[name]; ok {
+func (bs *Backends) backend(name string) (auth.Backend, error) {
+	if b, ok := bs.byName[name]; ok {
 		return b, nil
 	}
-	b, err := l.buildBackend(name)
+	b, err := bs.buildBackend(name)
 	if err != nil {
 		return nil, fmt.Errorf("authentication backend %s: %w", name, err)
 	}
-	l.byName[name] = b
+	bs.byName[name] = b
 	return b, nil
 }
 
-func (l *Backends) buildBackend(name string) (auth.Backend, error) {
+func (bs *Backends) buildBackend(name string) (auth.Backend, error) {
 	switch name {
 	case settings.AuthOAuth:
-		return oauth.New(l.config.OAuth, l.log)
+		return oauth.New(bs.config.OAuth, bs.log)
 	case settings.AuthHTTP:
-		tlsConfig, err := l.config.HTTPLogins.TLS.Config()
-		return web.New(l.config.HTTPLogins.Config, tlsConfig), err
+		tlsConfig, err := bs.config.HTTPLogins.TLS.Config()
+		return web.New(bs.config.HTTPLogins.Config, tlsConfig), err
 	case settings.AuthLDAP:
-		tlsConfig, err := l.config.LDAPLogins.TLS.Config()
-		return ldap.New(l.config.LDAPLogins.Config, tlsConfig, l.log), err
+		tlsConfig, err := bs.config.LDAPLogins.TLS.Config()
+		return ldap.New(bs.config.LDAPLogins.Config, tlsConfig, bs.log), err
 	case settings.AuthCache:
-		c := &l.config.CachedLogins
-		step, err := l.buildStep(c.Backend.Complete())
+		c := &bs.config.CachedLogins
+		step, err := bs.buildStep(c.Backend.Complete())
 		return auth.NewCache(step, c.TTL, c.Refusals), err
 	}
 	return nil, errors.New("unknown backend")
 }
 
 // Close closes the connections of the backends.
-func (l *Backends) Close() {
-	for _, b := range l.byName {
+func (bs *Backends) Close() {
+	for _, b := range bs.byName {
 		if c, ok := b.(interface{ Close() }); ok {
 			c.Close()
 		}
@@ -117,4 +117,4 @@ func (l *Backends) Close() {
 }
 
 // Attach sets the broker of the internal backend. It must be called before the first login.
-func (l *Backends) Attach(b *broker.Broker) { l.internal.Broker = b }
+func (bs *Backends) Attach(b *broker.Broker) { bs.internal.Broker = b }

@@ -37,25 +37,25 @@ type coverage struct {
 
 func (s *Sampler) currentState() clusterState {
 	v := s.src.Broker.View()
-	r := clusterState{terms: s.ledTerms(), leaders: map[mq.GroupID]string{}}
-	r.Led = slices.Sorted(maps.Keys(r.terms))
+	cs := clusterState{terms: s.ledTerms(), leaders: map[mq.GroupID]string{}}
+	cs.Led = slices.Sorted(maps.Keys(cs.terms))
 	connected, members := s.src.Peers(), v.Nodes()
 	for _, n := range members {
 		if id := string(n.ID); id == s.src.Node || slices.Contains(connected, id) {
-			r.Up = append(r.Up, id)
+			cs.Up = append(cs.Up, id)
 		}
 	}
-	r.Majority = len(r.Up) > len(members)/2
+	cs.Majority = len(cs.Up) > len(members)/2
 	for _, g := range v.Groups() {
 		leader, _, known := s.src.Broker.Leader(g.ID)
 		if known {
-			r.leaders[g.ID] = string(leader)
+			cs.leaders[g.ID] = string(leader)
 		}
 		if known || hasQueues(v, g.ID) {
-			r.Groups = append(r.Groups, g.ID)
+			cs.Groups = append(cs.Groups, g.ID)
 		}
 	}
-	return r
+	return cs
 }
 
 func hasQueues(v *meta.View, g mq.GroupID) bool {
@@ -80,13 +80,13 @@ func (s *Sampler) ledTerms() map[mq.GroupID]uint64 {
 
 // dropEndedTerms removes from r.Led the groups whose term has ended since the state was captured, because
 // values read since then may not include the queues of those groups.
-func (r *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
-	r.Led = slices.DeleteFunc(r.Led, func(g mq.GroupID) bool { return terms[g] != r.terms[g] })
+func (cs *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
+	cs.Led = slices.DeleteFunc(cs.Led, func(g mq.GroupID) bool { return terms[g] != cs.terms[g] })
 }
 
-func (r *clusterState) equal(o *clusterState) bool {
-	return r.Majority == o.Majority && slices.Equal(r.Up, o.Up) && slices.Equal(r.Groups, o.Groups) && slices.Equal(r.Led, o.Led) &&
-		maps.Equal(r.terms, o.terms) && maps.Equal(r.leaders, o.leaders)
+func (cs *clusterState) equal(o *clusterState) bool {
+	return cs.Majority == o.Majority && slices.Equal(cs.Up, o.Up) && slices.Equal(cs.Groups, o.Groups) && slices.Equal(cs.Led, o.Led) &&
+		maps.Equal(cs.terms, o.terms) && maps.Equal(cs.leaders, o.leaders)
 }
 
 // recordState records the cluster state of the current tick. It records an empty state for any ticks that

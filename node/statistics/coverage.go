@@ -87,61 +87,61 @@ func (c *coverageCheck) coverageAt(tick int64) *tickCoverage {
 // summarize compares the nodes' cluster states, some of which may be nil. A sum over all nodes is complete if
 // a majority was connected and every node that any state lists has a sample.
 func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCoverage {
-	m := &tickCoverage{hasSample: make([]bool, len(states)), leaderIndexes: map[mq.GroupID]int{}}
+	tc := &tickCoverage{hasSample: make([]bool, len(states)), leaderIndexes: map[mq.GroupID]int{}}
 	var groups []mq.GroupID
 	majority := false
 	for i, r := range states {
 		if r == nil {
 			continue
 		}
-		m.hasSample[i], majority, groups = true, majority || r.Majority, append(groups, r.Groups...)
+		tc.hasSample[i], majority, groups = true, majority || r.Majority, append(groups, r.Groups...)
 		for _, g := range r.Led {
-			if _, duplicate := m.leaderIndexes[g]; duplicate {
-				m.leaderIndexes[g] = noNode
+			if _, duplicate := tc.leaderIndexes[g]; duplicate {
+				tc.leaderIndexes[g] = noNode
 			} else {
-				m.leaderIndexes[g] = i
+				tc.leaderIndexes[g] = i
 			}
 		}
 		for _, node := range r.Up {
 			switch j := c.nodeIndex(node); {
 			case j != noNode && states[j] != nil:
 			case j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
-				m.gap = max(m.gap, api.NotSampled)
+				tc.gap = max(tc.gap, api.NotSampled)
 			default:
-				m.gap = api.NodeDown
+				tc.gap = api.NodeDown
 			}
 		}
 	}
-	if !slices.Contains(m.hasSample, true) {
-		m.gap = api.NotSampled
+	if !slices.Contains(tc.hasSample, true) {
+		tc.gap = api.NotSampled
 	} else if !majority {
-		m.gap = api.NoMajority
+		tc.gap = api.NoMajority
 	}
-	m.leaderMissing = slices.ContainsFunc(groups, func(g mq.GroupID) bool { return m.leaderIndex(g) == noNode })
-	return m
+	tc.leaderMissing = slices.ContainsFunc(groups, func(g mq.GroupID) bool { return tc.leaderIndex(g) == noNode })
+	return tc
 }
 
 // leaderIndex returns the index of the node that led a group.
-func (m *tickCoverage) leaderIndex(g mq.GroupID) int {
-	if i, ok := m.leaderIndexes[g]; ok {
+func (tc *tickCoverage) leaderIndex(g mq.GroupID) int {
+	if i, ok := tc.leaderIndexes[g]; ok {
 		return i
 	}
 	return noNode
 }
 
 // leaderGap returns the reason why no node has a group's sample.
-func (m *tickCoverage) leaderGap() api.Gap {
-	if m.gap != 0 {
-		return m.gap
+func (tc *tickCoverage) leaderGap() api.Gap {
+	if tc.gap != 0 {
+		return tc.gap
 	}
 	return api.NoLeader
 }
 
 // gapSince returns the reason why the cluster-wide increase of a counter from the tick of earlier to the tick
 // of m is unknown, or 0 if it is known.
-func (m *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
-	gap := max(m.gap, earlier.gap)
-	if gap == 0 && !slices.Equal(m.hasSample, earlier.hasSample) {
+func (tc *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
+	gap := max(tc.gap, earlier.gap)
+	if gap == 0 && !slices.Equal(tc.hasSample, earlier.hasSample) {
 		return api.NotSampled // a node joined
 	}
 	return gap
