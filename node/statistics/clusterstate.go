@@ -78,7 +78,7 @@ func (s *Sampler) ledTerms() map[mq.GroupID]uint64 {
 	return terms
 }
 
-// dropEndedTerms removes from r.Led the groups whose term has ended since the state was captured, because
+// dropEndedTerms removes from Led the groups whose term has ended since the state was captured, because
 // values read since then may not include the queues of those groups.
 func (cs *clusterState) dropEndedTerms(terms map[mq.GroupID]uint64) {
 	cs.Led = slices.DeleteFunc(cs.Led, func(g mq.GroupID) bool { return terms[g] != cs.terms[g] })
@@ -89,8 +89,8 @@ func (cs *clusterState) equal(o *clusterState) bool {
 		maps.Equal(cs.terms, o.terms) && maps.Equal(cs.leaders, o.leaders)
 }
 
-// recordState records the cluster state of the current tick. It records an empty state for any ticks that
-// were skipped since the tick previous.
+// recordState records the current tick's cluster state, and an empty state for ticks skipped since
+// previousTick.
 func (s *Sampler) recordState(previousTick int64, state clusterState) {
 	if n := len(s.states); n > 0 && s.tick <= s.states[n-1].From {
 		return // the clock was set back

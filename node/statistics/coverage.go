@@ -137,8 +137,8 @@ func (tc *tickCoverage) leaderGap() api.Gap {
 	return api.NoLeader
 }
 
-// gapSince returns the reason why the cluster-wide increase of a counter from the tick of earlier to the tick
-// of m is unknown, or 0 if it is known.
+// gapSince returns the reason why the cluster-wide increase of a counter between an earlier tick and this one
+// is unknown, or 0 if it is known.
 func (tc *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(tc.gap, earlier.gap)
 	if gap == 0 && !slices.Equal(tc.hasSample, earlier.hasSample) {
