@@ -161,20 +161,20 @@ func TestSoftLimitFollowsMemoryLimit(t *testing.T) {
 	}
 }
 
-func pollReason(a *Monitor) string {
-	reason, _ := a.poll()
+func pollReason(m *Monitor) string {
+	reason, _ := m.poll()
 	return reason
 }
 
 func TestDiskLimitRelativeToMemory(t *testing.T) {
 	c := settings.Default()
 	c.DataDir, c.DiskFreeLimitMemory = t.TempDir(), 0.5
-	a := New(&c, nil)
-	if a.totalMemory == 0 {
+	m := New(&c, nil)
+	if m.totalMemory == 0 {
 		t.Skip("total memory is unknown")
 	}
-	if _, _, got := a.Limits(); got != a.totalMemory/2 {
-		t.Errorf("disk limit = %d, want half of %d", got, a.totalMemory)
+	if _, _, got := m.Limits(); got != m.totalMemory/2 {
+		t.Errorf("disk limit = %d, want half of %d", got, m.totalMemory)
 	}
 	c.DiskFreeLimitBytes = 7
 	if _, _, got := New(&c, nil).Limits(); got != 7 {

@@ -61,20 +61,20 @@ func commonNames(certs []*x509.Certificate) string {
 }
 
 func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
-	f := newTestPKI(t)
-	upper := newIntermediate(t, f.Authority, "upper")
-	lower := newIntermediate(t, upper, "lower")
-	sameName, other := newIntermediate(t, upper, "lower"), newIntermediate(t, f.Authority, "other")
-	expired := reissueCert(t, lower, upper, time.Now().Add(-time.Minute))
-	pair := f.server.Pairs[0]
-	if err := lower.Issue("server", []string{"localhost"}, pair); err != nil {
+	pki := newTestPKI(t)
+	upperCA := newIntermediate(t, pki.Authority, "upper")
+	lowerCA := newIntermediate(t, upperCA, "lower")
+	sameNameCA, otherCA := newIntermediate(t, upperCA, "lower"), newIntermediate(t, pki.Authority, "other")
+	expiredCert := reissueCert(t, lowerCA, upperCA, time.Now().Add(-time.Minute))
+	pair := pki.server.Pairs[0]
+	if err := lowerCA.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
 	}
-	f.server.CAFile = writeCertificates(t, f.path("bundle.pem"), other.cert, f.cert, sameName.cert, expired, upper.cert, lower.cert)
-	reloader := mustNewReloader(t, f.server, io.Discard)
+	pki.server.CAFile = writeCertificates(t, pki.path("bundle.pem"), otherCA.cert, pki.cert, sameNameCA.cert, expiredCert, upperCA.cert, lowerCA.cert)
+	reloader := mustNewReloader(t, pki.server, io.Discard)
 	wantChain := func(reloader *Reloader, want string) []*x509.Certificate {
 		t.Helper()
-		state, _, err := handshake(t, reloader, f.clientConfig(t))
+		state, _, err := handshake(t, reloader, pki.clientConfig(t))
 		if got := commonNames(state.PeerCertificates); err != nil || got != want {
 			t.Fatalf("the client got %q, %v; want %q", got, err, want)
 		}
@@ -82,7 +82,7 @@ func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
 	}
 	wantChain(reloader, "server lower upper authority")
 
-	if err := other.Issue("server", []string{"localhost"}, pair); err != nil {
+	if err := otherCA.Issue("server", []string{"localhost"}, pair); err != nil {
 		t.Fatal(err)
 	}
 	if err := reloader.Reload(); err != nil {
@@ -90,35 +90,35 @@ func TestListenerSendsOnlyItsOwnChain(t *testing.T) {
 	}
 	chain := wantChain(reloader, "server other authority")
 
-	withIssuers := Options{Pairs: f.server.Pairs, IssuersFile: f.server.CAFile, CAFile: writeCertificates(t, f.path("clients.pem"), lower.cert), Verify: true}
+	withIssuers := Options{Pairs: pki.server.Pairs, IssuersFile: pki.server.CAFile, CAFile: writeCertificates(t, pki.path("clients.pem"), lowerCA.cert), Verify: true}
 	wantChain(mustNewReloader(t, withIssuers, io.Discard), "server other authority")
-	client := f.clientConfig(t, f.issue(t, "client"))
+	client := pki.clientConfig(t, pki.issue(t, "client"))
 	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &client.Certificates[0], nil }
 	if _, err, _ := handshake(t, mustNewReloader(t, withIssuers, io.Discard), client); err == nil {
 		t.Error("accepted a client certificate signed by an authority in IssuersFile")
 	}
 
 	writeCertificates(t, pair.CertFile, chain[:2]...)
-	wantChain(mustNewReloader(t, f.server, io.Discard), "server other")
+	wantChain(mustNewReloader(t, pki.server, io.Discard), "server other")
 }
 
 func TestCrossSignedAuthoritiesSentOnce(t *testing.T) {
-	f := newTestPKI(t)
-	second := newIntermediate(t, f.Authority, "second")
-	cert, err := f.server.Pairs[0].read()
+	pki := newTestPKI(t)
+	second := newIntermediate(t, pki.Authority, "second")
+	cert, err := pki.server.Pairs[0].read()
 	if err != nil {
 		t.Fatal(err)
 	}
-	completeChain(cert, []*x509.Certificate{reissueCert(t, f.Authority, second, time.Now().Add(time.Hour)), second.cert})
+	completeChain(cert, []*x509.Certificate{reissueCert(t, pki.Authority, second, time.Now().Add(time.Hour)), second.cert})
 	if len(cert.Certificate) != 3 {
 		t.Errorf("the chain has %d certificates, want 3", len(cert.Certificate))
 	}
 }
 
 func TestClientSendsItsChain(t *testing.T) {
-	f := newTestPKI(t)
-	intermediate := newIntermediate(t, f.Authority, "between")
-	c := Client{Pair: f.pairPaths("client"), CAFile: writeCertificates(t, f.path("bundle.pem"), f.cert, intermediate.cert), ServerName: "localhost", Depth: 10}
+	pki := newTestPKI(t)
+	intermediate := newIntermediate(t, pki.Authority, "between")
+	c := Client{Pair: pki.pairPaths("client"), CAFile: writeCertificates(t, pki.path("bundle.pem"), pki.cert, intermediate.cert), ServerName: "localhost", Depth: 10}
 	if err := intermediate.Issue("client", nil, c.Pair); err != nil {
 		t.Fatal(err)
 	}
@@ -126,8 +126,8 @@ func TestClientSendsItsChain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.server.CAFile, f.server.Verify, f.server.Require = f.path("ca.pem"), true, true
-	if _, server, client := handshake(t, mustNewReloader(t, f.server, io.Discard), config); server != nil || client != nil {
+	pki.server.CAFile, pki.server.Verify, pki.server.Require = pki.path("ca.pem"), true, true
+	if _, server, client := handshake(t, mustNewReloader(t, pki.server, io.Discard), config); server != nil || client != nil {
 		t.Errorf("server trusting only the root: server error %v, client error %v", server, client)
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // certWithSpecialChars returns a certificate whose subject contains characters that must be escaped.
-func certWithSpecialChars(t *testing.T, f *testPKI) *x509.Certificate {
+func certWithSpecialChars(t *testing.T, pki *testPKI) *x509.Certificate {
 	t.Helper()
 	c := newTemplate("ann, of #1")
 	c.Subject = pkix.Name{ExtraNames: []pkix.AttributeTypeAndValue{
@@ -24,7 +24,7 @@ func certWithSpecialChars(t *testing.T, f *testPKI) *x509.Certificate {
 	}}
 	c.DNSNames, c.EmailAddresses = []string{"a.example.com", "b.example.com"}, []string{"ann@example.com"}
 	c.IPAddresses, c.URIs = []net.IP{net.ParseIP("10.0.0.1")}, []*url.URL{{Scheme: "spiffe", Host: "example.com", Path: "/ann"}}
-	c, _, err := sign(c, f.cert, f.key)
+	c, _, err := sign(c, pki.cert, pki.key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,10 +55,10 @@ func TestNamingSelectsUserName(t *testing.T) {
 }
 
 func TestNamingRejectsEmptySubject(t *testing.T) {
-	f := newTestPKI(t)
+	pki := newTestPKI(t)
 	c := newTemplate("")
 	c.DNSNames = []string{"app.example.com"}
-	c, _, err := sign(c, f.cert, f.key)
+	c, _, err := sign(c, pki.cert, pki.key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,12 +74,12 @@ func TestSubjectMatchesOpenSSL(t *testing.T) {
 	if err != nil {
 		t.Skip("openssl is not installed")
 	}
-	f := newTestPKI(t)
-	c := certWithSpecialChars(t, f)
-	if err := writePEM(f.path("ann.pem"), 0o644, "CERTIFICATE", c.Raw); err != nil {
+	pki := newTestPKI(t)
+	c := certWithSpecialChars(t, pki)
+	if err := writePEM(pki.path("ann.pem"), 0o644, "CERTIFICATE", c.Raw); err != nil {
 		t.Fatal(err)
 	}
-	out, err := exec.Command(openssl, "x509", "-in", f.path("ann.pem"), "-nameopt", "RFC2253", "-subject", "-noout").CombinedOutput()
+	out, err := exec.Command(openssl, "x509", "-in", pki.path("ann.pem"), "-nameopt", "RFC2253", "-subject", "-noout").CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}

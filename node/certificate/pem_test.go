@@ -12,8 +12,8 @@ func TestParseOpenSSLKeyFormats(t *testing.T) {
 	if err != nil {
 		t.Skip("openssl is not installed")
 	}
-	f := newTestPKI(t)
-	plainKeyFile := f.server.Pairs[0].KeyFile
+	pki := newTestPKI(t)
+	plainKeyFile := pki.server.Pairs[0].KeyFile
 	for name, args := range map[string][]string{
 		"PKCS 8 with a password":   {"pkcs8", "-topk8", "-in", plainKeyFile, "-passout", "pass:secret"},
 		"with scrypt":              {"pkcs8", "-topk8", "-scrypt", "-in", plainKeyFile, "-passout", "pass:secret"},
@@ -21,12 +21,12 @@ func TestParseOpenSSLKeyFormats(t *testing.T) {
 		"SEC 1 with a password":    {"ec", "-aes256", "-in", plainKeyFile, "-passout", "pass:secret"},
 		"with the curve before it": {"ec", "-in", plainKeyFile, "-param_enc", "named_curve"},
 	} {
-		o := f.server
-		o.Pairs = []Pair{{CertFile: o.Pairs[0].CertFile, KeyFile: f.path("key"), Password: "secret"}}
+		o := pki.server
+		o.Pairs = []Pair{{CertFile: o.Pairs[0].CertFile, KeyFile: pki.path("key"), Password: "secret"}}
 		if out, err := exec.Command(openssl, append(args, "-out", o.Pairs[0].KeyFile)...).CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, out)
 		}
-		if _, _, err := handshake(t, mustNewReloader(t, o, io.Discard), f.clientConfig(t)); err != nil {
+		if _, _, err := handshake(t, mustNewReloader(t, o, io.Discard), pki.clientConfig(t)); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
 		if !strings.Contains(name, "password") {

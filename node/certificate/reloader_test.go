@@ -21,17 +21,17 @@ type testPKI struct {
 	server Options
 }
 
-func (f *testPKI) path(file string) string { return filepath.Join(f.dir, file) }
+func (pki *testPKI) path(file string) string { return filepath.Join(pki.dir, file) }
 
-func (f *testPKI) pairPaths(name string) Pair {
-	return Pair{CertFile: f.path(name + ".pem"), KeyFile: f.path(name + ".key")}
+func (pki *testPKI) pairPaths(name string) Pair {
+	return Pair{CertFile: pki.path(name + ".pem"), KeyFile: pki.path(name + ".key")}
 }
 
 // issue writes a certificate, which is for a server if hosts is not empty.
-func (f *testPKI) issue(t *testing.T, name string, hosts ...string) Pair {
+func (pki *testPKI) issue(t *testing.T, name string, hosts ...string) Pair {
 	t.Helper()
-	p := f.pairPaths(name)
-	if err := f.Issue(name, hosts, p); err != nil {
+	p := pki.pairPaths(name)
+	if err := pki.Issue(name, hosts, p); err != nil {
 		t.Fatal(err)
 	}
 	return p
@@ -43,19 +43,19 @@ func newTestPKI(t *testing.T) *testPKI {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := &testPKI{Authority: a, dir: t.TempDir()}
-	if err := a.Write(f.path("ca.pem")); err != nil {
+	pki := &testPKI{Authority: a, dir: t.TempDir()}
+	if err := a.Write(pki.path("ca.pem")); err != nil {
 		t.Fatal(err)
 	}
-	f.server = Options{Pairs: []Pair{f.issue(t, "server", "localhost")}, Depth: 10}
-	return f
+	pki.server = Options{Pairs: []Pair{pki.issue(t, "server", "localhost")}, Depth: 10}
+	return pki
 }
 
 // clientConfig returns a configuration that trusts the authority and presents the given certificates.
-func (f *testPKI) clientConfig(t *testing.T, pairs ...Pair) *tls.Config {
+func (pki *testPKI) clientConfig(t *testing.T, pairs ...Pair) *tls.Config {
 	t.Helper()
 	c := &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "localhost"}
-	c.RootCAs.AddCert(f.cert)
+	c.RootCAs.AddCert(pki.cert)
 	for _, p := range pairs {
 		pair, err := tls.LoadX509KeyPair(p.CertFile, p.KeyFile)
 		if err != nil {
@@ -109,8 +109,8 @@ func mustNewReloader(t *testing.T, o Options, log io.Writer) *Reloader {
 }
 
 func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
-	f := newTestPKI(t)
-	reloader := mustNewReloader(t, f.server, io.Discard)
+	pki := newTestPKI(t)
+	reloader := mustNewReloader(t, pki.server, io.Discard)
 	for _, tt := range []struct {
 		name    string
 		version uint16
@@ -124,7 +124,7 @@ func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
 		{"a cipher without authenticated encryption", tls.VersionTLS12, tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, false},
 		{"a cipher without forward secrecy", tls.VersionTLS12, tls.TLS_RSA_WITH_AES_128_GCM_SHA256, false},
 	} {
-		c := f.clientConfig(t)
+		c := pki.clientConfig(t)
 		c.MinVersion, c.MaxVersion = tt.version, tt.version
 		if tt.cipher != 0 {
 			c.CipherSuites = []uint16{tt.cipher}
@@ -136,8 +136,8 @@ func TestInsecureVersionsAndCiphersRejected(t *testing.T) {
 }
 
 func TestClientCertificateVerification(t *testing.T) {
-	f, other := newTestPKI(t), newTestPKI(t)
-	trusted, untrusted := f.issue(t, "known"), other.issue(t, "stranger")
+	pki, other := newTestPKI(t), newTestPKI(t)
+	trusted, untrusted := pki.issue(t, "known"), other.issue(t, "stranger")
 	for _, tt := range []struct {
 		name            string
 		verify, require bool
@@ -151,9 +151,9 @@ func TestClientCertificateVerification(t *testing.T) {
 		{"required, untrusted sent", true, true, []Pair{untrusted}, false},
 		{"required, trusted sent", true, true, []Pair{trusted}, true},
 	} {
-		o := f.server
-		o.CAFile, o.Verify, o.Require = f.path("ca.pem"), tt.verify, tt.require
-		client := f.clientConfig(t, tt.pairs...)
+		o := pki.server
+		o.CAFile, o.Verify, o.Require = pki.path("ca.pem"), tt.verify, tt.require
+		client := pki.clientConfig(t, tt.pairs...)
 		// By default a client sends only a certificate from one of the server's authorities. Force it to send
 		// its own.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
@@ -169,12 +169,12 @@ func TestClientCertificateVerification(t *testing.T) {
 }
 
 func TestReloadAppliesToNewConnections(t *testing.T) {
-	f := newTestPKI(t)
+	pki := newTestPKI(t)
 	var log bytes.Buffer
-	reloader := mustNewReloader(t, f.server, &log)
+	reloader := mustNewReloader(t, pki.server, &log)
 	subject := func() string {
 		t.Helper()
-		s, _, err := handshake(t, reloader, f.clientConfig(t))
+		s, _, err := handshake(t, reloader, pki.clientConfig(t))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -183,7 +183,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 	if got := subject(); got != "CN=server" {
 		t.Fatalf("got %s", got)
 	}
-	if err := f.Issue("next", []string{"localhost"}, f.server.Pairs[0]); err != nil {
+	if err := pki.Issue("next", []string{"localhost"}, pki.server.Pairs[0]); err != nil {
 		t.Fatal(err)
 	}
 	if err := reloader.Reload(); err != nil {
@@ -192,7 +192,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 	if got := subject(); got != "CN=next" {
 		t.Errorf("after new files: got %s", got)
 	}
-	if err := os.WriteFile(f.server.Pairs[0].KeyFile, []byte("half a k"), 0o600); err != nil {
+	if err := os.WriteFile(pki.server.Pairs[0].KeyFile, []byte("half a k"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
@@ -209,12 +209,12 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 }
 
 func TestCertificateSelectedByServerName(t *testing.T) {
-	f := newTestPKI(t)
-	o := f.server
-	o.Pairs = append(o.Pairs, f.issue(t, "second", "second.example.com"))
+	pki := newTestPKI(t)
+	o := pki.server
+	o.Pairs = append(o.Pairs, pki.issue(t, "second", "second.example.com"))
 	reloader := mustNewReloader(t, o, io.Discard)
 	for host, want := range map[string]string{"localhost": "CN=server", "second.example.com": "CN=second"} {
-		c := f.clientConfig(t)
+		c := pki.clientConfig(t)
 		c.ServerName = host
 		s, _, err := handshake(t, reloader, c)
 		if err != nil {
@@ -227,9 +227,9 @@ func TestCertificateSelectedByServerName(t *testing.T) {
 }
 
 func TestNewReloaderErrors(t *testing.T) {
-	f := newTestPKI(t)
-	server := f.server.Pairs[0]
-	textFile := f.path("text")
+	pki := newTestPKI(t)
+	server := pki.server.Pairs[0]
+	textFile := pki.path("text")
 	if err := os.WriteFile(textFile, []byte("hello"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -244,7 +244,7 @@ func TestNewReloaderErrors(t *testing.T) {
 		{Options{Pairs: []Pair{{CertFile: "/no/such", KeyFile: server.KeyFile}}}, "/no/such: no such file"},
 		{Options{Pairs: []Pair{{CertFile: textFile, KeyFile: server.KeyFile}}}, "the file contains no certificate"},
 		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: textFile}}}, "the file contains no private key"},
-		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: f.issue(t, "other", "x").KeyFile}}}, "does not match the first certificate"},
+		{Options{Pairs: []Pair{{CertFile: server.CertFile, KeyFile: pki.issue(t, "other", "x").KeyFile}}}, "does not match the first certificate"},
 		{Options{Pairs: []Pair{server}, CAFile: textFile}, "the file contains no certificate"},
 	} {
 		if _, err := NewReloader(tt.o, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), tt.want) {

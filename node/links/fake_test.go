@@ -55,19 +55,19 @@ type fakeNode struct {
 	handlers    map[uint8]rpc.Handler
 }
 
-func withFakeCluster(t *testing.T, test func(w *fakeCluster)) {
+func withFakeCluster(t *testing.T, test func(c *fakeCluster)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &fakeCluster{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
+		c := &fakeCluster{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
 		for _, name := range []string{"n1", "n2", "n3"} {
-			w.nodes[name] = &fakeNode{fakeCluster: w, name: name, changed: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}
+			c.nodes[name] = &fakeNode{fakeCluster: c, name: name, changed: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}
 		}
-		w.apply(meta.ClusterInit{ClusterID: "c", DefaultVHost: "/", DefaultUser: "guest"}, meta.GroupSet{ID: 1},
+		c.apply(meta.ClusterInit{ClusterID: "c", DefaultVHost: "/", DefaultUser: "guest"}, meta.GroupSet{ID: 1},
 			meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
-		for _, n := range w.nodes {
+		for _, n := range c.nodes {
 			n.start()
 			defer func() { n.stop() }()
 		}
-		test(w)
+		test(c)
 	})
 }
 
@@ -105,41 +105,41 @@ func (n *fakeNode) kill() {
 	n.apply(meta.IncarnationEnd{Incarnation: n.incarnation})
 }
 
-func readLocked[T any](w *fakeCluster, field *T) T {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func readLocked[T any](c *fakeCluster, field *T) T {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	return *field
 }
 
-func writeLocked[T any](w *fakeCluster, field *T, value T) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func writeLocked[T any](c *fakeCluster, field *T, value T) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	*field = value
 }
 
-func (w *fakeCluster) Write(b []byte) (int, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.log.Write(b)
+func (c *fakeCluster) Write(b []byte) (int, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.log.Write(b)
 }
 
-func (w *fakeCluster) logOutput() string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.log.String()
+func (c *fakeCluster) logOutput() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.log.String()
 }
 
-func (w *fakeCluster) apply(ops ...meta.Op) []meta.Result {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	results, _, err := w.state.Apply(w.state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, ops...))
+func (c *fakeCluster) apply(ops ...meta.Op) []meta.Result {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	results, _, err := c.state.Apply(c.state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, ops...))
 	if err != nil {
 		panic(err)
 	}
-	for _, n := range w.nodes {
+	for _, n := range c.nodes {
 		if !n.isolated {
 			close(n.changed)
-			n.view, n.changed = w.state.View(), make(chan struct{})
+			n.view, n.changed = c.state.View(), make(chan struct{})
 		}
 	}
 	return results
@@ -203,56 +203,56 @@ func (n *fakeNode) runLink(ctx context.Context, h bridge.Host, p *meta.Parameter
 	return ctx.Err()
 }
 
-func (w *fakeCluster) recordEvent(format string, args ...any) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.events = append(w.events, fmt.Sprintf(format, args...))
+func (c *fakeCluster) recordEvent(format string, args ...any) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.events = append(c.events, fmt.Sprintf(format, args...))
 }
 
 // eventsAfter advances the clock by d and returns the events since the previous call.
-func (w *fakeCluster) eventsAfter(d time.Duration) []string {
+func (c *fakeCluster) eventsAfter(d time.Duration) []string {
 	time.Sleep(d)
 	synctest.Wait()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	events := w.events
-	w.events = nil
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	events := c.events
+	c.events = nil
 	return events
 }
 
-func (w *fakeCluster) wantEvents(within time.Duration, want ...string) {
-	w.t.Helper()
-	if got := w.eventsAfter(within); !slices.Equal(got, want) {
-		w.t.Fatalf("within %v: got %q, want %q\n%s", within, got, want, w.logOutput())
+func (c *fakeCluster) wantEvents(within time.Duration, want ...string) {
+	c.t.Helper()
+	if got := c.eventsAfter(within); !slices.Equal(got, want) {
+		c.t.Fatalf("within %v: got %q, want %q\n%s", within, got, want, c.logOutput())
 	}
 }
 
 // startLinkOn creates the link s on a node.
-func (w *fakeCluster) startLinkOn(node string) {
-	w.t.Helper()
-	writeLocked(w, &w.queueLeader, mq.NodeID(node))
-	w.apply(setShovel("s", "1"))
-	w.wantEvents(100*time.Millisecond, node+" runs s=1")
+func (c *fakeCluster) startLinkOn(node string) {
+	c.t.Helper()
+	writeLocked(c, &c.queueLeader, mq.NodeID(node))
+	c.apply(setShovel("s", "1"))
+	c.wantEvents(100*time.Millisecond, node+" runs s=1")
 }
 
-func (w *fakeCluster) linkHost() bridge.Host {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.hosts["s"]
+func (c *fakeCluster) linkHost() bridge.Host {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.hosts["s"]
 }
 
-func (w *fakeCluster) latestView() *meta.View {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.state.View()
+func (c *fakeCluster) latestView() *meta.View {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.state.View()
 }
 
 // linkStatus returns the status of the only link, as n1 lists it.
-func (w *fakeCluster) linkStatus() api.LinkStatus {
-	w.t.Helper()
-	all, err := w.nodes["n1"].manager.List(w.t.Context())
+func (c *fakeCluster) linkStatus() api.LinkStatus {
+	c.t.Helper()
+	all, err := c.nodes["n1"].manager.List(c.t.Context())
 	if err != nil || len(all) != 1 {
-		w.t.Fatalf("listed %+v, %v", all, err)
+		c.t.Fatalf("listed %+v, %v", all, err)
 	}
 	return all[0]
 }

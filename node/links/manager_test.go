@@ -23,14 +23,14 @@ const (
 )
 
 func TestLinksWithoutQueueLeaderSpreadEvenly(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
+	withFakeCluster(t, func(c *fakeCluster) {
 		var ops []meta.Op
 		for i := range opsMax + 2 {
 			ops = append(ops, setShovel(fmt.Sprint(i), "1"))
 		}
-		w.apply(ops...)
+		c.apply(ops...)
 		counts := map[string]int{}
-		for _, event := range w.eventsAfter(shortWait) {
+		for _, event := range c.eventsAfter(shortWait) {
 			counts[event[:2]]++
 		}
 		if want := map[string]int{"n1": 334, "n2": 334, "n3": 334}; !maps.Equal(counts, want) {
@@ -40,17 +40,17 @@ func TestLinksWithoutQueueLeaderSpreadEvenly(t *testing.T) {
 }
 
 func TestLinkWaitsForServingNode(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.queueLeader, "n1")
-		writeLocked(w, &w.nodes["n2"].notServing, true)
-		writeLocked(w, &w.nodes["n3"].isolated, true)
-		w.apply(meta.BeginMaintenance("n1"), setShovel("s", "1"))
-		w.wantEvents(time.Minute)
-		if s := w.linkStatus(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
+	withFakeCluster(t, func(c *fakeCluster) {
+		writeLocked(c, &c.queueLeader, "n1")
+		writeLocked(c, &c.nodes["n2"].notServing, true)
+		writeLocked(c, &c.nodes["n3"].isolated, true)
+		c.apply(meta.BeginMaintenance("n1"), setShovel("s", "1"))
+		c.wantEvents(time.Minute)
+		if s := c.linkStatus(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
 			t.Errorf("status %+v", s)
 		}
-		writeLocked(w, &w.nodes["n2"].notServing, false)
-		w.wantEvents(shortWait, "n2 runs s=1")
+		writeLocked(c, &c.nodes["n2"].notServing, false)
+		c.wantEvents(shortWait, "n2 runs s=1")
 	})
 }
 
@@ -62,18 +62,18 @@ func TestTakeoverPreservesState(t *testing.T) {
 		"stop_app": func(n *fakeNode) { writeLocked(n.fakeCluster, &n.notServing, true) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			withFakeCluster(t, func(w *fakeCluster) {
-				w.startLinkOn("n2")
-				oldHost := w.linkHost()
-				if err := oldHost.Save(w.t.Context(), []byte("saved")); err != nil {
+			withFakeCluster(t, func(c *fakeCluster) {
+				c.startLinkOn("n2")
+				oldHost := c.linkHost()
+				if err := oldHost.Save(c.t.Context(), []byte("saved")); err != nil {
 					t.Fatal(err)
 				}
-				removeOwner(w.nodes["n2"])
-				w.wantEvents(shortWait, "n2 stops s", "n1 runs s=1")
-				if h := w.linkHost(); string(h.State()) != "saved" || h.Epoch() <= oldHost.Epoch() {
+				removeOwner(c.nodes["n2"])
+				c.wantEvents(shortWait, "n2 stops s", "n1 runs s=1")
+				if h := c.linkHost(); string(h.State()) != "saved" || h.Epoch() <= oldHost.Epoch() {
 					t.Errorf("state %q, epoch %d after %d", h.State(), h.Epoch(), oldHost.Epoch())
 				}
-				if !w.nodes["n2"].manager.Idle() || w.nodes["n1"].manager.Idle() {
+				if !c.nodes["n2"].manager.Idle() || c.nodes["n1"].manager.Idle() {
 					t.Error("want n2 idle and n1 busy after the takeover")
 				}
 			})
@@ -82,251 +82,251 @@ func TestTakeoverPreservesState(t *testing.T) {
 }
 
 func TestIsolatedOwnerStopsAndIgnoresStaleView(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.startLinkOn("n2")
-		n2 := w.nodes["n2"]
-		writeLocked(w, &n2.isolated, true)
-		if s := w.linkStatus(); s.State != api.LinkUnknown || s.Node != "n2" {
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.startLinkOn("n2")
+		n2 := c.nodes["n2"]
+		writeLocked(c, &n2.isolated, true)
+		if s := c.linkStatus(); s.State != api.LinkUnknown || s.Node != "n2" {
 			t.Errorf("status %+v", s)
 		}
-		w.wantEvents(leaseDuration - 2*renewInterval)
-		w.wantEvents(2*renewInterval+shortWait, "n2 stops s")
-		w.apply(meta.IncarnationEnd{Incarnation: n2.incarnation})
-		w.wantEvents(time.Minute, "n1 runs s=1")
-		writeLocked(w, &n2.isolated, false)
+		c.wantEvents(leaseDuration - 2*renewInterval)
+		c.wantEvents(2*renewInterval+shortWait, "n2 stops s")
+		c.apply(meta.IncarnationEnd{Incarnation: n2.incarnation})
+		c.wantEvents(time.Minute, "n1 runs s=1")
+		writeLocked(c, &n2.isolated, false)
 		n2.beginIncarnation()
-		w.wantEvents(time.Minute)
+		c.wantEvents(time.Minute)
 	})
 }
 
 func TestOwnerResumesAfterLeaderOutage(t *testing.T) {
 	for outage, want := range map[time.Duration][]string{3 * time.Second: nil, 7 * time.Second: {"n2 stops s", "n2 runs s=1"}} {
-		withFakeCluster(t, func(w *fakeCluster) {
-			w.startLinkOn("n2")
-			writeLocked(w, &w.nodes["n2"].isolated, true)
+		withFakeCluster(t, func(c *fakeCluster) {
+			c.startLinkOn("n2")
+			writeLocked(c, &c.nodes["n2"].isolated, true)
 			<-time.After(outage)
-			writeLocked(w, &w.nodes["n2"].isolated, false)
-			w.wantEvents(time.Minute, want...)
+			writeLocked(c, &c.nodes["n2"].isolated, false)
+			c.wantEvents(time.Minute, want...)
 		})
 	}
 }
 
 func TestLinkRestartsOnChangeOrRequest(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.removeFunc, func(context.Context) error { return nil })
-		w.startLinkOn("n2")
-		w.apply(setShovel("s", "1"), meta.VHostPut{Name: "other"})
-		w.wantEvents(time.Minute)
-		w.apply(setShovel("s", "2"))
-		w.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
-		if err := w.nodes["n3"].manager.Restart(w.t.Context(), shovelID("s")); err != nil {
+	withFakeCluster(t, func(c *fakeCluster) {
+		writeLocked(c, &c.removeFunc, func(context.Context) error { return nil })
+		c.startLinkOn("n2")
+		c.apply(setShovel("s", "1"), meta.VHostPut{Name: "other"})
+		c.wantEvents(time.Minute)
+		c.apply(setShovel("s", "2"))
+		c.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
+		if err := c.nodes["n3"].manager.Restart(c.t.Context(), shovelID("s")); err != nil {
 			t.Fatal(err)
 		}
-		w.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
-		if e, ok := errors.AsType[*mq.Error](w.nodes["n3"].manager.Restart(w.t.Context(), shovelID("absent"))); !ok || e.Code != mq.NotFound {
+		c.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
+		if e, ok := errors.AsType[*mq.Error](c.nodes["n3"].manager.Restart(c.t.Context(), shovelID("absent"))); !ok || e.Code != mq.NotFound {
 			t.Errorf("restarting an absent link: %v", e)
 		}
 	})
 }
 
 func TestReconnectBackoff(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
+	withFakeCluster(t, func(c *fakeCluster) {
 		var starts []time.Time
-		w.runFunc = func(context.Context, bridge.Host, string) error {
-			writeLocked(w, &starts, append(starts, time.Now()))
+		c.runFunc = func(context.Context, bridge.Host, string) error {
+			writeLocked(c, &starts, append(starts, time.Now()))
 			return errors.New("cannot reach amqp://user:secret@host")
 		}
-		w.apply(setShovel("s", "1"))
-		w.eventsAfter(12 * time.Second)
+		c.apply(setShovel("s", "1"))
+		c.eventsAfter(12 * time.Second)
 		var delays []time.Duration
-		for all := readLocked(w, &starts); len(all) > 1; all = all[1:] {
+		for all := readLocked(c, &starts); len(all) > 1; all = all[1:] {
 			delays = append(delays, all[1].Sub(all[0]))
 		}
 		if got, want := fmt.Sprint(delays), "[100ms 200ms 400ms 800ms 5s 5s]"; got != want {
 			t.Errorf("delays %s, want %s", got, want)
 		}
-		failedStatus := w.linkStatus()
+		failedStatus := c.linkStatus()
 		if failedStatus.State != api.LinkTerminated || !strings.HasPrefix(failedStatus.Reason, "cannot reach") || failedStatus.Since.After(starts[0]) {
 			t.Errorf("status %+v", failedStatus)
 		}
-		if log := w.logOutput(); strings.Count(log, "link failed") != 1 || strings.Contains(log+failedStatus.Reason, "secret") {
+		if log := c.logOutput(); strings.Count(log, "link failed") != 1 || strings.Contains(log+failedStatus.Reason, "secret") {
 			t.Errorf("reason %q, log:\n%s", failedStatus.Reason, log)
 		}
-		writeLocked(w, &w.runFunc, nil)
-		w.eventsAfter(5 * time.Second)
-		if s := w.linkStatus(); s.State != api.LinkRunning || s.Reason != "" || s.LastError != failedStatus.Reason {
+		writeLocked(c, &c.runFunc, nil)
+		c.eventsAfter(5 * time.Second)
+		if s := c.linkStatus(); s.State != api.LinkRunning || s.Reason != "" || s.LastError != failedStatus.Reason {
 			t.Errorf("status after the reconnect %+v", s)
 		}
 	})
 }
 
 func TestNoReconnectWithZeroDelay(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.runFunc = func(context.Context, bridge.Host, string) error { return errors.New("refused") }
-		w.apply(setShovel("s", "once"))
-		w.wantEvents(longWait, "n1 runs s=once")
-		if s := w.linkStatus(); s.State != api.LinkTerminated || s.Reason != "refused" {
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.runFunc = func(context.Context, bridge.Host, string) error { return errors.New("refused") }
+		c.apply(setShovel("s", "once"))
+		c.wantEvents(longWait, "n1 runs s=once")
+		if s := c.linkStatus(); s.State != api.LinkTerminated || s.Reason != "refused" {
 			t.Errorf("status %+v", s)
 		}
 	})
 }
 
 func TestReconnectResetsProgressExceptCounters(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.runFunc = func(_ context.Context, h bridge.Host, _ string) error {
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.runFunc = func(_ context.Context, h bridge.Host, _ string) error {
 			h.Report(func(p *bridge.Progress) {
 				*p = bridge.Progress{Running: true, Forwarded: 7, InDoubt: 2, Pending: 3, Blocked: "alarm", Fields: map[string]string{"uri": "x"}}
 			})
-			writeLocked(w, &w.runFunc, nil)
+			writeLocked(c, &c.runFunc, nil)
 			return errors.New("reset")
 		}
-		w.apply(setShovel("s", "1"))
-		w.eventsAfter(shortWait)
-		if s := w.linkStatus(); s.Progress != (api.LinkProgress{Forwarded: 7, InDoubt: 2, Backlog: -1, Remaining: -1}) || len(s.Fields) != 1 {
+		c.apply(setShovel("s", "1"))
+		c.eventsAfter(shortWait)
+		if s := c.linkStatus(); s.Progress != (api.LinkProgress{Forwarded: 7, InDoubt: 2, Backlog: -1, Remaining: -1}) || len(s.Fields) != 1 {
 			t.Errorf("status %+v", s)
 		}
 	})
 }
 
 func TestNextAttemptSeesInFlightSave(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.runFunc = func(ctx context.Context, h bridge.Host, _ string) error {
-			writeLocked(w, &w.runFunc, nil)
-			writeLocked(w, &w.nodes["n1"].loseSave, true)
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.runFunc = func(ctx context.Context, h bridge.Host, _ string) error {
+			writeLocked(c, &c.runFunc, nil)
+			writeLocked(c, &c.nodes["n1"].loseSave, true)
 			return h.Save(ctx, []byte("late"))
 		}
-		w.apply(setShovel("s", "1"))
-		w.wantEvents(shortWait, "n1 runs s=1", "n1 runs s=1")
-		if state := w.linkHost().State(); string(state) != "late" {
+		c.apply(setShovel("s", "1"))
+		c.wantEvents(shortWait, "n1 runs s=1", "n1 runs s=1")
+		if state := c.linkHost().State(); string(state) != "late" {
 			t.Errorf("state %q", state)
 		}
 	})
 }
 
 func TestFinishedLinkDeletedUnlessChanged(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.removeFunc, func(context.Context) error { return nil })
-		w.runFunc = func(_ context.Context, _ bridge.Host, value string) error {
+	withFakeCluster(t, func(c *fakeCluster) {
+		writeLocked(c, &c.removeFunc, func(context.Context) error { return nil })
+		c.runFunc = func(_ context.Context, _ bridge.Host, value string) error {
 			if value == "1" {
-				w.apply(setShovel("s", "2"))
+				c.apply(setShovel("s", "2"))
 			}
 			return bridge.ErrFinished
 		}
-		w.apply(setShovel("s", "1"))
-		w.wantEvents(time.Minute, "n1 runs s=1", "n1 runs s=2", "n1 removes s")
-		if w.latestView().HasLinks() {
+		c.apply(setShovel("s", "1"))
+		c.wantEvents(time.Minute, "n1 runs s=1", "n1 runs s=2", "n1 removes s")
+		if c.latestView().HasLinks() {
 			t.Error("the parameter or the record remains")
 		}
 	})
 }
 
 func TestHungLinkCanBeDeleted(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.runFunc = func(context.Context, bridge.Host, string) error {
-			<-w.t.Context().Done()
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.runFunc = func(context.Context, bridge.Host, string) error {
+			<-c.t.Context().Done()
 			return nil
 		}
-		w.startLinkOn("n2")
-		w.apply(clearShovel("s"))
-		w.eventsAfter(0)
-		if all, _ := w.nodes["n1"].manager.List(w.t.Context()); len(all)+len(w.nodes["n2"].manager.Local()) > 0 {
+		c.startLinkOn("n2")
+		c.apply(clearShovel("s"))
+		c.eventsAfter(0)
+		if all, _ := c.nodes["n1"].manager.List(c.t.Context()); len(all)+len(c.nodes["n2"].manager.Local()) > 0 {
 			t.Error("the link is still listed")
 		}
-		w.eventsAfter(stopGrace + shortWait)
-		if err := w.linkHost().Save(w.t.Context(), nil); !errors.Is(err, context.Canceled) || w.latestView().HasLinks() {
-			t.Errorf("Save: %v, record %v", err, w.latestView().Link(shovelID("s")))
+		c.eventsAfter(stopGrace + shortWait)
+		if err := c.linkHost().Save(c.t.Context(), nil); !errors.Is(err, context.Canceled) || c.latestView().HasLinks() {
+			t.Errorf("Save: %v, record %v", err, c.latestView().Link(shovelID("s")))
 		}
 	})
 }
 
 func TestRemoveIsRetriedAndTakenOver(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
+	withFakeCluster(t, func(c *fakeCluster) {
 		failure := errors.New("the peer is down")
-		writeLocked(w, &w.removeFunc, func(context.Context) error { return readLocked(w, &failure) })
-		w.startLinkOn("n2")
-		w.apply(clearShovel("s"))
-		w.wantEvents(2*time.Second, "n2 stops s", "n2 removes s", "n2 removes s")
-		w.nodes["n2"].kill()
-		writeLocked(w, &failure, nil)
-		w.wantEvents(longWait, "n1 removes s")
-		if w.latestView().HasLinks() {
+		writeLocked(c, &c.removeFunc, func(context.Context) error { return readLocked(c, &failure) })
+		c.startLinkOn("n2")
+		c.apply(clearShovel("s"))
+		c.wantEvents(2*time.Second, "n2 stops s", "n2 removes s", "n2 removes s")
+		c.nodes["n2"].kill()
+		writeLocked(c, &failure, nil)
+		c.wantEvents(longWait, "n1 removes s")
+		if c.latestView().HasLinks() {
 			t.Error("the record remains")
 		}
 	})
 }
 
 func TestRemoveGivesUp(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
-		w.nodes["n2"].stop() // an hour of ticks is cheaper on one node
-		w.nodes["n3"].stop()
-		w.startLinkOn("n1")
-		w.apply(clearShovel("s"))
-		w.eventsAfter(removeGiveUpAfter + 2*removeDelayMax)
-		if w.latestView().HasLinks() || !strings.Contains(w.logOutput(), "gave up") {
-			t.Errorf("record %v, log:\n%s", w.latestView().Link(shovelID("s")), w.logOutput())
+	withFakeCluster(t, func(c *fakeCluster) {
+		writeLocked(c, &c.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
+		c.nodes["n2"].stop() // an hour of ticks is cheaper on one node
+		c.nodes["n3"].stop()
+		c.startLinkOn("n1")
+		c.apply(clearShovel("s"))
+		c.eventsAfter(removeGiveUpAfter + 2*removeDelayMax)
+		if c.latestView().HasLinks() || !strings.Contains(c.logOutput(), "gave up") {
+			t.Errorf("record %v, log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
 		}
 	})
 }
 
 func TestRecreatedLinkWaitsForRemove(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.removeFunc = func(ctx context.Context) error {
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.removeFunc = func(ctx context.Context) error {
 			<-ctx.Done()
 			<-time.After(300 * time.Millisecond)
-			w.recordEvent("remove ends")
+			c.recordEvent("remove ends")
 			return ctx.Err()
 		}
-		w.startLinkOn("n2")
-		w.apply(clearShovel("s"))
-		w.wantEvents(shortWait, "n2 stops s", "n2 removes s")
-		w.apply(setShovel("s", "1"))
-		w.wantEvents(longWait, "remove ends", "n2 runs s=1")
+		c.startLinkOn("n2")
+		c.apply(clearShovel("s"))
+		c.wantEvents(shortWait, "n2 stops s", "n2 removes s")
+		c.apply(setShovel("s", "1"))
+		c.wantEvents(longWait, "remove ends", "n2 runs s=1")
 	})
 }
 
 func TestRemoveNotRetriedOnStaleView(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		writeLocked(w, &w.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
-		w.startLinkOn("n2")
-		w.apply(clearShovel("s"))
-		w.wantEvents(shortWait, "n2 stops s", "n2 removes s")
-		writeLocked(w, &w.nodes["n2"].isolated, true)
-		w.apply(setShovel("s", "1"))
-		w.wantEvents(time.Minute)
+	withFakeCluster(t, func(c *fakeCluster) {
+		writeLocked(c, &c.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
+		c.startLinkOn("n2")
+		c.apply(clearShovel("s"))
+		c.wantEvents(shortWait, "n2 stops s", "n2 removes s")
+		writeLocked(c, &c.nodes["n2"].isolated, true)
+		c.apply(setShovel("s", "1"))
+		c.wantEvents(time.Minute)
 	})
 }
 
 func TestUnknownLinkRecordDropped(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
-		w.apply(meta.LinkAssign{ID: shovelID("s")})
-		w.eventsAfter(shortWait)
-		if w.latestView().HasLinks() || !strings.Contains(w.logOutput(), "may remain") {
-			t.Errorf("record %v, log:\n%s", w.latestView().Link(shovelID("s")), w.logOutput())
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.apply(meta.LinkAssign{ID: shovelID("s")})
+		c.eventsAfter(shortWait)
+		if c.latestView().HasLinks() || !strings.Contains(c.logOutput(), "may remain") {
+			t.Errorf("record %v, log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
 		}
 	})
 }
 
 func TestQueueChurnLimitsLinkDerivation(t *testing.T) {
-	withFakeCluster(t, func(w *fakeCluster) {
+	withFakeCluster(t, func(c *fakeCluster) {
 		queues := 0
 		churnQueues := func(setupOp meta.Op) (derivations int) {
-			w.apply(setupOp)
-			w.eventsAfter(shortWait)
-			before := readLocked(w, &w.deriveCount)
+			c.apply(setupOp)
+			c.eventsAfter(shortWait)
+			before := readLocked(c, &c.deriveCount)
 			for range 1000 {
 				queues++
-				w.apply(meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(queues), Durable: true, Group: 1})
+				c.apply(meta.QueueDeclare{VHost: "/", Name: fmt.Sprint(queues), Durable: true, Group: 1})
 				<-time.After(time.Millisecond)
 			}
-			w.eventsAfter(shortWait)
-			return readLocked(w, &w.deriveCount) - before
+			c.eventsAfter(shortWait)
+			return readLocked(c, &c.deriveCount) - before
 		}
 		if withoutLinks, withShovel := churnQueues(meta.VHostPut{Name: "other"}), churnQueues(setShovel("s", "1")); withoutLinks+withShovel > 0 {
 			t.Errorf("links were derived %d times without any link, and %d times with a shovel", withoutLinks, withShovel)
 		}
 		upstream := meta.ParameterSet{Parameter: meta.Parameter{VHost: "/", Component: "federation-upstream", Name: "u", Value: "1"}}
-		if derivations, limit := churnQueues(upstream), 2*len(w.nodes)*int(time.Second/pauseMin+2); derivations == 0 || derivations > limit {
+		if derivations, limit := churnQueues(upstream), 2*len(c.nodes)*int(time.Second/pauseMin+2); derivations == 0 || derivations > limit {
 			t.Errorf("derived %d times with an upstream, want 1 to %d", derivations, limit)
 		}
 	})

@@ -12,21 +12,21 @@ import (
 	"warren/cluster/rpc"
 )
 
-// loopback is a Transport with two peers: "up", served by the local handlers, and "down", which fails.
-type loopback struct {
+// loopbackTransport is a Transport with two peers: "up", served by the local handlers, and "down", which fails.
+type loopbackTransport struct {
 	// Wire records the requests to "up", each followed by its response.
 	Wire     []string
 	handlers [256]rpc.Handler
 }
 
 // Peers returns both peers.
-func (*loopback) Peers() []string { return []string{"up", "down"} }
+func (*loopbackTransport) Peers() []string { return []string{"up", "down"} }
 
 // OnCall registers a handler.
-func (l *loopback) OnCall(kind uint8, h rpc.Handler) { l.handlers[kind] = h }
+func (l *loopbackTransport) OnCall(kind uint8, h rpc.Handler) { l.handlers[kind] = h }
 
 // Call runs a handler. Calls to "up" must not overlap.
-func (l *loopback) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
+func (l *loopbackTransport) Call(ctx context.Context, peer string, kind uint8, request []byte) ([]byte, error) {
 	if peer != "up" {
 		return nil, errors.New("the peer is down")
 	}
@@ -45,7 +45,7 @@ func TestRequestNumbersAreStable(t *testing.T) {
 
 func TestEncodingsAreStable(t *testing.T) {
 	const flag, raw, list = Call[struct{}, bool](1), Call[uint64, []byte](2), List[int](3)
-	var l loopback
+	var l loopbackTransport
 	flag.Handle(&l, func(_ context.Context, from string, _ struct{}) (bool, error) { return from == "caller", nil })
 	raw.Handle(&l, func(_ context.Context, _ string, n uint64) ([]byte, error) { return []byte{byte(n)}, nil })
 	list.Handle(&l, func(_ context.Context, f Filter) []int { return make([]int, len(f.Queue)) })
@@ -65,7 +65,7 @@ func TestListIsPagedAndOmitsFailedPeer(t *testing.T) {
 		all = append(all, strings.Repeat(strconv.Itoa(i), PageBytesMax/3))
 	}
 	const list = List[string](1)
-	var l loopback
+	var l loopbackTransport
 	var log strings.Builder
 	list.Handle(&l, func(context.Context, Filter) []string { return all })
 	got := list.AppendAll(t.Context(), Network{&l, slog.New(slog.NewTextHandler(&log, nil))}, []string{"own"}, Filter{})
@@ -81,7 +81,7 @@ func TestListIsPagedAndOmitsFailedPeer(t *testing.T) {
 }
 
 func TestListHandlerChecksRequest(t *testing.T) {
-	var l loopback
+	var l loopbackTransport
 	List[int](1).Handle(&l, func(context.Context, Filter) []int { return []int{1} })
 	if _, err := l.Call(t.Context(), "up", 1, []byte(`{"after":`)); !errors.Is(err, ErrMalformed) {
 		t.Errorf("truncated request: got %v", err)
@@ -93,7 +93,7 @@ func TestListHandlerChecksRequest(t *testing.T) {
 
 func TestListIsBuiltOnceForAllPages(t *testing.T) {
 	const list = List[string](1)
-	var l loopback
+	var l loopbackTransport
 	buildCount := 0
 	list.Handle(&l, func(context.Context, Filter) []string {
 		buildCount++

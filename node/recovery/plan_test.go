@@ -112,13 +112,13 @@ func TestDecideMarksRetiredReplicasOld(t *testing.T) {
 
 func TestDifferentReportsYieldDifferentIncarnations(t *testing.T) {
 	a, b := newReport("a", metadataReplica(7, 90)), newReport("b", metadataReplica(7, 90))
-	one, err := Decide([]Report{a})
+	planA, err := Decide([]Report{a})
 	if err != nil {
 		t.Fatal(err)
 	}
-	other, err := Decide([]Report{b})
-	if err != nil || one.Incarnation == other.Incarnation || one.Incarnation == a.Incarnation {
-		t.Errorf("incarnations = %d and %d, err = %v; want distinct new ones", one.Incarnation, other.Incarnation, err)
+	planB, err := Decide([]Report{b})
+	if err != nil || planA.Incarnation == planB.Incarnation || planA.Incarnation == a.Incarnation {
+		t.Errorf("incarnations = %d and %d, err = %v; want distinct new ones", planA.Incarnation, planB.Incarnation, err)
 	}
 }
 
@@ -126,9 +126,9 @@ func TestDecideRejectsInvalidReports(t *testing.T) {
 	healthy := func(node string) Report { return newReport(node, metadataReplica(7, 90)) }
 	oldFormat, otherCluster, recovered := healthy("b"), healthy("b"), healthy("b")
 	oldFormat.Format, otherCluster.Cluster, recovered.Incarnation = 0, "other", 5
-	rebuilt := newReport("a", raftgroup.ReplicaState{Unfit: "it is not whole"})
+	unusable := newReport("a", raftgroup.ReplicaState{Unfit: "it is not whole"})
 	for want, reports := range map[string][]Report{
-		"none of these nodes has intact metadata": {rebuilt},
+		"none of these nodes has intact metadata": {unusable},
 		"has format 0":                    {healthy("a"), oldFormat},
 		"belong to different clusters":    {healthy("a"), otherCluster},
 		"only one of the nodes a and b":   {healthy("a"), recovered},

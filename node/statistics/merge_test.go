@@ -80,9 +80,9 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 	cluster, root := api.ObjectRef{Kind: api.ObjectCluster}, api.ObjectRef{Kind: api.ObjectVHost, VHost: "/"}
 	lateSample := sampleFrom("b", readyTrend(3, 3, 3, 3, 3, 3), stateAt(0, "ab", 2))
 	lateSample.Coverage.Last--
-	a := sampleFrom("a", readyTrend(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
-	a.Coverage.Past[0].leaders = map[mq.GroupID]string{1: "a", 2: "b"}
-	a.Coverage.Now = a.Coverage.Past[0]
+	newNodeSample := sampleFrom("a", readyTrend(4, 4, 4, 4, 4, 4), stateAt(0, "abc", 1))
+	newNodeSample.Coverage.Past[0].leaders = map[mq.GroupID]string{1: "a", 2: "b"}
+	newNodeSample.Coverage.Now = newNodeSample.Coverage.Past[0]
 	for _, tt := range []struct {
 		name    string
 		ref     api.ObjectRef
@@ -91,7 +91,7 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 		want    string
 	}{
 		{"older nodes", cluster, "messages_ready", []nodeSample{
-			a, {node: "b", Trends: []api.Trends{readyTrend(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{readyTrend(0, 0, 0, 0, 0)}},
+			newNodeSample, {node: "b", Trends: []api.Trends{readyTrend(3, 3, 3, 3, 3, 3)}}, {node: "c", Trends: []api.Trends{readyTrend(0, 0, 0, 0, 0)}},
 		}, "7: 7 7 7 7 not_sampled"},
 		{"a leader is lost", cluster, "messages_ready", []nodeSample{
 			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
