@@ -54,7 +54,7 @@ func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
 		wantPeers(false, map[string]stream.Address{"host": {Host: "a", Port: 5552}, "all": {Host: "b", Port: 1}})
 		wantPeers(true, map[string]stream.Address{"host": {Host: "a", Port: 5551}, "all": {Host: "c", Port: 2}})
 		if waited := time.Since(start); waited != callTimeout {
-			t.Errorf("two clients waited %v for a frozen node", waited)
+			t.Errorf("two calls waited %v for an unresponsive node, want one callTimeout", waited)
 		}
 
 		delete(handlers, "all")

@@ -27,7 +27,7 @@ func TestBallastIsReleasedOnFullDiskAndRestored(t *testing.T) {
 		{49, true},
 		{21, true},
 		{19, false},
-		{39, false}, // the released space is not enough to create it again
+		{39, false}, // too little free space to recreate the ballast
 		{72, false},
 		{73, true},
 	} {
@@ -61,14 +61,14 @@ func TestBallastFitsOneSnapshotAndOneLogFile(t *testing.T) {
 	}
 }
 
-// An earlier build or a different setting left a file of another size.
+// An earlier build or a different setting may have left a ballast file of another size.
 func TestBallastOfEarlierIncarnationIsResized(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ existing, free, want int64 }{
 		{50, 0, 20}, // shrinking needs no free space
 		{20, 0, 20},
 		{15, 56, 15},
-		{15, 58, 20}, // growing by 5 leaves 53, which exceeds the limit by the margin
+		{15, 58, 20}, // growing by 5 MiB leaves 53 MiB, which exceeds the free space limit by the required margin
 		{0, 72, 0},
 		{0, 73, 20},
 	} {

@@ -85,7 +85,7 @@ func TestGarbageDoesNotKeepAlarmRaised(t *testing.T) {
 		p.queues.Release(200 << 20)
 		time.Sleep(checkInterval)
 		if raised, _ := p.Raised(); raised || p.alarms.Load() != 1 {
-			t.Errorf("alarm raised = %v, number of alarms = %d", raised, p.alarms.Load())
+			t.Errorf("alarm raised = %v, number of alarms = %d; want false, 1", raised, p.alarms.Load())
 		}
 	})
 }
@@ -98,6 +98,6 @@ func TestUnwrittenBodiesCountAsUsedDiskSpace(t *testing.T) {
 	}
 	m.poll()
 	if _, disk := m.Raised(); !disk {
-		t.Error("no disk alarm")
+		t.Error("disk alarm not raised, although unwritten bodies need most of the free space")
 	}
 }

@@ -62,7 +62,7 @@ func TestDefaultLimitOnSmallDisk(t *testing.T) {
 		DiskSpace:  func(string) (uint64, uint64, bool) { return 1 << 30, 10 << 30, true },
 	}
 	if got := pollReason(m); got != "" {
-		t.Errorf("with 1 of 10 GiB free: %s", got)
+		t.Errorf("alarm with 1 of 10 GiB free: %s", got)
 	}
 	m.setMinDiskFree(2 << 30)
 	if got := pollReason(m); got == "" {
@@ -116,7 +116,7 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 			t.Errorf("%s: %q, changed = %v", c.name, reason, changed)
 		}
 		if (reason != "" && !c.readable) != strings.Contains(reason, "cannot be read") {
-			t.Errorf("%s: %q", c.name, reason)
+			t.Errorf("%s: reason %q must mention a failed measurement exactly if there is one", c.name, reason)
 		}
 	}
 	used, readable = 700<<20, true
@@ -124,19 +124,19 @@ func TestAlarmStaysRaisedWhileMeasurementFails(t *testing.T) {
 	readable = false
 	m.totalMemory = 0 // removes the limit
 	if reason, _ := m.poll(); reason != "" {
-		t.Errorf("without a limit: %q", reason)
+		t.Errorf("reason without a limit = %q, want none", reason)
 	}
 }
 
 func TestSystemMemoryAndDiskMeasurements(t *testing.T) {
 	if memory.Total() < 64<<20 {
-		t.Errorf("memory: %d", memory.Total())
+		t.Errorf("total memory = %d bytes, want at least 64 MiB", memory.Total())
 	}
 	if used, ok := memory.Used(); !ok || used < 1<<20 {
-		t.Errorf("used: %d, %v", used, ok)
+		t.Errorf("Used() = %d, %v; want at least 1 MiB", used, ok)
 	}
 	if free, size, ok := diskFree(t.TempDir()); !ok || free == 0 || free > size {
-		t.Errorf("free: %d of %d, %v", free, size, ok)
+		t.Errorf("diskFree() = %d, %d, %v; want a valid measurement", free, size, ok)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestTrailSkipsRepeatedLoginsAndTruncatesText(t *testing.T) {
 		before := strings.Count(b.String(), "\n")
 		trail.Record(e)
 		if strings.Count(b.String(), "\n")-before != wantLines {
-			t.Errorf("%+v: %s", e, b.String())
+			t.Errorf("event %+v wrote the wrong number of lines: %s", e, b.String())
 		}
 	}
 	login := func(via, address string, result mq.EventResult) mq.Event {
@@ -55,7 +55,7 @@ func TestTrailKeepsRecentRefusals(t *testing.T) {
 	}
 	all := trail.Refusals()
 	if len(all) != 2 || all[0].User != "bob" || all[0].Times != 2*refusalsMax || all[1].User != "ann" || all[1].Times != 1 || all[1].Reason != "why" {
-		t.Errorf("got %+v", all)
+		t.Errorf("refusals = %+v, want one for bob with all repeats, then one for ann", all)
 	}
 	for i := range 2 * refusalsMax {
 		refuse(fmt.Sprint("user", i), "10.0.0.1:1")

@@ -12,7 +12,6 @@ import (
 	"time"
 )
 
-// newIntermediate returns a new authority signed by a.
 func newIntermediate(t *testing.T, a *Authority, name string) *Authority {
 	t.Helper()
 	c := newTemplate(name)

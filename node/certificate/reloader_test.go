@@ -154,8 +154,7 @@ func TestClientCertificateVerification(t *testing.T) {
 		o := pki.server
 		o.CAFile, o.Verify, o.Require = pki.path("ca.pem"), tt.verify, tt.require
 		client := pki.clientConfig(t, tt.pairs...)
-		// By default a client sends only a certificate from one of the server's authorities. Force it to send
-		// its own.
+		// Force the client to send its certificate, even if the server does not list its authority.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			if len(client.Certificates) == 0 {
 				return &tls.Certificate{}, nil
@@ -181,7 +180,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 		return Subject(s.PeerCertificates[0])
 	}
 	if got := subject(); got != "CN=server" {
-		t.Fatalf("got %s", got)
+		t.Fatalf("subject = %s, want CN=server", got)
 	}
 	if err := pki.Issue("next", []string{"localhost"}, pki.server.Pairs[0]); err != nil {
 		t.Fatal(err)
@@ -190,7 +189,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := subject(); got != "CN=next" {
-		t.Errorf("after new files: got %s", got)
+		t.Errorf("subject after the reload = %s, want CN=next", got)
 	}
 	if err := os.WriteFile(pki.server.Pairs[0].KeyFile, []byte("half a k"), 0o600); err != nil {
 		t.Fatal(err)
@@ -201,7 +200,7 @@ func TestReloadAppliesToNewConnections(t *testing.T) {
 		}
 	}
 	if got := subject(); got != "CN=next" {
-		t.Errorf("with a broken key: got %s", got)
+		t.Errorf("subject after a failed reload = %s, want CN=next", got)
 	}
 	if got := strings.Count(log.String(), "level=WARN"); got != 1 {
 		t.Errorf("corrupt key logged %d times, want 1:\n%s", got, log.String())

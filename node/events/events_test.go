@@ -165,7 +165,7 @@ func TestTopologyEventsIncludeImplicitDeletions(t *testing.T) {
 		}
 		w.wantEvents("exchange.created x guest", "queue.created own guest", "binding.created own guest")
 		if got := w.lastHeaders["queue.created"]["arguments"].([]any); !slices.Contains(got, `{<<"x-max-length">>,signedint,5}`) {
-			w.t.Errorf("the arguments are %q", got)
+			w.t.Errorf("arguments = %q, want x-max-length as an Erlang term", got)
 		}
 
 		must(ch.QueueDeclare("auto", true, true, false, false, nil))
@@ -280,13 +280,13 @@ func TestClientsCannotForgeEvents(t *testing.T) {
 		closed := ch.NotifyClose(make(chan *amqp091.Error, 1))
 		check(ch.Publish(meta.EventExchange, "forged", false, false, amqp091.Publishing{}))
 		if err := <-closed; err.Code != amqp091.AccessRefused {
-			w.t.Errorf("a publish got %v", err)
+			w.t.Errorf("publishing to the event exchange: got %v, want ACCESS_REFUSED", err)
 		}
 		w.wantEvents()
 	})
 }
 
-// Each node restarts, as the metadata leader or as a follower, and replays the log.
+// Each node restarts in turn and replays the metadata log, which must not publish the events again.
 func TestEachChangeIsPublishedOnceAcrossRestarts(t *testing.T) {
 	withEventWatcher(t, 3, "queue.created", func(w *eventWatcher) {
 		var want []string

@@ -57,6 +57,6 @@ func TestWaitingEventsAreBounded(t *testing.T) {
 		p.publish("k", headers{"name": strings.Repeat("x", 4000)})
 	}
 	if p.pendingBytes > pendingBytesMax || p.Dropped() == 0 || len(p.pending)+int(p.Dropped()) != events {
-		t.Errorf("%d events of %d bytes wait, and %d were dropped", len(p.pending), p.pendingBytes, p.Dropped())
+		t.Errorf("pending = %d events of %d bytes, dropped = %d; want the excess over pendingBytesMax dropped", len(p.pending), p.pendingBytes, p.Dropped())
 	}
 }

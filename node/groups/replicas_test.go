@@ -9,8 +9,8 @@ import (
 	"warren/cluster/member"
 )
 
-// After a crash a node may have a group with an empty log. It cannot tell yet whether that is one of the
-// cluster's initial groups or was added later with other initial members.
+// After a crash a node may have a group with an empty log. Until its metadata lists the group, the node
+// cannot tell whether it is an initial member, and must not bootstrap the group.
 func TestNoBootstrapForGroupMissingFromMetadata(t *testing.T) {
 	log := slog.New(slog.DiscardHandler)
 	c, err := cluster.New(cluster.Config{DataDir: t.TempDir(), Listen: "127.0.0.1:0", Fatal: func(err error) { t.Error(err) }}, log)

@@ -20,7 +20,7 @@ import (
 	"warren/test/sim/linktest"
 )
 
-// damageCluster has one stream of several segments, which can reach another node only through snapshots.
+// damageCluster is a cluster with one stream, whose log is truncated so that only a snapshot can repair it.
 type damageCluster struct {
 	*linktest.Cluster
 	t              *testing.T
@@ -64,7 +64,6 @@ func (c *damageCluster) publish(entries int) {
 	}
 }
 
-// damageFirstSegment applies change to the leader's first segment.
 func (c *damageCluster) damageFirstSegment(change func(files vfs.FS, path string) error) {
 	stored, _ := c.configs.Load(c.leader)
 	cfg := stored.(*node.Config)
@@ -138,8 +137,8 @@ func TestNewNodeDoesNotCopyDamagedSegment(t *testing.T) {
 	}
 }
 
-// A write that waited for a missing file would block the leader's log, and so the snapshot that detects the
-// loss.
+// A write must fail if its file is missing. If it waited instead, it would block the leader's log, and with
+// it the snapshot that detects the loss.
 func TestWriteDetectsLostSegment(t *testing.T) {
 	withStream(t, func(c *damageCluster) {
 		c.damageFirstSegment(func(files vfs.FS, path string) error { return files.Remove(filepath.Dir(path)) })

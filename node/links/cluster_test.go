@@ -26,7 +26,8 @@ func withShovel(t *testing.T, test func(t *testing.T, home, peer *linktest.Clust
 	})
 }
 
-// awaitOwner waits until the shovel runs, and returns the index of its node. Requests then go to another node.
+// awaitOwner waits until the shovel runs, and returns the index of its node. It directs later requests to
+// another node.
 func awaitOwner(home *linktest.Cluster) (index int) {
 	owner := home.NodeNamed(home.AwaitShovel("s", "running")["node"].(string))
 	for home.Node(index) != owner {
@@ -36,7 +37,8 @@ func awaitOwner(home *linktest.Cluster) (index int) {
 	return index
 }
 
-// countRunners samples the number of consumers of the shovel's source. stop returns the distinct counts in order.
+// countRunners samples the number of running copies of the shovel. stop returns the successive distinct
+// counts.
 func countRunners(t *testing.T, peer *linktest.Cluster) (stop func() []int) {
 	conn, counts := peer.Connect(), []int{}
 	ctx, cancel := context.WithCancel(t.Context())

@@ -20,8 +20,8 @@ import (
 	"warren/node/peers"
 )
 
-// fakeCluster is three Managers that share one metadata log, with links that record their calls. Each shovel
-// parameter is a link whose definition is the parameter's value.
+// fakeCluster runs three Managers that share one metadata log. Each shovel parameter defines a fake link,
+// which records its calls as events.
 type fakeCluster struct {
 	t     *testing.T
 	nodes map[string]*fakeNode
@@ -71,7 +71,7 @@ func withFakeCluster(t *testing.T, test func(c *fakeCluster)) {
 	})
 }
 
-// start starts a new process of the node.
+// start starts a new incarnation of the node, with a new Manager.
 func (n *fakeNode) start() {
 	n.beginIncarnation()
 	n.manager = New(Config{
@@ -227,7 +227,7 @@ func (c *fakeCluster) wantEvents(within time.Duration, want ...string) {
 	}
 }
 
-// startLinkOn creates the link s on a node.
+// startLinkOn creates the shovel "s" and checks that it starts on the given node.
 func (c *fakeCluster) startLinkOn(node string) {
 	c.t.Helper()
 	writeLocked(c, &c.queueLeader, mq.NodeID(node))
@@ -265,7 +265,6 @@ func (n *fakeNode) Watch() (*meta.View, <-chan struct{}) {
 	return n.view, n.changed
 }
 
-// blockIfIsolated blocks until ctx is done if the node is isolated.
 func (n *fakeNode) blockIfIsolated(ctx context.Context) error {
 	if readLocked(n.fakeCluster, &n.isolated) {
 		<-ctx.Done()

@@ -47,7 +47,7 @@ func TestLinkWaitsForServingNode(t *testing.T) {
 		c.apply(meta.BeginMaintenance("n1"), setShovel("s", "1"))
 		c.wantEvents(time.Minute)
 		if s := c.linkStatus(); s.State != api.LinkStarting || s.Node != "" || s.Reason == "" || s.Fields["value"] != "1" {
-			t.Errorf("status %+v", s)
+			t.Errorf("status = %+v, want starting, with a reason and no node", s)
 		}
 		writeLocked(c, &c.nodes["n2"].notServing, false)
 		c.wantEvents(shortWait, "n2 runs s=1")
@@ -71,7 +71,7 @@ func TestTakeoverPreservesState(t *testing.T) {
 				removeOwner(c.nodes["n2"])
 				c.wantEvents(shortWait, "n2 stops s", "n1 runs s=1")
 				if h := c.linkHost(); string(h.State()) != "saved" || h.Epoch() <= oldHost.Epoch() {
-					t.Errorf("state %q, epoch %d after %d", h.State(), h.Epoch(), oldHost.Epoch())
+					t.Errorf("state = %q, epoch = %d; want the saved state and an epoch above %d", h.State(), h.Epoch(), oldHost.Epoch())
 				}
 				if !c.nodes["n2"].manager.Idle() || c.nodes["n1"].manager.Idle() {
 					t.Error("want n2 idle and n1 busy after the takeover")
@@ -87,7 +87,7 @@ func TestIsolatedOwnerStopsAndIgnoresStaleView(t *testing.T) {
 		n2 := c.nodes["n2"]
 		writeLocked(c, &n2.isolated, true)
 		if s := c.linkStatus(); s.State != api.LinkUnknown || s.Node != "n2" {
-			t.Errorf("status %+v", s)
+			t.Errorf("status = %+v, want unknown on n2", s)
 		}
 		c.wantEvents(leaseDuration - 2*renewInterval)
 		c.wantEvents(2*renewInterval+shortWait, "n2 stops s")
@@ -124,7 +124,7 @@ func TestLinkRestartsOnChangeOrRequest(t *testing.T) {
 		}
 		c.wantEvents(shortWait, "n2 stops s", "n2 runs s=2")
 		if e, ok := errors.AsType[*mq.Error](c.nodes["n3"].manager.Restart(c.t.Context(), shovelID("absent"))); !ok || e.Code != mq.NotFound {
-			t.Errorf("restarting an absent link: %v", e)
+			t.Errorf("Restart of a missing link = %v, want NotFound", e)
 		}
 	})
 }
@@ -147,15 +147,15 @@ func TestReconnectBackoff(t *testing.T) {
 		}
 		failedStatus := c.linkStatus()
 		if failedStatus.State != api.LinkTerminated || !strings.HasPrefix(failedStatus.Reason, "cannot reach") || failedStatus.Since.After(starts[0]) {
-			t.Errorf("status %+v", failedStatus)
+			t.Errorf("status = %+v, want terminated with the connection error", failedStatus)
 		}
 		if log := c.logOutput(); strings.Count(log, "link failed") != 1 || strings.Contains(log+failedStatus.Reason, "secret") {
-			t.Errorf("reason %q, log:\n%s", failedStatus.Reason, log)
+			t.Errorf("want one logged failure and no password; reason %q, log:\n%s", failedStatus.Reason, log)
 		}
 		writeLocked(c, &c.runFunc, nil)
 		c.eventsAfter(5 * time.Second)
 		if s := c.linkStatus(); s.State != api.LinkRunning || s.Reason != "" || s.LastError != failedStatus.Reason {
-			t.Errorf("status after the reconnect %+v", s)
+			t.Errorf("status after the reconnect = %+v, want running with the last error kept", s)
 		}
 	})
 }
@@ -166,7 +166,7 @@ func TestNoReconnectWithZeroDelay(t *testing.T) {
 		c.apply(setShovel("s", "once"))
 		c.wantEvents(longWait, "n1 runs s=once")
 		if s := c.linkStatus(); s.State != api.LinkTerminated || s.Reason != "refused" {
-			t.Errorf("status %+v", s)
+			t.Errorf("status = %+v, want terminated with the link's error", s)
 		}
 	})
 }
@@ -183,7 +183,7 @@ func TestReconnectResetsProgressExceptCounters(t *testing.T) {
 		c.apply(setShovel("s", "1"))
 		c.eventsAfter(shortWait)
 		if s := c.linkStatus(); s.Progress != (api.LinkProgress{Forwarded: 7, InDoubt: 2, Backlog: -1, Remaining: -1}) || len(s.Fields) != 1 {
-			t.Errorf("status %+v", s)
+			t.Errorf("status = %+v, want only the counters kept", s)
 		}
 	})
 }
@@ -198,7 +198,7 @@ func TestNextAttemptSeesInFlightSave(t *testing.T) {
 		c.apply(setShovel("s", "1"))
 		c.wantEvents(shortWait, "n1 runs s=1", "n1 runs s=1")
 		if state := c.linkHost().State(); string(state) != "late" {
-			t.Errorf("state %q", state)
+			t.Errorf("state = %q, want that of the in-flight Save", state)
 		}
 	})
 }
@@ -215,7 +215,7 @@ func TestFinishedLinkDeletedUnlessChanged(t *testing.T) {
 		c.apply(setShovel("s", "1"))
 		c.wantEvents(time.Minute, "n1 runs s=1", "n1 runs s=2", "n1 removes s")
 		if c.latestView().HasLinks() {
-			t.Error("the parameter or the record remains")
+			t.Error("the finished link is still in the metadata")
 		}
 	})
 }
@@ -234,7 +234,7 @@ func TestHungLinkCanBeDeleted(t *testing.T) {
 		}
 		c.eventsAfter(stopGrace + shortWait)
 		if err := c.linkHost().Save(c.t.Context(), nil); !errors.Is(err, context.Canceled) || c.latestView().HasLinks() {
-			t.Errorf("Save: %v, record %v", err, c.latestView().Link(shovelID("s")))
+			t.Errorf("Save = %v, link record = %v; want context.Canceled and no record", err, c.latestView().Link(shovelID("s")))
 		}
 	})
 }
@@ -250,7 +250,7 @@ func TestRemoveIsRetriedAndTakenOver(t *testing.T) {
 		writeLocked(c, &failure, nil)
 		c.wantEvents(longWait, "n1 removes s")
 		if c.latestView().HasLinks() {
-			t.Error("the record remains")
+			t.Error("the deleted link's record is still in the metadata")
 		}
 	})
 }
@@ -258,13 +258,13 @@ func TestRemoveIsRetriedAndTakenOver(t *testing.T) {
 func TestRemoveGivesUp(t *testing.T) {
 	withFakeCluster(t, func(c *fakeCluster) {
 		writeLocked(c, &c.removeFunc, func(context.Context) error { return errors.New("the peer is down") })
-		c.nodes["n2"].stop() // an hour of ticks is cheaper on one node
+		c.nodes["n2"].stop() // simulating an hour is faster with one node
 		c.nodes["n3"].stop()
 		c.startLinkOn("n1")
 		c.apply(clearShovel("s"))
 		c.eventsAfter(removeGiveUpAfter + 2*removeDelayMax)
 		if c.latestView().HasLinks() || !strings.Contains(c.logOutput(), "gave up") {
-			t.Errorf("record %v, log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
+			t.Errorf("link record = %v, want none and a logged warning; log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
 		}
 	})
 }
@@ -302,7 +302,7 @@ func TestUnknownLinkRecordDropped(t *testing.T) {
 		c.apply(meta.LinkAssign{ID: shovelID("s")})
 		c.eventsAfter(shortWait)
 		if c.latestView().HasLinks() || !strings.Contains(c.logOutput(), "may remain") {
-			t.Errorf("record %v, log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
+			t.Errorf("link record = %v, want none and a logged warning; log:\n%s", c.latestView().Link(shovelID("s")), c.logOutput())
 		}
 	})
 }
@@ -344,12 +344,12 @@ func TestCheckReportsKeyOfForbiddenURI(t *testing.T) {
 	}
 	readsSource := func(u api.LinkUse) bool { return u.Name == "in" && u.Permission == "read" }
 	if uses, err := check("shovel", "allowed"); err != nil || !slices.ContainsFunc(uses, readsSource) {
-		t.Errorf("got %+v, %v", uses, err)
+		t.Errorf("Check = %+v, %v; want read permission on the source queue", uses, err)
 	}
 	if _, err := check("shovel", "forbidden"); err == nil || !strings.Contains(err.Error(), "dest-uri: the host is not allowed") {
-		t.Errorf("got %v", err)
+		t.Errorf("Check with a forbidden host = %v, want an error that names dest-uri", err)
 	}
 	if _, err := check("unknown", "allowed"); err == nil || !strings.Contains(err.Error(), "shovel") {
-		t.Errorf("got %v", err)
+		t.Errorf("Check of an unknown component = %v, want an error that lists the valid ones", err)
 	}
 }

@@ -29,6 +29,6 @@ func TestDiagnoseWrongPortTimesOut(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	if got := DiagnoseWrongPort(ctx, ln.Addr().String()); got != "" {
-		t.Errorf("got %q", got)
+		t.Errorf("hint for a silent port = %q, want none", got)
 	}
 }

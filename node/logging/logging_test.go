@@ -34,7 +34,7 @@ func TestRecordsAreFilteredByOutputAndCategory(t *testing.T) {
 		return regexp.MustCompile(`.* msg=(\w).*\n`).ReplaceAllString(b.String(), "$1")
 	}
 	if messages(&console) != "bdef" || messages(&file) != "abdef" {
-		t.Errorf("the console has %q, and the file %q", messages(&console), messages(&file))
+		t.Errorf("console messages = %q, file messages = %q; want bdef and abdef", messages(&console), messages(&file))
 	}
 }
 
@@ -63,7 +63,7 @@ func TestScheduleNext(t *testing.T) {
 	}
 	for _, text := range []string{"$", "daily", "$D24", "$W7", "$M0"} {
 		if _, err := ParseSchedule(text); err == nil {
-			t.Errorf("%s is accepted", text)
+			t.Errorf("ParseSchedule(%q) succeeded, want an error", text)
 		}
 	}
 }

@@ -19,10 +19,8 @@ type loopbackTransport struct {
 	handlers [256]rpc.Handler
 }
 
-// Peers returns both peers.
 func (*loopbackTransport) Peers() []string { return []string{"up", "down"} }
 
-// OnCall registers a handler.
 func (l *loopbackTransport) OnCall(kind uint8, h rpc.Handler) { l.handlers[kind] = h }
 
 // Call runs a handler. Calls to "up" must not overlap.

@@ -36,13 +36,13 @@ func TestDecidePicksNewestReplicaInAnyReportOrder(t *testing.T) {
 	}
 	q, err := Decide([]Report{b, a})
 	if err != nil || q.Incarnation != p.Incarnation || q.Term != p.Term || !slices.Equal(q.Groups, p.Groups) {
-		t.Errorf("reversed reports: %+v, %v", q, err)
+		t.Errorf("Decide with reversed reports = %+v, %v; want the same plan", q, err)
 	}
 	if want := []Outcome{{Alone: "b"}, {Group: 1, Alone: "a", Queues: 3}, {Group: 2, Gone: true, Queues: 2}}; !slices.Equal(p.Groups, want) {
-		t.Errorf("got %+v", p.Groups)
+		t.Errorf("outcomes = %+v, want %+v", p.Groups, want)
 	}
 	if !slices.Equal(p.Lost, []string{"c", "d", "e"}) || p.Term <= 7 || p.Metadata != 90 {
-		t.Errorf("got %+v", p)
+		t.Errorf("plan = %+v, want c, d and e lost, a term above 7 and metadata index 90", p)
 	}
 }
 
@@ -58,10 +58,10 @@ func TestDecideRecoversGroupWhenClusterHasMajority(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := []Outcome{{}, {Group: 1, Queues: 3}, {Group: 2, Alone: "c", Queues: 2}}; !slices.Equal(p.Groups, want) {
-		t.Errorf("got %+v", p.Groups)
+		t.Errorf("outcomes = %+v, want %+v", p.Groups, want)
 	}
 	if !slices.Equal(p.Lost, []string{"d", "e"}) || p.Metadata != 91 {
-		t.Errorf("got %+v", p)
+		t.Errorf("plan = %+v, want d and e lost and metadata index 91", p)
 	}
 	for _, r := range []*Report{&a, &b, &c} {
 		r.Groups = r.Groups[:1]
@@ -77,7 +77,7 @@ func TestDecideRejectsRemovedNode(t *testing.T) {
 	b.Dir = "/old/disk"
 	for _, reports := range [][]Report{{a, b}, {b, a}} {
 		if _, err := Decide(reports); err == nil || !strings.Contains(err.Error(), "node b with the data directory /old/disk was removed") {
-			t.Errorf("got %v", err)
+			t.Errorf("Decide = %v, want an error that node b was removed", err)
 		}
 	}
 }

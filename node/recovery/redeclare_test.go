@@ -103,6 +103,6 @@ func TestInterruptedFinishKeepsAllBindings(t *testing.T) {
 		}
 	}
 	if got := len(slices.Collect(s.View().BindingsToQueue("/", "q"))); got != bindings || isDeclaredUpTo(s.View().Queue("/", "q").ID, p.Metadata) {
-		t.Errorf("the queue is %+v, with %d of %d bindings", s.View().Queue("/", "q"), got, bindings)
+		t.Errorf("queue = %+v with %d bindings, want it redeclared with %d", s.View().Queue("/", "q"), got, bindings)
 	}
 }

@@ -43,9 +43,9 @@ func TestConnectionsArePagedByID(t *testing.T) {
 		}
 	}
 	if len(got) != len(all) || got[0] != "c1" || got[299] != "c300" || pages < 5 {
-		t.Errorf("%d connections on %d pages", len(got), pages+1)
+		t.Errorf("got %d connections on %d pages, want 300 in order on at least 6", len(got), pages+1)
 	}
 	if p, _, err := cs.fillPage(slices.Clone(all), connectionsRequest{Name: "c7"}); err != nil || len(p.Connections) != 1 || p.Next != 0 {
-		t.Errorf("by name: %d connections, next %d, %v", len(p.Connections), p.Next, err)
+		t.Errorf("request by name: %d connections, next = %d, err = %v; want one connection", len(p.Connections), p.Next, err)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"warren/management/api"
 )
 
-// A series must return the same rows as a plain table.
 func TestSeriesMatchesTable(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for range 200 {
@@ -46,7 +45,7 @@ func TestSeriesMatchesTable(t *testing.T) {
 	}
 }
 
-// A store stays within its memory limit however many objects change, and keeps the latest rate of each.
+// The store must also keep the latest rate of each object.
 func TestStoreRespectsMemoryLimit(t *testing.T) {
 	const objects, bytesMax = 2000, 1 << 20
 	s := newStore(120, bytesMax)
@@ -62,7 +61,7 @@ func TestStoreRespectsMemoryLimit(t *testing.T) {
 		var rows []int64
 		s.get(key{ID: id}).eachRow(130, 1, 2, func(row []int64) { rows = append(rows, row[0]) })
 		if !slices.Equal(rows, []int64{130_000, 129_000}) {
-			t.Fatalf("%d: %v", id, rows)
+			t.Fatalf("object %d: rows = %v, want the latest two", id, rows)
 		}
 	}
 }
@@ -88,7 +87,6 @@ func TestStoreDropsExcessObjects(t *testing.T) {
 	}
 }
 
-// An object that stops changing is removed and its memory is released.
 func TestStoreRemovesIdleObjects(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.add(key{ID: 1}, 1, nil, []int64{1})
@@ -132,8 +130,7 @@ func TestRatesSurviveClockSetBack(t *testing.T) {
 	}
 }
 
-// An object has samples for the time before its first change, as far back as the store would have recorded a
-// change.
+// An object's samples extend back before its first change, as far as the store has recorded all changes.
 func TestIdleTimeHasSamples(t *testing.T) {
 	s := newStore(10, 1<<20)
 	s.completeSince = 95

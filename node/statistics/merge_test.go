@@ -41,7 +41,8 @@ func stateAt(from int64, up string, led ...mq.GroupID) clusterState {
 	return clusterState{From: from, Up: strings.Split(up, ""), Majority: len(up) > 1, Groups: []mq.GroupID{1, 2}, Led: led}
 }
 
-// sampleFrom returns the sample of a node whose last state is still current.
+// sampleFrom returns a node's response with the given trends and cluster states, the last of which is
+// current.
 func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
 	return nodeSample{node, []api.Trends{t}, &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
 }
@@ -59,8 +60,7 @@ func asLeader(t api.Trends) api.Trends {
 	return t
 }
 
-// formatTrend formats the current value and the samples, with the gap's reason in place of each unknown
-// value.
+// formatTrend formats the current value and the samples, printing the reason in place of an unknown value.
 func formatTrend(t api.Trend) string {
 	format := func(value int64, gap api.Gap) string {
 		if gap != 0 {
@@ -204,8 +204,7 @@ func TestNodeSampleEncodingIsBackwardCompatible(t *testing.T) {
 	}
 }
 
-// runSampler runs a Sampler from tick 0 to endTick. readyAt returns the number of ready messages in the vhost
-// "/".
+// runSampler runs a Sampler from tick 0 to endTick. readyAt returns the ready count of the vhost "/".
 func runSampler(endTick int64, readyAt func(tick int64) int64) *Sampler {
 	s := New(Sources{})
 	s.reset(0)
@@ -232,7 +231,7 @@ func vhostSamples(s *Sampler, want api.Range) []int64 {
 func TestVHostSampledAsEmptyAfterQueuesMove(t *testing.T) {
 	s := runSampler(3, func(tick int64) int64 { return []int64{0, 7, 7, 0}[tick] })
 	if got := vhostSamples(s, api.Range{Age: 60, Step: 5}); !slices.Equal(got, []int64{0, 7, 7, 0}) {
-		t.Errorf("got %v", got)
+		t.Errorf("samples = %v, want [0 7 7 0]", got)
 	}
 }
 
