@@ -11,7 +11,7 @@ func TestAgedSignaledOnlyForGroupsInOldFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		defer w.Close()
-		old, recent := group(t, w, 1), group(t, w, 2)
+		old, recent := mustGroup(t, w, 1), mustGroup(t, w, 2)
 		appendEntries(t, old, 1, 10, 1, 200)
 		for i := uint64(1); w.Stats().Files <= recentFiles; i++ {
 			if synctest.Wait(); len(old.Aged()) > 0 {

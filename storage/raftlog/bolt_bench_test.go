@@ -45,7 +45,7 @@ func openLogs(b *testing.B, kind string, n int) (logs []raft.LogStore) {
 		}
 	})
 	for i := range n {
-		logs = append(logs, group(b, w, uint64(i+1)))
+		logs = append(logs, mustGroup(b, w, uint64(i+1)))
 	}
 	return logs
 }
@@ -58,7 +58,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 				b.Run(fmt.Sprintf("%s/groups=%d/%dKiB", kind, groups, size>>10), func(b *testing.B) {
 					logs := openLogs(b, kind, groups)
 					data := make([]byte, size)
-					each := (b.N + groups - 1) / groups
+					entriesPerGroup := (b.N + groups - 1) / groups
 					latencies := make([][]time.Duration, groups)
 					b.SetBytes(int64(size))
 					b.ReportAllocs()
@@ -66,7 +66,7 @@ func BenchmarkStoreLogs(b *testing.B) {
 					before := cpuTime()
 					var wg sync.WaitGroup
 					for i, s := range logs {
-						wg.Go(func() { latencies[i] = storeMany(b, s, each, data) })
+						wg.Go(func() { latencies[i] = storeMany(b, s, entriesPerGroup, data) })
 					}
 					wg.Wait()
 					b.ReportMetric(float64((cpuTime()-before).Microseconds())/float64(b.N), "cpu-µs/op")

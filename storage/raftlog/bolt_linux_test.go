@@ -25,14 +25,14 @@ func TestBoltSyncsDirAfterCreate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	created, seen := false, ""
+	created, eventMasks := false, ""
 	for e := b[:n]; len(e) > 0; e = e[syscall.SizeofInotifyEvent+binary.NativeEndian.Uint32(e[12:]):] {
 		mask := binary.NativeEndian.Uint32(e[4:])
-		seen += fmt.Sprintf(" %x", mask)
+		eventMasks += fmt.Sprintf(" %x", mask)
 		created = created || mask&syscall.IN_CREATE != 0
 		if created && mask&syscall.IN_OPEN != 0 && mask&syscall.IN_ISDIR != 0 {
 			return
 		}
 	}
-	t.Errorf("directory not opened after the file was created; events: %s", seen)
+	t.Errorf("directory not opened after the file was created; events: %s", eventMasks)
 }

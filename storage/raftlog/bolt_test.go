@@ -26,7 +26,7 @@ func openTestBolt(t testing.TB, path string, o Options) *Bolt {
 	return b
 }
 
-func entry(index, term uint64, n int) *raft.Log {
+func testEntry(index, term uint64, n int) *raft.Log {
 	return &raft.Log{Index: index, Term: term, Type: raft.LogCommand,
 		Data: bytes.Repeat([]byte{byte(index)}, n), AppendedAt: time.Unix(int64(index), 0).UTC()}
 }
@@ -34,7 +34,7 @@ func entry(index, term uint64, n int) *raft.Log {
 func storeEntries(t testing.TB, b *Bolt, first, last, term uint64, n int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
-		if err := b.StoreLog(entry(i, term, n)); err != nil {
+		if err := b.StoreLog(testEntry(i, term, n)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -46,7 +46,7 @@ func wantEntry(t testing.TB, b *Bolt, index, term uint64, n int) {
 	if err := b.GetLog(index, &got); err != nil {
 		t.Fatalf("GetLog(%d): %v", index, err)
 	}
-	if want := entry(index, term, n); got.Index != index || got.Term != term || !bytes.Equal(got.Data, want.Data) ||
+	if want := testEntry(index, term, n); got.Index != index || got.Term != term || !bytes.Equal(got.Data, want.Data) ||
 		!got.AppendedAt.Equal(want.AppendedAt) {
 		t.Fatalf("entry %d: got index %d term %d with %d bytes", index, got.Index, got.Term, len(got.Data))
 	}
@@ -139,7 +139,7 @@ func TestBoltWriteErrorIsFatal(t *testing.T) {
 	b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{Fatal: func(err error) { fatal = append(fatal, err) }})
 	storeEntries(t, b, 1, 3, 1, 10)
 	b.BoltStore.Close() // every write fails from here on
-	if err := b.StoreLog(entry(4, 1, 10)); err == nil {
+	if err := b.StoreLog(testEntry(4, 1, 10)); err == nil {
 		t.Fatal("StoreLog succeeded on a closed file")
 	}
 	if err := b.SetUint64([]byte("CurrentTerm"), 2); err == nil {

@@ -27,20 +27,20 @@ func tornWrite(old, next []byte, from, to int, keep func() bool) []byte {
 // A power failure during a vote leaves the old or the new vote, whichever sectors reached the disk: bbolt
 // writes and syncs unreferenced pages, and then the meta page that refers to them.
 func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
-	votes, cuts := 12, 4
+	votes, crashesPerVote := 12, 4
 	if testing.Short() {
-		votes, cuts = 2, 1
+		votes, crashesPerVote = 2, 1
 	}
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	r := rand.New(rand.NewPCG(seed, 0))
-	random := func() bool { return r.IntN(2) == 0 }
-	all := func() bool { return true }
+	keepRandom := func() bool { return r.IntN(2) == 0 }
+	keepAll := func() bool { return true }
 	dir := t.TempDir()
 	path, crashPath := filepath.Join(dir, "votes"), filepath.Join(dir, "left")
 	b := openTestBolt(t, path, Options{CacheBytes: -1})
-	key, before := raftKeys[2], []byte("nobody")
-	if err := b.Set(key, before); err != nil {
+	key, previousVote := raftKeys[2], []byte("nobody")
+	if err := b.Set(key, previousVote); err != nil {
 		t.Fatal(err)
 	}
 	old := readAll(t, path)
@@ -51,14 +51,14 @@ func TestBoltVoteAtomicOnPowerLoss(t *testing.T) {
 			t.Fatal(err)
 		}
 		next := readAll(t, path)
-		for range cuts {
-			pages := tornWrite(old, next, 2*pageBytes, len(next), random)
-			wantVote(t, crashPath, pages, before)
-			whole := tornWrite(old, next, 2*pageBytes, len(next), all)
-			wantVote(t, crashPath, tornWrite(whole, next, 0, 2*pageBytes, random), before, vote)
+		for range crashesPerVote {
+			tornDataPages := tornWrite(old, next, 2*pageBytes, len(next), keepRandom)
+			wantVote(t, crashPath, tornDataPages, previousVote)
+			allDataPages := tornWrite(old, next, 2*pageBytes, len(next), keepAll)
+			wantVote(t, crashPath, tornWrite(allDataPages, next, 0, 2*pageBytes, keepRandom), previousVote, vote)
 		}
 		wantVote(t, crashPath, next, vote)
-		old, before = next, vote
+		old, previousVote = next, vote
 	}
 }
 

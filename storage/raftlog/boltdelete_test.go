@@ -23,7 +23,7 @@ func TestBoltDeleteRangeInStepsWithoutGap(t *testing.T) {
 			b := openTestBolt(t, filepath.Join(t.TempDir(), "log"), Options{CacheBytes: -1})
 			logs := make([]*raft.Log, last)
 			for i := range logs {
-				logs[i] = entry(uint64(i)+1, 1, 0)
+				logs[i] = testEntry(uint64(i)+1, 1, 0)
 			}
 			for chunk := range slices.Chunk(logs, deleteStep) {
 				if err := b.StoreLogs(chunk); err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// smallDiskDir is the environment variable that gives the child process its mount point.
-const smallDiskDir = "RAFTLOG_SMALL_DISK"
+// smallDiskDirEnv is the environment variable that gives the child process its mount point.
+const smallDiskDirEnv = "RAFTLOG_SMALL_DISK"
 
 // On a full file system a Bolt rejects new entries, but still deletes, replaces a suffix and stores votes.
 func TestBoltCriticalWritesOnFullDisk(t *testing.T) {
@@ -29,7 +29,7 @@ func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
 		b := openTestBolt(t, filepath.Join(dir, "log"), Options{})
 		const count, bytes, trailing = 1000, 32 << 10, 16
 		for i := uint64(1); i <= count; i++ {
-			if err := b.StoreLog(entry(i, 1, bytes)); err != nil {
+			if err := b.StoreLog(testEntry(i, 1, bytes)); err != nil {
 				t.Fatalf("after %d KiB: %v", i*bytes>>10, err)
 			}
 			select {
@@ -47,7 +47,7 @@ func TestBoltRequestsSnapshotBeforeDiskFull(t *testing.T) {
 // exits.
 func runOnSmallDisk(t *testing.T, test func(dir string)) {
 	t.Helper()
-	if dir := os.Getenv(smallDiskDir); dir != "" {
+	if dir := os.Getenv(smallDiskDirEnv); dir != "" {
 		if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=8m"); err != nil {
 			t.Skipf("mount a small disk: %v", err)
 		}
@@ -55,7 +55,7 @@ func runOnSmallDisk(t *testing.T, test func(dir string)) {
 		return
 	}
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=2m")
-	cmd.Env = append(os.Environ(), smallDiskDir+"="+t.TempDir())
+	cmd.Env = append(os.Environ(), smallDiskDirEnv+"="+t.TempDir())
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	out, err := cmd.CombinedOutput()
 	if errors.Is(err, syscall.EPERM) {
@@ -79,14 +79,14 @@ func checkBoltOnFullDisk(t *testing.T, path string, entries uint64) {
 	}
 	next := entries + 1
 	for ; err == nil || next == entries+1; next++ {
-		if err = b.StoreLog(entry(next, 1, 20<<10)); err != nil && !errors.Is(err, syscall.ENOSPC) || next > 1000 {
+		if err = b.StoreLog(testEntry(next, 1, 20<<10)); err != nil && !errors.Is(err, syscall.ENOSPC) || next > 1000 {
 			t.Fatalf("store %d on a full disk: %v", next, err)
 		}
 	}
 	replacement := make([]*raft.Log, 64)
 	for term := uint64(2); term < 12; term++ { // repeated elections
 		for i := range replacement {
-			replacement[i] = entry(2+uint64(i), term, 700)
+			replacement[i] = testEntry(2+uint64(i), term, 700)
 		}
 		err := errors.Join(b.SetUint64(raftKeys[0], term), b.Set(raftKeys[2], []byte("x")), b.SetUint64(raftKeys[1], term),
 			b.DeleteRange(2, next), b.StoreLogs(replacement))
@@ -130,8 +130,8 @@ func TestBoltVotesDoNotGrowFile(t *testing.T) {
 	for term := uint64(2); term < 50; term++ {
 		vote(term)
 	}
-	if now := blocks(); now > before {
-		t.Errorf("blocks = %d, want at most %d", now, before)
+	if after := blocks(); after > before {
+		t.Errorf("blocks = %d, want at most %d", after, before)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestBoltStoresNoopsOnFullDisk(t *testing.T) {
 			t.Fatalf("filling the disk: %v", err)
 		}
 		next := uint64(2)
-		for b.StoreLog(entry(next, 1, 100)) == nil {
+		for b.StoreLog(testEntry(next, 1, 100)) == nil {
 			next++
 		}
 		for term := uint64(2); term < 200; term++ {

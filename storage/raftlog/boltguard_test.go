@@ -11,7 +11,7 @@ import (
 
 // bbolt panics on a corrupt page, and faults on a missing one.
 func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
-	for _, k := range []struct {
+	for _, tt := range []struct {
 		name    string
 		corrupt func(path string, bytes int64) error
 	}{
@@ -29,24 +29,24 @@ func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 		}},
 		{"truncated file", func(path string, _ int64) error { return os.Truncate(path, 2*int64(os.Getpagesize())) }},
 	} {
-		t.Run(k.name, func(t *testing.T) {
+		t.Run(tt.name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "log")
 			b := openTestBolt(t, path, uncachedBoltOptions(t))
 			storeEntries(t, b, 1, 30, 1, 100)
 			if err := b.SetUint64(raftKeys[0], 1); err != nil {
 				t.Fatal(err)
 			}
-			if err := k.corrupt(path, b.FileBytes()); err != nil {
+			if err := tt.corrupt(path, b.FileBytes()); err != nil {
 				t.Fatal(err)
 			}
 			var l raft.Log
 			if err := b.GetLog(7, &l); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("read: %v", err)
 			}
-			_, first := b.FirstIndex()
-			_, last := b.LastIndex()
-			_, term := b.GetUint64(raftKeys[0])
-			for _, err := range []error{first, last, term, b.Set(raftKeys[2], []byte("me")), b.StoreLog(entry(31, 1, 10)), b.DeleteRange(1, 2)} {
+			_, firstErr := b.FirstIndex()
+			_, lastErr := b.LastIndex()
+			_, termErr := b.GetUint64(raftKeys[0])
+			for _, err := range []error{firstErr, lastErr, termErr, b.Set(raftKeys[2], []byte("me")), b.StoreLog(testEntry(31, 1, 10)), b.DeleteRange(1, 2)} {
 				if !errors.Is(err, ErrDamaged) {
 					t.Errorf("got %v", err)
 				}

@@ -25,12 +25,12 @@ func dumpBolt(b *Bolt) (out []string, err error) {
 		if err := b.GetLog(i, &l); err != nil {
 			return nil, err
 		}
-		out = append(out, describe(&l))
+		out = append(out, describeEntry(&l))
 	}
 	term, err1 := b.GetUint64(raftKeys[0])
-	votedIn, err2 := b.GetUint64(raftKeys[1])
-	voted, err3 := b.Get(raftKeys[2])
-	return append(out, fmt.Sprint(term, votedIn, string(voted))), errors.Join(err1, err2, err3)
+	voteTerm, err2 := b.GetUint64(raftKeys[1])
+	votedFor, err3 := b.Get(raftKeys[2])
+	return append(out, fmt.Sprint(term, voteTerm, string(votedFor))), errors.Join(err1, err2, err3)
 }
 
 func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
@@ -54,7 +54,7 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 	}
 	seed := rand.Uint64()
 	r := rand.New(rand.NewPCG(seed, 0))
-	found := 0
+	detected := 0
 	for n := range 30 {
 		at := r.IntN(len(good))
 		for n%2 == 0 && good[at] == 0 { // most of the file is empty
@@ -67,7 +67,7 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 		}
 		b, err := OpenBolt(path, uncachedBoltOptions(t))
 		if errors.Is(err, ErrDamaged) {
-			found++
+			detected++
 			continue
 		}
 		if err != nil {
@@ -78,8 +78,8 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 		}
 		b.Close()
 	}
-	if found < 2 {
-		t.Errorf("corruption detected only %d times (seed %d)", found, seed)
+	if detected < 2 {
+		t.Errorf("corruption detected only %d times (seed %d)", detected, seed)
 	}
 }
 
@@ -98,9 +98,9 @@ func TestBoltUpgradesLegacyFile(t *testing.T) {
 	}
 	var want []string
 	for i := uint64(5); i <= 200; i++ {
-		l := entry(i, 3, 40)
+		l := testEntry(i, 3, 40)
 		l.Extensions = []byte("ext")[:i%3]
-		want = append(want, describe(l))
+		want = append(want, describeEntry(l))
 		if err := old.StoreLog(l); err != nil {
 			t.Fatal(err)
 		}
@@ -144,11 +144,11 @@ func TestBoltOpensEmptyOrMissingFile(t *testing.T) {
 		}
 		b.Close()
 	}
-	half := filepath.Join(dir, "half")
-	if err := os.WriteFile(half, make([]byte, 100), 0o600); err != nil {
+	zeroedPath := filepath.Join(dir, "half")
+	if err := os.WriteFile(zeroedPath, make([]byte, 100), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := OpenBolt(half, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
+	if _, err := OpenBolt(zeroedPath, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
 		t.Errorf("a file of zeros: %v", err)
 	}
 }

@@ -32,11 +32,11 @@ type workload struct {
 	w       *WAL
 	mu      sync.Mutex // guards models against the injector
 	models  map[uint64]*logModel
-	clients []*client
+	clients []*groupClient
 }
 
-// client writes one group's log, like Raft.
-type client struct {
+// groupClient writes one group's log, like Raft.
+type groupClient struct {
 	p       *workload
 	gid     uint64
 	r       *rand.Rand
@@ -47,30 +47,30 @@ type client struct {
 const workloadGroups = 3
 
 func newWorkload(seed uint64, w *WAL) *workload {
-	p := &workload{r: rand.New(rand.NewPCG(seed, 7)), w: w, models: map[uint64]*logModel{}}
+	wl := &workload{r: rand.New(rand.NewPCG(seed, 7)), w: w, models: map[uint64]*logModel{}}
 	for gid := range uint64(workloadGroups) {
-		p.models[gid] = &logModel{}
-		p.clients = append(p.clients, &client{p: p, gid: gid, r: rand.New(rand.NewPCG(seed, 100+gid)), term: 1})
+		wl.models[gid] = &logModel{}
+		wl.clients = append(wl.clients, &groupClient{p: wl, gid: gid, r: rand.New(rand.NewPCG(seed, 100+gid)), term: 1})
 	}
-	return p
+	return wl
 }
 
 func describeAll(logs []*raft.Log) (out []string) {
 	for _, l := range logs {
-		out = append(out, describe(l))
+		out = append(out, describeEntry(l))
 	}
 	return out
 }
 
 // step sends one random request, and reports whether it succeeded.
-func (p *workload) step(t *testing.T) bool {
-	return p.clients[p.r.IntN(len(p.clients))].step(t)
+func (wl *workload) step(t *testing.T) bool {
+	return wl.clients[wl.r.IntN(len(wl.clients))].step(t)
 }
 
 // run runs all clients concurrently.
-func (p *workload) run(t *testing.T, steps int) {
+func (wl *workload) run(t *testing.T, steps int) {
 	var wg sync.WaitGroup
-	for _, c := range p.clients {
+	for _, c := range wl.clients {
 		wg.Go(func() {
 			for range steps {
 				if !c.step(t) {
@@ -84,7 +84,7 @@ func (p *workload) run(t *testing.T, steps int) {
 }
 
 // step sends one random request, and reports whether it succeeded.
-func (c *client) step(t *testing.T) bool {
+func (c *groupClient) step(t *testing.T) bool {
 	g, err := c.p.w.Group(c.gid)
 	if err != nil {
 		t.Error(err)
@@ -92,7 +92,7 @@ func (c *client) step(t *testing.T) bool {
 	}
 	entries, next := c.entries, c.nextIndex()
 	var do func() error
-	var after []*raft.Log
+	var wantEntries []*raft.Log
 	switch n := c.r.IntN(10); {
 	case n < 7 || len(entries) == 0:
 		if len(entries) > 0 && c.r.IntN(20) == 0 {
@@ -103,23 +103,23 @@ func (c *client) step(t *testing.T) bool {
 		}
 		var logs []*raft.Log
 		for range 1 + c.r.IntN(3) {
-			l := entry(next, c.term, c.r.IntN(700))
+			l := testEntry(next, c.term, c.r.IntN(700))
 			next++
 			logs = append(logs, l)
 		}
-		after = slices.Concat(entries, logs)
+		wantEntries = slices.Concat(entries, logs)
 		do = func() error { return g.StoreLogs(logs) }
 	case n < 9:
 		cut := c.r.IntN(len(entries)) + 1
-		after = entries[cut:]
+		wantEntries = entries[cut:]
 		do = func() error { return g.DeleteRange(entries[0].Index, entries[cut-1].Index) }
 	default:
 		cut := c.r.IntN(len(entries))
-		after = entries[:cut]
+		wantEntries = entries[:cut]
 		c.term++
 		do = func() error { return g.DeleteRange(entries[cut].Index, entries[len(entries)-1].Index) }
 	}
-	m, want := c.p.models[c.gid], describeAll(after)
+	m, want := c.p.models[c.gid], describeAll(wantEntries)
 	c.p.mu.Lock()
 	m.pending = append(m.pending, want)
 	c.p.mu.Unlock()
@@ -129,19 +129,19 @@ func (c *client) step(t *testing.T) bool {
 	c.p.mu.Lock()
 	m.acked, m.pending = want, nil
 	c.p.mu.Unlock()
-	c.entries = after
+	c.entries = wantEntries
 	return true
 }
 
-func (c *client) nextIndex() uint64 {
+func (c *groupClient) nextIndex() uint64 {
 	if len(c.entries) == 0 {
 		return 1 + c.r.Uint64N(1000)
 	}
 	return c.entries[len(c.entries)-1].Index + 1
 }
 
-// check recovers fs and compares each log with its model. An unacknowledged batch may be partly present.
-func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
+// checkRecovery recovers fs and compares each log with its model. An unacknowledged batch may be partly present.
+func (wl *workload) checkRecovery(t *testing.T, what string, fs *vfs.Mem) {
 	t.Helper()
 	if t.Failed() {
 		return // report only the first failure
@@ -152,7 +152,7 @@ func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
 		return
 	}
 	defer w.Close()
-	for gid, m := range p.models {
+	for gid, m := range wl.models {
 		g, err := w.Group(gid)
 		if m.damaged && errors.Is(err, ErrDamaged) {
 			continue
@@ -161,7 +161,7 @@ func (p *workload) check(t *testing.T, what string, fs *vfs.Mem) {
 			t.Errorf("%s: group %d: %v", what, gid, err)
 			return
 		}
-		if got := contents(t, g); !m.allows(got) {
+		if got := logContents(t, g); !m.allows(got) {
 			t.Errorf("%s: group %d has\n%v\nwant\n%v\nor up to\n%v", what, gid, got, m.acked, m.pending)
 		}
 	}
@@ -194,41 +194,41 @@ func quietOptions(t testing.TB) Options {
 }
 
 // runWithCrashChecks runs a workload on a new file system, and checks crash recovery before each operation.
-func runWithCrashChecks(t *testing.T, seed uint64, steps func(p *workload)) {
+func runWithCrashChecks(t *testing.T, seed uint64, steps func(wl *workload)) {
 	t.Helper()
 	fs := vfs.NewMem()
-	p := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
-	torn := rand.New(rand.NewPCG(seed, 9))
+	wl := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
+	tornRand := rand.New(rand.NewPCG(seed, 9))
 	fs.Inject(func(op vfs.Op, name string) error {
-		p.checkCrashes(t, fs, torn, op, name)
+		wl.checkCrashes(t, fs, tornRand, op, name)
 		return nil
 	})
 	for range 3 {
-		steps(p)
-		if err := p.w.Close(); err != nil {
+		steps(wl)
+		if err := wl.w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		p.w = openWAL(t, fs, quietOptions(t))
+		wl.w = openWAL(t, fs, quietOptions(t))
 	}
-	if err := p.w.Close(); err != nil {
+	if err := wl.w.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // checkCrashes checks recovery from each kind of crash at this point.
-func (p *workload) checkCrashes(t *testing.T, fs *vfs.Mem, torn *rand.Rand, op vfs.Op, name string) {
+func (wl *workload) checkCrashes(t *testing.T, fs *vfs.Mem, tornRand *rand.Rand, op vfs.Op, name string) {
 	if op == vfs.OpRead || op == vfs.OpList || op == vfs.OpOpen || op == vfs.OpSize || op == vfs.OpClose {
 		return
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
+	wl.mu.Lock()
+	defer wl.mu.Unlock()
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
-		p.check(t, fmt.Sprintf("before %s %s, loss %d", op, name, loss), fs.Crash(loss))
+		wl.checkRecovery(t, fmt.Sprintf("before %s %s, loss %d", op, name, loss), fs.Crash(loss))
 	}
 	for range 2 {
-		once := fs.CrashTorn(torn)
-		p.check(t, fmt.Sprintf("before %s %s, torn", op, name), once)
-		p.check(t, "again", once.CrashTorn(torn))
+		crashed := fs.CrashTorn(tornRand)
+		wl.checkRecovery(t, fmt.Sprintf("before %s %s, torn", op, name), crashed)
+		wl.checkRecovery(t, "again", crashed.CrashTorn(tornRand))
 	}
 }
 
@@ -238,10 +238,10 @@ func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	d := newFullDisk()
 	o := quietOptions(t)
 	o.Fatal = func(error) {} // the replacement of a deleted suffix may happen not to fit
-	p := newWorkload(seed, openWAL(t, d, o))
-	torn := rand.New(rand.NewPCG(seed, 9))
+	wl := newWorkload(seed, openWAL(t, d, o))
+	tornRand := rand.New(rand.NewPCG(seed, 9))
 	d.Inject(func(op vfs.Op, name string) error {
-		p.checkCrashes(t, d.Mem, torn, op, name)
+		wl.checkCrashes(t, d.Mem, tornRand, op, name)
 		if d.full.Load() && (op == vfs.OpAllocate || op == vfs.OpCreate || op == vfs.OpWrite && seed%2 == 0) {
 			return syscall.ENOSPC
 		}
@@ -249,31 +249,31 @@ func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	})
 	for range 4 {
 		for range steps {
-			d.full.Store(p.r.IntN(3) > 0 && d.full.Load() || p.r.IntN(20) == 0)
-			p.step(t)
+			d.full.Store(wl.r.IntN(3) > 0 && d.full.Load() || wl.r.IntN(20) == 0)
+			wl.step(t)
 		}
 		d.full.Store(false)
-		if err := p.w.Close(); err != nil && p.w.writeErr == nil {
+		if err := wl.w.Close(); err != nil && wl.w.writeErr == nil {
 			t.Fatal(err)
 		}
-		p.w = openWAL(t, d, o)
-		p.resyncModels(t)
+		wl.w = openWAL(t, d, o)
+		wl.resyncModels(t)
 	}
-	if err := p.w.Close(); err != nil {
+	if err := wl.w.Close(); err != nil {
 		t.Fatal(err)
 	}
 }
 
 // resyncModels checks the logs after a restart, and makes their contents the acknowledged state.
-func (p *workload) resyncModels(t *testing.T) {
+func (wl *workload) resyncModels(t *testing.T) {
 	t.Helper()
-	for _, c := range p.clients {
-		m := p.models[c.gid]
+	for _, c := range wl.clients {
+		m := wl.models[c.gid]
 		if m.damaged {
 			continue
 		}
-		g := group(t, p.w, c.gid)
-		got := contents(t, g)
+		g := mustGroup(t, wl.w, c.gid)
+		got := logContents(t, g)
 		if !m.allows(got) {
 			t.Fatalf("group %d has\n%v\nwant\n%v\nor up to\n%v", c.gid, got, m.acked, m.pending)
 		}
@@ -286,9 +286,9 @@ func (p *workload) resyncModels(t *testing.T) {
 			}
 			c.entries = append(c.entries, &l)
 		}
-		p.mu.Lock()
+		wl.mu.Lock()
 		m.acked, m.pending = got, nil
-		p.mu.Unlock()
+		wl.mu.Unlock()
 	}
 }
 
@@ -310,16 +310,16 @@ func TestCrashKeepsAckedEntries(t *testing.T) {
 	}
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			runWithCrashChecks(t, seed, func(p *workload) {
+			runWithCrashChecks(t, seed, func(wl *workload) {
 				for range steps {
-					if !p.step(t) {
+					if !wl.step(t) {
 						t.Fatal("a request failed")
 					}
 				}
 			})
 		})
 		t.Run(fmt.Sprint(seed, " concurrent"), func(t *testing.T) {
-			runWithCrashChecks(t, seed, func(p *workload) { p.run(t, steps/3) })
+			runWithCrashChecks(t, seed, func(wl *workload) { wl.run(t, steps/3) })
 		})
 	}
 }
@@ -331,24 +331,24 @@ func TestIOErrorKeepsAckedEntries(t *testing.T) {
 		errors.New("broken"), fmt.Errorf("write: %w", syscall.ENOSPC),
 		&vfs.PartialFailure{Err: errors.New("broken")}, &vfs.PartialFailure{Err: syscall.ENOSPC},
 	} {
-		failed := true
-		for at := 0; failed; at++ {
-			failed = false
+		injected := true
+		for failAt := 0; injected; failAt++ {
+			injected = false
 			fs := vfs.NewMem()
 			if err := errors.Join(fs.MkdirAll("/wal"), fs.SyncDir("/")); err != nil {
 				t.Fatal(err)
 			}
 			o := quietOptions(t)
-			fatal := 0
+			fatalCalls := 0
 			var mu sync.Mutex
-			o.Fatal = func(error) { mu.Lock(); defer mu.Unlock(); fatal++ }
+			o.Fatal = func(error) { mu.Lock(); defer mu.Unlock(); fatalCalls++ }
 			calls := 0
 			fs.Inject(func(vfs.Op, string) error {
 				mu.Lock()
 				defer mu.Unlock()
 				calls++
-				if calls-1 == at {
-					failed = true
+				if calls-1 == failAt {
+					injected = true
 					return failure
 				}
 				return nil
@@ -357,18 +357,18 @@ func TestIOErrorKeepsAckedEntries(t *testing.T) {
 			if err != nil {
 				continue
 			}
-			p := newWorkload(3, w)
+			wl := newWorkload(3, w)
 			for range 60 {
-				if !p.step(t) && fatal > 0 {
+				if !wl.step(t) && fatalCalls > 0 {
 					break
 				}
 			}
 			fs.Inject(nil)
 			for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
-				p.check(t, fmt.Sprintf("call %d failed with %v, loss %d", at, failure, loss), fs.Crash(loss))
+				wl.checkRecovery(t, fmt.Sprintf("call %d failed with %v, loss %d", failAt, failure, loss), fs.Crash(loss))
 			}
-			if err := w.Close(); err != nil && fatal == 0 {
-				t.Fatalf("call %d: %v", at, err)
+			if err := w.Close(); err != nil && fatalCalls == 0 {
+				t.Fatalf("call %d: %v", failAt, err)
 			}
 		}
 	}
@@ -383,27 +383,27 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 	}
 	for seed := range seeds {
 		fs := vfs.NewMem()
-		p := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
+		wl := newWorkload(seed, openWAL(t, fs, quietOptions(t)))
 		for range 40 {
-			if !p.step(t) {
+			if !wl.step(t) {
 				t.Fatal("a request failed")
 			}
 		}
-		torn := rand.New(rand.NewPCG(seed, 9))
+		tornRand := rand.New(rand.NewPCG(seed, 9))
 		for _, failure := range []error{
 			errors.New("broken"), &vfs.PartialFailure{Err: errors.New("broken")}, &vfs.PartialFailure{Err: syscall.ENOSPC}, &vfs.LateFailure{Err: errors.New("broken")},
 		} {
-			for at, failed := 0, true; failed && !t.Failed(); at++ {
-				failed = false
-				crashed, calls := fs.CrashTorn(torn), 0
+			for failAt, injected := 0, true; injected && !t.Failed(); failAt++ {
+				injected = false
+				crashed, calls := fs.CrashTorn(tornRand), 0
 				var mu sync.Mutex // the recycler also calls the injector once the WAL is open
 				crashed.Inject(func(vfs.Op, string) error {
 					mu.Lock()
 					defer mu.Unlock()
-					if calls++; calls-1 != at {
+					if calls++; calls-1 != failAt {
 						return nil
 					}
-					failed = true
+					injected = true
 					return failure
 				})
 				o := quietOptions(t)
@@ -414,12 +414,12 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 				}
 				crashed.Inject(nil)
 				if crashed.OpenFiles() != 0 {
-					t.Fatalf("call %d failed with %v: %d files stay open", at, failure, crashed.OpenFiles())
+					t.Fatalf("call %d failed with %v: %d files stay open", failAt, failure, crashed.OpenFiles())
 				}
 				for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
-					p.check(t, fmt.Sprintf("call %d failed with %v, loss %d", at, failure, loss), crashed.Crash(loss))
+					wl.checkRecovery(t, fmt.Sprintf("call %d failed with %v, loss %d", failAt, failure, loss), crashed.Crash(loss))
 				}
-				p.check(t, fmt.Sprintf("call %d failed with %v, torn", at, failure), crashed.CrashTorn(torn))
+				wl.checkRecovery(t, fmt.Sprintf("call %d failed with %v, torn", failAt, failure), crashed.CrashTorn(tornRand))
 			}
 		}
 	}
@@ -429,9 +429,9 @@ func TestIOErrorDuringRecoveryKeepsEntries(t *testing.T) {
 func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))
-	p := newWorkload(11, w)
+	wl := newWorkload(11, w)
 	for range 80 {
-		if !p.step(t) {
+		if !wl.step(t) {
 			t.Fatal("a request failed")
 		}
 	}
@@ -456,7 +456,7 @@ func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		for gid, m := range p.models {
+		for gid, m := range wl.models {
 			g, err := w.Group(gid)
 			if err != nil {
 				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), name) {
@@ -465,18 +465,18 @@ func TestWALBitFlipDetectedOrHarmless(t *testing.T) {
 				detected++
 				continue
 			}
-			if got := contents(t, g); !slices.Equal(got, m.acked) {
+			if got := logContents(t, g); !slices.Equal(got, m.acked) {
 				t.Fatalf("%s at %d, bit %d: group %d has\n%v\nwant\n%v", name, off, bit, gid, got, m.acked)
 			}
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
-		again, err := OpenWAL(c, "/wal", quietOptions(t))
+		reopened, err := OpenWAL(c, "/wal", quietOptions(t))
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := again.Close(); err != nil {
+		if err := reopened.Close(); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -514,34 +514,34 @@ func TestRecoverySyncsRecoveredEntries(t *testing.T) {
 	o := quietOptions(t)
 	o.Fatal = func(error) {}
 	w := openWAL(t, fs, o)
-	appendEntries(t, group(t, w, 1), 1, 3, 1, 100)
+	appendEntries(t, mustGroup(t, w, 1), 1, 3, 1, 100)
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpSync {
 			return errors.New("killed")
 		}
 		return nil
 	})
-	if err := group(t, w, 1).StoreLog(entry(4, 1, 100)); err == nil {
+	if err := mustGroup(t, w, 1).StoreLog(testEntry(4, 1, 100)); err == nil {
 		t.Fatal("entry acknowledged without a sync")
 	}
 	var l raft.Log
-	if err := group(t, w, 1).GetLog(4, &l); !errors.Is(err, raft.ErrLogNotFound) {
+	if err := mustGroup(t, w, 1).GetLog(4, &l); !errors.Is(err, raft.ErrLogNotFound) {
 		t.Errorf("entry visible without a sync: %v", err)
 	}
 	fs.Inject(nil)
-	if err := group(t, w, 1).StoreLog(entry(4, 1, 100)); err == nil {
+	if err := mustGroup(t, w, 1).StoreLog(testEntry(4, 1, 100)); err == nil {
 		t.Error("StoreLog succeeded after a failed sync")
 	}
 	if err := w.Close(); err == nil { // also stops the recycler before the next WAL is opened
 		t.Error("Close succeeded after a failed sync")
 	}
 	w = openWAL(t, fs, quietOptions(t))
-	want := contents(t, group(t, w, 1))
+	want := logContents(t, mustGroup(t, w, 1))
 	if len(want) != 4 {
 		t.Errorf("recovered %v, want 4 entries", want)
 	}
 	crashed := openWAL(t, fs.Crash(vfs.LoseAll), quietOptions(t))
-	if got := contents(t, group(t, crashed, 1)); !slices.Equal(got, want) {
+	if got := logContents(t, mustGroup(t, crashed, 1)); !slices.Equal(got, want) {
 		t.Errorf("after a power cut: got %v, want %v", got, want)
 	}
 	crashed.Close()
@@ -552,10 +552,10 @@ func TestRecoverySyncsRecoveredEntries(t *testing.T) {
 func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, quietOptions(t))
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 4, 1, 100)
-	moved := liveEntry{log: *entry(2, 1, 100)}
-	moved.oldRef, _ = g.findRef(2)
+	rewrite := liveEntry{log: *testEntry(2, 1, 100)}
+	rewrite.oldRef, _ = g.findRef(2)
 	syncStarted, releaseSync := make(chan struct{}), make(chan struct{})
 	var once sync.Once
 	fs.Inject(func(op vfs.Op, _ string) error {
@@ -577,20 +577,20 @@ func TestRewriteSkipsDeletedEntry(t *testing.T) {
 	})
 	testwait.For(t, "one queued request", queued(1))
 	wg.Go(func() {
-		if err := w.submit(&request{group: g, op: opRewrite, rewrites: []liveEntry{moved}}, false); err != nil {
+		if err := w.submit(&request{group: g, op: opRewrite, rewrites: []liveEntry{rewrite}}, false); err != nil {
 			t.Error(err)
 		}
 	})
 	testwait.For(t, "two queued requests", queued(2))
 	close(releaseSync)
 	wg.Wait()
-	want := contents(t, g)
+	want := logContents(t, g)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	w = openWAL(t, fs, quietOptions(t))
 	defer w.Close()
-	if got := contents(t, group(t, w, 1)); !slices.Equal(got, want) || len(got) != 2 {
+	if got := logContents(t, mustGroup(t, w, 1)); !slices.Equal(got, want) || len(got) != 2 {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }

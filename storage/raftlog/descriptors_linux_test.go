@@ -44,11 +44,11 @@ func TestWALRecoversFromDescriptorExhaustion(t *testing.T) {
 		})
 		w := openWAL(t, d, walOptions(t))
 		defer w.Close()
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		appendEntries(t, g, 1, 50, 1, 200)
 		exhausted.Store(true)
 		next := uint64(51)
-		for g.StoreLog(entry(next, 1, 200)) == nil {
+		for g.StoreLog(testEntry(next, 1, 200)) == nil {
 			next++
 		}
 		if err := g.DeleteRange(1, 50); err != nil { // makes old files removable
@@ -60,7 +60,7 @@ func TestWALRecoversFromDescriptorExhaustion(t *testing.T) {
 		synctest.Wait()
 		recovered := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
 		defer recovered.Close()
-		if got, want := contents(t, group(t, recovered, 1)), contents(t, g); !slices.Equal(got, want) {
+		if got, want := logContents(t, mustGroup(t, recovered, 1)), logContents(t, g); !slices.Equal(got, want) {
 			t.Errorf("after a crash the log has %v, want %v", got, want)
 		}
 	})

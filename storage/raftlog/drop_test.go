@@ -17,8 +17,8 @@ func newCorruptWAL(t *testing.T, o Options, corrupt func(t *testing.T, fs *vfs.M
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	for i := uint64(1); i <= 6; i++ {
-		appendEntries(t, group(t, w, 2), i, i, 1, 100)
-		appendEntries(t, group(t, w, 1), i, i, 1, 100)
+		appendEntries(t, mustGroup(t, w, 2), i, i, 1, 100)
+		appendEntries(t, mustGroup(t, w, 1), i, i, 1, 100)
 	}
 	for _, f := range beforeClose {
 		f(w)
@@ -52,11 +52,11 @@ func TestDropRebuildsCorruptGroup(t *testing.T) {
 				t.Fatal(err)
 			}
 			appendEntries(t, g, 4, 9, 2, 100)
-			want := contents(t, g)
+			want := logContents(t, g)
 			for range 2 {
 				fs = fs.Crash(vfs.LoseAll)
 				w = openWAL(t, fs, o)
-				if got := contents(t, group(t, w, 1)); !slices.Equal(got, want) {
+				if got := logContents(t, mustGroup(t, w, 1)); !slices.Equal(got, want) {
 					t.Fatalf("group 1 has %v, want %v", got, want)
 				}
 				if _, err := w.Group(2); fmt.Sprint(err) != fmt.Sprint(group2Err) {
@@ -87,7 +87,7 @@ func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 	w = openWAL(t, fs, o)
 	defer w.Close()
 	for gid := uint64(1); gid <= 4; gid++ {
-		if got := contents(t, group(t, w, gid)); len(got) != 0 {
+		if got := logContents(t, mustGroup(t, w, gid)); len(got) != 0 {
 			t.Errorf("group %d has %v", gid, got)
 		}
 	}

@@ -19,37 +19,37 @@ type faultScenario struct {
 	name    string
 	prepare func(t *testing.T) *vfs.Mem
 	// do runs the scenario. fatal reports whether Options.Fatal was called.
-	do func(t *testing.T, p *workload, fatal func() bool)
+	do func(t *testing.T, wl *workload, fatal func() bool)
 }
 
 // newUsedWAL returns a file system with a WAL that has served a random workload.
 func newUsedWAL(t *testing.T) *vfs.Mem {
 	t.Helper()
 	fs := vfs.NewMem()
-	p := newWorkload(5, openWAL(t, fs, quietOptions(t)))
+	wl := newWorkload(5, openWAL(t, fs, quietOptions(t)))
 	for range 25 {
-		if !p.step(t) {
+		if !wl.step(t) {
 			t.Fatal("a request failed")
 		}
 	}
-	if err := p.w.Close(); err != nil {
+	if err := wl.w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	return fs
 }
 
 // drop drops a group's log, and stores an entry in the new one.
-func (p *workload) drop(t *testing.T, gid uint64) {
-	c, m := p.clients[gid], p.models[gid]
-	p.mu.Lock()
+func (wl *workload) drop(t *testing.T, gid uint64) {
+	c, m := wl.clients[gid], wl.models[gid]
+	wl.mu.Lock()
 	m.pending = append(m.pending, nil)
-	p.mu.Unlock()
-	if _, err := p.w.Drop(gid); err != nil {
+	wl.mu.Unlock()
+	if _, err := wl.w.Drop(gid); err != nil {
 		return
 	}
-	p.mu.Lock()
+	wl.mu.Lock()
 	m.acked, m.pending, m.damaged = nil, nil, false
-	p.mu.Unlock()
+	wl.mu.Unlock()
 	c.entries = nil
 	c.step(t)
 }
@@ -57,27 +57,27 @@ func (p *workload) drop(t *testing.T, gid uint64) {
 var faultScenarios = []faultScenario{{
 	name:    "store and delete",
 	prepare: newUsedWAL,
-	do: func(t *testing.T, p *workload, fatal func() bool) {
+	do: func(t *testing.T, wl *workload, fatal func() bool) {
 		for n := 0; n < 25 && !fatal(); n++ {
-			p.step(t)
+			wl.step(t)
 		}
 	},
 }, {
 	name:    "drop",
 	prepare: newUsedWAL,
-	do:      func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
+	do:      func(t *testing.T, wl *workload, _ func() bool) { wl.drop(t, 1) },
 }, {
 	name: "drop corrupt group",
 	prepare: func(t *testing.T) *vfs.Mem {
 		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, recordHeaderBytes+50) })
 	},
-	do: func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
+	do: func(t *testing.T, wl *workload, _ func() bool) { wl.drop(t, 1) },
 }, {
 	name: "drop with all groups corrupt",
 	prepare: func(t *testing.T) *vfs.Mem {
 		return newCorruptWAL(t, quietOptions(t), func(t *testing.T, fs *vfs.Mem, w *WAL) { corruptRecord(t, fs, w, 1, 3, 24) })
 	},
-	do: func(t *testing.T, p *workload, _ func() bool) { p.drop(t, 1) },
+	do: func(t *testing.T, wl *workload, _ func() bool) { wl.drop(t, 1) },
 }}
 
 // Each call fails once, including those of the recycler and Close, with no, partial or full effect. Either
@@ -89,14 +89,14 @@ func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 		stride = 17
 	}
 	broken := errors.New("broken")
-	for _, run := range faultScenarios {
-		t.Run(run.name, func(t *testing.T) {
-			initial := run.prepare(t)
+	for _, sc := range faultScenarios {
+		t.Run(sc.name, func(t *testing.T) {
+			initial := sc.prepare(t)
 			for kind, failure := range []error{
 				broken, &vfs.PartialFailure{Err: broken}, &vfs.LateFailure{Err: broken},
 				&vfs.LateFailure{Err: fmt.Errorf("write: %w", syscall.ENOSPC)}, &vfs.PartialFailure{Err: fmt.Errorf("write: %w", syscall.ENOSPC)},
 			} {
-				for at := 3 * kind * (stride - 1) / 16; run.runWithFault(t, initial.Crash(vfs.LoseNothing), at, failure); at += stride {
+				for at := 3 * kind * (stride - 1) / 16; sc.runWithFault(t, initial.Crash(vfs.LoseNothing), at, failure); at += stride {
 				}
 			}
 		})
@@ -104,21 +104,21 @@ func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 }
 
 // runWithFault fails call number at, and reports whether that call was reached.
-func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failure error) bool {
+func (sc *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, failAt int, failure error) bool {
 	t.Helper()
 	o := quietOptions(t)
 	o.Known = []uint64{0, 1, 2}
 	var calls, fatalCalls atomic.Int64
 	o.Fatal = func(error) { fatalCalls.Add(1) }
 	fatal := func() bool { return fatalCalls.Load() > 0 }
-	p := newWorkload(uint64(at), openWAL(t, fs, o))
-	p.loadModels(t)
+	wl := newWorkload(uint64(failAt), openWAL(t, fs, o))
+	wl.loadModels(t)
 	var fault atomic.Value
 	fs.Inject(func(op vfs.Op, name string) error {
-		if calls.Add(1) != int64(at)+1 {
+		if calls.Add(1) != int64(failAt)+1 {
 			return nil
 		}
-		fault.Store(fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure))
+		fault.Store(fmt.Sprintf("call %d, %s %s, returns %v", failAt, op, name, failure))
 		return failure
 	})
 	defer func() {
@@ -126,56 +126,56 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, at int, failur
 			t.Log(fault.Load(), "; fatal:", fatal())
 		}
 	}()
-	run.do(t, p, fatal)
+	sc.do(t, wl, fatal)
 	if !fatal() {
-		p.wantFilesReleased(t, fatal)
+		wl.wantFilesReleased(t, fatal)
 	}
-	_ = p.w.Close()
+	_ = wl.w.Close()
 	fs.Inject(nil)
 	if fs.OpenFiles() != 0 {
 		t.Fatalf("%d files stay open", fs.OpenFiles())
 	}
-	r := rand.New(rand.NewPCG(uint64(at), 9))
+	r := rand.New(rand.NewPCG(uint64(failAt), 9))
 	for _, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r), fs.CrashTorn(r)} {
-		p.wantCleanRecovery(t, crashed)
+		wl.wantCleanRecovery(t, crashed)
 	}
 	return fault.Load() != nil
 }
 
 // loadModels initializes the models from the WAL. The model of a corrupt group is empty.
-func (p *workload) loadModels(t *testing.T) {
+func (wl *workload) loadModels(t *testing.T) {
 	t.Helper()
-	for gid, m := range p.models {
-		g, err := p.w.Group(gid)
+	for gid, m := range wl.models {
+		g, err := wl.w.Group(gid)
 		if m.damaged = err != nil; err == nil {
-			m.acked = contents(t, g)
+			m.acked = logContents(t, g)
 		}
 	}
-	p.resyncModels(t)
+	wl.resyncModels(t)
 }
 
 // wantFilesReleased deletes all entries, and waits until the old files are released.
-func (p *workload) wantFilesReleased(t *testing.T, fatal func() bool) {
+func (wl *workload) wantFilesReleased(t *testing.T, fatal func() bool) {
 	t.Helper()
 	testwait.For(t, "files to be released", func() bool {
-		for _, c := range p.clients {
+		for _, c := range wl.clients {
 			if c.deleteAll(t); fatal() {
 				return true
 			}
 		}
-		return p.w.Stats().Files <= 2
+		return wl.w.Stats().Files <= 2
 	})
 }
 
 // deleteAll stores an entry, and then deletes the whole log.
-func (c *client) deleteAll(t *testing.T) {
+func (c *groupClient) deleteAll(t *testing.T) {
 	g, err := c.p.w.Group(c.gid)
 	if err != nil {
 		c.p.drop(t, c.gid) // the first drop failed on a full disk
 		return
 	}
 	m := c.p.models[c.gid]
-	l := entry(c.nextIndex(), c.term, 10)
+	l := testEntry(c.nextIndex(), c.term, 10)
 	after := append(slices.Clip(c.entries), l)
 	send := func(want []string, do func() error) bool {
 		c.p.mu.Lock()
@@ -197,10 +197,10 @@ func (c *client) deleteAll(t *testing.T) {
 }
 
 // wantCleanRecovery recovers fs twice, and checks for leaked files.
-func (p *workload) wantCleanRecovery(t *testing.T, fs *vfs.Mem) {
+func (wl *workload) wantCleanRecovery(t *testing.T, fs *vfs.Mem) {
 	t.Helper()
 	for range 2 {
-		if p.check(t, "after a crash", fs); t.Failed() {
+		if wl.checkRecovery(t, "after a crash", fs); t.Failed() {
 			t.FailNow()
 		}
 		w := openWAL(t, fs, quietOptions(t))

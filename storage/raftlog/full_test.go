@@ -14,15 +14,15 @@ import (
 	"warren/storage/vfs"
 )
 
-// fullDisk is a file system that can simulate a full disk.
-type fullDisk struct {
+// fullDiskFS is a file system that can simulate a full disk.
+type fullDiskFS struct {
 	*vfs.Mem
 	full atomic.Bool
 	ops  map[vfs.Op]bool // operations that fail while full is set
 }
 
-func newFullDisk(ops ...vfs.Op) *fullDisk {
-	d := &fullDisk{Mem: vfs.NewMem(), ops: map[vfs.Op]bool{}}
+func newFullDisk(ops ...vfs.Op) *fullDiskFS {
+	d := &fullDiskFS{Mem: vfs.NewMem(), ops: map[vfs.Op]bool{}}
 	for _, op := range ops {
 		d.ops[op] = true
 	}
@@ -39,7 +39,7 @@ func newFullDisk(ops ...vfs.Op) *fullDisk {
 func fillDisk(t *testing.T, g *GroupLog, next, term uint64) uint64 {
 	t.Helper()
 	for failed := 0; failed < 3; {
-		switch err := g.StoreLog(entry(next, term, 200)); {
+		switch err := g.StoreLog(testEntry(next, term, 200)); {
 		case err == nil:
 			next++
 		case errors.Is(err, syscall.ENOSPC):
@@ -56,7 +56,7 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
 		w := openWAL(t, d, walOptions(t))
-		g, other := group(t, w, 1), group(t, w, 2)
+		g, other := mustGroup(t, w, 1), mustGroup(t, w, 2)
 		appendEntries(t, other, 1, 3, 1, 100)
 		d.full.Store(true)
 		next := fillDisk(t, g, 1, 1)
@@ -64,9 +64,9 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 		appendEntries(t, g, next, next+20, 2, 500)
 		appendEntries(t, other, 4, 6, 2, 100)
 		for _, g := range []*GroupLog{g, other} {
-			want := contents(t, g)
+			want := logContents(t, g)
 			recovered := openWAL(t, d.Crash(vfs.LoseAll), walOptions(t))
-			if got := contents(t, group(t, recovered, g.gid)); !slices.Equal(got, want) {
+			if got := logContents(t, mustGroup(t, recovered, g.gid)); !slices.Equal(got, want) {
 				t.Errorf("%s: got %v, want %v", op, got, want)
 			}
 			recovered.Close()
@@ -82,10 +82,10 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 func TestDeletePrefixOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 3, 1, 100)
 	d.full.Store(true)
-	fillDisk(t, group(t, w, 2), 1, 1)
+	fillDisk(t, mustGroup(t, w, 2), 1, 1)
 	if err := g.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +98,7 @@ func TestDeletePrefixOnFullDisk(t *testing.T) {
 	d.full.Store(false)
 	w = openWAL(t, d, walOptions(t))
 	defer w.Close()
-	if got := contents(t, group(t, w, 1)); len(got) != 0 {
+	if got := logContents(t, mustGroup(t, w, 1)); len(got) != 0 {
 		t.Errorf("deleted entries reappeared: %v", got)
 	}
 }
@@ -109,8 +109,8 @@ func TestDropOnFullDisk(t *testing.T) {
 	o := walOptions(t)
 	o.Known, o.FileBytes = []uint64{1, 2}, 64<<10 // a smaller file reserves space for only about two deletions
 	w := openWAL(t, d, o)
-	appendEntries(t, group(t, w, 1), 1, 20, 1, 200)
-	appendEntries(t, group(t, w, 2), 1, 3, 1, 200)
+	appendEntries(t, mustGroup(t, w, 1), 1, 20, 1, 200)
+	appendEntries(t, mustGroup(t, w, 2), 1, 3, 1, 200)
 	corruptRecord(t, d.Mem, w, 1, 2, recordHeaderBytes+50)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
@@ -118,8 +118,8 @@ func TestDropOnFullDisk(t *testing.T) {
 	w = openWAL(t, d, o)
 	defer w.Close()
 	d.full.Store(true)
-	next := fillDisk(t, group(t, w, 2), 4, 1)
-	for group(t, w, 2).StoreLog(entry(next, 1, 0)) == nil {
+	next := fillDisk(t, mustGroup(t, w, 2), 4, 1)
+	for mustGroup(t, w, 2).StoreLog(testEntry(next, 1, 0)) == nil {
 		next++
 	}
 	for range 2 { // the first drop may fit without using the reserved space
@@ -127,8 +127,8 @@ func TestDropOnFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	first, _ := group(t, w, 2).FirstIndex()
-	if err := group(t, w, 2).DeleteRange(first, 3); err != nil {
+	first, _ := mustGroup(t, w, 2).FirstIndex()
+	if err := mustGroup(t, w, 2).DeleteRange(first, 3); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "a file to be released", func() bool { return w.Stats().Recycled > 0 || w.Stats().Files < 3 })
@@ -142,27 +142,27 @@ func TestSuffixReplacementReservedOnFullDisk(t *testing.T) {
 	o.FileBytes = 64 << 10
 	w := openWAL(t, d, o)
 	defer w.Close()
-	truncated := []*GroupLog{group(t, w, 1), group(t, w, 2)}
-	for _, g := range truncated {
+	truncatedLogs := []*GroupLog{mustGroup(t, w, 1), mustGroup(t, w, 2)}
+	for _, g := range truncatedLogs {
 		appendEntries(t, g, 1, 9, 1, 100)
 	}
 	d.full.Store(true)
-	for _, g := range truncated {
+	for _, g := range truncatedLogs {
 		if err := g.DeleteRange(5, 9); err != nil {
 			t.Fatal(err)
 		}
 	}
-	other := group(t, w, 3)
+	other := mustGroup(t, w, 3)
 	next := fillDisk(t, other, 1, 1)
-	refused := false
-	for i := uint64(1); i < next && !refused; i++ {
-		refused = other.DeleteRange(i, i) != nil
+	rejected := false
+	for i := uint64(1); i < next && !rejected; i++ {
+		rejected = other.DeleteRange(i, i) != nil
 	}
-	if !refused {
+	if !rejected {
 		t.Errorf("%d deletions succeeded, using space reserved for other groups", next)
 	}
-	for _, g := range truncated {
-		if err := g.StoreLog(entry(5, 2, 15<<10)); err != nil {
+	for _, g := range truncatedLogs {
+		if err := g.StoreLog(testEntry(5, 2, 15<<10)); err != nil {
 			t.Fatal(err)
 		}
 		if err := g.DeleteRange(3, 5); !errors.Is(err, syscall.ENOSPC) {
@@ -180,24 +180,24 @@ func TestFailedSuffixReplacementIsFatal(t *testing.T) {
 	for _, op := range []vfs.Op{vfs.OpAllocate, vfs.OpWrite} {
 		d := newFullDisk(op)
 		o := walOptions(t)
-		fatal := 0
-		o.Fatal = func(error) { fatal++ }
+		fatalCalls := 0
+		o.Fatal = func(error) { fatalCalls++ }
 		w := openWAL(t, d, o)
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		appendEntries(t, g, 1, 2, 1, 500)
 		if err := g.DeleteRange(2, 2); err != nil {
 			t.Fatal(err)
 		}
 		d.full.Store(true)
 		for range 2 { // the first attempt may use the prepared file
-			if err := g.StoreLog(entry(2, 2, 5000)); err != nil {
+			if err := g.StoreLog(testEntry(2, 2, 5000)); err != nil {
 				break
 			}
 			if err := g.DeleteRange(2, 2); err != nil {
 				break
 			}
 		}
-		if fatal == 0 {
+		if fatalCalls == 0 {
 			t.Errorf("%s: Fatal was not called", op)
 		}
 		w.Close()
@@ -208,7 +208,7 @@ func TestFullDiskRequestsSnapshots(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 50, 1, 200)
 	d.full.Store(true)
 	fillDisk(t, g, 51, 1)
@@ -220,29 +220,29 @@ func TestRewriteBacksOffOnFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxFailures = 100
 		var full atomic.Bool
-		var refused atomic.Int32
+		var failedAllocations atomic.Int32
 		d := vfs.NewMem()
 		d.Inject(func(op vfs.Op, name string) error {
-			if op == vfs.OpAllocate && full.Load() && refused.Add(1) <= maxFailures { // bounded, so that the test terminates
+			if op == vfs.OpAllocate && full.Load() && failedAllocations.Add(1) <= maxFailures { // bounded, so that the test terminates
 				return &fs.PathError{Op: string(op), Path: name, Err: syscall.ENOSPC}
 			}
 			return nil
 		})
 		w := openWAL(t, d, walOptions(t))
 		defer w.Close()
-		idle, busy := group(t, w, 1), group(t, w, 2)
+		idle, busy := mustGroup(t, w, 1), mustGroup(t, w, 2)
 		appendEntries(t, idle, 1, 1, 1, 100)
 		appendEntries(t, busy, 1, 50, 1, 200)
 		full.Store(true)
 		next := fillDisk(t, busy, 51, 1)
-		for busy.StoreLog(entry(next, 1, 1)) == nil { // leave no space for the rewrite
+		for busy.StoreLog(testEntry(next, 1, 1)) == nil { // leave no space for the rewrite
 			next++
 		}
 		if err := busy.DeleteRange(1, next-5); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
-		if n := refused.Load(); n >= maxFailures {
+		if n := failedAllocations.Load(); n >= maxFailures {
 			t.Fatal("allocation retried without backoff")
 		}
 		full.Store(false)
@@ -275,15 +275,15 @@ func TestTermWriteRetriedOnFullDisk(t *testing.T) {
 
 // A write that a full disk rejects may be retried. The same error from an fsync is fatal.
 func TestFullDiskInFsyncIsFatal(t *testing.T) {
-	fatal := 0
-	b := openTestBolt(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatal++ }})
+	fatalCalls := 0
+	b := openTestBolt(t, t.TempDir()+"/log", Options{Fatal: func(error) { fatalCalls++ }})
 	for _, c := range []struct {
 		err  error
 		want int
 	}{{&fs.PathError{Op: "write", Err: syscall.ENOSPC}, 0}, {syscall.ENOSPC, 1}, {&fs.PathError{Op: "sync", Err: syscall.ENOSPC}, 1}} {
-		fatal = 0
-		if err := b.write("store entries", func() error { return c.err }); !errors.Is(err, syscall.ENOSPC) || fatal != c.want {
-			t.Errorf("%#v: Fatal was called %d times, want %d", c.err, fatal, c.want)
+		fatalCalls = 0
+		if err := b.write("store entries", func() error { return c.err }); !errors.Is(err, syscall.ENOSPC) || fatalCalls != c.want {
+			t.Errorf("%#v: Fatal was called %d times, want %d", c.err, fatalCalls, c.want)
 		}
 	}
 }
@@ -292,7 +292,7 @@ func TestDeleteRetryAfterFullDisk(t *testing.T) {
 	for _, c := range []struct{ first, last uint64 }{{1, 4}, {7, 9}, {1, 9}} {
 		d := newFullDisk(vfs.OpWrite)
 		w := openWAL(t, d, walOptions(t))
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		appendEntries(t, g, 1, 9, 1, 100)
 		d.full.Store(true)
 		if err := g.DeleteRange(c.first, c.last); !errors.Is(err, syscall.ENOSPC) {
@@ -303,7 +303,7 @@ func TestDeleteRetryAfterFullDisk(t *testing.T) {
 			t.Fatal(err)
 		}
 		want := 9 - int(c.last-c.first+1)
-		if got := contents(t, g); len(got) != want {
+		if got := logContents(t, g); len(got) != want {
 			t.Errorf("after deleting %d..%d: contents = %v", c.first, c.last, got)
 		}
 		w.Close()
@@ -315,7 +315,7 @@ func TestDeleteRetryAfterFullDisk(t *testing.T) {
 func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	d := newFullDisk(vfs.OpWrite)
 	w := openWAL(t, d, walOptions(t))
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 3, 1, 100)
 	if err := g.DeleteRange(1, 3); err != nil {
 		t.Fatal(err)

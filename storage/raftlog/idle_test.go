@@ -28,7 +28,7 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		next := uint64(1)
 		burst := func() { // fills several files, which are kept for reuse after the deletion
 			appendEntries(t, g, next, next+99, 1, 200)
@@ -50,12 +50,12 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 			t.Errorf("%d spare files when idle", n)
 		}
 		burst()
-		want := contents(t, g)
+		want := logContents(t, g)
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
 		w = openWAL(t, fs, walOptions(t))
-		if got := contents(t, group(t, w, 1)); !slices.Equal(got, want) {
+		if got := logContents(t, mustGroup(t, w, 1)); !slices.Equal(got, want) {
 			t.Errorf("got %v, want %v", got, want)
 		}
 		if err := w.Close(); err != nil {
@@ -70,7 +70,7 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
-		idle, busy := group(t, w, 1), group(t, w, 2)
+		idle, busy := mustGroup(t, w, 1), mustGroup(t, w, 2)
 		appendEntries(t, idle, 1, 20, 1, 200)
 		appendEntries(t, busy, 1, 300, 1, 200)
 		if err := busy.DeleteRange(1, 290); err != nil {
@@ -86,13 +86,13 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 		if s := w.Stats(); s.Files > 7 {
 			t.Errorf("%d files are left of %d", s.Files, before)
 		}
-		want := [][]string{contents(t, idle), contents(t, busy)}
+		want := [][]string{logContents(t, idle), logContents(t, busy)}
 		if len(want[0]) != 20 || len(want[1]) != 10 {
 			t.Errorf("the logs have %d and %d entries", len(want[0]), len(want[1]))
 		}
 		recovered := openWAL(t, fs.Crash(vfs.LoseAll), walOptions(t))
-		for i, g := range []*GroupLog{group(t, recovered, 1), group(t, recovered, 2)} {
-			if got := contents(t, g); !slices.Equal(got, want[i]) {
+		for i, g := range []*GroupLog{mustGroup(t, recovered, 1), mustGroup(t, recovered, 2)} {
+			if got := logContents(t, g); !slices.Equal(got, want[i]) {
 				t.Errorf("after a crash: %v, want %v", got, want[i])
 			}
 		}
@@ -108,7 +108,7 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 func TestIdleCompactionTerminates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		for i := uint64(1); i <= 12; i++ { // one entry per file, which stays mostly empty
 			appendEntries(t, g, i, i, 1, 2100)
 		}
@@ -118,8 +118,8 @@ func TestIdleCompactionTerminates(t *testing.T) {
 			t.Errorf("%d rewrites of 12 entries, want at most 24", rewritten)
 		}
 		time.Sleep(20 * idleInterval)
-		if again := w.Stats().Carried; again != rewritten {
-			t.Errorf("rewrites grew from %d to %d while idle", rewritten, again)
+		if rewrittenLater := w.Stats().Carried; rewrittenLater != rewritten {
+			t.Errorf("rewrites grew from %d to %d while idle", rewritten, rewrittenLater)
 		}
 		if err := w.Close(); err != nil {
 			t.Fatal(err)

@@ -10,8 +10,8 @@ import (
 // recordingFS records the end offsets of writes, and counts calls of DropCache.
 type recordingFS struct {
 	*vfs.Mem
-	ends    []int64 // excludes writes of file headers
-	dropped int
+	writeEnds      []int64 // excludes writes of file headers
+	dropCacheCalls int
 }
 
 type recordingFile struct {
@@ -26,13 +26,13 @@ func (p *recordingFS) Create(name string) (vfs.File, error) {
 
 func (f recordingFile) WriteAt(b []byte, off int64) (int, error) {
 	if len(b) > headerBytes {
-		f.fs.ends = append(f.fs.ends, off+int64(len(b)))
+		f.fs.writeEnds = append(f.fs.writeEnds, off+int64(len(b)))
 	}
 	return f.File.WriteAt(b, off)
 }
 
 func (f recordingFile) DropCache() error {
-	f.fs.dropped++
+	f.fs.dropCacheCalls++
 	return f.File.DropCache()
 }
 
@@ -42,17 +42,17 @@ func TestWritesEndAtPageOrFileBoundary(t *testing.T) {
 	fs := &recordingFS{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	for i := range uint64(200) {
 		appendEntries(t, g, i+1, i+1, 1, int(i))
 	}
-	for _, end := range fs.ends {
+	for _, end := range fs.writeEnds {
 		if end%vfs.PageBytes != 0 && end != o.FileBytes {
 			t.Errorf("a write ends at %d", end)
 		}
 	}
-	if len(fs.ends) < 200 {
-		t.Errorf("writes = %d, want at least 200", len(fs.ends))
+	if len(fs.writeEnds) < 200 {
+		t.Errorf("writes = %d, want at least 200", len(fs.writeEnds))
 	}
 }
 
@@ -64,20 +64,20 @@ func TestZeroFillLimitsWritesToNewBlocks(t *testing.T) {
 	fs := &recordingFS{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	const writes = 100
 	for i := range uint64(writes) {
 		appendEntries(t, g, i+1, i+1, 1, 2000)
 	}
-	reached, extending := int64(0), 0
-	for _, end := range fs.ends {
-		if end > reached {
-			reached = end
-			extending++
+	maxEnd, extendingWrites := int64(0), 0
+	for _, end := range fs.writeEnds {
+		if end > maxEnd {
+			maxEnd = end
+			extendingWrites++
 		}
 	}
-	if limit := writes*3000/zeroFillBytes + 2; extending > limit || len(fs.ends) < writes {
-		t.Errorf("%d of %d writes reached new blocks, want %d at most", extending, len(fs.ends), limit)
+	if limit := writes*3000/zeroFillBytes + 2; extendingWrites > limit || len(fs.writeEnds) < writes {
+		t.Errorf("%d of %d writes reached new blocks, want %d at most", extendingWrites, len(fs.writeEnds), limit)
 	}
 }
 
@@ -86,15 +86,15 @@ func TestSpareFileEvictedFromPageCache(t *testing.T) {
 		fs := &recordingFS{Mem: vfs.NewMem()}
 		w := openWAL(t, fs, walOptions(t))
 		defer w.Close()
-		g := group(t, w, 1)
+		g := mustGroup(t, w, 1)
 		appendEntries(t, g, 1, 100, 1, 200)
 		if err := g.DeleteRange(1, 100); err != nil {
 			t.Fatal(err)
 		}
 		synctest.Wait()
 		// One spare may have become the prepared file.
-		if spares := countSpareFiles(t, fs.Mem); spares == 0 || fs.dropped < spares || fs.dropped > spares+1 {
-			t.Errorf("%d spare files, and the pages of %d were dropped", spares, fs.dropped)
+		if spares := countSpareFiles(t, fs.Mem); spares == 0 || fs.dropCacheCalls < spares || fs.dropCacheCalls > spares+1 {
+			t.Errorf("%d spare files, and the pages of %d were dropped", spares, fs.dropCacheCalls)
 		}
 	})
 }

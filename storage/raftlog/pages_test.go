@@ -71,7 +71,7 @@ func TestAllWritesUseDirectIO(t *testing.T) {
 	for range 2 { // the second run recycles files of the first
 		w := openWAL(t, fs, o)
 		fs.bufferedWrites.Store(0) // ignore recovery's rewrite of the last batch
-		g, files := group(t, w, 1), w.Stats().Files
+		g, files := mustGroup(t, w, 1), w.Stats().Files
 		if err := g.DeleteRange(1, 200); err != nil {
 			t.Fatal(err)
 		}
@@ -95,13 +95,13 @@ func TestWritePreservesPartialPage(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, o)
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	for i, size := range []int{10, 5000, 10, pageBufferBytesMax + 1, 10, 10} { // the buffer grows and is then released
 		appendEntries(t, g, uint64(i+1), uint64(i+1), 1, size)
 	}
-	after := openWAL(t, fs.Crash(vfs.LoseAll), o)
-	defer after.Close()
-	if got := contents(t, group(t, after, 1)); len(got) != 6 {
+	recovered := openWAL(t, fs.Crash(vfs.LoseAll), o)
+	defer recovered.Close()
+	if got := logContents(t, mustGroup(t, recovered, 1)); len(got) != 6 {
 		t.Errorf("after a power cut the log has %v", got)
 	}
 }
@@ -112,7 +112,7 @@ func TestStaleCachedPageIsNotCorruption(t *testing.T) {
 	fs := &directIOFS{Mem: vfs.NewMem()}
 	w := openWAL(t, fs, o)
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 1, 1, 100)
 	for name, get := range map[string]func(uint64, *raft.Log) error{"GetLog": g.GetLog, "GetHead": g.GetHead} {
 		fs.stale.Store(true)
@@ -120,11 +120,11 @@ func TestStaleCachedPageIsNotCorruption(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	next := &directIOFS{Mem: fs.Crash(vfs.LoseAll)}
-	next.stale.Store(true)
-	after := openWAL(t, next, o)
-	defer after.Close()
-	if got := contents(t, group(t, after, 1)); len(got) != 1 {
+	crashedFS := &directIOFS{Mem: fs.Crash(vfs.LoseAll)}
+	crashedFS.stale.Store(true)
+	recovered := openWAL(t, crashedFS, o)
+	defer recovered.Close()
+	if got := logContents(t, mustGroup(t, recovered, 1)); len(got) != 1 {
 		t.Errorf("recovered %v, want 1 entry", got)
 	}
 }
@@ -139,14 +139,14 @@ func TestReadDuringDirectWritesOnRealDisk(t *testing.T) {
 	}
 	defer w.Close()
 	const entries = 200
-	g, stored := group(t, w, 1), make(chan uint64, entries)
+	g, stored := mustGroup(t, w, 1), make(chan uint64, entries)
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer close(stored)
 	wg.Go(func() {
 		for i := range stored {
 			var l raft.Log
-			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, entry(i, 1, dataSize(i)).Data) {
+			if err := g.GetLog(i, &l); err != nil || !bytes.Equal(l.Data, testEntry(i, 1, dataSize(i)).Data) {
 				t.Errorf("entry %d differs from the stored entry: %v", i, err)
 			}
 		}

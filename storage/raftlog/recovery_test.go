@@ -10,7 +10,7 @@ import (
 // may span two pieces.
 func TestFindBatchesAtAnyOffset(t *testing.T) {
 	const size, seed = 2*readAheadBytes + 4<<10, 7
-	const old = 2 << 10 // offset of a stale record from before recycling
+	const staleOffset = 2 << 10 // offset of a stale record from before recycling
 	for name, fs := range map[string]vfs.FS{"in memory": vfs.NewMem(), "on disk": vfs.OS{}} {
 		dir := "/"
 		if name == "on disk" {
@@ -26,7 +26,7 @@ func TestFindBatchesAtAnyOffset(t *testing.T) {
 			if err := f.Allocate(size); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := f.WriteAt(appendControlRecord(nil, kindBatch, 0, old, 0, seed+1), old); err != nil {
+			if _, err := f.WriteAt(appendControlRecord(nil, kindBatch, 0, staleOffset, 0, seed+1), staleOffset); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := f.WriteAt(appendControlRecord(nil, kindBatch, 0, uint64(off), 0, seed), off); err != nil {

@@ -35,12 +35,12 @@ func TestWALReopensOnFullDisk(t *testing.T) {
 			if err != nil {
 				t.Fatalf("start %d: %v", round, err)
 			}
-			g := group(t, w, 1)
-			if got := contents(t, g); !slices.Equal(got, want) {
+			g := mustGroup(t, w, 1)
+			if got := logContents(t, g); !slices.Equal(got, want) {
 				t.Fatalf("start %d: got %v, want %v", round, got, want)
 			}
 			appendEntries(t, g, 10*round+1, 10*round+10, 1, 100)
-			want = contents(t, g)
+			want = logContents(t, g)
 			if err := w.Close(); err != nil {
 				t.Fatal(err)
 			}

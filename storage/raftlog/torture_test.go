@@ -28,11 +28,11 @@ import (
 )
 
 const (
-	tortureGroups = 4
-	tortureDir    = "RAFTLOG_TORTURE_DIR"   // the child's working directory
-	torturePoint  = "RAFTLOG_TORTURE_POINT" // the child's fail point
-	tortureVotes  = "RAFTLOG_TORTURE_VOTES" // makes the child store only votes
-	tortureTime   = "RAFTLOG_TORTURE_TIME"  // duration of each torture test, such as 1h
+	tortureGroups   = 4
+	tortureDirEnv   = "RAFTLOG_TORTURE_DIR"   // the child's working directory
+	torturePointEnv = "RAFTLOG_TORTURE_POINT" // the child's fail point
+	tortureVotesEnv = "RAFTLOG_TORTURE_VOTES" // makes the child store only votes
+	tortureTimeEnv  = "RAFTLOG_TORTURE_TIME"  // duration of each torture test, such as 1h
 )
 
 // tortureDuration returns how long a torture test runs.
@@ -41,15 +41,15 @@ func tortureDuration(t *testing.T) time.Duration {
 	if testing.Short() {
 		t.Skip("takes seconds")
 	}
-	s := os.Getenv(tortureTime)
+	s := os.Getenv(tortureTimeEnv)
 	if s == "" {
 		return 10 * time.Second
 	}
-	length, err := time.ParseDuration(s)
+	duration, err := time.ParseDuration(s)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return length
+	return duration
 }
 
 // tortureEntry returns an entry whose data is derived from its group, index and term.
@@ -98,21 +98,21 @@ func tortureSnapshotData(gid, index uint64) []byte { return tortureEntry(gid, in
 // TestTortureChild is the process that TestTorture kills. It reports each operation before starting it, and
 // again after it is acknowledged.
 func TestTortureChild(t *testing.T) {
-	dir := os.Getenv(tortureDir)
+	dir := os.Getenv(tortureDirEnv)
 	if dir == "" {
 		t.Skip("only for TestTorture")
 	}
 	var wg sync.WaitGroup
-	if os.Getenv(tortureVotes) != "" {
+	if os.Getenv(tortureVotesEnv) != "" {
 		for gid := range uint64(tortureGroups) {
 			wg.Go(func() { runVoteLoop(dir, gid) })
 		}
 		wg.Wait()
 	}
-	fs := &killFS{point: parseFailPoint(os.Getenv(torturePoint))}
+	fs := &killFS{point: parseFailPoint(os.Getenv(torturePointEnv))}
 	w := openTortureWAL(t, fs, dir)
 	for gid := range uint64(tortureGroups) {
-		g := group(t, w, gid)
+		g := mustGroup(t, w, gid)
 		child := &groupDriver{gid: gid, log: g, snapshots: openSnapshots(t, fs, dir, gid),
 			r: rand.New(rand.NewPCG(uint64(time.Now().UnixNano()), gid)), term: uint64(time.Now().UnixNano())}
 		wg.Go(func() {
@@ -173,14 +173,14 @@ func (c *groupDriver) step() (err error) {
 }
 
 func (c *groupDriver) takeSnapshot(index uint64) error {
-	k, err := c.snapshots.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, nil)
+	sink, err := c.snapshots.Create(raft.SnapshotVersionMax, index, 1, raft.Configuration{}, 1, nil)
 	if err != nil {
 		return err
 	}
-	if _, err := k.Write(tortureSnapshotData(c.gid, index)); err != nil {
+	if _, err := sink.Write(tortureSnapshotData(c.gid, index)); err != nil {
 		return err
 	}
-	return k.Close()
+	return sink.Close()
 }
 
 // groupModel is the parent's model of a group: its acknowledged bounds, terms and snapshot, and the pending
@@ -198,67 +198,67 @@ type groupModel struct {
 
 // applyReport applies one line from the child. A line cut short by the kill is ignored, because its operation
 // had not started.
-func (l *groupModel) applyReport(f []string) {
-	number := func(i int) (n uint64) { n, _ = strconv.ParseUint(f[i], 10, 64); return n }
+func (m *groupModel) applyReport(fields []string) {
+	number := func(i int) (n uint64) { n, _ = strconv.ParseUint(fields[i], 10, 64); return n }
 	switch {
-	case f[1] == "vote" && len(f) == 4:
-		l.votes.pending = number(3)
-	case f[1] == "voted":
-		l.votes.markAcked()
-	case f[1] == "did":
-		l.setBounds(l.pendingFirst, l.pendingLast)
-	case f[1] == "snapped":
-		l.ackedSnapshot = max(l.ackedSnapshot, l.pendingSnapshot) // a snapshot after a restart may be older
-	case f[1] == "snap" && len(f) == 4:
-		l.pendingSnapshot = number(3)
-	case f[1] == "try" && len(f) == 6:
-		l.pending, l.pendingFirst, l.pendingLast, l.pendingTerm = true, number(3), number(4), number(5)
+	case fields[1] == "vote" && len(fields) == 4:
+		m.votes.pending = number(3)
+	case fields[1] == "voted":
+		m.votes.markAcked()
+	case fields[1] == "did":
+		m.setBounds(m.pendingFirst, m.pendingLast)
+	case fields[1] == "snapped":
+		m.ackedSnapshot = max(m.ackedSnapshot, m.pendingSnapshot) // a snapshot after a restart may be older
+	case fields[1] == "snap" && len(fields) == 4:
+		m.pendingSnapshot = number(3)
+	case fields[1] == "try" && len(fields) == 6:
+		m.pending, m.pendingFirst, m.pendingLast, m.pendingTerm = true, number(3), number(4), number(5)
 	}
 }
 
 // setBounds records that the log holds first..last.
-func (l *groupModel) setBounds(first, last uint64) {
-	for i := l.last + 1; i <= last; i++ {
-		l.terms[i] = l.pendingTerm
+func (m *groupModel) setBounds(first, last uint64) {
+	for i := m.last + 1; i <= last; i++ {
+		m.terms[i] = m.pendingTerm
 	}
-	for i := range l.terms {
+	for i := range m.terms {
 		if i < first || i > last {
-			delete(l.terms, i)
+			delete(m.terms, i)
 		}
 	}
-	l.first, l.last, l.pending = first, last, false
+	m.first, m.last, m.pending = first, last, false
 }
 
-// compare checks the group's log against the model, and updates the model to match.
-func (l *groupModel) compare(t *testing.T, g *GroupLog) {
+// checkLog checks the group's log against the model, and updates the model to match.
+func (m *groupModel) checkLog(t *testing.T, g *GroupLog) {
 	t.Helper()
 	first, _ := g.FirstIndex()
 	last, _ := g.LastIndex()
-	ok := first == l.first && last == l.last || len(l.terms) == 0 && last == 0
-	if l.pending && !ok {
-		partly := l.pendingLast > l.last && last > l.last && last < l.pendingLast // a partial append
-		ok = first == l.pendingFirst && (last == l.pendingLast || partly)
+	ok := first == m.first && last == m.last || len(m.terms) == 0 && last == 0
+	if m.pending && !ok {
+		partialAppend := m.pendingLast > m.last && last > m.last && last < m.pendingLast // a partial append
+		ok = first == m.pendingFirst && (last == m.pendingLast || partialAppend)
 	}
 	if !ok {
-		t.Fatalf("group %d has %d..%d; acknowledged %d..%d, pending %v %d..%d", g.gid, first, last, l.first, l.last, l.pending, l.pendingFirst, l.pendingLast)
+		t.Fatalf("group %d has %d..%d; acknowledged %d..%d, pending %v %d..%d", g.gid, first, last, m.first, m.last, m.pending, m.pendingFirst, m.pendingLast)
 	}
 	if last > 0 {
-		l.setBounds(first, last)
+		m.setBounds(first, last)
 	}
-	l.pending = false
+	m.pending = false
 	for i := first; i <= last && last > 0; i++ {
 		var got raft.Log
 		if err := g.GetLog(i, &got); err != nil {
 			t.Fatal(err)
 		}
-		if want := tortureEntry(g.gid, i, l.terms[i]); got.Term != want.Term || dataHash(&got) != dataHash(want) {
+		if want := tortureEntry(g.gid, i, m.terms[i]); got.Term != want.Term || dataHash(&got) != dataHash(want) {
 			t.Fatalf("group %d entry %d: term %d, want %d", g.gid, i, got.Term, want.Term)
 		}
 	}
 }
 
-// compareSnapshots checks the snapshots against the model, and that the log continues from the newest.
-func (l *groupModel) compareSnapshots(t *testing.T, g *GroupLog, s *snapshot.Store) {
+// checkSnapshots checks the snapshots against the model, and that the log continues from the newest.
+func (m *groupModel) checkSnapshots(t *testing.T, g *GroupLog, s *snapshot.Store) {
 	t.Helper()
 	list, err := s.List()
 	if err != nil {
@@ -278,42 +278,42 @@ func (l *groupModel) compareSnapshots(t *testing.T, g *GroupLog, s *snapshot.Sto
 			newest = m.Index
 		}
 	}
-	if newest != l.ackedSnapshot && newest != l.pendingSnapshot {
-		t.Fatalf("the newest snapshot of group %d is %d; acknowledged %d, pending %d", g.gid, newest, l.ackedSnapshot, l.pendingSnapshot)
+	if newest != m.ackedSnapshot && newest != m.pendingSnapshot {
+		t.Fatalf("the newest snapshot of group %d is %d; acknowledged %d, pending %d", g.gid, newest, m.ackedSnapshot, m.pendingSnapshot)
 	}
 	if first, _ := g.FirstIndex(); first > newest+1 {
 		t.Fatalf("the log of group %d begins at %d, and its snapshot ends at %d", g.gid, first, newest)
 	}
-	l.ackedSnapshot, l.pendingSnapshot = newest, newest
+	m.ackedSnapshot, m.pendingSnapshot = newest, newest
 }
 
 // TestTorture repeatedly kills a process that uses real files: at random times, and before, during and after
 // each kind of modifying call. bbolt's calls cannot be intercepted; see torturevotes_test.go.
 func TestTorture(t *testing.T) {
-	length := tortureDuration(t)
+	duration := tortureDuration(t)
 	dir := t.TempDir()
-	logs := make([]groupModel, tortureGroups)
-	for i := range logs {
-		logs[i].terms = map[uint64]uint64{}
+	models := make([]groupModel, tortureGroups)
+	for i := range models {
+		models[i].terms = map[uint64]uint64{}
 	}
-	kills, points := 0, map[vfs.Op]int{}
-	for end := time.Now().Add(length); time.Now().Before(end); kills++ {
+	kills, killsByOp := 0, map[vfs.Op]int{}
+	for end := time.Now().Add(duration); time.Now().Before(end); kills++ {
 		if kills%3 == 2 {
-			runTortureChild(t, dir, failPoint{}, true, logs)
-			for gid := range logs {
-				logs[gid].votes.compare(t, dir, uint64(gid))
+			runTortureChild(t, dir, failPoint{}, true, models)
+			for gid := range models {
+				models[gid].votes.checkVotes(t, dir, uint64(gid))
 			}
 			continue
 		}
 		point := randomFailPoint()
-		if runTortureChild(t, dir, point, false, logs) {
-			points[point.op]++
+		if runTortureChild(t, dir, point, false, models) {
+			killsByOp[point.op]++
 		}
 		w := openTortureWAL(t, vfs.OS{}, dir)
-		for gid := range logs {
-			g := group(t, w, uint64(gid))
-			logs[gid].compare(t, g)
-			logs[gid].compareSnapshots(t, g, openSnapshots(t, vfs.OS{}, dir, uint64(gid)))
+		for gid := range models {
+			g := mustGroup(t, w, uint64(gid))
+			models[gid].checkLog(t, g)
+			models[gid].checkSnapshots(t, g, openSnapshots(t, vfs.OS{}, dir, uint64(gid)))
 		}
 		checkPagedSnapshot(t, dir)
 		if rand.IntN(2) == 0 { // otherwise stop without writing, as if killed
@@ -327,8 +327,8 @@ func TestTorture(t *testing.T) {
 			}
 		}
 	}
-	t.Logf("%d kills, at these calls: %v; final terms: %d, %d, %d and %d", kills, points,
-		logs[0].votes.pending, logs[1].votes.pending, logs[2].votes.pending, logs[3].votes.pending)
+	t.Logf("%d kills, at these calls: %v; final terms: %d, %d, %d and %d", kills, killsByOp,
+		models[0].votes.pending, models[1].votes.pending, models[2].votes.pending, models[3].votes.pending)
 }
 
 // randomFailPoint returns a fail point half of the time. Rare operations get a low count, so that they are
@@ -349,12 +349,12 @@ func randomFailPoint() failPoint {
 
 // runTortureChild runs a child until its fail point or a random timeout, and applies its reports to logs. It
 // reports whether the fail point was reached.
-func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs []groupModel) bool {
+func runTortureChild(t *testing.T, dir string, point failPoint, votesOnly bool, models []groupModel) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^TestTortureChild$", "-test.timeout", "0")
-	cmd.Env = append(os.Environ(), tortureDir+"="+dir, torturePoint+"="+point.String())
-	if votes {
-		cmd.Env = append(cmd.Env, tortureVotes+"=1")
+	cmd.Env = append(os.Environ(), tortureDirEnv+"="+dir, torturePointEnv+"="+point.String())
+	if votesOnly {
+		cmd.Env = append(cmd.Env, tortureVotesEnv+"=1")
 	}
 	cmd.Stderr = os.Stderr
 	out, err := cmd.StdoutPipe()
@@ -365,11 +365,11 @@ func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs
 		t.Fatal(err)
 	}
 	var timedOut atomic.Bool
-	length := 50*time.Millisecond + rand.N(500*time.Millisecond)
+	timeout := 50*time.Millisecond + rand.N(500*time.Millisecond)
 	if point.op != "" {
-		length *= 4 // allow time to reach the fail point
+		timeout *= 4 // allow time to reach the fail point
 	}
-	kill := time.AfterFunc(length, func() {
+	kill := time.AfterFunc(timeout, func() {
 		timedOut.Store(true)
 		_ = cmd.Process.Kill() // it may have exited already
 	})
@@ -384,7 +384,7 @@ func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs
 		if err != nil || gid >= tortureGroups {
 			t.Fatalf("malformed report %q", lines.Text())
 		}
-		logs[gid].applyReport(f)
+		models[gid].applyReport(f)
 	}
 	err = cmd.Wait()
 	var exit *exec.ExitError
@@ -396,11 +396,11 @@ func runTortureChild(t *testing.T, dir string, point failPoint, votes bool, logs
 
 // TestTortureOfCrashes simulates all kinds of crashes in memory for the configured duration.
 func TestTortureOfCrashes(t *testing.T) {
-	length := tortureDuration(t)
+	duration := tortureDuration(t)
 	begin := uint64(time.Now().UnixNano())
 	seed := begin
-	for end := time.Now().Add(length); time.Now().Before(end) && !t.Failed(); seed++ {
-		runWithCrashChecks(t, seed, func(p *workload) { p.run(t, 12) })
+	for end := time.Now().Add(duration); time.Now().Before(end) && !t.Failed(); seed++ {
+		runWithCrashChecks(t, seed, func(wl *workload) { wl.run(t, 12) })
 		runWithCrashChecksOnFullDisk(t, seed, 30)
 	}
 	t.Logf("%d workloads, first seed %d", seed-begin, begin)

@@ -45,11 +45,11 @@ func runPagingLoop(fs vfs.FS, dir string) {
 		panic(err)
 	}
 	owner := &testOwner{arrived: make(chan struct{}, 1)}
-	snapshots, err := snapshot.Open(fs, filepath.Join(dir, pagedSnapshots), 2, slog.New(slog.DiscardHandler))
+	snapshots, err := snapshot.Open(fs, filepath.Join(dir, pagedSnapshotsDir), 2, slog.New(slog.DiscardHandler))
 	if err != nil {
 		panic(err)
 	}
-	s, oldest, next, err := restorePaged(snapshots, f, owner)
+	s, oldest, next, err := restorePagedSnapshot(snapshots, f, owner)
 	if err != nil {
 		panic(err)
 	}
@@ -59,7 +59,7 @@ func runPagingLoop(fs vfs.FS, dir string) {
 			owner.Lock()
 			v := s.View()
 			owner.Unlock()
-			if err := snapshotPaged(snapshots, v, oldest, next); err != nil {
+			if err := takePagedSnapshot(snapshots, v, oldest, next); err != nil {
 				panic(err)
 			}
 			v.Release()
@@ -89,12 +89,12 @@ func runPagingLoop(fs vfs.FS, dir string) {
 	}
 }
 
-// pagedSnapshots is the directory of the snapshots that link segments.
-const pagedSnapshots = "paged/snapshots"
+// pagedSnapshotsDir is the directory of the snapshots that link segments.
+const pagedSnapshotsDir = "paged/snapshots"
 
-// snapshotPaged takes a snapshot, with index next, of the messages in [oldest, next).
-func snapshotPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) error {
-	k, err := to.Create(raft.SnapshotVersionMax, next, 1, raft.Configuration{}, 1, nil)
+// takePagedSnapshot takes a snapshot, with index next, of the messages in [oldest, next).
+func takePagedSnapshot(store *snapshot.Store, v *segment.View, oldest, next uint64) error {
+	sink, err := store.Create(raft.SnapshotVersionMax, next, 1, raft.Configuration{}, 1, nil)
 	if err == nil {
 		err = v.Save()
 	}
@@ -102,23 +102,23 @@ func snapshotPaged(to *snapshot.Store, v *segment.View, oldest, next uint64) err
 		return err
 	}
 	for _, f := range v.Files() {
-		if err := k.(*snapshot.Sink).Link(f.Name, f.Path, f.Bytes, f.ID); err != nil {
+		if err := sink.(*snapshot.Sink).Link(f.Name, f.Path, f.Bytes, f.ID); err != nil {
 			return err
 		}
 	}
-	if _, err := k.Write(v.AppendTo(binary.LittleEndian.AppendUint64(nil, oldest))); err != nil {
+	if _, err := sink.Write(v.AppendTo(binary.LittleEndian.AppendUint64(nil, oldest))); err != nil {
 		return err
 	}
-	return k.Close()
+	return sink.Close()
 }
 
-// restorePaged restores the newest snapshot, or returns an empty store.
-func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) (s *segment.Store, oldest, next uint64, err error) {
-	list, err := from.List()
+// restorePagedSnapshot restores the newest snapshot, or returns an empty store.
+func restorePagedSnapshot(store *snapshot.Store, f *segment.Folder, owner segment.Owner) (s *segment.Store, oldest, next uint64, err error) {
+	list, err := store.List()
 	if err != nil || len(list) == 0 {
 		return f.NewStore(owner), 1, 1, err
 	}
-	r, err := from.LocalOpen(list[0].ID)
+	r, err := store.LocalOpen(list[0].ID)
 	if err != nil {
 		return nil, 0, 0, err
 	}
@@ -135,7 +135,7 @@ func restorePaged(from *snapshot.Store, f *segment.Folder, owner segment.Owner) 
 func checkPagedSnapshot(t *testing.T, dir string) {
 	t.Helper()
 	logger := slog.New(slog.DiscardHandler)
-	if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(pagedSnapshots)), 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Join(dir, filepath.Dir(pagedSnapshotsDir)), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	p := segment.NewPager(vfs.OS{}, 64<<20, 1<<30, segment.IndexOptions{Weigh: func([]byte) uint32 { return 0 }}, logger)
@@ -144,27 +144,27 @@ func checkPagedSnapshot(t *testing.T, dir string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	snapshots, err := snapshot.Open(vfs.OS{}, filepath.Join(dir, pagedSnapshots), 2, logger)
+	snapshots, err := snapshot.Open(vfs.OS{}, filepath.Join(dir, pagedSnapshotsDir), 2, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
 	owner := &testOwner{arrived: make(chan struct{}, 1)}
-	s, oldest, next, err := restorePaged(snapshots, f, owner)
+	s, oldest, next, err := restorePagedSnapshot(snapshots, f, owner)
 	if err != nil {
 		t.Fatal(err)
 	}
 	owner.Lock()
 	defer owner.Unlock()
-	at := oldest
+	nextLive := oldest
 	s.Live(func(_, first, last uint64) bool {
-		if first < at || first > at && at > oldest || last >= next {
+		if first < nextLive || first > nextLive && nextLive > oldest || last >= next {
 			t.Fatalf("unexpected live range %d..%d in [%d, %d)", first, last, oldest, next)
 		}
-		at = last + 1
+		nextLive = last + 1
 		return true
 	})
-	if at != next {
-		t.Fatalf("messages [%d, %d) are missing", at, next)
+	if nextLive != next {
+		t.Fatalf("messages [%d, %d) are missing", nextLive, next)
 	}
 	for seq := oldest; seq < next; seq++ {
 		for !s.ResidentOrPrefetch(1, seq) {

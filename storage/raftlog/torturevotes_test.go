@@ -19,8 +19,8 @@ const (
 	voteCompactEvery = 7
 )
 
-// candidate returns a group's vote in a term. Its length varies, to shift the layout of the file.
-func candidate(gid, term uint64) string { return fmt.Sprintf("%0*d-%d", term%300+1, term, gid) }
+// candidateName returns a group's vote in a term. Its length varies, to shift the layout of the file.
+func candidateName(gid, term uint64) string { return fmt.Sprintf("%0*d-%d", term%300+1, term, gid) }
 
 func boltPath(dir string, gid uint64) string { return filepath.Join(dir, fmt.Sprint("bolt", gid)) }
 
@@ -35,7 +35,7 @@ func runVoteLoop(dir string, gid uint64) {
 	for term := last + 1; err == nil; term++ {
 		reportToParent("vote %d %d", gid, term)
 		err = errors.Join(b.StoreLog(tortureEntry(gid, term, term)), b.SetUint64(raftKeys[0], term),
-			b.SetUint64(raftKeys[1], term), b.Set(raftKeys[2], []byte(candidate(gid, term))))
+			b.SetUint64(raftKeys[1], term), b.Set(raftKeys[2], []byte(candidateName(gid, term))))
 		if err == nil && term%voteCompactEvery == 0 && term > voteEntriesKept {
 			err = b.DeleteRange(0, term-voteEntriesKept)
 		}
@@ -64,8 +64,8 @@ func (v *voteModel) markAcked() {
 	}
 }
 
-// compare checks a group's Bolt against the model, and updates the model to match.
-func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
+// checkVotes checks a group's Bolt against the model, and updates the model to match.
+func (v *voteModel) checkVotes(t *testing.T, dir string, gid uint64) {
 	t.Helper()
 	b, err := OpenBolt(boltPath(dir, gid), uncachedBoltOptions(t))
 	if err != nil {
@@ -76,12 +76,12 @@ func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	found := [4]uint64{last, boltNumber(t, b, raftKeys[0]), boltNumber(t, b, raftKeys[1]), v.acked[3]}
+	found := [4]uint64{last, storedUint64(t, b, raftKeys[0]), storedUint64(t, b, raftKeys[1]), v.acked[3]}
 	name, _ := b.Get(raftKeys[2])
-	if v.pending > v.acked[3] && string(name) == candidate(gid, v.pending) {
+	if v.pending > v.acked[3] && string(name) == candidateName(gid, v.pending) {
 		found[3] = v.pending
 	}
-	ok := found[3] == 0 && len(name) == 0 || string(name) == candidate(gid, found[3])
+	ok := found[3] == 0 && len(name) == 0 || string(name) == candidateName(gid, found[3])
 	for i, got := range found {
 		ok = ok && (got == v.acked[i] || got == v.pending && (i == 0 || found[i-1] == v.pending))
 	}
@@ -98,8 +98,8 @@ func (v *voteModel) compare(t *testing.T, dir string, gid uint64) {
 	v.acked, v.first, v.pending = found, first, last
 }
 
-// boltNumber returns the number stored under k, or 0.
-func boltNumber(t *testing.T, b *Bolt, k []byte) uint64 {
+// storedUint64 returns the number stored under k, or 0.
+func storedUint64(t *testing.T, b *Bolt, k []byte) uint64 {
 	t.Helper()
 	n, err := b.GetUint64(k)
 	if err != nil && err.Error() != "not found" {

@@ -33,7 +33,7 @@ func openWAL(t testing.TB, fs vfs.FS, o Options) *WAL {
 	return w
 }
 
-func group(t testing.TB, w *WAL, gid uint64) *GroupLog {
+func mustGroup(t testing.TB, w *WAL, gid uint64) *GroupLog {
 	t.Helper()
 	g, err := w.Group(gid)
 	if err != nil {
@@ -42,8 +42,8 @@ func group(t testing.TB, w *WAL, gid uint64) *GroupLog {
 	return g
 }
 
-// contents returns a description of each entry of g.
-func contents(t testing.TB, g *GroupLog) (out []string) {
+// logContents returns a description of each entry of g.
+func logContents(t testing.TB, g *GroupLog) (out []string) {
 	t.Helper()
 	first, _ := g.FirstIndex()
 	last, _ := g.LastIndex()
@@ -55,12 +55,12 @@ func contents(t testing.TB, g *GroupLog) (out []string) {
 		if err := g.GetLog(i, &l); err != nil {
 			t.Fatalf("group %d has %d..%d: %v", g.gid, first, last, err)
 		}
-		out = append(out, describe(&l))
+		out = append(out, describeEntry(&l))
 	}
 	return out
 }
 
-func describe(l *raft.Log) string {
+func describeEntry(l *raft.Log) string {
 	if len(l.Data) > 0 && !bytes.Equal(l.Data, bytes.Repeat(l.Data[:1], len(l.Data))) {
 		return fmt.Sprintf("%d is garbled", l.Index)
 	}
@@ -70,7 +70,7 @@ func describe(l *raft.Log) string {
 func appendEntries(t testing.TB, g *GroupLog, first, last, term uint64, n int) {
 	t.Helper()
 	for i := first; i <= last; i++ {
-		if err := g.StoreLog(entry(i, term, n)); err != nil {
+		if err := g.StoreLog(testEntry(i, term, n)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -79,23 +79,23 @@ func appendEntries(t testing.TB, g *GroupLog, first, last, term uint64, n int) {
 func TestWALEntriesSurviveReopen(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
-	a, b := group(t, w, 1), group(t, w, 1<<40)
+	a, b := mustGroup(t, w, 1), mustGroup(t, w, 1<<40)
 	appendEntries(t, a, 1, 30, 1, 100)
 	appendEntries(t, b, 7, 9, 2, 5000) // larger than a file
 	if err := b.StoreLogs([]*raft.Log{{Index: 10, Term: 3, Type: raft.LogConfiguration, Data: []byte("x"), Extensions: []byte("ext")}}); err != nil {
 		t.Fatal(err)
 	}
-	wantA, wantB := contents(t, a), contents(t, b)
+	wantA, wantB := logContents(t, a), logContents(t, b)
 	for range 3 {
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
 		w = openWAL(t, fs, walOptions(t))
-		a, b = group(t, w, 1), group(t, w, 1<<40)
-		if got := contents(t, a); !slices.Equal(got, wantA) || len(got) != 30 {
+		a, b = mustGroup(t, w, 1), mustGroup(t, w, 1<<40)
+		if got := logContents(t, a); !slices.Equal(got, wantA) || len(got) != 30 {
 			t.Fatalf("group 1 has %v, want %v", got, wantA)
 		}
-		if got := contents(t, b); !slices.Equal(got, wantB) || len(got) != 4 {
+		if got := logContents(t, b); !slices.Equal(got, wantB) || len(got) != 4 {
 			t.Fatalf("group 2 has %v, want %v", got, wantB)
 		}
 		var l raft.Log
@@ -111,7 +111,7 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
 	defer w.Close()
-	busy, slow := group(t, w, 1), group(t, w, 2)
+	busy, slow := mustGroup(t, w, 1), mustGroup(t, w, 2)
 	appendEntries(t, slow, 1, 2, 1, 10)
 	appendEntries(t, busy, 1, 500, 1, 200)
 	corruptRecord(t, fs, w, 2, 1, recordHeaderBytes+5)
@@ -132,7 +132,7 @@ func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 func TestOldFilesAreRecycled(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
-	busy, slow := group(t, w, 1), group(t, w, 2)
+	busy, slow := mustGroup(t, w, 1), mustGroup(t, w, 2)
 	appendEntries(t, slow, 1, 2, 1, 10)
 	for i := uint64(1); i <= 2000; i++ {
 		appendEntries(t, busy, i, i, 1, 200)
@@ -148,16 +148,16 @@ func TestOldFilesAreRecycled(t *testing.T) {
 	if s.Recycled == 0 || s.Carried == 0 {
 		t.Errorf("%+v: want rewritten entries and recycled files", s)
 	}
-	want := contents(t, busy)
+	want := logContents(t, busy)
 	if err := w.Close(); err != nil {
 		t.Fatal(err)
 	}
 	w = openWAL(t, fs, walOptions(t))
 	defer w.Close()
-	if got := contents(t, group(t, w, 1)); !slices.Equal(got, want) {
+	if got := logContents(t, mustGroup(t, w, 1)); !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got := contents(t, group(t, w, 2)); len(got) != 2 {
+	if got := logContents(t, mustGroup(t, w, 2)); len(got) != 2 {
 		t.Errorf("the slow group has %v", got)
 	}
 }
@@ -175,11 +175,11 @@ func TestGroupsShareSyncs(t *testing.T) {
 		return nil
 	})
 	var wg sync.WaitGroup
-	wg.Go(func() { appendEntries(t, group(t, w, 1), 1, 1, 1, 10) })
+	wg.Go(func() { appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10) })
 	<-syncStarted
 	before := w.Stats().Rounds
 	for gid := uint64(2); gid < 12; gid++ {
-		wg.Go(func() { appendEntries(t, group(t, w, gid), 1, 1, 1, 10) })
+		wg.Go(func() { appendEntries(t, mustGroup(t, w, gid), 1, 1, 1, 10) })
 	}
 	testwait.For(t, "ten queued requests", func() bool { w.mu.Lock(); defer w.mu.Unlock(); return len(w.queue) == 10 })
 	close(releaseSync)
@@ -204,7 +204,7 @@ func TestConcurrentGroups(t *testing.T) {
 				return
 			}
 			for i := uint64(1); i <= 300; i++ {
-				if err := g.StoreLog(entry(i, 1, r.IntN(500))); err != nil {
+				if err := g.StoreLog(testEntry(i, 1, r.IntN(500))); err != nil {
 					t.Error(err)
 					return
 				}
@@ -244,21 +244,21 @@ func TestConcurrentGroups(t *testing.T) {
 	w = openWAL(t, fs, o)
 	defer w.Close()
 	for gid := uint64(1); gid <= 6; gid++ {
-		if last, _ := group(t, w, gid).LastIndex(); last != 300 {
+		if last, _ := mustGroup(t, w, gid).LastIndex(); last != 300 {
 			t.Errorf("group %d ends at %d", gid, last)
 		}
-		contents(t, group(t, w, gid))
+		logContents(t, mustGroup(t, w, gid))
 	}
 }
 
 // TestRecovery opens a WAL whose files were torn, corrupted or removed.
 func TestRecovery(t *testing.T) {
 	for _, c := range []struct {
-		name    string
-		close   bool // close cleanly, which marks everything as synced
-		corrupt func(t *testing.T, fs *vfs.Mem, w *WAL)
-		want    int    // entries of group 1
-		damage  string // ids of the groups that report corruption
+		name          string
+		close         bool // close cleanly, which marks everything as synced
+		corrupt       func(t *testing.T, fs *vfs.Mem, w *WAL)
+		want          int    // entries of group 1
+		damagedGroups string // ids of the groups that report corruption
 	}{
 		{"nothing", true, func(*testing.T, *vfs.Mem, *WAL) {}, 6, ""},
 		{"an unfinished file", true, func(t *testing.T, fs *vfs.Mem, _ *WAL) { overwriteFile(t, fs, "/wal/0000000000000009.wal.new", 0, "x") }, 6, ""},
@@ -273,7 +273,7 @@ func TestRecovery(t *testing.T) {
 		{"a damaged file header", false, func(t *testing.T, fs *vfs.Mem, w *WAL) { overwriteFile(t, fs, w.files[0].path, 20, "x") }, 0, "12"},
 		{"a file is missing", true, func(t *testing.T, fs *vfs.Mem, w *WAL) {
 			next := openWAL(t, fs, walOptions(t))
-			appendEntries(t, group(t, next, 2), 7, 7, 1, 100)
+			appendEntries(t, mustGroup(t, next, 2), 7, 7, 1, 100)
 			removed := next.file.path
 			next.Close()
 			openWAL(t, fs, walOptions(t)).Close()
@@ -288,8 +288,8 @@ func TestRecovery(t *testing.T) {
 			o.FileBytes = 16 << 10
 			w := openWAL(t, fs, o)
 			for i := uint64(1); i <= 6; i++ {
-				appendEntries(t, group(t, w, 2), i, i, 1, 100)
-				appendEntries(t, group(t, w, 1), i, i, 1, 100)
+				appendEntries(t, mustGroup(t, w, 2), i, i, 1, 100)
+				appendEntries(t, mustGroup(t, w, 1), i, i, 1, 100)
 			}
 			if c.close {
 				if err := w.Close(); err != nil {
@@ -305,11 +305,11 @@ func TestRecovery(t *testing.T) {
 				}
 				for gid := uint64(1); gid <= 2; gid++ {
 					g, err := w.Group(gid)
-					if wantDamaged := strings.Contains(c.damage, fmt.Sprint(gid)); wantDamaged != errors.Is(err, ErrDamaged) {
+					if wantDamaged := strings.Contains(c.damagedGroups, fmt.Sprint(gid)); wantDamaged != errors.Is(err, ErrDamaged) {
 						t.Fatalf("group %d: %v", gid, err)
 					}
-					if err == nil && gid == 1 && len(contents(t, g)) != c.want {
-						t.Errorf("group 1 has %v, want %d", contents(t, g), c.want)
+					if err == nil && gid == 1 && len(logContents(t, g)) != c.want {
+						t.Errorf("group 1 has %v, want %d", logContents(t, g), c.want)
 					}
 				}
 				w.Close()
@@ -348,7 +348,7 @@ func TestGetLogDetectsCorruption(t *testing.T) {
 	o.CacheBytes = -1
 	w := openWAL(t, fs, o)
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 3, 1, 100)
 	corruptRecord(t, fs, w, 1, 2, recordHeaderBytes+10)
 	var l raft.Log
@@ -363,7 +363,7 @@ func TestGetLogDetectsCorruption(t *testing.T) {
 func TestGetHeadReturnsDataOnlyForConfiguration(t *testing.T) {
 	w := openWAL(t, vfs.NewMem(), walOptions(t))
 	defer w.Close()
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	for i, l := range []*raft.Log{
 		{Index: 1, Term: 2, Type: raft.LogConfiguration, Data: []byte("members")},
 		{Index: 2, Term: 3, Type: raft.LogCommand, Data: []byte("message")},

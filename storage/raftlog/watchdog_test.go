@@ -80,8 +80,8 @@ func TestSlowSyncLoggedAndCounted(t *testing.T) {
 		}
 		return nil
 	})
-	appendEntries(t, group(t, w, 1), 1, 1, 1, 10)
-	if got := group(t, w, 1).Stats().SlowWrites; got == 0 || !strings.Contains(log.String(), "dir=/wal") {
+	appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
+	if got := mustGroup(t, w, 1).Stats().SlowWrites; got == 0 || !strings.Contains(log.String(), "dir=/wal") {
 		t.Errorf("SlowWrites = %d, log = %s", got, log)
 	}
 }
@@ -100,7 +100,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 	defer w.Close()
 	var fatalErr error
 	onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
-	appendEntries(t, group(t, w, 1), 1, 1, 1, 10)
+	appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
 	if !errors.Is(fatalErr, ErrHung) {
 		t.Errorf("fatal: %v", fatalErr)
 	}
@@ -119,15 +119,15 @@ func TestFailedSyncIsFatal(t *testing.T) {
 		fatal = append(fatal, err)
 	}
 	w := openIdleWAL(t, fs, o)
-	g := group(t, w, 1)
+	g := mustGroup(t, w, 1)
 	appendEntries(t, g, 1, 1, 1, 10)
 	onNextSync(fs, func() error { return broken })
-	err := g.StoreLog(entry(2, 1, 10))
+	err := g.StoreLog(testEntry(2, 1, 10))
 	returned = true
 	if !errors.Is(err, broken) || len(fatal) != 1 || !errors.Is(fatal[0], broken) {
 		t.Errorf("got %v, fatal %v", err, fatal)
 	}
-	if err := g.StoreLog(entry(2, 1, 10)); err == nil {
+	if err := g.StoreLog(testEntry(2, 1, 10)); err == nil {
 		t.Error("StoreLog succeeded after a failed sync")
 	}
 	if last, _ := g.LastIndex(); last != 1 {

@@ -14,47 +14,47 @@ const testChunkBytes = 4 << 10
 
 // newBacklogFixture returns a fixture whose budget is never reached, with a backlog of a thousand chunks.
 func newBacklogFixture(t *testing.T, limited bool) *fixture {
-	d := newFixture(t, vfs.NewMem(), 1<<30)
-	d.pager.chunkBytes, d.chunkBytes = testChunkBytes, testChunkBytes
+	fx := newFixture(t, vfs.NewMem(), 1<<30)
+	fx.pager.chunkBytes, fx.chunkBytes = testChunkBytes, testChunkBytes
 	if limited {
-		d.pager.LimitBacklog()
+		fx.pager.LimitBacklog()
 	}
-	d.fill(1, 4000, testChunkBytes/4)
-	return d
+	fx.fill(1, 4000, testChunkBytes/4)
+	return fx
 }
 
 func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
-	d := newBacklogFixture(t, true)
-	d.pager.pageOutToLimits()
-	if used := d.pager.residentBytes.Load(); used > (backlogChunks+2)*testChunkBytes {
+	fx := newBacklogFixture(t, true)
+	fx.pager.pageOutToLimits()
+	if used := fx.pager.residentBytes.Load(); used > (backlogChunks+2)*testChunkBytes {
 		t.Errorf("%d bytes are in memory", used)
 	}
 	for seq := uint64(1); seq <= 4000; seq++ {
-		if r, _ := d.fetch(1, seq); !bytes.Equal(r.Body, body(1, seq, testChunkBytes/4)) {
+		if r, _ := fx.fetch(1, seq); !bytes.Equal(r.Body, testBody(1, seq, testChunkBytes/4)) {
 			t.Fatalf("message %d is missing or differs", seq)
 		}
 	}
 }
 
 func TestBacklogStaysInMemoryWithoutALimit(t *testing.T) {
-	d := newBacklogFixture(t, false)
-	if d.pager.pageOutToLimits(); d.Paged(1) {
+	fx := newBacklogFixture(t, false)
+	if fx.pager.pageOutToLimits(); fx.Paged(1) {
 		t.Error("messages are paged out within the budget")
 	}
 }
 
 func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
-	d := newBacklogFixture(t, true)
+	fx := newBacklogFixture(t, true)
 	for q := uint64(2); q < 200; q++ {
-		d.fill(q, 3, testChunkBytes/4)
+		fx.fill(q, 3, testChunkBytes/4)
 	}
-	d.Get(1, 1)
-	d.pager.pageOutToLimits()
-	if _, ok := d.Get(1, 5); !ok {
+	fx.Get(1, 1)
+	fx.pager.pageOutToLimits()
+	if _, ok := fx.Get(1, 5); !ok {
 		t.Error("the reader's next chunk is paged out")
 	}
 	for q := uint64(2); q < 200; q++ {
-		if d.Paged(q) {
+		if fx.Paged(q) {
 			t.Fatalf("queue %d has one chunk, which is paged out", q)
 		}
 	}
@@ -63,19 +63,19 @@ func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
 // selectBacklogVictims walks the backlog ring under the owner's lock, so the ring's length must not depend on
 // the number of queues.
 func TestBacklogRingHasOnlyTheBacklog(t *testing.T) {
-	d := newBacklogFixture(t, true)
+	fx := newBacklogFixture(t, true)
 	for q := uint64(2); q < 200; q++ {
-		d.fill(q, 1, 16)
+		fx.fill(q, 1, 16)
 	}
-	d.Get(1, 1)
-	d.selectBacklogVictims(1) // the reader's two chunks leave the ring
+	fx.Get(1, 1)
+	fx.selectBacklogVictims(1) // the reader's two chunks leave the ring
 	var inRing int64
-	for h := d.backlog.root.next; h != &d.backlog.root; h = h.next {
+	for h := fx.backlog.root.next; h != &fx.backlog.root; h = h.next {
 		if inRing += h.bytes; !h.inBacklog {
 			t.Fatalf("the ring has a chunk of queue %d that is not backlog", h.queue.id)
 		}
 	}
-	if counted := d.pager.backlogBytes.Load(); inRing != counted || counted == 0 {
+	if counted := fx.pager.backlogBytes.Load(); inRing != counted || counted == 0 {
 		t.Errorf("the ring has %d bytes, and the pager counts %d", inRing, counted)
 	}
 }
@@ -100,27 +100,27 @@ func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 			}
 			return nil
 		})
-		d := newFixture(t, fs, cmp.Or(budget, 1<<30))
-		d.pager.chunkBytes, d.chunkBytes, d.pager.fileBytes = 256<<10, 256<<10, 8<<20
+		fx := newFixture(t, fs, cmp.Or(budget, 1<<30))
+		fx.pager.chunkBytes, fx.chunkBytes, fx.pager.fileBytes = 256<<10, 256<<10, 8<<20
 		if budget == 0 { // no budget is configured
-			d.pager.LimitBacklog()
+			fx.pager.LimitBacklog()
 		}
-		d.pager.wg.Go(d.pager.writeLoop)
-		defer d.pager.Close()
+		fx.pager.wg.Go(fx.pager.writeLoop)
+		defer fx.pager.Close()
 		content, peak, queued := make([]byte, bigBodyBytes), int64(0), int64(0)
 		for seq := uint64(1); seq <= messages; seq++ {
-			d.folder.WaitForPageOut()
-			d.fake.Lock()
-			d.Put(1, seq, 0, 0, 0, content)
+			fx.folder.WaitForPageOut()
+			fx.fake.Lock()
+			fx.Put(1, seq, 0, 0, 0, content)
 			if sparse && seq%16 == 0 {
-				d.Put(2, seq, 0, 0, 0, content)
+				fx.Put(2, seq, 0, 0, 0, content)
 			}
 			if seq > depth {
-				d.Drop(1, seq-depth, seq-depth)
+				fx.Drop(1, seq-depth, seq-depth)
 			}
-			queued = d.Total()
-			d.fake.Unlock()
-			peak = max(peak, d.folder.Bytes())
+			queued = fx.Total()
+			fx.fake.Unlock()
+			peak = max(peak, fx.folder.Bytes())
 		}
 		if peak > 2*queued {
 			t.Errorf("files take %d MiB for %d MiB of messages", peak>>20, queued>>20)

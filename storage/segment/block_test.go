@@ -23,7 +23,7 @@ func blockMemory(s *Store, q uint64) (n int) {
 func TestShortNonEmptyQueueUsesLittleMemory(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 3*chunkSlots; seq++ {
-		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
+		s.Put(1, seq, 0, 0, 0, testBody(1, seq, 1000))
 		s.Drop(1, 0, max(seq, 16)-16)
 		if seq%500 == 0 { // a snapshot
 			s.View().Release()
@@ -42,7 +42,7 @@ func TestBlockReusePreservesReadableBodies(t *testing.T) {
 		s.ShareBlocks(pool)
 		sizes := rapid.SampledFrom([]int{0, 300, 1000, 20_000, bigBodyBytes - 1, bigBodyBytes})
 		for seq := uint64(1); seq <= 60; seq++ {
-			live[seq] = body(1, seq, sizes.Draw(t, "size"))
+			live[seq] = testBody(1, seq, sizes.Draw(t, "size"))
 			entry := append(pool.Get(len(live[seq])), live[seq]...)
 			memory := pool.Share(entry)
 			s.PutFrom(Source{Memory: memory}, 1, seq, 0, 0, 0, entry)
@@ -81,7 +81,7 @@ func TestBlockReusePreservesReadableBodies(t *testing.T) {
 }
 
 func TestDropReleasesBigBodySource(t *testing.T) {
-	s, entry := NewStore(weigh), body(1, 1, bigBodyBytes)
+	s, entry := NewStore(weigh), testBody(1, 1, bigBodyBytes)
 	memory := new(buffer.Pool).Share(entry)
 	s.PutFrom(Source{Memory: memory}, 1, 1, 0, 0, 0, entry)
 	memory.Release()
@@ -97,7 +97,7 @@ func TestDropReleasesBigBodySource(t *testing.T) {
 func TestBigBodiesCopiedUnderBacklog(t *testing.T) {
 	s, inPlace := NewStore(weigh), 0
 	for seq := uint64(1); seq <= 3*inPlaceBytes/bigBodyBytes; seq++ {
-		b := body(1, seq, bigBodyBytes)
+		b := testBody(1, seq, bigBodyBytes)
 		s.PutFrom(Source{Bytes: 2 * bigBodyBytes}, 1, seq, 0, 0, 0, b)
 		if r, _ := s.Peek(1, seq); &r.Body[0] == &b[0] {
 			inPlace += bigBodyBytes
@@ -111,7 +111,7 @@ func TestBigBodiesCopiedUnderBacklog(t *testing.T) {
 func TestBlockPoolBoundedAfterDrain(t *testing.T) {
 	s := NewStore(weigh)
 	for seq := uint64(1); seq <= 10*chunkSlots; seq++ {
-		s.Put(1, seq, 0, 0, 0, body(1, seq, 1000))
+		s.Put(1, seq, 0, 0, 0, testBody(1, seq, 1000))
 	}
 	s.DropQueue(1)
 	if n := s.freeBlocks.bytes; n == 0 || n > freeBytesMax {

@@ -36,11 +36,11 @@ func (f countedFile) Close() error {
 }
 
 // fillAndWrite puts messages. The Pager writes half of them to one file, and a snapshot the rest to another.
-func (d *fixture) fillAndWrite(t fataler, q uint64) *View {
-	d.fill(q, 500, 100)
-	d.pageAllOut()
-	d.fill(q+1, 500, 100)
-	v := d.View()
+func (fx *fixture) fillAndWrite(t fataler, q uint64) *View {
+	fx.fill(q, 500, 100)
+	fx.pageAllOut()
+	fx.fill(q+1, 500, 100)
+	v := fx.View()
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
 	}
@@ -51,48 +51,48 @@ func (d *fixture) fillAndWrite(t fataler, q uint64) *View {
 // and its files are eventually removed.
 func TestClosedFolderReleasesFiles(t *testing.T) {
 	fs := &countingFS{Mem: vfs.NewMem()}
-	d := newFixture(t, fs, 1<<20)
+	fx := newFixture(t, fs, 1<<20)
 	want := model{}
 	for q := range uint64(2) {
 		for seq := uint64(1); seq <= 500; seq++ {
-			want.put(q+1, seq, Record{Body: body(q+1, seq, 100)})
+			want.put(q+1, seq, Record{Body: testBody(q+1, seq, 100)})
 		}
 	}
-	v := d.fillAndWrite(t, 1)
-	d.pageAllOut()
-	if d.ResidentOrPrefetch(1, 1) {
+	v := fx.fillAndWrite(t, 1)
+	fx.pageAllOut()
+	if fx.ResidentOrPrefetch(1, 1) {
 		t.Fatal("nothing is paged out")
 	}
-	d.Fetch(1, 7, func(Record) { t.Error("Fetch callback called after Close") })
-	d.Close()
-	d.folder.Close()
-	f, err := d.pager.Folder(pagedDir)
+	fx.Fetch(1, 7, func(Record) { t.Error("Fetch callback called after Close") })
+	fx.Close()
+	fx.folder.Close()
+	f, err := fx.pager.Folder(pagedDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newFakeOwner()
-	next := &fixture{Store: f.NewStore(e), fake: e, pager: d.pager, folder: f}
-	next.fillAndWrite(t, 1).Release()
-	for d.pager.readNext() {
+	owner := newFakeOwner()
+	reopened := &fixture{Store: f.NewStore(owner), fake: owner, pager: fx.pager, folder: f}
+	reopened.fillAndWrite(t, 1).Release()
+	for fx.pager.readNext() {
 	}
-	if len(d.fake.arrived) > 0 || d.fake.damaged != nil {
-		t.Errorf("old owner was notified: arrived = %v, damaged = %v", d.fake.arrived, d.fake.damaged)
+	if len(fx.fake.arrived) > 0 || fx.fake.damaged != nil {
+		t.Errorf("old owner was notified: arrived = %v, damaged = %v", fx.fake.arrived, fx.fake.damaged)
 	}
 	want.checkView(t, v)
 	v.Release()
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) != 2 || fs.open.Load() != 2 {
 		t.Errorf("%d open files, List = %v, %v; want the two of the new folder", fs.open.Load(), names, err)
 	}
 	for _, name := range names {
-		if strings.Contains(name, d.folder.runID) {
+		if strings.Contains(name, fx.folder.runID) {
 			t.Errorf("%s belongs to the old folder", name)
 		}
 	}
-	next.Close()
-	next.folder.Close()
-	d.pager.removeUnusedFiles()
+	reopened.Close()
+	reopened.folder.Close()
+	fx.pager.removeUnusedFiles()
 	if names, err = fs.List(pagedDir); err != nil || len(names) != 0 || fs.open.Load() != 0 {
 		t.Errorf("after Close: %d open files, List = %v, %v; want none", fs.open.Load(), names, err)
 	}
@@ -101,17 +101,17 @@ func TestClosedFolderReleasesFiles(t *testing.T) {
 // A writer must not create a file in a closed folder, whose directory may belong to a new Folder.
 func TestClosedFolderRejectsWrites(t *testing.T) {
 	fs := &countingFS{Mem: vfs.NewMem()}
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 10, 100)
-	v := d.View()
-	w := d.folder.borrowSnapshotWriter()
-	d.folder.Close()
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 10, 100)
+	v := fx.View()
+	w := fx.folder.borrowSnapshotWriter()
+	fx.folder.Close()
 	if err := w.write(1, &v.queues[0].chunks[0]); err == nil {
 		t.Error("an extent was written")
 	}
-	d.folder.returnSnapshotWriter(w)
+	fx.folder.returnSnapshotWriter(w)
 	v.Release()
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) != 0 || fs.open.Load() != 0 {
 		t.Errorf("%d open files, List = %v; want none", fs.open.Load(), names)
 	}

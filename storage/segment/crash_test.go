@@ -16,21 +16,21 @@ import (
 
 // logOp is a put or a drop in a simulated log.
 type logOp struct {
-	put            bool
+	isPut          bool
 	q, first, last uint64
 }
 
 func (l *logOp) apply(s *Store) {
-	if l.put {
-		s.Put(l.q, l.first, uint8(l.first), 0, int64(l.first), body(l.q, l.first, int(l.first*7%90)+20))
+	if l.isPut {
+		s.Put(l.q, l.first, uint8(l.first), 0, int64(l.first), testBody(l.q, l.first, int(l.first*7%90)+20))
 	} else {
 		s.Drop(l.q, l.first, l.last)
 	}
 }
 
 func (l *logOp) applyTo(m model) {
-	if l.put {
-		m.put(l.q, l.first, Record{Flags: uint8(l.first), ExpiryMs: int64(l.first), Body: body(l.q, l.first, int(l.first*7%90)+20)})
+	if l.isPut {
+		m.put(l.q, l.first, Record{Flags: uint8(l.first), ExpiryMs: int64(l.first), Body: testBody(l.q, l.first, int(l.first*7%90)+20)})
 		return
 	}
 	for seq := l.first; seq <= l.last; seq++ {
@@ -69,12 +69,12 @@ type replica struct {
 }
 
 func newReplica(fs vfs.FS) (*replica, error) {
-	m := &replica{}
+	rep := &replica{}
 	if err := errors.Join(fs.MkdirAll(path.Dir(snapshotsDir)), fs.SyncDir(path.Dir(path.Dir(snapshotsDir))), fs.SyncDir("/")); err != nil {
 		return nil, err
 	}
 	var err error
-	if m.snapshots, err = snapshot.Open(fs, snapshotsDir, 2, discardLogger); err != nil {
+	if rep.snapshots, err = snapshot.Open(fs, snapshotsDir, 2, discardLogger); err != nil {
 		return nil, err
 	}
 	p := newPager(fs, 32<<10, testIndexOpts, discardLogger)
@@ -83,18 +83,18 @@ func newReplica(fs vfs.FS) (*replica, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := newFakeOwner()
-	m.fixture = &fixture{Store: f.NewStore(e), fake: e, pager: p, folder: f}
-	return m, nil
+	owner := newFakeOwner()
+	rep.fixture = &fixture{Store: f.NewStore(owner), fake: owner, pager: p, folder: f}
+	return rep, nil
 }
 
 // restore restores the newest snapshot.
-func (m *replica) restore() error {
-	list, err := m.snapshots.List()
+func (rep *replica) restore() error {
+	list, err := rep.snapshots.List()
 	if err != nil || len(list) == 0 {
 		return err
 	}
-	r, err := m.snapshots.LocalOpen(list[0].ID)
+	r, err := rep.snapshots.LocalOpen(list[0].ID)
 	if err != nil {
 		return err
 	}
@@ -103,63 +103,63 @@ func (m *replica) restore() error {
 	if err != nil {
 		return err
 	}
-	s, err := m.folder.Restore(m.fake, b, r.Folder())
+	s, err := rep.folder.Restore(rep.fake, b, r.Folder())
 	if err != nil {
 		return err
 	}
-	m.Store.Close()
-	m.Store, m.applied = s, int(list[0].Index)
+	rep.Store.Close()
+	rep.Store, rep.applied = s, int(list[0].Index)
 	return nil
 }
 
 // snapshot takes a snapshot. It calls afterCapture between capturing the view and saving it.
-func (m *replica) snapshot(afterCapture func()) error {
-	v := m.View()
+func (rep *replica) snapshot(afterCapture func()) error {
+	v := rep.View()
 	defer v.Release()
-	k, err := m.snapshots.Create(1, uint64(m.applied), 1, new(snapshot.Reader).Meta().Configuration, 0, nil)
+	sink, err := rep.snapshots.Create(1, uint64(rep.applied), 1, new(snapshot.Reader).Meta().Configuration, 0, nil)
 	if err != nil {
 		return err
 	}
 	afterCapture()
 	if err := v.Save(); err != nil {
-		return errors.Join(err, k.Cancel())
+		return errors.Join(err, sink.Cancel())
 	}
 	for _, f := range v.Files() {
-		if err := k.(*snapshot.Sink).Link(f.Name, f.Path, f.Bytes, f.ID); err != nil {
-			return errors.Join(err, k.Cancel())
+		if err := sink.(*snapshot.Sink).Link(f.Name, f.Path, f.Bytes, f.ID); err != nil {
+			return errors.Join(err, sink.Cancel())
 		}
 	}
-	if _, err := k.Write(v.AppendTo(nil)); err != nil {
-		return errors.Join(err, k.Cancel())
+	if _, err := sink.Write(v.AppendTo(nil)); err != nil {
+		return errors.Join(err, sink.Cancel())
 	}
-	return k.Close()
+	return sink.Close()
 }
 
-func (m *replica) applyUpTo(log []logOp, upTo int) {
-	for ; m.applied < upTo; m.applied++ {
-		log[m.applied].apply(m.Store)
+func (rep *replica) applyUpTo(log []logOp, upTo int) {
+	for ; rep.applied < upTo; rep.applied++ {
+		log[rep.applied].apply(rep.Store)
 	}
 }
 
 // runLog applies a log while paging out, compacting and taking snapshots. It ignores errors, which may be
 // injected into any call.
-func (m *replica) runLog(log []logOp) {
-	for step := 1; m.applied < len(log); step++ {
-		m.applyUpTo(log, min(len(log), m.applied+len(log)/9))
+func (rep *replica) runLog(log []logOp) {
+	for step := 1; rep.applied < len(log); step++ {
+		rep.applyUpTo(log, min(len(log), rep.applied+len(log)/9))
 		switch step % 3 {
 		case 0:
-			_ = m.snapshot(func() {
-				m.applyUpTo(log, min(len(log), m.applied+50))
-				m.pager.pageOutToLimits()
+			_ = rep.snapshot(func() {
+				rep.applyUpTo(log, min(len(log), rep.applied+50))
+				rep.pager.pageOutToLimits()
 			})
 		case 1:
-			m.pager.pageOutToLimits()
+			rep.pager.pageOutToLimits()
 		case 2:
-			m.fetch(0, uint64(step)*100)
-			m.pager.retireEmptyFiles()
-			m.pager.compactOneFile()
+			rep.fetch(0, uint64(step)*100)
+			rep.pager.retireEmptyFiles()
+			rep.pager.compactOneFile()
 		}
-		m.pager.removeUnusedFiles()
+		rep.pager.removeUnusedFiles()
 	}
 }
 
@@ -194,87 +194,87 @@ func (m *replica) checkContents(t fataler, what string, log []logOp) {
 // checks the contents.
 func checkAfterCrash(t *testing.T, what string, crashed *vfs.Mem, log []logOp) *replica {
 	t.Helper()
-	m, err := newReplica(crashed)
+	rep, err := newReplica(crashed)
 	if err == nil {
-		err = m.restore()
+		err = rep.restore()
 	}
 	if err != nil {
 		t.Fatalf("%s: %v", what, err)
 	}
-	m.applyUpTo(log, len(log))
-	m.checkContents(t, what, log)
-	return m
+	rep.applyUpTo(log, len(log))
+	rep.checkContents(t, what, log)
+	return rep
 }
 
 func TestCrashLosesNoLoggedMessage(t *testing.T) {
 	log, r := randomLog(), rand.New(rand.NewPCG(1, 2))
 	fs := vfs.NewMem()
-	m, err := newReplica(fs)
+	rep, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	points, snapshots := 0, 0
+	crashPoints, snapshots := 0, 0
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpRead || op == vfs.OpList || op == vfs.OpOpen {
 			return nil // read-only operations
 		}
-		points++
+		crashPoints++
 		for i, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
-			if testing.Short() && points%16 != 4*i {
+			if testing.Short() && crashPoints%16 != 4*i {
 				continue
 			}
-			what := fmt.Sprintf("crash %d before call %d, %s %s", i, points, op, name)
-			recovered := checkAfterCrash(t, what, crashed, log[:m.applied])
-			if points%8 != 0 {
+			what := fmt.Sprintf("crash %d before call %d, %s %s", i, crashPoints, op, name)
+			recovered := checkAfterCrash(t, what, crashed, log[:rep.applied])
+			if crashPoints%8 != 0 {
 				continue
 			}
 			// The recovered replica must survive another snapshot and crash.
 			if err := recovered.snapshot(func() {}); err != nil {
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
-			checkAfterCrash(t, what+", and again", crashed.Crash(vfs.LoseAll), log[:m.applied])
+			checkAfterCrash(t, what+", and again", crashed.Crash(vfs.LoseAll), log[:rep.applied])
 		}
 		if list, _ := fs.List(snapshotsDir); op == vfs.OpRename {
 			snapshots = max(snapshots, len(list))
 		}
 		return nil
 	})
-	m.runLog(log)
+	rep.runLog(log)
 	fs.Inject(nil)
-	m.checkContents(t, "without a crash", log)
-	if points < 60 || snapshots < 2 {
-		t.Errorf("crash points = %d, snapshots = %d; want at least 60 and 2", points, snapshots)
+	rep.checkContents(t, "without a crash", log)
+	if crashPoints < 60 || snapshots < 2 {
+		t.Errorf("crash points = %d, snapshots = %d; want at least 60 and 2", crashPoints, snapshots)
 	}
 }
 
 func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 	log := randomLog()
-	for at, hit := 0, true; hit; at++ {
-		hit = false
+	for failAt, injected := 0, true; injected; failAt++ {
+		injected = false
 		fs, calls, what := vfs.NewMem(), 0, ""
-		m, err := newReplica(fs)
+		rep, err := newReplica(fs)
 		if err != nil {
 			t.Fatal(err)
 		}
 		fs.Inject(func(op vfs.Op, name string) error {
-			if calls++; calls-1 != at {
+			if calls++; calls-1 != failAt {
 				return nil
 			}
-			hit, what = true, fmt.Sprintf("call %d, %s %s, failed", at, op, name)
+			injected, what = true, fmt.Sprintf("call %d, %s %s, failed", failAt, op, name)
 			return errors.New("broken " + string(op))
 		})
-		m.runLog(log)
+		rep.runLog(log)
 		fs.Inject(nil)
-		if m.fake.damaged == nil { // a damaged store is usable only after a restart
-			m.checkContents(t, what, log)
-			if err := m.snapshot(func() {}); err != nil { // the next snapshot succeeds
+		if rep.fake.damaged == nil { // a damaged store is usable only after a restart
+			rep.checkContents(t, what, log)
+			if err := rep.snapshot(func() {}); err != nil { // the next snapshot succeeds
 				t.Fatalf("%s: snapshot: %v", what, err)
 			}
 		}
 		checkAfterCrash(t, what, fs.Crash(vfs.LoseAll), log)
 		checkAfterCrash(t, what, fs.Crash(vfs.LoseNothing), log)
 		if testing.Short() {
-			at += 12
+			failAt += 12
 		}
 	}
 }
@@ -282,39 +282,39 @@ func TestIOErrorLosesNoLoggedMessage(t *testing.T) {
 // A restore that is interrupted by a crash or an error leaves the snapshot intact.
 func TestInterruptedRestoreCanBeRepeated(t *testing.T) {
 	log, fs := randomLog(), vfs.NewMem()
-	m, err := newReplica(fs)
+	rep, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.runLog(log)
-	for at, hit := 0, true; hit; at++ {
-		again, calls := fs.Crash(vfs.LoseAll), 0
-		hit = false
+	rep.runLog(log)
+	for failAt, injected := 0, true; injected; failAt++ {
+		restartedFS, calls := fs.Crash(vfs.LoseAll), 0
+		injected = false
 		harmless := false // the failed call is retried, or its result is not needed
 		var crashed *vfs.Mem
 		what := ""
-		again.Inject(func(op vfs.Op, name string) error {
-			if calls++; calls-1 != at {
+		restartedFS.Inject(func(op vfs.Op, name string) error {
+			if calls++; calls-1 != failAt {
 				return nil
 			}
-			hit, what, crashed = true, fmt.Sprintf("call %d, %s %s", at, op, name), again.Crash(vfs.LoseNothing)
+			injected, what, crashed = true, fmt.Sprintf("call %d, %s %s", failAt, op, name), restartedFS.Crash(vfs.LoseNothing)
 			harmless = op == vfs.OpClose || op == vfs.OpList || path.Base(name) == "meta.json"
 			return errors.New("broken " + string(op))
 		})
-		if m, err := newReplica(again); err == nil {
-			if err := m.restore(); err == nil && hit && !harmless {
+		if rep, err := newReplica(restartedFS); err == nil {
+			if err := rep.restore(); err == nil && injected && !harmless {
 				t.Errorf("%s failed, but restore returned no error", what)
 			}
-			m.Store.Close()
-			m.pager.removeUnusedFiles()
+			rep.Store.Close()
+			rep.pager.removeUnusedFiles()
 		}
-		again.Inject(nil)
-		checkAfterCrash(t, what, again, log)
+		restartedFS.Inject(nil)
+		checkAfterCrash(t, what, restartedFS, log)
 		if crashed != nil {
 			checkAfterCrash(t, what, crashed, log)
 		}
 		if testing.Short() {
-			at += 6
+			failAt += 6
 		}
 	}
 }

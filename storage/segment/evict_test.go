@@ -11,90 +11,90 @@ import (
 	"warren/storage/vfs"
 )
 
-// fillMany puts about 50 KiB of expiring messages into each queue, and pages them out.
-func (d *fixture) fillMany(queues uint64) {
+// fillAndPageOut puts about 50 KiB of expiring messages into each queue, and pages them out.
+func (fx *fixture) fillAndPageOut(queues uint64) {
 	for q := uint64(1); q <= queues; q++ {
-		d.fill(q, 50, 1000)
+		fx.fill(q, 50, 1000)
 	}
-	d.pageAllOut()
+	fx.pageAllOut()
 }
 
 func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 	const budget, queues = 512 << 10, 100
-	d := newFixture(t, vfs.NewMem(), budget)
-	d.fillMany(queues)
+	fx := newFixture(t, vfs.NewMem(), budget)
+	fx.fillAndPageOut(queues)
 	for q := uint64(1); q <= queues; q++ {
-		d.ResidentOrPrefetch(q, 1)
+		fx.ResidentOrPrefetch(q, 1)
 	}
-	for turns := 0; len(d.pager.reads) > 0; turns++ {
-		if turns > 2*queues {
+	for reads := 0; len(fx.pager.reads) > 0; reads++ {
+		if reads > 2*queues {
 			t.Fatal("requested chunks were not loaded")
 		}
-		if !d.pager.freeMemoryForRead() {
+		if !fx.pager.freeMemoryForRead() {
 			t.Fatal("a chunk that its requester has not read blocks other reads")
 		}
-		d.pager.readNext()
-		if got := d.pager.residentBytes.Load(); got > budget {
+		fx.pager.readNext()
+		if got := fx.pager.residentBytes.Load(); got > budget {
 			t.Fatalf("%d bytes in memory", got)
 		}
 	}
-	if len(d.fake.arrived) != queues {
-		t.Errorf("Arrived called for only %d queues", len(d.fake.arrived))
+	if len(fx.fake.arrived) != queues {
+		t.Errorf("Arrived called for only %d queues", len(fx.fake.arrived))
 	}
 }
 
 func TestPrefetchDoesNotEvict(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 2<<20)
-	d.fill(1, 10_000, 1000)
-	d.pageAllOut()
-	d.ResidentOrPrefetch(1, 1)
-	for d.pager.freeMemoryForRead() && d.pager.readNext() {
+	fx := newFixture(t, vfs.NewMem(), 2<<20)
+	fx.fill(1, 10_000, 1000)
+	fx.pageAllOut()
+	fx.ResidentOrPrefetch(1, 1)
+	for fx.pager.freeMemoryForRead() && fx.pager.readNext() {
 	}
-	if read := d.pager.stats.chunksIn.Load(); read != 1 || d.pager.residentBytes.Load() > 2<<20 {
-		t.Fatalf("loaded %d chunks (%d bytes), want 1", read, d.pager.residentBytes.Load())
+	if read := fx.pager.stats.chunksIn.Load(); read != 1 || fx.pager.residentBytes.Load() > 2<<20 {
+		t.Fatalf("loaded %d chunks (%d bytes), want 1", read, fx.pager.residentBytes.Load())
 	}
-	if d.ResidentOrPrefetch(1, 1025) || !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.ResidentOrPrefetch(1, 1025) {
+	if fx.ResidentOrPrefetch(1, 1025) || !fx.pager.freeMemoryForRead() || !fx.pager.readNext() || !fx.ResidentOrPrefetch(1, 1025) {
 		t.Error("chunk not loaded on request after its prefetch was canceled")
 	}
 }
 
 func TestOneChunkLoadsDespiteUnwrittenData(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 256<<10)
-	d.fill(1, 2000, 1000)
-	d.pageAllOut()
-	d.fill(2, 2000, 1000)
+	fx := newFixture(t, vfs.NewMem(), 256<<10)
+	fx.fill(1, 2000, 1000)
+	fx.pageAllOut()
+	fx.fill(2, 2000, 1000)
 	for seq := uint64(1); seq <= 2000; seq += 500 {
-		if d.ResidentOrPrefetch(1, seq) {
+		if fx.ResidentOrPrefetch(1, seq) {
 			continue
 		}
-		if !d.pager.freeMemoryForRead() || !d.pager.readNext() || !d.ResidentOrPrefetch(1, seq) {
+		if !fx.pager.freeMemoryForRead() || !fx.pager.readNext() || !fx.ResidentOrPrefetch(1, seq) {
 			t.Fatalf("message %d was not loaded", seq)
 		}
 	}
 }
 
 func TestPrefetchedChunkIsEvictable(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1100<<10)
-	d.fill(1, 3000, 1000)
-	d.pageAllOut()
-	d.ResidentOrPrefetch(1, 1)
-	ahead := d.pager.reads[0].queue.chunks[1]
-	d.pager.dropReads()
-	ahead.loadState = loadNone
-	d.requestChunk(d.queue(1), ahead, loadAhead)
-	if !d.pager.readNext() || ahead.mem == nil {
+	fx := newFixture(t, vfs.NewMem(), 1100<<10)
+	fx.fill(1, 3000, 1000)
+	fx.pageAllOut()
+	fx.ResidentOrPrefetch(1, 1)
+	nextChunk := fx.pager.reads[0].queue.chunks[1]
+	fx.pager.dropReads()
+	nextChunk.loadState = loadNone
+	fx.requestChunk(fx.queue(1), nextChunk, loadAhead)
+	if !fx.pager.readNext() || nextChunk.mem == nil {
 		t.Fatal("chunk was not prefetched")
 	}
-	d.requestChunk(d.queue(1), d.queue(1).chunks[2], loadRequested)
-	if !d.pager.freeMemoryForRead() {
+	fx.requestChunk(fx.queue(1), fx.queue(1).chunks[2], loadRequested)
+	if !fx.pager.freeMemoryForRead() {
 		t.Error("prefetched chunk was not evicted")
 	}
 }
 
 func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fillMany(3)
-	d.Drop(2, 1, 4)
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fillAndPageOut(3)
+	fx.Drop(2, 1, 4)
 	for q, want := range map[uint64]struct {
 		ms    int64
 		known bool
@@ -103,14 +103,14 @@ func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
 		if q == 2 {
 			first = 5
 		}
-		if ms, known := d.Expiry(q, first); known != want.known || ms != want.ms {
+		if ms, known := fx.Expiry(q, first); known != want.known || ms != want.ms {
 			t.Errorf("queue %d: %d, %v", q, ms, known)
 		}
 	}
-	if len(d.pager.reads) != 1 {
-		t.Errorf("pending reads = %d, want 1", len(d.pager.reads))
+	if len(fx.pager.reads) != 1 {
+		t.Errorf("pending reads = %d, want 1", len(fx.pager.reads))
 	}
-	if ms, known := d.Expiry(1, 2); known {
+	if ms, known := fx.Expiry(1, 2); known {
 		t.Errorf("Expiry of the second message = %d, want unknown", ms)
 	}
 }
@@ -118,23 +118,23 @@ func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
 // After every read, a priority queue needs the expiry of the first message of each priority. These messages
 // may be in different chunks.
 func TestRequestedExpiriesSurviveEviction(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fill(1, 3000, 1000)
-	d.pageAllOut()
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fill(1, 3000, 1000)
+	fx.pageAllOut()
 	heads := []uint64{5, 1500, 2500}
 	for reads := 0; ; reads++ {
 		for _, seq := range heads {
-			if ms, known := d.Expiry(1, seq); known && ms != int64(seq) {
+			if ms, known := fx.Expiry(1, seq); known && ms != int64(seq) {
 				t.Fatalf("message %d expires at %d", seq, ms)
 			}
 		}
-		if len(d.pager.reads) == 0 {
+		if len(fx.pager.reads) == 0 {
 			return
 		}
 		if reads == len(heads) {
 			t.Fatalf("chunks are still requested after %d reads", reads)
 		}
-		if !d.pager.freeMemoryForRead() || !d.pager.readNext() {
+		if !fx.pager.freeMemoryForRead() || !fx.pager.readNext() {
 			t.Fatal("a requested chunk is not read")
 		}
 	}
@@ -149,28 +149,28 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &signalingOwner{fakeOwner: newFakeOwner()}
-	e.cond = sync.NewCond(&e.fakeOwner.Mutex)
-	s := f.NewStore(e)
+	owner := &signalingOwner{fakeOwner: newFakeOwner()}
+	owner.cond = sync.NewCond(&owner.fakeOwner.Mutex)
+	s := f.NewStore(owner)
 	for seq := uint64(1); seq <= count; seq++ {
 		for q := uint64(1); q <= queues; q++ {
-			e.Lock()
-			s.Put(q, seq, 0, 0, 0, body(q, seq, 1000))
-			e.Unlock()
+			owner.Lock()
+			s.Put(q, seq, 0, 0, 0, testBody(q, seq, 1000))
+			owner.Unlock()
 			f.WaitForPageOut()
 		}
 	}
 	var wg sync.WaitGroup
 	for q := uint64(1); q <= queues; q++ {
 		wg.Go(func() {
-			e.Lock()
-			defer e.Unlock()
+			owner.Lock()
+			defer owner.Unlock()
 			for seq := uint64(1); seq <= count; seq++ {
 				for !s.ResidentOrPrefetch(q, seq) {
-					e.cond.Wait()
+					owner.cond.Wait()
 				}
-				if r, ok := s.Get(q, seq); !ok || !bytes.Equal(r.Body, body(q, seq, 1000)) {
-					t.Errorf("queue %d: message %d is missing or differs: %v", q, seq, e.damaged)
+				if r, ok := s.Get(q, seq); !ok || !bytes.Equal(r.Body, testBody(q, seq, 1000)) {
+					t.Errorf("queue %d: message %d is missing or differs: %v", q, seq, owner.damaged)
 					return
 				}
 				s.Drop(q, seq, seq)
@@ -185,43 +185,43 @@ func TestManyReadersShareLittleMemory(t *testing.T) {
 
 func TestFetchDoesNotLoadChunk(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 3000, 300)
-	d.pageAllOut()
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 3000, 300)
+	fx.pageAllOut()
 	for _, seq := range []uint64{2, 1, 1024, 1025, 3000, 1500} {
 		var got Record
-		bodyBytes, pagedOut := d.PagedOutSize(1, seq)
-		d.Fetch(1, seq, func(r Record) { got = r })
-		d.Drop(1, 2, 2)
-		for d.pager.readNext() {
+		bodyBytes, pagedOut := fx.PagedOutSize(1, seq)
+		fx.Fetch(1, seq, func(r Record) { got = r })
+		fx.Drop(1, 2, 2)
+		for fx.pager.readNext() {
 		}
-		if !pagedOut || bodyBytes != 300 || !bytes.Equal(got.Body, body(1, seq, 300)) || got.ExpiryMs != int64(seq) || got.Priority != uint8(seq) || got.Flags != 3 {
+		if !pagedOut || bodyBytes != 300 || !bytes.Equal(got.Body, testBody(1, seq, 300)) || got.ExpiryMs != int64(seq) || got.Priority != uint8(seq) || got.Flags != 3 {
 			t.Errorf("message %d: paged out %v, %d bytes, %+v", seq, pagedOut, bodyBytes, got)
 		}
 	}
-	if d.pager.residentBytes.Load() != 0 {
-		t.Errorf("%d bytes stay in memory", d.pager.residentBytes.Load())
+	if fx.pager.residentBytes.Load() != 0 {
+		t.Errorf("%d bytes stay in memory", fx.pager.residentBytes.Load())
 	}
 	for _, seq := range []uint64{2, 3001} { // one was dropped, the other never put
-		if _, pagedOut := d.PagedOutSize(1, seq); pagedOut {
+		if _, pagedOut := fx.PagedOutSize(1, seq); pagedOut {
 			t.Errorf("missing message %d reported as paged out", seq)
 		}
-		d.Fetch(1, seq, func(Record) { t.Errorf("Fetch returned missing message %d", seq) })
+		fx.Fetch(1, seq, func(Record) { t.Errorf("Fetch returned missing message %d", seq) })
 	}
-	for d.pager.readNext() {
+	for fx.pager.readNext() {
 	}
-	d.Fetch(1, 1, func(Record) { t.Error("Fetch returned a corrupt message") })
-	f, err := fs.Edit(filepath.Join(pagedDir, d.queues[1].chunks[0].file.name))
+	fx.Fetch(1, 1, func(Record) { t.Error("Fetch returned a corrupt message") })
+	f, err := fs.Edit(filepath.Join(pagedDir, fx.queues[1].chunks[0].file.name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte("rubbish"), fileHeaderBytes+extentHeaderBytes+1024*indexEntryBytes); err != nil {
 		t.Fatal(err)
 	}
-	for d.pager.readNext() {
+	for fx.pager.readNext() {
 	}
-	if !errors.Is(d.fake.damaged, ErrDamaged) {
-		t.Errorf("damaged: %v", d.fake.damaged)
+	if !errors.Is(fx.fake.damaged, ErrDamaged) {
+		t.Errorf("damaged: %v", fx.fake.damaged)
 	}
 }
 
@@ -232,22 +232,22 @@ type stalledOwner struct {
 	store *Store
 }
 
-func (e *stalledOwner) Arrived(q uint64) { e.store.ResidentOrPrefetch(q, 1) }
+func (o *stalledOwner) Arrived(q uint64) { o.store.ResidentOrPrefetch(q, 1) }
 
 // The first chunks of the two queues do not fit in memory together. The Pager must not alternate between
 // loading and evicting them forever.
 func TestPrefetchDoesNotCauseEvictionLivelock(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 7000)
-	d.owner = &stalledOwner{d.fake, d.Store}
+	fx := newFixture(t, vfs.NewMem(), 7000)
+	fx.owner = &stalledOwner{fx.fake, fx.Store}
 	for i, sizes := range [][2]int{{4000, 3000}, {3000, 4000}, {3000, 1000}} {
 		seq := uint64(i + 1)
-		d.Put(1, seq, 0, 0, 0, body(1, seq, sizes[0]))
-		d.Put(2, seq, 0, 0, 0, body(2, seq, sizes[1]))
-		d.pageAllOut() // seals the chunks
+		fx.Put(1, seq, 0, 0, 0, testBody(1, seq, sizes[0]))
+		fx.Put(2, seq, 0, 0, 0, testBody(2, seq, sizes[1]))
+		fx.pageAllOut() // seals the chunks
 	}
-	d.ResidentOrPrefetch(1, 1)
-	d.ResidentOrPrefetch(2, 1)
-	for reads := 0; d.pager.freeMemoryForRead() && d.pager.readNext(); reads++ {
+	fx.ResidentOrPrefetch(1, 1)
+	fx.ResidentOrPrefetch(2, 1)
+	for reads := 0; fx.pager.freeMemoryForRead() && fx.pager.readNext(); reads++ {
 		if reads == 100 {
 			t.Fatalf("the pager still reads after %d chunks", reads)
 		}

@@ -18,49 +18,49 @@ type faultScenario struct {
 }
 
 // close closes the replica and removes its files.
-func (m *replica) close() {
-	m.fake.Lock()
-	m.Store.Close()
-	m.fake.Unlock()
-	m.folder.Close()
-	m.pager.removeUnusedFiles()
-	m.pager.dropReads()
-	m.pager.removeUnusedFiles()
+func (rep *replica) close() {
+	rep.fake.Lock()
+	rep.Store.Close()
+	rep.fake.Unlock()
+	rep.folder.Close()
+	rep.pager.removeUnusedFiles()
+	rep.pager.dropReads()
+	rep.pager.removeUnusedFiles()
 }
 
 var faultScenarios = []faultScenario{{
 	name:    "put, drop and snapshot",
 	prepare: func(*testing.T, []logOp) *vfs.Mem { return vfs.NewMem() },
 	do: func(fs vfs.FS, log []logOp) *replica {
-		m, err := newReplica(fs)
+		rep, err := newReplica(fs)
 		if err == nil {
-			m.runLog(log)
+			rep.runLog(log)
 		}
-		return m
+		return rep
 	},
 }, {
 	name: "restore",
 	prepare: func(t *testing.T, log []logOp) *vfs.Mem {
 		fs := vfs.NewMem()
-		m, err := newReplica(fs)
+		rep, err := newReplica(fs)
 		if err != nil {
 			t.Fatal(err)
 		}
-		m.runLog(log)
-		m.close()
+		rep.runLog(log)
+		rep.close()
 		return fs
 	},
 	do: func(fs vfs.FS, log []logOp) *replica {
-		m, err := newReplica(fs)
+		rep, err := newReplica(fs)
 		if err != nil {
 			return nil
 		}
-		if err := m.restore(); err != nil {
-			m.close()
+		if err := rep.restore(); err != nil {
+			rep.close()
 			return nil
 		}
-		m.applyUpTo(log, len(log))
-		return m
+		rep.applyUpTo(log, len(log))
+		return rep
 	},
 }}
 
@@ -74,11 +74,11 @@ func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	}
 	log := randomLog()[:2400]
 	broken := errors.New("broken")
-	for _, run := range faultScenarios {
-		t.Run(run.name, func(t *testing.T) {
-			initial := run.prepare(t, log)
+	for _, sc := range faultScenarios {
+		t.Run(sc.name, func(t *testing.T) {
+			initial := sc.prepare(t, log)
 			for kind, failure := range []error{broken, &vfs.PartialFailure{Err: broken}, &vfs.LateFailure{Err: broken}} {
-				for at := kind * stride / 3; run.runWithFault(t, initial.Crash(vfs.LoseNothing), log, at, failure); at += stride {
+				for at := kind * stride / 3; sc.runWithFault(t, initial.Crash(vfs.LoseNothing), log, at, failure); at += stride {
 				}
 			}
 		})
@@ -86,39 +86,39 @@ func TestFaultInjectionLosesNoMessage(t *testing.T) {
 }
 
 // runWithFault fails call number at, and reports whether that call was reached.
-func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, at int, failure error) (hit bool) {
+func (sc *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, failAt int, failure error) (injected bool) {
 	t.Helper()
 	calls, what := 0, ""
 	inject := func(op vfs.Op, name string) error {
-		if calls++; calls-1 != at {
+		if calls++; calls-1 != failAt {
 			return nil
 		}
-		hit, what = true, fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure)
+		injected, what = true, fmt.Sprintf("call %d, %s %s, returns %v", failAt, op, name, failure)
 		return failure
 	}
 	fs.Inject(inject)
-	m := run.do(fs, log)
+	rep := sc.do(fs, log)
 	fs.Inject(nil)
-	if m != nil && m.fake.damaged == nil {
-		m.checkContents(t, what, log)
+	if rep != nil && rep.fake.damaged == nil {
+		rep.checkContents(t, what, log)
 	}
 	fs.Inject(inject)
-	r := rand.New(rand.NewPCG(uint64(at), 1))
-	running := []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.CrashTorn(r)}
-	if m != nil {
-		m.close()
+	r := rand.New(rand.NewPCG(uint64(failAt), 1))
+	crashesBeforeClose := []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.CrashTorn(r)}
+	if rep != nil {
+		rep.close()
 	}
 	fs.Inject(nil)
 	if fs.OpenFiles() != 0 {
 		t.Fatalf("%s: %d files stay open", what, fs.OpenFiles())
 	}
-	for i, crashed := range append(running, fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)) {
+	for i, crashed := range append(crashesBeforeClose, fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)) {
 		what := fmt.Sprintf("%s; crash %d", what, i)
-		m := checkAfterCrash(t, what, crashed, log)
-		if err := m.snapshot(func() {}); err != nil {
+		rep := checkAfterCrash(t, what, crashed, log)
+		if err := rep.snapshot(func() {}); err != nil {
 			t.Fatalf("%s: a snapshot: %v", what, err)
 		}
-		m.close()
+		rep.close()
 		names, err := crashed.List(pagedDir)
 		snapshotNames, err2 := crashed.List(snapshotsDir)
 		if err := errors.Join(err, err2); err != nil || len(names) > 0 || len(snapshotNames) > 2 || crashed.OpenFiles() != 0 {
@@ -130,5 +130,5 @@ func (run *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, a
 			}
 		}
 	}
-	return hit
+	return injected
 }

@@ -13,11 +13,11 @@ import (
 // On a full disk, puts continue up to the hard memory limit, and then wait until writes succeed again.
 func TestFullDiskBoundsMemory(t *testing.T) {
 	fs := vfs.NewMem()
-	var full, tried atomic.Bool
+	var full, writeFailed atomic.Bool
 	full.Store(true)
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op == vfs.OpWrite && full.Load() {
-			tried.Store(true)
+			writeFailed.Store(true)
 			return syscall.ENOSPC
 		}
 		return nil
@@ -29,18 +29,18 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newFakeOwner()
-	s := f.NewStore(e)
-	var filled atomic.Int64 // bytes put so far
+	owner := newFakeOwner()
+	s := f.NewStore(owner)
+	var bytesPut atomic.Int64 // bytes put so far
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for seq := uint64(1); seq <= 8<<10; seq++ { // 32 MiB
 			f.WaitForPageOut()
-			e.Lock()
-			s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
-			e.Unlock()
-			filled.Add(4000)
+			owner.Lock()
+			s.Put(1, seq, 0, 0, 0, testBody(1, seq, 4000))
+			owner.Unlock()
+			bytesPut.Add(4000)
 		}
 	}()
 	const slack = 2 << 20 // for one block and one message
@@ -48,7 +48,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !ok(); {
 			if time.Now().After(end) {
-				t.Fatalf("%s: %d MiB are in memory, %d were put", what, p.residentBytes.Load()>>20, filled.Load()>>20)
+				t.Fatalf("%s: %d MiB are in memory, %d were put", what, p.residentBytes.Load()>>20, bytesPut.Load()>>20)
 			}
 			<-time.After(time.Millisecond)
 		}
@@ -57,7 +57,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passCount }
 	pass := passes()
 	await("the next page-out attempt", func() bool { return passes() > pass })
-	if used := p.residentBytes.Load(); used > maxBytes+slack || !tried.Load() {
+	if used := p.residentBytes.Load(); used > maxBytes+slack || !writeFailed.Load() {
 		t.Errorf("%d MiB are in memory, the limit is %d", used>>20, maxBytes>>20)
 	}
 	full.Store(false)
@@ -85,13 +85,13 @@ func testCancelWaits(t *testing.T, cancel func(*Folder)) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := newFakeOwner()
-	s := f.NewStore(e)
-	e.Lock()
+	owner := newFakeOwner()
+	s := f.NewStore(owner)
+	owner.Lock()
 	for seq := uint64(1); seq <= 1000; seq++ {
-		s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
+		s.Put(1, seq, 0, 0, 0, testBody(1, seq, 4000))
 	}
-	e.Unlock()
+	owner.Unlock()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

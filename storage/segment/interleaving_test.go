@@ -16,19 +16,19 @@ import (
 // failures are reproducible.
 type interleaver struct {
 	*fixture
-	t          *rapid.T
-	fs         *vfs.Mem
-	rand       *rand.Rand
-	expected   model
-	last       map[uint64]uint64
-	views      []capturedView
-	writing    bool // an operation of the writer goroutine is in progress
-	reading    bool // an operation of the reader goroutine is in progress
-	depth      int  // nesting depth
-	suspended  bool
-	failing    bool // inject occasional I/O errors
-	corrupting bool // occasionally corrupt files
-	corrupted  bool // a file has been corrupted
+	t                *rapid.T
+	fs               *vfs.Mem
+	rand             *rand.Rand
+	expected         model
+	lastSeq          map[uint64]uint64
+	views            []capturedView
+	writerActive     bool // an operation of the writer goroutine is in progress
+	readerActive     bool // an operation of the reader goroutine is in progress
+	depth            int  // nesting depth
+	nestingDisabled  bool
+	injectErrors     bool // inject occasional I/O errors
+	injectCorruption bool // occasionally corrupt files
+	hasCorruptFile   bool // a file has been corrupted
 }
 
 type capturedView struct {
@@ -43,14 +43,14 @@ type hookedOwner struct {
 	do func()
 }
 
-func (e *hookedOwner) Lock() {
-	e.fakeOwner.Lock()
-	e.do()
+func (o *hookedOwner) Lock() {
+	o.fakeOwner.Lock()
+	o.do()
 }
 
 func newInterleaver(t *rapid.T) *interleaver {
 	x := &interleaver{
-		t: t, fs: vfs.NewMem(), expected: model{}, last: map[uint64]uint64{},
+		t: t, fs: vfs.NewMem(), expected: model{}, lastSeq: map[uint64]uint64{},
 		rand: rand.New(rand.NewPCG(rapid.Uint64().Draw(t, "seed"), 1)),
 	}
 	x.fixture = newFixture(t, x.fs, 256<<10)
@@ -65,7 +65,7 @@ func newInterleaver(t *rapid.T) *interleaver {
 				x.nest(x.randomOp)
 			}
 		}
-		if op != vfs.OpRead && op != vfs.OpList && op != vfs.OpRemove && x.failing && x.shouldInterleave(20) {
+		if op != vfs.OpRead && op != vfs.OpList && op != vfs.OpRemove && x.injectErrors && x.shouldInterleave(20) {
 			return errInjected
 		}
 		return nil
@@ -85,7 +85,7 @@ var errInjected = errors.New("no")
 
 // shouldInterleave returns true with probability 1/n, if nesting is allowed.
 func (x *interleaver) shouldInterleave(n int) bool {
-	return !x.suspended && x.depth > 0 && x.depth < 4 && x.rand.IntN(n) == 0
+	return !x.nestingDisabled && x.depth > 0 && x.depth < 4 && x.rand.IntN(n) == 0
 }
 
 func (x *interleaver) nest(f func()) {
@@ -114,7 +114,7 @@ func (x *interleaver) mutateOnce() {
 		x.ResidentOrPrefetch(q, x.randomSeq(q))
 	case 10:
 		if len(x.views) < 6 {
-			x.capture()
+			x.captureView()
 		}
 	case 11:
 		if x.rand.IntN(4) == 0 {
@@ -123,7 +123,7 @@ func (x *interleaver) mutateOnce() {
 		}
 	case 12: // put and drop at once
 		x.putRun(q)
-		x.drop(q, 0, x.last[q])
+		x.drop(q, 0, x.lastSeq[q])
 	case 13:
 		seq := x.randomSeq(q)
 		want, live := x.expected[q][seq]
@@ -158,7 +158,7 @@ func (x *interleaver) randomOp() {
 			}
 		})
 	case 7:
-		x.save()
+		x.saveAndRestore()
 		x.asWriter(x.compactAny)
 	case 8:
 		x.maybeCorrupt()
@@ -176,11 +176,11 @@ func (x *interleaver) compactAny() {
 // maybeCorrupt occasionally corrupts a byte on disk.
 func (x *interleaver) maybeCorrupt() {
 	files := x.folder.listFiles()
-	if !x.corrupting || len(files) == 0 || x.rand.IntN(8) != 0 {
+	if !x.injectCorruption || len(files) == 0 || x.rand.IntN(8) != 0 {
 		return
 	}
-	suspended := x.suspended
-	x.suspended, x.corrupted = true, true
+	wasDisabled := x.nestingDisabled
+	x.nestingDisabled, x.hasCorruptFile = true, true
 	f := files[x.rand.IntN(len(files))]
 	in, err := x.fs.Open(f.path())
 	if err != nil {
@@ -189,77 +189,77 @@ func (x *interleaver) maybeCorrupt() {
 	if size, _ := in.Size(); size > fileHeaderBytes { // the first extent may not be written yet
 		flipBit(x.t, x.fs, f.path(), fileHeaderBytes+x.rand.Int64N(size-fileHeaderBytes))
 	}
-	x.suspended = suspended
+	x.nestingDisabled = wasDisabled
 }
 
 func (x *interleaver) checkErr(err error) {
-	failed := x.failing && (errors.Is(err, errInjected) || errors.Is(err, errSyncFailed))
-	if err != nil && !failed && !(x.corrupted && errors.Is(err, ErrDamaged)) {
+	failed := x.injectErrors && (errors.Is(err, errInjected) || errors.Is(err, errSyncFailed))
+	if err != nil && !failed && !(x.hasCorruptFile && errors.Is(err, ErrDamaged)) {
 		x.t.Fatalf("%v", err)
 	}
 }
 
 func (x *interleaver) asWriter(f func()) {
-	if !x.writing {
-		x.writing = true
+	if !x.writerActive {
+		x.writerActive = true
 		f()
-		x.writing = false
+		x.writerActive = false
 	}
 }
 
 func (x *interleaver) asReader(f func()) {
-	if !x.reading {
-		x.reading = true
+	if !x.readerActive {
+		x.readerActive = true
 		f()
-		x.reading = false
+		x.readerActive = false
 	}
 }
 
-func (x *interleaver) capture() {
+func (x *interleaver) captureView() {
 	x.views = append(x.views, capturedView{x.View(), x.expected.clone()})
 }
 
-// save saves and restores a random view. It may continue with the restored store.
-func (x *interleaver) save() {
-	if !x.suspended && x.rand.IntN(2) == 0 {
-		x.capture()
+// saveAndRestore saves and restores a random view. It may continue with the restored store.
+func (x *interleaver) saveAndRestore() {
+	if !x.nestingDisabled && x.rand.IntN(2) == 0 {
+		x.captureView()
 	}
 	if len(x.views) == 0 {
 		return
 	}
 	i := x.rand.IntN(len(x.views))
-	p := x.views[i]
+	captured := x.views[i]
 	x.views = append(x.views[:i:i], x.views[i+1:]...)
-	defer p.view.Release()
-	if err := p.view.Save(); err != nil {
+	defer captured.view.Release()
+	if err := captured.view.Save(); err != nil {
 		x.checkErr(err)
 		return
 	}
 	if x.shouldInterleave(2) {
 		x.nest(x.randomOp)
 	}
-	suspended := x.suspended
-	x.suspended = true
-	linked := linkFiles(x.t, x.fs, p.view)
-	x.suspended = suspended
-	s, err := x.folder.Restore(x.newOwner(), p.view.AppendTo(nil), linked)
+	wasDisabled := x.nestingDisabled
+	x.nestingDisabled = true
+	linked := linkFiles(x.t, x.fs, captured.view)
+	x.nestingDisabled = wasDisabled
+	s, err := x.folder.Restore(x.newOwner(), captured.view.AppendTo(nil), linked)
 	if err != nil {
 		x.checkErr(err)
 		return
 	}
 	if x.rand.IntN(2) == 0 {
 		x.Close()
-		x.Store, x.expected = s, p.expected.clone()
+		x.Store, x.expected = s, captured.expected.clone()
 		return
 	}
-	x.suspended = true
-	restored := &interleaver{fixture: &fixture{Store: s, fake: x.fake, pager: x.pager, folder: x.folder}, t: x.t, fs: x.fs, expected: p.expected, corrupted: x.corrupted}
+	x.nestingDisabled = true
+	restored := &interleaver{fixture: &fixture{Store: s, fake: x.fake, pager: x.pager, folder: x.folder}, t: x.t, fs: x.fs, expected: captured.expected, hasCorruptFile: x.hasCorruptFile}
 	restored.checkLive()
-	if !x.reading {
+	if !x.readerActive {
 		restored.checkBodies()
 	}
 	s.Close()
-	x.suspended = suspended
+	x.nestingDisabled = wasDisabled
 }
 
 // bodySizes are the sizes of bodies. The last three are used rarely.
@@ -278,9 +278,9 @@ func (x *interleaver) putRun(q uint64) {
 	case 2:
 		n, sizes = 1200, bodySizes[:2]
 	}
-	mixed := uint8(-x.rand.IntN(2))
+	attrMask := uint8(-x.rand.IntN(2))
 	for range n {
-		seq := x.last[q] + 1
+		seq := x.lastSeq[q] + 1
 		if x.rand.IntN(30) == 0 {
 			seq += seqGaps[x.rand.IntN(len(seqGaps))] - 1
 		}
@@ -288,12 +288,12 @@ func (x *interleaver) putRun(q uint64) {
 			return
 		}
 		r := Record{
-			Flags: uint8(seq) & mixed, Priority: uint8(seq) & mixed, ExpiryMs: int64(seq%3) / 2,
-			Body: body(q, seq, sizes[x.rand.IntN(len(sizes))]),
+			Flags: uint8(seq) & attrMask, Priority: uint8(seq) & attrMask, ExpiryMs: int64(seq%3) / 2,
+			Body: testBody(q, seq, sizes[x.rand.IntN(len(sizes))]),
 		}
 		x.Put(q, seq, r.Flags, r.Priority, r.ExpiryMs, r.Body)
 		x.expected.put(q, seq, r)
-		x.last[q] = seq
+		x.lastSeq[q] = seq
 	}
 }
 
@@ -301,7 +301,7 @@ func (x *interleaver) putRun(q uint64) {
 func (x *interleaver) randomSeq(q uint64) uint64 {
 	qu := x.queues[q]
 	if qu == nil || len(qu.chunks) == 0 {
-		return x.last[q]
+		return x.lastSeq[q]
 	}
 	c := qu.chunks[x.rand.IntN(len(qu.chunks))]
 	return c.first + x.rand.Uint64N(uint64(c.slots)+1)
@@ -313,7 +313,7 @@ func (x *interleaver) dropRun(q uint64) {
 	case 0:
 		first = 0
 	case 1:
-		first = x.last[q]
+		first = x.lastSeq[q]
 	}
 	last := first + [...]uint64{0, 0, 1, 5, 60, 900, 5000, 1 << 60}[x.rand.IntN(8)]
 	x.drop(q, first, last)
@@ -351,14 +351,14 @@ func (x *interleaver) checkLive() {
 
 // checkBodies reads all messages and compares them with the model.
 func (x *interleaver) checkBodies() {
-	if !x.corrupted {
+	if !x.hasCorruptFile {
 		x.checkScan(x.t, x.expected)
 	}
 	for q, msgs := range x.expected {
 		bytesOfQueue := int64(0)
 		for seq, want := range msgs {
 			got, ok := x.fetch(q, seq)
-			if !ok && x.fake.damaged != nil && x.corrupted {
+			if !ok && x.fake.damaged != nil && x.hasCorruptFile {
 				continue
 			}
 			if ms, known := x.Expiry(q, seq); !ok || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
@@ -366,7 +366,7 @@ func (x *interleaver) checkBodies() {
 			}
 			bytesOfQueue += int64(len(want.Body))
 		}
-		if got := x.Bytes(q); got != bytesOfQueue && !x.corrupted {
+		if got := x.Bytes(q); got != bytesOfQueue && !x.hasCorruptFile {
 			x.t.Fatalf("queue %d: %d bytes, want %d", q, got, bytesOfQueue)
 		}
 	}
@@ -379,19 +379,19 @@ func TestInterleavedOperationsMatchModel(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		x := newInterleaver(t)
-		x.failing, x.corrupting = rapid.Bool().Draw(t, "failing"), rapid.Bool().Draw(t, "corrupting")
+		x.injectErrors, x.injectCorruption = rapid.Bool().Draw(t, "failing"), rapid.Bool().Draw(t, "corrupting")
 		for range rapid.IntRange(1, maxSteps).Draw(t, "steps") {
 			x.nest(x.randomOp)
 		}
-		x.suspended = true
+		x.nestingDisabled = true
 		for len(x.views) > 0 {
-			x.save()
+			x.saveAndRestore()
 		}
 		x.checkLive()
 		x.checkBodies()
 		for x.pager.readNext() {
 		}
 		x.checkMemory(t)
-		x.checkEmptied(t, x.fs, x.last)
+		x.checkEmptied(t, x.fs, x.lastSeq)
 	})
 }

@@ -29,8 +29,8 @@ type fakeOwner struct {
 
 func newFakeOwner() *fakeOwner { return &fakeOwner{arrived: map[uint64]int{}} }
 
-func (e *fakeOwner) Arrived(q uint64)  { e.arrived[q]++ }
-func (e *fakeOwner) Damaged(err error) { e.damaged = errors.Join(e.damaged, err) }
+func (o *fakeOwner) Arrived(q uint64)  { o.arrived[q]++ }
+func (o *fakeOwner) Damaged(err error) { o.damaged = errors.Join(o.damaged, err) }
 
 func weigh(body []byte) uint32 { return uint32(len(body)) + 1 }
 
@@ -50,39 +50,39 @@ func newFixture(t fataler, fs vfs.FS, budget int64) *fixture {
 	if err != nil {
 		t.Fatalf("folder: %v", err)
 	}
-	e := newFakeOwner()
-	return &fixture{Store: f.NewStore(e), fake: e, pager: p, folder: f}
+	owner := newFakeOwner()
+	return &fixture{Store: f.NewStore(owner), fake: owner, pager: p, folder: f}
 }
 
 type fataler interface{ Fatalf(string, ...any) }
 
 // pageAllOut pages out all resident chunks.
-func (d *fixture) pageAllOut() {
-	for d.pager.pageOutStore(d.Store, (*Store).selectVictims) {
+func (fx *fixture) pageAllOut() {
+	for fx.pager.pageOutStore(fx.Store, (*Store).selectVictims) {
 	}
 }
 
 // fetch returns a message, reading it from disk if necessary.
-func (d *fixture) fetch(q, seq uint64) (Record, bool) {
-	if !d.ResidentOrPrefetch(q, seq) {
-		for d.pager.readNext() {
+func (fx *fixture) fetch(q, seq uint64) (Record, bool) {
+	if !fx.ResidentOrPrefetch(q, seq) {
+		for fx.pager.readNext() {
 		}
 	}
-	return d.Get(q, seq)
+	return fx.Get(q, seq)
 }
 
-func (d *fixture) fill(q uint64, count, size int) {
+func (fx *fixture) fill(q uint64, count, size int) {
 	for seq := uint64(1); seq <= uint64(count); seq++ {
-		d.Put(q, seq, 3, uint8(seq), int64(seq), body(q, seq, size))
+		fx.Put(q, seq, 3, uint8(seq), int64(seq), testBody(q, seq, size))
 	}
 }
 
 func TestPagingStoreMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fs := vfs.NewMem()
-		d, m, highest := newFixture(t, fs, 1<<20), model{}, map[uint64]uint64{}
-		d.pager.fileBytes = 1 << 20
-		d.pager.backlogBytesMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
+		fx, m, highest := newFixture(t, fs, 1<<20), model{}, map[uint64]uint64{}
+		fx.pager.fileBytes = 1 << 20
+		fx.pager.backlogBytesMax.Store(rapid.SampledFrom([]int64{0, 1, 300 << 10}).Draw(t, "backlog"))
 		type captured struct {
 			view *View
 			want model
@@ -92,68 +92,68 @@ func TestPagingStoreMatchesModel(t *testing.T) {
 			q := rapid.Uint64Range(1, shareQueuesMin+1).Draw(t, "queue")
 			switch rapid.IntRange(0, 16).Draw(t, "step") {
 			case 14, 15, 16:
-				d.drawFanout(t, m, highest)
+				fx.putRandomFanout(t, m, highest)
 			case 13:
 				if len(views) > 0 {
 					p := views[rapid.IntRange(0, len(views)-1).Draw(t, "view")]
-					d.checkSaved(t, fs, p.view, p.want)
+					fx.checkSaved(t, fs, p.view, p.want)
 				}
 			case 0, 1, 2:
-				highest[q] = d.drawRun(t, m, q, highest[q])
+				highest[q] = fx.putRandomRun(t, m, q, highest[q])
 			case 3, 4, 5:
 				first := rapid.Uint64Range(0, highest[q]+2).Draw(t, "first")
 				last := first + uint64(rapid.SampledFrom([]int{0, 1, 5, 900, 5000}).Draw(t, "length"))
-				d.Drop(q, first, last)
+				fx.Drop(q, first, last)
 				for seq := range m[q] {
 					if seq >= first && seq <= last {
 						delete(m[q], seq)
 					}
 				}
 			case 6, 7:
-				d.pager.pageOutToLimits()
+				fx.pager.pageOutToLimits()
 			case 8:
-				d.pageAllOut()
+				fx.pageAllOut()
 			case 9:
-				views = append(views, captured{d.View(), m.clone()})
+				views = append(views, captured{fx.View(), m.clone()})
 			case 10:
 				seq := rapid.Uint64Range(1, highest[q]+1).Draw(t, "get")
-				got, ok := d.fetch(q, seq)
-				ms, known := d.Expiry(q, seq)
+				got, ok := fx.fetch(q, seq)
+				ms, known := fx.Expiry(q, seq)
 				if want, wantOK := m[q][seq]; ok != wantOK || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
 					t.Fatalf("queue %d seq %d: found = %v, want %v, or the message differs", q, seq, ok, wantOK)
 				}
 			case 11:
-				d.pager.compactOneFile()
-				d.pager.removeUnusedFiles()
+				fx.pager.compactOneFile()
+				fx.pager.removeUnusedFiles()
 			case 12:
-				d.DropQueue(q)
+				fx.DropQueue(q)
 				delete(m, q)
 				highest[q] = 0
 			}
 		}
-		d.checkAttrs(t, m)
-		d.checkScan(t, m)
+		fx.checkAttrs(t, m)
+		fx.checkScan(t, m)
 		for _, p := range views {
 			p.want.checkView(t, p.view)
 			p.view.Release()
 		}
-		d.checkAll(t, m, highest)
-		d.checkEmptied(t, fs, highest)
+		fx.checkAll(t, m, highest)
+		fx.checkEmptied(t, fs, highest)
 	})
 }
 
-// drawRun puts a run of messages above last, and returns the new last one.
-func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
+// putRandomRun puts a run of messages above last, and returns the new last one.
+func (fx *fixture) putRandomRun(t *rapid.T, m model, q, last uint64) uint64 {
 	n := rapid.IntRange(1, 700).Draw(t, "run")
 	size := rapid.SampledFrom([]int{0, 1, 30, 1000, 3000, bigBodyBytes, 3 * ioBytesMax}).Draw(t, "size")
 	if size >= bigBodyBytes {
 		n = min(n, 2)
 	}
 	seq := last + rapid.Uint64Range(1, 3).Draw(t, "gap")
-	mixed := rapid.SampledFrom([]uint8{0, 0xff}).Draw(t, "mixed")
+	attrMask := rapid.SampledFrom([]uint8{0, 0xff}).Draw(t, "mixed")
 	for range n {
-		r := Record{Flags: uint8(seq) & mixed, Priority: uint8(seq) & mixed, ExpiryMs: int64(seq % 2), Body: body(q, seq, size)}
-		d.Put(q, seq, r.Flags, r.Priority, r.ExpiryMs, r.Body)
+		r := Record{Flags: uint8(seq) & attrMask, Priority: uint8(seq) & attrMask, ExpiryMs: int64(seq % 2), Body: testBody(q, seq, size)}
+		fx.Put(q, seq, r.Flags, r.Priority, r.ExpiryMs, r.Body)
 		m.put(q, seq, r)
 		seq++
 	}
@@ -161,10 +161,10 @@ func (d *fixture) drawRun(t *rapid.T, m model, q, last uint64) uint64 {
 }
 
 // checkAttrs compares the flags and priority of every message with the model.
-func (d *fixture) checkAttrs(t fataler, m model) {
+func (fx *fixture) checkAttrs(t fataler, m model) {
 	for q, msgs := range m {
 		for seq, want := range msgs {
-			if flags, prio, ok := d.FlagsAndPriority(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
+			if flags, prio, ok := fx.FlagsAndPriority(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
 				t.Fatalf("queue %d seq %d has flags %d, priority %d (found = %v)", q, seq, flags, prio, ok)
 			}
 		}
@@ -172,10 +172,10 @@ func (d *fixture) checkAttrs(t fataler, m model) {
 }
 
 // checkScan compares the results of Scan with the model.
-func (d *fixture) checkScan(t fataler, m model) {
+func (fx *fixture) checkScan(t fataler, m model) {
 	for q, want := range m {
 		seen, done := map[uint64]bool{}, 0
-		d.Scan(q, func(seq uint64, r Record) {
+		fx.Scan(q, func(seq uint64, r Record) {
 			w, ok := want[seq]
 			weight := r.Weight
 			if r.Body != nil || len(w.Body) == 0 {
@@ -186,7 +186,7 @@ func (d *fixture) checkScan(t fataler, m model) {
 			}
 			seen[seq] = true
 		}, func() { done++ })
-		for d.pager.readNext() {
+		for fx.pager.readNext() {
 		}
 		if len(seen) != len(want) || done != 1 {
 			t.Fatalf("scan of queue %d: %d of %d messages, done %d times", q, len(seen), len(want), done)
@@ -195,25 +195,25 @@ func (d *fixture) checkScan(t fataler, m model) {
 }
 
 // checkAll loads all messages and compares them with the model.
-func (d *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
+func (fx *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
 	for q := range highest {
 		for seq := range m[q] {
-			if _, ok := d.fetch(q, seq); !ok {
-				t.Fatalf("queue %d seq %d cannot be read: %v", q, seq, d.fake.damaged)
+			if _, ok := fx.fetch(q, seq); !ok {
+				t.Fatalf("queue %d seq %d cannot be read: %v", q, seq, fx.fake.damaged)
 			}
 		}
 	}
-	m.check(t, d.Store, highest)
-	if d.fake.damaged != nil {
-		t.Fatalf("damaged: %v", d.fake.damaged)
+	m.check(t, fx.Store, highest)
+	if fx.fake.damaged != nil {
+		t.Fatalf("damaged: %v", fx.fake.damaged)
 	}
-	d.checkMemory(t)
+	fx.checkMemory(t)
 }
 
 // checkMemory compares the memory counters with the chunks' actual memory.
-func (d *fixture) checkMemory(t fataler) {
+func (fx *fixture) checkMemory(t fataler) {
 	memory, shares := int64(0), map[*share]bool{nil: true}
-	for _, r := range []*ring{&d.ring, &d.backlog} {
+	for _, r := range []*ring{&fx.ring, &fx.backlog} {
 		for mem := r.root.next; mem != &r.root; mem = mem.next {
 			memory += mem.bytes
 			for _, use := range mem.refs {
@@ -224,105 +224,105 @@ func (d *fixture) checkMemory(t fataler) {
 			}
 		}
 	}
-	if got := d.pager.residentBytes.Load(); got != memory || d.bytes.Load() != memory {
-		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, d.bytes.Load(), memory)
+	if got := fx.pager.residentBytes.Load(); got != memory || fx.bytes.Load() != memory {
+		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, fx.bytes.Load(), memory)
 	}
 }
 
 // checkEmptied drops all queues, and checks that only the writers' current files remain and no memory is
 // counted.
-func (d *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
+func (fx *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
 	for q := range highest {
-		d.DropQueue(q)
+		fx.DropQueue(q)
 	}
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) > 2 { // one for the Pager, one for snapshots
 		t.Fatalf("%v are left, %v", names, err)
 	}
-	if d.pager.residentBytes.Load() != 0 || d.Total() != 0 {
-		t.Fatalf("%d bytes of memory and %d of bodies are left", d.pager.residentBytes.Load(), d.Total())
+	if fx.pager.residentBytes.Load() != 0 || fx.Total() != 0 {
+		t.Fatalf("%d bytes of memory and %d of bodies are left", fx.pager.residentBytes.Load(), fx.Total())
 	}
-	if left := d.pager.backlogBytes.Load(); left != 0 {
+	if left := fx.pager.backlogBytes.Load(); left != 0 {
 		t.Fatalf("%d bytes are counted as backlog", left)
 	}
-	if left := d.pager.Unwritten(); left != 0 || len(d.runs) > 0 {
-		t.Fatalf("%d bytes are counted as unwritten, and %d runs are left", left, len(d.runs))
+	if left := fx.pager.Unwritten(); left != 0 || len(fx.runs) > 0 {
+		t.Fatalf("%d bytes are counted as unwritten, and %d runs are left", left, len(fx.runs))
 	}
 }
 
 func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fill(1, 100_000, 100)
-	d.pageAllOut()
-	if got := d.pager.residentBytes.Load(); got != 0 {
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fill(1, 100_000, 100)
+	fx.pageAllOut()
+	if got := fx.pager.residentBytes.Load(); got != 0 {
 		t.Errorf("%d bytes are still in memory", got)
 	}
-	q := d.queues[1]
+	q := fx.queues[1]
 	for _, c := range q.chunks {
 		if c.mem != nil || c.deadSlots != nil {
 			t.Fatalf("chunk at %d retains memory", c.first)
 		}
 	}
-	if got := testing.AllocsPerRun(100, func() { d.ResidentOrPrefetch(1, 1) }); got != 0 {
+	if got := testing.AllocsPerRun(100, func() { fx.ResidentOrPrefetch(1, 1) }); got != 0 {
 		t.Errorf("a repeated request allocates %v times", got)
 	}
 }
 
 func TestMemoryStaysWithinTheBudget(t *testing.T) {
 	const budget = 4 << 20
-	d := newFixture(t, vfs.NewMem(), budget)
+	fx := newFixture(t, vfs.NewMem(), budget)
 	for seq := uint64(1); seq <= 50_000; seq++ {
-		d.Put(seq%7, seq, 0, 0, 0, body(1, seq, 1000))
-		if d.pager.residentBytes.Load() > budget {
-			d.pager.pageOutToLimits()
+		fx.Put(seq%7, seq, 0, 0, 0, testBody(1, seq, 1000))
+		if fx.pager.residentBytes.Load() > budget {
+			fx.pager.pageOutToLimits()
 		}
-		if got := d.pager.residentBytes.Load(); got > budget {
+		if got := fx.pager.residentBytes.Load(); got > budget {
 			t.Fatalf("%d bytes in memory after message %d", got, seq)
 		}
 	}
 	for seq := uint64(1); seq <= 50_000; seq++ {
-		r, ok := d.fetch(seq%7, seq)
-		if !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
-			t.Fatalf("message %d is not there or differs: %v", seq, d.fake.damaged)
+		r, ok := fx.fetch(seq%7, seq)
+		if !ok || !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
+			t.Fatalf("message %d is not there or differs: %v", seq, fx.fake.damaged)
 		}
-		d.pager.pageOutToLimits()
+		fx.pager.pageOutToLimits()
 	}
 }
 
 func TestFollowingChunksArePrefetched(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 8<<20)
-	d.fill(1, 10_000, 1000)
-	d.pageAllOut()
-	if d.ResidentOrPrefetch(1, 1) {
+	fx := newFixture(t, vfs.NewMem(), 8<<20)
+	fx.fill(1, 10_000, 1000)
+	fx.pageAllOut()
+	if fx.ResidentOrPrefetch(1, 1) {
 		t.Fatal("paged-out message reported as resident")
 	}
-	for d.pager.readNext() {
+	for fx.pager.readNext() {
 	}
-	if read := d.pager.stats.chunksIn.Load(); read != 1+prefetchChunks || d.fake.arrived[1] != 1 {
-		t.Errorf("chunks read = %d, Arrived calls = %d", read, d.fake.arrived[1])
+	if read := fx.pager.stats.chunksIn.Load(); read != 1+prefetchChunks || fx.fake.arrived[1] != 1 {
+		t.Errorf("chunks read = %d, Arrived calls = %d", read, fx.fake.arrived[1])
 	}
 	for seq := uint64(1); seq <= 3000; seq++ {
-		if !d.ResidentOrPrefetch(1, seq) {
+		if !fx.ResidentOrPrefetch(1, seq) {
 			t.Fatalf("message %d is not resident", seq)
 		}
 	}
 }
 
 func TestReaderChunksPagedOutLast(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 4<<20)
-	d.fill(1, 20_000, 1000)
-	d.Get(1, 1)
-	d.pager.pageOutToLimits()
-	if !d.Paged(1) {
+	fx := newFixture(t, vfs.NewMem(), 4<<20)
+	fx.fill(1, 20_000, 1000)
+	fx.Get(1, 1)
+	fx.pager.pageOutToLimits()
+	if !fx.Paged(1) {
 		t.Fatal("nothing was paged out")
 	}
 	for _, seq := range []uint64{1, 1500} {
-		if _, ok := d.Get(1, seq); !ok {
+		if _, ok := fx.Get(1, seq); !ok {
 			t.Errorf("message %d, near the reader, was paged out", seq)
 		}
 	}
-	if _, ok := d.Get(1, 5000); ok {
+	if _, ok := fx.Get(1, 5000); ok {
 		t.Error("message 5000 was not paged out")
 	}
 }
@@ -330,44 +330,44 @@ func TestReaderChunksPagedOutLast(t *testing.T) {
 // Each byte of an extent is corrupted in turn, and no wrong message is ever returned.
 func TestExtentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 5, 40)
-	d.pageAllOut()
-	name := filepath.Join(pagedDir, d.folder.pageWriter.current.name)
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 5, 40)
+	fx.pageAllOut()
+	name := filepath.Join(pagedDir, fx.folder.pageWriter.current.name)
 	f, err := fs.Edit(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	original := make([]byte, d.folder.pageWriter.current.size.Load())
+	original := make([]byte, fx.folder.pageWriter.current.size.Load())
 	if _, err := f.ReadAt(original, 0); err != nil {
 		t.Fatal(err)
 	}
-	c := d.queues[1].chunks[0]
+	c := fx.queues[1].chunks[0]
 	detected, scratch := 0, []byte(nil)
-	for at := fileHeaderBytes; at < len(original); at++ {
-		flipped := []byte{original[at] ^ 0x10}
-		if _, err := f.WriteAt(flipped, int64(at)); err != nil {
+	for offset := fileHeaderBytes; offset < len(original); offset++ {
+		flipped := []byte{original[offset] ^ 0x10}
+		if _, err := f.WriteAt(flipped, int64(offset)); err != nil {
 			t.Fatal(err)
 		}
 		v := c.capture()
 		l, err := v.load(1)
 		if err == nil {
 			for i := range l.recs {
-				if r := l.recs[i].record(l.blocks); !bytes.Equal(r.Body, body(1, uint64(i)+1, 40)) || r.ExpiryMs != int64(i)+1 {
-					t.Fatalf("byte %d: a wrong message was served", at)
+				if r := l.recs[i].record(l.blocks); !bytes.Equal(r.Body, testBody(1, uint64(i)+1, 40)) || r.ExpiryMs != int64(i)+1 {
+					t.Fatalf("byte %d: a wrong message was served", offset)
 				}
 			}
 		} else if detected++; !errors.Is(err, ErrDamaged) {
-			t.Fatalf("byte %d: %v", at, err)
+			t.Fatalf("byte %d: %v", offset, err)
 		}
 		for seq := uint64(1); seq <= 5; seq++ {
 			r, err := v.readMessage(1, seq, &scratch)
-			if err == nil && (!bytes.Equal(r.Body, body(1, seq, 40)) || r.ExpiryMs != int64(seq)) || err != nil && !errors.Is(err, ErrDamaged) {
-				t.Fatalf("byte %d: readMessage(%d): wrong message or error %v", at, seq, err)
+			if err == nil && (!bytes.Equal(r.Body, testBody(1, seq, 40)) || r.ExpiryMs != int64(seq)) || err != nil && !errors.Is(err, ErrDamaged) {
+				t.Fatalf("byte %d: readMessage(%d): wrong message or error %v", offset, seq, err)
 			}
 		}
 		v.releaseExtent()
-		if _, err := f.WriteAt(original[at:at+1], int64(at)); err != nil {
+		if _, err := f.WriteAt(original[offset:offset+1], int64(offset)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -378,20 +378,20 @@ func TestExtentBitFlipIsDetected(t *testing.T) {
 
 func TestCorruptionIsReported(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 5, 40)
-	d.pageAllOut()
-	f, err := fs.Edit(filepath.Join(pagedDir, d.folder.pageWriter.current.name))
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 5, 40)
+	fx.pageAllOut()
+	f, err := fs.Edit(filepath.Join(pagedDir, fx.folder.pageWriter.current.name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.WriteAt([]byte("rubbish"), fileHeaderBytes+extentHeaderBytes+5*indexEntryBytes); err != nil {
 		t.Fatal(err)
 	}
-	if _, ok := d.fetch(1, 1); ok || !errors.Is(d.fake.damaged, ErrDamaged) {
-		t.Errorf("got %v, %v", ok, d.fake.damaged)
+	if _, ok := fx.fetch(1, 1); ok || !errors.Is(fx.fake.damaged, ErrDamaged) {
+		t.Errorf("got %v, %v", ok, fx.fake.damaged)
 	}
-	v := d.View()
+	v := fx.View()
 	defer v.Release()
 	if err := v.Each(func(uint64, uint64, Record) error { return nil }); !errors.Is(err, ErrDamaged) {
 		t.Errorf("View.Each = %v, want ErrDamaged", err)
@@ -401,37 +401,37 @@ func TestCorruptionIsReported(t *testing.T) {
 // Each file system call fails once. Chunks that cannot be written stay in memory, and read errors are
 // reported as corruption.
 func TestPagingIOErrorLosesNoMessage(t *testing.T) {
-	for at, failed := 0, true; failed; at++ {
-		failed = false
+	for failAt, injected := 0, true; injected; failAt++ {
+		injected = false
 		fs, calls := vfs.NewMem(), 0
 		p := newPager(fs, 1<<20, testIndexOpts, slog.New(slog.DiscardHandler))
 		fs.Inject(func(op vfs.Op, _ string) error {
-			if calls++; calls-1 != at {
+			if calls++; calls-1 != failAt {
 				return nil
 			}
-			failed = true
+			injected = true
 			return fmt.Errorf("broken %s", op)
 		})
 		folder, err := p.Folder(pagedDir)
 		if err != nil {
 			continue
 		}
-		e := newFakeOwner()
-		d := &fixture{Store: folder.NewStore(e), fake: e, pager: p, folder: folder}
-		d.fill(1, 3000, 1000)
-		d.pageAllOut()
-		d.pageAllOut()
+		owner := newFakeOwner()
+		fx := &fixture{Store: folder.NewStore(owner), fake: owner, pager: p, folder: folder}
+		fx.fill(1, 3000, 1000)
+		fx.pageAllOut()
+		fx.pageAllOut()
 		for seq := uint64(1); seq <= 3000; seq++ {
 			if seq%3 != 0 {
-				d.Drop(1, seq, seq)
+				fx.Drop(1, seq, seq)
 			}
 		}
-		d.pager.compactOneFile()
-		d.pager.removeUnusedFiles()
+		fx.pager.compactOneFile()
+		fx.pager.removeUnusedFiles()
 		for seq := uint64(3); seq <= 3000; seq += 3 {
-			r, ok := d.fetch(1, seq)
-			if !ok && e.damaged == nil || ok && !bytes.Equal(r.Body, body(1, seq, 1000)) {
-				t.Fatalf("call %d failed: message %d is lost or differs", at, seq)
+			r, ok := fx.fetch(1, seq)
+			if !ok && owner.damaged == nil || ok && !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
+				t.Fatalf("call %d failed: message %d is lost or differs", failAt, seq)
 			}
 		}
 	}
@@ -440,7 +440,7 @@ func TestPagingIOErrorLosesNoMessage(t *testing.T) {
 // A crash leaves arbitrary data in the folder. The next start removes all of it.
 func TestFolderEmptiedAfterCrash(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
+	fx := newFixture(t, fs, 1<<20)
 	r := rand.New(rand.NewPCG(1, 2))
 	fs.Inject(func(op vfs.Op, _ string) error {
 		if op != vfs.OpWrite && op != vfs.OpRemove {
@@ -453,41 +453,41 @@ func TestFolderEmptiedAfterCrash(t *testing.T) {
 			}
 			restarted.fill(1, 10, 10)
 			restarted.pageAllOut()
-			if got, ok := restarted.fetch(1, 10); !ok || !bytes.Equal(got.Body, body(1, 10, 10)) {
+			if got, ok := restarted.fetch(1, 10); !ok || !bytes.Equal(got.Body, testBody(1, 10, 10)) {
 				t.Fatal("message missing or different after a restart")
 			}
 		}
 		return nil
 	})
-	d.fill(1, 4000, 1000)
-	d.pageAllOut()
-	d.Drop(1, 1, 4000)
-	d.pager.removeUnusedFiles()
+	fx.fill(1, 4000, 1000)
+	fx.pageAllOut()
+	fx.Drop(1, 1, 4000)
+	fx.pager.removeUnusedFiles()
 }
 
 func TestSparseFilesAreCompacted(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.pager.fileBytes = 4 << 20
+	fx := newFixture(t, fs, 1<<20)
+	fx.pager.fileBytes = 4 << 20
 	const count = 20_000
-	d.fill(1, count, 1000)
-	d.pageAllOut()
+	fx.fill(1, count, 1000)
+	fx.pageAllOut()
 	for seq := uint64(1); seq <= count; seq++ {
 		if seq%10 != 0 {
-			d.Drop(1, seq, seq)
+			fx.Drop(1, seq, seq)
 		}
 	}
-	view := d.View()
-	before := len(d.folder.files)
+	view := fx.View()
+	before := len(fx.folder.files)
 	for range before {
-		d.pager.compactOneFile()
+		fx.pager.compactOneFile()
 	}
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) < before {
 		t.Errorf("a file was removed while a view uses it: %v", names)
 	}
 	if err := view.Each(func(_, seq uint64, r Record) error {
-		if !bytes.Equal(r.Body, body(1, seq, 1000)) {
+		if !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
 			return fmt.Errorf("message %d differs", seq)
 		}
 		return nil
@@ -495,17 +495,17 @@ func TestSparseFilesAreCompacted(t *testing.T) {
 		t.Error(err)
 	}
 	view.Release()
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	var size int64
-	for _, f := range d.folder.files {
+	for _, f := range fx.folder.files {
 		size += f.size.Load()
 	}
 	if size > count*1000/2 {
 		t.Errorf("%d bytes on disk for %d of messages", size, count*1000/10)
 	}
 	for seq := uint64(10); seq <= count; seq += 100 {
-		if r, ok := d.fetch(1, seq); !ok || !bytes.Equal(r.Body, body(1, seq, 1000)) {
-			t.Fatalf("message %d is lost: %v", seq, d.fake.damaged)
+		if r, ok := fx.fetch(1, seq); !ok || !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
+			t.Fatalf("message %d is lost: %v", seq, fx.fake.damaged)
 		}
 	}
 }
@@ -517,25 +517,25 @@ func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e := &signalingOwner{fakeOwner: newFakeOwner()}
-	e.cond = sync.NewCond(&e.fakeOwner.Mutex)
-	s := f.NewStore(e)
+	owner := &signalingOwner{fakeOwner: newFakeOwner()}
+	owner.cond = sync.NewCond(&owner.fakeOwner.Mutex)
+	s := f.NewStore(owner)
 	const count = 20_000
 	for seq := uint64(1); seq <= count; seq++ {
-		e.Lock()
-		s.Put(1, seq, 0, 0, 0, body(1, seq, 200))
-		e.Unlock()
+		owner.Lock()
+		s.Put(1, seq, 0, 0, 0, testBody(1, seq, 200))
+		owner.Unlock()
 		f.WaitForPageOut()
 	}
-	e.Lock()
-	defer e.Unlock()
+	owner.Lock()
+	defer owner.Unlock()
 	for seq := uint64(1); seq <= count; seq++ {
 		for !s.ResidentOrPrefetch(1, seq) {
-			e.cond.Wait()
+			owner.cond.Wait()
 		}
 		r, ok := s.Get(1, seq)
-		if !ok || !bytes.Equal(r.Body, body(1, seq, 200)) {
-			t.Fatalf("message %d is not there or differs: %v", seq, e.damaged)
+		if !ok || !bytes.Equal(r.Body, testBody(1, seq, 200)) {
+			t.Fatalf("message %d is not there or differs: %v", seq, owner.damaged)
 		}
 		s.Drop(1, seq, seq)
 	}
@@ -550,9 +550,9 @@ type signalingOwner struct {
 	cond *sync.Cond
 }
 
-func (e *signalingOwner) Arrived(q uint64) {
-	e.fakeOwner.Arrived(q)
-	e.cond.Broadcast()
+func (o *signalingOwner) Arrived(q uint64) {
+	o.fakeOwner.Arrived(q)
+	o.cond.Broadcast()
 }
 
 func TestFileNamesDifferAcrossFolders(t *testing.T) {
@@ -571,25 +571,25 @@ func TestFileNamesDifferAcrossFolders(t *testing.T) {
 // A file is not sparse just because most of its chunks' slots were dead when it was written. Compacting it
 // would gain nothing, and repeat forever.
 func TestCompactionTerminates(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.pager.fileBytes = 1 << 20
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.pager.fileBytes = 1 << 20
 	const q = 1
 	for seq := uint64(1); seq <= 60*1024; seq++ {
-		d.Put(q, seq, 3, 0, 0, body(q, seq, 200))
+		fx.Put(q, seq, 3, 0, 0, testBody(q, seq, 200))
 		if seq%10 != 0 {
-			d.Drop(q, seq, seq)
+			fx.Drop(q, seq, seq)
 		}
 		if seq%20480 == 0 {
-			d.pageAllOut()
+			fx.pageAllOut()
 		}
 	}
-	d.pageAllOut()
-	before := d.folder.lastFileNumber.Load()
+	fx.pageAllOut()
+	before := fx.folder.lastFileNumber.Load()
 	for range 10 {
-		d.pager.compactOneFile()
-		d.pager.removeUnusedFiles()
+		fx.pager.compactOneFile()
+		fx.pager.removeUnusedFiles()
 	}
-	if created := d.folder.lastFileNumber.Load() - before; created > 0 {
+	if created := fx.folder.lastFileNumber.Load() - before; created > 0 {
 		t.Errorf("compaction created %d files, want 0", created)
 	}
 }
@@ -617,13 +617,13 @@ func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e := newFakeOwner()
-		s := f.NewStore(e)
-		e.Lock()
+		owner := newFakeOwner()
+		s := f.NewStore(owner)
+		owner.Lock()
 		for seq := uint64(1); p.residentBytes.Load() < 52<<20; seq++ {
-			s.Put(1, seq, 0, 0, 0, body(1, seq, 4000))
+			s.Put(1, seq, 0, 0, 0, testBody(1, seq, 4000))
 		}
-		e.Unlock()
+		owner.Unlock()
 		f.WaitForPageOut()
 		if used := p.residentBytes.Load(); used > 48<<20 || used < 36<<20 {
 			t.Errorf("%d MiB are in memory after the wait", used>>20)
@@ -633,30 +633,30 @@ func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 
 func TestCompactionReportsCorruption(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 2000, 100)
-	d.pageAllOut()
-	c := d.queues[1].chunks[0]
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 2000, 100)
+	fx.pageAllOut()
+	c := fx.queues[1].chunks[0]
 	flipBit(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
-	if err := d.pager.compact(d.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(d.fake.damaged, ErrDamaged) {
-		t.Errorf("compaction: %v, reported: %v", err, d.fake.damaged)
+	if err := fx.pager.compact(fx.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(fx.fake.damaged, ErrDamaged) {
+		t.Errorf("compaction: %v, reported: %v", err, fx.fake.damaged)
 	}
 }
 
-// drawFanout puts a run of messages into several queues, with sets of queues that may alternate.
-func (d *fixture) drawFanout(t *rapid.T, m model, highest map[uint64]uint64) {
+// putRandomFanout puts a run of messages into several queues, with sets of queues that may alternate.
+func (fx *fixture) putRandomFanout(t *rapid.T, m model, highest map[uint64]uint64) {
 	n := rapid.IntRange(1, 1200).Draw(t, "run")
 	size := rapid.SampledFrom([]int{0, 600, 20_000, bigBodyBytes}).Draw(t, "size")
 	n = min(n, 2<<20/(size+1))
-	other := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "interval of smaller fanouts")
+	smallFanoutInterval := rapid.SampledFrom([]int{2, 500, 5000}).Draw(t, "interval of smaller fanouts")
 	for i := 1; i <= n; i++ {
-		r := Record{Flags: uint8(i), Priority: uint8(i), ExpiryMs: int64(i % 2), Body: body(0, highest[1]+uint64(i), size)}
+		r := Record{Flags: uint8(i), Priority: uint8(i), ExpiryMs: int64(i % 2), Body: testBody(0, highest[1]+uint64(i), size)}
 		var targets []Target
-		for q := uint64(1); q <= shareQueuesMin || q == shareQueuesMin+1 && i%other != 0; q++ {
+		for q := uint64(1); q <= shareQueuesMin || q == shareQueuesMin+1 && i%smallFanoutInterval != 0; q++ {
 			highest[q]++
 			targets = append(targets, Target{q, highest[q]})
 			m.put(q, highest[q], r)
 		}
-		d.PutAll(Source{}, targets, r)
+		fx.PutAll(Source{}, targets, r)
 	}
 }

@@ -30,17 +30,17 @@ func linkFiles(t fataler, fs vfs.FS, v *View) (folder string) {
 
 // checkSaved saves and restores a view, and compares the result with the model. The store may have changed
 // since the capture.
-func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
+func (fx *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
 	}
 	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
-	e := newFakeOwner()
-	s, err := d.folder.Restore(e, b, folder)
+	owner := newFakeOwner()
+	s, err := fx.folder.Restore(owner, b, folder)
 	if err != nil {
 		t.Fatalf("restore: %v", err)
 	}
-	restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
+	restored := &fixture{Store: s, fake: owner, pager: fx.pager, folder: fx.folder}
 	restored.checkAttrs(t, expected)
 	restored.checkScan(t, expected)
 	for q, msgs := range expected { // nothing has been read yet
@@ -56,7 +56,7 @@ func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 			got, ok := restored.fetch(q, seq)
 			ms, known := restored.Expiry(q, seq)
 			if !ok || !bytes.Equal(got.Body, want.Body) || !known || ms != want.ExpiryMs {
-				t.Fatalf("queue %d seq %d: missing or different (found = %v): %v", q, seq, ok, e.damaged)
+				t.Fatalf("queue %d seq %d: missing or different (found = %v): %v", q, seq, ok, owner.damaged)
 			}
 		}
 		count += len(msgs)
@@ -66,23 +66,23 @@ func (d *fixture) checkSaved(t fataler, fs vfs.FS, v *View, expected model) {
 		t.Fatalf("model exceeds the live messages by %d", count)
 	}
 	s.Close()
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 }
 
 // Each byte of a linked segment is corrupted in turn. Every message is either intact, or missing with
 // corruption reported.
 func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 	fs := vfs.NewMem()
-	m, err := newReplica(fs)
+	rep, err := newReplica(fs)
 	if err != nil {
 		t.Fatal(err)
 	}
-	m.fill(1, 5, 40)
-	if err := m.snapshot(func() {}); err != nil {
+	rep.fill(1, 5, 40)
+	if err := rep.snapshot(func() {}); err != nil {
 		t.Fatal(err)
 	}
-	list, _ := m.snapshots.List()
-	files, err := m.snapshots.Files(list[0].ID)
+	list, _ := rep.snapshots.List()
+	files, err := rep.snapshots.Files(list[0].ID)
 	if err != nil || len(files) != 1 {
 		t.Fatalf("files %v, %v", files, err)
 	}
@@ -103,7 +103,7 @@ func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 		}
 		for seq := uint64(1); seq <= 5; seq++ {
 			got, ok := restarted.fetch(1, seq)
-			if ok && (!bytes.Equal(got.Body, body(1, seq, 40)) || got.ExpiryMs != int64(seq)) {
+			if ok && (!bytes.Equal(got.Body, testBody(1, seq, 40)) || got.ExpiryMs != int64(seq)) {
 				t.Fatalf("byte %d: a wrong message was served", at)
 			}
 			if !ok && !errors.Is(restarted.fake.damaged, ErrDamaged) {
@@ -138,88 +138,88 @@ func flipBit(t fataler, fs vfs.FS, name string, at int64) {
 // After a store is drained, the writers' current files are empty, and may stay unused for a long time.
 func TestEmptyCurrentFileIsRemoved(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	files := func() int {
-		d.pager.retireEmptyFiles()
-		d.pager.removeUnusedFiles()
+	fx := newFixture(t, fs, 1<<20)
+	countFiles := func() int {
+		fx.pager.retireEmptyFiles()
+		fx.pager.removeUnusedFiles()
 		names, err := fs.List(pagedDir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return len(names)
 	}
-	d.fill(1, 2000, 1000)
-	d.pageAllOut() // all but the newest
-	d.fill(2, 10, 1000)
-	v := d.View()
+	fx.fill(1, 2000, 1000)
+	fx.pageAllOut() // all but the newest
+	fx.fill(2, 10, 1000)
+	v := fx.View()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	if n := files(); n != 2 {
+	if n := countFiles(); n != 2 {
 		t.Fatalf("%d files, want the pager's and the snapshot's", n)
 	}
-	d.Drop(1, 1, 1999)
-	d.Drop(2, 1, 10)
-	if n := files(); n != 2 {
+	fx.Drop(1, 1, 1999)
+	fx.Drop(2, 1, 10)
+	if n := countFiles(); n != 2 {
 		t.Errorf("files = %d with an open view, want 2", n)
 	}
 	v.Release()
-	if n := files(); n != 1 {
+	if n := countFiles(); n != 1 {
 		t.Errorf("files = %d with one message, want 1", n)
 	}
-	if r, ok := d.fetch(1, 2000); !ok || !bytes.Equal(r.Body, body(1, 2000, 1000)) {
+	if r, ok := fx.fetch(1, 2000); !ok || !bytes.Equal(r.Body, testBody(1, 2000, 1000)) {
 		t.Errorf("last message is missing or differs (found = %v)", ok)
 	}
-	d.Drop(1, 2000, 2000)
-	if n := files(); n != 0 {
+	fx.Drop(1, 2000, 2000)
+	if n := countFiles(); n != 0 {
 		t.Errorf("files = %d without messages, want 0", n)
 	}
-	d.fill(3, 2000, 1000) // written to new files
-	d.pageAllOut()
-	if r, ok := d.fetch(3, 1); !ok || !bytes.Equal(r.Body, body(3, 1, 1000)) {
+	fx.fill(3, 2000, 1000) // written to new files
+	fx.pageAllOut()
+	if r, ok := fx.fetch(3, 1); !ok || !bytes.Equal(r.Body, testBody(3, 1, 1000)) {
 		t.Errorf("new message is missing or differs (found = %v)", ok)
 	}
 }
 
 func TestSnapshotSurvivesCompaction(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.pager.fileBytes = 4 << 20
+	fx := newFixture(t, fs, 1<<20)
+	fx.pager.fileBytes = 4 << 20
 	const count = 20_000
-	d.fill(1, count, 1000)
-	d.pageAllOut()
+	fx.fill(1, count, 1000)
+	fx.pageAllOut()
 	want := model{}
 	for seq := uint64(1); seq <= count; seq++ {
 		if seq%10 != 0 {
-			d.Drop(1, seq, seq)
+			fx.Drop(1, seq, seq)
 		} else {
-			want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 1000)})
+			want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: testBody(1, seq, 1000)})
 		}
 	}
-	v := d.View()
+	v := fx.View()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
 	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
 	v.Release()
-	before := len(d.folder.listFiles())
+	before := len(fx.folder.listFiles())
 	for range 2 * before {
-		d.pager.compactOneFile()
-		d.pager.removeUnusedFiles()
+		fx.pager.compactOneFile()
+		fx.pager.removeUnusedFiles()
 	}
-	if after := len(d.folder.listFiles()); after >= before {
+	if after := len(fx.folder.listFiles()); after >= before {
 		t.Fatalf("files = %d after compaction, want fewer than %d", after, before)
 	}
-	e := newFakeOwner()
-	s, err := d.folder.Restore(e, b, folder)
+	owner := newFakeOwner()
+	s, err := fx.folder.Restore(owner, b, folder)
 	if err != nil {
 		t.Fatal(err)
 	}
-	restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
+	restored := &fixture{Store: s, fake: owner, pager: fx.pager, folder: fx.folder}
 	restored.checkScan(t, want)
 	for seq := range want[1] {
 		if r, ok := restored.fetch(1, seq); !ok || !bytes.Equal(r.Body, want[1][seq].Body) {
-			t.Fatalf("message %d is lost: %v", seq, e.damaged)
+			t.Fatalf("message %d is lost: %v", seq, owner.damaged)
 		}
 	}
 }
@@ -228,24 +228,24 @@ func TestSnapshotSurvivesCompaction(t *testing.T) {
 // its extent may be less than half of the estimate.
 func TestRestoreOverestimatedChunk(t *testing.T) {
 	fs := vfs.NewMem()
-	d, want := newFixture(t, fs, 1<<20), model{}
+	fx, want := newFixture(t, fs, 1<<20), model{}
 	sizes := []int{3000, 3000, 3000, 0}
 	for i, size := range sizes {
-		d.Put(1, uint64(i+1), 0, 0, 0, body(1, uint64(i+1), size))
+		fx.Put(1, uint64(i+1), 0, 0, 0, testBody(1, uint64(i+1), size))
 	}
-	want.put(1, 4, Record{Body: body(1, 4, 0)})
-	d.pageAllOut()
-	d.Drop(1, 1, 3)
-	c := d.queues[1].chunks[0]
-	if err := d.pager.compact(d.Store, c.file); err != nil {
+	want.put(1, 4, Record{Body: testBody(1, 4, 0)})
+	fx.pageAllOut()
+	fx.Drop(1, 1, 3)
+	c := fx.queues[1].chunks[0]
+	if err := fx.pager.compact(fx.Store, c.file); err != nil {
 		t.Fatal(err)
 	}
 	if c.usage.weight <= int64(c.size) {
 		t.Fatalf("estimated weight = %d, want more than the extent's %d bytes", c.usage.weight, c.size)
 	}
-	v := d.View()
+	v := fx.View()
 	defer v.Release()
-	d.checkSaved(t, fs, v, want)
+	fx.checkSaved(t, fs, v, want)
 }
 
 // loadDriver continuously fills and drains a store. The owner's lock guards its fields.
@@ -259,39 +259,39 @@ type loadDriver struct {
 }
 
 // run puts and drops messages until stop is set.
-func (b *loadDriver) run() {
+func (d *loadDriver) run() {
 	for {
-		b.Lock()
-		for b.last == b.limit && !b.stop {
-			b.cond.Wait()
+		d.Lock()
+		for d.last == d.limit && !d.stop {
+			d.cond.Wait()
 		}
-		if b.stop {
-			b.Unlock()
+		if d.stop {
+			d.Unlock()
 			return
 		}
-		b.last++
-		b.store.Put(1, b.last, 0, 0, 0, body(1, b.last, 100))
-		if b.store.ResidentOrPrefetch(1, b.first) && b.last%3 == 0 {
-			b.store.Get(1, b.first)
-			b.store.Drop(1, b.first, b.first)
-			b.first++
+		d.last++
+		d.store.Put(1, d.last, 0, 0, 0, testBody(1, d.last, 100))
+		if d.store.ResidentOrPrefetch(1, d.first) && d.last%3 == 0 {
+			d.store.Get(1, d.first)
+			d.store.Drop(1, d.first, d.first)
+			d.first++
 		}
-		b.cond.Broadcast()
-		b.Unlock()
-		b.store.folder.WaitForPageOut()
+		d.cond.Broadcast()
+		d.Unlock()
+		d.store.folder.WaitForPageOut()
 	}
 }
 
-// view waits until the store is close to its limit, raises the limit and captures a view.
-func (b *loadDriver) view() (v *View, first, last uint64) {
-	b.Lock()
-	defer b.Unlock()
-	for b.last+500 < b.limit {
-		b.cond.Wait()
+// nextView waits until the store is close to its limit, raises the limit and captures a view.
+func (d *loadDriver) nextView() (v *View, first, last uint64) {
+	d.Lock()
+	defer d.Unlock()
+	for d.last+500 < d.limit {
+		d.cond.Wait()
 	}
-	b.limit += 1000
-	b.cond.Broadcast()
-	return b.store.View(), b.first, b.last
+	d.limit += 1000
+	d.cond.Broadcast()
+	return d.store.View(), d.first, d.last
 }
 
 // Snapshots are saved and restored while messages are put, dropped and paged out. The test checks each
@@ -309,7 +309,7 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 	var wg sync.WaitGroup
 	wg.Go(s.run) // exits when stop is set
 	for range 20 {
-		v, from, to := s.view()
+		v, from, to := s.nextView()
 		if err := v.Save(); err != nil {
 			t.Fatal(err)
 		}
@@ -333,13 +333,13 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 
 // checkRestoredRange checks that a restored store has the messages first to last, and
 // closes it.
-func (b *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, last uint64) {
+func (d *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, last uint64) {
 	t.Helper()
-	b.Lock()
+	d.Lock()
 	view, next := restored.View(), first
-	b.Unlock()
+	d.Unlock()
 	err := view.Each(func(q, seq uint64, r Record) error {
-		if seq != next || !bytes.Equal(r.Body, body(q, seq, 100)) {
+		if seq != next || !bytes.Equal(r.Body, testBody(q, seq, 100)) {
 			return fmt.Errorf("message %d, want %d, or it differs", seq, next)
 		}
 		next++
@@ -349,16 +349,16 @@ func (b *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, la
 		t.Fatalf("%v; restored up to %d of %d", err, next-1, last)
 	}
 	view.Release()
-	b.Lock()
+	d.Lock()
 	restored.Close()
-	b.Unlock()
+	d.Unlock()
 }
 
 func TestSavedChunksAreNotRewritten(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fill(1, 10_000, 100)
-	saved := func() int64 {
-		v := d.View()
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fill(1, 10_000, 100)
+	saveAndMeasure := func() int64 {
+		v := fx.View()
 		defer v.Release()
 		if err := v.Save(); err != nil {
 			t.Fatal(err)
@@ -369,22 +369,22 @@ func TestSavedChunksAreNotRewritten(t *testing.T) {
 		}
 		return size
 	}
-	first := saved()
-	if again := saved(); again != first {
+	first := saveAndMeasure()
+	if again := saveAndMeasure(); again != first {
 		t.Errorf("size grew from %d to %d bytes without new messages", first, again)
 	}
-	d.pageAllOut()
-	if got := d.pager.Stats().ChunksOut; got != 0 {
+	fx.pageAllOut()
+	if got := fx.pager.Stats().ChunksOut; got != 0 {
 		t.Errorf("%d chunks were written by the pager as well", got)
 	}
-	if d.pager.residentBytes.Load() != 0 {
+	if fx.pager.residentBytes.Load() != 0 {
 		t.Error("chunks are still in memory")
 	}
-	if r, ok := d.fetch(1, 10_000); !ok || !bytes.Equal(r.Body, body(1, 10_000, 100)) {
+	if r, ok := fx.fetch(1, 10_000); !ok || !bytes.Equal(r.Body, testBody(1, 10_000, 100)) {
 		t.Error("the tail is missing or differs")
 	}
-	d.Put(1, 10_001, 0, 0, 0, body(1, 10_001, 100))
-	if grown := saved() - first; grown > 1000 {
+	fx.Put(1, 10_001, 0, 0, 0, testBody(1, 10_001, 100))
+	if grown := saveAndMeasure() - first; grown > 1000 {
 		t.Errorf("one more message added %d bytes, want at most 1000", grown)
 	}
 }
@@ -397,29 +397,29 @@ func TestSegmentNotLinkedAfterSyncError(t *testing.T) {
 
 func testNotLinkedAfterError(t *testing.T, failingOp vfs.Op) {
 	fs := vfs.NewMem()
-	d, want := newFixture(t, fs, 1<<20), model{}
-	d.fill(1, 3000, 100)
+	fx, want := newFixture(t, fs, 1<<20), model{}
+	fx.fill(1, 3000, 100)
 	for seq := uint64(1); seq <= 3000; seq++ {
-		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
+		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: testBody(1, seq, 100)})
 	}
-	d.pageAllOut()
-	bad := d.folder.pageWriter.current.name
+	fx.pageAllOut()
+	failedFile := fx.folder.pageWriter.current.name
 	fs.Inject(func(op vfs.Op, name string) error {
-		if op == failingOp && path.Base(name) == bad {
+		if op == failingOp && path.Base(name) == failedFile {
 			return errors.New("no")
 		}
 		return nil
 	})
-	v := d.View()
+	v := fx.View()
 	if err := v.Save(); err == nil {
 		t.Fatal("Save succeeded, want an error")
 	}
 	v.Release()
 	fs.Inject(nil) // a second sync of the same file would succeed
-	v = d.View()
-	d.checkSaved(t, fs, v, want)
+	v = fx.View()
+	fx.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
-		if f.Name == bad {
+		if f.Name == failedFile {
 			t.Error("the failed file was linked")
 		}
 	}
@@ -428,9 +428,9 @@ func testNotLinkedAfterError(t *testing.T, failingOp vfs.Op) {
 
 func TestLargeBodyFlushedIncrementally(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.Put(1, 1, 0, 0, 0, body(1, 1, 5*ioBytesMax))
-	d.fill(2, 3000, 100)
+	fx := newFixture(t, fs, 1<<20)
+	fx.Put(1, 1, 0, 0, 0, testBody(1, 1, 5*ioBytesMax))
+	fx.fill(2, 3000, 100)
 	unflushed, maxUnflushed, flushes := 0, 0, 0
 	fs.Inject(func(op vfs.Op, name string) error {
 		switch op {
@@ -444,11 +444,11 @@ func TestLargeBodyFlushedIncrementally(t *testing.T) {
 		}
 		return nil
 	})
-	d.pageAllOut()
+	fx.pageAllOut()
 	if flushes < 4 || maxUnflushed > 4 { // allow for the end of the body, and the other queue's chunks
 		t.Errorf("%d flushes, with up to %d writes in between", flushes, maxUnflushed)
 	}
-	if r, ok := d.fetch(1, 1); !ok || !bytes.Equal(r.Body, body(1, 1, 5*ioBytesMax)) {
+	if r, ok := fx.fetch(1, 1); !ok || !bytes.Equal(r.Body, testBody(1, 1, 5*ioBytesMax)) {
 		t.Error("the body is missing or differs")
 	}
 }
@@ -457,15 +457,15 @@ func TestLargeBodyFlushedIncrementally(t *testing.T) {
 // file.
 func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 	fs := vfs.NewMem()
-	d, want := newFixture(t, fs, 1<<20), model{}
-	d.fill(1, 3000, 100)
+	fx, want := newFixture(t, fs, 1<<20), model{}
+	fx.fill(1, 3000, 100)
 	for seq := uint64(1); seq <= 3000; seq++ {
-		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(1, seq, 100)})
+		want.put(1, seq, Record{Flags: 3, Priority: uint8(seq), ExpiryMs: int64(seq), Body: testBody(1, seq, 100)})
 	}
-	d.pageAllOut()
-	bad := d.folder.pageWriter.current.name
-	d.Put(2, 1, 3, 1, 1, body(2, 1, 3*ioBytesMax))
-	want.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: body(2, 1, 3*ioBytesMax)})
+	fx.pageAllOut()
+	failedFile := fx.folder.pageWriter.current.name
+	fx.Put(2, 1, 3, 1, 1, testBody(2, 1, 3*ioBytesMax))
+	want.put(2, 1, Record{Flags: 3, Priority: 1, ExpiryMs: 1, Body: testBody(2, 1, 3*ioBytesMax)})
 	failed := false
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op != vfs.OpWriteOut || failed {
@@ -474,15 +474,15 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 		failed = true
 		return errors.New("no")
 	})
-	d.pageAllOut()
+	fx.pageAllOut()
 	if fs.Inject(nil); !failed {
 		t.Fatal("WriteOut was not called")
 	}
-	v := d.View()
+	v := fx.View()
 	defer v.Release()
-	d.checkSaved(t, fs, v, want)
+	fx.checkSaved(t, fs, v, want)
 	for _, f := range v.Files() {
-		if f.Name == bad {
+		if f.Name == failedFile {
 			t.Error("the failed file was linked")
 		}
 	}
@@ -492,11 +492,11 @@ func TestSegmentNotLinkedAfterFlushError(t *testing.T) {
 // received the error.
 func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 3000, 100)
-	d.pageAllOut()
-	current := d.folder.pageWriter.current
-	v := d.View()
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 3000, 100)
+	fx.pageAllOut()
+	current := fx.folder.pageWriter.current
+	v := fx.View()
 	defer v.Release()
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpWriteOut && path.Base(name) == current.name {
@@ -510,14 +510,14 @@ func TestSaveFailsOnConcurrentFlushError(t *testing.T) {
 }
 
 func TestRestoreFailsWithoutSegments(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fill(1, 10, 100)
-	v := d.View()
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fill(1, 10, 100)
+	v := fx.View()
 	defer v.Release()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := d.folder.Restore(newFakeOwner(), v.AppendTo(nil), ""); !errors.Is(err, ErrDamaged) {
+	if _, err := fx.folder.Restore(newFakeOwner(), v.AppendTo(nil), ""); !errors.Is(err, ErrDamaged) {
 		t.Errorf("Restore = %v, want ErrDamaged", err)
 	}
 }
@@ -525,26 +525,26 @@ func TestRestoreFailsWithoutSegments(t *testing.T) {
 // A manifest may come from a peer. However it is corrupted, no wrong message is returned.
 func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
+	fx := newFixture(t, fs, 1<<20)
 	for seq := uint64(1); seq <= 40; seq++ {
-		d.Put(seq%3, seq, uint8(seq), uint8(seq), int64(seq), body(seq%3, seq, 30))
+		fx.Put(seq%3, seq, uint8(seq), uint8(seq), int64(seq), testBody(seq%3, seq, 30))
 	}
-	d.Drop(1, 10, 13)
-	v := d.View()
+	fx.Drop(1, 10, 13)
+	v := fx.View()
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
 	b, folder := v.AppendTo(nil), linkFiles(t, fs, v)
-	try := func(m []byte) {
-		e := newFakeOwner()
-		s, err := d.folder.Restore(e, m, folder)
+	restoreAndCheck := func(m []byte) {
+		owner := newFakeOwner()
+		s, err := fx.folder.Restore(owner, m, folder)
 		if err != nil {
 			return
 		}
-		restored := &fixture{Store: s, fake: e, pager: d.pager, folder: d.folder}
+		restored := &fixture{Store: s, fake: owner, pager: fx.pager, folder: fx.folder}
 		s.Live(func(q, first, last uint64) bool {
 			for seq := first; seq <= last; seq++ {
-				if r, ok := restored.fetch(q, seq); ok && !bytes.Equal(r.Body, body(q, seq, 30)) {
+				if r, ok := restored.fetch(q, seq); ok && !bytes.Equal(r.Body, testBody(q, seq, 30)) {
 					t.Errorf("a wrong message was served")
 				}
 			}
@@ -560,11 +560,11 @@ func TestCorruptManifestYieldsNoWrongMessage(t *testing.T) {
 		for _, x := range flips {
 			m := bytes.Clone(b)
 			m[i] ^= x
-			try(m)
+			restoreAndCheck(m)
 		}
-		try(b[:i])
+		restoreAndCheck(b[:i])
 	}
-	d.pager.removeUnusedFiles()
+	fx.pager.removeUnusedFiles()
 	if names, _ := fs.List(pagedDir); len(names) > 2 {
 		t.Errorf("%d files are left over", len(names))
 	}
@@ -577,49 +577,49 @@ type nthLockOwner struct {
 	do func()
 }
 
-func (e *nthLockOwner) Lock() {
-	e.fakeOwner.Lock()
-	if e.n--; e.n == 0 {
-		e.do()
+func (o *nthLockOwner) Lock() {
+	o.fakeOwner.Lock()
+	if o.n--; o.n == 0 {
+		o.do()
 	}
 }
 
 func TestPutDuringCompactionOfTail(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<20)
-	d.fill(1, 10, 1000)
-	v := d.View()
+	fx := newFixture(t, vfs.NewMem(), 1<<20)
+	fx.fill(1, 10, 1000)
+	v := fx.View()
 	if err := v.Save(); err != nil {
 		t.Fatalf("save: %v", err)
 	}
 	v.Release()
-	saved := d.queues[1].tail().file
-	d.owner = &nthLockOwner{fakeOwner: d.fake, n: 2, do: func() { d.Put(1, 11, 3, 0, 0, body(1, 11, 1000)) }}
-	if err := d.pager.compact(d.Store, saved); err != nil {
+	saved := fx.queues[1].tail().file
+	fx.owner = &nthLockOwner{fakeOwner: fx.fake, n: 2, do: func() { fx.Put(1, 11, 3, 0, 0, testBody(1, 11, 1000)) }}
+	if err := fx.pager.compact(fx.Store, saved); err != nil {
 		t.Fatalf("compact: %v", err)
 	}
-	d.pageAllOut()
-	if r, ok := d.fetch(1, 11); !ok || !bytes.Equal(r.Body, body(1, 11, 1000)) || d.fake.damaged != nil {
-		t.Errorf("message put during compaction: found = %v, damaged: %v", ok, d.fake.damaged)
+	fx.pageAllOut()
+	if r, ok := fx.fetch(1, 11); !ok || !bytes.Equal(r.Body, testBody(1, 11, 1000)) || fx.fake.damaged != nil {
+		t.Errorf("message put during compaction: found = %v, damaged: %v", ok, fx.fake.damaged)
 	}
 }
 
 func TestRestoredFileIsNotAppendedTo(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
-	d.fill(1, 10, 1000)
-	d.pageAllOut() // writes the Pager's file
-	d.fill(2, 10, 1000)
-	v := d.View()
+	fx := newFixture(t, fs, 1<<20)
+	fx.fill(1, 10, 1000)
+	fx.pageAllOut() // writes the Pager's file
+	fx.fill(2, 10, 1000)
+	v := fx.View()
 	if err := v.Save(); err != nil { // writes the snapshot's file
 		t.Fatalf("save: %v", err)
 	}
-	s, err := d.folder.Restore(d.fake, v.AppendTo(nil), linkFiles(t, fs, v))
+	s, err := fx.folder.Restore(fx.fake, v.AppendTo(nil), linkFiles(t, fs, v))
 	if err != nil {
 		t.Fatalf("restore: %v", err)
 	}
 	v.Release()
-	d.Close()
-	restored := &fixture{Store: s, fake: d.fake, pager: d.pager, folder: d.folder}
+	fx.Close()
+	restored := &fixture{Store: s, fake: fx.fake, pager: fx.pager, folder: fx.folder}
 	restored.fill(3, 10, 1000)
 	restored.pageAllOut()
 	restored.fill(4, 10, 1000)
@@ -639,26 +639,26 @@ func TestRestoredFileIsNotAppendedTo(t *testing.T) {
 
 func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 	fs := vfs.NewMem()
-	d := newFixture(t, fs, 1<<20)
+	fx := newFixture(t, fs, 1<<20)
 	const count = 2000
-	d.fill(1, count, 1000)
-	d.pageAllOut() // all but the newest
-	d.fill(2, 10, 1000)
-	d.Drop(1, 1, 5)
-	d.Drop(1, 7, 1500)
-	v := d.View()
+	fx.fill(1, count, 1000)
+	fx.pageAllOut() // all but the newest
+	fx.fill(2, 10, 1000)
+	fx.Drop(1, 1, 5)
+	fx.Drop(1, 7, 1500)
+	v := fx.View()
 	if err := v.Unload(); err != nil {
 		t.Fatal(err)
 	}
 	if n := v.InMemory(); n != 0 {
 		t.Errorf("the view holds %d bytes in memory", n)
 	}
-	d.Drop(1, 1, count)
-	d.Drop(2, 1, 10)
-	files := func() int {
-		d.pager.retireEmptyFiles()
-		d.pager.removeUnusedFiles()
-		return len(d.folder.listFiles())
+	fx.Drop(1, 1, count)
+	fx.Drop(2, 1, 10)
+	countFiles := func() int {
+		fx.pager.retireEmptyFiles()
+		fx.pager.removeUnusedFiles()
+		return len(fx.folder.listFiles())
 	}
 	var got []uint64
 	q, seq := uint64(0), uint64(0)
@@ -671,12 +671,12 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 			t.Fatal(err)
 		}
 		q, seq = l.Queue(), at+1
-		if r := l.Record(at); !l.Has(at) || !bytes.Equal(r.Body, body(q, at, 1000)) {
+		if r := l.Record(at); !l.Has(at) || !bytes.Equal(r.Body, testBody(q, at, 1000)) {
 			t.Fatalf("message %d of queue %d differs", at, q)
 		}
 		l.Release()
 		got = append(got, q*10_000+at)
-		if v.ReleaseBefore(q, seq); files() == 0 && len(got) < count-1500+10 {
+		if v.ReleaseBefore(q, seq); countFiles() == 0 && len(got) < count-1500+10 {
 			t.Fatal("the view released unread messages")
 		}
 	}
@@ -684,7 +684,7 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 		t.Errorf("%d messages, the first are %d", len(got), got[:min(len(got), 2)])
 	}
 	v.ReleaseBefore(3, 0)
-	if n := files(); n != 0 {
+	if n := countFiles(); n != 0 {
 		t.Errorf("files = %d after reading the view, want 0", n)
 	}
 	v.Release()
@@ -693,32 +693,32 @@ func TestUnloadedViewReleasesFilesAsItIsRead(t *testing.T) {
 // A tail chunk that is drained during Save must not adopt the extent that Save wrote. Otherwise the extent's
 // file would never be released.
 func TestQueueDrainedDuringSaveRetainsNoFile(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<30)
-	d.pager.fileBytes = 1 << 20
+	fx := newFixture(t, vfs.NewMem(), 1<<30)
+	fx.pager.fileBytes = 1 << 20
 	const count = 4000
-	d.fill(2, count, 1000)
-	d.pageAllOut()
-	d.fill(1, 10, 1000)
-	d.fill(3, count/3, 1000)
-	v := d.View()
-	d.owner = &nthLockOwner{fakeOwner: d.fake, n: 2, do: func() { d.Drop(1, 1, 10) }}
+	fx.fill(2, count, 1000)
+	fx.pageAllOut()
+	fx.fill(1, 10, 1000)
+	fx.fill(3, count/3, 1000)
+	v := fx.View()
+	fx.owner = &nthLockOwner{fakeOwner: fx.fake, n: 2, do: func() { fx.Drop(1, 1, 10) }}
 	if err := v.Save(); err != nil {
 		t.Fatal(err)
 	}
-	d.owner = d.fake
+	fx.owner = fx.fake
 	v.Release()
-	d.Drop(3, 1, count/3)
+	fx.Drop(3, 1, count/3)
 	for seq := uint64(1); seq <= count; seq++ {
 		if seq%10 != 0 {
-			d.Drop(2, seq, seq)
+			fx.Drop(2, seq, seq)
 		}
 	}
 	for range 100 {
-		d.pager.retireEmptyFiles()
-		d.pager.compactOneFile()
-		d.pager.removeUnusedFiles()
+		fx.pager.retireEmptyFiles()
+		fx.pager.compactOneFile()
+		fx.pager.removeUnusedFiles()
 	}
-	if onDisk, live := d.folder.Bytes(), d.Total(); onDisk > 4*live {
+	if onDisk, live := fx.folder.Bytes(), fx.Total(); onDisk > 4*live {
 		t.Errorf("%d bytes on disk for %d live bytes", onDisk, live)
 	}
 }

@@ -30,16 +30,16 @@ func TestFanoutStoresBodyOnce(t *testing.T) {
 			s, memory := NewStore(weigh), budget.NewAccount(math.MaxInt64)
 			s.SetAccount(memory)
 			for seq := uint64(1); seq <= uint64(c.count); seq++ {
-				fanOut(s, Source{}, queues, seq, body(0, seq, c.size))
+				fanOut(s, Source{}, queues, seq, testBody(0, seq, c.size))
 			}
-			if used, once := memory.Used(), int64(c.size*c.count); used < once || used > 2*once {
-				t.Errorf("%d bytes of bodies take %d", once, used)
+			if used, oneCopyBytes := memory.Used(), int64(c.size*c.count); used < oneCopyBytes || used > 2*oneCopyBytes {
+				t.Errorf("%d bytes of bodies take %d", oneCopyBytes, used)
 			}
 			for q := uint64(1); q < queues; q++ {
 				s.DropQueue(q)
 			}
 			for seq := uint64(1); seq <= uint64(c.count); seq++ {
-				if r, _ := s.Peek(queues, seq); !bytes.Equal(r.Body, body(0, seq, c.size)) {
+				if r, _ := s.Peek(queues, seq); !bytes.Equal(r.Body, testBody(0, seq, c.size)) {
 					t.Fatalf("message %d of the last queue differs", seq)
 				}
 				s.Drop(queues, seq, seq)
@@ -59,7 +59,7 @@ func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
 		if seq%100 == 0 {
 			queues = slow
 		}
-		fanOut(s, Source{}, queues, seq, body(0, seq, 1000))
+		fanOut(s, Source{}, queues, seq, testBody(0, seq, 1000))
 	}
 	for q := uint64(1); q < slow; q++ {
 		s.DropQueue(q)
@@ -71,8 +71,8 @@ func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
 
 func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 	pool, s := new(buffer.Pool), NewStore(weigh)
-	memory := pool.Share(body(0, 1, bigBodyBytes))
-	fanOut(s, Source{Memory: memory}, 2, 1, body(0, 1, bigBodyBytes))
+	memory := pool.Share(testBody(0, 1, bigBodyBytes))
+	fanOut(s, Source{Memory: memory}, 2, 1, testBody(0, 1, bigBodyBytes))
 	s.Drop(1, 1, 1)
 	if s.sharedBytes != bigBodyBytes {
 		t.Errorf("sharedBytes = %d after one drop, want bigBody", s.sharedBytes)
@@ -83,15 +83,15 @@ func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 }
 
 func TestSharedBodiesUnwrittenUntilSaved(t *testing.T) {
-	d := newFixture(t, vfs.NewMem(), 1<<30)
-	fanOut(d.Store, Source{}, 10, 1, body(0, 1, 10_000))
-	if got := d.pager.Unwritten(); got != 90_000 {
+	fx := newFixture(t, vfs.NewMem(), 1<<30)
+	fanOut(fx.Store, Source{}, 10, 1, testBody(0, 1, 10_000))
+	if got := fx.pager.Unwritten(); got != 90_000 {
 		t.Errorf("Unwritten() = %d, want 90000 for nine more copies", got)
 	}
-	v := d.View()
+	v := fx.View()
 	defer v.Release()
-	if err := v.Save(); err != nil || d.pager.Unwritten() != 0 {
-		t.Errorf("Save() = %v, and Unwritten() = %d afterwards", err, d.pager.Unwritten())
+	if err := v.Save(); err != nil || fx.pager.Unwritten() != 0 {
+		t.Errorf("Save() = %v, and Unwritten() = %d afterwards", err, fx.pager.Unwritten())
 	}
 }
 
@@ -104,11 +104,11 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		e := newFakeOwner()
-		d := fixture{Store: f.NewStore(e)}
-		e.Lock()
-		d.fill(1, 8000, 1000)
-		e.Unlock()
+		owner := newFakeOwner()
+		fx := fixture{Store: f.NewStore(owner)}
+		owner.Lock()
+		fx.fill(1, 8000, 1000)
+		owner.Unlock()
 		if synctest.Wait(); memory.Used() < 8_000_000 {
 			t.Errorf("used = %d bytes below the limit, want all bodies in memory", memory.Used())
 		}
@@ -123,25 +123,25 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 // evicts its chunk. The reservation must grow until the slow reader gets its message.
 func TestReservationGrowsForLateReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := newFixture(t, vfs.NewMem(), 64<<10)
-		d.pager.initialReservation = initialReservation
-		d.fillMany(2)
+		fx := newFixture(t, vfs.NewMem(), 64<<10)
+		fx.pager.initialReservation = initialReservation
+		fx.fillAndPageOut(2)
 		for tries := 0; ; tries++ {
 			if tries > missedReservationsMax {
 				t.Fatal("the chunk is always evicted before it is read")
 			}
-			d.ResidentOrPrefetch(1, 1)
-			d.pager.freeMemoryForRead()
-			d.pager.readNext()
-			d.ResidentOrPrefetch(2, 1)
+			fx.ResidentOrPrefetch(1, 1)
+			fx.pager.freeMemoryForRead()
+			fx.pager.readNext()
+			fx.ResidentOrPrefetch(2, 1)
 			time.Sleep(10 * initialReservation)
-			if !d.pager.freeMemoryForRead() {
+			if !fx.pager.freeMemoryForRead() {
 				break
 			}
-			d.pager.readNext()
-			d.Get(2, 1)
+			fx.pager.readNext()
+			fx.Get(2, 1)
 		}
-		if _, ok := d.Get(1, 1); !ok || !d.pager.freeMemoryForRead() {
+		if _, ok := fx.Get(1, 1); !ok || !fx.pager.freeMemoryForRead() {
 			t.Errorf("found = %v; want the message resident, and its chunk evictable after the read", ok)
 		}
 	})

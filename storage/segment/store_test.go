@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-func body(q, seq uint64, n int) []byte {
+func testBody(q, seq uint64, n int) []byte {
 	b := make([]byte, n, n+8)
 	x := q<<32 | seq
 	for i := 0; i < n; i += 8 {
@@ -102,8 +102,8 @@ func TestStoreMatchesModel(t *testing.T) {
 			want model
 		}
 		var views []captured
-		var kept []Record // bodies returned earlier must not change
-		var keptWant [][]byte
+		var returnedRecords []Record // bodies returned earlier must not change
+		var returnedBodies [][]byte
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			q := rapid.Uint64Range(1, 3).Draw(t, "queue")
 			switch rapid.IntRange(0, 9).Draw(t, "step") {
@@ -115,7 +115,7 @@ func TestStoreMatchesModel(t *testing.T) {
 				}
 				seq := highest[q] + rapid.Uint64Range(1, 3).Draw(t, "gap")
 				for range n {
-					r := Record{Flags: 1, Priority: uint8(seq), ExpiryMs: int64(seq), Body: body(q, seq, size)}
+					r := Record{Flags: 1, Priority: uint8(seq), ExpiryMs: int64(seq), Body: testBody(q, seq, size)}
 					s.Put(q, seq, r.Flags, r.Priority, r.ExpiryMs, r.Body)
 					m.put(q, seq, r)
 					highest[q] = seq
@@ -134,8 +134,8 @@ func TestStoreMatchesModel(t *testing.T) {
 				views = append(views, captured{s.View(), m.clone()})
 			case 9:
 				if r, ok := s.Get(q, highest[q]); ok {
-					kept = append(kept, r)
-					keptWant = append(keptWant, bytes.Clone(r.Body))
+					returnedRecords = append(returnedRecords, r)
+					returnedBodies = append(returnedBodies, bytes.Clone(r.Body))
 				} else if rapid.Bool().Draw(t, "delete") {
 					s.DropQueue(q)
 					delete(m, q)
@@ -146,8 +146,8 @@ func TestStoreMatchesModel(t *testing.T) {
 		for _, p := range views {
 			p.want.checkView(t, p.view)
 		}
-		for i, r := range kept {
-			if !bytes.Equal(r.Body, keptWant[i]) {
+		for i, r := range returnedRecords {
+			if !bytes.Equal(r.Body, returnedBodies[i]) {
 				t.Fatalf("a body changed after Get returned it")
 			}
 		}
@@ -159,14 +159,14 @@ func TestPutIsIdempotent(t *testing.T) {
 	s := NewStore(weigh)
 	for range 2 {
 		for seq := uint64(1); seq <= 3000; seq++ {
-			s.Put(7, seq, 0, 0, -1, body(7, seq, 10))
+			s.Put(7, seq, 0, 0, -1, testBody(7, seq, 10))
 		}
 	}
 	if got := s.Bytes(7); got != 30000 {
 		t.Errorf("bytes %d, want 30000", got)
 	}
 	s.Drop(7, 5, 5)
-	s.Put(7, 5, 0, 0, -1, body(7, 5, 10))
+	s.Put(7, 5, 0, 0, -1, testBody(7, 5, 10))
 	if _, ok := s.Get(7, 5); ok {
 		t.Error("a replayed put brought a dropped message back")
 	}
@@ -176,7 +176,7 @@ func TestGetBeforeDrainedTail(t *testing.T) {
 	for count := uint64(2); count < 12; count++ {
 		s := NewStore(weigh)
 		for seq := uint64(1); seq <= count; seq++ {
-			s.Put(1, seq, 0, 0, 0, body(1, seq, chunkBytes))
+			s.Put(1, seq, 0, 0, 0, testBody(1, seq, chunkBytes))
 		}
 		s.Drop(1, count, count)
 		for seq := count - 1; seq > 0; seq-- { // backwards, so that the hint does not help
@@ -191,13 +191,13 @@ func TestBodyFromGetIsNeverOverwritten(t *testing.T) {
 	s := NewStore(weigh)
 	var read [][]byte
 	for seq := uint64(1); seq <= 20_000; seq++ {
-		s.Put(1, seq, 0, 0, -1, body(1, seq, 100))
+		s.Put(1, seq, 0, 0, -1, testBody(1, seq, 100))
 		r, _ := s.Get(1, seq)
 		read = append(read, r.Body)
 		s.Drop(1, seq, seq)
 	}
 	for i, b := range read {
-		if !bytes.Equal(b, body(1, uint64(i)+1, 100)) {
+		if !bytes.Equal(b, testBody(1, uint64(i)+1, 100)) {
 			t.Fatalf("body %d changed after its drop", i+1)
 		}
 	}
@@ -249,12 +249,12 @@ func TestDrainedQueuesRetainBoundedChunks(t *testing.T) {
 		}
 		s.Drop(q, 1, 100)
 	}
-	held := 0
+	chunkCount := 0
 	for _, q := range s.queues {
-		held += len(q.chunks)
+		chunkCount += len(q.chunks)
 	}
-	if held > drainedMax {
-		t.Errorf("%d queues hold a chunk without messages, want at most %d", held, drainedMax)
+	if chunkCount > drainedMax {
+		t.Errorf("%d queues hold a chunk without messages, want at most %d", chunkCount, drainedMax)
 	}
 }
 
@@ -266,7 +266,7 @@ func TestDrainedQueueReleasesLargeBody(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := NewStore(weigh)
-			s.Put(1, 1, 0, 0, 0, body(1, 1, 100))
+			s.Put(1, 1, 0, 0, 0, testBody(1, 1, 100))
 			s.Put(1, 2, 0, 0, 0, make([]byte, 16<<20))
 			access(s)
 			s.Drop(1, 1, 2)
@@ -286,7 +286,7 @@ func TestDrainedQueueReleasesLargeBody(t *testing.T) {
 func TestViewReadConcurrentWithWrites(t *testing.T) {
 	s, m := NewStore(weigh), model{}
 	for seq := uint64(1); seq <= 5000; seq++ {
-		b := body(1, seq, 200)
+		b := testBody(1, seq, 200)
 		s.Put(1, seq, 0, 0, -1, b)
 		m.put(1, seq, Record{Body: b})
 	}
@@ -298,12 +298,12 @@ func TestViewReadConcurrentWithWrites(t *testing.T) {
 		v.Release()
 	}()
 	for seq := uint64(5001); seq <= 9000; seq++ {
-		s.Put(1, seq, 0, 0, -1, body(1, seq, 200))
+		s.Put(1, seq, 0, 0, -1, testBody(1, seq, 200))
 		s.Drop(1, seq-5000, seq-5000)
 	}
 	s.Drop(1, 1, 9000)
 	for seq := uint64(9001); seq <= 12000; seq++ {
-		s.Put(1, seq, 0, 0, -1, body(1, seq, 200))
+		s.Put(1, seq, 0, 0, -1, testBody(1, seq, 200))
 	}
 	<-done
 }

@@ -10,17 +10,17 @@ import (
 // the same disk.
 func TestSaveFlushesLargeMessagesInSteps(t *testing.T) {
 	fs := &vfs.WritebackRecorder{Mem: vfs.NewMem()}
-	d, want := newFixture(t, fs, 1<<20), model{}
+	fx, want := newFixture(t, fs, 1<<20), model{}
 	put := func(seq uint64, n int) {
-		d.Put(1, seq, 0, 0, 0, body(1, seq, n))
-		want.put(1, seq, Record{Body: body(1, seq, n)})
+		fx.Put(1, seq, 0, 0, 0, testBody(1, seq, n))
+		want.put(1, seq, Record{Body: testBody(1, seq, n)})
 	}
 	put(1, 5<<20)
 	put(2, 3<<20)
-	d.pageAllOut()
+	fx.pageAllOut()
 	put(3, 4<<20) // written by the snapshot
-	v := d.View()
-	d.checkSaved(t, fs, v, want)
+	v := fx.View()
+	fx.checkSaved(t, fs, v, want)
 	v.Release()
 	switch {
 	case fs.Syncs == 0:

@@ -14,26 +14,26 @@ import (
 	"warren/storage/vfs"
 )
 
-// failures are the errors to inject.
-var failures = []error{errInject, &vfs.PartialFailure{Err: errInject}, &vfs.LateFailure{Err: errInject}}
+// injectedFailures are the errors to inject.
+var injectedFailures = []error{errInjected, &vfs.PartialFailure{Err: errInjected}, &vfs.LateFailure{Err: errInjected}}
 
 // faultScenario is a store operation in which one file system call fails.
 type faultScenario struct {
 	name    string
 	prepare func(t *testing.T, s *Store)
 	do      func(s *Store) error // must be repeatable
-	// want checks the store after do returned err, with or without a crash.
-	want func(t *testing.T, s *Store, err error)
+	// check checks the store after do returned err, with or without a crash.
+	check func(t *testing.T, s *Store, err error)
 }
 
-const faultBytes = 700 // size of each state
+const faultStateBytes = 700 // size of each state
 
 // takeTwoLinked takes two snapshots with linked files.
 func takeTwoLinked(t *testing.T, s *Store) {
 	for number := range uint64(20) {
 		createSourceFile(t, s.fs, number)
 	}
-	if err := errors.Join(takeLinked(s, 8, faultBytes), takeLinked(s, 9, faultBytes)); err != nil {
+	if err := errors.Join(takeLinkedSnapshot(s, 8, faultStateBytes), takeLinkedSnapshot(s, 9, faultStateBytes)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -41,17 +41,17 @@ func takeTwoLinked(t *testing.T, s *Store) {
 // wantNewest checks that the newest snapshot has an allowed index, and that all snapshots are intact.
 func wantNewest(t *testing.T, s *Store, allowed ...uint64) {
 	t.Helper()
-	if got := indexes(t, s); len(got) == 0 || !slices.Contains(allowed, got[0]) {
+	if got := listedIndexes(t, s); len(got) == 0 || !slices.Contains(allowed, got[0]) {
 		t.Fatalf("snapshots = %v, want the newest in %v", got, allowed)
 	}
-	wantLinked(t, s, faultBytes)
+	wantLinked(t, s, faultStateBytes)
 }
 
 var faultScenarios = []faultScenario{{
 	name:    "take",
 	prepare: takeTwoLinked,
-	do:      func(s *Store) error { return takeLinked(s, 10, faultBytes) },
-	want: func(t *testing.T, s *Store, err error) {
+	do:      func(s *Store) error { return takeLinkedSnapshot(s, 10, faultStateBytes) },
+	check: func(t *testing.T, s *Store, err error) {
 		if wantNewest(t, s, 9, 10); err == nil {
 			wantNewest(t, s, 10)
 		}
@@ -60,19 +60,19 @@ var faultScenarios = []faultScenario{{
 	name:    "cancel",
 	prepare: takeTwoLinked,
 	do: func(s *Store) error {
-		k, err := s.Create(1, 10, 3, members, 1, nil)
+		sink, err := s.Create(1, 10, 3, testConfiguration, 1, nil)
 		if err != nil {
 			return err
 		}
-		_, err = k.Write(stateData(10, faultBytes))
-		return errors.Join(err, k.Cancel())
+		_, err = sink.Write(stateData(10, faultStateBytes))
+		return errors.Join(err, sink.Cancel())
 	},
-	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
+	check: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
 	name:    "trim",
 	prepare: takeTwoLinked,
 	do:      (*Store).Trim,
-	want:    func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
+	check:   func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
 	name:    "read the oldest while taking another",
 	prepare: takeTwoLinked,
@@ -85,39 +85,39 @@ var faultScenarios = []faultScenario{{
 		if err != nil {
 			return err
 		}
-		err = takeLinked(s, list[0].Index+1, faultBytes)
-		if b, readErr := io.ReadAll(r); readErr == nil && !bytes.Equal(b, stateData(r.Meta().Index, faultBytes)) {
+		err = takeLinkedSnapshot(s, list[0].Index+1, faultStateBytes)
+		if b, readErr := io.ReadAll(r); readErr == nil && !bytes.Equal(b, stateData(r.Meta().Index, faultStateBytes)) {
 			err = errors.Join(err, errors.New("state differs"))
 		} else {
 			err = errors.Join(err, readErr)
 		}
 		return errors.Join(err, r.Close())
 	},
-	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9, 10, 11, 12, 13) },
+	check: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9, 10, 11, 12, 13) },
 }, {
 	name: "receive",
 	prepare: func(t *testing.T, s *Store) {
-		if _, err := receive(s, 9, faultBytes, peerFile(1, 300), peerFile(2, 1500)); err != nil {
+		if _, err := receiveSnapshot(s, 9, faultStateBytes, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
 		}
 	},
 	do: func(s *Store) error {
-		_, err := receive(s, 10, faultBytes, peerFile(2, 4000), peerFile(3, 2500), peerFile(1, 300))
+		_, err := receiveSnapshot(s, 10, faultStateBytes, peerFile(2, 4000), peerFile(3, 2500), peerFile(1, 300))
 		return err
 	},
-	want: func(t *testing.T, s *Store, err error) {
-		got := indexes(t, s)
+	check: func(t *testing.T, s *Store, err error) {
+		got := listedIndexes(t, s)
 		if len(got) == 0 || got[0] != 9 && got[0] != 10 || err == nil && got[0] != 10 {
 			t.Fatalf("snapshots = %v", got)
 		}
-		wantReceived(t, s, faultBytes)
+		wantReceived(t, s, faultStateBytes)
 	},
 }, {
 	name: "read a corrupt snapshot",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
 		list, _ := s.List()
-		rewrite(t, s.fs, path.Join(dir, list[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
+		modifyFile(t, s.fs, path.Join(snapshotsDir, list[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
 	},
 	do: func(s *Store) error {
 		list, err := s.List()
@@ -131,11 +131,11 @@ var faultScenarios = []faultScenario{{
 		}
 		return nil
 	},
-	want: func(t *testing.T, s *Store, _ error) {
+	check: func(t *testing.T, s *Store, _ error) {
 		if newest, err := s.HighestIndex(); newest != 9 || err != nil {
 			t.Fatalf("highest index = %d, %v; want 9", newest, err)
 		}
-		if got := indexes(t, s); len(got) == 2 {
+		if got := listedIndexes(t, s); len(got) == 2 {
 			if _, err := readState(s, mustList(t, s)[0]); !errors.Is(err, ErrDamaged) {
 				t.Fatalf("read = %v, want ErrDamaged", err)
 			}
@@ -146,36 +146,36 @@ var faultScenarios = []faultScenario{{
 	name: "open",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
-		k, err := s.Create(1, 10, 3, members, 1, nil)
+		sink, err := s.Create(1, 10, 3, testConfiguration, 1, nil)
 		if err == nil {
-			err = k.(*Sink).Link("10.seg", "/data/origin-10", linkedBytesEach, "10.seg")
+			err = sink.(*Sink).Link("10.seg", "/data/origin-10", linkedFileBytes, "10.seg")
 		}
-		a, receiveErr := s.StartReceive([]File{peerFile(1, 500), peerFile(2, 800)}, unlimitedSpace)
+		rcv, receiveErr := s.StartReceive([]File{peerFile(1, 500), peerFile(2, 800)}, unlimitedSpace)
 		if err := errors.Join(err, receiveErr); err != nil {
 			t.Fatal(err)
 		}
-		if err := errors.Join(a.WriteAt(0, content(peerFile(1, 500)), 0), a.Finish(0), a.WriteAt(1, content(peerFile(2, 100)), 0),
-			a.WriteState(strings.NewReader("state"), 5), k.(*Sink).file.Close(), a.closePart()); err != nil {
+		if err := errors.Join(rcv.WriteAt(0, peerFileContent(peerFile(1, 500)), 0), rcv.Finish(0), rcv.WriteAt(1, peerFileContent(peerFile(2, 100)), 0),
+			rcv.WriteState(strings.NewReader("state"), 5), sink.(*Sink).file.Close(), rcv.closePart()); err != nil {
 			t.Fatal(err)
 		}
 	},
 	do: func(s *Store) error {
-		_, err := Open(s.fs, dir, 2, discardLogger)
+		_, err := Open(s.fs, snapshotsDir, 2, discardLogger)
 		return err
 	},
-	want: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
+	check: func(t *testing.T, s *Store, _ error) { wantNewest(t, s, 9) },
 }, {
 	name: "clear",
 	prepare: func(t *testing.T, s *Store) {
 		takeTwoLinked(t, s)
-		if a, err := s.StartReceive([]File{peerFile(1, 500)}, unlimitedSpace); err != nil {
+		if rcv, err := s.StartReceive([]File{peerFile(1, 500)}, unlimitedSpace); err != nil {
 			t.Fatal(err)
-		} else if _, err := pull(a); err != nil {
+		} else if _, err := downloadMissing(rcv); err != nil {
 			t.Fatal(err)
 		}
 	},
-	do: func(s *Store) error { return Clear(s.fs, dir) },
-	want: func(t *testing.T, s *Store, err error) {
+	do: func(s *Store) error { return Clear(s.fs, snapshotsDir) },
+	check: func(t *testing.T, s *Store, err error) {
 		if got, left := indexesIgnoringError(s), stagedFiles(s); err == nil && len(got)+len(left) > 0 {
 			t.Fatalf("%v and %v are left", got, left)
 		}
@@ -193,38 +193,38 @@ func indexesIgnoringError(s *Store) (list []uint64) {
 // Each call of each operation fails once, with no, partial or full effect. The power then fails before and
 // after a retry. All listed snapshots are intact, all acknowledged ones exist, and no file is leaked.
 func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
-	stride, crashes := 1, []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing, torn, torn, torn}
+	stride, crashes := 1, []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing, lossTorn, lossTorn, lossTorn}
 	if testing.Short() {
-		stride, crashes = 11, []vfs.Loss{vfs.LoseAll, torn}
+		stride, crashes = 11, []vfs.Loss{vfs.LoseAll, lossTorn}
 	}
-	for _, run := range faultScenarios {
-		t.Run(run.name, func(t *testing.T) {
-			for kind, failure := range failures {
-				for at := 4 * kind * (stride - 1) / 10; run.runWithFault(t, at, failure, crashes); at += stride {
+	for _, sc := range faultScenarios {
+		t.Run(sc.name, func(t *testing.T) {
+			for kind, failure := range injectedFailures {
+				for at := 4 * kind * (stride - 1) / 10; sc.runWithFault(t, at, failure, crashes); at += stride {
 				}
 			}
 		})
 	}
 }
 
-// torn selects CrashTorn, seeded with the number of the call.
-const torn vfs.Loss = -1
+// lossTorn selects CrashTorn, seeded with the number of the call.
+const lossTorn vfs.Loss = -1
 
 // runWithFault fails call number at, and reports whether that call was reached.
-func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, crashes []vfs.Loss) (hit bool) {
+func (sc *faultScenario) runWithFault(t *testing.T, failAt int, failure error, crashes []vfs.Loss) (injected bool) {
 	t.Helper()
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	run.prepare(t, s)
+	sc.prepare(t, s)
 	openBefore, calls, what := fs.OpenFiles(), 0, ""
 	fs.Inject(func(op vfs.Op, name string) error {
-		if calls++; calls-1 != at {
+		if calls++; calls-1 != failAt {
 			return nil
 		}
-		hit, what = true, fmt.Sprintf("call %d, %s %s, returns %v", at, op, name, failure)
+		injected, what = true, fmt.Sprintf("call %d, %s %s, returns %v", failAt, op, name, failure)
 		return failure
 	})
-	err := run.do(s)
+	err := sc.do(s)
 	fs.Inject(nil)
 	crash := "none"
 	defer func() {
@@ -235,41 +235,41 @@ func (run *faultScenario) runWithFault(t *testing.T, at int, failure error, cras
 	if got := fs.OpenFiles(); got != openBefore {
 		t.Fatalf("open files = %d, want %d", got, openBefore)
 	}
-	if !hit && err != nil {
+	if !injected && err != nil {
 		t.Fatal(err)
 	}
-	r := rand.New(rand.NewPCG(uint64(at), 1))
+	r := rand.New(rand.NewPCG(uint64(failAt), 1))
 	for attempt := range 2 {
 		for i, loss := range crashes {
 			crashed := fs.CrashTorn(r)
-			if loss != torn {
+			if loss != lossTorn {
 				crashed = fs.Crash(loss)
 			}
 			crash = fmt.Sprintf("crash %d, attempt %d", i, attempt)
-			run.checkAfterCrash(t, crashed, err)
+			sc.checkAfterCrash(t, crashed, err)
 		}
 		crash = "none"
-		if run.want(t, s, err); attempt > 0 {
+		if sc.check(t, s, err); attempt > 0 {
 			break
 		}
-		if err = run.do(s); err != nil {
+		if err = sc.do(s); err != nil {
 			t.Fatalf("retry failed: %v", err)
 		}
 	}
-	return hit
+	return injected
 }
 
 // checkAfterCrash opens a store on a crashed file system, and checks it before and after a retry.
-func (run *faultScenario) checkAfterCrash(t *testing.T, crashed *vfs.Mem, err error) {
+func (sc *faultScenario) checkAfterCrash(t *testing.T, crashed *vfs.Mem, err error) {
 	t.Helper()
 	s := openTestStore(t, crashed)
-	run.want(t, s, err)
-	if err := run.do(s); err != nil {
+	sc.check(t, s, err)
+	if err := sc.do(s); err != nil {
 		t.Fatalf("retry failed: %v", err)
 	}
-	run.want(t, s, nil)
+	sc.check(t, s, nil)
 	s = openTestStore(t, crashed.Crash(vfs.LoseNothing))
-	names, _ := s.fs.List(dir)
+	names, _ := s.fs.List(snapshotsDir)
 	for _, name := range names {
 		if strings.HasSuffix(name, tmpSuffix) {
 			t.Fatalf("%s was not removed", name)

@@ -11,7 +11,7 @@ import (
 // arbitrary data at their end. A transfer must not reuse those bytes.
 func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
+	if _, err := receiveSnapshot(s, 10, 100, peerFile(1, 1000)); err != nil {
 		t.Fatal(err)
 	}
 	interrupted, err := s.StartReceive([]File{peerFile(1, 1000)}, unlimitedSpace) // links this node's own file
@@ -21,16 +21,16 @@ func TestBytesAppendedToStagedFileAreIgnored(t *testing.T) {
 	if err := interrupted.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	own, err := s.fs.Edit(path.Join(s.stagingDir(), stagedFiles(s)[0]))
+	stagedFile, err := s.fs.Edit(path.Join(s.stagingDir(), stagedFiles(s)[0]))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := own.WriteAt(make([]byte, 2000), 1000); err != nil {
+	if _, err := stagedFile.WriteAt(make([]byte, 2000), 1000); err != nil {
 		t.Fatal(err)
 	}
-	own.Close()
+	stagedFile.Close()
 
-	if pulled, err := receive(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 1500 {
+	if pulled, err := receiveSnapshot(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 1500 {
 		t.Errorf("pulled %d bytes, want 1500; %v", pulled, err)
 	}
 	wantReceived(t, s, 100)
@@ -43,17 +43,17 @@ func TestCorruptPrefixIsDownloadedAgain(t *testing.T) {
 	s := openTestStore(t, fs)
 	s.VerifyFiles(Verifier{Check: func(f io.ReaderAt, n int64, id string) error {
 		b := make([]byte, n)
-		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, content(File{Bytes: n, ID: id})) {
-			return errInject
+		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, peerFileContent(File{Bytes: n, ID: id})) {
+			return errInjected
 		}
 		return nil
 	}})
-	if _, err := receive(s, 10, 100, peerFile(1, 1000)); err != nil {
+	if _, err := receiveSnapshot(s, 10, 100, peerFile(1, 1000)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 1000).Name), func(b []byte) []byte { b[7] ^= 1; return b })
-	if pulled, err := receive(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 2500 {
+	modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, peerFile(1, 1000).Name), func(b []byte) []byte { b[7] ^= 1; return b })
+	if pulled, err := receiveSnapshot(s, 20, 100, peerFile(1, 2500)); err != nil || pulled != 2500 {
 		t.Errorf("pulled %d bytes, want 2500; %v", pulled, err)
 	}
 }

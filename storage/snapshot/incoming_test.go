@@ -19,63 +19,63 @@ func peerFile(number uint64, bytes int64) File {
 	return File{Name: fmt.Sprintf("%016x-abcdefgh.seg", number), Bytes: bytes, ID: fmt.Sprintf("id-%d", number)}
 }
 
-// content returns the content of a file from peerFile.
-func content(f File) []byte {
+// peerFileContent returns the content of a file from peerFile.
+func peerFileContent(f File) []byte {
 	var number uint64
 	fmt.Sscanf(f.ID, "id-%d", &number)
 	return stateData(number, 1<<13)[:f.Bytes]
 }
 
-// pull writes the missing files of a Receiver, in small pieces.
-func pull(a *Receiver) (bytes int64, err error) {
-	for _, l := range a.Missing() {
-		want := content(l.File)
-		for off := l.From; off < l.Bytes; {
-			n := min(1000, l.Bytes-off)
-			if err := a.WriteAt(l.Index, want[off:off+n], off); err != nil {
+// downloadMissing writes the missing files of a Receiver, in small pieces.
+func downloadMissing(rcv *Receiver) (bytes int64, err error) {
+	for _, missing := range rcv.Missing() {
+		want := peerFileContent(missing.File)
+		for off := missing.From; off < missing.Bytes; {
+			n := min(1000, missing.Bytes-off)
+			if err := rcv.WriteAt(missing.Index, want[off:off+n], off); err != nil {
 				return bytes, err
 			}
 			off += n
 			bytes += n
 		}
-		if err := a.Finish(l.Index); err != nil {
+		if err := rcv.Finish(missing.Index); err != nil {
 			return bytes, err
 		}
 	}
 	return bytes, nil
 }
 
-// install copies r into a new snapshot, as Raft does with a peer's snapshot.
-func install(s *Store, index uint64, r io.Reader) error {
-	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
+// installSnapshot copies r into a new snapshot, as Raft does with a peer's snapshot.
+func installSnapshot(s *Store, index uint64, r io.Reader) error {
+	sink, err := s.Create(raft.SnapshotVersionMax, index, 3, testConfiguration, 1, nil)
 	if err != nil {
 		return err
 	}
-	if _, err := io.Copy(k, r); err != nil {
-		return errors.Join(err, k.Cancel())
+	if _, err := io.Copy(sink, r); err != nil {
+		return errors.Join(err, sink.Cancel())
 	}
-	return k.Close()
+	return sink.Close()
 }
 
-// receive transfers, installs and restores a snapshot.
-func receive(s *Store, index uint64, n int, files ...File) (pulled int64, err error) {
-	a, err := s.StartReceive(files, unlimitedSpace)
+// receiveSnapshot transfers, installs and restores a snapshot.
+func receiveSnapshot(s *Store, index uint64, stateBytes int, files ...File) (pulled int64, err error) {
+	rcv, err := s.StartReceive(files, unlimitedSpace)
 	if err != nil {
 		return 0, err
 	}
 	installed := false
-	defer func() { err = errors.Join(err, a.Close(installed)) }()
-	if pulled, err = pull(a); err != nil {
+	defer func() { err = errors.Join(err, rcv.Close(installed)) }()
+	if pulled, err = downloadMissing(rcv); err != nil {
 		return pulled, err
 	}
-	if err := a.WriteState(bytes.NewReader(stateData(index, n)), int64(n)); err != nil {
+	if err := rcv.WriteState(bytes.NewReader(stateData(index, stateBytes)), int64(stateBytes)); err != nil {
 		return pulled, err
 	}
-	r, err := a.Offer(index, 3)
+	r, err := rcv.Offer(index, 3)
 	if err != nil {
 		return pulled, err
 	}
-	err = install(s, index, r)
+	err = installSnapshot(s, index, r)
 	if installed = err == nil; installed {
 		s.MarkRestored()
 	}
@@ -98,7 +98,7 @@ func wantReceived(t testing.TB, s *Store, n int) {
 			t.Fatalf("snapshot %d: state of %d bytes, %v", m.Index, len(b), err)
 		}
 		for _, f := range r.Files() {
-			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, content(f)) {
+			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, peerFileContent(f)) {
 				t.Fatalf("snapshot %d: %s has other bytes", m.Index, f.Name)
 			}
 		}
@@ -129,14 +129,14 @@ func TestReceiveTransfersOnlyMissingData(t *testing.T) {
 		{"one file was longer, and one is new", 40, []File{peerFile(3, 900), peerFile(4, 100)}, 100},
 		{"all files are local", 50, []File{peerFile(3, 1500), peerFile(4, 100)}, 0},
 	} {
-		got, err := receive(s, c.index, 100, c.files...)
+		got, err := receiveSnapshot(s, c.index, 100, c.files...)
 		if err != nil || got != c.pulled {
 			t.Fatalf("%s: pulled %d bytes, want %d; %v", c.name, got, c.pulled, err)
 		}
 		if left := stagedFiles(s); len(left) != 0 {
 			t.Fatalf("%s: left behind %q", c.name, left)
 		}
-		if got := indexes(t, s); got[0] != c.index {
+		if got := listedIndexes(t, s); got[0] != c.index {
 			t.Fatalf("%s: snapshots %v", c.name, got)
 		}
 		wantReceived(t, s, 100)
@@ -147,33 +147,33 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	receivePartly := func(files []File, bytes ...int) { // the last file is not finished
-		a, err := s.StartReceive(files, unlimitedSpace)
+		rcv, err := s.StartReceive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, n := range bytes {
-			if err := a.WriteAt(i, content(files[i])[:n], 0); err != nil {
+			if err := rcv.WriteAt(i, peerFileContent(files[i])[:n], 0); err != nil {
 				t.Fatal(err)
 			}
 			if i < len(bytes)-1 {
-				if err := a.Finish(i); err != nil {
+				if err := rcv.Finish(i); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		if err := a.Close(false); err != nil {
+		if err := rcv.Close(false); err != nil {
 			t.Fatal(err)
 		}
 	}
 	missing := func(files ...File) (summary string) {
-		a, err := s.StartReceive(files, unlimitedSpace)
+		rcv, err := s.StartReceive(files, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, l := range a.Missing() {
-			summary += fmt.Sprintf("%s from %d;", l.ID, l.From)
+		for _, file := range rcv.Missing() {
+			summary += fmt.Sprintf("%s from %d;", file.ID, file.From)
 		}
-		if err := a.Close(false); err != nil {
+		if err := rcv.Close(false); err != nil {
 			t.Fatal(err)
 		}
 		return summary
@@ -198,7 +198,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 		t.Errorf("unneeded staged files remain: %q", stagedFiles(s))
 	}
 	receivePartly(files, 500, 300)
-	mustTake(t, s, 70, 10)
+	mustTakeSnapshot(t, s, 70, 10)
 	if left := stagedFiles(s); len(left) != 0 {
 		t.Errorf("a later snapshot leaves %q", left)
 	}
@@ -208,7 +208,7 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	if _, err := receive(s, 10, 100, peerFile(1, 5000), peerFile(2, 100)); err != nil {
+	if _, err := receiveSnapshot(s, 10, 100, peerFile(1, 5000), peerFile(2, 100)); err != nil {
 		t.Fatal(err)
 	}
 	errNoSpace := errors.New("no room")
@@ -228,7 +228,7 @@ func TestReceiveWritesNothingWithoutSpace(t *testing.T) {
 		t.Errorf("writes = %d, bytes requested = %d; want 0, 6010", written, need)
 	}
 	fs.Inject(nil)
-	if pulled, err := receive(s, 20, 100, files...); err != nil || pulled != 1010 {
+	if pulled, err := receiveSnapshot(s, 20, 100, files...); err != nil || pulled != 1010 {
 		t.Errorf("with enough space: pulled %d bytes, want 1010; %v", pulled, err)
 	}
 	wantReceived(t, s, 100)
@@ -240,7 +240,7 @@ func TestCrashDuringReceiveLeavesIntactSnapshots(t *testing.T) {
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
-		if _, err := receive(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
+		if _, err := receiveSnapshot(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
 		}
 		var crashed []*vfs.Mem
@@ -248,18 +248,18 @@ func TestCrashDuringReceiveLeavesIntactSnapshots(t *testing.T) {
 			crashed = append(crashed, fs.Crash(loss))
 			return nil
 		})
-		if _, err := receive(s, 10, n, files...); err != nil {
+		if _, err := receiveSnapshot(s, 10, n, files...); err != nil {
 			t.Fatal(err)
 		}
 		fs.Inject(nil)
 		for i, c := range append(crashed, fs.Crash(loss)) {
 			s := openTestStore(t, c)
-			got := indexes(t, s)
+			got := listedIndexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 || i == len(crashed) && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d: snapshots %v", loss, i, got)
 			}
 			wantReceived(t, s, n)
-			if _, err := receive(s, 11, n, files...); err != nil {
+			if _, err := receiveSnapshot(s, 11, n, files...); err != nil {
 				t.Fatalf("loss %d, before call %d: the next try: %v", loss, i, err)
 			}
 			wantReceived(t, s, n)
@@ -270,36 +270,36 @@ func TestCrashDuringReceiveLeavesIntactSnapshots(t *testing.T) {
 func TestReceiveCanBeRetriedAfterIOError(t *testing.T) {
 	const n = 1000
 	files := []File{peerFile(2, 4000), peerFile(3, 2500)}
-	for point := 0; ; point++ {
+	for failAt := 0; ; failAt++ {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
-		if _, err := receive(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
+		if _, err := receiveSnapshot(s, 9, n, peerFile(1, 300), peerFile(2, 1500)); err != nil {
 			t.Fatal(err)
 		}
-		calls, hit := 0, vfs.Op("")
+		calls, failedOp := 0, vfs.Op("")
 		fs.Inject(func(op vfs.Op, name string) error {
-			if calls++; calls-1 == point {
-				hit = op
-				return errInject
+			if calls++; calls-1 == failAt {
+				failedOp = op
+				return errInjected
 			}
 			return nil
 		})
-		_, err := receive(s, 10, n, files...)
+		_, err := receiveSnapshot(s, 10, n, files...)
 		fs.Inject(nil)
-		if hit == "" {
+		if failedOp == "" {
 			return
 		}
-		if got := indexes(t, s); err == nil && got[0] != 10 {
-			t.Fatalf("%s failed without an error; snapshots = %v", hit, got)
+		if got := listedIndexes(t, s); err == nil && got[0] != 10 {
+			t.Fatalf("%s failed without an error; snapshots = %v", failedOp, got)
 		}
 		wantReceived(t, s, n)
-		if _, err := receive(s, 11, n, files...); err != nil {
-			t.Fatalf("after %s failed: %v", hit, err)
+		if _, err := receiveSnapshot(s, 11, n, files...); err != nil {
+			t.Fatalf("after %s failed: %v", failedOp, err)
 		}
 		wantReceived(t, s, n)
 		s = openTestStore(t, fs.Crash(vfs.LoseAll))
-		if got := indexes(t, s); len(got) == 0 || got[0] != 11 {
-			t.Fatalf("after %s failed, and a crash: %v", hit, got)
+		if got := listedIndexes(t, s); len(got) == 0 || got[0] != 11 {
+			t.Fatalf("after %s failed, and a crash: %v", failedOp, got)
 		}
 		wantReceived(t, s, n)
 	}
@@ -338,7 +338,7 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 		}
 	}
 	s := openTestStore(t, newFS(t)) // an ID is never used as a path
-	if _, err := receive(s, 10, 10, File{"a.seg", 10, "../../x"}); err != nil {
+	if _, err := receiveSnapshot(s, 10, 10, File{"a.seg", 10, "../../x"}); err != nil {
 		t.Error(err)
 	}
 }
@@ -346,14 +346,14 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 func TestReceiveRejectsWrongStateSize(t *testing.T) {
 	s := openTestStore(t, newFS(t))
 	for _, bytesSent := range []int{0, 9, 11, 5000} {
-		a, err := s.StartReceive(nil, unlimitedSpace)
+		rcv, err := s.StartReceive(nil, unlimitedSpace)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := a.WriteState(bytes.NewReader(make([]byte, bytesSent)), 10); !errors.Is(err, ErrRefused) {
+		if err := rcv.WriteState(bytes.NewReader(make([]byte, bytesSent)), 10); !errors.Is(err, ErrRefused) {
 			t.Errorf("%d bytes instead of 10: %v", bytesSent, err)
 		}
-		if err := a.Close(false); err != nil {
+		if err := rcv.Close(false); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -361,36 +361,36 @@ func TestReceiveRejectsWrongStateSize(t *testing.T) {
 
 func TestClosedReceiverFailsInstall(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	a, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
+	rcv, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.StartReceive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
 		t.Errorf("second receiver: %v", err)
 	}
-	if _, err := pull(a); err != nil {
+	if _, err := downloadMissing(rcv); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.WriteState(bytes.NewReader(stateData(10, 100)), 100); err != nil {
+	if err := rcv.WriteState(bytes.NewReader(stateData(10, 100)), 100); err != nil {
 		t.Fatal(err)
 	}
-	r, err := a.Offer(10, 3)
+	r, err := rcv.Offer(10, 3)
 	if err != nil {
 		t.Fatal(err)
 	}
-	mustTake(t, s, 10, 100) // a local snapshot at the same index gets no files
+	mustTakeSnapshot(t, s, 10, 100) // a local snapshot at the same index gets no files
 	if metas, _ := s.List(); len(metas) != 1 {
 		t.Fatal(metas)
 	} else if files, _ := s.Files(metas[0].ID); len(files) != 0 {
 		t.Errorf("this node's own snapshot has %v", files)
 	}
-	if err := a.Close(false); err != nil {
+	if err := rcv.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	if err := install(s, 10, r); !errors.Is(err, errReceiverClosed) {
+	if err := installSnapshot(s, 10, r); !errors.Is(err, errReceiverClosed) {
 		t.Errorf("install after Close = %v, want errReceiverClosed", err)
 	}
-	if got := len(indexes(t, s)); got != 1 {
+	if got := len(listedIndexes(t, s)); got != 1 {
 		t.Errorf("%d snapshots", got)
 	}
 }
@@ -398,11 +398,11 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 func TestTruncatedLinkedFileQuarantinesSnapshot(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	if _, err := receive(s, 10, 10, peerFile(1, 100)); err != nil {
+	if _, err := receiveSnapshot(s, 10, 10, peerFile(1, 100)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { return b[:50] })
+	modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { return b[:50] })
 	r, err := s.LocalOpen(metas[0].ID)
 	if err != nil {
 		t.Fatal(err)
@@ -416,8 +416,8 @@ func TestTruncatedLinkedFileQuarantinesSnapshot(t *testing.T) {
 	if _, err := f.ReadAt(make([]byte, 50), 0); err != nil {
 		t.Error(err)
 	}
-	if _, err := f.ReadAt(make([]byte, 51), 0); !errors.Is(err, ErrDamaged) || len(indexes(t, s)) != 0 {
-		t.Errorf("got %v, and %v is listed", err, indexes(t, s))
+	if _, err := f.ReadAt(make([]byte, 51), 0); !errors.Is(err, ErrDamaged) || len(listedIndexes(t, s)) != 0 {
+		t.Errorf("got %v, and %v is listed", err, listedIndexes(t, s))
 	}
 }
 
@@ -426,31 +426,31 @@ func TestFileNotMatchingIDIsRejected(t *testing.T) {
 	s := openTestStore(t, fs)
 	s.CheckFiles(func(f io.ReaderAt, n int64, id string) error {
 		b := make([]byte, n)
-		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, content(File{Bytes: n, ID: id})) {
-			return errInject
+		if _, err := f.ReadAt(b, 0); err != nil || !bytes.Equal(b, peerFileContent(File{Bytes: n, ID: id})) {
+			return errInjected
 		}
 		return nil
 	})
-	a, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
+	rcv, err := s.StartReceive([]File{peerFile(1, 100)}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
-	err = a.WriteAt(0, make([]byte, 100), 0)
-	if err := errors.Join(err, a.Finish(0)); !errors.Is(err, errInject) {
+	err = rcv.WriteAt(0, make([]byte, 100), 0)
+	if err := errors.Join(err, rcv.Finish(0)); !errors.Is(err, errInjected) {
 		t.Errorf("file with wrong content: %v", err)
 	}
-	if err := a.Close(false); err != nil || len(stagedFiles(s)) != 0 {
+	if err := rcv.Close(false); err != nil || len(stagedFiles(s)) != 0 {
 		t.Errorf("Close = %v, staged files = %q; want none", err, stagedFiles(s))
 	}
-	if _, err := receive(s, 10, 10, peerFile(1, 100), peerFile(2, 50)); err != nil {
+	if _, err := receiveSnapshot(s, 10, 10, peerFile(1, 100), peerFile(2, 50)); err != nil {
 		t.Fatal(err)
 	}
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { b[7] ^= 1; return b })
-	if pulled, err := receive(s, 20, 10, peerFile(1, 100), peerFile(2, 50)); err != nil || pulled != 100 {
+	modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, peerFile(1, 100).Name), func(b []byte) []byte { b[7] ^= 1; return b })
+	if pulled, err := receiveSnapshot(s, 20, 10, peerFile(1, 100), peerFile(2, 50)); err != nil || pulled != 100 {
 		t.Errorf("corrupt local file: pulled %d bytes, %v", pulled, err)
 	}
-	if got := indexes(t, s); got[0] != 20 {
+	if got := listedIndexes(t, s); got[0] != 20 {
 		t.Errorf("snapshots = %v", got)
 	}
 }
@@ -459,25 +459,25 @@ func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	big := File{Name: "a.seg", Bytes: 2 * partSyncBytes, ID: "big"}
-	a, err := s.StartReceive([]File{big}, unlimitedSpace)
+	rcv, err := s.StartReceive([]File{big}, unlimitedSpace)
 	if err != nil {
 		t.Fatal(err)
 	}
 	fs.Inject(func(op vfs.Op, name string) error {
 		if op == vfs.OpSync {
-			return errInject
+			return errInjected
 		}
 		return nil
 	})
-	if err := a.WriteAt(0, make([]byte, partSyncBytes), 0); !errors.Is(err, errInject) {
+	if err := rcv.WriteAt(0, make([]byte, partSyncBytes), 0); !errors.Is(err, errInjected) {
 		t.Errorf("got %v", err)
 	}
 	fs.Inject(nil)
-	if err := a.Close(false); err != nil {
+	if err := rcv.Close(false); err != nil {
 		t.Fatal(err)
 	}
-	a, err = s.StartReceive([]File{big}, unlimitedSpace)
-	if err != nil || a.Missing()[0].From != 0 {
-		t.Errorf("resume offset = %d, %v; want 0", a.Missing()[0].From, err)
+	rcv, err = s.StartReceive([]File{big}, unlimitedSpace)
+	if err != nil || rcv.Missing()[0].From != 0 {
+		t.Errorf("resume offset = %d, %v; want 0", rcv.Missing()[0].From, err)
 	}
 }

@@ -14,9 +14,9 @@ import (
 	"warren/storage/vfs"
 )
 
-const linkedBytesEach = 3000
+const linkedFileBytes = 3000
 
-// createSourceFile creates a synced file to be linked, with extra bytes after linkedBytesEach.
+// createSourceFile creates a synced file to be linked, with extra bytes after linkedFileBytes.
 func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	t.Helper()
 	name := fmt.Sprintf("/data/origin-%d", number)
@@ -24,7 +24,7 @@ func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := f.Write(append(stateData(number, linkedBytesEach), "and more"...)); err != nil {
+	if _, err := f.Write(append(stateData(number, linkedFileBytes), "and more"...)); err != nil {
 		t.Fatal(err)
 	}
 	if err := errors.Join(f.Sync(), f.Close(), fs.SyncDir("/data")); err != nil {
@@ -33,23 +33,23 @@ func createSourceFile(t testing.TB, fs vfs.FS, number uint64) string {
 	return name
 }
 
-// takeLinked takes a snapshot with n bytes of state, and links the source files index-1 and index.
-func takeLinked(s *Store, index uint64, n int) error {
-	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
+// takeLinkedSnapshot takes a snapshot with n bytes of state, and links the source files index-1 and index.
+func takeLinkedSnapshot(s *Store, index uint64, n int) error {
+	sink, err := s.Create(raft.SnapshotVersionMax, index, 3, testConfiguration, 1, nil)
 	if err != nil {
 		return err
 	}
 	for _, number := range []uint64{index - 1, index} {
 		name := fmt.Sprintf("%d.seg", number)
-		err := k.(*Sink).Link(name, fmt.Sprintf("/data/origin-%d", number), linkedBytesEach, name)
+		err := sink.(*Sink).Link(name, fmt.Sprintf("/data/origin-%d", number), linkedFileBytes, name)
 		if err != nil {
-			return errors.Join(err, k.Cancel())
+			return errors.Join(err, sink.Cancel())
 		}
 	}
-	if _, err := k.Write(stateData(index, n)); err != nil {
-		return errors.Join(err, k.Cancel())
+	if _, err := sink.Write(stateData(index, n)); err != nil {
+		return errors.Join(err, sink.Cancel())
 	}
-	return k.Close()
+	return sink.Close()
 }
 
 // wantLinked checks the state and the linked files of every listed snapshot.
@@ -70,8 +70,8 @@ func wantLinked(t testing.TB, s *Store, n int) {
 		}
 		for i, f := range r.Files() {
 			number := m.Index - 1 + uint64(i)
-			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, stateData(number, linkedBytesEach)) ||
-				f != (File{fmt.Sprintf("%d.seg", number), linkedBytesEach, fmt.Sprintf("%d.seg", number)}) {
+			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, stateData(number, linkedFileBytes)) ||
+				f != (File{fmt.Sprintf("%d.seg", number), linkedFileBytes, fmt.Sprintf("%d.seg", number)}) {
 				t.Fatalf("snapshot %d: file %+v has %d bytes", m.Index, f, len(got))
 			}
 		}
@@ -104,7 +104,7 @@ func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 		createSourceFile(t, fs, number)
 	}
 	for _, index := range []uint64{8, 9, 10} {
-		if err := takeLinked(s, index, 2*blockBytes+9); err != nil {
+		if err := takeLinkedSnapshot(s, index, 2*blockBytes+9); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -119,7 +119,7 @@ func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 	if err != nil || len(files) != 2 || files[1].Name != "10.seg" {
 		t.Errorf("files %+v, %v", files, err)
 	}
-	if names, _ := fs.List(dir); len(names) != 2 {
+	if names, _ := fs.List(snapshotsDir); len(names) != 2 {
 		t.Errorf("the folder holds %q", names)
 	}
 }
@@ -132,7 +132,7 @@ func TestCrashLeavesLinkedFilesIntact(t *testing.T) {
 		for number := range uint64(12) {
 			createSourceFile(t, fs, number)
 		}
-		if err := errors.Join(takeLinked(s, 8, n), takeLinked(s, 9, n)); err != nil {
+		if err := errors.Join(takeLinkedSnapshot(s, 8, n), takeLinkedSnapshot(s, 9, n)); err != nil {
 			t.Fatal(err)
 		}
 		var crashed []*vfs.Mem
@@ -140,18 +140,18 @@ func TestCrashLeavesLinkedFilesIntact(t *testing.T) {
 			crashed = append(crashed, fs.Crash(loss))
 			return nil
 		})
-		if err := takeLinked(s, 10, n); err != nil {
+		if err := takeLinkedSnapshot(s, 10, n); err != nil {
 			t.Fatal(err)
 		}
 		fs.Inject(nil)
 		for i, c := range append(crashed, fs.Crash(loss)) {
 			s := openTestStore(t, c)
-			got := indexes(t, s)
+			got := listedIndexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 || i == len(crashed) && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d: snapshots %v", loss, i, got)
 			}
 			wantLinked(t, s, n)
-			if err := takeLinked(s, 11, n); err != nil {
+			if err := takeLinkedSnapshot(s, 11, n); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -160,35 +160,35 @@ func TestCrashLeavesLinkedFilesIntact(t *testing.T) {
 
 func TestIOErrorLeavesLinkedFilesIntact(t *testing.T) {
 	const n = 1000
-	for point := 0; ; point++ {
+	for failAt := 0; ; failAt++ {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
 		for number := range uint64(12) {
 			createSourceFile(t, fs, number)
 		}
-		if err := takeLinked(s, 9, n); err != nil {
+		if err := takeLinkedSnapshot(s, 9, n); err != nil {
 			t.Fatal(err)
 		}
-		calls, hit := 0, vfs.Op("")
+		calls, failedOp := 0, vfs.Op("")
 		fs.Inject(func(op vfs.Op, name string) error {
-			if calls++; calls-1 == point {
-				hit = op
-				return errInject
+			if calls++; calls-1 == failAt {
+				failedOp = op
+				return errInjected
 			}
 			return nil
 		})
-		err := takeLinked(s, 10, n)
+		err := takeLinkedSnapshot(s, 10, n)
 		fs.Inject(nil)
-		if hit == "" {
+		if failedOp == "" {
 			return
 		}
-		if err == nil && hit != vfs.OpList && hit != vfs.OpOpen && hit != vfs.OpRead && hit != vfs.OpClose {
-			t.Errorf("%s failed, but no error was returned", hit)
+		if err == nil && failedOp != vfs.OpList && failedOp != vfs.OpOpen && failedOp != vfs.OpRead && failedOp != vfs.OpClose {
+			t.Errorf("%s failed, but no error was returned", failedOp)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
 			s := openTestStore(t, fs.Crash(loss))
-			if got := indexes(t, s); len(got) == 0 || err == nil && got[0] != 10 {
-				t.Fatalf("%s failed (%v): snapshots %v", hit, err, got)
+			if got := listedIndexes(t, s); len(got) == 0 || err == nil && got[0] != 10 {
+				t.Fatalf("%s failed (%v): snapshots %v", failedOp, err, got)
 			}
 			wantLinked(t, s, n)
 		}
@@ -199,34 +199,34 @@ func TestLinkRejectsInvalidFile(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	from := createSourceFile(t, fs, 1)
-	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
+	sink, err := s.Create(raft.SnapshotVersionMax, 5, 3, testConfiguration, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"", ".", "..", "../x", "a/b", `a\b`, ".hidden", stateFile, metaFile, strings.Repeat("x", fileNameMax+1)} {
-		if err := k.(*Sink).Link(name, from, 10, "id"); err == nil {
+		if err := sink.(*Sink).Link(name, from, 10, "id"); err == nil {
 			t.Errorf("%q was linked", name)
 		}
 	}
-	if k.(*Sink).Link("a", from, 0, "id") == nil || k.(*Sink).Link("a", from, 1, "") == nil {
+	if sink.(*Sink).Link("a", from, 0, "id") == nil || sink.(*Sink).Link("a", from, 1, "") == nil {
 		t.Error("a file without length or identity was linked")
 	}
-	if err := k.Close(); err != nil {
+	if err := sink.Close(); err != nil {
 		t.Errorf("Close after rejected links: %v", err)
 	}
 }
 
 func TestFailedLinkFailsSnapshot(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
+	sink, err := s.Create(raft.SnapshotVersionMax, 5, 3, testConfiguration, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := k.(*Sink).Link("a", "/data/none", 10, "id"); err == nil {
+	if err := sink.(*Sink).Link("a", "/data/none", 10, "id"); err == nil {
 		t.Error("a missing file was linked")
 	}
-	if err := k.Close(); err == nil || len(indexes(t, s)) != 0 {
-		t.Errorf("closed with %v, listed %v", err, indexes(t, s))
+	if err := sink.Close(); err == nil || len(listedIndexes(t, s)) != 0 {
+		t.Errorf("closed with %v, listed %v", err, listedIndexes(t, s))
 	}
 }
 
@@ -238,7 +238,7 @@ func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 	}
 	mustTakeLinked := func(index uint64) {
 		t.Helper()
-		if err := takeLinked(s, index, 10); err != nil {
+		if err := takeLinkedSnapshot(s, index, 10); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -255,7 +255,7 @@ func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 	for _, index := range []uint64{10, 11, 12} {
 		mustTakeLinked(index)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[12 11 9]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[12 11 9]" {
 		t.Errorf("kept %s", got)
 	}
 	if err := errors.Join(second.Close(), second.Close()); err != nil {
@@ -267,7 +267,7 @@ func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[12 11]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[12 11]" {
 		t.Errorf("kept %s after it was closed", got)
 	}
 }
@@ -279,20 +279,20 @@ func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 		createSourceFile(t, fs, number)
 	}
 	for _, index := range []uint64{1, 2} { // these link files 0 and 1, and 1 and 2
-		if err := takeLinked(s, index, 10); err != nil {
+		if err := takeLinkedSnapshot(s, index, 10); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if n, err := s.LinkedBytes(); err != nil || n != 3*linkedBytesEach {
+	if n, err := s.LinkedBytes(); err != nil || n != 3*linkedFileBytes {
 		t.Errorf("%d bytes are linked, %v; want three files", n, err)
 	}
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[2]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[2]" {
 		t.Errorf("kept %s", got)
 	}
-	if n, err := s.LinkedBytes(); err != nil || n != 2*linkedBytesEach {
+	if n, err := s.LinkedBytes(); err != nil || n != 2*linkedFileBytes {
 		t.Errorf("%d bytes are linked after that, %v; want two files", n, err)
 	}
 	wantLinked(t, s, 10)

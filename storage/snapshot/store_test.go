@@ -16,12 +16,12 @@ import (
 	"warren/storage/vfs"
 )
 
-const dir = "/data/snapshots"
+const snapshotsDir = "/data/snapshots"
 
 var (
-	discardLogger = slog.New(slog.DiscardHandler)
-	errInject     = errors.New("injected")
-	members       = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b", Suffrage: raft.Nonvoter}}}
+	discardLogger     = slog.New(slog.DiscardHandler)
+	errInjected       = errors.New("injected")
+	testConfiguration = raft.Configuration{Servers: []raft.Server{{ID: "a", Address: "a"}, {ID: "b", Address: "b", Suffrage: raft.Nonvoter}}}
 )
 
 func newFS(t testing.TB) *vfs.Mem {
@@ -34,7 +34,7 @@ func newFS(t testing.TB) *vfs.Mem {
 
 func openTestStore(t testing.TB, fs vfs.FS) *Store {
 	t.Helper()
-	s, err := Open(fs, dir, 2, discardLogger)
+	s, err := Open(fs, snapshotsDir, 2, discardLogger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,28 +49,28 @@ func stateData(index uint64, n int) []byte {
 
 // takeSnapshot writes a snapshot in uneven pieces.
 func takeSnapshot(s *Store, index uint64, n int) error {
-	k, err := s.Create(raft.SnapshotVersionMax, index, 3, members, 1, nil)
+	sink, err := s.Create(raft.SnapshotVersionMax, index, 3, testConfiguration, 1, nil)
 	if err != nil {
 		return err
 	}
 	for b := stateData(index, n); len(b) > 0; {
 		piece := min(len(b), 1+n/7)
-		if _, err := k.Write(b[:piece]); err != nil {
-			return errors.Join(err, k.Cancel())
+		if _, err := sink.Write(b[:piece]); err != nil {
+			return errors.Join(err, sink.Cancel())
 		}
 		b = b[piece:]
 	}
-	return k.Close()
+	return sink.Close()
 }
 
-func mustTake(t testing.TB, s *Store, index uint64, n int) {
+func mustTakeSnapshot(t testing.TB, s *Store, index uint64, n int) {
 	t.Helper()
 	if err := takeSnapshot(s, index, n); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func indexes(t testing.TB, s *Store) (list []uint64) {
+func listedIndexes(t testing.TB, s *Store) (list []uint64) {
 	t.Helper()
 	metas, err := s.List()
 	if err != nil {
@@ -112,7 +112,7 @@ func wantIntact(t testing.TB, s *Store, n int) {
 func TestSnapshotRoundTrip(t *testing.T) {
 	for _, n := range []int{0, 1, 1000, blockBytes - 1, blockBytes, blockBytes + 1, 3*blockBytes + 17} {
 		s := openTestStore(t, newFS(t))
-		mustTake(t, s, 10, n)
+		mustTakeSnapshot(t, s, 10, n)
 		wantIntact(t, s, n)
 	}
 }
@@ -121,46 +121,46 @@ func TestRetainsNewestTwoInOrder(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
 	for _, index := range []uint64{10, 9, 300, 20} {
-		mustTake(t, s, index, 10)
+		mustTakeSnapshot(t, s, index, 10)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[300 20]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[300 20]" {
 		t.Errorf("kept %s", got)
 	}
-	if names, _ := fs.List(dir); len(names) != 2 {
+	if names, _ := fs.List(snapshotsDir); len(names) != 2 {
 		t.Errorf("the folder holds %q", names)
 	}
 }
 
 func TestCloseAndCancelAreIdempotent(t *testing.T) {
 	s := openTestStore(t, newFS(t))
-	k, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil)
+	sink, err := s.Create(raft.SnapshotVersionMax, 5, 3, testConfiguration, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 3 {
-		if err := k.Close(); err != nil {
+		if err := sink.Close(); err != nil {
 			t.Errorf("close: %v", err)
 		}
 	}
-	if err := k.Cancel(); err != nil {
+	if err := sink.Cancel(); err != nil {
 		t.Errorf("cancel after close: %v", err)
 	}
-	if got := indexes(t, s); len(got) != 1 {
+	if got := listedIndexes(t, s); len(got) != 1 {
 		t.Errorf("cancel after close removed the snapshot: %v", got)
 	}
-	k, err = s.Create(raft.SnapshotVersionMax, 6, 3, members, 1, nil)
+	sink, err = s.Create(raft.SnapshotVersionMax, 6, 3, testConfiguration, 1, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if err := k.Cancel(); err != nil {
+		if err := sink.Cancel(); err != nil {
 			t.Errorf("cancel: %v", err)
 		}
 	}
-	if err := k.Close(); !errors.Is(err, errCancelled) {
+	if err := sink.Close(); !errors.Is(err, errCancelled) {
 		t.Errorf("close after cancel: %v", err)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[5]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[5]" {
 		t.Errorf("kept %s", got)
 	}
 }
@@ -168,11 +168,11 @@ func TestCloseAndCancelAreIdempotent(t *testing.T) {
 func TestOpenRemovesUnfinishedSnapshot(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	if _, err := s.Create(raft.SnapshotVersionMax, 5, 3, members, 1, nil); err != nil {
+	if _, err := s.Create(raft.SnapshotVersionMax, 5, 3, testConfiguration, 1, nil); err != nil {
 		t.Fatal(err)
 	}
 	s = openTestStore(t, fs)
-	if names, _ := fs.List(dir); len(names) != 0 || len(indexes(t, s)) != 0 {
+	if names, _ := fs.List(snapshotsDir); len(names) != 0 || len(listedIndexes(t, s)) != 0 {
 		t.Errorf("left over: %q", names)
 	}
 }
@@ -184,8 +184,8 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 	for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing} {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
-		mustTake(t, s, 8, n)
-		mustTake(t, s, 9, n)
+		mustTakeSnapshot(t, s, 8, n)
+		mustTakeSnapshot(t, s, 9, n)
 		var crashed []*vfs.Mem
 		var calls []string
 		fs.Inject(func(op vfs.Op, name string) error {
@@ -193,22 +193,22 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 			calls = append(calls, string(op)+" "+path.Base(name))
 			return nil
 		})
-		mustTake(t, s, 10, n)
+		mustTakeSnapshot(t, s, 10, n)
 		fs.Inject(nil)
 		if len(crashed) < 12 {
 			t.Fatalf("only %d crash points", len(crashed))
 		}
 		for i, c := range crashed {
 			s := openTestStore(t, c)
-			got := indexes(t, s)
+			got := listedIndexes(t, s)
 			if len(got) == 0 || got[0] != 9 && got[0] != 10 {
 				t.Fatalf("loss %d, before call %d (%s): snapshots %v", loss, i, calls[i], got)
 			}
 			wantIntact(t, s, n)
-			mustTake(t, s, 11, n) // the store must still work
+			mustTakeSnapshot(t, s, 11, n) // the store must still work
 		}
 		after := openTestStore(t, fs.Crash(loss))
-		if got := indexes(t, after); len(got) == 0 || got[0] != 10 {
+		if got := listedIndexes(t, after); len(got) == 0 || got[0] != 10 {
 			t.Fatalf("loss %d: after Close: snapshots %v", loss, got)
 		}
 		wantIntact(t, after, n)
@@ -219,35 +219,35 @@ func TestCrashLeavesIntactSnapshot(t *testing.T) {
 // unreadable.
 func TestIOErrorLeavesIntactSnapshot(t *testing.T) {
 	const n = blockBytes + 100
-	for point := 0; ; point++ {
+	for failAt := 0; ; failAt++ {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
-		mustTake(t, s, 9, n)
-		calls, hit := 0, ""
+		mustTakeSnapshot(t, s, 9, n)
+		calls, failedCall := 0, ""
 		fs.Inject(func(op vfs.Op, name string) error {
 			calls++
-			if calls-1 == point {
-				hit = fmt.Sprintf("%s %s", op, path.Base(name))
-				return errInject
+			if calls-1 == failAt {
+				failedCall = fmt.Sprintf("%s %s", op, path.Base(name))
+				return errInjected
 			}
 			return nil
 		})
 		err := takeSnapshot(s, 10, n)
 		fs.Inject(nil)
-		if hit == "" {
-			if point < 12 {
-				t.Fatalf("only %d fault points", point)
+		if failedCall == "" {
+			if failAt < 12 {
+				t.Fatalf("only %d fault points", failAt)
 			}
 			return
 		}
-		if harmless := strings.HasPrefix(hit, "list") || strings.HasPrefix(hit, "open") || strings.HasPrefix(hit, "read") || strings.HasPrefix(hit, "close"); err == nil && !harmless {
-			t.Errorf("%s failed, but no error was returned", hit)
+		if harmless := strings.HasPrefix(failedCall, "list") || strings.HasPrefix(failedCall, "open") || strings.HasPrefix(failedCall, "read") || strings.HasPrefix(failedCall, "close"); err == nil && !harmless {
+			t.Errorf("%s failed, but no error was returned", failedCall)
 		}
 		for _, loss := range []vfs.Loss{vfs.LoseAll, vfs.LoseNothing} {
 			s := openTestStore(t, fs.Crash(loss))
-			got := indexes(t, s)
+			got := listedIndexes(t, s)
 			if len(got) == 0 || err == nil && got[0] != 10 {
-				t.Fatalf("%s failed (%v): snapshots %v", hit, err, got)
+				t.Fatalf("%s failed (%v): snapshots %v", failedCall, err, got)
 			}
 			wantIntact(t, s, n)
 		}
@@ -274,10 +274,10 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			fs := newFS(t)
 			s := openTestStore(t, fs)
-			mustTake(t, s, 9, n)
-			mustTake(t, s, 10, n)
+			mustTakeSnapshot(t, s, 9, n)
+			mustTakeSnapshot(t, s, 10, n)
 			metas, _ := s.List()
-			rewrite(t, fs, path.Join(dir, metas[0].ID, stateFile), c.damage)
+			modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, stateFile), c.damage)
 			got, err := readState(s, metas[0].ID)
 			if !errors.Is(err, ErrDamaged) {
 				t.Fatalf("read: %v", err)
@@ -285,7 +285,7 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 			if len(got) > c.validBytes || !bytes.Equal(got, stateData(10, n)[:len(got)]) {
 				t.Errorf("read %d bytes, want at most %d valid ones", len(got), c.validBytes)
 			}
-			if got := fmt.Sprint(indexes(t, s)); got != "[9]" {
+			if got := fmt.Sprint(listedIndexes(t, s)); got != "[9]" {
 				t.Errorf("listed after the damage was found: %s", got)
 			}
 		})
@@ -297,19 +297,19 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 	const n = 1000
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	damage := func() {
+	damageNewest := func() {
 		t.Helper()
 		metas, err := s.List()
 		if err != nil {
 			t.Fatal(err)
 		}
-		rewrite(t, fs, path.Join(dir, metas[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
+		modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
 		if _, err := readState(s, metas[0].ID); !errors.Is(err, ErrDamaged) {
 			t.Fatalf("read: %v", err)
 		}
 	}
 	quarantined := func() (list []uint64) {
-		names, _ := fs.List(dir)
+		names, _ := fs.List(snapshotsDir)
 		for _, name := range names {
 			if strings.HasSuffix(name, damagedSuffix) {
 				list = append(list, parseIndex(name))
@@ -317,59 +317,59 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 		}
 		return list
 	}
-	want := func(what, listed, damaged string, newest uint64) {
+	wantSnapshots := func(what, listed, damaged string, newest uint64) {
 		t.Helper()
 		at, err := s.HighestIndex()
-		if got := fmt.Sprint(indexes(t, s)); got != listed || fmt.Sprint(quarantined()) != damaged || at != newest || err != nil {
+		if got := fmt.Sprint(listedIndexes(t, s)); got != listed || fmt.Sprint(quarantined()) != damaged || at != newest || err != nil {
 			t.Errorf("%s: listed %s, quarantined %v, highest index %d, %v", what, got, quarantined(), at, err)
 		}
 	}
-	mustTake(t, s, 9, n)
-	mustTake(t, s, 10, n)
-	damage()
-	want("after the damage", "[9]", "[10]", 10)
-	mustTake(t, s, 10, n) // at the same index
-	want("with one newer snapshot", "[10 9]", "[10]", 10)
-	damage()
-	damage()
-	want("with all snapshots damaged", "[]", "[9 10 10]", 10)
-	mustTake(t, s, 20, n)
-	want("only the newest quarantined one is kept", "[20]", "[10]", 20)
-	mustTake(t, s, 30, n)
-	want("with two newer snapshots", "[30 20]", "[]", 30)
-	damage()
+	mustTakeSnapshot(t, s, 9, n)
+	mustTakeSnapshot(t, s, 10, n)
+	damageNewest()
+	wantSnapshots("after the damage", "[9]", "[10]", 10)
+	mustTakeSnapshot(t, s, 10, n) // at the same index
+	wantSnapshots("with one newer snapshot", "[10 9]", "[10]", 10)
+	damageNewest()
+	damageNewest()
+	wantSnapshots("with all snapshots damaged", "[]", "[9 10 10]", 10)
+	mustTakeSnapshot(t, s, 20, n)
+	wantSnapshots("only the newest quarantined one is kept", "[20]", "[10]", 20)
+	mustTakeSnapshot(t, s, 30, n)
+	wantSnapshots("with two newer snapshots", "[30 20]", "[]", 30)
+	damageNewest()
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
 	}
-	want("after a trim without a newer snapshot", "[20]", "[30]", 30)
-	mustTake(t, s, 40, n)
+	wantSnapshots("after a trim without a newer snapshot", "[20]", "[30]", 30)
+	mustTakeSnapshot(t, s, 40, n)
 	if err := s.Trim(); err != nil {
 		t.Fatal(err)
 	}
-	want("after a trim with a newer snapshot", "[40]", "[]", 40)
+	wantSnapshots("after a trim with a newer snapshot", "[40]", "[]", 40)
 }
 
 func TestListSkipsCorruptMetadata(t *testing.T) {
 	fs := newFS(t)
 	s := openTestStore(t, fs)
-	mustTake(t, s, 9, 10)
-	mustTake(t, s, 10, 10)
+	mustTakeSnapshot(t, s, 9, 10)
+	mustTakeSnapshot(t, s, 10, 10)
 	metas, _ := s.List()
-	rewrite(t, fs, path.Join(dir, metas[0].ID, metaFile), func(b []byte) []byte { b[20] ^= 1; return b })
-	if got := fmt.Sprint(indexes(t, s)); got != "[9]" {
+	modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, metaFile), func(b []byte) []byte { b[20] ^= 1; return b })
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[9]" {
 		t.Errorf("listed %s", got)
 	}
-	mustTake(t, s, 11, 10)
-	if names, _ := fs.List(dir); len(names) != 3 {
+	mustTakeSnapshot(t, s, 11, 10)
+	if names, _ := fs.List(snapshotsDir); len(names) != 3 {
 		t.Errorf("with one newer snapshot: directory contains %q", names)
 	}
-	mustTake(t, s, 12, 10)
-	if names, _ := fs.List(dir); len(names) != 2 {
+	mustTakeSnapshot(t, s, 12, 10)
+	if names, _ := fs.List(snapshotsDir); len(names) != 2 {
 		t.Errorf("with two newer snapshots: directory contains %q", names)
 	}
 }
 
-func rewrite(t *testing.T, fs vfs.FS, name string, change func([]byte) []byte) {
+func modifyFile(t *testing.T, fs vfs.FS, name string, change func([]byte) []byte) {
 	t.Helper()
 	f, err := fs.Open(name)
 	if err != nil {
@@ -395,9 +395,9 @@ func TestStoreOnRealFileSystem(t *testing.T) {
 		t.Fatal(err)
 	}
 	for index := uint64(1); index <= 4; index++ {
-		mustTake(t, s, index, 3*blockBytes)
+		mustTakeSnapshot(t, s, index, 3*blockBytes)
 	}
-	if got := fmt.Sprint(indexes(t, s)); got != "[4 3]" {
+	if got := fmt.Sprint(listedIndexes(t, s)); got != "[4 3]" {
 		t.Errorf("kept %s", got)
 	}
 	wantIntact(t, s, 3*blockBytes)
@@ -412,17 +412,17 @@ func BenchmarkWriteAndRead64MiB(b *testing.B) {
 	data := make([]byte, n)
 	b.SetBytes(n)
 	for i := range b.N {
-		k, err := s.Create(raft.SnapshotVersionMax, uint64(i+1), 1, members, 1, nil)
+		sink, err := s.Create(raft.SnapshotVersionMax, uint64(i+1), 1, testConfiguration, 1, nil)
 		if err != nil {
 			b.Fatal(err)
 		}
-		if _, err := k.Write(data); err != nil {
+		if _, err := sink.Write(data); err != nil {
 			b.Fatal(err)
 		}
-		if err := k.Close(); err != nil {
+		if err := sink.Close(); err != nil {
 			b.Fatal(err)
 		}
-		_, r, err := s.Open(k.ID())
+		_, r, err := s.Open(sink.ID())
 		if err != nil {
 			b.Fatal(err)
 		}

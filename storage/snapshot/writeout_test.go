@@ -12,7 +12,7 @@ func TestLargeStateFlushedInSteps(t *testing.T) {
 	const n = 10<<20 + 100
 	fs := &vfs.WritebackRecorder{Mem: newFS(t)}
 	s := openTestStore(t, fs)
-	mustTake(t, s, 9, n)
+	mustTakeSnapshot(t, s, 9, n)
 	wantIntact(t, s, n)
 	if fs.MostSynced > vfs.StepBytes {
 		t.Errorf("a sync flushed %d bytes, want at most StepBytes", fs.MostSynced)

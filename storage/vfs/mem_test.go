@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-func write(t *testing.T, f File, s string) {
+func mustWrite(t *testing.T, f File, s string) {
 	t.Helper()
 	if _, err := f.Write([]byte(s)); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func content(t *testing.T, fs FS, name string) string {
+func fileContent(t *testing.T, fs FS, name string) string {
 	t.Helper()
 	f, err := fs.Open(name)
 	if err != nil {
@@ -53,7 +53,7 @@ func TestCrashDiscardsUnsyncedData(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			write(t, f, "0123456789")
+			mustWrite(t, f, "0123456789")
 			if c.syncFile {
 				err = errors.Join(err, f.Sync())
 			}
@@ -63,10 +63,10 @@ func TestCrashDiscardsUnsyncedData(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got := content(t, m.Crash(c.loss), "/d/f"); got != c.want {
+			if got := fileContent(t, m.Crash(c.loss), "/d/f"); got != c.want {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
-			if got := content(t, m, "/d/f"); got != "0123456789" {
+			if got := fileContent(t, m, "/d/f"); got != "0123456789" {
 				t.Errorf("original content = %q", got)
 			}
 		})
@@ -79,19 +79,19 @@ func TestRenameDurableAfterSyncDir(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, "x")
+	mustWrite(t, f, "x")
 	if err := errors.Join(f.Sync(), m.SyncDir("/"), m.Rename("/old", "/new")); err != nil {
 		t.Fatal(err)
 	}
 	crashed := m.Crash(LoseAll)
-	if content(t, crashed, "/old") != "x" || content(t, crashed, "/new") == "x" {
+	if fileContent(t, crashed, "/old") != "x" || fileContent(t, crashed, "/new") == "x" {
 		t.Error("a rename survived without SyncDir")
 	}
 	if err := m.SyncDir("/"); err != nil {
 		t.Fatal(err)
 	}
 	crashed = m.Crash(LoseAll)
-	if content(t, crashed, "/old") == "x" || content(t, crashed, "/new") != "x" {
+	if fileContent(t, crashed, "/old") == "x" || fileContent(t, crashed, "/new") != "x" {
 		t.Error("a synced rename was lost")
 	}
 }
@@ -105,17 +105,17 @@ func TestLinkDurableAfterSyncDir(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, "x")
+	mustWrite(t, f, "x")
 	if err := errors.Join(f.Sync(), m.Link("/a/f", "/b/l")); err != nil {
 		t.Fatal(err)
 	}
-	if got := content(t, m.Crash(LoseAll), "/b/l"); got == "x" {
+	if got := fileContent(t, m.Crash(LoseAll), "/b/l"); got == "x" {
 		t.Error("a link survived without SyncDir")
 	}
 	if err := errors.Join(m.SyncDir("/b"), m.Remove("/a/f")); err != nil {
 		t.Fatal(err)
 	}
-	if got := content(t, m.Crash(LoseAll), "/b/l"); got != "x" {
+	if got := fileContent(t, m.Crash(LoseAll), "/b/l"); got != "x" {
 		t.Errorf("the link has %q after a crash", got)
 	}
 }
@@ -126,17 +126,17 @@ func TestHardLinksShareDataAfterCrash(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, "x")
+	mustWrite(t, f, "x")
 	if err := errors.Join(f.Sync(), m.Link("/f", "/l"), m.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
 	c := m.Crash(LoseAll)
-	again, err := c.Edit("/f")
+	reopened, err := c.Edit("/f")
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, again, "y")
-	if got := content(t, c, "/l"); got != "xy" {
+	mustWrite(t, reopened, "y")
+	if got := fileContent(t, c, "/l"); got != "xy" {
 		t.Errorf("the other name has %q", got)
 	}
 }
@@ -154,14 +154,14 @@ func TestInjectedErrorFailsOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, "x")
+	mustWrite(t, f, "x")
 	if err := f.Sync(); !errors.Is(err, want) {
 		t.Errorf("got %v", err)
 	}
 	if err := m.SyncDir("/"); err != nil {
 		t.Fatal(err)
 	}
-	if got := content(t, m.Crash(LoseAll), "/f"); got != "" {
+	if got := fileContent(t, m.Crash(LoseAll), "/f"); got != "" {
 		t.Errorf("a failed sync kept %q", got)
 	}
 }
@@ -184,7 +184,7 @@ func TestPartialFailureWritesHalf(t *testing.T) {
 		t.Errorf("allocate: %v", err)
 	}
 	m.Inject(nil)
-	if got := content(t, m, "/f"); got != "0a\x00\x00" {
+	if got := fileContent(t, m, "/f"); got != "0a\x00\x00" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -221,11 +221,11 @@ func TestFailedSyncIsNotRetriedByLaterSync(t *testing.T) {
 		if err := f.Sync(); err != nil {
 			t.Fatal(err)
 		}
-		if got := content(t, m.Crash(LoseAll), "/f"); got != c.want {
+		if got := fileContent(t, m.Crash(LoseAll), "/f"); got != c.want {
 			t.Errorf("after a power cut: %q, want %q", got, c.want)
 		}
 		for _, survivor := range []*Mem{m, m.Crash(LoseNothing)} {
-			if got := content(t, survivor, "/f"); got != "abxyef" {
+			if got := fileContent(t, survivor, "/f"); got != "abxyef" {
 				t.Errorf("without a power cut: %q", got)
 			}
 		}
@@ -336,7 +336,7 @@ func TestCrashTornKeepsAnySubsetOfSectors(t *testing.T) {
 	seen := map[string]bool{}
 	r := rand.New(rand.NewPCG(1, 1))
 	for range 500 {
-		got := content(t, m.CrashTorn(r), "/f")
+		got := fileContent(t, m.CrashTorn(r), "/f")
 		pattern := ""
 		for at := 0; at < len(got); at += sectorBytes {
 			s := got[at : at+sectorBytes]
@@ -359,7 +359,7 @@ func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	write(t, f, "old")
+	mustWrite(t, f, "old")
 	if err := errors.Join(f.Sync(), m.SyncDir("/")); err != nil {
 		t.Fatal(err)
 	}
@@ -381,7 +381,7 @@ func TestCrashTornKeepsAnyWriteAndName(t *testing.T) {
 		}
 		seen[strings.Join(names, " ")] = true
 		for _, name := range names {
-			seen[content(t, c, "/"+name)] = true
+			seen[fileContent(t, c, "/"+name)] = true
 		}
 	}
 	for _, want := range []string{"f", "g", "f g", "old", "one", "two"} {
@@ -404,8 +404,8 @@ func TestLateFailureCompletesOperation(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var hit Op
-	m.Inject(func(op Op, _ string) error { hit = op; return &LateFailure{broken} })
+	var lastOp Op
+	m.Inject(func(op Op, _ string) error { lastOp = op; return &LateFailure{broken} })
 	_, createErr := m.Create("/d/created")
 	_, writeErr := f.WriteAt([]byte("bytes"), 0)
 	for op, err := range map[Op]error{
@@ -417,7 +417,7 @@ func TestLateFailureCompletesOperation(t *testing.T) {
 			t.Errorf("%s: %v", op, err)
 		}
 	}
-	if _, err := m.List("/d"); hit != OpList || !errors.Is(err, broken) {
+	if _, err := m.List("/d"); lastOp != OpList || !errors.Is(err, broken) {
 		t.Errorf("list: %v", err)
 	}
 	m.Inject(nil)
@@ -425,7 +425,7 @@ func TestLateFailureCompletesOperation(t *testing.T) {
 	if names, err := crashed.List("/d"); err != nil || !slices.Equal(names, []string{"f", "made", "moved"}) {
 		t.Errorf("List = %v, %v", names, err)
 	}
-	if got := content(t, crashed, "/d/moved"); got != "bytes" {
+	if got := fileContent(t, crashed, "/d/moved"); got != "bytes" {
 		t.Errorf("the file has %q", got)
 	}
 	if m.OpenFiles() != 0 {
