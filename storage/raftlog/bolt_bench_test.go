@@ -25,7 +25,6 @@ func cpuTime() time.Duration {
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// openLogs opens n logs of the given kind.
 func openLogs(b *testing.B, kind string, n int) (logs []raft.LogStore) {
 	if kind == "boltdb" {
 		for i := range n {

@@ -86,7 +86,7 @@ func TestBoltDeleteRangeEvictsCache(t *testing.T) {
 				var l raft.Log
 				err := b.GetLog(i, &l)
 				if deleted := i >= c.first && i <= c.last; deleted != errors.Is(err, raft.ErrLogNotFound) {
-					t.Errorf("entry %d: %v", i, err)
+					t.Errorf("GetLog(%d) = %v, want ErrLogNotFound exactly for deleted entries", i, err)
 				}
 			}
 		})
@@ -116,7 +116,7 @@ func TestBoltRestartsLogAfterSnapshot(t *testing.T) {
 	var l raft.Log
 	for _, i := range []uint64{3, 50} { // the old, possibly uncommitted end, and the gap
 		if err := b.GetLog(i, &l); !errors.Is(err, raft.ErrLogNotFound) {
-			t.Errorf("entry %d: %v", i, err)
+			t.Errorf("GetLog(%d) = %v, want ErrLogNotFound", i, err)
 		}
 	}
 }
@@ -130,7 +130,7 @@ func TestBoltMissingKeyErrorText(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := b.GetUint64([]byte("CurrentTerm")); err != nil || got != 7 {
-		t.Errorf("got %d, %v", got, err)
+		t.Errorf("GetUint64 = %d, %v; want 7", got, err)
 	}
 }
 
@@ -163,7 +163,7 @@ func TestBoltHungWriteIsFatal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if fatalErr == nil || !strings.Contains(fatalErr.Error(), "has not responded") {
-		t.Errorf("fatal: %v", fatalErr)
+		t.Errorf("Fatal was called with %v, want a hung disk error", fatalErr)
 	}
 	if got := b.Stats().SlowWrites; got != 1 {
 		t.Errorf("slow writes %d, want 1", got)

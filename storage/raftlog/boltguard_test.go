@@ -41,14 +41,14 @@ func TestBoltCorruptionWhileOpenIsNotFatal(t *testing.T) {
 			}
 			var l raft.Log
 			if err := b.GetLog(7, &l); !errors.Is(err, ErrDamaged) {
-				t.Fatalf("read: %v", err)
+				t.Fatalf("GetLog = %v, want ErrDamaged", err)
 			}
 			_, firstErr := b.FirstIndex()
 			_, lastErr := b.LastIndex()
 			_, termErr := b.GetUint64(raftKeys[0])
 			for _, err := range []error{firstErr, lastErr, termErr, b.Set(raftKeys[2], []byte("me")), b.StoreLog(testEntry(31, 1, 10)), b.DeleteRange(1, 2)} {
 				if !errors.Is(err, ErrDamaged) {
-					t.Errorf("got %v", err)
+					t.Errorf("operation after the corruption: got %v, want ErrDamaged", err)
 				}
 			}
 			if err := b.Close(); err != nil {
@@ -94,6 +94,6 @@ func TestBoltSetRejectsCorruptFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := b.SetUint64(raftKeys[0], 2); !errors.Is(err, ErrDamaged) {
-		t.Errorf("got %v", err)
+		t.Errorf("SetUint64 = %v, want ErrDamaged", err)
 	}
 }

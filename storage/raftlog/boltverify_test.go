@@ -74,7 +74,7 @@ func TestBoltBitFlipDetectedOrHarmless(t *testing.T) {
 			t.Fatalf("seed %d, byte %d: %v", seed, at, err)
 		}
 		if got, err := dumpBolt(b); err != nil || !slices.Equal(got, want) {
-			t.Errorf("seed %d, byte %d: %v, %v", seed, at, err, got)
+			t.Errorf("seed %d, byte %d: undetected corruption: error %v, contents %v", seed, at, err, got)
 		}
 		b.Close()
 	}
@@ -127,7 +127,7 @@ func TestBoltUpgradesLegacyFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenBolt(path, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("value without a checksum: %v", err)
+		t.Errorf("OpenBolt with a value without a checksum = %v, want ErrDamaged", err)
 	}
 }
 
@@ -149,6 +149,6 @@ func TestBoltOpensEmptyOrMissingFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := OpenBolt(zeroedPath, uncachedBoltOptions(t)); !errors.Is(err, ErrDamaged) {
-		t.Errorf("a file of zeros: %v", err)
+		t.Errorf("OpenBolt of a file of zeros = %v, want ErrDamaged", err)
 	}
 }

@@ -35,7 +35,7 @@ type workload struct {
 	clients []*groupClient
 }
 
-// groupClient writes one group's log, like Raft.
+// groupClient writes one group's log, as Raft would.
 type groupClient struct {
 	p       *workload
 	gid     uint64
@@ -62,12 +62,10 @@ func describeAll(logs []*raft.Log) (out []string) {
 	return out
 }
 
-// step sends one random request, and reports whether it succeeded.
 func (wl *workload) step(t *testing.T) bool {
 	return wl.clients[wl.r.IntN(len(wl.clients))].step(t)
 }
 
-// run runs all clients concurrently.
 func (wl *workload) run(t *testing.T, steps int) {
 	var wg sync.WaitGroup
 	for _, c := range wl.clients {
@@ -140,7 +138,8 @@ func (c *groupClient) nextIndex() uint64 {
 	return c.entries[len(c.entries)-1].Index + 1
 }
 
-// checkRecovery recovers fs and compares each log with its model. An unacknowledged batch may be partly present.
+// checkRecovery recovers fs and compares each log with its model. An unacknowledged batch may be partly
+// present.
 func (wl *workload) checkRecovery(t *testing.T, what string, fs *vfs.Mem) {
 	t.Helper()
 	if t.Failed() {
@@ -162,7 +161,7 @@ func (wl *workload) checkRecovery(t *testing.T, what string, fs *vfs.Mem) {
 			return
 		}
 		if got := logContents(t, g); !m.allows(got) {
-			t.Errorf("%s: group %d has\n%v\nwant\n%v\nor up to\n%v", what, gid, got, m.acked, m.pending)
+			t.Errorf("%s: group %d has\n%v\nwant\n%v\nor a result of the pending requests\n%v", what, gid, got, m.acked, m.pending)
 		}
 	}
 }
@@ -228,7 +227,7 @@ func (wl *workload) checkCrashes(t *testing.T, fs *vfs.Mem, tornRand *rand.Rand,
 	for range 2 {
 		crashed := fs.CrashTorn(tornRand)
 		wl.checkRecovery(t, fmt.Sprintf("before %s %s, torn", op, name), crashed)
-		wl.checkRecovery(t, "again", crashed.CrashTorn(tornRand))
+		wl.checkRecovery(t, "after a second torn crash", crashed.CrashTorn(tornRand))
 	}
 }
 
@@ -237,7 +236,7 @@ func runWithCrashChecksOnFullDisk(t *testing.T, seed uint64, steps int) {
 	t.Helper()
 	d := newFullDisk()
 	o := quietOptions(t)
-	o.Fatal = func(error) {} // the replacement of a deleted suffix may happen not to fit
+	o.Fatal = func(error) {} // the reserved space may be too small for the replacement of a deleted suffix
 	wl := newWorkload(seed, openWAL(t, d, o))
 	tornRand := rand.New(rand.NewPCG(seed, 9))
 	d.Inject(func(op vfs.Op, name string) error {
@@ -275,7 +274,7 @@ func (wl *workload) resyncModels(t *testing.T) {
 		g := mustGroup(t, wl.w, c.gid)
 		got := logContents(t, g)
 		if !m.allows(got) {
-			t.Fatalf("group %d has\n%v\nwant\n%v\nor up to\n%v", c.gid, got, m.acked, m.pending)
+			t.Fatalf("group %d has\n%v\nwant\n%v\nor a result of the pending requests\n%v", c.gid, got, m.acked, m.pending)
 		}
 		first, _ := g.FirstIndex()
 		c.entries = nil

@@ -44,7 +44,7 @@ func TestDropRebuildsCorruptGroup(t *testing.T) {
 			fs := newCorruptWAL(t, o, corrupt)
 			w := openWAL(t, fs, o)
 			if _, err := w.Group(1); !errors.Is(err, ErrDamaged) {
-				t.Fatalf("group 1: %v", err)
+				t.Fatalf("Group(1) = %v, want ErrDamaged", err)
 			}
 			_, group2Err := w.Group(2)
 			g, err := w.Drop(1)
@@ -82,13 +82,13 @@ func TestCorruptFilesReleasedAfterAllDrops(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	testwait.For(t, "a single file", func() bool { return w.Stats().Files == 1 })
+	testwait.For(t, "all old files to be released", func() bool { return w.Stats().Files == 1 })
 	w.Close()
 	w = openWAL(t, fs, o)
 	defer w.Close()
 	for gid := uint64(1); gid <= 4; gid++ {
 		if got := logContents(t, mustGroup(t, w, gid)); len(got) != 0 {
-			t.Errorf("group %d has %v", gid, got)
+			t.Errorf("group %d has %v, want no entries", gid, got)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestCorruptionAfterDropIsReported(t *testing.T) {
 	defer w.Close()
 	for gid := uint64(1); gid <= 2; gid++ {
 		if _, err := w.Group(gid); !errors.Is(err, ErrDamaged) {
-			t.Errorf("group %d: %v", gid, err)
+			t.Errorf("Group(%d) = %v, want ErrDamaged", gid, err)
 		}
 	}
 }

@@ -80,9 +80,9 @@ var faultScenarios = []faultScenario{{
 	do: func(t *testing.T, wl *workload, _ func() bool) { wl.drop(t, 1) },
 }}
 
-// Each call fails once, including those of the recycler and Close, with no, partial or full effect. Either
-// the error is fatal, or the log continues and releases its files. After a crash the acknowledged entries are
-// intact, and no descriptor or file is leaked.
+// Each file system call fails once, including those of the recycler and of Close, with no, partial or full
+// effect. The error must be fatal, or the log must continue and release its files. After a crash the
+// acknowledged entries must be intact, and no descriptor or file may be leaked.
 func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 	stride := 1
 	if testing.Short() {
@@ -103,7 +103,7 @@ func TestFaultInjectionKeepsAckedEntries(t *testing.T) {
 	}
 }
 
-// runWithFault fails call number at, and reports whether that call was reached.
+// runWithFault fails the file system call with the number failAt, and reports whether that call was reached.
 func (sc *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, failAt int, failure error) bool {
 	t.Helper()
 	o := quietOptions(t)

@@ -78,7 +78,6 @@ func TestAppendsResumeAfterFullDisk(t *testing.T) {
 	}
 }
 
-// Prefix deletion, which releases files, and Close both work on a full disk.
 func TestDeletePrefixOnFullDisk(t *testing.T) {
 	d := newFullDisk(vfs.OpAllocate)
 	w := openWAL(t, d, walOptions(t))
@@ -269,7 +268,7 @@ func TestTermWriteRetriedOnFullDisk(t *testing.T) {
 		return nil
 	})
 	if err != nil || tries != 2 {
-		t.Errorf("%v after %d tries", err, tries)
+		t.Errorf("got %v after %d attempts, want success after 2", err, tries)
 	}
 }
 
@@ -337,7 +336,7 @@ func TestLastFileKeptUntilSuccessorWritten(t *testing.T) {
 	d.full.Store(true)
 	w.batch = nil
 	if err := w.write(w.appendBatchRecord(nil)); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("the write on a full disk: %v", err)
+		t.Errorf("write on a full disk = %v, want ENOSPC", err)
 	}
 	if more, err := w.recycler.cleanOldest(); more || err != nil || w.Stats().Files != 1 {
 		t.Errorf("cleanOldest = %v, %v with %d files; want false, nil with 1", more, err, w.Stats().Files)

@@ -42,12 +42,12 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 			burst()
 			time.Sleep(idleInterval * 2 / 3)
 			if n := countSpareFiles(t, fs); n < sparesMax-1 { // one spare may have become the prepared file
-				t.Fatalf("%d spare files between two bursts", n)
+				t.Fatalf("%d spare files between two bursts, want at least sparesMax-1", n)
 			}
 		}
 		time.Sleep(3 * idleInterval)
 		if n := countSpareFiles(t, fs); n != idleSpares {
-			t.Errorf("%d spare files when idle", n)
+			t.Errorf("%d spare files when idle, want idleSpares", n)
 		}
 		burst()
 		want := logContents(t, g)
@@ -79,16 +79,16 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 		synctest.Wait()
 		before := w.Stats().Files
 		if before < 15 {
-			t.Fatalf("there are %d files: the test is too small", before)
+			t.Fatalf("setup created %d files, want at least 15", before)
 		}
 		time.Sleep(3 * idleInterval)
 		// 30 entries take two or three files; allow as much garbage again, plus idleFiles.
 		if s := w.Stats(); s.Files > 7 {
-			t.Errorf("%d files are left of %d", s.Files, before)
+			t.Errorf("%d of %d files are left, want at most 7", s.Files, before)
 		}
 		want := [][]string{logContents(t, idle), logContents(t, busy)}
 		if len(want[0]) != 20 || len(want[1]) != 10 {
-			t.Errorf("the logs have %d and %d entries", len(want[0]), len(want[1]))
+			t.Errorf("the logs have %d and %d entries, want 20 and 10", len(want[0]), len(want[1]))
 		}
 		recovered := openWAL(t, fs.Crash(vfs.LoseAll), walOptions(t))
 		for i, g := range []*GroupLog{mustGroup(t, recovered, 1), mustGroup(t, recovered, 2)} {
@@ -104,7 +104,6 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 	})
 }
 
-// Idle compaction terminates however sparse the live entries are.
 func TestIdleCompactionTerminates(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))

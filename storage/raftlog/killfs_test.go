@@ -118,7 +118,6 @@ func (d *killFS) SyncDir(dir string) error {
 	return d.runOp(vfs.OpSyncDir, func(bool) error { return d.OS.SyncDir(dir) })
 }
 
-// killFile is a file of a killFS.
 type killFile struct {
 	vfs.File
 	fs *killFS

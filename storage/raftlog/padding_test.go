@@ -48,7 +48,7 @@ func TestWritesEndAtPageOrFileBoundary(t *testing.T) {
 	}
 	for _, end := range fs.writeEnds {
 		if end%vfs.PageBytes != 0 && end != o.FileBytes {
-			t.Errorf("a write ends at %d", end)
+			t.Errorf("a write ends at %d, want a page or file boundary", end)
 		}
 	}
 	if len(fs.writeEnds) < 200 {
@@ -94,7 +94,7 @@ func TestSpareFileEvictedFromPageCache(t *testing.T) {
 		synctest.Wait()
 		// One spare may have become the prepared file.
 		if spares := countSpareFiles(t, fs.Mem); spares == 0 || fs.dropCacheCalls < spares || fs.dropCacheCalls > spares+1 {
-			t.Errorf("%d spare files, and the pages of %d were dropped", spares, fs.dropCacheCalls)
+			t.Errorf("%d spare files and %d DropCache calls, want one call per file", spares, fs.dropCacheCalls)
 		}
 	})
 }

@@ -102,7 +102,7 @@ func TestWritePreservesPartialPage(t *testing.T) {
 	recovered := openWAL(t, fs.Crash(vfs.LoseAll), o)
 	defer recovered.Close()
 	if got := logContents(t, mustGroup(t, recovered, 1)); len(got) != 6 {
-		t.Errorf("after a power cut the log has %v", got)
+		t.Errorf("log after a power failure = %v, want 6 entries", got)
 	}
 }
 

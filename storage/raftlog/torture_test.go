@@ -35,7 +35,6 @@ const (
 	tortureTimeEnv  = "RAFTLOG_TORTURE_TIME"  // duration of each torture test, such as 1h
 )
 
-// tortureDuration returns how long a torture test runs.
 func tortureDuration(t *testing.T) time.Duration {
 	t.Helper()
 	if testing.Short() {
@@ -196,8 +195,9 @@ type groupModel struct {
 	votes voteModel
 }
 
-// applyReport applies one line from the child. A line cut short by the kill is ignored, because its operation
-// had not started.
+// applyReport applies one line from the child. "try", "snap" and "vote" announce a log write, a snapshot and
+// a vote; "did", "snapped" and "voted" acknowledge them. A line cut short by the kill is ignored, because its
+// operation had not started.
 func (m *groupModel) applyReport(fields []string) {
 	number := func(i int) (n uint64) { n, _ = strconv.ParseUint(fields[i], 10, 64); return n }
 	switch {
@@ -236,7 +236,7 @@ func (m *groupModel) checkLog(t *testing.T, g *GroupLog) {
 	last, _ := g.LastIndex()
 	ok := first == m.first && last == m.last || len(m.terms) == 0 && last == 0
 	if m.pending && !ok {
-		partialAppend := m.pendingLast > m.last && last > m.last && last < m.pendingLast // a partial append
+		partialAppend := m.pendingLast > m.last && last > m.last && last < m.pendingLast
 		ok = first == m.pendingFirst && (last == m.pendingLast || partialAppend)
 	}
 	if !ok {
@@ -347,8 +347,8 @@ func randomFailPoint() failPoint {
 	return p
 }
 
-// runTortureChild runs a child until its fail point or a random timeout, and applies its reports to logs. It
-// reports whether the fail point was reached.
+// runTortureChild runs a child until its fail point or a random timeout, and applies its reports to models.
+// It reports whether the fail point was reached.
 func runTortureChild(t *testing.T, dir string, point failPoint, votesOnly bool, models []groupModel) bool {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], "-test.run", "^TestTortureChild$", "-test.timeout", "0")

@@ -80,7 +80,7 @@ func runPagingLoop(fs vfs.FS, dir string) {
 			}
 			rec, ok := s.Get(1, oldest)
 			if !ok || !bytes.Equal(rec.Body, tortureBody(oldest)) {
-				panic(fmt.Sprintf("message %d has %d bytes", oldest, len(rec.Body)))
+				panic(fmt.Sprintf("message %d is missing or differs (%d bytes)", oldest, len(rec.Body)))
 			}
 			s.Drop(1, oldest, oldest)
 			oldest++
@@ -173,7 +173,7 @@ func checkPagedSnapshot(t *testing.T, dir string) {
 			owner.Lock()
 		}
 		if rec, ok := s.Get(1, seq); !ok || !bytes.Equal(rec.Body, tortureBody(seq)) {
-			t.Fatalf("message %d has %d bytes", seq, len(rec.Body))
+			t.Fatalf("message %d is missing or differs (%d bytes)", seq, len(rec.Body))
 		}
 	}
 	s.Close()

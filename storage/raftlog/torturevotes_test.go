@@ -86,7 +86,7 @@ func (v *voteModel) checkVotes(t *testing.T, dir string, gid uint64) {
 		ok = ok && (got == v.acked[i] || got == v.pending && (i == 0 || found[i-1] == v.pending))
 	}
 	if maxFirst := max(last, voteEntriesKept) - voteEntriesKept + 1; !ok || first < v.first || last > 0 && first > maxFirst {
-		t.Fatalf("group %d has %d..%d, the term %d, and in %d a vote for %.20q; acknowledged %v from %d on, pending %d",
+		t.Fatalf("group %d: entries %d..%d, term %d, vote term %d, vote %.20q; model: acknowledged %v, first index %d, pending %d",
 			gid, first, last, found[1], found[2], name, v.acked, v.first, v.pending)
 	}
 	for i := first; i <= last && last > 0; i++ {

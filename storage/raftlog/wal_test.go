@@ -106,7 +106,7 @@ func TestWALEntriesSurviveReopen(t *testing.T) {
 	w.Close()
 }
 
-// A corrupt entry retains its file. Its group is notified, and the file is released after Drop.
+// A corrupt entry keeps its file from being released until its group, which is notified, is dropped.
 func TestCorruptEntryInOldFileIsReported(t *testing.T) {
 	fs := vfs.NewMem()
 	w := openWAL(t, fs, walOptions(t))
@@ -158,7 +158,7 @@ func TestOldFilesAreRecycled(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if got := logContents(t, mustGroup(t, w, 2)); len(got) != 2 {
-		t.Errorf("the slow group has %v", got)
+		t.Errorf("the slow group has %v, want 2 entries", got)
 	}
 }
 
@@ -245,7 +245,7 @@ func TestConcurrentGroups(t *testing.T) {
 	defer w.Close()
 	for gid := uint64(1); gid <= 6; gid++ {
 		if last, _ := mustGroup(t, w, gid).LastIndex(); last != 300 {
-			t.Errorf("group %d ends at %d", gid, last)
+			t.Errorf("group %d: LastIndex = %d, want 300", gid, last)
 		}
 		logContents(t, mustGroup(t, w, gid))
 	}
@@ -353,7 +353,7 @@ func TestGetLogDetectsCorruption(t *testing.T) {
 	corruptRecord(t, fs, w, 1, 2, recordHeaderBytes+10)
 	var l raft.Log
 	if err := g.GetLog(2, &l); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), w.file.path) {
-		t.Errorf("got %v", err)
+		t.Errorf("GetLog = %v, want ErrDamaged with the file's path", err)
 	}
 	if err := g.GetLog(3, &l); err != nil {
 		t.Error(err)
@@ -380,6 +380,6 @@ func TestGetHeadReturnsDataOnlyForConfiguration(t *testing.T) {
 		}
 	}
 	if err := g.GetHead(3, new(raft.Log)); !errors.Is(err, raft.ErrLogNotFound) {
-		t.Errorf("missing entry: %v", err)
+		t.Errorf("GetHead of a missing entry = %v, want ErrLogNotFound", err)
 	}
 }

@@ -43,8 +43,7 @@ func onNextSync(fs *vfs.Mem, f func() error) {
 	})
 }
 
-// openIdleWAL opens a WAL and waits until its next file is prepared, so that the next sync belongs to a
-// write.
+// openIdleWAL opens a WAL and waits until its next file is prepared, so that the next sync is a write's.
 func openIdleWAL(t *testing.T, fs *vfs.Mem, o Options) *WAL {
 	t.Helper()
 	w := openWAL(t, fs, o)
@@ -61,7 +60,7 @@ func TestWatchdogDefaults(t *testing.T) {
 	b := openTestBolt(t, t.TempDir()+"/log", Options{})
 	for _, o := range []Options{w.opts, b.opts} {
 		if o.SlowAfter != time.Second || o.HungAfter != 5*time.Second {
-			t.Errorf("slow after %v, hung after %v", o.SlowAfter, o.HungAfter)
+			t.Errorf("SlowAfter = %v, HungAfter = %v; want 1s and 5s", o.SlowAfter, o.HungAfter)
 		}
 	}
 }
@@ -102,7 +101,7 @@ func TestHungSyncIsFatal(t *testing.T) {
 	onNextSync(fs, func() error { fatalErr = <-fatal; return nil })
 	appendEntries(t, mustGroup(t, w, 1), 1, 1, 1, 10)
 	if !errors.Is(fatalErr, ErrHung) {
-		t.Errorf("fatal: %v", fatalErr)
+		t.Errorf("Fatal was called with %v, want ErrHung", fatalErr)
 	}
 }
 
@@ -125,7 +124,7 @@ func TestFailedSyncIsFatal(t *testing.T) {
 	err := g.StoreLog(testEntry(2, 1, 10))
 	returned = true
 	if !errors.Is(err, broken) || len(fatal) != 1 || !errors.Is(fatal[0], broken) {
-		t.Errorf("got %v, fatal %v", err, fatal)
+		t.Errorf("StoreLog = %v, Fatal calls = %v; want the sync error in both", err, fatal)
 	}
 	if err := g.StoreLog(testEntry(2, 1, 10)); err == nil {
 		t.Error("StoreLog succeeded after a failed sync")

@@ -27,7 +27,7 @@ func TestBacklogIsPagedOutWithinTheBudget(t *testing.T) {
 	fx := newBacklogFixture(t, true)
 	fx.pager.pageOutToLimits()
 	if used := fx.pager.residentBytes.Load(); used > (backlogChunks+2)*testChunkBytes {
-		t.Errorf("%d bytes are in memory", used)
+		t.Errorf("%d bytes are in memory, want at most the backlog limit", used)
 	}
 	for seq := uint64(1); seq <= 4000; seq++ {
 		if r, _ := fx.fetch(1, seq); !bytes.Equal(r.Body, testBody(1, seq, testChunkBytes/4)) {
@@ -55,7 +55,7 @@ func TestBacklogLimitSkipsReadersAndShortQueues(t *testing.T) {
 	}
 	for q := uint64(2); q < 200; q++ {
 		if fx.Paged(q) {
-			t.Fatalf("queue %d has one chunk, which is paged out", q)
+			t.Fatalf("the only chunk of queue %d was paged out", q)
 		}
 	}
 }

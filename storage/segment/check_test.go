@@ -27,7 +27,7 @@ func TestCheckFile(t *testing.T) {
 		"another format": check(make([]byte, 200), 200, hexID),
 	} {
 		if !errors.Is(err, ErrDamaged) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: CheckFile = %v, want ErrDamaged", name, err)
 		}
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"warren/storage/vfs"
 )
 
-// countingFS counts open files.
 type countingFS struct {
 	*vfs.Mem
 	open atomic.Int64
@@ -107,7 +106,7 @@ func TestClosedFolderRejectsWrites(t *testing.T) {
 	w := fx.folder.borrowSnapshotWriter()
 	fx.folder.Close()
 	if err := w.write(1, &v.queues[0].chunks[0]); err == nil {
-		t.Error("an extent was written")
+		t.Error("write to a closed folder succeeded")
 	}
 	fx.folder.returnSnapshotWriter(w)
 	v.Release()

@@ -88,7 +88,6 @@ func newReplica(fs vfs.FS) (*replica, error) {
 	return rep, nil
 }
 
-// restore restores the newest snapshot.
 func (rep *replica) restore() error {
 	list, err := rep.snapshots.List()
 	if err != nil || len(list) == 0 {

@@ -35,7 +35,7 @@ func TestReadsForManyQueuesStayWithinBudget(t *testing.T) {
 		}
 		fx.pager.readNext()
 		if got := fx.pager.residentBytes.Load(); got > budget {
-			t.Fatalf("%d bytes in memory", got)
+			t.Fatalf("%d bytes in memory, which exceeds the budget", got)
 		}
 	}
 	if len(fx.fake.arrived) != queues {
@@ -104,7 +104,7 @@ func TestHeadExpiryKnownWhilePagedOut(t *testing.T) {
 			first = 5
 		}
 		if ms, known := fx.Expiry(q, first); known != want.known || ms != want.ms {
-			t.Errorf("queue %d: %d, %v", q, ms, known)
+			t.Errorf("queue %d: Expiry = %d, %v; want %+v", q, ms, known, want)
 		}
 	}
 	if len(fx.pager.reads) != 1 {
@@ -140,7 +140,6 @@ func TestRequestedExpiriesSurviveEviction(t *testing.T) {
 	}
 }
 
-// Many queues are read concurrently, with memory for only a few chunks.
 func TestManyReadersShareLittleMemory(t *testing.T) {
 	const queues, count, budget = 60, 200, 512 << 10
 	p := NewPager(vfs.NewMem(), budget, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
@@ -221,7 +220,7 @@ func TestFetchDoesNotLoadChunk(t *testing.T) {
 	for fx.pager.readNext() {
 	}
 	if !errors.Is(fx.fake.damaged, ErrDamaged) {
-		t.Errorf("damaged: %v", fx.fake.damaged)
+		t.Errorf("reported error = %v, want ErrDamaged", fx.fake.damaged)
 	}
 }
 

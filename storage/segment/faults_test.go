@@ -17,7 +17,6 @@ type faultScenario struct {
 	do      func(fs vfs.FS, log []logOp) *replica // returns nil if the replica failed to start
 }
 
-// close closes the replica and removes its files.
 func (rep *replica) close() {
 	rep.fake.Lock()
 	rep.Store.Close()
@@ -64,9 +63,8 @@ var faultScenarios = []faultScenario{{
 	},
 }}
 
-// Each call fails once, including those of closing, with no, partial or full effect. The running store has
-// all logged messages or reports corruption. After a crash it has them all, and no descriptor or file is
-// leaked.
+// Each file system call fails once, with no, partial or full effect. The running store must keep all logged
+// messages or report corruption. After a crash it must recover them all, and leak no descriptor or file.
 func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	stride := 1
 	if testing.Short() {
@@ -85,7 +83,7 @@ func TestFaultInjectionLosesNoMessage(t *testing.T) {
 	}
 }
 
-// runWithFault fails call number at, and reports whether that call was reached.
+// runWithFault fails the file system call with the number failAt, and reports whether that call was reached.
 func (sc *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, failAt int, failure error) (injected bool) {
 	t.Helper()
 	calls, what := 0, ""
@@ -122,7 +120,7 @@ func (sc *faultScenario) runWithFault(t *testing.T, fs *vfs.Mem, log []logOp, fa
 		names, err := crashed.List(pagedDir)
 		snapshotNames, err2 := crashed.List(snapshotsDir)
 		if err := errors.Join(err, err2); err != nil || len(names) > 0 || len(snapshotNames) > 2 || crashed.OpenFiles() != 0 {
-			t.Fatalf("%s: %v and %v are left, and %d files are open, %v", what, names, snapshotNames, crashed.OpenFiles(), err)
+			t.Fatalf("%s: leftover segments %v, snapshots %v, %d open files, error %v", what, names, snapshotNames, crashed.OpenFiles(), err)
 		}
 		for _, name := range snapshotNames {
 			if strings.HasSuffix(name, ".tmp") {

@@ -31,7 +31,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	}
 	owner := newFakeOwner()
 	s := f.NewStore(owner)
-	var bytesPut atomic.Int64 // bytes put so far
+	var bytesPut atomic.Int64
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -48,12 +48,12 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !ok(); {
 			if time.Now().After(end) {
-				t.Fatalf("%s: %d MiB are in memory, %d were put", what, p.residentBytes.Load()>>20, bytesPut.Load()>>20)
+				t.Fatalf("timed out waiting for %s: %d MiB are in memory, %d MiB were put", what, p.residentBytes.Load()>>20, bytesPut.Load()>>20)
 			}
 			<-time.After(time.Millisecond)
 		}
 	}
-	await("reaching the hard limit", func() bool { return p.residentBytes.Load() > maxBytes })
+	await("memory to reach the hard limit", func() bool { return p.residentBytes.Load() > maxBytes })
 	passes := func() uint64 { p.mu.Lock(); defer p.mu.Unlock(); return p.passCount }
 	pass := passes()
 	await("the next page-out attempt", func() bool { return passes() > pass })
@@ -62,7 +62,7 @@ func TestFullDiskBoundsMemory(t *testing.T) {
 	}
 	full.Store(false)
 	<-done
-	await("after space was freed", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
+	await("memory to return to the budget", func() bool { return p.residentBytes.Load() <= budget+budget/2+slack })
 }
 
 func TestCancelWaitsOnFullDisk(t *testing.T) {

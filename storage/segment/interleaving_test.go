@@ -24,11 +24,11 @@ type interleaver struct {
 	views            []capturedView
 	writerActive     bool // an operation of the writer goroutine is in progress
 	readerActive     bool // an operation of the reader goroutine is in progress
-	depth            int  // nesting depth
+	depth            int  // current nesting depth
 	nestingDisabled  bool
-	injectErrors     bool // inject occasional I/O errors
-	injectCorruption bool // occasionally corrupt files
-	hasCorruptFile   bool // a file has been corrupted
+	injectErrors     bool
+	injectCorruption bool
+	hasCorruptFile   bool
 }
 
 type capturedView struct {

@@ -56,7 +56,6 @@ func newFixture(t fataler, fs vfs.FS, budget int64) *fixture {
 
 type fataler interface{ Fatalf(string, ...any) }
 
-// pageAllOut pages out all resident chunks.
 func (fx *fixture) pageAllOut() {
 	for fx.pager.pageOutStore(fx.Store, (*Store).selectVictims) {
 	}
@@ -238,7 +237,7 @@ func (fx *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64)
 	fx.pager.removeUnusedFiles()
 	names, err := fs.List(pagedDir)
 	if err != nil || len(names) > 2 { // one for the Pager, one for snapshots
-		t.Fatalf("%v are left, %v", names, err)
+		t.Fatalf("leftover files = %v, error = %v; want at most 2 files", names, err)
 	}
 	if fx.pager.residentBytes.Load() != 0 || fx.Total() != 0 {
 		t.Fatalf("%d bytes of memory and %d of bodies are left", fx.pager.residentBytes.Load(), fx.Total())
@@ -372,7 +371,7 @@ func TestExtentBitFlipIsDetected(t *testing.T) {
 		}
 	}
 	if used := extentHeaderBytes + 5*(indexEntryBytes+40); detected < used {
-		t.Errorf("%d of %d bytes were checked", detected, used)
+		t.Errorf("corruption was detected in only %d of %d bytes", detected, used)
 	}
 }
 
@@ -389,7 +388,7 @@ func TestCorruptionIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, ok := fx.fetch(1, 1); ok || !errors.Is(fx.fake.damaged, ErrDamaged) {
-		t.Errorf("got %v, %v", ok, fx.fake.damaged)
+		t.Errorf("found = %v, reported error = %v; want false and ErrDamaged", ok, fx.fake.damaged)
 	}
 	v := fx.View()
 	defer v.Release()
@@ -449,7 +448,7 @@ func TestFolderEmptiedAfterCrash(t *testing.T) {
 		for _, crashed := range []*vfs.Mem{fs.Crash(vfs.LoseAll), fs.Crash(vfs.LoseHalf), fs.Crash(vfs.LoseNothing), fs.CrashTorn(r)} {
 			restarted := newFixture(t, crashed, 1<<20)
 			if names, err := crashed.List(pagedDir); err != nil || len(names) != 0 {
-				t.Fatalf("%v are left, %v", names, err)
+				t.Fatalf("leftover files = %v, error = %v; want none", names, err)
 			}
 			restarted.fill(1, 10, 10)
 			restarted.pageAllOut()
@@ -626,7 +625,7 @@ func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 		owner.Unlock()
 		f.WaitForPageOut()
 		if used := p.residentBytes.Load(); used > 48<<20 || used < 36<<20 {
-			t.Errorf("%d MiB are in memory after the wait", used>>20)
+			t.Errorf("%d MiB are in memory after the wait, want 36 to 48", used>>20)
 		}
 	})
 }
@@ -639,7 +638,7 @@ func TestCompactionReportsCorruption(t *testing.T) {
 	c := fx.queues[1].chunks[0]
 	flipBit(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
 	if err := fx.pager.compact(fx.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(fx.fake.damaged, ErrDamaged) {
-		t.Errorf("compaction: %v, reported: %v", err, fx.fake.damaged)
+		t.Errorf("compact = %v, reported error = %v; want ErrDamaged for both", err, fx.fake.damaged)
 	}
 }
 

@@ -116,7 +116,7 @@ func TestLinkedSegmentBitFlipIsDetected(t *testing.T) {
 		flipBit(t, fs, name, at)
 	}
 	if used := fileHeaderBytes + extentHeaderBytes + 5*(indexEntryBytes+40); detected < used {
-		t.Errorf("%d of %d bytes were checked", detected, used)
+		t.Errorf("corruption was detected in only %d of %d bytes", detected, used)
 	}
 }
 
@@ -331,8 +331,7 @@ func TestSaveConcurrentWithPaging(t *testing.T) {
 	}
 }
 
-// checkRestoredRange checks that a restored store has the messages first to last, and
-// closes it.
+// checkRestoredRange checks that a restored store has the messages first to last, and closes it.
 func (d *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, last uint64) {
 	t.Helper()
 	d.Lock()
@@ -340,7 +339,7 @@ func (d *loadDriver) checkRestoredRange(t *testing.T, restored *Store, first, la
 	d.Unlock()
 	err := view.Each(func(q, seq uint64, r Record) error {
 		if seq != next || !bytes.Equal(r.Body, testBody(q, seq, 100)) {
-			return fmt.Errorf("message %d, want %d, or it differs", seq, next)
+			return fmt.Errorf("got message %d, want an intact message %d", seq, next)
 		}
 		next++
 		return nil

@@ -33,7 +33,7 @@ func TestFanoutStoresBodyOnce(t *testing.T) {
 				fanOut(s, Source{}, queues, seq, testBody(0, seq, c.size))
 			}
 			if used, oneCopyBytes := memory.Used(), int64(c.size*c.count); used < oneCopyBytes || used > 2*oneCopyBytes {
-				t.Errorf("%d bytes of bodies take %d", oneCopyBytes, used)
+				t.Errorf("%d bytes of bodies use %d bytes of memory, want one copy", oneCopyBytes, used)
 			}
 			for q := uint64(1); q < queues; q++ {
 				s.DropQueue(q)
@@ -65,7 +65,7 @@ func TestQueueDoesNotRetainOtherQueuesMessages(t *testing.T) {
 		s.DropQueue(q)
 	}
 	if s.sharedBytes > 2*s.Total() {
-		t.Errorf("%d bytes of bodies take %d", s.Total(), s.sharedBytes)
+		t.Errorf("%d bytes of bodies use %d bytes of memory, want at most twice that", s.Total(), s.sharedBytes)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestSharedBigBodyReleasedByLastDrop(t *testing.T) {
 	fanOut(s, Source{Memory: memory}, 2, 1, testBody(0, 1, bigBodyBytes))
 	s.Drop(1, 1, 1)
 	if s.sharedBytes != bigBodyBytes {
-		t.Errorf("sharedBytes = %d after one drop, want bigBody", s.sharedBytes)
+		t.Errorf("sharedBytes = %d after one drop, want bigBodyBytes", s.sharedBytes)
 	}
 	if s.Drop(2, 1, 1); s.sharedBytes != 0 {
 		t.Errorf("sharedBytes = %d after both drops, want 0", s.sharedBytes)

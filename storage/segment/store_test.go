@@ -179,7 +179,7 @@ func TestGetBeforeDrainedTail(t *testing.T) {
 			s.Put(1, seq, 0, 0, 0, testBody(1, seq, chunkBytes))
 		}
 		s.Drop(1, count, count)
-		for seq := count - 1; seq > 0; seq-- { // backwards, so that the hint does not help
+		for seq := count - 1; seq > 0; seq-- { // backwards, so that the cached chunk index does not help
 			if _, ok := s.Get(1, seq); !ok {
 				t.Errorf("%d messages, the last dropped: %d is missing", count, seq)
 			}
@@ -217,7 +217,7 @@ func TestUnreadBlocksAreReused(t *testing.T) {
 		round()
 	}
 	if got := testing.AllocsPerRun(20, round); got > 60 {
-		t.Errorf("%v allocations per 2000 messages", got)
+		t.Errorf("%v allocations per 2000 messages, want at most 60", got)
 	}
 }
 
@@ -378,7 +378,7 @@ func TestBlockSizeWastesLittleSpace(t *testing.T) {
 	for n := 1; n <= 1000; n++ {
 		b := s.freeBlocks.get(n, max(blockBytesMin, 2*n))
 		if len(b) < 2*n || len(b)%n > len(b)/6 { // allow for the allocator's rounding
-			t.Errorf("a block of %d bytes for bodies of %d", len(b), n)
+			t.Errorf("a block of %d bytes wastes too much space for bodies of %d bytes", len(b), n)
 		}
 	}
 }
@@ -393,7 +393,7 @@ func TestRecordCapacityIsBounded(t *testing.T) {
 			maxCap = recsMin + len(h.recs)*3/2
 		}
 		if cap(h.recs) > min(maxCap, chunkSlots) {
-			t.Errorf("%d records have a capacity of %d", len(h.recs), cap(h.recs))
+			t.Errorf("%d records have an excessive capacity of %d", len(h.recs), cap(h.recs))
 		}
 	}
 }

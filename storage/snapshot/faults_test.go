@@ -14,7 +14,6 @@ import (
 	"warren/storage/vfs"
 )
 
-// injectedFailures are the errors to inject.
 var injectedFailures = []error{errInjected, &vfs.PartialFailure{Err: errInjected}, &vfs.LateFailure{Err: errInjected}}
 
 // faultScenario is a store operation in which one file system call fails.
@@ -26,7 +25,7 @@ type faultScenario struct {
 	check func(t *testing.T, s *Store, err error)
 }
 
-const faultStateBytes = 700 // size of each state
+const faultStateBytes = 700
 
 // takeTwoLinked takes two snapshots with linked files.
 func takeTwoLinked(t *testing.T, s *Store) {
@@ -177,7 +176,7 @@ var faultScenarios = []faultScenario{{
 	do: func(s *Store) error { return Clear(s.fs, snapshotsDir) },
 	check: func(t *testing.T, s *Store, err error) {
 		if got, left := indexesIgnoringError(s), stagedFiles(s); err == nil && len(got)+len(left) > 0 {
-			t.Fatalf("%v and %v are left", got, left)
+			t.Fatalf("Clear left the snapshots %v and the staged files %v", got, left)
 		}
 	},
 }}
@@ -190,8 +189,9 @@ func indexesIgnoringError(s *Store) (list []uint64) {
 	return list
 }
 
-// Each call of each operation fails once, with no, partial or full effect. The power then fails before and
-// after a retry. All listed snapshots are intact, all acknowledged ones exist, and no file is leaked.
+// Each file system call of each scenario fails once, with no, partial or full effect. A power failure is
+// simulated before and after a retry. All listed snapshots must be intact, all acknowledged ones must exist,
+// and no file may be leaked.
 func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
 	stride, crashes := 1, []vfs.Loss{vfs.LoseAll, vfs.LoseHalf, vfs.LoseNothing, lossTorn, lossTorn, lossTorn}
 	if testing.Short() {
@@ -210,7 +210,7 @@ func TestFaultInjectionLosesNoSnapshot(t *testing.T) {
 // lossTorn selects CrashTorn, seeded with the number of the call.
 const lossTorn vfs.Loss = -1
 
-// runWithFault fails call number at, and reports whether that call was reached.
+// runWithFault fails the file system call with the number failAt, and reports whether that call was reached.
 func (sc *faultScenario) runWithFault(t *testing.T, failAt int, failure error, crashes []vfs.Loss) (injected bool) {
 	t.Helper()
 	fs := newFS(t)

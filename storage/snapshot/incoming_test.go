@@ -19,7 +19,6 @@ func peerFile(number uint64, bytes int64) File {
 	return File{Name: fmt.Sprintf("%016x-abcdefgh.seg", number), Bytes: bytes, ID: fmt.Sprintf("id-%d", number)}
 }
 
-// peerFileContent returns the content of a file from peerFile.
 func peerFileContent(f File) []byte {
 	var number uint64
 	fmt.Sscanf(f.ID, "id-%d", &number)
@@ -99,7 +98,7 @@ func wantReceived(t testing.TB, s *Store, n int) {
 		}
 		for _, f := range r.Files() {
 			if got := readFile(t, s.fs, path.Join(r.Folder(), f.Name)); !bytes.HasPrefix(got, peerFileContent(f)) {
-				t.Fatalf("snapshot %d: %s has other bytes", m.Index, f.Name)
+				t.Fatalf("snapshot %d: %s has the wrong content", m.Index, f.Name)
 			}
 		}
 		if err := r.Close(); err != nil {
@@ -181,18 +180,18 @@ func TestReceiveResumesEarlierAttempt(t *testing.T) {
 	files := []File{peerFile(1, 500), peerFile(2, 800)}
 	receivePartly(files, 500, 300)
 	if got := missing(files...); got != "id-2 from 300;" {
-		t.Errorf("after an interruption: %s", got)
+		t.Errorf("missing after an interruption: %s; want id-2 from 300", got)
 	}
 	if got := missing(peerFile(1, 600), peerFile(2, 800), peerFile(3, 10)); got != "id-1 from 500;id-2 from 300;id-3 from 0;" {
-		t.Errorf("with a later snapshot: %s", got)
+		t.Errorf("missing for a later snapshot: %s; want the new parts of all files", got)
 	}
 	if got := missing(peerFile(1, 400), peerFile(2, 200)); got != "" {
-		t.Errorf("with an earlier snapshot: %s", got)
+		t.Errorf("missing for an earlier snapshot: %s; want nothing", got)
 	}
 	receivePartly(files, 500, 300)
 	s = openTestStore(t, fs.Crash(vfs.LoseAll))
 	if got := missing(files...); got != "id-2 from 0;" {
-		t.Errorf("after a crash: %s", got)
+		t.Errorf("missing after a crash: %s; want id-2 from 0", got)
 	}
 	if got := missing(peerFile(2, 800)); got != "id-2 from 0;" || len(stagedFiles(s)) != 0 {
 		t.Errorf("unneeded staged files remain: %q", stagedFiles(s))
@@ -331,7 +330,7 @@ func TestReceiveRejectsInvalidFiles(t *testing.T) {
 		fs := newFS(t)
 		s := openTestStore(t, fs)
 		if _, err := s.StartReceive(c.files, unlimitedSpace); !errors.Is(err, ErrRefused) {
-			t.Errorf("%s: %v", c.name, err)
+			t.Errorf("%s: StartReceive = %v, want ErrRefused", c.name, err)
 		}
 		if names, _ := fs.List("/data"); len(names) != 1 {
 			t.Errorf("%s: directory contains %q", c.name, names)
@@ -366,7 +365,7 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := s.StartReceive(nil, unlimitedSpace); !errors.Is(err, errAlreadyReceiving) {
-		t.Errorf("second receiver: %v", err)
+		t.Errorf("second StartReceive = %v, want errAlreadyReceiving", err)
 	}
 	if _, err := downloadMissing(rcv); err != nil {
 		t.Fatal(err)
@@ -391,7 +390,7 @@ func TestClosedReceiverFailsInstall(t *testing.T) {
 		t.Errorf("install after Close = %v, want errReceiverClosed", err)
 	}
 	if got := len(listedIndexes(t, s)); got != 1 {
-		t.Errorf("%d snapshots", got)
+		t.Errorf("got %d snapshots, want 1", got)
 	}
 }
 
@@ -417,7 +416,7 @@ func TestTruncatedLinkedFileQuarantinesSnapshot(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := f.ReadAt(make([]byte, 51), 0); !errors.Is(err, ErrDamaged) || len(listedIndexes(t, s)) != 0 {
-		t.Errorf("got %v, and %v is listed", err, listedIndexes(t, s))
+		t.Errorf("ReadAt = %v, snapshots = %v; want ErrDamaged and none", err, listedIndexes(t, s))
 	}
 }
 
@@ -470,7 +469,7 @@ func TestPartialFileRestartsAfterSyncError(t *testing.T) {
 		return nil
 	})
 	if err := rcv.WriteAt(0, make([]byte, partSyncBytes), 0); !errors.Is(err, errInjected) {
-		t.Errorf("got %v", err)
+		t.Errorf("WriteAt = %v, want the injected error", err)
 	}
 	fs.Inject(nil)
 	if err := rcv.Close(false); err != nil {

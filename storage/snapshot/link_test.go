@@ -117,10 +117,10 @@ func TestLinkedFilesBelongToTheSnapshot(t *testing.T) {
 	metas, _ := s.List()
 	files, err := s.Files(metas[0].ID)
 	if err != nil || len(files) != 2 || files[1].Name != "10.seg" {
-		t.Errorf("files %+v, %v", files, err)
+		t.Errorf("Files = %+v, %v; want 9.seg and 10.seg", files, err)
 	}
 	if names, _ := fs.List(snapshotsDir); len(names) != 2 {
-		t.Errorf("the folder holds %q", names)
+		t.Errorf("directory contains %q, want 2 snapshots", names)
 	}
 }
 
@@ -226,7 +226,7 @@ func TestFailedLinkFailsSnapshot(t *testing.T) {
 		t.Error("a missing file was linked")
 	}
 	if err := sink.Close(); err == nil || len(listedIndexes(t, s)) != 0 {
-		t.Errorf("closed with %v, listed %v", err, listedIndexes(t, s))
+		t.Errorf("Close = %v, snapshots = %v; want an error and none", err, listedIndexes(t, s))
 	}
 }
 
@@ -256,7 +256,7 @@ func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 		mustTakeLinked(index)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[12 11 9]" {
-		t.Errorf("kept %s", got)
+		t.Errorf("snapshots = %s, want [12 11 9]", got)
 	}
 	if err := errors.Join(second.Close(), second.Close()); err != nil {
 		t.Fatal(err)
@@ -268,7 +268,7 @@ func TestOpenSnapshotIsRetainedUntilClose(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[12 11]" {
-		t.Errorf("kept %s after it was closed", got)
+		t.Errorf("snapshots after Close = %s, want [12 11]", got)
 	}
 }
 
@@ -290,10 +290,10 @@ func TestLinkedBytesBeforeAndAfterTrim(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[2]" {
-		t.Errorf("kept %s", got)
+		t.Errorf("snapshots = %s, want [2]", got)
 	}
 	if n, err := s.LinkedBytes(); err != nil || n != 2*linkedFileBytes {
-		t.Errorf("%d bytes are linked after that, %v; want two files", n, err)
+		t.Errorf("%d bytes are linked after Trim, %v; want two files", n, err)
 	}
 	wantLinked(t, s, 10)
 }

@@ -124,10 +124,10 @@ func TestRetainsNewestTwoInOrder(t *testing.T) {
 		mustTakeSnapshot(t, s, index, 10)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[300 20]" {
-		t.Errorf("kept %s", got)
+		t.Errorf("snapshots = %s, want [300 20]", got)
 	}
 	if names, _ := fs.List(snapshotsDir); len(names) != 2 {
-		t.Errorf("the folder holds %q", names)
+		t.Errorf("directory contains %q, want 2 snapshots", names)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestCloseAndCancelAreIdempotent(t *testing.T) {
 		t.Errorf("close after cancel: %v", err)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[5]" {
-		t.Errorf("kept %s", got)
+		t.Errorf("snapshots = %s, want [5]", got)
 	}
 }
 
@@ -173,7 +173,7 @@ func TestOpenRemovesUnfinishedSnapshot(t *testing.T) {
 	}
 	s = openTestStore(t, fs)
 	if names, _ := fs.List(snapshotsDir); len(names) != 0 || len(listedIndexes(t, s)) != 0 {
-		t.Errorf("left over: %q", names)
+		t.Errorf("directory contains %q, want nothing", names)
 	}
 }
 
@@ -280,7 +280,7 @@ func TestReaderReturnsNoCorruptData(t *testing.T) {
 			modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, stateFile), c.damage)
 			got, err := readState(s, metas[0].ID)
 			if !errors.Is(err, ErrDamaged) {
-				t.Fatalf("read: %v", err)
+				t.Fatalf("read = %v, want ErrDamaged", err)
 			}
 			if len(got) > c.validBytes || !bytes.Equal(got, stateData(10, n)[:len(got)]) {
 				t.Errorf("read %d bytes, want at most %d valid ones", len(got), c.validBytes)
@@ -305,7 +305,7 @@ func TestQuarantinedSnapshotRemovedWhenSuperseded(t *testing.T) {
 		}
 		modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, stateFile), func(b []byte) []byte { b[100] ^= 4; return b })
 		if _, err := readState(s, metas[0].ID); !errors.Is(err, ErrDamaged) {
-			t.Fatalf("read: %v", err)
+			t.Fatalf("read = %v, want ErrDamaged", err)
 		}
 	}
 	quarantined := func() (list []uint64) {
@@ -357,7 +357,7 @@ func TestListSkipsCorruptMetadata(t *testing.T) {
 	metas, _ := s.List()
 	modifyFile(t, fs, path.Join(snapshotsDir, metas[0].ID, metaFile), func(b []byte) []byte { b[20] ^= 1; return b })
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[9]" {
-		t.Errorf("listed %s", got)
+		t.Errorf("snapshots = %s, want [9]", got)
 	}
 	mustTakeSnapshot(t, s, 11, 10)
 	if names, _ := fs.List(snapshotsDir); len(names) != 3 {
@@ -398,7 +398,7 @@ func TestStoreOnRealFileSystem(t *testing.T) {
 		mustTakeSnapshot(t, s, index, 3*blockBytes)
 	}
 	if got := fmt.Sprint(listedIndexes(t, s)); got != "[4 3]" {
-		t.Errorf("kept %s", got)
+		t.Errorf("snapshots = %s, want [4 3]", got)
 	}
 	wantIntact(t, s, 3*blockBytes)
 }

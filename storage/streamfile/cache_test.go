@@ -67,7 +67,7 @@ func TestFoldersShareCacheLimit(t *testing.T) {
 	}
 	wg.Wait()
 	if peak, left := files.peak.Load(), files.open.Load(); peak > maxOpen || left != 0 {
-		t.Errorf("%d files were open at once, and %d still are", peak, left)
+		t.Errorf("peak open files = %d, still open = %d; want at most maxOpen and 0", peak, left)
 	}
 }
 

@@ -137,7 +137,7 @@ func TestHardLinksShareDataAfterCrash(t *testing.T) {
 	}
 	mustWrite(t, reopened, "y")
 	if got := fileContent(t, c, "/l"); got != "xy" {
-		t.Errorf("the other name has %q", got)
+		t.Errorf("content of the link = %q, want xy", got)
 	}
 }
 
@@ -156,7 +156,7 @@ func TestInjectedErrorFailsOperation(t *testing.T) {
 	}
 	mustWrite(t, f, "x")
 	if err := f.Sync(); !errors.Is(err, want) {
-		t.Errorf("got %v", err)
+		t.Errorf("Sync = %v, want the injected error", err)
 	}
 	if err := m.SyncDir("/"); err != nil {
 		t.Fatal(err)
@@ -185,7 +185,7 @@ func TestPartialFailureWritesHalf(t *testing.T) {
 	}
 	m.Inject(nil)
 	if got := fileContent(t, m, "/f"); got != "0a\x00\x00" {
-		t.Errorf("got %q", got)
+		t.Errorf("content = %q, want half of each write", got)
 	}
 }
 
@@ -438,16 +438,16 @@ func TestClosedFileRejectsOperations(t *testing.T) {
 	m := NewMem()
 	f, err := m.Create("/f")
 	if err != nil || m.OpenFiles() != 1 {
-		t.Fatalf("%d files are open, %v", m.OpenFiles(), err)
+		t.Fatalf("after Create: %d open files, error %v; want 1 file", m.OpenFiles(), err)
 	}
 	if err := f.Close(); err != nil || m.OpenFiles() != 0 {
-		t.Errorf("%d files are open, %v", m.OpenFiles(), err)
+		t.Errorf("after Close: %d open files, error %v; want none", m.OpenFiles(), err)
 	}
 	_, writeErr := f.Write([]byte("x"))
 	_, readErr := f.ReadAt(make([]byte, 1), 0)
 	for _, err := range []error{writeErr, readErr, f.Sync(), f.Allocate(1), f.Close()} {
 		if !errors.Is(err, fs.ErrClosed) {
-			t.Errorf("got %v", err)
+			t.Errorf("operation on a closed file = %v, want fs.ErrClosed", err)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestWriteOutSplitsLargeRange(t *testing.T) {
 func TestWriteOutStopsAtFirstError(t *testing.T) {
 	r := &rangeRecorder{failAt: StepBytes}
 	if err := WriteOut(r, 0, 3*StepBytes); !errors.Is(err, errInjected) {
-		t.Errorf("got %v", err)
+		t.Errorf("WriteOut = %v, want the injected error", err)
 	}
 	if len(r.calls) != 2 {
 		t.Errorf("ranges = %v, want 2", r.calls)
