@@ -18,64 +18,6 @@ import (
 	"warren/storage/vfs"
 )
 
-const pagedDir = "/groups/1/segments"
-
-// fakeOwner is an Owner that records its callbacks.
-type fakeOwner struct {
-	sync.Mutex
-	arrived map[uint64]int
-	damaged error
-}
-
-func newFakeOwner() *fakeOwner { return &fakeOwner{arrived: map[uint64]int{}} }
-
-func (o *fakeOwner) Arrived(q uint64)  { o.arrived[q]++ }
-func (o *fakeOwner) Damaged(err error) { o.damaged = errors.Join(o.damaged, err) }
-
-func weigh(body []byte) uint32 { return uint32(len(body)) + 1 }
-
-var testIndexOpts = IndexOptions{Weigh: weigh, Flags: 5}
-
-// fixture is a store whose Pager has no goroutines: the test drives it.
-type fixture struct {
-	*Store
-	fake   *fakeOwner
-	pager  *Pager
-	folder *Folder
-}
-
-func newFixture(t fataler, fs vfs.FS, budget int64) *fixture {
-	p := newPager(fs, budget, testIndexOpts, slog.New(slog.DiscardHandler))
-	f, err := p.Folder(pagedDir)
-	if err != nil {
-		t.Fatalf("folder: %v", err)
-	}
-	owner := newFakeOwner()
-	return &fixture{Store: f.NewStore(owner), fake: owner, pager: p, folder: f}
-}
-
-type fataler interface{ Fatalf(string, ...any) }
-
-func (fx *fixture) pageAllOut() {
-	for fx.pager.pageOutStore(fx.Store, (*Store).selectVictims) {
-	}
-}
-
-// fetch returns a message, reading it from disk if necessary.
-func (fx *fixture) fetch(q, seq uint64) (Record, bool) {
-	if !fx.ResidentOrPrefetch(q, seq) {
-		for fx.pager.readNext() {
-		}
-	}
-	return fx.Get(q, seq)
-}
-
-func (fx *fixture) fill(q uint64, count, size int) {
-	for seq := uint64(1); seq <= uint64(count); seq++ {
-		fx.Put(q, seq, 3, uint8(seq), int64(seq), testBody(q, seq, size))
-	}
-}
-
 func TestPagingStoreMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fs := vfs.NewMem()
@@ -157,97 +99,6 @@ func (fx *fixture) putRandomRun(t *rapid.T, m model, q, last uint64) uint64 {
 		seq++
 	}
 	return seq - 1
-}
-
-// checkAttrs compares the flags and priority of every message with the model.
-func (fx *fixture) checkAttrs(t fataler, m model) {
-	for q, msgs := range m {
-		for seq, want := range msgs {
-			if flags, prio, ok := fx.FlagsAndPriority(q, seq); !ok || flags != want.Flags&testIndexOpts.Flags || prio != want.Priority {
-				t.Fatalf("queue %d seq %d has flags %d, priority %d (found = %v)", q, seq, flags, prio, ok)
-			}
-		}
-	}
-}
-
-// checkScan compares the results of Scan with the model.
-func (fx *fixture) checkScan(t fataler, m model) {
-	for q, want := range m {
-		seen, done := map[uint64]bool{}, 0
-		fx.Scan(q, func(seq uint64, r Record) {
-			w, ok := want[seq]
-			weight := r.Weight
-			if r.Body != nil || len(w.Body) == 0 {
-				weight = weigh(r.Body)
-			}
-			if !ok || seen[seq] || r.Flags != w.Flags || r.Priority != w.Priority || r.ExpiryMs != w.ExpiryMs || weight != weigh(w.Body) {
-				t.Fatalf("scan of queue %d: %d is %+v", q, seq, r)
-			}
-			seen[seq] = true
-		}, func() { done++ })
-		for fx.pager.readNext() {
-		}
-		if len(seen) != len(want) || done != 1 {
-			t.Fatalf("scan of queue %d: %d of %d messages, done %d times", q, len(seen), len(want), done)
-		}
-	}
-}
-
-// checkAll loads all messages and compares them with the model.
-func (fx *fixture) checkAll(t fataler, m model, highest map[uint64]uint64) {
-	for q := range highest {
-		for seq := range m[q] {
-			if _, ok := fx.fetch(q, seq); !ok {
-				t.Fatalf("queue %d seq %d cannot be read: %v", q, seq, fx.fake.damaged)
-			}
-		}
-	}
-	m.check(t, fx.Store, highest)
-	if fx.fake.damaged != nil {
-		t.Fatalf("damaged: %v", fx.fake.damaged)
-	}
-	fx.checkMemory(t)
-}
-
-// checkMemory compares the memory counters with the chunks' actual memory.
-func (fx *fixture) checkMemory(t fataler) {
-	memory, shares := int64(0), map[*share]bool{nil: true}
-	for _, r := range []*ring{&fx.ring, &fx.backlog} {
-		for mem := r.root.next; mem != &r.root; mem = mem.next {
-			memory += mem.bytes
-			for _, use := range mem.refs {
-				if !shares[use.share] {
-					shares[use.share] = true
-					memory += use.share.bytes
-				}
-			}
-		}
-	}
-	if got := fx.pager.residentBytes.Load(); got != memory || fx.bytes.Load() != memory {
-		t.Fatalf("the pager counts %d bytes, the store %d, its chunks %d", got, fx.bytes.Load(), memory)
-	}
-}
-
-// checkEmptied drops all queues, and checks that only the writers' current files remain and no memory is
-// counted.
-func (fx *fixture) checkEmptied(t fataler, fs vfs.FS, highest map[uint64]uint64) {
-	for q := range highest {
-		fx.DropQueue(q)
-	}
-	fx.pager.removeUnusedFiles()
-	names, err := fs.List(pagedDir)
-	if err != nil || len(names) > 2 { // one for the Pager, one for snapshots
-		t.Fatalf("leftover files = %v, error = %v; want at most 2 files", names, err)
-	}
-	if fx.pager.residentBytes.Load() != 0 || fx.Total() != 0 {
-		t.Fatalf("%d bytes of memory and %d of bodies are left", fx.pager.residentBytes.Load(), fx.Total())
-	}
-	if left := fx.pager.backlogBytes.Load(); left != 0 {
-		t.Fatalf("%d bytes are counted as backlog", left)
-	}
-	if left := fx.pager.Unwritten(); left != 0 || len(fx.runs) > 0 {
-		t.Fatalf("%d bytes are counted as unwritten, and %d runs are left", left, len(fx.runs))
-	}
 }
 
 func TestPagedOutChunkRetainsNoMemory(t *testing.T) {
@@ -464,51 +315,6 @@ func TestFolderEmptiedAfterCrash(t *testing.T) {
 	fx.pager.removeUnusedFiles()
 }
 
-func TestSparseFilesAreCompacted(t *testing.T) {
-	fs := vfs.NewMem()
-	fx := newFixture(t, fs, 1<<20)
-	fx.pager.fileBytes = 4 << 20
-	const count = 20_000
-	fx.fill(1, count, 1000)
-	fx.pageAllOut()
-	for seq := uint64(1); seq <= count; seq++ {
-		if seq%10 != 0 {
-			fx.Drop(1, seq, seq)
-		}
-	}
-	view := fx.View()
-	before := len(fx.folder.files)
-	for range before {
-		fx.pager.compactOneFile()
-	}
-	fx.pager.removeUnusedFiles()
-	if names, _ := fs.List(pagedDir); len(names) < before {
-		t.Errorf("a file was removed while a view uses it: %v", names)
-	}
-	if err := view.Each(func(_, seq uint64, r Record) error {
-		if !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
-			return fmt.Errorf("message %d differs", seq)
-		}
-		return nil
-	}); err != nil {
-		t.Error(err)
-	}
-	view.Release()
-	fx.pager.removeUnusedFiles()
-	var size int64
-	for _, f := range fx.folder.files {
-		size += f.size.Load()
-	}
-	if size > count*1000/2 {
-		t.Errorf("%d bytes on disk for %d of messages", size, count*1000/10)
-	}
-	for seq := uint64(10); seq <= count; seq += 100 {
-		if r, ok := fx.fetch(1, seq); !ok || !bytes.Equal(r.Body, testBody(1, seq, 1000)) {
-			t.Fatalf("message %d is lost: %v", seq, fx.fake.damaged)
-		}
-	}
-}
-
 func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
 	p := NewPager(vfs.NewMem(), 256<<10, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 	defer p.Close()
@@ -543,17 +349,6 @@ func TestPagerGoroutinesPageOutAndIn(t *testing.T) {
 	}
 }
 
-// signalingOwner broadcasts on cond when messages arrive.
-type signalingOwner struct {
-	*fakeOwner
-	cond *sync.Cond
-}
-
-func (o *signalingOwner) Arrived(q uint64) {
-	o.fakeOwner.Arrived(q)
-	o.cond.Broadcast()
-}
-
 func TestFileNamesDifferAcrossFolders(t *testing.T) {
 	fs := vfs.NewMem()
 	a := newFixture(t, fs, 1<<20)
@@ -564,32 +359,6 @@ func TestFileNamesDifferAcrossFolders(t *testing.T) {
 	b.pageAllOut()
 	if a.folder.pageWriter.current.name == b.folder.pageWriter.current.name || !strings.HasSuffix(a.folder.pageWriter.current.name, ".seg") {
 		t.Errorf("names = %s and %s, want distinct .seg files", a.folder.pageWriter.current.name, b.folder.pageWriter.current.name)
-	}
-}
-
-// A file is not sparse just because most of its chunks' slots were dead when it was written. Compacting it
-// would gain nothing, and repeat forever.
-func TestCompactionTerminates(t *testing.T) {
-	fx := newFixture(t, vfs.NewMem(), 1<<20)
-	fx.pager.fileBytes = 1 << 20
-	const q = 1
-	for seq := uint64(1); seq <= 60*1024; seq++ {
-		fx.Put(q, seq, 3, 0, 0, testBody(q, seq, 200))
-		if seq%10 != 0 {
-			fx.Drop(q, seq, seq)
-		}
-		if seq%20480 == 0 {
-			fx.pageAllOut()
-		}
-	}
-	fx.pageAllOut()
-	before := fx.folder.lastFileNumber.Load()
-	for range 10 {
-		fx.pager.compactOneFile()
-		fx.pager.removeUnusedFiles()
-	}
-	if created := fx.folder.lastFileNumber.Load() - before; created > 0 {
-		t.Errorf("compaction created %d files, want 0", created)
 	}
 }
 
@@ -628,18 +397,6 @@ func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
 			t.Errorf("%d MiB are in memory after the wait, want 36 to 48", used>>20)
 		}
 	})
-}
-
-func TestCompactionReportsCorruption(t *testing.T) {
-	fs := vfs.NewMem()
-	fx := newFixture(t, fs, 1<<20)
-	fx.fill(1, 2000, 100)
-	fx.pageAllOut()
-	c := fx.queues[1].chunks[0]
-	flipBit(t, fs, filepath.Join(pagedDir, c.file.name), int64(c.extentAt)*extentAlign+int64(c.size)-extentAlign)
-	if err := fx.pager.compact(fx.Store, c.file); !errors.Is(err, ErrDamaged) || !errors.Is(fx.fake.damaged, ErrDamaged) {
-		t.Errorf("compact = %v, reported error = %v; want ErrDamaged for both", err, fx.fake.damaged)
-	}
 }
 
 // putRandomFanout puts a run of messages into several queues, with sets of queues that may alternate.
