@@ -5,6 +5,6 @@ package vfs
 // thread is a stub on this platform: the caller makes the system calls itself.
 type thread struct{}
 
-func (*thread) mustWrite(File, []byte, int64) (written bool, err error) { return false, nil }
+func (*thread) write(File, []byte, int64) (written bool, err error) { return false, nil }
 
 func (*thread) close() {}
