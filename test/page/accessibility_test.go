@@ -26,9 +26,9 @@ func (b *browser) checkAccessibility(address string) {
 		b.t.Fatal(err)
 	}
 	if address != "#/" { // the initial view does not move the focus
-		b.wait("document.activeElement?.id === 'main'")
+		b.waitUntil("document.activeElement?.id === 'main'")
 	}
-	count := map[string]int{}
+	roleCounts := map[string]int{}
 	for _, n := range tree.Nodes {
 		if n.Ignored || n.Role == nil {
 			continue
@@ -41,14 +41,14 @@ func (b *browser) checkAccessibility(address string) {
 				}
 			}
 		}
-		count[role]++
+		roleCounts[role]++
 		if rolesNeedingName[strings.TrimRight(role, "123456")] && strings.TrimSpace(name) == "" {
 			b.t.Errorf("%s: a %s has no name", address, role)
 		}
 	}
 	for _, role := range []string{"banner", "main", "heading1"} {
-		if count[role] != 1 {
-			b.t.Errorf("%s has %d of %s, want 1", address, count[role], role)
+		if roleCounts[role] != 1 {
+			b.t.Errorf("%s has %d of %s, want 1", address, roleCounts[role], role)
 		}
 	}
 }

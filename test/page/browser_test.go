@@ -30,9 +30,9 @@ type browser struct {
 	violations []string
 }
 
-// chromium returns the path of the Chromium binary, or skips the test. It also marks the test as parallel,
+// requireChromium returns the path of the Chromium binary, or skips the test. It also marks the test as parallel,
 // because browser tests spend most of their time waiting for the page's next poll.
-func chromium(t *testing.T) string {
+func requireChromium(t *testing.T) string {
 	t.Helper()
 	t.Parallel()
 	harness.Binary(t) // skips the test with -short
@@ -64,54 +64,54 @@ func openBrowser(t *testing.T, exe string) *browser {
 	if err := chromedp.Listen(tab, b.onEvent); err != nil {
 		t.Fatal(err)
 	}
-	b.do(chromedp.EmulateViewport(1280, 800))
+	b.runActions(chromedp.EmulateViewport(1280, 800))
 	t.Cleanup(func() {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		for _, what := range b.violations {
-			t.Error(what)
+		for _, violation := range b.violations {
+			t.Error(violation)
 		}
 	})
 	return b
 }
 
 func (b *browser) onEvent(event any) {
-	what := ""
+	violation := ""
 	switch e := event.(type) {
 	case *page.EventJavascriptDialogOpening:
-		what = "the page opened a dialog: " + e.Message
+		violation = "the page opened a dialog: " + e.Message
 	case *runtime.EventExceptionThrown:
-		what = fmt.Sprintf("the page threw %s %+v", e.ExceptionDetails.Text, e.ExceptionDetails.Exception)
+		violation = fmt.Sprintf("the page threw %s %+v", e.ExceptionDetails.Text, e.ExceptionDetails.Exception)
 	case *network.EventRequestWillBeSent:
 		if u, err := url.Parse(e.Request.URL); err != nil || u.Hostname() != "127.0.0.1" && u.Hostname() != proxyHost && u.Scheme != "blob" && u.Scheme != "data" {
-			what = "the page requested " + e.Request.URL
+			violation = "the page requested " + e.Request.URL
 		}
 	}
-	if what != "" {
+	if violation != "" {
 		b.mu.Lock()
-		b.violations = append(b.violations, what)
+		b.violations = append(b.violations, violation)
 		b.mu.Unlock()
 	}
 }
 
-func (b *browser) do(steps ...chromedp.Action[chromedp.Void]) {
+func (b *browser) runActions(steps ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
 	if err := chromedp.Do(b.tab, steps...); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// wait waits until an expression is true.
-func (b *browser) wait(expression string) {
+// waitUntil waits until an expression is true.
+func (b *browser) waitUntil(expression string) {
 	b.t.Helper()
 	harness.Await(b.t, expression, func() bool {
 		ok, err := chromedp.Run(b.tab, chromedp.Evaluate[bool]("Boolean("+expression+")"))
 		return err == nil && ok
-	}, b.text)
+	}, b.pageText)
 }
 
-// text returns the page's visible text.
-func (b *browser) text() string {
+// pageText returns the page's visible text.
+func (b *browser) pageText() string {
 	s, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.innerText"))
 	if err != nil {
 		return err.Error()
@@ -122,26 +122,26 @@ func (b *browser) text() string {
 // waitForText waits until the page contains text.
 func (b *browser) waitForText(text string) {
 	b.t.Helper()
-	b.wait("document.body.innerText.includes(" + strconv.Quote(text) + ")")
+	b.waitUntil("document.body.innerText.includes(" + strconv.Quote(text) + ")")
 }
 
-// press waits for an enabled button or link with the given label, and clicks it.
-func (b *browser) press(label string) {
+// click waits for an enabled button or link with the given label, and clicks it.
+func (b *browser) click(label string) {
 	b.t.Helper()
-	find := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(label) + " && !x.disabled)"
-	b.wait(find)
-	b.run(find + ".click()")
+	element := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(label) + " && !x.disabled)"
+	b.waitUntil(element)
+	b.runScript(element + ".click()")
 }
 
-// fill sets the value of the named field.
-func (b *browser) fill(name, text string) {
+// fillField sets the value of the named field.
+func (b *browser) fillField(name, text string) {
 	b.t.Helper()
 	field := "document.querySelector('[name=" + name + "]')"
-	b.wait(field)
-	b.run("{ const x = " + field + "; x.value = " + strconv.Quote(text) + "; x.dispatchEvent(new Event('input')); }")
+	b.waitUntil(field)
+	b.runScript("{ const x = " + field + "; x.value = " + strconv.Quote(text) + "; x.dispatchEvent(new Event('input')); }")
 }
 
-func (b *browser) run(script string) {
+func (b *browser) runScript(script string) {
 	b.t.Helper()
 	if _, err := chromedp.Run(b.tab, chromedp.Evaluate[chromedp.Void](script)); err != nil {
 		b.t.Fatalf("%s: %v", script, err)
@@ -151,20 +151,20 @@ func (b *browser) run(script string) {
 // visit navigates to a view and checks that it renders without an error.
 func (b *browser) visit(address string) {
 	b.t.Helper()
-	b.run("location.hash = " + strconv.Quote(address))
+	b.runScript("location.hash = " + strconv.Quote(address))
 	path, _, _ := strings.Cut(address, "?")
-	key := "JSON.stringify(" + strconv.Quote(path) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
-	b.wait("document.querySelector('.view')?.dataset.place === " + key)
-	if bad, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.querySelector('main > .notice, .missing')?.innerText ?? ''")); err != nil || bad != "" {
-		b.t.Errorf("%s shows the error %q, %v", address, bad, err)
+	viewKey := "JSON.stringify(" + strconv.Quote(path) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
+	b.waitUntil("document.querySelector('.view')?.dataset.place === " + viewKey)
+	if errorText, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.querySelector('main > .notice, .missing')?.innerText ?? ''")); err != nil || errorText != "" {
+		b.t.Errorf("%s shows the error %q, %v", address, errorText, err)
 	}
 }
 
 // login logs in with the form.
 func (b *browser) login(node *harness.Node, user, password string) {
 	b.t.Helper()
-	b.do(chromedp.Navigate(node.HTTP() + "/"))
-	b.fill("username", user)
-	b.fill("password", password)
-	b.press("Log in")
+	b.runActions(chromedp.Navigate(node.HTTP() + "/"))
+	b.fillField("username", user)
+	b.fillField("password", password)
+	b.click("Log in")
 }

@@ -15,10 +15,10 @@ import (
 const largeID = "1234567890123456789"
 
 func TestRetryAndEditDeadLetters(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
-	reject := func(queue string, count int) {
+	createDeadLetters := func(queue string, count int) {
 		path := "queues/%2F/" + url.PathEscape(queue)
 		apiRequest(t, n, "PUT", path, map[string]any{"durable": true, "arguments": map[string]any{
 			"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-max-length": json.Number(largeID),
@@ -31,44 +31,44 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 		}
 		apiRequest(t, n, "POST", path+"/get", map[string]any{"count": count, "ackmode": "reject_requeue_false", "encoding": "auto"})
 	}
-	reject(xssName, 3)
-	reject("work", 2)
+	createDeadLetters(xssName, 3)
+	createDeadLetters("work", 2)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	key := func(name string) {
-		b.run("document.body.dispatchEvent(new KeyboardEvent('keydown', {bubbles: true, key: " + strconv.Quote(name) + "}))")
+	pressKey := func(name string) {
+		b.runScript("document.body.dispatchEvent(new KeyboardEvent('keydown', {bubbles: true, key: " + strconv.Quote(name) + "}))")
 	}
-	const inbox = "document.querySelector('.rail a[href*=dead-letters]')"
-	b.wait(inbox)
-	b.run(inbox + ".click()")
-	b.press("Retry these 3")
+	const deadLettersLink = "document.querySelector('.rail a[href*=dead-letters]')"
+	b.waitUntil(deadLettersLink)
+	b.runScript(deadLettersLink + ".click()")
+	b.click("Retry these 3")
 	b.waitForText("3 messages will move from dead back to " + xssName)
-	reject(xssName, 1) // arrives after the count, and must stay
-	b.press("Retry these 3")
+	createDeadLetters(xssName, 1) // arrives after the count, and must stay
+	b.click("Retry these 3")
 	b.waitForText("Moved 3 messages from dead to " + xssName)
 	b.waitForText("Retry this message")
-	b.press("Dismiss")
-	b.wait("!document.body.innerText.includes('Moved 3')")
+	b.click("Dismiss")
+	b.waitUntil("!document.body.innerText.includes('Moved 3')")
 
-	b.run("document.querySelector('.inbox-samples a[href$=\"at=4\"]').click()")
+	b.runScript("document.querySelector('.inbox-samples a[href$=\"at=4\"]').click()")
 	b.waitForText("Rejected by a consumer of work at ")
 	b.waitForText("{\n  \"id\": " + largeID + ",\n  \"price\": 1.50,\n  \"name\": [\n    \"" + xssName + "\"\n  ]\n}")
-	b.run("document.querySelectorAll('.json-fold')[1].click()")
+	b.runScript("document.querySelectorAll('.json-fold')[1].click()")
 	b.waitForText(`"name": []`)
-	key("ArrowDown")
+	pressKey("ArrowDown")
 	b.waitForText("Message 5")
-	b.press("Edit and resend")
-	b.fill("payload", "edited")
-	b.fill("headers", `{"id": `+largeID+`, "next": 9007199254740993}`)
-	b.press("Send and delete the original")
+	b.click("Edit and resend")
+	b.fillField("payload", "edited")
+	b.fillField("headers", `{"id": `+largeID+`, "next": 9007199254740993}`)
+	b.click("Send and delete the original")
 	b.waitForText("Sent the edited message and deleted message 5.")
 
 	b.visit("#/queues/%2F/work?at=3")
-	b.wait("document.querySelector('pre.body')?.innerText === 'edited'")
-	b.wait("document.querySelector('.message').innerText.includes('" + largeID + "')")
+	b.waitUntil("document.querySelector('pre.body')?.innerText === 'edited'")
+	b.waitUntil("document.querySelector('.message').innerText.includes('" + largeID + "')")
 	b.waitForText("9007199254740993")
-	key("Escape")
-	b.wait("!document.querySelector('.message')")
+	pressKey("Escape")
+	b.waitUntil("!document.querySelector('.message')")
 
 	// A publisher can forge x-death. JavaScript cannot convert this table to a string or a number.
 	unconvertible := map[string]any{"toString": 0, "valueOf": 0}
@@ -82,5 +82,5 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	b.waitForText("Dead-lettered by a at ")
 
 	b.visit("#/queues/%2F/work?tab=settings")
-	b.wait("document.querySelector('table')?.innerText.replaceAll('\\u202f', '').includes('" + largeID + "')")
+	b.waitUntil("document.querySelector('table')?.innerText.replaceAll('\\u202f', '').includes('" + largeID + "')")
 }

@@ -22,68 +22,68 @@ import (
 type testProxy struct {
 	url string
 
-	mu       sync.Mutex
-	requests []string
-	held     string        // requests whose path contains this wait for release
-	release  chan struct{} // nil while nothing is held
-	down     bool
+	mu           sync.Mutex
+	requests     []string
+	blockedPath  string        // requests whose path contains this wait for release
+	unblocked    chan struct{} // nil while nothing is held
+	failRequests bool
 }
 
 func newTestProxy(t *testing.T, n *harness.Node) *testProxy {
 	t.Helper()
-	to, err := url.Parse(n.HTTP())
+	target, err := url.Parse(n.HTTP())
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, proxy := &testProxy{}, httputil.NewSingleHostReverseProxy(to)
-	proxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
+	g, reverseProxy := &testProxy{}, httputil.NewSingleHostReverseProxy(target)
+	reverseProxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.mu.Lock()
 		g.requests = append(g.requests, r.URL.RequestURI())
-		down, held, release := g.down, g.held, g.release
+		fail, blockedPath, unblocked := g.failRequests, g.blockedPath, g.unblocked
 		g.mu.Unlock()
-		if release != nil && strings.Contains(r.URL.Path, held) {
+		if unblocked != nil && strings.Contains(r.URL.Path, blockedPath) {
 			select {
-			case <-release:
+			case <-unblocked:
 			case <-t.Context().Done():
 			}
 		}
-		if down {
+		if fail {
 			http.Error(w, "Bad Gateway", http.StatusBadGateway)
 			return
 		}
-		proxy.ServeHTTP(w, r)
+		reverseProxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(s.Close)
 	g.url = s.URL
 	return g
 }
 
-// hold makes the requests whose path contains part wait until release is called.
-func (g *testProxy) hold(part string) (release func()) {
+// blockRequests makes the requests whose path contains part wait until release is called.
+func (g *testProxy) blockRequests(substring string) (release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	c := make(chan struct{})
-	g.held, g.release = part, c
+	g.blockedPath, g.unblocked = substring, c
 	return func() { close(c) }
 }
 
-func (g *testProxy) setDown(down bool) {
+func (g *testProxy) setFailRequests(fail bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.down = down
+	g.failRequests = fail
 }
 
 // requestsMatching returns the requests so far that contain part.
-func (g *testProxy) requestsMatching(part string) []string {
+func (g *testProxy) requestsMatching(substring string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, part) })
+	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, substring) })
 }
 
-// fakeClock is a script that defines pass(ms), which advances the page's clock and runs the timers that are
+// fakeClockScript is a script that defines pass(ms), which advances the page's clock and runs the timers that are
 // due.
-const fakeClock = `{
+const fakeClockScript = `{
 	const [set, clear, now] = [setTimeout.bind(window), clearTimeout.bind(window), Date.now];
 	const timers = new Map();
 	let ahead = 0;
@@ -113,7 +113,7 @@ func (b *browser) countRequestsAfter(script string) string {
 }
 
 func TestPageShell(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
 	apiRequest(t, n, "PUT", "vhosts/shop", object{})
@@ -129,8 +129,8 @@ func TestPageShell(t *testing.T) {
 		{"an update repeats no request", testNoDuplicateRequests},
 		{"stale data is grayed out", testStaleData},
 		{"phone menu", testPhoneMenu},
-		{"data is not rendered as an element", testForgedElement},
-		{"Chinese loads on demand", testChineseOnDemand},
+		{"data is not rendered as an element", testDataNotRenderedAsElement},
+		{"Chinese loads on demand", testChineseLoadsOnDemand},
 	} {
 		ok := t.Run(step.name, func(sub *testing.T) {
 			b.t = sub
@@ -146,70 +146,70 @@ func TestPageShell(t *testing.T) {
 // Load times vary with the machine's load, so this test limits what determines them: the bytes transferred
 // and the number of sequential round trips.
 func testFirstPaint(t *testing.T, b *browser, g *testProxy) {
-	const paintBytesMax, startBytesMax = 16 << 10, 64 << 10
-	release := g.hold(".js")
-	b.run("location.assign(" + strconv.Quote(g.url) + ")")
-	b.wait("document.querySelector('.brand') && performance.getEntriesByName('first-contentful-paint').length > 0")
+	const htmlAndCSSBytesMax, scriptBytesMax = 16 << 10, 64 << 10
+	release := g.blockRequests(".js")
+	b.runScript("location.assign(" + strconv.Quote(g.url) + ")")
+	b.waitUntil("document.querySelector('.brand') && performance.getEntriesByName('first-contentful-paint').length > 0")
 	preloaded := b.awaitPromise("Promise.resolve([...document.querySelectorAll('[rel=modulepreload], script[src]')].map((x) => x.href || x.src).join(' '))")
 	release()
 	b.submitLogin("guest", "guest")
-	b.wait("document.querySelector('.view')")
+	b.waitUntil("document.querySelector('.view')")
 	for _, module := range g.requestsMatching(".js") {
 		if !strings.Contains(preloaded, module) {
 			t.Errorf("%s is not preloaded: it costs a round trip", module)
 		}
 	}
-	for files, limit := range map[string]int{`\/$|\.css$`: paintBytesMax, `\.js$`: startBytesMax} {
-		sum := b.awaitPromise("Promise.resolve(performance.getEntries().filter((x) => /" + files + "/.test(x.name)).reduce((n, x) => n + x.encodedBodySize, 0))")
-		if size, err := strconv.Atoi(sum); err != nil || size == 0 || size > limit {
-			t.Errorf("the files that match %s have %s bytes, the limit is %d", files, sum, limit)
+	for pattern, limit := range map[string]int{`\/$|\.css$`: htmlAndCSSBytesMax, `\.js$`: scriptBytesMax} {
+		totalBytes := b.awaitPromise("Promise.resolve(performance.getEntries().filter((x) => /" + pattern + "/.test(x.name)).reduce((n, x) => n + x.encodedBodySize, 0))")
+		if size, err := strconv.Atoi(totalBytes); err != nil || size == 0 || size > limit {
+			t.Errorf("the files that match %s have %s bytes, the limit is %d", pattern, totalBytes, limit)
 		}
-		t.Logf("the files that match %s have %s bytes", files, sum)
+		t.Logf("the files that match %s have %s bytes", pattern, totalBytes)
 	}
 	t.Logf("first paint after %s ms", b.awaitPromise("Promise.resolve(Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime))"))
 }
 
 func testNotFound(_ *testing.T, b *browser, _ *testProxy) {
-	b.run("location.hash = '#/feature-flags'")
+	b.runScript("location.hash = '#/feature-flags'")
 	b.waitForText("Warren has no view at #/feature-flags.")
-	b.run("location.hash = " + strconv.Quote("#/queues/%2F/"+url.PathEscape(xssName)))
+	b.runScript("location.hash = " + strconv.Quote("#/queues/%2F/"+url.PathEscape(xssName)))
 	b.waitForText("Queue “" + xssName + "” does not exist in virtual host “/”.")
-	b.press("Back to Queues")
+	b.click("Back to Queues")
 	b.waitForText("letters")
 	for from, to := range map[string]string{"#/vhost-limits": "#/limits", "#/policies/shop/short": "#/policies?vhost=shop"} {
-		b.run("location.hash = " + strconv.Quote(from))
-		b.wait("location.hash === " + strconv.Quote(to))
+		b.runScript("location.hash = " + strconv.Quote(from))
+		b.waitUntil("location.hash === " + strconv.Quote(to))
 	}
 	b.visit("#/help")
-	b.wait("/Warren \\S/.test(document.querySelector('.rail .foot').innerText)")
+	b.waitUntil("/Warren \\S/.test(document.querySelector('.rail .foot').innerText)")
 	if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => typeof d.paths)"); got != "object" {
 		b.t.Errorf("the paths of the OpenAPI description are %s", got)
 	}
 }
 
 func testSlowView(_ *testing.T, b *browser, g *testProxy) {
-	const bar = "getComputedStyle(document.getElementById('page'), '::before').visibility"
-	release := g.hold("/api/users")
-	b.run("location.hash = '#/users'")
-	b.wait(bar + " === 'visible'")
-	b.run("document.dispatchEvent(new Event('visibilitychange'))") // an update must not abandon the new view
+	const progressBarVisibility = "getComputedStyle(document.getElementById('page'), '::before').visibility"
+	release := g.blockRequests("/api/users")
+	b.runScript("location.hash = '#/users'")
+	b.waitUntil(progressBarVisibility + " === 'visible'")
+	b.runScript("document.dispatchEvent(new Event('visibilitychange'))") // an update must not abandon the new view
 	release()
 	b.waitForText("Add user")
-	b.wait(bar + " === 'hidden'")
+	b.waitUntil(progressBarVisibility + " === 'hidden'")
 }
 
 func testIdlePage(t *testing.T, b *browser, _ *testProxy) {
 	const setHidden = "Object.defineProperty(document, 'hidden', { configurable: true, value: HIDDEN }); document.dispatchEvent(new Event('visibilitychange'))"
-	const pause, updated = "document.querySelector('.pause').click()", "/^Updated (just now|\\d\\ss ago)/.test(document.getElementById('updated').textContent)"
-	b.run(fakeClock)
+	const togglePause, isRecentlyUpdated = "document.querySelector('.pause').click()", "/^Updated (just now|\\d\\ss ago)/.test(document.getElementById('updated').textContent)"
+	b.runScript(fakeClockScript)
 	for _, view := range []string{"#/", "#/queues/%2F/letters"} {
 		b.visit(view)
-		for stop, resume := range map[string]string{strings.Replace(setHidden, "HIDDEN", "true", 1): strings.Replace(setHidden, "HIDDEN", "false", 1), pause: pause} {
+		for stop, resume := range map[string]string{strings.Replace(setHidden, "HIDDEN", "true", 1): strings.Replace(setHidden, "HIDDEN", "false", 1), togglePause: togglePause} {
 			if got := b.countRequestsAfter(stop); got != "0" {
 				t.Errorf("%s makes %s requests after %s", view, got, stop)
 			}
-			b.run("{ window.before = fetched.length; " + resume + " }")
-			b.wait("fetched.length > before && " + updated)
+			b.runScript("{ window.before = fetched.length; " + resume + " }")
+			b.waitUntil("fetched.length > before && " + isRecentlyUpdated)
 		}
 	}
 	if got := b.countRequestsAfter(""); got == "0" {
@@ -233,36 +233,36 @@ func testNoDuplicateRequests(t *testing.T, b *browser, _ *testProxy) {
 }
 
 func testStaleData(_ *testing.T, b *browser, g *testProxy) {
-	const stale = "document.querySelector('.top .dot.red') && getComputedStyle(document.querySelector('.view')).filter === 'grayscale(1)'"
-	const fresh = "(pass(5000), document.querySelector('.top .dot.green') && !document.querySelector('.stale'))"
+	const isStale = "document.querySelector('.top .dot.red') && getComputedStyle(document.querySelector('.view')).filter === 'grayscale(1)'"
+	const isFresh = "(pass(5000), document.querySelector('.top .dot.green') && !document.querySelector('.stale'))"
 	b.visit("#/queues")
-	release := g.hold("/api/") // the node hangs
-	b.wait("(pass(5000), " + stale + ")")
+	release := g.blockRequests("/api/") // the node hangs
+	b.waitUntil("(pass(5000), " + isStale + ")")
 	b.waitForText("node1 has not responded for")
 	b.waitForText("letters")
 	release()
-	b.wait(fresh)
+	b.waitUntil(isFresh)
 
-	g.setDown(true)
-	b.wait("(pass(5000), " + stale + ")")
-	b.run("location.hash = '#/refusals'") // the script of this view has not been loaded yet
-	b.wait("!document.querySelector('.view') && document.querySelector('.notice')")
-	g.setDown(false)
-	b.wait("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")
+	g.setFailRequests(true)
+	b.waitUntil("(pass(5000), " + isStale + ")")
+	b.runScript("location.hash = '#/refusals'") // the script of this view has not been loaded yet
+	b.waitUntil("!document.querySelector('.view') && document.querySelector('.notice')")
+	g.setFailRequests(false)
+	b.waitUntil("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")
 }
 
 func testPhoneMenu(_ *testing.T, b *browser, _ *testProxy) {
-	b.do(chromedp.EmulateViewport(390, 844))
+	b.runActions(chromedp.EmulateViewport(390, 844))
 	b.visit("#/queues")
-	b.wait("document.querySelector('.bottom').children.length === 5 && document.querySelector('tbody tr').offsetHeight < 64")
-	b.wait("[...document.querySelectorAll('.bottom > *, .top > *')].every((x) => x.getBoundingClientRect().right <= 390)")
-	b.press("Menu")
-	b.wait("[...document.querySelectorAll('.rail a')].every((x) => x.checkVisibility())")
-	b.run("document.querySelector('.rail a[href=\"#/limits\"]').click()")
-	b.wait("document.querySelector('main h1')?.innerText === 'Limits' && !document.querySelector('.rail').checkVisibility()")
+	b.waitUntil("document.querySelector('.bottom').children.length === 5 && document.querySelector('tbody tr').offsetHeight < 64")
+	b.waitUntil("[...document.querySelectorAll('.bottom > *, .top > *')].every((x) => x.getBoundingClientRect().right <= 390)")
+	b.click("Menu")
+	b.waitUntil("[...document.querySelectorAll('.rail a')].every((x) => x.checkVisibility())")
+	b.runScript("document.querySelector('.rail a[href=\"#/limits\"]').click()")
+	b.waitUntil("document.querySelector('main h1')?.innerText === 'Limits' && !document.querySelector('.rail').checkVisibility()")
 }
 
-func testForgedElement(t *testing.T, b *browser, _ *testProxy) {
+func testDataNotRenderedAsElement(t *testing.T, b *browser, _ *testProxy) {
 	got := b.awaitPromise(`import(new URL('dom.js', document.querySelector('script[type=module]').src)).then(({ draw }) => {
 		const into = document.createElement('div');
 		draw(into, { tag: 'img', props: {}, children: [] });
@@ -273,10 +273,10 @@ func testForgedElement(t *testing.T, b *browser, _ *testProxy) {
 	}
 }
 
-func testChineseOnDemand(t *testing.T, b *browser, g *testProxy) {
-	if early := g.requestsMatching("/chinese/"); len(early) > 0 {
-		t.Errorf("the English page loaded %v", early)
+func testChineseLoadsOnDemand(t *testing.T, b *browser, g *testProxy) {
+	if requests := g.requestsMatching("/chinese/"); len(requests) > 0 {
+		t.Errorf("the English page loaded %v", requests)
 	}
-	b.press("中文")
-	b.wait("document.querySelector('main h1').innerText === '限制'")
+	b.click("中文")
+	b.waitUntil("document.querySelector('main h1').innerText === '限制'")
 }

@@ -11,7 +11,7 @@ import (
 )
 
 func TestAddRestartAndDeleteShovel(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
@@ -22,22 +22,22 @@ func TestAddRestartAndDeleteShovel(t *testing.T) {
 	waitForRow := func(name, text string) {
 		t.Helper()
 		row := "[...document.querySelectorAll('tbody tr')].find((x) => x.innerText.startsWith(" + strconv.Quote(name) + "))"
-		b.wait(row + "?.innerText.includes(" + strconv.Quote(text) + ") || " +
+		b.waitUntil(row + "?.innerText.includes(" + strconv.Quote(text) + ") || " +
 			"(!document.querySelector('#page[data-loading]') && dispatchEvent(new Event('hashchange')), false)")
 	}
 
-	b.press("Add shovel")
-	b.fill("name", "orders")
-	b.fill("src-queue", "in")
-	b.fill("dest-queue", "out")
-	b.press("Save shovel")
+	b.click("Add shovel")
+	b.fillField("name", "orders")
+	b.fillField("src-queue", "in")
+	b.fillField("dest-queue", "out")
+	b.click("Save shovel")
 	waitForRow("orders", "running")
 	waitForRow("orders", "0/s")
-	b.press("Restart")
+	b.click("Restart")
 	b.waitForText("Done")
-	b.press("Delete")
+	b.click("Delete")
 	b.waitForText("Its source queue stays.")
-	b.run("document.querySelector('form.ask').requestSubmit()")
+	b.runScript("document.querySelector('form.ask').requestSubmit()")
 	b.waitForText("There are no links.")
 
 	// The source refuses the consumer, and its error quotes the name of the missing queue.
@@ -46,7 +46,7 @@ func TestAddRestartAndDeleteShovel(t *testing.T) {
 	}})
 	waitForRow(xssName, "terminated")
 	waitForRow(xssName, "no queue '"+xssName+"'")
-	b.wait("!document.querySelector('main img')")
+	b.waitUntil("!document.querySelector('main img')")
 	b.visit("#/")
 	b.waitForText("Link " + xssName + " ")
 }

@@ -18,8 +18,8 @@ func mapBox(id string) string {
 	return "[...document.querySelectorAll('.map-box')].find((x) => x.dataset.id === " + strconv.Quote(id) + ")"
 }
 
-// tenantQueues returns definitions with many queues on one exchange.
-func tenantQueues(count int) map[string]any {
+// tenantQueueDefinitions returns definitions with many queues on one exchange.
+func tenantQueueDefinitions(count int) map[string]any {
 	var queues, bindings []map[string]any
 	for i := range count {
 		name := fmt.Sprintf("tenant-%d.jobs", i)
@@ -60,42 +60,42 @@ const layoutCheckScript = `(async () => {
 })().then((fault) => (document.body.dataset.fault = fault), (e) => (document.body.dataset.fault = e)), 0`
 
 func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	c := harness.Start(t, 3)
 	createXSSObjects(t, c.Node(2)) // the client connects to a different node than the browser
-	apiRequest(t, c.Node(1), "POST", "definitions", tenantQueues(1000))
+	apiRequest(t, c.Node(1), "POST", "definitions", tenantQueueDefinitions(1000))
 	b := openBrowser(t, exe)
 	b.login(c.Node(1), "guest", "guest")
-	b.wait("document.querySelector('.view')")
+	b.waitUntil("document.querySelector('.view')")
 
 	b.visit("#/map/%2F")
 	for _, kind := range []string{"publisher", "exchange", "queue", "consumer"} {
-		b.wait(mapBox(kind+":"+xssName) + "?.ariaLabel.startsWith(" + strconv.Quote(xssName) + ")")
+		b.waitUntil(mapBox(kind+":"+xssName) + "?.ariaLabel.startsWith(" + strconv.Quote(xssName) + ")")
 	}
-	b.wait("document.querySelectorAll('.map-box').length === 6 && document.querySelector('.map .map-dead_letter')")
+	b.waitUntil("document.querySelectorAll('.map-box').length === 6 && document.querySelector('.map .map-dead_letter')")
 	b.checkAccessibility("#/map/%2F")
 
-	b.run(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('focus'))")
-	b.wait("document.querySelectorAll('.map-box.map-lit').length === 4")
-	b.run(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('blur'))")
+	b.runScript(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('focus'))")
+	b.waitUntil("document.querySelectorAll('.map-box.map-lit').length === 4")
+	b.runScript(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('blur'))")
 
-	b.fill("from", "amq.direct")
-	b.fill("key", "777")
-	b.press("Test routing")
-	b.wait(mapBox("queue:tenant-777.jobs") + "?.matches('.map-lit') && location.hash.includes('key=777')")
-	b.wait("document.querySelectorAll('.map .map-lit').length === 3")
+	b.fillField("from", "amq.direct")
+	b.fillField("key", "777")
+	b.click("Test routing")
+	b.waitUntil(mapBox("queue:tenant-777.jobs") + "?.matches('.map-lit') && location.hash.includes('key=777')")
+	b.waitUntil("document.querySelectorAll('.map .map-lit').length === 3")
 
-	b.run(`location.hash = document.querySelector('[data-id^="queues:"]').getAttribute('href')`)
-	b.wait(mapBox("queue:tenant-24.jobs") + " && !" + mapBox("queue:tenant-25.jobs"))
+	b.runScript(`location.hash = document.querySelector('[data-id^="queues:"]').getAttribute('href')`)
+	b.waitUntil(mapBox("queue:tenant-24.jobs") + " && !" + mapBox("queue:tenant-25.jobs"))
 
 	b.visit("#/map/%2F?queue=" + url.QueryEscape(xssName))
-	b.wait("document.querySelectorAll('.map-box').length === 4")
-	b.do(chromedp.EmulateViewport(360, 740))
-	b.wait("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
+	b.waitUntil("document.querySelectorAll('.map-box').length === 4")
+	b.runActions(chromedp.EmulateViewport(360, 740))
+	b.waitUntil("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
 
-	b.run(layoutCheckScript)
-	b.wait("document.body.dataset.fault")
-	if fault, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.dataset.fault")); err != nil || fault != "none" {
-		t.Errorf("layout: %s (%v)", fault, err)
+	b.runScript(layoutCheckScript)
+	b.waitUntil("document.body.dataset.fault")
+	if failure, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.dataset.fault")); err != nil || failure != "none" {
+		t.Errorf("layout: %s (%v)", failure, err)
 	}
 }

@@ -16,11 +16,11 @@ import (
 )
 
 func TestOAuthLogin(t *testing.T) {
-	exe := chromium(t)
-	p := oauthtest.New("")
-	web := httptest.NewServer(p)
-	defer web.Close()
-	p.Issuer, p.Claims = web.URL, map[string]any{"sub": "Ada", "scope": "rabbitmq.tag:management"}
+	exe := requireChromium(t)
+	provider := oauthtest.New("")
+	server := httptest.NewServer(provider)
+	defer server.Close()
+	provider.Issuer, provider.Claims = server.URL, map[string]any{"sub": "Ada", "scope": "rabbitmq.tag:management"}
 	conf := filepath.Join(t.TempDir(), "rabbitmq.conf")
 	if err := os.WriteFile(conf, fmt.Appendf(nil, `
 auth_backends.1 = oauth2
@@ -30,26 +30,26 @@ auth_oauth2.issuer = %s
 management.oauth_enabled = true
 management.oauth_client_id = page
 management.oauth_disable_basic_auth = false
-`, web.URL), 0o600); err != nil {
+`, server.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
 	b := openBrowser(t, exe)
 	logOut := func() {
-		b.run("document.querySelector('details.menu summary').click()")
-		b.press("Log out")
+		b.runScript("document.querySelector('details.menu summary').click()")
+		b.click("Log out")
 	}
-	b.do(chromedp.Navigate(n.HTTP() + "/#/queues"))
-	b.press("Log in with single sign-on")
-	b.wait("document.querySelector('.view')?.dataset.place === '[\"queues\"]'")
+	b.runActions(chromedp.Navigate(n.HTTP() + "/#/queues"))
+	b.click("Log in with single sign-on")
+	b.waitUntil("document.querySelector('.view')?.dataset.place === '[\"queues\"]'")
 	b.waitForText("Ada")
 	logOut()
-	b.fill("username", "guest")
-	b.fill("password", "guest")
-	b.press("Log in")
+	b.fillField("username", "guest")
+	b.fillField("password", "guest")
+	b.click("Log in")
 	b.waitForText("guest")
 	logOut()
-	p.Claims = map[string]any{"sub": "Ada"}
-	b.press("Log in with single sign-on")
+	provider.Claims = map[string]any{"sub": "Ada"}
+	b.click("Log in with single sign-on")
 	b.waitForText("has no tag for the web UI")
 }

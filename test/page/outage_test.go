@@ -30,7 +30,7 @@ type outageChecker struct {
 
 // waitForDiagnosis waits until doctor's headline contains the given text, and then until the page agrees with
 // doctor.
-func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r diagnosis.Report) {
+func (o *outageChecker) waitForDiagnosis(headline, color string, wantExitCode int) (r diagnosis.Report) {
 	o.t.Helper()
 	var out string
 	harness.Await(o.t, "doctor to report "+headline, func() bool {
@@ -42,11 +42,11 @@ func (o *outageChecker) waitForDiagnosis(headline, colour string, exit int) (r d
 		}
 		r = diagnosis.Report{}
 		text := out[max(0, strings.Index(out, "{")):] // the JSON is surrounded by warnings
-		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, headline) && status == exit
+		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, headline) && status == wantExitCode
 	}, func() string { return out })
-	o.run("document.dispatchEvent(new Event('visibilitychange'))") // reloads at once
-	o.waitForElementText("h1.sentence."+colour, r.Headline.Text)
-	o.wait("document.querySelector('header .dot." + colour + "')")
+	o.runScript("document.dispatchEvent(new Event('visibilitychange'))") // reloads at once
+	o.waitForElementText("h1.sentence."+color, r.Headline.Text)
+	o.waitUntil("document.querySelector('header .dot." + color + "')")
 	for _, f := range r.Findings {
 		switch f.Kind {
 		case diagnosis.MajorityLost, diagnosis.NodeDown:
@@ -65,14 +65,14 @@ func (o *outageChecker) waitForElementText(selector string, texts ...string) {
 	o.t.Helper()
 	shown := "document.querySelector(" + strconv.Quote(selector) + `)?.textContent.replace(/for \d+\s(s|min)( \d+\ss)?/g, 'for').replace(/\u202f/g, '')`
 	for _, text := range texts {
-		o.wait(shown + ".includes(" + strconv.Quote(durationPattern.ReplaceAllString(text, "for")) + ")")
+		o.waitUntil(shown + ".includes(" + strconv.Quote(durationPattern.ReplaceAllString(text, "for")) + ")")
 	}
 }
 
 // waitForReadyTotal waits for the total of ready messages.
 func (o *outageChecker) waitForReadyTotal(text string) {
 	o.t.Helper()
-	o.wait("document.querySelector('.totals dd')?.textContent === " + strconv.Quote(text))
+	o.waitUntil("document.querySelector('.totals dd')?.textContent === " + strconv.Quote(text))
 }
 
 // readyPoints selects the chart's samples, without the current value that is shown until a new cluster has a
@@ -81,24 +81,24 @@ const readyPoints = "document.querySelectorAll('warren-chart')[1].shown.lines[0]
 
 // checkChartHistory fails if a past sample has changed, or the chart has dropped since the queues were
 // filled.
-func (o *outageChecker) checkChartHistory(filled float64) {
+func (o *outageChecker) checkChartHistory(wantReady float64) {
 	o.t.Helper()
 	points, err := chromedp.Run(o.tab, chromedp.Evaluate[[]struct{ At, Value float64 }](readyPoints+".filter((p) => Number.isFinite(p.value))"))
 	if err != nil || len(points) == 0 {
 		o.t.Fatalf("the chart has %v, %v", points, err)
 	}
-	full := false
+	reached := false
 	for _, p := range points {
 		at := fmt.Sprintf("%.0f", p.At)
-		if was, seen := o.samples[at]; seen && was != p.Value || full && p.Value != filled {
+		if previous, seen := o.samples[at]; seen && previous != p.Value || reached && p.Value != wantReady {
 			o.t.Errorf("the chart has %v at %s; earlier it had %v", p.Value, at, o.samples)
 		}
-		o.samples[at], full = p.Value, full || p.Value == filled
+		o.samples[at], reached = p.Value, reached || p.Value == wantReady
 	}
 }
 
-// runAdvice starts a command that doctor recommends, and returns a function that waits for it to succeed.
-func (o *outageChecker) runAdvice(command string) (wait func()) {
+// startAdvisedCommand starts a command that doctor recommends, and returns a function that waits for it to succeed.
+func (o *outageChecker) startAdvisedCommand(command string) (wait func()) {
 	o.t.Helper()
 	args, ok := strings.CutPrefix(command, "warren ctl ")
 	if !ok {
@@ -143,7 +143,7 @@ func publishMessages(t *testing.T, n *harness.Node, queue string, count int) {
 }
 
 func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	c := harness.Start(t, 3)
 	n, queues := c.Node(1), []string{xssName, "b", "c", "d", "e", "f", "g"} // enough for every node to lead one
 	for _, queue := range queues {
@@ -154,12 +154,12 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	o.login(n, "guest", "guest")
 	o.waitForDiagnosis("All is well: 3 nodes, 7 queues.", "green", 0)
 	o.waitForReadyTotal("700")
-	o.wait(readyPoints + ".some((p) => p.value === 700)")
+	o.waitUntil(readyPoints + ".some((p) => p.value === 700)")
 	o.checkChartHistory(700)
 
 	c.Node(3).Kill()
 	r := o.waitForDiagnosis("node3 has been unreachable", "amber", 1)
-	allBack := o.runAdvice(r.Findings[0].Command)
+	waitForAllNodes := o.startAdvisedCommand(r.Findings[0].Command)
 	o.waitForReadyTotal("700")
 	o.checkChartHistory(700)
 
@@ -170,13 +170,13 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	}
 	o.waitForReadyTotal("–")
 	o.checkChartHistory(700)
-	o.wait("!document.querySelector('main').textContent.includes('forget_cluster_node')")
-	majorityBack := o.runAdvice(r.Findings[0].Command)
+	o.waitUntil("!document.querySelector('main').textContent.includes('forget_cluster_node')")
+	waitForMajority := o.startAdvisedCommand(r.Findings[0].Command)
 
 	c.Node(2).Start()
-	majorityBack()
+	waitForMajority()
 	c.Node(3).Start()
-	allBack()
+	waitForAllNodes()
 	o.waitForDiagnosis("All is well: 3 nodes, 7 queues.", "green", 0)
 	o.waitForText("No findings.")
 	o.waitForReadyTotal("700")
@@ -194,8 +194,8 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	o.checkAccessibility("#/")
 	publishMessages(t, n, "no such queue", 1)
 	o.waitForDiagnosis("2 things need attention.", "amber", 1)
-	o.press("Exchange amq.default could not route 1 message in the last minute.")
-	o.wait("location.hash === '#/exchanges/%2F/amq.default'")
+	o.click("Exchange amq.default could not route 1 message in the last minute.")
+	o.waitUntil("location.hash === '#/exchanges/%2F/amq.default'")
 	o.visit("#/")
 
 	c.Node(3).Kill()
@@ -203,9 +203,9 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	harness.Await(t, "the advised removal to succeed", func() bool { // it is refused during elections
 		_, err := n.Ctl(strings.Fields(r.Findings[0].Values["forget"].(string))[2:]...)
 		return err == nil
-	}, o.text)
+	}, o.pageText)
 
 	n.Kill()
-	o.run("document.dispatchEvent(new Event('visibilitychange'))")
+	o.runScript("document.dispatchEvent(new Event('visibilitychange'))")
 	o.waitForElementText("h1.sentence:not(.green, .amber)", "The state of the cluster is unknown.")
 }

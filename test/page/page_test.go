@@ -32,15 +32,15 @@ func apiRequest(t *testing.T, n *harness.Node, method, path string, body any) {
 // message. It returns the connection's name.
 func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	t.Helper()
-	e := url.PathEscape(xssName)
-	apiRequest(t, n, "PUT", "vhosts/"+e, map[string]any{"description": xssName, "tags": xssName})
-	apiRequest(t, n, "PUT", "users/"+e, map[string]any{"password": "x", "tags": xssName})
-	apiRequest(t, n, "PUT", "permissions/%2F/"+e, map[string]any{"configure": xssName, "write": xssName, "read": xssName})
-	apiRequest(t, n, "PUT", "policies/%2F/"+e, map[string]any{"pattern": xssName, "definition": map[string]any{"max-length": 1000}, "apply-to": "queues"})
-	apiRequest(t, n, "PUT", "exchanges/%2F/"+e, map[string]any{"type": "topic", "durable": true, "arguments": map[string]any{"x": xssName}})
-	apiRequest(t, n, "PUT", "queues/%2F/"+e, map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": xssName}})
-	apiRequest(t, n, "POST", "bindings/%2F/e/"+e+"/q/"+e, map[string]any{"routing_key": xssName})
-	apiRequest(t, n, "PUT", "vhost-limits/"+e+"/max-queues", map[string]any{"value": 7})
+	escapedName := url.PathEscape(xssName)
+	apiRequest(t, n, "PUT", "vhosts/"+escapedName, map[string]any{"description": xssName, "tags": xssName})
+	apiRequest(t, n, "PUT", "users/"+escapedName, map[string]any{"password": "x", "tags": xssName})
+	apiRequest(t, n, "PUT", "permissions/%2F/"+escapedName, map[string]any{"configure": xssName, "write": xssName, "read": xssName})
+	apiRequest(t, n, "PUT", "policies/%2F/"+escapedName, map[string]any{"pattern": xssName, "definition": map[string]any{"max-length": 1000}, "apply-to": "queues"})
+	apiRequest(t, n, "PUT", "exchanges/%2F/"+escapedName, map[string]any{"type": "topic", "durable": true, "arguments": map[string]any{"x": xssName}})
+	apiRequest(t, n, "PUT", "queues/%2F/"+escapedName, map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": xssName}})
+	apiRequest(t, n, "POST", "bindings/%2F/e/"+escapedName+"/q/"+escapedName, map[string]any{"routing_key": xssName})
+	apiRequest(t, n, "PUT", "vhost-limits/"+escapedName+"/max-queues", map[string]any{"value": 7})
 
 	conn := client.ConnectConfig(t, n.URL(), amqp.Config{Properties: amqp.Table{"connection_name": xssName, "product": xssName}})
 	ch := client.Open(t, conn)
@@ -58,72 +58,72 @@ func createXSSObjects(t *testing.T, n *harness.Node) (connection string) {
 	if err := ch.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	held, err := ch.Consume(xssName, xssName, false, false, false, false, nil)
+	deliveries, err := ch.Consume(xssName, xssName, false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	<-held
+	<-deliveries
 	return conn.LocalAddr().String() + " -> " + n.AMQP()
 }
 
 func TestAllViewsEscapeNames(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)
 	connection := createXSSObjects(t, n)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "wrong")
 	b.waitForText("Wrong user name or password.")
-	b.fill("password", "guest")
-	b.press("Log in")
+	b.fillField("password", "guest")
+	b.click("Log in")
 	b.waitForText("Findings")
 
-	e, client := url.PathEscape(xssName), url.PathEscape(connection)
+	escapedName, escapedConn := url.PathEscape(xssName), url.PathEscape(connection)
 	for _, view := range []struct{ address, wantText string }{
 		{"#/", "Findings"}, {"#/queues", xssName}, {"#/exchanges", xssName}, {"#/connections", xssName}, {"#/channels", xssName}, {"#/consumers", xssName},
-		{"#/nodes", "node1"}, {"#/nodes/node1", "Data directory"}, {"#/policies", xssName}, {"#/limits", xssName}, {"#/users", xssName}, {"#/users/" + e, xssName},
-		{"#/vhosts", xssName}, {"#/vhosts/" + e, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + e, xssName}, {"#/connections/" + client, xssName},
-		{"#/channels/" + client + "%20(1)", xssName}, {"#/queues/%2F/" + e, xssName}, {"#/queues/%2F/" + e + "?at=1", "onerror"},
-		{"#/queues/%2F/" + e + "?tab=consumers", xssName}, {"#/queues/%2F/" + e + "?tab=bindings", xssName}, {"#/queues/%2F/" + e + "?tab=settings", xssName},
-		{"#/queues/%2F/" + e + "?tab=replicas", "follower"},
+		{"#/nodes", "node1"}, {"#/nodes/node1", "Data directory"}, {"#/policies", xssName}, {"#/limits", xssName}, {"#/users", xssName}, {"#/users/" + escapedName, xssName},
+		{"#/vhosts", xssName}, {"#/vhosts/" + escapedName, xssName}, {"#/definitions", "Upload"}, {"#/changes", xssName}, {"#/refusals", "the password is wrong"}, {"#/exchanges/%2F/" + escapedName, xssName}, {"#/connections/" + escapedConn, xssName},
+		{"#/channels/" + escapedConn + "%20(1)", xssName}, {"#/queues/%2F/" + escapedName, xssName}, {"#/queues/%2F/" + escapedName + "?at=1", "onerror"},
+		{"#/queues/%2F/" + escapedName + "?tab=consumers", xssName}, {"#/queues/%2F/" + escapedName + "?tab=bindings", xssName}, {"#/queues/%2F/" + escapedName + "?tab=settings", xssName},
+		{"#/queues/%2F/" + escapedName + "?tab=replicas", "follower"},
 	} {
-		b.do(chromedp.EmulateViewport(1280, 800))
+		b.runActions(chromedp.EmulateViewport(1280, 800))
 		b.visit(view.address)
 		b.waitForText(view.wantText)
 		b.checkAccessibility(view.address)
-		b.do(chromedp.EmulateViewport(360, 740))
-		b.wait("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
+		b.runActions(chromedp.EmulateViewport(360, 740))
+		b.waitUntil("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
 	}
 	paint, err := chromedp.Run(b.tab, chromedp.Evaluate[float64]("performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0"))
 	t.Logf("first paint after %.0f ms, %v", paint, err)
 }
 
 func TestCreateBrowseAndDeleteQueue(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	b.waitForText("Findings")
 	b.visit("#/queues")
-	b.press("Add queue")
-	b.fill("name", "greetings")
-	b.press("Add queue")
-	b.press("greetings")
+	b.click("Add queue")
+	b.fillField("name", "greetings")
+	b.click("Add queue")
+	b.click("greetings")
 	b.waitForText("The queue is empty.")
-	b.press("Publish message")
-	b.fill("payload", `{"to": "Ada"}`)
-	b.press("Publish message")
+	b.click("Publish message")
+	b.fillField("payload", `{"to": "Ada"}`)
+	b.click("Publish message")
 	b.waitForText("Message published.")
-	b.wait("document.querySelector('.messages .row')")
-	b.run("document.querySelector('.messages .row').click()")
-	b.wait(`document.querySelector('pre.body')?.innerText === '{\n  "to": "Ada"\n}'`)
-	b.press("Delete queue")
+	b.waitUntil("document.querySelector('.messages .row')")
+	b.runScript("document.querySelector('.messages .row').click()")
+	b.waitUntil(`document.querySelector('pre.body')?.innerText === '{\n  "to": "Ada"\n}'`)
+	b.click("Delete queue")
 	b.waitForText("1 message will be deleted.")
-	b.press("Delete queue")
-	b.wait("location.hash.startsWith('#/queues') && document.querySelector('.view') && !document.body.innerText.includes('greetings')")
+	b.click("Delete queue")
+	b.waitUntil("location.hash.startsWith('#/queues') && document.querySelector('.view') && !document.body.innerText.includes('greetings')")
 }
 
 func TestSendBackDeadLetters(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
 	apiRequest(t, n, "PUT", "queues/%2F/work", map[string]any{"durable": true, "arguments": map[string]any{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}})
@@ -134,17 +134,17 @@ func TestSendBackDeadLetters(t *testing.T) {
 	b.waitForText("Findings")
 	b.visit("#/queues/%2F/dead")
 	b.waitForText("Rejected in work")
-	b.press("Send back the only message")
+	b.click("Send back the only message")
 	b.waitForText("Each dead letter will return")
-	b.press("Send back the only message")
+	b.click("Send back the only message")
 	b.waitForText("Moved 1")
 	b.waitForText("The queue is empty.")
 	b.visit("#/queues/%2F/work")
-	b.wait("document.querySelector('.messages .start')?.innerText === 'stuck'")
+	b.waitUntil("document.querySelector('.messages .start')?.innerText === 'stuck'")
 }
 
 func TestLatestMoveShown(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	for _, queue := range []string{"from", "to"} {
 		apiRequest(t, n, "PUT", "queues/%2F/"+queue, map[string]any{"durable": true})
@@ -163,7 +163,7 @@ func TestLatestMoveShown(t *testing.T) {
 }
 
 func TestOutOfRangePageShowsFirstPage(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/letters", map[string]any{"durable": true})
 	b := openBrowser(t, exe)
@@ -174,7 +174,7 @@ func TestOutOfRangePageShowsFirstPage(t *testing.T) {
 }
 
 func TestSwitchToAnotherNode(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	c := harness.Start(t, 3)
 	b := openBrowser(t, exe)
 	b.login(c.Node(1), "guest", "guest")
@@ -186,10 +186,10 @@ func TestSwitchToAnotherNode(t *testing.T) {
 	b.visit("#/nodes")
 	c.Node(1).Kill()
 	b.waitForText("node1 has not responded")
-	b.press("node2")
-	b.wait("location.origin === '" + c.Node(2).HTTP() + "' && location.hash === '#/nodes'")
+	b.click("node2")
+	b.waitUntil("location.origin === '" + c.Node(2).HTTP() + "' && location.hash === '#/nodes'")
 	b.waitForText("Groups") // the session is valid on this node too
-	if strings.Contains(b.text(), "Log in") {
+	if strings.Contains(b.pageText(), "Log in") {
 		t.Error("the user has to log in again")
 	}
 }

@@ -12,7 +12,7 @@ import (
 type object = map[string]any
 
 func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
 	apiRequest(t, n, "PUT", "queues/%2F/strays", object{"durable": true})
@@ -27,36 +27,36 @@ func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {
 	b.waitForText("Findings")
 
 	b.visit("#/exchanges/%2F/post?tab=route")
-	b.fill("key", "to.ada")
-	b.press("Test routing")
+	b.fillField("key", "to.ada")
+	b.click("Test routing")
 	b.waitForText("The key “to.ada” reaches 1 queue.")
 	b.waitForText("by the binding to.# → letters queue")
-	b.fill("key", "elsewhere")
-	b.press("Test routing")
+	b.fillField("key", "elsewhere")
+	b.click("Test routing")
 	b.waitForText("no binding matches; by the alternate exchange → rest exchange")
-	b.press("strays")
-	b.wait("location.hash === '#/queues/%2F/strays'")
+	b.click("strays")
+	b.waitUntil("location.hash === '#/queues/%2F/strays'")
 
 	b.visit("#/users/ada")
-	b.run("document.querySelector('[name=name]').closest('form').scrollIntoView()")
-	b.fill("name", "letters")
-	b.press("Check permissions")
-	b.wait("[...document.querySelectorAll('.answer tbody tr')].map((x) => x.cells[1].innerText + x.cells[3].innerText).join() === '✕ noempty: allows nothing,✕ no^post$,✓ yes^letters$'")
+	b.runScript("document.querySelector('[name=name]').closest('form').scrollIntoView()")
+	b.fillField("name", "letters")
+	b.click("Check permissions")
+	b.waitUntil("[...document.querySelectorAll('.answer tbody tr')].map((x) => x.cells[1].innerText + x.cells[3].innerText).join() === '✕ noempty: allows nothing,✕ no^post$,✓ yes^letters$'")
 
 	b.visit("#/policies?open=policy")
-	b.fill("name", "short")
-	b.fill("pattern", "^l")
-	b.run(`for (const [i, text] of ['max-length', '10'].entries()) {
+	b.fillField("name", "short")
+	b.fillField("pattern", "^l")
+	b.runScript(`for (const [i, text] of ['max-length', '10'].entries()) {
 		const x = document.querySelectorAll('.argument input')[i];
 		x.value = text;
 		x.dispatchEvent(new Event('input'));
 	}`)
 	b.waitForText("This policy would change 1 queue:")
-	b.wait("[...document.querySelector('.preview tbody tr').cells].map((x) => x.innerText.replace(/\\s+/g, ' ')).join('; ').endsWith('max-length: not set no policy; max-length: 10 policy short')")
+	b.waitUntil("[...document.querySelector('.preview tbody tr').cells].map((x) => x.innerText.replace(/\\s+/g, ' ')).join('; ').endsWith('max-length: not set no policy; max-length: 10 policy short')")
 }
 
 func TestSendAndDropDelayedMessages(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 3).Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
 	apiRequest(t, n, "PUT", "exchanges/%2F/later", object{"type": "x-delayed-message", "durable": true, "arguments": object{"x-delayed-type": "fanout"}})
@@ -71,16 +71,16 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	b.login(n, "guest", "guest")
 	b.waitForText("Findings")
 	b.visit("#/exchanges/%2F/later?tab=delayed")
-	waiting := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
-	b.wait(waiting + "'first,second,third'")
-	b.press("Send now") // the first button with this label
+	delayedKeysEqual := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
+	b.waitUntil(delayedKeysEqual + "'first,second,third'")
+	b.click("Send now") // the first button with this label
 	b.waitForText("Sent the message")
-	b.wait(waiting + "'second,third'")
-	b.press("Drop")
+	b.waitUntil(delayedKeysEqual + "'second,third'")
+	b.click("Drop")
 	b.waitForText("The message will be deleted without being routed.")
-	b.press("Drop")
+	b.click("Drop")
 	b.waitForText("Dropped the message")
-	b.wait(waiting + "'third'")
+	b.waitUntil(delayedKeysEqual + "'third'")
 	b.visit("#/queues/%2F/letters")
-	b.wait("document.querySelectorAll('.messages .row').length === 1 && document.querySelector('.messages .row .key').innerText === 'first'")
+	b.waitUntil("document.querySelectorAll('.messages .row').length === 1 && document.querySelector('.messages .row .key').innerText === 'first'")
 }

@@ -58,16 +58,16 @@ func startNginx(t *testing.T, locations string) string {
 	return "http://" + proxyHost + ":" + port
 }
 
-// underProxyHost returns a local server's URL with proxyHost as the host.
-func underProxyHost(s *httptest.Server) string {
+// urlWithProxyHost returns a local server's URL with proxyHost as the host.
+func urlWithProxyHost(s *httptest.Server) string {
 	return strings.Replace(s.URL, "127.0.0.1", proxyHost, 1)
 }
 
 // awaitPromise returns the value of a JavaScript promise, or the name of its error.
 func (b *browser) awaitPromise(promise string) string {
 	b.t.Helper()
-	b.run("window.outcome = ''; void (" + promise + ").then(String, (e) => e.name).then((x) => { window.outcome = x; })")
-	b.wait("window.outcome")
+	b.runScript("window.outcome = ''; void (" + promise + ").then(String, (e) => e.name).then((x) => { window.outcome = x; })")
+	b.waitUntil("window.outcome")
 	got, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("window.outcome"))
 	if err != nil {
 		b.t.Fatal(err)
@@ -76,7 +76,7 @@ func (b *browser) awaitPromise(promise string) string {
 }
 
 func TestBehindReverseProxies(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	p := oauthtest.New("")
 	provider := httptest.NewServer(p)
 	defer provider.Close()
@@ -94,7 +94,7 @@ auth_oauth2.issuer = %s
 management.oauth_enabled = true
 management.oauth_client_id = page
 management.oauth_disable_basic_auth = false
-`, underProxyHost(app), provider.URL), 0o600); err != nil {
+`, urlWithProxyHost(app), provider.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
@@ -103,17 +103,17 @@ management.oauth_disable_basic_auth = false
 	}
 	apiRequest(t, n, "PUT", "queues/%2F/a%2Fb", map[string]any{"durable": true})
 	proxy := startNginx(t, fmt.Sprintf(`location /kept { proxy_pass %s; } location /a/stripped/ { proxy_pass %[1]s/; }`, n.HTTP()))
-	to, _ := url.Parse(n.HTTP())
-	bare := httptest.NewServer(http.StripPrefix("/bare", httputil.NewSingleHostReverseProxy(to))) // adds no slash, unlike nginx
-	defer bare.Close()
+	target, _ := url.Parse(n.HTTP())
+	goProxy := httptest.NewServer(http.StripPrefix("/bare", httputil.NewSingleHostReverseProxy(target))) // adds no slash, unlike nginx
+	defer goProxy.Close()
 
 	b := openBrowser(t, exe)
-	for _, address := range []string{proxy + "/kept", proxy + "/a/stripped", underProxyHost(bare) + "/bare"} {
-		b.do(chromedp.Navigate("about:blank"))
-		b.run("location.assign(" + strconv.Quote(address+"#/queues") + ")")
-		b.press("Log in with single sign-on")
+	for _, address := range []string{proxy + "/kept", proxy + "/a/stripped", urlWithProxyHost(goProxy) + "/bare"} {
+		b.runActions(chromedp.Navigate("about:blank"))
+		b.runScript("location.assign(" + strconv.Quote(address+"#/queues") + ")")
+		b.click("Log in with single sign-on")
 		b.waitForText("Ada")
-		b.wait("location.href === " + strconv.Quote(address+"/#/queues"))
+		b.waitUntil("location.href === " + strconv.Quote(address+"/#/queues"))
 		b.logOut()
 		b.submitLogin("guest", "guest")
 		b.visit("#/queues/%2F/a%2Fb")
@@ -124,9 +124,9 @@ management.oauth_disable_basic_auth = false
 		b.logOut()
 	}
 
-	b.do(chromedp.Navigate(proxy + "/kept/"))
+	b.runActions(chromedp.Navigate(proxy + "/kept/"))
 	b.submitLogin("guest", "guest")
-	b.do(chromedp.Navigate(underProxyHost(app)))
+	b.runActions(chromedp.Navigate(urlWithProxyHost(app)))
 	for options, want := range map[string]string{
 		`{method: 'PUT', headers: {Authorization: 'Basic ' + btoa('guest:guest')}, body: '{}'}`: "201",
 		`{credentials: 'include', headers: {'Warren-Page': 'http:'}}`:                           "TypeError",
@@ -140,16 +140,16 @@ management.oauth_disable_basic_auth = false
 // submitLogin logs in through the form on the current page.
 func (b *browser) submitLogin(user, password string) {
 	b.t.Helper()
-	b.fill("username", user)
-	b.fill("password", password)
-	b.press("Log in")
-	b.wait("document.querySelector('details.menu summary')")
+	b.fillField("username", user)
+	b.fillField("password", password)
+	b.click("Log in")
+	b.waitUntil("document.querySelector('details.menu summary')")
 }
 
 // logOut ends the session, and waits for the form.
 func (b *browser) logOut() {
 	b.t.Helper()
-	b.run("document.querySelector('details.menu summary').click()")
-	b.press("Log out")
-	b.wait("document.querySelector('form.login')")
+	b.runScript("document.querySelector('details.menu summary').click()")
+	b.click("Log out")
+	b.waitUntil("document.querySelector('form.login')")
 }

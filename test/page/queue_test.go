@@ -12,7 +12,7 @@ import (
 )
 
 func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	queue := "queues/%2F/" + url.PathEscape(xssName)
 	apiRequest(t, n, "PUT", queue, map[string]any{"durable": true, "arguments": map[string]any{"x-max-length": 3}})
@@ -24,32 +24,32 @@ func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	}
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
-	b.wait("document.querySelector('.view')")
+	b.waitUntil("document.querySelector('.view')")
 
 	b.visit("#/queues")
 	b.waitForText("unused")
-	b.press("Has messages")
-	b.wait("document.querySelectorAll('tbody tr').length === 1")
+	b.click("Has messages")
+	b.waitUntil("document.querySelectorAll('tbody tr').length === 1")
 	b.waitForText(xssName)
-	b.wait(`/^\d+\s(s|min)/.test(document.querySelector('td[data-label=Oldest]').innerText)`)
-	b.press("Add queue")
-	b.fill("name", xssName)
-	b.press("Add queue")
+	b.waitUntil(`/^\d+\s(s|min)/.test(document.querySelector('td[data-label=Oldest]').innerText)`)
+	b.click("Add queue")
+	b.fillField("name", xssName)
+	b.click("Add queue")
 	b.waitForText("Queue " + xssName + " already exists.")
 
 	b.visit("#/" + queue + "?tab=removals")
 	const rows = `[...document.querySelectorAll('.removals tbody tr')].map((r) => [...r.cells].map((x) => x.innerText)).join(';')`
-	b.wait(rows + " === 'Still in the queue,3,75%;Dropped: over the length limit,1,25%;Total enqueued,4,100%'")
+	b.waitUntil(rows + " === 'Still in the queue,3,75%;Dropped: over the length limit,1,25%;Total enqueued,4,100%'")
 
-	const places = `[...document.querySelectorAll('.queue-actions .quiet, .tabs')].map((x) => JSON.stringify(x.getBoundingClientRect())).join()`
-	b.run("window.before = " + places)
-	b.press("Delete queue")
+	const buttonPositions = `[...document.querySelectorAll('.queue-actions .quiet, .tabs')].map((x) => JSON.stringify(x.getBoundingClientRect())).join()`
+	b.runScript("window.before = " + buttonPositions)
+	b.click("Delete queue")
 	b.waitForText("3 messages will be deleted.")
-	b.wait("window.before === " + places)
-	b.press("Cancel")
+	b.waitUntil("window.before === " + buttonPositions)
+	b.click("Cancel")
 
-	b.do(chromedp.EmulateViewport(390, 844))
+	b.runActions(chromedp.EmulateViewport(390, 844))
 	b.visit("#/" + queue)
-	b.wait("document.querySelector('.messages .row')?.getBoundingClientRect().bottom < document.querySelector('.bottom').getBoundingClientRect().top")
-	b.wait("[...document.querySelectorAll('.tabs a')].every((x) => x.getBoundingClientRect().right <= innerWidth)")
+	b.waitUntil("document.querySelector('.messages .row')?.getBoundingClientRect().bottom < document.querySelector('.bottom').getBoundingClientRect().top")
+	b.waitUntil("[...document.querySelectorAll('.tabs a')].every((x) => x.getBoundingClientRect().right <= innerWidth)")
 }

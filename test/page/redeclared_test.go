@@ -11,7 +11,7 @@ import (
 
 // A redeclared queue numbers its messages from 1 again, so a position refers to a different message.
 func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	declare := func(bodies ...string) {
 		apiRequest(t, n, "PUT", "queues/%2F/q", map[string]any{"durable": true})
@@ -26,19 +26,19 @@ func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	b.login(n, "guest", "guest")
 	b.visit("#/queues/%2F/q?at=1")
 	b.waitForText("Message 1")
-	b.run("document.querySelector('.messages input').click()")
+	b.runScript("document.querySelector('.messages input').click()")
 	b.waitForText("Delete 1 selected message")
 
 	// Block refreshes while the queue does not exist.
-	b.run("{ const real = fetch, gate = new Promise((done) => { window.resume = done; }); window.fetch = (...a) => gate.then(() => real(...a)); }")
+	b.runScript("{ const real = fetch, gate = new Promise((done) => { window.resume = done; }); window.fetch = (...a) => gate.then(() => real(...a)); }")
 	apiRequest(t, n, "DELETE", "queues/%2F/q", nil)
 	declare("new one", "new two")
-	b.run("window.resume(); location.hash = '#/queues/%2F/q?at=2'")
-	b.wait("document.querySelector('pre.body')?.innerText === 'new two'")
-	b.run("location.hash = '#/queues/%2F/q?at=1&open=edit-1'")
-	b.wait("document.querySelector('[name=payload]')")
-	if text := b.text(); strings.Contains(text, "selected message") {
+	b.runScript("window.resume(); location.hash = '#/queues/%2F/q?at=2'")
+	b.waitUntil("document.querySelector('pre.body')?.innerText === 'new two'")
+	b.runScript("location.hash = '#/queues/%2F/q?at=1&open=edit-1'")
+	b.waitUntil("document.querySelector('[name=payload]')")
+	if text := b.pageText(); strings.Contains(text, "selected message") {
 		t.Errorf("the selection applies to the new queue:\n%s", text)
 	}
-	b.wait("document.querySelector('[name=payload]').value === 'new one'")
+	b.waitUntil("document.querySelector('[name=payload]').value === 'new one'")
 }

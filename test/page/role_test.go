@@ -43,8 +43,8 @@ func createTenants(t *testing.T, n *harness.Node) {
 	}
 }
 
-// links returns the current view's links, except those to predeclared exchanges.
-func (b *browser) links() []string {
+// visibleLinks returns the current view's links, except those to predeclared exchanges.
+func (b *browser) visibleLinks() []string {
 	b.t.Helper()
 	all, err := chromedp.Run(b.tab, chromedp.Evaluate[[]string]("[...document.querySelectorAll('nav.rail a, main a')].map((x) => x.getAttribute('href')).filter((x) => x.startsWith('#') && !x.includes('/amq.'))"))
 	if err != nil {
@@ -54,22 +54,22 @@ func (b *browser) links() []string {
 }
 
 // listRefusals returns the refusals that the node has recorded for a user.
-func listRefusals(t *testing.T, n *harness.Node, user string) (all []object) {
+func listRefusals(t *testing.T, n *harness.Node, user string) (refusals []object) {
 	t.Helper()
-	client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/warren/refusals?user="+user, nil, &all)
-	return all
+	client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/warren/refusals?user="+user, nil, &refusals)
+	return refusals
 }
 
 // A user who follows every visible link must never be refused.
 func TestVisibleLinksAreAuthorized(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	createTenants(t, n)
 	for user, tag := range map[string]string{"max": "management", "pat": "policymaker", "mona": "monitoring"} { // with no permissions in shop
 		apiRequest(t, n, "PUT", "users/"+user, object{"password": user, "tags": tag})
 		apiRequest(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
 	}
-	for user, views := range map[string][]string{
+	for user, wantViews := range map[string][]string{
 		"max": {"#/queues"}, "pat": {"#/policies"}, "mona": {"#/consumers", "#/changes", "#/nodes"},
 		"ann": {"#/policies", "#/limits", "#/changes", "#/refusals", "#/vhosts/shop", "#/queues/shop/ann.in"},
 		"bob": {"#/vhosts/shop", "#/queues/shop/bob.in", "#/exchanges/shop/bob.in"},
@@ -78,15 +78,15 @@ func TestVisibleLinksAreAuthorized(t *testing.T) {
 		b.login(n, user, user)
 		b.waitForText("Findings")
 		visited := []string{"#/"}
-		for next := b.links(); len(next) > 0; next = next[1:] {
-			if slices.Contains(visited, next[0]) {
+		for pending := b.visibleLinks(); len(pending) > 0; pending = pending[1:] {
+			if slices.Contains(visited, pending[0]) {
 				continue
 			}
-			visited = append(visited, next[0])
-			b.visit(next[0])
-			next = append(next, b.links()...)
+			visited = append(visited, pending[0])
+			b.visit(pending[0])
+			pending = append(pending, b.visibleLinks()...)
 		}
-		for _, view := range views {
+		for _, view := range wantViews {
 			if !slices.Contains(visited, view) {
 				t.Errorf("user %s cannot reach %s by following links", user, view)
 			}
@@ -96,48 +96,48 @@ func TestVisibleLinksAreAuthorized(t *testing.T) {
 				t.Errorf("user %s sees a link to the forbidden view %s", user, view)
 			}
 		}
-		if all := listRefusals(t, n, user); len(all) > 0 {
-			t.Errorf("refusals for user %s = %v, want none", user, all)
+		if refusals := listRefusals(t, n, user); len(refusals) > 0 {
+			t.Errorf("refusals for user %s = %v, want none", user, refusals)
 		}
 	}
 }
 
 func TestVHostAdministrator(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	createTenants(t, n)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	b.waitForText("Findings")
 	b.visit("#/users?open=user")
-	b.fill("name", "eve")
-	b.fill("password", "eve")
+	b.fillField("name", "eve")
+	b.fillField("password", "eve")
 	b.selectOption("tags", "administrator:")
 	b.selectOption("of", "shop")
 	b.waitForText("Grant all permissions in virtual host shop")
-	b.press("Add user")
+	b.click("Add user")
 	b.waitForText("Added eve.")
 
 	b = openBrowser(t, exe)
 	b.login(n, "eve", "eve")
 	b.waitForText("Findings")
 	b.visit("#/vhosts/shop?open=permit")
-	b.wait("[...document.querySelectorAll('main tr')].filter((x) => x.innerText.includes('Revoke')).map((x) => x.cells[0].innerText).join() === 'ann,bob,eve'")
-	b.fill("user", "bob")
-	b.fill("configure", "^bob|^new")
-	b.press("Set permission")
-	b.wait("[...document.querySelectorAll('main td')].some((x) => x.innerText === '^bob|^new')")
+	b.waitUntil("[...document.querySelectorAll('main tr')].filter((x) => x.innerText.includes('Revoke')).map((x) => x.cells[0].innerText).join() === 'ann,bob,eve'")
+	b.fillField("user", "bob")
+	b.fillField("configure", "^bob|^new")
+	b.click("Set permission")
+	b.waitUntil("[...document.querySelectorAll('main td')].some((x) => x.innerText === '^bob|^new')")
 	b.visit("#/limits?open=vhost")
-	b.fill("value", "90")
-	b.press("Set limit")
+	b.fillField("value", "90")
+	b.click("Set limit")
 	b.waitForText("90 connections")
 	b.visit("#/connections")
-	b.run("document.querySelector('thead input').click()")
-	b.press("Close 2 connections") // the third is an administrator's
-	b.press("Close 2 connections")
+	b.runScript("document.querySelector('thead input').click()")
+	b.click("Close 2 connections") // the third is an administrator's
+	b.click("Close 2 connections")
 	b.waitForText("Closed")
-	if all := listRefusals(t, n, "eve"); len(all) > 0 {
-		t.Errorf("unexpected refusals for user eve: %v", all)
+	if refusals := listRefusals(t, n, "eve"); len(refusals) > 0 {
+		t.Errorf("unexpected refusals for user eve: %v", refusals)
 	}
 
 	b = openBrowser(t, exe)
@@ -151,6 +151,6 @@ func TestVHostAdministrator(t *testing.T) {
 func (b *browser) selectOption(name, value string) {
 	b.t.Helper()
 	field := "document.querySelector('select[name=" + name + "]')"
-	b.wait(field)
-	b.run("{ const x = " + field + "; x.value = '" + value + "'; x.dispatchEvent(new Event('change')); }")
+	b.waitUntil(field)
+	b.runScript("{ const x = " + field + "; x.value = '" + value + "'; x.dispatchEvent(new Event('change')); }")
 }

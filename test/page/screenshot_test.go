@@ -27,7 +27,7 @@ import (
 const (
 	screenshotBytesMax = 150_000
 	demoWarmUp         = 75 * time.Second // findings and the shortest charts cover one minute
-	viewSettles        = 1500 * time.Millisecond
+	viewLoadDelay      = 1500 * time.Millisecond
 )
 
 // demoViews lists the views to capture for review. If link is set, the screenshot shows that link's target.
@@ -71,26 +71,26 @@ var demoViews = []struct{ name, address, link string }{
 // Without these variables, the test does not wait for the charts to fill, and discards the README's picture.
 // Chinese needs a font; on Debian: apt-get install fonts-wqy-microhei.
 func TestScreenshot(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	path, dir := os.Getenv("SCREENSHOT"), os.Getenv("SCREENSHOT_DIR")
 	address := startDemo(t)
 	if path != "" || dir != "" {
 		<-time.After(demoWarmUp)
 	}
 	b := openBrowser(t, exe)
-	b.do(chromedp.EmulateViewport(1280, 870), chromedp.Navigate(address))
-	b.fill("username", "guest")
-	b.fill("password", "guest")
-	b.press("Log in")
-	b.wait("document.querySelector('.charts') && location.hash === '#/?vhost=demo'")
+	b.runActions(chromedp.EmulateViewport(1280, 870), chromedp.Navigate(address))
+	b.fillField("username", "guest")
+	b.fillField("password", "guest")
+	b.click("Log in")
+	b.waitUntil("document.querySelector('.charts') && location.hash === '#/?vhost=demo'")
 
 	b.visit("#/map/demo?vhost=demo")
 	b.waitForText("payment-worker")
-	picture, err := withPalette(b.capture())
+	picture, err := reducePalette(b.captureScreenshot())
 	if err != nil || len(picture) > screenshotBytesMax {
 		t.Fatalf("the screenshot has %d bytes (%v), want at most %d", len(picture), err, screenshotBytesMax)
 	}
-	b.save(cmp.Or(path, filepath.Join(t.TempDir(), "readme.png")), picture)
+	b.writeFile(cmp.Or(path, filepath.Join(t.TempDir(), "readme.png")), picture)
 	if dir != "" {
 		b.captureViews(dir, strings.Fields(os.Getenv("SCREENSHOT_VIEWS")))
 	}
@@ -99,25 +99,25 @@ func TestScreenshot(t *testing.T) {
 // startDemo runs `warren up --demo` until the test ends, and returns the address that it prints.
 func startDemo(t *testing.T) string {
 	t.Helper()
-	up := exec.Command(harness.Binary(t), "up", "--demo", "--data-dir", t.TempDir(), "--base-port", fmt.Sprint(harness.BasePort(t, 3)))
-	var failure bytes.Buffer
-	up.Stderr = &failure
-	up.Env = append(os.Environ(), "WARREN_STOP_WITH_STDIN=1") // it also stops if this process crashes
-	stop, err := up.StdinPipe()
+	cmd := exec.Command(harness.Binary(t), "up", "--demo", "--data-dir", t.TempDir(), "--base-port", fmt.Sprint(harness.BasePort(t, 3)))
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	cmd.Env = append(os.Environ(), "WARREN_STOP_WITH_STDIN=1") // it also stops if this process crashes
+	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	out, err := up.StdoutPipe()
+	out, err := cmd.StdoutPipe()
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := up.Start(); err != nil {
+	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
-		stop.Close()
-		if err := up.Wait(); err != nil {
-			t.Errorf("warren up: %v: %s", err, &failure)
+		stdin.Close()
+		if err := cmd.Wait(); err != nil {
+			t.Errorf("warren up: %v: %s", err, &stderr)
 		}
 	})
 	for lines := bufio.NewScanner(out); lines.Scan(); {
@@ -141,25 +141,25 @@ func (b *browser) captureViews(dir string, names []string) {
 		{"light", "light", "en", 1440, 900}, {"dark", "dark", "en", 1440, 900},
 		{"narrow", "light", "en", 390, 844}, {"chinese", "light", "zh", 1440, 900},
 	} {
-		b.run(fmt.Sprintf("localStorage.theme = %q; localStorage.language = %q; window.outdated = true; location.reload()", style.theme, style.language))
-		b.wait("!window.outdated && document.querySelector('.view')")
-		b.do(chromedp.EmulateViewport(style.width, style.height))
+		b.runScript(fmt.Sprintf("localStorage.theme = %q; localStorage.language = %q; window.outdated = true; location.reload()", style.theme, style.language))
+		b.waitUntil("!window.outdated && document.querySelector('.view')")
+		b.runActions(chromedp.EmulateViewport(style.width, style.height))
 		for _, view := range demoViews {
 			if len(names) > 0 && !slices.Contains(names, view.name) {
 				continue
 			}
 			b.visit(view.address + "vhost=demo")
 			if view.link != "" {
-				b.press(view.link)
+				b.click(view.link)
 			}
-			<-time.After(viewSettles) // a view may load more after it is first drawn
-			b.save(filepath.Join(dir, view.name+"-"+style.name+".png"), b.capture())
+			<-time.After(viewLoadDelay) // a view may load more after it is first drawn
+			b.writeFile(filepath.Join(dir, view.name+"-"+style.name+".png"), b.captureScreenshot())
 		}
 	}
 }
 
-// capture returns the viewport as a PNG.
-func (b *browser) capture() []byte {
+// captureScreenshot returns the viewport as a PNG.
+func (b *browser) captureScreenshot() []byte {
 	b.t.Helper()
 	picture, err := chromedp.Run(b.tab, chromedp.CaptureScreenshot())
 	if err != nil {
@@ -168,33 +168,33 @@ func (b *browser) capture() []byte {
 	return picture
 }
 
-func (b *browser) save(path string, picture []byte) {
+func (b *browser) writeFile(path string, picture []byte) {
 	b.t.Helper()
 	if err := os.WriteFile(path, picture, 0o644); err != nil {
 		b.t.Fatal(err)
 	}
 }
 
-// withPalette reduces a PNG to its 256 most frequent colours, to keep the file small. Rare colours change.
-func withPalette(picture []byte) ([]byte, error) {
-	full, err := png.Decode(bytes.NewReader(picture))
+// reducePalette reduces a PNG to its 256 most frequent colours, to keep the file small. Rare colours change.
+func reducePalette(picture []byte) ([]byte, error) {
+	original, err := png.Decode(bytes.NewReader(picture))
 	if err != nil {
 		return nil, err
 	}
-	size, counts := full.Bounds().Size(), map[color.Color]int{}
+	size, counts := original.Bounds().Size(), map[color.Color]int{}
 	for i := range size.X * size.Y {
-		counts[full.At(i%size.X, i/size.X)]++
+		counts[original.At(i%size.X, i/size.X)]++
 	}
 	colours := slices.SortedFunc(maps.Keys(counts), func(a, b color.Color) int { return counts[b] - counts[a] })
-	small := image.NewPaletted(full.Bounds(), colours[:min(len(colours), 256)])
+	paletted := image.NewPaletted(original.Bounds(), colours[:min(len(colours), 256)])
 	nearest := map[color.Color]uint8{}
 	for _, c := range colours {
-		nearest[c] = uint8(small.Palette.Index(c))
+		nearest[c] = uint8(paletted.Palette.Index(c))
 	}
-	for i := range small.Pix {
-		small.Pix[i] = nearest[full.At(i%size.X, i/size.X)]
+	for i := range paletted.Pix {
+		paletted.Pix[i] = nearest[original.At(i%size.X, i/size.X)]
 	}
 	var out bytes.Buffer
-	err = png.Encode(&out, small)
+	err = png.Encode(&out, paletted)
 	return out.Bytes(), err
 }

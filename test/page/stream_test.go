@@ -12,17 +12,17 @@ import (
 )
 
 func TestStreamViews(t *testing.T) {
-	exe := chromium(t)
+	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	b := openBrowser(t, exe)
 	b.login(n, "guest", "guest")
 	b.waitForText("Findings")
 	b.visit("#/queues")
-	b.press("Add queue")
-	b.fill("name", "events")
-	b.run("document.querySelector('[name=stream]').click()")
-	b.press("Add queue")
-	b.press("events")
+	b.click("Add queue")
+	b.fillField("name", "events")
+	b.runScript("document.querySelector('[name=stream]').click()")
+	b.click("Add queue")
+	b.click("events")
 	b.waitForText("The stream is empty.")
 
 	for _, payload := range []string{"zero", xssName, "two"} {
@@ -30,17 +30,17 @@ func TestStreamViews(t *testing.T) {
 			map[string]any{"routing_key": "events", "properties": map[string]any{}, "payload": payload, "payload_encoding": "string"})
 	}
 	seek := func(start string) {
-		b.press("Go to offset or time")
-		b.fill("start", start)
-		b.press("Show messages")
+		b.click("Go to offset or time")
+		b.fillField("start", start)
+		b.click("Show messages")
 	}
 	seek("1")
-	b.wait("document.querySelector('.messages .row .position')?.innerText === '1'")
+	b.waitUntil("document.querySelector('.messages .row .position')?.innerText === '1'")
 	b.waitForText("0 – 2")
 	b.waitForText(xssName)
-	b.run("document.querySelector('.messages .row').click()")
+	b.runScript("document.querySelector('.messages .row').click()")
 	b.waitForText("Message 1")
-	b.wait("!document.querySelector('main img')")
+	b.waitUntil("!document.querySelector('main img')")
 	seek("2999-01-01")
 	b.waitForText("There are no more messages.")
 	seek("2020-01-01 08:00")
@@ -58,7 +58,7 @@ func TestStreamViews(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b.press("Readers")
+	b.click("Readers")
 	b.waitForText("AMQP 0-9-1")
-	b.wait("[...document.querySelectorAll('tbody th')].filter((x) => x.innerText.startsWith('<img')).length === 2 && !document.querySelector('main img')")
+	b.waitUntil("[...document.querySelectorAll('tbody th')].filter((x) => x.innerText.startsWith('<img')).length === 2 && !document.querySelector('main img')")
 }

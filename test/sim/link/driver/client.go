@@ -89,7 +89,7 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 		s.SetTimeout(remote.ResponseWait)
 		s.Send(0, wire.ConnectionClose{ReplyCode: 200})
 	})()
-	var held, committing []*model.Delivery
+	var unacked, committing []*model.Delivery
 	var lastTag uint64
 	for {
 		switch m, _ := s.Next(); m := m.(type) {
@@ -97,7 +97,7 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 			return
 		case *wire.BasicDeliver:
 			d := &model.Delivery{Place: q, Redelivered: m.Redelivered, ConsumerStart: startedAt, CommittedAt: model.Never, Leftover: leftover}
-			held, lastTag = append(held, d), m.DeliveryTag
+			unacked, lastTag = append(unacked, d), m.DeliveryTag
 			if p.receiveDelivery(s, d) != nil {
 				return
 			}
@@ -105,18 +105,18 @@ func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, 
 			p.updateDeliveries(committing, func(d *model.Delivery) { d.CommittedAt = p.Now() })
 			committing = nil
 		}
-		if len(committing) == 0 && len(held) > 0 && ctx.Err() == nil {
-			committing, held = held, nil
+		if len(committing) == 0 && len(unacked) > 0 && ctx.Err() == nil {
+			committing, unacked = unacked, nil
 			p.updateDeliveries(committing, func(d *model.Delivery) { d.Acked = true })
 			s.WriteFrames(wire.AppendMethod(wire.AppendAck(nil, 1, lastTag, true), 1, wire.TxCommit{}))
 		}
 	}
 }
 
-func (p *program) updateDeliveries(deliveries []*model.Delivery, change func(*model.Delivery)) {
+func (p *program) updateDeliveries(deliveries []*model.Delivery, update func(*model.Delivery)) {
 	p.withHistory(func(*model.History) {
 		for _, d := range deliveries {
-			change(d)
+			update(d)
 		}
 	})
 }

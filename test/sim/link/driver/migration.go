@@ -14,19 +14,19 @@ import (
 // SetLink step does nothing if a migration is already running.
 func (p *program) runMigrateCommand(s ops.Step) error {
 	post := func(command string, body any) error {
-		return p.request(p.To, s.Node, http.MethodPost, api.MigrationPath+"/"+command, body, nil)
+		return p.apiRequest(p.To, s.Node, http.MethodPost, api.MigrationPath+"/"+command, body, nil)
 	}
 	switch s.Op {
 	case ops.SetLink:
 		if existing, err := p.migrationStatuses(s.Node); err != nil || existing != nil {
 			return err
 		}
-		from, source := p.Clusters[p.From], api.MigrationSource{User: user, Password: password}
+		sourceCluster, source := p.Clusters[p.From], api.MigrationSource{User: linkUser, Password: linkPassword}
 		for _, node := range p.nodes[p.From] {
 			source.AMQP = append(source.AMQP, "amqp://"+cluster.AMQPAddress(node))
 		}
-		for i := range from.Size() { // `warren migrate start` requires every URL to respond
-			source.URLs = append(source.URLs, "http://"+cluster.HTTPAddress(from.Node(i)))
+		for i := range sourceCluster.Size() { // `warren migrate start` requires every URL to respond
+			source.URLs = append(source.URLs, "http://"+cluster.HTTPAddress(sourceCluster.Node(i)))
 		}
 		return post("start", source)
 	case ops.DeleteLink:
@@ -42,7 +42,7 @@ func (p *program) runMigrateCommand(s ops.Step) error {
 // running.
 func (p *program) migrationStatuses(node int) ([]linkStatus, error) {
 	var migration api.MigrationStatus
-	if err := p.request(p.To, node, http.MethodGet, api.MigrationPath, nil, &migration); err != nil {
+	if err := p.apiRequest(p.To, node, http.MethodGet, api.MigrationPath, nil, &migration); err != nil {
 		if strings.Contains(err.Error(), "no migration is running") {
 			err = nil
 		}
@@ -65,11 +65,11 @@ func (p *program) repairMigration() error {
 	case err != nil || len(statuses) == 1 && statuses[0].isRunning() && statuses[0].Side == api.SideWarren:
 		return err
 	case statuses == nil:
-		err = p.perform(ops.Step{Op: ops.SetLink}, false)
+		err = p.executeRequest(ops.Step{Op: ops.SetLink}, false)
 	case len(statuses) == 1 && statuses[0].Side != api.SideWarren:
-		err = p.perform(ops.Step{Op: ops.Switch}, false)
+		err = p.executeRequest(ops.Step{Op: ops.Switch}, false)
 	case p.lastFinishInterrupted():
-		err = p.perform(ops.Step{Op: ops.DeleteLink}, false)
+		err = p.executeRequest(ops.Step{Op: ops.DeleteLink}, false)
 	}
 	return fmt.Errorf("the migration is not running: its links are %+v (error: %v)", statuses, err)
 }
@@ -77,13 +77,13 @@ func (p *program) repairMigration() error {
 // lastFinishInterrupted reports whether the latest `warren migrate finish` may have been interrupted, in
 // which case an operator would run it again. An error that contains "the migration goes on" is a refusal, not
 // an interruption.
-func (p *program) lastFinishInterrupted() (failed bool) {
+func (p *program) lastFinishInterrupted() (interrupted bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, r := range p.history.Requests {
 		if r.Op == ops.DeleteLink {
-			failed = r.Error != "" && !strings.Contains(r.Error, "the migration goes on")
+			interrupted = r.Error != "" && !strings.Contains(r.Error, "the migration goes on")
 		}
 	}
-	return failed
+	return interrupted
 }

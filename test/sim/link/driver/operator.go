@@ -15,40 +15,40 @@ import (
 )
 
 // The credentials with which links log in to the other side.
-const user, password = "link", "password-of-the-link"
+const linkUser, linkPassword = "link", "password-of-the-link"
 
-type object = map[string]any
+type jsonObject = map[string]any
 
-// request sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
-func (w *workload) request(side, node int, method, path string, body, result any) error {
+// apiRequest sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
+func (w *workload) apiRequest(side, node int, method, path string, body, result any) error {
 	return remote.Request(w.Clusters[side], node, method, path, body, result)
 }
 
-func (p *program) put(side, node int, path string, body object) error {
-	return p.request(side, node, http.MethodPut, path, body, nil)
+func (p *program) apiPut(side, node int, path string, body jsonObject) error {
+	return p.apiRequest(side, node, http.MethodPut, path, body, nil)
 }
 
-// remove deletes an object. It also succeeds if the object does not exist.
-func (p *program) remove(side, node int, path string) error {
+// apiDelete deletes an object. It also succeeds if the object does not exist.
+func (p *program) apiDelete(side, node int, path string) error {
 	return remote.Remove(p.Clusters[side], node, path)
 }
 
 func (p *program) runCtl(side, node int, verb string, args ...string) error {
-	return p.request(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
+	return p.apiRequest(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
 }
 
-// uris returns the URIs that a link running in the cluster host uses to connect to the cluster side.
-func (p *program) uris(host, side int) []string {
-	if host == side {
+// linkURIs returns the URIs that a link running in the cluster host uses to connect to the cluster side.
+func (p *program) linkURIs(hostSide, targetSide int) []string {
+	if hostSide == targetSide {
 		return []string{"amqp:///" + p.vhost}
 	}
-	return p.remoteURIs(side, amqpPort)
+	return p.remoteURIs(targetSide, amqpPort)
 }
 
 func (p *program) remoteURIs(side int, port string) (uris []string) {
 	for _, node := range p.nodes[side] {
 		host := strings.TrimSuffix(cluster.AMQPAddress(node), amqpPort)
-		uris = append(uris, fmt.Sprintf("amqp://%s:%s@%s%s/%s", user, password, host, port, p.vhost))
+		uris = append(uris, fmt.Sprintf("amqp://%s:%s@%s%s/%s", linkUser, linkPassword, host, port, p.vhost))
 	}
 	return uris
 }
@@ -60,68 +60,68 @@ func (p *program) parameterPath() string {
 	return "/api/parameters/federation-upstream/" + p.vhost + "/link"
 }
 
-func (p *program) shovelDefinition(prefetch int) object {
-	value := object{
-		"src-uri": p.uris(p.Host, p.From), "dest-uri": p.uris(p.Host, p.To),
+func (p *program) shovelDefinition(prefetch int) jsonObject {
+	definition := jsonObject{
+		"src-uri": p.linkURIs(p.Host, p.From), "dest-uri": p.linkURIs(p.Host, p.To),
 		"ack-mode": p.AckMode, "src-prefetch-count": prefetch, "reconnect-delay": 1,
 	}
 	if p.FromExchange {
-		value["src-exchange"], value["src-exchange-key"] = ops.Source, ops.FirstKey
+		definition["src-exchange"], definition["src-exchange-key"] = ops.Source, ops.FirstKey
 	} else {
-		value["src-queue"] = ops.In
+		definition["src-queue"] = ops.In
 	}
 	if p.FromStream {
-		p.addStreamKeys(value)
+		p.addStreamSourceSettings(definition)
 	}
 	if p.LateDestination {
-		value["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.gatePort))
+		definition["dest-uri"] = p.remoteURIs(p.To, fmt.Sprint(":", p.latePort))
 	}
 	if p.ToExchange {
-		value["dest-exchange"] = ops.Target
+		definition["dest-exchange"] = ops.Target
 	} else {
-		args := object{}
+		args := jsonObject{}
 		for _, f := range p.queueArguments(p.Destination()) {
 			args[f.Key] = f.Value
 		}
-		value["dest-queue"], value["dest-queue-args"], value["dest-predeclared"] = ops.Out, args, p.Predeclared
+		definition["dest-queue"], definition["dest-queue-args"], definition["dest-predeclared"] = ops.Out, args, p.Predeclared
 	}
 	if p.DeleteAfter == ops.QueueLength {
-		value["src-delete-after"] = "queue-length"
+		definition["src-delete-after"] = "queue-length"
 	} else if p.DeleteAfter > 0 {
-		value["src-delete-after"] = p.DeleteAfter
+		definition["src-delete-after"] = p.DeleteAfter
 	}
-	return value
+	return definition
 }
 
-// addStreamKeys adds the keys of a shovel whose source is a stream.
-func (p *program) addStreamKeys(value object) {
-	value["src-queue-args"] = object{"x-queue-type": "stream"}
+// addStreamSourceSettings adds the keys of a shovel whose source is a stream.
+func (p *program) addStreamSourceSettings(definition jsonObject) {
+	definition["src-queue-args"] = jsonObject{"x-queue-type": "stream"}
 	if p.FromExchange {
 		return
 	}
-	args := object{}
+	args := jsonObject{}
 	if p.Program.Start != "" {
 		args[mq.StreamOffsetHeader] = p.Program.Start
 	}
 	if p.Tracked {
-		args[mq.StreamTrackingArg], value["src-consumer-name"] = true, "shovel"
+		args[mq.StreamTrackingArg], definition["src-consumer-name"] = true, "shovel"
 	}
-	value["src-consumer-args"], value["src-predeclared"] = args, p.LateSource
+	definition["src-consumer-args"], definition["src-predeclared"] = args, p.LateSource
 }
 
-func (p *program) setLink(host, node, prefetch int) error {
+func (p *program) setLink(side, node, prefetch int) error {
 	if p.Kind == ops.Shovel {
-		return p.put(host, node, p.parameterPath(), object{"value": p.shovelDefinition(prefetch)})
+		return p.apiPut(side, node, p.parameterPath(), jsonObject{"value": p.shovelDefinition(prefetch)})
 	}
-	upstream := object{"uri": p.uris(host, 1-host), "ack-mode": p.AckMode, "prefetch-count": prefetch, "reconnect-delay": 1, "max-hops": max(1, p.MaxHops)}
-	if err := p.put(host, node, p.parameterPath(), object{"value": upstream}); err != nil {
+	upstream := jsonObject{"uri": p.linkURIs(side, 1-side), "ack-mode": p.AckMode, "prefetch-count": prefetch, "reconnect-delay": 1, "max-hops": max(1, p.MaxHops)}
+	if err := p.apiPut(side, node, p.parameterPath(), jsonObject{"value": upstream}); err != nil {
 		return err
 	}
-	federated := ops.Shared
+	federatedName := ops.Shared
 	if p.UsesExchange() {
-		federated = ops.Source
+		federatedName = ops.Source
 	}
-	return p.put(host, node, "/api/policies/"+p.vhost+"/link", object{"pattern": "^" + federated + "$", "definition": object{"federation-upstream": "link"}})
+	return p.apiPut(side, node, "/api/policies/"+p.vhost+"/link", jsonObject{"pattern": "^" + federatedName + "$", "definition": jsonObject{"federation-upstream": "link"}})
 }
 
 // linkStatus is a link's status, as the shovel, federation or migration API reports it.
@@ -129,7 +129,7 @@ type linkStatus struct{ ID, Node, State, Status, Side, Reason, Error string }
 
 func (s linkStatus) isRunning() bool { return s.State == "running" || s.Status == "running" }
 
-func (p *program) linkStatuses(host, node int) (statuses []linkStatus, err error) {
+func (p *program) linkStatuses(side, node int) (statuses []linkStatus, err error) {
 	path := "/api/federation-links/"
 	switch p.Kind {
 	case ops.Shovel:
@@ -137,19 +137,19 @@ func (p *program) linkStatuses(host, node int) (statuses []linkStatus, err error
 	case ops.Migration:
 		return p.migrationStatuses(node)
 	}
-	err = p.request(host, node, http.MethodGet, path+p.vhost, nil, &statuses)
+	err = p.apiRequest(side, node, http.MethodGet, path+p.vhost, nil, &statuses)
 	return statuses, err
 }
 
-func (p *program) restartLink(host, node int) error {
+func (p *program) restartLink(side, node int) error {
 	if p.Kind == ops.Shovel {
-		return p.remove(host, node, "/api/shovels/vhost/"+p.vhost+"/link/restart")
+		return p.apiDelete(side, node, "/api/shovels/vhost/"+p.vhost+"/link/restart")
 	}
-	statuses, err := p.linkStatuses(host, node)
+	statuses, err := p.linkStatuses(side, node)
 	if len(statuses) == 0 {
 		return err
 	}
-	return p.remove(host, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(statuses[0].ID)+"/"+url.PathEscape(statuses[0].Node)+"/restart")
+	return p.apiDelete(side, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(statuses[0].ID)+"/"+url.PathEscape(statuses[0].Node)+"/restart")
 }
 
 // changeLink changes the link on each of its sides.
@@ -157,14 +157,14 @@ func (p *program) changeLink(s ops.Step) (err error) {
 	if p.Kind == ops.Migration {
 		return p.runMigrateCommand(s)
 	}
-	for _, host := range p.Hosts() {
+	for _, side := range p.Hosts() {
 		switch s.Op {
 		case ops.SetLink:
-			err = errors.Join(err, p.setLink(host, s.Node, s.Prefetch))
+			err = errors.Join(err, p.setLink(side, s.Node, s.Prefetch))
 		case ops.RestartLink:
-			err = errors.Join(err, p.restartLink(host, s.Node))
+			err = errors.Join(err, p.restartLink(side, s.Node))
 		case ops.DeleteLink:
-			err = errors.Join(err, p.remove(host, s.Node, p.parameterPath()))
+			err = errors.Join(err, p.apiDelete(side, s.Node, p.parameterPath()))
 		default:
 			return fmt.Errorf("a %s has no step %q", p.Kind, s.Op)
 		}

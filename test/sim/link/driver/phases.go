@@ -15,18 +15,18 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// awaitTimeout is how long a wait on healthy clusters may last. Each delivery restarts it.
-	awaitTimeout = 45 * time.Second
-	// drainTimeout bounds every wait, even if a link never stops delivering.
-	drainTimeout = 5 * time.Minute
+	// idleTimeout is how long a wait on healthy clusters may last. Each delivery restarts it.
+	idleTimeout = 45 * time.Second
+	// totalTimeout bounds every wait, even if a link never stops delivering.
+	totalTimeout = 5 * time.Minute
 	// quietPeriod is how long consumers wait for late duplicates.
 	quietPeriod = time.Second
 	// linkStartTime is how long a new link may take to connect to its source while the clusters are healthy.
 	linkStartTime = 2 * time.Second
 )
 
-// await polls until try succeeds, and otherwise returns its last error.
-func (p *program) await(try func() error) error {
+// pollUntilSuccess polls until try succeeds, and otherwise returns its last error.
+func (p *program) pollUntilSuccess(try func() error) error {
 	for start := p.Now(); ; time.Sleep(pollInterval) {
 		err := try()
 		lastActivity := start
@@ -35,7 +35,7 @@ func (p *program) await(try func() error) error {
 				lastActivity = max(lastActivity, h.Deliveries[n-1].At)
 			}
 		})
-		if err == nil || p.Now()-lastActivity > awaitTimeout || p.Now()-start > drainTimeout {
+		if err == nil || p.Now()-lastActivity > idleTimeout || p.Now()-start > totalTimeout {
 			return err
 		}
 	}
@@ -45,9 +45,9 @@ func (p *program) await(try func() error) error {
 // Program.Late is set.
 func (p *program) setUp() (err error) {
 	for side := range p.Clusters {
-		err = errors.Join(err, p.put(side, 0, "/api/vhosts/"+p.vhost, object{}))
-		for _, name := range []string{"guest", user} {
-			err = errors.Join(err, p.put(side, 0, "/api/permissions/"+p.vhost+"/"+name, object{"configure": ".*", "write": ".*", "read": ".*"}))
+		err = errors.Join(err, p.apiPut(side, 0, "/api/vhosts/"+p.vhost, jsonObject{}))
+		for _, name := range []string{"guest", linkUser} {
+			err = errors.Join(err, p.apiPut(side, 0, "/api/permissions/"+p.vhost+"/"+name, jsonObject{"configure": ".*", "write": ".*", "read": ".*"}))
 		}
 	}
 	for _, q := range p.Queues() {
@@ -61,27 +61,27 @@ func (p *program) setUp() (err error) {
 	if err != nil || p.Late {
 		return err
 	}
-	if err := p.perform(ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, false); err != nil {
+	if err := p.executeRequest(ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, false); err != nil {
 		return err
 	}
 	if p.LateSource || p.LateDestination { // the link cannot run yet
 		time.Sleep(linkStartTime)
 		return nil
 	}
-	return p.await(func() error { return p.checkLinks(1) })
+	return p.pollUntilSuccess(func() error { return p.checkRunningLinks(1) })
 }
 
-// checkLinks checks that, on each side that hosts a link, all members report the same count running links.
-func (p *program) checkLinks(count int) error {
-	for _, host := range p.Hosts() {
-		var first []linkStatus
-		for node := range p.Clusters[host].Size() {
-			statuses, err := p.linkStatuses(host, node)
+// checkRunningLinks checks that, on each side that hosts a link, all members report the same count running links.
+func (p *program) checkRunningLinks(count int) error {
+	for _, side := range p.Hosts() {
+		var firstNodeStatuses []linkStatus
+		for node := range p.Clusters[side].Size() {
+			statuses, err := p.linkStatuses(side, node)
 			if node == 0 {
-				first = statuses
+				firstNodeStatuses = statuses
 			}
-			if err != nil || len(statuses) != count || count > 0 && (!statuses[0].isRunning() || statuses[0].Node != first[0].Node) {
-				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, host, statuses, count, err)
+			if err != nil || len(statuses) != count || count > 0 && (!statuses[0].isRunning() || statuses[0].Node != firstNodeStatuses[0].Node) {
+				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, side, statuses, count, err)
 			}
 		}
 	}
@@ -91,28 +91,28 @@ func (p *program) checkLinks(count int) error {
 // verify runs on the healed clusters. The link must forward the backlog and new messages, and stop when it is
 // deleted.
 func (p *program) verify() error {
-	if err := p.await(p.repairLink); err != nil {
+	if err := p.pollUntilSuccess(p.repairLink); err != nil {
 		return err
 	}
 	p.withHistory(func(h *model.History) { h.HealedAt = p.Now() })
 	sources := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return p.UsesExchange() || q != p.Origin() })
 	destinations := slices.DeleteFunc(p.Queues(), func(q ops.Place) bool { return slices.Contains(sources, q) })
 	sources = slices.DeleteFunc(sources, p.IsStream) // a stream keeps the messages that the link has forwarded
-	stop := p.drain(destinations, false)
-	err := p.await(p.probeLink)
+	stopDestinations := p.startDraining(destinations, false)
+	err := p.pollUntilSuccess(p.probeLink)
 	if err == nil && p.DeleteAfter == 0 {
-		p.awaitArrivals()
+		p.waitForAllMessages()
 		time.Sleep(quietPeriod)
-		err = p.await(func() error { return p.checkLinks(1) })
+		err = p.pollUntilSuccess(func() error { return p.checkRunningLinks(1) })
 	}
-	err = errors.Join(err, p.await(p.removeLink))
-	stopSources := p.drain(sources, true)
-	p.awaitArrivals()
+	err = errors.Join(err, p.pollUntilSuccess(p.removeLink))
+	stopSources := p.startDraining(sources, true)
+	p.waitForAllMessages()
 	time.Sleep(quietPeriod)
-	stop()
+	stopDestinations()
 	stopSources()
 	for side := range p.Clusters {
-		err = errors.Join(err, p.await(func() error { return p.remove(side, 0, "/api/vhosts/"+p.vhost) }))
+		err = errors.Join(err, p.pollUntilSuccess(func() error { return p.apiDelete(side, 0, "/api/vhosts/"+p.vhost) }))
 	}
 	return err
 }
@@ -122,7 +122,7 @@ func (p *program) repairLink() (err error) {
 	if p.Kind == ops.Migration {
 		return p.repairMigration()
 	}
-	p.gateOpen.Store(true)
+	p.latePortOpen.Store(true)
 	setLinkStep, needsSetLink := ops.Step{Op: ops.SetLink, Prefetch: p.Prefetch}, true
 	p.withHistory(func(h *model.History) {
 		for _, r := range h.Requests {
@@ -138,7 +138,7 @@ func (p *program) repairLink() (err error) {
 		}
 	}
 	if needsSetLink {
-		err = errors.Join(err, p.perform(setLinkStep, false))
+		err = errors.Join(err, p.executeRequest(setLinkStep, false))
 	}
 	return err
 }
@@ -147,9 +147,9 @@ func (p *program) repairLink() (err error) {
 func (p *program) probeLink() (err error) {
 	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
 		if p.DeleteAfter != 0 {
-			err = p.checkLinks(0)
+			err = p.checkRunningLinks(0)
 		} else if !p.historySatisfies(func(h *model.History) bool { return model.HasCrossedLink(h, side) }) {
-			err = fmt.Errorf("no new message of side %d has crossed the link: %v", side, p.checkLinks(1))
+			err = fmt.Errorf("no new message of side %d has crossed the link: %v", side, p.checkRunningLinks(1))
 		}
 		if err != nil {
 			p.publish(ops.Step{Side: side, Count: 3, Bytes: 20, Key: ops.FirstKey})
@@ -159,8 +159,8 @@ func (p *program) probeLink() (err error) {
 	return nil
 }
 
-func (p *program) awaitArrivals() {
-	_ = p.await(func() error { // the model reports the missing messages
+func (p *program) waitForAllMessages() {
+	_ = p.pollUntilSuccess(func() error { // the model reports the missing messages
 		if !p.historySatisfies(model.AllArrived) {
 			return errors.New("messages are missing")
 		}
@@ -170,8 +170,8 @@ func (p *program) awaitArrivals() {
 
 // removeLink deletes the link, and requires that it has no status and no connection left.
 func (p *program) removeLink() error {
-	if p.checkLinks(0) != nil {
-		return errors.Join(p.perform(ops.Step{Op: ops.DeleteLink}, false), errors.New("the deleted link still has a status"))
+	if p.checkRunningLinks(0) != nil {
+		return errors.Join(p.executeRequest(ops.Step{Op: ops.DeleteLink}, false), errors.New("the deleted link still has a status"))
 	}
 	if p.historySatisfies(func(h *model.History) bool {
 		return slices.ContainsFunc(h.Connections, func(c *model.Connection) bool { return c.To == model.Never })
@@ -181,8 +181,8 @@ func (p *program) removeLink() error {
 	return nil
 }
 
-// drain consumes from queues until stop is called.
-func (p *program) drain(queues []ops.Place, leftover bool) (stop func()) {
+// startDraining consumes from queues until stop is called.
+func (p *program) startDraining(queues []ops.Place, leftover bool) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var consumers sync.WaitGroup
 	for _, q := range queues {

@@ -20,12 +20,12 @@ type program struct {
 	ops.Program
 	vhost     string
 	history   model.History
-	failure   error // error of the set-up or verification phase
+	phaseErr  error // error of the set-up or verification phase
 	sequencer runner.Sequencer
-	// gatePort is the port to which the link connects if Program.LateDestination is set. The port accepts
-	// connections once gateOpen is set.
-	gatePort int
-	gateOpen atomic.Bool
+	// latePort is the port to which the link connects if Program.LateDestination is set. The port accepts
+	// connections once latePortOpen is set.
+	latePort     int
+	latePortOpen atomic.Bool
 	// nextOffset is the next offset to read from a destination stream. Only the consumer of the final drain
 	// uses it.
 	nextOffset int64
@@ -33,7 +33,7 @@ type program struct {
 
 func newProgram(w *workload, p ops.Program, number int) *program {
 	return &program{
-		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), gatePort: firstGatePort + number,
+		workload: w, Program: p, vhost: fmt.Sprintf("program-%d-vhost", number), latePort: firstLatePort + number,
 		sequencer: runner.Sequencer{},
 		history:   model.History{Program: p, HealedAt: model.Never},
 	}
@@ -46,14 +46,14 @@ func (p *program) withHistory(f func(*model.History)) {
 	f(&p.history)
 }
 
-func (p *program) historySatisfies(test func(*model.History) bool) (result bool) {
-	p.withHistory(func(h *model.History) { result = test(h) })
+func (p *program) historySatisfies(predicate func(*model.History) bool) (result bool) {
+	p.withHistory(func(h *model.History) { result = predicate(h) })
 	return result
 }
 
-// lastHost returns the name of the node on the given side that most recently opened a connection for the
+// lastLinkNode returns the name of the node on the given side that most recently opened a connection for the
 // link, or "".
-func (p *program) lastHost(side int) (name string) {
+func (p *program) lastLinkNode(side int) (name string) {
 	p.withHistory(func(h *model.History) {
 		for _, c := range h.Connections {
 			if c.Side == side {
@@ -68,10 +68,10 @@ func (p *program) lastHost(side int) (name string) {
 func (p *program) startStep(s ops.Step) (wait func()) {
 	switch s.Op {
 	case ops.Publish:
-		return p.sequencer.Start(&p.steps, "", func() { p.publish(s) })
+		return p.sequencer.Start(&p.runningSteps, "", func() { p.publish(s) })
 	case ops.Consume:
 		q, end := ops.Place{Side: s.Side, Queue: s.Queue}, p.Now()+runner.Milliseconds(s.LastsMs)
-		return p.sequencer.Start(&p.steps, q.String(), func() {
+		return p.sequencer.Start(&p.runningSteps, q.String(), func() {
 			if remaining := end - p.Now(); remaining > 0 {
 				ctx, cancel := context.WithTimeout(context.Background(), remaining)
 				defer cancel()
@@ -79,13 +79,13 @@ func (p *program) startStep(s ops.Step) (wait func()) {
 			}
 		})
 	}
-	return p.sequencer.Start(&p.steps, "operator", func() {
-		_ = p.perform(s, true) // the history records the error
+	return p.sequencer.Start(&p.runningSteps, "operator", func() {
+		_ = p.executeRequest(s, true) // the history records the error
 	})
 }
 
-// perform sends and records a request.
-func (p *program) perform(s ops.Step, scheduled bool) (err error) {
+// executeRequest sends and records a request.
+func (p *program) executeRequest(s ops.Step, scheduled bool) (err error) {
 	r := &model.Request{Span: p.beginSpan(), Step: s, Scheduled: scheduled}
 	p.withHistory(func(h *model.History) { h.Requests = append(h.Requests, r) })
 	switch s.Op {
@@ -100,7 +100,7 @@ func (p *program) perform(s ops.Step, scheduled bool) (err error) {
 	case ops.MoveQueue:
 		err = p.runCtl(s.Side, s.Node, "move_queue", s.Queue)
 	case ops.OpenDestination:
-		p.gateOpen.Store(true)
+		p.latePortOpen.Store(true)
 	default:
 		err = p.changeLink(s)
 	}
@@ -125,8 +125,8 @@ func (p *program) report(result *search.Result) {
 		if h.HealedAt != model.Never {
 			violations = model.Check(h)
 		}
-		if p.failure != nil {
-			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+		if p.phaseErr != nil {
+			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.phaseErr.Error()})
 		}
 		for _, v := range violations {
 			result.Add(v.Property, fmt.Sprintf("%s (%s): %s", p.vhost, p.Kind, v.Text))

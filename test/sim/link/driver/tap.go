@@ -14,9 +14,9 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstGatePort is the gatePort of the first program. A link connects to that port if its destination
+	// firstLatePort is the latePort of the first program. A link connects to that port if its destination
 	// opens late. Once the gate is open, recordingNetwork redirects those connections to the AMQP port.
-	firstGatePort = 6000
+	firstLatePort = 6000
 )
 
 // recordingNetwork wraps the network of one process, and records the AMQP connections that the process opens. They show
@@ -29,20 +29,20 @@ type recordingNetwork struct {
 }
 
 // Dial implements port.Network.
-func (t recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
-	for _, p := range t.workload.programs {
-		if host, gated := strings.CutSuffix(addr, fmt.Sprint(":", p.gatePort)); gated {
-			if !p.gateOpen.Load() {
+func (n recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
+	for _, p := range n.workload.programs {
+		if host, isLatePort := strings.CutSuffix(addr, fmt.Sprint(":", p.latePort)); isLatePort {
+			if !p.latePortOpen.Load() {
 				return nil, &net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}
 			}
 			addr = host + amqpPort
 		}
 	}
-	conn, err := t.Network.Dial(ctx, addr)
+	conn, err := n.Network.Dial(ctx, addr)
 	if err != nil || !strings.HasSuffix(addr, amqpPort) {
 		return conn, err
 	}
-	return &recordingConn{Conn: conn, recordingNetwork: t}, nil
+	return &recordingConn{Conn: conn, recordingNetwork: n}, nil
 }
 
 type recordingConn struct {

@@ -23,10 +23,10 @@ import (
 // workload implements runner.Workload.
 type workload struct {
 	*runner.World
-	programs map[int]*program // those that have steps
-	nodes    [2][]int         // the node numbers of each side, including nodes that join later
-	steps    sync.WaitGroup
-	setUpErr error
+	programs     map[int]*program // those that have steps
+	nodes        [2][]int         // the node numbers of each side, including nodes that join later
+	runningSteps sync.WaitGroup
+	setUpErr     error
 
 	mu sync.Mutex // guards the histories of all programs
 }
@@ -41,7 +41,7 @@ func New(world *runner.World) runner.Workload {
 	}
 	world.LinkHost = func(program, side int) string {
 		if p := w.programs[program]; p != nil {
-			return p.lastHost(side)
+			return p.lastLinkNode(side)
 		}
 		return ""
 	}
@@ -60,7 +60,7 @@ func (w *workload) Configure(side int, cfg *node.Config) {
 func (w *workload) SetUp() bool {
 	for side := range w.Clusters {
 		w.nodes[side] = w.nodeNumbers(side)
-		w.setUpErr = w.request(side, 0, http.MethodPut, "/api/users/"+user, object{"password": password, "tags": "administrator"}, nil)
+		w.setUpErr = w.apiRequest(side, 0, http.MethodPut, "/api/users/"+linkUser, jsonObject{"password": linkPassword, "tags": "administrator"}, nil)
 		if w.setUpErr != nil {
 			return false
 		}
@@ -91,7 +91,7 @@ func (w *workload) Start(step schedule.Step) (wait func()) {
 }
 
 // Wait implements runner.Workload.
-func (w *workload) Wait() { w.steps.Wait() }
+func (w *workload) Wait() { w.runningSteps.Wait() }
 
 // Verify checks that each link forwards its backlog and new messages, and then deletes its vhosts.
 func (w *workload) Verify() bool {
@@ -117,7 +117,7 @@ func (w *workload) Report(result *search.Result) {
 		w.programs[i].report(result)
 	}
 	for side, c := range w.Clusters {
-		if strings.Contains(c.Log(), password) {
+		if strings.Contains(c.Log(), linkPassword) {
 			result.Add("health", fmt.Sprintf("side %d: the log contains a link's password", side))
 		}
 	}
@@ -126,7 +126,7 @@ func (w *workload) Report(result *search.Result) {
 // runPhase runs a phase in all programs concurrently, and reports whether all succeeded.
 func (w *workload) runPhase(phase func(*program) error) bool {
 	return runner.All(w.programs, func(p *program) bool {
-		p.failure = phase(p)
-		return p.failure == nil
+		p.phaseErr = phase(p)
+		return p.phaseErr == nil
 	})
 }

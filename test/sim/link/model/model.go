@@ -53,7 +53,7 @@ func Check(h *History) []Violation {
 	j := newChecker(h)
 	for _, d := range h.Deliveries {
 		j.checkOrigin(d)
-		j.checkStart(d)
+		j.checkStartOffset(d)
 	}
 	for _, m := range h.Messages {
 		for _, r := range h.routes(m) {
@@ -63,7 +63,7 @@ func Check(h *History) []Violation {
 		}
 	}
 	j.checkStreamOrder()
-	j.checkCount()
+	j.checkDeleteAfterCount()
 	j.checkHosts()
 	return j.violations
 }
@@ -120,9 +120,9 @@ func (j *checker) checkUniqueness(m *Message, r route) {
 	}
 	for i, later := range deliveries {
 		for _, earlier := range deliveries[:i] {
-			unflagged := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
-			removed := earlier.CommittedAt < later.ConsumerStart || earlier.CommittedAt != Never && later.Place != earlier.Place
-			if unflagged || removed {
+			notMarkedRedelivered := !later.Redelivered && later.Place == earlier.Place && !j.Program.Reads(later.Place)
+			alreadyRemoved := earlier.CommittedAt < later.ConsumerStart || earlier.CommittedAt != Never && later.Place != earlier.Place
+			if notMarkedRedelivered || alreadyRemoved {
 				j.addViolation(Uniqueness, "m%d arrived twice: in %v at %v, and in %v at %v", m.ID, earlier.Place, earlier.At, later.Place, later.At)
 				return
 			}
@@ -171,7 +171,7 @@ func (j *checker) mayReorder(m *Message, d *Delivery) bool {
 	return hasCompetitor || j.mayBeErased(m) || j.overlapsFault(Span{m.From, d.At})
 }
 
-func (j *checker) checkCount() {
+func (j *checker) checkDeleteAfterCount() {
 	p := &j.Program
 	setLinkIndex := slices.IndexFunc(j.Requests, func(r *Request) bool { return r.Op == ops.SetLink })
 	if p.DeleteAfter == 0 || setLinkIndex < 0 || len(j.Faults) > 0 || j.mayLoseMessages() {
@@ -194,20 +194,20 @@ func (j *checker) checkCount() {
 	}
 }
 
-// handoverMax is how long a former host may keep its connections during a graceful stop.
-const handoverMax = 5 * time.Second
+// hostOverlapMax is how long a former host may keep its connections during a graceful stop.
+const hostOverlapMax = 5 * time.Second
 
-// checkHosts requires that two nodes run a link for at most handoverMax, unless the former host's metadata
+// checkHosts requires that two nodes run a link for at most hostOverlapMax, unless the former host's metadata
 // lags.
 func (j *checker) checkHosts() {
 	for i, a := range j.Connections {
 		for _, b := range j.Connections[:i] {
 			overlap := Span{max(a.From, b.From), min(a.To, b.To)}
-			if a.Side != b.Side || a.Node == b.Node || overlap.To-overlap.From <= handoverMax {
+			if a.Side != b.Side || a.Node == b.Node || overlap.To-overlap.From <= hostOverlapMax {
 				continue
 			}
 			if !slices.ContainsFunc(j.Faults, func(f Fault) bool {
-				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+handoverMax && f.overlaps(overlap)
+				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+hostOverlapMax && f.overlaps(overlap)
 			}) {
 				j.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, overlap.From, overlap.To)
 			}

@@ -44,9 +44,9 @@ func leaveInSource(h *History) {
 	deliver(h, 1, h.Program.Origin()).Leftover = true
 }
 
-func noAck(h *History) { h.Program.AckMode = ops.NoAck }
+func withNoAck(h *History) { h.Program.AckMode = ops.NoAck }
 
-func deleteAfter(count int) func(*History) {
+func withDeleteAfter(count int) func(*History) {
 	return func(h *History) {
 		h.Program.DeleteAfter, h.Requests = count, []*Request{{Step: ops.Step{Op: ops.SetLink}}}
 	}
@@ -79,17 +79,17 @@ func federate(h *History) {
 	deliver(h, 1, h.Program.Origin())
 }
 
-// fromStream gives the shovel a stream as its source, and creates it at a time.
-func fromStream(at time.Duration) func(*History) {
+// withStreamSource gives the shovel a stream as its source, and creates it at a time.
+func withStreamSource(createdAt time.Duration) func(*History) {
 	return func(h *History) {
-		h.Program.FromStream, h.Program.Late = true, at > 0
-		withRequest(ops.SetLink, at)(h)
+		h.Program.FromStream, h.Program.Late = true, createdAt > 0
+		withRequest(ops.SetLink, createdAt)(h)
 	}
 }
 
 func loseFirst(h *History) { h.Deliveries = h.Deliveries[1:] }
 
-func lateSource(at time.Duration) func(*History) {
+func withLateSource(at time.Duration) func(*History) {
 	return func(h *History) {
 		h.Program.LateSource = true
 		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: ops.DeclareQueue, Queue: ops.In}})
@@ -110,8 +110,8 @@ func TestCheck(t *testing.T) {
 		"a correct federation":                            {changes{federate}, ""},
 		"a loss in a fault":                               {changes{loseLast, withFault(fault.Kill)}, Conservation},
 		"a loss in a recovery":                            {changes{loseLast, withFault(fault.Recover)}, ""},
-		"a loss with no-ack":                              {changes{loseLast, noAck}, Conservation},
-		"a loss with no-ack in a fault":                   {changes{loseLast, noAck, withFault(fault.Kill)}, ""},
+		"a loss with no-ack":                              {changes{loseLast, withNoAck}, Conservation},
+		"a loss with no-ack in a fault":                   {changes{loseLast, withNoAck, withFault(fault.Kill)}, ""},
 		"a loss after the queue's deletion":               {changes{loseLast, withRequest(ops.DeleteQueue, 0)}, Conservation},
 		"a loss before the queue's deletion":              {changes{loseLast, withRequest(ops.DeleteQueue, 3*time.Second)}, ""},
 		"a loss before a conditional deletion":            {changes{loseLast, deleteIfEmpty}, Conservation},
@@ -126,15 +126,15 @@ func TestCheck(t *testing.T) {
 		"reordered messages in a fault":                   {changes{swapDeliveries, withFault(fault.Kill)}, ""},
 		"a message that loops back to its cluster":        {changes{federate, func(h *History) { h.Deliveries[2].Hops = 2 }}, Loop},
 		"a corrupt message":                               {changes{func(h *History) { deliver(h, -1, h.Program.Destination()) }}, Origin},
-		"delete-after that is met":                        {changes{leaveInSource, deleteAfter(1)}, ""},
-		"delete-after that is exceeded":                   {changes{deleteAfter(1)}, Count},
-		"a stream's first message is skipped":             {changes{fromStream(0), loseFirst}, Conservation},
-		"a late shovel omits an older message":            {changes{fromStream(time.Second), loseFirst}, ""},
-		"a late shovel skips a message":                   {changes{fromStream(time.Second), loseLast}, Conservation},
-		"a late shovel forwards older messages":           {changes{fromStream(3 * time.Second)}, Origin},
-		"a loss from a late source":                       {changes{fromStream(0), lateSource(time.Second), loseFirst}, Conservation},
-		"a loss before the source is declared":            {changes{fromStream(0), lateSource(2 * time.Second), loseFirst}, ""},
-		"reordered stream messages in a fault":            {changes{fromStream(0), swapDeliveries, withFault(fault.Kill)}, Order},
+		"delete-after that is met":                        {changes{leaveInSource, withDeleteAfter(1)}, ""},
+		"delete-after that is exceeded":                   {changes{withDeleteAfter(1)}, Count},
+		"a stream's first message is skipped":             {changes{withStreamSource(0), loseFirst}, Conservation},
+		"a late shovel omits an older message":            {changes{withStreamSource(time.Second), loseFirst}, ""},
+		"a late shovel skips a message":                   {changes{withStreamSource(time.Second), loseLast}, Conservation},
+		"a late shovel forwards older messages":           {changes{withStreamSource(3 * time.Second)}, Origin},
+		"a loss from a late source":                       {changes{withStreamSource(0), withLateSource(time.Second), loseFirst}, Conservation},
+		"a loss before the source is declared":            {changes{withStreamSource(0), withLateSource(2 * time.Second), loseFirst}, ""},
+		"reordered stream messages in a fault":            {changes{withStreamSource(0), swapDeliveries, withFault(fault.Kill)}, Order},
 		"two hosts in a partition":                        {changes{withTwoHosts, withFault(fault.Isolate)}, Hosts},
 		"two hosts with lagging metadata":                 {changes{withTwoHosts, withFault(fault.LagMetadata)}, ""},
 	} {

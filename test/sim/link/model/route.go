@@ -76,9 +76,9 @@ func (h *History) mayBeErased(m *Message) bool {
 
 // mayBeErasedBy reports whether a recovery, or a deletion for which counts returns true, may have removed a
 // message.
-func (h *History) mayBeErasedBy(m *Message, counts func(deletion *Request) bool) bool {
+func (h *History) mayBeErasedBy(m *Message, isRelevant func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
-		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.HealedAt) && counts(r) })
+		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.HealedAt) && isRelevant(r) })
 }
 
 // mayBeDiscarded reports whether a message may have been removed. A conditional deletion removes only messages that
@@ -95,8 +95,8 @@ func (h *History) mayLoseMessages() bool {
 	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.wasLinkChanged() || h.hasRequest(ops.DeleteQueue, nil))
 }
 
-// bindingsMayHaveLapsed reports whether the bindings on a route may have been missing after they had existed.
-func (h *History) bindingsMayHaveLapsed(m *Message, r route) bool {
+// bindingsMayHaveBeenRemoved reports whether the bindings on a route may have been missing after they had existed.
+func (h *History) bindingsMayHaveBeenRemoved(m *Message, r route) bool {
 	return h.Program.UsesExchange() && (h.hasDataLoss() ||
 		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||
 		r.crossesLink && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
@@ -105,7 +105,7 @@ func (h *History) bindingsMayHaveLapsed(m *Message, r route) bool {
 // mustArrive reports whether a message must arrive on a route.
 func (j *checker) mustArrive(m *Message, r route) bool {
 	p := &j.Program
-	unreliable := j.bindingsMayHaveLapsed(m, r) || r.crossesLink && j.mayLoseMessages()
+	unreliable := j.bindingsMayHaveBeenRemoved(m, r) || r.crossesLink && j.mayLoseMessages()
 	switch {
 	case !m.isConfirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.HealedAt:
 		return false

@@ -46,8 +46,8 @@ func (h *History) sourceExistsSince(m *Message) bool {
 	return exists && !h.hasDataLoss() || m.From >= h.HealedAt
 }
 
-// checkStart requires that a shovel which starts at the end of a stream omits the older messages.
-func (j *checker) checkStart(d *Delivery) {
+// checkStartOffset requires that a shovel which starts at the end of a stream omits the older messages.
+func (j *checker) checkStartOffset(d *Delivery) {
 	p := &j.Program
 	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.hasDataLoss() {
 		return

@@ -20,12 +20,12 @@ type Workload struct {
 // Generate returns a workload with the given number of programs. It often adds a shovel whose source or
 // destination is a stream. alone means that no other workload shares the clusters; in that case Generate may
 // return a single migration instead.
-func Generate(rnd *rand.Rand, programs int, alone bool) *Workload {
+func Generate(rnd *rand.Rand, programs int, exclusive bool) *Workload {
 	g, w := generator{rnd}, new(Workload)
 	for range programs {
 		w.Programs = append(w.Programs, g.randomProgram())
 	}
-	if alone && g.chance(0.2) { // a migration covers all vhosts, so it is the only program
+	if exclusive && g.chance(0.2) { // a migration covers all vhosts, so it is the only program
 		w.Programs = []Program{g.randomMigration()}
 	}
 	for range programs * (6 + rnd.IntN(10)) {

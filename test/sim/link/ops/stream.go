@@ -12,7 +12,7 @@ func (g generator) addStreamShovel(w *Workload) {
 	}
 	for range 6 + g.rnd.IntN(8) {
 		at := g.rnd.IntN(len(w.Steps))
-		for i, step := range g.streamActions(&p) {
+		for i, step := range g.randomStreamSteps(&p) {
 			insert(at+i, step)
 		}
 	}
@@ -43,8 +43,8 @@ func (g generator) randomStreamShovel() Program {
 	return p
 }
 
-// streamActions draws consecutive steps. Clients read a stream only at the end of the run.
-func (g generator) streamActions(p *Program) []Step {
+// randomStreamSteps draws consecutive steps. Clients read a stream only at the end of the run.
+func (g generator) randomStreamSteps(p *Program) []Step {
 	if p.LateSource && g.chance(0.1) {
 		return []Step{{Op: DeleteQueue, Side: p.From, Queue: In}, {Op: DeclareQueue, Side: p.From, Queue: In}}
 	}
