@@ -43,12 +43,12 @@ func (b *browser) checkAccessibility(address string) {
 		}
 		roleCounts[role]++
 		if rolesNeedingName[strings.TrimRight(role, "123456")] && strings.TrimSpace(name) == "" {
-			b.t.Errorf("%s: a %s has no name", address, role)
+			b.t.Errorf("%s: an element with role %s has no accessible name", address, role)
 		}
 	}
 	for _, role := range []string{"banner", "main", "heading1"} {
 		if roleCounts[role] != 1 {
-			b.t.Errorf("%s has %d of %s, want 1", address, roleCounts[role], role)
+			b.t.Errorf("%s: found %d elements with role %s, want 1", address, roleCounts[role], role)
 		}
 	}
 }

@@ -101,7 +101,7 @@ func (b *browser) runActions(steps ...chromedp.Action[chromedp.Void]) {
 	}
 }
 
-// waitUntil waits until an expression is true.
+// waitUntil waits until a JavaScript expression is truthy.
 func (b *browser) waitUntil(expression string) {
 	b.t.Helper()
 	harness.Await(b.t, expression, func() bool {
@@ -133,7 +133,6 @@ func (b *browser) click(label string) {
 	b.runScript(element + ".click()")
 }
 
-// fillField sets the value of the named field.
 func (b *browser) fillField(name, text string) {
 	b.t.Helper()
 	field := "document.querySelector('[name=" + name + "]')"
@@ -160,7 +159,7 @@ func (b *browser) visit(address string) {
 	}
 }
 
-// login logs in with the form.
+// login opens a node's web UI and submits the login form.
 func (b *browser) login(node *harness.Node, user, password string) {
 	b.t.Helper()
 	b.runActions(chromedp.Navigate(node.HTTP() + "/"))

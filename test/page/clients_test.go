@@ -48,7 +48,7 @@ func TestClientExchangeAndMaintenanceViews(t *testing.T) {
 	b.waitForText("No client is connected.")
 	b.visit("#/nodes/node1")
 	b.click("End maintenance")
-	harness.Await(t, "the node accepts clients", func() bool {
+	harness.Await(t, "the node to accept clients", func() bool {
 		code, _, err := n.Site().Readiness()
 		return err == nil && code == 200
 	}, n.Log)

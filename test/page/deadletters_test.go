@@ -11,7 +11,7 @@ import (
 	"warren/test/harness"
 )
 
-// largeID is an integer that a double cannot hold.
+// largeID is an integer that a JavaScript number cannot represent exactly.
 const largeID = "1234567890123456789"
 
 func TestRetryAndEditDeadLetters(t *testing.T) {
@@ -43,7 +43,7 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	b.runScript(deadLettersLink + ".click()")
 	b.click("Retry these 3")
 	b.waitForText("3 messages will move from dead back to " + xssName)
-	createDeadLetters(xssName, 1) // arrives after the count, and must stay
+	createDeadLetters(xssName, 1) // arrives after the page has counted the messages, so it must not be retried
 	b.click("Retry these 3")
 	b.waitForText("Moved 3 messages from dead to " + xssName)
 	b.waitForText("Retry this message")

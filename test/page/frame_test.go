@@ -18,14 +18,14 @@ import (
 	"warren/test/harness"
 )
 
-// testProxy is a reverse proxy that records requests, and can hold or fail them.
+// testProxy is a reverse proxy that records requests, and can block or fail them.
 type testProxy struct {
 	url string
 
 	mu           sync.Mutex
 	requests     []string
-	blockedPath  string        // requests whose path contains this wait for release
-	unblocked    chan struct{} // nil while nothing is held
+	blockedPath  string        // requests whose path contains this string block until unblocked is closed
+	unblocked    chan struct{} // nil until blockRequests is called
 	failRequests bool
 }
 
@@ -59,7 +59,7 @@ func newTestProxy(t *testing.T, n *harness.Node) *testProxy {
 	return g
 }
 
-// blockRequests makes the requests whose path contains part wait until release is called.
+// blockRequests blocks the requests whose path contains substring until release is called.
 func (g *testProxy) blockRequests(substring string) (release func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -74,15 +74,17 @@ func (g *testProxy) setFailRequests(fail bool) {
 	g.failRequests = fail
 }
 
-// requestsMatching returns the requests so far that contain part.
+// requestsMatching returns the recorded request URIs that contain substring.
 func (g *testProxy) requestsMatching(substring string) []string {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, substring) })
 }
 
-// fakeClockScript is a script that defines pass(ms), which advances the page's clock and runs the timers that are
-// due.
+// fakeClockScript replaces the page's timers and wraps fetch. It defines:
+//   - pass(ms), which advances the page's clock and runs the timers that are due
+//   - betweenUpdates(), which waits until the page has scheduled its next poll
+//   - fetched, the list of requested URLs
 const fakeClockScript = `{
 	const [set, clear, now] = [setTimeout.bind(window), clearTimeout.bind(window), Date.now];
 	const timers = new Map();
@@ -156,15 +158,15 @@ func testFirstPaint(t *testing.T, b *browser, g *testProxy) {
 	b.waitUntil("document.querySelector('.view')")
 	for _, module := range g.requestsMatching(".js") {
 		if !strings.Contains(preloaded, module) {
-			t.Errorf("%s is not preloaded: it costs a round trip", module)
+			t.Errorf("module %s is not preloaded, which adds a round trip", module)
 		}
 	}
 	for pattern, limit := range map[string]int{`\/$|\.css$`: htmlAndCSSBytesMax, `\.js$`: scriptBytesMax} {
 		totalBytes := b.awaitPromise("Promise.resolve(performance.getEntries().filter((x) => /" + pattern + "/.test(x.name)).reduce((n, x) => n + x.encodedBodySize, 0))")
 		if size, err := strconv.Atoi(totalBytes); err != nil || size == 0 || size > limit {
-			t.Errorf("the files that match %s have %s bytes, the limit is %d", pattern, totalBytes, limit)
+			t.Errorf("size of files matching %s = %s bytes, want at most %d", pattern, totalBytes, limit)
 		}
-		t.Logf("the files that match %s have %s bytes", pattern, totalBytes)
+		t.Logf("size of files matching %s: %s bytes", pattern, totalBytes)
 	}
 	t.Logf("first paint after %s ms", b.awaitPromise("Promise.resolve(Math.round(performance.getEntriesByName('first-contentful-paint')[0].startTime))"))
 }
@@ -183,7 +185,7 @@ func testNotFound(_ *testing.T, b *browser, _ *testProxy) {
 	b.visit("#/help")
 	b.waitUntil("/Warren \\S/.test(document.querySelector('.rail .foot').innerText)")
 	if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => typeof d.paths)"); got != "object" {
-		b.t.Errorf("the paths of the OpenAPI description are %s", got)
+		b.t.Errorf("typeof paths in the OpenAPI document = %s, want object", got)
 	}
 }
 
@@ -192,7 +194,7 @@ func testSlowView(_ *testing.T, b *browser, g *testProxy) {
 	release := g.blockRequests("/api/users")
 	b.runScript("location.hash = '#/users'")
 	b.waitUntil(progressBarVisibility + " === 'visible'")
-	b.runScript("document.dispatchEvent(new Event('visibilitychange'))") // an update must not abandon the new view
+	b.runScript("document.dispatchEvent(new Event('visibilitychange'))") // a refresh must not cancel the view that is loading
 	release()
 	b.waitForText("Add user")
 	b.waitUntil(progressBarVisibility + " === 'hidden'")
@@ -206,14 +208,14 @@ func testIdlePage(t *testing.T, b *browser, _ *testProxy) {
 		b.visit(view)
 		for stop, resume := range map[string]string{strings.Replace(setHidden, "HIDDEN", "true", 1): strings.Replace(setHidden, "HIDDEN", "false", 1), togglePause: togglePause} {
 			if got := b.countRequestsAfter(stop); got != "0" {
-				t.Errorf("%s makes %s requests after %s", view, got, stop)
+				t.Errorf("view %s made %s requests after %s, want 0", view, got, stop)
 			}
 			b.runScript("{ window.before = fetched.length; " + resume + " }")
 			b.waitUntil("fetched.length > before && " + isRecentlyUpdated)
 		}
 	}
 	if got := b.countRequestsAfter(""); got == "0" {
-		t.Error("a visible page makes no request")
+		t.Error("a visible page made no requests, want it to poll")
 	}
 }
 
@@ -228,7 +230,7 @@ func testNoDuplicateRequests(t *testing.T, b *browser, _ *testProxy) {
 	})()`))
 	slices.Sort(paths)
 	if len(paths) == 0 || len(slices.Compact(slices.Clone(paths))) != len(paths) {
-		t.Errorf("one update of the overview requests %v", paths)
+		t.Errorf("one refresh of the overview requested %v, want at least one path and no duplicates", paths)
 	}
 }
 
@@ -236,7 +238,7 @@ func testStaleData(_ *testing.T, b *browser, g *testProxy) {
 	const isStale = "document.querySelector('.top .dot.red') && getComputedStyle(document.querySelector('.view')).filter === 'grayscale(1)'"
 	const isFresh = "(pass(5000), document.querySelector('.top .dot.green') && !document.querySelector('.stale'))"
 	b.visit("#/queues")
-	release := g.blockRequests("/api/") // the node hangs
+	release := g.blockRequests("/api/") // simulates an unresponsive node
 	b.waitUntil("(pass(5000), " + isStale + ")")
 	b.waitForText("node1 has not responded for")
 	b.waitForText("letters")
@@ -275,7 +277,7 @@ func testDataNotRenderedAsElement(t *testing.T, b *browser, _ *testProxy) {
 
 func testChineseLoadsOnDemand(t *testing.T, b *browser, g *testProxy) {
 	if requests := g.requestsMatching("/chinese/"); len(requests) > 0 {
-		t.Errorf("the English page loaded %v", requests)
+		t.Errorf("the English page requested the Chinese translations %v", requests)
 	}
 	b.click("中文")
 	b.waitUntil("document.querySelector('main h1').innerText === '限制'")

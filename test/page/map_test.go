@@ -18,7 +18,7 @@ func mapBox(id string) string {
 	return "[...document.querySelectorAll('.map-box')].find((x) => x.dataset.id === " + strconv.Quote(id) + ")"
 }
 
-// tenantQueueDefinitions returns definitions with many queues on one exchange.
+// tenantQueues returns a definitions document with count queues that are bound to amq.direct.
 func tenantQueueDefinitions(count int) map[string]any {
 	var queues, bindings []map[string]any
 	for i := range count {
@@ -31,7 +31,8 @@ func tenantQueueDefinitions(count int) map[string]any {
 	return map[string]any{"queues": queues, "bindings": bindings}
 }
 
-// layoutCheckScript groups and lays out graphs, most of them random and cyclic, and reports the first violated rule.
+// layoutCheckScript runs the map's grouping and layout code on test graphs, most of them random and cyclic.
+// It stores a description of the first failed check, or "none", in document.body.dataset.fault.
 const layoutCheckScript = `(async () => {
 	const { layout, boxHeight } = await import(new URL('map/layout.js', document.querySelector('script[type=module]').src));
 	const { group } = await import(new URL('map/group.js', document.querySelector('script[type=module]').src));
@@ -96,6 +97,6 @@ func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
 	b.runScript(layoutCheckScript)
 	b.waitUntil("document.body.dataset.fault")
 	if failure, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.dataset.fault")); err != nil || failure != "none" {
-		t.Errorf("layout: %s (%v)", failure, err)
+		t.Errorf("layout check failed: %s (error: %v)", failure, err)
 	}
 }

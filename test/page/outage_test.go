@@ -25,11 +25,11 @@ import (
 type outageChecker struct {
 	*browser
 	node    *harness.Node
-	samples map[string]float64 // the samples of ready messages that the chart has shown, by time
+	samples map[string]float64 // the ready-message counts that the chart has shown, by timestamp
 }
 
-// waitForDiagnosis waits until doctor's headline contains the given text, and then until the page agrees with
-// doctor.
+// waitForDiagnosis waits until `warren ctl doctor` prints a headline that contains the given text and exits
+// with wantExitCode. It then waits until the page shows the same headline and findings.
 func (o *outageChecker) waitForDiagnosis(headline, color string, wantExitCode int) (r diagnosis.Report) {
 	o.t.Helper()
 	var out string
@@ -44,14 +44,14 @@ func (o *outageChecker) waitForDiagnosis(headline, color string, wantExitCode in
 		text := out[max(0, strings.Index(out, "{")):] // the JSON is surrounded by warnings
 		return json.NewDecoder(strings.NewReader(text)).Decode(&r) == nil && strings.Contains(r.Headline.Text, headline) && status == wantExitCode
 	}, func() string { return out })
-	o.runScript("document.dispatchEvent(new Event('visibilitychange'))") // reloads at once
+	o.runScript("document.dispatchEvent(new Event('visibilitychange'))") // makes the page refresh immediately
 	o.waitForElementText("h1.sentence."+color, r.Headline.Text)
 	o.waitUntil("document.querySelector('header .dot." + color + "')")
 	for _, f := range r.Findings {
 		switch f.Kind {
 		case diagnosis.MajorityLost, diagnosis.NodeDown:
 			o.waitForElementText("main", f.Text, f.Advice, f.Command)
-		case diagnosis.NoConsumer: // its text has a rate, which changes
+		case diagnosis.NoConsumer: // the finding's text includes a changing rate, so it is not compared
 			o.waitForElementText("main", f.Object, f.Advice)
 		}
 	}
@@ -69,29 +69,29 @@ func (o *outageChecker) waitForElementText(selector string, texts ...string) {
 	}
 }
 
-// waitForReadyTotal waits for the total of ready messages.
+// waitForReadyTotal waits until the page shows text as the total number of ready messages.
 func (o *outageChecker) waitForReadyTotal(text string) {
 	o.t.Helper()
 	o.waitUntil("document.querySelector('.totals dd')?.textContent === " + strconv.Quote(text))
 }
 
-// readyPoints selects the chart's samples, without the current value that is shown until a new cluster has a
-// sample.
+// readyPoints is a JavaScript expression for the samples in the chart of ready messages. It excludes the live
+// value that the chart shows until a new cluster has its first sample.
 const readyPoints = "document.querySelectorAll('warren-chart')[1].shown.lines[0].points.filter((p) => p.at % 5000 === 0)"
 
-// checkChartHistory fails if a past sample has changed, or the chart has dropped since the queues were
-// filled.
+// checkChartHistory fails the test if a past sample has changed, or if any sample differs from wantReady
+// after the chart first reached that value.
 func (o *outageChecker) checkChartHistory(wantReady float64) {
 	o.t.Helper()
 	points, err := chromedp.Run(o.tab, chromedp.Evaluate[[]struct{ At, Value float64 }](readyPoints+".filter((p) => Number.isFinite(p.value))"))
 	if err != nil || len(points) == 0 {
-		o.t.Fatalf("the chart has %v, %v", points, err)
+		o.t.Fatalf("chart samples = %v, error = %v; want at least one sample", points, err)
 	}
 	reached := false
 	for _, p := range points {
 		at := fmt.Sprintf("%.0f", p.At)
 		if previous, seen := o.samples[at]; seen && previous != p.Value || reached && p.Value != wantReady {
-			o.t.Errorf("the chart has %v at %s; earlier it had %v", p.Value, at, o.samples)
+			o.t.Errorf("unexpected chart sample %v at %s; earlier samples: %v", p.Value, at, o.samples)
 		}
 		o.samples[at], reached = p.Value, reached || p.Value == wantReady
 	}
@@ -166,7 +166,7 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	c.Node(2).Kill()
 	r = o.waitForDiagnosis("All durable queues are unavailable. Their messages are safe on disk.", "red", 2)
 	if len(r.Findings) != 3 || r.Findings[1].Values["silent_ms"].(float64) >= r.Findings[2].Values["silent_ms"].(float64) {
-		t.Errorf("want node2 and node3, each with its own duration: %+v", r.Findings)
+		t.Errorf("findings = %+v, want 3, with node2 unreachable for less time than node3", r.Findings)
 	}
 	o.waitForReadyTotal("–")
 	o.checkChartHistory(700)
@@ -200,7 +200,7 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 
 	c.Node(3).Kill()
 	r = o.waitForDiagnosis("node3 has been unreachable", "amber", 1)
-	harness.Await(t, "the advised removal to succeed", func() bool { // it is refused during elections
+	harness.Await(t, "the advised removal to succeed", func() bool { // the removal is refused during elections
 		_, err := n.Ctl(strings.Fields(r.Findings[0].Values["forget"].(string))[2:]...)
 		return err == nil
 	}, o.pageText)

@@ -94,7 +94,7 @@ func TestAllViewsEscapeNames(t *testing.T) {
 		b.waitUntil("innerWidth === 360 && document.documentElement.scrollWidth <= innerWidth")
 	}
 	paint, err := chromedp.Run(b.tab, chromedp.Evaluate[float64]("performance.getEntriesByName('first-contentful-paint')[0]?.startTime ?? 0"))
-	t.Logf("first paint after %.0f ms, %v", paint, err)
+	t.Logf("first paint after %.0f ms (error: %v)", paint, err)
 }
 
 func TestCreateBrowseAndDeleteQueue(t *testing.T) {
@@ -190,6 +190,6 @@ func TestSwitchToAnotherNode(t *testing.T) {
 	b.waitUntil("location.origin === '" + c.Node(2).HTTP() + "' && location.hash === '#/nodes'")
 	b.waitForText("Groups") // the session is valid on this node too
 	if strings.Contains(b.pageText(), "Log in") {
-		t.Error("the user has to log in again")
+		t.Error("the second node shows the login form, want the session to stay valid")
 	}
 }

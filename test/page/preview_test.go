@@ -73,7 +73,7 @@ func TestSendAndDropDelayedMessages(t *testing.T) {
 	b.visit("#/exchanges/%2F/later?tab=delayed")
 	delayedKeysEqual := "[...document.querySelectorAll('tr:has(.buttons) code')].map((x) => x.innerText).join() === "
 	b.waitUntil(delayedKeysEqual + "'first,second,third'")
-	b.click("Send now") // the first button with this label
+	b.click("Send now") // clicks the button in the first row
 	b.waitForText("Sent the message")
 	b.waitUntil(delayedKeysEqual + "'second,third'")
 	b.click("Drop")

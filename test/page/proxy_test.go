@@ -23,11 +23,11 @@ import (
 	"warren/test/harness"
 )
 
-// proxyHost resolves to this machine, but the browser does not treat it as local. Over plain HTTP it
-// therefore omits Sec-Fetch-Site, as for a real host.
+// proxyHost resolves to 127.0.0.1, but the browser does not treat the name as local. The browser therefore
+// omits the Sec-Fetch-Site header over plain HTTP, as it does for a remote host.
 const proxyHost = "proxy.test"
 
-// startNginx runs a server with these locations until the test ends, and returns its URL for the browser.
+// startNginx runs nginx with the given location blocks until the test ends, and returns its URL on proxyHost.
 func startNginx(t *testing.T, locations string) string {
 	t.Helper()
 	exe, err := exec.LookPath("nginx")
@@ -48,7 +48,7 @@ func startNginx(t *testing.T, locations string) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { cmd.Wait() })
-	harness.Await(t, "nginx", func() bool {
+	harness.Await(t, "nginx to listen", func() bool {
 		c, err := net.Dial("tcp", "127.0.0.1:"+port)
 		return err == nil && c.Close() == nil
 	}, func() string {
@@ -99,12 +99,12 @@ management.oauth_disable_basic_auth = false
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
 	if out, err := n.Ctl("list_queues"); err != nil {
-		t.Errorf("ctl with a prefix: %s, %v", out, err)
+		t.Errorf("ctl list_queues with a path prefix: output %s, error %v", out, err)
 	}
 	apiRequest(t, n, "PUT", "queues/%2F/a%2Fb", map[string]any{"durable": true})
 	proxy := startNginx(t, fmt.Sprintf(`location /kept { proxy_pass %s; } location /a/stripped/ { proxy_pass %[1]s/; }`, n.HTTP()))
 	target, _ := url.Parse(n.HTTP())
-	goProxy := httptest.NewServer(http.StripPrefix("/bare", httputil.NewSingleHostReverseProxy(target))) // adds no slash, unlike nginx
+	goProxy := httptest.NewServer(http.StripPrefix("/bare", httputil.NewSingleHostReverseProxy(target))) // unlike nginx, it does not redirect to add a trailing slash
 	defer goProxy.Close()
 
 	b := openBrowser(t, exe)
@@ -119,7 +119,7 @@ management.oauth_disable_basic_auth = false
 		b.visit("#/queues/%2F/a%2Fb")
 		b.visit("#/definitions")
 		if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => d.queues[0].name)"); got != "a/b" {
-			t.Errorf("%s: the download of the definitions has %q, want the queue", address, got)
+			t.Errorf("%s: first queue in the downloaded definitions = %q, want a/b", address, got)
 		}
 		b.logOut()
 	}
@@ -132,7 +132,7 @@ management.oauth_disable_basic_auth = false
 		`{credentials: 'include', headers: {'Warren-Page': 'http:'}}`:                           "TypeError",
 	} {
 		if got := b.awaitPromise("fetch('" + proxy + "/kept/api/vhosts/new', " + options + ").then((r) => r.status)"); got != want {
-			t.Errorf("another origin with %s: %s, want %s", options, got, want)
+			t.Errorf("cross-origin fetch with options %s = %s, want %s", options, got, want)
 		}
 	}
 }

@@ -41,6 +41,7 @@ func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	const rows = `[...document.querySelectorAll('.removals tbody tr')].map((r) => [...r.cells].map((x) => x.innerText)).join(';')`
 	b.waitUntil(rows + " === 'Still in the queue,3,75%;Dropped: over the length limit,1,25%;Total enqueued,4,100%'")
 
+	// Opening the confirmation must not move the buttons or tabs.
 	const buttonPositions = `[...document.querySelectorAll('.queue-actions .quiet, .tabs')].map((x) => JSON.stringify(x.getBoundingClientRect())).join()`
 	b.runScript("window.before = " + buttonPositions)
 	b.click("Delete queue")

@@ -38,7 +38,7 @@ func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	b.runScript("location.hash = '#/queues/%2F/q?at=1&open=edit-1'")
 	b.waitUntil("document.querySelector('[name=payload]')")
 	if text := b.pageText(); strings.Contains(text, "selected message") {
-		t.Errorf("the selection applies to the new queue:\n%s", text)
+		t.Errorf("the selection survived the redeclaration of the queue:\n%s", text)
 	}
 	b.waitUntil("document.querySelector('[name=payload]').value === 'new one'")
 }

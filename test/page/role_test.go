@@ -15,8 +15,8 @@ import (
 	"warren/test/harness/client"
 )
 
-// createTenants creates the vhost shop and users with Warren's own tags: ann administers shop, and bob sees
-// only names that start with "bob". Each user gets a connection.
+// createTenants creates the vhost shop and two users with Warren-specific tags: ann administers shop, and bob
+// sees only names that start with "bob". It opens one connection each for ann, bob and guest.
 func createTenants(t *testing.T, n *harness.Node) {
 	t.Helper()
 	apiRequest(t, n, "PUT", "vhosts/shop", object{})
@@ -65,7 +65,7 @@ func TestVisibleLinksAreAuthorized(t *testing.T) {
 	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	createTenants(t, n)
-	for user, tag := range map[string]string{"max": "management", "pat": "policymaker", "mona": "monitoring"} { // with no permissions in shop
+	for user, tag := range map[string]string{"max": "management", "pat": "policymaker", "mona": "monitoring"} { // these users have no permissions in shop
 		apiRequest(t, n, "PUT", "users/"+user, object{"password": user, "tags": tag})
 		apiRequest(t, n, "PUT", "permissions/%2F/"+user, object{"configure": "", "write": "", "read": ""})
 	}
@@ -133,7 +133,7 @@ func TestVHostAdministrator(t *testing.T) {
 	b.waitForText("90 connections")
 	b.visit("#/connections")
 	b.runScript("document.querySelector('thead input').click()")
-	b.click("Close 2 connections") // the third is an administrator's
+	b.click("Close 2 connections") // the third connection belongs to a global administrator
 	b.click("Close 2 connections")
 	b.waitForText("Closed")
 	if refusals := listRefusals(t, n, "eve"); len(refusals) > 0 {
@@ -147,7 +147,6 @@ func TestVHostAdministrator(t *testing.T) {
 	b.waitForText("Test routing")
 }
 
-// selectOption sets the value of the named select element.
 func (b *browser) selectOption(name, value string) {
 	b.t.Helper()
 	field := "document.querySelector('select[name=" + name + "]')"

@@ -26,7 +26,7 @@ import (
 
 const (
 	screenshotBytesMax = 150_000
-	demoWarmUp         = 75 * time.Second // findings and the shortest charts cover one minute
+	demoWarmUp         = 75 * time.Second // findings and the shortest charts need one minute of data
 	viewLoadDelay      = 1500 * time.Millisecond
 )
 
@@ -66,10 +66,14 @@ var demoViews = []struct{ name, address, link string }{
 	{"refusals", "#/refusals?", ""},
 }
 
-// TestScreenshot takes pictures of `warren up --demo`. SCREENSHOT is the path of the README's picture.
-// SCREENSHOT_DIR receives every view in light, dark, narrow and Chinese, or those named in SCREENSHOT_VIEWS.
-// Without these variables, the test does not wait for the charts to fill, and discards the README's picture.
-// Chinese needs a font; on Debian: apt-get install fonts-wqy-microhei.
+// TestScreenshot takes screenshots of `warren up --demo`. Environment variables control the output:
+//   - SCREENSHOT is the path for the README's screenshot.
+//   - SCREENSHOT_DIR is the directory for screenshots of every view in four styles: light, dark, narrow and
+//     Chinese.
+//   - SCREENSHOT_VIEWS limits those screenshots to the named views.
+//
+// If neither path is set, the test does not wait for the charts to fill, and discards its screenshot. The
+// Chinese style needs a font; on Debian: apt-get install fonts-wqy-microhei.
 func TestScreenshot(t *testing.T) {
 	exe := requireChromium(t)
 	path, dir := os.Getenv("SCREENSHOT"), os.Getenv("SCREENSHOT_DIR")
@@ -102,7 +106,7 @@ func startDemo(t *testing.T) string {
 	cmd := exec.Command(harness.Binary(t), "up", "--demo", "--data-dir", t.TempDir(), "--base-port", fmt.Sprint(harness.BasePort(t, 3)))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
-	cmd.Env = append(os.Environ(), "WARREN_STOP_WITH_STDIN=1") // it also stops if this process crashes
+	cmd.Env = append(os.Environ(), "WARREN_STOP_WITH_STDIN=1") // the demo then stops even if the test process crashes
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		t.Fatal(err)
@@ -129,7 +133,7 @@ func startDemo(t *testing.T) string {
 	return ""
 }
 
-// captureViews writes the named views, or all, in each style.
+// captureViews saves a screenshot of each named view in each style. If names is empty, it captures all views.
 func (b *browser) captureViews(dir string, names []string) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		b.t.Fatal(err)

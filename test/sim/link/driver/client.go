@@ -16,12 +16,12 @@ import (
 	"warren/test/sim/runner"
 )
 
-// messageBody returns bytes that differ per message, unless the message is empty.
+// messageBody returns a body of m.Bytes bytes that is derived from the message's ID.
 func messageBody(m *model.Message) []byte {
 	return bytes.Repeat(fmt.Appendf(nil, "%d;", m.ID), m.Bytes)[:m.Bytes]
 }
 
-// connect opens a session in the program's vhost, and calls the methods.
+// connect opens a session in the program's vhost, and calls the given AMQP methods on it.
 func (p *program) connect(side, node int, methods ...wire.Method) (*remote.Session, error) {
 	return remote.Connect(p.Clusters[side], node, p.vhost, methods...)
 }
@@ -38,7 +38,8 @@ func (p *program) sendMessage(s *remote.Session, m *model.Message) {
 	s.Publish(exchange, key, properties, messageBody(m))
 }
 
-// publish sends messages back to back, or with a gap after each confirm. It stops if its connection fails.
+// publish executes a Publish step. If the step has a gap, publish waits for each confirm and then for the gap
+// before it sends the next message. It stops if its connection fails.
 func (p *program) publish(step ops.Step) {
 	s, err := p.connect(step.Side, step.Node, wire.ConfirmSelect{})
 	if err != nil {
@@ -61,7 +62,7 @@ func (p *program) publish(step ops.Step) {
 		}
 		time.Sleep(runner.Milliseconds(step.GapMs))
 	}
-	_ = p.awaitConfirms(s, unconfirmed) // the other messages stay unconfirmed
+	_ = p.awaitConfirms(s, unconfirmed) // after an error, the remaining messages stay unconfirmed in the history
 }
 
 func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model.Message) error {
@@ -72,8 +73,8 @@ func (p *program) awaitConfirms(s *remote.Session, unconfirmed map[uint64]*model
 	})
 }
 
-// consume receives messages until ctx or its connection ends. It acknowledges them in transactions,
-// so that the model knows which messages are gone.
+// consume receives messages until ctx is done or the connection ends. It acknowledges them in transactions,
+// so that the model knows which acknowledgements took effect. leftover is recorded as Delivery.Leftover.
 func (p *program) consume(ctx context.Context, q ops.Place, node, prefetch int, leftover bool) {
 	startedAt, consume := p.Now(), wire.BasicConsume{Queue: q.Queue}
 	if p.IsStream(q) {
@@ -149,7 +150,7 @@ func (p *program) callMethods(side, node int, methods ...wire.Method) error {
 	return remote.CallOnce(p.Clusters[side], node, p.vhost, methods...)
 }
 
-// queueArguments returns the arguments of a queue. Their values are strings and integers.
+// queueArguments returns the arguments with which q is declared.
 func (p *program) queueArguments(q ops.Place) (args mq.Table) {
 	addIf := func(present bool, key string, value any) {
 		if present {
@@ -165,7 +166,8 @@ func (p *program) queueArguments(q ops.Place) (args mq.Table) {
 	return args
 }
 
-// declareMethods returns the methods that create a queue with its first binding.
+// declareMethods returns the AMQP methods that declare q and, if the program needs them, its exchange and
+// initial binding.
 func (p *program) declareMethods(q ops.Place) []wire.Method {
 	methods := []wire.Method{wire.QueueDeclare{Queue: q.Queue, Durable: true, Arguments: p.queueArguments(q)}}
 	exchange := wire.ExchangeDeclare{Exchange: ops.Source, Type: "direct", Durable: true}

@@ -14,12 +14,12 @@ import (
 	"warren/test/sim/remote"
 )
 
-// The credentials with which links log in to the other side.
+// The credentials with which links log in to the remote cluster.
 const linkUser, linkPassword = "link", "password-of-the-link"
 
 type jsonObject = map[string]any
 
-// apiRequest sends a request to the HTTP API of a member, and decodes the response into result unless that is nil.
+// apiRequest sends a request to a node's HTTP API. If result is not nil, the response is decoded into it.
 func (w *workload) apiRequest(side, node int, method, path string, body, result any) error {
 	return remote.Request(w.Clusters[side], node, method, path, body, result)
 }
@@ -37,7 +37,7 @@ func (p *program) runCtl(side, node int, verb string, args ...string) error {
 	return p.apiRequest(side, node, http.MethodPost, api.ControlPath, api.Request{Verb: verb, Args: args, VHost: p.vhost}, nil)
 }
 
-// linkURIs returns the URIs that a link running in the cluster host uses to connect to the cluster side.
+// linkURIs returns the URIs with which a link that runs on hostSide connects to targetSide.
 func (p *program) linkURIs(hostSide, targetSide int) []string {
 	if hostSide == targetSide {
 		return []string{"amqp:///" + p.vhost}
@@ -93,7 +93,6 @@ func (p *program) shovelDefinition(prefetch int) jsonObject {
 	return definition
 }
 
-// addStreamSourceSettings adds the keys of a shovel whose source is a stream.
 func (p *program) addStreamSourceSettings(definition jsonObject) {
 	definition["src-queue-args"] = jsonObject{"x-queue-type": "stream"}
 	if p.FromExchange {
@@ -152,7 +151,7 @@ func (p *program) restartLink(side, node int) error {
 	return p.apiDelete(side, node, "/api/federation-links/vhost/"+p.vhost+"/"+url.PathEscape(statuses[0].ID)+"/"+url.PathEscape(statuses[0].Node)+"/restart")
 }
 
-// changeLink changes the link on each of its sides.
+// changeLink executes a SetLink, RestartLink or DeleteLink step on each side that runs the link.
 func (p *program) changeLink(s ops.Step) (err error) {
 	if p.Kind == ops.Migration {
 		return p.runMigrateCommand(s)

@@ -15,9 +15,9 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// idleTimeout is how long a wait on healthy clusters may last. Each delivery restarts it.
+	// awaitTimeout limits how long pollUntilSuccess waits without a new delivery.
 	idleTimeout = 45 * time.Second
-	// totalTimeout bounds every wait, even if a link never stops delivering.
+	// totalTimeout limits pollUntilSuccess even if a link never stops delivering.
 	totalTimeout = 5 * time.Minute
 	// quietPeriod is how long consumers wait for late duplicates.
 	quietPeriod = time.Second
@@ -25,7 +25,7 @@ const (
 	linkStartTime = 2 * time.Second
 )
 
-// pollUntilSuccess polls until try succeeds, and otherwise returns its last error.
+// pollUntilSuccess calls try until it returns nil. After a timeout, it returns the last error.
 func (p *program) pollUntilSuccess(try func() error) error {
 	for start := p.Now(); ; time.Sleep(pollInterval) {
 		err := try()
@@ -71,7 +71,8 @@ func (p *program) setUp() (err error) {
 	return p.pollUntilSuccess(func() error { return p.checkRunningLinks(1) })
 }
 
-// checkRunningLinks checks that, on each side that hosts a link, all members report the same count running links.
+// checkRunningLinks checks that every node on the link's sides reports exactly count links, that the link is
+// running, and that the nodes agree on which node runs it.
 func (p *program) checkRunningLinks(count int) error {
 	for _, side := range p.Hosts() {
 		var firstNodeStatuses []linkStatus
@@ -81,15 +82,15 @@ func (p *program) checkRunningLinks(count int) error {
 				firstNodeStatuses = statuses
 			}
 			if err != nil || len(statuses) != count || count > 0 && (!statuses[0].isRunning() || statuses[0].Node != firstNodeStatuses[0].Node) {
-				return fmt.Errorf("member %d of side %d shows the links %+v, and %d should run (error: %v)", node, side, statuses, count, err)
+				return fmt.Errorf("node %d of side %d reports links %+v, want %d running (error: %v)", node, side, statuses, count, err)
 			}
 		}
 	}
 	return nil
 }
 
-// verify runs on the healed clusters. The link must forward the backlog and new messages, and stop when it is
-// deleted.
+// verify runs after all faults have been healed. It checks that the link forwards its backlog and new
+// messages, and that it stops when it is deleted.
 func (p *program) verify() error {
 	if err := p.pollUntilSuccess(p.repairLink); err != nil {
 		return err
@@ -117,7 +118,8 @@ func (p *program) verify() error {
 	return err
 }
 
-// repairLink restores the link and the queues and bindings that it needs. It does not disturb a working link.
+// repairLink recreates the link and the queues and bindings that it needs, in case a step or a fault removed
+// them. It has no effect on a working link.
 func (p *program) repairLink() (err error) {
 	if p.Kind == ops.Migration {
 		return p.repairMigration()
@@ -143,7 +145,8 @@ func (p *program) repairLink() (err error) {
 	return err
 }
 
-// probeLink publishes new messages until one has crossed the link in each direction, or until the link has finished.
+// probeLink returns nil once a new message has crossed the link in each direction or, for a shovel with
+// delete-after, once the shovel has finished. Otherwise it publishes more messages and returns an error.
 func (p *program) probeLink() (err error) {
 	for _, side := range []int{p.From, p.To}[:len(p.Hosts())] {
 		if p.DeleteAfter != 0 {
@@ -160,7 +163,7 @@ func (p *program) probeLink() (err error) {
 }
 
 func (p *program) waitForAllMessages() {
-	_ = p.pollUntilSuccess(func() error { // the model reports the missing messages
+	_ = p.pollUntilSuccess(func() error { // after a timeout, model.Check reports the missing messages
 		if !p.historySatisfies(model.AllArrived) {
 			return errors.New("messages are missing")
 		}
@@ -168,7 +171,8 @@ func (p *program) waitForAllMessages() {
 	})
 }
 
-// removeLink deletes the link, and requires that it has no status and no connection left.
+// removeLink returns nil once the link has no status and no open connection. While the link still has a
+// status, removeLink requests its deletion.
 func (p *program) removeLink() error {
 	if p.checkRunningLinks(0) != nil {
 		return errors.Join(p.executeRequest(ops.Step{Op: ops.DeleteLink}, false), errors.New("the deleted link still has a status"))
@@ -181,7 +185,7 @@ func (p *program) removeLink() error {
 	return nil
 }
 
-// startDraining consumes from queues until stop is called.
+// startDraining starts a consumer on each queue. The consumers reconnect as needed until stop is called.
 func (p *program) startDraining(queues []ops.Place, leftover bool) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var consumers sync.WaitGroup

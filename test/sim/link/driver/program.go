@@ -14,7 +14,7 @@ import (
 	"warren/test/sim/search"
 )
 
-// program runs the clients and the operator of one link.
+// program executes the client and operator steps of one link, and records their history.
 type program struct {
 	*workload
 	ops.Program
@@ -22,8 +22,8 @@ type program struct {
 	history   model.History
 	phaseErr  error // error of the set-up or verification phase
 	sequencer runner.Sequencer
-	// latePort is the port to which the link connects if Program.LateDestination is set. The port accepts
-	// connections once latePortOpen is set.
+	// latePort is the destination port that the link dials if Program.LateDestination is set. Connections to
+	// it are refused until latePortOpen is set.
 	latePort     int
 	latePortOpen atomic.Bool
 	// nextOffset is the next offset to read from a destination stream. Only the consumer of the final drain
@@ -64,7 +64,8 @@ func (p *program) lastLinkNode(side int) (name string) {
 	return name
 }
 
-// startStep starts a step. Requests run in order, as do the consumers of one queue.
+// startStep starts a step in the background. Publishers run concurrently. Operator requests run one at a
+// time, and so do the consumers of each queue.
 func (p *program) startStep(s ops.Step) (wait func()) {
 	switch s.Op {
 	case ops.Publish:
@@ -84,7 +85,8 @@ func (p *program) startStep(s ops.Step) (wait func()) {
 	})
 }
 
-// executeRequest sends and records a request.
+// executeRequest executes a step that changes the link, a binding or a queue, and records it in the history.
+// scheduled is false for requests made during set-up and verification.
 func (p *program) executeRequest(s ops.Step, scheduled bool) (err error) {
 	r := &model.Request{Span: p.beginSpan(), Step: s, Scheduled: scheduled}
 	p.withHistory(func(h *model.History) { h.Requests = append(h.Requests, r) })
@@ -108,7 +110,7 @@ func (p *program) executeRequest(s ops.Step, scheduled bool) (err error) {
 		switch {
 		case err == nil:
 			r.To = p.Now()
-		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // it certainly had no effect
+		case s.IfEmpty && strings.Contains(err.Error(), "PRECONDITION_FAILED"): // a refused deletion has no effect, so it is not recorded
 			h.Requests = slices.DeleteFunc(h.Requests, func(other *model.Request) bool { return other == r })
 		default:
 			r.Error = err.Error()

@@ -14,13 +14,13 @@ import (
 
 const (
 	amqpPort = ":5672"
-	// firstLatePort is the latePort of the first program. A link connects to that port if its destination
-	// opens late. Once the gate is open, recordingNetwork redirects those connections to the AMQP port.
+	// firstLatePort is program.latePort of program 0. Once a program has opened that port, recordingNetwork
+	// redirects connections from it to the AMQP port.
 	firstLatePort = 6000
 )
 
-// recordingNetwork wraps the network of one process, and records the AMQP connections that the process opens. They show
-// which nodes run a link, regardless of its reported status.
+// recordingNetwork wraps the network of one node and records the AMQP connections that the node opens. These
+// connections show which nodes run a link, regardless of the status that the API reports.
 type recordingNetwork struct {
 	port.Network
 	workload *workload
@@ -28,7 +28,6 @@ type recordingNetwork struct {
 	node     string
 }
 
-// Dial implements port.Network.
 func (n recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, error) {
 	for _, p := range n.workload.programs {
 		if host, isLatePort := strings.CutSuffix(addr, fmt.Sprint(":", p.latePort)); isLatePort {
@@ -45,13 +44,13 @@ func (n recordingNetwork) Dial(ctx context.Context, addr string) (net.Conn, erro
 	return &recordingConn{Conn: conn, recordingNetwork: n}, nil
 }
 
+// recordingConn adds a connection to the history of the program whose vhost it opens.
 type recordingConn struct {
 	net.Conn
 	recordingNetwork
 	record *model.Connection // nil until connection.open has named a vhost; workload.mu guards it
 }
 
-// Write implements net.Conn.
 func (c *recordingConn) Write(b []byte) (int, error) {
 	w := c.workload
 	w.mu.Lock()
@@ -65,7 +64,6 @@ func (c *recordingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-// Read implements net.Conn.
 func (c *recordingConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if err != nil {
@@ -74,7 +72,6 @@ func (c *recordingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Close implements net.Conn.
 func (c *recordingConn) Close() error {
 	c.recordEnd()
 	return c.Conn.Close()

@@ -23,7 +23,7 @@ import (
 // workload implements runner.Workload.
 type workload struct {
 	*runner.World
-	programs     map[int]*program // those that have steps
+	programs     map[int]*program // by program number; programs without steps are omitted
 	nodes        [2][]int         // the node numbers of each side, including nodes that join later
 	runningSteps sync.WaitGroup
 	setUpErr     error
@@ -31,7 +31,7 @@ type workload struct {
 	mu sync.Mutex // guards the histories of all programs
 }
 
-// New returns the link workload of a world.
+// New returns a link workload that runs in world.
 func New(world *runner.World) runner.Workload {
 	w := &workload{World: world, programs: map[int]*program{}}
 	for _, s := range schedule.StepsOf[*ops.Step](world.Schedule) {
@@ -51,7 +51,7 @@ func New(world *runner.World) runner.Workload {
 // beginSpan returns a span that starts now and has not ended.
 func (w *workload) beginSpan() model.Span { return model.Span{From: w.Now(), To: model.Never} }
 
-// Configure makes a process record the connections that its links open.
+// Configure wraps a node's network, to record the connections that its links open.
 func (w *workload) Configure(side int, cfg *node.Config) {
 	cfg.Network = recordingNetwork{cfg.Network, w, side, cfg.Name}
 }
@@ -69,7 +69,8 @@ func (w *workload) SetUp() bool {
 	return w.runPhase((*program).setUp)
 }
 
-// nodeNumbers returns the numbers of a side's nodes, and of those that the schedule's faults may add.
+// nodeNumbers returns the numbers of a side's current nodes and of the nodes that the schedule's faults may
+// add.
 func (w *workload) nodeNumbers(side int) (numbers []int) {
 	c := w.Clusters[side]
 	machines := c.Size()

@@ -17,7 +17,7 @@ import (
 // Never is the end of a span that has not ended, or whose end is unknown.
 const Never = time.Duration(math.MaxInt64 / 2)
 
-// Span is a period, in the time since the start of the run.
+// Span is a time interval. Times are measured from the start of the run.
 type Span struct{ From, To time.Duration }
 
 func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
@@ -30,12 +30,12 @@ type History struct {
 	Requests    []*Request
 	Connections []*Connection
 	Faults      []Fault
-	// HealedAt is when all faults were over, and the operator had repeated the requests with unknown
-	// outcomes.
+	// HealedAt is the time by which all faults had ended and the operator had retried every request whose
+	// outcome was unknown.
 	HealedAt time.Duration
 }
 
-// Message is a published message. Its span ends with its confirm.
+// Message is a published message. Its span lasts from the publish to the confirm.
 type Message struct {
 	Span
 	ID, Side, Priority, Bytes int
@@ -46,11 +46,11 @@ type Message struct {
 
 func (m *Message) isConfirmed() bool { return m.To != Never }
 
-// Delivery is a message that a client has received. A queue has one client at a time.
+// Delivery is a message that a client has received. A queue has at most one consuming client at a time.
 type Delivery struct {
 	ops.Place
 	At time.Duration
-	// ID is that of the message, or -1 if the content differs from every published message.
+	// ID is the message's ID, or -1 if the content matches no published message.
 	ID          int
 	Redelivered bool
 	// Hops is the length of the header x-received-from.
@@ -64,8 +64,8 @@ type Delivery struct {
 	Leftover bool
 }
 
-// Request is a step that changes the link, a binding or a queue. Its span ends with its success.
-// A request that has failed may still take effect.
+// Request is a step that changes the link, a binding or a queue. Its span ends when it succeeds. The span of
+// a failed request never ends, because the request may still take effect.
 type Request struct {
 	Span
 	ops.Step

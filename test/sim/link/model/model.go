@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// The properties.
+// The properties that Check verifies. Each comment describes a violation.
 const (
 	Conservation = "conservation" // a confirmed message was lost
 	Origin       = "origin"       // a message was corrupt, or arrived in a queue that it has no route to
@@ -24,7 +24,7 @@ const (
 // Violation is a property that did not hold.
 type Violation struct{ Property, Text string }
 
-// checker is a history with an index of its deliveries.
+// checker checks one history and collects its violations.
 type checker struct {
 	*History
 	deliveries map[int][]*Delivery // by message, in chronological order
@@ -68,7 +68,7 @@ func Check(h *History) []Violation {
 	return j.violations
 }
 
-// AllArrived reports whether all messages have arrived that must arrive.
+// AllArrived reports whether every message that must be delivered has been delivered.
 func AllArrived(h *History) bool {
 	j := newChecker(h)
 	for _, m := range h.Messages {
@@ -112,7 +112,8 @@ func (j *checker) checkArrival(m *Message, r route) {
 	}
 }
 
-// checkUniqueness looks for proof of a second copy. Redeliveries of one copy are permitted.
+// checkUniqueness reports a violation if the deliveries of m prove that it was duplicated. Redeliveries of a
+// single copy are allowed.
 func (j *checker) checkUniqueness(m *Message, r route) {
 	deliveries := j.deliveriesOn(m, r)
 	if j.mayBeErased(m) || r.crossesLink && j.mayLoseMessages() || slices.ContainsFunc(deliveries, j.mayRaceWithLink) {
@@ -138,7 +139,8 @@ func (j *checker) mayRaceWithLink(d *Delivery) bool {
 	return p.Reads(d.Place) && len(j.Faults) > 0 && (d.At < j.HealedAt || d.Redelivered && (p.TwoWay || p.DeleteAfter != 0))
 }
 
-// checkOrder compares a message with the preceding one of its connection, which has the same key and priority.
+// checkOrder checks that m did not overtake the previous message of its connection. All messages of a
+// connection have the same key and priority.
 func (j *checker) checkOrder(m *Message, r route) {
 	p := &j.Program
 	if r.crossesLink && (p.ToLength > 0 || p.TwoWay && p.FromLength > 0) { // a refused message is retried later
@@ -162,7 +164,7 @@ func (j *checker) checkOrder(m *Message, r route) {
 	}
 }
 
-// mayReorder reports whether later messages may have overtaken one before its delivery.
+// mayReorder reports whether later messages were allowed to overtake m before its delivery d.
 func (j *checker) mayReorder(m *Message, d *Delivery) bool {
 	p := &j.Program
 	// Messages can be reordered when a client that competes with the link requeues them, or when a second
@@ -194,11 +196,11 @@ func (j *checker) checkDeleteAfterCount() {
 	}
 }
 
-// hostOverlapMax is how long a former host may keep its connections during a graceful stop.
+// handoverMax is how long a link's previous node may keep its connections while it stops the link gracefully.
 const hostOverlapMax = 5 * time.Second
 
-// checkHosts requires that two nodes run a link for at most hostOverlapMax, unless the former host's metadata
-// lags.
+// checkHosts checks that two nodes never run the same link for longer than hostOverlapMax, unless a fault
+// delays the metadata of the previous node.
 func (j *checker) checkHosts() {
 	for i, a := range j.Connections {
 		for _, b := range j.Connections[:i] {

@@ -79,7 +79,7 @@ func federate(h *History) {
 	deliver(h, 1, h.Program.Origin())
 }
 
-// withStreamSource gives the shovel a stream as its source, and creates it at a time.
+// withStreamSource makes the shovel's source a stream, and creates the shovel at the given time.
 func withStreamSource(createdAt time.Duration) func(*History) {
 	return func(h *History) {
 		h.Program.FromStream, h.Program.Late = true, createdAt > 0
@@ -144,7 +144,7 @@ func TestCheck(t *testing.T) {
 		}
 		violations := Check(h)
 		if (len(violations) == 0) != (c.want == "") || slices.ContainsFunc(violations, func(v Violation) bool { return v.Property != c.want }) {
-			t.Errorf("%s: got %v, want %q", name, violations, c.want)
+			t.Errorf("%s: violations = %v, want property %q", name, violations, c.want)
 		}
 	}
 }

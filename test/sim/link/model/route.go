@@ -13,8 +13,8 @@ const recoveryTime = 10 * time.Second
 
 // route is a set of queues that together receive one copy of a message.
 type route struct {
-	// end is the queue in which the message arrives while the link works. The route's other queues come
-	// before it.
+	// end is the queue in which the message arrives if the link works. places holds end and the queues that
+	// the message passes through on its way there.
 	end    ops.Place
 	places []ops.Place
 	// crossesLink is set if the message can cross the link.
@@ -74,15 +74,15 @@ func (h *History) mayBeErased(m *Message) bool {
 	return h.mayBeErasedBy(m, func(*Request) bool { return true })
 }
 
-// mayBeErasedBy reports whether a recovery, or a deletion for which counts returns true, may have removed a
-// message.
+// mayBeErasedBy reports whether m may have been removed by a recovery that lost data, or by a queue deletion
+// for which isRelevant returns true.
 func (h *History) mayBeErasedBy(m *Message, isRelevant func(deletion *Request) bool) bool {
 	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return f.LosesData && m.From <= f.To }) ||
 		h.hasRequest(ops.DeleteQueue, func(r *Request) bool { return m.From <= min(r.To, h.HealedAt) && isRelevant(r) })
 }
 
-// mayBeDiscarded reports whether a message may have been removed. A conditional deletion removes only messages that
-// clients hold, unless the queue's leader fails during it.
+// mayBeDiscarded reports whether m may have been removed before it was acknowledged. A deletion with if-empty
+// can remove only delivered, unacknowledged messages, unless the queue's leader fails during the deletion.
 func (j *checker) mayBeDiscarded(m *Message) bool {
 	return j.mayBeErasedBy(m, func(r *Request) bool {
 		return !r.IfEmpty || len(j.deliveries[m.ID]) > 0 ||
@@ -90,12 +90,12 @@ func (j *checker) mayBeDiscarded(m *Message) bool {
 	})
 }
 
-// mayLoseMessages reports whether the link's mode lets it lose messages in this history.
+// mayLoseMessages reports whether the link's ack mode allows message loss, given the faults and requests in
+// h.
 func (h *History) mayLoseMessages() bool {
 	return h.Program.AckMode != ops.OnConfirm && (len(h.Faults) > 0 || h.wasLinkChanged() || h.hasRequest(ops.DeleteQueue, nil))
 }
 
-// bindingsMayHaveBeenRemoved reports whether the bindings on a route may have been missing after they had existed.
 func (h *History) bindingsMayHaveBeenRemoved(m *Message, r route) bool {
 	return h.Program.UsesExchange() && (h.hasDataLoss() ||
 		h.hasRequest(ops.Unbind, func(u *Request) bool { return u.Side == r.end.Side && u.Key == m.Key }) ||

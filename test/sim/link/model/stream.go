@@ -6,7 +6,7 @@ import (
 	"warren/test/sim/link/ops"
 )
 
-// precedes reports whether a is stored before b, given that the source stream contains both messages.
+// precedes reports whether a is certainly stored before b, given that the source stream contains both.
 func precedes(a, b *Message) bool {
 	return a.To < b.From || a.ConnectionID == b.ConnectionID && a.ID < b.ID
 }
@@ -46,7 +46,7 @@ func (h *History) sourceExistsSince(m *Message) bool {
 	return exists && !h.hasDataLoss() || m.From >= h.HealedAt
 }
 
-// checkStartOffset requires that a shovel which starts at the end of a stream omits the older messages.
+// checkStartOffset checks that a shovel that starts at the end of a stream does not forward older messages.
 func (j *checker) checkStartOffset(d *Delivery) {
 	p := &j.Program
 	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.hasDataLoss() {
@@ -57,8 +57,8 @@ func (j *checker) checkStartOffset(d *Delivery) {
 	}
 }
 
-// checkStreamOrder requires the order of the source stream, also across connections and during faults.
-// It omits messages that a failed client of the destination may have held.
+// checkStreamOrder checks that messages arrive in the order of the source stream, even across connections and
+// during faults. It skips redeliveries, because a failed consumer of the destination may have requeued them.
 func (j *checker) checkStreamOrder() {
 	var arrivals []*Delivery
 	for _, d := range j.Deliveries {

@@ -18,8 +18,8 @@ type Workload struct {
 }
 
 // Generate returns a workload with the given number of programs. It often adds a shovel whose source or
-// destination is a stream. alone means that no other workload shares the clusters; in that case Generate may
-// return a single migration instead.
+// destination is a stream. exclusive means that no other workload shares the clusters; in that case Generate
+// may return a single migration instead.
 func Generate(rnd *rand.Rand, programs int, exclusive bool) *Workload {
 	g, w := generator{rnd}, new(Workload)
 	for range programs {
@@ -88,13 +88,13 @@ func (g generator) fillShovel(p *Program) {
 		return
 	}
 	p.DeliveryLimit = pick(g, 0, 0, 1, 2)
-	if g.chance(0.2) && p.AckMode != NoAck { // the broker refuses a count with that mode
+	if g.chance(0.2) && p.AckMode != NoAck { // the broker rejects delete-after with no-ack
 		p.DeleteAfter = pick(g, QueueLength, 1, 7, 30)
 		p.Late = p.Late || p.DeleteAfter == QueueLength
 	}
 }
 
-// randomStep draws a step of a client or an operator.
+// randomStep returns a random client or operator step for p.
 func (g generator) randomStep(p *Program) Step {
 	ops := []Op{Publish, Publish, Publish, Publish, Publish, Publish, Consume, Consume, MoveQueue}
 	if p.Kind != Migration {
@@ -153,7 +153,8 @@ func (g generator) publishStep(p *Program, s Step) Step {
 	return s
 }
 
-// addConditionalDeletions deletes a shovel's destination, if it is empty, while published messages are on their way to it.
+// addConditionalDeletions follows each Publish step of a shovel with an if-empty deletion of its destination
+// queue, so that the deletion races with the forwarded messages.
 func (g generator) addConditionalDeletions(w *Workload, program int) {
 	p := &w.Programs[program]
 	if p.Kind != Shovel || p.ToExchange || p.ToStream || p.DeleteAfter != 0 {

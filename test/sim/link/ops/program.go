@@ -5,7 +5,7 @@ import "fmt"
 // Kind is a kind of link.
 type Kind string
 
-// The kinds.
+// The kinds of link.
 const (
 	Shovel             Kind = "shovel"
 	ExchangeFederation Kind = "exchange-federation"
@@ -57,7 +57,7 @@ type Program struct {
 	MaxHops  int `json:",omitempty"`
 	// DeleteAfter is a number of messages, QueueLength, or 0 for never.
 	DeleteAfter int `json:",omitempty"`
-	// FromExchange and ToExchange give a shovel exchanges as its ends.
+	// FromExchange and ToExchange make a shovel's source or destination an exchange instead of a queue.
 	FromExchange bool `json:",omitempty"`
 	ToExchange   bool `json:",omitempty"`
 	// Predeclared keeps a shovel from declaring its destination queue.
@@ -67,7 +67,8 @@ type Program struct {
 	// stream.
 	FromStream bool `json:",omitempty"`
 	ToStream   bool `json:",omitempty"`
-	// Start is the shovel's x-stream-offset, if it has one. Tracked stores its offset under its consumer tag.
+	// Start is the shovel's x-stream-offset, if any. Tracked makes the broker store the shovel's offset under
+	// its consumer tag.
 	Start   string `json:",omitempty"`
 	Tracked bool   `json:",omitempty"`
 	// LateSource defers the declaration of the stream In to a step.
@@ -78,18 +79,19 @@ type Program struct {
 	Priorities bool `json:",omitempty"`
 	// DeliveryLimit applies to the queue In.
 	DeliveryLimit int `json:",omitempty"`
-	// FromLength and ToLength limit the queue at either end, with reject-publish. They do not apply to Copy.
+	// FromLength and ToLength are the x-max-length of the source and destination queues, which then use
+	// reject-publish. They do not apply to Copy.
 	FromLength int `json:",omitempty"`
 	ToLength   int `json:",omitempty"`
 }
 
-// Place is a queue on one side.
+// Place identifies a queue by its side (cluster) and name.
 type Place struct {
 	Side  int
 	Queue string
 }
 
-// String returns the queue and its side.
+// String returns "queue@side".
 func (p Place) String() string { return fmt.Sprintf("%s@%d", p.Queue, p.Side) }
 
 // UsesExchange reports whether clients publish to the exchange Source, and not to a queue.

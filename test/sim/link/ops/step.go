@@ -7,9 +7,9 @@ type Op string
 
 // Actions of clients.
 const (
-	Publish      Op = "publish" // Count messages on a new connection, GapMs apart
-	Consume      Op = "consume" // from Queue on a new connection, for LastsMs
-	Bind         Op = "bind"    // the queue Out to the federated exchange, with Key
+	Publish      Op = "publish" // publishes Count messages on a new connection, GapMs apart
+	Consume      Op = "consume" // consumes from Queue on a new connection for LastsMs
+	Bind         Op = "bind"    // binds the queue Out to the federated exchange with Key
 	Unbind       Op = "unbind"
 	DeclareQueue Op = "declare_queue"
 	DeleteQueue  Op = "delete_queue"
@@ -19,8 +19,8 @@ const (
 const (
 	SetLink     Op = "set_link" // creates the link, or changes its Prefetch
 	RestartLink Op = "restart_link"
-	DeleteLink  Op = "delete_link" // or tries to finish the migration
-	MoveQueue   Op = "move_queue"  // to another Raft group
+	DeleteLink  Op = "delete_link" // deletes the link, or tries to finish the migration
+	MoveQueue   Op = "move_queue"  // moves Queue to another Raft group
 	Switch      Op = "switch"      // moves a migration's consumers to the side Program.To
 	Back        Op = "back"        // moves a migration's consumers back to the side Program.From
 

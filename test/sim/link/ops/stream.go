@@ -2,7 +2,8 @@ package ops
 
 import "slices"
 
-// addStreamShovel adds a shovel from or to a stream. Its steps take no time, so the other programs keep their timing.
+// addStreamShovel adds a shovel from or to a stream. Its steps are asynchronous and have no pause, so they do
+// not change the timing of the other programs.
 func (g generator) addStreamShovel(w *Workload) {
 	p, number := g.randomStreamShovel(), len(w.Programs)
 	w.Programs = append(w.Programs, p)
@@ -43,7 +44,8 @@ func (g generator) randomStreamShovel() Program {
 	return p
 }
 
-// randomStreamSteps draws consecutive steps. Clients read a stream only at the end of the run.
+// randomStreamSteps returns one or two consecutive steps for a stream shovel. It never returns a step that
+// consumes from or moves a stream; clients read streams only at the end of the run.
 func (g generator) randomStreamSteps(p *Program) []Step {
 	if p.LateSource && g.chance(0.1) {
 		return []Step{{Op: DeleteQueue, Side: p.From, Queue: In}, {Op: DeclareQueue, Side: p.From, Queue: In}}
