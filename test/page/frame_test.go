@@ -35,13 +35,13 @@ func newTestProxy(t *testing.T, n *harness.Node) *testProxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, reverseProxy := &testProxy{}, httputil.NewSingleHostReverseProxy(target)
+	proxy, reverseProxy := &testProxy{}, httputil.NewSingleHostReverseProxy(target)
 	reverseProxy.ErrorHandler = func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) }
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		g.mu.Lock()
-		g.requests = append(g.requests, r.URL.RequestURI())
-		fail, blockedPath, unblocked := g.failRequests, g.blockedPath, g.unblocked
-		g.mu.Unlock()
+		proxy.mu.Lock()
+		proxy.requests = append(proxy.requests, r.URL.RequestURI())
+		fail, blockedPath, unblocked := proxy.failRequests, proxy.blockedPath, proxy.unblocked
+		proxy.mu.Unlock()
 		if unblocked != nil && strings.Contains(r.URL.Path, blockedPath) {
 			select {
 			case <-unblocked:
@@ -55,30 +55,30 @@ func newTestProxy(t *testing.T, n *harness.Node) *testProxy {
 		reverseProxy.ServeHTTP(w, r)
 	}))
 	t.Cleanup(s.Close)
-	g.url = s.URL
-	return g
+	proxy.url = s.URL
+	return proxy
 }
 
 // blockRequests blocks the requests whose path contains substring until release is called.
-func (g *testProxy) blockRequests(substring string) (release func()) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (proxy *testProxy) blockRequests(substring string) (release func()) {
+	proxy.mu.Lock()
+	defer proxy.mu.Unlock()
 	c := make(chan struct{})
-	g.blockedPath, g.unblocked = substring, c
+	proxy.blockedPath, proxy.unblocked = substring, c
 	return func() { close(c) }
 }
 
-func (g *testProxy) setFailRequests(fail bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.failRequests = fail
+func (proxy *testProxy) setFailRequests(fail bool) {
+	proxy.mu.Lock()
+	defer proxy.mu.Unlock()
+	proxy.failRequests = fail
 }
 
 // requestsMatching returns the recorded request URIs that contain substring.
-func (g *testProxy) requestsMatching(substring string) []string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(g.requests), func(r string) bool { return !strings.Contains(r, substring) })
+func (proxy *testProxy) requestsMatching(substring string) []string {
+	proxy.mu.Lock()
+	defer proxy.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(proxy.requests), func(r string) bool { return !strings.Contains(r, substring) })
 }
 
 // fakeClockScript replaces the page's timers and wraps fetch. It defines:
@@ -119,7 +119,7 @@ func TestPageShell(t *testing.T) {
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/letters", object{"durable": true})
 	apiRequest(t, n, "PUT", "vhosts/shop", object{})
-	g, b := newTestProxy(t, n), openBrowser(t, exe)
+	proxy, b := newTestProxy(t, n), openBrowser(t, exe)
 	for _, step := range []struct {
 		name string
 		run  func(*testing.T, *browser, *testProxy)
@@ -137,7 +137,7 @@ func TestPageShell(t *testing.T) {
 		ok := t.Run(step.name, func(sub *testing.T) {
 			b.t = sub
 			defer func() { b.t = t }()
-			step.run(sub, b, g)
+			step.run(sub, b, proxy)
 		})
 		if !ok {
 			return
@@ -147,16 +147,16 @@ func TestPageShell(t *testing.T) {
 
 // Load times vary with the machine's load, so this test limits what determines them: the bytes transferred
 // and the number of sequential round trips.
-func testFirstPaint(t *testing.T, b *browser, g *testProxy) {
+func testFirstPaint(t *testing.T, b *browser, proxy *testProxy) {
 	const htmlAndCSSBytesMax, scriptBytesMax = 16 << 10, 64 << 10
-	release := g.blockRequests(".js")
-	b.runScript("location.assign(" + strconv.Quote(g.url) + ")")
+	release := proxy.blockRequests(".js")
+	b.runScript("location.assign(" + strconv.Quote(proxy.url) + ")")
 	b.waitUntil("document.querySelector('.brand') && performance.getEntriesByName('first-contentful-paint').length > 0")
 	preloaded := b.awaitPromise("Promise.resolve([...document.querySelectorAll('[rel=modulepreload], script[src]')].map((x) => x.href || x.src).join(' '))")
 	release()
 	b.submitLogin("guest", "guest")
 	b.waitUntil("document.querySelector('.view')")
-	for _, module := range g.requestsMatching(".js") {
+	for _, module := range proxy.requestsMatching(".js") {
 		if !strings.Contains(preloaded, module) {
 			t.Errorf("module %s is not preloaded, which adds a round trip", module)
 		}
@@ -189,9 +189,9 @@ func testNotFound(_ *testing.T, b *browser, _ *testProxy) {
 	}
 }
 
-func testSlowView(_ *testing.T, b *browser, g *testProxy) {
+func testSlowView(_ *testing.T, b *browser, proxy *testProxy) {
 	const progressBarVisibility = "getComputedStyle(document.getElementById('page'), '::before').visibility"
-	release := g.blockRequests("/api/users")
+	release := proxy.blockRequests("/api/users")
 	b.runScript("location.hash = '#/users'")
 	b.waitUntil(progressBarVisibility + " === 'visible'")
 	b.runScript("document.dispatchEvent(new Event('visibilitychange'))") // a refresh must not cancel the view that is loading
@@ -234,22 +234,22 @@ func testNoDuplicateRequests(t *testing.T, b *browser, _ *testProxy) {
 	}
 }
 
-func testStaleData(_ *testing.T, b *browser, g *testProxy) {
+func testStaleData(_ *testing.T, b *browser, proxy *testProxy) {
 	const isStale = "document.querySelector('.top .dot.red') && getComputedStyle(document.querySelector('.view')).filter === 'grayscale(1)'"
 	const isFresh = "(pass(5000), document.querySelector('.top .dot.green') && !document.querySelector('.stale'))"
 	b.visit("#/queues")
-	release := g.blockRequests("/api/") // simulates an unresponsive node
+	release := proxy.blockRequests("/api/") // simulates an unresponsive node
 	b.waitUntil("(pass(5000), " + isStale + ")")
 	b.waitForText("node1 has not responded for")
 	b.waitForText("letters")
 	release()
 	b.waitUntil(isFresh)
 
-	g.setFailRequests(true)
+	proxy.setFailRequests(true)
 	b.waitUntil("(pass(5000), " + isStale + ")")
 	b.runScript("location.hash = '#/refusals'") // the script of this view has not been loaded yet
 	b.waitUntil("!document.querySelector('.view') && document.querySelector('.notice')")
-	g.setFailRequests(false)
+	proxy.setFailRequests(false)
 	b.waitUntil("(window.pass?.(5000), document.querySelector('main h1')?.innerText === 'Refusals')")
 }
 
@@ -275,8 +275,8 @@ func testDataNotRenderedAsElement(t *testing.T, b *browser, _ *testProxy) {
 	}
 }
 
-func testChineseLoadsOnDemand(t *testing.T, b *browser, g *testProxy) {
-	if requests := g.requestsMatching("/chinese/"); len(requests) > 0 {
+func testChineseLoadsOnDemand(t *testing.T, b *browser, proxy *testProxy) {
+	if requests := proxy.requestsMatching("/chinese/"); len(requests) > 0 {
 		t.Errorf("the English page requested the Chinese translations %v", requests)
 	}
 	b.click("中文")

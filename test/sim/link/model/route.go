@@ -83,10 +83,10 @@ func (h *History) mayBeErasedBy(m *Message, isRelevant func(deletion *Request) b
 
 // mayBeDiscarded reports whether m may have been removed before it was acknowledged. A deletion with if-empty
 // can remove only delivered, unacknowledged messages, unless the queue's leader fails during the deletion.
-func (j *checker) mayBeDiscarded(m *Message) bool {
-	return j.mayBeErasedBy(m, func(r *Request) bool {
-		return !r.IfEmpty || len(j.deliveries[m.ID]) > 0 ||
-			slices.ContainsFunc(j.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
+func (c *checker) mayBeDiscarded(m *Message) bool {
+	return c.mayBeErasedBy(m, func(r *Request) bool {
+		return !r.IfEmpty || len(c.deliveries[m.ID]) > 0 ||
+			slices.ContainsFunc(c.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
 	})
 }
 
@@ -103,21 +103,21 @@ func (h *History) bindingsMayHaveBeenRemoved(m *Message, r route) bool {
 }
 
 // mustArrive reports whether a message must arrive on a route.
-func (j *checker) mustArrive(m *Message, r route) bool {
-	p := &j.Program
-	unreliable := j.bindingsMayHaveBeenRemoved(m, r) || r.crossesLink && j.mayLoseMessages()
+func (c *checker) mustArrive(m *Message, r route) bool {
+	p := &c.Program
+	unreliable := c.bindingsMayHaveBeenRemoved(m, r) || r.crossesLink && c.mayLoseMessages()
 	switch {
-	case !m.isConfirmed() || j.mayBeDiscarded(m) || unreliable && m.From < j.HealedAt:
+	case !m.isConfirmed() || c.mayBeDiscarded(m) || unreliable && m.From < c.HealedAt:
 		return false
 	case p.ReadsStream():
-		return j.mustArriveFromStream(m, r)
+		return c.mustArriveFromStream(m, r)
 	case !unreliable && (!p.UsesExchange() || m.Key == ops.FirstKey && !(r.crossesLink && p.Late)):
 		return true
 	}
 	// Bindings reach the other side with a delay, and a link is slow to notice a dead connection. The message
 	// is therefore required only if an earlier message of the same connection arrived, which proves that the
 	// route existed.
-	return slices.ContainsFunc(j.Messages[m.ConnectionID:m.ID], func(earlier *Message) bool {
-		return earlier.ConnectionID == m.ConnectionID && slices.ContainsFunc(j.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
+	return slices.ContainsFunc(c.Messages[m.ConnectionID:m.ID], func(earlier *Message) bool {
+		return earlier.ConnectionID == m.ConnectionID && slices.ContainsFunc(c.deliveriesOn(earlier, r), func(d *Delivery) bool { return d.Place == r.end })
 	})
 }

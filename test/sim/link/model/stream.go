@@ -16,20 +16,20 @@ func (h *History) hasDataLoss() bool {
 }
 
 // mustArriveFromStream implements mustArrive for a confirmed message that was published to a source stream.
-func (j *checker) mustArriveFromStream(m *Message, r route) bool {
-	p := &j.Program
-	if p.LateSource && !j.sourceExistsSince(m) {
+func (c *checker) mustArriveFromStream(m *Message, r route) bool {
+	p := &c.Program
+	if p.LateSource && !c.sourceExistsSince(m) {
 		return false
 	}
 	// A new shovel starts at the end of an existing stream, unless an earlier shovel has stored its offset
 	// there.
-	offsetLost := p.LateSource && j.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
-	if p.Start == ops.First || !p.Late && !offsetLost && !j.hasDataLoss() {
+	offsetLost := p.LateSource && c.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled })
+	if p.Start == ops.First || !p.Late && !offsetLost && !c.hasDataLoss() {
 		return true
 	}
 	// The shovel started at an unknown time. The arrival of an earlier message proves that it was running.
-	return slices.ContainsFunc(j.Messages[:m.ID], func(earlier *Message) bool {
-		return precedes(earlier, m) && !j.mayBeErased(earlier) && len(j.deliveriesOn(earlier, r)) > 0
+	return slices.ContainsFunc(c.Messages[:m.ID], func(earlier *Message) bool {
+		return precedes(earlier, m) && !c.mayBeErased(earlier) && len(c.deliveriesOn(earlier, r)) > 0
 	})
 }
 
@@ -47,27 +47,27 @@ func (h *History) sourceExistsSince(m *Message) bool {
 }
 
 // checkStartOffset checks that a shovel that starts at the end of a stream does not forward older messages.
-func (j *checker) checkStartOffset(d *Delivery) {
-	p := &j.Program
-	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || j.hasDataLoss() {
+func (c *checker) checkStartOffset(d *Delivery) {
+	p := &c.Program
+	if d.ID < 0 || !p.ReadsStream() || p.Start == ops.First || c.hasDataLoss() {
 		return
 	}
-	if m := j.Messages[d.ID]; !j.hasRequest(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
-		j.addViolation(Origin, "m%d is older than the shovel, and reached %v", m.ID, d.Place)
+	if m := c.Messages[d.ID]; !c.hasRequest(ops.SetLink, func(r *Request) bool { return r.From <= m.To }) {
+		c.addViolation(Origin, "m%d is older than the shovel, and reached %v", m.ID, d.Place)
 	}
 }
 
 // checkStreamOrder checks that messages arrive in the order of the source stream, even across connections and
 // during faults. It skips redeliveries, because a failed consumer of the destination may have requeued them.
-func (j *checker) checkStreamOrder() {
+func (c *checker) checkStreamOrder() {
 	var arrivals []*Delivery
-	for _, d := range j.Deliveries {
-		if !j.Program.FromStream || d.ID < 0 || d.Redelivered || j.mayBeErased(j.Messages[d.ID]) {
+	for _, d := range c.Deliveries {
+		if !c.Program.FromStream || d.ID < 0 || d.Redelivered || c.mayBeErased(c.Messages[d.ID]) {
 			continue
 		}
 		for _, earlier := range arrivals {
-			if earlier.Place == d.Place && precedes(j.Messages[d.ID], j.Messages[earlier.ID]) {
-				j.addViolation(Order, "m%d overtook m%d in %v", earlier.ID, d.ID, d.Place)
+			if earlier.Place == d.Place && precedes(c.Messages[d.ID], c.Messages[earlier.ID]) {
+				c.addViolation(Order, "m%d overtook m%d in %v", earlier.ID, d.ID, d.Place)
 				return
 			}
 		}
