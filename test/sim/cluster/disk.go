@@ -117,7 +117,7 @@ func (d *disk) crashAfterFault() crashMode {
 
 // afterCrash returns a healthy disk with the data that survives a crash, in which the directory from is
 // renamed to to.
-func (d *disk) afterCrash(mode crashMode, from, to string) (*disk, error) {
+func (d *disk) afterCrash(mode crashMode, oldDir, newDir string) (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	var survivingFS *vfs.Mem
@@ -129,7 +129,7 @@ func (d *disk) afterCrash(mode crashMode, from, to string) (*disk, error) {
 	case powerOff:
 		survivingFS = d.Crash(vfs.LoseAll)
 	}
-	err := errors.Join(survivingFS.Rename(from, to), survivingFS.SyncDir(filepath.Dir(to)))
+	err := errors.Join(survivingFS.Rename(oldDir, newDir), survivingFS.SyncDir(filepath.Dir(newDir)))
 	return newDisk(survivingFS, d.rnd.Uint64()), err
 }
 

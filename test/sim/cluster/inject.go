@@ -18,7 +18,7 @@ type disturbance struct {
 // the cluster's current state is skipped. A fault with a trigger is only armed, and Heal waits for it.
 func (c *Cluster) Inject(f fault.Fault) {
 	if f.When.Event != "" {
-		c.arm(f)
+		c.armFault(f)
 		return
 	}
 	c.injectNow(f)

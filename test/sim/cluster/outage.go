@@ -194,7 +194,7 @@ func (r replicaStatuses) newestWithMajority(p voterProposals) (newest api.Group,
 		}
 	}
 	return newest, hasMajority && !slices.ContainsFunc(voterSets, func(voters []string) bool {
-		return voters != nil && !r.majorityMeets(voters, func(api.Group) bool { return true })
+		return voters != nil && !r.majoritySatisfies(voters, func(api.Group) bool { return true })
 	})
 }
 
@@ -202,14 +202,14 @@ func (r replicaStatuses) newestWithMajority(p voterProposals) (newest api.Group,
 func (r replicaStatuses) makesProgress(newest api.Group, committed uint64) bool {
 	leader := newest.Leader
 	return committed > 0 && r[leader].Leader == leader && leader != "" &&
-		r.majorityMeets(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
+		r.majoritySatisfies(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
 }
 
-// majorityMeets reports whether a majority of voters is running and meets a condition.
-func (r replicaStatuses) majorityMeets(voters []string, meets func(api.Group) bool) bool {
+// majoritySatisfies reports whether a majority of voters is running and meets a condition.
+func (r replicaStatuses) majoritySatisfies(voters []string, condition func(api.Group) bool) bool {
 	count := 0
 	for _, id := range voters {
-		if g, isRunning := r[id]; isRunning && meets(g) {
+		if g, isRunning := r[id]; isRunning && condition(g) {
 			count++
 		}
 	}

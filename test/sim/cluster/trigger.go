@@ -8,11 +8,11 @@ import (
 	"warren/test/harness/fault"
 )
 
-// armedWait is how long Heal waits for the events of armed faults. Replicas begin
+// triggerTimeout is how long Heal waits for the events of armed faults. Replicas begin
 // to move about two seconds after a node has joined.
-const armedWait = 3 * time.Second
+const triggerTimeout = 3 * time.Second
 
-func (c *Cluster) arm(f fault.Fault) {
+func (c *Cluster) armFault(f fault.Fault) {
 	c.journal.addEvent("arm %v", f)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -64,7 +64,7 @@ func (c *Cluster) awaitTriggeredFaults() {
 		defer c.mu.Unlock()
 		return slices.ContainsFunc(c.armedFaults, func(f fault.Fault) bool { return f.When.Event != fault.Applying })
 	}
-	for end := time.Now().Add(armedWait); hasArmedFaults() && time.Now().Before(end) && c.sleep(pollInterval); {
+	for end := time.Now().Add(triggerTimeout); hasArmedFaults() && time.Now().Before(end) && c.sleep(pollInterval); {
 	}
 	c.mu.Lock()
 	c.armedFaults = nil

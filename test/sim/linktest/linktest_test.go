@@ -21,7 +21,7 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		}
 	}
 	RunWith(t, []int{1, 3}, captureDialer, func(t *testing.T, c []*Cluster) {
-		web := http.Client{Timeout: time.Second, Transport: &http.Transport{
+		client := http.Client{Timeout: time.Second, Transport: &http.Transport{
 			DisableKeepAlives: true,
 			DialContext: func(ctx context.Context, _, addr string) (net.Conn, error) {
 				ctx, cancel := context.WithTimeout(ctx, time.Second)
@@ -32,7 +32,7 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		isReachable := func() bool {
 			req, _ := http.NewRequest(http.MethodGet, c[1].URL()+"/api/overview", nil)
 			req.SetBasicAuth("guest", "guest")
-			resp, err := web.Do(req)
+			resp, err := client.Do(req)
 			return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
 		}
 		repair := c[0].Cut(c[1])

@@ -86,7 +86,7 @@ func (c *amqpProtocol) appendMessage(frames []byte, m *history.Message) []byte {
 	return appendPublish(frames, c.channel.number, m)
 }
 
-func (c *amqpProtocol) appendSettlements(frames []byte, deliveries []heldDelivery) []byte {
+func (c *amqpProtocol) appendSettlements(frames []byte, deliveries []unsettledDelivery) []byte {
 	for _, h := range deliveries {
 		switch h.settlement {
 		case ops.Ack:

@@ -113,7 +113,7 @@ func (ch *channel) handle(f wire.Frame) error {
 		ch.confirm(m.DeliveryTag, m.Multiple, history.Unknown)
 	case *wire.BasicCancel:
 		now := ch.driver.now()
-		ch.endConsumer(m.ConsumerTag, history.Revoked, history.Span{From: now - noticeDelay, To: now})
+		ch.endConsumer(m.ConsumerTag, history.Revoked, history.Span{From: now - closeNoticeDelayMax, To: now})
 	case *wire.ChannelClose:
 		ch.handleClose(m)
 	default:
@@ -133,7 +133,7 @@ func (ch *channel) handle(f wire.Frame) error {
 // method.
 func (ch *channel) handleClose(m *wire.ChannelClose) {
 	ch.send(ch.number, wire.ChannelCloseOk{})
-	ending, from := history.Closed, ch.driver.now()-noticeDelay
+	ending, from := history.Closed, ch.driver.now()-closeNoticeDelayMax
 	if m.ReplyCode >= mq.FrameError {
 		ending = history.Lost
 	}

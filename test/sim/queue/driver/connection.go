@@ -16,9 +16,9 @@ const (
 	dialWait      = time.Second
 	handshakeWait = 5 * time.Second
 	frameMax      = wire.FrameMaxDefault
-	// noticeDelay bounds the time from the broker's decision to close a connection until the client reads the
+	// closeNoticeDelayMax bounds the time from the broker's decision to close a connection until the client reads the
 	// close. The client may have stopped reading for a second.
-	noticeDelay = 1500 * time.Millisecond
+	closeNoticeDelayMax = 1500 * time.Millisecond
 )
 
 // errRefused is returned if the broker closes a connection during the handshake.
@@ -33,7 +33,7 @@ type protocol interface {
 	send(channel uint16, m wire.Method)
 	// appendMessage encodes m, which must be the message last passed to trackPublish.
 	appendMessage(frames []byte, m *history.Message) []byte
-	appendSettlements(frames []byte, deliveries []heldDelivery) []byte
+	appendSettlements(frames []byte, deliveries []unsettledDelivery) []byte
 }
 
 // connection is a connection with at most one open channel.
@@ -161,7 +161,7 @@ func (c *connection) end(ending history.Ending) {
 	now := c.driver.now()
 	from := now
 	if ending == history.Lost {
-		from -= noticeDelay
+		from -= closeNoticeDelayMax
 	}
 	c.record.End = history.Span{From: min(c.record.End.From, from), To: now}
 	if c.channel != nil {

@@ -22,9 +22,9 @@ type consumeState struct {
 	hasGlobalPrefetch   bool
 	incoming            incomingMessage
 	getCount            int // messages that the current Get step has received
-	unsettled           []heldDelivery
-	txSettlements       []heldDelivery // settled in the open transaction
-	deferredSettlements []heldDelivery // to be settled after the commit that is in flight
+	unsettled           []unsettledDelivery
+	txSettlements       []unsettledDelivery // settled in the open transaction
+	deferredSettlements []unsettledDelivery // to be settled after the commit that is in flight
 	commitQueued        bool
 }
 
@@ -34,7 +34,7 @@ type consumer struct {
 	deliveryCount int
 }
 
-type heldDelivery struct {
+type unsettledDelivery struct {
 	tag        uint64
 	record     *history.Delivery
 	settlement ops.Settlement
@@ -113,10 +113,10 @@ func (ch *channel) get(s ops.Step) {
 	}
 }
 
-// recoverHeld requeues all unsettled deliveries with basic.recover. A delivery that arrives before the
+// recoverUnsettled requeues all unsettled deliveries with basic.recover. A delivery that arrives before the
 // response may or may not have been requeued, so the client could not settle it safely. For that reason the
 // method is sent only on a channel without consumers.
-func (ch *channel) recoverHeld(s ops.Step) {
+func (ch *channel) recoverUnsettled(s ops.Step) {
 	ch.driver.mu.Lock()
 	unsafe := len(ch.consumers) > 0 || ch.record.Transactional
 	ch.driver.mu.Unlock()
@@ -204,18 +204,18 @@ func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 		s = settlements[n%len(settlements)]
 	}
 	if s == ops.Hold || ch.closing {
-		ch.unsettled = append(ch.unsettled, heldDelivery{tag: tag, record: d})
+		ch.unsettled = append(ch.unsettled, unsettledDelivery{tag: tag, record: d})
 		return
 	}
-	ch.sendSettlements(append(ch.takeCumulativeDeliveries(d.Consumer, s), heldDelivery{tag, d, s})...)
+	ch.sendSettlements(append(ch.takeCumulativeDeliveries(d.Consumer, s), unsettledDelivery{tag, d, s})...)
 }
 
 // takeCumulativeDeliveries returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
-func (ch *channel) takeCumulativeDeliveries(c *history.Consumer, s ops.Settlement) (covered []heldDelivery) {
-	ch.unsettled = slices.DeleteFunc(ch.unsettled, func(h heldDelivery) bool {
+func (ch *channel) takeCumulativeDeliveries(c *history.Consumer, s ops.Settlement) (covered []unsettledDelivery) {
+	ch.unsettled = slices.DeleteFunc(ch.unsettled, func(h unsettledDelivery) bool {
 		included := h.record.Consumer == c && h.record.Request.Cumulative
 		if included {
-			covered = append(covered, heldDelivery{h.tag, h.record, s})
+			covered = append(covered, unsettledDelivery{h.tag, h.record, s})
 		}
 		return included
 	})
@@ -240,7 +240,7 @@ func (ch *channel) settle(n int, s ops.Settlement) {
 
 // sendSettlements sends settlements, or defers them until the pending commit ends: RabbitMQ closes a
 // connection that settles during a commit.
-func (ch *channel) sendSettlements(deliveries ...heldDelivery) {
+func (ch *channel) sendSettlements(deliveries ...unsettledDelivery) {
 	if ch.pendingCall != nil && ch.pendingCall.request.Op == ops.Commit {
 		ch.deferredSettlements = append(ch.deferredSettlements, deliveries...)
 		return
@@ -254,7 +254,7 @@ func (ch *channel) sendSettlements(deliveries ...heldDelivery) {
 	}
 }
 
-func (ch *channel) recordSettlement(h heldDelivery) {
+func (ch *channel) recordSettlement(h unsettledDelivery) {
 	if ch.record.Transactional {
 		ch.txSettlements = append(ch.txSettlements, h)
 	} else {

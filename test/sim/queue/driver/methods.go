@@ -36,7 +36,7 @@ func (ch *channel) performIfOpen(s ops.Step) {
 	case ops.Cancel:
 		ch.cancel(s)
 	case ops.Recover:
-		ch.recoverHeld(s)
+		ch.recoverUnsettled(s)
 	case ops.Commit:
 		ch.commit()
 	case ops.Rollback:
@@ -64,7 +64,7 @@ func (ch *channel) performIfOpen(s ops.Step) {
 
 // stopReading pauses the client's reads, unless it has not had time to catch up since the previous pause.
 func (ch *channel) stopReading(s ops.Step) {
-	if duration := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > noticeDelay {
+	if duration := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > closeNoticeDelayMax {
 		r := ch.driver.recordRequest(s, ch.record)
 		r.To, r.Outcome, ch.resumeAt = r.From+duration, history.Done, time.Now().Add(duration)
 	}

@@ -120,7 +120,7 @@ func (c *stompProtocol) appendMessage(frames []byte, m *history.Message) []byte 
 
 // appendSettlements sends one frame for consecutive deliveries of a cumulative subscription that have the
 // same settlement. Outside a transaction, about every second frame requests a receipt.
-func (c *stompProtocol) appendSettlements(frames []byte, deliveries []heldDelivery) []byte {
+func (c *stompProtocol) appendSettlements(frames []byte, deliveries []unsettledDelivery) []byte {
 	first := 0
 	for i, h := range deliveries {
 		if h.record.Request.Cumulative && i+1 < len(deliveries) && deliveries[i+1].record.Consumer == h.record.Consumer && deliveries[i+1].settlement == h.settlement {
@@ -174,7 +174,7 @@ func (c *stompProtocol) handle(f remote.STOMPFrame) error {
 		r.onArrival()
 	case f.Headers["message"] == "Server cancelled subscription" && ch != nil:
 		now := c.driver.now()
-		ch.endConsumer(f.Headers["subscription"], history.Revoked, history.Span{From: now - noticeDelay, To: now})
+		ch.endConsumer(f.Headers["subscription"], history.Revoked, history.Span{From: now - closeNoticeDelayMax, To: now})
 	default:
 		return c.handleError(f)
 	}
@@ -200,7 +200,7 @@ func (c *stompProtocol) handleError(f remote.STOMPFrame) error {
 		return errors.New(c.record.Error)
 	}
 	// The broker may have stopped reading at any frame that has no receipt yet.
-	from := c.driver.now() - noticeDelay
+	from := c.driver.now() - closeNoticeDelayMax
 	for _, r := range c.pendingReceipts {
 		from = min(from, r.sentAt)
 		if r.errorMeansRefused && code != 0 && r.id == f.Headers["receipt-id"] {

@@ -14,8 +14,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// tailPause is the interval between the polls of a tail.
-const tailPause = 150 * time.Millisecond
+// tailPollInterval is the interval between the polls of a tail.
+const tailPollInterval = 150 * time.Millisecond
 
 // pollTail polls a live tail on each node in turn, and records its messages. It does not close the tail,
 // which expires on the broker.
@@ -28,7 +28,7 @@ func (d *Driver) pollTail(s ops.Step) {
 	d.mu.Lock()
 	d.history.Tails = append(d.history.Tails, record)
 	d.mu.Unlock()
-	end := time.Now().Add(time.Duration(s.Count) * tailPause) // an outage does not prolong it
+	end := time.Now().Add(time.Duration(s.Count) * tailPollInterval) // an outage does not prolong it
 	for i := 0; time.Now().Before(end); i++ {
 		node := d.broker.Node(d.clientSpecs[s.Client].Node + i)
 		response, err := d.doHTTP(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
@@ -37,18 +37,18 @@ func (d *Driver) pollTail(s ops.Step) {
 			query.Set("cursor", page.Cursor)
 			d.mu.Lock()
 			for j := range page.Items {
-				record.Messages = append(record.Messages, identifyTailed(d.history.Messages, &page.Items[j]))
+				record.Messages = append(record.Messages, identifyTailMessage(d.history.Messages, &page.Items[j]))
 			}
 			d.mu.Unlock()
 		}
-		pause(tailPause)
+		pause(tailPollInterval)
 	}
 }
 
-// identifyTailed identifies a message from the prefix that a tail shows.
-func identifyTailed(published []*history.Message, m *api.TailMessage) history.TailMessage {
+// identifyTailMessage identifies a message from the prefix that a tail shows.
+func identifyTailMessage(published []*history.Message, m *api.TailMessage) history.TailMessage {
 	headers, _ := m.Properties["headers"].(map[string]any)
-	shown := history.TailMessage{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
+	result := history.TailMessage{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}
 	prefix := []byte(m.Payload)
 	if m.PayloadEncoding == "base64" {
 		prefix, _ = base64.StdEncoding.DecodeString(m.Payload) // a wrong encoding fails the comparison
@@ -57,8 +57,8 @@ func identifyTailed(published []*history.Message, m *api.TailMessage) history.Ta
 	if id, err := strconv.Atoi(text); err == nil && id >= 0 && id < len(published) {
 		fullBody := messageBody(published[id])
 		if m.PayloadBytes == len(fullBody) && bytes.HasPrefix(fullBody, prefix) && m.Truncated == (len(prefix) < len(fullBody)) {
-			shown.Message = id
+			result.Message = id
 		}
 	}
-	return shown
+	return result
 }

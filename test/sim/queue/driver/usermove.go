@@ -14,9 +14,9 @@ import (
 )
 
 const (
-	// movePoll is the interval between progress requests. It is shorter than the pause between two steps of a
+	// movePollInterval is the interval between progress requests. It is shorter than the pause between two steps of a
 	// move.
-	movePoll = 100 * time.Millisecond
+	movePollInterval = 100 * time.Millisecond
 	// movePollsMax bounds those requests. The outcome of a longer move is unknown.
 	movePollsMax = 100
 	// retryPause is the time that an operator takes to confirm the retry of a group.
@@ -93,7 +93,7 @@ func (d *Driver) watchMove(node int, id string, r *history.Request) error {
 		case m.Ended():
 			return nil
 		}
-		pause(movePoll)
+		pause(movePollInterval)
 	}
 	return errors.New("the move is still running")
 }

@@ -13,15 +13,15 @@ import (
 // may have spent in one queue or exchange.
 type messageChecker struct {
 	*model
-	exitsOf        map[*stay][]exit
-	reachableSpans map[location]span // where, and when, the message may be
-	accountedCache map[*stay]bool
+	exitsOf           map[*stay][]exit
+	reachableSpans    map[location]span // where, and when, the message may be
+	explainedEndCache map[*stay]bool
 }
 
 // checkMessage checks that a message is not lost, and that each of its copies leaves its queue in only one
 // way.
 func (m *model) checkMessage(message *history.Message) {
-	f := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reachableSpans: map[location]span{}, accountedCache: map[*stay]bool{}}
+	f := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reachableSpans: map[location]span{}, explainedEndCache: map[*stay]bool{}}
 	initial := m.initialStays(message)
 	f.checkReachableStays(initial)
 	if message.Returned && len(initial.required) > 0 {
@@ -72,7 +72,7 @@ func (f *messageChecker) checkReachableStays(from fork) {
 		if len(provenReasons) > 1 && f.hasSingleCopy(s.location) {
 			f.addViolation(Uniqueness, "%v left in several ways: %q", s.location, slices.Sorted(maps.Keys(provenReasons)))
 		}
-		if s.restored && f.mustRestore(s) && !f.isAccountedFor(s) {
+		if s.restored && f.mustRestore(s) && !f.hasExplainedEnd(s) {
 			f.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
 		}
 	}
@@ -96,23 +96,23 @@ func (f *messageChecker) mustRestore(s *stay) bool {
 // findMissing returns a stay that must have occurred but whose end the history does not explain, or nil.
 func (f *messageChecker) findMissing(from fork) *stay {
 	for _, alternatives := range from.required {
-		if !slices.ContainsFunc(alternatives, f.isAccountedFor) {
+		if !slices.ContainsFunc(alternatives, f.hasExplainedEnd) {
 			return alternatives[0]
 		}
 	}
 	return nil
 }
 
-// isAccountedFor reports whether the history shows or permits an end of the stay.
-func (f *messageChecker) isAccountedFor(s *stay) bool {
-	if known, ok := f.accountedCache[s]; ok {
+// hasExplainedEnd reports whether the history shows or permits an end of the stay.
+func (f *messageChecker) hasExplainedEnd(s *stay) bool {
+	if known, ok := f.explainedEndCache[s]; ok {
 		return known
 	}
 	ok := f.Undrained[s.name] || f.isAcknowledged(s) || f.mayBeRefused(s) || f.mayBeRemoved(s) || f.mayStillBeDelayed(s) ||
 		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
-			return !e.keepsOriginal && f.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, f.isAccountedFor))
+			return !e.keepsOriginal && f.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, f.hasExplainedEnd))
 		})
-	f.accountedCache[s] = ok
+	f.explainedEndCache[s] = ok
 	return ok
 }
 
@@ -261,7 +261,7 @@ func (f *messageChecker) firstEmptyGetTime(s *stay) timestamp {
 		return never
 	}
 	for _, r := range f.Requests {
-		if r.Queue == s.name && r.Empty && r.From > s.arrival.To && !f.mayBeHeldUnseen(s.name, span{From: s.arrival.From, To: r.To}) {
+		if r.Queue == s.name && r.Empty && r.From > s.arrival.To && !f.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: r.To}) {
 			return r.To
 		}
 	}
@@ -281,7 +281,7 @@ func (f *messageChecker) survivesDeletion(s *stay, deletion write) bool {
 		return true
 	}
 	return deletion.ifEmpty && len(deliveries) == 0 && s.arrival.To < deletion.From && f.faults.undisturbed(deletion.span) &&
-		s.earliestExpiry > deletion.To && !f.mayBeHeldUnseen(s.name, span{From: s.arrival.From, To: deletion.To})
+		s.earliestExpiry > deletion.To && !f.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To})
 }
 
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.
@@ -298,9 +298,9 @@ func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 	})
 }
 
-// mayBeHeldUnseen reports whether the queue may have dispatched a message during a span that its
+// mayHaveUnobservedDelivery reports whether the queue may have dispatched a message during a span that its
 // client never received, or received late.
-func (m *model) mayBeHeldUnseen(queue string, during span) bool {
+func (m *model) mayHaveUnobservedDelivery(queue string, during span) bool {
 	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.possibleSubscriptionSpan(c).Overlaps(during) }) ||
 		slices.ContainsFunc(m.requestsDuring(during, ops.Get), func(r *history.Request) bool {
 			return r.Queue == queue && (r.Outcome == history.Unknown || !m.faults.undisturbed(r.Span))
