@@ -52,7 +52,7 @@ type Cluster struct {
 
 	mu                 sync.Mutex // guards the remaining fields and the machines
 	rnd                *rand.Rand
-	machines           []*machine // all that ever existed, by number
+	machines           []*machine // every machine ever added, ordered by node number
 	members            []*machine
 	disturbances       []*disturbance
 	armedFaults        []fault.Fault             // faults that wait for an event
@@ -121,7 +121,7 @@ func tempDir() (string, error) {
 	return os.MkdirTemp("", "warren-sim-")
 }
 
-// Node maps an index to the number of a current member.
+// Node returns the node number of the member at index i, modulo the number of members.
 func (c *Cluster) Node(i int) int { return c.member(i).number }
 
 func (c *Cluster) member(i int) *machine {
@@ -183,7 +183,7 @@ func (c *Cluster) Disturbances() (disturbances []fault.Disturbance) {
 	return disturbances
 }
 
-// Log returns the timeline of the faults and the end of the nodes' logs.
+// Log returns the timeline of the faults and the latest lines of the nodes' logs.
 func (c *Cluster) Log() string { return c.journal.String() }
 
 // Stop ends all nodes, faults and connections, and removes the files.
@@ -204,9 +204,9 @@ func (c *Cluster) Stop() {
 	}()
 	select {
 	case <-done:
-	case <-time.After(2 * stopTimeout): // the bubble reports the goroutines that are left
+	case <-time.After(2 * stopTimeout): // synctest reports any goroutines that remain
 	}
-	time.Sleep(time.Minute) // for goroutines that no node waits for, such as a last probe of memberlist
+	time.Sleep(time.Minute) // lets goroutines end that no node waits for, such as memberlist's last probe
 	os.RemoveAll(c.dir)
 }
 

@@ -121,7 +121,7 @@ func TestInjectAndHeal(t *testing.T) {
 					t.Error("the message is lost")
 				}
 				if d := c.Disturbances(); len(d) != 1 || slices.Contains(d[0].EndedNodes, 1) != slices.Contains(processEndingKinds, kind) {
-					t.Errorf("disturbances: %+v", d)
+					t.Errorf("disturbances = %+v, want one, which ends node 1 only if the fault kind ends processes", d)
 				}
 				for i, want := range wantMembers[kind] {
 					if got := c.Node(i + len(wantMembers[kind])); got != want {
@@ -151,7 +151,8 @@ func TestTriggers(t *testing.T) {
 	})
 }
 
-// TestWatchedLineAttributes replays real log lines in a state in which they are violations.
+// TestWatchedLineAttributes checks the parsing of Raft's log lines. It replays real lines in a cluster state
+// in which they must be reported as violations.
 func TestWatchedLineAttributes(t *testing.T) {
 	limits := tuning.Limits{MetaSnapshotEntries: 2, MetaTrailingEntries: 1}
 	simulate(t, Config{Seed: 1, Nodes: 3, Groups: 1, Limits: limits}, func(t *testing.T, c *Cluster) {
@@ -193,7 +194,7 @@ func TestOverlappingFaults(t *testing.T) {
 				var faults sync.WaitGroup
 				for i := range 5 {
 					f := fault.Draw(rnd, fault.Kinds()[rnd.IntN(len(fault.Kinds()))], cfg.Nodes)
-					faults.Go(func() { _ = withChannel(c, i, publish) }) // a fault may refuse it
+					faults.Go(func() { _ = withChannel(c, i, publish) }) // a fault may make the publish fail
 					faults.Go(func() { c.Inject(f) })
 					c.sleep(time.Duration(rnd.Int64N(int64(2 * time.Second))))
 				}
@@ -210,7 +211,7 @@ func TestInspectReportsRetainedMemory(t *testing.T) {
 			t.Fatal(err)
 		}
 		if found := c.inspectMetrics(c.member(0)); len(found) != 1 {
-			t.Errorf("found %q, want the body memory", found)
+			t.Errorf("inspectMetrics = %q, want one problem for the body memory", found)
 		}
 		deleteQueue(t, c)
 	})

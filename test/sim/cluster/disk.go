@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	syncMax      = 2 * time.Millisecond // on a healthy disk
+	syncMax      = 2 * time.Millisecond // the longest sync on a healthy disk
 	stallMax     = 4 * time.Second      // the longest stall that a node tolerates
 	hangDuration = 7 * time.Second      // longer than a node tolerates
 	walDir       = "wal"
@@ -37,8 +37,8 @@ func powerLoss(partial bool) crashMode {
 	return powerOff
 }
 
-// disk is the in-memory file system of a machine. It does not reserve blocks, which
-// vfs.File permits: files of zeros would fill the memory.
+// disk is the in-memory file system of a machine. It ignores preallocation, as vfs.File permits, because
+// preallocated files would fill the memory with zeros.
 type disk struct {
 	*vfs.Mem
 
@@ -60,13 +60,13 @@ func newDisk(m *vfs.Mem, seed uint64) *disk {
 func newFileSystem(dir string) *vfs.Mem {
 	m := vfs.NewMem()
 	if err := m.MkdirAll(dir); err != nil {
-		panic(err) // only an injector makes it fail
+		panic(err) // only an injected fault can make it fail
 	}
 	return m.Crash(vfs.LoseNothing)
 }
 
-// beforeOp delays or fails the syncs of the WAL. Other syncs take no time: nodes hold a mutex
-// during some of them, and the clock of a bubble stops while a goroutine waits for one.
+// beforeOp delays or fails the syncs of the WAL. Other syncs take no time, because nodes hold a mutex during
+// some of them, and the simulated clock stops while a goroutine waits for a mutex.
 func (d *disk) beforeOp(op vfs.Op, name string) (err error) {
 	if op != vfs.OpSync || filepath.Base(filepath.Dir(name)) != walDir {
 		return nil
@@ -115,8 +115,8 @@ func (d *disk) crashAfterFault() crashMode {
 	return d.faultCrash
 }
 
-// afterCrash returns a healthy disk with the data that survives a crash, in which the directory from is
-// renamed to to.
+// afterCrash returns a healthy disk with the data that survives a crash. On the new disk, oldDir is renamed
+// to newDir.
 func (d *disk) afterCrash(mode crashMode, oldDir, newDir string) (*disk, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -135,7 +135,6 @@ func (d *disk) afterCrash(mode crashMode, oldDir, newDir string) (*disk, error) 
 
 type sparseFile struct{ vfs.File }
 
-// Allocate implements vfs.File.
 func (sparseFile) Allocate(int64) error { return nil }
 
 func wrapSparse(f vfs.File, err error) (vfs.File, error) {
@@ -145,8 +144,6 @@ func wrapSparse(f vfs.File, err error) (vfs.File, error) {
 	return sparseFile{f}, nil
 }
 
-// Create implements vfs.FS.
 func (d *disk) Create(name string) (vfs.File, error) { return wrapSparse(d.Mem.Create(name)) }
 
-// Edit implements vfs.FS.
 func (d *disk) Edit(name string) (vfs.File, error) { return wrapSparse(d.Mem.Edit(name)) }

@@ -85,7 +85,7 @@ func (c *Cluster) inspectLine(m *machine, l *logLine) {
 	}
 }
 
-// violationsMax bounds the violations of a run: the first ones explain the rest.
+// violationsMax limits the violations recorded in a run. Later ones are usually consequences of the first.
 const violationsMax = 10
 
 // reportLocked records a violation. The caller holds c.mu.

@@ -28,7 +28,7 @@ type logLine struct {
 	source  string
 	level   slog.Level
 	message string
-	context []slog.Attr // of the logger
+	context []slog.Attr // attributes added with Logger.With
 	attrs   []slog.Attr
 }
 
@@ -111,7 +111,6 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// WithAttrs implements slog.Handler.
 func (h *logHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
 	clone := *h
 	clone.context = slices.Concat(h.context, attrs)

@@ -19,7 +19,7 @@ const (
 type lag struct {
 	group      uint32
 	delay      time.Duration
-	firstDelay chan struct{} // closed, under Cluster.mu, when it first delays an entry
+	firstDelay chan struct{} // closed, with Cluster.mu held, when the first entry is delayed
 	done       chan struct{}
 }
 
@@ -29,7 +29,7 @@ func (c *Cluster) delayApply(m *machine, p *process, group uint32) {
 	c.mu.Lock()
 	if len(c.armedFaults) > 0 && m.process == p && c.fireTriggers(fault.Applying, m, fmt.Sprint(group)) {
 		c.mu.Unlock()
-		time.Sleep(time.Microsecond) // the fault begins before this entry
+		time.Sleep(time.Microsecond) // lets the fault begin before this entry is applied
 		c.mu.Lock()
 	}
 	if i := slices.IndexFunc(m.lags, func(l *lag) bool { return l.group == group }); i >= 0 && m.process == p {
@@ -82,8 +82,8 @@ func (c *Cluster) lagLog(f fault.Fault, m *machine) {
 	c.sleep(f.Lasts)
 }
 
-// restartLagging injects RestartLagging. Lasts counts from the first replayed entry, which may have to wait
-// for an election.
+// restartLagging injects a RestartLagging fault. f.Lasts is measured from the first replayed log entry,
+// because the replay may have to wait for an election.
 func (c *Cluster) restartLagging(f fault.Fault, m *machine) {
 	defer c.endFault(c.beginFault(f))
 	machines := c.laggingMachines(f, m)

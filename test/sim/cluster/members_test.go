@@ -87,7 +87,7 @@ func TestRemovalWithNonvoterDown(t *testing.T) {
 func TestForgetRejectedWithoutMajority(t *testing.T) {
 	simulate(t, Config{Seed: 1, Nodes: 2, Groups: 1}, func(t *testing.T, c *Cluster) {
 		remaining, stopped := c.member(0), c.member(1)
-		if err := c.runCommand(stopped, "drain"); err != nil { // so that the other node leads
+		if err := c.runCommand(stopped, "drain"); err != nil { // transfers the leaderships to the remaining node
 			t.Fatal(err)
 		}
 		c.crash(killed, stopped)
@@ -119,7 +119,7 @@ func TestJoinSurvivesSoleMemberCrash(t *testing.T) {
 		for !strings.Contains(c.Log(), "node is joining the cluster") {
 			c.sleep(10 * time.Millisecond)
 		}
-		c.sleep(10 * time.Millisecond) // the response arrives
+		c.sleep(10 * time.Millisecond) // lets the join response reach the new node
 		c.crash(killed, first)
 		c.release(first)
 	})

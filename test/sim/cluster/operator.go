@@ -17,7 +17,8 @@ import (
 const (
 	commandTimeout = 10 * time.Second
 	retryInterval  = 250 * time.Millisecond
-	// retryTimeout is how long an operator repeats a command. It outlasts the other faults of a schedule.
+	// retryTimeout is how long the simulated operator retries a command. It is longer than any other fault in
+	// a schedule.
 	retryTimeout = 90 * time.Second
 )
 

@@ -185,7 +185,7 @@ func (r replicaStatuses) newestWithMajority(p voterProposals) (newest api.Group,
 		}
 	}
 	voterSets := [][]string{p.last}
-	if newest.CommitIndex == 0 { // all have restarted, and show the members of their snapshots
+	if newest.CommitIndex == 0 { // all replicas have restarted, and report the voters stored in their snapshots
 		voterSets = append(voterSets, p.previous)
 	}
 	for _, g := range r {
@@ -198,14 +198,15 @@ func (r replicaStatuses) newestWithMajority(p voterProposals) (newest api.Group,
 	})
 }
 
-// makesProgress reports whether a majority follows a running leader and has learned of a commit index.
+// makesProgress reports whether a majority follows a running leader and has reached the commit index
+// committed.
 func (r replicaStatuses) makesProgress(newest api.Group, committed uint64) bool {
 	leader := newest.Leader
 	return committed > 0 && r[leader].Leader == leader && leader != "" &&
 		r.majoritySatisfies(newest.Voters, func(g api.Group) bool { return g.Leader == leader && g.CommitIndex >= committed })
 }
 
-// majoritySatisfies reports whether a majority of voters is running and meets a condition.
+// majoritySatisfies reports whether a majority of voters is running and satisfies condition.
 func (r replicaStatuses) majoritySatisfies(voters []string, condition func(api.Group) bool) bool {
 	count := 0
 	for _, id := range voters {
@@ -216,7 +217,6 @@ func (r replicaStatuses) majoritySatisfies(voters []string, condition func(api.G
 	return count > len(voters)/2
 }
 
-// String lists the state of each replica.
 func (r replicaStatuses) String() (s string) {
 	for _, id := range slices.Sorted(maps.Keys(r)) {
 		if g := r[id]; g.Voters != nil {

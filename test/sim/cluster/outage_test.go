@@ -10,7 +10,7 @@ func TestCheckProgress(t *testing.T) {
 	abc, bcd := []string{"a", "b", "c"}, []string{"b", "c", "d"}
 	healthy := api.Group{Leader: "c", CommitIndex: 9, Voters: bcd}
 	for name, test := range map[string]struct {
-		c, d              api.Group // the replicas that run
+		c, d              api.Group // the replicas on the running nodes c and d
 		proposed          []string
 		approved, wantErr bool
 	}{
@@ -25,7 +25,7 @@ func TestCheckProgress(t *testing.T) {
 	} {
 		statuses := map[string]api.Status{"c": {Groups: []api.Group{test.c}}, "d": {Groups: []api.Group{test.d}}}
 		if err := checkProgress(statuses, map[string]voterProposals{"0": {last: test.proposed}}, map[uint64]uint64{0: 9}, test.approved); (err != nil) != test.wantErr {
-			t.Errorf("%s: error %v", name, err)
+			t.Errorf("%s: checkProgress() = %v, want error: %t", name, err, test.wantErr)
 		}
 	}
 }

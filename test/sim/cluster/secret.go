@@ -8,8 +8,8 @@ import (
 	"warren/test/sim/network"
 )
 
-// secretMode is how a cluster protects its cluster port. The secret changes during the restarts that faults
-// cause, so the change is combined with every other fault.
+// secretMode is how a cluster protects its cluster port. A node switches to the new secret when a fault
+// restarts it, so secret changes are tested together with all kinds of faults.
 type secretMode string
 
 const (
@@ -53,5 +53,5 @@ func (c *Cluster) nextAccess(m *machine) node.Access {
 // allowJoin asks a member to admit a new node. A member with a secret rejects the command, and does not need
 // it.
 func (c *Cluster) allowJoin(m, via *machine) {
-	_ = c.runCommand(via, "allow_join", network.Address(m.number).String()) // join repeats it until the node serves
+	_ = c.runCommand(via, "allow_join", network.Address(m.number).String()) // joinNodes retries until the new node serves clients
 }

@@ -8,10 +8,11 @@ import (
 	"warren/test/harness/fault"
 )
 
-// triggerTimeout is how long Heal waits for the events of armed faults. Replicas begin
-// to move about two seconds after a node has joined.
+// triggerTimeout is how long Heal waits for the events that trigger armed faults. It covers the movement of
+// replicas, which begins about two seconds after a node has joined.
 const triggerTimeout = 3 * time.Second
 
+// armFault registers a fault to be injected when its trigger event occurs.
 func (c *Cluster) armFault(f fault.Fault) {
 	c.journal.addEvent("arm %v", f)
 	c.mu.Lock()
@@ -23,7 +24,7 @@ func (c *Cluster) armFault(f fault.Fault) {
 // The caller holds c.mu.
 func (c *Cluster) fireTriggers(event fault.Event, m *machine, group string) (fired bool) {
 	memberIndex := slices.Index(c.members, m)
-	if memberIndex < 0 { // it is joining, or retired
+	if memberIndex < 0 { // m is joining or has been retired
 		memberIndex = len(c.members) - 1
 	}
 	var waiting []fault.Fault

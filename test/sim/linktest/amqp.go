@@ -124,7 +124,7 @@ func (c *Cluster) Drain(queue string, count int) (deliveries []amqp091.Delivery)
 	return deliveries
 }
 
-// Bodies returns the bodies of deliveries.
+// Bodies returns the body of each delivery as a string.
 func Bodies(deliveries []amqp091.Delivery) (bodies []string) {
 	for _, d := range deliveries {
 		bodies = append(bodies, string(d.Body))

@@ -49,7 +49,7 @@ func TestCutAndRepairBetweenClusters(t *testing.T) {
 		c[1].Kill(c[1].NodeNamed("node2"))()
 		c[1].check(c[1].Heal())
 		if got := Bodies(c[1].Drain("q", 3)); !slices.Equal(got, Numbered(3)) || c[0].Ready("q") != -1 {
-			t.Errorf("the queue had %q, and %d messages in the other cluster", got, c[0].Ready("q"))
+			t.Errorf("got messages %q and a ready count of %d in the other cluster; want 3 messages and -1 (no such queue)", got, c[0].Ready("q"))
 		}
 	})
 }

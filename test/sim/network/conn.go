@@ -126,7 +126,6 @@ func (c *conn) opError(op string, err error) error {
 
 func expired(deadline, now time.Time) bool { return !deadline.IsZero() && !deadline.After(now) }
 
-// Read implements net.Conn.
 func (c *conn) Read(b []byte) (int, error) {
 	mu := &c.host.net.mu
 	mu.Lock()
@@ -166,7 +165,6 @@ func (c *conn) readArrived(b []byte, now time.Time) (total int) {
 	return total
 }
 
-// Write implements net.Conn.
 func (c *conn) Write(b []byte) (written int, err error) {
 	mu := &c.host.net.mu
 	mu.Lock()
@@ -202,7 +200,7 @@ func (c *conn) Write(b []byte) (written int, err error) {
 	}
 }
 
-// CloseWrite sends the end of the stream.
+// CloseWrite half-closes the connection.
 func (c *conn) CloseWrite() error {
 	c.host.net.mu.Lock()
 	defer c.host.net.mu.Unlock()
@@ -246,19 +244,14 @@ func (c *conn) close(silently bool) {
 	c.stream.removeIfEnded()
 }
 
-// LocalAddr implements net.Conn.
 func (c *conn) LocalAddr() net.Addr { return net.TCPAddrFromAddrPort(c.local) }
 
-// RemoteAddr implements net.Conn.
 func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
 
-// SetDeadline implements net.Conn.
 func (c *conn) SetDeadline(t time.Time) error { return c.setDeadlines(&t, &t) }
 
-// SetReadDeadline implements net.Conn.
 func (c *conn) SetReadDeadline(t time.Time) error { return c.setDeadlines(&t, nil) }
 
-// SetWriteDeadline implements net.Conn.
 func (c *conn) SetWriteDeadline(t time.Time) error { return c.setDeadlines(nil, &t) }
 
 func (c *conn) setDeadlines(read, write *time.Time) error {

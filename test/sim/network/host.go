@@ -23,7 +23,7 @@ type Host struct {
 	net     *Network
 	machine int
 
-	// net.mu guards these.
+	// net.mu guards the remaining fields.
 	refusedPorts map[uint16]bool
 	exposedPorts map[uint16]bool
 	windows      map[uint16]int // by port
@@ -106,7 +106,7 @@ func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
 	defer h.net.mu.Unlock()
 	l := &listener{host: h, addr: addrPort, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
 	switch {
-	case h.terminated: // the address belongs to the next process
+	case h.terminated: // a terminated process must not take the address from its successor
 	case h.net.listeners[addrPort] != nil:
 		return nil, opError("listen", syscall.EADDRINUSE)
 	default:
@@ -177,7 +177,6 @@ type listener struct {
 	once    sync.Once
 }
 
-// Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.pending:
@@ -187,7 +186,6 @@ func (l *listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
 func (l *listener) Close() error {
 	l.once.Do(func() {
 		n := l.host.net
@@ -209,5 +207,4 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }

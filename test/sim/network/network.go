@@ -31,13 +31,13 @@ type Impairment struct {
 	Cut     bool          // nothing arrives, and connections time out
 	Held    bool          // nothing arrives, but connections stay open
 	Latency time.Duration // mean, one way
-	Loss    float64       // share of the packets
-	Reset   float64       // share of the writes to streams that are lost and reset their connection
+	Loss    float64       // fraction of packets that are lost
+	Reset   float64       // fraction of TCP writes that are lost and reset their connection
 }
 
 func (i Impairment) blocks() bool { return i.Cut || i.Held }
 
-// rule is one call of Impair.
+// rule is an active impairment of a set of links.
 type rule struct {
 	links []fault.Link
 	Impairment

@@ -105,7 +105,7 @@ func TestResetLosesWrite(t *testing.T) {
 		}
 		for _, end := range []net.Conn{client, server} {
 			if got, err := io.ReadAll(end); len(got) > 0 || !errors.Is(err, syscall.ECONNRESET) {
-				t.Errorf("read %q and the error %v", got, err)
+				t.Errorf("ReadAll = %q, %v; want no data and ECONNRESET", got, err)
 			}
 		}
 	})

@@ -43,7 +43,6 @@ func (h *Host) ListenPacket(_ context.Context, addr string) (net.PacketConn, err
 	return p, nil
 }
 
-// WriteTo implements net.PacketConn.
 func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	to := a.(*net.UDPAddr).AddrPort()
 	n := p.host.net
@@ -70,7 +69,6 @@ func (p *packetConn) WriteTo(b []byte, a net.Addr) (int, error) {
 	return len(b), nil
 }
 
-// ReadFrom implements net.PacketConn.
 func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	select {
 	case pkt := <-p.incoming:
@@ -80,7 +78,6 @@ func (p *packetConn) ReadFrom(b []byte) (int, net.Addr, error) {
 	}
 }
 
-// Close implements net.PacketConn.
 func (p *packetConn) Close() error {
 	p.once.Do(func() {
 		n := p.host.net
@@ -94,14 +91,11 @@ func (p *packetConn) Close() error {
 	return nil
 }
 
-// LocalAddr implements net.PacketConn.
 func (p *packetConn) LocalAddr() net.Addr { return net.UDPAddrFromAddrPort(p.addr) }
 
-// SetDeadline implements net.PacketConn. Nodes set no deadlines on packets.
+// SetDeadline does nothing, because nodes set no deadlines on UDP sockets.
 func (p *packetConn) SetDeadline(time.Time) error { return nil }
 
-// SetReadDeadline implements net.PacketConn.
 func (p *packetConn) SetReadDeadline(time.Time) error { return nil }
 
-// SetWriteDeadline implements net.PacketConn.
 func (p *packetConn) SetWriteDeadline(time.Time) error { return nil }

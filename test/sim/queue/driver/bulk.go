@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	// The number of connections and the length of their names are chosen so that a listing needs more than
-	// one page when it is sent between nodes. JSON needs six bytes for each character of the padding.
+	// These values make a listing span several pages when it is sent between nodes. Names are padded with
+	// "<", which JSON encodes as six bytes.
 	listedConnections = 32
 	listedNameBytes   = 7000
 )
@@ -33,7 +33,7 @@ func (d *Driver) importDefinitions(node int, s ops.Step) error {
 			file["bindings"] = append(file["bindings"], object{"source": x.Exchange, "destination": x.ToQueue, "destination_type": "queue", "routing_key": x.Key})
 		}
 	}
-	text, _ := json.Marshal(file) // plain data
+	text, _ := json.Marshal(file) // cannot fail for this value
 	_, err := d.sendControlRequest(node, api.Request{Verb: string(s.Op), Args: []string{string(text)}})
 	return err
 }

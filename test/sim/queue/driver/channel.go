@@ -28,7 +28,8 @@ type call struct {
 	done    chan struct{}
 	// onSuccess runs when a successful response arrives, before any later frame is handled.
 	onSuccess func()
-	// impliedRequests are further requests that the same frame makes. They share its response.
+	// impliedRequests are additional requests that the same frame makes, such as the declaration implied by a
+	// STOMP SUBSCRIBE. They share the call's response.
 	impliedRequests []*history.Request
 }
 
@@ -79,7 +80,6 @@ func (ch *channel) call(s ops.Step, m wire.Method, begin func(*history.Request) 
 	return c.request
 }
 
-// completeCall completes the pending request.
 func (ch *channel) completeCall(o history.Outcome) {
 	c := ch.pendingCall
 	if c == nil {

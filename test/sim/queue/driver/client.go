@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// A client tries this many nodes in turn, redialPause apart, before it skips a step.
+	// A client tries to connect dialAttempts more times, each on the next node, before it skips a step.
 	dialAttempts = 5
 	redialPause  = 50 * time.Millisecond
 )

@@ -86,7 +86,8 @@ func (d *Driver) sendCommand(node int, r *history.Request) error {
 	return err
 }
 
-// runOnFirstRow runs a command whose last argument is a column of the first row of a list.
+// runOnFirstRow runs the list command, and then runs op with the given column of the first row as its last
+// argument.
 func (d *Driver) runOnFirstRow(node int, list api.Request, column string, op ops.Op) error {
 	reply, err := d.sendControlRequest(node, list)
 	if err != nil || len(reply.Rows) == 0 {
@@ -106,7 +107,7 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 	}
 	switch s.Op {
 	case ops.SetPolicy, ops.SetOperatorPolicy:
-		definition, _ := json.Marshal(s.Args) // plain data
+		definition, _ := json.Marshal(s.Args) // cannot fail for this value
 		r.Args = []string{s.Name, s.Pattern, string(definition)}
 		setOptionIf(true, "priority", strconv.Itoa(s.Priority))
 		setOptionIf(s.Op == ops.SetOperatorPolicy, "apply-to", "queues")
@@ -182,7 +183,7 @@ func (d *Driver) doHTTP(node int, method, path string, body []byte, user, passwo
 		return text, err
 	}
 	apiErr := &api.Error{Reason: fmt.Sprintf("status %d: %s", response.StatusCode, text)}
-	_ = json.Unmarshal(text, apiErr) // other bodies keep the reason above
+	_ = json.Unmarshal(text, apiErr) // a body that is not JSON leaves the default reason
 	return nil, &statusError{apiErr, response.StatusCode}
 }
 

@@ -16,8 +16,8 @@ const (
 	dialWait      = time.Second
 	handshakeWait = 5 * time.Second
 	frameMax      = wire.FrameMaxDefault
-	// closeNoticeDelayMax bounds the time from the broker's decision to close a connection until the client reads the
-	// close. The client may have stopped reading for a second.
+	// closeNoticeDelayMax bounds the time from the broker's decision to close a connection until the client
+	// reads the close. It allows for a StopReading step, which pauses the client for up to a second.
 	closeNoticeDelayMax = 1500 * time.Millisecond
 )
 
@@ -97,7 +97,7 @@ func (c *connection) dial(stompVersion, user, password string) (err error) {
 	if err != nil {
 		return err
 	}
-	_ = c.socket.SetDeadline(time.Now().Add(handshakeWait)) // a failed socket fails the handshake
+	_ = c.socket.SetDeadline(time.Now().Add(handshakeWait)) // if this fails, so does the handshake
 	if err := c.handshake(user, password); err != nil {
 		c.socket.Close()
 		return err

@@ -210,7 +210,8 @@ func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 	ch.sendSettlements(append(ch.takeCumulativeDeliveries(d.Consumer, s), unsettledDelivery{tag, d, s})...)
 }
 
-// takeCumulativeDeliveries returns the held deliveries that a cumulative settlement of a consumer's latest delivery includes.
+// takeCumulativeDeliveries removes and returns the unsettled deliveries of c that a cumulative settlement of
+// its latest delivery covers.
 func (ch *channel) takeCumulativeDeliveries(c *history.Consumer, s ops.Settlement) (covered []unsettledDelivery) {
 	ch.unsettled = slices.DeleteFunc(ch.unsettled, func(h unsettledDelivery) bool {
 		included := h.record.Consumer == c && h.record.Request.Cumulative
@@ -222,7 +223,7 @@ func (ch *channel) takeCumulativeDeliveries(c *history.Consumer, s ops.Settlemen
 	return covered
 }
 
-// settle settles the n oldest held deliveries, or all if n is 0.
+// settle settles the n oldest unsettled deliveries, or all if n is 0.
 func (ch *channel) settle(n int, s ops.Settlement) {
 	if ch.closing || ch.record.Ending != history.Open || len(ch.unsettled) == 0 {
 		return

@@ -30,7 +30,8 @@ func (ch *channel) perform(s ops.Step) {
 	}
 }
 
-// performIfOpen executes a step that would have no effect on a new channel.
+// performIfOpen executes a step that is skipped if the client has no open channel, because it would have no
+// effect on a new one.
 func (ch *channel) performIfOpen(s ops.Step) {
 	switch s.Op {
 	case ops.Cancel:
@@ -62,7 +63,8 @@ func (ch *channel) performIfOpen(s ops.Step) {
 	}
 }
 
-// stopReading pauses the client's reads, unless it has not had time to catch up since the previous pause.
+// stopReading pauses the client's reads. It does nothing if the previous pause ended so recently that the
+// client may not have caught up.
 func (ch *channel) stopReading(s ops.Step) {
 	if duration := time.Duration(s.Count) * time.Millisecond; time.Since(ch.resumeAt) > closeNoticeDelayMax {
 		r := ch.driver.recordRequest(s, ch.record)

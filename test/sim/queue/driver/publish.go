@@ -121,7 +121,8 @@ func (ch *channel) enqueueCommit() {
 	}
 }
 
-// rollback discards the publishes of a transaction. The client holds its settled deliveries again.
+// rollback discards the publishes of a transaction. The deliveries that the transaction settled become
+// unsettled again.
 func (ch *channel) rollback() {
 	if !ch.record.Transactional {
 		return

@@ -23,7 +23,7 @@ type stompProtocol struct {
 	*connection
 	version         string
 	reader          *bufio.Reader
-	receiptCount    int       // how many were requested
+	receiptCount    int       // number of receipts requested so far
 	pendingReceipts []receipt // in the order of their frames
 	ackIDs          []string  // ack header of each delivery, indexed by delivery tag
 }
@@ -76,7 +76,7 @@ func (c *stompProtocol) send(_ uint16, m wire.Method) {
 		c.write(remote.AppendSTOMP(nil, "UNSUBSCRIBE", nil, "id:"+m.ConsumerTag, c.requestReceipt(response)))
 	case wire.ConnectionClose:
 		c.write(remote.AppendSTOMP(nil, "DISCONNECT", nil, c.requestReceipt(receipt{onArrival: func() {
-			if ch != nil { // a login probe has none
+			if ch != nil { // a connection that only tests a login has no channel
 				ch.confirm(ch.lastConfirmTag, true, history.Done)
 			}
 			c.end(history.Closed)
@@ -165,7 +165,7 @@ func (c *stompProtocol) handle(f remote.STOMPFrame) error {
 		m := &wire.BasicDeliver{ConsumerTag: f.Headers["subscription"], DeliveryTag: uint64(len(c.ackIDs)), Redelivered: f.Headers["redelivered"] == "true"}
 		c.ackIDs = append(c.ackIDs, id)
 		return ch.handleMessage(&incomingMessage{method: m, properties: propertiesOf(f), body: f.Body})
-	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the broker cancelled it before the UNSUBSCRIBE
+	case f.Command == "RECEIPT", f.Headers["message"] == "No subscription found": // the second case is an UNSUBSCRIBE for a subscription that the broker has already cancelled
 		if len(c.pendingReceipts) == 0 || c.pendingReceipts[0].id != f.Headers["receipt-id"] {
 			return c.protocolError("receipt %q is out of order", f.Headers["receipt-id"])
 		}

@@ -14,7 +14,6 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// tailPollInterval is the interval between the polls of a tail.
 const tailPollInterval = 150 * time.Millisecond
 
 // pollTail polls a live tail on each node in turn, and records its messages. It does not close the tail,
@@ -28,7 +27,7 @@ func (d *Driver) pollTail(s ops.Step) {
 	d.mu.Lock()
 	d.history.Tails = append(d.history.Tails, record)
 	d.mu.Unlock()
-	end := time.Now().Add(time.Duration(s.Count) * tailPollInterval) // an outage does not prolong it
+	end := time.Now().Add(time.Duration(s.Count) * tailPollInterval) // fixed in advance, so that slow requests during an outage do not prolong the step
 	for i := 0; time.Now().Before(end); i++ {
 		node := d.broker.Node(d.clientSpecs[s.Client].Node + i)
 		response, err := d.doHTTP(node, http.MethodGet, path+query.Encode(), nil, adminUser, adminPassword)
@@ -45,7 +44,8 @@ func (d *Driver) pollTail(s ops.Step) {
 	}
 }
 
-// identifyTailMessage identifies a message from the prefix that a tail shows.
+// identifyTailMessage finds the published message that matches a live tail's entry, whose body may be
+// truncated.
 func identifyTailMessage(published []*history.Message, m *api.TailMessage) history.TailMessage {
 	headers, _ := m.Properties["headers"].(map[string]any)
 	result := history.TailMessage{Message: -1, Position: m.Position, HasBCC: headers["BCC"] != nil}

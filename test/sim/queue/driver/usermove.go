@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// movePollInterval is the interval between progress requests. It is shorter than the pause between two steps of a
-	// move.
+	// movePollInterval is the interval between progress requests. It is shorter than the broker's pause
+	// between two steps of a move.
 	movePollInterval = 100 * time.Millisecond
-	// movePollsMax bounds those requests. The outcome of a longer move is unknown.
+	// movePollsMax limits the number of progress requests. A move that takes longer has an unknown outcome.
 	movePollsMax = 100
-	// retryPause is the time that an operator takes to confirm the retry of a group.
+	// retryPause simulates the time that an operator takes to confirm the retry of a group of dead letters.
 	retryPause = 200 * time.Millisecond
 )
 
@@ -43,8 +43,8 @@ func (d *Driver) moveAsUser(node int, r *history.Request) error {
 	return d.watchMove(node, m.ID, r)
 }
 
-// retryGroup reads the dead-letter inbox as the administrator, and retries its largest group after a pause, in
-// which more dead letters can arrive.
+// retryGroup lists the dead letters of a queue as the administrator, pauses so that more can arrive, and then
+// retries the largest group.
 func (d *Driver) retryGroup(node int, r *history.Request) error {
 	vhost := url.PathEscape(d.name)
 	response, err := d.doHTTP(node, http.MethodGet, "/api/warren/dead-letters/"+vhost+"?queue="+r.Queue, nil, adminUser, adminPassword)
@@ -57,7 +57,7 @@ func (d *Driver) retryGroup(node int, r *history.Request) error {
 	r.RetriedGroup, r.CountedAt = history.Death{Queue: g.Origin, Reason: g.Reason}, d.now()
 	d.mu.Unlock()
 	pause(retryPause)
-	body, _ := json.Marshal(map[string]any{ // plain data
+	body, _ := json.Marshal(map[string]any{ // cannot fail for this value
 		"to": map[string]any{"origin": true}, "rate": r.Rate, "queue_id": g.QueueID,
 		"dead_letters": api.DeadLetterSelection{Origin: g.Origin, Reason: g.Reason, FirstPosition: g.FirstPosition, LastPosition: g.LastPosition},
 	})
@@ -110,6 +110,6 @@ func moveBody(s ops.Step) []byte {
 	case s.ToExchange != "":
 		body["to"] = map[string]any{"exchange": s.ToExchange}
 	}
-	text, _ := json.Marshal(body) // plain data
+	text, _ := json.Marshal(body) // cannot fail for this value
 	return text
 }

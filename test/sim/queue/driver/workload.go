@@ -55,10 +55,9 @@ func New(world *runner.World, broker Broker, prefix string, traits model.Broker)
 	return &workload{world: world, broker: broker, prefix: prefix, traits: traits, programs: map[int]*program{}}
 }
 
-// Configure implements runner.Workload.
 func (w *workload) Configure(int, *node.Config) {}
 
-// SetUp creates the vhosts that have steps. The model, not SetUp, reports a failed command.
+// SetUp creates the vhosts that have steps. It always succeeds; the model reports a failed command.
 func (w *workload) SetUp() bool {
 	if w.broker == nil {
 		w.broker = w.world.Clusters[0]
@@ -77,7 +76,6 @@ func (w *workload) SetUp() bool {
 	})
 }
 
-// Start implements runner.Workload.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	return w.programs[w.world.Schedule.ProgramOf(step).Index].driver.startStep(*step.(*ops.Step))
 }
@@ -97,7 +95,6 @@ func (w *workload) Verify() bool {
 	})
 }
 
-// TearDown implements runner.Workload.
 func (w *workload) TearDown(bool) {
 	runner.All(w.programs, func(p *program) bool {
 		p.driver.Close()
@@ -105,7 +102,6 @@ func (w *workload) TearDown(bool) {
 	})
 }
 
-// Report implements runner.Workload.
 func (w *workload) Report(result *search.Result) {
 	for _, vhost := range slices.Sorted(maps.Keys(w.programs)) {
 		p := w.programs[vhost]

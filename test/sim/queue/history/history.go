@@ -28,7 +28,7 @@ func (s Span) Intersect(t Span) Span { return Span{max(s.From, t.From), min(s.To
 // Empty reports whether the span contains no point in time.
 func (s Span) Empty() bool { return s.From > s.To }
 
-// Outcome is a client's knowledge of a request's effect.
+// Outcome is what a client knows about the effect of a request.
 type Outcome int
 
 // The outcomes.
@@ -71,8 +71,8 @@ type Request struct {
 	// SavedMessages are the messages in a backup. Source is the backup that a restore reads.
 	SavedMessages []SavedMessage
 	Source        *Request
-	// AcceptedAt is when the broker confirmed the start of a user's move, or 0. Progress holds spans in each
-	// of which the move completed at least one step that moved messages.
+	// AcceptedAt is when the broker confirmed the start of a user's move, or 0. Progress lists the polling
+	// intervals in which the move's message count increased.
 	AcceptedAt Time
 	Progress   []Span
 	// RetriedGroup is the origin queue and reason of the dead-letter group that a move retries. CountedAt is
@@ -194,7 +194,7 @@ type TailMessage struct {
 	HasBCC   bool
 }
 
-// Listing records how often a list of the HTTP API showed a channel, or its connection.
+// Listing records how many times a channel or its connection appeared in a list from the HTTP API.
 type Listing struct {
 	Span
 	List    string
@@ -202,7 +202,7 @@ type Listing struct {
 	Times   int
 }
 
-// Fault lasts from its injection until the cluster was healthy again.
+// Fault is an injected fault. Its span lasts from the injection until the cluster is healthy again.
 type Fault struct {
 	fault.Fault
 	Span

@@ -66,7 +66,7 @@ func (t *timeline) add(at Time, format string, args ...any) {
 	*t = append(*t, event{at, fmt.Sprintf(format, args...)})
 }
 
-// String sorts the events by time.
+// String formats the events in chronological order.
 func (t timeline) String() string {
 	slices.SortStableFunc(t, func(a, b event) int { return cmp.Compare(a.at, b.at) })
 	var b strings.Builder
@@ -87,10 +87,8 @@ func (c *Channel) String() string {
 	return fmt.Sprintf("channel %d at node%d", c.ID, c.Node)
 }
 
-// String returns the name of the outcome.
 func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
 
-// String returns the name of the ending.
 func (e Ending) String() string {
 	return [...]string{"open", "cancelled", "cancelled by the broker", "closed", "crashed", "lost"}[e]
 }

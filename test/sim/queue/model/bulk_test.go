@@ -20,7 +20,7 @@ func TestCheckLists(t *testing.T) {
 			s.addFault(fault.Kill)
 		}
 		if got := s.violations(); slices.Contains(got, Progress) != c.wantViolation {
-			t.Errorf("%+v violates %v", c, got)
+			t.Errorf("case %+v: unexpected violations %v", c, got)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestImportRoutingDependsOnOutcome(t *testing.T) {
 		s.publish("").Exchange = "x"
 		s.get("x.0", 0, ops.Ack)
 		if got := s.violations(); !slices.Equal(got, want) {
-			t.Errorf("after an import with the outcome %v, a missing copy violates %v, want %v", outcome, got, want)
+			t.Errorf("import outcome %v: violations for a missing copy = %v, want %v", outcome, got, want)
 		}
 	}
 }

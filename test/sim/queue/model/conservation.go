@@ -103,7 +103,7 @@ func (f *messageChecker) findMissing(from fork) *stay {
 	return nil
 }
 
-// hasExplainedEnd reports whether the history shows or permits an end of the stay.
+// hasExplainedEnd reports whether the history shows or allows a way in which the message left the stay.
 func (f *messageChecker) hasExplainedEnd(s *stay) bool {
 	if known, ok := f.explainedEndCache[s]; ok {
 		return known
@@ -298,8 +298,8 @@ func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
 	})
 }
 
-// mayHaveUnobservedDelivery reports whether the queue may have dispatched a message during a span that its
-// client never received, or received late.
+// mayHaveUnobservedDelivery reports whether, during a span, the queue may have dispatched a message that the
+// client never received or received late.
 func (m *model) mayHaveUnobservedDelivery(queue string, during span) bool {
 	return slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return m.possibleSubscriptionSpan(c).Overlaps(during) }) ||
 		slices.ContainsFunc(m.requestsDuring(during, ops.Get), func(r *history.Request) bool {

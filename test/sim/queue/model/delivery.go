@@ -17,7 +17,6 @@ type location struct {
 	header  string
 }
 
-// String formats the location for a violation.
 func (p location) String() string {
 	if p.header == "" {
 		return fmt.Sprintf("message %d in %s", p.message, p.name)
@@ -25,7 +24,7 @@ func (p location) String() string {
 	return fmt.Sprintf("message %d in %s with the deaths %s", p.message, p.name, p.header)
 }
 
-// delivery is a history.Delivery with the bounds derived from it.
+// delivery is a history.Delivery with the time bounds that the model derives from it.
 type delivery struct {
 	*history.Delivery
 	channel *history.Channel

@@ -9,7 +9,7 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// choose returns validValue for the valid history of a pair, and invalidValue for the invalid one.
+// choose returns validValue when building the valid history of a historyPair, and invalidValue otherwise.
 func choose[T any](invalid bool, validValue, invalidValue T) T {
 	if invalid {
 		return invalidValue
@@ -19,7 +19,7 @@ func choose[T any](invalid bool, validValue, invalidValue T) T {
 
 func TestExemptionsAreNarrow(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"a tail shows two messages at one position only if the queue was replaced", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"tail position is reused only after queue deletion", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			if !wrong {
 				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
@@ -41,7 +41,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.get("a", 0, ops.Ack, rejectedDeath("q"))
 			s.get("b", 0, ops.Ack, rejectedDeath("q"))
 		}},
-		{"a transient queue that has outlived a fault keeps its messages", Conservation, func(s *historyBuilder, wrong bool) {
+		{"transient queue that survived a fault must keep its messages", Conservation, func(s *historyBuilder, wrong bool) {
 			s.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
 			s.nextSpan()
 			s.addFault(fault.Kill)
@@ -50,13 +50,13 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			}
 			s.publish("q")
 		}},
-		{"a lagging node loses no no-ack delivery", Conservation, func(s *historyBuilder, wrong bool) {
+		{"no-ack delivery may be lost after a kill but not during metadata lag", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.get("q", s.publish("q").ID, ops.Ack).Request.NoAck = true
 			s.addFault(choose(wrong, fault.Kill, fault.LagMetadata))
 		}},
-		{"a late unbind drops no dead letter", Conservation, func(s *historyBuilder, wrong bool) {
+		{"unbind after the reject must not drop the dead letter", Conservation, func(s *historyBuilder, wrong bool) {
 			binding := ops.Step{Op: ops.Bind, Exchange: "x", ToQueue: "dead"}
 			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "x"})
@@ -68,7 +68,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 				unbind.From = reject.SettledAt
 			}
 		}},
-		{"dead letters without a destination fill only a queue that keeps them", Conservation, func(s *historyBuilder, wrong bool) {
+		{"unroutable dead letters fill a queue only in at-least-once mode", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
 			s.declare("dead", ops.Table{
 				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
@@ -77,7 +77,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			s.get("dead", s.publish("dead").ID, ops.Reject)
 			s.get("q", s.publish("q").ID, ops.Reject)
 		}},
-		{"a purge does not excuse an earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
+		{"purge does not explain an earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			if wrong {
@@ -85,7 +85,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			}
 			s.addRequest(ops.Step{Op: ops.Purge, Queue: "q"})
 		}},
-		{"an exchange filters a delayed message that it has passed before", Conservation, func(s *historyBuilder, wrong bool) {
+		{"delayed message is deduplicated on its second pass through an exchange", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
 			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
@@ -96,7 +96,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
 			s.get("q", m.ID, ops.Ack)
 		}},
-		{"a dead letter may pass a filter while its publish is on the way", Conservation, func(s *historyBuilder, wrong bool) {
+		{"dead letter may pass deduplication before the original arrives", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.declare("full", ops.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
 			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
@@ -108,7 +108,7 @@ func TestExemptionsAreNarrow(t *testing.T) {
 				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: reasonMaxLength, Count: 1})
 			}
 		}},
-		{"only a message that the queue has accepted records a key", Conservation, func(s *historyBuilder, wrong bool) {
+		{"deduplication key is recorded only for an accepted message", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
 			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
 			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
@@ -132,11 +132,11 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			}
 			s.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: reasonMaxLength, Count: 1})
 		}},
-		{"a TTL that outlasts the run drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
+		{"TTL longer than the run must not drop the message", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q").TTLMs = choose(wrong, 1000, 3_600_000)
 		}},
-		{"a length limit counts the messages of one moment", Conservation, func(s *historyBuilder, wrong bool) {
+		{"length limit counts only messages queued at the same time", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-max-length": 2})
 			s.publish("q")
 			s.publish("q")
@@ -238,7 +238,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.addFault(fault.PowerOff)
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"a delivery without ack can be repeated only soon after a fault", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"no-ack delivery may be repeated only shortly after a fault", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.publish("q")
 			s.addFault(fault.Grow)
@@ -247,7 +247,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			redelivery := s.get("q", 0, ops.Ack)
 			redelivery.Redelivered, redelivery.Request.NoAck = true, true
 		}},
-		{"a cancelled consumer hides a requeued message only until its end", Order, func(s *historyBuilder, wrong bool) {
+		{"requeued message may be overtaken only before the consumer is cancelled", Order, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			consumer := &history.Consumer{Start: s.addRequest(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.nextSpan()}
@@ -258,7 +258,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			}
 			s.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"a committed reject follows a later policy only during a fault", Origin, func(s *historyBuilder, wrong bool) {
+		{"committed reject may use a later policy only during a fault", Origin, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.declare("dead", nil)
 			rejection := s.get("q", s.publish("q").ID, ops.Reject)
@@ -277,7 +277,7 @@ func TestSettlementEffectAndOrder(t *testing.T) {
 			s.get("dead", choose(wrong, 0, 1), ops.Ack, rejectedDeath("q"))
 			s.get("dead", choose(wrong, 1, 0), ops.Ack, rejectedDeath("q"))
 		}},
-		{"a backup has no acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
+		{"backup must not contain an acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
 			s.addRequest(ops.Step{Op: ops.Backup}).SavedMessages = choose(wrong, nil, []history.SavedMessage{{Queue: "q"}})
