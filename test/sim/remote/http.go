@@ -33,14 +33,14 @@ func Request(c *cluster.Cluster, node int, method, path string, body, result any
 func RequestRaw(c *cluster.Cluster, node int, method, path string, body []byte) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ResponseWait)
 	defer cancel()
-	web, base := c.HTTP(c.Node(node))
+	client, base := c.HTTP(c.Node(node))
 	req, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	req.SetBasicAuth("guest", "guest")
 	req.Header.Set("Content-Type", "application/json")
-	resp, err := web.Do(req)
+	resp, err := client.Do(req)
 	if err != nil {
 		return nil, err
 	}

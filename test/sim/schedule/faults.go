@@ -116,11 +116,11 @@ func (g *generator) drawScenario() (steps []*Fault, nodes int) {
 		change := pick(g, fault.Grow, fault.Grow, fault.Grow, fault.Shrink, fault.Forget)
 		steps = append(g.triggeredFault(fault.Reconfiguring, nodes), g.injectStep(fault.Draw(g.rnd, change, nodes), 0.7))
 	case g.chance(0.06):
-		steps = g.unevenRecovery(nodes)
+		steps = g.recoveryWithLaggingSurvivor(nodes)
 	case limits.QueueSnapshotEntries > 0 && limits.QueueTrailingEntries > 0 && g.chance(0.3): // a short absence requires a snapshot
-		absence := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
-		absence.Lasts = max(absence.Lasts, time.Second)
-		steps = append(g.triggeredFault(fault.Installed, nodes), g.injectStep(absence, 1))
+		outage := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
+		outage.Lasts = max(outage.Lasts, time.Second)
+		steps = append(g.triggeredFault(fault.Installed, nodes), g.injectStep(outage, 1))
 	case g.chance(0.06):
 		steps = append(g.triggeredFault(fault.Elected, nodes), g.injectStep(fault.Draw(g.rnd, pick(g, fault.Kill, fault.Isolate, fault.KillAll), nodes), 0.7))
 	}
@@ -146,9 +146,9 @@ func (g *generator) triggeredFault(event fault.Event, nodes int) []*Fault {
 	return []*Fault{g.injectStep(f, 0)}
 }
 
-// unevenRecovery loses a majority while a survivor is behind in some groups. The next step waits
+// recoveryWithLaggingSurvivor loses a majority while a survivor is behind in some groups. The next step waits
 // for the recovery, because the models guarantee little about earlier messages.
-func (g *generator) unevenRecovery(nodes int) []*Fault {
+func (g *generator) recoveryWithLaggingSurvivor(nodes int) []*Fault {
 	loss := fault.Draw(g.rnd, fault.Recover, nodes)
 	survivor := loss.Node + nodes - 1
 	lagFault := fault.Fault{Kind: fault.HoldLink, Node: loss.Node + g.rnd.IntN(nodes-1), Peer: survivor, Lasts: 4 * time.Second}

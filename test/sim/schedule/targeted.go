@@ -123,18 +123,18 @@ func (g *generator) addLatency() {
 		// Drain transfers the leadership, which fails proposals within a term. The other faults end the term.
 		kind := pick(g, fault.Drain, fault.Drain, fault.Restart, fault.Kill, fault.PowerOff, fault.PowerOffAll, fault.Isolate, fault.IsolateInbound, fault.ResetLinks)
 		f := g.injectStep(fault.Draw(g.rnd, kind, c.Nodes), 1)
-		var flow []Step
+		var steps []Step
 		if pick(g, g.Workloads()...) == Queue {
-			flow = toSteps(g.queues.SteadyPublishes(g.LatencyMs))
-			flow = slices.Insert(flow, len(flow)*3/4, Step(f))
+			steps = toSteps(g.queues.SteadyPublishes(g.LatencyMs))
+			steps = slices.Insert(steps, len(steps)*3/4, Step(f))
 		} else {
 			f.Async, f.PauseMs = false, g.LatencyMs*(20+g.rnd.IntN(25)) // after the publishers have connected
-			flow = append(toSteps(streamops.SteadyPublishes(g.rnd, len(g.Streams), g.LatencyMs)), f)
+			steps = append(toSteps(streamops.SteadyPublishes(g.rnd, len(g.Streams), g.LatencyMs)), f)
 		}
 		at := 1 + g.rnd.IntN(len(g.Steps))
 		for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) { // a fault may target the next step
 			at++
 		}
-		g.insert(at, flow...)
+		g.insert(at, steps...)
 	}
 }

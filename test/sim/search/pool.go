@@ -18,9 +18,9 @@ import (
 // outputMax bounds the log of a crash or a hang.
 const outputMax = 4 << 20
 
-// starvationMax limits a job's wall-clock time, as a multiple of its CPU time limit. The pool kills a worker
+// wallClockFactor limits a job's wall-clock time, as a multiple of its CPU time limit. The pool kills a worker
 // that exceeds it.
-const starvationMax = 10
+const wallClockFactor = 10
 
 // Pool runs jobs in copies of the test binary, each with one CPU.
 type Pool struct {
@@ -53,7 +53,7 @@ func (p *Pool) Run(job []byte) Result {
 		}
 	}
 	// The worker's own watchdog fires first, unless its runtime is also stuck.
-	r := w.run(job, starvationMax*p.tick*time.Duration(jobTicks*slowdown()))
+	r := w.run(job, wallClockFactor*p.tick*time.Duration(jobTicks*slowdown()))
 	if r.Last {
 		w.close()
 		w = nil

@@ -51,7 +51,7 @@ func TestPartitionIndexSelectsConsumer(t *testing.T) {
 		w.publish(leader, "s-1")
 		w.consume("a", second, "s-1", "s", 10*time.Second)
 		w.expectEvents(shortWait, "a+ a0")
-		b := w.consume("b", third, "s-1", "s", never)
+		b := w.consume("b", third, "s-1", "s", neverRespond)
 		w.expectEvents(shortWait, "a-")
 		w.publish(leader, "s-1")
 		w.expectEvents(7*time.Second, "")
@@ -67,7 +67,7 @@ func TestPartitionIndexSelectsConsumer(t *testing.T) {
 func TestUnresponsiveConsumerReplaced(t *testing.T) {
 	simulate(t, 1, func(w *fixture) {
 		w.ctl("add_super_stream", "s")
-		w.consume("a", 1, "s-1", "s", never)
+		w.consume("a", 1, "s-1", "s", neverRespond)
 		w.expectEvents(shortWait, "a+")
 		w.consume("b", 1, "s-1", "s", 0)
 		w.expectEvents(59*time.Second, "a-")

@@ -76,10 +76,10 @@ func (w *fixture) checkEqual(what string, got, want any) {
 }
 
 func (w *fixture) request(node int, method, path, body string) (status int, response []byte) {
-	web, base := w.HTTP(node)
+	client, base := w.HTTP(node)
 	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
 	req.SetBasicAuth("guest", "guest")
-	resp := must(web.Do(req))
+	resp := must(client.Do(req))
 	defer resp.Body.Close()
 	return resp.StatusCode, must(io.ReadAll(resp.Body))
 }
@@ -226,7 +226,7 @@ func (c *consumer) run(w *fixture) {
 				continue
 			}
 			w.recordEvent(c.name + "-")
-			if c.deactivationDelay != never {
+			if c.deactivationDelay != neverRespond {
 				<-time.After(c.deactivationDelay)
 				_ = c.Send(slices.Concat(store, []wire.Command{wire.ResponseTo(m, wire.OK)})...)
 			}
@@ -234,4 +234,4 @@ func (c *consumer) run(w *fixture) {
 	}
 }
 
-const never time.Duration = -1
+const neverRespond time.Duration = -1

@@ -12,7 +12,7 @@ import (
 // A consumer stores its offset and leaves, and its successor starts on another node. The first node's
 // isolation delays the store.
 func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
-	for _, leave := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
+	for _, leaveRequest := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
 		simulate(t, 3, func(w *fixture) {
 			_, second, third := w.createSuperStream()
 			c, successor := w.connect(second), w.connect(third)
@@ -20,13 +20,13 @@ func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 			go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 200 * time.Millisecond})
 			<-time.After(time.Millisecond)
 			must(0, c.Send(&wire.StoreOffset{Stream: "s-1", Reference: "r", Offset: 7}))
-			must(c.Call(leave))
+			must(c.Call(leaveRequest))
 			stored, err := successor.Call(&wire.QueryOffset{Stream: "s-1", Reference: "r"})
 			if err != nil {
-				t.Errorf("after %s: %v", leave.Key(), err)
+				t.Errorf("after %s: %v", leaveRequest.Key(), err)
 				return
 			}
-			w.checkEqual(fmt.Sprint("the offset after ", leave.Key()), stored.Number, 7)
+			w.checkEqual(fmt.Sprint("the offset after ", leaveRequest.Key()), stored.Number, 7)
 		})
 	}
 }

@@ -106,7 +106,7 @@ func (m *model) deadLetterExit(s *stay, reason string, x setting) exit {
 
 // rejectArrivalDeadline returns the time by which the dead letter of a rejected message has arrived.
 func (m *model) rejectArrivalDeadline(s *stay) (deadline timestamp) {
-	if m.anyQueueRefuses() {
+	if m.anyQueueRejectsPublishes() {
 		return never
 	}
 	for _, d := range m.deliveries[s.location] {
@@ -117,8 +117,8 @@ func (m *model) rejectArrivalDeadline(s *stay) (deadline timestamp) {
 	return deadline
 }
 
-// anyQueueRefuses reports whether a dead letter may have to wait for a full queue.
-func (m *model) anyQueueRefuses() bool {
+// anyQueueRejectsPublishes reports whether a dead letter may have to wait for a full queue.
+func (m *model) anyQueueRejectsPublishes() bool {
 	for _, settings := range m.settings {
 		if slices.ContainsFunc(settings, setting.rejectsPublishes) {
 			return true

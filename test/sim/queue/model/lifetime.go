@@ -12,7 +12,7 @@ import (
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
 		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiryDeletions(name))
-		m.queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isRefuted(name, w) })
+		m.queues[name] = slices.DeleteFunc(writes, func(w write) bool { return m.isDisprovedDeletion(name, w) })
 	}
 	var unbinds register
 	for _, reg := range m.bindings {
@@ -32,9 +32,9 @@ func (m *model) addImplicitDeletions() {
 	}
 }
 
-// isRefuted reports whether a possible deletion certainly did not happen: a client used the queue afterwards,
+// isDisprovedDeletion reports whether a possible deletion certainly did not happen: a client used the queue afterwards,
 // with no declaration or rollback of the deletion in between.
-func (m *model) isRefuted(queue string, w write) bool {
+func (m *model) isDisprovedDeletion(queue string, w write) bool {
 	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		usesQueue := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
 		return usesQueue && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {

@@ -50,10 +50,10 @@ func (m *model) mayBeHeldByPrefetch(w readyPeriod) bool {
 	})
 }
 
-// mayBeUnwritten reports whether the message may have been dispatched by t to a channel that ended before the
+// mayBeRequeuedUnsent reports whether the message may have been dispatched by t to a channel that ended before the
 // delivery was written to the socket. The message is then requeued without any client seeing it. The next
 // single active consumer is not activated until the message has been requeued.
-func (m *model) mayBeUnwritten(w readyPeriod, t timestamp) bool {
+func (m *model) mayBeRequeuedUnsent(w readyPeriod, t timestamp) bool {
 	from := w.arrival.From
 	if w.previous != nil {
 		from = w.previous.earliestRequeue
@@ -84,7 +84,7 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 			continue
 		}
 		for _, d := range m.deliveries[later.location] {
-			if !d.precedes(w.next) || m.mayBeUnwritten(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
+			if !d.precedes(w.next) || m.mayBeRequeuedUnsent(w, d.At) || m.mayBeMoving(w, span{From: d.earliestDispatch, To: d.At}) {
 				continue
 			}
 			if w.isFirstDispatch() || m.isReadyFor(w, d.channel, d.earliestDispatch) || m.hadSoleConsumer(w, d) {
@@ -166,9 +166,9 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 // requeuesInPlace reports whether messages return to their position in a queue without a delay, and only at a
 // client's request.
 func (m *model) requeuesInPlace(queue string) bool {
-	return !m.mayHaveSetting(queue, allTime(), func(x setting) bool {
-		return x.Table["x-delayed-retry-min"] != nil || x.Table["x-consumer-timeout"] != nil ||
-			m.broker.ReordersReturns && x.Table["x-queue-type"] == "quorum"
+	return !m.mayHaveSetting(queue, allTime(), func(config setting) bool {
+		return config.Table["x-delayed-retry-min"] != nil || config.Table["x-consumer-timeout"] != nil ||
+			m.broker.ReordersReturns && config.Table["x-queue-type"] == "quorum"
 	})
 }
 
@@ -179,7 +179,7 @@ func (m *model) checkRequestsDuring(w readyPeriod) {
 			continue
 		}
 		missed := r.Op == ops.Get && r.Empty || r.Op == ops.Purge || r.Op == ops.ForcePurge || m.endsIdleConsumer(r)
-		if missed && !m.mayBeUnwritten(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
+		if missed && !m.mayBeRequeuedUnsent(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
 			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}
 	}

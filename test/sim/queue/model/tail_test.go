@@ -8,18 +8,18 @@ import (
 )
 
 func TestCheckTails(t *testing.T) {
-	for want, shown := range map[Property][]history.TailMessage{
+	for want, messages := range map[Property][]history.TailMessage{
 		"":         {{Position: 1}, {Position: 2}},
 		Origin:     {{Message: -1}},
 		Access:     {{HasBCC: true}},
 		Uniqueness: {{Position: 1}, {Position: 1}},
 	} {
 		var got Property
-		for _, v := range Check(&history.History{Tails: []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: shown}}}, Broker{}) {
+		for _, v := range Check(&history.History{Tails: []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: messages}}}, Broker{}) {
 			got += v.Property
 		}
 		if got != want {
-			t.Errorf("%+v violates %q, want %q", shown, got, want)
+			t.Errorf("%+v violates %q, want %q", messages, got, want)
 		}
 	}
 }

@@ -100,7 +100,7 @@ func (p *program) sendPieces(restoreBreak *model.Break, results chan<- error) er
 			p.startDuringRestore(s, results)
 		}
 		var result api.Restored
-		err := await(func() error {
+		err := pollUntilSuccess(func() error {
 			text, err := remote.RequestRaw(p.cluster, i, http.MethodPost, api.RestorePath, pieces[i%len(pieces)].Bytes())
 			return cmp.Or(err, json.Unmarshal(text, &result))
 		})
@@ -121,7 +121,7 @@ func (p *program) startDuringRestore(s ops.Step, results chan<- error) {
 		return
 	}
 	p.withHistory(func(h *model.History) {
-		s.OrNext = s.OrNext && p.mayVanishFrom == model.Never && h.BackupHasOffset(s.Name, p.backup.Span)
+		s.OrNext = s.OrNext && p.mayBeMissingSince == model.Never && h.BackupHasOffset(s.Name, p.backup.Span)
 	})
 	p.readers.Go(func() { results <- p.perform(s) })
 	time.Sleep(runner.Milliseconds(s.PauseMs))

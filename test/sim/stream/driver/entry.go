@@ -21,22 +21,22 @@ const (
 
 // encodeEntry returns the entry of one message, or the sub-batch of several.
 func encodeEntry(messages []*model.Message, s ops.Step) chunk.Entry {
-	var plain []byte
+	var uncompressed []byte
 	for _, m := range messages {
-		plain = chunk.AppendEntry(plain, append(binary.BigEndian.AppendUint32([]byte(dataSection+"\xb0"), uint32(m.Bytes)), messageBody(m)...))
+		uncompressed = chunk.AppendEntry(uncompressed, append(binary.BigEndian.AppendUint32([]byte(dataSection+"\xb0"), uint32(m.Bytes)), messageBody(m)...))
 	}
 	if s.SubBatch == 0 {
-		return plain
+		return uncompressed
 	}
-	head, data := []byte{0x80}, plain
+	header, data := []byte{0x80}, uncompressed
 	if s.Gzip {
 		var compressed bytes.Buffer
 		w, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression) // the model's bounds are for plain sizes
-		_, _ = w.Write(plain)
+		_, _ = w.Write(uncompressed)
 		_ = w.Close()
-		head[0], data = 0x80|codecGzip<<4, compressed.Bytes()
+		header[0], data = 0x80|codecGzip<<4, compressed.Bytes()
 	}
-	return chunk.AppendEntry(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(head, uint16(len(messages))), uint32(len(plain))), data)
+	return chunk.AppendEntry(binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint16(header, uint16(len(messages))), uint32(len(uncompressed))), data)
 }
 
 // decodeChunk returns a body for each offset of a chunk. They are nil if the chunk is malformed.
@@ -76,9 +76,9 @@ func bodyOf(message []byte) []byte {
 	if at < 0 {
 		return nil
 	}
-	value, head := message[at+len(dataSection):], 5
+	value, prefixLen := message[at+len(dataSection):], 5
 	if bytes.HasPrefix(value, []byte{0xa0}) { // the length takes one byte
-		head = 2
+		prefixLen = 2
 	}
-	return value[min(head, len(value)):]
+	return value[min(prefixLen, len(value)):]
 }

@@ -77,8 +77,8 @@ func (n *nativeConn) nextCommand() (c wire.Command, err error) {
 	return c, err
 }
 
-// queryNumber requests an offset or a sequence, and records the response. An unknown name has the number 0.
-func (p *program) queryNumber(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
+// queryOffsetOrSequence requests an offset or a sequence, and records the response. An unknown name has the number 0.
+func (p *program) queryOffsetOrSequence(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
 	span := p.beginSpan()
 	response, err := n.Call(request)
 	if err != nil && wire.CodeOf(err) != wire.NoOffset {
@@ -106,7 +106,7 @@ func (p *program) storeAndQueryOffset(s ops.Step) error {
 		})
 		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // a failure shows in the query
 	}
-	value, err := p.queryNumber(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
+	value, err := p.queryOffsetOrSequence(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
 	p.withHistory(func(h *model.History) {
 		if err == nil && value == store.Value {
 			store.To = p.Now()
@@ -134,15 +134,15 @@ type sentEntry struct {
 // publishNative publishes until it is done or its connection fails. A named publisher then continues on the
 // next member, and first resends the unconfirmed entries and one confirmed entry.
 func (p *program) publishNative(step ops.Step) error {
-	b := &publisher{program: p, step: step}
+	pub := &publisher{program: p, step: step}
 	for attempt := 1; step.Name != "" && attempt < attemptsMax; attempt++ {
-		if p.runRecordingFailure(b.step, b.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
+		if p.runRecordingFailure(pub.step, pub.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
 			return nil
 		}
-		b.step.Node++
+		pub.step.Node++
 		time.Sleep(time.Duration(attempt-1) * pollInterval)
 	}
-	return b.run()
+	return pub.run()
 }
 
 func (b *publisher) run() error {
@@ -153,7 +153,7 @@ func (b *publisher) run() error {
 	}
 	defer n.conn.Close()
 	if s.Name != "" {
-		if _, err := b.queryNumber(n, model.QuerySequence, s.Name, &wire.QueryPublisherSequence{Reference: s.Name, Stream: streamName}); err != nil {
+		if _, err := b.queryOffsetOrSequence(n, model.QuerySequence, s.Name, &wire.QueryPublisherSequence{Reference: s.Name, Stream: streamName}); err != nil {
 			return err
 		}
 	}

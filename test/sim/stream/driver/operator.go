@@ -109,22 +109,22 @@ func (p *program) deleteStream(node int, route ops.Route) error {
 func (p *program) replaceStream(s ops.Step, b *model.Break, create func(node int) error) error {
 	b.Span = p.beginSpan()
 	p.withHistory(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
-	err := await(func() error {
+	err := pollUntilSuccess(func() error {
 		s.Node++
 		err := p.deleteStream(s.Node, s.Route)
 		if err != nil {
-			p.withHistory(func(*model.History) { p.mayVanishFrom = min(p.mayVanishFrom, b.From) })
+			p.withHistory(func(*model.History) { p.mayBeMissingSince = min(p.mayBeMissingSince, b.From) })
 		}
 		return err
 	})
-	err = errors.Join(err, await(func() error {
+	err = errors.Join(err, pollUntilSuccess(func() error {
 		s.Node++
 		return create(s.Node)
 	}))
 	p.withHistory(func(*model.History) {
 		b.To = p.Now()
 		if err != nil {
-			p.mayVanishFrom = min(p.mayVanishFrom, b.From)
+			p.mayBeMissingSince = min(p.mayBeMissingSince, b.From)
 		}
 	})
 	time.Sleep(time.Microsecond) // later operations are after the break

@@ -22,11 +22,11 @@ const (
 	awaitTimeout = 75 * time.Second
 )
 
-// errMissing ends a run whose history the model rejects.
-var errMissing = errors.New("messages are missing")
+// errMessagesMissing ends a run whose history the model rejects.
+var errMessagesMissing = errors.New("messages are missing")
 
-// await polls until try succeeds, and otherwise returns its last error.
-func await(try func() error) error {
+// pollUntilSuccess polls until try succeeds, and otherwise returns its last error.
+func pollUntilSuccess(try func() error) error {
 	for start := time.Now(); ; time.Sleep(max(pollInterval, time.Since(start)/5)) {
 		if err := try(); err == nil || time.Since(start) > awaitTimeout {
 			return err
@@ -52,7 +52,7 @@ func (p *program) setUp() error {
 
 // verify checks that the healed cluster serves the whole stream, and that new messages reach every reader.
 func (p *program) verify() error {
-	if err := errors.Join(await(p.redeclareIfMissing), await(p.drainQueue)); err != nil {
+	if err := errors.Join(pollUntilSuccess(p.redeclareIfMissing), pollUntilSuccess(p.drainQueue)); err != nil {
 		return err
 	}
 	for _, name := range []string{"offset-a", "offset-b"} {
@@ -64,7 +64,7 @@ func (p *program) verify() error {
 
 // redeclareIfMissing declares the stream again if it may have vanished.
 func (p *program) redeclareIfMissing() error {
-	if p.mayVanishFrom == model.Never {
+	if p.mayBeMissingSince == model.Never {
 		return nil
 	}
 	err := remote.CallOnce(p.cluster, 0, p.vhost, wire.QueueDeclare{Queue: streamName, Passive: true})
@@ -72,7 +72,7 @@ func (p *program) redeclareIfMissing() error {
 		return err
 	}
 	if err != nil {
-		b := &model.Break{Span: model.Span{From: p.mayVanishFrom, To: model.Never}}
+		b := &model.Break{Span: model.Span{From: p.mayBeMissingSince, To: model.Never}}
 		p.withHistory(func(h *model.History) { h.Breaks = append(h.Breaks, b) })
 		defer p.withHistory(func(*model.History) { b.To = p.Now() })
 	}
@@ -91,25 +91,25 @@ func (p *program) readAll() error {
 	singleActive := ops.Step{Op: ops.Read, Route: ops.Native, Node: 1, Start: ops.Active, Name: "active", Credit: 10}
 	p.readers.Go(func() { _ = p.runRecordingFailure(singleActive, func() error { return p.perform(singleActive) }) })
 	routes, tries := []ops.Route{ops.Native, ops.Direct}, 0
-	return await(func() error {
+	return pollUntilSuccess(func() error {
 		tries++
 		err := p.perform(ops.Step{Op: ops.Publish, Route: routes[tries%2], Node: tries, Count: 1, Batch: 1})
 		time.Sleep(pollInterval)
 		p.withHistory(func(h *model.History) {
 			if err == nil {
-				err = checkArrived(h, start, firstNewID)
+				err = checkReadersCaughtUp(h, start, firstNewID)
 			}
 			if err == nil && slices.ContainsFunc(model.Check(h), func(v model.Violation) bool { return v.Property == model.Conservation }) {
-				err = errMissing
+				err = errMessagesMissing
 			}
 		})
 		return err
 	})
 }
 
-// checkArrived requires that each reader without a filter has received a message with an ID of at least
+// checkReadersCaughtUp requires that each reader without a filter has received a message with an ID of at least
 // firstNewID, and that three readers have started since the given time.
-func checkArrived(h *model.History, since time.Duration, firstNewID int) error {
+func checkReadersCaughtUp(h *model.History, since time.Duration, firstNewID int) error {
 	newReaders := 0
 	for i, r := range h.Readings {
 		if r.EndedAt != model.Never || r.Step.Filter != "" {
@@ -139,7 +139,7 @@ func (p *program) checkRetention() error {
 	if err := p.setPolicy(0, ops.Retention{Bytes: 1}); err != nil {
 		return err
 	}
-	return await(func() error {
+	return pollUntilSuccess(func() error {
 		err := p.perform(ops.Step{Op: ops.Publish, Route: ops.Direct, Count: 2, Batch: 1, GapMs: 1, Bytes: messageBytes})
 		ctx, cancel := context.WithTimeout(p.readCtx, time.Second)
 		defer cancel()
@@ -153,5 +153,5 @@ func (p *program) checkRetention() error {
 }
 
 func (p *program) deleteVHost() error {
-	return await(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost) })
+	return pollUntilSuccess(func() error { return remote.Remove(p.cluster, 0, "/api/vhosts/"+p.vhost) })
 }

@@ -29,7 +29,7 @@ type program struct {
 	*workload
 	ops.Program
 	vhost     string
-	failure   error // of a phase before or after the faults
+	phaseErr  error // of a phase before or after the faults
 	sequencer runner.Sequencer
 	backup    *savedBackup
 	// restoreSteps are the steps that run during the restore.
@@ -41,15 +41,15 @@ type program struct {
 
 	mu      sync.Mutex // guards the remaining fields
 	history model.History
-	// mayVanishFrom is the time from which the stream may disappear, after a recovery or a deletion with an
+	// mayBeMissingSince is the time from which the stream may disappear, after a recovery or a deletion with an
 	// unknown outcome.
-	mayVanishFrom time.Duration
+	mayBeMissingSince time.Duration
 }
 
 func newProgram(w *workload, spec ops.Program, vhost string) *program {
 	p := &program{
 		workload: w, Program: spec, vhost: vhost, sequencer: runner.Sequencer{},
-		history: model.History{Program: spec}, mayVanishFrom: model.Never,
+		history: model.History{Program: spec}, mayBeMissingSince: model.Never,
 	}
 	p.readCtx, p.cancelReads = context.WithCancel(context.Background())
 	return p
@@ -246,8 +246,8 @@ func (p *program) stopReaders() {
 func (p *program) report(result *search.Result) {
 	p.withHistory(func(h *model.History) {
 		violations := model.Check(h)
-		if p.failure != nil && (p.failure != errMissing || len(violations) == 0) {
-			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.failure.Error()})
+		if p.phaseErr != nil && (p.phaseErr != errMessagesMissing || len(violations) == 0) {
+			violations = slices.Insert(violations, 0, model.Violation{Property: model.Progress, Text: p.phaseErr.Error()})
 		}
 		for _, v := range violations {
 			result.Add(v.Property, p.vhost+": "+v.Text)

@@ -79,7 +79,7 @@ func (w *workload) Verify() bool {
 // cover all stream files of the cluster, so they must follow Verify, in which links delete their streams.
 func (w *workload) TearDown(verified bool) {
 	awaitCheck := func(property string, check func() error) bool {
-		err := await(check)
+		err := pollUntilSuccess(check)
 		if err != nil {
 			w.violations = append(w.violations, search.Violation{Property: property, Text: err.Error()})
 		}
@@ -105,8 +105,8 @@ func (w *workload) Report(result *search.Result) {
 // runPhase runs a phase in all programs concurrently, and reports whether all succeeded.
 func (w *workload) runPhase(phase func(*program) error) bool {
 	return runner.All(w.programs, func(p *program) bool {
-		p.failure = phase(p)
-		return p.failure == nil
+		p.phaseErr = phase(p)
+		return p.phaseErr == nil
 	})
 }
 
@@ -119,7 +119,7 @@ func (w *workload) recordFaults() {
 				h.Faults, h.ClocksJumped = append(h.Faults, span), h.ClocksJumped || f.ClockShift != 0
 				if f.LosesData {
 					h.Breaks = append(h.Breaks, &model.Break{Span: span, Recovery: true})
-					p.mayVanishFrom = min(p.mayVanishFrom, span.From)
+					p.mayBeMissingSince = min(p.mayBeMissingSince, span.From)
 				}
 			})
 		}

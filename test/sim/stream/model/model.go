@@ -69,7 +69,7 @@ func Check(h *History) []Violation {
 		l.checkOrder()
 		l.checkConservation()
 		l.checkReaders()
-		l.checkNumbers()
+		l.checkOffsetAndSequenceQueries()
 		l.checkRestore(generations)
 	}
 	c.checkActive()
@@ -173,8 +173,8 @@ func (l *generation) checkOrder() {
 func (l *generation) checkConservation() {
 	for _, m := range l.Messages {
 		_, seen := l.offsets[m]
-		routed := m.Route == ops.Native || m.Route == ops.Direct || l.firstDataLoss > m.To
-		if !seen && l.contains(m.Span) && routed && !l.fitsUnseenOffset(m) {
+		mustBeRouted := m.Route == ops.Native || m.Route == ops.Direct || l.firstDataLoss > m.To
+		if !seen && l.contains(m.Span) && mustBeRouted && !l.fitsUnseenOffset(m) {
 			l.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
 		}
 	}

@@ -46,9 +46,9 @@ func TestCheck(t *testing.T) {
 	withStart := func(s ops.Start) func(*History) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
-	secondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
-	// restored makes the reader see a restore of a backup that has all five messages.
-	restored := func(abandoned bool) func(*History) {
+	withSecondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
+	// withRestore makes the reader see a restore of a backup that has all five messages.
+	withRestore := func(abandoned bool) func(*History) {
 		return func(h *History) {
 			original, backup := validHistory().Readings[0], atSecond(6)
 			original.Span = atSecond(5)
@@ -56,8 +56,8 @@ func TestCheck(t *testing.T) {
 			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
 		}
 	}
-	// partitioned has two consumers of partition 1, of which one is active.
-	partitioned := func(active int) func(*History) {
+	// withActiveConsumer has two consumers of partition 1, of which one is active.
+	withActiveConsumer := func(active int) func(*History) {
 		return func(h *History) {
 			h.Program.Partition = 1
 			for at := range time.Duration(2) {
@@ -77,7 +77,7 @@ func TestCheck(t *testing.T) {
 		"stored twice":                          {changes{withDeliveries(0, 1, 2, 3, 4, 4)}, Uniqueness},
 		"swapped":                               {changes{withDeliveries(0, 2, 1, 3, 4)}, Order},
 		"corrupt":                               {changes{withDeliveries(0, 1, -1, 3, 4)}, Origin},
-		"readers disagree":                      {changes{withDeliveries(0, 1, 2, 4), secondReader}, Offsets},
+		"readers disagree":                      {changes{withDeliveries(0, 1, 2, 4), withSecondReader}, Offsets},
 		"gap":                                   {changes{withDeliveries(0, 1, -2, 3, 4)}, Skip},
 		"trimmed without retention":             {changes{trimmed}, Skip},
 		"trimmed after the age limit":           {changes{trimmed, withPolicy(0, ops.Retention{Seconds: 5})}, ""},
@@ -91,11 +91,11 @@ func TestCheck(t *testing.T) {
 		"stale sequence":                        {changes{withNumber(3, QuerySequence, 0), func(h *History) { h.Messages[1].Reference, h.Messages[1].Sequence = "name", 2 }}, Numbers},
 		"reset":                                 {changes{withNumber(1, Store, 7), withNumber(2, Reset, 0), withNumber(3, QueryOffset, 0)}, ""},
 		"reset is lost":                         {changes{withNumber(1, Store, 7), withNumber(2, Reset, 0), withNumber(3, QueryOffset, 7)}, Numbers},
-		"partial restore":                       {changes{withDeliveries(0, 1), restored(false)}, Conservation},
-		"abandoned restore":                     {changes{withDeliveries(0, 1), restored(true), withNumber(8, QuerySequence, 0)}, ""},
-		"sequence covers an unrestored message": {changes{withDeliveries(0, 1), restored(true), withNumber(8, QuerySequence, 5)}, Numbers},
-		"expected consumer is active":           {changes{partitioned(1)}, ""},
-		"wrong consumer is active":              {changes{partitioned(0)}, Active},
+		"partial restore":                       {changes{withDeliveries(0, 1), withRestore(false)}, Conservation},
+		"abandoned restore":                     {changes{withDeliveries(0, 1), withRestore(true), withNumber(8, QuerySequence, 0)}, ""},
+		"sequence covers an unrestored message": {changes{withDeliveries(0, 1), withRestore(true), withNumber(8, QuerySequence, 5)}, Numbers},
+		"expected consumer is active":           {changes{withActiveConsumer(1)}, ""},
+		"wrong consumer is active":              {changes{withActiveConsumer(0)}, Active},
 		"message survives stream deletion":      {changes{func(h *History) { h.Breaks = []*Break{{Span: atSecond(6)}} }}, Origin},
 		"failure without fault":                 {changes{func(h *History) { h.Failures = []Failure{{Span: atSecond(6)}} }}, Progress},
 	} {

@@ -2,7 +2,7 @@ package model
 
 import "slices"
 
-func (l *generation) checkNumbers() {
+func (l *generation) checkOffsetAndSequenceQueries() {
 	for _, n := range l.Numbers {
 		if !l.contains(n.Span) {
 			continue

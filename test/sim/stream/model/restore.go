@@ -16,7 +16,7 @@ func (l *generation) checkRestore(generations []*generation) {
 	if i < 0 {
 		return
 	}
-	end := 0 // of the restored part
+	restoredEnd := 0 // of the restored part
 	for offset, m := range l.log {
 		if m.From > l.createdBy.From {
 			continue
@@ -24,10 +24,10 @@ func (l *generation) checkRestore(generations []*generation) {
 		if original := generations[i].log[offset]; original != nil && original != m {
 			l.addViolation(Offsets, "offset %d has message %d after the restore, and had %d", offset, m.ID, original.ID)
 		}
-		end = max(end, offset+1)
+		restoredEnd = max(restoredEnd, offset+1)
 	}
 	for offset, m := range generations[i].log {
-		if !l.Complete || l.mayTrim() || offset < end || m.From <= generations[i].From {
+		if !l.Complete || l.mayTrim() || offset < restoredEnd || m.From <= generations[i].From {
 			continue
 		}
 		if !l.createdBy.Abandoned && m.storedBy() < backupSpan.From {
