@@ -13,7 +13,7 @@ import (
 	streamdriver "warren/test/sim/stream/driver"
 )
 
-// The default limits that docs/develop/guarantees.md states.
+// The default limits, as documented in docs/develop/guarantees.md.
 const defaultWaitingDeadLetters, defaultUncountedDeadLetters = 512, 4096
 
 // Run executes a schedule on simulated clusters. It must be called in a testing/synctest bubble.

@@ -28,7 +28,7 @@ type Session struct {
 	frames *wire.Reader
 }
 
-// Connect opens a session with the member at an index, and calls the methods.
+// Connect opens a session with the member at index node, and calls the given methods on channel 1.
 func Connect(c *cluster.Cluster, node int, vhost string, methods ...wire.Method) (*Session, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), ResponseWait)
 	defer cancel()
@@ -54,7 +54,7 @@ func (s *Session) SetTimeout(d time.Duration) { _ = s.SetDeadline(time.Now().Add
 // WriteFrames writes frames. It never blocks, and the next read reports a failure.
 func (s *Session) WriteFrames(frames []byte) { _, _ = s.Write(frames) }
 
-// Send writes a method.
+// Send writes a method frame.
 func (s *Session) Send(channel uint16, m wire.Method) {
 	s.WriteFrames(wire.AppendMethod(nil, channel, m))
 }
@@ -91,7 +91,8 @@ func (s *Session) Call(methods ...wire.Method) error {
 
 var errClosed = errors.New("closed")
 
-// Next returns the next method, or an error if that ends the connection, the channel or the consumer.
+// Next returns the next method. It returns an error instead if the method ends the connection, the channel or
+// the consumer.
 func (s *Session) Next() (wire.Method, error) {
 	f, err := s.frames.Next()
 	if err != nil {

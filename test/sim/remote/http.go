@@ -19,7 +19,7 @@ var ErrNotFound = errors.New("not found")
 func Request(c *cluster.Cluster, node int, method, path string, body, result any) error {
 	var encoded []byte
 	if body != nil {
-		encoded, _ = json.Marshal(body) // plain data
+		encoded, _ = json.Marshal(body) // cannot fail for the callers' values
 	}
 	text, err := RequestRaw(c, node, method, path, encoded)
 	if err == nil && result != nil {

@@ -16,7 +16,8 @@ type STOMPFrame struct {
 	Body    []byte
 }
 
-// ErrNoNUL is a violation of the protocol, unlike the other errors of ReadSTOMP.
+// ErrNoNUL is returned if a frame's body is not followed by a NUL byte. It is the only error of ReadSTOMP
+// that indicates a protocol violation.
 var ErrNoNUL = errors.New("a frame does not end where its content-length declares")
 
 // ReadSTOMP reads one frame. A frame with a body must have a content-length header.

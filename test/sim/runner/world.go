@@ -80,7 +80,7 @@ func (w *World) startClusters(workloads map[schedule.Workload]Workload) (err err
 	return err
 }
 
-// inject returns when the fault is over.
+// inject injects a fault and blocks until it is over.
 func (w *World) inject(step *schedule.Fault) {
 	if step.Op == schedule.Impair {
 		w.impair(step)

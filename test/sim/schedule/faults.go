@@ -99,7 +99,7 @@ func (g *generator) injectStep(f fault.Fault, async float64) *Fault {
 func (g *generator) drawScenario() (steps []*Fault, nodes int) {
 	nodes, limits := g.Clusters[0].Nodes, &g.Clusters[0].Limits
 	switch {
-	case nodes == 1 && g.chance(0.7): // the log of a grown cluster has old entries with other members
+	case nodes == 1 && g.chance(0.7): // a cluster grown from one node has old log entries with a different membership
 		if g.chance(0.4) {
 			steps = g.triggeredFault(fault.Reconfiguring, nodes)
 			steps[0].Fault.When.Metadata = g.chance(0.6) // the metadata group is reconfigured first
@@ -117,7 +117,7 @@ func (g *generator) drawScenario() (steps []*Fault, nodes int) {
 		steps = append(g.triggeredFault(fault.Reconfiguring, nodes), g.injectStep(fault.Draw(g.rnd, change, nodes), 0.7))
 	case g.chance(0.06):
 		steps = g.recoveryWithLaggingSurvivor(nodes)
-	case limits.QueueSnapshotEntries > 0 && limits.QueueTrailingEntries > 0 && g.chance(0.3): // a short absence requires a snapshot
+	case limits.QueueSnapshotEntries > 0 && limits.QueueTrailingEntries > 0 && g.chance(0.3): // with these limits, even a short outage makes a replica need a snapshot
 		outage := fault.Draw(g.rnd, pick(g, fault.Kill, fault.Restart, fault.OutageInTurn), nodes)
 		outage.Lasts = max(outage.Lasts, time.Second)
 		steps = append(g.triggeredFault(fault.Installed, nodes), g.injectStep(outage, 1))
@@ -131,7 +131,7 @@ func (g *generator) drawScenario() (steps []*Fault, nodes int) {
 func (g *generator) triggeredFault(event fault.Event, nodes int) []*Fault {
 	kindsByEvent := map[fault.Event][]fault.Kind{
 		fault.Reconfiguring: {fault.OutageInTurn, fault.OutageInTurn, fault.ApprovedOutage}, // replicas disagree on the members
-		fault.Installed:     {fault.ResetLinks, fault.ResetLinks, fault.PowerOff},           // the log is about to continue the snapshot
+		fault.Installed:     {fault.ResetLinks, fault.ResetLinks, fault.PowerOff},           // the replica is about to append after the snapshot
 		fault.Elected:       {fault.Outage, fault.Isolate, fault.PowerOff},                  // the leader has committed nothing yet
 	}
 	kind := pick(g, kindsByEvent[event]...)
@@ -146,8 +146,9 @@ func (g *generator) triggeredFault(event fault.Event, nodes int) []*Fault {
 	return []*Fault{g.injectStep(f, 0)}
 }
 
-// recoveryWithLaggingSurvivor loses a majority while a survivor is behind in some groups. The next step waits
-// for the recovery, because the models guarantee little about earlier messages.
+// recoveryWithLaggingSurvivor returns faults that destroy a majority while a survivor is behind in some
+// groups. The recovery step is synchronous, because the models can check little about messages published
+// before it ends.
 func (g *generator) recoveryWithLaggingSurvivor(nodes int) []*Fault {
 	loss := fault.Draw(g.rnd, fault.Recover, nodes)
 	survivor := loss.Node + nodes - 1

@@ -56,7 +56,7 @@ func (g *generator) faultBetweenEntries(kind fault.Kind) fault.Fault {
 		f.When.Metadata, f.Lasts = kind == fault.LagMetadata, time.Duration(700+g.rnd.IntN(2000))*time.Millisecond
 		f.Amount = pick(g, f.Lasts, f.Lasts, f.Lasts, min(f.Amount, f.Lasts))
 	}
-	if f.When.Metadata { // an operation has few entries in that log
+	if f.When.Metadata { // an operation writes only a few metadata entries
 		f.When.Skip = pick(g, 0, 1, 1, 2)
 	}
 	return f
@@ -132,7 +132,7 @@ func (g *generator) addLatency() {
 			steps = append(toSteps(streamops.SteadyPublishes(g.rnd, len(g.Streams), g.LatencyMs)), f)
 		}
 		at := 1 + g.rnd.IntN(len(g.Steps))
-		for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) { // a fault may target the next step
+		for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) { // do not separate a fault from the step that it targets
 			at++
 		}
 		g.insert(at, steps...)

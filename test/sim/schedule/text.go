@@ -32,7 +32,7 @@ func (s *Schedule) Marshal() []byte {
 	if len(s.Clusters) == 1 {
 		h.Cluster, h.Clusters = &s.Clusters[0], nil
 	}
-	_ = e.Encode(h) // plain data
+	_ = e.Encode(h) // cannot fail for this value
 	for _, step := range s.Steps {
 		if w := s.ProgramOf(step).Workload; w != "" && len(s.Workloads()) > 1 {
 			fmt.Fprint(&b, w, " ")

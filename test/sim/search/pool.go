@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// outputMax bounds the log of a crash or a hang.
+// outputMax limits the bytes of output that are kept for a crash or a hang.
 const outputMax = 4 << 20
 
 // wallClockFactor limits a job's wall-clock time, as a multiple of its CPU time limit. The pool kills a worker
@@ -25,7 +25,7 @@ const wallClockFactor = 10
 // Pool runs jobs in copies of the test binary, each with one CPU.
 type Pool struct {
 	args  []string
-	tick  time.Duration // of the workers' watchdogs
+	tick  time.Duration // the watchdog interval of the workers
 	slots chan *worker  // nil for a worker that has not been started
 }
 
@@ -152,7 +152,6 @@ type outputBuffer struct {
 	text strings.Builder
 }
 
-// Write implements io.Writer.
 func (o *outputBuffer) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// TestWorker is the worker of the other tests.
+// TestWorker is the main function of the worker processes that the other tests start.
 func TestWorker(t *testing.T) {
 	if !IsWorker() {
 		t.Skip("runs in the workers of a pool")
@@ -69,7 +69,7 @@ func TestPoolSurvivesFailedJob(t *testing.T) {
 			}
 			p.tick = watchdogTick
 			if r := p.Run([]byte("next")); r.Log != "next" || len(r.Violations) > 0 {
-				t.Errorf("the next job has the result %+v", r)
+				t.Errorf("result of the next job = %+v, want success", r)
 			}
 		})
 	}

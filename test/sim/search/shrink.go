@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// Shrink removes steps for as long as the rest still fails, by delta debugging: it tries to remove chunks of
-// half the steps, then of a quarter, down to single steps. It returns when no single step can be removed, or
-// the budget of real time is spent. It assumes that steps fails, and does not modify it.
+// Shrink minimizes a failing list of steps by delta debugging: it tries to remove chunks of half the steps,
+// then of a quarter, down to single steps. It returns when no single step can be removed, or when the
+// wall-clock budget is spent. It assumes that fails(steps) is true, and does not modify steps.
 func Shrink[S any](steps []S, fails func([]S) bool, budget time.Duration) []S {
 	deadline := time.Now().Add(budget)
 	for size := (len(steps) + 1) / 2; len(steps) > 0; {

@@ -169,8 +169,8 @@ func readMetric(name string) uint64 {
 	return samples[0].Value.Uint64()
 }
 
-// hangResult returns a Result with all goroutines in its log. Its text has the goroutines that
-// keep the clock of a bubble from advancing.
+// hangResult returns the Result for a hung job. The log has the stacks of all goroutines. The violation's
+// text has only those that keep the clock of a synctest bubble from advancing.
 func hangResult(reason string) Result {
 	dump := make([]byte, outputMax)
 	stacks := string(dump[:runtime.Stack(dump, true)])
@@ -182,7 +182,7 @@ func hangResult(reason string) Result {
 	return Result{Violations: []Violation{{Hang, truncate(reason)}}, Log: stacks}
 }
 
-// textMax bounds the text of a crash or a hang. The log has all of it.
+// textMax limits the text of a crash or hang violation. Result.Log has the full output.
 const textMax = 6 << 10
 
 func truncate(text string) string { return text[:min(len(text), textMax)] }

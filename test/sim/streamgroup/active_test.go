@@ -15,13 +15,13 @@ import (
 // time did not wait for a periodic report.
 const shortWait = 300 * time.Millisecond
 
-// createSuperStream creates the super stream s, and returns the node that leads its partition s-1, and the
-// other two.
+// createSuperStream creates the super stream "s". It returns the node that leads partition "s-1", followed by
+// the other two nodes.
 func (w *fixture) createSuperStream() (leader, second, third int) {
 	if _, ok := w.ctl("add_super_stream", "s"); !ok {
 		w.t.Fatal("add_super_stream failed")
 	}
-	<-time.After(5 * time.Second) // the new groups spread their leaders
+	<-time.After(5 * time.Second) // waits for the new groups to balance their leaders
 	leader = w.leader("s-1")
 	return leader, leader%3 + 1, (leader+1)%3 + 1
 }
@@ -57,7 +57,7 @@ func TestPartitionIndexSelectsConsumer(t *testing.T) {
 		w.expectEvents(7*time.Second, "")
 		w.expectEvents(time.Second, "b+ b1")
 		w.consume("c", leader, "s-1", "s", 0)
-		w.expectEvents(3*time.Second, "") // 1 modulo 3 is still b
+		w.expectEvents(3*time.Second, "") // partition index 1 modulo 3 consumers still selects b
 		w.checkEqual("a consumer without the super stream", responseCode(w.connect(1), subscribeRequest("s-1", "")), wire.PreconditionFailed)
 		b.socket.Close()
 		w.expectEvents(shortWait, "c+ c1")

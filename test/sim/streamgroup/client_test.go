@@ -197,7 +197,8 @@ func (w *fixture) consume(name string, node int, stream, superStream string, dea
 	return c
 }
 
-// run ends when the socket fails. It ignores the errors of writes, because the next read fails too.
+// run handles the broker's commands until the socket fails. It ignores write errors, because the next read
+// fails too.
 func (c *consumer) run(w *fixture) {
 	var activation *wire.Response
 	var store []wire.Command
@@ -234,4 +235,5 @@ func (c *consumer) run(w *fixture) {
 	}
 }
 
+// neverRespond is the deactivationDelay of a consumer that ignores deactivations.
 const neverRespond time.Duration = -1

@@ -8,12 +8,13 @@ import (
 	"warren/frontend/stream/wire"
 )
 
-// Raft alone notifies a follower of the last commit only after 500 ms or more.
+// A consumer on a follower must receive the last message promptly, although Raft on its own would notify the
+// follower of the commit only after 500 ms or more.
 func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 	for node := 1; node <= 3; node++ {
 		simulate(t, 3, func(w *fixture) {
 			must(w.connect(1).Call(&wire.Create{Stream: "s"}))
-			<-time.After(10 * time.Second) // until the new groups have spread their leaders, and earlier leases are over
+			<-time.After(10 * time.Second) // waits for the new groups to balance their leaders, and for earlier leases to expire
 			w.publish(1, "s")
 			w.consume("a", node, "s", "", 0)
 			w.expectEvents(shortWait, "a+ a0")

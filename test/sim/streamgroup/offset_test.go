@@ -9,8 +9,8 @@ import (
 	"warren/test/harness/fault"
 )
 
-// A consumer stores its offset and leaves, and its successor starts on another node. The first node's
-// isolation delays the store.
+// An offset that a consumer stores before it leaves must be visible to its successor on another node, even if
+// a brief isolation of the first node delays the store.
 func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 	for _, leaveRequest := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
 		simulate(t, 3, func(w *fixture) {

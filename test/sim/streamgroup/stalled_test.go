@@ -44,7 +44,7 @@ func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 			for id := range uint8(subscriptions) {
 				must(0, c.Send(&wire.Credit{Subscription: id, Credit: credit}))
 			}
-			checkStalledMemory("room in the socket")
+			checkStalledMemory("socket buffer space")
 			for range subscriptions * credit {
 				d := must(c.Next()).(*wire.Deliver)
 				w.checkEqual("offset", d.First(), nextOffsets[d.Subscription])

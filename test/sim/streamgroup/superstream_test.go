@@ -29,7 +29,7 @@ func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
 		w.checkEqual("no route", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: strings.Repeat("k", 300)})).Names, "[]")
 		w.request(1, "PUT", "/api/queues/%2F/queue", `{"durable":true}`)
 		w.request(1, "POST", "/api/bindings/%2F/e/s/q/queue", `{"routing_key":"1"}`)
-		w.checkEqual("route beside a queue", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
+		w.checkEqual("route with a bound non-stream queue", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
 		must(c.Call(&wire.DeleteSuperStream{Name: "s"}))
 		w.checkEqual("queues", w.queueNames(), "queue")
 		for _, r := range []wire.Request{&wire.DeleteSuperStream{Name: "s"}, &wire.Partitions{SuperStream: "s"}, &wire.Route{SuperStream: "s"}} {
@@ -59,7 +59,7 @@ func TestFailedCreationChangesNothing(t *testing.T) {
 			w.checkEqual(fmt.Sprint(request), responseCode(c, request), want)
 		}
 		w.checkEqual("queues", w.queueNames(), "old-0")
-		w.checkEqual("the exchange", responseCode(c, &wire.Partitions{SuperStream: "s"}), wire.StreamDoesNotExist)
+		w.checkEqual("partitions of the rejected super stream", responseCode(c, &wire.Partitions{SuperStream: "s"}), wire.StreamDoesNotExist)
 	})
 }
 
@@ -146,9 +146,9 @@ func TestSuperStreamPermissions(t *testing.T) {
 			try("route", &wire.Route{SuperStream: "x"})
 			try("partitions", &wire.Partitions{SuperStream: "x"})
 			try("create", superStreamRequest("s", "s-0", "0"))
-			w.connect(1).Call(superStreamRequest("s", "s-0", "0")) // it may exist
+			w.connect(1).Call(superStreamRequest("s", "s-0", "0")) // ensures that the super stream exists
 			try("delete", &wire.DeleteSuperStream{Name: "s"})
-			w.connect(1).Call(&wire.DeleteSuperStream{Name: "s"}) // it may be gone
+			w.connect(1).Call(&wire.DeleteSuperStream{Name: "s"}) // ensures that the super stream is deleted
 			w.checkEqual(permissions, strings.Join(allowed, " "), want)
 		}
 	})
@@ -163,15 +163,15 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 		for _, body := range []string{`{}`, `{"partitions":0}`, `{"partitions":1001}`, `{"partitions":"x"}`, `{"binding-keys":" ,"}`, `{"partitions":1,"binding-keys":"a"}`} {
 			w.checkEqual(body, put(body), http.StatusBadRequest)
 		}
-		w.checkEqual("a creation", put(`{"binding-keys":"b, a","arguments":{"max-length-bytes":20000000000}}`), http.StatusNoContent)
-		w.checkEqual("a second one", put(`{"partitions":"1"}`), http.StatusBadRequest)
+		w.checkEqual("status of the first PUT", put(`{"binding-keys":"b, a","arguments":{"max-length-bytes":20000000000}}`), http.StatusNoContent)
+		w.checkEqual("status of a conflicting PUT", put(`{"partitions":"1"}`), http.StatusBadRequest)
 		_, ok := w.ctl("add_super_stream", "c", "max-age=7D")
-		w.checkEqual("a duration that is not ISO 8601", ok, false)
+		w.checkEqual("success with a max-age that is not ISO 8601", ok, false)
 		w.ctl("add_super_stream", "c", "partitions=1", "max-age=P1DT1M", "max-length-bytes=2kb")
 		w.checkEqual("queues", w.queueNames(), "c-0; h-a; h-b")
 		for queue, argument := range map[string]string{"c-0": `"x-max-age":"86460s","x-max-length-bytes":2000,`, "h-a": `"x-max-length-bytes":20000000000,`} {
 			if _, got := w.request(1, "GET", "/api/queues/%2F/"+queue, ""); !strings.Contains(string(got), argument) {
-				t.Errorf("%s lacks %s", got, argument)
+				t.Errorf("queue %s does not contain %s", got, argument)
 			}
 		}
 		w.ctl("delete_super_stream", "h")
@@ -179,7 +179,8 @@ func TestOperatorsCreateSuperStreams(t *testing.T) {
 	})
 }
 
-// One read from the socket can have thousands of small requests, whose responses are large.
+// A single socket read can hold thousands of small requests with large responses. The node must stop
+// processing them until the client has read the responses.
 func TestLargeResponseBackpressure(t *testing.T) {
 	simulate(t, 1, func(w *fixture) {
 		const requests = 2000
@@ -196,7 +197,7 @@ func TestLargeResponseBackpressure(t *testing.T) {
 		for range requests + 1 {
 			must(c.Next())
 		}
-		w.checkEqual("it ran afterwards", strings.Contains(w.queueNames(), "last"), true)
+		w.checkEqual("the last request ran after the responses were read", strings.Contains(w.queueNames(), "last"), true)
 	})
 }
 

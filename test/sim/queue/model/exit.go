@@ -19,8 +19,8 @@ const finalDrainMax = 3 * time.Minute
 // handoverTime bounds the time that a dead letter waits behind others while there is no fault.
 const handoverTime = time.Second
 
-// exit is a way in which a message may leave a stay, that is, its presence in one queue or exchange. If the
-// exit requires no subsequent stay, the message may be dropped.
+// exit is one way in which a message may leave a queue or exchange, such as dead-lettering. The embedded fork
+// lists the destinations. If none of them is required, the exit may drop the message.
 type exit struct {
 	fork
 	reason string
@@ -117,7 +117,8 @@ func (m *model) rejectArrivalDeadline(s *stay) (deadline timestamp) {
 	return deadline
 }
 
-// anyQueueRejectsPublishes reports whether a dead letter may have to wait for a full queue.
+// anyQueueRejectsPublishes reports whether any queue uses reject-publish, in which case a dead letter may
+// have to wait for capacity.
 func (m *model) anyQueueRejectsPublishes() bool {
 	for _, settings := range m.settings {
 		if slices.ContainsFunc(settings, setting.rejectsPublishes) {
@@ -129,7 +130,8 @@ func (m *model) anyQueueRejectsPublishes() bool {
 
 func (m *model) lastRequestTime() timestamp { return m.Requests[len(m.Requests)-1].From }
 
-// dedupeExits drops each exit that leads to the same stays as another, and begins no earlier.
+// dedupeExits removes each exit that leads to the same stays as an earlier element of exits and does not
+// begin before it.
 func dedupeExits(exits []exit) (kept []exit) {
 	describe := func(e exit) string {
 		text := fmt.Sprint(e.reason, len(e.required))
@@ -257,7 +259,7 @@ func (m *model) replayExits(s *stay, w window) (exits []exit) {
 		if s.wasCausedBy(r) || r.Op == ops.Bind && r.Exchange != s.name {
 			continue
 		}
-		for _, moved := range []bool{true, s.content.moved} { // whether the deaths still count is not specified
+		for _, moved := range []bool{true, s.content.moved} { // it is unspecified whether a replayed message keeps its x-death history
 			next := s.successor("replayed", r.From, r)
 			next.content.moved = moved
 			routes := m.route(s.name, next.content.keys(), next.content, next.arrival, nil)
@@ -272,7 +274,7 @@ func (m *model) replayExits(s *stay, w window) (exits []exit) {
 func (m *model) moveExits(s *stay, w window) (exits []exit) {
 	for _, r := range m.requestsDuring(allTime(), ops.MoveMessages) {
 		during := w.ready
-		if r.Copy { // a copy is also made of a message that a client holds
+		if r.Copy { // a move with Copy also copies unacknowledged messages
 			during = m.widestWindow(s).present
 		}
 		if r.Queue != s.name || r.Discard || s.wasCausedBy(r) || !m.requestSpan(r).Overlaps(during) {

@@ -26,7 +26,7 @@ type faultSpans struct {
 	faults                                []history.Fault
 	latency                               time.Duration // Broker.Latency
 	disturbances, breakdowns, disruptions []span
-	delays                                []span // the disturbances, and the moves of queues
+	delays                                []span // the disturbances, plus the spans of queue moves
 }
 
 func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
@@ -108,7 +108,7 @@ func (fs *faultSpans) deadline(t timestamp) timestamp {
 	return min(end, never)
 }
 
-// deadlineAfter returns the end of the first period of length d after t that has no delay.
+// deadlineAfter returns the end of the first period of length d after t that overlaps none of fs.delays.
 func (fs *faultSpans) deadlineAfter(t timestamp, d time.Duration) timestamp {
 	for ; t < never; t += fs.latency {
 		if !slices.ContainsFunc(fs.delays, span{From: t, To: t + d}.Overlaps) {

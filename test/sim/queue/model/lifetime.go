@@ -8,7 +8,8 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// addImplicitDeletions adds the deletions that happen without a request. None of them is certain.
+// addImplicitDeletions adds the deletions that can happen without a request, such as auto-deletion and
+// expiry. They are recorded as possible, never as certain.
 func (m *model) addImplicitDeletions() {
 	for name, reg := range m.queues {
 		writes := slices.Concat(reg, m.transientDeletions(name), m.autoDeletions(name), m.expiryDeletions(name))

@@ -2,8 +2,9 @@ package model
 
 import "warren/test/sim/queue/ops"
 
-// checkLists checks that a list shows each open connection or channel once. A list omits nodes that do not
-// respond, and is not a snapshot if its pages are delayed, so only lists without a disturbance are checked.
+// checkLists checks that each listing from the HTTP API shows every open connection or channel exactly once.
+// Listings that overlap a fault are skipped: they omit unresponsive nodes, and their pages may be
+// inconsistent.
 func (m *model) checkLists() {
 	for _, l := range m.Listings {
 		lifetime := span{From: l.Channel.Opened, To: l.To}

@@ -44,7 +44,7 @@ func TestConservation(t *testing.T) {
 				m.Outcome = history.Unknown
 			}
 		}},
-		{"a cleared policy drops nothing", Conservation, func(s *historyBuilder, wrong bool) {
+		{"a cleared length policy must not drop messages", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.addRequest(ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "q", Args: ops.Table{"max-length": 1}})
 			if wrong {
@@ -60,7 +60,7 @@ func TestConservation(t *testing.T) {
 				s.get("q", s.publish("q").ID, ops.Ack)
 			}
 		}},
-		{"a dead letter outlives its queue", Conservation, func(s *historyBuilder, wrong bool) {
+		{"a dead letter survives the deletion of its source queue", Conservation, func(s *historyBuilder, wrong bool) {
 			s.declareWithDeadLetters()
 			s.get("q", s.publish("q").ID, ops.Reject)
 			s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
@@ -91,7 +91,7 @@ func TestOriginAndUniqueness(t *testing.T) {
 			s.get("q", s.publish("q").ID, ops.Requeue)
 			s.get("q", 0, ops.Ack).Redelivered = !wrong
 		}},
-		{"an acknowledgement outlives the crash of another node", Uniqueness, func(s *historyBuilder, wrong bool) {
+		{"an acknowledgement survives the crash of another node", Uniqueness, func(s *historyBuilder, wrong bool) {
 			s.declare("q", nil)
 			s.get("q", s.publish("q").ID, ops.Ack)
 			s.addFault(map[bool]fault.Kind{false: fault.Isolate, true: fault.Kill}[wrong])
@@ -137,7 +137,7 @@ func TestBackupAccessAndExpiry(t *testing.T) {
 			}
 			s.addRequest(ops.Step{Op: ops.HTTPLogin, Password: "secret"})
 		}},
-		{"a queue expires only after its time", Progress, func(s *historyBuilder, wrong bool) {
+		{"a queue must not expire before x-expires", Progress, func(s *historyBuilder, wrong bool) {
 			s.declare("q", ops.Table{"x-expires": map[bool]int{false: 1000, true: 60_000}[wrong]})
 			r := s.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
 			r.Outcome, r.Code = history.Refused, notFound

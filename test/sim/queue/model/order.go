@@ -172,7 +172,8 @@ func (m *model) requeuesInPlace(queue string) bool {
 	})
 }
 
-// checkRequestsDuring finds a basic.get, a purge or a cancellation that has missed a ready message.
+// checkRequestsDuring reports a violation for each basic.get, purge or cancellation that missed the message
+// while it was ready.
 func (m *model) checkRequestsDuring(w readyPeriod) {
 	for _, r := range m.Requests {
 		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliestDispatch {

@@ -77,7 +77,7 @@ func (m *model) minConsumerCount(r *history.Request) (n int) {
 	otherDeletions := slices.DeleteFunc(m.queues[r.Queue].deletions(), func(w write) bool { return w.From == r.From })
 	for _, c := range m.consumers[r.Queue] {
 		subscribed := m.certainSubscriptionSpan(c)
-		if c.Ending == history.Revoked && c.End.To > r.From { // by this request, unless there is another deletion
+		if c.Ending == history.Revoked && c.End.To > r.From { // this request cancelled the consumer, unless there is another deletion
 			subscribed.To = m.faults.nextDisruption(c.Start.From)
 		}
 		lifetime := span{From: c.Start.From, To: r.To}

@@ -7,11 +7,12 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// register is the history of one topology object. Its value is the step that created the object, or nil while
-// the object is absent.
+// register is the history of one topology object, such as a queue or a binding, modeled as a list of
+// concurrent writes. Its value is the step that created the object, or nil while the object does not exist.
 type register []write
 
-// write changes a register at one point in its span. If it is not certain, it may never take effect.
+// write changes a register at an unknown instant within its span. Unless certain is set, it may never take
+// effect.
 type write struct {
 	span
 	value   *ops.Step

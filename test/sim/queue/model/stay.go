@@ -52,7 +52,7 @@ type fork struct {
 	required [][]*stay
 }
 
-// newFork returns the stays of a routing. Each is a variation of the template.
+// newFork creates a stay for each target of r, by copying template.
 func (m *model) newFork(template stay, r routing) (f fork) {
 	byName := map[string]*stay{}
 	for _, t := range r.possible {
@@ -169,7 +169,7 @@ func (m *model) resentAfterFailover(s *stay) bool {
 type window struct {
 	// present is the span in which the message may leave, and ready the part of it in which no client holds it.
 	present, ready span
-	// exact enables the tests that need the stays of all messages.
+	// exact is set once the stays of all messages are known, which enables the precise length-limit checks.
 	exact bool
 }
 

@@ -12,7 +12,7 @@ func (m *model) checkTails() {
 	reusesPositions := slices.ContainsFunc(m.Faults, func(f history.Fault) bool { return f.LosesData })
 	for _, t := range m.Tails {
 		subject, positions := t.Queue+t.Exchange, map[uint64]int{} // positions maps a queue position to its message
-		replaced := len(m.queues[t.Queue].deletions()) > 0         // a new queue of the name has the same positions
+		replaced := len(m.queues[t.Queue].deletions()) > 0         // a redeclared queue reuses positions
 		for _, x := range t.Messages {
 			switch earlierMessage, shown := positions[x.Position]; {
 			case x.Message < 0:

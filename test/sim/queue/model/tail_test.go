@@ -19,7 +19,7 @@ func TestCheckTails(t *testing.T) {
 			got += v.Property
 		}
 		if got != want {
-			t.Errorf("%+v violates %q, want %q", messages, got, want)
+			t.Errorf("tail %+v: violated property = %q, want %q", messages, got, want)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 func (m *model) checkUserMove(r *history.Request) {
 	start := span{From: r.From, To: r.AcceptedAt}
 	if !m.password.mayMatch(start, func(s *ops.Step) bool { return s.Password == r.Password }) || !m.mayMove(r, start, r.Key != "") {
-		m.addViolation(Access, "the move at %v began without the right", r.From)
+		m.addViolation(Access, "the move at %v began without permission", r.From)
 	}
 	if !m.queues[r.Queue].mayMatch(start, func(q *ops.Step) bool { return !q.Exclusive }) {
 		m.addViolation(Access, "the move at %v began on an exclusive queue", r.From)
@@ -19,7 +19,7 @@ func (m *model) checkUserMove(r *history.Request) {
 	from := r.From
 	for _, step := range r.Progress {
 		if !m.mayMove(r, span{From: from, To: step.To}, true) {
-			m.addViolation(Access, "the move at %v went on without the right between %v and %v", r.From, from, step.To)
+			m.addViolation(Access, "the move at %v continued without permission between %v and %v", r.From, from, step.To)
 			return
 		}
 		from = step.From

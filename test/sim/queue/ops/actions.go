@@ -52,7 +52,7 @@ func (g *generator) actions() []action {
 	return all
 }
 
-// selectReceiver makes the client and the queue of a recent consume or get the targets of the action.
+// selectReceiver sets g.client and g.queue to those of a recent consume or get step.
 func (g *generator) selectReceiver() {
 	if n := len(g.receivers); n > 0 {
 		r := pick(g, g.receivers[max(0, n-3):]...)
@@ -74,7 +74,7 @@ func (g *generator) publish() []Step {
 	return []Step{s}
 }
 
-// publishGetPublish fetches and settles a message between two equal publishes.
+// publishGetPublish generates a publish, a get, and the same publish again.
 func (g *generator) publishGetPublish() []Step {
 	publish := g.publish()
 	return slices.Concat(publish, g.get(), publish)
@@ -297,7 +297,7 @@ func (g *generator) declareQueue() []Step { return g.redeclare(g.queue) }
 func (g *generator) deleteQueue() []Step {
 	s := Step{Op: pick(g, DeleteQueue, DeleteQueue, ForceDeleteQueue), Queue: g.queue}
 	quorum := slices.ContainsFunc(g.declarations[s.Queue], func(q Step) bool { return q.Args["x-queue-type"] == "quorum" })
-	if !g.portable || !quorum { // RabbitMQ closes the connection
+	if !g.portable || !quorum { // RabbitMQ closes the connection on a conditional deletion of a quorum queue
 		s.IfUnused, s.IfEmpty = g.chance(0.25), g.chance(0.3)
 	}
 	if g.chance(0.2) {

@@ -2,12 +2,10 @@ package ops
 
 import "slices"
 
-// This file generates the actions of operators.
-
 func (g *generator) changePolicy() []Step {
 	set := g.randomPolicy()
 	steps := pick(g, []Step{set}, []Step{set, clearPolicyStep(set)}, []Step{clearPolicyStep(set)})
-	if g.chance(0.5) { // the change must apply to the next step, on every node
+	if g.chance(0.5) { // checks that the very next step sees the change, on any node
 		steps = append(steps, pick(g, g.publish, g.publish, g.settle)()...)
 	}
 	return steps

@@ -153,7 +153,8 @@ func (g *generator) generateActions() (program [][]Step) {
 	return program
 }
 
-// interleave merges programs in runs of a few actions.
+// interleave merges the actions of all programs into one list, taking a few actions from a random program at
+// a time.
 func (g *generator) interleave(programs [][][]Step) (steps []Step) {
 	for count := len(programs); len(programs) > 0; {
 		at := g.rnd.IntN(len(programs))
@@ -161,7 +162,7 @@ func (g *generator) interleave(programs [][][]Step) (steps []Step) {
 		for _, action := range programs[at][:run] {
 			action[0].PauseMs = DrawPause(g.rnd)
 			if action[0].PauseMs > 10 && g.rnd.IntN(count) > 0 {
-				action[0].PauseMs = 0 // the other programs' pauses count for this one, too
+				action[0].PauseMs = 0 // keeps the total pause time independent of the number of programs
 			}
 			steps = append(steps, action...)
 		}

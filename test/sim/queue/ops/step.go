@@ -35,7 +35,7 @@ const (
 	Unbind          Op = "queue.unbind"
 	Publish         Op = "basic.publish"
 	Consume         Op = "basic.consume"
-	Cancel          Op = "basic.cancel" // of the client's oldest consumer
+	Cancel          Op = "basic.cancel" // cancels the client's oldest consumer
 	Get             Op = "basic.get"
 	Qos             Op = "basic.qos"
 	Recover         Op = "basic.recover"
@@ -43,16 +43,16 @@ const (
 	Rollback        Op = "tx.rollback"
 	CloseChannel    Op = "channel.close"
 	CloseConnection Op = "connection.close"
-	Settle          Op = "client.settle" // Count of the held deliveries; 0 means all
+	Settle          Op = "client.settle" // settles Count unsettled deliveries; 0 means all
 	Crash           Op = "client.crash"  // closes the socket without a handshake
 	StopReading     Op = "client.stop-reading"
 )
 
 // Steps that belong to no client.
 const (
-	Login     Op = "connection.open" // Count attempts as the restricted user
+	Login     Op = "connection.open" // makes Count login attempts as the restricted user
 	HTTPLogin Op = "http.login"
-	Tail      Op = "http.tail" // Count polls of a live tail of Queue, or of Exchange with the pattern Key
+	Tail      Op = "http.tail" // polls a live tail Count times; of Queue, or of Exchange with the pattern Key
 	List      Op = "http.list" // lists the connections and channels that the step itself opens
 )
 
@@ -88,9 +88,9 @@ const (
 	CancelMove           Op = "cancel_move"
 	CancelDelayed        Op = "cancel_delayed_message"
 	SendDelayed          Op = "send_delayed_message"
-	Import               Op = "import_definitions" // of Count queues that are bound to a fanout Exchange
+	Import               Op = "import_definitions" // imports Count queues that are bound to a fanout Exchange
 	Backup               Op = "backup"
-	Restore              Op = "restore" // the latest backup: of Queue, or else of the vhost
+	Restore              Op = "restore" // restores Queue, or the whole vhost, from the latest backup
 )
 
 // IsCommand reports whether the step is an operator's command.
@@ -127,7 +127,7 @@ type Step struct {
 	// Count is a number of messages or attempts, a prefetch count, a limit, or milliseconds for StopReading.
 	Count int `json:",omitempty"`
 
-	// Type is that of an exchange.
+	// Type is the exchange type.
 	Type                             string `json:",omitempty"`
 	Transient, Exclusive, AutoDelete bool   `json:",omitempty"`
 	IfUnused, IfEmpty, NoAck, Global bool   `json:",omitempty"`
@@ -201,7 +201,7 @@ func (t Table) Int(key string) (int, bool) {
 	return 0, false
 }
 
-// Text returns a string.
+// Text returns a string value.
 func (t Table) Text(key string) (string, bool) {
 	s, ok := t[key].(string)
 	return s, ok

@@ -24,7 +24,8 @@ func (s Step) ExistsInSTOMP() bool {
 	return slices.Contains([]Op{Cancel, Commit, Rollback, CloseConnection, Crash, StopReading, Login}, s.Op)
 }
 
-// addSTOMP may give some of the program's clients a STOMP client that takes over their publishes and consumers.
+// addSTOMP randomly pairs some of the program's AMQP clients with a STOMP client, which takes over their
+// publishes and consumers.
 func (g *generator) addSTOMP(w *Workload) {
 	if !g.chance(0.4) {
 		return
@@ -114,8 +115,8 @@ func (g *generator) toSTOMP(s Step, c Client, deadLetterQueues map[string]bool) 
 	return s
 }
 
-// deadLetterQueues returns the queues of the program that may receive dead letters. Only AMQP clients
-// consume them: the model identifies a dead letter by its x-death header, which MESSAGE lacks.
+// deadLetterQueues returns the program's queues that may receive dead letters. Only AMQP clients consume from
+// them, because the model identifies a dead letter by its x-death header, which STOMP frames lack.
 func (g *generator) deadLetterQueues(steps []Step) map[string]bool {
 	targets, boundQueues := map[string]bool{}, []string{subscriptionQueue}
 	for _, b := range g.bindings {

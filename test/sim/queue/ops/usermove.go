@@ -13,8 +13,8 @@ func (g *generator) addUserMoves(w *Workload) {
 	}
 }
 
-// groupRetrySteps fills a queue with dead letters of two reasons, and retries one group. More dead letters arrive
-// after the count, and retried messages are dead-lettered again.
+// groupRetrySteps fills a queue with rejected and expired dead letters, and retries one of the two groups.
+// More dead letters arrive after the group has been counted, and retried messages are dead-lettered again.
 func (g *generator) groupRetrySteps() []Step {
 	const origin, deadLetterQueue = "retry.origin", "retry.dead"
 	publish := func(count, ttlMs int) Step {

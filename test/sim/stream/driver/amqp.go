@@ -14,8 +14,8 @@ import (
 	"warren/test/sim/stream/ops"
 )
 
-// publishAMQP sends batches back to back, or with a gap after the confirms of each. It stops if its
-// connection fails.
+// publishAMQP executes a Publish step over AMQP. If the step has a gap, it pauses after each batch. It stops
+// if its connection fails.
 func (p *program) publishAMQP(step ops.Step) error {
 	var mode wire.Method = wire.ConfirmSelect{}
 	if step.Transaction {

@@ -25,7 +25,7 @@ type savedBackup struct {
 	pieces      []*backup.Piece
 }
 
-// partsPerPiece makes a restore take several requests.
+// partsPerPiece is small, so that a restore takes several requests.
 const partsPerPiece = 7
 
 // takeBackup downloads a backup, and keeps it if it has the stream.
@@ -86,7 +86,8 @@ func (p *program) restore() error {
 	return err
 }
 
-// sendPieces sends each piece twice, as a repeated restore would, and starts the restore steps in between.
+// sendPieces uploads each piece of the backup twice, as a repeated restore would. Between pieces, it starts
+// the steps that are scheduled for that point of the restore.
 func (p *program) sendPieces(restoreBreak *model.Break, results chan<- error) error {
 	pieces := p.backup.pieces
 	for i := range 2 * len(pieces) {

@@ -14,12 +14,12 @@ import (
 )
 
 const (
-	// dataSection begins the section of an AMQP 1.0 message that has its body.
+	// dataSection is the descriptor of the AMQP 1.0 section that holds a message's body.
 	dataSection = "\x00\x53\x75"
 	codecGzip   = 1
 )
 
-// encodeEntry returns the entry of one message, or the sub-batch of several.
+// encodeEntry encodes messages as one stream entry, which is a sub-batch if s.SubBatch is set.
 func encodeEntry(messages []*model.Message, s ops.Step) chunk.Entry {
 	var uncompressed []byte
 	for _, m := range messages {
@@ -31,7 +31,7 @@ func encodeEntry(messages []*model.Message, s ops.Step) chunk.Entry {
 	header, data := []byte{0x80}, uncompressed
 	if s.Gzip {
 		var compressed bytes.Buffer
-		w, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression) // the model's bounds are for plain sizes
+		w, _ := gzip.NewWriterLevel(&compressed, gzip.NoCompression) // the model's size bounds assume uncompressed data
 		_, _ = w.Write(uncompressed)
 		_ = w.Close()
 		header[0], data = 0x80|codecGzip<<4, compressed.Bytes()

@@ -77,7 +77,8 @@ func (n *nativeConn) nextCommand() (c wire.Command, err error) {
 	return c, err
 }
 
-// queryOffsetOrSequence requests an offset or a sequence, and records the response. An unknown name has the number 0.
+// queryNumber queries a stored offset or a publisher's sequence, and records the response. The result is 0
+// for an unknown name.
 func (p *program) queryOffsetOrSequence(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
 	span := p.beginSpan()
 	response, err := n.Call(request)
@@ -102,9 +103,9 @@ func (p *program) storeAndQueryOffset(s ops.Step) error {
 	if s.Op == ops.StoreOffset {
 		p.withHistory(func(h *model.History) {
 			count := uint64(len(h.Numbers) + 1)
-			store.Value, h.Numbers = count+count%3*1000, append(h.Numbers, store) // distinct, and not ascending
+			store.Value, h.Numbers = count+count%3*1000, append(h.Numbers, store) // the values are distinct but not monotonic
 		})
-		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // a failure shows in the query
+		_ = n.Send(&wire.StoreOffset{Reference: s.Name, Stream: streamName, Offset: store.Value}) // the query below reports a failed connection
 	}
 	value, err := p.queryOffsetOrSequence(n, model.QueryOffset, s.Name, &wire.QueryOffset{Reference: s.Name, Stream: streamName})
 	p.withHistory(func(h *model.History) {
@@ -136,7 +137,7 @@ type sentEntry struct {
 func (p *program) publishNative(step ops.Step) error {
 	pub := &publisher{program: p, step: step}
 	for attempt := 1; step.Name != "" && attempt < attemptsMax; attempt++ {
-		if p.runRecordingFailure(pub.step, pub.run) == nil && (attempt > 1 || step.Count > 8) { // short steps repeat an entry without a failure
+		if p.runRecordingFailure(pub.step, pub.run) == nil && (attempt > 1 || step.Count > 8) { // short steps always reconnect once, to test a resend without a failure
 			return nil
 		}
 		pub.step.Node++
@@ -164,7 +165,7 @@ func (b *publisher) run() error {
 		for len(frame.Entries) < s.Batch && b.sentCount < s.Count {
 			frame.Entries = append(frame.Entries, b.newEntry())
 		}
-		_ = n.Send(frame) // a failure shows in the next read
+		_ = n.Send(frame) // the next read reports a failed connection
 		if s.GapMs > 0 {
 			if err := b.awaitConfirms(n, firstEntry, s.Ahead); err != nil {
 				return err

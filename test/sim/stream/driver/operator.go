@@ -38,7 +38,7 @@ func (p *program) streamArguments(prefix string) mq.Table {
 	if p.FilterBytes > 0 {
 		args = append(args, mq.Field{Key: prefix + "stream-filter-size-bytes", Value: int64(p.FilterBytes)})
 	}
-	if p.Partition > 0 { // the default of partitions, which a later declaration has to repeat
+	if p.Partition > 0 { // partitions have this value by default, and a redeclaration must match it
 		args = append(args, mq.Field{Key: prefix + "queue-leader-locator", Value: "balanced"})
 	}
 	return args
@@ -52,7 +52,8 @@ func (p *program) streamProperties() (properties wire.Properties) {
 	return properties
 }
 
-// createSuperStream creates the stream after some idle partitions.
+// createSuperStream creates a super stream whose last partition is the program's stream. The other partitions
+// are unused.
 func (p *program) createSuperStream() error {
 	create := &wire.CreateSuperStream{Name: superName, Arguments: p.streamProperties()}
 	for i := range p.Partition {
@@ -127,7 +128,7 @@ func (p *program) replaceStream(s ops.Step, b *model.Break, create func(node int
 			p.mayBeMissingSince = min(p.mayBeMissingSince, b.From)
 		}
 	})
-	time.Sleep(time.Microsecond) // later operations are after the break
+	time.Sleep(time.Microsecond) // gives later operations a timestamp after the break
 	return err
 }
 
@@ -135,7 +136,8 @@ func (p *program) redeclare(s ops.Step) error {
 	return p.replaceStream(s, new(model.Break), func(node int) error { return p.declare(node, s.Route) })
 }
 
-// resetOffset runs the command reset_offset. Its refusal of an unknown name counts as a query.
+// resetOffset runs `warren ctl reset_offset`. If no offset is stored under the name, the refusal is recorded
+// as a query that returned 0.
 func (p *program) resetOffset(s ops.Step) error {
 	reset := &model.Number{Span: p.beginSpan(), Op: model.Reset, Name: s.Name}
 	p.withHistory(func(h *model.History) { h.Numbers = append(h.Numbers, reset) })

@@ -17,15 +17,15 @@ import (
 
 const (
 	pollInterval = 250 * time.Millisecond
-	// awaitTimeout is how long a healthy cluster may take for any result. It covers the nodes' sweep, which
-	// completes an interrupted deletion.
+	// awaitTimeout is how long a healthy cluster may take to reach an expected state. It is longer than the
+	// interval of the nodes' periodic cleanup, which completes an interrupted deletion.
 	awaitTimeout = 75 * time.Second
 )
 
-// errMessagesMissing ends a run whose history the model rejects.
+// errMissing is returned by readAll if the model still reports lost messages.
 var errMessagesMissing = errors.New("messages are missing")
 
-// pollUntilSuccess polls until try succeeds, and otherwise returns its last error.
+// pollUntilSuccess calls try until it returns nil. After awaitTimeout, it returns the last error.
 func pollUntilSuccess(try func() error) error {
 	for start := time.Now(); ; time.Sleep(max(pollInterval, time.Since(start)/5)) {
 		if err := try(); err == nil || time.Since(start) > awaitTimeout {
@@ -62,7 +62,7 @@ func (p *program) verify() error {
 	return p.readAll()
 }
 
-// redeclareIfMissing declares the stream again if it may have vanished.
+// redeclareIfMissing declares the stream again if a recovery or a delayed deletion may have removed it.
 func (p *program) redeclareIfMissing() error {
 	if p.mayBeMissingSince == model.Never {
 		return nil
@@ -79,8 +79,8 @@ func (p *program) redeclareIfMissing() error {
 	return p.declare(0, ops.Native)
 }
 
-// readAll adds a reader of each protocol and a single active consumer. It publishes until all readers are at
-// the end and no dead letter is missing.
+// readAll starts a stream protocol reader, an AMQP reader and a single active consumer. It then publishes
+// until every reader has reached the end of the stream and no dead letter is missing.
 func (p *program) readAll() error {
 	defer p.stopReaders()
 	time.Sleep(time.Microsecond)
@@ -128,7 +128,7 @@ func checkReadersCaughtUp(h *model.History, since time.Duration, firstNewID int)
 	return nil
 }
 
-// checkRetention requires that a policy removes the old segments.
+// checkRetention checks that a retention policy removes the old segments.
 func (p *program) checkRetention() error {
 	const messageBytes = 5000
 	if !p.Trimmed || p.SegmentBytes == 0 || p.SegmentBytes > messageBytes {

@@ -29,7 +29,7 @@ type program struct {
 	*workload
 	ops.Program
 	vhost     string
-	phaseErr  error // of a phase before or after the faults
+	phaseErr  error // error of a set-up or verification phase
 	sequencer runner.Sequencer
 	backup    *savedBackup
 	// restoreSteps are the steps that run during the restore.
@@ -41,8 +41,8 @@ type program struct {
 
 	mu      sync.Mutex // guards the remaining fields
 	history model.History
-	// mayBeMissingSince is the time from which the stream may disappear, after a recovery or a deletion with an
-	// unknown outcome.
+	// mayBeMissingSince is the time from which the stream may not exist, because of a recovery or a deletion
+	// with an unknown outcome.
 	mayBeMissingSince time.Duration
 }
 
@@ -152,7 +152,7 @@ func messageBody(m *model.Message) []byte {
 	return bytes.Repeat(unit, m.Bytes/len(unit)+1)[:m.Bytes]
 }
 
-// identifyMessage returns the ID of the message with a body, or -1.
+// identifyMessage returns the ID of the published message that has the received body, or -1.
 func identifyMessage(h *model.History, received []byte) int {
 	number, _, _ := bytes.Cut(received, []byte(";"))
 	id, err := strconv.Atoi(string(number))
@@ -162,7 +162,7 @@ func identifyMessage(h *model.History, received []byte) int {
 	return id
 }
 
-// read records one subscription in r, until ctx or the subscription ends.
+// read subscribes to the stream and records the deliveries in r, until ctx is done or the subscription ends.
 func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error {
 	*r = model.Reading{Span: p.beginSpan(), Step: s, EndedAt: model.Never}
 	since := time.Now().Add(-runner.Milliseconds(s.AgoMs))
@@ -182,7 +182,6 @@ func (p *program) read(ctx context.Context, s ops.Step, r *model.Reading) error 
 	return err
 }
 
-// recordSubscribed records that a subscription has begun.
 func (p *program) recordSubscribed(r *model.Reading) {
 	p.withHistory(func(h *model.History) { r.To, h.Readings = p.Now(), append(h.Readings, r) })
 }

@@ -43,7 +43,7 @@ func (p *program) readSTOMP(ctx context.Context, r *model.Reading) error {
 	frames := bufio.NewReader(conn)
 	setTimeout := func(d time.Duration) { _ = conn.SetDeadline(time.Now().Add(d)) }
 	send := func(command string, headers ...string) {
-		_, _ = conn.Write(remote.AppendSTOMP(nil, command, nil, headers...)) // a failure shows in the next read
+		_, _ = conn.Write(remote.AppendSTOMP(nil, command, nil, headers...)) // the next read reports a failed connection
 	}
 	expect := func(command string) (remote.STOMPFrame, error) {
 		f, err := remote.ReadSTOMP(frames)

@@ -23,15 +23,16 @@ import (
 type workload struct {
 	*runner.World
 	cluster  *cluster.Cluster
-	programs map[int]*program // those that have steps
+	programs map[int]*program // by program number; programs without steps are omitted
 	steps    sync.WaitGroup
 	// faultsRecorded guards recordFaults, which Report needs even if Verify was skipped.
 	faultsRecorded sync.Once
-	// violations are those of the cluster's files. The programs record their own.
+	// violations holds the failed checks of the cluster's stream files. Each program records its other
+	// violations itself.
 	violations []search.Violation
 }
 
-// New returns the stream workload of a world.
+// New returns a stream workload that runs in world.
 func New(world *runner.World) runner.Workload {
 	w := &workload{World: world, programs: map[int]*program{}}
 	for _, s := range schedule.StepsOf[*ops.Step](world.Schedule) {
@@ -53,14 +54,12 @@ func (w *workload) Configure(side int, cfg *node.Config) {
 	}
 }
 
-// SetUp implements runner.Workload.
 func (w *workload) SetUp() bool {
 	w.cluster = w.Clusters[0]
 	defer time.Sleep(runner.SetUpPause)
 	return w.runPhase((*program).setUp)
 }
 
-// Start implements runner.Workload.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := step.(*ops.Step)
 	return w.programs[s.Program].startStep(*s)
@@ -93,7 +92,6 @@ func (w *workload) TearDown(verified bool) {
 	}
 }
 
-// Report implements runner.Workload.
 func (w *workload) Report(result *search.Result) {
 	w.faultsRecorded.Do(w.recordFaults)
 	result.Violations = append(result.Violations, w.violations...)
@@ -126,7 +124,7 @@ func (w *workload) recordFaults() {
 	}
 }
 
-// checkReplicas requires that enough members have each segment file, with the same bytes.
+// checkReplicas checks that each segment file exists on enough nodes, and that all its copies are identical.
 func (w *workload) checkReplicas() error {
 	filesByNode := cluster.StreamFiles(w.cluster)
 	files := 0

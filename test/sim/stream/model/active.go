@@ -11,8 +11,8 @@ import (
 // rebalanceMax is how long a group may take to activate a consumer after one has joined or left.
 const rebalanceMax = 300 * time.Millisecond
 
-// checkActive requires that the active periods of single active consumers overlap only during faults, and
-// that a consumer finds the offset that its deactivated predecessor stored.
+// checkActive checks that two single active consumers of a group are active at the same time only during a
+// fault, and that a newly active consumer reads the offset that its predecessor stored.
 func (c *checker) checkActive() {
 	for i, a := range c.Readings {
 		for j, b := range c.Readings[:i] {
@@ -33,8 +33,9 @@ func (c *checker) checkActive() {
 	}
 }
 
-// checkActiveSelection requires that the partition index selects the active consumer of a stable group, whose members
-// are numbered in joining order. Without a super stream, the first member is active.
+// checkActiveSelection checks which consumer of a group is active at the given time, unless the group is
+// rebalancing. With members numbered in joining order, it must be the partition index modulo the group size,
+// or the first member if there is no super stream.
 func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 	var members []*Reading
 	rebalanceSpan := Span{at - rebalanceMax, at}

@@ -16,7 +16,7 @@ import (
 // Never is the end of a span that has not ended, or whose outcome is unknown.
 const Never = time.Duration(math.MaxInt64 / 2)
 
-// Span is a period, in the time since the start of the run.
+// Span is a time interval. Times are measured from the start of the run.
 type Span struct{ From, To time.Duration }
 
 func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
@@ -36,7 +36,8 @@ type History struct {
 	Faults []Span
 	// ClocksJumped is set if chunk timestamps and segment ages are unreliable.
 	ClocksJumped bool
-	// Complete is set if the last generation was read to its end, after all dead letters had time to arrive.
+	// Complete is set if readers reached the end of the final stream, after all dead letters had time to
+	// arrive.
 	Complete bool
 }
 
@@ -66,8 +67,9 @@ func (m *Message) storedBy() time.Duration {
 	return m.To
 }
 
-// Reading is one subscription, or one active period of a single active consumer. Its span ends when the
-// broker has accepted it, or with the first delivery of the active period.
+// Reading is one subscription, or one active period of a single active consumer. Its span covers only its
+// start: the span ends when the broker accepts the subscription, or at the first delivery of the active
+// period.
 type Reading struct {
 	Span
 	Step ops.Step
@@ -88,11 +90,11 @@ type Reading struct {
 type Delivery struct {
 	At     time.Duration
 	Offset int
-	// ID is that of the message, or -1 if the content differs from every published message.
+	// ID is the message's ID, or -1 if the content matches no published message.
 	ID int
 }
 
-// NumberOp is an operation on a number that a stream keeps under a name.
+// NumberOp is an operation on a consumer's stored offset or a publisher's sequence number.
 type NumberOp string
 
 // The operations. Each Store writes a unique value, and counts as complete when a query has returned that
@@ -104,7 +106,7 @@ const (
 	QuerySequence NumberOp = "query sequence"
 )
 
-// Number is one NumberOp. The value 0 stands for an unknown name.
+// Number records one NumberOp and its value. The value is 0 if nothing is stored under Name.
 type Number struct {
 	Span
 	Op    NumberOp
@@ -118,8 +120,8 @@ type Policy struct {
 	ops.Retention
 }
 
-// Break is a period in which the stream was replaced. It separates two generations, each with its own
-// offsets.
+// Break is a period in which the stream was deleted and recreated, restored, or recovered. It separates two
+// generations of the stream, each with its own offsets.
 type Break struct {
 	Span
 	// Recovery is set if the cluster lost data. The next generation may continue any earlier one from any

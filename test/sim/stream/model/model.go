@@ -40,7 +40,8 @@ func (c *checker) addViolation(property, format string, args ...any) {
 	c.violations = append(c.violations, Violation{property, fmt.Sprintf(format, args...)})
 }
 
-// generation is the stream between two breaks. Operations that overlap a break belong to no generation.
+// generation is the lifetime of the stream between two breaks, that is, deletions, restores or recoveries.
+// Operations that overlap a break belong to no generation.
 type generation struct {
 	*checker
 	Span

@@ -47,7 +47,7 @@ func TestCheck(t *testing.T) {
 		return func(h *History) { h.Readings[0].Step.Start = s }
 	}
 	withSecondReader := func(h *History) { h.Readings = append(h.Readings, validHistory().Readings...) }
-	// withRestore makes the reader see a restore of a backup that has all five messages.
+	// withRestore makes the reader read a stream that was restored from a backup with all five messages.
 	withRestore := func(abandoned bool) func(*History) {
 		return func(h *History) {
 			original, backup := validHistory().Readings[0], atSecond(6)
@@ -56,7 +56,7 @@ func TestCheck(t *testing.T) {
 			h.Messages[4].Reference, h.Messages[4].Sequence = "name", 5
 		}
 	}
-	// withActiveConsumer has two consumers of partition 1, of which one is active.
+	// withActiveConsumer adds two consumers of partition 1, and makes the one at the given index active.
 	withActiveConsumer := func(active int) func(*History) {
 		return func(h *History) {
 			h.Program.Partition = 1
@@ -105,7 +105,7 @@ func TestCheck(t *testing.T) {
 		}
 		violations := Check(h)
 		if c.want == "" && len(violations) > 0 || c.want != "" && !slices.ContainsFunc(violations, func(v Violation) bool { return v.Property == c.want }) {
-			t.Errorf("%s: got %v, want %q", name, violations, c.want)
+			t.Errorf("%s: violations = %v, want property %q", name, violations, c.want)
 		}
 	}
 }

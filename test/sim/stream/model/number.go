@@ -15,7 +15,8 @@ func (l *generation) checkOffsetAndSequenceQueries() {
 	}
 }
 
-// checkSequence requires a publishing ID that was sent, and is not below a confirmed one.
+// checkSequence checks that a sequence query returned a value between the highest confirmed and the highest
+// sent publishing ID.
 func (l *generation) checkSequence(query *Number) {
 	var minSequence, maxSequence uint64
 	for _, m := range l.Messages {
@@ -32,7 +33,8 @@ func (l *generation) checkSequence(query *Number) {
 	}
 }
 
-// isPossibleValue reports whether the value of a query was written, and not certainly replaced before the query.
+// isPossibleValue reports whether an offset query returned a value that was stored and may not have been
+// overwritten before the query.
 func (l *generation) isPossibleValue(query *Number) bool {
 	writes := slices.DeleteFunc(slices.Clone(l.Numbers), func(n *Number) bool { return n.Name != query.Name || n.Op != Store && n.Op != Reset })
 	notOverwritten := func(written Span) bool {

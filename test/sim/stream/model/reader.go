@@ -29,7 +29,7 @@ func (l *generation) checkReaders() {
 	}
 }
 
-// lastMissed returns the highest offset of a range that the reader's filter selects, or -1.
+// lastMissed returns the highest offset in [from, below) that passes the reader's filter, or -1.
 func (l *generation) lastMissed(r *Reading, from, below int) int {
 	for offset := below - 1; offset >= from; offset-- {
 		m := l.log[offset]

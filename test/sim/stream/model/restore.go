@@ -16,7 +16,7 @@ func (l *generation) checkRestore(generations []*generation) {
 	if i < 0 {
 		return
 	}
-	restoredEnd := 0 // of the restored part
+	restoredEnd := 0 // the offset after the last restored message
 	for offset, m := range l.log {
 		if m.From > l.createdBy.From {
 			continue
@@ -60,7 +60,8 @@ func (l *generation) sequenceCovers(m *Message) bool {
 	})
 }
 
-// BackupHasOffset reports whether a backup certainly has the offset of the tracked readers with a name.
+// BackupHasOffset reports whether the backup taken during the given span certainly contains the stored offset
+// of the named consumer.
 func (h *History) BackupHasOffset(name string, backup Span) bool {
 	return slices.ContainsFunc(h.Readings, func(r *Reading) bool {
 		return r.Step.Name == name && r.To < backup.From &&

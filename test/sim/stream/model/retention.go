@@ -54,7 +54,8 @@ func (l *generation) segmentStart(offset int) (start int) {
 	return start
 }
 
-// bytesFrom bounds the size that the stream had at a time, without the offsets below start.
+// bytesFrom returns an upper bound for the size of the stream at the given time, counting only offsets from
+// start on.
 func (l *generation) bytesFrom(start int, at time.Duration) (bytes int) {
 	for _, m := range l.Messages {
 		if offset, seen := l.offsets[m]; m.From <= at && (!seen || offset >= start) {

@@ -76,7 +76,7 @@ func (g generator) randomRetention() Retention {
 	return pick(g, Retention{Bytes: pick(g, 1, 2000, 20_000, 1<<30)}, Retention{Seconds: pick(g, 1, 3, 3600)}, Retention{Bytes: 50_000, Seconds: 5})
 }
 
-// randomStep draws a step of a client or an operator.
+// randomStep returns a random client or operator step. If keepAll is set, the step removes no messages.
 func (g generator) randomStep(keepAll bool) Step {
 	ops := []Op{Publish, Publish, Publish, Publish, Publish, Publish, Publish, Read, Read, Read, Read, Read, StoreOffset, pick(g, QueryOffset, QueryOffset, Backup)}
 	if !keepAll {
@@ -101,7 +101,7 @@ func (g generator) randomStep(keepAll bool) Step {
 func (g generator) fillPublish(s *Step) {
 	s.Route, s.Filter = pick(g, Native, Native, Native, Native, Direct, Direct, Fanout, DeadLetter), pick(g, "", "", "red", "green")
 	s.Count, s.Batch, s.Bytes = pick(g, 1, 3, 8, 20, 40), pick(g, 1, 1, 3, 10), pick(g, 0, 20, 20, 20, 300, 300, 9000)
-	if g.chance(0.02) { // larger than a chunk; three of them give a segment a second mark
+	if g.chance(0.02) { // each message is larger than a chunk, and three of them add a second index mark to a segment
 		s.Count, s.Batch, s.Bytes = 3, 1, 600_000
 		return
 	}

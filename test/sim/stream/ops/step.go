@@ -25,11 +25,11 @@ type Op string
 
 // The actions. Each uses a new connection.
 const (
-	Publish     Op = "publish"      // Count messages in batches of Batch, GapMs apart
-	Read        Op = "read"         // for LastsMs, or with 0 until the end of the run
-	StoreOffset Op = "store_offset" // under Name, followed by a query
+	Publish     Op = "publish"      // publishes Count messages in batches of Batch, GapMs apart
+	Read        Op = "read"         // reads for LastsMs, or until the end of the run if LastsMs is 0
+	StoreOffset Op = "store_offset" // stores an offset under Name, and queries it
 	QueryOffset Op = "query_offset"
-	ResetOffset Op = "reset_offset" // with the start Tracked, between the readers called Name
+	ResetOffset Op = "reset_offset" // if Start is Tracked, it runs in order with the readers called Name
 	SetPolicy   Op = "set_policy"
 	ClearPolicy Op = "clear_policy"
 	Redeclare   Op = "redeclare" // deletes the stream, and declares it again
