@@ -44,20 +44,20 @@ type fixture struct {
 
 func simulate(t *testing.T, nodes int, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &fixture{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
+		f := &fixture{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
 			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
 		}}))}
 		defer func() {
-			for _, s := range w.sockets {
+			for _, s := range f.sockets {
 				s.Close()
 			}
-			w.Stop()
-			if strings.Contains(w.Log(), "panic") {
-				t.Error(w.Log())
+			f.Stop()
+			if strings.Contains(f.Log(), "panic") {
+				t.Error(f.Log())
 			}
 		}()
-		test(w)
+		test(f)
 	})
 }
 
@@ -68,15 +68,15 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-func (w *fixture) checkEqual(what string, got, want any) {
-	w.t.Helper()
+func (f *fixture) checkEqual(what string, got, want any) {
+	f.t.Helper()
 	if fmt.Sprint(got) != fmt.Sprint(want) {
-		w.t.Errorf("%s: got %v, want %v", what, got, want)
+		f.t.Errorf("%s: got %v, want %v", what, got, want)
 	}
 }
 
-func (w *fixture) request(node int, method, path, body string) (status int, response []byte) {
-	client, base := w.HTTP(node)
+func (f *fixture) request(node int, method, path, body string) (status int, response []byte) {
+	client, base := f.HTTP(node)
 	req := must(http.NewRequest(method, base+path, strings.NewReader(body)))
 	req.SetBasicAuth("guest", "guest")
 	resp := must(client.Do(req))
@@ -85,7 +85,7 @@ func (w *fixture) request(node int, method, path, body string) (status int, resp
 }
 
 // ctl runs a `warren ctl` command on node 1. Arguments that contain an equals sign are passed as options.
-func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
+func (f *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 	req := api.Request{Verb: verb, VHost: "/", Options: map[string]string{}}
 	for _, word := range words {
 		if option, value, found := strings.Cut(word, "="); found {
@@ -94,13 +94,13 @@ func (w *fixture) ctl(verb string, words ...string) (r api.Reply, ok bool) {
 			req.Args = append(req.Args, word)
 		}
 	}
-	status, response := w.request(1, "POST", api.ControlPath, string(must(json.Marshal(req))))
+	status, response := f.request(1, "POST", api.ControlPath, string(must(json.Marshal(req))))
 	return r, json.Unmarshal(response, &r) == nil && status == http.StatusOK
 }
 
 // listRows runs a list command and returns the given columns of its result.
-func (w *fixture) listRows(columns, verb string, words ...string) string {
-	r, _ := w.ctl(verb, words...)
+func (f *fixture) listRows(columns, verb string, words ...string) string {
+	r, _ := f.ctl(verb, words...)
 	var rows []string
 	for _, row := range r.Rows {
 		var values []string
@@ -113,24 +113,24 @@ func (w *fixture) listRows(columns, verb string, words ...string) string {
 }
 
 // leader returns the node that leads a stream.
-func (w *fixture) leader(stream string) (node int) {
+func (f *fixture) leader(stream string) (node int) {
 	var q struct{ Leader string }
-	_, response := w.request(1, "GET", "/api/queues/%2F/"+stream, "")
+	_, response := f.request(1, "GET", "/api/queues/%2F/"+stream, "")
 	if json.Unmarshal(response, &q) != nil {
-		w.t.Fatalf("%s", response)
+		f.t.Fatalf("%s", response)
 	}
 	must(fmt.Sscanf(strings.TrimPrefix(q.Leader, "rabbit@"), "node%d", &node))
 	return node
 }
 
-func (w *fixture) login(node int, user string) (*wire.Client, net.Conn) {
-	socket := must(w.Dial(w.t.Context(), node, streamPort))
-	w.sockets = append(w.sockets, socket)
+func (f *fixture) login(node int, user string) (*wire.Client, net.Conn) {
+	socket := must(f.Dial(f.t.Context(), node, streamPort))
+	f.sockets = append(f.sockets, socket)
 	return must(wire.Connect(socket, user, user, "/")), socket
 }
 
-func (w *fixture) connect(node int) *wire.Client {
-	c, _ := w.login(node, "guest")
+func (f *fixture) connect(node int) *wire.Client {
+	c, _ := f.login(node, "guest")
 	return c
 }
 
@@ -143,33 +143,33 @@ func responseCode(c *wire.Client, r wire.Request) wire.Code {
 }
 
 // publish appends one message, and waits until the followers have learned of its commit.
-func (w *fixture) publish(node int, stream string) {
-	w.publishConfirmed(node, stream)
+func (f *fixture) publish(node int, stream string) {
+	f.publishConfirmed(node, stream)
 	<-time.After(2 * time.Second)
 }
 
 // publishConfirmed publishes a message, and waits for its confirm.
-func (w *fixture) publishConfirmed(node int, stream string) {
-	c := w.connect(node)
+func (f *fixture) publishConfirmed(node int, stream string) {
+	c := f.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))
 	must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte("m"))}}}))
-	w.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+	f.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
 }
 
-func (w *fixture) recordEvent(event string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.events = append(w.events, event)
+func (f *fixture) recordEvent(event string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.events = append(f.events, event)
 }
 
 // expectEvents waits, and then checks the events since the last call.
-func (w *fixture) expectEvents(wait time.Duration, want string) {
-	w.t.Helper()
+func (f *fixture) expectEvents(wait time.Duration, want string) {
+	f.t.Helper()
 	<-time.After(wait)
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.checkEqual("events", strings.Join(w.events, " "), want)
-	w.events = nil
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.checkEqual("events", strings.Join(f.events, " "), want)
+	f.events = nil
 }
 
 // consumer behaves like the client libraries: it resumes after the stored offset, and stores its own offset
@@ -189,17 +189,17 @@ func subscribeRequest(stream, superStream string) *wire.Subscribe {
 	return &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}, Credit: 100, Properties: properties}
 }
 
-func (w *fixture) consume(name string, node int, stream, superStream string, deactivationDelay time.Duration) *consumer {
+func (f *fixture) consume(name string, node int, stream, superStream string, deactivationDelay time.Duration) *consumer {
 	c := &consumer{name: name, stream: stream, deactivationDelay: deactivationDelay}
-	c.Client, c.socket = w.login(node, "guest")
+	c.Client, c.socket = f.login(node, "guest")
 	must(c.Call(subscribeRequest(stream, superStream)))
-	go c.run(w)
+	go c.run(f)
 	return c
 }
 
 // run handles the broker's commands until the socket fails. It ignores write errors, because the next read
 // fails too.
-func (c *consumer) run(w *fixture) {
+func (c *consumer) run(f *fixture) {
 	var activation *wire.Response
 	var store []wire.Command
 	for {
@@ -209,7 +209,7 @@ func (c *consumer) run(w *fixture) {
 		}
 		switch m := cmd.(type) {
 		case *wire.Deliver:
-			w.recordEvent(fmt.Sprint(c.name, m.First()))
+			f.recordEvent(fmt.Sprint(c.name, m.First()))
 			store = []wire.Command{&wire.StoreOffset{Reference: "group", Stream: c.stream, Offset: m.First()}}
 		case *wire.Response:
 			if m.To != wire.KeyQueryOffset {
@@ -221,12 +221,12 @@ func (c *consumer) run(w *fixture) {
 			_ = c.Send(activation)
 		case *wire.ConsumerUpdate:
 			if m.Active {
-				w.recordEvent(c.name + "+")
+				f.recordEvent(c.name + "+")
 				activation = wire.ResponseTo(m, wire.OK)
 				_ = c.Send(&wire.QueryOffset{Reference: "group", Stream: c.stream})
 				continue
 			}
-			w.recordEvent(c.name + "-")
+			f.recordEvent(c.name + "-")
 			if c.deactivationDelay != neverRespond {
 				<-time.After(c.deactivationDelay)
 				_ = c.Send(slices.Concat(store, []wire.Command{wire.ResponseTo(m, wire.OK)})...)

@@ -13,19 +13,19 @@ import (
 // node's metadata still lists the stream. A request to delete the stream through that node must not delete
 // the queue.
 func TestDeleteKeepsQueueWithSameName(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		must(w.connect(1).Call(&wire.Create{Stream: "s"}))
-		isolatedClient := w.connect(3)
+	simulate(t, 3, func(f *fixture) {
+		must(f.connect(1).Call(&wire.Create{Stream: "s"}))
+		isolatedClient := f.connect(3)
 		<-time.After(5 * time.Second)
 		const isolation = 30 * time.Second
 		isolationAlmostOver := time.After(isolation - time.Second)
-		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: 2, Lasts: isolation})
+		go f.Inject(fault.Fault{Kind: fault.Isolate, Node: 2, Lasts: isolation})
 		<-time.After(15 * time.Second)
-		must(w.connect(1).Call(&wire.Delete{Stream: "s"}))
-		status, _ := w.request(1, "PUT", "/api/queues/%2F/s", `{"durable":true}`)
-		w.checkEqual("status of the queue declaration", status, http.StatusCreated)
+		must(f.connect(1).Call(&wire.Delete{Stream: "s"}))
+		status, _ := f.request(1, "PUT", "/api/queues/%2F/s", `{"durable":true}`)
+		f.checkEqual("status of the queue declaration", status, http.StatusCreated)
 		<-isolationAlmostOver
-		w.checkEqual("response code of the stream deletion", responseCode(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
-		w.checkEqual("queues", w.queueNames(), "s")
+		f.checkEqual("response code of the stream deletion", responseCode(isolatedClient, &wire.Delete{Stream: "s"}), wire.StreamDoesNotExist)
+		f.checkEqual("queues", f.queueNames(), "s")
 	})
 }

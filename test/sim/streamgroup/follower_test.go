@@ -12,15 +12,15 @@ import (
 // follower of the commit only after 500 ms or more.
 func TestFollowerDeliversLastMessagePromptly(t *testing.T) {
 	for node := 1; node <= 3; node++ {
-		simulate(t, 3, func(w *fixture) {
-			must(w.connect(1).Call(&wire.Create{Stream: "s"}))
+		simulate(t, 3, func(f *fixture) {
+			must(f.connect(1).Call(&wire.Create{Stream: "s"}))
 			<-time.After(10 * time.Second) // waits for the new groups to balance their leaders, and for earlier leases to expire
-			w.publish(1, "s")
-			w.consume("a", node, "s", "", 0)
-			w.expectEvents(shortWait, "a+ a0")
+			f.publish(1, "s")
+			f.consume("a", node, "s", "", 0)
+			f.expectEvents(shortWait, "a+ a0")
 			for offset := 1; offset <= 3; offset++ {
-				w.publishConfirmed(1, "s")
-				w.expectEvents(100*time.Millisecond, fmt.Sprint("a", offset))
+				f.publishConfirmed(1, "s")
+				f.expectEvents(100*time.Millisecond, fmt.Sprint("a", offset))
 			}
 		})
 	}

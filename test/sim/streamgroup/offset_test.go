@@ -13,11 +13,11 @@ import (
 // a brief isolation of the first node delays the store.
 func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 	for _, leaveRequest := range []wire.Request{&wire.Unsubscribe{}, &wire.Close{Code: wire.OK}} {
-		simulate(t, 3, func(w *fixture) {
-			_, second, third := w.createSuperStream()
-			c, successor := w.connect(second), w.connect(third)
+		simulate(t, 3, func(f *fixture) {
+			_, second, third := f.createSuperStream()
+			c, successor := f.connect(second), f.connect(third)
 			must(c.Call(&wire.Subscribe{Stream: "s-1", Offset: wire.OffsetSpec{Type: wire.OffsetNext}}))
-			go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 200 * time.Millisecond})
+			go f.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 200 * time.Millisecond})
 			<-time.After(time.Millisecond)
 			must(0, c.Send(&wire.StoreOffset{Stream: "s-1", Reference: "r", Offset: 7}))
 			must(c.Call(leaveRequest))
@@ -26,7 +26,7 @@ func TestOffsetVisibleAfterConsumerLeaves(t *testing.T) {
 				t.Errorf("after %s: %v", leaveRequest.Key(), err)
 				return
 			}
-			w.checkEqual(fmt.Sprint("the offset after ", leaveRequest.Key()), stored.Number, 7)
+			f.checkEqual(fmt.Sprint("the offset after ", leaveRequest.Key()), stored.Number, 7)
 		})
 	}
 }

@@ -16,28 +16,28 @@ import (
 // A new publisher queries the last stored sequence and continues after it. It must lose no message when
 // entries that the previous publisher left on an isolated node arrive later.
 func TestLateEntriesAreFenced(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		_, second, third := w.createSuperStream()
+	simulate(t, 3, func(f *fixture) {
+		_, second, third := f.createSuperStream()
 		send := func(c *wire.Client, id uint64, text string) {
 			must(0, c.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte(text))}}}))
 		}
 		sendConfirmed := func(c *wire.Client, id uint64, text string) {
 			send(c, id, text)
-			w.checkEqual(text, must(c.Next()).Key(), wire.KeyPublishConfirm)
+			f.checkEqual(text, must(c.Next()).Key(), wire.KeyPublishConfirm)
 		}
-		oldClient, socket := w.login(second, "guest")
+		oldClient, socket := f.login(second, "guest")
 		must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		sendConfirmed(oldClient, 1, "old1")
-		go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
+		go f.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
 		<-time.After(time.Millisecond)
 		for id := range uint64(3) {
 			send(oldClient, 2+id, "stale")
 		}
 		socket.Close()
 		<-time.After(30 * time.Second)
-		c := w.connect(third)
+		c := f.connect(third)
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		w.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 1)
+		f.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 1)
 		sendConfirmed(c, 2, "new2")
 		<-time.After(60 * time.Second)
 		sendConfirmed(c, 3, "new3")
@@ -52,18 +52,18 @@ func TestLateEntriesAreFenced(t *testing.T) {
 				got = append(got, string(e.Data()))
 			}
 		}
-		w.checkEqual("messages", got, "[old1 new2 new3 new4 new5]")
+		f.checkEqual("messages", got, "[old1 new2 new3 new4 new5]")
 
 		// A later declaration with the same reference closes the publisher.
-		other := w.connect(second)
+		other := f.connect(second)
 		must(c.Call(&wire.Unsubscribe{}))
 		must(other.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		sendConfirmed(other, 8, strings.Repeat("large", 150_000))
 		for _, text := range []string{"small", strings.Repeat("large", 150_000)} {
 			send(c, 9, text)
-			w.checkEqual("the response to a fenced publisher", must(c.Next()).Key(), wire.KeyMetadataUpdate)
+			f.checkEqual("the response to a fenced publisher", must(c.Next()).Key(), wire.KeyMetadataUpdate)
 			must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-			w.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 8)
+			f.checkEqual("sequence", must(c.Call(&wire.QueryPublisherSequence{Stream: "s-1", Reference: "p"})).Number, 8)
 			c, other = other, c
 		}
 		sendConfirmed(other, 9, "after a new declaration")
@@ -73,23 +73,23 @@ func TestLateEntriesAreFenced(t *testing.T) {
 // isolateWithPendingEntries isolates a node that holds uncommitted messages with the publishing IDs 2 to 4
 // from the publisher named "p". The isolation lasts another 30 seconds. It returns a client that is connected
 // to another node.
-func (w *fixture) isolateWithPendingEntries() *wire.Client {
-	_, second, third := w.createSuperStream()
-	oldClient, socket := w.login(second, "guest")
+func (f *fixture) isolateWithPendingEntries() *wire.Client {
+	_, second, third := f.createSuperStream()
+	oldClient, socket := f.login(second, "guest")
 	must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 	send := func(id uint64) {
 		must(0, oldClient.Send(&wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("old"))}}}))
 	}
 	send(1)
-	w.checkEqual("the response to a publish", must(oldClient.Next()).Key(), wire.KeyPublishConfirm)
-	go w.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
+	f.checkEqual("the response to a publish", must(oldClient.Next()).Key(), wire.KeyPublishConfirm)
+	go f.Inject(fault.Fault{Kind: fault.Isolate, Node: second - 1, Lasts: 60 * time.Second})
 	<-time.After(time.Millisecond)
 	for id := range uint64(3) {
 		send(2 + id)
 	}
 	socket.Close()
 	<-time.After(30 * time.Second)
-	return w.connect(third)
+	return f.connect(third)
 }
 
 func querySequence(c *wire.Client) uint64 {
@@ -98,64 +98,64 @@ func querySequence(c *wire.Client) uint64 {
 
 // The Go client queries the sequence first, and continues after it once the declaration has succeeded.
 func TestDeclareFailsAfterStaleSequence(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		c, declare := w.isolateWithPendingEntries(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
+	simulate(t, 3, func(f *fixture) {
+		c, declare := f.isolateWithPendingEntries(), &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}
 		<-time.After(29 * time.Second)
-		w.checkEqual("the sequence during the isolation", querySequence(c), 1)
-		for other := w.connect(w.leader("s-1")); querySequence(other) < 4; {
+		f.checkEqual("the sequence during the isolation", querySequence(c), 1)
+		for other := f.connect(f.leader("s-1")); querySequence(other) < 4; {
 			<-time.After(100 * time.Millisecond)
 		}
-		w.checkEqual("the first declaration", responseCode(c, declare), wire.StreamNotAvailable)
-		w.checkEqual("the sequence", querySequence(c), 4)
-		w.checkEqual("the second declaration", responseCode(c, declare), wire.OK)
+		f.checkEqual("the first declaration", responseCode(c, declare), wire.StreamNotAvailable)
+		f.checkEqual("the sequence", querySequence(c), 4)
+		f.checkEqual("the second declaration", responseCode(c, declare), wire.OK)
 	})
 }
 
 // A proxy or a retransmission can deliver the frames of a dead connection after the publisher has
 // reconnected.
 func TestLateFramesOnSameNodeAreFenced(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
+	simulate(t, 1, func(f *fixture) {
 		publish := func(id uint64) *wire.Publish {
 			return &wire.Publish{Entries: []mq.StreamEntry{{ID: id, Entry: chunk.AppendEntry(nil, []byte("m"))}}}
 		}
-		oldClient, socket := w.login(1, "guest")
+		oldClient, socket := f.login(1, "guest")
 		must(oldClient.Call(&wire.Create{Stream: "s-1"}))
 		must(oldClient.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
-		c := w.connect(1)
+		c := f.connect(1)
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		next := querySequence(c) + 1
 		must(0, oldClient.Send(publish(1), publish(2), publish(3)))
 		socket.Close()
 		<-time.After(time.Second)
 		must(0, c.Send(publish(next)))
-		w.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
-		w.checkEqual("the last stored ID", querySequence(c), next)
+		f.checkEqual("the response to a publish", must(c.Next()).Key(), wire.KeyPublishConfirm)
+		f.checkEqual("the last stored ID", querySequence(c), next)
 	})
 }
 
 func TestFenceOutlastsOtherReferences(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		c := w.isolateWithPendingEntries()
+	simulate(t, 3, func(f *fixture) {
+		c := f.isolateWithPendingEntries()
 		must(c.Call(&wire.DeclarePublisher{Stream: "s-1", Reference: "p"}))
 		for i := range 1100 {
 			must(c.Call(&wire.DeclarePublisher{Publisher: 1, Stream: "s-1", Reference: strconv.Itoa(i)}))
 			must(c.Call(&wire.DeletePublisher{Publisher: 1}))
 		}
 		<-time.After(60 * time.Second)
-		w.checkEqual("the sequence", querySequence(c), 1)
+		f.checkEqual("the sequence", querySequence(c), 1)
 	})
 }
 
 // Simultaneous declarations get the same epoch from the leader. If both stayed valid, the messages of
 // one publisher would be confirmed and dropped as duplicates of the other's.
 func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		_, second, _ := w.createSuperStream()
-		clients := []*wire.Client{w.connect(second), w.connect(second)}
+	simulate(t, 3, func(f *fixture) {
+		_, second, _ := f.createSuperStream()
+		clients := []*wire.Client{f.connect(second), f.connect(second)}
 		var declarations sync.WaitGroup
 		for _, c := range clients {
 			declarations.Go(func() {
-				w.checkEqual("a declaration", responseCode(c, &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}), wire.OK)
+				f.checkEqual("a declaration", responseCode(c, &wire.DeclarePublisher{Stream: "s-1", Reference: "p"}), wire.OK)
 			})
 		}
 		declarations.Wait()
@@ -166,6 +166,6 @@ func TestSimultaneousDeclarationsLeaveOnePublisher(t *testing.T) {
 				confirms++
 			}
 		}
-		w.checkEqual("the confirms of ID 1", confirms, 1)
+		f.checkEqual("the confirms of ID 1", confirms, 1)
 	})
 }

@@ -22,8 +22,8 @@ func liveBytes() int64 {
 
 func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 	const subscriptions, chunks = 64, 4
-	simulate(t, 1, func(w *fixture) {
-		c := w.connect(1)
+	simulate(t, 1, func(f *fixture) {
+		c := f.connect(1)
 		must(c.Call(&wire.Create{Stream: "s"}))
 		must(c.Call(&wire.DeclarePublisher{Stream: "s"}))
 		for range chunks {
@@ -47,7 +47,7 @@ func TestStalledSubscriptionsFreeTheirBuffers(t *testing.T) {
 			checkStalledMemory("socket buffer space")
 			for range subscriptions * credit {
 				d := must(c.Next()).(*wire.Deliver)
-				w.checkEqual("offset", d.First(), nextOffsets[d.Subscription])
+				f.checkEqual("offset", d.First(), nextOffsets[d.Subscription])
 				nextOffsets[d.Subscription]++
 			}
 			checkStalledMemory("credit")

@@ -17,32 +17,32 @@ func superStreamRequest(name, partitions, keys string) *wire.CreateSuperStream {
 	return &wire.CreateSuperStream{Name: name, Partitions: strings.Fields(partitions), BindingKeys: strings.Fields(keys)}
 }
 
-func (w *fixture) queueNames() string { return w.listRows("name", "list_queues", "name") }
+func (f *fixture) queueNames() string { return f.listRows("name", "list_queues", "name") }
 
 func TestSuperStreamRoutesAndIsDeleted(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
-		c := w.connect(1)
+	simulate(t, 1, func(f *fixture) {
+		c := f.connect(1)
 		must(c.Call(superStreamRequest("s", "z y x", "1 2 2")))
-		w.checkEqual("partitions", must(c.Call(&wire.Partitions{SuperStream: "s"})).Names, "[z y x]")
-		w.checkEqual("route", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
-		w.checkEqual("two routes", len(must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "2"})).Names), 2)
-		w.checkEqual("no route", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: strings.Repeat("k", 300)})).Names, "[]")
-		w.request(1, "PUT", "/api/queues/%2F/queue", `{"durable":true}`)
-		w.request(1, "POST", "/api/bindings/%2F/e/s/q/queue", `{"routing_key":"1"}`)
-		w.checkEqual("route with a bound non-stream queue", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
+		f.checkEqual("partitions", must(c.Call(&wire.Partitions{SuperStream: "s"})).Names, "[z y x]")
+		f.checkEqual("route", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
+		f.checkEqual("two routes", len(must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "2"})).Names), 2)
+		f.checkEqual("no route", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: strings.Repeat("k", 300)})).Names, "[]")
+		f.request(1, "PUT", "/api/queues/%2F/queue", `{"durable":true}`)
+		f.request(1, "POST", "/api/bindings/%2F/e/s/q/queue", `{"routing_key":"1"}`)
+		f.checkEqual("route with a bound non-stream queue", must(c.Call(&wire.Route{SuperStream: "s", RoutingKey: "1"})).Names, "[z]")
 		must(c.Call(&wire.DeleteSuperStream{Name: "s"}))
-		w.checkEqual("queues", w.queueNames(), "queue")
+		f.checkEqual("queues", f.queueNames(), "queue")
 		for _, r := range []wire.Request{&wire.DeleteSuperStream{Name: "s"}, &wire.Partitions{SuperStream: "s"}, &wire.Route{SuperStream: "s"}} {
-			w.checkEqual(r.Key().String(), responseCode(c, r), wire.StreamDoesNotExist)
+			f.checkEqual(r.Key().String(), responseCode(c, r), wire.StreamDoesNotExist)
 		}
 	})
 }
 
 func TestFailedCreationChangesNothing(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
-		c := w.connect(1)
+	simulate(t, 1, func(f *fixture) {
+		c := f.connect(1)
 		must(c.Call(superStreamRequest("old", "old-0", "0")))
-		w.ctl("set_vhost_limits", `{"max-queues":3}`)
+		f.ctl("set_vhost_limits", `{"max-queues":3}`)
 		badAge := superStreamRequest("s", "a", "0")
 		badAge.Arguments = wire.Properties{{Key: "max-age", Value: "x"}}
 		for request, want := range map[*wire.CreateSuperStream]wire.Code{
@@ -56,73 +56,73 @@ func TestFailedCreationChangesNothing(t *testing.T) {
 			superStreamRequest("s", "a b over-the-limit", "0 1 2"): wire.PreconditionFailed,
 			badAge: wire.PreconditionFailed,
 		} {
-			w.checkEqual(fmt.Sprint(request), responseCode(c, request), want)
+			f.checkEqual(fmt.Sprint(request), responseCode(c, request), want)
 		}
-		w.checkEqual("queues", w.queueNames(), "old-0")
-		w.checkEqual("partitions of the rejected super stream", responseCode(c, &wire.Partitions{SuperStream: "s"}), wire.StreamDoesNotExist)
+		f.checkEqual("queues", f.queueNames(), "old-0")
+		f.checkEqual("partitions of the rejected super stream", responseCode(c, &wire.Partitions{SuperStream: "s"}), wire.StreamDoesNotExist)
 	})
 }
 
 func TestConcurrentCreateKeepsWinnerStreams(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
-		must(w.connect(1).Call(&wire.Create{Stream: "first"}))
+	simulate(t, 3, func(f *fixture) {
+		must(f.connect(1).Call(&wire.Create{Stream: "first"}))
 		var wg sync.WaitGroup
 		codes := make([]wire.Code, 3)
-		for i, c := range []*wire.Client{w.connect(1), w.connect(2), w.connect(3)} {
+		for i, c := range []*wire.Client{f.connect(1), f.connect(2), f.connect(3)} {
 			wg.Go(func() {
 				codes[i] = responseCode(c, superStreamRequest(fmt.Sprint("s", i), fmt.Sprint("own", i, " shared"), "0 1"))
 			})
 		}
 		wg.Wait()
-		c, queues := w.connect(1), "first"
+		c, queues := f.connect(1), "first"
 		for i, result := range codes {
 			r, _ := c.Call(&wire.Partitions{SuperStream: fmt.Sprint("s", i)})
 			if result == wire.OK {
-				w.checkEqual("the winner's partitions", r.Names, []string{fmt.Sprint("own", i), "shared"})
+				f.checkEqual("the winner's partitions", r.Names, []string{fmt.Sprint("own", i), "shared"})
 				queues += fmt.Sprint("; own", i, "; shared")
 			} else {
-				w.checkEqual("a loser's codes", []wire.Code{result, r.Code}, []wire.Code{wire.StreamExists, wire.StreamDoesNotExist})
+				f.checkEqual("a loser's codes", []wire.Code{result, r.Code}, []wire.Code{wire.StreamExists, wire.StreamDoesNotExist})
 			}
 		}
-		w.checkEqual("queues", w.queueNames(), queues)
-		w.checkEqual("winners", strings.Count(queues, "shared"), 1)
+		f.checkEqual("queues", f.queueNames(), queues)
+		f.checkEqual("winners", strings.Count(queues, "shared"), 1)
 	})
 }
 
 // When two requests create the same super stream, the failing request must not add partitions. Otherwise
 // clients could publish to such a partition, and lose confirmed messages when it is removed.
 func TestConcurrentCreateAddsNoLoserPartition(t *testing.T) {
-	simulate(t, 3, func(w *fixture) {
+	simulate(t, 3, func(f *fixture) {
 		const lag = 300 * time.Millisecond
-		winner, loser, c := w.connect(2), w.connect(1), w.connect(2)
+		winner, loser, c := f.connect(2), f.connect(1), f.connect(2)
 		must(c.Call(&wire.Create{Stream: "first"}))
 		<-time.After(5 * time.Second)
 		var wg sync.WaitGroup
-		wg.Go(func() { w.Inject(fault.Fault{Kind: fault.LagMetadata, Amount: lag, Lasts: 10 * time.Second}) })
+		wg.Go(func() { f.Inject(fault.Fault{Kind: fault.LagMetadata, Amount: lag, Lasts: 10 * time.Second}) })
 		<-time.After(time.Millisecond)
-		wg.Go(func() { w.checkEqual("the winner", responseCode(winner, superStreamRequest("s", "s-0", "0")), wire.OK) })
+		wg.Go(func() { f.checkEqual("the winner", responseCode(winner, superStreamRequest("s", "s-0", "0")), wire.OK) })
 		<-time.After(lag / 10)
 		wg.Go(func() {
-			w.checkEqual("the loser", responseCode(loser, superStreamRequest("s", "s-0 s-1", "0 1")), wire.StreamExists)
+			f.checkEqual("the loser", responseCode(loser, superStreamRequest("s", "s-0 s-1", "0 1")), wire.StreamExists)
 		})
 		for range 100 {
 			if r, _ := c.Call(&wire.Partitions{SuperStream: "s"}); slices.Contains(r.Names, "s-1") {
-				w.publishConfirmed(2, "s-1")
+				f.publishConfirmed(2, "s-1")
 				t.Error("a partition of the failed create request confirmed a message")
 				break
 			}
 			<-time.After(lag / 10)
 		}
 		wg.Wait()
-		w.checkEqual("queues", w.queueNames(), "first; s-0")
+		f.checkEqual("queues", f.queueNames(), "first; s-0")
 	})
 }
 
 // The expected results match RabbitMQ 4.3.
 func TestSuperStreamPermissions(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
-		w.ctl("add_user", "u", "u")
-		must(w.connect(1).Call(superStreamRequest("x", "x-0", "0")))
+	simulate(t, 1, func(f *fixture) {
+		f.ctl("add_user", "u", "u")
+		must(f.connect(1).Call(superStreamRequest("x", "x-0", "0")))
 		for permissions, want := range map[string]string{
 			".* ^$ ^$":   "",
 			"^$ .* ^$":   "route partitions",
@@ -133,58 +133,58 @@ func TestSuperStreamPermissions(t *testing.T) {
 			"^.- .* .*":  "route partitions",
 			".* ^.- ^.$": "partitions create delete",
 		} {
-			w.ctl("set_permissions", append([]string{"u"}, strings.Fields(permissions)...)...)
-			c, _ := w.login(1, "u")
+			f.ctl("set_permissions", append([]string{"u"}, strings.Fields(permissions)...)...)
+			c, _ := f.login(1, "u")
 			var allowed []string
 			try := func(name string, r wire.Request) {
 				if result := responseCode(c, r); result == wire.OK {
 					allowed = append(allowed, name)
 				} else {
-					w.checkEqual(permissions+": "+name, result, wire.AccessRefused)
+					f.checkEqual(permissions+": "+name, result, wire.AccessRefused)
 				}
 			}
 			try("route", &wire.Route{SuperStream: "x"})
 			try("partitions", &wire.Partitions{SuperStream: "x"})
 			try("create", superStreamRequest("s", "s-0", "0"))
-			w.connect(1).Call(superStreamRequest("s", "s-0", "0")) // ensures that the super stream exists
+			f.connect(1).Call(superStreamRequest("s", "s-0", "0")) // ensures that the super stream exists
 			try("delete", &wire.DeleteSuperStream{Name: "s"})
-			w.connect(1).Call(&wire.DeleteSuperStream{Name: "s"}) // ensures that the super stream is deleted
-			w.checkEqual(permissions, strings.Join(allowed, " "), want)
+			f.connect(1).Call(&wire.DeleteSuperStream{Name: "s"}) // ensures that the super stream is deleted
+			f.checkEqual(permissions, strings.Join(allowed, " "), want)
 		}
 	})
 }
 
 func TestOperatorsCreateSuperStreams(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
+	simulate(t, 1, func(f *fixture) {
 		put := func(body string) int {
-			status, _ := w.request(1, "PUT", "/api/stream/super-streams/%2F/h", body)
+			status, _ := f.request(1, "PUT", "/api/stream/super-streams/%2F/h", body)
 			return status
 		}
 		for _, body := range []string{`{}`, `{"partitions":0}`, `{"partitions":1001}`, `{"partitions":"x"}`, `{"binding-keys":" ,"}`, `{"partitions":1,"binding-keys":"a"}`} {
-			w.checkEqual(body, put(body), http.StatusBadRequest)
+			f.checkEqual(body, put(body), http.StatusBadRequest)
 		}
-		w.checkEqual("status of the first PUT", put(`{"binding-keys":"b, a","arguments":{"max-length-bytes":20000000000}}`), http.StatusNoContent)
-		w.checkEqual("status of a conflicting PUT", put(`{"partitions":"1"}`), http.StatusBadRequest)
-		_, ok := w.ctl("add_super_stream", "c", "max-age=7D")
-		w.checkEqual("success with a max-age that is not ISO 8601", ok, false)
-		w.ctl("add_super_stream", "c", "partitions=1", "max-age=P1DT1M", "max-length-bytes=2kb")
-		w.checkEqual("queues", w.queueNames(), "c-0; h-a; h-b")
+		f.checkEqual("status of the first PUT", put(`{"binding-keys":"b, a","arguments":{"max-length-bytes":20000000000}}`), http.StatusNoContent)
+		f.checkEqual("status of a conflicting PUT", put(`{"partitions":"1"}`), http.StatusBadRequest)
+		_, ok := f.ctl("add_super_stream", "c", "max-age=7D")
+		f.checkEqual("success with a max-age that is not ISO 8601", ok, false)
+		f.ctl("add_super_stream", "c", "partitions=1", "max-age=P1DT1M", "max-length-bytes=2kb")
+		f.checkEqual("queues", f.queueNames(), "c-0; h-a; h-b")
 		for queue, argument := range map[string]string{"c-0": `"x-max-age":"86460s","x-max-length-bytes":2000,`, "h-a": `"x-max-length-bytes":20000000000,`} {
-			if _, got := w.request(1, "GET", "/api/queues/%2F/"+queue, ""); !strings.Contains(string(got), argument) {
+			if _, got := f.request(1, "GET", "/api/queues/%2F/"+queue, ""); !strings.Contains(string(got), argument) {
 				t.Errorf("queue %s does not contain %s", got, argument)
 			}
 		}
-		w.ctl("delete_super_stream", "h")
-		w.checkEqual("queues after a deletion", w.queueNames(), "c-0")
+		f.ctl("delete_super_stream", "h")
+		f.checkEqual("queues after a deletion", f.queueNames(), "c-0")
 	})
 }
 
 // A single socket read can hold thousands of small requests with large responses. The node must stop
 // processing them until the client has read the responses.
 func TestLargeResponseBackpressure(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
+	simulate(t, 1, func(f *fixture) {
 		const requests = 2000
-		c, s := w.connect(1), &wire.CreateSuperStream{Name: "s"}
+		c, s := f.connect(1), &wire.CreateSuperStream{Name: "s"}
 		for i := range 16 {
 			s.Partitions, s.BindingKeys = append(s.Partitions, fmt.Sprintf("%0255d", i)), append(s.BindingKeys, "k")
 		}
@@ -193,22 +193,22 @@ func TestLargeResponseBackpressure(t *testing.T) {
 		must(c.Call(&wire.Create{Stream: "first", Arguments: slices.Repeat(wire.Properties{large}, 4)}))
 		must(0, c.Send(append(slices.Repeat([]wire.Command{&wire.Partitions{SuperStream: "s"}}, requests), &wire.Create{Stream: "last"})...))
 		<-time.After(time.Second)
-		w.checkEqual("the last request ran before 8 MB of responses were read", strings.Contains(w.queueNames(), "last"), false)
+		f.checkEqual("the last request ran before 8 MB of responses were read", strings.Contains(f.queueNames(), "last"), false)
 		for range requests + 1 {
 			must(c.Next())
 		}
-		w.checkEqual("the last request ran after the responses were read", strings.Contains(w.queueNames(), "last"), true)
+		f.checkEqual("the last request ran after the responses were read", strings.Contains(f.queueNames(), "last"), true)
 	})
 }
 
 // The log entry repeats the arguments for each partition, so without a limit a small request could use
 // gigabytes of memory.
 func TestPartitionArgumentsSizeLimit(t *testing.T) {
-	simulate(t, 1, func(w *fixture) {
+	simulate(t, 1, func(f *fixture) {
 		for partitions, want := range map[int]int{2: http.StatusNoContent, 20: http.StatusBadRequest} {
 			body := fmt.Sprintf(`{"partitions":%d,"arguments":{"max-age":"%0*dD"}}`, partitions, 64<<10, 1)
-			status, _ := w.request(1, "PUT", fmt.Sprintf("/api/stream/super-streams/%%2F/s%d", partitions), body)
-			w.checkEqual(fmt.Sprint(partitions, " partitions"), status, want)
+			status, _ := f.request(1, "PUT", fmt.Sprintf("/api/stream/super-streams/%%2F/s%d", partitions), body)
+			f.checkEqual(fmt.Sprint(partitions, " partitions"), status, want)
 		}
 	})
 }

@@ -21,19 +21,19 @@ type messageChecker struct {
 // checkMessage checks that a message is not lost, and that each of its copies leaves its queue in only one
 // way.
 func (m *model) checkMessage(message *history.Message) {
-	f := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reachableSpans: map[location]span{}, explainedEndCache: map[*stay]bool{}}
+	mc := messageChecker{model: m, exitsOf: map[*stay][]exit{}, reachableSpans: map[location]span{}, explainedEndCache: map[*stay]bool{}}
 	initial := m.initialStays(message)
-	f.checkReachableStays(initial)
+	mc.checkReachableStays(initial)
 	if message.Returned && len(initial.required) > 0 {
 		m.addViolation(Conservation, "%v was returned as unroutable", initial.required[0][0].location)
-	} else if missing := f.findMissing(initial); missing != nil {
+	} else if missing := mc.findMissing(initial); missing != nil {
 		m.addViolation(Conservation, "%v is missing: it was confirmed at %v, and no reason removed it", missing.location, message.To)
 	}
 	for p, deliveries := range m.deliveries {
 		if p.message != message.ID {
 			continue
 		}
-		reachableSpan, ok := f.reachableSpans[p]
+		reachableSpan, ok := mc.reachableSpans[p]
 		if !ok {
 			m.addViolation(Origin, "%v was delivered, but no permitted way leads there", p)
 			continue
@@ -46,57 +46,57 @@ func (m *model) checkMessage(message *history.Message) {
 	}
 }
 
-func (f *messageChecker) checkReachableStays(from fork) {
+func (mc *messageChecker) checkReachableStays(from fork) {
 	choiceByExchange := map[string]*stay{}
 	for _, s := range from.possible {
-		present := f.widestWindow(s).present
-		if old, ok := f.reachableSpans[s.location]; ok {
+		present := mc.widestWindow(s).present
+		if old, ok := mc.reachableSpans[s.location]; ok {
 			present = span{From: min(old.From, present.From), To: max(old.To, present.To)}
 		}
-		f.reachableSpans[s.location] = present
+		mc.reachableSpans[s.location] = present
 		hasOtherRoute := func(other *stay) bool { return other.chosenBy != s.chosenBy }
-		if s.chosenBy != "" && f.isProven(s) && !slices.ContainsFunc(f.stays[s.location], hasOtherRoute) {
+		if s.chosenBy != "" && mc.isProven(s) && !slices.ContainsFunc(mc.stays[s.location], hasOtherRoute) {
 			if other := choiceByExchange[s.chosenBy]; other != nil {
-				f.addViolation(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.location, s.location)
+				mc.addViolation(Uniqueness, "%s chooses one queue, but there are %v and %v", s.chosenBy, other.location, s.location)
 			}
 			choiceByExchange[s.chosenBy] = s
 		}
-		f.exitsOf[s] = f.exits(s, f.narrowestWindow(s))
+		mc.exitsOf[s] = mc.exits(s, mc.narrowestWindow(s))
 		provenReasons := map[string]bool{}
-		for _, e := range f.exitsOf[s] {
-			f.checkReachableStays(e.fork)
-			if !e.keepsOriginal && slices.ContainsFunc(e.possible, f.isProven) {
+		for _, e := range mc.exitsOf[s] {
+			mc.checkReachableStays(e.fork)
+			if !e.keepsOriginal && slices.ContainsFunc(e.possible, mc.isProven) {
 				provenReasons[e.reason] = true
 			}
 		}
-		if len(provenReasons) > 1 && f.hasSingleCopy(s.location) {
-			f.addViolation(Uniqueness, "%v left in several ways: %q", s.location, slices.Sorted(maps.Keys(provenReasons)))
+		if len(provenReasons) > 1 && mc.hasSingleCopy(s.location) {
+			mc.addViolation(Uniqueness, "%v left in several ways: %q", s.location, slices.Sorted(maps.Keys(provenReasons)))
 		}
-		if s.restored && f.mustRestore(s) && !f.hasExplainedEnd(s) {
-			f.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
+		if s.restored && mc.mustRestore(s) && !mc.hasExplainedEnd(s) {
+			mc.addViolation(Backup, "%v is missing after the restore at %v", s.location, s.cause.From)
 		}
 	}
 }
 
 // isProven reports whether a delivery shows that the stay occurred.
-func (f *messageChecker) isProven(s *stay) bool {
-	return f.hasSingleCopy(s.location) && len(f.deliveries[s.location]) > 0
+func (mc *messageChecker) isProven(s *stay) bool {
+	return mc.hasSingleCopy(s.location) && len(mc.deliveries[s.location]) > 0
 }
 
 // mustRestore reports whether a restore must create the stay. It is not required to if the same backup was
 // restored earlier, because the queue remembers that restore.
-func (f *messageChecker) mustRestore(s *stay) bool {
-	restoredBefore := slices.ContainsFunc(f.requestsDuring(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
+func (mc *messageChecker) mustRestore(s *stay) bool {
+	restoredBefore := slices.ContainsFunc(mc.requestsDuring(span{To: s.cause.To}, ops.Restore), func(r *history.Request) bool {
 		return r != s.cause && r.Source == s.cause.Source
 	})
 	return s.cause.Outcome == history.Done && s.exchangeType != historyExchange && !restoredBefore &&
-		!slices.ContainsFunc(f.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
+		!slices.ContainsFunc(mc.stays[s.location], func(other *stay) bool { return other.cause == s.cause && other.origin != s.origin })
 }
 
 // findMissing returns a stay that must have occurred but whose end the history does not explain, or nil.
-func (f *messageChecker) findMissing(from fork) *stay {
+func (mc *messageChecker) findMissing(from fork) *stay {
 	for _, alternatives := range from.required {
-		if !slices.ContainsFunc(alternatives, f.hasExplainedEnd) {
+		if !slices.ContainsFunc(alternatives, mc.hasExplainedEnd) {
 			return alternatives[0]
 		}
 	}
@@ -104,43 +104,43 @@ func (f *messageChecker) findMissing(from fork) *stay {
 }
 
 // hasExplainedEnd reports whether the history shows or allows a way in which the message left the stay.
-func (f *messageChecker) hasExplainedEnd(s *stay) bool {
-	if known, ok := f.explainedEndCache[s]; ok {
+func (mc *messageChecker) hasExplainedEnd(s *stay) bool {
+	if known, ok := mc.explainedEndCache[s]; ok {
 		return known
 	}
-	ok := f.Undrained[s.name] || f.isAcknowledged(s) || f.mayBeRefused(s) || f.mayBeRemoved(s) || f.mayStillBeDelayed(s) ||
-		slices.ContainsFunc(f.exitsOf[s], func(e exit) bool {
-			return !e.keepsOriginal && f.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, f.hasExplainedEnd))
+	ok := mc.Undrained[s.name] || mc.isAcknowledged(s) || mc.mayBeRefused(s) || mc.mayBeRemoved(s) || mc.mayStillBeDelayed(s) ||
+		slices.ContainsFunc(mc.exitsOf[s], func(e exit) bool {
+			return !e.keepsOriginal && mc.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, mc.hasExplainedEnd))
 		})
-	f.explainedEndCache[s] = ok
+	mc.explainedEndCache[s] = ok
 	return ok
 }
 
-func (f *messageChecker) isAcknowledged(s *stay) bool {
-	return slices.ContainsFunc(f.deliveries[s.location], func(d *delivery) bool {
+func (mc *messageChecker) isAcknowledged(s *stay) bool {
+	return slices.ContainsFunc(mc.deliveries[s.location], func(d *delivery) bool {
 		return d.Settlement == ops.Ack && d.At > s.arrival.From
 	})
 }
 
 // mayStillBeDelayed reports whether a delay may outlast the run, because it was started while a clock was
 // ahead.
-func (f *messageChecker) mayStillBeDelayed(s *stay) bool {
-	delayed := s.exchangeType == delayedExchange || f.mayHaveSetting(s.name, since(s.arrival.From), hasArgument("x-delayed-retry-min"))
-	return delayed && slices.ContainsFunc(f.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
+func (mc *messageChecker) mayStillBeDelayed(s *stay) bool {
+	delayed := s.exchangeType == delayedExchange || mc.mayHaveSetting(s.name, since(s.arrival.From), hasArgument("x-delayed-retry-min"))
+	return delayed && slices.ContainsFunc(mc.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
 }
 
 // mayBeRefused reports whether the queue may not have accepted the message.
-func (f *messageChecker) mayBeRefused(s *stay) bool {
-	if f.isProven(s) {
+func (mc *messageChecker) mayBeRefused(s *stay) bool {
+	if mc.isProven(s) {
 		return false
 	}
 	// A message that never fits into the queue waits forever, and a dead letter is dropped when too many dead
 	// letters are waiting.
-	full := s.parent != nil && slices.ContainsFunc(f.settingsOf(s, s.arrival), func(x setting) bool {
-		waiting := len(f.staysByQueue[s.name])
-		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+f.broker.HeaderBytes) || s.droppable && (waiting > f.broker.WaitingDeadLettersMax || f.truncated))
+	full := s.parent != nil && slices.ContainsFunc(mc.settingsOf(s, s.arrival), func(x setting) bool {
+		waiting := len(mc.staysByQueue[s.name])
+		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+mc.broker.HeaderBytes) || s.droppable && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
 	})
-	return full || s.parent != nil && f.mayStayFull(s.name) || f.mayBeDeduplicated(s)
+	return full || s.parent != nil && mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)
 }
 
 // mayStayFull reports whether a queue may refuse messages forever, because it is filled with dead letters
@@ -169,48 +169,48 @@ func (m *model) mayStayFull(queue string) bool {
 }
 
 // mayBeDeduplicated reports whether deduplication may have filtered the message.
-func (f *messageChecker) mayBeDeduplicated(s *stay) bool {
+func (mc *messageChecker) mayBeDeduplicated(s *stay) bool {
 	key := s.message.DedupKey
 	if key == "" {
 		return false
 	}
-	if s.mayBeFiltered && (s.parent != nil && s.parent.exchangeType == "" || slices.ContainsFunc(f.Messages, func(other *history.Message) bool {
-		return other != s.message && other.DedupKey == key && other.From <= s.arrival.To && f.mayHaveAccepted(s.name, other)
+	if s.mayBeFiltered && (s.parent != nil && s.parent.exchangeType == "" || slices.ContainsFunc(mc.Messages, func(other *history.Message) bool {
+		return other != s.message && other.DedupKey == key && other.From <= s.arrival.To && mc.mayHaveAccepted(s.name, other)
 	})) {
 		return true
 	}
-	if s.mayBeFiltered && slices.ContainsFunc(f.staysByQueue[s.name], func(other *stay) bool {
-		overtook := other.parent != nil && other.arrival.From <= s.arrival.To && f.isProven(other)
+	if s.mayBeFiltered && slices.ContainsFunc(mc.staysByQueue[s.name], func(other *stay) bool {
+		overtook := other.parent != nil && other.arrival.From <= s.arrival.To && mc.isProven(other)
 		return other.message == s.message && other.mayBeFiltered && (other.arrival.From < s.arrival.From || overtook)
 	}) {
 		return true // the message passes a filter twice, after a delay or as a dead letter, and the queue accepts the first copy
 	}
-	if !f.mayHaveSetting(s.name, s.arrival, hasArgument(dedupExchange)) {
+	if !mc.mayHaveSetting(s.name, s.arrival, hasArgument(dedupExchange)) {
 		return false
 	}
-	return f.truncated || slices.ContainsFunc(f.staysByQueue[s.name], func(other *stay) bool {
+	return mc.truncated || slices.ContainsFunc(mc.staysByQueue[s.name], func(other *stay) bool {
 		same := other.message == s.message && (other.origin == s.origin || s.movedFrom(other))
-		return other.message.DedupKey == key && !same && other.arrival.From <= s.arrival.To && !f.leftBefore(other, s) && f.mayHaveEntered(other)
+		return other.message.DedupKey == key && !same && other.arrival.From <= s.arrival.To && !mc.leftBefore(other, s) && mc.mayHaveEntered(other)
 	})
 }
 
 // mayHaveAccepted reports whether a queue may have accepted a message, and so may remember its key.
-func (f *messageChecker) mayHaveAccepted(queue string, message *history.Message) bool {
-	return f.truncated || f.skippedMessages[message.ID] || slices.ContainsFunc(f.staysByQueue[queue], func(s *stay) bool {
-		return s.message == message && f.mayHaveEntered(s)
+func (mc *messageChecker) mayHaveAccepted(queue string, message *history.Message) bool {
+	return mc.truncated || mc.skippedMessages[message.ID] || slices.ContainsFunc(mc.staysByQueue[queue], func(s *stay) bool {
+		return s.message == message && mc.mayHaveEntered(s)
 	})
 }
 
 // mayHaveEntered reports whether the queue may have accepted the message. It returns false for a published
 // message that was never delivered and that the queue cannot have removed in another way. A confirm proves
 // nothing, because a message dropped as a duplicate is also confirmed.
-func (f *messageChecker) mayHaveEntered(s *stay) bool {
-	if s.parent != nil || s.exchangeType != "" || f.truncated || f.skippedMessages[s.message.ID] || f.Undrained[s.name] || len(f.deliveries[s.location]) > 0 {
+func (mc *messageChecker) mayHaveEntered(s *stay) bool {
+	if s.parent != nil || s.exchangeType != "" || mc.truncated || mc.skippedMessages[s.message.ID] || mc.Undrained[s.name] || len(mc.deliveries[s.location]) > 0 {
 		return true
 	}
-	dropsHead := f.mayHaveSetting(s.name, since(s.arrival.From), func(x setting) bool { return !x.rejectsPublishes() && x.exceededBy(math.MaxInt, math.MaxInt) })
-	mayLeave := slices.ContainsFunc(f.exits(s, f.narrowestWindow(s)), func(e exit) bool { return e.reason != reasonMaxLength || dropsHead })
-	return mayLeave || f.mayBeRemoved(s) || f.mayStillBeDelayed(s)
+	dropsHead := mc.mayHaveSetting(s.name, since(s.arrival.From), func(x setting) bool { return !x.rejectsPublishes() && x.exceededBy(math.MaxInt, math.MaxInt) })
+	mayLeave := slices.ContainsFunc(mc.exits(s, mc.narrowestWindow(s)), func(e exit) bool { return e.reason != reasonMaxLength || dropsHead })
+	return mayLeave || mc.mayBeRemoved(s) || mc.mayStillBeDelayed(s)
 }
 
 // movedFrom reports whether the message was moved out of another stay before it reached s.
@@ -227,41 +227,41 @@ func (s *stay) movedFrom(other *stay) bool {
 }
 
 // leftBefore reports whether one message has certainly left its queue before another arrives.
-func (f *messageChecker) leftBefore(earlier, s *stay) bool {
+func (mc *messageChecker) leftBefore(earlier, s *stay) bool {
 	var publisher *history.Connection
 	if s.parent == nil && !s.message.Channel.Transactional {
 		publisher = s.message.Channel.Connection
 	}
-	return f.hasSingleCopy(earlier.location) && slices.ContainsFunc(f.deliveries[earlier.location], func(d *delivery) bool {
+	return mc.hasSingleCopy(earlier.location) && slices.ContainsFunc(mc.deliveries[earlier.location], func(d *delivery) bool {
 		return d.removesMessage() && !d.Request.NoAck && d.tookEffectBefore(publisher, s.arrival.From)
 	})
 }
 
 // mayBeRemoved reports whether the message may have been removed without any client observing it.
-func (f *messageChecker) mayBeRemoved(s *stay) bool {
-	w := f.narrowestWindow(s)
-	if missedTime := f.firstEmptyGetTime(s); missedTime != never {
+func (mc *messageChecker) mayBeRemoved(s *stay) bool {
+	w := mc.narrowestWindow(s)
+	if missedTime := mc.firstEmptyGetTime(s); missedTime != never {
 		w.present.To, w.ready.To = min(w.present.To, missedTime), min(w.ready.To, missedTime)
 	}
-	for _, r := range f.requestsDuring(w.ready, ops.Purge, ops.ForcePurge, ops.MoveMessages, ops.CancelDelayed) {
+	for _, r := range mc.requestsDuring(w.ready, ops.Purge, ops.ForcePurge, ops.MoveMessages, ops.CancelDelayed) {
 		if (r.Queue == s.name || r.Exchange == s.name) && (r.Op != ops.MoveMessages || r.Discard) {
 			return true
 		}
 	}
-	return f.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(f.registerOf(s).deletions(), func(deletion write) bool {
-		return deletion.Overlaps(w.present) && !f.survivesDeletion(s, deletion)
+	return mc.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(mc.registerOf(s).deletions(), func(deletion write) bool {
+		return deletion.Overlaps(w.present) && !mc.survivesDeletion(s, deletion)
 	})
 }
 
 // firstEmptyGetTime returns the time of the first basic.get that found the queue empty, although the message cannot
 // have left the queue or been held by a client. The message was already lost at that time, so a later removal
 // does not explain the loss.
-func (f *messageChecker) firstEmptyGetTime(s *stay) timestamp {
-	if s.parent != nil || s.exchangeType != "" || !f.hasSingleCopy(s.location) || len(f.deliveries[s.location]) > 0 || len(f.exitsOf[s]) > 0 {
+func (mc *messageChecker) firstEmptyGetTime(s *stay) timestamp {
+	if s.parent != nil || s.exchangeType != "" || !mc.hasSingleCopy(s.location) || len(mc.deliveries[s.location]) > 0 || len(mc.exitsOf[s]) > 0 {
 		return never
 	}
-	for _, r := range f.Requests {
-		if r.Queue == s.name && r.Empty && r.From > s.arrival.To && !f.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: r.To}) {
+	for _, r := range mc.Requests {
+		if r.Queue == s.name && r.Empty && r.From > s.arrival.To && !mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: r.To}) {
 			return r.To
 		}
 	}
@@ -270,31 +270,31 @@ func (f *messageChecker) firstEmptyGetTime(s *stay) timestamp {
 
 // survivesDeletion reports whether a deletion of the queue cannot have removed the message. That is the case if the
 // message had been rejected earlier, or if it was ready and the deletion had the if-empty flag.
-func (f *messageChecker) survivesDeletion(s *stay, deletion write) bool {
-	if !f.hasSingleCopy(s.location) {
+func (mc *messageChecker) survivesDeletion(s *stay, deletion write) bool {
+	if !mc.hasSingleCopy(s.location) {
 		return false
 	}
-	deliveries := f.deliveries[s.location]
+	deliveries := mc.deliveries[s.location]
 	if slices.ContainsFunc(deliveries, func(d *delivery) bool {
 		return d.removesMessage() && d.tookEffectBefore(deletion.connection, deletion.From)
 	}) {
 		return true
 	}
-	return deletion.ifEmpty && len(deliveries) == 0 && s.arrival.To < deletion.From && f.faults.undisturbed(deletion.span) &&
-		s.earliestExpiry > deletion.To && !f.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To})
+	return deletion.ifEmpty && len(deliveries) == 0 && s.arrival.To < deletion.From && mc.faults.undisturbed(deletion.span) &&
+		s.earliestExpiry > deletion.To && !mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To})
 }
 
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.
-func (f *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
-	for _, c := range f.consumers[s.name] {
-		atRisk := f.possibleSubscriptionSpan(c).Intersect(ready)
+func (mc *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
+	for _, c := range mc.consumers[s.name] {
+		atRisk := mc.possibleSubscriptionSpan(c).Intersect(ready)
 		broken := c.Ending == history.Crashed || c.Ending == history.Lost
-		if c.Start.NoAck && !atRisk.Empty() && (broken || !f.faults.noBreakdown(atRisk)) {
+		if c.Start.NoAck && !atRisk.Empty() && (broken || !mc.faults.noBreakdown(atRisk)) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(f.requestsDuring(ready, ops.Get), func(r *history.Request) bool {
-		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !f.faults.noBreakdown(r.Span))
+	return slices.ContainsFunc(mc.requestsDuring(ready, ops.Get), func(r *history.Request) bool {
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !mc.faults.noBreakdown(r.Span))
 	})
 }
 

@@ -19,280 +19,280 @@ func choose[T any](invalid bool, validValue, invalidValue T) T {
 
 func TestExemptionsAreNarrow(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"tail position is reused only after queue deletion", Uniqueness, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			if !wrong {
-				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+		{"tail position is reused only after queue deletion", Uniqueness, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			if !invalid {
+				b.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
-			s.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: []history.TailMessage{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
+			b.Tails = []*history.Tail{{Step: ops.Step{Queue: "q"}, Messages: []history.TailMessage{{Message: 0, Position: 1}, {Message: 1, Position: 1}}}}
 		}},
-		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
+		{"a dead letter reaches two queues of x-random only if another exchange may have routed it", Uniqueness, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
 			for _, x := range []string{"fanout", "x-random"} {
-				s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: x, Type: x})
+				b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: x, Type: x})
 				for _, q := range []string{"a", "b"} {
-					s.declare(q, nil)
-					s.addRequest(ops.Step{Op: ops.Bind, Exchange: x, ToQueue: q})
+					b.declare(q, nil)
+					b.addRequest(ops.Step{Op: ops.Bind, Exchange: x, ToQueue: q})
 				}
 			}
-			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": choose(wrong, "fanout", "x-random")}})
-			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "x-random"}}).Outcome = history.Unknown
-			s.get("q", s.publish("q").ID, ops.Reject)
-			s.get("a", 0, ops.Ack, rejectedDeath("q"))
-			s.get("b", 0, ops.Ack, rejectedDeath("q"))
+			b.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": choose(invalid, "fanout", "x-random")}})
+			b.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "x-random"}}).Outcome = history.Unknown
+			b.get("q", b.publish("q").ID, ops.Reject)
+			b.get("a", 0, ops.Ack, rejectedDeath("q"))
+			b.get("b", 0, ops.Ack, rejectedDeath("q"))
 		}},
-		{"transient queue that survived a fault must keep its messages", Conservation, func(s *historyBuilder, wrong bool) {
-			s.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
-			s.nextSpan()
-			s.addFault(fault.Kill)
-			if wrong {
-				s.getEmpty("q")
+		{"transient queue that survived a fault must keep its messages", Conservation, func(b *historyBuilder, invalid bool) {
+			b.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true})
+			b.nextSpan()
+			b.addFault(fault.Kill)
+			if invalid {
+				b.getEmpty("q")
 			}
-			s.publish("q")
+			b.publish("q")
 		}},
-		{"no-ack delivery may be lost after a kill but not during metadata lag", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q")
-			s.get("q", s.publish("q").ID, ops.Ack).Request.NoAck = true
-			s.addFault(choose(wrong, fault.Kill, fault.LagMetadata))
+		{"no-ack delivery may be lost after a kill but not during metadata lag", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q")
+			b.get("q", b.publish("q").ID, ops.Ack).Request.NoAck = true
+			b.addFault(choose(invalid, fault.Kill, fault.LagMetadata))
 		}},
-		{"unbind after the reject must not drop the dead letter", Conservation, func(s *historyBuilder, wrong bool) {
+		{"unbind after the reject must not drop the dead letter", Conservation, func(b *historyBuilder, invalid bool) {
 			binding := ops.Step{Op: ops.Bind, Exchange: "x", ToQueue: "dead"}
-			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
-			s.declare("q", ops.Table{"x-dead-letter-exchange": "x"})
-			s.declare("dead", nil)
-			s.addRequest(binding)
-			reject := s.get("q", s.publish("q").ID, ops.Reject)
+			b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "x", Type: "fanout"})
+			b.declare("q", ops.Table{"x-dead-letter-exchange": "x"})
+			b.declare("dead", nil)
+			b.addRequest(binding)
+			reject := b.get("q", b.publish("q").ID, ops.Reject)
 			binding.Op = ops.Unbind
-			if unbind := s.addRequest(binding); !wrong {
+			if unbind := b.addRequest(binding); !invalid {
 				unbind.From = reject.SettledAt
 			}
 		}},
-		{"unroutable dead letters fill a queue only in at-least-once mode", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
-			s.declare("dead", ops.Table{
+		{"unroutable dead letters fill a queue only in at-least-once mode", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"})
+			b.declare("dead", ops.Table{
 				"x-max-length": 9, "x-overflow": "reject-publish", "x-dead-letter-exchange": "missing",
-				"x-dead-letter-strategy": choose(wrong, "at-least-once", "at-most-once"),
+				"x-dead-letter-strategy": choose(invalid, "at-least-once", "at-most-once"),
 			})
-			s.get("dead", s.publish("dead").ID, ops.Reject)
-			s.get("q", s.publish("q").ID, ops.Reject)
+			b.get("dead", b.publish("dead").ID, ops.Reject)
+			b.get("q", b.publish("q").ID, ops.Reject)
 		}},
-		{"purge does not explain an earlier loss", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q")
-			if wrong {
-				s.getEmpty("q")
+		{"purge does not explain an earlier loss", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q")
+			if invalid {
+				b.getEmpty("q")
 			}
-			s.addRequest(ops.Step{Op: ops.Purge, Queue: "q"})
+			b.addRequest(ops.Step{Op: ops.Purge, Queue: "q"})
 		}},
-		{"delayed message is deduplicated on its second pass through an exchange", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToExchange: "delay"})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "delay", ToExchange: choose(wrong, "filter", ""), ToQueue: choose(wrong, "", "q")})
-			m := s.publish("")
+		{"delayed message is deduplicated on its second pass through an exchange", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToExchange: "delay"})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "delay", ToExchange: choose(invalid, "filter", ""), ToQueue: choose(invalid, "", "q")})
+			m := b.publish("")
 			m.Exchange, m.DedupKey, m.DelayMs = "filter", "k", 60_000
-			s.get("q", m.ID, ops.Ack)
+			b.get("q", m.ID, ops.Ack)
 		}},
-		{"dead letter may pass deduplication before the original arrives", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.declare("full", ops.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
-			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "full"})
-			m := s.publish("")
+		{"dead letter may pass deduplication before the original arrives", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.declare("full", ops.Table{"x-max-length": 0, "x-dead-letter-exchange": "filter"})
+			b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "full"})
+			m := b.publish("")
 			m.Exchange, m.DedupKey = "filter", "k"
-			if !wrong {
-				s.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: reasonMaxLength, Count: 1})
+			if !invalid {
+				b.get("q", m.ID, ops.Ack, history.Death{Queue: "full", Reason: reasonMaxLength, Count: 1})
 			}
 		}},
-		{"deduplication key is recorded only for an accepted message", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
-			s.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
-			s.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
-			first, retry := s.publish(""), s.publish("")
+		{"deduplication key is recorded only for an accepted message", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-max-length": 1, "x-overflow": "reject-publish-dlx"})
+			b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "filter", Type: dedupExchange})
+			b.addRequest(ops.Step{Op: ops.Bind, Exchange: "filter", ToQueue: "q"})
+			first, retry := b.publish(""), b.publish("")
 			first.Exchange, first.DedupKey, first.Outcome = "filter", "k", history.Unknown
 			retry.Exchange, retry.DedupKey = "filter", "k"
-			if !wrong {
-				s.get("q", first.ID, ops.Ack)
+			if !invalid {
+				b.get("q", first.ID, ops.Ack)
 			}
 		}},
-		{"a refused message follows a policy that is set during its publish", Origin, func(s *historyBuilder, wrong bool) {
+		{"a refused message follows a policy that is set during its publish", Origin, func(b *historyBuilder, invalid bool) {
 			policy := ops.Step{Op: ops.SetPolicy, Name: "p", Pattern: "^q", Args: ops.Table{"max-length": 0, "overflow": "reject-publish-dlx", "dead-letter-exchange": "missing"}}
-			s.declare("q", nil)
-			s.declare("dead", nil)
-			s.addRequest(policy)
-			m := s.publish("q")
+			b.declare("q", nil)
+			b.declare("dead", nil)
+			b.addRequest(policy)
+			m := b.publish("q")
 			m.Outcome = history.Unknown
 			policy.Args = ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}
-			if change := s.addRequest(policy); !wrong {
+			if change := b.addRequest(policy); !invalid {
 				change.Span = m.Span
 			}
-			s.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: reasonMaxLength, Count: 1})
+			b.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: reasonMaxLength, Count: 1})
 		}},
-		{"TTL longer than the run must not drop the message", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q").TTLMs = choose(wrong, 1000, 3_600_000)
+		{"TTL longer than the run must not drop the message", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q").TTLMs = choose(invalid, 1000, 3_600_000)
 		}},
-		{"length limit counts only messages queued at the same time", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", ops.Table{"x-max-length": 2})
-			s.publish("q")
-			s.publish("q")
-			if wrong {
-				s.get("q", 1, ops.Ack)
+		{"length limit counts only messages queued at the same time", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-max-length": 2})
+			b.publish("q")
+			b.publish("q")
+			if invalid {
+				b.get("q", 1, ops.Ack)
 			}
-			s.publish("q")
-			if !wrong {
-				s.get("q", 1, ops.Ack)
+			b.publish("q")
+			if !invalid {
+				b.get("q", 1, ops.Ack)
 			}
-			s.get("q", 2, ops.Ack)
+			b.get("q", 2, ops.Ack)
 		}},
 	})
 }
 
 func TestRecoveryMayUndoDeletion(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"deleted queue may be missing until the recovery", Progress, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.nextSpan()
-			s.addFault(fault.Kill)
-			s.Faults[0].To += 30 * time.Second
-			if !wrong {
-				s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
+		{"deleted queue may be missing until the recovery", Progress, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.nextSpan()
+			b.addFault(fault.Kill)
+			b.Faults[0].To += 30 * time.Second
+			if !invalid {
+				b.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "q"})
 			}
-			get := s.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
+			get := b.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
 			get.Outcome, get.Code = history.Refused, notFound
-			s.nextSpan()
-			s.addFault(fault.Recover)
-			s.Faults[1].LosesData = true
-			s.nextSpan()
-			s.getEmpty("q")
+			b.nextSpan()
+			b.addFault(fault.Recover)
+			b.Faults[1].LosesData = true
+			b.nextSpan()
+			b.getEmpty("q")
 		}},
 	})
 }
 
 func TestResendToRedeclaredQueue(t *testing.T) {
-	deliverDeadLetterTwice := func(s *historyBuilder, strategy string, failover, deletion bool) {
-		s.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-dead-letter-strategy": strategy})
-		s.declare("dead", nil)
-		s.get("q", s.publish("q").ID, ops.Reject)
-		s.get("dead", 0, ops.Ack, rejectedDeath("q"))
-		s.nextSpan()
+	deliverDeadLetterTwice := func(b *historyBuilder, strategy string, failover, deletion bool) {
+		b.declare("q", ops.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead", "x-dead-letter-strategy": strategy})
+		b.declare("dead", nil)
+		b.get("q", b.publish("q").ID, ops.Reject)
+		b.get("dead", 0, ops.Ack, rejectedDeath("q"))
+		b.nextSpan()
 		if failover {
-			s.addFault(fault.Kill)
+			b.addFault(fault.Kill)
 		}
 		if deletion {
-			s.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "dead"})
-			s.declare("dead", nil)
+			b.addRequest(ops.Step{Op: ops.DeleteQueue, Queue: "dead"})
+			b.declare("dead", nil)
 		}
-		s.get("dead", 0, ops.Ack, rejectedDeath("q"))
+		b.get("dead", 0, ops.Ack, rejectedDeath("q"))
 	}
 	checkPairs(t, []historyPair{
-		{"resend requires at-least-once dead-lettering", Uniqueness, func(s *historyBuilder, wrong bool) {
-			deliverDeadLetterTwice(s, choose(wrong, "at-least-once", "at-most-once"), true, true)
+		{"resend requires at-least-once dead-lettering", Uniqueness, func(b *historyBuilder, invalid bool) {
+			deliverDeadLetterTwice(b, choose(invalid, "at-least-once", "at-most-once"), true, true)
 		}},
-		{"resend requires a failover", Uniqueness, func(s *historyBuilder, wrong bool) { deliverDeadLetterTwice(s, "at-least-once", !wrong, true) }},
-		{"resend requires a redeclared destination", Uniqueness, func(s *historyBuilder, wrong bool) { deliverDeadLetterTwice(s, "at-least-once", true, !wrong) }},
+		{"resend requires a failover", Uniqueness, func(b *historyBuilder, invalid bool) { deliverDeadLetterTwice(b, "at-least-once", !invalid, true) }},
+		{"resend requires a redeclared destination", Uniqueness, func(b *historyBuilder, invalid bool) { deliverDeadLetterTwice(b, "at-least-once", true, !invalid) }},
 	})
 }
 
 func TestMessageNotReadyDuringMove(t *testing.T) {
 	// runDuringMove runs a request within a move that finds no destination.
-	runDuringMove := func(s *historyBuilder, copies bool, request func()) {
-		move := s.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
+	runDuringMove := func(b *historyBuilder, copies bool, request func()) {
+		move := b.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "q", ToQueue: "missing", Copy: copies})
 		request()
-		move.To = s.now + time.Second
+		move.To = b.now + time.Second
 	}
 	checkPairs(t, []historyPair{
-		{"purge may miss the message during the move but not after it", Order, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q")
-			purge := func() { s.addRequest(ops.Step{Op: ops.Purge, Queue: "q"}) }
-			runDuringMove(s, false, purge)
-			if wrong {
+		{"purge may miss the message during the move but not after it", Order, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q")
+			purge := func() { b.addRequest(ops.Step{Op: ops.Purge, Queue: "q"}) }
+			runDuringMove(b, false, purge)
+			if invalid {
 				purge()
 			}
-			s.get("q", 0, ops.Ack)
+			b.get("q", 0, ops.Ack)
 		}},
-		{"message may be overtaken during a move but not during a copy", Order, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q")
-			s.publish("q")
-			runDuringMove(s, wrong, func() { s.get("q", 1, ops.Ack) })
-			s.get("q", 0, ops.Ack)
+		{"message may be overtaken during a move but not during a copy", Order, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q")
+			b.publish("q")
+			runDuringMove(b, invalid, func() { b.get("q", 1, ops.Ack) })
+			b.get("q", 0, ops.Ack)
 		}},
 	})
 }
 
 func TestSettlementEffectAndOrder(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"a committed ack survives a power failure", Uniqueness, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.channel.Transactional = wrong
-			d := s.get("q", s.publish("q").ID, ops.Ack)
+		{"a committed ack survives a power failure", Uniqueness, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.channel.Transactional = invalid
+			d := b.get("q", b.publish("q").ID, ops.Ack)
 			d.SettledAt += time.Second
-			d.CommittedAt = choose(wrong, 0, d.SettledAt+time.Millisecond)
-			s.now = d.SettledAt + 2*time.Millisecond
-			s.addFault(fault.PowerOff)
-			s.get("q", 0, ops.Ack).Redelivered = true
+			d.CommittedAt = choose(invalid, 0, d.SettledAt+time.Millisecond)
+			b.now = d.SettledAt + 2*time.Millisecond
+			b.addFault(fault.PowerOff)
+			b.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"no-ack delivery may be repeated only shortly after a fault", Uniqueness, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.publish("q")
-			s.addFault(fault.Grow)
-			s.now -= choose(wrong, 5*time.Second, 0)
-			s.get("q", 0, ops.Ack).Request.NoAck = true
-			redelivery := s.get("q", 0, ops.Ack)
+		{"no-ack delivery may be repeated only shortly after a fault", Uniqueness, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q")
+			b.addFault(fault.Grow)
+			b.now -= choose(invalid, 5*time.Second, 0)
+			b.get("q", 0, ops.Ack).Request.NoAck = true
+			redelivery := b.get("q", 0, ops.Ack)
 			redelivery.Redelivered, redelivery.Request.NoAck = true, true
 		}},
-		{"requeued message may be overtaken only before the consumer is cancelled", Order, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.get("q", s.publish("q").ID, ops.Requeue)
-			consumer := &history.Consumer{Start: s.addRequest(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: s.nextSpan()}
-			s.Consumers = append(s.Consumers, consumer)
-			s.get("q", s.publish("q").ID, ops.Ack)
-			if !wrong {
-				consumer.End = s.nextSpan()
+		{"requeued message may be overtaken only before the consumer is cancelled", Order, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.get("q", b.publish("q").ID, ops.Requeue)
+			consumer := &history.Consumer{Start: b.addRequest(ops.Step{Op: ops.Consume, Queue: "q"}), Ending: history.Cancelled, End: b.nextSpan()}
+			b.Consumers = append(b.Consumers, consumer)
+			b.get("q", b.publish("q").ID, ops.Ack)
+			if !invalid {
+				consumer.End = b.nextSpan()
 			}
-			s.get("q", 0, ops.Ack).Redelivered = true
+			b.get("q", 0, ops.Ack).Redelivered = true
 		}},
-		{"committed reject may use a later policy only during a fault", Origin, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.declare("dead", nil)
-			rejection := s.get("q", s.publish("q").ID, ops.Reject)
+		{"committed reject may use a later policy only during a fault", Origin, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.declare("dead", nil)
+			rejection := b.get("q", b.publish("q").ID, ops.Reject)
 			rejection.CommittedAt = rejection.SettledAt + 1
-			if !wrong {
-				s.addFault(fault.LagMetadata)
+			if !invalid {
+				b.addFault(fault.LagMetadata)
 			}
-			s.now -= 9 * time.Second
-			s.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
-			s.get("dead", 0, ops.Ack, rejectedDeath("q"))
+			b.now -= 9 * time.Second
+			b.addRequest(ops.Step{Op: ops.SetPolicy, Pattern: "^q$", Args: ops.Table{"dead-letter-exchange": "", "dead-letter-routing-key": "dead"}})
+			b.get("dead", 0, ops.Ack, rejectedDeath("q"))
 		}},
-		{"dead letters keep the order of their rejects", Order, func(s *historyBuilder, wrong bool) {
-			s.declareWithDeadLetters()
-			s.get("q", s.publish("q").ID, ops.Reject)
-			s.get("q", s.publish("q").ID, ops.Reject)
-			s.get("dead", choose(wrong, 0, 1), ops.Ack, rejectedDeath("q"))
-			s.get("dead", choose(wrong, 1, 0), ops.Ack, rejectedDeath("q"))
+		{"dead letters keep the order of their rejects", Order, func(b *historyBuilder, invalid bool) {
+			b.declareWithDeadLetters()
+			b.get("q", b.publish("q").ID, ops.Reject)
+			b.get("q", b.publish("q").ID, ops.Reject)
+			b.get("dead", choose(invalid, 0, 1), ops.Ack, rejectedDeath("q"))
+			b.get("dead", choose(invalid, 1, 0), ops.Ack, rejectedDeath("q"))
 		}},
-		{"backup must not contain an acknowledged message", Backup, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			s.get("q", s.publish("q").ID, ops.Ack)
-			s.addRequest(ops.Step{Op: ops.Backup}).SavedMessages = choose(wrong, nil, []history.SavedMessage{{Queue: "q"}})
+		{"backup must not contain an acknowledged message", Backup, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.get("q", b.publish("q").ID, ops.Ack)
+			b.addRequest(ops.Step{Op: ops.Backup}).SavedMessages = choose(invalid, nil, []history.SavedMessage{{Queue: "q"}})
 		}},
 	})
 }
 
 func TestDirectReplyLostOnNodeFailure(t *testing.T) {
 	checkPairs(t, []historyPair{
-		{"reply may be lost after a kill but not when a group lags", Conservation, func(s *historyBuilder, wrong bool) {
-			s.declare("q", nil)
-			requester := &history.Consumer{Start: s.addRequest(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
-			reply := s.publish("nowhere")
+		{"reply may be lost after a kill but not when a group lags", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			requester := &history.Consumer{Start: b.addRequest(ops.Step{}), End: span{From: time.Hour, To: time.Hour}}
+			reply := b.publish("nowhere")
 			reply.Requester = requester
-			s.addFault(choose(wrong, fault.Kill, fault.LagGroup))
+			b.addFault(choose(invalid, fault.Kill, fault.LagGroup))
 		}},
 	})
 }

@@ -47,16 +47,16 @@ func TestUserMovePermissions(t *testing.T) {
 }
 
 func TestRetryMovesOnlyCountedGroup(t *testing.T) {
-	retry := func(s *historyBuilder, reason string, countedBefore bool) {
-		s.declareWithDeadLetters()
-		startTime := s.now
-		s.get("q", s.publish("q").ID, ops.Reject)
-		r := s.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "dead", ToOrigin: true, Group: true})
+	retry := func(b *historyBuilder, reason string, countedBefore bool) {
+		b.declareWithDeadLetters()
+		startTime := b.now
+		b.get("q", b.publish("q").ID, ops.Reject)
+		r := b.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "dead", ToOrigin: true, Group: true})
 		r.RetriedGroup, r.CountedAt = history.Death{Queue: "q", Reason: reason}, choose(countedBefore, r.From, startTime)
-		s.get("q", 0, ops.Ack, rejectedDeath("q"))
+		b.get("q", 0, ops.Ack, rejectedDeath("q"))
 	}
 	checkPairs(t, []historyPair{
-		{"dead letter with another reason is not retried", Origin, func(s *historyBuilder, wrong bool) { retry(s, choose(wrong, "rejected", "expired"), false) }},
-		{"dead letter that arrives after the count is not retried", Origin, func(s *historyBuilder, wrong bool) { retry(s, "rejected", wrong) }},
+		{"dead letter with another reason is not retried", Origin, func(b *historyBuilder, invalid bool) { retry(b, choose(invalid, "rejected", "expired"), false) }},
+		{"dead letter that arrives after the count is not retried", Origin, func(b *historyBuilder, invalid bool) { retry(b, "rejected", invalid) }},
 	})
 }

@@ -51,11 +51,11 @@ type generation struct {
 	offsets map[*Message]int
 }
 
-func (l *generation) contains(s Span) bool { return l.From < s.From && s.To < l.To }
+func (g *generation) contains(s Span) bool { return g.From < s.From && s.To < g.To }
 
 // mayStartNonEmpty reports whether the generation may have begun with messages.
-func (l *generation) mayStartNonEmpty() bool {
-	return l.firstDataLoss <= l.From || l.createdBy != nil && l.createdBy.Backup != nil
+func (g *generation) mayStartNonEmpty() bool {
+	return g.firstDataLoss <= g.From || g.createdBy != nil && g.createdBy.Backup != nil
 }
 
 // Check returns the violations of a history.
@@ -65,13 +65,13 @@ func Check(h *History) []Violation {
 	for i, r := range h.Readings {
 		c.checkDeliveries(i, r)
 	}
-	for _, l := range generations {
-		l.buildLog()
-		l.checkOrder()
-		l.checkConservation()
-		l.checkReaders()
-		l.checkOffsetAndSequenceQueries()
-		l.checkRestore(generations)
+	for _, g := range generations {
+		g.buildLog()
+		g.checkOrder()
+		g.checkConservation()
+		g.checkReaders()
+		g.checkOffsetAndSequenceQueries()
+		g.checkRestore(generations)
 	}
 	c.checkActive()
 	for _, m := range h.Messages {
@@ -122,46 +122,46 @@ func (c *checker) checkDeliveries(index int, r *Reading) {
 }
 
 // buildLog builds the log from all readers, and checks that they agree.
-func (l *generation) buildLog() {
-	l.log, l.offsets = map[int]*Message{}, map[*Message]int{}
-	for i, r := range l.Readings {
+func (g *generation) buildLog() {
+	g.log, g.offsets = map[int]*Message{}, map[*Message]int{}
+	for i, r := range g.Readings {
 		for _, d := range r.Deliveries {
-			if l.contains(r.Span) && d.ID >= 0 && l.log[d.Offset] != l.Messages[d.ID] {
-				l.addToLog(r.describe(i), d.Offset, l.Messages[d.ID])
+			if g.contains(r.Span) && d.ID >= 0 && g.log[d.Offset] != g.Messages[d.ID] {
+				g.addToLog(r.describe(i), d.Offset, g.Messages[d.ID])
 			}
 		}
 	}
 }
 
-func (l *generation) addToLog(reader string, offset int, m *Message) {
-	other, isDuplicate := l.offsets[m]
+func (g *generation) addToLog(reader string, offset int, m *Message) {
+	other, isDuplicate := g.offsets[m]
 	switch {
-	case l.log[offset] != nil:
-		l.addViolation(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, l.log[offset].ID)
+	case g.log[offset] != nil:
+		g.addViolation(Offsets, "%s got message %d at offset %d, where another reader got %d", reader, m.ID, offset, g.log[offset].ID)
 		return
-	case isDuplicate && (m.Route != ops.DeadLetter || !l.mayStartNonEmpty()):
-		l.addViolation(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
-	case l.createdBy != nil && m.storedBy() < l.createdBy.From && !m.Resent && !l.mayStartNonEmpty():
-		l.addViolation(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
+	case isDuplicate && (m.Route != ops.DeadLetter || !g.mayStartNonEmpty()):
+		g.addViolation(Uniqueness, "message %d has the offsets %d and %d", m.ID, other, offset)
+	case g.createdBy != nil && m.storedBy() < g.createdBy.From && !m.Resent && !g.mayStartNonEmpty():
+		g.addViolation(Origin, "%s got message %d, which was confirmed before the stream was deleted", reader, m.ID)
 	}
-	l.log[offset], l.offsets[m] = m, offset
+	g.log[offset], g.offsets[m] = m, offset
 }
 
 // precedes reports whether a must have a lower offset than b, if both are in the generation.
-func (l *generation) precedes(a, b *Message) bool {
-	if a.From <= l.From || b.From <= l.From {
+func (g *generation) precedes(a, b *Message) bool {
+	if a.From <= g.From || b.From <= g.From {
 		return false
 	}
 	sequential := a.Publisher == b.Publisher && a.Route != ops.DeadLetter || a.Reference != "" && a.Reference == b.Reference
 	return a.storedBy() < b.From || sequential && a.ID < b.ID
 }
 
-func (l *generation) checkOrder() {
-	offsets := slices.Sorted(maps.Keys(l.log))
+func (g *generation) checkOrder() {
+	offsets := slices.Sorted(maps.Keys(g.log))
 	for i, lower := range offsets {
 		for _, higher := range offsets[i+1:] {
-			if l.precedes(l.log[higher], l.log[lower]) {
-				l.addViolation(Order, "message %d at offset %d has overtaken message %d at offset %d", l.log[lower].ID, lower, l.log[higher].ID, higher)
+			if g.precedes(g.log[higher], g.log[lower]) {
+				g.addViolation(Order, "message %d at offset %d has overtaken message %d at offset %d", g.log[lower].ID, lower, g.log[higher].ID, higher)
 				return
 			}
 		}
@@ -171,34 +171,34 @@ func (l *generation) checkOrder() {
 // checkConservation checks that each confirmed message that no reader received can be placed at an offset
 // that no reader received. checkReaders separately checks whether the readers were allowed to miss that
 // offset.
-func (l *generation) checkConservation() {
-	for _, m := range l.Messages {
-		_, seen := l.offsets[m]
-		mustBeRouted := m.Route == ops.Native || m.Route == ops.Direct || l.firstDataLoss > m.To
-		if !seen && l.contains(m.Span) && mustBeRouted && !l.fitsUnseenOffset(m) {
-			l.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
+func (g *generation) checkConservation() {
+	for _, m := range g.Messages {
+		_, seen := g.offsets[m]
+		mustBeRouted := m.Route == ops.Native || m.Route == ops.Direct || g.firstDataLoss > m.To
+		if !seen && g.contains(m.Span) && mustBeRouted && !g.fitsUnseenOffset(m) {
+			g.addViolation(Conservation, "message %d was confirmed at %v, and is not in the stream", m.ID, m.To)
 		}
 	}
 }
 
-func (l *generation) fitsUnseenOffset(m *Message) bool {
+func (g *generation) fitsUnseenOffset(m *Message) bool {
 	from, below, end := 0, -1, 0
-	for offset, other := range l.log {
+	for offset, other := range g.log {
 		end = max(end, offset+1)
-		if l.precedes(other, m) {
+		if g.precedes(other, m) {
 			from = max(from, offset+1)
-		} else if l.precedes(m, other) && (below < 0 || offset < below) {
+		} else if g.precedes(m, other) && (below < 0 || offset < below) {
 			below = offset
 		}
 	}
 	if below < 0 {
 		below = end
-		if !l.Complete || l.To != Never {
+		if !g.Complete || g.To != Never {
 			return true
 		}
 	}
 	for offset := from; offset < below; offset++ {
-		if l.log[offset] == nil {
+		if g.log[offset] == nil {
 			return true
 		}
 	}

@@ -10,18 +10,18 @@ import (
 // timestampResolution is the resolution of a chunk's timestamp.
 const timestampResolution = time.Millisecond
 
-func (l *generation) checkReaders() {
-	for i, r := range l.Readings {
-		if !l.contains(r.Span) || len(r.Deliveries) == 0 {
+func (g *generation) checkReaders() {
+	for i, r := range g.Readings {
+		if !g.contains(r.Span) || len(r.Deliveries) == 0 {
 			continue
 		}
-		if first := r.Deliveries[0]; l.isTooEarly(r, first.Offset) {
-			l.addViolation(Offsets, "%s began too early, at offset %d", r.describe(i), first.Offset)
+		if first := r.Deliveries[0]; g.isTooEarly(r, first.Offset) {
+			g.addViolation(Offsets, "%s began too early, at offset %d", r.describe(i), first.Offset)
 		}
-		next := l.latestStart(r)
+		next := g.latestStart(r)
 		for _, d := range r.Deliveries {
-			if missed := l.lastMissed(r, next, d.Offset); missed >= 0 && !l.mayBeRemoved(missed, d.At) {
-				l.addViolation(Skip, "%s missed offset %d, and got %d at %v", r.describe(i), missed, d.Offset, d.At)
+			if missed := g.lastMissed(r, next, d.Offset); missed >= 0 && !g.mayBeRemoved(missed, d.At) {
+				g.addViolation(Skip, "%s missed offset %d, and got %d at %v", r.describe(i), missed, d.Offset, d.At)
 				break
 			}
 			next = d.Offset + 1
@@ -30,9 +30,9 @@ func (l *generation) checkReaders() {
 }
 
 // lastMissed returns the highest offset in [from, below) that passes the reader's filter, or -1.
-func (l *generation) lastMissed(r *Reading, from, below int) int {
+func (g *generation) lastMissed(r *Reading, from, below int) int {
 	for offset := below - 1; offset >= from; offset-- {
-		m := l.log[offset]
+		m := g.log[offset]
 		if r.Step.Filter == "" || m != nil && (m.Filter == r.Step.Filter || m.Filter == "" && r.Step.Unfiltered) {
 			return offset
 		}
@@ -41,44 +41,44 @@ func (l *generation) lastMissed(r *Reading, from, below int) int {
 }
 
 // latestStart returns the highest offset at which a reader may start.
-func (l *generation) latestStart(r *Reading) int {
+func (g *generation) latestStart(r *Reading) int {
 	switch r.Step.Start {
 	case ops.First:
 		return 0
 	case ops.Tracked:
 		acked := 0
-		for _, other := range l.Readings {
-			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > l.From || l.mayStartNonEmpty()) && !l.wasReset(other, r) {
+		for _, other := range g.Readings {
+			if other != r && other.Step.Name == r.Step.Name && other.From < r.To && (other.To > g.From || g.mayStartNonEmpty()) && !g.wasReset(other, r) {
 				acked = max(acked, other.AckedBelow)
 			}
 		}
 		return acked
 	case ops.Offset, ops.Active:
-		return min(r.Step.Offset, l.firstSentAfter(r, r.To))
+		return min(r.Step.Offset, g.firstSentAfter(r, r.To))
 	case ops.Time:
-		if !l.ClocksJumped {
-			return l.firstSentAfter(r, r.StartTimestamp+timestampResolution)
+		if !g.ClocksJumped {
+			return g.firstSentAfter(r, r.StartTimestamp+timestampResolution)
 		}
 		return r.Deliveries[0].Offset
 	case ops.Last:
-		if last := l.lastStoredBefore(r.From); last >= 0 && !l.mayStartNonEmpty() && l.isIdle(r.Span) {
+		if last := g.lastStoredBefore(r.From); last >= 0 && !g.mayStartNonEmpty() && g.isIdle(r.Span) {
 			return last
 		}
 	}
-	return l.firstSentAfter(r, r.To)
+	return g.firstSentAfter(r, r.To)
 }
 
 // wasReset reports whether a reset has certainly replaced the offset of one tracked reader before another began.
-func (l *generation) wasReset(earlier, later *Reading) bool {
-	return !l.isDisturbed(Span{earlier.From, later.To}) &&
-		slices.ContainsFunc(l.Resets(later.Step.Name), func(n *Number) bool { return earlier.EndedAt <= n.From && n.To <= later.From })
+func (g *generation) wasReset(earlier, later *Reading) bool {
+	return !g.isDisturbed(Span{earlier.From, later.To}) &&
+		slices.ContainsFunc(g.Resets(later.Step.Name), func(n *Number) bool { return earlier.EndedAt <= n.From && n.To <= later.From })
 }
 
 // firstSentAfter returns the lowest offset of the messages sent after t, or the first offset that the reader
 // received if that is lower.
-func (l *generation) firstSentAfter(r *Reading, t time.Duration) int {
+func (g *generation) firstSentAfter(r *Reading, t time.Duration) int {
 	first := r.Deliveries[0].Offset
-	for offset, m := range l.log {
+	for offset, m := range g.log {
 		if m.From > t {
 			first = min(first, offset)
 		}
@@ -87,10 +87,10 @@ func (l *generation) firstSentAfter(r *Reading, t time.Duration) int {
 }
 
 // lastStoredBefore returns the highest offset of the messages confirmed before a time, or -1.
-func (l *generation) lastStoredBefore(t time.Duration) int {
+func (g *generation) lastStoredBefore(t time.Duration) int {
 	last := -1
-	for offset, m := range l.log {
-		if m.storedBy() < t && m.From > l.From {
+	for offset, m := range g.log {
+		if m.storedBy() < t && m.From > g.From {
 			last = max(last, offset)
 		}
 	}
@@ -99,19 +99,19 @@ func (l *generation) lastStoredBefore(t time.Duration) int {
 
 // isIdle reports whether all messages that could be in the stream at the end of a span were seen, and
 // were confirmed before it.
-func (l *generation) isIdle(s Span) bool {
-	return !slices.ContainsFunc(l.Messages, func(m *Message) bool {
-		_, seen := l.offsets[m]
-		return m.From <= s.To && !m.RolledBack && (!seen || m.storedBy() >= s.From || m.From <= l.From)
+func (g *generation) isIdle(s Span) bool {
+	return !slices.ContainsFunc(g.Messages, func(m *Message) bool {
+		_, seen := g.offsets[m]
+		return m.From <= s.To && !m.RolledBack && (!seen || m.storedBy() >= s.From || m.From <= g.From)
 	})
 }
 
 // isTooEarly reports whether an offset is before the reader's start. The stream protocol delivers whole
 // chunks, and a message that was confirmed before another was sent is in an earlier chunk.
-func (l *generation) isTooEarly(r *Reading, offset int) bool {
-	last := l.lastStoredBefore(r.From)
+func (g *generation) isTooEarly(r *Reading, offset int) bool {
+	last := g.lastStoredBefore(r.From)
 	beforeChunkOf := func(start int) bool {
-		return l.log[start] != nil && offset <= l.lastStoredBefore(l.log[start].From)
+		return g.log[start] != nil && offset <= g.lastStoredBefore(g.log[start].From)
 	}
 	switch r.Step.Start {
 	case ops.Next:
@@ -119,24 +119,24 @@ func (l *generation) isTooEarly(r *Reading, offset int) bool {
 	case ops.Last:
 		return beforeChunkOf(last)
 	case ops.Time:
-		return !l.ClocksJumped && offset <= l.lastStoredBefore(r.StartTimestamp-timestampResolution)
+		return !g.ClocksJumped && offset <= g.lastStoredBefore(r.StartTimestamp-timestampResolution)
 	case ops.Offset, ops.Active:
 		start := min(r.Step.Offset, last+1)
 		return beforeChunkOf(start) || r.Step.Route != ops.Native && offset < start
 	case ops.Tracked:
-		return offset < l.minTrackedOffset(r)
+		return offset < g.minTrackedOffset(r)
 	}
 	return false
 }
 
 // minTrackedOffset returns the offset that the previous reader with the same name stored, or 0 after a
 // disturbance. Readers with the same name run sequentially.
-func (l *generation) minTrackedOffset(r *Reading) (offset int) {
-	for _, other := range l.Readings {
+func (g *generation) minTrackedOffset(r *Reading) (offset int) {
+	for _, other := range g.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
-			reset := slices.ContainsFunc(l.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
+			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
 			offset = other.AckedBelow
-			if reset || !l.contains(other.Span) || l.isDisturbed(Span{0, r.To}) {
+			if reset || !g.contains(other.Span) || g.isDisturbed(Span{0, r.To}) {
 				offset = 0
 			}
 		}

@@ -13,12 +13,12 @@ const overheadMax = 1000
 
 // possibleRetentions returns the limits that may have applied before a time, each with the span in which it may have
 // applied.
-func (l *generation) possibleRetentions(before time.Duration) (policies []Policy) {
-	policies = append(policies, Policy{Span{0, before}, l.Program.Retention})
-	for i, p := range l.Policies {
+func (g *generation) possibleRetentions(before time.Duration) (policies []Policy) {
+	policies = append(policies, Policy{Span{0, before}, g.Program.Retention})
+	for i, p := range g.Policies {
 		until := before
-		for _, later := range l.Policies[i+1:] {
-			if p.To <= later.From && l.firstDataLoss > before {
+		for _, later := range g.Policies[i+1:] {
+			if p.To <= later.From && g.firstDataLoss > before {
 				until = min(until, later.To)
 			}
 		}
@@ -30,24 +30,24 @@ func (l *generation) possibleRetentions(before time.Duration) (policies []Policy
 }
 
 // mayBeRemoved reports whether retention may have removed an offset before a time.
-func (l *generation) mayBeRemoved(offset int, before time.Duration) bool {
+func (g *generation) mayBeRemoved(offset int, before time.Duration) bool {
 	var sentAt time.Duration // the message at the offset is at least this recent
-	for other, m := range l.log {
+	for other, m := range g.log {
 		if other <= offset {
 			sentAt = max(sentAt, m.From)
 		}
 	}
-	return slices.ContainsFunc(l.possibleRetentions(before), func(p Policy) bool {
-		expired := l.ClocksJumped || sentAt+time.Duration(p.Seconds)*time.Second <= p.To+timestampResolution
-		return sentAt <= p.To && (p.Seconds > 0 && expired || p.Bytes > 0 && l.bytesFrom(l.segmentStart(offset), p.To) > p.Bytes)
+	return slices.ContainsFunc(g.possibleRetentions(before), func(p Policy) bool {
+		expired := g.ClocksJumped || sentAt+time.Duration(p.Seconds)*time.Second <= p.To+timestampResolution
+		return sentAt <= p.To && (p.Seconds > 0 && expired || p.Bytes > 0 && g.bytesFrom(g.segmentStart(offset), p.To) > p.Bytes)
 	})
 }
 
 // segmentStart returns a lower bound for the first offset of the segment that holds an offset. A reader that
 // starts at First reveals where a segment begins.
-func (l *generation) segmentStart(offset int) (start int) {
-	for _, r := range l.Readings {
-		if l.contains(r.Span) && r.Step.Start == ops.First && r.Step.Filter == "" && len(r.Deliveries) > 0 && r.Deliveries[0].Offset <= offset {
+func (g *generation) segmentStart(offset int) (start int) {
+	for _, r := range g.Readings {
+		if g.contains(r.Span) && r.Step.Start == ops.First && r.Step.Filter == "" && len(r.Deliveries) > 0 && r.Deliveries[0].Offset <= offset {
 			start = max(start, r.Deliveries[0].Offset)
 		}
 	}
@@ -56,9 +56,9 @@ func (l *generation) segmentStart(offset int) (start int) {
 
 // bytesFrom returns an upper bound for the size of the stream at the given time, counting only offsets from
 // start on.
-func (l *generation) bytesFrom(start int, at time.Duration) (bytes int) {
-	for _, m := range l.Messages {
-		if offset, seen := l.offsets[m]; m.From <= at && (!seen || offset >= start) {
+func (g *generation) bytesFrom(start int, at time.Duration) (bytes int) {
+	for _, m := range g.Messages {
+		if offset, seen := g.offsets[m]; m.From <= at && (!seen || offset >= start) {
 			bytes += m.Bytes + overheadMax
 		}
 	}
