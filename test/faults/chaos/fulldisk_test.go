@@ -41,8 +41,8 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	}
 	awaitConfirms(backlog, "before the disk is full")
 
-	watcherConn := load.Connect(t, node.URL(), load.DefaultHeartbeat)
-	awaitBlocked := watchBlocking(t, watcherConn)
+	notifyConn := load.Connect(t, node.URL(), load.DefaultHeartbeat)
+	awaitBlocked := watchBlocking(t, notifyConn)
 	ballast := filepath.Join(node.Dir(), "ballast")
 	if _, err := os.Stat(ballast); err != nil {
 		t.Error(err)

@@ -52,15 +52,15 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 		st, err := c.Status(3)
 		return err == nil && st.Level > 1
 	}, nil)
-	home := c.Node(3).HTTP()
+	baseURL := c.Node(3).HTTP()
 	var newMove struct {
 		ID string `json:"id"`
 	}
 	harness.Await(t, "the move has started", func() bool {
-		return requestJSON(t, "POST", home+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &newMove)
+		return requestJSON(t, "POST", baseURL+"/api/warren/queues/%2F/from/moves", `{"to":{"queue":"to"},"rate":2000}`, &newMove)
 	}, func() string { return "" })
 	var m api.Move
-	refreshMove := func() bool { return requestJSON(t, "GET", home+"/api/warren/moves/"+newMove.ID, "", &m) }
+	refreshMove := func() bool { return requestJSON(t, "GET", baseURL+"/api/warren/moves/"+newMove.ID, "", &m) }
 	for kills := 0; ; kills++ {
 		movedBefore := m.Moved
 		harness.Await(t, "progress", func() bool { return refreshMove() && (m.Moved >= movedBefore+500 || m.Ended()) }, func() string { return m.State })

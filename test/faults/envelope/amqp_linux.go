@@ -166,7 +166,7 @@ func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 		if i > 0 {
 			requests = append(requests, &wire.ChannelOpen{})
 		}
-		if queue := c.subscriptions[i].queue; c.run.load.Kind == exclusive && queue != deadQueue && !declared[queue] {
+		if queue := c.subscriptions[i].queue; c.run.load.Kind == exclusive && queue != deadLetterQueue && !declared[queue] {
 			declared[queue] = true
 			requests = append(requests, c.run.load.declarations(queue)...)
 		}
@@ -198,7 +198,7 @@ func (r *amqpReceiver) nextDelivery() (delivery, error) {
 			err = r.onCancelled(int(f.Channel) - 1)
 		case *wire.BasicDeliver:
 			d := delivery{subscription: int(f.Channel) - 1, tag: m.DeliveryTag}
-			if r.subscriptions[d.subscription].queue == deadQueue {
+			if r.subscriptions[d.subscription].queue == deadLetterQueue {
 				d.origin, _ = strconv.Atoi(string(m.RoutingKey))
 			}
 			d.number, err = r.readContent()

@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	deadQueue              = -1
-	slowPause              = 5 * time.Millisecond // after each delivery
+	deadLetterQueue        = -1
+	slowConsumerPause      = 5 * time.Millisecond // after each delivery
 	earlyDisconnectDivisor = 50                   // in mode readThenDisconnect, consumers take one in this many deliveries
-	deadPrefetch           = 1000
-	heldMax                = 20
+	deadLetterPrefetch     = 1000
+	heldDeliveriesMax      = 20
 	redeliveriesMax        = 4 // redeliveries per message that still count as progress
 )
 
@@ -40,7 +40,7 @@ var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, err
 type subscription struct{ queue, sink int }
 
 func (s subscription) queueName() string {
-	if s.queue == deadQueue {
+	if s.queue == deadLetterQueue {
 		return "dead"
 	}
 	return queueName(s.queue)
@@ -82,7 +82,7 @@ func (r *run) startConsumers() {
 		c.subscriptions = append(c.subscriptions, s)
 	}
 	if l.DeadLetterKind != none {
-		r.consumers = append(r.consumers, &consumer{run: r, protocol: amqp, acks: ackMultiple, prefetch: deadPrefetch, subscriptions: []subscription{{queue: deadQueue}}})
+		r.consumers = append(r.consumers, &consumer{run: r, protocol: amqp, acks: ackMultiple, prefetch: deadLetterPrefetch, subscriptions: []subscription{{queue: deadLetterQueue}}})
 	}
 	var wg sync.WaitGroup
 	for i, c := range r.consumers {
@@ -109,7 +109,7 @@ func (c *consumer) consume(ctx context.Context) error {
 	for received := 1; err == nil; received++ {
 		var d delivery
 		if d, err = c.receiver.nextDelivery(); err == nil {
-			if s := c.subscriptions[d.subscription]; s.queue != deadQueue && !order.recordInOrder(d.subscription, d.number) {
+			if s := c.subscriptions[d.subscription]; s.queue != deadLetterQueue && !order.recordInOrder(d.subscription, d.number) {
 				r.fail("order", "%s delivered message %d after a later one of the same publisher", s.queueName(), d.number)
 			}
 			c.handleDelivery(d)
@@ -170,7 +170,7 @@ func (c *consumer) onCancelled(index int) error {
 
 func (c *consumer) handleDelivery(d delivery) {
 	r, s := c.run, c.subscriptions[d.subscription]
-	if s.queue == deadQueue {
+	if s.queue == deadLetterQueue {
 		s.sink = d.origin
 	}
 	awaitsDeadLetter := c.acks == ackReject && r.load.DeadLetterKind != none
@@ -200,9 +200,9 @@ func (c *consumer) handleDelivery(d delivery) {
 // its first delivery and its most recent ones.
 func (c *consumer) heldLimit() int {
 	if c.prefetch == 0 {
-		return heldMax
+		return heldDeliveriesMax
 	}
-	return min(heldMax, c.prefetch/2)
+	return min(heldDeliveriesMax, c.prefetch/2)
 }
 
 // applyReadMode pauses or disconnects the consumer after a delivery, as Load.ReadMode specifies.
@@ -217,7 +217,7 @@ func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining 
 	case l.ReadMode == readStalled:
 		r.drainGate.wait(ctx)
 	case l.ReadMode != readThenDisconnect:
-		sleep(ctx, slowPause*time.Duration(1+len(r.consumers)/20))
+		sleep(ctx, slowConsumerPause*time.Duration(1+len(r.consumers)/20))
 	case received > l.Messages*l.sinkCount()/len(r.consumers)/earlyDisconnectDivisor:
 		_ = c.flushAcks() // unacknowledged messages are redelivered
 		c.socket.Close()

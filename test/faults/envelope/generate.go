@@ -10,14 +10,14 @@ import (
 const (
 	costMax = 5 * time.Second // of a generated load
 
-	linksMax         = 100
-	streamIDsMax     = 256       // publishers or subscriptions on one connection of the stream protocol
-	streamSizeMax    = 1_000_000 // below stream.frame_max
-	stompSizeMax     = 4_000_000 // below stomp.max_frame_size
-	transactionBytes = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
-	overheadBytes    = 256       // of a message
-	prefetchMax      = 1<<15 - 1 // fits the credit of the stream protocol
-	waitingLimitMin  = 100       // see fitQueues
+	linksMax             = 100
+	streamIDsMax         = 256       // publishers or subscriptions on one connection of the stream protocol
+	streamSizeMax        = 1_000_000 // below stream.frame_max
+	stompSizeMax         = 4_000_000 // below stomp.max_frame_size
+	transactionBytes     = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
+	overheadBytes        = 256       // of a message
+	prefetchMax          = 1<<15 - 1 // fits the credit of the stream protocol
+	retriedQueueLimitMin = 100       // see fitQueues
 )
 
 // dimension is a numeric field of a Load that the generator can make large.
@@ -196,7 +196,7 @@ func (l *Load) fitQueues() {
 	if l.Overflow == rejectPublish && !l.canRefusePublish() {
 		// Links and delayed exchanges retry a refused message after a pause, and each retry may move only
 		// Limit messages. A low limit would make the load too slow.
-		l.Limit = max(l.Limit, waitingLimitMin, l.Messages/4)
+		l.Limit = max(l.Limit, retriedQueueLimitMin, l.Messages/4)
 	}
 	if l.TTL == 0 && l.AckMode != ackReject && (l.Limit == 0 || l.Overflow != dropHead) {
 		l.DeadLetterKind = none

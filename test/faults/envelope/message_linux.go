@@ -53,12 +53,12 @@ func (m messageCodec) properties(priority uint8) format.Properties {
 	return p
 }
 
-// writeNumber writes a number into the ID in an encoded message, and into the body that starts at the offset bodyAt.
-func (m messageCodec) writeNumber(encoded []byte, bodyAt, number int) {
+// writeNumber writes a number into the ID in an encoded message, and into the body that starts at the offset bodyOffset.
+func (m messageCodec) writeNumber(encoded []byte, bodyOffset, number int) {
 	text := encodeNumber(number)
 	copy(encoded[bytes.Index(encoded, []byte(idPrefix))+len(idPrefix):], text[:])
 	if m.load.Size >= numberDigits {
-		copy(encoded[bodyAt:], text[:])
+		copy(encoded[bodyOffset:], text[:])
 	}
 }
 

@@ -149,7 +149,7 @@ func (r *run) awaitLowCPU() {
 
 func (r *run) runEvent() {
 	l := r.load
-	victims := r.nodes[l.Messages%l.Nodes:][:1]
+	targets := r.nodes[l.Messages%l.Nodes:][:1]
 	switch l.Event {
 	case eventPurge:
 		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueuePurge{Queue: queueName(queue)}} })
@@ -158,33 +158,33 @@ func (r *run) runEvent() {
 		r.callForQueues("/", (l.Queues+1)/2, func(i int) []wire.Method { return []wire.Method{&wire.QueueDelete{Queue: queueName(2 * i)}} })
 		r.deleteDone.open()
 	case eventBackup:
-		if out, err := victims[0].Ctl("backup", "--rate", "0", filepath.Join(r.dir, "load.backup")); err != nil {
+		if out, err := targets[0].Ctl("backup", "--rate", "0", filepath.Join(r.dir, "load.backup")); err != nil {
 			r.fail("service", "ctl backup: %v: %s", err, out)
 		}
 	case eventRestartAll:
-		victims = r.nodes
+		targets = r.nodes
 		fallthrough
 	case eventRestart:
-		r.markDown(victims)
-		for _, n := range victims {
+		r.markDown(targets)
+		for _, n := range targets {
 			n.pid.Store(0)
 			n.Kill()
 		}
-		r.startNodes(victims...)
+		r.startNodes(targets...)
 	case eventPause:
-		r.markDown(victims)
-		victims[0].Pause()
+		r.markDown(targets)
+		targets[0].Pause()
 		for end := time.Now().Add(pauseTime); time.Now().Before(end) && sleep(r.ctx, time.Second); {
 			r.recordProgress()
 		}
-		victims[0].Resume()
+		targets[0].Resume()
 		r.awaitReady()
 	}
 }
 
-func (r *run) markDown(victims []*node) {
+func (r *run) markDown(nodes []*node) {
 	r.nodeFailed.Store(true)
-	for _, n := range victims {
+	for _, n := range nodes {
 		n.down.Store(true)
 	}
 }
@@ -209,17 +209,17 @@ func (r *run) drain() {
 			removedMax = n
 			r.recordProgress()
 		}
-		deficit := r.tracker.describeMissing(state.removed)
+		missing := r.tracker.describeMissing(state.removed)
 		switch {
-		case deficit == "" && state.messages == 0:
+		case missing == "" && state.messages == 0:
 			return true
-		case deficit == "":
+		case missing == "":
 			r.releaseHeldDeliveries()
 			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("all messages arrived, but the queues still hold %d", state.messages)})
 		case state.messages == 0 && r.load.Kind != stream:
-			r.stallReason.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + deficit})
+			r.stallReason.Store(&Violation{Kind: "conservation", Detail: "the queues are empty, but " + missing})
 		default:
-			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("the queues hold %d messages; %s", state.messages, deficit)})
+			r.stallReason.Store(&Violation{Kind: "progress", Detail: fmt.Sprintf("the queues hold %d messages; %s", state.messages, missing)})
 		}
 		sleep(r.ctx, min(time.Second, time.Duration(r.load.Queues)*time.Millisecond))
 		return false

@@ -121,19 +121,19 @@ type receiptTracker struct {
 }
 
 // readReceipts records receipts in the tracker until every message has one.
-func (w *receiptTracker) readReceipts(s sender) error {
-	r, hasReceipt, nextCumulative := w.run, newBitset(w.count+1), 1
+func (rt *receiptTracker) readReceipts(s sender) error {
+	r, hasReceipt, nextCumulative := rt.run, newBitset(rt.count+1), 1
 	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
 	guaranteesDurability := r.load.PublishMode != publishUnconfirmed || r.load.Event != eventRestart && r.load.Event != eventRestartAll
-	for int(w.receiptCount.Load()) < w.count {
+	for int(rt.receiptCount.Load()) < rt.count {
 		got, err := s.nextReceipt()
 		switch {
 		case err != nil:
 			return err
-		case got.sequence < 1 || got.sequence > w.count:
-			return corruptionError(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, w.count))
+		case got.sequence < 1 || got.sequence > rt.count:
+			return corruptionError(fmt.Sprintf("a receipt is for message %d of %d", got.sequence, rt.count))
 		case got.refused && !r.load.canRefusePublish() && !r.nodeFailed.Load():
-			return fmt.Errorf("the node refused message %d, although no queue is full", w.first+got.sequence-1)
+			return fmt.Errorf("the node refused message %d, although no queue is full", rt.first+got.sequence-1)
 		}
 		from := got.sequence
 		if got.cumulative {
@@ -143,14 +143,14 @@ func (w *receiptTracker) readReceipts(s sender) error {
 		for sequence := from; sequence <= got.sequence; sequence++ {
 			if hasReceipt.add(sequence) {
 				if added++; guaranteesDurability && !got.refused {
-					r.tracker.accepted.add(w.first + sequence - 1)
+					r.tracker.accepted.add(rt.first + sequence - 1)
 				}
 			}
 		}
-		w.receiptCount.Add(added)
+		rt.receiptCount.Add(added)
 		r.recordProgress()
 		select {
-		case w.changed <- struct{}{}:
+		case rt.changed <- struct{}{}:
 		default:
 		}
 	}

@@ -111,8 +111,8 @@ func Run(t testing.TB, binary string, l Load, reportDir string) Result {
 		wg.Go(func() { r.execute(binary) }) // Fatal ends this goroutine
 		wg.Wait()
 		starved := r.now() < time.Since(start)/starvedFactor
-		lostPort, v := r.finish(), r.violation.Load()
-		if v == nil || attempt == attemptsMax || !lostPort && !(starved && v.isTimeout()) {
+		portConflict, v := r.finish(), r.violation.Load()
+		if v == nil || attempt == attemptsMax || !portConflict && !(starved && v.isTimeout()) {
 			return Result{Violation: v, CPU: time.Duration(r.cpu.Load()) - r.startCPU, PeakMemory: r.peakMemory.Load()}
 		}
 		fmt.Printf("running %q again, because other processes may have caused this: %s\n", l, v.Detail)
@@ -140,7 +140,7 @@ func (r *run) execute(binary string) {
 }
 
 // finish ends the clients and nodes. It reports whether a node failed because another process had taken its port.
-func (r *run) finish() (lostPort bool) {
+func (r *run) finish() (portConflict bool) {
 	if r.Failed() {
 		<-r.ctx.Done() // fail is saving the nodes' state
 	}
@@ -152,12 +152,12 @@ func (r *run) finish() (lostPort bool) {
 	r.watchers.Wait()
 	for _, n := range r.nodes {
 		if log, err := os.ReadFile(filepath.Join(n.Dir(), harness.LogFile)); err == nil && r.Failed() {
-			lostPort = lostPort || strings.Contains(string(log), "address already in use")
+			portConflict = portConflict || strings.Contains(string(log), "address already in use")
 			_ = os.WriteFile(filepath.Join(r.reportDir, n.Name()+".log"), log, 0o600)
 		}
 	}
 	_ = os.RemoveAll(r.dir)
-	return lostPort
+	return portConflict
 }
 
 // fail records the first violation, saves the nodes' state while the clients are still connected, and ends the run.

@@ -47,22 +47,22 @@ func TestGrowth(t *testing.T) {
 			}
 			smaller := l
 			*d.field(&smaller) /= 10
-			var tenthResult Result
+			var smallResult Result
 			for round := 1; ; round++ {
-				if tenthResult = Run(t, s.binary, smaller.nearestFeasible(), reportDir); tenthResult.Violation != nil {
-					return summary + ", with a tenth of the " + d.name, tenthResult.Violation
+				if smallResult = Run(t, s.binary, smaller.nearestFeasible(), reportDir); smallResult.Violation != nil {
+					return summary + ", with a tenth of the " + d.name, smallResult.Violation
 				}
-				if fullResult.CPU <= growthMax*max(tenthResult.CPU, growthFloor) {
+				if fullResult.CPU <= growthMax*max(smallResult.CPU, growthFloor) {
 					break
 				}
 				if round == growthRounds {
-					return summary, &Violation{"growth", fmt.Sprintf("ten times the %s raise the CPU time from %v to %v", d.name, tenthResult.CPU, fullResult.CPU)}
+					return summary, &Violation{"growth", fmt.Sprintf("ten times the %s raise the CPU time from %v to %v", d.name, smallResult.CPU, fullResult.CPU)}
 				}
 				if fullResult = Run(t, s.binary, l, reportDir); fullResult.Violation != nil {
 					return summary, fullResult.Violation
 				}
 			}
-			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(fullResult.CPU)/float64(max(tenthResult.CPU, growthFloor)))
+			summary += fmt.Sprintf(", %s ×%.1f", d.name, float64(fullResult.CPU)/float64(max(smallResult.CPU, growthFloor)))
 		}
 		return summary, fullResult.Violation
 	})

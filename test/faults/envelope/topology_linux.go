@@ -68,7 +68,7 @@ func (r *run) declareTopology() {
 		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
 	}
 	r.call(l.sourceVHost(), input)
-	if dead := (subscription{queue: deadQueue}).queueName(); l.DeadLetterKind != none {
+	if dead := (subscription{queue: deadLetterQueue}).queueName(); l.DeadLetterKind != none {
 		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
 			&wire.QueueDeclare{Queue: dead, Durable: l.DeadLetterKind == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestDeficitRequiresRemovalReason(t *testing.T) {
+func TestMissingMessagesRequireRemovalReason(t *testing.T) {
 	const messages, missing = 100, 70 // the first sink does not receive messages 70 and 71
 	for _, c := range []struct {
 		load          string
@@ -29,31 +29,31 @@ func TestDeficitRequiresRemovalReason(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		g := newMessageTracker(l)
+		tracker := newMessageTracker(l)
 		for number := range messages { // the last message is not accepted, and need not arrive
-			g.accepted.add(number)
+			tracker.accepted.add(number)
 			for sink := range l.sinkCount() {
 				if sink > 0 || number != missing && number != missing+1 {
-					g.recordArrival(sink, number)
-					g.recordArrival(sink, number) // a duplicate does not replace another message
+					tracker.recordArrival(sink, number)
+					tracker.recordArrival(sink, number) // a duplicate does not replace another message
 				}
 			}
 		}
-		if deficit := g.describeMissing(c.removed); (deficit == "") != c.wantExplained || !c.wantExplained && !strings.Contains(deficit, "from message 70") {
-			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, deficit)
+		if report := tracker.describeMissing(c.removed); (report == "") != c.wantExplained || !c.wantExplained && !strings.Contains(report, "from message 70") {
+			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, report)
 		}
 	}
 }
 
-func TestDeficitIgnoresOnlyDeletedQueues(t *testing.T) {
+func TestMissingMessagesIgnoredOnlyForDeletedQueues(t *testing.T) {
 	l, err := Parse("queues=2 event=delete")
 	if err != nil {
 		t.Fatal(err)
 	}
-	g := newMessageTracker(l)
-	g.accepted.add(0)
-	if deficit := g.describeMissing(nil); !strings.Contains(deficit, "q1 lacks 1") {
-		t.Errorf("deficit = %q, want one message missing in q1", deficit)
+	tracker := newMessageTracker(l)
+	tracker.accepted.add(0)
+	if report := tracker.describeMissing(nil); !strings.Contains(report, "q1 lacks 1") {
+		t.Errorf("deficit = %q, want one message missing in q1", report)
 	}
 }
 

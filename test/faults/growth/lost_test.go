@@ -34,14 +34,14 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	}
 	t.Setenv("WARREN_MOVE_REPLICAS_AFTER", "0s")
 	c := harness.Start(t, 4)
-	p := publishers{t: t, body: make([]byte, bodyBytes)}
+	pubs := publishers{t: t, body: make([]byte, bodyBytes)}
 	// Each of the four nodes holds three quarters of the messages.
-	p.publishBacklog(c.URLs()[:3], mib<<20/bodyBytes*4/3)
-	p.start(c.URLs()[:3])
+	pubs.publishBacklog(c.URLs()[:3], mib<<20/bodyBytes*4/3)
+	pubs.start(c.URLs()[:3])
 	load.Pause(t.Context(), baselineTime)
-	rateBefore := p.measureRate(baselineTime)
+	rateBefore := pubs.measureRate(baselineTime)
 	c.Node(4).Kill()
-	start, confirmedBefore := time.Now(), p.confirmed.Load()
+	start, confirmedBefore := time.Now(), pubs.confirmed.Load()
 	harness.Await(t, "the node is reported down", func() bool {
 		st, err := c.Status(1)
 		return err == nil && slices.ContainsFunc(st.Members, func(m api.Member) bool { return !m.Alive })
@@ -50,8 +50,8 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	elapsed := time.Since(start)
-	rateDuring := float64(p.confirmed.Load()-confirmedBefore) / elapsed.Seconds()
-	p.stop()
+	rateDuring := float64(pubs.confirmed.Load()-confirmedBefore) / elapsed.Seconds()
+	pubs.stop()
 	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, elapsed.Round(time.Second), rateBefore, rateDuring)
 	if elapsed > maxReplaceTime {
 		t.Errorf("replacement took longer than %v", maxReplaceTime)

@@ -13,9 +13,9 @@ import (
 )
 
 func TestShovelClientCertificateAuth(t *testing.T) {
-	node, peer := startWithTLS(t)
+	node, uri := startWithTLS(t)
 	received := startConsumer(t, node.URL())
-	setShovel(node, peer+"&cacertfile=ca.pem")
+	setShovel(node, uri+"&cacertfile=ca.pem")
 	stop := startPublisher(t, node.URL(), 0)
 	received.awaitCount(t, 100)
 	sent := stop()
@@ -24,8 +24,8 @@ func TestShovelClientCertificateAuth(t *testing.T) {
 }
 
 func TestShovelRejectsUntrustedCA(t *testing.T) {
-	node, peer := startWithTLS(t)
-	setShovel(node, peer+"&cacertfile=other.pem")
+	node, uri := startWithTLS(t)
+	setShovel(node, uri+"&cacertfile=other.pem")
 	var status string
 	harness.Await(t, "the shovel's status reports the untrusted certificate", func() bool {
 		status, _ = node.Ctl("shovel_status", "--formatter", "json")

@@ -28,7 +28,7 @@ func TestConsumersSurviveBridgeNodeRestart(t *testing.T) {
 	for round := range 3 {
 		checkConsumersSurvive(b, fmt.Sprintf("round%d", round), func() {
 			b.SetLinks("one link", nemesis.Dropped, nemesis.BothDirections(2, 3)...)
-			b.Pause(exclusionDelay)
+			b.Pause(unresponsiveNodeDelay)
 			b.Kill(1)
 			b.Start(1)
 			b.Pause(7 * time.Second)

@@ -42,7 +42,7 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 		t.Fatal(err)
 	}
 	b.SetLinks("two sides", nemesis.Dropped, nemesis.LinksBetween(minority, majority)...)
-	b.Pause(exclusionDelay)
+	b.Pause(unresponsiveNodeDelay)
 
 	for i := range backlog {
 		select {
@@ -60,10 +60,10 @@ func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	unaffected.send("within the larger part", "", majorityQueue, true, majorityQueue)
 	unaffected.awaitConfirms()
 	b.Pause(noConfirmWait)
-	for _, l := range []*publisher{fromMinority, fromMajority} {
+	for _, pub := range []*publisher{fromMinority, fromMajority} {
 		select {
-		case <-l.sent[0].confirm.Done():
-			t.Errorf("message %s was resolved during the partition; acked = %v", l.sent[0].id, l.sent[0].confirm.Acked())
+		case <-pub.sent[0].confirm.Done():
+			t.Errorf("message %s was resolved during the partition; acked = %v", pub.sent[0].id, pub.sent[0].confirm.Acked())
 		default:
 		}
 	}

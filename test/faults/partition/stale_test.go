@@ -11,8 +11,8 @@ import (
 	"warren/test/harness/nemesis"
 )
 
-// exclusionDelay exceeds the time after which declarations stop waiting for an unresponsive node.
-const exclusionDelay = 3 * time.Second
+// unresponsiveNodeDelay exceeds the time after which declarations stop waiting for an unresponsive node.
+const unresponsiveNodeDelay = 3 * time.Second
 
 // noConfirmWait is how long a partition continues after a publish that must not be confirmed yet.
 const noConfirmWait = 4 * time.Second
@@ -42,7 +42,7 @@ func checkConfirmsWithStaleView(b *testbed, home, other int, cutLinks []nemesis.
 	load.Declare(t, publisher, "old", nil)
 	bind(t, publisher, "old", "", "copies")
 	b.SetLinks("the publisher's node", nemesis.Dropped, cutLinks...)
-	b.Pause(exclusionDelay)
+	b.Pause(unresponsiveNodeDelay)
 	declarer := b.channel(other)
 	load.Declare(t, declarer, "new", nil)
 	bind(t, declarer, "new", "key", "amq.direct")
@@ -70,7 +70,7 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 		t.Fatalf("queue leader = node%d, want the declaring node%d", got, leader)
 	}
 	b.SetLinks("the queue leader and the metadata leader", nemesis.Dropped, nemesis.BothDirections(leader, metadataLeader)...)
-	b.Pause(exclusionDelay)
+	b.Pause(unresponsiveNodeDelay)
 	otherCh := b.channel(third)
 	load.Declare(t, otherCh, "dead", nil)
 	bind(t, otherCh, "dead", "", "expired")

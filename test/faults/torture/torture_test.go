@@ -64,12 +64,12 @@ func runCrashTest(t *testing.T, n int, scenario func(*recorder), flags ...string
 	if err := exec.Command("strace", "-f", "--seccomp-bpf", "-o", os.DevNull, "true").Run(); err != nil {
 		t.Skipf("strace does not work here: %v", err)
 	}
-	var p recording
-	t.Run("record", func(t *testing.T) { p = record(t, n, scenario, flags...) })
+	var rec recording
+	t.Run("record", func(t *testing.T) { rec = record(t, n, scenario, flags...) })
 	if t.Failed() {
 		return
 	}
-	crashTimes := p.crashTimes()
+	crashTimes := rec.crashTimes()
 	tried, mode, deadline := 0, lossMode(rand.IntN(int(numLossModes))), time.Now().Add(testDuration(t))
 	for time.Now().Before(deadline) && !t.Failed() {
 		t.Run("crashes", func(t *testing.T) {
@@ -77,7 +77,7 @@ func runCrashTest(t *testing.T, n int, scenario func(*recorder), flags ...string
 				c := crashPoint{at: crashTimes[tried%len(crashTimes)], loss: mode, seed: rand.Uint64()}
 				t.Run(fmt.Sprint(tried), func(t *testing.T) {
 					t.Parallel()
-					p.recoverAndCheck(t, c, flags)
+					rec.recoverAndCheck(t, c, flags)
 				})
 				tried++
 			}

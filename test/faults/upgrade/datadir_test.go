@@ -32,12 +32,12 @@ func checkFixture(t *testing.T, archive string) {
 	c := harness.New(t, 1, "--join", "")
 	n := c.Node(1)
 	unpack(t, archive, filepath.Dir(n.Dir()))
-	s := readManifest(t, filepath.Dir(n.Dir()))
+	expected := readManifest(t, filepath.Dir(n.Dir()))
 	n.Start()
 	c.WaitReady()
 
 	var want, got map[string]any
-	if err := json.Unmarshal(s.Definitions, &want); err != nil {
+	if err := json.Unmarshal(expected.Definitions, &want); err != nil {
 		t.Fatal(err)
 	}
 	if err := json.Unmarshal(exportDefinitions(t, n), &got); err != nil {
@@ -51,7 +51,7 @@ func checkFixture(t *testing.T, archive string) {
 			t.Errorf("%s: %s", kind, missing)
 		}
 	}
-	for user, password := range s.Passwords {
+	for user, password := range expected.Passwords {
 		conn, err := amqp091.Dial(fmt.Sprintf("amqp://%s@%s/", url.UserPassword(user, password), n.AMQP()))
 		if err != nil {
 			t.Errorf("log in as %s: %v", user, err)
@@ -60,11 +60,11 @@ func checkFixture(t *testing.T, archive string) {
 		conn.Close()
 	}
 
-	for queue, want := range s.Queues {
+	for queue, want := range expected.Queues {
 		t.Run(queue, func(t *testing.T) { checkQueue(t, n, queue, want) })
 	}
 	ch := connect(t, n.URL())
-	duplicate := amqp091.Publishing{Headers: amqp091.Table{dedupeHeader: s.Seen}}
+	duplicate := amqp091.Publishing{Headers: amqp091.Table{dedupeHeader: expected.Seen}}
 	for _, p := range []amqp091.Publishing{duplicate, {MessageId: "new", Headers: amqp091.Table{dedupeHeader: "new"}}} {
 		if confirm, err := ch.PublishWithDeferredConfirm("once", "1", false, false, p); err != nil || !confirm.Wait() {
 			t.Fatalf("publish: %v, %v", confirm, err)

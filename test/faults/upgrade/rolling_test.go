@@ -44,18 +44,18 @@ func startRollingRun(t *testing.T, exe string, env ...string) *rollingRun {
 	c.WaitReady()
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	tr := &rollingRun{t: t, cluster: c, history: &past.Record{}}
-	tr.recordUnavailable(0, "all nodes healthy")
-	tr.Workload = load.NewWorkload(t, c.URLs(), tr.history, "tour.", seed)
-	tr.MayBeLate = tr.history.MayBeLate
-	tr.flows = append(tr.Flows(), floodFlow)
-	if err := tr.Declare(tr.flows); err != nil {
+	r := &rollingRun{t: t, cluster: c, history: &past.Record{}}
+	r.recordUnavailable(0, "all nodes healthy")
+	r.Workload = load.NewWorkload(t, c.URLs(), r.history, "tour.", seed)
+	r.MayBeLate = r.history.MayBeLate
+	r.flows = append(r.Flows(), floodFlow)
+	if err := r.Declare(r.flows); err != nil {
 		t.Fatal(err)
 	}
-	tr.startedAt = time.Now()
-	tr.Begin(tr.flows)
+	r.startedAt = time.Now()
+	r.Begin(r.flows)
 	load.Pause(t.Context(), steadyTime)
-	return tr
+	return r
 }
 
 // restart restarts a node with exe, following docs/operate/upgrading.md.
