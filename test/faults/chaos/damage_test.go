@@ -24,7 +24,7 @@ const (
 // metadataLeader waits until node i knows the metadata leader, and returns the leader's number.
 func metadataLeader(t *testing.T, c *harness.Cluster, i int) (leader int) {
 	t.Helper()
-	harness.Await(t, "a leader of the metadata", func() bool {
+	harness.Await(t, "a metadata leader is elected", func() bool {
 		st, err := c.Status(i)
 		if err != nil || len(st.Groups) == 0 {
 			return false
@@ -80,7 +80,7 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	if log := damagedNode.Log(); !strings.Contains(log, "will be rebuilt at the next start") {
 		t.Error("log does not announce the rebuild")
 	}
-	c.WaitReady() // the remaining nodes
+	c.WaitReady() // waits for the two remaining nodes
 	if conn.IsClosed() {
 		t.Error("a connection to another node was closed")
 	}

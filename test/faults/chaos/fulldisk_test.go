@@ -67,15 +67,16 @@ func TestFullDiskBlocksOnlyPublishers(t *testing.T) {
 	harness.Await(t, "the ballast is restored", func() bool { _, err := os.Stat(ballast); return err == nil }, nil)
 }
 
-// watchBlocking returns a function that waits for connection.blocked, publishing to trigger it, or for
-// connection.unblocked.
+// watchBlocking returns a function that waits for connection.blocked if active is set, and otherwise for
+// connection.unblocked. While it waits for connection.blocked, it publishes, because only publishers are
+// notified.
 func watchBlocking(t *testing.T, conn *amqp091.Connection) (awaitBlocked func(active bool)) {
 	t.Helper()
 	blocked := conn.NotifyBlocked(make(chan amqp091.Blocking, 8))
 	ch := load.ChannelOn(t, conn)
 	return func(active bool) {
 		t.Helper()
-		harness.Await(t, "a blocked or unblocked notification", func() bool { // the node checks its disk periodically
+		harness.Await(t, "a blocked or unblocked notification arrives", func() bool { // the node checks its disk periodically
 			if active {
 				if err := ch.Publish("", "nowhere", false, false, amqp091.Publishing{}); err != nil {
 					t.Fatal(err)

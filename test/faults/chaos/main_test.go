@@ -11,7 +11,8 @@ import (
 	"warren/test/harness"
 )
 
-// Run length. More rounds find more bugs; the default suits routine runs.
+// Environment variables and defaults for the length of a run. More rounds find more bugs; the default suits
+// routine runs.
 const (
 	roundsEnv     = "ROUNDS"
 	roundsDefault = 3
@@ -20,8 +21,8 @@ const (
 )
 
 var (
-	roundsFlag = flag.Int("rounds", roundsFromEnv(), "rounds of kills")
-	seedFlag   = flag.Uint64("seed", seedFromEnv(), "seed of the random moments; 0 draws one")
+	roundsFlag = flag.Int("rounds", roundsFromEnv(), "number of rounds of node kills")
+	seedFlag   = flag.Uint64("seed", seedFromEnv(), "seed for the fault timing; 0 picks a random seed")
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }

@@ -63,9 +63,9 @@ func TestMoveIsExactlyOnceAcrossLeaderKills(t *testing.T) {
 	refreshMove := func() bool { return requestJSON(t, "GET", baseURL+"/api/warren/moves/"+newMove.ID, "", &m) }
 	for kills := 0; ; kills++ {
 		movedBefore := m.Moved
-		harness.Await(t, "progress", func() bool { return refreshMove() && (m.Moved >= movedBefore+500 || m.Ended()) }, func() string { return m.State })
+		harness.Await(t, "the move makes progress", func() bool { return refreshMove() && (m.Moved >= movedBefore+500 || m.Ended()) }, func() string { return m.State })
 		if m.Ended() {
-			t.Logf("%d leaders killed: %d moved, %d stayed, %d taken", kills, m.Moved, m.Failed, m.Taken)
+			t.Logf("%d leaders killed: %d moved, %d failed, %d taken by consumers", kills, m.Moved, m.Failed, m.Taken)
 			break
 		}
 		queue := []string{"from", "to"}[kills%2]

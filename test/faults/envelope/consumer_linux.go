@@ -12,9 +12,10 @@ import (
 )
 
 const (
+	// deadQueue is the queue index that stands for the dead-letter queue.
 	deadLetterQueue        = -1
 	slowConsumerPause      = 5 * time.Millisecond // after each delivery
-	earlyDisconnectDivisor = 50                   // in mode readThenDisconnect, consumers take one in this many deliveries
+	earlyDisconnectDivisor = 50                   // in mode readThenDisconnect, a consumer disconnects after 1/50 of its deliveries
 	deadLetterPrefetch     = 1000
 	heldDeliveriesMax      = 20
 	redeliveriesMax        = 4 // redeliveries per message that still count as progress
@@ -32,11 +33,13 @@ type delivery struct {
 	number       int
 	origin       int // the queue that a dead letter comes from
 	tag          uint64
-	token        string // instead of tag, in STOMP
+	token        string // the STOMP ack ID, used instead of tag
 }
 
 var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
 
+// subscription identifies the queue to consume from, and the sink (a queue or a stream reader) that its
+// deliveries count for.
 type subscription struct{ queue, sink int }
 
 func (s subscription) queueName() string {
@@ -120,7 +123,7 @@ func (c *consumer) consume(ctx context.Context) error {
 	c.pendingAcks, c.heldDeliveries = nil, nil
 	c.mu.Unlock()
 	if r.deleteStarted.isOpen() && !errors.As(err, new(corruptionError)) && slices.ContainsFunc(c.subscriptions, func(s subscription) bool { return r.load.deletesQueue(s.queue) }) {
-		return errReconnect // each protocol has its own way to report a deleted queue
+		return errReconnect // each protocol reports a deleted queue differently, so any error is accepted
 	}
 	return err
 }
@@ -263,6 +266,6 @@ type ackingSocket struct {
 }
 
 func (s ackingSocket) Read(p []byte) (int, error) {
-	_ = s.consumer.flushAcks() // if the node has closed the connection, the read finds its reason
+	_ = s.consumer.flushAcks() // if the node has closed the connection, the read reports the reason
 	return s.Conn.Read(p)
 }

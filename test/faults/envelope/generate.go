@@ -8,14 +8,14 @@ import (
 )
 
 const (
-	costMax = 5 * time.Second // of a generated load
+	costMax = 5 * time.Second // the highest estimated CPU time of a generated load
 
 	linksMax             = 100
 	streamIDsMax         = 256       // publishers or subscriptions on one connection of the stream protocol
 	streamSizeMax        = 1_000_000 // below stream.frame_max
 	stompSizeMax         = 4_000_000 // below stomp.max_frame_size
 	transactionBytes     = 16 << 20  // well below the limit of 64 MiB, which includes the overhead
-	overheadBytes        = 256       // of a message
+	overheadBytes        = 256       // per-message overhead
 	prefetchMax          = 1<<15 - 1 // fits the credit of the stream protocol
 	retriedQueueLimitMin = 100       // see fitQueues
 )
@@ -58,7 +58,7 @@ func Generate(seed uint64) Load {
 	for _, d := range dimensions {
 		*d.field(&l) = c.logUniform(1, d.smallMax)
 	}
-	l.Messages = max(l.Messages, c.logUniform(1, 300)) // a single message tests little
+	l.Messages = max(l.Messages, c.logUniform(1, 300)) // favors loads with more than one message
 	if c.oneIn(10) {
 		l.Size = 0
 	}

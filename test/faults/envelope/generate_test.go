@@ -10,10 +10,10 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 	for seed := range uint64(testedSeeds) {
 		l := Generate(seed)
 		if parsed, err := Parse(l.String()); err != nil || parsed != l {
-			t.Fatalf("seed %d: %q is parsed as %q: %v", seed, l, parsed, err)
+			t.Fatalf("seed %d: Parse(%q) = %q, %v; want the same load", seed, l, parsed, err)
 		}
 		if l.estimatedCost() > costMax {
-			t.Fatalf("seed %d: %q costs %v", seed, l, l.estimatedCost())
+			t.Fatalf("seed %d: estimated cost of %q = %v, want at most costMax", seed, l, l.estimatedCost())
 		}
 		if Generate(seed) != l {
 			t.Fatalf("Generate(%d) is not deterministic", seed)
@@ -21,7 +21,7 @@ func TestGeneratedLoadsAreFeasibleAndCheap(t *testing.T) {
 	}
 }
 
-// The suite's 200 seeds must include every option, and values near the end of every dimension.
+// The 200 seeds that the suite runs must cover every option, and a value near the maximum of every dimension.
 func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 	seenOptions, maxValues := map[string]bool{}, map[string]int{}
 	for seed := range uint64(200) {

@@ -18,13 +18,13 @@ type Load struct {
 	Messages    int
 	Queues      int
 	Consumers   int // in total; each queue has at least one
-	Connections int // of the consumers; those beyond the number of consumers are idle
+	Connections int // consumer connections; those in excess of Consumers are idle
 	Publishers  int
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
 	UrgentEvery int // one in this many messages has high priority; 0 disables priorities
 	TTL         int // in milliseconds; 0 for none
-	Limit       int // of each queue's length; 0 for none
+	Limit       int // maximum length of each queue; 0 for none
 	Delay       int // in milliseconds; 0 for none
 
 	Kind            string
@@ -200,12 +200,12 @@ func (l Load) expectsOrder() bool {
 	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != eventDelete
 }
 
-// firstMessage returns the number of a publisher's first message. Its others follow without gaps.
+// firstMessage returns the number of a publisher's first message. Each publisher sends a contiguous range of
+// numbers.
 func (l Load) firstMessage(publisher int) int {
 	return (l.Messages*publisher + l.Publishers - 1) / l.Publishers
 }
 
-// publisherOf returns the publisher of a message.
 func (l Load) publisherOf(number int) int { return number * l.Publishers / l.Messages }
 
 // allowedRemovalReasons returns the removal reasons that explain why a message did not arrive.

@@ -20,7 +20,8 @@ const (
 	highPriority = 5
 )
 
-// messageCodec builds and checks the messages of a load. All have the same body, except that it starts with their number.
+// messageCodec builds and checks the messages of a load. All bodies are equal, except that each starts with
+// its message number.
 type messageCodec struct {
 	load Load
 	body []byte
@@ -53,7 +54,7 @@ func (m messageCodec) properties(priority uint8) format.Properties {
 	return p
 }
 
-// writeNumber writes a number into the ID in an encoded message, and into the body that starts at the offset bodyOffset.
+// writeNumber writes the message number into the ID of an encoded message, and into its body at bodyOffset.
 func (m messageCodec) writeNumber(encoded []byte, bodyOffset, number int) {
 	text := encodeNumber(number)
 	copy(encoded[bytes.Index(encoded, []byte(idPrefix))+len(idPrefix):], text[:])

@@ -29,13 +29,13 @@ type node struct {
 	listeners    map[string]string // by protocol
 	pprofAddress string
 	pid          atomic.Int64 // 0 while it has no process
-	down         atomic.Bool  // the event has stopped it, and it is not ready again
+	down         atomic.Bool  // set from when the load's event stops the node until it is ready again
 
-	// The times, on the run's clock, at which the bystander (a client unrelated to the load) and ctl last
-	// succeeded or were not expected to.
+	// lastServed and lastCtlResponse are the times, on the run's clock, of the last success of the bystander
+	// (a client unrelated to the load) and of `warren ctl`. They also advance while no success is expected.
 	lastServed, lastCtlResponse atomic.Int64
 	blocked                     atomic.Bool            // the bystander has received connection.blocked
-	lastError                   atomic.Pointer[string] // of the bystander or ctl
+	lastError                   atomic.Pointer[string] // the last error of the bystander or of ctl
 }
 
 // fileLimit returns an open-file limit that suffices for the active connections, but not for many idle ones.
@@ -125,7 +125,7 @@ var (
 	labelPair   = regexp.MustCompile(`(\w+)="([^"]*)"`)
 )
 
-// queueState is what the nodes report of the load's queues.
+// queueState summarizes the nodes' metrics for the load's queues.
 type queueState struct {
 	messages int // ready or unacknowledged, except in streams
 	removed  removalCounts

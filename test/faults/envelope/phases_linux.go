@@ -13,9 +13,9 @@ import (
 
 const (
 	pauseTime = 30 * time.Second
-	// The peak is reached when the nodes use less than quietShare of a CPU each, or after fillTimeMax.
+	// Buffers count as full when each node uses less than quietShare of a CPU, or after fillTimeMax.
 	quietShare, fillTimeMax = 0.15, 4 * time.Second
-	// Publishers count as blocked by queues in memory after this time without a write.
+	// With in-memory queues, publishers count as blocked after this time without a write.
 	blockedAfter = time.Second
 
 	// idleMemoryMax and idleDiskMax limit the resources that a node may still use after the load. The

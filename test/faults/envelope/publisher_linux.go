@@ -115,7 +115,7 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 // receiptTracker tracks the outcomes of one connection's messages.
 type receiptTracker struct {
 	run          *run
-	first, count int // of the message numbers
+	first, count int // the first message number, and the number of messages
 	receiptCount atomic.Int64
 	changed      chan struct{}
 }

@@ -28,7 +28,7 @@ const (
 	stalledDiskExit            = "exit status 75"
 )
 
-// Violation is the first thing that went wrong in a run.
+// Violation describes the first failed check of a run.
 type Violation struct{ Kind, Detail string }
 
 // isTimeout reports whether the violation may result from one of a node's own deadlines. Unlike the run's
@@ -44,7 +44,7 @@ type Result struct {
 	PeakMemory int64         // of any node
 }
 
-// gate is a point in a run that clients can wait for.
+// gate is a one-time signal that clients can wait for.
 type gate struct {
 	opened atomic.Bool
 	done   chan struct{}
@@ -60,7 +60,7 @@ func (g *gate) open() {
 
 func (g *gate) isOpen() bool { return g.opened.Load() }
 
-// wait returns false if ctx ends first.
+// wait blocks until the gate is open. It returns false if ctx is done first.
 func (g *gate) wait(ctx context.Context) bool {
 	select {
 	case <-g.done:
@@ -139,10 +139,11 @@ func (r *run) execute(binary string) {
 	}
 }
 
-// finish ends the clients and nodes. It reports whether a node failed because another process had taken its port.
+// finish stops the clients and nodes. It reports whether a node failed because another process had taken its
+// port.
 func (r *run) finish() (portConflict bool) {
 	if r.Failed() {
-		<-r.ctx.Done() // fail is saving the nodes' state
+		<-r.ctx.Done() // waits until run.fail has saved the nodes' state
 	}
 	r.stop()
 	for _, cleanup := range slices.Backward(r.cleanups) {
@@ -209,25 +210,21 @@ func (r *run) runWithRetry(name string, runConnection func(context.Context) erro
 	}
 }
 
-// sleep returns false if ctx has ended.
+// sleep pauses for d. It returns false if ctx is done.
 func sleep(ctx context.Context, d time.Duration) bool {
 	load.Pause(ctx, d)
 	return ctx.Err() == nil
 }
 
-// Cleanup implements testing.TB.
 func (r *run) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
 
-// Failed implements testing.TB.
 func (r *run) Failed() bool { return r.violation.Load() != nil }
 
-// Errorf implements testing.TB. The harness calls it if a node exits.
+// Errorf records a violation. The harness calls it if a node exits unexpectedly.
 func (r *run) Errorf(format string, args ...any) { r.fail("crash", format, args...) }
 
-// Fatal implements testing.TB.
 func (r *run) Fatal(args ...any) { r.Fatalf("%s", fmt.Sprint(args...)) }
 
-// Fatalf implements testing.TB.
 func (r *run) Fatalf(format string, args ...any) {
 	r.Errorf(format, args...)
 	runtime.Goexit()

@@ -114,7 +114,7 @@ func (r *run) startFederation() {
 	})
 }
 
-// deleteAll removes the links and queues that remain after the clients have gone.
+// deleteAll removes the links and queues that remain after the clients have disconnected.
 func (r *run) deleteAll() {
 	l := r.load
 	if l.Link == federation {
@@ -133,7 +133,7 @@ func (r *run) call(vhost string, requests ...wire.Method) {
 	r.callForQueues(vhost, 1, func(int) []wire.Method { return requests })
 }
 
-// callForQueues sends the requests of each queue, through all nodes.
+// callForQueues sends requests(i) for each i below queues, spreading the calls over all nodes.
 func (r *run) callForQueues(vhost string, queues int, requests func(queue int) []wire.Method) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()

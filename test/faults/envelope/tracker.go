@@ -11,7 +11,7 @@ type bitset []atomic.Uint64
 
 func newBitset(n int) bitset { return make(bitset, (n+63)/64) }
 
-// add reports whether the number is new.
+// add inserts a number and reports whether it was absent.
 func (s bitset) add(number int) bool {
 	bit := uint64(1) << (number % 64)
 	return s[number/64].Or(bit)&bit == 0
@@ -55,7 +55,7 @@ func (g *messageTracker) recordArrival(sink, number int) bool {
 	return first
 }
 
-// removalCounts are the broker's counters, by queue name and reason.
+// removalCounts holds the broker's counts of removed messages, by queue name and reason.
 type removalCounts map[string]map[string]int
 
 func (r removalCounts) total() (sum int) {

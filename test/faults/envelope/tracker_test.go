@@ -40,7 +40,7 @@ func TestMissingMessagesRequireRemovalReason(t *testing.T) {
 			}
 		}
 		if report := tracker.describeMissing(c.removed); (report == "") != c.wantExplained || !c.wantExplained && !strings.Contains(report, "from message 70") {
-			t.Errorf("load %q, removals %v: unexpected deficit %q", c.load, c.removed, report)
+			t.Errorf("load %q, removals %v: unexpected describeMissing result %q", c.load, c.removed, report)
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestMissingMessagesIgnoredOnlyForDeletedQueues(t *testing.T) {
 	tracker := newMessageTracker(l)
 	tracker.accepted.add(0)
 	if report := tracker.describeMissing(nil); !strings.Contains(report, "q1 lacks 1") {
-		t.Errorf("deficit = %q, want one message missing in q1", report)
+		t.Errorf("describeMissing = %q, want one message missing in q1", report)
 	}
 }
 

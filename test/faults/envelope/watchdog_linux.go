@@ -119,7 +119,7 @@ func (r *run) watchService(n *node) {
 	}
 }
 
-// runCtl asks for a node's status regularly.
+// runCtl periodically runs `warren ctl status` on a node.
 func (r *run) runCtl(n *node) {
 	for sleep(r.ctx, ctlPeriod) {
 		if out, err := n.Ctl("status"); err != nil {

@@ -34,7 +34,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
-	// No fault affects the node that has clients.
+	// All clients connect to node 1, which is never removed.
 	w := load.NewWorkload(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
 	flows := append(w.Flows(), load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 20, Prefetch: 250})
 	if err := w.Declare(flows); err != nil {

@@ -52,13 +52,13 @@ func TestLostNodeReplicasReplaced(t *testing.T) {
 	elapsed := time.Since(start)
 	rateDuring := float64(pubs.confirmed.Load()-confirmedBefore) / elapsed.Seconds()
 	pubs.stop()
-	t.Logf("%d MiB on the lost node: replaced after %v; %.0f messages a second were confirmed before, %.0f meanwhile", mib, elapsed.Round(time.Second), rateBefore, rateDuring)
+	t.Logf("%d MiB on the lost node: replaced after %v; confirm rate %.0f msg/s before and %.0f msg/s during the replacement", mib, elapsed.Round(time.Second), rateBefore, rateDuring)
 	if elapsed > maxReplaceTime {
 		t.Errorf("replacement took longer than %v", maxReplaceTime)
 	}
 }
 
-// publishers publish to one queue each, as fast as confirms allow.
+// publishers is a set of publishers, one per queue, that send as fast as confirms allow.
 type publishers struct {
 	t         *testing.T
 	body      []byte

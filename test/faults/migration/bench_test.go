@@ -99,7 +99,7 @@ func (b *testbed) sourceArgs() (args []string) {
 	return args
 }
 
-// tryMigrate runs warren migrate.
+// tryMigrate runs `warren migrate` once, and checks that its output does not contain the password.
 func (b *testbed) tryMigrate(args ...string) (string, error) {
 	b.t.Helper()
 	node := b.cluster.Node(1)
@@ -113,11 +113,12 @@ func (b *testbed) tryMigrate(args ...string) (string, error) {
 func (b *testbed) checkNoPassword(where, text string) {
 	b.t.Helper()
 	if strings.Contains(text, password[:6]) {
-		b.t.Errorf("the password is in %s", where)
+		b.t.Errorf("the password leaked into %s", where)
 	}
 }
 
-// migrate repeats a command until it succeeds, because a failover or old statistics can make it fail.
+// migrate retries a `warren migrate` command until it succeeds, because a failover or stale statistics can
+// make it fail.
 func (b *testbed) migrate(args ...string) (out string) {
 	b.t.Helper()
 	harness.Await(b.t, "warren migrate "+args[0], func() bool {
@@ -152,7 +153,7 @@ func (b *testbed) await(what string, ok func() bool) {
 // awaitQueues waits until each queue has been seen with a running link and a status that satisfies ok.
 func (b *testbed) awaitQueues(what string, ok func(api.MigrationQueue) bool) {
 	b.t.Helper()
-	passed := map[string]bool{} // because of the cuts, the links may never all run at the same time
+	passed := map[string]bool{} // with connections being cut, the links may never all run at the same time
 	b.await(what, func() bool {
 		queues := b.status().Queues
 		for _, q := range queues {

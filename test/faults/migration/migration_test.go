@@ -53,7 +53,7 @@ func TestMigrateAndRollBackUnderFaults(t *testing.T) {
 		t.Error("no connection was cut")
 	}
 	source.Close()
-	t.Logf("%d confirmed, %d lost, %d doubled; %d cuts, %d kills\n%s", confirmed, lost, duplicated, b.proxy.cuts.Load(), b.kills, b.migrate("finish"))
+	t.Logf("%d confirmed, %d lost, %d duplicated; %d cuts, %d kills\n%s", confirmed, lost, duplicated, b.proxy.cuts.Load(), b.kills, b.migrate("finish"))
 	for i := 1; i <= 3; i++ {
 		b.checkNoPassword("a node's log", b.cluster.Node(i).Log())
 	}
@@ -88,7 +88,7 @@ func (b *testbed) moveQueues(queues []*queue, command, side string, conn *amqp.C
 		if q.competesWithLink {
 			q.moveConsumer(conn)
 		}
-		if !q.competesWithLink || side == api.SideRabbitMQ { // a consumer on Warren switches its queue without the command
+		if !q.competesWithLink || side == api.SideRabbitMQ { // a consumer on Warren switches its queue automatically
 			args = append(args, q.name)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"warren/management/api"
 )
 
-// A migration renews the expiry timer of a quorum queue on RabbitMQ by consuming from it briefly. The
-// consumer holds one message meanwhile, so a full queue appears to have room for another. No message may be
-// dropped as a result.
+// A migration resets the expiry timer of a quorum queue on RabbitMQ by briefly consuming from it. While that
+// consumer holds a message, a full queue appears to have capacity for another. This must not cause a message
+// to be dropped.
 func TestRenewalDropsNothingFromFullQueue(t *testing.T) {
 	if os.Getenv("RABBITMQ_URL") == "" {
 		t.Skip("only RabbitMQ's quorum queues are renewed by a consumer")

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	confirmTimeout = 45 * time.Second // after the cluster has recovered
+	confirmTimeout = 45 * time.Second // measured from the cluster's recovery
 )
 
 // testbed adds client helpers to nemesis.Testbed.

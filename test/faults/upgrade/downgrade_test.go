@@ -59,7 +59,7 @@ func testOldNodeRejected(t *testing.T, oldBinary string) {
 	n.Start()
 	n.AllowExit()
 	if code := n.AwaitExit(); code == 0 || !regexp.MustCompile(tooOldPattern).MatchString(n.Log()) {
-		t.Errorf("the older build ended with code %d", code)
+		t.Errorf("older build exited with code %d, want a failure that says the build is too old", code)
 	}
 	n.SetExe(newBinary)
 	n.Start()

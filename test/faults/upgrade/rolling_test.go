@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	steadyTime = 1500 * time.Millisecond // load before the first restart and after the last
+	steadyTime = 1500 * time.Millisecond // how long the load runs before the first restart and after the last
 	// ackLossWindow is the interval before a node stops in which a client's ack may be lost.
 	ackLossWindow = time.Second
 )
