@@ -41,41 +41,41 @@ type generator struct{ *rand.Rand }
 
 // logUniform returns a random number from lo to hi, on a logarithmic scale. It favors the two bounds, because
 // that is where the broker's limits are reached.
-func (c generator) logUniform(lo, hi int) int {
-	share := min(max(c.Float64()*1.2-0.1, 0), 1)
+func (g generator) logUniform(lo, hi int) int {
+	share := min(max(g.Float64()*1.2-0.1, 0), 1)
 	return int(math.Round(float64(lo) * math.Pow(float64(hi)/float64(lo), share)))
 }
 
-func (c generator) oneIn(n int) bool { return c.IntN(n) == 0 }
+func (g generator) oneIn(n int) bool { return g.IntN(n) == 0 }
 
 // pick returns one of the values. Repeat a value to make it more likely.
-func (c generator) pick(values ...string) string { return values[c.IntN(len(values))] }
+func (g generator) pick(values ...string) string { return values[g.IntN(len(values))] }
 
 // Generate returns the load for a seed. The same seed always yields the same load.
 func Generate(seed uint64) Load {
-	c := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
-	l := c.randomOptions()
+	g := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
+	l := g.randomOptions()
 	for _, d := range dimensions {
-		*d.field(&l) = c.logUniform(1, d.smallMax)
+		*d.field(&l) = g.logUniform(1, d.smallMax)
 	}
-	l.Messages = max(l.Messages, c.logUniform(1, 300)) // favors loads with more than one message
-	if c.oneIn(10) {
+	l.Messages = max(l.Messages, g.logUniform(1, 300)) // favors loads with more than one message
+	if g.oneIn(10) {
 		l.Size = 0
 	}
-	large := c.pickLargeDimensions()
-	if c.oneIn(4) {
+	large := g.pickLargeDimensions()
+	if g.oneIn(4) {
 		// Use an unlimited prefetch in place of a second large dimension. The single large dimension is then
 		// drawn from the upper half of its range. It is often the message count, because the cost limit keeps
 		// that count lower whenever another dimension is large too.
 		d := large[0]
-		if c.oneIn(2) {
+		if g.oneIn(2) {
 			d = dimensions[slices.IndexFunc(dimensions, func(d dimension) bool { return d.name == "messages" })]
 		}
 		d.largeMin = int(math.Sqrt(float64(d.largeMin) * float64(d.largeMax)))
 		large, l.Prefetch = []dimension{d}, 0
 	}
 	for _, d := range large {
-		*d.field(&l) = c.logUniform(d.largeMin, d.largeMax)
+		*d.field(&l) = g.logUniform(d.largeMin, d.largeMax)
 	}
 	for l.nearestFeasible().estimatedCost() > costMax {
 		// Reduce the cost. Shrink the large dimensions down to largeMin, leaving the first of them for last.
@@ -84,7 +84,7 @@ func Generate(seed uint64) Load {
 		n := &l.Messages
 		switch {
 		case len(large) > 1:
-			n = large[1+c.IntN(len(large)-1)].field(&l)
+			n = large[1+g.IntN(len(large)-1)].field(&l)
 		case len(large) == 1:
 			n = large[0].field(&l)
 		case l.Messages == 1:
@@ -95,13 +95,13 @@ func Generate(seed uint64) Load {
 	return l.nearestFeasible()
 }
 
-func (c generator) pickLargeDimensions() (large []dimension) {
+func (g generator) pickLargeDimensions() (large []dimension) {
 	var weighted []dimension
 	for _, d := range dimensions {
 		weighted = append(weighted, slices.Repeat([]dimension{d}, d.weight)...)
 	}
-	for range 2 + c.IntN(2) {
-		d := weighted[c.IntN(len(weighted))]
+	for range 2 + g.IntN(2) {
+		d := weighted[g.IntN(len(weighted))]
 		large = append(large, d)
 		weighted = slices.DeleteFunc(weighted, func(other dimension) bool { return other.name == d.name })
 	}
@@ -109,41 +109,41 @@ func (c generator) pickLargeDimensions() (large []dimension) {
 }
 
 // randomOptions returns a load with random values for all fields other than the dimensions.
-func (c generator) randomOptions() Load {
+func (g generator) randomOptions() Load {
 	l := defaultLoad()
-	if c.oneIn(3) {
+	if g.oneIn(3) {
 		l.Nodes = 3
 	}
-	l.Kind = c.pick(durable, durable, durable, durable, transient, exclusive, stream, stream)
-	l.PublishProtocol, l.ConsumeProtocol = c.pick(amqp, amqp, amqp, stomp), c.pick(amqp, amqp, amqp, stomp)
+	l.Kind = g.pick(durable, durable, durable, durable, transient, exclusive, stream, stream)
+	l.PublishProtocol, l.ConsumeProtocol = g.pick(amqp, amqp, amqp, stomp), g.pick(amqp, amqp, amqp, stomp)
 	if l.Kind == stream {
-		l.PublishProtocol, l.ConsumeProtocol = c.pick(l.PublishProtocol, stream), c.pick(l.ConsumeProtocol, stream)
+		l.PublishProtocol, l.ConsumeProtocol = g.pick(l.PublishProtocol, stream), g.pick(l.ConsumeProtocol, stream)
 	}
-	l.PublishMode, l.Batch = c.pick(publishConfirms, publishConfirms, publishUnconfirmed, publishTx), c.logUniform(10, 100_000)
-	l.Start = c.pick(startEarly, startEarly, startLate)
-	l.ReadMode = c.pick(readFast, readFast, readFast, readSlow, readStalled, readStalled, readThenReconnect, readThenDisconnect)
-	l.AckMode = c.pick(ackSingle, ackMultiple, ackAuto, ackAuto, ackReversed, ackReject, ackHolding, ackHolding)
-	if !c.oneIn(3) {
-		l.Prefetch = c.logUniform(1, prefetchMax)
+	l.PublishMode, l.Batch = g.pick(publishConfirms, publishConfirms, publishUnconfirmed, publishTx), g.logUniform(10, 100_000)
+	l.Start = g.pick(startEarly, startEarly, startLate)
+	l.ReadMode = g.pick(readFast, readFast, readFast, readSlow, readStalled, readStalled, readThenReconnect, readThenDisconnect)
+	l.AckMode = g.pick(ackSingle, ackMultiple, ackAuto, ackAuto, ackReversed, ackReject, ackHolding, ackHolding)
+	if !g.oneIn(3) {
+		l.Prefetch = g.logUniform(1, prefetchMax)
 	}
-	if c.oneIn(4) {
-		l.UrgentEvery = c.logUniform(2, 100)
+	if g.oneIn(4) {
+		l.UrgentEvery = g.logUniform(2, 100)
 	}
-	if c.oneIn(6) {
-		l.TTL = c.logUniform(1, 2000)
+	if g.oneIn(6) {
+		l.TTL = g.logUniform(1, 2000)
 	}
-	if c.oneIn(5) {
-		l.Limit, l.Overflow = c.logUniform(1, 10_000), c.pick(dropHead, rejectPublish)
+	if g.oneIn(5) {
+		l.Limit, l.Overflow = g.logUniform(1, 10_000), g.pick(dropHead, rejectPublish)
 	}
-	if c.oneIn(8) {
-		l.Delay = c.logUniform(100, 3000)
+	if g.oneIn(8) {
+		l.Delay = g.logUniform(100, 3000)
 	}
-	if c.oneIn(6) {
-		l.Link = c.pick(shovel, shovel, federation)
+	if g.oneIn(6) {
+		l.Link = g.pick(shovel, shovel, federation)
 	}
-	l.DeadLetterKind = c.pick(none, durable, durable, transient)
-	l.Event = c.pick(none, none, none, eventPurge, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll)
-	if l.Nodes == 3 && c.oneIn(12) {
+	l.DeadLetterKind = g.pick(none, durable, durable, transient)
+	l.Event = g.pick(none, none, none, eventPurge, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll)
+	if l.Nodes == 3 && g.oneIn(12) {
 		l.Event = eventPause
 	}
 	return l

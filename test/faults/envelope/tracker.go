@@ -39,18 +39,18 @@ type messageTracker struct {
 }
 
 func newMessageTracker(l Load) *messageTracker {
-	g := &messageTracker{load: l, accepted: newBitset(l.Messages), arrivedBySink: make([]bitset, l.sinkCount())}
-	for i := range g.arrivedBySink {
-		g.arrivedBySink[i] = newBitset(l.Messages)
+	t := &messageTracker{load: l, accepted: newBitset(l.Messages), arrivedBySink: make([]bitset, l.sinkCount())}
+	for i := range t.arrivedBySink {
+		t.arrivedBySink[i] = newBitset(l.Messages)
 	}
-	return g
+	return t
 }
 
 // recordArrival records a delivery, and reports whether it is the first of this message in the sink.
-func (g *messageTracker) recordArrival(sink, number int) bool {
-	first := g.arrivedBySink[sink].add(number)
+func (t *messageTracker) recordArrival(sink, number int) bool {
+	first := t.arrivedBySink[sink].add(number)
 	if first {
-		g.arrivalCount.Add(1)
+		t.arrivalCount.Add(1)
 	}
 	return first
 }
@@ -69,16 +69,16 @@ func (r removalCounts) total() (sum int) {
 
 // describeMissing describes the accepted messages that were neither delivered nor removed for a valid reason. It
 // returns "" if there are none.
-func (g *messageTracker) describeMissing(removed removalCounts) string {
+func (t *messageTracker) describeMissing(removed removalCounts) string {
 	var total, sinks int
 	var example string
-	for sink, arrived := range g.arrivedBySink {
-		queue := sink % g.load.Queues
-		missing, first := g.accepted.countMissingFrom(arrived)
-		for _, reason := range g.load.allowedRemovalReasons() {
+	for sink, arrived := range t.arrivedBySink {
+		queue := sink % t.load.Queues
+		missing, first := t.accepted.countMissingFrom(arrived)
+		for _, reason := range t.load.allowedRemovalReasons() {
 			missing -= removed[queueName(queue)][reason]
 		}
-		if missing <= 0 || g.load.deletesQueue(queue) {
+		if missing <= 0 || t.load.deletesQueue(queue) {
 			continue
 		}
 		if total, sinks = total+missing, sinks+1; example == "" {
@@ -88,7 +88,7 @@ func (g *messageTracker) describeMissing(removed removalCounts) string {
 	if total == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(g.arrivedBySink), g.arrivalCount.Load(), example)
+	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(t.arrivedBySink), t.arrivalCount.Load(), example)
 }
 
 // orderChecker checks the deliveries of one connection.

@@ -157,45 +157,45 @@ type deliveryCounter struct {
 }
 
 func startConsumer(t *testing.T, url string) *deliveryCounter {
-	a, ch := &deliveryCounter{copies: map[string]int{}}, client.Channel(t, url)
+	c, ch := &deliveryCounter{copies: map[string]int{}}, client.Channel(t, url)
 	must(ch.QueueDeclare("out", true, false, false, false, nil))
 	deliveries := must(ch.Consume("out", "", true, false, false, false, nil))
 	go func() { // ends with the connection
 		for d := range deliveries {
-			a.mu.Lock()
-			a.copies[string(d.Body)]++
-			a.maxGap, a.lastDelivery = max(a.maxGap, time.Since(a.lastDelivery)), time.Now()
-			a.mu.Unlock()
+			c.mu.Lock()
+			c.copies[string(d.Body)]++
+			c.maxGap, c.lastDelivery = max(c.maxGap, time.Since(c.lastDelivery)), time.Now()
+			c.mu.Unlock()
 		}
 	}()
-	return a
+	return c
 }
 
-func (a *deliveryCounter) count() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.copies)
+func (c *deliveryCounter) count() int {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.copies)
 }
 
-func (a *deliveryCounter) awaitCount(t *testing.T, count int) {
+func (c *deliveryCounter) awaitCount(t *testing.T, count int) {
 	t.Helper()
-	harness.Await(t, fmt.Sprintf("%d messages have arrived", count), func() bool { return a.count() >= count }, func() string { return fmt.Sprint(a.count()) })
+	harness.Await(t, fmt.Sprintf("%d messages have arrived", count), func() bool { return c.count() >= count }, func() string { return fmt.Sprint(c.count()) })
 }
 
 // takeMaxGap returns the longest gap since its last call.
-func (a *deliveryCounter) takeMaxGap() (gap time.Duration) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	gap, a.maxGap = a.maxGap, 0
+func (c *deliveryCounter) takeMaxGap() (gap time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	gap, c.maxGap = c.maxGap, 0
 	return gap
 }
 
-func (a *deliveryCounter) checkExactlyOnce(t *testing.T, sent int) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
+func (c *deliveryCounter) checkExactlyOnce(t *testing.T, sent int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	mismatches := 0
 	for i := range sent {
-		if a.copies[strconv.Itoa(i)] != 1 {
+		if c.copies[strconv.Itoa(i)] != 1 {
 			mismatches++
 		}
 	}

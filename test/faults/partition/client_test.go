@@ -64,43 +64,43 @@ func newPublisher(t testing.TB, ch *amqp091.Channel) *publisher {
 }
 
 // send publishes a message that should be routed to queues.
-func (l *publisher) send(id, exchange, key string, mandatory bool, queues ...string) {
-	l.t.Helper()
-	confirm, err := l.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent})
+func (p *publisher) send(id, exchange, key string, mandatory bool, queues ...string) {
+	p.t.Helper()
+	confirm, err := p.ch.PublishWithDeferredConfirm(exchange, key, mandatory, false, amqp091.Publishing{MessageId: id, DeliveryMode: amqp091.Persistent})
 	if err != nil {
-		l.t.Fatalf("publish %s: %v", id, err)
+		p.t.Fatalf("publish %s: %v", id, err)
 	}
-	l.sent = append(l.sent, sentMessage{id, queues, confirm})
+	p.sent = append(p.sent, sentMessage{id, queues, confirm})
 }
 
 // awaitConfirms waits until all messages are confirmed.
-func (l *publisher) awaitConfirms() {
-	l.t.Helper()
-	for _, m := range l.sent {
+func (p *publisher) awaitConfirms() {
+	p.t.Helper()
+	for _, m := range p.sent {
 		select {
 		case <-m.confirm.Done():
 			if !m.confirm.Acked() {
-				l.t.Errorf("%s was rejected", m.id)
+				p.t.Errorf("%s was rejected", m.id)
 			}
 		case <-time.After(confirmTimeout):
-			l.t.Fatalf("%s was not confirmed in %v", m.id, confirmTimeout)
+			p.t.Fatalf("%s was not confirmed in %v", m.id, confirmTimeout)
 		}
 	}
 }
 
 // checkConfirmedStored waits for all confirms, and fails the test for each confirmed message that is missing
 // from one of its queues.
-func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
-	l.t.Helper()
+func (p *publisher) checkConfirmedStored(ch *amqp091.Channel) {
+	p.t.Helper()
 	want := map[string][]string{}
-	for _, m := range l.sent {
+	for _, m := range p.sent {
 		select {
 		case <-m.confirm.Done():
 		case <-time.After(confirmTimeout):
-			l.t.Errorf("%s was neither confirmed nor rejected in %v", m.id, confirmTimeout)
+			p.t.Errorf("%s was neither confirmed nor rejected in %v", m.id, confirmTimeout)
 			continue
 		}
-		l.t.Logf("%s was confirmed: %v", m.id, m.confirm.Acked())
+		p.t.Logf("%s was confirmed: %v", m.id, m.confirm.Acked())
 		for _, q := range m.queues {
 			want[q] = append(want[q], "") // check the queue even if nothing was confirmed
 			if m.confirm.Acked() {
@@ -110,8 +110,8 @@ func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 	}
 	for {
 		select {
-		case r := <-l.returns:
-			l.t.Errorf("%s was returned though its queue is declared: %d %s", r.MessageId, r.ReplyCode, r.ReplyText)
+		case r := <-p.returns:
+			p.t.Errorf("%s was returned though its queue is declared: %d %s", r.MessageId, r.ReplyCode, r.ReplyText)
 			continue
 		default:
 		}
@@ -120,14 +120,14 @@ func (l *publisher) checkConfirmedStored(ch *amqp091.Channel) {
 	for q, ids := range want {
 		ids = slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 		var lost []string
-		load.TakeAll(l.t, ch, q, func(got []amqp091.Delivery) bool {
+		load.TakeAll(p.t, ch, q, func(got []amqp091.Delivery) bool {
 			lost = slices.DeleteFunc(slices.Clone(ids), func(id string) bool {
 				return slices.ContainsFunc(got, func(d amqp091.Delivery) bool { return d.MessageId == id })
 			})
 			return len(lost) == 0
 		})
 		if len(lost) > 0 {
-			l.t.Errorf("confirmed messages %v are missing from %s", lost, q)
+			p.t.Errorf("confirmed messages %v are missing from %s", lost, q)
 		}
 	}
 }

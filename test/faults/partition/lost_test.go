@@ -20,7 +20,7 @@ func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 	}
 	pub := newPublisher(t, otherCh)
 	for range messages {
-		pub.send("letter", "", "held", true)
+		pub.send("message", "", "held", true)
 	}
 	pub.awaitConfirms()
 	for range messages {

@@ -76,7 +76,7 @@ func TestDeadLettersReachQueueDeclaredDuringPartition(t *testing.T) {
 	bind(t, otherCh, "dead", "", "expired")
 	pub := newPublisher(t, otherCh)
 	for i := range 5 {
-		pub.send(fmt.Sprint("letter ", i), "", "short", true, "dead")
+		pub.send(fmt.Sprint("message ", i), "", "short", true, "dead")
 	}
 	b.Pause(noConfirmWait)
 	b.HealAndWait()
@@ -93,7 +93,7 @@ func TestConfirmCoversNewQueueAfterFreeze(t *testing.T) {
 		pub := newPublisher(t, publisher)
 		b.Freeze(home)
 		load.Declare(t, declarer, name, nil)
-		pub.send(fmt.Sprint("letter ", i), "", name, false, name) // waits in the node's socket
+		pub.send(fmt.Sprint("message ", i), "", name, false, name) // waits in the node's socket
 		b.Thaw(home)
 		pub.checkConfirmedStored(declarer)
 	}

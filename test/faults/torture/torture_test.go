@@ -96,8 +96,8 @@ type crashPoint struct {
 
 // crashTimes returns the times of all disk changes in random order. Every fourth entry is instead just after
 // a confirm, when the risk of loss is highest.
-func (p recording) crashTimes() (times []time.Time) {
-	for _, steps := range p.nodes {
+func (rec recording) crashTimes() (times []time.Time) {
+	for _, steps := range rec.nodes {
 		for _, s := range steps {
 			if s.modifiesDisk {
 				times = append(times, s.at)
@@ -106,7 +106,7 @@ func (p recording) crashTimes() (times []time.Time) {
 	}
 	rand.Shuffle(len(times), func(i, j int) { times[i], times[j] = times[j], times[i] })
 	for i := 0; i < len(times); i += 4 {
-		times = slices.Insert(times, i, p.confirmed[rand.IntN(len(p.confirmed))].at.Add(time.Microsecond))
+		times = slices.Insert(times, i, rec.confirmed[rand.IntN(len(rec.confirmed))].at.Add(time.Microsecond))
 	}
 	return times
 }
@@ -125,7 +125,7 @@ func (c crashPoint) writeCrashImage(steps []step, dir string) (summary string, e
 }
 
 // saveOnFailure saves the crash images of a failed test for debugging.
-func (p recording) saveOnFailure(t *testing.T, crash crashPoint) {
+func (rec recording) saveOnFailure(t *testing.T, crash crashPoint) {
 	if !t.Failed() {
 		return
 	}
@@ -133,22 +133,22 @@ func (p recording) saveOnFailure(t *testing.T, crash crashPoint) {
 	if err != nil {
 		t.Error(err)
 	}
-	for i, steps := range p.nodes {
+	for i, steps := range rec.nodes {
 		summary, err := crash.writeCrashImage(steps, filepath.Join(dir, fmt.Sprint("node", i+1)))
 		t.Logf("%s/node%d: %s (%v)", dir, i+1, summary, err)
 	}
 }
 
 // recoverAndCheck starts the nodes on their crash images and checks that no confirmed message is lost.
-func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []string) {
-	t.Cleanup(func() { p.saveOnFailure(t, crash) })
-	c := harness.New(t, len(p.nodes), flags...)
-	for i, steps := range p.nodes {
+func (rec recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []string) {
+	t.Cleanup(func() { rec.saveOnFailure(t, crash) })
+	c := harness.New(t, len(rec.nodes), flags...)
+	for i, steps := range rec.nodes {
 		if _, err := crash.writeCrashImage(steps, c.Node(i+1).Dir()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for i := range p.nodes {
+	for i := range rec.nodes {
 		if i == initialMembers { // this node joined after bootstrap
 			c.WaitReady()
 		}
@@ -161,9 +161,9 @@ func (p recording) recoverAndCheck(t *testing.T, crash crashPoint, flags []strin
 		t.Fatal(err)
 	}
 	publishConfirmed(t, ch, lastBody)
-	p.checkMessages(t, crash, ch, queue, nil)
-	for i := range p.nodes { // a replica reads its own files
-		p.checkMessages(t, crash, client.Channel(t, c.Node(i+1).URL()), stream, amqp091.Table{"x-stream-offset": "first"})
+	rec.checkMessages(t, crash, ch, queue, nil)
+	for i := range rec.nodes { // a replica reads its own files
+		rec.checkMessages(t, crash, client.Channel(t, c.Node(i+1).URL()), stream, amqp091.Table{"x-stream-offset": "first"})
 	}
 }
 
@@ -172,8 +172,8 @@ const lastBody = "the last one"
 
 // checkMessages reads a queue or a stream, and verifies that it has exactly one copy of each message that was
 // confirmed before the crash.
-func (p recording) checkMessages(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
-	if err := ch.Qos(len(p.confirmed)+1, 0, false); err != nil {
+func (rec recording) checkMessages(t *testing.T, crash crashPoint, ch *amqp091.Channel, name string, args amqp091.Table) {
+	if err := ch.Qos(len(rec.confirmed)+1, 0, false); err != nil {
 		t.Fatal(err)
 	}
 	deliveries, err := ch.Consume(name, "", false, false, false, false, args)
@@ -187,7 +187,7 @@ func (p recording) checkMessages(t *testing.T, crash crashPoint, ch *amqp091.Cha
 		}
 		got = append(got, string(d.Body))
 	}
-	for i, m := range p.confirmed {
+	for i, m := range rec.confirmed {
 		if m.at.Before(crash.at) && (i >= len(got) || got[i] != m.body) {
 			t.Fatalf("confirmed message %q is missing: %s has %q", m.body, name, got)
 		}
