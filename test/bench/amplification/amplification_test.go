@@ -41,10 +41,10 @@ func TestAmplification(t *testing.T) {
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
 			c := harness.Start(t, 3, "--raft-log-store", store)
-			before, began := bytesWritten(t, c), time.Now()
+			before, start := bytesWritten(t, c), time.Now()
 			transferMessages(t, c.URLs(), count)
-			took, after := time.Since(began), bytesWritten(t, c)
-			t.Logf("%d messages of %d bytes in %v", count, bodyBytes, took.Round(time.Second))
+			elapsed, after := time.Since(start), bytesWritten(t, c)
+			t.Logf("%d messages of %d bytes in %v", count, bodyBytes, elapsed.Round(time.Second))
 			for i := range after {
 				ratio := float64(after[i]-before[i]) / float64(count*bodyBytes)
 				t.Logf("%s %s: %d MiB, %.2f bytes written for each byte of a message", store, c.Node(i+1).Name(), (after[i]-before[i])>>20, ratio)
@@ -79,29 +79,29 @@ func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 // queue is declared at node 2, which is likely to lead it.
 func transferMessages(t *testing.T, urls []string, count int) {
 	t.Helper()
-	in, out := client.Channel(t, urls[0]), client.Channel(t, urls[2])
+	publisherCh, consumerCh := client.Channel(t, urls[0]), client.Channel(t, urls[2])
 	if _, err := client.Channel(t, urls[1]).QueueDeclare(queue, true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := out.Qos(window, 0, false); err != nil {
+	if err := consumerCh.Qos(window, 0, false); err != nil {
 		t.Fatal(err)
 	}
-	deliveries, err := out.Consume(queue, "", false, false, false, false, nil)
+	deliveries, err := consumerCh.Consume(queue, "", false, false, false, false, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var work sync.WaitGroup
-	defer work.Wait()
-	work.Go(func() {
-		if err := publish(in, count); err != nil {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() {
+		if err := publish(publisherCh, count); err != nil {
 			t.Error(err)
 		}
 	})
-	for got := range count {
+	for received := range count {
 		select {
 		case d, ok := <-deliveries:
 			if !ok {
-				t.Errorf("the consumer ended after %d messages", got)
+				t.Errorf("the consumer ended after %d messages", received)
 				return
 			}
 			if err := d.Ack(false); err != nil {
@@ -109,7 +109,7 @@ func transferMessages(t *testing.T, urls []string, count int) {
 				return
 			}
 		case <-time.After(stallTimeout):
-			t.Errorf("no message in %v, after %d", stallTimeout, got)
+			t.Errorf("no message in %v, after %d", stallTimeout, received)
 			return
 		}
 	}

@@ -17,33 +17,33 @@ import (
 const (
 	defaultBacklog   = 20_000
 	drainPrefetch    = 2000
-	drainAcks        = 500
+	drainAckInterval = 500
 	diskWatchTime    = time.Minute
 	diskPollInterval = 5 * time.Second
 )
 
-// backlogBytes returns the size of the messages.
-func backlogBytes() int { return envInt("BYTES", 100) }
+// backlogBodyBytes returns the size of the messages.
+func backlogBodyBytes() int { return envInt("BYTES", 100) }
 
 func TestDeepQueueMemoryAndOrder(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
-	m.watch()
+	m.sampleMemory()
 	count := envInt(messagesEnv, defaultBacklog)
-	m.logf("%d messages of %d bytes; memory of empty nodes %s", count, backlogBytes(), mib(m.memory()))
+	m.logf("%d messages of %d bytes; memory of empty nodes %s", count, backlogBodyBytes(), formatMiB(m.memory()))
 
-	first, last := m.publishBacklog(c.URLs()[0], count)
-	m.logf("published; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
-	m.reportGoal("rate of the last tenth to the first's", fmt.Sprintf("%.2f", last/first), ">= 0.7", last >= 0.7*first)
-	before := m.peak()
-	ready := m.restart()
-	m.reportGoal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
+	firstRate, lastRate := m.publishBacklog(c.URLs()[0], count)
+	m.logf("published; memory %s, disk %s", formatMiB(m.memory()), formatMiB(m.diskUsage()))
+	m.reportGoal("rate of the last tenth to the first's", fmt.Sprintf("%.2f", lastRate/firstRate), ">= 0.7", lastRate >= 0.7*firstRate)
+	peakBeforeRestart := m.peakMemory()
+	restartTime := m.restartAll()
+	m.reportGoal("restart to ready", restartTime.Round(10*time.Millisecond).String(), "<= 3s", restartTime <= 3*time.Second)
 
 	m.drainBacklog(c.URLs()[1], count)
-	m.logf("drained; memory %s, disk %s", mib(m.memory()), mib(m.disk()))
-	m.reportGoal("highest memory until the restart", fmt.Sprintf("%d MiB", before>>20), "<= 200 MiB", before <= 200<<20)
-	after := m.peak()
-	m.reportGoal("highest memory in all", fmt.Sprintf("%d MiB", after>>20), "<= 200 MiB", after <= 200<<20)
+	m.logf("drained; memory %s, disk %s", formatMiB(m.memory()), formatMiB(m.diskUsage()))
+	m.reportGoal("highest memory until the restart", fmt.Sprintf("%d MiB", peakBeforeRestart>>20), "<= 200 MiB", peakBeforeRestart <= 200<<20)
+	peakOverall := m.peakMemory()
+	m.reportGoal("highest memory in all", fmt.Sprintf("%d MiB", peakOverall>>20), "<= 200 MiB", peakOverall <= 200<<20)
 	if count > defaultBacklog {
 		m.reportDiskAfterDrain()
 	}
@@ -82,23 +82,23 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	if _, err := p.ch.QueueDeclare("deep", true, false, false, false, nil); err != nil {
 		m.t.Fatal(err)
 	}
-	body := make([]byte, backlogBytes())
+	body := make([]byte, backlogBodyBytes())
 	tenth := count / 10
-	used := m.cpuTime()
+	lastCPU := m.cpuTime()
 	for part := range 10 {
 		begin := time.Now()
 		for i := range tenth {
 			p.publish("", "deep", part*tenth+i, amqp091.Publishing{Body: body})
 		}
-		p.finish()
+		p.awaitAllConfirms()
 		rate := float64(tenth) / time.Since(begin).Seconds()
 		now := m.cpuTime()
-		var each time.Duration
+		var cpuPerMessage time.Duration
 		for i := range nodes {
-			each += (now[i] - used[i]) / time.Duration(tenth)
+			cpuPerMessage += (now[i] - lastCPU[i]) / time.Duration(tenth)
 		}
-		used = now
-		m.logf("tenth %2d: %6.0f msg/s, %v of all nodes' processors for each; memory %s", part+1, rate, each, mib(m.memory()))
+		lastCPU = now
+		m.logf("tenth %2d: %6.0f msg/s, %v of all nodes' processors for each; memory %s", part+1, rate, cpuPerMessage, formatMiB(m.memory()))
 		if part == 0 {
 			first = rate
 		}
@@ -107,17 +107,17 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 	for i := 10 * tenth; i < count; i++ {
 		p.publish("", "deep", i, amqp091.Publishing{Body: body})
 	}
-	p.finish()
+	p.awaitAllConfirms()
 	return first, last
 }
 
 // drainBacklog consumes all messages, checks their order and returns the rate.
 func (m *meter) drainBacklog(url string, count int) (rate float64) {
-	ch := channel(m.t, url)
+	ch := openChannel(m.t, url)
 	if err := ch.Qos(drainPrefetch, 0, false); err != nil {
 		m.t.Fatal(err)
 	}
-	size := backlogBytes()
+	size := backlogBodyBytes()
 	deliveries, err := ch.ConsumeWithContext(m.t.Context(), "deep", "", false, false, false, false, nil)
 	if err != nil {
 		m.t.Fatal(err)
@@ -130,7 +130,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 			if !ok || sequenceOf(d.Body) != n || len(d.Body) != size {
 				m.t.Fatalf("got message %d, want %d", sequenceOf(d.Body), n)
 			}
-			if (n+1)%drainAcks == 0 || n == count-1 {
+			if (n+1)%drainAckInterval == 0 || n == count-1 {
 				if err := d.Ack(true); err != nil {
 					m.t.Fatal(err)
 				}
@@ -140,7 +140,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 			m.t.Fatalf("timed out waiting for message %d", n)
 		}
 		if (n+1)%max(1, count/10) == 0 {
-			m.logf("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), mib(m.memory()))
+			m.logf("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), formatMiB(m.memory()))
 		}
 	}
 	rate = float64(count) / time.Since(begin).Seconds()
@@ -168,11 +168,11 @@ func (m *meter) reportDiskAfterDrain() {
 	begin := time.Now()
 	const goal = 1 << 30
 	for {
-		used := m.disk()
-		most := max(used[0], used[1], used[2])
-		m.logf("disk after %v: %s", time.Since(begin).Round(time.Second), mib(used))
-		if most < goal || time.Since(begin) >= diskWatchTime {
-			m.reportGoal("disk of a node, a minute after the drain", fmt.Sprintf("%d MiB", most>>20), "< 1 GiB", most < goal)
+		used := m.diskUsage()
+		maxUsed := max(used[0], used[1], used[2])
+		m.logf("disk after %v: %s", time.Since(begin).Round(time.Second), formatMiB(used))
+		if maxUsed < goal || time.Since(begin) >= diskWatchTime {
+			m.reportGoal("disk of a node, a minute after the drain", fmt.Sprintf("%d MiB", maxUsed>>20), "< 1 GiB", maxUsed < goal)
 			return
 		}
 		<-time.After(diskPollInterval)

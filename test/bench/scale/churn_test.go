@@ -33,11 +33,11 @@ func TestShortLivedSubscribers(t *testing.T) {
 	for _, clients := range []int{1, 8} {
 		for node, url := range c.URLs() {
 			var count atomic.Int64
-			var all sync.WaitGroup
+			var wg sync.WaitGroup
 			end := time.Now().Add(duration / nodes)
 			for range clients {
-				ch := channel(t, url)
-				all.Go(func() {
+				ch := openChannel(t, url)
+				wg.Go(func() {
 					for ; time.Now().Before(end); count.Add(1) {
 						queue, err := bindExclusive(ch)
 						if err == nil {
@@ -50,7 +50,7 @@ func TestShortLivedSubscribers(t *testing.T) {
 					}
 				})
 			}
-			all.Wait()
+			wg.Wait()
 			m.logf("%d clients of node %d: %.0f queues declared, bound and deleted per second", clients, node+1, float64(count.Load())/(duration/nodes).Seconds())
 		}
 	}
@@ -74,10 +74,10 @@ func subscribe(url string) (*amqp091.Connection, error) {
 
 // reconnect closes the subscribers' connections and subscribes again, up to 1000 concurrently.
 func reconnect(urls []string, subscribers []*amqp091.Connection) error {
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	errs := make([]error, min(1000, len(subscribers)))
 	for worker := range errs {
-		all.Go(func() {
+		wg.Go(func() {
 			for i := worker; i < len(subscribers) && errs[worker] == nil; i += len(errs) {
 				if subscribers[i] != nil {
 					subscribers[i].Close()
@@ -86,12 +86,12 @@ func reconnect(urls []string, subscribers []*amqp091.Connection) error {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	return errors.Join(errs...)
 }
 
-// received returns the number of messages that were published to the first node, or 0 if it does not respond.
-func received(c *harness.Cluster) float64 {
+// messagesReceived returns the number of messages that were published to the first node, or 0 if it does not respond.
+func messagesReceived(c *harness.Cluster) float64 {
 	count, _ := c.Metric(1, "rabbitmq_global_messages_received_total")
 	return count
 }
@@ -108,14 +108,14 @@ func TestSubscriberStorm(t *testing.T) {
 	for _, s := range selectScenarios(t, "rate3000,one") {
 		baseline := runBench(t, c, bench, s, loadTime(t))
 		var elapsed time.Duration
-		done, before := make(chan error, 1), received(c)
+		done, before := make(chan error, 1), messagesReceived(c)
 		go func() {
-			for tick := time.Tick(10 * time.Millisecond); received(c) <= before && t.Context().Err() == nil; {
+			for tick := time.Tick(10 * time.Millisecond); messagesReceived(c) <= before && t.Context().Err() == nil; {
 				<-tick // let the publisher connect before the subscribers reconnect
 			}
-			began := time.Now()
+			start := time.Now()
 			err := reconnect(c.URLs(), subscribers)
-			elapsed = time.Since(began)
+			elapsed = time.Since(start)
 			done <- err
 		}()
 		storm := runBench(t, c, bench, s, loadTime(t))

@@ -13,8 +13,8 @@ import (
 	"warren/test/harness/client"
 )
 
-// channel opens a channel on a new connection, which is closed when the test ends.
-func channel(t *testing.T, url string) *amqp091.Channel {
+// openChannel opens a channel on a new connection, which is closed when the test ends.
+func openChannel(t *testing.T, url string) *amqp091.Channel {
 	t.Helper()
 	return client.Open(t, client.ConnectConfig(t, url, amqp091.Config{Heartbeat: time.Minute, Locale: "en_US"}))
 }
@@ -27,30 +27,30 @@ func sequenceOf(body []byte) int {
 	return int(binary.BigEndian.Uint64(body))
 }
 
-// window is the maximum number of unconfirmed messages per publisher.
-const window = 2000
+// confirmWindow is the maximum number of unconfirmed messages per publisher.
+const confirmWindow = 2000
 
 // publisher publishes with confirms.
 type publisher struct {
-	t       *testing.T
-	ch      *amqp091.Channel
-	acks    chan amqp091.Confirmation
-	sent    int
-	settled int
+	t         *testing.T
+	ch        *amqp091.Channel
+	acks      chan amqp091.Confirmation
+	sent      int
+	confirmed int
 }
 
 func newPublisher(t *testing.T, url string) *publisher {
-	p := &publisher{t: t, ch: channel(t, url)}
+	p := &publisher{t: t, ch: openChannel(t, url)}
 	if err := p.ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	p.acks = p.ch.NotifyPublish(make(chan amqp091.Confirmation, window))
+	p.acks = p.ch.NotifyPublish(make(chan amqp091.Confirmation, confirmWindow))
 	return p
 }
 
 // publish waits for space in the window, writes number to the start of the body, and sends the message.
 func (p *publisher) publish(exchange, key string, number int, m amqp091.Publishing) {
-	for p.sent-p.settled >= window {
+	for p.sent-p.confirmed >= confirmWindow {
 		p.awaitConfirm()
 	}
 	binary.BigEndian.PutUint64(m.Body, uint64(number))
@@ -66,12 +66,12 @@ func (p *publisher) awaitConfirm() {
 	if !ok || !a.Ack {
 		p.t.Fatalf("message %d was not confirmed", a.DeliveryTag)
 	}
-	p.settled++
+	p.confirmed++
 }
 
-// finish waits for all outstanding confirms.
-func (p *publisher) finish() {
-	for p.settled < p.sent {
+// awaitAllConfirms waits for all outstanding confirms.
+func (p *publisher) awaitAllConfirms() {
+	for p.confirmed < p.sent {
 		p.awaitConfirm()
 	}
 }

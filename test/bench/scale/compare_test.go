@@ -31,7 +31,7 @@ const (
 
 // scenario is a named set of `warren bench` flags. The defaults are 1 KiB messages, durable queues, confirms,
 // acks and 256 messages in flight.
-type scenario struct{ name, load, flags string }
+type scenario struct{ name, description, flags string }
 
 var scenarios = []scenario{
 	{"one", "1 queue, 1 publisher, 1 consumer", "--queues 1 --publishers 1 --consumers 1"},
@@ -46,13 +46,13 @@ var scenarios = []scenario{
 	{"transient", "a transient queue, no acknowledgements", "--durable=false --auto-ack"},
 }
 
-// measures names the values in measurements, in order.
-var measures = [...]struct {
+// metricColumns names the values in measurements, in order.
+var metricColumns = [...]struct {
 	name     string
 	decimals int
 }{{"messages a second", 0}, {"processor µs a message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}, {"delivery p50 ms", 2}}
 
-type measurements [len(measures)]float64
+type measurements [len(metricColumns)]float64
 
 // build is a binary and the measurements of its runs.
 type build struct {
@@ -62,28 +62,28 @@ type build struct {
 
 func TestTwoBuildsComparison(t *testing.T) {
 	requireProc(t)
-	now := harness.Binary(t)
-	before := &build{name: "itself", exe: now}
-	chosen, rounds, duration := scenarios[:1], envInt(roundsEnv, 1), loadTime(t)
+	currentExe := harness.Binary(t)
+	before := &build{name: "itself", exe: currentExe}
+	selected, rounds, duration := scenarios[:1], envInt(roundsEnv, 1), loadTime(t)
 	if rev := os.Getenv(oldEnv); rev != "" {
-		chosen = selectScenarios(t, os.Getenv(scenariosEnv)) // validate the names before the slow build
+		selected = selectScenarios(t, os.Getenv(scenariosEnv)) // validate the names before the slow build
 		before = &build{name: rev, exe: harness.BuildRevision(t, rev)}
 	}
-	after := &build{name: "this build", exe: now}
+	after := &build{name: "this build", exe: currentExe}
 	var rows []string
-	for _, s := range chosen {
+	for _, s := range selected {
 		before.runs, after.runs = nil, nil
 		for round := range rounds {
 			for _, b := range []*build{before, after} {
 				ok := t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) { // a subtest, so that the cluster and its data are cleaned up
-					b.runs = append(b.runs, measureScenario(t, startClusterWith(t, b.exe), now, s, duration))
+					b.runs = append(b.runs, measureScenario(t, startClusterWith(t, b.exe), currentExe, s, duration))
 				})
 				if !ok {
 					t.FailNow()
 				}
 			}
 		}
-		fmt.Printf("\n%s: %s (warren bench %s)\n%s\n", s.name, s.load, s.flags, sideBySide(before, after))
+		fmt.Printf("\n%s: %s (warren bench %s)\n%s\n", s.name, s.description, s.flags, sideBySide(before, after))
 		rows = append(rows, markdownRow(s, after))
 	}
 	fmt.Printf("%s alone, as docs/reference/benchmarks.md has it:\n\n%s\n", after.name, strings.Join(rows, ""))
@@ -147,8 +147,8 @@ func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario,
 	}
 }
 
-// result holds the fields of `warren bench --json` that are used here.
-type result struct {
+// benchResult holds the fields of `warren bench --json` that are used here.
+type benchResult struct {
 	Consumed   uint64
 	Seconds    float64
 	ConfirmMs  struct{ P50, P99 float64 } `json:"confirm_ms"`
@@ -156,7 +156,7 @@ type result struct {
 }
 
 // runBench runs `warren bench`, which fails if a message is lost.
-func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) (r result) {
+func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, duration time.Duration) (r benchResult) {
 	t.Helper()
 	args := append([]string{"bench", "--json", "--url", strings.Join(c.URLs(), ","), "--time", duration.String()}, strings.Fields(s.flags)...)
 	cmd := exec.Command(bench, args...)
@@ -175,12 +175,12 @@ func runBench(t *testing.T, c *harness.Cluster, bench string, s scenario, durati
 // medians returns the median of each measurement over all runs.
 func (b *build) medians() (m measurements) {
 	for i := range m {
-		var all []float64
+		var values []float64
 		for _, r := range b.runs {
-			all = append(all, r[i])
+			values = append(values, r[i])
 		}
-		slices.Sort(all)
-		m[i] = (all[(len(all)-1)/2] + all[len(all)/2]) / 2
+		slices.Sort(values)
+		m[i] = (values[(len(values)-1)/2] + values[len(values)/2]) / 2
 	}
 	return m
 }
@@ -191,7 +191,7 @@ func sideBySide(before, after *build) string {
 	w := tabwriter.NewWriter(&out, 0, 0, 3, ' ', tabwriter.AlignRight)
 	fmt.Fprintf(w, "\t%s\t%s\tratio\t\n", before.name, after.name)
 	old, current := before.medians(), after.medians()
-	for i, m := range measures {
+	for i, m := range metricColumns {
 		fmt.Fprintf(w, "%s\t%.*f\t%.*f\t%.2f\t\n", m.name, m.decimals, old[i], m.decimals, current[i], current[i]/old[i])
 	}
 	w.Flush()
@@ -200,9 +200,9 @@ func sideBySide(before, after *build) string {
 
 // markdownRow formats a row of the table in docs/reference/benchmarks.md.
 func markdownRow(s scenario, b *build) string {
-	line := "| `" + s.name + "` | " + s.load + " |"
+	line := "| `" + s.name + "` | " + s.description + " |"
 	for i, f := range b.medians() {
-		line += fmt.Sprintf(" %.*f |", measures[i].decimals, f)
+		line += fmt.Sprintf(" %.*f |", metricColumns[i].decimals, f)
 	}
 	return line + "\n"
 }

@@ -21,15 +21,15 @@ func TestIdleConnectionsResourceUsage(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
 	count := envInt(connectionsEnv, defaultConnections)
-	measured := count > defaultConnections
-	before := [2]float64{}
-	if measured {
+	measureUsage := count > defaultConnections
+	baseline := [2]float64{}
+	if measureUsage {
 		<-time.After(settleTime)
-		before = [2]float64{m.cpuUtilization(idleTime)[0], float64(m.memory()[0])}
-		m.logf("a node without clients: %.1f %% of a core, %.0f MiB", 100*before[0], before[1]/(1<<20))
+		baseline = [2]float64{m.cpuUtilization(idleTime)[0], float64(m.memory()[0])}
+		m.logf("a node without clients: %.1f %% of a core, %.0f MiB", 100*baseline[0], baseline[1]/(1<<20))
 	}
 
-	open := make([]*amqp091.Connection, count)
+	conns := make([]*amqp091.Connection, count)
 	begin := time.Now()
 	parallelFor(count, func(_, i int) {
 		conn, err := amqp091.DialConfig(c.URLs()[0], amqp091.Config{Heartbeat: time.Minute, Locale: "en_US"})
@@ -37,12 +37,12 @@ func TestIdleConnectionsResourceUsage(t *testing.T) {
 			t.Errorf("connection %d: %v", i, err)
 			return
 		}
-		open[i] = conn
+		conns[i] = conn
 	})
 	defer func() {
 		parallelFor(count, func(_, i int) {
-			if open[i] != nil {
-				open[i].Close()
+			if conns[i] != nil {
+				conns[i].Close()
 			}
 		})
 	}()
@@ -50,15 +50,15 @@ func TestIdleConnectionsResourceUsage(t *testing.T) {
 		return
 	}
 	m.logf("%d connections in %v", count, time.Since(begin).Round(time.Millisecond))
-	if measured {
+	if measureUsage {
 		<-time.After(settleTime)
-		used, memory := m.cpuUtilization(heartbeatWindow)[0], float64(m.memory()[0])
-		each := (memory - before[1]) / float64(count) / (1 << 10)
-		m.reportGoal("processor for idle connections", fmt.Sprintf("%.2f %%", 100*(used-before[0])), "<= 2 %", used-before[0] <= 0.02)
-		m.reportGoal("memory of an idle connection", fmt.Sprintf("%.1f KiB", each), "<= 30 KiB", each <= 30)
+		cpu, memory := m.cpuUtilization(heartbeatWindow)[0], float64(m.memory()[0])
+		kibPerConn := (memory - baseline[1]) / float64(count) / (1 << 10)
+		m.reportGoal("processor for idle connections", fmt.Sprintf("%.2f %%", 100*(cpu-baseline[0])), "<= 2 %", cpu-baseline[0] <= 0.02)
+		m.reportGoal("memory of an idle connection", fmt.Sprintf("%.1f KiB", kibPerConn), "<= 30 KiB", kibPerConn <= 30)
 	}
 	lost := 0
-	for _, conn := range open {
+	for _, conn := range conns {
 		if conn.IsClosed() {
 			lost++
 		}

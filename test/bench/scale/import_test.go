@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// definitionsFile writes durable queues with one binding each, and returns the file's path.
-func definitionsFile(t *testing.T, count int) string {
+// writeDefinitionsFile writes durable queues with one binding each, and returns the file's path.
+func writeDefinitionsFile(t *testing.T, count int) string {
 	type object = map[string]any
 	file := map[string][]object{}
 	for i := range count {
@@ -35,22 +35,22 @@ func definitionsFile(t *testing.T, count int) string {
 func TestImportOfManyQueues(t *testing.T) {
 	c := startCluster(t)
 	m, count := newMeter(t, c), envInt(queuesEnv, defaultQueues)
-	path := definitionsFile(t, count)
-	began := time.Now()
+	path := writeDefinitionsFile(t, count)
+	start := time.Now()
 	if out, err := c.Node(1).Ctl("import_definitions", path); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	took := time.Since(began)
-	m.logf("%d queues with a binding each; memory after the import %s", count, mib(m.memory()))
-	m.reportGoal("import", took.Round(100*time.Millisecond).String(), "<= 10s", took <= 10*time.Second)
-	ready := m.restart()
-	m.reportGoal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 3s", ready <= 3*time.Second)
-	if _, err := channel(t, c.URLs()[1]).QueueDeclarePassive(queueName(count-1), true, false, false, false, nil); err != nil {
+	elapsed := time.Since(start)
+	m.logf("%d queues with a binding each; memory after the import %s", count, formatMiB(m.memory()))
+	m.reportGoal("import", elapsed.Round(100*time.Millisecond).String(), "<= 10s", elapsed <= 10*time.Second)
+	restartTime := m.restartAll()
+	m.reportGoal("restart to ready", restartTime.Round(10*time.Millisecond).String(), "<= 3s", restartTime <= 3*time.Second)
+	if _, err := openChannel(t, c.URLs()[1]).QueueDeclarePassive(queueName(count-1), true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if count > defaultQueues {
 		<-time.After(settleTime)
 	}
 	memory := m.memory()
-	m.reportGoal("memory of an idle node", mib(memory), "<= 200 MiB", max(memory[0], memory[1], memory[2]) <= 200<<20)
+	m.reportGoal("memory of an idle node", formatMiB(memory), "<= 200 MiB", max(memory[0], memory[1], memory[2]) <= 200<<20)
 }

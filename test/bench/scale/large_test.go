@@ -35,20 +35,20 @@ func TestLargeMessageLatency(t *testing.T) {
 	t.Setenv("WARREN_MAX_MESSAGE_SIZE", strconv.Itoa(size))
 	c := startCluster(t)
 	m := newMeter(t, c)
-	m.watch()
-	declared := channel(t, c.URLs()[0])
-	group := declareIn(t, c, declared, "large", 0)
-	small := ""
-	for i := 0; small == ""; i++ {
+	m.sampleMemory()
+	ch := openChannel(t, c.URLs()[0])
+	group := declareInGroup(t, c, ch, "large", 0)
+	smallQueue := ""
+	for i := 0; smallQueue == ""; i++ {
 		if i == maxPlacementAttempts {
 			t.Fatal("no queue was placed in the large queue's group")
 		}
-		if name := fmt.Sprintf("small-%d", i); declareIn(t, c, declared, name, group) == group {
-			small = name
+		if name := fmt.Sprintf("small-%d", i); declareInGroup(t, c, ch, name, group) == group {
+			smallQueue = name
 		}
 	}
 	urls := c.URLs()
-	baseline := confirmSmall(newPublisher(t, urls[0]), small, time.After(baselineTime))
+	baseline := measureConfirmLatencies(newPublisher(t, urls[0]), smallQueue, time.After(baselineTime))
 	m.logf("alone: %d small messages confirmed, %s", len(baseline), formatLatencies(baseline))
 
 	done := make(chan time.Time)
@@ -57,21 +57,21 @@ func TestLargeMessageLatency(t *testing.T) {
 		defer close(done)
 		publishLarge(newPublisher(t, urls[1]), size, count)
 	}()
-	contended := confirmSmall(newPublisher(t, urls[0]), small, done)
-	took := time.Since(begin)
-	m.logf("beside %d messages of %d MiB, which took %v: %d confirmed, %s", count, size>>20, took.Round(time.Millisecond), len(contended), formatLatencies(contended))
+	contended := measureConfirmLatencies(newPublisher(t, urls[0]), smallQueue, done)
+	elapsed := time.Since(begin)
+	m.logf("beside %d messages of %d MiB, which took %v: %d confirmed, %s", count, size>>20, elapsed.Round(time.Millisecond), len(contended), formatLatencies(contended))
 	added := contended[len(contended)-1] - baseline[len(baseline)-1]
 	m.reportGoal("longest confirm longer by", added.Round(100*time.Microsecond).String(), "<= "+maxAddedLatency.String(), added <= maxAddedLatency)
-	m.logf("highest memory of a node %d MiB", m.peak()>>20)
+	m.logf("highest memory of a node %d MiB", m.peakMemory()>>20)
 	if !t.Failed() {
-		takeLarge(t, urls[2], size, count)
-		m.logf("all received; highest memory of a node %d MiB", m.peak()>>20)
+		consumeLarge(t, urls[2], size, count)
+		m.logf("all received; highest memory of a node %d MiB", m.peakMemory()>>20)
 	}
 }
 
-// declareIn declares a queue and returns the ID of its group. If want is nonzero and the queue is in a
+// declareInGroup declares a queue and returns the ID of its group. If want is nonzero and the queue is in a
 // different group, the queue is deleted again.
-func declareIn(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name string, want uint64) (group uint64) {
+func declareInGroup(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name string, want uint64) (group uint64) {
 	t.Helper()
 	if _, err := ch.QueueDeclare(name, true, false, false, false, nil); err != nil {
 		t.Fatal(err)
@@ -93,24 +93,24 @@ func declareIn(t *testing.T, c *harness.Cluster, ch *amqp091.Channel, name strin
 	return group
 }
 
-// confirmSmall publishes one message at a time until end, and returns the sorted confirm latencies.
-func confirmSmall(p *publisher, queue string, end <-chan time.Time) (took []time.Duration) {
+// measureConfirmLatencies publishes one message at a time until end, and returns the sorted confirm latencies.
+func measureConfirmLatencies(p *publisher, queue string, end <-chan time.Time) (latencies []time.Duration) {
 	for {
 		select {
 		case <-end:
-			slices.Sort(took)
-			return took
+			slices.Sort(latencies)
+			return latencies
 		default:
 		}
 		begin := time.Now()
-		p.publish("", queue, len(took), amqp091.Publishing{Body: make([]byte, 100)})
-		p.finish()
-		took = append(took, time.Since(begin))
+		p.publish("", queue, len(latencies), amqp091.Publishing{Body: make([]byte, 100)})
+		p.awaitAllConfirms()
+		latencies = append(latencies, time.Since(begin))
 	}
 }
 
-func formatLatencies(took []time.Duration) string {
-	return fmt.Sprintf("p50 %v, p99 %v, longest %v", took[len(took)/2], took[len(took)*99/100], took[len(took)-1])
+func formatLatencies(latencies []time.Duration) string {
+	return fmt.Sprintf("p50 %v, p99 %v, longest %v", latencies[len(latencies)/2], latencies[len(latencies)*99/100], latencies[len(latencies)-1])
 }
 
 // largeBody returns a pseudo-random body that is unique to n.
@@ -125,13 +125,13 @@ func largeBody(n, size int) []byte {
 func publishLarge(p *publisher, size, count int) {
 	for i := range count {
 		p.publish("", "large", i, amqp091.Publishing{Body: largeBody(i, size)})
-		p.finish()
+		p.awaitAllConfirms()
 	}
 }
 
-// takeLarge consumes the large messages and checks their content and order.
-func takeLarge(t *testing.T, url string, size, count int) {
-	ch := channel(t, url)
+// consumeLarge consumes the large messages and checks their content and order.
+func consumeLarge(t *testing.T, url string, size, count int) {
+	ch := openChannel(t, url)
 	if err := ch.Qos(1, 0, false); err != nil {
 		t.Fatal(err)
 	}

@@ -19,32 +19,32 @@ func TestListsOfClients(t *testing.T) {
 	}
 	c := startCluster(t)
 	m := newMeter(t, c)
-	if _, err := channel(t, c.URLs()[0]).QueueDeclare("q", true, false, false, false, nil); err != nil {
+	if _, err := openChannel(t, c.URLs()[0]).QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	connect := func(count int) {
 		parallelFor(count, func(_, i int) {
-			if _, err := channel(t, c.URLs()[i%nodes]).Consume("q", "", true, false, false, false, nil); err != nil {
+			if _, err := openChannel(t, c.URLs()[i%nodes]).Consume("q", "", true, false, false, false, nil); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	paths, few := []string{"/api/connections", "/api/channels", "/api/consumers"}, map[string]time.Duration{}
+	paths, smallListTimes := []string{"/api/connections", "/api/channels", "/api/consumers"}, map[string]time.Duration{}
 	connect(total / 10)
 	for _, path := range paths {
-		few[path] = m.listTime(path, total/10, 30)
+		smallListTimes[path] = m.listCPUTime(path, total/10, 30)
 	}
 	connect(total - total/10)
 	for _, path := range paths {
-		many := m.listTime(path, total, 3)
-		m.logf("%s takes %v of CPU time for %d clients, and %v for %d", path, few[path], total/10, many, total)
-		m.reportGoal("growth of "+path, fmt.Sprintf("%.1f", many.Seconds()/few[path].Seconds()), "<= 12", many <= 12*few[path])
+		largeListTime := m.listCPUTime(path, total, 3)
+		m.logf("%s takes %v of CPU time for %d clients, and %v for %d", path, smallListTimes[path], total/10, largeListTime, total)
+		m.reportGoal("growth of "+path, fmt.Sprintf("%.1f", largeListTime.Seconds()/smallListTimes[path].Seconds()), "<= 12", largeListTime <= 12*smallListTimes[path])
 	}
 }
 
-// listTime returns the mean CPU time, across all nodes, of a request for a list with at least the given
+// listCPUTime returns the mean CPU time, across all nodes, of a request for a list with at least the given
 // number of items.
-func (m *meter) listTime(path string, items, rounds int) (used time.Duration) {
+func (m *meter) listCPUTime(path string, items, rounds int) (used time.Duration) {
 	before := m.cpuTime()
 	for range rounds {
 		var list []struct{}

@@ -22,8 +22,8 @@ type meter struct {
 	t *testing.T
 	c *harness.Cluster
 
-	mu      sync.Mutex
-	highest [nodes]int64 // peak resident bytes so far
+	mu           sync.Mutex
+	peakResident [nodes]int64 // peak resident bytes so far
 }
 
 func newMeter(t *testing.T, c *harness.Cluster) *meter {
@@ -37,8 +37,8 @@ func requireProc(t *testing.T) {
 	}
 }
 
-// watch reads the memory of all nodes every second until the test ends.
-func (m *meter) watch() {
+// sampleMemory reads the memory of all nodes every second until the test ends.
+func (m *meter) sampleMemory() {
 	ctx, cancel := context.WithCancel(m.t.Context())
 	m.t.Cleanup(cancel)
 	go func() {
@@ -63,20 +63,20 @@ func (m *meter) memory() (resident [nodes]int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for i, b := range resident {
-		m.highest[i] = max(m.highest[i], b)
+		m.peakResident[i] = max(m.peakResident[i], b)
 	}
 	return resident
 }
 
-// peak returns the highest resident memory seen on any node.
-func (m *meter) peak() (most int64) {
+// peakMemory returns the highest resident memory seen on any node.
+func (m *meter) peakMemory() (peak int64) {
 	m.memory()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	for _, b := range m.highest {
-		most = max(most, b)
+	for _, b := range m.peakResident {
+		peak = max(peak, b)
 	}
-	return most
+	return peak
 }
 
 // cpuTime returns each node's CPU time since it started.
@@ -91,15 +91,15 @@ func (m *meter) cpuTime() (used [nodes]time.Duration) {
 func (m *meter) cpuUtilization(d time.Duration) (share [nodes]float64) {
 	before, begin := m.cpuTime(), time.Now()
 	<-time.After(d)
-	after, took := m.cpuTime(), time.Since(begin)
+	after, elapsed := m.cpuTime(), time.Since(begin)
 	for i := range share {
-		share[i] = float64(after[i]-before[i]) / float64(took)
+		share[i] = float64(after[i]-before[i]) / float64(elapsed)
 	}
 	return share
 }
 
-// disk returns each node's disk usage. Hard links count once.
-func (m *meter) disk() (used [nodes]int64) {
+// diskUsage returns each node's disk usage. Hard links count once.
+func (m *meter) diskUsage() (used [nodes]int64) {
 	for i := range used {
 		used[i] = harness.DiskUsage(m.c.Node(i + 1).Dir())
 	}
@@ -109,8 +109,8 @@ func (m *meter) disk() (used [nodes]int64) {
 // readyTimeout bounds the wait for a restart.
 const readyTimeout = 20 * time.Minute
 
-// restart kills and restarts all nodes, and returns the time until all are ready.
-func (m *meter) restart() time.Duration {
+// restartAll kills and restarts all nodes, and returns the time until all are ready.
+func (m *meter) restartAll() time.Duration {
 	for i := range nodes {
 		m.c.Node(i + 1).Kill()
 	}
@@ -156,8 +156,8 @@ func (m *meter) logf(format string, args ...any) {
 	fmt.Printf("%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// mib formats per-node byte counts in MiB.
-func mib(bytes [nodes]int64) string {
+// formatMiB formats per-node byte counts in MiB.
+func formatMiB(bytes [nodes]int64) string {
 	var out []string
 	for _, b := range bytes {
 		out = append(out, strconv.FormatInt(b>>20, 10))

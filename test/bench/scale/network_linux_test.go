@@ -42,7 +42,7 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 					b.runs = nil
 				}
 				if !t.Run(fmt.Sprintf("%s, %s, round %d", s.name, b.name, round+1), func(t *testing.T) {
-					b.runs = append(b.runs, measureScenario(t, delayedCluster(t, roundTrips[i]/2), b.exe, s, loadTime(t)))
+					b.runs = append(b.runs, measureScenario(t, startDelayedCluster(t, roundTrips[i]/2), b.exe, s, loadTime(t)))
 				}) {
 					t.FailNow()
 				}
@@ -58,27 +58,27 @@ func TestLoadsOnADelayedNetwork(t *testing.T) {
 // The delayed login takes longer than the whole run. If the benchmark started its clock before the login, it
 // would have no time left to publish.
 func TestBenchExcludesConnectTime(t *testing.T) {
-	c, front := startCluster(t), harness.FreeAddress(t)
-	relayStreams(t, front, c.Node(1).AMQP(), 60*time.Millisecond)
-	runBench(t, c, c.Node(1).Exe(), scenario{flags: "--rate 10 --url amqp://" + front}, 500*time.Millisecond) // fails if it consumes nothing
+	c, relayAddr := startCluster(t), harness.FreeAddress(t)
+	relayTCP(t, relayAddr, c.Node(1).AMQP(), 60*time.Millisecond)
+	runBench(t, c, c.Node(1).Exe(), scenario{flags: "--rate 10 --url amqp://" + relayAddr}, 500*time.Millisecond) // fails if it consumes nothing
 }
 
-// delayedCluster starts nodes whose connections to each other take oneWay in each direction.
-func delayedCluster(t *testing.T, oneWay time.Duration) *harness.Cluster {
+// startDelayedCluster starts nodes whose connections to each other take oneWay in each direction.
+func startDelayedCluster(t *testing.T, oneWay time.Duration) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)
 	for i := range nodes {
-		n, front := c.Node(i+1), harness.FreeAddress(t)
-		relayStreams(t, front, n.Cluster(), oneWay)
-		relayGossip(t, front, n.Cluster())
-		n.Flags("--cluster-advertise", front)
+		n, relayAddr := c.Node(i+1), harness.FreeAddress(t)
+		relayTCP(t, relayAddr, n.Cluster(), oneWay)
+		relayGossip(t, relayAddr, n.Cluster())
+		n.Flags("--cluster-advertise", relayAddr)
 		n.Start()
 	}
 	c.WaitReady()
 	return c
 }
 
-func relayStreams(t *testing.T, front, back string, oneWay time.Duration) {
-	listener, err := net.Listen("tcp", front)
+func relayTCP(t *testing.T, listenAddr, targetAddr string, oneWay time.Duration) {
+	listener, err := net.Listen("tcp", listenAddr)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,7 +89,7 @@ func relayStreams(t *testing.T, front, back string, oneWay time.Duration) {
 			if err != nil {
 				return
 			}
-			server, err := net.Dial("tcp", back)
+			server, err := net.Dial("tcp", targetAddr)
 			if err != nil {
 				client.Close()
 				continue
@@ -117,16 +117,16 @@ func copyDelayed(to, from net.Conn, delay time.Duration) {
 		}
 	}()
 	defer close(pieces)
-	for free := []byte{}; ; {
-		if len(free) < 64<<10 {
-			free = make([]byte, 1<<20)
+	for buf := []byte{}; ; {
+		if len(buf) < 64<<10 {
+			buf = make([]byte, 1<<20)
 		}
-		n, err := from.Read(free)
+		n, err := from.Read(buf)
 		if err != nil {
 			return
 		}
-		pieces <- piece{free[:n], time.Now().Add(delay)}
-		free = free[n:]
+		pieces <- piece{buf[:n], time.Now().Add(delay)}
+		buf = buf[n:]
 	}
 }
 
@@ -147,21 +147,21 @@ func newFineTimer() fineTimer {
 }
 
 func (t fineTimer) waitUntil(due time.Time) {
-	for left := time.Until(due); left > 0; left = time.Until(due) { // retries after a failure
-		if unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(left))}, nil) == nil {
+	for remaining := time.Until(due); remaining > 0; remaining = time.Until(due) { // retries after a failure
+		if unix.TimerfdSettime(t.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(remaining))}, nil) == nil {
 			_, _ = t.Read(make([]byte, 8))
 		}
 	}
 }
 
 // relayGossip forwards datagrams at once. Replies go to the sender's advertised address.
-func relayGossip(t *testing.T, front, back string) {
-	conn, err := net.ListenPacket("udp", front)
+func relayGossip(t *testing.T, listenAddr, targetAddr string) {
+	conn, err := net.ListenPacket("udp", listenAddr)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	to, err := net.ResolveUDPAddr("udp", back)
+	to, err := net.ResolveUDPAddr("udp", targetAddr)
 	if err != nil {
 		t.Fatal(err)
 	}

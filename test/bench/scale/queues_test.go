@@ -13,40 +13,40 @@ import (
 )
 
 const (
-	queuesEnv     = "QUEUES"
-	defaultQueues = 200
-	declarers     = 8  // connections
-	perQueue      = 10 // messages
-	settleTime    = 10 * time.Second
-	idleTime      = 20 * time.Second
+	queuesEnv        = "QUEUES"
+	defaultQueues    = 200
+	clientCount      = 8  // connections
+	messagesPerQueue = 10 // messages
+	settleTime       = 10 * time.Second
+	idleTime         = 20 * time.Second
 )
 
 func queueName(i int) string { return fmt.Sprintf("many-%d", i) }
 
 // parallelFor calls do for each i below count, spread over one goroutine per client.
 func parallelFor(count int, do func(client, i int)) {
-	var all sync.WaitGroup
-	for client := range declarers {
-		all.Go(func() {
-			for i := client; i < count; i += declarers {
+	var wg sync.WaitGroup
+	for client := range clientCount {
+		wg.Go(func() {
+			for i := client; i < count; i += clientCount {
 				do(client, i)
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 func TestManyQueuesDeclareFillAndRestart(t *testing.T) {
 	c := startCluster(t)
 	m := newMeter(t, c)
-	m.watch()
+	m.sampleMemory()
 	count := envInt(queuesEnv, defaultQueues)
-	measured := count > defaultQueues
-	m.logf("%d queues; memory of empty nodes %s", count, mib(m.memory()))
+	measureUsage := count > defaultQueues
+	m.logf("%d queues; memory of empty nodes %s", count, formatMiB(m.memory()))
 
 	var chs []*amqp091.Channel
-	for i := range declarers {
-		chs = append(chs, channel(t, c.URLs()[i%nodes]))
+	for i := range clientCount {
+		chs = append(chs, openChannel(t, c.URLs()[i%nodes]))
 	}
 	before, begin := m.cpuTime(), time.Now()
 	parallelFor(count, func(client, i int) {
@@ -57,28 +57,28 @@ func TestManyQueuesDeclareFillAndRestart(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	took := time.Since(begin)
+	elapsed := time.Since(begin)
 	after := m.cpuTime()
-	m.logf("declared in %v; each cost %v / %v / %v of processor time", took.Round(time.Millisecond),
+	m.logf("declared in %v; each cost %v / %v / %v of processor time", elapsed.Round(time.Millisecond),
 		(after[0]-before[0])/time.Duration(count), (after[1]-before[1])/time.Duration(count), (after[2]-before[2])/time.Duration(count))
-	rate := float64(count) / took.Seconds()
+	rate := float64(count) / elapsed.Seconds()
 	m.reportGoal("declares a second", fmt.Sprintf("%.0f", rate), ">= 2000", rate >= 2000)
-	if measured {
+	if measureUsage {
 		m.measureIdle("empty")
 	}
 
-	fill(t, c.URLs(), count)
-	m.logf("%d messages in each; memory %s", perQueue, mib(m.memory()))
-	if measured {
+	fillQueues(t, c.URLs(), count)
+	m.logf("%d messages in each; memory %s", messagesPerQueue, formatMiB(m.memory()))
+	if measureUsage {
 		m.measureIdle("filled")
 	}
-	ready := m.restart()
-	m.reportGoal("restart to ready", ready.Round(10*time.Millisecond).String(), "<= 10s", ready <= 10*time.Second)
-	if measured {
+	restartTime := m.restartAll()
+	m.reportGoal("restart to ready", restartTime.Round(10*time.Millisecond).String(), "<= 10s", restartTime <= 10*time.Second)
+	if measureUsage {
 		m.measureIdle("restarted")
 	}
-	checkFilled(t, channel(t, c.URLs()[0]), count)
-	m.logf("highest memory of a node %d MiB, disk %s", m.peak()>>20, mib(m.disk()))
+	checkFilled(t, openChannel(t, c.URLs()[0]), count)
+	m.logf("highest memory of a node %d MiB, disk %s", m.peakMemory()>>20, formatMiB(m.diskUsage()))
 }
 
 // measureIdle reports the nodes' memory and CPU usage without requests.
@@ -93,19 +93,19 @@ func (m *meter) measureIdle(state string) {
 	}
 }
 
-// fill publishes perQueue messages to every queue.
-func fill(t *testing.T, urls []string, count int) {
-	var ps []*publisher
-	for i := range declarers {
-		ps = append(ps, newPublisher(t, urls[i%nodes]))
+// fillQueues publishes messagesPerQueue messages to every queue.
+func fillQueues(t *testing.T, urls []string, count int) {
+	var publishers []*publisher
+	for i := range clientCount {
+		publishers = append(publishers, newPublisher(t, urls[i%nodes]))
 	}
 	parallelFor(count, func(client, i int) {
-		for n := range perQueue {
-			ps[client].publish("", queueName(i), n, amqp091.Publishing{Body: make([]byte, 100)})
+		for n := range messagesPerQueue {
+			publishers[client].publish("", queueName(i), n, amqp091.Publishing{Body: make([]byte, 100)})
 		}
 	})
-	for _, p := range ps {
-		p.finish()
+	for _, p := range publishers {
+		p.awaitAllConfirms()
 	}
 }
 
@@ -113,7 +113,7 @@ func fill(t *testing.T, urls []string, count int) {
 func checkFilled(t *testing.T, ch *amqp091.Channel, count int) {
 	for i := 0; i < count; i += max(1, count/100) {
 		q, err := ch.QueueDeclarePassive(queueName(i), true, false, false, false, nil)
-		if err != nil || q.Messages != perQueue {
+		if err != nil || q.Messages != messagesPerQueue {
 			t.Fatalf("%s has %d messages: %v", queueName(i), q.Messages, err)
 		}
 	}
@@ -123,7 +123,7 @@ func checkFilled(t *testing.T, ch *amqp091.Channel, count int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for n := range perQueue {
+	for n := range messagesPerQueue {
 		if d, ok := <-deliveries; !ok || sequenceOf(d.Body) != n {
 			t.Fatalf("message %d is missing or out of order", n)
 		}

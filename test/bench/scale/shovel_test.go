@@ -30,8 +30,8 @@ func TestShovelBetweenTwoClusters(t *testing.T) {
 		t.Skip("run it with make bench-shovel")
 	}
 	rabbitMQ := shovelEnds{os.Getenv("RABBITMQ_URL"), os.Getenv("RABBITMQ_HTTP"), os.Getenv("RABBITMQ_DESTINATION")}
-	compared := rabbitMQ != shovelEnds{}
-	if compared && (rabbitMQ.source == "" || rabbitMQ.sourceHTTP == "" || rabbitMQ.destination == "") {
+	compareWithRabbitMQ := rabbitMQ != shovelEnds{}
+	if compareWithRabbitMQ && (rabbitMQ.source == "" || rabbitMQ.sourceHTTP == "" || rabbitMQ.destination == "") {
 		t.Fatal("set all of RABBITMQ_URL, RABBITMQ_HTTP and RABBITMQ_DESTINATION, or none")
 	}
 	a, b := harness.Start(t, nodes, nodeFlags()...), harness.Start(t, nodes, nodeFlags()...)
@@ -47,17 +47,17 @@ func TestShovelBetweenTwoClusters(t *testing.T) {
 	var warrenRates, rabbitRates []float64
 	for round := range rounds {
 		name := fmt.Sprintf("bench-shovel-%d-%d", os.Getpid(), round)
-		warren.fill(t, name, messages)
+		warren.publishBacklog(t, name, messages)
 		before := cpuTime()
-		warrenRates = append(warrenRates, warren.move(t, name, messages))
+		warrenRates = append(warrenRates, warren.runShovel(t, name, messages))
 		source.logf("Warren   %8.0f messages/s, %.1f µs of CPU time per message on all nodes", warrenRates[round], float64((cpuTime()-before).Microseconds())/float64(messages))
-		if compared {
-			rabbitMQ.fill(t, name, messages)
-			rabbitRates = append(rabbitRates, rabbitMQ.move(t, name, messages))
+		if compareWithRabbitMQ {
+			rabbitMQ.publishBacklog(t, name, messages)
+			rabbitRates = append(rabbitRates, rabbitMQ.runShovel(t, name, messages))
 			source.logf("RabbitMQ %8.0f messages/s", rabbitRates[round])
 		}
 	}
-	if compared {
+	if compareWithRabbitMQ {
 		slices.Sort(warrenRates)
 		slices.Sort(rabbitRates)
 		ratio := warrenRates[rounds/2] / rabbitRates[rounds/2]
@@ -65,10 +65,10 @@ func TestShovelBetweenTwoClusters(t *testing.T) {
 	}
 }
 
-// fill declares a quorum queue at both ends, and publishes persistent messages of 1 KiB at the source.
-func (e shovelEnds) fill(t *testing.T, queue string, messages int) {
+// publishBacklog declares a quorum queue at both ends, and publishes persistent messages of 1 KiB at the source.
+func (e shovelEnds) publishBacklog(t *testing.T, queue string, messages int) {
 	for _, url := range []string{e.source, e.destination} {
-		if _, err := channel(t, url).QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-type": "quorum"}); err != nil {
+		if _, err := openChannel(t, url).QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-type": "quorum"}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -76,21 +76,21 @@ func (e shovelEnds) fill(t *testing.T, queue string, messages int) {
 	for i := range messages {
 		p.publish("", queue, i, m)
 	}
-	p.finish()
+	p.awaitAllConfirms()
 }
 
-// move shovels a queue, and then deletes the shovel and both queues. It returns the messages per
+// runShovel shovels a queue, and then deletes the shovel and both queues. It returns the messages per
 // second from the first arrival on, which excludes the time to connect.
-func (e shovelEnds) move(t *testing.T, queue string, messages int) float64 {
-	source, destination := channel(t, e.source), channel(t, e.destination)
-	e.request(t, http.MethodPut, queue, map[string]any{"value": map[string]string{
+func (e shovelEnds) runShovel(t *testing.T, queue string, messages int) float64 {
+	source, destination := openChannel(t, e.source), openChannel(t, e.destination)
+	e.shovelRequest(t, http.MethodPut, queue, map[string]any{"value": map[string]string{
 		"src-uri": "amqp://", "src-queue": queue, "dest-uri": e.destination, "dest-queue": queue,
 	}})
 	first := awaitLength(t, destination, queue, 1)
-	began := time.Now()
+	start := time.Now()
 	awaitLength(t, destination, queue, messages)
-	rate := float64(messages-first) / time.Since(began).Seconds()
-	e.request(t, http.MethodDelete, queue, nil)
+	rate := float64(messages-first) / time.Since(start).Seconds()
+	e.shovelRequest(t, http.MethodDelete, queue, nil)
 	if _, err := source.QueueDelete(queue, false, false, false); err != nil {
 		t.Fatal(err)
 	}
@@ -102,7 +102,7 @@ func (e shovelEnds) move(t *testing.T, queue string, messages int) float64 {
 
 // awaitLength waits until a queue has at least want messages, and returns their number.
 func awaitLength(t *testing.T, ch *amqp091.Channel, queue string, want int) (length int) {
-	for grown := time.Now(); ; <-time.After(20 * time.Millisecond) {
+	for lastGrowth := time.Now(); ; <-time.After(20 * time.Millisecond) {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		switch {
 		case err != nil:
@@ -110,15 +110,15 @@ func awaitLength(t *testing.T, ch *amqp091.Channel, queue string, want int) (len
 		case q.Messages >= want:
 			return q.Messages
 		case q.Messages > length:
-			length, grown = q.Messages, time.Now()
-		case time.Since(grown) > harness.WaitTimeout:
+			length, lastGrowth = q.Messages, time.Now()
+		case time.Since(lastGrowth) > harness.WaitTimeout:
 			t.Fatalf("the shovel stopped after %d messages", length)
 		}
 	}
 }
 
-// request sets or deletes a shovel. It logs in as guest unless the URL has credentials.
-func (e shovelEnds) request(t *testing.T, method, shovel string, body any) {
+// shovelRequest sets or deletes a shovel. It logs in as guest unless the URL has credentials.
+func (e shovelEnds) shovelRequest(t *testing.T, method, shovel string, body any) {
 	source := client.Guest(strings.TrimSuffix(e.sourceHTTP, "/"))
 	if strings.Contains(source.URL, "@") { // the URL has its own credentials
 		source.User = ""

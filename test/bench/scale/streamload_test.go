@@ -64,12 +64,12 @@ func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 	}
 }
 
-// create creates a stream led by node that retains keep bytes, or everything if keep is 0.
-func (b *streamBroker) create(node int, keep int) (name string, remove func()) {
+// createStream creates a stream led by node that retains keep bytes, or everything if keep is 0.
+func (b *streamBroker) createStream(node int, retainBytes int) (name string, remove func()) {
 	name = fmt.Sprintf("bench-%d", time.Now().UnixNano())
 	args := wire.Properties{{Key: "queue-leader-locator", Value: "client-local"}}
-	if keep > 0 {
-		args = append(args, wire.Property{Key: "max-length-bytes", Value: fmt.Sprint(keep)}, wire.Property{Key: "stream-max-segment-size-bytes", Value: fmt.Sprint(keep / 4)})
+	if retainBytes > 0 {
+		args = append(args, wire.Property{Key: "max-length-bytes", Value: fmt.Sprint(retainBytes)}, wire.Property{Key: "stream-max-segment-size-bytes", Value: fmt.Sprint(retainBytes / 4)})
 	}
 	b.connect(node, &wire.Create{Stream: name, Arguments: args}).Close()
 	return name, func() { b.connect(node, &wire.Delete{Stream: name}).Close() }
@@ -78,10 +78,10 @@ func (b *streamBroker) create(node int, keep int) (name string, remove func()) {
 // streamLoad is a set of clients that run until stop.
 type streamLoad struct {
 	*streamBroker
-	ctx                            context.Context
-	cancel                         context.CancelFunc
-	clients                        sync.WaitGroup
-	confirmed, delivered, received atomic.Int64 // confirmed and delivered count messages; received counts bytes
+	ctx                                 context.Context
+	cancel                              context.CancelFunc
+	clients                             sync.WaitGroup
+	confirmed, delivered, receivedBytes atomic.Int64 // confirmed and delivered count messages; received counts bytes
 }
 
 func (b *streamBroker) newLoad() *streamLoad {
@@ -96,8 +96,8 @@ func (l *streamLoad) stop() {
 	l.clients.Wait()
 }
 
-// run repeats a step of a client until the load stops.
-func (l *streamLoad) run(c streamConn, step func() error) {
+// startClient repeats a step of a client until the load stops.
+func (l *streamLoad) startClient(c streamConn, step func() error) {
 	context.AfterFunc(l.ctx, func() { c.Close() })
 	l.clients.Go(func() {
 		var err error
@@ -125,13 +125,13 @@ func (c streamConn) nextFrame(cmd wire.Command) error {
 	return wire.DecodeInto(f, cmd)
 }
 
-// publish adds a publisher that sends AMQP 1.0 messages with bodies of bodyBytes bytes.
-func (l *streamLoad) publish(node int, stream string, bodyBytes int) {
+// addPublisher adds a publisher that sends AMQP 1.0 messages with bodies of bodyBytes bytes.
+func (l *streamLoad) addPublisher(node int, stream string, bodyBytes int) {
 	c := l.connect(node, &wire.DeclarePublisher{Stream: stream})
 	entry := chunk.AppendEntry(nil, append(binary.BigEndian.AppendUint32([]byte("\x00\x53\x75\xb0"), uint32(bodyBytes)), make([]byte, bodyBytes)...))
 	frame, window := &wire.Publish{Entries: make([]mq.StreamEntry, frameMessages)}, make(chan struct{}, framesInFlight)
 	var id uint64
-	l.run(c, func() error {
+	l.startClient(c, func() error {
 		select {
 		case window <- struct{}{}:
 		case <-l.ctx.Done():
@@ -142,28 +142,28 @@ func (l *streamLoad) publish(node int, stream string, bodyBytes int) {
 		}
 		return c.Send(frame)
 	})
-	confirm, surplus := new(wire.PublishConfirm), 0
-	l.run(c, func() error {
+	confirm, pendingConfirms := new(wire.PublishConfirm), 0
+	l.startClient(c, func() error {
 		if err := c.nextFrame(confirm); err != nil {
 			return err
 		}
 		l.confirmed.Add(int64(len(confirm.IDs)))
-		for surplus += len(confirm.IDs); surplus >= frameMessages && l.ctx.Err() == nil; surplus -= frameMessages {
+		for pendingConfirms += len(confirm.IDs); pendingConfirms >= frameMessages && l.ctx.Err() == nil; pendingConfirms -= frameMessages {
 			<-window
 		}
 		return nil
 	})
 }
 
-// read adds a reader that checks offsets. A nonzero rate limits it in bytes per second, and a nonzero end
+// addReader adds a reader that checks offsets. A nonzero rate limits it in bytes per second, and a nonzero end
 // makes it start over at that offset.
-func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
+func (l *streamLoad) addReader(node int, stream string, end uint64, rate int) {
 	subscribe := &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetFirst}}
-	c, began, d := l.connect(node, subscribe), time.Now(), new(wire.Deliver)
+	c, start, d := l.connect(node, subscribe), time.Now(), new(wire.Deliver)
 	var next uint64
 	var bytes int64
 	_ = c.Send(&wire.Credit{Credit: chunkCredit}) // a failure shows in the next read
-	l.run(c, func() error {
+	l.startClient(c, func() error {
 		if err := c.nextFrame(d); err != nil {
 			return err
 		}
@@ -172,9 +172,9 @@ func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 		}
 		next, bytes = d.First()+uint64(d.Records()), bytes+int64(len(d.Chunk))
 		l.delivered.Add(int64(d.Records()))
-		l.received.Add(int64(len(d.Chunk)))
+		l.receivedBytes.Add(int64(len(d.Chunk)))
 		if rate > 0 {
-			<-time.After(time.Duration(float64(bytes)/float64(rate)*1e9) - time.Since(began))
+			<-time.After(time.Duration(float64(bytes)/float64(rate)*1e9) - time.Since(start))
 		}
 		if end == 0 || next < end {
 			return c.Send(&wire.Credit{Subscription: subscribe.Subscription, Credit: 1})
@@ -191,21 +191,21 @@ func (l *streamLoad) read(node int, stream string, end uint64, rate int) {
 }
 
 // rates holds a load's per-second rates and the brokers' CPU time per confirmed message.
-type rates struct{ in, out, outBytes, microseconds float64 }
+type rates struct{ confirmed, delivered, deliveredBytes, cpuMicros float64 }
 
 // measure lets the load warm up for a second, and then measures it.
 func (l *streamLoad) measure(duration time.Duration) rates {
-	sample := func() (all [4]float64) {
-		all = [4]float64{float64(l.confirmed.Load()), float64(l.delivered.Load()), float64(l.received.Load())}
+	sample := func() (counters [4]float64) {
+		counters = [4]float64{float64(l.confirmed.Load()), float64(l.delivered.Load()), float64(l.receivedBytes.Load())}
 		for _, pid := range l.pids {
-			all[3] += float64(harness.CPUTime(pid).Microseconds())
+			counters[3] += float64(harness.CPUTime(pid).Microseconds())
 		}
-		return all
+		return counters
 	}
 	<-time.After(time.Second)
-	before, began := sample(), time.Now()
+	before, start := sample(), time.Now()
 	<-time.After(duration)
-	after, seconds := sample(), time.Since(began).Seconds()
-	in := after[0] - before[0]
-	return rates{in / seconds, (after[1] - before[1]) / seconds, (after[2] - before[2]) / seconds, (after[3] - before[3]) / in}
+	after, seconds := sample(), time.Since(start).Seconds()
+	confirmedCount := after[0] - before[0]
+	return rates{confirmedCount / seconds, (after[1] - before[1]) / seconds, (after[2] - before[2]) / seconds, (after[3] - before[3]) / confirmedCount}
 }

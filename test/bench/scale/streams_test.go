@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	oldReaders = 20
-	// oldReaderRate is the bytes per second of each paced reader of old data.
-	oldReaderRate = 5e6
+	catchUpReaders = 20
+	// catchUpReaderRate is the bytes per second of each paced reader of old data.
+	catchUpReaderRate = 5e6
 	// retentionBytes bounds the disk space of a stream whose rate is measured.
 	retentionBytes = 400e6
 )
@@ -62,13 +62,13 @@ func TestStreams(t *testing.T) {
 		return
 	}
 	before := b.maxResidentMB()
-	long, remove := b.create(0, 0)
-	messages := b.fill(long, length)
+	longStream, remove := b.createStream(0, 0)
+	messages := b.fillStream(longStream, length)
 	if slices.Contains(parts, "length") {
-		b.measureLength(long, before)
+		b.measureRestartAndMemory(longStream, before)
 	}
 	if slices.Contains(parts, "readers") {
-		b.measureOldReaders(long, messages)
+		b.measureCatchUpReaders(longStream, messages)
 	}
 	remove()
 	if b.c != nil {
@@ -99,11 +99,11 @@ func (b *streamBench) recordPIDs() {
 }
 
 // maxResidentMB returns the memory of the largest process of the broker, in MB.
-func (b *streamBench) maxResidentMB() (most int64) {
+func (b *streamBench) maxResidentMB() (maxMB int64) {
 	for _, pid := range b.pids {
-		most = max(most, harness.Memory(pid, "VmRSS")/1e6)
+		maxMB = max(maxMB, harness.Memory(pid, "VmRSS")/1e6)
 	}
-	return most
+	return maxMB
 }
 
 // diskRate returns the bytes per second of sequential writes to the temporary directory, with a sync for each 64 MiB.
@@ -129,10 +129,10 @@ func diskRate(t *testing.T, total int) float64 {
 func (b *streamBench) measureRate(bodyBytes int) rates {
 	l := b.newLoad()
 	for i := range b.streams {
-		name, remove := b.create(i, retentionBytes)
+		name, remove := b.createStream(i, retentionBytes)
 		defer remove()
-		l.read(i+1, name, 0, 0)
-		l.publish(i, name, bodyBytes)
+		l.addReader(i+1, name, 0, 0)
+		l.addPublisher(i, name, bodyBytes)
 	}
 	defer l.stop()
 	return l.measure(b.duration)
@@ -141,35 +141,35 @@ func (b *streamBench) measureRate(bodyBytes int) rates {
 func (b *streamBench) measureRates(disk float64) {
 	b.logf("the disk writes %.0f MB/s sequentially", disk/1e6)
 	small, large := b.measureRate(100), b.measureRate(1024)
-	b.logf("100 B: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", small.in, small.out, small.microseconds)
-	b.logf("1 KiB: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", large.in, large.out, large.microseconds)
+	b.logf("100 B: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", small.confirmed, small.delivered, small.cpuMicros)
+	b.logf("1 KiB: %.0f messages/s confirmed, %.0f delivered, %.2f µs of the brokers' CPU time each", large.confirmed, large.delivered, large.cpuMicros)
 	if b.c == nil {
 		return
 	}
 	want := min(100_000, 0.7*disk/6/1024) // each of three nodes writes each byte twice
-	b.reportGoal("messages of 100 B per second", fmt.Sprintf("%.0f", min(small.in, small.out)), ">= 500000", min(small.in, small.out) >= 500_000)
-	b.reportGoal("messages of 1 KiB per second", fmt.Sprintf("%.0f", min(large.in, large.out)), fmt.Sprintf(">= %.0f", want), min(large.in, large.out) >= want)
-	b.reportGoal("µs of CPU time for 1 KiB", fmt.Sprintf("%.1f", large.microseconds), "<= 13", large.microseconds <= 13)
+	b.reportGoal("messages of 100 B per second", fmt.Sprintf("%.0f", min(small.confirmed, small.delivered)), ">= 500000", min(small.confirmed, small.delivered) >= 500_000)
+	b.reportGoal("messages of 1 KiB per second", fmt.Sprintf("%.0f", min(large.confirmed, large.delivered)), fmt.Sprintf(">= %.0f", want), min(large.confirmed, large.delivered) >= want)
+	b.reportGoal("µs of CPU time for 1 KiB", fmt.Sprintf("%.1f", large.cpuMicros), "<= 13", large.cpuMicros <= 13)
 }
 
-// fill publishes messages of 1 KiB until a stream has a length in bytes, and returns their number.
-func (b *streamBench) fill(stream string, length int) uint64 {
+// fillStream publishes messages of 1 KiB until a stream has a length in bytes, and returns their number.
+func (b *streamBench) fillStream(stream string, length int) uint64 {
 	l, began := b.newLoad(), time.Now()
 	defer l.stop()
-	for l.publish(0, stream, 1024); l.confirmed.Load()*1024 < int64(length) && l.ctx.Err() == nil; {
+	for l.addPublisher(0, stream, 1024); l.confirmed.Load()*1024 < int64(length) && l.ctx.Err() == nil; {
 		<-time.After(10 * time.Millisecond)
 	}
 	b.logf("filled a stream with %d MB in %.1f s", l.confirmed.Load()*1024/1e6, time.Since(began).Seconds())
 	return uint64(l.confirmed.Load())
 }
 
-func (b *streamBench) measureLength(stream string, before int64) {
-	b.logf("resident memory of the largest node: %d MB before the stream, %d MB after filling it", before, b.maxResidentMB())
+func (b *streamBench) measureRestartAndMemory(stream string, memoryBefore int64) {
+	b.logf("resident memory of the largest node: %d MB before the stream, %d MB after filling it", memoryBefore, b.maxResidentMB())
 	if b.c == nil {
 		return
 	}
 	began := time.Now()
-	b.restart()
+	b.restartAll()
 	b.recordPIDs()
 	for i := range nodes {
 		c := b.connect(i, &wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetLast}})
@@ -178,38 +178,38 @@ func (b *streamBench) measureLength(stream string, before int64) {
 			b.meter.t.Fatal(err)
 		}
 	}
-	took := time.Since(began)
-	b.reportGoal("kill, start, and read on all nodes", took.Round(time.Millisecond).String(), "<= 5s", took <= 5*time.Second)
-	started := b.maxResidentMB()
+	elapsed := time.Since(began)
+	b.reportGoal("kill, start, and read on all nodes", elapsed.Round(time.Millisecond).String(), "<= 5s", elapsed <= 5*time.Second)
+	memoryAfterStart := b.maxResidentMB()
 	<-time.After(b.duration)
-	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", started, b.maxResidentMB(), b.duration)
+	b.logf("resident memory of the largest node: %d MB after the start, %d MB %v later", memoryAfterStart, b.maxResidentMB(), b.duration)
 }
 
-// measureOldReaders measures the publishers alternately with and without concurrent readers of old data.
-func (b *streamBench) measureOldReaders(stream string, messages uint64) {
+// measureCatchUpReaders measures the publishers alternately with and without concurrent readers of old data.
+func (b *streamBench) measureCatchUpReaders(stream string, messages uint64) {
 	for range envInt("ROUNDS", 3) {
-		alone := b.measureRate(1024).in
-		for _, limit := range []int{oldReaderRate, 0} {
+		baselineRate := b.measureRate(1024).confirmed
+		for _, limit := range []int{catchUpReaderRate, 0} {
 			l, began := b.newLoad(), time.Now()
-			for i := range oldReaders {
-				l.read(i, stream, messages, limit)
+			for i := range catchUpReaders {
+				l.addReader(i, stream, messages, limit)
 			}
-			beside := b.measureRate(1024).in
-			read := float64(l.received.Load()) / time.Since(began).Seconds()
+			contendedRate := b.measureRate(1024).confirmed
+			readRate := float64(l.receivedBytes.Load()) / time.Since(began).Seconds()
 			l.stop()
 			b.logf("%d readers of old data, %s, take %.0f MB/s: publishers of 1 KiB get %.0f instead of %.0f messages/s (%+.0f %%)",
-				oldReaders, map[bool]string{true: "paced", false: "at full speed"}[limit > 0], read/1e6, beside, alone, 100*(beside/alone-1))
+				catchUpReaders, map[bool]string{true: "paced", false: "at full speed"}[limit > 0], readRate/1e6, contendedRate, baselineRate, 100*(contendedRate/baselineRate-1))
 		}
 	}
 }
 
 // measureDeletion waits until the nodes have freed most of a deleted stream's disk space.
 func (b *streamBench) measureDeletion(length int64) {
-	const logs = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
+	const overheadBytes = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
 	began := time.Now()
-	used := b.disk()
-	for ; slices.Max(used[:]) > logs+length/20 && time.Since(began) < streamTimeout; used = b.disk() {
+	used := b.diskUsage()
+	for ; slices.Max(used[:]) > overheadBytes+length/20 && time.Since(began) < streamTimeout; used = b.diskUsage() {
 		<-time.After(time.Second)
 	}
-	b.logf("%.0f s after the deletion the nodes use %s of disk", time.Since(began).Seconds(), mib(used))
+	b.logf("%.0f s after the deletion the nodes use %s of disk", time.Since(began).Seconds(), formatMiB(used))
 }

@@ -25,8 +25,8 @@ type API struct {
 func Guest(url string) API { return API{URL: url, User: "guest", Password: "guest"} }
 
 // WithClient returns a copy of a that sends its requests with web.
-func (a API) WithClient(web *http.Client) API {
-	a.Web = web
+func (a API) WithClient(client *http.Client) API {
+	a.Web = client
 	return a
 }
 

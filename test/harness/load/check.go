@@ -178,11 +178,11 @@ func (j *Journal) Report(t testing.TB) (violated int) {
 	t.Helper()
 	byGuarantee := map[string][]string{}
 	var guarantees []string
-	for _, b := range j.Violations {
-		if byGuarantee[b.Guarantee] == nil {
-			guarantees = append(guarantees, b.Guarantee)
+	for _, v := range j.Violations {
+		if byGuarantee[v.Guarantee] == nil {
+			guarantees = append(guarantees, v.Guarantee)
 		}
-		byGuarantee[b.Guarantee] = append(byGuarantee[b.Guarantee], b.Detail)
+		byGuarantee[v.Guarantee] = append(byGuarantee[v.Guarantee], v.Detail)
 	}
 	slices.Sort(guarantees)
 	for _, guarantee := range guarantees {

@@ -86,8 +86,8 @@ func TestCheckDetectsViolations(t *testing.T) {
 			}
 			j.Check(flows, func(*Message, *Delivery, *Delivery) bool { return true })
 			var violated []string
-			for _, b := range j.Violations {
-				violated = append(violated, b.Guarantee)
+			for _, v := range j.Violations {
+				violated = append(violated, v.Guarantee)
 			}
 			if want := []string{c.wantViolation}; c.wantViolation != "" && !slices.Equal(violated, want) || c.wantViolation == "" && len(violated) > 0 {
 				t.Errorf("violations = %q, want %q", violated, c.wantViolation)

@@ -9,9 +9,9 @@ import (
 )
 
 const (
-	getPause = 30 * time.Millisecond
-	holdMin  = 50 * time.Millisecond
-	holdMax  = 1500 * time.Millisecond
+	getPause       = 30 * time.Millisecond
+	settleDelayMin = 50 * time.Millisecond
+	settleDelayMax = 1500 * time.Millisecond
 )
 
 // consume consumes a flow's messages at a node until consuming is stopped.
@@ -71,7 +71,7 @@ func (g *Session) settle(f Flow, d amqp091.Delivery, record *Delivery, rnd *rand
 		settle = func() { _ = g.w.timestampOnSuccess(&record.RequeuedAt, func() error { return d.Nack(false, true) }) }
 	}
 	if rnd.Float64() < f.HoldProbability {
-		time.AfterFunc(holdMin+time.Duration(rnd.Int64N(int64(holdMax-holdMin))), settle)
+		time.AfterFunc(settleDelayMin+time.Duration(rnd.Int64N(int64(settleDelayMax-settleDelayMin))), settle)
 		return
 	}
 	settle()

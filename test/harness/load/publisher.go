@@ -13,9 +13,9 @@ import (
 const (
 	// confirmTimeout is how long a message may stay unconfirmed after the cluster has recovered.
 	confirmTimeout = 45 * time.Second
-	// copyPeriod is the interval between distinct messages of a deduplicated flow.
-	copyPeriod = 250 * time.Millisecond
-	delayMin   = 200 * time.Millisecond
+	// dedupKeyPeriod is the interval between distinct messages of a deduplicated flow.
+	dedupKeyPeriod = 250 * time.Millisecond
+	delayMin       = 200 * time.Millisecond
 )
 
 // publish publishes to a flow from a node, with confirms, until publishing ends.
@@ -93,7 +93,7 @@ func (g *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.
 func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
 		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
-		Publisher: g.clientName(), Session: g.session, Number: number, Node: g.node, SentAt: time.Now(),
+		Publisher: g.clientName(), Session: g.sessionNumber, Number: number, Node: g.node, SentAt: time.Now(),
 		RejectsWhenFull: f.RejectsWhenFull, Delay: f.TTL,
 	}
 	size := f.Bytes
@@ -114,7 +114,7 @@ func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp
 		p.Priority = m.Priority
 	}
 	if f.Deduplicated {
-		m.ID, m.Deduplicated = fmt.Sprintf("%s/%d", f.Queue, m.SentAt.UnixNano()/int64(g.w.scaleInterval(copyPeriod))), true
+		m.ID, m.Deduplicated = fmt.Sprintf("%s/%d", f.Queue, m.SentAt.UnixNano()/int64(g.w.scaleInterval(dedupKeyPeriod))), true
 		p.Headers[dedupeHeader] = m.ID
 	}
 	p.MessageId = m.ID

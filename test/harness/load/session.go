@@ -24,17 +24,17 @@ const (
 type Session struct {
 	Channel *amqp091.Channel
 
-	w        *Workload
-	name     string // client name without the node and session number
-	session  int
-	node     int
-	conn     *amqp091.Connection
-	openedAt time.Time
-	closing  atomic.Bool
+	w             *Workload
+	name          string // client name without the node and session number
+	sessionNumber int
+	node          int
+	conn          *amqp091.Connection
+	openedAt      time.Time
+	closing       atomic.Bool
 }
 
 // String returns the client name, node and session number.
-func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.node, g.session) }
+func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.node, g.sessionNumber) }
 
 // clientName returns the name that is shared by all sessions of the client.
 func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.node) }
@@ -42,7 +42,7 @@ func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.no
 // runClient calls runSession with a new session, and reconnects whenever it returns, until ctx is done.
 func (w *Workload) runClient(ctx context.Context, name string, node int, runSession func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
-		g := &Session{w: w, name: name, session: count, node: node}
+		g := &Session{w: w, name: name, sessionNumber: count, node: node}
 		if err := g.connect(); err == nil {
 			if err := runSession(g); err != nil && g.isOpen() {
 				w.t.Logf("%s %s: %v", FormatTime(time.Now()), g, err)

@@ -77,16 +77,16 @@ func (g *Session) commitLoop(deliveries <-chan pendingAck) {
 			continue // outcome unknown
 		}
 		g.w.Mu.Lock()
-		for _, t := range batch {
-			t.record.AckedAt, t.record.Committed = time.Now(), true
+		for _, ack := range batch {
+			ack.record.AckedAt, ack.record.Committed = time.Now(), true
 		}
 		g.w.Mu.Unlock()
 	}
 }
 
 func (g *Session) commitAcks(batch []pendingAck) error {
-	for _, t := range batch {
-		if err := t.delivery.Ack(false); err != nil {
+	for _, ack := range batch {
+		if err := ack.delivery.Ack(false); err != nil {
 			return err
 		}
 	}

@@ -11,12 +11,12 @@ import (
 
 // Time limits and tolerances of the checks.
 const (
-	ackTransit  = 100 * time.Millisecond  // time for an ack to reach the queue's leader
-	healDelay   = 300 * time.Millisecond  // time for firewall rules to load and a connection to retry
-	leaseMax    = 2100 * time.Millisecond // how long a partitioned node may keep serving
-	maxSilence  = 2500 * time.Millisecond // longest pause for a consumer of a busy queue in a healthy cluster
-	rejectAfter = 20 * time.Second        // time after which a message that cannot be confirmed is rejected
-	settleTime  = 2 * time.Second         // time after a fault ends until acks are durable and nodes route again
+	ackTransitTime = 100 * time.Millisecond  // time for an ack to reach the queue's leader
+	healDelay      = 300 * time.Millisecond  // time for firewall rules to load and a connection to retry
+	leaseMax       = 2100 * time.Millisecond // how long a partitioned node may keep serving
+	maxSilence     = 2500 * time.Millisecond // longest pause for a consumer of a busy queue in a healthy cluster
+	rejectAfter    = 20 * time.Second        // time after which a message that cannot be confirmed is rejected
+	settleTime     = 2 * time.Second         // time after a fault ends until acks are durable and nodes route again
 )
 
 // check verifies the clients' observations against Warren's guarantees.
@@ -90,7 +90,7 @@ func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bo
 // for the machine's latency once for each of the sequential steps.
 func (r *Run) mustHaveArrived(sent, deadline time.Time, steps time.Duration) bool {
 	latency, _ := r.latencyMonitor.maxLatency(span{sent, deadline})
-	return deadline.Sub(sent) > ackTransit+steps*latency
+	return deadline.Sub(sent) > ackTransitTime+steps*latency
 }
 
 // checkLimits reports queues that exceed their length limit. Requeued messages may exceed it.
@@ -103,7 +103,7 @@ func (r *Run) checkLimits() {
 	for _, f := range r.flows {
 		limit, _ := f.Args["x-max-length"].(int32)
 		for _, q := range st.Queues {
-			if f.RejectsWhenFull && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.homes {
+			if f.RejectsWhenFull && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.clientNodeCount {
 				r.AddViolation("a queue keeps its limit", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
 			}
 		}
@@ -116,7 +116,7 @@ func (r *Run) checkSilence() {
 		if f.Sparse || f.Backlog || f.Prefetch == 0 && !f.Get {
 			continue
 		}
-		for i := 1; i <= r.homes; i++ {
+		for i := 1; i <= r.clientNodeCount; i++ {
 			name := fmt.Sprintf("c%s@%d", f.Queue, i)
 			if last := r.LastResponse[name]; r.publishEnd.Sub(last) > maxSilence {
 				r.AddViolationLocked("consumers stay active", "%s last received a response at %s, but publishing continued until %s", name, load.FormatTime(last), load.FormatTime(r.publishEnd))

@@ -42,7 +42,7 @@ type Run struct {
 	*Testbed
 	kind            Kind
 	rounds          int
-	homes           int // nodes that have clients
+	clientNodeCount int // nodes that have clients
 	flows           []load.Flow
 	replicas        map[string][]int // replica nodes, by queue
 	faultSpan       span             // from the first fault until the network was restored
@@ -105,7 +105,7 @@ func (s Schedule) start(t *testing.T) *Run {
 	w.Heartbeat = cmp.Or(k.heartbeat, w.Heartbeat)
 	w.MayBeLate = b.history.MayBeLate
 	w.IntervalFactor = clientSlowdown
-	r := &Run{Workload: w, Testbed: b, kind: k, rounds: max(s.Rounds, 1), homes: s.Nodes, replicas: map[string][]int{}}
+	r := &Run{Workload: w, Testbed: b, kind: k, rounds: max(s.Rounds, 1), clientNodeCount: s.Nodes, replicas: map[string][]int{}}
 	r.flows = append(w.Flows(), backlogFlow)
 	r.flows = append(r.flows, k.flows...)
 	if k.skewsClocks {

@@ -52,7 +52,7 @@ func runOnHost(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-func unpack(t *testing.T) *image {
+func unpackImage(t *testing.T) *image {
 	archive, dir := os.Getenv("IMAGE"), t.TempDir()
 	if archive == "" || os.Geteuid() != 0 {
 		t.Skip("needs root and IMAGE=build")
@@ -103,14 +103,14 @@ type options struct {
 
 // container is a process in a new copy of the image.
 type container struct {
-	t       *testing.T
-	im      *image
-	user    string
-	env     []string
-	cmd     *exec.Cmd
-	stdout  *bufio.Scanner
-	stderr  strings.Builder // may be read after the process has ended
-	printed string          // the lines that await has read
+	t          *testing.T
+	im         *image
+	user       string
+	env        []string
+	cmd        *exec.Cmd
+	stdout     *bufio.Scanner
+	stderr     strings.Builder // may be read after the process has ended
+	stdoutText string          // the lines that await has read
 }
 
 func (im *image) run(t *testing.T, o options) *container {
@@ -166,15 +166,15 @@ func (im *image) run(t *testing.T, o options) *container {
 func (im *image) start(t *testing.T, o options) *container {
 	t.Helper()
 	c := im.run(t, o)
-	c.await("Server startup complete")
+	c.awaitOutput("Server startup complete")
 	return c
 }
 
-// await reads standard output up to a line that contains text.
-func (c *container) await(text string) {
+// awaitOutput reads standard output up to a line that contains text.
+func (c *container) awaitOutput(text string) {
 	c.t.Helper()
 	for c.stdout.Scan() {
-		if c.printed += c.stdout.Text() + "\n"; strings.Contains(c.stdout.Text(), text) {
+		if c.stdoutText += c.stdout.Text() + "\n"; strings.Contains(c.stdout.Text(), text) {
 			return
 		}
 	}
@@ -185,10 +185,10 @@ func (c *container) await(text string) {
 // wait returns all output once the container has ended.
 func (c *container) wait() (string, error) {
 	for c.stdout.Scan() {
-		c.printed += c.stdout.Text() + "\n"
+		c.stdoutText += c.stdout.Text() + "\n"
 	}
 	err := c.cmd.Wait()
-	return c.printed + c.stderr.String(), err
+	return c.stdoutText + c.stderr.String(), err
 }
 
 func (c *container) stop() {
@@ -208,8 +208,8 @@ func (c *container) execAs(user, script string) (string, error) {
 	return string(out), err
 }
 
-// check runs scripts as the container's user, and fails the test if one fails.
-func (c *container) check(scripts ...string) {
+// mustRun runs scripts as the container's user, and fails the test if one fails.
+func (c *container) mustRun(scripts ...string) {
 	c.t.Helper()
 	for _, script := range scripts {
 		if out, err := c.execAs(c.user, script); err != nil {

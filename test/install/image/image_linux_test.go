@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	home     = "/var/lib/warren"
-	rabbitMQ = "/var/lib/rabbitmq"
-	user     = 999
+	warrenDir   = "/var/lib/warren"
+	rabbitMQDir = "/var/lib/rabbitmq"
+	nodeUID     = 999
 
-	api     = "curl -fsS -u guest:guest -H content-type:application/json localhost:15672/api"
-	publish = api + `/queues/%2F/q -X PUT -d '{"durable":true}' && ` + api +
+	curlAPI       = "curl -fsS -u guest:guest -H content-type:application/json localhost:15672/api"
+	publishScript = curlAPI + `/queues/%2F/q -X PUT -d '{"durable":true}' && ` + curlAPI +
 		`/exchanges/%2F/amq.default/publish -d '{"routing_key":"q","payload":"kept","payload_encoding":"string","properties":{"delivery_mode":2}}'`
-	checkMessage = api + `/queues/%2F/q/get -d '{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}' | grep kept`
+	checkMessageScript = curlAPI + `/queues/%2F/q/get -d '{"count":1,"ackmode":"ack_requeue_true","encoding":"auto"}' | grep kept`
 )
 
 func TestImage(t *testing.T) {
-	im := unpack(t)
+	im := unpackImage(t)
 	for name, test := range map[string]func(*testing.T, *image){
 		"has at most 40 MB":                     testSize,
 		"has no unused methods":                 testNoUnusedMethods,
@@ -76,7 +76,7 @@ Find the caller with: go build -ldflags=-dumpdep -o /dev/null ./cmd/warren 2>&1 
 
 func testHealthChecks(t *testing.T, im *image) {
 	c := im.start(t, options{})
-	c.check("test $(id -u) = 999 && id rabbitmq && touch /tmp/a /var/log/rabbitmq/a /etc/rabbitmq/a",
+	c.mustRun("test $(id -u) = 999 && id rabbitmq && touch /tmp/a /var/log/rabbitmq/a /etc/rabbitmq/a",
 		"test $(grep -c 'BEGIN CERT' /etc/ssl/certs/ca-certificates.crt) -gt 100 && test -s /usr/share/doc/bash/copyright",
 		`for f in /usr/bin/*; do test "$(readlink $f)" != busybox || busybox --list | grep -qFx "${f##*/}" || { echo $f; exit 1; }; done`,
 		"! wget -q --spider --user=guest --password wrong http://localhost:15672/api/overview",
@@ -95,16 +95,16 @@ func testHealthChecks(t *testing.T, im *image) {
 		"bash -c '</dev/tcp/localhost/5672'",
 		"netstat -ltn | grep :5672",
 	}
-	c.check(checks...)
+	c.mustRun(checks...)
 	if out, err := c.execAs("0", "rabbitmqctl list_users"); err != nil {
 		t.Errorf("as root: %v\n%s", err, out)
 	}
 	// An orphaned process of a health check becomes the node's child, and must be reaped.
-	c.check(`pid=$(sleep 0.1 >/dev/null & echo $!); for i in $(seq 200); do test -e /proc/$pid || exit 0; sleep 0.05; done; exit 1`)
+	c.mustRun(`pid=$(sleep 0.1 >/dev/null & echo $!); for i in $(seq 200); do test -e /proc/$pid || exit 0; sleep 0.05; done; exit 1`)
 	c.stop()
 
 	idle := im.run(t, options{command: []string{"sh", "-c", "echo idle; sleep 100"}})
-	idle.await("idle")
+	idle.awaitOutput("idle")
 	for _, check := range checks {
 		if _, err := idle.execAs(idle.user, check); err == nil {
 			t.Errorf("%s passes without a node", check)
@@ -115,17 +115,17 @@ func testHealthChecks(t *testing.T, im *image) {
 // testDataPersists checks that data survives when one volume is mounted at each supported path in turn. It
 // repeats this with each path as the first.
 func testDataPersists(t *testing.T, im *image) {
-	paths := []string{home, rabbitMQ, rabbitMQ + "/mnesia"}
+	paths := []string{warrenDir, rabbitMQDir, rabbitMQDir + "/mnesia"}
 	for i, first := range paths {
 		t.Run(first, func(t *testing.T) {
 			t.Parallel()
-			data := newVolume(t, user)
+			data := newVolume(t, nodeUID)
 			c := im.start(t, options{mounts: map[string]string{first: data}})
-			c.check(publish, "rabbitmqctl add_user kept secret")
+			c.mustRun(publishScript, "rabbitmqctl add_user kept secret")
 			c.stop()
 			for _, path := range []string{first, paths[(i+1)%len(paths)]} {
 				c = im.start(t, options{mounts: map[string]string{path: data}})
-				c.check(checkMessage, "rabbitmqctl list_users | grep kept")
+				c.mustRun(checkMessageScript, "rabbitmqctl list_users | grep kept")
 				c.stop()
 			}
 		})
@@ -133,64 +133,64 @@ func testDataPersists(t *testing.T, im *image) {
 }
 
 func testTwoDataDirsRefused(t *testing.T, im *image) {
-	a, b := newVolume(t, user), newVolume(t, user)
-	im.start(t, options{mounts: map[string]string{home: a}}).stop()
-	im.start(t, options{mounts: map[string]string{rabbitMQ: b}}).stop()
-	both := options{mounts: map[string]string{home: a, rabbitMQ: b}}
-	if out, err := im.run(t, both).wait(); err == nil || !strings.Contains(out, rabbitMQ+"/warren and in "+home) {
+	a, b := newVolume(t, nodeUID), newVolume(t, nodeUID)
+	im.start(t, options{mounts: map[string]string{warrenDir: a}}).stop()
+	im.start(t, options{mounts: map[string]string{rabbitMQDir: b}}).stop()
+	both := options{mounts: map[string]string{warrenDir: a, rabbitMQDir: b}}
+	if out, err := im.run(t, both).wait(); err == nil || !strings.Contains(out, rabbitMQDir+"/warren and in "+warrenDir) {
 		t.Errorf("%v\n%s", err, out)
 	}
-	both.env = []string{"WARREN_DATA_DIR=" + home}
-	im.start(t, both).check("rabbitmqctl list_users", "test -e "+home+"/control.json")
+	both.env = []string{"WARREN_DATA_DIR=" + warrenDir}
+	im.start(t, both).mustRun("rabbitmqctl list_users", "test -e "+warrenDir+"/control.json")
 }
 
 func testRabbitMQDataUntouched(t *testing.T, im *image) {
-	data := newVolume(t, user)
+	data := newVolume(t, nodeUID)
 	must(t, os.MkdirAll(data+"/mnesia/rabbit@broker/msg_stores", 0o755))
 	must(t, os.WriteFile(data+"/mnesia/rabbit@broker.pid", []byte("20"), 0o644))
 	runOnHost(t, "chown", "-R", "100:101", data+"/mnesia")
 	listing := func() string { return runOnHost(t, "find", data+"/mnesia", "-printf", "%p %U %m %s %C@\n") }
 	before := listing()
-	c := im.start(t, options{user: "0", mounts: map[string]string{rabbitMQ: data}})
-	c.check(publish, "test -e "+rabbitMQ+"/warren/node.json")
+	c := im.start(t, options{user: "0", mounts: map[string]string{rabbitMQDir: data}})
+	c.mustRun(publishScript, "test -e "+rabbitMQDir+"/warren/node.json")
 	c.stop()
-	if after := listing(); after != before || !strings.Contains(c.printed, "export_definitions") {
-		t.Errorf("before:\n%safter:\n%sthe log:\n%s", before, after, c.printed)
+	if after := listing(); after != before || !strings.Contains(c.stdoutText, "export_definitions") {
+		t.Errorf("before:\n%safter:\n%sthe log:\n%s", before, after, c.stdoutText)
 	}
 }
 
 func testRootOwnedDataDir(t *testing.T, im *image) {
 	data := newVolume(t, 0)
 	must(t, os.WriteFile(data+"/notes", nil, 0o644)) // user 999 gets only an empty directory
-	o := options{mounts: map[string]string{rabbitMQ: data}}
-	if out, err := im.run(t, o).wait(); err == nil || !strings.Contains(out, "user 999 may not write to "+rabbitMQ+": it belongs to root") {
+	o := options{mounts: map[string]string{rabbitMQDir: data}}
+	if out, err := im.run(t, o).wait(); err == nil || !strings.Contains(out, "user 999 may not write to "+rabbitMQDir+": it belongs to root") {
 		t.Errorf("%v\n%s", err, out)
 	}
 	o.user = "0"
 	c := im.start(t, o)
-	c.check(publish, `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999'`)
+	c.mustRun(publishScript, `test "$(awk '/^[UG]id/ {print $2, $3, $4}' /proc/1/status | uniq)" = '999 999 999'`)
 	c.stop()
 
 	runOnHost(t, "chown", "-R", "0:0", data) // simulate files left by a node that ran as root
-	im.start(t, o).check(checkMessage)
+	im.start(t, o).mustRun(checkMessageScript)
 }
 
 func testArbitraryUser(t *testing.T, im *image) {
-	im.start(t, options{user: "1234", readOnly: true}).check("rabbitmqctl list_users")
-	im.start(t, options{user: "1234", readOnly: true, mounts: map[string]string{rabbitMQ: newVolume(t, 1234)}}).check("rabbitmqctl list_users")
+	im.start(t, options{user: "1234", readOnly: true}).mustRun("rabbitmqctl list_users")
+	im.start(t, options{user: "1234", readOnly: true, mounts: map[string]string{rabbitMQDir: newVolume(t, 1234)}}).mustRun("rabbitmqctl list_users")
 }
 
 func testEntryScripts(t *testing.T, im *image) {
 	script := func(text string, env ...string) options {
-		return options{command: []string{"sh", "-ec", text}, env: env, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}
+		return options{command: []string{"sh", "-ec", text}, env: env, mounts: map[string]string{rabbitMQDir: newVolume(t, nodeUID)}}
 	}
 	c := im.start(t, script(`echo default_user = bob >/etc/rabbitmq/conf.d/20.conf; rabbitmq-plugins enable --offline rabbitmq_management && exec docker-entrypoint.sh rabbitmq-server`))
-	c.check("rabbitmqctl list_users | grep bob")
+	c.mustRun("rabbitmqctl list_users | grep bob")
 	c.stop()
 	im.run(t, script(`(rabbitmqctl wait --timeout 60 $RABBITMQ_PID_FILE; rabbitmqctl add_user bob secret; echo user added) & rabbitmq-server`,
-		"RABBITMQ_PID_FILE="+rabbitMQ+"/mnesia/rabbitmq")).await("user added")
+		"RABBITMQ_PID_FILE="+rabbitMQDir+"/mnesia/rabbitmq")).awaitOutput("user added")
 	im.start(t, script(`rabbitmq-server -detached; pid=/var/lib/rabbitmq/mnesia/rabbit@$HOSTNAME.pid; rabbitmqctl wait --timeout 60 $pid
-		rabbitmqctl add_user bob secret; rabbitmqctl stop $pid; rabbitmq-server`)).check("rabbitmqctl list_users | grep bob")
+		rabbitmqctl add_user bob secret; rabbitmqctl stop $pid; rabbitmq-server`)).mustRun("rabbitmqctl list_users | grep bob")
 	if out, err := im.run(t, script(`echo heartbeat = often >/etc/rabbitmq/rabbitmq.conf; rabbitmq-server -detached`)).wait(); err == nil || !strings.Contains(out, "heartbeat") {
 		t.Errorf("-detached with an invalid configuration: %v\n%s", err, out)
 	}
@@ -198,20 +198,20 @@ func testEntryScripts(t *testing.T, im *image) {
 
 func testWarrenCommands(t *testing.T, im *image) {
 	for want, command := range map[string][]string{
-		"data_dir = " + rabbitMQ + "/warren\n": {"server", "--check"},
-		"data_dir = /tmp/own\n":                {"server", "--check", "--data-dir", "/tmp/own"},
-		"feature level":                        {"--version"},
-		"list_users":                           {"ctl", "--help"},
+		"data_dir = " + rabbitMQDir + "/warren\n": {"server", "--check"},
+		"data_dir = /tmp/own\n":                   {"server", "--check", "--data-dir", "/tmp/own"},
+		"feature level":                           {"--version"},
+		"list_users":                              {"ctl", "--help"},
 	} {
-		if out, err := im.run(t, options{command: command, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}).wait(); err != nil || !strings.Contains(out, want) {
+		if out, err := im.run(t, options{command: command, mounts: map[string]string{rabbitMQDir: newVolume(t, nodeUID)}}).wait(); err != nil || !strings.Contains(out, want) {
 			t.Errorf("%q: %v\n%s", command, err, out)
 		}
 	}
 }
 
 func testMountWithoutProc(t *testing.T, im *image) {
-	im.start(t, options{withoutProc: true, mounts: map[string]string{rabbitMQ: newVolume(t, user)}}).
-		check("rabbitmqctl list_users", "test -e "+rabbitMQ+"/warren/node.json")
+	im.start(t, options{withoutProc: true, mounts: map[string]string{rabbitMQDir: newVolume(t, nodeUID)}}).
+		mustRun("rabbitmqctl list_users", "test -e "+rabbitMQDir+"/warren/node.json")
 }
 
 func testStartWithoutConfig(t *testing.T, im *image) {
@@ -219,7 +219,7 @@ func testStartWithoutConfig(t *testing.T, im *image) {
 }
 
 func testRabbitmqadmin(t *testing.T, im *image) {
-	im.start(t, options{}).check(`set -ex
+	im.start(t, options{}).mustRun(`set -ex
 		rabbitmqadmin declare vhost name=v
 		rabbitmqadmin users declare --name bob --password secret --tags administrator
 		rabbitmqadmin declare permission vhost=v user=bob 'configure=.*' 'write=.*' 'read=.*'
@@ -242,15 +242,15 @@ func testRabbitmqadmin(t *testing.T, im *image) {
 
 func testLogFile(t *testing.T, im *image) {
 	c := im.start(t, options{command: []string{"sh", "-c", "echo log.file = rabbit.log >/etc/rabbitmq/rabbitmq.conf; exec rabbitmq-server"}})
-	c.check("test -s /var/log/rabbitmq/rabbit.log")
+	c.mustRun("test -s /var/log/rabbitmq/rabbit.log")
 }
 
 func testNamedVolumes(t *testing.T, im *image) {
-	for _, path := range []string{rabbitMQ, rabbitMQ + "/mnesia", "/bitnami", "/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"} {
+	for _, path := range []string{rabbitMQDir, rabbitMQDir + "/mnesia", "/bitnami", "/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"} {
 		data := t.TempDir() + "/volume"
 		runOnHost(t, "cp", "-a", im.root+path, data) // as Docker fills a new volume
 		c := im.start(t, options{mounts: map[string]string{path: data}})
-		c.check("test -e " + path + "/warren/node.json")
+		c.mustRun("test -e " + path + "/warren/node.json")
 		c.stop()
 	}
 }

@@ -27,7 +27,7 @@ func (l *lab) createCluster() {
 func (l *lab) createClusterWithMessages() {
 	l.t.Helper()
 	l.createCluster()
-	l.publish("node1", guest, "orders")
+	l.publish("node1", guestURL, "orders")
 }
 
 // addNode installs a new machine and joins it to node1's cluster.
@@ -48,7 +48,7 @@ func addAndRemoveNode(l *lab) {
 	l.createClusterWithMessages()
 	l.addNode("node4")
 	l.wantCluster("node1", "node2", "node3", "node4")
-	l.wantMessages("node4", guest, "orders")
+	l.wantMessages("node4", guestURL, "orders")
 	l.eventually(func() error {
 		status := l.status("node4")
 		if !slices.ContainsFunc(status.Groups, func(g api.Group) bool { return g.ID != 0 && slices.Contains(g.Replicas, status.NodeID) }) {
@@ -59,8 +59,8 @@ func addAndRemoveNode(l *lab) {
 
 	removal := l.section("operate/clustering.md#remove-a-node").run("node1")
 	l.wantCluster(threeNodes...)
-	l.wantMessages("node1", guest, "orders")
-	l.wantSoon("node4", "grep 'removed from' "+journal)
+	l.wantMessages("node1", guestURL, "orders")
+	l.awaitScript("node4", "grep 'removed from' "+journalFile)
 	removal.run("node4")
 }
 
@@ -89,20 +89,20 @@ func replaceNode(l *lab) {
 
 	// The replacement holds a replica and votes, so the cluster survives the next loss.
 	l.destroy("node1")
-	l.wantMessages("node3", guest, "orders")
+	l.wantMessages("node3", guestURL, "orders")
 }
 
 func drainAndUpgrade(l *lab) {
 	l.createClusterWithMessages()
 
 	maintenance := l.section("operate/clustering.md#maintenance-mode").run("node1")
-	l.wantError("a connection to the drained node", l.login("node1", guest))
+	l.wantError("a connection to the drained node", l.login("node1", guestURL))
 	if code, _, err := l.site("node1").Readiness(); code != http.StatusServiceUnavailable {
 		l.t.Fatalf("the drained node's readiness is %d, %v", code, err)
 	}
-	l.wantMessages("node2", guest, "orders")
+	l.wantMessages("node2", guestURL, "orders")
 	maintenance.run("node1")
-	l.wantMessages("node1", guest, "orders")
+	l.wantMessages("node1", guestURL, "orders")
 
 	const rolling = "operate/upgrading.md#rolling-upgrade"
 	for _, name := range threeNodes {
@@ -119,18 +119,18 @@ func drainAndUpgrade(l *lab) {
 	if after := l.status("node1").Queues[0].Group; after == before {
 		l.t.Fatalf("orders is still in group %d", after)
 	}
-	l.wantMessages("node3", guest, "orders")
+	l.wantMessages("node3", guestURL, "orders")
 }
 
 // wantRestart asserts that steps restarts a node's process, and that the node then serves the messages in the
 // queue "orders".
 func (l *lab) wantRestart(name string, steps func()) {
 	l.t.Helper()
-	before := l.find(name).service.process()
+	before := l.machineByName(name).service.process()
 	steps()
-	if l.find(name).service.process() == before {
+	if l.machineByName(name).service.process() == before {
 		l.t.Fatalf("%s was not restarted", name)
 	}
-	l.must(l.login(name, guest))
-	l.wantMessages(name, guest, "orders")
+	l.must(l.login(name, guestURL))
+	l.wantMessages(name, guestURL, "orders")
 }

@@ -32,8 +32,8 @@ var (
 	makePattern   = regexp.MustCompile(`(?m)(?:^|&& )(?:\w+=\S+ )*make ([a-z][\w-]*)`)
 )
 
-// code returns the page's code spans and the code blocks that can hold shell commands.
-func (p *page) code() (code []block) {
+// codeSnippets returns the page's code spans and the code blocks that can hold shell commands.
+func (p *page) codeSnippets() (code []block) {
 	for _, b := range p.blocks {
 		if slices.Contains([]string{"", "sh", "console"}, b.language) {
 			code = append(code, b)
@@ -46,8 +46,8 @@ func (p *page) code() (code []block) {
 	return code
 }
 
-// checkCall returns an error if the arguments of warren name a command or a flag that does not exist.
-func checkCall(args []string) error {
+// checkInvocation returns an error if the arguments of warren name a command or a flag that does not exist.
+func checkInvocation(args []string) error {
 	if len(args) == 0 || !namePattern.MatchString(args[0]) || slices.Contains([]string{"help", "version", "completion"}, args[0]) {
 		return nil
 	}
@@ -107,11 +107,11 @@ func checkFlags(args []string, exists func(flag string) bool) error {
 	return nil
 }
 
-// invalidCalls describes the calls of warren in shell code that name an unknown command or flag.
-func invalidCalls(code string) (problems []string) {
+// invalidInvocations describes the calls of warren in shell code that name an unknown command or flag.
+func invalidInvocations(code string) (problems []string) {
 	for _, m := range warrenPattern.FindAllStringSubmatch(quotedPattern.ReplaceAllString(code, "QUOTED"), -1) {
 		args := strings.Fields(strings.ReplaceAll(m[1], "\\\n", " "))
-		if err := checkCall(args); err != nil {
+		if err := checkInvocation(args); err != nil {
 			problems = append(problems, fmt.Sprintf("warren %s: %v", strings.Join(args, " "), err))
 		}
 	}
@@ -123,16 +123,16 @@ func TestDocumentedCommandsAndFlagsExist(t *testing.T) {
 		if p.generated || isADR(p) {
 			continue
 		}
-		for _, b := range p.code() {
-			for _, problem := range invalidCalls(b.text) {
+		for _, b := range p.codeSnippets() {
+			for _, problem := range invalidInvocations(b.text) {
 				t.Errorf("%s: %s", b, problem)
 			}
 		}
 	}
 }
 
-func TestInvalidCalls(t *testing.T) {
-	for code, wrong := range map[string]bool{
+func TestInvalidInvocations(t *testing.T) {
+	for code, wantInvalid := range map[string]bool{
 		"sudo warren ctl -n warren@a list_queues --formatter json | jq --raw-output": false,
 		"chown warren file":                       false,
 		"warren restore all.backup --dry-run":     false,
@@ -143,7 +143,7 @@ func TestInvalidCalls(t *testing.T) {
 		"ls && warren ctl --quiet list_queue":     true,
 		"warren ctl list_queues --keep 7 # wrong": true,
 	} {
-		if problems := invalidCalls(code); (len(problems) > 0) != wrong {
+		if problems := invalidInvocations(code); (len(problems) > 0) != wantInvalid {
 			t.Errorf("invalidCalls(%q) = %q", code, problems)
 		}
 	}
@@ -156,7 +156,7 @@ func TestDocumentedMakeTargetsExist(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, p := range readPages(t, root) {
-		for _, b := range p.code() {
+		for _, b := range p.codeSnippets() {
 			for _, m := range makePattern.FindAllStringSubmatch(b.text, -1) {
 				if !bytes.Contains(makefile, []byte("\n"+m[1]+":")) {
 					t.Errorf("%s: the Makefile has no target %s", b, m[1])

@@ -19,8 +19,8 @@ import (
 const workstation = "workstation"
 
 var (
-	iniPathPattern  = regexp.MustCompile(`^# (/\S+)\n`)
-	schedulePattern = regexp.MustCompile(`(?m)^(\S+ +){5}`)
+	iniPathPattern      = regexp.MustCompile(`^# (/\S+)\n`)
+	cronSchedulePattern = regexp.MustCompile(`(?m)^(\S+ +){5}`)
 )
 
 // lab is an isolated network of machines. A recipe (a test scenario) runs the manual's commands on them.
@@ -28,12 +28,12 @@ type lab struct {
 	t      *testing.T
 	manual *manual
 
-	machines sync.Map          // by name
-	links    map[string]string // the switch's port for each machine
+	machines    sync.Map          // by name
+	switchPorts map[string]string // the switch's port for each machine
 }
 
 func newLab(t *testing.T, manual *manual) *lab {
-	l := &lab{t: t, manual: manual, links: map[string]string{}}
+	l := &lab{t: t, manual: manual, switchPorts: map[string]string{}}
 	l.boot(workstation)
 	l.sh(workstation, `ln -s /run/package/warren /usr/bin/warren
 		ip link add switch address 02:00:00:00:00:ff type bridge
@@ -49,7 +49,7 @@ func (l *lab) must(err error) {
 	}
 }
 
-func (l *lab) find(name string) *machine {
+func (l *lab) machineByName(name string) *machine {
 	found, _ := l.machines.Load(name)
 	m, _ := found.(*machine)
 	return m
@@ -61,13 +61,13 @@ func (l *lab) boot(name string) *machine {
 	l.must(err)
 	l.machines.Store(name, m)
 	l.t.Cleanup(func() {
-		if l.t.Failed() && l.find(name) == m && name != workstation {
-			log, _ := m.run("tail -n 25 "+journal, nil)
+		if l.t.Failed() && l.machineByName(name) == m && name != workstation {
+			log, _ := m.run("tail -n 25 "+journalFile, nil)
 			l.t.Logf("log of %s:\n%s", name, log)
 		}
 		m.powerOff()
 	})
-	l.must(m.startAgent(l.find))
+	l.must(m.startAgent(l.machineByName))
 	return m
 }
 
@@ -75,8 +75,8 @@ func (l *lab) boot(name string) *machine {
 func (l *lab) addMachine(name string) {
 	l.t.Helper()
 	m, n := l.boot(name), strings.TrimPrefix(name, "node")
-	l.links[name] = fmt.Sprintf("to%d", m.initProcess.Process.Pid)
-	l.ip("link", "add", l.links[name], "up", "master", "switch", "type", "veth",
+	l.switchPorts[name] = fmt.Sprintf("to%d", m.initProcess.Process.Pid)
+	l.ip("link", "add", l.switchPorts[name], "up", "master", "switch", "type", "veth",
 		"peer", "name", "eth0", "address", "02:00:00:00:00:0"+n, "netns", fmt.Sprint(m.initProcess.Process.Pid))
 	l.sh(name, "ip address add 10.0.0."+n+"/24 dev eth0; ip link set eth0 up; touch warren_1.0_amd64.deb")
 }
@@ -94,10 +94,10 @@ func (l *lab) install(names ...string) {
 func (l *lab) destroy(names ...string) {
 	l.t.Helper()
 	for _, name := range names {
-		l.ip("link", "set", l.links[name], "down", "nomaster")
+		l.ip("link", "set", l.switchPorts[name], "down", "nomaster")
 	}
 	for _, name := range names {
-		l.find(name).powerOff()
+		l.machineByName(name).powerOff()
 		l.machines.Delete(name)
 	}
 }
@@ -105,7 +105,7 @@ func (l *lab) destroy(names ...string) {
 // ip configures the switch.
 func (l *lab) ip(args ...string) {
 	l.t.Helper()
-	l.must(l.find(workstation).inNetwork(func() error {
+	l.must(l.machineByName(workstation).inNetwork(func() error {
 		if out, err := exec.Command("ip", args...).CombinedOutput(); err != nil {
 			return fmt.Errorf("ip %s: %w: %s", strings.Join(args, " "), err, out)
 		}
@@ -117,7 +117,7 @@ func (l *lab) ip(args ...string) {
 // only in prose.
 func (l *lab) sh(name, script string) string {
 	l.t.Helper()
-	out, err := l.find(name).run(script, nil)
+	out, err := l.machineByName(name).run(script, nil)
 	l.must(err)
 	return out
 }
@@ -148,7 +148,7 @@ func (b block) script() (string, error) {
 		}
 		return fmt.Sprintf("cat >>%s <<'END'\n%sEND", file[1], b.text), nil
 	case "crontab":
-		return schedulePattern.ReplaceAllString(b.text, ""), nil
+		return cronSchedulePattern.ReplaceAllString(b.text, ""), nil
 	}
 	return b.text, nil
 }
@@ -213,7 +213,7 @@ func (r *sectionRunner) try(b block, names []string) error {
 	outputs, errs := make([]string, len(names)), make([]error, len(names))
 	var running sync.WaitGroup
 	for i, name := range names {
-		running.Go(func() { outputs[i], errs[i] = r.lab.find(name).run(script, nil) })
+		running.Go(func() { outputs[i], errs[i] = r.lab.machineByName(name).run(script, nil) })
 	}
 	running.Wait()
 	if err := errors.Join(errs...); err != nil {

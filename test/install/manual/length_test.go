@@ -12,10 +12,10 @@ const wordsMax = 35_100
 
 var linkDefinitionPattern = regexp.MustCompile(`(?m)^\[[^\]^]+\]: .*$`)
 
-// words counts the prose: everything between spaces or table pipes that has a letter or a digit.
+// wordCount counts the prose: everything between spaces or table pipes that has a letter or a digit.
 // Code blocks, comments and link targets are not prose.
-func (p *page) words() (n int) {
-	text := linkPattern.ReplaceAllString(blank(linkDefinitionPattern, p.prose), "$1")
+func (p *page) wordCount() (n int) {
+	text := linkPattern.ReplaceAllString(blankMatches(linkDefinitionPattern, p.prose), "$1")
 	for word := range strings.FieldsSeq(strings.ReplaceAll(text, "|", " ")) {
 		if strings.ContainsFunc(word, func(r rune) bool { return unicode.In(r, unicode.Letter, unicode.Digit) }) {
 			n++
@@ -31,7 +31,7 @@ func TestManualWordBudget(t *testing.T) {
 	for _, p := range readPages(t, repository(t)) {
 		inManual := p.path == "README.md" || p.path == "CONTRIBUTING.md" || strings.HasPrefix(p.path, "docs/")
 		if inManual && !p.generated && !isADR(p) {
-			n := p.words()
+			n := p.wordCount()
 			t.Logf("%6d %s", n, p.path)
 			total += n
 		}
@@ -44,7 +44,7 @@ func TestManualWordBudget(t *testing.T) {
 
 func TestWordsCountsOnlyProse(t *testing.T) {
 	p := parsePage("a.md", "# One\n<!-- no -->\n- [two three](a.md \"no no\")\n\n| `four` |five|\n|---|:-:|\n```sh\nno\n```\n")
-	if got := p.words(); got != 5 {
+	if got := p.wordCount(); got != 5 {
 		t.Errorf("counted %d words, want 5", got)
 	}
 }

@@ -29,7 +29,7 @@ type link struct {
 
 // links returns the page's relative links and images.
 func (p *page) links() (links []link) {
-	text := blank(codeSpanPattern, p.prose)
+	text := blankMatches(codeSpanPattern, p.prose)
 	for _, at := range targetPattern.FindAllStringIndex(text, -1) {
 		target := strings.Join(targetPattern.FindStringSubmatch(text[at[0]:at[1]])[1:], "")
 		l := link{position: fmt.Sprintf("%s:%d", p.path, lineAt(text, at[0])), file: p.path}
@@ -60,10 +60,10 @@ func brokenLinks(root fs.FS, pages []*page, links []link) (problems []string) {
 	return problems
 }
 
-func report(t *testing.T, problems []string) {
+func reportProblems(t *testing.T, problems []string) {
 	t.Helper()
-	for _, fault := range problems {
-		t.Error(fault)
+	for _, problem := range problems {
+		t.Error(problem)
 	}
 }
 
@@ -71,7 +71,7 @@ func TestLinkTargetsExist(t *testing.T) {
 	root := repository(t)
 	pages := readPages(t, root)
 	for _, p := range pages {
-		report(t, brokenLinks(root, pages, p.links()))
+		reportProblems(t, brokenLinks(root, pages, p.links()))
 	}
 }
 
@@ -115,7 +115,7 @@ func TestAllPagesReachableFromIndex(t *testing.T) {
 
 func TestPageReferencesAreLinks(t *testing.T) {
 	for _, p := range readPages(t, repository(t)) {
-		text := blank(linkPattern, p.prose)
+		text := blankMatches(linkPattern, p.prose)
 		for _, at := range codeSpanPattern.FindAllStringIndex(text, -1) {
 			if span := text[at[0]:at[1]]; pageRefPattern.MatchString(span) {
 				t.Errorf("%s:%d: make %s a link", p.path, lineAt(text, at[0]), span)
@@ -127,7 +127,7 @@ func TestPageReferencesAreLinks(t *testing.T) {
 func TestPagesMentionedInSourceExist(t *testing.T) {
 	root := repository(t)
 	var links []link
-	for _, name := range filesBelow(t, root, ".") {
+	for _, name := range listFiles(t, root, ".") {
 		if path.Ext(name) == ".md" || strings.HasPrefix(name, "test/install/manual/") || strings.Contains(name, "/testdata/") {
 			continue
 		}
@@ -147,5 +147,5 @@ func TestPagesMentionedInSourceExist(t *testing.T) {
 	if len(links) == 0 {
 		t.Fatal("found no mention of a page")
 	}
-	report(t, brokenLinks(root, readPages(t, root), links))
+	reportProblems(t, brokenLinks(root, readPages(t, root), links))
 }

@@ -30,7 +30,7 @@ const (
 type machine struct {
 	name        string
 	initProcess *exec.Cmd // testdata/boot; all other processes die with it
-	power       io.Closer // the init process exits when this is closed, even if the test crashes
+	initStdin   io.Closer // the init process exits when this is closed, even if the test crashes
 	service     *serviceManager
 	agent       http.Server // backs the stubs for systemctl and ssh
 }
@@ -50,7 +50,7 @@ func boot(name, dir, binary, repository string) (*machine, error) {
 	if err != nil {
 		return nil, err
 	}
-	if m.power, err = m.initProcess.StdinPipe(); err != nil {
+	if m.initStdin, err = m.initProcess.StdinPipe(); err != nil {
 		return nil, err
 	}
 	if err := m.initProcess.Start(); err != nil {
@@ -65,8 +65,8 @@ func boot(name, dir, binary, repository string) (*machine, error) {
 
 // powerOff kills the machine's processes and discards its files.
 func (m *machine) powerOff() {
-	m.service.abandon()
-	m.power.Close()
+	m.service.disableRestarts()
+	m.initStdin.Close()
 	m.agent.Close()
 	_ = m.initProcess.Wait() // fails if the machine is already off
 }
@@ -99,15 +99,15 @@ func setNamespace(path string) error {
 	return unix.Setns(int(ns.Fd()), 0)
 }
 
-// inside calls f on the machine. The mount namespace comes last, because it hides the host's /proc.
-func (m *machine) inside(f func() error) error {
+// inAllNamespaces calls f on the machine. The mount namespace comes last, because it hides the host's /proc.
+func (m *machine) inAllNamespaces(f func() error) error {
 	return m.inNamespaces([]string{"net", "uts", "pid", "mnt"}, f)
 }
 
 func (m *machine) inNetwork(f func() error) error { return m.inNamespaces([]string{"net"}, f) }
 
-// shell prepares a script that runs as root, and stops at the first command that fails.
-func shell(ctx context.Context, script string) *exec.Cmd {
+// shellCommand prepares a script that runs as root, and stops at the first command that fails.
+func shellCommand(ctx context.Context, script string) *exec.Cmd {
 	// Without the exit, bash would replace itself with the last command, and could not reap a background job.
 	cmd := exec.CommandContext(ctx, "/bin/bash", "-e", "-o", "pipefail", "-c", script+"\nexit")
 	cmd.Dir, cmd.Env = "/root", []string{searchPath, "HOME=/root"}
@@ -120,9 +120,9 @@ func (m *machine) run(script string, stdin io.Reader) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
 	var out bytes.Buffer
-	cmd := shell(ctx, script)
+	cmd := shellCommand(ctx, script)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, &out, &out
-	err := m.inside(cmd.Start)
+	err := m.inAllNamespaces(cmd.Start)
 	if err == nil {
 		err = cmd.Wait()
 	}

@@ -50,8 +50,8 @@ func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 // repository returns the files of the repository.
 func repository(t *testing.T) fs.FS { return os.DirFS(doctest.Root(t)) }
 
-// filesBelow returns the files in a directory and below it, without those that tools have installed or built.
-func filesBelow(t *testing.T, root fs.FS, dir string) (files []string) {
+// listFiles returns the files in a directory and below it, without those that tools have installed or built.
+func listFiles(t *testing.T, root fs.FS, dir string) (files []string) {
 	t.Helper()
 	err := fs.WalkDir(root, dir, func(name string, entry fs.DirEntry, err error) error {
 		switch {
@@ -74,7 +74,7 @@ func filesBelow(t *testing.T, root fs.FS, dir string) (files []string) {
 // readPages returns all Markdown files of the repository, ordered by path.
 func readPages(t *testing.T, root fs.FS) (pages []*page) {
 	t.Helper()
-	for _, name := range filesBelow(t, root, ".") {
+	for _, name := range listFiles(t, root, ".") {
 		if path.Ext(name) != ".md" {
 			continue
 		}
@@ -106,12 +106,12 @@ func parsePage(name, text string) *page {
 		indented := strings.HasPrefix(line, "    ") && !inList && i > 0 && lines[i-1] == ""
 		switch {
 		case fence != nil:
-			end := endOf(lines, i+1, func(l string) bool { return strings.TrimSpace(l) == fence[2] })
+			end := findEndLine(lines, i+1, func(l string) bool { return strings.TrimSpace(l) == fence[2] })
 			next.line, next.language, next.text = i+2, fence[3], dedent(lines[i+1:end], fence[1])
 			p.blocks = append(p.blocks, next)
 			clear(lines[i:min(end+1, len(lines))])
 		case indented:
-			end := endOf(lines, i, func(l string) bool { return l != "" && !strings.HasPrefix(l, "    ") })
+			end := findEndLine(lines, i, func(l string) bool { return l != "" && !strings.HasPrefix(l, "    ") })
 			next.line, next.language, next.text = i+1, "", dedent(lines[i:end], "    ")
 			p.blocks = append(p.blocks, next)
 			clear(lines[i:end])
@@ -127,15 +127,15 @@ func parsePage(name, text string) *page {
 			next.skip = m[1]
 		}
 	}
-	p.prose = blank(commentPattern, strings.Join(lines, "\n"))
+	p.prose = blankMatches(commentPattern, strings.Join(lines, "\n"))
 	for _, m := range htmlIDPattern.FindAllStringSubmatch(p.prose, -1) {
 		p.anchors = append(p.anchors, m[1])
 	}
 	return p
 }
 
-// endOf returns the index of the first line at or after start for which isEnd is true, or len(lines).
-func endOf(lines []string, start int, isEnd func(string) bool) int {
+// findEndLine returns the index of the first line at or after start for which isEnd is true, or len(lines).
+func findEndLine(lines []string, start int, isEnd func(string) bool) int {
 	if n := slices.IndexFunc(lines[start:], isEnd); n >= 0 {
 		return start + n
 	}
@@ -150,8 +150,8 @@ func dedent(lines []string, indent string) string {
 	return text.String()
 }
 
-// blank replaces the matches of a pattern with spaces, and keeps the line breaks in them.
-func blank(pattern *regexp.Regexp, text string) string {
+// blankMatches replaces the matches of a pattern with spaces, and keeps the line breaks in them.
+func blankMatches(pattern *regexp.Regexp, text string) string {
 	return pattern.ReplaceAllStringFunc(text, func(match string) string {
 		return " " + strings.Repeat("\n", strings.Count(match, "\n"))
 	})

@@ -5,14 +5,14 @@ import amqp "github.com/rabbitmq/amqp091-go"
 func useCtl(l *lab) {
 	const ordersRow = `^orders\s+20\b`
 	l.install("node1")
-	l.publish("node1", guest, "orders")
-	l.section(createUsers).run("node1")
+	l.publish("node1", guestURL, "orders")
+	l.section(createUsersSection).run("node1")
 	l.section("operate/ctl.md#connecting").run("node1").wantOutput(ordersRow).run(workstation).wantOutput(ordersRow)
 	l.section("operate/ctl.md#output-for-scripts").run("node1").wantOutput(`"name": ?"orders"`)
 	l.sh("node1", "warren ctl import_definitions --dry-run definitions.json; grep orders definitions.json")
 	l.section("operate/ctl.md#scripts-written-for-rabbitmq").run("node1").wantOutput("warren@node1")
 
-	l.wantError("a login as guest", l.login("node1", guest))
+	l.wantError("a login as guest", l.login("node1", guestURL))
 	l.sh("node1", "warren ctl purge_queue orders")
 	l.section("operate/troubleshooting.md#troubleshooting").run("node1").wantOutput("warren@node1")
 	l.section("operate/troubleshooting.md#clients-are-refused").run("node1").wantOutput("guest")
@@ -25,7 +25,7 @@ func useCtl(l *lab) {
 
 func operateStreams(l *lab) {
 	l.install("node1")
-	l.must(l.withChannel("node1", guest, amqp.Config{}, func(ch *amqp.Channel) error {
+	l.must(l.withChannel("node1", guestURL, amqp.Config{}, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare("events", true, false, false, false, amqp.Table{"x-queue-type": "stream"})
 		return err
 	}))
@@ -41,7 +41,7 @@ func configure(l *lab) {
 	l.sh("node1", "echo 'log.console.level = debug' >/etc/warren/conf.d/log.conf")
 	l.section("operate/configuration.md#check-a-configuration").run("node1").wantOutput("debug")
 	l.section("operate/configuration.md#reload").run("node1")
-	l.wantSoon("node1", "warren ctl environment | grep 'level.*debug'")
+	l.awaitScript("node1", "warren ctl environment | grep 'level.*debug'")
 
 	l.section("operate/monitoring.md#protect-the-metrics").run("node1")
 	l.section("operate/proxies.md#use-the-public-port").run("node1")
@@ -64,7 +64,7 @@ func migrate(l *lab) {
 		}' >definitions.json`)
 	l.section("start/from-rabbitmq.md#1-configuration").run("node1").wantOutput(`heartbeat\s*= 17`, "queue_index_embed_msgs_below")
 	l.section("start/from-rabbitmq.md#definitions-only").run("node1")
-	l.must(l.withChannel("node1", guest+"shop", amqp.Config{}, func(ch *amqp.Channel) error {
+	l.must(l.withChannel("node1", guestURL+"shop", amqp.Config{}, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclarePassive("orders", true, false, false, false, nil)
 		return err
 	}))
@@ -75,6 +75,6 @@ func installService(l *lab) {
 	l.sh("node1", "ln -s /run/package/warren warren")
 	l.section("start/install.md#as-a-service-without-a-package").run("node1")
 	l.wantCluster("node1")
-	l.publish("node1", guest, "orders")
+	l.publish("node1", guestURL, "orders")
 	l.sh("node1", "warren ctl list_queues | grep orders")
 }

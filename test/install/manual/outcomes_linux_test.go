@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	// guest is the URL of the node on the client's own machine.
-	guest = "amqp://guest:guest@127.0.0.1/"
+	// guestURL is the URL of the node on the client's own machine.
+	guestURL = "amqp://guest:guest@127.0.0.1/"
 	// batchSize is the number of messages that publish sends.
 	batchSize = 20
 )
@@ -25,7 +25,7 @@ const (
 // site returns the HTTP port of a node, as seen from its machine.
 func (l *lab) site(name string) harness.Site {
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
-		return l.find(name).dial(network, address)
+		return l.machineByName(name).dial(network, address)
 	}
 	return harness.Site{URL: "http://127.0.0.1:15672", Web: &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}}
 }
@@ -46,8 +46,8 @@ func (l *lab) wantCluster(names ...string) {
 		sites, want = append(sites, l.site(name)), append(want, "warren@"+name)
 	}
 	l.eventually(func() error {
-		if fault := harness.HealthProblem(sites); fault != "" {
-			return errors.New(fault)
+		if problem := harness.HealthProblem(sites); problem != "" {
+			return errors.New(problem)
 		}
 		for _, name := range names {
 			status := l.status(name)
@@ -70,7 +70,7 @@ func (l *lab) wantCluster(names ...string) {
 
 // withChannel connects from a machine, and calls f with a channel.
 func (l *lab) withChannel(from, url string, config amqp.Config, f func(*amqp.Channel) error) error {
-	config.Dial = l.find(from).dial
+	config.Dial = l.machineByName(from).dial
 	conn, err := amqp.DialConfig(url, config)
 	if err != nil {
 		return err
@@ -149,11 +149,11 @@ func (l *lab) wantError(action string, err error) {
 	}
 }
 
-// wantSoon waits until a script succeeds on a machine.
-func (l *lab) wantSoon(name, script string) {
+// awaitScript waits until a script succeeds on a machine.
+func (l *lab) awaitScript(name, script string) {
 	l.t.Helper()
 	l.eventually(func() error {
-		_, err := l.find(name).run(script, nil)
+		_, err := l.machineByName(name).run(script, nil)
 		return err
 	})
 }

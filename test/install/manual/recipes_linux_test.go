@@ -17,8 +17,8 @@ var operatorPages = []string{"docs/operate/", "docs/security/", "docs/start/inst
 
 // recipes lists the scenarios, slowest first. Each runs in its own lab.
 var recipes = []struct {
-	name   string
-	follow func(*lab)
+	name string
+	run  func(*lab)
 }{
 	{"SeveralSurvivors", recoverSeveralSurvivors},
 	{"OneSurvivor", recoverOneSurvivor},
@@ -101,7 +101,7 @@ func TestRecipes(t *testing.T) {
 		for _, recipe := range recipes {
 			t.Run(recipe.name, func(t *testing.T) {
 				t.Parallel()
-				recipe.follow(newLab(t, manual))
+				recipe.run(newLab(t, manual))
 				completed.Add(1)
 			})
 		}
@@ -119,16 +119,16 @@ func TestRecipes(t *testing.T) {
 // blocks of its page.
 func checkSettings(l *lab, blocks []block) {
 	const check = "cat >warren.conf; LDAP_PASSWORD=secret warren server --check --config warren.conf"
-	earlier := map[string]string{ // starts with the settings that a page introduces after its first block
+	settingsByPage := map[string]string{ // starts with the settings that a page introduces after its first block
 		"docs/security/backends.md": "auth_ldap.servers.1 = ldap.example.com\n",
 	}
 	for _, b := range blocks {
 		text := b.text
 		if !iniPathPattern.MatchString(text) {
-			earlier[b.page] += text
-			text = earlier[b.page]
+			settingsByPage[b.page] += text
+			text = settingsByPage[b.page]
 		}
-		if _, err := l.find(workstation).run(check, strings.NewReader(text)); err != nil {
+		if _, err := l.machineByName(workstation).run(check, strings.NewReader(text)); err != nil {
 			l.t.Errorf("%s: %v", b, err)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 )
 
-const createUsers = "security/access-control.md#create-users"
+const createUsersSection = "security/access-control.md#create-users"
 
 // tlsConfig returns a client configuration that verifies a node's certificate against the CA created by the
 // manual's TLS page.
@@ -24,9 +24,9 @@ func (l *lab) tlsConfig(node string) amqp.Config {
 
 func enableTLS(l *lab) {
 	l.createCluster()
-	l.section(createUsers).run("node1")
+	l.section(createUsersSection).run("node1")
 	enable := l.section("security/tls.md#enable-tls").run("node1")
-	issue := enable.peek()
+	issueCertScript := enable.peek()
 	enable.run("node1").run(threeNodes...).runInTurn(threeNodes...).run("node2").wantOutput(`Verify return code: 0 \(ok\)`)
 	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.1/", l.tlsConfig("node1"), publishTo("orders")))
 	for i, name := range threeNodes {
@@ -35,7 +35,7 @@ func enableTLS(l *lab) {
 			return l.withChannel(workstation, "amqps://"+address, l.tlsConfig(name), checkSingleBatch("orders"))
 		})
 		l.wantError("plain AMQP", l.login(workstation, "amqp://"+address))
-		_, err := l.find(workstation).run("curl http://"+name+":15672/readyz", nil)
+		_, err := l.machineByName(workstation).run("curl http://"+name+":15672/readyz", nil)
 		l.wantError("plain HTTP from another machine", err)
 	}
 
@@ -43,11 +43,11 @@ func enableTLS(l *lab) {
 	l.install("node4")
 	add := l.section("operate/clustering.md#add-a-node").run("node4")
 	l.sh("node4", "[ ! -e /etc/warren/server.key ]")
-	l.sh("node1", strings.Replace(issue, "node1 node2 node3", "node4", 1))
+	l.sh("node1", strings.Replace(issueCertScript, "node1 node2 node3", "node4", 1))
 	add.run("node4")
 	l.must(l.withChannel(workstation, "amqps://app:change-me@10.0.0.4/", l.tlsConfig("node4"), publishTo("orders.4")))
 
-	l.sh("node1", issue+`warren ctl reload_tls
+	l.sh("node1", issueCertScript+`warren ctl reload_tls
 		openssl s_client -connect node1:5671 </dev/null | openssl x509 | cmp - node1.pem`)
 	l.section("security/tls.md#renew-certificates").run("node1")
 	logInWithCertificate(l)
@@ -69,18 +69,18 @@ func logInWithCertificate(l *lab) {
 
 func rotateSecret(l *lab) {
 	l.createClusterWithMessages()
-	old := l.sh("node1", "cat /etc/warren/secret")
+	oldSecret := l.sh("node1", "cat /etc/warren/secret")
 	rotation := l.section("security/cluster-secret.md#rotate-the-secret").run("node1")
 	first := *rotation
 	first.run("node1")
-	l.wantSoon("node1", "warren ctl status | grep -i '^warning.*warren@node2'")
+	l.awaitScript("node1", "warren ctl status | grep -i '^warning.*warren@node2'")
 	rotation.runInTurn("node2", "node3")
-	l.wantSoon("node1", "warren ctl status >status; ! grep -i '^warning.*warren@node' status")
+	l.awaitScript("node1", "warren ctl status >status; ! grep -i '^warning.*warren@node' status")
 	rotation.runInTurn(threeNodes...)
 	l.wantCluster(threeNodes...)
-	l.wantMessages("node3", guest, "orders")
+	l.wantMessages("node3", guestURL, "orders")
 	for _, name := range threeNodes {
-		if files := l.sh(name, "cat /etc/warren/secret*"); strings.Contains(files, old) {
+		if files := l.sh(name, "cat /etc/warren/secret*"); strings.Contains(files, oldSecret) {
 			l.t.Fatalf("%s still has the old secret", name)
 		}
 		if warnings := l.status(name).Warnings; len(warnings) > 0 {
@@ -88,29 +88,29 @@ func rotateSecret(l *lab) {
 		}
 	}
 	l.addNode("node4") // the new node knows only the new secret
-	l.wantMessages("node4", guest, "orders")
+	l.wantMessages("node4", guestURL, "orders")
 }
 
 func manageUsers(l *lab) {
-	const oldPassword, newPassword = "amqp://app:change-me@10.0.0.1/", "amqp://app:new-password@10.0.0.1/"
+	const oldPasswordURL, newPasswordURL = "amqp://app:change-me@10.0.0.1/", "amqp://app:new-password@10.0.0.1/"
 	l.install("node1")
 	l.section("security/access-control.md#passwords").run("node1")
 	l.section("security/access-control.md#audit-log").run("node1")
 	l.sh("node1", "systemctl restart warren")
 
-	l.section(createUsers).run("node1")
-	l.wantError("a login as guest", l.login("node1", guest))
-	l.publish(workstation, oldPassword, "orders")
-	l.wantMessages(workstation, oldPassword, "orders")
-	l.wantError("app's use of another queue", l.withChannel(workstation, oldPassword, amqp.Config{}, publishTo("invoices")))
+	l.section(createUsersSection).run("node1")
+	l.wantError("a login as guest", l.login("node1", guestURL))
+	l.publish(workstation, oldPasswordURL, "orders")
+	l.wantMessages(workstation, oldPasswordURL, "orders")
+	l.wantError("app's use of another queue", l.withChannel(workstation, oldPasswordURL, amqp.Config{}, publishTo("invoices")))
 	l.sh(workstation, "curl --fail -u admin:change-me http://node1:15672/api/users/app | grep pbkdf2")
 	l.section("security/access-control.md#permissions").run("node1").wantOutput(`\^orders`, "invoices")
-	l.wantSoon("node1", `grep '"who":"app".*"object":"invoices".*"outcome":"refused"' /var/log/warren/audit.json`)
+	l.awaitScript("node1", `grep '"who":"app".*"object":"invoices".*"outcome":"refused"' /var/log/warren/audit.json`)
 
 	change := l.section("security/access-control.md#change-a-password-without-downtime").run("node1").wantOutput(`^app\s`)
-	l.must(l.login(workstation, oldPassword))
-	l.must(l.login(workstation, newPassword))
+	l.must(l.login(workstation, oldPasswordURL))
+	l.must(l.login(workstation, newPasswordURL))
 	change.run("node1")
-	l.wantError("the old password", l.login(workstation, oldPassword))
-	l.must(l.login(workstation, newPassword))
+	l.wantError("the old password", l.login(workstation, oldPasswordURL))
+	l.must(l.login(workstation, newPasswordURL))
 }

@@ -15,8 +15,8 @@ import (
 	"time"
 )
 
-// journal is the file on a machine that receives the service's output.
-const journal = "/run/journal"
+// journalFile is the file on a machine that receives the service's output.
+const journalFile = "/run/journal"
 
 // serviceManager stands in for systemd. It runs the unit that is installed on a machine with the unit's user,
 // directories and restart policy, but without its sandbox. As with Type=notify, a start waits until the node is ready.
@@ -107,8 +107,8 @@ func (s *serviceManager) stop(ctx context.Context) error {
 	}
 }
 
-// abandon prevents restarts, for a machine that is powered off.
-func (s *serviceManager) abandon() {
+// disableRestarts prevents restarts, for a machine that is powered off.
+func (s *serviceManager) disableRestarts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current = nil
@@ -124,7 +124,7 @@ func (s *serviceManager) process() *process {
 // unit reads the settings of the installed unit.
 func (s *serviceManager) unit() (map[string]string, error) {
 	var text []byte
-	err := s.machine.inside(func() (err error) {
+	err := s.machine.inAllNamespaces(func() (err error) {
 		if text, err = os.ReadFile("/etc/systemd/system/warren.service"); err != nil {
 			text, err = os.ReadFile("/usr/lib/systemd/system/warren.service")
 		}
@@ -144,7 +144,7 @@ func (s *serviceManager) launch() (*process, error) {
 	if err != nil {
 		return nil, err
 	}
-	cmd := shell(context.Background(), os.Expand(`exec >>`+journal+` 2>&1
+	cmd := shellCommand(context.Background(), os.Expand(`exec >>`+journalFile+` 2>&1
 		install -d -o $User -g $Group -m $StateDirectoryMode /var/lib/$StateDirectory
 		install -d -o $User -g $Group -m $LogsDirectoryMode /var/log/$LogsDirectory
 		cd $WorkingDirectory
@@ -154,7 +154,7 @@ func (s *serviceManager) launch() (*process, error) {
 	address := fmt.Sprintf("@notify%d", s.starts)
 	cmd.Env = []string{searchPath, "NOTIFY_SOCKET=" + address}
 	var notifications net.PacketConn
-	err = s.machine.inside(func() (err error) {
+	err = s.machine.inAllNamespaces(func() (err error) {
 		if notifications, err = net.ListenPacket("unixgram", address); err != nil {
 			return err
 		}

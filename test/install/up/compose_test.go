@@ -30,7 +30,7 @@ type composeFile struct {
 
 // startComposeNodes runs the nodes of deploy/compose.yaml as local processes, with distinct ports instead of
 // distinct addresses, and returns their HTTP URLs.
-func startComposeNodes(t *testing.T) (web []string) {
+func startComposeNodes(t *testing.T) (httpURLs []string) {
 	b, err := os.ReadFile("../../../deploy/compose.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -52,9 +52,9 @@ func startComposeNodes(t *testing.T) (web []string) {
 	address := func(service string, port int) string { // of warren1, warren2 and warren3
 		return fmt.Sprintf("127.0.0.1:%d", base+port+int(service[len(service)-1]-'1'))
 	}
-	named := regexp.MustCompile(`(warren\d):25672`)
-	variable := regexp.MustCompile(`\$\{\w+:-(\w*)\}`)
-	required := regexp.MustCompile(`\$\{\w+:\?[^}]*\}`)
+	clusterAddrPattern := regexp.MustCompile(`(warren\d):25672`)
+	defaultedVarPattern := regexp.MustCompile(`\$\{\w+:-(\w*)\}`)
+	requiredVarPattern := regexp.MustCompile(`\$\{\w+:\?[^}]*\}`)
 	for _, name := range slices.Sorted(maps.Keys(file.Services)) {
 		s := file.Services[name]
 		if !strings.HasPrefix(s.Image, "warren:") {
@@ -64,11 +64,11 @@ func startComposeNodes(t *testing.T) (web []string) {
 		cmd.Env = append(os.Environ(), "WARREN_DATA_DIR="+t.TempDir(), "WARREN_NAME="+s.Hostname,
 			"WARREN_AMQP_LISTEN="+address(name, 0), "WARREN_HTTP_LISTEN="+address(name, 10000), "WARREN_METRICS_LISTEN=none", "WARREN_CLUSTER_LISTEN="+address(name, 20000))
 		for key, value := range s.Environment {
-			value = required.ReplaceAllString(variable.ReplaceAllString(value, "$1"), "a value from the file .env")
-			value = named.ReplaceAllStringFunc(value, func(a string) string { return address(strings.TrimSuffix(a, ":25672"), 20000) })
+			value = requiredVarPattern.ReplaceAllString(defaultedVarPattern.ReplaceAllString(value, "$1"), "a value from the file .env")
+			value = clusterAddrPattern.ReplaceAllStringFunc(value, func(a string) string { return address(strings.TrimSuffix(a, ":25672"), 20000) })
 			cmd.Env = append(cmd.Env, key+"="+value)
 		}
-		var log output
+		var log syncBuffer
 		cmd.Stdout, cmd.Stderr = &log, &log
 		if err := cmd.Start(); err != nil {
 			t.Fatal(err)
@@ -80,9 +80,9 @@ func startComposeNodes(t *testing.T) (web []string) {
 				t.Logf("%s:\n%s", name, &log)
 			}
 		})
-		web = append(web, "http://"+address(name, 10000))
+		httpURLs = append(httpURLs, "http://"+address(name, 10000))
 	}
-	return web
+	return httpURLs
 }
 
 func get(t *testing.T, url string) (status int, body string) {
@@ -117,18 +117,18 @@ rabbitmq_disk_space_available_bytes rabbitmq_disk_space_available_limit_bytes er
 rabbitmq_raft_term rabbitmq_raft_commit_index rabbitmq_raft_last_written_index rabbitmq_raft_snapshot_index rabbitmq_raft_commit_latency_seconds`
 
 func TestComposeClusterExportsDashboardMetrics(t *testing.T) {
-	web := startComposeNodes(t)
-	if len(web) != 3 {
-		t.Fatalf("got %d nodes, want 3", len(web))
+	httpURLs := startComposeNodes(t)
+	if len(httpURLs) != 3 {
+		t.Fatalf("got %d nodes, want 3", len(httpURLs))
 	}
-	for _, url := range web {
+	for _, url := range httpURLs {
 		harness.Await(t, url+" to be ready", func() bool { code, _ := get(t, url+"/readyz"); return code == http.StatusOK }, nil)
 	}
-	_, metrics := get(t, web[0]+"/metrics")
-	if members := strings.Count(metrics, "\nwarren_raft_leader{"); members != 7 { // the metadata group, plus two queue groups per node
-		t.Errorf("node has replicas of %d groups, want 7", members)
+	_, metrics := get(t, httpURLs[0]+"/metrics")
+	if groups := strings.Count(metrics, "\nwarren_raft_leader{"); groups != 7 { // the metadata group, plus two queue groups per node
+		t.Errorf("node has replicas of %d groups, want 7", groups)
 	}
-	_, queueMetrics := get(t, web[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
+	_, queueMetrics := get(t, httpURLs[0]+"/metrics/detailed?family=queue_backlog_metrics&family=queue_consumer_count")
 	reference, err := os.ReadFile("../../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)

@@ -14,25 +14,25 @@ import (
 	"warren/test/harness"
 )
 
-// demoAPI decodes the response to a GET request, and reports whether it succeeded.
-func demoAPI(base int, path string, into any) bool {
+// getJSON decodes the response to a GET request, and reports whether it succeeded.
+func getJSON(base int, path string, result any) bool {
 	resp, err := http.Get(fmt.Sprintf("http://guest:guest@127.0.0.1:%d/api/%s", base+10000, path))
 	if err != nil {
 		return false
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(into) == nil
+	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(result) == nil
 }
 
 // demoClients returns the node of each named connection.
 func demoClients(base int) map[string]string {
-	var all []struct {
+	var connections []struct {
 		Name string `json:"user_provided_name"`
 		Node string
 	}
 	nodes := map[string]string{}
-	if demoAPI(base, "vhosts/demo/connections", &all) {
-		for _, c := range all {
+	if getJSON(base, "vhosts/demo/connections", &connections) {
+		for _, c := range connections {
 			nodes[c.Name] = c.Node
 		}
 	}
@@ -41,7 +41,7 @@ func demoClients(base int) map[string]string {
 
 func TestDemoDeadLettersAndNodeCrash(t *testing.T) {
 	base := harness.BasePort(t, 3)
-	out := up(t, "--demo", "--base-port", fmt.Sprint(base))
+	out := startUp(t, "--demo", "--base-port", fmt.Sprint(base))
 	address := fmt.Sprintf("http://127.0.0.1:%d/#/?vhost=demo\n", base+10000)
 	harness.Await(t, "the address is printed", func() bool { return strings.Contains(out.String(), address) }, out.String)
 
@@ -49,13 +49,13 @@ func TestDemoDeadLettersAndNodeCrash(t *testing.T) {
 		var listed []byte
 		harness.Await(t, "a dead letter from "+queue+" is "+reason, func() bool {
 			var raw json.RawMessage
-			demoAPI(base, "warren/queues/demo/dead-letters/messages", &raw)
+			getJSON(base, "warren/queues/demo/dead-letters/messages", &raw)
 			listed = raw
 			return regexp.MustCompile(`\{[^{}]*"queue":"` + queue + `"[^{}]*"reason":"` + reason + `"`).Match(raw)
 		}, func() string { return string(listed) })
 	}
 	var queues []any
-	if !demoAPI(base, "queues/%2F", &queues) || len(queues) > 0 {
+	if !getJSON(base, "queues/%2F", &queues) || len(queues) > 0 {
 		t.Errorf("the default vhost has the queues %v, want none", queues)
 	}
 
@@ -76,9 +76,9 @@ func TestDemoDeadLettersAndNodeCrash(t *testing.T) {
 func TestDemoReusesOnlyItsOwnVHost(t *testing.T) {
 	dir := t.TempDir()
 	flags := []string{"--demo", "--nodes", "1", "--data-dir", dir, "--base-port", fmt.Sprint(harness.BasePort(t, 1))}
-	t.Run("first run", func(t *testing.T) { up(t, flags...) })
+	t.Run("first run", func(t *testing.T) { startUp(t, flags...) })
 	t.Run("second run", func(t *testing.T) {
-		up(t, flags...)
+		startUp(t, flags...)
 		for _, verb := range []string{"delete_vhost", "add_vhost"} {
 			if out, err := exec.Command(harness.Binary(t), "ctl", "--data-dir", dir, verb, "demo").CombinedOutput(); err != nil {
 				t.Fatalf("%s: %v: %s", verb, err, out)

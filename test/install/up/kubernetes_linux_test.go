@@ -113,8 +113,8 @@ type pod struct {
 	cmd *exec.Cmd
 }
 
-// pod prepares pod i with an empty volume.
-func (k *kubelet) pod(t *testing.T, i int) *pod {
+// newPod prepares pod i with an empty volume.
+func (k *kubelet) newPod(t *testing.T, i int) *pod {
 	t.Helper()
 	p := &pod{kubelet: k, t: t, ip: fmt.Sprintf("127.0.0.%d", i+1)}
 	name := fmt.Sprintf("warren-%d", i)
@@ -145,7 +145,7 @@ func (p *pod) address(port int) string { return fmt.Sprintf("%s:%d", p.ip, p.por
 
 func (p *pod) start() {
 	p.t.Helper()
-	var log output
+	var log syncBuffer
 	p.cmd = exec.Command(harness.Binary(p.t), p.Args...)
 	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = p.env, &log, &log
 	if err := p.cmd.Start(); err != nil {
@@ -172,8 +172,8 @@ func (p *pod) signal(s os.Signal) {
 	}
 }
 
-// passes runs a probe as the kubelet would, and reports whether it succeeded.
-func (p *pod) passes(probe probe) bool {
+// passesProbe runs a probe as the kubelet would, and reports whether it succeeded.
+func (p *pod) passesProbe(probe probe) bool {
 	p.t.Helper()
 	for _, port := range p.Ports {
 		if port.Name != probe.HTTPGet.Port {
@@ -191,9 +191,9 @@ func (p *pod) passes(probe probe) bool {
 	return false
 }
 
-func (p *pod) await(probe probe) {
+func (p *pod) awaitProbe(probe probe) {
 	p.t.Helper()
-	harness.Await(p.t, p.ip+" passes "+probe.HTTPGet.Path, func() bool { return p.passes(probe) }, nil)
+	harness.Await(p.t, p.ip+" passes "+probe.HTTPGet.Path, func() bool { return p.passesProbe(probe) }, nil)
 }
 
 // preStop runs the preStop hook with extra arguments.
@@ -238,11 +238,11 @@ func TestManifestMatchesChart(t *testing.T) {
 
 func TestPodProbesAndPreStopHook(t *testing.T) {
 	k := newKubelet(t)
-	pods := []*pod{k.pod(t, 0), k.pod(t, 1), k.pod(t, 2)}
+	pods := []*pod{k.newPod(t, 0), k.newPod(t, 1), k.newPod(t, 2)}
 
 	pods[0].start()
-	pods[0].await(k.StartupProbe)
-	if !pods[0].passes(k.LivenessProbe) || pods[0].passes(k.ReadinessProbe) {
+	pods[0].awaitProbe(k.StartupProbe)
+	if !pods[0].passesProbe(k.LivenessProbe) || pods[0].passesProbe(k.ReadinessProbe) {
 		t.Error("a pod waiting for its peers must pass the liveness probe and fail the readiness probe")
 	}
 	if err := pods[0].preStop(t.Context()); err != nil {
@@ -252,33 +252,33 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 		p.start()
 	}
 	for _, p := range pods {
-		p.await(k.ReadinessProbe)
+		p.awaitProbe(k.ReadinessProbe)
 	}
 
 	pods[2].signal(syscall.SIGSTOP)
-	if pods[2].passes(k.LivenessProbe) {
+	if pods[2].passesProbe(k.LivenessProbe) {
 		t.Error("a hung pod must fail the liveness probe")
 	}
 	pods[2].kill()
 	harness.Await(t, "preStop blocks for a pod that the majority needs", func() bool {
 		return pods[1].preStop(t.Context(), "--timeout", "1") != nil
 	}, nil)
-	ended := make(chan error)
-	go func() { ended <- pods[1].preStop(t.Context()) }()
+	preStopErr := make(chan error)
+	go func() { preStopErr <- pods[1].preStop(t.Context()) }()
 	pods[2].start()
-	if err := <-ended; err != nil {
+	if err := <-preStopErr; err != nil {
 		t.Errorf("preStop with all pods running: %v", err)
 	}
 
 	// Simulate an upgrade that increases the replica count.
 	conf := k.configuration["10-kubernetes.conf"]
 	k.configuration["10-kubernetes.conf"] = strings.Replace(conf, "size_hint = 3", "size_hint = 5", 1)
-	added := k.pod(t, 3)
+	added := k.newPod(t, 3)
 	added.start()
-	added.await(k.ReadinessProbe)
-	size := added.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
+	added.awaitProbe(k.ReadinessProbe)
+	sizeCheckURL := added.address(15672) + "/api/health/checks/reached-target-cluster-size/4"
 	harness.Await(t, "the fourth pod has joined the cluster", func() bool {
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+size, nil)
+		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+sizeCheckURL, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,27 +20,27 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// output collects a command's output. It is safe for concurrent use.
-type output struct {
+// syncBuffer collects a command's output. It is safe for concurrent use.
+type syncBuffer struct {
 	mu   sync.Mutex
 	text bytes.Buffer
 }
 
-func (o *output) Write(b []byte) (int, error) {
+func (o *syncBuffer) Write(b []byte) (int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.Write(b)
 }
 
-func (o *output) String() string {
+func (o *syncBuffer) String() string {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.text.String()
 }
 
-// up runs warren up until the test ends, and returns its output when the cluster is ready.
-func up(t *testing.T, flags ...string) *output {
-	var out output
+// startUp runs warren up until the test ends, and returns its output when the cluster is ready.
+func startUp(t *testing.T, flags ...string) *syncBuffer {
+	var out syncBuffer
 	c := exec.Command(harness.Binary(t), append([]string{"up", "--data-dir", t.TempDir()}, flags...)...)
 	c.Stdout, c.Stderr = &out, &out
 	if err := c.Start(); err != nil {
@@ -57,7 +57,7 @@ func up(t *testing.T, flags ...string) *output {
 }
 
 func TestSTOMPFlagOpensBothPorts(t *testing.T) {
-	up(t, "--nodes", "2", "--base-port", fmt.Sprint(harness.BasePort(t, 2)), "--stomp=63613")
+	startUp(t, "--nodes", "2", "--base-port", fmt.Sprint(harness.BasePort(t, 2)), "--stomp=63613")
 	for address, exchange := range map[string][2]string{
 		"127.0.0.1:63614": {"CONNECT\n\n\x00", "CONNECTED\n"},
 		"127.0.0.1:63714": {"GET /other HTTP/1.1\r\n\r\n", "HTTP/1.1 404 Not Found\r\n"},
@@ -78,24 +78,24 @@ func TestUpWithOneToSevenNodes(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			base := harness.BasePort(t, n)
-			up(t, "--nodes", fmt.Sprint(n), "--base-port", fmt.Sprint(base))
+			startUp(t, "--nodes", fmt.Sprint(n), "--base-port", fmt.Sprint(base))
 			checkRoundTrip(t, base, base+n-1)
 		})
 	}
 }
 
 // checkRoundTrip publishes a message at one port and fetches it at another.
-func checkRoundTrip(t *testing.T, to, from int) {
+func checkRoundTrip(t *testing.T, publishPort, getPort int) {
 	t.Helper()
-	ch, other := channel(t, to), channel(t, from)
+	ch, other := channel(t, publishPort), channel(t, getPort)
 	if _, err := ch.QueueDeclare("q", true, false, false, false, nil); err != nil {
 		t.Fatal(err)
 	}
 	if err := ch.Confirm(false); err != nil {
 		t.Fatal(err)
 	}
-	sent, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp091.Publishing{Body: []byte("hello")})
-	if err != nil || !sent.Wait() {
+	confirm, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp091.Publishing{Body: []byte("hello")})
+	if err != nil || !confirm.Wait() {
 		t.Fatalf("not confirmed: %v", err)
 	}
 	if d, ok, err := other.Get("q", true); err != nil || !ok || string(d.Body) != "hello" {
