@@ -155,7 +155,7 @@ func (c *Cluster) Status(i int) (api.Status, error) { return c.Node(i).Site().St
 func (c *Cluster) Leader(i int, queue string) (leader int) {
 	c.t.Helper()
 	var lastResult any
-	Await(c.t, "a leader of "+queue, func() bool {
+	Await(c.t, "the leader of queue "+queue, func() bool {
 		st, err := c.Status(i)
 		if lastResult = st.Queues; err != nil {
 			lastResult = err

@@ -57,7 +57,7 @@ func BuildRevision(t testing.TB, rev string, edits ...func(string) string) strin
 		t.Fatal(err)
 	}
 	if err := errors.Join(unpack.Run(), archive.Wait()); err != nil {
-		t.Fatalf("take revision %s out of git: %v\n%s", rev, err, &stderr)
+		t.Fatalf("extract revision %s: %v\n%s", rev, err, &stderr)
 	}
 	for _, edit := range edits {
 		rewriteGoFiles(t, dir, edit)
@@ -91,7 +91,7 @@ func rewriteGoFiles(t testing.TB, dir string, edit func(string) string) {
 		return os.WriteFile(path, []byte(text), 0o644)
 	})
 	if err == nil && !changed {
-		err = errors.New("there is nothing to edit")
+		err = errors.New("the edit changed no file")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -43,28 +43,22 @@ type runTB struct {
 	cleanups []func()
 }
 
-// Helper does nothing.
 func (r *runTB) Helper() {}
 
-// Failed reports whether the run has failed.
 func (r *runTB) Failed() bool { return r.failed }
 
-// Cleanup registers f to be called at the end of the run.
 func (r *runTB) Cleanup(f func()) { r.cleanups = append(r.cleanups, f) }
 
-// Logf prints to standard output.
 func (r *runTB) Logf(format string, args ...any) { fmt.Printf(format+"\n", args...) }
 
-// Errorf logs a message and marks the run as failed.
 func (r *runTB) Errorf(format string, args ...any) {
 	r.failed = true
 	r.Logf(format, args...)
 }
 
-// Fatal ends the run.
 func (r *runTB) Fatal(args ...any) { r.Fatalf("%s", fmt.Sprint(args...)) }
 
-// Fatalf ends the run.
+// Fatalf logs a message, runs the cleanups and exits the process.
 func (r *runTB) Fatalf(format string, args ...any) {
 	r.Errorf(format, args...)
 	r.runCleanups()

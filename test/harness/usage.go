@@ -12,8 +12,8 @@ import (
 // ticksPerSecond is the unit of CPU time in /proc.
 const ticksPerSecond = 100
 
-// Memory returns a field of a process's status in bytes, such as "RssAnon". Like the other functions that read
-// /proc, it returns 0 if the process does not run.
+// Memory returns a field of /proc/PID/status, such as "RssAnon", in bytes. Like the other functions that read
+// /proc, it returns 0 if the process is not running.
 func Memory(pid int, field string) int64 {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	_, rest, _ := strings.Cut(string(b), field+":")
@@ -37,7 +37,8 @@ func CPUWait(pid int) (wait time.Duration) {
 	return wait
 }
 
-// numberAt returns the number in a field of a text, or 0.
+// numberAt parses the whitespace-separated field at index. It returns 0 if the field is missing or not a
+// number.
 func numberAt(text string, index int) int64 {
 	for field := range strings.FieldsSeq(text) {
 		if index--; index < 0 {

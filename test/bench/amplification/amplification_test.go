@@ -36,7 +36,7 @@ func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 func TestAmplification(t *testing.T) {
 	count, err := strconv.Atoi(os.Getenv(countEnv))
 	if err != nil || count < 1 {
-		t.Skip("measures for minutes; " + countEnv + " sets the number of messages")
+		t.Skip("slow benchmark; " + countEnv + " sets the number of messages")
 	}
 	for _, store := range []string{"wal", "boltdb"} {
 		t.Run(store, func(t *testing.T) {
@@ -68,7 +68,7 @@ func bytesWritten(t *testing.T, c *harness.Cluster) (bytes []int64) {
 		line, _, _ := strings.Cut(rest, "\n")
 		n, err := strconv.ParseInt(line, 10, 64)
 		if err != nil {
-			t.Fatalf("%s", b)
+			t.Fatalf("cannot parse write_bytes in:\n%s", b)
 		}
 		bytes = append(bytes, n)
 	}
@@ -109,7 +109,7 @@ func transferMessages(t *testing.T, urls []string, count int) {
 				return
 			}
 		case <-time.After(stallTimeout):
-			t.Errorf("no message in %v, after %d", stallTimeout, received)
+			t.Errorf("no delivery within %v after %d messages", stallTimeout, received)
 			return
 		}
 	}
@@ -141,7 +141,7 @@ func publish(ch *amqp091.Channel, count int) error {
 			}
 			confirmed++
 		case <-time.After(stallTimeout):
-			return fmt.Errorf("no confirm in %v, after %d", stallTimeout, confirmed)
+			return fmt.Errorf("no confirm within %v after %d messages", stallTimeout, confirmed)
 		}
 	}
 	return nil

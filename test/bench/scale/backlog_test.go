@@ -22,7 +22,6 @@ const (
 	diskPollInterval = 5 * time.Second
 )
 
-// backlogBodyBytes returns the size of the messages.
 func backlogBodyBytes() int { return envInt("BYTES", 100) }
 
 func TestDeepQueueMemoryAndOrder(t *testing.T) {
@@ -34,16 +33,16 @@ func TestDeepQueueMemoryAndOrder(t *testing.T) {
 
 	firstRate, lastRate := m.publishBacklog(c.URLs()[0], count)
 	m.logf("published; memory %s, disk %s", formatMiB(m.memory()), formatMiB(m.diskUsage()))
-	m.reportGoal("rate of the last tenth to the first's", fmt.Sprintf("%.2f", lastRate/firstRate), ">= 0.7", lastRate >= 0.7*firstRate)
+	m.reportGoal("publish rate, last tenth / first tenth", fmt.Sprintf("%.2f", lastRate/firstRate), ">= 0.7", lastRate >= 0.7*firstRate)
 	peakBeforeRestart := m.peakMemory()
 	restartTime := m.restartAll()
 	m.reportGoal("restart to ready", restartTime.Round(10*time.Millisecond).String(), "<= 3s", restartTime <= 3*time.Second)
 
 	m.drainBacklog(c.URLs()[1], count)
 	m.logf("drained; memory %s, disk %s", formatMiB(m.memory()), formatMiB(m.diskUsage()))
-	m.reportGoal("highest memory until the restart", fmt.Sprintf("%d MiB", peakBeforeRestart>>20), "<= 200 MiB", peakBeforeRestart <= 200<<20)
+	m.reportGoal("peak memory before the restart", fmt.Sprintf("%d MiB", peakBeforeRestart>>20), "<= 200 MiB", peakBeforeRestart <= 200<<20)
 	peakOverall := m.peakMemory()
-	m.reportGoal("highest memory in all", fmt.Sprintf("%d MiB", peakOverall>>20), "<= 200 MiB", peakOverall <= 200<<20)
+	m.reportGoal("peak memory overall", fmt.Sprintf("%d MiB", peakOverall>>20), "<= 200 MiB", peakOverall <= 200<<20)
 	if count > defaultBacklog {
 		m.reportDiskAfterDrain()
 	}
@@ -98,7 +97,7 @@ func (m *meter) publishBacklog(url string, count int) (first, last float64) {
 			cpuPerMessage += (now[i] - lastCPU[i]) / time.Duration(tenth)
 		}
 		lastCPU = now
-		m.logf("tenth %2d: %6.0f msg/s, %v of all nodes' processors for each; memory %s", part+1, rate, cpuPerMessage, formatMiB(m.memory()))
+		m.logf("tenth %2d: %6.0f msg/s, %v of CPU time per message on all nodes; memory %s", part+1, rate, cpuPerMessage, formatMiB(m.memory()))
 		if part == 0 {
 			first = rate
 		}
@@ -140,7 +139,7 @@ func (m *meter) drainBacklog(url string, count int) (rate float64) {
 			m.t.Fatalf("timed out waiting for message %d", n)
 		}
 		if (n+1)%max(1, count/10) == 0 {
-			m.logf("took %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), formatMiB(m.memory()))
+			m.logf("consumed %d, %.0f msg/s; memory %s", n+1, float64(n+1)/time.Since(begin).Seconds(), formatMiB(m.memory()))
 		}
 	}
 	rate = float64(count) / time.Since(begin).Seconds()
@@ -154,7 +153,7 @@ func (m *meter) awaitEmpty(ch *amqp091.Channel) {
 	for {
 		q, err := ch.QueueDeclarePassive("deep", true, false, false, false, nil)
 		if err != nil || time.Now().After(deadline) {
-			m.t.Fatalf("%d messages are left: %v", q.Messages, err)
+			m.t.Fatalf("queue still has %d messages (error: %v)", q.Messages, err)
 		}
 		if q.Messages == 0 {
 			return

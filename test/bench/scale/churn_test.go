@@ -90,7 +90,7 @@ func reconnect(urls []string, subscribers []*amqp091.Connection) error {
 	return errors.Join(errs...)
 }
 
-// messagesReceived returns the number of messages that were published to the first node, or 0 if it does not respond.
+// messagesReceived returns the number of messages that node 1 has received, or 0 if it does not respond.
 func messagesReceived(c *harness.Cluster) float64 {
 	count, _ := c.Metric(1, "rabbitmq_global_messages_received_total")
 	return count

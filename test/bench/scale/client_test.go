@@ -69,7 +69,6 @@ func (p *publisher) awaitConfirm() {
 	p.confirmed++
 }
 
-// awaitAllConfirms waits for all outstanding confirms.
 func (p *publisher) awaitAllConfirms() {
 	for p.confirmed < p.sent {
 		p.awaitConfirm()

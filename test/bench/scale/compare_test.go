@@ -46,11 +46,11 @@ var scenarios = []scenario{
 	{"transient", "a transient queue, no acknowledgements", "--durable=false --auto-ack"},
 }
 
-// metricColumns names the values in measurements, in order.
+// metricColumns describes the elements of measurements, in order.
 var metricColumns = [...]struct {
 	name     string
 	decimals int
-}{{"messages a second", 0}, {"processor µs a message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}, {"delivery p50 ms", 2}}
+}{{"messages/s", 0}, {"CPU µs/message", 1}, {"memory MiB", 0}, {"confirm p50 ms", 2}, {"confirm p99 ms", 2}, {"delivery p50 ms", 2}}
 
 type measurements [len(metricColumns)]float64
 
@@ -86,7 +86,7 @@ func TestTwoBuildsComparison(t *testing.T) {
 		fmt.Printf("\n%s: %s (warren bench %s)\n%s\n", s.name, s.description, s.flags, sideBySide(before, after))
 		rows = append(rows, markdownRow(s, after))
 	}
-	fmt.Printf("%s alone, as docs/reference/benchmarks.md has it:\n\n%s\n", after.name, strings.Join(rows, ""))
+	fmt.Printf("Results of %s, formatted for docs/reference/benchmarks.md:\n\n%s\n", after.name, strings.Join(rows, ""))
 }
 
 // selectScenarios returns the scenarios in a comma-separated list, or all if it is empty.
@@ -97,7 +97,7 @@ func selectScenarios(t *testing.T, names string) (chosen []scenario) {
 	for name := range strings.SplitSeq(names, ",") {
 		i := slices.IndexFunc(scenarios, func(s scenario) bool { return s.name == name })
 		if i < 0 {
-			t.Fatalf("%s: there is no %q; docs/reference/benchmarks.md has their names", scenariosEnv, name)
+			t.Fatalf("%s: unknown scenario %q; see docs/reference/benchmarks.md", scenariosEnv, name)
 		}
 		chosen = append(chosen, scenarios[i])
 	}
@@ -135,7 +135,7 @@ func measureScenario(t *testing.T, c *harness.Cluster, bench string, s scenario,
 	var resident int64
 	for i, after := range m.cpuTime() {
 		used += after - before[i]
-		resident += harness.Memory(c.Node(i+1).PID(), "VmHWM") >> 10 // at its peak
+		resident += harness.Memory(c.Node(i+1).PID(), "VmHWM") >> 10 // peak resident memory
 	}
 	return measurements{
 		float64(r.Consumed) / r.Seconds,

@@ -54,7 +54,7 @@ func TestIdleConnectionsResourceUsage(t *testing.T) {
 		<-time.After(settleTime)
 		cpu, memory := m.cpuUtilization(heartbeatWindow)[0], float64(m.memory()[0])
 		kibPerConn := (memory - baseline[1]) / float64(count) / (1 << 10)
-		m.reportGoal("processor for idle connections", fmt.Sprintf("%.2f %%", 100*(cpu-baseline[0])), "<= 2 %", cpu-baseline[0] <= 0.02)
+		m.reportGoal("CPU for idle connections", fmt.Sprintf("%.2f %%", 100*(cpu-baseline[0])), "<= 2 %", cpu-baseline[0] <= 0.02)
 		m.reportGoal("memory of an idle connection", fmt.Sprintf("%.1f KiB", kibPerConn), "<= 30 KiB", kibPerConn <= 30)
 	}
 	lost := 0

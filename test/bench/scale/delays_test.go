@@ -48,7 +48,7 @@ func TestDelayedMessagesTimingAfterRestart(t *testing.T) {
 	restartTime := m.restartAll()
 	m.logf("restarted, and ready after %v; memory %s", restartTime.Round(time.Millisecond), formatMiB(m.memory()))
 	if remaining := schedule.lead - time.Since(begin); remaining < 0 {
-		m.logf("the first were due %v before that", -remaining)
+		m.logf("the first messages were due %v before the cluster was ready", -remaining)
 	}
 
 	before := m.cpuTime()
@@ -59,8 +59,8 @@ func TestDelayedMessagesTimingAfterRestart(t *testing.T) {
 	m.logf("late by p50 %v, p99 %v, p99.9 %v, max %v; early by at most %v", percentile(0.5), percentile(0.99), percentile(0.999), percentile(1), max(0, -lateness[0]))
 	m.reportGoal("p99 late", percentile(0.99).String(), "<= 50ms", percentile(0.99) <= 50*time.Millisecond)
 	m.reportGoal("max late", percentile(1).String(), "<= 50ms", percentile(1) <= 50*time.Millisecond)
-	m.logf("processor time of the nodes for all that fired: %v / %v / %v", after[0]-before[0], after[1]-before[1], after[2]-before[2])
-	m.logf("highest memory of a node %d MiB", m.peakMemory()>>20)
+	m.logf("CPU time per node to deliver all messages: %v / %v / %v", after[0]-before[0], after[1]-before[1], after[2]-before[2])
+	m.logf("peak memory of a node %d MiB", m.peakMemory()>>20)
 	if lateness[0] < -2*time.Millisecond { // the nodes share our clock but use whole milliseconds
 		t.Errorf("a message arrived %v early", -lateness[0])
 	}

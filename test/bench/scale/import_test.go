@@ -10,7 +10,8 @@ import (
 	"time"
 )
 
-// writeDefinitionsFile writes durable queues with one binding each, and returns the file's path.
+// writeDefinitionsFile writes definitions of count durable queues with one binding each, and returns the
+// file's path.
 func writeDefinitionsFile(t *testing.T, count int) string {
 	type object = map[string]any
 	file := map[string][]object{}

@@ -49,7 +49,7 @@ func TestLargeMessageLatency(t *testing.T) {
 	}
 	urls := c.URLs()
 	baseline := measureConfirmLatencies(newPublisher(t, urls[0]), smallQueue, time.After(baselineTime))
-	m.logf("alone: %d small messages confirmed, %s", len(baseline), formatLatencies(baseline))
+	m.logf("baseline: %d small messages confirmed, %s", len(baseline), formatLatencies(baseline))
 
 	done := make(chan time.Time)
 	begin := time.Now()
@@ -59,13 +59,13 @@ func TestLargeMessageLatency(t *testing.T) {
 	}()
 	contended := measureConfirmLatencies(newPublisher(t, urls[0]), smallQueue, done)
 	elapsed := time.Since(begin)
-	m.logf("beside %d messages of %d MiB, which took %v: %d confirmed, %s", count, size>>20, elapsed.Round(time.Millisecond), len(contended), formatLatencies(contended))
+	m.logf("during %d messages of %d MiB (%v): %d confirmed, %s", count, size>>20, elapsed.Round(time.Millisecond), len(contended), formatLatencies(contended))
 	added := contended[len(contended)-1] - baseline[len(baseline)-1]
-	m.reportGoal("longest confirm longer by", added.Round(100*time.Microsecond).String(), "<= "+maxAddedLatency.String(), added <= maxAddedLatency)
-	m.logf("highest memory of a node %d MiB", m.peakMemory()>>20)
+	m.reportGoal("increase in maximum confirm latency", added.Round(100*time.Microsecond).String(), "<= "+maxAddedLatency.String(), added <= maxAddedLatency)
+	m.logf("peak memory of a node %d MiB", m.peakMemory()>>20)
 	if !t.Failed() {
 		consumeLarge(t, urls[2], size, count)
-		m.logf("all received; highest memory of a node %d MiB", m.peakMemory()>>20)
+		m.logf("all received; peak memory of a node %d MiB", m.peakMemory()>>20)
 	}
 }
 

@@ -50,7 +50,7 @@ func (m *meter) listCPUTime(path string, items, rounds int) (used time.Duration)
 		var list []struct{}
 		client.Guest(m.c.Node(1).HTTP()).WithClient(http.DefaultClient).Decode(m.t, http.StatusOK, http.MethodGet, path, nil, &list)
 		if len(list) < items {
-			m.t.Fatalf("%s has %d items instead of %d", path, len(list), items)
+			m.t.Fatalf("%s has %d items, want at least %d", path, len(list), items)
 		}
 	}
 	for i, after := range m.cpuTime() {

@@ -23,7 +23,7 @@ type meter struct {
 	c *harness.Cluster
 
 	mu           sync.Mutex
-	peakResident [nodes]int64 // peak resident bytes so far
+	peakResident [nodes]int64 // in bytes
 }
 
 func newMeter(t *testing.T, c *harness.Cluster) *meter {
@@ -33,7 +33,7 @@ func newMeter(t *testing.T, c *harness.Cluster) *meter {
 
 func requireProc(t *testing.T) {
 	if _, err := os.Stat("/proc/self/status"); err != nil {
-		t.Skip("reads figures from /proc")
+		t.Skip("requires /proc")
 	}
 }
 

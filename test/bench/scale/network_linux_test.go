@@ -154,7 +154,7 @@ func (t fineTimer) waitUntil(due time.Time) {
 	}
 }
 
-// relayGossip forwards datagrams at once. Replies go to the sender's advertised address.
+// relayGossip forwards UDP datagrams without delay. Replies go to the sender's advertised address.
 func relayGossip(t *testing.T, listenAddr, targetAddr string) {
 	conn, err := net.ListenPacket("udp", listenAddr)
 	if err != nil {

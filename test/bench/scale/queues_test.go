@@ -15,8 +15,8 @@ import (
 const (
 	queuesEnv        = "QUEUES"
 	defaultQueues    = 200
-	clientCount      = 8  // connections
-	messagesPerQueue = 10 // messages
+	clientCount      = 8
+	messagesPerQueue = 10
 	settleTime       = 10 * time.Second
 	idleTime         = 20 * time.Second
 )
@@ -59,10 +59,10 @@ func TestManyQueuesDeclareFillAndRestart(t *testing.T) {
 	}
 	elapsed := time.Since(begin)
 	after := m.cpuTime()
-	m.logf("declared in %v; each cost %v / %v / %v of processor time", elapsed.Round(time.Millisecond),
+	m.logf("declared in %v; CPU time per queue %v / %v / %v", elapsed.Round(time.Millisecond),
 		(after[0]-before[0])/time.Duration(count), (after[1]-before[1])/time.Duration(count), (after[2]-before[2])/time.Duration(count))
 	rate := float64(count) / elapsed.Seconds()
-	m.reportGoal("declares a second", fmt.Sprintf("%.0f", rate), ">= 2000", rate >= 2000)
+	m.reportGoal("declarations per second", fmt.Sprintf("%.0f", rate), ">= 2000", rate >= 2000)
 	if measureUsage {
 		m.measureIdle("empty")
 	}
@@ -78,7 +78,7 @@ func TestManyQueuesDeclareFillAndRestart(t *testing.T) {
 		m.measureIdle("restarted")
 	}
 	checkFilled(t, openChannel(t, c.URLs()[0]), count)
-	m.logf("highest memory of a node %d MiB, disk %s", m.peakMemory()>>20, formatMiB(m.diskUsage()))
+	m.logf("peak memory of a node %d MiB, disk %s", m.peakMemory()>>20, formatMiB(m.diskUsage()))
 }
 
 // measureIdle reports the nodes' memory and CPU usage without requests.
@@ -89,11 +89,10 @@ func (m *meter) measureIdle(state string) {
 		m.reportGoal(fmt.Sprintf("memory of node %d, %s and idle", i+1, state), fmt.Sprintf("%d MiB", memory[i]>>20), "<= 300 MB", memory[i] <= 300e6)
 	}
 	for i := range nodes {
-		m.reportGoal(fmt.Sprintf("processor of node %d, %s and idle", i+1, state), fmt.Sprintf("%.1f %%", 100*shares[i]), "<= 3 %", shares[i] <= 0.03)
+		m.reportGoal(fmt.Sprintf("CPU of node %d, %s and idle", i+1, state), fmt.Sprintf("%.1f %%", 100*shares[i]), "<= 3 %", shares[i] <= 0.03)
 	}
 }
 
-// fillQueues publishes messagesPerQueue messages to every queue.
 func fillQueues(t *testing.T, urls []string, count int) {
 	var publishers []*publisher
 	for i := range clientCount {

@@ -79,8 +79,8 @@ func (e shovelEnds) publishBacklog(t *testing.T, queue string, messages int) {
 	p.awaitAllConfirms()
 }
 
-// runShovel shovels a queue, and then deletes the shovel and both queues. It returns the messages per
-// second from the first arrival on, which excludes the time to connect.
+// runShovel moves a queue's messages with a shovel, and then deletes the shovel and both queues. It returns
+// the messages per second, measured from the first arrival to exclude the time to connect.
 func (e shovelEnds) runShovel(t *testing.T, queue string, messages int) float64 {
 	source, destination := openChannel(t, e.source), openChannel(t, e.destination)
 	e.shovelRequest(t, http.MethodPut, queue, map[string]any{"value": map[string]string{

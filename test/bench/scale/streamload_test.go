@@ -40,7 +40,7 @@ type streamConn struct {
 	net.Conn
 }
 
-// connect sends a request to a node on a new connection. It repeats that while a new stream is not ready.
+// connect sends a request to a node on a new connection. It retries while the stream is not yet available.
 func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 	user, password, _ := strings.Cut(cmp.Or(os.Getenv("BROKER_LOGIN"), "guest:guest"), ":")
 	for deadline := time.Now().Add(streamTimeout); ; <-time.After(50 * time.Millisecond) {
@@ -64,7 +64,7 @@ func (b *streamBroker) connect(node int, request wire.Request) streamConn {
 	}
 }
 
-// createStream creates a stream led by node that retains keep bytes, or everything if keep is 0.
+// createStream creates a stream that node leads. It retains retainBytes, or everything if that is 0.
 func (b *streamBroker) createStream(node int, retainBytes int) (name string, remove func()) {
 	name = fmt.Sprintf("bench-%d", time.Now().UnixNano())
 	args := wire.Properties{{Key: "queue-leader-locator", Value: "client-local"}}
@@ -81,7 +81,7 @@ type streamLoad struct {
 	ctx                                 context.Context
 	cancel                              context.CancelFunc
 	clients                             sync.WaitGroup
-	confirmed, delivered, receivedBytes atomic.Int64 // confirmed and delivered count messages; received counts bytes
+	confirmed, delivered, receivedBytes atomic.Int64 // confirmed and delivered count messages
 }
 
 func (b *streamBroker) newLoad() *streamLoad {
@@ -96,7 +96,7 @@ func (l *streamLoad) stop() {
 	l.clients.Wait()
 }
 
-// startClient repeats a step of a client until the load stops.
+// startClient calls step repeatedly in a goroutine, until the load stops.
 func (l *streamLoad) startClient(c streamConn, step func() error) {
 	context.AfterFunc(l.ctx, func() { c.Close() })
 	l.clients.Go(func() {
@@ -162,7 +162,7 @@ func (l *streamLoad) addReader(node int, stream string, end uint64, rate int) {
 	c, start, d := l.connect(node, subscribe), time.Now(), new(wire.Deliver)
 	var next uint64
 	var bytes int64
-	_ = c.Send(&wire.Credit{Credit: chunkCredit}) // a failure shows in the next read
+	_ = c.Send(&wire.Credit{Credit: chunkCredit}) // the next read reports a failed connection
 	l.startClient(c, func() error {
 		if err := c.nextFrame(d); err != nil {
 			return err

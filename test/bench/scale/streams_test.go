@@ -20,7 +20,7 @@ import (
 
 const (
 	catchUpReaders = 20
-	// catchUpReaderRate is the bytes per second of each paced reader of old data.
+	// catchUpReaderRate is the bytes per second of each rate-limited reader of old data.
 	catchUpReaderRate = 5e6
 	// retentionBytes bounds the disk space of a stream whose rate is measured.
 	retentionBytes = 400e6
@@ -205,7 +205,7 @@ func (b *streamBench) measureCatchUpReaders(stream string, messages uint64) {
 
 // measureDeletion waits until the nodes have freed most of a deleted stream's disk space.
 func (b *streamBench) measureDeletion(length int64) {
-	const overheadBytes = 800e6 // a node's reserved space, and the preallocated and the recent part of its log
+	const overheadBytes = 800e6 // a node's reserved space, plus the preallocated and recent parts of its log
 	began := time.Now()
 	used := b.diskUsage()
 	for ; slices.Max(used[:]) > overheadBytes+length/20 && time.Since(began) < streamTimeout; used = b.diskUsage() {

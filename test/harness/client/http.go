@@ -24,7 +24,7 @@ type API struct {
 // Guest returns an API that logs in as the default user.
 func Guest(url string) API { return API{URL: url, User: "guest", Password: "guest"} }
 
-// WithClient returns a copy of a that sends its requests with web.
+// WithClient returns a copy of a that sends its requests with client.
 func (a API) WithClient(client *http.Client) API {
 	a.Web = client
 	return a

@@ -25,7 +25,7 @@ func TestRequestCarriesLoginAndBody(t *testing.T) {
 		{Guest(server.URL).WithClient(server.Client()), []int{1}, "guest|application/json|[1]"},
 	} {
 		if got := string(tt.api.Must(t, http.MethodPut, "/", tt.body)); got != tt.want {
-			t.Errorf("body %v: the server saw %q, want %q", tt.body, got, tt.want)
+			t.Errorf("body %v: server received %q, want %q", tt.body, got, tt.want)
 		}
 	}
 }

@@ -1,5 +1,5 @@
-// Package fault is the table of the faults that tests inject into a cluster. It describes
-// faults as data. Packages test/sim/cluster and test/harness/nemesis carry them out.
+// Package fault defines the faults that tests inject into a cluster. It only describes them; packages
+// test/sim/cluster and test/harness/nemesis inject them.
 package fault
 
 import (
@@ -111,8 +111,9 @@ type Fault struct {
 	Node int `json:"node,omitempty"`
 	Peer int `json:"peer,omitempty"`
 	// Group is an index into the queue groups, modulo their number.
-	Group  int           `json:"group,omitempty"`
-	Lasts  time.Duration `json:"lasts,omitempty"` // the duration of the fault
+	Group int           `json:"group,omitempty"`
+	Lasts time.Duration `json:"lasts,omitempty"` // how long the fault lasts
+	// Amount is a latency, delay, interval or clock shift, depending on Kind.
 	Amount time.Duration `json:"amount,omitempty"`
 	// Percent is the packet loss of LossyLinks, or the share of writes that ResetLinks fails.
 	Percent int `json:"percent,omitempty"`
@@ -230,6 +231,6 @@ type Disturbance struct {
 	EndedNodes []int
 	// LosesData means that entries committed before To may be lost or reappear.
 	LosesData bool
-	// ClockShift is how far the wall clock of a node was off.
+	// ClockShift is the offset by which a node's wall clock was moved.
 	ClockShift time.Duration
 }

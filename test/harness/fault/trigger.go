@@ -27,7 +27,8 @@ type Trigger struct {
 	// Skip is the number of events to ignore first.
 	Skip  int           `json:"skip,omitempty"`
 	Delay time.Duration `json:"delay,omitempty"`
-	// There makes the fault's Node and Peer relative to the node where the event occurred.
+	// There makes the fault's Node and Peer offsets from the node at which the event occurred, so that Node 0
+	// targets that node.
 	There bool `json:"there,omitempty"`
 }
 

@@ -94,7 +94,8 @@ type Silence struct {
 	From, To time.Time
 }
 
-// Violation is a failure of one of Warren's guarantees.
+// Violation is a failure of one of Warren's guarantees. Guarantee is a short label by which Report groups the
+// violations.
 type Violation struct{ Guarantee, Detail string }
 
 // NewJournal returns an empty Journal.

@@ -13,7 +13,7 @@ import (
 const (
 	// confirmTimeout is how long a message may stay unconfirmed after the cluster has recovered.
 	confirmTimeout = 45 * time.Second
-	// dedupKeyPeriod is the interval between distinct messages of a deduplicated flow.
+	// dedupKeyPeriod is how often the publishers of a deduplicated flow switch to a new message ID.
 	dedupKeyPeriod = 250 * time.Millisecond
 	delayMin       = 200 * time.Millisecond
 )

@@ -86,8 +86,8 @@ func (r *Run) ackMustBeDurable(m *load.Message, d, redelivery *load.Delivery) bo
 	return faultFree || unaffected && r.mustHaveArrived(d.AckedAt, redelivery.At, outageSteps)
 }
 
-// mustHaveArrived reports whether a message sent at the given time must have arrived by deadline. It allows
-// for the machine's latency once for each of the sequential steps.
+// mustHaveArrived reports whether an ack sent at the given time must have reached the queue's leader by
+// deadline. It allows for the machine's latency once for each of the sequential steps.
 func (r *Run) mustHaveArrived(sent, deadline time.Time, steps time.Duration) bool {
 	latency, _ := r.latencyMonitor.maxLatency(span{sent, deadline})
 	return deadline.Sub(sent) > ackTransitTime+steps*latency

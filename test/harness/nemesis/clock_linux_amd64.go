@@ -33,7 +33,7 @@ const (
 	jumpBytes       = 5
 )
 
-// shiftClock sets the wall clock of a process that the test has started.
+// shiftClock offsets the wall clock of a process that the test has started.
 func shiftClock(pid int, ahead time.Duration) error {
 	begin, end, err := findVDSO(pid)
 	if err != nil {

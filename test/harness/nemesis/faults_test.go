@@ -91,7 +91,7 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 	for i := 1; i <= 2; i++ {
 		w, err := n.addWire(i, delay{base: hopDelay})
 		if err != nil {
-			t.Skipf("no delays on this machine: %v", err)
+			t.Skipf("cannot delay links on this machine: %v", err)
 		}
 		defer n.removeWire(i, w)
 	}

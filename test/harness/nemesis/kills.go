@@ -135,7 +135,7 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 		delayLastNode := rnd.IntN(2) == 0
 		for at, i := range rnd.Perm(r.nodeCount) {
 			if at == r.nodeCount-1 && delayLastNode {
-				r.awaitService("all but one are restarted")
+				r.awaitService("all nodes but one are restarted")
 			}
 			r.Start(i + 1)
 			r.Cluster.WaitAlive(i + 1)

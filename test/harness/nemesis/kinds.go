@@ -36,8 +36,8 @@ type Kind struct {
 	flows      []load.Flow
 }
 
-// kinds returns all kinds. A seed selects a kind by its remainder, so adding a kind changes the meaning of
-// existing seeds.
+// kinds returns all kinds. A seed selects the kind at its index modulo the length of this list, so adding a
+// kind changes the meaning of existing seeds.
 func kinds() []Kind {
 	return []Kind{
 		{Name: "nothing", nodesMin: 3, run: noFault},

@@ -23,8 +23,8 @@ const (
 	echoPort    = "7"
 )
 
-// latencyMonitor measures this machine's latency for a timer, a network round trip and an fsync. Delays
-// caused by the machine are not blamed on the nodes.
+// latencyMonitor measures this machine's latency for a timer, a network round trip and an fsync, so that the
+// checks do not attribute delays of the machine to the nodes.
 type latencyMonitor struct {
 	mu     sync.Mutex
 	delays map[string][]span // measured delays, by probe
@@ -162,5 +162,5 @@ func (m *latencyMonitor) maxLatency(s span) (sum time.Duration, description stri
 		sum += worst
 		description += fmt.Sprintf(" %s %s", name, formatSeconds(worst))
 	}
-	return sum, "this machine was late by" + description
+	return sum, "machine latency:" + description
 }

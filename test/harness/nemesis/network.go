@@ -24,7 +24,7 @@ const Clients = past.Clients
 // A Verdict is an nftables statement for the packets of a link; "" lets them through.
 type Verdict string
 
-// How a link is cut.
+// The verdicts that cut a link.
 const (
 	Dropped Verdict = "drop"   // like a cut cable
 	Refused Verdict = "reject" // like a firewall or a closed port

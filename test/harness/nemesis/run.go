@@ -42,7 +42,7 @@ type Run struct {
 	*Testbed
 	kind            Kind
 	rounds          int
-	clientNodeCount int // nodes that have clients
+	clientNodeCount int // number of nodes that have clients
 	flows           []load.Flow
 	replicas        map[string][]int // replica nodes, by queue
 	faultSpan       span             // from the first fault until the network was restored

@@ -130,12 +130,12 @@ func (n *network) isInterNodeFrame(data []byte) bool {
 func (b *Testbed) delayLinks(d delay) (restore func()) {
 	b.t.Helper()
 	b.linksDelayed = true
-	b.recordEvent("each node is %v to %v away from the bridge", d.base, d.base+d.jitter)
+	b.recordEvent("the delay between each node and the bridge is %v to %v", d.base, d.base+d.jitter)
 	wires := make([]*wire, b.nodeCount+1)
 	for i := 1; i <= b.nodeCount; i++ {
 		w, err := b.net.addWire(i, d)
 		if err != nil {
-			b.t.Skipf("no delays on this machine: %v", err)
+			b.t.Skipf("cannot delay links on this machine: %v", err)
 		}
 		wires[i] = w
 	}
@@ -144,7 +144,7 @@ func (b *Testbed) delayLinks(d delay) (restore func()) {
 			b.net.removeWire(i, wires[i])
 		}
 		b.linksDelayed = false
-		b.recordEvent("the network is fast again")
+		b.recordEvent("link delays removed")
 	}
 }
 
@@ -154,7 +154,6 @@ func randSiteDelay(rnd *rand.Rand) delay {
 	return delay{randDuration(rnd, 1, 10), randDuration(rnd, 0, 10)}
 }
 
-// slowLinks delays all links.
 func slowLinks(r *Run, rnd *rand.Rand) {
 	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(randDuration(rnd, 7000, 12000))

@@ -80,7 +80,7 @@ func startTestbed(t *testing.T, n int, cfg testbedConfig) *Testbed {
 			}
 		}
 		return true
-	}, func() string { return "a node has no level yet" })
+	}, func() string { return "a node is still at the initial feature level" })
 	b.recordEvent("cluster healthy")
 	return b
 }
@@ -161,7 +161,7 @@ func (b *Testbed) Pause(d time.Duration) { load.Pause(b.t.Context(), d) }
 func (b *Testbed) SetLinks(description string, v Verdict, links ...Link) {
 	b.t.Helper()
 	if b.net == nil {
-		b.t.Fatalf("%s: nodes on loopback have no network of their own", description)
+		b.t.Fatalf("%s: link faults need a virtual network, but the nodes run on loopback", description)
 	}
 	for _, l := range links {
 		b.links[l] = v

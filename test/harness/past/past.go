@@ -18,15 +18,15 @@ import (
 // Condition is the state of a node at an instant, or the set of its states over an interval.
 type Condition uint16
 
-// The conditions.
+// The conditions of a node.
 const (
 	Healthy         Condition = 1 << iota
 	Lossy                     // some packets from other nodes are lost
-	PartlyConnected           // it reaches a majority, but cannot reach some other node that also reaches a majority
-	Minority                  // it reaches less than half of the others
+	PartlyConnected           // reaches a majority, but not some other node that also reaches a majority
+	Minority                  // cannot reach a majority
 	Frozen
 	Dead
-	Draining // running, but told to serve no clients
+	Draining // running, but not serving clients because it is being drained or stopped
 	Joining  // new, and possibly not a member yet
 	DiskFull
 )
@@ -54,13 +54,13 @@ const Clients = 0
 // Fault is the state of a Link. The zero value is a healthy link.
 type Fault uint8
 
-// The faults.
+// The link faults.
 const (
 	Loss Fault = 1 + iota // some packets are lost
 	Cut                   // all packets are lost
 )
 
-// Moment is the state of the cluster from one event until the next.
+// Moment is the state of the cluster in the interval from one event to the next.
 type Moment struct {
 	at                  time.Time
 	event               string      // description of the event

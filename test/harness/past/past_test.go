@@ -21,7 +21,7 @@ func TestServesDuringTCPBackoff(t *testing.T) {
 			serves         bool
 		}{{1, 1, 9, true}, {1, 1, 11, false}, {1, 11, 12, false}, {1, 12, 15, false}, {1, 14, 15, true}, {2, 11, 12, true}} {
 			if got := record.Serves(c.node, at(c.from), at(c.to)); got != c.serves {
-				t.Errorf("Serves(node %d, %ds, %ds) = %v", c.node, c.from, c.to, got)
+				t.Errorf("Serves(node %d, %ds, %ds) = %v, want %v", c.node, c.from, c.to, got, c.serves)
 			}
 		}
 	})

@@ -78,6 +78,6 @@ func TestSummarizeKeepsLinesThatAreNotEvents(t *testing.T) {
 	var out strings.Builder
 	const line = "FAIL\tp [setup failed]\n"
 	if err := summarize(strings.NewReader(line), &out, false); err != nil || !strings.HasPrefix(out.String(), line) {
-		t.Errorf("got %q, %v", out.String(), err)
+		t.Errorf("output = %q, error = %v; want the line to be passed through", out.String(), err)
 	}
 }

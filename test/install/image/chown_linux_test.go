@@ -21,7 +21,7 @@ func testChownRootMount(t *testing.T, im *image) {
 	c.mustRun(publishScript, "grep -q '^Uid:.999.999' /proc/1/status", "grep -q '^CapPrm:.0*$' /proc/1/status")
 	c.stop()
 	if !strings.Contains(c.stdoutText, `from root to the node's user" dir=`+rabbitMQDir) {
-		t.Errorf("the log does not name the change:\n%s", c.stdoutText)
+		t.Errorf("the log does not mention the change of owner:\n%s", c.stdoutText)
 	}
 	o.noNewPrivileges = true
 	im.start(t, o).mustRun(checkMessageScript)
@@ -40,7 +40,7 @@ func testChownFailureExplained(t *testing.T, im *image) {
 		o.mounts = map[string]string{rabbitMQDir: newVolume(t, 0)}
 		out, err := im.run(t, o).wait()
 		if err == nil || !strings.Contains(out, reason) || !strings.Contains(out, "may not write to "+rabbitMQDir+": it belongs to root") {
-			t.Errorf("%s: %v\n%s", reason, err, out)
+			t.Errorf("want a failure that mentions %q, got %v\n%s", reason, err, out)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func testChownOnlyTopDirectory(t *testing.T, im *image) {
 		must(t, os.Mkdir(data+"/lost+found", 0o700))
 		out, err := im.run(t, options{command: []string{ownVolume}, mounts: map[string]string{path: data}}).wait()
 		if got := listOwners(t, data); err != nil || out != path+"\n" || got != " 999:0 755\nlost+found 0:0 700\n" {
-			t.Errorf("%s: %v\n%s%s", path, err, out, got)
+			t.Errorf("%s: want only the top directory chowned, got %v\n%s%s", path, err, out, got)
 		}
 	}
 	out, err := im.run(t, options{command: []string{ownVolume}, mounts: map[string]string{rabbitMQDir: newVolume(t, 0), rabbitMQDir + "/other": newVolume(t, 0)}}).wait()
@@ -61,7 +61,7 @@ func testChownOnlyTopDirectory(t *testing.T, im *image) {
 }
 
 func testChownRefusesOtherDirectories(t *testing.T, im *image) {
-	// Each fill script populates a root-owned directory, which is then mounted at the given path.
+	// Each populateScript fills a root-owned directory, which is then mounted at mountPath.
 	for name, c := range map[string]struct{ mountPath, populateScript, setupScript, want string }{
 		"symlink":               {mountPath: "/mnt", setupScript: "rmdir " + mnesia + "; ln -s /mnt " + mnesia, want: mnesia + ": not a directory"},
 		"symlink in a parent":   {mountPath: "/mnt/mnesia", setupScript: "rm -r /bitnami/rabbitmq; ln -s /mnt /bitnami/rabbitmq", want: "/bitnami/rabbitmq/mnesia: not a directory"},

@@ -110,13 +110,13 @@ type container struct {
 	cmd        *exec.Cmd
 	stdout     *bufio.Scanner
 	stderr     strings.Builder // may be read after the process has ended
-	stdoutText string          // the lines that await has read
+	stdoutText string          // the lines of standard output read so far
 }
 
 func (im *image) run(t *testing.T, o options) *container {
 	t.Helper()
 	root := t.TempDir() + "/root"
-	runOnHost(t, "cp", "-al", im.root, root) // no test changes a file of the image
+	runOnHost(t, "cp", "-al", im.root, root) // hard links suffice, because no test modifies a file of the image
 	script := fmt.Sprintf("set -e; ip link set lo up; hostname broker; mount --make-rprivate /; mount --bind %s %[1]s\n", root)
 	bind := func(from, to string) {
 		script += fmt.Sprintf("mkdir -p %s; mount --bind %s %[1]s\n", root+to, from)
@@ -179,7 +179,7 @@ func (c *container) awaitOutput(text string) {
 		}
 	}
 	out, err := c.wait()
-	c.t.Fatalf("the container ended (%v) without %q:\n%s", err, text, out)
+	c.t.Fatalf("the container exited (%v) before printing %q:\n%s", err, text, out)
 }
 
 // wait returns all output once the container has ended.

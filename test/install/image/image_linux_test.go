@@ -65,7 +65,7 @@ func testNoUnusedMethods(t *testing.T, im *image) {
 	program, err := os.ReadFile(im.root + "/usr/bin/warren")
 	must(t, err)
 	if !bytes.Contains(program, []byte(used)) {
-		t.Fatalf("the program does not name %s, so this test cannot see its methods", used)
+		t.Fatalf("the binary does not contain the symbol %s, so this test cannot detect unused methods", used)
 	}
 	if bytes.Contains(program, []byte(unused)) {
 		t.Errorf(`the linker kept %s and all other unused exported methods, about 4 MB.
@@ -138,7 +138,7 @@ func testTwoDataDirsRefused(t *testing.T, im *image) {
 	im.start(t, options{mounts: map[string]string{rabbitMQDir: b}}).stop()
 	both := options{mounts: map[string]string{warrenDir: a, rabbitMQDir: b}}
 	if out, err := im.run(t, both).wait(); err == nil || !strings.Contains(out, rabbitMQDir+"/warren and in "+warrenDir) {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("want a failure that names both data directories, got %v\n%s", err, out)
 	}
 	both.env = []string{"WARREN_DATA_DIR=" + warrenDir}
 	im.start(t, both).mustRun("rabbitmqctl list_users", "test -e "+warrenDir+"/control.json")
@@ -155,16 +155,16 @@ func testRabbitMQDataUntouched(t *testing.T, im *image) {
 	c.mustRun(publishScript, "test -e "+rabbitMQDir+"/warren/node.json")
 	c.stop()
 	if after := listing(); after != before || !strings.Contains(c.stdoutText, "export_definitions") {
-		t.Errorf("before:\n%safter:\n%sthe log:\n%s", before, after, c.stdoutText)
+		t.Errorf("want RabbitMQ's files unchanged and a hint in the log; before:\n%safter:\n%sthe log:\n%s", before, after, c.stdoutText)
 	}
 }
 
 func testRootOwnedDataDir(t *testing.T, im *image) {
 	data := newVolume(t, 0)
-	must(t, os.WriteFile(data+"/notes", nil, 0o644)) // user 999 gets only an empty directory
+	must(t, os.WriteFile(data+"/notes", nil, 0o644)) // makes the directory non-empty, so that user 999 cannot take it over
 	o := options{mounts: map[string]string{rabbitMQDir: data}}
 	if out, err := im.run(t, o).wait(); err == nil || !strings.Contains(out, "user 999 may not write to "+rabbitMQDir+": it belongs to root") {
-		t.Errorf("%v\n%s", err, out)
+		t.Errorf("want a failure that explains the directory's owner, got %v\n%s", err, out)
 	}
 	o.user = "0"
 	c := im.start(t, o)
@@ -248,7 +248,7 @@ func testLogFile(t *testing.T, im *image) {
 func testNamedVolumes(t *testing.T, im *image) {
 	for _, path := range []string{rabbitMQDir, rabbitMQDir + "/mnesia", "/bitnami", "/bitnami/rabbitmq/mnesia", "/opt/bitnami/rabbitmq/.rabbitmq/mnesia"} {
 		data := t.TempDir() + "/volume"
-		runOnHost(t, "cp", "-a", im.root+path, data) // as Docker fills a new volume
+		runOnHost(t, "cp", "-a", im.root+path, data) // Docker initializes a new volume in the same way
 		c := im.start(t, options{mounts: map[string]string{path: data}})
 		c.mustRun("test -e " + path + "/warren/node.json")
 		c.stop()

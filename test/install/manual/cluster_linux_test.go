@@ -11,7 +11,7 @@ import (
 
 var threeNodes = []string{"node1", "node2", "node3"}
 
-// createCluster creates the three-node cluster that most recipes start from.
+// createCluster creates the three-node cluster that most recipes (test scenarios) start from.
 func (l *lab) createCluster() {
 	l.t.Helper()
 	l.install(threeNodes...)
@@ -73,7 +73,7 @@ func replaceNode(l *lab) {
 		l.destroy("node3")
 		l.eventually(func() error {
 			if l.status("node1").Members[2].Alive || l.status("node2").Members[2].Alive {
-				return errors.New("the others have not noticed the loss of node3")
+				return errors.New("the other nodes have not noticed the loss of node3")
 			}
 			return nil
 		})

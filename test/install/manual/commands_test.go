@@ -64,7 +64,7 @@ func checkInvocation(args []string) error {
 	if err != nil {
 		return fmt.Errorf("warren has no command %s", args[0])
 	}
-	if c.CommandPath() == "warren service install" { // passes its flags on
+	if c.CommandPath() == "warren service install" { // it passes its flags to `warren server`
 		c = server.Command()
 	}
 	return checkFlags(args, func(flag string) bool { return c.Flag(flag[2:]) != nil })
@@ -75,7 +75,7 @@ func checkCtl(args []string) error {
 	if !namePattern.MatchString(name) || name == "help" {
 		return nil
 	}
-	if compat.ReplacementAdvice(name) != "" { // a command of RabbitMQ, for which ctl names an alternative
+	if compat.ReplacementAdvice(name) != "" { // a RabbitMQ command for which ctl suggests an alternative
 		return nil
 	}
 	commands := ctl.Commands()
@@ -144,7 +144,7 @@ func TestInvalidInvocations(t *testing.T) {
 		"warren ctl list_queues --keep 7 # wrong": true,
 	} {
 		if problems := invalidInvocations(code); (len(problems) > 0) != wantInvalid {
-			t.Errorf("invalidCalls(%q) = %q", code, problems)
+			t.Errorf("invalidInvocations(%q) = %q, want invalid: %t", code, problems, wantInvalid)
 		}
 	}
 }

@@ -29,7 +29,7 @@ type lab struct {
 	manual *manual
 
 	machines    sync.Map          // by name
-	switchPorts map[string]string // the switch's port for each machine
+	switchPorts map[string]string // by machine name
 }
 
 func newLab(t *testing.T, manual *manual) *lab {
@@ -71,7 +71,7 @@ func (l *lab) boot(name string) *machine {
 	return m
 }
 
-// addMachine boots nodeN and connects it to the network. Its home directory has the package's file.
+// addMachine boots nodeN and connects it to the network. Its home directory contains the package file.
 func (l *lab) addMachine(name string) {
 	l.t.Helper()
 	m, n := l.boot(name), strings.TrimPrefix(name, "node")

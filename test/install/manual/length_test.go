@@ -12,8 +12,8 @@ const wordsMax = 35_100
 
 var linkDefinitionPattern = regexp.MustCompile(`(?m)^\[[^\]^]+\]: .*$`)
 
-// wordCount counts the prose: everything between spaces or table pipes that has a letter or a digit.
-// Code blocks, comments and link targets are not prose.
+// wordCount counts the words of prose. A word is delimited by spaces or table pipes and has a letter or a
+// digit. Code blocks, comments and link targets are not counted.
 func (p *page) wordCount() (n int) {
 	text := linkPattern.ReplaceAllString(blankMatches(linkDefinitionPattern, p.prose), "$1")
 	for word := range strings.FieldsSeq(strings.ReplaceAll(text, "|", " ")) {

@@ -102,7 +102,7 @@ func TestAllPagesReachableFromIndex(t *testing.T) {
 		reached[p] = true
 		for _, l := range p.links() {
 			visit(findPage(pages, l.file))
-			visit(findPage(pages, path.Join(l.file, "README.md"))) // GitHub shows it for a directory
+			visit(findPage(pages, path.Join(l.file, "README.md"))) // GitHub shows README.md for a link to a directory
 		}
 	}
 	visit(findPage(pages, indexPage))

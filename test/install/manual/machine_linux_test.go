@@ -99,14 +99,15 @@ func setNamespace(path string) error {
 	return unix.Setns(int(ns.Fd()), 0)
 }
 
-// inAllNamespaces calls f on the machine. The mount namespace comes last, because it hides the host's /proc.
+// inAllNamespaces calls f in all of the machine's namespaces. The mount namespace is entered last, because it
+// hides the host's /proc.
 func (m *machine) inAllNamespaces(f func() error) error {
 	return m.inNamespaces([]string{"net", "uts", "pid", "mnt"}, f)
 }
 
 func (m *machine) inNetwork(f func() error) error { return m.inNamespaces([]string{"net"}, f) }
 
-// shellCommand prepares a script that runs as root, and stops at the first command that fails.
+// shellCommand returns a command that runs script as root and stops at the first failure.
 func shellCommand(ctx context.Context, script string) *exec.Cmd {
 	// Without the exit, bash would replace itself with the last command, and could not reap a background job.
 	cmd := exec.CommandContext(ctx, "/bin/bash", "-e", "-o", "pipefail", "-c", script+"\nexit")

@@ -28,7 +28,7 @@ var (
 // page is a Markdown file.
 type page struct {
 	path    string   // relative to the repository's root
-	prose   string   // the text without code blocks and comments, with every line in its place
+	prose   string   // the text with code blocks and comments blanked out, so that line numbers are preserved
 	anchors []string // of its headings and HTML elements
 	blocks  []block
 
@@ -50,7 +50,7 @@ func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 // repository returns the files of the repository.
 func repository(t *testing.T) fs.FS { return os.DirFS(doctest.Root(t)) }
 
-// listFiles returns the files in a directory and below it, without those that tools have installed or built.
+// listFiles lists the files under dir recursively. It skips build output and installed dependencies.
 func listFiles(t *testing.T, root fs.FS, dir string) (files []string) {
 	t.Helper()
 	err := fs.WalkDir(root, dir, func(name string, entry fs.DirEntry, err error) error {

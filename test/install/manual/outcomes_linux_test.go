@@ -22,7 +22,7 @@ const (
 	batchSize = 20
 )
 
-// site returns the HTTP port of a node, as seen from its machine.
+// site returns an HTTP client that connects to a node from its own machine.
 func (l *lab) site(name string) harness.Site {
 	dial := func(_ context.Context, network, address string) (net.Conn, error) {
 		return l.machineByName(name).dial(network, address)

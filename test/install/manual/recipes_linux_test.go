@@ -75,7 +75,7 @@ func (m *manual) unused(language string) []block {
 	})
 }
 
-// skipWithoutMachines skips the test where machines cannot boot.
+// skipWithoutMachines skips the test if this host cannot create the lab's namespace-based machines.
 func skipWithoutMachines(t *testing.T) {
 	harness.Binary(t)
 	if os.Geteuid() != 0 {
@@ -107,7 +107,7 @@ func TestRecipes(t *testing.T) {
 		}
 	})
 	if int(completed.Load()) < len(recipes) {
-		return // a recipe failed, or -run left it out
+		return // a recipe failed, or -run excluded it
 	}
 	t.Run("OtherSettings", func(t *testing.T) { checkSettings(newLab(t, manual), manual.unused("ini")) })
 	for _, b := range append(manual.unused("sh"), manual.unused("crontab")...) {
@@ -119,7 +119,7 @@ func TestRecipes(t *testing.T) {
 // blocks of its page.
 func checkSettings(l *lab, blocks []block) {
 	const check = "cat >warren.conf; LDAP_PASSWORD=secret warren server --check --config warren.conf"
-	settingsByPage := map[string]string{ // starts with the settings that a page introduces after its first block
+	settingsByPage := map[string]string{ // seeded with settings that a page introduces only after its first block
 		"docs/security/backends.md": "auth_ldap.servers.1 = ldap.example.com\n",
 	}
 	for _, b := range blocks {

@@ -22,7 +22,7 @@ func backUpAndRestore(l *lab) {
 	l.wantMessages("node3", shopURL, "orders")
 	l.wantMessages("node3", shopURL, "invoices")
 	l.sh("node1", "[[ $(warren ctl list_queues -p shop) != *returns* ]]")
-	l.wantMessages("node3", guestURL, "orders") // no partial restore has duplicated them
+	l.wantMessages("node3", guestURL, "orders") // the partial restores must not have duplicated these messages
 
 	l.copy("/backups", "node1", workstation)
 	l.destroy(threeNodes...)
@@ -65,8 +65,9 @@ func recoverSeveralSurvivors(l *lab) {
 	l.publish("node2", guestURL, "invoices")
 }
 
-// extractOverwrittenMessages makes the mistake that the page describes: node1 returns with an
-// old copy of its data, and forms a majority with node3, which was down when orders was filled.
+// extractOverwrittenMessages reproduces the mistake that the disaster recovery page describes: node1 restarts
+// with an old copy of its data, and forms a majority with node3, which was down when the queue "orders" was
+// filled.
 func extractOverwrittenMessages(l *lab) {
 	l.createCluster()
 	l.publish("node1", guestURL, "orders")

@@ -107,14 +107,14 @@ func (s *serviceManager) stop(ctx context.Context) error {
 	}
 }
 
-// disableRestarts prevents restarts, for a machine that is powered off.
+// disableRestarts is called when the machine is powered off.
 func (s *serviceManager) disableRestarts() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.current = nil
 }
 
-// process returns the process that runs or is about to be restarted, or nil.
+// process returns the process that is running or waiting to be restarted, or nil.
 func (s *serviceManager) process() *process {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -49,7 +49,7 @@ func startComposeNodes(t *testing.T) (httpURLs []string) {
 		}
 	}
 	base := harness.BasePort(t, 3)
-	address := func(service string, port int) string { // of warren1, warren2 and warren3
+	address := func(service string, port int) string { // service is warren1, warren2 or warren3
 		return fmt.Sprintf("127.0.0.1:%d", base+port+int(service[len(service)-1]-'1'))
 	}
 	clusterAddrPattern := regexp.MustCompile(`(warren\d):25672`)

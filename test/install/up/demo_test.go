@@ -61,7 +61,7 @@ func TestDemoDeadLettersAndNodeCrash(t *testing.T) {
 
 	before := demoClients(base)
 	if before["mailer"] != "node3" {
-		t.Fatalf("the clients are %v, want mailer on node3", before)
+		t.Fatalf("client nodes = %v, want mailer on node3", before)
 	}
 	pid, _ := strconv.Atoi(regexp.MustCompile(`node3 +amqp\S+ +http\S+ +(\d+)`).FindStringSubmatch(out.String())[1])
 	if p, err := os.FindProcess(pid); err != nil || p.Kill() != nil {

@@ -21,7 +21,7 @@ import (
 	"warren/test/harness"
 )
 
-// manifest is the chart rendered with its default values.
+// The Helm chart, and the manifest rendered from it with the default values.
 const (
 	chart    = "../../../deploy/helm/warren"
 	manifest = "../../../deploy/kubernetes/warren.yaml"
@@ -86,7 +86,7 @@ func newKubelet(t *testing.T) *kubelet {
 		secret: map[string]string{"username": "admin", "password": "secret", "cluster-secret": "0123456789abcdef"},
 	}
 	if k.host, err = os.Hostname(); err != nil || strings.Contains(k.host, ".") {
-		t.Skipf("a pod's name has no dot, and this machine is called %q (%v)", k.host, err)
+		t.Skipf("the test needs a host name without dots, got %q (%v)", k.host, err)
 	}
 	for in := yaml.NewDecoder(f); ; {
 		var o object

@@ -38,7 +38,7 @@ func (o *syncBuffer) String() string {
 	return o.text.String()
 }
 
-// startUp runs warren up until the test ends, and returns its output when the cluster is ready.
+// startUp runs `warren up` until the test ends. It returns the command's output once the cluster is ready.
 func startUp(t *testing.T, flags ...string) *syncBuffer {
 	var out syncBuffer
 	c := exec.Command(harness.Binary(t), append([]string{"up", "--data-dir", t.TempDir()}, flags...)...)
@@ -99,7 +99,7 @@ func checkRoundTrip(t *testing.T, publishPort, getPort int) {
 		t.Fatalf("not confirmed: %v", err)
 	}
 	if d, ok, err := other.Get("q", true); err != nil || !ok || string(d.Body) != "hello" {
-		t.Errorf("got %q, %v, %v", d.Body, ok, err)
+		t.Errorf("Get = %q, %v, %v; want the published message", d.Body, ok, err)
 	}
 }
 
