@@ -14,11 +14,11 @@ const declarePeriod = time.Second
 func (w *Workload) declareLoop(node int) {
 	rnd := w.newRand("declare", node)
 	number := 0
-	w.runClient(w.publishCtx, "declare", node, func(g *Session) error {
+	w.runClient(w.publishCtx, "declare", node, func(s *Session) error {
 		for w.publishCtx.Err() == nil {
 			number++
 			name := fmt.Sprintf("%sdeclared.%d.%d", w.Prefix, node, number)
-			if _, err := g.Channel.QueueDeclare(name, true, false, false, false, nil); err != nil {
+			if _, err := s.Channel.QueueDeclare(name, true, false, false, false, nil); err != nil {
 				return fmt.Errorf("declare: %w", err)
 			}
 			declaredAt := time.Now()
@@ -35,12 +35,12 @@ func (w *Workload) declareLoop(node int) {
 
 // checkVisible verifies that a newly declared queue exists at node.
 func (w *Workload) checkVisible(name string, declarer, node int, declaredAt time.Time) {
-	g, err := w.OpenSession(node, "look")
+	s, err := w.OpenSession(node, "look")
 	if err != nil {
 		return
 	}
-	defer g.Close()
-	_, err = g.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
+	defer s.Close()
+	_, err = s.Channel.QueueDeclarePassive(name, true, false, false, false, nil)
 	if replyCode(err) == amqp091.NotFound {
 		now := time.Now()
 		w.AddViolation("declared queues are visible", "%s was declared at node%d at %s, and is not found at node%d (%s): %v",
@@ -50,17 +50,17 @@ func (w *Workload) checkVisible(name string, declarer, node int, declaredAt time
 
 // CheckDeclared verifies that every successfully declared queue still exists.
 func (w *Workload) CheckDeclared() {
-	var g *Session
+	var s *Session
 	for _, name := range w.DeclaredQueues {
-		if g == nil || !g.isOpen() { // a failed passive declare closes the channel
+		if s == nil || !s.isOpen() { // a failed passive declare closes the channel
 			var err error
-			if g, err = w.OpenSession(1, "look"); err != nil {
+			if s, err = w.OpenSession(1, "look"); err != nil {
 				w.t.Errorf("check declared queues: %v", err)
 				return
 			}
-			defer g.Close()
+			defer s.Close()
 		}
-		if _, err := g.Channel.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
+		if _, err := s.Channel.QueueDeclarePassive(name, true, false, false, false, nil); err != nil {
 			w.AddViolation("declared queues are durable", "%s: %v", name, err)
 		}
 	}

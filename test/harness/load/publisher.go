@@ -22,25 +22,25 @@ const (
 func (w *Workload) publish(node int, f Flow) {
 	rnd := w.newRand("p"+f.Queue, node)
 	number := 0
-	w.runClient(w.publishCtx, "p"+f.Queue, node, func(g *Session) error {
+	w.runClient(w.publishCtx, "p"+f.Queue, node, func(s *Session) error {
 		if f.Tx {
-			return g.publishTransactions(f, &number, rnd)
+			return s.publishTransactions(f, &number, rnd)
 		}
-		if err := g.Channel.Confirm(false); err != nil {
+		if err := s.Channel.Confirm(false); err != nil {
 			return err
 		}
-		go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
+		go s.watchReturns(s.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
 		var confirms sync.WaitGroup
 		for w.publishCtx.Err() == nil {
-			if err := g.publishBurst(f, &number, rnd, &confirms); err != nil {
+			if err := s.publishBurst(f, &number, rnd, &confirms); err != nil {
 				break // the connection has ended
 			}
-			g.waitForNextPublish(f, rnd)
+			s.waitForNextPublish(f, rnd)
 		}
-		if w.publishCtx.Err() != nil && g.isOpen() {
-			defer g.startConfirmTimer()()
+		if w.publishCtx.Err() != nil && s.isOpen() {
+			defer s.startConfirmTimer()()
 		} else {
-			g.Close() // resolves all pending confirms
+			s.Close() // resolves all pending confirms
 		}
 		confirms.Wait()
 		return nil
@@ -48,52 +48,52 @@ func (w *Workload) publish(node int, f Flow) {
 }
 
 // waitForNextPublish sleeps for a random interval around the flow's period.
-func (g *Session) waitForNextPublish(f Flow, rnd *rand.Rand) {
-	period := g.w.scaleInterval(f.Period) * time.Duration(len(g.w.urls)) / 3 // the total load is independent of the number of nodes
-	Pause(g.w.publishCtx, period/2+time.Duration(rnd.Int64N(int64(period))))
+func (s *Session) waitForNextPublish(f Flow, rnd *rand.Rand) {
+	period := s.w.scaleInterval(f.Period) * time.Duration(len(s.w.urls)) / 3 // the total load is independent of the number of nodes
+	Pause(s.w.publishCtx, period/2+time.Duration(rnd.Int64N(int64(period))))
 }
 
 // startConfirmTimer closes the session unless stop is called within confirmTimeout.
-func (g *Session) startConfirmTimer() (stop func()) {
+func (s *Session) startConfirmTimer() (stop func()) {
 	timer := time.AfterFunc(confirmTimeout, func() {
-		if g.serviceGuaranteed() { // a node with a full disk may stop accepting messages
-			g.w.AddViolation("every publish is acked or nacked", "%v has waited %v for confirms", g, confirmTimeout)
+		if s.serviceGuaranteed() { // a node with a full disk may stop accepting messages
+			s.w.AddViolation("every publish is acked or nacked", "%v has waited %v for confirms", s, confirmTimeout)
 		}
-		g.Close()
+		s.Close()
 	})
 	return func() { timer.Stop() }
 }
 
-func (g *Session) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
+func (s *Session) publishBurst(f Flow, number *int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
 	for range max(f.Burst, 1) {
 		*number++
-		if err := g.publishOne(f, *number, rnd, confirms); err != nil {
+		if err := s.publishOne(f, *number, rnd, confirms); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (g *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
-	m, p := g.newMessage(f, number, rnd)
-	confirm, err := g.send(f, p)
+func (s *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.WaitGroup) error {
+	m, p := s.newMessage(f, number, rnd)
+	confirm, err := s.send(f, p)
 	if err != nil {
 		return err
 	}
 	confirms.Go(func() {
 		<-confirm.Done()
-		if ack := confirm.Acked(); ack || g.isOpen() {
-			g.w.recordConfirm(m, ack)
+		if ack := confirm.Acked(); ack || s.isOpen() {
+			s.w.recordConfirm(m, ack)
 		}
 	})
 	return nil
 }
 
 // newMessage creates and records a message of a flow.
-func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
+func (s *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
-		ID: fmt.Sprintf("%s/%v/%d", f.Queue, g, number), Queue: f.destination(),
-		Publisher: g.clientName(), Session: g.sessionNumber, Number: number, Node: g.node, SentAt: time.Now(),
+		ID: fmt.Sprintf("%s/%v/%d", f.Queue, s, number), Queue: f.destination(),
+		Publisher: s.clientName(), Session: s.sessionNumber, Number: number, Node: s.node, SentAt: time.Now(),
 		RejectsWhenFull: f.RejectsWhenFull, Delay: f.TTL,
 	}
 	size := f.Bytes
@@ -114,27 +114,27 @@ func (g *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp
 		p.Priority = m.Priority
 	}
 	if f.Deduplicated {
-		m.ID, m.Deduplicated = fmt.Sprintf("%s/%d", f.Queue, m.SentAt.UnixNano()/int64(g.w.scaleInterval(dedupKeyPeriod))), true
+		m.ID, m.Deduplicated = fmt.Sprintf("%s/%d", f.Queue, m.SentAt.UnixNano()/int64(s.w.scaleInterval(dedupKeyPeriod))), true
 		p.Headers[dedupeHeader] = m.ID
 	}
 	p.MessageId = m.ID
-	return g.w.RecordPublish(m), p
+	return s.w.RecordPublish(m), p
 }
 
 // send publishes p to the flow's exchange or queue.
-func (g *Session) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmation, error) {
-	exchange, key := "", g.w.Prefix+f.Queue
+func (s *Session) send(f Flow, p amqp091.Publishing) (*amqp091.DeferredConfirmation, error) {
+	exchange, key := "", s.w.Prefix+f.Queue
 	if f.Exchange != "" {
-		exchange, key = g.w.Prefix+f.Exchange, f.Queue
+		exchange, key = s.w.Prefix+f.Exchange, f.Queue
 	}
 	mandatory := !f.Deduplicated // a dropped duplicate reaches no queue
-	return g.Channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, mandatory, false, p)
+	return s.Channel.PublishWithDeferredConfirmWithContext(context.Background(), exchange, key, mandatory, false, p)
 }
 
 // watchReturns records each returned message as a violation, since all messages are routable.
-func (g *Session) watchReturns(returns <-chan amqp091.Return) {
+func (s *Session) watchReturns(returns <-chan amqp091.Return) {
 	for r := range returns {
-		g.w.recordReturn(r.MessageId)
-		g.w.AddViolation("declared queues are routable", "%s was returned to %v: %d %s", r.MessageId, g, r.ReplyCode, r.ReplyText)
+		s.w.recordReturn(r.MessageId)
+		s.w.AddViolation("declared queues are routable", "%s was returned to %v: %d %s", r.MessageId, s, r.ReplyCode, r.ReplyText)
 	}
 }

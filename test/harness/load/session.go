@@ -34,48 +34,48 @@ type Session struct {
 }
 
 // String returns the client name, node and session number.
-func (g *Session) String() string { return fmt.Sprintf("%s@%d#%d", g.name, g.node, g.sessionNumber) }
+func (s *Session) String() string { return fmt.Sprintf("%s@%d#%d", s.name, s.node, s.sessionNumber) }
 
 // clientName returns the name that is shared by all sessions of the client.
-func (g *Session) clientName() string { return fmt.Sprintf("%s@%d", g.name, g.node) }
+func (s *Session) clientName() string { return fmt.Sprintf("%s@%d", s.name, s.node) }
 
 // runClient calls runSession with a new session, and reconnects whenever it returns, until ctx is done.
 func (w *Workload) runClient(ctx context.Context, name string, node int, runSession func(*Session) error) {
 	for count := 0; ctx.Err() == nil; count++ {
-		g := &Session{w: w, name: name, sessionNumber: count, node: node}
-		if err := g.connect(); err == nil {
-			if err := runSession(g); err != nil && g.isOpen() {
-				w.t.Logf("%s %s: %v", FormatTime(time.Now()), g, err)
+		s := &Session{w: w, name: name, sessionNumber: count, node: node}
+		if err := s.connect(); err == nil {
+			if err := runSession(s); err != nil && s.isOpen() {
+				w.t.Logf("%s %s: %v", FormatTime(time.Now()), s, err)
 			}
 		}
-		g.Close()
+		s.Close()
 		Pause(ctx, redialPause)
 	}
 }
 
-func (g *Session) connect() error {
-	conn, err := amqp091.DialConfig(g.w.urls[g.node-1], amqp091.Config{
-		Heartbeat: g.w.Heartbeat, Dial: amqp091.DefaultDial(DialTimeout), Properties: amqp091.Table{"connection_name": g.String()},
+func (s *Session) connect() error {
+	conn, err := amqp091.DialConfig(s.w.urls[s.node-1], amqp091.Config{
+		Heartbeat: s.w.Heartbeat, Dial: amqp091.DefaultDial(DialTimeout), Properties: amqp091.Table{"connection_name": s.String()},
 	})
 	if err != nil {
 		return err
 	}
-	g.conn, g.openedAt = conn, time.Now()
+	s.conn, s.openedAt = conn, time.Now()
 	closed := conn.NotifyClose(make(chan *amqp091.Error, 1))
 	go func() {
 		if err := <-closed; err != nil {
-			g.checkClose("connection", err)
+			s.checkClose("connection", err)
 		}
 	}()
-	if g.Channel, err = conn.Channel(); err != nil {
+	if s.Channel, err = conn.Channel(); err != nil {
 		return err
 	}
-	chClosed := g.Channel.NotifyClose(make(chan *amqp091.Error, 1))
+	chClosed := s.Channel.NotifyClose(make(chan *amqp091.Error, 1))
 	go func() {
 		if err := <-chClosed; err != nil && !conn.IsClosed() {
 			Pause(context.Background(), redialPause) // the connection may be about to end
 			if !conn.IsClosed() {
-				g.checkClose("channel", err)
+				s.checkClose("channel", err)
 			}
 		}
 	}()
@@ -83,47 +83,47 @@ func (g *Session) connect() error {
 }
 
 // checkClose records a violation if no fault explains the unexpected close of a connection or channel.
-func (g *Session) checkClose(kind string, err *amqp091.Error) {
-	if g.closing.Load() {
+func (s *Session) checkClose(kind string, err *amqp091.Error) {
+	if s.closing.Load() {
 		return
 	}
-	from, now := g.recentWindow()
-	if !g.w.rules.MayClose(g.node, kind, err, from, now) {
-		g.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", kind, g, g.w.rules.Describe(g.node, from, now), err)
+	from, now := s.recentWindow()
+	if !s.w.rules.MayClose(s.node, kind, err, from, now) {
+		s.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", kind, s, s.w.rules.Describe(s.node, from, now), err)
 	}
 }
 
 // recentWindow returns the interval in which a fault could still affect the session.
-func (g *Session) recentWindow() (from, now time.Time) {
+func (s *Session) recentWindow() (from, now time.Time) {
 	now = time.Now()
-	if from = now.Add(-faultWindow); g.openedAt.After(from) {
-		from = g.openedAt
+	if from = now.Add(-faultWindow); s.openedAt.After(from) {
+		from = s.openedAt
 	}
 	return from, now
 }
 
 // serviceGuaranteed reports whether the node had to serve the session throughout recentWindow. A node that
 // was partitioned may lose its exclusive queues.
-func (g *Session) serviceGuaranteed() bool {
-	from, now := g.recentWindow()
-	return g.w.rules.Serves(g.node, from, now)
+func (s *Session) serviceGuaranteed() bool {
+	from, now := s.recentWindow()
+	return s.w.rules.Serves(s.node, from, now)
 }
 
-func (g *Session) isOpen() bool { return g.Channel != nil && !g.Channel.IsClosed() }
+func (s *Session) isOpen() bool { return s.Channel != nil && !s.Channel.IsClosed() }
 
 // Close closes the connection if it is still open.
-func (g *Session) Close() {
-	g.closing.Store(true)
-	if g.conn != nil {
-		_ = g.conn.CloseDeadline(time.Now().Add(closeTimeout)) // it may already be closed
+func (s *Session) Close() {
+	s.closing.Store(true)
+	if s.conn != nil {
+		_ = s.conn.CloseDeadline(time.Now().Add(closeTimeout)) // it may already be closed
 	}
 }
 
 // watchCancels records a violation if the node cancels the consumer without cause.
-func (g *Session) watchCancels(cancels <-chan string) {
+func (s *Session) watchCancels(cancels <-chan string) {
 	for tag := range cancels {
-		if !g.closing.Load() && g.serviceGuaranteed() {
-			g.w.AddViolation("consumers stay active", "consumer %s of %v was cancelled", tag, g)
+		if !s.closing.Load() && s.serviceGuaranteed() {
+			s.w.AddViolation("consumers stay active", "consumer %s of %v was cancelled", tag, s)
 		}
 	}
 }

@@ -13,44 +13,44 @@ const (
 )
 
 // publishTransactions publishes in transactions until publishing ends.
-func (g *Session) publishTransactions(f Flow, number *int, rnd *rand.Rand) error {
-	if err := g.Channel.Tx(); err != nil {
+func (s *Session) publishTransactions(f Flow, number *int, rnd *rand.Rand) error {
+	if err := s.Channel.Tx(); err != nil {
 		return err
 	}
-	go g.watchReturns(g.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
-	for g.w.publishCtx.Err() == nil {
-		if err := g.runTransaction(f, number, rnd); err != nil {
+	go s.watchReturns(s.Channel.NotifyReturn(make(chan amqp091.Return, 1)))
+	for s.w.publishCtx.Err() == nil {
+		if err := s.runTransaction(f, number, rnd); err != nil {
 			return err
 		}
-		g.waitForNextPublish(f, rnd)
+		s.waitForNextPublish(f, rnd)
 	}
 	return nil
 }
 
 // runTransaction publishes a few messages in one transaction, and commits or rolls it back.
-func (g *Session) runTransaction(f Flow, number *int, rnd *rand.Rand) error {
+func (s *Session) runTransaction(f Flow, number *int, rnd *rand.Rand) error {
 	var sent []*Message
 	rollback := rnd.Float64() < rollbackProbability
 	for range 1 + rnd.IntN(maxTxMessages) {
 		*number++
-		m, p := g.newMessage(f, *number, rnd)
-		g.w.Mu.Lock()
+		m, p := s.newMessage(f, *number, rnd)
+		s.w.Mu.Lock()
 		m.RolledBack = rollback
-		g.w.Mu.Unlock()
-		if _, err := g.send(f, p); err != nil {
+		s.w.Mu.Unlock()
+		if _, err := s.send(f, p); err != nil {
 			return err
 		}
 		sent = append(sent, m)
 	}
-	defer g.startConfirmTimer()()
+	defer s.startConfirmTimer()()
 	if rollback {
-		return g.Channel.TxRollback()
+		return s.Channel.TxRollback()
 	}
-	if err := g.Channel.TxCommit(); err != nil {
+	if err := s.Channel.TxCommit(); err != nil {
 		return err // outcome unknown
 	}
 	for _, m := range sent {
-		g.w.recordConfirm(m, true)
+		s.w.recordConfirm(m, true)
 	}
 	return nil
 }
@@ -63,7 +63,7 @@ type pendingAck struct {
 
 // commitLoop acknowledges deliveries in transactions. Each covers the deliveries that arrived during the
 // previous commit.
-func (g *Session) commitLoop(deliveries <-chan pendingAck) {
+func (s *Session) commitLoop(deliveries <-chan pendingAck) {
 	for first := range deliveries {
 		batch := []pendingAck{first}
 		for len(deliveries) > 0 {
@@ -73,22 +73,22 @@ func (g *Session) commitLoop(deliveries <-chan pendingAck) {
 			}
 			batch = append(batch, next)
 		}
-		if err := g.commitAcks(batch); err != nil {
+		if err := s.commitAcks(batch); err != nil {
 			continue // outcome unknown
 		}
-		g.w.Mu.Lock()
+		s.w.Mu.Lock()
 		for _, ack := range batch {
 			ack.record.AckedAt, ack.record.Committed = time.Now(), true
 		}
-		g.w.Mu.Unlock()
+		s.w.Mu.Unlock()
 	}
 }
 
-func (g *Session) commitAcks(batch []pendingAck) error {
+func (s *Session) commitAcks(batch []pendingAck) error {
 	for _, ack := range batch {
 		if err := ack.delivery.Ack(false); err != nil {
 			return err
 		}
 	}
-	return g.Channel.TxCommit()
+	return s.Channel.TxCommit()
 }

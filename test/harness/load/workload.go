@@ -98,13 +98,13 @@ func (w *Workload) StopConsuming() {
 
 // OpenSession opens an extra connection to a node. Its closing is never a violation.
 func (w *Workload) OpenSession(node int, name string) (*Session, error) {
-	g := &Session{w: w, name: name, node: node}
-	g.closing.Store(true)
-	err := g.connect()
+	s := &Session{w: w, name: name, node: node}
+	s.closing.Store(true)
+	err := s.connect()
 	if err != nil {
-		g.Close()
+		s.Close()
 	}
-	return g, err
+	return s, err
 }
 
 // newRand returns a random source for one client, so that its choices are independent of other clients.

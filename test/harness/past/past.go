@@ -169,41 +169,41 @@ type backoff struct {
 }
 
 // AddBackoff records that TCP backoff blocks a node's clients until the given time.
-func (p *Record) AddBackoff(node int, until time.Time) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.backoffs = append(p.backoffs, backoff{node, time.Now(), until})
+func (r *Record) AddBackoff(node int, until time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.backoffs = append(r.backoffs, backoff{node, time.Now(), until})
 }
 
 // AddEvent records an event, with the state of the nodes and links that results from it.
-func (p *Record) AddEvent(event string, nodes []Condition, links map[Link]Fault) {
+func (r *Record) AddEvent(event string, nodes []Condition, links map[Link]Fault) {
 	m := Moment{at: time.Now(), event: event, nodes: slices.Clone(nodes), links: links, effectiveConditions: make([]Condition, len(nodes))}
 	for i := 1; i < len(nodes); i++ {
 		m.effectiveConditions[i] = m.effectiveCondition(i)
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.moments = append(p.moments, m)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.moments = append(r.moments, m)
 }
 
 // ForEachMoment calls f for each moment that overlaps the interval.
-func (p *Record) ForEachMoment(from, to time.Time, f func(Moment)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for i, m := range p.moments {
+func (r *Record) ForEachMoment(from, to time.Time, f func(Moment)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for i, m := range r.moments {
 		if m.at.After(to) {
 			return
 		}
-		if i+1 == len(p.moments) || !p.moments[i+1].at.Before(from) {
+		if i+1 == len(r.moments) || !r.moments[i+1].at.Before(from) {
 			f(m)
 		}
 	}
 }
 
 // LastChange returns the time of the last event in the interval, or from if there was none.
-func (p *Record) LastChange(from, to time.Time) time.Time {
+func (r *Record) LastChange(from, to time.Time) time.Time {
 	at := from
-	p.ForEachMoment(from, to, func(m Moment) {
+	r.ForEachMoment(from, to, func(m Moment) {
 		if m.at.After(at) {
 			at = m.at
 		}
@@ -212,26 +212,26 @@ func (p *Record) LastChange(from, to time.Time) time.Time {
 }
 
 // ConditionsDuring returns the set of a node's conditions during the interval.
-func (p *Record) ConditionsDuring(node int, from, to time.Time) (c Condition) {
-	p.ForEachMoment(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
+func (r *Record) ConditionsDuring(node int, from, to time.Time) (c Condition) {
+	r.ForEachMoment(from, to, func(m Moment) { c |= m.effectiveConditions[node] })
 	return c
 }
 
 // ServesQueue reports whether a node's clients were guaranteed service from a queue with these replicas
 // throughout the interval.
-func (p *Record) ServesQueue(node int, replicas []int, from, to time.Time) bool {
+func (r *Record) ServesQueue(node int, replicas []int, from, to time.Time) bool {
 	ok := true
-	p.ForEachMoment(from, to, func(m Moment) {
+	r.ForEachMoment(from, to, func(m Moment) {
 		ok = ok && m.effectiveConditions[node]&^servingConditions == 0 && m.CanReplicate(node, replicas)
 	})
-	return ok && !p.cutOffFromClients(node, from, to)
+	return ok && !r.cutOffFromClients(node, from, to)
 }
 
 // AllQuorate reports whether, throughout the interval, every node ran and reached a majority, and no uncut
 // link lost packets.
-func (p *Record) AllQuorate(from, to time.Time) bool {
+func (r *Record) AllQuorate(from, to time.Time) bool {
 	ok := true
-	p.ForEachMoment(from, to, func(m Moment) {
+	r.ForEachMoment(from, to, func(m Moment) {
 		for _, c := range m.effectiveConditions[1:] {
 			ok = ok && c&^(Healthy|PartlyConnected|Draining) == 0
 		}
@@ -240,24 +240,24 @@ func (p *Record) AllQuorate(from, to time.Time) bool {
 }
 
 // String returns the history with one event per line.
-func (p *Record) String() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
+func (r *Record) String() string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var b strings.Builder
-	for _, m := range p.moments {
+	for _, m := range r.moments {
 		fmt.Fprintf(&b, "%s %s; nodes are %v\n", load.FormatTime(m.at), m.event, m.effectiveConditions[1:])
 	}
 	return b.String()
 }
 
 // cutOffFromClients reports whether clients could not reach a node at some point in the interval.
-func (p *Record) cutOffFromClients(node int, from, to time.Time) (cut bool) {
-	p.ForEachMoment(from, to, func(m Moment) {
+func (r *Record) cutOffFromClients(node int, from, to time.Time) (cut bool) {
+	r.ForEachMoment(from, to, func(m Moment) {
 		cut = cut || m.links[Link{From: Clients, To: node}] == Cut || m.links[Link{From: node, To: Clients}] == Cut
 	})
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return cut || slices.ContainsFunc(p.backoffs, func(w backoff) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return cut || slices.ContainsFunc(r.backoffs, func(w backoff) bool {
 		return w.node == node && !w.from.After(to) && !w.to.Before(from)
 	})
 }
@@ -267,22 +267,22 @@ const readDelayMax = 2 * time.Second
 
 // MayBeLate reports whether a delivery may have been buffered, in the client or in a frozen node, while the
 // cluster considered the node gone and reassigned the message.
-func (p *Record) MayBeLate(d *load.Delivery) bool {
-	return p.ConditionsDuring(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
+func (r *Record) MayBeLate(d *load.Delivery) bool {
+	return r.ConditionsDuring(d.Node, d.At.Add(-readDelayMax), d.At)&(Draining|Dead|Frozen) != 0
 }
 
 // MayClose implements load.Rules.
-func (p *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
-	c := p.ConditionsDuring(node, from, to)
-	return c&(Dead|Frozen|Draining|Joining) != 0 || p.cutOffFromClients(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
+func (r *Record) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
+	c := r.ConditionsDuring(node, from, to)
+	return c&(Dead|Frozen|Draining|Joining) != 0 || r.cutOffFromClients(node, from, to) || c&Minority != 0 && what == "channel" && err.Code == amqp091.InternalError
 }
 
 // Serves implements load.Rules.
-func (p *Record) Serves(node int, from, to time.Time) bool {
-	return p.ConditionsDuring(node, from, to)&^servingConditions == 0 && !p.cutOffFromClients(node, from, to)
+func (r *Record) Serves(node int, from, to time.Time) bool {
+	return r.ConditionsDuring(node, from, to)&^servingConditions == 0 && !r.cutOffFromClients(node, from, to)
 }
 
 // Describe implements load.Rules.
-func (p *Record) Describe(node int, from, to time.Time) string {
-	return p.ConditionsDuring(node, from, to).String()
+func (r *Record) Describe(node int, from, to time.Time) string {
+	return r.ConditionsDuring(node, from, to).String()
 }
