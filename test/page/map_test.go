@@ -18,7 +18,7 @@ func mapBox(id string) string {
 	return "[...document.querySelectorAll('.map-box')].find((x) => x.dataset.id === " + strconv.Quote(id) + ")"
 }
 
-// tenantQueues returns a definitions document with count queues that are bound to amq.direct.
+// tenantQueueDefinitions returns a definitions document with count queues bound to amq.direct.
 func tenantQueueDefinitions(count int) map[string]any {
 	var queues, bindings []map[string]any
 	for i := range count {

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// deadQueue is the queue index that stands for the dead-letter queue.
+	// deadLetterQueue is the queue index that stands for the dead-letter queue.
 	deadLetterQueue        = -1
 	slowConsumerPause      = 5 * time.Millisecond // after each delivery
 	earlyDisconnectDivisor = 50                   // in mode readThenDisconnect, a consumer disconnects after 1/50 of its deliveries

@@ -196,7 +196,7 @@ func (c *checker) checkDeleteAfterCount() {
 	}
 }
 
-// handoverMax is how long a link's previous node may keep its connections while it stops the link gracefully.
+// hostOverlapMax is how long a link's previous node may keep its connections during a graceful stop.
 const hostOverlapMax = 5 * time.Second
 
 // checkHosts checks that two nodes never run the same link for longer than hostOverlapMax, unless a fault

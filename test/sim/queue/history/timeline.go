@@ -89,6 +89,7 @@ func (c *Channel) String() string {
 
 func (o Outcome) String() string { return [...]string{"unknown", "done", "refused"}[o] }
 
+// String returns the name of the ending.
 func (e Ending) String() string {
 	return [...]string{"open", "cancelled", "cancelled by the broker", "closed", "crashed", "lost"}[e]
 }

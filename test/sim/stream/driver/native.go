@@ -77,8 +77,8 @@ func (n *nativeConn) nextCommand() (c wire.Command, err error) {
 	return c, err
 }
 
-// queryNumber queries a stored offset or a publisher's sequence, and records the response. The result is 0
-// for an unknown name.
+// queryOffsetOrSequence queries a stored offset or a publisher's sequence, and records the response. The result
+// is 0 for an unknown name.
 func (p *program) queryOffsetOrSequence(n *nativeConn, op model.NumberOp, name string, request wire.Request) (uint64, error) {
 	span := p.beginSpan()
 	response, err := n.Call(request)

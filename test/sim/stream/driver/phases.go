@@ -22,7 +22,7 @@ const (
 	awaitTimeout = 75 * time.Second
 )
 
-// errMissing is returned by readAll if the model still reports lost messages.
+// errMessagesMissing is returned by readAll if the model still reports lost messages.
 var errMessagesMissing = errors.New("messages are missing")
 
 // pollUntilSuccess calls try until it returns nil. After awaitTimeout, it returns the last error.
