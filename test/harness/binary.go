@@ -20,7 +20,6 @@ const (
 // With -short, tests that need the binary are skipped and nothing is built.
 func Main(m Runner) int { return runWithBinary(m.Run) }
 
-// runWithBinary builds the binary if necessary and calls run.
 func runWithBinary(run func() int) int {
 	flag.Parse()
 	if testing.Short() || os.Getenv(BinaryEnv) != "" {

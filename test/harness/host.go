@@ -27,7 +27,6 @@ func Loopback(t testing.TB) Host {
 	return Host{AMQP: ports.allocateAddress(t), HTTP: ports.allocateAddress(t), Cluster: ports.allocateAddress(t)}
 }
 
-// httpClient returns an HTTP client for a node on the host.
 func (h Host) httpClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: h.Dial}}
 }

@@ -71,7 +71,6 @@ func BuildRevision(t testing.TB, rev string, edits ...func(string) string) strin
 	return exe
 }
 
-// rewriteGoFiles applies edit to all Go files under dir.
 func rewriteGoFiles(t testing.TB, dir string, edit func(string) string) {
 	t.Helper()
 	changed := false

@@ -75,7 +75,6 @@ func (r *runTB) TempDir() string {
 	return dir
 }
 
-// runCleanups calls the cleanup functions in reverse order.
 func (r *runTB) runCleanups() {
 	for len(r.cleanups) > 0 {
 		last := len(r.cleanups) - 1

@@ -53,7 +53,6 @@ func (b *browser) checkAccessibility(address string) {
 	}
 }
 
-// axString returns an accessibility value as a string.
 func axString(v *accessibility.Value) string {
 	if v == nil {
 		return ""

@@ -110,7 +110,6 @@ func (b *browser) waitUntil(expression string) {
 	}, b.pageText)
 }
 
-// pageText returns the page's visible text.
 func (b *browser) pageText() string {
 	s, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.body.innerText"))
 	if err != nil {
@@ -119,7 +118,6 @@ func (b *browser) pageText() string {
 	return s
 }
 
-// waitForText waits until the page contains text.
 func (b *browser) waitForText(text string) {
 	b.t.Helper()
 	b.waitUntil("document.body.innerText.includes(" + strconv.Quote(text) + ")")

@@ -8,7 +8,6 @@ import (
 	"warren/test/harness"
 )
 
-// object is a JSON object of the HTTP API.
 type object = map[string]any
 
 func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {

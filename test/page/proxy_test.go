@@ -58,7 +58,6 @@ func startNginx(t *testing.T, locations string) string {
 	return "http://" + proxyHost + ":" + port
 }
 
-// urlWithProxyHost returns a local server's URL with proxyHost as the host.
 func urlWithProxyHost(s *httptest.Server) string {
 	return strings.Replace(s.URL, "127.0.0.1", proxyHost, 1)
 }

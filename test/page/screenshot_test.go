@@ -162,7 +162,6 @@ func (b *browser) captureViews(dir string, names []string) {
 	}
 }
 
-// captureScreenshot returns the viewport as a PNG.
 func (b *browser) captureScreenshot() []byte {
 	b.t.Helper()
 	picture, err := chromedp.Run(b.tab, chromedp.CaptureScreenshot())

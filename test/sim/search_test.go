@@ -24,7 +24,6 @@ const (
 	violationsShown = 3
 )
 
-// searchStats counts the schedules of a search.
 type searchStats struct {
 	sync.Mutex
 	started, schedules, messages, failures int

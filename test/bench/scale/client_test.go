@@ -30,7 +30,6 @@ func sequenceOf(body []byte) int {
 // confirmWindow is the maximum number of unconfirmed messages per publisher.
 const confirmWindow = 2000
 
-// publisher publishes with confirms.
 type publisher struct {
 	t         *testing.T
 	ch        *amqp091.Channel

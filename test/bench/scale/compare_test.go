@@ -104,7 +104,6 @@ func selectScenarios(t *testing.T, names string) (chosen []scenario) {
 	return chosen
 }
 
-// loadTime returns how long one load lasts.
 func loadTime(t *testing.T) time.Duration {
 	duration, err := time.ParseDuration(cmp.Or(os.Getenv(timeEnv), defaultLoadTime.String()))
 	if err != nil {
@@ -113,7 +112,6 @@ func loadTime(t *testing.T) time.Duration {
 	return duration
 }
 
-// startClusterWith starts a cluster of the binary exe.
 func startClusterWith(t *testing.T, exe string) *harness.Cluster {
 	c := harness.New(t, nodes, nodeFlags()...)
 	for i := range nodes {

@@ -17,7 +17,6 @@ import (
 	"warren/test/harness"
 )
 
-// meter measures the resource usage of a cluster's nodes.
 type meter struct {
 	t *testing.T
 	c *harness.Cluster
@@ -142,7 +141,6 @@ func (m *meter) awaitReady(n *harness.Node) {
 	}
 }
 
-// reportGoal prints a measurement next to its goal.
 func (m *meter) reportGoal(what, got, want string, met bool) {
 	verdict := "held"
 	if !met {
@@ -156,7 +154,6 @@ func (m *meter) logf(format string, args ...any) {
 	fmt.Printf("%s  %s\n", time.Now().Format(time.TimeOnly), fmt.Sprintf(format, args...))
 }
 
-// formatMiB formats per-node byte counts in MiB.
 func formatMiB(bytes [nodes]int64) string {
 	var out []string
 	for _, b := range bytes {

@@ -49,7 +49,6 @@ func (s subscription) queueName() string {
 	return queueName(s.queue)
 }
 
-// consumer is a connection with subscriptions.
 type consumer struct {
 	run                  *run
 	node                 int
@@ -230,7 +229,6 @@ func (c *consumer) applyReadMode(ctx context.Context, received int, wasDraining 
 	return nil
 }
 
-// flushAcks sends the pending acknowledgements.
 func (c *consumer) flushAcks() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -93,7 +93,6 @@ func (l *Load) fields() []field {
 	}
 }
 
-// defaultLoad returns the load in which every field has its default.
 func defaultLoad() (l Load) {
 	for _, f := range l.fields() {
 		if f.number != nil {

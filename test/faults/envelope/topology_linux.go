@@ -20,10 +20,8 @@ const (
 	topologyWorkers = 12 // connections that declare, purge or delete queues at once
 )
 
-// object is a JSON object of the HTTP API.
 type object = map[string]any
 
-// sourceVHost returns the vhost of the publishers.
 func (l Load) sourceVHost() string {
 	if l.Link != none {
 		return linkVHost

@@ -91,7 +91,6 @@ func (t *messageTracker) describeMissing(removed removalCounts) string {
 	return fmt.Sprintf("%d deliveries are missing in %d of %d queues or readers, and %d arrived; %s", total, sinks, len(t.arrivedBySink), t.arrivalCount.Load(), example)
 }
 
-// orderChecker checks the deliveries of one connection.
 type orderChecker struct {
 	load        Load
 	nextNumbers map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order

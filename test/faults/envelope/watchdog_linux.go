@@ -42,7 +42,6 @@ func countedTime(interval, used, waited time.Duration) time.Duration {
 	return max(interval-waited, time.Duration(float64(interval)*float64(used)/float64(used+waited)))
 }
 
-// watchMemory fails the run if a node exceeds its memory.
 func (r *run) watchMemory() {
 	for sleep(r.ctx, memoryPeriod) {
 		for _, n := range r.nodes {

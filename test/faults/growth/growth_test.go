@@ -73,7 +73,6 @@ func ctl(t *testing.T, c *harness.Cluster, args ...string) {
 	}
 }
 
-// growCluster starts nodes until the cluster has the given size.
 func growCluster(t *testing.T, c *harness.Cluster, nodes int) {
 	t.Helper()
 	st, err := c.Status(1)

@@ -136,7 +136,6 @@ func (p *publishers) start(urls []string) {
 	}
 }
 
-// measureRate measures the confirms per second over the given duration.
 func (p *publishers) measureRate(duration time.Duration) float64 {
 	before := p.confirmed.Load()
 	load.Pause(p.t.Context(), duration)

@@ -148,7 +148,6 @@ func startPublisher(t *testing.T, url string, first int) (stop func() int) {
 	}
 }
 
-// deliveryCounter counts the messages at the destination.
 type deliveryCounter struct {
 	mu           sync.Mutex
 	copies       map[string]int // by body

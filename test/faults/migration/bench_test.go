@@ -71,7 +71,6 @@ func newTestbed(t *testing.T) *testbed {
 	return b
 }
 
-// callSourceAPI calls the source's management API.
 func (b *testbed) callSourceAPI(method, path string, body any) {
 	b.t.Helper()
 	login := b.sourceAMQP[0].User

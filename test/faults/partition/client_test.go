@@ -15,7 +15,6 @@ const (
 	confirmTimeout = 45 * time.Second // measured from the cluster's recovery
 )
 
-// testbed adds client helpers to nemesis.Testbed.
 type testbed struct {
 	*nemesis.Testbed
 	t         *testing.T
@@ -73,7 +72,6 @@ func (p *publisher) send(id, exchange, key string, mandatory bool, queues ...str
 	p.sent = append(p.sent, sentMessage{id, queues, confirm})
 }
 
-// awaitConfirms waits until all messages are confirmed.
 func (p *publisher) awaitConfirms() {
 	p.t.Helper()
 	for _, m := range p.sent {

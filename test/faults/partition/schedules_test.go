@@ -49,7 +49,6 @@ type series struct {
 	outcomes nemesis.Table
 }
 
-// newSeries configures a series from the environment.
 func newSeries(t *testing.T) *series {
 	s := &series{nodes: envInt(nodesEnv, 3), count: envInt(seedsEnv, 0), firstSeed: envInt(seedEnv, 0), deadline: time.Now().Add(defaultDuration)}
 	if s.firstSeed == 0 {

@@ -101,14 +101,12 @@ func (d *disk) endSync(thread int) {
 	s.node.syncedChanges = max(s.node.syncedChanges, s.changes)
 }
 
-// crashImageWriter writes the files that survive a simulated crash.
 type crashImageWriter struct {
 	loss  lossMode
 	r     *rand.Rand
 	paths map[*inode]string // output path of each surviving inode
 }
 
-// writeCrashImage writes to dir the files that survive a crash.
 func (d *disk) writeCrashImage(dir string, l lossMode, r *rand.Rand) error {
 	c := crashImageWriter{l, r, map[*inode]string{}}
 	return c.writeDir(d.root, dir)

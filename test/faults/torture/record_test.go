@@ -25,7 +25,6 @@ const tracedNodeScript = `#!/bin/sh
 exec strace -D -f --seccomp-bpf -ttt -y -s 16777216 -e trace=%s -o '%s'/"$3.$$" '%s' "$@"
 `
 
-// confirmedMessage is a message and the time of its confirm.
 type confirmedMessage struct {
 	body string
 	at   time.Time

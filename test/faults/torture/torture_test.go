@@ -87,7 +87,6 @@ func runCrashTest(t *testing.T, n int, scenario func(*recorder), flags ...string
 	t.Logf("tested %d of %d crash points", tried, len(crashTimes))
 }
 
-// crashPoint is the time of a crash and its loss mode.
 type crashPoint struct {
 	at   time.Time
 	loss lossMode

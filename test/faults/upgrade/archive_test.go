@@ -30,7 +30,6 @@ func isExcluded(name string) bool {
 	return slices.ContainsFunc(excludedFiles, func(pattern string) bool { ok, _ := filepath.Match(pattern, name); return ok })
 }
 
-// pack archives a data directory.
 func pack(t testing.TB, dir, archive string) {
 	t.Helper()
 	var buf bytes.Buffer
@@ -97,7 +96,6 @@ func packFile(w *tar.Writer, name string, b []byte) error {
 	return nil
 }
 
-// unpack extracts an archive into dir.
 func unpack(t testing.TB, archive, dir string) {
 	t.Helper()
 	f, err := os.Open(archive)

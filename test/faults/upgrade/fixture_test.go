@@ -53,7 +53,6 @@ func TestMakeFixtures(t *testing.T) {
 	pack(t, dir, fixturePath(rev, "killed"))
 }
 
-// fixturePath returns the path of a fixture archive.
 func fixturePath(rev, suffix string) string {
 	return filepath.Join("testdata", rev+"."+suffix+archiveExt)
 }
@@ -238,7 +237,6 @@ func (f *fixtureBuilder) leaveUnacked() {
 	}
 }
 
-// awaitSnapshots waits until each group has a snapshot.
 func (f *fixtureBuilder) awaitSnapshots() {
 	f.t.Helper()
 	groupsWithoutSnapshot := func() (groups []string) {

@@ -21,7 +21,6 @@ import (
 // manifestFile is stored next to the data directory in an archive.
 const manifestFile = "stock.json"
 
-// manifest describes the expected contents of a data directory.
 type manifest struct {
 	Definitions json.RawMessage              // as exported by the original build
 	Queues      map[string][]expectedMessage // messages of each durable queue, in order
@@ -67,7 +66,6 @@ func readManifest(t testing.TB, dir string) (s *manifest) {
 	return s
 }
 
-// exportDefinitions returns a node's definitions.
 func exportDefinitions(t testing.TB, n *harness.Node) json.RawMessage {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "definitions.json")

@@ -107,7 +107,6 @@ func (r *rollingRun) featureLevel(node int) int {
 	return st.Level
 }
 
-// awaitLevel waits until all nodes use a feature level.
 func (r *rollingRun) awaitLevel(level int) {
 	r.t.Helper()
 	harness.Await(r.t, fmt.Sprintf("the cluster uses feature level %d", level), func() bool {

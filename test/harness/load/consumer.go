@@ -77,7 +77,6 @@ func (s *Session) settle(f Flow, d amqp091.Delivery, record *Delivery, rnd *rand
 	settle()
 }
 
-// pollQueue polls the flow's queue with basic.get.
 func (s *Session) pollQueue(f Flow) error {
 	for s.w.consumeCtx.Err() == nil {
 		requestedAt := time.Now()

@@ -127,7 +127,6 @@ func (j *Journal) RecordPublish(m *Message) *Message {
 	return m
 }
 
-// recordConfirm records the broker's ack or nack of a message.
 func (j *Journal) recordConfirm(m *Message, ack bool) {
 	j.Mu.Lock()
 	defer j.Mu.Unlock()

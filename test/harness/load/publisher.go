@@ -89,7 +89,6 @@ func (s *Session) publishOne(f Flow, number int, rnd *rand.Rand, confirms *sync.
 	return nil
 }
 
-// newMessage creates and records a message of a flow.
 func (s *Session) newMessage(f Flow, number int, rnd *rand.Rand) (*Message, amqp091.Publishing) {
 	m := &Message{
 		ID: fmt.Sprintf("%s/%v/%d", f.Queue, s, number), Queue: f.destination(),

@@ -12,7 +12,6 @@ const (
 	rollbackProbability = 0.2
 )
 
-// publishTransactions publishes in transactions until publishing ends.
 func (s *Session) publishTransactions(f Flow, number *int, rnd *rand.Rand) error {
 	if err := s.Channel.Tx(); err != nil {
 		return err
@@ -55,7 +54,6 @@ func (s *Session) runTransaction(f Flow, number *int, rnd *rand.Rand) error {
 	return nil
 }
 
-// pendingAck is a delivery that has not been acknowledged yet.
 type pendingAck struct {
 	record   *Delivery
 	delivery amqp091.Delivery

@@ -23,7 +23,6 @@ func (b *Testbed) applyLinks() {
 	}
 }
 
-// nodesCutFromClients returns the nodes that clients cannot reach.
 func (n *network) nodesCutFromClients() (nodes []int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -69,7 +69,6 @@ func shiftClock(pid int, ahead time.Duration) error {
 	return err
 }
 
-// findVDSO returns the address range of a process's vDSO.
 func findVDSO(pid int) (begin, end int64, err error) {
 	maps, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
 	if err != nil {
@@ -84,7 +83,6 @@ func findVDSO(pid int) (begin, end int64, err error) {
 	return 0, 0, fmt.Errorf("process %d has no vDSO", pid)
 }
 
-// findClockGettime returns the offset of clock_gettime in the vDSO.
 func findClockGettime(code []byte) (int, error) {
 	file, err := elf.NewFile(bytes.NewReader(code))
 	if err != nil {

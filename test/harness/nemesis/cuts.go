@@ -18,7 +18,6 @@ func randDuration(rnd *rand.Rand, fromMs, toMs int) time.Duration {
 	return time.Duration(fromMs+rnd.IntN(toMs-fromMs+1)) * time.Millisecond
 }
 
-// randCut returns Dropped or Refused at random.
 func randCut(rnd *rand.Rand) Verdict { return []Verdict{Dropped, Refused}[rnd.IntN(2)] }
 
 // isolateNode returns a schedule that cuts one node off from the others.

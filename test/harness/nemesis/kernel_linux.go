@@ -22,7 +22,6 @@ func mountNetnsDir() error {
 	return unix.Mount("none", namesDir, "tmpfs", 0, "")
 }
 
-// mountDisk mounts a size-limited tmpfs on dir.
 func mountDisk(dir string, mib int) error {
 	return unix.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprintf("size=%dm,mode=700", mib))
 }

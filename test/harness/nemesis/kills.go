@@ -7,7 +7,6 @@ import (
 	"warren/test/harness/fault"
 )
 
-// killFor kills a node and restarts it after d.
 func (r *Run) killFor(d time.Duration, node int) {
 	r.t.Helper()
 	r.Kill(node)
@@ -15,7 +14,6 @@ func (r *Run) killFor(d time.Duration, node int) {
 	r.Start(node)
 }
 
-// freezeFor freezes a node for d.
 func (r *Run) freezeFor(d time.Duration, node int) {
 	r.t.Helper()
 	r.Freeze(node)
@@ -144,7 +142,6 @@ func killInTurn(r *Run, rnd *rand.Rand) {
 	}
 }
 
-// stopInTurn gracefully restarts each node in turn.
 func stopInTurn(r *Run, _ *rand.Rand) {
 	for _, i := range r.AllNodes() {
 		r.awaitService("all nodes are up")

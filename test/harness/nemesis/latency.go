@@ -73,7 +73,6 @@ type rules struct {
 // heartbeatMissDelay is the machine latency above which heartbeats may be missed without any fault.
 const heartbeatMissDelay = time.Second
 
-// MayClose implements load.Rules.
 func (r rules) MayClose(node int, what string, err *amqp091.Error, from, to time.Time) bool {
 	latency, _ := r.latencyMonitor.maxLatency(span{from, to})
 	return r.Record.MayClose(node, what, err, from, to) || latency > heartbeatMissDelay && strings.Contains(err.Reason, "i/o timeout")
@@ -91,7 +90,6 @@ func (n *network) dialEcho(from, host int) net.Conn {
 	return dialEchoServer(n.t, n.address(host)+":"+echoPort, func(do func() error) error { return runOn(host, do) }, func(do func() error) error { return runOn(from, do) })
 }
 
-// dialLoopbackEcho returns a connection to an echo server on loopback.
 func dialLoopbackEcho(t testing.TB) net.Conn {
 	t.Helper()
 	runLocally := func(do func() error) error { return do() }

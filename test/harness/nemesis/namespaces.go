@@ -61,7 +61,6 @@ func MissingRequirement() string {
 // host, so runs can be concurrent.
 type namespaceRunner struct{ m harness.Runner }
 
-// Run implements harness.Runner.
 func (e namespaceRunner) Run() int {
 	if testing.Short() {
 		return e.m.Run()
@@ -101,7 +100,6 @@ func (e namespaceRunner) Run() int {
 	return 1
 }
 
-// removePassedTests removes the directories of all tests that did not fail.
 func removePassedTests(dir string) {
 	tests, _ := os.ReadDir(dir)
 	for _, test := range tests {

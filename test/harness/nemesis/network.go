@@ -182,7 +182,6 @@ func (n *network) set(links map[Link]Verdict) {
 	wg.Wait()
 }
 
-// heal restores all links.
 func (n *network) heal() { n.t.Helper(); n.set(nil) }
 
 // execPrefix returns the command prefix that runs a command on a host.

@@ -122,7 +122,6 @@ func (r *Run) pickOther(rnd *rand.Rand, except int) int {
 	return (except+rnd.IntN(r.nodeCount-1))%r.nodeCount + 1
 }
 
-// drainAndRevive drains a node and revives it.
 func drainAndRevive(r *Run, rnd *rand.Rand) {
 	x, _, _ := r.pickNodes(rnd)
 	r.conditions[x] = past.Draining

@@ -24,7 +24,6 @@ const (
 	healthPollInterval = 250 * time.Millisecond
 )
 
-// span is a time interval.
 type span struct{ from, to time.Time }
 
 // Schedule is one fault scenario, run with clients at every node.

@@ -159,7 +159,6 @@ func slowLinks(r *Run, rnd *rand.Rand) {
 	r.Pause(randDuration(rnd, 7000, 12000))
 }
 
-// isolateWithSlowLinks isolates one node while all links are delayed.
 func isolateWithSlowLinks(r *Run, rnd *rand.Rand) {
 	defer r.delayLinks(randSiteDelay(rnd))()
 	r.Pause(2 * time.Second)

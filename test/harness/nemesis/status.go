@@ -19,7 +19,6 @@ func (b *Testbed) healthProblem() string {
 	return harness.HealthProblem(nodes)
 }
 
-// nodeNumbers maps node IDs to node numbers.
 func nodeNumbers(st api.Status) map[string]int {
 	node := map[string]int{}
 	for _, m := range st.Members {

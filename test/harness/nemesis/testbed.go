@@ -170,7 +170,6 @@ func (b *Testbed) SetLinks(description string, v Verdict, links ...Link) {
 	b.recordEvent("%s: %v", description, v)
 }
 
-// heal restores all links.
 func (b *Testbed) heal() {
 	b.t.Helper()
 	clear(b.links)

@@ -24,7 +24,6 @@ import (
 // containerTimeout bounds the lifetime of a container.
 const containerTimeout = 2 * time.Minute
 
-// image is an unpacked image.
 type image struct {
 	root   string
 	Config struct {
@@ -83,7 +82,6 @@ func unpackImage(t *testing.T) *image {
 	return im
 }
 
-// newVolume creates a host directory with the given owner.
 func newVolume(t *testing.T, owner int) string {
 	dir := t.TempDir()
 	must(t, cmp.Or(os.Chmod(dir, 0o755), os.Chown(dir, owner, owner)))

@@ -30,7 +30,6 @@ func (l *lab) createClusterWithMessages() {
 	l.publish("node1", guestURL, "orders")
 }
 
-// addNode installs a new machine and joins it to node1's cluster.
 func (l *lab) addNode(name string) {
 	l.t.Helper()
 	l.install(name)

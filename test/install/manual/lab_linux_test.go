@@ -225,7 +225,6 @@ func (r *sectionRunner) try(b block, names []string) error {
 	return nil
 }
 
-// runInTurn runs the next block on one machine after the other.
 func (r *sectionRunner) runInTurn(names ...string) *sectionRunner {
 	r.lab.t.Helper()
 	blocks := r.blocks

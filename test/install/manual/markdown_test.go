@@ -25,7 +25,6 @@ var (
 	htmlIDPattern   = regexp.MustCompile(`<\w+ [^>]*\b(?:id|name)="([^"]+)"`)
 )
 
-// page is a Markdown file.
 type page struct {
 	path    string   // relative to the repository's root
 	prose   string   // the text with code blocks and comments blanked out, so that line numbers are preserved
@@ -35,7 +34,6 @@ type page struct {
 	generated bool
 }
 
-// block is a code block.
 type block struct {
 	page     string
 	line     int    // of its first line of code
@@ -47,7 +45,6 @@ type block struct {
 
 func (b block) String() string { return fmt.Sprintf("%s:%d", b.page, b.line) }
 
-// repository returns the files of the repository.
 func repository(t *testing.T) fs.FS { return os.DirFS(doctest.Root(t)) }
 
 // listFiles lists the files under dir recursively. It skips build output and installed dependencies.
@@ -87,7 +84,6 @@ func readPages(t *testing.T, root fs.FS) (pages []*page) {
 	return pages
 }
 
-// findPage returns the page with a path, or nil.
 func findPage(pages []*page, name string) *page {
 	if i := slices.IndexFunc(pages, func(p *page) bool { return p.path == name }); i >= 0 {
 		return pages[i]
@@ -157,7 +153,6 @@ func blankMatches(pattern *regexp.Regexp, text string) string {
 	})
 }
 
-// lineAt returns the number of the line that contains an offset.
 func lineAt(text string, offset int) int { return 1 + strings.Count(text[:offset], "\n") }
 
 // addAnchor gives a heading its anchor as GitHub does: lower case, without punctuation, with

@@ -149,7 +149,6 @@ func (l *lab) wantError(action string, err error) {
 	}
 }
 
-// awaitScript waits until a script succeeds on a machine.
 func (l *lab) awaitScript(name, script string) {
 	l.t.Helper()
 	l.eventually(func() error {

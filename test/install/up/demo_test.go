@@ -24,7 +24,6 @@ func getJSON(base int, path string, result any) bool {
 	return resp.StatusCode == http.StatusOK && json.NewDecoder(resp.Body).Decode(result) == nil
 }
 
-// demoClients returns the node of each named connection.
 func demoClients(base int) map[string]string {
 	var connections []struct {
 		Name string `json:"user_provided_name"`

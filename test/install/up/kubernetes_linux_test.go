@@ -104,7 +104,6 @@ func newKubelet(t *testing.T) *kubelet {
 	}
 }
 
-// pod is a pod of the StatefulSet.
 type pod struct {
 	*kubelet
 	t   *testing.T
@@ -113,7 +112,6 @@ type pod struct {
 	cmd *exec.Cmd
 }
 
-// newPod prepares pod i with an empty volume.
 func (k *kubelet) newPod(t *testing.T, i int) *pod {
 	t.Helper()
 	p := &pod{kubelet: k, t: t, ip: fmt.Sprintf("127.0.0.%d", i+1)}
@@ -159,7 +157,6 @@ func (p *pod) start() {
 	})
 }
 
-// kill kills the process if it is still running.
 func (p *pod) kill() {
 	_ = p.cmd.Process.Kill()
 	_ = p.cmd.Wait()
@@ -196,7 +193,6 @@ func (p *pod) awaitProbe(probe probe) {
 	harness.Await(p.t, p.ip+" passes "+probe.HTTPGet.Path, func() bool { return p.passesProbe(probe) }, nil)
 }
 
-// preStop runs the preStop hook with extra arguments.
 func (p *pod) preStop(ctx context.Context, extraArgs ...string) error {
 	c := exec.CommandContext(ctx, harness.Binary(p.t), append(p.Lifecycle.PreStop.Exec.Command[1:], extraArgs...)...)
 	c.Env = p.env

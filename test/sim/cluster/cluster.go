@@ -218,7 +218,6 @@ func (c *Cluster) sleep(d time.Duration) bool {
 	return c.ctx.Err() == nil
 }
 
-// waitClosed reports whether done is closed within d.
 func waitClosed(done <-chan struct{}, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

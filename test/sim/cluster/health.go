@@ -27,7 +27,6 @@ func (c *Cluster) Heal() error {
 	return c.awaitHealth(healTimeout)
 }
 
-// awaitHealth polls until the cluster is healthy.
 func (c *Cluster) awaitHealth(limit time.Duration) error {
 	var committed map[uint64]uint64
 	for start := time.Now(); ; {

@@ -64,7 +64,6 @@ func (c *Cluster) injectNow(f fault.Fault) {
 	}
 }
 
-// beginFault records the beginning of a fault.
 func (c *Cluster) beginFault(f fault.Fault) *disturbance {
 	d := &disturbance{Disturbance: fault.Disturbance{Fault: f, From: time.Now(), LosesData: f.Kind == fault.Recover}}
 	if f.Kind == fault.ClockJump {

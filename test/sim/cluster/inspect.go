@@ -96,7 +96,6 @@ func (c *Cluster) reportLocked(format string, args ...any) {
 	}
 }
 
-// report records a violation.
 func (c *Cluster) report(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -157,7 +157,6 @@ func (c *Cluster) startProcess(m *machine) {
 	})
 }
 
-// handleReturn handles the return of node.Run.
 func (c *Cluster) handleReturn(m *machine, p *process, err error) {
 	c.mu.Lock()
 	graceful := m.process == p && p.stopping && err == nil && !p.disk.faulted()
@@ -289,7 +288,6 @@ func (c *Cluster) retire(machines ...*machine) {
 	c.members = slices.DeleteFunc(c.members, func(m *machine) bool { return m.retired })
 }
 
-// runningProcess returns the process of a machine, or nil.
 func (c *Cluster) runningProcess(m *machine) *process {
 	c.mu.Lock()
 	defer c.mu.Unlock()

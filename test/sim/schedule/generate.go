@@ -139,7 +139,6 @@ func (g *generator) addCluster(w Workload) {
 	g.Clusters = append(g.Clusters, c)
 }
 
-// toSteps returns pointers to the elements of steps.
 func toSteps[S any, P interface {
 	*S
 	Step

@@ -10,7 +10,6 @@ import (
 	streamops "warren/test/sim/stream/ops"
 )
 
-// indexesOf returns the indexes of the steps of type S that match.
 func indexesOf[S Step](g *generator, match func(S) bool) (indexes []int) {
 	for i, step := range g.Steps {
 		if s, ok := step.(S); ok && match(s) {

@@ -64,7 +64,6 @@ const (
 	memoryMax    = 2 << 30
 )
 
-// response is a worker's reply to the pool.
 type response struct {
 	Result Result
 	Last   bool // the worker takes no more jobs

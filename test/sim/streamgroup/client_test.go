@@ -112,7 +112,6 @@ func (f *fixture) listRows(columns, verb string, words ...string) string {
 	return strings.Join(rows, "; ")
 }
 
-// leader returns the node that leads a stream.
 func (f *fixture) leader(stream string) (node int) {
 	var q struct{ Leader string }
 	_, response := f.request(1, "GET", "/api/queues/%2F/"+stream, "")
@@ -148,7 +147,6 @@ func (f *fixture) publish(node int, stream string) {
 	<-time.After(2 * time.Second)
 }
 
-// publishConfirmed publishes a message, and waits for its confirm.
 func (f *fixture) publishConfirmed(node int, stream string) {
 	c := f.connect(node)
 	must(c.Call(&wire.DeclarePublisher{Stream: stream}))

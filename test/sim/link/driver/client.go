@@ -145,12 +145,10 @@ func (p *program) receiveDelivery(s *remote.Session, d *model.Delivery) error {
 	return nil
 }
 
-// callMethods calls methods on a new connection.
 func (p *program) callMethods(side, node int, methods ...wire.Method) error {
 	return remote.CallOnce(p.Clusters[side], node, p.vhost, methods...)
 }
 
-// queueArguments returns the arguments with which q is declared.
 func (p *program) queueArguments(q ops.Place) (args mq.Table) {
 	addIf := func(present bool, key string, value any) {
 		if present {

@@ -85,13 +85,11 @@ func (w *workload) nodeNumbers(side int) (numbers []int) {
 	return numbers
 }
 
-// Start implements runner.Workload.
 func (w *workload) Start(step schedule.Step) (wait func()) {
 	s := step.(*ops.Step)
 	return w.programs[s.Program].startStep(*s)
 }
 
-// Wait implements runner.Workload.
 func (w *workload) Wait() { w.runningSteps.Wait() }
 
 // Verify checks that each link forwards its backlog and new messages, and then deletes its vhosts.
@@ -109,7 +107,6 @@ func (w *workload) Verify() bool {
 // TearDown does nothing, because Verify stops all clients.
 func (w *workload) TearDown(bool) {}
 
-// Report implements runner.Workload.
 func (w *workload) Report(result *search.Result) {
 	if w.setUpErr != nil {
 		result.Add(model.Progress, w.setUpErr.Error())

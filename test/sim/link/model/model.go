@@ -43,7 +43,6 @@ func (c *checker) addViolation(property, format string, args ...any) {
 	c.violations = append(c.violations, Violation{property, fmt.Sprintf(format, args...)})
 }
 
-// deliveriesOn returns the deliveries of a message on a route.
 func (c *checker) deliveriesOn(m *Message, r route) []*Delivery {
 	return slices.DeleteFunc(slices.Clone(c.deliveries[m.ID]), func(d *Delivery) bool { return !slices.Contains(r.places, d.Place) })
 }

@@ -21,7 +21,6 @@ type route struct {
 	crossesLink bool
 }
 
-// routes returns the routes that a message can take.
 func (h *History) routes(m *Message) (routes []route) {
 	p := &h.Program
 	for _, q := range p.Queues() {
@@ -102,7 +101,6 @@ func (h *History) bindingsMayHaveBeenRemoved(m *Message, r route) bool {
 		r.crossesLink && h.hasRequest(ops.DeleteLink, func(d *Request) bool { return d.Scheduled }))
 }
 
-// mustArrive reports whether a message must arrive on a route.
 func (c *checker) mustArrive(m *Message, r route) bool {
 	p := &c.Program
 	unreliable := c.bindingsMayHaveBeenRemoved(m, r) || r.crossesLink && c.mayLoseMessages()

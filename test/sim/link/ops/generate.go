@@ -94,7 +94,6 @@ func (g generator) fillShovel(p *Program) {
 	}
 }
 
-// randomStep returns a random client or operator step for p.
 func (g generator) randomStep(p *Program) Step {
 	ops := []Op{Publish, Publish, Publish, Publish, Publish, Publish, Consume, Consume, MoveQueue}
 	if p.Kind != Migration {

@@ -26,7 +26,6 @@ type savedQueue struct {
 	piece *backup.Piece
 }
 
-// makeBackup downloads a backup and records its messages.
 func (d *Driver) makeBackup(node int, r *history.Request) error {
 	file, err := d.doHTTP(node, http.MethodPost, api.BackupPath+"?rate=0", nil, adminUser, adminPassword)
 	if err != nil {

@@ -20,7 +20,6 @@ import (
 // loginPause is the interval between the attempts of a login step.
 const loginPause = 40 * time.Millisecond
 
-// runCommand performs an operator's command and records it.
 func (d *Driver) runCommand(s ops.Step) {
 	d.mu.Lock()
 	r := d.recordRequest(s, nil)

@@ -108,7 +108,6 @@ func (c *connection) dial(stompVersion, user, password string) (err error) {
 // write ignores errors, because the reader detects a failed socket.
 func (c *connection) write(b []byte) { _, _ = c.socket.Write(b) }
 
-// readLoop handles frames until the connection ends.
 func (c *connection) readLoop() {
 	d := c.driver
 	for {

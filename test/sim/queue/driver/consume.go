@@ -132,7 +132,6 @@ func (ch *channel) recoverUnsettled(s ops.Step) {
 	})
 }
 
-// handleContent handles a header or body frame.
 func (ch *channel) handleContent(f wire.Frame) error {
 	in := &ch.incoming
 	switch {

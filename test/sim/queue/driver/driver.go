@@ -149,7 +149,6 @@ func (d *Driver) recordRequest(s ops.Step, ch *history.Channel) *history.Request
 	return r
 }
 
-// awaitClosed reports whether done was closed within the limit.
 func awaitClosed(done <-chan struct{}, limit time.Duration) bool {
 	t := time.NewTimer(limit)
 	defer t.Stop()

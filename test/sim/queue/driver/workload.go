@@ -167,7 +167,6 @@ func (p *program) drain(queues []string, undrained map[string]bool, quietPeriod 
 	}
 }
 
-// checkHistory runs the model on the history so far.
 func (p *program) checkHistory(undrained map[string]bool) (violations []model.Violation) {
 	p.driver.History(func(h *history.History) {
 		h.Undrained, h.Faults = undrained, nil

@@ -40,7 +40,6 @@ func contentOf(m *history.Message) content {
 	}
 }
 
-// keys returns all routing keys.
 func (c content) keys() []string {
 	return slices.DeleteFunc([]string{c.key, c.cc, c.bcc}, func(key string) bool { return key == "" })
 }

@@ -68,17 +68,14 @@ func movesQueue(h *history.History, s span) bool {
 	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Op == ops.MoveQueue && r.Overlaps(s) })
 }
 
-// undisturbed reports whether no disturbance overlaps the span.
 func (fs *faultSpans) undisturbed(s span) bool {
 	return !slices.ContainsFunc(fs.disturbances, s.Overlaps)
 }
 
-// noBreakdown reports whether no breakdown overlaps the span.
 func (fs *faultSpans) noBreakdown(s span) bool {
 	return !slices.ContainsFunc(fs.breakdowns, s.Overlaps)
 }
 
-// noDisruption reports whether no disruption overlaps the span.
 func (fs *faultSpans) noDisruption(s span) bool {
 	return !slices.ContainsFunc(fs.disruptions, s.Overlaps)
 }

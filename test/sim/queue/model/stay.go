@@ -92,7 +92,6 @@ func (m *model) firstExpiry(s *stay) timestamp {
 	return s.arrival.From + ttl - m.faults.clockError()
 }
 
-// initialStays returns the first stays of a message.
 func (m *model) initialStays(message *history.Message) fork {
 	if message.Outcome == history.Refused {
 		return fork{}

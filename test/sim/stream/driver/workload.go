@@ -108,7 +108,6 @@ func (w *workload) runPhase(phase func(*program) error) bool {
 	})
 }
 
-// recordFaults adds the cluster's faults to each history.
 func (w *workload) recordFaults() {
 	for _, f := range w.FaultsWithin(0) {
 		span := model.Span{From: f.From, To: f.To}
