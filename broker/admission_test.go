@@ -239,7 +239,7 @@ func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
 
 // The results of a batch are lost with the leader. The next leader must return the same results.
 func TestRefusalsRepeatedAfterFailover(t *testing.T) {
-	for _, restored := range []bool{false, true} {
+	for _, fromSnapshot := range []bool{false, true} {
 		h := newCluster(t, 3, 1)
 		s := h.nodes[2].open(t)
 		s.declareRejectPublish(t, "x-max-length", int32(2))
@@ -260,7 +260,7 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		if _, err := h.nodes[0].open(t).Change(t.Context(), mq.QueuePurge{Name: "q"}); err != nil {
 			t.Fatal(err)
 		}
-		if restored {
+		if fromSnapshot {
 			h.restoreFromOwnSnapshot(1, h.nodes[1])
 		}
 		h.nodes[2].mu.Lock()
@@ -271,19 +271,19 @@ func TestRefusalsRepeatedAfterFailover(t *testing.T) {
 		testwait.For(t, "all confirms", func() bool { return acks.count() == 4 })
 		got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2), acks.outcome(3)})
 		if got != "+---" {
-			t.Fatalf("restored=%v: outcomes = %s, want +---", restored, got)
+			t.Fatalf("restored=%v: outcomes = %s, want +---", fromSnapshot, got)
 		}
 	}
 }
 
 func TestAdmissionWaitsForResumes(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	s, con := h.nodes[1].open(t), h.nodes[2].open(t)
+	s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
 	s.declareRejectPublish(t, "x-max-length", int32(2))
 	if got := outcomeString(s.publishAll(t, "", "q", "0", "1")); got != "++" {
 		t.Fatal(got)
 	}
-	held := []mq.Delivery{con.mustGet(t, "q"), con.mustGet(t, "q")}
+	held := []mq.Delivery{consumer.mustGet(t, "q"), consumer.mustGet(t, "q")}
 	resume := h.nodes[2].pause()
 	defer resume()
 	h.setLeader(1, h.nodes[0])
@@ -301,20 +301,20 @@ func TestAdmissionWaitsForResumes(t *testing.T) {
 	if got := outcomeString([]mq.Outcome{acks.outcome(0), acks.outcome(1), acks.outcome(2)}); got != "++-" {
 		t.Fatal(got)
 	}
-	con.settle(t, mq.Ack, held...)
+	consumer.settle(t, mq.Ack, held...)
 }
 
 // Under random faults, a confirmed message is enqueued once, a refused one never, and the limit holds.
 func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 	for seed := range uint64(6) {
 		h := newCluster(t, 3, 1)
-		s, con := h.nodes[1].open(t), h.nodes[2].open(t)
+		s, consumer := h.nodes[1].open(t), h.nodes[2].open(t)
 		s.declareRejectPublish(t, "x-max-length", int32(7))
 		r := rand.New(rand.NewPCG(seed, 5))
 		acks, got := newConfirms(), map[string]int{}
 		const n = 400
 		getAndAck := func() {
-			d, ok, err := con.Get(t.Context(), "q", false)
+			d, ok, err := consumer.Get(t.Context(), "q", false)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -322,7 +322,7 @@ func TestRefusalsAccurateUnderRandomFaults(t *testing.T) {
 				return
 			}
 			got[string(d.Content.Body())]++
-			con.settle(t, mq.Ack, d)
+			consumer.settle(t, mq.Ack, d)
 		}
 		failRandomProposals(h, seed)
 		for i := range n {
@@ -379,14 +379,14 @@ func TestConcurrentBatchesShareCapacity(t *testing.T) {
 		acks := newConfirms()
 		shard := h.nodes[0].Shard(1)
 		for i := range 3 {
-			from := h.nodes[i].open(t)
+			publisher := h.nodes[i].open(t)
 			for k := range 2 {
 				p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, 1), 'm'), ExpirationMs: -1, Confirm: acks, Tag: uint64(2*i + k)}
-				if _, err := from.Publish(t.Context(), p); err != nil {
+				if _, err := publisher.Publish(t.Context(), p); err != nil {
 					t.Fatal(err)
 				}
 			}
-			from.Flush()
+			publisher.Flush()
 			testwait.For(t, "the batch", func() bool { return shard.Status(0).Gathered == i+1 })
 		}
 		release()

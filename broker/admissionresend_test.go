@@ -11,19 +11,19 @@ import (
 
 // delayFrames makes each later frame between two nodes take some time. Frames keep their order.
 func (h *testCluster) delayFrames(d time.Duration) {
-	var transit []func()
+	var inTransit []func()
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.dropFrame = func(from, to mq.NodeID, frame []byte) bool {
 		if from == to {
 			return false
 		}
-		transit = append(transit, func() { h.node(to).enqueueFrame(testFrame{from: from, frame: frame}) })
+		inTransit = append(inTransit, func() { h.node(to).enqueueFrame(testFrame{from: from, frame: frame}) })
 		time.AfterFunc(d, func() {
 			h.mu.Lock()
 			defer h.mu.Unlock()
-			transit[0]()
-			transit = transit[1:]
+			inTransit[0]()
+			inTransit = inTransit[1:]
 		})
 		return true
 	}

@@ -34,9 +34,9 @@ func (s *client) publishAsync(ctx context.Context, queue string) (blockReason ch
 }
 
 // awaitAlarm waits until n sees the given alarm state of another node.
-func (n *testNode) awaitAlarm(t *testing.T, alarmed *testNode, want string) {
+func (n *testNode) awaitAlarm(t *testing.T, alarmedNode *testNode, want string) {
 	t.Helper()
-	testwait.For(t, "the alarm state", func() bool { return n.Alarm(alarmed.id) == want })
+	testwait.For(t, "the alarm state", func() bool { return n.Alarm(alarmedNode.id) == want })
 }
 
 func TestAlarmBlocksLocalAndRemotePublishers(t *testing.T) {

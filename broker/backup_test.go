@@ -159,7 +159,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	if string(b.Content.Body()) != "b" || !b.Redelivered || string(c.Content.Body()) != "c" {
 		t.Errorf("got %q (redelivered=%v), then %q; want b redelivered, then c", b.Content.Body(), b.Redelivered, c.Content.Body())
 	}
-	wantCounts(t, b, -1, 1)
+	wantDeliveryCounts(t, b, -1, 1)
 }
 
 // A leader of an older build delivers a message as it is stored.

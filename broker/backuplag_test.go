@@ -12,17 +12,17 @@ import (
 )
 
 // wantCompleteBackup takes a backup on a node and checks that it has each message of "q" once.
-func wantCompleteBackup(t *testing.T, at *testNode) {
+func wantCompleteBackup(t *testing.T, node *testNode) {
 	t.Helper()
-	if n := len(at.readBackup(t, at.mustCapture(t), "q")); n != filledCount {
-		t.Errorf("the backup has %d messages, want %d", n, filledCount)
+	if n := len(node.readBackup(t, node.mustCapture(t), "q")); n != initialMessageCount {
+		t.Errorf("the backup has %d messages, want %d", n, initialMessageCount)
 	}
 }
 
 func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 	for _, g := range []mq.GroupID{1, 2} {
 		atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-			h.declareFilled(t, mq.QueueDeclare{})
+			h.declareWithMessages(t, mq.QueueDeclare{})
 			delayedStep := h.delayStep(queue.StepActivate)
 			relocationDone := h.startRelocation(t, h.nodes[0], 2)
 			deliver := <-delayedStep
@@ -40,7 +40,7 @@ func TestBackupOfRelocatedQueueWithStaleLeader(t *testing.T) {
 
 func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		delayedCall := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == 2 })
 		backupDone := make(chan struct{})
 		go func() { defer close(backupDone); wantCompleteBackup(t, h.nodes[0]) }()
@@ -66,7 +66,7 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 // View has the change only once the change is acknowledged.
 func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		laggingNode := h.nodes[2]
 		delayedStep := h.delayStep(queue.StepActivate)
 		relocationDone := h.startRelocation(t, h.nodes[0], 2)
@@ -87,7 +87,7 @@ func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 
 func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		s, laggingNode := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[2]
 		all := h.nodes[0].readBackup(t, h.nodes[0].mustCapture(t), "q")
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
 		catchUp := h.relocateWithLag(t, laggingNode, 2)
@@ -95,10 +95,10 @@ func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 		laggingNode.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
 		time.AfterFunc(time.Second, catchUp)
 		if n, err := laggingNode.Restore(t.Context(), q, 7, all); err == nil {
-			t.Errorf("Restore succeeded with %d of %d messages, want an error", n, filledCount)
+			t.Errorf("Restore succeeded with %d of %d messages, want an error", n, initialMessageCount)
 		}
 		catchUp()
-		for _, want := range []int{filledCount, 0} {
+		for _, want := range []int{initialMessageCount, 0} {
 			if n, err := laggingNode.Restore(t.Context(), q, 7, all); err != nil || n != want {
 				t.Errorf("%d messages entered, want %d: %v", n, want, err)
 			}

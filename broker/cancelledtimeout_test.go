@@ -15,14 +15,14 @@ func TestConsumerTimeoutAppliesAfterCancel(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				p, s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(10_000))}), h.nodes[2].open(t)
-				id, _ := s.holdAll(t, "q", filledCount)
+				p, s := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(10_000))}), h.nodes[2].open(t)
+				id, _ := s.consumeUnacked(t, "q", initialMessageCount)
 				s.cancelAsync(t, id)()
 				afterCancel(t, h)
 				advanceTime(time.Second)
 				p.wantReady(t, "q", 0)
 				advanceTime(time.Minute)
-				p.wantReady(t, "q", filledCount)
+				p.wantReady(t, "q", initialMessageCount)
 			})
 		})
 	}

@@ -32,9 +32,9 @@ func (b *Broker) notifyShards(changes []meta.Change, notify func(*shard.Replica,
 			byGroup[q.Group] = append(byGroup[q.Group], q)
 		}
 	}
-	for g, recs := range byGroup {
+	for g, queues := range byGroup {
 		if s := b.Shard(g); s != nil {
-			notify(s, recs)
+			notify(s, queues)
 		}
 	}
 }

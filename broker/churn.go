@@ -20,7 +20,7 @@ type churn struct {
 // record counts the queue creations and deletions in a metadata entry. Every node applies each entry, and
 // applies it again after a restart. Only the metadata leader counts them, so that the sum over all nodes
 // includes each queue once.
-func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
+func (c *churn) record(changes []meta.Change, isMetadataLeader bool, nowMs int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.arrivedMs == nil {
@@ -30,14 +30,14 @@ func (c *churn) record(changes []meta.Change, leads bool, nowMs int64) {
 		switch x := change.(type) {
 		case meta.QueueCreated:
 			c.arrivedMs[x.Queue.ID] = nowMs
-			if leads && x.Queue.Role == meta.ClientQueue {
+			if isMetadataLeader && x.Queue.Role == meta.ClientQueue {
 				c.created++
 			}
 		case meta.QueueRelocated:
 			c.arrivedMs[x.Queue.ID] = nowMs
 		case meta.QueueDeleted:
 			delete(c.arrivedMs, x.Queue.ID)
-			if leads && x.Queue.Role == meta.ClientQueue {
+			if isMetadataLeader && x.Queue.Role == meta.ClientQueue {
 				c.deleted++
 			}
 		}

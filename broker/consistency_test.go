@@ -327,7 +327,7 @@ func (h *testCluster) startWorkload(t *testing.T) (stop func()) {
 
 func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	h := newPagingCluster(t, 3, 1, tinyMemory)
-	stop := h.startWorkload(t)
+	stopWorkload := h.startWorkload(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	saved := map[*testNode]*savedShard{}
 	removedCount := func() uint64 { // messages removed from "q"
@@ -360,7 +360,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 			n.CompareReplicas(t.Context())
 		}
 	}
-	stop()
+	stopWorkload()
 	l := h.groups[1]
 	l.mu.Lock() // all replicas are at the same index while it is held
 	var want uint64

@@ -13,7 +13,7 @@ import (
 )
 
 // cancelAsync cancels a consumer, and returns when the cancel has finished or is blocked.
-func (s *client) cancelAsync(t *testing.T, id mq.ConsumerID) (done func()) {
+func (s *client) cancelAsync(t *testing.T, id mq.ConsumerID) (await func()) {
 	result := make(chan error, 1)
 	go func() { result <- s.Cancel(t.Context(), id) }()
 	synctest.Wait()

@@ -196,11 +196,11 @@ func TestConsumerTimeoutValidation(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, durableQueue)
-	for bad, fault := range map[any]string{
+	for value, wantReason := range map[any]string{
 		"1s": `"expected integer, got longstr"`, int32(-1): "{value_negative,-1}", true: `"expected integer, got bool"`,
 	} {
-		_, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", bad)}, newInbox())
-		wantText(t, err, "PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'q' in vhost '/': "+fault)
+		_, err := s.Consume(t.Context(), mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", value)}, newInbox())
+		wantErrorText(t, err, "PRECONDITION_FAILED - invalid arg 'x-consumer-timeout' for queue 'q' in vhost '/': "+wantReason)
 	}
 }
 
@@ -231,7 +231,7 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 // The new group's leader knows that the consumer holds the message, and restarts its timeout.
 func TestRecallFromFormerGroupIgnored(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
+		h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})
 		home, in := h.nodes[2], newRecallInbox()
 		home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })

@@ -61,14 +61,14 @@ func lastDeath(t *testing.T, d mq.Delivery) mq.Table {
 	return all[0].(mq.Table)
 }
 
-func wantDeath(t *testing.T, d mq.Delivery, queue string, why address.Reason, count int64) {
+func wantDeath(t *testing.T, d mq.Delivery, queue string, reason address.Reason, count int64) {
 	t.Helper()
 	got := lastDeath(t, d)
 	n, _ := got.Int("count")
 	gotQueue, _ := got.String("queue")
 	gotReason, _ := got.String("reason")
-	if n != count || gotQueue != queue || gotReason != string(why) {
-		t.Fatalf("x-death = %v; want count %d, queue %s, reason %s", got, count, queue, why)
+	if n != count || gotQueue != queue || gotReason != string(reason) {
+		t.Fatalf("x-death = %v; want count %d, queue %s, reason %s", got, count, queue, reason)
 	}
 }
 

@@ -87,7 +87,7 @@ func TestDeadLetterOrderAcrossFailover(t *testing.T) {
 				setUpDeadLettering(t, h)
 				s := h.nodes[2].open(t)
 				s.publishNumbers(t, "q", 5)
-				_, all := s.holdAll(t, "q", 5)
+				_, all := s.consumeUnacked(t, "q", 5)
 				advanceTime(time.Second)
 				l := h.groups[1]
 				l.mu.Lock()

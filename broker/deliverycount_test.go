@@ -13,8 +13,8 @@ import (
 	"warren/mq/format"
 )
 
-// countsOf returns x-delivery-count and x-acquired-count, or -1 for a missing header.
-func countsOf(t *testing.T, d mq.Delivery) (failed, acquired int64) {
+// deliveryCountHeaders returns x-delivery-count and x-acquired-count, or -1 for a missing header.
+func deliveryCountHeaders(t *testing.T, d mq.Delivery) (failed, acquired int64) {
 	t.Helper()
 	p, err := format.Decode(d.Content)
 	if err != nil {
@@ -30,9 +30,9 @@ func countsOf(t *testing.T, d mq.Delivery) (failed, acquired int64) {
 	return failed, acquired
 }
 
-func wantCounts(t *testing.T, d mq.Delivery, failed, acquired int64) {
+func wantDeliveryCounts(t *testing.T, d mq.Delivery, failed, acquired int64) {
 	t.Helper()
-	if f, a := countsOf(t, d); f != failed || a != acquired {
+	if f, a := deliveryCountHeaders(t, d); f != failed || a != acquired {
 		t.Fatalf("%q failed %d times of %d, want %d of %d", d.Content.Body(), f, a, failed, acquired)
 	}
 }
@@ -71,7 +71,7 @@ func TestRejectCountsAsFailedAndNackDoesNot(t *testing.T) {
 			verdict          mq.Verdict
 		}{{-1, -1, mq.Requeue}, {-1, 1, mq.Requeue}, {-1, 2, mq.Fail}, {1, 3, mq.Requeue}, {1, 4, mq.Fail}, {2, 5, mq.Fail}} {
 			d := s.awaitGet(t)
-			wantCounts(t, d, step.failed, step.acquired)
+			wantDeliveryCounts(t, d, step.failed, step.acquired)
 			s.settle(t, step.verdict, d)
 		}
 		h.awaitQEmpty(t)
@@ -98,7 +98,7 @@ func TestTooManyFailuresAreDeadLettered(t *testing.T) {
 	if string(d.Content.Body()) != "good" {
 		t.Fatalf("body = %q, want %q", d.Content.Body(), "good")
 	}
-	wantCounts(t, d, -1, -1)
+	wantDeliveryCounts(t, d, -1, -1)
 	s.settle(t, mq.Ack, d)
 	h.awaitQEmpty(t)
 }
@@ -117,7 +117,7 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 	for _, v := range []mq.Verdict{mq.Fail, mq.Requeue, mq.Fail} {
 		s.settle(t, v, d)
 		d = s.awaitGet(t)
-		wantCounts(t, d, -1, -1)
+		wantDeliveryCounts(t, d, -1, -1)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -127,8 +127,8 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 }
 
 func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
-	failed := map[string]int64{"connection": 1, "node": -1}
-	for name, end := range map[string]func(h *testCluster, s *client){
+	wantFailures := map[string]int64{"connection": 1, "node": -1}
+	for name, endConsumer := range map[string]func(h *testCluster, s *client){
 		"connection": func(_ *testCluster, s *client) { _ = s.Close() },
 		"node": func(h *testCluster, _ *client) {
 			h.crash(h.nodes[2])
@@ -146,11 +146,11 @@ func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
 			s.publishTo(t, "", "q", body, -1)
 		}
 		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
-		end(h, con)
+		endConsumer(h, con)
 		testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.readyCount(t, "q") == 3 })
-		wantCounts(t, s.awaitGet(t), failed[name], 1)
-		wantCounts(t, s.awaitGet(t), failed[name], 1)
-		wantCounts(t, s.awaitGet(t), -1, -1)
+		wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
+		wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
+		wantDeliveryCounts(t, s.awaitGet(t), -1, -1)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 		if round == 0 {
 			failed = -1
 		}
-		wantCounts(t, d, failed, failed)
+		wantDeliveryCounts(t, d, failed, failed)
 		s.settle(t, mq.Fail, d)
 		testwait.For(t, "the return to commit", func() bool {
 			st, err := h.nodes[2].Stat(t.Context(), h.nodes[2].View().Queue("/", "q"))
@@ -216,7 +216,7 @@ func TestRepeatedReturnCountsOnce(t *testing.T) {
 		if i == 0 {
 			want = -1
 		}
-		wantCounts(t, d, want, want)
+		wantDeliveryCounts(t, d, want, want)
 		if h.nodes[0].Shard(1).Stat(d.Queue).Unacked != 1 {
 			t.Fatal("the message is both held and ready")
 		}
@@ -241,7 +241,7 @@ func TestDeliveryLimitUnderRandomFaults(t *testing.T) {
 		ds := in.all()
 		for ; settled < len(ds); settled++ {
 			body := string(ds[settled].Content.Body())
-			failed, _ := countsOf(t, ds[settled])
+			failed, _ := deliveryCountHeaders(t, ds[settled])
 			failed = max(failed, 0)
 			if failed > limit || failed < lastFailed[body] {
 				t.Fatalf("%s delivered with failure count %d; the previous count was %d", body, failed, lastFailed[body])
@@ -294,7 +294,7 @@ func TestStaleReturnIgnored(t *testing.T) {
 	if withdrawn != 1 {
 		t.Error("the message is ready before its return is committed")
 	}
-	wantCounts(t, s.awaitGet(t), 1, 2)
+	wantDeliveryCounts(t, s.awaitGet(t), 1, 2)
 	apply(queue.Returned{Queue: d.Queue, Seq: d.Seq, Failed: 1, Acquired: 2})
 	if shard.Stat(d.Queue).Unacked != 1 || shard.Status(d.Queue).Returning != 0 {
 		t.Error("a stale return requeued a held message")

@@ -15,7 +15,7 @@ func TestSuccessorServedAfterDelayedDetach(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newRelocationCluster(t, 3, 2)
 		h.awaitLeaders(t)
-		h.declareFilled(t, mq.QueueDeclare{Args: args("x-single-active-consumer", true)})
+		h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-single-active-consumer", true)})
 		s, in, successorInbox := h.nodes[2].open(t), newInbox(), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, successorInbox)

@@ -346,15 +346,15 @@ func TestFullReplyBacklogDoesNotAffectOtherRequesters(t *testing.T) {
 	for _, size := range []int{64 << 10, 8 << 20} {
 		withStalledLender(t, func(t *testing.T, home, lender *testNode, unblock func()) {
 			s, in := home.open(t), newInbox()
-			_, stalled := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
+			_, stalledName := s.startRequesterAwaitingFetch(t, lender, discardingSink{})
 			for range 16 << 20 / size {
-				s.reply(t, stalled, strings.Repeat("x", size), false)
+				s.reply(t, stalledName, strings.Repeat("x", size), false)
 			}
-			_, healthy := s.startRequesterAwaitingFetch(t, lender, in)
-			s.reply(t, healthy, "1", false)
-			s.reply(t, healthy, mibBody("2"), false)
+			_, healthyName := s.startRequesterAwaitingFetch(t, lender, in)
+			s.reply(t, healthyName, "1", false)
+			s.reply(t, healthyName, mibBody("2"), false)
 			unblock()
-			wantNames(t, in, "lent", "1", "2")
+			wantBodyNames(t, in, "lent", "1", "2")
 		})
 	}
 }

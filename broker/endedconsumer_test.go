@@ -48,7 +48,7 @@ func TestNoDeliveryToNoAckConsumerClosedDuringRelocation(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newRelocationCluster(t, 3, 2)
 				h.awaitLeaders(t)
-				p, s, in := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
+				p, s, in := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[2].open(t), newInbox()
 				id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 				advanceTime(time.Second)
 				unblock := stall(t, h)

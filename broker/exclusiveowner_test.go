@@ -28,17 +28,17 @@ func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
 	}
 	_, incarnation := h.nodes[2].Broker.peers.Incarnation()
 	h.crash(h.nodes[2])
-	declared := make(chan error, 1)
-	go func() { _, err := other.Change(t.Context(), exclusiveQueue); declared <- err }()
+	declareDone := make(chan error, 1)
+	go func() { _, err := other.Change(t.Context(), exclusiveQueue); declareDone <- err }()
 	select {
-	case err := <-declared:
+	case err := <-declareDone:
 		t.Fatalf("declare returned before the incarnation ended: %v", err)
 	case <-time.After(50 * time.Millisecond):
 	}
 	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
 		t.Fatal(err)
 	}
-	if err := <-declared; err != nil {
+	if err := <-declareDone; err != nil {
 		t.Error(err)
 	}
 }
@@ -65,14 +65,14 @@ func TestExclusiveQueueDeletedAfterCancelledDeclare(t *testing.T) {
 	catchUp := h.lag(mq.MetadataGroup, h.nodes[2]) // so that the declare commits but gets no response
 	defer catchUp()
 	ctx, cancel := context.WithCancel(t.Context())
-	declared := make(chan error, 1)
+	declareDone := make(chan error, 1)
 	go func() {
 		_, err := s.Change(ctx, mq.QueueDeclare{Name: "q", Exclusive: true})
-		declared <- err
+		declareDone <- err
 	}()
 	testwait.For(t, "the queue", func() bool { return home.View().Queue("/", "q") != nil })
 	cancel()
-	if err := <-declared; err == nil {
+	if err := <-declareDone; err == nil {
 		t.Fatal("the cancelled declare succeeded")
 	}
 	catchUp()

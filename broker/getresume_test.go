@@ -15,7 +15,7 @@ import (
 // In these tests, a message is delivered twice if a resume omits what a node holds or has settled.
 
 // awaitFrame waits until a paused node has a frame of a kind, and then replaces its inbox by order(inbox).
-func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) []testFrame) {
+func (n *testNode) awaitFrame(t *testing.T, kind byte, reorder func([]testFrame) []testFrame) {
 	t.Helper()
 	testwait.For(t, "the frame", func() bool {
 		n.mu.Lock()
@@ -23,7 +23,7 @@ func (n *testNode) awaitFrame(t *testing.T, kind byte, order func([]testFrame) [
 		if !slices.ContainsFunc(n.inbox, func(f testFrame) bool { return len(f.frame) > 0 && f.frame[0] == kind }) {
 			return false
 		}
-		n.inbox = order(n.inbox)
+		n.inbox = reorder(n.inbox)
 		return true
 	})
 }
@@ -63,10 +63,10 @@ func (n *testNode) holdGet(begin func()) (send func()) {
 
 // wantNoDuplicate checks that a queue is empty once its leader and the holder's home have handled their
 // frames.
-func (s *client) wantNoDuplicate(t *testing.T, name string, home, lead *testNode) {
+func (s *client) wantNoDuplicate(t *testing.T, name string, home, leader *testNode) {
 	t.Helper()
 	home.drainInbox()
-	lead.drainInbox()
+	leader.drainInbox()
 	d, ok, err := s.Get(t.Context(), name, true)
 	if ok || err != nil {
 		t.Fatalf("redelivered: %q, %v", d.Content.Body(), err)
@@ -75,7 +75,7 @@ func (s *client) wantNoDuplicate(t *testing.T, name string, home, lead *testNode
 
 func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	lead, home := h.nodes[0], h.nodes[1]
+	leader, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
 	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
@@ -88,12 +88,12 @@ func TestResumeIncludesJustFetchedMessage(t *testing.T) {
 	})
 	unblock()
 	<-got
-	lead.open(t).wantNoDuplicate(t, "q", home, lead)
+	leader.open(t).wantNoDuplicate(t, "q", home, leader)
 }
 
 func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	home, next := h.nodes[1], h.nodes[2]
+	home, nextLeader := h.nodes[1], h.nodes[2]
 	s := home.open(t)
 	s.mustDeclare(t, durableQueue)
 	s.publishTo(t, "", "q", "m", -1)
@@ -103,13 +103,13 @@ func TestGetAnsweredByFormerLeaderIsRetried(t *testing.T) {
 	send()
 	var delayedFrames []testFrame
 	home.awaitFrame(t, peer.FrameReply, func(in []testFrame) []testFrame { delayedFrames = in; return nil })
-	h.setLeader(1, next)
+	h.setLeader(1, nextLeader)
 	home.awaitFrame(t, peer.FrameLead, func(in []testFrame) []testFrame { return append(in, delayedFrames...) })
 	unblock()
 	if d := <-got; !d.Redelivered {
 		t.Error("redelivered = false, want true")
 	}
-	h.nodes[0].open(t).wantNoDuplicate(t, "q", home, next)
+	h.nodes[0].open(t).wantNoDuplicate(t, "q", home, nextLeader)
 }
 
 func TestWaitingGetRetriedOnSuspend(t *testing.T) {
@@ -117,8 +117,8 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		h := newCluster(t, 2, 1)
 		h.awaitLevels(t)
 		h.raiseLevel(t) // to LevelFenced
-		lead, home := h.nodes[0], h.nodes[1]
-		s, other := home.open(t), lead.open(t)
+		leader, home := h.nodes[0], h.nodes[1]
+		s, other := home.open(t), leader.open(t)
 		s.mustDeclare(t, durableQueue)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
@@ -126,23 +126,23 @@ func TestWaitingGetRetriedOnSuspend(t *testing.T) {
 		other.mustPublish(t, "busy", "x", nil, 0)
 		<-blocked
 		got := getAsync(t, s) // waits for the delivered high-water mark
-		shard, q := lead.Shard(1), home.View().Queue("/", "q").ID
+		shard, q := leader.Shard(1), home.View().Queue("/", "q").ID
 		testwait.For(t, "the get", func() bool { return shard.Status(q).Gets == 1 })
 		unblock := home.pause()
 		h.corruptBatches("y") // a batch that cannot be read
 		s.mustPublish(t, "busy", "y", nil, 0)
 		testwait.For(t, "the get to be retried", func() bool { return shard.Status(q).Gets == 0 })
 		commit()
-		testwait.For(t, "the high-water mark to commit", func() bool { return lead.state(t, 1).Queue(q).HighWater() > 0 })
+		testwait.For(t, "the high-water mark to commit", func() bool { return leader.state(t, 1).Queue(q).HighWater() > 0 })
 		unblock()
 		<-got
-		other.wantNoDuplicate(t, "q", home, lead)
+		other.wantNoDuplicate(t, "q", home, leader)
 	})
 }
 
 func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 	h := newCluster(t, 3, 1)
-	lead, home := h.nodes[0], h.nodes[2]
+	leader, home := h.nodes[0], h.nodes[2]
 	s, other := home.open(t), h.nodes[1].open(t)
 	s.mustDeclare(t, durableQueue)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "going", Durable: true})
@@ -154,16 +154,16 @@ func TestSettlementInBlockedBatchSurvivesResume(t *testing.T) {
 	<-m.reached
 	s.mustPublish(t, "going", "late", nil, 0)
 	s.settle(t, mq.Ack, d)
-	shard := lead.Shard(1)
+	shard := leader.Shard(1)
 	bothBlocked := func() bool {
 		st := shard.Status(0)
 		return st.BlockedBatches == 2 && slices.Contains(st.Resumed, home.id)
 	}
 	testwait.For(t, "both batches to be blocked", bothBlocked)
-	h.disconnect(lead, home)
-	h.reconnect(lead, home)
+	h.disconnect(leader, home)
+	h.reconnect(leader, home)
 	testwait.For(t, "both batches to be blocked again", bothBlocked)
-	other.wantNoDuplicate(t, "q", home, lead)
+	other.wantNoDuplicate(t, "q", home, leader)
 	m.release()
 	if err := <-done; err != nil {
 		t.Fatal(err)

@@ -29,17 +29,17 @@ func atNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testClus
 }
 
 // dropResults drops the batch results that a group sends to a node.
-func (h *testCluster) dropResults(at *testNode, g mq.GroupID) {
+func (h *testCluster) dropResults(node *testNode, g mq.GroupID) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.dropFrame = func(_, to mq.NodeID, f []byte) bool {
 		p := fields.Read(f)
-		return to == at.id && p.Byte() == peer.FrameResults && p.Uint() == uint64(g)
+		return to == node.id && p.Byte() == peer.FrameResults && p.Uint() == uint64(g)
 	}
 }
 
-// holdAll consumes n messages, and returns them unsettled.
-func (s *client) holdAll(t *testing.T, queue string, n int) (mq.ConsumerID, []mq.Delivery) {
+// consumeUnacked consumes n messages, and returns them unsettled.
+func (s *client) consumeUnacked(t *testing.T, queue string, n int) (mq.ConsumerID, []mq.Delivery) {
 	t.Helper()
 	in, nRead := newInbox(), 0
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
@@ -97,7 +97,7 @@ func TestDeadLettersOutliveTheirQueue(t *testing.T) {
 				s.mustDeclare(t, d)
 				id, g := h.nodes[0].View().Queue("/", "q").ID, h.groupOf("q")
 				want := s.publishNumbers(t, "q", n)
-				consumer, all := s.holdAll(t, "q", n)
+				consumer, all := s.consumeUnacked(t, "q", n)
 				h.removeLeader(2) // the dead letters cannot arrive yet
 				s.settle(t, mq.Discard, all...)
 				if err := s.Cancel(t.Context(), consumer); err != nil {
@@ -214,8 +214,8 @@ func TestDeadLetterDeduplicatedBeyondKeyWindow(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		const others = route.DeadLettersRemembered + 100
 		s := h.nodes[0].open(t)
-		expiring := args("x-message-ttl", int32(10), "x-dead-letter-exchange", "amq.topic")
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: expiring}, mq.QueueDeclare{Name: "other", Durable: true, Args: expiring},
+		expiringArgs := args("x-message-ttl", int32(10), "x-dead-letter-exchange", "amq.topic")
+		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: expiringArgs}, mq.QueueDeclare{Name: "other", Durable: true, Args: expiringArgs},
 			mq.QueueDeclare{Name: "all", Durable: true}, mq.QueueBind{Queue: "all", Exchange: "amq.topic", RoutingKey: "#"},
 			mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(10)}, mq.QueueBind{Queue: "full", Exchange: "amq.topic", RoutingKey: "q"})
 		want := s.publishNumbers(t, "q", 100)
@@ -272,7 +272,7 @@ func TestDeadLettersAfterRecoveryNotDeduplicated(t *testing.T) {
 	})
 }
 
-func TestDeposedLeadersLateParcelDeduplicated(t *testing.T) {
+func TestDeposedLeadersLateHandoverDeduplicated(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		const n = 1 + route.DeadLettersRemembered
 		setUpDeadLettering(t, h, "x-message-ttl", int32(1))
@@ -422,7 +422,7 @@ func TestDeadLetterRoutedByHiddenBCC(t *testing.T) {
 			s.settle(t, mq.Discard, first)
 			advanceTime(time.Second)
 			s.wantReady(t, "dead", 1)
-			_, second := s.holdAll(t, "dead", 1)
+			_, second := s.consumeUnacked(t, "dead", 1)
 			for _, d := range append(second, first) {
 				if browse.Match(d.Content, "secret") || len(d.Content.Body()) != size {
 					t.Errorf("a consumer got the properties %q and %d bytes", d.Content.Properties(), len(d.Content.Body()))
@@ -451,7 +451,7 @@ func TestExchangeHistoryIsNotDestination(t *testing.T) {
 				s.mustChange(t, history, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-queue-type", "quorum", "x-overflow", "reject-publish",
 					"x-dead-letter-exchange", "recent", "x-dead-letter-strategy", strategy)})
 				s.publishNumbers(t, "q", n)
-				_, all := s.holdAll(t, "q", n)
+				_, all := s.consumeUnacked(t, "q", n)
 				s.settle(t, mq.Discard, all...)
 				advanceTime(time.Minute)
 				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "recent"})

@@ -24,7 +24,7 @@ func TestUncommittedRejectsOutliveQueue(t *testing.T) {
 				s, other := h.nodes[1].open(t), h.nodes[2].open(t)
 				s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs()})
 				want := s.publishNumbers(t, "q", 10)
-				_, all := s.holdAll(t, "q", 10)
+				_, all := s.consumeUnacked(t, "q", 10)
 				h.setCommitDelay(1, 20*time.Millisecond)
 				s.settle(t, mq.Discard, all...)
 				advanceTime(time.Millisecond) // the rejects reach the leader
@@ -115,11 +115,11 @@ func TestQueueRemovalWaitsForRetriedHandover(t *testing.T) {
 }
 
 // failOneProposal makes a group fail one proposal, after the given number of successful ones.
-func (h *testCluster) failOneProposal(g mq.GroupID, after int) {
+func (h *testCluster) failOneProposal(g mq.GroupID, successes int) {
 	l := h.groups[g]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.shouldFail = func() bool { after--; return after == -1 }
+	l.shouldFail = func() bool { successes--; return successes == -1 }
 }
 
 // The log rejects one entry and accepts the next, which was proposed before the rejection.

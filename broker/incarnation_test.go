@@ -124,14 +124,14 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 func TestNoDeliveryToEndedIncarnation(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 2, 1)
-		lead, home := h.nodes[0], h.nodes[1]
+		leader, home := h.nodes[0], h.nodes[1]
 		s, in := home.open(t), newInbox()
 		s.mustDeclare(t, durableQueue)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-		h.disconnect(lead, home)
+		h.disconnect(leader, home)
 		h.endIncarnation(t, home, time.Second)
-		h.reconnect(lead, home)
-		lead.open(t).publishTo(t, "", "q", "m", -1)
+		h.reconnect(leader, home)
+		leader.open(t).publishTo(t, "", "q", "m", -1)
 		<-time.After(500 * time.Millisecond)
 		if got := in.all(); len(got) > 0 {
 			t.Errorf("got %q, want no delivery", got[0].Content.Body())
@@ -234,7 +234,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 		t.Run(string(rune('0'+incarnations)), func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
-				home, next := h.nodes[1], h.nodes[2]
+				home, nextLeader := h.nodes[1], h.nodes[2]
 				s, in := home.open(t), newInbox()
 				s.mustDeclare(t, durableQueue)
 				s.publishTo(t, "", "q", "m", -1)
@@ -250,7 +250,7 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				l.mu.Lock()
 				l.shouldFail = func() bool { return true }
 				l.mu.Unlock()
-				h.setLeader(1, next)
+				h.setLeader(1, nextLeader)
 				<-time.After(100 * time.Millisecond)
 				h.crash(home)
 				if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
@@ -260,8 +260,8 @@ func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 				l.shouldFail = nil
 				l.mu.Unlock()
 				<-time.After(time.Minute)
-				if _, ok, err := next.open(t).Get(t.Context(), "q", true); !ok || err != nil {
-					t.Errorf("no redelivery within a minute: %v, %v; count %d, stat %+v", ok, err, next.state(t, 1).Queue(next.View().Queue("/", "q").ID).Count(), next.Shard(1).Stat(next.View().Queue("/", "q").ID))
+				if _, ok, err := nextLeader.open(t).Get(t.Context(), "q", true); !ok || err != nil {
+					t.Errorf("no redelivery within a minute: %v, %v; count %d, stat %+v", ok, err, nextLeader.state(t, 1).Queue(nextLeader.View().Queue("/", "q").ID).Count(), nextLeader.Shard(1).Stat(nextLeader.View().Queue("/", "q").ID))
 				}
 			})
 		})

@@ -15,11 +15,11 @@ func TestRestoredMessageWaitsForHighWaterMark(t *testing.T) {
 		s.publishNumbers(t, "q", 10)
 		h.setLeader(1, h.nodes[1])
 		advanceTime(3 * time.Second)
-		setShouldFail := func(refuse func() bool) {
+		setShouldFail := func(shouldFail func() bool) {
 			l := h.groups[1]
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.shouldFail = refuse
+			l.shouldFail = shouldFail
 		}
 		setShouldFail(func() bool { return true }) // the leader steps down before it has committed the high-water mark
 		first, in := h.nodes[0].open(t), newInbox()

@@ -23,11 +23,11 @@ func TestNoAckGetTimeoutLosesNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-				p := h.declareFilled(t, mq.QueueDeclare{})
+				p := h.declareWithMessages(t, mq.QueueDeclare{})
 				h.setLeader(1, h.nodes[1])
 				advanceTime(time.Second)
 				stall(t, h)
-				want := uint32(filledCount)
+				want := uint32(initialMessageCount)
 				if _, ok, _ := p.Get(shortContext(t), "q", true); ok {
 					want--
 				}
@@ -40,7 +40,7 @@ func TestNoAckGetTimeoutLosesNothing(t *testing.T) {
 
 func TestNoAckConsumeTimeoutLosesNothing(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		p := h.declareFilled(t, mq.QueueDeclare{})
+		p := h.declareWithMessages(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[1])
 		p.settle(t, mq.Requeue, p.mustGet(t, "q")) // commits the delivered high-water mark
 		advanceTime(time.Second)
@@ -49,7 +49,7 @@ func TestNoAckConsumeTimeoutLosesNothing(t *testing.T) {
 			t.Fatal("Consume succeeded, want a timeout")
 		}
 		advanceTime(time.Minute)
-		p.wantReady(t, "q", filledCount)
+		p.wantReady(t, "q", initialMessageCount)
 	})
 }
 

@@ -27,10 +27,10 @@ func (h *testCluster) setLeaderLateFollow(g mq.GroupID, to *testNode) (follow fu
 // failAllProposals keeps a group from committing until accept is called.
 func (h *testCluster) failAllProposals(g mq.GroupID) (accept func()) {
 	l := h.groups[g]
-	set := func(refuse func() bool) {
+	set := func(shouldFail func() bool) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.shouldFail = refuse
+		l.shouldFail = shouldFail
 	}
 	set(func() bool { return true })
 	return func() { set(nil) }

@@ -18,25 +18,25 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			runSimulated(t, func(t *testing.T) {
 				h := newCluster(t, 3, 1)
-				next, home, in := h.nodes[1], h.nodes[2], newInbox()
-				s, catchUp := home.open(t), h.lag(mq.MetadataGroup, next)
+				nextLeader, home, in := h.nodes[1], h.nodes[2], newInbox()
+				s, catchUp := home.open(t), h.lag(mq.MetadataGroup, nextLeader)
 				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 				s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
 				s.publishTo(t, "", "q", "held", -1)
-				wantNames(t, in, "held")
+				wantBodyNames(t, in, "held")
 				if disconnected {
-					h.disconnect(next, home)
+					h.disconnect(nextLeader, home)
 				}
-				h.setLeader(1, next)
+				h.setLeader(1, nextLeader)
 				time.Sleep(2 * shard.ResumeWait)
 				if disconnected {
-					h.reconnect(next, home)
+					h.reconnect(nextLeader, home)
 				}
 				s.publishTo(t, "", "q", "later", -1)
 				catchUp()
 				testwait.For(t, "the next message", func() bool { return len(in.all()) > 1 })
 				time.Sleep(2 * shard.ResumeWait)
-				wantNames(t, in, "held", "later")
+				wantBodyNames(t, in, "held", "later")
 				s.settle(t, mq.Ack, in.all()...)
 				testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 			})
@@ -48,8 +48,8 @@ func TestConsumersResumeUnderLeaderWithStaleMetadata(t *testing.T) {
 func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		next, s := h.nodes[1], h.nodes[2].open(t)
-		catchUp := h.lag(mq.MetadataGroup, next)
+		nextLeader, s := h.nodes[1], h.nodes[2].open(t)
+		catchUp := h.lag(mq.MetadataGroup, nextLeader)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
 		s.publishTo(t, "", "q", "m", -1)
 		d, ok, err := s.Get(t.Context(), "q", false)
@@ -60,8 +60,8 @@ func TestSettlementOfUnknownQueueIsKept(t *testing.T) {
 		l.mu.Lock()
 		l.shouldFail = func() bool { return true } // nothing is committed for now
 		l.mu.Unlock()
-		resume := next.pause()
-		h.setLeader(1, next)
+		resume := nextLeader.pause()
+		h.setLeader(1, nextLeader)
 		s.settle(t, mq.Ack, d)
 		resume()
 		synctest.Wait()
@@ -117,8 +117,8 @@ func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 2).withNewestLevel(t)
 		h.awaitLeaders(t)
-		next := h.nodes[2]
-		catchUp := h.lag(mq.MetadataGroup, next)
+		nextLeader := h.nodes[2]
+		catchUp := h.lag(mq.MetadataGroup, nextLeader)
 		s := h.nodes[1].open(t)
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
@@ -136,7 +136,7 @@ func TestMoveContinuesUnderLeaderWithStaleMetadata(t *testing.T) {
 		synctest.Wait()
 		h.crash(h.nodes[0])
 		h.setLeader(mq.MetadataGroup, h.nodes[1])
-		h.setLeader(1, next)
+		h.setLeader(1, nextLeader)
 		time.Sleep(2 * shard.ResumeWait)
 		catchUp()
 		testwait.For(t, "the message to arrive", func() bool { return s.readyCount(t, "to") == 1 })

@@ -46,11 +46,11 @@ func TestLostLateAckDoesNotBlockRequeue(t *testing.T) {
 		lateClient.cancelAsync(t, id)()
 		advanceTime(7 * time.Second)
 		d := s.mustGet(t, "q")
-		setShouldFail := func(refuse func() bool) {
+		setShouldFail := func(shouldFail func() bool) {
 			l := h.groups[1]
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.shouldFail = refuse
+			l.shouldFail = shouldFail
 		}
 		setShouldFail(func() bool { return true })
 		lateClient.settle(t, mq.Ack, in.all()[0])

@@ -10,10 +10,10 @@ import (
 )
 
 // dropFrames drops the frames of one kind that are sent to a node, until restore is called.
-func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
+func (h *testCluster) dropFrames(kind byte, node *testNode) (restore func()) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.dropFrame = func(_, to mq.NodeID, frame []byte) bool { return to == at.id && frame[0] == kind }
+	h.dropFrame = func(_, to mq.NodeID, frame []byte) bool { return to == node.id && frame[0] == kind }
 	return func() {
 		h.mu.Lock()
 		defer h.mu.Unlock()
@@ -23,18 +23,18 @@ func (h *testCluster) dropFrames(kind byte, at *testNode) (restore func()) {
 
 // deposeLeader makes old the leader of group 1 and then replaces it with the first node. old learns of the
 // change one second later.
-func (h *testCluster) deposeLeader(old *testNode) {
-	h.setLeader(1, old)
+func (h *testCluster) deposeLeader(oldLeader *testNode) {
+	h.setLeader(1, oldLeader)
 	advanceTime(time.Second)
-	old.noLease.Store(true)
-	catchUp, restore := h.lag(1, old), h.dropFrames(peer.FrameLead, old)
+	oldLeader.noLease.Store(true)
+	catchUp, restore := h.lag(1, oldLeader), h.dropFrames(peer.FrameLead, oldLeader)
 	h.groups[1].mu.Lock()
 	h.groups[1].leader = "" // so the old leader gets no call of Follow
 	h.groups[1].mu.Unlock()
 	h.setLeader(1, h.nodes[0])
 	time.AfterFunc(time.Second, func() {
 		restore()
-		old.Shard(1).Follow()
+		oldLeader.Shard(1).Follow()
 		catchUp()
 		h.setLeader(1, h.nodes[2])
 	})
@@ -42,8 +42,8 @@ func (h *testCluster) deposeLeader(old *testNode) {
 
 func TestNewLeaderCountsOnlyAfterResumes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{})
-		h.nodes[2].open(t).holdAll(t, "q", filledCount)
+		s := h.declareWithMessages(t, mq.QueueDeclare{})
+		h.nodes[2].open(t).consumeUnacked(t, "q", initialMessageCount)
 		time.AfterFunc(100*time.Millisecond, h.nodes[2].pause())
 		h.setLeader(1, h.nodes[1])
 		r, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Passive: true})
@@ -83,7 +83,7 @@ func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-				s := h.declareFilled(t, mq.QueueDeclare{Args: deadLetterArgs()})
+				s := h.declareWithMessages(t, mq.QueueDeclare{Args: deadLetterArgs()})
 				s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 				h.setLeader(1, h.nodes[1])
 				d := s.mustGet(t, "q")
@@ -105,7 +105,7 @@ func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 // The leader gets current metadata while it waits to delete the queue, and fails before its next commit.
 func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s, in := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true, Args: deadLetterArgs()}), newInbox()
+		s, in := h.declareWithMessages(t, mq.QueueDeclare{AutoDelete: true, Args: deadLetterArgs()}), newInbox()
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		h.setLeader(1, h.nodes[1])
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -128,12 +128,12 @@ func TestCommittedRejectsSurviveAutoDeleteByStaleLeader(t *testing.T) {
 
 func TestDeclareAwaitingResumesCountsAsUse(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(100))})
+		s := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-expires", int32(100))})
 		time.AfterFunc(595*time.Millisecond, h.nodes[2].pause()) // ends between two attempts of the declare
 		h.setLeader(1, h.nodes[1])
 		s.publishTo(t, "", "q", "m", -1) // the leader starts the queue's idle timer
 		advanceTime(9 * time.Millisecond)
-		s.wantReady(t, "q", filledCount+1)
+		s.wantReady(t, "q", initialMessageCount+1)
 	})
 }
 

@@ -30,7 +30,7 @@ func newLendingCluster(t *testing.T, n int) *testCluster {
 }
 
 // newLendingPair returns a lending cluster, the leader of "q", and another node.
-func newLendingPair(t *testing.T, n int) (h *testCluster, lead, home *testNode) {
+func newLendingPair(t *testing.T, n int) (h *testCluster, leader, home *testNode) {
 	t.Helper()
 	h = newLendingCluster(t, n)
 	return h, h.nodes[0], h.nodes[1]
@@ -54,7 +54,7 @@ func bodyNames(ds []mq.Delivery) (out []string) {
 	return out
 }
 
-func wantNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
+func wantBodyNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 	t.Helper()
 	testwait.For(t, strings.Join(want, ", "), func() bool { return len(in.all()) >= len(want) })
 	got := in.all()
@@ -111,11 +111,11 @@ func isFetch(frame []byte) bool {
 
 // consumeStalled starts a consumer on this node, whose fetches from the leader are held until unblock is
 // called.
-func (n *testNode) consumeStalled(t *testing.T, lead *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, unblock func()) {
+func (n *testNode) consumeStalled(t *testing.T, leader *testNode, spec mq.ConsumeSpec) (s *client, in *inbox, id mq.ConsumerID, unblock func()) {
 	t.Helper()
 	s, in = n.open(t), newInbox()
 	id = s.mustConsume(t, spec, in)
-	return s, in, id, n.holdFetches(t, lead)
+	return s, in, id, n.holdFetches(t, leader)
 }
 
 // awaitQueuedBehindFetch waits until want messages are queued for a consumer behind a fetch.
@@ -157,7 +157,7 @@ func TestLargeMessageDeliveredOnEveryNode(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				d := wantNames(t, in, "m")[0]
+				d := wantBodyNames(t, in, "m")[0]
 				if d.Redelivered || string(d.Content.RoutingKey()) != "l" || len(d.Content.Body()) != 1<<20+2 {
 					t.Errorf("redelivered: %v, key %q, %d bytes", d.Redelivered, d.Content.RoutingKey(), len(d.Content.Body()))
 				}
@@ -172,13 +172,13 @@ func TestLargeMessageDeliveredOnEveryNode(t *testing.T) {
 }
 
 func TestLargeMessageSentInSmallFrames(t *testing.T) {
-	h, lead, home := newLendingPair(t, 2)
+	h, leader, home := newLendingPair(t, 2)
 	s, in := home.open(t), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	longest, fetched := 0, make(chan struct{})
 	h.mu.Lock()
 	h.onFrame = func(from, to mq.NodeID, frame []byte) {
-		if from == lead.id && to == home.id {
+		if from == leader.id && to == home.id {
 			longest = max(longest, len(frame))
 		}
 		if frame[0] == peer.FrameBodyRelease {
@@ -186,8 +186,8 @@ func TestLargeMessageSentInSmallFrames(t *testing.T) {
 		}
 	}
 	h.mu.Unlock()
-	lead.open(t).publishTo(t, "", "q", mibBody("m"), -1)
-	wantNames(t, in, "m")
+	leader.open(t).publishTo(t, "", "q", mibBody("m"), -1)
+	wantBodyNames(t, in, "m")
 	<-fetched
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -198,7 +198,7 @@ func TestLargeMessageSentInSmallFrames(t *testing.T) {
 
 func TestNoLendingBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	lead, home := h.nodes[0], h.nodes[1]
+	leader, home := h.nodes[0], h.nodes[1]
 	s, in := home.open(t), newInbox()
 	s.mustDeclare(t, durableQueue)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
@@ -210,13 +210,13 @@ func TestNoLendingBelowFeatureLevel(t *testing.T) {
 		}
 	}
 	h.mu.Unlock()
-	p := lead.open(t)
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
-	wantNames(t, in, "1")
+	wantBodyNames(t, in, "1")
 	p.publishTo(t, "", "q", lentBody("2"), -1)
-	wantNames(t, in, "1", "2")
+	wantBodyNames(t, in, "1", "2")
 	p.reply(t, name, lentBody("3"), false)
-	wantNames(t, in, "1", "2", "3")
+	wantBodyNames(t, in, "1", "2", "3")
 }
 
 // A body lent to the local node is not copied, unless its headers change.
@@ -229,14 +229,14 @@ func TestLargeMessageNotCopiedForLocalConsumer(t *testing.T) {
 		in := newInbox()
 		s.publishTo(t, "", queue, lentBody("m"), -1)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: queue}, in)
-		first := wantNames(t, in, "m")[0]
+		first := wantBodyNames(t, in, "m")[0]
 		s.settle(t, mq.Fail, first)
-		redelivery := wantNames(t, in, "m", "m")[1]
+		redelivery := wantBodyNames(t, in, "m", "m")[1]
 		if same := &first.Content[0] == &redelivery.Content[0]; same != (queue == "q") || !redelivery.Redelivered {
 			t.Errorf("queue %s: both deliveries share memory = %v, want true only for q", queue, same)
 		}
 		if queue == "counted" {
-			wantCounts(t, redelivery, 1, 1)
+			wantDeliveryCounts(t, redelivery, 1, 1)
 		}
 	}
 	h.wantNoLoans(t)
@@ -248,9 +248,9 @@ func TestLargeMessageCountsOnRemoteNode(t *testing.T) {
 	s.mustDeclare(t, mq.QueueDeclare{Name: "counted", Durable: true, Args: args("x-delivery-limit", int32(5))})
 	s.publishTo(t, "", "counted", lentBody("m"), -1)
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "counted"}, in)
-	s.settle(t, mq.Fail, wantNames(t, in, "m")...)
-	redelivery := wantNames(t, in, "m", "m")[1]
-	wantCounts(t, redelivery, 1, 1)
+	s.settle(t, mq.Fail, wantBodyNames(t, in, "m")...)
+	redelivery := wantBodyNames(t, in, "m", "m")[1]
+	wantDeliveryCounts(t, redelivery, 1, 1)
 	s.settle(t, mq.Ack, redelivery)
 	h.wantNoLoans(t)
 }
@@ -271,7 +271,7 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 			p.mustPublish(t, "q", body, acks, uint64(i+1))
 			want = append(want, name)
 		}
-		got := wantNames(t, in, want...)
+		got := wantBodyNames(t, in, want...)
 		if noAck {
 			continue
 		}
@@ -282,14 +282,14 @@ func TestLargeAndSmallMessagesKeepTheirOrder(t *testing.T) {
 
 func TestLeaderChangeDuringFetch(t *testing.T) {
 	h := newLendingCluster(t, 3)
-	lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	p := lead.open(t)
+	leader, home, nextLeader := h.nodes[0], h.nodes[1], h.nodes[2]
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
-	h.setLeader(1, next)
-	for _, d := range wantNames(t, in, "1", "2") { // though the first leader still has the body
+	h.setLeader(1, nextLeader)
+	for _, d := range wantBodyNames(t, in, "1", "2") { // though the first leader still has the body
 		if !d.Redelivered {
 			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
@@ -297,66 +297,66 @@ func TestLeaderChangeDuringFetch(t *testing.T) {
 	unblock()
 	s.settle(t, mq.Ack, in.all()...)
 	h.wantNoLoans(t)
-	wantNames(t, in, "1", "2")
-	s.wantNoDuplicate(t, "q", home, next)
+	wantBodyNames(t, in, "1", "2")
+	s.wantNoDuplicate(t, "q", home, nextLeader)
 }
 
 func TestReconnectDuringFetch(t *testing.T) {
-	h, lead, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	p := lead.open(t)
+	h, leader, home := newLendingPair(t, 2)
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
-	h.disconnect(lead, home)
-	if n := lead.loanCount(); n != 0 {
+	h.disconnect(leader, home)
+	if n := leader.loanCount(); n != 0 {
 		t.Errorf("%d bodies are lent to a node that is lost", n)
 	}
-	h.reconnect(lead, home)
+	h.reconnect(leader, home)
 	unblock()
-	for _, d := range wantNames(t, in, "1", "2") {
+	for _, d := range wantBodyNames(t, in, "1", "2") {
 		if !d.Redelivered {
 			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
 	}
 	s.settle(t, mq.Ack, in.all()...)
-	lead.open(t).wantNoDuplicate(t, "q", home, lead)
-	wantNames(t, in, "1", "2")
+	leader.open(t).wantNoDuplicate(t, "q", home, leader)
+	wantBodyNames(t, in, "1", "2")
 }
 
 // The fetch fails before the lane is restored.
 func TestFetchFailsWhileDisconnected(t *testing.T) {
-	h, lead, home := newLendingPair(t, 2)
-	_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	p := lead.open(t)
+	h, leader, home := newLendingPair(t, 2)
+	_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
-	h.disconnect(lead, home)
+	h.disconnect(leader, home)
 	unblock()
 	home.awaitQueuedBehindFetch(t, id, 0)
 	if got := in.all(); len(got) > 0 {
 		t.Errorf("%v overtook the large message", bodyNames(got))
 	}
-	h.reconnect(lead, home)
-	wantNames(t, in, "1", "2")
+	h.reconnect(leader, home)
+	wantBodyNames(t, in, "1", "2")
 }
 
 // A live leader has lost the loan. The consumer must not wait forever, and the messages' link credit must be
 // returned.
 func TestLargeMessageRedeliveredAfterLostLoan(t *testing.T) {
-	_, lead, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	p, acks := lead.open(t), newConfirms()
+	_, leader, home := newLendingPair(t, 2)
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	p, acks := leader.open(t), newConfirms()
 	var want []string
 	for i := range 8 {
 		want = append(want, string(rune('A'+i)))
 		p.mustPublish(t, "q", mibBody(want[i]), acks, uint64(i+1))
 	}
 	home.awaitQueuedBehindFetch(t, id, len(want)) // uses all link credit
-	lead.peers.Lent.ReleaseAll(home.id)
+	leader.peers.Lent.ReleaseAll(home.id)
 	unblock()
-	for _, d := range wantNames(t, in, want...) {
+	for _, d := range wantBodyNames(t, in, want...) {
 		if !d.Redelivered {
 			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
@@ -366,24 +366,24 @@ func TestLargeMessageRedeliveredAfterLostLoan(t *testing.T) {
 }
 
 func TestNoAckLostLoanReturnsCredit(t *testing.T) {
-	_, lead, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
-	p, acks := lead.open(t), newConfirms()
+	_, leader, home := newLendingPair(t, 2)
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q", NoAck: true})
+	p, acks := leader.open(t), newConfirms()
 	for i := range 8 {
 		p.mustPublish(t, "q", mibBody(string(rune('A'+i))), acks, uint64(i+1))
 	}
 	home.awaitQueuedBehindFetch(t, id, 8)
-	lead.peers.Lent.ReleaseAll(home.id)
+	leader.peers.Lent.ReleaseAll(home.id)
 	unblock()
 	p.mustPublish(t, "q", "next", acks, 9) // needs the returned credit
-	wantNames(t, in, "next")
+	wantBodyNames(t, in, "next")
 	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
 func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
-	h, lead, home := newLendingPair(t, 3)
-	_, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q", NoAck: true})
-	p := lead.open(t)
+	h, leader, home := newLendingPair(t, 3)
+	_, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q", NoAck: true})
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
@@ -393,7 +393,7 @@ func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	h.nodes[2].drainInbox()
 	home.drainInbox()
 	unblock()
-	wantNames(t, in, "1", "2")
+	wantBodyNames(t, in, "1", "2")
 	h.wantNoLoans(t)
 }
 
@@ -403,11 +403,11 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 		"close":  func(s *client, _ mq.ConsumerID) error { return s.Close() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, lead, home := newLendingPair(t, 2)
+			h, leader, home := newLendingPair(t, 2)
 			s, in, other := home.open(t), newInbox(), newInbox()
 			id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-			unblock := home.holdFetches(t, lead)
-			p := lead.open(t)
+			unblock := home.holdFetches(t, leader)
+			p := leader.open(t)
 			p.publishTo(t, "", "q", lentBody("1"), -1)
 			p.publishTo(t, "", "q", "2", -1)
 			home.awaitQueuedBehindFetch(t, id, 2)
@@ -415,7 +415,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 			if err := end(s, id); err != nil {
 				t.Fatal(err)
 			}
-			wantNames(t, other, "1", "2")
+			wantBodyNames(t, other, "1", "2")
 			unblock()
 			h.wantNoLoans(t)
 			home.drainInbox()
@@ -430,9 +430,9 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 }
 
 func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
-	h, lead, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
+	h, leader, home := newLendingPair(t, 2)
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	leader.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitQueuedBehindFetch(t, id, 1)
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
@@ -445,34 +445,34 @@ func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 }
 
 func TestPendingFetchRecalledOnTimeout(t *testing.T) {
-	_, lead, home := newLendingPair(t, 2)
+	_, leader, home := newLendingPair(t, 2)
 	s, in, other := home.open(t), newRecallInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", int32(200))}, in)
-	unblock := home.holdFetches(t, lead)
-	p := lead.open(t)
+	unblock := home.holdFetches(t, leader)
+	p := leader.open(t)
 	p.publishTo(t, "", "q", lentBody("1"), -1)
 	home.awaitQueuedBehindFetch(t, id, 1)
 	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
-	wantNames(t, other, "1")
-	testwait.For(t, "the loan to be released", func() bool { return lead.loanCount() == 0 })
+	wantBodyNames(t, other, "1")
+	testwait.For(t, "the loan to be released", func() bool { return leader.loanCount() == 0 })
 	unblock()
 	p.settle(t, mq.Ack, other.all()...)
 	p.publishTo(t, "", "q", "2", -1)
-	wantNames(t, other, "1", "2")
+	wantBodyNames(t, other, "1", "2")
 	if len(in.all()) > 0 || len(in.recalled()) > 0 {
 		t.Errorf("the client got deliveries %v and recalls %v, want none", bodyNames(in.all()), in.recalled())
 	}
 }
 
 func TestLoansLimitedByLinkCredit(t *testing.T) {
-	_, lead, home := newLendingPair(t, 2)
-	s, in, id, unblock := home.consumeStalled(t, lead, mq.ConsumeSpec{Queue: "q"})
-	p := lead.open(t)
+	_, leader, home := newLendingPair(t, 2)
+	s, in, id, unblock := home.consumeStalled(t, leader, mq.ConsumeSpec{Queue: "q"})
+	p := leader.open(t)
 	for i := range 12 {
 		p.publishTo(t, "", "q", mibBody(string(rune('A'+i))), -1)
 	}
 	home.awaitQueuedBehindFetch(t, id, 8) // 8 MiB of bodies, plus their headers
-	if n := lead.loanCount(); n != 8 {
+	if n := leader.loanCount(); n != 8 {
 		t.Errorf("%d bodies of 1 MiB are lent", n)
 	}
 	unblock()
@@ -482,14 +482,14 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 }
 
 func TestSingleActiveWaitsForFetch(t *testing.T) {
-	h, lead, home := newLendingPair(t, 3)
+	h, leader, home := newLendingPair(t, 3)
 	s := home.open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "single", Durable: true, Args: args("x-single-active-consumer", true)})
 	in, other := newInbox(), newInbox()
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "single"}, in)
 	h.nodes[2].open(t).mustConsume(t, mq.ConsumeSpec{Queue: "single"}, other)
-	unblock := home.holdFetches(t, lead)
-	p := lead.open(t)
+	unblock := home.holdFetches(t, leader)
+	p := leader.open(t)
 	p.publishTo(t, "", "single", lentBody("1"), -1)
 	p.publishTo(t, "", "single", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
@@ -499,7 +499,7 @@ func TestSingleActiveWaitsForFetch(t *testing.T) {
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
-	wantNames(t, other, "1", "2")
+	wantBodyNames(t, other, "1", "2")
 	unblock()
 	h.wantNoLoans(t)
 	if got := in.all(); len(got) > 0 {
@@ -519,14 +519,14 @@ func TestLargeGetRetried(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			h, lead, home := newLendingPair(t, 3)
+			h, leader, home := newLendingPair(t, 3)
 			s := home.open(t)
 			s.publishTo(t, "", "q", lentBody("m"), -1)
-			unblock := home.holdFetches(t, lead)
+			unblock := home.holdFetches(t, leader)
 			got := getAsync(t, s)
-			testwait.For(t, "the loan", func() bool { return lead.loanCount() == 1 })
+			testwait.For(t, "the loan", func() bool { return leader.loanCount() == 1 })
 			home.drainInbox()
-			injectFault(h, lead, home)
+			injectFault(h, leader, home)
 			unblock()
 			d := <-got
 			if n := bodyNames([]mq.Delivery{d}); n[0] != "m" || !d.Redelivered {
@@ -540,19 +540,19 @@ func TestLargeGetRetried(t *testing.T) {
 }
 
 func TestCancelledLargeGetRequeues(t *testing.T) {
-	h, lead, home := newLendingPair(t, 2)
+	h, leader, home := newLendingPair(t, 2)
 	s := home.open(t)
 	s.publishTo(t, "", "q", lentBody("m"), -1)
-	unblock := home.holdFetches(t, lead)
+	unblock := home.holdFetches(t, leader)
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
 	go func() { _, _, err := s.Get(ctx, "q", false); failed <- err }()
-	testwait.For(t, "the loan", func() bool { return lead.loanCount() == 1 })
+	testwait.For(t, "the loan", func() bool { return leader.loanCount() == 1 })
 	cancel()
 	if err := <-failed; err == nil {
 		t.Fatal("the cancelled get succeeded")
 	}
-	testwait.For(t, "the message to be requeued", func() bool { return lead.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
+	testwait.For(t, "the message to be requeued", func() bool { return leader.Shard(1).Stat(home.View().Queue("/", "q").ID).Ready == 1 })
 	h.wantNoLoans(t)
 	unblock()
 	if d := s.mustGet(t, "q"); !d.Redelivered {
@@ -568,7 +568,7 @@ func TestLargeReplyFetched(t *testing.T) {
 	p.reply(t, name, lentBody("1"), true)
 	p.reply(t, name, "2", true)
 	p.reply(t, name, lentBody("3"), true)
-	got := wantNames(t, in, "1", "2", "3")
+	got := wantBodyNames(t, in, "1", "2", "3")
 	bytes := 0
 	for _, d := range got {
 		bytes += len(d.Content)
@@ -590,7 +590,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	home.open(t).reply(t, name, "2", true)
 	from.peers.Lent.ReleaseAll(home.id)
 	unblock()
-	wantNames(t, in, "2")
+	wantBodyNames(t, in, "2")
 	if n := home.Stats().RepliesDropped; n != 1 {
 		t.Errorf("%d are counted as dropped, want 1", n)
 	}
@@ -635,8 +635,8 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 	home.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	_, name := home.open(t).mustConsumeReplies(t, in)
 	p := h.nodes[0].open(t)
-	bodyRef := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantNames(t, in, "1") })
-	reply := h.captureFrame(peer.FrameDirectBodyRef, func() { p.reply(t, name, lentBody("2"), false); wantNames(t, in, "1", "2") })
+	bodyRef := h.captureFrame(peer.FrameBodyRef, func() { p.publishTo(t, "", "q", lentBody("1"), -1); wantBodyNames(t, in, "1") })
+	reply := h.captureFrame(peer.FrameDirectBodyRef, func() { p.reply(t, name, lentBody("2"), false); wantBodyNames(t, in, "1", "2") })
 	for _, f := range [][]byte{bodyRef, reply, {peer.FrameBodyRelease, 0x80}} {
 		for n := 1; n < len(f); n++ {
 			home.Frame("node1", slices.Clone(f[:n]))
@@ -646,26 +646,26 @@ func TestMalformedBodyRefsIgnored(t *testing.T) {
 		t.Errorf("got %d deliveries, want at most 2", n)
 	}
 	home.open(t).publishTo(t, "", "q", lentBody("m"), -1)
-	wantNames(t, in, "1", "2", "m")
+	wantBodyNames(t, in, "1", "2", "m")
 }
 
 func TestFetchFromHungLenderTimesOut(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		h, lead, home := newLendingPair(t, 2)
+		h, leader, home := newLendingPair(t, 2)
 		s, in := home.open(t), newInbox()
 		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 		h.mu.Lock()
 		h.dropFrame = func(from, to mq.NodeID, frame []byte) bool {
-			return from == home.id && to == lead.id && frame[0] == peer.FrameCall
+			return from == home.id && to == leader.id && frame[0] == peer.FrameCall
 		}
 		h.mu.Unlock()
-		lead.open(t).publishTo(t, "", "q", lentBody("1"), -1)
+		leader.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitQueuedBehindFetch(t, id, 1)
 		start := time.Now()
-		testwait.For(t, "the end of the wait", func() bool { return lead.Shard(1).Stats().Returned > 0 || time.Since(start) > 2*peer.PieceTimeout })
+		testwait.For(t, "the end of the wait", func() bool { return leader.Shard(1).Stats().Returned > 0 || time.Since(start) > 2*peer.PieceTimeout })
 		h.mu.Lock()
 		h.dropFrame = nil
 		h.mu.Unlock()
-		wantNames(t, in, "1")
+		wantBodyNames(t, in, "1")
 	})
 }

@@ -24,16 +24,16 @@ func (s *client) publishRepeated(t *testing.T, queue string, count int, body str
 
 // returnCredit returns link credit to the broker for the deliveries from index done on, step messages at a
 // time. Its result is the new value of done.
-func (s *client) returnCredit(in *inbox, done, step int) (newDone int) {
-	for all := in.all(); done < len(all); {
-		n, bytes := min(step, len(all)-done), 0
-		for _, d := range all[done:][:n] {
+func (s *client) returnCredit(in *inbox, nRead, step int) (newNRead int) {
+	for all := in.all(); nRead < len(all); {
+		n, bytes := min(step, len(all)-nRead), 0
+		for _, d := range all[nRead:][:n] {
 			bytes += len(d.Content)
 		}
-		s.Drained(all[done].Consumer, n, bytes)
-		done += n
+		s.Drained(all[nRead].Consumer, n, bytes)
+		nRead += n
 	}
-	return done
+	return nRead
 }
 
 func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {

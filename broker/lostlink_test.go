@@ -110,29 +110,29 @@ func TestResumedConsumerAttachesAfterExclusiveLeaves(t *testing.T) {
 func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		lead, home, next := h.nodes[0], h.nodes[1], h.nodes[2]
+		leader, home, nextLeader := h.nodes[0], h.nodes[1], h.nodes[2]
 		s, in := home.open(t), newInbox()
 		s.mustDeclare(t, durableQueue)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var delayedFrame []byte
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
-			if from == lead.id && to == home.id && f[0] == peer.FrameDeliver {
+			if from == leader.id && to == home.id && f[0] == peer.FrameDeliver {
 				delayedFrame = slices.Clone(f)
 				return true
 			}
 			return false
 		}
 		h.mu.Unlock()
-		lead.open(t).publishTo(t, "", "q", "m", -1)
-		id := lead.View().Queue("/", "q").ID
-		testwait.For(t, "the leader to settle the message", func() bool { return next.state(t, 1).Queue(id).Count() == 0 })
-		h.setLeader(1, next)
-		testwait.For(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == next.id })
+		leader.open(t).publishTo(t, "", "q", "m", -1)
+		id := leader.View().Queue("/", "q").ID
+		testwait.For(t, "the leader to settle the message", func() bool { return nextLeader.state(t, 1).Queue(id).Count() == 0 })
+		h.setLeader(1, nextLeader)
+		testwait.For(t, "the node to know its leader", func() bool { n, _, _ := home.Leader(1); return n == nextLeader.id })
 		h.mu.Lock()
 		h.holdFrame = nil
 		h.mu.Unlock()
-		lead.Send(home.id, delayedFrame)
+		leader.Send(home.id, delayedFrame)
 		<-time.After(time.Minute)
 		if len(in.all()) != 1 {
 			t.Errorf("got %d deliveries, want 1", len(in.all()))
@@ -142,26 +142,26 @@ func TestLeaderChangeLosesNoNoAckDelivery(t *testing.T) {
 
 func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	h := newRelocationCluster(t, 3, 2)
-	lead, home, newLeader := h.nodes[0], h.nodes[1], h.nodes[2]
+	leader, home, newLeader := h.nodes[0], h.nodes[1], h.nodes[2]
 	h.setLeader(2, newLeader)
-	testwait.For(t, "the leaders", func() bool { n, _, _ := lead.Leader(2); return n == newLeader.id })
-	lead.open(t).mustDeclare(t, durableQueue) // in group 1, which its node leads
+	testwait.For(t, "the leaders", func() bool { n, _, _ := leader.Leader(2); return n == newLeader.id })
+	leader.open(t).mustDeclare(t, durableQueue) // in group 1, which its node leads
 	s, in := home.open(t), newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
 	s.publishTo(t, "", "q", "m", -1)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	other, otherInbox := lead.open(t), newInbox()
+	other, otherInbox := leader.open(t), newInbox()
 	other.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, otherInbox)
 	h.disconnect(home, newLeader)
 	disconnectedAt := time.Now()
-	if err := h.relocateQueue(t, lead, "q", 2); err != nil {
+	if err := h.relocateQueue(t, leader, "q", 2); err != nil {
 		t.Fatal(err)
 	}
 	testwait.For(t, "the other consumer to resume", func() bool {
 		return newLeader.Shard(2).Stat(newLeader.View().Queue("/", "q").ID).Consumers == 1
 	})
 	newLeader.drainInbox()
-	lead.drainInbox()
+	leader.drainInbox()
 	elapsed := time.Since(disconnectedAt)
 	h.reconnect(home, newLeader)
 	<-time.After(100 * time.Millisecond)

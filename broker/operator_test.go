@@ -36,16 +36,16 @@ func TestTopicPermissions(t *testing.T) {
 		t.Errorf("to a direct exchange: %v", err)
 	}
 	const refused = " access to topic 'w.1' in exchange 'amq.topic' in vhost '/' refused for user 'b.b'"
-	wantText(t, publish("amq.topic", "w.1"), "ACCESS_REFUSED - write"+refused)
+	wantErrorText(t, publish("amq.topic", "w.1"), "ACCESS_REFUSED - write"+refused)
 	if publish("amq.topic", "bxb.1") == nil {
 		t.Error("a dot in the user name matched any character")
 	}
 	if err := do(mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "r.1"}); err != nil {
 		t.Error(err)
 	}
-	wantText(t, do(mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
-	wantText(t, do(mq.QueueUnbind{Queue: "q", Exchange: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
-	wantText(t, do(mq.ExchangeBind{Destination: "amq.fanout", Source: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
+	wantErrorText(t, do(mq.QueueBind{Queue: "q", Exchange: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
+	wantErrorText(t, do(mq.QueueUnbind{Queue: "q", Exchange: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
+	wantErrorText(t, do(mq.ExchangeBind{Destination: "amq.fanout", Source: "amq.topic", RoutingKey: "w.1"}), "ACCESS_REFUSED - read"+refused)
 	h.administer(meta.TopicPermissionClear{User: "b.b", VHost: "/", All: true})
 	if err := publish("amq.topic", "w.1"); err != nil {
 		t.Errorf("after the topic permission was cleared: %v", err)
@@ -101,7 +101,7 @@ func TestConnectionsClosedWithUserOrVHost(t *testing.T) {
 	}
 	guestInRoot.mu.Unlock()
 	_, err := h.nodes[0].Open(t.Context(), mq.User{Name: "guest"}, "v", func(*mq.Error) {})
-	wantText(t, err, "NOT_ALLOWED - vhost v not found")
+	wantErrorText(t, err, "NOT_ALLOWED - vhost v not found")
 }
 
 func TestAdministerValidation(t *testing.T) {
@@ -119,7 +119,7 @@ func TestAdministerValidation(t *testing.T) {
 		{meta.UserPassword{Name: "eve"}, `NOT_FOUND - User "eve" does not exist`},
 	} {
 		_, err := h.nodes[0].Operator().Administer(t.Context(), c.op)
-		wantText(t, err, c.want)
+		wantErrorText(t, err, c.want)
 	}
 	changed, err := h.nodes[0].Operator().Administer(t.Context(), meta.UserDelete{Name: "eve"})
 	if changed || err != nil {
@@ -134,10 +134,10 @@ func TestOperatorDeleteQueue(t *testing.T) {
 	s.publishTo(t, "", "q", "x", -1)
 	q := h.nodes[0].View().Queue("/", "q")
 	_, err := h.nodes[0].Operator().DeleteQueueAs(t.Context(), "admin", q, false, true)
-	wantText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
+	wantErrorText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
 	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
 	_, err = h.nodes[0].Operator().DeleteQueueAs(t.Context(), "admin", q, true, false)
-	wantText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' in use")
+	wantErrorText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' in use")
 	if err := s.Cancel(t.Context(), id); err != nil {
 		t.Fatal(err)
 	}
@@ -152,13 +152,13 @@ func TestOperatorDeleteQueue(t *testing.T) {
 func TestOperatorDeclareWithStaleMetadata(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
-		late := h.nodes[2]
-		catchUp := h.lag(mq.MetadataGroup, late)
+		laggingNode := h.nodes[2]
+		catchUp := h.lag(mq.MetadataGroup, laggingNode)
 		if _, err := h.nodes[0].Operator().Administer(t.Context(), meta.VHostPut{Name: "new"}); err != nil {
 			t.Fatal(err)
 		}
 		done := make(chan error)
-		go func() { done <- late.Operator().DeclareAs(t.Context(), "guest", "new", durableQueue) }()
+		go func() { done <- laggingNode.Operator().DeclareAs(t.Context(), "guest", "new", durableQueue) }()
 		synctest.Wait()
 		catchUp()
 		if err := <-done; err != nil {
@@ -167,7 +167,7 @@ func TestOperatorDeclareWithStaleMetadata(t *testing.T) {
 	})
 }
 
-func wantText(t *testing.T, err error, want string) {
+func wantErrorText(t *testing.T, err error, want string) {
 	t.Helper()
 	var e *mq.Error
 	if !errors.As(err, &e) || e.Error() != want {
@@ -180,7 +180,7 @@ func TestProtectedVHostNotDeleted(t *testing.T) {
 	o := h.nodes[0].Operator()
 	h.administer(meta.VHostPut{Name: "v", Tags: []string{meta.ProtectedTag}})
 	_, err := o.Administer(t.Context(), meta.VHostDelete{Name: "v"})
-	wantText(t, err, "PRECONDITION_FAILED - virtual host 'v' is protected from deletion")
+	wantErrorText(t, err, "PRECONDITION_FAILED - virtual host 'v' is protected from deletion")
 	h.administer(meta.VHostPut{Name: "v"})
 	if _, err := o.Administer(t.Context(), meta.VHostDelete{Name: "v"}); err != nil {
 		t.Error(err)

@@ -11,14 +11,14 @@ import (
 // A node's lane to itself queues frames like any other lane, so a metadata change can overtake them.
 func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		h, other, lead := newLendingPair(t, 2)
-		h.setLeader(1, lead) // not the leader of the metadata
+		h, other, leader := newLendingPair(t, 2)
+		h.setLeader(1, leader) // not the leader of the metadata
 		p, in := other.open(t), newInbox()
-		lead.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		leader.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var delayedFrames [][]byte
 		h.mu.Lock()
 		h.holdFrame = func(from, to mq.NodeID, f []byte) bool {
-			delay := from == lead.id && to == lead.id && (f[0] == peer.FrameDeliver || len(delayedFrames) > 0)
+			delay := from == leader.id && to == leader.id && (f[0] == peer.FrameDeliver || len(delayedFrames) > 0)
 			if delay {
 				delayedFrames = append(delayedFrames, f)
 			}
@@ -30,7 +30,7 @@ func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
 			defer h.mu.Unlock()
 			h.holdFrame = nil
 			for _, f := range delayedFrames {
-				lead.enqueueFrame(testFrame{from: lead.id, frame: f})
+				leader.enqueueFrame(testFrame{from: leader.id, frame: f})
 			}
 		})
 		p.publishTo(t, "", "q", "1", -1)

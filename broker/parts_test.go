@@ -45,7 +45,7 @@ func (h *testCluster) failProposalsAfter(g mq.GroupID, entries int) (stopped <-c
 	}
 }
 
-const largeBody = 5*outbox.PartBytes + 1000
+const largeBodyBytes = 5*outbox.PartBytes + 1000
 
 func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 	h := newPartsCluster(t, 3, 1)
@@ -83,7 +83,7 @@ func TestLargeMessageKeepsChannelOrder(t *testing.T) {
 		h := newPartsCluster(t, 3, 1)
 		s, other := h.nodes[1].open(t), h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable})
-		bodies := []string{"a", strings.Repeat("b", largeBody), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
+		bodies := []string{"a", strings.Repeat("b", largeBodyBytes), "c", strings.Repeat("d", outbox.PartBytes+1), strings.Repeat("e", outbox.PartBytes), "f"}
 		for _, p := range []*client{s, other} { // the queue may be on another node for one of these clients
 			if got := outcomeString(p.publishAll(t, "", "q", bodies...)); got != "++++++" {
 				t.Fatalf("durable=%v: outcomes = %s, want ++++++", durable, got)
@@ -124,7 +124,7 @@ func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 	h := newPartsCluster(t, 2, 2)
 	setUpDeadLettering(t, h)
 	s := h.nodes[1].open(t)
-	body := strings.Repeat("b", largeBody)
+	body := strings.Repeat("b", largeBodyBytes)
 	s.publishTo(t, "", "q", body, -1)
 	s.publishTo(t, "", "q", "next", -1)
 	s.settle(t, mq.Discard, s.mustGet(t, "q"), s.mustGet(t, "q"))
@@ -140,9 +140,9 @@ func TestOversizedMessageRefusedBelowFeatureLevel(t *testing.T) {
 	h := newCluster(t, 2, 1)
 	s := h.nodes[1].open(t)
 	s.mustDeclare(t, durableQueue)
-	s.publishTo(t, "", "q", strings.Repeat("b", largeBody), -1) // in one batch
-	if got := len(s.mustGet(t, "q").Content.Body()); got != largeBody {
-		t.Errorf("got %d bytes, want %v", got, largeBody)
+	s.publishTo(t, "", "q", strings.Repeat("b", largeBodyBytes), -1) // in one batch
+	if got := len(s.mustGet(t, "q").Content.Body()); got != largeBodyBytes {
+		t.Errorf("got %d bytes, want %v", got, largeBodyBytes)
 	}
 	if version := h.nodes[1].rawState(t, 1)[0]; version > 1 {
 		t.Errorf("state format version = %d, want at most 1", version)
@@ -170,7 +170,7 @@ func TestStagedPartsDroppedAfterNodeCrash(t *testing.T) {
 	published := make(chan struct{})
 	go func() {
 		defer close(published)
-		p := &mq.Publish{Content: encodeMessage(strings.Repeat("b", largeBody)), ExpirationMs: -1}
+		p := &mq.Publish{Content: encodeMessage(strings.Repeat("b", largeBodyBytes)), ExpirationMs: -1}
 		_, _ = s.Publish(ctx, p) // the publish is expected to fail
 	}()
 	<-stopped
@@ -220,7 +220,7 @@ func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 			published := make(chan struct{})
 			go func() {
 				defer close(published)
-				s.mustPublish(t, "q", strings.Repeat("b", largeBody), acks, tag)
+				s.mustPublish(t, "q", strings.Repeat("b", largeBodyBytes), acks, tag)
 			}()
 			testwait.For(t, "the first parts", func() (staged bool) {
 				h.nodes[0].state(t, 1).EachStaged(func(uint32, mq.IncarnationID) { staged = true })

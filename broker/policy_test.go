@@ -274,7 +274,7 @@ func TestPolicyValidationMessages(t *testing.T) {
 		{modifiedPolicy(func(p *meta.Policy) { p.Operator, p.Definition = true, args("dead-letter-exchange", "x") }), `The following keys are not recognised policy settings: "dead-letter-exchange". An operator policy cannot set "dead-letter-exchange": use a regular policy.`},
 	} {
 		_, err := h.nodes[0].Operator().Administer(t.Context(), c.policy)
-		wantText(t, err, "PRECONDITION_FAILED - Validation failed\n\n"+c.want+"\n")
+		wantErrorText(t, err, "PRECONDITION_FAILED - Validation failed\n\n"+c.want+"\n")
 	}
 	if _, err := h.nodes[0].Operator().Administer(t.Context(), meta.IncarnationEnd{}); err == nil {
 		t.Error("Administer accepted IncarnationEnd")
@@ -282,7 +282,7 @@ func TestPolicyValidationMessages(t *testing.T) {
 	p := policyOf("q", "max-length", int64(1))
 	p.VHost = "nope"
 	_, err := h.nodes[0].Operator().Administer(t.Context(), p)
-	wantText(t, err, "NOT_FOUND - Virtual host 'nope' does not exist")
+	wantErrorText(t, err, "NOT_FOUND - Virtual host 'nope' does not exist")
 }
 
 func (s *client) mustDo(t *testing.T, op mq.Op) {

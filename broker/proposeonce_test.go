@@ -15,18 +15,18 @@ import (
 
 // changeWithLostResponse starts a change on the last node, and drops the response once done reports that the
 // change is committed. failOver then crashes the metadata leader and returns the change's outcome.
-func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode) error, done func(*meta.View) bool) (failOver func() error) {
+func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode) error, isCommitted func(*meta.View) bool) (failOver func() error) {
 	t.Helper()
 	leader, home := h.nodes[0], h.nodes[2]
-	var lost atomic.Bool
+	var responseDropped atomic.Bool
 	h.mu.Lock()
 	h.dropFrame = func(from, to mq.NodeID, f []byte) bool {
-		return from == leader.id && to == home.id && f[0] == peer.FrameReply && done(leader.View()) && !lost.Swap(true)
+		return from == leader.id && to == home.id && f[0] == peer.FrameReply && isCommitted(leader.View()) && !responseDropped.Swap(true)
 	}
 	h.mu.Unlock()
 	result := make(chan error, 1)
 	go func() { result <- change(home) }()
-	testwait.For(t, "the response", lost.Load)
+	testwait.For(t, "the response", responseDropped.Load)
 	return func() error {
 		h.crash(leader)
 		h.setLeader(mq.MetadataGroup, h.nodes[1])

@@ -14,7 +14,7 @@ import (
 func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		// The queue never had a consumer, so auto-delete must not delete it either.
-		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
+		s, laggingNode := h.declareWithMessages(t, mq.QueueDeclare{AutoDelete: true}), h.nodes[1]
 		h.administer(policyOf("^q$", "expires", int64(2000)))
 		catchUp := h.lag(mq.MetadataGroup, laggingNode)
 		h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
@@ -22,7 +22,7 @@ func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 		<-time.After(5 * time.Second)
 		catchUp()
 		<-time.After(5 * time.Second)
-		if h.isQueueDeleted("q") || s.readyCount(t, "q") != filledCount {
+		if h.isQueueDeleted("q") || s.readyCount(t, "q") != initialMessageCount {
 			t.Error("the queue was deleted by a policy that had been cleared")
 		}
 	})
@@ -32,7 +32,7 @@ func TestPolicyClearOvertakesQueueExpiry(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1).withNewestLevel(t)
 		h.awaitLeaders(t)
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[1])
 		h.administer(policyOf("^q$", "expires", int64(2000)))
 		deliver := <-h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
@@ -53,7 +53,7 @@ func TestQueueTTLIgnoresWallClockJumps(t *testing.T) {
 				o.NowMs = func() int64 { return time.Now().UnixMilli() + offsetMs.Load() }
 			})
 			h.awaitLeaders(t)
-			s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
+			s := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-expires", int32(60_000))})
 			s.mustDeclare(t, mq.QueueDeclare{Name: "ttl", Durable: true, Args: args("x-message-ttl", int32(1000))})
 			s.publishTo(t, "", "ttl", "m", -1) // the message's expiry makes the leader read the clock
 			offsetMs.Store(jump.Milliseconds())

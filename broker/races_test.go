@@ -72,14 +72,14 @@ func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
 
 func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	lead, home := h.nodes[0], h.nodes[1]
+	leader, home := h.nodes[0], h.nodes[1]
 	s := home.open(t)
 	s.mustDeclare(t, durableQueue)
 	in := newInbox()
 	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	h.disconnect(lead, home)
+	h.disconnect(leader, home)
 	acks := newConfirms()
-	lead.open(t).mustPublish(t, "q", "m", acks, 1)
+	leader.open(t).mustPublish(t, "q", "m", acks, 1)
 	testwait.For(t, "confirm", func() bool { return acks.count() == 1 })
 	for _, n := range h.nodes {
 		n.mu.Lock()
@@ -90,16 +90,16 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 	}
 	// The term begins when the connection is up but its PeerUp is still pending.
 	resumeHome := home.pause()
-	h.setLeader(1, lead)
-	lead.drainInbox()
-	lead.drainInbox() // handles the leader's own resume
-	resume := lead.pause()
-	lead.PeerUp(home.id)
+	h.setLeader(1, leader)
+	leader.drainInbox()
+	leader.drainInbox() // handles the leader's own resume
+	resume := leader.pause()
+	leader.PeerUp(home.id)
 	resumeHome()
 	home.drainInbox()
 	resume()
 	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
-	lead.drainInbox()
+	leader.drainInbox()
 	home.drainInbox()
 	if got := in.all(); len(got) != 1 {
 		t.Fatalf("delivered %d times, want 1", len(got))
@@ -108,12 +108,12 @@ func TestLeaderAnnouncedOncePerTerm(t *testing.T) {
 
 func TestAckBeforeCloseCounts(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	con, other := h.nodes[1].open(t), h.nodes[0].open(t)
-	con.mustDeclare(t, durableQueue)
-	con.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
+	consumer, other := h.nodes[1].open(t), h.nodes[0].open(t)
+	consumer.mustDeclare(t, durableQueue)
+	consumer.mustDeclare(t, mq.QueueDeclare{Name: "busy", Durable: true})
 	in, otherInbox := newInbox(), newInbox()
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	con.mustPublish(t, "q", "m", nil, 0)
+	consumer.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+	consumer.mustPublish(t, "q", "m", nil, 0)
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if _, err := h.nodes[1].Stat(t.Context(), h.nodes[1].View().Queue("/", "q")); err != nil { // waits for all outstanding results
 		t.Fatal(err)
@@ -126,8 +126,8 @@ func TestAckBeforeCloseCounts(t *testing.T) {
 		pub.mustPublish(t, "busy", "x", nil, 0)
 	}
 	<-blocked
-	con.settle(t, mq.Ack, in.all()[0])
-	if err := con.Close(); err != nil {
+	consumer.settle(t, mq.Ack, in.all()[0])
+	if err := consumer.Close(); err != nil {
 		t.Fatal(err)
 	}
 	release()
@@ -226,8 +226,8 @@ func TestSessionReleasesDeletedQueues(t *testing.T) {
 
 func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 	h := newCluster(t, 2, 1)
-	lead, home := h.nodes[0], h.nodes[1]
-	s, other := home.open(t), lead.open(t)
+	leader, home := h.nodes[0], h.nodes[1]
+	s, other := home.open(t), leader.open(t)
 	other.mustDeclare(t, durableQueue)
 	held := make(chan []byte, 1)
 	h.mu.Lock()
@@ -250,7 +250,7 @@ func TestConsumeRetriesOnRedeclaredQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	other.mustDeclare(t, durableQueue)
-	home.Send(lead.id, request)
+	home.Send(leader.id, request)
 	if err := <-consumeDone; err != nil {
 		t.Fatal(err)
 	}

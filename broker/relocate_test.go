@@ -42,11 +42,11 @@ func (h *testCluster) groupOf(queue string) mq.GroupID {
 }
 
 // relocateQueue moves a queue to a group, with a request to the node at.
-func (h *testCluster) relocateQueue(t *testing.T, at *testNode, queue string, to mq.GroupID) error {
+func (h *testCluster) relocateQueue(t *testing.T, node *testNode, queue string, to mq.GroupID) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
-	return at.RelocateQueue(ctx, at.View().Queue("/", queue), to)
+	return node.RelocateQueue(ctx, node.View().Queue("/", queue), to)
 }
 
 // workload runs publishers and consumers of one queue on all nodes, and checks what they observe.
@@ -151,13 +151,13 @@ func (w *workload) isFinished() bool {
 	return w.nStoppedPublishers == len(w.h.nodes) && len(w.settled) == w.nSent || len(w.violations) > 0
 }
 
-func (w *workload) recordDelivery(d *mq.Delivery, settles bool) {
+func (w *workload) recordDelivery(d *mq.Delivery, isAcked bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	body := string(d.Content.Body())
 	name, number, _ := strings.Cut(body, "/")
-	at := 0
-	fmt.Sscan(number, &at)
+	index := 0
+	fmt.Sscan(number, &index)
 	switch {
 	case w.settled[body]:
 		w.violations = append(w.violations, fmt.Sprintf("%s redelivered after it was settled", body))
@@ -167,10 +167,10 @@ func (w *workload) recordDelivery(d *mq.Delivery, settles bool) {
 	if w.seqs[name] == nil {
 		w.seqs[name] = map[int]mq.Seq{}
 	}
-	w.seqs[name][at] = d.Seq
+	w.seqs[name][index] = d.Seq
 	w.seen[body] = true
-	w.settled[body] = settles
-	if settles {
+	w.settled[body] = isAcked
+	if isAcked {
 		w.nSettled.Add(1)
 	} else {
 		delete(w.settled, body)

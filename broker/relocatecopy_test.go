@@ -11,7 +11,7 @@ import (
 
 func TestCopyContinuesDuringRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{})
+		s := h.declareWithMessages(t, mq.QueueDeclare{})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
 		if h.groupOf("to") != 3 {
 			if err := h.relocateQueue(t, h.nodes[0], "to", 3); err != nil {
@@ -27,9 +27,9 @@ func TestCopyContinuesDuringRelocation(t *testing.T) {
 		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
 			t.Fatal(err)
 		}
-		wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, filledCount, 0)
-		if n := s.readyCount(t, "to"); n != filledCount {
-			t.Errorf("%d copies of %d messages", n, filledCount)
+		wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, initialMessageCount, 0)
+		if n := s.readyCount(t, "to"); n != initialMessageCount {
+			t.Errorf("%d copies of %d messages", n, initialMessageCount)
 		}
 	})
 }

@@ -17,8 +17,8 @@ import (
 
 // Tests of relocations while a node applies the metadata late, or the queue is deleted.
 
-// filledCount is how many messages declareFilled publishes.
-const filledCount = 20
+// initialMessageCount is how many messages declareWithMessages publishes.
+const initialMessageCount = 20
 
 // atOldestAndNewestLevel runs a test at the feature level of the oldest release that can share a cluster with
 // this build, and at the newest level.
@@ -34,8 +34,8 @@ func atOldestAndNewestLevel(t *testing.T, groups int, test func(t *testing.T, h 
 	}
 }
 
-// declareFilled declares the durable queue "q" in group 1, and fills it.
-func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
+// declareWithMessages declares the durable queue "q" in group 1, and fills it.
+func (h *testCluster) declareWithMessages(t *testing.T, d mq.QueueDeclare) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)
 	d.Name, d.Durable = "q", true
@@ -43,7 +43,7 @@ func (h *testCluster) declareFilled(t *testing.T, d mq.QueueDeclare) *client {
 	if g := h.groupOf("q"); g != 1 {
 		t.Fatalf("the queue is in group %d, want 1", g)
 	}
-	for i := range filledCount {
+	for i := range initialMessageCount {
 		s.publishTo(t, "", "q", fmt.Sprint(i), -1)
 	}
 	return s
@@ -77,9 +77,9 @@ func (h *testCluster) delayStep(step queue.Step) <-chan func() {
 }
 
 // startRelocation moves "q" in the background.
-func (h *testCluster) startRelocation(t *testing.T, at *testNode, to mq.GroupID) <-chan error {
-	result, q := make(chan error, 1), at.View().Queue("/", "q")
-	go func() { result <- at.RelocateQueue(t.Context(), q, to) }()
+func (h *testCluster) startRelocation(t *testing.T, node *testNode, to mq.GroupID) <-chan error {
+	result, q := make(chan error, 1), node.View().Queue("/", "q")
+	go func() { result <- node.RelocateQueue(t.Context(), q, to) }()
 	return result
 }
 
@@ -113,7 +113,7 @@ func (h *testCluster) runMaintenance(t *testing.T) {
 
 func TestSecondRelocationViaFormerGroup(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		s, laggingNode := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[2]
 		catchUp := h.relocateWithLag(t, laggingNode, 2)
 		h.setLeader(1, laggingNode)
 		<-time.After(100 * time.Millisecond)
@@ -124,8 +124,8 @@ func TestSecondRelocationViaFormerGroup(t *testing.T) {
 			t.Error(err)
 		}
 		h.runMaintenance(t)
-		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != filledCount {
-			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
+		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != initialMessageCount {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, initialMessageCount)
 		}
 	})
 }
@@ -133,7 +133,7 @@ func TestSecondRelocationViaFormerGroup(t *testing.T) {
 // The leader's metadata are current when it decides, and the queue moves before the proposal arrives.
 func TestRelocationOvertakenByAnother(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{})
+		s := h.declareWithMessages(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[2])
 		<-time.After(100 * time.Millisecond)
 		delayedCall := h.delayCall(peer.CallPropose, func(*fields.Reader) bool { return true })
@@ -151,15 +151,15 @@ func TestRelocationOvertakenByAnother(t *testing.T) {
 			t.Error(err)
 		}
 		h.runMaintenance(t)
-		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != filledCount {
-			t.Errorf("the queue is in group %d with %d of %d messages", g, n, filledCount)
+		if g, n := h.groupOf("q"), s.readyCount(t, "q"); g != 3 || n != initialMessageCount {
+			t.Errorf("the queue is in group %d with %d of %d messages", g, n, initialMessageCount)
 		}
 	})
 }
 
 func TestRelocateBackWithStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		catchUp := h.relocateWithLag(t, h.nodes[1], 2) // this node leads group 2
 		relocationBack := h.startRelocation(t, h.nodes[0], 1)
 		<-time.After(100 * time.Millisecond)
@@ -185,7 +185,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-				s, remoteClient := h.declareFilled(t, c.declare), h.nodes[2].open(t)
+				s, remoteClient := h.declareWithMessages(t, c.declare), h.nodes[2].open(t)
 				id := remoteClient.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
 				catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 				c.triggerDeletion(t, s)
@@ -209,7 +209,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 
 func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-expires", int32(1000))})
+		s := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-expires", int32(1000))})
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
 		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 		h.setLeader(1, h.nodes[2])
@@ -225,26 +225,26 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	// Each stop function makes a relocation block at one step, and returns a function that waits until it has
 	// blocked.
-	type stop func(h *testCluster) (reached func() (unblock func()))
-	inFlight := func(delay func(h *testCluster) <-chan func()) stop {
+	type blocker func(h *testCluster) (reached func() (unblock func()))
+	inFlight := func(delay func(h *testCluster) <-chan func()) blocker {
 		return func(h *testCluster) func() func() {
 			held := delay(h)
 			return func() func() { return <-held }
 		}
 	}
-	stops := map[string]stop{
+	blockers := map[string]blocker{
 		"hold": inFlight(func(h *testCluster) <-chan func() {
 			return h.delayCall(peer.CallHold, func(*fields.Reader) bool { return true })
 		}),
 	}
 	for name, step := range map[string]queue.Step{"expect": queue.StepPrepare, "place": queue.StepCopy, "arrive": queue.StepActivate} {
-		stops[name] = inFlight(func(h *testCluster) <-chan func() { return h.delayStep(step) })
+		blockers[name] = inFlight(func(h *testCluster) <-chan func() { return h.delayStep(step) })
 	}
-	for name, at := range stops {
+	for name, block := range blockers {
 		for _, vhost := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, vhost %v", name, vhost), func(t *testing.T) {
 				runSimulated(t, func(t *testing.T) {
-					deleteDuringRelocation(t, vhost, func(h *testCluster, _ *client) func() func() { return at(h) })
+					deleteDuringRelocation(t, vhost, func(h *testCluster, _ *client) func() func() { return block(h) })
 				})
 			})
 		}
@@ -269,16 +269,16 @@ func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	}
 }
 
-func deleteDuringRelocation(t *testing.T, vhost bool, stop func(*testCluster, *client) (reached func() (unblock func()))) {
+func deleteDuringRelocation(t *testing.T, deleteVHost bool, block func(*testCluster, *client) (reached func() (unblock func()))) {
 	h := newCluster(t, 3, 2).withNewestLevel(t)
 	h.awaitLeaders(t)
-	s := h.declareFilled(t, mq.QueueDeclare{})
+	s := h.declareWithMessages(t, mq.QueueDeclare{})
 	id := h.nodes[0].View().Queue("/", "q").ID
-	reached := stop(h, s)
+	reached := block(h, s)
 	relocationDone := h.startRelocation(t, h.nodes[0], 2)
 	unblock := reached()
 	var op meta.Op = meta.QueueDelete{IfID: id}
-	if vhost {
+	if deleteVHost {
 		op = meta.VHostDelete{Name: "/"}
 	}
 	if _, err := h.nodes[0].Propose(t.Context(), op); err != nil {
@@ -297,7 +297,7 @@ func deleteDuringRelocation(t *testing.T, vhost bool, stop func(*testCluster, *c
 // The queue is relocated back before the leader of its first group has learned that it left.
 func TestQueueReturnsToStaleLeader(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		laggingNode, in := h.nodes[2], newInbox()
 		s := laggingNode.open(t)
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
@@ -312,11 +312,11 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 		if err := <-relocationBack; err != nil {
 			t.Fatal(err)
 		}
-		for i := range filledCount {
+		for i := range initialMessageCount {
 			testwait.For(t, fmt.Sprint("delivery ", i), func() bool { return len(in.all()) > i })
 			s.settle(t, mq.Ack, in.all()[i])
 		}
-		wantRange(t, "deliveries", bodyNumbers(t, in.all()), 0, filledCount-1)
+		wantRange(t, "deliveries", bodyNumbers(t, in.all()), 0, initialMessageCount-1)
 	})
 }
 
@@ -324,19 +324,19 @@ func TestQueueReturnsToStaleLeader(t *testing.T) {
 // before the first relocation. The consumer's node has metadata from between the two.
 func TestStaleLeaderAwaitsConsumersOfReturnedQueue(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, leader, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
+		s, leader, home := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[1], h.nodes[2]
 		oldMetadata, applied := leader.View().AppendTo(nil), int(leader.View().Index())
 		if err := <-h.startRelocation(t, h.nodes[0], 2); err != nil {
 			t.Fatal(err)
 		}
-		home.open(t).holdAll(t, "q", filledCount)
+		home.open(t).consumeUnacked(t, "q", initialMessageCount)
 		other := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, other)
 		delayedStep := h.delayStep(queue.StepActivate)
 		relocationBack := h.startRelocation(t, h.nodes[0], 1)
-		arrive := <-delayedStep
+		deliver := <-delayedStep
 		catchUp := h.lag(mq.MetadataGroup, home)
-		arrive()
+		deliver()
 		if err := <-relocationBack; err != nil {
 			t.Fatal(err)
 		}

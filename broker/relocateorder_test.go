@@ -47,7 +47,7 @@ func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *
 				test(t, h.nodes[2].open(t), func() func() {
 					from, delayedStep := h.groupOf("q"), h.delayStep(queue.StepActivate)
 					relocationDone := h.startRelocation(t, h.nodes[0], 3-from)
-					arrive := <-delayedStep
+					deliver := <-delayedStep
 					catchUp := h.lag(mq.MetadataGroup, h.nodes[2])
 					return func() {
 						synctest.Wait()
@@ -62,7 +62,7 @@ func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *
 							}
 						}
 						h.pauseAfter(peer.FrameRelocated, h.nodes[2])
-						arrive()
+						deliver()
 						time.Sleep(time.Second)
 						catchUp() // the client's node is the last to learn that the relocation has ended
 						if err := <-relocationDone; (err == nil) != (name == "moves") {
@@ -86,7 +86,7 @@ func TestReturnDuringRelocationCountedAndOrdered(t *testing.T) {
 		s.settle(t, mq.Ack, in.all()[1])
 		finish()
 		wantBodies(t, in, "1213")
-		if got, _ := countsOf(t, in.all()[2]); got != 1 && !strings.HasSuffix(t.Name(), "failover") {
+		if got, _ := deliveryCountHeaders(t, in.all()[2]); got != 1 && !strings.HasSuffix(t.Name(), "failover") {
 			t.Errorf("x-delivery-count is %v, want 1", got)
 		}
 	})
@@ -177,7 +177,7 @@ func (h *testCluster) takeUnappliedEntries(g mq.GroupID, n *testNode) []peer.Log
 // The entry that cancels the relocation fails, and the next one commits.
 func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		s := h.nodes[2].open(t)
 		first := s.mustGet(t, "q")
 		delayedStep := h.delayStep(queue.StepActivate) // the step is never delivered
@@ -192,8 +192,8 @@ func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 		}
 		catchUp()
 		advanceTime(time.Minute)
-		if n := h.nodes[0].state(t, 1).Queue(first.Queue).Count(); n != filledCount-1 {
-			t.Errorf("the queue has %d messages, want %d", n, filledCount-1)
+		if n := h.nodes[0].state(t, 1).Queue(first.Queue).Count(); n != initialMessageCount-1 {
+			t.Errorf("the queue has %d messages, want %d", n, initialMessageCount-1)
 		}
 	})
 }

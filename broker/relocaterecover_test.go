@@ -28,11 +28,11 @@ func (h *testCluster) simulateLostArrival(t *testing.T) {
 
 func TestLostArrivalServesCopiedMessages(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{})
+		s := h.declareWithMessages(t, mq.QueueDeclare{})
 		h.simulateLostArrival(t)
-		s.publishTo(t, "", "q", fmt.Sprint(filledCount), -1)
-		for i := range filledCount + 1 {
-			if d := s.mustGet(t, "q"); string(d.Content.Body()) != fmt.Sprint(i) || d.Redelivered != (i < filledCount) {
+		s.publishTo(t, "", "q", fmt.Sprint(initialMessageCount), -1)
+		for i := range initialMessageCount + 1 {
+			if d := s.mustGet(t, "q"); string(d.Content.Body()) != fmt.Sprint(i) || d.Redelivered != (i < initialMessageCount) {
 				t.Errorf("message %d is %q, redelivered %v", i, d.Content.Body(), d.Redelivered)
 			}
 		}
@@ -42,7 +42,7 @@ func TestLostArrivalServesCopiedMessages(t *testing.T) {
 // No client uses the queue, so only the arrival itself can start its timer.
 func TestLostArrivalExpiresMessages(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s := h.declareFilled(t, mq.QueueDeclare{})
+		s := h.declareWithMessages(t, mq.QueueDeclare{})
 		s.drain(t, "q")
 		s.publishTo(t, "", "q", "expires", 500)
 		h.simulateLostArrival(t)
@@ -70,7 +70,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				s := h.declareFilled(t, mq.QueueDeclare{Args: args("x-dead-letter-exchange", "missing", "x-dead-letter-strategy", "at-least-once")})
+				s := h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-dead-letter-exchange", "missing", "x-dead-letter-strategy", "at-least-once")})
 				for _, g := range earlierMoves {
 					move(g)
 				}
@@ -96,7 +96,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 // To a leader with stale metadata, the queue's only copy looks like one left behind by a relocation.
 func TestStaleLeaderKeepsQueueAfterLostArrival(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, laggingNode := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2]
+		s, laggingNode := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[2]
 		h.setLeader(2, h.nodes[1])
 		catchUp := h.lag(mq.MetadataGroup, laggingNode)
 		h.simulateLostRelocation(t, 2)

@@ -14,7 +14,7 @@ import (
 
 func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
-		s, home := h.declareFilled(t, mq.QueueDeclare{}), h.nodes[2].open(t)
+		s, home := h.declareWithMessages(t, mq.QueueDeclare{}), h.nodes[2].open(t)
 		held := home.mustGet(t, "q")
 		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 		h.setLeader(2, h.nodes[0])
@@ -40,7 +40,7 @@ func TestResizeDoesNotOvertakeReport(t *testing.T) {
 			}
 		}
 		old := leader.View().AppendTo(nil)
-		h.declareFilled(t, mq.QueueDeclare{})
+		h.declareWithMessages(t, mq.QueueDeclare{})
 		id := home.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 		current := leader.View().AppendTo(nil)

@@ -11,8 +11,8 @@ import (
 // A group starts to count removals at its first publish after the upgrade. Here a purge or a deletion comes
 // first, and must be counted too.
 func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
-	for why, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
-		t.Run(why.String(), func(t *testing.T) {
+	for reason, op := range map[mq.Removal]mq.Op{mq.Purged: mq.QueuePurge{Name: "q"}, mq.QueueDeleted: mq.QueueDelete{Name: "q"}} {
+		t.Run(reason.String(), func(t *testing.T) {
 			h := newCluster(t, 1, 1)
 			n := h.nodes[0]
 			s := n.open(t)
@@ -29,7 +29,7 @@ func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 				t.Fatalf("after the level is raised: %+v, want 2 present", st)
 			}
 			s.mustChange(t, op)
-			testwait.For(t, "two removals", func() bool { return n.Stats().Shards.Removed[why] == 2 })
+			testwait.For(t, "two removals", func() bool { return n.Stats().Shards.Removed[reason] == 2 })
 		})
 	}
 }

@@ -10,21 +10,21 @@ import (
 	"warren/mq"
 )
 
-// token grants write access to some exchanges until a deadline.
-type token struct {
+// fakeToken grants write access to some exchanges until a deadline.
+type fakeToken struct {
 	exchanges map[string]bool
 	until     time.Time
 }
 
-func (*token) Enter(string) error { return nil }
-func (k *token) Use(_, _, name, _ string) error {
+func (*fakeToken) Enter(string) error { return nil }
+func (k *fakeToken) Use(_, _, name, _ string) error {
 	if !k.exchanges[name] {
 		return errors.New("no scope")
 	}
 	return nil
 }
-func (*token) Route(_, _, _, _ string) error { return nil }
-func (k *token) Until() time.Time            { return k.until }
+func (*fakeToken) Route(_, _, _, _ string) error { return nil }
+func (k *fakeToken) Until() time.Time            { return k.until }
 
 const expiredReason = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
 
@@ -33,7 +33,7 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		var client closeRecorder
 		login := func(exchange string) mq.User {
-			return mq.User{Name: "someone", Rights: &token{map[string]bool{exchange: true}, time.Now().Add(time.Minute)}}
+			return mq.User{Name: "someone", Rights: &fakeToken{map[string]bool{exchange: true}, time.Now().Add(time.Minute)}}
 		}
 		s, err := h.nodes[0].Open(t.Context(), login("amq.direct"), "/", client.record)
 		if err != nil {
@@ -70,7 +70,7 @@ func TestRefusedConnectionHasNoExpiry(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		h.setLimit(t, meta.VHostLimitsSetting("/"), `{"max-connections":0}`)
 		var client closeRecorder
-		user := mq.User{Name: "someone", Rights: &token{until: time.Now().Add(time.Minute)}}
+		user := mq.User{Name: "someone", Rights: &fakeToken{until: time.Now().Add(time.Minute)}}
 		if _, err := h.nodes[0].Open(t.Context(), user, "/", client.record); err == nil {
 			t.Fatal("a connection above the limit was accepted")
 		}

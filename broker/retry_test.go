@@ -25,8 +25,8 @@ func (s *client) declareDelayedRetry(t *testing.T, durable bool, kind string, mi
 
 // delayedCount returns the number of delayed messages of "q", if n is its leader.
 func (n *testNode) delayedCount() int {
-	rec := n.View().Queue("/", "q")
-	return n.Shard(rec.Group).Status(rec.ID).Delayed
+	q := n.View().Queue("/", "q")
+	return n.Shard(q.Group).Status(q.ID).Delayed
 }
 
 func (n *testNode) awaitDelayed(t *testing.T, want int) {
@@ -99,7 +99,7 @@ func TestDelayedRetryArgumentValidation(t *testing.T) {
 		{arguments.RetryMax, "1", "\"expected integer, got longstr\""},
 	} {
 		_, err := s.Change(t.Context(), mq.QueueDeclare{Name: "q", Durable: true, Args: args(c.key, c.v)})
-		wantText(t, err, "PRECONDITION_FAILED - invalid arg '"+c.key+"' for queue 'q' in vhost '/': "+c.want)
+		wantErrorText(t, err, "PRECONDITION_FAILED - invalid arg '"+c.key+"' for queue 'q' in vhost '/': "+c.want)
 	}
 }
 
@@ -126,7 +126,7 @@ func TestDelayedRetryKeepsPosition(t *testing.T) {
 		if string(d.Content.Body()) != "a" || !d.Redelivered {
 			t.Fatalf("got %q, redelivered=%v; want a, redelivered", d.Content.Body(), d.Redelivered)
 		}
-		wantCounts(t, d, 1, 1)
+		wantDeliveryCounts(t, d, 1, 1)
 	})
 }
 
@@ -165,7 +165,7 @@ func TestDelayedRetryKeepsDueTimeAcrossLeaders(t *testing.T) {
 		if took := time.Since(start); took < delay || took > 3*delay {
 			t.Errorf("delayed for %v, want one to three times the configured delay", took)
 		}
-		wantCounts(t, in.all()[0], 1, 1)
+		wantDeliveryCounts(t, in.all()[0], 1, 1)
 	})
 }
 
@@ -302,7 +302,7 @@ func TestIfEmptyCountsDelayedRetries(t *testing.T) {
 	s.settle(t, mq.Fail, s.awaitGet(t))
 	h.nodes[0].awaitDelayed(t, 1)
 	_, err := s.Change(t.Context(), mq.QueueDelete{Name: "q", IfEmpty: true})
-	wantText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
+	wantErrorText(t, err, "PRECONDITION_FAILED - queue 'q' in vhost '/' not empty")
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "q"}); err != nil {
 		t.Fatal(err)
 	}

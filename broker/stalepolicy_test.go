@@ -155,7 +155,7 @@ func TestStaleLeaderHonoursRaisedLimit(t *testing.T) {
 						[]any{"max-length", int64(1), "overflow", overflow, "dead-letter-exchange", "amq.fanout"},
 						[]any{"max-length", int64(1000), "overflow", "reject-publish"})
 					want := s.publishNumbers(t, "q", n)
-					_, all := s.holdAll(t, "q", n)
+					_, all := s.consumeUnacked(t, "q", n)
 					s.settle(t, mq.Discard, all...)
 					advanceTime(lag)
 					catchUp()

@@ -34,14 +34,14 @@ func TestPartialImportDoesNotTrimStream(t *testing.T) {
 		}
 		ops = append(ops, policy("all", 0, 1), policy("most", 1, 1), policy("exempt", 2, 1<<30))
 		log := h.groups[mq.MetadataGroup]
-		refuse := func(f func() bool) { log.mu.Lock(); defer log.mu.Unlock(); log.shouldFail = f }
-		refuse(func() bool { return h.nodes[0].View().User("user0") != nil })
+		setShouldFail := func(f func() bool) { log.mu.Lock(); defer log.mu.Unlock(); log.shouldFail = f }
+		setShouldFail(func() bool { return h.nodes[0].View().User("user0") != nil })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := h.nodes[0].Operator().AdministerAll(ctx, ops); err == nil || h.nodes[0].View().User("user0") == nil {
 			t.Fatal("the import was not interrupted after its first step:", err)
 		}
-		refuse(nil)
+		setShouldFail(nil)
 		<-time.After(time.Minute)
 		wantOffsets(t, h.openCursor(0, fromFirst), 0, 3)
 	})

@@ -28,9 +28,9 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 		for range 100 {
 			h.consume(0, 1, offsetFirst)
 		}
-		_, _, healthy := h.consume(0, 2*chunks, offsetFirst)
+		_, _, healthyInbox := h.consume(0, 2*chunks, offsetFirst)
 		time.Sleep(time.Second)
-		if got := len(healthy.all()); got != 2*chunks {
+		if got := len(healthyInbox.all()); got != 2*chunks {
 			t.Errorf("the healthy consumer has %d of %d messages", got, 2*chunks)
 		}
 		if used := account.Used(); used > account.Limit()+2*chunkBytes {

@@ -11,13 +11,13 @@ import (
 // A publisher continues after the publishing ID that it queried. A restore that raised the ID afterwards
 // would turn its new messages into duplicates.
 func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
-	var original stream.Effects
-	saved := stream.New()
-	if err := saved.Command(stream.LogEntry{Term: 1, Index: 1}, 1, stream.Publish(nil, "p", numberedEntries(1, 3, 0)), &original); err != nil {
+	var effects stream.Effects
+	sourceState := stream.New()
+	if err := sourceState.Command(stream.LogEntry{Term: 1, Index: 1}, 1, stream.Publish(nil, "p", numberedEntries(1, 3, 0)), &effects); err != nil {
 		t.Fatal(err)
 	}
-	w := original.Writes[0]
-	parts := []stream.Part{{Chunk: chunk.Append(nil, w.Header, w.Records)}, {Step: 1, Names: saved.Stream(1).Names()[0]}}
+	w := effects.Writes[0]
+	parts := []stream.Part{{Chunk: chunk.Append(nil, w.Header, w.Records)}, {Step: 1, Names: sourceState.Stream(1).Names()[0]}}
 	for name, partsBeforeQuery := range map[string]int{"before": 0, "during": 1, "after": 2} {
 		t.Run(name, func(t *testing.T) {
 			withStreamCluster(t, func(t *testing.T, h *streamCluster) {

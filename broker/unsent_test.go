@@ -9,9 +9,9 @@ import (
 )
 
 // newUnsentCluster returns three nodes at the newest level or, if older is set, the one before LevelUnsent.
-func newUnsentCluster(t *testing.T, older bool) *testCluster {
+func newUnsentCluster(t *testing.T, belowLevelUnsent bool) *testCluster {
 	h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
-		if older {
+		if belowLevelUnsent {
 			o.Level = meta.LevelUnsent - 1
 		}
 	})
@@ -34,7 +34,7 @@ func TestUnsentDoesNotCountAsDelivery(t *testing.T) {
 		if d.Redelivered != step.redelivered {
 			t.Errorf("redelivered: %v, want %v", d.Redelivered, step.redelivered)
 		}
-		wantCounts(t, d, -1, step.acquired)
+		wantDeliveryCounts(t, d, -1, step.acquired)
 		s.settle(t, step.verdict, d)
 	}
 	h.awaitQEmpty(t)
@@ -53,7 +53,7 @@ func TestUnsentRequeuedByOlderLeader(t *testing.T) {
 func TestChannelCreditLimitsDeliveries(t *testing.T) {
 	for _, c := range []struct {
 		name             string
-		older            bool
+		olderLeader      bool
 		prefetch, credit uint32
 		want             int
 	}{
@@ -65,7 +65,7 @@ func TestChannelCreditLimitsDeliveries(t *testing.T) {
 		{"no credit, with an older leader", true, 0, mq.NoCredit, 1},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			h := newUnsentCluster(t, c.older)
+			h := newUnsentCluster(t, c.olderLeader)
 			s := h.nodes[1].open(t)
 			s.mustDeclare(t, durableQueue)
 			in := newInbox()

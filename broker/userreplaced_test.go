@@ -58,14 +58,14 @@ func TestDeletedUsersLoginRejectedForRecreatedUser(t *testing.T) {
 			}
 			return user
 		}
-		deleted := login("old")
+		deletedUser := login("old")
 		h.administerEach(t, meta.UserDelete{Name: "ann"})
 		s, err := h.nodes[1].Open(t.Context(), login("new"), "/", func(*mq.Error) {})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
-		_, err = h.nodes[1].Open(t.Context(), deleted, "/", func(*mq.Error) {})
+		_, err = h.nodes[1].Open(t.Context(), deletedUser, "/", func(*mq.Error) {})
 		if e, ok := errors.AsType[*mq.Error](err); !ok || e.Code != mq.NotAllowed {
 			t.Errorf("got %v, want a refusal", err)
 		}

@@ -72,7 +72,7 @@ func TestVHostDefaults(t *testing.T) {
 	}
 
 	_, err = n.Operator().AdministerAll(t.Context(), []meta.Op{meta.VHostPut{Name: "x"}, meta.VHostPut{Name: "y"}})
-	wantText(t, err, "PRECONDITION_FAILED - cannot create vhost 'y': vhost limit of 4 is reached")
+	wantErrorText(t, err, "PRECONDITION_FAILED - cannot create vhost 'y': vhost limit of 4 is reached")
 	if n.View().VHost("x") != nil {
 		t.Error("a refused import was partly applied")
 	}

@@ -9,8 +9,8 @@ import (
 
 func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
-		vhost := []meta.Op{meta.VHostPut{Name: "v"}, meta.PermissionSet{User: "guest", VHost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
-		h.mustPropose(t, vhost...)
+		createVHostOps := []meta.Op{meta.VHostPut{Name: "v"}, meta.PermissionSet{User: "guest", VHost: "v", Configure: ".*", Write: ".*", Read: ".*"}}
+		h.mustPropose(t, createVHostOps...)
 		laggingNode, closed := h.nodes[2], map[string]bool{}
 		for _, name := range []string{"/", "v"} {
 			s, err := laggingNode.Open(t.Context(), mq.User{Name: "guest"}, name, func(*mq.Error) { closed[name] = true })
@@ -21,7 +21,7 @@ func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
 		}
 		h.lag(mq.MetadataGroup, laggingNode)
 		h.mustPropose(t, meta.VHostDelete{Name: "v"})
-		h.mustPropose(t, vhost...)
+		h.mustPropose(t, createVHostOps...)
 		h.catchUpBySnapshot(t, laggingNode)
 		if !closed["v"] || closed["/"] {
 			t.Errorf("ended: %v, want the connection to v alone", closed)

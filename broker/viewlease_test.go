@@ -30,10 +30,10 @@ func newLeasedCluster(t *testing.T, n int) *testCluster {
 
 // asyncPublish is a publish in progress.
 type asyncPublish struct {
-	acks *confirms
-	o    mq.Outcome
-	err  error
-	done chan struct{} // closed when Publish has returned
+	acks            *confirms
+	returnedOutcome mq.Outcome
+	err             error
+	done            chan struct{} // closed when Publish has returned
 }
 
 // startPublish publishes without waiting for the outcome.
@@ -43,7 +43,7 @@ func (s *client) startPublish(t *testing.T, exchange, key string, mandatory bool
 	go func() {
 		defer close(x.done)
 		p := &mq.Publish{Content: append(mq.NewContent(exchange, key, []byte{0, 0}, 1), 'm'), ExpirationMs: -1, Mandatory: mandatory, Confirm: x.acks, Tag: 1}
-		x.o, x.err = s.Publish(t.Context(), p)
+		x.returnedOutcome, x.err = s.Publish(t.Context(), p)
 		s.Flush()
 	}()
 	synctest.Wait()
@@ -57,8 +57,8 @@ func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	if x.err != nil {
 		t.Fatal(x.err)
 	}
-	if x.o != mq.Pending {
-		return x.o
+	if x.returnedOutcome != mq.Pending {
+		return x.returnedOutcome
 	}
 	testwait.For(t, "outcome", func() bool { return x.acks.count() == 1 })
 	return x.acks.outcome(1)
@@ -85,12 +85,12 @@ func TestPausedNodeRoutesByCurrentMetadata(t *testing.T) {
 			declarer.mustDeclare(t, mq.QueueDeclare{Name: "new", Durable: true})
 			x := publisher.startPublish(t, "", "new", mandatory)
 			if x.hasReturned() {
-				t.Fatalf("routed by a stale view: %v, %v", x.o, x.err)
+				t.Fatalf("routed by a stale view: %v, %v", x.returnedOutcome, x.err)
 			}
 			unblock()
 			synctest.Wait()
 			if x.hasReturned() {
-				t.Fatalf("routed before catching up: %v, %v", x.o, x.err)
+				t.Fatalf("routed before catching up: %v, %v", x.returnedOutcome, x.err)
 			}
 			catchUp()
 			if o := x.outcome(t); o != mq.Confirmed {
@@ -363,7 +363,7 @@ func TestPublishWithDistantMetadataLeader(t *testing.T) {
 func TestDeadLetterWaitsForLease(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
-		lead, s := h.nodes[1], h.nodes[2].open(t)
+		leader, s := h.nodes[1], h.nodes[2].open(t)
 		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(2000), "x-dead-letter-exchange", "amq.fanout")})
 		declareAndBind := func(queue string) {
 			t.Helper()
@@ -374,11 +374,11 @@ func TestDeadLetterWaitsForLease(t *testing.T) {
 		}
 		declareAndBind("one")
 		s.publishTo(t, "", "q", "m", -1)
-		catchUp := h.lag(mq.MetadataGroup, lead)
-		h.disconnect(h.nodes[0], lead)
+		catchUp := h.lag(mq.MetadataGroup, leader)
+		h.disconnect(h.nodes[0], leader)
 		declareAndBind("other")
 		time.Sleep(5 * time.Second)
-		h.reconnect(h.nodes[0], lead)
+		h.reconnect(h.nodes[0], leader)
 		catchUp()
 		testwait.For(t, "dead letter", func() bool { return s.readyCount(t, "one") == 1 && s.readyCount(t, "other") == 1 })
 	})
