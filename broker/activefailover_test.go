@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// A no-ack consumer holds no messages, although its client may still be reading earlier deliveries. It must
-// stay the active consumer nevertheless.
+// A no-ack consumer has no unacknowledged messages, but its client may still be reading earlier deliveries.
+// It must remain the active consumer.
 func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 	for name, changeLeader := range map[string]func(t *testing.T, h *testCluster){
 		"failover": func(_ *testing.T, h *testCluster) {
@@ -38,7 +38,7 @@ func TestSingleActiveWithoutUnackedStaysActive(t *testing.T) {
 }
 
 func TestFormerActiveConsumerStaysInactiveAfterFailover(t *testing.T) {
-	// An older build's resume omits the consumer's Arrived, Term and Lapsed, one byte each.
+	// An older build's resume omits the consumer's fields Arrived, Term and Lapsed, one byte each.
 	for name, omittedBytes := range map[string]int{"same build": 0, "active on an older build": 3} {
 		t.Run(name, func(t *testing.T) {
 			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
@@ -105,8 +105,8 @@ func TestSingleActiveStaysActiveRegardlessOfSeqs(t *testing.T) {
 	}
 }
 
-// One leader has served both consumers, and the active one has received only a redelivery of a message that
-// the formerly active one held.
+// The same leader has served both consumers. The active consumer's only delivery is a redelivery of a message
+// that the formerly active consumer held.
 func TestConsumerOfEndedIncarnationStaysInactiveAfterFailover(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		p, lostNode, activeInbox := h.nodes[0].open(t), h.nodes[2], newInbox()

@@ -81,10 +81,10 @@ func TestRejectPublishLimits(t *testing.T) {
 						singleOutcomes += outcomeString(s.publishAll(t, "", "q", b))
 					}
 					if batchOutcomes != c.want || singleOutcomes != c.want {
-						t.Fatalf("got %s together and %s apart, want %s", batchOutcomes, singleOutcomes, c.want)
+						t.Fatalf("outcomes = %s in one batch and %s for single publishes, want %s", batchOutcomes, singleOutcomes, c.want)
 					}
 					if n := s.readyCount(t, "q"); n != uint32(strings.Count(c.want, "+")) {
-						t.Fatalf("%d ready", n)
+						t.Fatalf("%d messages ready, want one per confirm", n)
 					}
 				})
 			}

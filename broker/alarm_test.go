@@ -204,7 +204,7 @@ func TestAlarmBlockedPublishNotPostponed(t *testing.T) {
 		}
 		n.SetAlarm("")
 		if o := <-outcome; o != mq.Pending {
-			t.Errorf("outcome %v once the alarm is over", o)
+			t.Errorf("outcome after the alarm = %v, want Pending", o)
 		}
 	})
 }

@@ -16,7 +16,7 @@ import (
 
 // countingSink is a Confirmer and Sink that does not allocate.
 type countingSink struct {
-	held    []mq.Held      // one goroutine delivers at a time
+	held    []mq.Held      // needs no lock: one goroutine delivers at a time
 	pending sync.WaitGroup // confirms and deliveries
 }
 
@@ -24,7 +24,7 @@ func (c *countingSink) Confirm(uint64, mq.Outcome) { c.pending.Done() }
 
 func (c *countingSink) Deliver(d mq.Delivery) {
 	c.held = append(c.held, d.Held())
-	if d.Memory != nil { // a consumer that seems stalled gets copies
+	if d.Memory != nil { // set if the consumer seems stalled and the delivery is a copy
 		d.Memory.Release()
 	}
 	c.pending.Done()
@@ -62,7 +62,7 @@ func TestAllocationsPerMessage(t *testing.T) {
 	for range 20 { // warm up tables and buffers
 		round()
 	}
-	if n := testing.AllocsPerRun(300, round); n > 38 { // 30, or 34 with the race detector, under which pools drop items
+	if n := testing.AllocsPerRun(300, round); n > 38 { // measured: 30, or 34 with the race detector, which makes pools drop items
 		t.Errorf("%v allocations for %d messages, want at most 38", n, batch)
 	}
 	var before, after runtime.MemStats
@@ -73,8 +73,8 @@ func TestAllocationsPerMessage(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	// The message is copied into the log and into two frames of the test lane.
-	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 6.5 { // 3.5, and up to 5.9 with the race detector
-		t.Errorf("a message allocates %.1f times its size", n)
+	if n := float64(after.TotalAlloc-before.TotalAlloc) / float64(rounds*batch*len(content)); n > 6.5 { // measured: 3.5, and up to 5.9 with the race detector
+		t.Errorf("allocated %.1f times the message size, want at most 6.5", n)
 	}
 }
 

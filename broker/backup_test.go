@@ -13,7 +13,7 @@ import (
 	"warren/mq/format"
 )
 
-// readBackup reads a backup of one queue.
+// readBackup returns the messages of one queue in a backup.
 func (n *testNode) readBackup(t *testing.T, r *backup.Reader, queue string) (all []mq.Stored) {
 	t.Helper()
 	id := n.View().Queue("/", queue).ID
@@ -70,7 +70,7 @@ func TestBackupIsPointInTime(t *testing.T) {
 	all := h.nodes[2].readBackup(t, r, "q")
 	wantRange(t, "q", storedNumbers(t, all), 1, count)
 	if got := len(all[len(all)-1].Content.Body()); got != len("3000 ")+len(large) {
-		t.Errorf("the large message has %d bytes", got)
+		t.Errorf("the large message has %d bytes, want its complete body", got)
 	}
 	if !all[0].Delivered {
 		t.Error("Delivered = false for an unacknowledged message")
@@ -162,7 +162,7 @@ func TestRestoreKeepsOrderAndDeliveryHistory(t *testing.T) {
 	wantDeliveryCounts(t, b, -1, 1)
 }
 
-// A leader of an older build delivers a message as it is stored.
+// A leader of an older build delivers a message unchanged, so a stored BCC header would reach the consumer.
 func TestRestoreKeepsBCCOnlyAtFeatureLevel(t *testing.T) {
 	for level, wantBCC := range map[int]bool{meta.LevelBCC - 1: false, meta.LevelBCC: true} {
 		h := buildCluster(t, 1, 1, 0, func(_ int, o *Options) { o.Level = level }).withNewestLevel(t)

@@ -62,8 +62,8 @@ func TestBackupOfQueueRelocatedToNewGroup(t *testing.T) {
 	})
 }
 
-// The groups act on the end of a relocation as soon as it is committed. A node's lease guarantees that its
-// View has the change only once the change is acknowledged.
+// The groups act on the end of a relocation as soon as it is committed. A lease guarantees only that a node's
+// View has the acknowledged changes, so the View may still show the old group.
 func TestBackupDuringUnacknowledgedRelocation(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareWithMessages(t, mq.QueueDeclare{})
@@ -92,7 +92,7 @@ func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 		s.mustChange(t, mq.QueuePurge{Name: "q"})
 		catchUp := h.relocateWithLag(t, laggingNode, 2)
 		q := laggingNode.View().Queue("/", "q")
-		laggingNode.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // a restart drops the hold, too
+		laggingNode.Home.Changed(meta.QueueRelocated{Queue: q, From: 1, Attempt: q.Leaving.Attempt}) // releases the queue's held operations, as a restart would
 		time.AfterFunc(time.Second, catchUp)
 		if n, err := laggingNode.Restore(t.Context(), q, 7, all); err == nil {
 			t.Errorf("Restore succeeded with %d of %d messages, want an error", n, initialMessageCount)
@@ -100,7 +100,7 @@ func TestRestoreIntoFormerGroupFailsAndCanBeRetried(t *testing.T) {
 		catchUp()
 		for _, want := range []int{initialMessageCount, 0} {
 			if n, err := laggingNode.Restore(t.Context(), q, 7, all); err != nil || n != want {
-				t.Errorf("%d messages entered, want %d: %v", n, want, err)
+				t.Errorf("restored %d messages, want %d; err = %v", n, want, err)
 			}
 		}
 	})

@@ -47,7 +47,7 @@ type Broker struct {
 	limits          tuning.Limits
 	budget          *budget.Budget
 	transit         *handover.Transit
-	staging         *budget.Account // see shard.Options
+	staging         *budget.Account // memory for the parts of large messages; see shard.Options
 	peers           *peer.Peers
 	meta            *metadata.Replica
 	checker         *consistency.Checker
@@ -82,18 +82,19 @@ type Options struct {
 	VHosts topology.VHostDefaults
 	Level  int            // 0 means the newest; a lower level emulates an older build
 	Fatal  func(error)    // terminates the process after an unrecoverable error
-	Note   func(mq.Event) // Note, if set, is called with each requested change and its requester
-	// Watcher, if set, receives the changes of the metadata.
+	Note   func(mq.Event) // if set, called with each requested change and its requester
+	// Watcher, if set, receives metadata changes.
 	Watcher Watcher
-	// AddStreamGroups is called before the cluster's first stream; see session.Options.
+	// AddStreamGroups is called before the cluster's first stream is created; see session.Options.
 	AddStreamGroups func(context.Context) error
-	// Absent, if set, shortens the wait for the single active consumers of crashed nodes.
+	// Absent, if set, reports whether a node is down, so that its single active consumers are replaced
+	// sooner.
 	Absent streamactive.Absence
 }
 
 // Watcher observes the metadata. Its methods must not block.
 type Watcher interface {
-	// Enabled reports whether Changed needs meta.Edited changes; see metadata.Options.Watched.
+	// Enabled reports whether Changed should also receive meta.Edited changes; see metadata.Options.Watched.
 	Enabled() bool
 	Changed([]meta.Change)
 }
@@ -161,7 +162,8 @@ type shardHost struct {
 	peers *peer.Peers
 }
 
-// Leased implements shard.Host. A node that has just started may lead before it has an incarnation.
+// Leased implements shard.Host. It first waits for an incarnation, because a node that has just started may
+// become a leader before it has one.
 func (h shardHost) Leased(ctx context.Context) (meta.Current, error) {
 	if err := h.peers.AwaitIncarnation(ctx); err != nil {
 		return meta.Current{}, err
@@ -275,7 +277,7 @@ func (b *Broker) startIncarnation(number uint32, id mq.IncarnationID) {
 	local.StartLocal(uint64(id))
 	b.slog.Debug("node session opened", "session", uint64(id), "number", number)
 	if b.meta.IsGroupGone(local.Group()) {
-		b.reportIncarnationLost() // it ended before this node adopted it
+		b.reportIncarnationLost() // the incarnation ended before this node started to use it
 	}
 }
 

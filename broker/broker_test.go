@@ -274,7 +274,7 @@ func TestPurgeKeepsUnacked(t *testing.T) {
 		t.Fatalf("purged %d, %v; want 9", r.Messages, err)
 	}
 	s.settle(t, mq.Requeue, d)
-	requeued, ok, err := s.Get(t.Context(), "q", true) // the requeue precedes it
+	requeued, ok, err := s.Get(t.Context(), "q", true) // ordered after the requeue
 	if err != nil || !ok || string(requeued.Content.Body()) != "0" {
 		t.Fatalf("Get = %v, %v, want message 0", ok, err)
 	}

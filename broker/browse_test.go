@@ -186,7 +186,7 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 		got := map[mq.Seq]bool{}
 		for _, m := range n.browseAll(t, "q", browse.Query{Count: 1, ByDue: true, BodyBytes: 8}) {
 			if m.State != browse.Waiting || m.DueMs < max(last, time.Now().UnixMilli()) || len(m.Content.Body()) == 0 {
-				t.Errorf("got %+v after one that is due at %d", m, last)
+				t.Errorf("got %+v, want a delayed message with a body that is due no earlier than %d", m, last)
 			}
 			last, got[m.Seq] = m.DueMs, true
 		}
@@ -195,6 +195,6 @@ func TestBrowseDelayedRetriesByDueTime(t *testing.T) {
 		}
 	}
 	if all := h.nodes[1].browseAll(t, "q", browse.Query{Count: 9}); len(all) != 5 || all[1].DueMs == 0 || all[0].DueMs != 0 {
-		t.Errorf("messages by position = %+v", all)
+		t.Errorf("messages by position = %+v, want 5, with the second delayed and the first not", all)
 	}
 }

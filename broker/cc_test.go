@@ -45,7 +45,7 @@ func TestCCAndBCCRouting(t *testing.T) {
 						t.Errorf("the message in queue %s has a BCC header: %+v, %v", q, headers, err)
 					}
 					if _, found := headers.Headers.Get("CC"); !found || string(content.RoutingKey()) != "to" {
-						t.Errorf("%s: CC is gone, or the key is %q", q, content.RoutingKey())
+						t.Errorf("queue %s: want the CC header and the original routing key, got key %q", q, content.RoutingKey())
 					}
 				}
 				if got, _ := s.drain(t, "none"); got != nil {
@@ -56,7 +56,7 @@ func TestCCAndBCCRouting(t *testing.T) {
 					t.Errorf("the primary queue has %q, want [alone]", got)
 				}
 				if got, _ := s.drain(t, "cc"); got != nil {
-					t.Errorf("cc of a message without CC has %q", got)
+					t.Errorf("queue cc has %q after a message without a CC header, want nothing", got)
 				}
 			}
 		})
@@ -94,7 +94,7 @@ func TestReturnedMessageOmitsBCC(t *testing.T) {
 		t.Fatal(o, err)
 	}
 	if want := format.AppendProperties(nil, withHeaders("a", "b")); string(p.Content.Properties()) != string(want) {
-		t.Errorf("got %q", p.Content.Properties())
+		t.Errorf("properties = %q, want them without BCC", p.Content.Properties())
 	}
 }
 

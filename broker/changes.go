@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// queuesChanged notifies this node's shards of queues whose policies have changed.
+// queuesChanged notifies this node's shards and sessions of queues whose policies have changed.
 func (b *Broker) queuesChanged(changes []meta.Change) {
 	changed := map[mq.QueueID]bool{}
 	b.notifyShards(changes, (*shard.Replica).QueuesChanged, func(c meta.Change) *meta.Queue {
@@ -39,7 +39,6 @@ func (b *Broker) notifyShards(changes []meta.Change, notify func(*shard.Replica,
 	}
 }
 
-// queuesCreated notifies this node's shards of their new queues.
 func (b *Broker) queuesCreated(changes []meta.Change) {
 	b.notifyShards(changes, (*shard.Replica).QueuesCreated, func(c meta.Change) *meta.Queue {
 		if c, ok := c.(meta.QueueCreated); ok {

@@ -47,9 +47,9 @@ type testNode struct {
 	goroutines sync.WaitGroup
 	buffers    buffer.Pool
 	pager      *segment.Pager // nil: bodies stay in memory
-	disk       *vfs.Mem       // of pager
+	disk       *vfs.Mem       // the pager's file system
 
-	noLease atomic.Bool // Lease returns false for all its groups
+	noLease atomic.Bool // makes Lease return false for all of this node's groups
 
 	mu             sync.Mutex
 	cond           *sync.Cond
@@ -575,7 +575,7 @@ type client struct {
 	node *testNode
 }
 
-// open begins a client's session on a node.
+// open opens a session as guest.
 func (n *testNode) open(t *testing.T) *client {
 	t.Helper()
 	return n.openAs(t, "guest", "/")
@@ -591,7 +591,7 @@ func (n *testNode) openAs(t *testing.T, user, vhost string) *client {
 	return &client{s, n}
 }
 
-// consumer returns the operator's view of a consumer, or nil.
+// consumer returns a consumer as it is listed for operators, or nil.
 func (n *testNode) consumer(t *testing.T, id mq.ConsumerID) *session.Consumer {
 	t.Helper()
 	for _, c := range n.Consumers(t.Context(), "/", "") {
@@ -741,8 +741,8 @@ func (h *testCluster) captureFrame(kind byte, do func()) (frame []byte) {
 	return frame
 }
 
-// pendingBytes returns the bytes that await a result from a group, and those of direct replies in flight to a
-// node.
+// pendingBytes returns the size of the batches that await a result from group g, and the size of the direct
+// replies in flight to node.
 func (n *testNode) pendingBytes(g mq.GroupID, node mq.NodeID) (group, replies int) {
 	if o := n.Outboxes.Get(g); o != nil {
 		group = o.PendingBytes()

@@ -132,7 +132,7 @@ func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
 	}
 	testwait.For(t, "confirm and delivery", func() bool { return acks.outcome(1) == mq.Confirmed && len(in.all()) == 1 })
 	if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
-		t.Errorf("%d queues and %d batches are blocked", st.Blocked, st.BlockedBatches)
+		t.Errorf("%d queues and %d batches are blocked, want none", st.Blocked, st.BlockedBatches)
 	}
 	m.mu.Lock()
 	m.failing = false
@@ -147,7 +147,7 @@ func TestIfEmptyCountsUncommittedMessage(t *testing.T) {
 	blocked, release := h.stallProposals(1)
 	acks := newConfirms()
 	h.nodes[0].open(t).mustPublish(t, "q", "m", acks, 1)
-	<-blocked // proposed, and not applied
+	<-blocked // the message is proposed but not applied
 	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
 	shard := h.nodes[0].Shard(1)
 	testwait.For(t, "the delete request", func() bool { return shard.Status(0).Blocked == 1 })

@@ -63,7 +63,7 @@ func (h *testCluster) wantDamaged(t *testing.T, g mq.GroupID, want ...int) {
 			err = n.Shard(g).Damaged()
 		}
 		if wantDamage := slices.Contains(want, i); wantDamage != (err != nil) || wantDamage && !strings.Contains(err.Error(), "digest") {
-			t.Errorf("node %d: damage of group %d is %v", i+1, g, err)
+			t.Errorf("node %d: unexpected damage state of group %d: %v", i+1, g, err)
 		}
 	}
 }
@@ -338,7 +338,7 @@ func TestNoFalseMismatchUnderRandomFaults(t *testing.T) {
 	}
 	for run, began := 1, time.Now(); h.logLength(1) <= 4000 || removedCount() < 200; run++ {
 		if time.Since(began) > 5*time.Minute {
-			t.Errorf("clients have taken only %d messages after %d entries", removedCount(), h.logLength(1))
+			t.Errorf("clients have consumed only %d messages after %d entries", removedCount(), h.logLength(1))
 			break
 		}
 		h.commitUntil(t, 1, h.logLength(1)+rng.IntN(60), 77)

@@ -25,7 +25,7 @@ func (s *client) cancelAsync(t *testing.T, id mq.ConsumerID) (await func()) {
 	}
 }
 
-// redeclare replaces a queue.
+// redeclare deletes a queue and declares it again.
 func (s *client) redeclare(t *testing.T, d mq.QueueDeclare) {
 	t.Helper()
 	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: d.Name}); err != nil {
@@ -64,7 +64,7 @@ func TestNoAckFetchCompletesBeforeConsumerEnds(t *testing.T) {
 				done()
 				wantDelivered(t, in, "1", "2")
 				if n := home.Stats().Consumers; n > 0 {
-					t.Error("the consumer is still there")
+					t.Error("the consumer still exists")
 				}
 			})
 		})
@@ -87,7 +87,7 @@ func TestNoAckCancelWaitsForFormerLeader(t *testing.T) {
 		}
 		h.mu.Unlock()
 		lead.open(t).publishTo(t, "", "q", "1", -1)
-		time.Sleep(time.Second) // its settlement is committed
+		time.Sleep(time.Second) // the leader commits the message's settlement
 		h.setLeader(1, h.nodes[2])
 		synctest.Wait()
 		done := s.cancelAsync(t, id)
@@ -154,7 +154,7 @@ func TestTimedOutResizeReachesLeader(t *testing.T) {
 	})
 }
 
-// readReplies returns link credit to the broker for a requester's replies, starting at the nth.
+// readReplies returns link credit for the replies in the inbox from index n on, as a reading client would.
 func (s *client) readReplies(id mq.ConsumerID, in *inbox, n int) {
 	for synctest.Wait(); n < len(in.all()); n++ {
 		s.Drained(id, 1, len(in.all()[n].Content))
@@ -215,7 +215,7 @@ func TestAwaitLoans(t *testing.T) {
 		unblock()
 		wantDelivered(t, in, "1")
 		if !lead.isCrashed() {
-			t.Error("the lender still waits")
+			t.Error("AwaitLoans has not returned after the fetch")
 		}
 	})
 }
@@ -235,7 +235,7 @@ func TestNoAckDeliveriesInFlightSurviveQueueDeletion(t *testing.T) {
 		time.Sleep(time.Second)
 		wantDelivered(t, in, "1")
 		if n := home.Stats().Consumers; n > 0 {
-			t.Error("the consumer is still there")
+			t.Error("the consumer still exists")
 		}
 	})
 }

@@ -14,7 +14,7 @@ import (
 	"warren/mq"
 )
 
-// recallInbox is an inbox that also records recalled deliveries.
+// recallInbox is an inbox that also records the deliveries that the leader recalls after a consumer timeout.
 type recallInbox struct {
 	*inbox
 	mu   sync.Mutex
@@ -228,7 +228,8 @@ func TestPolicyTimeoutAppliesToLiveConsumers(t *testing.T) {
 	})
 }
 
-// The new group's leader knows that the consumer holds the message, and restarts its timeout.
+// The old group's recall arrives after the relocation. The new group's leader knows that the consumer holds
+// the message and has restarted its timeout, so the recall must be ignored.
 func TestRecallFromFormerGroupIgnored(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.declareWithMessages(t, mq.QueueDeclare{Args: args("x-consumer-timeout", int32(500))})

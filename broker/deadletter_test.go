@@ -84,7 +84,7 @@ func TestDeadLetterToOtherGroup(t *testing.T) {
 		}
 		settled := 0
 		testwait.For(t, "all deliveries", func() bool {
-			for ; settled < len(in.all()); settled++ { // a rejection gives credit back
+			for ; settled < len(in.all()); settled++ { // a rejection returns credit
 				s.settle(t, mq.Discard, in.all()[settled])
 			}
 			return settled == 6

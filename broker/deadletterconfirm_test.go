@@ -28,7 +28,6 @@ func setUpLimitedDeadLettering(t *testing.T, h *testCluster, limit int32) *clien
 	return s
 }
 
-// publishAndReject publishes n messages to q and rejects each.
 func (s *client) publishAndReject(t *testing.T, n int) {
 	t.Helper()
 	for i := range n {

@@ -16,7 +16,7 @@ import (
 	"warren/mq/format"
 )
 
-// awaitEmpty waits until a queue has no messages, including withdrawn ones.
+// awaitEmpty waits until a queue has no messages, including those that wait to be dead-lettered.
 func (h *testCluster) awaitEmpty(t *testing.T, queue string) {
 	t.Helper()
 	n := h.nodes[len(h.nodes)-1]
@@ -90,7 +90,7 @@ func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
 	testwait.For(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
 	st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
 	if err != nil || st.Ready+st.Unacked != n {
-		t.Errorf("%d of %d are left: %v", st.Ready+st.Unacked, n, err)
+		t.Errorf("%d messages remain, want %d; err = %v", st.Ready+st.Unacked, n, err)
 	}
 }
 

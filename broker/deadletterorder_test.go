@@ -12,7 +12,6 @@ import (
 	"warren/mq/format"
 )
 
-// corruptSegments corrupts a node's segment files of a group.
 func (n *testNode) corruptSegments(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	dir := fmt.Sprintf("/groups/%d/segments/", g)
@@ -43,7 +42,7 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 	s := h.nodes[0].open(t)
 	s.mustDeclare(t, mq.QueueDeclare{Name: "other", Durable: true, Args: args("x-dead-letter-exchange", "dlx")})
 	if got := h.nodes[0].View().Queue("/", "other").Group; got != 1 {
-		t.Fatalf("the other queue is in group %d", got)
+		t.Fatalf("the other queue is in group %d, want 1", got)
 	}
 	s.publishBacklog(t, "q", 2000)
 	h.awaitPageOut(t, 1)

@@ -68,7 +68,7 @@ func TestDedupQueue(t *testing.T) {
 		d := s.mustGet(t, "q")
 		s.publishWithHeaders(t, "", "q", "3", args(format.DedupHeader, "a"))
 		if n := s.readyCount(t, "q"); n != 3 {
-			t.Fatalf("durable=%v: %d messages while the first one is checked out", durable, n)
+			t.Fatalf("durable=%v: %d messages ready while the first is unacknowledged, want 3", durable, n)
 		}
 		s.settle(t, mq.Ack, d)
 		if durable {

@@ -98,10 +98,10 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 			t.Fatal(err)
 		}
 		if v, _ := p.Headers.Get(format.DelayHeader); string(d.Content.Body()) != "sooner" || v != int64(-1200) {
-			t.Errorf("got %q with a delay of %v first", d.Content.Body(), v)
+			t.Errorf("first message = %q with x-delay %v, want sooner with -1200", d.Content.Body(), v)
 		}
 		if string(d.Content.Exchange()) != "later" || string(d.Content.RoutingKey()) != "k" || d.Redelivered {
-			t.Errorf("it came from %q by %q, redelivered=%v", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
+			t.Errorf("exchange = %q, routing key = %q, redelivered = %v; want later, k, false", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 		}
 		testwait.For(t, "no delayed messages", func() bool { return len(h.listDelayed(t)) == 0 })
 	})
@@ -127,7 +127,7 @@ func TestDelaysSurviveLeaderChanges(t *testing.T) {
 		seen[b] = true
 	}
 	if len(seen) != n {
-		t.Errorf("%d of %d arrived", len(seen), n)
+		t.Errorf("%d of %d messages arrived", len(seen), n)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 	}
 	all := h.listDelayed(t)
 	if len(all) != 3 || all[0].RoutingKey != "k" || all[0].Exchange != "later" || all[0].BodyBytes != 9 || all[0].DueMs <= h.nodes[0].nowMs() {
-		t.Fatalf("delayed = %+v", all)
+		t.Fatalf("delayed messages = %+v, want the 3 that were published", all)
 	}
 	for _, want := range []bool{true, false} {
 		if cancelled, err := h.nodes[1].CancelDelayed(t.Context(), "/", "later", all[1].Seq); err != nil || cancelled != want {
@@ -173,7 +173,7 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 		}
 	}
 	if remaining := h.listDelayed(t); len(remaining) != 2 || remaining[0] != all[0] || remaining[1] != all[2] {
-		t.Errorf("remaining = %+v of %+v", remaining, all)
+		t.Errorf("delayed messages = %+v, want %+v without the second", remaining, all)
 	}
 	if _, err := h.nodes[1].CancelDelayed(t.Context(), "/", "none", 1); err == nil {
 		t.Error("no error for a missing exchange")
@@ -293,7 +293,7 @@ func TestRefusedDelayedMessagesNotDropped(t *testing.T) {
 		<-time.After(2 * time.Second)
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-		for previousCount := 0; previousCount < n; { // they arrive one at a time, up to half a minute apart
+		for previousCount := 0; previousCount < n; { // the messages arrive one at a time, up to half a minute apart
 			<-time.After(time.Minute)
 			count := len(in.all())
 			if count == previousCount {

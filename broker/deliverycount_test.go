@@ -33,11 +33,11 @@ func deliveryCountHeaders(t *testing.T, d mq.Delivery) (failed, acquired int64) 
 func wantDeliveryCounts(t *testing.T, d mq.Delivery, failed, acquired int64) {
 	t.Helper()
 	if f, a := deliveryCountHeaders(t, d); f != failed || a != acquired {
-		t.Fatalf("%q failed %d times of %d, want %d of %d", d.Content.Body(), f, a, failed, acquired)
+		t.Fatalf("%q: x-delivery-count = %d, x-acquired-count = %d; want %d and %d", d.Content.Body(), f, a, failed, acquired)
 	}
 }
 
-// awaitGet takes the next message of q as soon as there is one.
+// awaitGet waits for the next message of "q" and gets it.
 func (s *client) awaitGet(t *testing.T) (d mq.Delivery) {
 	t.Helper()
 	testwait.For(t, "a message", func() bool {
@@ -51,7 +51,7 @@ func (s *client) awaitGet(t *testing.T) (d mq.Delivery) {
 	return d
 }
 
-// awaitQEmpty waits until "q" has no messages, including withdrawn ones.
+// awaitQEmpty waits until "q" has no messages, including those that wait to be dead-lettered.
 func (h *testCluster) awaitQEmpty(t *testing.T) {
 	t.Helper()
 	testwait.For(t, "the queue to be empty", func() bool {
@@ -177,7 +177,7 @@ func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
 	h.awaitQEmpty(t)
 }
 
-// The count is committed, and the leader steps down before the dead letter arrives.
+// The failure count is committed, and the leader steps down before the dead letter arrives.
 func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 	h := newCluster(t, 3, 2)
 	setUpDeadLettering(t, h, "x-delivery-limit", int32(0))
@@ -279,7 +279,7 @@ func TestStaleReturnIgnored(t *testing.T) {
 	d := s.awaitGet(t)
 	blocked, release := h.stallProposals(1)
 	s.settle(t, mq.Requeue, d)
-	<-blocked // its return is not committed
+	<-blocked // the requeue is proposed but not committed
 	shard := h.nodes[0].Shard(1)
 	term, _ := shard.Leading()
 	apply := func(old queue.Returned) {

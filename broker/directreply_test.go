@@ -38,7 +38,6 @@ func corruptReplyName(t *testing.T, name string, at int) string {
 	return replyNamePrefix + base64.RawURLEncoding.EncodeToString(b)
 }
 
-// reply publishes to a reply-to name.
 func (s *client) reply(t *testing.T, name, body string, mandatory bool) mq.Outcome {
 	t.Helper()
 	o, err := s.Publish(t.Context(), &mq.Publish{
@@ -115,7 +114,7 @@ func TestRepliesEndWithTheRequester(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, n := range h.nodes {
-			if o := n.open(t).reply(t, name, "late", true); o != mq.Confirmed { // its node is up
+			if o := n.open(t).reply(t, name, "late", true); o != mq.Confirmed { // confirmed because the requester's node is up
 				t.Errorf("%s: outcome = %v, want Confirmed", what, o)
 			}
 		}
@@ -174,7 +173,7 @@ func TestReplyNamesAreNotQueues(t *testing.T) {
 		t.Errorf("delete: got %+v, %v", r, err)
 	}
 	if _, err := s.Change(ctx, mq.QueueDeclare{Name: name}); err != nil {
-		t.Errorf("the requester did not survive its deletion: %v", err)
+		t.Errorf("declare after deleting the reply name = %v, want nil", err)
 	}
 }
 
@@ -286,7 +285,7 @@ func TestUnreadRepliesDoNotAffectOtherRequesters(t *testing.T) {
 	}
 }
 
-// discardingSink is a connection that spools all its output.
+// discardingSink discards its deliveries, like a connection that spools all its output to disk.
 type discardingSink struct{}
 
 func (discardingSink) Deliver(mq.Delivery) {}
@@ -321,8 +320,8 @@ func TestReplyBacklogsBoundedPerNode(t *testing.T) {
 				s.reply(t, name, body, false)
 			}
 		}
-		// The bodies that are being fetched use about one more backlog's worth of memory, summed over both
-		// nodes.
+		// The limit includes the bodies that are being fetched, which on both nodes together use about as
+		// much memory as one more backlog.
 		if heapGrowth, limit := int64(liveHeap()-before), requesters*dispatch.LinkBytes+3*home.peers.Flow.Account.Limit(); heapGrowth > limit {
 			t.Errorf("heap grew by %d KiB, want at most %d", heapGrowth>>10, limit>>10)
 		}

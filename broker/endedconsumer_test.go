@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// Tests of consumers that end while their queue's leader serves no requests for it.
+// These tests end a consumer while the queue's leader serves no requests for the queue.
 
 // stallRelocation begins to relocate "q" from group 1 to group 2, and stalls the relocation. The queue
 // answers no request until the returned function cancels the relocation.

@@ -12,13 +12,12 @@ import (
 	"warren/mq/format"
 )
 
-// testMessage describes a message to publish.
 type testMessage struct {
 	exchange, key string
 	properties    format.Properties
 }
 
-// publish waits until the message is in its queues.
+// publish publishes the message and waits for its confirm.
 func (p testMessage) publish(t *testing.T, s *client, body string) (mq.Outcome, error) {
 	t.Helper()
 	acks := newConfirms()

@@ -53,7 +53,7 @@ func TestCloseDeletesMoreExclusiveQueuesThanOpsMax(t *testing.T) {
 		t.Error(err)
 	}
 	if n := h.nodes[0].View().QueueCount(); n > 0 {
-		t.Errorf("%d queues are left", n)
+		t.Errorf("%d queues remain, want none", n)
 	}
 }
 

@@ -46,7 +46,7 @@ func TestFirehoseTracesPublishAndDeliver(t *testing.T) {
 	earlyClient.Flush()
 	testwait.For(t, "the publish trace", func() bool { return len(in.all()) == 1 })
 	lateClient := h.nodes[0].open(t)
-	testwait.For(t, "the one message", func() bool { return lateClient.readyCount(t, "q") == 1 })
+	testwait.For(t, "the published message", func() bool { return lateClient.readyCount(t, "q") == 1 })
 	d := lateClient.mustGet(t, "q")
 	lateClient.settle(t, mq.Requeue, d)
 	got := newInbox()

@@ -19,18 +19,18 @@ func (b *Broker) PeerUp(id mq.NodeID) {
 	}
 }
 
-// PeerDown is called when the connection to a node is lost, including all frames in transit.
+// PeerDown is called when the connection to a node is lost. All frames in transit are lost with it.
 func (b *Broker) PeerDown(id mq.NodeID) {
 	b.meta.PeerDown(id)
 	for _, s := range b.allShards() {
 		s.PeerDown(id)
 	}
 	b.Home.PeerDown(id)
-	b.peers.Lent.ReleaseAll(id) // last, when no local shard sends to that node any more
+	b.peers.Lent.ReleaseAll(id) // last, so that no local shard can lend that node another body
 }
 
-// AwaitLoans waits until ctx ends or other nodes have fetched all lent bodies: the large bodies for which
-// this node sent only a reference. If such a message was delivered without ack, this node has its only copy.
+// AwaitLoans waits until ctx ends or other nodes have fetched all large bodies for which this node sent only
+// a reference ("lent" bodies). If such a message went to a no-ack consumer, this node has its only copy.
 func (b *Broker) AwaitLoans(ctx context.Context) { b.peers.Lent.Await(ctx) }
 
 // Frame handles one frame from a node. Calls for one node are serialized.

@@ -14,7 +14,8 @@ import (
 
 // In these tests, a message is delivered twice if a resume omits what a node holds or has settled.
 
-// awaitFrame waits until a paused node has a frame of a kind, and then replaces its inbox by order(inbox).
+// awaitFrame waits until a paused node has a queued frame of the given kind. It then replaces the queued
+// frames with the result of reorder.
 func (n *testNode) awaitFrame(t *testing.T, kind byte, reorder func([]testFrame) []testFrame) {
 	t.Helper()
 	testwait.For(t, "the frame", func() bool {
@@ -28,7 +29,7 @@ func (n *testNode) awaitFrame(t *testing.T, kind byte, reorder func([]testFrame)
 	})
 }
 
-// getAsync starts a basic.get.
+// getAsync starts a basic.get on "q".
 func getAsync(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	c := make(chan mq.Delivery, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -43,8 +44,8 @@ func getAsync(t *testing.T, s *client) (got <-chan mq.Delivery) {
 	return c
 }
 
-// holdGet holds back the basic.get that begin starts on this node, until send is called. When holdGet
-// returns, the metadata leader has confirmed the permission, so the node can be paused.
+// holdGet calls begin, which starts a basic.get on this node, and delays the request until send is called.
+// When holdGet returns, the metadata leader has confirmed the permission, so the node can be paused.
 func (n *testNode) holdGet(begin func()) (send func()) {
 	h, held := n.cluster, make(chan func(), 1)
 	h.mu.Lock()
@@ -61,7 +62,7 @@ func (n *testNode) holdGet(begin func()) (send func()) {
 	return <-held
 }
 
-// wantNoDuplicate checks that a queue is empty once its leader and the holder's home have handled their
+// wantNoDuplicate checks that a queue is empty once its leader and the consumer's node have handled their
 // frames.
 func (s *client) wantNoDuplicate(t *testing.T, name string, home, leader *testNode) {
 	t.Helper()

@@ -18,7 +18,7 @@ import (
 	"warren/mq/format"
 )
 
-// atNewestLevel runs a test on three nodes in simulated time.
+// atNewestLevel runs a test in simulated time on three nodes at the newest feature level.
 func atNewestLevel(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
 	t.Helper()
 	runSimulated(t, func(t *testing.T) {
@@ -38,7 +38,7 @@ func (h *testCluster) dropResults(node *testNode, g mq.GroupID) {
 	}
 }
 
-// consumeUnacked consumes n messages, and returns them unsettled.
+// consumeUnacked consumes n messages and returns them without settling them.
 func (s *client) consumeUnacked(t *testing.T, queue string, n int) (mq.ConsumerID, []mq.Delivery) {
 	t.Helper()
 	in, nRead := newInbox(), 0
@@ -67,7 +67,7 @@ func (s *client) getUntilIdle(t *testing.T, queue string) (bodies []string) {
 func wantSameElements(t *testing.T, got, want []string) {
 	t.Helper()
 	if !slices.Equal(slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))) {
-		t.Errorf("%d messages, %d of them different, want each of %d once", len(got), len(slices.Compact(slices.Sorted(slices.Values(got)))), len(want))
+		t.Errorf("got %d messages, %d of them distinct; want %d distinct messages", len(got), len(slices.Compact(slices.Sorted(slices.Values(got)))), len(want))
 	}
 }
 
@@ -280,12 +280,12 @@ func TestDeposedLeadersLateHandoverDeduplicated(t *testing.T) {
 		h.disconnect(h.nodes[0], h.nodes[1])
 		s.publishNumbers(t, "q", 1)
 		pendingBytes := func() int { pending, _ := h.nodes[0].pendingBytes(2, ""); return pending }
-		testwait.For(t, "the parcel to wait", func() bool { return pendingBytes() > 0 })
+		testwait.For(t, "the dead letter to be pending", func() bool { return pendingBytes() > 0 })
 		h.setLeader(1, h.nodes[2])
 		s.publishNumbers(t, "q", n-1)
 		testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == n })
 		h.reconnect(h.nodes[0], h.nodes[1])
-		testwait.For(t, "the response to the late parcel", func() bool { return pendingBytes() == 0 })
+		testwait.For(t, "the response to the late dead letter", func() bool { return pendingBytes() == 0 })
 		s.wantReady(t, "dead", n)
 	})
 }
@@ -483,7 +483,7 @@ func TestDeadLetterDoesNotEnterRecreatedVHost(t *testing.T) {
 	})
 }
 
-// One destination accepts the dead letter while another refuses it. Only the former leader knows this.
+// One destination accepts the dead letter and another refuses it. Only the former leader knows these results.
 func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	for strategy, copies := range map[string]int{"at-most-once": 0, "at-least-once": 1} {
 		t.Run(strategy, func(t *testing.T) {
@@ -506,8 +506,8 @@ func TestInDoubtDeadLetterReroutedOnlyIfAtLeastOnce(t *testing.T) {
 	}
 }
 
-// The only destination has refused the dead letter from the new leader, which therefore knows that no queue
-// has it.
+// The new leader sends the dead letter to its only destination, which refuses it. The leader therefore knows
+// that no queue has the message.
 func TestDeadLetterRefusedAfterFailoverIsRerouted(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)

@@ -152,7 +152,7 @@ func TestRejectPublishBoundsQueueWithBlockedDeadLetters(t *testing.T) {
 			}
 			q := h.nodes[0].View().Queue("/", "q")
 			if n := h.nodes[0].state(t, q.Group).Queue(q.ID).Count(); n > shard.WithdrawnMax+2500 {
-				t.Errorf("with %s the queue holds %d messages", limit, n)
+				t.Errorf("with %s the queue holds %d messages, want at most WithdrawnMax+2500", limit, n)
 			}
 		})
 	}

@@ -61,7 +61,7 @@ func (f *handoverFaultTest) runRandomAction() {
 	case 10:
 		advanceTime(time.Duration(f.IntN(3000)) * time.Millisecond)
 	case 11:
-		advanceTime(3 * time.Second) // every message has left the head
+		advanceTime(3 * time.Second) // every message has been consumed or has expired
 		f.s.mustChange(t, mq.QueueDelete{Name: "q"})
 		f.declareSource()
 	}

@@ -12,8 +12,8 @@ import (
 	"warren/mq"
 )
 
-// withSmallBudget runs a test on nodes that have the smallest budget. It checks that the accounts of
-// handovers are empty afterwards.
+// withSmallBudget runs a test on nodes with the smallest memory budget. Afterwards it checks that no memory
+// is still reserved for handovers.
 func withSmallBudget(t *testing.T, groups int, l tuning.Limits, test func(t *testing.T, h *testCluster)) {
 	t.Helper()
 	runSimulated(t, func(t *testing.T) {
@@ -42,7 +42,7 @@ func liveHeap() int {
 }
 
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
-	const n, bytesPerLetterMax = 30_000, 150 // on three replicas together
+	const n, bytesPerLetterMax = 30_000, 150 // the limit covers all three replicas
 	const fixedBytesMax = 8 << 20            // for the dead letters in an outbox, and for buffers
 	for _, reason := range []string{"full", "missing", "leaderless"} {
 		t.Run(reason, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestLeaderlessDestinationBoundsMemory(t *testing.T) {
 		s.wantReady(t, "near", 1)
 		for _, node := range h.nodes {
 			if got := int64(node.OutboxBytes()); got > 3*node.transit.Account.Limit() {
-				t.Errorf("%s has %d bytes in its outboxes", node.id, got)
+				t.Errorf("%s has %d bytes in its outboxes, want at most three times the handover budget", node.id, got)
 			}
 		}
 		h.setLeader(2, h.nodes[1])

@@ -59,8 +59,8 @@ func TestRequestsSurviveIncarnationChange(t *testing.T) {
 	}
 }
 
-// simulateRestart disconnects a node from a leader and reconnects it without an incarnation, as after a
-// start. It then begins a new incarnation.
+// simulateRestart disconnects a node from a leader and reconnects it without an incarnation, like a node that
+// has just started. It then begins a new incarnation.
 func (h *testCluster) simulateRestart(t *testing.T, n, leader *testNode) {
 	t.Helper()
 	h.disconnect(leader, n)
@@ -103,7 +103,7 @@ func TestDeadLetterOrderWithoutIncarnation(t *testing.T) {
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int64(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
 		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
 		if v := s.node.View(); v.Queue("/", "short").Group != 1 || v.Queue("/", "dead").Group != 2 {
-			t.Fatal("the queues are in other groups")
+			t.Fatal("the queues are not in groups 1 and 2")
 		}
 		h.nodes[0].Broker.peers.BeginIncarnation(0, 0)
 		s.publishTo(t, "", "short", "first", -1)
@@ -228,7 +228,7 @@ func TestNewLeaderWaitsForNextIncarnation(t *testing.T) {
 	})
 }
 
-// A node's batches keep the incarnation under which its outbox began.
+// A node's batches keep the incarnation in which its outbox was created.
 func TestAckLostWithNodeIsRedelivered(t *testing.T) {
 	for _, incarnations := range []int{1, 2} {
 		t.Run(string(rune('0'+incarnations)), func(t *testing.T) {

@@ -7,8 +7,8 @@ import (
 	"warren/mq"
 )
 
-// The leader withdraws the head for a length limit, cannot confirm that the limit is current, and therefore
-// puts the message back.
+// The leader takes the first message out of the queue to enforce a length limit. It cannot confirm that the
+// limit is still in force, so it puts the message back.
 func TestRestoredMessageWaitsForHighWaterMark(t *testing.T) {
 	atOldestAndNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, catchUp := h.clearPolicyWithLag(t, "max-length", int64(5))

@@ -8,7 +8,7 @@ import (
 	"warren/mq"
 )
 
-// Tests of no-ack requests that time out without a node or link failure.
+// These tests cover no-ack requests that time out although no node or connection has failed.
 
 func shortContext(t *testing.T) context.Context {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)

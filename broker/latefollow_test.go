@@ -8,7 +8,7 @@ import (
 )
 
 // setLeaderLateFollow changes a queue group's leader, but notifies the former leader only when follow is
-// called. Raft does that when the new leader's first request reaches a paused node: it delivers the request's
+// called. This happens when the new leader's first request reaches a paused node: Raft delivers the request's
 // entries or snapshot before it reports the end of the leadership.
 func (h *testCluster) setLeaderLateFollow(g mq.GroupID, to *testNode) (follow func()) {
 	l := h.groups[g]
@@ -36,7 +36,8 @@ func (h *testCluster) failAllProposals(g mq.GroupID) (accept func()) {
 	return func() { set(nil) }
 }
 
-// rejectUnroutable rejects a message of a new queue whose dead letters wait for a binding of amq.direct.
+// rejectUnroutable declares a queue, publishes a message to it and rejects the message. The dead letter waits
+// until amq.direct has a matching binding.
 func (s *client) rejectUnroutable(t *testing.T, name string) {
 	t.Helper()
 	s.mustDeclare(t, mq.QueueDeclare{Name: name, Durable: true, Args: args("x-dead-letter-exchange", "amq.direct", "x-dead-letter-strategy", "at-least-once")})
@@ -64,8 +65,8 @@ func TestDeposedLeaderDoesNotUseOwnRoute(t *testing.T) {
 	})
 }
 
-// The former leader has no route for the first dead letter, so it does not know that the destination has not
-// received that one yet.
+// The former leader has no route for the first dead letter, so it does not know that the destination still
+// lacks it. Tickets are the sequence numbers by which a destination deduplicates handovers.
 func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s, oldLeader, newLeader := h.nodes[0].open(t), h.nodes[0], h.nodes[2]
@@ -90,7 +91,7 @@ func TestDeposedLeaderDoesNotSkipTickets(t *testing.T) {
 	})
 }
 
-// The leader's sender and queues refer to the state and the bodies that a snapshot replaces.
+// A snapshot replaces the state and the bodies that the leader still refers to, so the leadership must end.
 func TestRestoreEndsStaleLeadership(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		defer h.setLeaderLateFollow(1, h.nodes[1])()

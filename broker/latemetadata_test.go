@@ -91,7 +91,7 @@ func TestLeaderWithStuckMetadataResigns(t *testing.T) {
 			s.publishTo(t, "", "old", "m", -1)
 			testwait.For(t, "delivery", func() bool { return len(in.all()) > i })
 			if took := time.Since(began); took > maxDelay+100*time.Millisecond {
-				t.Errorf("delivered after %v", took)
+				t.Errorf("delivery took too long: %v", took)
 			}
 		}
 	})

@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// The reject is in transit when the consumer timeout requeues the message. The requeued message is then
-// withdrawn for the length limit, which the leader cannot confirm as current.
+// The reject is in transit when the consumer timeout requeues the message. The leader then withdraws the
+// requeued message to enforce the length limit, but cannot confirm that the limit is still in force.
 func TestRejectOverridesWithdrawalForLimit(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, consumer, in := h.nodes[0].open(t), h.nodes[2].open(t), newInbox()

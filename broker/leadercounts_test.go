@@ -21,15 +21,15 @@ func (h *testCluster) dropFrames(kind byte, node *testNode) (restore func()) {
 	}
 }
 
-// deposeLeader makes old the leader of group 1 and then replaces it with the first node. old learns of the
-// change one second later.
+// deposeLeader makes oldLeader the leader of group 1 and then replaces it with the first node. oldLeader
+// learns of the change one second later.
 func (h *testCluster) deposeLeader(oldLeader *testNode) {
 	h.setLeader(1, oldLeader)
 	advanceTime(time.Second)
 	oldLeader.noLease.Store(true)
 	catchUp, restore := h.lag(1, oldLeader), h.dropFrames(peer.FrameLead, oldLeader)
 	h.groups[1].mu.Lock()
-	h.groups[1].leader = "" // so the old leader gets no call of Follow
+	h.groups[1].leader = "" // so that setLeader does not notify the old leader
 	h.groups[1].mu.Unlock()
 	h.setLeader(1, h.nodes[0])
 	time.AfterFunc(time.Second, func() {
@@ -71,8 +71,8 @@ func TestDeposedLeaderServesNoCounts(t *testing.T) {
 	}
 }
 
-// The leader responds with the message count that precedes a deletion, and fails before it learns of the
-// deletion.
+// The leader reports the queue's message count for the deletion, and is replaced before it learns that the
+// queue was deleted.
 func TestCommittedRejectsSurviveDeletionAndFailover(t *testing.T) {
 	for name, beforeDeletion := range map[string]func(h *testCluster){
 		"the leader cannot confirm the policies": func(*testCluster) { advanceTime(2 * time.Second) },

@@ -12,8 +12,7 @@ import (
 	"warren/mq"
 )
 
-// isQueueDeleteRequest reports whether a request to the metadata leader is a queue leader's request to delete a
-// queue.
+// isQueueDeleteRequest reports whether a proposal is a queue leader's request to delete a queue.
 func isQueueDeleteRequest(p *fields.Reader) bool {
 	p.Uint() // the group
 	ops, err := meta.ParseOps(p.Rest())
@@ -164,9 +163,8 @@ func TestDeclareCancelsAutoDeleteAfterNodeCrash(t *testing.T) {
 	}
 }
 
-// A node refuses a delivery that arrives after its consumer has ended. That refusal does not carry the
-// metadata index at which the consumer ended, so it must not replace the detach request, which does carry the
-// index.
+// A node refuses a delivery that arrives after its consumer has ended. Only the detach request carries the
+// metadata index at which the consumer ended, so the leader must not treat the refusal as the detach.
 func TestAutoDeleteAfterRefusedDelivery(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}

@@ -64,7 +64,7 @@ func wantBodyNames(t *testing.T, in *inbox, want ...string) []mq.Delivery {
 	return got
 }
 
-// wantNoLoans waits until no node has an open loan.
+// wantNoLoans waits until every lent body has been fetched or released.
 func (h *testCluster) wantNoLoans(t *testing.T) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -76,7 +76,7 @@ func (n *testNode) loanCount() int {
 	return n.peers.Lent.Count()
 }
 
-// holdFetches keeps a node from fetching anything from another one.
+// holdFetches delays this node's requests to fetch bodies from another node until unblock is called.
 func (n *testNode) holdFetches(t *testing.T, from *testNode) (unblock func()) {
 	n.cluster.mu.Lock()
 	defer n.cluster.mu.Unlock()
@@ -159,7 +159,7 @@ func TestLargeMessageDeliveredOnEveryNode(t *testing.T) {
 				}
 				d := wantBodyNames(t, in, "m")[0]
 				if d.Redelivered || string(d.Content.RoutingKey()) != "l" || len(d.Content.Body()) != 1<<20+2 {
-					t.Errorf("redelivered: %v, key %q, %d bytes", d.Redelivered, d.Content.RoutingKey(), len(d.Content.Body()))
+					t.Errorf("redelivered = %v, routing key = %q, %d bytes; want a first delivery of the whole message", d.Redelivered, d.Content.RoutingKey(), len(d.Content.Body()))
 				}
 				if !c.noAck {
 					s.settle(t, mq.Ack, d)
@@ -289,7 +289,7 @@ func TestLeaderChangeDuringFetch(t *testing.T) {
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
 	h.setLeader(1, nextLeader)
-	for _, d := range wantBodyNames(t, in, "1", "2") { // though the first leader still has the body
+	for _, d := range wantBodyNames(t, in, "1", "2") { // redelivered, although the first leader still has the body
 		if !d.Redelivered {
 			t.Errorf("%d is not flagged as redelivered", d.Seq)
 		}
@@ -310,7 +310,7 @@ func TestReconnectDuringFetch(t *testing.T) {
 	home.awaitQueuedBehindFetch(t, id, 2)
 	h.disconnect(leader, home)
 	if n := leader.loanCount(); n != 0 {
-		t.Errorf("%d bodies are lent to a node that is lost", n)
+		t.Errorf("%d bodies are lent to a disconnected node, want none", n)
 	}
 	h.reconnect(leader, home)
 	unblock()
@@ -388,7 +388,7 @@ func TestNoAckFetchSurvivesLeaderChange(t *testing.T) {
 	p.publishTo(t, "", "q", "2", -1)
 	home.awaitQueuedBehindFetch(t, id, 2)
 	q := home.View().Queue("/", "q").ID
-	testwait.For(t, "their settlement", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
+	testwait.For(t, "the messages to be settled", func() bool { return h.nodes[2].Shard(1).Stat(q).Ready == 0 })
 	h.setLeader(1, h.nodes[2])
 	h.nodes[2].drainInbox()
 	home.drainInbox()
@@ -423,7 +423,7 @@ func TestPendingFetchRequeuedOnConsumerEnd(t *testing.T) {
 				t.Errorf("%v delivered after the consumer ended", bodyNames(got))
 			}
 			if n := home.Stats().Consumers; n > 0 {
-				t.Error("the consumer is still there")
+				t.Error("the consumer still exists")
 			}
 		})
 	}
@@ -473,7 +473,7 @@ func TestLoansLimitedByLinkCredit(t *testing.T) {
 	}
 	home.awaitQueuedBehindFetch(t, id, 8) // 8 MiB of bodies, plus their headers
 	if n := leader.loanCount(); n != 8 {
-		t.Errorf("%d bodies of 1 MiB are lent", n)
+		t.Errorf("%d bodies of 1 MiB are lent, want 8", n)
 	}
 	unblock()
 	testwait.For(t, "the deliveries within the link credit", func() bool { return len(in.all()) == 8 })
@@ -592,7 +592,7 @@ func TestLargeReplyDroppedWithLoan(t *testing.T) {
 	unblock()
 	wantBodyNames(t, in, "2")
 	if n := home.Stats().RepliesDropped; n != 1 {
-		t.Errorf("%d are counted as dropped, want 1", n)
+		t.Errorf("%d replies dropped, want 1", n)
 	}
 	if n := home.Home.Stats().Replies; n != 1 {
 		t.Errorf("Replies = %d, want 1", n)
@@ -662,7 +662,7 @@ func TestFetchFromHungLenderTimesOut(t *testing.T) {
 		leader.open(t).publishTo(t, "", "q", lentBody("1"), -1)
 		home.awaitQueuedBehindFetch(t, id, 1)
 		start := time.Now()
-		testwait.For(t, "the end of the wait", func() bool { return leader.Shard(1).Stats().Returned > 0 || time.Since(start) > 2*peer.PieceTimeout })
+		testwait.For(t, "the fetch to time out", func() bool { return leader.Shard(1).Stats().Returned > 0 || time.Since(start) > 2*peer.PieceTimeout })
 		h.mu.Lock()
 		h.dropFrame = nil
 		h.mu.Unlock()

@@ -95,7 +95,8 @@ func TestDeadLetterTermsRequireFeatureLevel(t *testing.T) {
 }
 
 // The first leader's dead letter is delayed until the second leader has sent more dead letters than the
-// destination remembers for deduplication. Handovers with tickets are tested in handover_test.go.
+// destination remembers for deduplication. This test runs below meta.LevelHandovers; handover_test.go covers
+// the newer protocol.
 func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 	h := buildCluster(t, 3, 2, 0, func(_ int, o *Options) { o.Level = meta.LevelHandovers - 1 })
 	setUpDeadLettering(t, h)
@@ -129,6 +130,6 @@ func TestDeposedLeadersLateDeadLetterDeduplicated(t *testing.T) {
 		return pendingBytes() == 0
 	})
 	if n := s.readyCount(t, "dead"); n != total {
-		t.Errorf("%d dead letters of %d", n, total)
+		t.Errorf("got %d dead letters, want %d", n, total)
 	}
 }

@@ -22,8 +22,8 @@ func (s *client) publishRepeated(t *testing.T, queue string, count int, body str
 	testwait.For(t, "confirms", func() bool { return acks.count() == count })
 }
 
-// returnCredit returns link credit to the broker for the deliveries from index done on, step messages at a
-// time. Its result is the new value of done.
+// returnCredit returns link credit for the deliveries from index nRead on, step messages at a time. Its
+// result is the new number of messages read.
 func (s *client) returnCredit(in *inbox, nRead, step int) (newNRead int) {
 	for all := in.all(); nRead < len(all); {
 		n, bytes := min(step, len(all)-nRead), 0
@@ -57,7 +57,7 @@ func TestLeaderChangeRespectsUnreadDeliveries(t *testing.T) {
 					h.setLeader(1, h.nodes[(i+1)%2])
 					<-time.After(time.Second)
 					if n := len(in.all()); n != c.credit {
-						t.Fatalf("%s, no ack %v: %d messages wait after %d changes", c.name, noAck, n, i+1)
+						t.Fatalf("%s, noAck=%v: %d unread messages after %d leader changes, want the link credit", c.name, noAck, n, i+1)
 					}
 				}
 				// Credit for messages read during leader changes is returned once.

@@ -10,7 +10,7 @@ import (
 	"warren/mq"
 )
 
-// holdOneMessage makes a client of a node hold the only message of a queue.
+// holdOneMessage declares "q" and leaves its only message unacknowledged at a new client of home.
 func holdOneMessage(t *testing.T, home *testNode) (s *client, in *inbox) {
 	t.Helper()
 	s, in = home.open(t), newInbox()
@@ -166,7 +166,7 @@ func TestRelocatedQueueWaitsForBrieflyDisconnectedNode(t *testing.T) {
 	h.reconnect(home, newLeader)
 	<-time.After(100 * time.Millisecond)
 	if got := otherInbox.all(); len(got) > 0 {
-		t.Errorf("redelivered, %v after the link was lost", elapsed)
+		t.Errorf("the message was redelivered only %v after the disconnect", elapsed)
 	}
 }
 

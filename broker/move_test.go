@@ -19,7 +19,7 @@ import (
 	"warren/mq"
 )
 
-// withNewestLevel raises a cluster to the level of this build.
+// withNewestLevel raises a cluster to the highest feature level that its nodes support.
 func (h *testCluster) withNewestLevel(t *testing.T) *testCluster {
 	t.Helper()
 	h.awaitLevels(t)
@@ -68,7 +68,7 @@ func TestMoveDeadLettersToOrigin(t *testing.T) {
 		wantMoved(t, h.nodes[1].runMove(t, "dead", move.Order{Origin: true}), move.Done, 1, 0)
 		d := s.mustGet(t, "q")
 		if x, key := string(d.Content.Exchange()), string(d.Content.RoutingKey()); x != "amq.topic" || key != "orders.new" || d.Redelivered {
-			t.Errorf("it came back from %q with %q, redelivered: %v", x, key, d.Redelivered)
+			t.Errorf("exchange = %q, routing key = %q, redelivered = %v; want the original address, not redelivered", x, key, d.Redelivered)
 		}
 		wantDeath(t, d, "q", address.Rejected, 1)
 		s.settle(t, mq.Discard, d)
@@ -155,7 +155,7 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 	h.setLeader(from.Group, h.nodes[2])
 	wantMoved(t, h.nodes[2].awaitMove(t, number), move.Done, 100, 0)
 	if n := len(in.all()); n != 0 || s.readyCount(t, "to") != 100 || s.readyCount(t, "from") != 0 {
-		t.Errorf("%d were delivered, %d arrived, %d are left", n, s.readyCount(t, "to"), s.readyCount(t, "from"))
+		t.Errorf("%d messages delivered, %d moved, %d left; want 0, 100, 0", n, s.readyCount(t, "to"), s.readyCount(t, "from"))
 	}
 }
 
@@ -249,7 +249,7 @@ func TestMoveRateLimitAndCancel(t *testing.T) {
 	}
 	p := h.nodes[0].awaitMove(t, number)
 	if to, from := s.readyCount(t, "to"), s.readyCount(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
-		t.Errorf("%+v: %d arrived, %d are left", p, to, from)
+		t.Errorf("progress = %+v with %d messages moved and %d left, want a partial, cancelled move", p, to, from)
 	}
 	h.nodes[0].SetAlarm("low on disk")
 	_, err = m.Begin(&order)
@@ -330,7 +330,8 @@ func TestMoveRejectsOverlongDestination(t *testing.T) {
 	}
 }
 
-// A copy that may have reached a crashed node finishes when all other destinations refuse it.
+// One destination is on a crashed node, so it is unknown whether the copy arrived. The operation must finish
+// once all other destinations have refused the copy.
 func TestRefusedCopyFinishes(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
@@ -359,7 +360,8 @@ func TestRefusedCopyFinishes(t *testing.T) {
 	})
 }
 
-// One of the message's two destinations has it already, so the move waits for capacity in the other.
+// One of the message's two destinations has already received it, so the message waits for capacity in the
+// other.
 func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
@@ -374,7 +376,7 @@ func TestMoveOfBlockedMessageFinishes(t *testing.T) {
 			began := time.Now()
 			p := h.nodes[1].runMove(t, "from", move.Order{Seqs: []mq.Seq{1}, To: browse.Destination{Exchange: "both"}})
 			if took := time.Since(began); p.Stayed != 1 || took > time.Second {
-				t.Errorf("attempt %d took %v, and %d messages stay: %s", attempt, took, p.Stayed, p.Reason)
+				t.Errorf("attempt %d took %v and left %d messages (%s), want at most 1s and 1", attempt, took, p.Stayed, p.Reason)
 			}
 		}
 	})
@@ -453,6 +455,6 @@ func TestRetryMovesOnlyScannedDeadLetters(t *testing.T) {
 	awaitDeadLetter()
 	wantMoved(t, h.nodes[1].runMove(t, "dead", retry), move.Done, 0, 0)
 	if remaining, _ := s.drain(t, "dead"); !slices.Equal(remaining, []string{"forged", "expired", "later", "first"}) {
-		t.Errorf("the dead-letter queue has %q", remaining)
+		t.Errorf("the dead-letter queue has %q, want [forged expired later first]", remaining)
 	}
 }

@@ -145,7 +145,7 @@ func TestOperatorDeleteQueue(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h.nodes[1].View().Queue("/", "q") != nil {
-		t.Error("the queue is still there")
+		t.Error("the queue still exists")
 	}
 }
 

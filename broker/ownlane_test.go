@@ -12,7 +12,7 @@ import (
 func TestLocalNoAckDeliveriesSurviveQueueDeletion(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h, other, leader := newLendingPair(t, 2)
-		h.setLeader(1, leader) // not the leader of the metadata
+		h.setLeader(1, leader) // this node does not lead the metadata group
 		p, in := other.open(t), newInbox()
 		leader.open(t).mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
 		var delayedFrames [][]byte

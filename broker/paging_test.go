@@ -57,8 +57,8 @@ func wantRange(t *testing.T, what string, got []int, first, last int) {
 	}
 }
 
-// awaitPageOut waits until every node has paged out at least one chunk and its bodies in memory are within
-// the budget. It checks only node-wide pager statistics, not those of group g or of any queue.
+// awaitPageOut waits until every node has paged out a chunk and is within its budget for bodies. It checks
+// node-wide statistics, not those of group g.
 func (h *testCluster) awaitPageOut(t *testing.T, g mq.GroupID) {
 	t.Helper()
 	for _, n := range h.nodes {
@@ -226,7 +226,7 @@ func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
 		want = append(want, strconv.Itoa(i))
 	}
 	if got := s.getAll(t, "new"); !slices.Equal(got, want) {
-		t.Errorf("a queue bound later has %d messages", len(got))
+		t.Errorf("a queue bound later has %d messages, want all 300 in order", len(got))
 	}
 }
 

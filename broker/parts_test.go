@@ -68,7 +68,7 @@ func TestLargeMessageSurvivesLeaderChange(t *testing.T) {
 		testwait.For(t, "confirms", func() bool { return acks.count() == 2 })
 		d, next := s.mustGet(t, "q"), s.mustGet(t, "q")
 		if got := string(d.Content.Body()); got != body || acks.outcome(1) != mq.Confirmed {
-			t.Fatalf("after %d entries: %d bytes, outcome %v", entries, len(got), acks.outcome(1))
+			t.Fatalf("failover after %d entries: got %d bytes and outcome %v, want the whole body and Confirmed", entries, len(got), acks.outcome(1))
 		}
 		if string(next.Content.Body()) != "next" {
 			t.Fatal("the wrong message followed the large one")
@@ -131,7 +131,7 @@ func TestLargeMessageDeadLetteredInParts(t *testing.T) {
 	testwait.For(t, "the dead letters", func() bool { return s.readyCount(t, "dead") == 2 })
 	d := s.mustGet(t, "dead")
 	if string(d.Content.Body()) != body {
-		t.Errorf("the first dead letter has %d bytes", len(d.Content.Body()))
+		t.Errorf("the first dead letter has %d bytes, want the whole body", len(d.Content.Body()))
 	}
 	wantDeath(t, d, "q", address.Rejected, 1)
 }
@@ -237,7 +237,6 @@ func TestLargeMessageSurvivesNewIncarnation(t *testing.T) {
 	})
 }
 
-// commitEntry commits an entry in group 1.
 func (h *testCluster) commitEntry(t *testing.T) {
 	t.Helper()
 	h.nodes[1].open(t).publishTo(t, "", "q", "m", -1)

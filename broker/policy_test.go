@@ -44,7 +44,7 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 			h.administer(c.definition)
 			testwait.For(t, "the excess to be dropped", func() bool { return s.readyCount(t, "q") == uint32(len(c.want)) })
 			if n := s.readyCount(t, "other"); n != 10 {
-				t.Errorf("%d left in a queue that the policy does not match", n)
+				t.Errorf("the unmatched queue has %d messages, want 10", n)
 			}
 			if d := s.mustGet(t, "q"); string(d.Content.Body()) != c.want[:1] {
 				t.Errorf("the head is %q, want %q", d.Content.Body(), c.want[:1])
@@ -54,7 +54,7 @@ func TestPolicyAppliesToExistingMessages(t *testing.T) {
 				s.publishTo(t, "", "q", strconv.Itoa(i), -1)
 			}
 			if n := s.readyCount(t, "q"); int(n) != len(c.want)-1+10 {
-				t.Errorf("%d in the queue without the policy", n)
+				t.Errorf("%d messages ready after the policy was cleared, want none dropped", n)
 			}
 		})
 	}
@@ -194,8 +194,8 @@ func TestPolicyDeliveryLimitSetAndCleared(t *testing.T) {
 	testwait.For(t, "the message to be dropped", func() bool { return s.readyCount(t, "q") == 0 })
 }
 
-// A return is proposed under a policy with a delivery limit, and applied after the policy is removed. The
-// limit is then -1, meaning none, and must not cause the message to be dropped.
+// A requeue is proposed under a policy with a delivery limit, and applied after the policy is removed. The
+// limit is then -1 (unlimited), and must not cause the message to be dropped.
 func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -205,16 +205,17 @@ func TestPendingReturnSurvivesPolicyClear(t *testing.T) {
 	d := s.mustGet(t, "q")
 	blocked, commit := h.stallProposals(1)
 	s.settle(t, mq.Fail, d)
-	<-blocked // its return is not committed
+	<-blocked // the requeue is proposed but not committed
 	h.administer(meta.PolicyClear{VHost: "/", Name: "p"})
 	commit()
 	testwait.For(t, "the message to be ready", func() bool { return s.readyCount(t, "q") == 1 })
 	if st := h.nodes[0].Shard(1).Status(d.Queue); st.Withdrawn != 0 {
-		t.Errorf("%d are withdrawn, want 0", st.Withdrawn)
+		t.Errorf("%d messages are withdrawn, want 0", st.Withdrawn)
 	}
 }
 
-// A node that restores the metadata from a snapshot sees no entries, and may lead queues meanwhile.
+// A node that restores the metadata from a snapshot does not see the entry that set the policy, but must
+// apply the policy to the queues that it leads.
 func TestPolicyFromSnapshotApplies(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)

@@ -41,7 +41,7 @@ func TestResizeLiveConsumer(t *testing.T) {
 	s.settle(t, mq.Ack, in.all()[4])
 	testwait.For(t, "the seventh delivery", func() bool { return len(in.all()) == 7 })
 	s.Resize(t.Context(), id, 0, 0)
-	testwait.For(t, "all", func() bool { return len(in.all()) == 20 })
+	testwait.For(t, "all deliveries", func() bool { return len(in.all()) == 20 })
 }
 
 func TestResizeWithoutLeader(t *testing.T) {

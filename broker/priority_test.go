@@ -9,8 +9,7 @@ import (
 	"warren/mq"
 )
 
-// publishPriority publishes with a priority, or without one if that is negative, and
-// waits for the confirm.
+// publishPriority publishes a message and waits for its confirm. A negative priority means none.
 func (s *client) publishPriority(t *testing.T, queue, body string, priority int, ttlMs int64) {
 	t.Helper()
 	acks := newConfirms()
@@ -28,7 +27,6 @@ func (s *client) publishPriority(t *testing.T, queue, body string, priority int,
 	testwait.For(t, "confirm", func() bool { return acks.outcome(1) == mq.Confirmed })
 }
 
-// joinBodies concatenates the bodies of deliveries.
 func joinBodies(ds []mq.Delivery) string {
 	var b bytes.Buffer
 	for _, d := range ds {

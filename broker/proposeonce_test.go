@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// changeWithLostResponse starts a change on the last node, and drops the response once done reports that the
-// change is committed. failOver then crashes the metadata leader and returns the change's outcome.
+// changeWithLostResponse starts a change on the last node, and drops the response once isCommitted returns
+// true. failOver then crashes the metadata leader and returns the change's outcome.
 func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode) error, isCommitted func(*meta.View) bool) (failOver func() error) {
 	t.Helper()
 	leader, home := h.nodes[0], h.nodes[2]
@@ -26,7 +26,7 @@ func (h *testCluster) changeWithLostResponse(t *testing.T, change func(*testNode
 	h.mu.Unlock()
 	result := make(chan error, 1)
 	go func() { result <- change(home) }()
-	testwait.For(t, "the response", responseDropped.Load)
+	testwait.For(t, "the response to be dropped", responseDropped.Load)
 	return func() error {
 		h.crash(leader)
 		h.setLeader(mq.MetadataGroup, h.nodes[1])

@@ -41,7 +41,7 @@ func TestMessageNotBothDeliveredAndPurged(t *testing.T) {
 				unblock()
 				<-takeDone
 				if n, got := int(<-purged), len(in.all()); n+got != 3 {
-					t.Errorf("of 3 messages %d were purged and %d delivered", n, got)
+					t.Errorf("%d messages purged and %d delivered, want 3 in total", n, got)
 				}
 			})
 		})

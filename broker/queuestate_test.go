@@ -36,7 +36,7 @@ func TestHeadTimestampIncludesUnacked(t *testing.T) {
 	s.publishWithTimestamp(t, "q", 2000)
 	first := s.mustGet(t, "q")
 	if got := statsOf(b, "q").Head; got != (shard.Head{Known: true, HasTimestamp: true, Timestamp: 1000}) {
-		t.Errorf("while a client holds the first message: %+v", got)
+		t.Errorf("head = %+v, want the timestamp of the unacknowledged message", got)
 	}
 	s.settle(t, mq.Ack, first)
 	testwait.For(t, "the second message to be the head", func() bool { return statsOf(b, "q").Head.Timestamp == 2000 })
@@ -62,7 +62,7 @@ func TestHeadOnDiskReadWithoutPageIn(t *testing.T) {
 	})
 	before := n.pager.Stats()
 	if st := statsOf(n.Broker, "a"); !st.Head.Known || st.Memory > 3000*100 || before.ChunksIn > 0 {
-		t.Errorf("head %+v, %d bytes of memory, %d chunks paged in", st.Head, st.Memory, before.ChunksIn)
+		t.Errorf("head %+v, %d bytes of memory, %d chunks paged in; want a known head without a page-in", st.Head, st.Memory, before.ChunksIn)
 	}
 }
 
@@ -85,7 +85,7 @@ func TestIdleSinceNotBeforeLastUse(t *testing.T) {
 	usedMs := b.nowMs()
 	sample()
 	if got := b.IdleSinceMs(statsOf(b, "q"), time.Minute); got != 0 {
-		t.Errorf("idle since %d before the quiet time is over", got)
+		t.Errorf("IdleSinceMs = %d before the minimum idle time, want 0", got)
 	}
 	if got := b.IdleSinceMs(statsOf(b, "q"), 0); got < usedMs {
 		t.Errorf("a queue that was used at %d is idle since %d", usedMs, got)

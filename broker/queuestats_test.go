@@ -9,7 +9,7 @@ import (
 	"warren/mq"
 )
 
-// checkLoad verifies at the end of a test that each leader's sums match its queues. The sums are updated
+// checkLoad verifies at the end of a test that each leader's totals match its queues. The totals are updated
 // incrementally, so every test exercises them.
 func (h *testCluster) checkLoad(t *testing.T) {
 	t.Helper()
@@ -18,7 +18,7 @@ func (h *testCluster) checkLoad(t *testing.T) {
 			continue
 		}
 		for _, s := range n.allShards() {
-			testwait.For(t, "the sums to match the queues", func() bool {
+			testwait.For(t, "the totals to match the queues", func() bool {
 				v := n.View()
 				queues, depth, _ := s.Load(v)
 				if _, leads := s.Leading(); !leads {
@@ -39,7 +39,6 @@ func (h *testCluster) checkLoad(t *testing.T) {
 	}
 }
 
-// ChangedQueues returns each changed queue once, and no others.
 func TestChangedQueues(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)
@@ -115,7 +114,7 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	id := h.nodes[0].View().Queue("/", "q").ID
 	h.setLeader(1, newLeader)
 	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 1 {
-		t.Fatalf("Busy = %v, want one queue", activeIDs)
+		t.Fatalf("ActiveQueueIDs = %v, want one queue", activeIDs)
 	}
 	catchUp := h.lag(1, oldLeader)
 	defer catchUp()
@@ -124,6 +123,6 @@ func TestDeletedQueueCountersDropped(t *testing.T) {
 	h.restoreFromPeer(1, oldLeader, newLeader)
 	oldLeader.Sweep()
 	if activeIDs := oldLeader.Shard(1).ActiveQueueIDs(); len(activeIDs) != 0 {
-		t.Errorf("Busy = %v after the deletion, want none", activeIDs)
+		t.Errorf("ActiveQueueIDs = %v after the deletion, want none", activeIDs)
 	}
 }

@@ -169,7 +169,7 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 	testwait.For(t, "delivery", func() bool { return len(in.all()) > 0 })
 	h.nodes[1].drainInbox()
 	if n := len(in.all()); n != 1 {
-		t.Fatalf("another consumer got its message %d times", n)
+		t.Fatalf("the consumer of another queue got its message %d times, want once", n)
 	}
 }
 
@@ -196,7 +196,7 @@ func TestFailedProposalsDoNotAccumulate(t *testing.T) {
 	h.groups[1].mu.Lock()
 	defer h.groups[1].mu.Unlock()
 	if maxQueuedBytes > 2*n*len(body) {
-		t.Errorf("%d bytes waited to be proposed, of %d that were published", maxQueuedBytes, n*len(body))
+		t.Errorf("%d bytes were queued for proposal, want at most twice the %d published", maxQueuedBytes, n*len(body))
 	}
 	if st := shard.Stat(h.nodes[0].View().Queue("/", "q").ID); st.Ready != n {
 		t.Errorf("%d messages in the queue, want %d", st.Ready, n)
@@ -220,7 +220,7 @@ func TestSessionReleasesDeletedQueues(t *testing.T) {
 		}
 	}
 	if n := h.nodes[0].Stats().Consumers; n > 0 {
-		t.Errorf("%d consumers and getters are left", n)
+		t.Errorf("%d consumers remain, want none", n)
 	}
 }
 
@@ -300,7 +300,7 @@ func TestSweepDeletesOrphanedExclusiveQueue(t *testing.T) {
 		h.nodes[0].Sweep()
 		testwait.For(t, "the deletion", func() bool { return h.nodes[0].View().Queue("/", "q") == nil })
 		if h.nodes[0].View().Queue("/", "kept") == nil {
-			t.Error("deleted though its connection is open")
+			t.Error("the queue of an open connection was deleted")
 		}
 	})
 }
@@ -429,7 +429,8 @@ func TestDeclareCancelsAutoDeleteAwaitingResume(t *testing.T) {
 	})
 }
 
-// A client ends its consumer, and another declares the queue before the leader learns of that.
+// One client ends its consumer. Another client redeclares the queue before the detach request reaches the
+// leader.
 func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
 		s, oldConsumer, d := h.nodes[0].open(t), h.nodes[2].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
@@ -452,7 +453,7 @@ func TestDeclareCancelsAutoDeleteFromLateDetach(t *testing.T) {
 		newConsumer := oldConsumer.node.open(t)
 		id := newConsumer.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox())
 		if err := newConsumer.Cancel(t.Context(), id); err != nil || h.nodes[0].View().Queue("/", "q") != nil {
-			t.Errorf("the queue has outlived its next consumer: %v", err)
+			t.Errorf("the queue still exists after its new consumer was cancelled; err = %v", err)
 		}
 	})
 }
@@ -478,7 +479,7 @@ func TestLateDetachAutoDeletesOnlyUnderSameLeader(t *testing.T) {
 			}
 			advanceTime(time.Minute)
 			if exists := h.nodes[0].View().Queue("/", "q") != nil; exists != failover {
-				t.Errorf("declared again before a failover: %v, exists: %v, want %v", failover, exists, failover)
+				t.Errorf("failover=%v: queue exists = %v, want %v", failover, exists, failover)
 			}
 		})
 	}

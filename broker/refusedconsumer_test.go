@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// A consumer resumes late and waits for an exclusive consumer that attached meanwhile.
+// A consumer resumes late. The new leader refuses it until an exclusive consumer, which attached in the
+// meantime, is cancelled.
 func TestRefusedConsumerKeepsCredit(t *testing.T) {
 	for name, c := range map[string]struct {
 		linkMessages int

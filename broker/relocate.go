@@ -13,7 +13,7 @@ import (
 // relocateHost implements relocate.Host.
 type relocateHost struct{ *Broker }
 
-// Leads implements relocate.Host.
+// Leads returns this node's replica of a group if it is the leader, and otherwise nil.
 func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 	if s := h.Shard(g); s != nil && s.Leads() {
 		return s
@@ -21,8 +21,9 @@ func (h relocateHost) Leads(g mq.GroupID) relocate.Shard {
 	return nil
 }
 
-// RelocateQueue moves a durable queue to another group while clients use it, and returns when it has arrived.
-// After an error the queue has not moved, unless only the response was lost; the View shows which.
+// RelocateQueue moves a durable queue to another group while clients use it, and returns when the move is
+// complete. After an error the queue has not moved, unless only the response was lost; the View shows the
+// queue's group.
 func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID) error {
 	if b.View().Level() < meta.LevelRelocation { // older nodes could not read the logs
 		return mq.Errorf(mq.PreconditionFailed, "queues cannot move between groups until all nodes are upgraded")
@@ -31,5 +32,5 @@ func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID
 	return err
 }
 
-// EndAbandoned cancels the relocations whose coordinating node has ended. Call it about once a second.
+// EndAbandoned cancels the relocations whose coordinating node is gone. Call it about once a second.
 func (b *Broker) EndAbandoned(ctx context.Context) error { return b.relocator.EndAbandoned(ctx) }

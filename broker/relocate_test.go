@@ -41,7 +41,7 @@ func (h *testCluster) groupOf(queue string) mq.GroupID {
 	return h.nodes[0].View().Queue("/", queue).Group
 }
 
-// relocateQueue moves a queue to a group, with a request to the node at.
+// relocateQueue asks node to move a queue to a group.
 func (h *testCluster) relocateQueue(t *testing.T, node *testNode, queue string, to mq.GroupID) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -136,7 +136,6 @@ func (w *workload) startConsumer(c *client) {
 	})
 }
 
-// unsettledCount returns how many messages are published and not settled.
 func (w *workload) unsettledCount() int { return int(w.nPublished.Load()) - int(w.nSettled.Load()) }
 
 // isFinished reports whether publishers have ended and everything was settled.
@@ -204,7 +203,7 @@ func (w *workload) stopAndVerify() {
 		}
 	}
 	if len(w.violations) > 0 {
-		w.t.Errorf("%d faults, the first: %s", len(w.violations), w.violations[0])
+		w.t.Errorf("%d violations; the first is: %s", len(w.violations), w.violations[0])
 	}
 }
 
@@ -400,12 +399,12 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 				}
 			}
 			if err := <-relocationDone; (err == nil) != succeeds {
-				t.Fatalf("want success = %v; got %v", succeeds, err)
+				t.Fatalf("want success = %v, got error %v", succeeds, err)
 			}
 			testwait.For(t, "the source queue to be empty", func() bool { return s.readyCount(t, "q") == 0 })
 			for _, queue := range []string{"dead", "copy"} {
 				if got := s.getAll(t, queue); !slices.Equal(got, want) {
-					t.Errorf("relocated = %v: %s has %v", succeeds, queue, got)
+					t.Errorf("relocated = %v: %s has %v, want all dead letters in order", succeeds, queue, got)
 				}
 			}
 			s.getAll(t, "full")
@@ -431,14 +430,14 @@ func TestLateRelocationStepIsHarmless(t *testing.T) {
 	h.mu.Unlock()
 	next, began := h.groupOf("q")%3+1, time.Now()
 	if err := h.relocateQueue(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
-		t.Errorf("clients waited for %s: %v", time.Since(began), err)
+		t.Errorf("the relocation ended after %s with %v, want an error within 10s", time.Since(began), err)
 	}
 	h.node(to).enqueueFrame(testFrame{from: from, frame: delayedFrame})
 	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
 	w.stopAndVerify()
 }
 
-// The old group's leader applies no metadata while the queue is relocated and comes back.
+// The old group's leader applies no metadata while the queue is relocated. The queue is then moved back.
 func TestRelocateBackImmediately(t *testing.T) {
 	h := newRelocationCluster(t, 3, 3)
 	w := startQueueWorkload(t, h)

@@ -29,7 +29,7 @@ func TestCopyContinuesDuringRelocation(t *testing.T) {
 		}
 		wantMoved(t, h.nodes[0].awaitMove(t, number), move.Done, initialMessageCount, 0)
 		if n := s.readyCount(t, "to"); n != initialMessageCount {
-			t.Errorf("%d copies of %d messages", n, initialMessageCount)
+			t.Errorf("got %d copies, want %d", n, initialMessageCount)
 		}
 	})
 }

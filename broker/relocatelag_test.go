@@ -15,9 +15,9 @@ import (
 	"warren/mq"
 )
 
-// Tests of relocations while a node applies the metadata late, or the queue is deleted.
+// These tests relocate a queue while a node applies the metadata late, or while the queue is deleted.
 
-// initialMessageCount is how many messages declareWithMessages publishes.
+// initialMessageCount is the number of messages that declareWithMessages publishes.
 const initialMessageCount = 20
 
 // atOldestAndNewestLevel runs a test at the feature level of the oldest release that can share a cluster with
@@ -34,7 +34,7 @@ func atOldestAndNewestLevel(t *testing.T, groups int, test func(t *testing.T, h 
 	}
 }
 
-// declareWithMessages declares the durable queue "q" in group 1, and fills it.
+// declareWithMessages declares the durable queue "q" in group 1 and publishes numbered messages to it.
 func (h *testCluster) declareWithMessages(t *testing.T, d mq.QueueDeclare) *client {
 	t.Helper()
 	s := h.nodes[0].open(t)
@@ -130,7 +130,8 @@ func TestSecondRelocationViaFormerGroup(t *testing.T) {
 	})
 }
 
-// The leader's metadata are current when it decides, and the queue moves before the proposal arrives.
+// The leader starts a relocation on current metadata, but another relocation moves the queue before the first
+// proposal arrives.
 func TestRelocationOvertakenByAnother(t *testing.T) {
 	atOldestAndNewestLevel(t, 3, func(t *testing.T, h *testCluster) {
 		s := h.declareWithMessages(t, mq.QueueDeclare{})
@@ -189,7 +190,7 @@ func TestRelocatedQueueInUseUntilAllReports(t *testing.T) {
 				id := remoteClient.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, newInbox())
 				catchUp := h.relocateWithLag(t, h.nodes[2], 2)
 				c.triggerDeletion(t, s)
-				<-time.After(5 * time.Second) // dispatch does not wait that long for the node
+				<-time.After(5 * time.Second) // longer than dispatch waits for the lagging node
 				catchUp()
 				<-time.After(5 * time.Second)
 				if h.isQueueDeleted("q") {
@@ -223,8 +224,7 @@ func TestFormerGroupDoesNotExpireQueue(t *testing.T) {
 }
 
 func TestDeleteAtEveryRelocationStep(t *testing.T) {
-	// Each stop function makes a relocation block at one step, and returns a function that waits until it has
-	// blocked.
+	// A blocker makes a relocation block at one step, and returns a function that waits until it has blocked.
 	type blocker func(h *testCluster) (reached func() (unblock func()))
 	inFlight := func(delay func(h *testCluster) <-chan func()) blocker {
 		return func(h *testCluster) func() func() {
@@ -237,7 +237,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 			return h.delayCall(peer.CallHold, func(*fields.Reader) bool { return true })
 		}),
 	}
-	for name, step := range map[string]queue.Step{"expect": queue.StepPrepare, "place": queue.StepCopy, "arrive": queue.StepActivate} {
+	for name, step := range map[string]queue.Step{"prepare": queue.StepPrepare, "copy": queue.StepCopy, "activate": queue.StepActivate} {
 		blockers[name] = inFlight(func(h *testCluster) <-chan func() { return h.delayStep(step) })
 	}
 	for name, block := range blockers {
@@ -251,7 +251,7 @@ func TestDeleteAtEveryRelocationStep(t *testing.T) {
 	}
 }
 
-// The queue's departure and its deletion are in one entry.
+// The relocation's last step and the queue's deletion are in the same log entry.
 func TestDeleteWhileLastStepIsQueued(t *testing.T) {
 	for _, vhost := range []bool{false, true} {
 		deleteDuringRelocation(t, vhost, func(h *testCluster, s *client) func() func() {

@@ -24,7 +24,7 @@ func TestRelocationKeepsHighWaterMark(t *testing.T) {
 			s.mustChange(t, durableQueue, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")})
 			s.publishNumbers(t, "q", 1)
 			if p := h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Queue: "full"}}); p.Stayed != 1 {
-				t.Fatalf("the move ended with %+v", p)
+				t.Fatalf("the move ended with %+v, want 1 message left in the queue", p)
 			}
 			return s.mustGet(t, "q")
 		},

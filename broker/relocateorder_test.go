@@ -15,7 +15,7 @@ import (
 	"warren/mq/format"
 )
 
-// Tests of messages that are returned while their queue is relocated.
+// These tests requeue messages while their queue is relocated.
 
 // pauseAfter makes the receiver pause for 10 ms after each frame of a kind from sender.
 func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
@@ -31,9 +31,9 @@ func (h *testCluster) pauseAfter(kind byte, sender *testNode) {
 	}
 }
 
-// duringRelocation runs a test for a relocation that succeeds, one that is cancelled, and one that a failover
-// ends. The queue "q" counts deliveries and has the messages 1 to 4. After the test calls hold, the client's
-// node holds back its operations for "q". finish ends the relocation.
+// duringRelocation runs a test three times: the relocation succeeds, is cancelled, or is ended by a failover.
+// The queue "q" counts deliveries and has the messages 1 to 4. After the test calls hold, the client's node
+// defers its operations for "q" until finish ends the relocation.
 func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *client, hold func() (finish func()))) {
 	for _, name := range []string{"moves", "stays", "failover"} {
 		t.Run(name, func(t *testing.T) {
@@ -66,7 +66,7 @@ func duringRelocation(t *testing.T, extraArgs []any, test func(t *testing.T, s *
 						time.Sleep(time.Second)
 						catchUp() // the client's node is the last to learn that the relocation has ended
 						if err := <-relocationDone; (err == nil) != (name == "moves") {
-							t.Errorf("the move ended with %v", err)
+							t.Errorf("unexpected result of the relocation: %v", err)
 						}
 						time.Sleep(time.Second)
 					}
@@ -123,8 +123,8 @@ func TestSuccessorGetsReturnsFromRelocation(t *testing.T) {
 	})
 }
 
-// A node's View shows the end of a relocation shortly before the node sends the settlements that it held
-// back.
+// A node's View shows the end of a relocation shortly before the node sends the settlements that it deferred
+// during the relocation.
 func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 	atNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		h.nodes[0].open(t).mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args(arguments.DedupExchange, true)})
@@ -135,7 +135,7 @@ func TestPublishDoesNotOvertakeHeldAck(t *testing.T) {
 		s.publishWithHeaders(t, "", "q", "first", key)
 		first := s.mustGet(t, "q")
 
-		// A slow close callback keeps the node in that state.
+		// A slow close callback prolongs the time between these two events.
 		h.administer(meta.VHostPut{Name: "other"})
 		h.administer(meta.PermissionSet{User: "guest", VHost: "other"})
 		published := make(chan struct{})
@@ -188,7 +188,7 @@ func TestAckDoesNotOvertakeCancelledRelocation(t *testing.T) {
 		h.setCommitDelay(1, time.Second)
 		h.failOneProposal(1, 0)
 		if err := <-relocationDone; err == nil {
-			t.Fatal("the queue has moved")
+			t.Fatal("the relocation succeeded, want an error")
 		}
 		catchUp()
 		advanceTime(time.Minute)

@@ -11,7 +11,7 @@ import (
 )
 
 // simulateLostArrival puts "q" in a state that "warren recover" can produce: the metadata show that its
-// relocation to group 2 has completed, and that group's log has the messages but not the final Arrive step.
+// relocation to group 2 has completed, and that group's log has the messages but not the final StepActivate.
 func (h *testCluster) simulateLostArrival(t *testing.T) {
 	t.Helper()
 	delayedStep := h.delayStep(queue.StepActivate)
@@ -39,7 +39,7 @@ func TestLostArrivalServesCopiedMessages(t *testing.T) {
 	})
 }
 
-// No client uses the queue, so only the arrival itself can start its timer.
+// No client uses the queue, so only the end of the relocation can start its expiry timer.
 func TestLostArrivalExpiresMessages(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {
 		s := h.declareWithMessages(t, mq.QueueDeclare{})
@@ -86,7 +86,7 @@ func TestLostDepartureRemovesOldCopy(t *testing.T) {
 				s.publishTo(t, "", "q", "new", -1)
 				move(1)
 				if d := s.mustGet(t, "q"); string(d.Content.Body()) != "new" {
-					t.Errorf("back in its former group, the queue has %q", d.Content.Body())
+					t.Errorf("after moving back, the queue has %q, want only the new message", d.Content.Body())
 				}
 			})
 		})

@@ -10,7 +10,8 @@ import (
 	"warren/mq"
 )
 
-// Tests of requests for a relocated queue that reach a leader which has not used the queue yet.
+// After a relocation, each node reports its consumers and unacknowledged messages to the queue's new leader.
+// In these tests, requests reach the leader before one of the reports.
 
 func TestPurgeAwaitsReportsAfterFailover(t *testing.T) {
 	atOldestAndNewestLevel(t, 2, func(t *testing.T, h *testCluster) {

@@ -26,7 +26,7 @@ func TestFirstRemovalAfterUpgradeCounted(t *testing.T) {
 			}
 			h.withNewestLevel(t)
 			if st := stats(); !st.RemovalsKnown || st.StoredCount != 2 || st.Removed.Total() != 0 {
-				t.Fatalf("after the level is raised: %+v, want 2 present", st)
+				t.Fatalf("after the level is raised: %+v, want 2 stored messages and no removals", st)
 			}
 			s.mustChange(t, op)
 			testwait.For(t, "two removals", func() bool { return n.Stats().Shards.Removed[reason] == 2 })

@@ -10,7 +10,8 @@ import (
 	"warren/mq"
 )
 
-// fakeToken grants write access to some exchanges until a deadline.
+// fakeToken implements mq.Rights. It allows every vhost, and grants access to some exchanges until a
+// deadline.
 type fakeToken struct {
 	exchanges map[string]bool
 	until     time.Time

@@ -29,11 +29,11 @@ func TestNewBindingGetsHistory(t *testing.T) {
 		lateClient := n.open(t)
 		lateClient.mustChange(t, mq.QueueDeclare{Name: queue, Durable: true}, mq.QueueBind{Queue: queue, Exchange: "news"}, mq.QueueBind{Queue: queue, Exchange: "news"})
 		if got := lateClient.getAll(t, queue); !slices.Equal(got, []string{"2", "3", "4"}) {
-			t.Errorf("a queue bound later has %q", got)
+			t.Errorf("a queue bound later has %q, want [2 3 4]", got)
 		}
 	}
 	if got := s.getAll(t, "old"); !slices.Equal(got, []string{"0", "1", "2", "3", "4", "not for later"}) {
-		t.Errorf("the queue that was bound before has %q", got)
+		t.Errorf("the queue that was bound before has %q, want all messages", got)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestBindAwaitsHistoryDuringRelocation(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := h.nodes[2].open(t).getAll(t, "q"); !slices.Equal(got, []string{"old"}) {
-			t.Errorf("a client of another node finds %q", got)
+			t.Errorf("a client of another node got %q, want [old]", got)
 		}
 	})
 }

@@ -31,7 +31,6 @@ func (g retentionGroup) AwaitSent(ctx context.Context) error {
 	return g.client.AwaitCommands(ctx, g.shard.Group())
 }
 
-// startRetention starts retention for a stream group.
 func (b *Broker) startRetention(s *shard.Replica) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +39,6 @@ func (b *Broker) startRetention(s *shard.Replica) {
 	}
 }
 
-// stopRetention stops retention for a group, if it is running.
 func (b *Broker) stopRetention(g mq.GroupID) {
 	b.mu.Lock()
 	k := b.retentionKeepers[g]

@@ -16,7 +16,6 @@ import (
 
 const hourMs = int32(3600_000)
 
-// declareDelayedRetry declares q with delayed retry.
 func (s *client) declareDelayedRetry(t *testing.T, durable bool, kind string, minMs, maxMs int32, more ...any) {
 	t.Helper()
 	a := args(append([]any{arguments.RetryType, kind, arguments.RetryMin, minMs, arguments.RetryMax, maxMs}, more...)...)
@@ -265,7 +264,7 @@ func TestDelayedRetryExpiresAfterDelay(t *testing.T) {
 		s.settle(t, mq.Fail, d)
 		h.awaitQEmpty(t)
 		if took := time.Since(start); took < delay || h.nodes[0].Shard(1).Stats().Expired != 1 {
-			t.Errorf("removed after %v, %d expired", took, h.nodes[0].Shard(1).Stats().Expired)
+			t.Errorf("removed after %v with %d expired, want 1 expired after the delay", took, h.nodes[0].Shard(1).Stats().Expired)
 		}
 	})
 }
@@ -308,7 +307,8 @@ func TestIfEmptyCountsDelayedRetries(t *testing.T) {
 	}
 }
 
-// Withdrawn messages are limited and throttle their queue. Delayed ones must not.
+// Messages that wait to be dead-lettered throttle their queue at shard.WithdrawnMax. Delayed retries must not
+// count toward that limit.
 func TestDelayedRetriesIgnoreWithdrawnMax(t *testing.T) {
 	h := newCluster(t, 1, 1)
 	s := h.nodes[0].open(t)

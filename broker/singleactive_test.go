@@ -41,12 +41,12 @@ func TestSingleActiveSwitchWaitsForUnacked(t *testing.T) {
 			s.settle(t, mq.Ack, held[0]) // frees a credit that must not be used
 			h.awaitUnacked(t, "q", 1)
 			if n, m := len(first.all()), len(second.all()); n != 2 || m != 0 {
-				t.Fatalf("the first consumer had %d deliveries, and the second had %d", n, m)
+				t.Fatalf("the consumers have %d and %d deliveries, want 2 and 0", n, m)
 			}
 			s.settle(t, c.verdict, held[1])
 			testwait.For(t, "deliveries to the second consumer", func() bool { return len(second.all()) == 2 })
 			if got := joinBodies(second.all()); got != c.want {
-				t.Errorf("the second got %s, want %s", got, c.want)
+				t.Errorf("the second consumer got %s, want %s", got, c.want)
 			}
 			if n := len(first.all()); n != 2 {
 				t.Errorf("the first consumer had %d deliveries, want 2", n)

@@ -57,7 +57,7 @@ func TestStaleLeaderIgnoresClearedLengthLimit(t *testing.T) {
 				s.wantReady(t, "q", 100)
 				first := s.mustGet(t, "q")
 				if got := string(first.Content.Body()); got != "0" || first.Redelivered {
-					t.Errorf("the first message is %q, redelivered %v", got, first.Redelivered)
+					t.Errorf("the first message is %q, redelivered=%v; want 0, not redelivered", got, first.Redelivered)
 				}
 				advanceTime(lag + time.Second)
 				if got := s.getAll(t, "q"); !slices.Equal(got, want[1:]) {
@@ -181,7 +181,7 @@ func TestOnlyConfirmedPolicyRefuses(t *testing.T) {
 			sent := s.publishNumbers(t, "q", 3)
 			advanceTime(lag)
 			if got := s.getAll(t, "q"); !slices.Equal(got, sent[:nAccepted]) {
-				t.Errorf("%v behind: the queue has %q, want %q", lag, got, sent[:nAccepted])
+				t.Errorf("metadata lag %v: the queue has %q, want %q", lag, got, sent[:nAccepted])
 			}
 		})
 	}

@@ -40,8 +40,7 @@ func (b *Broker) CompareReplicas(ctx context.Context) {
 	b.checker.Compare(ctx)
 }
 
-// LastComparedIndex returns the newest log index at which this node's replica of a group was compared with another, or
-// 0.
+// LastComparedIndex returns the newest log index at which the local replica of g was compared, or 0.
 func (b *Broker) LastComparedIndex(g mq.GroupID) (index uint64) {
 	return b.checker.LastComparedIndex(g)
 }
@@ -52,16 +51,16 @@ func (b *Broker) Mismatches() uint64 { return b.checker.Mismatches() }
 // NodeStats holds the statistics of one node's broker.
 type NodeStats struct {
 	Sessions, Consumers uint64
-	Led                 uint64 // queues that this node leads
-	Held                shard.Depth
-	Bytes               uint64 // body size of the messages in Held
-	UnackedBytes        uint64 // unacknowledged part of Bytes
+	Led                 uint64      // queues that this node leads
+	Held                shard.Depth // messages in those queues
+	Bytes               uint64      // body size of the messages in Held
+	UnackedBytes        uint64      // unacknowledged part of Bytes
 	// Persistent and PersistentBytes are the parts of Held and Bytes that are in replicated groups.
 	Persistent, PersistentBytes uint64
 	Shards                      shard.Stats
 	RepliesDropped              uint64 // direct replies that were not delivered
-	// Declared counts the declarations of queues by clients of this node. Created and Deleted
-	// count for the whole cluster, while this node leads the metadata.
+	// Declared counts the queue declarations by this node's clients. Created and Deleted count the queues of
+	// the whole cluster, but only while this node is the metadata leader.
 	Declared, Created, Deleted uint64
 }
 
@@ -134,7 +133,7 @@ func (b *Broker) EachBusyQueue(batchSize int, visit func(*shard.QueueStats)) {
 	}
 }
 
-// QueueStats returns the statistics of those of ids that this node leads.
+// QueueStats returns the statistics of the given queues, omitting those that this node does not lead.
 func (b *Broker) QueueStats(ids []mq.QueueID) map[mq.QueueID]shard.QueueStats {
 	v, byGroup := b.View(), map[mq.GroupID][]mq.QueueID{}
 	for _, id := range ids {

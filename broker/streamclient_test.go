@@ -176,7 +176,7 @@ func TestCursorLeavesDamagedReplica(t *testing.T) {
 			t.Fatal(err)
 		}
 		wantOffsets(t, h.openCursor(1, fromFirst), 0, 3)
-		testwait.For(t, "the replica to be marked", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Damaged() != nil })
+		testwait.For(t, "the replica to be marked as damaged", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Damaged() != nil })
 	})
 }
 
@@ -203,7 +203,7 @@ func TestResolveStartOnLaggingReplica(t *testing.T) {
 func TestCursorSkipsTrimmedData(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		for _, n := range h.nodes {
-			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
+			n.stopRetention(mq.FirstStreamGroup) // retention would restore the declared segment size
 		}
 		h.applyCommand(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(4) {
@@ -276,7 +276,7 @@ func TestNoPublishStoredAfterLostPublish(t *testing.T) {
 				s.Flush()
 				_ = st.Append(t.Context(), "p", numberedEntries(1, 1, 0), acks, 2)
 				if id, known, err := st.Sequence(t.Context(), "p"); known || err != nil || acks.outcome(1) != mq.Rejected {
-					t.Errorf("got the sequence %d, %v, %v, and the outcome %v", id, known, err, acks.outcome(1))
+					t.Errorf("Sequence = %d, %v, %v with outcome %v; want no sequence and Rejected", id, known, err, acks.outcome(1))
 				}
 			})
 		})

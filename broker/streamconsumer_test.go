@@ -96,7 +96,7 @@ func TestStalledStreamConsumersFreeBuffers(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		if heapGrowth := liveBytes() - before; heapGrowth > 6<<20 {
-			t.Errorf("the consumers keep %d KiB", heapGrowth>>10)
+			t.Errorf("stalled consumers retain %d KiB, want at most 6 MiB", heapGrowth>>10)
 		}
 		s.settle(t, mq.Ack, got[0])
 		wantDeliveredOffsets(t, in, 0, 1)
@@ -199,9 +199,9 @@ func TestRefusedStreamConsumers(t *testing.T) {
 	})
 }
 
-// While a node cannot reach the leader, it keeps the command that stores a failed consumer's start offset.
-// When that command arrives, it must not raise the offset of a later consumer, which may have started at a
-// lower one.
+// A consumer fails to start because its node cannot reach the leader, but the node keeps the command that
+// stores its start offset. When that command arrives, it must not raise the stored offset of a later
+// consumer, which may have started at a lower offset.
 func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 	for name, batchesAllowed := range map[string]int{"first batch": 0, "second batch": 1} {
 		t.Run(name, func(t *testing.T) {
@@ -234,8 +234,8 @@ func TestLateStartDoesNotRaiseTrackedOffset(t *testing.T) {
 	}
 }
 
-// A node also keeps the last offset update of a stopped consumer. When that update arrives late, it must not
-// undo an operator's reset.
+// A node that cannot reach the leader keeps the last offset update of a stopped consumer. When that update
+// arrives late, it must not undo an operator's reset.
 func TestLateStoreDoesNotUndoReset(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.appendMessages(0, 3, 1)

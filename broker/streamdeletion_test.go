@@ -52,7 +52,7 @@ func checkLateMessages(t *testing.T, staleLeader bool) {
 		<-ctx.Done()
 		synctest.Wait()
 		if got := acks.outcome(1); got != mq.Confirmed {
-			t.Errorf("the late publish has the outcome %v", got)
+			t.Errorf("the late publish has the outcome %v, want Confirmed", got)
 		}
 	})
 }

@@ -37,7 +37,7 @@ func TestStalledStreamReadersDoNotStarveOthers(t *testing.T) {
 			t.Errorf("the readers reserve %d bytes, and the limit is %d", used, account.Limit())
 		}
 		if heapGrowth := liveHeap() - before - 100*chunkBytes/2; heapGrowth > 8<<20 {
-			t.Errorf("the readers keep %d KiB beside their deliveries", heapGrowth>>10)
+			t.Errorf("the readers retain %d KiB in addition to their deliveries, want at most 8 MiB", heapGrowth>>10)
 		}
 		time.Sleep(5 * time.Second)
 		if used := account.Used(); used != 0 {
@@ -72,7 +72,7 @@ func TestCursorWaitsForBudget(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if _, err := c.Next(ctx); err == nil {
-			t.Fatal("the cursor has read although the account is full")
+			t.Fatal("Next succeeded although the memory account is full")
 		}
 		account.Release(account.Limit())
 		if next, err := c.Next(t.Context()); err != nil || next.Header().First != 0 {

@@ -56,7 +56,7 @@ func TestRetentionDoesNotOvertakePacedReader(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		const messages = 12
 		for _, n := range h.nodes {
-			n.stopRetention(mq.FirstStreamGroup) // the keeper would restore the declared segment size
+			n.stopRetention(mq.FirstStreamGroup) // retention would restore the declared segment size
 		}
 		h.applyCommand(stream.Configure(stream.Config{SegmentBytes: 100, FilterBytes: 16}))
 		for i := range uint64(messages) {
@@ -90,8 +90,8 @@ func TestNewestChunkIsNotPaced(t *testing.T) {
 	})
 }
 
-// A reader that is cancelled while it waits has been charged for its read, but does not wait out the delay.
-// That charge must not stall other readers.
+// A reader that is cancelled while it is throttled has been charged for its read, but does not wait for the
+// resulting delay. That charge must not stall other readers.
 func TestCancelledReadersDoNotStallOthers(t *testing.T) {
 	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
 		h.appendMessages(0, 2, pacedBytes)

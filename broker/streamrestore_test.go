@@ -8,8 +8,8 @@ import (
 	"warren/mq/chunk"
 )
 
-// A publisher continues after the publishing ID that it queried. A restore that raised the ID afterwards
-// would turn its new messages into duplicates.
+// A publisher continues after the publishing ID that it queried. If a restore raised that ID afterwards, the
+// publisher's new messages would be dropped as duplicates.
 func TestRestoreDoesNotRaiseAQueriedPublishingID(t *testing.T) {
 	var effects stream.Effects
 	sourceState := stream.New()

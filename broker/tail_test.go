@@ -13,7 +13,8 @@ import (
 	"warren/mq/format"
 )
 
-// openTail opens a tap on every node. The returned function lists the taps' new messages, sorted.
+// openTail starts to tail a queue or exchange on every node. The returned function lists the messages seen
+// since its last call, sorted.
 func (h *testCluster) openTail(t *testing.T, s tail.Subject) func() []string {
 	tokens := make([]uint64, len(h.nodes))
 	read := func() (all []string) {

@@ -82,7 +82,7 @@ func TestTunedLinkCreditAndReservation(t *testing.T) {
 		synctest.Wait()
 		q := h.nodes[0].View().Queue("/", "q")
 		if n, mark := len(in.all()), h.nodes[0].state(t, q.Group).Queue(q.ID).HighWater(); n != 3 || mark > 6 {
-			t.Errorf("%d deliveries, and a high-water mark of %d", n, mark)
+			t.Errorf("%d deliveries with high-water mark %d, want 3 and at most 6", n, mark)
 		}
 	})
 }

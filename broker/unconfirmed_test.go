@@ -13,8 +13,8 @@ import (
 	"warren/mq"
 )
 
-// heldPublisher is a publisher without confirms. It counts the periods in which the broker holds its
-// publishes back.
+// heldPublisher is a publisher without confirms. holds counts the BeginHold calls without a matching EndHold,
+// so it is positive while the broker delays its publishes.
 type heldPublisher struct {
 	*confirms
 	holds atomic.Int32
@@ -51,7 +51,7 @@ func TestUnconfirmedPublishesSurviveOutageAndClose(t *testing.T) {
 		_ = s.Close() // Close fails, because the node cannot reach the metadata leader
 		<-time.After(3 * peer.ResponseTimeout)
 		if p.holds.Load() != 1 || p.count() != 0 {
-			t.Fatalf("in the outage: %d holds, %d outcomes", p.holds.Load(), p.count())
+			t.Fatalf("during the outage: %d holds and %d outcomes, want 1 and 0", p.holds.Load(), p.count())
 		}
 		h.reconnect(h.nodes[0], h.nodes[2])
 		h.reconnect(h.nodes[1], h.nodes[2])

@@ -40,12 +40,12 @@ func TestUnreadableBatchDoesNotBlockLaterOnes(t *testing.T) {
 		in := newInbox()
 		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
 		s.mustPublish(t, "q", "a", acks, 1)
-		testwait.For(t, "a", func() bool { return len(in.all()) == 1 })
+		testwait.For(t, "the first delivery", func() bool { return len(in.all()) == 1 })
 		cancelledCtx, cancel := context.WithCancel(t.Context())
 		cancel()
 		resume := h.nodes[0].pause()
 		defer resume()
-		s.mustPublish(t, "q", "b", acks, 2) // in flight before it
+		s.mustPublish(t, "q", "b", acks, 2) // in flight before the corrupt batch
 		h.corruptBatches("c")
 		s.mustPublish(t, "q", "c", acks, 3)
 		testwait.For(t, "message c to be sent", func() bool {

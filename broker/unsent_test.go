@@ -8,7 +8,8 @@ import (
 	"warren/mq"
 )
 
-// newUnsentCluster returns three nodes at the newest level or, if older is set, the one before LevelUnsent.
+// newUnsentCluster returns three nodes at the newest feature level or, if belowLevelUnsent is set, at the
+// level before meta.LevelUnsent.
 func newUnsentCluster(t *testing.T, belowLevelUnsent bool) *testCluster {
 	h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) {
 		if belowLevelUnsent {

@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// A channel that closes or lacks credit returns the deliveries that its client never got.
+// A channel that closes or lacks credit returns, as mq.Unsent, the deliveries that its client never received.
 func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newUnsentCluster(t, false)
@@ -22,7 +22,7 @@ func TestOvertakenUnsentFlaggedRedelivered(t *testing.T) {
 		s.settle(t, mq.Unsent, closingInbox.all()...)
 		wantBodies(t, otherInbox, "10")
 		if !otherInbox.all()[1].Redelivered {
-			t.Error("a first delivery comes after that of a later message")
+			t.Error("a message delivered out of order is not flagged as redelivered")
 		}
 	})
 }

@@ -58,7 +58,7 @@ func TestOnlyTransactionSettlementsAreUrgent(t *testing.T) {
 	shard := h.nodes[0].Shard(1)
 	testwait.For(t, "both settlements", func() bool { return shard.Status(0).Gathered == 2 })
 	if n := shard.Status(0).Urgent; n != 1 {
-		t.Errorf("%d are urgent, want only the one that a transaction waits for", n)
+		t.Errorf("%d settlements are urgent, want only the one that a transaction waits for", n)
 	}
 	unblock()
 	testwait.For(t, "the commit", func() bool { return acks.count() == 1 })

@@ -8,7 +8,6 @@ import (
 	"warren/mq"
 )
 
-// administerEach makes changes as an operator does.
 func (h *testCluster) administerEach(t *testing.T, ops ...meta.Op) {
 	t.Helper()
 	for _, op := range ops {
@@ -43,7 +42,7 @@ func TestSnapshotClosesConnectionsOfRecreatedUser(t *testing.T) {
 		}
 		h.catchUpBySnapshot(t, laggingNode)
 		if !closed["replaced"] || !closed["imported"] || closed["changed"] {
-			t.Errorf("ended: %v, want the connections of the two deleted users", closed)
+			t.Errorf("closed = %v, want the connections of the two deleted users", closed)
 		}
 	})
 }

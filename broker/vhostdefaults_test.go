@@ -32,7 +32,7 @@ func TestVHostDefaults(t *testing.T) {
 		t.Errorf("queue type %q, want %q", got, "quorum")
 	}
 	if maxQueues, ok := v.VHostQueueLimit("qa1"); !ok || maxQueues != 1 {
-		t.Errorf("%d queues (%v), want 1", maxQueues, ok)
+		t.Errorf("queue limit = %d, %v; want 1, true", maxQueues, ok)
 	}
 	if u := v.User("tester"); u == nil || u.PasswordHash != "first" || !slices.Equal(u.Tags, []string{"monitoring"}) || v.User("worker") != nil {
 		t.Errorf("users = %+v and %+v, want tester with its default settings and no worker", u, v.User("worker"))
@@ -61,14 +61,14 @@ func TestVHostDefaults(t *testing.T) {
 		meta.VHostPut{Name: "qa2", DefaultQueueType: "classic"}, meta.PermissionSet{User: "tester", VHost: "qa2"},
 	})
 	if nApplied != 2 || err != nil {
-		t.Fatalf("made %d of 2: %v", nApplied, err)
+		t.Fatalf("AdministerAll = %d, %v; want 2, nil", nApplied, err)
 	}
 	v = n.View()
 	if maxQueues, _ := v.VHostQueueLimit("qa1"); maxQueues != 1 || v.User("tester").PasswordHash != "first" {
-		t.Errorf("%d queues, user %+v: changed by defaults", maxQueues, v.User("tester"))
+		t.Errorf("queue limit = %d, user = %+v; want both unchanged by the new defaults", maxQueues, v.User("tester"))
 	}
 	if maxQueues, _ := v.VHostQueueLimit("qa2"); maxQueues != 7 || v.VHost("qa2").DefaultQueueType != "classic" || v.Permission("tester", "qa2").Read != "" {
-		t.Errorf("%d queues in vhost %+v, permission %+v", maxQueues, v.VHost("qa2"), v.Permission("tester", "qa2"))
+		t.Errorf("queue limit = %d, vhost = %+v, permission = %+v; want 7 and the explicit settings", maxQueues, v.VHost("qa2"), v.Permission("tester", "qa2"))
 	}
 
 	_, err = n.Operator().AdministerAll(t.Context(), []meta.Op{meta.VHostPut{Name: "x"}, meta.VHostPut{Name: "y"}})

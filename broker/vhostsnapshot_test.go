@@ -24,7 +24,7 @@ func TestSnapshotClosesConnectionsOfRecreatedVHost(t *testing.T) {
 		h.mustPropose(t, createVHostOps...)
 		h.catchUpBySnapshot(t, laggingNode)
 		if !closed["v"] || closed["/"] {
-			t.Errorf("ended: %v, want the connection to v alone", closed)
+			t.Errorf("closed = %v, want only the connection to vhost v", closed)
 		}
 	})
 }

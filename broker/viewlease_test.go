@@ -64,7 +64,6 @@ func (x *asyncPublish) outcome(t *testing.T) mq.Outcome {
 	return x.acks.outcome(1)
 }
 
-// hasReturned reports whether Publish has returned.
 func (x *asyncPublish) hasReturned() bool {
 	select {
 	case <-x.done:
@@ -339,7 +338,7 @@ func TestPublishConfirmedWhenResponsesExceedLease(t *testing.T) {
 	}
 }
 
-// A response is valid even if it takes longer than a lease lasts.
+// A lease response is valid even if it arrives after more than one lease term.
 func TestPublishWithDistantMetadataLeader(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newLeasedCluster(t, 3)
@@ -403,7 +402,7 @@ func TestDeclaredQueueRoutableOnEveryNode(t *testing.T) {
 		synctest.Wait()
 		catchUp()
 		if o, n := x.outcome(t), second.readyCount(t, "q"); o != mq.Confirmed || n != 1 {
-			t.Errorf("outcome %v, and %d messages in the queue", o, n)
+			t.Errorf("outcome = %v with %d messages in the queue, want Confirmed and 1", o, n)
 		}
 		<-done
 	})

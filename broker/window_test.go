@@ -15,7 +15,8 @@ import (
 // smallWindowBytes is the flow-control window of a node with a small memory account for deliveries.
 const smallWindowBytes = 1 << 20
 
-// limitDeliveries gives all nodes a small account for deliveries. Test sinks do not reserve from it.
+// limitDeliveries gives all nodes a small memory account for deliveries. The test's sinks reserve nothing
+// from it.
 func (h *testCluster) limitDeliveries() {
 	for _, n := range h.nodes {
 		n.peers.Flow.Account = budget.NewAccount(smallWindowBytes)
@@ -80,7 +81,7 @@ func TestClosedWindowIsFairToQueues(t *testing.T) {
 		release()
 		testwait.For(t, "all deliveries", func() bool { return len(in.all()) == queues*messages+1 })
 		for i, d := range in.all()[before:] {
-			if limit := 4 * queues; d.Consumer == id && i > limit { // a turn is four of these messages
+			if limit := 4 * queues; d.Consumer == id && i > limit { // each queue sends four of these messages per turn
 				t.Errorf("the short queue waited for %d deliveries, want at most %d", i, limit)
 			}
 		}
