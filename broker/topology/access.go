@@ -83,15 +83,15 @@ func checkVHost(v *meta.View, user mq.User, vhost string) error {
 	if v.VHost(vhost) == nil {
 		return mq.Errorf(mq.NotAllowed, "vhost %s not found", vhost)
 	}
-	refused := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
+	refusal := mq.Errorf(mq.NotAllowed, "access to vhost '%s' refused for user '%s'", vhost, user.Name)
 	if user.Rights != nil {
 		if err := user.Rights.Enter(vhost); err != nil {
-			return refused.Because("%s", err)
+			return refusal.Because("%s", err)
 		}
 		return nil
 	}
 	if v.Permission(user.Name, vhost) == nil {
-		return refused.Because("the user has no permissions in the vhost")
+		return refusal.Because("the user has no permissions in the vhost")
 	}
 	return nil
 }

@@ -33,8 +33,8 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 	if len(ops) > meta.OpsMax-meta.AuditsKept {
 		return m.ProposeOnce(ctx, ops...)
 	}
-	put := stamp.putOp(audits)
-	allResults, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), put)...)
+	putAudit := stamp.putOp(audits)
+	allResults, err := m.ProposeOnce(ctx, append(append(append([]meta.Op{}, ops...), v.PruneAudits(rand.Uint64())...), putAudit)...)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func proposeWithAudits(ctx context.Context, m Catalog, v *meta.View, ops []meta.
 	switch audits, appliedCount := summarizeAudits(v, ops, results); appliedCount {
 	case auditedCount:
 	case 0:
-		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: put.Name})
+		_, _ = m.ProposeOnce(ctx, meta.SettingDelete{Name: putAudit.Name})
 	default:
 		_, _ = m.ProposeOnce(ctx, stamp.putOp(audits))
 	}

@@ -103,7 +103,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 		return 0, err
 	}
 	var ops []meta.Op
-	var requested []bool // false for vhost defaults, which may conflict with the caller's own changes
+	var isRequested []bool // false for vhost defaults, which may conflict with the caller's own changes
 	newVHosts := 0
 	for _, op := range changes {
 		if err := o.CheckChange(op); err != nil {
@@ -117,7 +117,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 			newVHosts++
 		}
 		for i, op := range expanded {
-			ops, requested = append(ops, op), append(requested, i == 0)
+			ops, isRequested = append(ops, op), append(isRequested, i == 0)
 		}
 	}
 	for batch := range splitBatches(ops) {
@@ -126,7 +126,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 			return applied, err
 		}
 		for i, r := range results {
-			if !requested[i] {
+			if !isRequested[i] {
 				continue
 			}
 			if err := r.Error(); err != nil {
@@ -134,7 +134,7 @@ func (o *Operator) AdministerAll(ctx context.Context, changes []meta.Op) (applie
 			}
 			applied++
 		}
-		requested = requested[len(batch):]
+		isRequested = isRequested[len(batch):]
 	}
 	return applied, nil
 }

@@ -58,7 +58,7 @@ func (b *checkerFixture) putUser(user string, p meta.Password) {
 }
 
 // tryPassword reports whether a password is accepted, and the number of slow comparisons made.
-func (b *checkerFixture) tryPassword(user, password string) (ok bool, slow int) {
+func (b *checkerFixture) tryPassword(user, password string) (ok bool, slowComparisons int) {
 	b.t.Helper()
 	before := b.slowComparisons
 	p, err := b.Check(b.t.Context(), meta.Certify(b.state.View()), user, password)

@@ -78,8 +78,8 @@ func (c *racingCatalog) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta
 	return c.Catalog.ProposeOnce(ctx, ops...)
 }
 
-// newSuperStream returns a fixture at a feature level, and a function that creates the super stream s.
-func newSuperStream(t *testing.T, level int) (f *fixture, create func()) {
+// newSuperStreamFixture returns a fixture at a feature level, and a function that creates the super stream s.
+func newSuperStreamFixture(t *testing.T, level int) (f *fixture, create func()) {
 	f = newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(level)},
 		meta.StreamGroupAdd{ID: mq.FirstStreamGroup, Replicas: []mq.NodeID{"n1"}}); err != nil {
@@ -104,7 +104,7 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 		level    int
 		hadQueue bool
 	}{{meta.LevelFreeNames - 1, false}, {meta.LevelFreeNames, false}, {meta.LevelFreeNames, true}} {
-		f, create := newSuperStream(t, c.level)
+		f, create := newSuperStreamFixture(t, c.level)
 		create()
 		if c.hadQueue {
 			f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"})
@@ -117,7 +117,7 @@ func TestDelayedDeleteKeepsRecreatedSuperStream(t *testing.T) {
 }
 
 func TestRejectedDeleteKeepsPartitions(t *testing.T) {
-	f, create := newSuperStream(t, meta.LevelFreeNames)
+	f, create := newSuperStreamFixture(t, meta.LevelFreeNames)
 	create()
 	err := deleteWithRace(t, f, func() { f.mustChange(mq.QueueBind{Exchange: "s", Queue: "q"}) })
 	if kept := f.catalog.View().Queue("/", "s-0") != nil; kept != (err != nil) {

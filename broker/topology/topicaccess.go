@@ -26,8 +26,8 @@ func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) erro
 		return nil
 	} else if backend != nil {
 		reason = backend.check(accessQuery{permission, "topic", exchange, key}, a.vhost)
-	} else if rec := v.TopicPermission(a.user, a.vhost, exchange); rec != nil {
-		g := a.topicGrant(exchange, rec)
+	} else if topicPermission := v.TopicPermission(a.user, a.vhost, exchange); topicPermission != nil {
+		g := a.topicGrant(exchange, topicPermission)
 		p := g.write
 		if permission == "read" {
 			p = g.read
@@ -43,16 +43,16 @@ func (a *Access) AllowTopic(v *meta.View, permission, exchange, key string) erro
 		permission, key, exchange, a.vhost, a.user).Because("%s", reason).About(exchange)
 }
 
-func (a *Access) topicGrant(exchange string, rec *meta.TopicPermission) *topicGrant {
+func (a *Access) topicGrant(exchange string, topicPermission *meta.TopicPermission) *topicGrant {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if g := a.topics[exchange]; g != nil && g.permission == rec {
+	if g := a.topics[exchange]; g != nil && g.permission == topicPermission {
 		return g
 	}
 	if len(a.topics) >= maxTopicGrants || a.topics == nil {
 		a.topics = map[string]*topicGrant{}
 	}
-	g := &topicGrant{rec, newPattern(a.expandVariables(rec.Write)), newPattern(a.expandVariables(rec.Read))}
+	g := &topicGrant{topicPermission, newPattern(a.expandVariables(topicPermission.Write)), newPattern(a.expandVariables(topicPermission.Read))}
 	a.topics[exchange] = g
 	return g
 }
