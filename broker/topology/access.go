@@ -47,7 +47,7 @@ func Login(ctx context.Context, m Catalog, passwords *PasswordChecker, c mq.Cred
 	u := current.View().User(c.User)
 	var p meta.Password
 	switch c.Mechanism {
-	case "PLAIN", "AMQPLAIN": // also for unknown users, so that timing does not reveal them
+	case "PLAIN", "AMQPLAIN": // checked for unknown users too, so that timing does not reveal which users exist
 		if p, err = passwords.Check(ctx, current, c.User, c.Password); err != nil {
 			return mq.User{}, err
 		}
@@ -108,7 +108,6 @@ type Access struct {
 	topics map[string]*topicGrant // by exchange; guarded by mu, at most maxTopicGrants
 }
 
-// newAccess returns the Access of user in vhost.
 func newAccess(user mq.User, vhost string) *Access {
 	a := &Access{user: user.Name, vhost: vhost}
 	a.Renew(user)
@@ -129,12 +128,11 @@ func (a *Access) VHost() string { return a.vhost }
 
 // grants holds compiled permissions. They are valid while the permission record is unchanged.
 type grants struct {
-	index                  uint64 // of the View in which permission was last looked up
+	index                  uint64 // index of the View in which permission was last looked up
 	permission             *meta.Permission
 	configure, write, read *pattern
 }
 
-// grantsAt returns the grants as of a View.
 func (a *Access) grantsAt(v *meta.View) *grants {
 	old := a.grants.Load()
 	if old != nil && old.index == v.Index() {
@@ -167,11 +165,10 @@ func (a *Access) AllowAppend(v *meta.View, stream string) error {
 }
 
 // AllowRenewal checks that the new login of a connected client has access to the vhost. It grants nothing
-// new, so any View will do.
+// new, so v may be stale.
 func (a *Access) AllowRenewal(v *meta.View, user mq.User) error { return checkVHost(v, user, a.vhost) }
 
-// AllowConsumer checks read permission for a consumer that is already running. It grants nothing new, so any
-// View will do.
+// AllowConsumer checks read permission for a running consumer. It grants nothing new, so v may be stale.
 func (a *Access) AllowConsumer(v *meta.View, queue string) error {
 	return a.check(a.grantsAt(v).read, "read", QueueResource, queue)
 }
@@ -201,7 +198,7 @@ func (a *Access) Any(c meta.Current, kind, name string) error {
 	return a.checkAny(c.View(), kind, name)
 }
 
-// Shows reports whether a resource is visible in the user's listings. It grants nothing, so any View will do.
+// Shows reports whether a resource is visible in the user's listings. It grants nothing, so v may be stale.
 func (a *Access) Shows(v *meta.View, kind, name string) bool { return a.checkAny(v, kind, name) == nil }
 
 func (a *Access) checkAny(v *meta.View, kind, name string) error {
@@ -236,7 +233,7 @@ func (a *Access) check(p *pattern, permission, kind, name string) error {
 const maxCachedMatches = 512
 
 // maxCachedNameBytes is the longest name for which a permission is cached. No queue or exchange has a longer
-// one, but stream protocol clients can send one.
+// name, but stream protocol clients can send longer names.
 const maxCachedNameBytes = 255
 
 // pattern is a regular expression over names. It matches anywhere in a name,

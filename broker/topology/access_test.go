@@ -82,7 +82,7 @@ func TestPatternCacheIsBounded(t *testing.T) {
 	}
 }
 
-// The stream protocol has names of up to 32 KiB.
+// The stream protocol allows names of up to 32 KiB.
 func TestOverlongNamesNotCached(t *testing.T) {
 	name := fmt.Sprintf("%0256d", 0)
 	p, a := newPattern("^0"), &backendCache{rights: &fakeRights{allowed: map[string]bool{"read queue " + name + " in /": true}}}
@@ -90,7 +90,7 @@ func TestOverlongNamesNotCached(t *testing.T) {
 		t.Error("the name is refused")
 	}
 	if len(p.cache) > 0 || len(a.allowed) > 0 {
-		t.Errorf("the pattern caches %d names, and the backend's cache %d", len(p.cache), len(a.allowed))
+		t.Errorf("the pattern caches %d names, and the backend cache has %d; want none", len(p.cache), len(a.allowed))
 	}
 }
 

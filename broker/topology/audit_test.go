@@ -17,7 +17,6 @@ func (f *fixture) audits() (records []string) {
 	return records
 }
 
-// Every successful change to a durable object is audited with its author.
 func TestAuditRecordsAuthor(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Address: "10.0.0.1:5", Via: "amqp"})
@@ -96,7 +95,7 @@ func TestMaintenanceRequiresUnambiguousNodeName(t *testing.T) {
 	}
 }
 
-// A node is put into maintenance before its removal, which also ends the maintenance.
+// A node is put into maintenance before its removal. The removal must also end the maintenance.
 func TestAuditNodeRemoval(t *testing.T) {
 	f := newFixture(t)
 	if _, err := f.catalog.ProposeOnce(t.Context(), append(meta.BeginLeave("n2"), meta.NodePut{ID: "n2"})...); err != nil {
@@ -114,7 +113,6 @@ func TestAuditNodeRemoval(t *testing.T) {
 	}
 }
 
-// No-ops and rejected changes are not audited, even within a batch.
 func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe", Via: "http"})
@@ -164,7 +162,6 @@ func TestAuditSkipsNoOpsAndRejectedChanges(t *testing.T) {
 	}
 }
 
-// Only the latest audit records are kept.
 func TestAuditsAreBounded(t *testing.T) {
 	f := newFixture(t)
 	ctx := mq.By(t.Context(), mq.Author{User: "joe"})

@@ -53,7 +53,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 	if err != nil || r.Value == false || x.Type != arguments.HistoryExchange || t.replay == nil {
 		return err
 	}
-	if _, fromLink := b.Args.Get(format.BoundFrom); fromLink { // a federation link's binding: its downstream already received these messages when they were published
+	if _, fromLink := b.Args.Get(format.BoundFrom); fromLink { // federation has already forwarded these messages downstream
 		return nil
 	}
 	return t.replay(ctx, x, b)

@@ -18,7 +18,7 @@ func (f *fixture) declareAll() {
 	f.mustChange(mq.QueueDeclare{Name: "mine", Exclusive: true})
 }
 
-// The texts are those of RabbitMQ 4.3.6.
+// The error texts are those of RabbitMQ 4.3.6.
 func TestBindingValidationByExchangeType(t *testing.T) {
 	for _, c := range []struct{ exchange, queue, key, want string }{ // an empty want means success
 		{"x-consistent-hash", "q", "1", ""},
@@ -143,8 +143,8 @@ func TestAutoDeleteCascadesThroughExchangeBindings(t *testing.T) {
 	if !exists("a") || !exists("b") {
 		t.Fatal("an exchange that has bindings is gone")
 	}
-	f.mustChange(mq.ExchangeDelete{Name: "c"}) // b loses its last binding and is deleted, and then so is a
+	f.mustChange(mq.ExchangeDelete{Name: "c"}) // exchange b loses its last binding and is deleted, which in turn deletes exchange a
 	if exists("a") || exists("b") {
-		t.Error("an exchange without bindings is still there")
+		t.Error("an exchange without bindings still exists")
 	}
 }

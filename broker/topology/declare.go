@@ -140,8 +140,8 @@ func (t *Editor) declareQueuePassive(ctx context.Context, c meta.Current, name s
 	return t.existingQueueReply(ctx, q, true)
 }
 
-// WasDeleted reports whether err means that q was deleted during a request to its leader. A declare then
-// creates a new queue.
+// WasDeleted reports whether err means that q was deleted during a request to its leader. In that case a
+// declaration creates a new queue.
 func (t *Editor) WasDeleted(q *meta.Queue, err error) bool {
 	var e *mq.Error
 	return errors.As(err, &e) && e.Code == mq.NotFound && t.meta.View().QueueByID(q.ID) == nil
@@ -186,7 +186,6 @@ func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// clampUint32 clamps a message count to AMQP's 32-bit field.
 func clampUint32(n uint64) uint32 { return uint32(min(n, math.MaxUint32)) }
 
 // checkDeadLetter checks the dead-letter exchange of a new queue. It requires read permission on the queue

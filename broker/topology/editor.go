@@ -19,7 +19,7 @@ type Catalog interface {
 	// ReadIndex blocks until View is at least as new as every change that was
 	// acknowledged before the call.
 	ReadIndex(ctx context.Context) error
-	// Current returns the View after ReadIndex. Leased does the same, and also renews the lease so that
+	// Current calls ReadIndex and returns the View. Leased does the same, and also renews the lease, so that
 	// frequent callers need no request to the leader.
 	Current(ctx context.Context) (meta.Current, error)
 	Leased(ctx context.Context) (meta.Current, error)
@@ -33,12 +33,12 @@ type Catalog interface {
 // concurrent use.
 type Queues interface {
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
-	// Created prepares a new queue for its first message.
+	// Created is called after q is created, and prepares it for its first message.
 	Created(ctx context.Context, q *meta.Queue) error
-	// Declared returns q's counts for a redeclaration, which counts as a use of q.
+	// Declared is called when q is redeclared, which counts as a use of q. It returns q's counts.
 	Declared(ctx context.Context, q *meta.Queue, passive bool) (peer.QueueStat, error)
-	// Deleting returns q's counts before q is deleted. It returns once q's pending dead letters would survive
-	// the deletion.
+	// Deleting is called before q is deleted. It returns q's counts once q's pending dead letters would
+	// survive the deletion.
 	Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
 	// DeleteIf deletes q if it has no consumers (unused), no ready messages (empty), or both. It returns the
 	// number of deleted messages.
@@ -76,7 +76,7 @@ type Editor struct {
 	placement Placement
 	identity  Identity
 	access    *Access
-	quota     func() (queues, exchanges int)                                     // nil if there is none
+	quota     func() (queues, exchanges int)                                     // returns the cluster's limits; may be nil
 	replay    func(ctx context.Context, x *meta.Exchange, to meta.Binding) error // may be nil
 
 	ignoreExclusive bool // allows access to the exclusive queues of all connections
@@ -164,8 +164,8 @@ func (t *Editor) usableQueue(ctx context.Context, name string) (*meta.Queue, err
 }
 
 // deletedWithOwner reports whether q was exclusive to a connection that has closed. It queries the owner's
-// node. If that node has crashed, the result is unknown until its incarnation is ended, within a second, and
-// its queues are deleted.
+// node. If that node has crashed, the result is unknown until the cluster ends the node's incarnation and
+// deletes its queues, which happens within a second.
 func (t *Editor) deletedWithOwner(ctx context.Context, q *meta.Queue) bool {
 	if t.mayUse(q) {
 		return false
@@ -174,7 +174,6 @@ func (t *Editor) deletedWithOwner(ctx context.Context, q *meta.Queue) bool {
 	return err != nil && t.meta.View().QueueByID(q.ID) == nil
 }
 
-// lookupQueue returns a queue regardless of its owner, or a 404.
 func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
 	if q := t.meta.View().Queue(t.identity.VHost, name); q != nil {
 		return q, nil
@@ -182,7 +181,6 @@ func (t *Editor) lookupQueue(name string) (*meta.Queue, error) {
 	return nil, meta.NoQueue(t.identity.VHost, name)
 }
 
-// lookupExchange returns an exchange, or a 404.
 func (t *Editor) lookupExchange(name string) (*meta.Exchange, error) {
 	if x := t.meta.View().Exchange(t.identity.VHost, name); x != nil {
 		return x, nil
@@ -190,13 +188,13 @@ func (t *Editor) lookupExchange(name string) (*meta.Exchange, error) {
 	return nil, meta.NoExchange(t.identity.VHost, name)
 }
 
-// mayUse reports whether q is not another connection's exclusive queue.
+// mayUse reports whether the client may use q, which it may unless q is exclusive to another connection.
 func (t *Editor) mayUse(q *meta.Queue) bool {
 	return !q.Exclusive || t.ignoreExclusive || q.Owner == t.identity.Incarnation() && q.OwnerConn == t.identity.Conn
 }
 
-// awaitDeletionVisible completes the deletion of a missing object. Another client may still be deleting it,
-// and it must be gone on all nodes.
+// awaitDeletionVisible is called when the object to delete is already missing. Another client may still be
+// deleting it, so the call waits until every live node has applied the deletion.
 func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
 	return t.meta.AwaitVisible(ctx, t.meta.View().Index())
 }
@@ -222,8 +220,8 @@ func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
 // record.
 type proposalBatcher = combine.Calls[mq.Author, meta.Op, meta.Result]
 
-// batchLimits allows enough concurrent proposals that a small import is not merged, so that each of its
-// declarations has its own audit record.
+// batchLimits allows enough concurrent proposals that a small import is not merged. Each declaration of such
+// an import therefore has its own audit record.
 var batchLimits = combine.Limits{Running: 32, Weight: maxChangeBytes}
 
 // withRestoreMarkCleared extends a queue declaration to remove the mark that an interrupted restore left

@@ -343,17 +343,17 @@ func TestQueuePlacement(t *testing.T) {
 	generated := f.mustChange(mq.QueueDeclare{Exclusive: true}).Queue
 	v := f.catalog.View()
 	if q := v.Queue("/", "durable"); q.Group != 1 || q.Owner != 0 || !q.Durable {
-		t.Errorf("durable is %+v", q)
+		t.Errorf("durable queue = %+v, want it in group 1 without an owner", q)
 	}
 	local := mq.LocalGroup(f.incarnation)
 	if q := v.Queue("/", "transient"); q.Group != local || q.Owner != f.incarnation || q.OwnerConn != 0 {
-		t.Errorf("transient is %+v", q)
+		t.Errorf("transient queue = %+v, want it in the local group", q)
 	}
 	if q := v.Queue("/", "exclusive"); q.Group != local || q.OwnerConn != 1 || q.Durable {
-		t.Errorf("exclusive is %+v", q)
+		t.Errorf("exclusive queue = %+v, want it transient and owned by connection 1", q)
 	}
 	if !strings.HasPrefix(generated, "amq.gen-") || v.Queue("/", generated) == nil {
-		t.Errorf("the server named a queue %q", generated)
+		t.Errorf("generated name = %q, want an existing queue named amq.gen-*", generated)
 	}
 	if secondName := f.mustChange(mq.QueueDeclare{}).Queue; secondName == generated {
 		t.Error("generated name was repeated")

@@ -16,7 +16,6 @@ const reservedPrefix = "amq."
 
 func isReserved(name string) bool { return strings.HasPrefix(name, reservedPrefix) }
 
-// checkReserved rejects a reserved name.
 func checkReserved(kind, name string) error {
 	if !isReserved(name) {
 		return nil
@@ -82,7 +81,6 @@ func generateName(args mq.Table) (string, error) {
 	return prefix + "-" + base64.RawURLEncoding.EncodeToString(b[:]), nil
 }
 
-// withoutNamePrefix returns args without namePrefixArg.
 func withoutNamePrefix(args mq.Table) mq.Table {
 	if _, ok := args.Get(namePrefixArg); !ok {
 		return args

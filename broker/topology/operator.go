@@ -79,8 +79,8 @@ func (o *Operator) Administer(ctx context.Context, op meta.Op) (changed bool, er
 	return changed, nil
 }
 
-// checkDeletable refuses the deletion of a vhost that is protected, or that holds the state of a
-// migration. Package migration names that parameter.
+// checkDeletable rejects the deletion of a vhost that is protected, or that holds the state of a migration.
+// The parameter's name is defined by package migration.
 func checkDeletable(v *meta.View, vhost string) error {
 	if h := v.VHost(vhost); h != nil && h.Protected() {
 		return mq.Errorf(mq.PreconditionFailed, "virtual host '%s' is protected from deletion", vhost)
@@ -196,7 +196,7 @@ func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
 	return err
 }
 
-// SetMaintenance starts or ends the maintenance mode of any node, which applies the change by itself.
+// SetMaintenance starts or ends the maintenance mode of any node. The node then applies the change itself.
 // Node IDs are never reused, so a concurrent removal cannot redirect the change to another node.
 func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) error {
 	c, err := o.Catalog.Current(ctx)

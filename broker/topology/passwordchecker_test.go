@@ -168,7 +168,7 @@ func TestWrongGuessesDoNotEvictActivePassword(t *testing.T) {
 		}
 	}
 	if n := b.cache.Len(); n > maxCachedPasswords {
-		t.Errorf("%d results are cached", n)
+		t.Errorf("%d results are cached, want at most maxCachedPasswords", n)
 	}
 }
 

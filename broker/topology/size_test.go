@@ -31,11 +31,11 @@ func TestSplitBatchesBySize(t *testing.T) {
 	for batch := range splitBatches(ops) {
 		n += len(batch)
 		if len(meta.AppendOps(nil, batch...)) > 2*maxChangeBytes {
-			t.Errorf("an entry has %d changes of %d bytes", len(batch), maxSettingBytes)
+			t.Errorf("a batch is too large: %d changes of %d bytes", len(batch), maxSettingBytes)
 		}
 	}
 	if n != len(ops) {
-		t.Errorf("%d of %d changes are committed", n, len(ops))
+		t.Errorf("the batches have %d changes, want %d", n, len(ops))
 	}
 }
 

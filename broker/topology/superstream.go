@@ -17,15 +17,16 @@ import (
 )
 
 const (
-	partitionOrderArg = "x-stream-partition-order" // the argument of a binding that holds the index of its partition
+	partitionOrderArg = "x-stream-partition-order" // binding argument that holds the partition's index
 	leaderLocatorArg  = "x-queue-leader-locator"
 
 	// maxDeletions lets one entry delete the largest super stream with its exchange.
 	maxDeletions = mq.PartitionsMax + 1
 )
 
-// handleSuperStreamDeclare creates the exchange, the streams and the bindings in one entry, so that a crash
-// leaves no part behind, and a client that loses a race adds nothing and finds the whole super stream.
+// handleSuperStreamDeclare creates the exchange, the streams and the bindings in one log entry. A crash
+// therefore cannot leave a partial super stream, and a client that loses a race adds nothing and finds the
+// whole super stream.
 func (t *Editor) handleSuperStreamDeclare(ctx context.Context, c meta.Current, op mq.SuperStreamDeclare) error {
 	op.Name, op.Partitions = Clean(op.Name), slices.Clone(op.Partitions)
 	for i, name := range op.Partitions {
@@ -60,7 +61,7 @@ func (t *Editor) handleSuperStreamDeclare(ctx context.Context, c meta.Current, o
 
 // undoOps returns the first failure among the results of creating a super stream, and the operations that
 // undo wrong bindings. Below meta.LevelFreeNames, a client that loses a race may have bound another client's
-// stream. The streams that it created itself are not deleted, because they may already have messages.
+// stream. The streams that the losing client created are not deleted, because they may already have messages.
 func undoOps(ops []meta.Op, results []meta.Result) (undo []meta.Op, failure error) {
 	created := false // whether the latest stream was created
 	for i, r := range results {
@@ -189,11 +190,12 @@ func (t *Editor) handleSuperStreamDelete(ctx context.Context, c meta.Current, op
 		return err
 	}
 	// The exchange is deleted last, so that an interrupted deletion can be repeated. An exchange has no ID
-	// that would show whether another client has recreated it. But if only these streams were bound to it,
-	// any remaining binding shows that it was recreated or extended, so it is deleted only if unused.
+	// that would show whether another client has recreated it. If only these streams were bound to the
+	// exchange, any remaining binding shows that it was recreated or extended, so it is then deleted only if
+	// unused.
 	onlyStreams := len(slices.Collect(v.BindingsFrom(x.VHost, name))) == len(ops)
 	ops = append(ops, meta.ExchangeDelete{VHost: x.VHost, Name: name, IfUnused: onlyStreams})
-	if v.Level() >= meta.LevelFreeNames { // this condition also works with other bindings, and nothing is deleted if it fails
+	if v.Level() >= meta.LevelFreeNames { // IfSameExchange also detects a recreated exchange that has other bindings; if it fails, nothing is deleted
 		condition := meta.IfSameExchange{VHost: x.VHost, Name: name, Version: x.Version, Count: uint64(min(len(ops), maxDeletions))}
 		ops = slices.Insert(ops, 0, meta.Op(condition))
 	}
@@ -209,8 +211,8 @@ func (t *Editor) handleSuperStreamDelete(ctx context.Context, c meta.Current, op
 	return nil
 }
 
-// SuperStream returns the exchange of a super stream, and a View that has it. It needs write
-// permission on the exchange. Unless the caller is a publisher, read permission is enough.
+// SuperStream returns the exchange of a super stream, and a View that contains it. A publisher needs write
+// permission on the exchange; other callers need write or read permission.
 func (t *Editor) SuperStream(ctx context.Context, name string, publisher bool) (*meta.View, *meta.Exchange, error) {
 	c, err := t.meta.Leased(ctx)
 	if err != nil {

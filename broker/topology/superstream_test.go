@@ -9,8 +9,8 @@ import (
 	"warren/mq"
 )
 
-// racingPlacer calls race while the creation of a super stream places its partitions, which is after the
-// check that the names are free.
+// racingPlacer calls race when it places a partition, which happens after the check that the super stream's
+// names are free.
 type racingPlacer struct{ race func() }
 
 func (racingPlacer) PrepareStreams(context.Context) error { return nil }
@@ -36,7 +36,7 @@ func TestSuperStreamRaceLeavesPartitionOnlyBelowLevel(t *testing.T) {
 		})
 		checkErrorText(t, err, "RESOURCE_LOCKED - exchange 's' in vhost '/' already exists")
 		if got := f.catalog.View().Queue("/", "s-0") != nil; got != wantPartition {
-			t.Errorf("at level %d the partition exists: %v", level, got)
+			t.Errorf("level %d: partition exists = %v, want the opposite", level, got)
 		}
 	}
 }

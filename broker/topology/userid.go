@@ -10,7 +10,8 @@ import (
 // impersonatorTag is the tag of users who may publish in another user's name.
 const impersonatorTag = "impersonator"
 
-// AllowUserID refuses a message whose user_id property names another user, as of a View.
+// AllowUserID rejects a message whose user_id property names another user, unless the publisher has the
+// impersonator tag.
 func (a *Access) AllowUserID(v *meta.View, userID []byte) error {
 	if a.unrestricted || string(userID) == a.user {
 		return nil

@@ -21,7 +21,7 @@ type VHostDefaults struct {
 	MaxVHosts int // 0 means unlimited
 }
 
-// VHostLimitsSetting are the limits for vhosts whose names match. The first match applies.
+// VHostLimits are the limits for vhosts whose names match. The first match applies.
 type VHostLimits struct {
 	VHosts string // a regular expression
 	Limits map[string]int64

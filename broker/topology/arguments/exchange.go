@@ -138,7 +138,7 @@ func CheckExchange(x *meta.Exchange) error {
 	return nil
 }
 
-// checkInternalQueue checks the arguments of an exchange that keeps messages.
+// checkInternalQueue checks the arguments of the exchange types that have an internal queue.
 func checkInternalQueue(kind string, args mq.Table) error {
 	switch kind {
 	case DelayedExchange:
@@ -189,7 +189,6 @@ func RoutedAs(x *meta.Exchange) string {
 	return x.Type
 }
 
-// checkDedup checks the arguments of an exchange that filters duplicates.
 func checkDedup(args mq.Table) error {
 	size, _ := args.Get(CacheSize)
 	if n, ok := parseInt(size); !ok || n <= 0 || n > queue.KeysMax {

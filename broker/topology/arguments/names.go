@@ -4,7 +4,7 @@ package arguments
 const (
 	DeadLetterExchange   = "x-dead-letter-exchange"
 	DeadLetterRoutingKey = "x-dead-letter-routing-key"
-	ConsumerTimeoutArg   = "x-consumer-timeout" // also of basic.consume; milliseconds
+	ConsumerTimeoutArg   = "x-consumer-timeout" // also an argument of basic.consume; milliseconds
 	RetryType            = "x-delayed-retry-type"
 	RetryMin             = "x-delayed-retry-min" // milliseconds, like RetryMax
 	RetryMax             = "x-delayed-retry-max"

@@ -7,8 +7,7 @@ import (
 	"warren/mq"
 )
 
-// CheckPattern checks a regular expression of a permission before it is
-// proposed: see meta.Pattern.
+// CheckPattern validates a permission's regular expression before it is proposed; see meta.Pattern.
 func CheckPattern(pattern string) error {
 	if err := validateRegexp(pattern); err != nil {
 		return mq.Errorf(mq.PreconditionFailed, "invalid regular expression '%s': %v", pattern, err)

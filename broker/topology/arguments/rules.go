@@ -6,8 +6,8 @@ import (
 	"warren/mq/queuearg"
 )
 
-// Rules holds the effective settings, from arguments and policies, under which messages leave a queue without
-// being consumed.
+// Rules holds a queue's effective limits, and its dead-letter, retry and priority settings. They come from
+// its arguments and policies.
 type Rules struct {
 	MaxLength, MaxBytes int64       // limits on ready messages and their body bytes; negative means no limit
 	Refuse              bool        // at the limit, reject new messages instead of dropping the head
@@ -16,8 +16,7 @@ type Rules struct {
 	ExpiresMs           int64       // how long the queue may be unused; negative means forever
 	DeliveryLimit       int64       // x-delivery-limit: allowed failed attempts; negative means unlimited
 	Retry               retryPolicy // delays for requeued messages
-	// NeverDropped means that dead letters wait for capacity, however many there are
-	// (x-dead-letter-strategy).
+	// NeverDropped is set for the at-least-once dead-letter strategy: dead letters wait without limit.
 	NeverDropped bool
 	Priorities   priorities
 }
@@ -50,7 +49,7 @@ func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
 // Limited reports whether the queue has a length limit.
 func (r Rules) Limited() bool { return r.MaxLength >= 0 || r.MaxBytes >= 0 }
 
-// DropsHead reports whether messages leave the queue because of its limit.
+// DropsHead reports whether a full queue drops its oldest messages instead of rejecting new ones.
 func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 
 // intSetting returns an effective integer setting of q, or -1 if it is not set.
@@ -78,7 +77,7 @@ func deliveryLimit(q *meta.Queue) int64 {
 // CountsAttempts reports whether the queue counts delivery attempts.
 func (r *Rules) CountsAttempts() bool { return r.DeliveryLimit >= 0 || r.Retry.Any() }
 
-// Exhausted reports whether failed exceeds the delivery limit.
+// Exhausted reports whether a number of failed attempts exceeds the delivery limit.
 func (r *Rules) Exhausted(failed uint32) bool {
 	return r.DeliveryLimit >= 0 && int64(failed) > r.DeliveryLimit
 }

@@ -16,7 +16,7 @@ type StreamSettings struct {
 	MaxAgeMs int64 // 0 means no limit
 }
 
-// OfStream reads the arguments and policies of a stream.
+// OfStream returns a stream's effective settings, from its arguments and policies.
 func OfStream(q *meta.Queue) StreamSettings {
 	s := StreamSettings{Config: stream.DefaultConfig, MaxBytes: -1}
 	if n, ok := q.EffectiveArgs().Int(queuearg.MaxBytes); ok {
@@ -33,7 +33,7 @@ func OfStream(q *meta.Queue) StreamSettings {
 	return s
 }
 
-// CheckStreamProperties refuses a declaration of a stream that is not named, durable and permanent.
+// CheckStreamProperties rejects a stream that is server-named, auto-delete, exclusive or not durable.
 func CheckStreamProperties(vhost string, op mq.QueueDeclare) error {
 	var property string
 	switch {

@@ -10,7 +10,7 @@ import (
 	"warren/mq/format"
 )
 
-// reloginInterval is the minimum time between two repetitions of a login.
+// reloginInterval is the minimum time between two revalidations of a user with its backend.
 const reloginInterval = time.Second
 
 // Holder is the user on whose behalf the broker works.
@@ -117,8 +117,8 @@ type Grant struct {
 // View returns the metadata on which the Grant's decisions are based.
 func (g *Grant) View() *meta.View { return g.current.View() }
 
-// Take is the check of basic.get and queue.purge: the user may read the queue, and it is not
-// exclusive to a connection.
+// Take performs the checks of basic.get and queue.purge: the user must have read permission on the queue, and
+// the queue must not be exclusive to a connection.
 func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 	found, err := g.editor.Readable(ctx, q.Name)
 	if err == nil && found.ID != q.ID {
@@ -127,8 +127,8 @@ func (g *Grant) Take(ctx context.Context, q *meta.Queue) error {
 	return err
 }
 
-// TakeKept checks that the user may take the messages that an exchange retains. It requires read permission
-// on the exchange.
+// TakeKept checks that the user may take the messages that an exchange retains, such as delayed messages. It
+// requires read permission on the exchange.
 func (g *Grant) TakeKept(exchange string) error {
 	return g.access.ReadExchange(g.current, exchange)
 }
@@ -151,7 +151,7 @@ func (g *Grant) Write(exchange string) error {
 // PublishTo performs the checks of basic.publish that do not depend on the message.
 func (g *Grant) PublishTo(exchange string) error { return Exchange(g.access, g.View(), exchange) }
 
-// Publish is the check of basic.publish, for the properties of c. c may be nil.
+// Publish performs the checks of basic.publish for a message with the properties of c, which may be nil.
 func (g *Grant) Publish(exchange, key string, c mq.Content) error {
 	if err := g.PublishTo(exchange); err != nil {
 		return err
@@ -171,8 +171,8 @@ func (g *Grant) Publish(exchange, key string, c mq.Content) error {
 	return mq.Errorf(mq.AccessRefused, "write access to a BCC key of a message refused in exchange '%s'", exchange).About(exchange)
 }
 
-// Label checks that the user may deliver a message that appears to be published with the given exchange and
-// routing key. The exchange does not route the message, so it may be internal or deleted.
+// Label checks that the user may send a message directly to a queue with the given exchange and routing key
+// in its envelope. The exchange does not route the message, so it may be internal or deleted.
 func (g *Grant) Label(exchange, key string) error {
 	if err := g.Write(exchange); err != nil {
 		return err
