@@ -71,7 +71,7 @@ func apiCalls() []apiCall {
 
 func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
 	d, b := openapitest.Load(t), startRolesFixture(t)
-	b.mustSend("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", homeScope()), // a second delayed message: one is sent, one deleted
+	b.mustSend("POST", b.expand("/api/exchanges/{vhost}/{first}.x/publish", primaryScope()), // a second delayed message: one is sent, one deleted
 		`{"routing_key":"k","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	untested := d.Operations()
 	for _, c := range apiCalls() {
@@ -80,7 +80,7 @@ func TestResponsesMatchTheOpenAPIDocument(t *testing.T) {
 			t.Fatalf("%s is not documented", c.pattern)
 		}
 		untested = slices.DeleteFunc(untested, func(other *openapitest.Operation) bool { return other == o })
-		target, body := b.http+b.expand(o.Path, homeScope()), b.expand(c.input, homeScope())
+		target, body := b.http+b.expand(o.Path, primaryScope()), b.expand(c.input, primaryScope())
 		if o.Method == http.MethodGet {
 			target, body = target+"?"+body, ""
 		}

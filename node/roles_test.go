@@ -82,13 +82,13 @@ func (o operation) scopes() []scope {
 	first, second := has("{first}", "{exchange}", "{source}", "{id}"), has("{queue}", "{stream}", "{destination}")
 	switch {
 	case second && strings.Contains(o.path+o.input, "{first}") || has("{source}"):
-		return []scope{homeScope(), sideScope(), farScope(), hiddenScope(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
+		return []scope{primaryScope(), secondaryScope(), forbiddenScope(), hiddenScope(), {"homevh", "own1", "hidden"}, {"homevh", "hidden", "own1"}}
 	case first || second:
-		return []scope{homeScope(), sideScope(), farScope(), hiddenScope()}
+		return []scope{primaryScope(), secondaryScope(), forbiddenScope(), hiddenScope()}
 	case o.method == "" || has("{vhost}", "{user}", "{name}"):
-		return []scope{homeScope(), sideScope(), farScope()}
+		return []scope{primaryScope(), secondaryScope(), forbiddenScope()}
 	}
-	return []scope{homeScope()}
+	return []scope{primaryScope()}
 }
 
 // acceptsTagOf reports whether a persona has a tag that the operation accepts.
@@ -96,7 +96,7 @@ func (o operation) acceptsTagOf(who persona, p scope) bool {
 	tags := strings.Split(o.tags, ", ")
 	namesVHost := o.method == "" || strings.Contains(o.path, "{vhost}")
 	return o.tags == "no login" || who.isAdmin() || who.tag != "" && (o.tags == "any" || slices.Contains(tags, who.tag)) ||
-		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(homeScope()) && (!namesVHost || who.canAdminister(p))
+		slices.Contains(tags, "administrator:VHOST") && who.canAdminister(primaryScope()) && (!namesVHost || who.canAdminister(p))
 }
 
 // attempt is an operation that a persona tries in a scope.
@@ -116,7 +116,7 @@ func allAttempts(t *testing.T) (attempts []attempt) {
 	for _, o := range allOperations(t) {
 		for _, who := range personas() {
 			scopes := o.scopes()
-			if !o.acceptsTagOf(who, homeScope()) { // the tag is checked before any object
+			if !o.acceptsTagOf(who, primaryScope()) { // the tag is checked before any object
 				scopes = scopes[:1]
 			}
 			for _, p := range scopes {
@@ -145,10 +145,10 @@ func (b *rolesFixture) sendAttempt(a attempt) response {
 	}
 	got := b.send(a.who.name, method, path, body)
 	listsClients := strings.Contains(a.path, "/channels") || strings.Contains(a.path, "/consumers") || strings.Contains(a.path, "/publishers")
-	for _, p := range []scope{homeScope(), sideScope(), hiddenScope(), farScope()} {
+	for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
 		for name, maySee := range map[string]bool{
 			p.vhost:             a.who.canListVHost(p),
-			p.first + ".":       a.who.canSeeObjects(p) || listsClients && a.who.isMonitor(),
+			p.firstPrefix + ".": a.who.canSeeObjects(p) || listsClients && a.who.isMonitor(),
 			p.vhost + "-policy": a.who.canAccessVHost(p),
 			p.vhost + "-client": a.who.canSeeClients(p),
 		} {
@@ -172,8 +172,8 @@ func (b *rolesFixture) checkRefused(a attempt, got response) {
 	}
 }
 
-// checkServed checks the response to an attempt that is allowed.
-func (b *rolesFixture) checkServed(a attempt, got response) {
+// checkAllowed checks the response to an attempt that is allowed.
+func (b *rolesFixture) checkAllowed(a attempt, got response) {
 	want, shownTo := 204, a.shownTo
 	if a.method == "GET" || a.method == "" {
 		want = 200
@@ -210,7 +210,7 @@ func filterAttempts(attempts []attempt, keep func(attempt) bool) []attempt {
 func (b *rolesFixture) checkInvisible(attempts []attempt, makeObjects func()) {
 	attempts = filterAttempts(attempts, func(a attempt) bool {
 		// A failed link leaves the list of state/down during each attempt to reconnect.
-		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.acceptsTagOf(a.who, homeScope())
+		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.acceptsTagOf(a.who, primaryScope())
 	})
 	before := b.sendReadOnlyAttempts(attempts)
 	makeObjects()
@@ -230,7 +230,7 @@ func TestRoleAccessMatchesDocs(t *testing.T) {
 
 	b.checkInvisible(filterAttempts(readOnly, func(a attempt) bool {
 		return !a.who.isMonitor() || !a.who.isAdmin() && a.vhost == "farvh" && !a.allowed()
-	}), func() { b.populate(farScope()) })
+	}), func() { b.populate(forbiddenScope()) })
 	b.checkInvisible(filterAttempts(readOnly, func(a attempt) bool { return a.who.isRestricted() }), func() {
 		b.populate(hiddenScope())
 		for _, ends := range []string{"own1.x/q/hidden.q", "hidden.x/q/own1.q", "own1.x/e/hidden.y", "hidden.x/e/own1.y"} {
@@ -238,20 +238,20 @@ func TestRoleAccessMatchesDocs(t *testing.T) {
 		}
 	})
 
-	b.runMove(homeScope(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
-	b.runMove(homeScope(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
+	b.runMove(primaryScope(), `{"search":"no such text","to":{"queue":"hidden.q"}}`)
+	b.runMove(primaryScope(), `{"search":"no such text","to":{"exchange":"hidden.y"}}`)
 	for i, got := range b.sendReadOnlyAttempts(readOnly) {
 		if a := readOnly[i]; a.allowed() {
-			b.checkServed(a, got)
+			b.checkAllowed(a, got)
 		} else {
 			b.checkRefused(a, got)
 		}
 	}
 
 	for _, a := range filterAttempts(all, func(a attempt) bool {
-		return a.allowed() && a.mutates && a.tags != "administrator" && a.first == a.second
+		return a.allowed() && a.mutates && a.tags != "administrator" && a.firstPrefix == a.secondPrefix
 	}) {
-		b.checkServed(a, b.sendAttempt(a))
+		b.checkAllowed(a, b.sendAttempt(a))
 		b.restoreObjects(a)
 	}
 }
@@ -259,7 +259,7 @@ func TestRoleAccessMatchesDocs(t *testing.T) {
 // restoreObjects recreates the objects that an attempt has removed.
 func (b *rolesFixture) restoreObjects(a attempt) {
 	if a.method == "DELETE" && strings.HasPrefix(a.path, "/api/connections/") {
-		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.first].IsClosed)
+		await(b.t, fmt.Sprint(a, " to close the connection"), b.clients[a.firstPrefix].IsClosed)
 	}
 	if a.method == "DELETE" && strings.Contains(a.path, "/connections/") {
 		b.forgetClosedStreamClient(a)
@@ -274,7 +274,7 @@ func (b *rolesFixture) restoreObjects(a attempt) {
 		await(b.t, "the move to end", func() bool {
 			return !slices.ContainsFunc(b.source.API.Moves.Moves(b.t.Context()), func(m api.Move) bool { return !m.Ended() })
 		})
-		delete(b.moves, a.first) // a node discards its oldest moves
+		delete(b.moves, a.firstPrefix) // a node discards its oldest moves
 		fallthrough
 	case a.method == "DELETE" || strings.HasPrefix(a.path, "clear_") || strings.HasSuffix(a.path, "/send") || strings.HasSuffix(a.path, "/restart"):
 		b.populate(a.scope)
@@ -290,7 +290,7 @@ func TestAdministratorAdmittedToEveryRoute(t *testing.T) {
 			if o.method == "" || o.tags != "administrator" {
 				continue
 			}
-			if got := b.send(user, o.method, b.expand(o.path, farScope()), "["); got.status == 401 || got.status >= 500 {
+			if got := b.send(user, o.method, b.expand(o.path, forbiddenScope()), "["); got.status == 401 || got.status >= 500 {
 				t.Errorf("%s: %v: %v", user, o, got)
 			}
 		}
@@ -307,9 +307,9 @@ func TestEmptyPathSegmentNotFound(t *testing.T) {
 			if slices.Contains([]string{"{exchange}", "{source}", "{destination}"}, name) {
 				continue
 			}
-			path := b.expand(strings.Replace(o.path, name, "", 1), homeScope()) + "/"
+			path := b.expand(strings.Replace(o.path, name, "", 1), primaryScope()) + "/"
 			for _, user := range []string{"root", "keeper", "manager"} {
-				if got := b.send(user, o.method, path, b.expand(o.input, homeScope())); got.status != 404 {
+				if got := b.send(user, o.method, path, b.expand(o.input, primaryScope())); got.status != 404 {
 					t.Errorf("%s: %s %s: %.200s", user, o.method, path, got)
 				}
 			}
@@ -328,7 +328,7 @@ func TestVHostAdministratorCannotAffectAdministrators(t *testing.T) {
 	externalAdminConn := b.connect("out-root", "homevh", "own1.idle")
 	before := b.snapshotState()
 	for _, a := range allAttempts(t) {
-		if !a.mutates || !strings.HasSuffix(a.who.name, "keeper") || a.scope != homeScope() || !strings.Contains(a.path+a.input, "{user}") {
+		if !a.mutates || !strings.HasSuffix(a.who.name, "keeper") || a.scope != primaryScope() || !strings.Contains(a.path+a.input, "{user}") {
 			continue
 		}
 		for _, user := range []string{"root", "out-root"} {

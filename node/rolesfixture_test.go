@@ -37,12 +37,12 @@ func personas() []persona {
 }
 
 // scope is the target of a request: a vhost, and the name prefixes of one or two objects in it.
-type scope struct{ vhost, first, second string }
+type scope struct{ vhost, firstPrefix, secondPrefix string }
 
-func homeScope() scope   { return scope{"homevh", "own1", "own1"} }
-func sideScope() scope   { return scope{"sidevh", "own2", "own2"} }
-func hiddenScope() scope { return scope{"homevh", "hidden", "hidden"} }
-func farScope() scope    { return scope{"farvh", "far", "far"} }
+func primaryScope() scope   { return scope{"homevh", "own1", "own1"} }
+func secondaryScope() scope { return scope{"sidevh", "own2", "own2"} }
+func hiddenScope() scope    { return scope{"homevh", "hidden", "hidden"} }
+func forbiddenScope() scope { return scope{"farvh", "far", "far"} }
 
 // The access of each role, as described in docs/reference/http-api.md and docs/reference/permissions.md.
 
@@ -65,7 +65,7 @@ func (r persona) canSetPolicies(p scope) bool {
 func (r persona) canTrace(p scope) bool { return r.canAccessVHost(p) && !r.isRestricted() }
 
 func (r persona) canSeeObjects(p scope) bool {
-	return r.canAccessVHost(p) && (!r.isRestricted() || p.first != "hidden" && p.second != "hidden")
+	return r.canAccessVHost(p) && (!r.isRestricted() || p.firstPrefix != "hidden" && p.secondPrefix != "hidden")
 }
 
 // rolesFixture is a node with the personas and the objects of some scopes.
@@ -102,8 +102,8 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 	cfg.HTTPLogins.Resource, cfg.HTTPLogins.Topic = backend.URL+"/resource", backend.URL+"/topic"
 	cfg.Stream.Listen = "127.0.0.1:0"
 	b := &rolesFixture{start(t, cfg).awaitReady(), map[string]*amqp091.Connection{}, map[string]string{}, map[string]net.Conn{}}
-	b.populate(homeScope())
-	b.populate(sideScope())
+	b.populate(primaryScope())
+	b.populate(secondaryScope())
 	for _, who := range personas() {
 		if who.external {
 			continue
@@ -113,7 +113,7 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 			pattern = "^(own|amq.default$)"
 		}
 		b.mustSend("PUT", "/api/users/"+who.name, fmt.Sprintf(`{"password":%q,"tags":%q}`, who.name, who.tag))
-		for _, p := range []scope{homeScope(), sideScope()} {
+		for _, p := range []scope{primaryScope(), secondaryScope()} {
 			b.mustSend("PUT", "/api/permissions/"+p.vhost+"/"+who.name, fmt.Sprintf(`{"configure":%[1]q,"write":%[1]q,"read":%[1]q}`, pattern))
 		}
 	}
@@ -192,14 +192,14 @@ func (b *rolesFixture) populate(p scope) {
 	if b.firstPosition(p, true) == "" {
 		must("POST", "/api/exchanges/{vhost}/{first}.x/publish", `{"routing_key":"{first}.key","properties":{"headers":{"x-delay":3600000}},"payload":"","payload_encoding":"string"}`)
 	}
-	if b.moves[p.first] == "" {
-		b.moves[p.first] = b.runMove(p, `{"delete":true,"search":"no such text"}`)
+	if b.moves[p.firstPrefix] == "" {
+		b.moves[p.firstPrefix] = b.runMove(p, `{"delete":true,"search":"no such text"}`)
 	}
-	if c := b.clients[p.first]; c == nil || c.IsClosed() {
-		b.clients[p.first] = b.connect(p.vhost+"-client", p.vhost, p.first+".idle")
+	if c := b.clients[p.firstPrefix]; c == nil || c.IsClosed() {
+		b.clients[p.firstPrefix] = b.connect(p.vhost+"-client", p.vhost, p.firstPrefix+".idle")
 	}
-	if b.streams[p.first] == nil {
-		b.streams[p.first] = b.openStreamClient(p)
+	if b.streams[p.firstPrefix] == nil {
+		b.streams[p.firstPrefix] = b.openStreamClient(p)
 	}
 }
 
@@ -234,9 +234,9 @@ func (b *rolesFixture) decode(text string, into any) {
 
 // firstPosition returns the position of a scope's first message or delayed message, or "" if it has none.
 func (b *rolesFixture) firstPosition(p scope, delayed bool) string {
-	path := "/api/warren/queues/" + p.vhost + "/" + p.first + ".q/messages"
+	path := "/api/warren/queues/" + p.vhost + "/" + p.firstPrefix + ".q/messages"
 	if delayed {
-		path = "/api/warren/delayed/" + p.vhost + "/" + p.first + ".x"
+		path = "/api/warren/delayed/" + p.vhost + "/" + p.firstPrefix + ".x"
 	}
 	var page struct {
 		Items []struct {
@@ -265,16 +265,16 @@ func (b *rolesFixture) expand(text string, p scope) string {
 	if !strings.Contains(text, "{") {
 		return text
 	}
-	connection := connectionName(b.clients[p.first])
+	connection := connectionName(b.clients[p.firstPrefix])
 	if strings.Contains(text, "{position}") {
 		text = strings.ReplaceAll(text, "{position}", cmp.Or(b.firstPosition(p, strings.Contains(text, "/delayed/")), "1"))
 	}
 	_, port, _ := strings.Cut(b.amqp, ":")
 	return strings.NewReplacer(
-		"{vhost}", p.vhost, "{first}", p.first, "{second}", p.second, "{user}", p.vhost+"-client", "{id}", cmp.Or(b.moves[p.first], "none"),
-		"{queue}", p.second+".q", "{exchange}", p.first+".x", "{source}", p.first+".x", "{destination}", p.second+".y", "{key}", "k",
+		"{vhost}", p.vhost, "{first}", p.firstPrefix, "{second}", p.secondPrefix, "{user}", p.vhost+"-client", "{id}", cmp.Or(b.moves[p.firstPrefix], "none"),
+		"{queue}", p.secondPrefix+".q", "{exchange}", p.firstPrefix+".x", "{source}", p.firstPrefix+".x", "{destination}", p.secondPrefix+".y", "{key}", "k",
 		"connections/{name}", "connections/"+connection, "channels/{name}", "channels/"+connection+"%20(1)",
-		"{stream}", p.second+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.first])),
+		"{stream}", p.secondPrefix+".s", "{connection}", url.PathEscape(streamConnectionName(b.streams[p.firstPrefix])),
 		"{component}", "vhost-limits", "{limit}", "max-queues",
 		"{link}", link.Handle(api.LinkID{Kind: link.ExchangeFederation, VHost: p.vhost, Name: "amq.match", Upstream: "up"}),
 		"global-parameters/{name}", "global-parameters/shared", "{name}", p.vhost+"-policy",
@@ -291,7 +291,7 @@ func (b *rolesFixture) snapshotState() string {
 	for _, path := range []string{"definitions", "queues?columns=name,messages", "connections?columns=name", "warren/moves"} {
 		parts = append(parts, b.mustSend("GET", "/api/"+path, ""))
 	}
-	for _, p := range []scope{homeScope(), sideScope(), hiddenScope(), farScope()} {
+	for _, p := range []scope{primaryScope(), secondaryScope(), hiddenScope(), forbiddenScope()} {
 		parts = append(parts, b.firstPosition(p, false), b.firstPosition(p, true))
 	}
 	return strings.Join(parts, "\n")

@@ -24,10 +24,10 @@ func (b *rolesFixture) openStreamClient(p scope) net.Conn {
 	b.t.Cleanup(func() { conn.Close() })
 	c, err := wire.Connect(conn, p.vhost+"-client", p.vhost+"-client", p.vhost)
 	must(c, err)
-	stream, name := p.first+".s", p.first+".name"
+	stream, name := p.firstPrefix+".s", p.firstPrefix+".name"
 	must(c.Call(&wire.DeclarePublisher{Stream: stream, Reference: name}))
 	must(nil, c.Send(
-		&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte(p.first+".text"))}}},
+		&wire.Publish{Entries: []mq.StreamEntry{{ID: 1, Entry: chunk.AppendEntry(nil, []byte(p.firstPrefix+".text"))}}},
 		&wire.StoreOffset{Stream: stream, Reference: name}))
 	must(c.Call(&wire.QueryOffset{Stream: stream, Reference: name}))
 	must(c.Call(&wire.Subscribe{Stream: stream, Offset: wire.OffsetSpec{Type: wire.OffsetNext}, Credit: 1}))
@@ -53,5 +53,5 @@ func (b *rolesFixture) forgetClosedStreamClient(a attempt) {
 	await(b.t, "the connection of the stream protocol to close", func() bool {
 		return b.send("guest", "GET", b.expand("/api/stream/connections/{vhost}/{connection}", a.scope), "").status == 404
 	})
-	delete(b.streams, a.first)
+	delete(b.streams, a.firstPrefix)
 }

@@ -18,31 +18,31 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 		cfg.Groups = 1
 		nodes = append(nodes, start(t, cfg))
 	}
-	witness, absent, restored := nodes[0].awaitReady(), nodes[1].awaitReady(), nodes[2].awaitReady()
+	witness, laggingNode, restoredNode := nodes[0].awaitReady(), nodes[1].awaitReady(), nodes[2].awaitReady()
 	ch := witness.channel()
 	declare(t, ch, "q")
-	restored.stop()
-	staleCopy := restored.cfg
+	restoredNode.stop()
+	staleCopy := restoredNode.cfg
 	staleCopy.DataDir = filepath.Join(t.TempDir(), "old")
-	if err := os.CopyFS(staleCopy.DataDir, os.DirFS(restored.cfg.DataDir)); err != nil {
+	if err := os.CopyFS(staleCopy.DataDir, os.DirFS(restoredNode.cfg.DataDir)); err != nil {
 		t.Fatal(err)
 	}
-	restored = start(t, restored.cfg).awaitReady()
-	absent.stop()
+	restoredNode = start(t, restoredNode.cfg).awaitReady()
+	laggingNode.stop()
 	for i := range 20 {
 		publish(t, ch, "q", fmt.Sprint(i))
 	}
 	await(t, "the witness to learn the commit index", func() bool {
-		return witness.groups.Get(1).AppliedIndex() >= restored.groups.Get(1).LastIndex()
+		return witness.groups.Get(1).AppliedIndex() >= restoredNode.groups.Get(1).LastIndex()
 	})
-	restored.stop()
+	restoredNode.stop()
 	witness.stop()
-	absent, restored = start(t, absent.cfg), start(t, staleCopy)
-	absent.awaitReady()
-	restored.awaitReady()
+	laggingNode, restoredNode = start(t, laggingNode.cfg), start(t, staleCopy)
+	laggingNode.awaitReady()
+	restoredNode.awaitReady()
 	witness = start(t, witness.cfg).awaitReady()
-	await(t, "the witness to catch up with the new leader", func() bool { return witness.groups.Get(1).AppliedIndex() == absent.groups.Get(1).AppliedIndex() })
-	for _, n := range []*testNode{witness, absent, restored} {
+	await(t, "the witness to catch up with the new leader", func() bool { return witness.groups.Get(1).AppliedIndex() == laggingNode.groups.Get(1).AppliedIndex() })
+	for _, n := range []*testNode{witness, laggingNode, restoredNode} {
 		n.stop()
 	}
 
