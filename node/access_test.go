@@ -33,7 +33,7 @@ func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
 		t.Fatalf("the secret is required before the other member has it: %v", err)
 	}
 	if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
-		t.Errorf("status warnings = %q", got)
+		t.Errorf("status warnings = %q, want one that names node two", got)
 	}
 
 	two = restartWithSecret(t, two).awaitReady()
@@ -61,7 +61,7 @@ func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
 func TestStatusWarnsOfMissingSecret(t *testing.T) {
 	n := startWith(t, singleNodeConfig(t, "one"), func(n *Node) { n.cfg.ClusterListen = ":25672" }).awaitReady() // the port itself stays on loopback
 	if got := statusWarnings(t, n); !strings.Contains(got, "the cluster port :25672 has no secret") {
-		t.Errorf("status warnings = %q", got)
+		t.Errorf("status warnings = %q, want one about the missing secret", got)
 	}
 	if got := n.reporter.OwnFigures().Warnings; len(got) != 1 {
 		t.Errorf("node info warnings = %q, want one", got)
@@ -72,7 +72,7 @@ func TestAllowJoinRejectsInvalidHost(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for _, host := range []string{"", "10.0.0.7:25672", "10.0.0.0/8"} {
 		if err := n.members.AllowJoin(t.Context(), host); err == nil {
-			t.Errorf("%q is allowed", host)
+			t.Errorf("AllowJoin(%q) succeeded, want an error", host)
 		}
 	}
 	if err := n.members.AllowJoin(t.Context(), "192.0.2.7"); err != nil {

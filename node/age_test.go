@@ -54,7 +54,7 @@ func TestOldestMessageAgeIsExactOrLowerBound(t *testing.T) {
 	_, err := ch.QueueDeclare("q", true, false, false, false, amqp091.Table{"x-max-priority": 5})
 	must(err)
 	declare(t, ch, "empty")
-	for priority := range uint8(3) { // they become 3, 2 and 1 hours old
+	for priority := range uint8(3) { // the messages end up 3, 2 and 1 hours old
 		d, err := ch.PublishWithDeferredConfirm("", "q", true, false, amqp091.Publishing{Priority: priority, Timestamp: time.Unix(1, 0)})
 		must(err)
 		d.Wait()

@@ -19,7 +19,7 @@ func (l *logBuffer) auditEvents(t *testing.T) (events []string) {
 	for s := range strings.Lines(l.text.String()) {
 		var e struct{ Time, Node, What, Who, Address, Via, VHost, Object, Outcome, Reason string }
 		if err := json.Unmarshal([]byte(s), &e); err != nil || e.Time == "" || e.Node != "one" || !strings.HasPrefix(e.Address, "127.0.0.1:") {
-			t.Errorf("%s: %v", s, err)
+			t.Errorf("invalid audit record %s: %v", s, err)
 		}
 		events = append(events, strings.TrimSpace(fmt.Sprintf("%s %s %s %s|%s %s %s", e.Who, e.Via, e.What, e.VHost, e.Object, e.Outcome, e.Reason)))
 	}
@@ -55,7 +55,7 @@ func TestAuditTrailRecordsActionsAndRefusals(t *testing.T) {
 	} {
 		code, response := requestAs(t, r.user, r.method, n.http+r.path, r.body)
 		if clientOutput += response; code != r.code {
-			t.Errorf("%+v: %d %s", r, code, response)
+			t.Errorf("%+v: unexpected response %d %s", r, code, response)
 		}
 	}
 	_, err := dial("bob", "v")

@@ -15,7 +15,7 @@ func (n *Node) openGroupsLoop(ctx context.Context) {
 		if !n.broker.View().Initialized() {
 			n.warnFailed("initializing the cluster metadata", n.loader.Bootstrap(ctx))
 		}
-		if n.recovery.Recovered() { // until then the metadata can list lost nodes as a group's initial members
+		if n.recovery.Recovered() { // before a recovery finishes, the metadata may list lost nodes as a group's initial members
 			n.warnFailed("creating replicas", n.groups.Sync(ctx, time.Now()))
 		}
 		if n.serving.Load() {
@@ -113,5 +113,5 @@ func (n *Node) onAlarm(reason string) {
 	n.clients.Block(reason)
 }
 
-// warnFailed logs the error, if any, of a task that will be retried, at a limited rate.
+// warnFailed logs the error, if any, of a task that will be retried. The logging is rate-limited.
 func (n *Node) warnFailed(task string, err error) { n.throttle.WarnFailed(n.slog, task, err) }

@@ -84,8 +84,7 @@ func createMixedObjects(t *testing.T, ch *amqp091.Channel) {
 	}
 }
 
-// checkMixedObjects checks that the objects and messages that createMixedObjects created at the given time
-// exist.
+// checkMixedObjects verifies the objects and messages that createMixedObjects created at createdAt.
 func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 	r.t.Helper()
 	for _, i := range []int{1, 0, 2} {
@@ -101,7 +100,7 @@ func (r *testNode) checkMixedObjects(ch *amqp091.Channel, createdAt time.Time) {
 		r.t.Fatal("the exchange is missing")
 	}
 	if all, err := r.broker.NextDue(r.t.Context(), x.VHost, x.Name); err != nil || len(all) != 1 || time.UnixMilli(all[0].DueMs).Sub(createdAt.Add(time.Hour)).Abs() > time.Minute {
-		r.t.Errorf("delayed: %+v, %v", all, err)
+		r.t.Errorf("delayed messages = %+v, %v; want one that is due an hour after its publish", all, err)
 	}
 }
 
@@ -289,7 +288,7 @@ func TestInterruptedRestoreDoesNotBindRecreatedQueue(t *testing.T) {
 		markers, _ := definitions.RestoreMarkers(n.broker.View(), "/", []string{"q"})
 		must(n.metadata.AdministerAll(t.Context(), markers))
 		if err := plan.Apply(t.Context(), "guest"); err == nil || n.broker.View().Queue("/", "q") == nil {
-			t.Fatalf("the restore was not interrupted after its queue: %v", err)
+			t.Fatalf("the restore was not interrupted after it declared the queue: %v", err)
 		}
 		tt.beforeRetry()
 		must(n.runCtl("restore", nil, file, "q"))

@@ -80,7 +80,7 @@ func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 	}
 	ctx, one := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady()
 	longStream := one.declareStream("long", amqp091.Table{})
-	must(appendChunks(ctx, longStream, 10, 3<<20, 1<<20, 100, 1<<20)) // more than a page, a part of the log, and a piece
+	must(appendChunks(ctx, longStream, 10, 3<<20, 1<<20, 100, 1<<20)) // exceeds the sizes of a backup page, a message part and a fetched piece
 	publish(t, one.channel(), "long", "over 0-9-1")
 	must(longStream.StoreOffset(ctx, "reader", 2))
 	trimmedStream := one.declareStream("trimmed", amqp091.Table{"x-stream-max-segment-size-bytes": 1000})
@@ -96,7 +96,7 @@ func TestRestoreStreamsOrReportConflicts(t *testing.T) {
 	must(err)
 	file, want := one.backUpStreams()
 	if len(want["long"]) != 8 || want["trimmed"][0].Chunk.Header().First != 500 {
-		t.Fatalf("the backup has %d parts of the long stream, and the trimmed one from %+v", len(want["long"]), want["trimmed"][0].Chunk.Header())
+		t.Fatalf("the long stream has %d parts and the trimmed stream starts with %+v, want 8 parts and offset 500", len(want["long"]), want["trimmed"][0].Chunk.Header())
 	}
 
 	target := start(t, singleNodeConfig(t, "other")).awaitReady() // its feature level may still be low
@@ -174,8 +174,8 @@ func TestPartialRestoreCausesNoFalseDuplicates(t *testing.T) {
 	}
 }
 
-// The operator must delete a conflicting stream and restore it again. A link would meanwhile move messages
-// from its source into that stream, and its first message would make the next restore fail too.
+// The operator must delete a conflicting stream and restore it again. If the link were restored first, it
+// would move messages into that stream, and the next restore would fail too.
 func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 	t.Parallel()
 	ctx, source, target := t.Context(), start(t, singleNodeConfig(t, "one")).awaitReady(), start(t, singleNodeConfig(t, "other")).awaitReady()
@@ -193,7 +193,7 @@ func TestLinksRestoredOnlyAfterStreams(t *testing.T) {
 	publish(t, target.channel(), "in", "m")
 	links := map[string]string{"links": "true"}
 	if out, err := target.runCtl("restore", links, file); err == nil || target.broker.View().Parameter("/", "shovel", "feed") != nil {
-		t.Fatalf("the shovel feeds a stream that must be deleted: %s: %v", out, err)
+		t.Fatalf("restore = %s, %v; want an error and no shovel while the stream conflicts", out, err)
 	}
 	if _, err := target.channel().QueueDelete("s", false, false, false); err != nil {
 		t.Fatal(err)

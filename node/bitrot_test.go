@@ -42,7 +42,7 @@ type bitrotCluster struct {
 	nodes []*testNode
 	// For each queue: the next message expected from it, and the number of confirmed messages.
 	nextExpected, confirmedCount [bitrotQueues]int
-	rebuilds                     uint64 // by nodes that have since stopped
+	rebuilds                     uint64 // replicas rebuilt by nodes that have since stopped
 }
 
 func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
@@ -73,7 +73,7 @@ func TestFlippedBitsInEveryFileOfANodeLoseNothing(t *testing.T) {
 	for q := range bitrotQueues {
 		r.consume(r.nodes[r.rnd.IntN(3)], q, r.confirmedCount[q]-r.nextExpected[q])
 		inspectCh := r.nodes[0].channel()
-		await(t, bitrotQueueName(q)+" is empty", func() bool { // the last acknowledgement may be in flight
+		await(t, bitrotQueueName(q)+" to be empty", func() bool { // the last acknowledgement may be in flight
 			m, err := inspectCh.QueueDeclarePassive(bitrotQueueName(q), true, false, false, false, nil)
 			return err == nil && m.Messages == 0
 		})
@@ -255,7 +255,7 @@ func (r *bitrotCluster) verifyDelivery(q int, d *amqp091.Delivery) {
 		r.t.Fatalf("wrong bytes in place of message %d of %s: %.40q", r.nextExpected[q], bitrotQueueName(q), d.Body)
 	}
 	if number > r.nextExpected[q] || number < r.nextExpected[q] && !d.Redelivered {
-		r.t.Fatalf("message %d of %s came in place of %d", number, bitrotQueueName(q), r.nextExpected[q])
+		r.t.Fatalf("got message %d from %s, want %d", number, bitrotQueueName(q), r.nextExpected[q])
 	}
 	if err := d.Ack(false); err != nil {
 		r.t.Fatal(err)

@@ -54,11 +54,11 @@ type preparedNode struct {
 	cluster  cluster.Config
 	defaults topology.VHostDefaults
 	plan     *recovery.Plan // the unfinished recovery plan, or nil
-	advice   []string       // in addition to Config.Advice
+	advice   []string       // warnings in addition to Config.Advice
 }
 
-// prepare implements Check and the first step of Run. It does all validation of the configuration's values
-// and files, so that Check and Run reject the same configurations.
+// prepare implements Check and the first step of Run. It validates all values and files of the configuration,
+// so that Check and Run reject the same configurations.
 func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -149,8 +149,8 @@ func (n *Node) newPager(files vfs.FS) *segment.Pager {
 	return p
 }
 
-// buildServices builds the components that serve operators and other nodes, on top of those that build has
-// created.
+// buildServices creates the services for operators and other nodes. It needs the components that build
+// creates.
 func (n *Node) buildServices(plan *recovery.Plan) {
 	c, b, config, network := n.cluster, n.broker, n.liveCfg.Load, peers.Network{Transport: n.cluster, Log: n.slog}
 	queues, messages, explainer := admin.Queues{Broker: b, Replicas: n.groups}, admin.Messages{Broker: b}, admin.Explainer{Broker: b}

@@ -59,7 +59,7 @@ func TestRestartDoesNotCountQueuesAsCreated(t *testing.T) {
 	declare(t, n.channel(), "q")
 	n.stop()
 	if got := start(t, cfg).awaitReady().reporter.Stats().QueuesCreated; got != 0 {
-		t.Errorf("%d queues were created", got)
+		t.Errorf("%d queues were counted as created, want 0", got)
 	}
 }
 
@@ -68,7 +68,7 @@ func TestContextsListManagementPort(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	for _, path := range []string{"/api/overview", "/api/nodes"} {
 		if port, _ := n.apiField(path, "contexts port").(string); !strings.HasSuffix(n.http, ":"+port) {
-			t.Errorf("%s has the port %q for %s", path, port, n.http)
+			t.Errorf("%s lists port %q, want the port of %s", path, port, n.http)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestVHostStateOnStoppedNode(t *testing.T) {
 	start(t, joinConfig(t, "three", one)).awaitReady().stop()
 	await(t, "the node to be shown as down", func() bool { return one.apiField("/api/vhosts", "cluster_state three") == "nodedown" })
 	if got := one.apiField("/api/vhosts/%2F", "cluster_state two"); got != "running" {
-		t.Errorf("the state on a running node is %v", got)
+		t.Errorf("the state on a running node is %v, want running", got)
 	}
 }
 

@@ -80,7 +80,7 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 	await(t, "node four to vote in the metadata group", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
 	for _, n := range nodes {
 		if s := n.status(); len(s.Members) != 4 || s.ClusterID != one.status().ClusterID || slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive }) {
-			t.Errorf("%s: %+v", n.cfg.Name, s)
+			t.Errorf("status of %s = %+v, want 4 live members of one cluster", n.cfg.Name, s)
 		}
 	}
 
@@ -96,7 +96,7 @@ func TestGrowFromOneToFourNodes(t *testing.T) {
 	publish(t, fourCh, "new", "x")
 	one = start(t, one.cfg).awaitReady()
 	if got := getBody(t, one.channel(), "new"); got != "x" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want x", got)
 	}
 }
 
@@ -141,7 +141,7 @@ func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
 	select {
 	case e := <-closed:
 		if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - Closed via management plugin" {
-			t.Errorf("the client was closed with %v", e)
+			t.Errorf("the client was closed with %v, want CONNECTION_FORCED", e)
 		}
 	case <-time.After(waitTimeout):
 		t.Fatal("the client got no close notification")

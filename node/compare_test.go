@@ -49,9 +49,9 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 	padLog(t, nodes, 1, 1000)
 	var follower *testNode
 	for _, n := range nodes {
-		await(t, n.cfg.Name+" to compare", func() bool { return n.broker.LastComparedIndex(1) >= 1000 })
+		await(t, n.cfg.Name+" to compare its replica", func() bool { return n.broker.LastComparedIndex(1) >= 1000 })
 		if got := n.broker.Mismatches(); got != 0 {
-			t.Errorf("%s: %d mismatches", n.cfg.Name, got)
+			t.Errorf("%s: %d mismatches, want 0", n.cfg.Name, got)
 		}
 		if _, leads := n.groups.Get(1).LeadingTerm(); !leads {
 			follower = n
@@ -68,6 +68,6 @@ func TestReplicaComparisonDetectsMismatch(t *testing.T) {
 		t.Errorf("mismatch metric is missing or zero (status %d)", code)
 	}
 	if got := getBody(t, ch, "q"); got != "m" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want m", got)
 	}
 }

@@ -23,7 +23,7 @@ type Config = settings.Config
 // Access selects the nodes that may use the cluster port.
 type Access = cluster.Access
 
-// Default returns the configuration of a single node without any settings.
+// Default returns the default configuration, for a single node.
 func Default() Config { return settings.Default() }
 
 // InUse reports whether another process has locked a data directory.
@@ -51,7 +51,6 @@ func (n *Node) Environment() []api.Setting {
 // Restrictions returns the restrictions on this node's HTTP API.
 func (n *Node) Restrictions() api.Restrictions { return n.liveCfg.Load().Restrictions }
 
-// brokerRules returns the settings that the broker applies.
 func brokerRules(c *Config) session.Rules {
 	return session.Rules{
 		LoopbackUsers: c.LoopbackUsers, ConsumerTimeoutMs: c.ConsumerTimeoutMs,
@@ -59,7 +58,6 @@ func brokerRules(c *Config) session.Rules {
 	}
 }
 
-// logConfigWarnings logs the ignored keys and the warnings of a configuration.
 func (n *Node) logConfigWarnings(c *Config) {
 	if len(c.Unused) > 0 {
 		n.slog.Warn("ignoring unsupported configuration keys", "keys", strings.Join(c.Unused, ", "))

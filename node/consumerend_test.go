@@ -27,7 +27,6 @@ func declareFilledQueue(t *testing.T, ch *amqp091.Channel, queue string, args am
 	}
 }
 
-// consumeWithPrefetch starts a consumer with manual acks.
 func consumeWithPrefetch(t *testing.T, ch *amqp091.Channel, queue string, prefetch int) <-chan amqp091.Delivery {
 	t.Helper()
 	if err := ch.Qos(prefetch, 0, false); err != nil {

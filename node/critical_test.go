@@ -38,7 +38,7 @@ func (f failingLogFile) WriteAt(b []byte, off int64) (int, error) {
 	return f.File.WriteAt(b, off)
 }
 
-// startThreeWithFailingLogFS starts three nodes that all vote in the metadata group and in the only queue
+// startThreeWithFailingLogFS starts three nodes that all vote in the metadata group and in the one queue
 // group.
 func startThreeWithFailingLogFS(t *testing.T) []*testNode {
 	configure := func(c Config) Config { c.Groups, c.Files = 1, new(failingLogFS); return c }
@@ -48,6 +48,7 @@ func startThreeWithFailingLogFS(t *testing.T) []*testNode {
 	return nodes
 }
 
+// criticalGroups returns the groups that would lose their majority if this node stopped.
 func (r *testNode) criticalGroups() []uint64 {
 	r.t.Helper()
 	ids, err := r.reporter.Critical(r.t.Context())
@@ -72,7 +73,7 @@ func TestCriticalWhileOtherVoterCannotAppend(t *testing.T) {
 	publish(t, ch, "q", "on two of three")
 	for _, n := range nodes {
 		if got := n.criticalGroups(); slices.Contains(got, 1) != (n != stuckFollower) {
-			t.Errorf("%s accepts no entries, and %s is critical for the groups %v", stuckFollower.cfg.Name, n.cfg.Name, got)
+			t.Errorf("while %s cannot append, %s reports the wrong critical groups: %v", stuckFollower.cfg.Name, n.cfg.Name, got)
 		}
 	}
 	stuckFollower.cfg.Files.(*failingLogFS).failing.Store(false)

@@ -26,19 +26,19 @@ func TestNewClusterAppliesConfiguredDefaults(t *testing.T) {
 	n := start(t, cfg).awaitReady()
 	v := n.broker.View()
 	if h := v.VHost("main"); h == nil || h.DefaultQueueType != "quorum" {
-		t.Errorf("vhost %+v", h)
+		t.Errorf("vhost = %+v, want the default queue type quorum", h)
 	}
 	if u := v.User("boss"); !slices.Equal(u.Tags, []string{"monitoring"}) || !u.CheckPassword("s3cret") {
-		t.Errorf("default user %+v", u)
+		t.Errorf("default user = %+v, want the configured tags and password", u)
 	}
 	if p := v.Permission("boss", "main"); *p != (meta.Permission{User: "boss", VHost: "main", Configure: "^a", Write: "^b", Read: "^(?!secret)"}) {
-		t.Errorf("default user's permissions %+v", p)
+		t.Errorf("default user's permissions = %+v, want the configured patterns", p)
 	}
 	if u := v.User("app"); u == nil || !u.CheckPassword("pass") || v.Permission("app", "main").Configure != "" || v.User("other") != nil {
-		t.Errorf("users %+v, %+v", u, v.User("other"))
+		t.Errorf("user app = %+v, user other = %+v; want only app, with its configured settings", u, v.User("other"))
 	}
 	if limit, _ := v.VHostConnectionLimit("main"); limit != 50 {
-		t.Errorf("%d connections, want 50", limit)
+		t.Errorf("connection limit = %d, want 50", limit)
 	}
 	if got := len(slices.Collect(v.OperatorPolicies("main"))); got != 1 {
 		t.Errorf("%d policies, want 1", got)

@@ -12,7 +12,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// shopDefinitions needs a feature level, because a permission pattern has a look-around.
+// shopDefinitions requires a raised feature level, because one permission pattern has a look-around.
 const shopDefinitions = `{"users":[{"name":"app","password":"app","tags":"administrator"}],"vhosts":[{"name":"shop"}],
 "permissions":[{"user":"app","vhost":"shop","configure":"^(?!amq)","write":".*","read":".*"}],
 "queues":[{"name":"orders","vhost":"shop"}],
@@ -49,7 +49,7 @@ func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
 		n.awaitReady()
 		v := <-viewsAtStart
 		if v.Queue("shop", "late") == nil || len(slices.Collect(v.EachBinding("shop"))) != 1 || !slices.Equal(userNames(v), []string{"app"}) {
-			t.Errorf("a node served with %d queues and the users %q", v.QueueCount(), userNames(v))
+			t.Errorf("a node admitted clients before the import finished: %d queues, users %q", v.QueueCount(), userNames(v))
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestRestartChecksDefinitionsAgainstCluster(t *testing.T) {
 	cfg = withDefinitions(t, cfg, `{"queues":[{"name":"q","vhost":"nowhere"}]}`)
 	cfg.Served = func() { t.Error("the node admitted clients") }
 	if err := Run(t.Context(), cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "vhost 'nowhere' exists neither") {
-		t.Errorf("got %v", err)
+		t.Errorf("Run = %v, want an error about the missing vhost", err)
 	}
 }
 

@@ -16,8 +16,8 @@ import (
 // chainDepthDefault is the default of ssl_options.depth, which also applies to links.
 const chainDepthDefault = 10
 
-// newDialer returns the dialer of this node's links. A local connection ends when its link closes
-// it or the node is drained.
+// newDialer returns the dialer of this node's links. A link's connection to this node ends when the link
+// closes it or the node is drained.
 func (n *Node) newDialer() *dial.Dialer {
 	protocol := amqpProtocol(n)
 	return &dial.Dialer{

@@ -37,12 +37,12 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 	await(t, "three voters in every group", hasThreeVoters(all, three.cluster.ID()))
 	lostID := three.cluster.ID()
 	if err := one.members.ForgetNode(t.Context(), "three"); err == nil || !strings.Contains(err.Error(), "is running: stop it first") {
-		t.Errorf("running node: got %v", err)
+		t.Errorf("ForgetNode of a running node = %v, want the advice to stop it", err)
 	}
 	three.stop()
 	await(t, "the node to be down", func() bool { return len(one.cluster.Peers()) == 1 })
 	if err := one.members.ForgetNode(t.Context(), "four"); err == nil || !strings.Contains(err.Error(), "there is no node four") {
-		t.Errorf("unknown node: got %v", err)
+		t.Errorf("ForgetNode of an unknown node = %v, want an error", err)
 	}
 	await(t, "ForgetNode to succeed after the failover", func() bool { return one.members.ForgetNode(t.Context(), "three") == nil })
 	await(t, "the lost node to be in no group", func() bool {
@@ -57,7 +57,7 @@ func TestForgetAndReplaceLostNode(t *testing.T) {
 		return true
 	})
 	four := start(t, configure(joinConfig(t, "three", one))).awaitReady() // with an empty data directory, under the old name
-	// A replica that is not a voter yet must not count.
+	// The node must remain critical until the new replicas are voters.
 	await(t, "no queue to depend on one node", func() bool {
 		critical, err := one.reporter.Critical(t.Context())
 		return err == nil && len(critical) == 0
@@ -217,6 +217,6 @@ func TestForgetNodeRejectedWhileGroupNeedsItsVote(t *testing.T) {
 	await(t, "the replica to be reassigned", func() bool { return commandNode.groups.Propose(t.Context(), reassignOp) == nil })
 	await(t, "both stopped nodes to be detected as down", func() bool { return len(commandNode.cluster.Peers()) == 2 })
 	if err := commandNode.members.ForgetNode(t.Context(), withReplica[2].cfg.Name); err == nil || !strings.Contains(err.Error(), "group 1 still needs") {
-		t.Errorf("got %v", err)
+		t.Errorf("ForgetNode = %v, want an error that group 1 still needs the node", err)
 	}
 }

@@ -31,7 +31,7 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 		return len(g.Samples) == 2
 	})
 	if g.Origin != "origin" || g.Reason != "expired" || g.Count != 2 || g.Samples[0].Payload != "dead" || g.Samples[0].RoutingKey != "origin" {
-		t.Fatalf("group %+v", g)
+		t.Fatalf("group = %+v, want 2 expired messages from queue origin", g)
 	}
 	const resendPath, resendBody = "/api/warren/queues/%2F/from/messages/1/resend", `{"exchange":"","routing_key":"to","remove_properties":["user_id"]}`
 	moveToOrigin := fmt.Sprintf(`{"to":{"origin":true},"queue_id":%q,"dead_letters":{"origin":"origin","reason":"expired","first_position":1,"last_position":2}}`, g.QueueID)
@@ -46,7 +46,7 @@ func TestDeadLetterInboxAndResendCheckPermissions(t *testing.T) {
 	b.request("POST", sourceMovesPath, moveToOrigin, 401)
 	b.grant(".*", ".*")
 	if body := b.request("POST", resendPath, `{"exchange":"","routing_key":"to"}`, 400); !strings.Contains(string(body), "user_id") {
-		t.Errorf("another user's user_id: %s", body)
+		t.Errorf("resend with another user's user_id = %s, want an error about user_id", body)
 	}
 	b.request("POST", resendPath, `{"exchange":"amq.direct","routing_key":"unbound","remove_properties":["user_id"]}`, 400)
 	b.wantReady(2, 0)

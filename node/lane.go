@@ -19,16 +19,13 @@ type lane struct {
 // deadAfter is how long a node may be unreachable before it is considered dead.
 const deadAfter = 10 * time.Second
 
-// Self returns this node's ID.
 func (l lane) Self() mq.NodeID { return mq.NodeID(l.c.ID()) }
 
-// Send queues a frame for a peer.
 func (l lane) Send(to mq.NodeID, frame []byte) bool { return l.c.Send(string(to), frame) }
 
 // SendOwned is like Send, but the frame's buffer is reused afterwards.
 func (l lane) SendOwned(to mq.NodeID, frame []byte) bool { return l.c.SendOwned(string(to), frame) }
 
-// Buffers returns the pool for frame buffers.
 func (l lane) Buffers() *buffer.Pool { return l.c.Buffers() }
 
 // Dead reports whether a node has stopped or is presumed dead. A stop can go undetected, for example if the
@@ -38,7 +35,6 @@ func (l lane) Dead(id mq.NodeID) bool {
 	return l.c.HasCrashed(string(id)) || min(l.c.UnreachableFor(string(id)), l.metadataLedFor()) >= deadAfter
 }
 
-// DisconnectedFor returns how long a node has been unable to reach this one.
 func (l lane) DisconnectedFor(id mq.NodeID) time.Duration { return l.c.DisconnectedFor(string(id)) }
 
 // Peers returns the reachable nodes.
@@ -54,11 +50,8 @@ func (l lane) Peers() []mq.NodeID {
 // frameHandler forwards the lane's frames and events to the broker.
 type frameHandler struct{ b *broker.Broker }
 
-// PeerUp is called when a node becomes reachable.
 func (f frameHandler) PeerUp(id string) { f.b.PeerUp(mq.NodeID(id)) }
 
-// PeerDown is called when a node becomes unreachable.
 func (f frameHandler) PeerDown(id string) { f.b.PeerDown(mq.NodeID(id)) }
 
-// Frame is called for each received frame.
 func (f frameHandler) Frame(from string, frame []byte) { f.b.Frame(mq.NodeID(from), frame) }

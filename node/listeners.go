@@ -28,7 +28,7 @@ type clientListener struct {
 	wrap          func(*Config, net.Listener) net.Listener // adds a transport above TLS; may be nil
 }
 
-// clientListeners is the only place where a node lists the client protocols.
+// clientListeners lists the client protocols. No other code in this package enumerates them.
 var clientListeners = []clientListener{
 	{use: listener.AMQP, name: "amqp", tlsName: "amqp/ssl", protocol: amqpProtocol},
 	{use: listener.STOMP, name: "stomp", tlsName: "stomp/ssl", protocol: stompProtocol},
@@ -47,7 +47,7 @@ func amqpProtocol(n *Node) frontend.Protocol {
 	})
 }
 
-// lineage returns the value for amqp.Config.Lineage, which identifies this cluster to links. It is empty
+// lineage returns the cluster identity that the node reports to links (amqp.Config.Lineage). It is empty
 // until all nodes have the feature level that is needed to apply claims.
 func (n *Node) lineage() string {
 	if n.broker.View().Level() < meta.LevelLinks {

@@ -96,7 +96,7 @@ func TestUsesOwnUsers(t *testing.T) {
 	} {
 		c := Config{AuthBackends: tt.steps, CachedLogins: settings.CachedLogins{Backend: tt.cached}}
 		if got := c.UsesOwnUsers(); got != tt.want {
-			t.Errorf("%v, cached %v: got %v", tt.steps, tt.cached, got)
+			t.Errorf("backends %v, cached %v: UsesOwnUsers = %v, want the opposite", tt.steps, tt.cached, got)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if e := <-closed; e == nil || e.Code != amqp091.ConnectionForced {
-		t.Errorf("the client was closed with %v", e)
+		t.Errorf("the client was closed with %v, want CONNECTION_FORCED", e)
 	}
 	countLeaderships := func(n *testNode) (count int) {
 		for _, g := range n.groups.All() {
@@ -56,12 +56,12 @@ func TestDrainedNodeStaysDrainedAfterRestart(t *testing.T) {
 		t.Helper()
 		// A slow machine can cause an election at any time. If the node wins it, it transfers the leadership
 		// again.
-		await(t, when+" the node to lead no group", func() bool { return countLeaderships(one) == 0 })
+		await(t, when+": the node to lead no group", func() bool { return countLeaderships(one) == 0 })
 		if c, err := amqp091.Dial("amqp://" + one.amqp); err == nil {
 			c.Close()
 			t.Errorf("%s: the node accepts clients", when)
 		}
-		await(t, when+" maintenance to be the only reason for not being ready", func() bool { err := one.reporter.Ready(); return err != nil && err.Error() == api.InMaintenance })
+		await(t, when+": maintenance to be the only reason for not being ready", func() bool { err := one.reporter.Ready(); return err != nil && err.Error() == api.InMaintenance })
 	}
 	wantMaintenance("in maintenance")
 	declare(t, nodes[1].channel(), "q")
@@ -81,7 +81,7 @@ func TestDrainSkipsLaggingTransferTarget(t *testing.T) {
 	nodes, laggingID := startThreeWithLaggingNode(t)
 	leader, others := nodes[0], nodes[1:]
 	slices.SortFunc(others, func(a, b *testNode) int { return strings.Compare(a.cluster.ID(), b.cluster.ID()) })
-	if _, leadsBoth := leader.groups.Get(groups.Metadata).LeadingTerm(); leadsBoth { // candidates rotate, so the second node comes first for the second group
+	if _, leadsBoth := leader.groups.Get(groups.Metadata).LeadingTerm(); leadsBoth { // transfer targets rotate, so the second group tries the second node first
 		slices.Reverse(others)
 	}
 	laggingID.Store(others[0].cluster.ID())

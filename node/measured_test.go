@@ -20,8 +20,7 @@ import (
 	"warren/management/objects"
 )
 
-// unaffectedByWorkload matches the values that are measured, but that the workload on one healthy node does not
-// change.
+// unaffectedByWorkload matches the measured values that the workload on one healthy node does not change.
 var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Settings, limits and names.
 	`\S+ (.*\.)?(port|peer_port|number|channel_max|frame_max|timeout|processors|group|groups_led|(fd|sockets)_total|(mem|disk_free)_limit)`,
@@ -46,7 +45,7 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 // observations holds the values seen for each field, keyed by the kind of response and the field's name.
 type observations map[string]map[string]bool
 
-// emptiness is the value recorded for a list or an object.
+// emptiness is recorded in place of a list or an object, and is true if it is empty.
 type emptiness bool
 
 func (o observations) record(name string, value any) {
@@ -105,8 +104,7 @@ func (o observations) scrape(n *testNode) {
 	}
 }
 
-// unchangedFields returns the numbers that have had only one value, and the lists and objects that have always been
-// empty.
+// unchangedFields returns the numbers that never changed, and the lists and objects that were always empty.
 func (o observations) unchangedFields(documented []string) (names []string) {
 	for name, values := range o {
 		distinct := slices.Collect(maps.Keys(values))
@@ -160,7 +158,7 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 		seen.scrape(n)
 	}
 	if names := seen.unchangedFields(documented); len(names) > 0 {
-		t.Errorf("these never change, and docs/reference/http-api.md does not list them as constant:\n%s", strings.Join(names, "\n"))
+		t.Errorf("these fields never change, but docs/reference/http-api.md does not list them as constant:\n%s", strings.Join(names, "\n"))
 	}
 	for _, pattern := range documented {
 		found := false
@@ -170,11 +168,11 @@ func TestEveryFieldIsMeasuredOrDocumentedAsConstant(t *testing.T) {
 			}
 			found = true
 			if len(values) > 1 {
-				t.Errorf("%s is documented as constant, and has been %v", name, slices.Sorted(maps.Keys(values)))
+				t.Errorf("%s is documented as constant, but had the values %v", name, slices.Sorted(maps.Keys(values)))
 			}
 		}
 		if !found {
-			t.Errorf("%s is documented as constant, and is in no response", pattern)
+			t.Errorf("%s is documented as constant, but is in no response", pattern)
 		}
 	}
 }

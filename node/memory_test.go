@@ -30,7 +30,7 @@ func TestMemoryBreakdownByOwner(t *testing.T) {
 		}
 	}
 	if got["connections"] == 0 {
-		t.Error("a connection has no buffer")
+		t.Error("connections use 0 bytes, want the size of their buffers")
 	}
 }
 

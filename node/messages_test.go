@@ -42,7 +42,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		return len(page.Items) == 1
 	})
 	if m := page.Items[0]; m.Payload != "m" || len(m.Deaths) != 1 || m.State != "ready" {
-		t.Errorf("message %+v", m)
+		t.Errorf("message = %+v, want a ready dead letter with body m", m)
 	}
 
 	var startedMove struct {
@@ -56,10 +56,10 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		return m.Ended()
 	})
 	if m.State != "done" || m.Moved != 1 || m.Node != "two" {
-		t.Errorf("move %+v", m)
+		t.Errorf("move = %+v, want 1 message moved by node two", m)
 	}
 	if got := getBody(t, ch, "work"); got != "m" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want m", got)
 	}
 
 	// Check how a move is reported after its node has stopped.

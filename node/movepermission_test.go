@@ -24,7 +24,7 @@ type moveFixture struct {
 	*testNode
 	t        *testing.T
 	guestCh  *amqp091.Channel
-	password string // ann's
+	password string // password of the user ann
 }
 
 func newMoveFixture(t *testing.T, n *testNode) *moveFixture {
@@ -63,7 +63,6 @@ func (b *moveFixture) grant(write, read string) {
 	b.administer(meta.PermissionSet{User: "ann", VHost: "/", Write: write, Read: read})
 }
 
-// publishAsGuest publishes as guest, and waits for the confirm.
 func (b *moveFixture) publishAsGuest(exchange, key string, m amqp091.Publishing) {
 	b.t.Helper()
 	d, err := b.guestCh.PublishWithDeferredConfirm(exchange, key, false, false, m)
@@ -134,7 +133,7 @@ func (b *moveFixture) checkMoveStopsOnRevoke(begin func() (id string), revoke fu
 	revoke()
 	m := b.awaitMoveEnd(id)
 	if m.State != "failed" || !strings.Contains(m.Reason, "refused") {
-		b.t.Errorf("the move ended as %+v", m)
+		b.t.Errorf("move = %+v, want it to fail with a refusal", m)
 	}
 	b.wantReady(count-int(m.Moved), int(m.Moved))
 }
@@ -216,7 +215,7 @@ func TestExclusiveQueueRejectsBrowseAndMove(t *testing.T) {
 	b.request("POST", queuePath+"/moves", `{"to":{"queue":"to"},"copy":true}`, 400)
 	b.addAnn("administrator")
 	if text := b.request("POST", api.ControlPath, `{"verb":"list_messages","vhost":"/","args":["own"]}`, 200); !strings.Contains(string(text), "private") {
-		t.Errorf("an administrator's command shows %s", text)
+		t.Errorf("list_messages as an administrator = %s, want the message", text)
 	}
 }
 
@@ -262,7 +261,7 @@ func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
 			b := startMoveFixture(t)
 			b.checkMoveStopsOnRevoke(b.startSlowMove, func() { revoke(b) })
 			if all := b.source.API.Refusals(t.Context()); len(all) != 1 || all[0].User != "ann" || all[0].Action != "move" {
-				t.Errorf("the refusals are %+v", all)
+				t.Errorf("refusals = %+v, want one for the move of user ann", all)
 			}
 		})
 	}

@@ -26,7 +26,7 @@ func awaitNameRefusal(t *testing.T, nodes ...*testNode) (others []*testNode) {
 	err := <-r.runErr
 	close(r.runErr)
 	if err == nil || !strings.Contains(err.Error(), `the name "`+r.cfg.Name+`" is already used`) || !strings.Contains(err.Error(), "--name") {
-		t.Fatalf("the node exited with %v", err)
+		t.Fatalf("the node exited with %v, want an error that its name is in use", err)
 	}
 	return slices.Delete(slices.Clone(nodes), refusedIndex, refusedIndex+1)
 }
@@ -41,7 +41,7 @@ func TestJoinRejectedWithNameOfRunningMember(t *testing.T) {
 		awaitNameRefusal(t, start(t, cfg))
 	}
 	if servers, _, err := one.groups.Get(groups.Metadata).Servers(); err != nil || len(servers) != 2 {
-		t.Errorf("the members are %v, %v", servers, err)
+		t.Errorf("members = %v, %v; want 2", servers, err)
 	}
 	cfg.Name = "three" // as the error advises, with the same data directory
 	start(t, cfg).awaitReady()
@@ -82,7 +82,7 @@ func TestJoinWithNameOfDownMember(t *testing.T) {
 	await(t, "the advice in the status and the log", func() bool { return strings.Contains(statusWarnings(t, one), advice) && log.Has(advice) })
 	replacement.members.WarnOfReplaced()
 	if count := strings.Count(log.String(), advice); count != 1 {
-		t.Errorf("the advice was logged %d times", count)
+		t.Errorf("the advice was logged %d times, want once", count)
 	}
 
 	// The old node returns. An existing member always starts, whatever its name.

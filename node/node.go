@@ -317,8 +317,8 @@ func (n *Node) Stop() { n.cancelRun() }
 // isStarting reports whether the node has neither served clients nor started to shut down.
 func (n *Node) isStarting() bool { return !n.serving.Load() && !n.stopping.Load() }
 
-// notServingReason returns nil while the node serves clients, and otherwise an error that describes the current startup
-// or shutdown step.
+// notServingReason returns nil while the node serves clients, and otherwise the current startup or shutdown
+// step.
 func (n *Node) notServingReason() error {
 	switch importProgress := n.loader.Progress(); {
 	case n.stopping.Load():

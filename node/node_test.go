@@ -28,13 +28,13 @@ func TestConfirmedMessageSurvivesRestart(t *testing.T) {
 	publish(t, ch, "kept", "first")
 	publish(t, ch, "kept", "second")
 	if got := getBody(t, ch, "kept"); got != "first" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want first", got)
 	}
 	n.stop()
 
 	restarted := start(t, cfg).awaitReady()
 	if got := restarted.cluster.ID(); got != n.cluster.ID() {
-		t.Errorf("id %s, was %s", got, n.cluster.ID())
+		t.Errorf("node ID after the restart = %s, want %s", got, n.cluster.ID())
 	}
 	ch = restarted.channel()
 	declare(t, ch, "kept")
@@ -117,7 +117,7 @@ func TestStartFailsOnPortInUse(t *testing.T) {
 		tt.setAddress(&cfg, ln.Addr().String())
 		err = Run(t.Context(), cfg, log)
 		if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), tt.name) || !strings.Contains(err.Error(), ln.Addr().String()) {
-			t.Errorf("%s port taken: %v", tt.name, err)
+			t.Errorf("%s port in use: Run = %v, want EADDRINUSE with the port's name and address", tt.name, err)
 		}
 		if files, _ := os.ReadDir(cfg.DataDir); tt.name != "cluster" && len(files) > 0 {
 			t.Errorf("%s port taken, but the data directory was written to: %v", tt.name, files)
@@ -133,7 +133,7 @@ func TestStartFailsOnLockedDataDir(t *testing.T) {
 	start(t, cfg)
 	log := newLog(t)
 	if err := Run(t.Context(), cfg, log); err == nil || !strings.Contains(err.Error(), "in use by another process") {
-		t.Errorf("Run = %v", err)
+		t.Errorf("Run = %v, want an error that the data directory is in use", err)
 	}
 }
 
@@ -186,17 +186,17 @@ func TestStatusOfSingleNode(t *testing.T) {
 	await(t, "the newest feature level", func() bool { return n.status().Level == meta.LevelNewest })
 	s := n.status()
 	if s.Node != "one" || s.NodeID != id || s.NotReady != "" || s.ClusterID == "" || s.QueuesTotal != 1 {
-		t.Errorf("got %+v", s)
+		t.Errorf("status = %+v, want a ready node with 1 queue", s)
 	}
 	if len(s.Members) != 1 || !s.Members[0].Alive || s.Members[0].Name != "one" {
-		t.Errorf("members %+v", s.Members)
+		t.Errorf("members = %+v, want only node one, alive", s.Members)
 	}
 	if len(s.Groups) != 4 {
 		t.Fatalf("groups = %+v, want the metadata group and three queue groups", s.Groups)
 	}
 	for _, g := range s.Groups {
 		if g.Leader != id || fmt.Sprint(g.Replicas) != "["+id+"]" || g.Term == 0 || g.AppliedIndex == 0 {
-			t.Errorf("group %+v", g)
+			t.Errorf("group = %+v, want this node as its leader and only replica", g)
 		}
 	}
 	want := api.Queue{VHost: "/", Name: "q", Durable: true, Group: s.Queues[0].Group, Leader: id, Ready: 2}
@@ -205,7 +205,7 @@ func TestStatusOfSingleNode(t *testing.T) {
 	}
 	st := n.reporter.Stats()
 	if st.Received != 2 || st.ReceivedConfirm != 2 || st.Confirmed != 2 || st.QueuesDeclared != 1 || st.Connections != 1 || st.QueueMessagesReady != 2 {
-		t.Errorf("stats %+v", st)
+		t.Errorf("stats = %+v, want 2 confirmed messages, 1 queue and 1 connection", st)
 	}
 	n.stop()
 	if err := n.reporter.Ready(); err == nil || !strings.Contains(err.Error(), "stopping") {
@@ -245,7 +245,7 @@ func TestHeartbeatZeroMeansNone(t *testing.T) {
 		t.Errorf("heartbeat(0) = %v, want less than 0", got)
 	}
 	if got := heartbeat(7); got != 7*time.Second {
-		t.Errorf("heartbeat(7) = %v", got)
+		t.Errorf("heartbeat(7) = %v, want 7s", got)
 	}
 }
 
@@ -275,12 +275,12 @@ func TestStatusAvailableBeforeClusterStarts(t *testing.T) {
 	}
 	defer n.closeCluster()
 	if f := n.reporter.OwnFigures(); f.PID == 0 {
-		t.Errorf("got %+v", f)
+		t.Errorf("node statistics = %+v, want a PID", f)
 	}
 	if len(n.Environment()) == 0 {
 		t.Error("Environment is empty")
 	}
 	if s, err := n.reporter.Status(t.Context(), 10); err != nil || s.NotReady == "" {
-		t.Errorf("got %+v, %v", s, err)
+		t.Errorf("Status = %+v, %v; want a reason for not being ready", s, err)
 	}
 }

@@ -35,7 +35,6 @@ func startWithTokens(t *testing.T) (*testNode, *oauthtest.Provider) {
 	return start(t, cfg).awaitReady(), p
 }
 
-// dialWithToken logs in with a token.
 func (r *testNode) dialWithToken(token string) (*amqp091.Connection, error) {
 	return amqp091.DialConfig("amqp://"+r.amqp+"/", amqp091.Config{SASL: []amqp091.Authentication{&amqp091.PlainAuth{Username: "", Password: token}}})
 }
@@ -119,7 +118,7 @@ func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 	must(c.UpdateSecret(token("rabbitmq.write:*/* rabbitmq.read:*/kept"), "fewer permissions"))
 	await(t, "two consumers to be cancelled", func() bool { return len(cancels) == 2 })
 	if got := <-cancels + " " + <-cancels; got != "queue stream" && got != "stream queue" {
-		t.Errorf("cancelled: %s", got)
+		t.Errorf("cancelled consumers = %s, want queue and stream", got)
 	}
 	must(errors.Join(unacked.Ack(false), ch.Publish("", "kept", false, false, amqp091.Publishing{})))
 	if _, ok := <-deliveries["kept"]; !ok || len(cancels) > 0 {
@@ -134,7 +133,7 @@ func TestRenewedTokenAppliesToRunningConsumers(t *testing.T) {
 		t.Fatal("a token for another vhost was accepted")
 	}
 	if e := <-closed; e.Reason != "NOT_ALLOWED - access to vhost '/' refused for user 'app'" {
-		t.Errorf("closed with %v", e)
+		t.Errorf("closed with %v, want NOT_ALLOWED", e)
 	}
 }
 

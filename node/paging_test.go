@@ -31,8 +31,8 @@ func publishNumbered(t *testing.T, ch *amqp091.Channel, queue string, count int)
 	}
 }
 
-// wantNumberedMessages gets the messages first to last and checks their order. It uses manual acks, because otherwise
-// a message is lost if its lane is reset, which happens when the machine stalls.
+// wantNumberedMessages gets the messages numbered first to last and checks their order. It uses manual acks,
+// because a no-ack message is lost if its lane is reset, which happens when the machine stalls.
 func wantNumberedMessages(t *testing.T, ch *amqp091.Channel, queue string, first, last int) {
 	t.Helper()
 	for i := first; i <= last; i++ {

@@ -17,7 +17,7 @@ func TestBootstrapWithPBKDF2(t *testing.T) {
 	cfg.Passwords = definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
 	n := start(t, cfg).awaitReady()
 	if u := n.broker.View().User("guest"); u.Algorithm != meta.HashPBKDF2 {
-		t.Errorf("%+v", u)
+		t.Errorf("user = %+v, want a PBKDF2 hash", u)
 	}
 	c, err := amqp091.Dial("amqp://guest:guest@" + n.amqp)
 	if err != nil {
@@ -58,6 +58,6 @@ func TestInvalidDefaultPasswordIsNotSet(t *testing.T) {
 	cfg.Passwords = definitions.Passwords{Validator: definitions.MinLength, BytesMin: 6}
 	n := start(t, cfg).awaitReady()
 	if u := n.broker.View().User("guest"); u == nil || u.PasswordHash != "" {
-		t.Errorf("%+v", u)
+		t.Errorf("user = %+v, want no password", u)
 	}
 }

@@ -20,8 +20,8 @@ import (
 type permissionRow struct {
 	methods     []string
 	variant     string
-	objects     [3]string // the objects that configure, write and read are needed for; "" for none
-	anySuffices bool      // any one of them is sufficient
+	objects     [3]string // the objects on which configure, write and read permission are needed; "" for none
+	anySuffices bool      // any one of the three permissions is sufficient
 }
 
 func readPermissionRows(t *testing.T) (rows []permissionRow) {

@@ -51,12 +51,12 @@ func TestProxyProtocolReportsClientAddress(t *testing.T) {
 		}
 		await(t, "the connection in the list", func() bool { return len(s.source.Metrics.OwnConnections()) == 1 })
 		if conns := s.source.Metrics.OwnConnections(); conns[0].PeerHost != "203.0.113.9" || conns[0].Name != "203.0.113.9:4711 -> 192.0.2.1:5672" {
-			t.Errorf("listed connections = %+v", conns)
+			t.Errorf("listed connections = %+v, want the client's address from the header", conns)
 		}
 		c.Close()
 		await(t, "the end of the connection", func() bool { return len(s.source.Metrics.OwnConnections()) == 0 })
 		if _, err := dialProxied(address, remoteProxyHeader, "guest", tlsConfig); err == nil {
-			t.Error("guest logs in from another machine")
+			t.Error("guest could log in from another machine")
 		}
 		if _, err := dialProxied(address, "", "bob", tlsConfig); err == nil {
 			t.Error("a client without a header was accepted")
@@ -79,7 +79,7 @@ func TestMissingProxyHeaderTimesOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, err := io.ReadAll(c); err != nil || len(got) > 0 {
-			t.Errorf("after %q: %q, %v", partialHeader, got, err)
+			t.Errorf("after the partial header %q: read %q, %v; want a close without data", partialHeader, got, err)
 		}
 	}
 }

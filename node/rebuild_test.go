@@ -55,7 +55,7 @@ func TestDamagedSoleReplicaIsKept(t *testing.T) {
 		ch := n.channel()
 		publish(t, ch, intactQueue, "more")
 		if got := getBody(t, ch, intactQueue); got != "the message of "+intactQueue && got != "more" {
-			t.Errorf("got %q", got)
+			t.Errorf("body = %q, want a message of the intact queue", got)
 		}
 		damaged := false
 		for _, g := range n.reporter.Stats().Groups {
@@ -138,7 +138,7 @@ func TestMetadataRebuildDoesNotWaitForRemovedNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	if restarted := start(t, damaged.cfg).awaitReady(); restarted.reporter.Stats().Rebuilds != 1 {
-		t.Errorf("%d replicas were rebuilt, want that of the metadata", restarted.reporter.Stats().Rebuilds)
+		t.Errorf("%d replicas were rebuilt, want only the metadata replica", restarted.reporter.Stats().Rebuilds)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestGroupIsOpenedOnce(t *testing.T) {
 	one.groups.Reopen(time.Now()) // as when two goroutines open the same group concurrently
 	publish(t, ch, "kept", "a message")
 	if got := getBody(t, ch, "kept"); got != "a message" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want the published message", got)
 	}
 	group := one.groups.Get(1)
 	one.groups.Close(t.Context())

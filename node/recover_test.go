@@ -44,10 +44,10 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		return len(archivedPlans) == 1 && four.reporter.Ready() == nil
 	})
 	if index := four.broker.View().Index(); index < plan.Metadata+1000 {
-		t.Errorf("a new queue could have the id of one that only lost nodes know: metadata index is %d, was %d", index, plan.Metadata)
+		t.Errorf("metadata index = %d, want at least 1000 above %d so that queue IDs are not reused", index, plan.Metadata)
 	}
 	if n := four.broker.View().Nodes(); len(n) != 1 {
-		t.Errorf("the members are %v", n)
+		t.Errorf("members = %v, want only the survivor", n)
 	}
 	emptyQueues := 0
 	ch = four.channel()
@@ -70,7 +70,7 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 		await(t, "a message routed by a restored binding", func() bool { got, ok, err := ch.Get(queue, true); return err == nil && ok && string(got.Body) == "new" })
 	}
 	if emptyQueues == 0 {
-		t.Error("no queue was in the group that is gone")
+		t.Error("no queue was in the lost group")
 	}
 
 	start(t, joinConfig(t, "new", four)).awaitReady()
@@ -94,7 +94,7 @@ func TestStartFailsAfterInterruptedRecovery(t *testing.T) {
 		t.Fatal("the stale plan was applied")
 	}
 	if _, err := build(cfg, newLog(t)); err == nil || !strings.Contains(err.Error(), "run warren recover") {
-		t.Errorf("got %v", err)
+		t.Errorf("build = %v, want the advice to run warren recover", err)
 	}
 }
 
@@ -204,7 +204,8 @@ func TestMessageConfirmedByNewNodeDuringRecoveryIsKept(t *testing.T) {
 	getBody(t, ch, "q")
 }
 
-// Older builds immediately consider a plan without lost nodes done, and write no marker to the metadata.
+// A leader of an older build treats a plan without lost nodes as finished at once, and does not record that
+// in the metadata.
 func TestFollowerFinishesRecoveryDroppedByLeader(t *testing.T) {
 	t.Parallel() // mostly waiting
 	configs := bootstrapConfigs(t, "one", "two")

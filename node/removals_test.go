@@ -30,8 +30,8 @@ func (r *removals) matches(reason string, n uint64) bool {
 	return r.Enqueued == n+1 && r.Present == 1 && r.Removed == n && maps.Equal(reasons, map[string]uint64{reason: n})
 }
 
-// removeForEveryReason declares a queue for each reason, named after it, removes two messages from it
-// for that reason and leaves one in it. It returns the names; queue_deleted is not among them.
+// removeForEveryReason declares one queue per removal reason, named after the reason. It removes two messages
+// from each queue for that reason, and leaves one. It returns the queue names, which omit queue_deleted.
 func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 	t.Helper()
 	ch := n.channel()
@@ -206,7 +206,7 @@ func TestEnqueuedStableWithAcksInFlight(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := n.removalsOf("q"); r == nil || r.Enqueued != count || r.Present+r.Reasons["acknowledged"] != count {
-			t.Fatalf("%+v, want counters for %d messages", r, count)
+			t.Fatalf("removals = %+v, want counters for %d messages", r, count)
 		}
 	}
 }

@@ -107,10 +107,10 @@ func TestLoginWithoutMajorityReportsReason(t *testing.T) {
 	c, err := amqp091.Dial("amqp://guest:guest@" + one.amqp)
 	if err == nil {
 		c.Close()
-		t.Fatal("the client has logged in")
+		t.Fatal("the login succeeded without a majority")
 	}
 	if amqpErr := (*amqp091.Error)(nil); !errors.As(err, &amqpErr) || amqpErr.Code != 541 || !strings.Contains(amqpErr.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
-		t.Errorf("got %v after %v", err, time.Since(dialedAt))
+		t.Errorf("got %v after %v, want a 541 about the missing majority within 8s", err, time.Since(dialedAt))
 	}
 }
 
@@ -126,6 +126,6 @@ func TestLoginCacheSkipsInternalUsers(t *testing.T) {
 		t.Fatal(err)
 	}
 	if code, body := httpCall(t, "GET", n.http+"/api/whoami", "guest"); code != 401 {
-		t.Errorf("the deleted user got %d %s", code, body)
+		t.Errorf("the deleted user got %d %s, want 401", code, body)
 	}
 }

@@ -127,8 +127,8 @@ func allAttempts(t *testing.T) (attempts []attempt) {
 	return attempts
 }
 
-// sendAttempt sends an attempt. The response must not name anything that the persona may not see, except what the
-// request itself named.
+// sendAttempt sends an attempt. The response must not name anything that the persona may not see, unless the
+// request named it.
 func (b *rolesFixture) sendAttempt(a attempt) response {
 	b.t.Helper()
 	method, path, body := a.method, b.expand(a.path, a.scope), b.expand(a.input, a.scope)
@@ -209,7 +209,7 @@ func filterAttempts(attempts []attempt, keep func(attempt) bool) []attempt {
 // checkInvisible checks that attempts get the same responses before and after makeObjects.
 func (b *rolesFixture) checkInvisible(attempts []attempt, makeObjects func()) {
 	attempts = filterAttempts(attempts, func(a attempt) bool {
-		// A failed link leaves the list of state/down during each attempt to reconnect.
+		// A failed link disappears from the state/down list while it tries to reconnect.
 		return !a.revealsExistence && a.path != "/api/warren/refusals" && !strings.HasSuffix(a.path, "/state/down") && a.acceptsTagOf(a.who, primaryScope())
 	})
 	before := b.sendReadOnlyAttempts(attempts)

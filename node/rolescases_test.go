@@ -8,11 +8,11 @@ type accessRule func(persona, scope) bool
 // expectation describes the result of a route or command for a role that has the tag required by
 // docs/reference/permissions.md.
 type expectation struct {
-	needs         accessRule // without it the request is refused or, if emptyIfDenied is set, has an empty response
-	shows         string     // text that is in the response exactly for the scopes that shownTo allows
-	shownTo       accessRule // nil selects needs
+	needs         accessRule // if it denies access, the request is refused or, if emptyIfDenied is set, the response is empty
+	shows         string     // text that the response must contain if and only if shownTo allows it
+	shownTo       accessRule // defaults to needs
 	input         string     // the query of a GET, the body of another method, or the arguments of a command
-	status        int        // the success status, unless it is 200 for GET and commands or 204 for other methods
+	status        int        // the status on success; defaults to 200 for GET and commands, and to 204 otherwise
 	emptyIfDenied bool
 	// revealsExistence is set if a refusal differs from the response for a missing object, as in RabbitMQ.
 	revealsExistence bool

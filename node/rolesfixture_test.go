@@ -39,12 +39,15 @@ func personas() []persona {
 // scope is the target of a request: a vhost, and the name prefixes of one or two objects in it.
 type scope struct{ vhost, firstPrefix, secondPrefix string }
 
+// The primary and secondary scopes are accessible to all personas. Restricted personas cannot access the
+// hidden scope, and no persona has permissions in the forbidden scope.
 func primaryScope() scope   { return scope{"homevh", "own1", "own1"} }
 func secondaryScope() scope { return scope{"sidevh", "own2", "own2"} }
 func hiddenScope() scope    { return scope{"homevh", "hidden", "hidden"} }
 func forbiddenScope() scope { return scope{"farvh", "far", "far"} }
 
-// The access of each role, as described in docs/reference/http-api.md and docs/reference/permissions.md.
+// The following methods model each role's access, as described in docs/reference/http-api.md and
+// docs/reference/permissions.md.
 
 func (r persona) isAdmin() bool      { return r.tag == "administrator" }
 func (r persona) isMonitor() bool    { return r.isAdmin() || r.tag == "monitoring" }
@@ -120,7 +123,6 @@ func startRolesFixture(t *testing.T) *rolesFixture {
 	return b
 }
 
-// response is a status and a body.
 type response struct {
 	status int
 	body   string
@@ -297,8 +299,8 @@ func (b *rolesFixture) snapshotState() string {
 	return strings.Join(parts, "\n")
 }
 
-// withoutVolatileFields removes from a response the fields that change over time, and the cluster's churn, which RabbitMQ
-// shows to every role.
+// withoutVolatileFields removes the response fields that change over time, and the cluster's churn counters,
+// which RabbitMQ shows to every role.
 func withoutVolatileFields(r response, a attempt) response {
 	var v any
 	if json.Unmarshal([]byte(r.body), &v) != nil {

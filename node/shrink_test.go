@@ -102,12 +102,12 @@ func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
 	}
 	laggingID.Store("")
 	if err := <-leavingNode.runErr; !errors.Is(err, membership.ErrExpelled) {
-		t.Errorf("the node exited with %v", err)
+		t.Errorf("the node exited with %v, want ErrExpelled", err)
 	}
 	close(leavingNode.runErr)
 }
 
-// A leaving node can lose its vote at any time, and the other two then need each other.
+// A leaving node can lose its vote at any time. Each of the other two nodes is then needed for a majority.
 func TestCriticalIgnoresLeavingNode(t *testing.T) {
 	t.Parallel() // mostly waiting
 	nodes := startThreeWithFailingLogFS(t)

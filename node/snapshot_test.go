@@ -33,7 +33,7 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	publishNumbered(t, n.channel(), "q", count)
 	n.takeSnapshot(1)
 	if len(n.snapshotSegments()) == 0 {
-		t.Fatal("no segment is linked")
+		t.Fatal("the snapshot has no segment files")
 	}
 	ch := n.channel()
 	for range 20 { // after the snapshot: these come from the log
@@ -45,7 +45,7 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	await(t, "the queue group to be restored", func() bool { return n.broker.Shard(1).Applied() > 0 })
 	st := n.pager.Stats()
 	if st.HotBytes > 1<<20 || st.BytesOut > 0 {
-		t.Errorf("after the start %d bytes are in memory, %d were written", st.HotBytes, st.BytesOut)
+		t.Errorf("after the start %d bytes are in memory, %d were written; want at most 1 MiB and 0", st.HotBytes, st.BytesOut)
 	}
 	ch = n.channel()
 	wantNumberedMessages(t, ch, "q", 0, 1199)
@@ -57,7 +57,7 @@ func TestRestartFromSnapshotReadsNoBodies(t *testing.T) {
 	wantNumberedMessages(t, ch, "q", 1200, count-1)
 	for range 21 {
 		if got := getBody(t, ch, "q"); got != "more" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("body = %s, want more", got)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestLaggingFollowerGetsSnapshotBodies(t *testing.T) {
 	wantNumberedMessages(t, ch, "q", 0, count-1)
 	for range 300 {
 		if got := getBody(t, ch, "q"); got != "more" {
-			t.Fatalf("got %s", got)
+			t.Fatalf("body = %s, want more", got)
 		}
 	}
 }

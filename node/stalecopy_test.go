@@ -48,7 +48,7 @@ func TestEntriesOverwrittenAfterStaleRestoreAreRecoverable(t *testing.T) {
 
 	savedDirs, _ := filepath.Glob(filepath.Join(witness.cfg.DataDir, "overwritten", "*"))
 	if len(savedDirs) != 1 {
-		t.Fatalf("files saved by the witness = %q", savedDirs)
+		t.Fatalf("files saved by the witness = %q, want one directory", savedDirs)
 	}
 	log, fatal := newLog(t), func(err error) { t.Error(err) }
 	report, err := recovery.Inspect(t.Context(), savedDirs[0], fatal, log)

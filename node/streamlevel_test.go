@@ -17,8 +17,8 @@ func (r *testNode) propose(ops ...meta.Op) {
 	}
 }
 
-// configStuckAtLevel returns the configuration of a stopped node whose definitions have the stream "s". Its cluster
-// stays at a feature level until the member "silent" is removed.
+// configStuckAtLevel returns the configuration of a stopped node whose definitions have the stream "s". Its
+// cluster stays at the given feature level until the member "silent" is removed.
 func configStuckAtLevel(t *testing.T, level int) Config {
 	cfg := singleNodeConfig(t, "one")
 	cfg.NewVHosts.QueueType, cfg.SkipUnchangedDefinitions = "stream", true

@@ -20,7 +20,6 @@ import (
 // waitTimeout is how long a test waits for any condition.
 const waitTimeout = time.Minute
 
-// await waits for a condition.
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	testwait.Poller{Interval: 10 * time.Millisecond, Timeout: waitTimeout}.For(t, what, ok)
@@ -67,7 +66,6 @@ func singleNodeConfig(t *testing.T, name string) Config {
 	return c
 }
 
-// testNode is a running node.
 type testNode struct {
 	*Node
 	t      *testing.T

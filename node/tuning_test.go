@@ -31,7 +31,7 @@ func TestTuningLimitsTriggerSnapshots(t *testing.T) {
 	}
 	n.stop()
 	if got := getBody(t, start(t, cfg).awaitReady().channel(), "a"); got != "a" {
-		t.Errorf("got %q after the restart", got)
+		t.Errorf("got %q after the restart, want a", got)
 	}
 }
 
@@ -70,11 +70,11 @@ func TestBeforeApplyHookBlocksReplay(t *testing.T) {
 	n = start(t, cfg)
 	await(t, "the hook to block the replay", func() bool { return blocked.Load() && n.broker.View().Queue("/", "q") != nil })
 	if bytes := n.broker.Shard(1).BodyBytes(); bytes != 0 {
-		t.Errorf("%d bytes of messages are applied", bytes)
+		t.Errorf("%d bytes of messages were applied while the hook blocks, want 0", bytes)
 	}
 	close(release)
 	if got := getBody(t, n.awaitReady().channel(), "q"); got != "m" {
-		t.Errorf("got %q", got)
+		t.Errorf("body = %q, want m", got)
 	}
 }
 
