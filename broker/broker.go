@@ -87,8 +87,8 @@ type Options struct {
 	Watcher Watcher
 	// AddStreamGroups is called before the cluster's first stream is created; see session.Options.
 	AddStreamGroups func(context.Context) error
-	// Absent, if set, reports whether a node is down, so that its single active consumers are replaced
-	// sooner.
+	// Absent, if set, reports whether a node has certainly stopped, so that its single active consumers are
+	// replaced sooner.
 	Absent streamactive.Absence
 }
 

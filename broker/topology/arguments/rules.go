@@ -49,7 +49,7 @@ func overflowMode(q *meta.Queue) (refuse, deadLetter bool) {
 // Limited reports whether the queue has a length limit.
 func (r Rules) Limited() bool { return r.MaxLength >= 0 || r.MaxBytes >= 0 }
 
-// DropsHead reports whether a full queue drops its oldest messages instead of rejecting new ones.
+// DropsHead reports whether a full queue drops messages from its head instead of rejecting new ones.
 func (r Rules) DropsHead() bool { return r.Limited() && !r.Refuse }
 
 // intSetting returns an effective integer setting of q, or -1 if it is not set.
