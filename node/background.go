@@ -57,7 +57,7 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
 			n.warnFailed("expiring old passwords", n.metadata.ExpireOldPasswords(ctx))
 			n.warnFailed("declaring the event exchange", n.events.Declare(ctx))
-			n.warnFailed("saving the feature level", n.cluster.RecordLevel(n.broker.View().Level()))
+			n.recordLevel()
 			n.warnFailed("placing groups", n.placer.Place(ctx, n.placementConfig()))
 			n.warnFailed("changing a group's members", n.raftMembers.Reconcile(ctx, n.placementConfig()))
 			n.warnFailed("removing a replica", n.groups.Retire(ctx))
@@ -70,6 +70,12 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 			return
 		}
 	}
+}
+
+// recordLevel saves the cluster's feature level in the data directory. An older build then refuses to start,
+// before it reaches a log entry that it cannot read.
+func (n *Node) recordLevel() {
+	n.warnFailed("saving the feature level", n.cluster.RecordLevel(n.broker.View().Level()))
 }
 
 // compareReplicasLoop compares this node's replicas with those of other nodes until ctx is done. It is

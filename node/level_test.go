@@ -2,6 +2,10 @@ package node
 
 import (
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 	"testing"
 
 	"warren/cluster/member"
@@ -29,6 +33,19 @@ func TestFeatureLevelRaisedBeforeFirstClient(t *testing.T) {
 	startWith(t, singleNodeConfig(t, "a"), func(n *Node) { n.cfg.Served = func() { levelAtStart <- n.broker.View().Level() } })
 	if got := <-levelAtStart; got != meta.LevelNewest {
 		t.Errorf("clients are admitted at feature level %d, want %d", got, meta.LevelNewest)
+	}
+}
+
+// An older build that starts on this directory must find the level, however briefly the node ran.
+func TestFeatureLevelSavedBeforeFirstClient(t *testing.T) {
+	cfg, saved := singleNodeConfig(t, "a"), make(chan string, 1)
+	cfg.Served = func() {
+		b, _ := os.ReadFile(filepath.Join(cfg.DataDir, "feature_level"))
+		saved <- string(b)
+	}
+	start(t, cfg)
+	if got := <-saved; !strings.HasPrefix(got, fmt.Sprint(meta.LevelNewest, " ")) {
+		t.Errorf("saved level = %q, want %d", got, meta.LevelNewest)
 	}
 }
 

@@ -298,6 +298,7 @@ func (n *Node) admitClients(ctx context.Context) error {
 	// Raise the level now. Otherwise a new cluster would deny its first clients features that all of its
 	// nodes support.
 	n.warnFailed("raising the feature level", n.raftMembers.RaiseLevel(ctx))
+	n.recordLevel()
 	n.warnFailed("declaring the event exchange", n.events.Prepare(ctx)) // first, because definitions may bind to it
 	if err := n.loader.Import(ctx); err != nil {
 		return err
@@ -348,6 +349,7 @@ func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.raftMembers.EndIncarnation(shutdownContext(endIncarnationTimeout))
 	n.pager.CancelWaits()
 	n.groups.Close(shutdownContext(closeTimeout))
+	n.recordLevel()
 }
 
 // shutdownContext returns a context with timeout d for a shutdown step. It is independent of the node's own
