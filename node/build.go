@@ -116,7 +116,7 @@ func (p *preparedNode) build() (*Node, error) {
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 	})
-	n.events.Broker = n.broker
+	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})
 	n.pager = n.newPager(files)
 	n.alarm.Unwritten = n.pager.Unwritten
@@ -178,7 +178,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }}
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
-	logins := &login.Operators{Backends: n.logins, Replicas: n.groups, Config: config, Starting: n.isStarting}
+	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}
 	refusals := n.audit.ShareRefusals(network)
 	n.streamDirectory = &advertise.Directory{Transport: c, Own: n.streamAddresses}
 	for _, service := range []interface{ HandlePeers() }{n.recovery, n.members, n.reporter, history, clients, flows, moves, tails, n.links, streamReports, n.streamDirectory} {

@@ -139,6 +139,13 @@ func (n *Node) metadataLedFor() time.Duration {
 	return 0
 }
 
+func (n *Node) hasMetadataLeader() (ok bool) {
+	if g := n.groups.Get(groups.Metadata); g != nil {
+		_, _, ok = g.Leader()
+	}
+	return ok
+}
+
 // fatal exits the process. Continuing after an error such as a failed fsync would violate durability
 // guarantees.
 func (n *Node) fatal(err error) {

@@ -44,12 +44,20 @@ type Replica struct {
 
 	mu          sync.Mutex
 	log         peer.GroupLog
-	state       *meta.State   // touched by Apply and Restore only
+	state       stateMachine  // touched by Apply and Restore only
 	viewChanged chan struct{} // closed and replaced with each new View
 	leaderTerm  uint64        // 0 while following
 	visibility  *visibility   // for the current term
 
 	digests digests
+}
+
+// stateMachine is a *meta.State. The interface keeps the compiler from building the State's generic tables
+// again in each package that can reach a Replica.
+type stateMachine interface {
+	Apply(index, term uint64, entry []byte) ([]meta.Result, []meta.Change, error)
+	ReportEdits(on bool)
+	View() *meta.View
 }
 
 // Options configures a Replica.

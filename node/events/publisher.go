@@ -6,13 +6,15 @@
 package events
 
 import (
+	"context"
 	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"warren/broker"
+	"warren/broker/metadata"
+	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
@@ -28,9 +30,19 @@ const (
 
 var errTooManyEvents = errors.New("events arrive faster than they can be published")
 
+// Broker is the part of the broker that a Publisher uses.
+type Broker interface {
+	View() *meta.View
+	Current(context.Context) (meta.Current, error)
+	Propose(context.Context, ...meta.Op) ([]meta.Result, error)
+	Metadata() *metadata.Replica
+	Operator() *topology.Operator
+}
+
 // Publisher publishes the events of one node. It is safe for concurrent use.
 type Publisher struct {
-	Broker  *broker.Broker
+	Broker  Broker
+	Offer   func(v *meta.View, x *meta.Exchange, c mq.Content, flags uint8) error // routes an event
 	Config  func() *settings.Config
 	Started time.Time // distinguishes the connections of this process from those of earlier ones
 	Log     *slog.Logger
@@ -129,5 +141,5 @@ func (p *Publisher) route(event mq.Content) error {
 	if x == nil {
 		return nil // its vhost was deleted
 	}
-	return p.Broker.Forwarder.Offer(v, x, event, queue.Persistent)
+	return p.Offer(v, x, event, queue.Persistent)
 }

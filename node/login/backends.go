@@ -13,18 +13,24 @@ import (
 	"warren/auth/ldap"
 	"warren/auth/oauth"
 	"warren/auth/web"
-	"warren/broker"
 	"warren/fsm/meta"
 	"warren/mq"
 	"warren/node/settings"
 )
 
-// internalBackend is the backend for the users stored in the cluster's metadata.
-type internalBackend struct{ *broker.Broker }
+// Users authenticates the users that are stored in the cluster's metadata.
+type Users interface {
+	Login(context.Context, mq.Credentials) (mq.User, error)
+	LoopbackUsers() []string
+	View() *meta.View
+}
+
+// internalBackend is the backend for Users.
+type internalBackend struct{ Users }
 
 // Authorize returns the internal user with the same name.
 func (i internalBackend) Authorize(ctx context.Context, user mq.User, c mq.Credentials) (mq.User, error) {
-	return i.Broker.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
+	return i.Login(ctx, mq.Credentials{Mechanism: "EXTERNAL", User: user.Name, Loopback: c.Loopback})
 }
 
 // LimitedUsers implements auth.Restrictions.
@@ -116,5 +122,5 @@ func (bs *Backends) Close() {
 	}
 }
 
-// Attach sets the broker of the internal backend. It must be called before the first login.
-func (bs *Backends) Attach(b *broker.Broker) { bs.internal.Broker = b }
+// Attach sets the users of the internal backend. It must be called before the first login.
+func (bs *Backends) Attach(users Users) { bs.internal.Users = users }

@@ -8,7 +8,6 @@ import (
 	"warren/auth/oauth"
 	"warren/management/api"
 	"warren/mq"
-	"warren/node/groups"
 	"warren/node/preload"
 	"warren/node/settings"
 )
@@ -16,9 +15,10 @@ import (
 // Operators authenticates the users of the HTTP port.
 type Operators struct {
 	Backends *Backends
-	Replicas *groups.Replicas
 	Config   func() *settings.Config
 	Starting func() bool // true until the node serves clients or stops
+
+	HasMetadataLeader func() bool
 }
 
 // Login verifies a user name and password.
@@ -30,10 +30,8 @@ func (o *Operators) Login(ctx context.Context, c mq.Credentials) (mq.User, error
 	// Refuse logins while the definitions are being imported, because a user may exist without its topic
 	// permissions, or an exchange without its bindings. The exception is a node without a metadata leader:
 	// the import cannot proceed then, and operators must be able to log in to find out why.
-	if g := o.Replicas.Get(groups.Metadata); g != nil && o.Importing() {
-		if _, _, hasLeader := g.Leader(); hasLeader {
-			return mq.User{}, mq.Errorf(mq.InternalError, preload.NotLoaded)
-		}
+	if o.Importing() && o.HasMetadataLeader() {
+		return mq.User{}, mq.Errorf(mq.InternalError, preload.NotLoaded)
 	}
 	user, err := o.Backends.Login(ctx, c)
 	if err == nil && (user.Rights != nil || user.Hash == "") {

@@ -9,12 +9,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	"warren/broker"
+	"warren/broker/metadata"
+	"warren/broker/topology"
 	"warren/cluster/await"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/definitions"
-	"warren/node/groups"
+	"warren/mq"
 	"warren/node/logging"
 	"warren/node/settings"
 )
@@ -40,12 +41,29 @@ const (
 
 var errNoLevel = errors.New("streams need a feature level, which requires all nodes to be running")
 
+// Broker is the part of the broker that a Loader uses.
+type Broker interface {
+	View() *meta.View
+	Current(context.Context) (meta.Current, error)
+	Leader(mq.GroupID) (node mq.NodeID, term uint64, ok bool)
+	Metadata() *metadata.Replica
+	Operator() *topology.Operator
+}
+
+// Replicas is the part of the node's Raft groups that a Loader uses.
+type Replicas interface {
+	ShouldInitialize(meta.Current) (bool, error)
+	ClusterID() string
+	Layout(groups int) [][]mq.NodeID
+	Propose(context.Context, ...meta.Op) error
+}
+
 // Loader writes the configured initial contents to the metadata: the bootstrap entry and the definitions.
 type Loader struct {
 	Target   definitions.Cluster
-	Broker   *broker.Broker
-	Replicas *groups.Replicas
-	Members  *groups.Members
+	Broker   Broker
+	Replicas Replicas
+	Members  interface{ RaiseLevel(context.Context) error }
 	Config   func() *settings.Config
 	Log      *slog.Logger
 

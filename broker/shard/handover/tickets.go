@@ -16,7 +16,7 @@ import (
 // removed only when the queue has the message, the queue is deleted, or a committed entry has ended the
 // handover. No later leader needs to deliver the message after that.
 type ticketIndex struct {
-	open cow.Set[openTicket]
+	open cow.SetField[openTicket]
 	edit cow.Edit // the set is never copied
 }
 
@@ -26,7 +26,7 @@ type openTicket struct {
 }
 
 func newTicketIndex() *ticketIndex {
-	return &ticketIndex{open: cow.NewSet(func(a, b openTicket) int {
+	return &ticketIndex{open: cow.NewSetField(func(a, b openTicket) int {
 		return cmp.Or(cmp.Compare(a.queue, b.queue), cmp.Compare(b.ticket, a.ticket)) // the highest ticket first
 	})}
 }
@@ -34,20 +34,20 @@ func newTicketIndex() *ticketIndex {
 func (l *ticketIndex) add(t queue.Ticket, queues []mq.QueueID) {
 	for _, id := range queues {
 		if t != 0 {
-			l.open.Put(&l.edit, openTicket{id, t})
+			cow.Of(&l.open).Put(&l.edit, openTicket{id, t})
 		}
 	}
 }
 
 func (l *ticketIndex) remove(t queue.Ticket, queues []mq.QueueID) {
 	for _, id := range queues {
-		l.open.Delete(&l.edit, openTicket{id, t})
+		cow.Of(&l.open).Delete(&l.edit, openTicket{id, t})
 	}
 }
 
 // previousOpen returns the highest open ticket of a queue that is below t, or 0.
 func (l *ticketIndex) previousOpen(id mq.QueueID, t queue.Ticket) queue.Ticket {
-	for d := range l.open.From(openTicket{id, t - 1}) {
+	for d := range cow.Of(&l.open).From(openTicket{id, t - 1}) {
 		if d.queue == id {
 			return d.ticket
 		}
