@@ -6,7 +6,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/amqp"
@@ -14,6 +13,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/mq/fieldtable"
@@ -325,5 +325,5 @@ func TestTLSListener(t *testing.T) {
 // withFakeClock runs f with synctest. Its connections must use pipes instead of sockets.
 func withFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, f)
+	simtime.Test(t, f)
 }

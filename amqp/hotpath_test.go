@@ -10,6 +10,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/frontend"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -204,7 +205,7 @@ func TestDeliverAndAckAllocs(t *testing.T) {
 }
 
 func TestBuffersIncludesUnwrittenDeliveries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newHarness(t)
 		allocated := func() int { n, _ := h.conn.Buffers(); return n }
 		before := allocated()

@@ -3,12 +3,12 @@ package amqp_test
 import (
 	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/amqp/amqptest"
 	"warren/amqp/wire"
 	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -43,7 +43,7 @@ func TestDeliveriesOverLimitRequeuedAsUnsent(t *testing.T) {
 }
 
 func TestStalledChannelRequeuesParkedDeliveries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := newLimitedClient(t, b, 1)
 		c.Declare(1, "q")

@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -45,7 +45,7 @@ func (c *countingBackend) callsDuring(f func()) int {
 }
 
 func TestCacheHitsAndExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := &countingBackend{}
 		c := NewCache(Step{"b", b, b}, time.Minute, false)
 		login := func(user, password, address string) mq.Rights {
@@ -111,7 +111,7 @@ func TestCacheRefusalsOption(t *testing.T) {
 }
 
 func TestCacheEntryExpiresWithLogin(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := &countingBackend{expires: time.Now().Add(time.Second)}
 		c := NewCache(Step{"b", b, b}, time.Minute, false)
 		login := func() { c.Login(t.Context(), mq.Credentials{User: "ann"}) }

@@ -4,9 +4,9 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -96,7 +96,7 @@ func (hangingBackend) Login(ctx context.Context, _ mq.Credentials) (mq.User, err
 }
 
 func TestHangingBackendDoesNotStarveOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		b := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "b"}

@@ -7,14 +7,14 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
 func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		backend := &fakeBackend{users: map[string]string{"ann": "a", "bob": "b"}, tag: "red"}
 		g := NewGuard(Chain{{"red", backend, backend}})
 		timedLogin := func(address, user, password string) (time.Duration, error) {
@@ -51,7 +51,7 @@ func TestGuardThrottlesPerUserAndAddress(t *testing.T) {
 }
 
 func TestGuardFailuresExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		backend := &fakeBackend{users: map[string]string{"ann": "a"}, tag: "red"}
 		g := NewGuard(Chain{{"red", backend, backend}})
 		failLogins := func(times int) time.Duration {
@@ -74,7 +74,7 @@ func TestGuardFailuresExpire(t *testing.T) {
 }
 
 func TestGuardIgnoresBackendOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		downBackend, otherBackend := &fakeBackend{err: errors.New("connection refused"), users: map[string]string{"ann": "a"}}, &fakeBackend{tag: "red"}
 		g := NewGuard(Chain{{"down", downBackend, downBackend}, {"red", otherBackend, otherBackend}})
 		ann := mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "a"}
@@ -92,7 +92,7 @@ func TestGuardIgnoresBackendOutage(t *testing.T) {
 }
 
 func TestGuardDoesNotThrottleTokens(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const expiredToken, validToken = "eyJhbGciOiJSUzI1NiJ9.e30.YQ", "eyJhbGciOiJSUzI1NiJ9.e30.Yg"
 		backend := &fakeBackend{users: map[string]string{"app": validToken}, tag: "red"}
 		g := NewGuard(Chain{{"red", backend, backend}})
@@ -107,7 +107,7 @@ func TestGuardDoesNotThrottleTokens(t *testing.T) {
 }
 
 func TestGuardSerializesConcurrentAttempts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		backend := &refusingBackend{}
 		g := NewGuard(Chain{{"red", backend, backend}})
 		var wg sync.WaitGroup

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -40,7 +40,7 @@ func TestFoldName(t *testing.T) {
 }
 
 func TestGuardCountsFailuresAcrossSpellings(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		backend := &fakeBackend{users: map[string]string{"ann": "a", "Ann": "known"}, tag: "red"}
 		g := NewGuard(Chain{{"red", backend, backend}})
 		timedLogin := func(user, password string) time.Duration {

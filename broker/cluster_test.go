@@ -12,7 +12,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
@@ -20,6 +19,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/buffer"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/storage/segment"
 	"warren/storage/vfs"
@@ -571,7 +571,7 @@ func (h *testCluster) reconnect(a, b *testNode) {
 // runSimulated runs a test in simulated time, so that timeouts do not depend on the machine's load.
 func runSimulated(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		t.Cleanup(func() { time.Sleep(2 * peer.ChangeWait) }) // let abandoned calls time out
 		f(t)
 	})

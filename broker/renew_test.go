@@ -3,10 +3,10 @@ package broker
 import (
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -30,7 +30,7 @@ func (k *fakeToken) Until() time.Time            { return k.until }
 const expiredReason = "CONNECTION_FORCED - the credentials of user 'someone' have expired"
 
 func TestRenewReplacesRightsAndExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		var client closeRecorder
 		login := func(exchange string) mq.User {
@@ -67,7 +67,7 @@ func TestRenewReplacesRightsAndExpiry(t *testing.T) {
 }
 
 func TestRefusedConnectionHasNoExpiry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		h := newCluster(t, 1, 1)
 		h.setLimit(t, meta.VHostLimitsSetting("/"), `{"max-connections":0}`)
 		var client closeRecorder

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"net"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -148,7 +148,7 @@ func TestPanicEndsOnlyItsConnection(t *testing.T) {
 }
 
 func TestHeartbeatTimeoutWithoutInterval(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := newClient(t, frontendtest.Pipe(t, frontendtest.New(), frontend.Config{}, lineProtocol{})).loginAndOpen().mustRun("heartbeats")
 		time.Sleep(900 * time.Millisecond)
 		c.mustRun("publish x")

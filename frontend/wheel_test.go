@@ -4,10 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestTimerWheelAccuracy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var w timerWheel
 		var entries []*wheelEntry
 		callCounts := make([]int, 100)

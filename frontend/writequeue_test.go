@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -34,7 +35,7 @@ type textQueue struct {
 }
 
 func withTextQueue(t *testing.T, k Keepalive, test func(*testing.T, *textQueue, chan<- struct{})) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, client := net.Pipe()
 		s, tick := New(nil, Config{}, slog.New(slog.DiscardHandler)), make(chan struct{})
 		c := newConn(t.Context(), s, s.config.Load(), server, "text", time.Time{})

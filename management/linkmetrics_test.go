@@ -6,16 +6,16 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/link"
 	"warren/management/managementtest"
 )
 
 func TestLinkMetrics(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := managementtest.SampleNode()
 		n.Bootstrap()
 		n.Links.All = []api.LinkStatus{

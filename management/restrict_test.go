@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -126,7 +126,7 @@ func TestPasswordLoginDisabled(t *testing.T) {
 
 func TestSessionTimeoutEndsActiveSession(t *testing.T) {
 	for _, external := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			b := newBrowser(t)
 			if b.node.ExternalAuth = external; external {
 				b.node.Tokens = map[string]mq.User{"guest": {Name: "guest", Tags: []string{"administrator"}}}

@@ -6,10 +6,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/definitions"
 	"warren/management/managementtest"
 	"warren/mq"
@@ -136,7 +136,7 @@ func TestSessionBoundToBackend(t *testing.T) {
 }
 
 func TestSessionExtendedByUse(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := newBrowser(t)
 		b.login("watch")
 		for range 4 {

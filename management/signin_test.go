@@ -5,9 +5,9 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -52,7 +52,7 @@ func (p *fakeProvider) Renew(_ context.Context, renewal string) (token, next str
 }
 
 func TestSessionTokenRenewal(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := newBrowser(t)
 		b.node.Tokens = map[string]mq.User{}
 		p := &fakeProvider{tokens: b.node.Tokens}

@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,15 +14,9 @@ import (
 	"time"
 
 	"warren/amqp/wire"
+	"warren/internal/simtime"
 	"warren/mq"
 )
-
-// TestMain uses one thread, because the race detector of Go 1.26 aborts when two threads use the timers of a
-// synctest bubble at once.
-func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
 
 // fakeServer is a server that a test scripts frame by frame.
 type fakeServer struct {
@@ -65,7 +58,7 @@ func withConn(t *testing.T, test func(*testing.T, *fakeServer, *Conn, *Channel))
 }
 
 func withConnMemory(t *testing.T, memory Memory, test func(*testing.T, *fakeServer, *Conn, *Channel)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		clientEnd, serverEnd := net.Pipe()
 		defer serverEnd.Close()
 		server := &fakeServer{t, serverEnd, wire.NewReader(serverEnd, 0)}

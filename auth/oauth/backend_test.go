@@ -23,6 +23,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"warren/auth/oauth/oauthtest"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -132,7 +133,7 @@ func manyScopes() (scopes []string) {
 }
 
 func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := oauthtest.New(issuer)
 		b := newBackend(t, p)
 		oldKeyToken := p.Token(nil)
@@ -156,7 +157,7 @@ func TestUnknownKeyRefreshIsRateLimited(t *testing.T) {
 }
 
 func TestCachedKeysUsedWhileProviderIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := oauthtest.New(issuer)
 		b := newBackend(t, p)
 		if _, err := login(t, b, p.Token(nil)); err != nil {

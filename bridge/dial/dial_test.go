@@ -11,13 +11,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 
 	"warren/amqp"
 	"warren/amqp/amqptest"
 	"warren/bridge/uri"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -75,7 +75,7 @@ func (hangingNetwork) Dial(ctx context.Context, _ string) (net.Conn, error) {
 }
 
 func TestDialContextTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		d := newDialer(Rules{})
 		d.Network = hangingNetwork{}
 		_, err := d.DialContext(context.Background(), "tcp", "192.0.2.1:15672")

@@ -16,8 +16,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 type object = linktest.Object
 
 // federate federates the exchanges or queues that are named x or q.

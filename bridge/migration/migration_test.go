@@ -18,8 +18,6 @@ import (
 
 const password = "s3cr3t/@#word"
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 // brokerPair is a migration between two simulated clusters. rabbit stands in for RabbitMQ, and warren runs
 // the migration.
 type brokerPair struct {

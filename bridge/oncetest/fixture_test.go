@@ -18,8 +18,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 func check(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {

@@ -4,7 +4,8 @@ import (
 	"errors"
 	"slices"
 	"testing"
-	"testing/synctest"
+
+	"warren/internal/simtime"
 )
 
 // RabbitMQ 4.3 ignores if-empty for a classic queue on a stopped node, and deletes it with its messages.
@@ -18,7 +19,7 @@ func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 		"queue 'q' in vhost '/' has crashed and failed to restart":                  false,
 		"queue 'a long name' in vhost '/' process is st...":                         false,
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			p, c := newFakeBroker(t, "4.3.0")
 			defer c.Close()
 			p.withLock(func() { p.notFoundText = text })
@@ -35,7 +36,7 @@ func TestDeleteEmptyUnavailableQueue(t *testing.T) {
 }
 
 func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p, c := newFakeBroker(t, "4.3.0")
 		defer c.Close()
 		p.withLock(func() { p.queueLength, p.noConsumers = 1, true })
@@ -48,7 +49,7 @@ func TestDeleteEmptyKeepsNonEmptyRabbitMQQueue(t *testing.T) {
 // RabbitMQ 4.3 ignores if-empty for a stream, and a stream's message count can be several seconds old.
 func TestDeleteEmptyKeepsRabbitMQStream(t *testing.T) {
 	for stream, want := range map[bool]error{true: ErrUnconditional, false: nil} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			p, c := newFakeBroker(t, "4.3.0")
 			defer c.Close()
 			p.withLock(func() { p.isStream, p.noConsumers = stream, true })

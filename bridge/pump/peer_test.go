@@ -16,6 +16,7 @@ import (
 	"warren/amqp/wire"
 	"warren/bridge"
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -190,7 +191,7 @@ func (f *fixture) Report(update func(*bridge.Progress)) {
 
 // withFixture runs a test in a synctest bubble. configure runs inside it, because it may create a channel.
 func withFixture(t *testing.T, version string, configure func(*Config), test func(f *fixture), properties ...mq.Field) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		f, ends := &fixture{t: t, cancel: cancel, result: make(chan error, 1)}, &Ends{}
 		f.source, ends.Source = newFakeBroker(t, version, properties...)

@@ -2,14 +2,14 @@ package pump
 
 import (
 	"testing"
-	"testing/synctest"
 
 	"warren/amqp/wire"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
 func TestPollWithoutIdentitiesDisablesDedup(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		level11 := mq.Field{Key: "capabilities", Value: mq.Table{{Key: wire.LinkCapability, Value: true}}}
 		ends := &Ends{}
 		defer ends.Close()

@@ -2,7 +2,6 @@ package pump
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,12 +13,6 @@ import (
 	"warren/mq"
 	"warren/mq/format"
 )
-
-// The race detector of Go 1.26 aborts when two threads use the timers of a synctest bubble at once.
-func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
 
 func TestAcksOnlyConfirmedPrefix(t *testing.T) {
 	withPump(t, Config{}, func(f *fixture) {

@@ -14,8 +14,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 type object = linktest.Object
 
 // localShovel returns the definition of a shovel within one cluster.

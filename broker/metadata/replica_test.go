@@ -14,6 +14,7 @@ import (
 	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -103,7 +104,7 @@ func (m *Replica) commitNext(t *testing.T, log *manualLog, index uint64) int {
 }
 
 func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 7, 1)
@@ -122,7 +123,7 @@ func TestProposalsBatchedWhileEntryInFlight(t *testing.T) {
 }
 
 func TestProposalsContinueAfterFailedEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
@@ -138,7 +139,7 @@ func TestProposalsContinueAfterFailedEntry(t *testing.T) {
 }
 
 func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 2, 1)
@@ -160,7 +161,7 @@ func TestQueuedProposalsFailOnLeadershipLoss(t *testing.T) {
 }
 
 func TestBatchSplitAtOpsMax(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		m.submitProposals(lane, 1, 1)
 		m.submitProposals(lane, 5, meta.OpsMax/2)
@@ -174,7 +175,7 @@ func TestBatchSplitAtOpsMax(t *testing.T) {
 
 // Concurrent declarations with long arguments must not produce an entry that is too large for a frame.
 func TestBatchSplitAtSizeLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m, log, lane := newTestLeader(t)
 		const count, valueBytes = 100, 100 << 10
 		for i := range count {

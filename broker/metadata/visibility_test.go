@@ -3,10 +3,10 @@ package metadata
 import (
 	"log/slog"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -18,7 +18,7 @@ func (*pairLane) Peers() []mq.NodeID { return []mq.NodeID{"b"} }
 // A reconnected node with a large backlog reports its progress repeatedly. Changes must not wait for it again
 // until it has caught up.
 func TestLaggingNodeExcludedUntilCaughtUp(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		v := newVisibility(&pairLane{}, meta.New().View(), slog.New(slog.DiscardHandler))
 		defer v.close()
 		timeUntilVisible := func(index uint64) time.Duration {

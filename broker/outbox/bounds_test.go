@@ -12,6 +12,7 @@ import (
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -59,7 +60,7 @@ func fillOutbox(t *testing.T, b *Sender, w Waiter) {
 }
 
 func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const limit = 9 << 20
 		b := New(mq.LocalGroup(1), Origin{1, 1}, &peertest.Counting{}, noParts)
 		b.setAccount(budget.NewAccount(limit))
@@ -72,7 +73,7 @@ func TestLocalGroupOutboxLimitAllowsForGrowth(t *testing.T) {
 }
 
 func TestOutboxesShareOneAccount(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const limit, groups = 1 << 20, 10
 		account := budget.NewAccount(limit)
 		var senders []*Sender
@@ -106,7 +107,7 @@ func (h *holdCounter) BeginHold(string) { h.holdsBegun++ }
 func (h *holdCounter) EndHold()         { h.holdsEnded++ }
 
 func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b, h := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), &holdCounter{confirmRecorder: newConfirmRecorder()}
 		defer b.End(mq.Gone)
 		for tag := range uint64(3) {
@@ -129,7 +130,7 @@ func TestUnconfirmedMessagesAreHeldAndReported(t *testing.T) {
 }
 
 func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
 		defer b.End(mq.Gone)
 		for _, w := range []Waiter{{Confirm: acks, Tag: 1, Unconfirmed: true}, {Confirm: acks, Tag: 2, NoDeadline: true}} {
@@ -148,7 +149,7 @@ func TestFinishUnconfirmedRejectsOnlyUnconfirmed(t *testing.T) {
 func TestAwaitIgnoresLaterMessages(t *testing.T) {
 	for name, wait := range map[string]func(*Sender, context.Context) error{"AwaitResults": (*Sender).AwaitResults, "AwaitPublishes": (*Sender).AwaitPublishes} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 				defer b.End(mq.Gone)
 				b.limits.batchBytes = 1

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -88,7 +88,7 @@ func TestUnsentMessagesTimeOut(t *testing.T) {
 }
 
 func TestEnqueueOnFullOutboxTimesOut(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b, acks := New(1, Origin{1, 1}, &peertest.Counting{}, noParts), newConfirmRecorder()
 		m := &Message{Queues: []mq.QueueID{1}, Content: mq.NewContent("", "q", nil, outboxBytes)}
 		m.Content = append(m.Content, make([]byte, outboxBytes)...)

@@ -2,12 +2,12 @@ package outbox
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer/peertest"
 	"warren/fsm/queue"
 	"warren/internal/pipeline"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -24,7 +24,7 @@ func TestBatchesInFlightDependOnLoadAndLatency(t *testing.T) {
 		{mq.LocalGroup(1), []time.Duration{0}, baseBatchesInFlight},
 		{mq.LocalGroup(1), []time.Duration{pipeline.Slow}, baseBatchesInFlight},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			lane := &peertest.Counting{}
 			b := New(c.group, Origin{1, 1}, lane, noParts)
 			b.Lead("node", 1)

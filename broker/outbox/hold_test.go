@@ -6,11 +6,12 @@ import (
 	"testing/synctest"
 
 	"warren/broker/peer/peertest"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
 func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		send := func(q mq.QueueID) <-chan error {
 			done := make(chan error, 1)
@@ -56,7 +57,7 @@ func TestHoldBlocksTrafficUntilQueueLeft(t *testing.T) {
 }
 
 func TestReleaseSendsHeldSettlements(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := New(1, Origin{1, 1}, &peertest.Counting{}, noParts)
 		if err := b.Hold(t.Context(), 7, 1); err != nil {
 			t.Fatal(err)
@@ -71,7 +72,7 @@ func TestReleaseSendsHeldSettlements(t *testing.T) {
 }
 
 func TestHeldSettlementOutcomeOnForgetOrEnd(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			end  func(b *Sender)
 			want mq.Outcome

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/broker/peer/peertest"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -17,7 +18,7 @@ func (silentLane) Send(mq.NodeID, []byte) bool { return true }
 func TestSettlePacingTimesOut(t *testing.T) {
 	const n = 2 * maxReturnsPerFrame
 	for verdict, perStep := range map[mq.Verdict]int{mq.Discard: maxRangeLength, mq.Requeue: maxReturnsPerFrame, mq.Ack: n} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			h := newHome(silentLane{}, Rules{})
 			h.Begin(1, 1)
 			h.peers.SetLeader(1, "node", 1)

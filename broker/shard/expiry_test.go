@@ -2,12 +2,13 @@ package shard
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestExpiryProceedsInBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const queues, messagesPerQueue = 48, expiryBatchMax / 16
 		log, _ := newFilledLeader(t, queues, messagesPerQueue, time.Now().Add(time.Minute).UnixMilli(), nil)
 		s := log.shard

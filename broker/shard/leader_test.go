@@ -4,13 +4,13 @@ import (
 	"log/slog"
 	"maps"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
 	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -34,7 +34,7 @@ func newSingleNodeLeader(t *testing.T) *Replica {
 }
 
 func TestTimerOfEarlierTermDoesNotFire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s, fired := newSingleNodeLeader(t), map[uint64]bool{}
 		arm := func(l *leader) { l.after(time.Millisecond, func() { fired[l.term] = true }) }
 		s.withLeader(arm)

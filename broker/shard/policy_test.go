@@ -10,6 +10,7 @@ import (
 	"warren/broker/peer/peertest"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -28,7 +29,7 @@ func (h *racingHost) Leased(context.Context) (meta.Current, error) {
 }
 
 func TestConfirmationDoesNotRestoreClearedPolicy(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		state, host := meta.New(), &racingHost{}
 		apply := func(op meta.Op) *meta.Queue {
 			if _, _, err := state.Apply(state.View().Index()+1, 1, meta.AppendEntry(nil, 1, 0, op)); err != nil {

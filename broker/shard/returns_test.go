@@ -13,6 +13,7 @@ import (
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/costtest"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -100,7 +101,7 @@ func returnAllMessages(t *testing.T, n int, arguments mq.Table) (log *returnCoun
 }
 
 func TestReturnsSplitAcrossEntries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		log, q := returnAllMessages(t, 2*returnsBatchMax+1, args("x-queue-type", "quorum", "x-delivery-limit", int64(5)))
 		log.shard.withLeader(func(*leader) {
 			if log.maxReturns != returnsBatchMax || q.dispatcher.Unacked() != 0 {
@@ -111,7 +112,7 @@ func TestReturnsSplitAcrossEntries(t *testing.T) {
 }
 
 func TestDueRetriesReleasedInBatches(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const n, delay = 2*returnsBatchMax + 1, time.Minute
 		log, q := returnAllMessages(t, n, args("x-queue-type", "quorum", "x-delayed-retry-type", "all", "x-delayed-retry-min", delay.Milliseconds()))
 		s := log.shard

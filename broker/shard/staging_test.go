@@ -4,12 +4,12 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
 	"warren/fsm/queue"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -23,7 +23,7 @@ func TestStagingLimitSerializesFollowers(t *testing.T) {
 	}
 	for name, wait := range map[string]time.Duration{"first message completes": stagingTurnDuration / 2, "first message is abandoned": stagingTurnDuration} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				o := Options{Budget: budget.New(1 << 30), Staging: budget.NewAccount(1000), Log: slog.New(slog.DiscardHandler)}
 				a, b, began := New(1, o), New(2, o), time.Now()
 				apply(a, 1, first)

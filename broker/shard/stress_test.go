@@ -11,12 +11,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
 	snapformat "warren/broker/shard/snapshot"
 	"warren/fsm/queue"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/mq"
 	"warren/storage/segment"
@@ -570,7 +570,7 @@ func (n *stressNode) verifyAndClose() {
 func TestNoLossUnderMemoryPressureAndDiskFaults(t *testing.T) {
 	for seed := range uint64(8) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { runStress(t, seed) })
+			simtime.Test(t, func(t *testing.T) { runStress(t, seed) })
 		})
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -75,7 +76,7 @@ func (o *busyOperator) startDeclare(ctx context.Context) <-chan error {
 }
 
 func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := newFixture(t)
 		o := newBusyOperator(f)
 		ctx, cancel := context.WithCancel(t.Context())
@@ -96,7 +97,7 @@ func TestCanceledImportDoesNotFailSharedBatch(t *testing.T) {
 }
 
 func TestQueuedDeclarationHonorsDeadline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		o := newBusyOperator(newFixture(t))
 		defer close(o.catalog.unblock)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)

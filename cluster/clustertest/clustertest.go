@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 )
 
@@ -69,7 +69,7 @@ func Pause(d time.Duration) { <-time.After(d) }
 // RunWithFakeClock runs a test with a fake clock.
 func RunWithFakeClock(t *testing.T, f func(t *testing.T)) {
 	t.Helper()
-	synctest.Test(t, f)
+	simtime.Test(t, f)
 }
 
 // Err is an arbitrary error.

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 
 	"warren/cluster/clustertest"
+	"warren/internal/simtime"
 )
 
 // slowHandler blocks in Frame until resume is closed.
@@ -22,7 +23,7 @@ func (h *slowHandler) Frame(string, []byte) {
 }
 
 func TestBacklogDoesNotCloseLane(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const frames = 200
 		h, ls := &slowHandler{resume: make(chan struct{})}, New("a", clustertest.Log(t), nil)
 		ls.Handler = h

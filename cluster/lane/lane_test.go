@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/cluster/clustertest"
+	"warren/internal/simtime"
 )
 
 // stateHandler is a Handler that records the state of its one peer: 0 initially, 1 up, 2 down.
@@ -34,7 +35,7 @@ func TestSilentPeerTimesOut(t *testing.T) {
 		{"an older build, silent", 0, 0, 2 * time.Second, 3 * time.Second},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				local, remote := net.Pipe()
 				go io.Copy(io.Discard, remote)
 				conns := make(chan net.Conn, 1)
@@ -93,7 +94,7 @@ func TestReadAfterLongPauseFails(t *testing.T) {
 		pause time.Duration
 		want  error
 	}{{limit / 2, nil}, {2 * limit, errPaused}} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			r := &timeoutReader{conn: pausedConn{pause: c.pause}, silenceMax: func() time.Duration { return limit }}
 			if n, err := r.Read(make([]byte, 10)); err != c.want || n > 0 != (c.want == nil) {
 				t.Errorf("after %s: %d bytes, %v", c.pause, n, err)
@@ -121,7 +122,7 @@ func TestDisconnectedForIncludesPeerDelay(t *testing.T) {
 		{"silent on both sides", "a", errSilent, 0},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				local, remote := net.Pipe()
 				defer remote.Close()
 				dialed := make(chan net.Conn, 1)

@@ -3,12 +3,12 @@ package raftgroup
 import (
 	"reflect"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"warren/internal/buffer"
+	"warren/internal/simtime"
 )
 
 // batchRecorder is a Machine that records batch sizes, and returns each entry's index as its result.
@@ -26,7 +26,7 @@ func (m *batchRecorder) Apply(batch []Entry) (results []any) {
 }
 
 func TestApplySinglyWhileHookBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m := &batchRecorder{}
 		f := &fsm{machine: m, onApplied: func(int, *raft.Log) {}, memoryOf: func(*raft.Log) *buffer.Shared { return nil }}
 		f.beforeApply = func() {

@@ -10,12 +10,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/cluster/await"
 	"warren/cluster/clustertest"
 	"warren/cluster/port"
+	"warren/internal/simtime"
 )
 
 // fakePeers simulates the target node b, and the possible relays c and d.
@@ -100,7 +100,7 @@ func TestDialPrefersDirectPath(t *testing.T) {
 		{"broken path", time.Hour, 0, "c"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				f := newFakePeers(t)
 				f.acceptDelay, f.helloDelay = c.acceptDelay, c.helloDelay
 				begin := time.Now()
@@ -116,7 +116,7 @@ func TestDialPrefersDirectPath(t *testing.T) {
 
 func TestRelayBackoffWhenPeerDown(t *testing.T) {
 	for _, refuses := range []bool{true, false} {
-		synctest.Test(t, func(t *testing.T) { checkRelayBackoff(t, refuses) })
+		simtime.Test(t, func(t *testing.T) { checkRelayBackoff(t, refuses) })
 	}
 }
 
@@ -154,7 +154,7 @@ func TestRelayCandidatesMustBeDirectlyReachable(t *testing.T) {
 }
 
 func TestHoldTimeDoublesOnFlapping(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
 		var holdTimes []time.Duration
 		for range 5 {
@@ -187,7 +187,7 @@ func TestHoldTimeDoublesOnFlapping(t *testing.T) {
 }
 
 func TestLaneLostClosesConnections(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := newFakePeers(t)
 		f.dialsHang.Store(true)
 		lane, call := f.mustDial(port.RoleLane), f.mustDial(port.RoleCall)

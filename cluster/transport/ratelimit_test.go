@@ -5,12 +5,13 @@ import (
 	"errors"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestLimiterRate(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := &Limiter{BytesPerSecond: 1 << 20}
 		begin := time.Now()
 		for range 32 {

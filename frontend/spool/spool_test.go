@@ -10,11 +10,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/internal/blockfile"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 )
 
 const accountBytes = 1 << 20
@@ -63,7 +63,7 @@ func flushAll(c *Conn) (err error) {
 }
 
 func TestSpooledOutputPreservesOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "spool")
 		s, outputs := startSpool(t, path), map[net.Conn][]byte{}
 		for i := range 5 {
@@ -92,7 +92,7 @@ func TestSpooledOutputPreservesOrder(t *testing.T) {
 }
 
 func TestNothingIsSpooledWithoutPressure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := startSpool(t, filepath.Join(t.TempDir(), "spool"))
 		server, _ := connect(t, s)
 		go func() { _ = writeInPieces(server, make([]byte, accountBytes/2), 1000) }()
@@ -104,7 +104,7 @@ func TestNothingIsSpooledWithoutPressure(t *testing.T) {
 }
 
 func TestWriteFallsBackToSocketOnDiskFailure(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, client := connect(t, startSpool(t, filepath.Join(t.TempDir(), "missing", "spool")))
 		want := randomBytes(1, accountBytes)
 		go func() { _ = errors.Join(writeInPieces(server, want, 100_000), server.Close()) }()
@@ -116,7 +116,7 @@ func TestWriteFallsBackToSocketOnDiskFailure(t *testing.T) {
 }
 
 func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, _ := connect(t, startSpool(t, filepath.Join(t.TempDir(), "spool")))
 		deadline := time.Now().Add(time.Second)
 		if err := errors.Join(server.SetWriteDeadline(deadline), writeInPieces(server, make([]byte, accountBytes), 1000)); err != nil {
@@ -129,7 +129,7 @@ func TestWriteDeadlineSurvivesAnInterruption(t *testing.T) {
 }
 
 func TestClosedConnectionFreesItsBlocks(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "spool")
 		s := startSpool(t, path)
 		openConn, _ := connect(t, s)

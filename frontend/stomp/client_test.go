@@ -9,16 +9,15 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"runtime"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
 	"warren/frontend/stomp/wire"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node"
@@ -32,13 +31,6 @@ const (
 	waitTimeout = time.Minute // in simulated time
 )
 
-// TestMain uses one thread, because the race detector aborts if two threads use the timers of a synctest
-// bubble.
-func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
-
 // testCluster is a cluster of real nodes on a simulated network, in simulated time.
 type testCluster struct {
 	*cluster.Cluster
@@ -51,7 +43,7 @@ func withNode(t *testing.T, configure func(*node.Config), test func(*testing.T, 
 }
 
 func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(*testing.T, testCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.STOMP.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", stompPort), 1)
 			cfg.Network.(*network.Host).SetWindow(stompPort, 64<<10)

@@ -5,7 +5,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
@@ -13,6 +12,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/frontendtest"
 	"warren/frontend/stomp"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/node"
 )
@@ -123,7 +123,7 @@ func (b *slowPauseBroker) Pause(ctx context.Context, id mq.ConsumerID) error {
 // The delivery arrives after the close timeout. It must still be written, because its queue has already
 // removed the message.
 func TestClosingConnectionWritesLateAutoAckMessages(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		b := frontendtest.New()
 		c := testCluster{t: t}.newClient(frontendtest.Pipe(t, &slowPauseBroker{Broker: b}, frontend.Config{CloseTimeout: time.Second}, stomp.New(stomp.Config{}))).login()
 		c.sendWithReceipt("SUBSCRIBE", "", "destination:q")

@@ -13,6 +13,7 @@ import (
 	"warren/frontend/spool"
 	"warren/frontend/stomp"
 	"warren/internal/budget"
+	"warren/internal/simtime"
 )
 
 // txAccountBytes is the limit of the memory account for transactions.
@@ -28,7 +29,7 @@ func connectWithTxAccount(t *testing.T) (*client, *budget.Account) {
 }
 
 func TestManySmallTransactionsUseBoundedMemory(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, account := connectWithTxAccount(t)
 		for i := range 400 {
 			name := "transaction:" + strconv.Itoa(i)
@@ -56,7 +57,7 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				c, _ := connectWithTxAccount(t)
 				c.sendWithReceipt("BEGIN", "", "transaction:t")
 				var frames []byte
@@ -71,7 +72,7 @@ func TestTransactionMetadataIsLimited(t *testing.T) {
 }
 
 func TestEndedTransactionReleasesMetadata(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, account := connectWithTxAccount(t)
 		name := "transaction:" + strings.Repeat("x", txAccountBytes/32)
 		for range 64 {

@@ -13,6 +13,7 @@ import (
 	"warren/frontend"
 	"warren/frontend/frontendtest"
 	"warren/frontend/stomp"
+	"warren/internal/simtime"
 )
 
 // webPipe is a fake WebSocket transport. Each read by its peer returns the bytes of one write.
@@ -23,7 +24,7 @@ func (webPipe) Handshake(context.Context) error     { return nil }
 func (webPipe) Credentials() (string, string, bool) { return "guest", "guest", true }
 
 func TestTransportLoginAndOneFramePerWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server := frontend.New(frontendtest.New(), frontend.Config{}, slog.New(slog.DiscardHandler))
 		c, accepted := net.Pipe()
 		var running sync.WaitGroup

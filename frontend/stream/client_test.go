@@ -7,13 +7,12 @@ import (
 	"net"
 	"os"
 	"reflect"
-	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/frontend/stream/wire"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/node"
@@ -27,13 +26,6 @@ const (
 	waitTimeout = time.Minute // in simulated time
 )
 
-// TestMain uses one thread, because the race detector aborts if two threads use the timers of a synctest
-// bubble.
-func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
-
 // testCluster is a cluster of real nodes on a simulated network, in simulated time.
 type testCluster struct {
 	*cluster.Cluster
@@ -42,7 +34,7 @@ type testCluster struct {
 
 // withCluster runs a test against a cluster with the given number of nodes. configure may be nil.
 func withCluster(t *testing.T, nodes int, configure func(*node.Config), test func(testCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, err := cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
 			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)

@@ -18,6 +18,7 @@ import (
 	"warren/frontend/frontendtest"
 	"warren/frontend/stream"
 	"warren/frontend/stream/wire"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -63,7 +64,7 @@ func (fakeStream) Done() <-chan struct{}                                  { retu
 func (fakeStream) Close()                                                 {}
 
 func withFakeServer(t *testing.T, config stream.Config, test func(*fakeServer)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := &fakeServer{Broker: frontendtest.New(), protocol: stream.New(config, func() string { return "c" }), t: t}
 		f.onAppend = func(_ []mq.StreamEntry, settle func(mq.Outcome)) error { settle(mq.Confirmed); return nil }
 		f.server = frontend.New(f, frontend.Config{}, slog.New(slog.DiscardHandler))

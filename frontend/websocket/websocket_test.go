@@ -10,10 +10,11 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/gobwas/ws"
+
+	"warren/internal/simtime"
 )
 
 type singleConnListener struct {
@@ -161,7 +162,7 @@ func TestReadJoinsFramesSentWithRequest(t *testing.T) {
 }
 
 func TestReadResumesAfterTimeoutAtAnyByte(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, c := mustConnect(t, Options{}, "")
 		payload, got := strings.Repeat("abcdefg", 20), []byte{}
 		for _, b := range []byte(maskedFrame(ws.OpPong, true, "x") + maskedFrame(ws.OpText, true, payload)) {
@@ -223,7 +224,7 @@ func TestInvalidFrameClosesWithProtocolError(t *testing.T) {
 }
 
 func TestCloseDoesNotWaitForClient(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		server, _ := mustConnect(t, Options{}, "")
 		start := time.Now()
 		if server.Close(); time.Since(start) > closeTimeout {

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestSharesSumTo100Percent(t *testing.T) {
@@ -39,7 +41,7 @@ func TestReservationLargerThanTheLimitIsAdmittedOnce(t *testing.T) {
 }
 
 func TestWaitersAreServedInOrder(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		a, served := NewAccount(100), make(chan int, 3)
 		a.Add(100)
 		for i := range 3 {
@@ -75,7 +77,7 @@ func TestCancelledWaiterReservesNothing(t *testing.T) {
 }
 
 func TestRaisedLimitAdmitsWaiters(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		a := NewAccount(100)
 		a.Add(100)
 		go func() { _ = a.Reserve(t.Context(), 50) }()
@@ -103,7 +105,7 @@ func TestMeterReleasesAllReservations(t *testing.T) {
 }
 
 func TestStalledDuration(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		a := NewAccount(100)
 		for _, step := range []struct {
 			name string

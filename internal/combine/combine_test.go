@@ -7,10 +7,12 @@ import (
 	"sync"
 	"testing"
 	"testing/synctest"
+
+	"warren/internal/simtime"
 )
 
 func TestDoMergesByKeyUpToWeight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var c Calls[string, int, string]
 		failure, release := errors.New("failed"), make(chan struct{})
 		var runs []string

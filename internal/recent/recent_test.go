@@ -2,12 +2,13 @@ package recent
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestEntriesExpire(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		m := New[string, int](10, time.Minute)
 		m.Put("a", 1)
 		m.Put("a", 2)

@@ -2,8 +2,9 @@ package testwait
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestPollEndsWithConditionOrTimeout(t *testing.T) {
@@ -15,7 +16,7 @@ func TestPollEndsWithConditionOrTimeout(t *testing.T) {
 		{3 * time.Second, 3 * time.Second, true},
 		{time.Hour, 11 * time.Second, false},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			start := time.Now()
 			got := Poller{Interval: time.Second, Timeout: 10 * time.Second}.Poll(func() bool { return time.Since(start) >= tt.trueAfter })
 			if elapsed := time.Since(start); got != tt.want || elapsed != tt.wantElapsed {

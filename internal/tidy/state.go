@@ -15,6 +15,9 @@ var syncPackages = map[string]bool{"sync": true, "atomic": true}
 func State(t *Tree) (violations []Violation) {
 	packages := map[string][]*File{}
 	for _, f := range t.Files {
+		if f.Dir == simtimeDir { // it changes a setting of the whole process
+			continue
+		}
 		key := f.Dir + " " + f.AST.Name.Name // p and p_test have different variables
 		packages[key] = append(packages[key], f)
 	}

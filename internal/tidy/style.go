@@ -28,12 +28,14 @@ func Names(t *Tree) (violations []Violation) {
 	return violations
 }
 
+const simtimeDir = "internal/simtime"
+
 // Statements reports goto and init everywhere, and time.Sleep in tests, which should wait for a condition or
-// use fake time. A file that imports testing/synctest may sleep.
+// use simulated time. A file that imports simtime or synctest may sleep. Only simtime may start a bubble.
 func Statements(t *Tree) (violations []Violation) {
 	for _, f := range t.Files {
-		clock := importName(f.AST, "time")
-		realTime := f.Test && importName(f.AST, "testing/synctest") == ""
+		clock, synctest := importName(f.AST, "time"), importName(f.AST, "testing/synctest")
+		realTime := f.Test && synctest == "" && importName(f.AST, module+"/"+simtimeDir) == ""
 		ast.Inspect(f.AST, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.BranchStmt:
@@ -47,7 +49,10 @@ func Statements(t *Tree) (violations []Violation) {
 			case *ast.SelectorExpr:
 				x, ok := n.X.(*ast.Ident)
 				if ok && realTime && clock != "" && x.Name == clock && x.Obj == nil && n.Sel.Name == "Sleep" {
-					violations = append(violations, t.violation(n.Pos(), "a test sleeps: wait for the condition, or use testing/synctest"))
+					violations = append(violations, t.violation(n.Pos(), "a test sleeps: wait for the condition, or use simtime.Test"))
+				}
+				if ok && x.Name == synctest && n.Sel.Name == "Test" && f.Dir != simtimeDir {
+					violations = append(violations, t.violation(n.Pos(), "calls synctest.Test, which can abort the race detector: use simtime.Test"))
 				}
 			}
 			return true

@@ -244,6 +244,7 @@ func TestStatements(t *testing.T) {
 		"a.go:3: has an init", "a.go:5: has a goto")
 	wantViolations(t, Statements(parseFiles(t, "mq/a_test.go", "package mq\n\nimport clock \"time\"\n\nfunc f() { clock.Sleep(1) }\n")), "a test sleeps")
 	wantViolations(t, Statements(parseFiles(t, "mq/a_test.go", "package mq\n\nimport (\"testing/synctest\"; \"time\")\n\nfunc f() { time.Sleep(1); synctest.Wait() }\n")))
+	wantViolations(t, Statements(parseFiles(t, "mq/a_test.go", "package mq\n\nimport \"testing/synctest\"\n\nvar f = synctest.Test\n")), "use simtime.Test")
 	wantViolations(t, Statements(parseFiles(t, "mq/a.go", "package mq\n\nimport \"time\"\n\nfunc f() { time.Sleep(1) }\n")))
 }
 

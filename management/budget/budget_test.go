@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 const limit = 10_000_000
@@ -41,7 +43,7 @@ func TestOversizedBodyRejectedAndReleased(t *testing.T) {
 }
 
 func TestLargeBodiesAreSerialized(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var b Budget
 		largeBody := payload(limit)
 		release := mustRead(t, &b, "ann", largeBody, File)
@@ -68,7 +70,7 @@ func TestLargeBodiesAreSerialized(t *testing.T) {
 }
 
 func TestStalledClientChargedForSentBytesOnly(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var b Budget
 		rest, w := io.Pipe()
 		defer w.Close()
@@ -92,7 +94,7 @@ func TestStalledClientChargedForSentBytesOnly(t *testing.T) {
 }
 
 func TestBodiesOverUserLimitDoNotDeadlock(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const clients = 16
 		var b Budget
 		largeBody := strings.Repeat(" ", limit)

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"slices"
 	"testing"
-	"testing/synctest"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/managementtest"
 	"warren/mq"
 )
@@ -42,7 +42,7 @@ func TestUnresponsiveQueuesWithoutLeader(t *testing.T) {
 }
 
 func TestUnresponsiveQueuesTimeout(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := &managementtest.Node{}
 		n.DeclareIn("hung", 1) // the fake blocks until the context ends
 		if got, want := listUnresponsive(t, n, "--queue-timeout=2"), []string{"hung in group 1"}; !slices.Equal(got, want) {

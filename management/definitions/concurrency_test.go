@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/definitions"
 	"warren/management/managementtest"
 	"warren/mq"
@@ -33,7 +33,7 @@ func (n *slowNode) Declare(context.Context, string, string, mq.Op) error {
 func TestQueuesOverLimitDeclaredSequentially(t *testing.T) {
 	const file = `{"queues":[{"name":"a","vhost":"/","durable":true},{"name":"b","vhost":"/","durable":true}]}`
 	for limit, concurrent := range map[int]bool{2: false, 3: true} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			n := &slowNode{Node: &managementtest.Node{}}
 			n.DeclareIn("old", 1)
 			n.Apply(meta.SettingPut{Name: meta.VHostLimitsSetting("/"), Value: fmt.Sprintf(`{"max-queues":%d}`, limit)})

@@ -7,10 +7,10 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/diagnosis"
 	"warren/management/managementtest"
@@ -114,7 +114,7 @@ func TestFindingsFromSamples(t *testing.T) {
 }
 
 func TestShortlistSharedAndBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, d := newCluster()
 		for i := range 2000 {
 			c.DeclareIn(fmt.Sprint(i), 1)
@@ -130,7 +130,7 @@ func TestShortlistSharedAndBounded(t *testing.T) {
 }
 
 func TestSlowRankingServesNextRequest(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, d := newCluster("q")
 		c.rankDelay = 1500 * time.Millisecond
 		wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "incomplete")

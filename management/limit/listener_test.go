@@ -6,8 +6,9 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 // pipeListener is an in-memory listener.
@@ -113,7 +114,7 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 		"protected":    {getRequest("/large?protected"), doNothing},
 	} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				const limit = 8
 				s := startServer(t, Options{Connections: limit})
 				for range 3 * limit {
@@ -131,7 +132,7 @@ func TestSlowClientsAreEvicted(t *testing.T) {
 }
 
 func TestActiveRequestIsNotEvicted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 1})
 		activeConn, nextConn := s.send(getRequest("/work")), s.send(getRequest("/"))
 		time.Sleep(time.Minute)
@@ -142,7 +143,7 @@ func TestActiveRequestIsNotEvicted(t *testing.T) {
 }
 
 func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
 		download := s.send(getRequest("/large"))
 		time.Sleep(time.Second)
@@ -156,7 +157,7 @@ func TestIdleConnectionEvictedBeforeDownload(t *testing.T) {
 }
 
 func TestProtectedDownloadIsNotEvicted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2})
 		download := s.send(getRequest("/large?protected"))
 		time.Sleep(time.Second)
@@ -169,7 +170,7 @@ func TestProtectedDownloadIsNotEvicted(t *testing.T) {
 }
 
 func TestRequestAndPauseLimits(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := startServer(t, Options{Connections: 2, Requests: 2, Pause: 3 * time.Second})
 		c := s.send(getRequest("/") + getRequest("/"))
 		if first, second := readResponse(t, c), readResponse(t, c); first.Close || !second.Close {

@@ -5,11 +5,11 @@ import (
 	"maps"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/cluster/rpc"
 	"warren/frontend/stream"
+	"warren/internal/simtime"
 )
 
 // fakeTransport connects a directory to the handlers of its peers. A peer without a handler does not respond.
@@ -30,7 +30,7 @@ func (n fakeTransport) Call(ctx context.Context, peer string, _ uint8, request [
 }
 
 func TestPeersListsNodesWithAdvertisedHost(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		handlers := map[string]rpc.Handler{"frozen": nil}
 		for name, c := range map[string]stream.Config{
 			"default": {},

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"warren/internal/budget"
+	"warren/internal/simtime"
 	"warren/node/settings"
 )
 
@@ -22,7 +23,7 @@ type fakeProcess struct {
 
 func withFakeProcess(t *testing.T, f func(t *testing.T, p *fakeProcess)) {
 	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := &fakeProcess{}
 		free := func() { p.collections.Add(1); p.garbage.Store(0) }
 		p.Monitor = New(&settings.Config{DataDir: dir, MemoryHighWatermarkBytes: 100 << 20, BallastBytes: 1, FreeMemory: free}, slog.New(slog.DiscardHandler))

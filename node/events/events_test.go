@@ -20,8 +20,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 const (
 	stompPort = 61613
 	secret    = "s3cret"

@@ -20,8 +20,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 func withCluster(t *testing.T, nodes int, test func(t *testing.T, c *linktest.Cluster)) {
 	linktest.Run(t, []int{nodes}, func(t *testing.T, c []*linktest.Cluster) { test(t, c[0]) })
 }

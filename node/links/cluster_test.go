@@ -15,8 +15,6 @@ import (
 	"warren/test/sim/linktest"
 )
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 // withShovel runs a shovel on a cluster of three nodes. Both of its queues are in another cluster,
 // so they stay available, and each running copy of the shovel is a consumer there.
 func withShovel(t *testing.T, test func(t *testing.T, home, peer *linktest.Cluster)) {

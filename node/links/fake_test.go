@@ -15,6 +15,7 @@ import (
 	"warren/bridge"
 	"warren/cluster/rpc"
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/peers"
@@ -56,7 +57,7 @@ type fakeNode struct {
 }
 
 func withFakeCluster(t *testing.T, test func(c *fakeCluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := &fakeCluster{t: t, state: meta.New(), leader: "n1", nodes: map[string]*fakeNode{}, hosts: map[string]bridge.Host{}}
 		for _, name := range []string{"n1", "n2", "n3"} {
 			c.nodes[name] = &fakeNode{fakeCluster: c, name: name, changed: make(chan struct{}), handlers: map[uint8]rpc.Handler{}}

@@ -4,11 +4,12 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
 func TestAgedSignaledOnlyForGroupsInOldFile(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		defer w.Close()
 		old, recent := mustGroup(t, w, 1), mustGroup(t, w, 2)

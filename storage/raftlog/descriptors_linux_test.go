@@ -9,6 +9,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -33,7 +34,7 @@ func TestBoltGrowsWithoutFreeDescriptors(t *testing.T) {
 }
 
 func TestWALRecoversFromDescriptorExhaustion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var exhausted atomic.Bool
 		d := vfs.NewMem()
 		d.Inject(func(op vfs.Op, name string) error {

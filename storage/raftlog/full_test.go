@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/storage/vfs"
 )
@@ -216,7 +217,7 @@ func TestFullDiskRequestsSnapshots(t *testing.T) {
 
 // A rewrite of live entries that fails on a full disk must not be retried in a busy loop.
 func TestRewriteBacksOffOnFullDisk(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const maxFailures = 100
 		var full atomic.Bool
 		var failedAllocations atomic.Int32

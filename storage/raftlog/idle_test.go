@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -25,7 +26,7 @@ func countSpareFiles(t *testing.T, fs *vfs.Mem) (n int) {
 }
 
 func TestSpareFilesKeptUntilIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
 		g := mustGroup(t, w, 1)
@@ -67,7 +68,7 @@ func TestSpareFilesKeptUntilIdle(t *testing.T) {
 // Files are released in order, so an idle group's old entries also keep all later files from being released,
 // until compaction rewrites those entries.
 func TestIdleCompactionReleasesFiles(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		w := openWAL(t, fs, walOptions(t))
 		idle, busy := mustGroup(t, w, 1), mustGroup(t, w, 2)
@@ -105,7 +106,7 @@ func TestIdleCompactionReleasesFiles(t *testing.T) {
 }
 
 func TestIdleCompactionTerminates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		w := openWAL(t, vfs.NewMem(), walOptions(t))
 		g := mustGroup(t, w, 1)
 		for i := uint64(1); i <= 12; i++ { // one entry per file, which stays mostly empty

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -82,7 +83,7 @@ func TestZeroFillLimitsWritesToNewBlocks(t *testing.T) {
 }
 
 func TestSpareFileEvictedFromPageCache(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		fs := &recordingFS{Mem: vfs.NewMem()}
 		w := openWAL(t, fs, walOptions(t))
 		defer w.Close()

@@ -4,9 +4,9 @@ import (
 	"bytes"
 	"cmp"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -92,7 +92,7 @@ func TestDiskSpaceFreedDuringContinuousPageOut(t *testing.T) {
 // few messages in every file.
 func runWithSlowDisk(t *testing.T, budget int64, sparse bool) {
 	const messages, depth = 2560, 320 // 160 MiB and 20 MiB
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		fs := vfs.NewMem()
 		fs.Inject(func(op vfs.Op, _ string) error {
 			if op == vfs.OpWrite {

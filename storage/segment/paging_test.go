@@ -10,11 +10,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -378,7 +378,7 @@ func (f slowFile) WriteAt(b []byte, off int64) (int, error) {
 }
 
 func TestWaitForPageOutReturnsAtLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) { // with fake time, writes progress only while the test waits
+	simtime.Test(t, func(t *testing.T) { // with fake time, writes progress only while the test waits
 		p := NewPager(slowFS{vfs.NewMem()}, 32<<20, 1<<30, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
 		f, err := p.Folder(pagedDir)

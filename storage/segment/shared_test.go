@@ -11,6 +11,7 @@ import (
 
 	"warren/internal/budget"
 	"warren/internal/buffer"
+	"warren/internal/simtime"
 	"warren/storage/vfs"
 )
 
@@ -96,7 +97,7 @@ func TestSharedBodiesUnwrittenUntilSaved(t *testing.T) {
 }
 
 func TestCacheFollowsAccountLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		memory := budget.NewAccount(30 << 20)
 		p := NewPagerWithin(vfs.NewMem(), Limits{Account: memory}, testIndexOpts, slog.New(slog.DiscardHandler))
 		defer p.Close()
@@ -122,7 +123,7 @@ func TestCacheFollowsAccountLimit(t *testing.T) {
 // Only one chunk fits in memory, and the reader of the first queue is so slow that the second queue's request
 // evicts its chunk. The reservation must grow until the slow reader gets its message.
 func TestReservationGrowsForLateReader(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		fx := newFixture(t, vfs.NewMem(), 64<<10)
 		fx.pager.initialReservation = initialReservation
 		fx.fillAndPageOut(2)

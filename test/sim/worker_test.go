@@ -5,9 +5,9 @@ import (
 	"runtime"
 	"strconv"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/test/sim/schedule"
 	"warren/test/sim/search"
 )
@@ -22,7 +22,7 @@ func TestWorker(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		synctest.Test(t, func(*testing.T) { result = Run(s) })
+		simtime.Test(t, func(*testing.T) { result = Run(s) })
 		return result
 	})
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -31,7 +31,7 @@ func TestFullDestinationLosesNothing(t *testing.T) {
 }
 
 func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		sim.rabbit.deliveryLimit, sim.faults = 3, map[int]faultKind{}
 		for i := range 40 {
@@ -51,7 +51,7 @@ func TestDisconnectsDoNotExhaustDeliveryLimit(t *testing.T) {
 }
 
 func TestLastDeliveryPublishedDespiteDisconnect(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		sim.rabbit.deliveryLimit, sim.faults = 3, map[int]faultKind{}
 		sim.enqueue(&sim.rabbit, newContent("a"))
@@ -70,7 +70,7 @@ func TestLastDeliveryPublishedDespiteDisconnect(t *testing.T) {
 
 // An application has republished the messages with their headers. RabbitMQ keeps the count until a delivery fails.
 func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for _, requeues := range []int64{0, 1, 19} {
 			for step := 1; step < 100; step++ {
 				sim := newModel()
@@ -89,7 +89,7 @@ func TestPublisherDeliveryCountCausesNoDuplicates(t *testing.T) {
 }
 
 func TestOutwardStripsDeliveryCounts(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		sim.enqueue(&sim.warren, format.WithCounts(newContent("a"), 2, 3))
 		sim.moveAll(t, Outward)
@@ -100,7 +100,7 @@ func TestOutwardStripsDeliveryCounts(t *testing.T) {
 }
 
 func TestRejectedMessageReleasedBeforeDeliveryLimit(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Inward)
 		sim.rabbit.deliveryLimit, sim.warren.capacity = 1, 1
 		if err := sim.runSession(t, Inward); !errors.Is(err, ErrDeliveryLimit) {
@@ -113,7 +113,7 @@ func TestRejectedMessageReleasedBeforeDeliveryLimit(t *testing.T) {
 }
 
 func TestConsumeObstaclePreventsConsuming(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim, start := newFilledModel(Inward), time.Now()
 		sim.rabbit.consumeObstacle = errors.New("delivery limit")
 		sim.onStep = func() {
@@ -151,7 +151,7 @@ func TestReversalAtLengthLimitDuplicatesAtMostOne(t *testing.T) {
 // The link must not publish a last delivery to a full queue. RabbitMQ dead-letters the message instead: a
 // link consumes under a delivery limit only if the queue has a dead-letter route.
 func TestLastDeliveryDisplacesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		sim.enqueue(&sim.warren, newContent("old"))
 		sim.enqueue(&sim.rabbit, newContent("last"))
@@ -171,7 +171,7 @@ func TestLastDeliveryDisplacesNothing(t *testing.T) {
 }
 
 func TestRoundFitsByteLimitWithProperties(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const limit, size = 1000, 300
 		sim := newModel()
 		for range 9 {
@@ -199,7 +199,7 @@ func TestRoundFitsByteLimitWithProperties(t *testing.T) {
 }
 
 func TestUnknownLimitsBlockSending(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const outage = time.Minute
 		sim, start := newModel(), time.Now()
 		cfg := sim.config(func() Direction { return Outward })
@@ -228,7 +228,7 @@ func TestUnknownLimitsBlockSending(t *testing.T) {
 
 // The queue has a consumer, so its length does not reveal the refusals.
 func TestDisconnectAtNewLimitLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
 			sim := newFilledModel(Outward)
 			sim.channels = []*modelChannel{{sim: sim, consumers: []*modelConsumer{{queue: &sim.rabbit}}}}

@@ -4,9 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -82,7 +82,7 @@ func (sim *brokerModel) moveAll(t *testing.T, direction Direction) {
 func atEveryStep(t *testing.T, test func(t *testing.T, direction Direction, step int)) {
 	for name, direction := range map[string]Direction{"inward": Inward, "outward": Outward} {
 		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
+			simtime.Test(t, func(t *testing.T) {
 				sim := newFilledModel(direction)
 				sim.moveAll(t, direction)
 				for step := 1; step <= sim.steps; step++ {
@@ -161,7 +161,7 @@ func TestSecondConsumerCountsDuplicates(t *testing.T) {
 }
 
 func TestInwardWorksDuringAlarm(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Inward)
 		sim.alarm = true
 		sim.moveAll(t, Inward)
@@ -172,7 +172,7 @@ func TestInwardWorksDuringAlarm(t *testing.T) {
 }
 
 func TestLargeMessagesReducePrefetch(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim, large := newModel(), newContent(strings.Repeat("x", 1<<20))
 		for range 24 {
 			sim.enqueue(&sim.warren, large)
@@ -185,7 +185,7 @@ func TestLargeMessagesReducePrefetch(t *testing.T) {
 }
 
 func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		for _, id := range []string{"link", "other"} {
 			sim.enqueue(&sim.warren, format.Encode("events", "key", format.Properties{Present: format.HasUserID, UserID: id}, nil))
@@ -199,7 +199,7 @@ func TestOutwardKeepsRoutingKeyAndFiltersUserID(t *testing.T) {
 }
 
 func TestRatePredictsCompletion(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newModel()
 		for range 8 * roundMax {
 			sim.enqueue(&sim.rabbit, newContent("a"))
@@ -240,7 +240,7 @@ func TestSlowReversalCausesNoDuplicates(t *testing.T) {
 
 // A RabbitMQ node reports a growing uptime long before its queues have started and accept messages.
 func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := range 30 {
 			sim := newFilledModel(Outward)
 			sim.rabbit.stopped = true
@@ -258,7 +258,7 @@ func TestDisconnectWithStoppedQueueLosesNothing(t *testing.T) {
 }
 
 func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
 			sim := newFilledModel(Outward)
 			sim.rabbit.stopped = true
@@ -276,7 +276,7 @@ func TestRefusalPersistsAcrossDisconnects(t *testing.T) {
 }
 
 func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
 			sim := newFilledModel(Outward)
 			sim.relayed, sim.rabbit.stopped = true, true // only the ledger gets the publishes
@@ -291,7 +291,7 @@ func TestReceiptsIgnoredOnRelayedConnection(t *testing.T) {
 
 // If a queue is declared again on another node, only the next session detects that.
 func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := 1; step < 40; step++ {
 			sim := newFilledModel(Outward)
 			sim.rabbit.stopped, sim.faults = true, map[int]faultKind{step: lostResponse}
@@ -305,7 +305,7 @@ func TestReceiptsIgnoredAfterQueueMoves(t *testing.T) {
 
 // A disconnect after a round is acknowledged leaves ledger entries whose messages are never redelivered.
 func TestStaleEntriesDoNotDisplaceOpenRound(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Outward)
 		stale := manifest{header: header{Direction: Outward}, unacked: make([]entry, recoveredMax)}
 		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{}, stale.encode()))
@@ -333,7 +333,7 @@ func TestLedgerRestartLosesNothing(t *testing.T) {
 
 // The queue's process restarts during the round that a disconnect interrupts, so the link sees no refusal.
 func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		for step := 1; step < 60; step++ {
 			sim := newFilledModel(Outward)
 			sim.faults = map[int]faultKind{step: lostResponse}
@@ -345,7 +345,7 @@ func TestReceiptsIgnoredIfQueueDidNotGrow(t *testing.T) {
 }
 
 func TestLevel11ManifestTrusted(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		sim := newFilledModel(Outward)
 		old := manifest{header: header{Direction: Outward, WrittenMs: time.Now().UnixMilli()}, sending: []entry{{ID: [16]byte{7: 1}}}}
 		sim.enqueue(&sim.ledger, format.Encode("", ledgerName, format.Properties{Present: format.HasDeliveryMode, DeliveryMode: 2}, old.encode()))
@@ -359,7 +359,7 @@ func TestLevel11ManifestTrusted(t *testing.T) {
 }
 
 func TestReversalAwaitsSlowRedelivery(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const backlog = 200
 		sim := newModel()
 		for i := range backlog {
@@ -386,7 +386,7 @@ func TestReversalAwaitsSlowRedelivery(t *testing.T) {
 // interrupted round after those.
 func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 	for _, nextDirection := range []Direction{Inward, Outward} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			const backlog = 130 * roundMax
 			sim := newModel()
 			for i := range backlog {
@@ -416,7 +416,7 @@ func TestInterruptedRoundAwaitedBehindRequeued(t *testing.T) {
 }
 
 func TestManyDisconnectsCauseNoDuplicates(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		const backlog, cuts = 60 * roundMax, 16
 		sim := newModel()
 		for i := range backlog {

@@ -2,12 +2,12 @@ package backup
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/broker/peer"
 	"warren/broker/peer/peertest"
 	"warren/internal/fields"
+	"warren/internal/simtime"
 	"warren/internal/tuning"
 	"warren/mq"
 	"warren/storage/segment"
@@ -23,7 +23,7 @@ func (l signalLane) SendOwned(to mq.NodeID, frame []byte) bool { return l.Send(t
 func (l signalLane) Send(mq.NodeID, []byte) bool               { l.sent <- struct{}{}; return true }
 
 func TestReleaseDoesNotBlockOnPageRead(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		s := NewServer(nil, nil, tuning.Limits{})
 		held := &heldCapture{capture: &Capture{bodies: &segment.View{}}, idleTimer: time.AfterFunc(time.Hour, func() {})}
 		s.captures[7] = held

@@ -13,6 +13,7 @@ import (
 	"warren/broker/peer"
 	"warren/broker/route/address"
 	"warren/fsm/meta"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -117,7 +118,7 @@ func checkGroups(t *testing.T, r Report, complete bool, want ...string) {
 }
 
 func TestEachMessageIsReadOnce(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		in := New(l)
 		l.addDeadLetters("dead", "a", "expired", 5)
@@ -148,7 +149,7 @@ func TestEachMessageIsReadOnce(t *testing.T) {
 }
 
 func TestLimitsMakeReportIncomplete(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		l.addDeadLetters("dead", "a", "rejected", queueEntriesMax+1)
 		checkGroups(t, l.scan(t, New(l), "dead")[0], false, "a rejected: 100000 at 1-100000")
@@ -167,7 +168,7 @@ func TestLimitsMakeReportIncomplete(t *testing.T) {
 }
 
 func TestUnavailableQueueDoesNotAffectOthers(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		l.addDeadLetters("dead", "a", "rejected", 2)
 		reports := l.scan(t, New(l), "silent", "dead")
@@ -179,7 +180,7 @@ func TestUnavailableQueueDoesNotAffectOthers(t *testing.T) {
 }
 
 func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		in := New(l)
 		if r := l.scan(t, in, "other")[0]; r.Listed || !r.Complete {
@@ -196,7 +197,7 @@ func TestOtherQueuesAreProbedOncePerMinute(t *testing.T) {
 }
 
 func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		l := newFakeQueues(t)
 		l.isOldLeader = true
 		l.addDeadLetters("dead", "a", "rejected", 2)

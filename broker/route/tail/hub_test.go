@@ -6,10 +6,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/queue"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/format"
 )
@@ -152,7 +152,7 @@ func TestTokenBoundToUserAndSubject(t *testing.T) {
 }
 
 func TestTapExpiresWithLease(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := openReader(t, Filter{})
 		for range 3 {
 			time.Sleep(Lease - time.Second)

@@ -6,12 +6,12 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/fsm/queue"
 	"warren/internal/costtest"
 	"warren/internal/pipeline"
+	"warren/internal/simtime"
 	"warren/mq"
 )
 
@@ -71,7 +71,7 @@ func batchOf(node uint32) Part {
 }
 
 func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		p.Add(batchOf(1))
 		if entry, _ := p.nextEntry(); entry != nil {
@@ -85,7 +85,7 @@ func TestEntryWaitsForSendersOfPreviousEntry(t *testing.T) {
 }
 
 func TestEntryWaitsAtMostItsPace(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		p.Add(batchOf(1))
 		<-p.kick
@@ -103,7 +103,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 		group  mq.GroupID
 		commit time.Duration
 	}{{1, quickCommit}, {mq.LocalGroup(1), entryPace / 4}} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			p := newPacedProposer(c.group, c.commit)
 			for i := range entriesInFlightDefault {
 				p.Add(batchOf(1))
@@ -116,7 +116,7 @@ func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 }
 
 func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		settlements := batchOf(1)
 		settlements.Idle = true
@@ -138,7 +138,7 @@ func TestBatchDoesNotWaitForSettlementsInFlight(t *testing.T) {
 }
 
 func TestPaceIsOffAfterFullEntry(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		del := Part{Ops: queue.AppendDelete(nil, 5), Own: true, Last: true}
 		for range entriesInFlightDefault {
@@ -153,7 +153,7 @@ func TestPaceIsOffAfterFullEntry(t *testing.T) {
 }
 
 func TestLargeBatchDoesNotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		large := batchOf(1)
 		large.Ops = make([]byte, paceBytes)
@@ -165,7 +165,7 @@ func TestLargeBatchDoesNotWait(t *testing.T) {
 }
 
 func TestOwnPartDoesNotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendDrop(nil, 6, 1, 1), Own: true})
 		if entry, _ := p.nextEntry(); entry == nil {
@@ -176,7 +176,7 @@ func TestOwnPartDoesNotWait(t *testing.T) {
 
 // A leadership transfer can take long, and each retry makes all nodes resend their unanswered batches.
 func TestRetriesBackOff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		resent := make(chan struct{}, 1)
 		p := newProposer(1, func() { resent <- struct{}{} })
 		propose := func(err error) (delay time.Duration) {
@@ -203,7 +203,7 @@ func TestRetriesBackOff(t *testing.T) {
 }
 
 func TestUrgentOwnPartDoesNotWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, entryPace/4)
 		p.Add(Part{Ops: queue.AppendReserve(nil, 5, 1000), Own: true, Idle: true})
 		if entry, _ := p.nextEntry(); entry != nil {
@@ -220,7 +220,7 @@ func TestUrgentOwnPartDoesNotWait(t *testing.T) {
 func TestOwnPartsRetriedInOrder(t *testing.T) {
 	const roundTrip = 20 * time.Millisecond
 	for failingEntry := range pipeline.DepthMax {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			resends := 0
 			p := newPacedProposer(1, roundTrip)
 			p.o.Resend = func() { resends++ }
@@ -254,7 +254,7 @@ func TestOwnPartsRetriedInOrder(t *testing.T) {
 }
 
 func TestLoadDoesNotDeepenThePipeline(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := newPacedProposer(1, pipeline.Slow/2)
 		p.Add(batchOf(1))
 		p.nextEntry()

@@ -5,8 +5,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 // unpacedRate is the rate of the tests' reader when it does not wait.
@@ -30,7 +31,7 @@ func checkRate(t *testing.T, got, want float64) {
 }
 
 func TestRateFollowsContention(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		contended := false
 		p := NewPacer(func() bool { return contended })
 		checkRate(t, simulateReads(p, time.Second), unpacedRate)
@@ -44,7 +45,7 @@ func TestRateFollowsContention(t *testing.T) {
 }
 
 func TestLimitResetsAfterIdle(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		p := NewPacer(func() bool { return true })
 		simulateReads(p, time.Second)
 		time.Sleep(2 * idleReset)

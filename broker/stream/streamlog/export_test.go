@@ -6,6 +6,7 @@ import (
 
 	"warren/fsm/queue"
 	"warren/fsm/stream"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/storage/vfs"
@@ -54,7 +55,7 @@ func TestExportSurvivesRetentionAndClose(t *testing.T) {
 // stream is deleted.
 func TestExportAwaitsWriteOrDeletion(t *testing.T) {
 	for wantStreams, deleted := range [][]mq.QueueID{{testStream}, nil} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			r := openReplica(t, vfs.NewMem())
 			r.applyWithoutWrite(0, r.message(0))
 			x, done := r.Export(), make(chan error, 1)

@@ -14,6 +14,7 @@ import (
 
 	"warren/fsm/queue"
 	"warren/fsm/stream"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/chunk"
 	"warren/storage/streamfile"
@@ -129,7 +130,7 @@ func TestReaderResumesAtFirstChunkAfterTrim(t *testing.T) {
 }
 
 func TestSeekWaitsForWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := openReplica(t, vfs.NewMem())
 		r.setSegmentBytes(1)
 		r.publish(1)
@@ -153,7 +154,7 @@ func TestSeekWaitsForWrite(t *testing.T) {
 }
 
 func TestCanceledSeekLeavesNoWaiter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := openReplica(t, vfs.NewMem())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -176,7 +177,7 @@ func fillDisk(fs *vfs.Mem) (full *atomic.Bool) {
 }
 
 func TestWriteResumesAfterDiskFull(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := openReplica(t, vfs.NewMem())
 		full := fillDisk(r.fs)
 		time.AfterFunc(time.Minute, func() { full.Store(false) })

@@ -8,8 +8,9 @@ import (
 	"reflect"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
@@ -42,7 +43,7 @@ func TestLostCountsConfirmedButUnconsumed(t *testing.T) {
 }
 
 func TestUnlimitedRateExcludesWindowWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		r := newBenchRun(options{publishers: 1, confirmWindow: 1}, nil)
 		w := newWindow(r.confirmWindow)
 		for number := range uint64(2) {

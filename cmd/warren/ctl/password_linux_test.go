@@ -9,8 +9,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"unsafe"
+
+	"warren/internal/simtime"
 )
 
 // openPTY opens a pseudo-terminal and returns its master and slave sides.
@@ -53,7 +54,7 @@ func TestInterruptedPromptRestoresEcho(t *testing.T) {
 	ptmx, tty := openPTY(t)
 	// The synctest bubble waits for the goroutine that is still reading. That goroutine could otherwise read
 	// from the next test's terminal, which would reuse the file descriptor.
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c := Command("rabbitmqctl")
 		c.SetIn(tty)
 		c.SetArgs([]string{"hash_password"})

@@ -5,7 +5,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
+
+	"warren/internal/simtime"
 )
 
 // The loader of a position-independent executable relocates pages of the program, and then makes them
@@ -27,7 +28,7 @@ func TestTrimHeapKeepsRelocatedPages(t *testing.T) {
 	if err := syscall.Mprotect(page, syscall.PROT_READ); err != nil {
 		t.Fatal(err)
 	}
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*trimInterval/2)
 		defer cancel()
 		trimHeap(ctx)

@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/management/command/output"
 )
@@ -63,7 +63,7 @@ func TestMessagePrintedAsOneEscapedLine(t *testing.T) {
 }
 
 func TestTailSurvivesShortOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		gapResult := &api.Tailed{Gaps: []api.TailGap{{Node: "two", Reason: api.GapUnreachable}}}
 		s := newScriptedTail(output.Style{}, pollResult("before"), nil, nil, gapResult, gapResult, &api.Tailed{Skipped: 7}, pollResult("after"))
 		ctx, interrupt := context.WithCancel(t.Context())
@@ -80,7 +80,7 @@ func TestTailSurvivesShortOutage(t *testing.T) {
 }
 
 func TestTailFailsAfterLongOutage(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		if s := newScriptedTail(output.Style{}, append([]*api.Tailed{{}}, make([]*api.Tailed, 1000)...)...); s.Run(t.Context()) == nil {
 			t.Error("Run = nil, want an error")
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10"
 	"warren/mq/chunk"
@@ -224,7 +225,7 @@ func TestIdleReaderRetainsOneWindow(t *testing.T) {
 }
 
 func TestDecodeConcurrencyIsLimited(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		u, e, proceed := NewUnpacker(), makeSubBatch(codecSnappy, 1, 0, nil), make(chan struct{})
 		var decoding atomic.Int32
 		var readers sync.WaitGroup

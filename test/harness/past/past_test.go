@@ -2,12 +2,13 @@ package past
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 func TestServesDuringTCPBackoff(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var record Record
 		healthy, noFaults := []Condition{0, Healthy, Healthy}, map[Link]Fault{}
 		start := time.Now()

@@ -10,11 +10,11 @@ import (
 	"slices"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/internal/simtime"
 	"warren/internal/tuning"
 	"warren/test/harness/fault"
 )
@@ -26,7 +26,7 @@ var (
 
 // simulate runs do on a new cluster, which must be healthy and without violations afterwards.
 func simulate(t *testing.T, cfg Config, do func(*testing.T, *Cluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		c, err := Start(cfg)
 		if err != nil {
 			t.Fatal(err)

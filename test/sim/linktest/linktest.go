@@ -4,12 +4,11 @@ package linktest
 
 import (
 	"net/http"
-	"runtime"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/node"
 	"warren/test/sim/cluster"
@@ -21,13 +20,6 @@ const (
 	awaitTimeout = 2 * time.Minute
 	pollInterval = 100 * time.Millisecond
 )
-
-// Main is the body of TestMain. It runs the tests on one thread, because the race detector of Go 1.26
-// aborts when two threads use the timers of a bubble at once (golang/go #78156).
-func Main(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
 
 // Cluster is a simulated cluster of a test.
 type Cluster struct {
@@ -48,7 +40,7 @@ func Run(t *testing.T, sizes []int, test func(t *testing.T, c []*Cluster)) {
 
 // RunWith is like Run. It calls configure before each start of a node, with the index of its cluster.
 func RunWith(t *testing.T, sizes []int, configure func(cluster int, cfg *node.Config), test func(t *testing.T, c []*Cluster)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		var configs []cluster.Config
 		for i, size := range sizes {
 			configs = append(configs, cluster.Config{Seed: 1, Nodes: size, Groups: 1, Configure: func(cfg *node.Config) { configure(i, cfg) }})

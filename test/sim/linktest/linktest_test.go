@@ -11,8 +11,6 @@ import (
 	"warren/node"
 )
 
-func TestMain(m *testing.M) { Main(m) }
-
 func TestCutAndRepairBetweenClusters(t *testing.T) {
 	var dial func(ctx context.Context, addr string) (net.Conn, error)
 	captureDialer := func(cluster int, cfg *node.Config) {

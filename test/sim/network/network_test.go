@@ -7,9 +7,9 @@ import (
 	"os"
 	"syscall"
 	"testing"
-	"testing/synctest"
 	"time"
 
+	"warren/internal/simtime"
 	"warren/test/harness/fault"
 )
 
@@ -38,7 +38,7 @@ func TestOrderedDeliveryAfterRepair(t *testing.T) {
 		Impairment
 		duration time.Duration
 	}{{Impairment{Cut: true}, userTimeout / 2}, {Impairment{Held: true}, 2 * userTimeout}} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			n := New(1)
 			client, server, _ := newConnPair(t, n)
 			link := []fault.Link{{From: 1, To: 2}}
@@ -70,7 +70,7 @@ func TestEOFOnlyAfterProcessExit(t *testing.T) {
 		{"power off", func(_ *Network, server *Host) { server.PowerOff() }, syscall.ETIMEDOUT},
 		{"cut", func(n *Network, _ *Host) { n.Impair([]fault.Link{{From: 2, To: 1}}, Impairment{Cut: true}) }, syscall.ETIMEDOUT},
 	} {
-		synctest.Test(t, func(t *testing.T) {
+		simtime.Test(t, func(t *testing.T) {
 			n := New(1)
 			client, _, host := newConnPair(t, n)
 			c.do(n, host)
@@ -82,7 +82,7 @@ func TestEOFOnlyAfterProcessExit(t *testing.T) {
 }
 
 func TestWriteBlocksOnFullWindow(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		client, server, _ := newConnPair(t, New(1))
 		if err := server.SetWriteDeadline(time.Now().Add(time.Second)); err != nil {
 			t.Fatal(err)
@@ -96,7 +96,7 @@ func TestWriteBlocksOnFullWindow(t *testing.T) {
 }
 
 func TestResetLosesWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		n := New(1)
 		client, server, _ := newConnPair(t, n)
 		n.Impair([]fault.Link{{From: 1, To: 2}}, Impairment{Reset: 1})

@@ -13,8 +13,6 @@ import (
 
 const roundTrip = 20 * time.Millisecond
 
-func TestMain(m *testing.M) { linktest.Main(m) }
-
 // checkRoundTrips fails if the median time of an operation exceeds a number of round trips through any node.
 func checkRoundTrips(t *testing.T, roundTrips float64, measure func(*testing.T, *amqp.Channel) []time.Duration) {
 	linktest.Run(t, []int{3}, func(t *testing.T, clusters []*linktest.Cluster) {

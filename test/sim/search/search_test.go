@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"warren/internal/simtime"
 )
 
 // TestWorker is the main function of the worker processes that the other tests start.
@@ -16,7 +18,7 @@ func TestWorker(t *testing.T) {
 		t.Skip("runs in the workers of a pool")
 	}
 	Serve(func(job []byte) Result {
-		synctest.Test(t, func(*testing.T) { simulateFailure(string(job)) })
+		simtime.Test(t, func(*testing.T) { simulateFailure(string(job)) })
 		return Result{Messages: os.Getpid(), Log: string(job)}
 	})
 }

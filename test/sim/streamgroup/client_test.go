@@ -6,15 +6,14 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"warren/frontend/stream/wire"
+	"warren/internal/simtime"
 	"warren/management/api"
 	"warren/mq"
 	"warren/mq/chunk"
@@ -24,13 +23,6 @@ import (
 )
 
 const streamPort = 5552
-
-// TestMain runs the tests on one thread, because the race detector aborts when two threads use the timers of
-// a synctest bubble at once.
-func TestMain(m *testing.M) {
-	runtime.GOMAXPROCS(1)
-	m.Run()
-}
 
 // fixture is a cluster, and the history of its consumers.
 type fixture struct {
@@ -43,7 +35,7 @@ type fixture struct {
 }
 
 func simulate(t *testing.T, nodes int, test func(*fixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := &fixture{t: t, Cluster: must(cluster.Start(cluster.Config{Seed: 1, Nodes: nodes, Groups: 1, Configure: func(cfg *node.Config) {
 			cfg.Stream.Listen = strings.Replace(cfg.AMQPListen, ":5672", fmt.Sprint(":", streamPort), 1)
 			cfg.Network.(*network.Host).SetWindow(streamPort, 64<<10)
