@@ -284,8 +284,8 @@ section_race() {
 section_torture() { RAFTLOG_TORTURE_TIME=15s go_test -count=1 -run Torture -skip "$INDIRECT_TESTS" ./storage/...; }
 
 section_simulate() {
-	SEED=41 SCHEDULES=260 SHRINK=0s go_test -v -count=1 -timeout 15m -run TestSchedules ./test/sim &&
-		SEED=301 SCHEDULES=10 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
+	SEED=41 SCHEDULES=259 SHRINK=0s go_test -v -count=1 -timeout 15m -run TestSchedules ./test/sim &&
+		SEED=300 SCHEDULES=11 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
 		SEED=7 SCHEDULES=50 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestLinkSchedules ./test/sim &&
 		SEED=1 SCHEDULES=24 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestStreamSchedules ./test/sim &&
 		go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS|$RACE_TESTS" ./test/sim/cluster ./test/sim/search

@@ -32,11 +32,14 @@ var prohibitions = []struct {
 	{from: []string{"broker"}, to: []string{"cluster"}, reason: "the broker does not know Raft"},
 	{from: []string{"broker/session"}, to: []string{"broker/shard"}, reason: "they exchange frames, also on one node"},
 	{from: []string{"cluster"}, to: []string{"fsm", "mq"}, reason: "the cluster does not know queues"},
+	{from: []string{"cluster/raftgroup"}, to: []string{"cluster/port"}, reason: "Raft reaches other nodes through its transport"},
+	{from: []string{"broker/topology"}, to: []string{"broker/metadata"}, reason: "its callers pass it the metadata"},
+	{from: []string{"test/faults/chaos"}, to: []string{"node"}, reason: "it tests the binary from outside"},
 	{from: []string{"storage"}, to: []string{"fsm"}, reason: "storage does not know what it stores"},
 	{from: []string{"examples"}, to: subsystems, except: []string{"examples"}, reason: "an application needs none of Warren's code"},
 	{
-		from: []string{"test/sim/queue/model", "test/sim/queue/history", "test/sim/link/model", "test/sim/stream/model"}, to: subsystems,
-		except: []string{"test/harness/fault", "test/sim/queue/history", "test/sim/queue/ops", "test/sim/link/ops", "test/sim/stream/ops"},
+		from: []string{"test/sim/queue/model", "test/sim/queue/history", "test/sim/link/model", "test/sim/stream/model", "test/sim/timeline"}, to: subsystems,
+		except: []string{"test/harness/fault", "test/sim/queue/history", "test/sim/queue/ops", "test/sim/link/ops", "test/sim/stream/ops", "test/sim/timeline"},
 		reason: "a model must not share the engine's mistakes",
 	},
 }

@@ -7,6 +7,7 @@
 //   - schedule: the schedule type, its text format, and the generator of clusters and faults
 //   - runner: the step loop and the Workload interface
 //   - cluster, network: real nodes on simulated machines, and fault injection
+//   - timeline: the times of histories, and their text
 //   - search: worker processes, hang detection and shrinking
 //
 // The workloads are queue, stream and link. Each has three packages:
@@ -22,6 +23,7 @@
 // while a goroutine waits for a mutex, so no mutex may be held during I/O or a sleep. A seed determines
 // the schedule and the delays of the network and the disks, but not the order of goroutines.
 //
-// To add a workload, write its three packages, then add it to package schedule and to Run.
+// To add a workload, write its three packages, then add it to Run, to the models that internal/tidy lists,
+// and in package schedule to Schedule, ProgramOf, Workloads, parseStep, validate, profileOf and Default.
 // Packages linktest, roundtrip and streamgroup hold hand-written tests on simulated clusters, or support them.
 package sim

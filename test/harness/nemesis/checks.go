@@ -44,7 +44,7 @@ func (r *Run) checkConfirm(m *load.Message) {
 		possible := false
 		history.ForEachMoment(m.SentAt, m.ConfirmedAt.Add(healDelay), func(at past.Moment) { possible = possible || at.CanReplicate(m.Node, replicas) })
 		if !possible {
-			r.AddViolationLocked("confirmed means on a majority", "replicas on %v: %v", replicas, m)
+			r.AddViolationLocked("confirmed messages are stored on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
 	if !m.ConfirmedAt.IsZero() && history.ConditionsDuring(m.Node, m.SentAt.Add(-leaseMax), m.ConfirmedAt.Add(healDelay)) == past.Minority && !r.mayHaveMovedQuorum(m) {

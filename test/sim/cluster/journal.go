@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -17,6 +18,7 @@ const tailLines = 1500
 // records only when they are read, which most runs never do.
 type journal struct {
 	startedAt time.Time
+	forbidden atomic.Pointer[string] // see ForbidInLog
 
 	mu       sync.Mutex
 	timeline []string
@@ -82,6 +84,9 @@ func (l *logLine) value(key string) string {
 	return ""
 }
 
+// ForbidInLog makes it a violation for a node to log secret.
+func (c *Cluster) ForbidInLog(secret string) { c.journal.forbidden.Store(&secret) }
+
 // logHandler is the slog.Handler of one process.
 type logHandler struct {
 	cluster *Cluster
@@ -102,6 +107,9 @@ func (h *logHandler) Handle(_ context.Context, r slog.Record) error {
 	l := logLine{at: r.Time, source: h.machine.name, level: r.Level, message: r.Message, context: h.context}
 	l.attrs = slices.AppendSeq(make([]slog.Attr, 0, r.NumAttrs()), r.Attrs)
 	h.cluster.journal.add(l)
+	if secret := h.cluster.journal.forbidden.Load(); secret != nil && strings.Contains(l.text(), *secret) {
+		h.cluster.report("%s logs a secret: %s", h.machine.name, l.text())
+	}
 	if watched {
 		h.cluster.watchLine(h.machine, h.process, &l)
 	}

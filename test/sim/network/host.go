@@ -104,6 +104,9 @@ func (h *Host) Listen(_ context.Context, addr string) (net.Listener, error) {
 	}
 	h.net.mu.Lock()
 	defer h.net.mu.Unlock()
+	if addrPort.Port() == 0 {
+		addrPort = netip.AddrPortFrom(addrPort.Addr(), h.net.nextPort())
+	}
 	l := &listener{host: h, addr: addrPort, pending: make(chan net.Conn, backlog), closed: make(chan struct{})}
 	switch {
 	case h.terminated: // a terminated process must not take the address from its successor
@@ -156,12 +159,11 @@ func (h *Host) connect(to netip.AddrPort) (net.Conn, error) {
 	if h.terminated || l == nil || l.host.refusedPorts[to.Port()] || len(l.pending) == backlog {
 		return nil, opError("connect", port.ErrRefused)
 	}
-	n.lastPort = max(n.lastPort+1, firstPort)
 	from := Address(h.machine)
 	if to.Addr().IsLoopback() {
 		from = to.Addr()
 	}
-	s := newStream(h, l.host, netip.AddrPortFrom(from, n.lastPort), to)
+	s := newStream(h, l.host, netip.AddrPortFrom(from, n.nextPort()), to)
 	s.ends[1].window = l.host.windows[to.Port()]
 	n.streams = append(n.streams, s)
 	s.applyLinkState() // a link may have been cut during the handshake
@@ -208,3 +210,9 @@ func (l *listener) Close() error {
 }
 
 func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.addr) }
+
+// nextPort returns an ephemeral port. The caller holds n.mu.
+func (n *Network) nextPort() uint16 {
+	n.lastPort = max(n.lastPort+1, firstPort)
+	return n.lastPort
+}

@@ -150,7 +150,7 @@ func toSteps[S any, P interface {
 }
 
 // mergeSteps sets Steps to the steps of all lists, ordered by the sum of the pauses that precede them in their
-// own list. The workloads therefore run at the same time, each at its own pace.
+// own list. The workloads therefore run at the same time. A synchronous step delays the later steps of all of them.
 func (g *generator) mergeSteps(lists [][]Step) {
 	nextPause := func(list []Step) *int {
 		pauseMs, _ := list[0].Timing()

@@ -98,6 +98,8 @@ func (s *Schedule) parseStep(line []byte) (Step, error) {
 	switch {
 	case peek.Op == Inject || peek.Op == injectAlias || peek.Op == Impair:
 		step = new(Fault)
+	case start == 0 && len(s.Workloads()) > 1:
+		return nil, errors.New("a step of a mixed schedule must begin with queue, stream or link")
 	case workload == Queue:
 		step = new(queueops.Step)
 	case workload == Stream:

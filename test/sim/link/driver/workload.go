@@ -3,11 +3,9 @@
 package driver
 
 import (
-	"fmt"
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -60,6 +58,7 @@ func (w *workload) Configure(side int, cfg *node.Config) {
 func (w *workload) SetUp() bool {
 	for side := range w.Clusters {
 		w.nodes[side] = w.nodeNumbers(side)
+		w.Clusters[side].ForbidInLog(linkPassword)
 		w.setUpErr = w.apiRequest(side, 0, http.MethodPut, "/api/users/"+linkUser, jsonObject{"password": linkPassword, "tags": "administrator"}, nil)
 		if w.setUpErr != nil {
 			return false
@@ -113,11 +112,6 @@ func (w *workload) Report(result *search.Result) {
 	}
 	for _, i := range slices.Sorted(maps.Keys(w.programs)) {
 		w.programs[i].report(result)
-	}
-	for side, c := range w.Clusters {
-		if strings.Contains(c.Log(), linkPassword) {
-			result.Add("health", fmt.Sprintf("side %d: the log contains a link's password", side))
-		}
 	}
 }
 

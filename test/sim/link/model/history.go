@@ -3,24 +3,19 @@
 package model
 
 import (
-	"cmp"
 	"fmt"
-	"math"
-	"slices"
-	"strings"
 	"time"
 
 	"warren/test/harness/fault"
 	"warren/test/sim/link/ops"
+	"warren/test/sim/timeline"
 )
 
-// Never is the end of a span that has not ended, or whose end is unknown.
-const Never = time.Duration(math.MaxInt64 / 2)
+// Never is timeline.Never.
+const Never = timeline.Never
 
-// Span is a time interval. Times are measured from the start of the run.
-type Span struct{ From, To time.Duration }
-
-func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
+// Span is timeline.Span.
+type Span = timeline.Span
 
 // History is the record of one program.
 type History struct {
@@ -92,17 +87,9 @@ type Fault struct {
 
 // Timeline lists the events in chronological order.
 func (h *History) Timeline() string {
-	type event struct {
-		at   time.Duration
-		text string
-	}
-	var events []event
+	var lines timeline.Lines
 	add := func(s Span, format string, args ...any) {
-		end := "never"
-		if s.To != Never {
-			end = fmt.Sprintf("%.4f", s.To.Seconds())
-		}
-		events = append(events, event{s.From, fmt.Sprintf("%9.4f %9s ", s.From.Seconds(), end) + fmt.Sprintf(format, args...)})
+		lines.Add(s.From, "%s, until %v", fmt.Sprintf(format, args...), s.To)
 	}
 	for _, m := range h.Messages {
 		add(m.Span, "publish m%d side=%d key=%s priority=%d stream=%d", m.ID, m.Side, m.Key, m.Priority, m.ConnectionID)
@@ -120,10 +107,5 @@ func (h *History) Timeline() string {
 		add(f.Span, "fault %v side=%d between=%t", f.Fault, f.Side, f.Between)
 	}
 	add(Span{h.HealedAt, h.HealedAt}, "healed")
-	slices.SortStableFunc(events, func(a, b event) int { return cmp.Compare(a.at, b.at) })
-	var b strings.Builder
-	for _, e := range events {
-		fmt.Fprintln(&b, e.text)
-	}
-	return b.String()
+	return lines.String()
 }

@@ -208,7 +208,7 @@ func (c *checker) checkHosts() {
 				continue
 			}
 			if !slices.ContainsFunc(c.Faults, func(f Fault) bool {
-				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+hostOverlapMax && f.overlaps(overlap)
+				return f.Side == a.Side && isMetadataLag(f) && overlap.To <= f.To+hostOverlapMax && f.Overlaps(overlap)
 			}) {
 				c.addViolation(Hosts, "%s and %s of side %d both ran the link from %v to %v", b.Node, a.Node, a.Side, overlap.From, overlap.To)
 			}

@@ -57,7 +57,7 @@ func (h *History) hasRequest(op ops.Op, matches func(*Request) bool) bool {
 
 // overlapsFault reports whether a fault may have affected the link during a span.
 func (h *History) overlapsFault(s Span) bool {
-	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.overlaps(Span{f.From, f.To + recoveryTime}) })
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.Overlaps(Span{f.From, f.To + recoveryTime}) })
 }
 
 // wasLinkChanged reports whether a step has changed the link.
@@ -85,7 +85,7 @@ func (h *History) mayBeErasedBy(m *Message, isRelevant func(deletion *Request) b
 func (c *checker) mayBeDiscarded(m *Message) bool {
 	return c.mayBeErasedBy(m, func(r *Request) bool {
 		return !r.IfEmpty || len(c.deliveries[m.ID]) > 0 ||
-			slices.ContainsFunc(c.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.overlaps(f.Span) })
+			slices.ContainsFunc(c.Faults, func(f Fault) bool { return !f.Between && f.Side == r.Side && r.Overlaps(f.Span) })
 	})
 }
 

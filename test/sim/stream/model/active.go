@@ -42,10 +42,10 @@ func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 	for _, m := range c.Members {
 		switch {
 		case m.Step.Name != group.Name:
-		case m.overlaps(rebalanceSpan) || rebalanceSpan.overlaps(Span{m.EndedAt, m.EndedAt}):
+		case m.Overlaps(rebalanceSpan) || rebalanceSpan.Overlaps(Span{m.EndedAt, m.EndedAt}):
 			return
 		case m.To < at && at < m.EndedAt:
-			if slices.ContainsFunc(members, func(other *Reading) bool { return other.overlaps(Span{m.From, m.To}) }) {
+			if slices.ContainsFunc(members, func(other *Reading) bool { return other.Overlaps(Span{m.From, m.To}) }) {
 				return // the order is unknown
 			}
 			members = append(members, m)

@@ -3,23 +3,18 @@
 package model
 
 import (
-	"cmp"
 	"fmt"
-	"math"
-	"slices"
-	"strings"
 	"time"
 
 	"warren/test/sim/stream/ops"
+	"warren/test/sim/timeline"
 )
 
-// Never is the end of a span that has not ended, or whose outcome is unknown.
-const Never = time.Duration(math.MaxInt64 / 2)
+// Never is timeline.Never.
+const Never = timeline.Never
 
-// Span is a time interval. Times are measured from the start of the run.
-type Span struct{ From, To time.Duration }
-
-func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
+// Span is timeline.Span.
+type Span = timeline.Span
 
 // History is the record of one program.
 type History struct {
@@ -141,45 +136,32 @@ type Failure struct {
 
 // Timeline lists the history in chronological order.
 func (h *History) Timeline() string {
-	type line struct {
-		at   time.Duration
-		text string
-	}
-	var lines []line
-	add := func(s Span, format string, args ...any) {
-		text := fmt.Sprintf("%12v %s", s.From.Round(time.Microsecond), fmt.Sprintf(format, args...))
-		lines = append(lines, line{s.From, strings.ReplaceAll(text, Never.String(), "never")})
-	}
+	var lines timeline.Lines
 	for _, m := range h.Messages {
-		add(m.Span, "message %+v", *m)
+		lines.Add(m.From, "message %+v", *m)
 	}
 	for i, r := range h.Readings {
-		add(r.Span, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.EndedAt, r.AckedBelow)
+		lines.Add(r.From, "%s, accepted %v, ended %v, acknowledged below %d", r.describe(i), r.To, r.EndedAt, r.AckedBelow)
 		for _, d := range r.Deliveries {
-			add(Span{From: d.At}, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
+			lines.Add(d.At, "reader %d gets message %d at offset %d", i, d.ID, d.Offset)
 		}
 	}
 	for _, m := range h.Members {
-		add(m.Span, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.EndedAt)
+		lines.Add(m.From, "a consumer joins %q, accepted %v, ended %v", m.Step.Name, m.To, m.EndedAt)
 	}
 	for _, n := range h.Numbers {
-		add(n.Span, "%+v", *n)
+		lines.Add(n.From, "%+v", *n)
 	}
 	for _, p := range h.Policies {
-		add(p.Span, "policy %+v", *p)
+		lines.Add(p.From, "policy %+v", *p)
 	}
 	for _, b := range h.Breaks {
-		add(b.Span, "break %+v", *b)
+		lines.Add(b.From, "break %+v", *b)
 	}
 	for _, f := range h.Failures {
-		add(Span{From: f.To}, "failure since %v: %s", f.From, f.Text)
+		lines.Add(f.To, "failure since %v: %s", f.From, f.Text)
 	}
-	slices.SortStableFunc(lines, func(a, b line) int { return cmp.Compare(a.at, b.at) })
-	var b strings.Builder
-	for _, l := range lines {
-		b.WriteString(l.text + "\n")
-	}
-	return b.String()
+	return lines.String()
 }
 
 func (r *Reading) describe(index int) string {

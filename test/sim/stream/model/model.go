@@ -103,8 +103,8 @@ func (c *checker) splitGenerations() []*generation {
 // isDisturbed reports whether a fault or a break may have affected a span.
 func (c *checker) isDisturbed(s Span) bool {
 	s.From -= recoveryTime
-	return c.firstDataLoss <= s.To || slices.ContainsFunc(c.Faults, s.overlaps) ||
-		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.overlaps(s) })
+	return c.firstDataLoss <= s.To || slices.ContainsFunc(c.Faults, s.Overlaps) ||
+		slices.ContainsFunc(c.Breaks, func(b *Break) bool { return b.Overlaps(s) })
 }
 
 // checkDeliveries checks the properties that hold for a reader in any generation.

@@ -134,7 +134,7 @@ func (g *generation) isTooEarly(r *Reading, offset int) bool {
 func (g *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range g.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
-			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.overlaps(Span{other.From, r.To}) })
+			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.Overlaps(Span{other.From, r.To}) })
 			offset = other.AckedBelow
 			if reset || !g.contains(other.Span) || g.isDisturbed(Span{0, r.To}) {
 				offset = 0
