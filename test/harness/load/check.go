@@ -23,7 +23,7 @@ func (j *Journal) Check(flows []Flow, ackDurable func(m *Message, acked, redeliv
 	for _, m := range j.Messages {
 		slices.SortStableFunc(m.Deliveries, func(a, b *Delivery) int { return a.At.Compare(b.At) })
 		if !m.ConfirmedAt.IsZero() && len(m.Deliveries) == 0 && !m.Returned {
-			j.AddViolationLocked("confirmed is kept", "never delivered: %v", m)
+			j.AddViolationLocked("confirmed messages are delivered", "never delivered: %v", m)
 		}
 		j.checkDeliveryAllowed(m)
 		j.checkRedelivered(m)
@@ -60,7 +60,7 @@ func (j *Journal) checkSingleActive(queue string) {
 		}
 		for k := i - 2; k >= 0 && d.At.Sub(deliveries[k].At) < alternationWindow; k-- {
 			if deliveries[k].Consumer == d.Consumer {
-				j.AddViolationLocked("one consumer is active", "%s and %s at %s", d.Consumer, deliveries[i-1].Consumer, FormatTime(d.At))
+				j.AddViolationLocked("only one consumer is active at a time", "%s and %s at %s", d.Consumer, deliveries[i-1].Consumer, FormatTime(d.At))
 				return
 			}
 		}
@@ -72,11 +72,11 @@ func (j *Journal) checkDeliveryAllowed(m *Message) {
 	switch {
 	case len(m.Deliveries) == 0:
 	case m.RolledBack:
-		j.AddViolationLocked("what is not committed is not sent", "%v", m)
+		j.AddViolationLocked("uncommitted messages are not delivered", "%v", m)
 	case m.wasRefused():
-		j.AddViolationLocked("what is refused is not kept", "%v", m)
+		j.AddViolationLocked("refused messages are not delivered", "%v", m)
 	case m.Delay > 0 && m.Deliveries[0].At.Before(m.SentAt.Add(m.Delay-OrderingTolerance)):
-		j.AddViolationLocked("delayed is delayed", "by %v: %v", m.Delay, m)
+		j.AddViolationLocked("delayed messages are not delivered early", "by %v: %v", m.Delay, m)
 	}
 }
 
@@ -96,7 +96,7 @@ func (j *Journal) checkPriority() {
 			}
 			for _, other := range available[m.Queue] {
 				if other.Priority > m.Priority && other.ConfirmedAt.Before(d.RequestedAt) && other.Deliveries[0].RequestedAt.After(d.At) {
-					j.AddViolationLocked("the most urgent comes first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
+					j.AddViolationLocked("higher priorities are delivered first", "%s got %v of priority %d before %v of priority %d", d.Consumer, m, m.Priority, other, other.Priority)
 					return
 				}
 			}
@@ -112,7 +112,7 @@ func (j *Journal) checkRedelivered(m *Message) {
 		}
 		unflagged++
 		if unflagged > 1 || i > 0 && d.At.After(m.Deliveries[i-1].At.Add(OrderingTolerance)) && !j.isLate(d) {
-			j.AddViolationLocked("redelivered tells the truth", "%v", m)
+			j.AddViolationLocked("redeliveries have the redelivered flag", "%v", m)
 			return
 		}
 	}
@@ -129,7 +129,7 @@ func (j *Journal) checkAcks(m *Message, ackDurable func(m *Message, acked, redel
 		}
 		for _, d := range m.Deliveries[:i] {
 			if !d.AckedAt.IsZero() && redelivery.At.After(d.AckedAt) && ackDurable(m, d, redelivery) {
-				j.AddViolationLocked("an ack is not undone", "%v", m)
+				j.AddViolationLocked("acknowledged messages are not redelivered", "%v", m)
 				return
 			}
 		}

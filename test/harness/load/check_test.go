@@ -46,17 +46,17 @@ func TestCheckDetectsViolations(t *testing.T) {
 		wantViolation string
 	}{
 		{name: "no violation", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20)), newMessage(Message{RejectedAt: at(30)}), newMessage(Message{}, ackedDelivery("a", 40))}},
-		{name: "a confirmed message is lost", messages: []*Message{newMessage(confirmed)}, wantViolation: "confirmed is kept"},
-		{name: "duplicate without redelivered flag", messages: []*Message{newMessage(confirmed, &Delivery{At: at(20), Consumer: "a"}, ackedDelivery("b", 900))}, wantViolation: "redelivered tells the truth"},
-		{name: "redelivery after ack", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20), ackedRedelivery("b", 900))}, wantViolation: "an ack is not undone"},
-		{name: "a delayed message is early", messages: []*Message{newMessage(Message{Delay: time.Second}, ackedDelivery("a", 800))}, wantViolation: "delayed is delayed"},
-		{name: "a rolled back message is delivered", messages: []*Message{newMessage(Message{RolledBack: true}, ackedDelivery("a", 20))}, wantViolation: "what is not committed is not sent"},
-		{name: "a refused message is delivered", messages: []*Message{newMessage(Message{RejectsWhenFull: true, RejectedAt: at(15)}, ackedDelivery("a", 20))}, wantViolation: "what is refused is not kept"},
+		{name: "a confirmed message is lost", messages: []*Message{newMessage(confirmed)}, wantViolation: "confirmed messages are delivered"},
+		{name: "duplicate without redelivered flag", messages: []*Message{newMessage(confirmed, &Delivery{At: at(20), Consumer: "a"}, ackedDelivery("b", 900))}, wantViolation: "redeliveries have the redelivered flag"},
+		{name: "redelivery after ack", messages: []*Message{newMessage(confirmed, ackedDelivery("a", 20), ackedRedelivery("b", 900))}, wantViolation: "acknowledged messages are not redelivered"},
+		{name: "a delayed message is early", messages: []*Message{newMessage(Message{Delay: time.Second}, ackedDelivery("a", 800))}, wantViolation: "delayed messages are not delivered early"},
+		{name: "a rolled back message is delivered", messages: []*Message{newMessage(Message{RolledBack: true}, ackedDelivery("a", 20))}, wantViolation: "uncommitted messages are not delivered"},
+		{name: "a refused message is delivered", messages: []*Message{newMessage(Message{RejectsWhenFull: true, RejectedAt: at(15)}, ackedDelivery("a", 20))}, wantViolation: "refused messages are not delivered"},
 		{name: "late nack from a full queue", messages: []*Message{newMessage(Message{RejectsWhenFull: true, RejectedAt: at(20_000)}, ackedDelivery("a", 21_000))}},
 		{
 			name:          "higher priority skipped",
 			messages:      []*Message{newMessage(Message{ConfirmedAt: at(10), Priority: 3}, ackedGet("a", 900)), newMessage(confirmed, ackedGet("a", 20))},
-			wantViolation: "the most urgent comes first",
+			wantViolation: "higher priorities are delivered first",
 		},
 		{
 			name:     "higher priority confirmed later",
@@ -65,7 +65,7 @@ func TestCheckDetectsViolations(t *testing.T) {
 		{
 			name:          "two consumers are active",
 			messages:      []*Message{newMessage(singleActive, ackedDelivery("a", 20)), newMessage(singleActive, ackedDelivery("b", 30)), newMessage(singleActive, ackedDelivery("a", 40))},
-			wantViolation: "one consumer is active",
+			wantViolation: "only one consumer is active at a time",
 		},
 		{
 			name:     "another consumer becomes active",

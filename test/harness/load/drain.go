@@ -27,7 +27,7 @@ func (w *Workload) Drain(status func() (api.Status, error)) {
 			minCount, lastProgress = count, time.Now()
 		}
 		if time.Since(lastProgress) > drainStallTimeout {
-			w.AddViolation("confirmed is kept", "no progress for %v after publishing stopped: %s", drainStallTimeout, description)
+			w.AddViolation("confirmed messages are delivered", "no progress for %v after publishing stopped: %s", drainStallTimeout, description)
 			return
 		}
 		Pause(w.t.Context(), drainPollInterval)

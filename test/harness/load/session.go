@@ -89,7 +89,7 @@ func (s *Session) checkClose(kind string, err *amqp091.Error) {
 	}
 	from, now := s.recentWindow()
 	if !s.w.rules.MayClose(s.node, kind, err, from, now) {
-		s.w.AddViolation("clients of a live node are not closed", "%s of %v (%s): %v", kind, s, s.w.rules.Describe(s.node, from, now), err)
+		s.w.AddViolation("connections and channels to a live node stay open", "%s of %v (%s): %v", kind, s, s.w.rules.Describe(s.node, from, now), err)
 	}
 }
 
