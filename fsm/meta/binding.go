@@ -33,10 +33,10 @@ func CompareBindings(a, b *Binding) int {
 		}
 		return 1
 	}
-	if order := compareText(a.Destination, b.Destination); order != 0 {
+	if order := compareLengthPrefixed(a.Destination, b.Destination); order != 0 {
 		return order
 	}
-	if order := compareText(a.Key, b.Key); order != 0 {
+	if order := compareLengthPrefixed(a.Key, b.Key); order != 0 {
 		return order
 	}
 	if len(a.Args) == 0 && len(b.Args) == 0 {
@@ -45,8 +45,8 @@ func CompareBindings(a, b *Binding) int {
 	return bytes.Compare(appendTable(nil, a.Args), appendTable(nil, b.Args))
 }
 
-// compareText compares strings in the order of length-prefixed table keys.
-func compareText(a, b string) int {
+// compareLengthPrefixed compares strings in the order of length-prefixed table keys.
+func compareLengthPrefixed(a, b string) int {
 	if len(a) == len(b) {
 		return cmp.Compare(a, b)
 	}

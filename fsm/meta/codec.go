@@ -116,11 +116,11 @@ func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint())
 const originalValuesKey = "x-warren-as-given"
 
 // WithGiven returns t annotated with the original form of its values. If given is empty, it returns t.
-func WithGiven(t, given mq.Table) mq.Table {
-	if len(given) == 0 {
+func WithGiven(t, originals mq.Table) mq.Table {
+	if len(originals) == 0 {
 		return t
 	}
-	return append(slices.Clip(t), mq.Field{Key: originalValuesKey, Value: given})
+	return append(slices.Clip(t), mq.Field{Key: originalValuesKey, Value: originals})
 }
 
 // CutGiven splits the annotation of WithGiven from a table. A client may also send such an annotation.

@@ -168,9 +168,9 @@ func OpsFinder(ops []Op) func(entry []byte) int {
 		if len(want) == 0 || !bytes.Contains(entry, want) {
 			return -1
 		}
-		_, _, all, _ := parseEntry(entry)
-		rest := AppendOps(nil, all...)
-		for i, op := range all {
+		_, _, entryOps, _ := parseEntry(entry)
+		rest := AppendOps(nil, entryOps...)
+		for i, op := range entryOps {
 			if bytes.HasPrefix(rest, want) {
 				return i
 			}
@@ -261,11 +261,11 @@ func (d *decoder) op(code opcode) Op {
 	case opQueueLeave:
 		return QueueLeave{ID: d.queueID(), To: mq.GroupID(d.Uint())}
 	case opQueueLeaveIf:
-		return QueueLeaveIf{Expected: d.expected(), To: mq.GroupID(d.Uint())}
+		return QueueLeaveIf{Expected: d.expectedLocation(), To: mq.GroupID(d.Uint())}
 	case opQueueDeleteIf:
-		return QueueDeleteIf{Expected: d.expected(), ExpiresMs: d.Int()}
+		return QueueDeleteIf{Expected: d.expectedLocation(), ExpiresMs: d.Int()}
 	case opDeleteRedeclared:
-		return QueueDeleteIf{Expected: d.expected(), ExpiresMs: d.Int(), Redeclared: d.Uint()}
+		return QueueDeleteIf{Expected: d.expectedLocation(), ExpiresMs: d.Int(), Redeclared: d.Uint()}
 	case opQueueRedeclare:
 		return QueueRedeclare{ID: d.queueID()}
 	case opIfNamesFree:

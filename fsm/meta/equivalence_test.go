@@ -74,13 +74,13 @@ func TestExclusiveQueueLockedToConnection(t *testing.T) {
 	const lockedText = "cannot obtain exclusive access to locked queue 'x' in vhost '/'. It could be originally " +
 		"declared on another connection or the exclusive property value does not match that of the original declaration."
 	l := newLog(t)
-	s := l.beginIncarnation("n1")
-	l.mustApply(exclusiveQueue("x", s, 7))
-	l.mustApply(exclusiveQueue("x", s, 7))
-	checkError(t, l.applyOne(exclusiveQueue("x", s, 8)), mq.ResourceLocked, lockedText)
+	incarnation := l.beginIncarnation("n1")
+	l.mustApply(exclusiveQueue("x", incarnation, 7))
+	l.mustApply(exclusiveQueue("x", incarnation, 7))
+	checkError(t, l.applyOne(exclusiveQueue("x", incarnation, 8)), mq.ResourceLocked, lockedText)
 	checkError(t, l.applyOne(durableQueue("x")), mq.ResourceLocked, lockedText)
 	l.mustApply(durableQueue("y"))
-	if r := l.applyOne(exclusiveQueue("y", s, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
+	if r := l.applyOne(exclusiveQueue("y", incarnation, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
 		t.Errorf("got %v", r.Err)
 	}
 }

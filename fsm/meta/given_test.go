@@ -12,11 +12,11 @@ import (
 // An older build reads the annotation as a key of the definition, and sorts it with the others.
 func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	definition := mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "z", Value: true}}
-	given := mq.Table{{Key: "max-length", Value: "5"}}
-	p := &Policy{VHost: "/", Name: "p", Definition: definition, Given: given}
-	older := &Policy{VHost: "/", Name: "p", Definition: mq.Table{definition[0], {Key: originalValuesKey, Value: given}, definition[1]}}
-	if !bytes.Equal(p.appendTo(nil), older.appendTo(nil)) {
-		t.Errorf("encoding = %q, want %q", p.appendTo(nil), older.appendTo(nil))
+	originalValues := mq.Table{{Key: "max-length", Value: "5"}}
+	p := &Policy{VHost: "/", Name: "p", Definition: definition, Given: originalValues}
+	olderBuildPolicy := &Policy{VHost: "/", Name: "p", Definition: mq.Table{definition[0], {Key: originalValuesKey, Value: originalValues}, definition[1]}}
+	if !bytes.Equal(p.appendTo(nil), olderBuildPolicy.appendTo(nil)) {
+		t.Errorf("encoding = %q, want %q", p.appendTo(nil), olderBuildPolicy.appendTo(nil))
 	}
 	d := decoder{fields.Read(p.appendTo(nil))}
 	if got := d.policy(); !reflect.DeepEqual(got, p) {

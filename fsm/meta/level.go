@@ -121,11 +121,11 @@ func CheckStreamsLevel(v *View) error {
 const LevelSetting = "feature_level"
 
 // CheckLevel returns an error if the cluster's level, used, is above supported, the highest level of a build.
-func CheckLevel(used, supported int) error {
-	if used <= supported {
+func CheckLevel(clusterLevel, buildLevel int) error {
+	if clusterLevel <= buildLevel {
 		return nil
 	}
-	return fmt.Errorf("the cluster uses feature level %d, but this version supports only level %d: run a newer version of Warren", used, supported)
+	return fmt.Errorf("the cluster uses feature level %d, but this version supports only level %d: run a newer version of Warren", clusterLevel, buildLevel)
 }
 
 // Level returns the cluster's feature level.

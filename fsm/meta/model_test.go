@@ -348,9 +348,9 @@ func TestCorruptInputDoesNotPanic(t *testing.T) {
 	l.mustApply(TracingSet{VHost: "/", On: true})
 	l.mustApply(ParameterSet{shovel("1")})
 	l.mustApply(LinkAssign{ID: shovelID})
-	good := l.state.AppendTo(nil)
+	snapshot := l.state.AppendTo(nil)
 	rapid.Check(t, func(t *rapid.T) {
-		b := slices.Clone(good)
+		b := slices.Clone(snapshot)
 		for range rapid.IntRange(1, 4).Draw(t, "faults") {
 			b[rapid.IntRange(0, len(b)-1).Draw(t, "at")] = rapid.Byte().Draw(t, "byte")
 		}

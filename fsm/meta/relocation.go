@@ -222,7 +222,7 @@ func appendExpected(dst []byte, e Expected) []byte {
 	return fields.AppendUint(fields.AppendUint(fields.AppendUint(dst, uint64(e.ID)), uint64(e.Group)), e.Arrived)
 }
 
-func (d *decoder) expected() Expected {
+func (d *decoder) expectedLocation() Expected {
 	return Expected{ID: d.queueID(), Group: mq.GroupID(d.Uint()), Arrived: d.Uint()}
 }
 

@@ -62,8 +62,8 @@ func durableQueue(name string) QueueDeclare {
 	return QueueDeclare{VHost: "/", Name: name, Durable: true, Group: 1}
 }
 
-func exclusiveQueue(name string, s mq.IncarnationID, conn uint64) QueueDeclare {
-	return QueueDeclare{VHost: "/", Name: name, Exclusive: true, Group: mq.LocalGroup(s), Owner: s, OwnerConn: conn}
+func exclusiveQueue(name string, owner mq.IncarnationID, conn uint64) QueueDeclare {
+	return QueueDeclare{VHost: "/", Name: name, Exclusive: true, Group: mq.LocalGroup(owner), Owner: owner, OwnerConn: conn}
 }
 
 func fanoutExchange(name string) ExchangeDeclare {
@@ -142,33 +142,33 @@ func TestApplyStaleTerm(t *testing.T) {
 }
 
 func TestApplyMalformedEntry(t *testing.T) {
-	good := AppendEntry(nil, 1, 5, durableQueue("q"), Bind{queueBinding("amq.fanout", "q")})
+	validEntry := AppendEntry(nil, 1, 5, durableQueue("q"), Bind{queueBinding("amq.fanout", "q")})
 	l := newLog(t)
 	hash := l.state.Hash()
-	for n := range good {
-		if _, _, err := l.state.Apply(100, 1, good[:n]); err == nil {
+	for n := range validEntry {
+		if _, _, err := l.state.Apply(100, 1, validEntry[:n]); err == nil {
 			// Truncation between two operations gives a valid, shorter entry.
-			if _, _, ops, _ := parseEntry(good[:n]); len(ops) == 2 {
-				t.Errorf("%d of %d bytes applied", n, len(good))
+			if _, _, ops, _ := parseEntry(validEntry[:n]); len(ops) == 2 {
+				t.Errorf("%d of %d bytes applied", n, len(validEntry))
 			}
 			l = newLog(t)
 		}
 	}
-	for _, bad := range [][]byte{
+	for _, malformed := range [][]byte{
 		{0xB7, 1, 1, 0}, {entryMagic, 9, 1, 0},
-		{entryMagic, entryVersion, 1, 0, 250, 0},                  // unknown code
-		{entryMagic, entryVersion, 1, 0, byte(opVHostPut), 0},     // no payload
-		append(slices.Clone(good), byte(opUserDelete), 3, 1, 'x'), // too short
-		append(slices.Clone(good), byte(opUserDelete), 3, 1, 'x', 'y'),
+		{entryMagic, entryVersion, 1, 0, 250, 0},                        // unknown code
+		{entryMagic, entryVersion, 1, 0, byte(opVHostPut), 0},           // no payload
+		append(slices.Clone(validEntry), byte(opUserDelete), 3, 1, 'x'), // too short
+		append(slices.Clone(validEntry), byte(opUserDelete), 3, 1, 'x', 'y'),
 	} {
-		if _, _, err := l.state.Apply(101, 1, bad); err == nil {
-			t.Errorf("% x applied", bad)
+		if _, _, err := l.state.Apply(101, 1, malformed); err == nil {
+			t.Errorf("% x applied", malformed)
 		}
 	}
 	if l.state.Hash() != hash {
 		t.Error("a malformed entry changed the state")
 	}
-	if _, _, err := l.state.Apply(l.index, 1, good); err == nil {
+	if _, _, err := l.state.Apply(l.index, 1, validEntry); err == nil {
 		t.Error("Apply accepted an old index")
 	}
 }
@@ -347,9 +347,9 @@ func TestExchangeVersionTracksBindings(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(durableQueue("q"))
 	version := func(name string) uint64 { return l.state.View().Exchange("/", name).Version }
-	direct, fan := version("amq.direct"), version("amq.fanout")
+	direct, fanout := version("amq.direct"), version("amq.fanout")
 	l.mustApply(Bind{queueBinding("amq.direct", "q")})
-	if version("amq.direct") == direct || version("amq.fanout") != fan {
+	if version("amq.direct") == direct || version("amq.fanout") != fanout {
 		t.Error("bind changed the wrong exchange's Version")
 	}
 	direct = version("amq.direct")
@@ -399,20 +399,20 @@ func TestViewCostIndependentOfQueueCount(t *testing.T) {
 		}
 		l.apply(ops...)
 	}
-	allocated := testing.AllocsPerRun(100, func() {
+	allocs := testing.AllocsPerRun(100, func() {
 		l.applyOne(Bind{queueBinding("amq.fanout", "queue-1")})
 		l.applyOne(Unbind{queueBinding("amq.fanout", "queue-1")})
 		l.state.View()
 	})
-	if allocated > 1000 {
-		t.Errorf("%.0f allocations for two changes and a view of %d queues", allocated, queues)
+	if allocs > 1000 {
+		t.Errorf("%.0f allocations for two changes and a view of %d queues", allocs, queues)
 	}
 	b := l.state.AppendTo(nil)
-	next := New()
-	if err := next.Restore(b); err != nil {
+	restored := New()
+	if err := restored.Restore(b); err != nil {
 		t.Fatal(err)
 	}
-	if next.Hash() != l.state.Hash() || next.View().QueueCount() != queues {
+	if restored.Hash() != l.state.Hash() || restored.View().QueueCount() != queues {
 		t.Error("restored state differs")
 	}
 }

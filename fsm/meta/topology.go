@@ -148,8 +148,8 @@ func (s *State) checkPlacement(g mq.GroupID, owner mq.IncarnationID, stream bool
 	case !g.Streams() && stream:
 		return mq.Errorf(mq.PreconditionFailed, "group %d holds no streams", g)
 	}
-	if in, local := g.Local(); local || owner != 0 {
-		if _, ok := s.incarnationIDs.get(numberKey(uint64(owner))); !ok || !local || in != owner {
+	if groupOwner, local := g.Local(); local || owner != 0 {
+		if _, ok := s.incarnationIDs.get(numberKey(uint64(owner))); !ok || !local || groupOwner != owner {
 			return &mq.Error{Code: mq.InternalError, Text: "the node's session has ended", ChannelOnly: true}
 		}
 		return nil

@@ -43,13 +43,13 @@ func TestPasswordRotate(t *testing.T) {
 		if got := l.validHashes(100); !slices.Equal(got, []string{"b"}) {
 			t.Errorf("at expiry: %q", got)
 		}
-		unchanged := l.state.View().IsNoOp(c.op)
+		isNoOp := l.state.View().IsNoOp(c.op)
 		before := l.state.View().OldPassword("bob", 99)
 		l.mustApply(c.op)
 		if got := l.validHashes(99); !slices.Equal(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
-		if unchanged && *before != *l.state.View().OldPassword("bob", 99) {
+		if isNoOp && *before != *l.state.View().OldPassword("bob", 99) {
 			t.Errorf("%s should have changed nothing", name)
 		}
 	}

@@ -61,18 +61,18 @@ func TestWithChained(t *testing.T) {
 	if _, _, err := s.Apply(1, 1, entry); err != nil {
 		t.Fatal(err)
 	}
-	bindings := func(v *View) (n int) {
+	countBindings := func(v *View) (n int) {
 		for range v.Exchange("/", "amq.direct").BindingsSince(nil) {
 			n++
 		}
 		return n
 	}
-	bind := func(key string) Op {
+	bindOp := func(key string) Op {
 		return Bind{Binding{VHost: "/", Source: "amq.direct", Destination: "q", Key: key}}
 	}
-	first, _ := s.View().With(bind("a"))
-	second, _ := first.With(bind("b"))
-	if a, b := bindings(first), bindings(second); a != 1 || b != 2 {
+	first, _ := s.View().With(bindOp("a"))
+	second, _ := first.With(bindOp("b"))
+	if a, b := countBindings(first), countBindings(second); a != 1 || b != 2 {
 		t.Errorf("%d bindings after the first, %d after the second", a, b)
 	}
 }
