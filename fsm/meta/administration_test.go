@@ -17,7 +17,7 @@ func TestUserAddAndUpdate(t *testing.T) {
 	l.mustApply(UserTags{Name: "bob", Tags: []string{"administrator"}})
 	u := l.state.View().User("bob")
 	if !u.CheckPassword("c") || u.CheckPassword("a") || !slices.Equal(u.Tags, []string{"administrator"}) {
-		t.Errorf("bob is %+v", u)
+		t.Errorf("bob = %+v, want password c and the administrator tag", u)
 	}
 	for _, op := range []Op{UserPassword{Name: "eve"}, UserTags{Name: "eve"}, PermissionSet{User: "eve", VHost: "/"},
 		TopicPermissionSet{User: "eve", VHost: "/", Exchange: "amq.topic"}} {
@@ -31,7 +31,7 @@ func TestUserAddIdempotent(t *testing.T) {
 	add := UserAdd{Name: "bob", PasswordHash: HashPassword([4]byte{7}, "a"), Tags: []string{"management"}}
 	for range 2 {
 		if r := l.applyOne(add); r.Err != nil || r.Value != true {
-			t.Errorf("got %+v", r)
+			t.Errorf("UserAdd = %+v, want true", r)
 		}
 	}
 	l.mustApply(UserAdd{Name: "eve"})
@@ -50,7 +50,7 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 	setPermission("bob", "v", "amq.topic")
 	setPermission("guest", "v", "amq.topic")
 	if p := l.state.View().TopicPermission("bob", "/", "other"); p == nil || p.Write != "^w" || p.Read != "^r" {
-		t.Errorf("got %+v", p)
+		t.Errorf("topic permission = %+v, want write ^w and read ^r", p)
 	}
 	remaining := func() (out []string) {
 		for p := range l.state.View().TopicPermissions() {
@@ -60,16 +60,16 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 	}
 	l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", Exchange: "other"})
 	if got, want := remaining(), []string{"bob/amq.topic", "bobvamq.topic", "guestvamq.topic"}; !slices.Equal(got, want) {
-		t.Errorf("left %q, want %q", got, want)
+		t.Errorf("remaining permissions = %q, want %q", got, want)
 	}
 	l.mustApply(VHostDelete{Name: "v"})
 	if got, want := remaining(), []string{"bob/amq.topic"}; !slices.Equal(got, want) {
-		t.Errorf("left %q, want %q", got, want)
+		t.Errorf("remaining permissions = %q, want %q", got, want)
 	}
 	setPermission("bob", "/", "other")
 	_, changes := l.apply(UserDelete{Name: "bob"})
 	if len(remaining()) > 0 || !slices.Contains(changes, Change(UserDeleted{"bob"})) {
-		t.Errorf("left %q, changes %v", remaining(), changes)
+		t.Errorf("remaining permissions = %q, changes = %v; want no permissions and a UserDeleted", remaining(), changes)
 	}
 	if r := l.mustApply(TopicPermissionClear{User: "bob", VHost: "/", All: true}); r.Value != false {
 		t.Errorf("clearing no permissions = %v, want false", r.Value)
@@ -79,7 +79,7 @@ func TestTopicPermissionCascadingDelete(t *testing.T) {
 func TestTracingSet(t *testing.T) {
 	l := newLog(t)
 	if r := l.mustApply(TracingSet{VHost: "/", On: true}); r.Value != true || !l.state.View().Tracing("/") {
-		t.Errorf("result %v, tracing %v", r.Value, l.state.View().Tracing("/"))
+		t.Errorf("TracingSet = %v, Tracing() = %v; want both true", r.Value, l.state.View().Tracing("/"))
 	}
 	if r := l.mustApply(VHostPut{Name: "/", Description: "d"}); r.Value != false || !l.state.View().Tracing("/") {
 		t.Error("updating the description turned tracing off")
@@ -93,7 +93,7 @@ func TestTracingSet(t *testing.T) {
 	l.mustApply(VHostDelete{Name: "v"})
 	l.mustApply(VHostPut{Name: "v"})
 	if l.state.View().Tracing("v") {
-		t.Error("a new vhost is traced")
+		t.Error("a recreated vhost inherited the tracing setting")
 	}
 	checkError(t, l.applyOne(TracingSet{VHost: "nope", On: true}), mq.NotFound, "Virtual host 'nope' does not exist")
 }
@@ -174,7 +174,7 @@ func TestEffectiveArguments(t *testing.T) {
 				t.Errorf("%s, %s: PolicyArgs = %v, want %v", c.name, when, got, c.want)
 			}
 			if got := v.Queue("/", "q").Args; fmt.Sprint(got) != fmt.Sprint(c.args) {
-				t.Errorf("%s: the declared arguments became %v", c.name, got)
+				t.Errorf("%s: declared arguments = %v, want them unchanged", c.name, got)
 			}
 		}
 	}
@@ -193,11 +193,11 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 	version := before.Exchange("/", "amq.direct").Version
 	_, changes := l.apply(policyOp("p", "^a", 0, "max-length", int64(3), "alternate-exchange", "ae"))
 	if len(changes) != 1 || changes[0].(QueueChanged).Queue.Name != "a" || changes[0].(QueueChanged).Queue.VHost != "/" {
-		t.Errorf("changes are %v", changes)
+		t.Errorf("changes = %v, want one QueueChanged for queue a in vhost /", changes)
 	}
 	v := l.state.View()
 	if q := v.Queue("/", "a"); q.Policy().Name != "p" || v.QueueByID(q.ID) != q || !slices.Contains(slices.Collect(v.QueuesOf(1)), q) {
-		t.Errorf("queue a is %+v", q)
+		t.Errorf("queue a = %+v, want policy p and the same record in every index", q)
 	}
 	x := v.Exchange("/", "amq.direct")
 	if ae, _ := x.EffectiveArgs().String("alternate-exchange"); ae != "ae" || x.Version != version {
@@ -214,7 +214,7 @@ func TestPolicyAffectsOnlyMatchingObjects(t *testing.T) {
 		t.Errorf("clearing a missing operator policy: changes = %v, want none", changes)
 	}
 	if _, changes := l.apply(PolicyClear{VHost: "/", Name: "p"}); len(changes) != 1 || l.state.View().Queue("/", "a").Policy() != nil {
-		t.Errorf("changes are %v", changes)
+		t.Errorf("changes = %v, want one that removes the policy from queue a", changes)
 	}
 	p := policyOp("p", "", 0, "max-length", int64(3))
 	p.VHost = "nope"
@@ -235,7 +235,7 @@ func TestRestoreVersion1(t *testing.T) {
 	current := l.state.AppendTo(nil)
 	const version2Tables = "\x00\x00\x00" // no topic permissions, policies, tracing
 	if string(current[len(current)-len(version2Tables):]) != version2Tables {
-		t.Fatalf("the snapshot ends with % x", current[len(current)-len(version2Tables):])
+		t.Fatalf("the snapshot ends with % x, want three empty tables", current[len(current)-len(version2Tables):])
 	}
 	old := slices.Clone(current[:len(current)-len(version2Tables)])
 	old[1] = 1
@@ -244,7 +244,7 @@ func TestRestoreVersion1(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s.Hash() != l.state.Hash() {
-		t.Error("the state differs")
+		t.Error("the state restored from version 1 differs from the original")
 	}
 	if err := New().Restore(current[:len(current)-len(version2Tables)]); err == nil {
 		t.Error("Restore accepted a truncated version 2 snapshot")

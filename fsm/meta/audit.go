@@ -10,8 +10,9 @@ import (
 	"warren/mq"
 )
 
-// Audit is the record of one change and its author. Audits are stored as settings, which members of every
-// level can read. A change and its audit are in the same entry, so they commit atomically.
+// Audit is an audit log record: one change and the user who requested it. Audits are stored as settings,
+// which nodes of every feature level can read. A change and its audit are in the same log entry, so they
+// commit atomically.
 type Audit struct {
 	TimeMs  int64  `json:"timestamp"` // by the clock of the node that received the request
 	User    string `json:"user"`
@@ -24,7 +25,7 @@ type Audit struct {
 	Others  int    `json:"others,omitempty"` // number of other changes in the same vhost and entry
 }
 
-// storedAudit is the value of an audit's setting: one for each entry of the log.
+// storedAudit is the JSON value of an audit's setting. A log entry has at most one.
 type storedAudit struct {
 	Audit
 	// Elsewhere summarizes the entry's changes in other vhosts, without time and author. Older releases
@@ -45,7 +46,7 @@ const (
 )
 
 // Put returns the operation that stores the audit. Audits sort by time and then by number, which must be
-// unique for that time. otherVHosts holds the author's simultaneous changes in other vhosts.
+// unique for that time. otherVHosts holds the changes that the same log entry makes in other vhosts.
 func (a Audit) Put(number uint64, otherVHosts ...Audit) SettingPut {
 	stored := storedAudit{Audit: a.sanitized()}
 	for _, other := range otherVHosts[:min(len(otherVHosts), AuditsKept-1)] {

@@ -30,14 +30,14 @@ func TestAuditPruningUnderConcurrency(t *testing.T) {
 			applyAuditedChange(v) // all use the same stale View
 		}
 		if n := sizeOf(&s.settings.tree); n > AuditsKept+5*concurrency || deletions > 4*int(number) {
-			t.Fatalf("%d audits after %d changes, with %d deletions", n, number, deletions)
+			t.Fatalf("%d audits after %d changes, with %d deletions; want fewer audits and deletions", n, number, deletions)
 		}
 	}
 	for range 5 * concurrency {
 		applyAuditedChange(s.View())
 	}
 	if n := sizeOf(&s.settings.tree); n > AuditsKept+concurrency {
-		t.Errorf("%d audits stored", n)
+		t.Errorf("%d audits stored, want at most AuditsKept+concurrency", n)
 	}
 	if n := len(s.View().Audits()); n != AuditsKept {
 		t.Errorf("len(Audits()) = %d, want AuditsKept", n)
@@ -58,6 +58,6 @@ func TestLimitsAuditInfersVHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := s.View().Audits(); len(got) != 2 || got[0].VHost != "shop" || got[1].VHost != "" {
-		t.Errorf("got %+v, want the limits in shop and the user in no vhost", got)
+		t.Errorf("audits = %+v, want vhost shop for the limits and no vhost for the user", got)
 	}
 }

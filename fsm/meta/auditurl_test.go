@@ -8,6 +8,6 @@ import (
 func TestAuditRedactsURLPassword(t *testing.T) {
 	detail := "uri: amqp://svc:" + strings.Repeat("hidden", auditDetailMax) + "@host"
 	if put := (Audit{Action: "queue.declare", Detail: detail}).Put(1); strings.Contains(put.Value, "hidden") {
-		t.Errorf("stored as %s", put.Value)
+		t.Errorf("stored audit = %s, want the password redacted", put.Value)
 	}
 }

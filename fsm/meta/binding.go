@@ -45,7 +45,7 @@ func CompareBindings(a, b *Binding) int {
 	return bytes.Compare(appendTable(nil, a.Args), appendTable(nil, b.Args))
 }
 
-// compareLengthPrefixed compares strings in the order of length-prefixed table keys.
+// compareLengthPrefixed compares two strings as their length-prefixed encodings compare in a table key.
 func compareLengthPrefixed(a, b string) int {
 	if len(a) == len(b) {
 		return cmp.Compare(a, b)

@@ -65,11 +65,12 @@ func (UserDeleted) change()        {}
 func (TracingChanged) change()     {}
 func (SettingsChanged) change()    {}
 
-// Edited is the change of one record, including those that an operation removes implicitly. Old is nil
-// for a new record, and New for a deleted one. Apply returns these changes only after ReportEdits.
+// Edited reports that one record was created, replaced or deleted, possibly as a side effect of an operation.
+// Old is nil for a new record, and New is nil for a deleted one. Apply returns these changes only after
+// ReportEdits(true).
 type Edited[T any] struct {
 	Old, New *T
-	By       string // the user that an Attribution names, or ""
+	By       string // the user who requested the change (see Attribution), or ""
 }
 
 func (Edited[T]) change() {}
@@ -100,8 +101,9 @@ func setEditHook[T any](s *State, t *table[*T]) {
 	}
 }
 
-// Attribution names the user who requested the preceding Count operations of its entry, which may combine
-// several requests. It changes no state, and must not be proposed below LevelLinks.
+// Attribution is an operation that names the user who requested the preceding Count operations. It is needed
+// because one entry may combine the requests of several users. It changes no state, and must not be proposed
+// below LevelLinks.
 type Attribution struct {
 	User  string
 	Count uint64

@@ -24,6 +24,6 @@ func TestAttribution(t *testing.T) {
 		t.Errorf("got %q, %v, want %q", got, err, want)
 	}
 	if !bytes.Equal(plain.View().AppendTo(nil), reporting.View().AppendTo(nil)) {
-		t.Error("the states differ")
+		t.Error("Attribution or ReportEdits changed the replicated state")
 	}
 }

@@ -115,7 +115,8 @@ func (d *decoder) queueID() mq.QueueID             { return mq.QueueID(d.Uint())
 // unknown key.
 const originalValuesKey = "x-warren-as-given"
 
-// WithGiven returns t annotated with the original form of its values. If given is empty, it returns t.
+// WithGiven returns t with an annotation that holds originals, the values in the form that the client sent.
+// If originals is empty, it returns t.
 func WithGiven(t, originals mq.Table) mq.Table {
 	if len(originals) == 0 {
 		return t
@@ -123,7 +124,8 @@ func WithGiven(t, originals mq.Table) mq.Table {
 	return append(slices.Clip(t), mq.Field{Key: originalValuesKey, Value: originals})
 }
 
-// CutGiven splits the annotation of WithGiven from a table. A client may also send such an annotation.
+// CutGiven is the inverse of WithGiven: it returns t without the annotation, and the original values. The
+// annotation may also have been sent by a client.
 func CutGiven(t mq.Table) (rest, given mq.Table) {
 	for i, f := range t {
 		if given, ok := f.Value.(mq.Table); ok && f.Key == originalValuesKey && len(given) > 0 {

@@ -15,7 +15,7 @@ func TestTreeCountPrefix(t *testing.T) {
 	}
 	for vhost, want := range sizes {
 		if got := countKeys(&names.tree, vhostPrefix(vhost)); got != want {
-			t.Errorf("count(%q) = %d, want %d", vhost, got, want)
+			t.Errorf("countKeys(%q) = %d, want %d", vhost, got, want)
 		}
 	}
 }

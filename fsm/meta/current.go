@@ -12,13 +12,13 @@ package meta
 // decision is about, and do not store it.
 type Current struct{ view *View }
 
-// Certify declares a View to be current. Only the lease and ReadIndex of broker/metadata can establish that;
-// internal/tidy rejects all other callers except tests.
+// Certify wraps a View that the caller has verified to be current. Only broker/metadata can verify that, with
+// a lease or a ReadIndex request, so the checks in internal/tidy reject all other callers except tests.
 func Certify(v *View) Current { return Current{v} }
 
 // View returns the metadata. It is nil for the zero Current.
 func (c Current) View() *View { return c.view }
 
-// PastAttempt returns a relocation attempt number that belongs to this View's log index, and is therefore
-// lower than the number of any attempt that begins after this View. See Leaving.
+// PastAttempt returns a relocation attempt number (see Leaving) that is lower than the number of any attempt
+// that begins after this View.
 func (c Current) PastAttempt() uint64 { return c.view.index << 12 }

@@ -59,10 +59,10 @@ func TestQueueEquivalence(t *testing.T) {
 		r := l.applyOne(second)
 		if c.want == "" {
 			if r.Err != nil {
-				t.Errorf("%v -> %v: %v", c.declared, c.redeclared, r.Err)
+				t.Errorf("declared with %v, redeclared with %v: error = %v, want none", c.declared, c.redeclared, r.Err)
 			}
 			if got := l.state.View().Queue("/", "q").Args; len(got) != len(c.declared) {
-				t.Errorf("the declared arguments %v became %v", c.declared, got)
+				t.Errorf("redeclaring changed the arguments from %v to %v", c.declared, got)
 			}
 			continue
 		}
@@ -81,7 +81,7 @@ func TestExclusiveQueueLockedToConnection(t *testing.T) {
 	checkError(t, l.applyOne(durableQueue("x")), mq.ResourceLocked, lockedText)
 	l.mustApply(durableQueue("y"))
 	if r := l.applyOne(exclusiveQueue("y", incarnation, 7)); r.Err == nil || r.Err.Code != mq.ResourceLocked {
-		t.Errorf("got %v", r.Err)
+		t.Errorf("exclusive redeclaration of a shared queue: error = %v, want 405", r.Err)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestExchangeEquivalence(t *testing.T) {
 		c.change(&x)
 		r := l.applyOne(x)
 		if c.want == "" && r.Err != nil {
-			t.Errorf("got %v", r.Err)
+			t.Errorf("equivalent redeclaration: error = %v, want none", r.Err)
 		}
 		if c.want != "" {
 			checkError(t, r, mq.PreconditionFailed, "inequivalent arg "+c.want)

@@ -9,7 +9,8 @@ import (
 	"warren/mq"
 )
 
-// An older build reads the annotation as a key of the definition, and sorts it with the others.
+// An older build treats the annotation added by WithGiven as an ordinary key of the policy definition, and
+// sorts it with the other keys.
 func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	definition := mq.Table{{Key: "max-length", Value: int64(5)}, {Key: "z", Value: true}}
 	originalValues := mq.Table{{Key: "max-length", Value: "5"}}
@@ -20,6 +21,6 @@ func TestGivenAnnotationEncodingMatchesOlderBuilds(t *testing.T) {
 	}
 	d := decoder{fields.Read(p.appendTo(nil))}
 	if got := d.policy(); !reflect.DeepEqual(got, p) {
-		t.Errorf("read %+v, want %+v", got, p)
+		t.Errorf("decoded policy = %+v, want %+v", got, p)
 	}
 }

@@ -16,18 +16,18 @@ func TestInternalQueueLifecycle(t *testing.T) {
 	l.mustApply(delayedDeclare("later"))
 	q := l.state.View().InternalQueueOf("/", "later")
 	if q == nil || q.Role != RoleDelayed || q.Group != 1 {
-		t.Fatalf("internal queue = %+v", q)
+		t.Fatalf("internal queue = %+v, want RoleDelayed in group 1", q)
 	}
 	if v := l.state.View(); v.QueueByID(q.ID) != q || v.Queue("/", "later") != nil || v.QueueCount() != 0 {
 		t.Error("an internal queue must be found by ID only")
 	}
 	l.mustApply(delayedDeclare("later"))
 	if got := l.state.View().InternalQueueOf("/", "later"); got != q {
-		t.Errorf("a second declaration created %+v", got)
+		t.Errorf("a second declaration created %+v, want the existing queue", got)
 	}
 	_, changes := l.apply(ExchangeDelete{VHost: "/", Name: "later"})
 	if len(changes) != 1 || changes[0] != (QueueDeleted{q}) || l.state.View().QueueByID(q.ID) != nil {
-		t.Errorf("after its exchange was deleted: %v", changes)
+		t.Errorf("changes after ExchangeDelete = %v, want only the deletion of the internal queue", changes)
 	}
 }
 
@@ -79,16 +79,16 @@ func TestInternalQueuesSurviveSnapshot(t *testing.T) {
 	}
 	v := s.View()
 	if q := v.InternalQueueOf("/", "later"); q == nil || q.Role != RoleDelayed {
-		t.Errorf("internal queue of later = %+v", q)
+		t.Errorf("internal queue of the delayed exchange = %+v, want RoleDelayed", q)
 	}
 	if q := v.InternalQueueOf("/", "news"); q == nil || q.Role != RoleRecentHistory {
-		t.Errorf("internal queue of news = %+v", q)
+		t.Errorf("internal queue of the recent-history exchange = %+v, want RoleRecentHistory", q)
 	}
 	if q := v.InternalQueueOf("/", "once"); q == nil || q.Role != RoleDeduplication {
-		t.Errorf("internal queue of once = %+v", q)
+		t.Errorf("internal queue of the deduplication exchange = %+v, want RoleDeduplication", q)
 	}
 	if q := v.Queue("/", "later"); q == nil || q.Role != ClientQueue {
-		t.Errorf("client queue = %+v", q)
+		t.Errorf("client queue = %+v, want the role ClientQueue", q)
 	}
 }
 
@@ -96,7 +96,7 @@ func TestParseUnknownRole(t *testing.T) {
 	op := delayedDeclare("later")
 	op.Role = 9
 	if _, err := ParseOps(AppendOps(nil, op)); err == nil {
-		t.Error("no error")
+		t.Error("ParseOps accepted an unknown role")
 	}
 }
 
@@ -105,7 +105,7 @@ func TestInternalQueueRequiresGroup(t *testing.T) {
 	op := delayedDeclare("later")
 	op.Group = 99
 	if r := l.applyOne(op); r.Err == nil || r.Err.Code != mq.InternalError {
-		t.Errorf("got %+v", r)
+		t.Errorf("declaration in a missing group = %+v, want an internal error", r)
 	}
 	if l.state.View().Exchange("/", "later") != nil {
 		t.Error("the exchange was created without its internal queue")

@@ -58,7 +58,8 @@ const LevelPasswords = 6
 // LevelBackups enables reading queues for a backup, and restoring messages with their delivery history.
 const LevelBackups = 6
 
-// LevelUnreported is the highest level that a joining node can support if it does not report its level.
+// LevelUnreported is the highest level that a joining node is assumed to support if it does not report its
+// level.
 const LevelUnreported = 5
 
 // LevelPlacement enables moving replicas between running nodes, and adding groups.
@@ -67,15 +68,16 @@ const LevelPlacement = 6
 // LevelRelocation enables relocating queues between groups.
 const LevelRelocation = 7
 
-// LevelShortLeases guarantees that no leader uses the older, longer lease.
+// LevelShortLeases guarantees that every leader uses the 1.3 s lease instead of the longer one of older
+// builds.
 const LevelShortLeases = 8
 
-// LevelStamps makes a leader's first requests to a follower include when the preceding entry was appended
-// (transport.Pacer.Stamp).
+// LevelStamps makes a leader's first requests to a follower carry the time at which the preceding log entry
+// was appended (transport.Pacer.Stamp).
 const LevelStamps = 9
 
-// LevelExpectations enables QueueLeaveIf and QueueDeleteIf, in which a group's leader states what it expects
-// of the queue.
+// LevelExpectations enables the conditional operations QueueLeaveIf and QueueDeleteIf, which apply only if
+// the queue is still in the state that the group's leader saw.
 const LevelExpectations = 9
 
 // LevelHandovers enables the queue log commands for rejects, removal reasons and handovers: queue.Reject,
@@ -90,7 +92,7 @@ const LevelBCC = 9
 // QueueDeleteIf.Redeclared, snapshot version 4.
 const LevelRedeclare = 10
 
-// LevelGiven lets stored tables record their values as the client gave them (WithGiven).
+// LevelGiven lets stored argument tables keep their values in the form that the client sent (WithGiven).
 const LevelGiven = 10
 
 // LevelLinks enables parameters and links: their operations, snapshot version 5, and the protocol extension
@@ -104,10 +106,10 @@ const LevelRefusals = 12
 // LevelStreams enables streams.
 const LevelStreams = 13
 
-// LevelFreeNames enables IfNamesFree and IfSameExchange.
+// LevelFreeNames enables the conditions IfNamesFree and IfSameExchange, which guard other operations.
 const LevelFreeNames = 14
 
-// CheckStreamsLevel returns a 540 that closes only the channel if the cluster cannot have streams yet.
+// CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {
 	if v.Level() >= LevelStreams {
 		return nil
@@ -120,7 +122,8 @@ func CheckStreamsLevel(v *View) error {
 // LevelSetting is the setting that holds the cluster's level. Builds of all levels can read it.
 const LevelSetting = "feature_level"
 
-// CheckLevel returns an error if the cluster's level, used, is above supported, the highest level of a build.
+// CheckLevel returns an error if the cluster's level is above buildLevel, the highest level that a build
+// supports.
 func CheckLevel(clusterLevel, buildLevel int) error {
 	if clusterLevel <= buildLevel {
 		return nil

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// Vhost limits, user limits and global parameters are stored as settings with JSON values, which members of
-// every level can read.
+// Vhost limits, user limits and global parameters are stored as settings with JSON values, which nodes of
+// every feature level can read.
 const (
 	vhostLimitsPrefix      = "vhost-limits:"
 	userLimitsPrefix       = "user-limits:"

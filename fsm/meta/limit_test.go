@@ -16,7 +16,7 @@ func TestClusterName(t *testing.T) {
 	}
 	l.mustApply(op)
 	if name, ok := l.state.View().ClusterName(); !ok || name != `the "burrow"` {
-		t.Errorf("ClusterName() = %q, %v", name, ok)
+		t.Errorf("ClusterName() = %q, %v; want the name that was set", name, ok)
 	}
 	if name, ok := GlobalParameterName(op.Name); !ok || name != "cluster_name" {
 		t.Errorf("setting = %s, want the global parameter cluster_name", op.Name)

@@ -152,11 +152,11 @@ const DeletedShovel = "-"
 
 // resetLink discards a link's state and raises its epoch, after its parameter was removed. The parameter may
 // be set again before any node has seen the removal. The new link must not inherit the old link's message
-// count, and a late LinkFinish from the old link must not remove it.
+// count, and a late LinkFinish from the old link must not remove the new parameter.
 //
 // A shovel's state lists the queues that it still has to unbind, so that state is marked with DeletedShovel
-// instead of discarded. This depends on the feature level, which is replicated, so all nodes start doing it
-// at the same entry.
+// instead of discarded. Marking depends on the feature level, which is replicated, so all nodes start it at
+// the same entry.
 func (s *State) resetLink(id LinkID) {
 	l, ok := s.links.get(id.key())
 	if !ok {

@@ -55,7 +55,7 @@ func TestParameterListingAndVHostDelete(t *testing.T) {
 		return joined
 	}
 	if up, all := names("up"), names(""); up != "ba" || all != "bac" {
-		t.Errorf("parameters of the component = %q, of all components = %q", up, all)
+		t.Errorf("parameters of the component = %q, of all components = %q; want ba and bac", up, all)
 	}
 	l.mustApply(VHostDelete{Name: "v"})
 	if names("") != "bc" {
@@ -74,7 +74,7 @@ func TestParameterSwap(t *testing.T) {
 	} {
 		r := l.mustApply(ParameterSwap{shovel(step.value), step.expected})
 		if p := l.shovel(); r.Value != step.wantSwapped || (p == nil) != (step.want == "") || p != nil && p.Value != step.want {
-			t.Fatalf("%+v: result %v, parameter %v", step, r.Value, p)
+			t.Fatalf("%+v: unexpected result %v or parameter %v", step, r.Value, p)
 		}
 	}
 }
@@ -84,14 +84,14 @@ func TestLinkOpsFencedByEpoch(t *testing.T) {
 	l.mustApply(LinkAssign{ID: shovelID, Epoch: old.Epoch, Owner: l.beginIncarnation("n2")})
 	want := *l.link()
 	if want.Epoch <= old.Epoch || want.State != "saved" {
-		t.Fatalf("the record went from %+v to %+v", old, want)
+		t.Fatalf("link changed from %+v to %+v, want a higher epoch and the same state", old, want)
 	}
 	for _, op := range []Op{
 		LinkAssign{shovelID, old.Epoch, old.Owner}, LinkAssign{shovelID, 0, old.Owner}, LinkAssign{shovelID, old.Epoch, 0},
 		LinkSave{shovelID, old.Epoch, "late"}, LinkFinish{shovelID, old.Epoch, "1"}, LinkDrop{shovelID, old.Epoch},
 	} {
 		if r := l.mustApply(op); r.Value != false || !reflect.DeepEqual(l.link(), &want) || l.shovel() == nil {
-			t.Errorf("%#v: result %v, record %+v, parameter %v", op, r.Value, l.link(), l.shovel())
+			t.Errorf("%#v: result %v, record %+v, parameter %v; want no effect", op, r.Value, l.link(), l.shovel())
 		}
 	}
 }
@@ -101,7 +101,7 @@ func TestLinkAssignToEndedIncarnation(t *testing.T) {
 	endedIncarnation := l.beginIncarnation("n1")
 	l.beginIncarnation("n1")
 	if r := l.mustApply(LinkAssign{ID: shovelID, Owner: endedIncarnation}); r.Value != false || l.link() != nil {
-		t.Errorf("result %v, record %+v", r.Value, l.link())
+		t.Errorf("LinkAssign = %v, link = %+v; want false and no link", r.Value, l.link())
 	}
 }
 
@@ -114,7 +114,7 @@ func TestLinkFinishChecksParameter(t *testing.T) {
 	}
 	l.mustApply(LinkFinish{shovelID, record.Epoch, "2"})
 	if l.shovel() != nil {
-		t.Fatal("the parameter was kept")
+		t.Fatal("LinkFinish with the current value did not delete the parameter")
 	}
 	l.mustApply(ParameterSet{shovel("2")})
 	l.mustApply(LinkFinish{shovelID, record.Epoch, "2"})
@@ -128,7 +128,7 @@ func TestRecreatedLinkInheritsNoState(t *testing.T) {
 		l, old := newLogWithShovel(t)
 		l.apply(remove, VHostPut{Name: "/"}, ParameterSet{shovel("1")}, LinkSave{shovelID, old.Epoch, "late"})
 		if got := l.link(); got.State != "" || got.Epoch <= old.Epoch || got.Owner != old.Owner {
-			t.Errorf("%T: the record went from %+v to %+v", remove, old, got)
+			t.Errorf("%T: link changed from %+v to %+v, want no state, a higher epoch and the same owner", remove, old, got)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func TestDeletedShovelKeepsMarkedState(t *testing.T) {
 	for range 2 {
 		l.apply(ParameterClear{"/", "shovel", "s"}, ParameterSet{shovel("1")})
 		if got := l.link().State; got != DeletedShovel+"saved" {
-			t.Errorf("the state is %q", got)
+			t.Errorf("link state = %q, want the saved state with the DeletedShovel prefix", got)
 		}
 	}
 }
@@ -168,15 +168,15 @@ func TestSnapshotVersionWithLinks(t *testing.T) {
 	l, record := newLogWithShovel(t)
 	snapshot, restored := l.state.AppendTo(nil), New()
 	if err := restored.Restore(snapshot); err != nil || snapshot[1] != 5 || !bytes.Equal(restored.AppendTo(nil), snapshot) {
-		t.Fatalf("version %d, error %v", snapshot[1], err)
+		t.Fatalf("snapshot version = %d, Restore error = %v; want version 5 and an exact round trip", snapshot[1], err)
 	}
 	if v := restored.View(); *v.Link(shovelID) != record || *v.Parameter("/", "shovel", "s") != shovel("1") {
-		t.Errorf("restored %+v and %+v", v.Link(shovelID), slices.Collect(v.Parameters("")))
+		t.Errorf("restored link = %+v, parameters = %+v; want the originals", v.Link(shovelID), slices.Collect(v.Parameters("")))
 	}
 	l.mustApply(ParameterClear{"/", "shovel", "s"})
 	l.mustApply(LinkDrop{shovelID, l.link().Epoch})
 	if version := l.state.AppendTo(nil)[1]; version != snapshotVersion {
-		t.Errorf("a snapshot without links has version %d", version)
+		t.Errorf("a snapshot without links has version %d, want snapshotVersion", version)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestParameterAuditOmitsValue(t *testing.T) {
 		ParameterClear{"/", "shovel", "s"}: "parameter.clear", ParameterSwap{shovel(""), "secret"}: "parameter.clear",
 	} {
 		if a, ok := v.AuditOf(op); !ok || a != (Audit{Action: action, VHost: "/", Name: "s", Detail: "shovel"}) {
-			t.Errorf("%T: %+v", op, a)
+			t.Errorf("AuditOf(%T) = %+v, want the parameter's action, vhost, name and component only", op, a)
 		}
 	}
 	if a, _ := v.AuditOf(ParameterSet{Parameter{VHost: "/", Component: "shovel", Name: VHostLimitsSetting("other")}}); a.withLimitsVHost().VHost != "/" {

@@ -15,12 +15,12 @@ import (
 
 // model is a simple reference implementation of the metadata.
 type model struct {
-	queues       map[string]mq.IncarnationID // owner, 0 for durable
-	exchanges    map[string]bool             // auto-delete
+	queues       map[string]mq.IncarnationID // by name: the owner, or 0 for a durable queue
+	exchanges    map[string]bool             // by name: whether the exchange is auto-delete
 	bindings     map[string]Binding
 	incarnations map[mq.NodeID]mq.IncarnationID
 	policies     map[string]Policy
-	shovels      map[string]string // values
+	shovels      map[string]string // by name: the parameter's value
 	links        map[string]Link
 }
 
@@ -153,11 +153,11 @@ func (m *model) checkLinks(t *rapid.T, v *View) {
 		links[l.ID.Name] = *l
 	}
 	if !maps.Equal(shovels, m.shovels) || !maps.Equal(links, m.links) {
-		t.Fatalf("got %v and %v, model has %v and %v", shovels, links, m.shovels, m.links)
+		t.Fatalf("shovels = %v, links = %v; want %v and %v", shovels, links, m.shovels, m.links)
 	}
 }
 
-// drawLinkOp draws an operation on a shovel, mostly with the epoch of its record.
+// drawLinkOp generates an operation on a shovel. The operation usually carries the link's current epoch.
 func (m *model) drawLinkOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	id := LinkID{Kind: "shovel", VHost: "/", Name: rapid.SampledFrom([]string{"s1", "s2"}).Draw(t, "shovel")}
 	value := rapid.SampledFrom([]string{"1", "2"}).Draw(t, "value")
@@ -190,7 +190,7 @@ func (m *model) check(t *rapid.T, v *View) {
 	for q := range v.EachQueue("/") {
 		queues = append(queues, q.Name)
 		if v.QueueByID(q.ID) != q || q.Owner != m.queues[q.Name] {
-			t.Fatalf("queue %+v, model owner %d", q, m.queues[q.Name])
+			t.Fatalf("queue = %+v, want owner %d and the same record from QueueByID", q, m.queues[q.Name])
 		}
 		if !slices.Contains(slices.Collect(v.QueuesOf(q.Group)), q) {
 			t.Fatalf("queue %s is not in its group", q.Name)
@@ -232,11 +232,11 @@ func (m *model) check(t *rapid.T, v *View) {
 		}
 	}
 	if v.BindingCount() != len(m.bindings) || v.QueueCount() != len(m.queues) {
-		t.Fatalf("%d bindings, %d queues", v.BindingCount(), v.QueueCount())
+		t.Fatalf("BindingCount = %d, QueueCount = %d; want the model's counts", v.BindingCount(), v.QueueCount())
 	}
 }
 
-// drawOp draws an operation. incarnations are those begun so far.
+// drawOp generates a random operation. incarnations lists the incarnations that have begun so far.
 func drawOp(t *rapid.T, incarnations []mq.IncarnationID) Op {
 	queue := rapid.SampledFrom([]string{"q1", "q2", "q3"})
 	exchange := rapid.SampledFrom([]string{"x1", "x2", "x3", "x4"})
@@ -334,7 +334,7 @@ func TestStateMatchesModel(t *testing.T) {
 		}
 		want := eager.AppendTo(nil)
 		if !bytes.Equal(want, lazy.AppendTo(nil)) || !bytes.Equal(want, restored.AppendTo(nil)) {
-			t.Fatal("the same log gave different bytes")
+			t.Fatal("states that applied the same log have different snapshots")
 		}
 	})
 }

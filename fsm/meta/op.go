@@ -5,7 +5,7 @@ import (
 	"warren/mq"
 )
 
-// Op is one change of the metadata. The zero value of each is encodable.
+// Op is one change to the metadata. The zero value of every Op type can be encoded.
 type Op interface {
 	code() opcode
 	appendTo(dst []byte) []byte
@@ -127,8 +127,8 @@ type (
 		Owner                          mq.IncarnationID
 		OwnerConn                      uint64
 	}
-	// QueueDelete removes a queue and its bindings. With IfID it removes only that queue, never a successor
-	// of the same name, and VHost and Name may be empty.
+	// QueueDelete removes a queue and its bindings. If IfID is set, it removes only the queue with that ID,
+	// never a later queue of the same name, and VHost and Name may be empty.
 	QueueDelete struct {
 		VHost, Name string
 		IfID        mq.QueueID

@@ -59,7 +59,8 @@ func CheckPatternSize(text string) error {
 	return nil
 }
 
-// expandedSize cannot overflow: the parser limits the product of nested counts to 1000.
+// expandedSize returns the number of elements of re after its counted repetitions are expanded. The result
+// cannot overflow, because the parser limits the product of nested counts to 1000.
 func expandedSize(re *syntax.Regexp) int {
 	size := 1
 	if re.Op == syntax.OpLiteral {

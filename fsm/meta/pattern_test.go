@@ -77,7 +77,7 @@ func TestPatternMatchesRegexp(t *testing.T) {
 		}
 		for _, n := range rapid.SliceOfN(name, 1, 20).Draw(t, "names") {
 			if got := p.MatchString(n); got != re.MatchString(n) {
-				t.Fatalf("%q and %q: %v", text, n, got)
+				t.Fatalf("pattern %q: MatchString(%q) = %v, but package regexp disagrees", text, n, got)
 			}
 		}
 	})

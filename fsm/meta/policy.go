@@ -161,7 +161,7 @@ func (s *State) policiesOf(vhost string) policyRanking {
 	return ps
 }
 
-// KindOf returns the apply-to that selects a queue by its type.
+// KindOf returns the apply-to value for the queue type that args declare.
 func KindOf(args mq.Table) string {
 	switch v, _ := args.String("x-queue-type"); v {
 	case "quorum":

@@ -8,8 +8,6 @@ import (
 	"warren/mq"
 )
 
-// Records are immutable once they are in a View. A change creates a new record.
-
 // VHost is a namespace of exchanges, queues and bindings.
 type VHost struct {
 	Name             string
@@ -50,7 +48,7 @@ type Exchange struct {
 
 	bindings      cow.SetField[*Binding] // outgoing; see BindingsSince
 	policies      appliedPolicies
-	effectiveArgs mq.Table // set if a policy applies
+	effectiveArgs mq.Table // set only if a policy applies
 }
 
 // Queue is the record of a declared queue or stream. Its messages are stored in Group.
@@ -66,14 +64,14 @@ type Queue struct {
 	OwnerConn uint64
 	Role      Role
 	Leaving   *Leaving // nil unless a relocation is pending
-	// Arrived is the metadata index at which the queue was relocated to its group, or 0 if it was declared
-	// there.
+	// Arrived is the metadata index at which the queue was relocated to its current group, or 0 if it has
+	// never been relocated.
 	Arrived uint64
-	// Redeclared is the metadata index of the latest QueueRedeclare, 0 if there was none.
+	// Redeclared is the metadata index of the latest QueueRedeclare, or 0 if there was none.
 	Redeclared uint64
 
 	policies      appliedPolicies
-	effectiveArgs mq.Table // set if a policy applies
+	effectiveArgs mq.Table // set only if a policy applies
 }
 
 // IsStream reports whether the queue is a stream.
@@ -263,7 +261,8 @@ func (d *decoder) nodeIncarnation() *nodeIncarnation {
 // the queue, it was deleted.
 func DeclaredAt(id mq.QueueID) uint64 { return uint64(id) >> 12 }
 
-// IsDeleted reports whether this View, however old, shows that a queue was deleted.
+// IsDeleted reports whether the queue was declared and then deleted. A true result is reliable even if the
+// View is outdated.
 func (v *View) IsDeleted(id mq.QueueID) bool {
 	return v.QueueByID(id) == nil && DeclaredAt(id) <= v.index
 }

@@ -13,7 +13,7 @@ func TestRedeclareCancelsPendingDelete(t *testing.T) {
 	for range 2 { // the first deletion has Redeclared 0, and so uses the older opcode
 		staleDelete := newDeleteOp()
 		if r := l.mustApply(QueueRedeclare{ID: id}); r.Value != true {
-			t.Fatalf("the redeclaration returned %v", r.Value)
+			t.Fatalf("QueueRedeclare = %v, want true", r.Value)
 		}
 		if r := l.mustApply(staleDelete); r.Value != false {
 			t.Fatal("a deletion decided before the redeclaration took effect")
@@ -31,7 +31,7 @@ func TestSnapshotVersionWithRedeclare(t *testing.T) {
 	l := newLog(t)
 	id := l.mustApply(durableQueue("q")).Value.(Declared).Queue.ID
 	if version := l.state.AppendTo(nil)[1]; version != snapshotVersion {
-		t.Errorf("a snapshot without redeclarations has version %d", version)
+		t.Errorf("a snapshot without redeclarations has version %d, want snapshotVersion", version)
 	}
 	l.mustApply(QueueRedeclare{ID: id})
 	l.mustApply(PolicySet{Policy{VHost: "/", Name: "p", Pattern: "q", ApplyTo: ApplyToAll}})

@@ -13,14 +13,15 @@ import (
 // an attempt, which gives it a number, and then its outcome. The first outcome to be logged wins. The two
 // groups therefore agree on the queue's location without knowing each other's state.
 
-// Leaving describes a pending relocation.
+// Leaving describes a queue's pending relocation: the target group and the number of the attempt.
 type Leaving struct {
 	To      mq.GroupID
 	Attempt uint64 // higher than that of any earlier attempt
 }
 
 type (
-	// QueueLeave begins a relocation from the queue's current group. It is idempotent. See Current.LeaveOp.
+	// QueueLeave begins relocating a queue from its current group to the group To. It is idempotent. See
+	// Current.LeaveOp.
 	QueueLeave struct {
 		ID mq.QueueID
 		To mq.GroupID
@@ -76,7 +77,8 @@ const (
 	spreadPendingSetting = "spread_queues_pending"
 )
 
-// RequestSpread returns the operations that ask the metadata leader to spread queues evenly over groups.
+// RequestSpread returns the operations that ask the metadata leader to rebalance the queues evenly over the
+// groups.
 func (v *View) RequestSpread() []Op {
 	return []Op{SettingPut{Name: spreadSetting, Value: strconv.FormatUint(v.index, 10)}, SettingPut{Name: spreadPendingSetting, Value: "1"}}
 }
@@ -171,8 +173,8 @@ type (
 	}
 )
 
-// LeaveOp returns the operation that begins relocating q, a queue of this View. Below LevelExpectations it
-// cannot name the source group, so the proposer must check Queue.Group once it is applied.
+// LeaveOp returns the operation that begins relocating q, a queue of this View. Below LevelExpectations the
+// operation cannot name the source group, so the proposer must check Queue.Group after it is applied.
 func (c Current) LeaveOp(q *Queue, to mq.GroupID) Op {
 	if c.view.Level() < LevelExpectations {
 		return QueueLeave{ID: q.ID, To: to}

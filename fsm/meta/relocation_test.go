@@ -17,10 +17,10 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	first := queue().Leaving.Attempt
 	l.mustApply(QueueLeave{ID: id, To: 2}) // retry
 	if queue().Leaving.Attempt != first || AttemptedAt(first) == 0 {
-		t.Errorf("a repeated QueueLeave began attempt %d", queue().Leaving.Attempt)
+		t.Errorf("a repeated QueueLeave began attempt %d, want the first attempt to continue", queue().Leaving.Attempt)
 	}
 	if r := l.mustApply(QueueRelocate{ID: id, Attempt: first, Abort: true}); r.Value != true || queue().Group != 1 || queue().Leaving != nil {
-		t.Errorf("queue after abort = %+v", queue())
+		t.Errorf("queue after abort = %+v, want it in group 1 with no pending relocation", queue())
 	}
 	if r := l.mustApply(QueueRelocate{ID: id, Attempt: first}); r.Value != false || queue().Group != 1 {
 		t.Error("an aborted attempt was completed")
@@ -28,7 +28,7 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	l.mustApply(QueueLeave{ID: id, To: 2})
 	second := queue().Leaving.Attempt
 	if second <= first {
-		t.Errorf("attempt %d follows %d", second, first)
+		t.Errorf("second attempt number = %d, want more than %d", second, first)
 	}
 	_, changes := l.apply(QueueRelocate{ID: id, Attempt: second})
 	if c, ok := changes[0].(QueueRelocated); !ok || c.From != 1 || c.Queue != queue() || queue().Group != 2 || queue().Arrived != l.index {
@@ -39,7 +39,7 @@ func TestRelocationFirstOutcomeWins(t *testing.T) {
 	}
 	countIn := func(g mq.GroupID) int { return len(slices.Collect(l.state.View().QueuesOf(g))) }
 	if countIn(1) != 0 || countIn(2) != 1 || len(slices.Collect(l.state.View().RelocatingQueuesOf(1))) != 0 {
-		t.Errorf("%d queues in the first group, %d in the second", countIn(1), countIn(2))
+		t.Errorf("%d queues in the first group, %d in the second; want 0 and 1, and no pending relocation", countIn(1), countIn(2))
 	}
 }
 
@@ -49,7 +49,7 @@ func TestQueueLeaveValidation(t *testing.T) {
 	transient := l.mustApply(exclusiveQueue("own", l.beginIncarnation("n1"), 1)).Value.(Declared).Queue.ID
 	for _, op := range []QueueLeave{{id, 1}, {id, 3}, {transient, 1}, {id + 1, 2}} {
 		if r := l.applyOne(op); r.Err == nil {
-			t.Errorf("%+v is not refused", op)
+			t.Errorf("%+v succeeded, want an error", op)
 		}
 	}
 	l.mustApply(QueueLeave{ID: id, To: 2})
@@ -72,10 +72,10 @@ func TestRelocationSurvivesSnapshot(t *testing.T) {
 	}
 	v := s.View()
 	if q := v.QueueByID(a); q.Leaving == nil || *q.Leaving != *l.state.View().QueueByID(a).Leaving || len(slices.Collect(v.RelocatingQueuesOf(1))) != 1 {
-		t.Errorf("got %+v", q)
+		t.Errorf("restored queue a = %+v, want its relocation still pending", q)
 	}
 	if q := v.QueueByID(b); q.Group != 2 || q.Arrived == 0 {
-		t.Errorf("got %+v", q)
+		t.Errorf("restored queue b = %+v, want it relocated to group 2", q)
 	}
 	if !bytes.Equal(v.AppendTo(nil), l.state.View().AppendTo(nil)) {
 		t.Error("a restored replica differs")
@@ -105,11 +105,11 @@ func TestConditionalOpsCheckExpectedState(t *testing.T) {
 		c.interleave(l, q.ID)
 		l.mustApply(decisionView.LeaveOp(q, 2))
 		if relocating := l.state.View().QueueByID(q.ID).Leaving != nil; relocating != c.wantRelocation {
-			t.Errorf("%s: relocation begun = %v", name, relocating)
+			t.Errorf("%s: relocation begun = %v, want %v", name, relocating, c.wantRelocation)
 		}
 		l.mustApply(decisionView.DeleteOp(q))
 		if deleted := l.state.View().QueueByID(q.ID) == nil; deleted != c.wantDeleted {
-			t.Errorf("%s: deleted = %v", name, deleted)
+			t.Errorf("%s: deleted = %v, want %v", name, deleted, c.wantDeleted)
 		}
 	}
 }
@@ -120,6 +120,6 @@ func TestUnconditionalOpsBelowLevelExpectations(t *testing.T) {
 	q := l.mustApply(durableQueue("q")).Value.(Declared).Queue
 	c := Certify(l.state.View())
 	if leave, del := c.LeaveOp(q, 2), c.DeleteOp(q); leave != (QueueLeave{ID: q.ID, To: 2}) || del != (QueueDelete{IfID: q.ID}) {
-		t.Errorf("got %T and %T", leave, del)
+		t.Errorf("got %T and %T, want QueueLeave and QueueDelete", leave, del)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"warren/mq"
 )
 
-// ErrStale means that an operation was decided in another term and had no effect. The proposer should decide
-// again on a newer View.
+// ErrStale means that an operation was logged in a different Raft term than the one in which the leader
+// prepared it, and had no effect. The proposer should prepare the operation again from a newer View.
 var ErrStale = errors.New("decided in another term")
 
 // Result is the outcome of an operation.
@@ -24,7 +24,7 @@ type Result struct {
 	Stale bool
 }
 
-// Declared is the Value of a QueueDeclare.
+// Declared is the Value of the Result of a QueueDeclare.
 type Declared struct {
 	Queue   *Queue
 	Created bool // false if an equivalent queue existed

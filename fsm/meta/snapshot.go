@@ -78,8 +78,8 @@ func (v *View) AppendTo(dst []byte) []byte {
 	return dst
 }
 
-// redeclaredQueues returns the queues with a nonzero Redeclared. It is stored separately because the queue
-// record has no free flag.
+// redeclaredQueues returns the queues whose Redeclared field is nonzero. Snapshots store that field in a
+// separate table, because the queue record has no free flag bit for it.
 func (v *View) redeclaredQueues() (queues []*Queue) {
 	for q := range valuesOf(&v.queues, nil) {
 		if q.Redeclared != 0 {
@@ -89,7 +89,7 @@ func (v *View) redeclaredQueues() (queues []*Queue) {
 	return queues
 }
 
-// restoreRedeclared reads what version 4 added.
+// restoreRedeclared reads the table of Queue.Redeclared values, which was added in version 4.
 func (s *State) restoreRedeclared(d *decoder) {
 	for range d.Count() {
 		q, index := s.queueByID(d.queueID()), d.Uint()
@@ -111,7 +111,7 @@ func (v *View) Hash() uint64 {
 	return crc64.Checksum(v.AppendTo(nil), crc64.MakeTable(crc64.ECMA))
 }
 
-// AppendTo appends the whole state; see View.AppendTo.
+// AppendTo appends a snapshot of the state.
 func (s *State) AppendTo(dst []byte) []byte { return s.View().AppendTo(dst) }
 
 // Hash returns a checksum of the state.

@@ -11,7 +11,7 @@ import (
 // are safe for concurrent use.
 type State struct {
 	view *View     // cached View at index; nil after Apply
-	edit *cow.Edit // owns the nodes that no View shares yet
+	edit *cow.Edit // owns the tree nodes that no View shares yet
 
 	index          uint64
 	nowMs          int64
@@ -49,7 +49,7 @@ type State struct {
 	// State of the operation being applied.
 
 	opStamp              uint64 // index << 12 | number of the operation
-	term                 uint64 // of the entry
+	term                 uint64 // the Raft term of the entry
 	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
 	author               string
 	autoDeleteCandidates []*Exchange

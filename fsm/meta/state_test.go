@@ -92,7 +92,7 @@ func TestClusterInitAppliesOnce(t *testing.T) {
 	}
 	v := l.state.View()
 	if !v.Initialized() || v.ClusterID() != "c1" || v.VHost("x") != nil || v.VHost("/") == nil {
-		t.Errorf("cluster %q, vhosts %v", v.ClusterID(), slices.Collect(v.VHosts()))
+		t.Errorf("cluster ID = %q, vhosts = %v; want c1 with only the vhost /", v.ClusterID(), slices.Collect(v.VHosts()))
 	}
 	var names []string
 	for x := range v.EachExchange("/") {
@@ -104,13 +104,13 @@ func TestClusterInitAppliesOnce(t *testing.T) {
 		t.Errorf("got %q, want %q", names, want)
 	}
 	if g := v.User("guest"); g == nil || !g.CheckPassword("guest") || g.CheckPassword("Guest") {
-		t.Errorf("guest is %+v", g)
+		t.Errorf("user guest = %+v, want only the password guest to match", g)
 	}
 	if p := v.Permission("guest", "/"); p == nil || p.Read != ".*" {
-		t.Errorf("guest's permission = %+v", p)
+		t.Errorf("guest's permission = %+v, want read access to everything", p)
 	}
 	if g := v.Groups(); len(g) != 2 || g[1].ID != 2 || g[1].Replicas[0] != "n2" {
-		t.Errorf("groups are %+v", g)
+		t.Errorf("groups = %+v, want the two groups of ClusterInit", g)
 	}
 }
 
@@ -129,7 +129,7 @@ func TestApplyStaleTerm(t *testing.T) {
 	l.index++
 	results, changes, err := l.state.Apply(l.index, 7, AppendEntry(nil, 6, 99, durableQueue("q"), durableQueue("r")))
 	if err != nil || len(changes) != 0 {
-		t.Fatalf("got changes %v, error %v", changes, err)
+		t.Fatalf("got changes %v, error %v; want neither", changes, err)
 	}
 	for _, r := range results {
 		if !errors.Is(r.Error(), ErrStale) {
@@ -137,7 +137,7 @@ func TestApplyStaleTerm(t *testing.T) {
 		}
 	}
 	if v := l.state.View(); v.QueueCount() != before || v.Index() != l.index || v.NowMs() == 99 {
-		t.Errorf("%d queues at %d, time %d", v.QueueCount(), v.Index(), v.NowMs())
+		t.Errorf("QueueCount = %d, Index = %d, NowMs = %d; want only the index to advance", v.QueueCount(), v.Index(), v.NowMs())
 	}
 }
 
@@ -149,7 +149,7 @@ func TestApplyMalformedEntry(t *testing.T) {
 		if _, _, err := l.state.Apply(100, 1, validEntry[:n]); err == nil {
 			// Truncation between two operations gives a valid, shorter entry.
 			if _, _, ops, _ := parseEntry(validEntry[:n]); len(ops) == 2 {
-				t.Errorf("%d of %d bytes applied", n, len(validEntry))
+				t.Errorf("Apply accepted an entry truncated to %d of %d bytes", n, len(validEntry))
 			}
 			l = newLog(t)
 		}
@@ -162,7 +162,7 @@ func TestApplyMalformedEntry(t *testing.T) {
 		append(slices.Clone(validEntry), byte(opUserDelete), 3, 1, 'x', 'y'),
 	} {
 		if _, _, err := l.state.Apply(101, 1, malformed); err == nil {
-			t.Errorf("% x applied", malformed)
+			t.Errorf("Apply accepted the malformed entry % x", malformed)
 		}
 	}
 	if l.state.Hash() != hash {
@@ -178,13 +178,13 @@ func TestQueueIDEncodesIndexAndOperation(t *testing.T) {
 	results, changes := l.apply(durableQueue("a"), durableQueue("b"), durableQueue("a"))
 	a, b, redeclared := results[0].Value.(Declared), results[1].Value.(Declared), results[2].Value.(Declared)
 	if a.Queue.ID != mq.QueueID(l.index<<12) || b.Queue.ID != mq.QueueID(l.index<<12|1) {
-		t.Errorf("ids are %d and %d in entry %d", a.Queue.ID, b.Queue.ID, l.index)
+		t.Errorf("queue IDs = %d and %d, want operations 0 and 1 of entry %d", a.Queue.ID, b.Queue.ID, l.index)
 	}
 	if !a.Created || redeclared.Created || redeclared.Queue != a.Queue {
-		t.Errorf("declared %+v, then %+v", a, redeclared)
+		t.Errorf("declared %+v, then %+v; want the second declaration to return the existing queue", a, redeclared)
 	}
 	if len(changes) != 2 {
-		t.Errorf("changes are %v", changes)
+		t.Errorf("changes = %v, want 2", changes)
 	}
 	if v := l.state.View(); v.QueueByID(a.Queue.ID) != v.Queue("/", "a") {
 		t.Error("QueueByID and Queue return different records")
@@ -197,10 +197,10 @@ func TestQueueDeleteIfIDKeepsSuccessor(t *testing.T) {
 	l.mustApply(QueueDelete{VHost: "/", Name: "q"})
 	l.mustApply(durableQueue("q"))
 	if r := l.mustApply(QueueDelete{VHost: "/", Name: "q", IfID: old.ID}); r.Value != false {
-		t.Errorf("got %v", r.Value)
+		t.Errorf("QueueDelete with the old ID = %v, want false", r.Value)
 	}
 	if l.state.View().Queue("/", "q") == nil {
-		t.Error("the successor was deleted")
+		t.Error("the new queue of the same name was deleted")
 	}
 }
 
@@ -221,29 +221,29 @@ func TestIncarnationEndDeletesTransientQueues(t *testing.T) {
 	next := results[0].Value.(mq.IncarnationID)
 	v := l.state.View()
 	if v.Queue("/", "x1") != nil || v.Queue("/", "x2") == nil || v.Queue("/", "d") == nil {
-		t.Error("the wrong queues were deleted")
+		t.Error("want queue x1 deleted, and queues x2 and d kept")
 	}
 	if n := v.BindingCount(); n != 2 {
-		t.Errorf("%d bindings left", n)
+		t.Errorf("%d bindings left, want 2", n)
 	}
 	if v.Exchange("/", "f").Version == version {
 		t.Error("the source exchange's Version did not change")
 	}
 	if len(changes) != 3 {
-		t.Fatalf("changes are %v", changes)
+		t.Fatalf("changes = %v, want 3", changes)
 	}
 	if _, ok := changes[0].(QueueDeleted); !ok {
-		t.Errorf("first change is %T", changes[0])
+		t.Errorf("first change is %T, want QueueDeleted", changes[0])
 	}
 	if changes[1] != (IncarnationEnded{"n1", s1}) || changes[2] != (IncarnationBegan{"n1", next}) {
-		t.Errorf("changes are %v", changes)
+		t.Errorf("changes = %v, want IncarnationEnded and IncarnationBegan after the deletion", changes)
 	}
 	if _, ok := v.IncarnationNode(s1); ok || next <= s2 {
 		t.Errorf("incarnation %d was not replaced by a higher ID, got %d", s1, next)
 	}
 	// A declare that was in flight when its incarnation ended is refused.
 	if r := l.applyOne(exclusiveQueue("late", s1, 7)); r.Err == nil || !r.Err.ChannelOnly || r.Err.Code != mq.InternalError {
-		t.Errorf("declare for an ended incarnation = %+v", r)
+		t.Errorf("declare for an ended incarnation = %+v, want an internal error that closes only the channel", r)
 	}
 }
 
@@ -251,7 +251,7 @@ func TestOneIncarnationPerEntry(t *testing.T) {
 	l := newLog(t)
 	results, _ := l.apply(IncarnationBegin{Node: "n1"}, IncarnationBegin{Node: "n2"})
 	if results[0].Error() != nil || !results[1].Stale {
-		t.Errorf("got %+v", results)
+		t.Errorf("results = %+v, want a success and then a stale result", results)
 	}
 }
 
@@ -263,13 +263,13 @@ func TestNodeNumbersNotReused(t *testing.T) {
 		t.Error("a removed node has an incarnation")
 	}
 	if r := l.mustApply(NodePut{ID: "n2", Name: "two"}); r.Value != uint32(3) {
-		t.Errorf("got %v, want 3", r.Value)
+		t.Errorf("number of the re-added node = %v, want 3", r.Value)
 	}
 	if r := l.mustApply(NodePut{ID: "n1", Name: "uno", Addr: "a:1"}); r.Value != uint32(1) {
-		t.Errorf("got %v, want 1", r.Value)
+		t.Errorf("number of the updated node = %v, want 1", r.Value)
 	}
 	if n := l.state.View().Nodes(); len(n) != 2 || n[0].Name != "uno" || n[1].Number != 3 {
-		t.Errorf("nodes are %+v", n)
+		t.Errorf("nodes = %+v, want uno and node number 3", n)
 	}
 }
 
@@ -297,7 +297,7 @@ func TestAutoDeleteExchangeCascade(t *testing.T) {
 		}
 	}
 	if v.Exchange("/", "unbound") == nil || v.BindingCount() != 0 {
-		t.Errorf("%d bindings left", v.BindingCount())
+		t.Errorf("%d bindings left; want none, and the exchange that was never bound to remain", v.BindingCount())
 	}
 }
 
@@ -310,7 +310,7 @@ func TestExchangeDeleteIfUnused(t *testing.T) {
 		mq.PreconditionFailed, "exchange 'a' in vhost '/' in use")
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "b", IfUnused: true})
 	if n := l.state.View().BindingCount(); n != 0 {
-		t.Errorf("%d bindings left", n)
+		t.Errorf("%d bindings left, want 0", n)
 	}
 	l.mustApply(ExchangeDelete{VHost: "/", Name: "a", IfUnused: true})
 	if r := l.mustApply(ExchangeDelete{VHost: "/", Name: "a"}); r.Value != false {
@@ -335,7 +335,7 @@ func TestBindingIdentity(t *testing.T) {
 		{Unbind{same}, true}, {Unbind{same}, false},
 	} {
 		if r := l.mustApply(c.op); r.Value != c.want {
-			t.Errorf("step %d: got %v", i, r.Value)
+			t.Errorf("step %d: got %v, want %v", i, r.Value, c.want)
 		}
 	}
 	checkError(t, l.applyOne(Bind{queueBinding("nope", "neither")}), mq.NotFound, "no exchange 'nope' in vhost '/'")
@@ -405,7 +405,7 @@ func TestViewCostIndependentOfQueueCount(t *testing.T) {
 		l.state.View()
 	})
 	if allocs > 1000 {
-		t.Errorf("%.0f allocations for two changes and a view of %d queues", allocs, queues)
+		t.Errorf("%.0f allocations for two changes and a view of %d queues, want at most 1000", allocs, queues)
 	}
 	b := l.state.AppendTo(nil)
 	restored := New()
@@ -425,7 +425,7 @@ func TestResultsRoundTrip(t *testing.T) {
 	}
 	got, err := ParseResults(AppendResults(nil, want))
 	if err != nil || len(got) != len(want) {
-		t.Fatalf("got %v, %v", got, err)
+		t.Fatalf("ParseResults = %v, %v; want all of the encoded results", got, err)
 	}
 	for i := range want {
 		g, w := fmt.Sprintf("%+v", got[i]), fmt.Sprintf("%+v", want[i])
@@ -449,11 +449,11 @@ func TestInitialMembersClearedOnGroupStart(t *testing.T) {
 	l.apply(AddGroup(3, []mq.NodeID{"n1", "n2"})...)
 	members, added := l.state.View().InitialMembers(3)
 	if !added || !slices.Equal(members, []mq.NodeID{"n1", "n2"}) || !slices.Equal(l.state.View().Group(3).Replicas, members) {
-		t.Errorf("got %v, %v", members, added)
+		t.Errorf("InitialMembers = %v, %v; want [n1 n2], true", members, added)
 	}
 	l.mustApply(MarkGroupStarted(3))
 	if members, added := l.state.View().InitialMembers(3); !added || len(members) > 0 {
-		t.Errorf("after the start, got %v, %v", members, added)
+		t.Errorf("InitialMembers after the group started = %v, %v; want none, true", members, added)
 	}
 }
 

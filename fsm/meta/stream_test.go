@@ -23,7 +23,7 @@ func TestStreamGroupAddKeepsInitialMembers(t *testing.T) {
 	l.mustApply(secondAdd)
 	v := l.state.View()
 	if members, _ := v.InitialMembers(secondAdd.ID); !slices.Equal(members, []mq.NodeID{"n1"}) || !slices.Equal(v.Group(secondAdd.ID).Replicas, members) {
-		t.Errorf("initial members %v, replicas %v", members, v.Group(secondAdd.ID).Replicas)
+		t.Errorf("initial members %v, replicas %v; want [n1] for both", members, v.Group(secondAdd.ID).Replicas)
 	}
 	l.mustApply(MarkGroupStarted(secondAdd.ID))
 	l.mustApply(secondAdd)
@@ -68,10 +68,10 @@ func TestPolicyMatchingForStreams(t *testing.T) {
 		l.mustApply(withApplyTo(c.applyTo, policyOp("p", "", 0, c.definition...)))
 		stream, queue := l.state.View().Queue("/", "s"), l.state.View().Queue("/", "q")
 		if (stream.Policy() != nil) != c.wantStream || (queue.Policy() != nil) != c.wantQueue {
-			t.Errorf("%+v: the stream has %v, the queue has %v", c, stream.Policy(), queue.Policy())
+			t.Errorf("%+v: unexpected policies: stream has %v, queue has %v", c, stream.Policy(), queue.Policy())
 		}
 		if _, ok := stream.EffectiveArgs().Get("x-consumer-timeout"); ok {
-			t.Errorf("%+v: the stream has the effective arguments %v", c, stream.EffectiveArgs())
+			t.Errorf("%+v: effective arguments of the stream = %v, want no x-consumer-timeout", c, stream.EffectiveArgs())
 		}
 	}
 }

@@ -116,7 +116,8 @@ func (t *table[T]) hasPrefix(prefix []byte) bool {
 	return false
 }
 
-// list copies the values whose keys have a prefix, so that the caller may write meanwhile.
+// list returns a copy of the values whose keys have a prefix, so that the caller may modify the table while
+// it iterates.
 func (t *table[T]) list(prefix []byte) []T { return slices.Collect(t.values(prefix)) }
 
 // Keys consist of length-prefixed strings, so that adjacent names are unambiguous, and big-endian numbers. A
@@ -152,8 +153,8 @@ func destinationKey(b *Binding) []byte {
 	return appendTable(fields.AppendString(fields.AppendString(k, b.Source), b.Key), b.Args)
 }
 
-// queueSetItem is an item of a set ordered by group and ID, or by ID only. Unlike a table, such a set needs
-// no allocation for a key.
+// queueSetItem is an item of a queueSet, which is ordered by group and ID, or by ID only. Unlike a table, a
+// queueSet does not allocate its keys.
 type queueSetItem struct {
 	group mq.GroupID // 0 in a set by ID only
 	id    mq.QueueID

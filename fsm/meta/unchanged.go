@@ -2,8 +2,8 @@ package meta
 
 import "bytes"
 
-// IsNoOp reports whether an operator's operation would have no effect, because the state already matches
-// it. It is false for an operation that would be refused.
+// IsNoOp reports whether applying an administrative operation would leave the state unchanged. It returns
+// false for an operation that would be refused.
 func (v *View) IsNoOp(op Op) bool {
 	switch op := op.(type) {
 	case VHostPut:

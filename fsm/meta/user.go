@@ -47,10 +47,10 @@ func (s *State) updateUser(name string, change func(*User)) Result {
 }
 
 // userAbsentPrefix is the prefix of the settings that distinguish a user from a deleted user of the same
-// name, because User has no field for that. A request that creates a user also stores a metadata index at
-// which the name was unused. The setting is accurate even if the creation fails, so a user never appears
-// newer than it is. Builds of every level can store settings, but a user that an older build created has no
-// such setting.
+// name; the User record has no field for that. A request that creates a user also stores, in such a setting,
+// a metadata index at which the name was unused. That value is true even if the creation fails, so an
+// existing user is never mistaken for a recreated one. Builds of every level can store settings, but a user
+// that an older build created has no such setting.
 const userAbsentPrefix = "user-absent:"
 
 // UserAbsentSetting returns the name of a user's userAbsentPrefix setting. The user name is hashed to limit the
@@ -59,8 +59,8 @@ func UserAbsentSetting(user string) string {
 	return fmt.Sprintf("%s%x", userAbsentPrefix, sha256.Sum256([]byte(user)))
 }
 
-// MarkNewUser returns the operations to propose with op: if op creates a user, one that stores the UserAbsentSetting
-// setting, and otherwise none.
+// MarkNewUser returns the operations to propose together with op. If op creates a user, the result stores the
+// user's UserAbsentSetting. Otherwise it is empty.
 func (v *View) MarkNewUser(op Op) []Op {
 	var name string
 	switch op := op.(type) {
@@ -209,11 +209,11 @@ func (v *View) Passwords(u *User, nowMs int64) []Password {
 	return passwords
 }
 
-// MaxSlowHashes returns the highest number of slow hashes that a login of any user is compared with.
+// MaxSlowHashes returns the highest number of slow (PBKDF2) password hashes that any one user has.
 func (v *View) MaxSlowHashes() (limit int) {
 	for u := range v.Users() {
 		n := 0
-		for _, p := range v.Passwords(u, 0) { // includes expired ones, for which a dummy hash is compared
+		for _, p := range v.Passwords(u, 0) { // includes expired passwords, because a login checks a dummy hash in their place
 			if p.IsSlow() {
 				n++
 			}

@@ -20,7 +20,7 @@ func (l *testLog) validHashes(nowMs int64) (hashes []string) {
 func TestPasswordRotate(t *testing.T) {
 	for name, c := range map[string]struct {
 		op   Op
-		want []string // at 99, after op
+		want []string // the valid hashes at time 99, after op
 	}{
 		"other tags":                  {UserTags{Name: "bob", Tags: []string{"management"}}, []string{"b", "a"}},
 		"the same user again":         {UserPut{Name: "bob", PasswordHash: "b"}, []string{"b", "a"}},
@@ -38,19 +38,19 @@ func TestPasswordRotate(t *testing.T) {
 		l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
 		l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
 		if got := l.validHashes(99); !slices.Equal(got, []string{"b", "a"}) {
-			t.Errorf("before: %q", got)
+			t.Errorf("valid hashes before expiry = %q, want [b a]", got)
 		}
 		if got := l.validHashes(100); !slices.Equal(got, []string{"b"}) {
-			t.Errorf("at expiry: %q", got)
+			t.Errorf("valid hashes at expiry = %q, want [b]", got)
 		}
 		isNoOp := l.state.View().IsNoOp(c.op)
 		before := l.state.View().OldPassword("bob", 99)
 		l.mustApply(c.op)
 		if got := l.validHashes(99); !slices.Equal(got, c.want) {
-			t.Errorf("%s: %q, want %q", name, got, c.want)
+			t.Errorf("%s: valid hashes = %q, want %q", name, got, c.want)
 		}
 		if isNoOp && *before != *l.state.View().OldPassword("bob", 99) {
-			t.Errorf("%s should have changed nothing", name)
+			t.Errorf("%s: IsNoOp = true, but the old password changed", name)
 		}
 	}
 }
@@ -60,13 +60,13 @@ func TestUserDeleteRemovesOldPassword(t *testing.T) {
 	l.mustApply(UserAdd{Name: "bob"})
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "a"})
 	if got := l.validHashes(0); !slices.Equal(got, []string{"a"}) {
-		t.Errorf("hashes after rotating an empty password = %q", got)
+		t.Errorf("hashes after rotating an empty password = %q, want [a]", got)
 	}
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b"})
 	l.mustApply(UserDelete{Name: "bob"})
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: "b"})
 	if got := l.validHashes(0); !slices.Equal(got, []string{"b"}) {
-		t.Errorf("hashes of the recreated user = %q", got)
+		t.Errorf("hashes of the recreated user = %q, want [b]", got)
 	}
 	for _, op := range []Op{PasswordRotate{Name: "eve", PasswordHash: "x"}, OldPasswordPut{OldPassword{User: "eve", Password: Password{Hash: "x"}}}} {
 		checkError(t, l.applyOne(op), mq.NotFound, `User "eve" does not exist`)
@@ -89,7 +89,7 @@ func TestPruneOldPasswords(t *testing.T) {
 		remaining = append(remaining, p.User+p.Hash)
 	}
 	if len(ops) != 1 || !slices.Equal(remaining, []string{"annb", "boba", "cida"}) {
-		t.Errorf("%v leaves %q", ops, remaining)
+		t.Errorf("prune operations = %v, remaining old passwords = %q; want one operation that removes nothing", ops, remaining)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestSnapshotVersionWithOldPasswords(t *testing.T) {
 	l := newLog(t)
 	l.mustApply(UserAdd{Name: "bob", PasswordHash: "a"})
 	if v := l.state.AppendTo(nil)[1]; v != 2 {
-		t.Errorf("version %d", v)
+		t.Errorf("snapshot version without old passwords = %d, want 2", v)
 	}
 	l.mustApply(PasswordRotate{Name: "bob", PasswordHash: "b", UntilMs: 100})
 	b := l.state.AppendTo(nil)
@@ -107,10 +107,10 @@ func TestSnapshotVersionWithOldPasswords(t *testing.T) {
 		t.Errorf("version %d does not round-trip: %v", b[1], err)
 	}
 	if p := restored.View().OldPassword("bob", 99); p == nil || *p != (OldPassword{"bob", Password{Hash: "a"}, 100}) {
-		t.Errorf("got %+v", p)
+		t.Errorf("restored old password = %+v, want hash a, valid until 100", p)
 	}
 	l.mustApply(OldPasswordPut{OldPassword{User: "bob"}})
 	if v := l.state.AppendTo(nil)[1]; v != 2 {
-		t.Errorf("afterwards version %d", v)
+		t.Errorf("snapshot version after removing the old password = %d, want 2", v)
 	}
 }

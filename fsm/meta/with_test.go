@@ -73,6 +73,6 @@ func TestWithChained(t *testing.T) {
 	first, _ := s.View().With(bindOp("a"))
 	second, _ := first.With(bindOp("b"))
 	if a, b := countBindings(first), countBindings(second); a != 1 || b != 2 {
-		t.Errorf("%d bindings after the first, %d after the second", a, b)
+		t.Errorf("%d bindings after the first With, %d after the second; want 1 and 2", a, b)
 	}
 }
