@@ -77,8 +77,8 @@ func yieldRuns[T any](n *node[T], yield func([]T) bool) bool {
 	if n.children == nil {
 		return yield(n.items)
 	}
-	for _, p := range n.children {
-		if !yieldRuns(p, yield) {
+	for _, child := range n.children {
+		if !yieldRuns(child, yield) {
 			return false
 		}
 	}
@@ -110,8 +110,8 @@ func (s *Set[T]) yieldFrom(n *node[T], v T, yield func([]T) bool) bool {
 	if !s.yieldFrom(n.children[i], v, yield) {
 		return false
 	}
-	for _, p := range n.children[i+1:] {
-		if !yieldRuns(p, yield) {
+	for _, child := range n.children[i+1:] {
+		if !yieldRuns(child, yield) {
 			return false
 		}
 	}

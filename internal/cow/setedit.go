@@ -65,11 +65,11 @@ func cloneForInsert[T any](s []T) []T {
 
 // splitNode splits an overfull node after its newest item, or before it if it is the last. Ascending inserts
 // therefore leave full nodes, even if several ascending sequences are interleaved.
-func splitNode[T any](n *node[T], newest int) (right *node[T]) {
+func splitNode[T any](n *node[T], inserted int) (right *node[T]) {
 	if len(n.items) <= nodeMax {
 		return nil
 	}
-	splitAt := min(newest+1, nodeMax)
+	splitAt := min(inserted+1, nodeMax)
 	right = &node[T]{edit: n.edit, items: slices.Clone(n.items[splitAt:])}
 	n.items = slices.Clone(n.items[:splitAt])
 	if n.children == nil {
@@ -77,8 +77,8 @@ func splitNode[T any](n *node[T], newest int) (right *node[T]) {
 	} else {
 		right.children = slices.Clone(n.children[splitAt:])
 		n.children = slices.Clone(n.children[:splitAt])
-		for _, p := range right.children {
-			right.count += p.count
+		for _, child := range right.children {
+			right.count += child.count
 		}
 	}
 	n.count -= right.count

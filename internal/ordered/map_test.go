@@ -21,9 +21,9 @@ func TestMapMatchesBuiltinMap(t *testing.T) {
 				m.Set(key, step)
 				want[key] = step
 			case op < 99:
-				_, had := want[key]
-				if delete(want, key); m.Delete(key) != had {
-					t.Fatalf("seed %d: Delete(%d) did not return %v", seed, key, had)
+				_, existed := want[key]
+				if delete(want, key); m.Delete(key) != existed {
+					t.Fatalf("seed %d: Delete(%d) did not return %v", seed, key, existed)
 				}
 			default:
 				last, before := key+r.IntN(300), len(want)
