@@ -19,13 +19,13 @@ type SetField[T any] Set[T]
 // NewSetField returns an empty SetField ordered by compare.
 func NewSetField[T any](compare func(a, b T) int) SetField[T] { return SetField[T]{compare: compare} }
 
-// Of returns the Set in a field.
+// Of converts a SetField to a Set, which gives access to its methods.
 func Of[T any](field *SetField[T]) *Set[T] { return (*Set[T])(field) }
 
 // nodeMax is the maximum number of items or children in a node.
 const nodeMax = 64
 
-// node has no methods; see SetField.
+// node is a B-tree node. It has no methods, for the reason given at SetField.
 type node[T any] struct {
 	items    []T  // sorted; in an inner node, the first item of each child
 	inline   [1]T // initial backing array of items, since many sets have only one

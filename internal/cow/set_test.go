@@ -21,25 +21,25 @@ func checkSet(t rapid.TB, s Set[entry], m map[int]int) {
 	i := 0
 	for e := range s.All() {
 		if i == len(keys) || e != (entry{keys[i], m[keys[i]]}) {
-			t.Fatalf("item %d is %v", i, e)
+			t.Fatalf("All: item %d = %v, which differs from the model", i, e)
 		}
 		i++
 	}
 	if s.Len() != len(m) || i != len(m) {
-		t.Fatalf("%d items, Len is %d, want %d", i, s.Len(), len(m))
+		t.Fatalf("All yielded %d items and Len = %d, want %d", i, s.Len(), len(m))
 	}
 	for i, k := range keys {
 		if got := s.At(i); got.key != k {
-			t.Fatalf("item %d is %v, want %d", i, got, k)
+			t.Fatalf("At(%d) = %v, want key %d", i, got, k)
 		}
 		if e, ok := s.Find(entry{key: k}); !ok || e.value != m[k] {
-			t.Fatalf("Find(%d) = %v, %v", k, e, ok)
+			t.Fatalf("Find(%d) = %v, %v; want value %d", k, e, ok, m[k])
 		}
 	}
 	for _, k := range []int{-1, 0, 5, 10, 100, 5000, 30000} {
 		pos, found := slices.BinarySearch(keys, k)
 		if _, ok := s.Find(entry{key: k}); ok != found {
-			t.Fatalf("Find(%d) ok = %v", k, ok)
+			t.Fatalf("Find(%d) ok = %v, want %v", k, ok, found)
 		}
 		for e := range s.From(entry{key: k}) {
 			if pos == len(keys) || e.key != keys[pos] {
@@ -99,7 +99,7 @@ func TestSetMatchesModel(t *testing.T) {
 			got, last := map[int]bool{}, -1
 			for e, added := range s.Changes(&c.s) {
 				if e.key <= last {
-					t.Fatalf("%d comes after %d", e.key, last)
+					t.Fatalf("Changes yielded key %d after %d, want ascending order", e.key, last)
 				}
 				got[e.key], last = added, e.key
 			}
@@ -157,7 +157,7 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 			changes++
 		}
 		if changes > 2 || comparisons > 12*nodeMax {
-			t.Errorf("%d changes at %d took %d comparisons", changes, item, comparisons)
+			t.Errorf("%d changes at %d took %d comparisons, want at most 2 changes and 12*nodeMax comparisons", changes, item, comparisons)
 		}
 	}
 }

@@ -63,8 +63,9 @@ func cloneForInsert[T any](s []T) []T {
 	return append(make([]T, 0, len(s)+1), s...)
 }
 
-// splitNode splits an overfull node after its newest item, or before it if it is the last. Ascending inserts
-// therefore leave full nodes, even if several ascending sequences are interleaved.
+// splitNode splits n if it is overfull, and returns the new right sibling or nil. The split is after the item
+// at index inserted, or before that item if it is the last. Ascending inserts therefore leave full nodes,
+// even if several ascending sequences are interleaved.
 func splitNode[T any](n *node[T], inserted int) (right *node[T]) {
 	if len(n.items) <= nodeMax {
 		return nil

@@ -9,8 +9,8 @@ import (
 // blockMax is the capacity of a block, which bounds the entries that an insertion or deletion moves.
 const blockMax = 128
 
-// Map is a map that is sorted by key. Its memory is proportional to its length, and a small one does
-// not allocate in a steady state. The zero value is empty.
+// Map is a map that is sorted by key. Its memory use is proportional to its length. A small map reuses its
+// storage, so repeated insertions and deletions do not allocate. The zero value is empty.
 type Map[K cmp.Ordered, V any] struct {
 	blocks [][]entry[K, V] // sorted; a block is empty only if it is the only one
 	n      int
@@ -133,7 +133,7 @@ func (m *Map[K, V]) DeleteRange(first, last K) (deleted int) {
 	return deleted
 }
 
-// compactBlock removes a block that is empty, or joins it with a neighbour if both are small.
+// compactBlock removes a block that is empty, or merges it with a neighbour if both are small.
 func (m *Map[K, V]) compactBlock(block int) {
 	switch n := len(m.blocks[block]); {
 	case len(m.blocks) == 1:
