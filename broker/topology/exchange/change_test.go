@@ -39,7 +39,7 @@ func matchSampleKeys(m Matcher[int]) (results [][]int) {
 	}
 	for i, key := range []string{"", "a", "b", "c", "a.b", "b.a", "a.b.c", "c.b.a", "a..b", "a.a.a.a", strings.Repeat("a.", 70) + "b"} {
 		dests := []int{}
-		message := &message{
+		message := &fakeMessage{
 			keys: []string{key}, headers: table("h", []string{"a", "b", "c"}[i%3]), localities: localities,
 			random: func(n int) int { return i * 31 % n },
 		}
@@ -53,14 +53,14 @@ func matchSampleKeys(m Matcher[int]) (results [][]int) {
 func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		kind := rapid.SampledFrom(kinds).Draw(t, "kind")
-		bindings, next := map[int]Binding[int]{}, 0
+		bindings, nextDest := map[int]Binding[int]{}, 0
 		currentBindings := func() (list []Binding[int]) {
 			for _, dest := range slices.Sorted(maps.Keys(bindings)) {
 				list = append(list, bindings[dest])
 			}
 			return list
 		}
-		m := compile(t, kind, nil, nil)
+		m := newTestMatcher(t, kind, nil, nil)
 		type snapshot struct {
 			m    Matcher[int]
 			want [][]int
@@ -68,19 +68,19 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 		var snapshots []snapshot
 		for range rapid.IntRange(1, 8).Draw(t, "changes") {
 			var added, removed []Binding[int]
-			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, next), 0, -1, rapid.ID).Draw(t, "removed") {
+			for _, dest := range rapid.SliceOfNDistinct(rapid.IntRange(0, nextDest), 0, -1, rapid.ID).Draw(t, "removed") {
 				if b, ok := bindings[dest]; ok {
 					removed = append(removed, b)
 					delete(bindings, dest)
 				}
 			}
 			for range rapid.IntRange(0, 80).Draw(t, "added") {
-				bindings[next] = drawBinding(t, kind, next)
-				added = append(added, bindings[next])
-				next++
+				bindings[nextDest] = drawBinding(t, kind, nextDest)
+				added = append(added, bindings[nextDest])
+				nextDest++
 			}
 			m = m.Change(bindingChanges(false, removed...)).Change(bindingChanges(true, added...))
-			want := matchSampleKeys(compile(t, kind, nil, currentBindings()))
+			want := matchSampleKeys(newTestMatcher(t, kind, nil, currentBindings()))
 			if got := matchSampleKeys(m); !slices.EqualFunc(got, want, slices.Equal[[]int]) {
 				t.Fatalf("got  %v\nwant %v", got, want)
 			}

@@ -17,11 +17,11 @@ const numKeys = 10_000
 // routeKeys routes numKeys distinct keys and returns the destination of each.
 func routeKeys(t testing.TB, kind string, bindings []Binding[int]) map[string]int {
 	t.Helper()
-	x, got := compile(t, kind, nil, bindings), map[string]int{}
+	x, got := newTestMatcher(t, kind, nil, bindings), map[string]int{}
 	for i := range numKeys {
 		n := 0
 		key := "user-" + strconv.Itoa(i)
-		x.Match(&message{keys: []string{key}}, func(d int) { n++; got[key] = d })
+		x.Match(&fakeMessage{keys: []string{key}}, func(d int) { n++; got[key] = d })
 		if n != 1 {
 			t.Fatalf("%s: key %q has %d destinations", kind, key, n)
 		}
@@ -118,29 +118,29 @@ func TestConsistentHashUsesLargestWeightPerDestination(t *testing.T) {
 
 func TestConsistentHashInput(t *testing.T) {
 	bindings := weightedBindings(slices.Repeat([]int{1}, 50)...)
-	pick := func(args mq.Table, m message) (dest int) {
+	pick := func(args mq.Table, m fakeMessage) (dest int) {
 		m.keys = append(m.keys, "a key")
-		compile(t, "x-consistent-hash", args, bindings).Match(&m, func(d int) { dest = d })
+		newTestMatcher(t, "x-consistent-hash", args, bindings).Match(&m, func(d int) { dest = d })
 		return dest
 	}
 	header, property := table("hash-header", "user"), table("hash-property", "message_id")
 	for _, c := range []struct {
 		name     string
 		args     mq.Table
-		a, b     message
+		a, b     fakeMessage
 		wantSame bool
 	}{
-		{"the routing key", nil, message{keys: []string{"x"}}, message{keys: []string{"y"}}, false},
-		{"the first routing key only", nil, message{keys: []string{"x", "z"}}, message{keys: []string{"x", "y"}}, true},
-		{"a header", header, message{headers: table("user", "x")}, message{headers: table("user", "y")}, false},
-		{"the header and not the key", header, message{keys: []string{"k"}, headers: table("user", "x")}, message{headers: table("user", "x")}, true},
-		{"a number of any width", header, message{headers: table("user", int8(7))}, message{headers: table("user", int64(7))}, true},
-		{"different numbers", header, message{headers: table("user", int8(7))}, message{headers: table("user", int8(8))}, false},
-		{"bytes as a string", header, message{headers: table("user", []byte("x"))}, message{headers: table("user", "x")}, true},
-		{"a missing header", header, message{}, message{headers: table("other", "x")}, true},
-		{"a table", header, message{headers: table("user", table("a", "b"))}, message{headers: table("user", table("a", "c"))}, false},
-		{"a property", property, message{properties: map[string]string{"message_id": "x"}}, message{properties: map[string]string{"message_id": "y"}}, false},
-		{"a missing property", property, message{}, message{properties: map[string]string{"timestamp": "1"}}, true},
+		{"the routing key", nil, fakeMessage{keys: []string{"x"}}, fakeMessage{keys: []string{"y"}}, false},
+		{"the first routing key only", nil, fakeMessage{keys: []string{"x", "z"}}, fakeMessage{keys: []string{"x", "y"}}, true},
+		{"a header", header, fakeMessage{headers: table("user", "x")}, fakeMessage{headers: table("user", "y")}, false},
+		{"the header and not the key", header, fakeMessage{keys: []string{"k"}, headers: table("user", "x")}, fakeMessage{headers: table("user", "x")}, true},
+		{"a number of any width", header, fakeMessage{headers: table("user", int8(7))}, fakeMessage{headers: table("user", int64(7))}, true},
+		{"different numbers", header, fakeMessage{headers: table("user", int8(7))}, fakeMessage{headers: table("user", int8(8))}, false},
+		{"bytes as a string", header, fakeMessage{headers: table("user", []byte("x"))}, fakeMessage{headers: table("user", "x")}, true},
+		{"a missing header", header, fakeMessage{}, fakeMessage{headers: table("other", "x")}, true},
+		{"a table", header, fakeMessage{headers: table("user", table("a", "b"))}, fakeMessage{headers: table("user", table("a", "c"))}, false},
+		{"a property", property, fakeMessage{properties: map[string]string{"message_id": "x"}}, fakeMessage{properties: map[string]string{"message_id": "y"}}, false},
+		{"a missing property", property, fakeMessage{}, fakeMessage{properties: map[string]string{"timestamp": "1"}}, true},
 	} {
 		if got := pick(c.args, c.a) == pick(c.args, c.b); got != c.wantSame {
 			t.Errorf("%s: same destination = %v, want %v", c.name, got, c.wantSame)
@@ -159,10 +159,10 @@ func TestModulusHashCountsEveryBinding(t *testing.T) {
 }
 
 func TestModulusHashCountsEveryKey(t *testing.T) {
-	x := compile(t, "x-modulus-hash", nil, bindingsWithKeys(slices.Repeat([]string{""}, 50)...))
+	x := newTestMatcher(t, "x-modulus-hash", nil, bindingsWithKeys(slices.Repeat([]string{""}, 50)...))
 	dests := map[int]bool{}
 	for i := range 10 {
-		x.Match(&message{keys: []string{"same", strconv.Itoa(i)}}, func(d int) { dests[d] = true })
+		x.Match(&fakeMessage{keys: []string{"same", strconv.Itoa(i)}}, func(d int) { dests[d] = true })
 	}
 	if len(dests) < 2 {
 		t.Error("the second key does not affect the destination")
@@ -170,9 +170,9 @@ func TestModulusHashCountsEveryKey(t *testing.T) {
 }
 
 func TestRandomUsesMessageRandom(t *testing.T) {
-	x := compile(t, "x-random", nil, bindingsWithKeys("", "a", "b"))
+	x := newTestMatcher(t, "x-random", nil, bindingsWithKeys("", "a", "b"))
 	for want := range 3 {
-		m := &message{keys: []string{"", ""}, random: func(n int) int { return want % n }}
+		m := &fakeMessage{keys: []string{"", ""}, random: func(n int) int { return want % n }}
 		var got []int
 		x.Match(m, func(d int) { got = append(got, d) })
 		if !slices.Equal(got, []int{want}) {
@@ -183,8 +183,8 @@ func TestRandomUsesMessageRandom(t *testing.T) {
 
 func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 	for _, c := range []struct {
-		places []Locality
-		want   []int // all that may be picked
+		localities []Locality
+		want       []int // all that may be picked
 	}{
 		{[]Locality{Elsewhere, Here, Anywhere, Here}, []int{1, 3}},
 		{[]Locality{Anywhere, Elsewhere, Anywhere}, []int{0, 2}},
@@ -192,24 +192,24 @@ func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 		{[]Locality{Elsewhere, Elsewhere}, nil},
 		{nil, nil},
 	} {
-		x := compile(t, "x-local-random", nil, bindingsWithKeys(slices.Repeat([]string{""}, len(c.places))...))
+		x := newTestMatcher(t, "x-local-random", nil, bindingsWithKeys(slices.Repeat([]string{""}, len(c.localities))...))
 		got := map[int]int{}
 		seed := uint64(1)
-		draw := func(n int) int { seed = mix(seed + 1); return int(seed % uint64(n)) }
+		random := func(n int) int { seed = mix(seed + 1); return int(seed % uint64(n)) }
 		for range 1000 {
 			n := 0
-			x.Match(&message{localities: c.places, random: draw}, func(d int) { n++; got[d]++ })
+			x.Match(&fakeMessage{localities: c.localities, random: random}, func(d int) { n++; got[d]++ })
 			if n > 1 {
-				t.Fatalf("%v: %d destinations", c.places, n)
+				t.Fatalf("%v: %d destinations", c.localities, n)
 			}
 		}
 		for _, d := range c.want {
 			if got[d] < 800/len(c.want) {
-				t.Errorf("%v: got %v", c.places, got)
+				t.Errorf("%v: got %v", c.localities, got)
 			}
 		}
 		if len(got) != len(c.want) {
-			t.Errorf("%v: got %v, want only %v", c.places, got, c.want)
+			t.Errorf("%v: got %v, want only %v", c.localities, got, c.want)
 		}
 	}
 }

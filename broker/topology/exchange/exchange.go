@@ -104,18 +104,18 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 	return nil, fmt.Errorf("compile bindings: no exchange type %q", kind)
 }
 
-// editable is a new Matcher that is not shared yet.
-type editable[D any] interface {
+// editableMatcher is a new Matcher that is not shared yet.
+type editableMatcher[D any] interface {
 	Matcher[D]
 	add(*cow.Edit, *Binding[D])
 	remove(*cow.Edit, *Binding[D])
 }
 
 // applyChanges applies changes to m and returns it.
-func applyChanges[D any](m editable[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
+func applyChanges[D any](m editableMatcher[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	e := new(cow.Edit)
-	for b, bound := range changes {
-		if bound {
+	for b, added := range changes {
+		if added {
 			m.add(e, &b)
 		} else {
 			m.remove(e, &b)

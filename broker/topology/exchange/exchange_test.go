@@ -15,8 +15,8 @@ import (
 	"warren/mq"
 )
 
-// message implements Message with fixed values.
-type message struct {
+// fakeMessage implements Message with fixed values.
+type fakeMessage struct {
 	keys       []string
 	headers    mq.Table
 	properties map[string]string
@@ -24,26 +24,26 @@ type message struct {
 	localities []Locality
 }
 
-func (m *message) Keys() (keys [][]byte) {
+func (m *fakeMessage) Keys() (keys [][]byte) {
 	for _, k := range m.keys {
 		keys = append(keys, []byte(k))
 	}
 	return keys
 }
 
-func (m *message) Headers() mq.Table { return m.headers }
+func (m *fakeMessage) Headers() mq.Table { return m.headers }
 
-func (m *message) Property(name string) []byte {
+func (m *fakeMessage) Property(name string) []byte {
 	if v, ok := m.properties[name]; ok {
 		return []byte(v)
 	}
 	return nil
 }
 
-func (m *message) Random(n int) int        { return m.random(n) }
-func (m *message) Place(dest int) Locality { return m.localities[dest] }
+func (m *fakeMessage) Random(n int) int        { return m.random(n) }
+func (m *fakeMessage) Place(dest int) Locality { return m.localities[dest] }
 
-func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Matcher[int] {
+func newTestMatcher(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Matcher[int] {
 	t.Helper()
 	m, err := New(kind, args, cmp.Compare[int])
 	if err != nil {
@@ -53,10 +53,10 @@ func compile(t rapid.TB, kind string, args mq.Table, bindings []Binding[int]) Ma
 }
 
 // bindingChanges yields the bindings as all added or all removed.
-func bindingChanges(bound bool, bindings ...Binding[int]) iter.Seq2[Binding[int], bool] {
+func bindingChanges(added bool, bindings ...Binding[int]) iter.Seq2[Binding[int], bool] {
 	return func(yield func(Binding[int], bool) bool) {
 		for _, b := range bindings {
-			if !yield(b, bound) {
+			if !yield(b, added) {
 				return
 			}
 		}
@@ -67,7 +67,7 @@ func bindingChanges(bound bool, bindings ...Binding[int]) iter.Seq2[Binding[int]
 func match(t testing.TB, kind string, bindings []Binding[int], key string, headers mq.Table) []int {
 	t.Helper()
 	got := []int{}
-	compile(t, kind, nil, bindings).Match(&message{keys: []string{key}, headers: headers}, func(d int) { got = append(got, d) })
+	newTestMatcher(t, kind, nil, bindings).Match(&fakeMessage{keys: []string{key}, headers: headers}, func(d int) { got = append(got, d) })
 	slices.Sort(got)
 	return slices.Compact(got)
 }
@@ -98,7 +98,7 @@ func TestFanoutIgnoresTheKey(t *testing.T) {
 	}
 }
 
-func TestUnknownTypeDoesNotCompile(t *testing.T) {
+func TestNewRejectsUnknownType(t *testing.T) {
 	if _, err := New("x-none", nil, cmp.Compare[int]); err == nil {
 		t.Error("New accepted an unknown exchange type")
 	}
@@ -192,9 +192,9 @@ func TestTopicAgreesWithNaiveMatcher(t *testing.T) {
 				want = append(want, i)
 			}
 		}
-		m := compile(t, "topic", nil, bindings)
+		m := newTestMatcher(t, "topic", nil, bindings)
 		got := []int{}
-		m.Match(&message{keys: []string{key}}, func(d int) { got = append(got, d) })
+		m.Match(&fakeMessage{keys: []string{key}}, func(d int) { got = append(got, d) })
 		slices.Sort(got)
 		got = slices.Compact(got)
 		if !slices.Equal(got, want) {
@@ -295,7 +295,7 @@ func TestHeadersMatchMessageWithoutHeaders(t *testing.T) {
 
 // fixedKeyMessage is a Message whose Keys method does not allocate.
 type fixedKeyMessage struct {
-	message
+	fakeMessage
 	key [][]byte
 }
 
@@ -303,7 +303,7 @@ func (m *fixedKeyMessage) Keys() [][]byte { return m.key }
 
 func TestMatchAllocatesNothing(t *testing.T) {
 	n := 0
-	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, message: message{random: func(n int) int { return n - 1 }, localities: []Locality{Here, Here}}}
+	m := &fixedKeyMessage{key: [][]byte{[]byte("a.b.c")}, fakeMessage: fakeMessage{random: func(n int) int { return n - 1 }, localities: []Locality{Here, Here}}}
 	hit := func(int) { n++ }
 	for kind, bindings := range map[string][]Binding[int]{
 		"direct":            bindingsWithKeys("a.b.c", "a"),
@@ -314,7 +314,7 @@ func TestMatchAllocatesNothing(t *testing.T) {
 		"x-random":          bindingsWithKeys("", ""),
 		"x-local-random":    bindingsWithKeys("", ""),
 	} {
-		x := compile(t, kind, nil, bindings)
+		x := newTestMatcher(t, kind, nil, bindings)
 		if allocs := testing.AllocsPerRun(100, func() { x.Match(m, hit) }); allocs != 0 {
 			t.Errorf("%s: %v allocations", kind, allocs)
 		}
@@ -339,8 +339,8 @@ func BenchmarkMatch(b *testing.B) {
 		bindings []Binding[int]
 	}{{"direct", exact}, {"topic", patterns}, {"headers", args}, {"x-consistent-hash", hashBindings[:10]}, {"x-consistent-hash", hashBindings}} {
 		b.Run(fmt.Sprintf("%s-%d", c.kind, len(c.bindings)), func(b *testing.B) {
-			x, n := compile(b, c.kind, nil, c.bindings), 0
-			m := &fixedKeyMessage{key: [][]byte{[]byte("order.eu.4")}, message: message{headers: headers}}
+			x, n := newTestMatcher(b, c.kind, nil, c.bindings), 0
+			m := &fixedKeyMessage{key: [][]byte{[]byte("order.eu.4")}, fakeMessage: fakeMessage{headers: headers}}
 			hit := func(int) { n++ }
 			b.ReportAllocs()
 			for b.Loop() {
@@ -361,7 +361,7 @@ func FuzzTopic(f *testing.F) {
 			return // too slow for the naive matcher
 		}
 		got := false
-		compile(t, "topic", nil, bindingsWithKeys(pattern)).Match(&message{keys: []string{key}}, func(int) { got = true })
+		newTestMatcher(t, "topic", nil, bindingsWithKeys(pattern)).Match(&fakeMessage{keys: []string{key}}, func(int) { got = true })
 		if want := naiveMatch(splitWords(pattern), splitWords(key)); got != want {
 			t.Errorf("%q against %q: got %v, want %v", pattern, key, got, want)
 		}

@@ -22,8 +22,8 @@ func TestHeadersIndexAgreesWithAScan(t *testing.T) {
 			bindings = append(bindings, Binding[int]{Dest: dest, Args: append(mode, tables.Draw(t, "args")...)})
 		}
 		removed := rapid.IntRange(0, len(bindings)).Draw(t, "removed")
-		x := compile(t, "headers", nil, bindings).Change(bindingChanges(false, bindings[:removed]...))
-		m := &message{headers: tables.Draw(t, "headers")}
+		x := newTestMatcher(t, "headers", nil, bindings).Change(bindingChanges(false, bindings[:removed]...))
+		m := &fakeMessage{headers: tables.Draw(t, "headers")}
 		var got, want []int
 		x.Match(m, func(dest int) { got = append(got, dest) })
 		for _, b := range bindings[removed:] {
@@ -43,11 +43,11 @@ func TestHeadersMatchDoesNotSlowWithOtherBindings(t *testing.T) {
 		for i := range n {
 			bindings = append(bindings, Binding[int]{Dest: i, Args: table("kind", "order", "tenant", int64(i))})
 		}
-		x := compile(t, "headers", nil, bindings)
+		x := newTestMatcher(t, "headers", nil, bindings)
 		return func() {
 			hits := 0
 			for _, b := range bindings {
-				x.Match(&message{headers: b.Args}, func(int) { hits++ })
+				x.Match(&fakeMessage{headers: b.Args}, func(int) { hits++ })
 			}
 			if hits != n {
 				t.Fatalf("%d messages reached %d destinations", n, hits)

@@ -54,7 +54,7 @@ func overlappingPatterns() map[string]struct {
 // The test counts visited nodes, because the time depends on the machine. BenchmarkOverlap measures the time.
 func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 	for name, f := range overlappingPatterns() {
-		visited := compile(t, "topic", nil, bindingsWithKeys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})
+		visited := newTestMatcher(t, "topic", nil, bindingsWithKeys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})
 		if limit := 4 * len(f.patterns); visited > limit {
 			t.Errorf("%s: %d nodes are visited for %d patterns", name, visited, len(f.patterns))
 		}
@@ -63,7 +63,7 @@ func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 
 func BenchmarkOverlap(b *testing.B) {
 	for name, f := range overlappingPatterns() {
-		x := compile(b, "topic", nil, bindingsWithKeys(f.patterns...)).(Patterns[int])
+		x := newTestMatcher(b, "topic", nil, bindingsWithKeys(f.patterns...)).(Patterns[int])
 		b.Run(name, func(b *testing.B) {
 			visited := 0
 			for b.Loop() {

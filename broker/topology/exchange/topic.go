@@ -12,10 +12,10 @@ import (
 // The patterns form a trie. A match visits each node at most once, so overlapping patterns cause no
 // backtracking.
 type topicMatcher[D any] struct {
-	root       *topicNode[D]        // nil without patterns
-	depth      int                  // word count of the longest pattern ever added
-	vocabulary stringMap[knownWord] // the words that occur in patterns
-	lastWordID uint64               // the highest ID assigned
+	root       *topicNode[D]           // nil without patterns
+	depth      int                     // word count of the longest pattern ever added
+	vocabulary stringMap[internedWord] // the words that occur in patterns
+	lastWordID uint64                  // the highest ID assigned
 	order      func(a, b D) int
 }
 
@@ -63,7 +63,7 @@ func (t *topicMatcher[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 		m.suffixWords[pos] |= m.suffixWords[pos+1]
 	}
 	m.visit(t.root, 1)
-	return m.visited
+	return m.nodesVisited
 }
 
 var dot = []byte{'.'}
@@ -71,11 +71,11 @@ var dot = []byte{'.'}
 // shortKeyMatch is the state of matching a key of up to 63 words. Position i is the boundary before word i,
 // counted from 0. Sets of positions are bitmasks.
 type shortKeyMatch[D any] struct {
-	words       []topicWord
-	suffixWords [64]uint64 // for each position, the mask of the words after it; see bitOf
-	lastPos     int        // the position after the last word
-	visited     int        // nodes
-	hit         func(D)
+	words        []topicWord
+	suffixWords  [64]uint64 // for each position, the mask of the words after it; see bitOf
+	lastPos      int        // the position after the last word
+	nodesVisited int        // nodes
+	hit          func(D)
 }
 
 // topicWord is a word of the key that also occurs in a pattern.
@@ -97,7 +97,7 @@ func addWord(words []topicWord, id uint64, pos int) []topicWord {
 // visit matches a node and its subtree. positions is the set of positions at which the path to the node can
 // end.
 func (m *shortKeyMatch[D]) visit(n *topicNode[D], positions uint64) {
-	m.visited++
+	m.nodesVisited++
 	if n.requiredWords&^m.suffixWords[bits.TrailingZeros64(positions)] != 0 {
 		return
 	}

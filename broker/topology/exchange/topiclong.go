@@ -10,13 +10,13 @@ import (
 // longKeyMatch is the state of matching a key of any number of words. Position i is the boundary before word i,
 // counted from 0. Sets of positions are bitsets.
 type longKeyMatch[D any] struct {
-	words       []longWord // sorted by ID
-	suffixWords []uint64   // for each position, the mask of the words after it; see bitOf
-	setLen      int        // length of a position set
-	lastPos     int        // the position after the last word
-	sets        []uint64   // for each trie level, the positions at which the path can end
-	visited     int
-	hit         func(D)
+	words        []longWord // sorted by ID
+	suffixWords  []uint64   // for each position, the mask of the words after it; see bitOf
+	setLen       int        // length of a position set
+	lastPos      int        // the position after the last word
+	sets         []uint64   // for each trie level, the positions at which the path can end
+	nodesVisited int
+	hit          func(D)
 }
 
 // longWord is a word of the key that also occurs in a pattern.
@@ -45,7 +45,7 @@ func (t *topicMatcher[D]) matchLong(key []byte, hit func(D)) (visited int) {
 	m.sets = make([]uint64, (t.depth+1)*m.setLen)
 	m.sets[0] = 1
 	m.visit(t.root, 0)
-	return m.visited
+	return m.nodesVisited
 }
 
 // splitKey returns the words of key that occur in patterns, and the total number of words.
@@ -88,7 +88,7 @@ func (m *longKeyMatch[D]) positionSet(level int) []uint64 {
 
 // visit matches a node and its subtree.
 func (m *longKeyMatch[D]) visit(n *topicNode[D], level int) {
-	m.visited++
+	m.nodesVisited++
 	positions := m.positionSet(level)
 	if n.requiredWords&^m.suffixWords[firstPosition(positions)] != 0 {
 		return
@@ -113,7 +113,7 @@ func (m *longKeyMatch[D]) visit(n *topicNode[D], level int) {
 	if n.children.Len() == 0 {
 		return
 	}
-	if len(m.words) > fewWords && n.children.Len() < len(m.words) {
+	if len(m.words) > maxDirectLookups && n.children.Len() < len(m.words) {
 		for word, child := range n.children.All() {
 			if i, ok := slices.BinarySearchFunc(m.words, word, longWord.compare); ok && m.followLiteral(&m.words[i], positions, m.positionSet(level+1)) {
 				m.visit(child, level+1)
@@ -128,9 +128,9 @@ func (m *longKeyMatch[D]) visit(n *topicNode[D], level int) {
 	}
 }
 
-// fewWords is the number of key words up to which each is looked up in a node, even if the node has fewer
+// maxDirectLookups is the number of key words up to which each is looked up in a node, even if the node has fewer
 // children.
-const fewWords = 8
+const maxDirectLookups = 8
 
 // followPattern sets next to the positions reachable by one pattern word, and reports whether there are any.
 func (m *longKeyMatch[D]) followPattern(word uint64, positions, next []uint64) bool {

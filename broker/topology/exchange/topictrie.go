@@ -27,14 +27,14 @@ const (
 	anyWords
 )
 
-// knownWord is an interned pattern word. IDs are never reused.
-type knownWord struct {
+// internedWord is an interned pattern word. IDs are never reused.
+type internedWord struct {
 	id   uint64
 	refs int // occurrences in all patterns
 }
 
 func newTopicMatcher[D any](order func(a, b D) int) *topicMatcher[D] {
-	return &topicMatcher[D]{order: order, vocabulary: newStringMap[knownWord](), lastWordID: anyWords}
+	return &topicMatcher[D]{order: order, vocabulary: newStringMap[internedWord](), lastWordID: anyWords}
 }
 
 // Change implements Matcher.
