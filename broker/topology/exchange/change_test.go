@@ -93,7 +93,7 @@ func TestChangedMatcherEqualsRebuiltMatcher(t *testing.T) {
 		}
 		m = m.Change(bindingChanges(false, currentBindings()...))
 		if emptied, ok := m.(*topicMatcher[int]); ok && (emptied.root != nil || emptied.vocabulary.buckets.Len() != 0) {
-			t.Fatalf("without patterns, %d words are left", emptied.vocabulary.buckets.Len())
+			t.Fatalf("after removing all patterns, the vocabulary has %d words; want it and the trie to be empty", emptied.vocabulary.buckets.Len())
 		}
 	})
 }
@@ -135,7 +135,7 @@ func TestChangeCostIndependentOfSize(t *testing.T) {
 			}
 			runtime.ReadMemStats(&after)
 			if bytes := (after.TotalAlloc - before.TotalAlloc) / (4 * runs); bytes > 2*bindings || comparisons/(4*runs) > 200 {
-				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons", kind, sharedKey, bytes, comparisons/(4*runs))
+				t.Errorf("%s, shared key = %v: a change takes %d bytes and %d comparisons, want at most 20000 and 200", kind, sharedKey, bytes, comparisons/(4*runs))
 			}
 		}
 	}

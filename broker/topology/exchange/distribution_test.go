@@ -23,7 +23,7 @@ func routeKeys(t testing.TB, kind string, bindings []Binding[int]) map[string]in
 		key := "user-" + strconv.Itoa(i)
 		x.Match(&fakeMessage{keys: []string{key}}, func(d int) { n++; got[key] = d })
 		if n != 1 {
-			t.Fatalf("%s: key %q has %d destinations", kind, key, n)
+			t.Fatalf("%s: key %q has %d destinations, want 1", kind, key, n)
 		}
 	}
 	return got
@@ -91,7 +91,7 @@ func TestConsistentHashIndependentOfBindingOrder(t *testing.T) {
 	forward, backward := routeKeys(t, "x-consistent-hash", b), routeKeys(t, "x-consistent-hash", reversed)
 	for key := range forward {
 		if forward[key] != len(b)-1-backward[key] {
-			t.Fatalf("%q went to %d and %d", key, forward[key], len(b)-1-backward[key])
+			t.Fatalf("key %q was routed to %d, but to %d with the bindings reversed", key, forward[key], len(b)-1-backward[key])
 		}
 	}
 }
@@ -176,7 +176,7 @@ func TestRandomUsesMessageRandom(t *testing.T) {
 		var got []int
 		x.Match(m, func(d int) { got = append(got, d) })
 		if !slices.Equal(got, []int{want}) {
-			t.Errorf("drawn %d: got %v", want, got)
+			t.Errorf("random number %d: destinations = %v, want only the binding with that index", want, got)
 		}
 	}
 }
@@ -184,7 +184,7 @@ func TestRandomUsesMessageRandom(t *testing.T) {
 func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 	for _, c := range []struct {
 		localities []Locality
-		want       []int // all that may be picked
+		want       []int // the destinations that may be picked
 	}{
 		{[]Locality{Elsewhere, Here, Anywhere, Here}, []int{1, 3}},
 		{[]Locality{Anywhere, Elsewhere, Anywhere}, []int{0, 2}},
@@ -200,16 +200,16 @@ func TestLocalRandomPicksAmongTheNearest(t *testing.T) {
 			n := 0
 			x.Match(&fakeMessage{localities: c.localities, random: random}, func(d int) { n++; got[d]++ })
 			if n > 1 {
-				t.Fatalf("%v: %d destinations", c.localities, n)
+				t.Fatalf("localities %v: %d destinations, want at most 1", c.localities, n)
 			}
 		}
 		for _, d := range c.want {
 			if got[d] < 800/len(c.want) {
-				t.Errorf("%v: got %v", c.localities, got)
+				t.Errorf("localities %v: picks per destination = %v, want an even share for each of the nearest", c.localities, got)
 			}
 		}
 		if len(got) != len(c.want) {
-			t.Errorf("%v: got %v, want only %v", c.localities, got, c.want)
+			t.Errorf("localities %v: picks per destination = %v, want only %v", c.localities, got, c.want)
 		}
 	}
 }
@@ -227,7 +227,7 @@ func TestByKey(t *testing.T) {
 		{"x-consistent-hash", table("hash-property", "message_id"), false},
 	} {
 		if got := ByKey(c.kind, c.args); got != c.want {
-			t.Errorf("%s %v: got %v", c.kind, c.args, got)
+			t.Errorf("ByKey(%s, %v) = %v, want %v", c.kind, c.args, got, c.want)
 		}
 	}
 }

@@ -36,11 +36,11 @@ type Message[D any] interface {
 // Locality is the location of a destination relative to the publisher's node.
 type Locality uint8
 
-// The localities, from farthest to nearest.
+// The localities of a destination queue, from farthest to nearest.
 const (
-	Elsewhere Locality = iota // in another node's memory, or nonexistent
-	Anywhere                  // replicated, and led by another node
-	Here                      // on the publisher's node
+	Elsewhere Locality = iota // a transient queue of another node, or a queue that does not exist
+	Anywhere                  // a replicated queue that another node leads
+	Here                      // a queue on the publisher's node
 )
 
 // Matcher finds the destinations of a message. It is immutable and safe for concurrent use.
@@ -104,7 +104,7 @@ func New[D any](kind string, args mq.Table, order func(a, b D) int) (Matcher[D],
 	return nil, fmt.Errorf("compile bindings: no exchange type %q", kind)
 }
 
-// editableMatcher is a new Matcher that is not shared yet.
+// editableMatcher is a copy of a Matcher that is not shared yet, and so may be modified.
 type editableMatcher[D any] interface {
 	Matcher[D]
 	add(*cow.Edit, *Binding[D])

@@ -93,7 +93,7 @@ func TestFanoutIgnoresTheKey(t *testing.T) {
 	bindings := append(bindingsWithKeys("a", "b"), Binding[int]{Key: "c", Dest: 1})
 	for _, key := range []string{"", "a", "x.y"} {
 		if got := match(t, "fanout", bindings, key, nil); !slices.Equal(got, []int{0, 1}) {
-			t.Errorf("key %q: got %v", key, got)
+			t.Errorf("key %q: got %v, want [0 1]", key, got)
 		}
 	}
 }
@@ -208,10 +208,10 @@ func TestTopicMatchDoesNotBacktrack(t *testing.T) {
 	pattern := strings.Repeat("#.a.*.", 30) + "b"
 	key := strings.TrimSuffix(strings.Repeat("a.", 127), ".")
 	if got := match(t, "topic", bindingsWithKeys(pattern), key, nil); len(got) != 0 {
-		t.Errorf("%q matches", pattern)
+		t.Errorf("%q matches a key without the final word b", pattern)
 	}
 	if got := match(t, "topic", bindingsWithKeys(pattern), key+".b", nil); len(got) != 1 {
-		t.Errorf("%q does not match", pattern)
+		t.Errorf("%q does not match a key that ends in b", pattern)
 	}
 }
 
@@ -316,7 +316,7 @@ func TestMatchAllocatesNothing(t *testing.T) {
 	} {
 		x := newTestMatcher(t, kind, nil, bindings)
 		if allocs := testing.AllocsPerRun(100, func() { x.Match(m, hit) }); allocs != 0 {
-			t.Errorf("%s: %v allocations", kind, allocs)
+			t.Errorf("%s: %v allocations, want 0", kind, allocs)
 		}
 	}
 	if n == 0 {

@@ -10,7 +10,8 @@ import (
 // FederationUpstream is the type of the exchange that a federation link declares at its upstream.
 const FederationUpstream = "x-federation-upstream"
 
-// Downstream holds the arguments of a FederationUpstream exchange.
+// Downstream holds the arguments of a FederationUpstream exchange: the cluster and vhost that receive its
+// messages, and the hop limit.
 type Downstream struct {
 	Site    format.Site
 	MaxHops int64

@@ -10,8 +10,7 @@ import (
 	"warren/mq"
 )
 
-// WeightMax is the highest weight of a binding to an exchange of type
-// x-consistent-hash.
+// WeightMax is the highest weight of a binding to an x-consistent-hash exchange.
 const WeightMax = 10000
 
 // HashArgs returns what an exchange of type x-consistent-hash hashes: a
@@ -22,7 +21,7 @@ func HashArgs(args mq.Table) (header, property string) {
 	return header, property
 }
 
-// CanHash reports whether hash-property may name a property.
+// CanHash reports whether a message property is a valid value for the hash-property argument.
 func CanHash(property string) bool {
 	switch property {
 	case "correlation_id", "message_id", "timestamp":
@@ -43,7 +42,7 @@ type consistentHashMatcher[D any] struct {
 // candidate is one binding. Bindings to the same destination share a seed, so the largest weight applies;
 // weights do not add up.
 type candidate[D any] struct {
-	seed          uint64  // of the destination
+	seed          uint64  // the hash of the destination's name
 	inverseWeight float64 // 1 / weight
 	dest          D
 }

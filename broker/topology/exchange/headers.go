@@ -51,8 +51,8 @@ func parseHeadersBinding[D any](b *Binding[D]) headersBinding[D] {
 	return c
 }
 
-// conditionHash is equal for a condition and the headers that satisfy it. Only integer, string and byte
-// values contribute to it.
+// conditionHash returns a hash that is equal for a binding's condition and the headers that satisfy it. It
+// includes the value only if that is an integer, a string or a byte array.
 func conditionHash(key string, value any) uint64 {
 	switch value.(type) {
 	case string, []byte:
@@ -159,8 +159,8 @@ func (b *headersBinding[D]) matches(get func(string) (any, bool)) bool {
 	return !b.matchAny
 }
 
-// maxLinearSearch is the largest number of headers that is searched linearly. Messages and bindings may have
-// thousands.
+// maxLinearSearch is the largest number of headers that is searched linearly. Larger tables, which may have
+// thousands of fields, are sorted for binary search.
 const maxLinearSearch = 32
 
 // sortedByKey returns a copy of t, stably sorted by key.

@@ -50,7 +50,7 @@ func TestHeadersMatchDoesNotSlowWithOtherBindings(t *testing.T) {
 				x.Match(&fakeMessage{headers: b.Args}, func(int) { hits++ })
 			}
 			if hits != n {
-				t.Fatalf("%d messages reached %d destinations", n, hits)
+				t.Fatalf("%d messages reached %d destinations, want one each", n, hits)
 			}
 		}
 	})

@@ -56,7 +56,7 @@ func TestOverlappingPatternsAreVisitedOnce(t *testing.T) {
 	for name, f := range overlappingPatterns() {
 		visited := newTestMatcher(t, "topic", nil, bindingsWithKeys(f.patterns...)).(Patterns[int]).MatchKey([]byte(f.key), func(int) {})
 		if limit := 4 * len(f.patterns); visited > limit {
-			t.Errorf("%s: %d nodes are visited for %d patterns", name, visited, len(f.patterns))
+			t.Errorf("%s: visited %d trie nodes for %d patterns, want at most 4 per pattern", name, visited, len(f.patterns))
 		}
 	}
 }

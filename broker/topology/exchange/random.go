@@ -18,8 +18,8 @@ func (r *randomMatcher[D]) Match(m Message[D], hit func(D)) {
 }
 
 // localRandomMatcher picks a random binding to a queue on the publisher's node, which saves a network hop
-// (RabbitMQ, "Local Random Exchange"). RabbitMQ drops the message if there is none. A client cannot know
-// which node leads a replicated queue, however, so replicated queues led elsewhere are the fallback.
+// (RabbitMQ, "Local Random Exchange"). If there is no such queue, RabbitMQ drops the message. Warren falls
+// back to replicated queues that other nodes lead, because a client cannot know which node leads a queue.
 type localRandomMatcher[D any] struct{ destSet[D] }
 
 // Change implements Matcher.

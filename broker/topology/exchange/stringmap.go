@@ -17,12 +17,11 @@ type stringMap[V any] struct {
 type mapEntry[V any] struct {
 	key   string
 	value V
-	next  *mapEntry[V] // with the same hash
+	next  *mapEntry[V] // the next entry with the same hash
 }
 
 func newStringMap[V any]() stringMap[V] { return stringMap[V]{seed: maphash.MakeSeed()} }
 
-// get returns the value for key, and whether it is present.
 func (t *stringMap[V]) get(key []byte) (value V, ok bool) {
 	entry, _ := t.buckets.Get(maphash.Bytes(t.seed, key))
 	for ; entry != nil; entry = entry.next {

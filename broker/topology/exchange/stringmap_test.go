@@ -17,7 +17,7 @@ func TestStringMapCollisions(t *testing.T) {
 	checkGet := func(key string, want int) {
 		t.Helper()
 		if got, ok := x.get([]byte(key)); got != want || ok != (want != 0) {
-			t.Errorf("%s: got %d, want %d", key, got, want)
+			t.Errorf("get(%q) = %d, want %d", key, got, want)
 		}
 	}
 	checkGet("a", 1)

@@ -74,7 +74,7 @@ type shortKeyMatch[D any] struct {
 	words        []topicWord
 	suffixWords  [64]uint64 // for each position, the mask of the words after it; see bitOf
 	lastPos      int        // the position after the last word
-	nodesVisited int        // nodes
+	nodesVisited int
 	hit          func(D)
 }
 

@@ -128,8 +128,8 @@ func (m *longKeyMatch[D]) visit(n *topicNode[D], level int) {
 	}
 }
 
-// maxDirectLookups is the number of key words up to which each is looked up in a node, even if the node has fewer
-// children.
+// maxDirectLookups is the number of distinct key words up to which visit always looks up each word among a
+// node's children. With more words, it iterates over the children instead if there are fewer of them.
 const maxDirectLookups = 8
 
 // followPattern sets next to the positions reachable by one pattern word, and reports whether there are any.

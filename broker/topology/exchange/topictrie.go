@@ -14,7 +14,7 @@ type topicNode[D any] struct {
 	// requiredWords is a bit mask of the words that all patterns in this subtree require. Words may share a
 	// bit, and some may be omitted.
 	requiredWords uint64
-	words         []uint64 // compressed path; dests and children follow it
+	words         []uint64 // the compressed path: the words that must match before dests and children apply
 	star, hash    *topicNode[D]
 	children      cow.Map[*topicNode[D]] // for literal words, by ID
 	dests         cow.Set[D]
@@ -27,7 +27,7 @@ const (
 	anyWords
 )
 
-// internedWord is an interned pattern word. IDs are never reused.
+// internedWord is a word that occurs in at least one pattern. IDs are never reused.
 type internedWord struct {
 	id   uint64
 	refs int // occurrences in all patterns
@@ -175,8 +175,8 @@ func (n *topicNode[D]) prune(e *cow.Edit, pattern []uint64, dest D) *topicNode[D
 	return n
 }
 
-// maxChildrenScanned limits the children that updateRequiredWords examines. More children rarely share a
-// word, and would make the cost of a change grow with the trie.
+// maxChildrenScanned limits the children that updateRequiredWords examines. A larger number of children
+// rarely share a required word, and scanning them would make the cost of a change grow with the trie.
 const maxChildrenScanned = 64
 
 func (n *topicNode[D]) updateRequiredWords() {
