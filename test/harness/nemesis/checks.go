@@ -29,7 +29,7 @@ func (r *Run) check() {
 	}
 	r.checkSilence()
 	if r.RefusedCount() == 0 {
-		r.AddViolationLocked("queue length limits are enforced", "no message was refused although publishers exceed the limit")
+		r.AddViolationLocked("a queue keeps its limit", "no message was refused although publishers exceed the limit")
 	}
 	r.outages = r.findOutages()
 }
@@ -44,11 +44,11 @@ func (r *Run) checkConfirm(m *load.Message) {
 		possible := false
 		history.ForEachMoment(m.SentAt, m.ConfirmedAt.Add(healDelay), func(at past.Moment) { possible = possible || at.CanReplicate(m.Node, replicas) })
 		if !possible {
-			r.AddViolationLocked("confirmed messages are stored on a majority", "replicas on %v: %v", replicas, m)
+			r.AddViolationLocked("confirmed means on a majority", "replicas on %v: %v", replicas, m)
 		}
 	}
 	if !m.ConfirmedAt.IsZero() && history.ConditionsDuring(m.Node, m.SentAt.Add(-leaseMax), m.ConfirmedAt.Add(healDelay)) == past.Minority && !r.mayHaveMovedQuorum(m) {
-		r.AddViolationLocked("a minority confirms no messages", "%v", m)
+		r.AddViolationLocked("a minority confirms nothing", "%v", m)
 	}
 	if !m.RejectedAt.IsZero() && !m.RejectsWhenFull {
 		latency, _ := r.latencyMonitor.maxLatency(span{m.SentAt.Add(-settleTime), m.RejectedAt})
@@ -104,7 +104,7 @@ func (r *Run) checkLimits() {
 		limit, _ := f.Args["x-max-length"].(int32)
 		for _, q := range st.Queues {
 			if f.RejectsWhenFull && q.Name == r.Prefix+f.Queue && int(q.Ready) > int(limit)+f.Prefetch*r.clientNodeCount {
-				r.AddViolation("queue length limits are enforced", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
+				r.AddViolation("a queue keeps its limit", "%s has %d messages, and may have %d", f.Queue, q.Ready, limit)
 			}
 		}
 	}
