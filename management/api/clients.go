@@ -21,7 +21,7 @@ type Channel struct {
 	Unacked       int    `json:"messages_unacknowledged"`
 	Unconfirmed   int    `json:"messages_unconfirmed"`
 	Prefetch      int    `json:"prefetch_count"`
-	GlobalLimit   int    `json:"global_prefetch_count"`
+	GlobalLimit   int    `json:"global_prefetch_count"` // prefetch limit of the whole channel
 	// Uncommitted and AcksUncommitted count the publishes and acknowledgements in the open transaction. A
 	// node of an older version omits them.
 	Uncommitted     *int `json:"messages_uncommitted,omitempty"`

@@ -24,8 +24,8 @@ type Browse struct {
 // Browsed is one page of messages.
 type Browsed struct {
 	Items   []Message `json:"items"`
-	Next    *uint64   `json:"next"` // position of the next page; nil on the last page
-	Scanned uint64    `json:"scanned"`
+	Next    *uint64   `json:"next"`    // position of the next page; nil on the last page
+	Scanned uint64    `json:"scanned"` // number of messages examined
 	QueueID string    `json:"queue_id"`
 }
 
@@ -39,7 +39,7 @@ type Message struct {
 	RoutingKey      string         `json:"routing_key"`
 	Redelivered     bool           `json:"redelivered"`
 	State           string         `json:"state"`
-	Deliveries      uint32         `json:"deliveries"`
+	Deliveries      uint32         `json:"deliveries"`    // number of times the message was delivered
 	DueMs           int64          `json:"due,omitempty"` // time of the next attempt, if the message waits for a retry
 	Properties      map[string]any `json:"properties"`
 	PayloadBytes    int            `json:"payload_bytes"`

@@ -27,7 +27,7 @@ type MigrationSelection struct {
 
 // MigrationPlan describes what a migration would do.
 type MigrationPlan struct {
-	Product     string              `json:"product"`
+	Product     string              `json:"product"` // the source broker's product
 	Nodes       int                 `json:"nodes"`
 	AMQP        []string            `json:"amqp"`
 	Changes     []string            `json:"changes"`      // changes to this cluster's definitions
@@ -69,11 +69,11 @@ type MigrationStatus struct {
 	Source      []string          `json:"source"`
 	Queues      []MigrationQueue  `json:"queues"`
 	Backlog     int64             `json:"backlog"`
-	Moved       uint64            `json:"moved"`
-	SecondsLeft int64             `json:"seconds_left"` // -1 if the backlog does not shrink
-	InDoubt     uint64            `json:"possible_duplicates"`
+	Moved       uint64            `json:"moved"`               // number of messages moved
+	SecondsLeft int64             `json:"seconds_left"`        // -1 if the backlog does not shrink
+	InDoubt     uint64            `json:"possible_duplicates"` // messages that may have been moved twice
 	Clients     []MigrationClient `json:"clients"`
-	PausedLinks []string          `json:"paused_links"`
+	PausedLinks []string          `json:"paused_links"` // shovels and upstreams that start when the migration finishes
 	Problems    []string          `json:"problems"`
 }
 
@@ -87,7 +87,7 @@ type MigrationQueue struct {
 	Backlog           int64  `json:"backlog"` // messages not yet moved to the queue's current side
 	Moved             uint64 `json:"moved"`   // messages moved since the side last changed
 	SecondsLeft       int64  `json:"seconds_left"`
-	InDoubt           uint64 `json:"possible_duplicates"`
+	InDoubt           uint64 `json:"possible_duplicates"` // messages that may have been moved twice
 	RabbitMQConsumers int    `json:"rabbitmq_consumers"`
 	WarrenConsumers   int    `json:"warren_consumers"`
 }

@@ -60,13 +60,13 @@ type DeadLetterGroup struct {
 	VHost         string             `json:"vhost"`
 	Queue         string             `json:"queue"`
 	QueueID       string             `json:"queue_id"`
-	Origin        string             `json:"origin"`
-	OriginMissing bool               `json:"origin_missing"`
+	Origin        string             `json:"origin"`         // the queue that dead-lettered the messages
+	OriginMissing bool               `json:"origin_missing"` // the Origin queue does not exist
 	Reason        string             `json:"reason"`
 	Count         uint64             `json:"count"`
 	Exact         bool               `json:"exact"` // otherwise Count is a lower bound
-	FirstMs       int64              `json:"first"`
-	LastMs        int64              `json:"last"`
+	FirstMs       int64              `json:"first"` // earliest x-death time, in Unix ms
+	LastMs        int64              `json:"last"`  // latest x-death time, in Unix ms
 	FirstPosition uint64             `json:"first_position"`
 	LastPosition  uint64             `json:"last_position"`
 	Samples       []DeadLetterSample `json:"samples"`
@@ -89,8 +89,8 @@ type DeadLetterQueue struct {
 	State      string  `json:"state"` // counted, partial or unavailable
 	Reason     string  `json:"reason,omitempty"`
 	Messages   *uint64 `json:"messages,omitempty"`
-	Scanned    *uint64 `json:"scanned,omitempty"`
-	Unverified *uint64 `json:"unverified,omitempty"`
+	Scanned    *uint64 `json:"scanned,omitempty"`    // number of messages examined
+	Unverified *uint64 `json:"unverified,omitempty"` // messages whose x-death header is not trusted
 }
 
 // Move is the progress of a MoveOrder.

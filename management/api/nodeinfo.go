@@ -99,6 +99,6 @@ type Listener struct {
 type Certificate struct {
 	File      string    `json:"file"`
 	Subject   string    `json:"subject"`
-	Ends      time.Time `json:"ends"`
-	Authority bool      `json:"authority,omitempty"`
+	Ends      time.Time `json:"ends"`                // expiry time
+	Authority bool      `json:"authority,omitempty"` // true for a CA certificate
 }

@@ -70,10 +70,10 @@ type Member struct {
 	Name    string `json:"name"`
 	Address string `json:"address"` // its cluster address
 	Alive   bool   `json:"alive"`
-	Resting bool   `json:"in_maintenance,omitempty"`
-	Silent  int64  `json:"silent_ms,omitempty"` // time since it was last connected
-	Alarm   string `json:"alarm,omitempty"`     // the alarm that blocks publishers
-	Via     string `json:"via,omitempty"`       // ID of the relaying node, if the direct link is down
+	Resting bool   `json:"in_maintenance,omitempty"` // the node is in maintenance mode
+	Silent  int64  `json:"silent_ms,omitempty"`      // time since it was last connected
+	Alarm   string `json:"alarm,omitempty"`          // the alarm that blocks publishers
+	Via     string `json:"via,omitempty"`            // ID of the relaying node, if the direct link is down
 }
 
 // ReplacementWarnings returns a warning for each member that is down while a running member has the same

@@ -29,7 +29,7 @@ type Streams interface {
 type StreamShare struct {
 	ID      mq.QueueID      `json:"id"`
 	Node    string          `json:"node"`
-	Leads   bool            `json:"leads,omitempty"`
+	Leads   bool            `json:"leads,omitempty"`   // the node is the stream's leader
 	Replica *mq.StreamStats `json:"replica,omitempty"` // nil if the node has none
 	Readers int             `json:"readers,omitempty"`
 	// Slowest is the lowest next offset among the node's readers. It is nil if no reader is active.

@@ -31,7 +31,7 @@ const (
 
 // Trend is a statistic's current value and history.
 type Trend struct {
-	Now  int64   `json:"n"`
+	Now  int64   `json:"n"`           // the current value
 	Rate float64 `json:"r,omitempty"` // recent change per second
 	// Past has one value per step, the latest first: a counter's increase during the step, or a gauge's value
 	// at its end. It covers only the known history.
