@@ -90,10 +90,10 @@ func trimPartialRune(b []byte) []byte {
 	return b
 }
 
-// Payload encodes a message body for JSON: as text if inText is set and the body is valid UTF-8, otherwise in
+// Payload encodes a message body for JSON: as text if preferText is set and the body is valid UTF-8, otherwise in
 // base64.
-func Payload(body []byte, inText bool) (payload, encoding string) {
-	if inText && utf8.Valid(body) {
+func Payload(body []byte, preferText bool) (payload, encoding string) {
+	if preferText && utf8.Valid(body) {
 		return string(body), "string"
 	}
 	return base64.StdEncoding.EncodeToString(body), "base64"

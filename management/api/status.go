@@ -35,7 +35,7 @@ type Status struct {
 // The node of a single-node cluster is never critical, because waiting would not make it safe to stop. In a
 // cluster that has just grown, the only voter is critical. A non-voting replica is treated as a voter,
 // because it may be promoted at any moment.
-func (s *Status) Critical(counts func(node string, group uint64) bool) (groups []uint64) {
+func (s *Status) Critical(isHealthy func(node string, group uint64) bool) (groups []uint64) {
 	isAlive, othersDown := map[string]bool{}, true
 	for _, m := range s.Members {
 		isAlive[m.ID] = m.Alive
@@ -53,7 +53,7 @@ func (s *Status) Critical(counts func(node string, group uint64) bool) (groups [
 			continue
 		}
 		for _, id := range voters {
-			if isAlive[id] && id != s.NodeID && counts(id, g.ID) {
+			if isAlive[id] && id != s.NodeID && isHealthy(id, g.ID) {
 				otherVoters++
 			}
 		}

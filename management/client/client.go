@@ -263,7 +263,7 @@ func describeError(ctx context.Context, node Node, err error) error {
 			"or on Linux set SSL_CERT_FILE to the CA's certificate file", node.displayURL())
 	case isAMQPReply(err):
 		return Fail(api.ExitUnavailable, "%s is an AMQP port. Give --node the port of the HTTP API, which is 15672 by default", node.displayURL())
-	case isHangUp(err) && node.Secret == "": // an address from a data directory is always the right port
+	case isClosedWithoutResponse(err) && node.Secret == "": // an address from a data directory is always the right port
 		return Fail(api.ExitUnavailable, "%s closed the connection without responding. If this is the cluster port (25672 by default), "+
 			"give --node the port of the HTTP API (15672 by default). Otherwise, check the node's log", node.displayURL())
 	}

@@ -80,8 +80,8 @@ func explainDialError(node Node, err error) error {
 // has no error type for a malformed response, but quotes its beginning.
 func isAMQPReply(err error) bool { return err != nil && strings.Contains(err.Error(), `"AMQP\x00`) }
 
-// isHangUp reports whether a server closed the connection instead of responding, as a cluster port does.
-func isHangUp(err error) bool {
+// isClosedWithoutResponse reports whether a server closed the connection instead of responding, as a cluster port does.
+func isClosedWithoutResponse(err error) bool {
 	var request *url.Error
 	var op *net.OpError
 	return errors.As(err, &request) && !request.Timeout() && (errors.Is(err, io.EOF) || errors.As(err, &op) && op.Op == "read")
@@ -99,7 +99,7 @@ func (n *Nodes) errNeedsLogin(ctx context.Context, node Node) error {
 	if err == nil {
 		body.Close()
 	}
-	if isAMQPReply(err) || isHangUp(err) {
+	if isAMQPReply(err) || isClosedWithoutResponse(err) {
 		return describeError(ctx, node, err)
 	}
 	if dialErr := explainDialError(node, err); dialErr != nil {
