@@ -9,7 +9,8 @@ const (
 	Steady   = "steady"
 )
 
-// Backlog describes the ready and unacknowledged messages of a queue in terms of time.
+// Backlog describes how long a queue's ready and unacknowledged messages have waited, and how their number is
+// changing.
 type Backlog struct {
 	AgeMs      int64 `json:"a"`           // time since the oldest message entered the queue
 	LowerBound bool  `json:"l,omitempty"` // AgeMs is only a lower bound

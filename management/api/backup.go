@@ -13,7 +13,8 @@ const (
 	RestorePath = "/api/warren/restore"
 )
 
-// Captured is a snapshot of a cluster's durable queues. Each group is captured at a single point in time.
+// Captured is a snapshot of a cluster's durable queues and streams, from which a backup is written. Each Raft
+// group is read at a single point in time.
 type Captured interface {
 	// Each calls f for every message, queue by queue and in queue order, until f returns an error.
 	Each(ctx context.Context, f func(q mq.QueueID, m *mq.Stored) error) error
@@ -26,7 +27,7 @@ type Captured interface {
 
 // Restored is the result of restoring one piece of a backup.
 type Restored struct {
-	Entered int  `json:"entered"`           // messages enqueued; excludes those that were restored earlier
+	Entered int  `json:"entered"`           // number of messages enqueued, excluding those that were restored earlier
 	Missing bool `json:"missing,omitempty"` // the queue does not exist
 	// Conflict is the reason why the target queue or stream cannot accept this piece or any later one.
 	Conflict string `json:"conflict,omitempty"`

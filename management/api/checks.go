@@ -2,7 +2,7 @@ package api
 
 import "strings"
 
-// Protocol returns the Protocol of a Listener for any of the names that health checks use for it.
+// Protocol maps a protocol name that a health check accepts to the name used in Listener.Protocol.
 func Protocol(name string) string {
 	switch name = strings.ToLower(name); name {
 	case "amqp091", "amqp0.9.1", "amqp0-9-1", "amqp0_9_1":

@@ -6,7 +6,7 @@ import (
 	"warren/mq"
 )
 
-// Client is the set of operations available to an AMQP client.
+// Client is the set of AMQP client operations that the management API performs for a user.
 type Client interface {
 	Change(ctx context.Context, op mq.Op) (mq.Reply, error)
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)

@@ -91,7 +91,7 @@ type Connection struct {
 	SendOct          uint64          `json:"send_oct"`
 	SendPend         *int            `json:"send_pend,omitempty"` // bytes queued for the socket; an older node omits it
 	ClientProperties json.RawMessage `json:"client_properties"`   // see Properties
-	// OutsideAdministrator is true if an external backend gave the user the administrator tag.
+	// OutsideAdministrator is true if an external authentication backend gave the user the administrator tag.
 	OutsideAdministrator bool `json:"outside_administrator,omitempty"`
 	ConnectionTLS
 }
@@ -109,14 +109,14 @@ type ConnectionTLS struct {
 	Serial      *string `json:"peer_cert_serial_number"`
 }
 
-// ShownConnection is a Connection with the additional fields of RabbitMQ's listings.
+// ShownConnection is a Connection as the HTTP API and ctl list it, with RabbitMQ's additional fields.
 type ShownConnection struct {
 	Connection
 	UserWhoPerformedAction string `json:"user_who_performed_action"`
 	Type                   string `json:"type"`
 }
 
-// Show returns the connection in the form used by listings.
+// Show converts the connection to the form used in listings.
 func (c *Connection) Show() ShownConnection {
 	shown := ShownConnection{Connection: *c, UserWhoPerformedAction: c.User, Type: "network"}
 	shown.Protocol = cmp.Or(c.Protocol, "AMQP 0-9-1")

@@ -34,7 +34,7 @@ type Request struct {
 	Seconds int `json:"seconds,omitempty"`
 }
 
-// Row is one line of a list, by column.
+// Row is one row of a command's tabular output. It maps column names to values.
 type Row map[string]any
 
 // Reply is the result of a command.

@@ -2,7 +2,8 @@ package api
 
 import "encoding/json"
 
-// Step is one routing step from an exchange, or the reason why a message is not routed.
+// Step is one step in the explanation of a message's route: a hop from an exchange to a destination, or the
+// reason why routing stops at that exchange.
 type Step struct {
 	Exchange        string          `json:"exchange"`
 	Type            string          `json:"type"`
@@ -13,17 +14,18 @@ type Step struct {
 	DestinationType string          `json:"destination_type,omitempty"` // queue or exchange
 }
 
-// Right reports whether a user has one permission on an exchange or queue, and the pattern that decides it.
+// Right is the result of checking one of a user's permissions on an exchange or queue, with the regular
+// expression that was applied.
 type Right struct {
-	Does    string `json:"does"` // configure, write, read, write-key or read-key
+	Does    string `json:"does"` // the permission: configure, write, read, write-key or read-key
 	Pattern string `json:"pattern"`
 	Granted bool   `json:"granted"`
 }
 
-// Delayed is a message that waits in a delayed exchange.
+// Delayed describes a message that is waiting in a delayed-message exchange.
 type Delayed struct {
 	Position     uint64 `json:"position"` // identifies the message within the exchange
-	DueMs        int64  `json:"due"`      // Unix time
+	DueMs        int64  `json:"due"`      // delivery time, in Unix ms
 	RoutingKey   string `json:"routing_key"`
 	PayloadBytes uint64 `json:"payload_bytes"`
 }

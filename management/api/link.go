@@ -7,7 +7,7 @@ import (
 	"warren/fsm/meta"
 )
 
-// Links are the shovels, federation links and migration links of the whole cluster.
+// Links lists and controls the shovels, federation links and migration links of the whole cluster.
 type Links interface {
 	// List returns every link defined in the metadata, ordered by vhost, kind, name and upstream. It includes
 	// links that have no node, or whose node does not respond.
@@ -16,7 +16,7 @@ type Links interface {
 	Local() []LinkStatus
 	// Restart makes a link reconnect. The error is mq.NotFound if there is no such link.
 	Restart(ctx context.Context, id LinkID) error
-	// Components returns the components that parameters can have.
+	// Components returns the valid component names of runtime parameters.
 	Components() []string
 	// Check validates the value of a parameter, including the hosts and files that it names. It returns the
 	// permissions that the link needs in this cluster. The caller must check that the user has them.
@@ -41,7 +41,7 @@ type LinkStatus struct {
 	State string `json:"state"`
 	// Reason is why the link is not running, if known.
 	Reason string `json:"reason,omitempty"`
-	// Since is when the link began or ceased to run. Failed attempts to reconnect do not change it.
+	// Since is when the link last started or stopped running. Failed attempts to reconnect do not change it.
 	// It is zero if no node reports the link.
 	Since time.Time `json:"since,omitzero"`
 	// LastError is the latest failure on this node. It stays after a successful reconnect.
@@ -52,8 +52,7 @@ type LinkStatus struct {
 	Progress LinkProgress      `json:"progress"`
 }
 
-// LinkProgress is what a link reports about its messages. The counts restart at 0 when the link moves to
-// another node.
+// LinkProgress holds a link's message counters. They restart at 0 when the link moves to another node.
 type LinkProgress struct {
 	Blocked   string    `json:"blocked,omitempty"` // why the destination accepts no messages
 	Forwarded uint64    `json:"forwarded"`
@@ -65,8 +64,8 @@ type LinkProgress struct {
 	InDoubt   uint64    `json:"in_doubt"`        // messages that may have arrived twice
 }
 
-// LinkUse is one permission that a link needs for a source or destination in this cluster. If Resource is
-// empty, the link needs only access to the vhost.
+// LinkUse is a permission that a link requires to access a source or destination in this cluster. If Resource
+// is empty, the link requires only access to the vhost.
 type LinkUse struct {
 	Key        string // the key in the parameter's value, for error messages
 	VHost      string

@@ -7,8 +7,8 @@ type Runtime struct {
 	Unused    uint64 `json:"unused"`    // heap memory without objects
 	Stacks    uint64 `json:"stacks"`    // goroutine stacks
 	Allocated uint64 `json:"allocated"` // obtained from the OS and not yet returned
-	Reclaimed uint64 `json:"reclaimed"` // since the start
-	Cycles    uint64 `json:"cycles"`    // garbage collections since the start
+	Reclaimed uint64 `json:"reclaimed"` // total freed by garbage collection since the process started
+	Cycles    uint64 `json:"cycles"`    // number of garbage collections since the process started
 }
 
 // MemoryUse is a breakdown of a node's memory, in bytes.
@@ -25,17 +25,18 @@ func (f *NodeInfo) MemoryUse() MemoryUse {
 	}
 }
 
-// Held is the memory use reported by a node's components, in bytes. See MemoryOwners.
+// Held is the memory in use by each of a node's components, in bytes. MemoryOwners describes the components.
 type Held struct{ Transient, LogCache, Outboxes, Connections, Peers, Program uint64 }
 
-// MemoryOwner is one component's part of a node's memory.
+// MemoryOwner is the memory use of one component of a node. What is a description for operators.
 type MemoryOwner struct {
 	Name, What string
 	Bytes      uint64
 }
 
-// MemoryOwners attributes all of a node's memory to components. They are sampled at different times, and two
-// may share a large body, so each is capped at the heap that remains unattributed.
+// MemoryOwners breaks down all of a node's memory by component. The components are sampled at different
+// times, and two may share a large message body, so each value is capped at the heap that remains
+// unattributed.
 func (f *NodeInfo) MemoryOwners() []MemoryOwner {
 	r, h := f.Runtime, f.Held
 	owners := []MemoryOwner{

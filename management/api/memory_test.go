@@ -22,7 +22,7 @@ func TestMemoryOwnersSumToTotal(t *testing.T) {
 			got[o.Name], sum = o.Bytes, sum+o.Bytes
 		}
 		if sum != 117 || got["bodies"] != tt.bodies || got["log_cache"] != tt.logCache || got["other"] != tt.other || got["collector"] != tt.collector {
-			t.Errorf("%s: total = %d, want 117; owners: %v", tt.name, sum, got)
+			t.Errorf("%s: total = %d, owners = %v; want 117 and %+v", tt.name, sum, got, tt)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"warren/mq/format"
 )
 
-// Browse selects the messages of a queue to show.
+// Browse is a request to read messages of a queue without consuming them.
 type Browse struct {
 	From      uint64 // first position; 0 starts at the oldest message, or at the newest if Newest is set
 	Newest    bool   // newest first
@@ -21,7 +21,7 @@ type Browse struct {
 	Search    string // text to find in the routing key, properties or payload
 }
 
-// Browsed is one page of messages.
+// Browsed is the response to a Browse: one page of messages.
 type Browsed struct {
 	Items   []Message `json:"items"`
 	Next    *uint64   `json:"next"`    // position of the next page; nil on the last page
@@ -52,7 +52,7 @@ type Message struct {
 	Content mq.Content `json:"-"` // the message, with Body
 }
 
-// Show fills in the fields that derive from the content, whose body may be truncated.
+// Show sets the fields of m that derive from the content c, whose body may be truncated.
 func (m *Message) Show(c mq.Content) {
 	m.Exchange, m.RoutingKey, m.Properties = string(c.Exchange()), string(c.RoutingKey()), MessageProperties(c)
 	m.Content, m.Body, m.Deaths = c, c.Body(), []any{}
@@ -90,8 +90,8 @@ func trimPartialRune(b []byte) []byte {
 	return b
 }
 
-// Payload encodes a message body for JSON: as text if preferText is set and the body is valid UTF-8, otherwise in
-// base64.
+// Payload encodes a message body for JSON: as text if preferText is set and the body is valid UTF-8,
+// otherwise in base64.
 func Payload(body []byte, preferText bool) (payload, encoding string) {
 	if preferText && utf8.Valid(body) {
 		return string(body), "string"

@@ -4,7 +4,7 @@ package api
 // prefix.
 const MigrationPath = "/api/warren/migration"
 
-// The sides of a queue during a migration: the broker to which its messages are moved.
+// The values of MigrationQueue.Side. A queue's side is the broker to which its messages are currently moved.
 const (
 	SideRabbitMQ = "rabbitmq"
 	SideWarren   = "warren"
@@ -31,7 +31,7 @@ type MigrationPlan struct {
 	Nodes       int                 `json:"nodes"`
 	AMQP        []string            `json:"amqp"`
 	Changes     []string            `json:"changes"`      // changes to this cluster's definitions
-	PausedLinks []string            `json:"paused_links"` // shovels and federation
+	PausedLinks []string            `json:"paused_links"` // shovels and upstreams that start when the migration finishes
 	Queues      []MigrationBacklog  `json:"queues"`       // the queues for which a link is created
 	DiskNeeded  uint64              `json:"disk_needed"`  // disk space needed on each node
 	DiskFree    uint64              `json:"disk_free"`    // lowest free space above the disk limit among the nodes
@@ -58,9 +58,9 @@ type MigrationClient struct {
 	Connections int    `json:"connections"`
 }
 
-// MigrationObstacle is something that needs the operator's attention.
+// MigrationObstacle is a problem that planning found and that needs the operator's attention.
 type MigrationObstacle struct {
-	Blocking bool   `json:"blocking"` // the migration cannot start
+	Blocking bool   `json:"blocking"` // the problem prevents the migration from starting
 	Text     string `json:"text"`
 }
 

@@ -5,7 +5,8 @@ import "warren/mq"
 // LocalUser is the user name of commands that authenticate with the node's control secret.
 const LocalUser = "warren-ctl"
 
-// Caller is the operator for whom a node shows, moves or removes messages. The node checks its rights.
+// Caller is the operator on whose behalf a node reads, moves or removes messages. The node checks the
+// operator's permissions.
 type Caller struct {
 	User mq.User
 	// Command is true for a command of `warren ctl`. The administrator tag then replaces the permissions in
@@ -13,8 +14,8 @@ type Caller struct {
 	Command bool
 }
 
-// Local reports whether the caller authenticated with the control secret. A logged-in user who is named
-// LocalUser is not local, because every login sets another field of the User.
+// Local reports whether the caller authenticated with the control secret. It is false for a logged-in user
+// who happens to be named LocalUser, because every login sets Rights, Hash or Index.
 func (c *Caller) Local() bool {
 	u := &c.User
 	return c.Command && u.Name == LocalUser && u.Rights == nil && u.Hash == "" && u.Index == 0
@@ -37,7 +38,7 @@ type MoveOrder struct {
 	Rate       int // messages per second; 0 for no limit
 }
 
-// DeadLetterSelection identifies a DeadLetterGroup as of the scan that counted it.
+// DeadLetterSelection selects the messages that a DeadLetterGroup had when its queue was scanned.
 type DeadLetterSelection struct {
 	Origin        string `json:"origin"`
 	Reason        string `json:"reason"`
@@ -46,16 +47,16 @@ type DeadLetterSelection struct {
 	Count         uint64 `json:"count"` // used only to report the progress of the move
 }
 
-// Inbox summarizes the dead letters in a set of queues.
+// Inbox is a summary of the dead-lettered messages in a set of queues.
 type Inbox struct {
 	Groups []DeadLetterGroup `json:"groups"`
 	Queues []DeadLetterQueue `json:"queues"`
 	// Complete is false if a queue was unavailable or not scanned to its end, or if groups are omitted.
 	Complete   bool `json:"complete"`
-	Unreadable int  `json:"unreadable"` // queues that the caller sees but may not read
+	Unreadable int  `json:"unreadable"` // number of queues that the caller can list but may not read
 }
 
-// DeadLetterGroup is the dead letters of one queue that have the same origin and reason.
+// DeadLetterGroup describes the dead letters in one queue that have the same origin and reason.
 type DeadLetterGroup struct {
 	VHost         string             `json:"vhost"`
 	Queue         string             `json:"queue"`
@@ -64,7 +65,7 @@ type DeadLetterGroup struct {
 	OriginMissing bool               `json:"origin_missing"` // the Origin queue does not exist
 	Reason        string             `json:"reason"`
 	Count         uint64             `json:"count"`
-	Exact         bool               `json:"exact"` // otherwise Count is a lower bound
+	Exact         bool               `json:"exact"` // if false, Count is a lower bound
 	FirstMs       int64              `json:"first"` // earliest x-death time, in Unix ms
 	LastMs        int64              `json:"last"`  // latest x-death time, in Unix ms
 	FirstPosition uint64             `json:"first_position"`
@@ -72,7 +73,7 @@ type DeadLetterGroup struct {
 	Samples       []DeadLetterSample `json:"samples"`
 }
 
-// DeadLetterSample is the beginning of one dead letter.
+// DeadLetterSample is a preview of one dead letter, with the start of its payload.
 type DeadLetterSample struct {
 	Position        uint64 `json:"position"`
 	TimeMs          int64  `json:"time"`
@@ -106,8 +107,8 @@ type Move struct {
 	To    string `json:"to"`
 	Copy  bool   `json:"copy,omitempty"`
 	State string `json:"state"` // running, done, cancelled or failed
-	// Of the Total messages, Moved were moved, Failed remain in the source queue, and Taken were consumed by
-	// clients first.
+	// Of the Total messages, Moved were moved, Failed remain in the source queue, and Taken left the queue
+	// before the move reached them.
 	Moved   uint64 `json:"moved"`
 	Total   uint64 `json:"total"`
 	Failed  uint64 `json:"failed"`

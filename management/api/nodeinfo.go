@@ -26,11 +26,11 @@ type NodeInfo struct {
 	DiskAlarm   bool   `json:"disk_alarm"`
 
 	Runtime Runtime `json:"runtime"`
-	Held    Held    `json:"-"` // local node only
+	Held    Held    `json:"-"` // memory use by component; local node only
 
 	Listeners []Listener `json:"listeners"`
 	DataDir   string     `json:"data_dir"`
-	Warnings  []string   `json:"warnings,omitempty"` // about the protection of the cluster port
+	Warnings  []string   `json:"warnings,omitempty"` // security warnings about the cluster port
 
 	// An older node omits the remaining fields.
 	Scheduler        *Scheduler      `json:"scheduler,omitempty"`
@@ -53,7 +53,7 @@ type Logins struct {
 	Failed    uint64 `json:"failed"`
 }
 
-// LedQueue holds the statistics of a queue, as reported by its leader.
+// LedQueue holds the statistics of a queue that the reporting node leads.
 type LedQueue struct {
 	VHost, Name    string
 	Type           string // classic, quorum or stream
@@ -69,9 +69,9 @@ type LedQueue struct {
 // QueueState holds the queue statistics for which no history is kept.
 type QueueState struct {
 	Memory          uint64  `json:"m"`           // bytes on the leader
-	Utilisation     float64 `json:"u,omitempty"` // 0 to 1
+	Utilisation     float64 `json:"u,omitempty"` // consumer utilisation, from 0 to 1
 	UnackedInMemory uint64  `json:"r,omitempty"` // messages
-	IdleSinceMs     int64   `json:"i,omitempty"` // 0 while it is busy
+	IdleSinceMs     int64   `json:"i,omitempty"` // Unix time in ms; 0 while the queue is active
 	// HeadTimestamp is the timestamp property of the oldest message, or nil. HeadUnread is true if that
 	// message is still being read from disk.
 	HeadTimestamp *int64 `json:"h,omitempty"`

@@ -31,12 +31,12 @@ type HTTPPort struct {
 
 type portKey struct{}
 
-// WithPort returns the context for a request to a port.
+// WithPort returns a copy of ctx that carries the configuration of the listener that received a request.
 func WithPort(ctx context.Context, p *HTTPPort) context.Context {
 	return context.WithValue(ctx, portKey{}, p)
 }
 
-// PortOf returns the port in the context of a request, or one with the defaults.
+// PortOf returns the configuration that WithPort stored in ctx, or the default configuration.
 func PortOf(ctx context.Context) *HTTPPort {
 	if p, ok := ctx.Value(portKey{}).(*HTTPPort); ok {
 		return p
@@ -44,7 +44,8 @@ func PortOf(ctx context.Context) *HTTPPort {
 	return &HTTPPort{}
 }
 
-// Pause returns the shorter of IdleTimeout and InactivityTimeout, or 0 if neither is set.
+// Pause returns the longest pause allowed within a request body: the shorter of IdleTimeout and
+// InactivityTimeout, or 0 if neither is set.
 func (p *HTTPPort) Pause() time.Duration {
 	if p.IdleTimeout == 0 || p.InactivityTimeout == 0 {
 		return max(p.IdleTimeout, p.InactivityTimeout)

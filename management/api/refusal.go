@@ -1,6 +1,7 @@
 package api
 
-// Refusal records a denied login or operation. The reason is for administrators: the client gets less detail.
+// Refusal records a denied login or operation. Reason is meant for administrators, and is more detailed than
+// the error that the client received.
 type Refusal struct {
 	TimeMs  int64  `json:"timestamp"` // of the latest occurrence
 	Times   int    `json:"times"`

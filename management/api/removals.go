@@ -6,7 +6,8 @@ import (
 	"warren/mq"
 )
 
-// Removals accounts for the messages of a queue, at one position of its group's log.
+// Removals counts the messages that are in a queue and those that have left it, by reason, at one index of
+// its group's log.
 type Removals struct {
 	// Present is the number of messages in the queue. Unlike the ready and unacknowledged counts, it includes
 	// messages whose removal is not committed yet.
@@ -14,11 +15,11 @@ type Removals struct {
 	Removed mq.Removals `json:"r"`
 }
 
-// Enqueued is how many messages the queue has accepted. It includes duplicates, which the
-// queue removes on arrival, and the messages that it held when counting began.
+// Enqueued returns the number of messages that the queue has accepted. It includes duplicates, which the
+// queue removes on arrival, and the messages that the queue held when counting began.
 func (r *Removals) Enqueued() uint64 { return r.Present + r.Removed.Total() }
 
-// Reasons yields the reasons that have removed at least one message.
+// Reasons iterates over the removal reasons that have a nonzero count, with their counts.
 func (r *Removals) Reasons() iter.Seq2[string, uint64] {
 	return func(yield func(string, uint64) bool) {
 		for reason, n := range r.Removed {

@@ -4,8 +4,8 @@ import "time"
 
 // Restrictions limit what a node's HTTP ports allow. The zero value restricts nothing.
 type Restrictions struct {
-	// MetricsLogin serves metrics, on any port, only to users with the tag monitoring or
-	// administrator. ManagementMetricsLogin does so on the management port alone.
+	// MetricsLogin restricts the metrics on every port to users with the monitoring or administrator tag.
+	// ManagementMetricsLogin does the same for the management port only.
 	MetricsLogin, ManagementMetricsLogin bool
 	// PerObjectMetrics serves the content of /metrics/per-object at /metrics, instead of the sums.
 	PerObjectMetrics bool
@@ -15,10 +15,10 @@ type Restrictions struct {
 	SessionTimeout time.Duration
 	// NoOperatorPolicyChanges and NoReplicaOperations deny these operations to every user.
 	NoOperatorPolicyChanges, NoReplicaOperations bool
-	// JSONExtension refuses an uploaded definitions file whose name does not end in .json.
+	// JSONExtension requires the name of an uploaded definitions file to end in .json.
 	JSONExtension bool
-	// HideAllow sends the header Allow only with the status 405.
+	// HideAllow omits the Allow header from all responses except those with status 405.
 	HideAllow bool
-	// Headers are added to every response of the management port, by their names.
+	// Headers holds the HTTP headers that are added to every response on the management port.
 	Headers map[string]string
 }

@@ -37,8 +37,8 @@ type Stats struct {
 	UnroutableReturned uint64
 	DeliveredAutoAck   uint64 // by basic.deliver
 	DeliveredManualAck uint64 // by basic.deliver
-	GotAutoAck         uint64 // by basic.get
-	GotManualAck       uint64 // by basic.get
+	GotAutoAck         uint64 // messages fetched by basic.get with automatic acknowledgement
+	GotManualAck       uint64 // messages fetched by basic.get with manual acknowledgement
 	GetEmpty           uint64 // basic.get requests that found the queue empty
 	Redelivered        uint64 // deliveries of any kind that were redeliveries
 	Acknowledged       uint64
@@ -54,7 +54,7 @@ type Stats struct {
 	// feature level 9, where the logs do not record reasons.
 	Removed *mq.Removals `json:"-"`
 	// Letters counts the messages that queues led by this node sent to a dead-letter exchange. LettersTaken
-	// counts the dead letters that arrived in a queue.
+	// counts the dead letters that a destination queue accepted.
 	Letters      mq.DeadLetters `json:"-"`
 	LettersTaken uint64
 
@@ -86,8 +86,8 @@ type Stats struct {
 	// StateMismatches counts the checks in which a local and a remote replica differed after applying the
 	// same entries.
 	StateMismatches uint64
-	// PeerDetours is the number of this node's connections that a third node relays, and PeerCarried the
-	// number that this node relays for others.
+	// PeerDetours is the number of this node's peer connections that a third node relays. PeerCarried is the
+	// number of connections that this node relays for other nodes.
 	PeerDetours, PeerCarried uint64
 
 	Groups []GroupStats // the Raft groups that have a replica here
@@ -95,7 +95,8 @@ type Stats struct {
 	Outboxes []OutboxStats `json:",omitempty"`
 }
 
-// OutboxStats describes the publishes and acknowledgements that a node has for one group, and that are not committed yet.
+// OutboxStats describes the publishes and acknowledgements that a node has buffered for one Raft group until
+// they are committed.
 type OutboxStats struct {
 	Group  uint64
 	Bytes  uint64

@@ -29,12 +29,12 @@ type Status struct {
 	FilesMax uint64          `json:"fd_total,omitempty"`
 }
 
-// Critical returns the groups that lose their majority if the responding node stops. A voter on another node
-// counts toward the majority if that node is alive and the function counts returns true for its replica.
+// Critical returns the groups that would lose their majority if the responding node stopped. A voter on
+// another node counts toward the majority if that node is alive and isHealthy returns true for its replica.
 //
-// The node of a single-node cluster is never critical, because waiting would not make it safe to stop. In a
-// cluster that has just grown, the only voter is critical. A non-voting replica is treated as a voter,
-// because it may be promoted at any moment.
+// The node of a single-node cluster is never critical, because waiting would not make it safe to stop. If
+// such a cluster has just gained nodes and still has one voter, that voter is critical. A non-voting replica
+// on the responding node is treated as a voter, because it may be promoted at any moment.
 func (s *Status) Critical(isHealthy func(node string, group uint64) bool) (groups []uint64) {
 	isAlive, othersDown := map[string]bool{}, true
 	for _, m := range s.Members {
@@ -71,14 +71,14 @@ type Member struct {
 	Address string `json:"address"` // its cluster address
 	Alive   bool   `json:"alive"`
 	Resting bool   `json:"in_maintenance,omitempty"` // the node is in maintenance mode
-	Silent  int64  `json:"silent_ms,omitempty"`      // time since it was last connected
+	Silent  int64  `json:"silent_ms,omitempty"`      // milliseconds for which the node has been unreachable
 	Alarm   string `json:"alarm,omitempty"`          // the alarm that blocks publishers
 	Via     string `json:"via,omitempty"`            // ID of the relaying node, if the direct link is down
 }
 
 // ReplacementWarnings returns a warning for each member that is down while a running member has the same
-// name. Such a member was replaced but not removed, so its replicas are missing although a node of every name
-// is running.
+// name. Such a member was replaced but not removed, so its replicas are unavailable even though the cluster
+// appears to be complete.
 func ReplacementWarnings(members []Member) (warnings []string) {
 	aliveByName, downByName := map[string]int{}, map[string]int{}
 	for _, m := range members {
@@ -102,8 +102,7 @@ func ReplacementWarnings(members []Member) (warnings []string) {
 	return warnings
 }
 
-// Group is one Raft group. Nodes are given by id; a Leader of "" means that
-// none is known.
+// Group describes one Raft group. Leader, Replicas and Voters hold node IDs. Leader is "" if it is unknown.
 type Group struct {
 	ID           uint64   `json:"id"` // 0 is the metadata group
 	Leader       string   `json:"leader"`

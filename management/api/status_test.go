@@ -11,7 +11,7 @@ func allHealthy(string, uint64) bool { return true }
 
 func TestCriticalWhenOthersLackMajority(t *testing.T) {
 	for _, c := range []struct {
-		aliveNodes string // among the nodes a to e; a responds
+		aliveNodes string // a subset of the nodes a to e; a is the responding node
 		replicas   []string
 		want       bool
 	}{
@@ -23,7 +23,7 @@ func TestCriticalWhenOthersLackMajority(t *testing.T) {
 			s.Members = append(s.Members, Member{ID: string(id), Alive: bytes.ContainsRune([]byte(c.aliveNodes), id)})
 		}
 		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
-			t.Errorf("up %s, replicas %q: Critical = %d", c.aliveNodes, c.replicas, got)
+			t.Errorf("alive nodes %s, replicas %q: Critical = %d, want critical = %v", c.aliveNodes, c.replicas, got, c.want)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func TestCriticalSingleVoterInGrownCluster(t *testing.T) {
 		s := Status{NodeID: c.respondingNode, Groups: []Group{{ID: 1, Replicas: c.replicas, Voters: []string{"a"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: true}}}
 		if got := s.Critical(allHealthy); len(got) > 0 != c.want {
-			t.Errorf("%s: critical %d", c.name, got)
+			t.Errorf("%s: Critical = %d, want critical = %v", c.name, got, c.want)
 		}
 	}
 }
@@ -75,7 +75,7 @@ func TestCriticalCountsLearnerAsVoter(t *testing.T) {
 		s := Status{NodeID: "d", Groups: []Group{{Replicas: []string{"a", "b", "d"}, Voters: []string{"a", "b", "c"}}},
 			Members: []Member{{ID: "a", Alive: true}, {ID: "b", Alive: true}, {ID: "c", Alive: cAlive}, {ID: "d", Alive: true}}}
 		if got := s.Critical(allHealthy); len(got) == 0 != cAlive {
-			t.Errorf("replaced voter alive = %v: Critical = %d", cAlive, got)
+			t.Errorf("replaced voter alive = %v: Critical = %d, want a critical group only if that voter is down", cAlive, got)
 		}
 	}
 }
@@ -96,7 +96,7 @@ func TestReplacementWarnings(t *testing.T) {
 			got = append(got, argument)
 		}
 		if !slices.Equal(got, c.want) {
-			t.Errorf("%+v: the commands remove %q, want %q", c.members, got, c.want)
+			t.Errorf("members %+v: the warnings suggest removing %q, want %q", c.members, got, c.want)
 		}
 	}
 }

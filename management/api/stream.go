@@ -11,21 +11,23 @@ import (
 // StreamProtocol is the Protocol of a Connection that speaks the stream protocol.
 const StreamProtocol = "stream"
 
-// Streams reports on the streams of the whole cluster. The lists omit a node that does not respond.
+// Streams queries the streams of the whole cluster. The results omit nodes that do not respond.
 type Streams interface {
-	// Shares returns, for each of the given streams, the replica and readers on each node.
+	// Shares returns each node's report on the given streams: the state of its replica and its readers.
 	Shares(ctx context.Context, streams []*meta.Queue) map[mq.QueueID]StreamShares
-	// Clients returns the readers, and the publishers of the stream protocol. An empty vhost or stream selects all.
+	// Clients returns all stream readers, and the publishers that use the stream protocol. An empty vhost or
+	// stream selects all.
 	Clients(ctx context.Context, vhost, stream string) []StreamClient
 	// Tracking queries the leader for a stream's stored offsets and publishing IDs, sorted by kind and name.
 	Tracking(ctx context.Context, q *meta.Queue) ([]StreamTracking, error)
 	// ResetOffset stores the offset 0 under a name. It reports false if no offset was stored under it.
 	ResetOffset(ctx context.Context, q *meta.Queue, name string) (bool, error)
-	// Browse reads messages. It checks no permission.
+	// Browse reads a page of a stream's messages. It does not check permissions.
 	Browse(ctx context.Context, q *meta.Queue, req StreamBrowse) (StreamPage, error)
 }
 
-// StreamShare describes one node's replica of a stream, and the stream's readers on that node.
+// StreamShare is one node's report on a stream: the state of its replica, and the stream's readers on that
+// node.
 type StreamShare struct {
 	ID      mq.QueueID      `json:"id"`
 	Node    string          `json:"node"`
@@ -47,8 +49,9 @@ func (shares StreamShares) Stats() *mq.StreamStats {
 	return nil
 }
 
-// Counts returns a stream's values for the columns of a queue, or nil if its leader has not responded. Queue
-// statistics report 0 for these, so that totals and findings do not count retained messages as backlog.
+// Counts returns a stream's values for the columns of a queue listing, or nil if its leader has not
+// responded. The regular queue statistics report 0 for a stream, so that totals and diagnostics do not count
+// its retained messages as backlog.
 func (shares StreamShares) Counts() map[string]int64 {
 	stats := shares.Stats()
 	if stats == nil {
@@ -150,10 +153,10 @@ type StreamBrowse struct {
 	BodyBytes int            // maximum bytes of each payload
 }
 
-// StreamPage is consecutive messages of a stream.
+// StreamPage is a page of consecutive messages of a stream.
 type StreamPage struct {
 	Items []StreamMessage `json:"items"`
-	Next  *uint64         `json:"next"` // offset; nil at the end of the stream
+	Next  *uint64         `json:"next"` // offset of the next page; nil at the end of the stream
 }
 
 // StreamMessage is a message of a stream, converted as for a consumer of AMQP 0-9-1.

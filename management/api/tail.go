@@ -2,17 +2,18 @@ package api
 
 import "warren/fsm/meta"
 
-// Tail is one poll of a live tail. Exactly one of Queue and Exchange is set.
+// Tail is a request that polls for the messages that recently entered a queue or passed through an exchange,
+// like tail -f. Exactly one of Queue and Exchange is set.
 type Tail struct {
 	Queue    *meta.Queue
 	Exchange *meta.Exchange
 	Pattern  string // routing key pattern, as in a topic binding; "" matches all
 	Search   string // text to find in the routing key, properties or start of the payload
 	Cursor   string // returned by the previous poll; "" opens a new tail
-	Close    bool   // this is the last poll
+	Close    bool   // ends the tail after this poll
 }
 
-// Tailed is the result of a poll.
+// Tailed is the response to a Tail request.
 type Tailed struct {
 	Items   []TailMessage `json:"items"`
 	Cursor  string        `json:"cursor"`
@@ -35,7 +36,7 @@ type TailGap struct {
 	Reason string `json:"reason"`
 }
 
-// The reasons of a TailGap.
+// The values of TailGap.Reason.
 const (
 	GapUnreachable = "unreachable"
 	GapOldVersion  = "old_version"

@@ -18,10 +18,11 @@ type ObjectRef struct {
 // ObjectKind is the type of object that an ObjectRef identifies.
 type ObjectKind byte
 
-// The kinds of objects. ObjectCluster has no name: each node reports its own share of the sum.
+// The kinds of objects, with the fields of ObjectRef that identify them. ObjectCluster has no name: each node
+// reports its own part of the cluster's total.
 const (
 	ObjectCluster    ObjectKind = iota + 1
-	ObjectNode                  // Name is its id
+	ObjectNode                  // by Name, which holds the node ID
 	ObjectQueue                 // by ID; its leader reports it
 	ObjectExchange              // by VHost and Name
 	ObjectConnection            // by Name
@@ -33,25 +34,26 @@ const (
 type Trend struct {
 	Now  int64   `json:"n"`           // the current value
 	Rate float64 `json:"r,omitempty"` // recent change per second
-	// Past has one value per step, the latest first: a counter's increase during the step, or a gauge's value
-	// at its end. It covers only the known history.
+	// Past has one value per sampling interval (Range.Step), the latest first: a counter's increase during
+	// the interval, or a gauge's value at its end. It covers only the known history.
 	Past []int64 `json:"p,omitempty"`
-	// Late is a counter's increase since the latest step. An older node omits it.
+	// Late is a counter's increase since the end of the latest interval. An older node omits it.
 	Late int64 `json:"l,omitempty"`
 	// Removals is set only in the Trend named RemovalsName, which has no other values.
 	Removals *Removals `json:"x,omitempty"`
-	// State is set only in a queue's "consumers" Trend. It has no Trend of its own, because a node of an
-	// older version would display that as a number.
+	// State is set only in a queue's "consumers" Trend. It is not sent under a name of its own, because a
+	// node of an older version would display that entry as a number.
 	State *QueueState `json:"q,omitempty"`
-	// Doubt marks the values to which some node has not contributed. It is set by the node that sums the
-	// nodes' reports.
+	// Doubt records which of these values are incomplete because a node's report is missing. It is set by the
+	// node that sums the reports.
 	Doubt Doubt `json:"-"`
 }
 
-// Gap is the reason why a value is unknown, or 0 if it is known. The highest reason that applies is reported.
+// Gap is the reason why a value is incomplete, or 0 if it is complete. If several reasons apply, the highest
+// is reported.
 type Gap byte
 
-// The reasons for a gap.
+// The values of Gap.
 const (
 	NotSampled    Gap = iota + 1 // a node has not taken the sample yet, or has not kept it
 	LeaderChanged                // the value spans two leaders, or the former leader has not kept it
@@ -65,8 +67,8 @@ func (g Gap) String() string {
 	return [...]string{"", "not_sampled", "leader_changed", "no_leader", "node_down", "no_majority"}[g]
 }
 
-// Doubt records which values of a Trend are incomplete, with a Gap for each field. A value with a Gap is the
-// sum of only those node reports that are available.
+// Doubt records which values of a Trend are incomplete, and why. Now, Rate, Late and Past hold the Gap of the
+// Trend field of the same name. An incomplete value is the sum of the available node reports only.
 type Doubt struct {
 	Now, Rate, Late Gap
 	Past            []Gap // may be shorter than Trend.Past
@@ -81,7 +83,7 @@ func (d Doubt) At(i int) Gap {
 	return 0
 }
 
-// add returns the Doubt of a sum, which is unknown wherever one of its terms is.
+// add combines the gaps of two Trends that are summed. The sum is incomplete wherever either term is.
 func (d Doubt) add(other Doubt) Doubt {
 	sum := Doubt{Now: max(d.Now, other.Now), Rate: max(d.Rate, other.Rate), Late: max(d.Late, other.Late), Queues: d.Queues + other.Queues}
 	for i := range max(len(d.Past), len(other.Past)) {
@@ -160,7 +162,7 @@ type Range struct {
 
 // Ranges holds a Range for each of RabbitMQ's categories of statistics.
 type Ranges struct {
-	Until   int64 `json:"u"` // Unix time of the latest sample, for all nodes
+	Until   int64 `json:"u"` // Unix time of the latest sample; the same for all nodes
 	Lengths Range `json:"l"` // for queue lengths
 	Rates   Range `json:"m"` // for message rates
 	Data    Range `json:"d"` // for the bytes transferred by connections
@@ -194,8 +196,8 @@ var messageStats = []string{
 // IsMessageStat reports whether a statistic belongs in RabbitMQ's message_stats.
 func IsMessageStat(name string) bool { return slices.Contains(messageStats, name) }
 
-// IsOfMessages reports whether the named statistic is about messages: either IsMessageStat reports true for
-// it, or its name begins with "messages", like the queue depths.
+// IsOfMessages reports whether a statistic counts messages: it is a message counter (see IsMessageStat), or
+// its name begins with "messages", like the queue lengths.
 func IsOfMessages(name string) bool {
 	return IsMessageStat(name) || strings.HasPrefix(name, "messages")
 }

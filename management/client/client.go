@@ -30,11 +30,11 @@ const (
 	identityFile = "node.json"
 )
 
-// Nodes selects the target node and the credentials.
+// Nodes is a client for the node that the CLI's options select. It holds those options and the credentials.
 type Nodes struct {
-	Wanted         string // a node name or HTTP address; "" for the local node
+	Wanted         string // the target's node name or HTTP address; "" for the local node
 	DataDir        string // a node's data directory, or the parent of several
-	User, Password string // an administrator; "" to use the secret in the data directory
+	User, Password string // an administrator's login; "" to use the secret in the data directory
 }
 
 // Node is a candidate target node.
@@ -85,8 +85,8 @@ func (n *Nodes) Find() ([]Node, error) {
 	return []Node{{URL: fallbackURL, searchedDir: n.DataDir}}, nil
 }
 
-// localNodes reads the control files in dir and its subdirectories: `warren up` keeps node1, node2, ... in
-// one directory, and `warren server` has its own next to them.
+// localNodes reads the control files in dir and in its subdirectories. `warren server` writes its file to dir
+// itself, and `warren up` uses the subdirectories node1, node2 and so on.
 func localNodes(dir string) (nodes []Node, readErr error) {
 	paths := []string{filepath.Join(dir, api.ControlFileName)}
 	if subdirPaths, err := filepath.Glob(filepath.Join(dir, "*", api.ControlFileName)); err == nil {

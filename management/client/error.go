@@ -22,7 +22,7 @@ type Error struct {
 	Exit    int
 	Text    string
 	Down    bool // no node was reachable
-	refused bool // a node has rejected the request itself
+	refused bool // a node received the request and rejected it
 }
 
 // IsRefusal reports whether a node has rejected a request or its login, so that a retry would fail too.
@@ -80,7 +80,8 @@ func explainDialError(node Node, err error) error {
 // has no error type for a malformed response, but quotes its beginning.
 func isAMQPReply(err error) bool { return err != nil && strings.Contains(err.Error(), `"AMQP\x00`) }
 
-// isClosedWithoutResponse reports whether a server closed the connection instead of responding, as a cluster port does.
+// isClosedWithoutResponse reports whether a server closed the connection instead of responding, as a cluster
+// port does.
 func isClosedWithoutResponse(err error) bool {
 	var request *url.Error
 	var op *net.OpError
@@ -90,8 +91,8 @@ func isClosedWithoutResponse(err error) bool {
 // probeTimeout is how long errNeedsLogin waits for a node's health endpoint.
 const probeTimeout = time.Second
 
-// errNeedsLogin explains why a command has no credentials. It probes the address first, because
-// credentials are no help if the address is wrong.
+// errNeedsLogin returns the error for a command that has no credentials for a node. It probes the address
+// first, and reports a wrong address instead, because credentials would not help in that case.
 func (n *Nodes) errNeedsLogin(ctx context.Context, node Node) error {
 	probe, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()

@@ -19,7 +19,7 @@ func TestDataDirHintOnlyForDefaultAddress(t *testing.T) {
 		}
 		text := explainDialError(nodes[0], &net.OpError{Op: "dial", Err: errors.New("refused")}).Error()
 		if strings.Contains(text, dir) != wantHint || strings.Contains(text, "--data-dir") != wantHint {
-			t.Errorf("--node %q: data directory hint is wrongly present or missing: %s", nodeOption, text)
+			t.Errorf("--node %q: error = %q, want data directory hint = %v", nodeOption, text, wantHint)
 		}
 	}
 }
@@ -32,7 +32,7 @@ func TestTLSErrorAdvice(t *testing.T) {
 	for nodeOption, want := range map[string]string{srv.Listener.Addr().String(): "Use --node " + srv.URL, srv.URL: "SSL_CERT_FILE"} {
 		n := Nodes{Wanted: nodeOption, DataDir: t.TempDir()}
 		if err := n.Alive(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("--node %s: got %v, want %q", nodeOption, err, want)
+			t.Errorf("--node %s: error = %v, want one that contains %q", nodeOption, err, want)
 		}
 	}
 }
