@@ -219,7 +219,6 @@ func (s *State) revokeUserAccess(name string) {
 	s.oldPasswords.delete([]byte(name))
 }
 
-// revokeVHostAccess removes all users' permissions in a vhost.
 func (s *State) revokeVHostAccess(vhost string) {
 	for _, p := range s.permissions.list(nil) {
 		if p.VHost == vhost {

@@ -196,7 +196,6 @@ func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {
 	return a, q != nil && q.Owner == 0
 }
 
-// formatTable formats a table for display.
 func formatTable(t mq.Table) string {
 	var pairs []string
 	t, _ = CutGiven(t)

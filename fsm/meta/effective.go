@@ -83,7 +83,6 @@ func (a appliedPolicies) mergeInto(args mq.Table, prefix string) mq.Table {
 	return out
 }
 
-// mergedDefinition merges the policy and the operator policy.
 func (a appliedPolicies) mergedDefinition() mq.Table {
 	if a.operator == nil {
 		return a.policy.Definition

@@ -146,7 +146,6 @@ func asFloat(v any) (float64, bool) {
 	return 0, false
 }
 
-// valueBytes returns the AMQP encoding of v.
 func valueBytes(v any) []byte { return appendTable(nil, mq.Table{{Value: v}}) }
 
 // formatTyped and formatQuoted format values as RabbitMQ's error messages do.

@@ -55,7 +55,6 @@ func (s *State) exchangeDeclareWithQueue(op ExchangeDeclareWithQueue) Result {
 	return r
 }
 
-// removeInternalQueue removes the internal queue of a deleted exchange, if it has one.
 func (s *State) removeInternalQueue(x *Exchange) {
 	if q, ok := s.internalQueues.get(nameKey(x.VHost, x.Name)); ok {
 		s.removeQueue(q)

@@ -111,10 +111,8 @@ func (v *View) Hash() uint64 {
 	return crc64.Checksum(v.AppendTo(nil), crc64.MakeTable(crc64.ECMA))
 }
 
-// AppendTo appends a snapshot of the state.
 func (s *State) AppendTo(dst []byte) []byte { return s.View().AppendTo(dst) }
 
-// Hash returns a checksum of the state.
 func (s *State) Hash() uint64 { return s.View().Hash() }
 
 // Restore replaces the state with a snapshot written by AppendTo. On error the state is unchanged.

@@ -26,7 +26,6 @@ type slot[V any] struct {
 	child *branch[V]
 }
 
-// Len returns the number of values.
 func (m *Map[V]) Len() int { return int(m.root.count) }
 
 // Get returns the value for key and whether it exists.

@@ -21,7 +21,6 @@ type entry[K cmp.Ordered, V any] struct {
 	key   K
 }
 
-// Len returns the number of entries.
 func (m *Map[K, V]) Len() int { return m.n }
 
 // search returns the position of the first entry at or after key. If there is none, that is the end

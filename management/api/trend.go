@@ -187,7 +187,6 @@ func (r *Ranges) Of(name string) Range {
 	return r.Node
 }
 
-// messageStats are the names of the message counters.
 var messageStats = []string{
 	"publish", "confirm", "return_unroutable", "drop_unroutable", "deliver", "deliver_no_ack", "get", "get_no_ack", "get_empty",
 	"redeliver", "ack", "deliver_get", "publish_in", "publish_out",

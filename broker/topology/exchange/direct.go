@@ -12,7 +12,6 @@ type directMatcher[D any] struct {
 	order func(a, b D) int
 }
 
-// Change implements Matcher.
 func (d directMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&d, changes)
 }
@@ -36,7 +35,6 @@ func (d *directMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	}
 }
 
-// Match implements Matcher.
 func (d *directMatcher[D]) Match(m Message[D], hit func(D)) {
 	for _, key := range m.Keys() {
 		if dests, known := d.byKey.get(key); known {
@@ -45,7 +43,6 @@ func (d *directMatcher[D]) Match(m Message[D], hit func(D)) {
 	}
 }
 
-// visitAll calls hit for each destination.
 func visitAll[D any](dests *cow.Set[D], hit func(D)) {
 	dests.Runs(func(run []D) bool {
 		for _, dest := range run {
@@ -58,10 +55,8 @@ func visitAll[D any](dests *cow.Set[D], hit func(D)) {
 // fanoutMatcher ignores the routing key (§3.1.3.2).
 type fanoutMatcher[D any] struct{ destSet[D] }
 
-// Change implements Matcher.
 func (f fanoutMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&f, changes)
 }
 
-// Match implements Matcher.
 func (f *fanoutMatcher[D]) Match(_ Message[D], hit func(D)) { visitAll(&f.dests, hit) }

@@ -111,7 +111,6 @@ type editableMatcher[D any] interface {
 	remove(*cow.Edit, *Binding[D])
 }
 
-// applyChanges applies changes to m and returns it.
 func applyChanges[D any](m editableMatcher[D], changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	e := new(cow.Edit)
 	for b, added := range changes {

@@ -32,12 +32,10 @@ type federationMatcher[D any] struct {
 	downstream Downstream
 }
 
-// Change implements Matcher.
 func (f federationMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&f, changes)
 }
 
-// Match implements Matcher.
 func (f *federationMatcher[D]) Match(m Message[D], hit func(D)) {
 	if f.downstream.Site.Admits(format.Hops(m.Headers()), f.downstream.MaxHops) {
 		visitAll(&f.dests, hit)

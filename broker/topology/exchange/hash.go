@@ -53,7 +53,6 @@ func newConsistentHashMatcher[D any](args mq.Table, order func(a, b D) int) *con
 	return c
 }
 
-// Change implements Matcher.
 func (c consistentHashMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&c, changes)
 }
@@ -70,7 +69,6 @@ func (c *consistentHashMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	c.candidates.Delete(e, candidate[D]{dest: b.Dest})
 }
 
-// Match implements Matcher.
 func (c *consistentHashMatcher[D]) Match(m Message[D], hit func(D)) {
 	if c.candidates.Len() == 0 {
 		return
@@ -114,12 +112,10 @@ func (c *consistentHashMatcher[D]) hashMessage(m Message[D]) uint64 {
 // nearly all keys.
 type modulusHashMatcher[D any] struct{ destSet[D] }
 
-// Change implements Matcher.
 func (d modulusHashMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&d, changes)
 }
 
-// Match implements Matcher.
 func (d *modulusHashMatcher[D]) Match(m Message[D], hit func(D)) {
 	n := d.dests.Len()
 	if n == 0 {

@@ -34,7 +34,6 @@ func newHeadersMatcher[D any](order func(a, b D) int) *headersMatcher[D] {
 	return &headersMatcher[D]{order: order}
 }
 
-// Change implements Matcher.
 func (h headersMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&h, changes)
 }
@@ -111,7 +110,7 @@ func (h *headersMatcher[D]) remove(e *cow.Edit, b *Binding[D]) {
 	}
 }
 
-// Match implements Matcher. It reports each destination once, in order.
+// Match reports each destination once, in order.
 func (h *headersMatcher[D]) Match(m Message[D], hit func(D)) {
 	if h.index.Len() == 0 {
 		return

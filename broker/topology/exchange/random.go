@@ -5,12 +5,10 @@ import "iter"
 // randomMatcher picks one binding at random (RabbitMQ, x-random).
 type randomMatcher[D any] struct{ destSet[D] }
 
-// Change implements Matcher.
 func (r randomMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&r, changes)
 }
 
-// Match implements Matcher.
 func (r *randomMatcher[D]) Match(m Message[D], hit func(D)) {
 	if n := r.dests.Len(); n > 0 {
 		hit(r.dests.At(m.Random(n)))
@@ -22,12 +20,10 @@ func (r *randomMatcher[D]) Match(m Message[D], hit func(D)) {
 // back to replicated queues that other nodes lead, because a client cannot know which node leads a queue.
 type localRandomMatcher[D any] struct{ destSet[D] }
 
-// Change implements Matcher.
 func (r localRandomMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&r, changes)
 }
 
-// Match implements Matcher.
 func (r *localRandomMatcher[D]) Match(m Message[D], hit func(D)) {
 	var pick D
 	nearest, candidates := Elsewhere, 0

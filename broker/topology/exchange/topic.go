@@ -32,14 +32,13 @@ func CountHashes(pattern string) (n int) {
 	return n
 }
 
-// Match implements Matcher.
 func (t *topicMatcher[D]) Match(m Message[D], hit func(D)) {
 	for _, key := range m.Keys() {
 		t.MatchKey(key, hit)
 	}
 }
 
-// MatchKey implements Patterns. It returns the number of trie nodes visited.
+// MatchKey returns the number of trie nodes visited.
 func (t *topicMatcher[D]) MatchKey(key []byte, hit func(D)) (visited int) {
 	var buf [8]topicWord // on the stack for usual keys
 	words, last := buf[:0], 0

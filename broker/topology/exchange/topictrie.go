@@ -37,7 +37,6 @@ func newTopicMatcher[D any](order func(a, b D) int) *topicMatcher[D] {
 	return &topicMatcher[D]{order: order, vocabulary: newStringMap[internedWord](), lastWordID: anyWords}
 }
 
-// Change implements Matcher.
 func (t topicMatcher[D]) Change(changes iter.Seq2[Binding[D], bool]) Matcher[D] {
 	return applyChanges(&t, changes)
 }
@@ -95,7 +94,6 @@ func (n *topicNode[D]) mutable(e *cow.Edit) *topicNode[D] {
 	return &clone
 }
 
-// child returns the child of n for a word, or nil.
 func (n *topicNode[D]) child(word uint64) *topicNode[D] {
 	switch word {
 	case oneWord:
