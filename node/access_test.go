@@ -23,39 +23,41 @@ func restartWithSecret(t *testing.T, n *testNode) *testNode {
 }
 
 func TestSecretEnforcedOnlyWhenAllMembersUseIt(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
 
-	one = restartWithSecret(t, one).awaitReady()
-	if err := one.members.EnforceSecret(t.Context()); err != nil || !one.cluster.IsAdoptingSecret() {
-		t.Fatalf("the secret is required before the other member has it: %v", err)
-	}
-	if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
-		t.Errorf("status warnings = %q, want one that names node two", got)
-	}
+		one = restartWithSecret(t, one).awaitReady()
+		if err := one.members.EnforceSecret(t.Context()); err != nil || !one.cluster.IsAdoptingSecret() {
+			t.Fatalf("the secret is required before the other member has it: %v", err)
+		}
+		if got := statusWarnings(t, one); !strings.Contains(got, "have not connected with this node's cluster secret: two") {
+			t.Errorf("status warnings = %q, want one that names node two", got)
+		}
 
-	two = restartWithSecret(t, two).awaitReady()
-	await(t, "the secret to be required", func() bool { return !one.cluster.IsAdoptingSecret() && !two.cluster.IsAdoptingSecret() })
-	if got := statusWarnings(t, one); got != "" {
-		t.Errorf("status warnings = %q, want none", got)
-	}
+		two = restartWithSecret(t, two).awaitReady()
+		await(t, "the secret to be required", func() bool { return !one.cluster.IsAdoptingSecret() && !two.cluster.IsAdoptingSecret() })
+		if got := statusWarnings(t, one); got != "" {
+			t.Errorf("status warnings = %q, want none", got)
+		}
+	})
 }
 
 // A node that starts without a majority has not applied its log, so its View lacks the other member.
 func TestSecretNotEnforcedOnStaleMetadata(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
-	two.stop()
-	one = restartWithSecret(t, one)
-	await(t, "the metadata replica to open", func() bool { return one.groups.Get(0) != nil })
-	_ = one.members.EnforceSecret(t.Context()) // fails, or finds the other member
-	if !one.cluster.IsAdoptingSecret() {
-		t.Error("the secret is required, and the other member is locked out")
-	}
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		await(t, "two voters", func() bool { return len(voters(t, []*testNode{one, two}, 0)) == 2 })
+		two.stop()
+		one = restartWithSecret(t, one)
+		await(t, "the metadata replica to open", func() bool { return one.groups.Get(0) != nil })
+		_ = one.members.EnforceSecret(t.Context()) // fails, or finds the other member
+		if !one.cluster.IsAdoptingSecret() {
+			t.Error("the secret is required, and the other member is locked out")
+		}
+	})
 }
 
 func TestStatusWarnsOfMissingSecret(t *testing.T) {

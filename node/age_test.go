@@ -26,7 +26,7 @@ func (r *testNode) awaitAge(what string, hours int64, lowerBound bool) {
 	r.t.Helper()
 	await(r.t, what, func() bool {
 		var queues []queueAge
-		getJSON(r.t, r.http+"/api/queues?sort=oldest_message_age&sort_reverse=true", &queues)
+		r.getJSON("/api/queues?sort=oldest_message_age&sort_reverse=true", &queues)
 		return queues[0].Name == "q" && queues[0].matches(hours, lowerBound)
 	})
 }

@@ -17,7 +17,7 @@ import (
 // list it follows the first item.
 func (r *testNode) apiField(path, fields string) (v any) {
 	r.t.Helper()
-	code, body := httpCall(r.t, http.MethodGet, r.http+path, "guest")
+	code, body := r.httpCall(http.MethodGet, path, "guest")
 	if err := json.Unmarshal(body, &v); code != http.StatusOK || err != nil {
 		r.t.Fatalf("GET %s: %d %s", path, code, body)
 	}
@@ -32,24 +32,25 @@ func (r *testNode) apiField(path, fields string) (v any) {
 }
 
 func TestClusterChurnCountsEachQueueOnce(t *testing.T) {
-	t.Parallel()
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	ch := two.channel()
-	for _, name := range []string{"a", "a", "b"} {
-		declare(t, ch, name)
-	}
-	if _, err := ch.QueueDeclarePassive("a", true, false, false, false, nil); err != nil {
-		t.Fatal(err)
-	}
-	if code, body := httpCall(t, http.MethodDelete, one.http+"/api/queues/%2F/b", "guest"); code != http.StatusNoContent {
-		t.Fatalf("%d %s", code, body)
-	}
-	for name, want := range map[string]float64{"queue_declared": 3, "queue_created": 2, "queue_deleted": 1, "connection_created": 1, "channel_created": 1} {
-		if got := two.apiField("/api/overview", "churn_rates "+name); got != want {
-			t.Errorf("%s is %v, want %v", name, got, want)
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		ch := two.channel()
+		for _, name := range []string{"a", "a", "b"} {
+			declare(t, ch, name)
 		}
-	}
+		if _, err := ch.QueueDeclarePassive("a", true, false, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		if code, body := one.httpCall(http.MethodDelete, "/api/queues/%2F/b", "guest"); code != http.StatusNoContent {
+			t.Fatalf("%d %s", code, body)
+		}
+		for name, want := range map[string]float64{"queue_declared": 3, "queue_created": 2, "queue_deleted": 1, "connection_created": 1, "channel_created": 1} {
+			if got := two.apiField("/api/overview", "churn_rates "+name); got != want {
+				t.Errorf("%s is %v, want %v", name, got, want)
+			}
+		}
+	})
 }
 
 func TestRestartDoesNotCountQueuesAsCreated(t *testing.T) {
@@ -74,44 +75,46 @@ func TestContextsListManagementPort(t *testing.T) {
 }
 
 func TestVHostStateOnStoppedNode(t *testing.T) {
-	t.Parallel()
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	start(t, joinConfig(t, "two", one)).awaitReady()
-	start(t, joinConfig(t, "three", one)).awaitReady().stop()
-	await(t, "the node to be shown as down", func() bool { return one.apiField("/api/vhosts", "cluster_state three") == "nodedown" })
-	if got := one.apiField("/api/vhosts/%2F", "cluster_state two"); got != "running" {
-		t.Errorf("the state on a running node is %v, want running", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		start(t, joinConfig(t, "two", one)).awaitReady()
+		start(t, joinConfig(t, "three", one)).awaitReady().stop()
+		await(t, "the node to be shown as down", func() bool { return one.apiField("/api/vhosts", "cluster_state three") == "nodedown" })
+		if got := one.apiField("/api/vhosts/%2F", "cluster_state two"); got != "running" {
+			t.Errorf("the state on a running node is %v, want running", got)
+		}
+	})
 }
 
 func TestConsumerAndTransactionFields(t *testing.T) {
-	t.Parallel()
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	ch := client.Open(t, n.dial("only"))
-	declare(t, ch, "q")
-	deliveries, err := ch.Consume("q", "sole", false, true, false, false, amqp091.Table{"x-consumer-timeout": 90_000})
-	send := func() error {
-		return ch.Publish("", "q", false, false, amqp091.Publishing{Timestamp: time.Unix(1234, 0)})
-	}
-	if err := errors.Join(err, send(), ch.Tx(), send(), send(), (<-deliveries).Ack(false), ch.Qos(1, 0, false)); err != nil {
-		t.Fatal(err)
-	}
-	for _, tt := range []struct {
-		path, field string
-		want        any
-	}{
-		{"/api/channels", "messages_uncommitted", 2.0}, {"/api/channels", "acks_uncommitted", 1.0},
-		{"/api/consumers", "exclusive", true}, {"/api/consumers", "consumer_timeout", 90_000.0},
-		{"/api/queues/%2F/q", "exclusive_consumer_tag", "sole"}, {"/api/queues", "head_message_timestamp", 1234.0},
-	} {
-		if got := n.apiField(tt.path, tt.field); got != tt.want {
-			t.Errorf("%s of %s is %v, want %v", tt.field, tt.path, got, tt.want)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		ch := client.Open(t, n.dial("only"))
+		declare(t, ch, "q")
+		deliveries, err := ch.Consume("q", "sole", false, true, false, false, amqp091.Table{"x-consumer-timeout": 90_000})
+		send := func() error {
+			return ch.Publish("", "q", false, false, amqp091.Publishing{Timestamp: time.Unix(1234, 0)})
 		}
-	}
-	if err := ch.TxRollback(); err != nil {
-		t.Fatal(err)
-	}
-	if got := n.apiField("/api/channels", "messages_uncommitted"); got != 0.0 {
-		t.Errorf("%v messages are uncommitted after a rollback", got)
-	}
+		if err := errors.Join(err, send(), ch.Tx(), send(), send(), (<-deliveries).Ack(false), ch.Qos(1, 0, false)); err != nil {
+			t.Fatal(err)
+		}
+		for _, tt := range []struct {
+			path, field string
+			want        any
+		}{
+			{"/api/channels", "messages_uncommitted", 2.0}, {"/api/channels", "acks_uncommitted", 1.0},
+			{"/api/consumers", "exclusive", true}, {"/api/consumers", "consumer_timeout", 90_000.0},
+			{"/api/queues/%2F/q", "exclusive_consumer_tag", "sole"}, {"/api/queues", "head_message_timestamp", 1234.0},
+		} {
+			if got := n.apiField(tt.path, tt.field); got != tt.want {
+				t.Errorf("%s of %s is %v, want %v", tt.field, tt.path, got, tt.want)
+			}
+		}
+		if err := ch.TxRollback(); err != nil {
+			t.Fatal(err)
+		}
+		if got := n.apiField("/api/channels", "messages_uncommitted"); got != 0.0 {
+			t.Errorf("%v messages are uncommitted after a rollback", got)
+		}
+	})
 }

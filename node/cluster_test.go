@@ -16,7 +16,6 @@ import (
 	"warren/management/api"
 	"warren/mq"
 	"warren/node/groups"
-	"warren/test/harness/client"
 )
 
 // joinConfig returns the configuration of a node that joins the given nodes.
@@ -24,7 +23,7 @@ func joinConfig(t *testing.T, name string, members ...*testNode) Config {
 	cfg := singleNodeConfig(t, name)
 	cfg.BootstrapExpect = 0
 	for _, n := range members {
-		cfg.Join = append(cfg.Join, n.address())
+		cfg.Join, cfg.Network = append(cfg.Join, n.address()), n.cfg.Network
 	}
 	return cfg
 }
@@ -55,108 +54,111 @@ func voters(t *testing.T, nodes []*testNode, id mq.GroupID) (out []string) {
 }
 
 func TestGrowFromOneToFourNodes(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	ch := one.channel()
-	declare(t, ch, "kept")
-	for i := range 20 {
-		publish(t, ch, "kept", fmt.Sprint(i))
-	}
-	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
-	for _, n := range nodes {
-		n.awaitReady()
-	}
-	queueGroups := []mq.GroupID{1, 2}
-	await(t, "three voters in every group", func() bool {
-		for _, id := range append([]mq.GroupID{groups.Metadata}, queueGroups...) {
-			if len(voters(t, nodes, id)) != 3 {
-				return false
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		ch := one.channel()
+		declare(t, ch, "kept")
+		for i := range 20 {
+			publish(t, ch, "kept", fmt.Sprint(i))
+		}
+		nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
+		for _, n := range nodes {
+			n.awaitReady()
+		}
+		queueGroups := []mq.GroupID{1, 2}
+		await(t, "three voters in every group", func() bool {
+			for _, id := range append([]mq.GroupID{groups.Metadata}, queueGroups...) {
+				if len(voters(t, nodes, id)) != 3 {
+					return false
+				}
+			}
+			return true
+		})
+		four := start(t, joinConfig(t, "four", nodes[1], nodes[2])).awaitReady()
+		nodes = append(nodes, four)
+		await(t, "node four to vote in the metadata group", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
+		for _, n := range nodes {
+			if s := n.status(); len(s.Members) != 4 || s.ClusterID != one.status().ClusterID || slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive }) {
+				t.Errorf("status of %s = %+v, want 4 live members of one cluster", n.cfg.Name, s)
 			}
 		}
-		return true
-	})
-	four := start(t, joinConfig(t, "four", nodes[1], nodes[2])).awaitReady()
-	nodes = append(nodes, four)
-	await(t, "node four to vote in the metadata group", func() bool { return slices.Contains(voters(t, nodes, groups.Metadata), four.cluster.ID()) })
-	for _, n := range nodes {
-		if s := n.status(); len(s.Members) != 4 || s.ClusterID != one.status().ClusterID || slices.ContainsFunc(s.Members, func(m api.Member) bool { return !m.Alive }) {
-			t.Errorf("status of %s = %+v, want 4 live members of one cluster", n.cfg.Name, s)
-		}
-	}
 
-	// Stop the first node, which originally had all data. Nothing may be lost.
-	fourCh := four.channel()
-	one.stop()
-	for i := range 20 {
-		if got := getBody(t, fourCh, "kept"); got != fmt.Sprint(i) {
-			t.Fatalf("message %d is %q", i, got)
+		// Stop the first node, which originally had all data. Nothing may be lost.
+		fourCh := four.channel()
+		one.stop()
+		for i := range 20 {
+			if got := getBody(t, fourCh, "kept"); got != fmt.Sprint(i) {
+				t.Fatalf("message %d is %q", i, got)
+			}
 		}
-	}
-	declare(t, fourCh, "new")
-	publish(t, fourCh, "new", "x")
-	one = start(t, one.cfg).awaitReady()
-	if got := getBody(t, one.channel(), "new"); got != "x" {
-		t.Errorf("body = %q, want x", got)
-	}
+		declare(t, fourCh, "new")
+		publish(t, fourCh, "new", "x")
+		one = start(t, one.cfg).awaitReady()
+		if got := getBody(t, one.channel(), "new"); got != "x" {
+			t.Errorf("body = %q, want x", got)
+		}
+	})
 }
 
-func httpCall(t *testing.T, method, target, user string) (int, []byte) {
-	t.Helper()
-	r := client.API{User: user, Password: user}.Do(t, method, target, nil)
-	return r.StatusCode, r.Body
+func (r *testNode) httpCall(method, path, user string) (int, []byte) {
+	r.t.Helper()
+	response := r.api(user).Do(r.t, method, path, nil)
+	return response.StatusCode, response.Body
 }
 
 func TestConnectionsListedAndClosedClusterWide(t *testing.T) {
-	one := start(t, singleNodeConfig(t, "one")).awaitReady()
-	two := start(t, joinConfig(t, "two", one)).awaitReady()
-	connOne, connTwo := one.dial("here"), two.dial("there")
-	closed := connTwo.NotifyClose(make(chan *amqp091.Error, 1))
-	listConnections := func(n *testNode) (names []string) {
-		code, body := httpCall(t, "GET", n.http+"/api/connections/", "guest")
-		var got []struct {
-			Node             string `json:"node"`
-			ClientProperties struct {
-				Name string `json:"connection_name"`
-			} `json:"client_properties"`
+	runSimulated(t, func(t *testing.T) {
+		one := start(t, singleNodeConfig(t, "one")).awaitReady()
+		two := start(t, joinConfig(t, "two", one)).awaitReady()
+		connOne, connTwo := one.dial("here"), two.dial("there")
+		closed := connTwo.NotifyClose(make(chan *amqp091.Error, 1))
+		listConnections := func(n *testNode) (names []string) {
+			code, body := n.httpCall("GET", "/api/connections/", "guest")
+			var got []struct {
+				Node             string `json:"node"`
+				ClientProperties struct {
+					Name string `json:"connection_name"`
+				} `json:"client_properties"`
+			}
+			if err := json.Unmarshal(body, &got); err != nil || code != 200 {
+				t.Fatal(code, string(body), err)
+			}
+			for _, c := range got {
+				names = append(names, c.ClientProperties.Name+" on "+c.Node)
+			}
+			slices.Sort(names)
+			return names
 		}
-		if err := json.Unmarshal(body, &got); err != nil || code != 200 {
-			t.Fatal(code, string(body), err)
+		for _, n := range []*testNode{one, two} {
+			await(t, "both connections to be listed by "+n.cfg.Name, func() bool { return slices.Equal(listConnections(n), []string{"here on one", "there on two"}) })
 		}
-		for _, c := range got {
-			names = append(names, c.ClientProperties.Name+" on "+c.Node)
+		name := connTwo.LocalAddr().String() + " -> " + two.amqp
+		if code, body := one.httpCall("GET", "/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
+			t.Errorf("the other node's connection: %d %s", code, body)
 		}
-		slices.Sort(names)
-		return names
-	}
-	for _, n := range []*testNode{one, two} {
-		await(t, "both connections to be listed by "+n.cfg.Name, func() bool { return slices.Equal(listConnections(n), []string{"here on one", "there on two"}) })
-	}
-	name := connTwo.LocalAddr().String() + " -> " + two.amqp
-	if code, body := httpCall(t, "GET", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 200 || !bytes.Contains(body, []byte(`"node":"two"`)) {
-		t.Errorf("the other node's connection: %d %s", code, body)
-	}
-	if code, body := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 204 {
-		t.Fatalf("closing the connection: %d %s", code, body)
-	}
-	select {
-	case e := <-closed:
-		if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - Closed via management plugin" {
-			t.Errorf("the client was closed with %v, want CONNECTION_FORCED", e)
+		if code, body := one.httpCall("DELETE", "/api/connections/"+url.PathEscape(name), "guest"); code != 204 {
+			t.Fatalf("closing the connection: %d %s", code, body)
 		}
-	case <-time.After(waitTimeout):
-		t.Fatal("the client got no close notification")
-	}
-	if connOne.IsClosed() {
-		t.Error("the other connection was closed too")
-	}
-	await(t, "the connection to be unlisted", func() bool { return slices.Equal(listConnections(two), []string{"here on one"}) })
-	if code, _ := httpCall(t, "DELETE", one.http+"/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
-		t.Errorf("closing the connection again: status %d, want 404", code)
-	}
-	two.stop()
-	if got := listConnections(one); !slices.Equal(got, []string{"here on one"}) {
-		t.Errorf("connections after the other node stopped = %q", got)
-	}
+		select {
+		case e := <-closed:
+			if e == nil || e.Code != 320 || e.Reason != "CONNECTION_FORCED - Closed via management plugin" {
+				t.Errorf("the client was closed with %v, want CONNECTION_FORCED", e)
+			}
+		case <-time.After(waitTimeout):
+			t.Fatal("the client got no close notification")
+		}
+		if connOne.IsClosed() {
+			t.Error("the other connection was closed too")
+		}
+		await(t, "the connection to be unlisted", func() bool { return slices.Equal(listConnections(two), []string{"here on one"}) })
+		if code, _ := one.httpCall("DELETE", "/api/connections/"+url.PathEscape(name), "guest"); code != 404 {
+			t.Errorf("closing the connection again: status %d, want 404", code)
+		}
+		two.stop()
+		if got := listConnections(one); !slices.Equal(got, []string{"here on one"}) {
+			t.Errorf("connections after the other node stopped = %q", got)
+		}
+	})
 }
 
 func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
@@ -169,7 +171,7 @@ func TestHTTPLoginRequiresTaggedUser(t *testing.T) {
 		t.Fatal(err)
 	}
 	for user, want := range map[string]int{"guest": 200, "watch": 200, "plain": 401, "nobody": 401} {
-		if code, body := httpCall(t, "GET", n.http+"/api/connections", user); code != want {
+		if code, body := n.httpCall("GET", "/api/connections", user); code != want {
 			t.Errorf("%s: %d %s, want %d", user, code, body, want)
 		}
 	}

@@ -39,6 +39,7 @@ func userNames(v *meta.View) (names []string) {
 }
 
 func TestInitialNodesAdmitClientsAfterImport(t *testing.T) {
+	t.Parallel() // mostly waiting
 	var nodes []*testNode
 	viewsAtStart := make(chan *meta.View, 3)
 	for _, cfg := range bootstrapConfigs(t, "one", "two", "three") {
@@ -141,7 +142,7 @@ func TestHTTPLoginUnavailableDuringImport(t *testing.T) {
 		want     int
 	}{{false, http.StatusServiceUnavailable}, {true, http.StatusOK}} {
 		n.serving.Store(c.imported)
-		if got, body := httpCall(t, "GET", n.http+"/api/whoami", "app"); got != c.want {
+		if got, body := n.httpCall("GET", "/api/whoami", "app"); got != c.want {
 			t.Errorf("got %d %s, want %d", got, body, c.want)
 		}
 	}

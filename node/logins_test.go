@@ -43,6 +43,7 @@ func startWithHTTPBackend(t *testing.T) (*testNode, *httptest.Server) {
 }
 
 func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
+	t.Parallel() // mostly waiting
 	n, _ := startWithHTTPBackend(t)
 	c := client.Connect(t, "amqp://ann:secret@"+n.amqp)
 	defer c.Close()
@@ -53,20 +54,21 @@ func TestHTTPBackendAuthenticatesAndAuthorizes(t *testing.T) {
 			t.Errorf("%s: got %v, want code %d", queue, err, code)
 		}
 	}
-	if _, err := amqp091.Dial("amqp://ann:wrong@" + n.amqp); err == nil {
+	if _, err := n.tryDial("ann:wrong"); err == nil {
 		t.Error("ann logged in with a wrong password")
 	}
 }
 
 func TestHTTPBackendOutageAffectsOnlyItsLogins(t *testing.T) {
+	t.Parallel() // mostly waiting
 	n, backend := startWithHTTPBackend(t)
 	ann := client.Connect(t, "amqp://ann:secret@"+n.amqp)
 	defer ann.Close()
 	backend.Close()
-	if _, err := amqp091.Dial("amqp://ann:other@" + n.amqp); err == nil || !strings.Contains(err.Error(), "403") {
+	if _, err := n.tryDial("ann:other"); err == nil || !strings.Contains(err.Error(), "403") {
 		t.Errorf("got %v, want a refusal", err)
 	}
-	guest, err := amqp091.Dial("amqp://guest:guest@" + n.amqp)
+	guest, err := n.tryDial("guest:guest")
 	if err != nil {
 		t.Errorf("internal user: %v", err)
 	} else {

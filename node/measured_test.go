@@ -85,7 +85,7 @@ func (o observations) scrape(n *testNode) {
 			p += strings.NewReplacer(" ", "%20", ">", "%3E").Replace(channel)
 		}
 		var v any
-		if code, body := httpCall(n.t, http.MethodGet, n.http+"/api/"+p, "guest"); code == http.StatusOK && json.Unmarshal(body, &v) == nil {
+		if code, body := n.httpCall(http.MethodGet, "/api/"+p, "guest"); code == http.StatusOK && json.Unmarshal(body, &v) == nil {
 			o.recordJSON(strings.FieldsFunc(p, func(c rune) bool { return c == '/' || c == '?' })[0]+" ", v)
 		}
 		if all, _ := v.([]any); p == "channels" && len(all) > 0 {
@@ -93,7 +93,7 @@ func (o observations) scrape(n *testNode) {
 		}
 	}
 	for _, p := range []string{"", "/per-object", "/detailed?family=vhost_status&family=exchange_names"} {
-		_, body := httpCall(n.t, http.MethodGet, n.http+"/metrics"+p, "guest")
+		_, body := n.httpCall(http.MethodGet, "/metrics"+p, "guest")
 		for line := range strings.Lines(string(body)) {
 			if strings.HasPrefix(line, "rabbitmq_") || strings.HasPrefix(line, "warren_") {
 				var value float64
@@ -186,7 +186,7 @@ func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := amqp091.Dial("amqp://guest:wrong@" + n.amqp); err == nil {
+	if _, err := n.tryDial("guest:wrong"); err == nil {
 		t.Fatal("a wrong password was accepted")
 	}
 	shortLived := n.dial("passing")
@@ -241,6 +241,7 @@ func runWorkload(t *testing.T, n *testNode, round int, observe func()) {
 }
 
 func TestEveryMetricIsDocumented(t *testing.T) {
+	t.Parallel() // mostly waiting
 	page, err := os.ReadFile("../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
@@ -254,7 +255,7 @@ func TestEveryMetricIsDocumented(t *testing.T) {
 	n := start(t, singleNodeConfig(t, "one")).awaitReady()
 	runWorkload(t, n, 0, func() {
 		for _, p := range []string{"", "/per-object", "/memory-breakdown", "/detailed?family=" + strings.Join(objects.Families(), "&family=")} {
-			code, body := httpCall(t, http.MethodGet, n.http+"/metrics"+p, "guest")
+			code, body := n.httpCall(http.MethodGet, "/metrics"+p, "guest")
 			found := regexp.MustCompile(`(?m)^# TYPE (.*)$`).FindAllStringSubmatch(string(body), -1)
 			if code != http.StatusOK || len(found) == 0 {
 				t.Errorf("/metrics%s: status %d with %d metrics", p, code, len(found))

@@ -9,18 +9,17 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"warren/management/api"
-	"warren/test/harness/client"
 )
 
 // post sends a POST request, checks the status, and decodes the response into out.
-func post(t *testing.T, target, body string, want int, out any) {
-	t.Helper()
-	client.Guest("").Decode(t, want, "POST", target, body, out)
+func (r *testNode) post(path, body string, want int, out any) {
+	r.t.Helper()
+	r.api("guest").Decode(r.t, want, "POST", path, body, out)
 }
 
-func getJSON(t *testing.T, target string, out any) {
-	t.Helper()
-	client.Guest("").Decode(t, http.StatusOK, "GET", target, nil, out)
+func (r *testNode) getJSON(path string, out any) {
+	r.t.Helper()
+	r.api("guest").Decode(r.t, http.StatusOK, "GET", path, nil, out)
 }
 
 func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
@@ -38,7 +37,7 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 	}
 	var page api.Browsed
 	await(t, "a dead letter", func() bool {
-		getJSON(t, two.http+"/api/warren/queues/%2F/dead/messages", &page)
+		two.getJSON("/api/warren/queues/%2F/dead/messages", &page)
 		return len(page.Items) == 1
 	})
 	if m := page.Items[0]; m.Payload != "m" || len(m.Deaths) != 1 || m.State != "ready" {
@@ -49,10 +48,10 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 		ID string `json:"id"`
 	}
 	await(t, "the feature level to be raised", func() bool { return two.broker.View().Level() >= 5 })
-	post(t, two.http+"/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &startedMove)
+	two.post("/api/warren/queues/%2F/dead/moves", `{"to":{"origin":true}}`, 200, &startedMove)
 	var m api.Move
 	await(t, "the end of the move", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+url.PathEscape(startedMove.ID), &m)
+		one.getJSON("/api/warren/moves/"+url.PathEscape(startedMove.ID), &m)
 		return m.Ended()
 	})
 	if m.State != "done" || m.Moved != 1 || m.Node != "two" {
@@ -66,14 +65,14 @@ func TestBrowseAndMoveDeadLettersFromAnyNode(t *testing.T) {
 	for range 20 {
 		publish(t, ch, "work", "x")
 	}
-	post(t, two.http+"/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &startedMove)
+	two.post("/api/warren/queues/%2F/work/moves", `{"to":{"queue":"dead"},"rate":1}`, 200, &startedMove)
 	await(t, "the first message to be moved", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+startedMove.ID, &m)
+		one.getJSON("/api/warren/moves/"+startedMove.ID, &m)
 		return m.Moved > 0
 	})
 	two.stop()
 	await(t, "the move to be reported as failed", func() bool {
-		getJSON(t, one.http+"/api/warren/moves/"+startedMove.ID, &m)
+		one.getJSON("/api/warren/moves/"+startedMove.ID, &m)
 		return m.State == "failed" && strings.Contains(m.Reason, "still in the source queue")
 	})
 }

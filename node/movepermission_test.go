@@ -249,6 +249,7 @@ func TestMovesOfDeletedVHostNotListed(t *testing.T) {
 }
 
 func TestMoveStopsWhenPermissionRevoked(t *testing.T) {
+	t.Parallel() // mostly waiting
 	for name, revoke := range map[string]func(*moveFixture){
 		"user":        func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}) },
 		"same name":   func(b *moveFixture) { b.administer(meta.UserDelete{Name: "ann"}); b.addAnn("management") },
@@ -277,6 +278,7 @@ func TestCommandMoveStopsWhenAdministratorTagRemoved(t *testing.T) {
 }
 
 func TestMoveStopsWhenTokenExpires(t *testing.T) {
+	t.Parallel() // mostly waiting
 	n, provider := startWithTokens(t)
 	b := newMoveFixture(t, n)
 	b.checkMoveStopsOnRevoke(func() string {
@@ -288,6 +290,7 @@ func TestMoveStopsWhenTokenExpires(t *testing.T) {
 }
 
 func TestMoveStopsWhenExternalBackendRefuses(t *testing.T) {
+	t.Parallel() // mostly waiting
 	for name, c := range map[string]struct{ path, response string }{
 		"user": {"/user", "deny"}, "tag": {"/user", "allow"}, "vhost": {"/vhost", "deny"}, "resource": {"/resource", "deny"},
 	} {

@@ -77,7 +77,7 @@ func TestTokenLoginAndRenewal(t *testing.T) {
 	if err := c.UpdateSecret(token("root", time.Hour, "rabbitmq.configure:*/*"), "another user's"); err == nil || !c.IsClosed() {
 		t.Errorf("another user's token was accepted: %v", err)
 	}
-	if c, err := amqp091.Dial("amqp://guest:guest@" + r.amqp); err != nil {
+	if c, err := r.tryDial("guest:guest"); err != nil {
 		t.Errorf("internal user: %v", err)
 	} else {
 		c.Close()

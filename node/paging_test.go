@@ -55,56 +55,57 @@ func (r *testNode) segmentFiles() []string {
 }
 
 func TestDamagedLeaderStepsDownAndIsRebuilt(t *testing.T) {
-	t.Parallel() // mostly waiting
-	cfg := singleNodeConfig(t, "one")
-	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
-	one := start(t, cfg).awaitReady()
-	nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
-	await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
-	const count = 4000
-	publishNumbered(t, nodes[1].channel(), "q", count)
-	var leader *testNode
-	await(t, "a leader with bodies on disk", func() bool {
-		for _, n := range nodes {
-			n.awaitReady()
-			if _, leads := n.groups.Get(1).LeadingTerm(); leads && len(n.segmentFiles()) > 0 {
-				leader = n
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
+		one := start(t, cfg).awaitReady()
+		nodes := []*testNode{one, start(t, joinConfig(t, "two", one)), start(t, joinConfig(t, "three", one))}
+		await(t, "three voters", func() bool { return len(voters(t, nodes, 1)) == 3 })
+		const count = 4000
+		publishNumbered(t, nodes[1].channel(), "q", count)
+		var leader *testNode
+		await(t, "a leader with bodies on disk", func() bool {
+			for _, n := range nodes {
+				n.awaitReady()
+				if _, leads := n.groups.Get(1).LeadingTerm(); leads && len(n.segmentFiles()) > 0 {
+					leader = n
+				}
 			}
-		}
-		return leader == one
-	})
-	for _, name := range leader.segmentFiles() {
-		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		f, err := os.OpenFile(name, os.O_WRONLY, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for offset := 64; offset < len(b); offset += 64 {
-			if _, err := f.WriteAt([]byte{b[offset] ^ 1}, int64(offset)); err != nil {
+			return leader == one
+		})
+		for _, name := range leader.segmentFiles() {
+			b, err := os.ReadFile(name)
+			if err != nil {
+				t.Fatal(err)
+			}
+			f, err := os.OpenFile(name, os.O_WRONLY, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for offset := 64; offset < len(b); offset += 64 {
+				if _, err := f.WriteAt([]byte{b[offset] ^ 1}, int64(offset)); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if err := f.Close(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if err := f.Close(); err != nil {
-			t.Fatal(err)
+		wantNumberedMessages(t, nodes[1].channel(), "q", 0, count-1) // the client sees a pause at most
+		await(t, "the replica to be rebuilt", func() bool { return leader.groups.Rebuilds() == 1 && leader.reporter.Ready() == nil })
+		if s := leader.broker.Shard(mq.GroupID(1)); s.Damaged() != nil {
+			t.Errorf("damage after the rebuild: %v", s.Damaged())
 		}
-	}
-	wantNumberedMessages(t, nodes[1].channel(), "q", 0, count-1) // the client sees a pause at most
-	await(t, "the replica to be rebuilt", func() bool { return leader.groups.Rebuilds() == 1 && leader.reporter.Ready() == nil })
-	if s := leader.broker.Shard(mq.GroupID(1)); s.Damaged() != nil {
-		t.Errorf("damage after the rebuild: %v", s.Damaged())
-	}
-	publishNumbered(t, nodes[1].channel(), "again", 100)
-	await(t, "the rebuilt replica to lead again", func() bool {
-		for _, n := range nodes {
-			if _, leads := n.groups.Get(1).LeadingTerm(); leads && n != leader {
-				_ = n.groups.Get(1).TransferTo(t.Context(), leader.cluster.ID()) // tried once per term; balancing does the same
+		publishNumbered(t, nodes[1].channel(), "again", 100)
+		await(t, "the rebuilt replica to lead again", func() bool {
+			for _, n := range nodes {
+				if _, leads := n.groups.Get(1).LeadingTerm(); leads && n != leader {
+					_ = n.groups.Get(1).TransferTo(t.Context(), leader.cluster.ID()) // tried once per term; balancing does the same
+				}
 			}
-		}
-		_, leads := leader.groups.Get(1).LeadingTerm()
-		return leads
+			_, leads := leader.groups.Get(1).LeadingTerm()
+			return leads
+		})
+		wantNumberedMessages(t, nodes[1].channel(), "again", 0, 99)
 	})
-	wantNumberedMessages(t, nodes[1].channel(), "again", 0, 99)
 }

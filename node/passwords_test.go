@@ -5,52 +5,54 @@ import (
 	"testing"
 	"time"
 
-	amqp091 "github.com/rabbitmq/amqp091-go"
-
 	"warren/fsm/meta"
 	"warren/management/definitions"
 	"warren/mq"
 )
 
 func TestBootstrapWithPBKDF2(t *testing.T) {
-	cfg := singleNodeConfig(t, "one")
-	cfg.Passwords = definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
-	n := start(t, cfg).awaitReady()
-	if u := n.broker.View().User("guest"); u.Algorithm != meta.HashPBKDF2 {
-		t.Errorf("user = %+v, want a PBKDF2 hash", u)
-	}
-	c, err := amqp091.Dial("amqp://guest:guest@" + n.amqp)
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Close()
-	if _, err := amqp091.Dial("amqp://guest:guess@" + n.amqp); err == nil {
-		t.Error("a wrong password was accepted")
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Passwords = definitions.Passwords{Algorithm: meta.HashPBKDF2, Validator: definitions.MinLength, BytesMin: 5}
+		n := start(t, cfg).awaitReady()
+		if u := n.broker.View().User("guest"); u.Algorithm != meta.HashPBKDF2 {
+			t.Errorf("user = %+v, want a PBKDF2 hash", u)
+		}
+		c, err := n.tryDial("guest:guest")
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Close()
+		if _, err := n.tryDial("guest:guess"); err == nil {
+			t.Error("a wrong password was accepted")
+		}
+	})
 }
 
 func TestOldPasswordValidUntilExpiry(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	await(t, "the feature level that supports old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
-	newPassword := n.metadata.Passwords().Hash("next")
-	expiry := time.Now().Add(5 * time.Second)
-	if _, err := n.metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: newPassword.Hash, UntilMs: expiry.UnixMilli()}); err != nil {
-		t.Fatal(err)
-	}
-	login := func(password string) error {
-		_, err := n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: password, Loopback: true})
-		return err
-	}
-	if err := login("guest"); err != nil && time.Now().Before(expiry) {
-		t.Errorf("old password: %v", err)
-	}
-	await(t, "the old password to expire", func() bool { return len(n.broker.View().PruneOldPasswords(math.MaxInt64)) == 0 })
-	if err := login("guest"); err == nil || time.Now().Before(expiry) {
-		t.Errorf("old password after its expiry: %v", err)
-	}
-	if err := login("next"); err != nil {
-		t.Errorf("new password: %v", err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		await(t, "the feature level that supports old passwords", func() bool { return n.broker.View().Level() >= meta.LevelPasswords })
+		newPassword := n.metadata.Passwords().Hash("next")
+		expiry := time.Now().Add(5 * time.Second)
+		if _, err := n.metadata.Administer(t.Context(), meta.PasswordRotate{Name: "guest", PasswordHash: newPassword.Hash, UntilMs: expiry.UnixMilli()}); err != nil {
+			t.Fatal(err)
+		}
+		login := func(password string) error {
+			_, err := n.source.Logins.Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "guest", Password: password, Loopback: true})
+			return err
+		}
+		if err := login("guest"); err != nil && time.Now().Before(expiry) {
+			t.Errorf("old password: %v", err)
+		}
+		await(t, "the old password to expire", func() bool { return len(n.broker.View().PruneOldPasswords(math.MaxInt64)) == 0 })
+		if err := login("guest"); err == nil || time.Now().Before(expiry) {
+			t.Errorf("old password after its expiry: %v", err)
+		}
+		if err := login("next"); err != nil {
+			t.Errorf("new password: %v", err)
+		}
+	})
 }
 
 func TestInvalidDefaultPasswordIsNotSet(t *testing.T) {

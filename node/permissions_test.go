@@ -135,7 +135,7 @@ func startPermissionFixture(t *testing.T) *permissionFixture {
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserPut{Name: "app", PasswordHash: b.n.metadata.Passwords().Hash("app").Hash}))
 	b.must(b.n.metadata.Administer(t.Context(), meta.PermissionSet{User: "app", VHost: "/"}))
 	var err error
-	b.app, err = amqp091.Dial("amqp://app:app@" + b.n.amqp)
+	b.app, err = b.n.tryDial("app:app")
 	b.must(nil, err)
 	t.Cleanup(func() { b.app.Close() })
 	b.admin, err = b.n.dial("root").Channel()
@@ -228,11 +228,11 @@ func TestEmptyPermissionsAllowListingOnly(t *testing.T) {
 	b.must(b.n.metadata.Administer(t.Context(), meta.UserTags{Name: "app", Tags: []string{"management"}}))
 	b.must(b.admin.QueueDeclare("queue", false, false, false, false, nil))
 	const queuePath = "/api/queues/%2F/queue"
-	if code, body := httpCall(t, "GET", b.n.http+"/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
+	if code, body := b.n.httpCall("GET", "/api/queues", "app"); code != http.StatusOK || !strings.Contains(string(body), `"messages_ready":0`) {
 		t.Errorf("listing queues returned %d %s", code, body)
 	}
 	for _, r := range [][2]string{{"GET", "/api/warren/queues/%2F/queue/messages"}, {"DELETE", queuePath + "/contents"}, {"DELETE", queuePath}} {
-		if code, body := httpCall(t, r[0], b.n.http+r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
+		if code, body := b.n.httpCall(r[0], r[1], "app"); !strings.Contains(string(body), "refused for user 'app'") {
 			t.Errorf("%q returned %d %s", r, code, body)
 		}
 	}

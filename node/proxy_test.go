@@ -37,6 +37,7 @@ func dialProxied(address, header, user string, tlsConfig *tls.Config) (*amqp091.
 }
 
 func TestProxyProtocolReportsClientAddress(t *testing.T) {
+	t.Parallel() // mostly waiting
 	s := startTLSNodeWith(t, func(c *Config) { c.ProxyProtocol = true })
 	s.addUserWithAllPermissions(meta.UserPut{Name: "bob", PasswordHash: meta.HashPassword([4]byte{1}, "bob")})
 	for _, port := range s.ports.For(listener.AMQP) {

@@ -62,39 +62,40 @@ func wantDelivered(t *testing.T, n *testNode, queue string, count int) {
 }
 
 func TestRestartedNodePullsBodiesAndLeads(t *testing.T) {
-	t.Parallel() // mostly waiting
-	cfg := singleNodeConfig(t, "one")
-	cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
-	one := start(t, cfg).awaitReady()
-	two := joinConfig(t, "two", one)
-	three := joinConfig(t, "three", one)
-	two.BodyMemoryBytes, three.BodyMemoryBytes = 1<<20, 1<<20
-	running := []*testNode{one, start(t, two)}
-	restarted := start(t, three).awaitReady()
-	await(t, "three voters", func() bool { return len(voters(t, append(running, restarted), 1)) == 3 })
-	const deepCount = 1500 // more than fits in memory
-	var fetchStats []transport.FetchStats
-	nextNumber := 0
-	for range 2 {
-		stoppedIndex := restarted.groups.Get(1).LastIndex()
-		restarted.stop()
-		ch := running[0].channel()
-		publishNumbered(t, ch, fmt.Sprint("deep", len(fetchStats)), deepCount)
-		declare(t, ch, "q")
-		nextNumber = truncateLogPast(t, running, ch, "q", nextNumber, stoppedIndex)
-		restarted = start(t, three).awaitReady()
-		await(t, "the restarted node to receive a snapshot", func() bool { return restarted.groups.Get(1).AppliedIndex() > stoppedIndex })
-		fetchStats = append(fetchStats, restarted.cluster.FetchStats())
-	}
-	if first, second := fetchStats[0], fetchStats[1]; first.FetchedBytes < deepCount<<10 || second.FetchedBytes < deepCount<<10 ||
-		second.SkippedBytes < deepCount<<10 || second.FetchedBytes > first.FetchedBytes+second.SkippedBytes/2 {
-		t.Errorf("fetch statistics = %+v after the first restart and %+v after the second", first, second)
-	}
-	restarted.leadFirstGroup(running)
-	wantDelivered(t, restarted, "q", nextNumber)
-	wantDelivered(t, restarted, "deep0", deepCount)
-	wantDelivered(t, restarted, "deep1", deepCount)
-	if s := restarted.broker.Shard(1); s.Damaged() != nil {
-		t.Error(s.Damaged())
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := singleNodeConfig(t, "one")
+		cfg.Groups, cfg.BodyMemoryBytes = 1, 1<<20
+		one := start(t, cfg).awaitReady()
+		two := joinConfig(t, "two", one)
+		three := joinConfig(t, "three", one)
+		two.BodyMemoryBytes, three.BodyMemoryBytes = 1<<20, 1<<20
+		running := []*testNode{one, start(t, two)}
+		restarted := start(t, three).awaitReady()
+		await(t, "three voters", func() bool { return len(voters(t, append(running, restarted), 1)) == 3 })
+		const deepCount = 1500 // more than fits in memory
+		var fetchStats []transport.FetchStats
+		nextNumber := 0
+		for range 2 {
+			stoppedIndex := restarted.groups.Get(1).LastIndex()
+			restarted.stop()
+			ch := running[0].channel()
+			publishNumbered(t, ch, fmt.Sprint("deep", len(fetchStats)), deepCount)
+			declare(t, ch, "q")
+			nextNumber = truncateLogPast(t, running, ch, "q", nextNumber, stoppedIndex)
+			restarted = start(t, three).awaitReady()
+			await(t, "the restarted node to receive a snapshot", func() bool { return restarted.groups.Get(1).AppliedIndex() > stoppedIndex })
+			fetchStats = append(fetchStats, restarted.cluster.FetchStats())
+		}
+		if first, second := fetchStats[0], fetchStats[1]; first.FetchedBytes < deepCount<<10 || second.FetchedBytes < deepCount<<10 ||
+			second.SkippedBytes < deepCount<<10 || second.FetchedBytes > first.FetchedBytes+second.SkippedBytes/2 {
+			t.Errorf("fetch statistics = %+v after the first restart and %+v after the second", first, second)
+		}
+		restarted.leadFirstGroup(running)
+		wantDelivered(t, restarted, "q", nextNumber)
+		wantDelivered(t, restarted, "deep0", deepCount)
+		wantDelivered(t, restarted, "deep1", deepCount)
+		if s := restarted.broker.Shard(1); s.Damaged() != nil {
+			t.Error(s.Damaged())
+		}
+	})
 }

@@ -78,7 +78,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 		}},
 		{mq.Moved, nil, func(q string) {
 			publish(t, ch, q, "m")
-			post(t, n.http+"/api/warren/queues/%2F/"+q+"/moves", `{"to":{"queue":"sink"}}`, 200, new(any))
+			n.post("/api/warren/queues/%2F/"+q+"/moves", `{"to":{"queue":"sink"}}`, 200, new(any))
 			await(t, "the move to finish", func() bool { return n.removalsOf(q).Present == 0 })
 		}},
 		{mq.DeadLettered, amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "sink"}, reject},
@@ -103,7 +103,7 @@ func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 // removalsOf returns a queue's removal counters, or nil if the API reports none.
 func (r *testNode) removalsOf(queue string) *removals {
 	var o struct{ Removals *removals }
-	getJSON(r.t, r.http+"/api/queues/%2F/"+queue, &o)
+	r.getJSON("/api/queues/%2F/"+queue, &o)
 	return o.Removals
 }
 
@@ -111,7 +111,7 @@ func (r *testNode) removalsOf(queue string) *removals {
 func sumMetric(t *testing.T, nodes []*testNode, path, series string) (sum uint64) {
 	t.Helper()
 	for _, n := range nodes {
-		_, b := httpCall(t, "GET", n.http+path, "guest")
+		_, b := n.httpCall("GET", path, "guest")
 		if _, rest, ok := strings.Cut(string(b), "\n"+series+" "); ok {
 			var value uint64
 			if _, err := fmt.Sscan(rest, &value); err != nil {
@@ -139,7 +139,7 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 				Removals *removals
 			}
 			var all []listedQueue
-			getJSON(t, n.http+"/api/queues", &all)
+			n.getJSON("/api/queues", &all)
 			return len(all) >= len(queues) && !slices.ContainsFunc(all, func(q listedQueue) bool {
 				return slices.Contains(queues, q.Name) && (!q.Removals.matches(q.Name, 2) || q.Messages != 1)
 			})
@@ -182,6 +182,7 @@ func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 }
 
 func TestRemovalsConsistentAfterFailover(t *testing.T) {
+	t.Parallel() // mostly waiting
 	nodes, _ := startThreeVoters(t, 3)
 	await(t, "the feature level to be raised", func() bool { return nodes[0].broker.View().Level() >= meta.LevelHandovers })
 	queues := removeForEveryReason(t, nodes[0])
@@ -196,17 +197,19 @@ func TestRemovalsConsistentAfterFailover(t *testing.T) {
 // An acknowledged message leaves the count of present messages when the ack arrives, but enters the count of
 // removed messages only when the ack is committed. The reported sum must stay constant in between.
 func TestEnqueuedStableWithAcksInFlight(t *testing.T) {
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	ch := n.channel()
-	const count = 200
-	declareFilledQueue(t, ch, "q", nil, count, 0)
-	deliveries := consumeWithPrefetch(t, ch, "q", 10)
-	for range count {
-		if err := (<-deliveries).Ack(false); err != nil {
-			t.Fatal(err)
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		ch := n.channel()
+		const count = 200
+		declareFilledQueue(t, ch, "q", nil, count, 0)
+		deliveries := consumeWithPrefetch(t, ch, "q", 10)
+		for range count {
+			if err := (<-deliveries).Ack(false); err != nil {
+				t.Fatal(err)
+			}
+			if r := n.removalsOf("q"); r == nil || r.Enqueued != count || r.Present+r.Reasons["acknowledged"] != count {
+				t.Fatalf("removals = %+v, want counters for %d messages", r, count)
+			}
 		}
-		if r := n.removalsOf("q"); r == nil || r.Enqueued != count || r.Present+r.Reasons["acknowledged"] != count {
-			t.Fatalf("removals = %+v, want counters for %d messages", r, count)
-		}
-	}
+	})
 }

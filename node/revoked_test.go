@@ -20,7 +20,7 @@ import (
 // sendHTTP makes an HTTP request, to which prepare adds the credentials.
 func (r *testNode) sendHTTP(method, path, body string, prepare func(*http.Request)) (*http.Response, string) {
 	r.t.Helper()
-	got := client.API{URL: r.http, Prepare: func(req *http.Request) {
+	got := client.API{URL: r.http, Web: r.api("").Web, Prepare: func(req *http.Request) {
 		req.Header.Set("Content-Type", "application/json")
 		prepare(req)
 	}}.Do(r.t, method, path, body)
@@ -39,79 +39,81 @@ func startTwoVoters(t *testing.T, firstConfig Config) (one, two *testNode) {
 }
 
 func TestUserDeletedAfterSnapshotCannotLogIn(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
-	user := meta.UserPut{Name: "gone", PasswordHash: meta.HashPassword([4]byte{1}, "gone"), Tags: []string{"administrator"}}
-	if _, err := one.metadata.Administer(t.Context(), user); err != nil {
-		t.Fatal(err)
-	}
-	const form = `{"username": "gone", "password": "gone"}`
-	session, _ := one.sendHTTP("POST", "/api/warren/session", form, noCredentials)
-	byCookie := func(r *http.Request) { r.AddCookie(session.Cookies()[0]) }
-	byPassword := func(r *http.Request) { r.SetBasicAuth("gone", "gone") }
-	one.takeSnapshot(groups.Metadata)
-	if _, err := one.metadata.Administer(t.Context(), meta.UserDelete{Name: "gone"}); err != nil {
-		t.Fatal(err)
-	}
-	oneConfig, twoConfig := one.restartConfig(), two.restartConfig()
-	two.stop()
-	one.stop()
-
-	one = start(t, oneConfig)
-	await(t, "the metadata snapshot to be restored", func() bool { return one.broker.View().User("gone") != nil })
-	requests := []struct {
-		name, method, path, body string
-		prepare                  func(*http.Request)
-	}{
-		{"password", "GET", "/api/definitions", "", byPassword},
-		{"cookie", "GET", "/api/whoami", "", byCookie},
-		{"form", "POST", "/api/warren/session", form, noCredentials},
-		{"command", "POST", api.ControlPath, `{"verb": "list_users"}`, byPassword},
-	}
-	for _, r := range requests {
-		if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 503 || !strings.Contains(body, "majority") {
-			t.Errorf("%s without a majority: %d %.200s, want 503 and the reason", r.name, resp.StatusCode, body)
-		}
-	}
-	if code := httpStatus(one.http + "/healthz"); code != 200 {
-		t.Errorf("/healthz: %d", code)
-	}
-	listUsersLocally := func() (code int, reply struct{ Rows, Stale any }) {
-		resp, body := one.sendHTTP("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.controlSecret) })
-		if err := json.Unmarshal([]byte(body), &reply); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
+		user := meta.UserPut{Name: "gone", PasswordHash: meta.HashPassword([4]byte{1}, "gone"), Tags: []string{"administrator"}}
+		if _, err := one.metadata.Administer(t.Context(), user); err != nil {
 			t.Fatal(err)
 		}
-		return resp.StatusCode, reply
-	}
-	if code, reply := listUsersLocally(); code != 200 || reply.Rows == nil || reply.Stale != true {
-		t.Errorf("a local command without a majority: %d %+v, want rows that are marked as stale", code, reply)
-	}
-
-	start(t, twoConfig)
-	one.awaitReady()
-	for _, r := range requests {
-		if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 401 {
-			t.Errorf("%s with a majority: %d %.200s, want 401", r.name, resp.StatusCode, body)
+		const form = `{"username": "gone", "password": "gone"}`
+		session, _ := one.sendHTTP("POST", "/api/warren/session", form, noCredentials)
+		byCookie := func(r *http.Request) { r.AddCookie(session.Cookies()[0]) }
+		byPassword := func(r *http.Request) { r.SetBasicAuth("gone", "gone") }
+		one.takeSnapshot(groups.Metadata)
+		if _, err := one.metadata.Administer(t.Context(), meta.UserDelete{Name: "gone"}); err != nil {
+			t.Fatal(err)
 		}
-	}
-	await(t, "a local command to find the metadata current", func() bool { _, reply := listUsersLocally(); return reply.Stale == nil })
+		oneConfig, twoConfig := one.restartConfig(), two.restartConfig()
+		two.stop()
+		one.stop()
+
+		one = start(t, oneConfig)
+		await(t, "the metadata snapshot to be restored", func() bool { return one.broker.View().User("gone") != nil })
+		requests := []struct {
+			name, method, path, body string
+			prepare                  func(*http.Request)
+		}{
+			{"password", "GET", "/api/definitions", "", byPassword},
+			{"cookie", "GET", "/api/whoami", "", byCookie},
+			{"form", "POST", "/api/warren/session", form, noCredentials},
+			{"command", "POST", api.ControlPath, `{"verb": "list_users"}`, byPassword},
+		}
+		for _, r := range requests {
+			if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 503 || !strings.Contains(body, "majority") {
+				t.Errorf("%s without a majority: %d %.200s, want 503 and the reason", r.name, resp.StatusCode, body)
+			}
+		}
+		if code, _ := one.httpCall("GET", "/healthz", ""); code != 200 {
+			t.Errorf("/healthz: %d", code)
+		}
+		listUsersLocally := func() (code int, reply struct{ Rows, Stale any }) {
+			resp, body := one.sendHTTP("POST", api.ControlPath, `{"verb": "list_users"}`, func(r *http.Request) { r.Header.Set("Authorization", "Bearer "+one.controlSecret) })
+			if err := json.Unmarshal([]byte(body), &reply); err != nil {
+				t.Fatal(err)
+			}
+			return resp.StatusCode, reply
+		}
+		if code, reply := listUsersLocally(); code != 200 || reply.Rows == nil || reply.Stale != true {
+			t.Errorf("a local command without a majority: %d %+v, want rows that are marked as stale", code, reply)
+		}
+
+		start(t, twoConfig)
+		one.awaitReady()
+		for _, r := range requests {
+			if resp, body := one.sendHTTP(r.method, r.path, r.body, r.prepare); resp.StatusCode != 401 {
+				t.Errorf("%s with a majority: %d %.200s, want 401", r.name, resp.StatusCode, body)
+			}
+		}
+		await(t, "a local command to find the metadata current", func() bool { _, reply := listUsersLocally(); return reply.Stale == nil })
+	})
 }
 
 func TestLoginWithoutMajorityReportsReason(t *testing.T) {
-	t.Parallel() // mostly waiting
-	one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
-	two.stop()
-	await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })
-	await(t, "the lease to end", func() bool { _, valid := one.broker.Metadata().Lease.Check(); return !valid })
-	dialedAt := time.Now()
-	c, err := amqp091.Dial("amqp://guest:guest@" + one.amqp)
-	if err == nil {
-		c.Close()
-		t.Fatal("the login succeeded without a majority")
-	}
-	if amqpErr := (*amqp091.Error)(nil); !errors.As(err, &amqpErr) || amqpErr.Code != 541 || !strings.Contains(amqpErr.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
-		t.Errorf("got %v after %v, want a 541 about the missing majority within 8s", err, time.Since(dialedAt))
-	}
+	runSimulated(t, func(t *testing.T) {
+		one, two := startTwoVoters(t, singleNodeConfig(t, "one"))
+		two.stop()
+		await(t, "the metadata to have no leader", func() bool { return !one.broker.Metadata().Leads() })
+		await(t, "the lease to end", func() bool { _, valid := one.broker.Metadata().Lease.Check(); return !valid })
+		dialedAt := time.Now()
+		c, err := one.tryDial("guest:guest")
+		if err == nil {
+			c.Close()
+			t.Fatal("the login succeeded without a majority")
+		}
+		if amqpErr := (*amqp091.Error)(nil); !errors.As(err, &amqpErr) || amqpErr.Code != 541 || !strings.Contains(amqpErr.Reason, "majority") || time.Since(dialedAt) > 8*time.Second {
+			t.Errorf("got %v after %v, want a 541 about the missing majority within 8s", err, time.Since(dialedAt))
+		}
+	})
 }
 
 func TestLoginCacheSkipsInternalUsers(t *testing.T) {
@@ -119,13 +121,13 @@ func TestLoginCacheSkipsInternalUsers(t *testing.T) {
 	cfg.AuthBackends = []settings.AuthStep{{Authn: settings.AuthCache}}
 	cfg.CachedLogins = settings.CachedLogins{Backend: settings.AuthStep{Authn: settings.AuthInternal}, TTL: time.Hour}
 	n := start(t, cfg).awaitReady()
-	if code, body := httpCall(t, "GET", n.http+"/api/whoami", "guest"); code != 200 {
+	if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 200 {
 		t.Fatal(code, string(body))
 	}
 	if _, err := n.metadata.Administer(t.Context(), meta.UserDelete{Name: "guest"}); err != nil {
 		t.Fatal(err)
 	}
-	if code, body := httpCall(t, "GET", n.http+"/api/whoami", "guest"); code != 401 {
+	if code, body := n.httpCall("GET", "/api/whoami", "guest"); code != 401 {
 		t.Errorf("the deleted user got %d %s, want 401", code, body)
 	}
 }

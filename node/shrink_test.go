@@ -52,85 +52,89 @@ func startThreeWithLaggingNode(t *testing.T) (nodes []*testNode, laggingID *atom
 }
 
 func TestShrinkWaitsForOthersToCatchUp(t *testing.T) {
-	t.Parallel() // mostly waiting
-	nodes, laggingID := startThreeWithLaggingNode(t)
-	leader, leavingNode := nodes[0], nodes[2]
-	laggingID.Store(nodes[1].cluster.ID())
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if err := leader.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
-		t.Errorf("Shrink() while a remaining node lags = %v, want an error that it has not caught up", err)
-	}
-	if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leavingNode.cluster.ID())) {
-		t.Error("the node's replica was not reassigned")
-	}
-	if !slices.Contains(voters(t, nodes, 1), leavingNode.cluster.ID()) {
-		t.Fatal("the node lost its vote while one of the others is behind")
-	}
-	laggingID.Store("")
-	if err := leader.members.Shrink(t.Context(), leavingNode.cfg.Name); err != nil {
-		t.Error(err)
-	}
-	if slices.Contains(voters(t, nodes[:2], groups.Metadata), leavingNode.cluster.ID()) {
-		t.Error("the command has ended, but the node still votes on the metadata")
-	}
-	<-leavingNode.runErr // it was removed
-	close(leavingNode.runErr)
+	runSimulated(t, func(t *testing.T) {
+		nodes, laggingID := startThreeWithLaggingNode(t)
+		leader, leavingNode := nodes[0], nodes[2]
+		laggingID.Store(nodes[1].cluster.ID())
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		if err := leader.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "1 of the 2 other nodes have caught up") {
+			t.Errorf("Shrink() while a remaining node lags = %v, want an error that it has not caught up", err)
+		}
+		if rec := leader.broker.View().Group(1); slices.Contains(rec.Replicas, mq.NodeID(leavingNode.cluster.ID())) {
+			t.Error("the node's replica was not reassigned")
+		}
+		if !slices.Contains(voters(t, nodes, 1), leavingNode.cluster.ID()) {
+			t.Fatal("the node lost its vote while one of the others is behind")
+		}
+		laggingID.Store("")
+		if err := leader.members.Shrink(t.Context(), leavingNode.cfg.Name); err != nil {
+			t.Error(err)
+		}
+		if slices.Contains(voters(t, nodes[:2], groups.Metadata), leavingNode.cluster.ID()) {
+			t.Error("the command has ended, but the node still votes on the metadata")
+		}
+		<-leavingNode.runErr // it was removed
+		close(leavingNode.runErr)
+	})
 }
 
 // The metadata records a removal before the metadata group removes the voter. Until then, the others may need
 // its vote.
 func TestForgottenNodeNotExpelledWhileVoter(t *testing.T) {
-	t.Parallel() // mostly waiting
-	nodes, laggingID := startThreeWithLaggingNode(t)
-	ch := nodes[0].channel()
-	for i := range 2 * groups.CatchUpEntries {
-		declare(t, ch, fmt.Sprint("q", i))
-	}
-	remainingNode, leavingNode := nodes[0], nodes[2]
-	laggingID.Store(allNodes) // so that no leader removes the voter
-	if err := remainingNode.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leavingNode.cluster.ID())); err != nil {
-		t.Fatal(err)
-	}
-	if expelled, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leavingNode.cluster, remainingNode.cluster.ID(), struct{}{}); expelled || err != nil {
-		t.Errorf("expelled = %v, %v; want false", expelled, err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	if err := remainingNode.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
-		t.Errorf("second Shrink() = %v, want the advice to keep the node running", err)
-	}
-	laggingID.Store("")
-	if err := <-leavingNode.runErr; !errors.Is(err, membership.ErrExpelled) {
-		t.Errorf("the node exited with %v, want ErrExpelled", err)
-	}
-	close(leavingNode.runErr)
+	runSimulated(t, func(t *testing.T) {
+		nodes, laggingID := startThreeWithLaggingNode(t)
+		ch := nodes[0].channel()
+		for i := range 2 * groups.CatchUpEntries {
+			declare(t, ch, fmt.Sprint("q", i))
+		}
+		remainingNode, leavingNode := nodes[0], nodes[2]
+		laggingID.Store(allNodes) // so that no leader removes the voter
+		if err := remainingNode.broker.Operator().ForgetNode(t.Context(), mq.NodeID(leavingNode.cluster.ID())); err != nil {
+			t.Fatal(err)
+		}
+		if expelled, err := peers.Call[struct{}, bool](peers.Expelled).Send(t.Context(), leavingNode.cluster, remainingNode.cluster.ID(), struct{}{}); expelled || err != nil {
+			t.Errorf("expelled = %v, %v; want false", expelled, err)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if err := remainingNode.members.Shrink(ctx, leavingNode.cfg.Name); err == nil || !strings.Contains(err.Error(), "keep it running") {
+			t.Errorf("second Shrink() = %v, want the advice to keep the node running", err)
+		}
+		laggingID.Store("")
+		if err := <-leavingNode.runErr; !errors.Is(err, membership.ErrExpelled) {
+			t.Errorf("the node exited with %v, want ErrExpelled", err)
+		}
+		close(leavingNode.runErr)
+	})
 }
 
 // A leaving node can lose its vote at any time. Each of the other two nodes is then needed for a majority.
 func TestCriticalIgnoresLeavingNode(t *testing.T) {
-	t.Parallel() // mostly waiting
-	nodes := startThreeWithFailingLogFS(t)
-	await(t, "the first node to be non-critical", func() bool { return len(nodes[0].criticalGroups()) == 0 })
-	if err := nodes[0].groups.Propose(t.Context(), meta.BeginLeave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
-		t.Fatal(err)
-	}
-	if got := nodes[0].criticalGroups(); !slices.Equal(got, []uint64{0, 1}) {
-		t.Errorf("critical for the groups %v, want both", got)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes := startThreeWithFailingLogFS(t)
+		await(t, "the first node to be non-critical", func() bool { return len(nodes[0].criticalGroups()) == 0 })
+		if err := nodes[0].groups.Propose(t.Context(), meta.BeginLeave(mq.NodeID(nodes[2].cluster.ID()))...); err != nil {
+			t.Fatal(err)
+		}
+		if got := nodes[0].criticalGroups(); !slices.Equal(got, []uint64{0, 1}) {
+			t.Errorf("critical for the groups %v, want both", got)
+		}
+	})
 }
 
 func TestShrinkSucceedsIfAnotherCommandRemovesTheNode(t *testing.T) {
-	t.Parallel() // mostly waiting
-	nodes, laggingID := startThreeWithLaggingNode(t)
-	leader, leavingNode := nodes[0], nodes[2]
-	laggingID.Store(nodes[1].cluster.ID()) // so that Shrink waits
-	shrinkErr := make(chan error, 1)
-	go func() { shrinkErr <- leader.members.Shrink(t.Context(), leavingNode.cfg.Name) }()
-	await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leavingNode.cluster.ID())) })
-	leavingNode.stop()
-	await(t, "the leaving node to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leavingNode.cfg.Name) == nil })
-	if err := <-shrinkErr; err != nil {
-		t.Error(err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		nodes, laggingID := startThreeWithLaggingNode(t)
+		leader, leavingNode := nodes[0], nodes[2]
+		laggingID.Store(nodes[1].cluster.ID()) // so that Shrink waits
+		shrinkErr := make(chan error, 1)
+		go func() { shrinkErr <- leader.members.Shrink(t.Context(), leavingNode.cfg.Name) }()
+		await(t, "the node to be leaving", func() bool { return leader.broker.View().IsLeaving(mq.NodeID(leavingNode.cluster.ID())) })
+		leavingNode.stop()
+		await(t, "the leaving node to be forgotten", func() bool { return leader.members.ForgetNode(t.Context(), leavingNode.cfg.Name) == nil })
+		if err := <-shrinkErr; err != nil {
+			t.Error(err)
+		}
+	})
 }

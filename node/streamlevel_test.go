@@ -42,25 +42,27 @@ func TestNewClusterImportsStreamsBeforeAdmittingClients(t *testing.T) {
 }
 
 func TestSkippedStreamsImportedAtNextStart(t *testing.T) {
-	t.Parallel()
-	cfg := configStuckAtLevel(t, meta.LevelStreams-1)
-	n := start(t, cfg)
-	await(t, "startup to finish", n.serving.Load)
-	n.propose(meta.NodeRemove{ID: "silent"})
-	await(t, "the feature level that supports streams", func() bool { return n.broker.View().Level() >= meta.LevelStreams })
-	n.stop()
-	if q := start(t, cfg).awaitReady().broker.View().Queue("/", "s"); q == nil || !q.IsStream() {
-		t.Errorf("got %+v, want a stream", q)
-	}
+	runSimulated(t, func(t *testing.T) {
+		cfg := configStuckAtLevel(t, meta.LevelStreams-1)
+		n := start(t, cfg)
+		await(t, "startup to finish", n.serving.Load)
+		n.propose(meta.NodeRemove{ID: "silent"})
+		await(t, "the feature level that supports streams", func() bool { return n.broker.View().Level() >= meta.LevelStreams })
+		n.stop()
+		if q := start(t, cfg).awaitReady().broker.View().Queue("/", "s"); q == nil || !q.IsStream() {
+			t.Errorf("got %+v, want a stream", q)
+		}
+	})
 }
 
 // A follower of a new cluster can admit clients before the leader's next round raises the level.
 func TestFirstStreamWaitsForFeatureLevel(t *testing.T) {
-	t.Parallel()
-	n := start(t, singleNodeConfig(t, "one")).awaitReady()
-	ch := n.channel()
-	n.propose(meta.SettingDelete{Name: meta.LevelSetting})
-	if _, err := ch.QueueDeclare("s", true, false, false, false, amqp091.Table{"x-queue-type": "stream"}); err != nil {
-		t.Error(err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		n := start(t, singleNodeConfig(t, "one")).awaitReady()
+		ch := n.channel()
+		n.propose(meta.SettingDelete{Name: meta.LevelSetting})
+		if _, err := ch.QueueDeclare("s", true, false, false, false, amqp091.Table{"x-queue-type": "stream"}); err != nil {
+			t.Error(err)
+		}
+	})
 }

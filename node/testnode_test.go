@@ -2,8 +2,11 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
+	"net"
+	"net/http"
 	"runtime"
 	"sync"
 	"testing"
@@ -11,10 +14,13 @@ import (
 
 	amqp091 "github.com/rabbitmq/amqp091-go"
 
+	"warren/cluster/port"
+	"warren/internal/simtime"
 	"warren/internal/testwait"
 	"warren/management/api"
 	"warren/node/listener"
 	"warren/test/harness/client"
+	"warren/test/sim/network"
 )
 
 // waitTimeout is how long a test waits for any condition.
@@ -23,6 +29,15 @@ const waitTimeout = time.Minute
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	testwait.Poller{Interval: 10 * time.Millisecond, Timeout: waitTimeout}.For(t, what, ok)
+}
+
+// runSimulated runs a test in simulated time, on an in-memory network. The data directories are real.
+func runSimulated(t *testing.T, f func(t *testing.T)) {
+	t.Helper()
+	simtime.Test(t, func(t *testing.T) {
+		t.Cleanup(func() { time.Sleep(waitTimeout) }) // let the calls of stopped nodes time out
+		f(t)
+	})
 }
 
 // logBuffer collects log output. It is safe for concurrent use.
@@ -58,11 +73,15 @@ func newLog(t *testing.T) *slog.Logger {
 }
 
 // singleNodeConfig returns the configuration of a node with ephemeral ports and an empty data directory.
+// In simulated time, the node gets an in-memory network of its own.
 func singleNodeConfig(t *testing.T, name string) Config {
 	c := Default()
 	c.DataDir, c.Name = t.TempDir(), name
 	c.AMQPListen, c.HTTPListen, c.ClusterListen = "127.0.0.1:0", "127.0.0.1:0", "127.0.0.1:0"
 	c.MetricsListen = ""
+	if simtime.Active() {
+		c.Network = network.New(1).Host(1)
+	}
 	return c
 }
 
@@ -165,7 +184,23 @@ func (r *testNode) dial(name string) *amqp091.Connection {
 	r.t.Helper()
 	p := amqp091.NewConnectionProperties()
 	p.SetClientConnectionName(name)
-	return client.ConnectConfig(r.t, "amqp://guest:guest@"+r.amqp, amqp091.Config{Properties: p})
+	return client.ConnectConfig(r.t, "amqp://guest:guest@"+r.amqp, amqp091.Config{Properties: p, Dial: r.dialTCP})
+}
+
+// tryDial opens an AMQP connection with credentials of the form user:password.
+func (r *testNode) tryDial(credentials string) (*amqp091.Connection, error) {
+	return amqp091.DialConfig("amqp://"+credentials+"@"+r.amqp, amqp091.Config{Dial: r.dialTCP})
+}
+
+// dialTCP connects to an address in the node's network.
+func (r *testNode) dialTCP(_, address string) (net.Conn, error) {
+	return cmp.Or[port.Network](r.cfg.Network, port.System{}).Dial(context.Background(), address)
+}
+
+// api returns a client of the node's HTTP port, for a user whose password is its name.
+func (r *testNode) api(user string) client.API {
+	dial := func(_ context.Context, network, address string) (net.Conn, error) { return r.dialTCP(network, address) }
+	return client.API{URL: r.http, User: user, Password: user, Web: &http.Client{Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}}
 }
 
 func (r *testNode) channel() *amqp091.Channel {

@@ -101,6 +101,7 @@ func (s *tlsNode) dial(auth amqp091.Authentication, conf *tls.Config) (*amqp091.
 }
 
 func TestAMQPCertificateLogin(t *testing.T) {
+	t.Parallel() // mostly waiting
 	s := startTLSNode(t)
 	if _, err := s.dial(&amqp091.ExternalAuth{}, s.clientConfig(s.ann)); err == nil {
 		t.Fatal("login succeeded with the certificate of an unknown user")
