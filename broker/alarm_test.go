@@ -85,17 +85,19 @@ func TestAlarmDoesNotBlockConsumers(t *testing.T) {
 }
 
 func TestBlockedPublishResumesAfterLeaderChange(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	h.nodes[0].SetAlarm("low on disk")
-	h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
-	blockReason, done := s.publishAsync(t.Context(), "q")
-	<-blockReason
-	h.setLeader(1, h.nodes[2])
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		h.nodes[0].SetAlarm("low on disk")
+		h.nodes[1].awaitAlarm(t, h.nodes[0], "low on disk")
+		blockReason, done := s.publishAsync(t.Context(), "q")
+		<-blockReason
+		h.setLeader(1, h.nodes[2])
+		if err := <-done; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestAlarmClearedOnDisconnectAndResent(t *testing.T) {

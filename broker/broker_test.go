@@ -94,36 +94,38 @@ func TestRequeueKeepsPosition(t *testing.T) {
 }
 
 func TestLeaderChangeCausesNoDuplicates(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
-	pub.mustDeclare(t, durableQueue)
-	in, acks := newInbox(), newConfirms()
-	con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, in)
-	settled := 0
-	for i := range 300 {
-		pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
-		if i%25 == 24 {
-			h.setLeader(1, h.nodes[i/25%3])
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		pub, con := h.nodes[1].open(t), h.nodes[2].open(t)
+		pub.mustDeclare(t, durableQueue)
+		in, acks := newInbox(), newConfirms()
+		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 5}, in)
+		settled := 0
+		for i := range 300 {
+			pub.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i+1))
+			if i%25 == 24 {
+				h.setLeader(1, h.nodes[i/25%3])
+			}
+			if ds := in.all(); len(ds) > settled {
+				con.settle(t, mq.Ack, ds[settled])
+				settled++
+			}
 		}
-		if ds := in.all(); len(ds) > settled {
-			con.settle(t, mq.Ack, ds[settled])
-			settled++
+		testwait.For(t, "all confirms", func() bool { return acks.count() == 300 })
+		testwait.For(t, "all deliveries", func() bool {
+			if ds := in.all(); len(ds) > settled {
+				con.settle(t, mq.Ack, ds[settled])
+				settled++
+			}
+			return settled == 300
+		})
+		for i, d := range in.all() {
+			// Redelivered may be set: the new leader knows only the old leader's high-water mark.
+			if string(d.Content.Body()) != strconv.Itoa(i) {
+				t.Fatalf("delivery %d is %q", i, d.Content.Body())
+			}
 		}
-	}
-	testwait.For(t, "all confirms", func() bool { return acks.count() == 300 })
-	testwait.For(t, "all deliveries", func() bool {
-		if ds := in.all(); len(ds) > settled {
-			con.settle(t, mq.Ack, ds[settled])
-			settled++
-		}
-		return settled == 300
 	})
-	for i, d := range in.all() {
-		// Redelivered may be set: the new leader knows only the old leader's high-water mark.
-		if string(d.Content.Body()) != strconv.Itoa(i) {
-			t.Fatalf("delivery %d is %q", i, d.Content.Body())
-		}
-	}
 }
 
 func TestNewMessageAfterLeaderChangeNotRedelivered(t *testing.T) {

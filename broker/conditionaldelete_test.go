@@ -113,31 +113,33 @@ func TestRequestsDuringConditionalDeleteSeeDeletion(t *testing.T) {
 }
 
 func TestPublishDuringFailedConditionalDeleteIsKept(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s, other := h.nodes[1].open(t), h.nodes[2].open(t)
-	s.mustDeclare(t, durableQueue)
-	m := h.stallMetadata()
-	m.failing = true
-	done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
-	<-m.reached
-	acks, in := newConfirms(), newInbox()
-	other.mustPublish(t, "q", "m", acks, 1)
-	consumeDone := make(chan error, 1)
-	go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); consumeDone <- err }()
-	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
-	wantCode(t, <-done, mq.InternalError, "timed out waiting")
-	if err := <-consumeDone; err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "confirm and delivery", func() bool { return acks.outcome(1) == mq.Confirmed && len(in.all()) == 1 })
-	if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
-		t.Errorf("%d queues and %d batches are blocked, want none", st.Blocked, st.BlockedBatches)
-	}
-	m.mu.Lock()
-	m.failing = false
-	m.mu.Unlock()
-	m.release()
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s, other := h.nodes[1].open(t), h.nodes[2].open(t)
+		s.mustDeclare(t, durableQueue)
+		m := h.stallMetadata()
+		m.failing = true
+		done := deleteAsync(t, s, mq.QueueDelete{Name: "q", IfEmpty: true})
+		<-m.reached
+		acks, in := newConfirms(), newInbox()
+		other.mustPublish(t, "q", "m", acks, 1)
+		consumeDone := make(chan error, 1)
+		go func() { _, err := other.Consume(t.Context(), mq.ConsumeSpec{Queue: "q"}, in); consumeDone <- err }()
+		shard := h.nodes[0].Shard(1)
+		testwait.For(t, "the message to wait", func() bool { return shard.Status(0).BlockedBatches == 1 })
+		wantCode(t, <-done, mq.InternalError, "timed out waiting")
+		if err := <-consumeDone; err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "confirm and delivery", func() bool { return acks.outcome(1) == mq.Confirmed && len(in.all()) == 1 })
+		if st := shard.Status(0); st.Blocked+st.BlockedBatches > 0 {
+			t.Errorf("%d queues and %d batches are blocked, want none", st.Blocked, st.BlockedBatches)
+		}
+		m.mu.Lock()
+		m.failing = false
+		m.mu.Unlock()
+		m.release()
+	})
 }
 
 func TestIfEmptyCountsUncommittedMessage(t *testing.T) {

@@ -78,20 +78,22 @@ func TestConsumerTimeoutRedelivers(t *testing.T) {
 
 // A delivery with a long timeout must not delay the check of a later one with a short timeout.
 func TestShortTimeoutAlongsideLongTimeout(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, durableQueue)
-	longTimeoutInbox, shortTimeoutInbox := newRecallInbox(), newRecallInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, longTimeoutInbox)
-	s.publishTo(t, "", "q", "kept", -1)
-	testwait.For(t, "the first delivery", func() bool { return len(longTimeoutInbox.all()) == 1 })
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, shortTimeoutInbox)
-	s.publishTo(t, "", "q", "overdue", -1)
-	testwait.For(t, "the first recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 1 })
-	testwait.For(t, "the second recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 2 })
-	if len(longTimeoutInbox.recalled()) != 0 {
-		t.Error("recalled from a consumer with a long timeout")
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, durableQueue)
+		longTimeoutInbox, shortTimeoutInbox := newRecallInbox(), newRecallInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(3600_000))}, longTimeoutInbox)
+		s.publishTo(t, "", "q", "kept", -1)
+		testwait.For(t, "the first delivery", func() bool { return len(longTimeoutInbox.all()) == 1 })
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1, Args: args("x-consumer-timeout", int32(200))}, shortTimeoutInbox)
+		s.publishTo(t, "", "q", "overdue", -1)
+		testwait.For(t, "the first recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 1 })
+		testwait.For(t, "the second recall", func() bool { return len(shortTimeoutInbox.recalled()) >= 2 })
+		if len(longTimeoutInbox.recalled()) != 0 {
+			t.Error("recalled from a consumer with a long timeout")
+		}
+	})
 }
 
 func TestSettledDeliveryNotRecalled(t *testing.T) {

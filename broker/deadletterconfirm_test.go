@@ -37,91 +37,97 @@ func (s *client) publishAndReject(t *testing.T, n int) {
 }
 
 func TestDeadLetterWaitsForCapacity(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	s := setUpLimitedDeadLettering(t, h, 2)
-	s.publishAndReject(t, 5)
-	testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 5 })
-	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	testwait.For(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
-	if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
-		t.Fatalf("stat = %+v, want 3 unacked and none ready", st)
-	}
-	// The source queue keeps delivering.
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
-	s.publishTo(t, "", "q", "next", -1)
-	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
-	// A routed dead letter no longer depends on the binding.
-	if _, err := s.Change(t.Context(), mq.QueueUnbind{Queue: "dead", Exchange: "amq.fanout"}); err != nil {
-		t.Fatal(err)
-	}
-	got := map[string]bool{}
-	testwait.For(t, "every dead letter", func() bool {
-		if d, ok, err := s.Get(t.Context(), "dead", true); err == nil && ok {
-			got[string(d.Content.Body())] = true
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		s := setUpLimitedDeadLettering(t, h, 2)
+		s.publishAndReject(t, 5)
+		testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 5 })
+		shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
+		testwait.For(t, "a second refusal", func() bool { return h.nodes[1].Shard(2).Stats().Refused >= 6 })
+		if st := shard.Stat(q); st.Unacked != 3 || st.Ready != 0 {
+			t.Fatalf("stat = %+v, want 3 unacked and none ready", st)
 		}
-		return len(got) == 5
+		// The source queue keeps delivering.
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", NoAck: true}, in)
+		s.publishTo(t, "", "q", "next", -1)
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
+		// A routed dead letter no longer depends on the binding.
+		if _, err := s.Change(t.Context(), mq.QueueUnbind{Queue: "dead", Exchange: "amq.fanout"}); err != nil {
+			t.Fatal(err)
+		}
+		got := map[string]bool{}
+		testwait.For(t, "every dead letter", func() bool {
+			if d, ok, err := s.Get(t.Context(), "dead", true); err == nil && ok {
+				got[string(d.Content.Body())] = true
+			}
+			return len(got) == 5
+		})
+		testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
+		if n := s.readyCount(t, "copy"); n != 5 {
+			t.Errorf("the unlimited queue has %d dead letters, want 5", n)
+		}
 	})
-	testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{Consumers: 1} })
-	if n := s.readyCount(t, "copy"); n != 5 {
-		t.Errorf("the unlimited queue has %d dead letters, want 5", n)
-	}
 }
 
 // Deduplication still applies to a routed dead letter after the queue is unbound.
 func TestPendingDeadLetterToDedupQueueSurvivesUnbind(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	s := setUpLimitedDeadLettering(t, h, 1)
-	s.mustChange(t, mq.QueueDeclare{Name: "filter", Durable: true, Args: args(arguments.DedupExchange, true, "x-max-length", int32(1), "x-overflow", "reject-publish")},
-		mq.QueueBind{Queue: "filter", Exchange: "amq.fanout"})
-	s.publishAndReject(t, 2)
-	testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 2 })
-	s.mustChange(t, mq.QueueUnbind{Queue: "filter", Exchange: "amq.fanout"})
-	for _, q := range []string{"dead", "filter"} {
-		got := map[string]bool{}
-		testwait.For(t, "every dead letter", func() bool {
-			if d, ok, err := s.Get(t.Context(), q, true); err == nil && ok {
-				got[string(d.Content.Body())] = true
-			}
-			return len(got) == 2
-		})
-	}
-	shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{} })
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		s := setUpLimitedDeadLettering(t, h, 1)
+		s.mustChange(t, mq.QueueDeclare{Name: "filter", Durable: true, Args: args(arguments.DedupExchange, true, "x-max-length", int32(1), "x-overflow", "reject-publish")},
+			mq.QueueBind{Queue: "filter", Exchange: "amq.fanout"})
+		s.publishAndReject(t, 2)
+		testwait.For(t, "the copies", func() bool { return s.readyCount(t, "copy") == 2 })
+		s.mustChange(t, mq.QueueUnbind{Queue: "filter", Exchange: "amq.fanout"})
+		for _, q := range []string{"dead", "filter"} {
+			got := map[string]bool{}
+			testwait.For(t, "every dead letter", func() bool {
+				if d, ok, err := s.Get(t.Context(), q, true); err == nil && ok {
+					got[string(d.Content.Body())] = true
+				}
+				return len(got) == 2
+			})
+		}
+		shard, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
+		testwait.For(t, "the originals to be removed", func() bool { return shard.Stat(q) == peer.QueueStat{} })
+	})
 }
 
 func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	s := setUpLimitedDeadLettering(t, h, 0)
-	const n = handover.RefusedMax + 100
-	acks := newConfirms()
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	settled := 0
-	reject := func() {
-		ds := in.all()
-		if settled < len(ds) {
-			s.settle(t, mq.Discard, ds[settled:]...)
-			s.Drained(ds[0].Consumer, len(ds)-settled, 0)
-			settled = len(ds)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		s := setUpLimitedDeadLettering(t, h, 0)
+		const n = handover.RefusedMax + 100
+		acks := newConfirms()
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		settled := 0
+		reject := func() {
+			ds := in.all()
+			if settled < len(ds) {
+				s.settle(t, mq.Discard, ds[settled:]...)
+				s.Drained(ds[0].Consumer, len(ds)-settled, 0)
+				settled = len(ds)
+			}
 		}
-	}
-	for i := range n {
-		s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
-		reject()
-	}
-	testwait.For(t, "every copy once", func() bool { reject(); return s.readyCount(t, "copy") == n })
-	replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
-	testwait.For(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
-	if st := replica.Stats(); st.DeadLettered != 0 {
-		t.Errorf("DeadLettered = %d, want 0", st.DeadLettered)
-	}
-	if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "dead"}); err != nil {
-		t.Fatal(err)
-	}
-	// Every destination that still exists has the dead letters, so the originals are removed.
-	testwait.For(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
-	if got := s.readyCount(t, "copy"); got != n {
-		t.Errorf("%d copies, want %d", got, n)
-	}
+		for i := range n {
+			s.mustPublish(t, "q", strconv.Itoa(i), acks, uint64(i))
+			reject()
+		}
+		testwait.For(t, "every copy once", func() bool { reject(); return s.readyCount(t, "copy") == n })
+		replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
+		testwait.For(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
+		if st := replica.Stats(); st.DeadLettered != 0 {
+			t.Errorf("DeadLettered = %d, want 0", st.DeadLettered)
+		}
+		if _, err := s.Change(t.Context(), mq.QueueDelete{Name: "dead"}); err != nil {
+			t.Fatal(err)
+		}
+		// Every destination that still exists has the dead letters, so the originals are removed.
+		testwait.For(t, "the originals to be removed", func() bool { return replica.Stat(q) == peer.QueueStat{Consumers: 1} })
+		if got := s.readyCount(t, "copy"); got != n {
+			t.Errorf("%d copies, want %d", got, n)
+		}
+	})
 }

@@ -37,21 +37,23 @@ func TestDeadLetterNotDeduplicatedAgainstItself(t *testing.T) {
 }
 
 func TestDeadLetterRefusedByDLXQueueForwardedOnce(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s := h.nodes[0].open(t)
-	s.mustChange(t,
-		mq.QueueDeclare{Name: "u", Durable: true},
-		mq.QueueDeclare{Name: "t", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "u")},
-		mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "t")})
-	s.publishTo(t, "", "t", "fills it", -1)
-	s.publishTo(t, "", "q", "m", -1)
-	s.settle(t, mq.Discard, s.mustGet(t, "q"))
-	testwait.For(t, "the second dead letter", func() bool { return s.readyCount(t, "u") == 1 })
-	s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
-	h.awaitEmpty(t, "q")
-	if u, tt := s.readyCount(t, "u"), s.readyCount(t, "t"); u != 1 || tt != 0 {
-		t.Errorf("queue u has %d messages and queue t has %d, want 1 and 0", u, tt)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		s.mustChange(t,
+			mq.QueueDeclare{Name: "u", Durable: true},
+			mq.QueueDeclare{Name: "t", Durable: true, Args: args("x-max-length", int32(1), "x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "u")},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "t")})
+		s.publishTo(t, "", "t", "fills it", -1)
+		s.publishTo(t, "", "q", "m", -1)
+		s.settle(t, mq.Discard, s.mustGet(t, "q"))
+		testwait.For(t, "the second dead letter", func() bool { return s.readyCount(t, "u") == 1 })
+		s.settle(t, mq.Ack, s.mustGet(t, "t")) // frees capacity, so the next attempt is the last
+		h.awaitEmpty(t, "q")
+		if u, tt := s.readyCount(t, "u"), s.readyCount(t, "t"); u != 1 || tt != 0 {
+			t.Errorf("queue u has %d messages and queue t has %d, want 1 and 0", u, tt)
+		}
+	})
 }
 
 func TestLongChainOfDedupExchanges(t *testing.T) {
@@ -75,45 +77,49 @@ func TestLongChainOfDedupExchanges(t *testing.T) {
 }
 
 func TestAtLeastOnceIgnoresRefusedMax(t *testing.T) {
-	h := newCluster(t, 1, 1)
-	s := h.nodes[0].open(t)
-	const n = handover.RefusedMax + 50
-	s.mustChange(t,
-		mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")},
-		mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full", "x-dead-letter-strategy", "at-least-once")})
-	acks := newConfirms()
-	for i := range n {
-		s.mustPublish(t, "q", "m", acks, uint64(i+1))
-	}
-	testwait.For(t, "confirms", func() bool { return acks.count() == n })
-	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
-	st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
-	if err != nil || st.Ready+st.Unacked != n {
-		t.Errorf("%d messages remain, want %d; err = %v", st.Ready+st.Unacked, n, err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1)
+		s := h.nodes[0].open(t)
+		const n = handover.RefusedMax + 50
+		s.mustChange(t,
+			mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(0), "x-overflow", "reject-publish")},
+			mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "full", "x-dead-letter-strategy", "at-least-once")})
+		acks := newConfirms()
+		for i := range n {
+			s.mustPublish(t, "q", "m", acks, uint64(i+1))
+		}
+		testwait.For(t, "confirms", func() bool { return acks.count() == n })
+		shard := h.nodes[0].Shard(1)
+		testwait.For(t, "all refusals and one retry", func() bool { return shard.Stats().Refused > n })
+		st, err := h.nodes[0].Stat(t.Context(), h.nodes[0].View().Queue("/", "q"))
+		if err != nil || st.Ready+st.Unacked != n {
+			t.Errorf("%d messages remain, want %d; err = %v", st.Ready+st.Unacked, n, err)
+		}
+	})
 }
 
 func TestAtLeastOnceWaitsForRoute(t *testing.T) {
-	for _, missing := range []string{"exchange", "binding"} {
-		h := newCluster(t, 1, 1)
-		s := h.nodes[0].open(t)
-		s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "dlx", "x-dead-letter-strategy", "at-least-once")})
-		if missing == "binding" {
-			s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true})
+	runSimulated(t, func(t *testing.T) {
+		for _, missing := range []string{"exchange", "binding"} {
+			h := newCluster(t, 1, 1)
+			s := h.nodes[0].open(t)
+			s.mustChange(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "dlx", "x-dead-letter-strategy", "at-least-once")})
+			if missing == "binding" {
+				s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true})
+			}
+			s.publishTo(t, "", "q", "m", -1)
+			shard := h.nodes[0].Shard(1)
+			testwait.For(t, "the first attempt", func() bool {
+				st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
+				return st.Withdrawn > 0 && st.DeadLettering == 0
+			})
+			s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
+			testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
+			if n := shard.Stats().LettersDropped; n != 0 {
+				t.Errorf("missing %s: %d dead letters dropped, want 0", missing, n)
+			}
 		}
-		s.publishTo(t, "", "q", "m", -1)
-		shard := h.nodes[0].Shard(1)
-		testwait.For(t, "the first attempt", func() bool {
-			st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
-			return st.Withdrawn > 0 && st.DeadLettering == 0
-		})
-		s.mustChange(t, mq.ExchangeDeclare{Name: "dlx", Type: "fanout", Durable: true}, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueBind{Queue: "dead", Exchange: "dlx"})
-		testwait.For(t, "the dead letter", func() bool { return s.readyCount(t, "dead") == 1 })
-		if n := shard.Stats().LettersDropped; n != 0 {
-			t.Errorf("missing %s: %d dead letters dropped, want 0", missing, n)
-		}
-	}
+	})
 }
 
 func TestUnroutableDeadLettersCounted(t *testing.T) {

@@ -57,26 +57,28 @@ func TestUnreadableDeadLetterBlocksOnlyItsQueue(t *testing.T) {
 }
 
 func TestScatteredDelayedMessagesReadFromDisk(t *testing.T) {
-	h := newPagingCluster(t, 3, 2, tinyMemory)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
-	const count = 500
-	order := rand.New(rand.NewPCG(3, 4)).Perm(count)
-	due := h.nodes[0].nowMs() + 1500
-	for i := range count {
-		delay := due + int64(order[i]) - h.nodes[0].nowMs()
-		s.publishWithHeaders(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
-	}
-	s.publishBacklog(t, "free", 2000)
-	testwait.For(t, "all delayed messages", func() bool { return s.readyCount(t, "q") == count })
-	seen := map[string]bool{}
-	for _, b := range s.getAll(t, "q") {
-		seen[b] = true
-	}
-	if len(seen) != count {
-		t.Errorf("%d of %d messages arrived", len(seen), count)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 2, tinyMemory)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
+		const count = 500
+		order := rand.New(rand.NewPCG(3, 4)).Perm(count)
+		due := h.nodes[0].nowMs() + 1500
+		for i := range count {
+			delay := due + int64(order[i]) - h.nodes[0].nowMs()
+			s.publishWithHeaders(t, "later", "k", fmt.Sprint(i), args(format.DelayHeader, max(1, delay)))
+		}
+		s.publishBacklog(t, "free", 2000)
+		testwait.For(t, "all delayed messages", func() bool { return s.readyCount(t, "q") == count })
+		seen := map[string]bool{}
+		for _, b := range s.getAll(t, "q") {
+			seen[b] = true
+		}
+		if len(seen) != count {
+			t.Errorf("%d of %d messages arrived", len(seen), count)
+		}
+	})
 }
 
 func TestDeadLetterOrderAcrossFailover(t *testing.T) {

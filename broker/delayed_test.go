@@ -108,52 +108,56 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 }
 
 func TestDelaysSurviveLeaderChanges(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[2].open(t)
-	const n = 50
-	for i := range n {
-		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(100+10*i)))
-		if i%10 == 9 {
-			h.setLeader(1, h.nodes[(i/10)%2])
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[2].open(t)
+		const n = 50
+		for i := range n {
+			s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(100+10*i)))
+			if i%10 == 9 {
+				h.setLeader(1, h.nodes[(i/10)%2])
+			}
 		}
-	}
-	h.crash(h.nodes[0])
-	h.setLeader(mq.MetadataGroup, h.nodes[1])
-	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "all messages", func() bool { return int(s.readyCount(t, "q")) >= n })
-	seen := map[string]bool{}
-	for _, b := range s.getAll(t, "q") {
-		seen[b] = true
-	}
-	if len(seen) != n {
-		t.Errorf("%d of %d messages arrived", len(seen), n)
-	}
+		h.crash(h.nodes[0])
+		h.setLeader(mq.MetadataGroup, h.nodes[1])
+		h.setLeader(1, h.nodes[1])
+		testwait.For(t, "all messages", func() bool { return int(s.readyCount(t, "q")) >= n })
+		seen := map[string]bool{}
+		for _, b := range s.getAll(t, "q") {
+			seen[b] = true
+		}
+		if len(seen) != n {
+			t.Errorf("%d of %d messages arrived", len(seen), n)
+		}
+	})
 }
 
 // After a cluster restart, a node may lead a group before it has the metadata.
 func TestDelayAndExpiryUnderLeaderWithStaleMetadata(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	h.awaitLeaders(t)
-	catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
-	s := h.nodes[2].open(t)
-	s.mustChange(t, mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "direct")},
-		mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "later", RoutingKey: "k"})
-	s.mustChange(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
-	h.setLeader(1, h.nodes[1])
-	h.setLeader(2, h.nodes[1])
-	s.publishWithHeaders(t, "later", "k", "late", args(format.DelayHeader, int32(1)))
-	s.publishWithHeaders(t, "", "short", "expired", nil)
-	for g := range mq.GroupID(3) {
-		if g == mq.MetadataGroup {
-			continue
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		h.awaitLeaders(t)
+		catchUp := h.lag(mq.MetadataGroup, h.nodes[1])
+		s := h.nodes[2].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "direct")},
+			mq.QueueDeclare{Name: "q", Durable: true}, mq.QueueBind{Queue: "q", Exchange: "later", RoutingKey: "k"})
+		s.mustChange(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-message-ttl", int32(1), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "q")})
+		h.setLeader(1, h.nodes[1])
+		h.setLeader(2, h.nodes[1])
+		s.publishWithHeaders(t, "later", "k", "late", args(format.DelayHeader, int32(1)))
+		s.publishWithHeaders(t, "", "short", "expired", nil)
+		for g := range mq.GroupID(3) {
+			if g == mq.MetadataGroup {
+				continue
+			}
+			testwait.For(t, "the leader to start dispatching", func() bool {
+				return h.nodes[1].Shard(g).Status(0).Open
+			})
 		}
-		testwait.For(t, "the leader to start dispatching", func() bool {
-			return h.nodes[1].Shard(g).Status(0).Open
-		})
-	}
-	catchUp()
-	testwait.For(t, "both messages", func() bool { return s.readyCount(t, "q") == 2 })
+		catchUp()
+		testwait.For(t, "both messages", func() bool { return s.readyCount(t, "q") == 2 })
+	})
 }
 
 func TestListAndCancelDelayedMessages(t *testing.T) {
@@ -184,36 +188,38 @@ func TestListAndCancelDelayedMessages(t *testing.T) {
 }
 
 func TestListDelayedByDueTimeAndSendEarly(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[1].open(t)
-	if next, err := h.nodes[2].NextDue(t.Context(), "/", "later"); err != nil || len(next) != 0 {
-		t.Fatalf("NextDue = %+v, %v; want none", next, err)
-	}
-	const n = 1200 // more than are listed
-	r := rand.New(rand.NewPCG(1, 2))
-	for _, i := range r.Perm(n) {
-		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3_600_000+10_000*i)))
-	}
-	next, err := h.nodes[2].NextDue(t.Context(), "/", "later")
-	if err != nil || len(next) != 1000 {
-		t.Fatalf("listed %d messages, err = %v, want 1000", len(next), err)
-	}
-	if !slices.IsSortedFunc(next, func(a, b queueclient.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
-		t.Fatal("not sorted by due time")
-	}
-	for _, want := range []bool{true, false} {
-		if sent, err := h.nodes[2].SendDelayed(t.Context(), "/", "later", next[0].Seq); err != nil || sent != want {
-			t.Fatalf("sent: %v, %v; want %v", sent, err, want)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[1].open(t)
+		if next, err := h.nodes[2].NextDue(t.Context(), "/", "later"); err != nil || len(next) != 0 {
+			t.Fatalf("NextDue = %+v, %v; want none", next, err)
 		}
-	}
-	testwait.For(t, "the message to arrive", func() bool { return s.readyCount(t, "q") == 1 })
-	if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
-		t.Errorf("queue has %q, want [0]", got)
-	}
-	testwait.For(t, "the message to leave the list", func() bool {
-		remaining, err := h.nodes[0].NextDue(t.Context(), "/", "later")
-		return err == nil && remaining[0] == next[1]
+		const n = 1200 // more than are listed
+		r := rand.New(rand.NewPCG(1, 2))
+		for _, i := range r.Perm(n) {
+			s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3_600_000+10_000*i)))
+		}
+		next, err := h.nodes[2].NextDue(t.Context(), "/", "later")
+		if err != nil || len(next) != 1000 {
+			t.Fatalf("listed %d messages, err = %v, want 1000", len(next), err)
+		}
+		if !slices.IsSortedFunc(next, func(a, b queueclient.Delayed) int { return cmp.Compare(a.DueMs, b.DueMs) }) {
+			t.Fatal("not sorted by due time")
+		}
+		for _, want := range []bool{true, false} {
+			if sent, err := h.nodes[2].SendDelayed(t.Context(), "/", "later", next[0].Seq); err != nil || sent != want {
+				t.Fatalf("sent: %v, %v; want %v", sent, err, want)
+			}
+		}
+		testwait.For(t, "the message to arrive", func() bool { return s.readyCount(t, "q") == 1 })
+		if got := s.getAll(t, "q"); !slices.Equal(got, []string{"0"}) {
+			t.Errorf("queue has %q, want [0]", got)
+		}
+		testwait.For(t, "the message to leave the list", func() bool {
+			remaining, err := h.nodes[0].NextDue(t.Context(), "/", "later")
+			return err == nil && remaining[0] == next[1]
+		})
 	})
 }
 

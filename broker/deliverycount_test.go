@@ -127,31 +127,33 @@ func TestNoDeliveryLimitWritesNoReturns(t *testing.T) {
 }
 
 func TestClientCloseCountsAsFailureButNodeCrashDoesNot(t *testing.T) {
-	wantFailures := map[string]int64{"connection": 1, "node": -1}
-	for name, endConsumer := range map[string]func(h *testCluster, s *client){
-		"connection": func(_ *testCluster, s *client) { _ = s.Close() },
-		"node": func(h *testCluster, _ *client) {
-			h.crash(h.nodes[2])
-			if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
-				t.Error(err)
+	runSimulated(t, func(t *testing.T) {
+		wantFailures := map[string]int64{"connection": 1, "node": -1}
+		for name, endConsumer := range map[string]func(h *testCluster, s *client){
+			"connection": func(_ *testCluster, s *client) { _ = s.Close() },
+			"node": func(h *testCluster, _ *client) {
+				h.crash(h.nodes[2])
+				if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
+					t.Error(err)
+				}
+			},
+		} {
+			h := newCluster(t, 3, 1)
+			s, con := h.nodes[1].open(t), h.nodes[2].open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
+			in := newInbox()
+			con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
+			for _, body := range []string{"a", "b", "c"} {
+				s.publishTo(t, "", "q", body, -1)
 			}
-		},
-	} {
-		h := newCluster(t, 3, 1)
-		s, con := h.nodes[1].open(t), h.nodes[2].open(t)
-		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(3))})
-		in := newInbox()
-		con.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 2}, in)
-		for _, body := range []string{"a", "b", "c"} {
-			s.publishTo(t, "", "q", body, -1)
+			testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
+			endConsumer(h, con)
+			testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.readyCount(t, "q") == 3 })
+			wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
+			wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
+			wantDeliveryCounts(t, s.awaitGet(t), -1, -1)
 		}
-		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 2 })
-		endConsumer(h, con)
-		testwait.For(t, "the requeue after the end of the consumer's "+name, func() bool { return s.readyCount(t, "q") == 3 })
-		wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
-		wantDeliveryCounts(t, s.awaitGet(t), wantFailures[name], 1)
-		wantDeliveryCounts(t, s.awaitGet(t), -1, -1)
-	}
+	})
 }
 
 func TestDeliveryCountsSurviveLeaderChange(t *testing.T) {
@@ -200,28 +202,30 @@ func TestNewLeaderEnforcesDeliveryLimit(t *testing.T) {
 
 // A return that is proposed twice or applied late counts once, and does not requeue a held message.
 func TestRepeatedReturnCountsOnce(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(1000))})
-	s.publishTo(t, "", "q", "m", -1)
-	r := rand.New(rand.NewPCG(1, 7))
-	l := h.groups[1]
-	l.mu.Lock()
-	l.shouldFail = func() bool { return r.IntN(4) == 0 }
-	l.failAfterCommit = func() bool { return r.IntN(2) == 0 }
-	l.mu.Unlock()
-	for i := range int64(60) {
-		d := s.awaitGet(t)
-		want := i
-		if i == 0 {
-			want = -1
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-delivery-limit", int32(1000))})
+		s.publishTo(t, "", "q", "m", -1)
+		r := rand.New(rand.NewPCG(1, 7))
+		l := h.groups[1]
+		l.mu.Lock()
+		l.shouldFail = func() bool { return r.IntN(4) == 0 }
+		l.failAfterCommit = func() bool { return r.IntN(2) == 0 }
+		l.mu.Unlock()
+		for i := range int64(60) {
+			d := s.awaitGet(t)
+			want := i
+			if i == 0 {
+				want = -1
+			}
+			wantDeliveryCounts(t, d, want, want)
+			if h.nodes[0].Shard(1).Stat(d.Queue).Unacked != 1 {
+				t.Fatal("the message is both held and ready")
+			}
+			s.settle(t, mq.Fail, d)
 		}
-		wantDeliveryCounts(t, d, want, want)
-		if h.nodes[0].Shard(1).Stat(d.Queue).Unacked != 1 {
-			t.Fatal("the message is both held and ready")
-		}
-		s.settle(t, mq.Fail, d)
-	}
+	})
 }
 
 func TestDeliveryLimitUnderRandomFaults(t *testing.T) {

@@ -19,28 +19,30 @@ func isLocked(err error) bool {
 
 // A client whose node crashed reconnects to another node and declares the same exclusive queue.
 func TestExclusiveQueueLockedUntilIncarnationEnds(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	exclusiveQueue := mq.QueueDeclare{Name: "q", Exclusive: true}
-	owner, other := h.nodes[2].open(t), h.nodes[1].open(t)
-	owner.mustDeclare(t, exclusiveQueue)
-	if _, err := other.Change(t.Context(), exclusiveQueue); !isLocked(err) {
-		t.Fatalf("declare with a live owner = %v, want RESOURCE_LOCKED", err)
-	}
-	_, incarnation := h.nodes[2].Broker.peers.Incarnation()
-	h.crash(h.nodes[2])
-	declareDone := make(chan error, 1)
-	go func() { _, err := other.Change(t.Context(), exclusiveQueue); declareDone <- err }()
-	select {
-	case err := <-declareDone:
-		t.Fatalf("declare returned before the incarnation ended: %v", err)
-	case <-time.After(50 * time.Millisecond):
-	}
-	if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-declareDone; err != nil {
-		t.Error(err)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		exclusiveQueue := mq.QueueDeclare{Name: "q", Exclusive: true}
+		owner, other := h.nodes[2].open(t), h.nodes[1].open(t)
+		owner.mustDeclare(t, exclusiveQueue)
+		if _, err := other.Change(t.Context(), exclusiveQueue); !isLocked(err) {
+			t.Fatalf("declare with a live owner = %v, want RESOURCE_LOCKED", err)
+		}
+		_, incarnation := h.nodes[2].Broker.peers.Incarnation()
+		h.crash(h.nodes[2])
+		declareDone := make(chan error, 1)
+		go func() { _, err := other.Change(t.Context(), exclusiveQueue); declareDone <- err }()
+		select {
+		case err := <-declareDone:
+			t.Fatalf("declare returned before the incarnation ended: %v", err)
+		case <-time.After(50 * time.Millisecond):
+		}
+		if _, err := h.nodes[0].Propose(t.Context(), meta.IncarnationEnd{Incarnation: incarnation}); err != nil {
+			t.Fatal(err)
+		}
+		if err := <-declareDone; err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestCloseDeletesMoreExclusiveQueuesThanOpsMax(t *testing.T) {

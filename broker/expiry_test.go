@@ -63,16 +63,18 @@ func TestExpiryWithoutConsumers(t *testing.T) {
 	} {
 		for _, durable := range []bool{true, false} {
 			t.Run(c.name+"/durable="+strconv.FormatBool(durable), func(t *testing.T) {
-				h := newCluster(t, 3, 1)
-				s := h.nodes[1].open(t)
-				s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: c.args})
-				for i := range 3 {
-					s.publishTo(t, "", "q", strconv.Itoa(i), c.ttlMs)
-				}
-				testwait.For(t, "empty queue", func() bool { return s.readyCount(t, "q") == 0 })
-				if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
-					t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
-				}
+				runSimulated(t, func(t *testing.T) {
+					h := newCluster(t, 3, 1)
+					s := h.nodes[1].open(t)
+					s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: durable, Args: c.args})
+					for i := range 3 {
+						s.publishTo(t, "", "q", strconv.Itoa(i), c.ttlMs)
+					}
+					testwait.For(t, "empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+					if d, ok, err := s.Get(t.Context(), "q", true); ok || err != nil {
+						t.Fatalf("Get = %q, %v, want no message", d.Content.Body(), err)
+					}
+				})
 			})
 		}
 	}

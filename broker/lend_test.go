@@ -444,23 +444,25 @@ func TestPendingFetchDroppedOnQueueDeletion(t *testing.T) {
 }
 
 func TestPendingFetchRecalledOnTimeout(t *testing.T) {
-	_, leader, home := newLendingPair(t, 2)
-	s, in, other := home.open(t), newRecallInbox(), newInbox()
-	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", int32(200))}, in)
-	unblock := home.holdFetches(t, leader)
-	p := leader.open(t)
-	p.publishTo(t, "", "q", lentBody("1"), -1)
-	home.awaitQueuedBehindFetch(t, id, 1)
-	p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
-	wantBodyNames(t, other, "1")
-	testwait.For(t, "the loan to be released", func() bool { return leader.loanCount() == 0 })
-	unblock()
-	p.settle(t, mq.Ack, other.all()...)
-	p.publishTo(t, "", "q", "2", -1)
-	wantBodyNames(t, other, "1", "2")
-	if len(in.all()) > 0 || len(in.recalled()) > 0 {
-		t.Errorf("the client got deliveries %v and recalls %v, want none", bodyNames(in.all()), in.recalled())
-	}
+	runSimulated(t, func(t *testing.T) {
+		_, leader, home := newLendingPair(t, 2)
+		s, in, other := home.open(t), newRecallInbox(), newInbox()
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Args: args("x-consumer-timeout", int32(200))}, in)
+		unblock := home.holdFetches(t, leader)
+		p := leader.open(t)
+		p.publishTo(t, "", "q", lentBody("1"), -1)
+		home.awaitQueuedBehindFetch(t, id, 1)
+		p.mustConsume(t, mq.ConsumeSpec{Queue: "q", Priority: 1}, other)
+		wantBodyNames(t, other, "1")
+		testwait.For(t, "the loan to be released", func() bool { return leader.loanCount() == 0 })
+		unblock()
+		p.settle(t, mq.Ack, other.all()...)
+		p.publishTo(t, "", "q", "2", -1)
+		wantBodyNames(t, other, "1", "2")
+		if len(in.all()) > 0 || len(in.recalled()) > 0 {
+			t.Errorf("the client got deliveries %v and recalls %v, want none", bodyNames(in.all()), in.recalled())
+		}
+	})
 }
 
 func TestLoansLimitedByLinkCredit(t *testing.T) {

@@ -160,32 +160,34 @@ func TestMovedMessagesNotRedeliveredAfterLeaderCrash(t *testing.T) {
 }
 
 func TestRefusedMoveKeepsMessages(t *testing.T) {
-	h := newCluster(t, 2, 2).withNewestLevel(t)
-	h.awaitLeaders(t)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(3), "x-overflow", "reject-publish")})
-	s.mustChange(t, mq.ExchangeDeclare{Name: "unbound", Type: "fanout"})
-	s.publishBacklog(t, "from", 10)
-	p := h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "full"}})
-	wantMoved(t, p, move.Done, 3, 7)
-	if !strings.Contains(p.Reason, "full") {
-		t.Errorf("reason = %q, want it to mention a full queue", p.Reason)
-	}
-	for _, to := range []browse.Destination{{Queue: "full"}, {Queue: "gone"}, {Exchange: "unbound"}, {Exchange: "gone"}} {
-		if p := h.nodes[1].runMove(t, "from", move.Order{To: to}); p.State != move.Failed || p.Moved != 0 || p.Stayed != 7 || p.Reason == "" {
-			t.Errorf("move to %+v = %+v, want a failure that leaves all 7 messages", to, p)
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 2).withNewestLevel(t)
+		h.awaitLeaders(t)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "full", Durable: true, Args: args("x-max-length", int32(3), "x-overflow", "reject-publish")})
+		s.mustChange(t, mq.ExchangeDeclare{Name: "unbound", Type: "fanout"})
+		s.publishBacklog(t, "from", 10)
+		p := h.nodes[1].runMove(t, "from", move.Order{To: browse.Destination{Queue: "full"}})
+		wantMoved(t, p, move.Done, 3, 7)
+		if !strings.Contains(p.Reason, "full") {
+			t.Errorf("reason = %q, want it to mention a full queue", p.Reason)
 		}
-	}
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "from", NoAck: true}, in)
-	testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
-	wantRange(t, "stayed", bodyNumbers(t, in.all()), 3, 9)
-	for _, d := range in.all() {
-		if d.Redelivered {
-			t.Error("a message that was never delivered is flagged as redelivered")
+		for _, to := range []browse.Destination{{Queue: "full"}, {Queue: "gone"}, {Exchange: "unbound"}, {Exchange: "gone"}} {
+			if p := h.nodes[1].runMove(t, "from", move.Order{To: to}); p.State != move.Failed || p.Moved != 0 || p.Stayed != 7 || p.Reason == "" {
+				t.Errorf("move to %+v = %+v, want a failure that leaves all 7 messages", to, p)
+			}
 		}
-	}
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "from", NoAck: true}, in)
+		testwait.For(t, "the remaining messages", func() bool { return len(in.all()) == 7 })
+		wantRange(t, "stayed", bodyNumbers(t, in.all()), 3, 9)
+		for _, d := range in.all() {
+			if d.Redelivered {
+				t.Error("a message that was never delivered is flagged as redelivered")
+			}
+		}
+	})
 }
 
 func TestCopyDeleteAndMoveToExchange(t *testing.T) {
@@ -229,47 +231,49 @@ func TestMoveSkipsUnacked(t *testing.T) {
 }
 
 func TestMoveRateLimitAndCancel(t *testing.T) {
-	h := newCluster(t, 1, 1).withNewestLevel(t)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
-	s.publishBacklog(t, "from", 1000)
-	m, began := h.nodes[0].Mover(), time.Now()
-	order := move.Order{Queue: h.nodes[0].View().Queue("/", "from"), To: browse.Destination{Queue: "to"}, Rate: 100}
-	number, err := m.Begin(&order)
-	if err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "some messages to arrive", func() bool { return s.readyCount(t, "to") >= 50 })
-	if took := time.Since(began); took < 200*time.Millisecond {
-		t.Errorf("moved 50 messages in %v, faster than the limit of 100 per second", took)
-	}
-	if !m.Cancel(number) || m.Cancel(number+1) {
-		t.Error("Cancel must succeed for this move and fail for an unknown one")
-	}
-	p := h.nodes[0].awaitMove(t, number)
-	if to, from := s.readyCount(t, "to"), s.readyCount(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
-		t.Errorf("progress = %+v with %d messages moved and %d left, want a partial, cancelled move", p, to, from)
-	}
-	h.nodes[0].SetAlarm("low on disk")
-	_, err = m.Begin(&order)
-	if err != nil {
-		t.Fatal(err)
-	}
-	testwait.For(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
-	if to := s.readyCount(t, "to"); uint64(to) != p.Moved {
-		t.Errorf("%d messages moved during the alarm, want 0", uint64(to)-p.Moved)
-	}
-	h.nodes[0].SetAlarm("")
-	testwait.For(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
-	for range 3 {
-		if _, err := m.Begin(&order); err != nil {
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 1, 1).withNewestLevel(t)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "from", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "to", Durable: true})
+		s.publishBacklog(t, "from", 1000)
+		m, began := h.nodes[0].Mover(), time.Now()
+		order := move.Order{Queue: h.nodes[0].View().Queue("/", "from"), To: browse.Destination{Queue: "to"}, Rate: 100}
+		number, err := m.Begin(&order)
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	if _, err := m.Begin(&order); err != move.ErrTooMany {
-		t.Errorf("fifth concurrent move: err = %v, want ErrTooMany", err)
-	}
+		testwait.For(t, "some messages to arrive", func() bool { return s.readyCount(t, "to") >= 50 })
+		if took := time.Since(began); took < 200*time.Millisecond {
+			t.Errorf("moved 50 messages in %v, faster than the limit of 100 per second", took)
+		}
+		if !m.Cancel(number) || m.Cancel(number+1) {
+			t.Error("Cancel must succeed for this move and fail for an unknown one")
+		}
+		p := h.nodes[0].awaitMove(t, number)
+		if to, from := s.readyCount(t, "to"), s.readyCount(t, "from"); p.State != move.Cancelled || to+from != 1000 || uint64(to) != p.Moved || from == 0 {
+			t.Errorf("progress = %+v with %d messages moved and %d left, want a partial, cancelled move", p, to, from)
+		}
+		h.nodes[0].SetAlarm("low on disk")
+		_, err = m.Begin(&order)
+		if err != nil {
+			t.Fatal(err)
+		}
+		testwait.For(t, "the move to block on the alarm", func() bool { return m.All()[0].Waits == "low on disk" })
+		if to := s.readyCount(t, "to"); uint64(to) != p.Moved {
+			t.Errorf("%d messages moved during the alarm, want 0", uint64(to)-p.Moved)
+		}
+		h.nodes[0].SetAlarm("")
+		testwait.For(t, "the move to resume", func() bool { return m.All()[0].Moved > 0 })
+		for range 3 {
+			if _, err := m.Begin(&order); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if _, err := m.Begin(&order); err != move.ErrTooMany {
+			t.Errorf("fifth concurrent move: err = %v, want ErrTooMany", err)
+		}
+	})
 }
 
 func TestMoveRequiresFeatureLevel(t *testing.T) {

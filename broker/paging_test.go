@@ -88,32 +88,34 @@ func (s *client) consumeAll(t *testing.T, queue string, count int) []mq.Delivery
 }
 
 func TestPagedQueueDeliversInOrder(t *testing.T) {
-	h := newPagingCluster(t, 3, 1, tinyMemory)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
-	const count = 10_000
-	s.publishBacklog(t, "q", count)
-	h.awaitPageOut(t, 1)
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 1, tinyMemory)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true})
+		const count = 10_000
+		s.publishBacklog(t, "q", count)
+		h.awaitPageOut(t, 1)
 
-	// Requeue some messages and change the leader. All must arrive in order.
-	in := newInbox()
-	id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 300}, in)
-	testwait.For(t, "deliveries", func() bool { return len(in.all()) == 300 })
-	wantRange(t, "first", bodyNumbers(t, in.all()), 0, 299)
-	if err := s.Cancel(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
-	s.settle(t, mq.Requeue, in.all()...)
-	h.setLeader(1, h.nodes[1])
-	h.awaitPageOut(t, 1)
-	all := s.consumeAll(t, "q", count)
-	wantRange(t, "again", bodyNumbers(t, all), 0, count-1)
-	for i := range all {
-		if i < 300 && !all[i].Redelivered {
-			t.Fatalf("message %d is not flagged as redelivered", i)
+		// Requeue some messages and change the leader. All must arrive in order.
+		in := newInbox()
+		id := s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 300}, in)
+		testwait.For(t, "deliveries", func() bool { return len(in.all()) == 300 })
+		wantRange(t, "first", bodyNumbers(t, in.all()), 0, 299)
+		if err := s.Cancel(t.Context(), id); err != nil {
+			t.Fatal(err)
 		}
-	}
-	testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+		s.settle(t, mq.Requeue, in.all()...)
+		h.setLeader(1, h.nodes[1])
+		h.awaitPageOut(t, 1)
+		all := s.consumeAll(t, "q", count)
+		wantRange(t, "again", bodyNumbers(t, all), 0, count-1)
+		for i := range all {
+			if i < 300 && !all[i].Redelivered {
+				t.Fatalf("message %d is not flagged as redelivered", i)
+			}
+		}
+		testwait.For(t, "an empty queue", func() bool { return s.readyCount(t, "q") == 0 })
+	})
 }
 
 func TestGetAndPurgePagedMessages(t *testing.T) {
@@ -183,51 +185,55 @@ func TestByteLimitAfterEarlyConsumer(t *testing.T) {
 }
 
 func TestPagedMessagesExpireAndDeadLetter(t *testing.T) {
-	h := newPagingCluster(t, 3, 2, tinyMemory)
-	h.awaitLeaders(t)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(300), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
-	const count = 2000
-	s.publishBacklog(t, "q", count)
-	h.awaitPageOut(t, 1)
-	h.setLeader(1, h.nodes[2])
-	testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == count && s.readyCount(t, "q") == 0 })
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 2, tinyMemory)
+		h.awaitLeaders(t)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-message-ttl", int32(300), "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "dead")})
+		const count = 2000
+		s.publishBacklog(t, "q", count)
+		h.awaitPageOut(t, 1)
+		h.setLeader(1, h.nodes[2])
+		testwait.For(t, "dead letters", func() bool { return s.readyCount(t, "dead") == count && s.readyCount(t, "q") == 0 })
+	})
 }
 
 func TestDelayedAndHistoryMessagesReadFromDisk(t *testing.T) {
-	h := newPagingCluster(t, 3, 2, tinyMemory)
-	setUpDelayedExchange(t, h)
-	s := h.nodes[0].open(t)
-	s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true, Args: args(arguments.HistoryLength, int32(300))})
-	for i := range 300 {
-		s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3600_000+i)))
-		s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
-	}
-	s.publishWithHeaders(t, "later", "k", "soon", args(format.DelayHeader, int32(1000)))
-	s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "free2", Durable: true})
-	s.publishBacklog(t, "free", 1000)
-	s.publishBacklog(t, "free2", 1000)
-	h.awaitPageOut(t, 1)
-	h.setLeader(1, h.nodes[2])
-	h.setLeader(2, h.nodes[0])
-	h.awaitLeaders(t)
-	testwait.For(t, "the due message", func() bool { return s.readyCount(t, "q") == 1 })
-	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
-		t.Errorf("body = %q, want %q", d.Content.Body(), "soon")
-	}
-	if waiting := h.listDelayed(t); len(waiting) != 300 || waiting[7].BodyBytes != 1 || waiting[299].RoutingKey != "k" {
-		t.Errorf("%d delayed messages listed, want 300 with their sizes and keys", len(waiting))
-	}
-	s.mustChange(t, mq.QueueDeclare{Name: "new", Durable: true}, mq.QueueBind{Queue: "new", Exchange: "news"})
-	var want []string
-	for i := range 300 {
-		want = append(want, strconv.Itoa(i))
-	}
-	if got := s.getAll(t, "new"); !slices.Equal(got, want) {
-		t.Errorf("a queue bound later has %d messages, want all 300 in order", len(got))
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newPagingCluster(t, 3, 2, tinyMemory)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.ExchangeDeclare{Name: "news", Type: arguments.HistoryExchange, Durable: true, Args: args(arguments.HistoryLength, int32(300))})
+		for i := range 300 {
+			s.publishWithHeaders(t, "later", "k", strconv.Itoa(i), args(format.DelayHeader, int32(3600_000+i)))
+			s.publishWithHeaders(t, "news", "k", strconv.Itoa(i), nil)
+		}
+		s.publishWithHeaders(t, "later", "k", "soon", args(format.DelayHeader, int32(1000)))
+		s.mustDeclare(t, mq.QueueDeclare{Name: "free", Durable: true})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "free2", Durable: true})
+		s.publishBacklog(t, "free", 1000)
+		s.publishBacklog(t, "free2", 1000)
+		h.awaitPageOut(t, 1)
+		h.setLeader(1, h.nodes[2])
+		h.setLeader(2, h.nodes[0])
+		h.awaitLeaders(t)
+		testwait.For(t, "the due message", func() bool { return s.readyCount(t, "q") == 1 })
+		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "soon" {
+			t.Errorf("body = %q, want %q", d.Content.Body(), "soon")
+		}
+		if waiting := h.listDelayed(t); len(waiting) != 300 || waiting[7].BodyBytes != 1 || waiting[299].RoutingKey != "k" {
+			t.Errorf("%d delayed messages listed, want 300 with their sizes and keys", len(waiting))
+		}
+		s.mustChange(t, mq.QueueDeclare{Name: "new", Durable: true}, mq.QueueBind{Queue: "new", Exchange: "news"})
+		var want []string
+		for i := range 300 {
+			want = append(want, strconv.Itoa(i))
+		}
+		if got := s.getAll(t, "new"); !slices.Equal(got, want) {
+			t.Errorf("a queue bound later has %d messages, want all 300 in order", len(got))
+		}
+	})
 }
 
 func TestCorruptBodyNeverDelivered(t *testing.T) {

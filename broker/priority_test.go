@@ -137,24 +137,26 @@ func TestPrioritiesSurviveLeaderChangesAndSnapshots(t *testing.T) {
 }
 
 func TestPriorityQueueFlagsRedeliveredAfterFailover(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
-	for i := range 3 {
-		s.publishPriority(t, "q", strconv.Itoa(i), i, -1)
-	}
-	other := h.nodes[1].open(t)
-	in := newInbox()
-	other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
-	h.setLeader(1, h.nodes[2])
-	h.crash(h.nodes[1]) // its client is lost too
-	if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
-		t.Fatal(err)
-	}
-	if d := s.mustGet(t, "q"); string(d.Content.Body()) != "2" || !d.Redelivered {
-		t.Errorf("got %s, redelivered=%v; want 2, redelivered", d.Content.Body(), d.Redelivered)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-max-priority", int32(5))})
+		for i := range 3 {
+			s.publishPriority(t, "q", strconv.Itoa(i), i, -1)
+		}
+		other := h.nodes[1].open(t)
+		in := newInbox()
+		other.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		testwait.For(t, "a delivery", func() bool { return len(in.all()) == 1 })
+		h.setLeader(1, h.nodes[2])
+		h.crash(h.nodes[1]) // its client is lost too
+		if _, err := h.nodes[0].Propose(t.Context(), h.nodes[0].Metadata().EndDeadIncarnations()...); err != nil {
+			t.Fatal(err)
+		}
+		if d := s.mustGet(t, "q"); string(d.Content.Body()) != "2" || !d.Redelivered {
+			t.Errorf("got %s, redelivered=%v; want 2, redelivered", d.Content.Body(), d.Redelivered)
+		}
+	})
 }
 
 func TestEveryPriorityExpiresAtItsHead(t *testing.T) {

@@ -113,17 +113,19 @@ func TestQueueWithConsumersDoesNotExpire(t *testing.T) {
 }
 
 func TestNewLeaderStartsQueueTTLOfUntouchedQueues(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[0].open(t)
-	s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))})
-	s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-expires", int32(300))})
-	testwait.For(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
-	before := h.expiresAtMs(t, "q")
-	now := time.Now().UnixMilli()
-	testwait.For(t, "the clock to advance", func() bool { return time.Now().UnixMilli() > now })
-	h.setLeader(1, h.nodes[1])
-	testwait.For(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
-	testwait.For(t, "the short-lived queue to expire", func() bool { return h.isQueueDeleted("short") })
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(3_600_000))})
+		s.mustDeclare(t, mq.QueueDeclare{Name: "short", Durable: true, Args: args("x-expires", int32(300))})
+		testwait.For(t, "the idle timer", func() bool { return h.expiresAtMs(t, "q") > 0 })
+		before := h.expiresAtMs(t, "q")
+		now := time.Now().UnixMilli()
+		testwait.For(t, "the clock to advance", func() bool { return time.Now().UnixMilli() > now })
+		h.setLeader(1, h.nodes[1])
+		testwait.For(t, "the idle timer to restart", func() bool { return h.expiresAtMs(t, "q") > before })
+		testwait.For(t, "the short-lived queue to expire", func() bool { return h.isQueueDeleted("short") })
+	})
 }
 
 func TestQueueTTLWaitsForResumes(t *testing.T) {

@@ -19,39 +19,41 @@ import (
 // These tests force specific interleavings.
 
 func TestAutoDeleteWaitsForResumes(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	a, b := h.nodes[1].open(t), h.nodes[2].open(t)
-	a.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
-	id, in := a.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox()), newInbox()
-	b.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
-	resume := h.nodes[2].pause()
-	defer resume()
-	h.setLeader(1, h.nodes[0])
-	s := h.nodes[0].Shard(1)
-	testwait.For(t, "the first node's resume", func() bool {
-		return slices.Contains(s.Status(0).Resumed, "node2")
-	})
-	cancelled := make(chan error, 1)
-	go func() { cancelled <- a.Cancel(t.Context(), id) }()
-	testwait.For(t, "the cancel", func() bool {
-		select {
-		case err := <-cancelled:
-			cancelled <- err
-			return true
-		default:
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		a, b := h.nodes[1].open(t), h.nodes[2].open(t)
+		a.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true})
+		id, in := a.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, newInbox()), newInbox()
+		b.mustConsume(t, mq.ConsumeSpec{Queue: "q"}, in)
+		resume := h.nodes[2].pause()
+		defer resume()
+		h.setLeader(1, h.nodes[0])
+		s := h.nodes[0].Shard(1)
+		testwait.For(t, "the first node's resume", func() bool {
+			return slices.Contains(s.Status(0).Resumed, "node2")
+		})
+		cancelled := make(chan error, 1)
+		go func() { cancelled <- a.Cancel(t.Context(), id) }()
+		testwait.For(t, "the cancel", func() bool {
+			select {
+			case err := <-cancelled:
+				cancelled <- err
+				return true
+			default:
+			}
+			st := s.Status(h.nodes[0].View().Queue("/", "q").ID)
+			return st.Deleting || st.Open
+		})
+		resume()
+		if err := <-cancelled; err != nil {
+			t.Fatal(err)
 		}
-		st := s.Status(h.nodes[0].View().Queue("/", "q").ID)
-		return st.Deleting || st.Open
+		if h.nodes[0].View().Queue("/", "q") == nil {
+			t.Fatal("deleted while it has a consumer")
+		}
+		a.mustPublish(t, "q", "m", nil, 0)
+		testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	})
-	resume()
-	if err := <-cancelled; err != nil {
-		t.Fatal(err)
-	}
-	if h.nodes[0].View().Queue("/", "q") == nil {
-		t.Fatal("deleted while it has a consumer")
-	}
-	a.mustPublish(t, "q", "m", nil, 0)
-	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 }
 
 func TestAutoDeleteAcrossLeaderChange(t *testing.T) {
@@ -174,33 +176,35 @@ func TestCancelledGetDoesNotAffectConsumers(t *testing.T) {
 }
 
 func TestFailedProposalsDoNotAccumulate(t *testing.T) {
-	h := newCluster(t, 2, 1)
-	s := h.nodes[1].open(t)
-	s.mustDeclare(t, durableQueue)
-	shard := h.nodes[0].Shard(1)
-	failuresLeft, maxQueuedBytes := 20, 0
-	h.groups[1].mu.Lock()
-	h.groups[1].shouldFail = func() bool {
-		maxQueuedBytes = max(maxQueuedBytes, shard.Status(0).GatheredBytes)
-		failuresLeft--
-		return failuresLeft >= 0
-	}
-	h.groups[1].mu.Unlock()
-	acks := newConfirms()
-	body := string(make([]byte, 64<<10))
-	const n = 64
-	for i := range n {
-		s.mustPublish(t, "q", body, acks, uint64(i+1))
-	}
-	testwait.For(t, "confirms", func() bool { return acks.count() == n })
-	h.groups[1].mu.Lock()
-	defer h.groups[1].mu.Unlock()
-	if maxQueuedBytes > 2*n*len(body) {
-		t.Errorf("%d bytes were queued for proposal, want at most twice the %d published", maxQueuedBytes, n*len(body))
-	}
-	if st := shard.Stat(h.nodes[0].View().Queue("/", "q").ID); st.Ready != n {
-		t.Errorf("%d messages in the queue, want %d", st.Ready, n)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 2, 1)
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, durableQueue)
+		shard := h.nodes[0].Shard(1)
+		failuresLeft, maxQueuedBytes := 20, 0
+		h.groups[1].mu.Lock()
+		h.groups[1].shouldFail = func() bool {
+			maxQueuedBytes = max(maxQueuedBytes, shard.Status(0).GatheredBytes)
+			failuresLeft--
+			return failuresLeft >= 0
+		}
+		h.groups[1].mu.Unlock()
+		acks := newConfirms()
+		body := string(make([]byte, 64<<10))
+		const n = 64
+		for i := range n {
+			s.mustPublish(t, "q", body, acks, uint64(i+1))
+		}
+		testwait.For(t, "confirms", func() bool { return acks.count() == n })
+		h.groups[1].mu.Lock()
+		defer h.groups[1].mu.Unlock()
+		if maxQueuedBytes > 2*n*len(body) {
+			t.Errorf("%d bytes were queued for proposal, want at most twice the %d published", maxQueuedBytes, n*len(body))
+		}
+		if st := shard.Stat(h.nodes[0].View().Queue("/", "q").ID); st.Ready != n {
+			t.Errorf("%d messages in the queue, want %d", st.Ready, n)
+		}
+	})
 }
 
 func TestSessionReleasesDeletedQueues(t *testing.T) {

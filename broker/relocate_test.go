@@ -414,27 +414,29 @@ func TestDeadLetterOrderDuringRelocation(t *testing.T) {
 
 // The last step is delayed: clients wait briefly, and the queue stays in its group.
 func TestLateRelocationStepIsHarmless(t *testing.T) {
-	h := newRelocationCluster(t, 3, 3)
-	w := startQueueWorkload(t, h)
-	var delayedFrame []byte
-	var from, to mq.NodeID
-	h.mu.Lock()
-	h.dropFrame = func(a, b mq.NodeID, f []byte) bool {
-		p := fields.Read(f)
-		if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.StepActivate {
-			return false
+	runSimulated(t, func(t *testing.T) {
+		h := newRelocationCluster(t, 3, 3)
+		w := startQueueWorkload(t, h)
+		var delayedFrame []byte
+		var from, to mq.NodeID
+		h.mu.Lock()
+		h.dropFrame = func(a, b mq.NodeID, f []byte) bool {
+			p := fields.Read(f)
+			if delayedFrame != nil || p.Byte() != peer.FrameCall || p.Uint() == 0 || p.Byte() != peer.CallStep || p.Uint() == 0 || p.Uint() == 0 || queue.Step(p.Byte()) != queue.StepActivate {
+				return false
+			}
+			delayedFrame, from, to = slices.Clone(f), a, b
+			return true
 		}
-		delayedFrame, from, to = slices.Clone(f), a, b
-		return true
-	}
-	h.mu.Unlock()
-	next, began := h.groupOf("q")%3+1, time.Now()
-	if err := h.relocateQueue(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
-		t.Errorf("the relocation ended after %s with %v, want an error within 10s", time.Since(began), err)
-	}
-	h.node(to).enqueueFrame(testFrame{from: from, frame: delayedFrame})
-	testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
-	w.stopAndVerify()
+		h.mu.Unlock()
+		next, began := h.groupOf("q")%3+1, time.Now()
+		if err := h.relocateQueue(t, h.nodes[0], "q", next); err == nil || time.Since(began) > 10*time.Second {
+			t.Errorf("the relocation ended after %s with %v, want an error within 10s", time.Since(began), err)
+		}
+		h.node(to).enqueueFrame(testFrame{from: from, frame: delayedFrame})
+		testwait.For(t, "the relocation", func() bool { return h.relocateQueue(t, h.nodes[0], "q", next) == nil })
+		w.stopAndVerify()
+	})
 }
 
 // The old group's leader applies no metadata while the queue is relocated. The queue is then moved back.

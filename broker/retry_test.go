@@ -207,24 +207,26 @@ func TestDelayedRetryPolicy(t *testing.T) {
 }
 
 func TestPurgeRemovesDelayedRetries(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
-	for i := range 128 {
-		s.publishTo(t, "", "q", strconv.Itoa(i), -1)
-		s.settle(t, mq.Fail, s.awaitGet(t))
-	}
-	h.nodes[0].awaitDelayed(t, 128)
-	s.publishTo(t, "", "q", "ready", -1)
-	r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
-	if err != nil || r.Messages != 128+1 {
-		t.Fatalf("purge = %d, %v, want 129, nil", r.Messages, err)
-	}
-	h.awaitQEmpty(t)
-	shard := h.nodes[0].Shard(1)
-	testwait.For(t, "the retry state to be freed", func() bool {
-		st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
-		return st.Delayed == 0 && st.RetryAtMs == 0
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.declareDelayedRetry(t, true, "all", hourMs, hourMs)
+		for i := range 128 {
+			s.publishTo(t, "", "q", strconv.Itoa(i), -1)
+			s.settle(t, mq.Fail, s.awaitGet(t))
+		}
+		h.nodes[0].awaitDelayed(t, 128)
+		s.publishTo(t, "", "q", "ready", -1)
+		r, err := s.Change(t.Context(), mq.QueuePurge{Name: "q"})
+		if err != nil || r.Messages != 128+1 {
+			t.Fatalf("purge = %d, %v, want 129, nil", r.Messages, err)
+		}
+		h.awaitQEmpty(t)
+		shard := h.nodes[0].Shard(1)
+		testwait.For(t, "the retry state to be freed", func() bool {
+			st := shard.Status(h.nodes[0].View().Queue("/", "q").ID)
+			return st.Delayed == 0 && st.RetryAtMs == 0
+		})
 	})
 }
 
@@ -281,16 +283,18 @@ func TestDeliveryLimitSkipsRetryDelay(t *testing.T) {
 }
 
 func TestConsumerTimeoutTriggersRetryDelay(t *testing.T) {
-	h := newCluster(t, 3, 1)
-	s := h.nodes[1].open(t)
-	s.declareDelayedRetry(t, true, "returned", hourMs, hourMs, arguments.ConsumerTimeoutArg, int32(100))
-	in := newInbox()
-	s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
-	s.publishTo(t, "", "q", "m", -1)
-	h.nodes[0].awaitDelayed(t, 1)
-	if n := len(in.all()); n != 1 {
-		t.Errorf("delivered %d times, want 1", n)
-	}
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 1)
+		s := h.nodes[1].open(t)
+		s.declareDelayedRetry(t, true, "returned", hourMs, hourMs, arguments.ConsumerTimeoutArg, int32(100))
+		in := newInbox()
+		s.mustConsume(t, mq.ConsumeSpec{Queue: "q", Prefetch: 1}, in)
+		s.publishTo(t, "", "q", "m", -1)
+		h.nodes[0].awaitDelayed(t, 1)
+		if n := len(in.all()); n != 1 {
+			t.Errorf("delivered %d times, want 1", n)
+		}
+	})
 }
 
 func TestIfEmptyCountsDelayedRetries(t *testing.T) {
