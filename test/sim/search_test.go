@@ -22,11 +22,13 @@ const (
 	replays = 5
 	// violationsShown bounds the violations of one schedule in the output. Its report has all.
 	violationsShown = 3
+	// A search that has erased erasuresMin messages must have noticed noticedPercentMin of them.
+	erasuresMin, noticedPercentMin = 1000, 95
 )
 
 type searchStats struct {
 	sync.Mutex
-	started, schedules, messages, failures int
+	started, schedules, messages, failures, erased, noticed int
 }
 
 func TestSchedules(t *testing.T) { searchSeeds(t, "simulate", schedule.Default) }
@@ -82,6 +84,12 @@ func searchSeeds(t *testing.T, target string, generate func(seed uint64) *schedu
 		})
 	}
 	wg.Wait()
+	if total.erased > 0 {
+		fmt.Printf("the model noticed an erased message in %d of %d programs without lossy features\n", total.noticed, total.erased)
+	}
+	if total.erased >= erasuresMin && 100*total.noticed < noticedPercentMin*total.erased {
+		t.Errorf("the model must notice %d %% of the erased messages", noticedPercentMin)
+	}
 	fmt.Printf("%d schedules, %d messages, %d violations\n", total.schedules, total.messages, total.failures)
 }
 
@@ -89,6 +97,7 @@ func (t *searchStats) add(r search.Result) {
 	t.Lock()
 	defer t.Unlock()
 	t.schedules, t.messages, t.failures = t.schedules+1, t.messages+r.Messages, t.failures+min(1, len(r.Violations))
+	t.erased, t.noticed = t.erased+r.Erased, t.noticed+r.Noticed
 }
 
 // TestStoredSchedules runs the shrunk schedules of past failures, or the file that SCHEDULE names.

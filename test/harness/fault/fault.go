@@ -227,6 +227,8 @@ type Disturbance struct {
 	// From is when the fault began. To is when the cluster was first seen healthy after
 	// its end, and is zero until then.
 	From, To time.Time
+	// Node is the number of the node that Fault.Node stood for.
+	Node int
 	// EndedNodes lists the nodes whose process or session ended, or whose client connections were closed.
 	EndedNodes []int
 	// LosesData means that entries committed before To may be lost or reappear.

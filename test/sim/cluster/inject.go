@@ -65,7 +65,7 @@ func (c *Cluster) injectNow(f fault.Fault) {
 }
 
 func (c *Cluster) beginFault(f fault.Fault) *disturbance {
-	d := &disturbance{Disturbance: fault.Disturbance{Fault: f, From: time.Now(), LosesData: f.Kind == fault.Recover}}
+	d := &disturbance{Disturbance: fault.Disturbance{Fault: f, From: time.Now(), Node: c.Node(f.Node), LosesData: f.Kind == fault.Recover}}
 	if f.Kind == fault.ClockJump {
 		d.ClockShift = f.Amount
 	}

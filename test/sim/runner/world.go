@@ -22,6 +22,8 @@ type World struct {
 	// LinkHost returns the name of the node of a side that last connected for a link, or "".
 	// The link workload sets it.
 	LinkHost func(program, side int) string
+	// QueueLeader returns the name of the node that leads a program's queue, or "". The queue workload sets it.
+	QueueLeader func(program int, queue string) string
 
 	mu sync.Mutex // guards Faults while steps run
 	// Faults is complete before Verify and does not change afterwards.
@@ -36,7 +38,8 @@ type Fault struct {
 	Side     int
 	// Between is set for a fault of the network between the clusters.
 	Between bool
-	// LosesData and ClockShift are those of fault.Disturbance.
+	// Node, LosesData and ClockShift are those of fault.Disturbance.
+	Node       int
 	LosesData  bool
 	ClockShift time.Duration
 }
@@ -87,12 +90,15 @@ func (w *World) inject(step *schedule.Fault) {
 		return
 	}
 	c, f := w.Clusters[step.Side], step.Fault
+	var target string
 	if step.AtHost && w.LinkHost != nil {
-		host := w.LinkHost(step.Program, step.Side)
-		for i := range c.Size() {
-			if c.Name(c.Node(i)) == host {
-				f.Node = i
-			}
+		target = w.LinkHost(step.Program, step.Side)
+	} else if step.AtLeaderOf != "" && w.QueueLeader != nil {
+		target = w.QueueLeader(step.Program, step.AtLeaderOf)
+	}
+	for i := range c.Size() {
+		if c.Name(c.Node(i)) == target {
+			f.Node = i
 		}
 	}
 	c.Inject(f)
@@ -132,7 +138,7 @@ func (w *World) heal() error {
 func (w *World) recordFaults() {
 	for side, c := range w.Clusters {
 		for _, d := range c.Disturbances() {
-			f := Fault{Fault: d.Fault, From: d.From.Sub(w.Epoch), To: w.Now(), Side: side, LosesData: d.LosesData, ClockShift: d.ClockShift}
+			f := Fault{Fault: d.Fault, From: d.From.Sub(w.Epoch), To: w.Now(), Side: side, Node: d.Node, LosesData: d.LosesData, ClockShift: d.ClockShift}
 			if !d.To.IsZero() {
 				f.To = d.To.Sub(w.Epoch)
 			}

@@ -1,6 +1,7 @@
 package schedule
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -36,6 +37,7 @@ func (g *generator) addFaults(p profile) {
 	if g.queues != nil {
 		g.targetCommits()
 		g.targetImport()
+		g.targetLeader()
 	}
 	if len(g.Links) > 0 {
 		g.targetLinks()
@@ -179,11 +181,21 @@ func (g *generator) independentFault(previous Step, nodes int) *Fault {
 		}
 	case f.Kind == fault.Isolate && g.chance(p.longIsolationProbability):
 		f.Lasts = g.declaredDownDuration()
+	case f.Kind == fault.Isolate && g.chance(0.7):
+		f.Lasts = max(f.Lasts, g.beyondLeaseDuration())
 	case (f.Kind == fault.LagMetadata || f.Kind == fault.LagGroup) && g.chance(0.6): // most steps then see a stale node
 		step.Async, f.Lasts = true, time.Duration(2000+g.rnd.IntN(4000))*time.Millisecond
 		f.Amount = pick(g, f.Lasts, 700*time.Millisecond, 100*time.Millisecond)
 	}
+	if s, ok := previous.(*queueops.Step); ok && step.Fault.When.Event == "" && g.chance(0.5) {
+		step.Program, step.AtLeaderOf = program.Index, cmp.Or(s.Queue, "q0")
+	}
 	return step
+}
+
+// beyondLeaseDuration returns a duration after which an isolated leader has lost its lease and has a successor.
+func (g *generator) beyondLeaseDuration() time.Duration {
+	return time.Duration(2500+g.rnd.IntN(2000)) * time.Millisecond
 }
 
 // declaredDownDuration returns a duration after which the other nodes have declared an unreachable node down.

@@ -55,7 +55,7 @@ func profileOf(w Workload) profile {
 		nodes: []int{1, 1, 3, 3, 3, 3, 3, 3, 3, 3, 3, 5}, groups: []int{2, 2, 3}, tuningProbability: 0.85,
 		programs: []int{1, 4, 4, 6}, mixedPrograms: []int{1, 2}, faults: []int{0, 0, 1, 1, 2, 2, 3, 4},
 		preferredFaults: []fault.Kind{
-			fault.LagMetadata, fault.LagMetadata, fault.LagGroup, fault.RestartLagging, fault.RestartLagging, fault.Kill, fault.Restart,
+			fault.LagMetadata, fault.LagMetadata, fault.LagGroup, fault.RestartLagging, fault.RestartLagging, fault.Kill, fault.Kill, fault.Restart, fault.Isolate,
 		},
 	}
 }
@@ -100,7 +100,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		switch w {
 		case Queue:
 			g.queues = queueops.Generate(g.rnd, g.Clusters[0].Limits, programs)
-			g.Clients, g.QuietMs = g.queues.Clients, g.queues.QuietMs
+			g.Clients, g.Lossless, g.QuietMs = g.queues.Clients, g.queues.Lossless, g.queues.QuietMs
 			setUp, lists = toSteps(g.queues.SetUp), append(lists, toSteps(g.queues.Steps))
 		case Stream:
 			streams := streamops.Generate(g.rnd, programs)

@@ -33,6 +33,8 @@ type Schedule struct {
 
 	// Clients are the clients of the queue workload.
 	Clients []queueops.Client `json:",omitempty"`
+	// Lossless lists the queue programs that use no feature that may discard a message.
+	Lossless []int `json:",omitempty"`
 	// QuietMs is how long the queue workload waits for late duplicates after the last delivery.
 	QuietMs int                 `json:",omitempty"`
 	Streams []streamops.Program `json:",omitempty"`
@@ -70,8 +72,10 @@ type Fault struct {
 	Async   bool `json:",omitempty"`
 	Fault   fault.Fault
 	// AtHost replaces Fault.Node with the node of Side that last connected for the link with the index Program.
-	AtHost  bool `json:",omitempty"`
-	Program int  `json:",omitempty"`
+	AtHost bool `json:",omitempty"`
+	// AtLeaderOf replaces Fault.Node with the leader of that queue of the queue program with the index Program.
+	AtLeaderOf string `json:",omitempty"`
+	Program    int    `json:",omitempty"`
 	// Reset ends an Impair by resetting the connections between the clusters.
 	Reset bool `json:",omitempty"`
 }

@@ -73,6 +73,29 @@ func (g *generator) targetImport() {
 	g.insert(imports[0]+1, f)
 }
 
+// targetLeader sometimes adds a scenario in which a queue's leader is isolated, or applies the metadata late.
+func (g *generator) targetLeader() {
+	if g.Clusters[0].Nodes == 1 || !g.chance(0.12) {
+		return
+	}
+	f := fault.Fault{Kind: fault.Isolate, Lasts: g.beyondLeaseDuration()}
+	scenario := g.queues.IsolatedLeader()
+	if lagging, ok := g.queues.LaggingLeader(); ok && g.chance(0.5) {
+		scenario, f.Kind, f.Amount = lagging, fault.LagMetadata, f.Lasts
+	}
+	step := &Fault{Op: Inject, PauseMs: 400, Async: true, Fault: f, AtLeaderOf: scenario.Queue, Program: scenario.Program}
+	g.insertBetweenActions(slices.Concat(toSteps(scenario.Before), []Step{step}, toSteps(scenario.After)))
+}
+
+// insertBetweenActions inserts steps at a random position that does not separate a fault from the step that it targets.
+func (g *generator) insertBetweenActions(steps []Step) {
+	at := 1 + g.rnd.IntN(len(g.Steps))
+	for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) {
+		at++
+	}
+	g.insert(at, steps...)
+}
+
 // targetLinks adds faults while published messages cross a link.
 func (g *generator) targetLinks() {
 	last := len(g.Links) - 1
@@ -130,10 +153,6 @@ func (g *generator) addLatency() {
 			f.Async, f.PauseMs = false, g.LatencyMs*(20+g.rnd.IntN(25)) // after the publishers have connected
 			steps = append(toSteps(streamops.SteadyPublishes(g.rnd, len(g.Streams), g.LatencyMs)), f)
 		}
-		at := 1 + g.rnd.IntN(len(g.Steps))
-		for at < len(g.Steps) && g.ProgramOf(g.Steps[at-1]) == (Program{}) { // do not separate a fault from the step that it targets
-			at++
-		}
-		g.insert(at, steps...)
+		g.insertBetweenActions(steps)
 	}
 }

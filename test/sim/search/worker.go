@@ -19,6 +19,18 @@ type Result struct {
 	Messages   int
 	Violations []Violation
 	Log        string
+	// Erased counts the valid histories from which a message was erased, and Noticed those that then failed.
+	Erased, Noticed int
+}
+
+// AddErasure counts one erased message, if there was one.
+func (r *Result) AddErasure(noticed, erased bool) {
+	if erased {
+		r.Erased++
+	}
+	if noticed {
+		r.Noticed++
+	}
 }
 
 // Add appends a violation.

@@ -164,7 +164,11 @@ func (d *Driver) sendControlRequest(node int, r api.Request) (reply api.Reply, e
 
 // doHTTP returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.
 func (d *Driver) doHTTP(node int, method, path string, body []byte, user, password string) ([]byte, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), responseWait)
+	return d.doHTTPWithin(responseWait, node, method, path, body, user, password)
+}
+
+func (d *Driver) doHTTPWithin(timeout time.Duration, node int, method, path string, body []byte, user, password string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	client, base := d.broker.HTTP(node)
 	request, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))

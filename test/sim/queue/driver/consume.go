@@ -162,6 +162,8 @@ func (ch *channel) handleMessage(in *incomingMessage) error {
 		Message: identifyMessage(h.Messages, &in.properties, in.body), Deaths: parseDeaths(&in.properties),
 		At: ch.driver.now(), Settlement: ops.Hold, SettledAt: history.Never,
 	}
+	d.DeliveryCount, _ = in.properties.Headers.Int("x-delivery-count")
+	_, d.HasCounts = in.properties.Headers.Get("x-acquired-count")
 	switch m := in.method.(type) {
 	case *wire.BasicReturn:
 		if d.Message >= 0 {

@@ -8,6 +8,7 @@ package driver
 import (
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"regexp"
 	"slices"
 	"strings"
@@ -30,6 +31,9 @@ const (
 	drainIdleMax = 20 * time.Second
 	// drainMax ends the drain if the broker never stops delivering.
 	drainMax = 2 * time.Minute
+	// calmAfterSteps and calmAfterFault are how long Verify waits before it records the depths. The model
+	// requires little of a queue until then.
+	calmAfterSteps, calmAfterFault = 900 * time.Millisecond, 3100 * time.Millisecond
 )
 
 // workload implements runner.Workload.
@@ -46,7 +50,10 @@ type program struct {
 	*workload
 	driver     *Driver
 	steps      []ops.Step
+	lossless   bool
 	violations []model.Violation
+	// erased and noticed are the results of model.NoticesErasure.
+	erased, noticed bool
 }
 
 // New returns the queue workload of a world. It runs on broker, or on side 0 if broker is nil.
@@ -67,8 +74,15 @@ func (w *workload) SetUp() bool {
 		vhost := s.ProgramOf(step).Index
 		if w.programs[vhost] == nil {
 			w.programs[vhost] = &program{workload: w, driver: newDriver(w.broker, s.Clients, fmt.Sprint(w.prefix, vhost), w.world.Epoch)}
+			w.programs[vhost].lossless = slices.Contains(s.Lossless, vhost)
 		}
 		w.programs[vhost].steps = append(w.programs[vhost].steps, *step)
+	}
+	w.world.QueueLeader = func(program int, queue string) string {
+		if p := w.programs[program]; p != nil { // shrinking may have removed the program
+			return p.driver.leaderOf(queue)
+		}
+		return ""
 	}
 	return runner.All(w.programs, func(p *program) bool {
 		p.driver.runCommand(ops.Step{Op: ops.AddVHost})
@@ -87,10 +101,23 @@ func (w *workload) Wait() {
 	}
 }
 
-// Verify drains all queues and checks the histories.
+// Verify records the depths of all queues, drains them and checks the histories.
 func (w *workload) Verify() bool {
+	calmAt := w.world.Now() + calmAfterSteps
+	for _, f := range w.world.FaultsWithin(0) {
+		calmAt = max(calmAt, f.To+calmAfterFault)
+	}
+	time.Sleep(calmAt - w.world.Now())
 	return runner.All(w.programs, func(p *program) bool {
+		if len(w.world.Clusters) > 0 { // RabbitMQ's statistics lag by seconds
+			p.driver.recordDepths()
+		}
 		p.violations = p.drainAll()
+		if len(p.violations) == 0 && p.lossless {
+			p.driver.History(func(h *history.History) {
+				p.noticed, p.erased = model.NoticesErasure(h, w.traits, rand.New(rand.NewPCG(w.world.Schedule.Seed, 0)).IntN)
+			})
+		}
 		return len(p.violations) == 0
 	})
 }
@@ -111,6 +138,7 @@ func (w *workload) Report(result *search.Result) {
 				result.Log += fmt.Sprintf("history of %s:\n%s\n", p.driver.name, h.Timeline())
 			}
 		})
+		result.AddErasure(p.noticed, p.erased)
 		for _, v := range p.violations {
 			result.Add(string(v.Property), p.driver.name+": "+v.Text)
 		}
@@ -171,7 +199,7 @@ func (p *program) checkHistory(undrained map[string]bool) (violations []model.Vi
 	p.driver.History(func(h *history.History) {
 		h.Undrained, h.Faults = undrained, nil
 		for _, f := range p.world.FaultsWithin(0) {
-			h.Faults = append(h.Faults, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, LosesData: f.LosesData, ClockShift: f.ClockShift})
+			h.Faults = append(h.Faults, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, NodeNumber: f.Node, LosesData: f.LosesData, ClockShift: f.ClockShift})
 		}
 		violations = model.Check(h, p.traits)
 	})

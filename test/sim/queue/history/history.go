@@ -47,6 +47,7 @@ type History struct {
 	Deliveries []*Delivery
 	Tails      []*Tail
 	Listings   []Listing
+	Depths     []Depth
 	Faults     []Fault
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
@@ -178,6 +179,9 @@ type Delivery struct {
 	SettledAt  Time
 	// CommittedAt is the time of tx.commit-ok or of the RECEIPT for the settlement, or 0.
 	CommittedAt Time
+	// DeliveryCount is the header x-delivery-count. HasCounts is set if the queue adds such headers.
+	DeliveryCount int64
+	HasCounts     bool
 }
 
 // Tail is a live tail, with the messages that it has shown.
@@ -202,10 +206,26 @@ type Listing struct {
 	Times   int
 }
 
+// Depth is what the HTTP API reported about a queue.
+type Depth struct {
+	Span
+	Queue          string
+	Ready, Unacked int
+	Removals       *Removals // nil if the API reported none
+}
+
+// Removals holds the counters of a queue.
+type Removals struct {
+	Enqueued, Present int
+	Reasons           map[string]int
+}
+
 // Fault is an injected fault. Its span lasts from the injection until the cluster is healthy again.
 type Fault struct {
 	fault.Fault
 	Span
+	// NodeNumber is the node that Fault.Node stood for, in the numbering of Connection.Node.
+	NodeNumber int
 	// LosesData is set if committed entries may be lost.
 	LosesData  bool
 	ClockShift time.Duration

@@ -1,41 +1,43 @@
 package history
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"warren/test/sim/queue/ops"
+	"warren/test/sim/timeline"
 )
 
 // Timeline lists all events, one per line, for a failure report.
 func (h *History) Timeline() string {
-	var t timeline
+	var t timeline.Lines
 	for _, r := range h.Requests {
-		t.add(r.From, "%v: %s %s: %v after %v %s", r.Channel, r.Op, describeTarget(r), r.Outcome, min(r.To, Never)-r.From, r.Error)
+		t.Add(r.From, "%v: %s %s: %v after %v %s", r.Channel, r.Op, describeTarget(r), r.Outcome, min(r.To, Never)-r.From, r.Error)
 	}
 	for _, m := range h.Messages {
-		t.add(m.From, "%v: publish %d to %q %q: %v after %v, returned=%v", m.Channel, m.ID, m.Exchange, m.Key, m.Outcome, m.To-m.From, m.Returned)
+		t.Add(m.From, "%v: publish %d to %q %q: %v after %v, returned=%v", m.Channel, m.ID, m.Exchange, m.Key, m.Outcome, m.To-m.From, m.Returned)
 	}
 	for _, d := range h.Deliveries {
-		t.add(d.At, "%v: receive %d from %s %v, redelivered=%v", d.Request.Channel, d.Message, d.Request.Queue, d.Deaths, d.Redelivered)
+		t.Add(d.At, "%v: receive %d from %s %v, redelivered=%v", d.Request.Channel, d.Message, d.Request.Queue, d.Deaths, d.Redelivered)
 		if d.Settlement != ops.Hold && !d.Request.NoAck {
-			t.add(d.SettledAt, "%v: %s %d", d.Request.Channel, d.Settlement, d.Message)
+			t.Add(d.SettledAt, "%v: %s %d", d.Request.Channel, d.Settlement, d.Message)
 		}
 	}
 	for _, c := range h.Consumers {
 		if c.Ending == Cancelled || c.Ending == Revoked {
-			t.add(c.End.To, "%v: consumer of %s %v", c.Start.Channel, c.Start.Queue, c.Ending)
+			t.Add(c.End.To, "%v: consumer of %s %v", c.Start.Channel, c.Start.Queue, c.Ending)
 		}
 	}
 	for _, c := range h.Channels {
 		if c.Ending != Open {
-			t.add(c.End.To, "%v: %v %s", c, c.Ending, c.Error)
+			t.Add(c.End.To, "%v: %v %s", c, c.Ending, c.Error)
 		}
 	}
 	for _, f := range h.Faults {
-		t.add(f.From, "fault %v until %v", f.Fault, f.To)
+		t.Add(f.From, "fault %v until %v", f.Fault, f.To)
+	}
+	for _, d := range h.Depths {
+		t.Add(d.From, "%s has %d ready and %d unacknowledged messages, and the counters %v", d.Queue, d.Ready, d.Unacked, d.Removals)
 	}
 	return t.String()
 }
@@ -53,27 +55,6 @@ func describeTarget(r *Request) string {
 		return fmt.Sprint(r.SavedMessages)
 	}
 	return s
-}
-
-type event struct {
-	at   Time
-	text string
-}
-
-type timeline []event
-
-func (t *timeline) add(at Time, format string, args ...any) {
-	*t = append(*t, event{at, fmt.Sprintf(format, args...)})
-}
-
-// String formats the events in chronological order.
-func (t timeline) String() string {
-	slices.SortStableFunc(t, func(a, b event) int { return cmp.Compare(a.at, b.at) })
-	var b strings.Builder
-	for _, e := range t {
-		fmt.Fprintf(&b, "%9.4f %s\n", e.at.Seconds(), e.text)
-	}
-	return b.String()
 }
 
 // String names the channel and its node; a nil Channel stands for an operator.

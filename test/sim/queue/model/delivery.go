@@ -54,7 +54,7 @@ func (m *model) indexDeliveries() {
 		if c := d.Consumer; c != nil && c.Prefetch > 0 && !d.Request.NoAck && !mayTimeOut {
 			// The consumer's prefetch limit permitted this delivery only after enough earlier deliveries had
 			// been settled.
-			if n := len(settlementTimes[c]) - c.Prefetch; n >= 0 && m.faults.noDisruption(span{From: c.Start.From, To: d.At}) {
+			if n := len(settlementTimes[c]) - c.Prefetch; n >= 0 && m.faultsFor(d.channel, d.Request.Queue).keepsPrefetch(d.channel.Node, span{From: c.Start.From, To: d.At}) {
 				d.earliestDispatch = slices.Sorted(slices.Values(settlementTimes[c]))[n]
 			}
 			settlementTimes[c] = append(settlementTimes[c], d.SettledAt)
@@ -71,13 +71,13 @@ func (m *model) indexDeliveries() {
 
 // boundSettlement sets the settlementDeadline, settlementCertain and earliestRequeue fields of d.
 func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
-	sentAt := d.SettledAt
+	faults, sentAt := m.faultsFor(d.channel, d.Request.Queue), d.SettledAt
 	for _, message := range m.Messages { // the broker may stop reading while it waits for an earlier publish
 		if message.Channel == d.channel && message.From < d.SettledAt && !d.channel.Transactional {
 			sentAt = max(sentAt, message.To)
 		}
 	}
-	d.settlementDeadline = m.faults.deadline(sentAt)
+	d.settlementDeadline = faults.deadline(sentAt)
 	if d.CommittedAt != 0 {
 		d.settlementDeadline = d.CommittedAt
 	}
@@ -87,13 +87,13 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 	switch closed := d.channel.Ending == history.Closed && d.SettledAt < d.channel.End.From && !m.broker.ReordersRequests; {
 	case d.Settlement == ops.Hold || mayTimeOut || d.settlementDeadline == never:
 	case d.CommittedAt != 0: // a fault that begins after tx.commit-ok cannot undo it
-		d.settlementCertain = m.faults.noDisruption(span{From: dispatchedAt, To: max(dispatchedAt, d.CommittedAt-m.broker.Latency)})
+		d.settlementCertain = faults.noDisruption(span{From: dispatchedAt, To: max(dispatchedAt, d.CommittedAt-m.broker.Latency)})
 	case d.Request.NoAck: // a new leader repeats the delivery unless its removal was committed
-		d.settlementCertain = m.faults.undisturbed(span{From: dispatchedAt - rebalanceWait, To: d.settlementDeadline})
+		d.settlementCertain = faults.undisturbed(span{From: dispatchedAt - rebalanceWait, To: d.settlementDeadline})
 	case closed && d.settlementDeadline > d.channel.End.From:
-		d.settlementCertain = m.faults.undisturbed(during)
+		d.settlementCertain = faults.undisturbed(during)
 	default:
-		d.settlementCertain = d.settlementDeadline <= d.channel.End.From && m.faults.noDisruption(during)
+		d.settlementCertain = d.settlementDeadline <= d.channel.End.From && faults.noDisruption(during)
 	}
 	d.earliestRequeue = never
 	if d.Settlement == ops.Requeue || d.Settlement == ops.Fail {
@@ -102,7 +102,7 @@ func (m *model) boundSettlement(d *delivery, mayTimeOut bool) {
 	if !d.settlementCertain && d.Request.NoAck {
 		d.earliestRequeue = d.earliestDispatch
 	} else if !d.settlementCertain {
-		d.earliestRequeue = min(d.earliestRequeue, d.channel.End.From, m.faults.nextDisruption(dispatchedAt))
+		d.earliestRequeue = min(d.earliestRequeue, d.channel.End.From, faults.nextDisruption(dispatchedAt))
 	}
 	if mayTimeOut {
 		d.earliestRequeue = d.earliestDispatch

@@ -27,10 +27,12 @@ type faultSpans struct {
 	latency                               time.Duration // Broker.Latency
 	disturbances, breakdowns, disruptions []span
 	delays                                []span // the disturbances, plus the spans of queue moves
+	// onlyAt holds the disruptions that affect only the clients of one node, with that node.
+	onlyAt map[span]int
 }
 
 func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
-	fs := &faultSpans{faults: h.Faults, latency: latency}
+	fs := &faultSpans{faults: h.Faults, latency: latency, onlyAt: map[span]int{}}
 	for _, f := range fs.faults {
 		affected := span{From: f.From - fs.latency, To: f.To + recoveryTime}
 		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, affected) {
@@ -46,6 +48,9 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 				fs.disruptions = append(fs.disruptions, affected)
 			}
 		}
+		if affectsOneNode(f, h.Faults, latency) {
+			fs.onlyAt[affected] = f.NodeNumber
+		}
 		fs.disturbances = append(fs.disturbances, affected)
 		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance}, f.Kind) {
 			fs.breakdowns = append(fs.breakdowns, affected)
@@ -58,6 +63,40 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 		}
 	}
 	return fs
+}
+
+// affectsOneNode reports whether the other nodes keep a majority and each other's connections during f, one of
+// all. After a change of the members, a group may briefly depend on one node.
+func affectsOneNode(f history.Fault, all []history.Fault, latency time.Duration) bool {
+	widened := span{From: f.From - recoveryTime - latency, To: f.To + recoveryTime + latency}
+	return (f.Kind == fault.Isolate || f.Kind == fault.PowerOff) && !slices.ContainsFunc(all, func(other history.Fault) bool {
+		return other != f && other.Overlaps(widened) || slices.Contains([]fault.Kind{fault.Grow, fault.Shrink, fault.Forget, fault.Recover}, other.Kind)
+	})
+}
+
+// faultsFor returns the faults that can affect the consumers of a queue on a channel. A queue in memory
+// depends on its own node, too.
+func (m *model) faultsFor(ch *history.Channel, queue string) *faultSpans {
+	if len(m.faults.onlyAt) == 0 || m.queues[queue].mayMatch(allTime(), isInMemory) {
+		return m.faults
+	}
+	fs := *m.faults
+	fs.disruptions = slices.DeleteFunc(slices.Clone(fs.disruptions), func(d span) bool {
+		node, ok := fs.onlyAt[d]
+		return ok && node != ch.Node
+	})
+	return &fs
+}
+
+// keepsPrefetch reports whether a node counts the unsettled deliveries of its consumers correctly throughout a
+// span. It does until a disruption, and in an isolation until it reaches other nodes again.
+func (fs *faultSpans) keepsPrefetch(node int, s span) bool {
+	for _, f := range fs.faults {
+		if f.Kind == fault.Isolate && f.NodeNumber == node && s.From < f.From && s.To < f.From+f.Lasts && affectsOneNode(f, fs.faults, fs.latency) {
+			s.To = min(s.To, f.From-fs.latency-1)
+		}
+	}
+	return fs.noDisruption(s)
 }
 
 // reportWait is how long a new leader waits for a node to report its consumers' unacknowledged deliveries.

@@ -130,7 +130,7 @@ func (m *model) certainSubscriptionSpan(c *history.Consumer) span {
 	if c.Start.Outcome != history.Done {
 		return span{From: never, To: -never}
 	}
-	return span{From: c.Start.To, To: min(c.End.From, m.faults.nextDisruption(c.Start.From))}
+	return span{From: c.Start.To, To: min(c.End.From, m.faultsFor(c.Start.Channel, c.Start.Queue).nextDisruption(c.Start.From))}
 }
 
 // possibleSubscriptionSpan returns the span in which a queue may have the consumer.

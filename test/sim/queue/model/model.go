@@ -51,6 +51,8 @@ const (
 	Uniqueness Property = "uniqueness"
 	// Order: a ready message is not overtaken by a later one, a basic.get or a purge.
 	Order Property = "order"
+	// Obligation: a queue does what its arguments require, and reports its depth and its removals correctly.
+	Obligation Property = "obligation"
 	// Progress: a healthy cluster responds, and keeps its connections, queues and consumers.
 	Progress Property = "progress"
 	// Backup: a backup has every message that was in its queue during the whole backup.
@@ -108,6 +110,8 @@ func Check(h *history.History, b Broker) []Violation {
 	}
 	m.checkUniqueness()
 	m.checkOrder()
+	m.checkObligations()
+	m.checkDepths()
 	m.checkReplies()
 	m.checkBackups()
 	m.checkTails()

@@ -98,7 +98,9 @@ func (g *generator) backup() []Step {
 	case 0:
 		return []Step{{Op: Restore, Queue: pick(g, "", queue)}}
 	case 1:
-		return []Step{{Op: Backup}, {Op: pick(g, DeleteQueue, Purge), Queue: queue}, {Op: Restore, Queue: queue}}
+		if !g.lossless {
+			return []Step{{Op: Backup}, {Op: pick(g, DeleteQueue, Purge), Queue: queue}, {Op: Restore, Queue: queue}}
+		}
 	}
 	return []Step{{Op: Backup}}
 }

@@ -76,3 +76,13 @@ func (f feature) probability() float64 {
 func (f feature) isPortable() bool {
 	return f != delayedExchanges && f != deduplication && f != queueMoves && f != messageMoves && f != backups
 }
+
+// isLossy reports whether the feature may discard a confirmed message that no client has received.
+func (f feature) isLossy() bool {
+	switch f {
+	case expiry, lengthLimits, overflowModes, deliveryLimits, deduplication, inMemoryQueues, selfDeletingQueues, policies,
+		autoAck, purges, queueDeletion, topologyChanges, vhostDeletion, messageMoves, operatorCommands:
+		return true
+	}
+	return false
+}

@@ -14,6 +14,8 @@ type generator struct {
 	portable bool
 	limits   tuning.Limits
 	enabled  [featureCount]bool
+	// lossless disables the lossy features, so that the model can require every confirmed message.
+	lossless bool
 	// boostFeatures makes the enabled features nearly certain wherever they can occur.
 	boostFeatures bool
 	// exchangeShare is the share of publishes that go to a declared exchange.
@@ -36,6 +38,8 @@ type generator struct {
 // Workload is a set of generated programs, each in its own vhost.
 type Workload struct {
 	Clients []Client
+	// Lossless lists the programs that use no lossy feature.
+	Lossless []int
 	// QuietMs is how long the run waits for late duplicates after the last delivery.
 	QuietMs int
 	// SetUp creates the topology. It runs before Steps and before any fault.
@@ -98,8 +102,11 @@ func (w *Workload) SteadyPublishes(latencyMs int) (steps []Step) {
 // initProgram draws the features of a program, and adds its clients to the workload.
 func (g *generator) initProgram(w *Workload, vhost int) {
 	g.boostFeatures, g.exchangeShare = g.chance(0.5), pick(g, 0.2, 0.5, 0.9)
+	if g.lossless = g.chance(0.5); g.lossless {
+		w.Lossless = append(w.Lossless, vhost)
+	}
 	for f := range featureCount {
-		g.enabled[f] = g.chance(f.probability()) && (!g.portable || f.isPortable())
+		g.enabled[f] = g.chance(f.probability()) && (!g.portable || f.isPortable()) && (!g.lossless || !f.isLossy())
 	}
 	for i := range 2 + g.rnd.IntN(2) {
 		g.clients = append(g.clients, len(w.Clients))

@@ -1,0 +1,42 @@
+package driver
+
+import (
+	"encoding/json"
+	"net/http"
+	"time"
+
+	"warren/test/sim/queue/history"
+)
+
+// recordDepths records the depths and removal counters of the vhost's queues, if the broker reports them.
+func (d *Driver) recordDepths() {
+	d.mu.Lock()
+	from := d.now()
+	d.mu.Unlock()
+	body, err := d.doHTTP(d.broker.Node(0), http.MethodGet, "/api/queues/"+d.name, nil, adminUser, adminPassword)
+	var queues []struct {
+		Name     string
+		Ready    *int `json:"messages_ready"`
+		Unacked  int  `json:"messages_unacknowledged"`
+		Removals *history.Removals
+	}
+	if err != nil || json.Unmarshal(body, &queues) != nil { // the schedule may have deleted the vhost
+		return
+	}
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	during := history.Span{From: from, To: d.now()}
+	for _, q := range queues {
+		if q.Ready != nil {
+			d.history.Depths = append(d.history.Depths, history.Depth{Span: during, Queue: q.Name, Ready: *q.Ready, Unacked: q.Unacked, Removals: q.Removals})
+		}
+	}
+}
+
+// leaderOf returns the name of the node that leads a queue, or "" if the broker does not tell at once.
+func (d *Driver) leaderOf(queue string) string {
+	var reported struct{ Leader string }
+	body, _ := d.doHTTPWithin(100*time.Millisecond, d.broker.Node(0), http.MethodGet, "/api/queues/"+d.name+"/"+queue, nil, adminUser, adminPassword)
+	_ = json.Unmarshal(body, &reported) // after an error, there is no body
+	return reported.Leader
+}

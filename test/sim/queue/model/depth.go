@@ -1,0 +1,142 @@
+package model
+
+import (
+	"slices"
+
+	"warren/test/sim/queue/history"
+	"warren/test/sim/queue/ops"
+)
+
+// checkDepths compares the depths and removal counters that the broker reported with the history.
+func (m *model) checkDepths() {
+	hasSkipped := slices.ContainsFunc(m.Messages, func(message *history.Message) bool { return m.skippedMessages[message.ID] })
+	for _, d := range m.Depths {
+		if m.truncated || hasSkipped || slices.ContainsFunc(m.faults.delays, d.Overlaps) {
+			continue
+		}
+		m.checkDepth(d)
+		if d.Removals != nil {
+			m.checkRemovals(d)
+		}
+	}
+}
+
+func (m *model) checkDepth(d history.Depth) {
+	var certain, possible, unexpired int
+	for _, s := range m.staysByQueue[d.Queue] {
+		if m.isPresentDuring(s, d.Span) {
+			certain++
+		}
+		if s.arrival.From <= d.To && s.latestExit >= d.From {
+			possible++
+			if !m.mustHaveExpired(s, d.Span) {
+				unexpired++
+			}
+		}
+	}
+	// A message that waits for a retry, or that a move has withdrawn, may count as neither ready nor unacknowledged.
+	if m.mayHaveSetting(d.Queue, allTime(), hasArgument("x-delayed-retry-min")) || len(m.requestsDuring(d.Span, ops.MoveMessages)) > 0 {
+		certain, unexpired = 0, possible
+	}
+	switch depth := d.Ready + d.Unacked; {
+	case depth < certain || depth > possible:
+		m.addViolation(Obligation, "%s reported %d messages at %v, and had %d to %d", d.Queue, depth, d.From, certain, possible)
+	case d.Ready > unexpired:
+		m.addViolation(Obligation, "%s reported %d ready messages at %v, and all but %d had expired", d.Queue, d.Ready, d.From, unexpired)
+	case !m.mayHaveUnobservedDelivery(d.Queue, span{From: d.From - enforcementTime, To: d.To}) && !m.mayReceiveDuring(d.Queue, d.Span) &&
+		m.mustHaveDroppedHead(d.Queue, queueLength{messages: d.Ready}, d.Span):
+		m.addViolation(Obligation, "%s exceeded its length limit at %v, with %d ready messages", d.Queue, d.From, d.Ready)
+	}
+}
+
+// isPresentDuring reports whether deliveries prove that a message was in its queue throughout a span.
+func (m *model) isPresentDuring(s *stay, during span) bool {
+	deliveries := m.deliveries[s.location]
+	return m.hasSingleCopy(s.location) && len(deliveries) > 0 && min(s.arrival.To, deliveries[0].At) < during.From &&
+		deliveries[len(deliveries)-1].earliestDispatch > during.To
+}
+
+// mayReceiveDuring reports whether a message may arrive in a queue during a span. The queue may then briefly
+// exceed its length limit.
+func (m *model) mayReceiveDuring(queue string, during span) bool {
+	during.From -= enforcementTime
+	return slices.ContainsFunc(m.staysByQueue[queue], func(s *stay) bool { return s.arrival.Overlaps(during) })
+}
+
+// mustHaveExpired reports whether a message can no longer be ready during a span. Only the message at the head
+// of a queue expires, so all that may be ahead of it must have expired too.
+func (m *model) mustHaveExpired(s *stay, during span) bool {
+	during.From -= enforcementTime
+	isLate := func(other *stay) bool { return m.latestExpiry(other) > during.From }
+	if isLate(s) || !m.removesPromptly(s.name, during) || m.mayHaveUnobservedDelivery(s.name, during) {
+		return false
+	}
+	hasPriorities := m.mayHaveSetting(s.name, allTime(), setting.hasPriorities)
+	return !slices.ContainsFunc(m.staysByQueue[s.name], func(other *stay) bool {
+		return (hasPriorities || other.arrival.From <= s.arrival.To) && other.latestExit >= during.From && isLate(other)
+	})
+}
+
+// checkRemovals checks that a queue's counters add up, and that the history explains them.
+func (m *model) checkRemovals(d history.Depth) {
+	removed := 0
+	for _, reason := range sortedKeys(d.Removals.Reasons) {
+		count := d.Removals.Reasons[reason]
+		removed += count
+		if count > 0 && !m.mayRemoveFor(reason, d) {
+			m.addViolation(Obligation, "%s counted %d removals as %s at %v, without a cause", d.Queue, count, reason, d.From)
+		}
+	}
+	if r := d.Removals; r.Enqueued != r.Present+removed || r.Enqueued > len(m.staysByQueue[d.Queue]) {
+		m.addViolation(Obligation, "%s counted %d enqueued, %d present and %d removed messages at %v, and received at most %d",
+			d.Queue, r.Enqueued, r.Present, removed, d.From, len(m.staysByQueue[d.Queue]))
+	}
+	certain, possible := m.countAcknowledgements(d)
+	if count := d.Removals.Reasons["acknowledged"]; count < certain || count > possible {
+		m.addViolation(Obligation, "%s counted %d acknowledgements at %v, and had %d to %d", d.Queue, count, d.From, certain, possible)
+	}
+}
+
+// countAcknowledgements bounds the acknowledgements that a queue has counted. A deletion resets the count.
+func (m *model) countAcknowledgements(depth history.Depth) (certain, possible int) {
+	for p, deliveries := range m.deliveries {
+		for _, d := range deliveries {
+			if p.name != depth.Queue || d.Settlement != ops.Ack || d.Request.NoAck || d.SettledAt > depth.To {
+				continue
+			}
+			possible++
+			if d.removesMessage() && d.settlementDeadline < depth.From && m.queues[p.name].mustExist(span{From: d.Request.From, To: depth.To}) {
+				certain++
+			}
+		}
+	}
+	return certain, possible
+}
+
+// mayRemoveFor reports whether a queue may have removed a message for a reason by the time of a report.
+func (m *model) mayRemoveFor(reason string, d history.Depth) bool {
+	past := span{From: -never, To: d.To}
+	mayHave := func(test func(setting) bool) bool { return m.mayHaveSetting(d.Queue, past, test) }
+	requested := func(test func(*history.Request) bool, kinds ...ops.Op) bool {
+		return slices.ContainsFunc(m.requestsDuring(past, kinds...), func(r *history.Request) bool { return r.Queue == d.Queue && test(r) })
+	}
+	switch reason {
+	case "delivered_without_ack":
+		return requested(func(r *history.Request) bool { return r.NoAck }, ops.Get, ops.Consume)
+	case "expired":
+		return slices.ContainsFunc(m.staysByQueue[d.Queue], func(s *stay) bool { return s.earliestExpiry <= d.To })
+	case "max_length":
+		return mayHave(hasArgument("x-max-length")) || mayHave(hasArgument("x-max-length-bytes"))
+	case "delivery_limit":
+		return mayHave(func(x setting) bool { _, ok := x.deliveryLimit(); return ok })
+	case "duplicate":
+		return slices.ContainsFunc(m.staysByQueue[d.Queue], func(s *stay) bool { return s.message.DedupKey != "" })
+	case "purged":
+		return requested(func(r *history.Request) bool { return r.Op != ops.MoveMessages || r.Discard }, ops.Purge, ops.ForcePurge, ops.MoveMessages)
+	case "moved":
+		return requested(func(r *history.Request) bool { return !r.Copy }, ops.MoveMessages)
+	case "dead_lettered", "dead_letter_unroutable":
+		return mayHave(hasArgument("x-dead-letter-exchange"))
+	}
+	return reason == "acknowledged" || reason == "rejected"
+}

@@ -1,0 +1,152 @@
+package model
+
+import (
+	"slices"
+	"time"
+
+	"warren/test/sim/queue/history"
+)
+
+// enforcementTime is how long a cluster without faults may take to remove a message that has expired or
+// exceeds a length limit.
+const enforcementTime = 500 * time.Millisecond
+
+// checkObligations checks what a queue's arguments require of the broker. It considers the published messages
+// that have a single copy in their queue, because a delivery proves that such a message was still there.
+func (m *model) checkObligations() {
+	for _, queue := range sortedKeys(m.staysByQueue) {
+		var firstPeriods []readyPeriod
+		for _, s := range m.staysByQueue[queue] {
+			deliveries := m.deliveries[s.location]
+			if s.parent != nil || s.message.Outcome != history.Done || !m.hasSingleCopy(s.location) || len(deliveries) == 0 {
+				continue
+			}
+			m.checkExpiry(s)
+			m.checkDeliveryCounts(s)
+			w := readyPeriod{s, nil, deliveries[0]}
+			if !m.mayHaveUnobservedDelivery(queue, span{From: s.arrival.From, To: w.next.Request.From - 1}) && !m.mayBeMoving(w, allTime()) {
+				firstPeriods = append(firstPeriods, w)
+			}
+		}
+		m.checkLengthLimit(queue, firstPeriods)
+		m.checkPriorities(queue, firstPeriods)
+		m.checkSingleActiveConsumer(queue)
+	}
+}
+
+// latestExpiry returns the time by which a published message has certainly expired, or never.
+func (m *model) latestExpiry(s *stay) timestamp {
+	settings := m.settingsOf(s, s.arrival)
+	if s.parent != nil || len(settings) == 0 {
+		return never
+	}
+	var ttl time.Duration
+	for _, x := range settings {
+		limit, ok := x.duration("x-message-ttl")
+		if !ok {
+			limit = never
+		} else if limit == 0 { // the message may be delivered once, whenever it arrives
+			return never
+		}
+		ttl = max(ttl, limit)
+	}
+	if s.content.ttl > 0 {
+		ttl = min(ttl, s.content.ttl)
+	}
+	return min(never, s.arrival.To+ttl+m.faults.clockError())
+}
+
+// checkExpiry checks that no delivery begins after the message has expired.
+func (m *model) checkExpiry(s *stay) {
+	expiry := m.latestExpiry(s)
+	for _, d := range m.deliveries[s.location] {
+		if d.earliestDispatch > expiry {
+			m.addViolation(Obligation, "%v expired by %v, and was dispatched after %v", s.location, expiry, d.earliestDispatch)
+		}
+	}
+}
+
+// checkDeliveryCounts checks that x-delivery-count never falls.
+func (m *model) checkDeliveryCounts(s *stay) {
+	deliveries := m.deliveries[s.location]
+	for i, d := range deliveries[1:] {
+		if previous := deliveries[i]; previous.precedes(d) && d.HasCounts && d.DeliveryCount < previous.DeliveryCount {
+			m.addViolation(Obligation, "x-delivery-count of %v fell from %d to %d at %v", s.location, previous.DeliveryCount, d.DeliveryCount, d.At)
+		}
+	}
+}
+
+// checkLengthLimit checks the messages that were ready when a consume or get request began.
+func (m *model) checkLengthLimit(queue string, periods []readyPeriod) {
+	for _, w := range periods {
+		t := w.next.Request.From
+		var ready queueLength
+		for _, other := range periods {
+			if other.arrival.To < t-enforcementTime && other.next.Request.From >= t {
+				ready = queueLength{ready.messages + 1, ready.bytes + other.message.Bytes}
+			}
+		}
+		if m.mustHaveDroppedHead(queue, ready, span{From: t, To: t}) {
+			m.addViolation(Obligation, "%s exceeded its length limit at %v, with %d ready messages of %d bytes", queue, t, ready.messages, ready.bytes)
+			return
+		}
+	}
+}
+
+// mustHaveDroppedHead reports whether a length limit forbids a queue to have the given ready messages at all
+// times of a span.
+func (m *model) mustHaveDroppedHead(queue string, ready queueLength, during span) bool {
+	during.From -= enforcementTime
+	permits := func(x setting) bool { return x.rejectsPublishes() || !x.exceededBy(ready.messages, ready.bytes) }
+	return ready.messages > 0 && m.removesPromptly(queue, during) && !m.mayHaveSetting(queue, during, permits)
+}
+
+// removesPromptly reports whether nothing can keep a queue from removing messages during a span. A fault
+// can, and so can too many dead letters that wait for their destination.
+func (m *model) removesPromptly(queue string, during span) bool {
+	mayWait := func(x setting) bool {
+		return x.Table["x-dead-letter-exchange"] != nil && (x.keepsDeadLetters() || m.anyQueueRejectsPublishes())
+	}
+	mayBeThrottled := len(m.staysByQueue[queue]) >= m.broker.UncountedDeadLetters && m.mayHaveSetting(queue, span{From: -never, To: during.To}, mayWait)
+	return !mayBeThrottled && !slices.ContainsFunc(m.faults.delays, during.Overlaps)
+}
+
+// checkPriorities checks that no ready message is overtaken by one of a lower priority.
+func (m *model) checkPriorities(queue string, periods []readyPeriod) {
+	for _, high := range periods {
+		for _, low := range periods {
+			if high.message.Priority <= low.message.Priority || high.arrival.To >= low.next.earliestDispatch || !low.next.precedes(high.next) {
+				continue
+			}
+			ranksAlike := func(x setting) bool {
+				highest, _ := x.Int("x-max-priority")
+				return min(high.message.Priority, highest) <= low.message.Priority || x.Table["x-queue-type"] == "quorum"
+			}
+			if high.isFirstDispatch() && !m.mayHaveSetting(queue, allTime(), ranksAlike) && !m.mayBeHeldByPrefetch(high) && !m.mayBeRequeuedUnsent(high, low.next.At) {
+				m.addViolation(Obligation, "%v has a higher priority than %v, which overtook it at %v", high.location, low.location, low.next.At)
+				return
+			}
+		}
+	}
+}
+
+// checkSingleActiveConsumer checks that a consumer that was served remains the only one, until it ends or its
+// node may have been declared down. Consumer priorities can change the active consumer.
+func (m *model) checkSingleActiveConsumer(queue string) {
+	if !m.hasSingleActiveConsumer(queue) || slices.ContainsFunc(m.consumers[queue], func(c *history.Consumer) bool { return c.Start.Args != nil }) {
+		return
+	}
+	var active *history.Consumer
+	for _, d := range m.Deliveries {
+		c := d.Consumer
+		if c == nil || c.Start.Queue != queue {
+			continue
+		}
+		if active != nil && active != c && min(m.certainSubscriptionSpan(active).To, m.certainSubscriptionSpan(c).To) > d.At &&
+			m.queues[queue].mustExist(span{From: min(active.Start.From, c.Start.From), To: d.At}) {
+			m.addViolation(Obligation, "%s has a single active consumer, and served a second one at %v", queue, d.At)
+			return
+		}
+		active = c
+	}
+}
