@@ -65,6 +65,9 @@ simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on 
 replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 times
 	SCHEDULE=$(abspath $(SCHEDULE)) go test -count=1 -v -run TestStoredSchedules ./test/sim
 
+mutants: ## count the planted faults that the model checker detects with CI's seeds, or in SCHEDULES=n; FAULTS='ttl-halved wal-no-fsync'
+	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
+
 envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', OLD=revision or WARREN_BINARY=
 envelope-growth: ## like envelope, and check that ten times a dimension costs at most 15 times the CPU time
 envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
@@ -210,4 +213,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay alerts build test test-all fresh nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

@@ -45,6 +45,7 @@ section nightly growth 'a cluster that grows, shrinks and replaces a lost node'
 section nightly scale 'the scale and write amplification benchmarks, at small sizes'
 section nightly loads 'the load suite: new seeds each day (TIME=20m), and the growth of CPU time'
 section nightly search 'the model checker: new seeds each day (TIME=20m, and as long for links)'
+section nightly mutants 'the model checker against planted faults, of which it may miss one'
 
 STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
 GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
@@ -283,6 +284,7 @@ section_race() {
 
 section_torture() { RAFTLOG_TORTURE_TIME=15s go_test -count=1 -run Torture -skip "$INDIRECT_TESTS" ./storage/...; }
 
+# test/sim/mutants repeats the last seed of each workload.
 section_simulate() {
 	SEED=41 SCHEDULES=259 SHRINK=0s go_test -v -count=1 -timeout 15m -run TestSchedules ./test/sim &&
 		SEED=300 SCHEDULES=11 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
@@ -413,3 +415,5 @@ section_loads() {
 section_search() {
 	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(Link|Stream)?Schedules' ./test/sim
 }
+
+section_mutants() { SCHEDULES='' go run ./test/sim/mutants; }
