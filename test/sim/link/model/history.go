@@ -95,7 +95,7 @@ func (h *History) Timeline() string {
 		add(m.Span, "publish m%d side=%d key=%s priority=%d stream=%d", m.ID, m.Side, m.Key, m.Priority, m.ConnectionID)
 	}
 	for _, d := range h.Deliveries {
-		add(Span{d.At, d.CommittedAt}, "deliver m%d %v redelivered=%t hops=%d acked=%t leftover=%t", d.ID, d.Place, d.Redelivered, d.Hops, d.Acked, d.Leftover)
+		add(Span{From: d.At, To: d.CommittedAt}, "deliver m%d %v redelivered=%t hops=%d acked=%t leftover=%t", d.ID, d.Place, d.Redelivered, d.Hops, d.Acked, d.Leftover)
 	}
 	for _, r := range h.Requests {
 		add(r.Span, "%s side=%d queue=%s key=%s prefetch=%d %s", r.Op, r.Side, r.Queue, r.Key, r.Prefetch, r.Error)
@@ -106,6 +106,6 @@ func (h *History) Timeline() string {
 	for _, f := range h.Faults {
 		add(f.Span, "fault %v side=%d between=%t", f.Fault, f.Side, f.Between)
 	}
-	add(Span{h.HealedAt, h.HealedAt}, "healed")
+	add(Span{From: h.HealedAt, To: h.HealedAt}, "healed")
 	return lines.String()
 }

@@ -169,7 +169,7 @@ func (c *checker) mayReorder(m *Message, d *Delivery) bool {
 	// Messages can be reordered when a client that competes with the link requeues them, or when a second
 	// link moves them back.
 	hasCompetitor := p.Reads(d.Place) || slices.ContainsFunc(c.Deliveries, func(o *Delivery) bool { return p.Reads(o.Place) && !o.Leftover })
-	return hasCompetitor || c.mayBeErased(m) || c.overlapsFault(Span{m.From, d.At})
+	return hasCompetitor || c.mayBeErased(m) || c.overlapsFault(Span{From: m.From, To: d.At})
 }
 
 func (c *checker) checkDeleteAfterCount() {
@@ -203,7 +203,7 @@ const hostOverlapMax = 5 * time.Second
 func (c *checker) checkHosts() {
 	for i, a := range c.Connections {
 		for _, b := range c.Connections[:i] {
-			overlap := Span{max(a.From, b.From), min(a.To, b.To)}
+			overlap := Span{From: max(a.From, b.From), To: min(a.To, b.To)}
 			if a.Side != b.Side || a.Node == b.Node || overlap.To-overlap.From <= hostOverlapMax {
 				continue
 			}

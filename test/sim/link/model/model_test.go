@@ -13,7 +13,7 @@ import (
 func validHistory() *History {
 	h := &History{Program: ops.Program{Kind: ops.Shovel, To: 1, AckMode: ops.OnConfirm}, HealedAt: time.Minute}
 	for id := range 2 {
-		h.Messages = append(h.Messages, &Message{Span: Span{time.Second, 2 * time.Second}, ID: id, Key: ops.FirstKey})
+		h.Messages = append(h.Messages, &Message{Span: Span{From: time.Second, To: 2 * time.Second}, ID: id, Key: ops.FirstKey})
 		deliver(h, id, h.Program.Destination())
 	}
 	return h
@@ -54,13 +54,13 @@ func withDeleteAfter(count int) func(*History) {
 
 func withFault(kind fault.Kind) func(*History) {
 	return func(h *History) {
-		h.Faults = []Fault{{Span: Span{0, 20 * time.Second}, Fault: fault.Fault{Kind: kind}, LosesData: kind == fault.Recover}}
+		h.Faults = []Fault{{Span: Span{From: 0, To: 20 * time.Second}, Fault: fault.Fault{Kind: kind}, LosesData: kind == fault.Recover}}
 	}
 }
 
 func withRequest(op ops.Op, at time.Duration) func(*History) {
 	return func(h *History) {
-		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: op, Side: 1, Key: ops.FirstKey}, Scheduled: true})
+		h.Requests = append(h.Requests, &Request{Span: Span{From: at, To: at}, Step: ops.Step{Op: op, Side: 1, Key: ops.FirstKey}, Scheduled: true})
 	}
 }
 
@@ -92,12 +92,12 @@ func loseFirst(h *History) { h.Deliveries = h.Deliveries[1:] }
 func withLateSource(at time.Duration) func(*History) {
 	return func(h *History) {
 		h.Program.LateSource = true
-		h.Requests = append(h.Requests, &Request{Span: Span{at, at}, Step: ops.Step{Op: ops.DeclareQueue, Queue: ops.In}})
+		h.Requests = append(h.Requests, &Request{Span: Span{From: at, To: at}, Step: ops.Step{Op: ops.DeclareQueue, Queue: ops.In}})
 	}
 }
 
 func withTwoHosts(h *History) {
-	h.Connections = []*Connection{{Span: Span{0, 15 * time.Second}, Node: "node1"}, {Span: Span{time.Second, Never}, Node: "node2"}}
+	h.Connections = []*Connection{{Span: Span{From: 0, To: 15 * time.Second}, Node: "node1"}, {Span: Span{From: time.Second, To: Never}, Node: "node2"}}
 }
 
 func TestCheck(t *testing.T) {

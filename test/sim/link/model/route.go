@@ -57,7 +57,7 @@ func (h *History) hasRequest(op ops.Op, matches func(*Request) bool) bool {
 
 // overlapsFault reports whether a fault may have affected the link during a span.
 func (h *History) overlapsFault(s Span) bool {
-	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.Overlaps(Span{f.From, f.To + recoveryTime}) })
+	return slices.ContainsFunc(h.Faults, func(f Fault) bool { return s.Overlaps(Span{From: f.From, To: f.To + recoveryTime}) })
 }
 
 // wasLinkChanged reports whether a step has changed the link.

@@ -16,13 +16,13 @@ const rebalanceMax = 300 * time.Millisecond
 func (c *checker) checkActive() {
 	for i, a := range c.Readings {
 		for j, b := range c.Readings[:i] {
-			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.isDisturbed(Span{b.From, a.ActivatedAt}) {
+			if a.Step.Start != ops.Active || a.Step.Name != b.Step.Name || c.isDisturbed(Span{From: b.From, To: a.ActivatedAt}) {
 				continue
 			}
 			if a.ActivatedAt < b.EndedAt && b.ActivatedAt < a.EndedAt {
 				c.addViolation(Active, "%s became active at %v, while %s was", a.describe(i), a.ActivatedAt, b.describe(j))
 			}
-			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.isDisturbed(Span{0, a.To}) {
+			if n := len(b.Deliveries); b.Deactivated && n > 0 && a.Step.Offset <= b.Deliveries[n-1].Offset && !c.isDisturbed(Span{From: 0, To: a.To}) {
 				c.addViolation(Numbers, "%s did not find the offset %d that %s had stored", a.describe(i), b.Deliveries[n-1].Offset, b.describe(j))
 			}
 		}
@@ -38,20 +38,20 @@ func (c *checker) checkActive() {
 // or the first member if there is no super stream.
 func (c *checker) checkActiveSelection(group ops.Step, at time.Duration) {
 	var members []*Reading
-	rebalanceSpan := Span{at - rebalanceMax, at}
+	rebalanceSpan := Span{From: at - rebalanceMax, To: at}
 	for _, m := range c.Members {
 		switch {
 		case m.Step.Name != group.Name:
-		case m.Overlaps(rebalanceSpan) || rebalanceSpan.Overlaps(Span{m.EndedAt, m.EndedAt}):
+		case m.Overlaps(rebalanceSpan) || rebalanceSpan.Overlaps(Span{From: m.EndedAt, To: m.EndedAt}):
 			return
 		case m.To < at && at < m.EndedAt:
-			if slices.ContainsFunc(members, func(other *Reading) bool { return other.Overlaps(Span{m.From, m.To}) }) {
+			if slices.ContainsFunc(members, func(other *Reading) bool { return other.Overlaps(Span{From: m.From, To: m.To}) }) {
 				return // the order is unknown
 			}
 			members = append(members, m)
 		}
 	}
-	if len(members) == 0 || c.isDisturbed(Span{0, at}) {
+	if len(members) == 0 || c.isDisturbed(Span{From: 0, To: at}) {
 		return
 	}
 	slices.SortFunc(members, func(a, b *Reading) int { return cmp.Compare(a.From, b.From) })

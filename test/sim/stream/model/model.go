@@ -88,14 +88,14 @@ func Check(h *History) []Violation {
 }
 
 func (c *checker) splitGenerations() []*generation {
-	generations := []*generation{{checker: c, Span: Span{-1, Never}}}
+	generations := []*generation{{checker: c, Span: Span{From: -1, To: Never}}}
 	for _, b := range slices.SortedFunc(slices.Values(c.Breaks), func(a, b *Break) int { return cmp.Compare(a.From, b.From) }) {
 		if b.Recovery {
 			c.firstDataLoss = min(c.firstDataLoss, b.From)
 		}
 		previous := generations[len(generations)-1]
 		previous.To = b.From
-		generations = append(generations, &generation{checker: c, Span: Span{max(previous.From, b.To), Never}, createdBy: b})
+		generations = append(generations, &generation{checker: c, Span: Span{From: max(previous.From, b.To), To: Never}, createdBy: b})
 	}
 	return generations
 }

@@ -10,11 +10,11 @@ import (
 
 // validHistory returns a history in which message i is published in second i, and one reader gets all five.
 func validHistory() *History {
-	r := &Reading{Span: Span{10 * time.Second, 11 * time.Second}, Step: ops.Step{Start: ops.First}, EndedAt: Never}
+	r := &Reading{Span: Span{From: 10 * time.Second, To: 11 * time.Second}, Step: ops.Step{Start: ops.First}, EndedAt: Never}
 	h := &History{Readings: []*Reading{r}, Complete: true}
 	for i := range 5 {
 		at := time.Duration(i) * time.Second
-		h.Messages = append(h.Messages, &Message{Span: Span{at, at + timestampResolution}, ID: i, Publisher: i, Route: ops.Native})
+		h.Messages = append(h.Messages, &Message{Span: Span{From: at, To: at + timestampResolution}, ID: i, Publisher: i, Route: ops.Native})
 		r.Deliveries = append(r.Deliveries, Delivery{At: r.To, Offset: i, ID: i})
 	}
 	return h
@@ -36,7 +36,9 @@ func withDeliveries(ids ...int) func(*History) {
 
 func TestCheck(t *testing.T) {
 	type changes = []func(*History)
-	trimmed, atSecond := withDeliveries(-2, -2, 2, 3, 4), func(n time.Duration) Span { return Span{n * time.Second, n*time.Second + timestampResolution} }
+	trimmed, atSecond := withDeliveries(-2, -2, 2, 3, 4), func(n time.Duration) Span {
+		return Span{From: n * time.Second, To: n*time.Second + timestampResolution}
+	}
 	withPolicy := func(at time.Duration, r ops.Retention) func(*History) {
 		return func(h *History) { h.Policies = append(h.Policies, &Policy{atSecond(at), r}) }
 	}

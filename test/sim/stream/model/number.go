@@ -40,7 +40,7 @@ func (g *generation) isPossibleValue(query *Number) bool {
 	notOverwritten := func(written Span) bool {
 		return !slices.ContainsFunc(writes, func(n *Number) bool { return g.contains(n.Span) && written.To < n.From && n.To < query.From })
 	}
-	return query.Value == 0 && notOverwritten(Span{-1, -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
+	return query.Value == 0 && notOverwritten(Span{From: -1, To: -1}) || slices.ContainsFunc(writes, func(n *Number) bool {
 		deleted := g.createdBy != nil && n.To < g.createdBy.From && !g.mayStartNonEmpty()
 		return n.Value == query.Value && n.From <= query.To && !deleted && notOverwritten(n.Span)
 	})

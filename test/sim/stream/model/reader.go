@@ -70,7 +70,7 @@ func (g *generation) latestStart(r *Reading) int {
 
 // wasReset reports whether a reset has certainly replaced the offset of one tracked reader before another began.
 func (g *generation) wasReset(earlier, later *Reading) bool {
-	return !g.isDisturbed(Span{earlier.From, later.To}) &&
+	return !g.isDisturbed(Span{From: earlier.From, To: later.To}) &&
 		slices.ContainsFunc(g.Resets(later.Step.Name), func(n *Number) bool { return earlier.EndedAt <= n.From && n.To <= later.From })
 }
 
@@ -134,9 +134,9 @@ func (g *generation) isTooEarly(r *Reading, offset int) bool {
 func (g *generation) minTrackedOffset(r *Reading) (offset int) {
 	for _, other := range g.Readings {
 		if other.Step.Name == r.Step.Name && other.From < r.From {
-			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.Overlaps(Span{other.From, r.To}) })
+			reset := slices.ContainsFunc(g.Resets(r.Step.Name), func(n *Number) bool { return n.Overlaps(Span{From: other.From, To: r.To}) })
 			offset = other.AckedBelow
-			if reset || !g.contains(other.Span) || g.isDisturbed(Span{0, r.To}) {
+			if reset || !g.contains(other.Span) || g.isDisturbed(Span{From: 0, To: r.To}) {
 				offset = 0
 			}
 		}

@@ -65,6 +65,6 @@ func (g *generation) sequenceCovers(m *Message) bool {
 func (h *History) BackupHasOffset(name string, backup Span) bool {
 	return slices.ContainsFunc(h.Readings, func(r *Reading) bool {
 		return r.Step.Name == name && r.To < backup.From &&
-			!slices.ContainsFunc(h.Breaks, func(b *Break) bool { return b.Recovery || b.Overlaps(Span{r.From, backup.To}) })
+			!slices.ContainsFunc(h.Breaks, func(b *Break) bool { return b.Recovery || b.Overlaps(Span{From: r.From, To: backup.To}) })
 	})
 }

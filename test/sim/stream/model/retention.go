@@ -14,7 +14,7 @@ const overheadMax = 1000
 // possibleRetentions returns the limits that may have applied before a time, each with the span in which it may have
 // applied.
 func (g *generation) possibleRetentions(before time.Duration) (policies []Policy) {
-	policies = append(policies, Policy{Span{0, before}, g.Program.Retention})
+	policies = append(policies, Policy{Span{From: 0, To: before}, g.Program.Retention})
 	for i, p := range g.Policies {
 		until := before
 		for _, later := range g.Policies[i+1:] {
@@ -23,7 +23,7 @@ func (g *generation) possibleRetentions(before time.Duration) (policies []Policy
 			}
 		}
 		if p.From <= before {
-			policies = append(policies, Policy{Span{p.From, until}, p.Retention})
+			policies = append(policies, Policy{Span{From: p.From, To: until}, p.Retention})
 		}
 	}
 	return slices.DeleteFunc(policies, func(p Policy) bool { return p.Retention == ops.Retention{} })
