@@ -3,10 +3,12 @@ package broker
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"strconv"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"warren/broker/session/queueclient"
@@ -104,6 +106,34 @@ func TestDelayedMessageArrivesAfterDelay(t *testing.T) {
 			t.Errorf("exchange = %q, routing key = %q, redelivered = %v; want later, k, false", d.Content.Exchange(), d.Content.RoutingKey(), d.Redelivered)
 		}
 		testwait.For(t, "no delayed messages", func() bool { return len(h.listDelayed(t)) == 0 })
+	})
+}
+
+func TestLongDelaysAreHonoured(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, 2)
+		setUpDelayedExchange(t, h)
+		s := h.nodes[2].open(t)
+		const sixtyDaysMs = int64(60 * 24 * time.Hour / time.Millisecond)
+		dueMs := h.nodes[2].nowMs() + sixtyDaysMs
+		lastMs := time.Date(10000, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli() - 1
+		delays := []any{sixtyDaysMs, strconv.FormatInt(sixtyDaysMs, 10), int64(math.MaxInt64), 1e30}
+		for _, delay := range delays {
+			s.publishWithHeaders(t, "later", "k", "m", args(format.DelayHeader, delay))
+		}
+		h.setLeader(1, h.nodes[1])
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		if got := s.getAll(t, "q"); len(got) > 0 {
+			t.Fatalf("%d messages arrived early", len(got))
+		}
+		var got []int64
+		for _, d := range h.listDelayed(t) {
+			got = append(got, d.DueMs/1000)
+		}
+		if want := []int64{dueMs / 1000, dueMs / 1000, lastMs / 1000, lastMs / 1000}; !slices.Equal(got, want) {
+			t.Errorf("due times in seconds = %d, want %d", got, want)
+		}
 	})
 }
 

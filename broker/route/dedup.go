@@ -1,7 +1,6 @@
 package route
 
 import (
-	"math"
 	"slices"
 
 	"warren/broker/route/address"
@@ -42,7 +41,7 @@ func (w *walk) dedupWindow(x *meta.Exchange, id mq.QueueID) (win queue.Window, o
 	keys, ttlMs := arguments.DedupCache(x, headers)
 	win.Keys = keys
 	if ttlMs > 0 {
-		win.ExpiresMs = w.router.nowMs() + min(ttlMs, math.MaxInt64/2)
+		win.ExpiresMs = mq.AddMs(w.router.nowMs(), ttlMs)
 	}
 	return win, true
 }

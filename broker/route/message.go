@@ -75,7 +75,7 @@ type Message struct {
 func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	switch {
 	case t.KeepMs > 0:
-		return max(1, nowMs()+t.KeepMs)
+		return max(1, mq.AddMs(nowMs(), t.KeepMs))
 	case t.KeepMs == keepForever:
 		return 0
 	}
@@ -89,7 +89,7 @@ func (m *Message) Expiry(t *Target, nowMs func() int64) int64 {
 	case ttlMs == 0:
 		return queue.ExpiresAtOnce
 	}
-	return max(1, nowMs()+ttlMs)
+	return max(1, mq.AddMs(nowMs(), ttlMs))
 }
 
 // HistoryOnly reports whether all targets are history queues, in which case the message is unroutable.

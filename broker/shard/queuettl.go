@@ -3,11 +3,11 @@ package shard
 import (
 	"crypto/sha256"
 	"encoding/hex"
-	"math"
 	"time"
 
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
+	"warren/mq"
 )
 
 // A queue with x-expires is deleted after that time without a consumer, a get or a declare (RabbitMQ,
@@ -15,12 +15,8 @@ import (
 // leader restarts the time, and a jump of the wall clock has no effect. A migration suspends the expiry,
 // and a full period follows its end.
 
-const (
-	// expireRetry is the delay before an expired queue is checked again while a node's report is missing.
-	expireRetry = 500 * time.Millisecond
-	// idleMsMax is the longest x-expires that can be added to a time: about 146 years.
-	idleMsMax = math.MaxInt64 / 2 / int64(time.Millisecond)
-)
+// expireRetry is the delay before an expired queue is checked again while a node's report is missing.
+const expireRetry = 500 * time.Millisecond
 
 type queueTTL struct{ featureBase }
 
@@ -55,7 +51,7 @@ func (t *idleTimer) endMs(nowMs func() int64) int64 {
 func (qt *queueTTL) restart(q *leaderQueue) {
 	if q.rules.ExpiresMs >= 0 && qt.l.queues[q.id] == q {
 		q.idleTimer.migrating = isMigrating(qt.host.View(), q.rec)
-		qt.expireAfter(q, time.Duration(min(q.rules.ExpiresMs, idleMsMax))*time.Millisecond)
+		qt.expireAfter(q, mq.Duration(q.rules.ExpiresMs))
 	}
 }
 

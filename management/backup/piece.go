@@ -99,7 +99,7 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 func (p *ParsedPiece) ShiftExpiry(nowMs int64) {
 	for i := range p.Messages {
 		if m := &p.Messages[i]; m.ExpiryMs > 0 && p.Queue.Kind == KindQueue {
-			m.ExpiryMs += max(nowMs-p.CreatedMs, 0)
+			m.ExpiryMs = mq.AddMs(m.ExpiryMs, max(nowMs-p.CreatedMs, 0))
 		}
 	}
 }

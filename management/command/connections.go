@@ -10,6 +10,7 @@ import (
 
 	"warren/internal/sortby"
 	"warren/management/api"
+	"warren/mq"
 )
 
 // Clients lists and closes the clients of the whole cluster. The lists omit a node that does not
@@ -256,7 +257,7 @@ func (t clientTask) closeMatching(ctx context.Context, match func(*api.Connectio
 			break
 		}
 		if pauseMs > 0 && closedCount > 0 {
-			pause := time.NewTimer(time.Duration(pauseMs) * time.Millisecond)
+			pause := time.NewTimer(mq.Duration(int64(pauseMs)))
 			select {
 			case <-pause.C:
 			case <-ctx.Done():

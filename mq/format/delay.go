@@ -11,33 +11,37 @@ import (
 // milliseconds.
 const DelayHeader = "x-delay"
 
-// delayMsMax is the longest delay. As in RabbitMQ's plugin, a message that requests more is not delayed at
-// all.
-const delayMsMax = 1<<32 - 1
-
 // Delay returns the delay that a message requests in its headers. It accepts any numeric type, because some
-// languages have only floating-point numbers.
+// languages have only floating-point numbers. A delay beyond the range of int64 becomes the largest int64.
 func Delay(headers mq.Table) (ms int64, ok bool) {
 	v, _ := headers.Get(DelayHeader)
 	switch n := v.(type) {
 	case string:
-		var err error
-		ms, err = strconv.ParseInt(n, 10, 64)
-		ok = err == nil
+		ms, _ = strconv.ParseInt(n, 10, 64) // 0 if malformed, and the nearest int64 if out of range
+	case uint64:
+		ms = int64(min(n, math.MaxInt64))
 	case float32:
-		ms, ok = truncateDelay(float64(n))
+		ms = truncateDelay(float64(n))
 	case float64:
-		ms, ok = truncateDelay(n)
+		ms = truncateDelay(n)
 	case mq.Decimal:
-		ms, ok = truncateDelay(float64(n.Value) / math.Pow10(int(n.Scale)))
+		ms = truncateDelay(float64(n.Value) / math.Pow10(int(n.Scale)))
 	default:
-		ms, ok = mq.Int(v)
+		ms, _ = mq.Int(v)
 	}
-	return ms, ok && ms > 0 && ms <= delayMsMax
+	return ms, ms > 0
 }
 
-// truncateDelay converts f to an integer, and reports whether it is in range.
-func truncateDelay(f float64) (ms int64, ok bool) { return int64(f), f >= 0 && f <= delayMsMax }
+// truncateDelay converts f to an integer. It returns 0 if f is negative or NaN.
+func truncateDelay(f float64) int64 {
+	switch {
+	case f >= math.MaxInt64:
+		return math.MaxInt64
+	case f > 0:
+		return int64(f)
+	}
+	return 0
+}
 
 // WithElapsedDelay returns a copy of a message that is leaving a delayed exchange, and all of its routing
 // keys. The copy's delay is negative, so no further exchange delays it.

@@ -11,6 +11,7 @@ import (
 
 	"warren/internal/textfile"
 	"warren/management/api"
+	"warren/mq"
 )
 
 // LegacyPrefix is the key prefix of the single management listener of RabbitMQ before 3.7.9. The loader
@@ -198,7 +199,7 @@ func labelsValue(c *Config, prefix string) value {
 func durationValue(p *time.Duration) value {
 	return parsedValue(p, func(v string) (time.Duration, error) {
 		ms, err := parseDuration(v)
-		return time.Duration(ms) * time.Millisecond, err
+		return mq.Duration(ms), err
 	})
 }
 
