@@ -71,3 +71,14 @@ func (b *historyBuilder) violations() (properties []Property) {
 	}
 	return properties
 }
+
+// publishDelayed declares a queue behind a delayed exchange, publishes a message to it, and returns the
+// message's ID.
+func (b *historyBuilder) publishDelayed(queue string, delayMs int) int {
+	b.declare(queue, nil)
+	b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
+	b.addRequest(ops.Step{Op: ops.Bind, Exchange: "delay", ToQueue: queue})
+	m := b.publish("")
+	m.Exchange, m.DelayMs = "delay", delayMs
+	return m.ID
+}

@@ -122,9 +122,12 @@ func (mc *messageChecker) isAcknowledged(s *stay) bool {
 	})
 }
 
-// mayStillBeDelayed reports whether a delay may outlast the run, because it was started while a clock was
-// ahead.
+// mayStillBeDelayed reports whether a delay may outlast the run, because it is longer than the final drain or
+// was started while a clock was ahead.
 func (mc *messageChecker) mayStillBeDelayed(s *stay) bool {
+	if s.exchangeType == delayedExchange && milliseconds(int64(s.message.DelayMs)) > finalDrainMax {
+		return true
+	}
 	delayed := s.exchangeType == delayedExchange || mc.mayHaveSetting(s.name, since(s.arrival.From), hasArgument("x-delayed-retry-min"))
 	return delayed && slices.ContainsFunc(mc.Faults, func(x history.Fault) bool { return x.ClockShift != 0 && x.To >= s.firstArrival() })
 }

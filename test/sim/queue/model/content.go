@@ -36,7 +36,7 @@ type death struct {
 func contentOf(m *history.Message) content {
 	return content{
 		key: m.Key, cc: m.CC, bcc: m.BCC, colour: m.Colour,
-		ttl: time.Duration(m.TTLMs) * time.Millisecond, delayed: m.DelayMs > 0, noHistory: m.NoHistory,
+		ttl: milliseconds(int64(m.TTLMs)), delayed: m.DelayMs > 0, noHistory: m.NoHistory,
 	}
 }
 

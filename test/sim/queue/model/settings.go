@@ -106,7 +106,12 @@ func hasArgument(key string) func(setting) bool {
 
 func (s setting) duration(key string) (time.Duration, bool) {
 	ms, ok := s.Int(key)
-	return time.Duration(ms) * time.Millisecond, ok
+	return milliseconds(int64(ms)), ok
+}
+
+// milliseconds converts a client's period to a duration of at most never.
+func milliseconds(ms int64) time.Duration {
+	return time.Duration(min(ms, never.Milliseconds())) * time.Millisecond
 }
 
 // exceededBy reports whether the given count and size of ready messages exceed a length limit.
