@@ -44,6 +44,7 @@ type Broker struct {
 	*session.ExchangeCounters
 	slog            *slog.Logger
 	nowMs           func() int64
+	stopping        func() bool // may be nil
 	limits          tuning.Limits
 	budget          *budget.Budget
 	transit         *handover.Transit
@@ -90,6 +91,9 @@ type Options struct {
 	// Absent, if set, reports whether a node has certainly stopped, so that its single active consumers are
 	// replaced sooner.
 	Absent streamactive.Absence
+	// Stopping, if set, reports whether the node has begun to shut down. Once true, it must stay true. Clients
+	// of other nodes can then no longer declare this node's transient queues.
+	Stopping func() bool
 }
 
 // Watcher observes the metadata. Its methods must not block.
@@ -102,7 +106,7 @@ type Watcher interface {
 // New returns a Broker without groups. The caller adds the groups, and then calls BeginIncarnation to serve
 // clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -152,6 +156,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
+		Stopping: b.stopping,
 	})
 }
 

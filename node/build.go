@@ -115,6 +115,7 @@ func (p *preparedNode) build() (*Node, error) {
 		Rules: brokerRules(&cfg), VHosts: p.defaults, Log: n.slog, Fatal: n.fatal, Note: n.audit.Record, Watcher: n.events,
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
+		Stopping:        n.stopping.Load,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

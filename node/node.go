@@ -287,7 +287,7 @@ func (n *Node) serve(ctx context.Context) error {
 	} else {
 		close(serveDone)
 	}
-	n.stopping.Store(true)
+	n.stopping.Store(true) // before any client is closed, because it may redeclare its transient queues elsewhere at once
 	n.serving.Store(false)
 	n.slog.Info("shutting down")
 	stopTasks() // the tasks would otherwise reclaim leaderships and start a new incarnation

@@ -109,7 +109,15 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	if p.More() && p.Bool() { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
 		_ = p.More() && p.Bool() // skip the flag that announces a deletion; see waiters.postpone
-		if passive := p.More() && p.Bool(); !passive {
+		passive := p.More() && p.Bool()
+		if l.deletions.endsBeforeClient(a) {
+			if !passive {
+				l.deletions.releaseName(q)
+			}
+			a.TryAgain() // retried until the queue is deleted, at the latest with the incarnation
+			return
+		}
+		if !passive {
 			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
 			if q.dispatcher.Consumers() == 0 {
 				q.deletion.lastUse = useDeclare

@@ -69,6 +69,7 @@ type core struct {
 	host        Host
 	slog        *slog.Logger
 	nowMs       func() int64
+	stopping    func() bool // may be nil
 	limits      tuning.Limits
 	budget      *budget.Budget     // shared by the node's shards
 	transit     *handover.Transit  // shared by the node's shards
@@ -111,12 +112,14 @@ type Options struct {
 	Transit *handover.Transit // shared by the node's shards; may be nil
 	// Staging limits the large messages that the node's followers assemble at once. It may be nil.
 	Staging *budget.Account
+	// Stopping, if set, reports whether the node has begun to shut down. It must not block.
+	Stopping func() bool
 }
 
 // New returns a Replica with no messages. Start must be called to give it a log.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked

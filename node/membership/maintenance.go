@@ -18,8 +18,8 @@ import (
 const drainPollInterval = 50 * time.Millisecond
 
 // Maintenance takes this node out of service and back. In maintenance mode a node replicates but leads no
-// group and has no clients, so stopping it affects no client. The mode is stored in the metadata and survives
-// a restart.
+// group and has no clients, so stopping it affects only the users of its transient queues, which it keeps. The
+// mode is stored in the metadata and survives a restart.
 type Maintenance struct {
 	id        mq.NodeID
 	view      func() *meta.View

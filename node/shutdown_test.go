@@ -1,0 +1,200 @@
+package node
+
+import (
+	"net"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	amqp091 "github.com/rabbitmq/amqp091-go"
+)
+
+// silentConn is a connection that neither writes nor closes once muted is set.
+type silentConn struct {
+	net.Conn
+	muted atomic.Bool
+}
+
+func (c *silentConn) Write(b []byte) (int, error) {
+	if c.muted.Load() {
+		return len(b), nil
+	}
+	return c.Conn.Write(b)
+}
+
+func (c *silentConn) Close() error {
+	if c.muted.Load() {
+		return nil
+	}
+	return c.Conn.Close()
+}
+
+// beginSlowShutdown starts a shutdown that is prolonged by a client that ignores connection.close. It returns
+// once the node closes its clients.
+func (r *testNode) beginSlowShutdown() {
+	r.t.Helper()
+	socket, err := r.dialTCP("tcp", r.amqp)
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	r.t.Cleanup(func() { socket.Close() })
+	idle := &silentConn{Conn: socket}
+	conn, err := amqp091.DialConfig("amqp://guest:guest@"+r.amqp, amqp091.Config{Dial: func(_, _ string) (net.Conn, error) { return idle, nil }})
+	if err != nil {
+		r.t.Fatal(err)
+	}
+	idle.muted.Store(true)
+	r.cancel()
+	await(r.t, "the node to close its clients", conn.IsClosed)
+}
+
+// transientQueue describes a non-durable queue.
+type transientQueue struct {
+	name                  string
+	autoDelete, exclusive bool
+	args                  amqp091.Table
+}
+
+func (q transientQueue) declare(t *testing.T, ch *amqp091.Channel) {
+	t.Helper()
+	if _, err := ch.QueueDeclare(q.name, false, q.autoDelete, q.exclusive, false, q.args); err != nil {
+		t.Errorf("declare %s: %v", q.name, err)
+	}
+}
+
+// consume declares the queue, and starts a consumer with manual acknowledgements.
+func (q transientQueue) consume(t *testing.T, ch *amqp091.Channel) <-chan amqp091.Delivery {
+	t.Helper()
+	q.declare(t, ch)
+	deliveries, err := ch.Consume(q.name, "", false, false, false, false, nil)
+	if err != nil {
+		t.Errorf("consume %s: %v", q.name, err)
+	}
+	return deliveries
+}
+
+func wantDelivery(t *testing.T, deliveries <-chan amqp091.Delivery, body string) {
+	t.Helper()
+	select {
+	case d, ok := <-deliveries:
+		if !ok || string(d.Body) != body {
+			t.Fatalf("delivery = %q, consumer active = %v; want %q", d.Body, ok, body)
+		}
+	case <-time.After(waitTimeout):
+		t.Fatalf("%q is not delivered", body)
+	}
+}
+
+func TestQueueRedeclaredDuringShutdownSurvives(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		queues := []transientQueue{{name: "auto-delete", autoDelete: true}, {name: "exclusive", exclusive: true}}
+		for i := range 10 { // each has two clients, which reconnect to different nodes
+			queues = append(queues, transientQueue{name: "shared" + strconv.Itoa(i/2)})
+		}
+		for _, q := range queues {
+			q.consume(t, nodes[0].channel())
+		}
+		nodes[0].beginSlowShutdown()
+		deliveries := make([]<-chan amqp091.Delivery, len(queues))
+		var clients sync.WaitGroup
+		for i, q := range queues {
+			ch := nodes[1+i%2].awaitReady().channel()
+			if err := ch.Qos(1, 0, false); err != nil {
+				t.Fatal(err)
+			}
+			clients.Go(func() { deliveries[i] = q.consume(t, ch) })
+		}
+		clients.Wait()
+		if len(nodes[0].runErr) > 0 {
+			t.Error("the declarations of unused queues waited for the end of the shutdown")
+		}
+		nodes[0].stop()
+		publisher := nodes[1].channel()
+		for _, q := range queues {
+			publish(t, publisher, q.name, "m")
+		}
+		for _, d := range deliveries {
+			wantDelivery(t, d, "m")
+		}
+	})
+}
+
+func TestRedeclarationDuringShutdownWaitsForOtherConsumers(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		q := transientQueue{name: "q"}
+		q.declare(t, nodes[0].channel())
+		other, ch := nodes[1].awaitReady().channel(), nodes[2].awaitReady().channel()
+		old := q.consume(t, other)
+		nodes[0].beginSlowShutdown()
+		redeclared := make(chan (<-chan amqp091.Delivery), 1)
+		go func() { redeclared <- q.consume(t, ch) }()
+		time.Sleep(100 * time.Millisecond)
+		synctest.Wait()
+		publish(t, other, q.name, "old")
+		wantDelivery(t, old, "old")
+		nodes[0].stop()
+		deliveries := <-redeclared
+		publish(t, other, q.name, "new")
+		wantDelivery(t, deliveries, "new")
+	})
+}
+
+func TestRedeclarationDuringShutdownKeepsDeadLetters(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		q := transientQueue{name: "q", args: amqp091.Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": "dead"}}
+		q.declare(t, nodes[0].channel())
+		holder, ch := nodes[1].awaitReady().channel(), nodes[2].awaitReady().channel()
+		declare(t, holder, "dead")
+		publish(t, holder, q.name, "m")
+		held, ok, err := holder.Get(q.name, false)
+		if err != nil || !ok {
+			t.Fatalf("basic.get = %v, %v", ok, err)
+		}
+		nodes[0].beginSlowShutdown()
+		var client sync.WaitGroup
+		client.Go(func() { q.declare(t, ch) })
+		time.Sleep(100 * time.Millisecond)
+		synctest.Wait()
+		if err := held.Reject(false); err != nil {
+			t.Fatal(err)
+		}
+		client.Wait()
+		nodes[0].stop()
+		if got := getBody(t, ch, "dead"); got != "m" {
+			t.Errorf("dead letter = %q, want m", got)
+		}
+	})
+}
+
+func TestPassiveDeclarationDuringShutdownFindsNoQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		transientQueue{name: "q"}.declare(t, nodes[0].channel())
+		ch := nodes[1].awaitReady().channel()
+		nodes[0].beginSlowShutdown()
+		_, err := ch.QueueDeclarePassive("q", false, false, false, false, nil)
+		if e, ok := err.(*amqp091.Error); !ok || e.Code != amqp091.NotFound {
+			t.Errorf("passive declaration = %v, want NOT_FOUND", err)
+		}
+	})
+}
+
+// A drained node may be revived, so its queues keep their messages.
+func TestRedeclarationKeepsQueueOfDrainedNode(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		q, ch := transientQueue{name: "q"}, nodes[0].channel()
+		q.declare(t, ch)
+		publish(t, ch, q.name, "m")
+		if err := nodes[0].maintenance.Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		wantDelivery(t, q.consume(t, nodes[1].awaitReady().channel()), "m")
+	})
+}
