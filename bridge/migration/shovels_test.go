@@ -89,7 +89,7 @@ func TestPausedShovelStartsWhenSourceIsStream(t *testing.T) {
 	})
 }
 
-func TestShovelEditedToQueueIsPaused(t *testing.T) {
+func TestShovelPausedAfterSourceChangesToQueue(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
 		readFrom := func(key, source string) {
 			p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", key: source, "dest-uri": "amqp://", "dest-queue": "orders"})
@@ -450,7 +450,7 @@ func TestLocalProtocolShovelQueueNotLinked(t *testing.T) {
 
 // RabbitMQ's shovel reads an exchange through a server-named queue. A common policy pattern exempts that
 // queue, but not the buffer of Warren's shovel.
-func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
+func TestPolicyRejectedIfItLimitsOnlyWarrensShovelBuffer(t *testing.T) {
 	withRabbitMQ3(t, func(p brokerPair) {
 		p.rabbit.SetParameter("shovel", "s", exchangeShovel(linktest.Object{"dest-uri": "amqp:///later", "reconnect-delay": 0}))
 		p.rabbit.AwaitShovel("s", "terminated")
@@ -474,7 +474,7 @@ func TestPolicyLimitingOnlyWarrenBufferRejected(t *testing.T) {
 	})
 }
 
-func TestShovelKeepingExchangeLosesNothing(t *testing.T) {
+func TestShovelWithoutDestinationExchangeLosesNothing(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
 		p.addVHost()
 		p.rabbit.SetParameter("shovel", "s", linktest.Object{"src-uri": "amqp://", "src-queue": "orders", "dest-uri": "amqp:///b"})

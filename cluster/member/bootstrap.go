@@ -236,14 +236,14 @@ func decodeAttempt(b []byte) (*identity.BootstrapAttempt, error) {
 	p := &identity.BootstrapAttempt{ClusterID: d.Text()}
 	n := d.Uint()
 	if n == 0 || n > InitialMembersMax {
-		return nil, errors.New("malformed founding")
+		return nil, errors.New("malformed list of initial members")
 	}
 	for range n {
 		p.InitialMembers = append(p.InitialMembers, d.Text())
 	}
 	sorted := slices.IsSorted(p.InitialMembers) && len(slices.Compact(slices.Clone(p.InitialMembers))) == int(n)
 	if d.End() != nil || !identity.ValidID(p.ClusterID) || !sorted || slices.ContainsFunc(p.InitialMembers, func(s string) bool { return !identity.ValidID(s) }) {
-		return nil, errors.New("malformed founding")
+		return nil, errors.New("malformed list of initial members")
 	}
 	return p, nil
 }

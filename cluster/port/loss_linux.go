@@ -49,7 +49,7 @@ func (p *Port) watchPacing(ctx context.Context) {
 		p.mu.Unlock()
 		for _, c := range conns {
 			if restartBBR(c) {
-				p.log.Debug("congestion control begins anew", "peer", c.RemoteAddr())
+				p.log.Debug("restarting congestion control", "peer", c.RemoteAddr())
 			}
 		}
 	}

@@ -81,7 +81,7 @@ func TestThrottledBBRRestarted(t *testing.T) {
 	clustertest.Must(t, err)
 	setCongestionControl(t, c, "bbr")
 	writeThrottled(t, c, backlogBytes)
-	clustertest.Eventually(t, "BBR is restarted", func() bool { return logBuffer.Has("congestion control begins anew") })
+	clustertest.Eventually(t, "BBR is restarted", func() bool { return logBuffer.Has("restarting congestion control") })
 }
 
 func TestIdleBBRNotRestarted(t *testing.T) {

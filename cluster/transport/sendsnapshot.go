@@ -33,7 +33,7 @@ const (
 
 var (
 	errSnapshotTruncated = errors.New("snapshot stream ended early")
-	errBulkProtocol      = errors.New("not what a bulk connection brings")
+	errBulkProtocol      = errors.New("unexpected frame on a bulk connection")
 )
 
 // A RoleBulk connection carries one snapshot. The sender starts with a TypeInstall frame. If that lists
@@ -103,7 +103,7 @@ func (s *sender) serveFiles(ctx context.Context, src *snapshot.Reader, files []s
 			return &rpc.RemoteError{Text: string(body)}
 		case h.Flags&rpc.FlagWorking != 0:
 			if time.Since(lastFetch) > fetchPauseMax {
-				return errors.New("the follower has asked for no file for too long")
+				return errors.New("timed out waiting for the follower to request a file")
 			}
 		case h.Type == rpc.TypeState:
 			return nil

@@ -41,7 +41,7 @@ var (
 	// ErrNoGroup is returned for requests to a group that is not open on this node.
 	ErrNoGroup     = errors.New("no such group on this node")
 	errGroupBusy   = errors.New("the group's inbox is full")
-	errStaleTerm   = errors.New("this node leads that term no more")
+	errStaleTerm   = errors.New("this node is not the leader of that term")
 	errGroupClosed = errors.New("the group is closed on this node")
 )
 

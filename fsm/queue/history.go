@@ -27,7 +27,7 @@ type Restored struct {
 	DueMs int64
 }
 
-var errHistory = errors.New("past of a message is malformed")
+var errHistory = errors.New("malformed delivery history")
 
 // AppendHistory appends the history of the message that the previous operation of the batch enqueues. Both
 // operations are in one log entry, so no replica or consumer sees the message without its history. The

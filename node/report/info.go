@@ -40,7 +40,7 @@ func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 		return infoCall.Send(ctx, r.Peers, peer, struct{}{})
 	}, func(peer string, remote api.NodeInfo, err error) {
 		if err != nil {
-			r.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", err)
+			r.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", err)
 			return
 		}
 		all = append(all, remote)

@@ -110,7 +110,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 			return trendsCall.Send(ctx, h.Peers, peer, request)
 		}, func(peer string, remote nodeSample, err error) {
 			if err != nil || len(remote.Trends) != len(batch) {
-				h.Peers.Log.Debug("node left out of the figures", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
+				h.Peers.Log.Debug("failed to fetch statistics from a peer", "peer", peer, "err", cmp.Or(err, peers.ErrMalformed))
 				return
 			}
 			remote.node = peer
@@ -148,7 +148,7 @@ func (h History) Rank(ctx context.Context, column string) map[mq.QueueID]float64
 	}, func(peer string, remote []Ranked, err error) {
 		values = append(values, remote...)
 		if err != nil {
-			h.Peers.Log.Debug("node left out of the order of queues", "peer", peer, "err", err)
+			h.Peers.Log.Debug("failed to fetch the queue ranking from a peer", "peer", peer, "err", err)
 		}
 	})
 	all := map[mq.QueueID]float64{}

@@ -127,7 +127,7 @@ func (c *boltChecker) checkPage(id uint64, depth int) (first, last []byte, err e
 	}
 	for p := id; p <= id+overflow; p++ {
 		if c.visited[p] {
-			return nil, nil, fmt.Errorf("page %d is there twice: %w", p, errBoltPage)
+			return nil, nil, fmt.Errorf("duplicate page %d: %w", p, errBoltPage)
 		}
 		c.visited[p] = true
 	}

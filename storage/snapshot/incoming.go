@@ -57,7 +57,7 @@ func validateFiles(files []File) error {
 		case f.Bytes > fileBytesMax:
 			return fmt.Errorf("%w: file %s of %d bytes", ErrRefused, f.Name, f.Bytes)
 		case names[f.Name] || ids[f.ID]:
-			return fmt.Errorf("%w: file %s is there twice", ErrRefused, f.Name)
+			return fmt.Errorf("%w: duplicate file %s", ErrRefused, f.Name)
 		}
 		names[f.Name], ids[f.ID] = true, true
 	}
