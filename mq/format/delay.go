@@ -3,6 +3,7 @@ package format
 import (
 	"math"
 	"strconv"
+	"strings"
 
 	"warren/mq"
 )
@@ -17,7 +18,9 @@ func Delay(headers mq.Table) (ms int64, ok bool) {
 	v, _ := headers.Get(DelayHeader)
 	switch n := v.(type) {
 	case string:
-		ms, _ = strconv.ParseInt(n, 10, 64) // 0 if malformed, and the nearest int64 if out of range
+		if strings.Trim(strings.TrimPrefix(n, "+"), "0123456789") == "" { // ParseInt reports an overflow before it reaches a bad character
+			ms, _ = strconv.ParseInt(n, 10, 64) // the largest int64 if out of range
+		}
 	case uint64:
 		ms = int64(min(n, math.MaxInt64))
 	case float32:

@@ -17,7 +17,7 @@ func TestDelayAcceptsAnyNumericType(t *testing.T) {
 		{mq.Decimal{Scale: 1, Value: 15000}, int64(-1500), 1500}, {true, nil, 0}, {nil, nil, 0},
 		{int64(math.MaxInt64), int64(-math.MaxInt64), math.MaxInt64}, {uint64(math.MaxUint64), int64(-math.MaxInt64), math.MaxInt64},
 		{float64(1 << 63), int64(-math.MaxInt64), math.MaxInt64}, {math.Inf(1), int64(-math.MaxInt64), math.MaxInt64}, {math.Inf(-1), nil, 0},
-		{"99999999999999999999", "-99999999999999999999", math.MaxInt64}, {"-99999999999999999999", nil, 0},
+		{"99999999999999999999", "-99999999999999999999", math.MaxInt64}, {"-99999999999999999999", nil, 0}, {"99999999999999999999abc", nil, 0},
 	} {
 		ms, ok := Delay(makeTable(DelayHeader, c.v))
 		if ok != (c.want > 0) || ok && ms != c.want {
