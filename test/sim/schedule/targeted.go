@@ -78,10 +78,12 @@ func (g *generator) targetLeader() {
 	if g.Clusters[0].Nodes == 1 || !g.chance(0.12) {
 		return
 	}
-	f := fault.Fault{Kind: fault.Isolate, Lasts: g.beyondLeaseDuration()}
-	scenario := g.queues.IsolatedLeader()
-	if lagging, ok := g.queues.LaggingLeader(); ok && g.chance(0.5) {
-		scenario, f.Kind, f.Amount = lagging, fault.LagMetadata, f.Lasts
+	lasts := g.beyondLeaseDuration()
+	f := fault.Fault{Kind: fault.LagMetadata, Lasts: lasts, Amount: lasts}
+	scenario, ok := g.queues.LaggingLeader()
+	if !ok || g.chance(0.5) {
+		scenario, f = g.queues.IsolatedLeader(), fault.Fault{Kind: fault.Isolate, Lasts: lasts}
+		g.Clients = g.queues.Clients
 	}
 	step := &Fault{Op: Inject, PauseMs: 400, Async: true, Fault: f, AtLeaderOf: scenario.Queue, Program: scenario.Program}
 	g.insertBetweenActions(slices.Concat(toSteps(scenario.Before), []Step{step}, toSteps(scenario.After)))

@@ -92,7 +92,7 @@ func (m *model) faultsFor(ch *history.Channel, queue string) *faultSpans {
 // span. It does until a disruption, and in an isolation until it reaches other nodes again.
 func (fs *faultSpans) keepsPrefetch(node int, s span) bool {
 	for _, f := range fs.faults {
-		if f.Kind == fault.Isolate && f.NodeNumber == node && s.From < f.From && s.To < f.From+f.Lasts && affectsOneNode(f, fs.faults, fs.latency) {
+		if f.Kind == fault.Isolate && f.NodeNumber == node && s.From < f.From && s.To < f.From+f.Lasts {
 			s.To = min(s.To, f.From-fs.latency-1)
 		}
 	}

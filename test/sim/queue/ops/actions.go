@@ -27,6 +27,7 @@ func (g *generator) actions() []action {
 		{gets, action{1, g.settle}},
 		{gets, action{1, g.publishGetPublish}},
 		{deduplication, action{1, g.retryRefusedPublish}},
+		{overflowModes, action{1, g.deadLetterToFullQueue}},
 		{directReplies, action{2, g.directReply}},
 		{transactions, action{4, g.endTransaction}},
 		{clientFailures, action{2, g.disconnect}},
@@ -116,6 +117,22 @@ func (g *generator) retryRefusedPublish() []Step {
 		}
 	}
 	return steps
+}
+
+// deadLetterToFullQueue rejects a message while its dead-letter queue is full. The dead letter must wait. The
+// queues have no other feature, so that nothing else explains its loss.
+func (g *generator) deadLetterToFullQueue() []Step {
+	const source, destination = "waiting.source", "waiting.destination"
+	if g.portable { // RabbitMQ drops the dead letter
+		return g.publish()
+	}
+	return []Step{
+		{Op: DeclareQueue, Queue: destination, Args: Table{"x-max-length": 1, "x-overflow": "reject-publish"}},
+		{Op: DeclareQueue, Queue: source, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": destination}},
+		{Op: Publish, Key: destination, Count: 1, Message: Message{Bytes: 16}},
+		{Op: Publish, Key: source, Count: 1, Message: Message{Bytes: 16}}, {Op: Commit},
+		{Op: Get, Queue: source, Count: 1, Settlements: []Settlement{Reject}}, {Op: Commit},
+	}
 }
 
 func (g *generator) randomMessage() Message {

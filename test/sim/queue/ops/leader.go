@@ -3,28 +3,30 @@ package ops
 import "slices"
 
 // LeaderScenario is a sequence of steps that needs a fault at the leader of its queue between Before and After.
-// Independent steps and faults rarely meet in this way.
+// Independent steps and faults rarely produce such a sequence.
 type LeaderScenario struct {
 	Program       int
 	Queue         string
 	Before, After []Step
 }
 
-// IsolatedLeader returns steps in which a consumer on the leader's node slowly works through a backlog, while
-// another consumer waits for a new leader. The isolated leader must stop delivering before that one starts.
+// IsolatedLeader adds a client on each of three nodes, and returns steps in which they slowly consume a backlog
+// around the time of an election. The isolated leader must stop delivering before its successor starts.
 func (w *Workload) IsolatedLeader() LeaderScenario {
-	const queue = "isolated"
-	g := pick(w.programs[0], w.programs...)
-	local, remote := g.clients[0], g.clients[1]
-	s := LeaderScenario{Program: w.Clients[local].VHost, Queue: queue, Before: []Step{
-		{Op: DeclareQueue, Client: local, Queue: queue, Args: Table{"x-queue-leader-locator": "client-local"}},
-		{Op: Publish, Client: local, Key: queue, Count: 16, Message: Message{Bytes: 16}},
-		{Op: Qos, Client: local, Count: 1},
-		{Op: Consume, Client: local, Queue: queue, Settlements: []Settlement{Hold}},
+	const queue, nodes, rounds = "isolated", 3, 6
+	program, first := w.programs[0].rnd.IntN(len(w.programs)), len(w.Clients)
+	s := LeaderScenario{Program: program, Queue: queue, Before: []Step{
+		{Op: DeclareQueue, Client: first, Queue: queue},
+		{Op: Publish, Client: first, Key: queue, Count: nodes * rounds, Message: Message{Bytes: 16}},
 	}}
-	settle := Step{Op: Settle, Client: local, PauseMs: 100, Settlements: []Settlement{Ack}}
-	s.After = append([]Step{{Op: Consume, Client: remote, PauseMs: 10, Async: true, Queue: queue, Settlements: []Settlement{Ack}}}, slices.Repeat([]Step{settle}, 10)...)
-	s.After[1].PauseMs = 1200
+	for node := range nodes {
+		w.Clients = append(w.Clients, Client{Node: node, VHost: program})
+		s.Before = append(s.Before, Step{Op: Qos, Client: first + node, Count: 1}, Step{Op: Consume, Client: first + node, Queue: queue, Settlements: []Settlement{Hold}})
+	}
+	for i := range nodes * rounds {
+		s.After = append(s.After, Step{Op: Settle, Client: first + i%nodes, PauseMs: 20, Settlements: []Settlement{Ack}})
+	}
+	s.After[0].PauseMs = 1450
 	return s
 }
 

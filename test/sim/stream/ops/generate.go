@@ -49,9 +49,27 @@ func Generate(rnd *rand.Rand, programs int) *Workload {
 		if keepAllMask>>programIndex&1 == 0 && g.chance(0.5) {
 			w.Programs[programIndex].Retention = g.randomRetention()
 		}
+		if keepAllMask>>programIndex&1 == 0 && g.chance(0.3) {
+			w.Steps = append(w.Steps, partialExpiry(programIndex, rnd.IntN(5))...)
+		}
 		g.extend(w, programIndex)
 	}
 	return w
+}
+
+// partialExpiry returns steps that read a stream after its older segments have expired, and before the newer
+// ones do. Random steps rarely leave the model certain that a segment must remain.
+func partialExpiry(program, node int) []Step {
+	publish := Step{Op: Publish, Route: Native, Count: 1, Batch: 1, Bytes: 9000}
+	steps := []Step{
+		{Op: SetPolicy, Retention: Retention{Seconds: 2}}, publish, publish, publish, publish,
+		{Op: Read, Route: Native, Start: First, Credit: 10, LastsMs: 100, PauseMs: 400},
+	}
+	steps[2].PauseMs, steps[4].PauseMs = 1500, 700 // the last publish begins a segment, which triggers retention
+	for i := range steps {
+		steps[i].Program, steps[i].Node = program, node
+	}
+	return steps
 }
 
 // SteadyPublishes returns two steps of one program that each publish several times per round trip.
