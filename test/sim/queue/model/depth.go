@@ -23,6 +23,7 @@ func (m *model) checkDepths() {
 
 func (m *model) checkDepth(d history.Depth) {
 	var certain, possible, unexpired int
+	deadLetters := m.mayHaveSetting(d.Queue, span{From: -never, To: d.To}, hasArgument("x-dead-letter-exchange"))
 	for _, s := range m.staysByQueue[d.Queue] {
 		if m.isPresentDuring(s, d.Span) {
 			certain++
@@ -32,6 +33,8 @@ func (m *model) checkDepth(d history.Depth) {
 			if !m.mustHaveExpired(s, d.Span) {
 				unexpired++
 			}
+		} else if s.arrival.From <= d.To && deadLetters && slices.ContainsFunc(m.deliveries[s.location], isRejected) {
+			possible++ // a dead letter counts as unacknowledged until its destination has it
 		}
 	}
 	// A message that waits for a retry, or that a move has withdrawn, may count as neither ready nor unacknowledged.
@@ -49,6 +52,8 @@ func (m *model) checkDepth(d history.Depth) {
 	}
 }
 
+func isRejected(d *delivery) bool { return d.Settlement == ops.Reject }
+
 // isPresentDuring reports whether deliveries prove that a message was in its queue throughout a span.
 func (m *model) isPresentDuring(s *stay, during span) bool {
 	deliveries := m.deliveries[s.location]
@@ -64,11 +69,12 @@ func (m *model) mayReceiveDuring(queue string, during span) bool {
 }
 
 // mustHaveExpired reports whether a message can no longer be ready during a span. Only the message at the head
-// of a queue expires, so all that may be ahead of it must have expired too.
+// of a queue expires, so all that may be ahead of it must have expired too. An expired message counts as
+// ready until its dead letter has arrived.
 func (m *model) mustHaveExpired(s *stay, during span) bool {
 	during.From -= enforcementTime
 	isLate := func(other *stay) bool { return m.latestExpiry(other) > during.From }
-	if isLate(s) || !m.removesPromptly(s.name, during) || m.mayHaveUnobservedDelivery(s.name, during) {
+	if isLate(s) || !m.removesPromptly(s.name, during) || m.mayHaveWaitingDeadLetters(s.name, during.To) || m.mayHaveUnobservedDelivery(s.name, during) {
 		return false
 	}
 	hasPriorities := m.mayHaveSetting(s.name, allTime(), setting.hasPriorities)

@@ -90,6 +90,11 @@ func TestDepthsAndRemovals(t *testing.T) {
 			b.get("q", b.publish("q").ID, ops.Ack)
 			b.reportDepth("q", choose(invalid, 0, 1), nil)
 		}},
+		{"a rejected message counts only while its dead letter may wait", Obligation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", choose(invalid, ops.Table{"x-dead-letter-exchange": "missing", "x-dead-letter-strategy": "at-least-once"}, nil))
+			b.get("q", b.publish("q").ID, ops.Reject)
+			b.Depths = append(b.Depths, history.Depth{Span: b.nextSpan(), Queue: "q", Unacked: 1})
+		}},
 		{"an idle queue removes expired messages", Obligation, func(b *historyBuilder, invalid bool) {
 			b.declare("q", ops.Table{"x-message-ttl": 1000})
 			b.publish("q")

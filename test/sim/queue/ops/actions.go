@@ -126,9 +126,10 @@ func (g *generator) deadLetterToFullQueue() []Step {
 	if g.portable { // RabbitMQ drops the dead letter
 		return g.publish()
 	}
+	g.declarations[source] = []Step{{Op: DeclareQueue, Queue: source, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": destination}}}
 	return []Step{
 		{Op: DeclareQueue, Queue: destination, Args: Table{"x-max-length": 1, "x-overflow": "reject-publish"}},
-		{Op: DeclareQueue, Queue: source, Args: Table{"x-dead-letter-exchange": "", "x-dead-letter-routing-key": destination}},
+		g.declarations[source][0],
 		{Op: Publish, Key: destination, Count: 1, Message: Message{Bytes: 16}},
 		{Op: Publish, Key: source, Count: 1, Message: Message{Bytes: 16}}, {Op: Commit},
 		{Op: Get, Queue: source, Count: 1, Settlements: []Settlement{Reject}}, {Op: Commit},
