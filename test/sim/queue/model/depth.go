@@ -83,6 +83,13 @@ func (m *model) mustHaveExpired(s *stay, during span) bool {
 	})
 }
 
+// mayHaveWaitingDeadLetters reports whether dead letters of a queue may wait at t for a full or missing destination.
+func (m *model) mayHaveWaitingDeadLetters(queue string, t timestamp) bool {
+	return m.mayHaveSetting(queue, span{From: -never, To: t}, func(x setting) bool {
+		return x.Table["x-dead-letter-exchange"] != nil && (x.keepsDeadLetters() || m.anyQueueRejectsPublishes())
+	})
+}
+
 // checkRemovals checks that a queue's counters add up, and that the history explains them.
 func (m *model) checkRemovals(d history.Depth) {
 	removed := 0

@@ -102,17 +102,10 @@ func (m *model) mustHaveDroppedHead(queue string, ready queueLength, during span
 }
 
 // removesPromptly reports whether nothing can keep a queue from removing messages during a span. A fault
-// can, and so can too many dead letters that wait for their destination.
+// can, and so can too many dead letters that have not reached their destination.
 func (m *model) removesPromptly(queue string, during span) bool {
-	mayBeThrottled := len(m.staysByQueue[queue]) >= m.broker.UncountedDeadLetters && m.mayHaveWaitingDeadLetters(queue, during.To)
+	mayBeThrottled := len(m.staysByQueue[queue]) >= m.broker.UncountedDeadLetters && m.mayHaveSetting(queue, span{From: -never, To: during.To}, hasArgument("x-dead-letter-exchange"))
 	return !mayBeThrottled && !slices.ContainsFunc(m.faults.delays, during.Overlaps)
-}
-
-// mayHaveWaitingDeadLetters reports whether dead letters of a queue may wait at t for a full or missing destination.
-func (m *model) mayHaveWaitingDeadLetters(queue string, t timestamp) bool {
-	return m.mayHaveSetting(queue, span{From: -never, To: t}, func(x setting) bool {
-		return x.Table["x-dead-letter-exchange"] != nil && (x.keepsDeadLetters() || m.anyQueueRejectsPublishes())
-	})
 }
 
 // checkPriorities checks that no ready message is overtaken by one of a lower priority.
