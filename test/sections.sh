@@ -188,6 +188,7 @@ unit_test() {
 # lint COMMAND... runs a linter on all packages. A linter compiles the tests, so with RACE=1 it uses the race
 # detector's build, which the unit section then reuses. Two packages have other files in a normal build.
 lint() {
+	local -x GOGC=${GOGC:-200} # trades memory for time in the compiler and the linters
 	[ "${RACE:-}" = 1 ] && command -v "$(go env CC)" >/dev/null || { "$@" ./...; return; }
 	GOFLAGS="$(go env GOFLAGS) -race" "$@" ./... && "$@" ./internal/buffer ./internal/socket
 }
