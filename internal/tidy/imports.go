@@ -17,6 +17,7 @@ var subsystems = []string{
 // prohibitions lists the imports that the order of the subsystems allows, but the design does not.
 var prohibitions = []struct {
 	from, to, except []string
+	exceptFrom       []string
 	reason           string
 }{
 	{
@@ -33,6 +34,11 @@ var prohibitions = []struct {
 	{from: []string{"broker/session"}, to: []string{"broker/shard"}, reason: "they exchange frames, also on one node"},
 	{from: []string{"cluster"}, to: []string{"fsm", "mq"}, reason: "the cluster does not know queues"},
 	{from: []string{"cluster/raftgroup"}, to: []string{"cluster/port"}, reason: "Raft reaches other nodes through its transport"},
+	{
+		from: []string{"broker/outbox"}, exceptFrom: []string{"broker/outbox/forward", "broker/outbox/alarm"},
+		to: []string{"broker/route"}, except: []string{"broker/route/address", "broker/route/tail"},
+		reason: "an outbox sends messages that are already routed",
+	},
 	{from: []string{"broker/topology"}, to: []string{"broker/metadata"}, reason: "its callers pass it the metadata"},
 	{from: []string{"test/faults/chaos"}, to: []string{"node"}, reason: "it tests the binary from outside"},
 	{from: []string{"storage"}, to: []string{"fsm"}, reason: "storage does not know what it stores"},
@@ -130,7 +136,7 @@ func checkOwnImport(f *File, dir string) string {
 		return subsystems[to] + " is above " + subsystems[from]
 	}
 	for _, p := range prohibitions {
-		if within(f.Dir, p.from...) && within(dir, p.to...) && !within(dir, p.except...) {
+		if within(f.Dir, p.from...) && !within(f.Dir, p.exceptFrom...) && within(dir, p.to...) && !within(dir, p.except...) {
 			return p.reason
 		}
 	}

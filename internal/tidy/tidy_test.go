@@ -113,6 +113,7 @@ func TestImports(t *testing.T) {
 		{"cluster/raftgroup/a.go", "warren/cluster/port", "through its transport"},
 		{"broker/topology/a.go", "warren/broker/metadata", "pass it the metadata"},
 		{"test/faults/chaos/a.go", "warren/node", "from outside"},
+		{"broker/outbox/a.go", "warren/broker/route", "already routed"},
 		{"broker/attic/a.go", "warren/mq", "no subsystem"},
 		{"attic/a.go", "warren/mq", "no subsystem"},
 		{"broker/a.go", "net", "without sockets"},

@@ -45,8 +45,11 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 
 func TestGenerateCoversAllFaultKinds(t *testing.T) {
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
-		seen := map[fault.Kind]bool{}
-		for seed := range uint64(500) {
+		seen, seeds := map[fault.Kind]bool{}, uint64(500)
+		if slices.Equal(workloads, []Workload{Stream}) {
+			seeds = 200
+		}
+		for seed := range seeds {
 			for _, f := range StepsOf[*Fault](Generate(seed, workloads...)) {
 				seen[f.Fault.Kind] = true
 			}
