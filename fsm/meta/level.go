@@ -32,7 +32,8 @@ import (
 //	12: a queue keeps no deduplication keys for a refused message; claims have an mq.Evidence
 //	13: stream groups, with their commands, snapshots and requests
 //	14: IfNamesFree, IfSameExchange
-const LevelNewest = 14
+//	15: queue.AppendClose, queue.AppendTypedBatch, queue.Narrow, mq.DestinationFull
+const LevelNewest = 15
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -108,6 +109,10 @@ const LevelStreams = 13
 
 // LevelFreeNames enables the conditions IfNamesFree and IfSameExchange, which guard other operations.
 const LevelFreeNames = 14
+
+// LevelClosing enables the queue log operations that close a queue before its deletion, give a result for each
+// queue of a message, and keep waiting dead letters compact.
+const LevelClosing = 15
 
 // CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {
