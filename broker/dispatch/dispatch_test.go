@@ -432,8 +432,8 @@ func TestOldUnackedDoesNotGrowTable(t *testing.T) {
 			q.Settled(seq-1, seq-1)
 		}
 	}
-	if len(q.slots.ring) > slotsMax || q.slots.evicted.Len() > 64 {
-		t.Errorf("table grew too large: %d ring slots, %d evicted seqs", len(q.slots.ring), q.slots.evicted.Len())
+	if len(q.slots.ring) > slotsMax || q.slots.evicted.pages.Len() > 64 {
+		t.Errorf("table grew too large: %d ring slots, %d evicted pages", len(q.slots.ring), q.slots.evicted.pages.Len())
 	}
 	if got := q.HeldSeqs(); !slices.Equal(got, []mq.Seq{1, 2, mq.Seq(n)}) {
 		t.Errorf("held = %v, want the first two and the last", got)

@@ -10,7 +10,8 @@ import (
 const heldSlack = 32
 
 // heldList lists the seqs checked out to one holder, which avoids a scan of other holders' messages. It may
-// contain duplicates and seqs that have been checked in.
+// contain duplicates and seqs that have been checked in. The leader's lists stay empty: it may hold millions of
+// messages, and never looks them up by holder.
 type heldList struct {
 	seqs []mq.Seq
 	head int // the seqs before it were checked in
@@ -20,6 +21,7 @@ type heldList struct {
 // are checked in oldest first, which needs no compaction.
 func (l *heldList) checkIn(seq mq.Seq, held int) {
 	switch {
+	case len(l.seqs) == 0:
 	case held > 0:
 		if l.seqs[l.head] == seq {
 			l.head++

@@ -1,9 +1,6 @@
 package dispatch
 
-import (
-	"warren/internal/ordered"
-	"warren/mq"
-)
+import "warren/mq"
 
 // slot is the state of a seq that was handed out: untracked, requeued, deferred, or checked out to a holder,
 // with flags.
@@ -42,12 +39,12 @@ const (
 )
 
 // slotTable maps seqs to slots. The seqs in use are close together, so they are stored in a ring, which
-// does not allocate in steady state. Seqs that fall far behind move to a sorted map.
+// does not allocate in steady state. Seqs that fall far behind move to a slotMap.
 type slotTable struct {
 	ring    []slot // seqs base..base+len-1, indexed by seq modulo len; len is a power of two
 	base    mq.Seq
-	n       int                       // slots in use in the ring
-	evicted ordered.Map[mq.Seq, slot] // seqs below base
+	n       int     // slots in use in the ring
+	evicted slotMap // seqs below base
 }
 
 func (o *slotTable) get(seq mq.Seq) slot {
@@ -57,8 +54,7 @@ func (o *slotTable) get(seq mq.Seq) slot {
 		}
 		return slotNone
 	}
-	s, _ := o.evicted.Get(seq)
-	return s
+	return o.evicted.get(seq)
 }
 
 // set changes the slot of seq; slotNone removes it.
@@ -67,11 +63,11 @@ func (o *slotTable) set(seq mq.Seq, s slot) {
 		o.remove(seq)
 		return
 	}
-	if o.n == 0 && (seq >= o.base || o.evicted.Len() == 0) {
+	if o.n == 0 && (seq >= o.base || o.evicted.isEmpty()) {
 		o.base = seq
 	}
 	if seq < o.base {
-		o.evicted.Set(seq, s)
+		o.evicted.set(seq, s)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
@@ -113,7 +109,7 @@ func (o *slotTable) extendTo(seq mq.Seq) {
 			return
 		}
 		if at := &o.ring[int(o.base)&(size-1)]; *at != slotNone {
-			o.evicted.Set(o.base, *at)
+			o.evicted.set(o.base, *at)
 			*at = slotNone
 			o.n--
 		}
@@ -123,7 +119,7 @@ func (o *slotTable) extendTo(seq mq.Seq) {
 
 func (o *slotTable) remove(seq mq.Seq) {
 	if seq < o.base {
-		o.evicted.Delete(seq)
+		o.evicted.set(seq, slotNone)
 		return
 	}
 	if seq-o.base >= mq.Seq(len(o.ring)) {
@@ -143,12 +139,7 @@ func (o *slotTable) remove(seq mq.Seq) {
 // each calls f for every used slot from first to last, in order, until f returns false. f may change or
 // remove only the slot that it is called with.
 func (o *slotTable) each(first, last mq.Seq, f func(mq.Seq, slot) bool) {
-	more := true
-	o.evicted.Ascend(first, func(seq mq.Seq, s slot) bool {
-		more = seq <= last && f(seq, s)
-		return more
-	})
-	if !more {
+	if !o.evicted.each(first, last, f) {
 		return
 	}
 	left := o.n

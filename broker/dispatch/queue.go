@@ -223,7 +223,9 @@ func (q *Queue) checkOut(seq mq.Seq, i int32, noAck, redelivered bool) {
 	q.recordCheckoutTime(seq)
 	q.nHeld++
 	h.nHeld++
-	q.appendHeld(i, seq)
+	if !h.isLeader() {
+		q.appendHeld(i, seq)
+	}
 	if q.OnHold != nil {
 		q.OnHold(seq, true)
 	}
@@ -468,6 +470,17 @@ func (q *Queue) Holder(seq mq.Seq) (k Key, held bool) {
 
 // HeldSeqs returns the checked-out seqs in ascending order.
 func (q *Queue) HeldSeqs() []mq.Seq { return q.FirstHeld(q.nHeld) }
+
+// HeldSeqsFunc returns the checked-out seqs for which match returns true, in ascending order.
+func (q *Queue) HeldSeqsFunc(match func(mq.Seq) bool) (seqs []mq.Seq) {
+	q.slots.each(0, math.MaxUint64, func(seq mq.Seq, s slot) bool {
+		if s >= holderBase && match(seq) {
+			seqs = append(seqs, seq)
+		}
+		return true
+	})
+	return seqs
+}
 
 // FirstHeld returns up to n of the lowest checked-out seqs.
 func (q *Queue) FirstHeld(n int) []mq.Seq {
