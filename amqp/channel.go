@@ -134,6 +134,7 @@ func (s *slot) openChannel() error {
 	if ch.Channel, err = s.conn.OpenChannel(s.number, func(x *frontend.ChannelState) { s.conn.out.fillChannelState(ch, x) }); err != nil {
 		return err
 	}
+	ch.Returner = channelReturner{s.conn.out, ch}
 	s.ch, s.closedAt = ch, time.Time{}
 	s.reply(&wire.ChannelOpenOk{})
 	return nil

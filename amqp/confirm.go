@@ -5,6 +5,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // confirmSelect handles confirm.select. Repeating it has no effect.
@@ -88,6 +89,20 @@ func (c *confirmTracker) Confirm(tag uint64, o mq.Outcome) {
 	if c.recordOutcome(tag, o) {
 		c.out.queueConfirms(c)
 	}
+}
+
+// Return implements mq.Returner.
+func (c *confirmTracker) Return(tag uint64, content mq.Content) { c.ch.Returner.Return(tag, content) }
+
+// channelReturner returns the mandatory messages of a channel whose queues were deleted after routing.
+type channelReturner struct {
+	out *writeQueue
+	ch  *channel
+}
+
+// Return implements mq.Returner. A tag other than 0 is confirmed after the return.
+func (r channelReturner) Return(tag uint64, content mq.Content) {
+	r.out.queueReturn(r.ch, format.HideBlindKeys(content), tag)
 }
 
 // recordOutcome stores an outcome and reports whether the writer must be notified.

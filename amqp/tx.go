@@ -108,8 +108,9 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 		return nil
 	}
 	w := newOutcomeWaiter()
+	confirmer := &publishOutcomeWaiter{w, s.ch.Returner}
 	err := publishes.Commit(ctx, func(ctx context.Context, p *mq.Publish) error {
-		p.Confirm = w
+		p.Confirm = confirmer
 		w.pending.Add(1)
 		outcome, err := s.ch.PublishStaged(ctx, p)
 		if err != nil {
@@ -200,4 +201,16 @@ func (w *outcomeWaiter) Confirm(_ uint64, o mq.Outcome) {
 	if w.pending.Add(-1) == 0 {
 		close(w.done)
 	}
+}
+
+// publishOutcomeWaiter is an outcomeWaiter for publishes, which may be returned.
+type publishOutcomeWaiter struct {
+	*outcomeWaiter
+	returner mq.Returner
+}
+
+// Return implements mq.Returner.
+func (w *publishOutcomeWaiter) Return(_ uint64, c mq.Content) {
+	w.returner.Return(0, c)
+	w.Confirm(0, mq.Confirmed)
 }

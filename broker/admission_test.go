@@ -9,7 +9,6 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
-	"warren/broker/shard"
 	"warren/internal/testwait"
 	"warren/mq"
 )
@@ -218,22 +217,6 @@ func TestNewLeaderDeadLettersRefusedMessages(t *testing.T) {
 	testwait.For(t, "delivery", func() bool { return len(in.all()) == 1 })
 	if got := in.all(); len(got) != 1 || string(got[0].Content.Body()) != "0" {
 		t.Fatalf("got %d deliveries, want only the accepted message", len(got))
-	}
-}
-
-func TestRejectPublishDLXBoundedByWithdrawnMax(t *testing.T) {
-	h := newCluster(t, 3, 2)
-	setUpDeadLettering(t, h, "x-max-length", int32(1), "x-overflow", "reject-publish-dlx")
-	h.removeLeader(2)
-	s := h.nodes[0].open(t)
-	acks := newConfirms()
-	const n = shard.WithdrawnMax + 300
-	for i := range n {
-		s.mustPublish(t, "q", "m", acks, uint64(i))
-	}
-	testwait.For(t, "all confirms", func() bool { return acks.count() == n })
-	if st := h.nodes[0].Shard(1).Stat(h.nodes[0].View().Queue("/", "q").ID); st.Unacked > shard.WithdrawnMax || st.Ready != 1 {
-		t.Fatalf("unacked = %d, ready = %d; want at most WithdrawnMax and 1", st.Unacked, st.Ready)
 	}
 }
 

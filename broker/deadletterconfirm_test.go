@@ -117,6 +117,7 @@ func TestRefusedDeadLetterDoesNotBlockLaterOnes(t *testing.T) {
 		}
 		testwait.For(t, "every copy once", func() bool { reject(); return s.readyCount(t, "copy") == n })
 		replica, q := h.nodes[0].Shard(1), h.nodes[0].View().Queue("/", "q").ID
+		advanceTime(handover.RefusedWait)
 		testwait.For(t, "RefusedMax waiting dead letters", func() bool { return replica.Stat(q).Unacked == handover.RefusedMax })
 		if st := replica.Stats(); st.DeadLettered != 0 {
 			t.Errorf("DeadLettered = %d, want 0", st.DeadLettered)

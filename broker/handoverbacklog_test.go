@@ -167,7 +167,7 @@ func TestDeadLettersOfDeletedQueuesAreBounded(t *testing.T) {
 			s.publishNumbers(t, "q", handover.RefusedMax)
 			s.mustChange(t, mq.QueueDelete{Name: "q"})
 		}
-		advanceTime(time.Second)
+		advanceTime(2 * handover.RefusedWait)
 		st, n := h.nodes[0].state(t, 1), uint64(0)
 		for _, id := range st.Queues() {
 			n += st.Queue(id).Count()

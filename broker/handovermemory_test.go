@@ -42,8 +42,8 @@ func liveHeap() int {
 }
 
 func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
-	const n, bytesPerLetterMax = 30_000, 150 // the limit covers all three replicas
-	const fixedBytesMax = 8 << 20            // for the dead letters in an outbox, and for buffers
+	const n, bytesPerLetterMax = 100_000, 8 // the limit covers all three replicas
+	const fixedBytesMax = 2 << 20           // for the dead letters in an outbox, and for buffers
 	for _, reason := range []string{"full", "missing", "leaderless"} {
 		t.Run(reason, func(t *testing.T) {
 			withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
@@ -56,7 +56,7 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 					h.nodes[1].open(t).mustDeclare(t, mq.QueueDeclare{Name: "dead", Durable: true}) // in the other group
 					h.removeLeader(2)
 				}
-				s.publishNumbers(t, "q", n)
+				s.publishBacklog(t, "q", n)
 				before := liveHeap()
 				advanceTime(11 * time.Minute)
 				if heapGrowth := liveHeap() - before; heapGrowth > n*bytesPerLetterMax+fixedBytesMax {

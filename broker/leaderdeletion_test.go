@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -19,8 +20,22 @@ func isQueueDeleteRequest(p *fields.Reader) bool {
 	if err != nil || len(ops) != 1 {
 		return false
 	}
-	_, ok := ops[0].(meta.QueueDeleteIf)
-	return ok
+	switch ops[0].(type) {
+	case meta.QueueDeleteIf, meta.QueueDelete:
+		return true
+	}
+	return false
+}
+
+// belowClosing runs a test at the highest feature level at which leaders do not close queues.
+func belowClosing(t *testing.T, groups int, test func(t *testing.T, h *testCluster)) {
+	t.Helper()
+	runSimulated(t, func(t *testing.T) {
+		h := newCluster(t, 3, groups)
+		h.mustPropose(t, meta.SettingPut{Name: meta.LevelSetting, Value: fmt.Sprint(meta.LevelClosing - 1)})
+		h.awaitLeaders(t)
+		test(t, h)
+	})
 }
 
 // checkQueueSurvives advances the time by a minute, and fails unless the queue "q" still has its one message.
@@ -59,7 +74,7 @@ func TestRedeclaredAutoDeleteQueueSurvivesFailover(t *testing.T) {
 }
 
 func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
-	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+	belowClosing(t, 1, func(t *testing.T, h *testCluster) {
 		s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, AutoDelete: true}
 		s.mustDeclare(t, d)
 		h.setLeader(1, h.nodes[2])
@@ -80,7 +95,7 @@ func TestDeclareCancelsFormerLeadersAutoDelete(t *testing.T) {
 func TestFormerLeaderCannotExpireQueue(t *testing.T) {
 	for name, lost := range map[string]bool{"request delayed": false, "request lost and repeated": true} {
 		t.Run(name, func(t *testing.T) {
-			atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+			belowClosing(t, 1, func(t *testing.T, h *testCluster) {
 				s, d := h.nodes[1].open(t), mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-expires", int32(120_000))}
 				h.setLeader(1, h.nodes[2])
 				delayedCall := h.delayCall(peer.CallPropose, isQueueDeleteRequest)

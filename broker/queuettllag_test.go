@@ -28,10 +28,9 @@ func TestClearedExpiresPolicyOnStaleLeader(t *testing.T) {
 	})
 }
 
+// Without closing, the metadata log decides the deletion, so it checks the policy again.
 func TestPolicyClearOvertakesQueueExpiry(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
-		h := newCluster(t, 3, 1).withNewestLevel(t)
-		h.awaitLeaders(t)
+	belowClosing(t, 1, func(t *testing.T, h *testCluster) {
 		h.declareWithMessages(t, mq.QueueDeclare{})
 		h.setLeader(1, h.nodes[1])
 		h.administer(policyOf("^q$", "expires", int64(2000)))

@@ -88,7 +88,7 @@ func TestTunedLinkCreditAndReservation(t *testing.T) {
 }
 
 func TestTunedRefusedMax(t *testing.T) {
-	withLimits(t, tuning.Limits{RefusedMax: 2}, func(t *testing.T, h *testCluster) {
+	withLimits(t, tuning.Limits{RefusedMax: 2, RefusedWaitMs: 1}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)
 		s.mustChange(t,
 			mq.QueueDeclare{Name: "full", Durable: true, Args: rejectPublishArgs(0)},

@@ -10,6 +10,10 @@ import (
 // Channel publishes and consumes messages, and keeps the message counters that operators see. A protocol
 // without channels opens one with the number 1.
 type Channel struct {
+	// Returner returns the mandatory messages without a confirm whose queues are deleted after routing. A
+	// protocol with mandatory messages sets it before the first publish.
+	Returner mq.Returner
+
 	conn           *Conn
 	serverCounters *counters
 	number         uint16

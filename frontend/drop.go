@@ -18,12 +18,19 @@ var (
 
 // dropReporter receives the outcomes of publishes for which the client requested no confirm. It closes the
 // connection if such a message is lost.
-type dropReporter struct{ *Conn }
+type dropReporter struct{ ch *Channel }
 
 // Confirm implements mq.Confirmer.
 func (r dropReporter) Confirm(_ uint64, o mq.Outcome) {
-	if reason := r.ReportUnconfirmed(o); reason != nil {
-		r.forceClose(reason)
+	if reason := r.ch.conn.ReportUnconfirmed(o); reason != nil {
+		r.ch.conn.forceClose(reason)
+	}
+}
+
+// Return implements mq.Returner.
+func (r dropReporter) Return(tag uint64, c mq.Content) {
+	if r.ch.Returner != nil {
+		r.ch.Returner.Return(tag, c)
 	}
 }
 

@@ -55,7 +55,7 @@ func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome
 		p.Waits = c.onBlocked
 	}
 	if p.Confirm == nil {
-		p.Confirm, p.Unconfirmed = dropReporter{c}, true
+		p.Confirm, p.Unconfirmed = dropReporter{ch}, true
 	}
 	outcome, err := c.session.Publish(ctx, p)
 	if err != nil && p.Unconfirmed && ctx.Err() != nil {

@@ -104,6 +104,13 @@ type Confirmer interface {
 	Confirm(tag uint64, o Outcome)
 }
 
+// Returner is a Confirmer for mandatory messages. If all queues of such a message are deleted after it was
+// routed, the broker calls Return instead of Confirm. Return takes ownership of the content, and has the
+// restrictions of Confirm.
+type Returner interface {
+	Return(tag uint64, c Content)
+}
+
 // HoldListener is notified when the broker holds a publisher's messages because there is no leader. One
 // EndHold follows each BeginHold, and holds may overlap. The methods must not block or call the session.
 type HoldListener interface {

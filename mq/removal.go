@@ -17,7 +17,10 @@ const (
 	QueueDeleted                 // its queue was deleted
 	Moved                        // an operator moved it, or its delay ended, and the destination accepted it
 	DeadLettered                 // the queues bound to the dead-letter exchange accepted it
-	Undelivered                  // it was handed over to other queues, but none accepted it
+	Undelivered                  // it was handed over to other queues, but was routed to none
+	// DestinationFull means that it was an at-most-once dead letter, and one of its destinations stayed full.
+	// Below feature level 15, such a message is counted as Undelivered.
+	DestinationFull
 
 	removalReasonCount
 )
@@ -25,6 +28,7 @@ const (
 var removalNames = [removalReasonCount]string{
 	"acknowledged", "delivered_without_ack", "rejected", "expired", "max_length", "delivery_limit",
 	"duplicate", "purged", "queue_deleted", "moved", "dead_lettered", "dead_letter_unroutable",
+	"dead_letter_destination_full",
 }
 
 // String returns the name of the reason in metrics, the HTTP API and the log.

@@ -121,7 +121,8 @@ func (m *Replica) EndDeadIncarnations() []meta.Op {
 }
 
 // Delete asynchronously deletes a queue that this node leads, if confirm approves it against current
-// metadata. done receives whether the queue is gone.
+// metadata. confirm is nil for a closed queue, whose deletion is decided. done receives whether the queue is
+// gone.
 func (m *Replica) Delete(id mq.QueueID, timeout time.Duration, confirm func(meta.Current) bool, done func(gone bool, err error)) {
 	go func() { // bounded by timeout
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)
@@ -146,6 +147,10 @@ func (m *Replica) deleteIf(ctx context.Context, id mq.QueueID, confirm func(meta
 	q := c.View().QueueByID(id)
 	if q == nil {
 		return m.AwaitVisible(ctx, c.View().Index())
+	}
+	if confirm == nil {
+		_, err := m.Propose(ctx, meta.QueueDelete{IfID: id})
+		return err
 	}
 	if !confirm(c) {
 		return nil

@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"slices"
 	"time"
 
 	"warren/fsm/queue"
@@ -58,8 +59,8 @@ func (b *Sender) HandleGap(term uint64, last uint64) {
 	}
 }
 
-// Result handles the result of a committed or duplicate batch. refused lists the messages that a full queue
-// rejected.
+// Result handles the result of a committed or duplicate batch. refused lists the messages that a queue did
+// not store.
 func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	if code == queue.Ended {
 		b.End(mq.Rejected) // a later incarnation of this node has superseded this one
@@ -122,19 +123,44 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 
 func (s *sentBatch) notify() {
 	notifyWaiters(s.settlementWaiters, mq.Confirmed)
-	ranges := s.refused
-	for _, w := range s.messageWaiters { // waiters and ranges are both in message order
-		for len(ranges) > 0 && ranges[0].Last < w.messageIndex {
-			ranges = ranges[1:]
+	if len(s.refused) == 0 {
+		notifyWaiters(s.messageWaiters, mq.Confirmed)
+		return
+	}
+	var covering []queue.Span // the spans that include the current message
+	var contents []mq.Content
+	later := s.refused
+	for _, w := range s.messageWaiters { // waiters and spans are both in message order
+		if w.Confirm == nil { // already timed out
+			continue
 		}
+		for ; len(later) > 0 && later[0].First <= w.messageIndex; later = later[1:] {
+			covering = append(covering, later[0])
+		}
+		covering = slices.DeleteFunc(covering, func(x queue.Span) bool { return x.Last < w.messageIndex })
 		switch {
-		case w.Confirm == nil: // already timed out
-		case len(ranges) > 0 && ranges[0].First <= w.messageIndex:
-			w.Confirm.Confirm(w.Tag, mq.Refused)
-		default:
+		case len(covering) == 0:
 			w.Confirm.Confirm(w.Tag, mq.Confirmed)
+		case w.IfDeleted == ReturnIfDeleted && areAllClosed(covering):
+			if contents == nil {
+				contents = s.contents()
+			}
+			w.Refuse(covering, slices.Clone(contents[w.messageIndex]))
+		default:
+			w.Refuse(covering, nil)
 		}
 	}
+}
+
+// contents returns the content of each message of a batch, or nil for a message that was sent in parts.
+func (b *batch) contents() []mq.Content {
+	all := make([]mq.Content, 0, b.messageCount)
+	_ = queue.CheckOps(b.messages, func(op queue.Op) { // an invalid operation ends the list, and leaves the rest nil
+		if op.Kind == queue.Enqueue {
+			all = append(all, op.Content)
+		}
+	})
+	return all[:b.messageCount]
 }
 
 func (b *Sender) recycleBuffers(done []sentBatch) {

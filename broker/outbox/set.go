@@ -118,7 +118,7 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 		code, last := p.Byte(), p.Uint()
 		var refused []queue.Span
 		if code&peer.SomeRefused != 0 {
-			refused = readRefused(p)
+			refused = readRefused(p, code)
 		}
 		switch {
 		case p.Err() != nil:
@@ -130,7 +130,7 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 			o.Unreadable(seq)
 			onUnreadable(g)
 		default:
-			o.Result(seq, queue.Code(code&^peer.SomeRefused), refused)
+			o.Result(seq, queue.Code(code&^peer.SomeRefusedTyped), refused)
 		}
 	}
 	if gap {
@@ -138,8 +138,12 @@ func (s *Set) Results(p *fields.Reader, onUnreadable func(mq.GroupID)) {
 	}
 }
 
-func readRefused(p *fields.Reader) []queue.Span {
-	ranges, rest := queue.ParseSpans(p.Rest())
+func readRefused(p *fields.Reader, code byte) []queue.Span {
+	parse := queue.ParseSpans
+	if code&peer.SomeRefusedTyped == peer.SomeRefusedTyped {
+		parse = queue.ParseTypedSpans
+	}
+	ranges, rest := parse(p.Rest())
 	if rest == nil {
 		p.Fail()
 		return nil

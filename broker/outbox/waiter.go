@@ -1,8 +1,10 @@
 package outbox
 
 import (
+	"slices"
 	"sync/atomic"
 
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -17,6 +19,56 @@ type Waiter struct {
 	NoDeadline bool
 	// Unconfirmed is set if the publisher does not use confirms. Such a waiter has no deadline either.
 	Unconfirmed bool
+	IfDeleted   IfDeleted
+}
+
+// IfDeleted is the outcome of a message that no queue has stored, because all of them were deleted after the
+// message was routed.
+type IfDeleted uint8
+
+const (
+	ConfirmIfDeleted IfDeleted = iota // like any unroutable message
+	RefuseIfDeleted                   // for a sender that keeps the message and routes it again
+	ReturnIfDeleted                   // for a mandatory message; it is refused if it cannot be returned
+)
+
+// QueueConfirmer is a Confirmer that takes the result of each queue.
+type QueueConfirmer interface {
+	mq.Confirmer
+	// Refuse is called instead of Confirm if a queue did not store the message. It must not retain refusals.
+	// content may be nil, unless the message is to be returned.
+	Refuse(tag uint64, refusals []queue.Span, content mq.Content)
+}
+
+// AllClosed returns the refusals of a message whose queues are all deleted.
+func AllClosed() []queue.Span { return []queue.Span{{Queue: queue.AllQueues, Result: queue.Closed}} }
+
+func areAllClosed(refusals []queue.Span) bool {
+	return refusals[0].Queue == queue.AllQueues && refusals[0].Result == queue.Closed
+}
+
+// outcomeOf returns a publisher's outcome for a message that some open queue has stored or refused.
+func outcomeOf(refusals []queue.Span) mq.Outcome {
+	if slices.ContainsFunc(refusals, func(x queue.Span) bool { return x.Result != queue.Closed }) {
+		return mq.Refused
+	}
+	return mq.Confirmed
+}
+
+// Refuse reports that some queues did not store the message. It takes ownership of content, which may be nil.
+func (w Waiter) Refuse(refusals []queue.Span, content mq.Content) {
+	perQueue, takesResults := w.Confirm.(QueueConfirmer)
+	returner, canReturn := w.Confirm.(mq.Returner)
+	switch {
+	case takesResults:
+		perQueue.Refuse(w.Tag, refusals, content)
+	case !areAllClosed(refusals) || w.IfDeleted == ConfirmIfDeleted:
+		w.Confirm.Confirm(w.Tag, outcomeOf(refusals))
+	case w.IfDeleted == ReturnIfDeleted && canReturn && content != nil:
+		returner.Return(w.Tag, content)
+	default:
+		w.Confirm.Confirm(w.Tag, mq.Refused)
+	}
 }
 
 func notifyWaiters(ws []Waiter, o mq.Outcome) {
@@ -27,13 +79,14 @@ func notifyWaiters(ws []Waiter, o mq.Outcome) {
 	}
 }
 
-// joinedConfirmer combines the confirms of several groups. As in RabbitMQ, a queue that has ended with its
-// node is ignored if there are others.
+// joinedConfirmer combines the outcomes of several groups. As in RabbitMQ, a queue that is deleted or has
+// ended with its node is ignored if there are others.
 type joinedConfirmer struct {
 	remaining    atomic.Int32
 	anyRejected  atomic.Bool
 	anyRefused   atomic.Bool
-	anyConfirmed atomic.Bool // by a queue that still exists
+	anyConfirmed atomic.Bool                // by a queue that still exists
+	anyDeleted   atomic.Pointer[mq.Content] // set if all queues of a group are deleted; the content may be nil
 	target       Waiter
 }
 
@@ -41,7 +94,17 @@ type joinedConfirmer struct {
 func Join(n int, target Waiter) Waiter {
 	j := &joinedConfirmer{target: target}
 	j.remaining.Store(int32(n))
-	return Waiter{Confirm: j, NoDeadline: target.NoDeadline, Unconfirmed: target.Unconfirmed}
+	target.Confirm, target.Tag = j, 0
+	return target
+}
+
+func (j *joinedConfirmer) Refuse(_ uint64, refusals []queue.Span, content mq.Content) {
+	if !areAllClosed(refusals) {
+		j.Confirm(0, outcomeOf(refusals))
+		return
+	}
+	j.anyDeleted.Store(&content)
+	j.Confirm(0, mq.Gone)
 }
 
 func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
@@ -63,6 +126,9 @@ func (j *joinedConfirmer) Confirm(_ uint64, o mq.Outcome) {
 		o = mq.Refused
 	case j.anyConfirmed.Load():
 		o = mq.Confirmed
+	case j.anyDeleted.Load() != nil:
+		j.target.Refuse(AllClosed(), *j.anyDeleted.Load())
+		return
 	}
 	j.target.Confirm.Confirm(j.target.Tag, o)
 }

@@ -37,8 +37,12 @@ const (
 	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns buffered during the move
 )
 
-// SomeRefused is a flag in a result's code: ranges of refused messages follow the result.
-const SomeRefused = 0x80
+// SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
+// SomeRefusedTyped, it is queue.AppendTypedSpans.
+const (
+	SomeRefused      = 0x80
+	SomeRefusedTyped = 0xC0
+)
 
 // BatchUnreadable is a result code in addition to those of queue.Code. It means that the leader cannot decode
 // the batch. Nodes support it from meta.LevelFenced on.

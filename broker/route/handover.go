@@ -48,16 +48,21 @@ func (p *Parcel) Queues() (all []mq.QueueID) {
 	return all
 }
 
-// Refusable reports whether one of its queues may refuse the parcel.
-func (p *Parcel) Refusable() bool {
-	return slices.ContainsFunc(p.Targets, func(t Target) bool { return t.Flags&queue.Refusable != 0 })
+// ParcelResult is what the queues of a parcel did with it.
+type ParcelResult struct {
+	Tag uint64
+	// Owed lists the queues that have neither stored nor buried the message, or whose result is unknown. Full
+	// lists those of them that are full.
+	Owed, Full []mq.QueueID
+	// Unknown is set if the result of an owed queue is unknown, for example because its node has ended.
+	Unknown bool
+	// MaybeBuried is set if a full queue may have buried the message; see queue.Unspecified.
+	MaybeBuried bool
 }
 
-// ParcelConfirmer receives the outcome of each parcel once.
+// ParcelConfirmer receives the result of each parcel once. It must not block.
 type ParcelConfirmer interface {
-	mq.Confirmer
-	// Owed is called instead of Confirm if only some queues have accepted the parcel. owed lists the others.
-	Owed(tag uint64, o mq.Outcome, owed []mq.QueueID)
+	ConfirmParcel(ParcelResult)
 }
 
 // Window returns the deduplication window that makes a handover enter each queue once, even if several
@@ -121,7 +126,10 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	if x.Owed != nil {
 		w.restrictTargets(x.Owed)
 	}
-	p = Parcel{Message: m.toMessage(x.Priority), Targets: splitRefusable(w.targets), Trail: w.trail, Source: x.Source}
+	p = Parcel{Message: m.toMessage(x.Priority), Targets: w.targets, Trail: w.trail, Source: x.Source}
+	if v.Level() < meta.LevelClosing { // a group's result does not name the queues that refused a message
+		p.Targets = separateQueues(p.Targets)
+	}
 	if (x.Why == address.Moved || x.AtLeastOnce) && HistoryOnly(p.Targets) {
 		p.Targets = nil // a history keeps only its latest messages, and this one must not be dropped
 	}
@@ -155,17 +163,13 @@ func (w *walk) restrictTargets(queues []mq.QueueID) {
 			w.applyInternalQueue(w.view.Exchange(q.VHost, q.Name))
 		}
 	}
+	w.targets = slices.DeleteFunc(w.targets, func(t Target) bool { return len(t.Queues) == 0 })
 }
 
-// splitRefusable gives each queue that may refuse a message its own target, so that it gets its own result.
-// Targets without queues are omitted.
-func splitRefusable(targets []Target) (out []Target) {
+// separateQueues gives each queue its own target.
+func separateQueues(targets []Target) (out []Target) {
 	for _, t := range targets {
-		step := max(1, len(t.Queues))
-		if t.Flags&queue.Refusable != 0 {
-			step = 1
-		}
-		for queues := range slices.Chunk(t.Queues, step) {
+		for queues := range slices.Chunk(t.Queues, 1) {
 			t.Queues = queues
 			out = append(out, t)
 		}

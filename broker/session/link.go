@@ -4,10 +4,8 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 
-	"warren/broker/route"
 	"warren/broker/session/directreply"
 	"warren/fsm/meta"
-	"warren/fsm/queue"
 	"warren/mq"
 )
 
@@ -29,15 +27,6 @@ func (s *Session) claimOf(p *mq.Publish) *mq.Claim {
 		p.Mark.Claim.Evidence = mq.Evidence{}
 	}
 	return &p.Mark.Claim
-}
-
-// linkFlag returns queue.FromLink for a link's publish to a single queue. With several queues, a refusal by
-// one would duplicate the message in the others.
-func linkFlag(p *mq.Publish, targets []route.Target) uint8 {
-	if p.Mark != nil && len(targets) == 1 && len(targets[0].Queues) == 1 {
-		return queue.FromLink
-	}
-	return 0
 }
 
 func isReply(p *mq.Publish, extraKeys [][]byte) bool {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"warren/broker/metadata"
@@ -143,11 +144,11 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 		s.exchanges.CountUnroutable(exchangeOf(p), p.Mandatory)
 		return mq.Unroutable, nil
 	}
-	m := route.Message{Flags: priorityFlag(p.Content) | linkFlag(p, targets), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
+	m := route.Message{Flags: priorityFlag(p.Content), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
 	if p.Persistent {
 		m.Flags |= queue.Persistent
 	}
-	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag, Unconfirmed: p.Unconfirmed}
+	w := outbox.Waiter{Confirm: p.Confirm, Tag: p.Tag, Unconfirmed: p.Unconfirmed, IfDeleted: outcomeIfDeleted(p)}
 	historyOnly := route.HistoryOnly(targets)
 	if historyOnly {
 		w = outbox.Waiter{} // retained in a history, but still unroutable
@@ -172,6 +173,16 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	}
 	p.Copied = !traced && !isDirectReply // tracing and direct replies retain the content
 	return mq.Pending, nil
+}
+
+func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
+	switch {
+	case p.Mark != nil: // a link keeps the message at its source
+		return outbox.RefuseIfDeleted
+	case p.Mandatory:
+		return outbox.ReturnIfDeleted
+	}
+	return outbox.ConfirmIfDeleted
 }
 
 // awaitAlarms waits until no alarm blocks a message for targets. onBlocked may be nil.
@@ -216,7 +227,14 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 	if err := s.home.meta.AwaitNotified(ctx); err != nil { // otherwise the same outbox would refuse it again
 		return err
 	}
-	parts, w := forward.Split(s.home.meta.View(), t, w)
+	parts, _ := forward.Split(s.home.meta.View(), t)
+	switch {
+	case w.Confirm == nil:
+	case len(parts) == 0:
+		w.Refuse(outbox.AllClosed(), slices.Clone(m.Content))
+	case len(parts) > 1:
+		w = outbox.Join(len(parts), w)
+	}
 	for i := range parts {
 		if err := s.sendToTarget(ctx, &parts[i], m, w); err != nil {
 			return err

@@ -20,7 +20,7 @@ type batchReceiver struct {
 	// partitioned for a long time may already have a later incarnation than the one in its batches.
 	senders           map[mq.NodeID]mq.IncarnationID
 	results           map[mq.NodeID][]byte         // results of each node's batches, collected during one Apply
-	nBlockedQueues    int                          // queues blocked by a conditional deletion
+	nBlockedQueues    int                          // see block
 	deferredBatches   map[mq.NodeID][]blockedBatch // deferred batches of each node, in arrival order
 	batchesBeforeOpen []batch                      // batches deferred until the leader starts dispatching, in arrival order
 }
@@ -47,7 +47,8 @@ func (s *Replica) Batch(from mq.NodeID, frame []byte, p *fields.Reader) {
 // batch is a node's batch that is not proposed yet.
 type batch struct {
 	proposer.Part
-	refusable           bool // some of its messages may be refused
+	hasLimitedQueue     bool // some of its messages have the flag queue.Refusable
+	hasDeletedQueue     bool // some of its messages were for a deleted queue when it arrived
 	policiesUnconfirmed bool // the policies cannot be confirmed, so only a queue's arguments refuse a message
 }
 
@@ -87,17 +88,25 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	// apply.
 	o, ops := x.Origin, x.Ops
 	refusingQueues := map[*leaderQueue]bool{}
+	var checkedQueues []mq.QueueID // those of the previous message, which the next one probably repeats
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
 			x.Idle = x.Idle && !op.Rejected // a reject is urgent, because dead-lettering waits for its commit
 			in.beginSettlement(from, op, o.Incarnation)
-		} else {
-			x.Idle = false
-			for _, id := range op.Queues {
-				x.refusable = x.refusable || op.Flags&queue.Refusable != 0 || in.isLinkMessageForDeletedQueue(&op, id)
-				if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
-					refusingQueues[q] = true
-				}
+			return
+		}
+		x.Idle = false
+		if !slices.Equal(op.Queues, checkedQueues) {
+			checkedQueues = append(checkedQueues[:0], op.Queues...)
+			x.hasDeletedQueue = x.hasDeletedQueue || slices.ContainsFunc(op.Queues, in.l.isDeleted)
+		}
+		if op.Flags&queue.Refusable == 0 {
+			return
+		}
+		x.hasLimitedQueue = true
+		for _, id := range op.Queues {
+			if q := in.l.lengths.refusingQueue(id, op.Flags); q != nil { // looking the queue up also starts the wait for the reports on a moved queue
+				refusingQueues[q] = true
 			}
 		}
 	})
@@ -120,12 +129,22 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	}
 }
 
-// isLinkMessageForDeletedQueue reports whether a link published op to a deleted queue. Such a message is
-// refused, so that it stays at the link's source, because the queue may have been deleted for being empty.
-// Streams have no conditional deletion.
-func (c *core) isLinkMessageForDeletedQueue(op *queue.Op, id mq.QueueID) bool {
-	fromLink := op.Flags&queue.FromLink != 0 || op.HasClaim() // older nodes do not set the flag
-	return fromLink && !c.group.Streams() && c.host.View().IsDeleted(id)
+// isDeleted reports whether the View shows a queue as deleted. The replicated state forgets such a queue, so
+// the leader must report it as closed. A stream's messages are handled by appendStreamDeletions.
+func (l *leader) isDeleted(id mq.QueueID) bool {
+	return l.queues[id] == nil && !l.group.Streams() && l.host.View().IsDeleted(id)
+}
+
+// batchFormat returns the newest format that all nodes can read. The level never falls, so an old View is
+// safe.
+func batchFormat(v *meta.View) queue.BatchFormat {
+	switch level := v.Level(); {
+	case level >= meta.LevelClosing:
+		return queue.FormatTyped
+	case level >= meta.LevelRefusals:
+		return queue.FormatUntyped
+	}
+	return queue.FormatKeepingKeys
 }
 
 // beginSettlement frees the prefetch credit for a range of messages whose settlement is not committed yet.
@@ -222,7 +241,7 @@ func (in *batchReceiver) hitsBlockedQueue(ops []byte) (hit bool) {
 	return hit && err == nil
 }
 
-// block makes batches with messages for a queue wait.
+// block makes batches with messages for a queue wait. Only deletions below feature level 15 need it.
 func (in *batchReceiver) block(q *leaderQueue) {
 	q.blocked = true
 	in.nBlockedQueues++
@@ -296,13 +315,15 @@ func (in *batchReceiver) addResult(r *queue.Result) {
 	f := in.results[node]
 	f = fields.AppendUint(f, uint64(r.Origin.Incarnation))
 	f = fields.AppendUint(f, r.Origin.Seq)
-	if len(r.Refused) == 0 {
-		f = append(f, byte(r.Code))
-		in.results[node] = fields.AppendUint(f, r.Last)
-		return
+	switch {
+	case len(r.Refused) == 0:
+		f = fields.AppendUint(append(f, byte(r.Code)), r.Last)
+	case queue.AreTyped(r.Refused):
+		f = queue.AppendTypedSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefusedTyped), r.Last), r.Refused)
+	default:
+		f = queue.AppendSpans(fields.AppendUint(append(f, byte(r.Code)|peer.SomeRefused), r.Last), r.Refused)
 	}
-	f = append(f, byte(r.Code)|peer.SomeRefused)
-	in.results[node] = queue.AppendSpans(fields.AppendUint(f, r.Last), r.Refused)
+	in.results[node] = f
 }
 
 // sendResults sends the results of the batches that this Apply committed.
@@ -319,11 +340,11 @@ func (in *batchReceiver) sendResults() {
 	}
 }
 
-// deferUntilOpen defers a refusable batch, and later batches of its node, until the nodes have resumed.
+// deferUntilOpen defers a batch that a length limit may refuse, and later batches of its node, until the nodes have resumed.
 // The nodes' outboxes bound their number.
 func (in *batchReceiver) deferUntilOpen(x batch) bool {
 	fromSameNode := func(y batch) bool { return y.Origin.Node == x.Origin.Node }
-	if in.l.opened || !x.refusable && !slices.ContainsFunc(in.batchesBeforeOpen, fromSameNode) {
+	if in.l.opened || !x.hasLimitedQueue && !slices.ContainsFunc(in.batchesBeforeOpen, fromSameNode) {
 		return false
 	}
 	if !slices.ContainsFunc(in.batchesBeforeOpen, func(y batch) bool { return y.Origin == x.Origin }) {
@@ -338,10 +359,9 @@ func (in *batchReceiver) propose(x batch) {
 	if in.l.proposer.Has(x.Origin) {
 		return
 	}
-	if x.refusable {
+	x.Format = batchFormat(in.host.View())
+	if x.hasLimitedQueue || x.hasDeletedQueue {
 		x.Refusals = in.l.lengths.decideRefusals(&x)
-		x.Keyless = in.host.View().Level() >= meta.LevelRefusals // the level never falls, so an old View is safe
-		in.stats.Refused += uint64(len(x.Refusals))
 	}
 	if in.group.Streams() {
 		x.After = appendStreamDeletions(nil, in.host.View(), x.Ops)

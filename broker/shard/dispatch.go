@@ -135,11 +135,11 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		dv.l.internalQueues.dispatchQueue(q, st)
 		return
 	}
-	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) {
+	if dv.l.relocations.isInTransit(q.id) || dv.l.isPurging(q) || q.deletion.closing != nil {
 		if !dv.l.relocations.isAway(q.id) {
 			dv.l.exits.commit(q) // relocation waits for the withdrawn messages
 		}
-		return // dispatched again when the relocation or purge ends
+		return // dispatched again when the relocation or purge ends, or the closing fails
 	}
 	if q.timeout.shortest > 0 {
 		q.dispatcher.SetTime(dv.l.timeouts.clock())
@@ -162,6 +162,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	}
 	if !q.awaitsReturn(st) {
 		dv.l.expiries.removeHeads(q, st, now)
+		q.length.arrivals = 0
 	}
 	q.dispatcher.Trim(st)
 	q.dispatcher.UpdateUtilisation(now, st.Count())
@@ -175,7 +176,7 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 // deliverReady sends ready messages to consumers, as far as their credit and their nodes' windows allow.
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
-	for !dv.l.exits.isThrottled(q) && !q.awaitsReturn(st) { // throttling keeps rejected messages from accumulating
+	for !dv.l.exits.pausesDeliveries(q) && !q.awaitsReturn(st) {
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}

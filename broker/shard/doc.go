@@ -15,4 +15,5 @@
 //   - A leader's decisions carry its term and are void in any other term.
 //   - A new leader delivers nothing until the nodes have resumed, are lost, or have timed out.
 //   - A queue is deleted, and a message dropped by policy, only on metadata confirmed as current.
+//   - A closed queue has no leaderQueue. Every leader continues its deletion.
 package shard

@@ -19,8 +19,9 @@ import (
 // result, a policy that was removed before a message was published never applies to that message, however
 // late the decision commits. While the node holds a lease on the metadata, both steps happen at once.
 
-// WithdrawnMax is how many messages of a queue the leader may have withdrawn at once, not counting those that
-// wait for a blocked destination. Further messages stay at the head of the queue until the count falls.
+// WithdrawnMax is how many withdrawn messages of a queue may await the commit of their removal or handover.
+// Further messages stay at the head of the queue until the count falls. A committed handover does not count,
+// because it takes almost no memory while it waits.
 const WithdrawnMax = 4096
 
 func (c *core) withdrawnMax() int { return tuning.Lower(c.limits.WithdrawnMax, WithdrawnMax) }
@@ -43,8 +44,6 @@ type queueExits struct {
 	nOverLimit     int           // number of undecided entries with overLimit set
 	rulesConfirmed bool          // the rules were confirmed, which allows one dispatch; see policies.awaitsRules
 	removals       []removal
-	headOnDisk     bool // the first message is on disk, and may be due for dead-lettering
-	queueDeleted   bool // the queue is deleted, so throttling must not leave messages in it
 }
 
 // removal is a range of messages whose removal is decided and not proposed yet.
@@ -76,10 +75,25 @@ func (xs *exits) add(q *leaderQueue, x pendingExit) {
 	q.exits.undecided = append(q.exits.undecided, x)
 }
 
-// isThrottled reports whether a queue has reached its limit of withdrawn messages.
+// isThrottled reports whether a queue has reached WithdrawnMax.
 func (xs *exits) isThrottled(q *leaderQueue) bool {
 	n, limit := q.dispatcher.Withdrawn(), xs.withdrawnMax()
-	return n >= limit && !q.exits.queueDeleted && n-xs.l.sender.Blocked(q.id) >= limit
+	return n >= limit && (len(q.exits.undecided) >= limit || n-xs.countHandedOver(q) >= limit)
+}
+
+// countHandedOver returns how many withdrawn messages of a queue have a handover in the log or, below feature
+// level 9, wait for a blocked destination.
+func (xs *exits) countHandedOver(q *leaderQueue) int {
+	n := xs.l.sender.Blocked(q.id)
+	if st := xs.state.Queue(q.id); st != nil {
+		n = max(n, st.HandoverCount())
+	}
+	return n
+}
+
+// pausesDeliveries reports whether rejected messages would accumulate in memory if deliveries continued.
+func (xs *exits) pausesDeliveries(q *leaderQueue) bool {
+	return xs.isThrottled(q) && (len(q.exits.undecided)-q.exits.nOverLimit >= xs.withdrawnMax() || xs.l.sender.HasUnloggedHandovers(q.id))
 }
 
 // remove records a removal that no policy affects, such as that of a message delivered without ack or deleted
@@ -277,7 +291,7 @@ func (xs *exits) logRemoval(q *meta.Queue, why mq.Removal, count uint64) {
 		return
 	}
 	log, attrs := xs.slog.Info, []any{"reason", why.String(), "messages", line.count}
-	if why == mq.Undelivered || why == mq.OverDelivered {
+	if why == mq.Undelivered || why == mq.DestinationFull || why == mq.OverDelivered {
 		log = xs.slog.Warn
 	}
 	if line.queue != nil {
@@ -302,7 +316,7 @@ func (xs *exits) withdrawRefused(q *leaderQueue, seq mq.Seq) {
 // because the queue's name may no longer be known at the commit.
 func (xs *exits) applyRemoved(r queue.Removed) {
 	xs.stats.Removed[r.Why] += r.Count
-	if r.Why == mq.Acknowledged || r.Why == mq.QueueDeleted || r.Why == mq.Undelivered {
+	if r.Why == mq.Acknowledged || r.Why == mq.QueueDeleted || r.Why == mq.Undelivered || r.Why == mq.DestinationFull {
 		return
 	}
 	if q := xs.l.queues[r.Queue]; q != nil {

@@ -60,7 +60,6 @@ func (ex *expiries) expire(q *leaderQueue, k dispatch.Key, seq mq.Seq) bool {
 // removeHeads withdraws expired heads and messages over the length limit, and watches the remaining heads.
 // It runs after the deliveries.
 func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
-	q.exits.headOnDisk = false
 	excess := ex.l.lengths.excessOf(q, st)
 	if !q.expiry.mayExpire && !excess.isPositive() {
 		return
@@ -81,7 +80,7 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 	foundHead := false
 	for rank := 0; q.expiry.mayExpire; {
 		if ex.l.exits.isThrottled(q) {
-			return 0 // the queue is dispatched again when its withdrawn messages are removed
+			return 0 // the queue is dispatched again when its withdrawals are committed
 		}
 		seq, at, ok := q.dispatcher.FirstFrom(st, rank)
 		if !ok {
@@ -96,7 +95,6 @@ func (ex *expiries) expireHeads(q *leaderQueue, st *queue.Queue, nowMs int64, de
 			continue
 		}
 		// If the expiry is unknown, the message is on disk. The queue is dispatched again when it is loaded.
-		q.exits.headOnDisk = q.exits.headOnDisk || !known && q.rules.DeadLetter
 		if known && expiryMs > 0 && (soonestMs == 0 || expiryMs < soonestMs) {
 			soonestMs = expiryMs
 		}

@@ -38,6 +38,9 @@ func (hs *handovers) start() {
 // Propose implements handover.Shard.
 func (hs *handovers) Propose(ops []byte) { hs.l.proposer.Propose(ops) }
 
+// AfterApplied implements handover.Shard.
+func (hs *handovers) AfterApplied(f func()) { hs.l.proposer.AfterApplied(f) }
+
 // Lease implements handover.Shard.
 func (hs *handovers) Lease() bool { return hs.log.Lease() }
 
@@ -55,6 +58,9 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	case outcome != handover.Arrived:
 		hs.stats.LettersDropped++
 		why = mq.Undelivered
+		if outcome == handover.Refused && hs.host.View().Level() >= meta.LevelClosing {
+			why = mq.DestinationFull
+		}
 		hs.l.exits.logRemoval(&meta.Queue{VHost: x.VHost, Name: x.Queue}, why, 1)
 	case x.Why == address.DelayOver:
 		hs.stats.DeadLettered++
@@ -75,6 +81,7 @@ func (hs *handovers) Blocked(x *handover.Transfer) {
 
 // Drained implements handover.Shard.
 func (hs *handovers) Drained(id mq.QueueID) {
+	hs.l.closings.resumeFinalLetters(id)
 	if hs.host.View().IsDeleted(id) {
 		hs.l.deletions.removeQueue(id)
 	}
@@ -95,6 +102,8 @@ func (hs *handovers) applyStaged(h *queue.Staged) {
 	switch {
 	case h.Stage == queue.Abandon:
 		hs.l.moves.applyCancelled(h.Queue, h.Seq)
+	case h.Stage == queue.Begin:
+		hs.l.markDirtyByID(h.Queue) // it may have been throttled
 	case h.Stage != queue.Rejected:
 	case q != nil:
 		hs.l.exits.applyRejected(q, h.Seq)

@@ -29,7 +29,7 @@ type leader struct {
 	dispatchRetryPending bool           // a timer will repeat the dispatch
 	reportWaitEnded      bool           // a moved queue has stopped waiting for reports, so dispatch admits its batches
 	requests             requestTable
-	lastToken            uint64 // the last token issued; a token identifies a purge or a conditional deletion
+	lastToken            uint64 // the last token issued; a token identifies a purge
 	proposer             *proposer.Proposer
 	sender               *handover.Sender
 
@@ -50,6 +50,7 @@ type leader struct {
 	moves          *moves
 	internalQueues *internalQueues
 	deletions      *deletions
+	closings       *closings
 	queueTTL       *queueTTL
 	relocations    *relocations
 	arrivals       *arrivals
@@ -102,6 +103,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.internalQueues = addFeature(l, &internalQueues{})
 	l.deletions = addFeature(l, &deletions{})
+	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}})
 	l.queueTTL = addFeature(l, &queueTTL{})
 	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]chan []byte{}, blockedQueues: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
@@ -157,6 +159,7 @@ func (s *Replica) Lead(term uint64) {
 	l.statistics.start()
 	go l.proposer.Run() // returns at Stop; the log limits how long a Propose in progress can take
 	l.handovers.start()
+	l.closings.continueAll()
 	l.resumes.start()
 	s.slog.Debug("serving as leader", "term", term, "entries", s.applied)
 }
@@ -229,7 +232,7 @@ func (l *leader) markDirtyByID(id mq.QueueID) {
 }
 
 // findQueue returns a queue, creating its leaderQueue if necessary. It returns nil if the queue is
-// deleted, in another group, or not in the View yet.
+// closed, deleted, in another group, or not in the View yet.
 func (l *leader) findQueue(id mq.QueueID) *leaderQueue {
 	if q := l.queues[id]; q != nil {
 		return q
@@ -334,12 +337,13 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 			a.OK(fields.AppendUint(nil, p.Count))
 			l.markDirtyByID(p.Queue)
 		}
-		if a, ok := l.requests.take(p.Queue, deleteRequest, p.Token); ok {
-			l.deletions.continueDelete(a.detail.(*conditionalDelete))
-		}
+	}
+	for _, id := range fx.Closed {
+		l.closings.applyClosed(id)
 	}
 	for _, id := range fx.Deleted {
 		l.forgetQueue(id)
+		delete(l.closings.finalLetters, id)
 	}
 	l.deletions.removeLeftoversOfEntry(fx)
 }
@@ -350,6 +354,7 @@ func (l *leader) applyEnqueued(m *queue.Enqueued) {
 		return // if the queue appears later, its messages are examined then
 	}
 	q.stats.Publish++
+	q.length.arrivals++
 	if m.ExpiryMs != 0 {
 		q.expiry.mayExpire = true
 	}

@@ -104,8 +104,8 @@ func (w *logGenerator) appendRandomPart(b []byte) []byte {
 	case 5, 6:
 		return queue.AppendReturnDelayed(b, q, w.randomReturns(q, first, last))
 	case 7, 8:
-		ops := w.randomOps()
-		return queue.AppendRefusalBatch(b, w.randomOrigin(), w.randomRefusals(), ops)
+		ops, format := w.randomOps(), []queue.BatchFormat{queue.FormatKeepingKeys, queue.FormatTyped}[w.rng.IntN(2)]
+		return queue.AppendRefusalBatch(b, format, w.randomOrigin(), w.randomRefusals(), ops)
 	default:
 		return queue.AppendBatch(b, w.randomOrigin(), w.randomOps())
 	}
@@ -123,7 +123,7 @@ func (w *logGenerator) randomRefusals() (out []queue.Refusal) {
 	for message := range uint32(12) {
 		for position := range uint32(3) {
 			if w.oneIn(4) {
-				out = append(out, queue.Refusal{Message: message, Queue: position, Bury: w.oneIn(2)})
+				out = append(out, queue.Refusal{Message: message, Queue: position, Result: queue.Full + queue.EnqueueResult(w.rng.IntN(3))})
 			}
 		}
 	}

@@ -20,6 +20,7 @@ type queueLength struct {
 	sizes    *bodySizes     // nil if the queue has no limit in bytes
 	admitted admittedCounts // messages admitted and not applied yet; kept only if the queue refuses publishes
 	capacity capacity       // scratch space for decideRefusals
+	arrivals int            // messages enqueued since the last dispatch; see dropHead
 }
 
 // BodySense returns the index options that record what leaders need to know about messages on disk: the body
@@ -144,8 +145,8 @@ type admission struct {
 
 // admittedCounts counts the messages that one batch puts into one queue.
 type admittedCounts struct {
-	id                            mq.QueueID
-	messages, bytes, deadLettered int64
+	id              mq.QueueID
+	messages, bytes int64
 }
 
 // decideRefusals returns the refused messages of a batch. It runs after the nodes have resumed.
@@ -165,8 +166,9 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			return
 		}
 		for position, id := range op.Queues {
-			if ll.isLinkMessageForDeletedQueue(&op, id) {
-				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position)})
+			// An untyped refusal is a nack. Only a link needs that for a deleted queue, to keep its message.
+			if ll.l.isDeleted(id) && (b.Format == queue.FormatTyped || op.HasClaim()) {
+				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: queue.Closed})
 				continue
 			}
 			q := ll.refusingQueue(id, op.Flags)
@@ -186,13 +188,13 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 			if st := ll.state.Queue(id); st != nil && st.AlreadyAccepted(&op) {
 				continue
 			}
-			// Bury keeps the refused message for dead-lettering. A link keeps a refused message itself and
-			// retries it, so a dead letter would be a second copy.
-			x := queue.Refusal{Message: message, Queue: uint32(position), Bury: !op.HasClaim() && ll.canDeadLetterRefused(q)}
-			if x.Bury {
-				r.usedByBatch.deadLettered++
+			// A link keeps a refused message itself and retries it, so a dead letter would be a second copy.
+			result := queue.Full
+			if r.limits.deadLetter && !op.HasClaim() && ll.excessBlocked(q) == 0 {
+				result = queue.Buried
 			}
-			refusals = append(refusals, x)
+			ll.stats.Refused++
+			refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: result})
 		}
 		message++
 	})
@@ -237,13 +239,10 @@ func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
 	if r.limits.bytes >= 0 {
 		r.bytes = r.limits.bytes - q.readyBytes() - q.length.admitted.bytes
 	}
-	// Blocked dead letters do not throttle their queue. Those beyond WithdrawnMax therefore count against its
-	// limit; otherwise the queue would grow without bound. Their sizes are not tracked separately, so the
-	// bytes of all checked-out messages count.
-	if excessBlocked := int64(ll.l.sender.Blocked(q.id) - ll.withdrawnMax()); excessBlocked > 0 {
-		r.messages, r.credit = r.limits.messages-nDelayed-ready-excessBlocked, 0
+	if blocked := ll.excessBlocked(q); blocked > 0 {
+		r.messages, r.credit = r.limits.messages-nDelayed-ready-blocked, 0
 		if q.length.sizes != nil {
-			r.bytes -= q.length.sizes.heldBytes
+			r.bytes -= q.length.sizes.heldBytes // the sizes of dead letters are not tracked separately
 		}
 	}
 	return r
@@ -266,16 +265,19 @@ func (r *capacity) tryReserve(bodyBytes int64) bool {
 	return true
 }
 
-// canDeadLetterRefused reports whether the next refused message is dead-lettered. If too many are withdrawn,
-// it is only refused: its publisher is notified, and a full queue must not grow.
-func (ll *lengthLimits) canDeadLetterRefused(q *leaderQueue) bool {
-	return q.length.capacity.limits.deadLetter && int64(q.dispatcher.Withdrawn())+q.length.admitted.deadLettered+q.length.capacity.usedByBatch.deadLettered < int64(ll.withdrawnMax())
+// excessBlocked returns how many waiting dead letters count against the limit of a queue that refuses
+// publishes. At-least-once dead letters are never dropped, so those beyond WithdrawnMax count; otherwise the
+// queue would grow without bound.
+func (ll *lengthLimits) excessBlocked(q *leaderQueue) int64 {
+	if !q.rules.NeverDropped {
+		return 0
+	}
+	return int64(max(0, ll.l.sender.Blocked(q.id)-ll.withdrawnMax()))
 }
 
 func (a *admittedCounts) add(b *admittedCounts, sign int64) {
 	a.messages += sign * b.messages
 	a.bytes += sign * b.bytes
-	a.deadLettered += sign * b.deadLettered
 }
 
 // applyResult ends the admission of a batch, unless the log has skipped this copy and may apply a later one.
@@ -309,12 +311,14 @@ func (ll *lengthLimits) releaseAllAdmissions() {
 }
 
 // dropHead withdraws the next message of a queue that is over its limit, whatever its priority, as
-// RabbitMQ does.
+// RabbitMQ does. Each arrival allows one drop even if the queue is throttled, so the limit holds in a burst.
+// The outboxes bound the arrivals that are ahead of these drops in the log.
 func (ll *lengthLimits) dropHead(q *leaderQueue, st *queue.Queue, over *excess) bool {
 	seq, ok := q.dispatcher.First(st)
-	if !ok || ll.l.exits.isThrottled(q) {
+	if !ok || q.length.arrivals == 0 && ll.l.exits.isThrottled(q) {
 		return false
 	}
+	q.length.arrivals = max(0, q.length.arrivals-1)
 	ll.l.exits.withdrawOverLimit(q, seq, address.MaxLength)
 	over.subtract(q, seq)
 	return true

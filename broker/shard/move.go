@@ -60,6 +60,7 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		last += distance
 		job.seqs = append(job.seqs, last)
 	}
+	q := mv.l.ensureQueue(rec)
 	switch existingJob := mv.activeJobs[job.id]; {
 	case p.Err() != nil || p.More():
 		a.Fail(peer.ErrFrame)
@@ -73,14 +74,13 @@ func (mv *moves) serveMove(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	case !deletes && to.Copy == 0 && mv.host.View().Level() < meta.LevelMoves: // older nodes could not read the log
 		a.Fail(mq.Errorf(mq.PreconditionFailed, "messages cannot be moved until all nodes are upgraded: copy and delete them instead"))
 		return
-	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || mv.l.ensureQueue(rec).deletion.inProgress || mv.l.ensureQueue(rec).dispatcher.Withdrawn()-mv.l.sender.Blocked(rec.ID) > max(0, mv.withdrawnMax()-MoveMax):
+	case !mv.l.opened || len(mv.activeJobs) >= concurrentMovesMax || q.deletion.inProgress || q.dispatcher.Withdrawn()-mv.l.exits.countHandedOver(q) > max(0, mv.withdrawnMax()-MoveMax):
 		a.TryAgain()
 		return
 	}
 	job.outcomes, job.nPending = make([]byte, len(job.seqs)), len(job.seqs)
 	mv.activeJobs[job.id] = &job
 	mv.l.requests.add(rec.ID, moveRequest, request{Request: a, key: job.id})
-	q := mv.l.ensureQueue(rec)
 	switch {
 	case deletes:
 		mv.deleteMessages(q, &job)

@@ -95,7 +95,7 @@ func isMigrating(v *meta.View, q *meta.Queue) bool {
 // startAll starts the timers of the queues with x-expires for which this leader has no state yet.
 func (qt *queueTTL) startAll() {
 	for rec := range qt.host.View().QueuesOf(qt.group) {
-		if arguments.Expires(rec) >= 0 {
+		if arguments.Expires(rec) >= 0 && !qt.state.IsClosed(rec.ID) {
 			qt.l.ensureQueue(rec)
 		}
 	}

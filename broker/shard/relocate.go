@@ -61,12 +61,12 @@ func (s *Replica) Leads() bool {
 }
 
 // residentQueue returns the record of a queue that is in this group according to v, or nil. It returns nil
-// for a queue that is still being copied here, even if an old View shows it in this group from before an
+// for a closed queue, and for one that is still being copied here, even if an old View shows it in this group from before an
 // earlier move. Otherwise a leaderQueue for the partial copy would outlive the arrival, with a high-water mark
 // reservation that the log ignored.
 func (c *core) residentQueue(v *meta.View, id mq.QueueID) *meta.Queue {
 	rec, st := v.QueueByID(id), c.state.Queue(id)
-	if rec == nil || rec.Group != c.group || st != nil && st.IsArriving() {
+	if rec == nil || rec.Group != c.group || st != nil && st.IsArriving() || c.state.IsClosed(id) {
 		return nil
 	}
 	return rec
@@ -201,6 +201,8 @@ func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []by
 	switch {
 	case rl.departures[id] == nil:
 		return nil, ErrNotLeader
+	case rl.state.IsClosed(id):
+		return nil, errMoveSuperseded
 	case !rl.canLeave(id):
 		return nil, nil
 	case rl.state.Queue(id) != nil && len(rl.state.AppendQueue(nil, id, 0)) > movableBytesMax:
@@ -279,7 +281,7 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 		if r.Step == queue.StepPrepare && r.Done {
 			rl.unblockQueue(r.Queue) // the queue left this group earlier, and is moving back
 		}
-		if rec := rl.assignedQueue(r.Queue); r.Step == queue.StepActivate && r.Done && rec != nil && !rl.state.Queue(r.Queue).IsArriving() {
+		if rec := rl.assignedQueue(r.Queue); r.Step == queue.StepActivate && r.Done && rec != nil && rl.residentQueue(rl.host.View(), r.Queue) != nil {
 			rl.l.markDirty(rl.l.ensureQueue(rec)) // after endLostArrival, no metadata change follows that would activate the queue
 		}
 		want := queue.RelocationResult{Queue: r.Queue, Attempt: r.Attempt, Step: r.Step, Done: true}

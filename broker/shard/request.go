@@ -54,6 +54,9 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		a.TryAgain() // the queue is declared, but this node has not applied the declaration yet
 	case rec == nil:
 		a.Fail(mq.Errorf(mq.NotFound, "queue was deleted"))
+	case l.state.IsClosed(id):
+		l.closings.continueClosing(id)
+		a.TryAgain() // retried until the queue has left the metadata; a declare then creates a new queue
 	case !l.isServable(view, id):
 		a.TryAgain() // the requester looks up the queue's group again
 	case rec.Role != meta.ClientQueue && !l.log.Lease():
@@ -106,10 +109,9 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		a.TryAgain() // retried until the queue is deleted; a declare then creates a new queue
 		return
 	}
-	if p.More() && p.Bool() { // a declare counts as use of the queue, even if the request must be retried
+	declares, deletes, passive := p.More() && p.Bool(), p.More() && p.Bool(), p.More() && p.Bool()
+	if declares { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
-		_ = p.More() && p.Bool() // skip the flag that announces a deletion; see waiters.postpone
-		passive := p.More() && p.Bool()
 		if l.deletions.endsBeforeClient(a) {
 			if !passive {
 				l.deletions.releaseName(q)
@@ -135,7 +137,12 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 		st.Ready = stats.Next - stats.First
 	}
 	response := fields.AppendUint(fields.AppendUint(fields.AppendUint(nil, st.Ready), st.Unacked), uint64(st.Consumers))
-	a.OK(fields.AppendUint(fields.AppendUint(response, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer)))
+	response = fields.AppendUint(fields.AppendUint(response, uint64(st.SingleActive.Incarnation)), uint64(st.SingleActive.Consumer))
+	if deletes {
+		l.deletions.prepareUnconditional(a, rec, response)
+	} else {
+		a.OK(response)
+	}
 }
 
 // servePurge proposes the removal of all present messages that are not checked out.
@@ -150,8 +157,15 @@ func (l *leader) servePurge(a peer.Request, rec *meta.Queue) {
 	q := l.ensureQueue(rec)
 	q.lastPurgeToken = l.lastToken
 	l.requests.add(q.id, purgeRequest, request{Request: a, key: q.lastPurgeToken})
-	ops := queue.AppendPurge(nil, rec.ID, st.Last(), q.dispatcher.HeldSeqs(), l.lastToken)
-	l.proposer.Propose(ops)
+	if l.host.View().Level() < meta.LevelClosing {
+		l.proposer.Propose(queue.AppendPurge(nil, q.id, st.Last(), q.dispatcher.HeldSeqs(), l.lastToken))
+		return
+	}
+	held := q.dispatcher.HeldSeqsFunc(func(seq mq.Seq) bool {
+		h, _ := st.Handover(seq)
+		return h.Address == nil
+	})
+	l.proposer.Propose(queue.AppendPurgeReady(nil, q.id, st.Last(), held, l.lastToken))
 }
 
 // isPurging reports whether a purge of a queue is proposed and not committed. During that time no message may
@@ -170,7 +184,6 @@ const (
 	listRequest                      // bodies from disk; detail is the tryRespond function of serveListing
 	cancelRequest                    // the removal of a delayed message; key is its sequence number
 	purgeRequest                     // the commit of the purge; key is its token
-	deleteRequest                    // the commit of the barrier; key is its token, and detail the *conditionalDelete
 	detachRequest                    // the outcome of the auto-deletion that it has caused
 	stepRequest                      // the commit of the queue.RelocationResult in detail
 )

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"warren/broker/peer"
-	"warren/broker/shard/proposer"
 	"warren/internal/fields"
 	"warren/mq"
 )
@@ -17,7 +16,7 @@ func (ws *waiters) stop() { ws.l.eachQueue(ws.forget) }
 // waiter is a request, or a deletion by the leader, that must not overtake work that a client regards as done
 // but the leader has not finished. The first group of fields selects what it waits for, in order.
 type waiter struct {
-	awaitSettlements     bool   // the commit of the settlements that have arrived
+	awaitSettlements     bool   // the commit of the batches that have arrived, with their settlements
 	awaitReturnsUpTo     uint64 // the commit of all return proposals up to this number
 	awaitDispatch        bool   // the pending dispatch of the queue
 	awaitHighWater       mq.Seq // the commit of this delivered high-water mark
@@ -65,9 +64,10 @@ func (ws *waiters) postpone(q *leaderQueue, a peer.Request, kind byte, body []by
 
 // beforeDeletion calls proceed once every rejected message of a queue has been dropped or dead-lettered, and
 // every handover is in the log. If those decisions time out, it calls cancel instead, because publishes may
-// be waiting for the outcome of the deletion. Both functions run with mu held.
+// be waiting for the outcome of the deletion. For a blocked queue it also waits for the admitted batches.
+// Both functions run with mu held.
 func (ws *waiters) beforeDeletion(q *leaderQueue, proceed, cancel func()) {
-	w := &waiter{awaitSettlements: q.dispatcher.SettlingCount() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
+	w := &waiter{awaitSettlements: q.blocked || q.dispatcher.SettlingCount() > 0, awaitReturnsUpTo: q.pendingReturns.lastProposal, awaitExits: true, awaitHandoverCommit: true, cancel: cancel}
 	w.proceed = func() {
 		if w.hasUndecidedExits(q) {
 			cancel()
@@ -126,11 +126,11 @@ func (ws *waiters) mustWait(q *leaderQueue, w *waiter) bool {
 // awaitBarrier makes a waiter wait until all earlier proposals are applied.
 func (ws *waiters) awaitBarrier(q *leaderQueue, w *waiter) {
 	w.barrierPending = true
-	ws.l.proposer.Add(proposer.Part{Own: true, Applied: func() {
+	ws.l.proposer.AfterApplied(func() {
 		w.barrierPending = false
 		ws.l.markDirty(q)
 		ws.l.dispatch()
-	}})
+	})
 }
 
 // runReady runs, in order, the waiters of a queue whose wait is over. It follows the dispatch, so consumers

@@ -162,10 +162,12 @@ func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive 
 	if err := t.meta.AwaitVisible(ctx, meta.DeclaredAt(q.ID)); err != nil { // another client may still be declaring it
 		return mq.Reply{}, err
 	}
-	s, err := t.queues.Declared(ctx, q, passive)
-	if err == nil && !passive {
-		err = t.recordDeclare(ctx, q)
+	if !passive {
+		if err := t.recordDeclare(ctx, q); err != nil {
+			return mq.Reply{}, err
+		}
 	}
+	s, err := t.queues.Declared(ctx, q, passive)
 	if err != nil {
 		return mq.Reply{}, err
 	}
@@ -175,6 +177,9 @@ func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive 
 // recordDeclare puts the redeclaration of a durable auto-delete queue into the metadata log, so that no later
 // leader deletes the queue because of a consumer that ended before the redeclaration. An in-memory queue
 // never changes its leader, and needs no record.
+//
+// The record precedes the request to the leader. A leader that has closed the queue without seeing the record
+// then does not answer that request, and the client gets a new queue.
 func (t *Editor) recordDeclare(ctx context.Context, q *meta.Queue) error {
 	if !q.Durable || !q.AutoDelete || t.meta.View().Level() < meta.LevelRedeclare {
 		return nil

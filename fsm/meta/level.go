@@ -32,7 +32,7 @@ import (
 //	12: a queue keeps no deduplication keys for a refused message; claims have an mq.Evidence
 //	13: stream groups, with their commands, snapshots and requests
 //	14: IfNamesFree, IfSameExchange
-//	15: queue.AppendClose, queue.AppendTypedBatch, queue.Narrow, mq.DestinationFull
+//	15: queue.AppendClose, queue.FormatTyped, queue.AppendPurgeReady, queue.Narrow, mq.DestinationFull
 const LevelNewest = 15
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
@@ -101,7 +101,7 @@ const LevelGiven = 10
 const LevelLinks = 11
 
 // LevelRefusals stops a queue from keeping the deduplication keys of a message that it refuses and
-// dead-letters (queue.AppendRefusingKeyless). It also enables mq.Evidence and DeletedShovel.
+// dead-letters (queue.FormatUntyped). It also enables mq.Evidence and DeletedShovel.
 const LevelRefusals = 12
 
 // LevelStreams enables streams.

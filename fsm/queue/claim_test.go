@@ -84,10 +84,10 @@ func TestEarlierSenderRefused(t *testing.T) {
 }
 
 func TestRefusedMessageLeavesNoClaim(t *testing.T) {
-	for _, bury := range []bool{false, true} {
+	for _, result := range []EnqueueResult{Full, Buried} {
 		c := newLinkSender(t)
 		c.log.batch++
-		c.log.apply(AppendRefusalBatch(nil, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Bury: bury}}, c.enqueueOp(1)))
+		c.log.apply(AppendRefusalBatch(nil, FormatKeepingKeys, Origin{Node: 1, Incarnation: 1, Seq: c.log.batch}, []Refusal{{Result: result}}, c.enqueueOp(1)))
 		c.checkEnqueued(1, 1, 1)
 	}
 }

@@ -66,6 +66,9 @@ func (s *State) Digest() uint64 {
 	if s.countsRemovals { // older builds cannot read a counting state either
 		d += mix(mix(seedNode, s.sourceID), uint64(s.lastTicket))
 	}
+	for _, id := range s.tombstones { // nor one with a closed queue
+		d = mix(d, uint64(id))
+	}
 	return d
 }
 
@@ -104,6 +107,9 @@ func (r *refusedBatch) digest() uint64 {
 	h := mix(seedNode, r.seq)
 	for _, run := range r.spans {
 		h = mix(h, uint64(run.First)<<32|uint64(run.Last))
+		if run.Result != Unspecified {
+			h = mix(mix(h, uint64(run.Queue)), uint64(run.Result))
+		}
 	}
 	return h
 }
@@ -128,9 +134,14 @@ func (q *Queue) digest() uint64 {
 
 func (r *extraState) digest(h uint64) uint64 {
 	if r.removalCounts != nil && *r.removalCounts != (mq.Removals{}) {
-		for _, n := range r.removalCounts {
-			h = mix(h, n)
+		for reason, n := range r.removalCounts {
+			if n > 0 || mq.Removal(reason) < mq.DestinationFull { // older builds lack the later reasons
+				h = mix(h, n)
+			}
 		}
+	}
+	if r.closure != nil {
+		h = mix(h, r.closure.digest())
 	}
 	if r.handovers != nil {
 		h = mix(h, r.handovers.sum)

@@ -10,8 +10,9 @@
 //
 // Invariants:
 //   - Apply is deterministic. It validates a whole entry first, and then cannot fail.
-//   - A batch is applied once and in order, however often it is proposed.
-//   - A purge, move, handover or freeze takes effect only if it is logged in the term in which it was
+//   - A batch is applied once and in order, however often it is proposed. Each copy has the same results.
+//   - A closed queue stores no message.
+//   - A purge, move, handover, freeze or closing takes effect only if it is logged in the term in which it was
 //     decided.
 //   - Equal states have equal snapshots and digests, regardless of how they were reached.
 //   - A snapshot uses the lowest format version that can represent the state. An operation that needs a newer

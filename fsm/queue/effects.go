@@ -24,8 +24,7 @@ type Result struct {
 	Origin
 	Code Code
 	Last uint64 // the last applied batch of that incarnation; 0 if Ended
-	// Refused lists the messages of an Applied or Duplicate batch that some queue refused. It must not be
-	// modified.
+	// Refused lists the results other than Stored of an Applied or Duplicate batch. It must not be modified.
 	Refused []Span
 }
 
@@ -94,6 +93,7 @@ type Effects struct {
 	Staged      []Staged // changes of handovers
 	Purged      []Purged
 	Relocations []RelocationResult
+	Closed      []mq.QueueID
 	Deleted     []mq.QueueID
 
 	// Flush, if set, bounds the effects of an entry with many messages for many queues. Apply calls it
@@ -121,7 +121,7 @@ func (fx *Effects) Reset() {
 	clear(fx.Enqueued)
 	clear(fx.Placed)
 	clear(fx.Streamed)
-	fx.Streamed = fx.Streamed[:0]
+	fx.Streamed, fx.Closed = fx.Streamed[:0], fx.Closed[:0]
 	fx.Placed, fx.Relocations = fx.Placed[:0], fx.Relocations[:0]
 	fx.Filtered, fx.enqueuedBytes = 0, 0
 	clear(fx.Moving)

@@ -18,9 +18,9 @@ const (
 	entryVersion = 1
 )
 
-// The opcodes of parts. Step defines more. partPurge, partMove, partCancelMove, partHandover and StepFreeze
-// take effect only if they are logged in the term in which the leader decided them. All other parts are
-// idempotent and valid in any term. "Level" means the cluster's feature level.
+// The opcodes of parts. Step defines more. The purges, partClose, partMove, partCancelMove,
+// partHandover and StepFreeze take effect only if they are logged in the term in which the leader decided
+// them. All other parts are idempotent and valid in any term. "Level" means the cluster's feature level.
 const (
 	partBatch              = 0x10 // uvarint node | uvarint incarnation | uvarint seq | operations
 	partRefusalBatch       = 0x12 // uvarint node | uvarint incarnation | uvarint seq | uvarint n | n x (uvarint message distance | uvarint queue<<1|bury) | operations
@@ -36,7 +36,10 @@ const (
 	partStartCounting      = 0x33 // no payload. Since level 9
 	partRemove             = 0x34 // u8 reason | a range. Since level 9
 	partHandover           = 0x35 // see AppendHandover. Since level 9
-	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see AppendRefusalBatchNoKeys. Since level 12
+	partRefusalBatchNoKeys = 0x3A // as partRefusalBatch; see FormatUntyped. Since level 12
+	partTypedBatch         = 0x3B // as partRefusalBatch, with uvarint queue<<2|result. Since level 15
+	partClose              = 0x3C // see AppendClose. Since level 15
+	partPurgeReady         = 0x3D // as partPurge; see AppendPurgeReady. Since level 15
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -79,6 +82,16 @@ func AppendReserve(dst []byte, q mq.QueueID, upTo mq.Seq) []byte {
 // If it is logged in a later term, it has no effect and adds nothing to Effects.Purged, because the set of
 // unacknowledged messages may have changed.
 func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
+	return appendPurge(dst, partPurge, q, upTo, except, token)
+}
+
+// AppendPurgeReady is like AppendPurge, but also keeps the messages whose handover has begun, which may be too
+// many to list. It needs feature level 15.
+func AppendPurgeReady(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
+	return appendPurge(dst, partPurgeReady, q, upTo, except, token)
+}
+
+func appendPurge(dst []byte, opcode byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token uint64) []byte {
 	if !slices.IsSorted(except) {
 		except = slices.Sorted(slices.Values(except))
 	}
@@ -88,7 +101,7 @@ func AppendPurge(dst []byte, q mq.QueueID, upTo mq.Seq, except []mq.Seq, token u
 		n += uvarintLen(uint64(seq - prev))
 		prev = seq
 	}
-	dst = append(dst, partPurge)
+	dst = append(dst, opcode)
 	dst = binary.AppendUvarint(dst, uint64(n))
 	dst = binary.AppendUvarint(dst, uint64(q))
 	dst = binary.AppendUvarint(dst, uint64(upTo))
@@ -148,18 +161,12 @@ func parseEntry(b []byte) (decidedTerm uint64, parts []byte, err error) {
 
 func checkPart(opcode byte, payload []byte) error {
 	switch opcode {
-	case partBatch:
-		_, ops, err := parseBatch(payload)
+	case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
+		batch, err := parseBatchPart(opcode, payload)
 		if err != nil {
 			return err
 		}
-		return checkOpsForApply(ops)
-	case partRefusalBatch, partRefusalBatchNoKeys:
-		_, _, ops, err := parseRefusalBatch(payload)
-		if err != nil {
-			return err
-		}
-		return checkOpsForApply(ops)
+		return checkOpsForApply(batch.ops)
 	case partDrop:
 		_, _, _, err := parseRange(payload)
 		return err
@@ -174,8 +181,11 @@ func checkPart(opcode byte, payload []byte) error {
 	case partHandover:
 		_, err := parseHandover(payload)
 		return err
-	case partPurge:
+	case partPurge, partPurgeReady:
 		_, err := parsePurge(payload)
+		return err
+	case partClose:
+		_, err := parseClose(payload)
 		return err
 	case partReserve:
 		_, _, err := parseReserve(payload)

@@ -16,9 +16,7 @@ const ExplicitPriority uint8 = 4
 // skip the lookup for all other messages.
 const Refusable uint8 = 8
 
-// FromLink flags a message that a link published to a single queue, and that the link keeps if it is refused.
-// Only the leader uses it, before proposing the message.
-const FromLink uint8 = 16
+// The flag 16 is reserved. Builds below feature level 15 set it on some messages of links.
 
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
 // and is never set on a stored message.

@@ -22,6 +22,8 @@ import (
 //   - routed: the address lists the destination queues, and the handover has a ticket. A leader sends the
 //     message only after this is committed, so every leader sends it to the same queues under the same
 //     identity (receipt.go).
+//   - narrowed: like begun, but the address lists the queues that still lack the message. The other
+//     destinations have it. Records without a ticket are stored compactly, so a long wait takes this form.
 //
 // Handovers need feature level 9.
 
@@ -40,8 +42,8 @@ type Handover struct {
 	Ticket  Ticket // 0 until it is routed
 	Address []byte // nil while the message is only rejected; opaque, shared, and never changed
 	// Turn increases in the order in which messages were rejected or begun, so that a later leader keeps that
-	// order. It is 0 in a record from a snapshot. It may differ between replicas, which is safe because
-	// Apply, snapshots and digests never read it.
+	// order. It is 0 in a record from a snapshot, and shared by neighbours in a backlog. It may differ between
+	// replicas, which is safe because Apply, snapshots and digests never read it.
 	Turn uint64
 }
 
@@ -53,6 +55,10 @@ const (
 	Route                 // replaces the address and issues a new ticket
 	Abandon               // ends a routed or begun handover: the message stays in its queue
 	Rejected              // appears in effects only: a Reject operation was applied
+	// Narrow replaces the address of a routed handover and revokes its ticket. The leader must know that no
+	// queue of the new address has received, or will receive, the message under that ticket. It needs feature
+	// level 15.
+	Narrow
 )
 
 // Staged reports that a Stage was applied to one message, and holds the message's record after the change.
@@ -66,10 +72,10 @@ type HandoverOp struct {
 	Stage Stage
 	Queue mq.QueueID
 	Seqs  []mq.Seq // ascending
-	// Ticket is the messages' current ticket. Route and Abandon skip messages with another ticket, which
+	// Ticket is the messages' current ticket. Route, Narrow and Abandon skip messages with another ticket, which
 	// makes them idempotent.
 	Ticket  Ticket
-	Address []byte // for Begin and Route
+	Address []byte // not for Abandon
 	// Source, in a Route, becomes the group's ID if the group has none yet; see State.Source.
 	Source uint64
 }
@@ -88,7 +94,7 @@ func AppendHandover(dst []byte, op *HandoverOp) []byte {
 var errHandover = errors.New("handover is malformed")
 
 func parseHandover(b []byte) (op HandoverOp, err error) {
-	if len(b) == 0 || Stage(b[0]) > Abandon {
+	if len(b) == 0 || Stage(b[0]) > Narrow || Stage(b[0]) == Rejected {
 		return op, errHandover
 	}
 	op.Stage = Stage(b[0])
@@ -100,15 +106,24 @@ func parseHandover(b []byte) (op HandoverOp, err error) {
 		return op, errHandover
 	}
 	op.Queue, op.Ticket, op.Address, b = mq.QueueID(id), Ticket(ticket), b[:n], b[n:]
-	for seq := uint64(0); len(b) > 0; {
-		var distance uint64
-		if distance, b = uvarint(b); b == nil || distance == 0 || seq+distance < seq {
-			return op, errHandover
-		}
-		seq += distance
-		op.Seqs = append(op.Seqs, mq.Seq(seq))
+	var ok bool
+	if op.Seqs, ok = parseSeqs(b); !ok {
+		return op, errHandover
 	}
 	return op, nil
+}
+
+// parseSeqs decodes the seqs that appendSeqs wrote, which take all of b. b is nil after a failed read.
+func parseSeqs(b []byte) (seqs []mq.Seq, ok bool) {
+	for seq := uint64(0); len(b) > 0; {
+		var distance uint64
+		if distance, b = uvarint(b); distance == 0 || seq+distance < seq {
+			return nil, false
+		}
+		seq += distance
+		seqs = append(seqs, mq.Seq(seq))
+	}
+	return seqs, b != nil
 }
 
 // applyHandover applies op, which was logged in term.
@@ -129,6 +144,9 @@ func (s *State) applyHandover(op *HandoverOp, term uint64, fx *Effects) {
 			s.sourceID = cmp.Or(s.sourceID, op.Source)
 			s.lastTicket = max(s.lastTicket+1, Ticket(term<<ticketTermBits))
 			h.Ticket, h.Address = s.lastTicket, address
+			q.putHandover(h)
+		case op.Stage == Narrow && h.Ticket != 0 && h.Ticket == op.Ticket:
+			h.Ticket, h.Address, h.Turn = 0, address, s.nextTurn()
 			q.putHandover(h)
 		case op.Stage == Abandon && hasAddress && h.Ticket == op.Ticket:
 			q.forgetHandovers(seq, seq)
@@ -171,11 +189,19 @@ func (h *Handover) digest() uint64 {
 // HasHandovers reports whether any message of the queue has a handover record.
 func (q *Queue) HasHandovers() bool { return q.extra != nil && q.extra.handovers != nil }
 
+// HandoverCount returns the number of messages that have a handover record.
+func (q *Queue) HandoverCount() int {
+	if !q.HasHandovers() {
+		return 0
+	}
+	return q.extra.handovers.count
+}
+
 // Handover returns the handover record of a message. If there is none, it returns an empty record and false.
 func (q *Queue) Handover(seq mq.Seq) (Handover, bool) {
 	blank := Handover{Queue: q.id, Seq: seq}
 	if q.HasHandovers() {
-		if h, ok := q.extra.handovers.get(q.id, seq); ok {
+		if h, ok := q.extra.handovers.page(seq).get(q.id, slotOf(uint64(seq))); ok {
 			return h, true
 		}
 	}
@@ -189,13 +215,28 @@ func (q *Queue) Handovers() iter.Seq[Handover] {
 	}
 	return func(yield func(Handover) bool) {
 		for p := range cow.Of(&q.extra.handovers.pages).All() {
-			for i := range p.records {
-				if !yield(p.handoverAt(q.id, i)) {
+			for slot := range uint64(recordPageSeqs) {
+				if h, ok := p.get(q.id, slot); ok && !yield(h) {
 					return
 				}
 			}
 		}
 	}
+}
+
+// rangesBetweenHandovers returns the ranges of seqs that contain no message whose handover has begun.
+func (q *Queue) rangesBetweenHandovers() (ranges []Range) {
+	from := mq.Seq(1)
+	for h := range q.Handovers() {
+		if h.Address == nil {
+			continue
+		}
+		if next, _ := q.Next(from); next < h.Seq {
+			ranges = append(ranges, Range{q.id, from, h.Seq - 1})
+		}
+		from = h.Seq + 1
+	}
+	return append(ranges, Range{q.id, from, q.lastSeq})
 }
 
 // isKeyReleased reports whether deduplication key k of w is ignored because its message is being handed over.

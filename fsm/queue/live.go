@@ -54,6 +54,7 @@ type extraState struct {
 	handovers     *handovers       // nil if there is none
 	receipts      []sourceReceipts // tickets of accepted handovers, one element per source group, in order of first arrival
 	claims        claims           // deduplication keys of links
+	closure       *Closure         // nil while the queue is open
 }
 
 func (q *Queue) ensureExtra() *extraState {

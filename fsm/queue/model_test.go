@@ -104,7 +104,7 @@ func (p modelPart) appendTo(dst []byte) []byte {
 		ops = op.appendTo(ops)
 	}
 	if p.kind == partRefusalBatch {
-		return AppendRefusalBatch(dst, p.origin, p.refusals, ops)
+		return AppendRefusalBatch(dst, FormatKeepingKeys, p.origin, p.refusals, ops)
 	}
 	return AppendBatch(dst, p.origin, ops)
 }
@@ -205,7 +205,7 @@ func (m *model) enqueue(p modelPart, content string, refusals []Refusal, h *mode
 	refused = len(refusals) > 0
 	for position, id := range p.queues {
 		refusalIndex := slices.IndexFunc(refusals, func(r Refusal) bool { return int(r.Queue) == position })
-		if refusalIndex >= 0 && !refusals[refusalIndex].Bury {
+		if refusalIndex >= 0 && refusals[refusalIndex].Result != Buried {
 			continue
 		}
 		q := m.ensureQueue(id)
@@ -330,8 +330,12 @@ func (m *model) applyOps(n *modelNode, p modelPart, h *modelEffects) (runs []Spa
 				refusals = append(refusals, r)
 			}
 		}
-		if !complete || m.enqueue(op, content, refusals, h) {
-			runs = appendSpan(runs, message)
+		switch n := len(runs); {
+		case complete && !m.enqueue(op, content, refusals, h):
+		case n > 0 && runs[n-1].Last+1 == message:
+			runs[n-1].Last = message
+		default:
+			runs = append(runs, Span{First: message, Last: message})
 		}
 		prevEnqueued = h.enqueued[enqueuedStart:]
 		message++

@@ -202,10 +202,10 @@ func NewStagingBytes(entry []byte) (bytes int64) {
 		opcode, payload, rest, _ := nextPart(parts)
 		var ops []byte
 		switch parts = rest; opcode {
-		case partBatch:
-			_, ops, _ = parseBatch(payload)
-		case partRefusalBatch, partRefusalBatchNoKeys:
-			_, _, ops, _ = parseRefusalBatch(payload)
+		case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
+			if batch, err := parseBatchPart(opcode, payload); err == nil {
+				ops = batch.ops
+			}
 		}
 		for len(ops) > 0 {
 			if opcode, payload, ops, _ = nextPart(ops); OpKind(opcode) != EnqueuePart {

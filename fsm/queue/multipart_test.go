@@ -121,7 +121,7 @@ func TestIncompleteMultipartRefused(t *testing.T) {
 			if got := enqueuedContents(fx); !slices.Equal(got, []string{"before", "before"}) {
 				t.Errorf("got %q", got)
 			}
-			x.checkRefused(fx, Span{1, 1})
+			x.checkRefused(fx, Span{First: 1, Last: 1})
 			x.send(slices.Concat(parts...))
 			if got := enqueuedContents(x.send(wholeOp(c, 1))); !slices.Equal(got, []string{string(c)}) {
 				t.Errorf("next message: got %q", got)
@@ -136,17 +136,17 @@ func TestMultipartWithRefusals(t *testing.T) {
 		refusals []Refusal
 		want     []string
 	}{
-		"one of two queues": {[]Refusal{{0, 1, false}}, []string{string(c)}},
-		"all queues":        {[]Refusal{{0, 0, false}, {0, 1, false}}, nil},
-		"buried":            {[]Refusal{{0, 0, true}, {0, 1, false}}, []string{string(c)}},
-		"following message": {[]Refusal{{1, 0, false}}, []string{string(c), string(c)}},
+		"one of two queues": {[]Refusal{{0, 1, Full}}, []string{string(c)}},
+		"all queues":        {[]Refusal{{0, 0, Full}, {0, 1, Full}}, nil},
+		"buried":            {[]Refusal{{0, 0, Buried}, {0, 1, Full}}, []string{string(c)}},
+		"following message": {[]Refusal{{1, 0, Full}}, []string{string(c), string(c)}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			y := &batchSender{t: t, s: New(), origin: Origin{Node: 1, Incarnation: 5}}
 			y.send(slices.Concat(partOps(c, 10)...))
 			y.origin.Seq++
 			ops := append(wholeOp(c, 1, 2), AppendEnqueue(nil, []mq.QueueID{3}, 0, 0, 0, []byte("next"))...)
-			entry := AppendRefusalBatch(AppendEntry(nil, term, 0), y.origin, x.refusals, ops)
+			entry := AppendRefusalBatch(AppendEntry(nil, term, 0), FormatKeepingKeys, y.origin, x.refusals, ops)
 			var fx Effects
 			if err := y.s.Apply(term, entry, &fx); err != nil {
 				t.Fatal(err)
@@ -156,8 +156,8 @@ func TestMultipartWithRefusals(t *testing.T) {
 				t.Errorf("got %q, want %q", got, x.want)
 			}
 			m := x.refusals[0].Message
-			y.checkRefused(&fx, Span{m, m})
-			if got := y.s.ensureNode(1).refusedSpansOf(y.origin.Seq); !slices.Equal(got, []Span{{m, m}}) {
+			y.checkRefused(&fx, Span{First: m, Last: m})
+			if got := y.s.ensureNode(1).refusedSpansOf(y.origin.Seq); !slices.Equal(got, []Span{{First: m, Last: m}}) {
 				t.Errorf("recorded refusals = %v", got)
 			}
 		})

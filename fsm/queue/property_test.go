@@ -83,7 +83,7 @@ func drawRefusals(t *rapid.T) (refusals []Refusal) {
 	for _, m := range slices.Sorted(slices.Values(rapid.SliceOfNDistinct(message, 0, 6, rapid.ID[uint32]).Draw(t, "messages"))) {
 		for position := range uint32(4) {
 			if rapid.Bool().Draw(t, "refuse") {
-				refusals = append(refusals, Refusal{m, position, rapid.Bool().Draw(t, "bury")})
+				refusals = append(refusals, Refusal{m, position, rapid.SampledFrom([]EnqueueResult{Full, Buried}).Draw(t, "result")})
 			}
 		}
 	}
@@ -248,7 +248,7 @@ func FuzzApply(f *testing.F) {
 	f.Add([]byte{}, uint8(0))
 	entry := AppendEntry(nil, term, 1)
 	entry = AppendBatch(entry, Origin{1, 2, 1}, AppendSettle(AppendEnqueue(nil, []mq.QueueID{1, 300}, 1, 2, 3, []byte("xy")), 1, 1, 9))
-	entry = AppendRefusalBatch(entry, Origin{1, 2, 2}, []Refusal{{0, 1, true}, {1, 0, false}}, enqueueOps(2, 1, 300))
+	entry = AppendRefusalBatch(entry, FormatKeepingKeys, Origin{1, 2, 2}, []Refusal{{0, 1, Buried}, {1, 0, Full}}, enqueueOps(2, 1, 300))
 	entry = AppendReturn(entry, 1, []Returned{{1, 1, 0, 1, 0}, {1, 300, 5, 6, 0}})
 	entry = AppendReturnDelayed(entry, 1, []Returned{{1, 1, 0, 2, 1 << 40}, {1, 300, 5, 7, 0}})
 	parts := AppendPart(AppendPart(nil, 0, 9, []byte("\x00\x00\x00\x00")), 4, 9, []byte("\x00\x00xyz"))

@@ -382,11 +382,11 @@ func TestVarintLen(t *testing.T) {
 func TestApplyMalformedRefusals(t *testing.T) {
 	o := Origin{1, 1, 1}
 	for name, refusals := range map[string][]Refusal{
-		"twice":               {{0, 0, false}, {0, 0, true}},
-		"queues out of order": {{1, 2, false}, {1, 1, false}},
+		"twice":               {{0, 0, Full}, {0, 0, Buried}},
+		"queues out of order": {{1, 2, Full}, {1, 1, Full}},
 	} {
 		s := New()
-		err := s.Apply(term, AppendRefusalBatch(AppendEntry(nil, term, 0), o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
+		err := s.Apply(term, AppendRefusalBatch(AppendEntry(nil, term, 0), FormatKeepingKeys, o, refusals, enqueueOps(2, 1, 2, 3)), &Effects{})
 		if err == nil || len(s.Queues()) != 0 {
 			t.Errorf("%s: applied, %v", name, err)
 		}
@@ -410,12 +410,12 @@ func TestRefusalRetention(t *testing.T) {
 	for seq := range uint64(n) {
 		// Batches without refusals do not count towards the limit.
 		apply(t, s,
-			AppendRefusalBatch(nil, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, false}}, enqueueOps(3, 1)),
+			AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 2*seq + 1}, []Refusal{{1, 0, Full}}, enqueueOps(3, 1)),
 			AppendBatch(nil, Origin{1, 1, 2*seq + 2}, enqueueOps(1, 1)))
 	}
 	for seq := range uint64(n) {
 		fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2*seq + 1}, enqueueOps(3, 1)))
-		want := []Span{{1, 1}}
+		want := []Span{{First: 1, Last: 1}}
 		if seq < n-RefusalsKept {
 			want = nil
 		}
@@ -429,7 +429,7 @@ func TestRefusalRetention(t *testing.T) {
 }
 
 func TestSpansRoundTrip(t *testing.T) {
-	for _, runs := range [][]Span{nil, {{0, 0}}, {{0, math.MaxUint32}}, {{3, 4}, {6, 6}, {100, 1 << 31}}, {{math.MaxUint32, math.MaxUint32}}} {
+	for _, runs := range [][]Span{nil, {{First: 0, Last: 0}}, {{First: 0, Last: math.MaxUint32}}, {{First: 3, Last: 4}, {First: 6, Last: 6}, {First: 100, Last: 1 << 31}}, {{First: math.MaxUint32, Last: math.MaxUint32}}} {
 		got, rest := ParseSpans(append(AppendSpans(nil, runs), 'x'))
 		if !slices.Equal(got, runs) || string(rest) != "x" {
 			t.Errorf("%v: got %v and %q", runs, got, rest)
@@ -455,7 +455,7 @@ func TestRestoreVersion1(t *testing.T) {
 	if got := s.AppendTo(nil); !bytes.Equal(got, old) {
 		t.Errorf("snapshot without refusals = %x, want the version 1 bytes", got)
 	}
-	apply(t, s, AppendRefusalBatch(nil, Origin{1, 1, 4}, []Refusal{{0, 0, false}}, enqueueOps(1, 4096)))
+	apply(t, s, AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 4}, []Refusal{{0, 0, Full}}, enqueueOps(1, 4096)))
 	if got := s.AppendTo(nil); got[0] != 2 {
 		t.Errorf("version = %d, want 2", got[0])
 	}
@@ -463,7 +463,7 @@ func TestRestoreVersion1(t *testing.T) {
 
 func TestRestoreCorruptSnapshotWithNotes(t *testing.T) {
 	s := New()
-	apply(t, s, AppendRefusalBatch(nil, Origin{1, 1, 1}, []Refusal{{0, 0, true}, {2, 0, true}, {2, 1, false}}, enqueueOps(1500, 1, 2)),
+	apply(t, s, AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 1}, []Refusal{{0, 0, Buried}, {2, 0, Buried}, {2, 1, Full}}, enqueueOps(1500, 1, 2)),
 		AppendReturn(nil, 1, []Returned{{1, 1, 1, 2, 0}, {1, 1400, 0, 1, 0}}), AppendReturnDelayed(nil, 1, []Returned{{1, 3, 0, 1, 9}, {1, 1300, 0, 1, 1 << 50}}))
 	good := s.AppendTo(nil)
 	for n := range good {
@@ -503,18 +503,18 @@ func TestRefusedContentNotLogged(t *testing.T) {
 		refusals []Refusal
 		contents int // copies of content expected in the entry
 	}{
-		{[]Refusal{{0, 0, false}, {0, 1, false}, {1, 0, false}}, 0},
-		{[]Refusal{{0, 1, false}, {1, 0, false}}, 1},
-		{[]Refusal{{1, 0, true}}, 2},
-		{[]Refusal{{0, 0, true}, {0, 1, false}, {1, 0, false}}, 1},
+		{[]Refusal{{0, 0, Full}, {0, 1, Full}, {1, 0, Full}}, 0},
+		{[]Refusal{{0, 1, Full}, {1, 0, Full}}, 1},
+		{[]Refusal{{1, 0, Buried}}, 2},
+		{[]Refusal{{0, 0, Buried}, {0, 1, Full}, {1, 0, Full}}, 1},
 	} {
-		part := AppendRefusalBatch(nil, Origin{1, 1, 1}, c.refusals, ops)
+		part := AppendRefusalBatch(nil, FormatKeepingKeys, Origin{1, 1, 1}, c.refusals, ops)
 		if got := bytes.Count(part, content); got != c.contents {
 			t.Errorf("%v: %d contents in the entry, want %d", c.refusals, got, c.contents)
 		}
 		s := New()
 		fx := apply(t, s, part)
-		want := []Span{{c.refusals[0].Message, 1}}
+		want := []Span{{First: c.refusals[0].Message, Last: 1}}
 		if got := fx.Results[0].Refused; !slices.Equal(got, want) {
 			t.Errorf("%v: refused %v, want %v", c.refusals, got, want)
 		}

@@ -210,7 +210,7 @@ func (s *State) applyRelocationStep(kind Step, payload []byte, fx *Effects) {
 		q.ensureExtra().attempt, q.phase, done = x.attempt, phaseArriving, true
 	case q == nil || q.Attempt() > x.attempt:
 	case kind == StepFreeze:
-		if done = q.phase == phaseResident && q.Attempt() < x.attempt && !q.HasHandovers() || q.phase == phaseFrozen; done {
+		if done = q.phase == phaseResident && q.Attempt() < x.attempt && !q.HasHandovers() && !q.isClosed() || q.phase == phaseFrozen; done {
 			s.markDirty(q)
 			q.ensureExtra().attempt, q.phase = x.attempt, phaseFrozen
 		}

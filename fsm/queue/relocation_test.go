@@ -111,7 +111,7 @@ func TestFrozenQueueIgnoresChanges(t *testing.T) {
 	fx := apply(t, s, AppendBatch(nil, Origin{1, 1, 2}, append(enqueueOps(2, 2, 1), AppendSettle(nil, 1, 1, 2)...)),
 		AppendDrop(nil, 1, 3, 3), AppendPurge(nil, 1, 5, nil, 1), AppendReserve(nil, 1, 4), AppendReturn(nil, 1, []Returned{{Seq: 4, Failed: 1, Acquired: 1}}),
 		AppendMove(nil, 1, []byte("x"), []mq.Seq{4}))
-	if want := []Span{{0, 1}}; !slices.Equal(fx.Results[0].Refused, want) {
+	if want := []Span{{First: 0, Last: 1}}; !slices.Equal(fx.Results[0].Refused, want) {
 		t.Errorf("refused = %v, want %v", fx.Results[0].Refused, want)
 	}
 	if q := s.Queue(1); !slices.Equal(liveSeqs(s, 1), before) || q.HighWater() != 0 || q.HasNotes() || s.HasMoves(1) {

@@ -145,7 +145,7 @@ func sampleState(t testing.TB) *State {
 	ops = AppendEnqueueOnce(ops, 5, []Window{{ID: OwnWindow, Key: Key{1}}, {ID: 9, Keys: 4, ExpiresMs: 70, Key: Key{2}, Term: 6}}, []mq.QueueID{7}, 1, 2, 3, []byte("x"))
 	ops = AppendSettle(AppendSettle(AppendSettle(ops, 1, 1, 3), 1, 9, 9), 1, 1200, 1400)
 	entry := AppendBatch(nil, Origin{1, 2, 1}, ops)
-	entry = AppendRefusalBatch(entry, Origin{3, 4, 1}, []Refusal{{0, 0, true}, {1, 0, false}}, enqueueOps(3, 8))
+	entry = AppendRefusalBatch(entry, FormatKeepingKeys, Origin{3, 4, 1}, []Refusal{{0, 0, Buried}, {1, 0, Full}}, enqueueOps(3, 8))
 	entry = AppendReturnDelayed(entry, 1, []Returned{{1, 5, 1, 2, 1 << 40}, {1, 1500, 2, 3, 0}})
 	apply(t, s, AppendReserve(entry, 1, 1000))
 	return s

@@ -46,6 +46,9 @@ const (
 	// Version 10 adds each queue's claims after its handovers. It is written only while a queue has claims,
 	// which come from an EnqueueClaimed (feature level 11).
 	snapshotVersionClaims = 10
+	// Version 11 adds the queue and result of each refusal, and the closed queues after the relocation state
+	// (appendClosures). They come from FormatTyped and AppendClose (feature level 15).
+	snapshotVersionClosing = 11
 )
 
 const (
@@ -91,7 +94,7 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 		dst = binary.AppendUvarint(dst, uint64(n.incarnation))
 		dst = binary.AppendUvarint(dst, n.lastBatch)
 		if version >= snapshotVersionNotes {
-			dst = appendRefusedBatches(dst, n.refusedBatches)
+			dst = appendRefusedBatches(dst, n.refusedBatches, version)
 		}
 	}
 	dst = binary.AppendUvarint(dst, uint64(len(s.sortedQueues)))
@@ -100,6 +103,9 @@ func (s *State) appendHead(dst []byte, version byte) []byte {
 	}
 	if version >= snapshotVersionAttempts {
 		dst = s.appendRelocationState(dst)
+	}
+	if version >= snapshotVersionClosing {
+		dst = s.appendClosures(dst)
 	}
 	if version >= snapshotVersionMoves {
 		dst = s.appendMoves(dst)
@@ -155,6 +161,10 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	hasTypedSpans := func(n homeNode) bool { return n.hasTypedSpans() }
+	if len(s.tombstones) > 0 || slices.ContainsFunc(s.sortedQueues, (*Queue).isClosed) || slices.ContainsFunc(s.nodes, hasTypedSpans) {
+		return snapshotVersionClosing // a typed batch and a closed queue imply counting
+	}
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasClaims) { // claims imply counting
 		return snapshotVersionClaims
 	}
@@ -261,8 +271,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionClaims {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionClaims)
+	if version < snapshotVersion || version > snapshotVersionClosing {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionClosing)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {
@@ -283,7 +293,7 @@ func restore(b []byte) (*State, error) {
 		s.nodes = append(s.nodes, homeNode{number: uint32(number), incarnation: mq.IncarnationID(incarnation), lastBatch: last})
 		if version >= snapshotVersionNotes {
 			var err error
-			if b, err = s.nodes[len(s.nodes)-1].restoreRefusedBatches(b); err != nil {
+			if b, err = s.nodes[len(s.nodes)-1].restoreRefusedBatches(b, version); err != nil {
 				return nil, err
 			}
 		}
@@ -306,6 +316,9 @@ func restore(b []byte) (*State, error) {
 		if b, err = s.restoreRelocationState(b); err != nil {
 			return nil, err
 		}
+	}
+	if version >= snapshotVersionClosing {
+		b = s.restoreClosures(b)
 	}
 	if b != nil && version >= snapshotVersionMoves {
 		var err error

@@ -14,9 +14,10 @@ type State struct {
 	nodes        []homeNode // by number
 	lastQueue    *Queue     // lookup cache: most operations use the same queue as the previous one
 	bitmaps      bitmapPool
-	digestSum    uint64   // sum of the queues' digests, excluding changes to queues in dirty
-	dirty        []*Queue // queues changed since the last Digest
-	moves        []move   // pending moves, sorted by queue and seq; only below level 9
+	digestSum    uint64       // sum of the queues' digests, excluding changes to queues in dirty
+	dirty        []*Queue     // queues changed since the last Digest
+	moves        []move       // pending moves, sorted by queue and seq; only below level 9
+	tombstones   []mq.QueueID // the latest closed queues that were deleted, oldest first; see IsClosed
 
 	streamMode     bool   // see SetStreamMode
 	countsRemovals bool   // see IsCountingRemovals
@@ -57,20 +58,15 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		opcode, payload, rest, _ := nextPart(parts)
 		parts = rest
 		switch opcode {
-		case partBatch:
-			o, ops, _ := parseBatch(payload)
-			result, n := s.admitBatch(o)
-			if n != nil {
-				result.Refused = s.applyOps(n, ops, fx)
-				n.recordRefusedSpans(o.Seq, result.Refused)
+		case partBatch, partRefusalBatch, partRefusalBatchNoKeys, partTypedBatch:
+			if opcode == partTypedBatch {
+				s.startCounting()
 			}
-			fx.Results = append(fx.Results, result)
-		case partRefusalBatch, partRefusalBatchNoKeys:
-			o, r, ops, _ := parseRefusalBatch(payload)
-			result, n := s.admitBatch(o)
+			batch, _ := parseBatchPart(opcode, payload)
+			result, n := s.admitBatch(batch.origin)
 			if n != nil {
-				result.Refused = s.applyRefusalBatch(n, ops, r, opcode == partRefusalBatchNoKeys, fx)
-				n.recordRefusedSpans(o.Seq, result.Refused)
+				result.Refused = s.applyOps(n, batch.ops, &batch.refusals, fx)
+				n.recordRefusedSpans(batch.origin.Seq, result.Refused)
 			}
 			fx.Results = append(fx.Results, result)
 		case partDrop:
@@ -87,10 +83,14 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			if op, _ := parseHandover(payload); decidedTerm == term {
 				s.applyHandover(&op, term, fx)
 			}
-		case partPurge:
+		case partPurge, partPurgeReady:
 			if decidedTerm == term {
 				p, _ := parsePurge(payload)
-				s.purge(p, fx)
+				s.purge(p, opcode == partPurgeReady, fx)
+			}
+		case partClose:
+			if op, _ := parseClose(payload); decidedTerm == term {
+				s.close(&op, fx)
 			}
 		case partReserve:
 			id, upTo, _ := parseReserve(payload)
@@ -145,10 +145,10 @@ func (s *State) admitBatch(o Origin) (Result, *homeNode) {
 	return r, nil
 }
 
-// applyOps applies the operations of a batch from n. It returns the messages that were refused, for example
-// because their sender is outdated or some of their parts are missing. The sender then knows not to
-// acknowledge these messages at their source.
-func (s *State) applyOps(n *homeNode, ops []byte, fx *Effects) (refused []Span) {
+// applyOps applies the operations of a batch from n, with the leader's refusals. It returns the results other
+// than Stored.
+func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *Effects) []Span {
+	results := spanBuilder{typed: refusals.format == FormatTyped}
 	message, enqueuedStart := uint32(0), len(fx.Enqueued)
 	for len(ops) > 0 {
 		opcode, payload, rest, _ := nextPart(ops)
@@ -161,19 +161,42 @@ func (s *State) applyOps(n *homeNode, ops []byte, fx *Effects) (refused []Span) 
 		}
 		fx.flushIfFull()
 		enqueuedStart = len(fx.Enqueued)
-		e, guard, ok := n.decodeEnqueue(kind, payload)
-		isRefused := !ok
-		for ids, position := e.queues, uint32(0); len(ids) > 0; position++ {
+		e, guard, complete := n.decodeEnqueue(kind, payload)
+		if guard != nil {
+			guard.omitBuriedKeys = refusals.format != FormatKeepingKeys
+		}
+		position := uint32(0)
+		for ids := e.queues; len(ids) > 0; position++ {
 			var id uint64
 			id, ids = uvarint(ids)
-			isRefused = s.enqueue(mq.QueueID(id), position, &e, guard, false, fx) || isRefused
+			result := Stored
+			if refusals.isAt(message) && refusals.current.Queue == position {
+				result = refusals.current.Result
+				refusals.advance()
+			}
+			if result == Stored || result == Buried {
+				if r := s.enqueue(mq.QueueID(id), position, &e, guard, result == Buried, fx); r != Stored {
+					result = r
+				}
+			}
+			if result != Stored {
+				results.addRefusal(mq.QueueID(id), result)
+			}
 		}
-		if isRefused {
-			refused = appendSpan(refused, message)
+		for ; refusals.isAt(message); refusals.advance() { // the message is a placeholder, or incomplete
+			if complete {
+				results.addRefusal(AllQueues, refusals.current.Result)
+			}
+		}
+		if !complete {
+			results.addRefusal(AllQueues, Incomplete)
+		}
+		if len(results.pending) > 0 {
+			results.finishMessage(message, position)
 		}
 		message++
 	}
-	return refused
+	return results.spans
 }
 
 // applyNonEnqueue applies an operation that enqueues no message. fx.Enqueued[enqueuedStart:] holds the
@@ -196,21 +219,30 @@ func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueu
 	}
 }
 
-// enqueue adds a message to a queue. position is the queue's index in the operation's queue list. bury means
-// that the message was refused, and is enqueued only to be dead-lettered.
-func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enqueueGuard, bury bool, fx *Effects) (refused bool) {
+// enqueue adds a message to a queue. position is the queue's index in the operation's queue list. With bury,
+// the message is stored only to be dead-lettered.
+func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enqueueGuard, bury bool, fx *Effects) EnqueueResult {
+	if s.IsClosed(id) {
+		if q := s.Queue(id); q != nil && guard != nil && q.alreadyAccepted(guard) {
+			return Stored // otherwise the sender of this retry would route a second copy elsewhere
+		}
+		return Closed
+	}
 	q := s.ensureQueue(id)
 	if q.phase != phaseResident {
-		return true // reported to the publisher as refused
+		return Moved
 	}
 	if guard != nil {
-		if admitted, refused := s.deduplicate(q, position, guard, bury, fx); !admitted {
-			return refused
+		switch admitted, fenced := s.deduplicate(q, position, guard, bury, fx); {
+		case fenced:
+			return Fenced
+		case !admitted:
+			return Stored
 		}
 	}
 	if s.streamMode {
 		fx.Streamed = append(fx.Streamed, Enqueued{Queue: id, Flags: e.flags, Content: e.content})
-		return false
+		return Stored
 	}
 	seq := q.push(&s.bitmaps)
 	if bury {
@@ -218,12 +250,12 @@ func (s *State) enqueue(id mq.QueueID, position uint32, e *enqueue, guard *enque
 	}
 	fx.enqueuedBytes += len(e.content)
 	fx.Enqueued = append(fx.Enqueued, Enqueued{id, seq, e.flags, e.priority, bury, e.expiryMs, e.content})
-	return false
+	return Stored
 }
 
-// deduplicate decides whether a message enters q. If neither admitted nor refused is set, the message is a
+// deduplicate decides whether a message enters q. If neither admitted nor fenced is set, the message is a
 // duplicate.
-func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury bool, fx *Effects) (admitted, refused bool) {
+func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury bool, fx *Effects) (admitted, fenced bool) {
 	if guard.identity != nil || guard.hasClaim() {
 		s.startCounting()
 	}
@@ -243,7 +275,7 @@ func (s *State) deduplicate(q *Queue, position uint32, guard *enqueueGuard, bury
 		fx.Filtered++
 		return false, false
 	}
-	if admitted, refused = q.admit(guard, q.lastSeq+1, bury); refused {
+	if admitted, fenced = q.admit(guard, q.lastSeq+1, bury); fenced {
 		return false, true
 	}
 	if !admitted {
@@ -267,24 +299,30 @@ func (s *State) settle(id mq.QueueID, first, last mq.Seq, reason mq.Removal, fx 
 	}
 }
 
-func (s *State) purge(p purge, fx *Effects) {
+func (s *State) purge(p purge, keepHandovers bool, fx *Effects) {
 	result := Purged{Queue: p.queue, Token: p.token}
 	if q := s.mutableQueue(p.queue); q != nil {
 		countBefore := q.count
-		upTo := min(p.upTo, q.lastSeq)
-		from, keptSeq := mq.Seq(1), mq.Seq(0)
-		for b := p.except; len(b) > 0; {
-			var distance uint64
-			distance, b = uvarint(b)
-			if keptSeq += mq.Seq(distance); keptSeq > upTo {
-				break
-			}
-			if keptSeq >= from {
-				s.remove(q, from, keptSeq-1, mq.Purged, fx)
-				from = keptSeq + 1
+		ranges := []Range{{First: 1, Last: q.lastSeq}}
+		if keepHandovers {
+			ranges = q.rangesBetweenHandovers()
+		}
+		except, keptSeq := p.except, mq.Seq(0)
+		for _, r := range ranges {
+			for r.Last = min(r.Last, p.upTo); r.First <= r.Last; {
+				for keptSeq < r.First && len(except) > 0 {
+					var distance uint64
+					distance, except = uvarint(except)
+					keptSeq += mq.Seq(distance)
+				}
+				last := r.Last
+				if keptSeq >= r.First {
+					last = min(last, keptSeq-1)
+				}
+				s.remove(q, r.First, last, mq.Purged, fx)
+				r.First = last + 2
 			}
 		}
-		s.remove(q, from, upTo, mq.Purged, fx)
 		result.Count = countBefore - q.count
 	}
 	fx.Purged = append(fx.Purged, result)
@@ -295,23 +333,14 @@ func (s *State) purge(p purge, fx *Effects) {
 func (s *State) delete(id mq.QueueID, fx *Effects) {
 	if q := s.byID[id]; q != nil {
 		s.markDirty(q)
-		from := mq.Seq(1)
-		var gaps [][2]mq.Seq // collected first, because a removal changes the records
-		for h := range q.Handovers() {
-			if h.Address == nil {
-				continue
-			}
-			if from < h.Seq {
-				gaps = append(gaps, [2]mq.Seq{from, h.Seq - 1})
-			}
-			from = h.Seq + 1
+		for _, r := range q.rangesBetweenHandovers() {
+			s.remove(q, r.First, r.Last, mq.QueueDeleted, fx)
 		}
-		for _, gap := range gaps {
-			s.remove(q, gap[0], gap[1], mq.QueueDeleted, fx)
-		}
-		s.remove(q, from, q.lastSeq, mq.QueueDeleted, fx)
 		if q.count > 0 {
 			return
+		}
+		if q.Closure() != nil {
+			s.addTombstone(id)
 		}
 		delete(s.byID, id)
 		s.digestSum -= q.summedDigest

@@ -127,11 +127,12 @@ func encodePart(t *testing.T, part string) []byte {
 		var refusals []Refusal
 		for pair := range strings.SplitSeq(f[1], ",") {
 			pair, bury := strings.CutSuffix(pair, "+")
+			result := map[bool]EnqueueResult{false: Full, true: Buried}[bury]
 			message, position, _ := strings.Cut(pair, ".")
-			refusals = append(refusals, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), bury})
+			refusals = append(refusals, Refusal{uint32(parseNumber(t, message)), uint32(parseNumber(t, position)), result})
 		}
 		o, ops := parseBatchLine(t, strings.Replace(part, f[1], "", 1))
-		return AppendRefusalBatch(nil, o, refusals, ops)
+		return AppendRefusalBatch(nil, FormatKeepingKeys, o, refusals, ops)
 	case "enq":
 		return AppendEnqueue(nil, parseNumbers[mq.QueueID](t, f[1]), Persistent, 0, 0, []byte(f[2]))
 	case "settle":

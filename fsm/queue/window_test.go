@@ -287,18 +287,18 @@ func TestCheckOpsMalformedEnqueueOnce(t *testing.T) {
 func TestBuriedMessageKeys(t *testing.T) {
 	exchange, source := Window{ID: 7, Keys: 10}, Window{ID: 2, Keys: 10, Term: 1}
 	for name, c := range map[string]struct {
-		refuse      func([]byte, Origin, []Refusal, []byte) []byte
+		format      BatchFormat
 		window      Window
 		wantKeyKept bool
 	}{
-		"exchange window":            {AppendRefusalBatchNoKeys, exchange, false},
-		"own window":                 {AppendRefusalBatchNoKeys, Window{ID: OwnWindow}, false},
-		"source group window":        {AppendRefusalBatchNoKeys, source, true},
-		"exchange window, older log": {AppendRefusalBatch, exchange, true},
+		"exchange window":            {FormatUntyped, exchange, false},
+		"own window":                 {FormatUntyped, Window{ID: OwnWindow}, false},
+		"source group window":        {FormatUntyped, source, true},
+		"exchange window, older log": {FormatKeepingKeys, exchange, true},
 	} {
 		l := &dedupLog{t: t, s: New(), seq: 1}
 		ops := AppendEnqueueOnce(nil, 0, []Window{c.window}, []mq.QueueID{1}, 0, 0, 0, []byte("body"))
-		if err := l.s.Apply(1, c.refuse(AppendEntry(nil, 1, 0), Origin{1, 1, 1}, []Refusal{{Bury: true}}, ops), &Effects{}); err != nil {
+		if err := l.s.Apply(1, AppendRefusalBatch(AppendEntry(nil, 1, 0), c.format, Origin{1, 1, 1}, []Refusal{{Result: Buried}}, ops), &Effects{}); err != nil {
 			t.Fatal(err)
 		}
 		l.restart()

@@ -14,7 +14,7 @@ import (
 // All nodes of a cluster must have the same Limits, also after a restart: they shape the entries of the
 // replicated logs, and a leader relies on the deduplication windows of its predecessors.
 //
-// Only WithdrawnMax and RefusedMax change which messages reach which queues.
+// Only WithdrawnMax, RefusedMax and RefusedWaitMs change which messages reach which queues.
 type Limits struct {
 	// MetaSnapshotEntries and QueueSnapshotEntries are how many applied entries cause a snapshot of the
 	// metadata and of a queue group. In production, snapshots are triggered by bytes and time instead.
@@ -56,15 +56,15 @@ type Limits struct {
 	// socket. Minimum: 1.
 	LinkMessages int
 
-	// WithdrawnMax is how many removals that the leader itself started, rather than a consumer, may be in
-	// progress in a queue. At that limit, reject-publish-dlx refuses a message without dead-lettering it.
-	// Blocked dead letters beyond the limit count towards the length limit of a queue that refuses publishes.
-	// Minimum: 1.
+	// WithdrawnMax is how many removals that the leader itself started, rather than a consumer, may await their
+	// commit in a queue. Blocked at-least-once dead letters beyond that number count towards the length limit
+	// of a queue that refuses publishes. Minimum: 1.
 	WithdrawnMax int
-	// RefusedMax is how many dead letters of one queue may wait for space in a full queue. The limit for a
-	// whole group is 32 times that. Further dead letters are dropped unless the strategy is at-least-once.
-	// Minimum: 1.
+	// RefusedMax is how many at-most-once dead letters of one queue may wait for a full queue without a time
+	// limit. The limit for a whole group is 32 times that. Minimum: 1.
 	RefusedMax int
+	// RefusedWaitMs is how long the others wait. Minimum: 1.
+	RefusedWaitMs int
 	// HandoversInFlight is how many handovers a group may have in flight. It is also bounded
 	// by a quarter of KeysRemembered. Minimum: 1.
 	HandoversInFlight int
@@ -130,6 +130,7 @@ func (l *Limits) fields() []field {
 		{"BackupPageBytes", &l.BackupPageBytes, 1, 4 << 10},
 		{"WindowBytes", &l.WindowBytes, 1, 4 << 10},
 		{"DeliveryMemoryBytes", &l.DeliveryMemoryBytes, 1, 64 << 10},
+		{"RefusedWaitMs", &l.RefusedWaitMs, 1, 2000},
 	}
 }
 

@@ -55,15 +55,9 @@ func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfir
 	var toFlush []*outbox.Sender
 	for i := range parcels {
 		p := &parcels[i]
-		w := outbox.Waiter{Confirm: confirmer, Tag: p.Tag, NoDeadline: true}
-		if len(p.Targets) > 1 {
-			w = outbox.Waiter{NoDeadline: true, Confirm: &parcelConfirms{confirmer: confirmer, tag: p.Tag, targets: p.Targets, remaining: len(p.Targets)}}
-		}
-		for j := range p.Targets {
-			if len(p.Targets) > 1 {
-				w.Tag = uint64(j)
-			}
-			t := transfer{p.Targets[j], p.Message, w}
+		results := newParcelResults(p, confirmer)
+		for _, target := range p.Targets {
+			t := transfer{target, p.Message, results}
 			if f.hasPostponed(p.Source) || !f.enqueue(&t, &toFlush) {
 				f.postpone(p.Source, t)
 			}
@@ -78,22 +72,23 @@ func (f *Forwarder) Forward(parcels []route.Parcel, confirmer route.ParcelConfir
 type transfer struct {
 	target  route.Target
 	message route.Message
-	waiter  outbox.Waiter
+	results *parcelResults
 }
 
 // enqueue puts a transfer into its outbox, and adds the outbox to toFlush. It returns false, and does
 // nothing, if one of the queues is moving to another group or has moved.
 func (f *Forwarder) enqueue(t *transfer, toFlush *[]*outbox.Sender) bool {
+	confirmer := &targetConfirmer{t.results, t.target.Queues}
 	o, err := f.outboxes.Open(t.target.Group)
 	if err == nil {
 		m := ToTarget(&t.message, &t.target, f.nowMs)
-		err = o.Forward(&m, t.waiter)
+		err = o.Forward(&m, outbox.Waiter{Confirm: confirmer, NoDeadline: true})
 	}
 	switch {
 	case errors.Is(err, outbox.ErrRelocated):
 		return false
 	case err != nil: // the queues have ended with their node
-		t.waiter.Confirm.Confirm(t.waiter.Tag, mq.Gone)
+		confirmer.Confirm(0, mq.Gone)
 	case !slices.Contains(*toFlush, o):
 		*toFlush = append(*toFlush, o)
 	}
@@ -147,43 +142,6 @@ func ToTarget(m *route.Message, t *route.Target, nowMs func() int64) outbox.Mess
 	return outbox.Message{
 		Queues: t.Queues, Flags: m.Flags | t.Flags, Priority: m.Priority, ExpiryMs: m.Expiry(t, nowMs),
 		Content: m.Content, Windows: windows, NowMs: m.NowMs, Identity: m.Receipt.Identity(t.Queues), Claim: m.Claim,
-	}
-}
-
-type parcelConfirms struct {
-	confirmer route.ParcelConfirmer
-	tag       uint64
-	targets   []route.Target
-
-	mu          sync.Mutex
-	remaining   int
-	anyAccepted bool       // at least one target accepted the message
-	failure     mq.Outcome // Rejected if any target rejected, else Refused if any refused, else 0
-	undelivered []mq.QueueID
-}
-
-// Confirm records the outcome of the target with index i.
-func (p *parcelConfirms) Confirm(i uint64, o mq.Outcome) {
-	p.mu.Lock()
-	if o.Nacked() {
-		p.undelivered = append(p.undelivered, p.targets[i].Queues...)
-		if p.failure != mq.Rejected {
-			p.failure = o
-		}
-	} else {
-		p.anyAccepted = true
-	}
-	p.remaining--
-	last := p.remaining == 0
-	p.mu.Unlock()
-	switch {
-	case !last:
-	case len(p.undelivered) == 0:
-		p.confirmer.Confirm(p.tag, mq.Confirmed)
-	case p.anyAccepted:
-		p.confirmer.Owed(p.tag, p.failure, p.undelivered)
-	default:
-		p.confirmer.Confirm(p.tag, p.failure)
 	}
 }
 

@@ -72,9 +72,12 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	for len(rest) == 0 && len(pending) > 0 {
 		t := pending[0]
 		pending = pending[1:]
-		parts, w := Split(f.view(), &t.target, t.waiter)
+		parts, deleted := Split(f.view(), &t.target)
+		if len(deleted) > 0 {
+			(&targetConfirmer{t.results, deleted}).Refuse(0, outbox.AllClosed(), nil)
+		}
 		for _, target := range parts {
-			if part := (transfer{target, t.message, w}); !f.enqueue(&part, &toFlush) {
+			if part := (transfer{target, t.message, t.results}); !f.enqueue(&part, &toFlush) {
 				rest = append(rest, part)
 			}
 		}
@@ -85,13 +88,12 @@ func (f *Forwarder) enqueueInOrder(pending []transfer) (rest []transfer) {
 	return append(rest, pending...)
 }
 
-// Split divides a target into one part for each group that its queues have in v. It also returns one waiter
-// that all parts share, which confirms w once, when every part has an outcome. If all the queues are deleted,
-// w is confirmed at once.
-func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target, shared outbox.Waiter) {
+// Split divides a target into one part for each group that its queues have in v, and the deleted queues.
+func Split(v *meta.View, t *route.Target) (parts []route.Target, deleted []mq.QueueID) {
 	for _, id := range t.Queues {
 		q := v.QueueByID(id)
 		if q == nil {
+			deleted = append(deleted, id)
 			continue
 		}
 		i := slices.IndexFunc(parts, func(p route.Target) bool { return p.Group == q.Group })
@@ -101,12 +103,5 @@ func Split(v *meta.View, t *route.Target, w outbox.Waiter) (parts []route.Target
 		}
 		parts[i].Queues = append(parts[i].Queues, id)
 	}
-	switch {
-	case w.Confirm == nil:
-	case len(parts) == 0:
-		w.Confirm.Confirm(w.Tag, mq.Confirmed)
-	case len(parts) > 1:
-		w = outbox.Join(len(parts), w)
-	}
-	return parts, w
+	return parts, deleted
 }

@@ -41,6 +41,7 @@ type Address struct {
 	Rekey         bool
 	AtLeastOnce   bool                // a dead letter waits instead of being dropped (x-dead-letter-strategy)
 	To            *browse.Destination // set for a message that is moved or copied; nil otherwise
+	Narrowed      bool                // some destinations have the message, so it is never routed anew; see queue.Narrow
 }
 
 // DeadLetter returns the address of a dead letter of q, or nil if q has no dead-letter exchange.
@@ -70,7 +71,7 @@ func Move(q *meta.Queue, to browse.Destination) *Address {
 
 // Append encodes the address for a group's log, with the queues that it was routed to, if any:
 //
-//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue
+//	why | vhost | queue | exchange | key | bool rekey | bool at least once | bool moved | destination, if moved | n | n x queue | 1, if narrowed
 func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	for _, s := range [...]string{string(a.Why), a.VHost, a.Queue, a.Exchange, a.Key} {
 		b = fields.AppendString(b, s)
@@ -82,6 +83,9 @@ func (a *Address) Append(b []byte, queues []mq.QueueID) []byte {
 	b = fields.AppendUint(b, uint64(len(queues)))
 	for _, id := range queues {
 		b = fields.AppendUint(b, uint64(id))
+	}
+	if a.Narrowed {
+		b = fields.AppendBool(b, true)
 	}
 	return b
 }
@@ -96,5 +100,6 @@ func Parse(b []byte) (a *Address, queues []mq.QueueID, err error) {
 	for range p.Count() {
 		queues = append(queues, mq.QueueID(p.Uint()))
 	}
+	a.Narrowed = p.More() && p.Bool()
 	return a, queues, p.Err()
 }

@@ -90,7 +90,7 @@ func (c *Client) Declared(ctx context.Context, q *meta.Queue, passive bool) (pee
 }
 
 // Deleting returns a queue's counts before its deletion. The leader responds only once the queue's dead
-// letters are in the log.
+// letters are in the log. To that end it may close the queue, so the caller must go on to delete it.
 func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, error) {
 	return c.stat(ctx, q, statReason{deleting: true})
 }
@@ -131,7 +131,10 @@ func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool
 	}
 	p, err := c.callAfterResults(ctx, peer.CallRemove, q, fields.AppendBool(fields.AppendBool(nil, unused), empty))
 	if err != nil {
-		return 0, IgnoreNotFound(err) // already deleted by another client, or by a duplicate of this request
+		if err = IgnoreNotFound(err); err == nil { // deleted by another client, or by a duplicate of this request
+			_, err = c.meta.Propose(ctx) // returns once every live node has applied the deletion
+		}
+		return 0, err
 	}
 	ready, index := p.Uint(), p.Uint()
 	if p.Err() != nil {

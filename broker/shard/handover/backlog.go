@@ -4,14 +4,19 @@ import (
 	"slices"
 
 	"warren/broker/route"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
 	"warren/mq"
 )
 
 // A transfer that has been routed has a ticket, and a transfer with a ticket cannot be bundled (see
 // bundle.go). Therefore, once a group has many parked transfers, further transfers to the same queues are not
 // given a route. They wait in bundles in the retry queue's backlog, behind its parked transfers, and are
-// routed again when they are released. This also delays them for their other destinations, so a transfer with
-// other destinations goes to a backlog only when memory requires it.
+// routed again when they are released.
+//
+// A transfer with other destinations is sent, so that these get the message. It is then narrowed to the full
+// queues, which revokes its ticket, and joins the backlog. Below feature level 15 it is parked instead, and
+// only beyond parkedMax does it enter a backlog before it is sent.
 
 const (
 	// backlogBundleMax is the size at which a backlog bundle is closed, so that sources are served fairly.
@@ -37,10 +42,9 @@ func (c *Sender) mustBacklog(x *Transfer, l *retryQueue) bool {
 	return l != nil && x.canBundle() && (l.nBundled > 0 || c.nParked >= c.limits.transfers)
 }
 
-// backlogFor returns the retry queue in whose backlog x must wait, or nil. Droppable transfers are limited by
-// RefusedMax instead.
+// backlogFor returns the retry queue in whose backlog x must wait, or nil.
 func (c *Sender) backlogFor(x *Transfer, targets []route.Target) *retryQueue {
-	if len(c.retryQueueByTarget) == 0 || x.isDroppable() {
+	if len(c.retryQueueByTarget) == 0 || c.isOverdue(x) {
 		return nil
 	}
 	for _, to := range targets {
@@ -62,9 +66,10 @@ func (l *retryQueue) coversAll(targets []route.Target) bool {
 
 func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 	c.markBlocked(x)
+	c.startDeadline(x)
 	key := x.bundleKey()
 	b := l.openBundles[key]
-	if b == nil || len(b.seqs) >= backlogBundleMax {
+	if b == nil || b.seqs.Len() >= backlogBundleMax {
 		if l.openBundles == nil {
 			l.openBundles = map[bundleKey]*Transfer{}
 		}
@@ -85,7 +90,7 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 		}
 		x := c.unbundle(b)
 		l.nBundled--
-		if len(b.seqs) == 0 {
+		if b.seqs.Len() == 0 {
 			l.bundles = slices.Delete(l.bundles, 0, 1)
 		}
 		if x != nil {
@@ -97,11 +102,45 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 	}
 }
 
-func (c *Sender) releaseWholeBacklog(l *retryQueue) {
-	for _, b := range l.bundles {
+// releaseBundles makes the bundles of a backlog that match pending again.
+func (c *Sender) releaseBundles(l *retryQueue, match func(*Transfer) bool) {
+	l.bundles = slices.DeleteFunc(l.bundles, func(b *Transfer) bool {
+		if !match(b) {
+			return false
+		}
+		if key := b.bundleKey(); l.openBundles[key] == b {
+			delete(l.openBundles, key)
+		}
+		l.nBundled -= b.seqs.Len()
 		c.makePending(b)
-	}
-	l.bundles, l.openBundles, l.nBundled = nil, nil, 0
+		return true
+	})
+}
+
+// shouldNarrow reports whether a transfer that some queues have refused should join l's backlog. Revoking its
+// ticket is safe only if no other leader has sent the message, and this one knows the result of each queue.
+func (c *Sender) shouldNarrow(x *Transfer, l *retryQueue) bool {
+	return x.partlyDelivered && x.Recorded && x.To == nil && !x.maybeReceived && !x.countedRefused && x.retryQueue != l &&
+		len(l.transfers) > 0 && (l.nBundled > 0 || c.nParked >= c.limits.transfers) && c.node.View().Level() >= meta.LevelClosing
+}
+
+// narrow proposes a queue.Narrow. It first waits until the earlier proposals have succeeded: a repetition of
+// the transfer's Route would otherwise apply to the narrowed record, and restore the full list of queues.
+func (c *Sender) narrow(x *Transfer) {
+	to := *x.Address
+	to.Narrowed = true
+	op := &queue.HandoverOp{Stage: queue.Narrow, Queue: x.Source, Seqs: []mq.Seq{x.Seq}, Ticket: x.Ticket, Address: to.Append(nil, x.Owed)}
+	x.Address, x.ended = &to, true
+	c.nEnded++
+	c.shard.AfterApplied(func() { c.shard.Propose(queue.AppendHandover(nil, op)) })
+}
+
+func (c *Sender) applyNarrowed(x *Transfer) {
+	c.tickets.remove(x.Ticket, x.Owed)
+	x.Ticket, x.ended = 0, false
+	c.nEnded--
+	c.addToBacklog(x, c.retryQueueFor(x.Owed))
+	c.wake()
 }
 
 func (x *Transfer) uncountReleased() {

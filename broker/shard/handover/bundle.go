@@ -1,6 +1,9 @@
 package handover
 
 import (
+	"fmt"
+	"time"
+
 	"warren/broker/route"
 	"warren/broker/route/address"
 	"warren/mq"
@@ -17,16 +20,22 @@ const unbundleMax = 32
 type bundleKey struct {
 	source               mq.QueueID
 	to                   address.Address
+	remainingQueues      string // set only for a narrowed handover
+	deadline             time.Duration
 	blocked, seenByTails bool
 }
 
 func (x *Transfer) bundleKey() bundleKey {
-	return bundleKey{x.Source, *x.Address, x.blocked, x.SeenByTails}
+	key := bundleKey{source: x.Source, to: *x.Address, deadline: x.deadline, blocked: x.blocked, seenByTails: x.SeenByTails}
+	if x.Owed != nil {
+		key.remainingQueues = fmt.Sprint(x.Owed)
+	}
+	return key
 }
 
 func (x *Transfer) isBundle() bool { return x.seqs != nil }
 
-// canBundle reports whether no destination can have the message yet and no request waits for it.
+// canBundle reports whether no remaining destination can have the message yet, and no request waits for it.
 func (x *Transfer) canBundle() bool { return x.Recorded && x.Ticket == 0 && x.To == nil }
 
 // accepts reports whether b is a bundle that x may join.
@@ -36,8 +45,8 @@ func (b *Transfer) accepts(x *Transfer) bool {
 
 func (c *Sender) newBundle(x *Transfer) *Transfer {
 	b := &Transfer{
-		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, SeenByTails: x.SeenByTails},
-		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, seqs: []mq.Seq{},
+		Handover: route.Handover{Address: x.Address, Group: x.Group, Source: x.Source, Seq: x.Seq, Owed: x.Owed, SeenByTails: x.SeenByTails},
+		Recorded: true, beginCommitted: true, order: x.order, blocked: x.blocked, deadline: x.deadline, seqs: &SeqList{},
 	}
 	c.ensureSource(x.Source).bundles[b] = struct{}{}
 	return b
@@ -46,7 +55,8 @@ func (c *Sender) newBundle(x *Transfer) *Transfer {
 // addToBundle appends x to b. x must not be registered with its source.
 func (c *Sender) addToBundle(b, x *Transfer) {
 	s := c.sources[x.Source]
-	b.seqs, b.Seq = append(b.seqs, x.Seq), x.Seq
+	b.seqs.Push(x.Seq)
+	b.Seq = x.Seq
 	if b.blocked {
 		s.nBlocked++
 	}
@@ -60,20 +70,19 @@ func (c *Sender) addToBundle(b, x *Transfer) {
 
 // unbundle removes the first entry of a bundle and returns its transfer, or nil if the message was removed.
 func (c *Sender) unbundle(b *Transfer) (x *Transfer) {
-	s, seq := c.sources[b.Source], b.seqs[0]
+	s, seq := c.sources[b.Source], b.seqs.Pop()
 	if b.blocked {
 		s.nBlocked--
 	}
 	_, uncommitted := s.uncommittedBundled[seq]
 	s.markBeginCommitted(seq)
 	if c.isLive(b.Source, seq) {
-		x = &Transfer{Handover: b.Handover, Recorded: true, beginCommitted: !uncommitted, order: b.order, blocked: b.blocked}
+		x = &Transfer{Handover: b.Handover, Recorded: true, beginCommitted: !uncommitted, order: b.order, blocked: b.blocked, deadline: b.deadline, partlyDelivered: b.Narrowed}
 		x.Seq = seq
 		c.register(x)
 	}
 	b.order++
-	b.seqs = b.seqs[1:]
-	if len(b.seqs) == 0 {
+	if b.seqs.Len() == 0 {
 		delete(s.bundles, b)
 		c.dropIfDrained(b.Source)
 	}
@@ -88,30 +97,16 @@ func (c *Sender) isLive(id mq.QueueID, seq mq.Seq) bool {
 func (c *Sender) unbundleFirst(pq *pendingList) {
 	b := pq.transfers[0]
 	var unbundled []*Transfer
-	for len(b.seqs) > 0 && len(unbundled) < unbundleMax {
+	for b.seqs.Len() > 0 && len(unbundled) < unbundleMax {
 		if x := c.unbundle(b); x != nil {
-			x.nearPrevious = len(b.seqs) > 0 && isNear(x.Seq, b.seqs[0]) || len(unbundled) > 0 && isNear(x.Seq, unbundled[len(unbundled)-1].Seq)
+			x.nearPrevious = b.seqs.Len() > 0 && isNear(x.Seq, b.seqs.First()) || len(unbundled) > 0 && isNear(x.Seq, unbundled[len(unbundled)-1].Seq)
 			unbundled = append(unbundled, x)
 		}
 	}
-	if len(b.seqs) == 0 {
+	if b.seqs.Len() == 0 {
 		c.pending.pop(pq)
 	}
 	if len(unbundled) > 0 {
 		c.pending.prepend(pq, unbundled)
 	}
-}
-
-func (c *Sender) mergeBundles(pq *pendingList, from int) {
-	kept := pq.transfers[:max(from, 1)]
-	for _, x := range pq.transfers[len(kept):] {
-		if last := kept[len(kept)-1]; x.isBundle() && last.accepts(x) {
-			last.seqs, last.Seq = append(last.seqs, x.seqs...), x.Seq
-			delete(c.sources[x.Source].bundles, x)
-		} else {
-			kept = append(kept, x)
-		}
-	}
-	clear(pq.transfers[len(kept):])
-	pq.transfers = kept
 }

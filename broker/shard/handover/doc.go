@@ -11,5 +11,7 @@
 // Invariants:
 //   - A message stays in its queue until its destinations have committed it.
 //   - It enters each destination once.
-//   - The transfers of one queue are first sent in the order in which they began.
+//   - The transfers of one queue to one group are first sent in the order in which they began, unless they
+//     wait for a full queue or for another group.
+//   - A waiting transfer takes about one byte of memory, apart from a bounded number.
 package handover

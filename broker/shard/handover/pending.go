@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"slices"
 
+	"warren/broker/route"
 	"warren/broker/route/address"
 	"warren/mq"
 	"warren/storage/segment"
 )
 
 // Each source queue has its own pending list. This keeps a queue's transfers in order, and prevents one
-// queue's disk reads from delaying the others.
+// queue's disk reads from delaying the others. Besides this main list, a queue may have lists of diverted
+// transfers (divert.go).
 
 const (
 	// turnMax is how many transfers are taken from one list before the next list is served.
@@ -25,17 +27,23 @@ const (
 )
 
 type pendingLists struct {
-	lists          map[mq.QueueID]*pendingList // no list is empty
-	scheduledLists []*pendingList              // lists to serve, in order
-	starvedLists   []*pendingList              // lists that wait for free space in the memory account (Transit.Account)
-	readBytes      int                         // approximate size of the individual reads
+	lists          map[mq.QueueID]*pendingList   // the main lists; none is empty
+	diverted       map[mq.QueueID][]*pendingList // by source queue; see dropEmptyDiverted
+	emptied        []mq.QueueID                  // queues with a list in diverted that has become empty
+	scheduledLists []*pendingList                // lists to serve, in order
+	starvedLists   []*pendingList                // lists that wait for free space in the memory account (Transit.Account)
+	readBytes      int                           // approximate size of the individual reads
 	lastAdded      *Transfer
 }
 
-// pendingList is the pending list of one queue. Lists are served round-robin, except while their first
+// noGroup is a group that holds no queue.
+const noGroup = mq.MetadataGroup
+
+// pendingList is a pending list of one queue. Lists are served round-robin, except while their first
 // message is being read.
 type pendingList struct {
 	id          mq.QueueID
+	group       mq.GroupID // the destination of the diverted transfers; noGroup for a main list
 	transfers   []*Transfer
 	scheduled   bool   // in pendingLists.scheduledLists or starvedLists
 	neededBytes int    // size of the reservation that failed
@@ -51,20 +59,75 @@ type messageRead struct {
 	bytes  int // as counted in pendingLists.readBytes and in the account
 }
 
-func (ls *pendingLists) add(x *Transfer) {
-	previous := cmp.Or(ls.lastOf(x.Source), ls.lastAdded)
-	pq := ls.ensureList(x.Source)
+func (pq *pendingList) isDiverted() bool { return pq.group != noGroup }
+
+// last returns the last entry of a list, or nil if the list is nil or empty.
+func (pq *pendingList) last() *Transfer {
+	if pq == nil || len(pq.transfers) == 0 {
+		return nil
+	}
+	return pq.transfers[len(pq.transfers)-1]
+}
+
+// add appends a transfer to the main list of its queue.
+func (ls *pendingLists) add(x *Transfer) { ls.append(ls.ensureList(x.Source), x) }
+
+func (ls *pendingLists) append(pq *pendingList, x *Transfer) {
+	previous := cmp.Or(pq.last(), ls.lastAdded)
 	x.nearPrevious = previous != nil && previous != x && previous.Source == x.Source && isNear(x.Seq, previous.Seq)
 	x.chunkRequested = false
 	pq.transfers, ls.lastAdded = append(pq.transfers, x), x
-	if len(pq.transfers) == 1 || pq.pause != nil {
-		ls.schedule(pq.id)
+	if len(pq.transfers) == 1 {
+		ls.schedule(pq)
 	}
 }
 
+// findDiverted returns a queue's list for the group of one of targets, or nil.
+func (ls *pendingLists) findDiverted(id mq.QueueID, targets []route.Target) *pendingList {
+	for _, pq := range ls.diverted[id] {
+		if slices.ContainsFunc(targets, func(to route.Target) bool { return to.Group == pq.group }) {
+			return pq
+		}
+	}
+	return nil
+}
+
+func (ls *pendingLists) addDiverted(id mq.QueueID, group mq.GroupID) *pendingList {
+	pq := &pendingList{id: id, group: group}
+	ls.diverted[id] = append(ls.diverted[id], pq)
+	return pq
+}
+
+// dropEmptyDiverted drops the empty lists of diverted transfers. It is called between batches, because a
+// batch may return transfers to a list that it has emptied.
+func (ls *pendingLists) dropEmptyDiverted() {
+	for _, id := range ls.emptied {
+		ls.diverted[id] = slices.DeleteFunc(ls.diverted[id], func(pq *pendingList) bool { return len(pq.transfers) == 0 })
+		if len(ls.diverted[id]) == 0 {
+			delete(ls.diverted, id)
+		}
+	}
+	ls.emptied = nil
+}
+
+// eachOf calls f for the lists of a queue that are not empty.
+func (ls *pendingLists) eachOf(id mq.QueueID, f func(*pendingList)) {
+	if pq := ls.lists[id]; pq != nil {
+		f(pq)
+	}
+	for _, pq := range ls.diverted[id] {
+		if len(pq.transfers) > 0 {
+			f(pq)
+		}
+	}
+}
+
+// queueCount returns the number of queues with a main list plus the number of those with diverted transfers.
+func (ls *pendingLists) queueCount() int { return len(ls.lists) + len(ls.diverted) }
+
 func isNear(a, b mq.Seq) bool { return max(a, b)-min(a, b) <= nearSeqs }
 
-// ensureList returns the list of a queue, creating it if necessary. The caller must add a transfer.
+// ensureList returns the main list of a queue, creating it if necessary. The caller must add a transfer.
 func (ls *pendingLists) ensureList(id mq.QueueID) *pendingList {
 	if ls.lists[id] == nil {
 		ls.lists[id] = &pendingList{id: id}
@@ -72,35 +135,19 @@ func (ls *pendingLists) ensureList(id mq.QueueID) *pendingList {
 	return ls.lists[id]
 }
 
-// lastOf returns the last entry of a queue's list, or nil.
-func (ls *pendingLists) lastOf(id mq.QueueID) *Transfer {
-	if pq := ls.lists[id]; pq != nil {
-		return pq.transfers[len(pq.transfers)-1]
-	}
-	return nil
-}
-
 // prepend inserts transfers at the front of a list, which pop may have emptied.
 func (ls *pendingLists) prepend(pq *pendingList, transfers []*Transfer) {
-	pq.transfers, ls.lists[pq.id] = slices.Concat(transfers, pq.transfers), pq
+	pq.transfers = slices.Concat(transfers, pq.transfers)
+	if !pq.isDiverted() {
+		ls.lists[pq.id] = pq
+	}
 }
 
-func (ls *pendingLists) schedule(id mq.QueueID) {
-	if pq := ls.lists[id]; pq != nil && !pq.scheduled {
+func (ls *pendingLists) schedule(pq *pendingList) {
+	if !pq.scheduled && pq.pause == nil {
 		pq.scheduled = true
 		ls.scheduledLists = append(ls.scheduledLists, pq)
 	}
-}
-
-// scheduleIfHeadRemoved schedules a queue's list if its first message is among the removed seqs first..last,
-// because a read of that message would never complete. It reports whether it scheduled the list.
-func (ls *pendingLists) scheduleIfHeadRemoved(id mq.QueueID, first, last mq.Seq) bool {
-	pq := ls.lists[id]
-	if pq == nil || pq.scheduled || pq.transfers[0].Seq < first || pq.transfers[0].Seq > last {
-		return false
-	}
-	ls.schedule(id)
-	return true
 }
 
 // next returns the next list to serve, or nil.
@@ -121,36 +168,48 @@ func (ls *pendingLists) next() *pendingList {
 func (ls *pendingLists) pop(pq *pendingList) {
 	pq.transfers[0] = nil
 	pq.transfers = pq.transfers[1:]
-	if len(pq.transfers) == 0 {
+	switch {
+	case len(pq.transfers) > 0:
+	case pq.isDiverted():
+		ls.emptied = append(ls.emptied, pq.id)
+	default:
 		delete(ls.lists, pq.id)
 	}
 }
 
 // Loaded is called when messages of a queue have been read from disk.
 func (c *Sender) Loaded(id mq.QueueID) {
-	if c.pending.lists[id] != nil {
-		c.pending.schedule(id)
+	c.pending.eachOf(id, func(pq *pendingList) {
+		c.pending.schedule(pq)
 		c.wake()
-	}
+	})
+}
+
+// scheduleIfHeadRemoved schedules the lists of a queue whose first message is among the removed seqs
+// first..last, because a read of that message would never complete.
+func (c *Sender) scheduleIfHeadRemoved(id mq.QueueID, first, last mq.Seq) {
+	c.pending.eachOf(id, func(pq *pendingList) {
+		if seq := pq.transfers[0].Seq; !pq.scheduled && first <= seq && seq <= last {
+			c.pending.schedule(pq)
+			c.wake()
+		}
+	})
 }
 
 // takeBatch marks the next pending transfers as in flight, and returns them as jobs for routing.
 func (c *Sender) takeBatch() (batch []job) {
-	blocked := false
-	for len(batch) < batchMax && c.hasCapacity() {
+	c.pending.dropEmptyDiverted()
+	for !c.suspended && len(batch) < batchMax && c.hasCapacity() {
 		pq := c.pending.next()
 		if pq == nil {
 			break
 		}
-		if pq.pause != nil {
-			c.blockPaused(pq)
-			blocked = true
-		} else {
+		if pq.pause == nil {
 			batch = c.takeFrom(pq, batch)
 		}
 	}
-	if blocked {
-		c.shard.Flush()
+	if len(batch) == 0 {
+		c.pending.dropEmptyDiverted()
 	}
 	return batch
 }
@@ -159,7 +218,7 @@ func (c *Sender) takeBatch() (batch []job) {
 func (c *Sender) takeFrom(pq *pendingList, batch []job) []job {
 	for n := 0; len(pq.transfers) > 0; n++ {
 		if n == turnMax || len(batch) == batchMax || !c.hasCapacity() {
-			c.pending.schedule(pq.id)
+			c.pending.schedule(pq)
 			return batch
 		}
 		x := pq.transfers[0]
@@ -176,7 +235,7 @@ func (c *Sender) takeFrom(pq *pendingList, batch []job) []job {
 		r, ok, wait := c.loadMessage(pq, x)
 		switch {
 		case pq.neededBytes > 0 && n > 0:
-			c.pending.schedule(pq.id) // the list has had part of its turn, so it waits behind the other lists
+			c.pending.schedule(pq) // the list has had part of its turn, so it waits behind the other lists
 		case pq.neededBytes > 0:
 			pq.scheduled, c.pending.starvedLists = true, append(c.pending.starvedLists, pq)
 		}
@@ -185,7 +244,7 @@ func (c *Sender) takeFrom(pq *pendingList, batch []job) []job {
 		}
 		c.pending.pop(pq)
 		if ok {
-			batch = append(batch, c.markInFlight(x, r))
+			batch = append(batch, c.markInFlight(pq, x, r))
 		} else if x.Why == address.Copied { // other transfers are removed together with their messages
 			c.endTransfer(x, Missing)
 		}

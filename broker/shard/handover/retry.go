@@ -30,15 +30,26 @@ type retryQueue struct {
 	unroutableIndex uint64
 }
 
-// parkForRetry parks a transfer with others that have the same remaining queues.
+// parkForRetry makes a transfer wait with others that have the same remaining queues.
 func (c *Sender) parkForRetry(x *Transfer) {
-	l := c.ensureRetryQueue(fmt.Sprint(x.Owed))
-	l.targets = x.Owed
-	for _, id := range l.targets {
+	l := c.retryQueueFor(x.Owed)
+	narrows := c.shouldNarrow(x, l)
+	c.setRetryQueue(x, l)
+	if narrows {
+		c.narrow(x)
+	} else {
+		c.park(x, l)
+	}
+}
+
+// retryQueueFor returns the retry queue of the transfers that wait for the given queues.
+func (c *Sender) retryQueueFor(targets []mq.QueueID) *retryQueue {
+	l := c.ensureRetryQueue(fmt.Sprint(targets))
+	l.targets = targets
+	for _, id := range targets {
 		c.retryQueueByTarget[id] = l
 	}
-	c.setRetryQueue(x, l)
-	c.park(x, l)
+	return l
 }
 
 // parkUnroutable parks a transfer until the metadata are newer than index.
@@ -82,7 +93,7 @@ func (c *Sender) park(x *Transfer, l *retryQueue) {
 }
 
 func (c *Sender) countParked(x *Transfer, sign int) {
-	if x.isDroppable() {
+	if x.countedRefused { // RefusedOfGroupMax limits these
 		return
 	}
 	c.nParked += sign
@@ -119,6 +130,7 @@ func (c *Sender) probe(l *retryQueue) {
 		}
 		return
 	case l.unroutableIndex == 0:
+		c.releaseOverdue(l)
 		// Also try a second transfer, in case the first is too large for a byte limit.
 		c.unpark(l, 1)
 		if len(l.transfers) > 0 && l.probeDelay == retryMax {
@@ -128,7 +140,7 @@ func (c *Sender) probe(l *retryQueue) {
 		}
 	case l.unroutableIndex != c.node.View().Index():
 		c.unpark(l, len(l.transfers))
-		c.releaseWholeBacklog(l)
+		c.releaseBundles(l, func(*Transfer) bool { return true })
 	}
 	c.scheduleProbe(l)
 }

@@ -25,7 +25,7 @@ import (
 // 3. It is sent through this node's outboxes and waits for their confirms.
 // 4. The Shard removes the message, or the transfer is parked and retried for the remaining queues.
 //
-// In step 2 it may instead go to a backlog (backlog.go), or back to its list, which is paused (pause.go).
+// In step 2 it may instead go to a backlog (backlog.go), or be diverted (divert.go).
 
 // Limits on a group's transfers in flight (steps 2 and 3). See also Sender.hasCapacity.
 const (
@@ -42,11 +42,12 @@ const (
 )
 
 type limits struct {
-	dedupWindow  int // route.DeadLettersRemembered, or less
-	inFlight     int // number of transfers
-	refused      int // RefusedMax, or less
-	transfers    int // transfersMax, or less
-	stalledBytes int // stalledBytesMax, or less
+	dedupWindow  int           // route.DeadLettersRemembered, or less
+	inFlight     int           // number of transfers
+	refused      int           // RefusedMax, or less
+	refusedWait  time.Duration // RefusedWait, or less
+	transfers    int           // transfersMax, or less
+	stalledBytes int           // stalledBytesMax, or less
 }
 
 func newLimits(l tuning.Limits) limits {
@@ -55,6 +56,7 @@ func newLimits(l tuning.Limits) limits {
 		dedupWindow:  dedupWindow,
 		inFlight:     tuning.Lower(l.HandoversInFlight, dedupWindow/4),
 		refused:      tuning.Lower(l.RefusedMax, RefusedMax),
+		refusedWait:  time.Duration(tuning.Lower(l.RefusedWaitMs, int(RefusedWait.Milliseconds()))) * time.Millisecond,
 		transfers:    tuning.Lower(l.WithdrawnMax, transfersMax),
 		stalledBytes: tuning.Lower(l.OutboxBytes, stalledBytesMax),
 	}
@@ -72,11 +74,13 @@ type Node interface {
 }
 
 // Shard is the Sender's interface to its leader. Its lock guards the Sender: it is held during all Sender
-// methods except Confirm and Owed, and during the methods below.
+// methods except ConfirmParcel, and during the methods below.
 type Shard interface {
 	sync.Locker
 	// Propose appends operations to the group's log.
 	Propose(ops []byte)
+	// AfterApplied calls f once all earlier proposals are applied, and will not be repeated.
+	AfterApplied(f func())
 	// Lease reports whether it is certain that no other node leads.
 	Lease() bool
 	// Ended is called with the outcome of a transfer. The Shard removes the message or abandons the handover.
@@ -116,16 +120,19 @@ type Sender struct {
 	kick    chan struct{}      // cap 1: there is work
 	stop    context.CancelFunc // nil until the goroutine is needed
 
+	startTime          time.Time
 	stopped            bool
+	suspended          bool   // see SetSuspended
 	nAdded             uint64 // number of transfers added so far
 	sources            map[mq.QueueID]*source
 	pending            pendingLists
 	tickets            *ticketIndex
 	nTransfers         int // number of transfers in sources, excluding bundles
 	pausedLists        []*pendingList
+	pauseTimerRunning  bool // see watchPaused
 	retryQueues        map[string]*retryQueue
 	retryQueueByTarget map[mq.QueueID]*retryQueue // by a destination that its transfers wait for
-	nParked            int                        // transfers in retry queues that must not be dropped, excluding bundles
+	nParked            int                        // transfers in retry queues, excluding bundles and those in nCountedRefused
 	nParkedPartial     int                        // those of nParked that have reached some of their destinations
 	readyToSend        []*Transfer                // routed, and not sent yet
 	nEnded             int                        // transfers whose outcome is not committed
@@ -139,7 +146,7 @@ type Sender struct {
 	reservation   reservation
 
 	mu      sync.Mutex
-	results []result // guarded by mu; at most one per transfer in flight
+	results []route.ParcelResult // guarded by mu; at most one per transfer in flight
 }
 
 // New returns an idle Sender.
@@ -149,7 +156,8 @@ func New(o Options) *Sender {
 	}
 	return &Sender{
 		group: o.Group, term: o.Term, state: o.State, bodies: o.Bodies, node: o.Node, shard: o.Shard, slog: o.Log, limits: newLimits(o.Limits),
-		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, pending: pendingLists{lists: map[mq.QueueID]*pendingList{}},
+		kick: make(chan struct{}, 1), sources: map[mq.QueueID]*source{}, startTime: time.Now(),
+		pending: pendingLists{lists: map[mq.QueueID]*pendingList{}, diverted: map[mq.QueueID][]*pendingList{}},
 		tickets: newTicketIndex(), retryQueues: map[string]*retryQueue{}, inFlight: map[uint64]*Transfer{},
 		stalls: stalls{transfers: map[uint64]stalledTransfer{}}, retryQueueByTarget: map[mq.QueueID]*retryQueue{},
 		transit: o.Transit, reservation: reservation{account: o.Transit.Account},
@@ -171,7 +179,16 @@ func (c *Sender) Stop() {
 
 // Backlog returns the number of queues with pending transfers, and of ended transfers whose outcome is not
 // committed.
-func (c *Sender) Backlog() (queues, ended int) { return len(c.pending.lists), c.nEnded }
+func (c *Sender) Backlog() (queues, ended int) { return c.pending.queueCount(), c.nEnded }
+
+// SetSuspended suspends or resumes the Sender. While it is suspended, it routes no transfer and ends no
+// handover. The transfers that are routed already are still sent.
+func (c *Sender) SetSuspended(suspended bool) {
+	c.suspended = suspended
+	if !suspended && c.stop != nil {
+		c.signal()
+	}
+}
 
 // wake starts or signals the Sender's goroutine. The caller holds the Shard's lock.
 func (c *Sender) wake() {
@@ -270,14 +287,14 @@ func (c *Sender) isCongested() bool {
 }
 
 // markInFlight attaches a transfer's message and puts it in flight. The caller has reserved the memory.
-func (c *Sender) markInFlight(x *Transfer, r segment.Record) job {
+func (c *Sender) markInFlight(pq *pendingList, x *Transfer, r segment.Record) job {
 	c.lastTag++
 	x.tag, x.sentAt, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
 	c.inFlight[x.tag] = x
 	x.uncountReleased()
 	x.reservedBytes = transitBytes(len(x.Content))
 	c.charge(x, x.reservedBytes)
-	return job{transfer: x, Handover: x.Handover, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
+	return job{transfer: x, list: pq, Handover: x.Handover, noReroute: x.partlyDelivered || len(x.unconfirmedQueues) > 0 && x.isDroppable()}
 }
 
 func (c *Sender) clearInFlight(x *Transfer) {
@@ -290,6 +307,7 @@ func (c *Sender) clearInFlight(x *Transfer) {
 // job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
 type job struct {
 	transfer *Transfer
+	list     *pendingList // from which the transfer was taken
 	route.Handover
 	// noReroute prevents rerouting when the destinations are deleted, because one of them has or may have
 	// received the message. Whether a deleted queue received it is unknown, so a transfer that must not be
@@ -309,7 +327,7 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 		batchCopyBytes := 0
 		for i := range batch {
 			j, x := &batch[i], batch[i].transfer
-			if x.removed || len(j.parcel.Targets) > 0 && c.postpone(j, &postponed, batchCopyBytes >= inFlightBytesMax) {
+			if x.removed || (c.suspended || len(j.parcel.Targets) > 0) && c.postpone(j, &postponed, c.suspended || batchCopyBytes >= inFlightBytesMax) {
 				continue
 			}
 			if j.Owed == nil {
@@ -322,8 +340,8 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 			copyBytes := copiedBytes(&j.parcel)
 			c.charge(x, x.bytes+copyBytes)
 			batchCopyBytes, x.Content, x.SeenByTails = batchCopyBytes+copyBytes, nil, false
-			x.Address, x.parcel = j.Address, j.parcel
-			if x.Owed == nil && x.Recorded {
+			x.Address, x.parcel, x.routedIndex = j.Address, j.parcel, current.View().Index()
+			if x.Recorded && (x.Owed == nil || x.Ticket == 0) {
 				routes.add(x)
 				continue
 			}
@@ -334,27 +352,29 @@ func (c *Sender) routeBatch(current meta.Current, batch []job) {
 			c.readyToSend = append(c.readyToSend, x)
 		}
 		for _, r := range postponed {
-			c.putBack(r.transfers, r.pause)
+			c.putBack(r.list, r.transfers, r.pause)
 		}
 		routes.propose(c)
 		c.shard.Flush()
 	})
 }
 
-// postponedLists are the transfers of a batch that go back to their pending lists, by source queue.
+// postponedLists are the transfers of a batch that go back to their pending lists.
 type postponedLists []postponedList
 
 type postponedList struct {
+	list      *pendingList
 	transfers []*Transfer
 	pause     *pause
 }
 
-// postpone adds a routed job to a backlog or to postponed, and reports whether it did either. The job is
-// always postponed if the batch is full, or if it must stay behind an earlier transfer of its queue.
+// postpone adds a routed job to a backlog, to a list of diverted transfers or to postponed, and reports
+// whether it did. The job is always postponed if the batch is full, or if it must stay behind an earlier
+// transfer of its list.
 func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) bool {
 	x := j.transfer
-	x.SeenByTails = x.SeenByTails || j.Owed == nil
-	if i := slices.IndexFunc(*postponed, func(r postponedList) bool { return r.transfers[0].Source == x.Source }); i >= 0 {
+	x.SeenByTails = x.SeenByTails || j.Owed == nil && len(j.parcel.Targets) > 0
+	if i := slices.IndexFunc(*postponed, func(r postponedList) bool { return r.list == j.list }); i >= 0 {
 		(*postponed)[i].transfers = append((*postponed)[i].transfers, x)
 		return true
 	}
@@ -364,11 +384,17 @@ func (c *Sender) postpone(j *job, postponed *postponedLists, batchFull bool) boo
 		c.addToBacklog(x, l)
 		return true
 	}
-	if p := c.pauseFor(j); p != nil || batchFull {
-		*postponed = append(*postponed, postponedList{[]*Transfer{x}, p})
+	var p *pause
+	if j.list.isDiverted() {
+		p, _ = c.pauseFor(j)
+	} else if c.tryDivert(j) {
 		return true
 	}
-	return false
+	if p == nil && !batchFull {
+		return false
+	}
+	*postponed = append(*postponed, postponedList{j.list, []*Transfer{x}, p})
+	return true
 }
 
 func (c *Sender) routeJob(current meta.Current, j *job) {
@@ -448,11 +474,9 @@ func (c *Sender) sendReady() {
 		now := time.Now()
 		for _, x := range c.readyToSend {
 			if !x.removed {
-				x.refusable = x.refusable || x.parcel.Refusable()
-				c.markIfMaybeDeadLettered(x)
 				x.parcel.Tag, x.parcel.Receipt, x.sentAt = x.tag, c.receipt(x), now
 				parcels, x.parcel = append(parcels, x.parcel), route.Parcel{Targets: x.parcel.Targets}
-				if unresponsive, _ := c.transit.stallStatus(x.parcel.Targets); unresponsive {
+				if c.transit.stallStatus(x.parcel.Targets).group != noGroup {
 					c.stall(x, false)
 				}
 			}
@@ -470,13 +494,14 @@ func (c *Sender) sendReady() {
 
 // receipt returns the identity by which destinations deduplicate a transfer, or nil if none is needed.
 //
-// An in-memory group never has a second leader, so it resends a transfer only to a queue that refused it.
-// That queue may have dead-lettered the message (reject-publish-dlx) and must not accept it again, even if
-// its limit has been removed. Other transfers from an in-memory group get no receipt, so that their
-// destinations need not track every incarnation of every node. Older builds do not read receipts.
+// An in-memory group never has a second leader, so it resends a transfer only to a queue that does not have
+// it. Its transfers get no receipt, so that their destinations need not track every incarnation of every node.
+// Below feature level 15, a queue that refuses a message may have buried it, so they do get one, provided that
+// all builds can read it.
 func (c *Sender) receipt(x *Transfer) *queue.Receipt {
 	_, local := c.group.Local()
-	if !x.Recorded || local && (!x.refusable || c.node.View().Level() < meta.LevelHandovers) {
+	level := c.node.View().Level()
+	if !x.Recorded || local && (level < meta.LevelHandovers || level >= meta.LevelClosing && !x.maybeReceived) {
 		return nil
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}

@@ -4,15 +4,16 @@ import "time"
 
 // Transfers to a group without a leader wait in this node's outbox, which keeps their order. To keep them
 // from blocking all other transfers, they are marked as stalled: they stop counting against the in-flight
-// limit and the memory account, and count against a separate node-wide limit. When that limit is reached,
-// their pending lists are paused. Transfers without a ticket still count as in flight; see
-// Sender.hasCapacity.
+// limit and the memory account, and count against a separate node-wide limit. Later transfers for the group
+// are diverted (divert.go). Transfers that are not recorded still count as in flight; see Sender.hasCapacity.
 
 const (
-	// stallAfter is how long a transfer may be unconfirmed before it is stalled. It exceeds the duration of a
-	// failover.
-	stallAfter         = 3 * time.Second
-	stallCheckInterval = time.Second
+	// stallAfter is how long a transfer may be unconfirmed before it is stalled.
+	stallAfter         = 500 * time.Millisecond
+	stallCheckInterval = 100 * time.Millisecond
+	// moveBlockedAfter is how long a move may be stalled before it is reported as blocked. It exceeds the
+	// duration of a failover.
+	moveBlockedAfter = 3 * time.Second
 	// stalledBytesMax limits the stalled transfers of a node, unless its account is smaller.
 	stalledBytesMax = 64 << 20
 )
@@ -47,8 +48,18 @@ func (c *Sender) stall(x *Transfer, overdue bool) {
 	c.stalls.transfers[x.tag] = stalledTransfer{x, x.bytes, overdue}
 	c.transit.countStalled(c.stalls.transfers[x.tag], 1)
 	c.charge(x, 0)
-	c.markBlocked(x)
 	c.wake()
+	if x.To == nil {
+		c.markBlocked(x)
+		return
+	}
+	tag := x.tag
+	c.after(moveBlockedAfter, func() {
+		if x.tag == tag {
+			c.markBlocked(x)
+			c.shard.Flush()
+		}
+	})
 }
 
 func (c *Sender) unstall(tag uint64) {
@@ -73,13 +84,17 @@ func (c *Sender) watchStalls() {
 			}
 		}
 		if overdue && !c.hasCapacity() { // read-ahead messages would keep the account full
-			for id, pq := range c.pending.lists {
-				c.dropReads(pq)
-				c.pending.schedule(id)
+			for id := range c.sources {
+				c.pending.eachOf(id, func(pq *pendingList) {
+					c.dropReads(pq)
+					c.pending.schedule(pq)
+				})
 			}
 		}
 		c.stalls.timerRunning = false
 		c.watchStalls()
-		c.shard.Flush()
+		if overdue {
+			c.shard.Flush()
+		}
 	})
 }

@@ -12,11 +12,11 @@ func TestGroupUnresponsiveOnlyWhileOverdue(t *testing.T) {
 	overdue, follower := stalledTransfer{transfer: x, overdue: true}, stalledTransfer{transfer: x}
 	transit.countStalled(overdue, 1)
 	transit.countStalled(follower, 1)
-	if unresponsive, _ := transit.stallStatus(x.parcel.Targets); !unresponsive {
+	if transit.stallStatus(x.parcel.Targets).group != 2 {
 		t.Error("unresponsive = false with an overdue transfer, want true")
 	}
 	transit.countStalled(overdue, -1)
-	if unresponsive, _ := transit.stallStatus(x.parcel.Targets); unresponsive {
+	if transit.stallStatus(x.parcel.Targets).group != noGroup {
 		t.Error("unresponsive = true without an overdue transfer, want false")
 	}
 }

@@ -31,25 +31,26 @@ type Transfer struct {
 	refusals        int  // number of times that a full queue refused it
 	blocked         bool // it has been parked
 	countedRefused  bool // it counts towards RefusedMax
-	ended           bool // its Outcome was reported to the Shard
+	ended           bool // its Outcome was reported to the Shard, or it is being narrowed
 	removed         bool // the handover is over; all lists skip the transfer
 
-	// refusable is set if any attempt went to a queue that could refuse it.
-	refusable bool
+	// deadline is when a full destination may drop it, counted from Sender.startTime; 0 until it waits for one.
+	deadline time.Duration
 
 	// unconfirmedQueues are the queues that may have the message and have not responded: those of an earlier
 	// leader's route until they refuse it, and those whose node has ended. The slice is shared and immutable.
 	unconfirmedQueues []mq.QueueID
 
-	seqs []mq.Seq // the bundled seqs, if this is a bundle; Seq is the last one
+	seqs *SeqList // the bundled seqs, if this is a bundle; Seq is the last one
 
 	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
 
-	retryQueue *retryQueue  // the retry queue that last released the transfer
-	tag        uint64       // identifies the transfer while it is in flight
-	sentAt     time.Time    // when it was last passed to the outboxes; zero while it waits for its route
-	parcel     route.Parcel // set while in flight; after it is sent, only Targets is kept
+	retryQueue  *retryQueue  // the retry queue that last released the transfer
+	tag         uint64       // identifies the transfer while it is in flight
+	routedIndex uint64       // the metadata index by which it was last routed
+	sentAt      time.Time    // when it was last passed to the outboxes; zero while it waits for its route
+	parcel      route.Parcel // set while in flight; after it is sent, only Targets is kept
 }
 
 // Blocked reports whether Shard.Blocked was called for the transfer.
@@ -101,46 +102,70 @@ func (c *Sender) Resend(id mq.QueueID, to *address.Address, seq mq.Seq) {
 // Inherit continues the handovers of earlier leaders, in order. It must be called before Send, because the
 // ticket index must contain every ticket.
 func (c *Sender) Inherit(state *queue.State) error {
-	type entry struct { // smaller than a queue.Handover
-		queue mq.QueueID
-		seq   mq.Seq
-		rank  uint64 // the ticket; handovers without a ticket sort last, by Turn
+	type entry struct { // neighbours with the same rank share an entry
+		queue       mq.QueueID
+		first, last mq.Seq
+		rank        uint64 // the ticket; handovers without a ticket sort last, by Turn
 	}
 	var all []entry
 	for _, id := range state.Queues() {
 		for h := range state.Queue(id).Handovers() {
-			if h.Address != nil {
-				all = append(all, entry{id, h.Seq, cmp.Or(uint64(h.Ticket), 1<<63|h.Turn)})
+			switch n, rank := len(all), cmp.Or(uint64(h.Ticket), 1<<63|h.Turn); {
+			case h.Address == nil:
+			case n > 0 && all[n-1].queue == id && all[n-1].rank == rank:
+				all[n-1].last = h.Seq
+			default:
+				all = append(all, entry{id, h.Seq, h.Seq, rank})
 			}
 		}
 	}
 	slices.SortFunc(all, func(a, b entry) int {
-		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.seq, b.seq))
+		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.first, b.first))
 	})
-	var last Transfer // adjacent handovers usually share an address
-	var encoded []byte
+	var previous inherited
 	for _, at := range all {
-		h, _ := state.Queue(at.queue).Handover(at.seq)
-		if !slices.Equal(h.Address, encoded) {
-			var err error
-			if last.Address, last.Owed, err = address.Parse(h.Address); err != nil {
-				return err
+		q := state.Queue(at.queue)
+		for seq, ok := q.Next(at.first); ok && seq <= at.last; seq, ok = q.Next(seq + 1) {
+			if h, _ := q.Handover(seq); h.Address != nil {
+				if err := c.inherit(h, &previous); err != nil {
+					return err
+				}
 			}
-			encoded = h.Address
 		}
-		c.tickets.add(h.Ticket, last.Owed)
-		c.add(&Transfer{
-			Handover: route.Handover{Address: last.Address, Source: h.Queue, Seq: h.Seq, Owed: last.Owed},
-			Recorded: true, Ticket: h.Ticket, beginCommitted: true, maybeReceived: h.Ticket != 0, unconfirmedQueues: last.Owed,
-		})
 	}
+	return nil
+}
+
+// inherited is a decoded address. Adjacent handovers usually share one.
+type inherited struct {
+	encoded []byte
+	address *address.Address
+	queues  []mq.QueueID
+}
+
+func (c *Sender) inherit(h queue.Handover, to *inherited) (err error) {
+	if !slices.Equal(h.Address, to.encoded) {
+		if to.address, to.queues, err = address.Parse(h.Address); err != nil {
+			return err
+		}
+		to.encoded = h.Address
+	}
+	x := &Transfer{
+		Handover: route.Handover{Address: to.address, Source: h.Queue, Seq: h.Seq, Owed: to.queues},
+		Recorded: true, Ticket: h.Ticket, beginCommitted: true, partlyDelivered: to.address.Narrowed,
+	}
+	if h.Ticket != 0 {
+		x.maybeReceived, x.unconfirmedQueues = true, to.queues
+		c.tickets.add(h.Ticket, to.queues)
+	}
+	c.add(x)
 	return nil
 }
 
 func (c *Sender) add(x *Transfer) {
 	c.nAdded++
 	x.Group, x.order = c.group, c.nAdded
-	last := c.pending.lastOf(x.Source)
+	last := c.pending.lists[x.Source].last()
 	switch {
 	case last.accepts(x):
 		c.addToBundle(last, x)
@@ -204,7 +229,7 @@ func (s *source) count(x *Transfer, sign int) {
 		s.nUncommitted += sign
 	}
 	if x.blocked {
-		s.nBlocked += sign * max(1, len(x.seqs))
+		s.nBlocked += sign
 	}
 	if x.countedRefused {
 		s.nCountedRefused += sign
@@ -240,7 +265,7 @@ func (c *Sender) MessagesInHandover(id mq.QueueID) iter.Seq2[mq.Seq, address.Rea
 			}
 		}
 		for b := range c.sourceOf(id).bundles {
-			for _, seq := range b.seqs {
+			for seq := range b.seqs.All() {
 				if c.isLive(id, seq) && !yield(seq, b.Why) {
 					return
 				}
@@ -279,6 +304,8 @@ func (c *Sender) ApplyStaged(h *queue.Staged) {
 		c.updateTransfer(x, func() { x.beginCommitted = true })
 	case h.Stage == queue.Route:
 		c.routeCommitted(x, h.Ticket)
+	case h.Stage == queue.Narrow:
+		c.applyNarrowed(x)
 	case h.Stage == queue.Abandon:
 		c.removeTransfer(x)
 	}
@@ -287,12 +314,10 @@ func (c *Sender) ApplyStaged(h *queue.Staged) {
 // ApplySettled drops the handovers of first..last, after a committed entry has removed these messages or cancelled
 // their handovers.
 func (c *Sender) ApplySettled(id mq.QueueID, first, last mq.Seq) {
-	if len(c.sources)+len(c.pending.lists) == 0 {
+	if len(c.sources)+c.pending.queueCount() == 0 {
 		return
 	}
-	if c.pending.scheduleIfHeadRemoved(id, first, last) {
-		c.wake()
-	}
+	c.scheduleIfHeadRemoved(id, first, last)
 	if s := c.sources[id]; s != nil {
 		eachInRange(s.uncommittedBundled, first, last, s.markBeginCommitted)
 		eachInRange(s.transfers, first, last, func(seq mq.Seq) { c.removeTransfer(s.transfers[seq]) })
@@ -331,7 +356,7 @@ func (c *Sender) removeTransfer(x *Transfer) {
 	x.uncountReleased()
 	c.unregister(x)
 	c.dropIfDrained(x.Source)
-	if len(c.pending.lists) > 0 {
+	if c.pending.queueCount() > 0 {
 		c.wake()
 	}
 }

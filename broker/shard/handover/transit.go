@@ -2,7 +2,6 @@ package handover
 
 import (
 	"context"
-	"slices"
 	"sync"
 
 	"warren/broker/route"
@@ -47,12 +46,26 @@ func (t *Transit) countStalled(x stalledTransfer, sign int) {
 	}
 }
 
-// stallStatus reports whether any target's group has overdue transfers, and returns the size of all stalled
-// transfers.
-func (t *Transit) stallStatus(targets []route.Target) (unresponsive bool, stalledBytes int) {
+// stallStatus describes the unresponsive groups among a message's targets. A group is unresponsive while it
+// has overdue transfers.
+type stallStatus struct {
+	group      mq.GroupID // one of them, or noGroup
+	allTargets bool       // no target's group is responsive
+	bytes      int        // the size of all stalled transfers of the node
+}
+
+func (t *Transit) stallStatus(targets []route.Target) stallStatus {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return len(t.overdueByGroup) > 0 && slices.ContainsFunc(targets, func(to route.Target) bool { return t.overdueByGroup[to.Group] > 0 }), t.stalledBytes
+	s := stallStatus{group: noGroup, allTargets: true, bytes: t.stalledBytes}
+	for _, to := range targets {
+		if t.overdueByGroup[to.Group] > 0 {
+			s.group = to.Group
+		} else {
+			s.allTargets = false
+		}
+	}
+	return s
 }
 
 func transitBytes(contentBytes int) int { return contentBytes + transferOverhead }

@@ -85,12 +85,12 @@ type Part struct {
 	Ops      []byte
 	Frame    []byte // the buffer that contains Ops; returned to the pool once Ops is copied into an entry; may be nil
 	Refusals []queue.Refusal
-	After    []byte // operations of the leader that follow a node's batch in its entry, and are not repeated
-	Keyless  bool   // the cluster's feature level allows queue.AppendRefusalBatchNoKeys
-	Own      bool   // the operations are the leader's
-	Idle     bool   // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
-	Applied  func() // for an Own part: called when it and all earlier parts are applied
-	Last     bool   // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
+	After    []byte            // operations of the leader that follow a node's batch in its entry, and are not repeated
+	Format   queue.BatchFormat // of a node's batch
+	Own      bool              // the operations are the leader's
+	Idle     bool              // no client waits for the commit: the part has only settlements, or a high-water mark that is not needed yet
+	Applied  func()            // for an Own part: called when it and all earlier parts are applied
+	Last     bool              // the part ends its entry: it is slow to apply, or it deletes a queue, and a deletion is unordered with the enqueues of the same entry
 }
 
 // New returns a Proposer, which proposes nothing until Run is called.
@@ -111,6 +111,9 @@ func (p *Proposer) Backlog() (parts, urgent, bytes int) {
 
 // Propose queues operations of the leader.
 func (p *Proposer) Propose(ops []byte) { p.Add(Part{Ops: ops, Own: true}) }
+
+// AfterApplied calls f once all parts that are queued or in flight are applied.
+func (p *Proposer) AfterApplied(f func()) { p.Add(Part{Own: true, Applied: f}) }
 
 // Add queues a part.
 func (p *Proposer) Add(x Part) {
@@ -218,16 +221,11 @@ func (p *Proposer) nextEntry() (entry []byte, own []Part) {
 		if !x.Own {
 			delete(p.batches, x.Origin)
 		}
-		switch {
-		case x.Own:
+		if x.Own {
 			entry = append(entry, x.Ops...)
 			own = append(own, *x)
-		case len(x.Refusals) > 0 && x.Keyless:
-			entry = queue.AppendRefusalBatchNoKeys(entry, x.Origin, x.Refusals, x.Ops)
-		case len(x.Refusals) > 0:
-			entry = queue.AppendRefusalBatch(entry, x.Origin, x.Refusals, x.Ops)
-		default:
-			entry = queue.AppendBatch(entry, x.Origin, x.Ops)
+		} else {
+			entry = queue.AppendRefusalBatch(entry, x.Format, x.Origin, x.Refusals, x.Ops)
 		}
 		entry = append(entry, x.After...)
 		p.o.Buffers.Put(x.Frame) // if the proposal fails, the node resends the batch

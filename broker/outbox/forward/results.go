@@ -1,0 +1,70 @@
+package forward
+
+import (
+	"sync"
+
+	"warren/broker/route"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// parcelResults collects the results of a parcel's queues, and reports them together.
+type parcelResults struct {
+	confirmer route.ParcelConfirmer
+
+	mu            sync.Mutex
+	pendingQueues int
+	result        route.ParcelResult
+}
+
+func newParcelResults(p *route.Parcel, confirmer route.ParcelConfirmer) *parcelResults {
+	r := &parcelResults{confirmer: confirmer, result: route.ParcelResult{Tag: p.Tag}}
+	for i := range p.Targets {
+		r.pendingQueues += len(p.Targets[i].Queues)
+	}
+	return r
+}
+
+// record calls update for the results of queueCount queues.
+func (r *parcelResults) record(queueCount int, update func(*route.ParcelResult)) {
+	r.mu.Lock()
+	update(&r.result)
+	r.pendingQueues -= queueCount
+	complete := r.pendingQueues == 0
+	r.mu.Unlock()
+	if complete {
+		r.confirmer.ConfirmParcel(r.result)
+	}
+}
+
+// targetConfirmer is the outbox.QueueConfirmer for some queues of a parcel.
+type targetConfirmer struct {
+	results *parcelResults
+	queues  []mq.QueueID
+}
+
+func (t *targetConfirmer) Confirm(_ uint64, o mq.Outcome) {
+	t.results.record(len(t.queues), func(r *route.ParcelResult) {
+		if o != mq.Confirmed {
+			r.Owed, r.Unknown = append(r.Owed, t.queues...), true
+		}
+	})
+}
+
+func (t *targetConfirmer) Refuse(_ uint64, refusals []queue.Span, _ mq.Content) {
+	t.results.record(len(t.queues), func(r *route.ParcelResult) {
+		for _, x := range refusals {
+			queues := t.queues
+			if x.Queue != queue.AllQueues {
+				queues = []mq.QueueID{x.Queue}
+			}
+			switch x.Result {
+			case queue.Buried:
+				continue // the queue has taken the message over
+			case queue.Full, queue.Unspecified:
+				r.Full, r.MaybeBuried = append(r.Full, queues...), r.MaybeBuried || x.Result == queue.Unspecified
+			}
+			r.Owed = append(r.Owed, queues...)
+		}
+	})
+}

@@ -1,0 +1,217 @@
+package shard
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"warren/broker/peer"
+	"warren/broker/route/address"
+	"warren/broker/shard/proposer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/mq"
+)
+
+// The commit of a queue.CloseOp is the deletion of its queue. It is safe because the leader has checked the
+// condition, accepts nothing that could falsify it until the operation is applied, and the operation is void
+// in any other term. The rest needs no further check, so any leader that finds a closed queue continues: it
+// deletes the queue from the metadata, and hands over its final dead letters (finalletters.go).
+
+// closedRetryDelay is the delay between attempts to delete a closed queue from the metadata. It is also how
+// long the leader leaves that to a requester.
+const closedRetryDelay = time.Second
+
+// closings closes queues, and completes the deletion of closed ones.
+type closings struct {
+	featureBase
+	// metadataWaiters has a key for each closed queue that this leader is deleting from the metadata.
+	metadataWaiters map[mq.QueueID][]deletionCallback
+	finalLetters    map[mq.QueueID]*finalLetters // kept until the queue leaves the replicated state
+}
+
+func (cs *closings) stop() {
+	cs.l.eachQueue(cs.forget)
+	for id := range cs.metadataWaiters {
+		cs.notifyWaiters(id, false, nil)
+	}
+}
+
+// forget fails a proposed closing. Its requester retries, and then learns the outcome.
+func (cs *closings) forget(q *leaderQueue) { q.failClosing(nil) }
+
+func (q *leaderQueue) failClosing(err error) {
+	if d := q.deletion.closing; d != nil {
+		q.deletion.closing = nil
+		go d.done(false, err)
+	}
+}
+
+// closeIfValid proposes to close a queue if current metadata confirm the deletion.
+func (cs *closings) closeIfValid(q *leaderQueue, d *deletion) {
+	go func() { // bounded by the timeout
+		ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
+		defer cancel()
+		current, err := cs.host.Leased(ctx)
+		var rec *meta.Queue
+		if err == nil {
+			cs.l.ifLeading(func() {
+				if rec = cs.l.deletions.confirmDeletion(current, q, d); rec != nil {
+					cs.propose(q, rec, d)
+				}
+			})
+		}
+		if rec == nil {
+			d.done(false, err)
+		}
+	}()
+}
+
+func (cs *closings) propose(q *leaderQueue, rec *meta.Queue, d *deletion) {
+	if latest := cs.residentQueue(cs.host.View(), q.id); latest != nil { // the queue may already have newer rules, which must not be reverted
+		rec = latest
+	}
+	op := cs.describeEnd(q, rec)
+	op.IfUnchanged, op.Last = d.ifEmpty, cs.lastSeq(q.id)
+	q.deletion.closing = d
+	cs.l.proposer.Add(proposer.Part{Ops: queue.AppendClose(nil, op), Own: true, Applied: func() {
+		switch {
+		case q.deletion.closing != d: // the queue is closed
+		case d.ifEmpty && cs.lastSeq(q.id) != op.Last:
+			q.failClosing(rec.NotEmptyError())
+		default:
+			q.failClosing(nil)
+		}
+	}})
+}
+
+func (c *core) lastSeq(id mq.QueueID) mq.Seq {
+	if st := c.state.Queue(id); st != nil {
+		return st.Last()
+	}
+	return 0
+}
+
+// describeEnd returns the unconditional operation that closes a queue with the final record rec. It first
+// decides on the messages that are over the length limit or withdrawn, which only this leader knows of. q is
+// nil if the leader has no state for the queue.
+func (cs *closings) describeEnd(q *leaderQueue, rec *meta.Queue) *queue.CloseOp {
+	op, st := &queue.CloseOp{Queue: rec.ID}, cs.state.Queue(rec.ID)
+	if st == nil {
+		return op
+	}
+	// Otherwise a message that seems to be ready may be held by a consumer, or be in another group.
+	knowsReady := cs.l.opened && !cs.l.relocations.isInTransit(rec.ID) && !st.IsArriving()
+	if q != nil {
+		cs.l.policies.applyRecord(q, rec)
+		if knowsReady && q.rules.DeadLetter && !cs.l.isPurging(q) {
+			q.length.arrivals = math.MaxInt
+			cs.l.expiries.removeHeads(q, st, cs.nowMs())
+			q.length.arrivals = 0
+		}
+		cs.l.exits.decideBy(rec, q, math.MaxUint64)
+		cs.l.exits.commit(q)
+	}
+	to := address.DeadLetter(rec, address.TimedOut)
+	if to == nil || rec.Role != meta.ClientQueue || st.IsFrozen() || st.IsArriving() {
+		return op
+	}
+	op.Address = to.Append(nil, nil)
+	if knowsReady && (q == nil || q.expiry.mayExpire) {
+		op.AtMs = cs.nowMs()
+	}
+	if op.AtMs != 0 && q != nil {
+		op.Held = q.dispatcher.HeldSeqsFunc(func(seq mq.Seq) bool { return !q.dispatcher.IsWithdrawn(seq) })
+	}
+	return op
+}
+
+// closeInMemory handles a queue that has left the metadata without being closed: an exclusive queue, one whose
+// leader did not respond, or any queue below feature level 15. Only this leader knows its final dead letters.
+func (cs *closings) closeInMemory(rec *meta.Queue) {
+	op := cs.describeEnd(cs.l.queues[rec.ID], rec)
+	cs.logDeletedMessages(rec)
+	if len(op.Address) > 0 && cs.host.View().VHost(rec.VHost) != nil {
+		cs.startFinalLetters(rec.ID, &op.Closure, op.Held)
+	}
+}
+
+func (cs *closings) logDeletedMessages(rec *meta.Queue) {
+	n := cs.l.queueCounts(rec.ID).Ready
+	if q := cs.l.queues[rec.ID]; q != nil {
+		n -= min(n, uint64(q.dispatcher.Expired()))
+	}
+	cs.l.exits.logRemoval(rec, mq.QueueDeleted, n)
+}
+
+func (cs *closings) applyClosed(id mq.QueueID) {
+	q := cs.l.queues[id]
+	if q == nil || q.deletion.closing == nil { // it has left the metadata since the proposal
+		cs.continueClosing(id)
+		return
+	}
+	d := q.deletion.closing
+	q.deletion.closing = nil
+	cs.logDeletedMessages(q.rec)
+	cs.l.requests.retryGets(id, nil)
+	cs.l.forgetQueue(id)
+	if d.byRequester {
+		go d.done(true, nil)
+		cs.metadataWaiters[id] = nil
+		cs.l.after(closedRetryDelay, func() { cs.deleteFromMetadata(id) })
+	} else {
+		cs.metadataWaiters[id] = []deletionCallback{d.done}
+		cs.deleteFromMetadata(id)
+	}
+	cs.continueClosing(id)
+}
+
+// continueAll continues the deletion of every closed queue.
+func (cs *closings) continueAll() {
+	view := cs.host.View()
+	for _, id := range cs.state.ClosedQueues() {
+		// A queue with only a tombstone is in the metadata if the View is old, or after a disaster recovery.
+		if cs.state.Queue(id) != nil || view.QueueByID(id) != nil {
+			cs.continueClosing(id)
+		}
+	}
+}
+
+// continueClosing starts the remaining steps of a closed queue's deletion, unless they are in progress.
+func (cs *closings) continueClosing(id mq.QueueID) {
+	if st := cs.state.Queue(id); st != nil && st.Closure() != nil && len(st.Closure().Address) > 0 {
+		cs.startFinalLetters(id, st.Closure(), nil)
+	}
+	if _, started := cs.metadataWaiters[id]; !started {
+		cs.metadataWaiters[id] = nil
+		cs.deleteFromMetadata(id)
+	}
+}
+
+// deleteFromMetadata deletes a closed queue from the metadata, and retries until that succeeds.
+func (cs *closings) deleteFromMetadata(id mq.QueueID) {
+	if len(cs.metadataWaiters[id]) == 0 && cs.host.View().IsDeleted(id) {
+		delete(cs.metadataWaiters, id)
+		if cs.state.Queue(id) != nil {
+			cs.l.deletions.removeQueue(id)
+		}
+		return
+	}
+	cs.host.Delete(id, peer.ChangeWait, nil, func(deleted bool, err error) {
+		cs.l.ifLeading(func() {
+			cs.notifyWaiters(id, deleted, err)
+			if deleted {
+				delete(cs.metadataWaiters, id) // QueueDeleted removes its messages
+			} else {
+				cs.l.after(closedRetryDelay, func() { cs.deleteFromMetadata(id) })
+			}
+		})
+	})
+}
+
+func (cs *closings) notifyWaiters(id mq.QueueID, deleted bool, err error) {
+	for _, done := range cs.metadataWaiters[id] {
+		go done(deleted, err)
+	}
+	cs.metadataWaiters[id] = nil
+}

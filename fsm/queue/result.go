@@ -1,0 +1,240 @@
+package queue
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"warren/mq"
+)
+
+// RefusalsKept is the number of batches per node whose refusals are kept. A home node must not have more
+// unanswered batches with messages than this, so that the refusals of any resent batch are still known.
+const RefusalsKept = 32
+
+// EnqueueResult is what one queue did with one message. The values are stored in logs and snapshots.
+type EnqueueResult uint8
+
+const (
+	// Unspecified is the only refusal that a batch reports below feature level 15. At least one queue of the
+	// message had one of the results below, other than Stored.
+	Unspecified EnqueueResult = iota
+	Full                      // the queue has reached its length limit
+	Buried                    // the queue is full, and keeps the message only to dead-letter it
+	Closed                    // the queue is deleted, or its deletion is decided
+	Moved                     // the queue is in another group, or on its way between groups
+	Fenced                    // the queue has seen a successor of the message's sender
+	Incomplete                // parts of the message are missing
+	// Stored means that the queue has the message, or has discarded it as a duplicate. It is not recorded.
+	Stored
+)
+
+// Span reports that consecutive messages of a batch, both ends included, had the same result other than
+// Stored. The spans of a batch are sorted by First.
+type Span struct {
+	First, Last uint32
+	Queue       mq.QueueID // AllQueues if every queue of each message had the result
+	Result      EnqueueResult
+}
+
+// AllQueues as Span.Queue stands for every queue of a message.
+const AllQueues mq.QueueID = 0
+
+// AreTyped reports whether spans need AppendTypedSpans.
+func AreTyped(spans []Span) bool { return len(spans) > 0 && spans[0].Result != Unspecified }
+
+// spanBuilder collects the spans of a batch, one message at a time.
+type spanBuilder struct {
+	typed   bool
+	spans   []Span
+	pending []Span             // the refusals of the current message; First and Last are not set
+	latest  map[mq.QueueID]int // the index in spans of each queue's latest span
+}
+
+func (b *spanBuilder) addRefusal(id mq.QueueID, result EnqueueResult) {
+	b.pending = append(b.pending, Span{Queue: id, Result: result})
+}
+
+// finishMessage adds the pending refusals, of which there is at least one, to the spans.
+func (b *spanBuilder) finishMessage(message, queueCount uint32) {
+	first := b.pending[0].Result
+	if !b.typed {
+		b.pending = append(b.pending[:0], Span{})
+	} else if len(b.pending) >= int(queueCount) && !slices.ContainsFunc(b.pending, func(x Span) bool { return x.Result != first }) {
+		b.pending = append(b.pending[:0], Span{Result: first})
+	}
+	if b.latest == nil {
+		b.latest = map[mq.QueueID]int{}
+	}
+	for _, x := range b.pending {
+		if i, ok := b.latest[x.Queue]; ok && b.spans[i].Last+1 == message && b.spans[i].Result == x.Result {
+			b.spans[i].Last = message
+			continue
+		}
+		x.First, x.Last, b.latest[x.Queue] = message, message, len(b.spans)
+		b.spans = append(b.spans, x)
+	}
+	b.pending = b.pending[:0]
+}
+
+// refusedBatch records the refused messages of a batch.
+type refusedBatch struct {
+	seq   uint64
+	spans []Span // immutable, because results share it
+	sum   uint64
+}
+
+// recordRefusedSpans records the refusals of the node's newest batch. A resent batch gets the same result, so no
+// later leader confirms a refused message or refuses a confirmed one. RefusalsKept explains why dropping the
+// oldest record is safe.
+func (n *homeNode) recordRefusedSpans(seq uint64, spans []Span) {
+	if len(spans) == 0 {
+		return
+	}
+	if len(n.refusedBatches) == RefusalsKept {
+		n.refusedBatches = append(n.refusedBatches[:0], n.refusedBatches[1:]...)
+	}
+	r := refusedBatch{seq: seq, spans: spans}
+	r.sum = r.digest()
+	n.refusedBatches = append(n.refusedBatches, r)
+}
+
+// refusedSpansOf returns which messages of a batch were refused.
+func (n *homeNode) refusedSpansOf(seq uint64) []Span {
+	for i := len(n.refusedBatches) - 1; i >= 0; i-- {
+		if n.refusedBatches[i].seq == seq {
+			return n.refusedBatches[i].spans
+		}
+	}
+	return nil
+}
+
+// HasSeenBatch reports whether a batch was already applied, or belongs to an incarnation that has ended.
+func (s *State) HasSeenBatch(o Origin) bool {
+	for i := range s.nodes {
+		if n := &s.nodes[i]; n.number == o.Node {
+			return o.Incarnation < n.incarnation || o.Incarnation == n.incarnation && o.Seq <= n.lastBatch
+		}
+	}
+	return false
+}
+
+func (n *homeNode) hasTypedSpans() bool {
+	return slices.ContainsFunc(n.refusedBatches, func(b refusedBatch) bool { return AreTyped(b.spans) })
+}
+
+// appendRefusedBatches appends a node's refusals in a snapshot version:
+//
+//	uvarint batches, each: uvarint seq | AppendSpans or, from snapshotVersionClosing, AppendTypedSpans
+func appendRefusedBatches(dst []byte, batches []refusedBatch, version byte) []byte {
+	appendSpans := AppendSpans
+	if version >= snapshotVersionClosing {
+		appendSpans = AppendTypedSpans
+	}
+	dst = binary.AppendUvarint(dst, uint64(len(batches)))
+	for _, batch := range batches {
+		dst = appendSpans(binary.AppendUvarint(dst, batch.seq), batch.spans)
+	}
+	return dst
+}
+
+func (n *homeNode) restoreRefusedBatches(b []byte, version byte) ([]byte, error) {
+	parseSpans := ParseSpans
+	if version >= snapshotVersionClosing {
+		parseSpans = ParseTypedSpans
+	}
+	batches, b := uvarint(b)
+	if b == nil || batches > RefusalsKept {
+		return nil, errSnapshot
+	}
+	for range batches {
+		var r refusedBatch
+		r.seq, b = uvarint(b)
+		if k := len(n.refusedBatches); b == nil || r.seq > n.lastBatch || k > 0 && n.refusedBatches[k-1].seq >= r.seq {
+			return nil, errSnapshot
+		}
+		if r.spans, b = parseSpans(b); len(r.spans) == 0 {
+			return nil, errSnapshot
+		}
+		r.sum = r.digest()
+		n.refusedBatches = append(n.refusedBatches, r)
+	}
+	return b, nil
+}
+
+// AppendSpans appends spans whose result is Unspecified. They must be ascending and not adjacent.
+//
+//	uvarint spans, each: uvarint distance from the previous span | uvarint last-first
+func AppendSpans(dst []byte, spans []Span) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(spans)))
+	next := uint32(0)
+	for _, r := range spans {
+		dst = binary.AppendUvarint(dst, uint64(r.First-next))
+		dst = binary.AppendUvarint(dst, uint64(r.Last-r.First))
+		next = r.Last
+	}
+	return dst
+}
+
+// ParseSpans reads what AppendSpans wrote. rest is nil if b is malformed.
+func ParseSpans(b []byte) (spans []Span, rest []byte) {
+	n, b := uvarint(b)
+	if b == nil || n > uint64(len(b))/2 {
+		return nil, nil
+	}
+	next := uint64(0)
+	for i := range n {
+		var distance, length uint64
+		distance, b = uvarint(b)
+		length, b = uvarint(b)
+		if b == nil || i > 0 && distance < 2 || distance > 1<<32-1 || length > 1<<32-1 {
+			return nil, nil
+		}
+		first := next + distance
+		next = first + length
+		if next > 1<<32-1 {
+			return nil, nil
+		}
+		spans = append(spans, Span{First: uint32(first), Last: uint32(next)})
+	}
+	return spans, b
+}
+
+// AppendTypedSpans is like AppendSpans, but includes the queues and results. It needs feature level 15.
+//
+//	uvarint spans, each: uvarint distance from the previous First | uvarint last-first | uvarint queue | uvarint result
+func AppendTypedSpans(dst []byte, spans []Span) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(spans)))
+	previous := uint32(0)
+	for _, x := range spans {
+		for _, field := range [...]uint64{uint64(x.First - previous), uint64(x.Last - x.First), uint64(x.Queue), uint64(x.Result)} {
+			dst = binary.AppendUvarint(dst, field)
+		}
+		previous = x.First
+	}
+	return dst
+}
+
+// ParseTypedSpans reads what AppendTypedSpans wrote. rest is nil if b is malformed.
+func ParseTypedSpans(b []byte) (spans []Span, rest []byte) {
+	n, b := uvarint(b)
+	if b == nil || n > uint64(len(b))/4 {
+		return nil, nil
+	}
+	for first := uint64(0); n > 0; n-- {
+		var distance, length, id, result uint64
+		distance, b = uvarint(b)
+		length, b = uvarint(b)
+		id, b = uvarint(b)
+		result, b = uvarint(b)
+		first += distance
+		if b == nil || max(distance, length, first+length) > 1<<32-1 || result >= uint64(Stored) {
+			return nil, nil
+		}
+		x := Span{uint32(first), uint32(first + length), mq.QueueID(id), EnqueueResult(result)}
+		if len(spans) > 0 && AreTyped(spans) != (x.Result != Unspecified) {
+			return nil, nil
+		}
+		spans = append(spans, x)
+	}
+	return spans, b
+}
