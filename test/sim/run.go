@@ -14,7 +14,7 @@ import (
 )
 
 // The default limits, as documented in docs/develop/guarantees.md.
-const defaultWaitingDeadLetters, defaultUncountedDeadLetters = 512, 4096
+const defaultWaitingDeadLetters, defaultUncountedDeadLetters, defaultDeadLetterWaitMs = 512, 4096, 60_000
 
 // Run executes a schedule on simulated clusters. It must be called in a testing/synctest bubble.
 func Run(s *schedule.Schedule) search.Result {
@@ -25,6 +25,7 @@ func Run(s *schedule.Schedule) search.Result {
 			limits := s.Clusters[0].Limits
 			workloads[name] = queuedriver.New(w, nil, "vhost", queuemodel.Broker{
 				Latency:               300 * time.Millisecond,
+				DeadLetterWait:        time.Duration(cmp.Or(limits.RefusedWaitMs, defaultDeadLetterWaitMs)) * time.Millisecond,
 				WaitingDeadLettersMax: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
 				UncountedDeadLetters:  cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
 			})

@@ -137,20 +137,24 @@ func (mc *messageChecker) mayBeRefused(s *stay) bool {
 	if mc.isProven(s) {
 		return false
 	}
-	// A message that never fits into the queue waits forever, and a dead letter is dropped when too many dead
-	// letters are waiting.
-	full := s.parent != nil && slices.ContainsFunc(mc.settingsOf(s, s.arrival), func(x setting) bool {
+	if s.parent == nil {
+		return mc.mayBeDeduplicated(s)
+	}
+	// A message that never fits into the queue waits forever, and a dead letter is dropped if it has waited for
+	// long among too many others.
+	mayBeOverdue := slices.ContainsFunc(mc.Requests, func(r *history.Request) bool { return r.To >= s.arrival.From+mc.broker.DeadLetterWait })
+	full := slices.ContainsFunc(mc.settingsOf(s, s.arrival), func(x setting) bool {
 		waiting := len(mc.staysByQueue[s.name])
-		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+mc.broker.HeaderBytes) || s.droppable && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
+		return x.rejectsPublishes() && (x.exceededBy(1, s.message.Bytes+mc.broker.HeaderBytes) || s.droppable && mayBeOverdue && (waiting > mc.broker.WaitingDeadLettersMax || mc.truncated))
 	})
-	return full || s.parent != nil && mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)
+	return full || mc.mayStayFull(s.name) || mc.mayBeDeduplicated(s)
 }
 
-// mayStayFull reports whether a queue may refuse messages forever, because it is filled with dead letters
-// that have no destination, or whose destination is a full queue such as itself.
+// mayStayFull reports whether a queue may refuse messages forever, because it is filled with at-least-once
+// dead letters that have no destination, or whose destination is a full queue such as itself.
 func (m *model) mayStayFull(queue string) bool {
 	mayRefuse := func(name string) bool { return m.mayHaveSetting(name, allTime(), setting.rejectsPublishes) }
-	if !mayRefuse(queue) {
+	if !mayRefuse(queue) || !m.mayHaveSetting(queue, allTime(), setting.keepsDeadLetters) {
 		return false
 	}
 	blockedCount, routed := 0, map[location]bool{}
@@ -165,9 +169,7 @@ func (m *model) mayStayFull(queue string) bool {
 			}
 		}
 	}
-	if m.mayHaveSetting(queue, allTime(), setting.keepsDeadLetters) {
-		blockedCount += len(slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool { return routed[s.location] }))
-	}
+	blockedCount += len(slices.DeleteFunc(slices.Clone(m.staysByQueue[queue]), func(s *stay) bool { return routed[s.location] }))
 	return blockedCount > m.broker.UncountedDeadLetters
 }
 
@@ -272,7 +274,7 @@ func (mc *messageChecker) firstEmptyGetTime(s *stay) timestamp {
 }
 
 // survivesDeletion reports whether a deletion of the queue cannot have removed the message. That is the case if the
-// message had been rejected earlier, or if it was ready and the deletion had the if-empty flag.
+// message had been rejected or had expired earlier, or if it was ready and the deletion had the if-empty flag.
 func (mc *messageChecker) survivesDeletion(s *stay, deletion write) bool {
 	if !mc.hasSingleCopy(s.location) {
 		return false
@@ -283,8 +285,10 @@ func (mc *messageChecker) survivesDeletion(s *stay, deletion write) bool {
 	}) {
 		return true
 	}
-	return deletion.ifEmpty && len(deliveries) == 0 && s.arrival.To < deletion.From && mc.faults.undisturbed(deletion.span) &&
-		s.earliestExpiry > deletion.To && !mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To})
+	if len(deliveries) > 0 || s.arrival.To >= deletion.From || mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To}) {
+		return false
+	}
+	return deletion.ifEmpty && s.earliestExpiry > deletion.To || mc.latestExpiry(s) < deletion.From && mc.faults.undisturbed(deletion.span)
 }
 
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.

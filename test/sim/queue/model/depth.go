@@ -74,7 +74,7 @@ func (m *model) mayReceiveDuring(queue string, during span) bool {
 func (m *model) mustHaveExpired(s *stay, during span) bool {
 	during.From -= enforcementTime
 	isLate := func(other *stay) bool { return m.latestExpiry(other) > during.From }
-	if isLate(s) || !m.removesPromptly(s.name, during) || m.mayHaveWaitingDeadLetters(s.name, during.To) || m.mayHaveUnobservedDelivery(s.name, during) {
+	if isLate(s) || !m.removesPromptly(during) || m.mayHaveWaitingDeadLetters(s.name, during.To) || m.mayHaveUnobservedDelivery(s.name, during) {
 		return false
 	}
 	hasPriorities := m.mayHaveSetting(s.name, allTime(), setting.hasPriorities)
@@ -150,6 +150,8 @@ func (m *model) mayRemoveFor(reason string, d history.Depth) bool {
 		return requested(func(r *history.Request) bool { return !r.Copy }, ops.MoveMessages)
 	case "dead_lettered", "dead_letter_unroutable":
 		return mayHave(hasArgument("x-dead-letter-exchange"))
+	case "dead_letter_destination_full":
+		return mayHave(hasArgument("x-dead-letter-exchange")) && m.anyQueueRejectsPublishes() && d.To >= m.broker.DeadLetterWait
 	}
 	return reason == "acknowledged" || reason == "rejected"
 }

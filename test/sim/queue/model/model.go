@@ -17,10 +17,12 @@ import (
 type Broker struct {
 	// Latency bounds the time that a frame needs to take effect while there is no fault.
 	Latency time.Duration
-	// WaitingDeadLettersMax is how many dead letters of one queue can wait for capacity in a full queue.
+	// An at-most-once dead letter waits for a full queue for DeadLetterWait. WaitingDeadLettersMax of each
+	// queue wait longer.
+	DeadLetterWait        time.Duration
 	WaitingDeadLettersMax int
-	// UncountedDeadLetters is how many waiting dead letters do not count towards the length of their source
-	// queue.
+	// UncountedDeadLetters is how many waiting at-least-once dead letters do not count towards the length of
+	// their source queue.
 	UncountedDeadLetters int
 	// ReordersRequests is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.

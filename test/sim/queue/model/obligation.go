@@ -98,14 +98,12 @@ func (m *model) checkLengthLimit(queue string, periods []readyPeriod) {
 func (m *model) mustHaveDroppedHead(queue string, ready queueLength, during span) bool {
 	during.From -= enforcementTime
 	permits := func(x setting) bool { return x.rejectsPublishes() || !x.exceededBy(ready.messages, ready.bytes) }
-	return ready.messages > 0 && m.removesPromptly(queue, during) && !m.mayHaveSetting(queue, during, permits)
+	return ready.messages > 0 && m.removesPromptly(during) && !m.mayHaveSetting(queue, during, permits)
 }
 
-// removesPromptly reports whether nothing can keep a queue from removing messages during a span. A fault
-// can, and so can too many dead letters that have not reached their destination.
-func (m *model) removesPromptly(queue string, during span) bool {
-	mayBeThrottled := len(m.staysByQueue[queue]) >= m.broker.UncountedDeadLetters && m.mayHaveSetting(queue, span{From: -never, To: during.To}, hasArgument("x-dead-letter-exchange"))
-	return !mayBeThrottled && !slices.ContainsFunc(m.faults.delays, during.Overlaps)
+// removesPromptly reports whether no fault can keep queues from removing messages during a span.
+func (m *model) removesPromptly(during span) bool {
+	return !slices.ContainsFunc(m.faults.delays, during.Overlaps)
 }
 
 // checkPriorities checks that no ready message is overtaken by one of a lower priority.
