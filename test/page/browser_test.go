@@ -123,21 +123,49 @@ func (b *browser) waitForText(text string) {
 	b.waitUntil("document.body.innerText.includes(" + strconv.Quote(text) + ")")
 }
 
+// withElement waits until the expression element finds an element, and then runs script with it as x. Both
+// happen in one evaluation, so the page cannot remove the element in between.
+func (b *browser) withElement(element, script string) {
+	b.t.Helper()
+	b.waitUntil("((x) => { if (x) { " + script + "; } return x; })(" + element + ")")
+}
+
+// query returns a JavaScript expression for the first element that matches a CSS selector.
+func query(selector string) string { return "document.querySelector(" + strconv.Quote(selector) + ")" }
+
 // click waits for an enabled button or link with the given label, and clicks it.
 func (b *browser) click(label string) {
 	b.t.Helper()
-	element := "[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === " + strconv.Quote(label) + " && !x.disabled)"
-	b.waitUntil(element)
-	b.runScript(element + ".click()")
+	b.withElement("[...document.querySelectorAll('button, main a')].find((x) => x.innerText.trim() === "+strconv.Quote(label)+" && !x.disabled)", "x.click()")
+}
+
+// clickSelector waits for an element that matches a CSS selector, and clicks it.
+func (b *browser) clickSelector(selector string) {
+	b.t.Helper()
+	b.withElement(query(selector), "x.click()")
 }
 
 func (b *browser) fillField(name, text string) {
 	b.t.Helper()
-	field := "document.querySelector('[name=" + name + "]')"
-	b.waitUntil(field)
-	b.runScript("{ const x = " + field + "; x.value = " + strconv.Quote(text) + "; x.dispatchEvent(new Event('input')); }")
+	b.withElement(query("[name="+name+"]"), "x.value = "+strconv.Quote(text)+"; x.dispatchEvent(new Event('input'))")
 }
 
+// selectOption waits until a select element has an option with the given value, and selects it.
+func (b *browser) selectOption(name, value string) {
+	b.t.Helper()
+	option := "[...document.querySelectorAll('select[name=" + name + "] option')].find((x) => x.value === " + strconv.Quote(value) + ")"
+	b.withElement(option, "x.selected = true; x.closest('select').dispatchEvent(new Event('change'))")
+}
+
+// download waits for the view's download link and fetches its JSON document. It returns the value of
+// expression, in which the document is d.
+func (b *browser) download(expression string) string {
+	b.t.Helper()
+	b.withElement(query("a[download]"), "window.downloadURL = x.href")
+	return b.awaitPromise("fetch(downloadURL).then((r) => r.json()).then((d) => " + expression + ")")
+}
+
+// runScript runs a script at once. A script that needs an element belongs in withElement.
 func (b *browser) runScript(script string) {
 	b.t.Helper()
 	if _, err := chromedp.Run(b.tab, chromedp.Evaluate[chromedp.Void](script)); err != nil {
@@ -148,10 +176,25 @@ func (b *browser) runScript(script string) {
 // visit navigates to a view and checks that it renders without an error.
 func (b *browser) visit(address string) {
 	b.t.Helper()
-	b.runScript("location.hash = " + strconv.Quote(address))
+	// The hashchange event comes later. Until then, a view with the same path still shows its old parameters.
+	b.runScript(`{
+		const before = location.href;
+		location.hash = ` + strconv.Quote(address) + `;
+		window.navigating = location.href !== before;
+		addEventListener('hashchange', () => { window.navigating = false; }, { once: true });
+	}`)
+	b.waitForView(address)
+}
+
+// isLoaded is a JavaScript expression that is true when no navigation is in progress.
+const isLoaded = "!window.navigating && !document.querySelector('#page[data-loading]')"
+
+// waitForView waits until the view at an address has loaded its data, and checks that it shows no error.
+func (b *browser) waitForView(address string) {
+	b.t.Helper()
 	path, _, _ := strings.Cut(address, "?")
 	viewKey := "JSON.stringify(" + strconv.Quote(path) + ".replace(/^#\\//, '').split('/').filter(Boolean).map(decodeURIComponent))"
-	b.waitUntil("document.querySelector('.view')?.dataset.place === " + viewKey)
+	b.waitUntil(isLoaded + " && document.querySelector('.view')?.dataset.place === " + viewKey)
 	if errorText, err := chromedp.Run(b.tab, chromedp.Evaluate[string]("document.querySelector('main > .notice, .missing')?.innerText ?? ''")); err != nil || errorText != "" {
 		b.t.Errorf("%s shows the error %q, %v", address, errorText, err)
 	}

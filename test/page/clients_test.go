@@ -28,7 +28,7 @@ func TestClientExchangeAndMaintenanceViews(t *testing.T) {
 
 	b.visit("#/exchanges")
 	b.waitUntil("document.querySelectorAll('tbody tr').length === 1")
-	b.runScript("document.querySelector('[name=builtin]').click()")
+	b.clickSelector("[name=builtin]")
 	b.waitForText("amq.topic")
 	b.visit("#/exchanges/%2F/" + url.PathEscape(xssName))
 	b.waitUntil("document.querySelector('h1 .mark').innerText === 'topic'")

@@ -4,11 +4,13 @@ package page
 
 import (
 	"encoding/json"
+	"net/http"
 	"net/url"
 	"strconv"
 	"testing"
 
 	"warren/test/harness"
+	"warren/test/harness/client"
 )
 
 // largeID is an integer that a JavaScript number cannot represent exactly.
@@ -18,6 +20,7 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	exe := requireChromium(t)
 	n := harness.Start(t, 1, "--join", "").Node(1)
 	apiRequest(t, n, "PUT", "queues/%2F/dead", map[string]any{"durable": true})
+	created := 0
 	createDeadLetters := func(queue string, count int) {
 		path := "queues/%2F/" + url.PathEscape(queue)
 		apiRequest(t, n, "PUT", path, map[string]any{"durable": true, "arguments": map[string]any{
@@ -30,6 +33,13 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 			})
 		}
 		apiRequest(t, n, "POST", path+"/get", map[string]any{"count": count, "ackmode": "reject_requeue_false", "encoding": "auto"})
+		// Dead letters arrive asynchronously, and the test relies on their positions.
+		created += count
+		harness.Await(t, "the dead letters to arrive", func() bool {
+			var dead struct{ Messages int }
+			client.Guest(n.HTTP()).Decode(t, http.StatusOK, "GET", "/api/queues/%2F/dead", nil, &dead)
+			return dead.Messages == created
+		}, nil)
 	}
 	createDeadLetters(xssName, 3)
 	createDeadLetters("work", 2)
@@ -38,9 +48,7 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	pressKey := func(name string) {
 		b.runScript("document.body.dispatchEvent(new KeyboardEvent('keydown', {bubbles: true, key: " + strconv.Quote(name) + "}))")
 	}
-	const deadLettersLink = "document.querySelector('.rail a[href*=dead-letters]')"
-	b.waitUntil(deadLettersLink)
-	b.runScript(deadLettersLink + ".click()")
+	b.clickSelector(".rail a[href*=dead-letters]")
 	b.click("Retry these 3")
 	b.waitForText("3 messages will move from dead back to " + xssName)
 	createDeadLetters(xssName, 1) // arrives after the page has counted the messages, so it must not be retried
@@ -50,10 +58,10 @@ func TestRetryAndEditDeadLetters(t *testing.T) {
 	b.click("Dismiss")
 	b.waitUntil("!document.body.innerText.includes('Moved 3')")
 
-	b.runScript("document.querySelector('.inbox-samples a[href$=\"at=4\"]').click()")
+	b.clickSelector(".inbox-samples a[href$='at=4']")
 	b.waitForText("Rejected by a consumer of work at ")
 	b.waitForText("{\n  \"id\": " + largeID + ",\n  \"price\": 1.50,\n  \"name\": [\n    \"" + xssName + "\"\n  ]\n}")
-	b.runScript("document.querySelectorAll('.json-fold')[1].click()")
+	b.withElement("document.querySelectorAll('.json-fold')[1]", "x.click()")
 	b.waitForText(`"name": []`)
 	pressKey("ArrowDown")
 	b.waitForText("Message 5")

@@ -184,7 +184,7 @@ func testNotFound(_ *testing.T, b *browser, _ *testProxy) {
 	}
 	b.visit("#/help")
 	b.waitUntil("/Warren \\S/.test(document.querySelector('.rail .foot').innerText)")
-	if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => typeof d.paths)"); got != "object" {
+	if got := b.download("typeof d.paths"); got != "object" {
 		b.t.Errorf("typeof paths in the OpenAPI document = %s, want object", got)
 	}
 }
@@ -260,7 +260,7 @@ func testPhoneMenu(_ *testing.T, b *browser, _ *testProxy) {
 	b.waitUntil("[...document.querySelectorAll('.bottom > *, .top > *')].every((x) => x.getBoundingClientRect().right <= 390)")
 	b.click("Menu")
 	b.waitUntil("[...document.querySelectorAll('.rail a')].every((x) => x.checkVisibility())")
-	b.runScript("document.querySelector('.rail a[href=\"#/limits\"]').click()")
+	b.clickSelector(".rail a[href='#/limits']")
 	b.waitUntil("document.querySelector('main h1')?.innerText === 'Limits' && !document.querySelector('.rail').checkVisibility()")
 }
 

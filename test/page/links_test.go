@@ -37,7 +37,7 @@ func TestAddRestartAndDeleteShovel(t *testing.T) {
 	b.waitForText("Done")
 	b.click("Delete")
 	b.waitForText("Its source queue stays.")
-	b.runScript("document.querySelector('form.ask').requestSubmit()")
+	b.withElement(query("form.ask"), "x.requestSubmit()")
 	b.waitForText("There are no links.")
 
 	// The source refuses the consumer, and its error quotes the name of the missing queue.

@@ -76,9 +76,9 @@ func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
 	b.waitUntil("document.querySelectorAll('.map-box').length === 6 && document.querySelector('.map .map-dead_letter')")
 	b.checkAccessibility("#/map/%2F")
 
-	b.runScript(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('focus'))")
+	b.withElement(mapBox("queue:"+xssName), "x.dispatchEvent(new Event('focus'))")
 	b.waitUntil("document.querySelectorAll('.map-box.map-lit').length === 4")
-	b.runScript(mapBox("queue:"+xssName) + ".dispatchEvent(new Event('blur'))")
+	b.withElement(mapBox("queue:"+xssName), "x.dispatchEvent(new Event('blur'))")
 
 	b.fillField("from", "amq.direct")
 	b.fillField("key", "777")
@@ -86,7 +86,7 @@ func TestMapGroupsQueuesAndHighlightsRoute(t *testing.T) {
 	b.waitUntil(mapBox("queue:tenant-777.jobs") + "?.matches('.map-lit') && location.hash.includes('key=777')")
 	b.waitUntil("document.querySelectorAll('.map .map-lit').length === 3")
 
-	b.runScript(`location.hash = document.querySelector('[data-id^="queues:"]').getAttribute('href')`)
+	b.withElement(query("[data-id^='queues:']"), "location.hash = x.getAttribute('href')")
 	b.waitUntil(mapBox("queue:tenant-24.jobs") + " && !" + mapBox("queue:tenant-25.jobs"))
 
 	b.visit("#/map/%2F?queue=" + url.QueryEscape(xssName))

@@ -35,20 +35,16 @@ management.oauth_disable_basic_auth = false
 	}
 	n := harness.Start(t, 1, "--join", "", "--config", conf).Node(1)
 	b := openBrowser(t, exe)
-	logOut := func() {
-		b.runScript("document.querySelector('details.menu summary').click()")
-		b.click("Log out")
-	}
 	b.runActions(chromedp.Navigate(n.HTTP() + "/#/queues"))
 	b.click("Log in with single sign-on")
 	b.waitUntil("document.querySelector('.view')?.dataset.place === '[\"queues\"]'")
 	b.waitForText("Ada")
-	logOut()
+	b.logOut()
 	b.fillField("username", "guest")
 	b.fillField("password", "guest")
 	b.click("Log in")
 	b.waitForText("guest")
-	logOut()
+	b.logOut()
 	provider.Claims = map[string]any{"sub": "Ada"}
 	b.click("Log in with single sign-on")
 	b.waitForText("has no tag for the web UI")

@@ -37,7 +37,7 @@ func TestRoutingPermissionAndPolicyPreviews(t *testing.T) {
 	b.waitUntil("location.hash === '#/queues/%2F/strays'")
 
 	b.visit("#/users/ada")
-	b.runScript("document.querySelector('[name=name]').closest('form').scrollIntoView()")
+	b.withElement(query("form:has([name=name])"), "x.scrollIntoView()")
 	b.fillField("name", "letters")
 	b.click("Check permissions")
 	b.waitUntil("[...document.querySelectorAll('.answer tbody tr')].map((x) => x.cells[1].innerText + x.cells[3].innerText).join() === '✕ noempty: allows nothing,✕ no^post$,✓ yes^letters$'")

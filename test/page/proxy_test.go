@@ -117,7 +117,7 @@ management.oauth_disable_basic_auth = false
 		b.submitLogin("guest", "guest")
 		b.visit("#/queues/%2F/a%2Fb")
 		b.visit("#/definitions")
-		if got := b.awaitPromise("fetch(document.querySelector('a[download]').href).then((r) => r.json()).then((d) => d.queues[0].name)"); got != "a/b" {
+		if got := b.download("d.queues[0].name"); got != "a/b" {
 			t.Errorf("%s: first queue in the downloaded definitions = %q, want a/b", address, got)
 		}
 		b.logOut()
@@ -148,7 +148,7 @@ func (b *browser) submitLogin(user, password string) {
 // logOut ends the session, and waits for the form.
 func (b *browser) logOut() {
 	b.t.Helper()
-	b.runScript("document.querySelector('details.menu summary').click()")
+	b.clickSelector("details.menu summary")
 	b.click("Log out")
 	b.waitUntil("document.querySelector('form.login')")
 }

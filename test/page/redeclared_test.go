@@ -26,7 +26,7 @@ func TestRedeclaredQueueDiscardsSelectionAndDrafts(t *testing.T) {
 	b.login(n, "guest", "guest")
 	b.visit("#/queues/%2F/q?at=1")
 	b.waitForText("Message 1")
-	b.runScript("document.querySelector('.messages input').click()")
+	b.clickSelector(".messages input")
 	b.waitForText("Delete 1 selected message")
 
 	// Block refreshes while the queue does not exist.

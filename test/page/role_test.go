@@ -132,7 +132,7 @@ func TestVHostAdministrator(t *testing.T) {
 	b.click("Set limit")
 	b.waitForText("90 connections")
 	b.visit("#/connections")
-	b.runScript("document.querySelector('thead input').click()")
+	b.clickSelector("thead input")
 	b.click("Close 2 connections") // the third connection belongs to a global administrator
 	b.click("Close 2 connections")
 	b.waitForText("Closed")
@@ -145,11 +145,4 @@ func TestVHostAdministrator(t *testing.T) {
 	b.waitForText("Findings")
 	b.visit("#/exchanges/%2F/amq.direct?tab=route") // ann is an ordinary, unrestricted user in this vhost
 	b.waitForText("Test routing")
-}
-
-func (b *browser) selectOption(name, value string) {
-	b.t.Helper()
-	field := "document.querySelector('select[name=" + name + "]')"
-	b.waitUntil(field)
-	b.runScript("{ const x = " + field + "; x.value = '" + value + "'; x.dispatchEvent(new Event('change')); }")
 }
