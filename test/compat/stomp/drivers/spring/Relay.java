@@ -12,6 +12,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.StringJoiner;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
 import java.util.stream.Stream;
 import org.springframework.messaging.Message;
 import org.springframework.messaging.simp.SimpMessagingTemplate;
@@ -38,6 +39,7 @@ class Relay {
   private final ExecutorSubscribableChannel fromSession = new ExecutorSubscribableChannel();
   private final ExecutorSubscribableChannel fromApplication = new ExecutorSubscribableChannel();
   private final StompBrokerRelayMessageHandler handler;
+  private final CompletableFuture<Void> started = new CompletableFuture<>();
   private volatile int failovers;
   private volatile String session; // null while there is none
 
@@ -72,6 +74,7 @@ class Relay {
     handler.setSystemHeartbeatReceiveInterval(Long.parseLong(heartbeats[1]));
     handler.setApplicationEventPublisher(event -> setAvailable(((BrokerAvailabilityEvent) event).isBrokerAvailable()));
     handler.start();
+    started.complete(null);
   }
 
   private InetSocketAddress address() {
@@ -82,6 +85,7 @@ class Relay {
   /** Follows the system connection, which the relay reconnects by itself. */
   private void setAvailable(boolean available) {
     if (available) {
+      started.join(); // the system connection can be ready before start returns, and until then the relay drops messages
       session = UUID.randomUUID().toString();
       send(StompCommand.CONNECT, Map.of("accept-version", login.get("accept-version")), new byte[0]);
     } else {
