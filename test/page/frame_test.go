@@ -127,6 +127,7 @@ func TestPageShell(t *testing.T) {
 		{"initial load size and round trips", testFirstPaint}, // it also logs in
 		{"unknown addresses and missing objects", testNotFound},
 		{"a slow view shows progress", testSlowView},
+		{"the address changes while a view's script loads", testAddressChangesDuringImport},
 		{"a hidden or paused page makes no request", testIdlePage},
 		{"an update repeats no request", testNoDuplicateRequests},
 		{"stale data is grayed out", testStaleData},
@@ -198,6 +199,21 @@ func testSlowView(_ *testing.T, b *browser, proxy *testProxy) {
 	release()
 	b.waitForText("Add user")
 	b.waitUntil(progressBarVisibility + " === 'hidden'")
+}
+
+// A browser changes the address at once, and dispatches hashchange later. A script can finish loading in between.
+func testAddressChangesDuringImport(t *testing.T, b *browser, proxy *testProxy) {
+	release := proxy.blockRequests("/views/changes.js")
+	b.runScript("location.hash = '#/changes'")
+	b.waitUntil(query("#page[data-loading=view]"))
+	b.runScript("history.pushState(null, '', '#/help')") // dispatches no event
+	release()
+	b.waitUntil(isLoaded)
+	b.runScript("dispatchEvent(new Event('hashchange'))")
+	b.waitForView("#/help")
+	if got := b.awaitPromise("Promise.resolve(document.querySelector('main h1').innerText)"); got != "Help" {
+		t.Errorf("the heading at #/help is %q, want Help", got)
+	}
 }
 
 func testIdlePage(t *testing.T, b *browser, _ *testProxy) {

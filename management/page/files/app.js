@@ -75,9 +75,8 @@ const updates = { paused: false, timer: 0, startedAt: 0, silentSince: 0 };
 
 const page = /** @type {HTMLElement} */ (document.getElementById('page'));
 
-/** @param {Context['user']} whose @returns {Context} */
-function context(whose) {
-	const { path, query } = here();
+/** @param {Context['user']} whose @param {import('./address.js').Place} place @returns {Context} */
+function context(whose, { path, query }) {
 	return {
 		path: path.slice(1),
 		query,
@@ -131,7 +130,8 @@ async function navigate() {
 		show(); // the navigation marks the new entry at once
 		const view = await viewOf(path);
 		if (mine !== latest.navigation) return;
-		want({ c: context(user), view, data: null, loadedAt: 0, error: null });
+		// The address may have changed again, with its hashchange event still to come, so it is not read anew.
+		want({ c: context(user, { path, query }), view, data: null, loadedAt: 0, error: null });
 	}
 	show();
 	await load(!same);
