@@ -93,6 +93,8 @@ def test_each_order_is_handled_once_despite_a_crash(nodes, start):
     publisher.tell("poison twelve")
     letter = dead_letter(nodes.urls[1])
     programs.until(lambda: printed(consumer, "failed")["poison"] >= ATTEMPTS, "the consumer prints its attempts")
+    # An order that was on its way to the consumer during the crash returns only when the cluster gives up on the node.
+    programs.until(lambda: len(printed(consumer, "handled")) >= len(ORDERS), "the consumer handles every order")
 
     assert (letter.message_id, letter.headers["x-death"][0]["reason"]) == ("poison", "delivery_limit")
     assert printed(consumer, "failed") == {"poison": ATTEMPTS}
