@@ -3,6 +3,7 @@ package harness
 import (
 	"net"
 	"os"
+	"slices"
 	"strconv"
 	"sync"
 	"testing"
@@ -17,13 +18,34 @@ const (
 
 // portAllocator allocates loopback ports that were free when checked.
 type portAllocator struct {
-	mu   sync.Mutex
-	next int
+	mu       sync.Mutex
+	next     int
+	reserved map[int]bool // ports of running tests, which may not be listening on them yet
 }
 
 // ports is shared by all clusters of this process, so that they get distinct ports. The starting port differs
 // between processes.
-var ports = &portAllocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst)}
+var ports = &portAllocator{next: portFirst + os.Getpid()*61%(portEnd-portFirst), reserved: map[int]bool{}}
+
+// reserve reserves all of the ports until the test ends, or none if one is reserved or in use. a.mu must be held.
+func (a *portAllocator) reserve(t testing.TB, wanted ...int) bool {
+	if slices.ContainsFunc(wanted, func(port int) bool { return a.reserved[port] || !isFree(loopbackAddress(port)) }) {
+		return false
+	}
+	for _, port := range wanted {
+		a.reserved[port] = true
+	}
+	t.Cleanup(func() {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		for _, port := range wanted {
+			delete(a.reserved, port)
+		}
+	})
+	return true
+}
+
+func loopbackAddress(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
 
 // allocateAddress returns a host:port that is free for TCP and UDP.
 func (a *portAllocator) allocateAddress(t testing.TB) string {
@@ -35,9 +57,8 @@ func (a *portAllocator) allocateAddress(t testing.TB) string {
 		if a.next++; a.next == portEnd {
 			a.next = portFirst
 		}
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
-		if isFree(addr) {
-			return addr
+		if a.reserve(t, port) {
+			return loopbackAddress(port)
 		}
 	}
 	t.Fatal("no free port")
@@ -52,15 +73,17 @@ func FreeAddress(t testing.TB) string {
 }
 
 // BasePort returns a value for `warren up --base-port`. There are n consecutive free ports at the result, and
-// at the result plus 10000 and plus 20000.
+// at the result plus 10000 and plus 20000. No other test of this process gets them until t ends.
 func BasePort(t testing.TB, n int) int {
 	t.Helper()
+	ports.mu.Lock()
+	defer ports.mu.Unlock()
 	for base := 2000 + os.Getpid()*61%9000; base < 12000; base += n {
-		allFree := true
-		for i := range 3 * n {
-			allFree = allFree && isFree(net.JoinHostPort("127.0.0.1", strconv.Itoa(base+i%n+i/n*10000)))
+		wanted := make([]int, 3*n)
+		for i := range wanted {
+			wanted[i] = base + i%n + i/n*10000
 		}
-		if allFree {
+		if ports.reserve(t, wanted...) {
 			return base
 		}
 	}
