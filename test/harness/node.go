@@ -166,7 +166,13 @@ func (n *Node) Log() string {
 func (n *Node) Pause() {
 	n.t.Helper()
 	n.signal(pause)
-	Await(n.t, n.name+" has stopped", func() bool { return isStopped(n.PID()) }, nil)
+	AwaitStopped(n.t, n.PID())
+}
+
+// AwaitStopped waits until SIGSTOP has taken effect on a process.
+func AwaitStopped(t testing.TB, pid int) {
+	t.Helper()
+	Await(t, fmt.Sprintf("process %d has stopped", pid), func() bool { return isStopped(pid) }, nil)
 }
 
 // isStopped reports whether all threads of a process are stopped, or true without /proc. On a busy machine,

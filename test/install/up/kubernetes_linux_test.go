@@ -252,6 +252,7 @@ func TestPodProbesAndPreStopHook(t *testing.T) {
 	}
 
 	pods[2].signal(syscall.SIGSTOP)
+	harness.AwaitStopped(t, pods[2].cmd.Process.Pid)
 	if pods[2].passesProbe(k.LivenessProbe) {
 		t.Error("a hung pod must fail the liveness probe")
 	}
