@@ -32,7 +32,8 @@ import (
 //	12: a queue keeps no deduplication keys for a refused message; claims have an mq.Evidence
 //	13: stream groups, with their commands, snapshots and requests
 //	14: IfNamesFree, IfSameExchange
-//	15: queue.AppendClose, queue.FormatTyped, queue.AppendPurgeReady, queue.Narrow, mq.DestinationFull
+//	15: queue.AppendClose, queue.FormatTyped, queue.AppendPurgeReady, queue.Narrow, mq.DestinationFull;
+//	    QueueLeave for transient queues
 const LevelNewest = 15
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
@@ -113,6 +114,9 @@ const LevelFreeNames = 14
 // LevelClosing enables the queue log operations that close a queue before its deletion, give a result for each
 // queue of a message, and keep waiting dead letters compact.
 const LevelClosing = 15
+
+// LevelEvacuation enables relocating a transient queue to the in-memory group of another node.
+const LevelEvacuation = 15
 
 // CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {

@@ -12,6 +12,11 @@ import (
 // A durable queue can be relocated to another group while clients use it. The metadata records the start of
 // an attempt, which gives it a number, and then its outcome. The first outcome to be logged wins. The two
 // groups therefore agree on the queue's location without knowing each other's state.
+//
+// From LevelEvacuation on, a transient queue that is not exclusive can be relocated to the in-memory group of
+// another incarnation, which becomes its Owner. Group and Owner change in one step, and only while that
+// incarnation is live. The queue is therefore always in the group of a live incarnation, and is deleted when
+// that one ends. Older builds refuse the QueueLeave, and so does this one below the level.
 
 // Leaving describes a queue's pending relocation: the target group and the number of the attempt.
 type Leaving struct {
@@ -27,6 +32,7 @@ type (
 		To mq.GroupID
 	}
 	// QueueRelocate ends an attempt. The queue moves to the target group or, with Abort, stays in its group.
+	// It also stays if the target is the group of an incarnation that has ended.
 	// The result's Value is whether the attempt was still pending.
 	QueueRelocate struct {
 		ID      mq.QueueID
@@ -60,7 +66,7 @@ func (v *View) RelocatingQueuesOf(g mq.GroupID) iter.Seq[*Queue] {
 	return queuesOf(&v.relocatingQueues, g)
 }
 
-// HasPendingRelocation reports whether any relocation is pending.
+// HasPendingRelocation reports whether the relocation of any durable queue is pending.
 func (v *View) HasPendingRelocation() bool {
 	for _, g := range v.Groups() {
 		for range v.RelocatingQueuesOf(g.ID) {
@@ -103,7 +109,7 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	switch {
 	case q == nil:
 		return errResult(mq.Errorf(mq.NotFound, "queue was deleted"))
-	case q.Owner != 0 || q.Role != ClientQueue:
+	case q.Owner != 0 && (q.Exclusive || s.level() < LevelEvacuation) || q.Role != ClientQueue:
 		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is not replicated: only durable queues belong to a group", q.Name, q.VHost))
 	case q.IsStream():
 		return errResult(q.StreamUnsupportedError(mq.PreconditionFailed, "moving to another group"))
@@ -114,13 +120,22 @@ func (s *State) queueLeave(op QueueLeave) Result {
 	case q.Group == op.To:
 		return errResult(mq.Errorf(mq.PreconditionFailed, "queue '%s' in vhost '%s' is already in group %d", q.Name, q.VHost, uint64(op.To)))
 	}
-	if err := s.checkPlacement(op.To, 0, false); err != nil {
+	if err := s.checkDestination(q, op.To); err != nil {
 		return errResult(err)
 	}
 	next := *q
 	next.Leaving = &Leaving{op.To, s.opStamp}
 	s.indexQueue(&next)
 	return Result{}
+}
+
+// checkDestination verifies that a group exists, and is in memory if and only if q is transient.
+func (s *State) checkDestination(q *Queue, to mq.GroupID) *mq.Error {
+	owner := q.Owner
+	if incarnation, local := to.Local(); local && owner != 0 {
+		owner = incarnation
+	}
+	return s.checkPlacement(to, owner, false)
 }
 
 func (s *State) queueRelocate(op QueueRelocate) Result {
@@ -131,9 +146,13 @@ func (s *State) queueRelocate(op QueueRelocate) Result {
 	cow.Of(&s.relocatingQueues).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 	next := *q
 	next.Leaving = nil
-	if !op.Abort {
+	owner, transient := q.Leaving.To.Local()
+	if !op.Abort && (!transient || s.checkDestination(q, q.Leaving.To) == nil) {
 		cow.Of(&s.queueGroups).Delete(s.edit, queueSetItem{group: q.Group, id: q.ID})
 		next.Group, next.Arrived = q.Leaving.To, s.index
+		if transient {
+			next.Owner = owner
+		}
 	}
 	s.indexQueue(&next)
 	s.emit(QueueRelocated{Queue: &next, From: q.Group, To: q.Leaving.To, Attempt: op.Attempt})

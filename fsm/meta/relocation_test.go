@@ -123,3 +123,43 @@ func TestUnconditionalOpsBelowLevelExpectations(t *testing.T) {
 		t.Errorf("got %T and %T, want QueueLeave and QueueDelete", leave, del)
 	}
 }
+
+func TestTransientQueueRelocation(t *testing.T) {
+	l := newLog(t)
+	l.mustApply(NodePut{ID: "n3", Name: "n3"})
+	first, second, third := l.beginIncarnation("n1"), l.beginIncarnation("n2"), l.beginIncarnation("n3")
+	declare := func(op QueueDeclare) mq.QueueID { return l.mustApply(op).Value.(Declared).Queue.ID }
+	id := declare(QueueDeclare{VHost: "/", Name: "q", Owner: first, Group: mq.LocalGroup(first)})
+	queue := func() *Queue { return l.state.View().QueueByID(id) }
+	if l.applyOne(QueueLeave{id, mq.LocalGroup(second)}).Err == nil {
+		t.Error("a transient queue began to move below LevelEvacuation")
+	}
+	l.mustApply(SettingPut{Name: LevelSetting, Value: strconv.Itoa(LevelEvacuation)})
+	for _, op := range []QueueLeave{
+		{id, 1}, {id, mq.LocalGroup(third + 100)},
+		{declare(exclusiveQueue("exclusive", first, 1)), mq.LocalGroup(second)},
+		{declare(durableQueue("durable")), mq.LocalGroup(second)},
+	} {
+		if l.applyOne(op).Err == nil {
+			t.Errorf("%+v succeeded, want an error", op)
+		}
+	}
+
+	l.mustApply(QueueLeave{id, mq.LocalGroup(third)})
+	l.mustApply(IncarnationEnd{Incarnation: third})
+	l.mustApply(QueueRelocate{ID: id, Attempt: queue().Leaving.Attempt})
+	if q := queue(); q.Owner != first || q.Group != mq.LocalGroup(first) || q.Leaving != nil {
+		t.Fatalf("queue after a move to an ended incarnation = %+v, want it with its first owner", q)
+	}
+
+	l.mustApply(QueueLeave{id, mq.LocalGroup(second)})
+	l.mustApply(QueueRelocate{ID: id, Attempt: queue().Leaving.Attempt})
+	l.mustApply(IncarnationEnd{Incarnation: first})
+	if q := queue(); q == nil || q.Owner != second || q.Group != mq.LocalGroup(second) {
+		t.Fatalf("moved queue = %+v, want it with its second owner", q)
+	}
+	l.mustApply(IncarnationEnd{Incarnation: second})
+	if queue() != nil {
+		t.Error("the queue outlived its second owner")
+	}
+}
