@@ -92,7 +92,7 @@ type Options struct {
 	// replaced sooner.
 	Absent streamactive.Absence
 	// Stopping, if set, reports whether the node has begun to shut down. Once true, it must stay true. Clients
-	// of other nodes can then no longer declare this node's transient queues.
+	// of other nodes then wait to declare or consume this node's transient queues; see EvacuateStopping.
 	Stopping func() bool
 }
 

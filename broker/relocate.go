@@ -34,3 +34,24 @@ func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID
 
 // EndAbandoned cancels the relocations whose coordinating node is gone. Call it about once a second.
 func (b *Broker) EndAbandoned(ctx context.Context) error { return b.relocator.EndAbandoned(ctx) }
+
+// EvacuateDrained moves the transient queues that other nodes use to those nodes, if this node is in
+// maintenance mode. It reports whether no move failed.
+func (b *Broker) EvacuateDrained(ctx context.Context) bool {
+	e, ok := b.evacuator()
+	return !ok || e.Drain(ctx)
+}
+
+// EvacuateStopping moves the transient queues that other nodes use to those nodes, while this node closes its
+// clients and afterwards. Options.Stopping must already report true. See relocate.Evacuator.Stop.
+func (b *Broker) EvacuateStopping(clientsClosed <-chan struct{}) {
+	if e, ok := b.evacuator(); ok {
+		e.Stop(clientsClosed)
+	}
+}
+
+// evacuator returns false if this node has no incarnation yet.
+func (b *Broker) evacuator() (relocate.Evacuator, bool) {
+	s := b.Shard(mq.LocalGroup(b.peers.IncarnationID()))
+	return relocate.Evacuator{Relocator: b.relocator, Shard: s, LowOnMemory: b.Alarms.LowOnMemory}, s != nil
+}

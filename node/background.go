@@ -72,6 +72,28 @@ func (n *Node) reconcileLoop(ctx context.Context) {
 	}
 }
 
+// evacuateRetryDelay is how long a drained node waits after it has failed to move a transient queue. An attempt
+// copies the queue and can pause its clients.
+const evacuateRetryDelay = 30 * time.Second
+
+// evacuateLoop moves transient queues to other nodes while this node is drained, until ctx is done.
+func (n *Node) evacuateLoop(ctx context.Context) {
+	timer := time.NewTimer(reconcileInterval)
+	defer timer.Stop()
+	for {
+		select {
+		case <-timer.C:
+		case <-ctx.Done():
+			return
+		}
+		if n.broker.EvacuateDrained(ctx) {
+			timer.Reset(reconcileInterval)
+		} else {
+			timer.Reset(evacuateRetryDelay)
+		}
+	}
+}
+
 // recordLevel saves the cluster's feature level in the data directory. An older build then refuses to start,
 // before it reaches a log entry that it cannot read.
 func (n *Node) recordLevel() {

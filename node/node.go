@@ -251,6 +251,7 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.openGroupsLoop(tasksCtx) })
 	tasks.Go(func() { n.reconcileLoop(tasksCtx) })
 	tasks.Go(func() { n.renewIncarnationLoop(tasksCtx) })
+	tasks.Go(func() { n.evacuateLoop(tasksCtx) })
 	tasks.Go(func() { n.alarm.Run(tasksCtx, n.onAlarm) })
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
@@ -340,17 +341,22 @@ func (n *Node) notServingReason() error {
 }
 
 // shutdown takes the node out of its cluster in the order that disrupts clients least: first leaderships,
-// then connections, then the incarnation.
+// then connections and transient queues, then the incarnation.
 func (n *Node) shutdown(stopClients func(), serveDone <-chan struct{}) {
 	n.groups.Stop()
 	n.leaders.StepDownAll(shutdownContext(leaderTransferTimeout))
 	stopClients()
+	clientsClosed := make(chan struct{})
+	var evacuation sync.WaitGroup
+	evacuation.Go(func() { n.broker.EvacuateStopping(clientsClosed) })
 	select {
 	case <-serveDone:
 	case <-time.After(closeClientsTimeout):
 		n.slog.Warn("timed out waiting for client connections to close")
 	}
 	n.broker.FinishPublishes(shutdownContext(finishPublishesTimeout))
+	close(clientsClosed)
+	evacuation.Wait()
 	n.broker.AwaitLoans(shutdownContext(bodyFetchTimeout))
 	n.broker.Close()
 	n.raftMembers.EndIncarnation(shutdownContext(endIncarnationTimeout))

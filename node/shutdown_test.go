@@ -123,27 +123,6 @@ func TestQueueRedeclaredDuringShutdownSurvives(t *testing.T) {
 	})
 }
 
-func TestRedeclarationDuringShutdownWaitsForOtherConsumers(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
-		nodes, _ := startThreeVoters(t, 1)
-		q := transientQueue{name: "q"}
-		q.declare(t, nodes[0].channel())
-		other, ch := nodes[1].awaitReady().channel(), nodes[2].awaitReady().channel()
-		old := q.consume(t, other)
-		nodes[0].beginSlowShutdown()
-		redeclared := make(chan (<-chan amqp091.Delivery), 1)
-		go func() { redeclared <- q.consume(t, ch) }()
-		time.Sleep(100 * time.Millisecond)
-		synctest.Wait()
-		publish(t, other, q.name, "old")
-		wantDelivery(t, old, "old")
-		nodes[0].stop()
-		deliveries := <-redeclared
-		publish(t, other, q.name, "new")
-		wantDelivery(t, deliveries, "new")
-	})
-}
-
 func TestRedeclarationDuringShutdownKeepsDeadLetters(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		nodes, _ := startThreeVoters(t, 1)
@@ -172,29 +151,115 @@ func TestRedeclarationDuringShutdownKeepsDeadLetters(t *testing.T) {
 	})
 }
 
-func TestPassiveDeclarationDuringShutdownFindsNoQueue(t *testing.T) {
+func TestShutdownKeepsConsumersOfOtherNodes(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		nodes, _ := startThreeVoters(t, 1)
 		transientQueue{name: "q"}.declare(t, nodes[0].channel())
 		ch := nodes[1].awaitReady().channel()
+		if err := ch.Qos(1, 0, false); err != nil {
+			t.Fatal(err)
+		}
+		deliveries, err := ch.Consume("q", "", false, false, false, false, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		publish(t, ch, "q", "held")
+		publish(t, ch, "q", "ready")
+		wantDelivery(t, deliveries, "held")
+		nodes[0].stop()
+		if err := ch.Ack(1, false); err != nil {
+			t.Fatal(err)
+		}
+		wantDelivery(t, deliveries, "ready")
+	})
+}
+
+func TestPassiveDeclarationDuringShutdownKeepsQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		old := nodes[0].channel()
+		transientQueue{name: "q"}.declare(t, old)
+		transientQueue{name: "unused"}.declare(t, old)
+		publish(t, old, "q", "m")
+		ch := nodes[1].awaitReady().channel()
 		nodes[0].beginSlowShutdown()
-		_, err := ch.QueueDeclarePassive("q", false, false, false, false, nil)
-		if e, ok := err.(*amqp091.Error); !ok || e.Code != amqp091.NotFound {
-			t.Errorf("passive declaration = %v, want NOT_FOUND", err)
+		if _, err := ch.QueueDeclarePassive("q", false, false, false, false, nil); err != nil {
+			t.Fatal(err)
+		}
+		nodes[0].stop()
+		if got := getBody(t, ch, "q"); got != "m" {
+			t.Errorf("message = %q, want m", got)
+		}
+		await(t, "the unused queue to end with its node", func() bool { return nodes[1].broker.View().Queue("/", "unused") == nil })
+	})
+}
+
+func TestRedeclarationDuringShutdownKeepsAutoDeleteExchange(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		nodes, _ := startThreeVoters(t, 1)
+		q := transientQueue{name: "q"}
+		subscribe := func(ch *amqp091.Channel, key string) <-chan amqp091.Delivery {
+			if err := ch.ExchangeDeclare("x", "direct", false, true, false, false, nil); err != nil {
+				t.Fatal(err)
+			}
+			deliveries := q.consume(t, ch)
+			if err := ch.QueueBind(q.name, key, "x", false, nil); err != nil {
+				t.Fatal(err)
+			}
+			return deliveries
+		}
+		subscribe(nodes[0].channel(), "old")
+		ch := nodes[1].awaitReady().channel()
+		nodes[0].beginSlowShutdown()
+		deliveries := subscribe(ch, "new")
+		nodes[0].stop()
+		for _, key := range []string{"old", "new"} {
+			if err := ch.Publish("x", key, false, false, amqp091.Publishing{Body: []byte(key)}); err != nil {
+				t.Fatal(err)
+			}
+			wantDelivery(t, deliveries, key)
 		}
 	})
 }
 
-// A drained node may be revived, so its queues keep their messages.
-func TestRedeclarationKeepsQueueOfDrainedNode(t *testing.T) {
-	runSimulated(t, func(t *testing.T) {
-		nodes, _ := startThreeVoters(t, 1)
-		q, ch := transientQueue{name: "q"}, nodes[0].channel()
-		q.declare(t, ch)
-		publish(t, ch, q.name, "m")
-		if err := nodes[0].maintenance.Drain(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		wantDelivery(t, q.consume(t, nodes[1].awaitReady().channel()), "m")
-	})
+func TestQueueRedeclaredDuringDrainSurvives(t *testing.T) {
+	for name, afterRedeclare := range map[string]func(*testing.T, *testNode){
+		"stop": func(_ *testing.T, n *testNode) { n.stop() },
+		"move and stop": func(t *testing.T, n *testNode) {
+			await(t, "the queue to move", func() bool { return n.broker.View().Queue("/", "q").Arrived != 0 })
+			n.stop()
+		},
+		"revive": func(t *testing.T, n *testNode) {
+			time.Sleep(2 * reconcileInterval)
+			if err := n.maintenance.Revive(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if got := getBody(t, n.channel(), "unused"); got != "kept" {
+				t.Errorf("message of the unused queue = %q, want kept", got)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSimulated(t, func(t *testing.T) {
+				nodes, _ := startThreeVoters(t, 1)
+				q, old := transientQueue{name: "q"}, nodes[0].channel()
+				q.declare(t, old)
+				transientQueue{name: "unused"}.declare(t, old)
+				publish(t, old, q.name, "before")
+				publish(t, old, "unused", "kept")
+				if err := nodes[0].maintenance.Drain(t.Context()); err != nil {
+					t.Fatal(err)
+				}
+				ch := nodes[1].awaitReady().channel()
+				q.declare(t, ch)
+				afterRedeclare(t, nodes[0])
+				publish(t, ch, q.name, "after")
+				for _, want := range []string{"before", "after"} {
+					if got := getBody(t, ch, q.name); got != want {
+						t.Errorf("message = %q, want %s", got, want)
+					}
+				}
+			})
+		})
+	}
 }

@@ -81,6 +81,10 @@ func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Read
 		a.TryAgain() // the queue is being deleted
 		return
 	}
+	if !isUpdate && !cs.l.admitRemoteUse(a, q) {
+		a.TryAgain() // retried until the queue has moved or is deleted
+		return
+	}
 	if isUpdate {
 		q.setPrefetch(at.Key, at.Prefetch)
 		cs.l.timeouts.setTimeout(q, at.Key, at.Timeout)

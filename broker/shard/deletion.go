@@ -222,38 +222,12 @@ func (q *leaderQueue) endedSinceDeclare(rec *meta.Queue) bool {
 // their consumers. It also restarts the x-expires timer.
 func (ds *deletions) autoDeleteIfUnused(q *leaderQueue) {
 	ds.l.consumers.attachRefused(q)
-	if v := ds.host.View(); q.rec.AutoDelete && q.deletion.consumerEnded && !q.deletion.inProgress && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
+	if v := ds.host.View(); q.rec.AutoDelete && !q.remoteUse.declareWaits && q.deletion.consumerEnded && !q.deletion.inProgress && q.endedSinceDeclare(v.QueueByID(q.id)) && ds.hasNoConsumers(v, q) {
 		ds.deleteUnused(q, q.endedSinceDeclare)
 	}
 	if q.idleTimer.hadConsumer && q.dispatcher.Consumers() == 0 {
 		q.idleTimer.hadConsumer = false
 		ds.l.queueTTL.restart(q)
-	}
-}
-
-// A transient queue ends with its node. Once that node is stopping, a declare from another node must therefore
-// not succeed for the queue. The requester repeats the declare until the queue is deleted, as for any deletion
-// in progress, and then creates a queue on its own node. No record of the declare is kept, so it may be
-// repeated or abandoned. If this process dies, the other nodes end its incarnation, which deletes the queue.
-//
-// Deleting the queue before the incarnation ends is safe if no client has a consumer or holds a message: the
-// remaining messages end with the node anyway, and deleteQueue lets the dead letters leave. The node's own
-// clients are served as usual, because their publishes may be waiting behind a declare. A drained node is not
-// stopping: it may be revived, so it keeps its queues.
-
-// endsBeforeClient reports whether the group's queues are about to end with this node, and a request comes
-// from another node.
-func (ds *deletions) endsBeforeClient(a peer.Request) bool {
-	_, transient := ds.group.Local()
-	return transient && ds.stopping != nil && ds.stopping() && a.From != ds.lane.Self()
-}
-
-// releaseName deletes a transient queue of a stopping node unless it is in use, so that messages reach its
-// successor without waiting for the rest of the shutdown.
-func (ds *deletions) releaseName(q *leaderQueue) {
-	noneHeld := func(*meta.Queue) bool { return ds.l.queueCounts(q.id).Unacked <= uint64(q.dispatcher.Deferred()) }
-	if noneHeld(q.rec) && ds.hasNoConsumers(ds.host.View(), q) {
-		ds.deleteUnused(q, noneHeld)
 	}
 }
 

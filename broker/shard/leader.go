@@ -142,6 +142,7 @@ type leaderQueue struct {
 	deletion         queueDeletion     // deletions
 	idleTimer        idleTimer         // queueTTL
 	reportedNodes    []mq.NodeID       // arrivals: nodes that have reported their consumers since the queue moved here
+	remoteUse        remoteUse         // relocations
 	waiters          []*waiter         // waiters, in the order of arrival
 	watches          []*demandWatch    // demands
 	sampling         queueSampling     // statistics

@@ -112,13 +112,6 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	declares, deletes, passive := p.More() && p.Bool(), p.More() && p.Bool(), p.More() && p.Bool()
 	if declares { // a declare counts as use of the queue, even if the request must be retried
 		q := l.ensureQueue(rec)
-		if l.deletions.endsBeforeClient(a) {
-			if !passive {
-				l.deletions.releaseName(q)
-			}
-			a.TryAgain() // retried until the queue is deleted, at the latest with the incarnation
-			return
-		}
 		if !passive {
 			q.deletion.consumerEnded, q.deletion.retryPending = false, false // the client regards the queue as new, so no pending auto-deletion may proceed
 			if q.dispatcher.Consumers() == 0 {
@@ -126,6 +119,10 @@ func (l *leader) serveStat(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 			}
 		}
 		l.queueTTL.restart(q)
+		if !l.admitDeclare(a, q, passive) {
+			a.TryAgain() // retried until the queue has moved or is deleted
+			return
+		}
 	}
 	if !l.isUpToDate() {
 		a.TryAgain()

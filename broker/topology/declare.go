@@ -176,7 +176,7 @@ func (t *Editor) existingQueueReply(ctx context.Context, q *meta.Queue, passive 
 
 // recordDeclare puts the redeclaration of a durable auto-delete queue into the metadata log, so that no later
 // leader deletes the queue because of a consumer that ended before the redeclaration. An in-memory queue
-// never changes its leader, and needs no record.
+// has no failover, and needs no record.
 //
 // The record precedes the request to the leader. A leader that has closed the queue without seeing the record
 // then does not answer that request, and the client gets a new queue.

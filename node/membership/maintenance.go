@@ -18,7 +18,7 @@ import (
 const drainPollInterval = 50 * time.Millisecond
 
 // Maintenance takes this node out of service and back. In maintenance mode a node replicates but leads no
-// group and has no clients, so stopping it affects only the users of its transient queues, which it keeps. The
+// group and has no clients, and it keeps only the transient queues that no other node uses. The
 // mode is stored in the metadata and survives a restart.
 type Maintenance struct {
 	id        mq.NodeID

@@ -93,15 +93,22 @@ func (t *relocationAttempt) commitStep(s queue.Step, payload []byte) error {
 }
 
 // holdOnAllNodes makes all nodes hold back the queue's traffic. A node that does not respond may have traffic in
-// flight, so the move requires every node.
+// flight, so the move requires every node. A transient queue cannot wait for a node that is down, so its move
+// omits the nodes without an incarnation: the queue has dropped their consumers, and they report to the new
+// group like any node that returns.
 func (t *relocationAttempt) holdOnAllNodes() error {
 	ctx, cancel := context.WithTimeout(t.relocator.ctx, peer.HoldWait)
 	defer cancel()
 	request := fields.AppendUint(fields.AppendUint(nil, uint64(t.queue)), t.attempt)
-	nodes := t.relocator.host.View().Nodes()
+	v := t.relocator.host.View()
+	nodes := v.Nodes()
+	_, transient := t.from.Local()
 	errs := make([]error, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
+		if _, running := v.Incarnation(n.ID); transient && !running {
+			continue
+		}
 		wg.Go(func() {
 			if _, err := t.relocator.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
 				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue: %w", n.Name, err)

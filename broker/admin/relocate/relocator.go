@@ -69,6 +69,7 @@ type Relocator struct {
 type relocation struct {
 	to       mq.GroupID
 	requests []peer.Request // waiting for the outcome
+	done     chan error     // cap 1: receives the outcome; may be nil
 }
 
 // New returns an idle Relocator.
@@ -111,7 +112,28 @@ func (r *Relocator) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	r.wg.Go(func() { r.run(id, g, move, shard) }) // ends with its steps, or with ctx
 }
 
+// moveAndWait relocates a queue out of a group that this node leads. If ctx ends first, the relocation
+// continues.
+func (r *Relocator) moveAndWait(ctx context.Context, id mq.QueueID, from, to mq.GroupID, s Shard) error {
+	move := &relocation{to: to, done: make(chan error, 1)}
+	r.mu.Lock()
+	if r.active[id] != nil {
+		r.mu.Unlock()
+		return errMoving
+	}
+	r.active[id] = move
+	r.wg.Go(func() { r.run(id, from, move, s) }) // ends with its steps, or with r.ctx
+	r.mu.Unlock()
+	select {
+	case err := <-move.done:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
 var (
+	errMoving    = errors.New("the queue is already being moved")
 	errDeleted   = mq.Errorf(mq.NotFound, "queue was deleted")
 	errMoved     = errors.New("the queue is in another group")
 	errCancelled = errors.New("another node cancelled the move")
@@ -126,6 +148,9 @@ func (r *Relocator) run(id mq.QueueID, from mq.GroupID, move *relocation, s Shar
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.active, id)
+	if move.done != nil {
+		move.done <- err
+	}
 	for _, req := range move.requests {
 		switch {
 		case err == nil:
@@ -190,14 +215,14 @@ func (r *Relocator) relocate(q *meta.Queue, s Shard) error {
 	err := t.transferQueue()
 	switch moved := r.finishAttempt(t, err != nil); {
 	case moved: // the move succeeded, even if a response was lost
-		r.slog.Info("queue moved to another Raft group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
+		r.slog.Info("queue moved to another group", "vhost", q.VHost, "queue", q.Name, "from", uint64(t.from), "to", uint64(t.to), "clients_waited", time.Since(t.pausedAt))
 		return nil
 	case r.host.View().QueueByID(q.ID) == nil:
 		return errDeleted
 	}
 	err = cmp.Or(err, errCancelled)
 	if r.ctx.Err() == nil {
-		r.slog.Warn("failed to move a queue to another Raft group", "vhost", q.VHost, "queue", q.Name, "group", uint64(q.Group), "err", err)
+		r.slog.Warn("failed to move a queue to another group", "vhost", q.VHost, "queue", q.Name, "group", uint64(q.Group), "err", err)
 	}
 	return err
 }
@@ -221,7 +246,7 @@ func (r *Relocator) finishAttempt(t *relocationAttempt, abort bool) (moved bool)
 // leader started them. It should be called about once per second.
 func (r *Relocator) EndAbandoned(ctx context.Context) error {
 	v := r.host.View()
-	for _, g := range v.Groups() {
+	for _, g := range append(v.Groups(), meta.Group{ID: mq.LocalGroup(r.peers.IncarnationID())}) {
 		if r.host.Leads(g.ID) == nil {
 			continue
 		}
