@@ -44,6 +44,9 @@ func (g *generator) addFaults(p profile) {
 	} else {
 		g.addLatency()
 	}
+	if g.queues != nil {
+		g.targetTransientQueue()
+	}
 }
 
 // pickFaultPosition returns the index of a step for a fault to follow. It prefers steps that are sensitive to faults.

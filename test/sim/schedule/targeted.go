@@ -89,6 +89,35 @@ func (g *generator) targetLeader() {
 	g.insertBetweenActions(slices.Concat(toSteps(scenario.Before), []Step{step}, toSteps(scenario.After)))
 }
 
+// targetTransientQueue sometimes adds a scenario in which the node of a transient queue is drained, restarted
+// or both, while the queue's clients redeclare it.
+func (g *generator) targetTransientQueue() {
+	if g.Clusters[0].Nodes == 1 || !g.chance(0.12) {
+		return
+	}
+	node := g.rnd.IntN(g.Clusters[0].Nodes)
+	scenario, ok := g.queues.RedeclaredQueue(node)
+	if !ok {
+		return
+	}
+	g.Clients = g.queues.Clients
+	drain := &Fault{Op: Inject, Async: true, Fault: fault.Fault{Kind: fault.Drain, Node: node, Lasts: 2 * time.Second}}
+	restart := &Fault{Op: Inject, Async: true, Fault: fault.Fault{Kind: fault.Restart, Node: node, Lasts: 300 * time.Millisecond}}
+	steps := toSteps(scenario.Before)
+	for _, f := range pick(g, []*Fault{drain}, []*Fault{restart}, []*Fault{drain, restart}, []*Fault{drain, restart}) {
+		f.PauseMs = pick(g, 50, 400, 1100)
+		steps = slices.Concat(steps, []Step{f}, toSteps(slices.Clone(scenario.After)))
+	}
+	if g.chance(0.3) {
+		g.insertBetweenActions(steps)
+		return
+	}
+	// The model requires the queue to survive only if no other fault overlaps, so let the cluster recover first.
+	pauseMs, _ := g.Steps[0].Timing()
+	*pauseMs += 7000
+	g.insert(0, steps...)
+}
+
 // insertBetweenActions inserts steps at a random position that does not separate a fault from the step that it targets.
 func (g *generator) insertBetweenActions(steps []Step) {
 	at := 1 + g.rnd.IntN(len(g.Steps))

@@ -34,8 +34,8 @@ type faultSpans struct {
 func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 	fs := &faultSpans{faults: h.Faults, latency: latency, onlyAt: map[span]int{}}
 	for _, f := range fs.faults {
-		affected := span{From: f.From - fs.latency, To: f.To + recoveryTime}
-		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && movesQueue(h, affected) {
+		affected := fs.affectedSpan(f)
+		if f.Kind == fault.LagMetadata && f.To-f.From > reportWait && (movesQueue(h, affected) || mayEvacuate(h, affected)) {
 			// The queue's new leader stops waiting for a node that has not learned of the move.
 			fs.breakdowns, fs.disruptions = append(fs.breakdowns, affected), append(fs.disruptions, affected)
 		}
@@ -63,6 +63,11 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 		}
 	}
 	return fs
+}
+
+// affectedSpan returns the span of a fault's disturbance.
+func (fs *faultSpans) affectedSpan(f history.Fault) span {
+	return span{From: f.From - fs.latency, To: f.To + recoveryTime}
 }
 
 // affectsOneNode reports whether the other nodes keep a majority and each other's connections during f, one of

@@ -136,6 +136,9 @@ func (g *generator) deadLetterToFullQueue() []Step {
 	}
 }
 
+// longDelayMs is a delay of 49.7 days. It outlasts every run, unless it is truncated to 32 bits.
+const longDelayMs = 1<<32 + 50
+
 func (g *generator) randomMessage() Message {
 	m := Message{Bytes: pick(g, 16, 16, 100), Mandatory: g.chance(0.2), Transient: g.chance(0.1)}
 	if len(g.exchanges) > 0 {
@@ -153,7 +156,7 @@ func (g *generator) randomMessage() Message {
 		m.TTLMs = pick(g, 1, 50, 500, 2000)
 	}
 	if g.drawFeature(delayedExchanges, 0.7) {
-		m.DelayMs = pick(g, 1, 50, 500, 2000)
+		m.DelayMs = pick(g, 1, 1, 50, 50, 500, 500, 2000, 2000, longDelayMs)
 	}
 	if g.drawFeature(priorities, 0.6) {
 		m.Priority = pick(g, 1, 2, 9)

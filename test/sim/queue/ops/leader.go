@@ -49,3 +49,26 @@ func (w *Workload) LaggingLeader() (s LeaderScenario, ok bool) {
 	s.After = []Step{{Op: ClearPolicy, Client: second, PauseMs: 10, Name: queue}, publish, {Op: Commit, Client: second}}
 	return s, true
 }
+
+// RedeclaredQueue adds a client on a node and one on the next node. It returns steps in which the first creates
+// a transient queue, and both redeclare and use it while that node closes its clients. ok is false if no program
+// may lose messages.
+func (w *Workload) RedeclaredQueue(node int) (s LeaderScenario, ok bool) {
+	const queue = "redeclared"
+	at := slices.IndexFunc(w.programs, func(g *generator) bool { return !g.lossless })
+	if at < 0 {
+		return s, false
+	}
+	g, local, remote := w.programs[at], len(w.Clients), len(w.Clients)+1
+	w.Clients = append(w.Clients, Client{Node: node, VHost: at}, Client{Node: node + 1, VHost: at})
+	declare := func(client, pauseMs int) Step {
+		return Step{Op: DeclareQueue, Client: client, PauseMs: pauseMs, Queue: queue, Transient: true}
+	}
+	publish := Step{Op: Publish, Client: local, Key: queue, Count: 3, Message: Message{Bytes: 16}}
+	consume := Step{Op: Consume, Client: local, Queue: queue, Settlements: []Settlement{Ack, Hold}}
+	return LeaderScenario{
+		Program: at, Queue: queue,
+		Before: []Step{declare(local, 0), publish, consume, publish},
+		After:  []Step{declare(pick(g, local, remote, remote), pick(g, 0, 1, 5, 30)), declare(local, pick(g, 5, 300, 300)), consume, publish},
+	}, true
+}
