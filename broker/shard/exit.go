@@ -71,6 +71,7 @@ func (xs *exits) add(q *leaderQueue, x pendingExit) {
 	} else {
 		q.dispatcher.Withdraw(x.seq)
 	}
+	xs.bodies.CancelReservation(uint64(q.id), uint64(x.seq)) // a consumer may have been waiting for it
 	x.confirmationNumber = xs.l.policies.confirmationsBegun
 	q.exits.undecided = append(q.exits.undecided, x)
 }

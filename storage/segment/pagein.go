@@ -58,6 +58,22 @@ func (s *Store) ResidentOrPrefetch(q, seq uint64) bool {
 	return inMemory
 }
 
+// CancelReservation tells the store that the caller of ResidentOrPrefetch will not read message seq of queue q,
+// so that its chunk does not keep other chunks from being loaded. Owner.Arrived is still called.
+func (s *Store) CancelReservation(q, seq uint64) {
+	qu := s.queue(q)
+	if qu == nil {
+		return
+	}
+	switch i := qu.search(seq); {
+	case i == len(qu.chunks):
+	case qu.chunks[i].mem != nil:
+		qu.chunks[i].mem.reservedUntil = 0
+	case qu.chunks[i].loadState == loadAwaited:
+		qu.chunks[i].loadState = loadRequested
+	}
+}
+
 // Expiry returns the expiry time of message seq of queue q. If the time is only on disk, Expiry requests the
 // chunk and returns false. Once loaded, the time is remembered even after the chunk is evicted. A caller can
 // therefore collect the times of several messages whose chunks do not fit in memory together.
