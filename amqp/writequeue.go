@@ -121,7 +121,7 @@ func (o *writeQueue) queueReturn(ch *channel, content mq.Content, tag uint64) {
 	defer o.Unlock()
 	if !ch.deliveries.closed {
 		ch.CountReturn()
-		o.add(&item{kind: itemReturn, channel: ch.number, content: content, tag: tag, confirms: ch.confirms})
+		o.add(&item{kind: itemReturn, channel: ch.number, content: content, tag: tag, confirms: ch.sharedConfirms.Load()})
 	}
 }
 

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"warren/broker/shard"
 	"warren/fsm/meta"
 	"warren/internal/testwait"
+	"warren/internal/tuning"
 	"warren/mq"
 )
 
@@ -170,4 +172,37 @@ func TestDeletionDeadLettersExpiredMessagesOnDisk(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLargeMandatoryMessageForClosedQueueIsReturned(t *testing.T) {
+	withLimits(t, tuning.Limits{PartBytes: 128}, func(t *testing.T, h *testCluster) {
+		s, r, body := h.nodes[1].open(t), newReturns(), strings.Repeat("x", 1000)
+		s.mustDeclare(t, durableQueue)
+		delayedCall := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
+		deleteAsync(t, h.nodes[2].open(t), mq.QueueDelete{Name: "q", IfEmpty: true})
+		defer (<-delayedCall)()
+		p := &mq.Publish{Content: append(mq.NewContent("", "q", []byte{0, 0}, len(body)), body...), ExpirationMs: -1, Mandatory: true, Confirm: r, Tag: 1}
+		if _, err := s.Publish(t.Context(), p); err != nil || p.Copied {
+			t.Fatalf("Publish: err = %v, Copied = %v; want the content retained", err, p.Copied)
+		}
+		s.Flush()
+		if got := <-r.bodies; got != body {
+			t.Errorf("returned %d bytes, want %d", len(got), len(body))
+		}
+	})
+}
+
+// The link's message has no claim, and waits behind the deletion.
+func TestLinkKeepsMessageForDeletedQueueBelowClosing(t *testing.T) {
+	belowClosing(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[1].open(t)
+		s.mustDeclare(t, durableQueue)
+		h.setLeader(1, h.nodes[2])
+		delayedCall := h.delayCall(peer.CallPropose, isQueueDeleteRequest)
+		deleteAsync(t, h.nodes[0].open(t), mq.QueueDelete{Name: "q", IfEmpty: true})
+		time.AfterFunc(time.Second, <-delayedCall)
+		if got := newReturns().publishAndWait(t, s, "", mq.Publish{Mark: &mq.Mark{}}); got != mq.Refused {
+			t.Errorf("outcome = %v, want it refused", got)
+		}
+	})
 }

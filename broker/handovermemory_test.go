@@ -70,6 +70,33 @@ func TestWaitingDeadLettersTakeLittleMemory(t *testing.T) {
 	}
 }
 
+// Every second message expires, and the others are pushed out by the length limit.
+func TestDeadLettersWithAlternatingReasonsTakeLittleMemory(t *testing.T) {
+	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 512}, func(t *testing.T, h *testCluster) {
+		const n = 30_000
+		setUpDeadLettering(t, h)
+		s, acks := h.nodes[0].open(t), newConfirms()
+		h.removeLeader(2)
+		for i := range n {
+			p := &mq.Publish{Content: mq.NewContent("", "q", []byte{0, 0}, 0), ExpirationMs: []int64{-1, 1}[i%2], Confirm: acks, Tag: uint64(i)}
+			if _, err := s.Publish(t.Context(), p); err != nil {
+				t.Fatal(err)
+			}
+		}
+		s.Flush()
+		advanceTime(time.Second)
+		before := liveHeap()
+		h.administer(policyOf("^q$", "max-length", int64(0)))
+		advanceTime(10 * time.Second)
+		if heapGrowth := liveHeap() - before; heapGrowth > 200*n { // most of it is the test's log, with one operation for each message
+			t.Errorf("a waiting dead letter takes %d bytes", heapGrowth/n)
+		}
+		h.setLeader(2, h.nodes[1])
+		advanceTime(10 * time.Second)
+		s.wantReady(t, "dead", n)
+	})
+}
+
 func TestBundledDeadLettersSurviveFailoverAndDeletion(t *testing.T) {
 	withSmallBudget(t, 2, tuning.Limits{WithdrawnMax: 8}, func(t *testing.T, h *testCluster) {
 		s := h.nodes[0].open(t)

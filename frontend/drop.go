@@ -27,6 +27,12 @@ func (r dropReporter) Confirm(_ uint64, o mq.Outcome) {
 	}
 }
 
+// BeginHold implements mq.HoldListener.
+func (r dropReporter) BeginHold(reason string) { r.ch.conn.BeginHold(reason) }
+
+// EndHold implements mq.HoldListener.
+func (r dropReporter) EndHold() { r.ch.conn.EndHold() }
+
 // Return implements mq.Returner.
 func (r dropReporter) Return(tag uint64, c mq.Content) {
 	if r.ch.Returner != nil {

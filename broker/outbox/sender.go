@@ -151,9 +151,6 @@ func (b *Sender) setAccount(a *budget.Account) {
 	}
 }
 
-// Large reports whether a content is too large for one batch.
-func (b *Sender) Large(c mq.Content) bool { return len(c) > b.largeQueue.partBytes }
-
 // Message is a message for queues of the group.
 type Message struct {
 	Queues          []mq.QueueID

@@ -37,6 +37,9 @@ func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.A
 	return &Set{peers: peers, meta: m, limits: l, account: a, resumeLock: resumeLock, senders: map[mq.GroupID]*Sender{}}
 }
 
+// Large reports whether a content is too large for one batch.
+func (s *Set) Large(c mq.Content) bool { return len(c) > tuning.Lower(s.limits.PartBytes, PartBytes) }
+
 // Get returns a group's Sender, or nil.
 func (s *Set) Get(g mq.GroupID) *Sender {
 	s.mu.RLock()

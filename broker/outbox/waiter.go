@@ -87,6 +87,7 @@ type joinedConfirmer struct {
 	anyRefused   atomic.Bool
 	anyConfirmed atomic.Bool                // by a queue that still exists
 	anyDeleted   atomic.Pointer[mq.Content] // set if all queues of a group are deleted; the content may be nil
+	content      mq.Content                 // see Retain
 	target       Waiter
 }
 
@@ -98,10 +99,21 @@ func Join(n int, target Waiter) Waiter {
 	return target
 }
 
+// Retain returns a Waiter that keeps a message's content until its outcome, so that it can be returned. Only a
+// message that is sent in parts needs it, because its batches are gone by then.
+func Retain(content mq.Content, target Waiter) Waiter {
+	w := Join(1, target)
+	w.Confirm.(*joinedConfirmer).content = content
+	return w
+}
+
 func (j *joinedConfirmer) Refuse(_ uint64, refusals []queue.Span, content mq.Content) {
 	if !areAllClosed(refusals) {
 		j.Confirm(0, outcomeOf(refusals))
 		return
+	}
+	if content == nil {
+		content = j.content
 	}
 	j.anyDeleted.Store(&content)
 	j.Confirm(0, mq.Gone)

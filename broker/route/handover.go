@@ -128,7 +128,7 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	}
 	p = Parcel{Message: m.toMessage(x.Priority), Targets: w.targets, Trail: w.trail, Source: x.Source}
 	if v.Level() < meta.LevelClosing { // a group's result does not name the queues that refused a message
-		p.Targets = separateQueues(p.Targets)
+		p.Targets = separateLimitedQueues(p.Targets)
 	}
 	if (x.Why == address.Moved || x.AtLeastOnce) && HistoryOnly(p.Targets) {
 		p.Targets = nil // a history keeps only its latest messages, and this one must not be dropped
@@ -166,9 +166,13 @@ func (w *walk) restrictTargets(queues []mq.QueueID) {
 	w.targets = slices.DeleteFunc(w.targets, func(t Target) bool { return len(t.Queues) == 0 })
 }
 
-// separateQueues gives each queue its own target.
-func separateQueues(targets []Target) (out []Target) {
+// separateLimitedQueues gives each queue that may be full its own target.
+func separateLimitedQueues(targets []Target) (out []Target) {
 	for _, t := range targets {
+		if !t.MayBeFull() {
+			out = append(out, t)
+			continue
+		}
 		for queues := range slices.Chunk(t.Queues, 1) {
 			t.Queues = queues
 			out = append(out, t)
@@ -176,3 +180,6 @@ func separateQueues(targets []Target) (out []Target) {
 	}
 	return out
 }
+
+// MayBeFull reports whether one of the target's queues refuses messages at a length limit.
+func (t Target) MayBeFull() bool { return t.Flags&queue.Refusable != 0 }

@@ -145,6 +145,9 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 		return mq.Unroutable, nil
 	}
 	m := route.Message{Flags: priorityFlag(p.Content), Priority: p.Priority, TTLMs: p.ExpirationMs, Claim: s.claimOf(p)}
+	if p.Mark != nil && len(targets) == 1 && len(targets[0].Queues) == 1 && s.home.meta.View().Level() < meta.LevelClosing {
+		m.Flags |= queue.RefuseIfDeleted
+	}
 	if p.Persistent {
 		m.Flags |= queue.Persistent
 	}
@@ -152,6 +155,10 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	historyOnly := route.HistoryOnly(targets)
 	if historyOnly {
 		w = outbox.Waiter{} // retained in a history, but still unroutable
+	}
+	mayReturnLater := w.IfDeleted == outbox.ReturnIfDeleted && w.Confirm != nil && s.home.Outboxes.Large(withBCC)
+	if mayReturnLater {
+		w = outbox.Retain(p.Content, w)
 	}
 	if len(targets) > 1 && w.Confirm != nil {
 		w = outbox.Join(len(targets), w)
@@ -171,7 +178,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	if historyOnly {
 		return mq.Unroutable, nil
 	}
-	p.Copied = !traced && !isDirectReply // tracing and direct replies retain the content
+	p.Copied = !traced && !isDirectReply && !mayReturnLater // otherwise the content is retained
 	return mq.Pending, nil
 }
 
@@ -197,7 +204,7 @@ func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlo
 
 func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
 	o, err := s.home.Outboxes.Open(t.Group)
-	if err == nil && o.Large(m.Content) {
+	if err == nil && s.home.Outboxes.Large(m.Content) {
 		s.Flush() // earlier messages must not wait for this one
 	}
 	if err == nil {

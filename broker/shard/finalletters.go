@@ -54,7 +54,7 @@ func (cs *closings) collectFinalLetters(id mq.QueueID, f *finalLetters, closedAt
 	}
 	add := func(seq mq.Seq, why address.Reason) {
 		if cs.finalReason(id, seq) == why {
-			f.seqs.Push(seq)
+			f.seqs.Push(seq, 0)
 		}
 	}
 	for h := range st.Handovers() {
@@ -106,7 +106,7 @@ func (cs *closings) sendFinalLetters(id mq.QueueID, f *finalLetters) {
 	to := *f.address
 	var seqs []mq.Seq
 	for f.seqs.Len() > 0 && len(seqs) < cs.withdrawnMax() {
-		seq := f.seqs.First()
+		seq, _ := f.seqs.First()
 		why := cs.finalReason(id, seq)
 		if why != "" && len(seqs) > 0 && (why != to.Why || seq < seqs[len(seqs)-1]) {
 			break

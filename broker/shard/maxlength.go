@@ -167,7 +167,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 		}
 		for position, id := range op.Queues {
 			// An untyped refusal is a nack. Only a link needs that for a deleted queue, to keep its message.
-			if ll.l.isDeleted(id) && (b.Format == queue.FormatTyped || op.HasClaim()) {
+			if ll.l.isDeleted(id) && (b.Format == queue.FormatTyped || op.HasClaim() || op.Flags&queue.RefuseIfDeleted != 0) {
 				refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: queue.Closed})
 				continue
 			}

@@ -16,7 +16,9 @@ const ExplicitPriority uint8 = 4
 // skip the lookup for all other messages.
 const Refusable uint8 = 8
 
-// The flag 16 is reserved. Builds below feature level 15 set it on some messages of links.
+// RefuseIfDeleted flags a link's message for a single queue below feature level 15, where a result cannot
+// report a queue as Closed. The leader then refuses the message if the queue is deleted.
+const RefuseIfDeleted uint8 = 16
 
 // StreamCommand flags a message whose body is a command of package stream. It applies only to stream groups,
 // and is never set on a stored message.

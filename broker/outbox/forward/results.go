@@ -61,8 +61,11 @@ func (t *targetConfirmer) Refuse(_ uint64, refusals []queue.Span, _ mq.Content) 
 			switch x.Result {
 			case queue.Buried:
 				continue // the queue has taken the message over
-			case queue.Full, queue.Unspecified:
-				r.Full, r.MaybeBuried = append(r.Full, queues...), r.MaybeBuried || x.Result == queue.Unspecified
+			case queue.Full:
+				r.Full = append(r.Full, queues...)
+			case queue.Unspecified:
+				r.Full, r.MaybeBuried = append(r.Full, queues...), true
+				r.Unknown = r.Unknown || len(queues) > 1 // some of them may have stored it
 			}
 			r.Owed = append(r.Owed, queues...)
 		}

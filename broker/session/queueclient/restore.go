@@ -111,7 +111,7 @@ const restoreWindowBit = 1 << 63
 
 func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
 	m := outbox.Message{
-		Flags: stored.Flags &^ (queue.Refusable | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
+		Flags: stored.Flags &^ (queue.Refusable | queue.RefuseIfDeleted | queue.StreamCommand), Priority: stored.Priority, ExpiryMs: stored.ExpiryMs, Content: stored.Content,
 		Windows: []queue.Window{{ID: sourceID | restoreWindowBit, Term: uint64(stored.Seq)}},
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))

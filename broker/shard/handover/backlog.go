@@ -69,7 +69,7 @@ func (c *Sender) addToBacklog(x *Transfer, l *retryQueue) {
 	c.startDeadline(x)
 	key := x.bundleKey()
 	b := l.openBundles[key]
-	if b == nil || b.seqs.Len() >= backlogBundleMax {
+	if !b.accepts(x) || b.bundle.seqs.Len() >= backlogBundleMax {
 		if l.openBundles == nil {
 			l.openBundles = map[bundleKey]*Transfer{}
 		}
@@ -90,7 +90,7 @@ func (c *Sender) releaseBacklog(l *retryQueue, n int) {
 		}
 		x := c.unbundle(b)
 		l.nBundled--
-		if b.seqs.Len() == 0 {
+		if b.bundle.seqs.Len() == 0 {
 			l.bundles = slices.Delete(l.bundles, 0, 1)
 		}
 		if x != nil {
@@ -111,7 +111,7 @@ func (c *Sender) releaseBundles(l *retryQueue, match func(*Transfer) bool) {
 		if key := b.bundleKey(); l.openBundles[key] == b {
 			delete(l.openBundles, key)
 		}
-		l.nBundled -= b.seqs.Len()
+		l.nBundled -= b.bundle.seqs.Len()
 		c.makePending(b)
 		return true
 	})

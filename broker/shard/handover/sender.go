@@ -494,14 +494,13 @@ func (c *Sender) sendReady() {
 
 // receipt returns the identity by which destinations deduplicate a transfer, or nil if none is needed.
 //
-// An in-memory group never has a second leader, so it resends a transfer only to a queue that does not have
-// it. Its transfers get no receipt, so that their destinations need not track every incarnation of every node.
-// Below feature level 15, a queue that refuses a message may have buried it, so they do get one, provided that
-// all builds can read it.
+// An in-memory group never has a second leader. Its transfers get a receipt only if a refusal may cause a
+// retry, so that other destinations need not track every incarnation of every node. Builds below feature level
+// 9 do not read receipts.
 func (c *Sender) receipt(x *Transfer) *queue.Receipt {
 	_, local := c.group.Local()
-	level := c.node.View().Level()
-	if !x.Recorded || local && (level < meta.LevelHandovers || level >= meta.LevelClosing && !x.maybeReceived) {
+	mayBeRepeated := x.maybeReceived || slices.ContainsFunc(x.parcel.Targets, route.Target.MayBeFull)
+	if !x.Recorded || local && (!mayBeRepeated || c.node.View().Level() < meta.LevelHandovers) {
 		return nil
 	}
 	r := &queue.Receipt{Source: c.state.Source(), Ticket: x.Ticket, After: make(map[mq.QueueID]queue.Ticket, len(x.Owed))}

@@ -41,7 +41,7 @@ type Transfer struct {
 	// leader's route until they refuse it, and those whose node has ended. The slice is shared and immutable.
 	unconfirmedQueues []mq.QueueID
 
-	seqs *SeqList // the bundled seqs, if this is a bundle; Seq is the last one
+	bundle *bundle // set if this is a bundle; Seq is then its last member's
 
 	bytes, reservedBytes int         // while in flight: its share of Sender.inFlightBytes and of the account
 	fromBacklog          *retryQueue // while pending: the retry queue whose backlog it came from
@@ -122,12 +122,12 @@ func (c *Sender) Inherit(state *queue.State) error {
 	slices.SortFunc(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.first, b.first))
 	})
-	var previous inherited
+	decoded := map[string]destination{}
 	for _, at := range all {
 		q := state.Queue(at.queue)
 		for seq, ok := q.Next(at.first); ok && seq <= at.last; seq, ok = q.Next(seq + 1) {
 			if h, _ := q.Handover(seq); h.Address != nil {
-				if err := c.inherit(h, &previous); err != nil {
+				if err := c.inherit(h, decoded); err != nil {
 					return err
 				}
 			}
@@ -136,27 +136,22 @@ func (c *Sender) Inherit(state *queue.State) error {
 	return nil
 }
 
-// inherited is a decoded address. Adjacent handovers usually share one.
-type inherited struct {
-	encoded []byte
-	address *address.Address
-	queues  []mq.QueueID
-}
-
-func (c *Sender) inherit(h queue.Handover, to *inherited) (err error) {
-	if !slices.Equal(h.Address, to.encoded) {
-		if to.address, to.queues, err = address.Parse(h.Address); err != nil {
+// inherit continues one handover. decoded caches the addresses, which many handovers share.
+func (c *Sender) inherit(h queue.Handover, decoded map[string]destination) (err error) {
+	to, ok := decoded[string(h.Address)]
+	if !ok {
+		if to.address, to.owed, err = address.Parse(h.Address); err != nil {
 			return err
 		}
-		to.encoded = h.Address
+		decoded[string(h.Address)] = to
 	}
 	x := &Transfer{
-		Handover: route.Handover{Address: to.address, Source: h.Queue, Seq: h.Seq, Owed: to.queues},
+		Handover: route.Handover{Address: to.address, Source: h.Queue, Seq: h.Seq, Owed: to.owed},
 		Recorded: true, Ticket: h.Ticket, beginCommitted: true, partlyDelivered: to.address.Narrowed,
 	}
 	if h.Ticket != 0 {
-		x.maybeReceived, x.unconfirmedQueues = true, to.queues
-		c.tickets.add(h.Ticket, to.queues)
+		x.maybeReceived, x.unconfirmedQueues = true, to.owed
+		c.tickets.add(h.Ticket, to.owed)
 	}
 	c.add(x)
 	return nil
@@ -265,8 +260,8 @@ func (c *Sender) MessagesInHandover(id mq.QueueID) iter.Seq2[mq.Seq, address.Rea
 			}
 		}
 		for b := range c.sourceOf(id).bundles {
-			for seq := range b.seqs.All() {
-				if c.isLive(id, seq) && !yield(seq, b.Why) {
+			for seq, tag := range b.bundle.seqs.All() {
+				if c.isLive(id, seq) && !yield(seq, b.bundle.destinations[tag].address.Why) {
 					return
 				}
 			}

@@ -134,7 +134,7 @@ func (s *Stream) sendCommand(ctx context.Context, o *outbox.Sender, reference st
 	defer pool.Put(m.Content)
 	m.Chain, m.Claim = &s.chain, s.newClaim(s.sender, chunk.Hash(reference))
 	result.remaining.Add(1)
-	if !o.Large(m.Content) {
+	if !s.client.Outboxes.Large(m.Content) {
 		return o.Enqueue(ctx, m, outbox.Waiter{Confirm: result})
 	}
 	s.flush()
