@@ -153,7 +153,9 @@ func (m *model) hadSoleConsumer(w readyPeriod, d *delivery) bool {
 		return false
 	}
 	if p := w.previous; p != nil {
-		return m.hasSingleActiveConsumer(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == ops.Hold &&
+		// A slow reader may see its delivery after the successor has received, and returned, the same message.
+		reachedSuccessor := func(x *delivery) bool { return x.Consumer == d.Consumer && x.At <= p.At && x.At >= p.earliestDispatch }
+		return !slices.ContainsFunc(m.deliveries[w.location], reachedSuccessor) && m.hasSingleActiveConsumer(w.name) && p.Consumer != nil && p.Consumer != d.Consumer && p.Settlement == ops.Hold &&
 			p.Consumer.Ending > history.Revoked && p.Request.Args == nil && d.Request.Args == nil && p.At < d.At
 	}
 	during := span{From: w.arrival.From, To: w.next.At}
