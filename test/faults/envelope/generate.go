@@ -133,7 +133,7 @@ func (g generator) randomOptions() Load {
 		l.TTL = g.logUniform(1, 2000)
 	}
 	if g.oneIn(5) {
-		l.Limit, l.Overflow = g.logUniform(1, 10_000), g.pick(dropHead, rejectPublish)
+		l.Limit, l.Overflow = g.logUniform(1, 10_000), g.pick(dropHead, rejectPublish, rejectPublishDLX)
 	}
 	if g.oneIn(8) {
 		l.Delay = g.logUniform(100, 3000)
@@ -193,12 +193,15 @@ func (l *Load) fitQueues() {
 	if l.Limit == 0 {
 		l.Overflow = dropHead
 	}
+	if l.DeadLetterKind == none || l.Link != none {
+		l.Overflow = replaceIfEqual(l.Overflow, rejectPublishDLX, rejectPublish)
+	}
 	if l.Overflow == rejectPublish && !l.canRefusePublish() {
 		// Links and delayed exchanges retry a refused message after a pause, and each retry may move only
 		// Limit messages. A low limit would make the load too slow.
 		l.Limit = max(l.Limit, retriedQueueLimitMin, l.Messages/4)
 	}
-	if l.TTL == 0 && l.AckMode != ackReject && (l.Limit == 0 || l.Overflow != dropHead) {
+	if l.TTL == 0 && l.AckMode != ackReject && (l.Limit == 0 || l.Overflow == rejectPublish) {
 		l.DeadLetterKind = none
 	}
 }
@@ -206,6 +209,9 @@ func (l *Load) fitQueues() {
 func (l *Load) fitPublishers() {
 	if l.canRefusePublish() { // only a confirm can report the refusal of one message
 		l.PublishProtocol, l.PublishMode = amqp, publishConfirms
+	}
+	if l.Overflow == rejectPublishDLX { // every message must arrive, although a confirm would be a nack
+		l.PublishProtocol, l.PublishMode = amqp, publishUnconfirmed
 	}
 	switch l.PublishProtocol {
 	case stream:

@@ -45,7 +45,7 @@ const (
 	none = "none"
 
 	durable, transient, exclusive, stream          = "durable", "transient", "exclusive", "stream"
-	dropHead, rejectPublish                        = "drop-head", "reject-publish"
+	dropHead, rejectPublish, rejectPublishDLX      = "drop-head", "reject-publish", "reject-publish-dlx"
 	shovel, federation                             = "shovel", "federation"
 	publishConfirms, publishUnconfirmed, publishTx = "confirms", "unconfirmed", "transactions"
 	amqp, stomp                                    = "amqp", "stomp"
@@ -84,7 +84,7 @@ func (l *Load) fields() []field {
 		number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
 		number("urgent", &l.UrgentEvery, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
-		option("overflow", &l.Overflow, dropHead, rejectPublish), option("dead", &l.DeadLetterKind, none, durable, transient),
+		option("overflow", &l.Overflow, dropHead, rejectPublish, rejectPublishDLX), option("dead", &l.DeadLetterKind, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
 		option("protocol", &l.ConsumeProtocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
