@@ -53,21 +53,21 @@ func (cs *closings) closeIfValid(q *leaderQueue, d *deletion) {
 		ctx, cancel := context.WithTimeout(context.Background(), d.timeout)
 		defer cancel()
 		current, err := cs.host.Leased(ctx)
-		var rec *meta.Queue
+		proposed := false
 		if err == nil {
-			cs.l.ifLeading(func() {
-				if rec = cs.l.deletions.confirmDeletion(current, q, d); rec != nil {
-					cs.propose(q, rec, d)
-				}
-			})
+			cs.l.ifLeading(func() { proposed = cs.proposeIfValid(current, q, d) })
 		}
-		if rec == nil {
+		if !proposed {
 			d.done(false, err)
 		}
 	}()
 }
 
-func (cs *closings) propose(q *leaderQueue, rec *meta.Queue, d *deletion) {
+func (cs *closings) proposeIfValid(c meta.Current, q *leaderQueue, d *deletion) bool {
+	rec := cs.l.deletions.confirmDeletion(c, q, d)
+	if rec == nil {
+		return false
+	}
 	if latest := cs.residentQueue(cs.host.View(), q.id); latest != nil { // the queue may already have newer rules, which must not be reverted
 		rec = latest
 	}
@@ -83,6 +83,7 @@ func (cs *closings) propose(q *leaderQueue, rec *meta.Queue, d *deletion) {
 			q.failClosing(nil)
 		}
 	}})
+	return true
 }
 
 func (c *core) lastSeq(id mq.QueueID) mq.Seq {

@@ -28,7 +28,7 @@ var primitives = []struct{ names, dirs []string }{
 		[]string{"node"},
 	},
 	{[]string{"Propose"}, []string{"node"}},
-	{[]string{"decideBy"}, []string{"broker/shard"}}, // decides whether a message is dropped or dead-lettered
+	{[]string{"decideBy", "describeEnd"}, []string{"broker/shard"}}, // decides whether a message is dropped or dead-lettered
 	{[]string{"AllowPublish", "AllowTopic", "AllowUserID"}, []string{"broker", "node", "management"}},
 }
 
@@ -51,7 +51,8 @@ var exemptFunctions = map[string]string{
 	"node/membership.Revive":     "an operator's command that reads no metadata",
 
 	"broker/shard.decideBy":              "is itself a primitive",
-	"broker/shard.queueDeleted":          "has the last record of the queue",
+	"broker/shard.describeEnd":           "is itself a primitive",
+	"broker/shard.closeInMemory":         "has the last record of the queue",
 	"broker/topology/permit.Exchange":    "a session loads the View under the lease, and a Grant has a meta.Current",
 	"broker/topology/permit.Message":     "the same",
 	"broker/topology/permit.Direct":      "the same",
