@@ -35,7 +35,7 @@ func (g *graph) addStatistics(ctx context.Context, h History) {
 	for _, e := range g.Edges {
 		switch r := trends[e.From].Removals(); {
 		case e.Kind == pathDeadLetter && r != nil:
-			e.Total = new(r.Removed[mq.DeadLettered] + r.Removed[mq.Undelivered])
+			e.Total = new(r.Removed[mq.DeadLettered] + r.Removed[mq.Undelivered] + r.Removed[mq.DestinationFull])
 		case e.Kind == pathBinding:
 			e.Rate = g.bindingRate(e, trends[e.From])
 		}

@@ -21,6 +21,7 @@ const reasons = () =>
 		max_length: [t('Dropped: over the length limit'), true],
 		delivery_limit: [t('Dropped: over the delivery limit'), true],
 		dead_letter_unroutable: [t('Dropped: no queue accepted the dead letter'), true],
+		dead_letter_destination_full: [t('Dropped: the dead-letter queue stayed full'), true],
 	});
 
 /** @param {number} n @param {number} all */

@@ -26,6 +26,7 @@ export default {
 	'Dropped as a duplicate': '因重复而丢弃',
 	'Dropped: expired': '已丢弃：过期',
 	'Dropped: no queue accepted the dead letter': '已丢弃：没有队列接收该死信',
+	'Dropped: the dead-letter queue stayed full': '已丢弃：死信队列持续已满',
 	'Dropped: over the delivery limit': '已丢弃：超过投递次数上限',
 	'Dropped: over the length limit': '已丢弃：超过长度上限',
 	'Dropped: rejected by a consumer': '已丢弃：被消费者拒绝',
