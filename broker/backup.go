@@ -7,16 +7,15 @@ import (
 	"warren/mq"
 )
 
-// capture takes a backup capture of a group. It fails unless this node leads the group.
-func (b *Broker) capture(g mq.GroupID) (*backup.Capture, error) {
-	s := b.Shard(g)
-	if s == nil {
-		return nil, backup.ErrNotLeader
+// backupGroup returns this node's replica of a group, or nil.
+func (b *Broker) backupGroup(g mq.GroupID) backup.Group {
+	if s := b.Shard(g); s != nil {
+		return s
 	}
-	return s.Capture()
+	return nil
 }
 
 // Capture captures all durable queues, each group at one index of its log. The caller must close the Reader.
 func (b *Broker) Capture(ctx context.Context) (*backup.Reader, error) {
-	return backup.Open(ctx, b.peers, b.meta)
+	return backup.Open(ctx, b.peers, b.meta, b.Router(), b.nowMs)
 }

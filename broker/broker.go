@@ -124,7 +124,7 @@ func New(lane peer.Lane, o Options) *Broker {
 	b.Client, b.Table, b.ExchangeCounters = b.Queues, b.Alarms, b.Exchanges
 	b.operator = topology.Operator{Catalog: b.meta, Queues: b.Queues, Placement: b.Placer, Incarnation: b.peers.IncarnationID, VHosts: o.VHosts}
 	b.mover, b.inbox = move.New(b, o.Limits), deadletter.New(b)
-	b.captures = backup.NewServer(b.capture, b.peers.Lent, o.Limits)
+	b.captures = backup.NewServer(b.backupGroup, b.peers.Lent, o.Limits)
 	b.relocator = relocate.New(relocateHost{b}, b.peers, o.Log)
 	b.activeConsumers = streamactive.NewCoordinator(b.peers, b.meta.Current, b.leasedTerm, o.Absent)
 	b.checker = consistency.New(b.peers, o.Log, b.comparedGroups, b.replica)

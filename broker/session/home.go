@@ -292,3 +292,6 @@ func (h *Home) Path(vhost string, c mq.Content) (steps []route.Step, more bool, 
 	}
 	return h.router.Path(v, x, c, append([][]byte{c.RoutingKey()}, senderKeys.Keys...))
 }
+
+// Router returns the node's router.
+func (h *Home) Router() *route.Router { return h.router }

@@ -22,6 +22,9 @@ type finalLetters struct {
 	seqs    handover.SeqList // the messages whose handover has not begun
 	// busy is set while the messages are being collected, or a proposal for some of them is pending.
 	busy bool
+	// closedAtMs and held are the conditions of expiry, for backups.
+	closedAtMs int64
+	held       []mq.Seq
 }
 
 // hasFinalLetters reports whether a deleted queue may have a dead letter whose handover has not begun.
@@ -40,7 +43,7 @@ func (cs *closings) startFinalLetters(id mq.QueueID, closure *queue.Closure, hel
 	if err != nil { // only leaders write addresses
 		panic(fmt.Sprintf("group %d: the address of a closed queue cannot be read: %v", cs.group, err))
 	}
-	f := &finalLetters{address: to, busy: true}
+	f := &finalLetters{address: to, busy: true, closedAtMs: closure.AtMs, held: held}
 	cs.finalLetters[id] = f
 	// The state must show the handovers that are already proposed, or a message would be sent twice.
 	cs.l.proposer.AfterApplied(func() { cs.collectFinalLetters(id, f, closure.AtMs, held) })

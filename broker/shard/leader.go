@@ -47,6 +47,7 @@ type leader struct {
 	lengths        *lengthLimits
 	policies       *policies
 	handovers      *handovers
+	backupHolds    *backupHolds
 	moves          *moves
 	internalQueues *internalQueues
 	deletions      *deletions
@@ -100,6 +101,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
 	l.policies = addFeature(l, &policies{waitingQueues: map[*leaderQueue]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
+	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.internalQueues = addFeature(l, &internalQueues{})
 	l.deletions = addFeature(l, &deletions{})

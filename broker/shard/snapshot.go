@@ -61,7 +61,7 @@ func (s *Replica) Snapshot() (peer.LogSnapshot, error) {
 // certain to have all confirmed messages. The leader's View may be stale, so the capture includes every
 // complete queue that may belong to this group. If two groups include the same queue, the backup's reader
 // chooses between them using current metadata.
-func (s *Replica) Capture() (*backup.Capture, error) {
+func (s *Replica) Capture(withHandovers bool) (*backup.Capture, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.leader == nil || !s.log.Lease() {
@@ -70,16 +70,24 @@ func (s *Replica) Capture() (*backup.Capture, error) {
 	if err := s.checkStateLocked(); err != nil {
 		return nil, err
 	}
-	if s.streams != nil {
-		return backup.NewStreamCapture(s.applied, s.streams.Export()), nil
-	}
 	v := s.host.View()
 	isResident := func(id mq.QueueID) bool { return !s.state.Queue(id).IsArriving() && !s.livesElsewhere(v, id) }
-	return backup.NewCapture(s.applied, s.state, isResident, s.bodies, func(err error) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.markDamaged(err)
-	}), nil
+	var c *backup.Capture
+	if s.streams != nil {
+		c = backup.NewStreamCapture(s.applied, s.streams.Export())
+	} else if _, local := s.group.Local(); local {
+		c = backup.NewEmptyCapture(s.applied)
+	} else {
+		c = backup.NewCapture(s.applied, s.state, isResident, s.bodies, func(err error) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.markDamaged(err)
+		})
+	}
+	if withHandovers {
+		c.AddHandovers(s.state, isResident, s.leader.closings.finalLettersForBackup(), v)
+	}
+	return c, nil
 }
 
 // checkUndamaged returns an error if the replica is damaged. Such a replica must not write a snapshot,

@@ -118,6 +118,9 @@ const LevelClosing = 15
 // LevelEvacuation enables relocating a transient queue to the in-memory group of another node.
 const LevelEvacuation = 15
 
+// LevelBackupHolds enables the requests with which a backup holds handovers and reads their records.
+const LevelBackupHolds = 15
+
 // CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {
 	if v.Level() >= LevelStreams {

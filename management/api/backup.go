@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 
+	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/mq"
 )
@@ -16,7 +17,10 @@ const (
 // Captured is a snapshot of a cluster's durable queues and streams, from which a backup is written. Each Raft
 // group is read at a single point in time.
 type Captured interface {
-	// Each calls f for every message, queue by queue and in queue order, until f returns an error.
+	// View returns the metadata that the messages belong to.
+	View() *meta.View
+	// Each calls f for every message, in the order of each queue, until f returns an error. A queue's messages
+	// may come in several runs. It must not precede EachPart.
 	Each(ctx context.Context, f func(q mq.QueueID, m *mq.Stored) error) error
 	// EachPart calls f for every part of every stream, until f returns an error. A part is valid only during
 	// the call.

@@ -159,6 +159,7 @@ func Check(in io.Reader) (*Contents, error) {
 		return nil, err
 	}
 	c := &Contents{Header: r.Header}
+	indexByID, current := map[uint64]int{}, 0 // a queue can have several records
 	for {
 		x, err := r.Next()
 		switch {
@@ -169,12 +170,16 @@ func Check(in io.Reader) (*Contents, error) {
 		case x.Definitions != nil:
 			c.Definitions = bytes.Clone(x.Definitions)
 		case x.Queue != nil:
-			c.Queues = append(c.Queues, *x.Queue)
+			var known bool
+			if current, known = indexByID[x.Queue.ID]; !known {
+				current, indexByID[x.Queue.ID] = len(c.Queues), len(c.Queues)
+				c.Queues = append(c.Queues, *x.Queue)
+			}
 		case x.Part != nil:
-			c.Queues[len(c.Queues)-1].Messages += uint64(x.Part.Messages())
+			c.Queues[current].Messages += uint64(x.Part.Messages())
 			c.Messages += uint64(x.Part.Messages())
 		default:
-			c.Queues[len(c.Queues)-1].Messages++
+			c.Queues[current].Messages++
 			c.Messages++
 		}
 	}

@@ -15,8 +15,6 @@ import (
 
 // Cluster is the source of a backup.
 type Cluster interface {
-	// View returns the newest metadata that the node has applied.
-	View() *meta.View
 	// Capture takes a snapshot of all durable queues. Each group is captured at a single point in time.
 	Capture(ctx context.Context) (api.Captured, error)
 }
@@ -27,8 +25,8 @@ func Begin(ctx context.Context, source Cluster, cluster, version string) (*Snaps
 	if err != nil {
 		return nil, err
 	}
-	// The view is newer than the capture: it has all captured queues except those deleted since.
-	snapshot := &Snapshot{captured: captured, view: source.View()}
+	// A newer view could lack a queue whose dead letters the capture has left in it.
+	snapshot := &Snapshot{captured: captured, view: captured.View()}
 	d := definitions.ExportForBackup(snapshot.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
 	if snapshot.definitions, err = json.Marshal(d); err == nil && len(snapshot.definitions) > payloadBytesMax {
@@ -57,7 +55,7 @@ func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, e
 		return 0, err
 	}
 	lastID, included := mq.QueueID(0), false
-	// beginQueue writes a queue's record before its first message. It returns false if the queue has been
+	// beginQueue writes a queue's record before each run of its messages. It returns false if the queue has been
 	// deleted since the capture, or holds nothing that can be restored.
 	beginQueue := func(id mq.QueueID) bool {
 		if id != lastID {

@@ -404,6 +404,8 @@ func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
 	}
 	var q *backup.Queue // nil if its messages are not wanted
 	var p *backup.Piece
+	// A queue can have several records. If a later one were accepted, a repeated restore would skip the refused one.
+	refused := map[uint64]bool{}
 	for {
 		record, err := in.Next()
 		atEOF := errors.Is(err, io.EOF)
@@ -416,6 +418,7 @@ func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
 				return err
 			}
 			if p = backup.NewPiece(&in.Header, q); !accepted {
+				refused[q.ID] = true
 				q, p = nil, nil
 			}
 		}
@@ -423,7 +426,7 @@ func (r *restore) sendMessages(ctx context.Context, src io.Reader) error {
 		case atEOF:
 			return nil
 		case record.Queue != nil:
-			if q, p = nil, nil; r.isSelected(record.Queue) {
+			if q, p = nil, nil; r.isSelected(record.Queue) && !refused[record.Queue.ID] {
 				q, p = record.Queue, backup.NewPiece(&in.Header, record.Queue)
 			}
 		case record.Message != nil && q != nil:

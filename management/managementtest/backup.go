@@ -37,6 +37,8 @@ func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part
 	return 0, false, errors.ErrUnsupported
 }
 
+func (c fakeSnapshot) View() *meta.View { return c.n.View() }
+
 func (fakeSnapshot) Close(context.Context) {}
 
 // RestoreMessages adds to StoredMessages.

@@ -1,5 +1,7 @@
 package segment
 
+import "sort"
+
 // UncachedRead is a point-in-time capture of consecutive messages of one queue, readable without the owner's
 // lock. Data that it reads from disk is not cached in the store, and evicts nothing.
 type UncachedRead struct {
@@ -34,15 +36,13 @@ func (s *Store) UncachedRead(q, seq uint64, backward bool) (l *UncachedRead, fou
 // UncachedRead captures the chunk with the view's first message at or after seq of queue q, continuing with
 // later queues. ok is false if there is none. The caller must release the result.
 func (v *View) UncachedRead(q, seq uint64) (l *UncachedRead, found uint64, ok bool) {
-	for i := range v.queues {
+	for i := sort.Search(len(v.queues), func(i int) bool { return v.queues[i].id >= q }); i < len(v.queues); i++ {
 		vq := &v.queues[i]
-		if vq.id < q {
-			continue
-		}
 		if vq.id > q {
 			seq = 0
 		}
-		for j := range vq.chunks {
+		j := sort.Search(len(vq.chunks), func(j int) bool { return vq.chunks[j].first+uint64(vq.chunks[j].slots) > seq })
+		for ; j < len(vq.chunks); j++ {
 			if found, ok := vq.chunks[j].nextLive(seq); ok {
 				l := &UncachedRead{queue: vq.id, chunk: vq.chunks[j]}
 				if l.chunk.file != nil {

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"warren/broker/stream/streamlog"
+	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/mq"
 	"warren/storage/segment"
@@ -20,7 +21,15 @@ const maxMemoryBytes = 64 << 20
 // Capture is a snapshot of a group's queues at one log index.
 type Capture struct {
 	Index   uint64
-	streams *streamlog.Export // set for a stream group, which uses none of the fields below
+	streams *streamlog.Export // set for a stream group, which has no bodies and queues
+
+	// hasHandovers is set by AddHandovers. Pages then have each message's record, and include buried messages.
+	hasHandovers bool
+	sourceID     uint64
+	summaries    []queueSummary // until summarize encodes them
+	view         *meta.View     // the leader's; nil after summarize
+	summary      []byte
+	addresses    addressCache
 
 	bodies *segment.View
 	queues map[mq.QueueID]queueState
@@ -30,12 +39,14 @@ type Capture struct {
 	queue mq.QueueID
 	seq   mq.Seq
 	chunk *segment.UncachedRead
+	which selection
 }
 
 // queueState is the delivery state of a queue's messages, which is not stored with their bodies.
 type queueState struct {
 	highWater mq.Seq
 	notes     map[mq.Seq]deliveryHistory
+	handovers queue.HandoverCopy
 }
 
 type deliveryHistory struct {
@@ -64,6 +75,9 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 	return c
 }
 
+// NewEmptyCapture returns a capture without messages, for an in-memory group, whose receipts alone are needed.
+func NewEmptyCapture(index uint64) *Capture { return &Capture{Index: index, bodies: &segment.View{}} }
+
 // prepare readies the capture for long retention: it waits until streams are written, and moves large sets of
 // bodies to disk.
 func (c *Capture) prepare() error {
@@ -85,10 +99,12 @@ func (c *Capture) reportDamage(err error) error {
 	return err
 }
 
-// seek moves to seq of queue q, and releases the earlier messages, which the reader has received. The
-// position may be unchanged.
-func (c *Capture) seek(q mq.QueueID, seq mq.Seq) {
-	c.bodies.ReleaseBefore(uint64(q), uint64(seq))
+// seek moves to seq of queue q. With selectOnce it releases the earlier messages, which the reader has received.
+// The position may be unchanged.
+func (c *Capture) seek(q mq.QueueID, seq mq.Seq, which selection) {
+	if c.which = which; which == selectOnce {
+		c.bodies.ReleaseBefore(uint64(q), uint64(seq))
+	}
 	if q != c.queue || seq != c.seq {
 		c.releaseChunk()
 		c.queue, c.seq = q, seq
@@ -106,7 +122,7 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 			}
 			seq := c.seq
 			c.seq++
-			if c.chunk.Has(uint64(seq)) && !c.queues[c.queue].notes[seq].Buried { // buried messages were refused to their publisher, so skip them
+			if c.chunk.Has(uint64(seq)) && c.isSelected(c.queue, seq) {
 				return c.queue, c.message(seq), true, nil
 			}
 		}
@@ -114,8 +130,17 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 		if !found {
 			return 0, m, false, nil
 		}
+		if c.which >= selectQueue && mq.QueueID(read.Queue()) != c.queue {
+			read.Release()
+			return 0, m, false, nil
+		}
 		if _, captured := c.queues[mq.QueueID(read.Queue())]; !captured {
 			c.queue, c.seq = mq.QueueID(read.Queue())+1, 0
+			read.Release()
+			continue
+		}
+		if _, last := read.Span(); c.which == selectDeparting && !c.anyDeparting(mq.Seq(firstSeq), mq.Seq(last)) {
+			c.seq = mq.Seq(last) + 1
 			read.Release()
 			continue
 		}
@@ -125,6 +150,23 @@ func (c *Capture) next() (q mq.QueueID, m mq.Stored, ok bool, err error) {
 		}
 		c.chunk, c.queue, c.seq = read, mq.QueueID(read.Queue()), mq.Seq(firstSeq)
 	}
+}
+
+func (c *Capture) isSelected(q mq.QueueID, seq mq.Seq) bool {
+	if c.which == selectDeparting {
+		return c.isDeparting(q, seq)
+	}
+	return c.hasHandovers || !c.queues[q].notes[seq].Buried // without its record, it would be taken for a queued message
+}
+
+// anyDeparting reports whether the current queue has a departing message in first..last.
+func (c *Capture) anyDeparting(first, last mq.Seq) bool {
+	for seq := first; seq <= last; seq++ {
+		if c.isDeparting(c.queue, seq) {
+			return true
+		}
+	}
+	return false
 }
 
 // unread makes next return its last message again.

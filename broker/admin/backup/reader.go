@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -26,11 +27,12 @@ const (
 
 // Reader reads the captures of all groups.
 type Reader struct {
-	peers    *peer.Peers
-	captures []captureRef
-	view     *meta.View // selects the group whose capture of a queue is used
-	stop     context.CancelFunc
-	wg       sync.WaitGroup
+	peers     *peer.Peers
+	captures  []captureRef
+	view      *meta.View         // selects the group whose capture of a queue is used
+	placement *placement         // nil below meta.LevelBackupHolds
+	stop      context.CancelFunc // nil until the captures are renewed
+	wg        sync.WaitGroup
 }
 
 type captureRef struct {
@@ -53,7 +55,8 @@ type Metadata interface {
 // A queue that is relocated meanwhile may be in the captures of both its groups, or in neither. Open
 // therefore compares a View from before the captures with one from after, and repeats the captures until no
 // relocation has ended in between. Each queue is then complete in the group that the later View names.
-func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
+// It also repeats them if a group was added, to which a message may have been handed over.
+func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, nowMs func() int64) (*Reader, error) {
 	before, err := m.Located(ctx)
 	if err != nil {
 		return nil, err
@@ -66,14 +69,22 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata) (*Reader, error) {
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
 		}
-		r, err := captureAll(ctx, peers, before)
+		capture, withHolds := captureAll, before.View().Level() >= meta.LevelBackupHolds
+		if withHolds {
+			capture = captureWithHolds
+		}
+		r, err := capture(ctx, peers, before.View())
 		if err != nil {
 			return nil, err
 		}
 		after, err := m.Located(ctx)
-		if err == nil && !anyRelocated(before.View(), after.View()) {
-			r.view = after.View()
-			return r, nil
+		if err == nil && !anyRelocated(before.View(), after.View()) && !(withHolds && anyGroupAdded(before.View(), after.View())) {
+			if r.view = after.View(); withHolds {
+				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
+			}
+			if err == nil {
+				return r, nil
+			}
 		}
 		r.Close(ctx)
 		if err != nil {
@@ -93,33 +104,62 @@ func anyRelocated(since, latest *meta.View) bool {
 	return false
 }
 
-func captureAll(ctx context.Context, peers *peer.Peers, c meta.Current) (*Reader, error) {
-	groups := c.View().Groups()
+func anyGroupAdded(since, latest *meta.View) bool {
+	return slices.ContainsFunc(latest.Groups(), func(g meta.Group) bool { return since.Group(g.ID) == nil })
+}
+
+// View returns the metadata that the messages belong to. It has every queue and stream that the Reader reads,
+// except that Each may read deleted queues below meta.LevelBackupHolds.
+func (r *Reader) View() *meta.View { return r.view }
+
+func groupIDs(v *meta.View) (ids []mq.GroupID) {
+	for _, g := range v.Groups() {
+		ids = append(ids, g.ID)
+	}
+	return ids
+}
+
+// captureAll captures the groups without regard to their handovers.
+func captureAll(ctx context.Context, peers *peer.Peers, v *meta.View) (*Reader, error) {
 	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()
-	r := &Reader{peers: peers, captures: make([]captureRef, len(groups))}
-	errs := make([]error, len(groups))
-	var wg sync.WaitGroup
-	for i, g := range groups {
-		wg.Go(func() {
-			b, err := peers.CallLeader(captureCtx, peer.CallBackup, g.ID, []byte{opCapture})
-			p := fields.Read(b)
-			if err == nil {
-				r.captures[i] = captureRef{g.ID, mq.NodeID(p.Text()), p.Uint()}
-				err = p.Err()
-			}
-			errs[i] = err
-		})
-	}
-	wg.Wait()
-	keepCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
-	r.stop = stop
-	if err := errors.Join(errs...); err != nil {
+	r := &Reader{peers: peers}
+	if _, err := r.captureGroups(captureCtx, groupIDs(v), opCapture); err != nil {
 		r.Close(ctx)
 		return nil, err
 	}
-	r.wg.Go(func() { r.keepAlive(keepCtx) })
+	r.startKeepAlive(ctx)
 	return r, nil
+}
+
+// captureGroups adds the captures of some groups, as far as they succeed. It returns the in-memory groups
+// that their handovers go to.
+func (r *Reader) captureGroups(ctx context.Context, groups []mq.GroupID, op byte) (transient []mq.GroupID, _ error) {
+	responses := make([][]byte, len(groups))
+	err := inParallel(len(groups), func(i int) (err error) {
+		responses[i], err = r.peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{op})
+		return err
+	})
+	for i, b := range responses {
+		p := fields.Read(b)
+		c := captureRef{groups[i], mq.NodeID(p.Text()), p.Uint()}
+		for p.More() {
+			if g := mq.GroupID(p.Uint()); !slices.Contains(transient, g) {
+				transient = append(transient, g)
+			}
+		}
+		if p.Err() == nil {
+			r.captures = append(r.captures, c)
+		} else if err == nil {
+			err = p.Err()
+		}
+	}
+	return transient, err
+}
+
+func (r *Reader) startKeepAlive(ctx context.Context) {
+	ctx, r.stop = context.WithCancel(context.WithoutCancel(ctx))
+	r.wg.Go(func() { r.keepAlive(ctx) })
 }
 
 func (r *Reader) keepAlive(ctx context.Context) {
@@ -145,12 +185,12 @@ func (r *Reader) sendControl(ctx context.Context, c captureRef, kind byte) ([]by
 
 // Close releases the captures.
 func (r *Reader) Close(ctx context.Context) {
-	r.stop()
+	if r.stop != nil {
+		r.stop()
+	}
 	r.wg.Wait()
 	for _, c := range r.captures {
-		if c.node != "" {
-			_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // on failure, the capture expires
-		}
+		_, _ = r.sendControl(context.WithoutCancel(ctx), c, opRelease) // on failure, the capture expires
 	}
 }
 
@@ -159,38 +199,61 @@ type position struct {
 	seq   mq.Seq
 }
 
-// Each calls f with every queued message, ordered by group, queue and position, until f returns an error. f
-// may retain the message.
+// Each calls f with every queued message, ordered by group, queue and position, until f returns an error. The
+// redirected messages follow, so a queue can recur, with higher positions. f may retain the message. Each must
+// be the last read.
 func (r *Reader) Each(ctx context.Context, f func(mq.QueueID, *mq.Stored) error) error {
+	pl, lastSeqs := r.placement, map[mq.QueueID]mq.Seq{}
 	for _, c := range r.captures {
-		if c.group.Streams() {
+		if c.group.Streams() || isTransient(c.group) {
 			continue
 		}
-		yieldIfInGroup := func(id mq.QueueID, m *mq.Stored) error {
-			if q := r.view.QueueByID(id); q != nil && q.Group != c.group {
+		which := selectOnce
+		if pl != nil && slices.ContainsFunc(pl.sources, func(s source) bool { return s.capture == c }) {
+			which = selectAll
+		}
+		if err := r.readMessages(ctx, c, 0, which, func(id mq.QueueID, m *mq.Stored, x *record) error {
+			if !c.isHomeOf(r.view, id) {
 				return nil // a copy of a queue that lives in another group
 			}
+			if pl != nil {
+				if p, err := pl.progressOf(c.group, x); err != nil || !pl.staysInSource(id, x, &p) {
+					return err
+				}
+				lastSeqs[id] = m.Seq
+			}
 			return f(id, m)
-		}
-		pos, lastProgress := position{}, time.Now()
-		for {
-			response, err := r.fetchPage(ctx, c, pos)
-			if err == nil && len(response) == 0 {
-				break
-			}
-			prevPos := pos
-			if err == nil {
-				err = r.readPage(ctx, c.node, response, &pos, yieldIfInGroup)
-			}
-			if pos != prevPos {
-				lastProgress = time.Now()
-			}
-			if err = r.backOff(ctx, err, lastProgress); err != nil {
-				return fmt.Errorf("group %d: %w", c.group, err)
-			}
+		}); err != nil {
+			return err
 		}
 	}
+	if err := r.emitRedirected(ctx, lastSeqs, f); err != nil {
+		return err
+	}
 	return ctx.Err()
+}
+
+type messageFunc func(mq.QueueID, *mq.Stored, *record) error
+
+// readMessages calls f with the selected messages of a capture, beginning with those of a queue.
+func (r *Reader) readMessages(ctx context.Context, c captureRef, first mq.QueueID, which selection, f messageFunc) error {
+	pos, lastProgress := position{queue: first}, time.Now()
+	for {
+		response, err := r.fetchPage(ctx, c, pos, which)
+		if err == nil && len(response) == 0 {
+			return nil
+		}
+		prevPos := pos
+		if err == nil {
+			err = r.readPage(ctx, c.node, response, &pos, f)
+		}
+		if pos != prevPos {
+			lastProgress = time.Now()
+		}
+		if err = r.backOff(ctx, err, lastProgress); err != nil {
+			return fmt.Errorf("group %d: %w", c.group, err)
+		}
+	}
 }
 
 // connectionError wraps the loss of a connection. The request may be retried.
@@ -211,9 +274,13 @@ func (r *Reader) backOff(ctx context.Context, err error, lastProgress time.Time)
 	return ctx.Err()
 }
 
-func (r *Reader) fetchPage(ctx context.Context, c captureRef, pos position) ([]byte, error) {
+func (r *Reader) fetchPage(ctx context.Context, c captureRef, pos position, which selection) ([]byte, error) {
 	request := fields.AppendUint([]byte{opPage}, c.number)
 	request = fields.AppendUint(fields.AppendUint(request, uint64(pos.queue)), uint64(pos.seq))
+	if which != selectOnce {
+		request[0] = opSelectedPage
+		request = fields.AppendUint(request, uint64(which))
+	}
 	b, err := r.peers.Call(ctx, c.node, peer.CallBackup, request)
 	return b, classifyError(err)
 }
@@ -227,8 +294,13 @@ func classifyError(err error) error {
 }
 
 // readPage calls f with each message of a response, and advances pos past it.
-func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, pos *position, f func(mq.QueueID, *mq.Stored) error) error {
+func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, pos *position, f messageFunc) error {
+	var lastAddress []byte
 	for p := fields.Read(response); p.More(); {
+		var x record
+		if r.placement != nil {
+			x = readRecord(&p, &lastAddress)
+		}
 		q := mq.QueueID(p.Uint())
 		m, rest, ok := mq.ParseStored(p.Rest())
 		if !ok {
@@ -247,7 +319,7 @@ func (r *Reader) readPage(ctx context.Context, from mq.NodeID, response []byte, 
 		} else if m.Content, ok = mq.ParseContent(p.Bytes()); !ok || p.Err() != nil {
 			return peer.ErrFrame
 		}
-		if err := f(q, &m); err != nil {
+		if err := f(q, &m, &x); err != nil {
 			return err
 		}
 		*pos = position{q, m.Seq + 1}

@@ -28,6 +28,15 @@ const (
 	opPage             // uvarint number | uvarint queue | uvarint seq
 	opKeepAlive        // uvarint number
 	opRelease          // uvarint number
+
+	// The following need meta.LevelBackupHolds. The first four go to a leader.
+
+	opProbe        // responds if the leader has its lease
+	opHold         // uvarint timeout in ms; the response has the hold's number
+	opReleaseHold  // uvarint number of the hold; the response is a bool: the hold was still in effect
+	opCaptureHeld  // like opCapture, with handovers and unprepared; the response also lists in-memory destination groups
+	opSummary      // uvarint number | uvarint offset
+	opSelectedPage // like opPage, followed by: uvarint selection
 )
 
 var (
@@ -35,9 +44,23 @@ var (
 	errTooManyBackups = mq.Errorf(mq.PreconditionFailed, "%d backups are already in progress: wait for one to finish", maxCapturesPerGroup)
 )
 
+// Group is this node's replica of a group.
+type Group interface {
+	// HasLease reports whether this node is certainly the leader.
+	HasLease() bool
+	// Capture captures the group, or returns ErrNotLeader.
+	Capture(withHandovers bool) (*Capture, error)
+	// HoldHandovers suspends the handovers until ReleaseHandovers, the timeout or the end of the term. It calls
+	// respond once, when the state shows all earlier steps of the handovers, or with ErrNotLeader. respond must
+	// not block.
+	HoldHandovers(timeout time.Duration, respond func(number uint64, err error))
+	// ReleaseHandovers ends a hold, and reports whether it was in effect until now.
+	ReleaseHandovers(number uint64) (wasHeld bool)
+}
+
 // Server holds this node's captures, and serves their pages to the node that runs a backup.
 type Server struct {
-	capture    func(mq.GroupID) (*Capture, error)
+	group      func(mq.GroupID) Group
 	lentBodies *peer.Bodies
 	// pageBytes and lendAbove are the constants pageBytes and peer.LendAbove, or lower configured limits.
 	pageBytes, lendAbove int
@@ -50,16 +73,17 @@ type heldCapture struct {
 	group     mq.GroupID
 	idleTimer *time.Timer
 
-	mu      sync.Mutex // held during reads, including disk I/O
-	capture *Capture   // nil once it is released
-	page    []byte     // the buffer of the last page, which the next one reuses; guarded by mu
+	mu       sync.Mutex // held during reads, including disk I/O
+	capture  *Capture   // nil once it is released
+	prepared bool       // see Server.serveSummary
+	page     []byte     // the buffer of the last page, which the next one reuses; guarded by mu
 }
 
-// NewServer returns a Server without captures. capture captures a group that this node leads. lentBodies
+// NewServer returns a Server without captures. group returns this node's replica, or nil. lentBodies
 // holds the large bodies that other nodes may fetch from this node.
-func NewServer(capture func(mq.GroupID) (*Capture, error), lentBodies *peer.Bodies, l tuning.Limits) *Server {
+func NewServer(group func(mq.GroupID) Group, lentBodies *peer.Bodies, l tuning.Limits) *Server {
 	return &Server{
-		capture: capture, lentBodies: lentBodies, captures: map[uint64]*heldCapture{},
+		group: group, lentBodies: lentBodies, captures: map[uint64]*heldCapture{},
 		pageBytes: tuning.Lower(l.BackupPageBytes, pageBytes), lendAbove: tuning.Lower(l.LendAboveBytes, peer.LendAbove),
 	}
 }
@@ -67,16 +91,25 @@ func NewServer(capture func(mq.GroupID) (*Capture, error), lentBodies *peer.Bodi
 // Serve handles a peer.CallBackup for group g.
 func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 	kind := p.Byte()
-	if kind == opCapture {
-		go s.serveCapture(req, g) // may block on disk I/O
+	switch kind {
+	case opCapture, opCaptureHeld:
+		go s.serveCapture(req, g, kind == opCaptureHeld) // may block on disk I/O
+		return
+	case opProbe, opHold, opReleaseHold:
+		s.serveHold(req, kind, g, p)
 		return
 	}
 	number := p.Uint()
-	q, seq := mq.QueueID(0), mq.Seq(0)
-	if kind == opPage {
+	q, seq, which, offset := mq.QueueID(0), mq.Seq(0), selectOnce, uint64(0)
+	switch kind {
+	case opPage:
 		q, seq = mq.QueueID(p.Uint()), mq.Seq(p.Uint())
+	case opSelectedPage:
+		q, seq, which = mq.QueueID(p.Uint()), mq.Seq(p.Uint()), selection(p.UpTo(uint64(selectDeparting)))
+	case opSummary:
+		offset = p.Uint()
 	}
-	if p.Err() != nil || kind > opRelease {
+	if p.Err() != nil || kind > opSelectedPage {
 		req.Fail(peer.ErrFrame)
 		return
 	}
@@ -90,8 +123,10 @@ func (s *Server) Serve(req peer.Request, g mq.GroupID, p *fields.Reader) {
 		req.Fail(errCaptureGone)
 	case kind == opKeepAlive:
 		req.OK(nil)
+	case kind == opSummary:
+		go s.serveSummary(req, held, offset) // may block on disk I/O
 	default:
-		go s.servePage(req, held, q, seq) // may block on disk I/O
+		go s.servePage(req, held, q, seq, which) // may block on disk I/O
 	}
 }
 
@@ -106,7 +141,7 @@ func (s *Server) renewCapture(number uint64) *heldCapture {
 	return nil
 }
 
-func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
+func (s *Server) serveCapture(req peer.Request, g mq.GroupID, withHandovers bool) {
 	s.mu.Lock()
 	count := 0
 	for _, x := range s.captures {
@@ -119,7 +154,12 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 		req.Fail(errTooManyBackups)
 		return
 	}
-	c, err := s.capture(g)
+	group := s.group(g)
+	if group == nil {
+		req.NotLeader()
+		return
+	}
+	c, err := group.Capture(withHandovers)
 	switch {
 	case errors.Is(err, ErrNotLeader):
 		req.NotLeader()
@@ -128,7 +168,10 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 		req.Fail(err)
 		return
 	}
-	if err := c.prepare(); err != nil {
+	var transient []mq.GroupID
+	if withHandovers {
+		transient = c.summarize()
+	} else if err := c.prepare(); err != nil {
 		c.release()
 		req.Fail(err)
 		return
@@ -139,7 +182,11 @@ func (s *Server) serveCapture(req peer.Request, g mq.GroupID) {
 	s.mu.Lock()
 	s.captures[number] = &heldCapture{group: g, capture: c, idleTimer: time.AfterFunc(idleTimeout, func() { s.release(number) })}
 	s.mu.Unlock()
-	if !req.OK(fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)) {
+	response := fields.AppendUint(fields.AppendString(nil, string(req.Lane.Self())), number)
+	for _, g := range transient {
+		response = fields.AppendUint(response, uint64(g))
+	}
+	if !req.OK(response) {
 		s.release(number)
 	}
 }
@@ -176,16 +223,17 @@ func (s *Server) Close() {
 //
 //	uvarint queue | its mq.Stored without content | peer.GotWhole and its content, or peer.GotLent and a peer.Body
 //
-// An empty response marks the end.
-func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq) {
+// If the capture has handovers, a record precedes each message. An empty response marks the end.
+func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, seq mq.Seq, which selection) {
 	held.mu.Lock()
 	defer held.mu.Unlock()
 	if held.capture == nil || held.capture.streams != nil {
 		req.Fail(errCaptureGone)
 		return
 	}
-	held.capture.seek(q, seq)
+	held.capture.seek(q, seq, which)
 	out, bodyNumber := held.page[:0], uint64(0)
+	var lastAddress []byte
 	for len(out) < s.pageBytes && bodyNumber == 0 {
 		q, m, ok, err := held.capture.next()
 		if err != nil {
@@ -198,6 +246,11 @@ func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, se
 		if len(out) > 0 && len(out)+len(m.Content) > s.pageBytes {
 			held.capture.unread()
 			break
+		}
+		if held.capture.hasHandovers {
+			state := held.capture.queues[q]
+			x := state.recordOf(m.Seq)
+			out = x.append(out, &lastAddress)
 		}
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))
 		if len(m.Content) <= s.lendAbove {

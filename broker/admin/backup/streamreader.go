@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"warren/broker/peer"
@@ -16,18 +17,30 @@ import (
 // EachPart calls f with the parts of every stream, one stream after the other, until f returns an error.
 // A part is valid only during the call.
 func (r *Reader) EachPart(ctx context.Context, f func(mq.QueueID, stream.Part) error) error {
+	redirected, err := r.findRedirectStreams(ctx)
+	if err != nil {
+		return err
+	}
 	for _, c := range r.captures {
 		if !c.group.Streams() {
 			continue
 		}
-		if err := r.eachStream(ctx, c, f); err != nil {
+		if err := r.eachStream(ctx, c, &redirected, f); err != nil {
 			return fmt.Errorf("group %d: %w", c.group, err)
+		}
+	}
+	for _, id := range redirected { // these have never had an entry, so no capture has them
+		s := streamReader{Reader: r, id: id, yield: f}
+		if err := s.emitRedirectedChunks(ctx, 0); err != nil {
+			return err
 		}
 	}
 	return ctx.Err()
 }
 
-func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID, stream.Part) error) error {
+// eachStream emits the streams of a capture, and removes them from redirected, which lists the streams that
+// have redirected messages.
+func (r *Reader) eachStream(ctx context.Context, c captureRef, redirected *[]mq.QueueID, f func(mq.QueueID, stream.Part) error) error {
 	for s := (streamReader{Reader: r, ref: c, yield: f}); ; s.id++ {
 		response, err := s.call(ctx, opStream, 0)
 		if err != nil || len(response) == 0 {
@@ -38,12 +51,16 @@ func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID
 		if p.Err() != nil || id < s.id {
 			return peer.ErrFrame
 		}
-		s.id, s.step = id, 0
+		s.id, s.step, s.lastChunk = id, 0, chunk.Header{}
 		q := r.view.QueueByID(id)
 		if q == nil {
 			continue // the stream was deleted during the backup
 		}
-		if err := s.emitParts(ctx, first, next); err != nil {
+		i := slices.Index(*redirected, id)
+		if i >= 0 {
+			*redirected = slices.Delete(*redirected, i, i+1)
+		}
+		if err := s.emitParts(ctx, first, next, i >= 0); err != nil {
 			return fmt.Errorf("stream '%s' in vhost '%s': %w", q.Name, q.VHost, err)
 		}
 	}
@@ -51,10 +68,11 @@ func (r *Reader) eachStream(ctx context.Context, c captureRef, f func(mq.QueueID
 
 type streamReader struct {
 	*Reader
-	ref   captureRef
-	id    mq.QueueID
-	step  uint64
-	yield func(mq.QueueID, stream.Part) error
+	ref       captureRef
+	id        mq.QueueID
+	step      uint64
+	lastChunk chunk.Header
+	yield     func(mq.QueueID, stream.Part) error
 }
 
 // call sends a request, and retries after a lost connection.
@@ -75,6 +93,9 @@ func (s *streamReader) call(ctx context.Context, op byte, position int64) ([]byt
 func (s *streamReader) emit(p stream.Part) error {
 	p.Step = s.step
 	s.step++
+	if p.Chunk != nil {
+		s.lastChunk = p.Chunk.Header()
+	}
 	return s.yield(s.id, p)
 }
 
@@ -82,7 +103,7 @@ func (s *streamReader) emit(p stream.Part) error {
 // come first, because a consumer that found messages but not its offset would start after those messages. The
 // publishing IDs come last, because with them the stream would drop the missing messages as duplicates when a
 // publisher resends them.
-func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error {
+func (s *streamReader) emitParts(ctx context.Context, first, next uint64, hasRedirected bool) error {
 	publishingIDs, err := s.emitOffsets(ctx)
 	if err != nil {
 		return err
@@ -90,12 +111,29 @@ func (s *streamReader) emitParts(ctx context.Context, first, next uint64) error 
 	if err := s.emitChunks(ctx, first, next); err != nil {
 		return err
 	}
+	if hasRedirected {
+		if err := s.emitRedirectedChunks(ctx, next); err != nil {
+			return err
+		}
+	}
 	for _, names := range publishingIDs {
 		if err := s.emit(stream.Part{Names: names}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// emitRedirectedChunks emits a chunk for each message that is redirected to the stream, from offset on.
+func (s *streamReader) emitRedirectedChunks(ctx context.Context, offset uint64) error {
+	return s.eachRedirected(ctx, func(id mq.QueueID, m mq.Stored) error {
+		if id != s.id {
+			return nil
+		}
+		h := chunk.Header{Kind: chunk.Content, Entries: 1, Records: 1, First: offset, Epoch: s.lastChunk.Epoch, TimeMs: max(s.lastChunk.TimeMs, s.placement.capturedAtMs)}
+		offset++
+		return s.emit(stream.Part{Chunk: chunk.Append(nil, h, []chunk.Record{{Data: m.Content}})})
+	})
 }
 
 // emitChunks emits the chunks from offset up to end. It fails if a chunk is corrupt or does not follow its

@@ -1,0 +1,160 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// While a group is held, it issues no tickets and ends no handovers. All groups are held from before the first
+// capture until after the last, which has two consequences:
+//   - If a source's capture lacks a message that it handed over, the destinations had it before any capture.
+//   - If a destination's capture has a message that is also in the source's, the latter has its ticket.
+//
+// The second requires that no group is released early, even one that is captured: it could send a message to a
+// group that is not. A hold is therefore verified when it is released.
+
+const (
+	// A hold expires, so that handovers resume if the Reader's node fails. Each attempt doubles the timeout, so
+	// that groups that commit slowly are captured too.
+	holdTimeoutMin = 5 * time.Second
+	holdTimeoutMax = time.Minute
+	// holdAttemptsMax is how often the holds may fail before the backup does.
+	holdAttemptsMax = 8
+	// transientTimeout is how long the holds wait for the receipts of transient queues, whose node may be down.
+	transientTimeout = time.Second
+)
+
+var errHoldLost = mq.Errorf(mq.InternalError, "the groups could not be captured together, because their leaders keep changing or respond too slowly: run the backup again")
+
+// captureWithHolds captures all groups while their handovers are held. It repeats that if a hold ends early.
+func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View) (*Reader, error) {
+	groups := groupIDs(v)
+	for attempt := range holdAttemptsMax {
+		if err := awaitLeaders(ctx, peers, groups); err != nil {
+			return nil, err
+		}
+		r := &Reader{peers: peers}
+		err := r.tryCapture(ctx, groups, min(holdTimeoutMin<<attempt, holdTimeoutMax))
+		if err == nil {
+			r.startKeepAlive(ctx)
+			return r, nil
+		}
+		r.Close(ctx)
+		if !errors.Is(err, errHoldLost) {
+			return nil, err
+		}
+	}
+	return nil, errHoldLost
+}
+
+// awaitLeaders waits until every group has a leader, so that a group without one delays no handover of the
+// others.
+func awaitLeaders(ctx context.Context, peers *peer.Peers, groups []mq.GroupID) error {
+	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	defer cancel()
+	return inParallel(len(groups), func(i int) error {
+		_, err := peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{opProbe})
+		return err
+	})
+}
+
+// tryCapture holds, captures and releases the groups once. It returns errHoldLost if it should be repeated.
+func (r *Reader) tryCapture(ctx context.Context, groups []mq.GroupID, timeout time.Duration) error {
+	holdCtx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	sources := slices.DeleteFunc(slices.Clone(groups), mq.GroupID.Streams) // a stream hands nothing over
+	holds := make([]uint64, len(sources))
+	err := inParallel(len(sources), func(i int) error {
+		b, err := r.peers.CallLeader(holdCtx, peer.CallBackup, sources[i], fields.AppendUint([]byte{opHold}, uint64(timeout.Milliseconds())))
+		p := fields.Read(b)
+		holds[i] = p.Uint()
+		return err
+	})
+	var transient []mq.GroupID
+	if err == nil {
+		transient, err = r.captureGroups(holdCtx, groups, opCaptureHeld)
+	}
+	if err == nil {
+		// This follows the other captures: a transient queue that lacks a message now has not passed it on to
+		// any of them. One that does not respond is taken to lack it.
+		transientCtx, cancel := context.WithTimeout(holdCtx, transientTimeout)
+		defer cancel()
+		_, _ = r.captureGroups(transientCtx, transient, opCaptureHeld)
+	}
+	timedOut := holdCtx.Err() != nil
+	intact := r.releaseHolds(ctx, sources, holds, timeout)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case err != nil && !timedOut:
+		return err
+	case err != nil || !intact:
+		return errHoldLost
+	}
+	return nil
+}
+
+// releaseHolds releases the holds that were granted, and reports whether each has lasted until now.
+func (r *Reader) releaseHolds(ctx context.Context, groups []mq.GroupID, holds []uint64, timeout time.Duration) bool {
+	if ctx.Err() != nil {
+		timeout = holdTimeoutMin // the caller no longer waits for the result
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
+	defer cancel()
+	return inParallel(len(groups), func(i int) error {
+		if holds[i] != 0 {
+			b, err := r.peers.CallLeader(ctx, peer.CallBackup, groups[i], fields.AppendUint([]byte{opReleaseHold}, holds[i]))
+			if p := fields.Read(b); err == nil && p.Bool() {
+				return nil
+			}
+		}
+		return errHoldLost
+	}) == nil
+}
+
+// inParallel calls f for 0 to n-1 concurrently, and joins the errors.
+func inParallel(n int, f func(i int) error) error {
+	errs := make([]error, n)
+	var wg sync.WaitGroup
+	for i := range n {
+		wg.Go(func() { errs[i] = f(i) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
+}
+
+// serveHold handles opProbe, opHold and opReleaseHold. A repeated opHold adds a hold that expires, and a
+// repeated opReleaseHold makes the Reader start again.
+func (s *Server) serveHold(req peer.Request, op byte, g mq.GroupID, p *fields.Reader) {
+	var arg uint64
+	if op != opProbe {
+		arg = p.Uint()
+	}
+	switch group := s.group(g); {
+	case p.Err() != nil:
+		req.Fail(peer.ErrFrame)
+	case group == nil, op == opProbe && !group.HasLease():
+		req.NotLeader()
+	case op == opProbe:
+		req.OK(nil)
+	case op == opReleaseHold:
+		req.OK(fields.AppendBool(nil, group.ReleaseHandovers(arg)))
+	default:
+		timeout := time.Duration(min(arg, uint64(holdTimeoutMax.Milliseconds()))) * time.Millisecond
+		group.HoldHandovers(timeout, func(number uint64, err error) {
+			if err != nil {
+				req.NotLeader()
+			} else {
+				req.OK(fields.AppendUint(nil, number))
+			}
+		})
+	}
+}

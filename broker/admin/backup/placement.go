@@ -1,0 +1,201 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"warren/broker/peer"
+	"warren/broker/route"
+	"warren/broker/route/address"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// placement decides in which queues a backup has a captured message:
+//   - in its source, if it is not buried, the backup has that queue, and no destination has the message;
+//   - otherwise in the destinations that lack it, if it is leaving its source. It is then called redirected.
+type placement struct {
+	router       Router
+	current      meta.Current // from after the captures
+	capturedAtMs int64
+
+	sourceIDs map[mq.GroupID]uint64 // see queue.State.Source
+	receipts  map[mq.QueueID]queue.Receipts
+	closed    map[mq.QueueID]bool
+	sources   []source // the queues that may have redirected messages
+	addresses addressCache
+}
+
+// source is a queue that may have redirected messages.
+type source struct {
+	capture captureRef
+	id      mq.QueueID
+	final   FinalLetters
+}
+
+// Router routes the messages that leave their queues.
+type Router interface {
+	// Pack is route.Router.Pack.
+	Pack(c meta.Current, x *route.Handover) (route.Parcel, error)
+}
+
+// loadPlacement prepares the captures and reads their summaries. before is a View from before the captures.
+func (r *Reader) loadPlacement(ctx context.Context, pl *placement, before *meta.View) error {
+	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
+	defer cancel()
+	summaries := make([][]byte, len(r.captures))
+	if err := inParallel(len(r.captures), func(i int) (err error) {
+		summaries[i], err = r.fetchSummary(ctx, r.captures[i])
+		if isTransient(r.captures[i].group) {
+			return nil // without receipts, its queues are taken to lack every message
+		}
+		return err
+	}); err != nil {
+		return err
+	}
+	pl.sourceIDs, pl.receipts, pl.closed = map[mq.GroupID]uint64{}, map[mq.QueueID]queue.Receipts{}, map[mq.QueueID]bool{}
+	for i, c := range r.captures {
+		if summaries[i] == nil {
+			continue
+		}
+		p := fields.Read(summaries[i])
+		pl.sourceIDs[c.group] = p.Uint()
+		for p.More() {
+			if s := readQueueSummary(&p); !pl.addQueue(c, &s, before) {
+				p.Fail()
+			}
+		}
+		if p.Err() != nil {
+			return peer.ErrFrame
+		}
+	}
+	r.placement = pl
+	return nil
+}
+
+// addQueue adds the summary of a queue, and reports whether it is well formed.
+func (pl *placement) addQueue(c captureRef, s *queueSummary, before *meta.View) bool {
+	// Two captures can have a relocated queue. If it is deleted as well, before names its group.
+	q := pl.current.View().QueueByID(s.id)
+	if q != nil && q.Group != c.group {
+		return true
+	}
+	receipts, ok := queue.ParseReceipts(s.receipts)
+	if len(s.receipts) > 0 && (q != nil || c.isHomeOf(before, s.id) || s.hasRecords) {
+		pl.receipts[s.id] = receipts
+	}
+	if s.closed {
+		pl.closed[s.id] = true
+	}
+	if earlier := before.QueueByID(s.id); q == nil && !s.closed && s.final.Address == nil && earlier != nil && earlier.Group == c.group && earlier.Role == meta.ClientQueue {
+		// The leader learned of the deletion after the capture.
+		s.final = FinalLetters{Address: address.DeadLetter(earlier, address.TimedOut), AtMs: pl.capturedAtMs}
+	}
+	if s.hasMessages && !isTransient(c.group) && (s.hasDeparting || !pl.hasQueue(s.id) && (s.hasRecords || s.final.Address != nil)) {
+		pl.sources = append(pl.sources, source{c, s.id, s.final})
+	}
+	return ok
+}
+
+// isHomeOf reports whether v does not place a queue in another group than the capture's.
+func (c captureRef) isHomeOf(v *meta.View, id mq.QueueID) bool {
+	q := v.QueueByID(id)
+	return q == nil || q.Group == c.group
+}
+
+// hasQueue reports whether a queue exists and is not closed.
+func (pl *placement) hasQueue(id mq.QueueID) bool {
+	return pl.current.View().QueueByID(id) != nil && !pl.closed[id]
+}
+
+// progress is how far a handover had come when its destinations were captured.
+type progress struct {
+	address  *address.Address // nil if it has not begun
+	received bool             // a destination has, or had, the message
+	lacking  []mq.QueueID     // the existing destinations that do not have it
+}
+
+func (pl *placement) progressOf(g mq.GroupID, x *record) (progress, error) {
+	if x.address == nil {
+		return progress{}, nil
+	}
+	to, destinations, err := pl.addresses.parse(x.address)
+	if err != nil {
+		return progress{}, fmt.Errorf("address of a handover: %w", err)
+	}
+	p := progress{address: to, received: to.Narrowed}
+	for _, id := range destinations {
+		if x.ticket != 0 && pl.receipts[id].Covers(pl.sourceIDs[g], x.ticket) {
+			p.received = true
+		} else if pl.hasQueue(id) {
+			p.lacking = append(p.lacking, id)
+		}
+	}
+	return p, nil
+}
+
+// staysInSource reports whether the backup has a message in the queue in which it was captured.
+func (pl *placement) staysInSource(id mq.QueueID, x *record, p *progress) bool {
+	return !p.received && !x.buried && pl.hasQueue(id)
+}
+
+// redirect calls f with a message for each queue to which it is redirected. The caller assigns its position.
+func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.QueueID, mq.Stored) error) error {
+	p, err := pl.progressOf(s.capture.group, x)
+	if err != nil || pl.staysInSource(s.id, x, &p) || p.received && len(p.lacking) == 0 {
+		return err
+	}
+	if p.address == nil {
+		if p.address = pl.addressOfUnbegun(s, m, x); p.address == nil {
+			return nil
+		}
+	}
+	// Like the Sender, Pack routes the message anew if all its destinations are deleted, and finds no target
+	// for a message that it cannot rewrite.
+	parcel, _ := pl.router.Pack(pl.current, &route.Handover{
+		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content, Owed: p.lacking,
+	})
+	if len(parcel.Targets) == 0 && !p.received && p.address.AtLeastOnce && pl.hasQueue(s.id) {
+		return f(s.id, *m) // it is buried and waits for a route, so no other queue can keep it
+	}
+	for i := range parcel.Targets {
+		t := &parcel.Targets[i]
+		expiryMs := parcel.Expiry(t, func() int64 { return pl.capturedAtMs })
+		for _, id := range t.Queues {
+			if isTransient(t.Group) || pl.closed[id] {
+				continue
+			}
+			if err := f(id, mq.Stored{Flags: parcel.Flags, Priority: parcel.Priority, ExpiryMs: expiryMs, Content: parcel.Content}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// addressOfUnbegun returns the address that the leader is about to give to a buried message, or to a message of
+// a deleted queue. It returns nil if the message will be dropped.
+func (pl *placement) addressOfUnbegun(s *source, m *mq.Stored, x *record) *address.Address {
+	if pl.hasQueue(s.id) {
+		return address.DeadLetter(pl.current.View().QueueByID(s.id), address.MaxLength)
+	}
+	if s.final.Address == nil {
+		return nil
+	}
+	to := *s.final.Address
+	_, held := slices.BinarySearch(s.final.Held, m.Seq)
+	switch {
+	case x.rejected:
+		to.Why = address.Rejected
+	case x.buried:
+		to.Why = address.MaxLength
+	case !held && s.final.AtMs != 0 && m.ExpiryMs != 0 && m.ExpiryMs <= s.final.AtMs:
+		to.Why = address.TimedOut
+	default:
+		return nil
+	}
+	return &to
+}

@@ -1,0 +1,347 @@
+package broker
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"warren/broker/admin/backup"
+	"warren/broker/admin/move"
+	"warren/broker/browse"
+	"warren/broker/peer"
+	"warren/broker/topology/arguments"
+	"warren/fsm/stream"
+	"warren/internal/fields"
+	"warren/internal/testwait"
+	"warren/mq"
+	"warren/mq/format"
+)
+
+// opCaptureHeld is the operation of a peer.CallBackup that captures a held group.
+const opCaptureHeld = 7
+
+// handoverCluster has "q" in group 1, whose dead letters go to amq.fanout. Node 2 leads no group, and takes the
+// backups.
+type handoverCluster struct {
+	*testCluster
+	s *client
+}
+
+func withHandoverCluster(t *testing.T, test func(*testing.T, *handoverCluster)) {
+	runSimulated(t, func(t *testing.T) {
+		h := &handoverCluster{testCluster: buildCluster(t, 3, 2, 0, func(_ int, o *Options) {
+			o.Limits.WithdrawnMax, o.Limits.BackupPageBytes = 4, 200
+		}).withNewestLevel(t)}
+		h.awaitLeaders(t)
+		h.s = h.nodes[0].open(t)
+		h.declareIn(1, "q", "x-dead-letter-exchange", "amq.fanout", "x-dead-letter-strategy", "at-least-once", "x-overflow", "reject-publish")
+		test(t, h)
+	})
+}
+
+func (h *handoverCluster) declareIn(g mq.GroupID, name string, pairs ...any) {
+	h.s.mustDeclare(h.t, mq.QueueDeclare{Name: name, Durable: true, Args: args(pairs...)})
+	if h.groupOf(name) != g {
+		if err := h.relocateQueue(h.t, h.nodes[0], name, g); err != nil {
+			h.t.Fatal(err)
+		}
+	}
+}
+
+// addDestination declares a queue in group 2 that receives the dead letters of "q".
+func (h *handoverCluster) addDestination(name string, pairs ...any) {
+	h.declareIn(2, name, pairs...)
+	h.s.mustChange(h.t, mq.QueueBind{Queue: name, Exchange: "amq.fanout"})
+}
+
+// addFullDestination adds the destination "full", which has the message "own" and refuses all others.
+func (h *handoverCluster) addFullDestination() {
+	h.addDestination("full", "x-max-length", int32(1), "x-overflow", "reject-publish")
+	h.s.publishTo(h.t, "", "full", "own", -1)
+}
+
+// reject rejects the first n messages of "q", and gives their handovers time to proceed.
+func (h *handoverCluster) reject(n int) {
+	for range n {
+		h.s.settle(h.t, mq.Discard, h.s.mustGet(h.t, "q"))
+	}
+	<-time.After(time.Second)
+}
+
+// captureAround takes a backup, and calls f when all groups but g are captured.
+func (h *handoverCluster) captureAround(g mq.GroupID, f func()) *backup.Reader {
+	delayed := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == uint64(g) && p.Byte() == opCaptureHeld })
+	result := make(chan *backup.Reader, 1)
+	go func() {
+		defer close(result)
+		result <- h.nodes[2].mustCapture(h.t)
+	}()
+	deliver := <-delayed
+	<-time.After(10 * time.Millisecond)
+	f()
+	deliver()
+	return <-result
+}
+
+// wantBackup compares a backup with a text such as "a: 0 1; b: 2". It returns the messages by queue.
+func (h *testCluster) wantBackup(r *backup.Reader, want string) map[string][]mq.Stored {
+	h.t.Helper()
+	saved := map[string][]mq.Stored{}
+	if err := r.Each(h.t.Context(), func(id mq.QueueID, m *mq.Stored) error {
+		name := r.View().QueueByID(id).Name
+		if all := saved[name]; len(all) > 0 && m.Seq <= all[len(all)-1].Seq {
+			h.t.Errorf("%s: position %d follows %d", name, m.Seq, all[len(all)-1].Seq)
+		}
+		saved[name] = append(saved[name], *m)
+		return nil
+	}); err != nil {
+		h.t.Fatal(err)
+	}
+	var got []string
+	for _, name := range slices.Sorted(maps.Keys(saved)) {
+		text := name + ":"
+		for _, m := range saved[name] {
+			text += " " + string(m.Content.Body())
+		}
+		got = append(got, text)
+	}
+	if got := strings.Join(got, "; "); got != want {
+		h.t.Errorf("backup = %q, want %q", got, want)
+	}
+	return saved
+}
+
+func (h *handoverCluster) wantNewBackup(want string) map[string][]mq.Stored {
+	h.t.Helper()
+	return h.wantBackup(h.nodes[2].mustCapture(h.t), want)
+}
+
+func TestBackupHasMessageRejectedBetweenCaptures(t *testing.T) {
+	for name, last := range map[string]mq.GroupID{"source last": 1, "destination last": 2} {
+		t.Run(name, func(t *testing.T) {
+			withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+				h.addDestination("dead")
+				h.s.publishNumbers(t, "q", 1)
+				h.wantBackup(h.captureAround(last, func() { h.reject(1) }), "q: 0")
+				<-time.After(100 * time.Millisecond)
+				h.s.wantReady(t, "dead", 1)
+			})
+		})
+	}
+}
+
+func TestBackupRepeatsCapturesAfterLostHold(t *testing.T) {
+	for name, lose := range map[string]func(*handoverCluster){
+		"leader change":  func(h *handoverCluster) { h.setLeader(1, h.nodes[1]) },
+		"leader returns": func(h *handoverCluster) { h.setLeader(1, h.nodes[1]); h.setLeader(1, h.nodes[0]) },
+		"expiry":         func(*handoverCluster) { <-time.After(6 * time.Second) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+				h.addDestination("dead")
+				h.s.publishNumbers(t, "q", 1)
+				h.wantBackup(h.captureAround(2, func() { h.reject(1); lose(h); <-time.After(time.Second) }), "dead: 0")
+			})
+		})
+	}
+}
+
+func TestBackupHoldsAreCountedAndExpire(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addDestination("dead")
+		h.s.publishNumbers(t, "q", 1)
+		leader, numbers := h.nodes[0].Shard(1), make(chan uint64, 1)
+		hold := func() uint64 {
+			leader.HoldHandovers(5*time.Second, func(number uint64, _ error) { numbers <- number })
+			return <-numbers
+		}
+		first, second, third := hold(), hold(), hold()
+		if !leader.ReleaseHandovers(first) || leader.ReleaseHandovers(first) {
+			t.Error("want only the first release of a hold to succeed")
+		}
+		h.nodes[0].noLease.Store(true)
+		if leader.ReleaseHandovers(second) {
+			t.Error("a leader without a lease confirmed its hold")
+		}
+		h.nodes[0].noLease.Store(false)
+		h.reject(1)
+		h.s.wantReady(t, "dead", 0)
+		<-time.After(5 * time.Second)
+		h.s.wantReady(t, "dead", 1)
+		if leader.ReleaseHandovers(third) {
+			t.Error("the leader confirmed an expired hold")
+		}
+	})
+}
+
+func TestBackupSucceedsWithSlowCommits(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.s.publishNumbers(t, "q", 1)
+		h.setCommitDelay(2, 6*time.Second)
+		h.wantNewBackup("q: 0")
+	})
+}
+
+func TestBackupOmitsSourceOfReceivedMessage(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addDestination("dead")
+		h.s.publishNumbers(t, "q", 3)
+		h.dropResults(h.nodes[0], 2)
+		h.reject(2)
+		h.wantNewBackup("dead: 0 1; q: 2")
+	})
+}
+
+func TestBackupOmitsMessageInTransientDestination(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.nodes[1].open(t).mustChange(t, mq.QueueDeclare{Name: "transient", Args: args("x-max-length", int32(1), "x-overflow", "reject-publish")},
+			mq.QueueBind{Queue: "transient", Exchange: "amq.fanout"})
+		h.s.publishNumbers(t, "q", 2)
+		h.dropResults(h.nodes[0], h.groupOf("transient"))
+		h.reject(2)
+		h.wantNewBackup("q: 1")
+	})
+}
+
+// Beyond WithdrawnMax parked transfers, the records are narrowed.
+func TestBackupCompletesPartialHandovers(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addFullDestination()
+		h.addDestination("copy")
+		numbers := strings.Join(h.s.publishNumbers(t, "q", 10), " ")
+		for range 10 {
+			h.reject(1)
+		}
+		saved := h.wantNewBackup(fmt.Sprintf("copy: %s; full: own %[1]s", numbers))["full"]
+		if _, ok := format.Headers(saved[1].Content).Get("x-death"); !ok {
+			t.Error("a redirected dead letter has no x-death header")
+		}
+
+		h.declareIn(2, "restored", "x-max-length", int32(1), "x-overflow", "reject-publish")
+		for _, n := range []int{3, 11, 11} { // the first attempt is interrupted
+			if _, err := h.nodes[2].Restore(t.Context(), h.nodes[0].View().Queue("/", "restored"), 7, saved[:n]); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := strings.Join(h.s.getAll(t, "restored"), " "); got != "own "+numbers {
+			t.Errorf("restored %q, want each message once", got)
+		}
+	})
+}
+
+func TestBackupKeepsRefusedMessagesInSource(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addFullDestination()
+		numbers := strings.Join(h.s.publishNumbers(t, "q", 10), " ")
+		h.reject(10)
+		h.wantNewBackup("full: own; q: " + numbers)
+		h.wantBackup(h.captureAround(2, func() { h.s.mustChange(t, mq.QueueDelete{Name: "full"}) }), "q: "+numbers)
+	})
+}
+
+func TestBackupHasDeadLettersOfDeletedSource(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addFullDestination()
+		numbers := h.s.publishNumbers(t, "q", 11)
+		for range 10 {
+			h.reject(1)
+		}
+		h.s.mustChange(t, mq.QueueDelete{Name: "q"})
+		h.wantNewBackup("full: own " + strings.Join(numbers[:10], " "))
+	})
+}
+
+func TestBackupHasFinalDeadLetters(t *testing.T) {
+	for name, last := range map[string]mq.GroupID{"deleted before its capture": 1, "deleted after its capture": 2} {
+		t.Run(name, func(t *testing.T) {
+			withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+				h.addDestination("dead")
+				h.s.publishTo(t, "", "q", "head", -1)
+				h.s.publishTo(t, "", "q", "expired", 10)
+				<-time.After(time.Second)
+				h.wantBackup(h.captureAround(last, func() { h.s.mustChange(t, mq.QueueDelete{Name: "q"}) }), "dead: expired")
+			})
+		})
+	}
+}
+
+func TestBackupHasBuriedDeadLetter(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addDestination("middle", "x-max-length", int32(0), "x-overflow", "reject-publish-dlx", "x-dead-letter-exchange", "", "x-dead-letter-routing-key", "last")
+		h.declareIn(1, "last", "x-max-length", int32(0), "x-overflow", "reject-publish")
+		h.s.publishNumbers(t, "q", 1)
+		h.reject(1)
+		h.wantNewBackup("last: 0")
+	})
+}
+
+func TestBackupHasDelayedMessageOnce(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addFullDestination()
+		h.s.mustChange(t, mq.ExchangeDeclare{Name: "later", Type: arguments.DelayedExchange, Durable: true, Args: args(arguments.DelayedType, "fanout")},
+			mq.QueueBind{Queue: "q", Exchange: "later"}, mq.QueueBind{Queue: "full", Exchange: "later"})
+		h.s.publishWithHeaders(t, "later", "", "due", args("x-delay", int32(10)))
+		h.s.publishWithHeaders(t, "later", "", "waiting", args("x-delay", int32(hourMs)))
+		<-time.After(time.Second)
+		h.wantNewBackup("full: own due; later: waiting; q: due")
+	})
+}
+
+func TestBackupHasMovedMessageOnce(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addFullDestination()
+		h.addDestination("copy")
+		h.s.publishNumbers(t, "q", 1)
+		h.nodes[0].runMove(t, "q", move.Order{To: browse.Destination{Exchange: "amq.fanout"}})
+		h.wantNewBackup("copy: 0; full: own 0")
+	})
+}
+
+func TestBackupAppendsRedirectedMessagesToStream(t *testing.T) {
+	for _, stored := range []int{0, 2} {
+		withStreamCluster(t, func(t *testing.T, h *streamCluster) {
+			if stored > 0 {
+				h.appendMessages(1, stored, 10)
+			}
+			s := h.nodes[0].open(t)
+			s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "s")})
+			s.mustDeclare(t, mq.QueueDeclare{Name: "restored", Durable: true, Args: args("x-queue-type", "stream")})
+			s.publishNumbers(t, "q", 1)
+			leader, held := h.nodes[0].Shard(1), make(chan uint64, 1)
+			leader.HoldHandovers(time.Minute, func(number uint64, _ error) { held <- number })
+			s.settle(t, mq.Discard, s.mustGet(t, "q"))
+			<-time.After(time.Second)
+			s.mustChange(t, mq.QueueDelete{Name: "q"})
+			r := h.nodes[2].mustCapture(t)
+			var parts []stream.Part
+			if err := r.EachPart(t.Context(), func(_ mq.QueueID, p stream.Part) error {
+				p, err := stream.ParsePart(p.Append(nil))
+				parts = append(parts, p)
+				return err
+			}); err != nil {
+				t.Fatal(err)
+			}
+			h.wantBackup(r, "")
+			if n, complete, err := h.nodes[2].RestoreStream(t.Context(), r.View().Queue("/", "restored"), 7, parts); n != stored+1 || !complete || err != nil {
+				t.Errorf("RestoreStream = %d, %v, %v, want %d, true, nil", n, complete, err, stored+1)
+			}
+			leader.ReleaseHandovers(<-held)
+		})
+	}
+}
+
+func TestBackupOmitsSourceOfMessageInStream(t *testing.T) {
+	withStreamCluster(t, func(t *testing.T, h *streamCluster) {
+		h.setLeader(mq.FirstStreamGroup, h.nodes[1])
+		s := h.nodes[0].open(t)
+		s.mustDeclare(t, mq.QueueDeclare{Name: "q", Durable: true, Args: args("x-dead-letter-exchange", "", "x-dead-letter-routing-key", "s")})
+		h.dropResults(h.nodes[0], mq.FirstStreamGroup)
+		s.publishAndReject(t, 1)
+		id := h.nodes[0].View().Queue("/", "s").ID
+		testwait.For(t, "the dead letter", func() bool { return h.nodes[1].Shard(mq.FirstStreamGroup).Streams().Stats(id).Next == 1 })
+		h.wantBackup(h.nodes[2].mustCapture(t), "")
+	})
+}
