@@ -57,7 +57,7 @@ const (
 	Obligation Property = "obligation"
 	// Progress: a healthy cluster responds, and keeps its connections, queues and consumers.
 	Progress Property = "progress"
-	// Backup: a backup has every message that was in its queue during the whole backup.
+	// Backup: a backup has every message that was in durable queues during the whole backup, once.
 	Backup Property = "backup"
 	// Access: no revoked credential or permission is accepted.
 	Access Property = "access"
