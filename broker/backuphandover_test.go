@@ -71,18 +71,24 @@ func (h *handoverCluster) reject(n int) {
 	<-time.After(time.Second)
 }
 
-// captureAround takes a backup, and calls f when all groups but g are captured.
-func (h *handoverCluster) captureAround(g mq.GroupID, f func()) *backup.Reader {
-	delayed := h.delayCall(peer.CallBackup, func(p *fields.Reader) bool { return p.Uint() == uint64(g) && p.Byte() == opCaptureHeld })
+// captureAround takes a backup. In each attempt it calls the next of steps, when all groups but g are captured.
+func (h *handoverCluster) captureAround(g mq.GroupID, steps ...func()) *backup.Reader {
+	isCapture := func(p *fields.Reader) bool { return p.Uint() == uint64(g) && p.Byte() == opCaptureHeld }
+	delayed := h.delayCall(peer.CallBackup, isCapture)
 	result := make(chan *backup.Reader, 1)
 	go func() {
 		defer close(result)
 		result <- h.nodes[2].mustCapture(h.t)
 	}()
-	deliver := <-delayed
-	<-time.After(10 * time.Millisecond)
-	f()
-	deliver()
+	for i, step := range steps {
+		deliver := <-delayed
+		<-time.After(10 * time.Millisecond)
+		step()
+		if i < len(steps)-1 {
+			delayed = h.delayCall(peer.CallBackup, isCapture)
+		}
+		deliver()
+	}
 	return <-result
 }
 
@@ -216,6 +222,9 @@ func TestBackupCompletesPartialHandovers(t *testing.T) {
 			h.reject(1)
 		}
 		saved := h.wantNewBackup(fmt.Sprintf("copy: %s; full: own %[1]s", numbers))["full"]
+		if t.Failed() {
+			return
+		}
 		if _, ok := format.Headers(saved[1].Content).Get("x-death"); !ok {
 			t.Error("a redirected dead letter has no x-death header")
 		}
@@ -266,6 +275,29 @@ func TestBackupHasFinalDeadLetters(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestBackupHasMessageRejectedAndDeletedAfterCapture(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addDestination("dead")
+		h.s.publishNumbers(t, "q", 2)
+		h.wantBackup(h.captureAround(2, func() { h.reject(1); h.s.mustChange(t, mq.QueueDelete{Name: "q"}) }), "dead: 0")
+	})
+}
+
+func TestBackupFinishesWhileSourcesAreDeleted(t *testing.T) {
+	withHandoverCluster(t, func(t *testing.T, h *handoverCluster) {
+		h.addDestination("dead")
+		var deletions []func()
+		for _, name := range []string{"a", "b", "c", "d"} { // one for each attempt
+			h.declareIn(1, name, "x-dead-letter-exchange", "amq.fanout")
+			h.s.publishTo(t, "", name, "head", -1)
+			h.s.publishTo(t, "", name, name, 10)
+			deletions = append(deletions, func() { h.s.mustChange(t, mq.QueueDelete{Name: name}) })
+		}
+		<-time.After(time.Second)
+		h.wantBackup(h.captureAround(2, deletions...), "dead: a b c d")
+	})
 }
 
 func TestBackupHasBuriedDeadLetter(t *testing.T) {

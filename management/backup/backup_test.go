@@ -127,3 +127,19 @@ func TestRestorePreservesRemainingTTL(t *testing.T) {
 		}
 	}
 }
+
+func TestCheckMergesRecurringQueue(t *testing.T) {
+	var out bytes.Buffer
+	w, queues := NewWriter(&out, 1000), []Queue{{ID: 5, Name: "a", Messages: 2}, {ID: 7, Name: "b", Messages: 1}}
+	_ = w.Definitions([]byte(`{}`)) // End returns any error
+	for i := range 3 {
+		_ = w.Queue(&queues[i%2])
+		_ = w.Message(new(newStoredMessage(mq.Seq(i+1), "m")))
+	}
+	if _, err := w.End(); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := Check(&out); err != nil || !reflect.DeepEqual(c.Queues, queues) {
+		t.Errorf("Check = %+v, %v, want the queues %+v", c, err, queues)
+	}
+}

@@ -23,6 +23,9 @@ const (
 	// reconnectTimeout is how long a node may be unreachable, and reconnectDelay the delay between attempts.
 	reconnectTimeout = idleTimeout / 2
 	reconnectDelay   = 200 * time.Millisecond
+	// deletionRepeatsMax is how often the captures are repeated because of placement.sourceDeleted. It is
+	// limited, because clients may delete such queues continually.
+	deletionRepeatsMax = 3
 )
 
 // Reader reads the captures of all groups.
@@ -64,7 +67,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 	if before.View().Level() < meta.LevelBackups {
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
-	for {
+	for repeats := 0; ; repeats++ {
 		// Leaders of older builds select the queues to capture by their own View.
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
@@ -82,7 +85,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 			if r.view = after.View(); withHolds {
 				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
 			}
-			if err == nil {
+			if err == nil && !(withHolds && r.placement.sourceDeleted && repeats < deletionRepeatsMax) {
 				return r, nil
 			}
 		}
