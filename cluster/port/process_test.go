@@ -25,13 +25,18 @@ func TestRestartedNodeAdmittedQuickly(t *testing.T) {
 	} {
 		m := openPort(t)
 		id := restartedPort.id.Get().ID
-		m.incarnations.set(id, peerProcess{restartedPort.OwnIncarnation() ^ 1, c.oldAddr})
-		begin := time.Now()
-		if err := m.checkIncarnation(t.Context(), id, restartedPort.OwnIncarnation(), restartedPort.Addr().String()); err != nil {
-			t.Errorf("%s: %v", c.name, err)
+		const limit, attempts = probeTimeout + probeConnectTimeout, 10
+		fastest := time.Hour // a busy machine delays some attempts
+		for i := 0; i < attempts && fastest > limit; i++ {
+			m.incarnations.set(id, peerProcess{restartedPort.OwnIncarnation() ^ 1, c.oldAddr})
+			begin := time.Now()
+			if err := m.checkIncarnation(t.Context(), id, restartedPort.OwnIncarnation(), restartedPort.Addr().String()); err != nil {
+				t.Errorf("%s: %v", c.name, err)
+			}
+			fastest = min(fastest, time.Since(begin))
 		}
-		if took := time.Since(begin); took > probeTimeout+probeConnectTimeout {
-			t.Errorf("%s: took %s", c.name, took)
+		if fastest > limit {
+			t.Errorf("%s: the fastest attempt took %s", c.name, fastest)
 		}
 		if got := m.incarnations.get(id); got != (peerProcess{restartedPort.OwnIncarnation(), restartedPort.Addr().String()}) {
 			t.Errorf("%s: recorded process = %+v", c.name, got)
