@@ -233,7 +233,8 @@ func TestUnreachableDirectoryIsUndecided(t *testing.T) {
 		}
 		return describeError(err)
 	}
-	if got := login(func(c *Config) { c.Timeout = 50 * time.Millisecond }); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
+	// The timeout includes the dial, which fails with a different error.
+	if got := login(func(c *Config) { c.Timeout = 2 * time.Second }); !strings.HasPrefix(got, "undecided: the LDAP server does not respond") {
 		t.Errorf("unresponsive server: got %q, want an undecided login", got)
 	}
 	stoppedDirectory := startDirectory(t, nil, false)

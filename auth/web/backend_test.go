@@ -181,8 +181,14 @@ func TestUnreachableServerErrorOmitsCredentials(t *testing.T) {
 	defer close(release)
 	stoppedServer := httptest.NewServer(nil)
 	stoppedServer.Close()
-	for _, tt := range []struct{ url, want string }{{slowServer.URL, "no response within"}, {stoppedServer.URL, "refused"}} {
-		c := Config{User: tt.url + "/user", Timeout: 50 * time.Millisecond, ConnectTimeout: time.Minute}
+	for _, tt := range []struct {
+		url, want string
+		timeout   time.Duration
+	}{
+		{slowServer.URL, "no response within", 50 * time.Millisecond},
+		{stoppedServer.URL, "refused", time.Minute},
+	} {
+		c := Config{User: tt.url + "/user", Timeout: tt.timeout, ConnectTimeout: time.Minute}
 		_, err := New(c, nil).Login(t.Context(), mq.Credentials{Mechanism: "PLAIN", User: "ann", Password: "secret"})
 		var mqErr *mq.Error
 		if err == nil || errors.As(err, &mqErr) || !strings.Contains(err.Error(), tt.want) || !strings.Contains(err.Error(), tt.url) {
