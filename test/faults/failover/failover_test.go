@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"fmt"
 	"os"
 	"testing"
 	"time"
@@ -10,12 +11,22 @@ import (
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
 
-// If one node led all groups, its failure would interrupt all queues.
+// If one node led all groups, its failure would interrupt all queues. A node that starts late can miss its
+// first elections, and then receives its share by transfers.
 func TestNewClusterBalancesLeaders(t *testing.T) {
 	c := harness.Start(t, 3)
+	var problem string
+	harness.Await(t, "each node leads the same number of groups", func() bool {
+		problem = leaderImbalance(c)
+		return problem == ""
+	}, func() string { return problem })
+}
+
+// leaderImbalance describes a node that does not lead its share of the queue groups, or returns "".
+func leaderImbalance(c *harness.Cluster) string {
 	st, err := c.Status(1)
 	if err != nil {
-		t.Fatal(err)
+		return err.Error()
 	}
 	leaderCounts := map[string]int{}
 	for _, g := range st.Groups {
@@ -25,9 +36,10 @@ func TestNewClusterBalancesLeaders(t *testing.T) {
 	}
 	for _, m := range st.Members {
 		if want := (len(st.Groups) - 1) / len(st.Members); leaderCounts[m.ID] != want {
-			t.Errorf("%s leads %d groups, want %d; all: %v", m.Name, leaderCounts[m.ID], want, leaderCounts)
+			return fmt.Sprintf("%s leads %d groups, want %d; all: %v", m.Name, leaderCounts[m.ID], want, leaderCounts)
 		}
 	}
+	return ""
 }
 
 func TestFailover(t *testing.T) {
