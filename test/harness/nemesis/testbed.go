@@ -232,9 +232,11 @@ func (b *Testbed) Start(nodes ...int) {
 // Freeze suspends a node's process. Its sockets stay open.
 func (b *Testbed) Freeze(node int) {
 	b.t.Helper()
-	b.conditions[node] = past.Frozen
+	b.conditions[node] = past.Draining // it may store and confirm messages until all its threads have stopped
 	b.recordEvent("freeze %d", node)
 	b.Cluster.Node(node).Pause()
+	b.conditions[node] = past.Frozen
+	b.recordEvent("%d is frozen", node)
 }
 
 // Thaw resumes a frozen node.
