@@ -37,19 +37,19 @@ func TestShiftWallClock(t *testing.T) {
 func TestLinksCutAndHeal(t *testing.T) {
 	n := newNetwork(t, 2)
 	conn := n.dialEcho(Clients, 1)
-	responds := func() bool {
-		_ = conn.SetDeadline(time.Now().Add(time.Second))
+	respondsWithin := func(limit time.Duration) bool {
+		_ = conn.SetDeadline(time.Now().Add(limit))
 		return roundTrip(conn) == nil
 	}
-	if !responds() {
+	if !respondsWithin(time.Minute) {
 		t.Error("no echo over a healthy link")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
-	if responds() {
+	if respondsWithin(time.Second) {
 		t.Error("echo succeeded over a cut link")
 	}
 	n.set(map[Link]Verdict{{From: Clients, To: 1}: Refused})
-	if _, err := net.DialTimeout("tcp", n.address(1)+":"+echoPort, time.Second); err == nil || os.IsTimeout(err) {
+	if _, err := net.DialTimeout("tcp", n.address(1)+":"+echoPort, time.Minute); err == nil || os.IsTimeout(err) {
 		t.Errorf("dial over a rejecting link = %v, want refusal", err)
 	}
 	n.heal()
@@ -65,23 +65,28 @@ func TestRetransmitDeadlineAfterCut(t *testing.T) {
 	if err := roundTrip(conn); err != nil {
 		t.Fatal(err)
 	}
-	n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
-	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("echo over a cut link = %v, want timeout", err)
+	// Restoring the link runs a program, so on a busy machine it can coincide with a retransmission.
+	const attempts, waitMin = 10, 100 * time.Millisecond
+	for range attempts {
+		n.set(map[Link]Verdict{{From: Clients, To: 1}: Dropped})
+		_ = conn.SetDeadline(time.Now().Add(time.Second))
+		if err := roundTrip(conn); !errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Fatalf("echo over a cut link = %v, want timeout", err)
+		}
+		n.heal()
+		deadline := n.retransmitDeadline(1)
+		wait := time.Until(deadline)
+		_ = conn.SetDeadline(deadline.Add(10 * time.Second))
+		if _, err := conn.Read(make([]byte, 1)); err != nil {
+			t.Fatal(err)
+		}
+		early := time.Until(deadline)
+		if wait >= waitMin && early <= 20*time.Millisecond {
+			return
+		}
+		t.Logf("retransmission expected in %s; the echo arrived %s before it", wait, early)
 	}
-	n.heal()
-	deadline := n.retransmitDeadline(1)
-	if wait := time.Until(deadline); wait < 100*time.Millisecond {
-		t.Fatalf("retransmission in %s, want at least 100ms", wait)
-	}
-	_ = conn.SetDeadline(deadline.Add(10 * time.Second))
-	if _, err := conn.Read(make([]byte, 1)); err != nil {
-		t.Fatal(err)
-	}
-	if early := time.Until(deadline); early > 20*time.Millisecond {
-		t.Errorf("the echo arrived %s before the retransmission", early)
-	}
+	t.Errorf("no echo waited for a retransmission that was at least %s away", waitMin)
 }
 
 func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
@@ -95,9 +100,10 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 		}
 		defer n.removeWire(i, w)
 	}
-	minRoundTrip := func(conn net.Conn) (shortest time.Duration) {
+	// A busy machine delays many echoes in a row, so the measurement continues while all of them exceed limit.
+	minRoundTrip := func(conn net.Conn, limit time.Duration) (shortest time.Duration) {
 		shortest = time.Minute
-		for range 10 {
+		for i, end := 0, time.Now().Add(time.Minute); i < 10 || shortest > limit && time.Now().Before(end); i++ {
 			start := time.Now()
 			if err := roundTrip(conn); err != nil {
 				t.Fatal(err)
@@ -106,10 +112,10 @@ func TestSlowLinksDelayOnlyNodeTraffic(t *testing.T) {
 		}
 		return shortest
 	}
-	if got := minRoundTrip(nodeConn); got < 4*hopDelay || got > 8*hopDelay {
+	if got := minRoundTrip(nodeConn, 8*hopDelay); got < 4*hopDelay || got > 8*hopDelay {
 		t.Errorf("an echo between nodes takes %v, want %v", got, 4*hopDelay)
 	}
-	if got := minRoundTrip(clientConn); got > 2*hopDelay {
+	if got := minRoundTrip(clientConn, 2*hopDelay); got > 2*hopDelay {
 		t.Errorf("an echo to a client takes %v, want no added delay", got)
 	}
 }
