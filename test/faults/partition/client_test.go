@@ -135,5 +135,6 @@ func without[T comparable](ids, others []T) []T {
 	return slices.DeleteFunc(slices.Clone(ids), func(id T) bool { return slices.Contains(others, id) })
 }
 
-// arrivalTimeout is how long a consumer may wait for a ready message.
-const arrivalTimeout = 5 * time.Second
+// arrivalTimeout ends the wait for a message that is never delivered. It allows for an election, and for TCP's
+// backoff after a partition.
+const arrivalTimeout = 45 * time.Second

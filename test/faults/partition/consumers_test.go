@@ -67,7 +67,7 @@ func checkConsumersSurvive(b *testbed, prefix string, injectFault func()) {
 			b.t.Fatalf("publish: %v", err)
 		}
 	}
-	for timeout := time.After(20 * time.Second); len(pendingQueues) > 0; {
+	for timeout := time.After(arrivalTimeout); len(pendingQueues) > 0; {
 		select {
 		case name := <-received:
 			delete(pendingQueues, name)

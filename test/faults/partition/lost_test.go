@@ -38,7 +38,7 @@ func TestUnackedRedeliveredAfterClientPartition(t *testing.T) {
 			if !d.Redelivered {
 				t.Errorf("%s is not marked redelivered", d.MessageId)
 			}
-		case <-time.After(4 * heartbeat):
+		case <-time.After(8 * heartbeat): // too short for a timeout of the default heartbeat or of TCP
 			t.Fatalf("no redelivery %v after the client was partitioned", time.Since(start))
 		}
 	}

@@ -45,9 +45,8 @@ func Declare(t testing.TB, ch *amqp091.Channel, queue string, args amqp091.Table
 	}
 }
 
-// arrivalTimeout is how long a confirmed message may take to become visible to basic.get in a healthy
-// cluster.
-const arrivalTimeout = 5 * time.Second
+// arrivalTimeout ends the wait for a confirmed message that never becomes visible to basic.get.
+const arrivalTimeout = 45 * time.Second
 
 // TakeAll empties a queue, and keeps polling for up to arrivalTimeout until enough returns true. It
 // acknowledges manually, so a duplicate in the result was a duplicate in the queue. With automatic
