@@ -59,17 +59,20 @@ func TestCorruptMetadataExitsAndRebuildsOnRestart(t *testing.T) {
 	c := harness.Start(t, 3)
 	leader := metadataLeader(t, c, 1)
 	laggingNode, otherNode := leader%3+1, (leader+1)%3+1
-	url := c.Node(otherNode).URL()
 	c.Node(laggingNode).Stop()
-	load.Declare(t, load.Channel(t, url), queue, nil)
-	conn := load.Connect(t, url, load.DefaultHeartbeat)
-	ch := client.Open(t, conn)
+	ch := client.Channel(t, c.Node(otherNode).URL())
+	load.Declare(t, ch, queue, nil)
 	pad := amqp091.Table{"x-pad": strings.Repeat("p", padBytes)}
 	for i := range paddedQueues {
 		if _, err := ch.QueueDeclare(queue+".pad"+string(rune('0'+i)), true, false, false, false, pad); err != nil {
 			t.Fatal(err)
 		}
 	}
+	if metadataLeader(t, c, otherNode) == otherNode { // a slow write can cost the leader its majority
+		leader, otherNode = otherNode, leader
+	}
+	url := c.Node(otherNode).URL()
+	conn := load.Connect(t, url, load.DefaultHeartbeat)
 	damagedNode := c.Node(leader)
 	nemesis.DamageMetadata(t, damagedNode, queue+".pad0")
 	damagedNode.AllowExit()
