@@ -192,7 +192,7 @@ def test_the_relay_broadcasts_through_its_system_connection(connect, channel, qu
 
 
 def test_heartbeats_keep_idle_connections_open(connect, queue):
-    connections = [connect(client, heartbeat=1000) for client in LIBRARIES]
-    time.sleep(4.5)  # every party gives up after at most three silent intervals
+    connections = [connect(client, heartbeat=3000) for client in LIBRARIES]
+    time.sleep(13.5)  # every party gives up after at most three silent intervals
     for connection in connections:
         connection.request("SEND", {"destination": f"/queue/{queue}"})
