@@ -188,7 +188,6 @@ unit_test() {
 # lint COMMAND... runs a linter on all packages. A linter compiles the tests, so with RACE=1 it uses the race
 # detector's build, which the unit section then reuses. Two packages have other files in a normal build.
 lint() {
-	local -x GOGC=${GOGC:-200} # trades memory for time in the compiler and the linters
 	[ "${RACE:-}" = 1 ] && command -v "$(go env CC)" >/dev/null || { "$@" ./...; return; }
 	GOFLAGS="$(go env GOFLAGS) -race" "$@" ./... && "$@" ./internal/buffer ./internal/socket
 }
@@ -378,17 +377,17 @@ section_migrate() { RABBITMQ_URL='' QUEUES='' MESSAGES='' process_test -timeout 
 
 section_crashes() { installs strace strace && TORTURE_TIME=15s process_test -timeout 20m ./test/faults/torture; }
 
-# Runs the fixed cases, and starts random schedules for 30 seconds.
+# Runs the fixed cases, and starts schedules for 30 seconds. "make partition" and "make chaos" draw new seeds.
 section_partition() {
 	installs ip iproute2 && installs nft nftables || return
-	PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
+	SEED=${SEED:-1} PARTITION_TIME=30s process_test -p 1 -timeout 30m ./test/harness/nemesis ./test/faults/partition
 }
 
 section_links() { process_test -timeout 10m ./test/faults/links; }
 
 section_envelope() { SEED=1 TIME=2m LOADS='' LOAD='' OLD='' process_test -timeout 30m -run TestLoads ./test/faults/envelope; }
 
-section_chaos() { process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
+section_chaos() { SEED=${SEED:-1} process_test -p 1 -parallel 4 -timeout 45m ./test/faults/chaos ./test/faults/failover; }
 
 # Nightly sections
 
