@@ -206,3 +206,21 @@ func TestLinkKeepsMessageForDeletedQueueBelowClosing(t *testing.T) {
 		}
 	})
 }
+
+// A paused queue's leader cannot tell which messages are ready, so it must not close the queue.
+func TestDeletionWaitsForPausedQueue(t *testing.T) {
+	atNewestLevel(t, 1, func(t *testing.T, h *testCluster) {
+		s := h.nodes[0].open(t)
+		s.mustChange(t, mq.QueueDeclare{Name: "dead", Durable: true}, mq.QueueDeclare{Name: "q", Durable: true, Args: deadLetterArgs("x-expires", int32(60_000))})
+		s.publishTo(t, "", "q", "head", -1)
+		s.publishTo(t, "", "q", "expired", 1)
+		id := s.node.View().Queue("/", "q").ID
+		if err := s.node.Shard(1).Pause(id); err != nil {
+			t.Fatal(err)
+		}
+		advanceTime(90 * time.Second)
+		s.node.Shard(1).Unpause(id)
+		advanceTime(time.Minute)
+		wantSameElements(t, s.getAll(t, "dead"), []string{"expired"})
+	})
+}
