@@ -27,8 +27,8 @@ type placement struct {
 	closed    map[mq.QueueID]bool
 	sources   []source // the queues that may have redirected messages
 	addresses addressCache
-	// sourceDeleted is set if a queue with messages and a dead-letter exchange was deleted just after its capture.
-	// The capture does not show which messages became dead letters in between.
+	// sourceDeleted is set if a queue with messages was deleted just after its capture. The capture does not
+	// show which of them left for other queues in between.
 	sourceDeleted bool
 }
 
@@ -96,7 +96,7 @@ func (pl *placement) addQueue(c captureRef, s *queueSummary, before *meta.View) 
 	if earlier := before.QueueByID(s.id); q == nil && !s.closed && s.final.Address == nil && earlier != nil && earlier.Group == c.group && earlier.Role == meta.ClientQueue {
 		// The leader learned of the deletion after the capture.
 		s.final = FinalLetters{Address: address.DeadLetter(earlier, address.TimedOut), AtMs: pl.capturedAtMs}
-		pl.sourceDeleted = pl.sourceDeleted || s.hasMessages && s.final.Address != nil
+		pl.sourceDeleted = pl.sourceDeleted || s.hasMessages && !isTransient(c.group)
 	}
 	if s.hasMessages && !isTransient(c.group) && (s.hasDeparting || !pl.hasQueue(s.id) && (s.hasRecords || s.final.Address != nil)) {
 		pl.sources = append(pl.sources, source{c, s.id, s.final})

@@ -67,7 +67,7 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 	if before.View().Level() < meta.LevelBackups {
 		return nil, mq.Errorf(mq.PreconditionFailed, "backups are unavailable until all nodes are upgraded")
 	}
-	for repeats := 0; ; repeats++ {
+	for deletionRepeats := 0; ; {
 		// Leaders of older builds select the queues to capture by their own View.
 		if err := m.AwaitVisible(ctx, before.View().Index()); err != nil {
 			return nil, err
@@ -85,9 +85,10 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 			if r.view = after.View(); withHolds {
 				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
 			}
-			if err == nil && !(withHolds && r.placement.sourceDeleted && repeats < deletionRepeatsMax) {
+			if err == nil && !(withHolds && r.placement.sourceDeleted && deletionRepeats < deletionRepeatsMax) {
 				return r, nil
 			}
+			deletionRepeats++
 		}
 		r.Close(ctx)
 		if err != nil {
