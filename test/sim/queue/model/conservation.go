@@ -288,7 +288,7 @@ func (mc *messageChecker) survivesDeletion(s *stay, deletion write) bool {
 	if len(deliveries) > 0 || s.arrival.To >= deletion.From || mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To}) {
 		return false
 	}
-	return deletion.ifEmpty && s.earliestExpiry > deletion.To || mc.latestExpiry(s) < deletion.From && mc.faults.undisturbed(deletion.span)
+	return deletion.ifEmpty && s.earliestExpiry > deletion.To || mc.latestExpiry(s) < deletion.From && mc.removesPromptly(deletion.span)
 }
 
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.

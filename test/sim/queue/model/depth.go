@@ -47,9 +47,15 @@ func (m *model) checkDepth(d history.Depth) {
 	case d.Ready > unexpired:
 		m.addViolation(Obligation, "%s reported %d ready messages at %v, and all but %d had expired", d.Queue, d.Ready, d.From, unexpired)
 	case !m.mayHaveUnobservedDelivery(d.Queue, span{From: d.From - enforcementTime, To: d.To}) && !m.mayReceiveDuring(d.Queue, d.Span) &&
-		m.mustHaveDroppedHead(d.Queue, queueLength{messages: d.Ready}, d.Span):
+		!m.mayCountExpiredAsReady(d.Queue, d.To) && m.mustHaveDroppedHead(d.Queue, queueLength{messages: d.Ready}, d.Span):
 		m.addViolation(Obligation, "%s exceeded its length limit at %v, with %d ready messages", d.Queue, d.From, d.Ready)
 	}
+}
+
+// mayCountExpiredAsReady reports whether expired messages of a queue may wait for their destination at t. They
+// count as ready, but not towards the length limit.
+func (m *model) mayCountExpiredAsReady(queue string, t timestamp) bool {
+	return m.mayHaveWaitingDeadLetters(queue, t) && slices.ContainsFunc(m.staysByQueue[queue], func(s *stay) bool { return s.earliestExpiry <= t })
 }
 
 func isRejected(d *delivery) bool { return d.Settlement == ops.Reject }

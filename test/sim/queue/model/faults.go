@@ -16,6 +16,9 @@ const recoveryTime = 2500 * time.Millisecond
 // rebalanceWait is how long after recoveryTime the cluster may still transfer leaderships to balance them.
 const rebalanceWait = 5 * time.Second
 
+// backupHoldTime is how long handovers stay suspended if a backup's first attempt cannot release them.
+const backupHoldTime = 5 * time.Second
+
 // faultSpans holds the time spans that faults affect, and bounds the time at which a request takes effect. It
 // distinguishes three levels of severity:
 //   - During a disturbance, requests may be delayed.
@@ -26,7 +29,7 @@ type faultSpans struct {
 	faults                                []history.Fault
 	latency                               time.Duration // Broker.Latency
 	disturbances, breakdowns, disruptions []span
-	delays                                []span // the disturbances, plus the spans of queue moves
+	delays                                []span // the disturbances, plus the spans of queue moves and of disturbed backups
 	// onlyAt holds the disruptions that affect only the clients of one node, with that node.
 	onlyAt map[span]int
 }
@@ -60,6 +63,9 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 	for _, r := range h.Requests {
 		if r.Op == ops.MoveQueue {
 			fs.delays = append(fs.delays, span{From: r.From, To: r.To + fs.latency})
+		}
+		if r.Op == ops.Backup && !fs.undisturbed(r.Span) { // each attempt may leave a hold that is twice as long as the last
+			fs.delays = append(fs.delays, span{From: r.From, To: min(never, r.To+backupHoldTime+(r.To-r.From))})
 		}
 	}
 	return fs
