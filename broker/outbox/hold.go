@@ -90,6 +90,8 @@ func (b *Sender) QueueLeft(q mq.QueueID) (settled []Settled, deferred []func()) 
 	if h := b.holds[q]; h != nil {
 		settled, deferred = h.settlements, h.callbacks
 		delete(b.holds, q)
+	} else if b.pendingBytes > 0 { // the move has omitted this node
+		b.mayHaveStrays = true
 	}
 	b.markAbsent(q)
 	b.stateChanged.Broadcast()

@@ -176,7 +176,8 @@ func (b *Sender) recycleBuffers(done []sentBatch) {
 }
 
 // End closes the Sender, because its in-memory group or this node's incarnation has ended. Pending operations
-// get the outcome o, except that settlements for a group that is gone are confirmed.
+// get the outcome o, except that settlements for a group that is gone are confirmed. Its messages are
+// rejected if their queue may have moved, and so outlives the group.
 func (b *Sender) End(o mq.Outcome) {
 	b.mu.Lock()
 	if b.ended {
@@ -184,6 +185,13 @@ func (b *Sender) End(o mq.Outcome) {
 		return
 	}
 	b.ended = true
+	settleOutcome := o
+	if o == mq.Gone {
+		settleOutcome = mq.Confirmed
+	}
+	if b.mayHaveStrays {
+		o = mq.Rejected
+	}
 	var batches []batch
 	b.eachBatch(func(x *batch) { batches = append(batches, *x) })
 	queuedLarge := b.dropAllLarge()
@@ -197,10 +205,6 @@ func (b *Sender) End(o mq.Outcome) {
 	}
 	b.stateChanged.Broadcast()
 	b.mu.Unlock()
-	settleOutcome := o
-	if o == mq.Gone {
-		settleOutcome = mq.Confirmed
-	}
 	for i := range batches {
 		notifyWaiters(batches[i].settlementWaiters, settleOutcome)
 		notifyWaiters(batches[i].messageWaiters, o)

@@ -83,6 +83,7 @@ type Sender struct {
 	lastBatchBytes   int                  // message bytes only
 	holds            map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
 	absentQueues     map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
+	mayHaveStrays    bool                 // pending messages may be for a queue that has left
 
 	stalled            bool                         // no leader has responded for a whole check interval
 	stallListeners     map[mq.HoldListener]struct{} // notified of the stall
@@ -198,6 +199,7 @@ func (b *Sender) isFull() bool {
 // addPendingBytes adds bytes, which may be negative, to pendingBytes and the budget. Runs with mu held.
 func (b *Sender) addPendingBytes(bytes int) {
 	b.pendingBytes += bytes
+	b.mayHaveStrays = b.mayHaveStrays && b.pendingBytes > 0
 	if bytes >= 0 {
 		b.memory.Add(int64(bytes))
 	} else {

@@ -1,7 +1,6 @@
 package outbox
 
 import (
-	"slices"
 	"sync/atomic"
 
 	"warren/fsm/queue"
@@ -47,12 +46,20 @@ func areAllClosed(refusals []queue.Span) bool {
 	return refusals[0].Queue == queue.AllQueues && refusals[0].Result == queue.Closed
 }
 
-// outcomeOf returns a publisher's outcome for a message that some open queue has stored or refused.
-func outcomeOf(refusals []queue.Span) mq.Outcome {
-	if slices.ContainsFunc(refusals, func(x queue.Span) bool { return x.Result != queue.Closed }) {
-		return mq.Refused
+// OutcomeOf returns a publisher's outcome for a message that some open queue has stored or refused. A message
+// that has missed its queue, or has lost parts, is a failure, of which even a publisher without confirms learns.
+func OutcomeOf(refusals []queue.Span) mq.Outcome {
+	outcome := mq.Confirmed
+	for _, x := range refusals {
+		switch x.Result {
+		case queue.Moved, queue.Incomplete:
+			return mq.Rejected
+		case queue.Closed:
+		default:
+			outcome = mq.Refused
+		}
 	}
-	return mq.Confirmed
+	return outcome
 }
 
 // Refuse reports that some queues did not store the message. It takes ownership of content, which may be nil.
@@ -63,7 +70,7 @@ func (w Waiter) Refuse(refusals []queue.Span, content mq.Content) {
 	case takesResults:
 		perQueue.Refuse(w.Tag, refusals, content)
 	case !areAllClosed(refusals) || w.IfDeleted == ConfirmIfDeleted:
-		w.Confirm.Confirm(w.Tag, outcomeOf(refusals))
+		w.Confirm.Confirm(w.Tag, OutcomeOf(refusals))
 	case w.IfDeleted == ReturnIfDeleted && canReturn && content != nil:
 		returner.Return(w.Tag, content)
 	default:
@@ -109,7 +116,7 @@ func Retain(content mq.Content, target Waiter) Waiter {
 
 func (j *joinedConfirmer) Refuse(_ uint64, refusals []queue.Span, content mq.Content) {
 	if !areAllClosed(refusals) {
-		j.Confirm(0, outcomeOf(refusals))
+		j.Confirm(0, OutcomeOf(refusals))
 		return
 	}
 	if content == nil {

@@ -130,6 +130,15 @@ type restoreConfirmer struct {
 	failed         bool
 }
 
+// Refuse implements outbox.QueueConfirmer. A move of the queue is not a failure; checkRestored detects it.
+func (c *restoreConfirmer) Refuse(tag uint64, refusals []queue.Span, _ mq.Content) {
+	if refusals[0].Result == queue.Moved { // the message has only one queue
+		c.Confirm(tag, mq.Refused)
+	} else {
+		c.Confirm(tag, outbox.OutcomeOf(refusals))
+	}
+}
+
 // Confirm implements mq.Confirmer. A refused message is a duplicate, unless the queue has moved.
 func (c *restoreConfirmer) Confirm(_ uint64, o mq.Outcome) {
 	c.mu.Lock()
