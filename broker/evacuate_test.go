@@ -62,9 +62,13 @@ func (e *evacuationTest) propose(ops ...meta.Op) {
 // stopOwner evacuates the owner as a shutdown does.
 func (e *evacuationTest) stopOwner() {
 	e.stopping.Store(true)
+	e.owner.evacuateWithoutClients()
+}
+
+func (n *testNode) evacuateWithoutClients() {
 	clientsClosed := make(chan struct{})
 	close(clientsClosed)
-	e.owner.EvacuateStopping(clientsClosed)
+	n.EvacuateStopping(clientsClosed)
 }
 
 // kill crashes a node and ends its incarnation.
@@ -220,5 +224,97 @@ func TestEvacuationIsRetriedAfterMetadataLeaderChange(t *testing.T) {
 		e.stopOwner() // while the drain's attempt is still open
 		<-done
 		e.wantQueue("q", e.user, 1)
+	})
+}
+
+func TestEvacuatedQueueIsEvacuatedAgain(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		e := newEvacuationTest(t)
+		e.metadataLeader.open(t).mustDeclare(t, mq.QueueDeclare{Name: "q"})
+		e.propose(meta.BeginMaintenance(e.owner.id))
+		e.owner.EvacuateDrained(t.Context())
+		e.wantQueue("q", e.user, 1)
+		e.user.evacuateWithoutClients()
+		e.wantQueue("q", e.metadataLeader, 1)
+	})
+}
+
+func TestStoppingNodesDoNotPassQueueBackAndForth(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		e := newEvacuationTest(t)
+		e.setCommitDelay(mq.MetadataGroup, 20*time.Millisecond)
+		clientsClosed, start := make(chan struct{}), time.Now()
+		var wg sync.WaitGroup
+		for _, n := range e.nodes {
+			wg.Go(func() { n.EvacuateStopping(clientsClosed) })
+		}
+		time.Sleep(time.Second)
+		arrived := e.metadataLeader.View().Queue("/", "q").Arrived
+		time.Sleep(time.Second)
+		close(clientsClosed)
+		wg.Wait()
+		if took := time.Since(start); took > 3*time.Second || e.metadataLeader.View().Queue("/", "q").Arrived != arrived {
+			t.Errorf("the queue kept moving; the nodes stopped after %v", took)
+		}
+	})
+}
+
+func TestEvacuationKeepsAutoDeleteExchangeOfUnsharedQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		e := newEvacuationTest(t)
+		exchange, bind := mq.ExchangeDeclare{Name: "x", Type: "fanout", AutoDelete: true}, mq.QueueBind{Queue: "bound", Exchange: "x"}
+		e.owner.open(t).mustChange(t, exchange, mq.QueueDeclare{Name: "bound"}, bind,
+			mq.QueueDeclare{Name: "unshared"}, mq.QueueBind{Queue: "unshared", Exchange: "amq.fanout"})
+		e.stopOwner()
+		e.client.mustChange(t, exchange)
+		e.kill(e.owner)
+		e.client.mustChange(t, mq.QueueDeclare{Name: "bound"}, bind)
+		if e.user.View().Queue("/", "unshared") != nil {
+			t.Error("a queue without an auto-delete exchange has outlived its node")
+		}
+	})
+}
+
+func TestWaitingPublishFollowsEvacuatedQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		e := newEvacuationTest(t)
+		e.metadataLeader.SetAlarm("low on disk")
+		blocked, done := e.metadataLeader.open(t).publishAsync(t.Context(), "q")
+		<-blocked
+		e.stopOwner()
+		e.kill(e.owner)
+		e.metadataLeader.SetAlarm("")
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		e.wantQueue("q", e.user, 2)
+	})
+}
+
+func TestSlowEvacuationDoesNotDelayOrPurgeSmallQueue(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		e := newEvacuationTest(t)
+		e.owner.open(t).mustChange(t, mq.QueueDeclare{Name: "small"}, mq.QueueDeclare{Name: "large"})
+		e.publish("small", "m")
+		for range 3 {
+			e.publish("large", strings.Repeat("x", 700_000))
+		}
+		slow := uint64(e.user.View().Queue("/", "q").ID)
+		e.mu.Lock()
+		e.dropFrame = func(_, _ mq.NodeID, frame []byte) bool {
+			p := fields.Read(frame)
+			kind, _, call, _, id := p.Byte(), p.Uint(), p.Byte(), p.Uint(), p.Uint()
+			return kind == peer.FrameCall && call == peer.CallStep && id == slow
+		}
+		e.mu.Unlock()
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		wg.Go(e.stopOwner)
+		time.Sleep(7 * time.Second) // beyond the time for copying
+		e.client.mustChange(t, mq.QueueDeclare{Name: "small"}, mq.QueueDeclare{Name: "large"})
+		synctest.Wait()
+		e.wantQueue("small", e.user, 1)
+		e.wantQueue("large", e.user, 0)
 	})
 }

@@ -211,7 +211,7 @@ func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Me
 		msg := forward.ToTarget(m, t, s.home.nowMs)
 		err = o.Enqueue(ctx, &msg, w)
 	}
-	if errors.Is(err, outbox.ErrRelocated) {
+	if errors.Is(err, outbox.ErrRelocated) || errors.Is(err, peer.ErrGroupGone) && anyQueueMoved(s.home.meta.View(), t) {
 		return s.sendSplit(ctx, t, m, w)
 	}
 	switch {
@@ -227,6 +227,16 @@ func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Me
 		s.markForFlush(o)
 	}
 	return nil
+}
+
+// anyQueueMoved reports whether one of a target's queues is in another group in v.
+func anyQueueMoved(v *meta.View, t *route.Target) bool {
+	for _, id := range t.Queues {
+		if q := v.QueueByID(id); q != nil && q.Group != t.Group {
+			return true
+		}
+	}
+	return false
 }
 
 // sendSplit sends a message to a target whose queues have moved since it was routed.

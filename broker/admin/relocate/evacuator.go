@@ -6,40 +6,26 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 
-	"warren/broker/peer"
 	"warren/fsm/meta"
-	"warren/internal/fields"
 	"warren/internal/sortby"
 	"warren/mq"
 )
 
-const (
-	// parallelMoves is the number of queues that are evacuated at the same time. Their metadata operations
-	// share commits.
-	parallelMoves = 16
-	// stopTimeout limits the evacuation of a stopping node. Declares wait meanwhile, so it is less than
-	// peer.ChangeWait.
-	stopTimeout = 10 * time.Second
-	// stopCopyTimeout is the part of stopTimeout in which ready messages are copied.
-	stopCopyTimeout = 6 * time.Second
-	// stopPollInterval is how often a stopping node looks for queues to move.
-	stopPollInterval = 20 * time.Millisecond
-	// stopRetryDelay is how long a stopping node waits after a move has failed.
-	stopRetryDelay = 250 * time.Millisecond
-)
+// parallelMoves is the number of queues that are evacuated at the same time. Their metadata operations share
+// commits.
+const parallelMoves = 16
 
 var (
 	errLowOnMemory = errors.New("the destination node has a memory alarm")
-	errCopyTimeout = errors.New("the messages were not copied in time")
 	errRevived     = errors.New("the node has left maintenance mode")
 )
 
-// SharedQueue is a transient queue that clients of other nodes use.
+// SharedQueue is a transient queue that clients of other nodes use, or may use.
 type SharedQueue struct {
 	Record   *meta.Queue
-	Users    []mq.NodeID // the other nodes, those with consumers first
+	Users    []mq.NodeID // the other nodes that are known to use it, those with consumers first
+	AnyNode  bool        // clients of any other node may need it too
 	UsedHere bool        // a client of this node consumes from the queue, or holds one of its messages
 	Ready    uint64
 }
@@ -83,50 +69,8 @@ func (e Evacuator) Drain(ctx context.Context) bool {
 		if checkDrained() != nil {
 			return nil
 		}
-		return &limitedSource{Shard: e.Shard, check: func() error { return cmp.Or(checkDrained(), e.checkMemory(m.to)) }}
+		return &limitedSource{Shard: e.Shard, check: func(int) error { return cmp.Or(checkDrained(), e.checkMemory(m.to)) }}
 	})
-}
-
-// Stop moves the queues of a stopping node. It returns when clientsClosed is closed and no queue is left to
-// move, or after stopTimeout. If a queue's ready messages cannot be copied, Stop purges them and moves the
-// rest of the queue: those messages would end with this node anyway.
-func (e Evacuator) Stop(clientsClosed <-chan struct{}) {
-	ctx, cancel := context.WithTimeout(e.Relocator.ctx, stopTimeout)
-	defer cancel()
-	copyDeadline := time.Now().Add(stopCopyTimeout)
-	source := func(m evacuation) Shard {
-		check := func() error {
-			if time.Now().After(copyDeadline) {
-				return errCopyTimeout
-			}
-			return e.checkMemory(m.to)
-		}
-		return &limitedSource{Shard: e.Shard, check: check, purge: func(reason error) error { return e.purge(ctx, m.Record, reason) }}
-	}
-	for ctx.Err() == nil {
-		moves := e.plan()
-		if clientsClosed != nil {
-			// At the destination, the end of this node's consumer would delete a queue that was just redeclared.
-			moves = slices.DeleteFunc(moves, func(m evacuation) bool { return m.Record.AutoDelete && m.UsedHere })
-		} else if len(moves) == 0 {
-			return
-		}
-		delay := stopPollInterval
-		if !e.moveAll(ctx, moves, source) {
-			delay = stopRetryDelay
-		} else if len(moves) > 0 {
-			continue
-		}
-		select {
-		case <-clientsClosed:
-			clientsClosed = nil
-		case <-time.After(delay):
-		case <-ctx.Done():
-		}
-	}
-	if left := len(e.plan()); left > 0 {
-		e.Relocator.slog.Warn("timed out moving transient queues to other nodes; they end with this node", "queues", left)
-	}
 }
 
 // plan returns the queues that have a destination, the shortest first. It needs no Current, because a move
@@ -146,13 +90,21 @@ func (e Evacuator) plan() (moves []evacuation) {
 	return moves
 }
 
-// chooseDestination returns the in-memory group of a node that uses q and serves clients, or 0. It prefers a
-// node without a memory alarm.
+// chooseDestination returns the in-memory group of a node that may use q and serves clients, or 0. It prefers
+// a node without a memory alarm, and then a known user.
 func (e Evacuator) chooseDestination(v *meta.View, q SharedQueue, connected []mq.NodeID) (to mq.GroupID) {
 	if open := q.Record.Leaving; open != nil {
 		return open.To // no other attempt can begin before this one has ended
 	}
-	for _, node := range q.Users {
+	candidates := q.Users
+	if q.AnyNode {
+		for _, n := range v.Nodes() {
+			if n.ID != e.Relocator.peers.Self() {
+				candidates = append(candidates, n.ID)
+			}
+		}
+	}
+	for _, node := range candidates {
 		incarnation, running := v.Incarnation(node)
 		if !running || v.InMaintenance(node) || !slices.Contains(connected, node) {
 			continue
@@ -188,22 +140,13 @@ func (e Evacuator) checkMemory(to mq.GroupID) error {
 	return nil
 }
 
-// purge removes the ready messages of a queue. The request names this node's group, so it cannot reach a queue
-// that has moved.
-func (e Evacuator) purge(ctx context.Context, q *meta.Queue, reason error) error {
-	response, err := e.Relocator.peers.CallLeader(ctx, peer.CallPurge, q.Group, fields.AppendUint(nil, uint64(q.ID)))
-	if p := fields.Read(response); err == nil {
-		e.Relocator.slog.Warn("purged a transient queue to move it to another node", "vhost", q.VHost, "queue", q.Name, "messages", p.Uint(), "reason", reason)
-	}
-	return err
-}
-
 // limitedSource is a Shard that copies messages only while check succeeds. The limit ends when the queue is
 // paused or purged, because few messages remain then.
 type limitedSource struct {
 	Shard
-	check     func() error
+	check     func(bytes int) error    // bytes includes the messages that are about to be copied
 	purge     func(reason error) error // if set, a queue that cannot be copied is purged, and its move continues
+	bytes     int
 	unlimited bool
 }
 
@@ -214,7 +157,8 @@ func (s *limitedSource) Copy(id mq.QueueID, seq mq.Seq) (messages []byte, next m
 		return messages, next, err
 	}
 	if len(messages) > 0 {
-		err = s.check()
+		s.bytes += len(messages)
+		err = s.check(s.bytes)
 	}
 	if err == nil || s.purge == nil {
 		return messages, next, err
