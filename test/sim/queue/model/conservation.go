@@ -253,7 +253,7 @@ func (mc *messageChecker) mayBeRemoved(s *stay) bool {
 			return true
 		}
 	}
-	return mc.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(mc.registerOf(s).deletions(), func(deletion write) bool {
+	return mc.mayPurgeToEvacuate(s.name, w.ready) || mc.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(mc.registerOf(s).deletions(), func(deletion write) bool {
 		return deletion.Overlaps(w.present) && !mc.survivesDeletion(s, deletion)
 	})
 }

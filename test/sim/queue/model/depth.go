@@ -151,7 +151,8 @@ func (m *model) mayRemoveFor(reason string, d history.Depth) bool {
 	case "duplicate":
 		return slices.ContainsFunc(m.staysByQueue[d.Queue], func(s *stay) bool { return s.message.DedupKey != "" })
 	case "purged":
-		return requested(func(r *history.Request) bool { return r.Op != ops.MoveMessages || r.Discard }, ops.Purge, ops.ForcePurge, ops.MoveMessages)
+		return m.mayPurgeToEvacuate(d.Queue, past) ||
+			requested(func(r *history.Request) bool { return r.Op != ops.MoveMessages || r.Discard }, ops.Purge, ops.ForcePurge, ops.MoveMessages)
 	case "moved":
 		return requested(func(r *history.Request) bool { return !r.Copy }, ops.MoveMessages)
 	case "dead_lettered", "dead_letter_unroutable":

@@ -10,10 +10,10 @@ import (
 )
 
 // A node that is drained or stops gracefully moves each transient queue that a client has declared through
-// another node.
+// another node. It may move any other transient queue that is not exclusive.
 
 // evacuationCopyTime is how long a stopping node copies the messages of its transient queues. Afterwards it
-// purges a queue before it moves it.
+// purges a large queue before it moves it.
 const evacuationCopyTime = 6 * time.Second
 
 // applyEvacuations narrows the possible deletions of a transient queue with its node. A drain deletes no such
@@ -81,17 +81,20 @@ func (fs *faultSpans) maintenanceStart(f history.Fault) (from timestamp, ok bool
 	return from, true
 }
 
-// mayPurge reports whether a disturbance is a graceful stop that other faults may have delayed beyond
-// evacuationCopyTime. A transient queue may then lose its messages and still exist.
-func (fs *faultSpans) mayPurge(disturbance span) bool {
-	return slices.ContainsFunc(fs.faults, func(f history.Fault) bool {
-		if fs.affectedSpan(f) != disturbance || !stopsGracefully(f) || f.To-f.From < evacuationCopyTime {
+// mayPurgeToEvacuate reports whether a node may purge a queue in the span, during a graceful stop that other
+// faults may have delayed beyond evacuationCopyTime.
+func (m *model) mayPurgeToEvacuate(queue string, s span) bool {
+	return slices.ContainsFunc(m.Faults, func(f history.Fault) bool {
+		affected := m.faults.affectedSpan(f)
+		if !stopsGracefully(f) || f.To-f.From < evacuationCopyTime || !affected.Overlaps(s) {
 			return false
 		}
-		_, planned := fs.maintenanceStart(f)
-		return !planned
+		_, planned := m.faults.maintenanceStart(f)
+		return !planned && m.queues[queue].mayMatch(affected, canEvacuate)
 	})
 }
+
+func canEvacuate(queue *ops.Step) bool { return queue.Transient && !queue.Exclusive }
 
 func stopsGracefully(f history.Fault) bool {
 	return f.Kind == fault.Restart || f.Kind == fault.RestartAll || f.Kind == fault.Shrink || f.Orderly
@@ -99,6 +102,9 @@ func stopsGracefully(f history.Fault) bool {
 
 // mayEvacuate reports whether a node may move a transient queue in the span.
 func mayEvacuate(h *history.History, s span) bool {
-	return slices.ContainsFunc(h.Requests, func(r *history.Request) bool { return r.Transient }) &&
+	declares := func(r *history.Request) bool {
+		return r.Op == ops.DeclareQueue && canEvacuate(&r.Step) && r.From <= s.To
+	}
+	return slices.ContainsFunc(h.Requests, declares) &&
 		slices.ContainsFunc(h.Faults, func(f history.Fault) bool { return (f.Kind == fault.Drain || stopsGracefully(f)) && f.Overlaps(s) })
 }

@@ -40,6 +40,49 @@ func TestRedeclaredTransientQueueMustSurvive(t *testing.T) {
 	}
 }
 
+func TestSlowStopMayOnlyPurgeTransientQueue(t *testing.T) {
+	for name, c := range map[string]struct {
+		exclusive, notFound bool
+		want                []Property
+	}{
+		"purged":           {},
+		"exclusive purged": {exclusive: true, want: []Property{Conservation}},
+		"not found":        {notFound: true, want: []Property{Progress}},
+	} {
+		b := newHistoryBuilder()
+		b.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: !c.exclusive, Exclusive: c.exclusive})
+		b.publish("q")
+		b.nextSpan()
+		b.addFault(fault.Isolate)
+		b.addFault(fault.Restart)
+		b.Faults[1].To += evacuationCopyTime
+		if c.notFound {
+			get := b.addRequest(ops.Step{Op: ops.Get, Queue: "q"})
+			get.Outcome, get.Code = history.Refused, notFound
+		}
+		b.getEmpty("q")
+		if got := b.violations(); !slices.Equal(got, c.want) {
+			t.Errorf("%s: violations = %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestEvacuationNeedsEarlierTransientQueue(t *testing.T) {
+	for name, c := range map[string]struct{ exclusive, late, want bool }{
+		"transient": {want: true}, "exclusive": {exclusive: true}, "declared later": {late: true},
+	} {
+		b := newHistoryBuilder()
+		declare := b.addRequest(ops.Step{Op: ops.DeclareQueue, Queue: "q", Transient: true, Exclusive: c.exclusive})
+		b.addFault(fault.Drain)
+		if c.late {
+			declare.Span = b.nextSpan()
+		}
+		if got := mayEvacuate(&b.History, b.Faults[0].Span); got != c.want {
+			t.Errorf("%s: mayEvacuate = %v, want %v", name, got, c.want)
+		}
+	}
+}
+
 func TestLongDelayMustNotEndEarly(t *testing.T) {
 	b := newHistoryBuilder()
 	message := b.publishDelayed("q", 1<<32+50)

@@ -37,7 +37,7 @@ func (m *model) addImplicitDeletions() {
 // isDisprovedDeletion reports whether a possible deletion certainly did not happen: a client used the queue afterwards,
 // with no declaration or rollback of the deletion in between.
 func (m *model) isDisprovedDeletion(queue string, w write) bool {
-	return w.value == nil && !w.certain && !m.faults.mayPurge(w.span) && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
+	return w.value == nil && !w.certain && slices.ContainsFunc(m.Requests, func(r *history.Request) bool {
 		usesQueue := r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get && !w.retried || r.Op == ops.Consume)
 		return usesQueue && r.From > w.To && !m.faults.mayBeRolledBackBefore(w.span, r.To) && !slices.ContainsFunc(m.queues[queue], func(declaration write) bool {
 			return declaration.value != nil && declaration.Overlaps(span{From: w.From, To: r.To})
