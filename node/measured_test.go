@@ -29,7 +29,7 @@ var unaffectedByWorkload = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Copies of the items of /api/consumers.
 	`\S+ consumer_details\..*`,
 	// Failures, rare removals, alarms, other nodes and full memory, which have tests of their own.
-	`nodes silent_ms`, `queues removals\.reasons\.(delivery_limit|duplicate|moved|purged|rejected)`,
+	`nodes silent_ms`, `queues removals\.reasons\.(dead_letter_destination_full|delivery_limit|duplicate|moved|purged|rejected)`,
 	`metrics (rabbitmq_(alarms|raft|unreachable)|warren_(raft|snapshots?|queues_without|state|peer|bodies|damaged))_.*`,
 	`metrics warren_(deliveries_recalled|direct_replies_dropped|messages_deduplicated|messages_refused|dead_letters_dropped|unconfirmed_publishes_dropped)_total`,
 	`nodes memory_budget.*`, `metrics warren_budget_.*`,

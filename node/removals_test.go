@@ -31,7 +31,8 @@ func (r *removals) matches(reason string, n uint64) bool {
 }
 
 // removeForEveryReason declares one queue per removal reason, named after the reason. It removes two messages
-// from each queue for that reason, and leaves one. It returns the queue names, which omit queue_deleted.
+// from each queue for that reason, and leaves one. It returns the queue names, which omit queue_deleted and
+// dead_letter_destination_full.
 func removeForEveryReason(t *testing.T, n *testNode) (queues []string) {
 	t.Helper()
 	ch := n.channel()
@@ -164,11 +165,31 @@ func wantRemovals(t *testing.T, nodes []*testNode, queues []string) {
 	}
 }
 
+// dropForFullDestination is like removeForEveryReason for the reason dead_letter_destination_full. The node must
+// let one dead letter wait.
+func dropForFullDestination(t *testing.T, n *testNode) (queue string) {
+	t.Helper()
+	ch, queue := n.channel(), mq.DestinationFull.String()
+	for name, args := range map[string]amqp091.Table{
+		"full": {"x-max-length": 0, "x-overflow": "reject-publish"},
+		queue:  {"x-message-ttl": 0, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": "full"},
+	} {
+		if _, err := ch.QueueDeclare(name, true, false, false, false, args); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 3 {
+		publish(t, ch, queue, "m")
+	}
+	return queue
+}
+
 func TestEveryRemovalIsReportedWithItsReason(t *testing.T) {
 	cfg := singleNodeConfig(t, "one")
+	cfg.Tuning.Limits.RefusedMax, cfg.Tuning.Limits.RefusedWaitMs = 1, 1
 	one := start(t, cfg).awaitReady()
-	await(t, "the feature level to be raised", func() bool { return one.broker.View().Level() >= meta.LevelHandovers })
-	queues := removeForEveryReason(t, one)
+	await(t, "the feature level to be raised", func() bool { return one.broker.View().Level() >= meta.LevelClosing })
+	queues := append(removeForEveryReason(t, one), dropForFullDestination(t, one))
 	nodes := []*testNode{one}
 	wantRemovals(t, nodes, queues)
 	for reason := range len(mq.Removals{}) {
