@@ -3,7 +3,6 @@ package shard
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"sync"
 
 	"warren/broker/peer"
@@ -11,6 +10,7 @@ import (
 	"warren/broker/shard/handover"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -130,7 +130,7 @@ func (hs *handovers) withdrawInherited(q *leaderQueue, st *queue.Queue) {
 			rejected = append(rejected, h)
 		}
 	}
-	slices.SortStableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
+	sortby.StableFunc(rejected, func(a, b queue.Handover) int { return cmp.Compare(a.Turn, b.Turn) })
 	for _, h := range rejected {
 		hs.l.exits.applyRejected(q, h.Seq)
 	}

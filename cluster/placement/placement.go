@@ -5,6 +5,8 @@ package placement
 import (
 	"slices"
 	"strings"
+
+	"warren/internal/sortby"
 )
 
 // Node is a member of the cluster.
@@ -72,7 +74,7 @@ func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []strin
 		}
 		g.Replicas = append(g.Replicas, id)
 	}
-	for _, n := range slices.Backward(slices.SortedFunc(slices.Values(nodes), downFirst)) {
+	for _, n := range slices.Backward(sortby.Collect(slices.Values(nodes), downFirst)) {
 		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaving || len(p.eligibleIDs) == 0) {
 			g.Replicas = append(g.Replicas, n.ID)
 		}
@@ -186,9 +188,9 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	}
 	slices.Sort(p.eligibleIDs)
 	slices.Sort(p.stayingIDs)
-	slices.SortFunc(p.leavingNodes, downFirst)
+	sortby.Func(p.leavingNodes, downFirst)
 	p.allEligible = len(p.eligibleIDs) == len(nodes)
-	slices.SortFunc(p.groups, func(a, b Group) int {
+	sortby.Func(p.groups, func(a, b Group) int {
 		if a.ID < b.ID {
 			return -1
 		}

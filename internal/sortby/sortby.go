@@ -4,7 +4,11 @@
 // functions in this package share one copy of the algorithm, and are somewhat slower.
 package sortby
 
-import "sort"
+import (
+	"iter"
+	"slices"
+	"sort"
+)
 
 // Func sorts s like slices.SortFunc.
 func Func[E any](s []E, cmp func(a, b E) int) {
@@ -14,4 +18,11 @@ func Func[E any](s []E, cmp func(a, b E) int) {
 // StableFunc sorts s like slices.SortStableFunc.
 func StableFunc[E any](s []E, cmp func(a, b E) int) {
 	sort.SliceStable(s, func(i, j int) bool { return cmp(s[i], s[j]) < 0 })
+}
+
+// Collect collects and sorts the values of seq like slices.SortedFunc.
+func Collect[E any](seq iter.Seq[E], cmp func(a, b E) int) []E {
+	s := slices.Collect(seq)
+	Func(s, cmp)
+	return s
 }

@@ -111,7 +111,7 @@ func policyOptions() []Option {
 
 // policyKeys lists the keys that a kind of policy may set, those without effect last.
 func policyKeys(kind queuearg.Policy) (keys []Term) {
-	for _, row := range slices.SortedFunc(queuearg.All(), func(a, b queuearg.Row) int {
+	for _, row := range sortby.Collect(queuearg.All(), func(a, b queuearg.Row) int {
 		return cmp.Or(cmp.Compare(a.Support, b.Support), cmp.Compare(a.Key(), b.Key()))
 	}) {
 		if row.Policy >= kind && row.Documented() {

@@ -145,7 +145,7 @@ func (g *graph) addVHost(rank func(column string) map[mq.QueueID]float64) {
 			}
 		}
 	}
-	destinations := slices.SortedFunc(maps.Keys(g.fallbackEdges), compareRefs)
+	destinations := sortby.Collect(maps.Keys(g.fallbackEdges), compareRefs)
 	for _, r := range destinations[:min(len(destinations), queuesMax/4)] {
 		g.tryAddNode(r)
 	}

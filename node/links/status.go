@@ -135,7 +135,7 @@ func (m *Manager) Local() (all []api.LinkStatus) {
 func (m *Manager) List(ctx context.Context) (all []api.LinkStatus, err error) {
 	set := m.linkSets.forView(m.cfg.Metadata.View())
 	reports := m.collectReports(ctx, set.view)
-	for _, id := range slices.SortedFunc(maps.Keys(set.links), compareIDs) {
+	for _, id := range sortby.Collect(maps.Keys(set.links), compareIDs) {
 		s := api.LinkStatus{
 			ID: id, State: api.LinkStarting, Fields: maps.Clone(set.links[id].Fields), Progress: api.LinkProgress{Backlog: -1, Remaining: -1},
 		}

@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"warren/cluster/raftgroup"
+	"warren/internal/sortby"
 )
 
 // Format is the version of the JSON format of a Report.
@@ -87,7 +88,7 @@ func Decide(reports []Report) (*Plan, error) {
 	p := &Plan{}
 	states := map[uint64]map[string]raftgroup.ReplicaState{}
 	sum := crc32.NewIEEE()
-	for _, r := range slices.SortedFunc(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
+	for _, r := range sortby.Collect(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
 		p.Survivors = append(p.Survivors, r.Node)
 		for _, s := range r.Replicas {
 			if states[s.Group] == nil {

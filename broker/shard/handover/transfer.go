@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"iter"
 	"maps"
-	"slices"
 	"time"
 
 	"warren/broker/route"
 	"warren/broker/route/address"
 	"warren/fsm/queue"
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -119,7 +119,7 @@ func (c *Sender) Inherit(state *queue.State) error {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b entry) int {
+	sortby.Func(all, func(a, b entry) int {
 		return cmp.Or(cmp.Compare(a.rank, b.rank), cmp.Compare(a.queue, b.queue), cmp.Compare(a.first, b.first))
 	})
 	decoded := map[string]destination{}

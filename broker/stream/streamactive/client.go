@@ -11,6 +11,7 @@ import (
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
+	"warren/internal/sortby"
 	"warren/mq"
 )
 
@@ -100,7 +101,7 @@ func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) ([]Gro
 			return nil, peer.ErrFrame
 		}
 	}
-	return slices.SortedFunc(maps.Values(groups), func(a, b Group) int {
+	return sortby.Collect(maps.Values(groups), func(a, b Group) int {
 		return cmp.Or(cmp.Compare(a.Stream.Name, b.Stream.Name), cmp.Compare(a.Consumers[0].Name, b.Consumers[0].Name))
 	}), nil
 }
