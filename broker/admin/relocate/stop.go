@@ -80,6 +80,9 @@ func (e Evacuator) Stop(clientsClosed <-chan struct{}) {
 			if left := len(f.remaining(false)); left > 0 {
 				e.Relocator.slog.Warn("timed out moving transient queues to other nodes; they end with this node", "queues", left)
 			}
+			for f.running > 0 { // so that no move starts after the Relocator is closed
+				f.recordResult(<-f.results)
+			}
 			return
 		}
 		f.startMoves(ctx)
