@@ -163,8 +163,11 @@ func (ds *deletions) deleteFromMetadataIfValid(q *leaderQueue, d *deletion) {
 // own View may have been stale, so the queue must be in this group by c, and the condition must hold for c.
 func (ds *deletions) confirmDeletion(c meta.Current, q *leaderQueue, d *deletion) *meta.Queue {
 	rec := ds.residentQueue(c.View(), q.id)
-	if rec == nil || !ds.l.stillServes(q) || !ds.log.Lease() || ds.l.relocations.isInTransit(q.id) || !d.stillValid(c.View(), rec) {
+	if rec == nil || !ds.l.stillServes(q) || !ds.log.Lease() || ds.l.relocations.isAway(q.id) || !d.stillValid(c.View(), rec) {
 		return nil
+	}
+	if ds.l.relocations.isInTransit(q.id) && arguments.RulesOf(rec).DeadLetter {
+		return nil // the leader cannot tell which messages are due for dead-lettering
 	}
 	return rec
 }
