@@ -74,7 +74,7 @@ envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
 envelope envelope-growth: $(if $(WARREN_BINARY),,build)
 	@go test -c -o bin/envelope.test ./test/faults/envelope
 	@cd test/faults/envelope && WARREN_BINARY=$(abspath $(or $(WARREN_BINARY),bin/warren)) OLD='$(OLD)' SEED=$(SEED) TIME=$(TIME) LOADS=$(LOADS) LOAD='$(LOAD)' JOBS=$(JOBS) \
-		bash -o pipefail -c '../../bin/envelope.test -test.run ^Test$(if $(findstring growth,$@),Growth,Loads)$$ | grep --line-buffered -vE "^(PASS|FAIL|--- FAIL)"'
+		bash -o pipefail -c '$(CURDIR)/bin/envelope.test -test.run ^Test$(if $(findstring growth,$@),Growth,Loads)$$ | grep --line-buffered -vE "^(PASS|FAIL|--- FAIL)"'
 
 partition: build ## run SEEDS=20 schedules of network and node faults, JOBS=3 at a time; needs root; NODES=3, SEED=n, KINDS=flap,loss
 	WARREN_BINARY=$(CURDIR)/bin/warren SEEDS=$(SEEDS) JOBS=$(JOBS) NODES=$(NODES) SEED=$(SEED) KINDS=$(KINDS) go test -count=1 -v -timeout 24h -run TestSchedules ./test/faults/partition
