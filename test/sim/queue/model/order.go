@@ -102,8 +102,12 @@ func (m *model) entersBefore(s, later *stay) bool {
 		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
 	}
 	a, b := m.causingReject(s), m.causingReject(later)
-	return a != nil && b != nil && s.parent.name == later.parent.name && a.channel == b.channel && a.SettledAt < b.SettledAt &&
-		m.faults.undisturbed(span{From: a.SettledAt, To: later.arrival.To})
+	if a == nil || b == nil || s.parent.name != later.parent.name || a.channel != b.channel || a.SettledAt >= b.SettledAt {
+		return false
+	}
+	// A dead letter that meets a queue being deleted waits, and may reach its successor after later ones.
+	during := span{From: a.SettledAt, To: later.arrival.To}
+	return m.faults.undisturbed(during) && !m.queues[s.name].hasDeletionDuring(during)
 }
 
 // causingReject returns the delivery whose reject has certainly caused the stay without delay, or nil.

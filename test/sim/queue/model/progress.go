@@ -44,7 +44,7 @@ func (m *model) checkProgress() {
 func (m *model) hasDeletionDuring(during span) bool {
 	for _, registers := range []map[string]register{m.queues, m.exchanges} {
 		for _, r := range registers {
-			if slices.ContainsFunc(r.deletions(), func(w write) bool { return w.Overlaps(during) }) {
+			if r.hasDeletionDuring(during) {
 				return true
 			}
 		}

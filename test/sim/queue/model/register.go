@@ -81,6 +81,10 @@ func (r register) mayExist(s span) bool { return r.mayMatch(s, func(*ops.Step) b
 // mustExist reports whether the object exists during all of s.
 func (r register) mustExist(s span) bool { return !slices.Contains(r.possibleValues(s), nil) }
 
+func (r register) hasDeletionDuring(s span) bool {
+	return slices.ContainsFunc(r.deletions(), func(w write) bool { return w.Overlaps(s) })
+}
+
 // deletions returns the writes that remove the object.
 func (r register) deletions() register {
 	return slices.DeleteFunc(slices.Clone(r), func(w write) bool { return w.value != nil })
