@@ -145,8 +145,10 @@ func CheckLevel(clusterLevel, buildLevel int) error {
 
 // Level returns the cluster's feature level.
 func (v *View) Level() int {
-	s, _ := v.Setting(LevelSetting)
-	return parseLevel(s)
+	if s, ok := v.Setting(LevelSetting); ok {
+		return parseLevel(s)
+	}
+	return 1
 }
 
 // level returns the cluster's feature level at the entry being applied.
