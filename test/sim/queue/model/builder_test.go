@@ -74,7 +74,7 @@ func (b *historyBuilder) violations() (properties []Property) {
 
 // publishDelayed declares a queue behind a delayed exchange, publishes a message to it, and returns the
 // message's ID.
-func (b *historyBuilder) publishDelayed(queue string, delayMs int) int {
+func (b *historyBuilder) publishDelayed(queue string, delayMs int64) int {
 	b.declare(queue, nil)
 	b.addRequest(ops.Step{Op: ops.DeclareExchange, Exchange: "delay", Type: delayedExchange, Args: ops.Table{"x-delayed-type": "fanout"}})
 	b.addRequest(ops.Step{Op: ops.Bind, Exchange: "delay", ToQueue: queue})

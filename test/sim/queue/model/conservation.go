@@ -125,7 +125,7 @@ func (mc *messageChecker) isAcknowledged(s *stay) bool {
 // mayStillBeDelayed reports whether a delay may outlast the run, because it is longer than the final drain or
 // was started while a clock was ahead.
 func (mc *messageChecker) mayStillBeDelayed(s *stay) bool {
-	if s.exchangeType == delayedExchange && milliseconds(int64(s.message.DelayMs)) > finalDrainMax {
+	if s.exchangeType == delayedExchange && milliseconds(s.message.DelayMs) > finalDrainMax {
 		return true
 	}
 	delayed := s.exchangeType == delayedExchange || mc.mayHaveSetting(s.name, since(s.arrival.From), hasArgument("x-delayed-retry-min"))

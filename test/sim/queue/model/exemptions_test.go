@@ -87,10 +87,10 @@ func TestExemptionsAreNarrow(t *testing.T) {
 			b.addRequest(ops.Step{Op: ops.Purge, Queue: "q"})
 		}},
 		{"a long delay outlasts the run", Conservation, func(b *historyBuilder, invalid bool) {
-			b.publishDelayed("q", choose(invalid, math.MaxInt, 1))
+			b.publishDelayed("q", choose[int64](invalid, math.MaxInt64, 1))
 		}},
 		{"a long delay does not end at once", Origin, func(b *historyBuilder, invalid bool) {
-			b.get("q", b.publishDelayed("q", choose(invalid, 1, math.MaxInt)), ops.Ack)
+			b.get("q", b.publishDelayed("q", choose[int64](invalid, 1, math.MaxInt64)), ops.Ack)
 		}},
 		{"delayed message is deduplicated on its second pass through an exchange", Conservation, func(b *historyBuilder, invalid bool) {
 			b.declare("q", nil)

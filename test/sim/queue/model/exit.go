@@ -243,7 +243,7 @@ func (s *stay) firstArrival() timestamp {
 
 // releaseExits returns the exit from a delayed exchange.
 func (m *model) releaseExits(s *stay, w window) []exit {
-	due := s.firstArrival() + milliseconds(int64(s.message.DelayMs)) - m.faults.clockError()
+	due := s.firstArrival() + milliseconds(s.message.DelayMs) - m.faults.clockError()
 	for _, r := range m.requestsDuring(w.present, ops.SendDelayed) {
 		due = min(due, r.From)
 	}

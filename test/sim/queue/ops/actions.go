@@ -156,7 +156,7 @@ func (g *generator) randomMessage() Message {
 		m.TTLMs = pick(g, 1, 50, 500, 2000)
 	}
 	if g.drawFeature(delayedExchanges, 0.7) {
-		m.DelayMs = pick(g, 1, 1, 50, 50, 500, 500, 2000, 2000, longDelayMs)
+		m.DelayMs = pick[int64](g, 1, 1, 50, 50, 500, 500, 2000, 2000, longDelayMs)
 	}
 	if g.drawFeature(priorities, 0.6) {
 		m.Priority = pick(g, 1, 2, 9)

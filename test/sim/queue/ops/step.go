@@ -160,8 +160,9 @@ func (s *Step) Timing() (pauseMs *int, async *bool) { return &s.PauseMs, &s.Asyn
 // Message holds the properties of published messages.
 type Message struct {
 	Bytes int `json:",omitempty"`
-	// TTLMs, DelayMs and Priority are absent if 0.
-	TTLMs, DelayMs, Priority int `json:",omitempty"`
+	// TTLMs, Priority and DelayMs are absent if 0.
+	TTLMs, Priority int   `json:",omitempty"`
+	DelayMs         int64 `json:",omitempty"`
 	// CC and BCC are further routing keys.
 	CC, BCC string `json:",omitempty"`
 	// Colour is a header for headers exchanges.
@@ -177,7 +178,7 @@ type Message struct {
 // Headers returns the headers of the message. CC and BCC have one key each.
 func (m Message) Headers() Table {
 	all := Table{"CC": m.CC, "BCC": m.BCC, "colour": m.Colour, "x-deduplication-header": m.DedupKey, "x-delay": m.DelayMs, "x-recent-history-no-store": m.NoHistory}
-	maps.DeleteFunc(all, func(_ string, value any) bool { return value == "" || value == 0 || value == false })
+	maps.DeleteFunc(all, func(_ string, value any) bool { return value == "" || value == int64(0) || value == false })
 	return all
 }
 
