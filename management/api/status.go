@@ -22,6 +22,9 @@ type Status struct {
 	Groups      []Group  `json:"groups"`              // sorted by ID
 	Queues      []Queue  `json:"queues"`              // sorted by vhost and name
 	QueuesTotal int      `json:"queues_total"`        // number of queues; Queues may be truncated
+	// Replicas is the cluster's setting for the number of replicas of a group, or 0 from an older node, which
+	// uses 3. A group has fewer if the nodes or their zones do not allow that many.
+	Replicas int `json:"replicas,omitempty"`
 
 	// The remaining fields describe the responding node. A node of an older version omits them.
 	Budget   []BudgetAccount `json:"memory_budget,omitempty"`
@@ -69,6 +72,7 @@ type Member struct {
 	ID      string `json:"id"`
 	Name    string `json:"name"`
 	Address string `json:"address"` // its cluster address
+	Zone    string `json:"zone,omitempty"`
 	Alive   bool   `json:"alive"`
 	Resting bool   `json:"in_maintenance,omitempty"` // the node is in maintenance mode
 	Silent  int64  `json:"silent_ms,omitempty"`      // milliseconds for which the node has been unreachable

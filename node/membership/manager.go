@@ -42,8 +42,8 @@ func (m *Manager) List(v *meta.View) (out []api.Member) {
 	via, _, _ := m.Cluster.RelayStats()
 	for _, peer := range v.Nodes() {
 		id := string(peer.ID)
-		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Alive: up[id], Resting: v.InMaintenance(peer.ID), Alarm: m.Broker.Alarm(peer.ID), Via: via[id],
-			Silent: m.Cluster.UnreachableFor(id).Milliseconds()})
+		out = append(out, api.Member{ID: id, Name: peer.Name, Address: peer.Addr, Zone: v.Zone(peer.ID), Alive: up[id], Resting: v.InMaintenance(peer.ID),
+			Alarm: m.Broker.Alarm(peer.ID), Via: via[id], Silent: m.Cluster.UnreachableFor(id).Milliseconds()})
 	}
 	sortby.StableFunc(out, func(a, b api.Member) int { return strings.Compare(a.Name, b.Name) })
 	return out

@@ -129,6 +129,7 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(),
 		Version: r.Version, Level: v.Level(), UptimeMs: time.Since(r.Started).Milliseconds(), QueuesTotal: v.QueueCount(),
 		Members: r.Members.List(v), Groups: r.groupStatus(v), Warnings: r.Members.Warnings(), Budget: r.budgetAccounts(),
+		Replicas: v.ReplicaCount(),
 	}
 	s.Files, s.FilesMax = openFiles()
 	s.Warnings = append(s.Warnings, api.ReplacementWarnings(s.Members)...)
