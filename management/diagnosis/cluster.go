@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -56,8 +55,8 @@ func clusterFinding(kind Kind, level Level, template string, v Values) Finding {
 	return Finding{Kind: kind, Level: level, ObjectType: "cluster", Phrase: newPhrase(template, v)}
 }
 
-func (s *State) nodeInfo(m *api.Member) *api.NodeInfo {
-	if i := slices.IndexFunc(s.Nodes, func(n api.NodeInfo) bool { return n.Stats.NodeID == m.ID }); i >= 0 {
+func (s *State) nodeInfo(id string) *api.NodeInfo {
+	if i := slices.IndexFunc(s.Nodes, func(n api.NodeInfo) bool { return n.Stats.NodeID == id }); i >= 0 {
 		return &s.Nodes[i]
 	}
 	return nil
@@ -76,31 +75,13 @@ func (s *State) aliveCount() (n int) {
 	return n
 }
 
-// failureTolerance returns how many more voters a group can lose. It is negative without a majority.
-func (s *State) failureTolerance(g *api.Group) int {
-	voters := g.Voters
-	if len(voters) == 0 {
-		voters = g.Replicas
-	}
-	if len(voters) == 0 { // this node has not opened the group yet
-		return math.MaxInt
-	}
-	n := -(len(voters)/2 + 1)
-	for _, id := range voters {
-		if s.isAlive(id) {
-			n++
-		}
-	}
-	return n
-}
-
 // hasLeader reports whether a group has a leader. It also accepts a node's report that it leads the group,
 // because this node may not have learned of the new leader yet.
-func (s *State) hasLeader(g *api.Group) bool {
+func (s *State) hasLeader(g *groupState) bool {
 	leadsGroup := func(n api.NodeInfo) bool {
 		return slices.ContainsFunc(n.Stats.Groups, func(r api.GroupStats) bool { return r.Group == g.ID && r.Leader })
 	}
-	return s.failureTolerance(g) >= 0 && (s.isAlive(g.Leader) || slices.ContainsFunc(s.Nodes, leadsGroup))
+	return g.hasMajority() && (s.isAlive(g.Leader) || slices.ContainsFunc(s.Nodes, leadsGroup))
 }
 
 // electionsExpected reports whether a node has started or failed so recently that elections are expected.
@@ -112,13 +93,13 @@ func (s *State) electionsExpected() bool {
 
 // metadataMajorityLost reports whether this node cannot reach a majority of the metadata group.
 func (s *State) metadataMajorityLost() bool {
-	return slices.ContainsFunc(s.Groups, func(g api.Group) bool { return g.ID == 0 && s.failureTolerance(&g) < 0 })
+	return slices.ContainsFunc(s.groupStates(), func(g groupState) bool { return g.ID == 0 && !g.hasMajority() })
 }
 
 // unavailableGroupIDs returns the groups whose queues are unavailable for longer than an election.
 func (s *State) unavailableGroupIDs() (ids []uint64) {
-	for i := range s.Groups {
-		if g := &s.Groups[i]; g.ID != 0 && !s.hasLeader(g) && (s.failureTolerance(g) < 0 || !s.electionsExpected()) {
+	for _, g := range s.groupStates() {
+		if g.ID != 0 && !s.hasLeader(&g) && (!g.hasMajority() || !s.electionsExpected()) {
 			ids = append(ids, g.ID)
 		}
 	}
@@ -127,9 +108,9 @@ func (s *State) unavailableGroupIDs() (ids []uint64) {
 
 func (s *State) majorityFindings() []Finding {
 	groupCount, lostCount := 0, 0
-	for i := range s.Groups {
-		if g := &s.Groups[i]; g.ID != 0 {
-			if groupCount++; s.failureTolerance(g) < 0 {
+	for _, g := range s.groupStates() {
+		if g.ID != 0 {
+			if groupCount++; !g.hasMajority() {
 				lostCount++
 			}
 		}
@@ -151,17 +132,13 @@ func (s *State) majorityFindings() []Finding {
 // nodeDownFinding returns the finding for a member that is down. It suggests forget_cluster_node only while
 // all groups have a majority, because the command fails otherwise.
 func (s *State) nodeDownFinding(m *api.Member) Finding {
-	tolerance := math.MaxInt
-	for i := range s.Groups {
-		tolerance = min(tolerance, s.failureTolerance(&s.Groups[i]))
-	}
 	v := Values{"silent_ms": m.Silent}
-	if tolerance < 0 {
+	if slices.ContainsFunc(s.groupStates(), func(g groupState) bool { return !g.hasMajority() }) {
 		return nodeFinding(m, NodeDown, Critical, textNodeDown, v).withAdvice(adviceNodeNeeded, "")
 	}
 	template := textNodeDownNoTolerance
-	if tolerance > 0 {
-		template, v["spare"] = textNodeDownTolerated, min(tolerance, s.aliveCount()-1)
+	if spare := s.tolerance().Nodes; spare > 0 {
+		template, v["spare"] = textNodeDownTolerated, spare
 	}
 	hasSameName := func(alive bool) bool {
 		return slices.ContainsFunc(s.Members, func(o api.Member) bool { return o.ID != m.ID && o.Name == m.Name && o.Alive == alive })
@@ -180,8 +157,8 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 // leaderlessFindings reports the groups that have a majority and no leader, in one finding.
 func (s *State) leaderlessFindings() []Finding {
 	n := 0
-	for i := range s.Groups {
-		if g := &s.Groups[i]; s.failureTolerance(g) >= 0 && !s.hasLeader(g) {
+	for _, g := range s.groupStates() {
+		if g.hasMajority() && !s.hasLeader(&g) {
 			n++
 		}
 	}
@@ -201,7 +178,7 @@ func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
 	memory, disk := Values{}, Values{}
 	memoryText, diskText := textMemoryAlarm, textDiskAlarm
 	hasMemory, hasDisk := m.Alarm != "" && m.AlarmResource() == "memory", m.Alarm != "" && m.AlarmResource() == "disk"
-	if n := s.nodeInfo(m); n != nil {
+	if n := s.nodeInfo(m.ID); n != nil {
 		hasMemory, hasDisk = n.MemoryAlarm, n.DiskAlarm
 		if s.Monitor {
 			memoryText, memory = textMemoryAlarmUse, Values{"used_bytes": n.Memory, "limit_bytes": n.MemoryLimit}
@@ -221,7 +198,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 	if m.Resting {
 		findings = append(findings, nodeFinding(m, Maintenance, Warning, textMaintenance, Values{}).withAdvice(adviceMaintenance, ctlCommand("revive")))
 	}
-	n := s.nodeInfo(m)
+	n := s.nodeInfo(m.ID)
 	if n == nil {
 		if s.Nodes != nil {
 			findings = append(findings, nodeFinding(m, NodeUnresponsive, Warning, textUnresponsive, Values{}).withAdvice(adviceUnresponsive, ""))

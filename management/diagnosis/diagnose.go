@@ -33,16 +33,19 @@ type State struct {
 	Incomplete      bool // the queues to examine could not be chosen in time
 
 	Links []api.LinkStatus
+
+	groups []groupState // see groupStates
 }
 
 // Name identifies a queue or an exchange.
 type Name struct{ VHost, Name string }
 
 // Diagnose applies all rules to a State.
-func Diagnose(s *State) Report {
+func Diagnose(state *State) Report {
+	s := new(*state) // a copy, because it caches the states of the groups
 	findings := slices.Concat(s.clusterFindings(), s.queueFindings(), s.linkFindings())
 	sortby.StableFunc(findings, func(a, b Finding) int { return b.Level.severity() - a.Level.severity() })
-	r := Report{Level: OK, Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.topQueues()}
+	r := Report{Level: OK, Tolerance: s.tolerance(), Findings: []Finding{}, Omitted: map[Kind]int{}, Queues: s.topQueues()}
 	if s.MoreUnavailable > 0 {
 		r.Omitted[QueueUnavailable] = s.MoreUnavailable
 	}

@@ -18,10 +18,29 @@ func healthyState(nodes int) *State {
 		id := fmt.Sprint("id", i)
 		ids = append(ids, id)
 		s.Members = append(s.Members, api.Member{ID: id, Name: fmt.Sprint("node", i), Alive: true})
-		s.Nodes = append(s.Nodes, api.NodeInfo{Stats: api.Stats{NodeID: id}, UptimeMs: 3600e3})
+		s.Nodes = append(s.Nodes, api.NodeInfo{Stats: api.Stats{NodeID: id}, UptimeMs: 3600e3, Progress: &api.Progress{}})
 	}
-	s.Groups = []api.Group{{Leader: "id1", Replicas: ids}, {ID: 1, Leader: "id1", Replicas: ids[:min(3, nodes)]}, {ID: 2, Leader: "id1", Replicas: ids[:min(3, nodes)]}}
+	s.placeGroup(0, ids[:min(5, nodes)]...)
+	s.placeGroup(1, ids[:min(3, nodes)]...)
+	s.placeGroup(2, ids[:min(3, nodes)]...)
 	return s
+}
+
+// placeGroup adds or replaces a group. Its replicas are healthy voters on the given nodes.
+func (s *State) placeGroup(id uint64, nodes ...string) {
+	if int(id) == len(s.Groups) {
+		s.Groups = append(s.Groups, api.Group{})
+	}
+	s.Groups[id] = api.Group{ID: id, Leader: nodes[0], Replicas: nodes}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		n.Stats.Groups = slices.DeleteFunc(n.Stats.Groups, func(r api.GroupStats) bool { return r.Group == id })
+		n.Progress.Replicas = slices.DeleteFunc(n.Progress.Replicas, func(r api.ReplicaProgress) bool { return r.Group == id })
+		if slices.Contains(nodes, n.Stats.NodeID) {
+			n.Stats.Groups = append(n.Stats.Groups, api.GroupStats{Group: id, LastIndex: 9000, CommitIndex: 9000, AppliedIndex: 9000})
+			n.Progress.Replicas = append(n.Progress.Replicas, api.ReplicaProgress{Group: id, Voters: nodes, EarlierCommit: 8000})
+		}
+	}
 }
 
 func (s *State) stopNode(node int, seconds int64) {
@@ -77,7 +96,7 @@ func TestClusterFindings(t *testing.T) {
 		{"only queue groups without a majority", 5, func(s *State) {
 			s.stopNode(2, 20)
 			s.stopNode(3, 20)
-			s.Groups[2].Replicas = []string{"id1", "id4", "id5"}
+			s.placeGroup(2, "id1", "id4", "id5")
 		}, []string{
 			"critical: 1 of 2 queue groups has no majority. The queues in it are unavailable. Their messages are safe on disk.",
 			"critical majority_lost: = $ warren ctl await_online_nodes 4",
@@ -92,7 +111,7 @@ func TestClusterFindings(t *testing.T) {
 		{"elections after a start", 3, func(s *State) { s.Groups[1].Leader, s.Groups[2].Leader, s.Nodes[2].UptimeMs = "", "", 2000 }, []string{
 			"warning: 2 Raft groups are electing a leader.", "warning no_leader: ="}},
 		{"a leader that is not announced yet", 3, func(s *State) {
-			s.Groups[1].Leader, s.Nodes[1].Stats.Groups = "", []api.GroupStats{{Group: 1, Leader: true}}
+			s.Groups[1].Leader, s.Nodes[1].Stats.Groups[1].Leader = "", true
 		}, []string{allOK}},
 		{"alarms come before warnings", 3, func(s *State) {
 			s.Members[0].Resting = true
@@ -110,7 +129,7 @@ func TestClusterFindings(t *testing.T) {
 			s.Nodes[0].Stats.Outboxes = []api.OutboxStats{{Group: 1, Bytes: 1 << 20, Oldest: 45 * time.Second}, {Group: 2, Bytes: 1 << 20, Oldest: time.Second}}
 		}, []string{"critical: node1 has waited 45 s for 1 group to store 1 MiB of messages and acknowledgements.", "critical outbox_stalled: = $ warren ctl status"}},
 		{"damaged replica and unprotected cluster port", 3, func(s *State) {
-			s.Nodes[0].Stats.Groups, s.Nodes[0].Warnings = []api.GroupStats{{Group: 1, Damaged: true}, {Group: 2}}, []string{"no secret"}
+			s.Nodes[0].Stats.Groups[1].Damaged, s.Nodes[0].Warnings = true, []string{"no secret"}
 		}, []string{"warning: node1 has 1 damaged replica.", "warning replica_damaged: =", "warning cluster_port: The cluster port of node1 is not fully protected."}},
 		{"stalled memory budget account", 3, func(s *State) {
 			s.Nodes[0].Budget = []api.BudgetAccount{

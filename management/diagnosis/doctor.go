@@ -98,7 +98,10 @@ func (d *Doctor) Outage(ctx context.Context, v *meta.View) (r Report, lost bool)
 			findings = append(findings, s.nodeDownFinding(&api.Member{Name: anonymousName(n), Silent: m.Silent}))
 		}
 	}
-	return Report{Level: Critical, Headline: findings[0].Phrase, Findings: findings, Queues: []Load{}, Anonymous: true}, true
+	return Report{
+		Level: Critical, Headline: findings[0].Phrase, Tolerance: &Tolerance{Phrase: newPhrase(textToleranceExceeded, Values{})},
+		Findings: findings, Queues: []Load{}, Anonymous: true,
+	}, true
 }
 
 func anonymousName(n *meta.Node) string { return fmt.Sprintf("Member #%d", n.Number) }

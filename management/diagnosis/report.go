@@ -62,9 +62,11 @@ const (
 
 // Report is a diagnosis.
 type Report struct {
-	Level    Level     `json:"level"`
-	Headline Phrase    `json:"headline"`
-	Findings []Finding `json:"findings"` // the worst first
+	Level    Level  `json:"level"`
+	Headline Phrase `json:"headline"`
+	// Tolerance is nil only in the Report of an older node.
+	Tolerance *Tolerance `json:"tolerance,omitempty"`
+	Findings  []Finding  `json:"findings"` // the worst first
 	// Omitted counts, for each kind, the findings that were dropped because of findingsPerKindMax.
 	Omitted map[Kind]int `json:"omitted,omitempty"`
 	// Queues are the deepest queues and, if few have messages, the busiest ones.
@@ -112,8 +114,17 @@ const printedPerKindMax = 10
 // Print writes the Report for a terminal. printable quotes a text that has control characters.
 func (r *Report) Print(w io.Writer, printable func(string) string) {
 	separator := "" // a finding that is also the headline is printed only once
-	if len(r.Findings) == 0 || r.Findings[0].Text != r.Headline.Text {
+	headlineIsFinding := len(r.Findings) > 0 && r.Findings[0].Text == r.Headline.Text
+	printTolerance := func() {
+		if r.Tolerance != nil {
+			fmt.Fprintf(w, "%s%s\n", separator, printable(r.Tolerance.Text))
+		}
+	}
+	if headlineIsFinding {
+		defer printTolerance()
+	} else {
 		fmt.Fprintln(w, printable(r.Headline.Text))
+		printTolerance()
 		separator = "\n"
 	}
 	total, printed := map[Kind]int{}, map[Kind]int{}

@@ -82,3 +82,13 @@ const (
 	textLinkFailed    = "Link {link} failed a moment ago: {reason}"
 	adviceLinkFailed  = "A single failure needs no action. If this notice stays, the link fails repeatedly: fix the reported cause."
 )
+
+// The failures that the cluster tolerates.
+const (
+	textToleratesNothing  = "No node may fail: the loss of one can stop queues."
+	textToleratesNodes    = "{nodes} more {nodes|node|nodes} may fail."
+	textToleratesNoZone   = "{nodes} more {nodes|node|nodes} may fail, but no whole zone."
+	textToleratesZones    = "{nodes} more {nodes|node|nodes} or {zones} whole {zones|zone|zones} may fail."
+	textToleranceUnknown  = "Not all nodes responded. Without them, {nodes} more {nodes|node|nodes} may fail."
+	textToleranceExceeded = "No node may fail: too many have failed already."
+)

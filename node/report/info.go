@@ -28,14 +28,20 @@ const (
 
 // HandlePeers registers the handler for other nodes' requests for NodeInfo.
 func (r *Reporter) HandlePeers() {
-	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.Info(), nil })
+	infoCall.Handle(r.Peers, func(context.Context, string, struct{}) (api.NodeInfo, error) { return r.infoWithProgress(), nil })
+}
+
+func (r *Reporter) infoWithProgress() api.NodeInfo {
+	info := r.Info()
+	info.Progress = r.progress()
+	return info
 }
 
 // Figures returns the NodeInfo of all responding nodes, starting with the local one.
 func (r *Reporter) Figures(ctx context.Context) []api.NodeInfo {
 	ctx, cancel := context.WithTimeout(ctx, infoTimeout)
 	defer cancel()
-	all := []api.NodeInfo{r.Info()}
+	all := []api.NodeInfo{r.infoWithProgress()}
 	peers.CallAll(r.Peers, func(peer string) (api.NodeInfo, error) {
 		return infoCall.Send(ctx, r.Peers, peer, struct{}{})
 	}, func(peer string, remote api.NodeInfo, err error) {

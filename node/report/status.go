@@ -49,6 +49,8 @@ type Reporter struct {
 	EventsDropped func() uint64
 	Version       string
 	Started       time.Time
+
+	tracker progressTracker
 }
 
 // Ready returns the reason why this node should not receive clients, or nil.

@@ -9,7 +9,7 @@ import { t } from './texts.js';
 /** @typedef {import('./api.js').Obj} Obj */
 /** @typedef {{template: string, values: Obj}} Phrase */
 /** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string}} Finding */
-/** @typedef {{level: string, headline: Phrase, findings: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean}} Diagnosis */
+/** @typedef {{level: string, headline: Phrase, tolerance?: Phrase, findings: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean}} Diagnosis */
 
 /** Node names by their aliases, from the latest diagnosis that had a login. @type {Record<string, string>} */
 let names = {};

@@ -64,6 +64,7 @@ export function show(c, { overview, past, nodes, groups }) {
 			h('span', null, waiting ? t('Checking the cluster…') : headline(diagnosis)),
 		),
 		lead && h('p.todo', { key: 'todo' }, advice(lead)),
+		diagnosis?.tolerance && h('p.todo.tolerance', { key: 'tolerance' }, findingText(diagnosis.tolerance)),
 		totals(diagnosis?.anonymous ? {} : (overview ?? {})),
 		h('div.panels', { key: 'panels' }, findings(c, diagnosis, lead), topQueues(c, diagnosis)),
 		h('div.heads', { key: 'heads' }, h('h2', null, t('Messages')), rangePicker(c)),

@@ -1,0 +1,124 @@
+package report
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+	"warren/node/groups"
+)
+
+const (
+	observeInterval = time.Second
+	// commitHistory is how many observations of a commit index are kept. A replica lags if it lacks the oldest.
+	commitHistory = 5
+)
+
+// progressTracker remembers since when this node's replicas have been in their state. The zero value is ready
+// for concurrent use.
+type progressTracker struct {
+	mu       sync.Mutex
+	replicas map[uint64]*replicaHistory // by group
+}
+
+// replicaSample is one observation of a replica.
+type replicaSample struct {
+	group           uint64
+	leads           bool
+	commit, last    uint64
+	voters, desired []string // desired is nil for the metadata group
+}
+
+type replicaHistory struct {
+	commits                         []uint64 // the oldest first
+	voters                          []string
+	uncommittedSince, changingSince time.Time // zero unless the replica is in that state
+}
+
+// WatchProgress observes this node's replicas until ctx is done.
+func (r *Reporter) WatchProgress(ctx context.Context) {
+	ticker := time.NewTicker(observeInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			r.tracker.observe(time.Now(), r.sampleReplicas(r.Broker.View()))
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+func (r *Reporter) progress() *api.Progress {
+	return &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(r.Broker.View()))}
+}
+
+func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {
+	for _, g := range r.Replicas.All() {
+		s := replicaSample{group: g.ID(), last: g.LastIndex(), commit: g.CommitIndex(), voters: votersOf(g)}
+		_, s.leads = g.LeadingTerm()
+		if rec := v.Group(mq.GroupID(s.group)); rec != nil {
+			s.desired = groups.IDs(rec.Replicas)
+		}
+		slices.Sort(s.voters)
+		slices.Sort(s.desired)
+		samples = append(samples, s)
+	}
+	return samples
+}
+
+func (t *progressTracker) observe(now time.Time, samples []replicaSample) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	previous := t.replicas
+	t.replicas = make(map[uint64]*replicaHistory, len(samples))
+	for _, s := range samples {
+		h := previous[s.group]
+		if h == nil {
+			h = &replicaHistory{}
+		}
+		committed := len(h.commits) == 0 || h.commits[len(h.commits)-1] != s.commit
+		h.uncommittedSince = stateSince(h.uncommittedSince, now, s.leads && s.last > s.commit && !committed)
+		h.changingSince = stateSince(h.changingSince, now, s.desired != nil && !slices.Equal(s.voters, s.desired) && slices.Equal(s.voters, h.voters))
+		h.commits, h.voters = append(h.commits[max(0, len(h.commits)+1-commitHistory):], s.commit), s.voters
+		t.replicas[s.group] = h
+	}
+}
+
+// stateSince returns when a state began, or the zero time if it does not hold.
+func stateSince(since, now time.Time, holds bool) time.Time {
+	switch {
+	case !holds:
+		return time.Time{}
+	case since.IsZero():
+		return now
+	}
+	return since
+}
+
+// describe adds the history to current samples.
+func (t *progressTracker) describe(now time.Time, samples []replicaSample) (all []api.ReplicaProgress) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	ageMs := func(since time.Time) int64 {
+		if since.IsZero() {
+			return 0
+		}
+		return now.Sub(since).Milliseconds()
+	}
+	for _, s := range samples {
+		p := api.ReplicaProgress{Group: s.group, Voters: s.voters}
+		if h := t.replicas[s.group]; h != nil {
+			p.UncommittedMs, p.ChangingMs = ageMs(h.uncommittedSince), ageMs(h.changingSince)
+			if len(h.commits) == commitHistory {
+				p.EarlierCommit = h.commits[0]
+			}
+		}
+		all = append(all, p)
+	}
+	return all
+}
