@@ -4,7 +4,7 @@
 #   kubectl create secret generic warren --from-literal=username=admin \
 #     --from-literal=password=… --from-literal=cluster-secret=… # 16 characters or more
 #
-# Chart: 813117ef24988e17456667d58bc5ee7742c781701fa6932fea776e90bbd5176c
+# Chart: 8c219bbbdd15baa0c8bc0f485b27a8b8df6f9f6a9fcdb4ce3e05658d199a69dc
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -14,7 +14,7 @@ metadata:
     app.kubernetes.io/name: warren
     app.kubernetes.io/instance: warren
 spec:
-  # The limit is the same in larger clusters, because a queue has three replicas.
+  # A queue with three replicas survives the loss of one node, and a queue with five survives the loss of two.
   maxUnavailable: 1
   selector:
     matchLabels:
@@ -57,7 +57,7 @@ spec:
       port: 15672
       targetPort: http
 ---
-# For Prometheus and for peer discovery. It includes pods that are not ready yet.
+# For Prometheus, peer discovery and the nodes' advertised stream addresses. It includes pods that are not ready yet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -103,7 +103,7 @@ spec:
         app.kubernetes.io/name: warren
         app.kubernetes.io/instance: warren
       annotations:
-        # A configuration change restarts the pods. A change of the replica count does not.
+        # A configuration change restarts the pods. A change of the number of pods does not.
         checksum/configuration: e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855
     spec:
       automountServiceAccountToken: false
@@ -117,6 +117,18 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+      # The scheduler ignores all ScheduleAnyway constraints on a host that lacks the label of any of them.
+      # This preference spreads the pods over hosts that have no zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels:
+                    app.kubernetes.io/name: warren
+                    app.kubernetes.io/instance: warren
       topologySpreadConstraints:
         - topologyKey: kubernetes.io/hostname
           maxSkew: 1
@@ -139,6 +151,11 @@ spec:
           env:
             - name: WARREN_CONFIG
               value: /etc/warren
+            # Kubernetes 1.35 and later copy this label from the pod's host. Without it, the variable is empty.
+            - name: WARREN_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: RABBITMQ_DEFAULT_PASS
               valueFrom:
                 secretKeyRef:

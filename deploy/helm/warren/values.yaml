@@ -3,6 +3,13 @@ replicas: 3
 # To lower replicas, first remove the surplus nodes with "warren ctl shrink", then set this to true.
 shrunk: false
 
+# Number of replicas of each queue: 3 or 5. If null, it is 5 with five or more initial nodes, and otherwise 3.
+# It applies only when the cluster is bootstrapped. Later, use "warren ctl set_replicas".
+raftReplicas: null
+# Raises the disruption budget from one pod to two, and needs raftReplicas: 5. Set it only while
+# "warren ctl doctor" reports that 2 more nodes may fail.
+fiveReplicasConfirmed: false
+
 image:
   repository: warren
   # Defaults to the chart's appVersion.
@@ -22,8 +29,11 @@ tlsSecret: ""
 # Kubernetes, set stream.advertised_host in the configuration.
 streams: false
 
-# Additional configuration, in the syntax of rabbitmq.conf.
+# Additional configuration, in the syntax of rabbitmq.conf. The ports of listeners that it or extraEnv
+# enables are added to the pods, the Service and the NetworkPolicy.
 configuration: ""
+# Ports of listeners that the chart cannot see, such as those from extraEnvFrom. For example: {stomp: 61613}.
+extraPorts: {}
 # Definitions in JSON, as RabbitMQ exports them. They are imported when a node starts.
 definitions: ""
 # Additional environment variables, as in a container's env.
@@ -87,6 +97,8 @@ serviceMonitor:
 
 # Pods are spread evenly over hosts. ScheduleAnyway makes that a preference, DoNotSchedule a requirement.
 spread: ScheduleAnyway
+# The same for zones. If empty, spread applies. DoNotSchedule excludes hosts without a zone label.
+zoneSpread: ""
 nodeSelector: {}
 tolerations: []
 

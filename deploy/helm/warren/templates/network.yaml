@@ -10,15 +10,13 @@ spec:
   policyTypes: [Ingress]
   ingress:
     - ports:
-        {{- range list 5671 5672 15672 15692 }}
+        {{- /* The usual TLS ports are open without tlsSecret too, for listeners that the chart cannot see. */}}
+        {{- $ports := concat (list 5671 15692) (ternary (list 5551) list (.Values.streams | default false)) }}
+        {{- range include "warren.ports" . | fromYamlArray }}
+        {{- $ports = append $ports (int .port) }}
+        {{- end }}
+        {{- range uniq $ports }}
         - port: {{ . }}
-        {{- end }}
-        {{- if .Values.streams }}
-        - port: 5551
-        - port: 5552
-        {{- end }}
-        {{- if .Values.ingress.host }}
-        - port: 15680
         {{- end }}
     - from:
         - podSelector:

@@ -21,26 +21,7 @@ metadata:
   labels: {{- include "warren.labels" . | nindent 4 }}
 stringData:
   10-kubernetes.conf: |
-    cluster_name = {{ include "warren.name" . }}
-    cluster_formation.peer_discovery_backend = k8s
-    cluster_formation.target_cluster_size_hint = {{ .Values.replicas }}
-    {{- if .Values.tlsSecret }}
-    listeners.ssl.default = 5671
-    ssl_options.certfile = /etc/warren-tls/tls.crt
-    ssl_options.keyfile = /etc/warren-tls/tls.key
-    {{- end }}
-    {{- if .Values.streams }}
-    stream.listeners.tcp.default = 5552
-    {{- if .Values.tlsSecret }}
-    stream.listeners.ssl.default = 5551
-    {{- end }}
-    {{- end }}
-    {{- if .Values.ingress.host }}
-    management.public.listen = 15680
-    {{- end }}
-    {{- if .Values.definitions }}
-    load_definitions = /etc/warren/definitions.json
-    {{- end }}
+    {{- include "warren.configuration" . | nindent 4 }}
   {{- with .Values.configuration }}
   20-values.conf: {{ toJson . }}
   {{- end }}

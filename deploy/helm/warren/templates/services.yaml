@@ -11,34 +11,13 @@ spec:
   type: {{ .Values.service.type }}
   selector: {{- include "warren.labels" . | nindent 4 }}
   ports:
-    - name: amqp
-      port: 5672
-      targetPort: amqp
-    {{- if .Values.tlsSecret }}
-    - name: amqps
-      port: 5671
-      targetPort: amqps
-    {{- end }}
-    {{- if .Values.streams }}
-    - name: stream
-      port: 5552
-      targetPort: stream
-    {{- if .Values.tlsSecret }}
-    - name: streams
-      port: 5551
-      targetPort: streams
-    {{- end }}
-    {{- end }}
-    - name: http
-      port: 15672
-      targetPort: http
-    {{- if .Values.ingress.host }}
-    - name: public
-      port: 15680
-      targetPort: public
+    {{- range include "warren.ports" . | fromYamlArray }}
+    - name: {{ .name }}
+      port: {{ .port }}
+      targetPort: {{ .name }}
     {{- end }}
 ---
-# For Prometheus and for peer discovery. It includes pods that are not ready yet.
+# For Prometheus, peer discovery and the nodes' advertised stream addresses. It includes pods that are not ready yet.
 apiVersion: v1
 kind: Service
 metadata:
@@ -57,3 +36,10 @@ spec:
     - name: metrics
       port: 15692
       targetPort: metrics
+    {{- range include "warren.ports" . | fromYamlArray }}
+    {{- if hasPrefix "stream" .name }}
+    - name: {{ .name }}
+      port: {{ .port }}
+      targetPort: {{ .name }}
+    {{- end }}
+    {{- end }}

@@ -7,6 +7,13 @@
 {{- fail (printf "extraVolumes: the chart already has a volume named %s: choose another name." .name) }}
 {{- end }}
 {{- end }}
+{{- $extraVariables := list }}
+{{- range .Values.extraEnv }}
+{{- $extraVariables = append $extraVariables .name }}
+{{- end }}
+{{- if and .Values.raftReplicas (has "WARREN_REPLICAS" $extraVariables) }}
+{{- fail "extraEnv: raftReplicas already sets WARREN_REPLICAS: remove the variable." }}
+{{- end }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -23,7 +30,7 @@ spec:
     metadata:
       labels: {{- include "warren.labels" . | nindent 8 }}
       annotations:
-        # A configuration change restarts the pods. A change of the replica count does not.
+        # A configuration change restarts the pods. A change of the number of pods does not.
         checksum/configuration: {{ print .Values.configuration .Values.definitions | sha256sum }}
     spec:
       automountServiceAccountToken: false
@@ -43,11 +50,21 @@ spec:
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile:
           type: RuntimeDefault
+      # The scheduler ignores all ScheduleAnyway constraints on a host that lacks the label of any of them.
+      # This preference spreads the pods over hosts that have no zone.
+      affinity:
+        podAntiAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              podAffinityTerm:
+                topologyKey: kubernetes.io/hostname
+                labelSelector:
+                  matchLabels: {{- include "warren.labels" . | nindent 20 }}
       topologySpreadConstraints:
-        {{- range list "kubernetes.io/hostname" "topology.kubernetes.io/zone" }}
-        - topologyKey: {{ . }}
+        {{- range $key, $rule := dict "kubernetes.io/hostname" .Values.spread "topology.kubernetes.io/zone" (.Values.zoneSpread | default .Values.spread) }}
+        - topologyKey: {{ $key }}
           maxSkew: 1
-          whenUnsatisfiable: {{ $.Values.spread }}
+          whenUnsatisfiable: {{ $rule }}
           labelSelector:
             matchLabels: {{- include "warren.labels" $ | nindent 14 }}
         {{- end }}
@@ -64,6 +81,17 @@ spec:
           env:
             - name: WARREN_CONFIG
               value: /etc/warren
+            {{- if not (has "WARREN_ZONE" $extraVariables) }}
+            # Kubernetes 1.35 and later copy this label from the pod's host. Without it, the variable is empty.
+            - name: WARREN_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
+            {{- with .Values.raftReplicas }}
+            - name: WARREN_REPLICAS
+              value: {{ quote . }}
+            {{- end }}
             {{- if .Values.definitions }}
             - name: WARREN_KEEP_DEFAULT_USER
               value: "true"
@@ -82,25 +110,9 @@ spec:
           envFrom: {{- toYaml . | nindent 12 }}
           {{- end }}
           ports:
-            - name: amqp
-              containerPort: 5672
-            {{- if .Values.tlsSecret }}
-            - name: amqps
-              containerPort: 5671
-            {{- end }}
-            {{- if .Values.streams }}
-            - name: stream
-              containerPort: 5552
-            {{- if .Values.tlsSecret }}
-            - name: streams
-              containerPort: 5551
-            {{- end }}
-            {{- end }}
-            - name: http
-              containerPort: 15672
-            {{- if .Values.ingress.host }}
-            - name: public
-              containerPort: 15680
+            {{- range include "warren.ports" . | fromYamlArray }}
+            - name: {{ .name }}
+              containerPort: {{ .port }}
             {{- end }}
             - name: metrics
               containerPort: 15692
