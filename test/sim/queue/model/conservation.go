@@ -108,10 +108,11 @@ func (mc *messageChecker) hasExplainedEnd(s *stay) bool {
 	if known, ok := mc.explainedEndCache[s]; ok {
 		return known
 	}
-	ok := mc.Undrained[s.name] || mc.isAcknowledged(s) || mc.mayBeRefused(s) || mc.mayBeRemoved(s) || mc.mayStillBeDelayed(s) ||
-		slices.ContainsFunc(mc.exitsOf[s], func(e exit) bool {
-			return !e.keepsOriginal && mc.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, mc.hasExplainedEnd))
-		})
+	explainsEnd := func(e exit) bool {
+		return !e.keepsOriginal && mc.findMissing(e.fork) == nil && (!e.needsTarget || slices.ContainsFunc(e.possible, mc.hasExplainedEnd))
+	}
+	ok := mc.isAcknowledged(s) || mc.mayBeRefused(s) || !mc.leftEarly(s) &&
+		(mc.Undrained[s.name] || mc.mayBeRemoved(s, mc.narrowestWindow(s)) || mc.mayStillBeDelayed(s) || slices.ContainsFunc(mc.exitsOf[s], explainsEnd))
 	mc.explainedEndCache[s] = ok
 	return ok
 }
@@ -215,7 +216,7 @@ func (mc *messageChecker) mayHaveEntered(s *stay) bool {
 	}
 	dropsHead := mc.mayHaveSetting(s.name, since(s.arrival.From), func(x setting) bool { return !x.rejectsPublishes() && x.exceededBy(math.MaxInt, math.MaxInt) })
 	mayLeave := slices.ContainsFunc(mc.exits(s, mc.narrowestWindow(s)), func(e exit) bool { return e.reason != reasonMaxLength || dropsHead })
-	return mayLeave || mc.mayBeRemoved(s) || mc.mayStillBeDelayed(s)
+	return mayLeave || mc.mayBeRemoved(s, mc.narrowestWindow(s)) || mc.mayStillBeDelayed(s)
 }
 
 // movedFrom reports whether the message was moved out of another stay before it reached s.
@@ -242,66 +243,47 @@ func (mc *messageChecker) leftBefore(earlier, s *stay) bool {
 	})
 }
 
-// mayBeRemoved reports whether the message may have been removed without any client observing it.
-func (mc *messageChecker) mayBeRemoved(s *stay) bool {
-	w := mc.narrowestWindow(s)
-	if missedTime := mc.firstEmptyGetTime(s); missedTime != never {
-		w.present.To, w.ready.To = min(w.present.To, missedTime), min(w.ready.To, missedTime)
-	}
-	for _, r := range mc.requestsDuring(w.ready, ops.Purge, ops.ForcePurge, ops.MoveMessages, ops.CancelDelayed) {
+// mayBeRemoved reports whether the message may have been removed in a window without any client observing it.
+func (m *model) mayBeRemoved(s *stay, w window) bool {
+	for _, r := range m.requestsDuring(w.ready, ops.Purge, ops.ForcePurge, ops.MoveMessages, ops.CancelDelayed) {
 		if (r.Queue == s.name || r.Exchange == s.name) && (r.Op != ops.MoveMessages || r.Discard) {
 			return true
 		}
 	}
-	return mc.mayPurgeToEvacuate(s.name, w.ready) || mc.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(mc.registerOf(s).deletions(), func(deletion write) bool {
-		return deletion.Overlaps(w.present) && !mc.survivesDeletion(s, deletion)
+	return m.mayPurgeToEvacuate(s.name, w.ready) || m.mayBeLostInFlight(s, w.ready) || slices.ContainsFunc(m.registerOf(s).deletions(), func(deletion write) bool {
+		return deletion.Overlaps(w.present) && !m.survivesDeletion(s, deletion)
 	})
-}
-
-// firstEmptyGetTime returns the time of the first basic.get that found the queue empty, although the message cannot
-// have left the queue or been held by a client. The message was already lost at that time, so a later removal
-// does not explain the loss.
-func (mc *messageChecker) firstEmptyGetTime(s *stay) timestamp {
-	if s.parent != nil || s.exchangeType != "" || !mc.hasSingleCopy(s.location) || len(mc.deliveries[s.location]) > 0 || len(mc.exitsOf[s]) > 0 {
-		return never
-	}
-	for _, r := range mc.Requests {
-		if r.Queue == s.name && r.Empty && r.From > s.arrival.To && !mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: r.To}) {
-			return r.To
-		}
-	}
-	return never
 }
 
 // survivesDeletion reports whether a deletion of the queue cannot have removed the message. That is the case if the
 // message had been rejected or had expired earlier, or if it was ready and the deletion had the if-empty flag.
-func (mc *messageChecker) survivesDeletion(s *stay, deletion write) bool {
-	if !mc.hasSingleCopy(s.location) {
+func (m *model) survivesDeletion(s *stay, deletion write) bool {
+	if !m.hasSingleCopy(s.location) {
 		return false
 	}
-	deliveries := mc.deliveries[s.location]
+	deliveries := m.deliveries[s.location]
 	if slices.ContainsFunc(deliveries, func(d *delivery) bool {
 		return d.removesMessage() && d.tookEffectBefore(deletion.connection, deletion.From)
 	}) {
 		return true
 	}
-	if len(deliveries) > 0 || s.arrival.To >= deletion.From || mc.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To}) {
+	if len(deliveries) > 0 || s.arrival.To >= deletion.From || m.mayHaveUnobservedDelivery(s.name, span{From: s.arrival.From, To: deletion.To}) {
 		return false
 	}
-	return deletion.ifEmpty && s.earliestExpiry > deletion.To || mc.latestExpiry(s) < deletion.From && mc.removesPromptly(deletion.span)
+	return deletion.ifEmpty && s.earliestExpiry > deletion.To || m.latestExpiry(s) < deletion.From && m.removesPromptly(deletion.span)
 }
 
 // mayBeLostInFlight reports whether a no-ack delivery may have been lost with a connection, a node or a link.
-func (mc *messageChecker) mayBeLostInFlight(s *stay, ready span) bool {
-	for _, c := range mc.consumers[s.name] {
-		atRisk := mc.possibleSubscriptionSpan(c).Intersect(ready)
+func (m *model) mayBeLostInFlight(s *stay, ready span) bool {
+	for _, c := range m.consumers[s.name] {
+		atRisk := m.possibleSubscriptionSpan(c).Intersect(ready)
 		broken := c.Ending == history.Crashed || c.Ending == history.Lost
-		if c.Start.NoAck && !atRisk.Empty() && (broken || !mc.faults.noBreakdown(atRisk)) {
+		if c.Start.NoAck && !atRisk.Empty() && (broken || !m.faults.noBreakdown(atRisk)) {
 			return true
 		}
 	}
-	return slices.ContainsFunc(mc.requestsDuring(ready, ops.Get), func(r *history.Request) bool {
-		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !mc.faults.noBreakdown(r.Span))
+	return slices.ContainsFunc(m.requestsDuring(ready, ops.Get), func(r *history.Request) bool {
+		return r.Queue == s.name && r.NoAck && (r.Outcome == history.Unknown || !m.faults.noBreakdown(r.Span))
 	})
 }
 

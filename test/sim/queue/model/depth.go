@@ -25,7 +25,7 @@ func (m *model) checkDepth(d history.Depth) {
 	var certain, possible, unexpired int
 	deadLetters := m.mayHaveSetting(d.Queue, span{From: -never, To: d.To}, hasArgument("x-dead-letter-exchange"))
 	for _, s := range m.staysByQueue[d.Queue] {
-		if m.isPresentDuring(s, d.Span) {
+		if m.isPresentDuring(s, d.Span) || m.mustRemainDuring(s, d.Span) {
 			certain++
 		}
 		if s.arrival.From <= d.To && s.latestExit >= d.From {
@@ -55,7 +55,7 @@ func (m *model) checkDepth(d history.Depth) {
 // mayCountExpiredAsReady reports whether expired messages of a queue may wait for their destination at t. They
 // count as ready, but not towards the length limit.
 func (m *model) mayCountExpiredAsReady(queue string, t timestamp) bool {
-	return m.mayHaveWaitingDeadLetters(queue, t) && slices.ContainsFunc(m.staysByQueue[queue], func(s *stay) bool { return s.earliestExpiry <= t })
+	return m.mayHoldDeadLetters[queue] && slices.ContainsFunc(m.staysByQueue[queue], func(s *stay) bool { return s.earliestExpiry <= t })
 }
 
 func isRejected(d *delivery) bool { return d.Settlement == ops.Reject }
@@ -80,19 +80,12 @@ func (m *model) mayReceiveDuring(queue string, during span) bool {
 func (m *model) mustHaveExpired(s *stay, during span) bool {
 	during.From -= enforcementTime
 	isLate := func(other *stay) bool { return m.latestExpiry(other) > during.From }
-	if isLate(s) || !m.removesPromptly(during) || m.mayHaveWaitingDeadLetters(s.name, during.To) || m.mayHaveUnobservedDelivery(s.name, during) {
+	if isLate(s) || !m.removesPromptly(during) || m.mayHoldDeadLetters[s.name] || m.mayHaveUnobservedDelivery(s.name, during) {
 		return false
 	}
 	hasPriorities := m.mayHaveSetting(s.name, allTime(), setting.hasPriorities)
 	return !slices.ContainsFunc(m.staysByQueue[s.name], func(other *stay) bool {
 		return (hasPriorities || other.arrival.From <= s.arrival.To) && other.latestExit >= during.From && isLate(other)
-	})
-}
-
-// mayHaveWaitingDeadLetters reports whether dead letters of a queue may wait at t for a full or missing destination.
-func (m *model) mayHaveWaitingDeadLetters(queue string, t timestamp) bool {
-	return m.mayHaveSetting(queue, span{From: -never, To: t}, func(x setting) bool {
-		return x.Table["x-dead-letter-exchange"] != nil && (x.keepsDeadLetters() || m.anyQueueRejectsPublishes())
 	})
 }
 
@@ -158,7 +151,7 @@ func (m *model) mayRemoveFor(reason string, d history.Depth) bool {
 	case "dead_lettered", "dead_letter_unroutable":
 		return mayHave(hasArgument("x-dead-letter-exchange"))
 	case "dead_letter_destination_full":
-		return mayHave(hasArgument("x-dead-letter-exchange")) && m.anyQueueRejectsPublishes() && d.To >= m.broker.DeadLetterWait
+		return m.mayHoldDeadLetters[d.Queue] && d.To >= m.broker.DeadLetterWait
 	}
 	return reason == "acknowledged" || reason == "rejected"
 }

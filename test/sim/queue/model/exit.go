@@ -28,6 +28,8 @@ type exit struct {
 	keepsOriginal bool
 	// needsTarget is set if the message remains in place unless it reaches one of the exit's destinations.
 	needsTarget bool
+	// mayWait marks a dead letter that may wait for a full or missing destination.
+	mayWait bool
 }
 
 // exits returns all exits of a stay, except acknowledgements and removals without a destination.
@@ -101,7 +103,9 @@ func (m *model) deadLetterExit(s *stay, reason string, x setting) exit {
 	if isInMemory(x.declaration) && !m.faults.undisturbed(next.arrival) {
 		r.required = nil // the dead letter may be lost if its node fails
 	}
-	return exit{fork: m.newFork(next, r), reason: reason}
+	mayBeFull := func(t target) bool { return m.mayHaveSetting(t.name, allTime(), setting.rejectsPublishes) }
+	mayWait := x.keepsDeadLetters() && len(r.required) == 0 || slices.ContainsFunc(r.possible, mayBeFull)
+	return exit{fork: m.newFork(next, r), reason: reason, mayWait: mayWait}
 }
 
 // rejectArrivalDeadline returns the time by which the dead letter of a rejected message has arrived.
@@ -134,7 +138,7 @@ func (m *model) lastRequestTime() timestamp { return m.Requests[len(m.Requests)-
 // begin before it.
 func dedupeExits(exits []exit) (kept []exit) {
 	describe := func(e exit) string {
-		text := fmt.Sprint(e.reason, len(e.required))
+		text := fmt.Sprint(e.reason, len(e.required), e.mayWait)
 		for _, s := range e.possible {
 			text += fmt.Sprint(s.target, s.content, s.droppable)
 		}

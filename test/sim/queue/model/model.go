@@ -95,7 +95,9 @@ type model struct {
 	copies          map[location]int // how many copies of a message can reach a location
 	skippedMessages map[int]bool     // by message ID
 	truncated       bool             // a message exceeded staysMax, or a queue exceeded comparedStaysMax
-	violations      []Violation
+	// mayHoldDeadLetters marks the queues whose dead letters may wait for a full or missing destination.
+	mayHoldDeadLetters map[string]bool
+	violations         []Violation
 }
 
 // Check returns the violations in a history. All queues except h.Undrained must have been drained.

@@ -13,6 +13,17 @@ func (b *historyBuilder) reportDepth(queue string, ready int, removals *history.
 	b.Depths = append(b.Depths, history.Depth{Span: b.nextSpan(), Queue: queue, Ready: ready, Removals: removals})
 }
 
+// expireBeforeDepth lets a message expire in q, which still reports it as ready. Its dead letter is received
+// from the queue named dead, which is declared by then.
+func (b *historyBuilder) expireBeforeDepth(args ops.Table) {
+	args["x-message-ttl"], args["x-dead-letter-exchange"], args["x-dead-letter-routing-key"] = 1000, "", "dead"
+	b.declare("q", args)
+	m := b.publish("q")
+	b.reportDepth("q", 1, nil)
+	b.declare("dead", nil)
+	b.get("dead", m.ID, ops.Ack, history.Death{Queue: "q", Reason: reasonExpired, Count: 1})
+}
+
 // consume starts a consumer that never ends.
 func (b *historyBuilder) consume(queue string, prefetch int) *history.Consumer {
 	c := &history.Consumer{Start: b.addRequest(ops.Step{Op: ops.Consume, Queue: queue}), Prefetch: prefetch, End: span{From: never, To: never}}
@@ -77,6 +88,27 @@ func TestObligations(t *testing.T) {
 	})
 }
 
+func TestMessageRemainsUntilItExpires(t *testing.T) {
+	checkPairs(t, []historyPair{
+		{"the queue is not empty", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-message-ttl": choose(invalid, 9000, 11_000)})
+			b.publish("q")
+			b.getEmpty("q")
+		}},
+		{"only a move may withdraw it for a while", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-message-ttl": 60_000})
+			b.publish("q")
+			b.addRequest(ops.Step{Op: ops.MoveMessages, Queue: "q", ToOrigin: true, Copy: invalid}).Outcome = history.Unknown
+			b.getEmpty("q")
+		}},
+		{"a later message does not overtake it", Conservation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", nil)
+			b.publish("q").TTLMs = choose(invalid, 19_000, 21_000)
+			b.get("q", b.publish("q").ID, ops.Ack)
+		}},
+	})
+}
+
 func TestDepthsAndRemovals(t *testing.T) {
 	checkPairs(t, []historyPair{
 		{"the depth includes every message", Obligation, func(b *historyBuilder, invalid bool) {
@@ -99,6 +131,23 @@ func TestDepthsAndRemovals(t *testing.T) {
 			b.declare("q", ops.Table{"x-message-ttl": 1000})
 			b.publish("q")
 			b.reportDepth("q", choose(invalid, 0, 1), nil)
+		}},
+		{"an expired message counts only while its own destination may be full", Obligation, func(b *historyBuilder, invalid bool) {
+			full := ops.Table{"x-max-length": 1, "x-overflow": "reject-publish"}
+			b.declare("dead", choose(invalid, full, nil))
+			b.declare("other", full)
+			b.expireBeforeDepth(ops.Table{})
+		}},
+		{"an expired message counts only while its destination may be missing", Obligation, func(b *historyBuilder, invalid bool) {
+			if invalid {
+				b.declare("dead", nil)
+			}
+			b.expireBeforeDepth(ops.Table{"x-dead-letter-strategy": "at-least-once"})
+		}},
+		{"the depth includes a message until it expires", Obligation, func(b *historyBuilder, invalid bool) {
+			b.declare("q", ops.Table{"x-message-ttl": choose(invalid, 9000, 11_000)})
+			b.publish("q")
+			b.reportDepth("q", 0, nil)
 		}},
 		{"an idle queue keeps its length limit", Obligation, func(b *historyBuilder, invalid bool) {
 			b.declare("q", ops.Table{"x-max-length": 1})

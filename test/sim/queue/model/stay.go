@@ -43,6 +43,8 @@ type stay struct {
 	droppable bool
 	// restored marks the copy of its parent that a restore has made.
 	restored bool
+	// required is set if the stay occurs whenever the publish or exit that leads to it does.
+	required bool
 }
 
 // fork holds the stays that a publish or an exit leads to.
@@ -69,6 +71,9 @@ func (m *model) newFork(template stay, r routing) (f fork) {
 		var alternatives []*stay
 		for _, name := range names {
 			alternatives = append(alternatives, byName[name])
+		}
+		if len(alternatives) == 1 {
+			alternatives[0].required = true
 		}
 		f.required = append(f.required, alternatives)
 	}
@@ -112,6 +117,7 @@ func (m *model) initialStays(message *history.Message) fork {
 // copy.
 func (m *model) findStays() {
 	m.stays, m.staysByQueue, m.copies, m.skippedMessages = map[location][]*stay{}, map[string][]*stay{}, map[location]int{}, map[int]bool{}
+	m.mayHoldDeadLetters = map[string]bool{}
 	for _, message := range m.Messages {
 		todo, origins := m.initialStays(message).possible, map[[2]string]bool{}
 		for n := 0; n < len(todo) && n < staysMax; n++ {
@@ -124,6 +130,7 @@ func (m *model) findStays() {
 			}
 			for _, e := range m.exits(s, m.widestWindow(s)) {
 				todo = append(todo, e.possible...)
+				m.mayHoldDeadLetters[s.name] = m.mayHoldDeadLetters[s.name] || e.mayWait
 			}
 		}
 		m.skippedMessages[message.ID] = len(todo) > staysMax || m.faults.precedesDataLoss(message.From) || slices.ContainsFunc(todo, m.mayBeRoutedAgain)
