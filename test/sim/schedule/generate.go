@@ -117,6 +117,10 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		pauseMs, _ := g.Steps[0].Timing()
 		*pauseMs += pick(g, 0, 400) // after this pause, no fault can undo the set-up
 	}
+	if slices.Equal(workloads, []Workload{Queue}) {
+		g.targetExpiry()
+		g.targetFailover()
+	}
 	g.Steps = slices.Concat(setUp, g.Steps, deferred)
 	return g.Schedule
 }

@@ -118,6 +118,32 @@ func (g *generator) targetTransientQueue() {
 	g.insert(0, steps...)
 }
 
+// targetExpiry sometimes begins the schedule with reads around the end of a TTL. During a fault, the model
+// could conclude little from them.
+func (g *generator) targetExpiry() {
+	if g.chance(0.15) {
+		g.insert(0, toSteps(g.queues.ReadsAroundExpiry())...)
+		g.Clients = g.queues.Clients
+	}
+}
+
+// targetFailover sometimes ends the schedule with a change of leader, after which the queues of a program stay
+// idle until their depths are checked.
+func (g *generator) targetFailover() {
+	if !g.chance(0.2) {
+		return
+	}
+	scenario, pauseMs := g.queues.Failover()
+	g.Clients = g.queues.Clients
+	kind := pick(g, fault.Kill, fault.Kill, fault.Kill, fault.Restart, fault.Drain, fault.PowerOff, fault.Isolate, fault.KillAll)
+	f := fault.Draw(g.rnd, kind, g.Clusters[0].Nodes)
+	if f.Lasts = min(f.Lasts, 2*time.Second); kind == fault.Isolate {
+		f.Lasts = g.beyondLeaseDuration()
+	}
+	step := &Fault{Op: Inject, PauseMs: pauseMs, Fault: f, AtLeaderOf: scenario.Queue, Program: scenario.Program}
+	g.Steps = slices.Concat(g.Steps, toSteps(scenario.Before), []Step{step})
+}
+
 // insertBetweenActions inserts steps at a random position that does not separate a fault from the step that it targets.
 func (g *generator) insertBetweenActions(steps []Step) {
 	at := 1 + g.rnd.IntN(len(g.Steps))
