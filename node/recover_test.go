@@ -38,6 +38,12 @@ func TestRecoverFromOneOfFourNodes(t *testing.T) {
 
 		four := nodes[3]
 		plan := recoverFrom(t, four.cfg.DataDir)
+		for i := range 8 {
+			q := four.broker.View().Queue("/", fmt.Sprint("q", i))
+			if named := plan.Contents[uint64(q.Group)]; !slices.Contains(named, recovery.Queue{VHost: "/", Name: q.Name}) {
+				t.Errorf("the plan names %v in group %d, want %s among them", named, q.Group, q.Name)
+			}
+		}
 		four = start(t, four.cfg).awaitReady()
 		await(t, "the recovery to finish", func() bool {
 			archivedPlans, _ := filepath.Glob(filepath.Join(four.cfg.DataDir, "recovered-*.json"))

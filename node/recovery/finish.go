@@ -9,7 +9,8 @@ import (
 	"warren/mq"
 )
 
-// membersMax is the number of survivors that bootstrap a group again after all its replicas were lost.
+// membersMax is the number of survivors that bootstrap a group again after all its replicas were lost. If the
+// cluster has more replicas per group, placement adds the others.
 const membersMax = 3
 
 // Propose commits operations in one entry, and returns once this node has applied them.

@@ -32,12 +32,20 @@ type Report struct {
 	Replicas    []raftgroup.ReplicaState `json:"replicas"`    // the node's replicas, metadata group first
 }
 
-// Group describes a queue group: its ID, the IDs of the nodes that should have a replica, and its number of
-// queues.
+// Group describes a queue group: its ID, the IDs of the nodes that should have a replica, and its queues.
 type Group struct {
 	ID       uint64   `json:"id"`
 	Replicas []string `json:"replicas"`
 	Queues   int      `json:"queues"`
+	Contents []Queue  `json:"contents,omitempty"` // omitted by older builds
+}
+
+// Queue names a queue for operators.
+type Queue struct {
+	VHost string `json:"vhost"`
+	Name  string `json:"name"`
+	// Kind is "stream", "exchange" for the internal queue of the exchange of that name, or "" for any other.
+	Kind string `json:"kind,omitempty"`
 }
 
 // Plan describes how the surviving nodes restore the cluster.
@@ -54,6 +62,8 @@ type Plan struct {
 	Term uint64 `json:"term"`
 	// Groups holds the outcome for each group, starting with the metadata group.
 	Groups []Outcome `json:"groups"`
+	// Contents holds the queues of each group, unless the newest report is from an older build.
+	Contents map[uint64][]Queue `json:"contents,omitempty"`
 	// Metadata is the index of the last entry in the newest surviving metadata log. Finish redeclares only
 	// the queues that were declared up to this index.
 	Metadata uint64 `json:"metadata"`
@@ -85,7 +95,7 @@ func Decide(reports []Report) (*Plan, error) {
 	if err := checkSameCluster(reports); err != nil {
 		return nil, err
 	}
-	p := &Plan{}
+	p := &Plan{Contents: map[uint64][]Queue{}}
 	states := map[uint64]map[string]raftgroup.ReplicaState{}
 	sum := crc32.NewIEEE()
 	for _, r := range sortby.Collect(slices.Values(reports), func(a, b Report) int { return strings.Compare(a.Node, b.Node) }) {
@@ -122,6 +132,9 @@ func Decide(reports []Report) (*Plan, error) {
 	for _, g := range newestReport.Groups {
 		o, _ := decideOutcome(g, states[g.ID])
 		p.Groups = append(p.Groups, o)
+		if len(g.Contents) > 0 {
+			p.Contents[g.ID] = g.Contents
+		}
 	}
 	if !slices.ContainsFunc(p.Groups, func(o Outcome) bool { return o.Gone || o.Old || o.Alone != "" }) {
 		return nil, errors.New("recovery is not needed, because these nodes are a majority of the cluster and of each group: " +

@@ -140,3 +140,31 @@ func TestDecideRejectsInvalidReports(t *testing.T) {
 		}
 	}
 }
+
+func TestDecideUsesMajorityOfEachGroupSize(t *testing.T) {
+	for _, c := range []struct{ voters, survivors, wantAlone string }{
+		{"abc", "ab", ""}, {"abc", "ad", "a"},
+		{"abcd", "abc", ""}, {"abcd", "ab", "b"}, {"abcd", "abe", "b"},
+		{"abcde", "abc", ""}, {"abcde", "ab", "b"}, {"abcde", "e", "e"},
+	} {
+		voters, states := strings.Split(c.voters, ""), map[string]raftgroup.ReplicaState{}
+		for i, node := range strings.Split(c.survivors, "") {
+			if slices.Contains(voters, node) {
+				states[node] = raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: uint64(10 + i), Voters: voters}
+			}
+		}
+		if got, _ := decideOutcome(Group{ID: 1, Replicas: voters}, states); got != (Outcome{Group: 1, Alone: c.wantAlone}) {
+			t.Errorf("voters %s, survivors %s: outcome = %+v, want Alone = %q", c.voters, c.survivors, got, c.wantAlone)
+		}
+	}
+}
+
+// While a group shrinks, the removed replicas still list five voters, of which three have survived.
+func TestDecideCountsVotersOfNewestReplica(t *testing.T) {
+	stale := raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: 9, Voters: fiveNodes}
+	newest := raftgroup.ReplicaState{Group: 1, LastTerm: 2, LastIndex: 11, Voters: fiveNodes[:3]}
+	got, _ := decideOutcome(Group{ID: 1, Replicas: fiveNodes[:3]}, map[string]raftgroup.ReplicaState{"a": newest, "d": stale, "e": stale})
+	if want := (Outcome{Group: 1, Alone: "a"}); got != want {
+		t.Errorf("outcome = %+v, want %+v", got, want)
+	}
+}

@@ -56,12 +56,24 @@ func Inspect(ctx context.Context, dir string, fatal func(error), log *slog.Logge
 		for _, id := range g.Replicas {
 			group.Replicas = append(group.Replicas, string(id))
 		}
-		for range v.QueuesOf(g.ID) {
-			group.Queues++
+		for q := range v.QueuesOf(g.ID) {
+			group.Contents = append(group.Contents, describeQueue(q))
 		}
+		group.Queues = len(group.Contents)
 		r.Groups = append(r.Groups, group)
 	}
 	return r, m.err
+}
+
+func describeQueue(q *meta.Queue) Queue {
+	x := Queue{VHost: q.VHost, Name: q.Name}
+	switch {
+	case q.Role != meta.ClientQueue:
+		x.Kind = "exchange"
+	case q.IsStream():
+		x.Kind = "stream"
+	}
+	return x
 }
 
 // replayMachine rebuilds the metadata of a stopped node.

@@ -10,8 +10,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +22,7 @@ confirmed messages. If the lost nodes can be restarted, restart them instead.
 
 First stop all surviving nodes and back up their data directories. Then run this
 command on each survivor, as the user that runs the node. Without --accept-loss,
-it only prints the recovery plan.
+it only prints the recovery plan: what each queue can lose.
 
 After a recovery, never start a lost node with its old data directory.
 
@@ -40,9 +38,9 @@ const examples = `  # One survivor: review the plan, then apply it.
   warren recover --data-dir /var/lib/warren --with b.json --accept-loss`
 
 type options struct {
-	dir, reportPath string
-	peerReports     []string
-	acceptLoss      bool
+	dir, reportPath       string
+	peerReports           []string
+	acceptLoss, allQueues bool
 }
 
 // Command is `warren recover`.
@@ -63,6 +61,7 @@ func Command() *cobra.Command {
 	f.StringVar(&o.reportPath, "report", "", "write a report on this node's replicas to this `file`, and exit")
 	f.StringArrayVar(&o.peerReports, "with", nil, "report `file` of another survivor; repeat the flag for each survivor")
 	f.BoolVar(&o.acceptLoss, "accept-loss", false, "apply the plan and accept the possible data loss")
+	f.BoolVar(&o.allQueues, "all-queues", false, "list every queue in the plan, however many there are")
 	if err := c.MarkFlagRequired("data-dir"); err != nil {
 		panic(err)
 	}
@@ -102,7 +101,7 @@ func run(ctx context.Context, o options, out io.Writer, log *slog.Logger) error 
 		if p, err = makePlan(localReport, o.peerReports); err != nil {
 			return err
 		}
-		if err := printPlan(out, p); err != nil {
+		if err := printPlan(out, p, o.allQueues); err != nil {
 			return err
 		}
 		if !o.acceptLoss {
@@ -131,45 +130,4 @@ func makePlan(localReport recovery.Report, reportPaths []string) (*recovery.Plan
 		reports = append(reports, r)
 	}
 	return recovery.Decide(reports)
-}
-
-// printPlan prints the survivors, and each group's source replica and possible data loss.
-func printPlan(out io.Writer, p *recovery.Plan) error {
-	joinNames := func(ids []string) string {
-		var all []string
-		for _, id := range ids {
-			all = append(all, nameOf(p, id))
-		}
-		return strings.Join(all, ", ")
-	}
-	fmt.Fprintf(out, "Survivors: %s\nLost nodes, to be removed from the cluster: %s\n\n", joinNames(p.Survivors), joinNames(p.Lost))
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "GROUP\tQUEUES\tRECOVERED FROM\tPOSSIBLE DATA LOSS")
-	for _, g := range p.Groups {
-		id, recoveredFrom, loss := fmt.Sprint(g.Group), "a majority of its replicas", "none"
-		if g.Group == 0 {
-			id = "0 (metadata)"
-		}
-		switch {
-		case g.Gone:
-			recoveredFrom, loss = "no replica", "all messages; the queues are recreated empty"
-		case g.Old:
-			recoveredFrom, loss = "an outdated replica", "all changes since the group moved to the lost nodes"
-			if g.Alone != "" {
-				recoveredFrom += " on " + nameOf(p, g.Alone)
-			}
-		// Alone is the ID of the one node whose replica the group is recovered from.
-		case g.Alone != "":
-			recoveredFrom, loss = "the replica on "+nameOf(p, g.Alone), "recent changes that had not reached this replica"
-		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", id, g.Queues, recoveredFrom, loss)
-	}
-	return w.Flush()
-}
-
-func nameOf(p *recovery.Plan, id string) string {
-	if name := p.Names[id]; name != "" {
-		return name
-	}
-	return id
 }
