@@ -309,9 +309,9 @@ func (b *Broker) Sweep() {
 // Metadata returns this node's metadata replica.
 func (b *Broker) Metadata() *metadata.Replica { return b.meta }
 
-// Leader returns a group's leader, as last announced to this node.
+// Leader returns a group's leader, as last announced to this node, unless it has resigned or is disconnected.
 func (b *Broker) Leader(g mq.GroupID) (node mq.NodeID, term uint64, ok bool) {
-	k, ok := b.peers.Leader(g)
+	k, ok := b.peers.ActiveLeader(g)
 	return k.Node, k.Term, ok
 }
 

@@ -227,6 +227,8 @@ type testReplica struct {
 
 func (s testReplica) Lease() bool { return !s.node.noLease.Load() }
 
+func (s testReplica) VerifyLeader(context.Context) error { return nil }
+
 func (s testReplica) TransferTo(_ context.Context, node string) error {
 	to := s.log.cluster.node(mq.NodeID(node))
 	if to.isCrashed() {

@@ -83,6 +83,8 @@ func (b *Broker) serve(from mq.NodeID, p *fields.Reader) {
 	switch {
 	case kind == peer.CallDigests:
 		b.checker.Serve(req, p)
+	case kind == peer.CallResigned:
+		b.peers.HandleResigned(from, g)
 	case kind == peer.CallFetch:
 		b.peers.Lent.Serve(req, p)
 	case kind == peer.CallWindow:

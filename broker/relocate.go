@@ -28,6 +28,9 @@ func (b *Broker) RelocateQueue(ctx context.Context, q *meta.Queue, to mq.GroupID
 	if b.View().Level() < meta.LevelRelocation { // older nodes could not read the logs
 		return mq.Errorf(mq.PreconditionFailed, "queues cannot move between groups until all nodes are upgraded")
 	}
+	if b.View().Group(to) != nil && len(b.Unavailable(ctx, to)) > 0 { // even a failed move blocks the queue's clients
+		return mq.Errorf(mq.InternalError, "the queue was not moved, because group %d has no leader: check that a majority of its nodes is running", uint64(to))
+	}
 	_, err := b.CallQueue(ctx, peer.CallRelocate, q, fields.AppendUint(nil, uint64(to)))
 	return err
 }

@@ -213,6 +213,7 @@ func (m *Replica) Follow() {
 	m.mu.Unlock()
 	if v != nil {
 		v.close()
+		peer.Resign(m.peers, mq.MetadataGroup)
 		m.slog.Debug("stopped serving as leader")
 	}
 }

@@ -30,6 +30,8 @@ func (l *manualLog) Propose(entry []byte, done func(any, error)) {
 	l.pending <- pendingEntry{entry, done}
 }
 func (l *manualLog) Lease() bool { return true }
+
+func (l *manualLog) VerifyLeader(context.Context) error { return nil }
 func (l *manualLog) TransferTo(context.Context, string) error {
 	return errors.New("no other replica")
 }

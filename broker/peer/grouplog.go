@@ -15,6 +15,8 @@ type GroupLog interface {
 	Propose(entry []byte, done func(result any, err error))
 	// Lease reports whether it is certain that no other node currently leads this log.
 	Lease() bool
+	// VerifyLeader returns nil once a majority of the replicas has confirmed that this node leads the log.
+	VerifyLeader(ctx context.Context) error
 	// TransferTo transfers leadership to another replica, and blocks until that replica leads.
 	TransferTo(ctx context.Context, node string) error
 }

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"sync"
+	"time"
 
 	"warren/mq"
 )
@@ -11,7 +12,8 @@ import (
 type leaderTable struct {
 	mu      sync.Mutex
 	byGroup map[mq.GroupID]Leader
-	changed chan struct{} // closed and replaced at every change
+	lostAt  map[mq.GroupID]time.Time // when the leader resigned or was disconnected, until the next announcement
+	changed chan struct{}            // closed and replaced at every change
 }
 
 // Leader identifies a group's leader.
@@ -21,7 +23,7 @@ type Leader struct {
 }
 
 func newLeaderTable() *leaderTable {
-	return &leaderTable{byGroup: map[mq.GroupID]Leader{}, changed: make(chan struct{})}
+	return &leaderTable{byGroup: map[mq.GroupID]Leader{}, lostAt: map[mq.GroupID]time.Time{}, changed: make(chan struct{})}
 }
 
 func (l *leaderTable) isCurrentTerm(g mq.GroupID, term uint64) bool {
@@ -34,7 +36,30 @@ func (l *leaderTable) set(g mq.GroupID, node mq.NodeID, term uint64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.byGroup[g] = Leader{node, term}
+	delete(l.lostAt, g)
 	l.notifyLocked()
+}
+
+// resign records that node has stopped leading g, unless a successor is known already.
+func (l *leaderTable) resign(g mq.GroupID, node mq.NodeID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.byGroup[g].Node == node {
+		l.markLostLocked(g)
+	}
+}
+
+func (l *leaderTable) markLostLocked(g mq.GroupID) {
+	if l.lostAt[g].IsZero() {
+		l.lostAt[g] = time.Now()
+	}
+}
+
+// lookupLoss returns the leader of g, and the time at which it was lost, or the zero time.
+func (l *leaderTable) lookupLoss(g mq.GroupID) (Leader, time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.byGroup[g], l.lostAt[g]
 }
 
 // clearNode removes node as the leader of its groups, and returns them. The terms are kept, so that older
@@ -45,6 +70,7 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 	for g, leader := range l.byGroup {
 		if leader.Node == node {
 			l.byGroup[g] = Leader{"", leader.Term}
+			l.markLostLocked(g)
 			groups = append(groups, g)
 		}
 	}
@@ -55,6 +81,7 @@ func (l *leaderTable) clearNode(node mq.NodeID) (groups []mq.GroupID) {
 func (l *leaderTable) remove(g mq.GroupID) {
 	l.mu.Lock()
 	delete(l.byGroup, g)
+	delete(l.lostAt, g)
 	l.notifyLocked()
 	l.mu.Unlock()
 }

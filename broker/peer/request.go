@@ -45,6 +45,8 @@ const (
 	CallStreamActive             // report or list single active consumers of streams; any node: ask for a report
 	CallStreamBackup             // read the capture of a stream group
 	CallWindow                   // any node: respond when it has memory for more deliveries; see Flow
+	CallVerify                   // respond once a majority of the replicas has confirmed the leader
+	CallResigned                 // any node: the sender has stopped leading the group; there is no response
 )
 
 // The first byte of a response.
@@ -162,11 +164,14 @@ func (c *calls) send(call pendingCall, kind byte, g mq.GroupID, body []byte) (id
 	id = c.lastID
 	c.pending[id] = call
 	c.mu.Unlock()
-	f := append(make([]byte, 0, 24+len(body)), FrameCall)
-	f = fields.AppendUint(f, id)
-	f = append(f, kind)
-	f = fields.AppendUint(f, uint64(g))
+	f := appendCall(make([]byte, 0, 24+len(body)), id, kind, g)
 	return id, c.lane.Send(call.to, append(f, body...))
+}
+
+// appendCall appends a FrameCall without its body.
+func appendCall(f []byte, id uint64, kind byte, g mq.GroupID) []byte {
+	f = fields.AppendUint(append(f, FrameCall), id)
+	return fields.AppendUint(append(f, kind), uint64(g))
 }
 
 // withdraw cancels request id. It returns when any response to that request has arrived, or after

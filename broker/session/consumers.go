@@ -3,10 +3,10 @@ package session
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 
-	"warren/broker/peer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/mq"
@@ -154,17 +154,17 @@ func (h *Home) Consumers(ctx context.Context, vhost, queue string) (list []Consu
 		}
 		c.mu.Unlock()
 	}
-	incarnation, stats := h.peers.IncarnationID(), map[mq.QueueID]peer.QueueStat{}
+	singleActive := map[mq.QueueID]*meta.Queue{}
+	for _, c := range list {
+		if c.Single {
+			singleActive[c.Queue.ID] = c.Queue
+		}
+	}
+	incarnation, stats := h.peers.IncarnationID(), h.Queues.Survey(ctx, slices.Collect(maps.Values(singleActive)))
 	for i, c := range list {
-		if !c.Single {
-			continue
+		if st := stats[c.Queue.ID]; c.Single {
+			list[i].Active = st.Active(incarnation, c.ID)
 		}
-		st, known := stats[c.Queue.ID]
-		if !known {
-			st, _ = h.Queues.Stat(ctx, c.Queue)
-			stats[c.Queue.ID] = st
-		}
-		list[i].Active = st.Active(incarnation, c.ID)
 	}
 	return list
 }

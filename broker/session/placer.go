@@ -2,7 +2,7 @@ package session
 
 import (
 	"context"
-	"slices"
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +34,16 @@ func (p *Placer) PrepareStreams(ctx context.Context) error {
 	if err := meta.CheckStreamsLevel(v); err != nil || len(meta.StreamGroups(v)) > 0 {
 		return err
 	}
-	return p.addStreamGroups(ctx)
+	if err := p.addStreamGroups(ctx); err != nil {
+		return err
+	}
+	// Wait for the elections, or the first group with a leader would get all partitions of a super stream.
+	var groups []mq.GroupID
+	for _, g := range meta.StreamGroups(p.view()) {
+		groups = append(groups, g.ID)
+	}
+	p.peers.Unavailable(ctx, groups...)
+	return nil
 }
 
 const featureLevelWait = 5 * time.Second
@@ -57,34 +66,68 @@ func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
 	}
 }
 
-// GroupFor picks the group of a new durable queue or stream, round-robin. It prefers groups that this node
-// leads, so that a client's messages do not cross the network twice. With x-queue-leader-locator=balanced it
-// uses all groups that have a leader.
-func (p *Placer) GroupFor(_, _ string, args mq.Table) mq.GroupID {
+const (
+	// groupWait is how long a declaration waits for any group to become available.
+	groupWait = 10 * time.Second
+	// firstVerifyTimeout is how long a group may take to confirm its majority before the next one is tried.
+	firstVerifyTimeout = 500 * time.Millisecond
+)
+
+// GroupFor picks the group of a new durable queue or stream. The group has just confirmed its majority, because
+// its leader takes a while to notice that other replicas have failed.
+func (p *Placer) GroupFor(ctx context.Context, args mq.Table) (mq.GroupID, error) {
+	waitCtx, cancel := context.WithTimeout(ctx, groupWait)
+	defer cancel()
+	retry := time.NewTicker(peer.CallRetryMin)
+	defer retry.Stop()
+	for timeout := firstVerifyTimeout; ; timeout = min(2*timeout, groupWait) { // all groups may be slow
+		if g, ok := p.firstVerified(waitCtx, args, timeout); ok {
+			return g, nil
+		}
+		select {
+		case <-retry.C:
+		case <-waitCtx.Done():
+			if errors.Is(ctx.Err(), context.Canceled) {
+				return 0, ctx.Err()
+			}
+			e := mq.Errorf(mq.InternalError, "nothing was declared, because no Raft group for it has a majority of its replicas: start the stopped nodes")
+			e.ChannelOnly = true
+			return 0, e
+		}
+	}
+}
+
+// firstVerified tries each group that has a leader once, round-robin. It prefers groups that this node leads,
+// so that a client's messages do not cross the network twice, except with x-queue-leader-locator=balanced.
+func (p *Placer) firstVerified(ctx context.Context, args mq.Table, timeout time.Duration) (_ mq.GroupID, ok bool) {
 	groups, counter := meta.QueueGroups(p.view()), &p.queueCounter
 	if meta.DeclaresStream(args) {
 		groups, counter = meta.StreamGroups(p.view()), &p.streamCounter
 	}
-	if len(groups) == 0 {
-		return 0
+	locator, _ := args.String("x-queue-leader-locator")
+	var preferred, others []mq.GroupID
+	for _, g := range groups {
+		switch leader, ok := p.peers.ActiveLeader(g.ID); {
+		case !ok:
+		case locator == "balanced" || leader.Node == p.peers.Self():
+			preferred = append(preferred, g.ID)
+		default:
+			others = append(others, g.ID)
+		}
 	}
-	groups = p.preferGroups(groups, func(leader mq.NodeID) bool { return leader != "" })
-	if locator, _ := args.String("x-queue-leader-locator"); locator != "balanced" {
-		groups = p.preferGroups(groups, func(leader mq.NodeID) bool { return leader == p.peers.Self() })
+	turn := counter.Add(1)
+	for _, candidates := range [][]mq.GroupID{preferred, others} {
+		for i := range candidates {
+			g := candidates[(int(turn%uint32(len(candidates)))+i)%len(candidates)]
+			verifyCtx, cancel := context.WithTimeout(ctx, timeout)
+			ok := p.peers.Verify(verifyCtx, g)
+			cancel()
+			if ok {
+				return g, true
+			}
+		}
 	}
-	return groups[int(counter.Add(1))%len(groups)].ID
-}
-
-// preferGroups returns the groups whose leader matches, or all groups if none does.
-func (p *Placer) preferGroups(groups []meta.Group, match func(leader mq.NodeID) bool) []meta.Group {
-	preferred := slices.DeleteFunc(slices.Clone(groups), func(g meta.Group) bool {
-		leader, _ := p.peers.Leader(g.ID)
-		return !match(leader.Node)
-	})
-	if len(preferred) == 0 {
-		return groups
-	}
-	return preferred
+	return 0, false
 }
 
 // queueLocality reports where a queue is, relative to this node.

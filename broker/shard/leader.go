@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"warren/broker/dispatch"
+	"warren/broker/peer"
 	"warren/broker/shard/handover"
 	"warren/broker/shard/proposer"
 	"warren/broker/topology/arguments"
@@ -171,6 +172,9 @@ func (s *Replica) Lead(term uint64) {
 func (s *Replica) Follow() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if _, local := s.group.Local(); s.leader != nil && !local {
+		peer.Resign(s.lane, s.group)
+	}
 	s.stepDownLocked()
 }
 

@@ -40,6 +40,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 	switch {
 	case p.Err() != nil:
 		a.Fail(peer.ErrFrame)
+	case kind == peer.CallVerify:
+		peer.ServeVerify(a, l.log)
 	case kind == peer.CallBarrier && (!l.opened || l.arrivedAfterView(view, id)):
 		a.TryAgain() // the queue's consumers are not known yet
 	case kind == peer.CallBarrier:

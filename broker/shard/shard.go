@@ -337,6 +337,8 @@ func (l *localLog) Propose(entry []byte, done func(result any, err error)) {
 // Lease always returns true, because no other node can lead a local log.
 func (l *localLog) Lease() bool { return true }
 
+func (l *localLog) VerifyLeader(context.Context) error { return nil }
+
 func (l *localLog) TransferTo(context.Context, string) error {
 	return errors.New("this log is in the memory of one node")
 }

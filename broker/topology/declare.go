@@ -98,16 +98,16 @@ func (t *Editor) argsWithDefaultType(op mq.QueueDeclare) mq.Table {
 }
 
 // chooseGroup sets the group of a durable queue or a stream.
-func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) error {
+func (t *Editor) chooseGroup(ctx context.Context, d *meta.QueueDeclare) (err error) {
 	if meta.DeclaresStream(d.Args) {
 		if err := t.placement.PrepareStreams(ctx); err != nil {
 			return err
 		}
 	}
 	if d.Owner == 0 {
-		d.Group = t.placement.GroupFor(d.VHost, d.Name, t.meta.View().PolicyArgs(d.VHost, d.Name, d.Args))
+		d.Group, err = t.placement.GroupFor(ctx, t.meta.View().PolicyArgs(d.VHost, d.Name, d.Args))
 	}
-	return nil
+	return err
 }
 
 // queueDeclareOp converts op to a metadata operation. An exclusive queue is never durable, because it is deleted
@@ -249,7 +249,10 @@ func (t *Editor) handleExchangeDeclare(ctx context.Context, c meta.Current, op m
 	if err := t.checkExchangeQuota(t.meta.View(), d.VHost, name); err != nil {
 		return err
 	}
-	_, err := t.propose(ctx, t.exchangeDeclareOp(d))
+	declare, err := t.exchangeDeclareOp(ctx, d)
+	if err == nil {
+		_, err = t.propose(ctx, declare)
+	}
 	return err
 }
 
@@ -296,12 +299,13 @@ func (t *Editor) checkAlternate(c meta.Current, name string, args mq.Table) erro
 
 // exchangeDeclareOp returns the operation that creates an exchange and, if its type needs one, its internal
 // queue.
-func (t *Editor) exchangeDeclareOp(d meta.ExchangeDeclare) meta.Op {
+func (t *Editor) exchangeDeclareOp(ctx context.Context, d meta.ExchangeDeclare) (meta.Op, error) {
 	role := arguments.InternalQueue(d.Type)
 	if role == meta.ClientQueue {
-		return d
+		return d, nil
 	}
-	return meta.ExchangeDeclareWithQueue{ExchangeDeclare: d, Role: role, Group: t.placement.GroupFor(d.VHost, d.Name, nil)}
+	g, err := t.placement.GroupFor(ctx, nil)
+	return meta.ExchangeDeclareWithQueue{ExchangeDeclare: d, Role: role, Group: g}, err
 }
 
 // checkQueueLimit rejects a new queue if its vhost is at the queue limit.

@@ -49,8 +49,8 @@ type Queues interface {
 
 // Placement picks the Raft group in which a new durable queue or stream will live.
 type Placement interface {
-	// GroupFor must not block.
-	GroupFor(vhost, name string, args mq.Table) mq.GroupID
+	// GroupFor returns an available group for a queue with these arguments, or an error if there is none.
+	GroupFor(ctx context.Context, args mq.Table) (mq.GroupID, error)
 	// PrepareStreams returns once the cluster has a stream group, or refuses new streams.
 	PrepareStreams(ctx context.Context) error
 }

@@ -101,7 +101,7 @@ func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 
 type firstGroupPlacement struct{}
 
-func (firstGroupPlacement) GroupFor(string, string, mq.Table) mq.GroupID { return 1 }
+func (firstGroupPlacement) GroupFor(context.Context, mq.Table) (mq.GroupID, error) { return 1, nil }
 
 // fixture is a test cluster. User guest has all permissions in vhost "/". User bob may configure conf-*,
 // write write-*, and read read-* and conf-read-*.

@@ -162,7 +162,10 @@ func (t *Editor) superStreamOps(ctx context.Context, op mq.SuperStreamDeclare) (
 		if err := firstError(t.checkQueueQuota(v, vhost, name), arguments.CheckQueue(vhost, name, op.Args)); err != nil {
 			return nil, err
 		}
-		d.Group = t.placement.GroupFor(vhost, name, v.PolicyArgs(vhost, name, op.Args))
+		var err error
+		if d.Group, err = t.placement.GroupFor(ctx, v.PolicyArgs(vhost, name, op.Args)); err != nil {
+			return nil, err
+		}
 		v, _ = v.With(d) // so that the quota counts it
 		order := mq.Table{{Key: partitionOrderArg, Value: int64(i)}}
 		ops = append(append(ops, t.withRestoreMarkCleared(d)...), meta.Bind{Binding: t.newBinding(op.Name, name, false, op.BindingKeys[i], order)})

@@ -15,9 +15,9 @@ type racingPlacer struct{ race func() }
 
 func (racingPlacer) PrepareStreams(context.Context) error { return nil }
 
-func (p racingPlacer) GroupFor(string, string, mq.Table) mq.GroupID {
+func (p racingPlacer) GroupFor(context.Context, mq.Table) (mq.GroupID, error) {
 	p.race()
-	return mq.FirstStreamGroup
+	return mq.FirstStreamGroup, nil
 }
 
 // Below meta.LevelFreeNames the creation cannot be conditional on its names being free. A creation that loses

@@ -45,6 +45,8 @@ type Reply struct {
 	Tail *Tailed `json:"tail,omitempty"`
 	// Stale is true if the node could not confirm its metadata with the metadata leader.
 	Stale bool `json:"stale,omitempty"`
+	// Warning explains what the rows lack.
+	Warning string `json:"warning,omitempty"`
 }
 
 // Error is a failed command's reason and exit code.

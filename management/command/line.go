@@ -136,7 +136,11 @@ func (l *Line) send(ctx context.Context) (api.Reply, error) {
 	if deadline, ok := ctx.Deadline(); ok && l.Command.LongRunning {
 		req.Seconds = int(time.Until(deadline).Seconds())
 	}
-	return l.Call(ctx, req)
+	reply, err := l.Call(ctx, req)
+	if reply.Warning != "" {
+		l.warn("%s", reply.Warning)
+	}
+	return reply, err
 }
 
 // buildRequest builds the request from the arguments and the command-specific options that were given.

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -16,6 +15,8 @@ import (
 type Queues interface {
 	// QueueStatus fetches a queue's counts from its leader.
 	QueueStatus(ctx context.Context, q *meta.Queue) api.Queue
+	// QueueStatuses fetches the counts of many queues, without waiting long for those that are unavailable.
+	QueueStatuses(ctx context.Context, queues []*meta.Queue) []api.Queue
 	// DeleteQueue and PurgeQueue return the number of ready messages that they removed.
 	DeleteQueue(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (messages uint32, err error)
 	PurgeQueue(ctx context.Context, q *meta.Queue) (messages uint32, err error)
@@ -47,8 +48,9 @@ func queueListCommands() []Command {
 	return []Command{
 		{
 			Name: "list_queues", Group: GroupQueues, Args: "[<column> ...]",
-			Help:     "List the queues of a vhost",
-			Details:  "If several of --online, --offline and --local are given, queues that match any of them are listed.",
+			Help: "List the queues of a vhost",
+			Details: "A queue whose leader is missing or does not respond has the state down, and its counts are empty.\n" +
+				"If several of --online, --offline and --local are given, queues that match any of them are listed.",
 			Examples: []string{"list_queues", "list_queues --vhost shop name messages_ready consumers", "list_queues --formatter json name leader"},
 			NumArgs:  Count{0, -1},
 			Options: []Option{
@@ -103,23 +105,15 @@ func queueListCommands() []Command {
 	}
 }
 
-// queueQueriesMax limits the concurrent leader queries of list_queues.
-const queueQueriesMax = 16
-
 // listQueues lists the queues of a vhost. It queries the leaders only if the selected columns or options need
 // counts.
 func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
-	needsCounts := len(t.Args) == 0 || len(t.Options) > 0 || slices.ContainsFunc(t.Args, func(column string) bool {
-		return slices.Contains([]string{"messages", "messages_ready", "messages_unacknowledged", "messages_persistent", "consumers", "state", "leader", "pid"}, column)
-	})
+	if err := requireVHost(t.task); err != nil {
+		return r, err
+	}
 	nodeNames := map[string]string{}
 	for _, n := range t.view.Nodes() {
 		nodeNames[string(n.ID)] = n.Name
-	}
-	var wg sync.WaitGroup
-	slots := make(chan struct{}, queueQueriesMax)
-	if err := requireVHost(t.task); err != nil {
-		return r, err
 	}
 	alive := map[string]bool{}
 	if slices.Contains(t.Args, "online") {
@@ -131,30 +125,54 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 			alive[m.ID] = m.Alive
 		}
 	}
-	for q := range t.view.EachQueue(t.VHost) {
+	queues := slices.Collect(t.view.EachQueue(t.VHost))
+	var statuses []api.Queue
+	if len(t.Args) == 0 || len(t.Options) > 0 || slices.ContainsFunc(t.Args, isLeaderColumn) {
+		statuses = t.queues.QueueStatuses(ctx, queues)
+	}
+	for i, q := range queues {
 		row := queueRow(q)
 		row["members"], row["online"] = replicaNodes(t.view.Unfiltered(), q, nodeNames, alive)
 		r.Rows = append(r.Rows, row)
-		if !needsCounts {
-			t.fillMissingColumns(row, queueNumericColumns())
-			continue
-		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if addCounts(row, t.queues.QueueStatus(ctx, q), nodeNames) {
-				if q.Owner == 0 {
-					row["messages_persistent"] = row["messages"]
-				}
-				t.fillMissingColumns(row, queueNumericColumns())
+		if statuses != nil {
+			if !addCounts(row, statuses[i], nodeNames) {
+				continue
 			}
-		})
+			if q.Owner == 0 {
+				row["messages_persistent"] = row["messages"]
+			}
+		}
+		t.fillMissingColumns(row, queueNumericColumns())
 	}
-	wg.Wait()
-	t.addSizeColumns(ctx, r.Rows)
-	t.replaceStreamCounts(ctx, r.Rows)
+	if statuses != nil {
+		t.addSizeColumns(ctx, r.Rows)
+		t.replaceStreamCounts(ctx, r.Rows)
+	}
 	r.Rows = t.selectQueues(r.Rows)
+	if !slices.Contains(t.Args, "state") && t.Options["offline"] == "" {
+		r.Warning = unavailableWarning(r.Rows)
+	}
 	return r, ctx.Err()
+}
+
+// isLeaderColumn reports whether the value of a column depends on the queue's leader.
+func isLeaderColumn(column string) bool {
+	return strings.HasPrefix(column, "message") || slices.Contains(stateColumns(), column) ||
+		slices.Contains([]string{"consumers", "state", "leader", "pid"}, column)
+}
+
+// unavailableWarning explains the empty counts in a list that does not show the queues' state.
+func unavailableWarning(rows []api.Row) string {
+	down := uint64(0)
+	for _, row := range rows {
+		if row["state"] == "down" {
+			down++
+		}
+	}
+	if down == 0 {
+		return ""
+	}
+	return "the counts of " + formatCount(down, "unavailable queue") + " are unknown. To list only those queues, add --offline."
 }
 
 // selectQueues keeps the rows that any of --online, --offline and --local selects. If none of these options
@@ -185,11 +203,17 @@ func (t queueTask) addSizeColumns(ctx context.Context, rows []api.Row) {
 		refs, transient = append(refs, api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(q.ID)}), append(transient, q.Owner != 0)
 	}
 	for i, trends := range t.history.Trends(ctx, refs, api.Ranges{}) {
+		if rows[i]["state"] == "down" {
+			continue // a former leader may still report old values
+		}
 		trends.AddState(rows[i])
+		_, reported := trends["consumers"]
 		for _, column := range columns {
 			stat := strings.TrimSuffix(column, "_persistent")
 			if n, ok := trends[stat]; ok && (stat == column || !transient[i]) {
 				rows[i][column] = n.Now
+			} else if !reported && rows[i]["messages"] != int64(0) {
+				delete(rows[i], column) // unknown
 			}
 		}
 	}
@@ -300,7 +324,7 @@ func queueChangeCommands() []Command {
 		{
 			Name: "move_queue", Group: GroupQueues, Args: "<queue> [<group>]",
 			Help:     "Move a queue to another Raft group while clients use it",
-			Details:  "<group> is a group number, as shown by 'status'. The default is the group with the fewest queues.",
+			Details:  "<group> is a group number, as shown by 'status'. The default is the available group with the fewest queues.",
 			Examples: []string{"move_queue orders", "move_queue orders 5"},
 			NumArgs:  Count{1, 2},
 			Do:       newAction(queueTask.moveQueue),

@@ -229,6 +229,9 @@ func (t queueTask) replaceStreamCounts(ctx context.Context, rows []api.Row) {
 	queues := slices.Collect(t.view.EachQueue(t.VHost))
 	shares := api.SharesOfStreams(ctx, t.streams, queues)
 	for i, q := range queues {
+		if rows[i]["state"] == "down" {
+			continue
+		}
 		for column, n := range shares[q.ID].Counts() {
 			rows[i][column] = n
 		}

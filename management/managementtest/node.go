@@ -294,6 +294,14 @@ func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
 	return api.Queue{Leader: "a1", Ready: 5, Unacked: 2, Consumers: 1}
 }
 
+// QueueStatuses calls QueueStatus for each queue.
+func (n *Node) QueueStatuses(ctx context.Context, queues []*meta.Queue) (all []api.Queue) {
+	for _, q := range queues {
+		all = append(all, n.QueueStatus(ctx, q))
+	}
+	return all
+}
+
 // Connections returns the matching OpenConnections.
 func (n *Node) Connections(_ context.Context, name string) (out []api.Connection) {
 	for _, c := range n.OpenConnections {

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"warren/broker/route/address"
@@ -18,7 +17,7 @@ import (
 
 // Queues reports on queues and rebalances them. See command.Queues.
 type Queues interface {
-	QueueStatus(ctx context.Context, q *meta.Queue) api.Queue
+	QueueStatuses(ctx context.Context, queues []*meta.Queue) []api.Queue
 	Rebalance(ctx context.Context) error
 	// Leader returns the node that leads a queue, or "" if it is unknown.
 	Leader(q *meta.Queue) mq.NodeID
@@ -143,6 +142,9 @@ func (q *request) queueObjects(queues []*meta.Queue) ([]object, error) {
 		out[i] = o
 		leader := names[q.node.Queues.Leader(x)]
 		o["node"], o["leader"], o["state"] = leader, leader, "running"
+		if leader == "" {
+			o["state"] = "down"
+		}
 		if g := q.view.Group(x.Group); g != nil {
 			members, online := []string{}, []string{}
 			for _, id := range g.Replicas {
@@ -199,35 +201,28 @@ func addPersistentCounts(o object, x *meta.Queue) {
 	}
 }
 
-const (
-	// leaderQueryTimeout is how long the leaders may take to report their queues' counts.
-	leaderQueryTimeout = 2 * time.Second
-	// leaderQueriesMax limits the concurrent queries to leaders.
-	leaderQueriesMax = 16
-)
+// leaderQueryTimeout is how long a list may take to collect the counts of its queues.
+const leaderQueryTimeout = 1500 * time.Millisecond
 
 // queryLeaders fetches the counts that are missing from trends. That happens if a queue's leader has just
 // changed, or runs an older build, which reports one queue at a time.
 func (q *request) queryLeaders(deadline time.Time, queues []*meta.Queue, trends []api.Trends) {
 	ctx, cancel := context.WithDeadline(q.ctx, deadline)
 	defer cancel()
-	slots := make(chan struct{}, leaderQueriesMax)
-	var wg sync.WaitGroup
+	var missing []*meta.Queue
+	var indexes []int
 	for i, x := range queues {
-		if hasLeaderCounts(trends[i]) || ctx.Err() != nil {
-			continue
+		if !hasLeaderCounts(trends[i]) {
+			missing, indexes = append(missing, x), append(indexes, i)
 		}
-		slots <- struct{}{}
-		wg.Go(func() {
-			defer func() { <-slots }()
-			if st := q.node.Queues.QueueStatus(ctx, x); st.Ready >= 0 {
-				trends[i] = trends[i].Add(api.Trends{
-					"messages_ready": {Now: st.Ready}, "messages_unacknowledged": {Now: st.Unacked}, "consumers": {Now: st.Consumers},
-				})
-			}
-		})
 	}
-	wg.Wait()
+	for j, st := range q.node.Queues.QueueStatuses(ctx, missing) {
+		if i := indexes[j]; st.Ready >= 0 {
+			trends[i] = trends[i].Add(api.Trends{
+				"messages_ready": {Now: st.Ready}, "messages_unacknowledged": {Now: st.Unacked}, "consumers": {Now: st.Consumers},
+			})
+		}
+	}
 }
 
 // hasLeaderCounts reports whether t includes the counts from the queue's current leader. A former leader

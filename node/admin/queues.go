@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"warren/broker"
+	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
@@ -16,8 +17,8 @@ type Queues struct {
 	Replicas *groups.Replicas
 }
 
-// RegroupQueue moves a durable queue to another group while clients use it. Group 0 selects the group with
-// the fewest queues.
+// RegroupQueue moves a durable queue to another group while clients use it. Group 0 selects the available
+// group with the fewest queues.
 func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error {
 	if q.Owner != 0 {
 		return api.Refused(api.ExitData, "queue %s is not replicated: only durable queues belong to a group", q.Name)
@@ -29,10 +30,17 @@ func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) e
 	case to.Streams():
 		return api.Refused(api.ExitData, "group %d holds only streams", group)
 	}
+	if len(s.Broker.Unavailable(ctx, q.Group)) > 0 {
+		return api.Refused(api.ExitUnavailable, "queue %s cannot move, because its group %d has no leader: check that a majority of its nodes is running", q.Name, uint64(q.Group))
+	}
 	if group == 0 {
-		to = groups.Emptiest(s.Broker.View(), q.Group)
+		v := s.Broker.View()
+		excluded := []mq.GroupID{q.Group}
+		for to = groups.Emptiest(v, excluded...); to != 0 && len(s.Broker.Unavailable(ctx, to)) > 0; to = groups.Emptiest(v, excluded...) {
+			excluded = append(excluded, to)
+		}
 		if to == 0 {
-			return api.Refused(api.ExitUnavailable, "there is no other group")
+			return api.Refused(api.ExitUnavailable, "there is no other group that is available")
 		}
 	}
 	if s.Broker.View().Group(to) == nil {
@@ -66,21 +74,35 @@ func (s Queues) Leader(q *meta.Queue) mq.NodeID {
 	return leader
 }
 
-// QueueStatus returns a queue with the counts that its leader reports.
+// QueueStatus returns a queue with the counts that its leader reports. It waits for the leader until ctx ends.
 func (s Queues) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {
+	if s.Leader(q) == "" {
+		return s.describe(q, peer.QueueStat{}, false)
+	}
+	st, err := s.Broker.Stat(ctx, q)
+	return s.describe(q, st, err == nil)
+}
+
+// QueueStatuses is like QueueStatus for a listing: unavailable queues delay it by at most a second in total.
+func (s Queues) QueueStatuses(ctx context.Context, queues []*meta.Queue) []api.Queue {
+	stats := s.Broker.Survey(ctx, queues)
+	var all []api.Queue
+	for _, q := range queues {
+		st, known := stats[q.ID]
+		all = append(all, s.describe(q, st, known))
+	}
+	return all
+}
+
+func (s Queues) describe(q *meta.Queue, st peer.QueueStat, known bool) api.Queue {
 	out := api.Queue{
-		VHost: q.VHost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive,
+		VHost: q.VHost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, Leader: string(s.Leader(q)),
 		Ready: -1, Unacked: -1, Consumers: -1,
 	}
 	if _, local := q.Group.Local(); !local {
 		out.Group = uint64(q.Group)
 	}
-	leader, _, ok := s.Broker.Leader(q.Group)
-	if !ok {
-		return out
-	}
-	out.Leader = string(leader)
-	if st, err := s.Broker.Stat(ctx, q); err == nil {
+	if known {
 		out.Ready, out.Unacked, out.Consumers = int64(st.Ready), int64(st.Unacked), int64(st.Consumers)
 	}
 	return out

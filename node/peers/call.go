@@ -9,7 +9,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync"
+	"slices"
+	"time"
 
 	"warren/cluster/rpc"
 )
@@ -108,18 +109,50 @@ func decode(b []byte, to any) error {
 	return json.Unmarshal(b, to)
 }
 
-// CallAll runs call for all reachable peers concurrently and returns when all calls have finished. It passes
-// each result to merge as it arrives, one at a time.
+// errDisconnected is the result of a call to a peer that was disconnected before it responded.
+var errDisconnected = errors.New("the node is unreachable")
+
+// connectionCheckInterval is how often CallAll checks that the peers it waits for are still connected.
+const connectionCheckInterval = 50 * time.Millisecond
+
+// CallAll runs call for all reachable peers concurrently. It passes each result to merge as it arrives, one at a
+// time, and returns after the last.
+//
+// A frozen peer is disconnected long before a call to it times out. CallAll then passes an error to merge, and
+// leaves the call running until its context ends. call must therefore not change anything that the caller uses.
 func CallAll[T any](t Transport, call func(peer string) (T, error), merge func(peer string, result T, err error)) {
-	var mu sync.Mutex
-	var calls sync.WaitGroup
-	for _, peer := range t.Peers() {
-		calls.Go(func() {
-			result, err := call(peer)
-			mu.Lock()
-			defer mu.Unlock()
-			merge(peer, result, err)
-		})
+	type response struct {
+		peer   string
+		result T
+		err    error
 	}
-	calls.Wait()
+	pending := slices.Clone(t.Peers())
+	responses := make(chan response, len(pending))
+	for _, peer := range pending {
+		go func() {
+			result, err := call(peer)
+			responses <- response{peer, result, err}
+		}()
+	}
+	finish := func(r response) {
+		if i := slices.Index(pending, r.peer); i >= 0 {
+			pending = slices.Delete(pending, i, i+1)
+			merge(r.peer, r.result, r.err)
+		}
+	}
+	check := time.NewTicker(connectionCheckInterval)
+	defer check.Stop()
+	for len(pending) > 0 {
+		select {
+		case r := <-responses:
+			finish(r)
+		case <-check.C:
+			connected := t.Peers()
+			for _, peer := range slices.Clone(pending) {
+				if !slices.Contains(connected, peer) {
+					finish(response{peer: peer, err: errDisconnected})
+				}
+			}
+		}
+	}
 }

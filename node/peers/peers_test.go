@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"warren/cluster/rpc"
+	"warren/internal/simtime"
 )
 
 // loopbackTransport is a Transport with two peers: "up", served by the local handlers, and "down", which fails.
@@ -102,4 +105,33 @@ func TestListIsBuiltOnceForAllPages(t *testing.T) {
 			t.Fatalf("request %d: got %d items and %v, after building the list %d times", request, len(got), err, buildCount)
 		}
 	}
+}
+
+// freezingTransport is a loopbackTransport whose peer "down" is disconnected at a given time.
+type freezingTransport struct {
+	loopbackTransport
+	disconnectAt time.Time
+}
+
+func (f *freezingTransport) Peers() []string {
+	if time.Now().Before(f.disconnectAt) {
+		return []string{"up", "down"}
+	}
+	return []string{"up"}
+}
+
+func TestCallAllWaitsOnlyForConnectedPeers(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
+		const slow = 3 * time.Second
+		start, results := time.Now(), map[string]error{}
+		CallAll(&freezingTransport{disconnectAt: start.Add(time.Second)}, func(peer string) (bool, error) {
+			if time.Sleep(slow); peer == "down" {
+				<-t.Context().Done()
+			}
+			return true, nil
+		}, func(peer string, _ bool, err error) { results[peer] = err })
+		if took := time.Since(start); took != slow || !maps.Equal(results, map[string]error{"up": nil, "down": errDisconnected}) {
+			t.Errorf("results = %v after %v, want the slow peer's result and an error for the other after %v", results, took, slow)
+		}
+	})
 }

@@ -136,7 +136,10 @@ func (cs *Clients) Channels(ctx context.Context) []api.Channel {
 
 // Consumers returns the consumers in a vhost, or those of one of its queues.
 func (cs *Clients) Consumers(ctx context.Context, vhost, queue string) []api.Consumer {
-	all := listConsumers.AppendAll(ctx, cs.Peers, cs.localConsumers(ctx, vhost, queue), peers.Filter{VHost: vhost, Queue: queue})
+	local := make(chan []api.Consumer, 1)
+	go func() { local <- cs.localConsumers(ctx, vhost, queue) }() // all nodes may have to wait for the same leader
+	remote := listConsumers.AppendAll(ctx, cs.Peers, nil, peers.Filter{VHost: vhost, Queue: queue})
+	all := append(<-local, remote...)
 	return slices.DeleteFunc(all, func(c api.Consumer) bool { return queue != "" && c.Queue != queue })
 }
 

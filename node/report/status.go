@@ -138,15 +138,21 @@ func (r *Reporter) Status(ctx context.Context, maxQueues int) (api.Status, error
 	if err := r.CaughtUp(); err != nil {
 		s.NotReady = err.Error()
 	}
+	s.Queues = r.Queues.QueueStatuses(ctx, firstQueues(v, maxQueues))
+	return s, nil
+}
+
+// firstQueues returns at most n queues, sorted by vhost and name.
+func firstQueues(v *meta.View, n int) (queues []*meta.Queue) {
 	for vh := range v.VHosts() {
 		for q := range v.EachQueue(vh.Name) {
-			if len(s.Queues) >= maxQueues {
-				return s, nil
+			if len(queues) >= n {
+				return queues
 			}
-			s.Queues = append(s.Queues, r.Queues.QueueStatus(ctx, q))
+			queues = append(queues, q)
 		}
 	}
-	return s, nil
+	return queues
 }
 
 const (

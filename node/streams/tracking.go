@@ -15,8 +15,10 @@ import (
 
 // Tracking implements api.Streams. It returns a stream's stored consumer offsets and publishing IDs.
 func (r *Reporter) Tracking(ctx context.Context, q *meta.Queue) ([]api.StreamTracking, error) {
-	// Stats waits until the offsets that this node has submitted are stored, and fails if the stream has no
-	// leader.
+	if err := r.Broker.CheckResponds(ctx, q); err != nil {
+		return nil, err
+	}
+	// Stats waits until the offsets that this node has submitted are stored.
 	s := r.Broker.Streams.Open(q)
 	defer s.Close()
 	if _, err := s.Stats(ctx); err != nil {

@@ -99,11 +99,20 @@ func (c *Client) Deleting(ctx context.Context, q *meta.Queue) (peer.QueueStat, e
 type statReason struct{ declare, deleting, passive bool }
 
 func (c *Client) stat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
+	if err := c.outboxes.AwaitResults(ctx, c.GroupOf(q)); err != nil {
+		return peer.QueueStat{}, err
+	}
+	return c.askStat(ctx, q, reason)
+}
+
+// askStat is like stat, but does not wait for the results of this node's publishes and settlements.
+func (c *Client) askStat(ctx context.Context, q *meta.Queue, reason statReason) (peer.QueueStat, error) {
 	body := fields.AppendBool(fields.AppendBool(fields.AppendBool(nil, reason.declare), reason.deleting), reason.passive)
-	p, err := c.callAfterResults(ctx, peer.CallStat, q, body)
+	response, err := c.CallQueue(ctx, peer.CallStat, q, body)
 	if err != nil {
 		return peer.QueueStat{}, err
 	}
+	p := fields.Read(response)
 	st := peer.QueueStat{Ready: p.Uint(), Unacked: p.Uint(), Consumers: uint32(p.Uint())}
 	if p.More() { // an older leader omits these fields
 		st.SingleActive.Incarnation, st.SingleActive.Consumer = mq.IncarnationID(p.Uint()), mq.ConsumerID(p.Uint())

@@ -64,5 +64,10 @@ func (c *Client) callDelayed(ctx context.Context, kind byte, vhost, exchange str
 	if q == nil || q.Role != meta.RoleDelayed {
 		return nil, mq.Errorf(mq.PreconditionFailed, "exchange '%s' in vhost '%s' does not store such messages", exchange, vhost)
 	}
+	if kind == peer.CallDelayed || kind == peer.CallNextDue {
+		if err := c.CheckResponds(ctx, q); err != nil {
+			return nil, err
+		}
+	}
 	return c.CallQueue(ctx, kind, q, args)
 }
