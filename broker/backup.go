@@ -16,6 +16,7 @@ func (b *Broker) backupGroup(g mq.GroupID) backup.Group {
 }
 
 // Capture captures all durable queues, each group at one index of its log. The caller must close the Reader.
-func (b *Broker) Capture(ctx context.Context) (*backup.Reader, error) {
-	return backup.Open(ctx, b.peers, b.meta, b.Router(), b.nowMs)
+// See backup.Open for partial.
+func (b *Broker) Capture(ctx context.Context, partial bool) (*backup.Reader, error) {
+	return backup.Open(ctx, b.peers, b.meta, b.Router(), b.nowMs, partial)
 }

@@ -39,7 +39,7 @@ func storedNumbers(t *testing.T, all []mq.Stored) []int {
 
 func (n *testNode) mustCapture(t *testing.T) *backup.Reader {
 	t.Helper()
-	r, err := n.Capture(t.Context())
+	r, err := n.Capture(t.Context(), false)
 	if err != nil {
 		t.Fatal(err)
 	}

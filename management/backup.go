@@ -1,6 +1,7 @@
 package management
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -37,6 +38,8 @@ const (
 	pieceTimeout = time.Minute
 	// backupRateMax is the highest rate that can be requested, in MiB per second.
 	backupRateMax = 1 << 20
+	// omittedHeader holds the number of queues and streams that a backup omits.
+	omittedHeader = "Warren-Omitted"
 )
 
 // requireBackupAccess admits only administrators, because a backup contains all users' messages. It also
@@ -75,6 +78,11 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "rate must be from 0 (no limit) to %d MiB per second", backupRateMax))
 		return
 	}
+	partial, err := strconv.ParseBool(cmp.Or(r.URL.Query().Get("partial"), "false"))
+	if err != nil {
+		writeControlError(w, http.StatusBadRequest, api.Refused(api.ExitUsage, "partial must be true or false"))
+		return
+	}
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Time{}) // the request's read deadline would cancel the context
 	_ = control.SetWriteDeadline(time.Now().Add(backupStallTimeout))
@@ -83,7 +91,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	st, err := s.source.API.Status.Status(r.Context(), 0)
 	var snapshot *backup.Snapshot
 	if err == nil {
-		snapshot, err = backup.Begin(r.Context(), s.source.Backups, st.Cluster, st.Version)
+		snapshot, err = backup.Begin(r.Context(), s.source.Backups, st.Cluster, st.Version, partial)
 	}
 	if err != nil {
 		s.log.Warn("backup failed", "operator", o.Name, "err", err)
@@ -95,6 +103,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 	s.source.API.Note(mq.Event{Action: "command", By: author, Object: "backup", Result: mq.EventDone})
 	w.Header().Set("Content-Type", "application/octet-stream")
 	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set(omittedHeader, strconv.Itoa(len(snapshot.Omitted)))
 	out := &rateLimitedWriter{ctx: r.Context(), w: w, control: control, bytesPerSecond: float64(rate) * (1 << 20)}
 	messages, err := snapshot.Write(r.Context(), out)
 	if err != nil {
@@ -102,7 +111,7 @@ func (s *Server) serveBackup(w http.ResponseWriter, r *http.Request, o *operator
 		_ = control.Flush()         // the buffered data contains the reason
 		panic(http.ErrAbortHandler) // otherwise the client would see a complete response
 	}
-	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "bytes", out.bytesWritten, "took", time.Since(start))
+	s.log.Info("backup completed", "operator", o.Name, "messages", messages, "omitted_queues", len(snapshot.Omitted), "bytes", out.bytesWritten, "took", time.Since(start))
 }
 
 // rateLimitedWriter limits the write rate, and times out if the client stops reading.

@@ -287,3 +287,34 @@ func TestRestoreBindingsAcrossRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestPartialBackupNamesWhatItOmits(t *testing.T) {
+	n, dir := nodeWithMessages(), t.TempDir()
+	complete := filepath.Join(dir, "warren-20000101T000000Z.backup")
+	if _, err := runCtl(t, n, "", "backup", map[string]string{"partial": "true"}, complete); err != nil {
+		t.Fatal(err)
+	}
+	n.DeclareIn("lost\x1b", 1) // the fake omits it
+	const name, summary = `queue 'lost\x1b' in vhost '/'`, "The backup is partial"
+	if _, err := runCtl(t, n, "", "backup", nil, dir); err == nil || !strings.Contains(err.Error(), name) || !strings.Contains(err.Error(), "--partial") {
+		t.Errorf("without --partial: err = %v, want one that names the queue and the option", err)
+	}
+	out, warnings, err := runCtlWithWarnings(t, n, "", "backup", map[string]string{"partial": "true", "keep": "1"}, dir)
+	if err != nil || !strings.Contains(out, summary) || !strings.Contains(warnings, name) {
+		t.Fatalf("with --partial: %q, %q, %v; want the summary and the queue's name", out, warnings, err)
+	}
+	files, _ := filepath.Glob(filepath.Join(dir, "*"))
+	if len(files) != 2 || files[0] != complete || !strings.HasSuffix(files[1], ".partial-backup") {
+		t.Fatalf("files = %v, want the complete backup and a partial one", files)
+	}
+	for _, c := range []struct {
+		dryRun      string
+		args        []string
+		wantWarning bool
+	}{{"true", files[1:], true}, {"false", files[1:], true}, {"true", []string{files[1], "a"}, false}, {"true", files[:1], false}} {
+		out, warnings, err := runCtlWithWarnings(t, nodeWithMessages(), "", "restore", map[string]string{"dry-run": c.dryRun}, c.args...)
+		if err != nil || strings.Contains(out, summary) != c.wantWarning || strings.Contains(warnings, name) != c.wantWarning {
+			t.Errorf("restore %+v: %q, %q, %v", c, out, warnings, err)
+		}
+	}
+}

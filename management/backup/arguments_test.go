@@ -47,7 +47,7 @@ func TestArgumentsRoundTrip(t *testing.T) {
 			source.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1, Args: mq.Table{f}})
 			source.Apply(meta.ExchangeDeclare{VHost: "/", Name: "x", Type: "headers", Durable: true, Args: mq.Table{f}})
 			source.Bind("x", "q", "", f.Key, f.Value)
-			snapshot, err := backup.Begin(t.Context(), source, "c", "1")
+			snapshot, err := backup.Begin(t.Context(), source, "c", "1", false)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -141,5 +142,37 @@ func TestCheckMergesRecurringQueue(t *testing.T) {
 	}
 	if c, err := Check(&out); err != nil || !reflect.DeepEqual(c.Queues, queues) {
 		t.Errorf("Check = %+v, %v, want the queues %+v", c, err, queues)
+	}
+}
+
+func TestOnlyPartialBackupNamesOmittedQueues(t *testing.T) {
+	omitted := []Queue{{ID: 9, VHost: "v", Name: "q"}, {ID: 10, VHost: "v", Name: "s", Kind: KindStream}}
+	write := func(partial bool, omitted []Queue) []byte {
+		var out bytes.Buffer
+		w := (&Header{Streams: true, Partial: partial}).Writer(&out)
+		err := w.Definitions([]byte("{}"))
+		for i := range omitted {
+			err = errors.Join(err, w.Omitted(&omitted[i]))
+		}
+		if _, endErr := w.End(); err != nil || endErr != nil {
+			t.Fatal(err, endErr)
+		}
+		return out.Bytes()
+	}
+	file := write(true, omitted)
+	c, err := Check(bytes.NewReader(file))
+	if err != nil || !c.Partial || !slices.Equal(c.Omitted, omitted) || len(c.Queues) != 0 {
+		t.Fatalf("Check = %+v, %v; want a partial backup that omits %v", c, err, omitted)
+	}
+	if v := binary.LittleEndian.Uint32(file[len(magic):]); v <= versionWithStreams {
+		t.Errorf("a partial backup has version %d, which older builds restore as if it were complete", v)
+	}
+	if v := binary.LittleEndian.Uint32(NewPiece(&c.Header, &omitted[0]).Bytes()[len(magic):]); v != versionWithStreams {
+		t.Errorf("a piece has version %d, want one that older nodes accept", v)
+	}
+	for name, file := range map[string][]byte{"complete with omissions": write(false, omitted), "partial without omissions": write(true, nil)} {
+		if _, err := Check(bytes.NewReader(file)); !errors.Is(err, errDamaged) {
+			t.Errorf("%s: err = %v, want %v", name, err, errDamaged)
+		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"strconv"
+	"strings"
 
 	"warren/fsm/queue"
 	"warren/fsm/stream"
@@ -19,19 +21,27 @@ import (
 //	header: "WRNBCKUP" | u32 version | 16 random bytes | i64 Unix time in ms | u32 CRC-32C of the preceding
 //	record: u32 payload length | u8 kind | payload | u32 CRC-32C of the preceding
 const (
-	magic                 = "WRNBCKUP"
-	versionWithoutStreams = 1 // format version of a backup without streams
-	version               = 2
-	headerBytes           = len(magic) + 4 + IDBytes + 8 + 4
-	recordHeaderBytes     = 5
-	checksumBytes         = 4
-	payloadBytesMax       = 1 << 30
+	magic             = "WRNBCKUP"
+	headerBytes       = len(magic) + 4 + IDBytes + 8 + 4
+	recordHeaderBytes = 5
+	checksumBytes     = 4
+	payloadBytesMax   = 1 << 30
 	// IDBytes is the length of a backup's unique ID.
 	IDBytes = 16
 )
 
-// The kinds of records. The order is: definitions, then streams and queues, each followed by its parts or
-// messages, then the end record.
+// A backup has the lowest version that can hold it. An older build therefore reads a complete backup, but refuses
+// a partial one, which it would restore without a warning.
+const (
+	versionWithoutStreams     = 1
+	versionWithStreams        = 2
+	versionPartial            = 3
+	versionPartialWithStreams = 4
+	version                   = versionPartialWithStreams // the newest
+)
+
+// The kinds of records. The order is: definitions, omitted queues, then streams and queues, each followed by
+// its parts or messages, then the end record.
 const (
 	recordDefinitions = 1 // a definitions file, in JSON
 	recordQueue       = 2 // a Queue
@@ -39,19 +49,26 @@ const (
 	recordEnd         = 4 // u64 message count | SHA-256 of everything before this record
 	recordAborted     = 5 // replaces the end record, and holds the error text
 	recordPart        = 6 // a stream.Part
+	recordOmitted     = 7 // a Queue that was unavailable
 )
 
 // Header is the start of a backup.
 type Header struct {
 	ID        [IDBytes]byte
 	CreatedMs int64 // Unix time in milliseconds
-	Streams   bool  // the backup has streams, and therefore version 2
+	Streams   bool  // the backup has streams
+	Partial   bool  // the backup omits the messages of some queues
 }
 
 func (h *Header) append(dst []byte) []byte {
 	start, v := len(dst), uint32(versionWithoutStreams)
-	if h.Streams {
-		v = version
+	switch {
+	case h.Partial && h.Streams:
+		v = versionPartialWithStreams
+	case h.Partial:
+		v = versionPartial
+	case h.Streams:
+		v = versionWithStreams
 	}
 	dst = binary.LittleEndian.AppendUint32(append(dst, magic...), v)
 	dst = binary.LittleEndian.AppendUint64(append(dst, h.ID[:]...), uint64(h.CreatedMs))
@@ -83,7 +100,7 @@ func readHeader(b []byte) (h Header, err error) {
 		return h, damagedErrorf("checksum mismatch in its header")
 	}
 	rest := b[len(magic)+4:]
-	h.Streams = v > versionWithoutStreams
+	h.Streams, h.Partial = v == versionWithStreams || v == versionPartialWithStreams, v >= versionPartial
 	copy(h.ID[:], rest)
 	h.CreatedMs = int64(binary.LittleEndian.Uint64(rest[IDBytes:]))
 	return h, nil
@@ -135,6 +152,14 @@ type Queue struct {
 func (q *Queue) String() string {
 	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Kind, KindStream)]
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, q.Name, q.VHost)
+}
+
+// Printable is like String, but escapes the characters that could control a terminal.
+func (q *Queue) Printable() string {
+	if text := q.String(); strings.ContainsFunc(text, func(r rune) bool { return !strconv.IsPrint(r) }) {
+		return strconv.Quote(text)
+	}
+	return q.String()
 }
 
 func (q *Queue) append(dst []byte) []byte {

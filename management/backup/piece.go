@@ -25,7 +25,9 @@ const (
 
 // NewPiece starts a piece for a queue's messages.
 func NewPiece(h *Header, q *Queue) *Piece {
-	return &Piece{b: appendRecord(h.append(nil), recordQueue, q.append)}
+	header := *h
+	header.Partial = false // a piece omits nothing, so that a node of an older build accepts it
+	return &Piece{b: appendRecord(header.append(nil), recordQueue, q.append)}
 }
 
 // Add adds the next message.

@@ -32,6 +32,7 @@ type Reader struct {
 // Record is one record of a backup. At most one field is set.
 type Record struct {
 	Definitions []byte // valid until the next record is read, like a message's content
+	Omitted     *Queue
 	Queue       *Queue
 	Message     *mq.Stored
 	Part        *stream.Part // valid until the next record is read
@@ -90,8 +91,10 @@ func (r *Reader) isExpectedKind(kind byte) bool {
 		return r.prevKind == 0
 	case recordAborted:
 		return true
+	case recordOmitted:
+		return r.Partial && (r.prevKind == recordDefinitions || r.prevKind == recordOmitted)
 	case recordQueue, recordEnd:
-		return r.prevKind != 0
+		return r.prevKind != 0 && !(r.Partial && r.prevKind == recordDefinitions)
 	case recordMessage, recordPart:
 		return kind == r.contentKind
 	}
@@ -102,6 +105,10 @@ func (r *Reader) decodeRecord(kind byte, payload []byte) (x Record, err error) {
 	switch kind {
 	case recordDefinitions:
 		x.Definitions = payload
+	case recordOmitted:
+		var q Queue
+		q, err = r.readQueue(payload)
+		x.Omitted = &q
 	case recordQueue:
 		var q Queue
 		q, err = r.readQueue(payload)
@@ -149,6 +156,7 @@ type Contents struct {
 	Header
 	Definitions []byte
 	Queues      []Queue // queues with messages, and streams with messages or tracked names
+	Omitted     []Queue // queues and streams that were unavailable
 	Messages    uint64
 }
 
@@ -169,6 +177,8 @@ func Check(in io.Reader) (*Contents, error) {
 			return nil, err
 		case x.Definitions != nil:
 			c.Definitions = bytes.Clone(x.Definitions)
+		case x.Omitted != nil:
+			c.Omitted = append(c.Omitted, *x.Omitted)
 		case x.Queue != nil:
 			var known bool
 			if current, known = indexByID[x.Queue.ID]; !known {

@@ -16,17 +16,26 @@ import (
 // Cluster is the source of a backup.
 type Cluster interface {
 	// Capture takes a snapshot of all durable queues. Each group is captured at a single point in time.
-	Capture(ctx context.Context) (api.Captured, error)
+	// If some are unavailable, it returns UnavailableError, unless partial is set.
+	Capture(ctx context.Context, partial bool) (Captured, error)
 }
 
-// Begin captures a cluster. It reports all errors that can occur before the first write.
-func Begin(ctx context.Context, source Cluster, cluster, version string) (*Snapshot, error) {
-	captured, err := source.Capture(ctx)
+// Captured is a snapshot of the queues that were available.
+type Captured interface {
+	api.Captured
+	// Omitted returns the queues and streams that were unavailable.
+	Omitted() []*meta.Queue
+}
+
+// Begin captures a cluster. It reports all errors that can occur before the first write. With partial,
+// the backup omits the messages of unavailable queues.
+func Begin(ctx context.Context, source Cluster, cluster, version string, partial bool) (*Snapshot, error) {
+	captured, err := source.Capture(ctx, partial)
 	if err != nil {
 		return nil, err
 	}
 	// A newer view could lack a queue whose dead letters the capture has left in it.
-	snapshot := &Snapshot{captured: captured, view: captured.View()}
+	snapshot := &Snapshot{captured: captured, view: captured.View(), Omitted: queueRecords(captured.Omitted())}
 	d := definitions.ExportForBackup(snapshot.view)
 	d.RabbitMQ, d.Product, d.Version, d.Format, d.ClusterName = mq.RabbitMQVersion, "Warren", version, "cluster", cluster
 	if snapshot.definitions, err = json.Marshal(d); err == nil && len(snapshot.definitions) > payloadBytesMax {
@@ -41,6 +50,8 @@ func Begin(ctx context.Context, source Cluster, cluster, version string) (*Snaps
 
 // Snapshot is a captured cluster, ready to be written as a backup.
 type Snapshot struct {
+	Omitted []Queue // the queues and streams whose messages the backup lacks
+
 	captured    api.Captured
 	view        *meta.View
 	definitions []byte
@@ -50,9 +61,16 @@ func (s *Snapshot) Close(ctx context.Context) { s.captured.Close(ctx) }
 
 // Write writes the backup. After an error the output has no end record, so a Reader rejects it.
 func (s *Snapshot) Write(ctx context.Context, out io.Writer) (messages uint64, err error) {
-	w := NewHeader(time.Now().UnixMilli(), hasStreams(s.view)).Writer(out)
+	h := NewHeader(time.Now().UnixMilli(), hasStreams(s.view))
+	h.Partial = len(s.Omitted) > 0
+	w := h.Writer(out)
 	if err := w.Definitions(s.definitions); err != nil {
 		return 0, err
+	}
+	for i := range s.Omitted {
+		if err := w.Omitted(&s.Omitted[i]); err != nil {
+			return 0, err
+		}
 	}
 	lastID, included := mq.QueueID(0), false
 	// beginQueue writes a queue's record before each run of its messages. It returns false if the queue has been

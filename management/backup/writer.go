@@ -43,6 +43,9 @@ func (w *Writer) Definitions(text []byte) error {
 	return w.writeRecord(recordDefinitions, func(b []byte) []byte { return append(b, text...) })
 }
 
+// Omitted names a queue whose messages a partial backup lacks. It must precede the first call of Queue.
+func (w *Writer) Omitted(q *Queue) error { return w.writeRecord(recordOmitted, q.append) }
+
 // Queue starts the messages of a queue.
 func (w *Writer) Queue(q *Queue) error { return w.writeRecord(recordQueue, q.append) }
 

@@ -32,12 +32,15 @@ func backupCommands() []Command {
 			Help: "Back up definitions and the messages of durable queues and streams",
 			Details: "The backup covers the entire cluster and runs while clients keep working. It contains password hashes and the passwords of links, " +
 				"so the file is created readable only by its owner.\n" +
-				"<path> is a file, an existing directory, or - for standard output. In a directory, the file is named warren-DATE.backup.",
+				"<path> is a file, an existing directory, or - for standard output. In a directory, the file is named warren-DATE.backup.\n" +
+				"If queues or streams are unavailable, the command names them and fails. With --partial, it omits their messages, and names them " +
+				"in its output and in the file. In a directory, such a file is named warren-DATE.partial-backup, and --keep counts it separately.",
 			Examples: []string{"backup all.backup", "backup --keep 7 /backups", "backup - > all.backup"},
 			NumArgs:  Count{1, 1}, WritesFile: true,
 			Options: []Option{
 				{Name: "rate", Integer: true, Value: "<MiB>", Help: "Read at most this many MiB per second; 0 is unlimited (default 20)"},
 				{Name: "keep", Integer: true, Value: "<n>", Help: "Delete all but the newest n backups in the directory"},
+				{Name: "partial", Default: false, Help: "Omit the messages of unavailable queues and streams instead of failing"},
 			},
 			ReadOnly: true,
 			Seconds:  backupTimeoutSeconds,
@@ -46,7 +49,7 @@ func backupCommands() []Command {
 	}
 }
 
-// writeBackup downloads a backup from a node, and keeps it if it is complete.
+// writeBackup downloads a backup from a node, and keeps it if it is valid.
 func writeBackup(ctx context.Context, l *Line) error {
 	path, keep := l.Args[0], 0
 	dir := ""
@@ -72,27 +75,59 @@ func writeBackup(ctx context.Context, l *Line) error {
 	if rate == "" {
 		rate = strconv.Itoa(defaultBackupRate)
 	}
-	download, err := l.Nodes.Download(ctx, api.BackupPath+"?rate="+rate)
+	query := "?rate=" + rate
+	if l.Switch("partial") {
+		query += "&partial=true"
+	}
+	download, err := l.Nodes.Download(ctx, api.BackupPath+query)
 	if err != nil {
 		return err
 	}
 	defer download.Close()
 	if path == stdioPath {
-		if _, err := backup.Check(io.TeeReader(download, l.Print.Binary())); err != nil {
+		contents, err := backup.Check(io.TeeReader(download, l.Print.Binary()))
+		if err != nil {
 			return client.Fail(api.ExitUnavailable, "%v\nThe output is not a valid backup.", err)
 		}
+		l.warnAboutOmitted(contents.Omitted)
 		return nil
 	}
-	contents, bytes, err := saveBackup(path, download)
+	contents, bytes, err := saveBackup(filepath.Dir(path), filepath.Base(path), download, func(c *backup.Contents) string {
+		if c.Partial && dir != "" {
+			path = strings.TrimSuffix(path, backupSuffix) + partialBackupSuffix
+		}
+		return path
+	})
 	if err != nil {
 		return client.Fail(api.ExitUnavailable, "%v\nNo backup was written.", err)
 	}
 	l.Print.Summaryf("Backed up all definitions, and %s from %s, to %s (%.1f MiB)",
 		formatCount(contents.Messages, "message"), describeSources(contents), path, float64(bytes)/(1<<20))
+	l.warnAboutOmitted(contents.Omitted)
+	l.summarizeOmitted(contents.Omitted)
 	if keep > 0 {
 		return removeOldBackups(dir, keep)
 	}
 	return nil
+}
+
+// summarizeOmitted adds a line to a command's summary if the backup lacks the messages of some queues.
+func (l *Line) summarizeOmitted(omitted []backup.Queue) {
+	if len(omitted) > 0 {
+		l.Print.Summaryf("The backup is partial. Queues and streams whose messages it omits: %d.", len(omitted))
+	}
+}
+
+// warnAboutOmitted names each queue and stream whose messages a partial backup lacks.
+func (l *Line) warnAboutOmitted(omitted []backup.Queue) {
+	if len(omitted) == 0 {
+		return
+	}
+	var names strings.Builder
+	for i := range omitted {
+		names.WriteString("\n  " + omitted[i].Printable())
+	}
+	l.warn("this partial backup has the definitions of the following, but not their messages, because they were unavailable:%s", names.String())
 }
 
 // describeSources counts the queues and streams that have messages in a backup.
@@ -112,15 +147,15 @@ func describeSources(contents *backup.Contents) string {
 	return text
 }
 
-// saveBackup writes a temporary file, and renames it once it is complete and synced. The file contains
-// password hashes and all users' messages, so only its owner can read it.
-func saveBackup(path string, src io.Reader) (contents *backup.Contents, bytes int64, err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*"+partSuffix)
+// saveBackup writes a temporary file in dir, and renames it to the result of target once it is complete and
+// synced. The file contains password hashes and all users' messages, so only its owner can read it.
+func saveBackup(dir, name string, src io.Reader, target func(*backup.Contents) string) (contents *backup.Contents, bytes int64, err error) {
+	f, err := os.CreateTemp(dir, "."+name+".*"+partSuffix)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, 0, fmt.Errorf("the directory %s does not exist", filepath.Dir(path))
+		return nil, 0, fmt.Errorf("the directory %s does not exist", dir)
 	}
 	if err != nil { // omit the temporary name, which the operator never gave
-		return nil, 0, fmt.Errorf("cannot create a file in %s: %w", filepath.Dir(path), cmp.Or(errors.Unwrap(err), err))
+		return nil, 0, fmt.Errorf("cannot create a file in %s: %w", dir, cmp.Or(errors.Unwrap(err), err))
 	}
 	defer os.Remove(f.Name()) // no effect after the rename
 	defer f.Close()
@@ -136,10 +171,10 @@ func saveBackup(path string, src io.Reader) (contents *backup.Contents, bytes in
 	if err := f.Close(); err != nil {
 		return nil, 0, err
 	}
-	if err := os.Rename(f.Name(), path); err != nil {
+	if err := os.Rename(f.Name(), target(contents)); err != nil {
 		return nil, 0, err
 	}
-	if dir, err := os.Open(filepath.Dir(path)); err == nil {
+	if dir, err := os.Open(dir); err == nil {
 		_ = dir.Sync() // not supported everywhere; a power loss may then undo the rename
 		dir.Close()
 	}
@@ -148,32 +183,37 @@ func saveBackup(path string, src io.Reader) (contents *backup.Contents, bytes in
 
 // The names of backups that are written to a directory.
 const (
-	backupPrefix = "warren-"
-	backupSuffix = ".backup"
-	partSuffix   = ".part" // of an incomplete backup
-	// abandonedPartAge is the age at which an unmodified partial file is considered abandoned.
+	backupPrefix        = "warren-"
+	backupSuffix        = ".backup"
+	partialBackupSuffix = ".partial-backup" // of a backup that omits queues
+	partSuffix          = ".part"           // of a file that is being written
+	// abandonedPartAge is the age at which an unmodified unfinished file is considered abandoned.
 	abandonedPartAge = time.Hour
 )
 
-// removeOldBackups deletes all but the newest keep backups in a directory, whose names sort by time. It also
-// deletes abandoned partial files.
+// removeOldBackups deletes all but the newest keep backups in a directory, whose names sort by time. Partial
+// backups are counted separately, so that an outage does not displace the complete ones. It also deletes
+// abandoned unfinished files.
 func removeOldBackups(dir string, keep int) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return client.Fail(api.ExitData, "%v", err)
 	}
-	var abandoned []os.DirEntry
+	var old []os.DirEntry
 	for _, e := range entries {
 		if name := e.Name(); strings.HasPrefix(name, "."+backupPrefix) && strings.HasSuffix(name, partSuffix) {
 			if info, err := e.Info(); err == nil && info.Mode().IsRegular() && time.Since(info.ModTime()) > abandonedPartAge {
-				abandoned = append(abandoned, e)
+				old = append(old, e)
 			}
 		}
 	}
-	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool {
-		return !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), backupPrefix) || !strings.HasSuffix(e.Name(), backupSuffix)
-	})
-	for _, e := range append(abandoned, entries[:max(len(entries)-keep, 0)]...) {
+	for _, suffix := range []string{backupSuffix, partialBackupSuffix} {
+		backups := slices.DeleteFunc(slices.Clone(entries), func(e os.DirEntry) bool {
+			return !e.Type().IsRegular() || !strings.HasPrefix(e.Name(), backupPrefix) || !strings.HasSuffix(e.Name(), suffix)
+		})
+		old = append(old, backups[:max(len(backups)-keep, 0)]...)
+	}
+	for _, e := range old {
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return client.Fail(api.ExitData, "The backup was written, but an old backup could not be deleted: %v", err)
 		}

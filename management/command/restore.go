@@ -88,6 +88,8 @@ func restoreBackup(ctx context.Context, l *Line) error {
 		}
 	}
 	r := restore{line: l, queueNames: l.Args[1:], allVHosts: len(l.Args) == 1 && !l.Explicit["vhost"]}
+	omitted := slices.DeleteFunc(contents.Omitted, func(q backup.Queue) bool { return !r.isSelected(&q) })
+	l.warnAboutOmitted(omitted)
 	r.warnAboutDuplicates(ctx, contents.Queues)
 	if err := r.sendTopology(ctx, contents.Definitions); err != nil {
 		return err
@@ -100,6 +102,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 			}
 		}
 		l.Print.Summaryf("%d messages would be restored, except any that were already restored from this backup.", count)
+		l.summarizeOmitted(omitted)
 		return r.restoreLinks(ctx, contents.Definitions)
 	}
 	if _, err := f.Seek(0, io.SeekStart); err != nil {
@@ -109,6 +112,7 @@ func restoreBackup(ctx context.Context, l *Line) error {
 		return err
 	}
 	l.Print.Summaryf("%d messages restored; %d skipped as already restored.", r.enqueuedCount, r.sentCount-r.enqueuedCount)
+	l.summarizeOmitted(omitted)
 	r.warnAboutGuestUser(ctx, contents.Definitions)
 	if err := r.restoreLinks(ctx, contents.Definitions); err != nil {
 		return err

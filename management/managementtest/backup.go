@@ -3,10 +3,11 @@ package managementtest
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"warren/fsm/meta"
 	"warren/fsm/stream"
-	"warren/management/api"
+	"warren/management/backup"
 	"warren/mq"
 )
 
@@ -17,7 +18,13 @@ type StoredMessage struct {
 }
 
 // Capture returns a snapshot that yields StoredMessages, and then fails with CaptureErr if that is set.
-func (n *Node) Capture(context.Context) (api.Captured, error) { return fakeSnapshot{n}, nil }
+func (n *Node) Capture(_ context.Context, partial bool) (backup.Captured, error) {
+	c := fakeSnapshot{n}
+	if omitted := c.Omitted(); len(omitted) > 0 && !partial {
+		return nil, backup.UnavailableError(omitted)
+	}
+	return c, nil
+}
 
 type fakeSnapshot struct{ n *Node }
 
@@ -35,6 +42,16 @@ func (fakeSnapshot) EachPart(context.Context, func(mq.QueueID, stream.Part) erro
 // RestoreStream fails, because a Node keeps no streams.
 func (n *Node) RestoreStream(context.Context, *meta.Queue, uint64, []stream.Part) (int, bool, error) {
 	return 0, false, errors.ErrUnsupported
+}
+
+// Omitted returns the queues named lost*.
+func (c fakeSnapshot) Omitted() (queues []*meta.Queue) {
+	for q := range c.View().AllQueues() {
+		if strings.HasPrefix(q.Name, "lost") {
+			queues = append(queues, q)
+		}
+	}
+	return queues
 }
 
 func (c fakeSnapshot) View() *meta.View { return c.n.View() }

@@ -5,12 +5,15 @@ package admin
 
 import (
 	"context"
+	"errors"
 
 	"warren/broker"
+	capture "warren/broker/admin/backup"
 	"warren/broker/topology"
 	"warren/fsm/meta"
 	"warren/fsm/stream"
 	"warren/management/api"
+	"warren/management/backup"
 	"warren/management/definitions"
 	"warren/mq"
 	"warren/node/settings"
@@ -46,8 +49,11 @@ func (m Metadata) ExpireOldPasswords(ctx context.Context) error {
 }
 
 // Capture captures the contents of all durable queues, for a backup.
-func (m Metadata) Capture(ctx context.Context) (api.Captured, error) {
-	r, err := m.Broker.Capture(ctx)
+func (m Metadata) Capture(ctx context.Context, partial bool) (backup.Captured, error) {
+	r, err := m.Broker.Capture(ctx, partial)
+	if e, ok := errors.AsType[*capture.UnavailableError](err); ok {
+		return nil, backup.UnavailableError(e.Queues)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -35,14 +35,14 @@ const (
 var errHoldLost = mq.Errorf(mq.InternalError, "the groups could not be captured together, because their leaders keep changing or respond too slowly: run the backup again")
 
 // captureWithHolds captures all groups while their handovers are held. It repeats that if a hold ends early.
-func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View) (*Reader, error) {
-	groups := groupIDs(v)
+func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (*Reader, error) {
 	for attempt := range holdAttemptsMax {
-		if err := awaitLeaders(ctx, peers, groups); err != nil {
+		// This precedes the holds, so that a group without a leader delays no handover of the others.
+		r, groups, err := newReader(ctx, peers, v, partial)
+		if err != nil {
 			return nil, err
 		}
-		r := &Reader{peers: peers}
-		err := r.tryCapture(ctx, groups, min(holdTimeoutMin<<attempt, holdTimeoutMax))
+		err = r.tryCapture(ctx, groups, min(holdTimeoutMin<<attempt, holdTimeoutMax))
 		if err == nil {
 			r.startKeepAlive(ctx)
 			return r, nil
@@ -53,17 +53,6 @@ func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View) (*Re
 		}
 	}
 	return nil, errHoldLost
-}
-
-// awaitLeaders waits until every group has a leader, so that a group without one delays no handover of the
-// others.
-func awaitLeaders(ctx context.Context, peers *peer.Peers, groups []mq.GroupID) error {
-	ctx, cancel := context.WithTimeout(ctx, captureTimeout)
-	defer cancel()
-	return inParallel(len(groups), func(i int) error {
-		_, err := peers.CallLeader(ctx, peer.CallBackup, groups[i], []byte{opProbe})
-		return err
-	})
 }
 
 // tryCapture holds, captures and releases the groups once. It returns errHoldLost if it should be repeated.

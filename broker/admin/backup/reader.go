@@ -30,12 +30,13 @@ const (
 
 // Reader reads the captures of all groups.
 type Reader struct {
-	peers     *peer.Peers
-	captures  []captureRef
-	view      *meta.View         // selects the group whose capture of a queue is used
-	placement *placement         // nil below meta.LevelBackupHolds
-	stop      context.CancelFunc // nil until the captures are renewed
-	wg        sync.WaitGroup
+	peers       *peer.Peers
+	captures    []captureRef
+	unavailable []mq.GroupID       // the groups that were not captured
+	view        *meta.View         // selects the group whose capture of a queue is used
+	placement   *placement         // nil below meta.LevelBackupHolds
+	stop        context.CancelFunc // nil until the captures are renewed
+	wg          sync.WaitGroup
 }
 
 type captureRef struct {
@@ -59,7 +60,10 @@ type Metadata interface {
 // therefore compares a View from before the captures with one from after, and repeats the captures until no
 // relocation has ended in between. Each queue is then complete in the group that the later View names.
 // It also repeats them if a group was added, to which a message may have been handed over.
-func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, nowMs func() int64) (*Reader, error) {
+//
+// Groups without a majority are not captured. If they have queues, Open returns an UnavailableError, unless
+// partial is set.
+func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, nowMs func() int64, partial bool) (*Reader, error) {
 	before, err := m.Located(ctx)
 	if err != nil {
 		return nil, err
@@ -76,11 +80,14 @@ func Open(ctx context.Context, peers *peer.Peers, m Metadata, router Router, now
 		if withHolds {
 			capture = captureWithHolds
 		}
-		r, err := capture(ctx, peers, before.View())
+		r, err := capture(ctx, peers, before.View(), partial)
 		if err != nil {
 			return nil, err
 		}
 		after, err := m.Located(ctx)
+		if err == nil && !partial {
+			err = checkComplete(after.View(), r.unavailable)
+		}
 		if err == nil && !anyRelocated(before.View(), after.View()) && !(withHolds && anyGroupAdded(before.View(), after.View())) {
 			if r.view = after.View(); withHolds {
 				err = r.loadPlacement(ctx, &placement{router: router, current: after, capturedAtMs: nowMs()}, before.View())
@@ -116,19 +123,27 @@ func anyGroupAdded(since, latest *meta.View) bool {
 // except that Each may read deleted queues below meta.LevelBackupHolds.
 func (r *Reader) View() *meta.View { return r.view }
 
-func groupIDs(v *meta.View) (ids []mq.GroupID) {
+// newReader returns a Reader without captures, and the groups to capture: those that are available.
+func newReader(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (r *Reader, groups []mq.GroupID, err error) {
 	for _, g := range v.Groups() {
-		ids = append(ids, g.ID)
+		groups = append(groups, g.ID)
 	}
-	return ids
+	r = &Reader{peers: peers, unavailable: peers.Unavailable(ctx, groups...)}
+	if err = ctx.Err(); err == nil && !partial {
+		err = checkComplete(v, r.unavailable)
+	}
+	return r, slices.DeleteFunc(groups, func(g mq.GroupID) bool { return slices.Contains(r.unavailable, g) }), err
 }
 
 // captureAll captures the groups without regard to their handovers.
-func captureAll(ctx context.Context, peers *peer.Peers, v *meta.View) (*Reader, error) {
+func captureAll(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (*Reader, error) {
+	r, groups, err := newReader(ctx, peers, v, partial)
+	if err != nil {
+		return nil, err
+	}
 	captureCtx, cancel := context.WithTimeout(ctx, captureTimeout)
 	defer cancel()
-	r := &Reader{peers: peers}
-	if _, err := r.captureGroups(captureCtx, groupIDs(v), opCapture); err != nil {
+	if _, err := r.captureGroups(captureCtx, groups, opCapture); err != nil {
 		r.Close(ctx)
 		return nil, err
 	}

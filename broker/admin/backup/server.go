@@ -31,7 +31,7 @@ const (
 
 	// The following need meta.LevelBackupHolds. The first four go to a leader.
 
-	opProbe        // responds if the leader has its lease
+	opProbe        // responds if the leader has its lease; only older builds send it
 	opHold         // uvarint timeout in ms; the response has the hold's number
 	opReleaseHold  // uvarint number of the hold; the response is a bool: the hold was still in effect
 	opCaptureHeld  // like opCapture, with handovers and unprepared; the response also lists in-memory destination groups
