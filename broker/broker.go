@@ -45,6 +45,7 @@ type Broker struct {
 	slog            *slog.Logger
 	nowMs           func() int64
 	stopping        func() bool // may be nil
+	zone            string
 	limits          tuning.Limits
 	budget          *budget.Budget
 	transit         *handover.Transit
@@ -94,6 +95,8 @@ type Options struct {
 	// Stopping, if set, reports whether the node has begun to shut down. Once true, it must stay true. Clients
 	// of other nodes then wait to declare or consume this node's transient queues; see EvacuateStopping.
 	Stopping func() bool
+	// Zone is recorded in the metadata whenever the node registers. It may be empty.
+	Zone string
 }
 
 // Watcher observes the metadata. Its methods must not block.
@@ -106,7 +109,7 @@ type Watcher interface {
 // New returns a Broker without groups. The caller adds the groups, and then calls BeginIncarnation to serve
 // clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -243,7 +246,7 @@ func (b *Broker) allShards() []*shard.Replica {
 func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error {
 	self := b.peers.Self()
 	for {
-		r, err := b.Propose(ctx, meta.NodePut{ID: self, Name: name, Addr: addr}, meta.IncarnationBegin{Node: self})
+		r, err := b.Propose(ctx, meta.NodePut{ID: self, Name: name, Addr: addr}, meta.IncarnationBegin{Node: self}, meta.SetZone(self, b.zone))
 		if err == nil {
 			err = errors.Join(r[0].Error(), r[1].Error())
 		}

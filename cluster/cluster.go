@@ -226,7 +226,7 @@ func (c *Cluster) Start(ctx context.Context) error {
 	c.serveRoles(clusterPort)
 	c.port = clusterPort
 	c.advertisedAddr.Store(&advertised) // publishes c.port too
-	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect}
+	self := member.Member{ID: c.id, Name: c.cfg.Name, Addr: advertised, Expect: c.cfg.BootstrapExpect, Level: c.cfg.Level, Zone: c.cfg.Zone}
 	g, err := member.StartGossip(c.identity, self, clusterPort, ip, c.log)
 	if err != nil {
 		clusterPort.Stop()

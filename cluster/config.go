@@ -21,6 +21,8 @@ type Config struct {
 	DataDir string
 	// Name is the display name, up to 128 bytes. Default: the node's id.
 	Name string
+	// Zone is announced to the other nodes, up to 63 bytes. It may be empty.
+	Zone string
 	// Listen is the cluster port, TCP and UDP, as host:port. An empty host is
 	// every address, port 0 any free port. Default: :25672.
 	Listen string

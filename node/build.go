@@ -67,7 +67,7 @@ func prepare(cfg Config, log *slog.Logger) (*preparedNode, error) {
 	n.liveCfg.Store(&n.cfg) // reload stores a copy
 	p := &preparedNode{node: n, cluster: cluster.Config{
 		Retains: func(gid uint64) bool { return mq.GroupID(gid).Streams() },
-		DataDir: cfg.DataDir, Name: cfg.Name, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
+		DataDir: cfg.DataDir, Name: cfg.Name, Zone: cfg.Zone, Listen: cfg.ClusterListen, Advertise: cfg.ClusterAdvertise,
 		Join: cfg.Join, BootstrapExpect: cfg.BootstrapExpect, Access: cfg.Access, LogStore: cfg.LogStore, LogThread: cfg.LogThread,
 		Recognize: wrongPortProbe(&cfg), Level: FeatureLevel, ShortLeases: meta.LevelShortLeases, Stamps: meta.LevelStamps, Network: cfg.Network, Files: cfg.Files, Fatal: n.fatal,
 		Tuning: cfg.Tuning,
@@ -116,6 +116,7 @@ func (p *preparedNode) build() (*Node, error) {
 		AddStreamGroups: func(ctx context.Context) error { return n.placer.AddStreamGroups(ctx) },
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 		Stopping:        n.stopping.Load,
+		Zone:            cfg.Zone,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

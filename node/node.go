@@ -317,6 +317,7 @@ func (n *Node) admitClients(ctx context.Context) error {
 		return err
 	}
 	n.loader.WarnOfGuest()
+	n.members.WarnOfReplicaCount()
 	n.maintenance.Apply(ctx) // otherwise clients would be accepted and then disconnected
 	return n.ports.Admit()
 }

@@ -1,8 +1,6 @@
 package metadata
 
 import (
-	"strconv"
-
 	"warren/fsm/meta"
 	"warren/mq"
 )
@@ -22,7 +20,7 @@ func (m *Replica) RaiseLevel() []meta.Op {
 	if lowest <= view.Level() {
 		return nil
 	}
-	return []meta.Op{meta.SettingPut{Name: meta.LevelSetting, Value: strconv.Itoa(lowest)}}
+	return []meta.Op{meta.SetLevel(lowest)}
 }
 
 // MinReportedLevel returns the lowest level that the nodes have reported to this leader, or 0 if one is

@@ -196,6 +196,15 @@ func (o *Operator) ForgetNode(ctx context.Context, id mq.NodeID) error {
 	return err
 }
 
+// SetReplicaCount sets the number of replicas of every group. The caller checks that the cluster can place them.
+func (o *Operator) SetReplicaCount(ctx context.Context, count int) error {
+	results, err := proposeAudited(ctx, o.Catalog, meta.SetReplicaCount(count))
+	if err != nil {
+		return err
+	}
+	return results[0].Error()
+}
+
 // SetMaintenance starts or ends the maintenance mode of any node. The node then applies the change itself.
 // Node IDs are never reused, so a concurrent removal cannot redirect the change to another node.
 func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) error {

@@ -28,6 +28,8 @@ const (
 	metaPrepared = 1 << 0 // flag: the node has prepared a bootstrap attempt whose outcome is unknown
 	// NameBytesMax is the maximum length of a node's name.
 	NameBytesMax = 128
+	// ZoneBytesMax is the maximum length of a zone's name, as of a Kubernetes label.
+	ZoneBytesMax = 63
 	// leaveTimeout is how long a stopping node waits for its leave message to be sent.
 	leaveTimeout = 500 * time.Millisecond
 	udpBytesMax  = 65536
@@ -43,12 +45,17 @@ type Member struct {
 	Incarnation uint32
 	Prepared    bool // it has prepared a bootstrap attempt
 	Expect      int  // its BootstrapExpect
+	// Level is the highest feature level that its build supports. A build below level 16 sends neither Level
+	// nor Zone.
+	Level int
+	Zone  string
 
 	Seen string // the ip:port that gossip uses for it
 }
 
 // appendMeta encodes a node's gossip metadata: version u8, flags u8, expect u8, incarnation u32, cluster
-// id[16], then name and address, each with a u8 length. At most 407 bytes; memberlist allows 512.
+// id[16], name and address, level u8, and zone. Each text has a u8 length. At most 472 bytes; memberlist allows
+// 512.
 func appendMeta(dst []byte, m Member) []byte {
 	flags := byte(0)
 	if m.Prepared {
@@ -57,10 +64,13 @@ func appendMeta(dst []byte, m Member) []byte {
 	dst = append(dst, metaVersion, flags, byte(min(m.Expect, 255)))
 	dst = binary.BigEndian.AppendUint32(dst, m.Incarnation)
 	dst = identity.AppendID(dst, m.ClusterID)
-	name := m.Name[:min(len(m.Name), NameBytesMax)]
-	dst = append(append(dst, byte(len(name))), name...)
-	addr := m.Addr[:min(len(m.Addr), port.AddrBytesMax)]
-	return append(append(dst, byte(len(addr))), addr...)
+	dst = appendText(appendText(dst, m.Name, NameBytesMax), m.Addr, port.AddrBytesMax)
+	return appendText(append(dst, byte(m.Level)), m.Zone, ZoneBytesMax)
+}
+
+func appendText(dst []byte, text string, bytesMax int) []byte {
+	text = text[:min(len(text), bytesMax)]
+	return append(append(dst, byte(len(text))), text...)
 }
 
 // readMeta decodes a node's metadata. It ignores trailing bytes, which later versions may add.
@@ -81,6 +91,9 @@ func readMeta(n *memberlist.Node) (Member, error) {
 		end := 1 + int(b[0])
 		*field, b = string(b[1:end]), b[end:]
 	}
+	if len(b) >= 2 && len(b) >= 2+int(b[1]) {
+		m.Level, m.Zone = int(b[0]), string(b[2:2+int(b[1])])
+	}
 	if m.Addr == "" {
 		m.Addr = m.Seen
 	}
@@ -94,7 +107,7 @@ func readMeta(n *memberlist.Node) (Member, error) {
 type Gossip struct {
 	id        *identity.Identity
 	log       *slog.Logger
-	self      Member // id, name, addr, expect
+	self      Member // the fields that never change
 	list      *memberlist.Memberlist
 	transport *gossipTransport
 

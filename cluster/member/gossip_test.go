@@ -16,12 +16,20 @@ import (
 func TestMetaRoundTripAtLengthLimits(t *testing.T) {
 	for _, addrLen := range []int{1, 127, port.AddrBytesMax - 1, port.AddrBytesMax} {
 		for _, nameLen := range []int{0, 1, NameBytesMax} {
-			want := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", nameLen), Addr: strings.Repeat("a", addrLen)}
+			want := Member{ID: clustertest.NodeA, Name: strings.Repeat("n", nameLen), Addr: strings.Repeat("a", addrLen), Level: 16, Zone: strings.Repeat("z", ZoneBytesMax)}
 			got, err := readMeta(&memberlist.Node{Name: want.ID, Addr: net.IPv4(127, 0, 0, 1), Port: 1, Meta: appendMeta(nil, want)})
-			if err != nil || got.Name != want.Name || got.Addr != want.Addr {
+			if err != nil || got.Name != want.Name || got.Addr != want.Addr || got.Level != want.Level || got.Zone != want.Zone {
 				t.Errorf("a name of %d bytes and an address of %d: got %+v, %v", nameLen, addrLen, got, err)
 			}
 		}
+	}
+}
+
+func TestMetaOfOlderBuild(t *testing.T) {
+	b := appendMeta(nil, Member{Name: "n", Addr: "a:1"})
+	got, err := readMeta(&memberlist.Node{Name: clustertest.NodeA, Meta: b[:len(b)-2]}) // without the level and the zone
+	if err != nil || got.Addr != "a:1" || got.Level != 0 {
+		t.Errorf("got %+v, %v", got, err)
 	}
 }
 

@@ -3,6 +3,7 @@
 package placement
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 // Node is a member of the cluster.
 type Node struct {
 	ID    string
+	Zone  string // "" if the node has none
 	Alive bool
 	// Cordoned nodes are alive, but get no leaderships and no new replicas.
 	Cordoned bool
@@ -19,6 +21,8 @@ type Node struct {
 	// back, so it keeps the replicas that no other node can take, and other leaving nodes wait for it.
 	Leaving bool
 }
+
+func (n Node) isStaying() bool { return !n.Alive || !n.Leaving }
 
 // Group is the current state of a Raft group. Leader is "" if unknown.
 type Group struct {
@@ -47,60 +51,27 @@ type Move struct {
 	From     string // the node that loses its replica, if any
 }
 
-// Spread assigns groups 1..count to the initial members of a cluster in round-robin order of id. Each group
-// gets rf replicas, or one per member if there are fewer, sorted by id.
-func Spread(members []string, count, rf int) [][]string {
-	ids := slices.Sorted(slices.Values(members))
-	rf = min(rf, len(ids))
-	out := make([][]string, count)
-	for g := range out {
-		for i := range rf {
-			out[g] = append(out[g], ids[(g+i)%len(ids)])
+// Plan returns the next moves, the most urgent first. Moves of different groups are independent.
+//
+// Each group grows or shrinks towards its quota (QuotaOf) by one node. If none can, one replica is moved: off a
+// leaving node, out of a zone that holds too many, or, if all nodes are available, from the most to the least
+// loaded node. At most one leadership transfer is planned per kind of group, from a node that leads many groups
+// to a replica that leads fewer, if that improves the balance.
+func Plan(nodes []Node, groups []Group, rf int) []Move {
+	p := newPlan(nodes, groups, rf)
+	var moves []Move
+	for _, resize := range []func(Group) (Move, bool){p.growGroup, p.shrinkGroup} {
+		for _, g := range p.groups {
+			if m, ok := resize(g); ok {
+				moves = append(moves, m)
+			}
 		}
-		slices.Sort(out[g])
 	}
-	return out
-}
-
-// InitialReplicas returns up to rf nodes for a new group: those with the fewest replicas of its kind. If too
-// few are eligible, cordoned nodes and then nodes that are down fill the group.
-func InitialReplicas(nodes []Node, groups []Group, streams bool, rf int) []string {
-	p := newPlan(nodes, groups)
-	g := Group{Streams: streams}
-	for len(g.Replicas) < rf {
-		id := p.leastLoaded(g)
-		if id == "" {
+	for _, moveReplica := range []func() (Move, bool){p.evacuateReplica, p.repairZones, p.balanceReplicas} {
+		if len(moves) > 0 {
 			break
 		}
-		g.Replicas = append(g.Replicas, id)
-	}
-	for _, n := range slices.Backward(sortby.Collect(slices.Values(nodes), downFirst)) {
-		if !slices.Contains(g.Replicas, n.ID) && len(g.Replicas) < rf && (!n.Leaving || len(p.eligibleIDs) == 0) {
-			g.Replicas = append(g.Replicas, n.ID)
-		}
-	}
-	slices.Sort(g.Replicas)
-	return g.Replicas
-}
-
-// Plan returns the next moves, the most urgent first.
-//
-// A group grows to rf replicas one live node at a time. If no group can grow, one replica is moved: off a
-// leaving node, or, if all nodes are available, from the most to the least loaded node. At most one
-// leadership transfer is planned per kind of group, from a node that leads many groups to a replica that
-// leads fewer, if that improves the balance.
-func Plan(nodes []Node, groups []Group, rf int) []Move {
-	p := newPlan(nodes, groups)
-	var moves []Move
-	for _, g := range p.groups {
-		if m, ok := p.growGroup(g, rf); ok {
-			moves = append(moves, m)
-		}
-	}
-	if len(moves) == 0 {
-		if m, ok := p.evacuateReplica(); ok {
-			moves = append(moves, m)
-		} else if m, ok := p.balanceReplicas(); ok {
+		if m, ok := moveReplica(); ok {
 			moves = append(moves, m)
 		}
 	}
@@ -112,32 +83,33 @@ func Plan(nodes []Node, groups []Group, rf int) []Move {
 	return moves
 }
 
-// ReplaceableNodes returns the nodes that are down and may be replaced. A node with replicas qualifies only if no
-// other node with replicas is down. Otherwise a group may have lost two replicas, and a failure of several
-// nodes at once may be temporary.
+// ReplaceableNodes returns the nodes that are down and may be replaced. While any group lacks a live majority,
+// only nodes without replicas qualify: that group needs its nodes back, and they should return to their data.
 func ReplaceableNodes(nodes []Node, groups []Group) (ids []string) {
-	replicaCount := newPlan(nodes, groups).replicaCount
-	var downWithReplicas []string
+	var down []string
 	for _, n := range nodes {
-		switch {
-		case n.Alive:
-		case replicaCount[loadKey{n.ID, false}]+replicaCount[loadKey{n.ID, true}] > 0:
-			downWithReplicas = append(downWithReplicas, n.ID)
-		default:
-			ids = append(ids, n.ID)
+		if !n.Alive {
+			down = append(down, n.ID)
 		}
 	}
-	if len(downWithReplicas) == 1 {
-		ids = append(ids, downWithReplicas[0])
+	lacksMajority := func(g Group) bool { return len(without(g.Replicas, down...)) <= len(g.Replicas)/2 }
+	if slices.ContainsFunc(groups, lacksMajority) {
+		for _, g := range groups {
+			down = without(down, g.Replicas...)
+		}
 	}
-	return ids
+	return down
+}
+
+func without(ids []string, excluded ...string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return slices.Contains(excluded, id) })
 }
 
 // Blockers returns the nodes that a leaving node must wait for. A node that is down and shares a group with
 // the leaving node blocks it, since the group cannot lose both replicas. If no eligible node can take one of
 // the leaving node's replicas, the down or cordoned nodes that could take it later block it too.
-func Blockers(nodes []Node, groups []Group, leavingID string) (ids []string) {
-	p := newPlan(nodes, groups)
+func Blockers(nodes []Node, groups []Group, leavingID string, rf int) (ids []string) {
+	p := newPlan(nodes, groups, rf)
 	for _, g := range p.groups {
 		if !slices.Contains(g.Replicas, leavingID) {
 			continue
@@ -147,8 +119,8 @@ func Blockers(nodes []Node, groups []Group, leavingID string) (ids []string) {
 				ids = append(ids, n.ID)
 			}
 		}
-		if p.leastLoaded(g) == "" {
-			ids = append(ids, p.nonReplicas(g)...)
+		if p.bestTarget(g, leavingID) == "" {
+			ids = append(ids, without(p.stayingIDs, g.Replicas...)...)
 		}
 	}
 	slices.Sort(ids)
@@ -156,11 +128,15 @@ func Blockers(nodes []Node, groups []Group, leavingID string) (ids []string) {
 }
 
 type plan struct {
+	quota        Quota
+	zones        Zones    // has an entry for every node
 	eligibleIDs  []string // live nodes that are neither cordoned nor leaving, sorted
 	stayingIDs   []string // all nodes except live leaving ones, sorted
-	allEligible  bool     // eligibleIDs contains every node
-	leavingNodes []Node   // nodes that are down come first
-	groups       []Group  // by id
+	downIDs      []string
+	allEligible  bool    // eligibleIDs contains every node
+	allKnown     bool    // false while the nodes of a new cluster register, when the quota may be too small
+	leavingNodes []Node  // nodes that are down come first
+	groups       []Group // by id
 	replicaCount map[loadKey]int
 	leaderCount  map[loadKey]int
 }
@@ -173,16 +149,22 @@ type loadKey struct {
 
 func (g Group) key(node string) loadKey { return loadKey{node, g.Streams} }
 
-func newPlan(nodes []Node, groups []Group) *plan {
-	p := &plan{replicaCount: map[loadKey]int{}, leaderCount: map[loadKey]int{}, groups: slices.Clone(groups)}
+func newPlan(nodes []Node, groups []Group, rf int) *plan {
+	p := &plan{
+		quota: QuotaOf(nodes, rf), zones: ZonesOf(nodes), allKnown: true, groups: slices.Clone(groups),
+		replicaCount: map[loadKey]int{}, leaderCount: map[loadKey]int{},
+	}
 	for _, n := range nodes {
 		if n.Alive && !n.Cordoned && !n.Leaving {
 			p.eligibleIDs = append(p.eligibleIDs, n.ID)
 		}
+		if !n.Alive {
+			p.downIDs = append(p.downIDs, n.ID)
+		}
 		if n.Leaving {
 			p.leavingNodes = append(p.leavingNodes, n)
 		}
-		if !n.Alive || !n.Leaving {
+		if n.isStaying() {
 			p.stayingIDs = append(p.stayingIDs, n.ID)
 		}
 	}
@@ -190,15 +172,13 @@ func newPlan(nodes []Node, groups []Group) *plan {
 	slices.Sort(p.stayingIDs)
 	sortby.Func(p.leavingNodes, downFirst)
 	p.allEligible = len(p.eligibleIDs) == len(nodes)
-	sortby.Func(p.groups, func(a, b Group) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
-	})
+	sortby.Func(p.groups, func(a, b Group) int { return cmp.Compare(a.ID, b.ID) })
 	for _, g := range p.groups {
 		for _, r := range g.Replicas {
 			p.replicaCount[g.key(r)]++
+			if _, known := p.zones[r]; !known {
+				p.allKnown = false
+			}
 		}
 		if g.Leader != "" {
 			p.leaderCount[g.key(g.Leader)]++
@@ -219,25 +199,70 @@ func downFirst(a, b Node) int {
 	return strings.Compare(a.ID, b.ID)
 }
 
-// growGroup adds a node to a group that has too few replicas.
-func (p *plan) growGroup(g Group, rf int) (Move, bool) {
-	to := p.leastLoaded(g)
-	if len(g.Replicas) >= rf || to == "" {
+// growGroup adds a node to a group that has too few replicas. A group of three grows only if it can reach its
+// full size, because four replicas survive no more failures than three, and may not survive a zone.
+func (p *plan) growGroup(g Group) (Move, bool) {
+	to := p.bestTarget(g, "")
+	if len(g.Replicas) >= p.quota.Size || to == "" {
+		return Move{}, false
+	}
+	if len(g.Replicas) >= zonesMin && len(p.zones.Fill(g.Replicas, p.eligibleIDs, p.quota.PerZone)) < p.quota.Size {
 		return Move{}, false
 	}
 	p.replicaCount[g.key(to)]++
 	return replaceReplica(g, "", to), true
 }
 
-// evacuateReplica moves a replica off a leaving node. If all staying nodes already have a replica of the group, the
-// replica is removed without a replacement.
+// shrinkGroup removes a node from a group that has too many replicas.
+func (p *plan) shrinkGroup(g Group) (Move, bool) {
+	staying := len(g.Replicas) - len(without(g.Replicas, p.stayingIDs...))
+	if !p.allKnown || len(g.Replicas) <= max(1, p.quota.Size) || staying < p.quota.Size {
+		return Move{}, false
+	}
+	from := p.mostExpendable(g, g.Replicas)
+	p.replicaCount[g.key(from)]--
+	return replaceReplica(g, from, ""), true
+}
+
+// mostExpendable returns the candidate whose replica g can best do without. In order of precedence, that is
+// one on a node that is down or leaving, in the fullest zone, not the leader's, and on the most loaded node.
+func (p *plan) mostExpendable(g Group, candidates []string) string {
+	rank := func(id string) []int {
+		isUnavailable := slices.Contains(p.downIDs, id) || !slices.Contains(p.stayingIDs, id)
+		return []int{boolRank(isUnavailable), p.zones.Neighbors(id, g.Replicas), boolRank(id != g.Leader), p.replicaCount[g.key(id)]}
+	}
+	return slices.MaxFunc(candidates, func(a, b string) int { return slices.Compare(rank(a), rank(b)) })
+}
+
+func boolRank(b bool) int {
+	if b {
+		return 1
+	}
+	return 0
+}
+
+// evacuateReplica moves a replica off a leaving node.
 func (p *plan) evacuateReplica() (Move, bool) {
 	for _, n := range p.leavingNodes {
 		for _, g := range p.groups {
-			to := p.leastLoaded(g)
-			if slices.Contains(g.Replicas, n.ID) && (to != "" || n.Alive && len(g.Replicas) > 1 && len(p.nonReplicas(g)) == 0) {
+			if to := p.bestTarget(g, n.ID); slices.Contains(g.Replicas, n.ID) && to != "" {
 				return replaceReplica(g, n.ID, to), true
 			}
+		}
+	}
+	return Move{}, false
+}
+
+// repairZones moves a replica from a zone that holds too many of its group to a zone that has room.
+func (p *plan) repairZones() (Move, bool) {
+	for _, g := range p.groups {
+		crowded := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return p.fitsZone(g, "", id) })
+		if !p.allKnown || len(crowded) == 0 {
+			continue
+		}
+		from := p.mostExpendable(g, crowded)
+		if to := p.bestTarget(g, from); to != "" && p.fitsZone(g, from, to) {
+			return replaceReplica(g, from, to), true
 		}
 	}
 	return Move{}, false
@@ -251,34 +276,37 @@ func (p *plan) balanceReplicas() (Move, bool) {
 	bestGap, bestSourceLeads := 1, false
 	for _, g := range p.groups {
 		for _, from := range g.Replicas {
-			to := p.leastLoaded(g)
+			to := p.bestTarget(g, from)
 			d := p.replicaCount[g.key(from)] - p.replicaCount[g.key(to)]
-			if to != "" && (d > bestGap || d == bestGap && bestGap > 1 && bestSourceLeads && g.Leader != from) {
+			if to != "" && p.fitsZone(g, from, to) && (d > bestGap || d == bestGap && bestGap > 1 && bestSourceLeads && g.Leader != from) {
 				bestGap, bestSourceLeads, best = d, g.Leader == from, replaceReplica(g, from, to)
 			}
 		}
 	}
-	return best, p.allEligible && best.From != ""
+	return best, p.allKnown && p.allEligible && best.From != ""
 }
 
-// leastLoaded returns the eligible node with the fewest replicas among those without a replica of g, or "".
-func (p *plan) leastLoaded(g Group) (best string) {
-	for _, id := range p.eligibleIDs {
-		if !slices.Contains(g.Replicas, id) && (best == "" || p.replicaCount[g.key(id)] < p.replicaCount[g.key(best)]) {
-			best = id
-		}
+// bestTarget returns the least loaded eligible node that has no replica of g, or "". It prefers nodes whose
+// zone has room once from has left the group. It may return another, because a replica in the wrong zone is
+// better than a missing one.
+func (p *plan) bestTarget(g Group, from string) string {
+	candidates := without(p.eligibleIDs, g.Replicas...)
+	if len(candidates) == 0 {
+		return ""
 	}
-	return best
+	return slices.MinFunc(candidates, func(a, b string) int {
+		return cmp.Or(boolRank(p.fitsZone(g, from, b))-boolRank(p.fitsZone(g, from, a)), p.replicaCount[g.key(a)]-p.replicaCount[g.key(b)])
+	})
 }
 
-// nonReplicas returns the staying nodes without a replica of g, including those that cannot take one now.
-func (p *plan) nonReplicas(g Group) []string {
-	return slices.DeleteFunc(slices.Clone(p.stayingIDs), func(id string) bool { return slices.Contains(g.Replicas, id) })
+// fitsZone reports whether a replica of g on the node id is within its zone's limit, once from has left g.
+func (p *plan) fitsZone(g Group, from, id string) bool {
+	return p.zones.Neighbors(id, without(g.Replicas, from)) < max(1, p.quota.PerZone)
 }
 
 // replaceReplica returns the move that replaces from with to. Either may be "".
 func replaceReplica(g Group, from, to string) Move {
-	replicas := slices.DeleteFunc(slices.Clone(g.Replicas), func(id string) bool { return id == from })
+	replicas := without(g.Replicas, from)
 	if to != "" {
 		replicas = append(replicas, to)
 	}

@@ -108,11 +108,11 @@ func TestBlockers(t *testing.T) {
 		{"another replica of the group is down", []string{"a", "s", "x"}, "[x]"},
 		{"no replica on the leaving node", []string{"a", "b", "c"}, "[]"},
 	} {
-		if got := fmt.Sprint(Blockers(members, []Group{queueGroup(1, c.replicas, "a")}, "s")); got != c.want {
+		if got := fmt.Sprint(Blockers(members, []Group{queueGroup(1, c.replicas, "a")}, "s", 3)); got != c.want {
 			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
 		}
 	}
-	if got := Blockers(members[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s"); len(got) > 0 {
+	if got := Blockers(members[:4], []Group{queueGroup(1, []string{"a", "b", "c", "s"}, "a")}, "s", 3); len(got) > 0 {
 		t.Errorf("all staying nodes have a replica: got %s, want none", got)
 	}
 }
@@ -122,7 +122,9 @@ func TestReplaceable(t *testing.T) {
 		{"all up", "", "a b c", "[]"},
 		{"one is down", "c", "a b c", "[c]"},
 		{"two replicas down", "b c", "a b c", "[]"},
-		{"two down, one without replicas", "b c", "a b d", "[c b]"},
+		{"two down, one without replicas", "b c", "a b d", "[b c]"},
+		{"two of five replicas down", "b c", "a b c d e", "[b c]"},
+		{"three down, one without replicas", "b c e", "a b c", "[e]"},
 		{"two down, both without replicas", "d e", "a b c", "[d e]"},
 	} {
 		members := liveNodes("a", "b", "c", "d", "e")
@@ -264,7 +266,7 @@ func TestKindsBalancedSeparately(t *testing.T) {
 
 func TestInitialReplicasPreferAvailableNodes(t *testing.T) {
 	members := append(liveNodes("a"), Node{ID: "down"}, Node{ID: "leaves", Alive: true, Leaving: true}, Node{ID: "rests", Alive: true, Cordoned: true})
-	for rf, want := range []string{"", "a", "a rests", "a down rests", "a down rests"} {
+	for rf, want := range []string{"a", "a", "a rests", "a down rests", "a down rests"} {
 		if got := strings.Join(InitialReplicas(members, nil, true, rf), " "); got != want {
 			t.Errorf("%d replicas: got %q, want %q", rf, got, want)
 		}

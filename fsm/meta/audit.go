@@ -154,6 +154,9 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case NodeRemove:
 		a = Audit{Action: "node.remove", Name: string(op.ID)}
 	case SettingPut:
+		if op.Name == replicaCountSetting {
+			return Audit{Action: "cluster.replicas", Name: op.Value}, true
+		}
 		return Audit{Action: "parameter.set", Name: op.Name}.withLimitsVHost(), isAuditedSetting(op.Name) // omits the value, which may be secret
 	case SettingDelete:
 		return Audit{Action: "parameter.clear", Name: op.Name}.withLimitsVHost(), isAuditedSetting(op.Name)
@@ -183,7 +186,7 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 // part of another request, are not.
 func isAuditedSetting(setting string) bool {
 	return setting != SessionKey && !IsRestoringSetting(setting) && !strings.HasPrefix(setting, forgottenPrefix) &&
-		!strings.HasPrefix(setting, userAbsentPrefix)
+		!strings.HasPrefix(setting, userAbsentPrefix) && !strings.HasPrefix(setting, zonePrefix)
 }
 
 func (v *View) auditOfBinding(verb string, b *Binding) (a Audit, ok bool) {

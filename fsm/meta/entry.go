@@ -64,6 +64,7 @@ const (
 	opDeleteRedeclared opcode = 43
 	opIfNamesFree      opcode = 44
 	opIfSameExchange   opcode = 45
+	opIfUninitialized  opcode = 46
 	opDeclareWithQueue opcode = 48
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
@@ -272,6 +273,8 @@ func (d *decoder) op(code opcode) Op {
 		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.stringList(), Count: d.Uint()}
 	case opIfSameExchange:
 		return IfSameExchange{VHost: d.Text(), Name: d.Text(), Version: d.Uint(), Count: d.Uint()}
+	case opIfUninitialized:
+		return IfUninitialized{Count: d.Uint()}
 	case opQueueRelocate:
 		return d.queueRelocate()
 	case opUnbind:

@@ -34,7 +34,8 @@ import (
 //	14: IfNamesFree, IfSameExchange
 //	15: queue.AppendClose, queue.FormatTyped, queue.AppendPurgeReady, queue.Narrow, mq.DestinationFull;
 //	    QueueLeave for transient queues
-const LevelNewest = 15
+//	16: five replicas (SetReplicaCount); IfUninitialized
+const LevelNewest = 16
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -121,6 +122,10 @@ const LevelEvacuation = 15
 // LevelBackupHolds enables the requests with which a backup holds handovers and reads their records.
 const LevelBackupHolds = 15
 
+// LevelReplicaCount enables groups of five replicas, which an older leader would not fill, and bootstrapping
+// with a layout that older builds cannot compute.
+const LevelReplicaCount = 16
+
 // CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {
 	if v.Level() >= LevelStreams {
@@ -133,6 +138,9 @@ func CheckStreamsLevel(v *View) error {
 
 // LevelSetting is the setting that holds the cluster's level. Builds of all levels can read it.
 const LevelSetting = "feature_level"
+
+// SetLevel returns the operation that sets the cluster's level.
+func SetLevel(level int) Op { return SettingPut{Name: LevelSetting, Value: strconv.Itoa(level)} }
 
 // CheckLevel returns an error if the cluster's level is above buildLevel, the highest level that a build
 // supports.

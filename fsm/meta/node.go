@@ -9,20 +9,6 @@ import (
 	"warren/mq"
 )
 
-func (s *State) clusterInit(op ClusterInit) Result {
-	if s.clusterID != "" || op.ClusterID == "" {
-		return Result{Value: false}
-	}
-	s.clusterID = op.ClusterID
-	for i, replicas := range op.Groups {
-		s.groupSet(GroupSet{ID: mq.GroupID(i + 1), Replicas: replicas})
-	}
-	s.vhostPut(VHostPut{Name: op.DefaultVHost})
-	s.userPut(UserPut{Name: op.DefaultUser, PasswordHash: op.DefaultPass, Tags: []string{"administrator"}})
-	s.permissionSet(PermissionSet{User: op.DefaultUser, VHost: op.DefaultVHost, Configure: ".*", Write: ".*", Read: ".*"})
-	return Result{Value: true}
-}
-
 func (s *State) nodePut(op NodePut) Result {
 	old, ok := s.nodes.get([]byte(op.ID))
 	n := &Node{ID: op.ID, Name: op.Name, Addr: op.Addr}
@@ -131,7 +117,7 @@ const forgottenPrefix = "forgotten_node/"
 // record describes the first operation. The node's replicas are dropped in the same entry, so that no group
 // waits for a node that is no longer a member.
 func (v *View) ForgetNode(id mq.NodeID) []Op {
-	ops := []Op{NodeRemove{ID: id}, SettingPut{Name: forgottenPrefix + string(id), Value: "1"}}
+	ops := []Op{NodeRemove{ID: id}, SettingPut{Name: forgottenPrefix + string(id), Value: "1"}, SetZone(id, "")}
 	return slices.Concat(ops, v.dropReplicas(func(r mq.NodeID) bool { return r == id }), EndMaintenance(id))
 }
 
@@ -222,11 +208,22 @@ func AddGroup(id mq.GroupID, members []mq.NodeID) []Op {
 }
 
 func putInitialMembers(id mq.GroupID, members []mq.NodeID) SettingPut {
+	return SettingPut{Name: initialMembersSetting(id), Value: formatNodeIDs(members)}
+}
+
+func formatNodeIDs(ids []mq.NodeID) string {
 	var names []string
-	for _, n := range members {
-		names = append(names, string(n))
+	for _, id := range ids {
+		names = append(names, string(id))
 	}
-	return SettingPut{Name: initialMembersSetting(id), Value: strings.Join(names, " ")}
+	return strings.Join(names, " ")
+}
+
+func parseNodeIDs(s string) (ids []mq.NodeID) {
+	for name := range strings.FieldsSeq(s) {
+		ids = append(ids, mq.NodeID(name))
+	}
+	return ids
 }
 
 // StreamGroupAdd adds a stream group whose initial members are Replicas. It has no effect if the group
@@ -265,10 +262,7 @@ func MarkGroupStarted(id mq.GroupID) Op { return SettingPut{Name: initialMembers
 // whether the group was added after the cluster's bootstrap.
 func (v *View) InitialMembers(id mq.GroupID) (members []mq.NodeID, added bool) {
 	s, added := v.Setting(initialMembersSetting(id))
-	for name := range strings.FieldsSeq(s) {
-		members = append(members, mq.NodeID(name))
-	}
-	return members, added
+	return parseNodeIDs(s), added
 }
 
 // recoveredPrefix is the prefix of the settings that mark finished recoveries, by term.

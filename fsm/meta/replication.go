@@ -1,6 +1,7 @@
 package meta
 
 import (
+	"fmt"
 	"strconv"
 
 	"warren/mq"
@@ -12,17 +13,30 @@ const (
 	zonePrefix          = "zone/"
 )
 
-// DefaultReplicaCount is the number of replicas of a group in a cluster that has not chosen one.
-const DefaultReplicaCount = 3
+// The numbers of replicas that a cluster can choose between.
+const (
+	DefaultReplicaCount = 3
+	LargeReplicaCount   = 5
+)
+
+// ParseReplicaCount parses a number of replicas.
+func ParseReplicaCount(text string) (int, error) {
+	n, err := strconv.Atoi(text)
+	if err != nil || n != DefaultReplicaCount && n != LargeReplicaCount {
+		return 0, fmt.Errorf("%q must be %d or %d", text, DefaultReplicaCount, LargeReplicaCount)
+	}
+	return n, nil
+}
 
 // SetReplicaCount returns the operation that sets the number of replicas of every queue group and stream
 // group.
 func SetReplicaCount(n int) Op { return SettingPut{Name: replicaCountSetting, Value: strconv.Itoa(n)} }
 
-// ReplicaCount returns the number of replicas that each queue group and stream group should have.
+// ReplicaCount returns the number of replicas that each queue group and stream group should have. The
+// setting takes effect at LevelReplicaCount.
 func (v *View) ReplicaCount() int {
-	if s, ok := v.Setting(replicaCountSetting); ok {
-		if n, err := strconv.Atoi(s); err == nil {
+	if s, ok := v.Setting(replicaCountSetting); ok && v.Level() >= LevelReplicaCount {
+		if n, err := ParseReplicaCount(s); err == nil {
 			return n
 		}
 	}

@@ -225,6 +225,8 @@ func (s *State) apply(op Op) Result {
 		return s.ifNamesFree(op)
 	case IfSameExchange:
 		return s.ifSameExchange(op)
+	case IfUninitialized:
+		return s.ifUninitialized()
 	case QueueRelocate:
 		return s.queueRelocate(op)
 	case Bind:

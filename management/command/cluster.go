@@ -22,6 +22,8 @@ type Members interface {
 	ForgetNode(ctx context.Context, node string) error
 	// Shrink removes a running node, once its replicas have moved to other nodes.
 	Shrink(ctx context.Context, node string) error
+	// SetReplicaCount changes the number of replicas of every group, and waits until the groups have them.
+	SetReplicaCount(ctx context.Context, count int) error
 }
 
 // memberTask runs the commands that change the members.
@@ -32,7 +34,7 @@ type memberTask struct {
 
 func (memberTask) Bind(t *task, n *Node) memberTask { return memberTask{t, n.Members} }
 
-// shrinkTimeoutSeconds is how long a node may take to hand over its replicas.
+// shrinkTimeoutSeconds is how long replicas may take to move between nodes.
 const shrinkTimeoutSeconds = 60 * 60
 
 func clusterCommands() []Command {
@@ -98,6 +100,17 @@ func membershipCommands() []Command {
 			Banner: bannerf("Moving the replicas of node %s to other nodes, and removing it from the cluster", bannerArg(0)),
 		},
 		{
+			Name: "set_replicas", Group: GroupCluster, Args: "3|5",
+			Help: "Change the number of replicas of all durable queues and streams",
+			Details: "Three replicas survive the loss of one node, and five survive the loss of two. Clients keep working during the change. " +
+				"The command returns when the change is complete; if it is interrupted, the change continues.",
+			Examples: []string{"set_replicas 5"},
+			NumArgs:  Count{1, 1},
+			Do:       newAction(memberTask.setReplicas),
+			Seconds:  shrinkTimeoutSeconds, LongRunning: true,
+			Banner: bannerf("Changing the number of replicas to %s", bannerArg(0)),
+		},
+		{
 			Name: "set_cluster_name", Group: GroupCluster, Args: "<name>",
 			Help:     "Rename the cluster",
 			Examples: []string{"set_cluster_name production"},
@@ -106,6 +119,14 @@ func membershipCommands() []Command {
 			Banner:   bannerf("Setting cluster name to %s ...", bannerArg(0)),
 		},
 	}
+}
+
+func (t memberTask) setReplicas(ctx context.Context) (api.Reply, error) {
+	count, err := meta.ParseReplicaCount(t.arg(0))
+	if err != nil {
+		return api.Reply{}, api.Refused(api.ExitData, "the number of replicas %s", err)
+	}
+	return api.Reply{}, t.members.SetReplicaCount(ctx, count)
 }
 
 // printClusterStatus prints the cluster's members in rabbitmqctl's format.

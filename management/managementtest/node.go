@@ -185,6 +185,8 @@ func (n *Node) ForgetNode(context.Context, string) error { return n.Err }
 
 func (n *Node) Shrink(context.Context, string) error { return n.Err }
 
+func (n *Node) SetReplicaCount(context.Context, int) error { return n.Err }
+
 func (n *Node) RegroupQueue(context.Context, *meta.Queue, uint64) error { return n.Err }
 
 func (n *Node) Rebalance(context.Context) error { return n.Err }

@@ -27,6 +27,11 @@ func (h host) currentView(ctx context.Context) (meta.Current, error) {
 	return h.broker.Current(ctx)
 }
 
+// isAlive reports whether a node is this one, or is connected to it.
+func (h host) isAlive(id string) bool {
+	return id == h.cluster.ID() || slices.Contains(h.cluster.Peers(), id)
+}
+
 // placementNodes returns the members of the cluster, as this node sees them.
 func (h host) placementNodes(v *meta.View) (out []placement.Node) {
 	alive := map[string]bool{h.cluster.ID(): true}
@@ -34,9 +39,21 @@ func (h host) placementNodes(v *meta.View) (out []placement.Node) {
 		alive[id] = true
 	}
 	for _, n := range v.Nodes() {
-		out = append(out, placement.Node{ID: string(n.ID), Alive: alive[string(n.ID)], Cordoned: v.InMaintenance(n.ID), Leaving: v.IsLeaving(n.ID)})
+		out = append(out, placement.Node{
+			ID: string(n.ID), Zone: v.Zone(n.ID), Alive: alive[string(n.ID)], Cordoned: v.InMaintenance(n.ID), Leaving: v.IsLeaving(n.ID),
+		})
 	}
 	return out
+}
+
+// downIDs returns the members that are not connected to this node.
+func (h host) downIDs(v *meta.View) (ids []string) {
+	for _, n := range h.placementNodes(v) {
+		if !n.Alive {
+			ids = append(ids, n.ID)
+		}
+	}
+	return ids
 }
 
 func (h host) placementGroups(v *meta.View) (out []placement.Group) {
@@ -48,8 +65,7 @@ func (h host) placementGroups(v *meta.View) (out []placement.Group) {
 }
 
 // nodesWithLeaving returns the cluster members and marks those that must give up their replicas: nodes that
-// an operator is removing, and a node that has been down for longer than moveAfter, unless another node with
-// replicas is also down.
+// an operator is removing, and replaceable nodes that have been down for longer than moveAfter.
 func (h host) nodesWithLeaving(v *meta.View, moveAfter time.Duration) []placement.Node {
 	nodes := h.placementNodes(v)
 	lost := placement.ReplaceableNodes(nodes, h.placementGroups(v))

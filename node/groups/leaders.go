@@ -34,7 +34,7 @@ func NewLeaders(r *Replicas) *Leaders { return &Leaders{r.host, r} }
 // Balance transfers one leadership to an underloaded node if this node leads too many groups.
 func (l *Leaders) Balance(ctx context.Context) {
 	v := l.broker.View() // a stale View at worst causes an unnecessary transfer
-	for _, m := range placement.Plan(l.placementNodes(v), l.placementGroups(v), replicationFactor) {
+	for _, m := range placement.Plan(l.placementNodes(v), l.placementGroups(v), v.ReplicaCount()) {
 		group := l.replicas.Get(mq.GroupID(m.Group))
 		if m.Kind != placement.Transfer || group == nil {
 			continue

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 )
 
@@ -49,10 +50,40 @@ func TestMembershipNextChange(t *testing.T) {
 		{"lost voter of three is kept", "a b z", "a b z", "", 5, true, change{}},
 		{"metadata group removes a forgotten member", "a b c x", "a b c", "", 5, true, change{changeRemove, "x"}},
 	} {
-		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.servers), desiredIDs: strings.Fields(tt.desired), selfID: "a", votersMax: tt.votersMax, removeOnlyForgotten: tt.removeOnlyForgotten}
+		m := membership{forgottenIDs: []string{"x", "y"}, reachableIDs: []string{"b", "c", "d", "e", "y"}, leavingIDs: []string{"e"}, lostIDs: []string{"z"}, servers: parseServers(tt.servers), desiredIDs: strings.Fields(tt.desired), selfID: "a", quota: placement.Quota{Size: tt.votersMax, PerZone: tt.votersMax}, removeOnlyForgotten: tt.removeOnlyForgotten}
 		got := m.nextChange(func(id string) bool { return strings.Contains(tt.caughtUp, id) })
 		if got != tt.wantChange {
 			t.Errorf("%s: got %v, want %v", tt.name, got, tt.wantChange)
+		}
+	}
+}
+
+func TestMetadataVotersFollowZones(t *testing.T) {
+	for _, tt := range []struct {
+		name, servers, registered, down string
+		want                            change
+	}{
+		{"a full zone gets no voter", "a1 a2 b1 c1 a3- b2-", "a1 a2 a3 b1 b2 c1", "", change{changePromote, "b2"}},
+		{"the replacement is promoted first", "a1 a2 a3 b1 c1 b2-", "a1 a2 a3 b1 b2 c1", "", change{changePromote, "b2"}},
+		{"the surplus voter is demoted last", "a1 a2 a3 b1 c1 b2", "a1 a2 a3 b1 b2 c1", "", change{changeDemote, "a2"}},
+		{"four nodes have three voters", "a1 a2 b1 c1", "a1 a2 b1 c1", "", change{changeDemote, "a2"}},
+		{"three voters are enough", "a1 a2- b1 c1", "a1 a2 b1 c1", "", change{}},
+		{"no demotion while a voter is down", "a1 a2 a3 b1 c1", "a1 a2 a3 b1 c1", "c1", change{}},
+		{"no demotion before all nodes have registered", "a1 a2 b1 b2 c1", "a1 a2 b1 c1", "", change{}},
+	} {
+		m := membership{servers: parseServers(tt.servers), selfID: "a1"}
+		var nodes []placement.Node
+		for _, id := range strings.Fields(tt.registered) {
+			nodes = append(nodes, placement.Node{ID: id, Zone: id[:1], Alive: id != tt.down})
+		}
+		for _, s := range m.servers {
+			if s.ID != tt.down {
+				m.reachableIDs = append(m.reachableIDs, s.ID)
+			}
+		}
+		m.setMetadataMembers(nodes)
+		if got := m.nextChange(func(id string) bool { return id != tt.down }); got != tt.want {
+			t.Errorf("%s: got %v, want %v", tt.name, got, tt.want)
 		}
 	}
 }

@@ -20,8 +20,8 @@ type PlacementConfig struct {
 	Groups int
 }
 
-// Placer decides, on the metadata leader, which nodes replicate each group. Only BlockingNodes and
-// AddStreamGroups are safe for concurrent use.
+// Placer decides, on the metadata leader, which nodes replicate each group. Only BlockingNodes,
+// Quota and AddStreamGroups are safe for concurrent use.
 type Placer struct {
 	host
 	replicas     *Replicas
@@ -31,8 +31,8 @@ type Placer struct {
 // NewPlacer returns a Placer for the node that owns r.
 func NewPlacer(r *Replicas) *Placer { return &Placer{host: r.host, replicas: r} }
 
-// Place changes the replica set of a group or adds a group, one change at a time. The metadata leader decides
-// the change, and the group's leader applies it.
+// Place changes the replica sets of groups, or adds a group. The metadata leader decides a change, and the
+// group's leader applies it.
 func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 	return p.broker.Metadata().Decide(ctx, func(c meta.Current) ([]meta.Op, error) {
 		v := c.View()
@@ -40,69 +40,99 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 			p.slog.Info("deleting removed nodes from the member list and the Raft groups", "changes", len(ops))
 			return ops, nil
 		}
-		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), replicationFactor) {
-			if m.Kind == placement.Transfer {
-				continue // each group's leader balances leaderships itself
+		var additions, removals []placement.Move // each group's leader balances leaderships itself
+		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), v.ReplicaCount()) {
+			if m.Kind == placement.Replicate && m.From == "" {
+				additions = append(additions, m)
+			} else if m.Kind == placement.Replicate {
+				removals = append(removals, m)
 			}
-			if m.From != "" {
-				if allowed, err := p.mayMove(ctx, v, m); !allowed {
-					return nil, err
-				}
-			}
-			p.slog.Info("changing the replicas of a Raft group", "group", m.Group, "replicas", m.Replicas)
-			return []meta.Op{meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)}}, nil
+		}
+		switch {
+		case len(additions) > 0:
+			return p.groupSetOps(additions), nil
+		case len(removals) > 0:
+			allowed, err := p.allowedRemovals(ctx, v, removals)
+			return p.groupSetOps(allowed), err
 		}
 		return p.addGroupOps(ctx, v, cfg), nil
 	})
 }
 
-// mayMove reports whether a replica may move: all earlier changes must have taken effect, and the group must
-// stay available without the replica. As a result, only one group moves at a time, and no group moves while
-// another group is missing a replica.
-func (p *Placer) mayMove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
+func (p *Placer) groupSetOps(moves []placement.Move) (ops []meta.Op) {
+	for _, m := range moves {
+		p.slog.Info("changing the replicas of a Raft group", "group", m.Group, "replicas", p.nodeNames(m.Replicas))
+		ops = append(ops, meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)})
+	}
+	return ops
+}
+
+// allowedRemovals returns the moves that may take a replica from a node now, or the reason why none may. All
+// earlier changes must have taken effect, and the group must stay available without the replica. As a result,
+// only one group copies a moving replica at a time, and none while another group is missing a replica.
+func (p *Placer) allowedRemovals(ctx context.Context, v *meta.View, moves []placement.Move) (allowed []placement.Move, err error) {
 	if v.Level() < meta.LevelPlacement {
-		return false, nil // older builds do not delete the replicas that they lose
+		return nil, nil // older builds do not delete the replicas that they lose
+	}
+	var excused []string
+	if first := moves[0].From; p.isAlive(first) {
+		excused = []string{first}
+	} else { // the replicas of nodes that are down must not wait for each other
+		excused = p.downIDs(v)
 	}
 	for _, g := range v.Groups() {
 		leader, _, _ := p.broker.Leader(g.ID)
 		voters, err := p.cluster.Voters(ctx, uint64(g.ID), string(leader))
 		if err != nil {
-			return false, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", m.Group, g.ID, err)
+			return nil, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", moves[0].Group, g.ID, err)
 		}
-		if !votersMatch(voters, IDs(g.Replicas), m.From) {
-			return false, p.stallTracker.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
+		if !votersMatch(voters, IDs(g.Replicas), excused) {
+			return nil, p.stallTracker.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
 		}
 	}
 	p.stallTracker = stallTracker{}
-	if err := p.checkCanMove(ctx, m); err != nil {
-		return false, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
+	for _, m := range moves {
+		err := p.checkCanMove(ctx, m, len(m.Replicas) < len(v.Group(mq.GroupID(m.Group)).Replicas) && !v.IsLeaving(mq.NodeID(m.From)))
+		if err != nil && len(allowed) == 0 {
+			return nil, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
+		} else if err != nil {
+			break // each further check may wait for the same hung node
+		}
+		allowed = append(allowed, m)
 	}
-	return true, nil
+	return allowed, nil
 }
 
-// checkCanMove returns nil if a group stays available while one of its replicas moves.
+// checkCanMove returns nil if a group stays available while one of its replicas moves or, if isSurplus is true,
+// is removed to make the group smaller.
 //
 // If the replica's node is down, a healthy leader is sufficient. That replica already contributes nothing,
 // and it remains a member until its replacement is a voter and has all of the leader's entries. The move also
 // gives the group a second healthy replica, which is required to rebuild a damaged one.
-func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
-	if m.From == p.cluster.ID() || slices.Contains(p.cluster.Peers(), m.From) {
-		return p.cluster.CanRemove(ctx, m.Group, m.From)
+//
+// A surplus replica that works is kept until all the others are healthy, because its removal is never urgent.
+func (p *Placer) checkCanMove(ctx context.Context, m placement.Move, isSurplus bool) error {
+	isHealthy := func(id string) bool { return p.replicas.isHealthy(ctx, id, m.Group) }
+	if !p.isAlive(m.From) {
+		if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !isHealthy(string(leader)) {
+			return errors.New("the group has no leader with an intact replica")
+		}
+		return nil
 	}
-	if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !p.replicas.isHealthy(ctx, string(leader), m.Group) {
-		return errors.New("the group has no leader with an intact replica")
+	if isSurplus && len(filterParallel(m.Replicas, isHealthy)) < len(m.Replicas) {
+		return errors.New("one of the remaining replicas is not intact")
 	}
-	return nil
+	return p.cluster.CanRemove(ctx, m.Group, m.From)
 }
 
-// votersMatch reports whether voters are exactly the desired replicas. There is one exception: the departing
-// node may have been lost before it became a voter. In that case it is missing from voters, and the node that
-// it should have replaced may still be in voters.
-func votersMatch(voters, replicas []string, departing string) bool {
+// votersMatch reports whether voters are exactly the desired replicas. There is one exception: an excused node
+// may have been lost before it became a voter. In that case it is missing from voters, and the node that it
+// should have replaced may still be in voters.
+func votersMatch(voters, replicas, excused []string) bool {
 	missing, extra := 0, 0
 	for _, id := range replicas {
 		if !slices.Contains(voters, id) {
-			if id != departing {
+			if !slices.Contains(excused, id) {
 				return false
 			}
 			missing++
@@ -153,7 +183,7 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 	for _, g := range groups {
 		lastID = max(lastID, g.ID)
 	}
-	initialMembers := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, replicationFactor))
+	initialMembers := nodeIDs(placement.InitialReplicas(nodes, p.placementGroups(v), false, v.ReplicaCount()))
 	p.slog.Info("adding a Raft group", "group", lastID+1, "replicas", initialMembers)
 	return meta.AddGroup(lastID+1, initialMembers)
 }
@@ -162,5 +192,10 @@ func (p *Placer) addGroupOps(ctx context.Context, v *meta.View, cfg PlacementCon
 // mode.
 func (p *Placer) BlockingNodes(leavingID string) []string {
 	v := p.broker.View()
-	return placement.Blockers(p.placementNodes(v), p.placementGroups(v), leavingID)
+	return placement.Blockers(p.placementNodes(v), p.placementGroups(v), leavingID, v.ReplicaCount())
+}
+
+// Quota returns the size that the groups would have with the given number of replicas.
+func (p *Placer) Quota(replicaCount int) placement.Quota {
+	return placement.QuotaOf(p.placementNodes(p.broker.View()), replicaCount)
 }

@@ -15,14 +15,18 @@ import (
 
 // ReliableVoters queries a group's leader for its voters. It also returns the other nodes that can keep the
 // group available: they are replicating, healthy and nearly caught up. Without a leader both lists are empty.
-// A node that is leaving the cluster is not reliable, because it can lose its vote at any time without a
-// replacement.
+// A node that is leaving the cluster, or that the group is about to drop, is not reliable, because it can lose
+// its vote at any time without a replacement.
 func (r *Replicas) ReliableVoters(ctx context.Context, c meta.Current, id mq.GroupID) (voters, reliable []string) {
 	voters, replicating, err := r.cluster.ReplicatingVoters(ctx, uint64(id), r.leader(id))
 	if err != nil {
 		return nil, nil
 	}
-	others := slices.DeleteFunc(replicating, func(node string) bool { return node == r.cluster.ID() || c.View().IsLeaving(mq.NodeID(node)) })
+	rec := c.View().Group(id)
+	isDropping := rec != nil && !slices.ContainsFunc(IDs(rec.Replicas), func(node string) bool { return !slices.Contains(voters, node) })
+	others := slices.DeleteFunc(replicating, func(node string) bool {
+		return node == r.cluster.ID() || c.View().IsLeaving(mq.NodeID(node)) || isDropping && !hasReplicaOn(*rec, node)
+	})
 	return voters, filterParallel(others, func(node string) bool { return r.CaughtUp(ctx, id, node) })
 }
 

@@ -16,7 +16,6 @@ import (
 	"warren/broker/stream/streamlog"
 	"warren/cluster"
 	"warren/cluster/member"
-	"warren/cluster/placement"
 	"warren/cluster/raftgroup"
 	"warren/fsm/meta"
 	"warren/internal/descriptors"
@@ -36,8 +35,6 @@ const (
 	SegmentsDir = "segments"
 	// StreamsDir is the subdirectory of a stream group's directory that holds its segments.
 	StreamsDir = "streams"
-	// replicationFactor is the number of replicas of a queue group.
-	replicationFactor = 3
 	// Bounds of the backoff after a group fails to open.
 	reopenBackoffMin = time.Second
 	reopenBackoffMax = time.Minute
@@ -288,53 +285,6 @@ func (r *Replicas) addShard(id mq.GroupID) (*shard.Replica, snapshot.FileCheck, 
 		return nil, nil, err
 	}
 	return r.broker.AddShard(id, folder), segment.CheckFile, nil
-}
-
-// bootstrapMembers returns the initial members of a group if this node is one of them and has not
-// bootstrapped the group before. Otherwise it returns nil, and the node receives the configuration from the
-// group's leader or from its own log.
-//
-// The initial members of a cluster's original groups are computed from the cluster's initial members. Those
-// of a group that was added later are listed in the metadata. Until the local metadata contains the group,
-// the two kinds cannot be distinguished, so the result is nil; see needsCreate.
-func (r *Replicas) bootstrapMembers(v *meta.View, id mq.GroupID) []string {
-	if v.Group(id) == nil {
-		return nil
-	}
-	if initialMembers, added := v.InitialMembers(id); slices.Contains(initialMembers, mq.NodeID(r.cluster.ID())) {
-		return IDs(initialMembers)
-	} else if added {
-		return nil
-	}
-	if r.hasBootstrapped() || id < 1 {
-		return nil
-	}
-	initialMembers := placement.Spread(r.formation.InitialMembers, int(id), replicationFactor)[id-1]
-	if !slices.Contains(initialMembers, r.cluster.ID()) {
-		return nil
-	}
-	return initialMembers
-}
-
-// Layout returns the replicas of each group of a new cluster.
-func (r *Replicas) Layout(count int) [][]mq.NodeID {
-	var out [][]mq.NodeID
-	for _, replicas := range placement.Spread(r.formation.InitialMembers, count, replicationFactor) {
-		out = append(out, nodeIDs(replicas))
-	}
-	return out
-}
-
-// ShouldInitialize reports whether the metadata leader must initialize the metadata of a new cluster. It
-// fails on a node that is not an initial member, because only those know the initial configuration.
-func (r *Replicas) ShouldInitialize(c meta.Current) (bool, error) {
-	if c.View().Initialized() {
-		return false, nil
-	}
-	if len(r.formation.InitialMembers) == 0 {
-		return false, errors.New("this node is the leader of a cluster without metadata, but is not one of its initial nodes")
-	}
-	return true, nil
 }
 
 // Propose commits ops and returns an error if any of them fails. It is for operator commands; the metadata

@@ -39,7 +39,7 @@ func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 	for _, g := range v.Groups() {
 		for _, id := range IDs(g.Replicas) {
 			if !v.IsForgotten(mq.NodeID(id)) && !slices.ContainsFunc(nodes, func(n placement.Node) bool { return n.ID == id }) {
-				nodes = append(nodes, placement.Node{ID: id, Alive: id == p.cluster.ID() || slices.Contains(p.cluster.Peers(), id)})
+				nodes = append(nodes, placement.Node{ID: id, Zone: v.Zone(mq.NodeID(id)), Alive: p.isAlive(id)})
 			}
 		}
 	}
@@ -50,7 +50,7 @@ func (p *Placer) nodesWithUnregistered(v *meta.View) []placement.Node {
 func (p *Placer) missingStreamGroupOps(v *meta.View, nodes []placement.Node) (ops []meta.Op) {
 	groups := p.placementGroups(v)
 	for n := len(meta.StreamGroups(v)); n < min(len(nodes), autoGroupsMax); n++ {
-		id, replicas := mq.FirstStreamGroup+mq.GroupID(n), placement.InitialReplicas(nodes, groups, true, replicationFactor)
+		id, replicas := mq.FirstStreamGroup+mq.GroupID(n), placement.InitialReplicas(nodes, groups, true, v.ReplicaCount())
 		p.slog.Info("adding a Raft group for streams", "group", id, "replicas", replicas)
 		groups = append(groups, placement.Group{ID: uint64(id), Replicas: replicas, Streams: true})
 		ops = append(ops, meta.StreamGroupAdd{ID: id, Replicas: nodeIDs(replicas)})

@@ -16,7 +16,7 @@ func (l *Loader) Bootstrap(ctx context.Context) error {
 		if ok, err := l.Replicas.ShouldInitialize(c); err != nil || !ok {
 			return nil, err
 		}
-		ops, buildErr = l.initialOps()
+		ops, buildErr = l.initialOps(c)
 		return ops, buildErr
 	}
 	err := l.Broker.Metadata().Decide(ctx, decide)
@@ -30,11 +30,12 @@ func (l *Loader) Bootstrap(ctx context.Context) error {
 }
 
 // initialOps returns the operations that bootstrap a cluster. They form one log entry, so no node sees only
-// part of them, and a duplicate of the entry changes nothing. Every released build supports all of them,
-// because initial members and joining nodes may be older.
-func (l *Loader) initialOps() ([]meta.Op, error) {
+// part of them, and a duplicate of the entry changes nothing. Initial members may run any released build, so
+// only InitialLayout, which checks their levels, adds newer operations.
+func (l *Loader) initialOps(current meta.Current) ([]meta.Op, error) {
 	c := l.Config()
-	clusterInit := meta.ClusterInit{ClusterID: l.Replicas.ClusterID(), Groups: l.Replicas.Layout(c.GroupCount()), DefaultVHost: c.DefaultVHost}
+	layout, layoutOps := l.Replicas.InitialLayout(current, c.GroupCount(), c.Replicas)
+	clusterInit := meta.ClusterInit{ClusterID: l.Replicas.ClusterID(), Groups: layout, DefaultVHost: c.DefaultVHost}
 	defaults, err := c.VHostDefaults()
 	if err != nil {
 		return nil, err
@@ -57,7 +58,7 @@ func (l *Loader) initialOps() ([]meta.Op, error) {
 	for _, op := range ops {
 		err = cmp.Or(err, l.Broker.Operator().CheckChange(op))
 	}
-	return append([]meta.Op{clusterInit}, ops...), err
+	return slices.Concat(layoutOps, []meta.Op{clusterInit}, ops), err
 }
 
 // defaultUserOps sets the default user in clusterInit, and returns the operations that complete the user.

@@ -54,7 +54,7 @@ type Broker interface {
 type Replicas interface {
 	ShouldInitialize(meta.Current) (bool, error)
 	ClusterID() string
-	Layout(groups int) [][]mq.NodeID
+	InitialLayout(c meta.Current, groupCount, replicaCount int) ([][]mq.NodeID, []meta.Op)
 	Propose(context.Context, ...meta.Op) error
 }
 

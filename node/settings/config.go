@@ -33,6 +33,8 @@ type Config struct {
 	DataDir string
 	// Name identifies the node to operators. It may change between starts.
 	Name string
+	// Zone is the failure domain of the node, or "". It may change between starts.
+	Zone string
 
 	// The listen addresses are host:port or :port, separated by commas. An empty one opens no port.
 	AMQPListen string
@@ -82,6 +84,8 @@ type Config struct {
 	cluster.Access
 	// Groups is the number of Raft groups for durable queues; see GroupCount.
 	Groups int
+	// Replicas is the number of replicas of each group in a new cluster: 3, 5, or 0 for the default.
+	Replicas int
 	// LogStore selects the storage for the Raft logs of these groups: cluster.LogStoreWAL or
 	// cluster.LogStoreBolt.
 	LogStore string

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/internal/textfile"
 	"warren/management/api"
 	"warren/mq"
@@ -26,6 +27,9 @@ func (r *Reader) nodeRows(c *Config) []Row {
 		{Key: "node_name", Value: text(&c.Name), Unset: "`warren@` and the short host name", Example: "warren@a",
 			Env: "WARREN_NAME", Flag: "name", Help: "`name` of the node (default warren@HOSTNAME)",
 			Text: "The name of the node, up to 128 letters, digits and `@ . _ -`. It can change between restarts."},
+		{Key: "node.zone", Value: text(&c.Zone), Unset: "no zone", Example: "eu-west-1a",
+			Env: "WARREN_ZONE", Flag: "zone", Help: "availability `zone` or rack of the node (default none)",
+			Text: "The [zone](../operate/replication.md#survive-a-zone) of the node, up to 63 letters, digits and `. _ -`. With three or more zones, the cluster survives the loss of any one. It can change between restarts."},
 		{Key: "listeners.tcp", Value: noneValue(&c.AMQPListen, "; set an address with listeners.tcp.default"), Example: "none",
 			Text: "The only value is `none`, which disables AMQP without TLS."},
 		// In a file, default is one of these names. The variable and the flag replace all addresses.
@@ -107,6 +111,10 @@ func (r *Reader) formationRows(c *Config) []Row {
 			Text: "The number of initial nodes, up to 64. A new cluster is bootstrapped when this many empty nodes have found each other. With 0, the node only joins an existing cluster."},
 		{Key: "cluster.groups", Env: "WARREN_GROUPS", Value: integer(&c.Groups, 31), Effect: AtBootstrap, Unset: "two per node, up to 64", Example: "8",
 			Text: "A fixed number of Raft groups for durable queues, up to 1024. Without this key, groups are added as the cluster grows."},
+		{Key: "cluster.replicas", Value: parsedValue(&c.Replicas, meta.ParseReplicaCount).printWhen(c.Replicas != 0), Effect: AtBootstrap,
+			Unset: "5 with five or more initial nodes, otherwise 3", Example: "5",
+			Env: "WARREN_REPLICAS", Flag: "replicas", Help: "`number` of replicas of each queue in a new cluster, 3 or 5 (default 5 with five or more initial nodes, otherwise 3)",
+			Text: "The number of [replicas](../operate/replication.md) of each durable queue and stream: 3 or 5. In an existing cluster, use `warren ctl set_replicas`."},
 		{Key: "cluster_formation.peer_discovery_backend", Value: validateOnly(parseText), Default: "classic_config", Example: "dns",
 			Text: "How the node finds its peers: `classic_config`, `dns` or `k8s` (also `kubernetes`). Any other backend causes a warning and finds no peers. `k8s` resolves the headless service in the pod's host name and does not use the Kubernetes API, so the service needs `publishNotReadyAddresses`."},
 		{Key: "cluster_formation.classic_config.nodes.N", Value: listValue(r, FormationNodes, new([]string), parseText), Example: "rabbit@host1",

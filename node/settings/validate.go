@@ -6,9 +6,11 @@ import (
 	"math"
 	"regexp"
 	"slices"
+	"strconv"
 
 	"warren/broker/topology/arguments"
 	"warren/cluster"
+	"warren/cluster/member"
 	"warren/fsm/meta"
 	"warren/node/groups"
 )
@@ -24,7 +26,10 @@ const (
 	nameBytesMax       = 128
 )
 
-var nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]*$`)
+var (
+	nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9@._-]*$`)
+	zonePattern     = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
+)
 
 // Validate reports all errors in c.
 func (c *Config) Validate() error {
@@ -43,6 +48,9 @@ func (c *Config) identityErrors() (errs []error) {
 	}
 	if len(c.Name) > nameBytesMax || !nodeNamePattern.MatchString(c.Name) {
 		errs = append(errs, fmt.Errorf("node_name %q: must have 1 to %d letters, digits or @ . _ - characters, and start with a letter or digit", c.Name, nameBytesMax))
+	}
+	if c.Zone != "" && (len(c.Zone) > member.ZoneBytesMax || !zonePattern.MatchString(c.Zone)) {
+		errs = append(errs, fmt.Errorf("node.zone (--zone) %q: must have 1 to %d letters, digits or . _ - characters, and start with a letter or digit", c.Zone, member.ZoneBytesMax))
 	}
 	if c.ClusterName == "" || len(c.ClusterName) > meta.ClusterNameBytesMax {
 		errs = append(errs, fmt.Errorf("cluster_name: must be 1 to %d bytes long", meta.ClusterNameBytesMax))
@@ -67,6 +75,9 @@ func (c *Config) clusterErrors() (errs []error) {
 	}
 	if c.Groups < 0 || c.Groups > groups.Max {
 		errs = append(errs, fmt.Errorf("cluster.groups %d: must be 0 to %d", c.Groups, groups.Max))
+	}
+	if _, err := meta.ParseReplicaCount(strconv.Itoa(c.Replicas)); c.Replicas != 0 && err != nil {
+		errs = append(errs, fmt.Errorf("cluster.replicas: %w", err))
 	}
 	if c.LogStore != cluster.LogStoreWAL && c.LogStore != cluster.LogStoreBolt {
 		errs = append(errs, fmt.Errorf("raft.log_store %q: must be %s or %s", c.LogStore, cluster.LogStoreWAL, cluster.LogStoreBolt))

@@ -35,6 +35,8 @@ func TestValidateErrors(t *testing.T) {
 		{"expect without join", func(c *Config) { c.BootstrapExpect = 3 }, "needs the addresses"},
 		{"expect too many", func(c *Config) { c.BootstrapExpect = 65; c.Join = []string{"a:1"} }, "0 to 64"},
 		{"too many groups", func(c *Config) { c.Groups = 1025 }, "groups 1025"},
+		{"four replicas", func(c *Config) { c.Replicas = 4 }, `cluster.replicas: "4" must be 3 or 5`},
+		{"zone with a space", func(c *Config) { c.Zone = "rack 1" }, `node.zone (--zone) "rack 1"`},
 		{"short secret", func(c *Config) { c.Secret = []byte("short") }, "cluster secret"},
 		{"unknown log store", func(c *Config) { c.LogStore = "paper" }, "raft.log_store \"paper\""},
 		{"small frames", func(c *Config) { c.FrameMax = 4096 }, "frame_max 4096"},

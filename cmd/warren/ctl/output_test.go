@@ -38,7 +38,7 @@ func sampleArguments(dir string) map[string]string {
 		"close_all_connections set_cluster_name hash_password": "text", "close_all_user_connections": "u text",
 		"export_definitions import_definitions": dir + "/definitions", "backup restore": dir + "/backup", "check_protocol_listener": "amqp",
 		"add_super_stream delete_super_stream": "s", "stream_status list_stream_tracking": "log",
-		"enable_feature_flag": "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all",
+		"enable_feature_flag": "all", "eval": "node().", "eval_file": dir + "/expression", "grow": "node1 all", "set_replicas": "3",
 	} {
 		for _, name := range strings.Fields(names) {
 			all[name] = args

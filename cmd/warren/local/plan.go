@@ -15,6 +15,8 @@ import (
 // Options configures a local cluster.
 type Options struct {
 	Nodes      int
+	Zones      int    // the nodes are assigned to this many zones in turn; 0 for none
+	Replicas   int    // of each queue in a new cluster; 0 for the default
 	DataDir    string // contains a directory for each node
 	BasePort   int    // the first node's AMQP port
 	STOMPPort  int    // the first node's STOMP port; 0 for none
@@ -51,6 +53,12 @@ type Node struct {
 func (o Options) validate() error {
 	if o.Nodes < 1 || o.Nodes > nodesMax {
 		return fmt.Errorf("--nodes %d: must be between 1 and %d", o.Nodes, nodesMax)
+	}
+	if o.Zones < 0 || o.Zones > o.Nodes {
+		return fmt.Errorf("--zones %d: must be between 0 and the number of nodes, %d", o.Zones, o.Nodes)
+	}
+	if o.Replicas != 0 && o.Replicas != 3 && o.Replicas != 5 {
+		return fmt.Errorf("--replicas %d: must be 3 or 5", o.Replicas)
 	}
 	if highest := 65535 - listener.ClusterPortOffset - (o.Nodes - 1); o.BasePort < 1 || o.BasePort > highest {
 		return fmt.Errorf("--base-port %d: must be between 1 and %d, because the inter-node ports are %d higher", o.BasePort, highest, listener.ClusterPortOffset)
@@ -108,6 +116,12 @@ func Plan(o Options) ([]Node, error) {
 			"--amqp-listen", strings.TrimSuffix(p.AMQP+","+p.amqp6, ","), "--http-listen", p.http, "--metrics-listen", cmp.Or(p.metrics, "none"),
 			"--cluster-listen", p.cluster, "--cluster-advertise", p.cluster,
 			"--log-level", o.LogLevel,
+		}
+		if o.Replicas > 0 {
+			p.args = append(p.args, "--replicas", strconv.Itoa(o.Replicas))
+		}
+		if o.Zones > 0 {
+			p.args = append(p.args, "--zone", fmt.Sprintf("zone%d", i%o.Zones+1))
 		}
 		if o.TLS != nil {
 			p.args = append(p.args, "--config", o.TLS.config, "--amqps-listen", p.AMQPS, "--https-listen", p.HTTPS)

@@ -3,7 +3,10 @@ package local
 import "testing"
 
 func TestPlanRejectsInvalidOptions(t *testing.T) {
-	for _, o := range []Options{{Nodes: 0, BasePort: 5672}, {Nodes: 33, BasePort: 5672}, {Nodes: 3, BasePort: 0}, {Nodes: 3, BasePort: 45534}, {Nodes: 3, BasePort: 5672, STOMPPort: 65434}} {
+	for _, o := range []Options{
+		{Nodes: 0, BasePort: 5672}, {Nodes: 33, BasePort: 5672}, {Nodes: 3, BasePort: 0}, {Nodes: 3, BasePort: 45534}, {Nodes: 3, BasePort: 5672, STOMPPort: 65434},
+		{Nodes: 3, BasePort: 5672, Zones: 4}, {Nodes: 5, BasePort: 5672, Replicas: 4},
+	} {
 		if _, err := Plan(o); err == nil {
 			t.Errorf("Plan(%+v) succeeded, want an error", o)
 		}

@@ -56,6 +56,9 @@ const upExamples = `  # Run three nodes.
   # Run three nodes with sample traffic.
   warren up --demo
 
+  # Run six nodes in three zones, with three replicas instead of five.
+  warren up --nodes 6 --zones 3 --replicas 3
+
   # Run a second cluster next to the first.
   warren up --nodes 5 --base-port 6672 --data-dir other-data`
 
@@ -84,6 +87,8 @@ func Command() *cobra.Command {
 	}
 	c.Flags().SortFlags = false
 	c.Flags().IntVar(&o.Nodes, "nodes", 3, "`number` of nodes")
+	c.Flags().IntVar(&o.Zones, "zones", 0, "assign the nodes in turn to this `number` of zones: zone1, zone2 and so on")
+	c.Flags().IntVar(&o.Replicas, "replicas", 0, "`number` of replicas of each queue in a new cluster, 3 or 5 (default 5 with five or more nodes, otherwise 3)")
 	c.Flags().StringVar(&o.DataDir, "data-dir", "warren-data", "parent `directory` of the nodes' data directories")
 	c.Flags().IntVar(&o.BasePort, "base-port", 5672, "AMQP `port` of the first node")
 	c.Flags().StringVar(&o.LogLevel, "log-level", "info", "log `level` of the nodes: debug, info, warning, error or none")

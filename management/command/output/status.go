@@ -1,6 +1,7 @@
 package output
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -34,6 +35,9 @@ func Status(out io.Writer, st api.Status) error {
 	if st.Level > 0 {
 		fmt.Fprintf(out, "feature level %d\n", st.Level)
 	}
+	if st.Replicas > 0 {
+		fmt.Fprintf(out, "replicas: %d\n", st.Replicas)
+	}
 	fmt.Fprintf(out, "RabbitMQ version: %s\n", api.RabbitMQVersion) // Ansible uses this line to choose how to parse lists
 	if st.FilesMax > 0 {
 		fmt.Fprintf(out, "open files: %d of %d\n", st.Files, st.FilesMax)
@@ -45,7 +49,11 @@ func Status(out io.Writer, st api.Status) error {
 		fmt.Fprintf(out, "warning: %s\n", warning)
 	}
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nMEMBER\tID\tADDRESS\tSTATE")
+	zoneCell := func(string) string { return "" }
+	if slices.ContainsFunc(st.Members, func(m api.Member) bool { return m.Zone != "" }) {
+		zoneCell = func(zone string) string { return "\t" + cmp.Or(zone, "-") }
+	}
+	fmt.Fprintln(w, "\nMEMBER\tID\tADDRESS\tSTATE"+zoneCell("ZONE"))
 	for _, m := range st.Members {
 		state := "up"
 		switch {
@@ -56,7 +64,7 @@ func Status(out io.Writer, st api.Status) error {
 		case m.Via != "":
 			state = "up, relayed through " + name(m.Via)
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", m.Name, m.ID, m.Address, state)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s%s\n", m.Name, m.ID, m.Address, state, zoneCell(m.Zone))
 	}
 	fmt.Fprintln(w, "\nGROUP\tLEADER\tTERM\tCOMMIT\tAPPLIED\tREPLICAS")
 	for _, g := range st.Groups {

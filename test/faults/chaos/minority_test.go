@@ -79,7 +79,7 @@ func TestMinorityRefusesAndHeals(t *testing.T) {
 
 func TestThreeOfFiveNodesStayReady(t *testing.T) {
 	t.Parallel()
-	c := harness.Start(t, 5) // some groups have two of three replicas on the killed nodes
+	c := harness.Start(t, 5, "--replicas", "3") // some groups have two of three replicas on the killed nodes
 	c.Node(4).Kill()
 	c.Node(5).Kill()
 	harness.Await(t, "a group has lost its leader", func() bool {

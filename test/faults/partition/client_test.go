@@ -21,9 +21,9 @@ type testbed struct {
 	nodeCount int
 }
 
-func newTestbed(t *testing.T, n int) *testbed {
+func newTestbed(t *testing.T, n int, flags ...string) *testbed {
 	t.Helper()
-	return &testbed{nemesis.NewTestbed(t, n), t, n}
+	return &testbed{nemesis.NewTestbed(t, n, flags...), t, n}
 }
 
 // channel opens a channel in confirm mode on a new connection to a node. It is closed when the test ends.

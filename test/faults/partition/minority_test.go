@@ -16,7 +16,7 @@ import (
 // partition heals.
 func TestMinorityDeliversButDoesNotConfirm(t *testing.T) {
 	t.Parallel()
-	b := newTestbed(t, 5)
+	b := newTestbed(t, 5, "--replicas", "3")
 	ch := b.channel(1)
 	load.Declare(t, ch, "there", nil)
 	replicas := b.Replicas("there")
