@@ -44,7 +44,9 @@ const (
 // Outages. The affected nodes stay down until every group that still has a running majority has made
 // progress.
 const (
-	Outage Kind = "outage" // Node goes down or, if All is set, the largest minority of nodes starting at Node
+	// Outage takes down Node; or with All, the largest minority of nodes starting at Node; or with Zone, every
+	// node in the zone of Node.
+	Outage Kind = "outage"
 	// OutageInTurn keeps Node down for Fault.Lasts, and begins an outage of Peer just before Node restarts.
 	OutageInTurn Kind = "outage-in-turn"
 	// ApprovedOutage begins an outage of Node if the command await_online_quorum_plus_one succeeds within
@@ -72,9 +74,11 @@ const (
 	// recover`, and new nodes join.
 	Recover   Kind = "recover"
 	Rebalance Kind = "rebalance" // queues are spread over the groups
+	// SetReplicas changes the number of replicas to Replicas. It needs five nodes.
+	SetReplicas Kind = "set-replicas"
 )
 
-// Kinds returns all kinds.
+// Kinds returns the kinds that apply to a cluster of three nodes: all except SetReplicas.
 func Kinds() []Kind {
 	return []Kind{
 		Isolate, IsolateInbound, IsolateOutbound, CutPair, OneWay, IsolateAll, SlowLinks, LossyLinks, HoldLink, ResetLinks,
@@ -98,6 +102,8 @@ func (k Kind) Commands() []string {
 		return []string{"forget_cluster_node"}
 	case Rebalance:
 		return []string{"rebalance"}
+	case SetReplicas:
+		return []string{"set_replicas"}
 	case ApprovedOutage:
 		return []string{"await_online_quorum_plus_one"}
 	}
@@ -120,6 +126,10 @@ type Fault struct {
 	// All widens the fault. A lag then affects all nodes, HoldLink and ResetLinks affect both directions, and
 	// Outage affects the largest minority.
 	All bool `json:"all,omitempty"`
+	// Zone widens an Outage to a zone.
+	Zone bool `json:"zone,omitempty"`
+	// Replicas is the number that SetReplicas sets.
+	Replicas int `json:"replicas,omitempty"`
 	// Orderly applies to RestartLagging, outages and Recover. The nodes that will be restarted are shut down
 	// gracefully instead of being killed.
 	Orderly bool `json:"orderly,omitempty"`
@@ -144,6 +154,8 @@ func (f Fault) String() string {
 	addIf(f.Amount != 0, "amount=%v", f.Amount)
 	addIf(f.Percent != 0, "percent=%d", f.Percent)
 	addIf(f.All, "all")
+	addIf(f.Zone, "zone")
+	addIf(f.Replicas != 0, "replicas=%d", f.Replicas)
 	addIf(f.Orderly, "orderly")
 	addIf(f.Torn, "torn")
 	addIf(f.When != Trigger{}, "when=%+v", f.When)

@@ -24,6 +24,10 @@ type Config struct {
 	Seed   uint64
 	Nodes  int
 	Groups int // queue groups; 0 means two per node
+	// Replicas is the value of cluster.replicas, or 0 for its default.
+	Replicas int
+	// Zones has one letter for each machine, such as "abcabc". It repeats for the machines that are added later.
+	Zones  string
 	Limits tuning.Limits
 	// Configure, if set, changes the configuration of each process before it starts.
 	Configure func(*node.Config)
@@ -57,6 +61,7 @@ type Cluster struct {
 	disturbances       []*disturbance
 	armedFaults        []fault.Fault             // faults that wait for an event
 	proposedVoters     map[string]voterProposals // by group
+	replicaCount       int                       // the number of replicas that the operator has chosen
 	bootstrapped       bool                      // Start has succeeded
 	watchingRecovery   bool                      // watchRecovery is running
 	memberChangeFailed bool                      // a membership change did not finish
@@ -77,7 +82,7 @@ func start(cfg Config, sharedNetwork *network.Network, base int) (*Cluster, erro
 	}
 	c := &Cluster{
 		cfg: cfg, base: base, dir: dir, logStore: "wal", net: sharedNetwork, journal: &journal{startedAt: time.Now()}, rnd: rand.New(rand.NewPCG(cfg.Seed, 3)),
-		proposedVoters: map[string]voterProposals{}, secretMode: drawSecretMode(cfg.Seed),
+		proposedVoters: map[string]voterProposals{}, secretMode: drawSecretMode(cfg.Seed), replicaCount: initialReplicaCount(cfg),
 		crashLock: newSemaphore(), membershipLock: newSemaphore(), drainLock: newSemaphore(),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())

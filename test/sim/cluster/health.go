@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,8 +17,6 @@ const (
 	pollInterval    = 100 * time.Millisecond
 	pollIntervalMax = time.Second // the interval grows to this while the cluster stays unhealthy
 	statusTimeout   = 2 * time.Second
-	// replicationFactor is the minimum number of voters of a group, if the cluster has that many nodes.
-	replicationFactor = 3
 )
 
 // Heal waits until all members are up and have caught up, and every group has a leader.
@@ -114,7 +113,7 @@ func (c *Cluster) fetchHealthyStatuses() (statuses []api.Status, err error) {
 		if err == nil {
 			statuses = append(statuses, s)
 			c.reviveIfStillDrained(m, &s)
-			err = checkStatus(&s, &statuses[0], members)
+			err = cmp.Or(checkStatus(&s, &statuses[0], members), checkPlacement(&s, members, c.expectedReplicaCount(&s)))
 		}
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", m.name, err)
@@ -170,10 +169,6 @@ func checkStatus(s, first *api.Status, members []*machine) error {
 	for i, g := range s.Groups {
 		if other := first.Groups[i]; g.Leader == "" || g.Leader != other.Leader {
 			return fmt.Errorf("group %d has the leader %q here, and %q on %s", g.ID, g.Leader, other.Leader, first.Node)
-		}
-		want := min(replicationFactor, len(members))
-		if len(g.Replicas) < want || slices.Contains(g.Replicas, s.NodeID) && len(g.Voters) < want {
-			return fmt.Errorf("group %d has the replicas %v and the voters %v", g.ID, g.Replicas, g.Voters)
 		}
 		for _, id := range slices.Concat(g.Replicas, g.Voters) {
 			if !slices.ContainsFunc(s.Members, func(m api.Member) bool { return m.ID == id }) {

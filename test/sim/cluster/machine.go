@@ -46,6 +46,7 @@ func httpAddress(node int) string {
 type machine struct {
 	number          int
 	name            string
+	zone            string
 	id              string // node ID, once a status has reported it
 	bootstrapExpect int
 	dir             string
@@ -78,6 +79,9 @@ type process struct {
 func (c *Cluster) addMachine(bootstrapExpect int) *machine {
 	m := &machine{number: c.base + len(c.machines) + 1, bootstrapExpect: bootstrapExpect}
 	m.name = fmt.Sprint("node", m.number-c.base)
+	if zones := c.cfg.Zones; zones != "" {
+		m.zone = string(zones[len(c.machines)%len(zones)])
+	}
 	m.dir = filepath.Join(c.dir, m.name)
 	m.disk = newDisk(newFileSystem(m.dir), c.rnd.Uint64())
 	c.machines = append(c.machines, m)
@@ -91,7 +95,7 @@ func (c *Cluster) nodeConfig(m *machine, p *process) node.Config {
 	cfg.AMQPListen, cfg.HTTPListen, cfg.MetricsListen = address(m.number, amqpPort), httpAddress(m.number), ""
 	cfg.STOMP.Listen = address(m.number, stompPort)
 	cfg.ClusterListen, cfg.ClusterAdvertise = address(m.number, clusterPort), address(m.number, clusterPort)
-	cfg.BootstrapExpect = m.bootstrapExpect
+	cfg.BootstrapExpect, cfg.Replicas, cfg.Zone = m.bootstrapExpect, c.cfg.Replicas, m.zone
 	if m.bootstrapExpect != 1 {
 		for _, other := range c.members {
 			cfg.Join = append(cfg.Join, address(other.number, clusterPort))

@@ -15,8 +15,8 @@ import (
 
 const membersMax = 6
 
-// changeMembers injects the faults Grow, Shrink, Forget and Recover, one at a time. A change ends only when
-// the cluster is healthy. At the start of the next change, every group therefore has its full number of
+// changeMembers injects the faults Grow, Shrink, Forget, Recover and SetReplicas, one at a time. A change ends
+// only when the cluster is healthy. At the start of the next change, every group therefore has its full number of
 // voters, and a cluster of three or more nodes keeps a majority if it loses one node.
 func (c *Cluster) changeMembers(f fault.Fault) {
 	if !c.membershipLock.tryLock() {
@@ -24,10 +24,8 @@ func (c *Cluster) changeMembers(f fault.Fault) {
 		return
 	}
 	defer c.membershipLock.unlock()
-	c.mu.Lock()
-	n, previousFailed := len(c.members), c.memberChangeFailed
-	c.mu.Unlock()
-	if previousFailed || f.Kind == fault.Grow && n == membersMax || f.Kind != fault.Grow && n == 1 || f.Kind == fault.Forget && n < replicationFactor {
+	n := len(c.currentMembers())
+	if !c.permitsChange(f) {
 		c.skipFault(f, "the members do not permit it")
 		return
 	}
@@ -42,11 +40,30 @@ func (c *Cluster) changeMembers(f fault.Fault) {
 		done = c.forget(f, m, c.peerOf(m, f.Peer)) && c.joinNodes(1)
 	case fault.Recover:
 		done = c.recoverMinority(f) && c.joinNodes(n-len(c.currentMembers()))
+	case fault.SetReplicas:
+		done = c.setReplicas(f)
 	}
 	if !done || c.awaitHealth(retryTimeout) != nil { // Heal reports the error
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		c.memberChangeFailed = true
+	}
+}
+
+func (c *Cluster) permitsChange(f fault.Fault) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch n := len(c.members); {
+	case c.memberChangeFailed:
+		return false
+	case f.Kind == fault.Grow:
+		return n < membersMax
+	case f.Kind == fault.Forget:
+		return n >= replicasMin
+	case f.Kind == fault.SetReplicas:
+		return f.Replicas == replicasMin || f.Replicas == replicasMax && groupSize(zonesOf(c.members), replicasMax) == replicasMax
+	default:
+		return n > 1
 	}
 }
 

@@ -28,6 +28,9 @@ func (c *Cluster) injectOutage(f fault.Fault, m *machine) {
 	if all := c.machinesFrom(f.Node); f.All {
 		down = all[:max(1, (len(all)-1)/2)]
 	}
+	if f.Zone {
+		down = c.zoneOf(m)
+	}
 	c.shutDown(f.Orderly, down...)
 	if f.Kind == fault.OutageInTurn {
 		c.sleep(f.Lasts)
@@ -92,7 +95,7 @@ func (c *Cluster) runningProcesses() map[*machine]*process {
 func (c *Cluster) hasInterferingFault() bool {
 	harmless := []fault.Kind{
 		fault.Outage, fault.OutageInTurn, fault.ApprovedOutage, fault.ClockJump, fault.Kill, fault.Restart,
-		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance,
+		fault.Drain, fault.Grow, fault.Shrink, fault.Forget, fault.Recover, fault.Rebalance, fault.SetReplicas,
 	}
 	return slices.ContainsFunc(c.disturbances, func(d *disturbance) bool {
 		return d.endedAt.IsZero() && !slices.Contains(harmless, d.Fault.Kind)

@@ -59,7 +59,7 @@ func (c *Cluster) checkVoters(leader *machine, l *logLine) {
 	}
 	remaining := slices.DeleteFunc(slices.Clone(c.members), func(m *machine) bool { return m.beingRemoved })
 	dropped := slices.IndexFunc(remaining, func(m *machine) bool { return m.id == l.value("server-id") })
-	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replicationFactor, len(remaining)) {
+	if voters := len(votersOf(l)); dropped >= 0 && voters < min(replicasMin, len(remaining)) {
 		c.reportLocked("%s drops %s from group %s without an operator's command, which leaves %d voters", leader.name, remaining[dropped].name, l.value("group"), voters)
 	}
 }

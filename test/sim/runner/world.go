@@ -68,7 +68,8 @@ func (w *World) startClusters(workloads map[schedule.Workload]Workload) (err err
 	var configs []cluster.Config
 	for side, c := range s.Clusters {
 		configs = append(configs, cluster.Config{
-			Seed: uint64(len(s.Clusters))*s.Seed + uint64(side), Nodes: c.Nodes, Groups: c.Groups, Limits: c.Limits,
+			Seed: uint64(len(s.Clusters))*s.Seed + uint64(side), Nodes: c.Nodes, Groups: c.Groups,
+			Replicas: c.Replicas, Zones: c.Zones, Limits: c.Limits,
 			Configure: func(cfg *node.Config) {
 				for _, workload := range workloads {
 					workload.Configure(side, cfg)

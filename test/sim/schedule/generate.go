@@ -70,6 +70,12 @@ type generator struct {
 	kinds map[Workload][]fault.Kind
 }
 
+// withStream returns a generator for the same schedule with its own random numbers. Its draws leave the rest of
+// the schedule unchanged.
+func (g *generator) withStream(stream uint64) *generator {
+	return &generator{Schedule: g.Schedule, rnd: rand.New(rand.NewPCG(g.Seed, stream))}
+}
+
 func (g *generator) chance(p float64) bool { return g.rnd.Float64() < p }
 
 func pick[T any](g *generator, choices ...T) T { return choices[g.rnd.IntN(len(choices))] }
@@ -87,6 +93,8 @@ func Default(seed uint64) *Schedule {
 func Generate(seed uint64, workloads ...Workload) *Schedule {
 	g := &generator{Schedule: &Schedule{Seed: seed}, rnd: rand.New(rand.NewPCG(seed, 0)), kinds: map[Workload][]fault.Kind{}}
 	g.addCluster(workloads[0])
+	placement := g.withStream(placementStream)
+	placement.drawPlacement(workloads[0])
 	if slices.Contains(workloads, Stream) {
 		streamops.AdjustLimits(g.rnd, &g.Clusters[0].Limits)
 	}
@@ -113,6 +121,7 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 	}
 	g.mergeSteps(lists)
 	g.addFaults(profileOf(workloads[0]))
+	placement.addPlacementFaults()
 	if g.queues != nil {
 		pauseMs, _ := g.Steps[0].Timing()
 		*pauseMs += pick(g, 0, 400) // after this pause, no fault can undo the set-up

@@ -46,6 +46,8 @@ type Schedule struct {
 // Cluster is the size and tuning of one cluster.
 type Cluster struct {
 	Nodes, Groups int
+	Replicas      int           `json:",omitempty"` // 0 selects the default
+	Zones         string        `json:",omitempty"` // one letter for each node
 	Limits        tuning.Limits `json:",omitzero"`
 }
 

@@ -45,7 +45,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 		switch f.Kind {
 		case fault.ClockJump:
 			continue
-		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance:
+		case fault.Kill, fault.Restart, fault.Drain, fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance, fault.SetReplicas:
 		default:
 			if f.Kind != fault.RestartLagging || f.All {
 				fs.disruptions = append(fs.disruptions, affected)
@@ -55,7 +55,7 @@ func classifyFaults(h *history.History, latency time.Duration) *faultSpans {
 			fs.onlyAt[affected] = f.NodeNumber
 		}
 		fs.disturbances = append(fs.disturbances, affected)
-		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance}, f.Kind) {
+		if !slices.Contains([]fault.Kind{fault.LagMetadata, fault.LagGroup, fault.Grow, fault.Rebalance, fault.SetReplicas}, f.Kind) {
 			fs.breakdowns = append(fs.breakdowns, affected)
 		}
 	}
