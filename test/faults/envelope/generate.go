@@ -146,6 +146,9 @@ func (g generator) randomOptions() Load {
 	if l.Nodes == 3 && g.oneIn(12) {
 		l.Event = eventPause
 	}
+	if l.Nodes == 3 && l.Event == eventRestartAll && g.oneIn(2) {
+		l.Nodes, l.Event = 5, eventResize
+	}
 	return l
 }
 
@@ -163,7 +166,7 @@ func (l Load) nearestFeasible() Load {
 	if l.Event == eventDelete && (l.Link != none || l.PublishProtocol == stream) {
 		l.Event = none
 	}
-	if l.Nodes == 1 && (l.Event == eventRestartAll || l.Event == eventPause) {
+	if l.Nodes == 1 && (l.Event == eventRestartAll || l.Event == eventPause) || l.Nodes < 5 && l.Event == eventResize {
 		l.Event = eventRestart
 	}
 	return l

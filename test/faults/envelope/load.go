@@ -61,6 +61,7 @@ const (
 
 	eventPurge, eventDelete, eventBackup      = "purge", "delete", "backup"
 	eventRestart, eventRestartAll, eventPause = "restart", "restart-all", "pause"
+	eventResize                               = "resize" // five replicas become three and five again; then two nodes restart
 )
 
 // field is a number or an option of a Load. The first of an option's values is its default.
@@ -89,7 +90,7 @@ func (l *Load) fields() []field {
 		option("protocol", &l.ConsumeProtocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
-		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause),
+		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize),
 	}
 }
 
@@ -172,7 +173,11 @@ func (l Load) hasInMemoryQueues() bool {
 
 // failsNode reports whether the event makes a node fail.
 func (l Load) failsNode() bool {
-	return l.Event == eventRestart || l.Event == eventRestartAll || l.Event == eventPause
+	return l.killsNode() || l.Event == eventPause
+}
+
+func (l Load) killsNode() bool {
+	return l.Event == eventRestart || l.Event == eventRestartAll || l.Event == eventResize
 }
 
 // disconnects reports whether consumers close their connections with deliveries in transit.

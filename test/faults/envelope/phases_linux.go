@@ -162,15 +162,17 @@ func (r *run) runEvent() {
 			r.fail("service", "ctl backup: %v: %s", err, out)
 		}
 	case eventRestartAll:
-		targets = r.nodes
-		fallthrough
+		r.restart(r.nodes)
 	case eventRestart:
-		r.markDown(targets)
-		for _, n := range targets {
-			n.pid.Store(0)
-			n.Kill()
+		r.restart(targets)
+	case eventResize:
+		for _, count := range []string{"3", "5"} {
+			if out, err := targets[0].Ctl("set_replicas", count); err != nil {
+				r.fail("service", "ctl set_replicas %s: %v: %s", count, err, out)
+			}
+			r.recordProgress()
 		}
-		r.startNodes(targets...)
+		r.restart(r.nodes[:2])
 	case eventPause:
 		r.markDown(targets)
 		targets[0].Pause()
@@ -180,6 +182,15 @@ func (r *run) runEvent() {
 		targets[0].Resume()
 		r.awaitReady()
 	}
+}
+
+func (r *run) restart(nodes []*node) {
+	r.markDown(nodes)
+	for _, n := range nodes {
+		n.pid.Store(0)
+		n.Kill()
+	}
+	r.startNodes(nodes...)
 }
 
 func (r *run) markDown(nodes []*node) {

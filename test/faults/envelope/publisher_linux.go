@@ -124,7 +124,7 @@ type receiptTracker struct {
 func (rt *receiptTracker) readReceipts(s sender) error {
 	r, hasReceipt, nextCumulative := rt.run, newBitset(rt.count+1), 1
 	// Closing a channel does not guarantee that its unconfirmed messages survive a crash.
-	guaranteesDurability := r.load.PublishMode != publishUnconfirmed || r.load.Event != eventRestart && r.load.Event != eventRestartAll
+	guaranteesDurability := r.load.PublishMode != publishUnconfirmed || !r.load.killsNode()
 	for int(rt.receiptCount.Load()) < rt.count {
 		got, err := s.nextReceipt()
 		switch {

@@ -1,5 +1,5 @@
-// Package growth tests growing a cluster from one node to five under load, and shrinking it to three. It uses
-// only AMQP clients, operator commands and the harness.
+// Package growth tests growing a cluster from one node to five under load, shrinking it to three, and changing
+// its number of replicas. It uses only AMQP clients, operator commands and the harness.
 package growth
 
 import (
@@ -32,17 +32,7 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	c.WaitAlive(1)
 	ctl(t, c, "await_startup")
 
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	// All clients connect to node 1, which is never removed.
-	w := load.NewWorkload(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
-	flows := append(w.Flows(), load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 20, Prefetch: 250})
-	if err := w.Declare(flows); err != nil {
-		t.Fatal(err)
-	}
-	w.Begin(flows)
-	load.Pause(t.Context(), time.Second)
-
+	w, flows := startLoad(t, c)
 	growCluster(t, c, 3)
 	growCluster(t, c, 5)
 	for i := 5; i > 3; i-- {
@@ -54,6 +44,26 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	}
 	awaitBalanced(t, c, 3)
 
+	checkLoad(t, c, w, flows)
+}
+
+// startLoad starts clients at node 1, which the tests never stop.
+func startLoad(t *testing.T, c *harness.Cluster) (*load.Workload, []load.Flow) {
+	seed := rand.Uint64()
+	t.Logf("seed %d", seed)
+	w := load.NewWorkload(t, c.URLs()[:1], &past.Record{}, "growth.", seed)
+	flows := append(w.Flows(), load.Flow{Queue: "flood", Period: 20 * time.Millisecond, Burst: 20, Prefetch: 250})
+	if err := w.Declare(flows); err != nil {
+		t.Fatal(err)
+	}
+	w.Begin(flows)
+	load.Pause(t.Context(), time.Second)
+	return w, flows
+}
+
+// checkLoad stops the clients, checks that no confirmed message was lost, and returns the longest wait for a
+// confirm.
+func checkLoad(t *testing.T, c *harness.Cluster, w *load.Workload, flows []load.Flow) time.Duration {
 	w.StopPublishing()
 	w.Drain(func() (api.Status, error) { return c.Status(1) })
 	w.StopConsuming()
@@ -63,7 +73,9 @@ func TestGrowAndShrinkUnderLoad(t *testing.T) {
 	w.Check(flows, func(*load.Message, *load.Delivery, *load.Delivery) bool { return true })
 	w.Report(t)
 	slowest := w.SlowestConfirmed()
-	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.ConfirmedCount(), slowest.ConfirmedAt.Sub(slowest.SentAt).Round(time.Millisecond))
+	wait := slowest.ConfirmedAt.Sub(slowest.SentAt).Round(time.Millisecond)
+	t.Logf("%d messages confirmed; the longest wait for a confirm was %v", w.ConfirmedCount(), wait)
+	return wait
 }
 
 func ctl(t *testing.T, c *harness.Cluster, args ...string) {
