@@ -256,6 +256,7 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.compareReplicasLoop(tasksCtx) })
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
 	tasks.Go(func() { n.reporter.WatchProgress(tasksCtx) })
+	tasks.Go(func() { n.leaders.LogOutages(tasksCtx) })
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)

@@ -20,9 +20,13 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 
 // isRoutineLogMessage reports whether a message is harmless regardless of its level. Messages about an
 // unresponsive peer are, because Raft logs them many times a second per group, and the lane already logs the
-// failure once. So are messages about a new leader, which follow every restart.
+// failure once. So are messages about a new leader, which follow every restart, and about elections,
+// which repeat in every group without a majority. The node logs an outage once, for all groups.
 func isRoutineLogMessage(msg string) bool {
-	for _, prefix := range []string{"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term"} {
+	for _, prefix := range []string{
+		"failed to heartbeat", "failed to appendEntries", "failed to contact", "failed to make request", "peer has newer term",
+		"heartbeat timeout reached", "Election timeout reached", "rejecting vote request", "rejecting pre-vote request",
+	} {
 		if strings.HasPrefix(msg, prefix) {
 			return true
 		}

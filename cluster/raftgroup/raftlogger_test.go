@@ -9,9 +9,11 @@ import (
 
 func TestRaftLoggerDemotesRoutineErrors(t *testing.T) {
 	for msg, want := range map[string]string{
-		"failed to take snapshot":                   "level=ERROR",
-		"failed to heartbeat to":                    "level=DEBUG",
-		"peer has newer term, stopping replication": "level=DEBUG",
+		"failed to take snapshot":                       "level=ERROR",
+		"failed to heartbeat to":                        "level=DEBUG",
+		"Election timeout reached, restarting election": "level=DEBUG",
+		"heartbeat timeout reached, starting election":  "level=DEBUG",
+		"peer has newer term, stopping replication":     "level=DEBUG",
 	} {
 		var out bytes.Buffer
 		raftLogger(slog.New(slog.NewTextHandler(&out, &slog.HandlerOptions{Level: slog.LevelDebug}))).Error(msg, "peer", "b2")
