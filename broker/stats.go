@@ -85,6 +85,14 @@ func (b *Broker) Stats() (n NodeStats) {
 	return n
 }
 
+// Stalls returns the work that makes no progress in the queues that this node leads. See shard.Replica.Stalls.
+func (b *Broker) Stalls() (all []shard.Stall) {
+	for _, s := range b.allShards() {
+		all = append(all, s.Stalls()...)
+	}
+	return all
+}
+
 // TransientBytes returns the size of the messages in this node's in-memory queues.
 func (b *Broker) TransientBytes() int64 {
 	if s := b.Shard(mq.LocalGroup(b.peers.IncarnationID())); s != nil {

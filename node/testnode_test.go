@@ -104,7 +104,12 @@ func start(t *testing.T, cfg Config) *testNode {
 // startWith is like start, but calls change on the node before running it.
 func startWith(t *testing.T, cfg Config, change func(*Node)) *testNode {
 	t.Helper()
-	log := newLog(t)
+	return startLogging(t, cfg, newLog(t), change)
+}
+
+// startLogging is like startWith, for a node that writes to log.
+func startLogging(t *testing.T, cfg Config, log *slog.Logger, change func(*Node)) *testNode {
+	t.Helper()
 	l, err := listener.Open(cfg.Places(), log)
 	if err != nil {
 		t.Fatal(err)

@@ -70,6 +70,7 @@ type holder struct {
 	previousLatest Latest // its latest delivery under earlier leaders; see Queue.RecordLatestDelivery
 	nHeld          int    // number of messages checked out to it
 	nUnsettled     int    // held messages that count against its prefetch
+	idleSinceMs    int64  // see Queue.ObserveHolders
 	linkMessages   int    // link credit
 	linkBytes      int
 	withheldBytes  int // part of linkBytes that it may not use; see Queue.Sent

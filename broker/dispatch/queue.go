@@ -243,7 +243,7 @@ func (q *Queue) checkIn(seq mq.Seq, s slot) {
 		q.nDetached--
 	}
 	if s&flagSettling == 0 {
-		h.nUnsettled--
+		h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
 	} else {
 		q.nSettling--
 	}
@@ -306,7 +306,8 @@ func (q *Queue) MarkSettling(seq mq.Seq) {
 	}
 	q.slots.set(seq, s|flagSettling)
 	q.nSettling++
-	q.holders[i].nUnsettled--
+	h := &q.holders[i]
+	h.nUnsettled, h.idleSinceMs = h.nUnsettled-1, 0
 	q.updateRing(i)
 }
 

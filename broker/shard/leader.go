@@ -59,6 +59,7 @@ type leader struct {
 	waiters        *waiters
 	demands        *demands
 	statistics     *statistics
+	stalls         *stalls
 }
 
 // feature is one part of a leader, which owns its state and its clean-up. It embeds featureBase.
@@ -112,6 +113,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})
+	l.stalls = addFeature(l, &stalls{holding: map[mq.QueueID]bool{}, refusals: map[mq.QueueID]refusalRun{}})
 	l.statistics = addFeature(l, &statistics{lastSamples: map[mq.QueueID]queueSample{}, vhostDepths: map[string]Depth{}})
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{

@@ -194,6 +194,7 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 				result = queue.Buried
 			}
 			ll.stats.Refused++
+			ll.l.stalls.noteRefusal(id)
 			refusals = append(refusals, queue.Refusal{Message: message, Queue: uint32(position), Result: result})
 		}
 		message++

@@ -25,14 +25,15 @@ type QueueStats struct {
 	StoredCount    uint64          // Ready, Unacked, and the messages whose removal is not committed yet
 
 	// The remaining fields are valid only if IsLeader is set. ChangedQueues omits them.
-	Bytes       QueueBytes
-	Since       time.Time // when the node began to lead
-	Memory      uint64    // bytes on this node: messages in memory, their index, and the leader's records
-	Utilisation float64   // see dispatch.Queue.Utilisation
-	Head        Head
-	Oldest      Oldest // valid only if the queue has messages
-	Changed     bool   // the queue has changed since ChangedQueues last returned it
-	ChangedMs   int64  // wall clock time at which ChangedQueues last returned it; 0 if never
+	Bytes         QueueBytes
+	UnackedUnheld uint64    // the part of Unacked that waits for a retry or a handover
+	Since         time.Time // when the node began to lead
+	Memory        uint64    // bytes on this node: messages in memory, their index, and the leader's records
+	Utilisation   float64   // see dispatch.Queue.Utilisation
+	Head          Head
+	Oldest        Oldest // valid only if the queue has messages
+	Changed       bool   // the queue has changed since ChangedQueues last returned it
+	ChangedMs     int64  // wall clock time at which ChangedQueues last returned it; 0 if never
 }
 
 // Sample holds the values of a queue that are recorded over time.
@@ -129,6 +130,7 @@ func (sc *statistics) replaceSample(id mq.QueueID, sample queueSample) {
 	sc.addDepth(old.vhost, Depth{}.sub(old.Depth))
 	sc.addDepth(sample.vhost, sample.Depth)
 	sc.unackedBytes += sample.unackedBytes - old.unackedBytes
+	sc.l.stalls.noteUnacked(id, sample.Unacked)
 	if sample.Depth == (Depth{}) {
 		delete(sc.heads.byQueue, id)
 	}
@@ -267,6 +269,7 @@ func (sc *statistics) queueStats(id mq.QueueID, nowMs int64) QueueStats {
 		return x
 	}
 	x.Messages, x.Before, x.Changed, x.Utilisation = q.stats, last.lastReported(q), q.sampling.changed, q.dispatcher.Utilisation(nowMs)
+	x.UnackedUnheld = min(x.Unacked, uint64(q.dispatcher.Withdrawn()-q.dispatcher.Expired()+q.dispatcher.Deferred()))
 	x.Memory += uint64(unsafe.Sizeof(*q) + unsafe.Sizeof(*q.dispatcher))
 	return x
 }

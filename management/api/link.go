@@ -47,6 +47,8 @@ type LinkStatus struct {
 	// LastError is the latest failure on this node. It stays after a successful reconnect.
 	LastError   string    `json:"last_error,omitempty"`
 	LastErrorAt time.Time `json:"last_error_at,omitzero"`
+	// FailingSince is the first of a series of failures during which the link has forwarded nothing, or zero.
+	FailingSince time.Time `json:"failing_since,omitzero"`
 	// Fields describe the link under RabbitMQ's names, for example src_queue.
 	Fields   map[string]string `json:"fields,omitempty"`
 	Progress LinkProgress      `json:"progress"`

@@ -72,7 +72,9 @@ type QueueState struct {
 	Memory          uint64  `json:"m"`           // bytes on the leader
 	Utilisation     float64 `json:"u,omitempty"` // consumer utilisation, from 0 to 1
 	UnackedInMemory uint64  `json:"r,omitempty"` // messages
-	IdleSinceMs     int64   `json:"i,omitempty"` // Unix time in ms; 0 while the queue is active
+	// UnackedUnheld counts the unacknowledged messages that no client holds: they wait for a retry or a handover.
+	UnackedUnheld uint64 `json:"w,omitempty"`
+	IdleSinceMs   int64  `json:"i,omitempty"` // Unix time in ms; 0 while the queue is active
 	// HeadTimestamp is the timestamp property of the oldest message, or nil. HeadUnread is true if that
 	// message is still being read from disk.
 	HeadTimestamp *int64 `json:"h,omitempty"`

@@ -2,7 +2,9 @@ package api
 
 // Progress is what a node has observed over time about its replicas and about the queues that it leads.
 type Progress struct {
-	Replicas []ReplicaProgress `json:"replicas,omitempty"`
+	Replicas      []ReplicaProgress `json:"replicas,omitempty"`
+	Stalls        []Stall           `json:"stalls,omitempty"` // the longest first
+	StallsOmitted int               `json:"stalls_omitted,omitempty"`
 }
 
 // ReplicaProgress describes one node's replica of a Raft group.
@@ -16,4 +18,34 @@ type ReplicaProgress struct {
 	UncommittedMs int64 `json:"uncommitted_ms,omitempty"`
 	// ChangingMs is how long the same voters have differed from the group's desired replicas.
 	ChangingMs int64 `json:"changing_ms,omitempty"`
+}
+
+// StallKind identifies what a Stall waits for.
+type StallKind string
+
+// The kinds of stalls.
+const (
+	StallHeld        StallKind = "held"         // consumers hold messages, and settle none
+	StallDeadLetters StallKind = "dead_letters" // dead letters wait for their destination
+	StallDelayed     StallKind = "delayed"      // due messages of a delayed exchange wait for their destination
+	StallMoved       StallKind = "moved"        // messages that an operator moves wait for their destination
+	StallRefusing    StallKind = "refusing"     // the queue is full, and has recently refused messages
+	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended
+)
+
+// Stall is work of one queue that makes no progress. The queue may have been deleted.
+type Stall struct {
+	Kind      StallKind `json:"kind"`
+	VHost     string    `json:"vhost"`
+	Name      string    `json:"name"` // of the queue or, with StallDelayed, of the exchange
+	Messages  int       `json:"messages,omitempty"`
+	Consumers int       `json:"consumers,omitempty"`
+	ForMs     int64     `json:"for_ms"`
+}
+
+// MessageSample counts some messages of a queue, from all parts of it.
+type MessageSample struct {
+	Messages    int
+	DeadLetters int // the messages that the broker dead-lettered into the queue
+	Expired     int // the dead letters whose TTL had expired
 }

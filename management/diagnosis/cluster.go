@@ -23,26 +23,45 @@ const (
 )
 
 // clusterFindings returns the findings about nodes and groups. Alarms and a lost majority affect every
-// client, so they are shown to every operator.
+// client, so they are shown to every operator. The others are only summarised for an operator who may not see
+// nodes.
 func (s *State) clusterFindings() []Finding {
 	findings := s.majorityFindings()
+	isStopped := len(findings) > 0
 	for i := range s.Members {
 		findings = append(findings, s.alarmFindings(&s.Members[i])...)
 	}
-	if !s.Monitor {
-		return findings
-	}
+	var details []Finding
 	for i := range s.Members {
 		if m := &s.Members[i]; !m.Alive {
-			findings = append(findings, s.nodeDownFinding(m))
+			details = append(details, s.nodeDownFinding(m))
 		}
 	}
-	findings = append(findings, s.leaderlessFindings()...)
+	details = append(details, s.leaderlessFindings()...)
 	for i := range s.Members {
 		if m := &s.Members[i]; m.Alive {
-			findings = append(findings, s.runningNodeFindings(m)...)
+			details = append(details, s.runningNodeFindings(m)...)
 		}
 	}
+	details = slices.Concat(details, s.groupFindings(), s.layoutFindings())
+	switch {
+	case s.Monitor:
+		findings = append(findings, details...)
+	case !isStopped:
+		findings = append(findings, summarise(details)...)
+	}
+	return append(findings, s.sizeRequestFindings()...)
+}
+
+// summarise replaces findings about nodes and groups with at most two that name neither.
+func summarise(details []Finding) (findings []Finding) {
+	add := func(template string, kinds ...Kind) {
+		if slices.ContainsFunc(details, func(f Finding) bool { return slices.Contains(kinds, f.Kind) }) {
+			findings = append(findings, clusterFinding(Degraded, Warning, template, Values{}).withAdvice(adviceDegraded, ""))
+		}
+	}
+	add(textRedundancyReduced, NodeDown, ReplicaDamaged, ReplicaRebuilding, ReplicaLagging, TooFewVoters, TooFewNodes)
+	add(textWorkStalled, NodeUnresponsive, NoLeader, GroupStalled, ChangeStalled, OutboxStalled, BudgetStalled)
 	return findings
 }
 
@@ -84,6 +103,16 @@ func (s *State) hasLeader(g *groupState) bool {
 	return g.hasMajority() && (s.isAlive(g.Leader) || slices.ContainsFunc(s.Nodes, leadsGroup))
 }
 
+// GroupsWithLeader returns the groups that have a reachable leader and a reachable majority. The leader that a
+// node last heard of may have lost either.
+func GroupsWithLeader(st *api.Status) map[uint64]bool {
+	s, ids := &State{Members: st.Members, Groups: st.Groups}, map[uint64]bool{}
+	for _, id := range s.groupsWhere(s.hasLeader) {
+		ids[id] = true
+	}
+	return ids
+}
+
 // electionsExpected reports whether a node has started or failed so recently that elections are expected.
 func (s *State) electionsExpected() bool {
 	electionMs := electionTime.Milliseconds()
@@ -121,7 +150,7 @@ func (s *State) majorityFindings() []Finding {
 		template = textNoMetadata
 	case s.metadataMajorityLost():
 	case lostCount > 0 && s.Monitor:
-		template, v = textGroupsLost, Values{"n": lostCount, "groups": groupCount}
+		template, v = textGroupsLost, s.withQueuesOf(s.groupsWhere(func(g *groupState) bool { return !g.hasMajority() }), Values{"n": lostCount, "groups": groupCount})
 	default:
 		return nil
 	}
@@ -156,19 +185,15 @@ func (s *State) nodeDownFinding(m *api.Member) Finding {
 
 // leaderlessFindings reports the groups that have a majority and no leader, in one finding.
 func (s *State) leaderlessFindings() []Finding {
-	n := 0
-	for _, g := range s.groupStates() {
-		if g.hasMajority() && !s.hasLeader(&g) {
-			n++
-		}
-	}
+	ids := s.groupsWhere(func(g *groupState) bool { return g.hasMajority() && !s.hasLeader(g) })
+	n := len(ids)
 	switch {
 	case n == 0:
 		return nil
 	case s.electionsExpected():
 		return []Finding{clusterFinding(NoLeader, Warning, textElecting, Values{"n": n}).withAdvice(adviceElecting, "")}
 	}
-	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, Values{"n": n}).withAdvice(adviceNoLeader, ctlCommand("status"))}
+	return []Finding{clusterFinding(NoLeader, Critical, textNoLeader, s.withQueuesOf(ids, Values{"n": n})).withAdvice(adviceNoLeader, ctlCommand("status"))}
 }
 
 func (s *State) alarmFindings(m *api.Member) (findings []Finding) {
@@ -205,15 +230,7 @@ func (s *State) runningNodeFindings(m *api.Member) (findings []Finding) {
 		}
 		return findings
 	}
-	damagedCount := 0
-	for _, r := range n.Stats.Groups {
-		if r.Damaged {
-			damagedCount++
-		}
-	}
-	if damagedCount > 0 {
-		findings = append(findings, nodeFinding(m, ReplicaDamaged, Warning, textDamaged, Values{"n": damagedCount}).withAdvice(adviceDamaged, ""))
-	}
+	findings = append(findings, s.replicaFindings(m, n)...)
 	for _, a := range n.Budget {
 		if a.StalledMs >= budgetStallTime.Milliseconds() {
 			v := Values{"holder": a.Holder, "stalled_ms": a.StalledMs, "used_bytes": uint64(a.Used), "limit_bytes": uint64(a.Limit)}

@@ -2,6 +2,7 @@ package diagnosis
 
 import (
 	"cmp"
+	"iter"
 	"slices"
 	"time"
 
@@ -17,11 +18,12 @@ const (
 
 // State is the input of a diagnosis. Its queues, exchanges and links are those that the operator may see.
 type State struct {
-	Now     time.Time
-	Monitor bool // the operator may see nodes and groups
-	Members []api.Member
-	Groups  []api.Group
-	Nodes   []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
+	Now      time.Time
+	Monitor  bool // the operator may see nodes and groups
+	Members  []api.Member
+	Groups   []api.Group
+	Replicas int            // see api.Status
+	Nodes    []api.NodeInfo // reports of the nodes that responded; nil if no node was queried
 
 	QueueCount int
 	Queues     []Queue // the queues that were examined
@@ -30,7 +32,11 @@ type State struct {
 	Unavailable     []Name
 	MoreUnavailable int
 	Unrouted        []Unrouted
-	Incomplete      bool // the queues to examine could not be chosen in time
+	Incomplete      bool // the state of some queues or links is unknown
+	Stalls          []api.Stall
+	SizeRequests    []SizeRequest
+	// QueuesOf iterates over the queues of a group. It may be nil.
+	QueuesOf func(group uint64) iter.Seq[Name]
 
 	Links []api.LinkStatus
 
@@ -39,6 +45,10 @@ type State struct {
 
 // Name identifies a queue or an exchange.
 type Name struct{ VHost, Name string }
+
+func compareNames(a, b Name) int {
+	return cmp.Or(cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Name, b.Name))
+}
 
 // Diagnose applies all rules to a State.
 func Diagnose(state *State) Report {

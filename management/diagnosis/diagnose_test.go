@@ -121,8 +121,8 @@ func TestClusterFindings(t *testing.T) {
 			"critical: node2 has a memory alarm: it uses 1.5 GiB of 1 GiB. Publishers are blocked.", "critical memory_alarm: = $ warren ctl status --memory",
 			"critical disk_alarm: node3 has a disk alarm: 1 MiB are free, and the limit is 50 MiB. Publishers are blocked.",
 			"warning maintenance: node1 is in maintenance mode and accepts no clients. $ warren ctl revive"}},
-		{"non-monitoring users see only alarms", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
-			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: ="}},
+		{"non-monitoring users see only alarms and a summary", 3, func(s *State) { s.Monitor, s.Nodes[0].DiskAlarm = false, true; s.stopNode(3, 30) }, []string{
+			"critical: node1 has a disk alarm. Publishers are blocked.", "critical disk_alarm: =", "warning degraded: The cluster has reduced redundancy."}},
 		{"an unresponsive node", 3, func(s *State) { s.Nodes = s.Nodes[:2] }, []string{
 			"warning: node3 is connected but did not respond in time. Findings about its queues may be missing.", "warning node_unresponsive: ="}},
 		{"stalled outboxes", 3, func(s *State) {
@@ -199,7 +199,7 @@ func TestQueueFindings(t *testing.T) {
 		{"not stuck after one acknowledgement", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append([]Step{{Unacked: 10, Acked: 1}}, unackedSteps...)}, []string{allOK}},
 		{"not stuck with one acknowledgement a minute", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: append(unackedSteps[:11:11], Step{Ready: 50, Unacked: 10, Acked: 1})}, []string{allOK}},
 		{"not stuck while consumers reject", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
-		{"not stuck with a long job and no backlog", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1})}, []string{allOK}},
+		{"a job without a backlog is left to the leader", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1})}, []string{allOK}},
 		{"not stuck just after a leader change", Queue{Consumers: 1, Ready: 50, Unacked: 10, Steps: unackedSteps[:3]}, []string{allOK}},
 		{"grows without a consumer", Queue{Ready: 20, Trend: 0.333, Steps: minuteOfSteps(Step{})}, []string{
 			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 0.33/s. Ready: 20."}},
@@ -208,8 +208,21 @@ func TestQueueFindings(t *testing.T) {
 		{"reconnecting consumer", Queue{Ready: 5000, Steps: []Step{{}, {Delivered: 9, Acked: 9}}}, []string{allOK}},
 		{"polled", Queue{Ready: 5000, Steps: append(minuteOfSteps(Step{})[:11], Step{Gets: 1})}, []string{allOK}},
 		{"a delay queue", Queue{Delays: true, Ready: 5000, Trend: 1}, []string{allOK}},
-		{"dead letters", Queue{DeadLetters: true, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
-		{"growing dead-letter queue", Queue{DeadLetters: true, Ready: 325, Trend: 1}, []string{
+		{"dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 5000}, []string{allOK, "notice dead_letters: Queue q holds 5000 dead letters."}},
+		{"a backlog in a destination of dead letters", Queue{Sample: api.MessageSample{Messages: 20}, Ready: 325, Trend: 1}, []string{
+			oneWarning, "warning no_consumer: Queue q has no consumer and grows by 1/s. Ready: 325."}},
+		{"a backlog with some dead letters", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 4}, Ready: 5000}, []string{
+			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000."}},
+		{"a few messages with some dead letters", Queue{Sample: api.MessageSample{Messages: 5, DeadLetters: 4}, Ready: 5}, []string{
+			allOK, "notice dead_letters: Queue q holds dead letters among other messages. Ready: 5."}},
+		{"work from a delay queue whose consumers have left", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20, Expired: 20}, WasConsumed: true, Ready: 5000}, []string{
+			oneWarning, "warning no_consumer: Queue q has no consumer. Ready: 5000."}},
+		{"not stuck while messages wait for a retry", Queue{Consumers: 1, Unacked: 70, Unheld: 70, Steps: minuteOfSteps(Step{Unacked: 10, Delivered: 5})}, []string{allOK}},
+		{"consumers requeue everything", Queue{Consumers: 1, Unacked: 1, Steps: minuteOfSteps(Step{Unacked: 1, Delivered: 5, Redelivered: 5})}, []string{
+			oneWarning, "warning stuck_consumers: Consumers of q return its messages and acknowledge none: 35 redeliveries in half a minute." + listConsumersSuffix}},
+		{"consumers receive nothing", Queue{Consumers: 1, Ready: 5, Steps: minuteOfSteps(Step{Ready: 5})}, []string{
+			oneWarning, "warning stuck_consumers: Consumers of q receive no messages. Ready: 5." + listConsumersSuffix}},
+		{"growing dead-letter queue", Queue{Sample: api.MessageSample{Messages: 20, DeadLetters: 20}, Ready: 325, Trend: 1}, []string{
 			allOK, "notice dead_letters: Queue q holds 325 dead letters, and receives 1/s more."}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -261,5 +274,15 @@ func TestNamesAreEscaped(t *testing.T) {
 	f := Diagnose(s).Findings[0]
 	if f.Text != "Exchange {n} could not route 2 messages in the last minute." || f.Command != `warren ctl list_bindings -p 'it'\''s $(x)'` {
 		t.Errorf("got %q and %q", f.Text, f.Command)
+	}
+}
+
+func TestLeaderMustBeReachableAndHaveMajority(t *testing.T) {
+	s := healthyState(5)
+	s.placeGroup(2, "id2", "id4", "id5")
+	s.stopNode(2, 5)
+	s.stopNode(3, 5)
+	if got := fmt.Sprint(GroupsWithLeader(&api.Status{Members: s.Members, Groups: s.Groups})); got != "map[0:true]" {
+		t.Errorf("got %s, want only the metadata: group 1 has no majority, and the leader of group 2 is down", got)
 	}
 }

@@ -3,6 +3,7 @@ package diagnosis
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"time"
 
@@ -36,11 +37,13 @@ type History interface {
 // Doctor collects the State of a cluster and diagnoses it. It works only during requests, and is safe
 // for concurrent use.
 type Doctor struct {
-	Status  Status
-	History History
-	Links   Links // may be nil
+	Status   Status
+	History  History
+	Messages Messages
+	Links    Links // may be nil
 
 	shortlists shortlistCache
+	samples    sampleCache
 }
 
 // Examine diagnoses the cluster and the queues that an operator sees: those of one vhost, or of all if
@@ -62,17 +65,26 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	if vhost != "" || !v.Visibility.User.Has("administrator") {
 		s.QueueCount = countQueues(v, vhosts)
 	}
-	d.addTraffic(ctx, s, v, vhosts)
+	s.QueuesOf = visibleQueuesOf(v, vhost)
+	silentGroups := d.addTraffic(ctx, s, v, vhosts)
 	s.Nodes, s.Links = <-infos, visibleLinks(<-links, v, vhost)
 	st, err := d.Status.Status(ctx, 0) // queried last, so that a node that has failed meanwhile counts as down
 	if err != nil {
 		return Report{}, err
 	}
-	s.Members, s.Groups = st.Members, st.Groups
+	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
-		s.Queues, s.Unrouted, s.Links, s.Incomplete = nil, nil, nil, false
+		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Incomplete = nil, nil, nil, nil, false
 	} else {
-		s.addUnavailableQueues(v, vhost)
+		var allStalls bool
+		s.Stalls, allStalls = visibleStalls(s.Nodes, v, vhost)
+		s.addUnavailableQueues()
+		// A group without a leader has a finding of its own.
+		isSilent := func(id mq.GroupID) bool {
+			return !slices.ContainsFunc(s.groupStates(), func(g groupState) bool { return g.ID == uint64(id) && !s.hasLeader(&g) })
+		}
+		s.Incomplete = s.Incomplete || !allStalls || slices.ContainsFunc(silentGroups, isSilent) ||
+			slices.ContainsFunc(s.Links, func(l api.LinkStatus) bool { return l.State == api.LinkUnknown })
 	}
 	r := Diagnose(s)
 	if s.Monitor {
@@ -115,28 +127,46 @@ func countQueues(v role.View, vhosts []string) (n int) {
 	return n
 }
 
+// visibleQueuesOf returns a State.QueuesOf for the queues that an operator sees in one vhost, or in all if vhost is
+// empty.
+func visibleQueuesOf(v role.View, vhost string) func(uint64) iter.Seq[Name] {
+	return func(group uint64) iter.Seq[Name] {
+		return func(yield func(Name) bool) {
+			for q := range v.Unfiltered().QueuesOf(mq.GroupID(group)) {
+				if isVisible(v, vhost, q) && !yield(Name{q.VHost, q.Name}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+func isVisible(v role.View, vhost string, q *meta.Queue) bool {
+	return q.Role == meta.ClientQueue && (vhost == "" || vhost == q.VHost) && v.Visibility.Queue(q.VHost, q.Name)
+}
+
 // addUnavailableQueues adds the queues of the groups that have been without a leader for longer than an
 // election.
-func (s *State) addUnavailableQueues(v role.View, vhost string) {
+func (s *State) addUnavailableQueues() {
 	for _, id := range s.unavailableGroupIDs() {
-		for q := range v.Unfiltered().QueuesOf(mq.GroupID(id)) {
-			switch {
-			case q.Role != meta.ClientQueue || vhost != "" && vhost != q.VHost || !v.Visibility.Queue(q.VHost, q.Name):
-			case len(s.Unavailable) < findingsPerKindMax:
-				s.Unavailable = append(s.Unavailable, Name{q.VHost, q.Name})
-			default:
+		for q := range s.QueuesOf(id) {
+			if len(s.Unavailable) < findingsPerKindMax {
+				s.Unavailable = append(s.Unavailable, q)
+			} else {
 				s.MoreUnavailable++
 			}
 		}
 	}
 }
 
-// addTraffic adds the queues of the shortlist, and the unroutable messages.
-func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts []string) {
+// addTraffic adds the queues of the shortlist, and the unroutable messages. It returns the groups whose
+// leader reported none of these queues.
+func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts []string) (silentGroups []mq.GroupID) {
 	list := d.shortlists.get(ctx, func() *shortlist { return d.newShortlist(v.Unfiltered()) })
 	if s.Incomplete = list == nil; s.Incomplete {
-		return
+		return nil
 	}
+	s.SizeRequests = list.selectSizeRequests(v, vhosts)
 	queues := list.selectQueues(v, vhosts)
 	vhosts = vhosts[:min(len(vhosts), searchedObjectsMax)]
 	var refs []api.ObjectRef
@@ -150,11 +180,27 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	// Request samples up to one second ago, which all nodes have taken by now.
 	r := api.Ranges{At: now, Until: now.Unix() - 1, Lengths: window, Rates: window, Idle: true}
 	trends := d.History.Trends(ctx, refs, r)
-	for i, q := range queues {
-		if _, leaderResponded := trends[i]["consumers"]; leaderResponded {
-			s.Queues = append(s.Queues, newQueueState(q, trends[i], &r, list.deadLetterTargets[q.ID]))
+	s.Queues = make([]Queue, 0, len(queues)) // never reallocated, because toSample points into it
+	toSample, responded := map[*meta.Queue]*Queue{}, map[mq.GroupID]bool{}
+	for i, rec := range queues {
+		_, leaderResponded := trends[i]["consumers"]
+		responded[rec.Group] = responded[rec.Group] || leaderResponded || rec.Leaving != nil
+		if !leaderResponded {
+			continue
+		}
+		s.Queues = append(s.Queues, newQueueState(rec, trends[i], &r))
+		// A queue that has a dead-letter exchange itself is a step of a retry loop.
+		_, passesOn := rec.EffectiveArgs().String("x-dead-letter-exchange")
+		if q := &s.Queues[len(s.Queues)-1]; list.deadLetterTargets[rec.ID] && !passesOn && q.Consumers == 0 && q.Ready > 0 {
+			toSample[rec] = q
 		}
 	}
+	for group, ok := range responded { // a single queue may have been deleted or moved meanwhile
+		if _, transient := group.Local(); !ok && !transient { // a transient queue ends with its node
+			silentGroups = append(silentGroups, group)
+		}
+	}
+	d.addSamples(ctx, toSample)
 	var unrouted []Unrouted
 	for i, t := range trends[len(queues):] {
 		if n := countUnroutable(t); n > 0 {
@@ -164,6 +210,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	if unrouted != nil {
 		s.Unrouted = d.unroutedByExchange(ctx, v, unrouted, r)
 	}
+	return silentGroups
 }
 
 // unroutedByExchange attributes the unroutable messages of each vhost to its exchanges. If no exchange
@@ -209,14 +256,17 @@ func countUnroutable(t api.Trends) (n int64) {
 	return n
 }
 
-// newQueueState converts the statistics of a queue. isTarget is true if dead letters can be routed to the queue.
-func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Queue {
+// newQueueState converts the statistics of a queue.
+func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 	ready, unacked := t["messages_ready"], t["messages_unacknowledged"]
 	_, hasDeadLetterExchange := x.EffectiveArgs().String("x-dead-letter-exchange")
 	_, hasTTL := x.EffectiveArgs().Int("x-message-ttl")
 	q := Queue{
-		Name: Name{x.VHost, x.Name}, DeadLetters: isTarget && !hasDeadLetterExchange, Delays: hasDeadLetterExchange && hasTTL,
+		Name: Name{x.VHost, x.Name}, WasConsumed: t["deliver"].Now+t["deliver_no_ack"].Now > 0, Delays: hasDeadLetterExchange && hasTTL,
 		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now,
+	}
+	if state := t.State(); state != nil {
+		q.Unheld = int64(state.UnackedUnheld)
 	}
 	if b := t.Backlog(); b != nil {
 		q.Trend = b.Rate
@@ -237,7 +287,7 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges, isTarget bool) Qu
 		}
 		q.Steps = append(q.Steps, Step{
 			Seconds: api.TickSeconds, Ready: ready.Past[i], Unacked: unacked.Past[i], Delivered: sumCounters("deliver", "get"), Acked: sumCounters("ack"),
-			Taken: sumCounters("deliver_no_ack", "get_no_ack"), Gets: sumCounters("get", "get_no_ack", "get_empty"),
+			Taken: sumCounters("deliver_no_ack", "get_no_ack"), Gets: sumCounters("get", "get_no_ack", "get_empty"), Redelivered: sumCounters("redeliver"),
 		})
 	}
 	if q.Steps != nil {

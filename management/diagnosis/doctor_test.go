@@ -24,6 +24,7 @@ type fakeCluster struct {
 	queueTrends, otherTrends  api.Trends
 	isOldVersion              bool // old versions do not count unroutable messages per exchange
 	rankDelay                 time.Duration
+	progress                  api.Progress
 	rankCalls, examinedQueues atomic.Int64
 }
 
@@ -52,15 +53,21 @@ func (c *fakeCluster) Trends(_ context.Context, refs []api.ObjectRef, _ api.Rang
 	return trends
 }
 
+func (c *fakeCluster) Figures(ctx context.Context) []api.NodeInfo {
+	nodes := c.Node.Figures(ctx)
+	nodes[0].Progress = &c.progress
+	return nodes
+}
+
 func newCluster(queues ...string) (*fakeCluster, *diagnosis.Doctor) {
 	c := &fakeCluster{queueTrends: api.Trends{"consumers": {}, "messages_ready": {Now: 5000}}}
-	c.Counts.NodeID = "a1"
+	c.Counts.NodeID, c.Counts.Groups = "a1", []api.GroupStats{{Group: 0}, {Group: 1}}
 	c.Cluster = api.Status{Members: []api.Member{{ID: "a1", Name: "node1", Alive: true}}, Groups: []api.Group{{ID: 1, Leader: "a1", Replicas: []string{"a1"}}}}
 	c.Bootstrap()
 	for _, name := range queues {
 		c.DeclareIn(name, 1)
 	}
-	return c, &diagnosis.Doctor{Status: c, History: c}
+	return c, &diagnosis.Doctor{Status: c, History: c, Messages: c}
 }
 
 // collectFindings returns the kind and the object of each finding.
@@ -90,6 +97,7 @@ func TestFindingsFilteredByRoleAndVHost(t *testing.T) {
 		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "dead"},
 	}})
 	c.otherTrends = api.Trends{"drop_unroutable": {Past: []int64{0, 2}}}
+	c.Sample = api.MessageSample{Messages: 20, DeadLetters: 20}
 	c.Apply(meta.UserPut{Name: "ann"})
 	c.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "own"})
 	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "no_consumer own", "no_consumer secret", "unroutable amq.topic", "dead_letters dead")
@@ -123,8 +131,8 @@ func TestShortlistSharedAndBounded(t *testing.T) {
 			collectFindings(t, c, d, "guest", "administrator", "")
 		}
 		time.Sleep(time.Hour)
-		if ranks, examined := c.rankCalls.Load(), c.examinedQueues.Load(); ranks != 3 || examined != 2*300 {
-			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 3 and 600", ranks, examined)
+		if ranks, examined := c.rankCalls.Load(), c.examinedQueues.Load(); ranks != 4 || examined != 2*400 {
+			t.Errorf("two requests and an idle hour took %d rankings and examined %d queues, want 4 and 800", ranks, examined)
 		}
 	})
 }
@@ -154,4 +162,51 @@ func TestLinkFindingsFilteredByRoleAndVHost(t *testing.T) {
 	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "link_down orders")
 	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", "other"))
 	wantFindings(t, collectFindings(t, c, d, "guest", "management", ""))
+}
+
+func TestDestinationOfDeadLettersIsJudgedByItsMessages(t *testing.T) {
+	c, d := newCluster("reports")
+	c.Apply(meta.QueueDeclare{VHost: "/", Name: "wait", Durable: true, Group: 1, Args: mq.Table{
+		{Key: "x-dead-letter-exchange", Value: ""}, {Key: "x-dead-letter-routing-key", Value: "reports"}, {Key: "x-message-ttl", Value: int32(5)},
+	}})
+	c.Sample = api.MessageSample{Messages: 20}
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "no_consumer reports")
+	c.Sample.DeadLetters, c.queueTrends["messages_ready"] = 20, api.Trend{Now: 6000}
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "dead_letters reports")
+}
+
+func TestMissingFactsAreReported(t *testing.T) {
+	for name, change := range map[string]func(*fakeCluster, *diagnosis.Doctor){
+		"a leader does not respond": func(c *fakeCluster, _ *diagnosis.Doctor) { c.queueTrends = nil },
+		"a node omits stalls":       func(c *fakeCluster, _ *diagnosis.Doctor) { c.progress.StallsOmitted = 1 },
+		"the node of a link does not respond": func(_ *fakeCluster, d *diagnosis.Doctor) {
+			d.Links = &managementtest.Links{All: []api.LinkStatus{{ID: api.LinkID{Kind: "shovel", VHost: "/"}, State: api.LinkUnknown, Reason: "its node does not respond"}}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, d := newCluster("q")
+			c.queueTrends["messages_ready"] = api.Trend{Now: 1}
+			change(c, d)
+			wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "incomplete")
+		})
+	}
+}
+
+func TestStallsAndSizeRequestsFilteredByRoleAndVHost(t *testing.T) {
+	c, d := newCluster()
+	c.queueTrends["messages_ready"] = api.Trend{}
+	for _, name := range []string{"own", "secret"} {
+		c.Apply(meta.QueueDeclare{VHost: "/", Name: name, Durable: true, Group: 1, Args: mq.Table{{Key: "x-quorum-initial-group-size", Value: int32(3)}}})
+		c.progress.Stalls = append(c.progress.Stalls, api.Stall{Kind: api.StallDeadLetters, VHost: "/", Name: name})
+	}
+	c.Apply(meta.UserPut{Name: "ann"})
+	c.Apply(meta.PermissionSet{User: "ann", VHost: "/", Read: "own"})
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", ""), "handover_stalled own", "handover_stalled secret", "replicas_requested")
+	wantFindings(t, collectFindings(t, c, d, "guest", "administrator", "other"))
+	wantFindings(t, collectFindings(t, c, d, "stranger", "monitoring", ""))
+	ann := &role.Visibility{View: c.View(), User: &mq.User{Name: "ann", Tags: []string{"restricted-management"}}, MayUse: c.MayUse, ContextErr: t.Context().Err}
+	r, err := d.Examine(t.Context(), ann.FilteredView(), "")
+	if text := fmt.Sprint(r); err != nil || strings.Contains(text, "secret") || !strings.Contains(text, "This concerns 1 queue: own") {
+		t.Errorf("a restricted user got %s, %v", text, err)
+	}
 }

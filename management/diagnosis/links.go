@@ -50,12 +50,14 @@ func (s *State) linkFindings() (findings []Finding) {
 	return findings
 }
 
-// linkFinding returns at most one finding about a link. If no node reports the link, there is no finding,
-// because the unresponsive node has a finding of its own.
+// linkFinding returns at most one finding about a link. A link whose node does not respond has none, but
+// makes the diagnosis incomplete.
 func linkFinding(l *api.LinkStatus, now time.Time) (f Finding, found bool) {
 	age := func(t time.Time) time.Duration { return now.Sub(cmp.Or(t, now)) }
 	running, oldest := l.State == api.LinkRunning, age(l.Progress.Oldest)
 	switch {
+	case !running && l.Since.IsZero() && l.Reason != "" && l.State != api.LinkUnknown:
+		return newLinkFinding(l, LinkDown, Warning, textLinkUnassigned, adviceLinkUnassigned, Values{}), true
 	case !running && age(l.Since) >= linkGracePeriod && cmp.Or(l.Reason, l.LastError) == "":
 		return newLinkFinding(l, LinkDown, Warning, textLinkStarting, adviceLinkDown, Values{"down_ms": age(l.Since).Milliseconds()}), true
 	case !running && age(l.Since) >= linkGracePeriod:
@@ -65,7 +67,9 @@ func linkFinding(l *api.LinkStatus, now time.Time) (f Finding, found bool) {
 		return newLinkFinding(l, LinkBlocked, Warning, textLinkBlocked, adviceLinkBlocked, Values{"reason": l.Progress.Blocked}), true
 	case running && oldest >= confirmGracePeriod:
 		return newLinkFinding(l, LinkStalled, Warning, textLinkStalled, adviceLinkStalled, Values{"oldest_ms": oldest.Milliseconds()}), true
-	case l.LastError != "" && age(l.LastErrorAt) < linkGracePeriod: // also a link that fails after each reconnect
+	case !l.FailingSince.IsZero() && l.LastErrorAt.Sub(l.FailingSince) >= linkGracePeriod && age(l.LastErrorAt) < linkGracePeriod: // it connects, and fails again
+		return newLinkFinding(l, LinkDown, Warning, textLinkDown, adviceLinkDown, Values{"down_ms": age(l.FailingSince).Milliseconds(), "reason": l.LastError}), true
+	case l.LastError != "" && age(l.LastErrorAt) < linkGracePeriod:
 		return newLinkFinding(l, LinkFailed, Notice, textLinkFailed, adviceLinkFailed, Values{"reason": l.LastError}), true
 	}
 	return Finding{}, false

@@ -29,6 +29,14 @@ func TestLinkFindings(t *testing.T) {
 			api.LinkStatus{State: api.LinkStarting, Since: secondsAgo(45), LastError: "refused", LastErrorAt: secondsAgo(5)},
 			[]string{oneWarning, "warning link_down: Link orders has been down for 45 s: refused" + statusCommandSuffix},
 		},
+		"unassigned": {
+			api.LinkStatus{State: api.LinkStarting, Reason: "waiting for a node to run it"},
+			[]string{oneWarning, "warning link_down: Link orders is waiting for a node to run it." + statusCommandSuffix},
+		},
+		"fails after each reconnect": {
+			api.LinkStatus{State: api.LinkRunning, Since: secondsAgo(1), LastError: "nack", LastErrorAt: secondsAgo(3), FailingSince: secondsAgo(50)},
+			[]string{oneWarning, "warning link_down: Link orders has been down for 50 s: nack" + statusCommandSuffix},
+		},
 		"never started": {
 			api.LinkStatus{ID: api.LinkID{Kind: "queue-federation", VHost: "/", Name: "work", Upstream: "east"}, State: api.LinkStarting, Since: secondsAgo(30)},
 			[]string{oneWarning, "warning link_down: Link work (east) has been connecting for 30 s. $ warren ctl federation_status"},

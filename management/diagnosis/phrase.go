@@ -12,7 +12,8 @@ import (
 // Values fill the slots of a template. A name that ends in _ms is a duration, and one in _bytes is a size.
 type Values map[string]any
 
-// Phrase is an English text, with the template and the values from which a client can translate it.
+// Phrase is an English text, with the template and the values from which a client can translate it. If it has
+// the value "affected", textAffected follows the template.
 type Phrase struct {
 	Text     string `json:"text"`
 	Template string `json:"template"`
@@ -20,7 +21,11 @@ type Phrase struct {
 }
 
 func newPhrase(template string, v Values) Phrase {
-	return Phrase{renderTemplate(template, v), template, v}
+	text := renderTemplate(template, v)
+	if _, namesQueues := v["affected"]; namesQueues {
+		text += " " + renderTemplate(textAffected, v)
+	}
+	return Phrase{text, template, v}
 }
 
 // slotPattern matches {name}, and {name|one|many}, which chooses by a number. The web UI has the same syntax.

@@ -27,11 +27,14 @@ const (
 // Queue is a queue whose leader has responded.
 type Queue struct {
 	Name
-	DeadLetters bool // the queue is the final destination of other queues' dead letters
+	// Sample is taken only of a queue without consumers that is the final destination of other queues' dead letters.
+	Sample      api.MessageSample
+	WasConsumed bool // it has delivered messages to consumers
 	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
 	Ready       int64
 	Unacked     int64
+	Unheld      int64   // the part of Unacked that waits for a retry or a handover
 	Trend       float64 // the Rate of its api.Backlog
 	// Steps cover up to windowSeconds, the latest first. The first one ends now.
 	Steps []Step
@@ -45,6 +48,7 @@ type Step struct {
 	Acked          int64
 	Taken          int64 // deliveries that require no acknowledgement
 	Gets           int64 // basic.get requests
+	Redelivered    int64 // the redeliveries among Delivered and Taken
 }
 
 // Unrouted counts the unroutable messages of the last minute. Its Name is empty if the exchange is unknown.
@@ -57,7 +61,10 @@ type Unrouted struct {
 func (q *Queue) sumSteps(n int) Step {
 	sum := Step{Ready: q.Ready, Unacked: q.Unacked}
 	for _, s := range q.Steps[:min(n, len(q.Steps))] {
-		sum = Step{sum.Seconds + s.Seconds, s.Ready, s.Unacked, sum.Delivered + s.Delivered, sum.Acked + s.Acked, sum.Taken + s.Taken, sum.Gets + s.Gets}
+		sum = Step{
+			sum.Seconds + s.Seconds, s.Ready, s.Unacked, sum.Delivered + s.Delivered, sum.Acked + s.Acked, sum.Taken + s.Taken, sum.Gets + s.Gets,
+			sum.Redelivered + s.Redelivered,
+		}
 	}
 	return sum
 }
@@ -94,11 +101,30 @@ func (q *Queue) growthRate() float64 {
 
 // isStuck reports whether consumers hold messages and settle none, while more messages wait or arrive.
 func (q *Queue) isStuck() bool {
-	if q.Consumers == 0 || q.Unacked == 0 || len(q.Steps) <= stuckSteps {
+	if q.Consumers == 0 || q.Unacked <= q.Unheld || len(q.Steps) <= stuckSteps {
 		return false
 	}
 	stuckWindow, fullWindow := q.sumSteps(stuckSteps+1), q.sumSteps(len(q.Steps))
 	return stuckWindow.Unacked > 0 && q.settledSince(fullWindow) <= 0 && (q.Ready > 0 || q.Unacked > stuckWindow.Unacked)
+}
+
+// wasOccupied reports whether the queue has had consumers' work throughout the last stuckSteps, as told by count.
+func (q *Queue) wasOccupied(count func(Step) int64) bool {
+	return q.Consumers > 0 && len(q.Steps) > stuckSteps && count(q.sumSteps(0)) > 0 &&
+		!slices.ContainsFunc(q.Steps[:stuckSteps+1], func(s Step) bool { return count(s) == 0 })
+}
+
+// isLooping reports whether consumers receive the same messages again and again, and acknowledge none.
+func (q *Queue) isLooping() bool {
+	w := q.sumSteps(stuckSteps + 1)
+	return q.wasOccupied(func(s Step) int64 { return s.Ready + s.Unacked }) && w.Acked+w.Taken == 0 && w.Redelivered > max(1, w.Delivered/2) &&
+		q.Ready+q.Unacked >= w.Ready+w.Unacked
+}
+
+// isStarved reports whether messages are ready for consumers that hold none and receive none.
+func (q *Queue) isStarved() bool {
+	w := q.sumSteps(stuckSteps + 1)
+	return q.wasOccupied(func(s Step) int64 { return s.Ready }) && q.Unacked <= q.Unheld && w.Delivered+w.Taken+w.Acked == 0
 }
 
 // isUnconsumed reports whether no client consumes from the queue or polls it.
@@ -127,15 +153,22 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 	}
 	switch {
 	case q.isStuck():
-		v["unacked"] = q.Unacked
+		v["unacked"] = q.Unacked - q.Unheld
 		return queueFinding(q.Name, StuckConsumers, Warning, textStuck, v).withAdvice(adviceStuck, listConsumersCommand), true
+	case q.isLooping():
+		v["n"] = q.sumSteps(stuckSteps + 1).Redelivered
+		return queueFinding(q.Name, StuckConsumers, Warning, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
+	case q.isStarved():
+		return queueFinding(q.Name, StuckConsumers, Warning, textStarved, v).withAdvice(adviceStarved, listConsumersCommand), true
 	case q.Consumers > 0 && growth > 0:
 		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceFallingBehind, listConsumersCommand), true
-	case q.DeadLetters && q.Consumers == 0 && q.Ready > 0:
+	case q.deadLetterCount() > 0 && q.deadLetterCount() == q.Sample.Messages:
 		v["n"] = q.Ready
 		return queueFinding(q.Name, DeadLetters, Notice, chooseText(textDeadLettersGrow, textDeadLetters), v).withAdvice(adviceDeadLetters, ""), true
 	case q.isUnconsumed() && !q.Delays && (growth > 0 || q.Ready >= unconsumedMessagesMin):
 		return queueFinding(q.Name, NoConsumer, Warning, chooseText(textNoConsumerGrowing, textNoConsumer), v).withAdvice(adviceNoConsumer, ""), true
+	case q.deadLetterCount() > 0:
+		return queueFinding(q.Name, DeadLetters, Notice, textSomeDeadLetters, v).withAdvice(adviceDeadLetters, ""), true
 	}
 	return Finding{}, false
 }
@@ -146,8 +179,17 @@ func (s *State) queueFindings() (findings []Finding) {
 	for _, q := range s.Unavailable {
 		findings = append(findings, queueFinding(q, QueueUnavailable, Critical, textUnavailable, Values{}).withAdvice(adviceUnavailable, ""))
 	}
+	stalls, stalled := s.stallFindings(), map[Name][]Kind{}
+	for _, f := range stalls {
+		if q := (Name{f.VHost, f.Object}); f.ObjectType == "queue" {
+			stalled[q] = append(stalled[q], f.Kind)
+		}
+	}
+	findings = append(findings, stalls...)
 	for i := range s.Queues {
-		if f, found := s.Queues[i].diagnose(); found {
+		// A stall is more exact than the samples, in which waiting dead letters look like stuck consumers.
+		f, found := s.Queues[i].diagnose()
+		if kinds := stalled[s.Queues[i].Name]; found && !(f.Kind == StuckConsumers && slices.ContainsFunc(kinds, func(k Kind) bool { return k != QueueFull })) {
 			findings = append(findings, f)
 		}
 	}
@@ -161,9 +203,9 @@ func (s *State) queueFindings() (findings []Finding) {
 	if s.Incomplete {
 		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ""))
 	}
-	order := []Kind{Incomplete, QueueUnavailable, StuckConsumers, FallingBehind, NoConsumer, Unroutable, DeadLetters}
+	order := []Kind{Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, StuckConsumers, QueueFull, FallingBehind, NoConsumer, Unroutable, DeadLetters}
 	sortby.Func(findings, func(a, b Finding) int {
-		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object))
+		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})
 	return findings
 }

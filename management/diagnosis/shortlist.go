@@ -29,23 +29,59 @@ const (
 // statistics are read on each request, so an outdated shortlist can delay a finding, but cannot keep a
 // resolved finding visible. A shortlist is immutable.
 type shortlist struct {
-	rankings          [3][]*meta.Queue // sorted by depth, by growth and by rate, the highest first
+	rankings          [4][]*meta.Queue // sorted by depth, growth, rate and rate of redeliveries, the highest first
 	deadLetterTargets map[mq.QueueID]bool
+	sizeRequests      []*meta.Queue // the durable queues that ask for several replicas
 	expiresAt         time.Time
 }
 
 func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 	l := &shortlist{deadLetterTargets: address.DeadLetterTargets(v, v.AllQueues())}
 	var wg sync.WaitGroup
-	for i, column := range [len(l.rankings)]string{"messages", "backlog_rate", "message_stats.publish_details.rate"} {
+	for i, column := range [len(l.rankings)]string{"messages", "backlog_rate", "message_stats.publish_details.rate", "message_stats.redeliver_details.rate"} {
 		wg.Go(func() { l.rankings[i] = rankQueues(v, d.History.Rank(context.Background(), column)) }) // Rank has a timeout
+	}
+	for q := range v.AllQueues() {
+		if _, transient := q.Group.Local(); !transient && q.Role == meta.ClientQueue && requestedReplicas(q) > 1 {
+			l.sizeRequests = append(l.sizeRequests, q)
+		}
 	}
 	wg.Wait()
 	l.expiresAt = time.Now().Add(min(shortlistTTL+time.Duration(v.QueueCount())*ttlPerQueue, ttlMax))
 	return l
 }
 
-// rankQueues returns the clients' queues whose value is positive, the highest first.
+// requestedReplicas returns the number of replicas that a queue's arguments or policies ask for, or 0.
+func requestedReplicas(q *meta.Queue) int64 {
+	key := "x-quorum-initial-group-size"
+	if q.IsStream() {
+		key = "x-initial-cluster-size"
+	}
+	n, _ := q.EffectiveArgs().Int(key)
+	return n
+}
+
+// selectSizeRequests returns the requests of the queues that are in vhosts and visible to the operator.
+func (l *shortlist) selectSizeRequests(v role.View, vhosts []string) (requests []SizeRequest) {
+	inScope := setOf(vhosts)
+	for _, candidate := range l.sizeRequests {
+		if q := v.Queue(candidate.VHost, candidate.Name); q != nil && inScope[q.VHost] {
+			requests = append(requests, SizeRequest{Name{q.VHost, q.Name}, uint64(q.Group), requestedReplicas(q)})
+		}
+	}
+	return requests
+}
+
+func setOf(names []string) map[string]bool {
+	set := map[string]bool{}
+	for _, name := range names {
+		set[name] = true
+	}
+	return set
+}
+
+// rankQueues returns the clients' queues whose value is positive, the highest first. It omits streams, which keep
+// their messages and need no consumers.
 func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	type entry struct {
 		queue *meta.Queue
@@ -53,7 +89,7 @@ func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	}
 	var entries []entry
 	for id, value := range values {
-		if q := v.QueueByID(id); q != nil && q.Role == meta.ClientQueue && value > 0 {
+		if q := v.QueueByID(id); q != nil && q.Role == meta.ClientQueue && !q.IsStream() && value > 0 {
 			entries = append(entries, entry{q, value})
 		}
 	}
@@ -69,10 +105,7 @@ func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 
 // selectQueues returns the first queues of each ranking that are in vhosts and visible to the operator.
 func (l *shortlist) selectQueues(v role.View, vhosts []string) (selected []*meta.Queue) {
-	inScope, seen := map[string]bool{}, map[mq.QueueID]bool{}
-	for _, vhost := range vhosts {
-		inScope[vhost] = true
-	}
+	inScope, seen := setOf(vhosts), map[mq.QueueID]bool{}
 	for _, ranking := range l.rankings {
 		remaining := queuesPerRankingMax
 		for _, candidate := range ranking {

@@ -151,7 +151,7 @@ func (s *State) tolerance() *Tolerance {
 		t.Nodes, zones = 0, 0
 	}
 	v := Values{"nodes": t.Nodes}
-	if len(s.zones()) > 0 {
+	if len(zoneSizes(s.Members)) > 0 {
 		t.Zones, v["zones"] = &zones, zones
 	}
 	template := textToleratesNodes
@@ -195,15 +195,4 @@ func failureDomain(m *api.Member) string {
 		return "node " + m.ID
 	}
 	return "zone " + m.Zone
-}
-
-// zones returns the sorted names of the members' zones.
-func (s *State) zones() (names []string) {
-	for _, m := range s.Members {
-		if m.Zone != "" {
-			names = append(names, m.Zone)
-		}
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
 }

@@ -40,7 +40,7 @@ func (n *Node) Commands() *command.Node {
 
 // Doctor returns a Doctor for the node.
 func (n *Node) Doctor() *diagnosis.Doctor {
-	return &diagnosis.Doctor{Status: n, History: n, Links: &n.Links}
+	return &diagnosis.Doctor{Status: n, History: n, Messages: n, Links: &n.Links}
 }
 
 // Execute runs a command, and returns its reply after a JSON round trip, as the CLI receives it.

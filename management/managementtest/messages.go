@@ -102,3 +102,8 @@ func (n *Node) RemoveMessage(_ context.Context, _ api.Caller, q *meta.Queue, pos
 	n.Calls = append(n.Calls, fmt.Sprintf("remove %d of %s", position, q.Name))
 	return q.Name != "busy", nil
 }
+
+// SampleMessages returns Sample.
+func (n *Node) SampleMessages(context.Context, *meta.Queue) (api.MessageSample, error) {
+	return n.Sample, nil
+}

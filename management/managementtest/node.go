@@ -53,10 +53,11 @@ type Node struct {
 	DeclaredOps       []string          // operations passed to Declare, without their zero fields
 	OnQueueStatus     func(*meta.Queue) // called by QueueStatus, if set
 
-	Events      []mq.Event    // recorded by Note
-	RefusalLog  []api.Refusal // returned by Refusals
-	Messages    []api.Message // in every queue
-	LastBrowse  api.Browse    // the last Browse request
+	Events      []mq.Event        // recorded by Note
+	RefusalLog  []api.Refusal     // returned by Refusals
+	Messages    []api.Message     // in every queue
+	Sample      api.MessageSample // of every queue
+	LastBrowse  api.Browse        // the last Browse request
 	MoveOrders  []api.MoveOrder
 	ActiveMoves []api.Move
 

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/management/api"
+	"warren/management/diagnosis"
 )
 
 // failedCheck is the response to a health check that failed.
@@ -232,10 +233,7 @@ func checkLeaders(q *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	hasLeader := map[uint64]bool{}
-	for _, g := range st.Groups {
-		hasLeader[g.ID] = g.Leader != ""
-	}
+	hasLeader := diagnosis.GroupsWithLeader(&st)
 	var leaderless []object
 	for _, h := range q.accessibleVHosts() {
 		if vhost := q.PathValue("vhost"); vhost != "" && vhost != h.Name {

@@ -32,6 +32,8 @@ type Messages interface {
 	// Unless scanAll is set, a queue to which no dead-letter exchange routes is only probed, not scanned in
 	// full.
 	DeadLetters(ctx context.Context, caller api.Caller, queues []*meta.Queue, scanAll bool) (api.Inbox, error)
+	// SampleMessages counts the dead letters among a few messages of a queue. It checks no permission.
+	SampleMessages(ctx context.Context, q *meta.Queue) (api.MessageSample, error)
 	// RemoveMessage deletes a message. It reports false if a consumer holds the message, or if the message is
 	// no longer in the queue.
 	RemoveMessage(ctx context.Context, caller api.Caller, q *meta.Queue, position uint64) (bool, error)

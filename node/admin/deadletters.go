@@ -3,9 +3,11 @@ package admin
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"warren/broker/admin/deadletter"
+	"warren/broker/browse"
 	"warren/broker/route/address"
 	"warren/broker/topology/permit"
 	"warren/fsm/meta"
@@ -101,4 +103,40 @@ func toAPIDeadLetterGroup(r *deadletter.Report, g *deadletter.Group) api.DeadLet
 		out.Samples[i] = sample
 	}
 	return out
+}
+
+// A sample has sampleRun consecutive messages from each of sampleParts parts of a queue, and the newest ones.
+const sampleParts, sampleRun = 4, 4
+
+// SampleMessages counts the dead letters among a few messages from all parts of a queue. Its cost does not
+// depend on the queue's length. It reveals no content, and checks no permission.
+func (s Messages) SampleMessages(ctx context.Context, q *meta.Queue) (sample api.MessageSample, err error) {
+	seen := map[mq.Seq]bool{}
+	read := func(query browse.Query) error {
+		query.Count, query.Stored = sampleRun, true
+		page, err := s.Broker.Browse(ctx, q, query)
+		for _, m := range page.Messages {
+			if seen[m.Seq] {
+				continue
+			}
+			seen[m.Seq] = true
+			if cause, _, ok := browse.Death(m.Content, q.Name); ok && m.DeadLetter {
+				if sample.DeadLetters++; cause.Reason == string(address.TimedOut) {
+					sample.Expired++
+				}
+			}
+		}
+		return err
+	}
+	if err := errors.Join(read(browse.Query{}), read(browse.Query{Newest: true})); err != nil || len(seen) < 2*sampleRun {
+		sample.Messages = len(seen)
+		return sample, err
+	}
+	seqs := slices.Sorted(maps.Keys(seen))
+	first, last := seqs[0], seqs[len(seqs)-1]
+	for part := mq.Seq(1); part < sampleParts && err == nil; part++ {
+		err = read(browse.Query{From: first + (last-first)*part/sampleParts})
+	}
+	sample.Messages = len(seen)
+	return sample, err
 }

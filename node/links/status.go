@@ -21,6 +21,8 @@ const (
 	statusCall = peers.List[api.LinkStatus](peers.Links)
 	// statusTimeout is how long a listing waits for the nodes that own links.
 	statusTimeout = 3 * time.Second
+	// recoveredAfter is how long a link must run for its next failure to count as unrelated to the last.
+	recoveredAfter = 30 * time.Second
 )
 
 // status is this node's status of a link during one epoch, across reconnects and definition changes.
@@ -32,6 +34,8 @@ type status struct {
 	mu       sync.Mutex
 	base     api.LinkStatus // without the fields that come from progress
 	progress bridge.Progress
+	// forwardedAtFailure is progress.Forwarded at base.FailingSince.
+	forwardedAtFailure uint64
 }
 
 // prepareStatus resets a link's status to the starting state and returns it, creating it if necessary.
@@ -61,6 +65,10 @@ func (s *status) beginAttempt() {
 func (s *status) endAttempt(reason string, failed bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	recovered := s.base.State == api.LinkRunning && time.Since(s.base.Since) >= recoveredAfter || s.progress.Forwarded != s.forwardedAtFailure
+	if failed && (recovered || s.base.FailingSince.IsZero()) {
+		s.base.FailingSince, s.forwardedAtFailure = time.Now(), s.progress.Forwarded
+	}
 	s.resetLocked(api.LinkTerminated)
 	s.base.Reason = reason
 	if reason == "" {
@@ -109,6 +117,9 @@ func (s *status) snapshot() api.LinkStatus {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out, p := s.base, &s.progress
+	if p.Forwarded != s.forwardedAtFailure {
+		out.FailingSince = time.Time{}
+	}
 	out.Fields = map[string]string{}
 	maps.Copy(out.Fields, s.base.Fields)
 	maps.Copy(out.Fields, p.Fields)

@@ -16,13 +16,16 @@ const (
 	observeInterval = time.Second
 	// commitHistory is how many observations of a commit index are kept. A replica lags if it lacks the oldest.
 	commitHistory = 5
+	// stallObservations is how many observations pass between two of the queues, which cost more.
+	stallObservations = 3
 )
 
-// progressTracker remembers since when this node's replicas have been in their state. The zero value is ready
+// progressTracker remembers since when this node's replicas, and the queues that move, have been in their state. The zero value is ready
 // for concurrent use.
 type progressTracker struct {
-	mu       sync.Mutex
-	replicas map[uint64]*replicaHistory // by group
+	mu              sync.Mutex
+	replicas        map[uint64]*replicaHistory // by group
+	relocatingSince map[mq.QueueID]time.Time
 }
 
 // replicaSample is one observation of a replica.
@@ -39,14 +42,17 @@ type replicaHistory struct {
 	uncommittedSince, changingSince time.Time // zero unless the replica is in that state
 }
 
-// WatchProgress observes this node's replicas until ctx is done.
+// WatchProgress observes this node's replicas and queues until ctx is done.
 func (r *Reporter) WatchProgress(ctx context.Context) {
 	ticker := time.NewTicker(observeInterval)
 	defer ticker.Stop()
-	for {
+	for n := 1; ; n++ {
 		select {
 		case <-ticker.C:
 			r.tracker.observe(time.Now(), r.sampleReplicas(r.Broker.View()))
+			if n%stallObservations == 0 {
+				r.stalls(r.Broker.View()) // starts the clocks of new stalls
+			}
 		case <-ctx.Done():
 			return
 		}
@@ -54,7 +60,10 @@ func (r *Reporter) WatchProgress(ctx context.Context) {
 }
 
 func (r *Reporter) progress() *api.Progress {
-	return &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(r.Broker.View()))}
+	v := r.Broker.View()
+	p := &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(v))}
+	p.Stalls, p.StallsOmitted = r.stalls(v)
+	return p
 }
 
 func (r *Reporter) sampleReplicas(v *meta.View) (samples []replicaSample) {

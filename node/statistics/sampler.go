@@ -128,6 +128,7 @@ func queueRowBefore(q *shard.QueueStats) []int64 {
 // StateOf returns the state of a queue that this node leads, without its idle time.
 func StateOf(q *shard.QueueStats) api.QueueState {
 	x := api.QueueState{Memory: q.Memory, Utilisation: q.Utilisation, UnackedInMemory: q.Bytes.UnackedInMemory, HeadUnread: !q.Head.Known}
+	x.UnackedUnheld = q.UnackedUnheld
 	if q.Head.HasTimestamp {
 		x.HeadTimestamp = new(q.Head.Timestamp)
 	}

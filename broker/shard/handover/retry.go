@@ -104,7 +104,7 @@ func (c *Sender) countParked(x *Transfer, sign int) {
 
 func (c *Sender) markBlocked(x *Transfer) {
 	if !x.blocked && !x.removed {
-		c.updateTransfer(x, func() { x.blocked = true })
+		c.updateTransfer(x, func() { x.blocked, x.blockedAt = true, time.Since(c.startTime) })
 		c.shard.Blocked(x)
 	}
 }

@@ -36,6 +36,8 @@ type Transfer struct {
 
 	// deadline is when a full destination may drop it, counted from Sender.startTime; 0 until it waits for one.
 	deadline time.Duration
+	// blockedAt is when it was first blocked, counted likewise; 0 if it was not, or was bundled since.
+	blockedAt time.Duration
 
 	// unconfirmedQueues are the queues that may have the message and have not responded: those of an earlier
 	// leader's route until they refuse it, and those whose node has ended. The slice is shared and immutable.
@@ -81,6 +83,7 @@ type source struct {
 	nUnlogged          int                 // transfers that are not Recorded
 	nBlocked           int
 	nCountedRefused    int
+	progressAt         time.Duration // when the first transfer began or the latest ended, counted from Sender.startTime
 }
 
 // Send begins the handover of seqs, which must be ascending and withdrawn from consumers. If record is set,
@@ -178,7 +181,7 @@ func (c *Sender) add(x *Transfer) {
 func (c *Sender) ensureSource(id mq.QueueID) *source {
 	s := c.sources[id]
 	if s == nil {
-		s = &source{transfers: map[mq.Seq]*Transfer{}, bundles: map[*Transfer]struct{}{}}
+		s = &source{transfers: map[mq.Seq]*Transfer{}, bundles: map[*Transfer]struct{}{}, progressAt: time.Since(c.startTime)}
 		c.sources[id] = s
 	}
 	return s
@@ -350,6 +353,7 @@ func (c *Sender) removeTransfer(x *Transfer) {
 	}
 	x.uncountReleased()
 	c.unregister(x)
+	c.sources[x.Source].progressAt = time.Since(c.startTime)
 	c.dropIfDrained(x.Source)
 	if c.pending.queueCount() > 0 {
 		c.wake()

@@ -44,7 +44,10 @@ function fill(template, values) {
 }
 
 /** @param {Phrase} f */
-export const findingText = (f) => fill(f.template, f.values);
+export function findingText(f) {
+	const text = fill(f.template, f.values);
+	return f.values.affected ? `${text} ${fill('This concerns {affected} {affected|queue|queues}: {affected_queues}', f.values)}` : text;
+}
 
 /** @param {Finding} f */
 export const adviceText = (f) => fill(f.advice_template, f.values);
@@ -69,6 +72,9 @@ export function badge(f) {
 		queue_unavailable: t('unavailable'),
 		stuck_consumers: t('stuck'),
 		falling_behind: t('falling behind'),
+		handover_stalled: t('waiting'),
+		relocation_stalled: t('waiting'),
+		queue_full: t('full'),
 		no_consumer: t('no consumer'),
 		dead_letters: t('dead letters'),
 	}[f.kind];

@@ -115,7 +115,7 @@ function findingRow(c, f) {
 	const level = { critical: t('Critical'), warning: t('Warning') }[f.level] ?? t('Notice');
 	return h(
 		'li',
-		{ key: JSON.stringify([f.kind, f.vhost, f.object]) },
+		{ key: JSON.stringify([f.kind, f.template, f.vhost, f.object]) },
 		h('span', { class: `dot ${colour(f.level)}`, role: 'img', 'aria-label': level }),
 		h('span', null, linked ? h('a', { href: addressOf(f) }, findingText(f)) : findingText(f), ' ', vhostTag(c, f.vhost)),
 		h('details', null, h('summary', null, t('Advice')), h('p', null, advice(f))),

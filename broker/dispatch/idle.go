@@ -1,0 +1,23 @@
+package dispatch
+
+// IdleHolders describes the clients that hold messages and have settled or returned none for some time.
+type IdleHolders struct {
+	Holders, Messages int
+	LongestMs         int64
+}
+
+// ObserveHolders returns the consumers and basic.get sessions that have been idle for at least minMs. A holder
+// is idle from the first call that finds it with unsettled messages, until it settles or returns one. The
+// message path thus needs no clock. nowMs must be positive.
+func (q *Queue) ObserveHolders(nowMs, minMs int64) (idle IdleHolders) {
+	for i := range q.holders {
+		switch h := &q.holders[i]; {
+		case h.nUnsettled == 0 || h.isLeader():
+		case h.idleSinceMs == 0:
+			h.idleSinceMs = nowMs
+		case nowMs-h.idleSinceMs >= minMs:
+			idle = IdleHolders{idle.Holders + 1, idle.Messages + h.nUnsettled, max(idle.LongestMs, nowMs-h.idleSinceMs)}
+		}
+	}
+	return idle
+}

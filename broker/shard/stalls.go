@@ -1,0 +1,117 @@
+package shard
+
+import (
+	"time"
+
+	"warren/broker/route/address"
+	"warren/mq"
+)
+
+const (
+	// heldStallTime is how long a client may hold messages without settling any. A queue with
+	// x-consumer-timeout expects long jobs, and allows half of that timeout if it is longer.
+	heldStallTime = time.Minute
+	// handoverStallTime is how long a handover may wait for its destination. It exceeds any failover.
+	handoverStallTime = 20 * time.Second
+	// refusalMemory is how long a full queue is reported after it last refused a message.
+	refusalMemory = 30 * time.Second
+)
+
+// StallKind identifies what a Stall waits for.
+type StallKind uint8
+
+// The kinds of stalls.
+const (
+	Held        StallKind = iota // clients hold messages, and settle none
+	DeadLetters                  // dead letters wait for their destination
+	Delayed                      // due messages of a delayed exchange wait for their destination
+	Moved                        // messages that an operator moves wait for their destination
+	Refusing                     // the queue is full, and has recently refused messages
+)
+
+// Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
+type Stall struct {
+	Kind                StallKind
+	Queue               mq.QueueID
+	VHost, Name         string
+	Messages, Consumers int
+	For                 time.Duration
+}
+
+// stalls finds the work of a leader that makes no progress. Its cost does not depend on the number of idle
+// queues.
+type stalls struct {
+	featureBase
+	holding  map[mq.QueueID]bool // the queues whose last sample had unacknowledged messages
+	refusals map[mq.QueueID]refusalRun
+}
+
+// refusalRun counts a queue's refusals since the last pause of refusalMemory.
+type refusalRun struct {
+	count           int
+	firstMs, lastMs int64
+}
+
+func (st *stalls) noteUnacked(id mq.QueueID, unacked uint64) {
+	if unacked > 0 {
+		st.holding[id] = true
+	} else {
+		delete(st.holding, id)
+	}
+}
+
+func (st *stalls) noteRefusal(id mq.QueueID) {
+	run, nowMs := st.refusals[id], st.nowMs()
+	if nowMs-run.lastMs > refusalMemory.Milliseconds() {
+		run = refusalRun{firstMs: nowMs}
+	}
+	st.refusals[id] = refusalRun{run.count + 1, run.firstMs, nowMs}
+}
+
+// Stalls returns the stalled work of the queues that this node leads. It must be called every few seconds,
+// because a client's idle time counts from the first call that observes it.
+func (s *Replica) Stalls() (all []Stall) {
+	s.withLeader(func(l *leader) { all = l.stalls.appendRefusing(l.stalls.appendHeld(l.stalls.handovers())) })
+	return all
+}
+
+func (st *stalls) handovers() (all []Stall) {
+	for _, w := range st.l.sender.Waiting(handoverStallTime) {
+		x := Stall{Kind: DeadLetters, Queue: w.Source, VHost: w.Address.VHost, Name: w.Address.Queue, Messages: w.Messages, For: w.For}
+		switch w.Address.Why {
+		case address.DelayOver:
+			x.Kind = Delayed
+		case address.Moved:
+			x.Kind = Moved
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+func (st *stalls) appendHeld(all []Stall) []Stall {
+	termMs := 1 + time.Since(st.l.termStart).Milliseconds()
+	for id := range st.holding {
+		q := st.l.queues[id]
+		if q == nil {
+			continue
+		}
+		timeoutMs, _ := q.rec.EffectiveArgs().Int("x-consumer-timeout")
+		if idle := q.dispatcher.ObserveHolders(termMs, max(heldStallTime.Milliseconds(), timeoutMs/2)); idle.Holders > 0 {
+			all = append(all, Stall{Held, id, q.rec.VHost, q.rec.Name, idle.Messages, idle.Holders, time.Duration(idle.LongestMs) * time.Millisecond})
+		}
+	}
+	return all
+}
+
+func (st *stalls) appendRefusing(all []Stall) []Stall {
+	nowMs := st.nowMs()
+	for id, run := range st.refusals {
+		if q := st.l.queues[id]; q == nil || nowMs-run.lastMs > refusalMemory.Milliseconds() {
+			delete(st.refusals, id)
+		} else {
+			all = append(all, Stall{Refusing, id, q.rec.VHost, q.rec.Name, run.count, 0, time.Duration(nowMs-run.firstMs) * time.Millisecond})
+		}
+	}
+	return all
+}

@@ -1,0 +1,67 @@
+package diagnosis
+
+import (
+	"warren/management/api"
+	"warren/management/role"
+)
+
+// visibleStalls returns the stalls that an operator sees in one vhost, or in all if vhost is empty. complete is
+// false if a node has omitted some.
+func visibleStalls(nodes []api.NodeInfo, v role.View, vhost string) (stalls []api.Stall, complete bool) {
+	complete = true
+	for _, n := range nodes {
+		if n.Progress == nil {
+			continue
+		}
+		complete = complete && n.Progress.StallsOmitted == 0
+		for _, x := range n.Progress.Stalls {
+			isVisible := v.Visibility.Queue
+			if x.Kind == api.StallDelayed {
+				isVisible = v.Visibility.Exchange
+			}
+			if (vhost == "" || vhost == x.VHost) && v.Visibility.CanAccess(x.VHost) && isVisible(x.VHost, x.Name) {
+				stalls = append(stalls, x)
+			}
+		}
+	}
+	return stalls, complete
+}
+
+// stallFindings returns one finding for each kind of stall of an object. Several nodes can report the same stall.
+func (s *State) stallFindings() (findings []Finding) {
+	type key struct {
+		kind api.StallKind
+		Name
+	}
+	longest := map[key]api.Stall{}
+	for _, x := range s.Stalls {
+		if k := (key{x.Kind, Name{x.VHost, x.Name}}); x.ForMs >= longest[k].ForMs {
+			longest[k] = x
+		}
+	}
+	for k, x := range longest {
+		v := Values{"n": x.Messages, "stalled_ms": x.ForMs}
+		add := func(kind Kind, template, advice, command string) {
+			findings = append(findings, queueFinding(k.Name, kind, Warning, template, v).withAdvice(advice, command))
+		}
+		listQueues := ctlCommand("list_queues", "-p", x.VHost)
+		switch x.Kind { // a newer node may report other kinds
+		case api.StallHeld:
+			v["consumers"] = x.Consumers
+			add(StuckConsumers, textHeld, adviceHeld, ctlCommand("list_consumers", "-p", x.VHost))
+		case api.StallDeadLetters:
+			add(HandoverStalled, textDeadLettersWait, adviceHandoverStalled, listQueues)
+		case api.StallMoved:
+			add(HandoverStalled, textMovedWait, adviceHandoverStalled, listQueues)
+		case api.StallRefusing:
+			add(QueueFull, textQueueFull, adviceQueueFull, "")
+		case api.StallRelocation:
+			add(RelocationStalled, textRelocationStalled, adviceChangeStalled, ctlCommand("status"))
+		case api.StallDelayed:
+			v["exchange"] = x.Name
+			f := Finding{Kind: HandoverStalled, Level: Warning, VHost: x.VHost, ObjectType: "exchange", Object: x.Name, Phrase: newPhrase(textDelayedWait, v)}
+			findings = append(findings, f.withAdvice(adviceHandoverStalled, listQueues))
+		}
+	}
+	return findings
+}
