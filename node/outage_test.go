@@ -17,6 +17,7 @@ import (
 	"warren/management/api"
 	"warren/management/backup"
 	"warren/mq"
+	"warren/node/admin"
 	"warren/node/groups"
 	"warren/test/harness/fault"
 	"warren/test/sim/network"
@@ -172,10 +173,10 @@ func TestListsDuringPartialOutage(t *testing.T) {
 		o := prepareOutage(t)
 		o.freeze()
 		var requests sync.WaitGroup // all begin at the moment of the failure
-		for _, path := range []string{"queues", "overview", "nodes", "vhosts", "connections", "channels", "consumers", "exchanges", "warren/status"} {
+		for _, path := range []string{"queues", "overview", "nodes", "vhosts", "connections", "channels", "consumers", "exchanges", "warren/status", "warren/dead-letters/%2F"} {
 			requests.Go(func() { o.promptly("GET", "/api/"+path, nil) })
 		}
-		for _, verb := range []string{"list_queues", "list_removals", "list_connections", "list_consumers", "list_stream_consumers", "cluster_status"} {
+		for _, verb := range []string{"list_queues", "list_removals", "list_connections", "list_consumers", "list_stream_consumers", "list_stream_consumer_groups", "cluster_status"} {
 			requests.Go(func() { o.list(verb) })
 		}
 		requests.Wait()
@@ -202,6 +203,17 @@ func TestListsDuringPartialOutage(t *testing.T) {
 			if (row["message_bytes"] == nil) != o.isUnavailable(row["name"]) {
 				t.Errorf("%s has %v bytes, want a size exactly if it is available", row["name"], row["message_bytes"])
 			}
+		}
+		if warning := o.list("list_stream_consumer_groups").Warning; strings.Contains(warning, "unavailable stream") != slices.ContainsFunc(objects, func(q api.Row) bool {
+			return q["type"] == "stream" && q["state"] == "down"
+		}) {
+			t.Errorf("warning = %q, want one exactly if a stream is unavailable", warning)
+		}
+		unavailable := counts.Rows[slices.IndexFunc(counts.Rows, func(q api.Row) bool { return q["state"] == "down" })]["name"].(string)
+		start := time.Now()
+		_, err := admin.Messages{Broker: o.broker}.Browse(t.Context(), api.Caller{Command: true, User: mq.User{Tags: []string{"administrator"}}}, o.broker.View().Queue("/", unavailable), api.Browse{Count: 1})
+		if took := time.Since(start); err == nil || !strings.Contains(err.Error(), "has no leader") || took > 2*time.Second {
+			t.Errorf("browsing an unavailable queue: %v after %v, want a prompt error", err, took)
 		}
 		if !strings.Contains(sizes.Warning, "unavailable queues") {
 			t.Errorf("warning = %q, want one that explains the missing sizes", sizes.Warning)

@@ -6,14 +6,16 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strconv"
 
 	"warren/management/api"
 	"warren/mq"
 )
 
-// ConsumerGroups lists the groups of single active consumers of a vhost's streams, in the whole cluster.
-type ConsumerGroups func(ctx context.Context, vhost string) ([]api.ConsumerGroup, error)
+// ConsumerGroups lists the groups of single active consumers of a vhost's streams, in the whole cluster. It
+// also returns the names of the streams whose groups are unknown.
+type ConsumerGroups func(ctx context.Context, vhost string) (groups []api.ConsumerGroup, unavailable []string)
 
 // groupTask runs the commands for groups of single active consumers.
 type groupTask struct {
@@ -179,11 +181,14 @@ func (t *task) deleteSuperStream(ctx context.Context) (r api.Reply, err error) {
 }
 
 func (t groupTask) listGroups(ctx context.Context) (r api.Reply, err error) {
-	groups, err := t.fetchGroups(ctx, t.VHost)
+	groups, unavailable := t.fetchGroups(ctx, t.VHost)
 	for _, g := range groups {
 		r.Rows = append(r.Rows, api.Row{"stream": g.Stream, "reference": g.Name, "partition_index": g.Partition, "consumers": len(g.Consumers)})
 	}
-	return r, err
+	if len(unavailable) > 0 {
+		r.Warning = "the groups of " + formatCount(uint64(len(unavailable)), "unavailable stream") + " are unknown. To list those streams, use 'list_queues --offline'."
+	}
+	return r, nil
 }
 
 func (t groupTask) listMembers(ctx context.Context) (r api.Reply, err error) {
@@ -192,7 +197,10 @@ func (t groupTask) listMembers(ctx context.Context) (r api.Reply, err error) {
 	if stream == "" || !hasName {
 		return r, api.Refused(api.ExitUsage, "--stream and --reference are required")
 	}
-	groups, err := t.fetchGroups(ctx, t.VHost)
+	groups, unavailable := t.fetchGroups(ctx, t.VHost)
+	if slices.Contains(unavailable, stream) {
+		return r, api.Refused(api.ExitUnavailable, "The stream is unavailable: check that a majority of its replicas is running")
+	}
 	for _, g := range groups {
 		if g.Stream != stream || g.Name != name {
 			continue
@@ -205,7 +213,7 @@ func (t groupTask) listMembers(ctx context.Context) (r api.Reply, err error) {
 			r.Rows = append(r.Rows, api.Row{"subscription_id": int(c.Subscription), "connection_name": c.Connection, "state": state})
 		}
 	}
-	if err == nil && r.Rows == nil {
+	if r.Rows == nil {
 		err = api.Refused(api.ExitUnavailable, "The group does not exist")
 	}
 	return r, err

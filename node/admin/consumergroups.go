@@ -7,8 +7,8 @@ import (
 )
 
 // ConsumerGroups implements command.ConsumerGroups.
-func (s Queues) ConsumerGroups(ctx context.Context, vhost string) (all []api.ConsumerGroup, err error) {
-	groups, err := s.Broker.StreamGroups.Groups(ctx, s.Broker.View(), vhost)
+func (s Queues) ConsumerGroups(ctx context.Context, vhost string) (all []api.ConsumerGroup, unavailable []string) {
+	groups, unavailable := s.Broker.StreamGroups.Groups(ctx, s.Broker.View(), vhost)
 	for _, g := range groups {
 		group := api.ConsumerGroup{Stream: g.Stream.Name, Name: g.Consumers[0].Name, Partition: g.Consumers[0].Partition}
 		for _, c := range g.Consumers {
@@ -16,5 +16,5 @@ func (s Queues) ConsumerGroups(ctx context.Context, vhost string) (all []api.Con
 		}
 		all = append(all, group)
 	}
-	return all, err
+	return all, unavailable
 }

@@ -42,6 +42,9 @@ func (s Messages) Browse(ctx context.Context, caller api.Caller, q *meta.Queue, 
 	if err := s.authorize(ctx, caller, q.VHost, func(g *permit.Grant) error { return g.Take(ctx, q) }); err != nil {
 		return api.Browsed{}, err
 	}
+	if err := s.Broker.CheckResponds(ctx, q); err != nil {
+		return api.Browsed{}, err
+	}
 	result, err := s.Broker.Browse(ctx, q, browse.Query{
 		From: mq.Seq(req.From), Newest: req.Newest, Skip: req.Skip, Count: uint64(req.Count), BodyBytes: uint64(req.BodyBytes), Search: req.Search,
 		ByDue: req.ByDue,

@@ -19,6 +19,9 @@ func (r *Reporter) Browse(ctx context.Context, q *meta.Queue, req api.StreamBrow
 	s := r.Broker.Streams.Open(q)
 	defer s.Close()
 	page := api.StreamPage{Items: []api.StreamMessage{}}
+	if err := r.Broker.CheckResponds(ctx, q); err != nil {
+		return page, err
+	}
 	stats, err := s.Stats(ctx)
 	if err != nil {
 		return page, err

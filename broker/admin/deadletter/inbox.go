@@ -30,6 +30,8 @@ const (
 type Queues interface {
 	Browse(ctx context.Context, q *meta.Queue, query browse.Query) (browse.Page, error)
 	Stat(ctx context.Context, q *meta.Queue) (peer.QueueStat, error)
+	// CheckResponds returns an error if the queue's group is unavailable.
+	CheckResponds(ctx context.Context, q *meta.Queue) error
 }
 
 // Inbox keeps an index of each queue that was scanned recently. It is safe for concurrent use, and does no
@@ -101,6 +103,12 @@ func (in *Inbox) Scan(ctx context.Context, queues []*meta.Queue, isTarget map[mq
 // scanGroup fills in the reports of one Raft group. Destinations of dead letters come first, and then the
 // queues that have waited longest, so that a large queue cannot starve the others.
 func (in *Inbox) scanGroup(ctx context.Context, reports []*Report, deadline time.Time) {
+	if err := in.queues.CheckResponds(ctx, reports[0].Queue); err != nil {
+		for _, r := range reports {
+			r.Err = err
+		}
+		return
+	}
 	type task struct {
 		report *Report
 		rank   int

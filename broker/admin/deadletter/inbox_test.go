@@ -206,3 +206,5 @@ func TestDeadLettersFromOldLeaderAreUnverified(t *testing.T) {
 		}
 	})
 }
+
+func (*fakeQueues) CheckResponds(context.Context, *meta.Queue) error { return nil }

@@ -18,6 +18,8 @@ const (
 	surveyResultsWait = 400 * time.Millisecond
 	// surveyRequestsMax limits the concurrent requests to one group.
 	surveyRequestsMax = 8
+	// respondTimeout is how long CheckResponds waits for a group to confirm its majority.
+	respondTimeout = 1500 * time.Millisecond
 )
 
 // Survey returns the counts of queues for a listing, and omits the queues whose leader is missing or does not
@@ -79,10 +81,10 @@ func (c *Client) Unavailable(ctx context.Context, groups ...mq.GroupID) []mq.Gro
 // CheckResponds returns an error if q is unavailable. A listing calls it before a request that would wait for a
 // leader.
 func (c *Client) CheckResponds(ctx context.Context, q *meta.Queue) error {
-	ctx, cancel := context.WithTimeout(ctx, surveySilence)
+	ctx, cancel := context.WithTimeout(ctx, respondTimeout)
 	defer cancel()
 	if g := c.GroupOf(q); len(c.Unavailable(ctx, g)) > 0 {
-		return mq.Errorf(mq.InternalError, "'%s' in vhost '%s' is unavailable, because group %d has no leader: check that a majority of its nodes is running", q.Name, q.VHost, uint64(g))
+		return mq.Errorf(mq.InternalError, "the messages are unavailable, because group %d has no leader: check that a majority of its nodes is running", uint64(g))
 	}
 	return nil
 }

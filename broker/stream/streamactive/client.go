@@ -79,31 +79,56 @@ type Group struct {
 	Consumers []*Consumer // at least one
 }
 
-// Groups returns the groups of a vhost in the whole cluster, ordered by stream and name.
-func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) ([]Group, error) {
-	queried, groups := map[mq.GroupID]bool{}, map[groupKey]Group{}
+// listTimeout is how long Groups waits for the leaders.
+const listTimeout = 1500 * time.Millisecond
+
+// Groups returns the groups of a vhost in the whole cluster, ordered by stream and name, and the names of the
+// streams whose leader is missing or does not respond.
+func (cl *Client) Groups(ctx context.Context, v *meta.View, vhost string) (_ []Group, unavailable []string) {
+	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	defer cancel()
+	queried, responded, groups := map[mq.GroupID]bool{}, map[mq.GroupID]bool{}, map[groupKey]Group{}
+	var mu sync.Mutex // guards responded and groups
+	var wg sync.WaitGroup
 	for q := range v.EachQueue(vhost) {
 		if !q.Group.Streams() || queried[q.Group] {
 			continue
 		}
 		queried[q.Group] = true
-		response, err := cl.peers.CallLeader(ctx, peer.CallStreamActive, q.Group, []byte{callList})
-		if err != nil {
-			return nil, err
-		}
-		p := new(fields.Read(response))
-		for _, c := range readConsumers(p) {
-			if stream := v.QueueByID(c.Stream); stream != nil && stream.VHost == vhost {
-				groups[c.key()] = Group{stream, append(groups[c.key()].Consumers, c)}
+		wg.Go(func() {
+			consumers, ok := cl.listConsumers(ctx, q.Group)
+			mu.Lock()
+			defer mu.Unlock()
+			responded[q.Group] = ok
+			for _, c := range consumers {
+				if stream := v.QueueByID(c.Stream); stream != nil && stream.VHost == vhost {
+					groups[c.key()] = Group{stream, append(groups[c.key()].Consumers, c)}
+				}
 			}
-		}
-		if p.Err() != nil {
-			return nil, peer.ErrFrame
+		})
+	}
+	wg.Wait()
+	for q := range v.EachQueue(vhost) {
+		if q.Group.Streams() && !responded[q.Group] {
+			unavailable = append(unavailable, q.Name)
 		}
 	}
 	return sortby.Collect(maps.Values(groups), func(a, b Group) int {
 		return cmp.Or(cmp.Compare(a.Stream.Name, b.Stream.Name), cmp.Compare(a.Consumers[0].Name, b.Consumers[0].Name))
-	}), nil
+	}), unavailable
+}
+
+// listConsumers returns the consumers that the leader of a Raft group knows, or false if it does not respond.
+func (cl *Client) listConsumers(ctx context.Context, g mq.GroupID) ([]*Consumer, bool) {
+	if _, ok := cl.peers.ActiveLeader(g); !ok {
+		return nil, false
+	}
+	response, err := cl.peers.CallLeader(ctx, peer.CallStreamActive, g, []byte{callList})
+	p := new(fields.Read(response))
+	if consumers := readConsumers(p); err == nil && p.Err() == nil {
+		return consumers, true
+	}
+	return nil, false
 }
 
 // reporter sends the reports for one stream group, one at a time. It exists while there are members
