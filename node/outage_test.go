@@ -152,18 +152,9 @@ func TestNewQueuesAvoidGroupsWithoutMajority(t *testing.T) {
 		}
 
 		o.awaitElections()
-		await(t, "the victims to be declared down, which lets queues move", func() bool {
-			return !slices.ContainsFunc(o.victims, func(i int) bool {
-				_, running := o.broker.View().Incarnation(mq.NodeID(o.nodes[i].cluster.ID()))
-				return running
-			})
-		})
 		moved := o.broker.View().Queue("/", "new0 0")
 		if err := o.reporter.Queues.RegroupQueue(t.Context(), moved, uint64(o.doomed)); err == nil || !strings.Contains(err.Error(), "has no leader") {
 			t.Errorf("move to a group without a majority: err = %v, want a refusal", err)
-		}
-		if err := o.reporter.Queues.RegroupQueue(t.Context(), moved, 0); err != nil || o.isUnavailable(moved.Name) {
-			t.Errorf("move to the emptiest group: err = %v, want a move to a group with a majority", err)
 		}
 	})
 }

@@ -383,3 +383,62 @@ func TestRecoveredGroupNotBootstrappedByOtherInitialMembers(t *testing.T) {
 		await(t, "all three nodes to become voters", func() bool { return len(voters(t, nodes, addedGroup)) == 3 })
 	})
 }
+
+// Two survivors are no majority of five replicas, but each of them has every group.
+func TestRecoverFromTwoOfFiveReplicas(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		var nodes []*testNode
+		add := func(name string) {
+			cfg := singleNodeConfig(t, name)
+			if len(nodes) > 0 {
+				cfg = joinConfig(t, name, nodes...)
+			}
+			cfg.Groups, cfg.Replicas = 2, 5
+			nodes = append(nodes, start(t, cfg).awaitReady())
+		}
+		awaitVoters := func(want int) {
+			await(t, fmt.Sprint(want, " voters in each group"), func() bool {
+				return !slices.ContainsFunc([]mq.GroupID{groups.Metadata, 1, 2}, func(g mq.GroupID) bool { return len(voters(t, nodes, g)) != want })
+			})
+		}
+		for i := range 5 {
+			add(fmt.Sprint("n", i))
+		}
+		awaitVoters(5)
+		ch, queues := nodes[0].channel(), []string{"a", "b"}
+		for _, queue := range queues {
+			if _, err := ch.QueueDeclare(queue, true, false, false, false, amqp091.Table{"x-queue-leader-locator": "balanced"}); err != nil {
+				t.Fatal(err)
+			}
+			publish(t, ch, queue, queue)
+		}
+		time.Sleep(time.Second) // the replicas outside the majority receive the messages
+		for _, n := range nodes {
+			n.stop()
+		}
+
+		nodes = nodes[3:]
+		plan := recoverFrom(t, nodes[0].cfg.DataDir, nodes[1].cfg.DataDir)
+		if slices.ContainsFunc(plan.Groups, func(o recovery.Outcome) bool { return o.Alone == "" || o.Old }) {
+			t.Errorf("outcomes = %+v, want each group to continue from one current replica", plan.Groups)
+		}
+		for i, n := range nodes {
+			n.cfg.ClusterListen = n.address()
+			nodes[i] = start(t, n.cfg)
+		}
+		for _, n := range nodes {
+			n.awaitRecovered()
+		}
+		awaitVoters(2)
+		ch = nodes[1].channel()
+		for _, queue := range queues {
+			if body := getBody(t, ch, queue); body != queue {
+				t.Errorf("queue %s has %q, want its message", queue, body)
+			}
+		}
+		for i := range 3 {
+			add(fmt.Sprint("new", i))
+		}
+		awaitVoters(5)
+	})
+}

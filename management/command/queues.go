@@ -324,7 +324,7 @@ func queueChangeCommands() []Command {
 		{
 			Name: "move_queue", Group: GroupQueues, Args: "<queue> [<group>]",
 			Help:     "Move a queue to another Raft group while clients use it",
-			Details:  "<group> is a group number, as shown by 'status'. The default is the available group with the fewest queues.",
+			Details:  "<group> is a group number, as shown by 'status'. The default is the group with the fewest queues.",
 			Examples: []string{"move_queue orders", "move_queue orders 5"},
 			NumArgs:  Count{1, 2},
 			Do:       newAction(queueTask.moveQueue),

@@ -17,8 +17,8 @@ type Queues struct {
 	Replicas *groups.Replicas
 }
 
-// RegroupQueue moves a durable queue to another group while clients use it. Group 0 selects the available
-// group with the fewest queues.
+// RegroupQueue moves a durable queue to another group while clients use it. Group 0 selects the group with
+// the fewest queues.
 func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error {
 	if q.Owner != 0 {
 		return api.Refused(api.ExitData, "queue %s is not replicated: only durable queues belong to a group", q.Name)
@@ -34,13 +34,9 @@ func (s Queues) RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) e
 		return api.Refused(api.ExitUnavailable, "queue %s cannot move, because its group %d has no leader: check that a majority of its nodes is running", q.Name, uint64(q.Group))
 	}
 	if group == 0 {
-		v := s.Broker.View()
-		excluded := []mq.GroupID{q.Group}
-		for to = groups.Emptiest(v, excluded...); to != 0 && len(s.Broker.Unavailable(ctx, to)) > 0; to = groups.Emptiest(v, excluded...) {
-			excluded = append(excluded, to)
-		}
+		to = groups.Emptiest(s.Broker.View(), q.Group)
 		if to == 0 {
-			return api.Refused(api.ExitUnavailable, "there is no other group that is available")
+			return api.Refused(api.ExitUnavailable, "there is no other group")
 		}
 	}
 	if s.Broker.View().Group(to) == nil {

@@ -91,12 +91,10 @@ func countQueues(v *meta.View) map[uint64]int {
 	return count
 }
 
-// Emptiest returns the queue group that has the fewest queues, or 0 if all groups are excluded.
-func Emptiest(v *meta.View, excluded ...mq.GroupID) mq.GroupID {
+// Emptiest returns the group other than except that has the fewest queues, or 0 if there is none.
+func Emptiest(v *meta.View, except mq.GroupID) mq.GroupID {
 	count := countQueues(v)
-	for _, g := range excluded {
-		delete(count, uint64(g))
-	}
+	delete(count, uint64(except))
 	_, least, _ := placement.Imbalance(count)
 	return mq.GroupID(least)
 }

@@ -111,7 +111,7 @@ func (t *relocationAttempt) holdOnAllNodes() error {
 		}
 		wg.Go(func() {
 			if _, err := t.relocator.peers.Call(ctx, n.ID, peer.CallHold, request); err != nil {
-				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue: %w", n.Name, err)
+				errs[i] = fmt.Errorf("node %s did not pause publishing to the queue, and a move needs all nodes: %w", n.Name, err)
 			}
 		})
 	}
