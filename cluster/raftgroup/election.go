@@ -27,8 +27,8 @@ const (
 	pollDivisor = 10
 	// timerLateMax is the timer delay above which the process is considered to have been paused.
 	timerLateMax = 100 * time.Millisecond
-	// pollFirstWait is the timeout for the first response to a poll, and pollNextWait for each further
-	// response. The latter is short because the previous leader may be unreachable.
+	// pollFirstWait is the timeout of a poll. A refusal reduces it to pollNextWait, because the voters that
+	// have not responded may be unreachable.
 	pollFirstWait = 500 * time.Millisecond
 	pollNextWait  = 50 * time.Millisecond
 )
@@ -64,6 +64,7 @@ func (g *Group) runElections(ctx context.Context) {
 			}
 		case <-g.leaderCheck:
 			e.startedAt = time.Time{}
+		case <-g.turnCheck: // the turns that have passed must not be waited for again
 		case <-ctx.Done():
 			t.Stop()
 			return
@@ -229,10 +230,11 @@ func (g *Group) pollPreVotes(ctx context.Context, r *raftRun, voters []string, s
 			if a == nil {
 				continue
 			}
-			switch {
-			case a.Granted:
+			if a.Granted {
 				granted++
-			case a.Term > q.Term:
+				break
+			}
+			if a.Term > q.Term {
 				*seenTerm = a.Term
 			}
 			timeout.Reset(pollNextWait)

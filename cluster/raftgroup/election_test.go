@@ -121,7 +121,11 @@ func TestNextVoterCampaignsIfPreferredIsBehind(t *testing.T) {
 // newSlowTimerCluster starts a cluster of three whose heartbeat timeout is so long that Raft's own timers
 // have no effect.
 func newSlowTimerCluster(t *testing.T) (c *memCluster, leader *memNode, others []*memNode) {
-	c = newMemCluster(t, 3, 3, false)
+	return newSlowTimerClusterOf(t, 3)
+}
+
+func newSlowTimerClusterOf(t *testing.T, size int) (c *memCluster, leader *memNode, others []*memNode) {
+	c = newMemCluster(t, size, size, false)
 	c.heartbeat = 10 * time.Second
 	c.start()
 	leader = c.leader()
@@ -292,6 +296,61 @@ func TestPollWaitsForSlowVoter(t *testing.T) {
 		slowRun := &raftRun{Raft: r.Raft, transport: slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}}
 		if !g.pollPreVotes(t.Context(), slowRun, c.opts.Bootstrap, new(uint64)) {
 			t.Error("poll did not wait for the slow voter")
+		}
+	})
+}
+
+// unevenVoterTransport is a slowVoterTransport with one voter that responds at once.
+type unevenVoterTransport struct {
+	slowVoterTransport
+	fastID string
+}
+
+func (f unevenVoterTransport) RequestPreVote(id raft.ServerID, to raft.ServerAddress, q *raft.RequestPreVoteRequest, r *raft.RequestPreVoteResponse) error {
+	if string(id) == f.fastID {
+		f.delay = 0
+	}
+	return f.slowVoterTransport.RequestPreVote(id, to, q, r)
+}
+
+func TestPollWaitsForSecondGrant(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, l, others := newSlowTimerClusterOf(t, 5)
+		defer c.stop()
+		g := others[0].group
+		r := g.raft.Load()
+		slow := slowVoterTransport{r.transport.(*memTransport), l.id, 3 * pollNextWait}
+		if !g.pollPreVotes(t.Context(), &raftRun{Raft: r.Raft, transport: unevenVoterTransport{slow, others[1].id}}, c.opts.Bootstrap, new(uint64)) {
+			t.Error("poll did not wait for the slow voters")
+		}
+	})
+}
+
+// The leader crashes, the first in turn is cut off, and only the last in turn has all entries.
+func TestSilentVoterDelaysElectionOnce(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		c, l, others := newSlowTimerClusterOf(t, 5)
+		defer c.stop()
+		var ids []string
+		for _, n := range others {
+			ids = append(ids, n.id)
+		}
+		slices.SortFunc(others, func(a, b *memNode) int { return rotatedRank(ids, a.id, testGroup) - rotatedRank(ids, b.id, testGroup) })
+		silent, behind, complete := others[0], others[1:3], others[3]
+		for _, n := range behind {
+			c.net.isolate(n.id, true)
+		}
+		c.mustProposeMany(l, "f", 10)
+		c.net.isolate(l.id, true)
+		c.net.isolate(silent.id, true)
+		for _, n := range behind {
+			c.net.isolate(n.id, false)
+		}
+		c.crash(l)
+		begin := time.Now()
+		next := c.leader(others[1:]...)
+		if took := time.Since(begin); next != complete || took > electionStagger+50*time.Millisecond {
+			t.Errorf("%s leads after %s, want %s after one turn", next.id, took, complete.id)
 		}
 	})
 }

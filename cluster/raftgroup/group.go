@@ -61,6 +61,7 @@ type Group struct {
 	work        sync.WaitGroup // all goroutines except those of proposals and of runs
 	logGrown    chan struct{}  // cap 1: a snapshot is due
 	leaderCheck chan struct{}  // cap 1: the group may need a leader
+	turnCheck   chan struct{}  // cap 1: a voter has lost its turn in an election
 
 	transfers transferLog
 	committed committedMark

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"warren/cluster/await"
 	"warren/cluster/transport"
 	"warren/internal/tuning"
 )
@@ -57,7 +58,7 @@ func (g *Group) startRun(replay bool) error {
 	run.pacer.Snapshotting = make(chan struct{}, 1)
 	g.wipePending.Store(false)
 	run.transport.SetPacer(&run.pacer)
-	run.transport.Promise().OnBehind = g.CheckLeader
+	run.transport.Promise().OnBehind = func() { await.Wake(g.turnCheck) }
 	run.transport.Promise().LastEntry = g.stores.lastEntry
 	conf := g.config(run.notify)
 	conf.NoSnapshotRestoreOnStart = replay
