@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"sync"
@@ -101,6 +102,9 @@ func (s *spareTracker) appendedBytes() uint64 {
 func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest, startBytes uint64, voters []string) (wake <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if len(s.followers) >= len(voters) { // a removed follower would hold back Replicated
+		maps.DeleteFunc(s.followers, func(id string, _ *followerStatus) bool { return id != to && !slices.Contains(voters, id) })
+	}
 	f := s.followers[to]
 	if f == nil {
 		if s.followers == nil {

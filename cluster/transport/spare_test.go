@@ -156,3 +156,16 @@ func TestReplicatedIsMinimumMatchInTerm(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicatedIgnoresRemovedFollower(t *testing.T) {
+	clustertest.RunWithFakeClock(t, func(t *testing.T) {
+		l := newLeaderTransport(t, "self", "a", "b")
+		l.expectDelay("a", 7, 0)
+		l.expectDelay("b", 7, spareDelay)
+		l.Voters = func() []string { return []string{"self", "a"} }
+		l.expectDelay("a", 9, 0)
+		if got := l.Replicated(3); got != 9 {
+			t.Errorf("Replicated(3) = %d, want 9", got)
+		}
+	})
+}
