@@ -49,7 +49,7 @@ func (s *Status) Critical(isHealthy func(node string, group uint64) bool) (group
 		if voters == nil {
 			voters = g.Replicas
 		}
-		if !slices.Contains(voters, s.NodeID) && slices.Contains(g.Replicas, s.NodeID) && len(voters) < mq.VotersMax {
+		if !slices.Contains(voters, s.NodeID) && slices.Contains(g.Replicas, s.NodeID) && (g.ID != 0 || len(voters) < mq.VotersMax) {
 			voters = append(slices.Clone(voters), s.NodeID)
 		}
 		if !slices.Contains(voters, s.NodeID) || len(voters) == 1 && othersDown && len(g.Replicas) <= 1 {

@@ -51,6 +51,16 @@ func TestCriticalCountsOnlyVoters(t *testing.T) {
 	}
 }
 
+func TestCriticalCountsIncomingSixthReplica(t *testing.T) {
+	s := Status{NodeID: "f", Groups: []Group{{ID: 1, Replicas: []string{"a", "b", "c", "e", "f"}, Voters: []string{"a", "b", "c", "d", "e"}}}}
+	for _, id := range []string{"a", "b", "c", "f"} {
+		s.Members = append(s.Members, Member{ID: id, Alive: true})
+	}
+	if len(s.Critical(allHealthy)) == 0 {
+		t.Error("node is not critical, although only three of six voters would remain after its promotion")
+	}
+}
+
 func TestCriticalSingleVoterInGrownCluster(t *testing.T) {
 	for _, c := range []struct {
 		name, respondingNode string
