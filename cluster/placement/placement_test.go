@@ -80,6 +80,10 @@ func TestPlan(t *testing.T) {
 			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
 		{"a lost node is evacuated before a leaving node", append(liveNodes("a", "z"), Node{ID: "s", Alive: true, Cordoned: true, Leaving: true}, Node{ID: "x", Leaving: true}),
 			[]Group{queueGroup(1, []string{"a", "s", "x"}, "a")}, 3, "1 on a s z"},
+		{"a leaving node is dropped before a restarting one", []Node{{ID: "a", Alive: true}, {ID: "b"}, {ID: "s", Alive: true, Leaving: true}},
+			[]Group{queueGroup(1, []string{"a", "b", "s"}, "a")}, 3, "1 on a b"},
+		{"a shrinking group does not delay a replacement", append(liveNodes("a", "b", "c"), Node{ID: "x", Leaving: true}),
+			[]Group{queueGroup(1, abc, ""), queueGroup(2, []string{"a", "x"}, "")}, 2, "1 on b c, 2 on a b"},
 		{"an unknown leader is left alone", liveNodes("a", "b", "c"),
 			[]Group{queueGroup(1, abc, ""), queueGroup(2, abc, "")}, 3, ""},
 	} {

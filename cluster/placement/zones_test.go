@@ -54,6 +54,7 @@ func TestPlanWithZonesAndSizes(t *testing.T) {
 		{"an outage does not shrink a group", "a1 a2 b1 b2 c1", "a2", "a2", "a1 a2 b1 b2 c1", 5, ""},
 		{"shrinking keeps every zone", "a1 b1 b2 c1", "", "", "a1 b1 b2 c1", 3, "1 on a1 b2 c1"},
 		{"shrinking drops a node that is down first", "x1 x2 x3 x4 x5", "x4", "", "x1 x2 x3 x4 x5", 3, "1 on x1 x2 x3 x5"},
+		{"shrinking keeps a zone that is restarting", "a1 a2 b1 b2 c1", "c1", "", "a1 a2 b1 b2 c1", 3, "1 on a1 b1 b2 c1"},
 		{"nothing shrinks before all nodes have registered", "x1 x2 x3", "", "", "x1 x2 x3 x4 x5", 5, ""},
 	} {
 		nodes, replicas := zonedNodes(c.nodes), strings.Fields(c.replicas)

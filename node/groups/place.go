@@ -40,26 +40,38 @@ func (p *Placer) Place(ctx context.Context, cfg PlacementConfig) error {
 			p.slog.Info("deleting removed nodes from the member list and the Raft groups", "changes", len(ops))
 			return ops, nil
 		}
-		var additions, removals []placement.Move // each group's leader balances leaderships itself
+		var additions, removals, replacements []placement.Move
 		for _, m := range placement.Plan(p.nodesWithLeaving(v, cfg.MoveAfter), p.placementGroups(v), v.ReplicaCount()) {
-			if m.Kind == placement.Replicate && m.From == "" {
+			switch {
+			case m.Kind == placement.Transfer: // each group's leader balances leaderships itself
+			case m.From == "":
 				additions = append(additions, m)
-			} else if m.Kind == placement.Replicate {
+			case len(m.Replicas) < len(v.Group(mq.GroupID(m.Group)).Replicas):
 				removals = append(removals, m)
+			default:
+				replacements = append(replacements, m)
 			}
 		}
+		if len(additions) > 0 || v.Level() < meta.LevelPlacement { // older builds do not delete the replicas that they lose
+			return p.groupSetOps(additions...), nil
+		}
+		allowed, err := p.allowedRemovals(ctx, v, removals)
 		switch {
-		case len(additions) > 0:
-			return p.groupSetOps(additions), nil
+		case len(allowed) > 0:
+			return p.groupSetOps(allowed...), nil
+		case len(replacements) > 0:
+			if ok, err := p.mayReplace(ctx, v, replacements[0]); !ok {
+				return nil, err
+			}
+			return p.groupSetOps(replacements[0]), nil
 		case len(removals) > 0:
-			allowed, err := p.allowedRemovals(ctx, v, removals)
-			return p.groupSetOps(allowed), err
+			return nil, err
 		}
 		return p.addGroupOps(ctx, v, cfg), nil
 	})
 }
 
-func (p *Placer) groupSetOps(moves []placement.Move) (ops []meta.Op) {
+func (p *Placer) groupSetOps(moves ...placement.Move) (ops []meta.Op) {
 	for _, m := range moves {
 		p.slog.Info("changing the replicas of a Raft group", "group", m.Group, "replicas", p.nodeNames(m.Replicas))
 		ops = append(ops, meta.GroupSet{ID: mq.GroupID(m.Group), Replicas: nodeIDs(m.Replicas)})
@@ -67,62 +79,84 @@ func (p *Placer) groupSetOps(moves []placement.Move) (ops []meta.Op) {
 	return ops
 }
 
-// allowedRemovals returns the moves that may take a replica from a node now, or the reason why none may. All
-// earlier changes must have taken effect, and the group must stay available without the replica. As a result,
-// only one group copies a moving replica at a time, and none while another group is missing a replica.
+// allowedRemovals returns the moves that may make their group smaller now, and the reason why another may not.
+// A removal copies nothing, so it does not wait for other groups.
 func (p *Placer) allowedRemovals(ctx context.Context, v *meta.View, moves []placement.Move) (allowed []placement.Move, err error) {
-	if v.Level() < meta.LevelPlacement {
-		return nil, nil // older builds do not delete the replicas that they lose
+	ctx, cancel := context.WithTimeout(ctx, changeTimeout) // every check may wait for the same hung node
+	defer cancel()
+	for _, m := range moves {
+		if ok, checkErr := p.mayRemove(ctx, v, m); ok {
+			allowed = append(allowed, m)
+		} else if checkErr != nil && err == nil {
+			err = fmt.Errorf("remove the replica of group %d from node %s: %w", m.Group, m.From, checkErr)
+		}
 	}
-	var excused []string
-	if first := moves[0].From; p.isAlive(first) {
-		excused = []string{first}
-	} else { // the replicas of nodes that are down must not wait for each other
-		excused = p.downIDs(v)
+	return allowed, err
+}
+
+// mayRemove reports whether a group may give up a replica without a replacement. Unless an operator is removing
+// its node, a working replica is kept until all the others are intact, because its removal is not urgent.
+func (p *Placer) mayRemove(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
+	g := v.Group(mq.GroupID(m.Group))
+	if voters, err := p.voters(ctx, g.ID); err != nil || !votersMatch(voters, IDs(g.Replicas), p.excusedIDs(v, m)) {
+		return false, err
 	}
+	isHealthy := func(id string) bool { return p.replicas.isHealthy(ctx, id, m.Group) }
+	if p.isAlive(m.From) && !v.IsLeaving(mq.NodeID(m.From)) && len(filterParallel(m.Replicas, isHealthy)) < len(m.Replicas) {
+		return false, errors.New("another replica is down or damaged")
+	}
+	err := p.checkCanMove(ctx, m)
+	return err == nil, err
+}
+
+// mayReplace reports whether a replica may move: all earlier changes must have taken effect, and the group must
+// stay available without the replica. As a result, only one group moves at a time, and no group moves while
+// another group is missing a replica.
+func (p *Placer) mayReplace(ctx context.Context, v *meta.View, m placement.Move) (bool, error) {
+	excused := p.excusedIDs(v, m)
 	for _, g := range v.Groups() {
-		leader, _, _ := p.broker.Leader(g.ID)
-		voters, err := p.cluster.Voters(ctx, uint64(g.ID), string(leader))
+		voters, err := p.voters(ctx, g.ID)
 		if err != nil {
-			return nil, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", moves[0].Group, g.ID, err)
+			return false, fmt.Errorf("move a replica of group %d: read the voters of group %d: %w", m.Group, g.ID, err)
 		}
 		if !votersMatch(voters, IDs(g.Replicas), excused) {
-			return nil, p.stallTracker.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
+			return false, p.stallTracker.observe(g.ID, p.nodeNames(voters), p.nodeNames(IDs(g.Replicas)), time.Now())
 		}
 	}
 	p.stallTracker = stallTracker{}
-	for _, m := range moves {
-		err := p.checkCanMove(ctx, m, len(m.Replicas) < len(v.Group(mq.GroupID(m.Group)).Replicas) && !v.IsLeaving(mq.NodeID(m.From)))
-		if err != nil && len(allowed) == 0 {
-			return nil, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
-		} else if err != nil {
-			break // each further check may wait for the same hung node
-		}
-		allowed = append(allowed, m)
+	if err := p.checkCanMove(ctx, m); err != nil {
+		return false, fmt.Errorf("move a replica of group %d off node %s: %w", m.Group, m.From, err)
 	}
-	return allowed, nil
+	return true, nil
 }
 
-// checkCanMove returns nil if a group stays available while one of its replicas moves or, if isSurplus is true,
-// is removed to make the group smaller.
+func (p *Placer) voters(ctx context.Context, id mq.GroupID) ([]string, error) {
+	leader, _, _ := p.broker.Leader(id)
+	return p.cluster.Voters(ctx, uint64(id), string(leader))
+}
+
+// excusedIDs returns the nodes whose pending promotions a move does not wait for. Moves off nodes that are down
+// must not wait for each other.
+func (p *Placer) excusedIDs(v *meta.View, m placement.Move) []string {
+	if p.isAlive(m.From) {
+		return []string{m.From}
+	}
+	return p.downIDs(v)
+}
+
+// checkCanMove returns nil if a group stays available while it gives up a replica.
 //
 // If the replica's node is down, a healthy leader is sufficient. That replica already contributes nothing,
 // and it remains a member until its replacement is a voter and has all of the leader's entries. The move also
 // gives the group a second healthy replica, which is required to rebuild a damaged one.
-//
-// A surplus replica that works is kept until all the others are healthy, because its removal is never urgent.
-func (p *Placer) checkCanMove(ctx context.Context, m placement.Move, isSurplus bool) error {
-	isHealthy := func(id string) bool { return p.replicas.isHealthy(ctx, id, m.Group) }
-	if !p.isAlive(m.From) {
-		if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !isHealthy(string(leader)) {
-			return errors.New("the group has no leader with an intact replica")
-		}
-		return nil
+func (p *Placer) checkCanMove(ctx context.Context, m placement.Move) error {
+	if p.isAlive(m.From) {
+		return p.cluster.CanRemove(ctx, m.Group, m.From)
 	}
-	if isSurplus && len(filterParallel(m.Replicas, isHealthy)) < len(m.Replicas) {
-		return errors.New("one of the remaining replicas is not intact")
+	if leader, _, _ := p.broker.Leader(mq.GroupID(m.Group)); !p.replicas.isHealthy(ctx, string(leader), m.Group) {
+		return errors.New("the group has no leader with an intact replica")
 	}
-	return p.cluster.CanRemove(ctx, m.Group, m.From)
+	return nil
 }
 
 // votersMatch reports whether voters are exactly the desired replicas. There is one exception: an excused node

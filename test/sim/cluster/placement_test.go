@@ -85,6 +85,20 @@ func TestSetReplicasInBothDirections(t *testing.T) {
 	})
 }
 
+// A node that fails before its promotion must not keep the groups from shrinking again.
+func TestSetReplicasReversedAfterFailure(t *testing.T) {
+	simulate(t, Config{Seed: 1, Nodes: 6, Groups: 6, Replicas: 3}, func(t *testing.T, c *Cluster) {
+		via, failed := c.member(0), c.member(5)
+		c.goroutines.Go(func() { _ = c.runCommand(via, "set_replicas", "5") })
+		for !strings.Contains(c.Log(), "changing the replicas") && c.sleep(10*time.Millisecond) {
+		}
+		c.crash(killed, failed)
+		defer c.release(failed)
+		c.sleep(15 * time.Second)
+		c.setReplicas(fault.Fault{Replicas: 3})
+	})
+}
+
 func TestSetReplicasRefusals(t *testing.T) {
 	for _, tt := range []struct{ zones, count, want string }{
 		{"abc", "4", "must be 3 or 5"},
