@@ -412,7 +412,12 @@ func TestRecoverFromTwoOfFiveReplicas(t *testing.T) {
 			}
 			publish(t, ch, queue, queue)
 		}
-		time.Sleep(time.Second) // the replicas outside the majority receive the messages
+		for _, g := range []mq.GroupID{groups.Metadata, 1, 2} {
+			await(t, "the survivors to have all entries", func() bool {
+				applied := min(nodes[3].groups.Get(g).AppliedIndex(), nodes[4].groups.Get(g).AppliedIndex())
+				return !slices.ContainsFunc(nodes, func(n *testNode) bool { return n.groups.Get(g).AppliedIndex() > applied })
+			})
+		}
 		for _, n := range nodes {
 			n.stop()
 		}
