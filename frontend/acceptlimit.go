@@ -20,10 +20,16 @@ type acceptLimiter struct {
 	mu            sync.Mutex
 	openByAddress map[netip.Addr]int // the number of open connections
 	// tokens is a token bucket of new connections. Its rate and its size are AcceptLimits.PerSecond.
-	tokens             float64
-	lastRefill         time.Time
-	lastLogTime        time.Time // when a refusal was last logged
-	suppressedRefusals int       // refusals not logged since lastLogTime
+	tokens     float64
+	lastRefill time.Time
+	refusals   refusalLogLimiter
+}
+
+// refusalLogLimiter limits how often refusals are logged. The zero value is ready for concurrent use.
+type refusalLogLimiter struct {
+	mu          sync.Mutex
+	lastLogTime time.Time
+	suppressed  int // refusals not logged since lastLogTime
 }
 
 // refusalLogInterval is the shortest time between two refusals in the log.
@@ -62,14 +68,21 @@ func (limiter *acceptLimiter) Release(address netip.Addr) {
 
 // LogRefusal logs a refusal at a limited rate, because refused clients retry.
 func (limiter *acceptLimiter) LogRefusal(log *slog.Logger, peer net.Addr, refusal string, now time.Time) {
-	limiter.mu.Lock()
-	defer limiter.mu.Unlock()
-	if now.Sub(limiter.lastLogTime) < refusalLogInterval {
-		limiter.suppressedRefusals++
-		return
+	if suppressed, due := limiter.refusals.count(now); due {
+		log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", suppressed)
 	}
-	log.Warn("connection refused", "peer", peer.String(), "reason", refusal, "suppressed", limiter.suppressedRefusals)
-	limiter.lastLogTime, limiter.suppressedRefusals = now, 0
+}
+
+// count counts a refusal. If it is due to be logged, count also returns how many were not logged before it.
+func (l *refusalLogLimiter) count(now time.Time) (suppressed int, due bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.lastLogTime) < refusalLogInterval {
+		l.suppressed++
+		return 0, false
+	}
+	suppressed, l.lastLogTime, l.suppressed = l.suppressed, now, 0
+	return suppressed, true
 }
 
 // addressOf returns a peer's address without its port; the zero Addr for a pipe.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"time"
 
 	"warren/mq"
 )
@@ -130,7 +131,12 @@ func (c *Conn) Refuse(err error, action string) *mq.Error {
 		return e
 	}
 	c.lastRefusal = e
-	c.Log.Warn("connection refused", "err", e.Error(), "user", c.User(), c.Audit(e, action))
+	attrs := []any{"err", e.Error(), "user", c.User(), c.Audit(e, action)}
+	if e.Code != mq.InternalError {
+		c.Log.Warn("connection refused", attrs...)
+	} else if suppressed, due := c.server.outageRefusals.count(time.Now()); due { // without a majority, all clients retry
+		c.Log.Warn("connection refused", append(attrs, "suppressed", suppressed)...)
+	}
 	if e.Code == mq.AccessRefused {
 		c.server.counters.authFailures.Add(1)
 	} else {

@@ -35,6 +35,7 @@ type Server struct {
 	drainReason      atomic.Pointer[mq.Error] // why clients are refused, or nil
 	acceptLimiter    acceptLimiter
 	dropLog          dropLogLimiter
+	outageRefusals   refusalLogLimiter
 	wheel            timerWheel      // runs heartbeats
 	overdraft        *budget.Account // see overdraftBytes
 	txLoadAccount    *budget.Account // see txLoadBytes

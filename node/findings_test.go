@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -158,6 +159,15 @@ func TestOutageIsDiagnosedAndLoggedOnce(t *testing.T) {
 		if strings.Count(text, `queues are unavailable"`) != 1 || !strings.Contains(text, "examples=[orders]") || !strings.Contains(text, `nodes_down="[three two]"`) {
 			t.Errorf("want one line that names the queue and the nodes:\n%s", text)
 		}
+		var logins sync.WaitGroup
+		for range 20 {
+			logins.Go(func() {
+				if _, err := one.tryDial("guest:guest"); err == nil {
+					t.Error("a login succeeded without a majority")
+				}
+			})
+		}
+		logins.Wait()
 		passTime(t, 2*time.Minute)
 		if text := log.take(); strings.Count(text, "\n") > 3 {
 			t.Errorf("the log repeats itself during an outage:\n%s", text)

@@ -263,7 +263,9 @@ type gossipLog struct{ log *slog.Logger }
 
 func (w gossipLog) Write(line []byte) (int, error) {
 	level := slog.LevelDebug
-	if bytes.Contains(line, []byte("[ERR]")) && !bytes.Contains(line, []byte(net.ErrClosed.Error())) { // the port closes at shutdown
+	has := func(text string) bool { return bytes.Contains(line, []byte(text)) }
+	// The port closes at shutdown, and the periodic exchange of state fails for as long as a peer is down.
+	if has("[ERR]") && !has(net.ErrClosed.Error()) && !has("Push/Pull with") {
 		level = slog.LevelInfo
 	}
 	w.log.Log(context.Background(), level, "gossip", "line", string(bytes.TrimSpace(line)))
