@@ -102,7 +102,7 @@ func possibleReplicas(nodes []api.Member, replicas int) int {
 }
 
 // missingForZones returns how many more nodes are needed so that no zone holds a majority of a group's
-// replicas. Placement ensures that only with zonesMin zones.
+// replicas. It follows placement.QuotaOf, which ensures that only with zonesMin zones.
 func missingForZones(nodes []api.Member, replicas int) int {
 	sizes, usable := zoneSizes(nodes), len(nodes)
 	if len(sizes) < zonesMin {
