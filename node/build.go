@@ -172,6 +172,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	}
 	n.statistics = statistics.New(statistics.Sources{Node: c.ID(), NodeInfo: n.reporter.Info, Peers: c.Peers, Broker: b, Clients: n.clients})
 	history := statistics.History{Sampler: n.statistics, Peers: network}
+	n.history = history
 	streamReports := &streams.Reporter{
 		ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Frontend: n.clients, Peers: network, MaxMessageBytes: func() int { return int(config().MaxMessageBytes) },
 	}

@@ -88,6 +88,7 @@ type Node struct {
 	reporter        *report.Reporter
 	streamDirectory *advertise.Directory
 	statistics      *statistics.Sampler
+	history         statistics.History
 	source          management.Source
 
 	ports         *listener.Set // empty before run
@@ -257,6 +258,7 @@ func (n *Node) serve(ctx context.Context) error {
 	tasks.Go(func() { n.statistics.Run(tasksCtx) })
 	tasks.Go(func() { n.reporter.WatchProgress(tasksCtx) })
 	tasks.Go(func() { n.leaders.LogOutages(tasksCtx) })
+	tasks.Go(func() { n.history.CopySamples(tasksCtx) })
 	// Clients must not connect before a recovery has finished. The recovery deletes and redeclares the queues
 	// of lost groups, so a message published meanwhile could be confirmed and then lost.
 	poll.Until(ctx, openInterval, n.recovery.Recovered)

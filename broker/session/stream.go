@@ -44,6 +44,7 @@ const streamLeaderWait = time.Second
 // leader, but only to be counted, so it can start and end while there is no leader.
 type streamReader struct {
 	*streamconsumer.Consumer
+	handle       *streamclient.Stream
 	cancelAttach context.CancelFunc
 	attachEnded  chan struct{}
 }
@@ -58,14 +59,15 @@ func (r *streamReader) stop() {
 
 func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error) {
 	h := s.home
-	reader, err := streamconsumer.Open(ctx, h.Streams.OpenFor(q, s.streamUser()), h.Streams.Unpacker, q, &spec, h.nowMs())
+	stream := h.Streams.OpenFor(q, s.streamUser())
+	reader, err := streamconsumer.Open(ctx, stream, h.Streams.Unpacker, q, &spec, h.nowMs())
 	if err != nil {
 		return 0, err
 	}
 	spec.Exclusive = false // RabbitMQ ignores it too
 	attachCtx, cancel := context.WithCancel(context.Background())
 	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink}
-	c.stream = &streamReader{reader, cancel, make(chan struct{})}
+	c.stream = &streamReader{reader, stream, cancel, make(chan struct{})}
 	reader.SetLimit(c.prefetchLimitLocked())
 	s.readsStreams.Store(true)
 	if err := s.addStreamConsumer(c); err != nil {
@@ -77,7 +79,10 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 		defer close(c.stream.attachEnded)
 		_ = c.requestAttach(attachCtx, false)
 	}()
-	reader.Start(c.id, h.peers.Flow, c.passToSink)
+	reader.Start(c.id, h.peers.Flow, func(d mq.Delivery) {
+		stream.CountDelivery(spec.NoAck, d.Redelivered)
+		c.passToSink(d)
+	})
 	ctx, stop := c.withLeaderTimeout(ctx)
 	defer stop()
 	select {
@@ -147,6 +152,9 @@ func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 			others = append(others, held[:n]...)
 		} else if c := s.home.consumers.get(held[0].Consumer); c != nil && c.stream != nil {
 			c.stream.Settle(st.Verdict, held[:n])
+			if st.Verdict == mq.Ack && !c.spec.NoAck {
+				c.stream.handle.CountAcks(n)
+			}
 			if st.Confirm != nil && c.spec.OffsetName != "" {
 				joined := outbox.Join(2, outbox.Waiter{Confirm: st.Confirm, Tag: st.Tag})
 				st.Confirm, st.Tag = joined.Confirm, joined.Tag

@@ -228,6 +228,18 @@ func (s *Replica) ActiveQueueIDs() (all []mq.QueueID) {
 	return all
 }
 
+// SampledDepths returns the depths in the last samples of the queues, or nil if this node is not the leader. It
+// may omit empty queues.
+func (s *Replica) SampledDepths() (all map[mq.QueueID]Depth) {
+	s.withLeader(func(l *leader) {
+		all = make(map[mq.QueueID]Depth, len(l.statistics.lastSamples))
+		for id, sample := range l.statistics.lastSamples {
+			all[id] = sample.Depth
+		}
+	})
+	return all
+}
+
 // QueueStats returns the statistics of those queues that this node leads, or has led.
 func (s *Replica) QueueStats(ids []mq.QueueID) (all []QueueStats) {
 	s.mu.Lock()

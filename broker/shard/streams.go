@@ -35,6 +35,17 @@ func (s *Replica) attachStreams(streams *streamlog.Replica) {
 // confirm finds the message in the state.
 func (s *Replica) applyStreamsLocked(e *peer.LogEntry) {
 	s.streams.Apply(stream.LogEntry{Term: e.Term, Index: e.Index, NowMs: queue.EntryTime(e.Data)}, &s.effects)
+	if l := s.leader; l != nil {
+		s.streams.EachPublished(l.countStreamed)
+	}
+}
+
+// countStreamed counts the messages that a stream has stored.
+func (l *leader) countStreamed(id mq.QueueID, messages uint64) {
+	if q := l.findQueue(id); q != nil {
+		q.stats.Publish += messages
+		l.statistics.markChanged(q)
+	}
 }
 
 // appendStreamDeletions appends a delete operation for each deleted stream to which the validated batch ops

@@ -227,6 +227,9 @@ func (s *subscription) releaseReadAhead(cursor mq.StreamCursor) {
 	}
 }
 
+// deliveryCounter is implemented by an mq.Stream that keeps statistics.
+type deliveryCounter interface{ CountStreamed(n int) }
+
 // sendChunk queues one chunk. A connection converts one chunk at a time, which bounds its memory.
 func (s *subscription) sendChunk(ctx context.Context, cursor mq.StreamCursor, ch chunk.Chunk) error {
 	c, h := s.connection, ch.Header()
@@ -258,6 +261,9 @@ func (s *subscription) sendChunk(ctx context.Context, cursor mq.StreamCursor, ch
 	s.consumedCount.Add(uint64(h.Records))
 	s.nextOffset.Store(h.Next())
 	c.channel.CountStreamed(int(h.Records))
+	if counter, ok := s.stream.(deliveryCounter); ok {
+		counter.CountStreamed(int(h.Records))
+	}
 	return nil
 }
 

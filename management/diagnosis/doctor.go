@@ -1,6 +1,7 @@
 package diagnosis
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -284,6 +285,9 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 				}
 			}
 			return n
+		}
+		if x.IsStream() { // its length does not reflect its traffic
+			q.Appended = new(*cmp.Or(q.Appended, new(int64(0))) + sumCounters("publish"))
 		}
 		q.Steps = append(q.Steps, Step{
 			Seconds: api.TickSeconds, Ready: ready.Past[i], Unacked: unacked.Past[i], Delivered: sumCounters("deliver", "get"), Acked: sumCounters("ack"),

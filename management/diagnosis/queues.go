@@ -32,6 +32,7 @@ type Queue struct {
 	WasConsumed bool // it has delivered messages to consumers
 	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
+	Appended    *int64 // the messages that a stream has stored during Steps; nil for a queue
 	Ready       int64
 	Unacked     int64
 	Unheld      int64   // the part of Unacked that waits for a retry or a handover
@@ -79,6 +80,9 @@ func (q *Queue) currentLoad() Load {
 	if w := q.sumSteps(len(q.Steps)); w.Seconds >= api.TickSeconds {
 		out := w.Acked + w.Taken
 		in := max(0, out+q.Ready+q.Unacked-w.Ready-w.Unacked)
+		if q.Appended != nil {
+			in, out = *q.Appended, w.Delivered+w.Taken
+		}
 		l.In, l.Out = new(roundForDisplay(float64(in)/w.Seconds)), new(roundForDisplay(float64(out)/w.Seconds))
 	}
 	return l

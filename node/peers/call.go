@@ -39,6 +39,8 @@ const (
 	StreamClients                         // a page of the publishers and readers of streams
 	StreamTracking                        // a page of a stream's stored offsets and publishing IDs
 	StreamAddresses                       // the addresses that the node advertises to stream clients
+	Timelines                             // the processes whose sampled statistics the node has
+	TimelineChanges                       // a page of the recent samples of one process
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -23,7 +23,7 @@ const (
 	refsMax = 1000
 )
 
-// History merges the samples of all nodes that respond.
+// History merges the samples of the nodes that respond, and the copies of the others.
 type History struct {
 	Sampler *Sampler
 	Peers   peers.Network
@@ -41,6 +41,7 @@ type trendsRequest struct {
 // trends, which is the format of older nodes.
 type nodeSample struct {
 	node     string
+	isCopy   bool         // the sample has only history, from a copy of a process that has not responded
 	Trends   []api.Trends `json:"trends"`
 	Coverage *coverage    `json:"coverage"`
 }
@@ -85,6 +86,7 @@ type rankRequest struct {
 
 // HandlePeers registers the handlers for other nodes' requests.
 func (h History) HandlePeers() {
+	h.handleCopyRequests()
 	trendsCall.Handle(h.Peers, func(_ context.Context, _ string, r trendsRequest) (nodeSample, error) {
 		if len(r.Refs) > refsMax {
 			return nodeSample{}, peers.ErrMalformed
@@ -116,6 +118,7 @@ func (h History) Trends(ctx context.Context, refs []api.ObjectRef, r api.Ranges)
 			remote.node = peer
 			samples = append(samples, remote)
 		})
+		samples = append(samples, h.Sampler.copiedSamples(&request, samples)...)
 		c := newCoverageCheck(h.Sampler.src.Broker.View(), samples, &r)
 		for i, ref := range batch {
 			all = append(all, c.merge(i, ref))

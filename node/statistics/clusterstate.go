@@ -33,6 +33,8 @@ type coverage struct {
 	Last int64          `json:"t"`           // the latest tick
 	// Started is the latest tick before the node's process started.
 	Started int64 `json:"s"`
+	// Timeline identifies the samples. An older node omits it.
+	Timeline uint64 `json:"i,omitempty"`
 }
 
 func (s *Sampler) currentState() clusterState {
@@ -107,18 +109,18 @@ func (s *Sampler) recordState(previousTick int64, state clusterState) {
 
 // coverageFor returns the cluster states needed for the ranges of a request and for the current rates.
 func (s *Sampler) coverageFor(r *api.Ranges) *coverage {
-	c := &coverage{Now: s.currentState(), Started: s.startTick}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	from := s.tick - 1
-	for _, want := range []api.Range{r.Lengths, r.Rates, r.Data, r.Node} {
-		if want.Step > 0 {
-			until, step, n := ticksOf(r, want)
-			from = min(from, until-int64(n)*step)
-		}
-	}
-	c.Last, c.Past = s.tick, slices.Clone(s.states[max(0, indexAt(s.states, from)):])
+	now := s.currentState()
+	c := s.pastCoverage(r)
+	c.Now, c.Started = now, s.startTick
 	return c
+}
+
+// pastCoverage is like coverageFor, but omits the current state.
+func (t *timeline) pastCoverage(r *api.Ranges) *coverage {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	from, _ := firstTickOf(r)
+	return &coverage{Timeline: t.id, Last: t.tick, Past: slices.Clone(t.states[max(0, indexAt(t.states, min(from, t.tick-1))):])}
 }
 
 // indexAt returns the index of the state in effect at a tick, or -1.

@@ -25,7 +25,8 @@ type tickCoverage struct {
 	gap           api.Gap // why a sum over all nodes is incomplete, or 0
 	hasSample     []bool  // whether each node has a sample for the tick
 	leaderIndexes map[mq.GroupID]int
-	leaderMissing bool // some group had no leader, or two, among the responding nodes
+	groups        []mq.GroupID // those that existed
+	leaderMissing bool         // some group had no leader, or two, among the responding nodes
 }
 
 // noNode is used in place of an index into samples, for a node that did not respond, and for the leader of a
@@ -39,7 +40,9 @@ func newCoverageCheck(v *meta.View, samples []nodeSample, r *api.Ranges) *covera
 		if samples[i].Coverage == nil {
 			samples[i].Coverage = samples[0].Coverage.estimateForNode(samples[i].node)
 		}
-		states[i] = &samples[i].Coverage.Now
+		if !samples[i].isCopy {
+			states[i] = &samples[i].Coverage.Now
+		}
 	}
 	c.current = c.summarize(states, 0)
 	c.countUncoveredQueues()
@@ -69,8 +72,9 @@ func (c *coverageCheck) countUncoveredQueues() {
 	}
 }
 
+// nodeIndex returns the index of a node's own response.
 func (c *coverageCheck) nodeIndex(node string) int {
-	return slices.IndexFunc(c.samples, func(s nodeSample) bool { return s.node == node })
+	return slices.IndexFunc(c.samples, func(s nodeSample) bool { return s.node == node && !s.isCopy })
 }
 
 func (c *coverageCheck) coverageAt(tick int64) *tickCoverage {
@@ -89,7 +93,12 @@ func (c *coverageCheck) coverageAt(tick int64) *tickCoverage {
 func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCoverage {
 	tc := &tickCoverage{hasSample: make([]bool, len(states)), leaderIndexes: map[mq.GroupID]int{}}
 	var groups []mq.GroupID
-	majority := false
+	majority, sampledBy := false, map[string]int{} // the number of each node's processes that have a sample
+	for i, r := range states {
+		if r != nil {
+			sampledBy[c.samples[i].node]++
+		}
+	}
 	for i, r := range states {
 		if r == nil {
 			continue
@@ -104,8 +113,9 @@ func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCover
 		}
 		for _, node := range r.Up {
 			switch j := c.nodeIndex(node); {
-			case j != noNode && states[j] != nil:
-			case j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
+			case sampledBy[node] == 1:
+			case sampledBy[node] > 1, // its clock was set back
+				j != noNode && tick > c.samples[j].Coverage.Started: // the node was starting, or its sample is late
 				tc.gap = max(tc.gap, api.NotSampled)
 			default:
 				tc.gap = api.NodeDown
@@ -117,6 +127,7 @@ func (c *coverageCheck) summarize(states []*clusterState, tick int64) *tickCover
 	} else if !majority {
 		tc.gap = api.NoMajority
 	}
+	tc.groups = groups
 	tc.leaderMissing = slices.ContainsFunc(groups, func(g mq.GroupID) bool { return tc.leaderIndex(g) == noNode })
 	return tc
 }
@@ -130,9 +141,12 @@ func (tc *tickCoverage) leaderIndex(g mq.GroupID) int {
 }
 
 // leaderGap returns the reason why no node has a group's sample.
-func (tc *tickCoverage) leaderGap() api.Gap {
+func (tc *tickCoverage) leaderGap(g mq.GroupID) api.Gap {
 	if tc.gap != 0 {
 		return tc.gap
+	}
+	if _, isLocal := g.Local(); !isLocal && !slices.Contains(tc.groups, g) {
+		return api.NotSampled
 	}
 	return api.NoLeader
 }
@@ -141,8 +155,15 @@ func (tc *tickCoverage) leaderGap() api.Gap {
 // is unknown, or 0 if it is known.
 func (tc *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 	gap := max(tc.gap, earlier.gap)
-	if gap == 0 && !slices.Equal(tc.hasSample, earlier.hasSample) {
-		return api.NotSampled // a node joined
+	if gap != 0 {
+		return gap
+	}
+	for i, has := range tc.hasSample {
+		if had := earlier.hasSample[i]; had && !has {
+			return api.NodeDown
+		} else if has && !had {
+			gap = api.NotSampled // a node joined
+		}
 	}
 	return gap
 }
@@ -152,7 +173,7 @@ func (tc *tickCoverage) gapSince(earlier *tickCoverage) api.Gap {
 func (c *coverageCheck) leadersMoved(match func(mq.GroupID) bool) bool {
 	for _, s := range c.samples {
 		for _, r := range []*clusterState{s.Coverage.stateAt(s.Coverage.Last), s.Coverage.stateAt(s.Coverage.Last - 1)} {
-			if r != nil && slices.ContainsFunc(r.Groups, func(g mq.GroupID) bool {
+			if r != nil && !s.isCopy && slices.ContainsFunc(r.Groups, func(g mq.GroupID) bool {
 				return match(g) && slices.Contains(r.Led, g) != slices.Contains(s.Coverage.Now.Led, g)
 			}) {
 				return true

@@ -3,6 +3,7 @@ package statistics
 import (
 	"slices"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -21,9 +22,11 @@ func (c *coverageCheck) merge(i int, ref api.ObjectRef) api.Trends {
 			c.markTotalGaps(&t, name, ref, parts)
 			sum[name] = t
 		}
+	case api.ObjectNode:
+		c.markNodeGaps(sum, ref.Name, parts)
 	case api.ObjectQueue:
 		if q := c.view.QueueByID(mq.QueueID(ref.ID)); q != nil {
-			c.markQueueGaps(sum, q.Group, parts)
+			c.markQueueGaps(sum, q, parts)
 		}
 	}
 	if len(sum) == 0 {
@@ -83,6 +86,9 @@ func (c *coverageCheck) markTotalGaps(t *api.Trend, name string, ref api.ObjectR
 		} else if gap == 0 && end.leaderMissing && isQueueLength(name) {
 			gap = api.NoLeader
 		}
+		if gauge {
+			end.omitUnsampled(t, name, i, parts)
+		}
 		for j, part := range parts {
 			// Unless ranges.Idle is set, a node omits the samples of periods in which its value did not
 			// change. Such missing samples are not gaps.
@@ -95,9 +101,55 @@ func (c *coverageCheck) markTotalGaps(t *api.Trend, name string, ref api.ObjectR
 	})
 }
 
+// omitUnsampled subtracts from a gauge's i-th sample the parts of the processes that took no sample at that
+// tick. Their series repeat the last value, although they were paused or had ended.
+func (tc *tickCoverage) omitUnsampled(t *api.Trend, name string, i int, parts []api.Trends) {
+	for j, part := range parts {
+		if past := part[name].Past; !tc.hasSample[j] && i < len(past) {
+			t.Past[i] -= past[i]
+		}
+	}
+}
+
+// markNodeGaps marks the gaps in a node's own metrics, if they include those of a process that has not responded.
+func (c *coverageCheck) markNodeGaps(sum api.Trends, node string, parts []api.Trends) {
+	if !slices.ContainsFunc(c.samples, func(s nodeSample) bool { return s.isCopy && s.node == node }) {
+		return
+	}
+	process := func(tc *tickCoverage) int {
+		for j, s := range c.samples {
+			if s.node == node && tc.hasSample[j] {
+				return j
+			}
+		}
+		return noNode
+	}
+	for name, t := range sum {
+		if process(c.current) == noNode {
+			t.Doubt.Now, t.Doubt.Rate = api.NodeDown, api.NodeDown
+		}
+		c.markSampleGaps(&t, name, func(i int, end, start *tickCoverage) api.Gap {
+			j := process(end)
+			switch {
+			case !slices.ContainsFunc(parts, func(part api.Trends) bool { return i < len(part[name].Past) }):
+				return api.NotSampled
+			case j == noNode || !api.IsGauge(name) && process(start) != j:
+				return api.NodeDown
+			case i >= len(parts[j][name].Past):
+				return api.NotSampled
+			case api.IsGauge(name):
+				t.Past[i] = parts[j][name].Past[i]
+			}
+			return 0
+		})
+		sum[name] = t
+	}
+}
+
 // markQueueGaps marks the gaps in a queue's metrics. Each length is taken from the node that was leader at the
 // time.
-func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.Trends) {
+func (c *coverageCheck) markQueueGaps(sum api.Trends, q *meta.Queue, parts []api.Trends) {
+	g := q.Group
 	leader := slices.IndexFunc(parts, func(t api.Trends) bool { _, leads := t["consumers"]; return leads })
 	_, isLocal := g.Local()
 	leaderChanged := c.leadersMoved(func(other mq.GroupID) bool { return other == g })
@@ -106,9 +158,14 @@ func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.
 		if leader != noNode && !found {
 			continue
 		}
+		if q.IsStream() && slices.Contains(streamReadNames, name) {
+			c.markTotalGaps(&t, name, api.ObjectRef{}, parts)
+			sum[name] = t
+			continue
+		}
 		switch {
 		case leader == noNode:
-			t.Doubt = api.Doubt{Now: c.current.leaderGap(), Rate: c.current.leaderGap(), Queues: 1}
+			t.Doubt = api.Doubt{Now: c.current.leaderGap(g), Rate: c.current.leaderGap(g), Queues: 1}
 		case isQueueLength(name):
 			t.Now, t.Rate = parts[leader][name].Now, parts[leader][name].Rate
 			if leaderChanged {
@@ -120,9 +177,9 @@ func (c *coverageCheck) markQueueGaps(sum api.Trends, g mq.GroupID, parts []api.
 				j := end.leaderIndex(g)
 				switch {
 				case j == noNode:
-					return end.leaderGap()
+					return end.leaderGap(g)
 				case !isQueueLength(name) && start.leaderIndex(g) == noNode:
-					return start.leaderGap()
+					return start.leaderGap(g)
 				case !isQueueLength(name) && start.leaderIndex(g) != j, i >= len(parts[j][name].Past) && j != leader:
 					return api.LeaderChanged
 				case i >= len(parts[j][name].Past):

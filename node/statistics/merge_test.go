@@ -21,9 +21,9 @@ func fiveSampleRanges() *api.Ranges {
 	return &api.Ranges{Until: lastTick * tickSeconds, Lengths: want, Rates: want, Idle: true}
 }
 
-// threeNodeView returns metadata with the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing"
-// in group 2.
-func threeNodeView() (v *meta.View, inGroup2 api.ObjectRef) {
+// threeNodes has metadata with the nodes a, b and c, a queue of "/" in group 1, and a queue of "billing" in
+// group 2.
+func threeNodes() *managementtest.Node {
 	n := &managementtest.Node{State: meta.New()}
 	all := []mq.NodeID{"a", "b", "c"}
 	n.Apply(meta.ClusterInit{ClusterID: "c1", Groups: [][]mq.NodeID{all, all}, DefaultUser: "guest", DefaultVHost: "/"})
@@ -33,6 +33,11 @@ func threeNodeView() (v *meta.View, inGroup2 api.ObjectRef) {
 	n.Apply(meta.VHostPut{Name: "billing"})
 	n.Apply(meta.QueueDeclare{VHost: "/", Name: "q", Durable: true, Group: 1})
 	n.Apply(meta.QueueDeclare{VHost: "billing", Name: "q", Durable: true, Group: 2})
+	return n
+}
+
+func threeNodeView() (v *meta.View, inGroup2 api.ObjectRef) {
+	n := threeNodes()
 	return n.View(), api.ObjectRef{Kind: api.ObjectQueue, ID: uint64(n.View().Queue("billing", "q").ID)}
 }
 
@@ -44,7 +49,13 @@ func stateAt(from int64, up string, led ...mq.GroupID) clusterState {
 // sampleFrom returns a node's response with the given trends and cluster states, the last of which is
 // current.
 func sampleFrom(node string, t api.Trends, states ...clusterState) nodeSample {
-	return nodeSample{node, []api.Trends{t}, &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
+	return nodeSample{node: node, Trends: []api.Trends{t}, Coverage: &coverage{Now: states[len(states)-1], Past: states, Last: lastTick, Started: states[0].From - 1}}
+}
+
+// copyUntil turns a response into the copy of a process whose last tick was last.
+func copyUntil(last int64, s nodeSample) nodeSample {
+	s.isCopy, s.Coverage.Last = true, last
+	return s
 }
 
 func readyTrend(now int64, past ...int64) api.Trends {
@@ -97,6 +108,20 @@ func TestMergeMarksIncompleteSums(t *testing.T) {
 			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
 			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
 		}, "7: 7 7 no_leader node_down node_down"},
+		{"a lost leader has a copy", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", readyTrend(7, 7, 7, 4, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1), stateAt(103, "ab", 1, 2)),
+			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab")),
+			copyUntil(101, sampleFrom("c", readyTrend(0, 3, 3, 3, 3, 2), stateAt(0, "abc", 2))),
+		}, "7: 7 7 no_leader 7 6"},
+		{"a restarted node has a copy", cluster, "publish", []nodeSample{
+			sampleFrom("a", publishTrend(90, 5, 5, 5, 5), stateAt(0, "ab", 1, 2)), sampleFrom("b", publishTrend(2, 1), stateAt(103, "ab")),
+			copyUntil(102, sampleFrom("b", publishTrend(0, 0, 0, 2, 3), stateAt(0, "ab"))),
+		}, "92: 6 node_down 7 8"},
+		{"a paused leader resumes", cluster, "messages_ready", []nodeSample{
+			sampleFrom("a", readyTrend(7, 7, 7, 7, 4, 4), stateAt(0, "abc", 1), stateAt(102, "ab", 1, 2), stateAt(104, "abc", 1, 2)),
+			sampleFrom("b", readyTrend(0, 0, 0, 0, 0, 0), stateAt(0, "abc"), stateAt(102, "ab"), stateAt(104, "abc")),
+			sampleFrom("c", readyTrend(0, 0, 3, 3, 3, 3), stateAt(0, "abc", 2), clusterState{From: 102}, stateAt(104, "abc")),
+		}, "7: 7 7 7 7 7"},
 		{"two nodes are lost", cluster, "messages_ready", []nodeSample{
 			sampleFrom("a", readyTrend(0, 0, 0, 4, 4, 4), stateAt(0, "abc", 1), stateAt(103, "a")),
 		}, "no_majority: no_majority no_majority node_down node_down node_down"},

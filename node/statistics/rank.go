@@ -53,8 +53,8 @@ type Ranked struct {
 	Value int64
 }
 
-// Rank returns a column's nonzero values for the queues that this node leads, sorted by ID. ok is false if
-// the column is not one that queue leaders report.
+// Rank returns a column's nonzero values for the queues that this node leads and the streams that it reads,
+// sorted by ID. ok is false if the column is not one that queue leaders report.
 func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 	if value := s.stateColumn(column); value != nil {
 		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
@@ -64,13 +64,16 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 		})
 		return sortByID(all), true
 	}
-	var indexes []int
+	var indexes, readIndexes []int
 	names := columnMetrics(column)
 	if names == nil {
 		return nil, false
 	}
 	for _, name := range names {
 		indexes = append(indexes, slices.Index(queueNames, name)) // -1 for a gauge
+		if i := slices.Index(streamReadNames, name); i >= 0 {
+			readIndexes = append(readIndexes, i)
+		}
 	}
 	if strings.HasSuffix(column, ".rate") {
 		s.mu.Lock()
@@ -79,8 +82,22 @@ func (s *Sampler) Rank(column string) (all []Ranked, ok bool) {
 				all = append(all, Ranked{mq.QueueID(k.ID), int64(r * 1000)})
 			}
 		})
+		s.objects.each(byte(objectStreamReads), func(k key, x *series) {
+			if r := latestRate(x, s.tick, readIndexes...); r != 0 {
+				all = append(all, Ranked{mq.QueueID(k.ID), int64(r * 1000)})
+			}
+		})
 		s.mu.Unlock()
 	} else {
+		for id, n := range s.src.Broker.Streams.AllReads() {
+			row, sum := streamReadsRow(&n), int64(0)
+			for _, i := range readIndexes {
+				sum += row[i]
+			}
+			if sum != 0 {
+				all = append(all, Ranked{id, sum * 1000})
+			}
+		}
 		s.src.Broker.EachBusyQueue(queueBatchSize, func(q *shard.QueueStats) {
 			row, sum := queueRow(q), int64(0)
 			for _, i := range indexes {

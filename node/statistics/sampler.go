@@ -3,8 +3,8 @@ package statistics
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"warren/broker"
@@ -48,32 +48,24 @@ type Sampler struct {
 	src       Sources
 	startTick int64
 	served    servedCache
+	copies    copySet
 
-	mu              sync.Mutex         // guards the fields below
-	tick            int64              // the latest recorded tick
-	vhosts          map[string][]int64 // the latest row of each vhost
-	totals          [len(totalSpans)]series
-	objects         *store
-	coarse          [len(coarseBytes)]*store
-	states          []clusterState // oldest first
-	view            *meta.View     // at the latest tick
-	metadataIndexes series         // metadata log index at each tick
+	timeline                    // its mu also guards the fields below
+	vhosts   map[string][]int64 // the latest row of each vhost
+	view     *meta.View         // at the latest tick
 }
 
 // New returns an empty Sampler.
 func New(src Sources) *Sampler {
-	s := &Sampler{src: src, vhosts: map[string][]int64{}, startTick: time.Now().Unix() / tickSeconds}
+	s := &Sampler{src: src, startTick: time.Now().Unix() / tickSeconds}
+	s.node = src.Node
 	s.reset(s.startTick)
 	return s
 }
 
 func (s *Sampler) reset(tick int64) {
-	s.totals, s.states, s.metadataIndexes = [len(totalSpans)]series{}, nil, series{}
-	s.objects = newStore(objectTicks, objectBytes)
-	s.objects.completeSince = tick
-	for level := range s.coarse {
-		s.resetCoarse(level, tick)
-	}
+	s.clear(rand.Uint64(), tick, 1)
+	s.vhosts = map[string][]int64{}
 	s.served.remove(func(servedKey, *servedSamples) bool { return true })
 }
 
@@ -193,50 +185,10 @@ func (s *Sampler) recordTick(tick int64) {
 	if tick%pruneTicks == 0 {
 		s.objects.prune(tick)
 		s.pruneVHosts(s.src.Broker.View())
+		s.pruneLengths(s.src.Broker.View())
 		s.served.remove(func(_ servedKey, x *servedSamples) bool { return x.expired(tick) })
 	}
 }
-
-// recordQueues adds a row for each queue that has changed, or that this node has started to lead.
-func (s *Sampler) recordQueues(state *clusterState) {
-	v := s.src.Broker.View()
-	s.metadataIndexes.add(s.tick, []int64{int64(v.Index())})
-	s.metadataIndexes.trim(s.tick - totalSpans[1].keep)
-	term := func(id mq.QueueID, r *clusterState) uint64 {
-		if q := v.QueueByID(id); q != nil {
-			return r.terms[q.Group]
-		}
-		return 0
-	}
-	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
-		if q.IsLeader {
-			s.objects.add(queueKey(q.ID), s.tick, queueRowBefore(q), queueRow(q))
-		} else if term(q.ID, state) == 0 { // this node no longer leads the queue, so its previous length is unknown
-			s.objects.add(queueKey(q.ID), s.tick, nil, queueRow(q))
-		}
-	})
-	if len(s.states) == 0 || maps.Equal(s.states[len(s.states)-1].terms, state.terms) {
-		return
-	}
-	// When this node lost a leadership, it recorded a length of 0 for the group's queues. If it leads them
-	// again, an idle queue would keep that length, so record a new row for each.
-	var stale []mq.QueueID
-	for _, st := range []*store{s.objects, s.coarse[0]} {
-		st.each(byte(api.ObjectQueue), func(k key, _ *series) {
-			id := mq.QueueID(k.ID)
-			if t := term(id, state); t != 0 && t != term(id, &s.states[len(s.states)-1]) {
-				stale = append(stale, id)
-			}
-		})
-	}
-	for batch := range slices.Chunk(stale, queueBatchSize) {
-		for id, q := range s.src.Broker.QueueStats(batch) {
-			s.objects.add(queueKey(id), s.tick, nil, queueRow(&q))
-		}
-	}
-}
-
-func queueKey(id mq.QueueID) key { return key{Kind: byte(api.ObjectQueue), ID: uint64(id)} }
 
 // recordVHosts adds the rows that have changed. A vhost without a row has no messages or clients on this
 // node.
@@ -248,7 +200,7 @@ func (s *Sampler) recordVHosts(rows map[string][]int64) {
 	}
 	for vhost, row := range rows {
 		if before := s.latestVHostRow(vhost); !slices.Equal(before, row) {
-			s.objects.add(key{Kind: byte(api.ObjectVHost), VHost: vhost}, s.tick, before, row)
+			s.addLengths(key{Kind: byte(api.ObjectVHost), VHost: vhost}, before, row)
 			s.vhosts[vhost] = row
 		}
 	}
@@ -301,18 +253,17 @@ func (s *Sampler) dropDeletedVHosts(v *meta.View) {
 	deleted := map[string]bool{}
 	for h := range previous.VHosts() {
 		if !v.SameVHost(previous, h.Name) {
-			deleted[h.Name] = true
+			deleted[h.Name], s.deletedVHosts[h.Name] = true, s.tick
 		}
 	}
 	if len(deleted) == 0 {
 		return
 	}
-	for _, st := range append(s.coarse[:], s.objects) {
-		for k := range st.byKey {
-			if deleted[k.VHost] {
-				st.remove(k)
-			}
-		}
+	s.removeVHosts(deleted)
+	for _, t := range s.copies.list() {
+		t.mu.Lock()
+		t.removeVHosts(deleted)
+		t.mu.Unlock()
 	}
 	s.served.remove(func(k servedKey, _ *servedSamples) bool { return deleted[k.VHost] })
 }

@@ -27,6 +27,9 @@ const keyBytes = 96
 // headroomBytes is an upper bound on the size of a new object's row.
 const headroomBytes = 1 << 10
 
+// retentionMin is the number of ticks that a rate needs.
+const retentionMin = 2
+
 // newStore returns a store with a retention of ticks and an approximate memory limit of bytes.
 func newStore(ticks int64, bytes int) *store {
 	return &store{byKey: map[key]*series{}, bytesMax: bytes, retention: ticks, retentionMax: ticks}
@@ -35,6 +38,29 @@ func newStore(ticks int64, bytes int) *store {
 // add records a row for an object. For a new object, before is the row that was in effect until then, or nil
 // if that is unknown. If the store is still full after pruning, add drops the row and the object's history.
 func (s *store) add(k key, tick int64, before, row []int64) {
+	s.change(k, tick, func(x *series) {
+		if x.empty() && before != nil {
+			x.add(tick-1, before)
+		}
+		x.add(tick, row)
+	})
+}
+
+// addTail is like add, for rows from another node; see series.addTail. tick is that node's latest.
+func (s *store) addTail(k key, tick int64, tail []byte, width int) (err error) {
+	if s.retention > retentionMin {
+		s.prunedAt = 0 // a first copy brings many ticks at once, so one prune may not be enough
+	}
+	s.change(k, tick, func(x *series) {
+		err = x.addTail(tail, width)
+	})
+	if x := s.get(k); x != nil && x.empty() {
+		s.remove(k)
+	}
+	return err
+}
+
+func (s *store) change(k key, tick int64, addRows func(*series)) {
 	if s.bytes > s.bytesMax-headroomBytes && s.prunedAt != tick {
 		s.prunedAt = tick
 		s.prune(tick)
@@ -49,13 +75,10 @@ func (s *store) add(k key, tick int64, before, row []int64) {
 		x = &series{}
 		s.byKey[k] = x
 		s.bytes += keyBytes
-		if before != nil {
-			x.add(tick-1, before)
-		}
 	} else {
 		s.bytes -= x.bytes()
 	}
-	x.add(tick, row)
+	addRows(x)
 	s.bytes += x.bytes()
 }
 
@@ -107,9 +130,9 @@ func (s *store) prune(now int64) {
 			x.trim(now - s.retention)
 			s.bytes += x.bytes()
 		}
-		if s.bytes <= s.bytesMax/4*3 || s.retention <= 2 {
+		if s.bytes <= s.bytesMax/4*3 || s.retention <= retentionMin {
 			return
 		}
-		s.retention = max(s.retention/2, 2)
+		s.retention = max(s.retention/2, retentionMin)
 	}
 }

@@ -2,10 +2,9 @@ package statistics
 
 import (
 	"maps"
+	"math"
 	"slices"
-	"time"
 
-	"warren/broker/shard"
 	"warren/frontend"
 	"warren/management/api"
 	"warren/mq"
@@ -23,7 +22,7 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 			queues = append(queues, mq.QueueID(t.ID))
 		}
 	}
-	queueStats := s.src.Broker.QueueStats(queues)
+	v, queueStats := s.src.Broker.View(), s.src.Broker.QueueStats(queues)
 	clients := s.clientRows(objects)
 	var vhosts map[string][]int64
 	if slices.ContainsFunc(objects, func(t api.ObjectRef) bool { return t.Kind == api.ObjectVHost }) {
@@ -31,22 +30,21 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 	}
 	all := make([]api.Trends, len(objects))
 	for i, t := range objects {
-		k := key{Kind: byte(t.Kind), ID: t.ID, VHost: t.VHost, Name: t.Name}
+		k := keyOf(t)
 		trendsOf := func(names []string, row []int64) api.Trends {
 			return s.buildTrends(s.finderFor(k, 0, row, ranges.Idle), names, row, ranges)
 		}
 		switch t.Kind {
 		case api.ObjectCluster, api.ObjectNode:
 			if t.Kind == api.ObjectCluster || t.Name == s.src.Node {
-				f := s.src.NodeInfo()
-				all[i] = s.buildTrends(s.totalSeries, totalNames, totalRow(&f), ranges)
-			}
-			if t.Kind == api.ObjectNode { // message metrics are reported for the cluster
-				maps.DeleteFunc(all[i], func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
+				all[i] = s.totalTrends(t.Kind, totalRow(new(s.src.NodeInfo())), ranges)
 			}
 		case api.ObjectQueue:
-			if q, ok := queueStats[mq.QueueID(t.ID)]; ok {
-				all[i] = s.queueTrends(k, &q, ranges)
+			q := v.QueueByID(mq.QueueID(t.ID))
+			if stats, ok := queueStats[mq.QueueID(t.ID)]; ok && q != nil {
+				all[i] = s.queueTrends(q, &stats, ranges)
+			} else if q != nil {
+				all[i] = s.queueTrends(q, nil, ranges)
 			}
 		case api.ObjectExchange:
 			in, out := s.src.Broker.ExchangeStats(t.VHost, t.Name)
@@ -73,51 +71,24 @@ func (s *Sampler) Trends(objects []api.ObjectRef, ranges *api.Ranges) []api.Tren
 	return all
 }
 
-func (s *Sampler) queueTrends(k key, q *shard.QueueStats, r *api.Ranges) api.Trends {
-	// Samples from before this node became the queue's leader come from the former leader.
-	from := max((q.Since.Unix()+tickSeconds-1)/tickSeconds, s.arrivalTick(q.ID))
-	all := s.buildTrends(s.finderFor(k, from, queueRowBefore(q), r.Idle && q.IsLeader), queueNames, queueRow(q), r)
-	if q.IsLeader { // the presence of these gauges also tells the merging node that the leader has responded
-		for name, value := range queueGauges {
-			all[name] = api.Trend{Now: int64(value(q))}
-		}
-		state := StateOf(q)
-		state.Backlog = s.Backlog(q)
-		state.IdleSinceMs = s.src.Broker.IdleSinceMs(q, tickSeconds*time.Second)
-		all["consumers"] = api.Trend{Now: int64(q.Consumers), State: &state}
-	}
-	if q.RemovalsKnown {
-		all[api.RemovalsName] = api.Trend{Removals: &api.Removals{Present: q.StoredCount, Removed: q.Removed}}
+func keyOf(ref api.ObjectRef) key {
+	return key{Kind: byte(ref.Kind), ID: ref.ID, VHost: ref.VHost, Name: ref.Name}
+}
+
+// totalTrends returns the statistics of the node, or its part of the cluster's. row has the current values.
+func (t *timeline) totalTrends(kind api.ObjectKind, row []int64, r *api.Ranges) api.Trends {
+	all := t.buildTrends(t.totalSeries, totalNames, row, r)
+	if kind == api.ObjectNode { // message metrics are reported for the cluster
+		maps.DeleteFunc(all, func(name string, _ api.Trend) bool { return api.IsOfMessages(name) })
 	}
 	return all
 }
 
-// arrivalTick returns the tick at which a queue moved to its current group, or 0 if the queue has not moved
-// since the oldest sample.
-func (s *Sampler) arrivalTick(id mq.QueueID) int64 {
-	q := s.src.Broker.View().QueueByID(id)
-	if q == nil || q.Arrived == 0 {
-		return 0
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.metadataIndexes.empty() || s.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
-		return 0
-	}
-	from := s.tick + 1
-	s.metadataIndexes.eachRow(s.tick, 1, int(totalSpans[1].keep), func(index []int64) {
-		if index[0] >= int64(q.Arrived) {
-			from--
-		}
-	})
-	return from
-}
-
-// finderFor returns a seriesFinder for an object, which must be called with s.mu held. If includeIdle is set,
+// finderFor returns a seriesFinder for an object, which must be called with t.mu held. If includeIdle is set,
 // the series also covers the periods without changes; see store.extendedSeries.
-func (s *Sampler) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
+func (t *timeline) finderFor(k key, since int64, idleRow []int64, includeIdle bool) seriesFinder {
 	return func(from, step int64) *series {
-		st, row := s.storeFor(k, from, step, idleRow)
+		st, row := t.storeFor(k, from, step, idleRow)
 		if !includeIdle {
 			return st.get(k)
 		}
@@ -144,25 +115,25 @@ func (s *Sampler) clientRows(objects []api.ObjectRef) map[key][]int64 {
 }
 
 // buildTrends combines an object's current values with its history.
-func (s *Sampler) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (t *timeline) buildTrends(find seriesFinder, names []string, row []int64, r *api.Ranges) api.Trends {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	all := api.Trends{}
 	for i, name := range names {
-		t := api.Trend{Now: row[i]}
-		if x := find(s.tick-1, 1); x != nil {
-			t.Rate = latestRate(x, s.tick, i)
+		trend := api.Trend{Now: row[i]}
+		if x := find(t.tick-1, 1); x != nil {
+			trend.Rate = latestRate(x, t.tick, i)
 		}
 		if want := r.Of(name); want.Step > 0 {
 			until, step, n := ticksOf(r, want)
 			if x := find(until-int64(n)*step, step); x != nil {
-				t.Past = metricSamples(x, i, until, step, n, !api.IsGauge(name))
+				trend.Past = metricSamples(x, i, until, step, n, !api.IsGauge(name))
 				if latest := metricSamples(x, i, until, step, 1, false); len(latest) == 1 && !api.IsGauge(name) {
-					t.Late = row[i] - latest[0]
+					trend.Late = row[i] - latest[0]
 				}
 			}
 		}
-		all[name] = t
+		all[name] = trend
 	}
 	return all
 }
@@ -173,12 +144,24 @@ func ticksOf(r *api.Ranges, want api.Range) (until, step int64, n int) {
 	return r.Until / tickSeconds / step * step, step, int(min(want.Age/(step*tickSeconds)+1, samplesMax))
 }
 
+// firstTickOf returns the earliest tick that the ranges need, and whether they select any samples.
+func firstTickOf(r *api.Ranges) (first int64, wantsPast bool) {
+	first = math.MaxInt64
+	for _, want := range []api.Range{r.Lengths, r.Rates, r.Data, r.Node} {
+		if want.Step > 0 {
+			until, step, n := ticksOf(r, want)
+			first, wantsPast = min(first, until-int64(n)*step), true
+		}
+	}
+	return first, wantsPast
+}
+
 // totalSeries returns the finest series of node totals that reaches back to tick, or else the finest of those
 // that reach back furthest.
-func (s *Sampler) totalSeries(tick, _ int64) *series {
-	best := &s.totals[0]
-	for i := range s.totals {
-		x := &s.totals[i]
+func (t *timeline) totalSeries(tick, _ int64) *series {
+	best := &t.totals[0]
+	for i := range t.totals {
+		x := &t.totals[i]
 		if best.firstTick <= tick {
 			break
 		}

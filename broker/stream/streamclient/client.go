@@ -50,6 +50,7 @@ type Client struct {
 
 	mu             sync.Mutex
 	openStreams    map[mq.QueueID]*sharedStream
+	reads          map[mq.QueueID]*readCounters
 	cursors        map[*cursor]struct{}
 	readSemaphores map[mq.NodeID]chan struct{} // limit the large reads from each node
 }
@@ -61,13 +62,14 @@ type sharedStream struct {
 	endLifetime context.CancelFunc
 	refCount    int // guarded by Client.mu
 	extentCache extentCache
+	reads       *readCounters
 }
 
 // New returns a Client without open streams.
 func New(o Options) *Client {
 	c := &Client{Options: o, openStreams: map[mq.QueueID]*sharedStream{}, cursors: map[*cursor]struct{}{}, readSemaphores: map[mq.NodeID]chan struct{}{}}
 	c.Unpacker, c.claimSalt = convert.NewUnpacker(), rand.Uint64()
-	c.idleReaders.evictions = map[*time.Timer]time.Time{}
+	c.idleReaders.evictions, c.reads = map[*time.Timer]time.Time{}, map[mq.QueueID]*readCounters{}
 	c.server.init(o.Replicas, o.Account, o.Log)
 	return c
 }
@@ -87,7 +89,10 @@ func (c *Client) acquireStream(q *meta.Queue) *sharedStream {
 	defer c.mu.Unlock()
 	s := c.openStreams[q.ID]
 	if s == nil {
-		s = &sharedStream{queue: q}
+		if c.reads[q.ID] == nil {
+			c.reads[q.ID] = &readCounters{}
+		}
+		s = &sharedStream{queue: q, reads: c.reads[q.ID]}
 		s.lifetime, s.endLifetime = context.WithCancel(context.Background())
 		c.openStreams[q.ID] = s
 	}
@@ -115,6 +120,7 @@ func (c *Client) Deleted(id mq.QueueID) {
 	if s := c.openStreams[id]; s != nil {
 		s.endLifetime()
 	}
+	delete(c.reads, id)
 }
 
 func (s *sharedStream) notFound() error { return errNoStream(s.queue.VHost, s.queue.Name) }

@@ -37,9 +37,10 @@ type Replica struct {
 	stopOnce      sync.Once
 	segmentSealed chan struct{}
 
-	fx       stream.Effects // effects applied since the last Write
-	buf      []byte
-	writeErr error // set if a write was abandoned, in which case the files lack part of the state
+	fx          stream.Effects // effects applied since the last Write
+	entryWrites int            // the index in fx.Writes at which the last Apply began
+	buf         []byte
+	writeErr    error // set if a write was abandoned, in which case the files lack part of the state
 
 	mu              sync.Mutex // never held during I/O
 	state           *stream.State
@@ -80,7 +81,7 @@ func (r *Replica) OnDamage(f func(error)) { r.onDamage = f }
 func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.applied = entry.Index
+	r.applied, r.entryWrites = entry.Index, len(r.fx.Writes)
 	for i := range fx.Streamed {
 		m := &fx.Streamed[i]
 		if m.Flags&queue.StreamCommand == 0 {
@@ -94,6 +95,16 @@ func (r *Replica) Apply(entry stream.LogEntry, fx *queue.Effects) {
 		delete(r.writtenExtents, id)
 		r.recentlyDeleted.Put(id, struct{}{})
 		r.wakeReadersLocked(id)
+	}
+}
+
+// EachPublished calls visit for each chunk that the last Apply has added, except for restored ones. Call it
+// before Write.
+func (r *Replica) EachPublished(visit func(id mq.QueueID, messages uint64)) {
+	for i := r.entryWrites; i < len(r.fx.Writes); i++ {
+		if w := &r.fx.Writes[i]; len(w.Records) > 0 {
+			visit(mq.QueueID(w.Segment.Stream), uint64(w.Header.Records))
+		}
 	}
 }
 

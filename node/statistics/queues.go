@@ -1,0 +1,179 @@
+package statistics
+
+import (
+	"slices"
+	"time"
+
+	"warren/broker/shard"
+	"warren/fsm/meta"
+	"warren/management/api"
+	"warren/mq"
+)
+
+// A queue is sampled by its leader. A stream is read from any replica, so each node samples the deliveries to
+// its own clients, under a key of the kind objectStreamReads.
+const objectStreamReads api.ObjectKind = 0x80
+
+var streamReadNames = []string{"deliver", "deliver_no_ack", "redeliver", "ack"}
+
+func queueKey(id mq.QueueID) key { return key{Kind: byte(api.ObjectQueue), ID: uint64(id)} }
+
+func streamReadsKey(id mq.QueueID) key { return key{Kind: byte(objectStreamReads), ID: uint64(id)} }
+
+func streamReadsRow(n *mq.MessageStats) []int64 {
+	return []int64{int64(n.Deliver), int64(n.DeliverNoAck), int64(n.Redeliver), int64(n.Ack)}
+}
+
+// recordQueues adds a row for each queue that has changed, or that this node has started to lead.
+func (s *Sampler) recordQueues(state *clusterState) {
+	v := s.src.Broker.View()
+	s.metadataIndexes.add(s.tick, []int64{int64(v.Index())})
+	s.metadataIndexes.trim(s.tick - totalSpans[1].keep)
+	var previous map[mq.GroupID]uint64
+	if len(s.states) > 0 {
+		previous = s.states[len(s.states)-1].terms
+	}
+	s.src.Broker.EachChangedQueue(queueBatchSize, func(q *shard.QueueStats) {
+		k, g := queueKey(q.ID), mq.MetadataGroup
+		if record := v.QueueByID(q.ID); record != nil {
+			g = record.Group
+		}
+		switch {
+		case q.IsLeader && s.led[g] && (previous[g] == 0 || previous[g] != state.terms[g]): // the earlier rows belong to an earlier term
+			s.addLengths(k, s.withLength(k, queueRowBefore(q)), queueRow(q))
+		case q.IsLeader:
+			s.addLengths(k, queueRowBefore(q), queueRow(q))
+		case state.terms[g] == 0: // this node no longer leads the queue, and records a length of 0
+			s.addLengths(k, s.withLength(k, queueRow(q)), queueRow(q))
+		}
+	})
+	for g, term := range state.terms {
+		if term != previous[g] {
+			s.recordNewTerm(v, g)
+			s.led[g] = true
+		}
+	}
+	s.src.Broker.Streams.EachChangedReads(func(id mq.QueueID, before, now mq.MessageStats) {
+		s.objects.add(streamReadsKey(id), s.tick, streamReadsRow(&before), streamReadsRow(&now))
+	})
+}
+
+// recordNewTerm records the lengths of the idle queues in a group that this node has started to lead. Only a
+// queue whose length differs from an earlier term's needs a row.
+func (s *Sampler) recordNewTerm(v *meta.View, g mq.GroupID) {
+	replica := s.src.Broker.Shard(g)
+	if replica == nil {
+		return
+	}
+	depths := replica.SampledDepths()
+	var changed []mq.QueueID
+	for q := range v.QueuesOf(g) {
+		if k := queueKey(q.ID); !s.led[g] && s.objects.get(k) == nil {
+			s.setLength(k, depths[q.ID])
+		} else if s.lengths[k].Depth != depths[q.ID] {
+			changed = append(changed, q.ID)
+		}
+	}
+	for batch := range slices.Chunk(changed, queueBatchSize) {
+		for id, q := range s.src.Broker.QueueStats(batch) {
+			s.addLengths(queueKey(id), s.withLength(queueKey(id), queueRow(&q)), queueRow(&q))
+		}
+	}
+}
+
+// queueTrends returns this node's part of a queue's statistics. stats is nil unless the node leads the queue,
+// or has counted messages as its leader.
+func (s *Sampler) queueTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) (all api.Trends) {
+	if stats != nil {
+		all = s.leaderTrends(q, stats, r)
+		s.addQueueState(all, stats)
+	} else {
+		all = s.formerLeaderTrends(q, r)
+	}
+	if q.IsStream() {
+		before, now := s.src.Broker.Streams.Reads(q.ID)
+		all = all.Add(s.streamReadTrends(q.ID, &before, &now, r))
+	}
+	return all
+}
+
+func (s *Sampler) addQueueState(all api.Trends, q *shard.QueueStats) {
+	if q.IsLeader { // the presence of these gauges also tells the merging node that the leader has responded
+		for name, value := range queueGauges {
+			all[name] = api.Trend{Now: int64(value(q))}
+		}
+		state := StateOf(q)
+		state.Backlog = s.Backlog(q)
+		state.IdleSinceMs = s.src.Broker.IdleSinceMs(q, tickSeconds*time.Second)
+		all["consumers"] = api.Trend{Now: int64(q.Consumers), State: &state}
+	}
+	if q.RemovalsKnown {
+		all[api.RemovalsName] = api.Trend{Removals: &api.Removals{Present: q.StoredCount, Removed: q.Removed}}
+	}
+}
+
+// leaderTrends returns a queue's current values, and its samples from the ticks at which the node led it.
+func (t *timeline) leaderTrends(q *meta.Queue, stats *shard.QueueStats, r *api.Ranges) api.Trends {
+	k, from, idleRow := queueKey(q.ID), t.arrivalTick(q), queueRowBefore(stats)
+	if _, isLocal := q.Group.Local(); isLocal {
+		from = max(from, (stats.Since.Unix()+tickSeconds-1)/tickSeconds)
+		return t.buildTrends(t.finderFor(k, from, idleRow, r.Idle && stats.IsLeader), queueNames, queueRow(stats), r)
+	}
+	t.mu.Lock()
+	t.withLength(k, idleRow)
+	t.mu.Unlock()
+	all := t.buildTrends(t.finderFor(k, from, idleRow, r.Idle), queueNames, queueRow(stats), r)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	until, step, _ := ticksOf(r, r.Lengths)
+	for i := range all["messages_ready"].Past {
+		if j := indexAt(t.states, until-int64(i)*step); j < 0 || !slices.Contains(t.states[j].Led, q.Group) {
+			for _, name := range queueNames[:2] {
+				if past := all[name].Past; i < len(past) {
+					past[i] = 0 // an older node adds up the lengths of all nodes
+				}
+			}
+		}
+	}
+	return all
+}
+
+// formerLeaderTrends returns the samples of a queue that the node has led, or nil.
+func (t *timeline) formerLeaderTrends(q *meta.Queue, r *api.Ranges) api.Trends {
+	t.mu.Lock()
+	hasSamples := t.led[q.Group] && (r.Idle || t.objects.get(queueKey(q.ID)) != nil || t.coarse[0].get(queueKey(q.ID)) != nil)
+	t.mu.Unlock()
+	if _, wantsPast := firstTickOf(r); !wantsPast || !hasSamples {
+		return nil
+	}
+	all := t.leaderTrends(q, &shard.QueueStats{}, r)
+	for name, trend := range all {
+		all[name] = api.Trend{Past: trend.Past}
+	}
+	return all
+}
+
+// streamReadTrends returns the deliveries of a stream to the node's clients. before is the latest sample.
+func (t *timeline) streamReadTrends(id mq.QueueID, before, now *mq.MessageStats, r *api.Ranges) api.Trends {
+	return t.buildTrends(t.finderFor(streamReadsKey(id), 0, streamReadsRow(before), r.Idle), streamReadNames, streamReadsRow(now), r)
+}
+
+// arrivalTick returns the tick at which a queue moved to its current group, or 0 if the queue has not moved
+// since the oldest sample.
+func (t *timeline) arrivalTick(q *meta.Queue) int64 {
+	if q.Arrived == 0 {
+		return 0
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.metadataIndexes.empty() || t.metadataIndexes.oldestRow[0] >= int64(q.Arrived) {
+		return 0
+	}
+	from := t.tick + 1
+	t.metadataIndexes.eachRow(t.tick, 1, int(totalSpans[1].keep), func(index []int64) {
+		if index[0] >= int64(q.Arrived) {
+			from--
+		}
+	})
+	return from
+}
