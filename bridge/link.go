@@ -42,6 +42,8 @@ type Link struct {
 	// Queue is the local queue that the link uses most, if any. The link preferably runs on the node that
 	// leads this queue.
 	Queue string
+	// Destination is where the link publishes in this cluster. It is zero if that is elsewhere, or varies.
+	Destination Destination
 	// ReconnectDelay is the wait after Run has failed. If it is 0, the link stays terminated.
 	ReconnectDelay time.Duration
 	// Fields describe the link in its status, under RabbitMQ's names. They contain no password.
@@ -54,6 +56,9 @@ type Link struct {
 	// through pump.DeleteEmpty.
 	Remove func(ctx context.Context, h Host) error
 }
+
+// Destination is a queue or, if Queue is empty, an exchange.
+type Destination struct{ VHost, Queue, Exchange string }
 
 // ErrFinished is returned by Run when a shovel has done its work. The host then deletes its parameter.
 var ErrFinished = errors.New("the link has finished")

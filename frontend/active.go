@@ -9,9 +9,10 @@ import (
 // ActiveConnection is a snapshot of a connection that has published messages or has consumers.
 type ActiveConnection struct {
 	ConnectionInfo
-	Exchanges         []string // the exchanges that the connection has published to
-	ActiveChannels    []uint16 // the open channels that have published or have consumers
-	PublishedOnClosed bool     // the connection has published on a channel that has since closed
+	Exchanges         []string       // the exchanges that the connection has published to
+	ActiveChannels    []uint16       // the open channels that have published or have consumers
+	PublishedOnClosed bool           // the connection has published on a channel that has since closed
+	Streams           []StreamClient // the publishers and subscriptions of the stream protocol
 }
 
 // ActiveConnections returns the publishers and consumers of a vhost, oldest first.
@@ -22,8 +23,11 @@ func (s *Server) ActiveConnections(vhost string) (all []ActiveConnection) {
 		}
 		openChannels, closedStats := c.listChannels()
 		a := ActiveConnection{ConnectionInfo: c.info, Exchanges: c.session.Exchanges(), PublishedOnClosed: closedStats.Publish > 0}
+		if lister, ok := c.client.(StreamLister); ok {
+			a.Streams = lister.StreamClients()
+		}
 		for _, ch := range openChannels {
-			if ch.published.Load() > 0 || ch.consumerCount() > 0 {
+			if ch.published.Load() > 0 || ch.consumerCount() > 0 || len(a.Streams) > 0 {
 				a.ActiveChannels = append(a.ActiveChannels, ch.number)
 			}
 		}

@@ -178,7 +178,7 @@ func (n *Node) buildServices(plan *recovery.Plan) {
 	}
 	clients := &report.Clients{ID: c.ID(), Name: n.cfg.Name, Frontend: n.clients, Broker: b, Peers: network}
 	migrator.Metadata, migrator.Manager, migrator.Clients, migrator.Cluster = n.metadata, n.links, clients, n.reporter
-	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }}
+	flows := report.Flows{Clients: clients, Trends: n.statistics.Trends, Members: func() int { return len(b.View().Nodes()) }, Links: n.links.Publishers}
 	moves := &admin.Mover{ID: mq.NodeID(c.ID()), Name: n.cfg.Name, Broker: b, Peers: network, Audit: n.audit.Record, Log: n.slog}
 	tails := admin.Tails{ID: mq.NodeID(c.ID()), Broker: b, Peers: network}
 	logins := &login.Operators{Backends: n.logins, Config: config, Starting: n.isStarting, HasMetadataLeader: n.hasMetadataLeader}

@@ -48,6 +48,8 @@ type Dialer struct {
 type Identity struct {
 	User string // see bridge.Link.User
 	Name string // the connection name that the broker displays
+	// Cluster is added to the name of a remote connection, because links of several clusters may have one name.
+	Cluster string
 }
 
 // Dial tries the URIs in random order, and returns the first connection with its URI.
@@ -88,6 +90,9 @@ func (d *Dialer) dial(ctx context.Context, u uri.URI, id Identity) (*client.Conn
 	if u.IsLocal() {
 		config.Heartbeat = -1 // the connection cannot fail silently
 		return client.Open(ctx, d.dialLocal(u, id), config)
+	}
+	if id.Cluster != "" {
+		config.Name += fmt.Sprintf(" of cluster '%s'", id.Cluster)
 	}
 	if c, hasCredentials := rules.Credentials[o.Credentials]; hasCredentials {
 		password, err := textfile.Read(c.PasswordFile, passwordBytesMax)

@@ -79,8 +79,12 @@ func newLink(kind bridge.Kind, object, vhost, name, remote string, u upstream) l
 
 // describe returns the bridge.Link for l, without Run and Remove.
 func (l *link) describe() bridge.Link {
+	destination := bridge.Destination{VHost: l.id.VHost, Exchange: l.id.Name}
+	if l.id.Kind == bridge.QueueFederation {
+		destination = bridge.Destination{VHost: l.id.VHost, Queue: l.id.Name}
+	}
 	return bridge.Link{
-		ID: l.id, Definition: l.sourceJSON, User: l.user, ReconnectDelay: l.reconnectDelay(),
+		ID: l.id, Destination: destination, Definition: l.sourceJSON, User: l.user, ReconnectDelay: l.reconnectDelay(),
 		Fields: map[string]string{
 			"type": l.objectType, "upstream": l.name, "uri": l.uris[0].String(), l.objectType: l.id.Name, "upstream_" + l.objectType: l.remoteName,
 		},

@@ -3,6 +3,7 @@ package migration
 import (
 	"context"
 	"crypto/rand"
+	"fmt"
 	mathrand "math/rand/v2"
 	"slices"
 
@@ -21,9 +22,10 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 	if err != nil {
 		return nil, false, err
 	}
+	purpose := fmt.Sprintf("link '%s'", l.key.name)
 	var lastErr error
 	for _, i := range mathrand.Perm(len(uris)) {
-		conn, _, err := l.service.Dialer.Dial(ctx, uris[i:i+1], dial.Identity{Name: rounds.Prefix + "link"})
+		conn, _, err := l.service.Dialer.Dial(ctx, uris[i:i+1], dial.Identity{Name: rounds.Prefix + purpose})
 		if err != nil {
 			lastErr = err
 			continue
@@ -40,7 +42,7 @@ func (l queueLink) connect(ctx context.Context) (_ *client.Conn, relayed bool, _
 			return nil, false, lastErr
 		}
 	}
-	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, "link")
+	conn, err := l.service.dial(ctx, l.migration.Source, l.key.vhost, purpose)
 	if err != nil {
 		return nil, false, err
 	}

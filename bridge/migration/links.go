@@ -53,7 +53,7 @@ func (s *Service) Links(v *meta.View) []bridge.Link {
 		}
 		l := queueLink{s, st, key}
 		all = append(all, bridge.Link{
-			ID: l.id(), Definition: st.ID, Queue: key.name, ReconnectDelay: reconnectDelay,
+			ID: l.id(), Definition: st.ID, Queue: key.name, Destination: bridge.Destination{VHost: key.vhost, Queue: key.name}, ReconnectDelay: reconnectDelay,
 			Fields: map[string]string{"uri": sourceURLs, "queue": key.name}, Run: l.run, Remove: l.remove,
 		})
 	}

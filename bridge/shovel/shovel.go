@@ -90,6 +90,11 @@ func newLink(p *meta.Parameter) bridge.Link {
 			link.Queue = e.queue
 		}
 	}
+	if e := &d.destination; e.uris[0].IsLocal() && e.queue != "" {
+		link.Destination = bridge.Destination{VHost: e.uris[0].VHost(), Queue: e.queue}
+	} else if e.uris[0].IsLocal() && e.exchange != nil {
+		link.Destination = bridge.Destination{VHost: e.uris[0].VHost(), Exchange: *e.exchange}
+	}
 	return link
 }
 

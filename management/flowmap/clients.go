@@ -30,6 +30,9 @@ func (g *graph) addClients(clients []Client, centre *Ref) {
 	}
 	hasRate := map[Ref]bool{}
 	for _, e := range g.Edges {
+		if e.Kind == pathPublish && e.To.Kind == Queue && e.Rate == nil && g.hasExactSources(e.To, 1) && !g.ClientsIncomplete && !g.hasPublisher[""] {
+			e.Rate = g.nodes[e.To].Rate
+		}
 		if e.Kind != pathConsume {
 			continue
 		}
@@ -49,18 +52,22 @@ type clientEdges struct {
 
 func (g clientEdges) addPublisher(c *Client, include func(Ref) bool) {
 	from, rate := Ref{Publisher, c.Name}, c.Rate
-	if len(c.Exchanges) > 1 && rate != nil && *rate > 0 {
+	if len(c.Exchanges)+len(c.Targets) > 1 && rate != nil && *rate > 0 {
 		rate = nil // a connection's publishes are not counted per exchange
 	}
 	hasEdge := false
-	for _, name := range c.Exchanges {
-		if to := (Ref{Exchange, name}); g.nodes[to] != nil && include(to) {
-			hasEdge = g.addEdge(Edge{From: from, To: to, Kind: pathPublish, Rate: rate}) || hasEdge
+	add := func(kind Kind, names []string) {
+		for _, name := range names {
+			if to := (Ref{kind, name}); g.nodes[to] != nil && include(to) {
+				hasEdge = g.addEdge(Edge{From: from, To: to, Kind: pathPublish, Rate: rate}) || hasEdge
+			}
 		}
 	}
+	add(Exchange, c.Exchanges)
+	add(Queue, c.Targets)
 	if hasEdge {
 		n := g.addConnection(from, c)
-		n.Rate = addRate(n.Rate, c.Rate, n.Connections == 1)
+		n.Rate = addRate(n.Rate, c.Rate, n.Connections <= 1)
 	}
 }
 
@@ -94,7 +101,9 @@ func (g clientEdges) addConnection(r Ref, c *Client) *Node {
 	if g.nodes[r] == nil {
 		g.insertNode(&Node{ID: r, Connection: c.Connection})
 	}
-	g.nodes[r].Connections++
+	if c.Connection != "" { // otherwise it is a link that has not published
+		g.nodes[r].Connections++
+	}
 	return g.nodes[r]
 }
 

@@ -14,17 +14,22 @@ import (
 	"warren/mq"
 )
 
+// streamType is the Node.Type of a stream.
+const streamType = "stream"
+
 // graph is a Map under construction.
 type graph struct {
 	Map
 	view  role.View
 	vhost string
 
-	nodes         map[Ref]*Node
-	countByKind   map[Kind]int
-	hasPublisher  map[string]bool // the exchanges that visible clients publish to
-	fallbackEdges map[Ref][]*Edge // the dead-letter and alternate edges of the whole vhost, by destination
-	sourceCounts  map[Ref]int     // the number of edges into a node, including those that the map omits
+	nodes            map[Ref]*Node
+	countByKind      map[Kind]int
+	hasPublisher     map[string]bool    // the exchanges that visible clients publish to
+	directPublishers map[string]int     // the number of clients that publish to a queue without an exchange
+	directRates      map[string]float64 // the sum of those clients' rates
+	fallbackEdges    map[Ref][]*Edge    // the dead-letter and alternate edges of the whole vhost, by destination
+	sourceCounts     map[Ref]int        // the number of edges into a node, including those that the map omits
 	// upstream and downstream hold the nodes that send messages to, and receive messages from, the centre of
 	// a neighbourhood. Both are nil in the map of a whole vhost.
 	upstream, downstream map[Ref]bool
@@ -34,9 +39,15 @@ type graph struct {
 func newGraph(view role.View, vhost string, clients []Client) *graph {
 	g := &graph{
 		Map: Map{Nodes: []*Node{}, Edges: []*Edge{}}, view: view, vhost: vhost,
-		nodes: map[Ref]*Node{}, countByKind: map[Kind]int{}, hasPublisher: map[string]bool{}, fallbackEdges: map[Ref][]*Edge{}, sourceCounts: map[Ref]int{},
+		nodes: map[Ref]*Node{}, countByKind: map[Kind]int{}, hasPublisher: map[string]bool{}, directPublishers: map[string]int{}, directRates: map[string]float64{},
+		fallbackEdges: map[Ref][]*Edge{}, sourceCounts: map[Ref]int{},
 	}
 	for _, c := range clients {
+		for _, name := range c.Targets {
+			if g.directPublishers[name]++; c.Rate != nil {
+				g.directRates[name] += *c.Rate
+			}
+		}
 		for _, name := range c.Exchanges {
 			g.hasPublisher[name] = g.hasPublisher[name] || view.Visibility.Client(c.User, vhost)
 		}
@@ -101,7 +112,10 @@ func (g *graph) tryAddNode(r Ref) bool {
 	}
 	n := &Node{ID: r}
 	if r.Kind == Queue {
-		n.Missing = g.view.Unfiltered().Queue(g.vhost, r.Name) == nil
+		q := g.view.Unfiltered().Queue(g.vhost, r.Name)
+		if n.Missing = q == nil; q != nil && q.IsStream() {
+			n.Type = streamType
+		}
 	} else if x := g.view.Unfiltered().Exchange(g.vhost, r.Name); x != nil {
 		n.Type = x.Type
 	} else {
@@ -275,7 +289,9 @@ func bindingLabel(b *meta.Binding) string {
 func (g *graph) addEdges() {
 	for _, n := range g.Nodes {
 		edges := g.edgesInto(n.ID)
-		g.sourceCounts[n.ID] = len(edges)
+		if g.sourceCounts[n.ID] = len(edges); n.ID.Kind == Queue {
+			g.sourceCounts[n.ID] += g.directPublishers[n.ID.Name]
+		}
 		for _, e := range edges {
 			if g.nodes[e.From] != nil {
 				g.tryAddEdge(e)

@@ -44,7 +44,7 @@ func (r Ref) MarshalText() ([]byte, error) { return []byte(string(r.Kind) + ":" 
 // messages per second.
 type Node struct {
 	ID          Ref      `json:"id"`
-	Type        string   `json:"type,omitempty"`    // of an exchange
+	Type        string   `json:"type,omitempty"`    // of an exchange, or "stream"
 	Missing     bool     `json:"missing,omitempty"` // an argument or a policy names it, but it does not exist
 	Rate        *float64 `json:"rate,omitempty"`
 	RateOut     *float64 `json:"rate_out,omitempty"` // a queue's delivery rate
@@ -92,6 +92,7 @@ type Client struct {
 	Name       string         `json:"name"` // the client's own name, or user@host
 	User       string         `json:"user"`
 	Exchanges  []string       `json:"exchanges,omitempty"` // the exchanges that the client has published to
+	Targets    []string       `json:"targets,omitempty"`   // the streams and queues that it publishes to directly
 	Rate       *float64       `json:"rate,omitempty"`      // the client's publish rate
 	Queues     []Subscription `json:"queues,omitempty"`
 }
@@ -117,6 +118,7 @@ type Source struct {
 	View    role.View
 	History History
 	Clients Clients
+	Streams api.Streams
 }
 
 // Build returns the map of a vhost. If centre is not nil, it returns only the neighbourhood of that queue or
@@ -132,6 +134,7 @@ func (s Source) Build(ctx context.Context, vhost string, centre *Ref) *Map {
 	g.addEdges()
 	g.ClientsIncomplete = !complete
 	g.addStatistics(ctx, s.History)
+	g.addStreamCounts(ctx, s.Streams)
 	g.addClients(clients, centre)
 	return &g.Map
 }

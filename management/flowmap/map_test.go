@@ -84,7 +84,7 @@ func (s *sampleVHost) Rank(context.Context, string) map[mq.QueueID]float64 {
 func (s *sampleVHost) buildMap(t *testing.T, user, tag string, centre *Ref) *Map {
 	visibility := &role.Visibility{View: s.View(), User: &mq.User{Name: user, Tags: []string{tag}}, MayUse: s.MayUse, ContextErr: t.Context().Err}
 	clients := func(context.Context, string) ([]Client, bool) { return slices.Clone(s.clients), true }
-	return Source{visibility.FilteredView(), s, clients}.Build(t.Context(), "/", centre)
+	return Source{View: visibility.FilteredView(), History: s, Clients: clients}.Build(t.Context(), "/", centre)
 }
 
 func (m *Map) findNode(kind Kind, name string) *Node {
@@ -194,5 +194,24 @@ func TestLargeMapKeepsBusyQueues(t *testing.T) {
 		if centre == nil && m.findNode(Queue, "pay") == nil {
 			t.Error("a busy queue was omitted")
 		}
+	}
+}
+
+func TestEachLinkHasItsOwnEdges(t *testing.T) {
+	s := &sampleVHost{rates: map[string]float64{"b": 3, "": 3}}
+	s.Bootstrap()
+	s.declareQueue("a", "", "")
+	s.declareQueue("b", "", "")
+	s.clients = WithLinks([]Client{
+		{Connection: "1", Name: "busy", User: "guest", Exchanges: []string{""}, Rate: new(3.0)},
+		{Connection: "2", Name: "busy", User: "guest", Queues: []Subscription{{Queue: "a", Rate: new(3.0)}}},
+	}, []Link{{Name: "busy", User: "guest", Queue: "b"}, {Name: "idle", User: "guest", Queue: "b"}, {Name: "up", User: "guest", Exchange: "amq.topic"}}, true)
+	wantEdges(t, s.buildMap(t, "guest", "administrator", nil), "busy publish[] b 3", "a consume[] busy 3", "idle publish[] b 0", "up publish[] amq.topic 0")
+}
+
+func TestLongClientNamesStayDistinct(t *testing.T) {
+	common := strings.Repeat("x", 1000)
+	if a, b := ClientName(common+"a"), ClientName(common+"b"); a == b || len(a) > nameBytesMax {
+		t.Errorf("the names are %q and %q", a, b)
 	}
 }

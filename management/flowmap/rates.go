@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/mq"
 )
@@ -70,6 +71,24 @@ func (g *graph) addNodeStatistics(n *Node, t api.Trends) {
 	n.Rate, n.RateOut = sumRates(t, "publish"), sumRates(t, "deliver", "deliver_no_ack", "get", "get_no_ack")
 }
 
+// addStreamCounts replaces the counts of streams by their retained messages and their readers.
+func (g *graph) addStreamCounts(ctx context.Context, source api.Streams) {
+	var streams []*meta.Queue
+	for _, n := range g.Nodes {
+		if n.ID.Kind == Queue && n.Type == streamType {
+			streams = append(streams, g.view.Unfiltered().Queue(g.vhost, n.ID.Name))
+		}
+	}
+	shares := api.SharesOfStreams(ctx, source, streams)
+	for _, q := range streams {
+		n := g.nodes[Ref{Queue, q.Name}]
+		n.Messages, n.Consumers = nil, nil
+		if counts := shares[q.ID].Counts(); counts != nil {
+			n.Messages, n.Consumers = new(counts["messages"]), new(counts["consumers"])
+		}
+	}
+}
+
 // sumRates returns the sum of the rates of the named counters. It returns nil if t is nil, or if any of the
 // rates is incomplete because a broker node's report is missing.
 func sumRates(t api.Trends, names ...string) *float64 {
@@ -126,8 +145,19 @@ func (g *graph) inferFanoutRates() {
 // source. Every queue is bound to that exchange, but drawing all those bindings would hide the others.
 func (g *graph) addDefaultEdge(n *Node, t api.Trends) {
 	from := Ref{Exchange, ""}
-	if n.ID.Kind != Queue || !g.hasExactSources(n.ID, 0) || t["publish"].Now == 0 {
+	direct := g.directPublishers[n.ID.Name]
+	if n.ID.Kind != Queue || !g.hasExactSources(n.ID, direct) || t["publish"].Now == 0 {
 		return
+	}
+	if (n.Type == streamType || direct > 0) && !g.hasPublisher[""] { // its messages came from the stream protocol or from links
+		return
+	}
+	rate := n.Rate
+	if direct > 0 {
+		if rate == nil || *rate <= 1.2*g.directRates[n.ID.Name] { // the direct publishers explain its traffic
+			return
+		}
+		rate = nil
 	}
 	if g.upstream != nil && !g.upstream[n.ID] && !g.downstream[from] || !g.tryAddNode(from) {
 		return
@@ -135,5 +165,5 @@ func (g *graph) addDefaultEdge(n *Node, t api.Trends) {
 	if g.upstream[n.ID] {
 		g.upstream[from] = true
 	}
-	g.tryAddEdge(&Edge{From: from, To: n.ID, Kind: pathDefault, Rate: n.Rate})
+	g.tryAddEdge(&Edge{From: from, To: n.ID, Kind: pathDefault, Rate: rate})
 }

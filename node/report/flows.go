@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -29,6 +28,7 @@ type Flows struct {
 	// Trends returns this node's samples, and Members the number of nodes in the cluster.
 	Trends  func([]api.ObjectRef, *api.Ranges) []api.Trends
 	Members func() int
+	Links   func(vhost string) []flowmap.Link
 }
 
 // HandlePeers registers the handler for other nodes' requests.
@@ -56,7 +56,8 @@ func (f Flows) List(ctx context.Context, vhost string) ([]flowmap.Client, bool) 
 		}
 		all, complete, responded = append(all, remote.Clients...), complete && !remote.More, responded+1
 	})
-	return all, complete && responded >= f.Members()
+	complete = complete && responded >= f.Members()
+	return flowmap.WithLinks(all, f.Links(vhost), complete), complete
 }
 
 // localClients returns up to flowmap.ClientsMax of this node's clients in a vhost, oldest first. complete is
@@ -90,11 +91,20 @@ func channelRef(connection string, number uint16) api.ObjectRef {
 // describeFlows describes a connection. trends has an entry for each of its active channels.
 func describeFlows(c *frontend.ActiveConnection, queues map[api.ObjectRef][]string, trends []api.Trends) flowmap.Client {
 	name, _ := c.ClientProperties.String("connection_name")
-	out := flowmap.Client{Connection: c.Name, Name: fmt.Sprintf("%.100s", cmp.Or(name, c.User+"@"+c.PeerHost)), User: c.User, Exchanges: c.Exchanges}
+	out := flowmap.Client{Connection: c.Name, Name: flowmap.ClientName(cmp.Or(name, c.User+"@"+c.PeerHost)), User: c.User, Exchanges: c.Exchanges}
+	var subscribed []string // the stream protocol has one channel
+	for _, s := range c.Streams {
+		if !s.Publisher {
+			subscribed = append(subscribed, s.Stream)
+		} else if !slices.Contains(out.Targets, s.Stream) {
+			out.Targets = append(out.Targets, s.Stream)
+		}
+	}
+	slices.Sort(out.Targets)
 	published := 0.0
 	for i, t := range trends {
 		published += t["publish"].Rate
-		names := slices.Compact(slices.Sorted(slices.Values(queues[channelRef(c.Name, c.ActiveChannels[i])])))
+		names := slices.Compact(slices.Sorted(slices.Values(slices.Concat(subscribed, queues[channelRef(c.Name, c.ActiveChannels[i])]))))
 		for _, queue := range names {
 			s := flowmap.Subscription{Queue: queue}
 			if len(names) == 1 && t != nil {
