@@ -59,6 +59,7 @@ func nodeObjectWithMemory(m member) object {
 type member struct {
 	api.Member
 	*api.NodeInfo
+	replicaCount int // the cluster's setting
 }
 
 func (q *request) fetchMembers() (members []member) {
@@ -68,7 +69,7 @@ func (q *request) fetchMembers() (members []member) {
 	}
 	infos := q.node.Status.Figures(q.ctx)
 	for _, m := range st.Members {
-		x := member{Member: m}
+		x := member{Member: m, replicaCount: st.Replicas}
 		for i := range infos {
 			if infos[i].Stats.NodeID == m.ID {
 				x.NodeInfo = &infos[i]
@@ -108,6 +109,12 @@ func nodeObject(m member) object {
 	o := object{
 		"name": m.Name, "type": "disc", "running": m.NodeInfo != nil, "partitions": []string{}, "being_drained": m.Resting,
 		"cluster_address": m.Address, "silent_ms": m.Silent, "alarm": m.Alarm,
+	}
+	if m.Zone != "" {
+		o["zone"] = m.Zone
+	}
+	if m.replicaCount > 0 {
+		o["cluster_replicas"] = m.replicaCount
 	}
 	f := m.NodeInfo
 	if f == nil {

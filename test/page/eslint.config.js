@@ -3,6 +3,7 @@ import js from '@eslint/js';
 const browser = [
 	'AbortSignal',
 	'Blob',
+	'BroadcastChannel',
 	'CustomEvent',
 	'Event',
 	'FormData',
@@ -24,6 +25,7 @@ const browser = [
 	'queueMicrotask',
 	'requestAnimationFrame',
 	'scrollTo',
+	'sessionStorage',
 	'setTimeout',
 ];
 

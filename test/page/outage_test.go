@@ -97,6 +97,19 @@ func (o *outageChecker) checkChartHistory(wantReady float64) {
 	}
 }
 
+// checkLastKnownData reloads the page without a majority, and opens views that it has not shown before.
+func (o *outageChecker) checkLastKnownData() {
+	o.t.Helper()
+	o.runScript("window.outdated = true; location.hash = '#/queues'; location.reload()")
+	o.waitUntil("!window.outdated && document.querySelectorAll('.stale .queue-list tbody tr').length === 7")
+	o.waitForElementText("main > .notice", "last known data")
+	o.waitForElementText(".queue-list tbody tr", "100")
+	o.runScript("location.hash = '#/nodes'")
+	o.waitForElementText(".stale .view", "up to 3 replicas", "node3unreachable for")
+	o.runScript("location.hash = '#/'")
+	o.waitUntil("document.querySelector('h1.sentence.red')")
+}
+
 // startAdvisedCommand starts a command that doctor recommends, and returns a function that waits for it to succeed.
 func (o *outageChecker) startAdvisedCommand(command string) (wait func()) {
 	o.t.Helper()
@@ -171,6 +184,7 @@ func TestOverviewMatchesDoctorDuringOutage(t *testing.T) {
 	o.waitForReadyTotal("–")
 	o.checkChartHistory(700)
 	o.waitUntil("!document.querySelector('main').textContent.includes('forget_cluster_node')")
+	o.checkLastKnownData()
 	waitForMajority := o.startAdvisedCommand(r.Findings[0].Command)
 
 	c.Node(2).Start()

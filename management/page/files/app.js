@@ -4,11 +4,13 @@
 import { draw } from './dom.js';
 import { ask, lastResponse, maybe, Refusal } from './api.js';
 import { go, here, link } from './address.js';
-import { forget, known, refresh, watch } from './cluster.js';
+import { forget, known, recover, refresh, watch } from './cluster.js';
 import { frame, tick } from './frame.js';
 import { diagnose } from './health.js';
+import { belongTo, restore } from './lastknown.js';
 import { login, outcome, unavailable } from './login.js';
 import { notFound, unloaded } from './missing.js';
+import { refreshSources } from './sources.js';
 import { speak, language } from './texts.js';
 import { fileOf, redirect } from './views.js';
 
@@ -24,6 +26,7 @@ import { fileOf, redirect } from './views.js';
  * @property {Obj} cluster the overview without its figures, see cluster.js; empty until it has loaded
  * @property {Obj[]} vhosts those that the user sees
  * @property {string[]} administrators the users that this user may not manage, see role.js
+ * @property {import('./health.js').Diagnosis | null} diagnosis the latest one
  * @property {boolean} silent whether the page's own node has stopped responding
  * @property {boolean} paused whether the user has paused updates
  * @property {Record<string, any>} state the view's own, kept while it is open
@@ -51,6 +54,7 @@ import { fileOf, redirect } from './views.js';
  * @property {View} view
  * @property {any} data from the last load that succeeded, or null
  * @property {number} loadedAt the time of that load, or 0
+ * @property {string} [loadedFor] the parameters of that load
  * @property {unknown} error of the last load
  */
 
@@ -89,6 +93,9 @@ function context(whose, { path, query }) {
 		},
 		get administrators() {
 			return known.administrators;
+		},
+		get diagnosis() {
+			return known.diagnosis;
 		},
 		get silent() {
 			return updates.silentSince > 0;
@@ -156,7 +163,7 @@ async function load(changed = false) {
 	updates.startedAt ||= Date.now();
 	watch(open.c, show);
 	const settle = refresh(open.c, changed, show);
-	/** @type {{data?: any, error?: unknown}} */
+	/** @type {{data?: any, error?: any}} */
 	const { data, error } = await open.view.load(open.c).then(
 		(value) => ({ data: value }),
 		(e) => ({ error: e }),
@@ -168,10 +175,12 @@ async function load(changed = false) {
 	const silent = error instanceof Refusal && error.status === 0;
 	updates.silentSince = silent ? updates.silentSince || updates.startedAt : 0;
 	updates.startedAt = 0;
-	Object.assign(open, { error: silent ? null : error }, error ? {} : { data, loadedAt: Date.now() });
+	const loaded = error ? error.kept : { data, at: Date.now() };
+	Object.assign(open, { error: silent ? null : error }, loaded && { data: loaded.data, loadedAt: loaded.at, loadedFor: JSON.stringify(open.c.query) });
 	delete page.dataset.loading;
 	schedule();
 	present(open);
+	if (!error && !updates.paused && !document.hidden) refreshSources(open.c);
 }
 
 /** Puts a view on the screen. @param {Open} open */
@@ -217,6 +226,7 @@ function everySecond() {
 }
 
 async function logOut() {
+	belongTo(null);
 	await ask('DELETE', 'warren/session');
 	begin();
 }
@@ -234,12 +244,20 @@ async function begin() {
 		user = await maybe('whoami');
 	} catch (error) {
 		// The node is starting or has no majority. The session may be valid, so this is no case for the login form.
+		const restored = error instanceof Refusal && error.status === 503 ? await restore() : null;
 		const diagnosis = await diagnose();
+		if (restored && diagnosis?.anonymous) {
+			user = restored;
+			recover(diagnosis);
+			navigate();
+			return;
+		}
 		delete page.dataset.loading;
 		draw(page, unavailable(error, diagnosis));
 		updates.timer = setTimeout(beginWhenVisible, everyMs);
 		return;
 	}
+	belongTo(user);
 	if (user) {
 		navigate();
 		return;

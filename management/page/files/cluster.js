@@ -3,6 +3,7 @@
 
 import { get, maybe } from './api.js';
 import { diagnose } from './health.js';
+import { facts } from './lastknown.js';
 import { ofVHost } from './role.js';
 
 /** @typedef {import('./app.js').Context} Context */
@@ -37,6 +38,12 @@ export function forget() {
 	known = nothing();
 }
 
+/** Continues with the last known data. @param {import('./health.js').Diagnosis} diagnosis */
+export function recover(diagnosis) {
+	const { cluster = {}, vhosts = [], administrators = [] } = facts();
+	Object.assign(known, { cluster, vhosts, administrators, diagnosis });
+}
+
 /**
  * Requests the data that is out of date.
  * @param {Context} c
@@ -56,18 +63,22 @@ export function refresh(c, changed, redraw) {
 
 /** @param {Known} into */
 async function readCluster(into) {
+	const kept = facts();
 	into.cluster = await get('overview', { columns });
+	kept.cluster = into.cluster;
 	into.clusterAt = Date.now();
 }
 
 /** @param {Context} c @param {Known} into */
 async function readVHosts(c, into) {
+	const kept = facts();
 	const ofSome = !c.may('administrator') && c.user.tags.some((tag) => tag.startsWith(ofVHost));
 	const [vhosts, administrators] = await Promise.all([
 		get('vhosts', { columns: 'name', disable_stats: true }),
 		ofSome ? maybe('warren/administrators') : null,
 	]);
 	Object.assign(into, { vhosts, administrators: administrators ?? [], vhostsAt: Date.now() });
+	Object.assign(kept, { vhosts, administrators: into.administrators });
 }
 
 /** Updates the diagnosis. A view that also asks for it shares the request. @param {Context} c @param {() => void} redraw */

@@ -116,7 +116,11 @@ function failure(open) {
 }
 
 /** @param {Open} open */
-const outdated = ({ loadedAt }) => loadedAt > 0 && t('The data below is {time} old.', { time: duration(Date.now() - loadedAt) });
+function outdated({ c, loadedAt, loadedFor }) {
+	if (!loadedAt) return null;
+	const age = t('Below is the last known data, which is {time} old.', { time: duration(Date.now() - loadedAt) });
+	return h('span.outdated', null, age, loadedFor !== JSON.stringify(c.query) && [' ', t('Your new selection does not apply to it.')]);
+}
 
 /** Links to the other nodes while this one is down. The session is valid on all of them. @param {Open} open @param {number} since */
 function silence(open, since) {

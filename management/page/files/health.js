@@ -4,6 +4,7 @@ import { h } from './dom.js';
 import { get } from './api.js';
 import { link } from './address.js';
 import { bytes, duration, exact } from './format.js';
+import { facts } from './lastknown.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./api.js').Obj} Obj */
@@ -11,22 +12,20 @@ import { t } from './texts.js';
 /** @typedef {Phrase & {kind: string, level: string, vhost?: string, object_type: string, object: string, advice_template: string, command?: string}} Finding */
 /** @typedef {{level: string, headline: Phrase, tolerance?: Phrase, findings: Finding[], omitted?: Record<string, number>, queues: Obj[], anonymous?: boolean}} Diagnosis */
 
-/** Node names by their aliases, from the latest diagnosis that had a login. @type {Record<string, string>} */
-let names = {};
-
 /**
  * Reads the diagnosis. Without a majority the node refuses the request, and the refusal has an anonymous one.
  * @param {string} [vhost]
  * @returns {Promise<Diagnosis | null>} null if it is unknown
  */
 export async function diagnose(vhost) {
+	const kept = facts();
 	try {
 		const diagnosis = await get('warren/findings', { vhost });
-		names = diagnosis.node_aliases ?? {};
+		kept.nodeNames = diagnosis.node_aliases; // by their aliases in an anonymous diagnosis
 		return diagnosis;
 	} catch (/** @type {any} */ e) {
 		if (!e.body?.anonymous) return null;
-		for (const f of e.body.findings) if (f.object_type === 'node') f.object = f.values.node = names[f.object] ?? f.object;
+		for (const f of e.body.findings) if (f.object_type === 'node') f.object = f.values.node = kept.nodeNames?.[f.object] ?? f.object;
 		return e.body;
 	}
 }

@@ -3,7 +3,7 @@
 import { h } from './dom.js';
 import { ask, Refusal } from './api.js';
 import { focus, why } from './action.js';
-import { adviceText, headline } from './health.js';
+import { adviceText, findingText, headline } from './health.js';
 import { language, speak, t } from './texts.js';
 
 /** @typedef {import('./dom.js').Child} Child */
@@ -68,6 +68,7 @@ export function unavailable(error, diagnosis) {
 		h('h1', null, logo(), 'Warren'),
 		h('p.bad', { role: 'alert' }, h('b', null, finding ? headline(diagnosis) : why(error))),
 		finding && [h('p', null, adviceText(finding)), finding.command && h('code', null, finding.command)],
+		finding && diagnosis?.findings.slice(1).map((f) => h('p', null, findingText(f))),
 		h('p.muted', null, t('This page retries every few seconds.')),
 	);
 }

@@ -2,7 +2,7 @@
 
 import { h } from './dom.js';
 import { exact, rate } from './format.js';
-import { badge, diagnose, findingOf } from './health.js';
+import { badge, diagnose, findingOf, findingText } from './health.js';
 import { t } from './texts.js';
 
 /** @typedef {import('./app.js').Context} Context */
@@ -21,7 +21,9 @@ export function troubles(c, q) {
 	const finding = findingOf(c.state.diagnosis ?? null, q.vhost, q.name);
 	const online = q.online?.length ?? 0;
 	return [
-		finding ? h('span.queue-finding', null, badge(finding)) : q.state === 'down' && h('span.mark.bad', null, t('down')),
+		q.state === 'down'
+			? h('span.mark.bad.queue-unavailable', { title: finding && findingText(finding) }, t('unavailable'))
+			: finding && h('span.queue-finding', null, badge(finding)),
 		q.members?.length > online && h('span.mark.warn', null, t('{n} of {all} replicas', { n: online, all: q.members.length })),
 	];
 }

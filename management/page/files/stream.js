@@ -8,6 +8,7 @@ import { amount, bytes, duration, exact, moment, size } from './format.js';
 import { form, opener } from './form.js';
 import { detail, preview } from './message.js';
 import { publishForm } from './publish.js';
+import { perSecond } from './queuestate.js';
 import { small } from './table.js';
 import { t } from './texts.js';
 
@@ -21,13 +22,18 @@ const rowsMax = 200;
 export const isStream = (q) => q.type === 'stream';
 
 /** The age of the oldest retained message, or null if there is none. @param {Obj} q */
-export const streamAge = (q) => (q.messages ? h('span.number', null, duration(Date.now() - q.first_timestamp)) : null);
+export function streamAge(q) {
+	if (q.messages === undefined) return amount(undefined);
+	return q.messages ? h('span.number', null, duration(Date.now() - q.first_timestamp)) : null;
+}
 
 /** @param {Obj} q @returns {[string, import('./dom.js').Child][]} */
 export function streamFigures(q) {
-	const none = h('span.muted', null, t('none'));
+	const none = q.messages === undefined ? amount(undefined) : h('span.muted', null, t('none'));
 	return [
 		[t('Messages'), amount(q.messages)],
+		[t('In'), perSecond(q, 'publish')],
+		[t('Out'), perSecond(q, 'deliver_get')],
 		[t('Size'), size(q.message_bytes)],
 		[t('Oldest message'), streamAge(q) ?? none],
 		[t('Offsets'), q.messages ? h('span.number', null, `${exact(q.first_offset)} – ${exact(q.next_offset - 1)}`) : none],
@@ -111,7 +117,7 @@ export function showStream(c, q, page) {
 		form(c, seek),
 		form(c, publish),
 		items.length === 0
-			? h('div.empty', null, page.refusal ?? (q.messages ? t('There are no more messages.') : t('The stream is empty.')))
+			? h('div.empty', null, page.refusal ?? (q.messages === 0 ? t('The stream is empty.') : t('There are no more messages.')))
 			: h(
 					'div.split',
 					{ class: open ? 'two' : '' },

@@ -3,6 +3,8 @@
 /** @type {Record<string, string>} */
 export default {
 	'Address': '地址',
+	'Each durable queue and stream has up to {n} replicas.': '每个持久队列和流最多有 {n} 个副本。',
+	'Zone': '可用区',
 	'Allocated in total': '已分配总量',
 	'As named in the file': '按文件中的名称',
 	'Backups': '备份',

@@ -100,7 +100,6 @@ export default {
 	'd': '天',
 	'damaged': '已损坏',
 	'default binding': '默认绑定',
-	'down': '不可用',
 	'durable': '持久',
 	'exchange': '交换机',
 	'exchanges': '交换机',

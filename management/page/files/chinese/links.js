@@ -22,6 +22,7 @@ export default {
 	'The shovel will stop, and its backlog will be lost.': '该 Shovel 将停止，其积压的消息将丢失。',
 	'The shovel will stop. Its source queue stays.': '该 Shovel 将停止，其源队列会保留。',
 	'There are no links.': '没有链路。',
+	'federation': '联邦',
 	'federation from {upstream}': '来自 {upstream} 的联邦',
 	'migration': '迁移',
 	'oldest {age}': '最早 {age}',

@@ -5,6 +5,7 @@ import { exact, short } from '../format.js';
 import { t } from '../texts.js';
 import { edgeID } from './group.js';
 import { boxHeight } from './layout.js';
+import { linkOf } from './links.js';
 
 /** @typedef {import('../dom.js').Child} Child */
 /** @typedef {import('./group.js').Box} Box */
@@ -59,7 +60,7 @@ function countOf({ kind, members: { length } }) {
 }
 
 /** @param {Box} b */
-const titleOf = (b) => b.name || (b.members.length > 1 ? countOf(b) : t('(default exchange)'));
+const titleOf = (b) => linkOf(b)?.title || b.name || (b.members.length > 1 ? countOf(b) : t('(default exchange)'));
 
 /** @param {number | undefined} n */
 const perSecond = (n) => (n === undefined ? '–' : `${short(n)}/s`);
@@ -71,6 +72,8 @@ function detailOf(b) {
 		if (b.rate === 0 && b.rate_out === 0) return t('idle');
 		return t('{in} in · {out} out', { in: perSecond(b.rate), out: perSecond(b.rate_out) });
 	}
+	const link = linkOf(b);
+	if (link) return link.cluster ? `${perSecond(b.rate)} · ${link.cluster}` : `${link.kind} · ${perSecond(b.rate)}`;
 	const several = (b.connections ?? 0) > 1 && `×${b.connections}`;
 	return [b.type?.replace(/^x-/, ''), several, (b.rate !== undefined || !b.type) && perSecond(b.rate)].filter(Boolean).join(' · ');
 }
@@ -88,7 +91,7 @@ function keysOf(edges) {
 export function shapes(boxes, edges) {
 	const into = Map.groupBy(edges, (e) => e.to);
 	return boxes.map((b) => {
-		const [least, most, extra] = b.kind === 'queue' ? [184, 260, 92] : [120, 190, 48];
+		const [least, most, extra] = b.kind === 'queue' ? [184, 260, 92] : linkOf(b) ? [170, 260, 48] : [120, 190, 48];
 		const keys = keysOf(into.get(b.id) ?? []);
 		const width = Math.max(least, Math.min(most, widthOf(titleOf(b), fonts.name) + extra));
 		return { id: b.id, kind: b.kind, width, label: keys ? widthOf(keys, fonts.key) + 8 : 0 };
@@ -172,7 +175,7 @@ function box(s, b, into) {
 	const outline = { width, height: boxHeight, rx: b.kind === 'exchange' ? boxHeight / 2 : 8 };
 	const lit = into.filter((e) => s.lit?.has(edgeID(e)));
 	const label = [
-		titleOf(b),
+		linkOf(b) ? b.name : titleOf(b),
 		several && b.name && countOf(b),
 		b.messages !== undefined && t('Messages: {n}', { n: exact(b.messages) }),
 		b.consumers !== undefined && t('Consumers: {n}', { n: exact(b.consumers) }),

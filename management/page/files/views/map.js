@@ -197,5 +197,6 @@ function arrange(state, { centre, findings, route }, graph, open, count, room) {
 function addressOf(vhost, b) {
 	const list = `${kindOf(b.id)}s`;
 	if (b.connection) return link(['connections', b.connection]);
+	if (b.kind === 'publisher') return link(['links']); // a link that has not published
 	return link(b.missing ? [list] : [list, vhost, named(b.name)]);
 }

@@ -52,7 +52,7 @@ export function show(c, { node: n, groups, diagnosis }) {
 					n.memory_budget && h('section', { key: 'budget' }, h('h2', null, t('Memory budget')), budget(n.memory_budget)),
 					h('section', { key: 'listeners' }, h('h2', null, t('Listeners')), listeners(c, n)),
 				]
-			: h('p.words', null, t('The node does not respond. Its cluster address is {address}.', { address: n.cluster_address || '–' })),
+			: [h('p.words', null, t('The node does not respond. Its cluster address is {address}.', { address: n.cluster_address || '–' })), charts(c, n)],
 		h('section', { key: 'groups' }, h('h2', null, t('Groups with a replica here')), groupRows(own)),
 	];
 }
@@ -94,6 +94,7 @@ function facts(n) {
 	const files = t('{used} of {limit}', { used: exact(n.fd_used), limit: exact(n.fd_total) });
 	/** @type {[string, import('../dom.js').Child][]} */
 	const all = [
+		...(n.zone ? [/** @type {[string, string]} */ ([t('Zone'), n.zone])] : []),
 		[t('Memory'), gauge(n.mem_used, n.mem_limit, n.mem_alarm, used)],
 		[t('Disk'), h('span', { class: n.disk_free_alarm ? 'bad' : '' }, free)],
 		[t('Open files'), n.fd_total ? gauge(n.fd_used, n.fd_total, false, files) : amount(n.fd_used)],

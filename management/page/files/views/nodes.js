@@ -1,10 +1,11 @@
 // The nodes, and the groups that hold the cluster's queues.
 
 import { h } from '../dom.js';
-import { get, maybe } from '../api.js';
 import { link } from '../address.js';
 import { amount, exact } from '../format.js';
 import { colour, diagnose, findingText } from '../health.js';
+import { readOrRecall } from '../lastknown.js';
+import { nodesSource } from '../sources.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
 import { advice, nodeRows } from './overview.js';
@@ -17,20 +18,30 @@ export const title = () => t('Nodes');
 
 /** @param {Context} c */
 export async function load(c) {
-	const [nodes, groups, diagnosis] = await Promise.all([
-		get('nodes'),
-		maybe('warren/groups', { count_queues: true }),
-		diagnose(c.query.vhost),
-	]);
-	return { nodes, groups: groups ?? [], diagnosis };
+	const [data, diagnosis] = await Promise.all([readOrRecall(c, nodesSource), diagnose(c.query.vhost)]);
+	return { ...data, diagnosis };
 }
 
-/** @param {Context} _ @param {{nodes: Obj[], groups: Obj[], diagnosis: Diagnosis}} data */
-export function show(_, { nodes, groups, diagnosis }) {
+/** Updates a node's last known state from a current diagnosis. @param {Obj} n @param {Diagnosis} diagnosis */
+function withState(n, diagnosis) {
+	const down = diagnosis?.findings.find((f) => f.kind === 'node_down' && f.object === n.name);
+	return down ? { ...n, unreachable: true, silent_ms: down.values.silent_ms } : n;
+}
+
+/** @param {Context} c @param {{nodes: Obj[], groups: Obj[], diagnosis?: Diagnosis}} data the last known data has no diagnosis */
+export function show(c, { nodes, groups, diagnosis = c.diagnosis }) {
+	const replicas = nodes[0]?.cluster_replicas;
 	return [
 		h('h1', null, t('Nodes')),
+		(replicas || diagnosis?.tolerance) &&
+			h(
+				'p.words.node-replicas',
+				null,
+				replicas && t('Each durable queue and stream has up to {n} replicas.', { n: replicas }),
+				diagnosis?.tolerance && [' ', findingText(diagnosis.tolerance)],
+			),
 		clusterFindings(diagnosis),
-		nodeRows(nodes, groups),
+		nodeRows(diagnosis?.anonymous ? nodes.map((n) => withState(n, diagnosis)) : nodes, groups),
 		h(
 			'section',
 			{ key: 'groups' },
@@ -59,7 +70,7 @@ export function clusterFindings(diagnosis, node) {
 	return all.map((f) =>
 		h(
 			'p.node-finding',
-			null,
+			{ class: diagnosis?.anonymous ? 'current' : null },
 			h('span', { class: `dot ${colour(f.level)}`, 'aria-hidden': 'true' }),
 			h('span', null, findingText(f), ' ', h('span.muted', null, advice(f))),
 		),

@@ -1,11 +1,13 @@
 // The diagnosis, the key numbers, the charts and the nodes, for one vhost or for all.
 
 import { h } from '../dom.js';
-import { get, maybe, Refusal } from '../api.js';
+import { maybe, Refusal } from '../api.js';
 import { link } from '../address.js';
-import { lengthChart, range, rangePicker, rateChart, samples } from '../chart.js';
+import { lengthChart, range, rangePicker, rateChart } from '../chart.js';
 import { amount, bytes, duration, exact, rate } from '../format.js';
 import { addressOf, adviceText, colour, diagnose, findingText, headline } from '../health.js';
+import { readAndKeep, recall } from '../lastknown.js';
+import { overviewSource } from '../sources.js';
 import { small } from '../table.js';
 import { t } from '../texts.js';
 
@@ -26,30 +28,29 @@ const alikeMax = 5;
 export async function load(c) {
 	const s = c.state;
 	const monitors = c.may('monitoring');
-	const query = { vhost: c.query.vhost, ...samples(c.query, 'lengths', 'msg_rates') };
-	const found = (s.awaited = diagnose(query.vhost));
+	const { vhost } = c.query;
+	const found = (s.awaited = diagnose(vhost));
 	found.then((diagnosis) => {
 		if (s.awaited !== found) return;
-		s.found = { vhost: query.vhost, diagnosis };
+		s.found = { vhost, diagnosis };
 		c.redraw();
 	});
-	const figures = Promise.all([get('overview', query), monitors ? maybe('nodes') : null, monitors ? maybe('warren/groups') : null]).catch((e) => {
+	const figures = Promise.all([readAndKeep(c, overviewSource), monitors ? maybe('nodes') : null, monitors ? maybe('warren/groups') : null]).catch((e) => {
 		if (e instanceof Refusal && e.status === 503) return [];
 		throw e;
 	});
 	// Without a majority, the diagnosis arrives seconds before the other requests are refused.
 	const [overview, nodes, groups] = await Promise.race([figures, found.then((d) => (d?.anonymous ? [] : figures))]);
 	await Promise.race([found, new Promise((done) => setTimeout(done, patienceMs))]);
-	const asked = JSON.stringify(query);
-	if (overview) s.past = { asked, overview };
-	return { overview, past: s.past?.asked === asked ? s.past.overview : {}, nodes, groups };
+	const kept = overview ? undefined : recall(c, overviewSource);
+	return { overview, past: overview ?? kept?.data ?? {}, pastAt: kept?.at, nodes, groups };
 }
 
 /**
  * @param {Context} c
- * @param {{overview?: Obj, past: Obj, nodes?: Obj[] | null, groups?: Obj[] | null}} data past is the latest overview that was read
+ * @param {{overview?: Obj, past: Obj, pastAt?: number, nodes?: Obj[] | null, groups?: Obj[] | null}} data past is the latest overview that was read; pastAt is set if it is old
  */
-export function show(c, { overview, past, nodes, groups }) {
+export function show(c, { overview, past, pastAt, nodes, groups }) {
 	const waiting = !c.silent && (!c.state.found || c.state.found.vhost !== c.query.vhost);
 	/** @type {Diagnosis | null} */
 	const diagnosis = waiting || c.silent ? null : c.state.found.diagnosis;
@@ -68,7 +69,13 @@ export function show(c, { overview, past, nodes, groups }) {
 		totals(diagnosis?.anonymous ? {} : (overview ?? {})),
 		h('div.panels', { key: 'panels' }, findings(c, diagnosis, lead), topQueues(c, diagnosis)),
 		h('div.heads', { key: 'heads' }, h('h2', null, t('Messages')), rangePicker(c)),
-		h('div.charts', { key: 'charts' }, rateChart(past.message_stats ?? {}, { age, step }), lengthChart(past.queue_totals ?? {}, { age, step })),
+		pastAt && h('p.bad', { key: 'outdated' }, t('Below is the last known data, which is {time} old.', { time: duration(Date.now() - pastAt) })),
+		h(
+			'div.charts',
+			{ key: 'charts', class: pastAt ? 'stale' : null },
+			rateChart(past.message_stats ?? {}, { age, step }),
+			lengthChart(past.queue_totals ?? {}, { age, step }),
+		),
 		nodes && h('section', { key: 'nodes' }, h('h2', null, t('Nodes')), nodeRows(nodes, groups ?? [])),
 	];
 }
@@ -172,12 +179,14 @@ function totals(overview) {
 
 /** One row per node. @param {Obj[]} nodes @param {Obj[]} groups */
 export function nodeRows(nodes, groups) {
-	return small(
-		[t('Node'), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime')],
+	const zoned = nodes.some((n) => n.zone);
+	const rows = small(
+		[t('Node'), ...(zoned ? [t('Zone')] : []), t('State'), t('Leader of'), t('Memory'), t('Disk'), t('Connections'), t('Lag'), t('Uptime')],
 		nodes.map((n) => {
 			const behind = lag(groups, n.name);
 			return [
 				h('a', { href: link(['nodes', n.name]) }, n.name),
+				...(zoned ? [n.zone ?? '–'] : []),
 				stateOf(n),
 				n.running ? t('{n} {n|group|groups}', { n: n.groups_led ?? 0 }) : '–',
 				n.running
@@ -195,6 +204,7 @@ export function nodeRows(nodes, groups) {
 			];
 		}),
 	);
+	return h('div.node-rows', null, rows);
 }
 
 /** The most entries that a node has yet to apply in any group. @param {Obj[]} groups @param {string} node */
@@ -211,7 +221,7 @@ export function lag(groups, node) {
 
 /** @param {Obj} n */
 export function stateOf(n) {
-	const [level, text] = !n.running
+	const [level, text] = !n.running || n.unreachable
 		? ['amber', n.silent_ms ? t('unreachable for {time}', { time: duration(n.silent_ms) }) : t('unreachable')]
 		: n.mem_alarm || n.disk_free_alarm
 			? ['red', t('publishers blocked')]

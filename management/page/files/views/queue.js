@@ -55,7 +55,7 @@ const queueTabs = () => [
 const streamTabs = () => [
 	{ id: 'messages', label: t('Messages'), load: loadStream, show: showStream },
 	{ id: 'readers', label: t('Readers'), load: loadReaders, show: showReaders },
-	...queueTabs().filter((tab) => ['bindings', 'settings', 'replicas'].includes(tab.id)),
+	...queueTabs().filter((tab) => ['bindings', 'charts', 'settings', 'replicas'].includes(tab.id)),
 ];
 
 /** @param {Obj} q */
@@ -95,7 +95,7 @@ export function show(c, { queue: q, id, rest }) {
 			h('p.words', null, `${inWords(q).join(t('; '))}${t('.')}`),
 		),
 		figures(q),
-		!isStream(q) && h('div.queue-strips', null, charts(c, q, true)),
+		h('div.queue-strips', null, charts(c, q, true)),
 		h('nav.tabs.queue-tabs', { 'aria-label': t('About this queue') }, tabs(q).map(anchor)),
 		id === open.id && h('section', { key: id }, open.show(c, q, rest)),
 	];
@@ -130,7 +130,7 @@ function figures(q) {
 function charts(c, q, strip) {
 	const [, seconds, step] = range(c.query);
 	const options = { age: seconds, step, strip };
-	return h(strip ? 'div.charts.strips' : 'div.charts', null, lengthChart(q, options), rateChart(q.message_stats ?? {}, options));
+	return h(strip ? 'div.charts.strips' : 'div.charts', null, !isStream(q) && lengthChart(q, options), rateChart(q.message_stats ?? {}, options));
 }
 
 /** @param {Context} c @param {Obj} q @param {Obj[]} all */

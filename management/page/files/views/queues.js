@@ -10,9 +10,11 @@ import { depths, spark } from '../chart.js';
 import { examples } from '../examples.js';
 import { amount, size } from '../format.js';
 import { argumentsOf, form, opener, usualVHost, vhostField } from '../form.js';
+import { readOrRecall } from '../lastknown.js';
 import { deleteWarning, lifetime, perSecond, purgeWarning, refreshDiagnosis, troubles } from '../queuestate.js';
+import { queuesSource } from '../sources.js';
 import { isStream, streamAge } from '../stream.js';
-import { list, table } from '../table.js';
+import { table } from '../table.js';
 import { t } from '../texts.js';
 
 /** @typedef {import('../app.js').Context} Context */
@@ -23,9 +25,8 @@ export const title = () => t('Queues');
 
 /** @param {Context} c */
 export function load(c) {
-	const { vhost, only } = c.query;
-	refreshDiagnosis(c, vhost);
-	return list(c, vhost ? at`queues/${vhost}` : 'queues', { only, lengths_age: 600, lengths_incr: 10 });
+	refreshDiagnosis(c, c.query.vhost);
+	return readOrRecall(c, queuesSource);
 }
 
 /** @param {Context} c @returns {Column[]} */
