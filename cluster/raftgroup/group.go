@@ -165,15 +165,6 @@ func (g *Group) Lease() bool {
 	return r.transport.Lease(term, r.voters(), g.env.Node, window)
 }
 
-// VerifyLeader asks a quorum whether this node still leads.
-func (g *Group) VerifyLeader(ctx context.Context) error {
-	r := g.raft.Load()
-	if r == nil {
-		return ErrClosed
-	}
-	return r.awaitFuture(ctx, func() raft.Future { return r.VerifyLeader() }, nil)
-}
-
 // AppliedIndex returns the index of the newest entry that the Machine has applied.
 func (g *Group) AppliedIndex() uint64 { return g.fsm.applied.Load() }
 

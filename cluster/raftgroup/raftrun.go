@@ -33,6 +33,7 @@ type raftRun struct {
 	sameTermConflict atomic.Bool // see errSameTermConflict
 	work             sync.WaitGroup
 	futures          futureWaits
+	verifier         verifier
 	// shutdown starts to stop Raft. It is memoized, because only the first call of Raft's Shutdown returns a
 	// future that waits.
 	shutdown func() raft.Future
