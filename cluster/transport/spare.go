@@ -27,6 +27,8 @@ const (
 	spareBytes   = 512 << 10
 	// skipDelayFor is how long no voter is spare after SkipDelay: the duration of a leadership transfer.
 	skipDelayFor = ElectionMax
+	// nonvoterSilenceMax is the time without a response after which a non-voter is assumed to have been removed.
+	nonvoterSilenceMax = 5 * time.Second
 )
 
 // spareTracker tracks which followers of a leader are spare.
@@ -41,6 +43,7 @@ type spareTracker struct {
 // followerStatus is the result of a follower's last response.
 type followerStatus struct {
 	term, match uint64
+	ackedAt     time.Time
 	spare       bool
 	startBytes  uint64        // spareTracker.bytes when its request started
 	wake        chan struct{} // cap 1: ends the delay
@@ -102,8 +105,11 @@ func (s *spareTracker) appendedBytes() uint64 {
 func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest, startBytes uint64, voters []string) (wake <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	now := time.Now()
 	if len(s.followers) >= len(voters) { // a removed follower would hold back Replicated
-		maps.DeleteFunc(s.followers, func(id string, _ *followerStatus) bool { return id != to && !slices.Contains(voters, id) })
+		maps.DeleteFunc(s.followers, func(id string, f *followerStatus) bool {
+			return !slices.Contains(voters, id) && now.Sub(f.ackedAt) > nonvoterSilenceMax
+		})
 	}
 	f := s.followers[to]
 	if f == nil {
@@ -113,7 +119,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 		f = &followerStatus{wake: make(chan struct{}, 1)}
 		s.followers[to] = f
 	}
-	f.term, f.match, f.startBytes = a.Term, a.Entries[len(a.Entries)-1].Index, startBytes
+	f.term, f.match, f.startBytes, f.ackedAt = a.Term, a.Entries[len(a.Entries)-1].Index, startBytes, now
 	ackedByOthers := 0
 	for _, id := range voters {
 		// Raft may not have seen a spare follower's response yet.
@@ -121,7 +127,7 @@ func (s *spareTracker) recordAck(to, leader string, a *raft.AppendEntriesRequest
 			ackedByOthers++
 		}
 	}
-	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && time.Now().After(s.noDelayUntil)
+	f.spare = ackedByOthers > len(voters)/2 && slices.Contains(voters, to) && now.After(s.noDelayUntil)
 	if !f.spare || s.hasFullBatch(f) || len(a.Entries) >= spareEntries { // Raft may have more entries waiting
 		return nil
 	}

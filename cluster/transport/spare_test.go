@@ -163,9 +163,12 @@ func TestReplicatedIgnoresRemovedFollower(t *testing.T) {
 		l.expectDelay("a", 7, 0)
 		l.expectDelay("b", 7, spareDelay)
 		l.Voters = func() []string { return []string{"self", "a"} }
-		l.expectDelay("a", 9, 0)
-		if got := l.Replicated(3); got != 9 {
-			t.Errorf("Replicated(3) = %d, want 9", got)
+		for _, want := range []uint64{7, 9} { // at first, b may be a non-voter that is catching up
+			l.expectDelay("a", 9, 0)
+			if got := l.Replicated(3); got != want {
+				t.Errorf("Replicated(3) = %d, want %d", got, want)
+			}
+			clustertest.Pause(2 * nonvoterSilenceMax)
 		}
 	})
 }
