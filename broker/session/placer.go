@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -67,21 +68,23 @@ func (p *Placer) awaitFeatureLevel(ctx context.Context) *meta.View {
 }
 
 const (
-	// groupWait is how long a declaration waits for any group to become available.
+	// groupWait is how long a declaration waits for any group to confirm its majority.
 	groupWait = 10 * time.Second
-	// firstVerifyTimeout is how long a group may take to confirm its majority before the next one is tried.
-	firstVerifyTimeout = 500 * time.Millisecond
+	// verifyStagger is how long a group may take to confirm its majority before the next one is asked too.
+	verifyStagger = 500 * time.Millisecond
 )
 
 // GroupFor picks the group of a new durable queue or stream. The group has just confirmed its majority, because
-// its leader takes a while to notice that other replicas have failed.
+// its leader takes a while to notice that other replicas have failed. If none does, a group whose nodes are
+// running is chosen, since it is only slow or still starting.
 func (p *Placer) GroupFor(ctx context.Context, args mq.Table) (mq.GroupID, error) {
 	waitCtx, cancel := context.WithTimeout(ctx, groupWait)
 	defer cancel()
 	retry := time.NewTicker(peer.CallRetryMin)
 	defer retry.Stop()
-	for timeout := firstVerifyTimeout; ; timeout = min(2*timeout, groupWait) { // all groups may be slow
-		if g, ok := p.firstVerified(waitCtx, args, timeout); ok {
+	for {
+		candidates := p.candidates(args)
+		if g, ok := firstConfirmed(waitCtx, candidates, p.peers.Verify); ok {
 			return g, nil
 		}
 		select {
@@ -90,6 +93,9 @@ func (p *Placer) GroupFor(ctx context.Context, args mq.Table) (mq.GroupID, error
 			if errors.Is(ctx.Err(), context.Canceled) {
 				return 0, ctx.Err()
 			}
+			if i := slices.IndexFunc(candidates, p.hasConnectedMajority); i >= 0 {
+				return candidates[i], nil
+			}
 			e := mq.Errorf(mq.InternalError, "nothing was declared, because no Raft group for it has a majority of its replicas: start the stopped nodes")
 			e.ChannelOnly = true
 			return 0, e
@@ -97,18 +103,20 @@ func (p *Placer) GroupFor(ctx context.Context, args mq.Table) (mq.GroupID, error
 	}
 }
 
-// firstVerified tries each group that has a leader once, round-robin. It prefers groups that this node leads,
+// candidates returns the groups for a declaration in round-robin order. Those that this node leads come first,
 // so that a client's messages do not cross the network twice, except with x-queue-leader-locator=balanced.
-func (p *Placer) firstVerified(ctx context.Context, args mq.Table, timeout time.Duration) (_ mq.GroupID, ok bool) {
+// Those without a leader come last.
+func (p *Placer) candidates(args mq.Table) (ordered []mq.GroupID) {
 	groups, counter := meta.QueueGroups(p.view()), &p.queueCounter
 	if meta.DeclaresStream(args) {
 		groups, counter = meta.StreamGroups(p.view()), &p.streamCounter
 	}
 	locator, _ := args.String("x-queue-leader-locator")
-	var preferred, others []mq.GroupID
+	var preferred, others, leaderless []mq.GroupID
 	for _, g := range groups {
 		switch leader, ok := p.peers.ActiveLeader(g.ID); {
 		case !ok:
+			leaderless = append(leaderless, g.ID)
 		case locator == "balanced" || leader.Node == p.peers.Self():
 			preferred = append(preferred, g.ID)
 		default:
@@ -116,18 +124,53 @@ func (p *Placer) firstVerified(ctx context.Context, args mq.Table, timeout time.
 		}
 	}
 	turn := counter.Add(1)
-	for _, candidates := range [][]mq.GroupID{preferred, others} {
-		for i := range candidates {
-			g := candidates[(int(turn%uint32(len(candidates)))+i)%len(candidates)]
-			verifyCtx, cancel := context.WithTimeout(ctx, timeout)
-			ok := p.peers.Verify(verifyCtx, g)
-			cancel()
-			if ok {
-				return g, true
+	for _, ids := range [][]mq.GroupID{preferred, others, leaderless} {
+		if len(ids) > 0 {
+			first := turn % uint32(len(ids))
+			ordered = append(append(ordered, ids[first:]...), ids[:first]...)
+		}
+	}
+	return ordered
+}
+
+// firstConfirmed returns the first group for which verify succeeds. It asks the next group when one has failed,
+// or is slow.
+func firstConfirmed(ctx context.Context, groups []mq.GroupID, verify func(context.Context, mq.GroupID) bool) (_ mq.GroupID, ok bool) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		group mq.GroupID
+		ok    bool
+	}
+	results := make(chan result, len(groups))
+	stagger := time.NewTicker(verifyStagger)
+	defer stagger.Stop()
+	for asked, failed := 0, 0; failed < len(groups); {
+		if asked < len(groups) {
+			g := groups[asked]
+			go func() { results <- result{g, verify(ctx, g)} }() // ends with ctx
+			asked++
+		}
+		select {
+		case r := <-results:
+			if r.ok {
+				return r.group, true
 			}
+			failed++
+		case <-stagger.C:
 		}
 	}
 	return 0, false
+}
+
+func (p *Placer) hasConnectedMajority(id mq.GroupID) bool {
+	replicas, connected := p.view().Group(id).Replicas, 0
+	for _, node := range append(p.peers.Peers(), p.peers.Self()) {
+		if slices.Contains(replicas, node) {
+			connected++
+		}
+	}
+	return connected > len(replicas)/2
 }
 
 // queueLocality reports where a queue is, relative to this node.

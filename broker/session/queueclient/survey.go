@@ -14,7 +14,9 @@ import (
 const (
 	// surveySilence is how long a leader may respond to no request before Survey omits its remaining queues.
 	surveySilence = time.Second
-	// surveyResultsWait is the part of that time for which Survey waits until this node's publishes are counted.
+	// surveyBusyMax is the longest that Survey waits for a leader that is only busy.
+	surveyBusyMax = 10 * time.Second
+	// surveyResultsWait is how long Survey first waits until this node's publishes are counted.
 	surveyResultsWait = 400 * time.Millisecond
 	// surveyRequestsMax limits the concurrent requests to one group.
 	surveyRequestsMax = 8
@@ -23,7 +25,7 @@ const (
 )
 
 // Survey returns the counts of queues for a listing, and omits the queues whose leader is missing or does not
-// respond. Unavailable groups delay it by at most surveySilence in total, however many queues they have.
+// respond. Unavailable groups delay it by less than two seconds, however many queues they have.
 func (c *Client) Survey(ctx context.Context, queues []*meta.Queue) map[mq.QueueID]peer.QueueStat {
 	byGroup := map[mq.GroupID][]*meta.Queue{}
 	for _, q := range queues {
@@ -53,24 +55,56 @@ func (c *Client) Survey(ctx context.Context, queues []*meta.Queue) map[mq.QueueI
 func (c *Client) surveyGroup(ctx context.Context, g mq.GroupID, queues []*meta.Queue, add func(mq.QueueID, peer.QueueStat)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(surveySilence, cancel)
-	defer silence.Stop()
 	resultsCtx, stop := context.WithTimeout(ctx, surveyResultsWait)
 	_ = c.outboxes.AwaitResults(resultsCtx, g) // a group that commits slowly still has counts
 	stop()
+	responded := make(chan struct{}, 1)
+	go func() { // ends with ctx
+		c.awaitSilence(ctx, g, responded)
+		cancel()
+	}()
 	var taken atomic.Int64
 	var wg sync.WaitGroup
 	for range min(surveyRequestsMax, len(queues)) {
 		wg.Go(func() {
 			for i := taken.Add(1) - 1; i < int64(len(queues)) && ctx.Err() == nil; i = taken.Add(1) - 1 {
 				if st, err := c.askStat(ctx, queues[i], statReason{}); err == nil {
-					silence.Reset(surveySilence)
+					select {
+					case responded <- struct{}{}:
+					default:
+					}
 					add(queues[i].ID, st)
 				}
 			}
 		})
 	}
 	wg.Wait()
+}
+
+// awaitSilence returns when ctx ends, or g has gone too long without a signal on responded.
+func (c *Client) awaitSilence(ctx context.Context, g mq.GroupID, responded <-chan struct{}) {
+	timer := time.NewTimer(surveySilence)
+	defer timer.Stop()
+	for last := time.Now(); ; timer.Reset(surveySilence) {
+		select {
+		case <-responded:
+			last = time.Now()
+		case <-timer.C:
+			if time.Since(last) >= surveyBusyMax || !c.isOnlyBusy(ctx, g) {
+				return
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// isOnlyBusy reports whether all nodes are connected, and g has a leader with a majority. The counts of its
+// queues are then late, but not unknown.
+func (c *Client) isOnlyBusy(ctx context.Context, g mq.GroupID) bool {
+	ctx, cancel := context.WithTimeout(ctx, surveyResultsWait)
+	defer cancel()
+	return len(c.peers.Peers())+1 >= len(c.meta.View().Nodes()) && c.peers.Verify(ctx, g)
 }
 
 // Unavailable returns those of groups that have no leader with a majority; see peer.Peers.Unavailable.
