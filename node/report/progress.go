@@ -20,12 +20,14 @@ const (
 	stallObservations = 3
 )
 
-// progressTracker remembers since when this node's replicas, and the queues that move, have been in their state. The zero value is ready
-// for concurrent use.
+// progressTracker remembers since when this node's replicas, and the queues that move, have been in their
+// state. The zero value is ready for concurrent use.
 type progressTracker struct {
 	mu              sync.Mutex
 	replicas        map[uint64]*replicaHistory // by group
 	relocatingSince map[mq.QueueID]time.Time
+	stalls          []api.Stall // as last observed; never modified
+	stallsOmitted   int
 }
 
 // replicaSample is one observation of a replica.
@@ -51,7 +53,7 @@ func (r *Reporter) WatchProgress(ctx context.Context) {
 		case <-ticker.C:
 			r.tracker.observe(time.Now(), r.sampleReplicas(r.Broker.View()))
 			if n%stallObservations == 0 {
-				r.stalls(r.Broker.View()) // starts the clocks of new stalls
+				r.tracker.recordStalls(r.stalls(r.Broker.View()))
 			}
 		case <-ctx.Done():
 			return
@@ -62,7 +64,7 @@ func (r *Reporter) WatchProgress(ctx context.Context) {
 func (r *Reporter) progress() *api.Progress {
 	v := r.Broker.View()
 	p := &api.Progress{Replicas: r.tracker.describe(time.Now(), r.sampleReplicas(v))}
-	p.Stalls, p.StallsOmitted = r.stalls(v)
+	p.Stalls, p.StallsOmitted = r.tracker.lastStalls()
 	return p
 }
 

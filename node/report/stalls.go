@@ -60,3 +60,15 @@ func (t *progressTracker) observeRelocations(now time.Time, ids []mq.QueueID) ma
 	}
 	return ages
 }
+
+func (t *progressTracker) recordStalls(stalls []api.Stall, omitted int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.stalls, t.stallsOmitted = stalls, omitted
+}
+
+func (t *progressTracker) lastStalls() (stalls []api.Stall, omitted int) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.stalls, t.stallsOmitted
+}
