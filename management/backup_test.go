@@ -307,6 +307,9 @@ func TestPartialBackupNamesWhatItOmits(t *testing.T) {
 	if len(files) != 2 || files[0] != complete || !strings.HasSuffix(files[1], ".partial-backup") {
 		t.Fatalf("files = %v, want the complete backup and a partial one", files)
 	}
+	if out, _, err := runCtlWithWarnings(t, n, "", "backup", map[string]string{"partial": "true"}, complete); err != nil || !strings.Contains(out, "000000Z.partial-backup") {
+		t.Errorf("over a complete backup: %q, %v; want a file beside it", out, err)
+	}
 	for _, c := range []struct {
 		dryRun      string
 		args        []string

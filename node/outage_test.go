@@ -245,3 +245,23 @@ func TestBackupDuringPartialOutage(t *testing.T) {
 		}
 	})
 }
+
+func TestBackupNeedsGroupsWithoutQueues(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		o := prepareOutage(t)
+		for q := range o.broker.View().EachQueue("/") {
+			if _, err := o.ch.QueueDelete(q.Name, false, false, false); err != nil {
+				t.Fatal(err)
+			}
+		}
+		o.freeze()
+		o.api("guest").Want(t, http.StatusServiceUnavailable, "POST", api.BackupPath+"?rate=0", nil)
+		contents, err := backup.Check(bytes.NewReader(o.api("guest").Want(t, http.StatusOK, "POST", api.BackupPath+"?rate=0&partial=true", nil)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if want := (backup.Queue{ID: uint64(o.doomed), Kind: backup.KindGroup}); !slices.Contains(contents.Omitted, want) {
+			t.Errorf("the backup omits %v, want %v among them", contents.Omitted, &want)
+		}
+	})
+}

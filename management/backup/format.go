@@ -124,6 +124,7 @@ const (
 	KindDelayed                        // messages that wait in the x-delayed-message exchange of that name
 	KindRecentHistory                  // the history of the x-recent-history exchange of that name
 	KindStream                         // a stream
+	KindGroup                          // the dead letters of deleted queues in the Raft group ID; only as an omitted record
 )
 
 // IsQueueOrStream reports whether the name is that of a queue or a stream, and not of an exchange.
@@ -150,6 +151,9 @@ type Queue struct {
 
 // String names the queue for operators.
 func (q *Queue) String() string {
+	if q.Kind == KindGroup {
+		return fmt.Sprintf("any dead letters of deleted queues in Raft group %d", q.ID)
+	}
 	kind := [...]string{"queue", "delayed exchange", "history of exchange", "stream"}[min(q.Kind, KindStream)]
 	return fmt.Sprintf("%s '%s' in vhost '%s'", kind, q.Name, q.VHost)
 }
@@ -166,10 +170,10 @@ func (q *Queue) append(dst []byte) []byte {
 	return append(fields.AppendString(fields.AppendString(fields.AppendUint(dst, q.ID), q.VHost), q.Name), byte(q.Kind))
 }
 
-func (h *Header) readQueue(b []byte) (q Queue, err error) {
+func (h *Header) readQueue(b []byte, kindMax QueueKind) (q Queue, err error) {
 	p := fields.Read(b)
 	q = Queue{ID: p.Uint(), VHost: p.Text(), Name: p.Text(), Kind: QueueKind(p.Byte())}
-	if p.Done() != nil || q.Kind > KindStream || q.Kind == KindStream && !h.Streams {
+	if p.Done() != nil || q.Kind > kindMax || q.Kind == KindStream && !h.Streams {
 		return q, damagedErrorf("a queue record is malformed")
 	}
 	return q, nil

@@ -77,7 +77,7 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 		payload := b[recordHeaderBytes:end:end]
 		switch kind {
 		case recordQueue:
-			piece.Queue, err = h.readQueue(payload)
+			piece.Queue, err = h.readQueue(payload, KindStream)
 		case recordMessage:
 			var m mq.Stored
 			m, err = readMessage(payload)

@@ -107,11 +107,11 @@ func (r *Reader) decodeRecord(kind byte, payload []byte) (x Record, err error) {
 		x.Definitions = payload
 	case recordOmitted:
 		var q Queue
-		q, err = r.readQueue(payload)
+		q, err = r.readQueue(payload, KindGroup)
 		x.Omitted = &q
 	case recordQueue:
 		var q Queue
-		q, err = r.readQueue(payload)
+		q, err = r.readQueue(payload, KindStream)
 		x.Queue, r.lastSeq, r.parts, r.contentKind = &q, 0, partReader{started: true}, q.Kind.recordKind()
 	case recordPart:
 		var p stream.Part

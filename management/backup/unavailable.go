@@ -25,10 +25,13 @@ func UnavailableError(queues []*meta.Queue) error {
 	return mq.Errorf(mq.InternalError, "%s", text.String())
 }
 
-// queueRecords returns the records of those queues whose messages are backed up.
+// queueRecords returns the records of those queues whose messages are backed up. A queue without an ID stands
+// for its group.
 func queueRecords(queues []*meta.Queue) (records []Queue) {
 	for _, q := range queues {
-		if record := queueRecord(q); record != nil {
+		if q.ID == 0 {
+			records = append(records, Queue{ID: uint64(q.Group), Kind: KindGroup})
+		} else if record := queueRecord(q); record != nil {
 			records = append(records, *record)
 		}
 	}

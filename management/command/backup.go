@@ -93,7 +93,7 @@ func writeBackup(ctx context.Context, l *Line) error {
 		return nil
 	}
 	contents, bytes, err := saveBackup(filepath.Dir(path), filepath.Base(path), download, func(c *backup.Contents) string {
-		if c.Partial && dir != "" {
+		if c.Partial && (dir != "" || isCompleteBackup(path)) { // it may be the last copy of the omitted queues
 			path = strings.TrimSuffix(path, backupSuffix) + partialBackupSuffix
 		}
 		return path
@@ -109,6 +109,17 @@ func writeBackup(ctx context.Context, l *Line) error {
 		return removeOldBackups(dir, keep)
 	}
 	return nil
+}
+
+// isCompleteBackup reports whether a file begins like a backup that omits nothing.
+func isCompleteBackup(path string) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	r, err := backup.NewReader(f)
+	return err == nil && !r.Partial
 }
 
 // summarizeOmitted adds a line to a command's summary if the backup lacks the messages of some queues.

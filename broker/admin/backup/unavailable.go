@@ -26,13 +26,18 @@ func checkComplete(v *meta.View, unavailable []mq.GroupID) error {
 	return nil
 }
 
-// queuesOf returns the queues of groups that can have messages, sorted by vhost and name.
+// queuesOf returns the queues of groups that can have messages, sorted by vhost and name. A queue group
+// without any may still hold the dead letters of deleted queues, and appears as a record that has only a Group.
 func queuesOf(v *meta.View, groups []mq.GroupID) (queues []*meta.Queue) {
 	for _, g := range groups {
+		before := len(queues)
 		for q := range v.QueuesOf(g) {
 			if q.Role != meta.RoleDeduplication {
 				queues = append(queues, q)
 			}
+		}
+		if len(queues) == before && !g.Streams() {
+			queues = append(queues, &meta.Queue{Group: g})
 		}
 	}
 	sortby.Func(queues, func(a, b *meta.Queue) int {
