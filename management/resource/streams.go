@@ -173,8 +173,10 @@ func setStreamCounts(o object, shares api.StreamShares) {
 	}
 	stats := shares.Stats()
 	if stats == nil {
-		delete(o, "messages")
-		delete(o, "messages_ready")
+		for _, name := range []string{"messages", "messages_ready", "messages_unacknowledged"} {
+			delete(o, name)
+			delete(o, name+"_details") // the samples are 0, whatever the stream retains
+		}
 		o["state"] = "down"
 		return
 	}
