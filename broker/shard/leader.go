@@ -109,7 +109,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.deletions = addFeature(l, &deletions{})
 	l.closings = addFeature(l, &closings{metadataWaiters: map[mq.QueueID][]deletionCallback{}, finalLetters: map[mq.QueueID]*finalLetters{}})
 	l.queueTTL = addFeature(l, &queueTTL{})
-	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]chan []byte{}, blockedQueues: map[mq.QueueID]bool{}})
+	l.relocations = addFeature(l, &relocations{departures: map[mq.QueueID]*departure{}, blockedQueues: map[mq.QueueID]bool{}})
 	l.arrivals = addFeature(l, newArrivals())
 	l.waiters = addFeature(l, &waiters{})
 	l.demands = addFeature(l, &demands{})

@@ -40,16 +40,25 @@ var (
 // relocations moves queues out of this group and into it.
 type relocations struct {
 	featureBase
-	departures map[mq.QueueID]chan []byte // per paused queue: receives its encoded state, or nil if it did not leave; closed when the term ends
+	departures map[mq.QueueID]*departure // per paused queue
 	// blockedQueues holds the queues that are away or about to be, and whose move may still be cancelled.
 	// Batches for them are deferred, because the log would refuse them.
 	blockedQueues map[mq.QueueID]bool
 }
 
+// departure is one attempt's wait for the freeze of its queue.
+//
+// Only that attempt's own StepFreeze may complete it. The freeze of an abandoned attempt can be applied later,
+// and is followed by a StepUnfreeze, so its state would lack the messages that the queue stores afterwards.
+type departure struct {
+	attempt uint64      // 0 until the freeze is proposed
+	done    chan []byte // receives the queue's encoded state, or nil if it did not leave; closed when the term ends
+}
+
 // stop fails the pending calls of Leave.
 func (rl *relocations) stop() {
-	for _, done := range rl.departures {
-		close(done)
+	for _, d := range rl.departures {
+		close(d.done)
 	}
 }
 
@@ -144,7 +153,7 @@ func (rl *relocations) pause(id mq.QueueID) error {
 	if !rl.l.opened || rl.departures[id] != nil {
 		return ErrNotLeader
 	}
-	rl.departures[id] = make(chan []byte, 1)
+	rl.departures[id] = &departure{done: make(chan []byte, 1)}
 	rl.l.requests.retryGets(id, nil)
 	return nil
 }
@@ -211,9 +220,9 @@ func (rl *relocations) tryLeave(id mq.QueueID, attempt uint64) (done <-chan []by
 	if q := rl.l.queues[id]; q != nil {
 		rl.l.exits.commit(q)
 	}
-	rl.blockedQueues[id] = true
+	rl.blockedQueues[id], rl.departures[id].attempt = true, attempt
 	rl.l.proposer.Propose(queue.AppendStep(nil, queue.StepFreeze, id, attempt, nil))
-	return rl.departures[id], nil
+	return rl.departures[id].done, nil
 }
 
 // canLeave reports whether a queue has no message, and no copy of one, in transit.
@@ -265,9 +274,9 @@ func (rl *relocations) applyStep(r *queue.RelocationResult) {
 		} else if st := rl.state.Queue(r.Queue); st != nil && st.IsFrozen() {
 			rl.blockedQueues[r.Queue] = true // the StepUnfreeze of an earlier attempt may have unblocked the queue
 		}
-		if done := rl.departures[r.Queue]; done != nil {
+		if d := rl.departures[r.Queue]; d != nil && d.attempt == r.Attempt {
 			select {
-			case done <- rl.encodeDeparture(r):
+			case d.done <- rl.encodeDeparture(r):
 			default: // the step was applied twice
 			}
 		}
