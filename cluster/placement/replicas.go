@@ -45,6 +45,9 @@ func (p *plan) growGroup(g Group) (Move, bool) {
 	if len(g.Replicas) >= zonesMin && len(p.zones.Fill(g.Replicas, p.eligibleIDs, p.quota.PerZone)) < p.quota.Size {
 		return Move{}, false
 	}
+	if len(g.Replicas) >= zonesMin && len(without(g.Replicas, p.downIDs...)) <= len(g.Replicas)/2 {
+		return Move{}, false // it cannot add members, and would only appear to have a majority
+	}
 	p.replicaCount[g.key(to)]++
 	return replaceReplica(g, "", to), true
 }

@@ -51,6 +51,7 @@ func TestPlanWithZonesAndSizes(t *testing.T) {
 		{"repair waits for the missing zone", "a1 a2 b1 b2 c1", "c1", "", "a1 a2 b1", 3, ""},
 		{"a lost node is replaced within its zone", "a1 a2 b1 c1 c2", "c1", "c1", "a1 b1 c1", 3, "1 on a1 b1 c2"},
 		{"growth to five waits until it can finish", "x1 x2 x3 x4 x5", "x5", "", "x1 x2 x3", 5, ""},
+		{"a group without a majority does not grow", "x1 x2 x3 x4 x5", "x4 x5", "", "x1 x4 x5", 5, ""},
 		{"an outage does not shrink a group", "a1 a2 b1 b2 c1", "a2", "a2", "a1 a2 b1 b2 c1", 5, ""},
 		{"shrinking keeps every zone", "a1 b1 b2 c1", "", "", "a1 b1 b2 c1", 3, "1 on a1 b2 c1"},
 		{"shrinking drops a node that is down first", "x1 x2 x3 x4 x5", "x4", "", "x1 x2 x3 x4 x5", 3, "1 on x1 x2 x3 x5"},
@@ -59,7 +60,7 @@ func TestPlanWithZonesAndSizes(t *testing.T) {
 	} {
 		nodes, replicas := zonedNodes(c.nodes), strings.Fields(c.replicas)
 		for i, n := range nodes {
-			nodes[i].Alive, nodes[i].Leaving = n.ID != c.down, n.ID == c.lost
+			nodes[i].Alive, nodes[i].Leaving = !strings.Contains(c.down, n.ID), n.ID == c.lost
 		}
 		if got := formatMoves(Plan(nodes, []Group{queueGroup(1, replicas, replicas[0])}, c.rf)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.name, got, c.want)

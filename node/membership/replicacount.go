@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -44,7 +45,6 @@ func (m *Manager) checkReplicaCount(v *meta.View, count int) error {
 }
 
 func (m *Manager) awaitReplicaCount(ctx context.Context, count int) error {
-	const continues = "the cluster is set to %d replicas, but %d Raft groups have not changed yet"
 	tick := time.NewTicker(shrinkPollInterval)
 	defer tick.Stop()
 	lastProgress, lastPending := time.Now(), 0
@@ -54,21 +54,28 @@ func (m *Manager) awaitReplicaCount(ctx context.Context, count int) error {
 		if pending != lastPending {
 			lastProgress, lastPending = time.Now(), pending
 		}
-		switch blockers := m.unavailableNames(v); {
+		switch blockers := m.unavailableNames(v, replaceAfter); {
 		case v.ReplicaCount() != count:
 			return api.Refused(api.ExitSoftware, "another command has set the number of replicas to %d", v.ReplicaCount())
 		case pending == 0:
 			return nil
 		case len(blockers) > 0 && time.Since(lastProgress) > replaceAfter:
-			return api.Refused(api.ExitUnavailable, continues+". The change continues in the background, and may be waiting for %s, which is down or in maintenance mode",
-				count, pending, strings.Join(blockers, ", "))
+			return api.Refused(api.ExitUnavailable, "%s", describePending(count, pending, blockers))
 		}
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			return api.Refused(api.ExitUnavailable, continues+". The change continues in the background: run this command again to wait", count, pending)
+			return api.Refused(api.ExitUnavailable, "%s; run this command again to wait", describePending(count, pending, m.unavailableNames(v, 0)))
 		}
 	}
+}
+
+func describePending(count, pending int, blockers []string) string {
+	text := fmt.Sprintf("the cluster is set to %d replicas, but %d Raft groups have not changed yet. The change continues in the background", count, pending)
+	if len(blockers) > 0 {
+		text += ", and may be waiting for nodes that are down or in maintenance mode: " + strings.Join(blockers, ", ")
+	}
+	return text
 }
 
 // countUnresizedGroups returns the number of groups whose voters are not yet their size desired replicas.
@@ -87,11 +94,11 @@ func (m *Manager) countUnresizedGroups(ctx context.Context, v *meta.View, size i
 	return count
 }
 
-// unavailableNames returns the nodes that are in maintenance mode, or down for longer than a restart takes.
-func (m *Manager) unavailableNames(v *meta.View) []string {
+// unavailableNames returns the nodes that are in maintenance mode, or down for longer than downFor.
+func (m *Manager) unavailableNames(v *meta.View, downFor time.Duration) []string {
 	ids := []mq.NodeID{}
 	for _, n := range v.Nodes() {
-		if v.InMaintenance(n.ID) || m.Cluster.UnreachableFor(string(n.ID)) > replaceAfter {
+		if v.InMaintenance(n.ID) || m.Cluster.UnreachableFor(string(n.ID)) > downFor {
 			ids = append(ids, n.ID)
 		}
 	}

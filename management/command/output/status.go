@@ -77,6 +77,9 @@ func Status(out io.Writer, st api.Status) error {
 			if replicas[i] = name(r); down[r] {
 				replicas[i] += "(down)"
 			}
+			if g.ID == 0 && g.Voters != nil && !slices.Contains(g.Voters, r) { // other groups have non-voters only during a change
+				replicas[i] += "(non-voter)"
+			}
 		}
 		slices.Sort(replicas)
 		fmt.Fprintf(w, "%s\t%s\t%d\t%d\t%d\t%s\n", id, name(g.Leader), g.Term, g.CommitIndex, g.AppliedIndex, strings.Join(replicas, " "))
