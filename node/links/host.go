@@ -2,7 +2,9 @@ package links
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"sync/atomic"
 
 	"warren/amqp/client"
 	"warren/bridge"
@@ -15,6 +17,8 @@ import (
 type host struct {
 	*runner
 	lifetime context.Context // canceled when the call has returned or has been abandoned
+	// record is the link's record when the call began, with the state that the call has saved since. It may be nil.
+	record atomic.Pointer[meta.Link]
 }
 
 // bindContext returns a context that is also canceled when h.lifetime is canceled.
@@ -90,8 +94,30 @@ func (h *host) Save(ctx context.Context, state []byte) error {
 	}
 	h.status.savePending.Store(true)
 	err := h.commit(ctx, meta.LinkSave{ID: h.id, Epoch: h.epoch, State: string(state)})
+	if epoch, ok := h.epochAfterRestart(); ok && errors.Is(err, errReassigned) {
+		err = h.commit(ctx, meta.LinkSave{ID: h.id, Epoch: epoch, State: string(state)})
+	}
 	h.status.savePending.Store(err != nil)
+	if known := h.record.Load(); known != nil && err == nil {
+		saved := *known
+		saved.State = string(state)
+		h.record.Store(&saved)
+	}
 	return err
+}
+
+// epochAfterRestart returns the link's epoch if a restart is its only change since the call began. The stopping
+// call may then save its progress in that epoch. This is safe because the next call is on this node too, and
+// begins only after this one has ended, and because no other state is overwritten.
+func (h *host) epochAfterRestart() (epoch uint64, ok bool) {
+	set := h.linkSets.forView(h.cfg.Metadata.View())
+	known, record := h.record.Load(), set.view.Link(h.id)
+	if known == nil || known.Epoch != h.epoch || record == nil || record.Owner != known.Owner || record.State != known.State {
+		return 0, false
+	}
+	restarted := h.assignment
+	restarted.epoch = record.Epoch
+	return record.Epoch, set.assignmentOf(record) == restarted
 }
 
 // Report implements bridge.Host.

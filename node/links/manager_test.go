@@ -203,6 +203,28 @@ func TestNextAttemptSeesInFlightSave(t *testing.T) {
 	})
 }
 
+func TestRestartKeepsFinalSave(t *testing.T) {
+	withFakeCluster(t, func(c *fakeCluster) {
+		c.runFunc = func(ctx context.Context, h bridge.Host, _ string) error {
+			writeLocked(c, &c.runFunc, nil)
+			if err := h.Save(ctx, []byte("early")); err != nil {
+				return err
+			}
+			<-ctx.Done()
+			return h.Save(context.WithoutCancel(ctx), []byte("final"))
+		}
+		c.apply(setShovel("s", "1"))
+		c.eventsAfter(shortWait)
+		if err := c.nodes["n1"].manager.Restart(c.t.Context(), shovelID("s")); err != nil {
+			t.Fatal(err)
+		}
+		c.eventsAfter(shortWait)
+		if state := c.linkHost().State(); string(state) != "final" {
+			t.Errorf("state = %q, want what the stopping run saved", state)
+		}
+	})
+}
+
 func TestFinishedLinkDeletedUnlessChanged(t *testing.T) {
 	withFakeCluster(t, func(c *fakeCluster) {
 		writeLocked(c, &c.removeFunc, func(context.Context) error { return nil })

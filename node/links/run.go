@@ -100,7 +100,9 @@ func (r *runner) callWithHost(ctx context.Context, f func(context.Context, bridg
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	result := make(chan error, 1)
-	go func() { result <- f(ctx, &host{runner: r, lifetime: hostCtx}) }()
+	h := &host{runner: r, lifetime: hostCtx}
+	h.record.Store(r.cfg.Metadata.View().Link(r.id))
+	go func() { result <- f(ctx, h) }()
 	select {
 	case err := <-result:
 		return err
