@@ -73,7 +73,7 @@ const (
 	jobTicks     = 240 // total CPU time of a job
 	blockedTicks = 120 // ticks received by the watchdog without an allocation
 	raceSlowdown = 5
-	memoryMax    = 2 << 30
+	memoryMax    = 4 << 30 // five simulated disks are in memory
 )
 
 type response struct {
