@@ -22,8 +22,7 @@ import (
 // group that is not. A hold is therefore verified when it is released.
 
 const (
-	// A hold expires, so that handovers resume if the Reader's node fails. Each attempt doubles the timeout, so
-	// that groups that commit slowly are captured too.
+	// A hold expires, so that handovers resume if the Reader's node fails. See nextHoldTimeout.
 	holdTimeoutMin = 5 * time.Second
 	holdTimeoutMax = time.Minute
 	// holdAttemptsMax is how often the holds may fail before the backup does.
@@ -36,13 +35,16 @@ var errHoldLost = mq.Errorf(mq.InternalError, "the groups could not be captured 
 
 // captureWithHolds captures all groups while their handovers are held. It repeats that if a hold ends early.
 func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View, partial bool) (*Reader, error) {
-	for attempt := range holdAttemptsMax {
+	timeout := holdTimeoutMin
+	for range holdAttemptsMax {
 		// This precedes the holds, so that a group without a leader delays no handover of the others.
 		r, groups, err := newReader(ctx, peers, v, partial)
 		if err != nil {
 			return nil, err
 		}
-		err = r.tryCapture(ctx, groups, min(holdTimeoutMin<<attempt, holdTimeoutMax))
+		start := time.Now()
+		err = r.tryCapture(ctx, groups, timeout)
+		timeout = nextHoldTimeout(timeout, time.Since(start))
 		if err == nil {
 			r.startKeepAlive(ctx)
 			return r, nil
@@ -53,6 +55,16 @@ func captureWithHolds(ctx context.Context, peers *peer.Peers, v *meta.View, part
 		}
 	}
 	return nil, errHoldLost
+}
+
+// nextHoldTimeout doubles the timeout after an attempt that may have failed for lack of time, so that groups that
+// commit slowly are captured too. It does not grow after other failures: a hold whose response is lost is never
+// released, and suspends its group's handovers for the whole timeout.
+func nextHoldTimeout(timeout, attemptTook time.Duration) time.Duration {
+	if attemptTook < timeout {
+		return timeout
+	}
+	return min(2*timeout, holdTimeoutMax)
 }
 
 // tryCapture holds, captures and releases the groups once. It returns errHoldLost if it should be repeated.
