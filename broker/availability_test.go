@@ -8,16 +8,15 @@ import (
 	"warren/mq"
 )
 
-func TestDeclareFailsIfNoGroupIsAvailable(t *testing.T) {
+func TestDeclareUsesLeaderlessGroupWhoseNodesRun(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
 		h := newCluster(t, 3, 1)
 		home := h.nodes[0]
 		for _, n := range h.nodes {
 			n.Shard(1).Follow()
 		}
-		_, err := home.Placer.GroupFor(t.Context(), nil)
-		if e, ok := err.(*mq.Error); !ok || !e.ChannelOnly || !strings.Contains(e.Text, "no Raft group for it has a majority") {
-			t.Errorf("GroupFor = %v, want a channel error that gives the reason", err)
+		if g, err := home.Placer.GroupFor(t.Context(), nil); g != 1 || err != nil {
+			t.Errorf("without a leader, GroupFor = %d, %v; want group 1", g, err)
 		}
 		for _, n := range h.nodes {
 			if leader, _, ok := n.Leader(1); ok {
@@ -32,14 +31,18 @@ func TestDeclareFailsIfNoGroupIsAvailable(t *testing.T) {
 	})
 }
 
-func TestBackupIgnoresUnavailableGroupWithoutQueues(t *testing.T) {
+func TestDeclareFailsWithoutMajorityOfNodes(t *testing.T) {
 	runSimulated(t, func(t *testing.T) {
-		h := newCluster(t, 3, 1).withNewestLevel(t)
+		h := newCluster(t, 3, 1)
 		for _, n := range h.nodes {
 			n.Shard(1).Follow()
 		}
-		if omitted := h.nodes[0].mustCapture(t).Omitted(); len(omitted) > 0 {
-			t.Errorf("the backup omits %v, want nothing", omitted)
+		for _, n := range h.nodes[1:] {
+			h.disconnect(h.nodes[0], n)
+		}
+		_, err := h.nodes[0].Placer.GroupFor(t.Context(), nil)
+		if e, ok := err.(*mq.Error); !ok || !e.ChannelOnly || !strings.Contains(e.Text, "no Raft group for it has a majority") {
+			t.Errorf("GroupFor = %v, want a channel error that gives the reason", err)
 		}
 	})
 }
