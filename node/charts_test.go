@@ -170,6 +170,11 @@ func TestStreamHasRates(t *testing.T) {
 		if got := nodes[1].apiField("/api/warren/findings", "queues in_rate"); got == nil || got.(float64) < 1 || got.(float64) > 3 {
 			t.Errorf("the busiest queue receives %v messages per second, want up to 3", got)
 		}
+		for _, f := range nodes[1].diagnosis().Findings {
+			if f.Object == "events" {
+				t.Errorf("a working stream has the finding %s", f.Kind)
+			}
+		}
 		nodes[1].wantMapEdges("publisher:TestStreamHasRates exchange: 1", "publisher:guest@127.0.0.1 queue:events 2",
 			"queue:events consumer:TestStreamHasRates 3", "queue:events consumer:guest@127.0.0.1 3", "exchange: queue:events ?")
 	})

@@ -105,7 +105,7 @@ func TestIdleConsumersAreReportedUntilTheySettle(t *testing.T) {
 		for _, d := range append(held, <-failing) {
 			mustSucceed(t, d.Ack(false))
 		}
-		passTime(t, time.Second)
+		passTime(t, 4*time.Second) // until the next observation of stalls
 		n.wantFindings()
 	})
 }

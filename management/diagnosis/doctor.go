@@ -264,7 +264,7 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 	_, hasTTL := x.EffectiveArgs().Int("x-message-ttl")
 	q := Queue{
 		Name: Name{x.VHost, x.Name}, WasConsumed: t["deliver"].Now+t["deliver_no_ack"].Now > 0, Delays: hasDeadLetterExchange && hasTTL,
-		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now,
+		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now, IsStream: x.IsStream(),
 	}
 	if state := t.State(); state != nil {
 		q.Unheld = int64(state.UnackedUnheld)

@@ -32,6 +32,7 @@ type Queue struct {
 	WasConsumed bool // it has delivered messages to consumers
 	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
+	IsStream    bool
 	Appended    *int64 // the messages that a stream has stored during Steps; nil for a queue
 	Ready       int64
 	Unacked     int64
@@ -191,6 +192,9 @@ func (s *State) queueFindings() (findings []Finding) {
 	}
 	findings = append(findings, stalls...)
 	for i := range s.Queues {
+		if s.Queues[i].IsStream { // it keeps its messages, and needs no consumers
+			continue
+		}
 		// A stall is more exact than the samples, in which waiting dead letters look like stuck consumers.
 		f, found := s.Queues[i].diagnose()
 		if kinds := stalled[s.Queues[i].Name]; found && !(f.Kind == StuckConsumers && slices.ContainsFunc(kinds, func(k Kind) bool { return k != QueueFull })) {

@@ -80,8 +80,7 @@ func setOf(names []string) map[string]bool {
 	return set
 }
 
-// rankQueues returns the clients' queues whose value is positive, the highest first. It omits streams, which keep
-// their messages and need no consumers.
+// rankQueues returns the clients' queues whose value is positive, the highest first.
 func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	type entry struct {
 		queue *meta.Queue
@@ -89,7 +88,7 @@ func rankQueues(v *meta.View, values map[mq.QueueID]float64) []*meta.Queue {
 	}
 	var entries []entry
 	for id, value := range values {
-		if q := v.QueueByID(id); q != nil && q.Role == meta.ClientQueue && !q.IsStream() && value > 0 {
+		if q := v.QueueByID(id); q != nil && q.Role == meta.ClientQueue && value > 0 {
 			entries = append(entries, entry{q, value})
 		}
 	}
