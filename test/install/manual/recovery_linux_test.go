@@ -12,6 +12,8 @@ func backUpAndRestore(l *lab) {
 	}
 	l.section("operate/backup.md#take-a-backup").run("node1").run("node1")
 	l.sh("node1", `[ "$(stat -c %a /backups/all.backup)" = 600 ]; ls /backups/warren-*.backup`)
+	l.section("operate/backup.md#during-an-outage").run("node1")
+	l.sh("node1", `! ls /backups/*.partial-backup`) // nothing is unavailable
 
 	partialRestore := l.section("operate/backup.md#restore-a-vhost-or-some-queues")
 	l.sh("node1", "warren ctl delete_vhost shop")
