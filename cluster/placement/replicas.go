@@ -5,6 +5,9 @@ import (
 	"slices"
 )
 
+// tolerantSize is the size of the smallest group that survives a failure.
+const tolerantSize = 3
+
 func (p *plan) replicaMoves() []Move {
 	if moves := p.movesOfEach(p.growGroup); len(moves) > 0 {
 		return moves
@@ -42,10 +45,10 @@ func (p *plan) growGroup(g Group) (Move, bool) {
 	if len(g.Replicas) >= p.quota.Size || to == "" {
 		return Move{}, false
 	}
-	if len(g.Replicas) >= zonesMin && len(p.zones.Fill(g.Replicas, p.eligibleIDs, p.quota.PerZone)) < p.quota.Size {
+	if len(g.Replicas) >= tolerantSize && len(p.zones.Fill(g.Replicas, p.eligibleIDs, p.quota.PerZone)) < p.quota.Size {
 		return Move{}, false
 	}
-	if len(g.Replicas) >= zonesMin && len(without(g.Replicas, p.downIDs...)) <= len(g.Replicas)/2 {
+	if len(g.Replicas) >= tolerantSize && len(without(g.Replicas, p.downIDs...)) <= len(g.Replicas)/2 {
 		return Move{}, false // it cannot add members, and would only appear to have a majority
 	}
 	p.replicaCount[g.key(to)]++

@@ -30,7 +30,7 @@ func QuotaOf(nodes []Node, rf int) Quota {
 	switch {
 	case len(names) == 2 && size > 1:
 		return Quota{size, size - 1}
-	case len(names) < zonesMin || size < zonesMin:
+	case len(names) < zonesMin || size < tolerantSize:
 		return Quota{size, size}
 	}
 	for zones := ZonesOf(nodes); ; size-- { // three replicas always fit
