@@ -400,3 +400,13 @@ func (o *writeQueue) allConsumers(ch *channel) []*consumer {
 	}
 	return all
 }
+
+// markInTransaction is like markSettled. It also reports whether the settlement may cover a delivery that an atomic
+// transaction needs, and that was recalled.
+func (o *writeQueue) markInTransaction(ch *channel, tag uint64, multiple bool, dst []mq.Held) (held []mq.Held, lost, ok bool) {
+	o.Lock()
+	defer o.Unlock()
+	lost = ch.deliveries.unacked.MayCoverAtomicRecall(tag, multiple)
+	held, ok = ch.deliveries.unacked.Mark(tag, multiple, dst)
+	return held, lost, ok
+}

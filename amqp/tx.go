@@ -12,10 +12,11 @@ import (
 // tx holds the publishes and settlements of a transactional channel until tx.commit. Until then, the settled
 // deliveries stay in the channel's deliveryState, marked as settled.
 type tx struct {
-	publishes   *frontend.Transaction
-	bytes       int
-	settlements []mq.Settlement
-	counts      *uncommittedCounts // points into the channel
+	publishes    *frontend.Transaction
+	bytes        int
+	settlements  []mq.Settlement
+	lostDelivery bool               // the commit must fail with frontend.ErrDeliveryLost
+	counts       *uncommittedCounts // points into the channel
 }
 
 // uncommittedCounts counts a transaction's publishes and settlements for the management API.
@@ -67,28 +68,25 @@ func (t *tx) addSettlement(out *writeQueue, ch *channel, v mq.Verdict, tag uint6
 		t.settlements = append(t.settlements, mq.Settlement{Verdict: v})
 	}
 	last := &t.settlements[len(t.settlements)-1]
-	var ok bool
+	var lost, ok bool
 	before := len(last.Held)
-	if last.Held, ok = out.markSettled(ch, tag, multiple, last.Held); !ok {
+	if last.Held, lost, ok = out.markInTransaction(ch, tag, multiple, last.Held); !ok {
 		return unknownTagError(tag)
 	}
+	t.lostDelivery = t.lostDelivery || lost && v.Removes()
 	t.counts.settlements.Add(int64(len(last.Held) - before))
 	return nil
 }
 
-// txCommit applies the transaction, and responds once all of it is replicated. The settlements are applied
-// only after the publishes are confirmed. Otherwise a rejected publish or a crash could lose both a consumed
-// message and the message that replaces it. After an error, closing the channel requeues the deliveries.
+// txCommit applies the transaction, and responds once all of it is replicated. After an error, closing the
+// channel requeues the deliveries.
 func (s *slot) txCommit() error {
 	t := s.ch.tx
 	if t == nil {
 		return errNotTransactional
 	}
 	return s.runAsyncNoTimeout(func(ctx context.Context) error {
-		err := s.commitPublishes(ctx, t.publishes)
-		if err == nil {
-			err = s.commitSettlements(ctx, t.settlements)
-		}
+		err := s.commit(ctx, t)
 		t.reset()
 		if err != nil {
 			return err
@@ -99,6 +97,34 @@ func (s *slot) txCommit() error {
 		s.reply(&wire.TxCommitOk{})
 		return nil
 	})
+}
+
+// commit applies a transaction. Unless it is atomic, the settlements are applied only after the publishes are
+// confirmed. Otherwise a rejected publish or a crash could lose both a consumed message and the message that
+// replaces it.
+func (s *slot) commit(ctx context.Context, t *tx) error {
+	switch {
+	case t.lostDelivery:
+		return frontend.ErrDeliveryLost
+	case mq.NeedsAtomicCommit(t.settlements):
+		return t.publishes.CommitAtomically(ctx, t.settlements, func(ctx context.Context, p *mq.Publish) error {
+			_, err := s.publishStaged(ctx, p)
+			return err
+		}, func() { s.conn.out.removeSettled(s.ch, int(t.counts.settlements.Load())) })
+	}
+	if err := s.commitPublishes(ctx, t.publishes); err != nil {
+		return err
+	}
+	return s.commitSettlements(ctx, t.settlements)
+}
+
+// publishStaged publishes a message of a transaction, and returns it to the client if it is mandatory and unroutable.
+func (s *slot) publishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	outcome, err := s.ch.PublishStaged(ctx, p)
+	if err == nil && outcome == mq.Unroutable && p.Mandatory {
+		s.conn.out.queueReturn(s.ch, p.Content, 0)
+	}
+	return outcome, err
 }
 
 // commitPublishes publishes the transaction's messages and waits for their outcomes. Like any publish, it
@@ -112,13 +138,10 @@ func (s *slot) commitPublishes(ctx context.Context, publishes *frontend.Transact
 	err := publishes.Commit(ctx, func(ctx context.Context, p *mq.Publish) error {
 		p.Confirm = confirmer
 		w.pending.Add(1)
-		outcome, err := s.ch.PublishStaged(ctx, p)
+		outcome, err := s.publishStaged(ctx, p)
 		if err != nil {
 			w.pending.Add(-1) // Commit may retry
 			return err
-		}
-		if outcome == mq.Unroutable && p.Mandatory {
-			s.conn.out.queueReturn(s.ch, p.Content, 0)
 		}
 		if outcome != mq.Pending {
 			w.Confirm(0, outcome)

@@ -44,7 +44,8 @@ type Broker struct {
 	*session.ExchangeCounters
 	slog            *slog.Logger
 	nowMs           func() int64
-	stopping        func() bool // may be nil
+	stopping        func() bool    // may be nil
+	cpuScarcity     func() float64 // may be nil
 	zone            string
 	limits          tuning.Limits
 	budget          *budget.Budget
@@ -95,6 +96,8 @@ type Options struct {
 	// Stopping, if set, reports whether the node has begun to shut down. Once true, it must stay true. Clients
 	// of other nodes then wait to declare or consume this node's transient queues; see EvacuateStopping.
 	Stopping func() bool
+	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
+	CPUScarcity func() float64
 	// Zone is recorded in the metadata whenever the node registers. It may be empty.
 	Zone string
 }
@@ -109,7 +112,7 @@ type Watcher interface {
 // New returns a Broker without groups. The caller adds the groups, and then calls BeginIncarnation to serve
 // clients.
 func New(lane peer.Lane, o Options) *Broker {
-	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
+	b := &Broker{slog: o.Log, nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, zone: o.Zone, limits: o.Limits, budget: o.Budget, shards: map[mq.GroupID]*shard.Replica{}, incarnationLost: make(chan struct{}, 1), watcher: o.Watcher}
 	b.staging = budget.NewAccount(o.Budget.Account(budget.RaftLog).Limit())
 	b.groupsChanged, b.retentionKeepers = make(chan struct{}, 1), map[mq.GroupID]*retention.Keeper{}
 	b.peers = peer.New(lane, func(g mq.GroupID) bool { return b.meta.IsGroupGone(g) })
@@ -159,7 +162,7 @@ func (b *Broker) newShard(g mq.GroupID, folder *segment.Folder, streams *streaml
 	return shard.New(g, shard.Options{
 		Buffers: b.peers.Buffers(), Lane: b.peers, Host: shardHost{b.meta, b.Forwarder, b.peers}, NowMs: b.nowMs, Lent: b.peers.Lent, Flow: b.peers.Flow,
 		Tails: b.Tails, Folder: folder, Streams: streams, Log: b.slog, Limits: b.limits, Budget: b.budget, Transit: b.transit, Staging: b.staging,
-		Stopping: b.stopping,
+		Stopping: b.stopping, CPUScarcity: b.cpuScarcity,
 	})
 }
 
@@ -253,6 +256,11 @@ func (b *Broker) BeginIncarnation(ctx context.Context, name, addr string) error 
 		if err == nil {
 			number, _ := r[0].Value.(uint32)
 			id, _ := r[1].Value.(mq.IncarnationID)
+			if b.peers.IncarnationID() == 0 { // this process may have missed unlogged changes
+				if err := b.meta.Unlogged.AwaitLogged(ctx, uint64(id)); err != nil {
+					return fmt.Errorf("wait for the exclusive queues of other nodes: %w", err)
+				}
+			}
 			b.startIncarnation(number, id)
 			return nil
 		}

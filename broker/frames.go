@@ -61,6 +61,10 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 		b.peers.HandleRelease(from, p)
 	case peer.FrameApplied:
 		b.meta.HandleApplied(from, p)
+	case peer.FrameUnlogged:
+		b.meta.Unlogged.HandleChange(from, p)
+	case peer.FrameUnloggedAck:
+		b.meta.Unlogged.HandleAck(from, p)
 	case peer.FrameCall:
 		b.serve(from, p)
 	case peer.FrameReply:

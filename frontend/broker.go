@@ -81,6 +81,9 @@ type BrokerSession interface {
 	Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error)
 	// Check returns the error that Publish would return, without publishing.
 	Check(ctx context.Context, p *mq.Publish) error
+	// CommitAtomically commits a transaction for which mq.NeedsAtomicCommit is true, and returns once its messages
+	// are in their queues.
+	CommitAtomically(ctx context.Context, t *mq.AtomicTransaction) error
 	// Consume starts a consumer whose deliveries go to the sink.
 	Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink) (mq.ConsumerID, error)
 	// Replies starts a consumer of direct replies: messages that are published to the default

@@ -45,19 +45,24 @@ func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return err
 	}
+	ch.stagedCount++
 	return ch.conn.session.Check(ctx, p)
 }
 
 // PublishStaged publishes a message that has passed Stage, or for which Publish returned mq.Postponed.
-func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (outcome mq.Outcome, err error) {
 	c := ch.conn
 	if p.Waits == nil {
 		p.Waits = c.onBlocked
 	}
-	if p.Confirm == nil {
-		p.Confirm, p.Unconfirmed = dropReporter{ch}, true
+	if ch.stage != nil {
+		outcome, err = ch.stage(ctx, p)
+	} else {
+		if p.Confirm == nil {
+			p.Confirm, p.Unconfirmed = dropReporter{ch}, true
+		}
+		outcome, err = c.session.Publish(ctx, p)
 	}
-	outcome, err := c.session.Publish(ctx, p)
 	if err != nil && p.Unconfirmed && ctx.Err() != nil {
 		c.ReportAbandoned()
 	}

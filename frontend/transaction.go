@@ -25,6 +25,9 @@ const (
 
 var errTxMetadata = mq.Errorf(mq.PreconditionFailed, "this node has no memory for more open transactions or their receipts and acknowledgements; commit earlier")
 
+// ErrDeliveryLost fails a transaction that must be atomic, and settles a delivery that the client has lost.
+var ErrDeliveryLost = mq.NotCommitted("one of its messages was requeued after a consumer timeout, or was already settled")
+
 // txMemory counts the bytes that the open transactions of a connection keep in memory.
 type txMemory struct{ messages, metadata atomic.Int64 }
 
@@ -130,6 +133,28 @@ func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
 		}
 	}
 	return nil
+}
+
+// CommitAtomically commits the messages and the settlements entirely or not at all; see
+// BrokerSession.CommitAtomically. Channel.PublishStaged then returns only mq.Confirmed or mq.Unroutable, and does
+// not use p.Confirm. onSettled is called when the broker has taken the deliveries, even if an error follows.
+func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Settlement, publish PublishFunc, onSettled func()) error {
+	defer t.Discard()
+	ch := t.channel
+	return ch.conn.session.CommitAtomically(ctx, &mq.AtomicTransaction{
+		Settlements: settlements, FollowsPublishes: ch.published.Load() > ch.stagedCount, Hold: ch.conn,
+		Stage: func(stage mq.StageFunc) error {
+			ch.stage = stage
+			defer func() { ch.stage = nil }()
+			return t.Commit(ctx, publish)
+		},
+		Settled: func() {
+			for _, s := range settlements {
+				ch.CountSettled(s.Verdict, len(s.Held))
+			}
+			onSettled()
+		},
+	})
 }
 
 // Discard drops all messages, and releases the metadata.

@@ -1,6 +1,7 @@
 package frontend
 
 import (
+	"cmp"
 	"slices"
 	"sort"
 
@@ -29,6 +30,8 @@ type UnackedSet[V any] struct {
 	// maxRecalledTag is the highest tag that the broker recalled (requeued after a consumer timeout). An
 	// unknown tag up to it may have been recalled, so settling that tag is not an error.
 	maxRecalledTag uint64
+	// atomicRecalled bounds the recalled tags of queues with atomic transactions. It is zero if there are none.
+	atomicRecalled struct{ min, max uint64 }
 }
 
 type unackedEntry[V any] struct {
@@ -103,6 +106,18 @@ func (u *UnackedSet[V]) Take(tag uint64, dst []mq.Held) []mq.Held {
 
 // MayBeRecalled reports whether a tag that is not outstanding may have been removed by Recall.
 func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.maxRecalledTag }
+
+// MayCoverAtomicRecall reports whether a settlement may cover a recalled delivery of a queue with atomic
+// transactions. Its transaction must fail: the settlement would be ignored, and another consumer may publish the
+// same results.
+func (u *UnackedSet[V]) MayCoverAtomicRecall(tag uint64, multiple bool) bool {
+	r := u.atomicRecalled
+	if r.min == 0 || multiple {
+		return r.min != 0 && (tag == 0 || tag >= r.min)
+	}
+	_, outstanding := u.Get(tag)
+	return !outstanding && r.min <= tag && tag <= r.max
+}
 
 // Mark marks the entries that a settlement covers (all of them for tag 0 with multiple) and appends them to
 // dst. It returns false if tag is not outstanding.
@@ -190,6 +205,9 @@ func (u *UnackedSet[V]) Recall(c mq.ConsumerID, seqs []mq.Seq, onRemove func(tag
 		}
 		if _, found := slices.BinarySearch(seqs, e.held.Seq); found {
 			u.maxRecalledTag = max(u.maxRecalledTag, e.tag)
+			if r := &u.atomicRecalled; c.IsAtomic() {
+				r.min, r.max = min(cmp.Or(r.min, e.tag), e.tag), max(r.max, e.tag)
+			}
 			onRemove(e.tag, e.value)
 			u.removeAt(at)
 			remaining--

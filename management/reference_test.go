@@ -72,7 +72,7 @@ type metricsReference struct {
 func newMetricsReference(t *testing.T) *metricsReference {
 	n := managementtest.SampleNode()
 	n.DeclareStream("events")
-	n.LedQueues = []api.LedQueue{{VHost: "/", Name: "orders", Removals: api.Removals{Removed: mq.Removals{1}}}}
+	n.LedQueues = []api.LedQueue{{VHost: "/", Name: "orders", Paused: true, DeliveryRate: 1, Removals: api.Removals{Removed: mq.Removals{1}}}}
 	n.LedQueues[0].Messages.Publish, n.LedQueues[0].Backlog = 1, &api.Backlog{Trend: api.Steady}
 	n.OpenConnections = []api.Connection{{SendPend: new(0)}}
 	n.OpenChannels = []api.Channel{{Uncommitted: new(0), AcksUncommitted: new(0), Messages: mq.MessageStats{Publish: 1, Deliver: 1}}}

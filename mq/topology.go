@@ -31,6 +31,11 @@ type (
 		// Restored marks a queue that is being restored from a backup. Such a queue may have a name that is
 		// reserved for the broker, and keeps the marker of its restore. Clients cannot set this field.
 		Restored bool
+		// Paused makes a new queue begin paused, for an import of definitions. Clients cannot set this field.
+		Paused bool
+		// KeepsInvalidArgs accepts invalid values of the arguments that an older build has stored without checking
+		// them. They have no effect. Clients cannot set this field.
+		KeepsInvalidArgs bool
 	}
 	QueueDelete struct {
 		Name              string
@@ -38,7 +43,12 @@ type (
 		IfStream          bool // any other kind of queue is NotFound
 	}
 	QueuePurge struct{ Name string }
-	QueueBind  struct {
+	// QueuePause stops or, if Paused is false, resumes the deliveries of a queue. AMQP has no such method.
+	QueuePause struct {
+		Name   string
+		Paused bool
+	}
+	QueueBind struct {
 		Queue, Exchange, RoutingKey string
 		Args                        Table
 	}
@@ -55,6 +65,7 @@ func (ExchangeUnbind) op()  {}
 func (QueueDeclare) op()    {}
 func (QueueDelete) op()     {}
 func (QueuePurge) op()      {}
+func (QueuePause) op()      {}
 func (QueueBind) op()       {}
 func (QueueUnbind) op()     {}
 

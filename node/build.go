@@ -116,6 +116,7 @@ func (p *preparedNode) build() (*Node, error) {
 		Absent:          func(ctx context.Context, id mq.NodeID) bool { return c.IsAbsent(ctx, string(id)) },
 		Stopping:        n.stopping.Load,
 		Zone:            cfg.Zone,
+		CPUScarcity:     cfg.CPUScarcity,
 	})
 	n.events.Broker, n.events.Offer = n.broker, n.broker.Forwarder.Offer
 	files := cmp.Or[vfs.FS](cfg.Files, vfs.OS{})

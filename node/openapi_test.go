@@ -44,6 +44,7 @@ func apiCalls() []apiCall {
 		{"GET /api/warren/exchanges/{vhost}/{exchange}/tail", "close=true", 200},
 		{"GET /api/warren/dead-letters", "", 200}, {"GET /api/warren/dead-letters/{vhost}", "queue=q", 200},
 		{"POST " + queue + "/messages/{position}/resend", `{"exchange":"","routing_key":"{queue}","payload":"text"}`, 200},
+		{"PUT " + queue + "/pause", "", 204}, {"DELETE " + queue + "/pause", "", 204},
 		{"GET /api/warren/moves", "", 200}, {"GET /api/warren/moves/{id}", "", 200}, {"DELETE /api/warren/moves/{id}", "", 204},
 		{"GET " + delayed, "", 200}, {"POST " + delayed + "/{position}/send", "", 204}, {"DELETE " + delayed + "/{position}", "", 204},
 		{"GET /api/warren/route", "vhost={vhost}&exchange={first}.y&routing_key=k&headers=%7B%7D", 200},

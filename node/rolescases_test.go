@@ -125,6 +125,7 @@ func (all expectations) addMessageRoutes() {
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.text"}, "GET "+queue+"messages", "GET "+queue+"messages/{position}")
 	all.add(expectation{needs: persona.canUseObjects, input: "close=true"}, "GET "+queue+"tail", "GET warren/exchanges/{vhost}/{exchange}/tail")
 	all.add(expectation{needs: persona.canUseObjects, shows: "{first}.key"}, "GET "+delayed)
+	all.add(expectation{needs: persona.canUseObjects}, "PUT warren/queues/{vhost}/{queue}/pause", "DELETE warren/queues/{vhost}/{queue}/pause")
 	all.add(expectation{needs: persona.canUseObjects}, "DELETE queues/{vhost}/{queue}/contents", "DELETE "+delayed+"/{position}", "POST "+delayed+"/{position}/send")
 	for _, to := range []string{`{"queue":"{first}.idle"}`, `{"exchange":"{first}.y"}`} {
 		all.add(expectation{needs: persona.canUseObjects, input: `{"search":"no such text","to":` + to + `}`, status: 200}, "POST "+queue+"moves")
@@ -202,7 +203,7 @@ clear_password clear_user_limits close_all_connections close_all_user_connection
 delete_vhost disable_vhost_deletion_protection drain enable_vhost_deletion_protection environment explain_access export_definitions force_gc
 forget_cluster_node hash_password import_definitions list_changes list_channels list_connections list_consumers list_delayed_messages
 list_global_parameters list_messages list_moves list_old_passwords list_parameters list_unresponsive_queues list_user_limits list_user_permissions
-list_user_topic_permissions list_users list_vhosts move_messages move_queue peek ping post_upgrade preview_policy purge_queue rebalance reload_tls
+list_user_topic_permissions list_users list_vhosts move_messages move_queue pause_queue resume_queue peek ping post_upgrade preview_policy purge_queue rebalance reload_tls
 report restore revive send_delayed_message set_cluster_name set_disk_free_limit set_global_parameter set_log_level set_operator_policy set_parameter
 set_permissions_globally set_replicas set_user_limits set_user_tags set_vhost_tags set_vm_memory_high_watermark shrink shutdown start_app status stop
 join_cluster reset force_reset

@@ -40,7 +40,7 @@ type sentBinding struct {
 // proportional to the number of changed bindings. Binds precede unbinds, so a message that matches both the
 // old and the new bindings is never missed.
 func (bs *bindings) update(x *meta.Exchange) []mq.Op {
-	if bs.localExchange != nil && bs.localExchange.Version == x.Version {
+	if bs.localExchange != nil && bs.localExchange.SameBindings(x) {
 		return nil
 	}
 	var changedIDs []string

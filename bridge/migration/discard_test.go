@@ -205,6 +205,17 @@ func TestBackSkipsDiscardingPolicy(t *testing.T) {
 	}
 }
 
+func TestBackSkipsPolicyWithDeliveryRate(t *testing.T) {
+	withBrokers(t, func(p brokerPair) {
+		p.migrate("start", p.source)
+		p.warren.SetPolicy("slow", "^later$", "queues", linktest.Object{"max-delivery-rate": 5})
+		_, response := p.warren.Request(http.MethodPost, api.MigrationPath+"/back", api.MigrationSelection{})
+		if !strings.Contains(string(response), "RabbitMQ refuses the key max-delivery-rate") || exists(p.rabbit, "/api/policies/%2F/slow") {
+			t.Errorf("want a note instead of the policy: %s", response)
+		}
+	})
+}
+
 func TestStartRejectsDiscardingPolicy(t *testing.T) {
 	withBrokers(t, func(p brokerPair) {
 		p.warren.DeclareQueue("orders", nil)

@@ -229,13 +229,15 @@ const (
 	reserveMax = 1 << 16
 )
 
-// WantReserve returns the delivered high-water mark to reserve: the cursor plus four times what the consumers
-// may hold, within bounds. A sorted queue can deliver any seq next, so its reservation starts after the last
-// seq.
-func (q *Queue) WantReserve() mq.Seq {
+// WantReserve returns the delivered high-water mark to reserve: the cursor plus the expected deliveries, or
+// four times what the consumers may hold, within bounds. A sorted queue can deliver any seq next, so its
+// reservation starts after the last seq. That of a keyed queue starts after the examined seqs.
+func (q *Queue) WantReserve(expected uint64) mq.Seq {
 	from := q.cursor
 	if q.ranks.isSorted() {
 		from = q.ranks.lastSeq + 1
+	} else if q.keyed != nil {
+		from = q.keyed.unexamined
 	}
-	return from + mq.Seq(min(max(reserveMin, 4*q.totalMaxHeld), q.reserveMax))
+	return from + mq.Seq(min(max(reserveMin, 4*q.totalMaxHeld, expected), q.reserveMax))
 }

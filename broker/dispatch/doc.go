@@ -2,7 +2,7 @@
 //
 // A Queue is state of the group's leader. It is created when a term begins and discarded when it ends; none
 // of it is replicated. It has no locks: the caller serializes all calls. It has no clock, does no I/O, and
-// knows messages only by seq, rank and size.
+// knows messages only by seq, rank, key and size.
 //
 // Invariants:
 //   - A live seq is ready, deferred, or checked out to exactly one Key.
@@ -10,4 +10,5 @@
 //     passes as limit.
 //   - A message that is not flagged as redelivered has reached no client before.
 //   - A requeued message returns to its original position within its rank.
+//   - A keyed queue hands out a seq only after all earlier seqs with its key are settled or released.
 package dispatch

@@ -330,7 +330,7 @@ func (m *model) check(t *rapid.T) {
 	if len(m.q.byKey) != len(holders) || m.q.nReturned > m.q.nHeapEntries {
 		t.Fatalf("%d holders, want %d; %d requeued seqs, %d heap entries", len(m.q.byKey), len(holders), m.q.nReturned, m.q.nHeapEntries)
 	}
-	if first, found := m.firstReady(); found && m.q.ranks.isSorted() && first > m.q.WantReserve() {
-		t.Fatalf("next ready seq %d is above WantReserve = %d", first, m.q.WantReserve())
+	if first, found := m.firstReady(); found && m.q.ranks.isSorted() && first > m.q.WantReserve(0) {
+		t.Fatalf("next ready seq %d is above WantReserve = %d", first, m.q.WantReserve(0))
 	}
 }

@@ -36,6 +36,7 @@ type Queue struct {
 	slots              slotTable
 	returns            returnHeap // for a ranked queue, only those of the default rank
 	ranks              *ranks     // nil if all messages are of one priority
+	keyed              *keyed     // nil unless the queue is ordered by key
 	nHeapEntries       int        // total length of the returns heaps
 	nReturned          int        // outstanding and ready again
 	nDeferred          int        // outstanding as deferred
@@ -138,6 +139,9 @@ func (q *Queue) latestOf(i int32) *mq.Seq {
 
 // pick removes the first ready seq from the ready set.
 func (q *Queue) pick(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
+	if q.keyed != nil {
+		return q.pickKeyed(live, limit)
+	}
 	if q.ranks.isSorted() {
 		return q.pickRanked(live, limit)
 	}
@@ -264,6 +268,9 @@ func (q *Queue) requeueHeld(seq mq.Seq, s slot) {
 func (q *Queue) makeReady(seq mq.Seq, state slot) {
 	q.slots.set(seq, state)
 	q.nReturned++
+	if q.keyed != nil {
+		q.keyed.noteReady(seq)
+	}
 	if q.nHeapEntries > 64 && q.nHeapEntries > 2*q.nReturned {
 		q.rebuildReturns()
 		return
@@ -313,6 +320,9 @@ func (q *Queue) MarkSettling(seq mq.Seq) {
 
 // Settled records that first..last were removed, whether or not they were handed out.
 func (q *Queue) Settled(first, last mq.Seq) {
+	if q.keyed != nil {
+		q.ReleaseKeys(first, last)
+	}
 	if first == last {
 		q.removeSettled(first, q.slots.get(first))
 		return

@@ -34,7 +34,7 @@ func (q *Queue) NextIsBefore(live Live, seq mq.Seq) bool {
 	if q.ranks != nil && q.ranks.byRank != nil {
 		return false
 	}
-	first, ok := q.First(live)
+	first, ok := q.Upcoming(live)
 	return ok && first < seq
 }
 
@@ -162,9 +162,10 @@ func (q *Queue) countHeldBy(k Key) int {
 // CanDeliver reports whether a consumer can receive the next message.
 func (q *Queue) CanDeliver() bool { return q.nextHolder() != noHolder }
 
-// Credit returns how many messages the consumers can receive at once.
+// Credit returns how many new messages the consumers can receive at once. In a keyed queue it is 0, because
+// each of them may have to wait.
 func (q *Queue) Credit() int {
-	if q.nextHolder() == noHolder {
+	if q.nextHolder() == noHolder || q.keyed != nil {
 		return 0
 	}
 	if q.singleActive {

@@ -18,6 +18,12 @@ import (
 func (m *Replica) Propose(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
 	defer cancel()
+	results, err := m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) { return m.commit(ctx, ops...) })
+	return results, m.peers.ClientError(ctx, mq.MetadataGroup, err)
+}
+
+// commit is like Propose, but always uses the log.
+func (m *Replica) commit(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
 	r, err := m.peers.CallLeader(ctx, peer.CallPropose, mq.MetadataGroup, meta.AppendOps(nil, ops...))
 	if err != nil {
 		return nil, err
@@ -42,8 +48,11 @@ func (m *Replica) awaitResults(ctx context.Context, response []byte, count int) 
 
 // AwaitVisible blocks until every live node has applied the metadata up to index. A client that is told an
 // object exists, while another client is still declaring it, must be able to find it on every node. Usually
-// no request is needed.
+// no request is needed. It also waits for this node's unlogged changes.
 func (m *Replica) AwaitVisible(ctx context.Context, index uint64) error {
+	if err := m.Unlogged.AwaitVisible(ctx); err != nil {
+		return m.peers.ClientError(ctx, mq.MetadataGroup, err)
+	}
 	if index <= m.visibleIndex.Load() {
 		return nil
 	}

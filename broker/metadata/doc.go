@@ -4,6 +4,7 @@
 //
 // Only Apply and Restore, which the log calls from one goroutine, touch the mutable state. They publish
 // immutable Views, which are read without a lock. On the leader, one goroutine batches proposals.
+// Subpackage unlogged adds the changes that are not in the log yet to each View.
 //
 // Replica.mu guards leadership and digests, visibility.mu the leader's record of each node's progress, and
 // ViewLease.mu lease renewal. None of them is held while another is acquired.

@@ -49,8 +49,10 @@ func (a *appliedEntry) resultsOf(ops []meta.Op) (results []meta.Result, err erro
 // Identical operations of another client may be mistaken for these. That is safe because they were not
 // acknowledged when this call began: the two are concurrent, and the second would change nothing.
 func (m *Replica) ProposeOnce(ctx context.Context, ops ...meta.Op) ([]meta.Result, error) {
-	results, err := m.proposeOnce(ctx, m.withAttribution(ctx, ops))
-	return results[:min(len(results), len(ops))], err
+	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
+	defer cancel()
+	results, err := m.Unlogged.Propose(ctx, ops, func() ([]meta.Result, error) { return m.proposeOnce(ctx, m.withAttribution(ctx, ops)) })
+	return results[:min(len(results), len(ops))], m.peers.ClientError(ctx, mq.MetadataGroup, err)
 }
 
 // withAttribution adds the author of a request to its operations, if events need it.
@@ -63,8 +65,6 @@ func (m *Replica) withAttribution(ctx context.Context, ops []meta.Op) []meta.Op 
 }
 
 func (m *Replica) proposeOnce(ctx context.Context, ops []meta.Op) ([]meta.Result, error) {
-	ctx, cancel := context.WithTimeout(ctx, peer.ChangeWait)
-	defer cancel()
 	if err := m.ReadIndex(ctx); err != nil {
 		return nil, err
 	}

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"warren/broker/metadata/unlogged"
 	"warren/broker/peer"
 	"warren/fsm/meta"
 	"warren/internal/fields"
@@ -25,6 +26,7 @@ type Replica struct {
 	level         int         // the feature level that this node advertises
 	fatal         func(error) // terminates the process
 	Lease         *ViewLease
+	Unlogged      *unlogged.Overlay
 	onChange      func([]meta.Change) // called in order, after the View has them; must not block
 	onEvent       func(mq.Event)
 	editsWanted   func() bool
@@ -36,6 +38,7 @@ type Replica struct {
 	wg            sync.WaitGroup
 
 	view          atomic.Pointer[meta.View]
+	loggedView    atomic.Pointer[meta.View] // view without the unlogged changes
 	lastApplied   atomic.Pointer[appliedEntry]
 	notifiedIndex atomic.Uint64 // onChange has been called for all changes up to this index
 	visibleIndex  atomic.Uint64 // every live node is known to have applied this index
@@ -88,6 +91,8 @@ func New(peers *peer.Peers, o Options) *Replica {
 	}
 	m.reportApplied, m.Lease = m.ReportApplied, newViewLease(m)
 	m.view.Store(m.state.View())
+	m.loggedView.Store(m.state.View())
+	m.Unlogged = unlogged.New(peers, unlogged.Host{Watch: m.Watch, Publish: m.setView, Commit: m.commit, EditsWanted: m.editsWanted})
 	m.lastApplied.Store(&appliedEntry{})
 	return m
 }
@@ -113,12 +118,13 @@ type applyResult struct {
 func (m *Replica) Apply(batch []peer.LogEntry) []any {
 	out := make([]any, len(batch))
 	var changes []meta.Change
-	editsWanted, ledTerm := m.editsWanted(), m.lastLedTerm()
+	editsWanted, ledTerm, reportsEdits := m.editsWanted(), m.lastLedTerm(), false
 	for i, e := range batch {
 		if e.Index > m.digests.Next { // only this goroutine writes Next
 			m.captureDigestView(e.Index)
 		}
-		m.state.ReportEdits(editsWanted && e.Term == ledTerm) // only this process can have proposed the entries of a term that it led
+		reportsEdits = editsWanted && e.Term == ledTerm // only this process can have proposed the entries of a term that it led
+		m.state.ReportEdits(reportsEdits)
 		results, c, err := m.state.Apply(e.Index, e.Term, e.Data)
 		if err != nil {
 			m.exitIfUnsupported(m.state.View().Level())
@@ -128,13 +134,21 @@ func (m *Replica) Apply(batch []peer.LogEntry) []any {
 		m.appendApplied(&appliedEntry{entry: bytes.Clone(e.Data), results: results})
 		changes = append(changes, c...)
 	}
-	m.publish(changes)
+	m.publish(changes, reportsEdits)
 	return out
 }
 
-// publish stores the new View, notifies local subscribers and reports the index to the leader.
-func (m *Replica) publish(changes []meta.Change) {
+// publish makes the new state the base of the View, and reports its index to the leader.
+func (m *Replica) publish(changes []meta.Change, reportsEdits bool) {
 	v := m.state.View()
+	m.loggedView.Store(v)
+	m.Unlogged.Rebase(v, changes, reportsEdits)
+	m.notifiedIndex.Store(v.Index())
+	m.reportApplied(v.Index())
+}
+
+// setView stores a new View and notifies local subscribers. The Overlay serializes its calls.
+func (m *Replica) setView(v *meta.View, changes []meta.Change) {
 	m.view.Store(v)
 	m.mu.Lock()
 	close(m.viewChanged)
@@ -143,8 +157,6 @@ func (m *Replica) publish(changes []meta.Change) {
 	if len(changes) > 0 {
 		m.onChange(changes)
 	}
-	m.notifiedIndex.Store(v.Index())
-	m.reportApplied(v.Index())
 }
 
 // NotifiedIndex returns the index up to which Options.Changed has been called. The View may be newer.
@@ -328,6 +340,7 @@ func (m *Replica) isStopped() bool {
 // Stop ends run and waits for it.
 func (m *Replica) Stop() {
 	m.stopOnce.Do(func() { close(m.done) })
+	m.Unlogged.Stop()
 	m.wg.Wait()
 }
 

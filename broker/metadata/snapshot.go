@@ -23,7 +23,7 @@ func (m *Replica) Snapshot() (peer.LogSnapshot, error) {
 	if err := m.Damaged(); err != nil {
 		return nil, err
 	}
-	return viewSnapshot{m.View()}, nil
+	return viewSnapshot{m.loggedView.Load()}, nil
 }
 
 // Restore replaces the metadata with a snapshot, and publishes the resulting changes.
@@ -36,11 +36,11 @@ func (m *Replica) Restore(r io.Reader) error {
 	if err := state.Restore(raw); err != nil {
 		return err
 	}
-	oldView := m.View()
+	oldView := m.loggedView.Load()
 	m.state = state
 	m.resetDigests()
 	m.appendApplied(&appliedEntry{})
-	m.publish(diffViews(oldView, state.View()))
+	m.publish(diffViews(oldView, state.View()), false)
 	return nil
 }
 
@@ -58,7 +58,7 @@ func diffViews(oldView, newView *meta.View) (changes []meta.Change) {
 		switch {
 		case current == nil:
 			changes = append(changes, meta.QueueDeleted{Queue: q})
-		case q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
+		case q.PausedMs != current.PausedMs, q.Policy() != nil || q.OperatorPolicy() != nil || current.Policy() != nil || current.OperatorPolicy() != nil:
 			changes = append(changes, meta.QueueChanged{Queue: current}) // possibly spurious, which is harmless
 		}
 	}

@@ -42,8 +42,8 @@ func (b *Sender) Hold(ctx context.Context, q mq.QueueID, attempt uint64) error {
 	} else {
 		b.holds[q] = &hold{attempt: attempt}
 	}
-	err := b.waitWhile(ctx, func() bool { // wait for partly sent large messages
-		return slices.ContainsFunc(b.largeQueue.messages, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
+	err := b.waitWhile(ctx, func() bool { // wait for open transactions and partly sent large messages
+		return b.openTransactions[q] > 0 || slices.ContainsFunc(b.largeQueue.messages, func(x *largeMessage) bool { return slices.Contains(x.queues, q) })
 	})
 	b.mu.Unlock()
 	if err != nil {

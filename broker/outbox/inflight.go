@@ -156,7 +156,7 @@ func (s *sentBatch) notify() {
 func (b *batch) contents() []mq.Content {
 	all := make([]mq.Content, 0, b.messageCount)
 	_ = queue.CheckOps(b.messages, func(op queue.Op) { // an invalid operation ends the list, and leaves the rest nil
-		if op.Kind == queue.Enqueue {
+		if op.Kind == queue.Enqueue || op.Kind == queue.Commit {
 			all = append(all, op.Content)
 		}
 	})

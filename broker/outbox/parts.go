@@ -95,7 +95,7 @@ func (b *Sender) queueLarge(m *Message, w Waiter) *largeMessage {
 	} else {
 		x.finalOp = appendMessage(nil, m, m.Content)
 	}
-	x.finalOp = appendHistory(x.finalOp, m)
+	x.finalOp = appendTrailer(x.finalOp, m)
 	l.messages = append(l.messages, x)
 	l.unsentBytes += len(x.content)
 	if w.Confirm != nil {

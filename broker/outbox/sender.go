@@ -86,6 +86,7 @@ type Sender struct {
 	lastBatchBytes   int                  // message bytes only
 	holds            map[mq.QueueID]*hold // queues that are about to leave the group; allocated on first use
 	absentQueues     map[mq.QueueID]bool  // queues that have left, or are expected but have not arrived
+	openTransactions map[mq.QueueID]int   // by source queue; see BeginTransaction
 	mayHaveStrays    bool                 // pending messages may be for a queue that has left
 
 	stalled            bool                         // no leader has responded for a whole check interval
@@ -166,6 +167,7 @@ type Message struct {
 	Identity        *queue.Identity        // set for a handover from another group
 	Claim           *mq.Claim              // set for a message that a link publishes exactly once
 	History         *queue.DeliveryHistory // set for a message restored from a backup
+	Stage           []byte                 // from queue.AppendStage; set for a message of an atomic transaction
 	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
 }
 
@@ -247,7 +249,7 @@ func (b *Sender) addMessage(m *Message, w Waiter) error {
 	}
 	sizeBefore := b.size()
 	b.growBuffer(len(m.Content))
-	b.messages = appendHistory(appendMessage(b.messages, m, m.Content), m)
+	b.messages = appendTrailer(appendMessage(b.messages, m, m.Content), m)
 	b.countMessage(w)
 	b.afterAppend(sizeBefore)
 	return nil
@@ -273,10 +275,11 @@ func appendMessage(dst []byte, m *Message, content []byte) []byte {
 	return queue.AppendEnqueueOnce(dst, m.NowMs, m.Windows, m.Queues, m.Flags, m.Priority, m.ExpiryMs, content)
 }
 
-// appendHistory appends the message's delivery history, which must directly follow it in the same batch.
-func appendHistory(dst []byte, m *Message) []byte {
+// appendTrailer appends the message's transaction or delivery history, which must directly follow it in the same
+// batch.
+func appendTrailer(dst []byte, m *Message) []byte {
 	if m.History == nil {
-		return dst
+		return append(dst, m.Stage...)
 	}
 	return queue.AppendHistory(dst, *m.History)
 }

@@ -35,6 +35,8 @@ const (
 	FrameBodyRelease              // fetching node to the body's owner: releases a referenced body
 	FrameUnsent                   // home to leader: requeues messages that never reached a client
 	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns buffered during the move
+	FrameUnlogged                 // owner to all: a change of the metadata that is not in the log; see package unlogged
+	FrameUnloggedAck              // any to owner: acknowledges a FrameUnlogged, or asks the owner to log its changes
 )
 
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in

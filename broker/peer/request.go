@@ -47,6 +47,8 @@ const (
 	CallWindow                   // any node: respond when it has memory for more deliveries; see Flow
 	CallVerify                   // respond once a majority of the replicas has confirmed the leader
 	CallResigned                 // any node: the sender has stopped leading the group; there is no response
+	CallArrival                  // respond when the messages of a committed transaction are in their queues
+	CallRequireView              // commit the metadata index below which no leader may deliver from a queue
 )
 
 // The first byte of a response.

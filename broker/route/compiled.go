@@ -47,7 +47,7 @@ func (r *routerCache) get(x *meta.Exchange) (*router, error) {
 	key := exchangeName{x.VHost, x.Name}
 	cached, known := r.byName.Load(key)
 	previous, _ := cached.(*router)
-	if known && previous.exchange.Version == x.Version {
+	if known && previous.exchange.SameBindings(x) {
 		return previous, nil
 	}
 	next, err := compile(x, previous)

@@ -100,13 +100,15 @@ func (x *Handover) identity() (k queue.Key) {
 // recreated.
 func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	v := c.View()
-	if v.VHostIsNewer(x.VHost, x.Source) {
+	if v.VHostIsNewer(x.VHost, x.Source.Source()) {
 		return p, nil
 	}
 	var m rewrittenMessage
 	switch {
 	case x.To != nil:
 		m, err = buildMovedMessage(x.To, x.Flags, x.Content)
+	case x.Why == address.Committed:
+		m = buildCommittedMessage(x.Flags, x.Content)
 	case x.Why == address.DelayOver:
 		m, err = buildDelayedMessage(x.Queue, x.Flags, x.Content)
 	default:
@@ -140,6 +142,13 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 	}
 	p.NowMs = r.nowMs()
 	return p, nil
+}
+
+// buildCommittedMessage returns a message of an atomic transaction, unchanged. Its queues are fixed, and it is routed
+// only to find the deduplication exchanges on their paths.
+func buildCommittedMessage(flags uint8, c mq.Content) rewrittenMessage {
+	senderKeys, _ := format.ReadSenderKeys(c) // the client's node has checked them
+	return rewrittenMessage{content: c, exchange: string(c.Exchange()), keys: append([][]byte{c.RoutingKey()}, senderKeys.Keys...), flags: flags, ttlMs: format.TTL(c)}
 }
 
 func (r *Router) handoverWalk(v *meta.View, x *Handover, m *rewrittenMessage) *walk {

@@ -11,21 +11,42 @@ type Result struct {
 // Trail records the exchanges that a message has passed, and how it left each of them. It
 // allocates only for a message that passes several.
 type Trail struct {
-	firstExchange *meta.Exchange
-	firstReason   Why            // how the message left the first exchange
-	otherReasons  map[string]Why // how it left the other exchanges, by name
+	first  visit
+	others map[string]visit // by the exchange's name
+	named  *meta.Queue      // the queue that the default exchange has found, or nil
+}
+
+// visit is an exchange that a message has passed, and how it left it.
+type visit struct {
+	exchange *meta.Exchange
+	why      Why
+}
+
+// Holds reports whether a route that depends only on the routing key is the same in v. The View of the route must
+// have the same rules; see meta.View.SameRules. A queue's deletion or binding replaces the records of the
+// exchanges that lead to it, so only the default exchange needs a look at the queue.
+func (t *Trail) Holds(v *meta.View, key []byte) bool {
+	isSame := func(x *meta.Exchange) bool {
+		return v.Exchange(x.VHost, x.Name) == x && (x.Name != "" || v.Queue(x.VHost, string(key)) == t.named)
+	}
+	for _, other := range t.others {
+		if !isSame(other.exchange) {
+			return false
+		}
+	}
+	return isSame(t.first.exchange)
 }
 
 // At reports whether the message has passed an exchange, and how it left it.
 func (t *Trail) At(vhost, exchange string) (why Why, passed bool) {
 	switch {
-	case t.firstExchange == nil || t.firstExchange.VHost != vhost:
+	case t.first.exchange == nil || t.first.exchange.VHost != vhost:
 		return "", false
-	case t.firstExchange.Name == exchange:
-		return t.firstReason, true
+	case t.first.exchange.Name == exchange:
+		return t.first.why, true
 	}
-	why, passed = t.otherReasons[exchange]
-	return why, passed
+	other, passed := t.others[exchange]
+	return other.why, passed
 }
 
 // enter adds an exchange, and reports whether it is new.
@@ -33,8 +54,8 @@ func (t *Trail) enter(x *meta.Exchange) bool {
 	if _, passed := t.At(x.VHost, x.Name); passed {
 		return false
 	}
-	if t.firstExchange == nil {
-		t.firstExchange = x
+	if t.first.exchange == nil {
+		t.first.exchange = x
 	}
 	t.leave(x, ByBinding) // the default, which a later call of leave may replace
 	return true
@@ -43,11 +64,11 @@ func (t *Trail) enter(x *meta.Exchange) bool {
 // leave records how the message left an exchange that it has entered.
 func (t *Trail) leave(x *meta.Exchange, why Why) {
 	switch {
-	case t.firstExchange.Name == x.Name:
-		t.firstReason = why
-	case t.otherReasons == nil:
-		t.otherReasons = map[string]Why{x.Name: why}
+	case t.first.exchange.Name == x.Name:
+		t.first.why = why
+	case t.others == nil:
+		t.others = map[string]visit{x.Name: {x, why}}
 	default:
-		t.otherReasons[x.Name] = why
+		t.others[x.Name] = visit{x, why}
 	}
 }

@@ -134,6 +134,7 @@ func (w *walk) visit(x *meta.Exchange) error {
 	if x.Name == "" {
 		for _, key := range w.keys {
 			if q := w.view.Queue(w.vhost, string(key)); q != nil {
+				w.trail.named = q
 				w.traceStep(x, ByName, q.Name)
 				w.addQueue(q)
 			} else {

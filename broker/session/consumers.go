@@ -46,6 +46,9 @@ func (r *consumers) nextID() mq.ConsumerID {
 // add assigns the consumer an ID and indexes it. q is the current record of its queue.
 func (r *consumers) add(c *consumer, q *meta.Queue) {
 	c.id = r.nextID()
+	if arguments.AtomicTransactions(q.Args) && q.Durable && !q.IsStream() { // an older build may have stored the argument for any queue
+		c.id |= mq.AtomicConsumerBit
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.byID[c.id] = c

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"sync"
 
 	"warren/broker/metadata"
 	"warren/broker/outbox"
@@ -14,61 +13,9 @@ import (
 	"warren/broker/route"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
-	"warren/internal/fields"
 	"warren/mq"
 	"warren/mq/format"
 )
-
-const maxCachedRoutes = 1024
-
-type routeCache struct {
-	mu      sync.Mutex
-	view    *meta.View
-	results map[string]route.Result // by keyOf
-	key     []byte                  // scratch
-}
-
-func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.view != v {
-		c.view, c.results = v, nil
-		return route.Result{}, false
-	}
-	t, ok := c.results[string(c.keyOf(p))]
-	return t, ok
-}
-
-// keyOf returns the cache key of a message: the queue name of a direct publish, the exchange and the routing
-// key. Each may contain any byte, so the first two have a length prefix. It runs with mu held, and the result
-// is valid until the next call.
-func (c *routeCache) keyOf(p *mq.Publish) []byte {
-	direct := ""
-	if p.Mark != nil {
-		direct = p.Mark.Queue
-	}
-	c.key = append(fields.AppendBytes(fields.AppendString(c.key[:0], direct), p.Content.Exchange()), p.Content.RoutingKey()...)
-	return c.key
-}
-
-// reset clears the cache, so that routes and their permissions are checked again.
-func (c *routeCache) reset() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.view, c.results = nil, nil
-}
-
-func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.view != v {
-		return
-	}
-	if len(c.results) >= maxCachedRoutes || c.results == nil {
-		c.results = map[string]route.Result{}
-	}
-	c.results[string(c.keyOf(p))] = t
-}
 
 // Publish routes a message and puts it into the outbox of every group that it
 // reaches.
@@ -123,16 +70,9 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 			return 0, err
 		}
 	}
-	s.exchanges.Count(s.home.Exchanges, s.vhost, exchangeOf(p), targets)
 	withBCC := p.Content
 	p.Content = senderKeys.Strip(withBCC)
-	if s.home.Tails.Active() {
-		s.home.Tails.OfferRouted(&routed, p.Content)
-	}
-	traced, isDirectReply := s.traced.Load(), isReply(p, senderKeys.Keys)
-	if traced {
-		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Targets: targets, Content: p.Content})
-	}
+	traced, isDirectReply := s.observePublish(&routed, p), isReply(p, senderKeys.Keys)
 	if isDirectReply {
 		if sent, err := s.home.Replies.Send(ctx, s.vhost, p.Content, senderKeys.Keys); err != nil {
 			return 0, err
@@ -183,6 +123,19 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	}
 	p.Copied = !traced && !isDirectReply && !mayReturnLater // otherwise the content is retained
 	return mq.Pending, nil
+}
+
+// observePublish shows a routed message to the statistics, the live tails and the firehose. It reports whether the
+// firehose retains the content.
+func (s *Session) observePublish(routed *route.Result, p *mq.Publish) (traced bool) {
+	s.exchanges.Count(s.home.Exchanges, s.vhost, exchangeOf(p), routed.Targets)
+	if s.home.Tails.Active() {
+		s.home.Tails.OfferRouted(routed, p.Content)
+	}
+	if traced = s.traced.Load(); traced {
+		s.home.tracer.Trace(traceEvent{VHost: s.vhost, User: s.user, Targets: routed.Targets, Content: p.Content})
+	}
+	return traced
 }
 
 func outcomeIfDeleted(p *mq.Publish) outbox.IfDeleted {
@@ -269,7 +222,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (result route.Result, senderKeys format.SenderKeys, err error) {
 	v := s.home.meta.View()
 	result, cached := s.routes.get(v, p)
-	if !cached { // a cached route has passed checkExchange under this View
+	if !cached { // a cached route has passed checkExchange under the same rules
 		if v, err = s.checkExchange(ctx, v, string(exchangeOf(p))); err != nil {
 			return result, senderKeys, err
 		}
@@ -299,10 +252,7 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 // findRoute routes a message from its exchange, which must exist. The message must have passed its checks
 // under v, because the route is cached, and a cache hit skips the checks of the exchange and the routing key.
 func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (route.Result, error) {
-	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), p.Content.RoutingKey()
-	if p.Direct() {
-		key = []byte(p.Mark.Queue)
-	}
+	x, key := v.Exchange(s.vhost, string(exchangeOf(p))), routingKeyOf(p)
 	var seed [16]byte // a link's retry must reach the queues that have its claim
 	if p.Mark != nil {
 		seed = p.Mark.Claim.Key
@@ -315,6 +265,14 @@ func (s *Session) findRoute(v *meta.View, p *mq.Publish, extraKeys [][]byte) (ro
 		s.routes.put(v, p, t)
 	}
 	return t, nil
+}
+
+// routingKeyOf returns the key by which a message is routed.
+func routingKeyOf(p *mq.Publish) []byte {
+	if p.Direct() {
+		return []byte(p.Mark.Queue)
+	}
+	return p.Content.RoutingKey()
 }
 
 // priorityFlag returns queue.ExplicitPriority for a message that has the priority property.

@@ -221,17 +221,7 @@ func (s *Session) publishHeld(p *mq.Publish) mq.Outcome {
 func (s *Session) awaitLease(ctx context.Context, p *mq.Publish) error {
 	lease := s.home.meta.Lease
 	if l, isListener := p.Confirm.(mq.HoldListener); isListener {
-		holdBegun := make(chan struct{})
-		notice := time.AfterFunc(holdNoticeAfter, func() {
-			l.BeginHold(noMetadataLeader)
-			close(holdBegun)
-		})
-		defer func() {
-			if !notice.Stop() {
-				<-holdBegun
-				l.EndHold()
-			}
-		}()
+		defer holdAfterNotice(l, noMetadataLeader)()
 	}
 	return lease.AwaitWithoutDeadline(ctx)
 }

@@ -91,7 +91,8 @@ func (in *batchReceiver) admit(from mq.NodeID, x batch) {
 	var checkedQueues []mq.QueueID // those of the previous message, which the next one probably repeats
 	err := queue.CheckOps(ops, func(op queue.Op) {
 		if op.Kind == queue.Settle {
-			x.Idle = x.Idle && !op.Rejected // a reject is urgent, because dead-lettering waits for its commit
+			// A reject is urgent, because dead-lettering waits for its commit.
+			x.Idle = x.Idle && !op.Rejected && !in.l.keyOrders.holdsBack(op.Queue)
 			in.beginSettlement(from, op, o.Incarnation)
 			return
 		}

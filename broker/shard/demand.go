@@ -12,9 +12,9 @@ import (
 // demandWait is how long a CallDemand waits for a change. It bounds the life of an abandoned request.
 const demandWait = time.Minute
 
-// demands notifies the links of federated queues when to fetch messages. A queue has demand while it has no
-// ready message and a consumer of priority 0 or more has credit. A link consumes with priority -1, so it
-// causes no demand in its upstream queue.
+// demands notifies the links of federated queues when to fetch messages. A queue has demand while it is not
+// paused, has no ready message, and a consumer of priority 0 or more has credit. A link consumes with priority -1,
+// so it causes no demand in its upstream queue.
 type demands struct{ featureBase }
 
 // demandWatch is a CallDemand that waits until the queue's demand differs from lastDemand, the value that the
@@ -60,7 +60,7 @@ func (ds *demands) notify(q *leaderQueue) {
 		return
 	}
 	priority, hasCredit := q.dispatcher.NextPriority()
-	demand := hasCredit && priority >= 0 && ds.l.queueCounts(q.id).Ready == 0
+	demand := hasCredit && !q.isPaused() && priority >= 0 && ds.l.queueCounts(q.id).Ready == 0
 	q.watches = slices.DeleteFunc(q.watches, func(w *demandWatch) bool {
 		if w.lastDemand != demand {
 			w.timer.Stop()

@@ -7,7 +7,6 @@ import (
 	"warren/broker/dispatch"
 	"warren/broker/peer"
 	"warren/broker/route"
-	"warren/broker/shard/proposer"
 	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
@@ -25,8 +24,6 @@ const (
 	deliveryHeadBytes = 48
 	// leaseRetryDelay is how long a leader without a lease waits before it retries a dispatch.
 	leaseRetryDelay = 50 * time.Millisecond
-	// reserveStep is the number of deliveries between two raises of the high-water mark.
-	reserveStep = 512
 )
 
 // deliveries sends the messages of a queue to consumers and gets.
@@ -42,11 +39,6 @@ type output struct {
 	node     mq.NodeID
 	frame    []byte // nil if no deliveries are buffered
 	messages int
-}
-
-type highWaterProposal struct {
-	proposedSeq mq.Seq
-	idle        bool // the proposal may still be waiting to share a log entry
 }
 
 func (dv *deliveries) forgetNode(id mq.NodeID) { delete(dv.outputs, id) }
@@ -142,6 +134,10 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		}
 		return // dispatched again when the relocation or purge ends, or the closing fails
 	}
+	if required := st.RequiredView(); required > q.pause.recordIndex && !dv.l.pauses.catchUp(q, required) {
+		dv.l.exits.commit(q)
+		return // dispatched again when the View has caught up
+	}
 	if q.timeout.shortest > 0 {
 		q.dispatcher.SetTime(dv.l.timeouts.clock())
 	}
@@ -151,14 +147,17 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 	if q.retries != nil {
 		dv.l.retries.releaseDue(q, st)
 	}
-	dv.advanceHighWater(q, st)
-	dv.l.exits.commit(q)
-	paused := dv.l.policies.awaitsRules(q)
-	if !paused {
-		dv.respondToGets(q, st)
-	}
 	now := dv.nowMs()
-	if !paused {
+	dv.advanceHighWater(q, st, now)
+	dv.l.exits.commit(q)
+	q.refill()
+	switch {
+	case dv.l.policies.awaitsRules(q):
+	case q.bucket != nil && q.bucket.getWasLast:
+		dv.deliverReady(q, st, now)
+		dv.respondToGets(q, st)
+	default:
+		dv.respondToGets(q, st)
 		dv.deliverReady(q, st, now)
 	}
 	if !q.awaitsReturn(st) {
@@ -166,18 +165,29 @@ func (dv *deliveries) dispatchQueue(q *leaderQueue) {
 		q.length.arrivals = 0
 	}
 	q.dispatcher.Trim(st)
+	if q.keys != nil {
+		dv.l.keyOrders.charge(q, q.dispatcher.Window().Len())
+	}
 	q.dispatcher.UpdateUtilisation(now, st.Count())
-	dv.advanceHighWater(q, st)
+	dv.advanceHighWater(q, st, now)
 	dv.l.exits.commit(q)
 	if q.timeout.shortest > 0 {
 		dv.l.timeouts.armIfUnacked(q)
 	}
+	if q.bucket != nil {
+		dv.l.rates.shedGets(q)
+		dv.l.rates.awaitToken(q)
+	}
 }
 
-// deliverReady sends ready messages to consumers, as far as their credit and their nodes' windows allow.
+// deliverReady sends ready messages to consumers, as far as their credit, their nodes' windows and the
+// queue's rate allow.
 func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 	paged := dv.bodies.Paged(uint64(q.id))
-	for !dv.l.exits.pausesDeliveries(q) && !q.awaitsReturn(st) {
+	for q.allowance() > 0 && !dv.l.exits.pausesDeliveries(q) && (q.keys != nil || !q.awaitsReturn(st)) { // a returned message holds back only its key
+		if q.keys != nil && q.dispatcher.CanDeliver() {
+			dv.l.keyOrders.lookAhead(q, st)
+		}
 		if dv.flow.AnyClosed() && dv.throttleNextConsumer(q, st) {
 			continue
 		}
@@ -197,6 +207,7 @@ func (dv *deliveries) deliverReady(q *leaderQueue, st *queue.Queue, now int64) {
 			}
 			continue
 		}
+		q.takeToken(false)
 		dv.deliver(q, k, seq, redelivered, rec.Body)
 		if noAck {
 			q.stats.DeliverNoAck++
@@ -274,23 +285,28 @@ func (dv *deliveries) appendDelivery(out *output, q *leaderQueue, k dispatch.Key
 	return len(content)
 }
 
-// respondToGets serves basic.get in the order of arrival.
+// respondToGets serves basic.get in the order of arrival. A paused queue appears empty.
 func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 	for gets := dv.l.requests.list(q.id, getRequest); len(gets) > 0; gets = dv.l.requests.list(q.id, getRequest) {
 		g := gets[0]
 		var seq mq.Seq
 		var redelivered, ok bool
-		if st != nil {
+		if st != nil && !q.isPaused() {
+			if q.keys != nil {
+				dv.l.keyOrders.lookAhead(q, st)
+			}
 			if dv.flow.AnyClosed() && !dv.admitHead(q, st, g.From) {
 				break // dispatched again when the window admits the queue
 			}
 			if q.awaitsReturn(st) || dv.bodies.Paged(uint64(q.id)) && !dv.isHeadInMemory(q, st) {
 				break // dispatched again when the return is committed or the message is loaded
 			}
-			seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
+			if q.allowance() > 0 {
+				seq, redelivered, ok = q.dispatcher.Take(st, st.HighWater(), g.consumer, g.noAck)
+			}
 		}
-		if !ok && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) {
-			return // waits for the high-water mark to be committed
+		if !ok && !q.isPaused() && dv.l.queueCounts(q.id).Ready > uint64(q.dispatcher.Expired()) && !dv.l.keyOrders.getFindsNothing(q, st) {
+			return // waits for a token, for a key, or for the high-water mark to be committed
 		}
 		dv.l.requests.set(q.id, getRequest, gets[1:])
 		if !ok {
@@ -316,6 +332,7 @@ func (dv *deliveries) respondToGets(q *leaderQueue, st *queue.Queue) {
 			q.stats.Redeliver++
 		}
 		dv.stats.Delivered++
+		q.takeToken(true)
 		dv.respondToGet(q, g.Request, seq, redelivered, rec.Body)
 	}
 	dv.l.exits.commit(q)
@@ -344,25 +361,6 @@ func (dv *deliveries) respondToGet(q *leaderQueue, a peer.Request, seq mq.Seq, r
 	}
 }
 
-// advanceHighWater commits the delivered high-water mark ahead of dispatch, so that after a failover every
-// message that may have been delivered is flagged as redelivered. Dispatch never passes the committed mark.
-func (dv *deliveries) advanceHighWater(q *leaderQueue, st *queue.Queue) {
-	if q.dispatcher.Consumers() == 0 && len(dv.l.requests.list(q.id, getRequest)) == 0 {
-		return
-	}
-	// If no message is beyond the committed mark, the proposal is not urgent, and can share a log entry with
-	// later messages.
-	needed := st.Last() > st.HighWater()
-	step := tuning.Lower((dv.limits.ReserveMessages+1)/2, reserveStep)
-	if want := q.dispatcher.WantReserve(); want >= q.highWater.proposedSeq+mq.Seq(step) {
-		q.highWater.proposedSeq, q.highWater.idle = want, !needed
-		dv.l.proposer.Add(proposer.Part{Ops: queue.AppendReserve(nil, q.id, want), Own: true, Idle: !needed})
-	} else if needed && q.highWater.idle {
-		q.highWater.idle = false
-		dv.l.proposer.ExpediteOwn()
-	}
-}
-
 // maxInlineBytes returns the size of the largest message that is sent in one frame. The body of a larger
 // message is lent: the receiving node gets a reference and fetches the body.
 func (c *core) maxInlineBytes() int { return tuning.Lower(c.limits.LendAboveBytes, peer.LendAbove) }
@@ -377,6 +375,10 @@ func (c *core) canLend(to mq.NodeID) bool {
 }
 
 func (dv *deliveries) newDispatcher(q *leaderQueue) *dispatch.Queue {
+	if q.rules.GroupHeader != "" {
+		dv.l.keyOrders.add(q)
+		return dispatch.NewKeyed()
+	}
 	if q.rules.Priorities.Max == 0 {
 		return dispatch.New(arguments.SingleActive(q.rec))
 	}

@@ -140,7 +140,8 @@ func (xs *exits) proposeRemovals(id mq.QueueID, all []removal) {
 			ops = queue.AppendDrop(ops, id, r.first, r.last)
 		}
 	}
-	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: true})
+	awaited := xs.l.keyOrders.holdsBack(id) || id.IsTransactionQueue() // by the next message of a key, or by a commit
+	xs.l.proposer.Add(proposer.Part{Ops: ops, Own: true, Idle: !awaited})
 }
 
 // decide drops or dead-letters the messages that were withdrawn before the metadata confirmation with the

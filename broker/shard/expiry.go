@@ -65,8 +65,8 @@ func (ex *expiries) removeHeads(q *leaderQueue, st *queue.Queue, nowMs int64) {
 		return
 	}
 	// A consumer that still has credit waits for the commit of the high-water mark or for its node's
-	// window, and will take the ready messages.
-	deliverable := q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())
+	// window, and will take the ready messages. One that a pause or the rate holds back is like one without credit.
+	deliverable := q.allowance() > 0 && (q.dispatcher.CanDeliver() || q.dispatcher.ThrottledCanTakeAll(st.Count())) && !ex.l.keyOrders.isBlocked(q, st)
 	soonestMs := ex.expireHeads(q, st, nowMs, deliverable, &excess)
 	for excess.isPositive() && !deliverable && ex.l.lengths.dropHead(q, st, &excess) {
 		soonestMs = ex.expireHeads(q, st, nowMs, deliverable, &excess)

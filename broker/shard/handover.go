@@ -54,7 +54,7 @@ func (hs *handovers) Ended(x *handover.Transfer, outcome handover.Outcome) {
 	case x.Why == address.Moved && outcome != handover.Arrived:
 		hs.l.moves.proposeCancel(x, outcome)
 		return
-	case x.Why == address.Moved:
+	case x.Why == address.Moved, x.Why == address.Committed:
 	case outcome != handover.Arrived:
 		hs.stats.LettersDropped++
 		why = mq.Undelivered
@@ -99,6 +99,9 @@ func (hs *handovers) Flush() {
 func (hs *handovers) applyStaged(h *queue.Staged) {
 	hs.l.sender.ApplyStaged(h)
 	q := hs.l.queues[h.Queue]
+	if q != nil && q.keys != nil {
+		hs.l.keyOrders.applyStaged(q, h)
+	}
 	switch {
 	case h.Stage == queue.Abandon:
 		hs.l.moves.applyCancelled(h.Queue, h.Seq)

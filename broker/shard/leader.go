@@ -30,7 +30,7 @@ type leader struct {
 	dispatchRetryPending bool           // a timer will repeat the dispatch
 	reportWaitEnded      bool           // a moved queue has stopped waiting for reports, so dispatch admits its batches
 	requests             requestTable
-	lastToken            uint64 // the last token issued; a token identifies a purge
+	lastToken            uint64 // the last token issued; a token identifies a purge or a viewRequest
 	proposer             *proposer.Proposer
 	sender               *handover.Sender
 
@@ -40,6 +40,9 @@ type leader struct {
 	lag            *metadataLag
 	consumers      *consumers
 	deliveries     *deliveries
+	pauses         *pauses
+	rates          *rates
+	keyOrders      *keyOrders
 	timeouts       *timeouts
 	returns        *returns
 	retries        *retries
@@ -48,6 +51,7 @@ type leader struct {
 	lengths        *lengthLimits
 	policies       *policies
 	handovers      *handovers
+	transactions   *transactions
 	backupHolds    *backupHolds
 	moves          *moves
 	internalQueues *internalQueues
@@ -95,6 +99,9 @@ func newLeader(c *core, term uint64) *leader {
 	l.lag = addFeature(l, &metadataLag{aheadNodes: map[mq.NodeID]*aheadNode{}})
 	l.consumers = addFeature(l, &consumers{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
+	l.pauses = addFeature(l, &pauses{})
+	l.rates = addFeature(l, &rates{})
+	l.keyOrders = addFeature(l, &keyOrders{queues: map[mq.QueueID]*leaderQueue{}})
 	l.timeouts = addFeature(l, &timeouts{})
 	l.returns = addFeature(l, &returns{})
 	l.retries = addFeature(l, &retries{})
@@ -103,6 +110,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.lengths = addFeature(l, &lengthLimits{admissions: map[queue.Origin]admission{}})
 	l.policies = addFeature(l, &policies{waitingQueues: map[*leaderQueue]bool{}})
 	l.handovers = addFeature(l, &handovers{Locker: &c.mu, removals: map[mq.QueueID][]removal{}})
+	l.transactions = addFeature(l, &transactions{arrivalRequests: map[queue.Completed][]peer.Request{}})
 	l.backupHolds = addFeature(l, &backupHolds{byNumber: map[uint64]*backupHold{}})
 	l.moves = addFeature(l, &moves{activeJobs: map[uint64]*moveJob{}, jobByMessage: map[messageKey]*moveJob{}, cancelOutcomes: map[messageKey]byte{}})
 	l.internalQueues = addFeature(l, &internalQueues{})
@@ -118,6 +126,7 @@ func newLeader(c *core, term uint64) *leader {
 	_, local := c.group.Local()
 	l.proposer = proposer.New(proposer.Options{
 		Mu: &c.mu, Log: c.log, Local: local, Term: term, NowMs: c.nowMs, Buffers: c.buffers, Limits: c.limits, Logger: c.slog, Resend: l.batches.requestResend,
+		Scarcity: c.cpuScarcity,
 	})
 	return l
 }
@@ -137,6 +146,9 @@ type leaderQueue struct {
 	refusedConsumers []refusedConsumer // consumers
 	highWater        highWaterProposal // deliveries
 	turns            windowTurns       // deliveries
+	pause            queuePause        // pauses
+	bucket           *tokenBucket      // rates; nil without a rate limit
+	keys             *queueKeys        // keyOrders; nil unless the queue is ordered by key
 	timeout          queueTimeout      // timeouts
 	pendingReturns   pendingReturns    // returns
 	retries          *delayedRetries   // retries; nil until a message is delayed
@@ -268,6 +280,7 @@ func (l *leader) ensureQueue(rec *meta.Queue) *leaderQueue {
 	q.dispatcher = l.deliveries.newDispatcher(q)
 	q.dispatcher.Tune(&l.limits)
 	l.lengths.trackSizes(q)
+	l.rates.applyRules(q)
 	st := l.state.Queue(rec.ID)
 	if st != nil {
 		q.expiry.mayExpire = st.Count() > 0 // assumed until the messages have been examined
@@ -303,21 +316,29 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 		l.lengths.applyResult(&fx.Results[i])
 		l.batches.addResult(&fx.Results[i])
 	}
-	l.stats.Enqueued += uint64(len(fx.Enqueued))
 	l.stats.Deduplicated += fx.Filtered
 	for i := range fx.Enqueued {
 		l.applyEnqueued(&fx.Enqueued[i])
 	}
+	for i := range fx.Committed { // before the rejections and removals, which would release the keys
+		l.keyOrders.applyCommitted(&fx.Committed[i])
+	}
 	for i := range fx.Staged {
 		l.handovers.applyStaged(&fx.Staged[i])
+	}
+	for i := range fx.Committed {
+		l.transactions.applyCommitted(&fx.Committed[i])
 	}
 	for _, r := range fx.Removed {
 		l.exits.applyRemoved(r)
 	}
 	for i := range fx.Settled {
 		r := &fx.Settled[i]
-		l.stats.Settled += uint64(r.Last-r.First) + 1
 		l.sender.ApplySettled(r.Queue, r.First, r.Last)
+		if r.Queue.IsTransactionQueue() {
+			continue
+		}
+		l.stats.Settled += uint64(r.Last-r.First) + 1
 		if q := l.queues[r.Queue]; q != nil {
 			q.dispatcher.Settled(r.First, r.Last)
 			q.forgetReturns(r.First, r.Last)
@@ -325,6 +346,10 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 			l.markDirty(q)
 		}
 		l.moves.applySettled(r.Queue, r.First, r.Last)
+	}
+	for _, c := range fx.Completed {
+		l.keyOrders.applyCompleted(c)
+		l.transactions.applyCompleted(c)
 	}
 	for i := range fx.Returned {
 		l.returns.applyReturned(&fx.Returned[i])
@@ -358,6 +383,10 @@ func (l *leader) applyEffects(fx *queue.Effects) {
 }
 
 func (l *leader) applyEnqueued(m *queue.Enqueued) {
+	if m.Queue.IsTransactionQueue() {
+		return
+	}
+	l.stats.Enqueued++
 	q := l.findQueue(m.Queue)
 	if q == nil {
 		return // if the queue appears later, its messages are examined then

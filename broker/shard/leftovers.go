@@ -97,7 +97,7 @@ func (s *Replica) MoveCancelled(id mq.QueueID) {
 }
 
 // Sweep removes queues that are not in the metadata: a deletion can coincide with a change of leader. It
-// also drops incomplete large messages whose senders have ended.
+// also drops incomplete large messages and transactions whose senders have ended.
 func (s *Replica) Sweep() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -114,11 +114,14 @@ func (ds *deletions) sweep(view *meta.View) {
 	for _, id := range ds.state.Queues() {
 		if ds.isCancelledCopy(view, id) {
 			ds.removeCancelledCopy(id)
+		} else if ds.l.transactions.isOrphaned(view, id) {
+			ds.removeQueue(id)
 		} else if q := ds.l.queues[id]; view.IsDeleted(id) && (q == nil || len(q.exits.undecided) == 0) { // with undecided messages, QueueDeleted removes the queue instead
 			ds.l.forgetQueue(id)
 			ds.removeQueue(id)
 		}
 	}
+	ds.l.transactions.rollBackAbandoned(view)
 	ds.state.EachStaged(func(node uint32, incarnation mq.IncarnationID) {
 		if _, ok := view.IncarnationNode(incarnation); !ok && uint64(incarnation) <= view.Index() && !ds.l.batches.mayContinueMessage(view, node, incarnation) {
 			ds.l.proposer.Propose(queue.AppendDiscardPartial(nil, node, incarnation))

@@ -162,6 +162,9 @@ func (ll *lengthLimits) decideRefusals(b *batch) (refusals []queue.Refusal) {
 	message := uint32(0)
 	// The batch has already been validated, so CheckOps cannot fail.
 	_ = queue.CheckOps(b.Ops, func(op queue.Op) {
+		if op.Kind == queue.Commit {
+			message++
+		}
 		if op.Kind != queue.Enqueue {
 			return
 		}
@@ -225,7 +228,8 @@ func (ll *lengthLimits) isCapacityUnknown(q *leaderQueue) bool {
 }
 
 func (ll *lengthLimits) capacityOf(q *leaderQueue, unconfirmed bool) capacity {
-	r := capacity{admissionNumber: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(q.dispatcher.Credit()), usedByBatch: admittedCounts{id: q.id}}
+	q.refill()
+	r := capacity{admissionNumber: ll.lastAdmission, limits: limitsOf(q.rules), credit: int64(min(q.dispatcher.Credit(), q.allowance())), usedByBatch: admittedCounts{id: q.id}}
 	if unconfirmed {
 		r.limits = q.declaredLimits()
 	}

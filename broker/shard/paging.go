@@ -86,7 +86,7 @@ func (s *Replica) Close() {
 
 // isHeadInMemory reports whether the next message is in memory, or there is none.
 func (c *core) isHeadInMemory(q *leaderQueue, st *queue.Queue) bool {
-	seq, ok := q.dispatcher.First(st)
+	seq, ok := q.dispatcher.Upcoming(st)
 	return !ok || c.bodies.ResidentOrPrefetch(uint64(q.id), uint64(seq))
 }
 

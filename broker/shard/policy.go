@@ -70,6 +70,7 @@ func (ps *policies) applyRecord(q *leaderQueue, rec *meta.Queue) {
 		ps.l.queueTTL.restart(q)
 	}
 	ps.l.lengths.trackSizes(q)
+	ps.l.rates.applyRules(q)
 	ps.l.markDirty(q)
 }
 

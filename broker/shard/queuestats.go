@@ -113,7 +113,7 @@ func (sc *statistics) start() {
 	view := sc.host.View()
 	for _, id := range sc.state.Queues() {
 		n := sc.state.Queue(id).Count()
-		if n == 0 {
+		if n == 0 || id.IsTransactionQueue() {
 			continue
 		}
 		if rec := view.QueueByID(id); rec == nil {

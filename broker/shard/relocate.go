@@ -230,6 +230,9 @@ func (rl *relocations) canLeave(id mq.QueueID) bool {
 	if len(rl.l.requests.list(id, moveRequest)) > 0 {
 		return false
 	}
+	if rl.l.keyOrders.hasPendingCommits(id) { // they stay in this group, so the next one could not wait for them
+		return false
+	}
 	q := rl.l.queues[id]
 	st := rl.state.Queue(id)
 	return !rl.state.HasMoves(id) && (st == nil || !st.HasHandovers()) && (q == nil || q.dispatcher.Withdrawn() == 0 && q.pendingReturns.bySeq.Len() == 0 && !q.deletion.inProgress)

@@ -50,6 +50,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		call := p.Uint()
 		l.requests.retryGets(id, func(get request) bool { return get.From == a.From && get.ID == call })
 		a.OK(nil)
+	case kind == peer.CallArrival:
+		l.transactions.serveArrival(a, id, p)
 	case kind == peer.CallStep:
 		l.relocations.serveStep(a, id, p)
 	case rec == nil && meta.DeclaredAt(id) > view.Index():
@@ -83,6 +85,8 @@ func (l *leader) serveRequest(a peer.Request, kind byte, id mq.QueueID, p *field
 		l.serveBrowse(a, rec, p)
 	case kind == peer.CallMove:
 		l.moves.serveMove(a, rec, p)
+	case kind == peer.CallRequireView:
+		l.pauses.serve(a, rec, p)
 	case kind == peer.CallDemand:
 		l.demands.serve(a, rec, p)
 	case kind == peer.CallRemove:
@@ -185,6 +189,7 @@ const (
 	purgeRequest                     // the commit of the purge; key is its token
 	detachRequest                    // the outcome of the auto-deletion that it has caused
 	stepRequest                      // the commit of the queue.RelocationResult in detail
+	viewRequest                      // the commit of the required metadata index; key is its token
 )
 
 // request is a request that has no response yet.

@@ -15,6 +15,7 @@ import (
 	"warren/internal/costtest"
 	"warren/internal/simtime"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 func TestCommittingManyReturnsIsLinear(t *testing.T) {
@@ -54,7 +55,7 @@ func (h currentHost) View() *meta.View           { return h.view }
 func (h currentHost) Held() (meta.Current, bool) { return meta.Certify(h.view), true }
 
 // newFilledLeader starts a leader with the given number of queues, each with n messages that expire at
-// expiryMs. It must run in simulated time.
+// expiryMs and have the same header "key". It must run in simulated time.
 func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.Table) (*returnCountingLog, []mq.QueueID) {
 	state := meta.New()
 	changes := []meta.Op{meta.ClusterInit{ClusterID: "test", DefaultUser: "guest", DefaultVHost: "/", Groups: [][]mq.NodeID{{"node"}}}}
@@ -75,8 +76,9 @@ func newFilledLeader(t *testing.T, queues, n int, expiryMs int64, arguments mq.T
 	log := &returnCountingLog{localLog: localLog{shard: s, term: 1}}
 	s.Start(log)
 	var ops []byte
+	content := format.Encode("", "q", format.Properties{Present: format.HasHeaders, Headers: args("key", "a")}, nil)
 	for range n {
-		ops = queue.AppendEnqueue(ops, ids, 0, 0, expiryMs, mq.NewContent("", "q", []byte{0, 0}, 0))
+		ops = queue.AppendEnqueue(ops, ids, 0, 0, expiryMs, content)
 	}
 	log.Propose(queue.AppendBatch(queue.AppendEntry(nil, 1, 0), queue.Origin{Node: 1, Incarnation: 1, Seq: 1}, ops), func(any, error) {})
 	s.Lead(1)

@@ -69,7 +69,8 @@ type core struct {
 	host        Host
 	slog        *slog.Logger
 	nowMs       func() int64
-	stopping    func() bool // may be nil
+	stopping    func() bool    // may be nil
+	cpuScarcity func() float64 // may be nil
 	limits      tuning.Limits
 	budget      *budget.Budget     // shared by the node's shards
 	transit     *handover.Transit  // shared by the node's shards
@@ -114,12 +115,14 @@ type Options struct {
 	Staging *budget.Account
 	// Stopping, if set, reports whether the node has begun to shut down. It must not block.
 	Stopping func() bool
+	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
+	CPUScarcity func() float64
 }
 
 // New returns a Replica with no messages. Start must be called to give it a log.
 func New(g mq.GroupID, o Options) *Replica {
 	s := &Replica{ready: make(chan struct{}), folder: o.Folder, tails: o.Tails, staging: staging{account: o.Staging}, core: core{
-		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
+		group: g, lane: o.Lane, host: o.Host, slog: o.Log.With("group", g), nowMs: o.NowMs, stopping: o.Stopping, cpuScarcity: o.CPUScarcity, limits: o.Limits, budget: o.Budget, lentBodies: o.Lent, flow: o.Flow, buffers: o.Buffers,
 		browseSlots: make(chan struct{}, browsersMax), transit: o.Transit, state: queue.New(), prioritizedQueues: map[mq.QueueID]bool{},
 	}}
 	s.bodies, s.effects.Flush = s.newBodies(), s.flushEffectsLocked
@@ -272,16 +275,21 @@ func (s *Replica) storeBodiesLocked() {
 	for i := range s.effects.Settled {
 		r := &s.effects.Settled[i]
 		s.bodies.Drop(uint64(r.Queue), uint64(r.First), uint64(r.Last))
+		if r.Queue.IsTransactionQueue() {
+			s.releaseTransactionQueue(r.Queue.Source())
+		}
 	}
 	for _, r := range s.effects.Relocations {
 		// The store keeps an empty queue's last chunk for the next message. A queue that has left this group
 		// gets no more messages here, so drop the chunk.
 		if q := s.state.Queue(r.Queue); q != nil && q.IsFrozen() && q.Count() == 0 {
 			s.bodies.DropQueue(uint64(r.Queue))
+			s.releaseTransactionQueue(r.Queue)
 		}
 	}
 	for _, q := range s.effects.Deleted {
 		s.bodies.DropQueue(uint64(q))
+		s.releaseTransactionQueue(q)
 		delete(s.prioritizedQueues, q)
 		delete(s.savedCounters.byID, q)
 		s.lastPrioritized = 0

@@ -22,11 +22,14 @@ type StallKind uint8
 
 // The kinds of stalls.
 const (
-	Held        StallKind = iota // clients hold messages, and settle none
-	DeadLetters                  // dead letters wait for their destination
-	Delayed                      // due messages of a delayed exchange wait for their destination
-	Moved                        // messages that an operator moves wait for their destination
-	Refusing                     // the queue is full, and has recently refused messages
+	Held          StallKind = iota // clients hold messages, and settle none
+	DeadLetters                    // dead letters wait for their destination
+	Delayed                        // due messages of a delayed exchange wait for their destination
+	Moved                          // messages that an operator moves wait for their destination
+	Refusing                       // the queue is full, and has recently refused messages
+	KeyHeld                        // messages wait for an earlier one with their key, which does not leave
+	LookAheadFull                  // waiting messages fill the look-ahead, so later messages wait whatever their key
+	Committed                      // the messages of atomic transactions wait for their destination
 )
 
 // Stall is work of one queue that makes no progress. Handovers outlive their queue, so it may be deleted.
@@ -36,6 +39,7 @@ type Stall struct {
 	VHost, Name         string
 	Messages, Consumers int
 	For                 time.Duration
+	Key                 string // quoted; only for KeyHeld and LookAheadFull
 }
 
 // stalls finds the work of a leader that makes no progress. Its cost does not depend on the number of idle
@@ -71,18 +75,22 @@ func (st *stalls) noteRefusal(id mq.QueueID) {
 // Stalls returns the stalled work of the queues that this node leads. It must be called every few seconds,
 // because a client's idle time counts from the first call that observes it.
 func (s *Replica) Stalls() (all []Stall) {
-	s.withLeader(func(l *leader) { all = l.stalls.appendRefusing(l.stalls.appendHeld(l.stalls.handovers())) })
+	s.withLeader(func(l *leader) {
+		all = l.keyOrders.appendStalls(l.stalls.appendRefusing(l.stalls.appendHeld(l.stalls.handovers())))
+	})
 	return all
 }
 
 func (st *stalls) handovers() (all []Stall) {
 	for _, w := range st.l.sender.Waiting(handoverStallTime) {
-		x := Stall{Kind: DeadLetters, Queue: w.Source, VHost: w.Address.VHost, Name: w.Address.Queue, Messages: w.Messages, For: w.For}
+		x := Stall{Kind: DeadLetters, Queue: w.Source.Source(), VHost: w.Address.VHost, Name: w.Address.Queue, Messages: w.Messages, For: w.For}
 		switch w.Address.Why {
 		case address.DelayOver:
 			x.Kind = Delayed
 		case address.Moved:
 			x.Kind = Moved
+		case address.Committed:
+			x.Kind = Committed
 		}
 		all = append(all, x)
 	}
@@ -96,12 +104,17 @@ func (st *stalls) appendHeld(all []Stall) []Stall {
 		if q == nil {
 			continue
 		}
-		timeoutMs, _ := q.rec.EffectiveArgs().Int("x-consumer-timeout")
-		if idle := q.dispatcher.ObserveHolders(termMs, max(heldStallTime.Milliseconds(), timeoutMs/2)); idle.Holders > 0 {
-			all = append(all, Stall{Held, id, q.rec.VHost, q.rec.Name, idle.Messages, idle.Holders, time.Duration(idle.LongestMs) * time.Millisecond})
+		if idle := q.dispatcher.ObserveHolders(termMs, q.heldStallMs()); idle.Holders > 0 {
+			all = append(all, Stall{Held, id, q.rec.VHost, q.rec.Name, idle.Messages, idle.Holders, time.Duration(idle.LongestMs) * time.Millisecond, ""})
 		}
 	}
 	return all
+}
+
+// heldStallMs returns the queue's value of heldStallTime.
+func (q *leaderQueue) heldStallMs() int64 {
+	timeoutMs, _ := q.rec.EffectiveArgs().Int("x-consumer-timeout")
+	return max(heldStallTime.Milliseconds(), timeoutMs/2)
 }
 
 func (st *stalls) appendRefusing(all []Stall) []Stall {
@@ -110,7 +123,7 @@ func (st *stalls) appendRefusing(all []Stall) []Stall {
 		if q := st.l.queues[id]; q == nil || nowMs-run.lastMs > refusalMemory.Milliseconds() {
 			delete(st.refusals, id)
 		} else {
-			all = append(all, Stall{Refusing, id, q.rec.VHost, q.rec.Name, run.count, 0, time.Duration(nowMs-run.firstMs) * time.Millisecond})
+			all = append(all, Stall{Refusing, id, q.rec.VHost, q.rec.Name, run.count, 0, time.Duration(nowMs-run.firstMs) * time.Millisecond, ""})
 		}
 	}
 	return all

@@ -39,7 +39,7 @@ func (dv *deliveries) throttleNextConsumer(q *leaderQueue, st *queue.Queue) bool
 // dispatched again when its turn comes. A message on disk is treated as small until it is in memory, so that
 // it is not read from disk before the node's window has space.
 func (dv *deliveries) admitHead(q *leaderQueue, st *queue.Queue, node mq.NodeID) bool {
-	seq, ok := q.dispatcher.First(st)
+	seq, ok := q.dispatcher.Upcoming(st)
 	if !ok {
 		return true
 	}

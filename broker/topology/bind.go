@@ -46,7 +46,7 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		}
 		return q.LockedError()
 	}
-	if v := t.meta.View(); v.HasBinding(b) {
+	if v := t.meta.View(); v.HasBinding(b) && !isUnlogged(v, b) {
 		return t.meta.AwaitVisible(ctx, v.Exchange(b.VHost, b.Source).ChangedAt())
 	}
 	r, err := t.propose(ctx, meta.Bind{Binding: b})
@@ -57,6 +57,13 @@ func (t *Editor) bind(ctx context.Context, c meta.Current, b meta.Binding) error
 		return nil
 	}
 	return t.replay(ctx, x, b)
+}
+
+// isUnlogged reports whether b's destination is a queue that is not in the log yet. No index shows whether such
+// a binding is visible.
+func isUnlogged(v *meta.View, b meta.Binding) bool {
+	_, unlogged := v.ReservationOf(v.Queue(b.VHost, b.Destination))
+	return unlogged && !b.ToExchange
 }
 
 // unbind implements queue.unbind and exchange.unbind. As with all deletions in RabbitMQ, a missing binding is

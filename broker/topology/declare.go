@@ -62,13 +62,19 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	if err := t.checkDeadLetter(c, name, op.Args); err != nil {
 		return mq.Reply{}, err
 	}
-	if err := firstError(arguments.CheckQueue(d.VHost, name, op.Args), arguments.CheckStreamProperties(d.VHost, op)); err != nil {
+	checked := arguments.ToCheck(op)
+	if err := firstError(arguments.CheckQueue(d.VHost, name, checked), arguments.CheckStreamProperties(d.VHost, op),
+		arguments.CheckAtomic(&d), arguments.CheckLevel(t.meta.View(), "", checked), checkDeclaredPaused(t.meta.View(), d.VHost, op)); err != nil {
 		return mq.Reply{}, err
 	}
 	if err := t.chooseGroup(ctx, &d); err != nil {
 		return mq.Reply{}, err
 	}
-	r, err := t.propose(ctx, d)
+	var following []meta.Op
+	if op.Paused { // in the same entry, so that no View has the queue without its pause
+		following = []meta.Op{meta.QueuePause{VHost: d.VHost, Name: name, Paused: true}}
+	}
+	r, err := t.propose(ctx, d, following...)
 	if err != nil {
 		return mq.Reply{}, err
 	}

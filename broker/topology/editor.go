@@ -45,6 +45,8 @@ type Queues interface {
 	DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error)
 	// Purge drops the ready messages and returns their number.
 	Purge(ctx context.Context, q *meta.Queue) (uint32, error)
+	// RequireView returns once no leader of q can deliver by a View that is older than index.
+	RequireView(ctx context.Context, q *meta.Queue, index uint64) error
 }
 
 // Placement picks the Raft group in which a new durable queue or stream will live.
@@ -137,6 +139,8 @@ func (t *Editor) change(ctx context.Context, c meta.Current, op mq.Op) (mq.Reply
 		return t.handleQueueDelete(ctx, c, op)
 	case mq.QueuePurge:
 		return t.handleQueuePurge(ctx, c, op)
+	case mq.QueuePause:
+		return mq.Reply{}, t.handleQueuePause(ctx, c, op)
 	case mq.SuperStreamDeclare:
 		return mq.Reply{}, t.handleSuperStreamDeclare(ctx, c, op)
 	case mq.SuperStreamDelete:
@@ -203,8 +207,9 @@ func (t *Editor) awaitDeletionVisible(ctx context.Context) error {
 // in a row mean that leadership is unstable.
 const maxStaleRetries = 16
 
-func (t *Editor) propose(ctx context.Context, op meta.Op) (meta.Result, error) {
-	ops := t.withRestoreMarkCleared(op)
+// propose commits op and the following operations in one entry, and returns the result of op.
+func (t *Editor) propose(ctx context.Context, op meta.Op, following ...meta.Op) (meta.Result, error) {
+	ops := append(t.withRestoreMarkCleared(op), following...)
 	if t.batcher == nil {
 		return propose(ctx, t.meta, ops...)
 	}

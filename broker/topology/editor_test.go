@@ -99,6 +99,8 @@ func (f *fakeQueues) Purge(_ context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(f.stat[q.Name].Ready), f.err
 }
 
+func (f *fakeQueues) RequireView(context.Context, *meta.Queue, uint64) error { return f.err }
+
 type firstGroupPlacement struct{}
 
 func (firstGroupPlacement) GroupFor(context.Context, mq.Table) (mq.GroupID, error) { return 1, nil }

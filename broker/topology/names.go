@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"warren/fsm/meta"
 	"warren/mq"
 )
 
@@ -25,7 +26,7 @@ func checkReserved(kind, name string) error {
 
 // checkQueueName rejects a reserved queue name. A restored queue may keep its server-generated name.
 func checkQueueName(name string, restored bool) error {
-	if restored && strings.HasPrefix(name, generatedPrefix+"-") {
+	if restored && strings.HasPrefix(name, meta.GeneratedPrefix+"-") {
 		return nil
 	}
 	return checkReserved("queue", name)
@@ -51,10 +52,7 @@ func Clean(name string) string {
 // queue, and is ignored for a named queue.
 const namePrefixArg = "x-name-prefix"
 
-const (
-	generatedPrefix    = "amq.gen"
-	maxNamePrefixBytes = 64
-)
+const maxNamePrefixBytes = 64
 
 // generateName returns a name for a server-named queue.
 func generateName(args mq.Table) (string, error) {
@@ -67,9 +65,9 @@ func generateName(args mq.Table) (string, error) {
 	}
 	prefix = Clean(prefix)
 	if prefix == "" {
-		prefix = generatedPrefix
+		prefix = meta.GeneratedPrefix
 	}
-	if prefix != generatedPrefix {
+	if prefix != meta.GeneratedPrefix {
 		if err := checkReserved("queue", prefix); err != nil {
 			return "", err
 		}

@@ -235,7 +235,7 @@ func (o *Operator) SetMaintenance(ctx context.Context, name string, on bool) err
 func (o *Operator) CheckDeclaration(vhost string, op mq.Op) error {
 	switch op := op.(type) {
 	case mq.QueueDeclare:
-		return firstError(checkName("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, op.Args),
+		return firstError(checkName("queue", op.Name), checkQueueName(op.Name, op.Restored), arguments.CheckQueue(vhost, op.Name, arguments.ToCheck(op)),
 			arguments.CheckStreamProperties(vhost, op))
 	case mq.ExchangeDeclare:
 		x := meta.Exchange{VHost: vhost, Name: op.Name, Type: op.Type, Args: op.Args}
@@ -390,9 +390,10 @@ func checkParameter(p meta.Parameter) error {
 func checkLevel(v *meta.View, op meta.Op) error {
 	switch op := op.(type) {
 	case meta.PolicySet:
-		if arguments.HasStreamKeys(&op.Policy) {
-			return meta.CheckStreamsLevel(v)
+		if err := meta.CheckStreamsLevel(v); err != nil && arguments.HasStreamKeys(&op.Policy) {
+			return err
 		}
+		return arguments.CheckLevel(v, "x-", op.Definition)
 	case meta.ParameterSet, meta.ParameterClear, meta.ParameterSwap:
 		return meta.CheckLinksLevel(v)
 	}

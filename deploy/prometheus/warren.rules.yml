@@ -183,8 +183,8 @@ groups:
         annotations:
           summary: "A message has been in {{ $labels.queue }} (vhost {{ $labels.vhost }}) for {{ $value | humanizeDuration }}"
           description: >-
-            The queue's consumers are too slow, or one of them holds a message without acknowledging it. Check them
-            with `warren ctl list_consumers`.
+            The queue is paused, its consumers are too slow, or one of them holds a message without acknowledging it.
+            Run `warren ctl doctor`.
 
       - alert: WarrenConsumersFallBehind
         expr: >-
@@ -196,7 +196,8 @@ groups:
         annotations:
           summary: "{{ $labels.queue }} (vhost {{ $labels.vhost }}) grows by {{ $value | humanize }} messages per second"
           description: >-
-            Messages arrive faster than the consumers acknowledge them. Add consumers, or raise their prefetch count.
+            Messages arrive faster than the consumers acknowledge them. Unless the queue is paused or has a rate limit,
+            add consumers, or raise their prefetch count.
 
       - alert: WarrenNobodyConsumes
         expr: >-

@@ -115,6 +115,11 @@ func (s *session) Check(_ context.Context, p *mq.Publish) error {
 	return err
 }
 
+// CommitAtomically fails, because no queue of this broker has atomic transactions.
+func (s *session) CommitAtomically(context.Context, *mq.AtomicTransaction) error {
+	return mq.NotCommitted("no queue has atomic transactions")
+}
+
 func (s *session) Flush() {
 	s.broker.mu.Lock()
 	defer s.broker.mu.Unlock()

@@ -65,7 +65,7 @@ func (c *connection) handleAck(f *wire.Frame, r receipt) error {
 		return err
 	}
 	if tx != nil {
-		err = c.stageSettlement(tx, stagedSettlement{verdict, id.tag})
+		err = c.stageSettlement(tx, stagedSettlement{verdict, verdict.Removes() && c.out.isAtomic(id.tag), id.tag})
 	} else {
 		err = c.settle(verdict, id.tag, r.requested)
 	}

@@ -56,6 +56,7 @@ func (p *Protocol) Serve(conn *frontend.Conn) {
 	c.finish()
 	defer context.AfterFunc(conn.Shutdown(), conn.InterruptWithTimeout)()
 	writer.Wait()
+	c.readAhead.wait() // finish has interrupted its read
 	if allWritten {
 		c.linger()
 	}
@@ -77,6 +78,7 @@ type connection struct {
 	onAlarm       func(reason string) // prepareToBlock, allocated once
 
 	frames            *wire.Reader
+	readAhead         readAhead
 	reservation       frontend.Reservation // for the current frame
 	declaredQueues    map[string]bool      // the /queue destinations that this connection has declared
 	transactions      transactions
@@ -98,6 +100,9 @@ type connection struct {
 func (c *connection) Read(b []byte) (int, error) {
 	if c.session != nil {
 		c.session.Flush()
+	}
+	if n, ok, err := c.readAhead.take(b); ok {
+		return n, err
 	}
 	if c.needsQuickAck {
 		c.conn.QuickAck()

@@ -205,6 +205,10 @@ func (o *writeQueue) checkUnacked(id messageID) error {
 func (o *writeQueue) takeUnacked(dst []mq.Held, tag uint64) []mq.Held {
 	o.Lock()
 	defer o.Unlock()
+	return o.takeUnackedLocked(dst, tag)
+}
+
+func (o *writeQueue) takeUnackedLocked(dst []mq.Held, tag uint64) []mq.Held {
 	u, ok := o.deliveries.unacked.Get(tag)
 	if !ok || u.subscription.mode != ackClient {
 		return o.deliveries.unacked.Take(tag, dst)
@@ -227,4 +231,36 @@ func (o *writeQueue) takeAllUnacked() (sent, unsent []mq.Held) {
 		}
 	})
 	return sent, unsent
+}
+
+// isAtomic reports whether a delivery is from a queue with atomic transactions, or may have been before it was
+// recalled.
+func (o *writeQueue) isAtomic(tag uint64) bool {
+	o.Lock()
+	defer o.Unlock()
+	if u, ok := o.deliveries.unacked.Get(tag); ok {
+		return u.subscription.deliveryConsumerID.IsAtomic()
+	}
+	return o.deliveries.unacked.MayCoverAtomicRecall(tag, false)
+}
+
+// takeSettled removes the deliveries that an atomic transaction settles. If the client may have lost one of them,
+// it removes none and returns false.
+func (o *writeQueue) takeSettled(staged []stagedSettlement) (settlements []mq.Settlement, ok bool) {
+	o.Lock()
+	defer o.Unlock()
+	unacked := &o.deliveries.unacked
+	for _, s := range staged {
+		if u, ok := unacked.Get(s.tag); s.atomic && (!ok || unacked.MayCoverAtomicRecall(s.tag, u.subscription.mode == ackClient)) {
+			return nil, false
+		}
+	}
+	for _, s := range staged {
+		if n := len(settlements); n == 0 || settlements[n-1].Verdict != s.verdict {
+			settlements = append(settlements, mq.Settlement{Verdict: s.verdict})
+		}
+		last := &settlements[len(settlements)-1]
+		last.Held = o.takeUnackedLocked(last.Held, s.tag)
+	}
+	return settlements, true
 }

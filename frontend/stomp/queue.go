@@ -11,6 +11,7 @@ import (
 
 	"warren/frontend/stomp/wire"
 	"warren/mq"
+	"warren/mq/queuearg"
 )
 
 const (
@@ -44,9 +45,9 @@ func parseQueueDeclaration(f *wire.Frame, d destination) (mq.QueueDeclare, error
 	return q, values.err
 }
 
-// parseQueueArguments returns the queue arguments among the headers. It accepts exactly the arguments that
-// RabbitMQ accepts. An additional argument could make the redeclaration of a queue that was migrated from
-// RabbitMQ fail as inequivalent. The broker validates the values.
+// parseQueueArguments returns the queue arguments among the headers. It accepts the arguments that RabbitMQ
+// accepts, and Warren's own. Any other could make the redeclaration of a queue that was migrated from RabbitMQ
+// fail as inequivalent. The broker validates the values.
 func parseQueueArguments(values *headerValues) (args mq.Table) {
 	for _, h := range values.frame.Headers {
 		switch h.Name {
@@ -55,6 +56,8 @@ func parseQueueArguments(values *headerValues) (args mq.Table) {
 		case "x-expires", "x-message-ttl", "x-max-length", "x-max-length-bytes", "x-max-priority",
 			"x-stream-max-segment-size-bytes", "x-stream-filter-size-bytes":
 			args = append(args, mq.Field{Key: strings.Clone(h.Name), Value: values.integer(h.Name, math.MinInt64, math.MaxInt64)})
+		case queuearg.AtomicTransactions:
+			args = append(args, mq.Field{Key: queuearg.AtomicTransactions, Value: values.boolean(h.Name, false)})
 		}
 	}
 	return args

@@ -15,8 +15,8 @@ import (
 // memory of one stagedSettlement, including the unused capacity of its slice.
 const transactionBytes, settlementBytes = 512, 32
 
-// transaction holds the frames that take effect at COMMIT. Like an AMQP transaction, it is not
-// atomic across queues.
+// transaction holds the frames that take effect at COMMIT. It is atomic in the same cases as an AMQP
+// transaction.
 type transaction struct {
 	publishes   *frontend.Transaction
 	sends       []stagedSends // the SEND frames of publishes, in the same order
@@ -43,6 +43,7 @@ func (s *stagedSends) canInclude(next *stagedSends) bool {
 
 type stagedSettlement struct {
 	verdict mq.Verdict
+	atomic  bool // it removes a message from a queue with atomic transactions
 	tag     uint64
 }
 
@@ -161,11 +162,14 @@ func (c *connection) handleTransactionFrame(f *wire.Frame, r receipt) error {
 		return err
 	}
 	defer c.endTransaction(name)
-	if f.Command == "COMMIT" {
-		return c.commit(tx, r)
+	switch {
+	case f.Command != "COMMIT":
+		c.out.sendReceipt(r)
+		return nil
+	case slices.ContainsFunc(tx.settlements, func(s stagedSettlement) bool { return s.atomic }):
+		return c.commitAtomically(tx, r)
 	}
-	c.out.sendReceipt(r)
-	return nil
+	return c.commit(tx, r)
 }
 
 // awaitConfirms waits for the messages up to a COMMIT. If one is rejected, the writeQueue reports the error.
@@ -189,10 +193,7 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 			tag = c.out.expectConfirm(publishWithReceipt)
 		}
 		p.Confirm, p.Tag = c.out, tag
-		outcome, err := c.channel.PublishStaged(ctx, p)
-		if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
-			outcome, err = c.republish(ctx, p, staged.declaration, staged.destination)
-		}
+		outcome, err := c.publishStaged(ctx, p, staged)
 		if isRetry = err != nil; isRetry {
 			return err
 		}
@@ -219,5 +220,44 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 		}
 	}
 	c.out.queueResponse(response{receipt: r, cumulative: r.requested}) // without a receipt, it still reports a failure
+	return nil
+}
+
+func (c *connection) publishStaged(ctx context.Context, p *mq.Publish, staged *stagedSends) (mq.Outcome, error) {
+	outcome, err := c.channel.PublishStaged(ctx, p)
+	if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
+		return c.republish(ctx, p, staged.declaration, staged.destination)
+	}
+	return outcome, err
+}
+
+// commitAtomically commits a transaction entirely or not at all, and only then sends its receipts.
+func (c *connection) commitAtomically(tx *transaction, r receipt) error {
+	settlements, ok := c.out.takeSettled(tx.settlements)
+	if !ok {
+		return frontend.ErrDeliveryLost
+	}
+	defer c.readAhead.start(c.conn)()
+	sends, publishedCount := tx.sends, 0
+	err := tx.publishes.CommitAtomically(c.conn.Context(), settlements, func(ctx context.Context, p *mq.Publish) error {
+		if _, err := c.publishStaged(ctx, p, &sends[0]); err != nil {
+			return err
+		}
+		if publishedCount++; publishedCount == sends[0].count {
+			sends, publishedCount = sends[1:], 0
+		}
+		return nil
+	}, func() { settlements = nil })
+	for _, s := range settlements { // the end of the connection would not find them
+		_ = c.session.Settle(c.conn.Context(), mq.Settlement{Verdict: mq.Fail, Held: s.Held}) // err is reported
+	}
+	if err != nil {
+		return err
+	}
+	for i := range tx.sends {
+		c.channel.CountConfirms(true, tx.sends[i].count)
+		c.out.sendReceipt(tx.sends[i].receipt)
+	}
+	c.out.queueResponse(response{receipt: r, cumulative: r.requested})
 	return nil
 }

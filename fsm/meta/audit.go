@@ -172,6 +172,8 @@ func (v *View) AuditOf(op Op) (a Audit, ok bool) {
 	case QueueDelete:
 		q := v.Queue(op.VHost, op.Name)
 		return Audit{Action: "queue.delete", VHost: op.VHost, Name: op.Name}, q != nil && q.Owner == 0
+	case QueuePause: // also of a transient queue, because only operators request it
+		a = op.audit()
 	case Bind:
 		return v.auditOfBinding("bind", &op.Binding)
 	case Unbind:

@@ -22,6 +22,11 @@ func (x *Exchange) BindingsSince(old *Exchange) iter.Seq2[*Binding, bool] {
 	return cow.Of(&x.bindings).Changes(cow.Of(&old.bindings))
 }
 
+// SameBindings reports whether x and other are records of one exchange with the same outgoing bindings.
+func (x *Exchange) SameBindings(other *Exchange) bool {
+	return x.Version == other.Version && cow.Of(&x.bindings).Same(cow.Of(&other.bindings))
+}
+
 // CompareBindings orders the bindings of one exchange as BindingsFrom does.
 func CompareBindings(a, b *Binding) int {
 	if a == b {

@@ -43,13 +43,14 @@ func bootstrapMembersSetting(id mq.GroupID) string {
 }
 
 // RecordLayout returns the operations that must precede a ClusterInit whose groups the nodes cannot compute for
-// themselves. Every initial member of the cluster must support LevelReplicaCount.
+// themselves. level is the highest that every initial member supports, and at least LevelReplicaCount.
 //
 // All members of a group must bootstrap it with the same configuration, or they could elect two leaders. A
 // retried bootstrap may have chosen another layout, so only the entry whose ClusterInit takes effect records
-// one. The level keeps out older builds, which would ignore the record.
-func (v *View) RecordLayout(layout [][]mq.NodeID) []Op {
-	ops := []Op{SetLevel(max(v.Level(), LevelReplicaCount))}
+// one. The level keeps out older builds, which would ignore the record. It is not merely
+// LevelReplicaCount, which would undo a raise that is committed between v and this entry.
+func (v *View) RecordLayout(layout [][]mq.NodeID, level int) []Op {
+	ops := []Op{SetLevel(max(v.Level(), level))}
 	for i, members := range layout {
 		ops = append(ops, SettingPut{Name: bootstrapMembersSetting(mq.GroupID(i + 1)), Value: formatNodeIDs(members)})
 	}

@@ -13,7 +13,7 @@ func TestRetriedBootstrapKeepsFirstLayout(t *testing.T) {
 	stale := l.state.View()
 	for _, members := range [][]mq.NodeID{first, second} {
 		layout := [][]mq.NodeID{members}
-		l.apply(append(stale.RecordLayout(layout), ClusterInit{ClusterID: "c1", Groups: layout, DefaultVHost: "/"})...)
+		l.apply(append(stale.RecordLayout(layout, LevelReplicaCount), ClusterInit{ClusterID: "c1", Groups: layout, DefaultVHost: "/"})...)
 	}
 	v := l.state.View()
 	if got := v.BootstrapMembers(1); !slices.Equal(got, first) || !slices.Equal(v.Group(1).Replicas, first) {

@@ -6,13 +6,13 @@ import (
 )
 
 // Change is an effect of an entry that the node's other components act on. Exchanges and bindings have no
-// Change: routers compare Exchange.Version.
+// Change: routers use Exchange.SameBindings.
 type Change interface{ change() }
 
 type (
 	// QueueCreated reports a new queue.
 	QueueCreated struct{ Queue *Queue }
-	// QueueChanged reports that different policies apply to a queue.
+	// QueueChanged reports that different policies apply to a queue, or that it was paused or resumed.
 	QueueChanged struct{ Queue *Queue }
 	// QueueDeleted reports that a queue was deleted, with its bindings.
 	QueueDeleted struct{ Queue *Queue }

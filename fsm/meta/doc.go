@@ -14,6 +14,7 @@
 //   - A record is never modified once a View contains it. A change stores a new record.
 //   - An entry that is logged in a term other than the one it was decided in has no effect.
 //   - Queue IDs, exchange versions and relocation attempts are stamps: log index << 12 | operation number.
+//     The ID of an unlogged queue is a stamp that no operation has (unlogged.go).
 //   - Effective policy arguments are derived. Snapshots omit them, and Restore recomputes them.
 //   - A new operation or format is used only from its feature level on (level.go).
 package meta

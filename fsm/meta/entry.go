@@ -66,6 +66,9 @@ const (
 	opIfSameExchange   opcode = 45
 	opIfUninitialized  opcode = 46
 	opDeclareWithQueue opcode = 48
+	opQueuePause       opcode = 56
+	opReserve          opcode = 57
+	opRelease          opcode = 58
 	opParameterSet     opcode = 64
 	opParameterClear   opcode = 65
 	opParameterSwap    opcode = 66
@@ -269,6 +272,8 @@ func (d *decoder) op(code opcode) Op {
 		return QueueDeleteIf{Expected: d.expectedLocation(), ExpiresMs: d.Int(), Redeclared: d.Uint()}
 	case opQueueRedeclare:
 		return QueueRedeclare{ID: d.queueID()}
+	case opQueuePause:
+		return d.queuePause()
 	case opIfNamesFree:
 		return IfNamesFree{VHost: d.Text(), Exchange: d.Text(), Queues: d.stringList(), Count: d.Uint()}
 	case opIfSameExchange:
@@ -279,6 +284,10 @@ func (d *decoder) op(code opcode) Op {
 		return d.queueRelocate()
 	case opUnbind:
 		return Unbind{*d.binding()}
+	case opReserve:
+		return Reserve{Owner: d.incarnationID(), Number: d.Uint()}
+	case opRelease:
+		return d.release()
 	case opAttribution:
 		return Attribution{User: d.Text(), Count: d.Uint()}
 	}

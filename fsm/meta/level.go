@@ -36,7 +36,9 @@ import (
 //	    QueueLeave for transient queues
 //	16: five replicas (SetReplicaCount); IfUninitialized
 //	17: migrations with a scope, and with links for streams
-const LevelNewest = 17
+//	18: max-delivery-rate; x-group-header; atomic transactions; QueuePause, snapshot version 6,
+//	    queue.AppendRequireView; Reserve, Release
+const LevelNewest = 18
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -130,6 +132,33 @@ const LevelReplicaCount = 16
 // LevelMigrationScope enables migrations that leave out vhosts or queues, or that copy streams. An older node
 // would link every queue, and would drop the records of streams.
 const LevelMigrationScope = 17
+
+// LevelKeyOrder enables queues with x-group-header. An older leader would ignore the argument.
+const LevelKeyOrder = 18
+
+// LevelPause enables QueuePause and queue.AppendRequireView, which older builds cannot read.
+const LevelPause = 18
+
+// LevelDeliveryRate enables max-delivery-rate. An older leader would deliver without the limit.
+const LevelDeliveryRate = 18
+
+// LevelAtomicTransactions enables x-atomic-transactions: queue.EnqueuedFor, queue.Commit and peer.CallArrival. An
+// older node would commit such a transaction in two steps.
+const LevelAtomicTransactions = 18
+
+// CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
+func CheckFeature(v *View, feature string, level int) error {
+	if v.Level() >= level {
+		return nil
+	}
+	err := mq.Errorf(mq.NotImplemented, "%s needs feature level %d, and the cluster is at level %d: upgrade all nodes", feature, level, v.Level())
+	err.ChannelOnly = true
+	return err
+}
+
+// LevelUnlogged enables Reserve and Release, which an older node cannot read, and the frames of unlogged changes,
+// without which it would route by an incomplete View.
+const LevelUnlogged = 18
 
 // CheckStreamsLevel returns a channel error with code 540 if the cluster's level does not support streams.
 func CheckStreamsLevel(v *View) error {

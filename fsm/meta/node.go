@@ -72,6 +72,7 @@ func (s *State) endIncarnation(old *nodeIncarnation) {
 	for _, q := range slices.Collect(queuesOf(&s.queueGroups, mq.LocalGroup(old.ID))) {
 		s.removeQueue(q)
 	}
+	s.endReservation(old.ID)
 	s.incarnations.delete([]byte(old.Node))
 	s.incarnationIDs.delete(numberKey(uint64(old.ID)))
 	s.emit(IncarnationEnded{old.Node, old.ID})

@@ -5,7 +5,8 @@ import (
 	"warren/mq"
 )
 
-// Op is one change to the metadata. The zero value of every Op type can be encoded.
+// Op is one change to the metadata. The zero value of every Op type can be encoded. One that can change an
+// exclusive queue needs a case in queueOf of broker/metadata/unlogged.
 type Op interface {
 	code() opcode
 	appendTo(dst []byte) []byte

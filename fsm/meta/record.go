@@ -42,8 +42,8 @@ type Exchange struct {
 	VHost, Name, Type             string
 	Durable, AutoDelete, Internal bool
 	Args                          mq.Table
-	// Version changes whenever the exchange or its outgoing bindings change, so compiled routes stay valid
-	// while it is the same. Policies do not affect it.
+	// Version changes whenever an entry changes the exchange or its outgoing bindings. Policies and unlogged
+	// bindings do not affect it; see SameBindings.
 	Version uint64 // index << 12 | number of the operation
 
 	bindings      cow.SetField[*Binding] // outgoing; see BindingsSince
@@ -69,6 +69,8 @@ type Queue struct {
 	Arrived uint64
 	// Redeclared is the metadata index of the latest QueueRedeclare, or 0 if there was none.
 	Redeclared uint64
+	// PausedMs is the time at which the deliveries were paused, in Unix milliseconds, or 0. See QueuePause.
+	PausedMs int64
 
 	policies      appliedPolicies
 	effectiveArgs mq.Table // set only if a policy applies
@@ -262,7 +264,7 @@ func (d *decoder) nodeIncarnation() *nodeIncarnation {
 func DeclaredAt(id mq.QueueID) uint64 { return uint64(id) >> 12 }
 
 // IsDeleted reports whether the queue was declared and then deleted. A true result is reliable even if the
-// View is outdated.
+// View is outdated, unless the queue is an unlogged one of another node that no earlier View had.
 func (v *View) IsDeleted(id mq.QueueID) bool {
 	return v.QueueByID(id) == nil && DeclaredAt(id) <= v.index
 }

@@ -17,9 +17,10 @@ import (
 //	since version 3: old passwords
 //	since version 4: redeclarations
 //	since version 5: parameters, links
+//	since version 6: paused queues
 //
 // Each table is a uvarint count followed by its records in key order. Tables that a version lacks are
-// restored as empty. Versions 3 to 5 are written only if their tables have records. Such records need a
+// restored as empty. Versions from 3 on are written only if their tables have records. Such records need a
 // feature level, so every member can read every snapshot during an upgrade.
 const (
 	snapshotMagic               = 0xB5
@@ -27,7 +28,8 @@ const (
 	snapshotVersionOldPasswords = 3
 	snapshotVersionRedeclared   = 4
 	snapshotVersionLinks        = 5
-	snapshotVersionMax          = snapshotVersionLinks
+	snapshotVersionPaused       = 6
+	snapshotVersionMax          = snapshotVersionPaused
 	snapshotVersionMin          = 1
 )
 
@@ -36,8 +38,10 @@ type record interface{ appendTo(dst []byte) []byte }
 
 // AppendTo appends a snapshot of the view. Equal logs give equal bytes.
 func (v *View) AppendTo(dst []byte) []byte {
-	version, redeclared := byte(snapshotVersion), v.redeclaredQueues()
+	version, redeclared, paused := byte(snapshotVersion), v.redeclaredQueues(), v.pausedQueues()
 	switch {
+	case len(paused) > 0:
+		version = snapshotVersionPaused
 	case v.HasLinks():
 		version = snapshotVersionLinks
 	case len(redeclared) > 0:
@@ -75,6 +79,9 @@ func (v *View) AppendTo(dst []byte) []byte {
 	if version >= snapshotVersionLinks {
 		dst = appendRecords(appendRecords(dst, v.parameters), v.links)
 	}
+	if version >= snapshotVersionPaused {
+		dst = appendPaused(dst, paused)
+	}
 	return dst
 }
 
@@ -102,7 +109,7 @@ func (s *State) restoreRedeclared(d *decoder) {
 }
 
 // DigestVersion identifies the definition of Hash. Hashes of different versions must not be compared.
-// Snapshot versions 3 to 5 did not raise it, because their records cannot exist while an older build is a
+// Snapshot versions from 3 on did not raise it, because their records cannot exist while an older build is a
 // member.
 const DigestVersion = snapshotVersion
 
@@ -124,6 +131,7 @@ func (s *State) Restore(b []byte) error {
 	}
 	restored := New()
 	restored.index = d.Uint()
+	restored.rulesIndex = restored.index
 	restored.nowMs = d.Int()
 	restored.clusterID = d.Text()
 	restored.lastNodeNumber = uint32(d.Uint())
@@ -157,6 +165,9 @@ func (s *State) Restore(b []byte) error {
 	if version >= snapshotVersionLinks {
 		restoreRecords(&d, (*decoder).parameter, func(p *Parameter) { restored.parameters.put(p.key(), p) })
 		restoreRecords(&d, (*decoder).link, func(l *Link) { restored.links.put(l.ID.key(), l) })
+	}
+	if version >= snapshotVersionPaused {
+		restored.restorePaused(&d)
 	}
 	if d.Done() != nil {
 		return fmt.Errorf("metadata snapshot of %d bytes is malformed", len(b))

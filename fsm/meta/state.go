@@ -17,6 +17,8 @@ type State struct {
 	nowMs          int64
 	clusterID      string
 	lastNodeNumber uint32
+	rulesIndex     uint64 // see View.SameRules
+	revision       uint64 // see View.revision
 
 	vhosts           table[*VHost]
 	users            table[*User]
@@ -49,6 +51,7 @@ type State struct {
 	// State of the operation being applied.
 
 	opStamp              uint64 // index << 12 | number of the operation
+	unusedStamp          uint64 // the entry's first stamp that no operation or Reservation has
 	term                 uint64 // the Raft term of the entry
 	incarnationBegun     bool   // the entry's index is already in use as an incarnation ID
 	author               string
@@ -93,7 +96,7 @@ func (s *State) View() *View {
 	if s.view == nil {
 		s.edit = new(cow.Edit)
 		s.view = &View{
-			index: s.index, nowMs: s.nowMs, clusterID: s.clusterID, lastNodeNumber: s.lastNodeNumber,
+			index: s.index, nowMs: s.nowMs, clusterID: s.clusterID, lastNodeNumber: s.lastNodeNumber, rulesIndex: s.rulesIndex, revision: s.revision,
 			vhosts: s.vhosts.freeze(), users: s.users.freeze(), oldPasswords: s.oldPasswords.freeze(), permissions: s.permissions.freeze(),
 			exchanges: s.exchanges.freeze(),
 			queues:    s.queues.freeze(), queueIDs: s.queueIDs, queueGroups: s.queueGroups, relocatingQueues: s.relocatingQueues, internalQueues: s.internalQueues.freeze(),
@@ -133,7 +136,7 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 		return results, nil, nil
 	}
 	s.nowMs = max(s.nowMs, nowMs)
-	s.term, s.incarnationBegun = term, false
+	s.term, s.incarnationBegun, s.unusedStamp = term, false, index<<12+uint64(len(ops))
 	s.changes = nil
 	users := authorsOfOps(ops)
 	for i := 0; i < len(ops); i++ {
@@ -152,6 +155,9 @@ func (s *State) Apply(index, term uint64, entry []byte) (results []Result, chang
 }
 
 func (s *State) apply(op Op) Result {
+	if !keepsRules(op) {
+		s.rulesIndex = s.index
+	}
 	switch op := op.(type) {
 	case ClusterInit:
 		return s.clusterInit(op)
@@ -210,7 +216,7 @@ func (s *State) apply(op Op) Result {
 	case ExchangeDelete:
 		return s.exchangeDelete(op)
 	case QueueDeclare:
-		return s.queueDeclare(op)
+		return s.queueDeclare(op, mq.QueueID(s.opStamp))
 	case QueueDelete:
 		return s.queueDelete(op)
 	case QueueLeave:
@@ -221,6 +227,8 @@ func (s *State) apply(op Op) Result {
 		return s.queueDeleteIf(op)
 	case QueueRedeclare:
 		return s.queueRedeclare(op)
+	case QueuePause:
+		return s.queuePause(op)
 	case IfNamesFree:
 		return s.ifNamesFree(op)
 	case IfSameExchange:
@@ -233,6 +241,10 @@ func (s *State) apply(op Op) Result {
 		return s.bind(&op.Binding)
 	case Unbind:
 		return s.unbind(&op.Binding)
+	case Reserve:
+		return s.reserve(op)
+	case Release:
+		return s.release(op)
 	case Attribution:
 		return Result{}
 	}

@@ -102,6 +102,7 @@ func (s *State) exchangeDelete(op ExchangeDelete) Result {
 
 func (s *State) removeExchange(x *Exchange) {
 	s.exchanges.delete(nameKey(x.VHost, x.Name))
+	s.recordDeletedExchange(x)
 	s.removeInternalQueue(x)
 	for _, b := range s.bindings.list(sourcePrefix(x.VHost, x.Name)) {
 		s.removeBinding(b)
@@ -111,7 +112,7 @@ func (s *State) removeExchange(x *Exchange) {
 	}
 }
 
-func (s *State) queueDeclare(op QueueDeclare) Result {
+func (s *State) queueDeclare(op QueueDeclare, id mq.QueueID) Result {
 	if err := checkName("queue", op.Name); err != nil {
 		return errResult(err)
 	}
@@ -128,7 +129,7 @@ func (s *State) queueDeclare(op QueueDeclare) Result {
 		return errResult(err)
 	}
 	q := &Queue{
-		ID: mq.QueueID(s.opStamp), VHost: op.VHost, Name: op.Name,
+		ID: id, VHost: op.VHost, Name: op.Name,
 		Durable: op.Durable, Exclusive: op.Exclusive, AutoDelete: op.AutoDelete,
 		Args: op.Args, Group: op.Group, Owner: op.Owner, OwnerConn: op.OwnerConn,
 	}
@@ -267,7 +268,7 @@ func (s *State) removeBinding(b *Binding) {
 }
 
 // mutableSource updates the Version of b's source exchange and returns a record that no View shares. It
-// returns nil if the exchange does not exist.
+// returns nil if the exchange does not exist. An unlogged change has no stamp, and keeps the Version.
 func (s *State) mutableSource(b *Binding) *Exchange {
 	key := nameKey(b.VHost, b.Source)
 	x, ok := s.exchanges.get(key)
@@ -276,7 +277,7 @@ func (s *State) mutableSource(b *Binding) *Exchange {
 	}
 	if x.Version != s.opStamp {
 		next := *x
-		next.Version = s.opStamp
+		next.Version = max(x.Version, s.opStamp)
 		x = &next
 		s.exchanges.put(key, x)
 	}

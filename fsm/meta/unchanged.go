@@ -43,6 +43,9 @@ func (v *View) IsNoOp(op Op) bool {
 		return sameEncoding(findRecord(v.policies, policyKey(op.VHost, op.Operator, op.Name)), op)
 	case PolicyClear:
 		return findRecord(v.policies, policyKey(op.VHost, op.Operator, op.Name)) == nil
+	case QueuePause:
+		q := v.Queue(op.VHost, op.Name)
+		return q != nil && !q.IsStream() && q.IsPaused() == op.Paused
 	case TracingSet:
 		return v.VHost(op.VHost) != nil && v.Tracing(op.VHost) == op.On
 	case ParameterSet:
@@ -73,4 +76,20 @@ func (v *View) isUserChangeNoOp(name string, change func(*User)) bool {
 	next := *old
 	change(&next)
 	return sameEncoding(old, UserPut(next))
+}
+
+// SameRules reports whether two Views of one node differ at most in which queues and bindings exist, in the
+// exchanges that were deleted with them, and in settings other than the feature level. Permissions, policies and
+// the locations of queues are then the same.
+func (v *View) SameRules(other *View) bool { return v.rulesIndex == other.rulesIndex }
+
+// keepsRules reports whether SameRules may hold across op.
+func keepsRules(op Op) bool {
+	switch op := op.(type) {
+	case QueueDeclare, QueueRedeclare, QueueDelete, QueueDeleteIf, Bind, Unbind, Reserve, Release, Attribution, SettingDelete:
+		return true
+	case SettingPut:
+		return op.Name != LevelSetting
+	}
+	return false
 }

@@ -15,6 +15,8 @@ type View struct {
 	nowMs          int64
 	clusterID      string
 	lastNodeNumber uint32 // the highest node number ever assigned
+	rulesIndex     uint64 // see SameRules
+	revision       uint64 // the number of calls of WithUnlogged that led to this View; 0 if it has only the log
 
 	vhosts           tree[*VHost]
 	users            tree[*User]
@@ -238,8 +240,18 @@ func findRecord[T any](t tree[*T], key []byte) *T {
 // With returns the View that would result from applying op, for dry runs. v is unchanged, and shares its
 // unaffected records with the result.
 func (v *View) With(op Op) (*View, Result) {
-	s := &State{
-		edit: new(cow.Edit), index: v.index + 1, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber,
+	s := v.thaw()
+	s.index++
+	s.opStamp = s.index << 12
+	r := s.apply(op)
+	s.autoDeleteExchanges()
+	return s.View(), r
+}
+
+// thaw returns a State with the contents of v. Changes to it do not affect v.
+func (v *View) thaw() *State {
+	return &State{
+		edit: new(cow.Edit), index: v.index, nowMs: v.nowMs, clusterID: v.clusterID, lastNodeNumber: v.lastNodeNumber, rulesIndex: v.rulesIndex,
 		vhosts: tableFromTree(v.vhosts), users: tableFromTree(v.users), oldPasswords: tableFromTree(v.oldPasswords), permissions: tableFromTree(v.permissions), exchanges: tableFromTree(v.exchanges),
 		queues: tableFromTree(v.queues), queueIDs: v.queueIDs, queueGroups: v.queueGroups, relocatingQueues: v.relocatingQueues, internalQueues: tableFromTree(v.internalQueues),
 		bindings: tableFromTree(v.bindings), bindingsByDest: tableFromTree(v.bindingsByDest), nodes: tableFromTree(v.nodes), incarnations: tableFromTree(v.incarnations), incarnationIDs: tableFromTree(v.incarnationIDs),
@@ -247,8 +259,4 @@ func (v *View) With(op Op) (*View, Result) {
 		topicPermissions: tableFromTree(v.topicPermissions), policies: tableFromTree(v.policies), rankedPolicies: tableFromTree(v.rankedPolicies), tracing: tableFromTree(v.tracing),
 		parameters: tableFromTree(v.parameters), links: tableFromTree(v.links),
 	}
-	s.opStamp = s.index << 12
-	r := s.apply(op)
-	s.autoDeleteExchanges()
-	return s.View(), r
 }

@@ -140,11 +140,17 @@ func (r *extraState) digest(h uint64) uint64 {
 			}
 		}
 	}
+	if r.requiredView != 0 {
+		h = mix(h, r.requiredView)
+	}
 	if r.closure != nil {
 		h = mix(h, r.closure.digest())
 	}
 	if r.handovers != nil {
 		h = mix(h, r.handovers.sum)
+	}
+	for _, t := range r.transactions.sorted {
+		h = mix(h, t.digest())
 	}
 	for i := range r.receipts {
 		h = mix(h, r.receipts[i].digest())

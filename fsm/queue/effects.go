@@ -91,6 +91,8 @@ type Effects struct {
 	Restored    []Restored
 	Moving      []Moving
 	Staged      []Staged // changes of handovers
+	Committed   []Committed
+	Completed   []Completed
 	Purged      []Purged
 	Relocations []RelocationResult
 	Closed      []mq.QueueID
@@ -126,6 +128,8 @@ func (fx *Effects) Reset() {
 	fx.Filtered, fx.enqueuedBytes = 0, 0
 	clear(fx.Moving)
 	clear(fx.Staged)
+	clear(fx.Committed)
+	fx.Committed, fx.Completed = fx.Committed[:0], fx.Completed[:0]
 	fx.Moving, fx.Staged, fx.Removed = fx.Moving[:0], fx.Staged[:0], fx.Removed[:0]
 	fx.Results, fx.Enqueued, fx.Settled = fx.Results[:0], fx.Enqueued[:0], fx.Settled[:0]
 	fx.Reserved, fx.Returned = fx.Reserved[:0], fx.Returned[:0]

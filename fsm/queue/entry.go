@@ -40,6 +40,7 @@ const (
 	partTypedBatch         = 0x3B // as partRefusalBatch, with uvarint queue<<2|result. Since level 15
 	partClose              = 0x3C // see AppendClose. Since level 15
 	partPurgeReady         = 0x3D // as partPurge; see AppendPurgeReady. Since level 15
+	partRequireView        = 0x48 // uvarint queue | uvarint metadata index. Since level 18
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -189,6 +190,9 @@ func checkPart(opcode byte, payload []byte) error {
 		return err
 	case partReserve:
 		_, _, err := parseReserve(payload)
+		return err
+	case partRequireView:
+		_, _, err := parseRequireView(payload)
 		return err
 	case partReturn, partReturnDelayed:
 		return checkReturn(payload, opcode == partReturnDelayed)

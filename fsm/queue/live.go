@@ -55,6 +55,8 @@ type extraState struct {
 	receipts      []sourceReceipts // tickets of accepted handovers, one element per source group, in order of first arrival
 	claims        claims           // deduplication keys of links
 	closure       *Closure         // nil while the queue is open
+	transactions  transactions     // only a transaction queue has them
+	requiredView  uint64           // see RequiredView
 }
 
 func (q *Queue) ensureExtra() *extraState {

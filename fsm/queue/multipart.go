@@ -157,8 +157,8 @@ func (n *homeNode) decodeEnqueue(kind OpKind, payload []byte) (e enqueue, guard 
 	return e, guard, ok
 }
 
-// AppendDiscardPartial appends a part that discards the partial message of an incarnation that has ended. It affects
-// only that incarnation, so it may be proposed late or twice.
+// AppendDiscardPartial appends a part that discards the partial message and the open transactions of an
+// incarnation that has ended. It affects only that incarnation, so it may be proposed late or twice.
 func AppendDiscardPartial(dst []byte, node uint32, incarnation mq.IncarnationID) []byte {
 	dst = append(dst, partDiscardPartial)
 	dst = binary.AppendUvarint(dst, uint64(uvarintLen(uint64(node))+uvarintLen(uint64(incarnation))))

@@ -32,10 +32,17 @@ const (
 	EnqueuedHistory OpKind = 0x21
 	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
 	Reject OpKind = 0x22
+	// EnqueuedFor adds the preceding message to an atomic transaction, and Commit decides one (transaction.go). Both
+	// need feature level 18.
+	EnqueuedFor OpKind = 0x40
+	Commit      OpKind = 0x41
 )
 
 // isEnqueue reports whether the operation enqueues a message.
 func (k OpKind) isEnqueue() bool { return k == Enqueue || k.hasGuard() || k == EnqueueWhole }
+
+// hasResult reports whether the operation counts as a message of its batch.
+func (k OpKind) hasResult() bool { return k.isEnqueue() || k == Commit }
 
 // hasGuard reports whether the payload starts with a deduplication header (enqueueGuard).
 func (k OpKind) hasGuard() bool {
@@ -45,7 +52,7 @@ func (k OpKind) hasGuard() bool {
 // Op is one operation of a batch, decoded in place.
 type Op struct {
 	Kind OpKind // Enqueue for every kind of enqueue; Settle for Settle and Reject
-	// Queues are the destinations of an Enqueue. The slice is valid until the callback returns.
+	// Queues are the destinations of an Enqueue, or the source of a Commit. The slice is valid until the callback returns.
 	Queues          []mq.QueueID
 	Flags, Priority uint8
 	ExpiryMs        int64
@@ -168,6 +175,17 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 			if _, err = parseHistory(payload); err != nil {
 				return ops, err
 			}
+		case EnqueuedFor:
+			if _, _, err = parseStage(payload); err != nil {
+				return ops, err
+			}
+		case Commit:
+			c, err := parseCommit(payload)
+			if err != nil {
+				return ops, err
+			}
+			queues = append(queues[:0], c.Source)
+			op.Queues = queues
 		case Settle, Reject:
 			op.Kind, op.Rejected = Settle, op.Kind == Reject
 			if op.Queue, op.First, op.Last, err = parseRange(payload); err != nil {
@@ -201,6 +219,10 @@ func checkOpsForApply(ops []byte) error {
 			_, err = parseMultipartEnd(payload)
 		case EnqueuedHistory:
 			_, err = parseHistory(payload)
+		case EnqueuedFor:
+			_, _, err = parseStage(payload)
+		case Commit:
+			_, err = parseCommit(payload)
 		case Settle, Reject:
 			_, _, _, err = parseRange(payload)
 		default:

@@ -87,6 +87,9 @@ func stripRefusedMessages(ops []byte, refusals []Refusal) []byte {
 		ops = rest
 		kind := OpKind(opcode)
 		if !kind.isEnqueue() {
+			if kind.hasResult() {
+				message++
+			}
 			out = append(out, raw...)
 			continue
 		}

@@ -87,6 +87,10 @@ func (q *Queue) storedCounters() mq.Removals {
 func (s *State) remove(q *Queue, first, last mq.Seq, reason mq.Removal, fx *Effects) {
 	countBefore := q.count
 	q.settle(first, last, &s.bitmaps, fx)
+	if q.id.IsTransactionQueue() { // its messages are counted in their destinations
+		q.trimTransactions(first, last, fx)
+		return
+	}
 	if len(s.moves) > 0 {
 		s.forgetMoves(q.id, first, last)
 	}

@@ -24,6 +24,7 @@ const (
 	Moved                     // the queue is in another group, or on its way between groups
 	Fenced                    // the queue has seen a successor of the message's sender
 	Incomplete                // parts of the message are missing
+	Conflict                  // a Commit settles a message that has left its queue, or is leaving it
 	// Stored means that the queue has the message, or has discarded it as a duplicate. It is not recorded.
 	Stored
 )

@@ -49,6 +49,12 @@ const (
 	// Version 11 adds the queue and result of each refusal, and the closed queues after the relocation state
 	// (appendClosures). They come from FormatTyped and AppendClose (feature level 15).
 	snapshotVersionClosing = 11
+	// Version 12 adds each queue's transactions after its claims. It is written only while a queue has some, which
+	// come from an EnqueuedFor (feature level 18).
+	snapshotVersionTransactions = 12
+	// Version 13 adds each queue's RequiredView after its transactions. It is written only while a queue has one
+	// (feature level 18).
+	snapshotVersionRequiredView = 13
 )
 
 const (
@@ -130,6 +136,12 @@ func (q *Queue) appendInVersion(dst []byte, version byte) []byte {
 	if version >= snapshotVersionClaims {
 		dst = q.appendClaims(dst)
 	}
+	if version >= snapshotVersionTransactions {
+		dst = q.appendTransactions(dst)
+	}
+	if version >= snapshotVersionRequiredView {
+		dst = binary.AppendUvarint(dst, q.RequiredView())
+	}
 	return dst
 }
 
@@ -152,6 +164,16 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 			err = errSnapshot
 		}
 	}
+	if err == nil && version >= snapshotVersionTransactions {
+		if b = q.restoreTransactions(b); b == nil {
+			err = errSnapshot
+		}
+	}
+	if err == nil && version >= snapshotVersionRequiredView {
+		if b = q.restoreRequiredView(b); b == nil {
+			err = errSnapshot
+		}
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -161,6 +183,12 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).requiresView) {
+		return snapshotVersionRequiredView
+	}
+	if slices.ContainsFunc(s.transactionQueues(), (*Queue).hasTransactions) { // transactions imply counting
+		return snapshotVersionTransactions
+	}
 	hasTypedSpans := func(n homeNode) bool { return n.hasTypedSpans() }
 	if len(s.tombstones) > 0 || slices.ContainsFunc(s.sortedQueues, (*Queue).isClosed) || slices.ContainsFunc(s.nodes, hasTypedSpans) {
 		return snapshotVersionClosing // a typed batch and a closed queue imply counting
@@ -271,8 +299,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionClosing {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionClosing)
+	if version < snapshotVersion || version > snapshotVersionRequiredView {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRequiredView)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {

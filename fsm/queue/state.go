@@ -98,6 +98,9 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 				q.highWater = max(q.highWater, upTo)
 				fx.Reserved = append(fx.Reserved, Reserved{id, q.highWater})
 			}
+		case partRequireView:
+			id, index, _ := parseRequireView(payload)
+			s.requireView(id, index)
 		case partReturn, partReturnDelayed:
 			s.countReturns(payload, opcode == partReturnDelayed, fx)
 		case partDelete:
@@ -106,6 +109,7 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 		case partDiscardPartial:
 			number, incarnation, _ := parseDiscardPartial(payload)
 			s.discardPartial(number, incarnation)
+			s.rollBackAll(incarnation, fx)
 		case partMove, partCancelMove:
 			if decidedTerm == term {
 				m, _ := parseMove(payload, opcode == partMove)
@@ -154,6 +158,15 @@ func (s *State) applyOps(n *homeNode, ops []byte, refusals *refusalReader, fx *E
 		opcode, payload, rest, _ := nextPart(ops)
 		ops = rest
 		kind := OpKind(opcode)
+		if kind == Commit {
+			op, _ := parseCommit(payload)
+			if result := s.commit(&op, fx); result != Stored {
+				results.addRefusal(AllQueues, result)
+				results.finishMessage(message, 1)
+			}
+			message, enqueuedStart = message+1, len(fx.Enqueued)
+			continue
+		}
 		if !kind.isEnqueue() {
 			s.applyNonEnqueue(n, kind, payload, enqueuedStart, fx)
 			enqueuedStart = len(fx.Enqueued)
@@ -209,6 +222,9 @@ func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueu
 	case EnqueuedHistory:
 		p, _ := parseHistory(payload)
 		s.restoreHistory(p, fx.Enqueued[enqueuedStart:], fx)
+	case EnqueuedFor:
+		id, address, _ := parseStage(payload)
+		s.stage(n, id, address, fx.Enqueued[enqueuedStart:])
 	case Reject:
 		id, first, last, _ := parseRange(payload)
 		s.startCounting()

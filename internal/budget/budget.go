@@ -27,6 +27,7 @@ const (
 	MemoryQueues               // transient and exclusive queues
 	Handovers                  // dead letters, delayed and moved messages in transit
 	StreamReads                // chunks that readers of streams have loaded
+	MessageKeys                // the look-ahead of queues that are ordered by key
 	Deliveries                 // messages that wait for a client's socket
 	Links                      // messages in shovels, federation links and migrations
 	holderCount
@@ -46,8 +47,9 @@ var holders = [holderCount]struct {
 	MemoryQueues: {"memory_queues", 0},
 	Handovers:    {"handovers", 5},
 	StreamReads:  {"stream_reads", 5},
+	MessageKeys:  {"message_keys", 2},
 	Deliveries:   {"deliveries", 15},
-	Links:        {"links", 10},
+	Links:        {"links", 8},
 }
 
 func (h Holder) String() string { return holders[h].name }

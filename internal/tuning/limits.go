@@ -85,6 +85,8 @@ type Limits struct {
 	// DeliveryMemoryBytes is the memory for the deliveries that wait for a node's sockets. Beyond it
 	// they are spooled to disk, and consumers get less link credit. Minimum: 1.
 	DeliveryMemoryBytes int
+	// LookAheadMessages is how many keyed messages of a queue its leader tracks. Minimum: 1.
+	LookAheadMessages int
 }
 
 // Lower returns the value in effect for a field of Limits: the lower of limit and production, or production
@@ -96,7 +98,8 @@ func Lower[T int | int64 | uint64](limit int, production T) T {
 	return min(T(limit), production)
 }
 
-// field describes a field of Limits: its minimum legal value, and the maximum that Draw assigns.
+// field describes a field of Limits: its minimum legal value, and the maximum that Draw assigns, or 0 if Draw
+// leaves it to the tests of its feature.
 type field struct {
 	name               string
 	value              *int
@@ -131,6 +134,7 @@ func (l *Limits) fields() []field {
 		{"WindowBytes", &l.WindowBytes, 1, 4 << 10},
 		{"DeliveryMemoryBytes", &l.DeliveryMemoryBytes, 1, 64 << 10},
 		{"RefusedWaitMs", &l.RefusedWaitMs, 1, 2000},
+		{"LookAheadMessages", &l.LookAheadMessages, 1, 0},
 	}
 }
 
@@ -149,7 +153,7 @@ func (l Limits) Validate() error {
 // value, with each order of magnitude equally likely.
 func Draw(rnd *rand.Rand) (l Limits) {
 	for _, f := range l.fields() {
-		if rnd.IntN(2) == 0 {
+		if f.maxDrawn > 0 && rnd.IntN(2) == 0 {
 			span := float64(f.maxDrawn+1) / float64(f.minValue)
 			*f.value = min(int(float64(f.minValue)*math.Pow(span, rnd.Float64())), f.maxDrawn)
 		}

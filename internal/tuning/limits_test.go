@@ -26,6 +26,9 @@ func TestDrawCoversMinimumAndProductionValues(t *testing.T) {
 		}
 	}
 	for f := range reflect.TypeFor[Limits]().Fields() {
+		if f.Name == "LookAheadMessages" { // drawn together with the queues that it applies to
+			continue
+		}
 		if n := production[f.Name]; n < draws*4/10 || n > draws*6/10 || minimum[f.Name] == 0 {
 			t.Errorf("%s: of %d draws %d are the production value and %d the minimum", f.Name, draws, n, minimum[f.Name])
 		}

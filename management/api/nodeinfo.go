@@ -61,6 +61,8 @@ type LedQueue struct {
 	Ready, Unacked uint64
 	Consumers      uint32
 	Persistent     bool // survives a node restart
+	Paused         bool
+	DeliveryRate   int64 // the limit of deliveries per second, or 0
 	Bytes          QueueBytes
 	Messages       mq.MessageStats
 	Removals       Removals // zero if they are not known

@@ -28,9 +28,12 @@ const (
 	StallHeld        StallKind = "held"         // consumers hold messages, and settle none
 	StallDeadLetters StallKind = "dead_letters" // dead letters wait for their destination
 	StallDelayed     StallKind = "delayed"      // due messages of a delayed exchange wait for their destination
+	StallCommitted   StallKind = "committed"    // the messages of atomic transactions wait for their destination
 	StallMoved       StallKind = "moved"        // messages that an operator moves wait for their destination
 	StallRefusing    StallKind = "refusing"     // the queue is full, and has recently refused messages
 	StallRelocation  StallKind = "relocation"   // the queue's move to another group has not ended
+	StallKeyHeld     StallKind = "key_held"     // messages wait for an earlier one with their key, which does not leave
+	StallLookAhead   StallKind = "look_ahead"   // messages that wait for their key fill the queue's look-ahead
 )
 
 // Stall is work of one queue that makes no progress. The queue may have been deleted.
@@ -41,6 +44,7 @@ type Stall struct {
 	Messages  int       `json:"messages,omitempty"`
 	Consumers int       `json:"consumers,omitempty"`
 	ForMs     int64     `json:"for_ms"`
+	Key       string    `json:"key,omitempty"` // with StallKeyHeld and StallLookAhead: the key, quoted and escaped
 }
 
 // MessageSample counts some messages of a queue, from all parts of it.

@@ -91,6 +91,7 @@ func queueColumns() []Term {
 		{"group", "Raft group; empty if the queue is not replicated"},
 		{"leader", "Node that leads the queue"},
 		{"state", "running, or down if the leader does not respond"},
+		{"paused", "Whether deliveries are paused"},
 		{"pid", "Same as the 'leader' column"},
 		{"members", "Nodes that hold a replica"},
 		{"online", "Members that are up"},

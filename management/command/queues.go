@@ -20,6 +20,8 @@ type Queues interface {
 	// DeleteQueue and PurgeQueue return the number of ready messages that they removed.
 	DeleteQueue(ctx context.Context, operator string, q *meta.Queue, ifUnused, ifEmpty bool) (messages uint32, err error)
 	PurgeQueue(ctx context.Context, q *meta.Queue) (messages uint32, err error)
+	// PauseQueue stops or resumes the deliveries of a queue.
+	PauseQueue(ctx context.Context, q *meta.Queue, paused bool) error
 	// RegroupQueue moves a durable queue to another group while clients use it; group 0 selects the group
 	// with the fewest queues. Rebalance starts to spread queues evenly over groups.
 	RegroupQueue(ctx context.Context, q *meta.Queue, group uint64) error
@@ -152,6 +154,9 @@ func (t queueTask) listQueues(ctx context.Context) (r api.Reply, err error) {
 	if !slices.Contains(t.Args, "state") && t.Options["offline"] == "" {
 		r.Warning = unavailableWarning(r.Rows)
 	}
+	if r.Warning == "" && !slices.Contains(t.Args, "paused") {
+		r.Warning = pausedWarning(r.Rows)
+	}
 	return r, ctx.Err()
 }
 
@@ -173,6 +178,20 @@ func unavailableWarning(rows []api.Row) string {
 		return ""
 	}
 	return "the counts of " + formatCount(down, "unavailable queue") + " are unknown. To list only those queues, add --offline."
+}
+
+// pausedWarning points out the paused queues in a list that does not show them.
+func pausedWarning(rows []api.Row) string {
+	paused := uint64(0)
+	for _, row := range rows {
+		if row["paused"] == true {
+			paused++
+		}
+	}
+	if paused == 0 {
+		return ""
+	}
+	return "the list has " + formatCount(paused, "paused queue") + ". To see which, add the column 'paused'."
 }
 
 // selectQueues keeps the rows that any of --online, --offline and --local selects. If none of these options
@@ -255,7 +274,7 @@ func queueRow(q *meta.Queue) api.Row {
 	row := api.Row{
 		"name": q.Name, "vhost": q.VHost, "durable": q.Durable, "auto_delete": q.AutoDelete, "exclusive": q.Exclusive,
 		"type": kind, "arguments": api.ArgumentList(q.Args), "policy": policyName(q.Policy()), "operator_policy": policyName(q.OperatorPolicy()),
-		"effective_policy_definition": string(api.Properties(q.PolicyValues())),
+		"effective_policy_definition": string(api.Properties(q.PolicyValues())), "paused": q.IsPaused(),
 	}
 	if _, local := q.Group.Local(); !local {
 		row["group"] = uint64(q.Group)
@@ -322,6 +341,24 @@ func queueChangeCommands() []Command {
 			Banner:   bannerf("Purging queue '%s' in vhost '%s' ...", bannerArg(0), vhostName),
 		},
 		{
+			Name: "pause_queue", Group: GroupQueues, Args: "<queue>",
+			Help: "Stop the deliveries of a queue until resume_queue",
+			Details: "Consumers stay connected and can settle the messages that they hold. basic.get finds the queue empty.\n" +
+				"Publishing, expiry, length limits and dead-lettering continue. Streams cannot be paused.",
+			Examples: []string{"pause_queue --vhost shop orders"},
+			NumArgs:  Count{1, 1},
+			Do:       newAction(queueTask.pauseQueue),
+			Banner:   bannerf("Pausing queue '%s' in vhost '%s' ...", bannerArg(0), vhostName),
+		},
+		{
+			Name: "resume_queue", Group: GroupQueues, Args: "<queue>",
+			Help:     "Resume the deliveries of a paused queue",
+			Examples: []string{"resume_queue --vhost shop orders"},
+			NumArgs:  Count{1, 1},
+			Do:       newAction(queueTask.resumeQueue),
+			Banner:   bannerf("Resuming queue '%s' in vhost '%s' ...", bannerArg(0), vhostName),
+		},
+		{
 			Name: "move_queue", Group: GroupQueues, Args: "<queue> [<group>]",
 			Help:     "Move a queue to another Raft group while clients use it",
 			Details:  "<group> is a group number, as shown by 'status'. The default is the group with the fewest queues.",
@@ -374,4 +411,17 @@ func (t queueTask) purgeQueue(ctx context.Context) (api.Reply, error) {
 	}
 	_, err := t.queues.PurgeQueue(ctx, q)
 	return api.Reply{}, err
+}
+
+func (t queueTask) pauseQueue(ctx context.Context) (api.Reply, error) { return t.setPaused(ctx, true) }
+func (t queueTask) resumeQueue(ctx context.Context) (api.Reply, error) {
+	return t.setPaused(ctx, false)
+}
+
+func (t queueTask) setPaused(ctx context.Context, paused bool) (api.Reply, error) {
+	q := t.view.Queue(t.VHost, t.arg(0))
+	if q == nil {
+		return api.Reply{}, t.errNoSuchQueue()
+	}
+	return api.Reply{}, t.queues.PauseQueue(ctx, q, paused)
 }

@@ -124,7 +124,8 @@ type queueDefinition struct {
 	AutoDelete bool   `json:"auto_delete"`
 	Type       string `json:"type"`
 	arguments
-	Given json.RawMessage `json:"as_given,omitempty"`
+	Given  json.RawMessage `json:"as_given,omitempty"`
+	Paused bool            `json:"paused,omitempty"`
 }
 
 type exchangeDefinition struct {
@@ -203,7 +204,7 @@ func (d *File) exportQueue(h *meta.VHost, q *meta.Queue) queueDefinition {
 		args = append(slices.Clip(args), mq.Field{Key: queueTypeKey, Value: "classic"})
 		annotation = append(slices.Clip(annotation), mq.Field{Key: queueTypeKey})
 	}
-	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.exportArguments(args), annotationJSON(args, annotation)}
+	return queueDefinition{q.Name, q.VHost, true, q.AutoDelete, queueTypeOf(q), d.exportArguments(args), annotationJSON(args, annotation), q.IsPaused()}
 }
 
 // ExportVHost returns the definitions of one vhost without the vhost fields, so that they can be imported

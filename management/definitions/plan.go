@@ -424,6 +424,14 @@ func (p *Plan) newObjectKey(r *record, kind string, planned map[objectKey]mq.Op,
 // planDeclaration plans a queue or an exchange. It is skipped if it needs an unsupported feature.
 func (p *Plan) planDeclaration(r *record, ops *[]plannedOp, planned map[objectKey]mq.Op, key objectKey, op mq.Op) {
 	err := p.cluster.CheckDeclaration(key.vhost, op)
+	if q, ok := op.(mq.QueueDeclare); ok && err != nil && p.fromWarren { // an older build may have written the file
+		q.KeepsInvalidArgs = true
+		remaining := p.cluster.CheckDeclaration(key.vhost, q)
+		if remaining == nil {
+			p.recordSkipped(r, "an argument of %s, which is kept without effect: %v", r.description, err)
+		}
+		op, err = q, remaining
+	}
 	var mqErr *mq.Error
 	switch {
 	case errors.As(err, &mqErr) && mqErr.Code == mq.NotImplemented:
@@ -466,7 +474,7 @@ func (p *Plan) planQueue(r *record) {
 		p.recordSkipped(r, "%s: streams are unavailable until all nodes are upgraded", r.description)
 	default:
 		p.planDeclaration(r, &p.queues, p.plannedQueues, key, mq.QueueDeclare{
-			Name: key.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: serverNamed,
+			Name: key.name, Durable: durable, AutoDelete: autoDelete, Args: args, Restored: serverNamed, Paused: r.flag("paused", false),
 		})
 	}
 }

@@ -22,6 +22,7 @@ const (
 // Messages examines the messages of a queue. See resource.Messages.
 type Messages interface {
 	SampleMessages(ctx context.Context, q *meta.Queue) (api.MessageSample, error)
+	MayRead(ctx context.Context, user mq.User, q *meta.Queue) error
 }
 
 // sampleCache keeps recent samples, so that polls do not read the messages of idle queues again. The zero value is

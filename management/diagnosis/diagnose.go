@@ -34,6 +34,7 @@ type State struct {
 	Unrouted        []Unrouted
 	Incomplete      bool // the state of some queues or links is unknown
 	Stalls          []api.Stall
+	Paused          map[Name]time.Time // when each paused queue was paused
 	SizeRequests    []SizeRequest
 	// QueuesOf iterates over the queues of a group. It may be nil.
 	QueuesOf func(group uint64) iter.Seq[Name]

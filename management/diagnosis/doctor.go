@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/management/api"
 	"warren/management/role"
@@ -75,10 +76,14 @@ func (d *Doctor) Examine(ctx context.Context, v role.View, vhost string) (Report
 	}
 	s.Members, s.Groups, s.Replicas = st.Members, st.Groups, st.Replicas
 	if s.metadataMajorityLost() { // the queue statistics predate the outage
-		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Incomplete = nil, nil, nil, nil, false
+		s.Queues, s.Unrouted, s.Links, s.SizeRequests, s.Paused, s.Incomplete = nil, nil, nil, nil, nil, false
 	} else {
 		var allStalls bool
 		s.Stalls, allStalls = visibleStalls(s.Nodes, v, vhost)
+		d.hideKeys(ctx, s.Stalls, v)
+		for _, x := range s.Stalls {
+			s.notePaused(v, Name{x.VHost, x.Name})
+		}
 		s.addUnavailableQueues()
 		// A group without a leader has a finding of its own.
 		isSilent := func(id mq.GroupID) bool {
@@ -169,6 +174,7 @@ func (d *Doctor) addTraffic(ctx context.Context, s *State, v role.View, vhosts [
 	}
 	s.SizeRequests = list.selectSizeRequests(v, vhosts)
 	queues := list.selectQueues(v, vhosts)
+	s.notePausedAmong(v, vhosts, slices.Concat(list.paused, queues)) // the shortlist may predate a pause
 	vhosts = vhosts[:min(len(vhosts), searchedObjectsMax)]
 	var refs []api.ObjectRef
 	for _, q := range queues {
@@ -264,7 +270,7 @@ func newQueueState(x *meta.Queue, t api.Trends, r *api.Ranges) Queue {
 	_, hasTTL := x.EffectiveArgs().Int("x-message-ttl")
 	q := Queue{
 		Name: Name{x.VHost, x.Name}, WasConsumed: t["deliver"].Now+t["deliver_no_ack"].Now > 0, Delays: hasDeadLetterExchange && hasTTL,
-		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now, IsStream: x.IsStream(),
+		Consumers: t["consumers"].Now, Ready: ready.Now, Unacked: unacked.Now, IsStream: x.IsStream(), RateLimit: arguments.DeliveryRate(x),
 	}
 	if state := t.State(); state != nil {
 		q.Unheld = int64(state.UnackedUnheld)

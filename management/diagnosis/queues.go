@@ -33,6 +33,7 @@ type Queue struct {
 	Delays      bool // the queue has a TTL and a dead-letter exchange, so it may be a delay queue that needs no consumers
 	Consumers   int64
 	IsStream    bool
+	RateLimit   int64  // max-delivery-rate, or 0
 	Appended    *int64 // the messages that a stream has stored during Steps; nil for a queue
 	Ready       int64
 	Unacked     int64
@@ -132,6 +133,12 @@ func (q *Queue) isStarved() bool {
 	return q.wasOccupied(func(s Step) int64 { return s.Ready }) && q.Unacked <= q.Unheld && w.Delivered+w.Taken+w.Acked == 0
 }
 
+// isAtRateLimit reports whether the queue delivers about as fast as max-delivery-rate allows.
+func (q *Queue) isAtRateLimit() bool {
+	w := q.sumSteps(len(q.Steps))
+	return q.RateLimit > 0 && float64(w.Delivered+w.Taken) >= 0.8*float64(q.RateLimit)*w.Seconds
+}
+
 // isUnconsumed reports whether no client consumes from the queue or polls it.
 func (q *Queue) isUnconsumed() bool {
 	recentSum := q.sumSteps(noConsumerSteps + 1)
@@ -165,6 +172,9 @@ func (q *Queue) diagnose() (f Finding, found bool) {
 		return queueFinding(q.Name, StuckConsumers, Warning, textLooping, v).withAdvice(adviceLooping, listConsumersCommand), true
 	case q.isStarved():
 		return queueFinding(q.Name, StuckConsumers, Warning, textStarved, v).withAdvice(adviceStarved, listConsumersCommand), true
+	case growth > 0 && q.isAtRateLimit():
+		v["rate"] = q.RateLimit
+		return queueFinding(q.Name, FallingBehind, Warning, textAtRateLimit, v).withAdvice(adviceAtRateLimit, ctlCommand("list_policies", "-p", q.VHost)), true
 	case q.Consumers > 0 && growth > 0:
 		return queueFinding(q.Name, FallingBehind, Warning, textFallingBehind, v).withAdvice(adviceFallingBehind, listConsumersCommand), true
 	case q.deadLetterCount() > 0 && q.deadLetterCount() == q.Sample.Messages:
@@ -201,6 +211,7 @@ func (s *State) queueFindings() (findings []Finding) {
 			findings = append(findings, f)
 		}
 	}
+	findings = s.withPauses(findings)
 	for _, u := range s.Unrouted {
 		f := Finding{Kind: Unroutable, Level: Warning, VHost: u.VHost, ObjectType: "vhost", Object: u.VHost, Phrase: newPhrase(textUnroutableInVHost, Values{"n": u.Count})}
 		if u.Name.Name != "" {
@@ -211,7 +222,7 @@ func (s *State) queueFindings() (findings []Finding) {
 	if s.Incomplete {
 		findings = append(findings, clusterFinding(Incomplete, Warning, textIncomplete, Values{}).withAdvice(adviceIncomplete, ""))
 	}
-	order := []Kind{Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, StuckConsumers, QueueFull, FallingBehind, NoConsumer, Unroutable, DeadLetters}
+	order := []Kind{Incomplete, QueueUnavailable, RelocationStalled, HandoverStalled, StuckConsumers, KeyBlocked, QueueFull, FallingBehind, NoConsumer, Unroutable, QueuePaused, DeadLetters}
 	sortby.Func(findings, func(a, b Finding) int {
 		return cmp.Or(slices.Index(order, a.Kind)-slices.Index(order, b.Kind), cmp.Compare(a.VHost, b.VHost), cmp.Compare(a.Object, b.Object), cmp.Compare(a.Template, b.Template))
 	})

@@ -51,6 +51,7 @@ const (
 	StuckConsumers    Kind = "stuck_consumers"
 	FallingBehind     Kind = "falling_behind"
 	NoConsumer        Kind = "no_consumer"
+	QueuePaused       Kind = "queue_paused"
 	Unroutable        Kind = "unroutable"
 	DeadLetters       Kind = "dead_letters"
 	LinkDown          Kind = "link_down"
@@ -71,6 +72,7 @@ const (
 	HandoverStalled   Kind = "handover_stalled"
 	RelocationStalled Kind = "relocation_stalled"
 	QueueFull         Kind = "queue_full"
+	KeyBlocked        Kind = "key_blocked"
 	Incomplete        Kind = "incomplete"
 )
 

@@ -32,6 +32,7 @@ type shortlist struct {
 	rankings          [4][]*meta.Queue // sorted by depth, growth, rate and rate of redeliveries, the highest first
 	deadLetterTargets map[mq.QueueID]bool
 	sizeRequests      []*meta.Queue // the durable queues that ask for several replicas
+	paused            []*meta.Queue
 	expiresAt         time.Time
 }
 
@@ -42,6 +43,9 @@ func (d *Doctor) newShortlist(v *meta.View) *shortlist {
 		wg.Go(func() { l.rankings[i] = rankQueues(v, d.History.Rank(context.Background(), column)) }) // Rank has a timeout
 	}
 	for q := range v.AllQueues() {
+		if q.IsPaused() {
+			l.paused = append(l.paused, q)
+		}
 		if _, transient := q.Group.Local(); !transient && q.Role == meta.ClientQueue && requestedReplicas(q) > 1 {
 			l.sizeRequests = append(l.sizeRequests, q)
 		}

@@ -1,6 +1,8 @@
 package diagnosis
 
 import (
+	"context"
+
 	"warren/management/api"
 	"warren/management/role"
 )
@@ -25,6 +27,21 @@ func visibleStalls(nodes []api.NodeInfo, v role.View, vhost string) (stalls []ap
 		}
 	}
 	return stalls, complete
+}
+
+// hiddenKey replaces a key that the operator may not read. Unlike a key, it has no quotes.
+const hiddenKey = "***"
+
+// hideKeys hides the keys of the queues that an operator may not read, because a key is part of a message.
+func (d *Doctor) hideKeys(ctx context.Context, stalls []api.Stall, v role.View) {
+	for i, x := range stalls {
+		if x.Key == "" || v.Visibility.Administers(x.VHost) {
+			continue
+		}
+		if q := v.Queue(x.VHost, x.Name); q == nil || ctx.Err() != nil || d.Messages.MayRead(ctx, *v.Visibility.User, q) != nil {
+			stalls[i].Key = hiddenKey
+		}
+	}
 }
 
 // stallFindings returns one finding for each kind of stall of an object. Several nodes can report the same stall.
@@ -53,8 +70,16 @@ func (s *State) stallFindings() (findings []Finding) {
 			add(HandoverStalled, textDeadLettersWait, adviceHandoverStalled, listQueues)
 		case api.StallMoved:
 			add(HandoverStalled, textMovedWait, adviceHandoverStalled, listQueues)
+		case api.StallCommitted:
+			add(HandoverStalled, textCommittedWait, adviceHandoverStalled, listQueues)
 		case api.StallRefusing:
 			add(QueueFull, textQueueFull, adviceQueueFull, "")
+		case api.StallKeyHeld:
+			v["key"] = x.Key
+			add(KeyBlocked, textKeyHeld, adviceKeyBlocked, ctlCommand("list_consumers", "-p", x.VHost))
+		case api.StallLookAhead:
+			v["key"] = x.Key
+			add(KeyBlocked, textLookAheadFull, adviceKeyBlocked, ctlCommand("list_consumers", "-p", x.VHost))
 		case api.StallRelocation:
 			add(RelocationStalled, textRelocationStalled, adviceChangeStalled, ctlCommand("status"))
 		case api.StallDelayed:

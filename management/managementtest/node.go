@@ -291,6 +291,12 @@ func (n *Node) PurgeQueue(_ context.Context, q *meta.Queue) (uint32, error) {
 	return 7, n.Err
 }
 
+// PauseQueue applies the change.
+func (n *Node) PauseQueue(_ context.Context, q *meta.Queue, paused bool) error {
+	n.Apply(meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: paused})
+	return n.Err
+}
+
 // QueueStatus returns unknown counts for queues named lost*, and blocks until ctx ends for a queue named
 // hung.
 func (n *Node) QueueStatus(ctx context.Context, q *meta.Queue) api.Queue {

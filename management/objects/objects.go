@@ -87,14 +87,14 @@ func WriteAll(out io.Writer, n Node) error {
 	w := newWriter(out, plainPrefix)
 	q := Query{families: slices.Concat(slices.Sorted(maps.Keys(connectionFamilies)), slices.Sorted(maps.Keys(channelFamilies)),
 		slices.Sorted(maps.Keys(trafficFamilies)), slices.Sorted(maps.Keys(exchangeFamilies)),
-		[]string{removalFamily, backlogFamily, streamFamily, streamConsumerFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
+		[]string{removalFamily, backlogFamily, deliveryControlFamily, streamFamily, streamConsumerFamily}, slices.Sorted(maps.Keys(queueFamilies)))}
 	writeFamilies(w, n, &q)
 	return w.w.Flush()
 }
 
 // Families returns the sorted names of the families that a query can select.
 func Families() []string {
-	families := []string{loginFamily, removalFamily, backlogFamily, streamFamily, streamConsumerFamily}
+	families := []string{loginFamily, removalFamily, backlogFamily, deliveryControlFamily, streamFamily, streamConsumerFamily}
 	for _, names := range []iter.Seq[string]{
 		maps.Keys(queueFamilies), maps.Keys(connectionFamilies), maps.Keys(channelFamilies), maps.Keys(nodeFamilies), maps.Keys(clusterFamilies),
 		maps.Keys(trafficFamilies), maps.Keys(exchangeFamilies),
@@ -187,13 +187,13 @@ func writeChannels(w *writer, n Node, q *Query) {
 
 func writeQueues(w *writer, n Node, q *Query) {
 	metrics, withRemovals := selectedMetrics(q, queueFamilies), slices.Contains(q.families, removalFamily)
-	withBacklogs := slices.Contains(q.families, backlogFamily)
-	if len(metrics) == 0 && !withRemovals && !withBacklogs {
+	withBacklogs, withControls := slices.Contains(q.families, backlogFamily), slices.Contains(q.families, deliveryControlFamily)
+	if len(metrics) == 0 && !withRemovals && !withBacklogs && !withControls {
 		return
 	}
 	t, types, labels := newTable(metrics), []string(nil), []string{"vhost", "", "queue", ""}
 	var usedQueues []usedQueue
-	backlogs := newTable(backlogMetrics)
+	backlogs, controls := newTable(backlogMetrics), newTable(deliveryControlMetrics)
 	n.OwnQueues(func(x *api.LedQueue) {
 		if !q.matchesQueue(x.VHost, x.Name) {
 			return
@@ -206,6 +206,9 @@ func writeQueues(w *writer, n Node, q *Query) {
 		if withBacklogs && x.Backlog != nil {
 			backlogs.add(x.Backlog, labels...)
 		}
+		if withControls && (x.Paused || x.DeliveryRate > 0) {
+			controls.add(x, labels...)
+		}
 		types = append(types, x.Type)
 	})
 	t.write(w)
@@ -214,6 +217,9 @@ func writeQueues(w *writer, n Node, q *Query) {
 	}
 	if withBacklogs {
 		backlogs.write(w.withWarrenPrefix())
+	}
+	if withControls {
+		controls.write(w.withWarrenPrefix())
 	}
 	w.writeHeader("queue_info", gauge, "1 for each queue, with its type as a label") // accompanies every queue family
 	for i, kind := range types {

@@ -46,7 +46,15 @@ func queueRoutes() []route {
 			return nil, err
 		}},
 		{"POST /api/queues/{vhost}/{queue}/actions", operators, queueAction},
+		{"PUT /api/warren/queues/{vhost}/{queue}/pause", operators, setPaused(true)},
+		{"DELETE /api/warren/queues/{vhost}/{queue}/pause", operators, setPaused(false)},
 	}
+}
+
+func setPaused(paused bool) func(*request) (any, error) {
+	return withLoaded((*request).queueFromPath, func(q *request, x *meta.Queue) (any, error) {
+		return nil, q.changeAsUser(x.VHost, mq.QueuePause{Name: x.Name, Paused: paused})
+	})
 }
 
 // queueAction accepts the actions of mirrored queues, and does nothing: replicas always synchronize
@@ -108,11 +116,13 @@ func filterQueues(q *request, queues []*meta.Queue) ([]*meta.Queue, error) {
 		return filterByCount("messages", true), nil
 	case "no_consumers":
 		return filterByCount("consumers", false), nil
+	case "paused":
+		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return !x.IsPaused() }), nil
 	case "dead_letters":
 		targets := address.DeadLetterTargets(q.view.Unfiltered(), slices.Values(queues))
 		return slices.DeleteFunc(queues, func(x *meta.Queue) bool { return !targets[x.ID] }), nil
 	default:
-		return nil, badRequest("only must be messages, no_consumers or dead_letters, not %q", only)
+		return nil, badRequest("only must be messages, no_consumers, paused or dead_letters, not %q", only)
 	}
 }
 
@@ -291,6 +301,9 @@ func queueObject(x *meta.Queue) object {
 		"effective_policy_definition": api.Object(x.PolicyValues()),
 	}
 	o["group"] = x.Group // see /api/warren/groups
+	if x.IsPaused() {
+		o["paused"], o["paused_at"] = true, x.PausedMs
+	}
 	if n, ok := x.EffectiveArgs().Int("x-delivery-limit"); ok {
 		o["delivery_limit"] = n
 	}

@@ -16,6 +16,9 @@ const (
 	UpstreamPattern = "federation-upstream-pattern"
 )
 
+// GroupHeader is the argument that orders a queue by key.
+const GroupHeader = "x-group-header"
+
 // The arguments that streams support.
 const (
 	MaxBytes     = "x-max-length-bytes"
@@ -23,6 +26,12 @@ const (
 	SegmentBytes = "x-stream-max-segment-size-bytes"
 	FilterBytes  = "x-stream-filter-size-bytes"
 )
+
+// DeliveryRate is the argument that limits the deliveries per second of a queue.
+const DeliveryRate = "x-max-delivery-rate"
+
+// AtomicTransactions is the argument that makes the transactions of a queue's consumers atomic.
+const AtomicTransactions = "x-atomic-transactions"
 
 const (
 	unbounded = math.MaxInt64
@@ -97,6 +106,15 @@ var table = []Row{
 		Description: "Longest delay before a redelivery, in milliseconds", Samples: []any{300, 1000}},
 	{Name: "x-message-deduplication", Type: Boolean,
 		Description: "Drop a message whose x-deduplication-header is already in the queue", Samples: []any{true}},
+	{Name: DeliveryRate, Type: Integer, Range: Range{1, 1_000_000_000}, Compared: true,
+		Policy: OperatorPolicy, Merge: LowestWins, Noun: "delivery rate. Must be an integer from 1 to 1000000000, in messages per second",
+		Description: "Maximum deliveries per second, over all consumers", Samples: []any{3, 10, 25}},
+	// A queue can be declared with it from feature level 18. A replica of an older build does not compare it,
+	// which changes only the reply to a redeclaration, and no state.
+	{Name: GroupHeader, Type: Text, Range: Range{0, fieldtable.ShortStringMax}, Compared: true,
+		Description: "Header with the key by which messages are delivered in order, one at a time"},
+	{Name: AtomicTransactions, Type: Boolean, Compared: true,
+		Description: "Make a transaction that acknowledges or rejects the queue's messages take effect entirely or not at all"},
 
 	{Name: Upstream, Type: Text, Policy: RegularPolicy, Noun: "federation upstream name", Streams: StreamIgnores,
 		Description: "Upstream that an exchange or queue is federated with"},

@@ -64,6 +64,11 @@ func (s Queues) PurgeQueue(ctx context.Context, q *meta.Queue) (uint32, error) {
 	return s.Broker.Operator().PurgeQueue(ctx, q)
 }
 
+// PauseQueue stops or resumes the deliveries of a queue.
+func (s Queues) PauseQueue(ctx context.Context, q *meta.Queue, paused bool) error {
+	return s.Broker.Operator().PauseQueue(ctx, q, paused)
+}
+
 // Leader returns the node that dispatches a queue, or "" if it is unknown.
 func (s Queues) Leader(q *meta.Queue) mq.NodeID {
 	leader, _, _ := s.Broker.Leader(q.Group)

@@ -59,9 +59,11 @@ func (r *Replicas) InitialLayout(c meta.Current, groupCount, replicaCount int) (
 		ops = append(ops, meta.SetReplicaCount(replicaCount))
 	}
 	var nodes []placement.Node
+	level := meta.LevelNewest
 	for _, m := range r.cluster.Members() {
 		if r.supportsRecordedLayout(m) {
 			nodes = append(nodes, placement.Node{ID: m.ID, Zone: m.Zone, Alive: true})
+			level = min(level, m.Level)
 			if m.Zone != "" {
 				ops = append(ops, meta.SetZone(mq.NodeID(m.ID), m.Zone))
 			}
@@ -71,7 +73,7 @@ func (r *Replicas) InitialLayout(c meta.Current, groupCount, replicaCount int) (
 		return toNodeIDs(r.computedLayout(groupCount)), ops
 	}
 	layout = toNodeIDs(placement.Layout(nodes, groupCount, replicaCount))
-	return layout, append(c.View().RecordLayout(layout), ops...)
+	return layout, append(c.View().RecordLayout(layout, level), ops...)
 }
 
 func (r *Replicas) supportsRecordedLayout(m member.Member) bool {

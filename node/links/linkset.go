@@ -42,7 +42,7 @@ func (c *linkSetCache) forView(v *meta.View) *linkSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	old := c.last
-	if old != nil && v.Index() <= old.view.Index() {
+	if old != nil && !v.IsNewerThan(old.view) {
 		return old
 	}
 	c.last = &linkSet{view: v, topologyDelay: pauseMin}

@@ -13,6 +13,7 @@ import (
 
 	"warren/fsm/meta"
 	"warren/management/definitions"
+	"warren/mq/queuearg"
 )
 
 // File is a definitions file.
@@ -72,12 +73,20 @@ func (all Files) Names() (sum definitions.Names) {
 	return sum
 }
 
-// requiredLevel returns the feature level below which an import may skip links or streams of the files.
+// requiredLevel returns the feature level below which an import may skip or refuse parts of the files.
 func (all Files) requiredLevel() int {
 	contains := func(text string) bool {
 		return slices.ContainsFunc(all, func(f File) bool { return bytes.Contains(f.Content, []byte(text)) })
 	}
 	switch {
+	case contains(`max-delivery-rate"`):
+		return meta.LevelDeliveryRate
+	case contains(`"paused"`):
+		return meta.LevelPause
+	case contains(queuearg.GroupHeader):
+		return meta.LevelKeyOrder
+	case contains(queuearg.AtomicTransactions):
+		return meta.LevelAtomicTransactions
 	case contains(`"stream`), contains(`"max-age"`), contains(`"initial-cluster-size"`):
 		return meta.LevelStreams
 	case contains(`"shovel"`), contains(`"federation-upstream`):

@@ -19,3 +19,16 @@ func TestNeedsHigherLevel(t *testing.T) {
 		}
 	}
 }
+
+func TestImportAwaitsLevelOfQueueFeatures(t *testing.T) {
+	for field, want := range map[string]int{
+		`"arguments":{"x-group-header":"k"}`:         meta.LevelKeyOrder,
+		`"arguments":{"x-max-delivery-rate":1}`:      meta.LevelDeliveryRate,
+		`"arguments":{"x-atomic-transactions":true}`: meta.LevelAtomicTransactions,
+		`"paused":true`: meta.LevelPause,
+	} {
+		if got := (Files{{Content: []byte(`{"queues":[{"name":"q",` + field + `}]}`)}}).requiredLevel(); got != want {
+			t.Errorf("%s: level %d, want %d", field, got, want)
+		}
+	}
+}

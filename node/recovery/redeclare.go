@@ -19,6 +19,9 @@ func redeclareQueueOps(v *meta.View, q *meta.Queue) []meta.Op {
 		VHost: q.VHost, Name: q.Name, Durable: q.Durable, Exclusive: q.Exclusive, AutoDelete: q.AutoDelete, Args: q.Args,
 		Group: q.Group, Owner: q.Owner, OwnerConn: q.OwnerConn,
 	}}
+	if q.IsPaused() {
+		ops = append(ops, meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: true})
+	}
 	return append(ops, rebindOps(v, bindings)...)
 }
 

@@ -37,10 +37,11 @@ func TestRedeclaredQueueKeepsBindings(t *testing.T) {
 		want = append(want, binding)
 		binding = meta.Binding{VHost: "/", Destination: name, ToExchange: true}
 	}
+	apply(meta.QueuePause{VHost: "/", Name: "q", Paused: true})
 	oldQueue := s.View().Queue("/", "q")
 	apply(redeclareQueueOps(s.View(), oldQueue)...)
-	if newQueue := s.View().Queue("/", "q"); newQueue == nil || newQueue.ID == oldQueue.ID {
-		t.Errorf("queue = %+v, want a new ID", newQueue)
+	if newQueue := s.View().Queue("/", "q"); newQueue == nil || newQueue.ID == oldQueue.ID || !newQueue.IsPaused() {
+		t.Errorf("queue = %+v, want it paused, with a new ID", newQueue)
 	}
 	for _, b := range want {
 		if !slices.ContainsFunc(slices.Collect(s.View().BindingsFrom("/", b.Source)), func(x *meta.Binding) bool { return x.Destination == b.Destination }) {

@@ -10,6 +10,7 @@ import (
 
 	"warren/amqp"
 	"warren/broker/shard"
+	"warren/broker/topology/arguments"
 	"warren/frontend"
 	"warren/fsm/meta"
 	"warren/management/api"
@@ -148,7 +149,7 @@ func (l Local) OwnQueues(visit func(*api.LedQueue)) {
 		x := api.LedQueue{
 			VHost: q.VHost, Name: q.Name, Type: "classic", Ready: st.Ready, Unacked: st.Unacked, Consumers: st.Consumers, Messages: st.Messages,
 			Bytes:      api.QueueBytes{Ready: st.Bytes.Ready, Unacked: st.Bytes.Unacked, InMemory: st.Bytes.InMemory, MessagesInMemory: st.Bytes.MessagesInMemory},
-			Persistent: q.Owner == 0, QueueState: statistics.StateOf(st),
+			Persistent: q.Owner == 0, QueueState: statistics.StateOf(st), Paused: q.IsPaused(), DeliveryRate: arguments.DeliveryRate(q),
 		}
 		x.Backlog = l.Sampler.Backlog(st)
 		if st.RemovalsKnown {

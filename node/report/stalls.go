@@ -20,14 +20,15 @@ const (
 
 var stallKinds = map[shard.StallKind]api.StallKind{
 	shard.Held: api.StallHeld, shard.DeadLetters: api.StallDeadLetters, shard.Delayed: api.StallDelayed, shard.Moved: api.StallMoved,
-	shard.Refusing: api.StallRefusing,
+	shard.Refusing: api.StallRefusing, shard.KeyHeld: api.StallKeyHeld, shard.LookAheadFull: api.StallLookAhead,
+	shard.Committed: api.StallCommitted,
 }
 
 // stalls returns the work of this node's queues that makes no progress, and the number of omitted stalls.
 func (r *Reporter) stalls(v *meta.View) (all []api.Stall, omitted int) {
 	for _, s := range r.Broker.Stalls() {
 		if !v.VHostIsNewer(s.VHost, s.Queue) { // the users of a recreated vhost must not see the old one's queues
-			all = append(all, api.Stall{Kind: stallKinds[s.Kind], VHost: s.VHost, Name: s.Name, Messages: s.Messages, Consumers: s.Consumers, ForMs: s.For.Milliseconds()})
+			all = append(all, api.Stall{Kind: stallKinds[s.Kind], VHost: s.VHost, Name: s.Name, Messages: s.Messages, Consumers: s.Consumers, ForMs: s.For.Milliseconds(), Key: s.Key})
 		}
 	}
 	for id, age := range r.tracker.observeRelocations(time.Now(), relocatingQueues(v)) {

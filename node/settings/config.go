@@ -193,6 +193,8 @@ type Config struct {
 	Unused, Advice []string
 	// LogLevelVar is the level of the node's logger, for a command to change.
 	LogLevelVar *slog.LevelVar
+	// CPUScarcity, if set, is cpuload.Sampler.Scarcity.
+	CPUScarcity func() float64
 	// Audit receives the audit log, one line of JSON per Write.
 	Audit io.Writer
 	// HoldMemory sets the Go runtime's soft memory limit; 0 removes it. The node calls it at startup and when

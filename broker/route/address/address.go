@@ -27,7 +27,8 @@ const (
 const (
 	DelayOver Reason = "delayed"
 	Moved     Reason = "moved"
-	Copied    Reason = "copied" // the original stays in its queue
+	Copied    Reason = "copied"    // the original stays in its queue
+	Committed Reason = "committed" // a client published it in an atomic transaction
 )
 
 // Address is the reason and destination of a handover. It is fixed when the handover begins, and does not
@@ -58,6 +59,12 @@ func DeadLetter(q *meta.Queue, why Reason) *Address {
 // Delay returns the address of a message in a delayed exchange's queue whose delay is over.
 func Delay(q *meta.Queue) *Address {
 	return &Address{Why: DelayOver, VHost: q.VHost, Queue: q.Name}
+}
+
+// Transaction returns the address of a message that an atomic transaction of q publishes. The client's node has
+// routed it, so it is encoded with its queues, and is never routed anew.
+func Transaction(q *meta.Queue) *Address {
+	return &Address{Why: Committed, VHost: q.VHost, Queue: q.Name, Narrowed: true}
 }
 
 // Move returns the address of a message of q that an operator moves or copies.

@@ -132,6 +132,13 @@ func (c *Client) Purge(ctx context.Context, q *meta.Queue) (uint32, error) {
 	return uint32(p.Uint()), p.Err()
 }
 
+// RequireView returns once no leader of a queue can deliver by a View that is older than index. It needs
+// meta.LevelPause.
+func (c *Client) RequireView(ctx context.Context, q *meta.Queue, index uint64) error {
+	_, err := c.CallQueue(ctx, peer.CallRequireView, q, fields.AppendUint(nil, index))
+	return err
+}
+
 // DeleteIf deletes a queue if it has no consumers (unused), no ready messages (empty), or both.
 // It returns the number of deleted messages.
 func (c *Client) DeleteIf(ctx context.Context, q *meta.Queue, unused, empty bool) (uint64, error) {

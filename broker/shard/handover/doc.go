@@ -1,5 +1,5 @@
 // Package handover transfers messages from the queues of one group to other queues: dead letters, delayed
-// messages that are due, and messages that an operator moves or copies.
+// messages that are due, messages that an operator moves or copies, and those of atomic transactions.
 //
 // A Sender belongs to the leader of a group and lives for one term. It does not decide which messages leave,
 // and knows nothing of consumers or of whether the source queue still exists.

@@ -60,7 +60,7 @@ func (x *Transfer) Blocked() bool { return x.blocked }
 
 // isDroppable reports whether x is a dead letter with the at-most-once strategy.
 func (x *Transfer) isDroppable() bool {
-	return x.To == nil && x.Why != address.DelayOver && !x.AtLeastOnce
+	return x.To == nil && x.Why != address.DelayOver && x.Why != address.Committed && !x.AtLeastOnce
 }
 
 // Outcome is how a handover ends.
@@ -133,6 +133,19 @@ func (c *Sender) Inherit(state *queue.State) error {
 				if err := c.inherit(h, decoded); err != nil {
 					return err
 				}
+			}
+		}
+	}
+	return nil
+}
+
+// Adopt continues handovers that an applied entry has begun without a proposal of this Sender.
+func (c *Sender) Adopt(id mq.QueueID, seqs []mq.Seq) error {
+	q, decoded := c.state.Queue(id), map[string]destination{}
+	for _, seq := range seqs {
+		if h, ok := q.Handover(seq); ok {
+			if err := c.inherit(h, decoded); err != nil {
+				return err
 			}
 		}
 	}

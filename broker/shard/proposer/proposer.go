@@ -38,7 +38,7 @@ const (
 	// nodes resend their batches.
 	proposeRetry    = 10 * time.Millisecond
 	proposeRetryMax = 16 * proposeRetry
-	// entryPace is the interval between entries while more batches are expected.
+	// entryPace is the interval between entries while more batches are expected and CPU time is scarce.
 	entryPace = 2 * time.Millisecond
 	// paceBytes is the size at or above which parts are not delayed, because the overhead of an entry is then
 	// small.
@@ -58,7 +58,9 @@ type Options struct {
 	Buffers *buffer.Pool
 	Limits  tuning.Limits
 	Logger  *slog.Logger
-	Resend  func() // called after a failed proposal: the nodes must resend their unanswered batches
+	// Scarcity, if set, returns the share of entryPace that applies; see cpuload.Sampler.
+	Scarcity func() float64
+	Resend   func() // called after a failed proposal: the nodes must resend their unanswered batches
 }
 
 // Proposer builds and proposes the entries of one term.
@@ -96,7 +98,7 @@ type Part struct {
 
 // New returns a Proposer, which proposes nothing until Run is called.
 func New(o Options) *Proposer {
-	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{inMemory: o.Local}, kick: make(chan struct{}, 1), done: make(chan struct{})}
+	return &Proposer{o: o, batches: map[queue.Origin]struct{}{}, pace: pace{inMemory: o.Local, scarcity: o.Scarcity}, kick: make(chan struct{}, 1), done: make(chan struct{})}
 }
 
 // Stop ends Run. No callback is called afterwards.
@@ -322,9 +324,10 @@ func (p *Proposer) retry() {
 
 // pace delays small batches so that they share an entry. Each entry costs every replica a write, a sync
 // and some messages, whatever its size. A batch waits only if another is expected, so a client that
-// publishes one message at a time is not delayed.
+// publishes one message at a time is not delayed, and only as far as CPU time is scarce.
 type pace struct {
 	inMemory        bool // the log is in this node's memory, so an entry has no cost worth sharing
+	scarcity        func() float64
 	lastEntryAt     time.Time
 	lastEntryFull   bool          // the last entry was full, so the remaining parts are not delayed
 	lastCommitTime  time.Duration // duration of the last commit
@@ -341,7 +344,11 @@ func (p *pace) delay(queued summary, inFlight int) time.Duration {
 	if queued.bytes >= paceBytes || noBatchInFlight && (queued.own > 0 || queued.batches >= p.expectedBatches) {
 		return 0
 	}
-	return entryPace - time.Since(p.lastEntryAt)
+	interval := entryPace
+	if p.scarcity != nil {
+		interval = time.Duration(p.scarcity() * float64(entryPace))
+	}
+	return interval - time.Since(p.lastEntryAt)
 }
 
 // begin records that an entry with the given number of urgent batches was built. rest describes the parts

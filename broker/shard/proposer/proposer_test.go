@@ -98,6 +98,18 @@ func TestEntryWaitsAtMostItsPace(t *testing.T) {
 	})
 }
 
+func TestPaceShrinksWhileCPUIsPlentiful(t *testing.T) {
+	for _, scarcity := range []float64{0, 0.5, 1} {
+		p := pace{scarcity: func() float64 { return scarcity }, expectedBatches: 2}
+		simtime.Test(t, func(t *testing.T) {
+			p.lastEntryAt = time.Now()
+			if got, want := p.delay(summary{batches: 1}, 0), time.Duration(scarcity*float64(entryPace)); got != want {
+				t.Errorf("at a scarcity of %v, the delay is %v, want %v", scarcity, got, want)
+			}
+		})
+	}
+}
+
 func TestPaceIsOffForSlowCommitsAndLocalLogs(t *testing.T) {
 	for _, c := range []struct {
 		group  mq.GroupID

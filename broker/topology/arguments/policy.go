@@ -49,6 +49,8 @@ func checkDefinition(p *meta.Policy) error {
 			unknown = append(unknown, f.Key)
 		case !row.ValidInPolicy(f.Value):
 			return invalidPolicy("%s is not a valid %s%s", formatJSON(f.Value), row.Noun, quotesHint(row, f.Value))
+		case row.Name == queuearg.DeliveryRate && p.ApplyTo == meta.ApplyToStreams:
+			return invalidPolicy("%s does not apply to streams, whose consumers read independently", f.Key)
 		}
 	}
 	if len(unknown) > 0 {

@@ -3,7 +3,9 @@ package arguments
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
+	"warren/fsm/meta"
 	"warren/mq"
 	"warren/mq/fieldtable"
 	"warren/mq/queuearg"
@@ -25,7 +27,7 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 		if err := checkStreamSize(row, f.Value); err != nil {
 			return err
 		}
-		if fault := row.Fault(f.Value, args); fault != "" {
+		if fault := valueFault(f, args); fault != "" {
 			return invalidf("invalid arg '%s' for %s: %s", f.Key, queue, fault)
 		}
 	}
@@ -35,6 +37,33 @@ func CheckQueue(vhost, name string, args mq.Table) error {
 		}
 	}
 	return nil
+}
+
+func valueFault(f mq.Field, args mq.Table) string {
+	fault := queuearg.Argument(f.Key).Fault(f.Value, args)
+	if fault == "" && f.Key == queuearg.GroupHeader {
+		return groupHeaderFault(args)
+	}
+	return fault
+}
+
+// ToCheck returns the arguments of a declaration that must be valid; see mq.QueueDeclare.KeepsInvalidArgs.
+func ToCheck(op mq.QueueDeclare) mq.Table {
+	if !op.KeepsInvalidArgs {
+		return op.Args
+	}
+	return slices.DeleteFunc(slices.Clone(op.Args), func(f mq.Field) bool {
+		return argumentLevels[f.Key] > 0 && (meta.DeclaresStream(op.Args) || valueFault(f, op.Args) != "")
+	})
+}
+
+// CheckAtomic refuses atomic transactions for a queue that is not durable. Its node's failure would lose the
+// messages of committed transactions.
+func CheckAtomic(d *meta.QueueDeclare) error {
+	if d.Durable || !AtomicTransactions(d.Args) {
+		return nil
+	}
+	return invalidf("invalid arg '%s' for queue '%s' in vhost '%s': the queue must be durable and not exclusive", queuearg.AtomicTransactions, d.Name, d.VHost)
 }
 
 // checkStreamSize checks the range of a stream's segment size and filter size, for which RabbitMQ has

@@ -19,6 +19,8 @@ type Rules struct {
 	// NeverDropped is set for the at-least-once dead-letter strategy: dead letters wait without limit.
 	NeverDropped bool
 	Priorities   priorities
+	DeliveryRate int64  // deliveries per second; 0 means unlimited
+	GroupHeader  string // the header by whose value messages are ordered; "" if there is none
 }
 
 // RulesOf reads the arguments and policies of a queue.
@@ -30,7 +32,10 @@ func RulesOf(q *meta.Queue) Rules {
 	r.Retry = retryOf(q)
 	strategy, _ := q.EffectiveArgs().String("x-dead-letter-strategy")
 	r.NeverDropped = strategy == "at-least-once"
-	r.Priorities = prioritiesOf(q)
+	if r.GroupHeader = GroupHeader(q.Args); r.GroupHeader == "" { // order by key overrides the implicit priorities of a quorum queue
+		r.Priorities = prioritiesOf(q)
+	}
+	r.DeliveryRate = DeliveryRate(q)
 	r.Refuse, r.DeadLetterRefused = overflowMode(q)
 	r.DeadLetterRefused = r.DeadLetterRefused && r.DeadLetter
 	return r
@@ -132,9 +137,25 @@ func OnArrival(q *meta.Queue) (ttlMs int64, mayRefuse, dedups bool) {
 // Expires returns a queue's x-expires, or a negative value if it is unset.
 func Expires(q *meta.Queue) int64 { return intSetting(q, "x-expires") }
 
+// DeliveryRate returns a queue's limit of deliveries per second, or 0 if it has none. Older builds stored the
+// argument without checking it, so an invalid value is no limit.
+func DeliveryRate(q *meta.Queue) int64 {
+	if n := intSetting(q, queuearg.DeliveryRate); n > 0 && !q.IsStream() && queuearg.Argument(queuearg.DeliveryRate).Fault(n, nil) == "" {
+		return n
+	}
+	return 0
+}
+
 // SingleActive reports whether a queue was declared with a single active consumer.
 func SingleActive(q *meta.Queue) bool {
 	v, _ := q.Args.Get("x-single-active-consumer")
+	enabled, _ := v.(bool)
+	return enabled
+}
+
+// AtomicTransactions reports whether a queue's arguments enable atomic transactions.
+func AtomicTransactions(args mq.Table) bool {
+	v, _ := args.Get(queuearg.AtomicTransactions)
 	enabled, _ := v.(bool)
 	return enabled
 }

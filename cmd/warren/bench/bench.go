@@ -1,5 +1,5 @@
 // Package bench implements `warren bench`, a load test for any AMQP 0-9-1 broker. It is an ordinary client
-// and uses nothing specific to Warren.
+// and uses nothing specific to Warren, except with --keys.
 package bench
 
 import (
@@ -52,6 +52,7 @@ type options struct {
 	publishers    int
 	consumers     int
 	queues        int
+	keys          int // distinct keys of queues that are ordered by key; 0 for plain queues
 	prefix        string
 	sizeBytes     int
 	confirmWindow int // maximum unconfirmed messages per publisher; 0 disables confirms
@@ -98,6 +99,7 @@ func Command() *cobra.Command {
 	f.IntVar(&o.publishers, "publishers", 1, "`number` of publishers")
 	f.IntVar(&o.consumers, "consumers", 1, "`number` of consumers")
 	f.IntVar(&o.queues, "queues", 1, "`number` of queues")
+	f.IntVar(&o.keys, "keys", 0, "order each queue by this `number` of keys (Warren only)")
 	f.IntVar(&o.sizeBytes, "size", 1024, "message body size in `bytes`")
 	f.IntVar(&o.confirmWindow, "confirm-window", 256, "maximum unconfirmed `messages` per publisher; 0 disables confirms")
 	f.IntVar(&o.prefetch, "prefetch", 256, "maximum unacknowledged `messages` per consumer; 0 means unlimited")
@@ -138,6 +140,8 @@ func (o *options) validate() error {
 		return fmt.Errorf("--confirm-window %d: must be between 0 and %d", o.confirmWindow, benchWindowMax)
 	case o.prefetch < 0 || o.prefetch > 65535:
 		return fmt.Errorf("--prefetch %d: must be between 0 and 65535", o.prefetch)
+	case o.keys < 0:
+		return fmt.Errorf("--keys %d: must not be negative", o.keys)
 	case o.rate < 0:
 		return fmt.Errorf("--rate %v: must not be negative", o.rate)
 	case o.duration <= 0:
@@ -221,11 +225,18 @@ func bench(ctx context.Context, o options, out io.Writer, terminal bool) error {
 	return err
 }
 
+// keyHeader is the header that holds a message's key with --keys.
+const keyHeader = "key"
+
 // declareQueues declares and purges the queues.
 func declareQueues(url string, o options) error {
+	var args amqp091.Table
+	if o.keys > 0 {
+		args = amqp091.Table{"x-group-header": keyHeader}
+	}
 	return withChannel(url, func(ch *amqp091.Channel) error {
 		for i := range o.queues {
-			if _, err := ch.QueueDeclare(o.queueName(i), o.durable, false, false, false, nil); err != nil {
+			if _, err := ch.QueueDeclare(o.queueName(i), o.durable, false, false, false, args); err != nil {
 				return fmt.Errorf("declare %s: %w", o.queueName(i), err)
 			}
 			if _, err := ch.QueuePurge(o.queueName(i), false); err != nil {

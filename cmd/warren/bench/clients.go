@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -128,6 +129,9 @@ func (r *benchRun) runPublisher(ctx context.Context, p publisher, id int, start 
 	if r.durable {
 		msg.DeliveryMode = amqp091.Persistent
 	}
+	if r.keys > 0 {
+		msg.Headers = amqp091.Table{}
+	}
 	for seq := uint64(0); ctx.Err() == nil; seq++ {
 		due, ok := r.awaitSendTime(ctx, w, start, seq)
 		if !ok {
@@ -136,6 +140,9 @@ func (r *benchRun) runPublisher(ctx context.Context, p publisher, id int, start 
 		binary.BigEndian.PutUint32(msg.Body, uint32(id))
 		binary.BigEndian.PutUint64(msg.Body[4:], seq)
 		binary.BigEndian.PutUint64(msg.Body[12:], uint64(due))
+		if r.keys > 0 {
+			msg.Headers[keyHeader] = rand.Int64N(int64(r.keys))
+		}
 		queue := r.queueName((id + int(seq)*r.publishers) % r.queues)
 		if err := ch.PublishWithContext(context.WithoutCancel(ctx), "", queue, false, false, msg); err != nil {
 			return fmt.Errorf("publish: %w", err)

@@ -34,7 +34,7 @@ func sampleArguments(dir string) map[string]string {
 		"set_user_limits": `u {"max-channels":9}`, "clear_user_limits": "u all", "set_parameter": `vhost-limits limits {"max-queues":9}`,
 		"clear_parameter": "vhost-limits limits", "set_global_parameter": "g 1", "clear_global_parameter": "g",
 		"update_vhost_metadata": "v --tags a", "set_vhost_tags enable_vhost_deletion_protection disable_vhost_deletion_protection": "v",
-		"list_messages purge_queue quorum_status check_for_quorum_queues_without_an_elected_leader": "q", "move_messages": "--delete q",
+		"list_messages pause_queue purge_queue resume_queue quorum_status check_for_quorum_queues_without_an_elected_leader": "q", "move_messages": "--delete q",
 		"close_all_connections set_cluster_name hash_password": "text", "close_all_user_connections": "u text",
 		"export_definitions import_definitions": dir + "/definitions", "backup restore": dir + "/backup", "check_protocol_listener": "amqp",
 		"add_super_stream delete_super_stream": "s", "stream_status list_stream_tracking": "log",

@@ -2,8 +2,11 @@ package server
 
 import (
 	"context"
+	"os"
 	"runtime"
 	"time"
+
+	"warren/internal/cpuload"
 )
 
 // While a P is idle, Go wakes another thread for each goroutine that becomes runnable, and that thread
@@ -43,11 +46,10 @@ func (p *procsTuner) recordLoad(load float64, now time.Time) (useOne bool) {
 	return p.singleProcessor
 }
 
-// tuneGOMAXPROCS adjusts GOMAXPROCS to the load until ctx ends.
-func tuneGOMAXPROCS(ctx context.Context) {
-	if runtime.GOMAXPROCS(0) == 1 {
-		return
-	}
+// watchLoad samples the CPU load until ctx ends. It updates sampler, and adjusts GOMAXPROCS unless
+// the environment sets it.
+func watchLoad(ctx context.Context, sampler *cpuload.Sampler) {
+	tunes := os.Getenv("GOMAXPROCS") == "" && runtime.GOMAXPROCS(0) > 1
 	p, usingOne := procsTuner{}, false
 	prevCPU, prevTime := processorTime(), time.Now()
 	timer := time.NewTimer(busySampleInterval)
@@ -61,7 +63,8 @@ func tuneGOMAXPROCS(ctx context.Context) {
 		cpu, now := processorTime(), time.Now()
 		load := (cpu - prevCPU).Seconds() / now.Sub(prevTime).Seconds()
 		prevCPU, prevTime = cpu, now
-		if want := p.recordLoad(load, now); want != usingOne {
+		sampler.Sample(load)
+		if want := tunes && p.recordLoad(load, now); want != usingOne {
 			if usingOne = want; usingOne {
 				runtime.GOMAXPROCS(1)
 			} else {

@@ -15,6 +15,7 @@ import (
 	"warren/cmd/warren/config"
 	"warren/cmd/warren/local"
 	"warren/cmd/warren/service"
+	"warren/internal/cpuload"
 	"warren/node"
 )
 
@@ -108,10 +109,10 @@ func serve(ctx context.Context, c *cobra.Command) error {
 		return err
 	}
 	cfg.Audit = &out.audit
-	go trimHeap(ctx)                   // ends with the process's context
-	if os.Getenv("GOMAXPROCS") == "" { // an explicit setting takes precedence
-		go tuneGOMAXPROCS(ctx)
-	}
+	go trimHeap(ctx) // ends with the process's context
+	sampler := cpuload.NewSampler()
+	cfg.CPUScarcity = sampler.Scarcity
+	go watchLoad(ctx, sampler)
 	if os.Getenv("GOGC") == "" {
 		go paceCollector(ctx)
 	}

@@ -71,9 +71,11 @@ export function badge(f) {
 		queue_unavailable: t('unavailable'),
 		stuck_consumers: t('stuck'),
 		falling_behind: t('falling behind'),
+		queue_paused: t('paused'),
 		handover_stalled: t('waiting'),
 		relocation_stalled: t('waiting'),
 		queue_full: t('full'),
+		key_blocked: t('waiting'),
 		no_consumer: t('no consumer'),
 		dead_letters: t('dead letters'),
 	}[f.kind];

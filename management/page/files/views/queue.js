@@ -150,7 +150,22 @@ function actions(c, q) {
 		await ask('DELETE', path);
 		location.hash = link(['queues']);
 	};
+	/** @param {string} method @param {string} done */
+	const setPaused = (method, done) => async () => {
+		await ask(method, `warren/${path}/pause`);
+		return done;
+	};
+	const pause = q.paused
+		? { key: 'resume', label: t('Resume queue'), run: setPaused('DELETE', t('Resumed')) }
+		: {
+				key: 'pause',
+				label: t('Pause queue'),
+				quiet: true,
+				confirm: t('Consumers stay connected, but receive no messages until the queue is resumed. Publishing and expiry continue.'),
+				run: setPaused('PUT', t('Paused')),
+			};
 	const all = [
+		...(isStream(q) || q.exclusive ? [] : [pause]),
 		{ key: 'purge', label: t('Purge queue'), quiet: true, ...purgeWarning([q]), run: purge },
 		{ key: 'delete', label: isStream(q) ? t('Delete stream') : t('Delete queue'), quiet: true, ...deleteWarning([q]), run: remove },
 	].filter((d) => d.key !== 'purge' || !isStream(q));

@@ -71,7 +71,7 @@ function columns(c) {
 	];
 }
 
-/** The policy, and the settings that remove messages. @param {Obj} q */
+/** The policy, and the settings that remove or delay messages. @param {Obj} q */
 function features(q) {
 	/** @type {Obj} */
 	const all = { ...declaredOf(q), ...q.effective_policy_definition };
@@ -88,6 +88,7 @@ function features(q) {
 		q.policy && h('span.mark.queue-policy', { title: t('policy {name}', { name: q.policy }) }, q.policy),
 		mark('TTL', 'message-ttl', 'expires'),
 		mark(t('limit'), 'max-length', 'max-length-bytes'),
+		mark(t('rate limit'), 'max-delivery-rate'),
 		mark('DLX', 'dead-letter-exchange', 'dead-letter-routing-key'),
 	);
 }
@@ -98,6 +99,7 @@ function filters(c) {
 		['', t('All')],
 		['messages', t('Has messages')],
 		['no_consumers', t('No consumer')],
+		['paused', t('Paused')],
 		['dead_letters', t('Dead letters')],
 	];
 	return h(

@@ -1,0 +1,106 @@
+package dispatch
+
+import (
+	"warren/broker/dispatch/keyorder"
+	"warren/mq"
+)
+
+// A keyed queue delivers a message only if no earlier message with the same key is in the queue, whether
+// ready, deferred or checked out. The caller examines the messages in order and reports their keys, as far
+// as it takes to find one to deliver. A message that waits for its key is still ready, so it expires and
+// counts against a length limit like any other.
+
+// keyed is the additional state of a keyed queue.
+type keyed struct {
+	window     keyorder.Window
+	unexamined mq.Seq // all seqs before it are examined
+	// candidates holds every examined seq that is ready and does not wait. It may also hold seqs that are no
+	// longer ready, but none that waits, because a head stays a head.
+	candidates returnHeap
+}
+
+// NewKeyed is like New, for a queue that is ordered by key.
+func NewKeyed() *Queue {
+	q := New(false)
+	q.keyed = &keyed{unexamined: 1}
+	return q
+}
+
+// Window returns the examined messages of a keyed queue. The caller must not change it.
+func (q *Queue) Window() *keyorder.Window { return &q.keyed.window }
+
+// FirstUnexamined returns the seq that the caller must examine next.
+func (q *Queue) FirstUnexamined(live Live) (mq.Seq, bool) { return live.Next(q.keyed.unexamined) }
+
+// AddKeyed records the key and size of the seq that FirstUnexamined returned.
+func (q *Queue) AddKeyed(seq mq.Seq, key keyorder.Key, bytes int) {
+	q.keyed.unexamined = seq + 1
+	if q.keyed.window.Add(seq, key, bytes) {
+		q.keyed.candidates.push(seq)
+	}
+}
+
+// AddUnkeyed records that the seq that FirstUnexamined returned neither waits nor holds back other messages.
+func (q *Queue) AddUnkeyed(seq mq.Seq) {
+	q.keyed.unexamined = seq + 1
+	q.keyed.candidates.push(seq)
+}
+
+// ReleaseKeys records that first..last will never be delivered again, so they hold back no other message.
+// Settled implies it.
+func (q *Queue) ReleaseKeys(first, last mq.Seq) {
+	q.keyed.window.Remove(first, last, q.keyed.candidates.push)
+}
+
+// PinKey makes a seq that is about to be settled hold its key until UnpinKey. It returns false if the seq is not
+// examined, so that its key is unknown.
+func (q *Queue) PinKey(seq mq.Seq) (examined bool) {
+	q.keyed.window.SetPinned(seq, true)
+	return seq < q.keyed.unexamined
+}
+
+// UnpinKey releases the key of a seq that was passed to PinKey.
+func (q *Queue) UnpinKey(seq mq.Seq) {
+	q.keyed.window.SetPinned(seq, false)
+	q.ReleaseKeys(seq, seq)
+}
+
+// Upcoming returns the seq that Next or Take would check out, given enough credit and high-water mark. It
+// differs from First only in a keyed queue.
+func (q *Queue) Upcoming(live Live) (seq mq.Seq, ok bool) {
+	if q.keyed == nil {
+		return q.First(live)
+	}
+	for h := &q.keyed.candidates; len(*h) > 0; h.pop() {
+		seq = (*h)[0]
+		if s := q.slots.get(seq); s == slotNone || s.isReady() {
+			if at, ok := live.Next(seq); ok && at == seq {
+				return seq, true
+			}
+		}
+	}
+	return 0, false
+}
+
+// pickKeyed does the work of pick in a keyed queue. Like Claim, it leaves the cursor and the heap of requeued
+// seqs to skip the seq later.
+func (q *Queue) pickKeyed(live Live, limit mq.Seq) (seq mq.Seq, redelivered, ok bool) {
+	q.trimReturns(&q.returns, live)
+	if seq, ok = q.Upcoming(live); !ok {
+		return 0, false, false
+	}
+	s := q.slots.get(seq)
+	if s != slotReturned && seq > limit {
+		return 0, false, false
+	}
+	q.keyed.candidates.pop()
+	q.uncountUnheld(s)
+	return seq, s == slotReturned || s == slotNone && seq <= q.inheritedHighWater, true
+}
+
+// noteReady handles a seq that is ready again.
+func (k *keyed) noteReady(seq mq.Seq) {
+	if seq < k.unexamined && !k.window.Waits(seq) {
+		k.candidates.push(seq)
+	}
+}

@@ -1,0 +1,121 @@
+package dispatch
+
+import (
+	"slices"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"warren/broker/dispatch/keyorder"
+	"warren/mq"
+)
+
+// keyedModel drives a keyed Queue as a leader does, and knows the state of each message.
+type keyedModel struct {
+	q        *Queue
+	live     *liveSet
+	keys     []int // by seq; 0 means no key
+	held     map[mq.Seq]bool
+	setAside map[mq.Seq]bool // withdrawn or deferred
+	seen     map[mq.Seq]bool
+}
+
+var keyedClient = Key{Incarnation: 1, Consumer: 1}
+
+func (m *keyedModel) seqs(match func(mq.Seq) bool) (all []mq.Seq) {
+	for seq, ok := m.live.Next(1); ok; seq, ok = m.live.Next(seq + 1) {
+		if match(seq) {
+			all = append(all, seq)
+		}
+	}
+	return all
+}
+
+func (m *keyedModel) isReady(seq mq.Seq) bool { return !m.held[seq] && !m.setAside[seq] }
+
+func (m *keyedModel) isDeliverable(seq mq.Seq) bool {
+	key := m.keys[seq]
+	return m.isReady(seq) && (key == 0 || m.seqs(func(x mq.Seq) bool { return m.keys[x] == key })[0] == seq)
+}
+
+func (m *keyedModel) draw(t *rapid.T, match func(mq.Seq) bool) mq.Seq {
+	all := m.seqs(match)
+	if len(all) == 0 {
+		t.Skip()
+	}
+	return rapid.SampledFrom(all).Draw(t, "seq")
+}
+
+func (m *keyedModel) take(t *rapid.T) {
+	for _, found := m.q.Upcoming(m.live); !found; _, found = m.q.Upcoming(m.live) {
+		seq, ok := m.q.FirstUnexamined(m.live)
+		if !ok {
+			break
+		} else if m.keys[seq] == 0 {
+			m.q.AddUnkeyed(seq)
+		} else {
+			m.q.AddKeyed(seq, keyorder.Key(m.keys[seq]), 1)
+		}
+	}
+	want := append(m.seqs(m.isDeliverable), 0)[0]
+	seq, redelivered, _ := m.q.Take(m.live, m.q.WantReserve(0), keyedClient, false)
+	if seq != want || seq != 0 && m.seen[seq] && !redelivered {
+		t.Fatalf("Take = %d, redelivered %v; want %d, seen %v", seq, redelivered, want, m.seen[want])
+	}
+	m.held[seq], m.seen[seq] = true, true
+}
+
+// failOver replaces the Queue. The client reports only some of its messages.
+func (m *keyedModel) failOver(t *rapid.T) {
+	reported := m.seqs(func(seq mq.Seq) bool { return m.held[seq] && rapid.Bool().Draw(t, "reported") })
+	m.q, m.held, m.setAside = NewKeyed(), map[mq.Seq]bool{}, map[mq.Seq]bool{}
+	m.q.InheritHighWater(m.live.last)
+	m.q.Claim(keyedClient, reported, m.live)
+	for _, seq := range reported {
+		m.held[seq] = true
+	}
+}
+
+func TestKeyedQueueHandsOutOldestHead(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		m := &keyedModel{q: NewKeyed(), live: newLiveSet(0), keys: []int{0}, held: map[mq.Seq]bool{}, setAside: map[mq.Seq]bool{}, seen: map[mq.Seq]bool{}}
+		isHeld := func(seq mq.Seq) bool { return m.held[seq] }
+		t.Repeat(map[string]func(*rapid.T){
+			"publish": func(t *rapid.T) {
+				m.keys = append(m.keys, rapid.SliceOfN(rapid.IntRange(0, 3), 1, 5).Draw(t, "keys")...)
+				m.live.last = mq.Seq(len(m.keys) - 1)
+			},
+			"take": m.take, "take again": m.take, "fail over": m.failOver,
+			"settle without a commit": func(t *rapid.T) { m.q.MarkSettling(m.draw(t, isHeld)) },
+			"acknowledge":             func(t *rapid.T) { m.live.settle(m.q, m.draw(t, isHeld)) },
+			"remove any":              func(t *rapid.T) { m.live.settle(m.q, m.draw(t, func(mq.Seq) bool { return true })) },
+			"requeue": func(t *rapid.T) {
+				seq := m.draw(t, isHeld)
+				m.q.Return(keyedClient, []mq.Seq{seq})
+				m.held[seq] = false
+			},
+			"set aside": func(t *rapid.T) {
+				seq := m.draw(t, func(seq mq.Seq) bool { return !m.setAside[seq] })
+				if m.q.Withdraw(seq); rapid.Bool().Draw(t, "deferred") {
+					m.q.Defer(seq)
+				}
+				m.held[seq], m.setAside[seq] = false, true
+			},
+			"restore": func(t *rapid.T) {
+				seq := m.draw(t, func(seq mq.Seq) bool { return m.setAside[seq] })
+				if m.q.IsDeferred(seq) {
+					m.q.Restore(seq)
+				} else {
+					m.q.CancelWithdrawal(seq)
+				}
+				m.setAside[seq] = false
+			},
+			"find the head": func(t *rapid.T) {
+				ready := m.seqs(m.isReady)
+				if seq, ok := m.q.First(m.live); ok != (len(ready) > 0) || ok && slices.Index(ready, seq) != 0 {
+					t.Fatalf("First = %d, %v, want the first of %v", seq, ok, ready)
+				}
+			},
+		})
+	})
+}

@@ -1,0 +1,77 @@
+package session
+
+import (
+	"sync"
+
+	"warren/broker/route"
+	"warren/fsm/meta"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+const maxCachedRoutes = 1024
+
+// routeCache holds the routes of a session's recent messages. A change of permissions or policies clears it. After
+// a change of queues or bindings, each route is checked at its next use, and dropped only if it passes an exchange
+// or names a queue that has changed.
+type routeCache struct {
+	mu         sync.Mutex
+	view       *meta.View
+	generation uint64                  // incremented with each change of view
+	results    map[string]*cachedRoute // by keyOf
+	key        []byte                  // scratch
+}
+
+type cachedRoute struct {
+	route.Result
+	generation uint64 // the last one in which the route was known to hold
+}
+
+func (c *routeCache) get(v *meta.View, p *mq.Publish) (route.Result, bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.view != v {
+		if c.view == nil || !v.SameRules(c.view) {
+			c.results = nil
+		}
+		c.view = v
+		c.generation++
+	}
+	r := c.results[string(c.keyOf(p))]
+	if r == nil || r.generation != c.generation && !r.Trail.Holds(v, routingKeyOf(p)) {
+		return route.Result{}, false
+	}
+	r.generation = c.generation
+	return r.Result, true
+}
+
+// keyOf returns the cache key of a message: the queue name of a direct publish, the exchange and the routing
+// key. Each may contain any byte, so the first two have a length prefix. It runs with mu held, and the result
+// is valid until the next call.
+func (c *routeCache) keyOf(p *mq.Publish) []byte {
+	direct := ""
+	if p.Mark != nil {
+		direct = p.Mark.Queue
+	}
+	c.key = append(fields.AppendBytes(fields.AppendString(c.key[:0], direct), p.Content.Exchange()), p.Content.RoutingKey()...)
+	return c.key
+}
+
+// reset clears the cache, so that routes and their permissions are checked again.
+func (c *routeCache) reset() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.view, c.results = nil, nil
+}
+
+func (c *routeCache) put(v *meta.View, p *mq.Publish, t route.Result) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.view != v {
+		return
+	}
+	if len(c.results) >= maxCachedRoutes || c.results == nil {
+		c.results = map[string]*cachedRoute{}
+	}
+	c.results[string(c.keyOf(p))] = &cachedRoute{t, c.generation}
+}

@@ -1,0 +1,89 @@
+package shard
+
+import (
+	"fmt"
+
+	"warren/broker/peer"
+	"warren/broker/shard/proposer"
+	"warren/fsm/meta"
+	"warren/fsm/queue"
+	"warren/internal/fields"
+	"warren/mq"
+)
+
+// transactions completes atomic transactions; see fsm/queue/transaction.go. The leader takes no part in their
+// decision. Their deliveries stay checked out until it is applied, so a transaction that fails changes nothing.
+//
+// A transaction queue is not in the metadata, and has no leaderQueue. It stays in this group if its source is
+// relocated, and is deleted after its source.
+type transactions struct {
+	featureBase
+	arrivalRequests map[queue.Completed][]peer.Request // by the event that they wait for
+}
+
+func (ts *transactions) stop() {
+	for _, requests := range ts.arrivalRequests {
+		for _, a := range requests {
+			a.NotLeader()
+		}
+	}
+}
+
+// applyCommitted starts to send the publishes of a transaction.
+func (ts *transactions) applyCommitted(c *queue.Committed) {
+	if q := ts.l.queues[c.Source]; q != nil {
+		q.stats.Ack += uint64(len(c.Acknowledged))
+	}
+	if err := ts.l.sender.Adopt(c.Source.TransactionQueue(), c.Published); err != nil { // only home nodes write these addresses
+		panic(fmt.Sprintf("group %d: the address of a transaction's message cannot be read: %v", ts.group, err))
+	}
+}
+
+// serveArrival serves CallArrival: it responds when all messages of a committed transaction have left the
+// transaction queue.
+func (ts *transactions) serveArrival(a peer.Request, id mq.QueueID, p *fields.Reader) {
+	event := queue.Completed{Source: id.Source(), ID: queue.TransactionID(p.Uint())}
+	switch {
+	case p.Err() != nil:
+		a.Fail(peer.ErrFrame)
+	case ts.state.HasTransaction(id, event.ID):
+		ts.arrivalRequests[event] = append(ts.arrivalRequests[event], a)
+	case !ts.log.Lease():
+		a.TryAgain() // another leader may have committed the transaction
+	default:
+		a.OK(nil)
+	}
+}
+
+// applyCompleted responds to the requests that waited for a transaction.
+func (ts *transactions) applyCompleted(c queue.Completed) {
+	for _, a := range ts.arrivalRequests[c] {
+		a.OK(nil)
+	}
+	delete(ts.arrivalRequests, c)
+}
+
+// isOrphaned reports whether id is a transaction queue in which no transaction can commit any more.
+func (ts *transactions) isOrphaned(view *meta.View, id mq.QueueID) bool {
+	return id.IsTransactionQueue() && view.IsDeleted(id.Source()) && ts.state.Queue(id.Source()) == nil
+}
+
+// rollBackAbandoned drops the staged messages of home nodes that have ended.
+func (ts *transactions) rollBackAbandoned(view *meta.View) {
+	seen := map[mq.IncarnationID]bool{}
+	ts.state.EachOpenTransaction(func(node uint32, incarnation mq.IncarnationID) {
+		if !seen[incarnation] && hasEnded(view, incarnation) && !ts.l.batches.mayContinueMessage(view, node, incarnation) {
+			ts.l.proposer.Add(proposer.Part{Ops: queue.AppendDiscardPartial(nil, node, incarnation), Own: true, Idle: true})
+		}
+		seen[incarnation] = true
+	})
+}
+
+// releaseTransactionQueue frees the memory that an empty transaction queue keeps for its next message, if its source
+// has left the group.
+func (c *core) releaseTransactionQueue(source mq.QueueID) {
+	staged, q := c.state.Queue(source.TransactionQueue()), c.state.Queue(source)
+	if staged != nil && staged.Count() == 0 && (q == nil || q.IsFrozen()) {
+		c.bodies.DropQueue(uint64(staged.ID()))
+	}
+}

@@ -1,0 +1,60 @@
+package topology
+
+import (
+	"context"
+	"fmt"
+
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// handleQueuePause pauses or resumes a queue. It needs the configure permission, as deleting the queue does,
+// because it affects all consumers.
+//
+// The change is first committed to the metadata, and then required of the queue's leaders. If the second step
+// fails, the change still takes effect when the leader's View has it. Repeating the request repeats that step.
+func (t *Editor) handleQueuePause(ctx context.Context, c meta.Current, op mq.QueuePause) error {
+	if err := t.access.Configure(c, QueueResource, op.Name); err != nil {
+		return err
+	}
+	q, err := t.usableQueue(ctx, op.Name)
+	if err != nil {
+		return err
+	}
+	if err := checkPausable(t.meta.View(), q.VHost, q.Name, q.IsStream()); err != nil {
+		return err
+	}
+	if _, err := t.propose(ctx, meta.QueuePause{VHost: q.VHost, Name: q.Name, Paused: op.Paused}); err != nil {
+		return err
+	}
+	v := t.meta.View()
+	if q = v.Queue(q.VHost, q.Name); q == nil {
+		return meta.NoQueue(t.identity.VHost, op.Name)
+	}
+	if err := t.queues.RequireView(ctx, q, v.Index()); err != nil {
+		return fmt.Errorf("the change is stored, but the queue's leader has not confirmed it: %w", err)
+	}
+	return nil
+}
+
+func checkPausable(v *meta.View, vhost, name string, isStream bool) error {
+	if isStream {
+		return meta.StreamPauseError(vhost, name)
+	}
+	return meta.CheckFeature(v, "pausing a queue", meta.LevelPause)
+}
+
+// checkDeclaredPaused validates the declaration of a queue that begins paused.
+func checkDeclaredPaused(v *meta.View, vhost string, op mq.QueueDeclare) error {
+	if !op.Paused {
+		return nil
+	}
+	return checkPausable(v, vhost, op.Name, meta.DeclaresStream(op.Args))
+}
+
+// PauseQueue pauses or resumes any queue for an operator. After it has returned, every leader of the queue
+// acts on the new state.
+func (o *Operator) PauseQueue(ctx context.Context, q *meta.Queue, paused bool) error {
+	_, err := o.Editor(mq.User{}, q.VHost, true).Change(ctx, mq.QueuePause{Name: q.Name, Paused: paused})
+	return err
+}

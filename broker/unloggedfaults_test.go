@@ -1,0 +1,103 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"testing"
+	"time"
+
+	"warren/broker/peer"
+	"warren/fsm/meta"
+	"warren/mq"
+)
+
+// A request that has timed out may still be committed. A reservation that never ends would keep every node from
+// starting.
+func TestReservationThatFollowsItsReleaseEnds(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		h := newLeasedCluster(t, 3)
+		s, delayed := h.nodes[1].open(t), h.delayCall(peer.CallPropose, anyCall)
+		_, _ = s.Change(t.Context(), mq.QueueDeclare{Exclusive: true}) // times out with its Reserve
+		awaitRelease()
+		(<-delayed)()
+		awaitRelease()
+		n := h.restartProcess(2)
+		h.reconnect(n, h.nodes[0])
+		h.reconnect(n, h.nodes[1])
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := n.BeginIncarnation(ctx, string(n.id), "addr"); err != nil {
+			t.Fatal(err)
+		}
+	})
+}
+
+// A member that is too far away to acknowledge in time makes every reservation fail.
+func TestDistantMemberCausesFewReservations(t *testing.T) {
+	runSimulated(t, func(t *testing.T) {
+		const count = 20
+		h := newLeasedCluster(t, 3)
+		h.delayLink(h.nodes[2], h.nodes[0], 150*time.Millisecond)
+		s, entries := h.nodes[0].open(t), h.logLength(mq.MetadataGroup)
+		for range count {
+			s.mustChange(t, mq.QueueDelete{Name: s.subscribe(t, "amq.fanout")})
+		}
+		if n := h.logLength(mq.MetadataGroup) - entries; n > 3*count+count/4 {
+			t.Errorf("%d changes took %d entries", 3*count, n)
+		}
+	})
+}
+
+func TestEditThatLeaderMissesIsReportedOnce(t *testing.T) {
+	bound := []string{"binding.created", "binding.deleted", "queue.created"}
+	for name, c := range map[string]struct {
+		op   func(queue string) mq.Op
+		want []string
+	}{
+		"delete": {func(q string) mq.Op { return mq.QueueDelete{Name: q} }, append(bound, "queue.deleted")},
+		"unbind": {func(q string) mq.Op { return mq.QueueUnbind{Queue: q, Exchange: "x"} }, bound},
+		// The log deletes this binding, so the leader reports it.
+		"exchange": {func(string) mq.Op { return mq.ExchangeDelete{Name: "x"} }, bound},
+	} {
+		runSimulated(t, func(t *testing.T) {
+			r := new(editRecorder)
+			h := buildCluster(t, 3, 1, 0, func(_ int, o *Options) { o.Watcher = r })
+			h.mustPropose(t, meta.SetLevel(meta.LevelUnlogged))
+			s := h.nodes[1].open(t)
+			s.mustChange(t, mq.ExchangeDeclare{Name: "x", Type: "fanout"})
+			queue := s.subscribe(t, "x")
+			s.mustChange(t, mq.QueueBind{Queue: queue, Exchange: "x"}) // a repetition is no second binding
+			h.dropFrames(peer.FrameUnlogged, h.nodes[0])
+			s.mustChange(t, c.op(queue))
+			awaitRelease()
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if slices.Sort(r.edits); !slices.Equal(r.edits, c.want) {
+				t.Errorf("%s: got %q, want %q", name, r.edits, c.want)
+			}
+		})
+	}
+}
+
+// The request of a client that has left may still be committed.
+func TestAbandonedConditionalDeletionSeesLaterBinding(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		other, delayed := s.h.nodes[2].open(t), s.h.delayCall(peer.CallPropose, anyCall)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
+		defer cancel()
+		_, _ = other.Change(ctx, mq.ExchangeDelete{Name: "y", IfUnused: true}) // the outcome is unknown
+		s.mustChange(t, mq.QueueBind{Queue: s.queue, Exchange: "y"})
+		(<-delayed)()
+		awaitRelease()
+		s.wantSources(t, "x", "y")
+	})
+}
+
+func TestUnloggedQueueIsDeletedOnCondition(t *testing.T) {
+	testSubscriber(t, func(t *testing.T, s subscriber) {
+		s.mustChange(t, mq.QueueDelete{Name: s.queue, IfEmpty: true, IfUnused: true})
+		s.wantDeleted(t)
+		awaitRelease()
+		s.wantDeleted(t)
+	})
+}

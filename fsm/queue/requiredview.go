@@ -1,0 +1,56 @@
+package queue
+
+import (
+	"encoding/binary"
+	"errors"
+
+	"warren/mq"
+)
+
+// The metadata log and this log are not ordered against each other, so a leader's View can lack an acknowledged
+// change to a queue, such as its pause. The change is therefore followed by its metadata index in this log. Every
+// later leader has applied that entry, and delivers nothing from the queue while its View is older.
+//
+// The index is not copied when the queue moves. The move then commits after the change, and no group serves a
+// queue before its leader's View has the move.
+
+// AppendRequireView appends an operation that raises RequiredView of q to at least index. It needs feature level
+// 18.
+func AppendRequireView(dst []byte, q mq.QueueID, index uint64) []byte {
+	dst = binary.AppendUvarint(append(dst, partRequireView), uint64(uvarintLen(uint64(q))+uvarintLen(index)))
+	return binary.AppendUvarint(binary.AppendUvarint(dst, uint64(q)), index)
+}
+
+func parseRequireView(b []byte) (mq.QueueID, uint64, error) {
+	q, b := uvarint(b)
+	index, b := uvarint(b)
+	if b == nil || len(b) != 0 || index == 0 {
+		return 0, 0, errors.New("required metadata index is malformed")
+	}
+	return mq.QueueID(q), index, nil
+}
+
+// RequiredView returns the lowest index of a View by which a leader may deliver from the queue.
+func (q *Queue) RequiredView() uint64 {
+	if q.extra == nil {
+		return 0
+	}
+	return q.extra.requiredView
+}
+
+func (q *Queue) requiresView() bool { return q.RequiredView() != 0 }
+
+func (s *State) requireView(id mq.QueueID, index uint64) {
+	s.startCounting() // implied by the snapshot's version
+	q := s.ensureQueue(id)
+	q.ensureExtra().requiredView = max(q.RequiredView(), index)
+}
+
+// restoreRequiredView reads the index in a snapshot. It returns nil if b is malformed.
+func (q *Queue) restoreRequiredView(b []byte) []byte {
+	index, b := uvarint(b)
+	if index != 0 {
+		q.ensureExtra().requiredView = index
+	}
+	return b
+}
