@@ -16,6 +16,10 @@ import (
 // The default limits, as documented in docs/develop/guarantees.md.
 const defaultWaitingDeadLetters, defaultUncountedDeadLetters, defaultDeadLetterWaitMs = 512, 4096, 60_000
 
+// defaultLookAhead is documented in docs/develop/work-queues.md. It is the minimum, which the memory budget
+// cannot lower.
+const defaultLookAhead = 100
+
 // Run executes a schedule on simulated clusters. It must be called in a testing/synctest bubble.
 func Run(s *schedule.Schedule) search.Result {
 	w, workloads := runner.NewWorld(s), map[schedule.Workload]runner.Workload{}
@@ -28,6 +32,7 @@ func Run(s *schedule.Schedule) search.Result {
 				DeadLetterWait:        time.Duration(cmp.Or(limits.RefusedWaitMs, defaultDeadLetterWaitMs)) * time.Millisecond,
 				WaitingDeadLettersMax: cmp.Or(limits.RefusedMax, defaultWaitingDeadLetters),
 				UncountedDeadLetters:  cmp.Or(limits.WithdrawnMax, defaultUncountedDeadLetters),
+				LookAhead:             cmp.Or(limits.LookAheadMessages, defaultLookAhead),
 			})
 		case schedule.Stream:
 			workloads[name] = streamdriver.New(w)

@@ -127,10 +127,16 @@ func Generate(seed uint64, workloads ...Workload) *Schedule {
 		*pauseMs += pick(g, 0, 400) // after this pause, no fault can undo the set-up
 	}
 	if slices.Equal(workloads, []Workload{Queue}) {
+		g.withStream(subscriberStream).targetSubscribers(g.queues)
 		g.targetExpiry()
 		g.targetFailover()
+		g.targetDeliveryControls()
+		setUp = append(setUp, g.withStream(pipelineStream).addPipeline(g.queues)...)
 	}
 	g.Steps = slices.Concat(setUp, g.Steps, deferred)
+	if g.queues != nil {
+		g.withStream(keysStream).addKeyOrder(g.queues, len(setUp))
+	}
 	return g.Schedule
 }
 

@@ -127,6 +127,27 @@ func (g *generator) targetExpiry() {
 	}
 }
 
+// subscriberStream selects the random numbers of targetSubscribers.
+const subscriberStream = 58
+
+// targetSubscribers sometimes adds short-lived queues, usually with a fault that keeps their changes from a node.
+func (g *generator) targetSubscribers(queues *queueops.Workload) {
+	if g.Clusters[0].Nodes == 1 || !g.chance(0.15) {
+		return
+	}
+	before, after := queues.Subscribers(g.rnd)
+	g.Clients = queues.Clients
+	steps := toSteps(before)
+	if g.chance(0.8) {
+		kind := pick(g, fault.HoldLink, fault.HoldLink, fault.CutPair, fault.ResetLinks, fault.LagMetadata, fault.Isolate, fault.Kill, fault.Restart)
+		f := fault.Draw(g.rnd, kind, g.Clusters[0].Nodes)
+		f.Lasts = min(f.Lasts, pick(g, 100*time.Millisecond, 2*time.Second))
+		steps = append(steps, &Fault{Op: Inject, Async: true, Fault: f})
+		after[0].PauseMs = 1
+	}
+	g.insertBetweenActions(append(steps, toSteps(after)...))
+}
+
 // targetFailover sometimes ends the schedule with a change of leader, after which the queues of a program stay
 // idle until their depths are checked.
 func (g *generator) targetFailover() {
@@ -142,6 +163,50 @@ func (g *generator) targetFailover() {
 	}
 	step := &Fault{Op: Inject, PauseMs: pauseMs, Fault: f, AtLeaderOf: scenario.Queue, Program: scenario.Program}
 	g.Steps = slices.Concat(g.Steps, toSteps(scenario.Before), []Step{step})
+}
+
+// pipelineStream selects the random numbers of addPipeline.
+const pipelineStream = 0x61746f6d6963
+
+// addPipeline sometimes adds a program with atomic transactions, and returns its set-up. Its actions keep their
+// order, and come before the last step, which may be the fault of targetFailover. Faults begin between the log
+// entries of its commits.
+func (g *generator) addPipeline(w *queueops.Workload) []Step {
+	if !g.chance(0.15) {
+		return nil
+	}
+	program, setUp, actions := w.Pipeline(g.rnd)
+	g.Clients = w.Clients
+	if g.Clusters[0].Nodes > 1 {
+		setUp[0].PauseMs = 2500 // lets a new cluster settle
+	}
+	hasFaults, at := len(StepsOf[*Fault](g.Schedule)) > 0, len(g.Steps)-1
+	for _, action := range slices.Backward(actions) {
+		at = max(0, at-g.rnd.IntN(1+2*len(g.Steps)/len(actions)))
+		for at > 0 && g.ProgramOf(g.Steps[at-1]) == (Program{}) {
+			at--
+		}
+		steps := toSteps(action)
+		if commit := slices.IndexFunc(action, func(s queueops.Step) bool { return s.Op == queueops.Commit }); commit >= 0 && hasFaults && g.chance(0.25) {
+			steps = slices.Insert(steps, commit, Step(g.commitFault(program)))
+		}
+		g.insert(at, steps...)
+	}
+	return toSteps(setUp)
+}
+
+// commitFault returns a fault for the step before an atomic commit.
+func (g *generator) commitFault(program int) *Fault {
+	kind := pick(g, fault.Kill, fault.Kill, fault.PowerOff, fault.PowerOffAll)
+	if g.Clusters[0].Nodes > 1 {
+		kind = pick(g, kind, kind, fault.Isolate, fault.IsolateOutbound, fault.ResetLinks)
+	}
+	f := g.injectStep(g.faultBetweenEntries(kind), 0)
+	f.Fault.When.Metadata, f.Fault.When.Skip = false, g.rnd.IntN(4)
+	if g.chance(0.5) {
+		f.AtLeaderOf, f.Program = queueops.AtomicSource, program
+	}
+	return f
 }
 
 // insertBetweenActions inserts steps at a random position that does not separate a fault from the step that it targets.

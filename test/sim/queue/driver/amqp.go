@@ -83,7 +83,9 @@ func (c *amqpProtocol) send(channel uint16, m wire.Method) {
 }
 
 func (c *amqpProtocol) appendMessage(frames []byte, m *history.Message) []byte {
-	return appendPublish(frames, c.channel.number, m)
+	sent := *m
+	sent.Key = c.driver.brokerName(m.Key)
+	return appendPublish(frames, c.channel.number, &sent)
 }
 
 func (c *amqpProtocol) appendSettlements(frames []byte, deliveries []unsettledDelivery) []byte {

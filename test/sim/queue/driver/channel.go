@@ -123,6 +123,9 @@ func (ch *channel) handle(f wire.Frame) error {
 		_, ch.pendingCall.request.Empty = m.(*wire.BasicGetEmpty)
 		if ok, declared := m.(*wire.QueueDeclareOk); declared {
 			ch.pendingCall.request.Consumers = int(ok.ConsumerCount)
+			if r := ch.pendingCall.request; r.ServerNamed {
+				ch.driver.serverNames[r.Queue] = ok.Queue
+			}
 		}
 		ch.completeCall(history.Done)
 	}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strconv"
+	"strings"
 	"time"
 
 	"warren/management/api"
@@ -17,10 +18,18 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// loginPause is the interval between the attempts of a login step.
-const loginPause = 40 * time.Millisecond
+const (
+	// loginPause is the interval between the attempts of a login step.
+	loginPause = 40 * time.Millisecond
+	// busyPause is the interval between the attempts of a command on a node that runs too many.
+	busyPause = 50 * time.Millisecond
+)
 
-func (d *Driver) runCommand(s ops.Step) {
+// runCommand runs and records a command. Only the model judges its outcome.
+func (d *Driver) runCommand(s ops.Step) { _ = d.tryCommand(s) }
+
+// tryCommand is like runCommand, for a caller that depends on the command's success.
+func (d *Driver) tryCommand(s ops.Step) error {
 	d.mu.Lock()
 	r := d.recordRequest(s, nil)
 	if s.Op == ops.AddUser || s.Op == ops.ChangePassword {
@@ -33,7 +42,9 @@ func (d *Driver) runCommand(s ops.Step) {
 	r.To, r.Outcome = d.now(), commandOutcome(s.Op, err)
 	if err != nil {
 		r.Error = err.Error()
+		return fmt.Errorf("%s: %w", s.Op, err)
 	}
+	return nil
 }
 
 func (d *Driver) nodeForStep(s ops.Step) int { return d.broker.Node(d.clientSpecs[s.Client].Node) }
@@ -78,7 +89,7 @@ func (d *Driver) sendCommand(node int, r *history.Request) error {
 	case ops.CancelDelayed, ops.SendDelayed:
 		return d.runOnFirstRow(node, api.Request{Verb: "list_delayed_messages", Args: []string{r.Exchange}}, "position", r.Op)
 	}
-	_, err := d.sendControlRequest(node, d.commandLine(r.Step))
+	_, err := d.sendControlRequest(node, d.commandLine(d.withBrokerNames(r.Step)))
 	if err == nil && r.Op == ops.AddVHost {
 		_, err = d.sendControlRequest(node, api.Request{Verb: "set_permissions", Args: []string{adminUser, ".*", ".*", ".*"}})
 	}
@@ -131,7 +142,7 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 		r.Args = []string{"test"}
 	case ops.CloseUserConnections:
 		r.Args = []string{d.name, "test"}
-	case ops.ForceDeleteQueue, ops.ForcePurge, ops.MoveQueue, ops.MoveMessages:
+	case ops.ForceDeleteQueue, ops.ForcePurge, ops.PauseQueue, ops.ResumeQueue, ops.MoveQueue, ops.MoveMessages:
 		r.Args = []string{s.Queue}
 		setOptionIf(s.IfEmpty, "if-empty", "true")
 		setOptionIf(s.IfUnused, "if-unused", "true")
@@ -147,6 +158,8 @@ func (d *Driver) commandLine(s ops.Step) api.Request {
 }
 
 // sendControlRequest sends a command for the schedule's vhost.
+// sendControlRequest sends a command. All programs share the few commands that a node runs concurrently, so it
+// repeats a command that the node has refused for that reason.
 func (d *Driver) sendControlRequest(node int, r api.Request) (reply api.Reply, err error) {
 	r.VHost = d.name
 	request, err := json.Marshal(r)
@@ -154,12 +167,22 @@ func (d *Driver) sendControlRequest(node int, r api.Request) (reply api.Reply, e
 		return reply, err
 	}
 	response, err := d.doHTTP(node, http.MethodPost, api.ControlPath, request, adminUser, adminPassword)
+	for start := time.Now(); isBusy(err) && time.Since(start) < responseWait; {
+		pause(busyPause)
+		response, err = d.doHTTP(node, http.MethodPost, api.ControlPath, request, adminUser, adminPassword)
+	}
 	if err != nil {
 		return reply, err
 	}
 	decoder := json.NewDecoder(bytes.NewReader(response))
 	decoder.UseNumber()
 	return reply, decoder.Decode(&reply)
+}
+
+// isBusy reports whether a node has refused a command before reading it, because it runs too many.
+func isBusy(err error) bool {
+	var apiErr *api.Error
+	return errors.As(err, &apiErr) && strings.HasPrefix(apiErr.Reason, "too many concurrent commands")
 }
 
 // doHTTP returns the body of a response with status 200. Any other status is a *statusError that wraps an *api.Error.

@@ -50,7 +50,7 @@ type incomingMessage struct {
 
 func (ch *channel) consume(s ops.Step) *history.Request {
 	tag := fmt.Sprint("consumer-", ch.nextConsumerNumber())
-	m := wire.BasicConsume{Queue: s.Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: toTable(s.Args)}
+	m := wire.BasicConsume{Queue: ch.driver.withBrokerNames(s).Queue, ConsumerTag: tag, NoAck: s.NoAck, Exclusive: s.Exclusive, Arguments: toTable(s.Args)}
 	return ch.call(s, m, func(r *history.Request) func() {
 		c := &history.Consumer{Start: r, Prefetch: ch.prefetch, End: history.Span{From: history.Never, To: history.Never}}
 		if ch.hasGlobalPrefetch {
@@ -103,7 +103,7 @@ func (ch *channel) setPrefetch(s ops.Step) {
 
 func (ch *channel) get(s ops.Step) {
 	for i := range max(s.Count, 1) {
-		r := ch.call(s, wire.BasicGet{Queue: s.Queue, NoAck: s.NoAck}, func(*history.Request) func() {
+		r := ch.call(s, wire.BasicGet{Queue: ch.driver.withBrokerNames(s).Queue, NoAck: s.NoAck}, func(*history.Request) func() {
 			ch.getCount = i
 			return nil
 		})

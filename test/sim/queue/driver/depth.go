@@ -27,8 +27,8 @@ func (d *Driver) recordDepths() {
 	defer d.mu.Unlock()
 	during := history.Span{From: from, To: d.now()}
 	for _, q := range queues {
-		if q.Ready != nil {
-			d.history.Depths = append(d.history.Depths, history.Depth{Span: during, Queue: q.Name, Ready: *q.Ready, Unacked: q.Unacked, Removals: q.Removals})
+		if alias, known := d.aliasOf(q.Name); known && q.Ready != nil {
+			d.history.Depths = append(d.history.Depths, history.Depth{Span: during, Queue: alias, Ready: *q.Ready, Unacked: q.Unacked, Removals: q.Removals})
 		}
 	}
 }

@@ -46,6 +46,7 @@ type Driver struct {
 	lastTime        history.Time
 	clients         []*client
 	drainClients    map[string]*client // by queue
+	serverNames     map[string]string  // by alias; see brokerName
 	draining        bool
 	rejectionCounts map[int]int // by message: settlements other than Ack so far
 	requester       requester
@@ -57,7 +58,7 @@ type Driver struct {
 func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driver {
 	d := &Driver{
 		broker: b, clientSpecs: specs, name: name, start: start,
-		drainClients: map[string]*client{}, rejectionCounts: map[int]int{},
+		drainClients: map[string]*client{}, serverNames: map[string]string{}, rejectionCounts: map[int]int{},
 	}
 	for _, c := range specs {
 		d.clients = append(d.clients, &client{Client: c, driver: d})
@@ -124,8 +125,8 @@ func (d *Driver) History(inspect func(*history.History)) {
 	inspect(&d.history)
 }
 
-// Close ends all connections, and deletes the vhost and the user.
-func (d *Driver) Close() {
+// Close ends all connections, and deletes the vhost and the user. It fails if the vhost may remain.
+func (d *Driver) Close() error {
 	d.mu.Lock()
 	d.draining = false // no more commits are started
 	for _, c := range d.clients {
@@ -136,10 +137,11 @@ func (d *Driver) Close() {
 	d.mu.Unlock()
 	d.readers.Wait()
 	d.runningSteps.Wait()
-	d.runCommand(ops.Step{Op: ops.DeleteVHost})
+	err := d.tryCommand(ops.Step{Op: ops.DeleteVHost})
 	if d.hasUser() {
 		d.runCommand(ops.Step{Op: ops.DeleteUser})
 	}
+	return err
 }
 
 // recordRequest records the start of a step. The caller holds d.mu.

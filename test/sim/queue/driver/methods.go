@@ -26,7 +26,7 @@ func (ch *channel) perform(s ops.Step) {
 	case ops.Qos:
 		ch.setPrefetch(s)
 	default:
-		ch.call(s, methodFor(s), nil)
+		ch.call(s, methodFor(ch.driver.withBrokerNames(s)), nil)
 	}
 }
 

@@ -2,6 +2,7 @@ package driver
 
 import (
 	"fmt"
+	"strings"
 
 	"warren/amqp/wire"
 	"warren/test/sim/queue/history"
@@ -29,13 +30,16 @@ func (ch *channel) publish(s ops.Step) {
 		return
 	}
 	var frames []byte
-	for range max(s.Count, 1) {
+	for i := range max(s.Count, 1) {
 		m := &history.Message{
 			Message: s.Message, Span: history.Span{From: d.now(), To: history.Never},
 			ID: len(d.history.Messages), Exchange: s.Exchange, Key: s.Key, Channel: ch.record, Requester: replyTo.consumer,
 		}
 		if m.DedupKey == ops.UniqueKey {
 			m.DedupKey = fmt.Sprint("m", m.ID)
+		}
+		if n := len(m.Groups); n > 0 {
+			m.Groups = strings.Trim(m.Groups[i%n:][:1], string(ops.NoGroup))
 		}
 		d.history.Messages = append(d.history.Messages, m)
 		ch.trackPublish(m)
@@ -84,7 +88,7 @@ func (ch *channel) setOutcome(messages []*history.Message, o history.Outcome) {
 	}
 }
 
-// commit ends a transaction. If it fails, any part of it may have taken effect.
+// commit ends a transaction. If it fails, any part of it may have taken effect, unless it is atomic.
 func (ch *channel) commit() {
 	if !ch.record.Transactional {
 		return
@@ -93,7 +97,10 @@ func (ch *channel) commit() {
 	r := ch.call(ops.Step{Op: ops.Commit}, wire.TxCommit{}, func(r *history.Request) func() {
 		settled := ch.txSettlements
 		messages, ch.uncommitted, ch.txSettlements, ch.commitQueued = ch.uncommitted, nil, nil, false
+		t := &history.Transaction{Commit: r, Messages: messages}
+		ch.driver.history.Transactions = append(ch.driver.history.Transactions, t)
 		for _, s := range settled {
+			t.Settled = append(t.Settled, s.record)
 			s.record.Settlement, s.record.SettledAt = s.settlement, ch.driver.now() // in the order in which they were sent
 		}
 		return func() {

@@ -64,7 +64,7 @@ func New(world *runner.World, broker Broker, prefix string, traits model.Broker)
 
 func (w *workload) Configure(int, *node.Config) {}
 
-// SetUp creates the vhosts that have steps. It always succeeds; the model reports a failed command.
+// SetUp creates the vhosts that have steps. Without its vhost a program would check nothing.
 func (w *workload) SetUp() bool {
 	if w.broker == nil {
 		w.broker = w.world.Clusters[0]
@@ -85,9 +85,16 @@ func (w *workload) SetUp() bool {
 		return ""
 	}
 	return runner.All(w.programs, func(p *program) bool {
-		p.driver.runCommand(ops.Step{Op: ops.AddVHost})
-		return true
+		return p.require(p.driver.tryCommand(ops.Step{Op: ops.AddVHost}))
 	})
+}
+
+// require records the failure of a command that no fault has disturbed, and reports whether err is nil.
+func (p *program) require(err error) bool {
+	if err != nil {
+		p.violations = append(p.violations, model.Violation{Property: model.Progress, Text: err.Error()})
+	}
+	return err == nil
 }
 
 func (w *workload) Start(step schedule.Step) (wait func()) {
@@ -122,10 +129,11 @@ func (w *workload) Verify() bool {
 	})
 }
 
-func (w *workload) TearDown(bool) {
+// TearDown deletes the vhosts. The later check of the nodes' memory depends on that.
+func (w *workload) TearDown(verified bool) {
 	runner.All(w.programs, func(p *program) bool {
-		p.driver.Close()
-		return true
+		err := p.driver.Close()
+		return verified && p.require(err)
 	})
 }
 
@@ -149,6 +157,7 @@ func (w *workload) Report(result *search.Result) {
 // messages for other queues.
 func (p *program) drainAll() []model.Violation {
 	p.driver.BeginDrain()
+	p.resumeQueues()
 	queues, rejectingQueues := declaredQueues(p.steps)
 	if len(rejectingQueues) > 0 {
 		if violations := p.drain(queues, rejectingQueues, 0); len(violations) > 0 {
@@ -197,13 +206,30 @@ func (p *program) drain(queues []string, undrained map[string]bool, quietPeriod 
 
 func (p *program) checkHistory(undrained map[string]bool) (violations []model.Violation) {
 	p.driver.History(func(h *history.History) {
-		h.Undrained, h.Faults = undrained, nil
-		for _, f := range p.world.FaultsWithin(0) {
-			h.Faults = append(h.Faults, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, NodeNumber: f.Node, LosesData: f.LosesData, ClockShift: f.ClockShift})
-		}
+		h.Undrained, h.Faults = undrained, p.faults()
 		violations = model.Check(h, p.traits)
 	})
 	return violations
+}
+
+func (p *program) faults() (all []history.Fault) {
+	for _, f := range p.world.FaultsWithin(0) {
+		all = append(all, history.Fault{Fault: f.Fault, Span: history.Span{From: f.From, To: f.To}, NodeNumber: f.Node, LosesData: f.LosesData, ClockShift: f.ClockShift})
+	}
+	return all
+}
+
+// resumeQueues resumes the queues that may be paused. Resuming the others too would hide an earlier resume that
+// had no effect.
+func (p *program) resumeQueues() {
+	var queues []string
+	p.driver.History(func(h *history.History) {
+		h.Faults = p.faults()
+		queues = model.MayEndPaused(h, p.traits)
+	})
+	for _, q := range queues {
+		p.driver.runCommand(ops.Step{Op: ops.ResumeQueue, Queue: q})
+	}
 }
 
 // declaredQueues returns the queues that a program declares, and those of them that may refuse messages.

@@ -40,15 +40,16 @@ const (
 
 // History holds each kind of event in chronological order.
 type History struct {
-	Requests   []*Request
-	Messages   []*Message // Messages[i].ID is i
-	Channels   []*Channel
-	Consumers  []*Consumer
-	Deliveries []*Delivery
-	Tails      []*Tail
-	Listings   []Listing
-	Depths     []Depth
-	Faults     []Fault
+	Requests     []*Request
+	Messages     []*Message // Messages[i].ID is i
+	Channels     []*Channel
+	Consumers    []*Consumer
+	Deliveries   []*Delivery
+	Transactions []*Transaction
+	Tails        []*Tail
+	Listings     []Listing
+	Depths       []Depth
+	Faults       []Fault
 	// ProtocolErrors describe frames that no broker may send.
 	ProtocolErrors []string
 	// Undrained names the queues that may still hold messages when the history is checked.
@@ -106,6 +107,13 @@ type Message struct {
 	Requester *Consumer
 	// Returned is set if the broker returned it as unroutable.
 	Returned bool
+}
+
+// Transaction is what a client has asked to commit.
+type Transaction struct {
+	Commit   *Request
+	Messages []*Message
+	Settled  []*Delivery
 }
 
 // Ending is the reason why a channel or a consumer ended.

@@ -66,7 +66,7 @@ func (b *historyBuilder) addFault(kind fault.Kind) {
 }
 
 func (b *historyBuilder) violations() (properties []Property) {
-	for _, v := range Check(&b.History, Broker{Latency: 100 * time.Millisecond, WaitingDeadLettersMax: 512}) {
+	for _, v := range Check(&b.History, Broker{Latency: 100 * time.Millisecond, WaitingDeadLettersMax: 512, LookAhead: 100}) {
 		properties = append(properties, v.Property)
 	}
 	return properties

@@ -119,7 +119,7 @@ func (mc *messageChecker) hasExplainedEnd(s *stay) bool {
 
 func (mc *messageChecker) isAcknowledged(s *stay) bool {
 	return slices.ContainsFunc(mc.deliveries[s.location], func(d *delivery) bool {
-		return d.Settlement == ops.Ack && d.At > s.arrival.From
+		return d.Settlement == ops.Ack && d.At > s.arrival.From && !mc.voidedSettlements[d.Delivery]
 	})
 }
 

@@ -9,9 +9,9 @@ import (
 
 // checkDepths compares the depths and removal counters that the broker reported with the history.
 func (m *model) checkDepths() {
-	hasSkipped := slices.ContainsFunc(m.Messages, func(message *history.Message) bool { return m.skippedMessages[message.ID] })
+	incomplete := m.lacksStays()
 	for _, d := range m.Depths {
-		if m.truncated || hasSkipped || slices.ContainsFunc(m.faults.delays, d.Overlaps) {
+		if incomplete || slices.ContainsFunc(m.faults.delays, d.Overlaps) {
 			continue
 		}
 		m.checkDepth(d)
@@ -19,6 +19,11 @@ func (m *model) checkDepths() {
 			m.checkRemovals(d)
 		}
 	}
+}
+
+// lacksStays reports whether the model omits some of the stays that a queue may have.
+func (m *model) lacksStays() bool {
+	return m.truncated || slices.ContainsFunc(m.Messages, func(message *history.Message) bool { return m.skippedMessages[message.ID] })
 }
 
 func (m *model) checkDepth(d history.Depth) {

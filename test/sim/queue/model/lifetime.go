@@ -55,12 +55,29 @@ func (m *model) transientDeletions(queue string) (deletions register) {
 			deletions = append(deletions, write{span: m.faults.effectSpan(w.connection.End, history.Unknown), connection: w.connection})
 		}
 	}
+	seenAt := m.lastSighting(queue)
 	for _, d := range m.faults.disturbances {
-		if m.queues[queue].mayMatch(d, isInMemory) {
+		if d.From = max(d.From, seenAt); !d.Empty() && m.queues[queue].mayMatch(d, isInMemory) {
 			deletions = append(deletions, write{span: d})
 		}
 	}
 	return deletions
+}
+
+// lastSighting returns the start of the last request that found a server-named queue, or -never. Such a queue is
+// declared only once, so no fault has deleted it before then. Every node must therefore have routed to it from the
+// moment that its declaration or binding was answered, even during a fault.
+func (m *model) lastSighting(queue string) timestamp {
+	at := -never
+	if !m.queues[queue].mayMatch(allTime(), func(q *ops.Step) bool { return q.ServerNamed }) {
+		return at
+	}
+	for _, r := range m.Requests {
+		if r.Queue == queue && r.Outcome == history.Done && (r.Op == ops.Get || r.Op == ops.Consume) {
+			at = max(at, r.From)
+		}
+	}
+	return at
 }
 
 // autoDeletions returns the possible deletions of an auto-delete queue when its last consumer ends. During a

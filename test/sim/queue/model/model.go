@@ -24,6 +24,8 @@ type Broker struct {
 	// UncountedDeadLetters is how many waiting at-least-once dead letters do not count towards the length of
 	// their source queue.
 	UncountedDeadLetters int
+	// LookAhead is how many keyed messages a queue with x-group-header examines at least.
+	LookAhead int
 	// ReordersRequests is set if a basic.get, a purge, a basic.cancel or a close may overtake the unconfirmed
 	// publishes and the settlements of its channel.
 	ReordersRequests bool
@@ -55,6 +57,9 @@ const (
 	Order Property = "order"
 	// Obligation: a queue does what its arguments require, and reports its depth and its removals correctly.
 	Obligation Property = "obligation"
+	// Atomicity: at most one atomic transaction settles a message, and its settlements and messages take effect
+	// together.
+	Atomicity Property = "atomicity"
 	// Progress: a healthy cluster responds, and keeps its connections, queues and consumers.
 	Progress Property = "progress"
 	// Backup: a backup has every message that was in durable queues during the whole backup, once.
@@ -97,6 +102,9 @@ type model struct {
 	truncated       bool             // a message exceeded staysMax, or a queue exceeded comparedStaysMax
 	// mayHoldDeadLetters marks the queues whose dead letters may wait for a full or missing destination.
 	mayHoldDeadLetters map[string]bool
+	transactions       []*atomicTransaction
+	transactionOf      map[*history.Message]*atomicTransaction
+	voidedSettlements  map[*history.Delivery]bool // their atomic transaction had no effect
 	violations         []Violation
 }
 
@@ -106,6 +114,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.indexConsumers()
 	m.buildTopology()
 	m.indexDeliveries()
+	m.indexTransactions()
 	m.findStays()
 	for _, message := range h.Messages {
 		if !m.skippedMessages[message.ID] {
@@ -113,8 +122,10 @@ func Check(h *history.History, b Broker) []Violation {
 		}
 	}
 	m.checkUniqueness()
+	m.checkTransactions()
 	m.checkOrder()
 	m.checkObligations()
+	m.checkDeliveryControls()
 	m.checkDepths()
 	m.checkReplies()
 	m.checkBackups()

@@ -16,11 +16,13 @@ const enforcementTime = 500 * time.Millisecond
 func (m *model) checkObligations() {
 	for _, queue := range sortedKeys(m.staysByQueue) {
 		var firstPeriods []readyPeriod
+		var delivered []*stay
 		for _, s := range m.staysByQueue[queue] {
 			deliveries := m.deliveries[s.location]
 			if s.parent != nil || s.message.Outcome != history.Done || !m.hasSingleCopy(s.location) || len(deliveries) == 0 {
 				continue
 			}
+			delivered = append(delivered, s)
 			m.checkExpiry(s)
 			m.checkDeliveryCounts(s)
 			w := readyPeriod{s, nil, deliveries[0]}
@@ -31,6 +33,9 @@ func (m *model) checkObligations() {
 		m.checkLengthLimit(queue, firstPeriods)
 		m.checkPriorities(queue, firstPeriods)
 		m.checkSingleActiveConsumer(queue)
+		if m.mayBeKeyed(queue) {
+			m.checkKeys(delivered)
+		}
 	}
 }
 

@@ -78,6 +78,9 @@ func (m *model) hasSingleActiveConsumer(queue string) bool {
 
 // findOvertaker returns a delivery of a later message during the period, or nil.
 func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
+	if m.mayBeKeyed(w.name) && (w.message.Groups != "" || !w.isFirstDispatch()) {
+		return nil // see checkKeys
+	}
 	priorities := m.mayHaveSetting(w.name, allTime(), setting.hasPriorities)
 	for _, later := range orderedStays {
 		if !m.entersBefore(w.stay, later) || priorities && w.message.Priority != later.message.Priority {
@@ -99,7 +102,7 @@ func (m *model) findOvertaker(w readyPeriod, orderedStays []*stay) *delivery {
 func (m *model) entersBefore(s, later *stay) bool {
 	if s.parent == nil && later.parent == nil {
 		a, b := s.message, later.message
-		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID
+		return a.To < b.From || a.Channel == b.Channel && a.ID < b.ID && !m.mayWaitTogether(a, b)
 	}
 	a, b := m.causingReject(s), m.causingReject(later)
 	if a == nil || b == nil || s.parent.name != later.parent.name || a.channel != b.channel || a.SettledAt >= b.SettledAt {
@@ -185,8 +188,8 @@ func (m *model) checkRequestsDuring(w readyPeriod) {
 		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliestDispatch {
 			continue
 		}
-		missed := r.Op == ops.Get && r.Empty || r.Op == ops.Purge || r.Op == ops.ForcePurge || m.endsIdleConsumer(r)
-		if missed && !m.mayBeRequeuedUnsent(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
+		missed := r.Op == ops.Purge || r.Op == ops.ForcePurge || (r.Op == ops.Get && r.Empty || m.endsIdleConsumer(r)) && m.unblockedAt(w.stay) < r.From
+		if missed && !m.mayWithhold(r) && !m.mayBeRequeuedUnsent(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
 			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}
 	}

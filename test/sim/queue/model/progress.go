@@ -56,6 +56,7 @@ func (m *model) checkResponse(r *history.Request) {
 	queue := m.queues[r.Queue]
 	switch {
 	case r.Queue == ops.ReplyQueue && r.Error != history.NoResponse:
+	case r.Error == history.NoResponse && m.mayBlock(r):
 	case r.Error == history.NoResponse && m.faults.undisturbed(span{From: r.To - responseTimeout, To: r.To}):
 		m.addViolation(Progress, "%s at %v got no response", r.Op, r.From)
 	case r.Op == ops.Get || r.Op == ops.Consume || r.Op == ops.Purge:

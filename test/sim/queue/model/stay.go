@@ -98,13 +98,17 @@ func (m *model) firstExpiry(s *stay) timestamp {
 }
 
 func (m *model) initialStays(message *history.Message) fork {
-	if message.Outcome == history.Refused {
+	outcome := m.outcomeOf(message)
+	if outcome == history.Refused {
 		return fork{}
 	}
 	s := stay{message: message, content: contentOf(message), arrival: m.faults.effectSpan(message.Span, message.Outcome)}
 	r := m.route(message.Exchange, s.content.keys(), s.content, s.arrival, nil)
-	if message.Outcome != history.Done {
+	if outcome != history.Done {
 		r.required = nil
+	}
+	if m.transactionOf[message] != nil && message.Outcome != history.Done {
+		s.arrival.To = never // it is routed by now, and may wait for a full queue
 	}
 	if message.Returned && len(r.required) == 0 { // a history exchange still stores it
 		r.possible = slices.DeleteFunc(r.possible, func(t target) bool { return t.exchangeType != historyExchange })

@@ -12,7 +12,7 @@ import (
 // related arguments.
 var featureKeys = strings.Fields(`message-ttl expires max-length max-length-bytes overflow dead-letter-strategy
 	delivery-limit delayed-retry-type delayed-retry-min delayed-retry-max consumer-timeout queue-leader-locator
-	max-priority single-active-consumer message-deduplication queue-type`)
+	max-priority single-active-consumer message-deduplication queue-type max-delivery-rate`)
 
 // sampleArgument draws one of the sample values that the queuearg table lists for an argument. If there is only one
 // value, it consumes no random number.

@@ -83,6 +83,8 @@ const (
 	CloseUserConnections Op = "close_all_user_connections"
 	ForceDeleteQueue     Op = "delete_queue"
 	ForcePurge           Op = "purge_queue"
+	PauseQueue           Op = "pause_queue"
+	ResumeQueue          Op = "resume_queue"
 	MoveQueue            Op = "move_queue"
 	MoveMessages         Op = "move_messages"
 	CancelMove           Op = "cancel_move"
@@ -131,6 +133,8 @@ type Step struct {
 	Type                             string `json:",omitempty"`
 	Transient, Exclusive, AutoDelete bool   `json:",omitempty"`
 	IfUnused, IfEmpty, NoAck, Global bool   `json:",omitempty"`
+	// ServerNamed lets the broker name an exclusive queue. Queue is then an alias, which is declared only once.
+	ServerNamed bool `json:",omitempty"`
 	// Cumulative gives a STOMP subscription ack:client instead of ack:client-individual.
 	Cumulative bool `json:",omitempty"`
 	// ToQueue and ToExchange are the destination of a binding or a move.
@@ -167,6 +171,9 @@ type Message struct {
 	CC, BCC string `json:",omitempty"`
 	// Colour is a header for headers exchanges.
 	Colour string `json:",omitempty"`
+	// Groups has a letter for each message of a step in turn: the value of its GroupHeader, or NoGroup. In a
+	// history, it is the message's own value, or empty.
+	Groups string `json:",omitempty"`
 	// DedupKey is the deduplication header. A value of UniqueKey gives each message its own.
 	DedupKey                        string `json:",omitempty"`
 	Mandatory, Transient, NoHistory bool   `json:",omitempty"`
@@ -177,7 +184,7 @@ type Message struct {
 
 // Headers returns the headers of the message. CC and BCC have one key each.
 func (m Message) Headers() Table {
-	all := Table{"CC": m.CC, "BCC": m.BCC, "colour": m.Colour, "x-deduplication-header": m.DedupKey, "x-delay": m.DelayMs, "x-recent-history-no-store": m.NoHistory}
+	all := Table{"CC": m.CC, "BCC": m.BCC, "colour": m.Colour, GroupHeader: m.Groups, "x-deduplication-header": m.DedupKey, "x-delay": m.DelayMs, "x-recent-history-no-store": m.NoHistory}
 	maps.DeleteFunc(all, func(_ string, value any) bool { return value == "" || value == int64(0) || value == false })
 	return all
 }
