@@ -42,7 +42,7 @@ bench: build ## run a load test on a temporary three-node cluster; options in BE
 	bin/warren bench --local 3 $(BENCH)
 
 clients-full: ## run the client library tests for minutes instead of seconds
-	CLIENTS_FULL=1 ./test.sh node java python celery
+	CLIENTS_FULL=1 ./test.sh pika node java python celery
 
 windows-test: ## run RabbitMQ's tutorials against warren.exe; needs wine, wine64 and gcc-mingw-w64-x86-64
 	./test.sh windows
@@ -196,7 +196,7 @@ package: ## build packages, archives, images and checksums in dist/ for Linux an
 
 package-test: ## install, upgrade and remove the Debian package in a temporary system; needs root, debootstrap and pika
 	VERSION=v0.0.1 deploy/package/build amd64 && mv dist/*.deb /tmp/warren-old.deb
-	VERSION=v0.0.2 deploy/package/build amd64 && test/install/package/install /tmp/warren-old.deb dist/*.deb; rm -f /tmp/warren-old.deb
+	VERSION=v0.0.2 deploy/package/build amd64 && test/install/package/install /tmp/warren-old.deb dist/*.deb; status=$$?; rm -f /tmp/warren-old.deb; exit $$status
 
 chart: ## generate deploy/kubernetes/warren.yaml from the Helm chart
 	test/install/kubernetes/chart make

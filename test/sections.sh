@@ -256,7 +256,7 @@ section_model() {
 section_pika() {
 	local failed=0
 	pytest_in test/compat/pika || failed=1
-	pytest_in $CLIENTS test_pika.py || failed=1
+	pytest_in $CLIENTS test_pika.py test_pika_keys.py test_pika_pipeline.py || failed=1
 	return $failed
 }
 

@@ -54,3 +54,31 @@ func TestQueueViewsShowAgeRemovalsAndFilters(t *testing.T) {
 	b.waitUntil("document.querySelector('.messages .row')?.getBoundingClientRect().bottom < document.querySelector('.bottom').getBoundingClientRect().top")
 	b.waitUntil("[...document.querySelectorAll('.tabs a')].every((x) => x.getBoundingClientRect().right <= innerWidth)")
 }
+
+func TestPauseAndResumeQueue(t *testing.T) {
+	exe := requireChromium(t)
+	n := harness.Start(t, 1, "--join", "").Node(1)
+	queue := "queues/%2F/" + url.PathEscape(xssName)
+	apiRequest(t, n, "PUT", queue, map[string]any{"durable": true, "arguments": map[string]any{"x-max-delivery-rate": 30}})
+	apiRequest(t, n, "PUT", "queues/%2F/running", map[string]any{"durable": true})
+	b := openBrowser(t, exe)
+	b.login(n, "guest", "guest")
+	b.waitUntil("document.querySelector('.view')")
+
+	b.visit("#/" + queue)
+	b.waitForText("at most 30 deliveries per second")
+	b.click("Pause queue")
+	b.waitForText("Consumers stay connected")
+	b.clickSelector("form.ask button.main")
+	b.waitUntil("document.querySelector('.queue-paused')")
+
+	b.visit("#/queues")
+	b.waitForText("running")
+	b.click("Paused")
+	b.waitUntil("document.querySelectorAll('tbody tr').length === 1 && document.querySelector('tbody .queue-paused')")
+
+	b.visit("#/" + queue)
+	b.click("Resume queue")
+	b.waitForText("Resumed")
+	b.waitUntil("!document.querySelector('.queue-paused')")
+}

@@ -63,7 +63,8 @@ class Up:
         )
         self._lines = queue.Queue()
         threading.Thread(target=self._read, args=(self._process.stdout, self._lines), daemon=True).start()
-        self._await_line("The cluster is ready")
+        rows = [line.split() for line in self._await_line("The cluster is ready") if " amqp://" in line]
+        self._pids = [int(row[3]) for row in rows]
 
     @staticmethod
     def _read(stdout, lines):
@@ -84,7 +85,7 @@ class Up:
                 raise RuntimeError(f"warren up ended:\n{''.join(seen)}\n{self.logs()}")
             seen.append(line)
             if words in line:
-                return
+                return seen
 
     def stop(self):
         self._process.send_signal(signal.SIGTERM)
@@ -95,6 +96,9 @@ class Up:
             raise
         if code != 0:
             raise RuntimeError(f"warren up ended with {code}\n{self.logs()}")
+
+    def kill(self, node: int) -> None:
+        os.kill(self._pids[node], signal.SIGKILL)
 
     def restart(self):
         self.stop()

@@ -131,6 +131,8 @@ class Machine:
             program = Program(self._inside([*WITH_SIGINT, sys.executable, *words[1:]]), shown, self._folder, self._env)
             program.read(lambda printed: printed or not shown)
             return [program]
+        if words[0] == "warren":
+            return [Program(self._inside([self._binary, *words[1:]]), shown, self._folder)]
         if words[0] == "kill":
             subprocess.run([*words[:2], *(self._pids[pid] for pid in words[2:])], check=True)
         else:

@@ -12,6 +12,7 @@ OLDEST_PIKA = "1.2.0"  # the version in Debian 12
 README = pages.sections(cluster.ROOT / "README.md")
 TUTORIAL = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.md")
 DEAD_LETTERS = pages.sections(cluster.ROOT / "docs" / "develop" / "dead-letters.md")
+WORK_QUEUES = pages.sections(cluster.ROOT / "docs" / "develop" / "work-queues.md")
 CHINESE = pages.sections(cluster.ROOT / "docs" / "start" / "tutorial.zh.md")
 
 
@@ -51,6 +52,11 @@ def test_the_tutorials_programs_print_what_it_shows(machine, step):
 
 def test_the_retry_loop_with_a_ttl_queue_prints_what_it_shows(machine):
     machine.follow(DEAD_LETTERS["Retry with a TTL queue"])
+
+
+@pytest.mark.parametrize("feature", list(WORK_QUEUES))
+def test_the_work_queue_recipes_print_what_they_show(machine, feature):
+    machine.follow(WORK_QUEUES[feature])
 
 
 def test_the_chinese_tutorial_has_the_same_programs():

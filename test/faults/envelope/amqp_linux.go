@@ -1,6 +1,7 @@
 package envelope
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -16,6 +17,7 @@ const classBasic = 60
 // amqpConn is an AMQP connection without goroutines or buffers of its own, so the caller decides when the
 // socket is read.
 type amqpConn struct {
+	lastDeclared string // the name in the latest queue.declare-ok
 	io.Writer
 	frames    *wire.Reader
 	onBlocked func(bool) // if set, it is called for connection.blocked and connection.unblocked
@@ -50,8 +52,12 @@ func (c *amqpConn) call(channel uint16, requests ...wire.Method) error {
 		if _, err := c.Write(wire.AppendMethod(nil, channel, m)); err != nil {
 			return err
 		}
-		if _, err := c.nextMethod(); err != nil {
+		response, err := c.nextMethod()
+		if err != nil {
 			return fmt.Errorf("%s: %w", wire.MethodName(m.ID()), err)
+		}
+		if ok, declared := response.(*wire.QueueDeclareOk); declared {
+			c.lastDeclared = ok.Queue
 		}
 	}
 	return nil
@@ -103,15 +109,22 @@ type amqpSender struct {
 	commitSequence atomic.Int64
 }
 
+// newAMQPEncoder returns a sender without a connection.
+func newAMQPEncoder(m messageCodec, exchange string) *amqpSender {
+	s := &amqpSender{messageCodec: m}
+	for priority := range s.publishHeads {
+		s.publishHeads[priority] = appendPublishHead(nil, exchange, "", m.load.Size, m.properties(uint8(priority)))
+	}
+	return s
+}
+
 func newAMQPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 	c, err := openAMQP(socket, m.load.sourceVHost())
 	if err != nil {
 		return nil, err
 	}
-	s := &amqpSender{amqpConn: c, messageCodec: m}
-	for priority := range s.publishHeads {
-		s.publishHeads[priority] = appendPublishHead(nil, inputExchange, "", m.load.Size, m.properties(uint8(priority)))
-	}
+	s := newAMQPEncoder(m, m.load.entryExchange())
+	s.amqpConn = c
 	switch m.load.PublishMode {
 	case publishConfirms:
 		err = c.call(1, &wire.ConfirmSelect{})
@@ -156,28 +169,35 @@ type amqpReceiver struct {
 	*amqpConn
 	messageCodec
 	*consumer
+	declared map[int]string // the names of the connection's exclusive queues
 }
 
 func newAMQPReceiver(socket io.ReadWriter, c *consumer) (receiver, error) {
 	conn, err := openAMQP(socket, "/")
-	declared := map[int]bool{}
+	declared := map[int]string{}
 	for i := 0; err == nil && i < len(c.subscriptions); i++ {
 		var requests []wire.Method
 		if i > 0 {
 			requests = append(requests, &wire.ChannelOpen{})
 		}
-		if queue := c.subscriptions[i].queue; c.run.load.Kind == exclusive && queue != deadLetterQueue && !declared[queue] {
-			declared[queue] = true
+		queue := c.subscriptions[i].queue
+		declares := c.run.load.Kind == exclusive && queue != deadLetterQueue && declared[queue] == ""
+		if declares {
 			requests = append(requests, c.run.load.declarations(queue)...)
 		}
 		err = conn.call(uint16(i+1), append(requests, &wire.BasicQos{PrefetchCount: uint16(c.prefetch)})...)
+		if declares {
+			declared[queue] = conn.lastDeclared
+			c.run.exclusiveNames.Store(queueName(queue), conn.lastDeclared)
+		}
 		c.run.recordProgress()
 	}
-	return &amqpReceiver{conn, c.run.messages, c}, err
+	return &amqpReceiver{conn, c.run.messages, c, declared}, err
 }
 
 func (r *amqpReceiver) appendSubscribe(dst []byte, index int) []byte {
-	m := &wire.BasicConsume{Queue: r.subscriptions[index].queueName(), ConsumerTag: "c", NoAck: r.acks == ackAuto}
+	s := r.subscriptions[index]
+	m := &wire.BasicConsume{Queue: cmp.Or(r.declared[s.queue], s.queueName()), ConsumerTag: "c", NoAck: r.acks == ackAuto}
 	if r.load.Kind == stream {
 		m.Arguments = mq.Table{{Key: "x-stream-offset", Value: "first"}}
 	}

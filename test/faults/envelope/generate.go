@@ -18,6 +18,10 @@ const (
 	overheadBytes        = 256       // per-message overhead
 	prefetchMax          = 1<<15 - 1 // fits the credit of the stream protocol
 	retriedQueueLimitMin = 100       // see fitQueues
+	limitedSecondsMax    = 4         // how long a queue may need for its messages at its rate
+	hotKeyMessagesMax    = 1000      // each message of a key waits for a commit
+
+	millionKeysEvery, millionKeysFirst = 50, 12 // see addKeys
 )
 
 // dimension is a numeric field of a Load that the generator can make large.
@@ -55,6 +59,10 @@ func (g generator) pick(values ...string) string { return values[g.IntN(len(valu
 func Generate(seed uint64) Load {
 	g := generator{rand.New(rand.NewPCG(seed, 0x656e76656c6f7065))}
 	l := g.randomOptions()
+	// The relay has its own random numbers, so that it does not change the loads without it.
+	if g := (generator{rand.New(rand.NewPCG(seed, 0x72656c6179))}); g.oneIn(6) {
+		l.Relay = g.logUniform(1, prefetchMax)
+	}
 	for _, d := range dimensions {
 		*d.field(&l) = g.logUniform(1, d.smallMax)
 	}
@@ -92,7 +100,31 @@ func Generate(seed uint64) Load {
 		}
 		*n = *n * 3 / 4
 	}
-	return l.nearestFeasible()
+	if g.oneIn(6) {
+		l.Rate = max(1, l.Messages/g.logUniform(1, limitedSecondsMax))
+	}
+	if g.oneIn(6) {
+		l.Paused = g.pick(pausedEarly, pausedAtPeak)
+	}
+	return g.addKeys(l, seed).nearestFeasible()
+}
+
+// addKeys sometimes orders the queues by a few hot keys, or by a key for each message. One seed in
+// millionKeysEvery has a million distinct keys, which the cost limit allows only if all else is small.
+func (g generator) addKeys(l Load, seed uint64) Load {
+	switch {
+	case seed%millionKeysEvery == millionKeysFirst:
+		l = defaultLoad()
+		l.Messages, l.Keys, l.Start, l.AckMode = 1_000_000, 1_000_000, g.pick(startEarly, startLate), g.pick(ackMultiple, ackAuto, ackHolding)
+		l.ReadMode, l.Event = g.pick(readFast, readStalled), g.pick(none, eventRestart)
+	case l.UrgentEvery > 0 || l.Kind == stream || !g.oneIn(4):
+	case g.oneIn(3):
+		l.Keys = l.Messages
+	default:
+		l.Keys = g.logUniform(1, 100)
+		l.Messages = min(l.Messages, l.Keys*hotKeyMessagesMax)
+	}
+	return l
 }
 
 func (g generator) pickLargeDimensions() (large []dimension) {
@@ -158,6 +190,7 @@ func (l Load) nearestFeasible() Load {
 	l.fitQueues()
 	l.fitPublishers()
 	l.fitConsumers()
+	l.fitDeliveryControls()
 	// A queue in memory is lost with its node, and only its owner can purge or delete an exclusive queue.
 	if l.failsNode() && l.hasInMemoryQueues() || l.Kind == exclusive && l.Event != eventBackup || l.Kind == stream && l.Event == eventPurge {
 		l.Event = none
@@ -174,15 +207,21 @@ func (l Load) nearestFeasible() Load {
 
 func (l *Load) fitQueues() {
 	if l.Kind == stream {
-		l.UrgentEvery, l.TTL, l.Limit, l.Queues = 0, 0, 0, min(l.Queues, streamIDsMax)
+		l.UrgentEvery, l.Keys, l.TTL, l.Limit, l.Queues = 0, 0, 0, 0, min(l.Queues, streamIDsMax)
 		if l.AckMode == ackAuto || l.AckMode == ackReject {
 			l.AckMode = ackSingle
 		}
 	} else {
 		l.PublishProtocol, l.ConsumeProtocol = replaceIfEqual(l.PublishProtocol, stream, amqp), replaceIfEqual(l.ConsumeProtocol, stream, amqp)
 	}
+	if l.Keys > 0 {
+		l.UrgentEvery = 0
+	}
 	if l.PublishProtocol == stream {
 		l.Link, l.Delay = none, 0
+	}
+	if l.PublishProtocol == stream || l.Link != none {
+		l.Relay = 0
 	}
 	if l.Kind == exclusive {
 		l.Link = replaceIfEqual(l.Link, shovel, federation)
@@ -196,11 +235,11 @@ func (l *Load) fitQueues() {
 	if l.Limit == 0 {
 		l.Overflow = dropHead
 	}
-	if l.DeadLetterKind == none || l.Link != none {
+	if l.DeadLetterKind == none || l.Link != none || l.Relay > 0 {
 		l.Overflow = replaceIfEqual(l.Overflow, rejectPublishDLX, rejectPublish)
 	}
 	if l.Overflow == rejectPublish && !l.canRefusePublish() {
-		// Links and delayed exchanges retry a refused message after a pause, and each retry may move only
+		// Links, relays and delayed exchanges retry a refused message after a pause, and each retry may move only
 		// Limit messages. A low limit would make the load too slow.
 		l.Limit = max(l.Limit, retriedQueueLimitMin, l.Messages/4)
 	}
@@ -224,6 +263,7 @@ func (l *Load) fitPublishers() {
 	}
 	l.Publishers = min(l.Publishers, l.Messages)
 	l.Batch = max(1, min(l.Batch, l.Messages, transactionBytes/(l.Size+overheadBytes)))
+	l.Relay = min(l.Relay, prefetchMax, max(1, transactionBytes/(l.Size+overheadBytes)))
 	if l.PublishMode != publishTx {
 		l.Batch = 1
 	}
@@ -239,6 +279,9 @@ func (l *Load) fitConsumers() {
 	if l.ConsumeProtocol == stream {
 		l.AckMode, l.Size = ackSingle, min(l.Size, streamSizeMax)
 	}
+	if l.AckMode == ackHolding && l.Keys > 0 && (l.Keys < l.Messages || l.consumerCount() > 1) {
+		l.AckMode = ackSingle // held messages would block their keys, or fill the look-ahead
+	}
 	switch {
 	case l.AckMode == ackAuto:
 		l.Prefetch = 0
@@ -246,6 +289,15 @@ func (l *Load) fitConsumers() {
 		l.Prefetch = prefetchMax
 	case l.AckMode == ackHolding && l.Prefetch == 1:
 		l.Prefetch = 2
+	}
+}
+
+func (l *Load) fitDeliveryControls() {
+	if l.Kind == stream || l.Overflow == rejectPublish { // refused messages are retried until consumers make room
+		l.Rate, l.Paused = 0, none
+	}
+	if l.Kind == exclusive { // the HTTP API cannot pause it
+		l.Paused = none
 	}
 }
 

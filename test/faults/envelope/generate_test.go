@@ -44,6 +44,9 @@ func TestFewSeedsCoverEveryOptionAndDimension(t *testing.T) {
 			t.Errorf("no load sets %s", f.name)
 		}
 	}
+	if maxValues["keys"] < 1_000_000 {
+		t.Errorf("no load has more than %d keys, want a million", maxValues["keys"])
+	}
 	for _, d := range dimensions {
 		if maxValues[d.name] < d.largeMax/2 {
 			t.Errorf("the largest generated value of %s is %d, too far below the maximum %d", d.name, maxValues[d.name], d.largeMax)

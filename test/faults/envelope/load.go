@@ -22,10 +22,13 @@ type Load struct {
 	Publishers  int
 	Prefetch    int // 0 is unlimited
 	Batch       int // messages in a transaction
+	Relay       int // workers pass the messages on to the exchange in atomic transactions of this size; 0 for none
 	UrgentEvery int // one in this many messages has high priority; 0 disables priorities
+	Keys        int // the queues are ordered by key, and the messages use this many keys in turn; 0 for none
 	TTL         int // in milliseconds; 0 for none
 	Limit       int // maximum length of each queue; 0 for none
 	Delay       int // in milliseconds; 0 for none
+	Rate        int // deliveries per second of each queue; 0 for no limit
 
 	Kind            string
 	Overflow        string
@@ -37,6 +40,7 @@ type Load struct {
 	Start           string // when the consumers and shovels start
 	ReadMode        string // how consumers read until the peak; afterwards, all are fast
 	AckMode         string
+	Paused          string // when the queues are paused; they are resumed after the event
 	Event           string // the fault or operation at the peak
 }
 
@@ -50,6 +54,8 @@ const (
 	publishConfirms, publishUnconfirmed, publishTx = "confirms", "unconfirmed", "transactions"
 	amqp, stomp                                    = "amqp", "stomp"
 	startEarly, startLate                          = "early", "late" // before or after publishing
+
+	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
 
 	readFast, readSlow, readStalled = "fast", "slow", "stalled"
 	readThenReconnect               = "reconnecting" // slow, and all reconnect at the peak
@@ -82,14 +88,15 @@ func (l *Load) fields() []field {
 		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
 		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, stomp, stream),
 		option("publishing", &l.PublishMode, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
-		number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
+		number("relay", &l.Relay, 0), number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
-		number("urgent", &l.UrgentEvery, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
+		number("urgent", &l.UrgentEvery, 0), number("keys", &l.Keys, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
 		option("overflow", &l.Overflow, dropHead, rejectPublish, rejectPublishDLX), option("dead", &l.DeadLetterKind, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
 		option("protocol", &l.ConsumeProtocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
+		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),
 		option("event", &l.Event, none, eventPurge, eventDelete, eventBackup, eventRestart, eventRestartAll, eventPause, eventResize),
 	}
 }
@@ -187,7 +194,7 @@ func (l Load) disconnects() bool {
 
 // canRefusePublish reports whether a full queue can refuse a publisher's message.
 func (l Load) canRefusePublish() bool {
-	return l.Overflow == rejectPublish && l.Delay == 0 && l.Link == none
+	return l.Overflow == rejectPublish && l.Delay == 0 && l.Link == none && l.Relay == 0
 }
 
 // deletesQueue reports whether the event deletes a queue. The other queues must not be affected.
@@ -195,13 +202,21 @@ func (l Load) deletesQueue(queue int) bool { return l.Event == eventDelete && qu
 
 // expectsOrder reports whether each consumer must receive a publisher's messages in order. It is false if anything can requeue them.
 func (l Load) expectsOrder() bool {
-	if l.Delay > 0 || l.Link != none || l.UrgentEvery > 0 {
+	if l.Delay > 0 || l.Link != none || l.Relay > 0 || l.UrgentEvery > 0 {
 		return false
 	}
 	if l.Kind == stream {
 		return !l.failsNode() // a message of a lost connection can be stored after those of the next
 	}
 	return l.Nodes == 1 && l.Consumers <= l.Queues && !l.disconnects() && l.Event != eventDelete
+}
+
+// orderedSequences returns into how many sequences, each in order, the keys split a publisher's messages.
+func (l Load) orderedSequences() int {
+	if l.Keys == 0 || l.Keys >= l.Messages { // a message with a key of its own waits for no other
+		return 1
+	}
+	return l.Keys
 }
 
 // firstMessage returns the number of a publisher's first message. Each publisher sends a contiguous range of
@@ -247,6 +262,9 @@ func (l Load) estimatedCost() time.Duration {
 	}
 	if l.Link != none {
 		total += copies*(transfer*hops+stored) + float64(l.Queues)*link
+	}
+	if l.Relay > 0 { // the relay queue and its transaction queue both store each message
+		total += messages*(transfer*hops+2*stored+hops*(deliver+size*deliverByte)) + messages/float64(l.Relay)*4*roundTrip*nodes
 	}
 	if l.PublishMode == publishTx {
 		total += messages / float64(l.Batch) * roundTrip * nodes

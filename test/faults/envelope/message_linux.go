@@ -18,6 +18,10 @@ const (
 	numberBytes  = 4
 	numberDigits = 2 * numberBytes
 	highPriority = 5
+	// A message's key has the same form.
+	keyHeader   = "key"
+	keyPrefix   = "key#"
+	keyTemplate = keyPrefix + "00000000"
 )
 
 // messageCodec builds and checks the messages of a load. All bodies are equal, except that each starts with
@@ -51,15 +55,23 @@ func (m messageCodec) properties(priority uint8) format.Properties {
 	if m.load.Delay > 0 {
 		p.Present, p.Headers = p.Present|format.HasHeaders, mq.Table{{Key: format.DelayHeader, Value: int64(m.load.Delay)}}
 	}
+	if m.load.Keys > 0 {
+		p.Present, p.Headers = p.Present|format.HasHeaders, append(p.Headers, mq.Field{Key: keyHeader, Value: keyTemplate})
+	}
 	return p
 }
 
 // writeNumber writes the message number into the ID of an encoded message, and into its body at bodyOffset.
+// It also writes the message's key.
 func (m messageCodec) writeNumber(encoded []byte, bodyOffset, number int) {
 	text := encodeNumber(number)
 	copy(encoded[bytes.Index(encoded, []byte(idPrefix))+len(idPrefix):], text[:])
 	if m.load.Size >= numberDigits {
 		copy(encoded[bodyOffset:], text[:])
+	}
+	if m.load.Keys > 0 {
+		text = encodeNumber(number % m.load.Keys)
+		copy(encoded[bytes.Index(encoded, []byte(keyPrefix))+len(keyPrefix):], text[:])
 	}
 }
 

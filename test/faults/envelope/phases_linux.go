@@ -62,10 +62,16 @@ func (r *run) start() {
 
 func (r *run) connectClients() {
 	r.startConsumers()
+	if r.load.Paused == pausedEarly {
+		r.setPaused(true)
+	}
 	if r.load.Link == federation {
 		r.startFederation()
 	} else if r.load.Link == shovel && r.load.Start == startEarly {
 		r.startShovels()
+	}
+	if r.load.Relay > 0 {
+		r.startRelay()
 	}
 	r.startPublishers()
 }
@@ -123,7 +129,7 @@ func (r *run) fillBuffers() {
 		return
 	}
 	sleep(r.ctx, time.Duration(max(l.Delay, l.TTL))*time.Millisecond)
-	if l.Start == startLate && (l.Link != none || l.Delay > 0 || l.DeadLetterKind != none) {
+	if l.Start == startLate && (l.Link != none || l.Relay > 0 || l.Delay > 0 || l.DeadLetterKind != none) {
 		r.awaitLowCPU()
 	}
 	r.consumeGate.open()
@@ -150,6 +156,9 @@ func (r *run) awaitLowCPU() {
 func (r *run) runEvent() {
 	l := r.load
 	targets := r.nodes[l.Messages%l.Nodes:][:1]
+	if l.Paused == pausedAtPeak {
+		r.setPaused(true)
+	}
 	switch l.Event {
 	case eventPurge:
 		r.callForQueues("/", l.Queues, func(queue int) []wire.Method { return []wire.Method{&wire.QueuePurge{Queue: queueName(queue)}} })
@@ -202,6 +211,9 @@ func (r *run) markDown(nodes []*node) {
 
 // drain lets all consumers read, and waits until every accepted message is accounted for and the queues are empty.
 func (r *run) drain() {
+	if r.load.Paused != none {
+		r.setPaused(false)
+	}
 	r.drainGate.open()
 	r.awaitPublishers()
 	var arrivals int64
@@ -219,6 +231,9 @@ func (r *run) drain() {
 		if n := state.removed.total(); n > removedMax {
 			removedMax = n
 			r.recordProgress()
+		}
+		for alias, name := range r.exclusiveNames.Range {
+			state.removed[alias.(string)] = state.removed[name.(string)]
 		}
 		missing := r.tracker.describeMissing(state.removed)
 		switch {

@@ -83,6 +83,8 @@ type run struct {
 	cleanups  []func()
 	startCPU  time.Duration
 
+	exclusiveNames sync.Map // from queueName to the broker's name
+
 	ctx, clientCtx    context.Context
 	stop, stopClients context.CancelFunc
 	clients, watchers sync.WaitGroup

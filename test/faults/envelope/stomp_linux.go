@@ -49,9 +49,12 @@ func newSTOMPSender(socket io.ReadWriter, m messageCodec) (sender, error) {
 }
 
 func (s *stompSender) appendMessage(dst []byte, number, sequence int) []byte {
-	headers := append(make([]string, 0, 12), "destination", "/exchange/"+inputExchange, "persistent", "true", "amqp-message-id", idTemplate)
+	headers := append(make([]string, 0, 12), "destination", "/exchange/"+s.load.entryExchange(), "persistent", "true", "amqp-message-id", idTemplate)
 	if priority := s.priority(number); priority > 0 {
 		headers = append(headers, "priority", strconv.Itoa(int(priority)))
+	}
+	if s.load.Keys > 0 {
+		headers = append(headers, keyHeader, keyTemplate)
 	}
 	if s.load.Delay > 0 {
 		headers = append(headers, "x-delay", strconv.Itoa(s.load.Delay))

@@ -29,9 +29,15 @@ func (l Load) sourceVHost() string {
 	return "/"
 }
 
+// isServerNamed reports whether the broker names a queue. It does for half of the exclusive ones.
+func (l Load) isServerNamed(queue int) bool { return l.Kind == exclusive && queue%2 == 0 }
+
 // declarations returns the requests that create a queue and bind it.
 func (l Load) declarations(queue int) []wire.Method {
-	name := queueName(queue)
+	name, federated := queueName(queue), "federated-"+queueName(queue)
+	if l.isServerNamed(queue) {
+		name = "" // in a binding, the queue that the channel has declared last
+	}
 	declare := &wire.QueueDeclare{Queue: name, Durable: l.Kind == durable || l.Kind == stream, Exclusive: l.Kind == exclusive}
 	addArgumentIf := func(applies bool, key string, value any) {
 		if applies {
@@ -40,6 +46,8 @@ func (l Load) declarations(queue int) []wire.Method {
 	}
 	addArgumentIf(l.Kind == stream, "x-queue-type", "stream")
 	addArgumentIf(l.UrgentEvery > 0, "x-max-priority", int64(highPriority))
+	addArgumentIf(l.Rate > 0, "x-max-delivery-rate", int64(l.Rate))
+	addArgumentIf(l.Keys > 0, "x-group-header", keyHeader)
 	addArgumentIf(l.TTL > 0, "x-message-ttl", int64(l.TTL))
 	addArgumentIf(l.Limit > 0, "x-max-length", int64(l.Limit))
 	addArgumentIf(l.Limit > 0, "x-overflow", l.Overflow)
@@ -49,7 +57,7 @@ func (l Load) declarations(queue int) []wire.Method {
 	case shovel:
 		return []wire.Method{declare}
 	case federation:
-		return []wire.Method{declare, &wire.ExchangeDeclare{Exchange: "federated-" + name, Type: "fanout", Durable: true}, &wire.QueueBind{Queue: name, Exchange: "federated-" + name}}
+		return []wire.Method{declare, &wire.ExchangeDeclare{Exchange: federated, Type: "fanout", Durable: true}, &wire.QueueBind{Queue: name, Exchange: federated}}
 	}
 	return []wire.Method{declare, &wire.QueueBind{Queue: name, Exchange: inputExchange}}
 }
@@ -66,6 +74,9 @@ func (r *run) declareTopology() {
 		input.Type, input.Arguments = "x-delayed-message", mq.Table{{Key: "x-delayed-type", Value: "fanout"}}
 	}
 	r.call(l.sourceVHost(), input)
+	if l.Relay > 0 {
+		r.declareRelay()
+	}
 	if dead := (subscription{queue: deadLetterQueue}).queueName(); l.DeadLetterKind != none {
 		r.call("/", &wire.ExchangeDeclare{Exchange: deadExchange, Type: "fanout", Durable: true},
 			&wire.QueueDeclare{Queue: dead, Durable: l.DeadLetterKind == durable}, &wire.QueueBind{Queue: dead, Exchange: deadExchange})
@@ -78,6 +89,25 @@ func (r *run) declareTopology() {
 			return []wire.Method{&wire.QueueDeclare{Queue: queueName(queue), Durable: true}, &wire.QueueBind{Queue: queueName(queue), Exchange: inputExchange}}
 		})
 	}
+}
+
+// setPaused pauses or resumes the queues. A queue that the event deletes is never resumed.
+func (r *run) setPaused(paused bool) {
+	method := http.MethodDelete
+	if paused {
+		method = http.MethodPut
+	}
+	var workers sync.WaitGroup
+	for worker := range topologyWorkers {
+		workers.Go(func() {
+			for queue := worker; queue < r.load.Queues; queue += topologyWorkers {
+				if paused || !r.load.deletesQueue(queue) {
+					r.mustRequest(method, "warren/queues/%2F/"+queueName(queue)+"/pause", nil, nil)
+				}
+			}
+		})
+	}
+	workers.Wait()
 }
 
 func (r *run) startShovels() {
@@ -117,6 +147,9 @@ func (r *run) deleteAll() {
 	l := r.load
 	if l.Link == federation {
 		r.mustRequest(http.MethodDelete, "policies/%2F/federate", nil, nil)
+	}
+	if l.Relay > 0 {
+		r.call("/", &wire.QueueDelete{Queue: relayName})
 	}
 	for queue := 0; l.Link == shovel && queue < l.Queues; queue++ {
 		r.mustRequest(http.MethodDelete, "parameters/shovel/%2F/"+queueName(queue), nil, nil)

@@ -93,7 +93,7 @@ func (t *messageTracker) describeMissing(removed removalCounts) string {
 
 type orderChecker struct {
 	load        Load
-	nextNumbers map[int][]int32 // for each subscription and publisher, the lowest number that may arrive; nil if the load has no order
+	nextNumbers map[int][]int32 // for each subscription, publisher and key, the lowest number that may arrive; nil if the load has no order
 }
 
 func newOrderChecker(l Load) *orderChecker {
@@ -108,10 +108,11 @@ func (o *orderChecker) recordInOrder(subscription, number int) bool {
 	if o.nextNumbers == nil {
 		return true
 	}
+	sequences := o.load.orderedSequences()
 	if o.nextNumbers[subscription] == nil {
-		o.nextNumbers[subscription] = make([]int32, o.load.Publishers)
+		o.nextNumbers[subscription] = make([]int32, o.load.Publishers*sequences)
 	}
-	next := &o.nextNumbers[subscription][o.load.publisherOf(number)]
+	next := &o.nextNumbers[subscription][o.load.publisherOf(number)*sequences+number%sequences]
 	inOrder := int32(number) >= *next
 	*next = int32(number) + 1
 	return inOrder
