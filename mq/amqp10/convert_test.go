@@ -11,24 +11,25 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 	"warren/mq/format"
 )
 
 func encodeCompound(code byte, items ...[]byte) []byte {
-	b, start := beginCompound(nil, code)
-	return finishCompound(append(b, slices.Concat(items...)...), start, len(items))
+	b, start := codec.Begin(nil, code)
+	return codec.Finish(append(b, slices.Concat(items...)...), start, len(items))
 }
 
 func encodeSection(descriptor byte, v []byte) []byte {
-	return append(appendDescriptor(nil, descriptor), v...)
+	return append(codec.AppendDescriptor(nil, uint64(descriptor)), v...)
 }
-func encodeString(s string) []byte { return appendBytes(nil, codeString, s) }
-func encodeSymbol(s string) []byte { return appendBytes(nil, codeSymbol, s) }
+func encodeString(s string) []byte { return codec.AppendBytes(nil, codec.String, s) }
+func encodeSymbol(s string) []byte { return codec.AppendBytes(nil, codec.Symbol, s) }
 
-var bodySection = encodeSection(sectionData, appendBytes(nil, codeBinary, "body"))
+var bodySection = encodeSection(sectionData, codec.AppendBytes(nil, codec.Binary, "body"))
 
 func messageWithAnnotations(entries ...[]byte) []byte {
-	return append(encodeSection(sectionAnnotations, encodeCompound(codeMap, entries...)), bodySection...)
+	return append(encodeSection(sectionAnnotations, encodeCompound(codec.Map, entries...)), bodySection...)
 }
 
 // checkPublishable fails unless a broker would accept c from a publisher, and returns its properties.
@@ -60,10 +61,10 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 		"truncated":             bodySection[:len(bodySection)-1],
 		"trailing byte":         append(slices.Clone(bodySection), 0),
 		"unknown section":       encodeSection(sectionFooter+1, encodeString("a")),
-		"unknown name":          slices.Concat([]byte{codeDescribed}, encodeSymbol("other"), encodeString("a")),
+		"unknown name":          slices.Concat([]byte{codec.Described}, encodeSymbol("other"), encodeString("a")),
 		"data of another type":  encodeSection(sectionData, encodeString("a")),
-		"properties after body": slices.Concat(bodySection, encodeSection(sectionProperties, encodeCompound(codeList, encodeString("id")))),
-		"size beyond the end":   encodeSection(sectionData, []byte{codeBinary | wideBit, 0xff, 0xff, 0xff, 0xff}),
+		"properties after body": slices.Concat(bodySection, encodeSection(sectionProperties, encodeCompound(codec.List, encodeString("id")))),
+		"size beyond the end":   encodeSection(sectionData, []byte{codec.Binary | codec.Wide, 0xff, 0xff, 0xff, 0xff}),
 	} {
 		if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, message); !bytes.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
@@ -76,23 +77,23 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 func TestUnusualAnnotations(t *testing.T) {
 	deeplyNested := encodeString("a")
 	for range depthMax {
-		deeplyNested = encodeCompound(codeList, deeplyNested)
+		deeplyNested = encodeCompound(codec.List, deeplyNested)
 	}
 	omitted := new(int)
 	for name, c := range map[string]struct {
 		value []byte
 		want  any
 	}{
-		"uuid":            {append([]byte{codeUUID}, make([]byte, 16)...), "urn:uuid:00000000-0000-0000-0000-000000000000"},
-		"char":            {[]byte{codeChar, 0, 0, 0, 0xe9}, "é"},
+		"uuid":            {append([]byte{codec.UUID}, make([]byte, 16)...), "urn:uuid:00000000-0000-0000-0000-000000000000"},
+		"char":            {[]byte{codec.Char, 0, 0, 0, 0xe9}, "é"},
 		"described":       {encodeSection(1, encodeSection(2, encodeString("a"))), "a"},
-		"nested ulong":    {encodeCompound(codeList, appendUlong(nil, 1)), []any{int64(1)}},
-		"array of true":   {[]byte{codeArray, 2, 2, codeTrue}, []any{true, true}},
-		"numeric map key": {encodeCompound(codeMap, appendUlong(nil, 1), encodeString("a")), omitted},
-		"long map key":    {encodeCompound(codeMap, encodeString(strings.Repeat("k", 256)), encodeString("a")), omitted},
+		"nested ulong":    {encodeCompound(codec.List, codec.AppendUlong(nil, 1)), []any{int64(1)}},
+		"array of true":   {[]byte{codec.Array, 2, 2, codec.True}, []any{true, true}},
+		"numeric map key": {encodeCompound(codec.Map, codec.AppendUlong(nil, 1), encodeString("a")), omitted},
+		"long map key":    {encodeCompound(codec.Map, encodeString(strings.Repeat("k", 256)), encodeString("a")), omitted},
 		"too deep":        {deeplyNested, omitted},
 		"too large":       {encodeString(strings.Repeat("a", headerBytesMax)), omitted},
-		"endless array":   {[]byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeNull}, omitted},
+		"endless array":   {[]byte{codec.Array | codec.Wide, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codec.Null}, omitted},
 	} {
 		want := mq.Table{{Key: "x-a", Value: c.want}, {Key: "x-b", Value: "kept"}}
 		if c.want == omitted {
@@ -108,11 +109,11 @@ func TestUnusualAnnotations(t *testing.T) {
 func TestInvalidPropertiesAreOmitted(t *testing.T) {
 	longText := strings.Repeat("a", 256)
 	message := slices.Concat(
-		encodeSection(sectionAnnotations, encodeCompound(codeMap,
+		encodeSection(sectionAnnotations, encodeCompound(codec.Map,
 			encodeSymbol("x-exchange"), encodeString(longText), encodeSymbol("x-routing-key"), encodeString(longText), encodeSymbol("x-basic-type"), encodeString(longText),
-			encodeSymbol("x-basic-expiration"), encodeString("-1"), encodeSymbol("x-basic-delivery-mode"), []byte{codeUbyte, 9},
-			encodeSymbol("x-cc"), encodeString("no array"), encodeSymbol("x-opt-deaths"), encodeCompound(codeList, encodeString("no map")), encodeSymbol("x-stream-offset"), encodeString("7"))),
-		encodeSection(sectionProperties, encodeCompound(codeList, bytes.Repeat([]byte{codeNull}, fieldContentType), encodeSymbol(longText), encodeSymbol(longText))),
+			encodeSymbol("x-basic-expiration"), encodeString("-1"), encodeSymbol("x-basic-delivery-mode"), []byte{codec.Ubyte, 9},
+			encodeSymbol("x-cc"), encodeString("no array"), encodeSymbol("x-opt-deaths"), encodeCompound(codec.List, encodeString("no map")), encodeSymbol("x-stream-offset"), encodeString("7"))),
+		encodeSection(sectionProperties, encodeCompound(codec.List, bytes.Repeat([]byte{codec.Null}, fieldContentType), encodeSymbol(longText), encodeSymbol(longText))),
 		bodySection)
 	if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, []byte("body")); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
@@ -132,7 +133,7 @@ func TestHeadersLimitedToFrameSize(t *testing.T) {
 func TestToContentAllocsAreLinear(t *testing.T) {
 	var entries [][]byte
 	for range 100 {
-		entries = append(entries, encodeSymbol("x-a"), []byte{codeArray | wideBit, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codeList0})
+		entries = append(entries, encodeSymbol("x-a"), []byte{codec.Array | codec.Wide, 0, 0, 0, 5, 0xff, 0xff, 0xff, 0xff, codec.List0})
 	}
 	message := messageWithAnnotations(entries...)
 	if n := testing.AllocsPerRun(1, func() { ToContent(message, "s") }); n > float64(2*len(message)) {
@@ -141,7 +142,7 @@ func TestToContentAllocsAreLinear(t *testing.T) {
 }
 
 func TestBodyCannotOverrideUserID(t *testing.T) {
-	forged := append(encodeSection(sectionProperties, encodeCompound(codeList, []byte{codeNull}, appendBytes(nil, codeBinary, "admin"))), bodySection...)
+	forged := append(encodeSection(sectionProperties, encodeCompound(codec.List, []byte{codec.Null}, codec.AppendBytes(nil, codec.Binary, "admin"))), bodySection...)
 	for _, b := range [][]byte{forged, slices.Concat(bodySection, forged), {}} {
 		c := format.Encode("", "s", format.Properties{Present: format.HasType | format.HasDeliveryMode, Type: encodedType, DeliveryMode: 2}, b)
 		if roundTripped := ToContent(AppendMessage(nil, c), "s"); !bytes.Equal(roundTripped, c) {
@@ -180,7 +181,7 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 }
 
 func TestLongStringEncodedAsBinary(t *testing.T) {
-	for size, want := range map[int]byte{4096: codeString | wideBit, 4097: codeBinary | wideBit} {
+	for size, want := range map[int]byte{4096: codec.String | codec.Wide, 4097: codec.Binary | codec.Wide} {
 		if got := appendValue(nil, strings.Repeat("a", size))[0]; got != want {
 			t.Errorf("%d bytes have the code %#x, want %#x", size, got, want)
 		}

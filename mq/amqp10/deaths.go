@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 )
 
 // deathGrowthBytes bounds how much an entry of x-opt-deaths grows when it is converted to x-death.
@@ -50,44 +51,44 @@ func isValidDeathHeader(entries []any) bool {
 // appendDeaths appends the value of x-opt-deaths for the entries of x-death. An x-death entry has only the
 // time of the first dead-lettering, so that is used for both first-time and last-time.
 func appendDeaths(dst []byte, entries []any) []byte {
-	dst, arrayStart := beginCompound(dst, codeArray)
+	dst, arrayStart := codec.Begin(dst, codec.Array)
 	for i, entry := range entries {
 		var start int
-		dst, start = beginCompound(dst, codeMap)
+		dst, start = codec.Begin(dst, codec.Map)
 		if i > 0 { // the items of an array share the format code of the first
 			dst, start = dst[:len(dst)-1], start-1
 		}
 		var count int
 		dst, count = appendDeath(dst, entry.(mq.Table))
-		dst = finishWide(dst, start, count)
+		dst = codec.FinishWide(dst, start, count)
 	}
-	return finishCompound(dst, arrayStart, len(entries))
+	return codec.Finish(dst, arrayStart, len(entries))
 }
 
 // appendDeath appends the keys and values of one death, and returns their number.
 func appendDeath(dst []byte, entry mq.Table) (_ []byte, count int) {
 	appendKey := func(key string) []byte {
 		count += 2
-		return appendBytes(dst, codeSymbol, key)
+		return codec.AppendBytes(dst, codec.Symbol, key)
 	}
 	d, _ := readDeath(entry, "time")
 	var expiration string
 	readField(entry, "original-expiration", &expiration)
 	if ms, err := strconv.ParseUint(expiration, 10, 32); err == nil {
-		dst = appendUint(appendKey("ttl"), uint32(ms))
+		dst = codec.AppendUint(appendKey("ttl"), uint32(ms))
 	}
-	dst = appendBytes(appendKey("queue"), codeString, d.queue)
-	dst = appendBytes(appendKey("reason"), codeSymbol, d.reason)
-	dst = appendUlong(appendKey("count"), uint64(d.count))
+	dst = codec.AppendBytes(appendKey("queue"), codec.String, d.queue)
+	dst = codec.AppendBytes(appendKey("reason"), codec.Symbol, d.reason)
+	dst = codec.AppendUlong(appendKey("count"), uint64(d.count))
 	dst = appendTimestamp(appendKey("first-time"), d.time)
 	dst = appendTimestamp(appendKey("last-time"), d.time)
-	dst = appendBytes(appendKey("exchange"), codeString, d.exchange)
-	dst, keysStart := beginCompound(appendKey("routing-keys"), codeArray)
-	dst = append(dst, codeString|wideBit)
+	dst = codec.AppendBytes(appendKey("exchange"), codec.String, d.exchange)
+	dst, keysStart := codec.Begin(appendKey("routing-keys"), codec.Array)
+	dst = append(dst, codec.String|codec.Wide)
 	for _, key := range d.keys {
 		dst = append(binary.BigEndian.AppendUint32(dst, uint32(len(key.(string)))), key.(string)...)
 	}
-	return finishCompound(dst, keysStart, len(d.keys)), count
+	return codec.Finish(dst, keysStart, len(d.keys)), count
 }
 
 // toDeathHeader returns the value of x-death for the converted value of x-opt-deaths.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 	"warren/mq/format"
 )
 
@@ -19,7 +20,7 @@ func AppendMessage(dst []byte, c mq.Content) []byte {
 	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
 		return append(dst, c.Body()...)
 	}
-	return appendBytes(appendDescriptor(dst, sectionData), codeBinary, c.Body())
+	return codec.AppendBytes(codec.AppendDescriptor(dst, sectionData), codec.Binary, c.Body())
 }
 
 // hasOnlyBodySections reports whether b has only body sections and a footer. Other sections would let a
@@ -30,40 +31,33 @@ func hasOnlyBodySections(b []byte) bool {
 }
 
 func appendHeader(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := beginCompound(appendDescriptor(dst, sectionHeader), codeList)
-	dst = appendFlag(dst, p.DeliveryMode == 2)
+	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionHeader), codec.List)
+	dst = codec.AppendBool(dst, p.DeliveryMode == 2)
 	if p.Has(format.HasPriority) {
-		dst = append(dst, codeUbyte, p.Priority)
+		dst = append(dst, codec.Ubyte, p.Priority)
 	} else {
-		dst = append(dst, codeNull)
+		dst = append(dst, codec.Null)
 	}
 	if ms := format.TTL(c); ms >= 0 {
-		dst = appendUint(dst, uint32(min(ms, math.MaxUint32)))
+		dst = codec.AppendUint(dst, uint32(min(ms, math.MaxUint32)))
 	} else {
-		dst = append(dst, codeNull)
+		dst = append(dst, codec.Null)
 	}
 	firstAcquirer := len(format.ReadDeaths(p.Headers)) == 0
-	return finishCompound(appendUint(appendFlag(dst, firstAcquirer), 0), start, headerFieldCount)
-}
-
-func appendFlag(dst []byte, flag bool) []byte {
-	if flag {
-		return append(dst, codeTrue)
-	}
-	return append(dst, codeFalse)
+	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, firstAcquirer), 0), start, headerFieldCount)
 }
 
 func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := beginCompound(appendDescriptor(dst, sectionAnnotations), codeMap)
+	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionAnnotations), codec.Map)
 	count := 0
 	appendKey := func(key string) []byte {
 		count += 2
-		return appendBytes(dst, codeSymbol, key)
+		return codec.AppendBytes(dst, codec.Symbol, key)
 	}
-	dst = appendBytes(appendKey(annotationRoutingKey), codeString, c.RoutingKey())
-	dst = appendBytes(appendKey(annotationExchange), codeString, c.Exchange())
+	dst = codec.AppendBytes(appendKey(annotationRoutingKey), codec.String, c.RoutingKey())
+	dst = codec.AppendBytes(appendKey(annotationExchange), codec.String, c.Exchange())
 	if p.Has(format.HasType) {
-		dst = appendBytes(appendKey(annotationType), codeString, p.Type)
+		dst = codec.AppendBytes(appendKey(annotationType), codec.String, p.Type)
 	}
 	for _, f := range p.Headers {
 		array, isArray := f.Value.([]any)
@@ -79,12 +73,12 @@ func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
 			dst = appendValue(appendKey(f.Key), f.Value)
 		}
 	}
-	return finishCompound(dst, start, count)
+	return codec.Finish(dst, start, count)
 }
 
 func appendProperties(dst []byte, p *format.Properties) []byte {
 	sectionStart := len(dst)
-	dst, start := beginCompound(appendDescriptor(dst, sectionProperties), codeList)
+	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionProperties), codec.List)
 	count := 0
 	// beginField reports whether the message has the property. If so, it pads the list with nulls up to
 	// index, and the caller appends the value.
@@ -93,7 +87,7 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 			return false
 		}
 		for ; count < index; count++ {
-			dst = append(dst, codeNull)
+			dst = append(dst, codec.Null)
 		}
 		count++
 		return true
@@ -102,42 +96,42 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 		dst = appendID(dst, p.MessageID)
 	}
 	if beginField(fieldUserID, format.HasUserID) {
-		dst = appendBytes(dst, codeBinary, p.UserID)
+		dst = codec.AppendBytes(dst, codec.Binary, p.UserID)
 	}
 	if beginField(fieldReplyTo, format.HasReplyTo) {
-		dst = appendBytes(dst, codeString, queueAddress(p.ReplyTo))
+		dst = codec.AppendBytes(dst, codec.String, queueAddress(p.ReplyTo))
 	}
 	if beginField(fieldCorrelationID, format.HasCorrelationID) {
 		dst = appendID(dst, p.CorrelationID)
 	}
 	if beginField(fieldContentType, format.HasContentType) {
-		dst = appendBytes(dst, codeSymbol, p.ContentType)
+		dst = codec.AppendBytes(dst, codec.Symbol, p.ContentType)
 	}
 	if beginField(fieldContentEncoding, format.HasContentEncoding) {
-		dst = appendBytes(dst, codeSymbol, p.ContentEncoding)
+		dst = codec.AppendBytes(dst, codec.Symbol, p.ContentEncoding)
 	}
 	if beginField(fieldCreationTime, format.HasTimestamp) {
 		dst = appendTimestamp(dst, p.Timestamp)
 	}
 	if beginField(fieldGroupID, format.HasAppID) {
-		dst = appendBytes(dst, codeString, p.AppID)
+		dst = codec.AppendBytes(dst, codec.String, p.AppID)
 	}
 	if count == 0 {
 		return dst[:sectionStart]
 	}
-	return finishCompound(dst, start, count)
+	return codec.Finish(dst, start, count)
 }
 
 func appendID(dst []byte, id string) []byte {
 	if uuid, ok := parseUUID(id); ok {
-		return append(append(dst, codeUUID), uuid...)
+		return append(append(dst, codec.UUID), uuid...)
 	}
-	return appendBytes(dst, codeString, id)
+	return codec.AppendBytes(dst, codec.String, id)
 }
 
 func appendApplicationProperties(dst []byte, headers mq.Table) []byte {
 	sectionStart := len(dst)
-	dst, start := beginCompound(appendDescriptor(dst, sectionApplication), codeMap)
+	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionApplication), codec.Map)
 	count := 0
 	for _, f := range headers {
 		switch f.Value.(type) {
@@ -145,12 +139,12 @@ func appendApplicationProperties(dst []byte, headers mq.Table) []byte {
 			continue
 		}
 		if !strings.HasPrefix(f.Key, "x-") {
-			dst = appendValue(appendBytes(dst, codeString, f.Key), f.Value)
+			dst = appendValue(codec.AppendBytes(dst, codec.String, f.Key), f.Value)
 			count += 2
 		}
 	}
 	if count == 0 {
 		return dst[:sectionStart]
 	}
-	return finishCompound(dst, start, count)
+	return codec.Finish(dst, start, count)
 }

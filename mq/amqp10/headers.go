@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 	"warren/mq/fieldtable"
 )
 
@@ -28,7 +29,7 @@ type headerBuilder struct {
 }
 
 // add converts and adds a header.
-func (h *headerBuilder) add(key string, v value) {
+func (h *headerBuilder) add(key string, v codec.Value) {
 	savedBytesLeft := h.bytesLeft
 	converted, ok := h.convert(v, 1)
 	h.addConverted(key, converted, ok, savedBytesLeft)
@@ -60,23 +61,23 @@ func (h *headerBuilder) reserve(bytes int) bool {
 }
 
 // convert returns v as a value of a field table, and subtracts at least its encoded size from bytesLeft.
-func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
+func (h *headerBuilder) convert(v codec.Value, depth int) (_ any, ok bool) {
 	const fixedBytesMax, lengthBytes = 9, 5 // both sizes include the type letter
 	if h.valuesLeft--; h.valuesLeft < 0 || depth > depthMax {
 		return nil, false
 	}
-	switch v.kind() {
-	case codeBinary, codeString, codeSymbol:
-		if !h.reserve(lengthBytes + len(v.data)) {
+	switch v.Kind() {
+	case codec.Binary, codec.String, codec.Symbol:
+		if !h.reserve(lengthBytes + len(v.Data)) {
 			return nil, false
 		}
-		return string(v.data), true
-	case codeUUID:
-		s := formatUUID(v.data)
+		return string(v.Data), true
+	case codec.UUID:
+		s := formatUUID(v.Data)
 		return s, h.reserve(lengthBytes + len(s))
-	case codeList, codeArray:
+	case codec.List, codec.Array:
 		array := []any{}
-		for item := range v.items() {
+		for item := range v.Items() {
 			converted, ok := h.convert(item, depth+1)
 			if !ok {
 				return nil, false
@@ -84,14 +85,14 @@ func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
 			array = append(array, converted)
 		}
 		return array, h.reserve(lengthBytes)
-	case codeMap:
+	case codec.Map:
 		table := mq.Table{}
-		for key, item := range v.pairs() {
+		for key, item := range v.Pairs() {
 			converted, ok := h.convert(item, depth+1)
-			if !ok || !isShortText(key) || !h.reserve(1+len(key.data)) {
+			if !ok || !isShortText(key) || !h.reserve(1+len(key.Data)) {
 				return nil, false
 			}
-			table = append(table, mq.Field{Key: string(key.data), Value: converted})
+			table = append(table, mq.Field{Key: string(key.Data), Value: converted})
 		}
 		return table, h.reserve(lengthBytes)
 	}
@@ -100,42 +101,42 @@ func (h *headerBuilder) convert(v value, depth int) (_ any, ok bool) {
 }
 
 // convertScalar converts a value of a fixed size. Decimals have no counterpart.
-func convertScalar(v value) (_ any, ok bool) {
-	switch v.kind() {
-	case codeNull:
+func convertScalar(v codec.Value) (_ any, ok bool) {
+	switch v.Kind() {
+	case codec.Null:
 		return nil, true
-	case codeBoolean:
-		return v.isTrue(), true
-	case codeUbyte:
-		return uint8(v.toUint64()), true
-	case codeUshort:
-		return uint16(v.toUint64()), true
-	case codeUint:
-		return uint32(v.toUint64()), true
-	case codeUlong: // clients do not support unsigned 64-bit values
-		return int64(v.toUint64()), true
-	case codeByte:
-		return int8(v.toInt64()), true
-	case codeShort:
-		return int16(v.toInt64()), true
-	case codeInt:
-		return int32(v.toInt64()), true
-	case codeLong:
-		return v.toInt64(), true
-	case codeFloat:
-		return math.Float32frombits(uint32(v.toUint64())), true
-	case codeDouble:
-		return math.Float64frombits(v.toUint64()), true
-	case codeChar:
-		return string(rune(v.toUint64())), true
-	case codeTimestamp:
+	case codec.Boolean:
+		return v.IsTrue(), true
+	case codec.Ubyte:
+		return uint8(v.Uint64()), true
+	case codec.Ushort:
+		return uint16(v.Uint64()), true
+	case codec.Uint:
+		return uint32(v.Uint64()), true
+	case codec.Ulong: // clients do not support unsigned 64-bit values
+		return int64(v.Uint64()), true
+	case codec.Byte:
+		return int8(v.Int64()), true
+	case codec.Short:
+		return int16(v.Int64()), true
+	case codec.Int:
+		return int32(v.Int64()), true
+	case codec.Long:
+		return v.Int64(), true
+	case codec.Float:
+		return math.Float32frombits(uint32(v.Uint64())), true
+	case codec.Double:
+		return math.Float64frombits(v.Uint64()), true
+	case codec.Char:
+		return string(rune(v.Uint64())), true
+	case codec.Timestamp:
 		return truncateToSeconds(v), true
 	}
 	return nil, false
 }
 
-func truncateToSeconds(timestamp value) time.Time {
-	return time.Unix(timestamp.toInt64()/1000, 0).UTC()
+func truncateToSeconds(timestamp codec.Value) time.Time {
+	return time.Unix(timestamp.Int64()/1000, 0).UTC()
 }
 
-func isShortText(v value) bool { return v.isText() && len(v.data) <= fieldtable.ShortStringMax }
+func isShortText(v codec.Value) bool { return v.IsText() && len(v.Data) <= fieldtable.ShortStringMax }

@@ -1,6 +1,10 @@
 package amqp10
 
-import "slices"
+import (
+	"slices"
+
+	"warren/mq/amqp10/codec"
+)
 
 // The descriptors of a message's sections (§3.2).
 const (
@@ -62,7 +66,7 @@ const encodedType = "amqp-1.0"
 
 // message is an AMQP 1.0 message, split into its sections. An absent section is the zero value.
 type message struct {
-	header, annotations, properties, applicationProperties value
+	header, annotations, properties, applicationProperties codec.Value
 
 	body           []byte // the body sections and the footer
 	hasEncodedBody bool   // the body has sections other than data
@@ -96,24 +100,17 @@ func parseMessage(b []byte) (m message, ok bool) {
 }
 
 // splitSection splits the first section off b.
-func splitSection(b []byte) (section uint64, v value, rest []byte, ok bool) {
-	if len(b) < 2 || b[0] != codeDescribed {
-		return 0, value{}, nil, false
+func splitSection(b []byte) (section uint64, v codec.Value, rest []byte, ok bool) {
+	v, rest, ok = codec.Split(b)
+	descriptor := v.Descriptor()
+	switch descriptor.Kind() {
+	case codec.Ulong:
+		section = descriptor.Uint64()
+	case codec.Symbol:
+		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.Data)))
 	}
-	descriptor, b, _ := splitData(b[1], b[2:])
-	switch descriptor.kind() {
-	case codeUlong:
-		section = descriptor.toUint64()
-	case codeSymbol:
-		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.data)))
-	}
-	v, rest, ok = splitValue(b)
-	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.kind() == codeBinary)
+	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.Kind() == codec.Binary)
 	return section, v, rest, ok
-}
-
-func appendDescriptor(dst []byte, section byte) []byte {
-	return append(dst, codeDescribed, codeSmallUlong, section)
 }
 
 // appendBody appends the body of the AMQP 0-9-1 message.
@@ -124,7 +121,7 @@ func (m *message) appendBody(dst []byte) []byte {
 	for b := m.body; len(b) > 0; {
 		section, v, rest, _ := splitSection(b)
 		if section == sectionData {
-			dst = append(dst, v.data...)
+			dst = append(dst, v.Data...)
 		}
 		b = rest
 	}

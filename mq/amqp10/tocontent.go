@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"warren/mq"
+	"warren/mq/amqp10/codec"
 	"warren/mq/fieldtable"
 	"warren/mq/format"
 )
@@ -27,9 +28,9 @@ func ToContentIn(buf, message []byte, stream string) mq.Content {
 	c.readAnnotations(m.annotations)
 	c.readHeader(m.header)
 	c.readProperties(m.properties)
-	for key, v := range m.applicationProperties.pairs() {
-		if key.kind() == codeString && isShortText(key) {
-			c.headers.add(string(key.data), v)
+	for key, v := range m.applicationProperties.Pairs() {
+		if key.Kind() == codec.String && isShortText(key) {
+			c.headers.add(string(key.Data), v)
 		}
 	}
 	if ok && m.hasEncodedBody {
@@ -52,15 +53,15 @@ type contentBuilder struct {
 	headers       headerBuilder
 }
 
-func (c *contentBuilder) readAnnotations(annotations value) {
-	for key, v := range annotations.pairs() {
-		if key.kind() == codeSymbol && isShortText(key) {
-			c.readAnnotation(string(key.data), v)
+func (c *contentBuilder) readAnnotations(annotations codec.Value) {
+	for key, v := range annotations.Pairs() {
+		if key.Kind() == codec.Symbol && isShortText(key) {
+			c.readAnnotation(string(key.Data), v)
 		}
 	}
 }
 
-func (c *contentBuilder) readAnnotation(key string, v value) {
+func (c *contentBuilder) readAnnotation(key string, v codec.Value) {
 	switch key {
 	case annotationExchange:
 		c.setText(0, &c.exchange, v)
@@ -76,19 +77,19 @@ func (c *contentBuilder) readAnnotation(key string, v value) {
 		header, ok := toDeathHeader(deaths)
 		c.headers.addConverted("x-death", header, ok && c.headers.reserve(len(header)*deathGrowthBytes), savedBytesLeft)
 	case annotationReceivedTime:
-		if v.kind() == codeTimestamp {
-			c.headers.add("timestamp_in_ms", value{codeLong, v.data})
+		if v.Kind() == codec.Timestamp {
+			c.headers.add("timestamp_in_ms", codec.Value{Code: codec.Long, Data: v.Data})
 		}
 	// RabbitMQ before 3.13 wrote the next three annotations, and shovels forward them. The header section
 	// takes precedence over them.
 	case "x-basic-delivery-mode":
-		if v.kind() == codeUbyte && (v.data[0] == 1 || v.data[0] == 2) {
-			c.setDurable(v.data[0] == 2)
+		if v.Kind() == codec.Ubyte && (v.Data[0] == 1 || v.Data[0] == 2) {
+			c.setDurable(v.Data[0] == 2)
 		}
 	case "x-basic-priority":
 		c.setPriority(v)
 	case "x-basic-expiration":
-		if ms, err := strconv.ParseUint(string(v.data), 10, 32); err == nil && v.isText() {
+		if ms, err := strconv.ParseUint(string(v.Data), 10, 32); err == nil && v.IsText() {
 			c.setTTL(ms)
 		}
 	default:
@@ -98,35 +99,35 @@ func (c *contentBuilder) readAnnotation(key string, v value) {
 	}
 }
 
-func (c *contentBuilder) readHeader(header value) {
-	var f [headerFieldCount]value
-	header.readFields(f[:])
-	if f[fieldDurable].kind() == codeBoolean {
-		c.setDurable(f[fieldDurable].isTrue())
+func (c *contentBuilder) readHeader(header codec.Value) {
+	var f [headerFieldCount]codec.Value
+	header.ReadFields(f[:])
+	if f[fieldDurable].Kind() == codec.Boolean {
+		c.setDurable(f[fieldDurable].IsTrue())
 	}
 	c.setPriority(f[fieldPriority])
-	if f[fieldTTL].kind() == codeUint {
-		c.setTTL(f[fieldTTL].toUint64())
+	if f[fieldTTL].Kind() == codec.Uint {
+		c.setTTL(f[fieldTTL].Uint64())
 	}
 }
 
-func (c *contentBuilder) readProperties(properties value) {
-	var f [propertyFieldCount]value
-	properties.readFields(f[:])
+func (c *contentBuilder) readProperties(properties codec.Value) {
+	var f [propertyFieldCount]codec.Value
+	properties.ReadFields(f[:])
 	c.setID(format.HasMessageID, &c.MessageID, "x-message-id", f[fieldMessageID])
 	c.setID(format.HasCorrelationID, &c.CorrelationID, "x-correlation-id", f[fieldCorrelationID])
 	c.setText(format.HasContentType, &c.ContentType, f[fieldContentType])
 	c.setText(format.HasContentEncoding, &c.ContentEncoding, f[fieldContentEncoding])
 	c.setText(format.HasAppID, &c.AppID, f[fieldGroupID])
-	if v := f[fieldUserID]; (v.kind() == codeBinary || v.isText()) && isPlainText(string(v.data)) {
-		c.setString(format.HasUserID, &c.UserID, string(v.data))
+	if v := f[fieldUserID]; (v.Kind() == codec.Binary || v.IsText()) && isPlainText(string(v.Data)) {
+		c.setString(format.HasUserID, &c.UserID, string(v.Data))
 	}
-	if v := f[fieldReplyTo]; v.isText() {
-		if name, ok := parseReplyTo(string(v.data)); ok {
+	if v := f[fieldReplyTo]; v.IsText() {
+		if name, ok := parseReplyTo(string(v.Data)); ok {
 			c.setString(format.HasReplyTo, &c.ReplyTo, name)
 		}
 	}
-	if v := f[fieldCreationTime]; v.kind() == codeTimestamp {
+	if v := f[fieldCreationTime]; v.Kind() == codec.Timestamp {
 		c.Timestamp = truncateToSeconds(v)
 		c.Present |= format.HasTimestamp
 	}
@@ -140,26 +141,26 @@ func (c *contentBuilder) setString(property format.Property, field *string, s st
 	}
 }
 
-func (c *contentBuilder) setText(property format.Property, field *string, v value) {
-	if v.isText() {
-		c.setString(property, field, string(v.data))
+func (c *contentBuilder) setText(property format.Property, field *string, v codec.Value) {
+	if v.IsText() {
+		c.setString(property, field, string(v.Data))
 	}
 }
 
 // setID sets a message ID or a correlation ID. An ID that is not a short string becomes a header.
-func (c *contentBuilder) setID(property format.Property, field *string, header string, v value) {
+func (c *contentBuilder) setID(property format.Property, field *string, header string, v codec.Value) {
 	switch {
-	case v.kind() == codeUUID:
-		c.setString(property, field, formatUUID(v.data))
-	case v.kind() == codeUlong:
-		c.setString(property, field, strconv.FormatUint(v.toUint64(), 10))
-	case v.kind() == codeBinary:
+	case v.Kind() == codec.UUID:
+		c.setString(property, field, formatUUID(v.Data))
+	case v.Kind() == codec.Ulong:
+		c.setString(property, field, strconv.FormatUint(v.Uint64(), 10))
+	case v.Kind() == codec.Binary:
 		savedBytesLeft := c.headers.bytesLeft
 		_, ok := c.headers.convert(v, 1)
-		c.headers.addConverted(header, v.data, ok, savedBytesLeft)
+		c.headers.addConverted(header, v.Data, ok, savedBytesLeft)
 	case isShortText(v):
-		c.setString(property, field, string(v.data))
-	case v.isText():
+		c.setString(property, field, string(v.Data))
+	case v.IsText():
 		c.headers.add(header, v)
 	}
 }
@@ -172,9 +173,9 @@ func (c *contentBuilder) setDurable(durable bool) {
 	c.Present |= format.HasDeliveryMode
 }
 
-func (c *contentBuilder) setPriority(v value) {
-	if v.kind() == codeUbyte {
-		c.Priority = v.data[0]
+func (c *contentBuilder) setPriority(v codec.Value) {
+	if v.Kind() == codec.Ubyte {
+		c.Priority = v.Data[0]
 		c.Present |= format.HasPriority
 	}
 }
