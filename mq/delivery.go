@@ -48,6 +48,9 @@ type Settlement struct {
 	// Confirm, if set, is called with Tag once the settlement is committed. Transactions use it.
 	Confirm Confirmer
 	Tag     uint64
+	// Annotations, if set, are added to each message by Requeue, Fail and Discard, in queues that count
+	// attempts. They come from amqp10.ReturnAnnotations. The broker retains the slice.
+	Annotations []byte
 }
 
 // Publish is an incoming message with the properties and callbacks that the broker needs.

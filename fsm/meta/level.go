@@ -38,7 +38,8 @@ import (
 //	17: migrations with a scope, and with links for streams
 //	18: max-delivery-rate; x-group-header; atomic transactions; QueuePause, snapshot version 6,
 //	    queue.AppendRequireView; Reserve, Release
-const LevelNewest = 18
+//	19: AMQP 1.0: messages in that format, grants, annotations of returns
+const LevelNewest = 19
 
 // LevelFenced enables queue.EnqueueFenced, an enqueue that is refused if its sender's term is outdated.
 const LevelFenced = 2
@@ -145,6 +146,10 @@ const LevelDeliveryRate = 18
 // LevelAtomicTransactions enables x-atomic-transactions: queue.EnqueuedFor, queue.Commit and peer.CallArrival. An
 // older node would commit such a transaction in two steps.
 const LevelAtomicTransactions = 18
+
+// LevelAMQP10 enables AMQP 1.0 connections. An older node would pass their messages to AMQP 0-9-1 clients
+// unconverted, and cannot read grants or the annotations of a return.
+const LevelAMQP10 = 19
 
 // CheckFeature returns a channel error with code 540 if the cluster is below the level that a feature needs.
 func CheckFeature(v *View, feature string, level int) error {
