@@ -23,6 +23,18 @@ type Broker interface {
 type Session interface {
 	// Change applies a topology operation. It returns when every live node has applied it.
 	Change(ctx context.Context, op mq.Op) (mq.Reply, error)
+	// InspectQueue describes a queue. Any permission for its name is enough, even if the queue is exclusive to
+	// another connection.
+	InspectQueue(ctx context.Context, name string) (mq.QueueDetails, error)
+	// ListBindings returns the bindings that differ from like only in their arguments. It requires the
+	// permissions to create such a binding.
+	ListBindings(ctx context.Context, like mq.Binding) ([]mq.Binding, error)
+	// CheckTarget returns an error unless the user may publish to an exchange.
+	CheckTarget(ctx context.Context, exchange string) error
+	// WatchQueue calls deleted once when a queue is deleted, unless stop was called before. It returns
+	// mq.NotFound if the queue does not exist, and checks no permission. deleted has the restrictions of an
+	// mq.Confirmer.
+	WatchQueue(ctx context.Context, name string, deleted func()) (stop func(), err error)
 	// Partitions returns the streams of a super stream, in order, or mq.NotFound.
 	Partitions(ctx context.Context, superStream string) ([]string, error)
 	// RouteToStreams returns the streams that a routing key reaches from a super stream, or mq.NotFound.
@@ -73,7 +85,8 @@ type BrokerSession interface {
 	//
 	// It blocks while the outgoing buffer for a queue's group is full, during a resource alarm, and while
 	// this node refreshes its metadata. In the last case it returns mq.Postponed instead if p.Prompt
-	// (non-blocking) is set. If the callback p.Waits cancels ctx, Publish returns that error, and no queue
+	// (non-blocking) is set, and in all cases if p.NoWait is set.
+	// If the callback p.Waits cancels ctx, Publish returns that error, and no queue
 	// has received the message. If the metadata leader is unreachable and p.Unconfirmed is set, Publish holds
 	// the message and returns mq.Pending.
 	//

@@ -77,6 +77,9 @@ type Publish struct {
 	// Prompt requests a non-blocking publish: Publish returns Postponed instead of waiting for this node's
 	// metadata to catch up. It has no effect during an alarm.
 	Prompt bool
+	// NoWait extends Prompt: Publish also returns Postponed instead of waiting for an alarm, for space in a
+	// queue's outgoing buffer, or for the metadata leader.
+	NoWait bool
 	// Mark holds the target queue and the deduplication key of a link's message. It is nil for other
 	// publishers.
 	Mark *Mark
@@ -95,7 +98,7 @@ const (
 	Unroutable                // no queue matched, and Confirm is not called: return it if Mandatory, then confirm it
 	Refused                   // at least one queue was full
 	Gone                      // all of its queues were lost with their node
-	Postponed                 // not published: call again without Prompt, on a goroutine that may block
+	Postponed                 // not published: call again without Prompt and NoWait, on a goroutine that may block
 )
 
 // Nacked reports whether the publisher must receive a negative acknowledgement.
@@ -112,6 +115,12 @@ type Confirmer interface {
 // restrictions of Confirm.
 type Returner interface {
 	Return(tag uint64, c Content)
+}
+
+// RefusalListener is a Confirmer that learns which queue was full. RefusedBy precedes the Confirm of its tag, and
+// has the restrictions of Confirm. It may be called for several queues, and for none if the name is unknown.
+type RefusalListener interface {
+	RefusedBy(tag uint64, queue string)
 }
 
 // HoldListener is notified when the broker holds a publisher's messages because there is no leader. One

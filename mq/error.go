@@ -50,6 +50,22 @@ type Error struct {
 	// Undecided marks a login refusal that is not definite, because a backend that may know the user did not
 	// respond.
 	Undecided bool
+	// Cause refines Code, for protocols that report such errors differently.
+	Cause Cause
+}
+
+// Cause distinguishes errors that have the same Code. It is zero for most errors, and is not sent between nodes.
+type Cause uint8
+
+const (
+	QueueLimit  Cause = iota + 1 // the vhost or the cluster has its maximum number of queues
+	WrongUserID                  // the user-id of a message names another user
+)
+
+// WithCause sets e.Cause and returns e.
+func (e *Error) WithCause(c Cause) *Error {
+	e.Cause = c
+	return e
 }
 
 // Because sets e.Why and returns e.

@@ -36,6 +36,8 @@ type (
 		// KeepsInvalidArgs accepts invalid values of the arguments that an older build has stored without checking
 		// them. They have no effect. Clients cannot set this field.
 		KeepsInvalidArgs bool
+		// Dynamic gives a generated name the prefix of the dynamic nodes of AMQP 1.0.
+		Dynamic bool
 	}
 	QueueDelete struct {
 		Name              string
@@ -74,6 +76,27 @@ type Reply struct {
 	Queue     string
 	Messages  uint32 // ready messages; for delete and purge, the number removed
 	Consumers uint32
+	Created   bool // the declaration has created the queue
+}
+
+// QueueDetails describes a queue.
+type QueueDetails struct {
+	Name, VHost                    string
+	Type                           string // classic, quorum or stream
+	Durable, Exclusive, AutoDelete bool
+	Args                           Table
+	Leader                         string   // the name of a node; empty if it is unknown
+	Replicas                       []string // the names of nodes
+	Messages                       uint64   // ready messages
+	Consumers                      uint32
+}
+
+// Binding connects an exchange to a queue or to another exchange.
+type Binding struct {
+	Source, Destination string
+	ToExchange          bool
+	Key                 string
+	Args                Table
 }
 
 // Credentials hold a client's login data.

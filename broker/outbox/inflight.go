@@ -74,7 +74,7 @@ func (b *Sender) Result(seq uint64, code queue.Code, refused []queue.Span) {
 	b.stateChanged.Broadcast()
 	b.mu.Unlock()
 	for i := range done {
-		done[i].notify()
+		done[i].notify(b.queueName)
 	}
 	b.recycleBuffers(done)
 }
@@ -121,14 +121,14 @@ func (b *Sender) releaseBatch(s *sentBatch) {
 	}
 }
 
-func (s *sentBatch) notify() {
+func (s *sentBatch) notify(queueName func(mq.QueueID) string) {
 	notifyWaiters(s.settlementWaiters, mq.Confirmed)
 	if len(s.refused) == 0 {
 		notifyWaiters(s.messageWaiters, mq.Confirmed)
 		return
 	}
 	var covering []queue.Span // the spans that include the current message
-	var contents []mq.Content
+	var messages []queue.Op
 	later := s.refused
 	for _, w := range s.messageWaiters { // waiters and spans are both in message order
 		if w.Confirm == nil { // already timed out
@@ -138,26 +138,49 @@ func (s *sentBatch) notify() {
 			covering = append(covering, later[0])
 		}
 		covering = slices.DeleteFunc(covering, func(x queue.Span) bool { return x.Last < w.messageIndex })
-		switch {
-		case len(covering) == 0:
+		if len(covering) == 0 {
 			w.Confirm.Confirm(w.Tag, mq.Confirmed)
-		case w.IfDeleted == ReturnIfDeleted && areAllClosed(covering):
-			if contents == nil {
-				contents = s.contents()
-			}
-			w.Refuse(covering, slices.Clone(contents[w.messageIndex]))
-		default:
-			w.Refuse(covering, nil)
+			continue
 		}
+		publisher := w.unjoined()
+		listener, listens := publisher.Confirm.(mq.RefusalListener)
+		returns := w.IfDeleted == ReturnIfDeleted && areAllClosed(covering)
+		if messages == nil && (listens || returns) {
+			messages = s.decodeMessages()
+		}
+		var content mq.Content
+		if returns {
+			content = slices.Clone(messages[w.messageIndex].Content)
+		} else if listens && queueName != nil {
+			if name := queueName(fullQueue(covering, messages[w.messageIndex].Queues)); name != "" {
+				listener.RefusedBy(publisher.Tag, name)
+			}
+		}
+		w.Refuse(covering, content)
 	}
 }
 
-// contents returns the content of each message of a batch, or nil for a message that was sent in parts.
-func (b *batch) contents() []mq.Content {
-	all := make([]mq.Content, 0, b.messageCount)
-	_ = queue.CheckOps(b.messages, func(op queue.Op) { // an invalid operation ends the list, and leaves the rest nil
+// fullQueue returns one of a message's queues that refused it for its length limit, or 0.
+func fullQueue(refusals []queue.Span, queues []mq.QueueID) mq.QueueID {
+	for _, x := range refusals {
+		switch {
+		case x.Result != queue.Full && x.Result != queue.Buried:
+		case x.Queue != queue.AllQueues:
+			return x.Queue
+		case len(queues) > 0:
+			return queues[0]
+		}
+	}
+	return 0
+}
+
+// decodeMessages returns the operation of each message of a batch. That of a message in parts has no content.
+func (b *batch) decodeMessages() []queue.Op {
+	all := make([]queue.Op, 0, b.messageCount)
+	_ = queue.CheckOps(b.messages, func(op queue.Op) { // an invalid operation ends the list, and leaves the rest zero
 		if op.Kind == queue.Enqueue || op.Kind == queue.Commit {
-			all = append(all, op.Content)
+			op.Queues = slices.Clone(op.Queues)
+			all = append(all, op)
 		}
 	})
 	return all[:b.messageCount]

@@ -64,6 +64,8 @@ type Sender struct {
 	Origin Origin
 	lane   peer.Lane
 	limits limits
+	// queueName returns the name of a queue, or "" if it is deleted. It is nil outside a Set.
+	queueName func(mq.QueueID) string
 
 	mu               sync.Mutex
 	stateChanged     *sync.Cond // signaled when pendingBytes falls or the outbox ends
@@ -169,6 +171,7 @@ type Message struct {
 	History         *queue.DeliveryHistory // set for a message restored from a backup
 	Stage           []byte                 // from queue.AppendStage; set for a message of an atomic transaction
 	Chain           *Chain                 // set if a stream message must not be committed after an earlier one is dropped; Enqueue only
+	Admitted        bool                   // Set.HasSpace has admitted the message, so Enqueue does not wait for space
 }
 
 // Enqueue adds one message, and blocks while the outbox is full. It does not retain the content: on return,
@@ -176,7 +179,7 @@ type Message struct {
 func (b *Sender) Enqueue(ctx context.Context, m *Message, w Waiter) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.isFull() {
+	if b.isFull() && !m.Admitted {
 		if err := b.awaitCapacity(ctx, w); err != nil {
 			return err
 		}

@@ -40,6 +40,25 @@ func NewSet(peers *peer.Peers, m *metadata.Replica, l tuning.Limits, a *budget.A
 // Large reports whether a content is too large for one batch.
 func (s *Set) Large(c mq.Content) bool { return len(c) > tuning.Lower(s.limits.PartBytes, PartBytes) }
 
+// HasSpace reports whether Enqueue would add a message that is not Large without waiting. The caller then marks
+// the message as Admitted, so that concurrent publishers exceed the limit by one message each instead of waiting.
+func (s *Set) HasSpace(g mq.GroupID, queues []mq.QueueID) bool {
+	o := s.Get(g)
+	if o == nil {
+		return true
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.isFull() && !o.anyRelocating(queues)
+}
+
+func (s *Set) queueName(id mq.QueueID) string {
+	if q := s.meta.View().QueueByID(id); q != nil {
+		return q.Name
+	}
+	return ""
+}
+
 // Get returns a group's Sender, or nil.
 func (s *Set) Get(g mq.GroupID) *Sender {
 	s.mu.RLock()
@@ -69,6 +88,7 @@ func (s *Set) Open(g mq.GroupID) (*Sender, error) {
 	o := New(g, Origin{Node: number, Incarnation: id}, s.peers, func() bool { return s.meta.View().Level() >= meta.LevelParts })
 	o.Tune(s.limits)
 	o.setAccount(s.account)
+	o.queueName = s.queueName
 	if leader, ok := s.peers.Leader(g); ok {
 		o.Lead(leader.Node, leader.Term)
 	}

@@ -37,10 +37,7 @@ func (b *Sender) reportStall(w Waiter) {
 	if !w.Unconfirmed {
 		return
 	}
-	for j, joined := w.Confirm.(*joinedConfirmer); joined; j, joined = w.Confirm.(*joinedConfirmer) {
-		w = j.target
-	}
-	l, isListener := w.Confirm.(mq.HoldListener)
+	l, isListener := w.unjoined().Confirm.(mq.HoldListener)
 	if _, notified := b.stallListeners[l]; !isListener || notified {
 		return
 	}

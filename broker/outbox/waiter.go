@@ -106,6 +106,14 @@ func Join(n int, target Waiter) Waiter {
 	return target
 }
 
+// unjoined returns the publisher's own Waiter, from which Join may have derived w.
+func (w Waiter) unjoined() Waiter {
+	for j, joined := w.Confirm.(*joinedConfirmer); joined; j, joined = w.Confirm.(*joinedConfirmer) {
+		w = j.target
+	}
+	return w
+}
+
 // Retain returns a Waiter that keeps a message's content until its outcome, so that it can be returned. Only a
 // message that is sent in parts needs it, because its batches are gone by then.
 func Retain(content mq.Content, target Waiter) Waiter {

@@ -46,6 +46,7 @@ type Home struct {
 	unrouted      *unroutedSet
 	detacher      *detacher
 	tracer        *firehoseTracer
+	watches       queueWatches
 	replayAccount *budget.Account // memory for the histories that are being replayed
 	router        *route.Router
 	passwords     *topology.PasswordChecker
@@ -215,6 +216,7 @@ func (h *Home) Changed(c meta.Change) {
 			c.endWithQueue()
 		}
 		h.sessions.queueDeleted(q)
+		h.watches.notify(q.ID)
 	case meta.QueueRelocated:
 		h.tracker.handleMoveEnded(&c)
 	case meta.IncarnationEnded:

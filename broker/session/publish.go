@@ -24,7 +24,7 @@ func (s *Session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error
 	switch {
 	case leaseValid && !s.unrouted.nonEmpty.Load():
 		return s.publish(ctx, p, upToDate, true)
-	case p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
+	case p.NoWait, p.Prompt && !s.home.Alarms.Raised(): // an alarm blocks the whole connection
 		return mq.Postponed, nil
 	}
 	s.Flush() // earlier messages must not wait for this one
@@ -60,12 +60,14 @@ func (s *Session) awaitRouting(ctx context.Context) error {
 // ViewLease.CheckAndKeepAlive; see route. If blockable is false, alarms do not delay the message.
 func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockable bool) (mq.Outcome, error) {
 	routed, senderKeys, err := s.route(ctx, p, upToDate)
-	if err != nil {
+	if err == errWouldWait || err == nil && p.NoWait && s.wouldWait(p.Content, routed.Targets) {
+		return mq.Postponed, nil
+	} else if err != nil {
 		return 0, err
 	}
 	targets := routed.Targets
 	// The wait precedes all effects, because a caller may cancel it and publish the message again.
-	if blockable && s.home.Alarms.Raised() && len(targets) > 0 {
+	if blockable && !p.NoWait && s.home.Alarms.Raised() && len(targets) > 0 {
 		if err := s.awaitAlarms(ctx, targets, p.Waits); err != nil {
 			return 0, err
 		}
@@ -114,7 +116,7 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 		if len(targets[i].Windows) > 0 {
 			m.NowMs = s.home.nowMs()
 		}
-		if err := s.sendToTarget(ctx, &targets[i], &m, w); err != nil {
+		if err := s.sendToTarget(ctx, &targets[i], &m, w, p.NoWait); err != nil {
 			return 0, err
 		}
 	}
@@ -123,6 +125,18 @@ func (s *Session) publish(ctx context.Context, p *mq.Publish, upToDate, blockabl
 	}
 	p.Copied = !traced && !isDirectReply && !mayReturnLater // otherwise the content is retained
 	return mq.Pending, nil
+}
+
+// errWouldWait means that routing a message with NoWait needs the metadata leader.
+var errWouldWait = errors.New("the publish would wait")
+
+// wouldWait reports whether an alarm or an outbox would delay a message.
+func (s *Session) wouldWait(c mq.Content, targets []route.Target) bool {
+	h := s.home
+	if len(targets) > 0 && (h.Outboxes.Large(c) || h.Alarms.Raised() && h.Alarms.Blocks(targets)) {
+		return true
+	}
+	return slices.ContainsFunc(targets, func(t route.Target) bool { return !h.Outboxes.HasSpace(t.Group, t.Queues) })
 }
 
 // observePublish shows a routed message to the statistics, the live tails and the firehose. It reports whether the
@@ -158,13 +172,15 @@ func (s *Session) awaitAlarms(ctx context.Context, targets []route.Target, onBlo
 	})
 }
 
-func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter) error {
+// sendToTarget adds a message to the outbox of a target. For admitted, see outbox.Message.
+func (s *Session) sendToTarget(ctx context.Context, t *route.Target, m *route.Message, w outbox.Waiter, admitted bool) error {
 	o, err := s.home.Outboxes.Open(t.Group)
 	if err == nil && s.home.Outboxes.Large(m.Content) {
 		s.Flush() // earlier messages must not wait for this one
 	}
 	if err == nil {
 		msg := forward.ToTarget(m, t, s.home.nowMs)
+		msg.Admitted = admitted
 		err = o.Enqueue(ctx, &msg, w)
 	}
 	if errors.Is(err, outbox.ErrRelocated) || errors.Is(err, peer.ErrGroupGone) && anyQueueMoved(s.home.meta.View(), t) {
@@ -209,7 +225,7 @@ func (s *Session) sendSplit(ctx context.Context, t *route.Target, m *route.Messa
 		w = outbox.Join(len(parts), w)
 	}
 	for i := range parts {
-		if err := s.sendToTarget(ctx, &parts[i], m, w); err != nil {
+		if err := s.sendToTarget(ctx, &parts[i], m, w, false); err != nil {
 			return err
 		}
 	}
@@ -223,6 +239,9 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 	v := s.home.meta.View()
 	result, cached := s.routes.get(v, p)
 	if !cached { // a cached route has passed checkExchange under the same rules
+		if p.NoWait && v.Exchange(s.vhost, string(exchangeOf(p))) == nil {
+			return result, senderKeys, errWouldWait
+		}
 		if v, err = s.checkExchange(ctx, v, string(exchangeOf(p))); err != nil {
 			return result, senderKeys, err
 		}
@@ -235,6 +254,9 @@ func (s *Session) route(ctx context.Context, p *mq.Publish, upToDate bool) (resu
 	}
 	if err != nil || len(result.Targets) > 0 || upToDate || !p.Mandatory || isReply(p, senderKeys.Keys) {
 		return result, senderKeys, err
+	}
+	if p.NoWait {
+		return result, senderKeys, errWouldWait
 	}
 	if err := s.home.meta.ReadIndex(ctx); err != nil {
 		return result, senderKeys, err

@@ -55,7 +55,7 @@ func (s *Session) replay(ctx context.Context, x *meta.Exchange, binding meta.Bin
 		}
 		m.NowMs = s.home.nowMs()
 		for i := range targets {
-			if err := s.sendToTarget(ctx, &targets[i], &m, outbox.Waiter{}); err != nil {
+			if err := s.sendToTarget(ctx, &targets[i], &m, outbox.Waiter{}, false); err != nil {
 				return err
 			}
 			for _, id := range targets[i].Queues {

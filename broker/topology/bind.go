@@ -117,3 +117,27 @@ func (t *Editor) checkBindTopicAccess(c meta.Current, x *meta.Exchange, key stri
 	}
 	return t.access.AllowTopic(c.View(), "read", x.Name, key)
 }
+
+// ListBindings returns the bindings that differ from like only in their arguments. It requires the permissions
+// to bind.
+func (t *Editor) ListBindings(ctx context.Context, like mq.Binding) (found []mq.Binding, err error) {
+	c, err := t.meta.Leased(ctx)
+	if err != nil {
+		return nil, err
+	}
+	wanted := t.newBinding(like.Source, like.Destination, like.ToExchange, like.Key, nil)
+	if err := t.checkBindAccess(c, wanted); err != nil {
+		return nil, err
+	}
+	bindings := c.View().BindingsToQueue
+	if like.ToExchange {
+		bindings = c.View().BindingsToExchange
+	}
+	for b := range bindings(wanted.VHost, wanted.Destination) {
+		if b.Source == wanted.Source && b.Key == wanted.Key {
+			like.Args = b.Args
+			found = append(found, like)
+		}
+	}
+	return found, nil
+}

@@ -33,7 +33,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	generated := name == ""
 	if generated {
 		var err error
-		if name, err = generateName(op.Args); err != nil {
+		if name, err = generateName(op); err != nil {
 			return mq.Reply{}, err
 		}
 	} else if err := checkQueueName(name, op.Restored); err != nil {
@@ -80,7 +80,7 @@ func (t *Editor) declareQueue(ctx context.Context, c meta.Current, op mq.QueueDe
 	}
 	declared := r.Value.(meta.Declared)
 	if declared.Created {
-		return mq.Reply{Queue: name}, t.queues.Created(ctx, declared.Queue)
+		return mq.Reply{Queue: name, Created: true}, t.queues.Created(ctx, declared.Queue)
 	}
 	// A concurrent, equivalent declaration created the queue first.
 	reply, err := t.existingQueueReply(ctx, declared.Queue, false)
@@ -320,5 +320,5 @@ func checkQueueLimit(v *meta.View, vhost, queue string) error {
 	if !ok || int64(v.QueueCountIn(vhost)) < limit {
 		return nil
 	}
-	return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", queue, vhost, limit)
+	return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in vhost '%s' (%d) is reached", queue, vhost, limit).WithCause(mq.QueueLimit)
 }

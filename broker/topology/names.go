@@ -54,10 +54,15 @@ const namePrefixArg = "x-name-prefix"
 
 const maxNamePrefixBytes = 64
 
+// dynamicPrefix starts the name of a dynamic node of AMQP 1.0, as in RabbitMQ.
+const dynamicPrefix = "amq.dyn"
+
 // generateName returns a name for a server-named queue.
-func generateName(args mq.Table) (string, error) {
-	prefix, _ := args.String(namePrefixArg)
+func generateName(op mq.QueueDeclare) (string, error) {
+	prefix, _ := op.Args.String(namePrefixArg)
 	switch {
+	case op.Dynamic:
+		return withRandomSuffix(dynamicPrefix), nil
 	case len(prefix) > maxNamePrefixBytes:
 		return "", mq.Errorf(mq.PreconditionFailed, "invalid arg '%s': %d bytes long, the limit is %d", namePrefixArg, len(prefix), maxNamePrefixBytes)
 	case !utf8.ValidString(prefix): // clients could not refer to the queue
@@ -72,11 +77,15 @@ func generateName(args mq.Table) (string, error) {
 			return "", err
 		}
 	}
+	return withRandomSuffix(prefix), nil
+}
+
+func withRandomSuffix(prefix string) string {
 	var b [16]byte
 	if _, err := rand.Read(b[:]); err != nil {
 		panic(fmt.Sprintf("no randomness: %v", err)) // crypto/rand never fails since Go 1.24
 	}
-	return prefix + "-" + base64.RawURLEncoding.EncodeToString(b[:]), nil
+	return prefix + "-" + base64.RawURLEncoding.EncodeToString(b[:])
 }
 
 func withoutNamePrefix(args mq.Table) mq.Table {

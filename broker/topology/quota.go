@@ -16,7 +16,7 @@ func (t *Editor) checkQueueQuota(v *meta.View, vhost, queue string) error {
 		return err
 	}
 	if limit, _ := t.quota(); limit > 0 && v.QueueCount() >= limit {
-		return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", queue, limit)
+		return mq.Errorf(mq.PreconditionFailed, "cannot declare queue '%s': queue limit in cluster (%d) is reached", queue, limit).WithCause(mq.QueueLimit)
 	}
 	return nil
 }

@@ -25,5 +25,5 @@ func (a *Access) AllowUserID(v *meta.View, userID []byte) error {
 	if slices.Contains(tags, impersonatorTag) {
 		return nil
 	}
-	return mq.Errorf(mq.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", userID, a.user)
+	return mq.Errorf(mq.PreconditionFailed, "user_id property set to '%s' but authenticated user was '%s'", userID, a.user).WithCause(mq.WrongUserID)
 }

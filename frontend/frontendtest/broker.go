@@ -235,6 +235,7 @@ func (b *Broker) applyOp(s *session, op mq.Op) (mq.Reply, error) {
 
 func (b *Broker) declareQueue(s *session, op mq.QueueDeclare) (mq.Reply, error) {
 	q := b.queues[op.Name]
+	created := q == nil
 	switch {
 	case q == nil && op.Passive:
 		return mq.Reply{}, queueNotFoundError(op.Name)
@@ -252,11 +253,14 @@ func (b *Broker) declareQueue(s *session, op mq.QueueDeclare) (mq.Reply, error) 
 		}
 		b.queues[op.Name] = q
 	}
-	return mq.Reply{Queue: q.name, Messages: uint32(len(q.ready)), Consumers: uint32(len(q.consumers))}, nil
+	return mq.Reply{Queue: q.name, Messages: uint32(len(q.ready)), Consumers: uint32(len(q.consumers)), Created: created}, nil
 }
 
 func (b *Broker) deleteQueue(q *queue) error {
 	delete(b.queues, q.name)
+	for deleted := range q.watches {
+		go (*deleted)()
+	}
 	for _, c := range q.consumers {
 		delete(c.session.consumers, c.id)
 		go c.sink.Cancelled(mq.Errorf(mq.NotFound, "queue '%s' is gone", q.name)) // without holding mu

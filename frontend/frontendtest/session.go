@@ -26,6 +26,7 @@ type queue struct {
 	ready     []message // sorted by seq
 	unacked   map[mq.Seq]unackedMessage
 	consumers []*consumer
+	watches   map[*func()]struct{}
 }
 
 type message struct {
@@ -66,7 +67,7 @@ func (s *session) Change(ctx context.Context, op mq.Op) (mq.Reply, error) {
 }
 
 func (s *session) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
-	if p.Prompt && s.broker.PostponePublishes {
+	if p.Prompt && s.broker.PostponePublishes || p.NoWait && (s.broker.PostponePublishes || s.broker.Alarm != nil) {
 		return mq.Postponed, nil
 	}
 	if err := s.runBeforeHook(ctx, "publish"); err != nil {

@@ -79,6 +79,14 @@ type Queue struct {
 // IsStream reports whether the queue is a stream.
 func (q *Queue) IsStream() bool { return q.Group.Streams() }
 
+// Type returns the declared type of the queue: classic, quorum or stream.
+func (q *Queue) Type() string {
+	if kind, _ := q.Args.String("x-queue-type"); kind != "" {
+		return kind
+	}
+	return "classic"
+}
+
 // DeclaresStream reports whether the arguments of a declaration ask for a stream.
 func DeclaresStream(args mq.Table) bool { return KindOf(args) == ApplyToStreams }
 

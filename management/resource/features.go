@@ -119,8 +119,8 @@ func changeReplica(add bool) func(*request) (any, error) {
 
 // quorumStatus returns this node's view of the replicas of a queue's group.
 func quorumStatus(q *request, x *meta.Queue) (any, error) {
-	if !x.Durable || queueType(x) != "quorum" {
-		return &failedCheck{object{"status": "failed", "reason": queueType(x) + "_queue_not_supported"}}, nil
+	if !x.Durable || x.Type() != "quorum" {
+		return &failedCheck{object{"status": "failed", "reason": x.Type() + "_queue_not_supported"}}, nil
 	}
 	st, err := q.node.Status.Status(q.ctx, 0)
 	if err != nil {

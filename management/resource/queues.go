@@ -274,13 +274,6 @@ func (q *request) aliveNodes() map[mq.NodeID]bool {
 	return out
 }
 
-func queueType(x *meta.Queue) string {
-	if kind, _ := x.Args.String("x-queue-type"); kind != "" {
-		return kind
-	}
-	return "classic"
-}
-
 // withConsumers adds the fields that only the response for a single queue has.
 func (q *request) withConsumers(x *meta.Queue, o object) object {
 	o["incoming"], o["deliveries"] = []object{}, []object{} // not counted by publisher and channel
@@ -296,7 +289,7 @@ func (q *request) withConsumers(x *meta.Queue, o object) object {
 func queueObject(x *meta.Queue) object {
 	args := api.Object(definitions.GivenArguments(x))
 	o := object{
-		"name": x.Name, "vhost": x.VHost, "type": queueType(x), "durable": x.Durable, "auto_delete": x.AutoDelete,
+		"name": x.Name, "vhost": x.VHost, "type": x.Type(), "durable": x.Durable, "auto_delete": x.AutoDelete,
 		"exclusive": x.Exclusive, "arguments": args, "policy": nil, "operator_policy": nil, "internal": false, "internal_owner": false,
 		"effective_policy_definition": api.Object(x.PolicyValues()),
 	}

@@ -137,6 +137,12 @@ func (t *Table) AwaitAlarms(ctx context.Context, targets []route.Target, onBlock
 	}
 }
 
+// Blocks reports whether AwaitAlarms would wait.
+func (t *Table) Blocks(targets []route.Target) bool {
+	reason, _ := t.blockingReason(targets)
+	return reason != ""
+}
+
 // blockingReason returns the alarm of this node or of a target's leader.
 func (t *Table) blockingReason(targets []route.Target) (reason string, changed <-chan struct{}) {
 	t.mu.Lock()

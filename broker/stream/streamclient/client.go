@@ -145,7 +145,7 @@ func (c *Client) Lookup(ctx context.Context, vhost, name string) (*meta.Queue, e
 	return nil, errNoStream(vhost, name)
 }
 
-// ReplicaNames returns the names of the nodes that have a stream, the leader first.
+// ReplicaNames returns the names of the nodes that have a replicated queue or a stream, the leader first.
 func (c *Client) ReplicaNames(q *meta.Queue) (names []string) {
 	v := c.Meta.View()
 	leader, _ := c.Peers.Leader(q.Group)
