@@ -45,6 +45,10 @@ func (b *Broker) Frame(from mq.NodeID, frame []byte) {
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
 			s.Credit(p)
 		}
+	case peer.FrameGrant:
+		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
+			s.Grant(p)
+		}
 	case peer.FrameReturn, peer.FrameFail, peer.FrameReject, peer.FrameUnsent:
 		if s := b.Shard(mq.GroupID(p.Uint())); s != nil {
 			s.Returned(kind, p)

@@ -49,6 +49,9 @@ type Session interface {
 	// Resize changes the Prefetch and Credit of a consumer's mq.ConsumeSpec. The change has taken
 	// effect when Resize returns. If ctx ends first, it takes effect soon afterwards.
 	Resize(ctx context.Context, c mq.ConsumerID, prefetch, credit uint32)
+	// Grant replaces the grant of a consumer that was started with one. It does not wait for the queue. A sink
+	// must not call it, and its caller must not hold a lock that the sink takes.
+	Grant(c mq.ConsumerID, g mq.Grant)
 	// AwaitPublishes returns when the session's earlier publishes have reached the consumer's queue, and the
 	// queue has delivered as many of them as the consumer's credit allows.
 	AwaitPublishes(ctx context.Context, c mq.ConsumerID) error

@@ -142,6 +142,8 @@ type ConsumeSpec struct {
 	Credit    uint32 // the credit under a channel-wide prefetch limit; 0 means no limit; see NoCredit
 	Priority  int32  // x-priority
 	Args      Table
+	// Grant, if set, is the first grant of a consumer whose deliveries are limited by grants. It excludes NoAck.
+	Grant *Grant
 
 	// Only streams use these.
 	Tag             string // the client's name of the consumer

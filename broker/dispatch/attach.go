@@ -7,7 +7,7 @@ import (
 )
 
 // Attach adds a consumer. For a known Key it updates the settings, keeps the held messages and resets the
-// link credit, because the consumer's node has resumed on a new connection.
+// link credit and the grant, because the consumer's node has resumed on a new connection.
 func (q *Queue) Attach(c Consumer) error {
 	i, known := q.byKey[c.Key]
 	nOthers := q.nAttached
@@ -34,6 +34,8 @@ func (q *Queue) Attach(c Consumer) error {
 	q.addToTotals(i)
 	q.updateRing(i)
 	q.electActive()
+	q.awaitAnswer(i)
+	q.noteActivity(i)
 	return nil
 }
 
@@ -188,11 +190,12 @@ func (q *Queue) DeductUnread(k Key, messages, bytes int) {
 	}
 }
 
-// Sent deducts a delivery's size from the consumer's link credit. The credit may become negative, because the
-// last message can be of any size. The consumer gets the next message when fewer than linkBytes (at most
-// LinkBytes) are unread.
+// Sent counts a delivery against the consumer's grant, and deducts its size from the link credit. The credit may
+// become negative, because the last message can be of any size. The consumer gets the next message when fewer
+// than linkBytes (at most LinkBytes) are unread.
 func (q *Queue) Sent(k Key, bytes, linkBytes int) {
 	if i, ok := q.byKey[k]; ok {
+		q.holders[i].Delivered++
 		q.holders[i].linkBytes -= bytes
 		q.holders[i].withheldBytes = LinkBytes - linkBytes
 		q.updateRing(i)

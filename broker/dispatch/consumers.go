@@ -28,6 +28,8 @@ type Consumer struct {
 	Exclusive bool
 	Priority  int32
 	Timeout   uint32 // how long it may hold a delivery, in the unit of Queue.SetTime; 0 means no limit
+	Grant     Grant
+	Delivered uint64 // the deliveries that count against Grant
 }
 
 // Latest orders a consumer's latest delivery relative to those of other consumers. The seq alone is not
@@ -65,6 +67,8 @@ type holder struct {
 	suspended      bool
 	throttled      bool
 	served         bool // has received a delivery from this leader
+	awaitsAnswer   bool // in Queue.unanswered
+	unannounced    bool // in Queue.unannounced
 	attachOrder    uint64
 	latestSeq      mq.Seq // see Queue.latestOf
 	previousLatest Latest // its latest delivery under earlier leaders; see Queue.RecordLatestDelivery
@@ -85,16 +89,20 @@ type holder struct {
 func (h *holder) canReceive() bool { return !h.throttled && h.hasCredit() }
 
 func (h *holder) hasCredit() bool {
-	return h.attached && !h.suspended && h.linkMessages > 0 && h.linkBytes > h.withheldBytes && h.Prefetch != mq.NoCredit &&
-		(h.Prefetch == 0 || h.NoAck || h.nUnsettled < int(h.Prefetch))
+	return h.attached && !h.suspended && h.linkMessages > 0 && h.linkBytes > h.withheldBytes && h.acceptsMore()
+}
+
+// acceptsMore reports whether the consumer's prefetch and grant allow another delivery.
+func (h *holder) acceptsMore() bool {
+	return h.Prefetch != mq.NoCredit && (h.Prefetch == 0 || h.NoAck || h.nUnsettled < int(h.Prefetch)) && h.grantLeft() > 0
 }
 
 // credit returns how many messages h can take at once.
 func (h *holder) credit() int {
 	if h.Prefetch == 0 || h.NoAck {
-		return h.linkMessages
+		return min(h.linkMessages, h.grantLeft())
 	}
-	return min(h.linkMessages, int(h.Prefetch)-h.nUnsettled)
+	return min(h.linkMessages, h.grantLeft(), int(h.Prefetch)-h.nUnsettled)
 }
 
 // maxHeld returns how many deliveries h may hold, for WantReserve.
@@ -170,15 +178,19 @@ func (q *Queue) nextHolder() int32 {
 		return noHolder
 	}
 	if q.singleActive {
-		// Deliver nothing while another attached consumer holds messages, so a switch to a higher priority
-		// waits until the previous consumer has settled or returned them. Cancelled consumers do not delay
-		// the switch.
-		if a := q.activeHolder; a != noHolder && q.holders[a].inRing && q.holders[a].nHeld == q.nHeld-q.nDetached {
+		if a := q.activeHolder; a != noHolder && q.holders[a].inRing && q.isServedAlone(a) {
 			return a
 		}
 		return noHolder
 	}
 	return q.levels[len(q.levels)-1].first
+}
+
+// isServedAlone reports whether holder i is the single active consumer, and no other attached consumer holds
+// messages. A switch to a higher priority thus waits until the previous consumer has settled or returned them.
+// Cancelled consumers do not delay the switch.
+func (q *Queue) isServedAlone(i int32) bool {
+	return i == q.activeHolder && q.holders[i].nHeld == q.nHeld-q.nDetached
 }
 
 // electActive chooses the single active consumer: the highest priority wins, then the current active
@@ -189,7 +201,7 @@ func (q *Queue) electActive() {
 	}
 	best, a := q.standby.first(), q.activeHolder
 	if a == noHolder || !q.holders[a].attached || q.holders[a].Priority < q.holders[best].Priority {
-		q.activeHolder = best
+		q.setActive(best)
 	}
 }
 

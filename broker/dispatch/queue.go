@@ -60,6 +60,8 @@ type Queue struct {
 	latestGet             mq.Seq // highest seq delivered by basic.get; see latestOf
 	suspendedIncarnations []mq.IncarnationID
 	throttledHolders      []int32 // indexes in holders
+	unanswered            []int32 // holders whose grant may await an answer
+	unannounced           []int32 // holders that may not know whether they are active
 	waitAverage           waitAverage
 }
 
@@ -435,7 +437,7 @@ func (q *Queue) restoreActive(k Key) {
 		return
 	}
 	if active.nHeld == 0 || h.previousLatest.supersedes(active.previousLatest) {
-		q.activeHolder = i
+		q.setActive(i)
 	}
 }
 

@@ -37,6 +37,8 @@ const (
 	FrameRelocated                // home to leader: a FrameResume for one queue that has moved, with the returns buffered during the move
 	FrameUnlogged                 // owner to all: a change of the metadata that is not in the log; see package unlogged
 	FrameUnloggedAck              // any to owner: acknowledges a FrameUnlogged, or asks the owner to log its changes
+	FrameGrant                    // home to leader: a consumer's grant
+	FrameGrantReport              // leader to home: answers a drain or an echo, or tells a consumer whether it is active
 )
 
 // SomeRefused is a flag in a result's code: queue.AppendSpans follows the result. With both of the bits in
@@ -103,6 +105,11 @@ func (a *Attachment) ReadUnread(p *fields.Reader) {
 	if p.More() {
 		a.UnreadMessages, a.UnreadBytes = int(p.UpTo(maxUnread)), int(p.UpTo(maxUnread))
 	}
+}
+
+// MarkRead subtracts deliveries that were written to the client's socket from the unread counts.
+func (a *Attachment) MarkRead(messages, bytes int) {
+	a.UnreadMessages, a.UnreadBytes = max(0, a.UnreadMessages-messages), max(0, a.UnreadBytes-bytes)
 }
 
 // Unacked lists one consumer's unacknowledged messages.

@@ -15,6 +15,9 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 	if err := s.refuseReplyName(ctx, spec.Queue, mq.PreconditionFailed, "only creator channel may consume from queue '%s' in vhost '%s'"); err != nil {
 		return 0, err
 	}
+	if err := s.checkGrant(&spec); err != nil {
+		return 0, err
+	}
 	for {
 		q, err := s.topology.Readable(ctx, spec.Queue)
 		if err != nil {
@@ -45,6 +48,9 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 // once its start can no longer fail, because its deliveries cannot be returned.
 func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error) {
 	h := s.home
+	if c.spec.Grant != nil {
+		c.grant.version = 1 // with a limit of 0, because a repeated attach request resets the leader's count
+	}
 	h.tracker.add(c)
 	q := h.meta.View().QueueByID(c.queue.ID)
 	if q == nil { // Home.Changed may have handled the deletion before the consumer was added
@@ -62,6 +68,9 @@ func (s *Session) attach(ctx context.Context, c *consumer) (mq.ConsumerID, error
 	if err == nil && !closed {
 		if c.spec.NoAck {
 			c.updateLeader(ctx)
+		}
+		if c.spec.Grant != nil {
+			s.Grant(c.id, *c.spec.Grant)
 		}
 		return c.id, nil
 	}
@@ -81,7 +90,11 @@ func (c *consumer) requestAttach(ctx context.Context, updateOnly bool) error {
 	h := c.session.home
 	request := func(incarnation mq.IncarnationID) []byte {
 		body := fields.AppendUint(fields.AppendUint(nil, uint64(c.queue.ID)), uint64(incarnation))
-		return fields.AppendBool(new(c.attachment()).Append(body), updateOnly)
+		a := c.attachment()
+		if body = fields.AppendBool(a.Append(body), updateOnly); a.Grant.Version > 0 {
+			body = a.AppendGrantState(body)
+		}
+		return body
 	}
 	call := h.Queues.CallQueueFunc
 	if c.hasFlag(&c.paused) {

@@ -43,6 +43,7 @@ type consumer struct {
 	unread            peer.InboundCount             // deliveries whose link credit has not been returned
 	written           peer.InboundCount             // the part of unread that needs no more memory
 	lastDelivery      dispatch.Latest
+	grant             grantState
 	endIndex          uint64 // the metadata index when the consumer's cancellation started
 	attached          bool   // a leader has attached the consumer, so later leaders must attach it too
 	ended             bool   // no delivery may reach the sink any more
@@ -129,6 +130,7 @@ func (c *consumer) acceptLocked(d *mq.Delivery, term uint64, bytes int) bool {
 		c.lastDelivery = latest
 	}
 	c.unread.Add(bytes)
+	c.grant.arrived++
 	return true
 }
 
@@ -252,6 +254,7 @@ func (c *consumer) attachment() peer.Attachment {
 	a := peer.Attachment{Queue: c.queue.ID, TimeoutMs: c.timeoutMs, UnreadMessages: c.unread.Messages, UnreadBytes: c.unread.Bytes, Latest: c.lastDelivery}
 	a.Key.Consumer, a.Prefetch = c.id, c.prefetchLimitLocked()
 	a.NoAck, a.Exclusive, a.Priority = c.spec.NoAck, c.spec.Exclusive, c.spec.Priority
+	a.Grant, a.Delivered = c.grant.forLeader(), c.grant.arrived
 	return a
 }
 
@@ -288,8 +291,10 @@ func (c *consumer) prepareResume() (active bool, held []mq.Seq) {
 	if !c.spec.NoAck {
 		for _, d := range c.pending.Drop(nil) {
 			c.unread.Sub(1, d.Bytes())
+			c.grant.arrived--
 		}
 	}
+	c.grant.drainReport = nil // the new leader answers again
 	return c.isActiveLocked(), c.unacked.Keys()
 }
 

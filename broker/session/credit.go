@@ -5,6 +5,7 @@ import (
 	"warren/broker/peer"
 	"warren/internal/fields"
 	"warren/internal/tuning"
+	"warren/mq"
 )
 
 // creditStep returns how much link credit a consumer collects before its node returns it. A frame for each
@@ -25,7 +26,7 @@ func (t *tracker) returnCredit(c *consumer, messages, bytes int) {
 	t.returnCreditLocked(c, messages, bytes)
 }
 
-// creditDroppedLocked returns the link credit of deliveries that did not reach the sink.
+// creditDroppedLocked returns the link credit and the grant of deliveries that did not reach the sink.
 func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelivery) {
 	bytes := 0
 	for _, d := range dropped {
@@ -33,6 +34,10 @@ func (t *tracker) creditDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 	}
 	if len(dropped) > 0 {
 		t.returnCreditLocked(c, len(dropped), bytes)
+		t.changeGrantLocked(c, func(g *grantState) bool {
+			g.dropped += uint64(len(dropped))
+			return true
+		})
 	}
 }
 
@@ -42,18 +47,23 @@ func (t *tracker) returnCreditLocked(c *consumer, messages, bytes int) {
 	if !due {
 		return
 	}
+	if f, leader, ok := t.beginConsumerFrame(peer.FrameCredit, c); ok {
+		t.peers.Send(leader, fields.AppendUint(fields.AppendUint(f, uint64(credit.Messages)), uint64(credit.Bytes)))
+	}
+}
+
+// beginConsumerFrame starts a frame about a consumer for its leader. It returns false if there is no leader.
+func (t *tracker) beginConsumerFrame(kind byte, c *consumer) (f []byte, to mq.NodeID, ok bool) {
 	g := c.group()
 	leader, ok := t.peers.Leader(g)
 	if !ok {
-		return
+		return nil, "", false
 	}
-	f := fields.AppendUint(append(make([]byte, 0, 48), peer.FrameCredit), uint64(g))
+	f = fields.AppendUint(append(make([]byte, 0, 48), kind), uint64(g))
 	f = fields.AppendUint(f, leader.Term)
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
 	f = fields.AppendUint(f, uint64(c.queue.ID))
-	f = fields.AppendUint(f, uint64(c.id))
-	f = fields.AppendUint(f, uint64(credit.Messages))
-	t.peers.Send(leader.Node, fields.AppendUint(f, uint64(credit.Bytes)))
+	return fields.AppendUint(f, uint64(c.id)), leader.Node, true
 }
 
 // collectCredit adds to the credit of written deliveries. If that completes a step, it takes all of the credit.

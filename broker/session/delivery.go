@@ -114,6 +114,9 @@ func (t *tracker) receivePending(c *consumer) {
 			t.abandonPending(c, d, err)
 		}
 	}
+	t.resumeMu.RLock()
+	defer t.resumeMu.RUnlock()
+	c.passDrainReport()
 }
 
 // passPending passes the first pending delivery to the sink, unless it was dropped. The message counts as

@@ -73,6 +73,9 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 	c := &consumer{session: s, queue: q, spec: spec, prefetch: spec.Prefetch, credit: spec.Credit, sink: sink}
 	c.stream = &streamReader{reader, stream, cancel, make(chan struct{})}
 	reader.SetLimit(c.prefetchLimitLocked())
+	if spec.Grant != nil {
+		reader.UseGrants(c.reportToSink)
+	}
 	s.readsStreams.Store(true)
 	if err := s.addStreamConsumer(c); err != nil {
 		close(c.stream.attachEnded)
@@ -87,6 +90,9 @@ func (s *Session) consumeStream(ctx context.Context, q *meta.Queue, spec mq.Cons
 		stream.CountDelivery(spec.NoAck, d.Redelivered)
 		c.passToSink(d)
 	})
+	if spec.Grant != nil {
+		reader.Grant(*spec.Grant)
+	}
 	ctx, stop := c.withLeaderTimeout(ctx)
 	defer stop()
 	select {

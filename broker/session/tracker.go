@@ -186,11 +186,11 @@ func (t *tracker) unsentSettlements(g mq.GroupID) (all []peer.Unacked) {
 //
 // The results unread and tail belong at the end of the frame, which an older leader does not read. unread
 // holds the counts of deliveries not yet written to clients. tail holds which consumers have had a delivery,
-// the timeouts of those that hold messages, and each consumer's latest delivery.
+// the timeouts of those that hold messages, and each consumer's latest delivery and grant.
 func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []peer.Unacked) (frame, unread, tail []byte) {
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
-	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags []byte
-	attachedCount, holderCount := 0, 0
+	var attachments, heldLists, servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants []byte
+	attachedCount, holderCount, hasGrants := 0, 0, false
 	for _, c := range consumers {
 		active, seqs := c.prepareResume()
 		a := c.attachment()
@@ -200,6 +200,7 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 			latestSeqs = fields.AppendUint(latestSeqs, uint64(a.Latest.Seq))
 			latestTerms = fields.AppendUint(fields.AppendUint(latestTerms, a.Latest.Arrived), a.Latest.Term)
 			lapsedFlags = fields.AppendBool(lapsedFlags, a.Latest.Lapsed)
+			grants, hasGrants = a.AppendGrantState(grants), hasGrants || a.Grant.Version > 0
 			attachedCount++
 		}
 		if len(seqs) > 0 {
@@ -212,6 +213,9 @@ func (t *tracker) appendHeldLocked(f []byte, consumers []*consumer, unsent []pee
 		heldLists, timeouts = u.Append(heldLists), fields.AppendUint(timeouts, 0)
 		holderCount++
 	}
+	if !hasGrants {
+		grants = nil
+	}
 	f = append(fields.AppendUint(f, uint64(attachedCount)), attachments...)
-	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags)
+	return append(fields.AppendUint(f, uint64(holderCount)), heldLists...), unread, slices.Concat(servedFlags, timeouts, latestSeqs, latestTerms, lapsedFlags, grants)
 }

@@ -27,7 +27,7 @@ func (cs *consumers) applyCredit(incarnation mq.IncarnationID, p *fields.Reader)
 			return
 		}
 		k := dispatch.Key{Incarnation: incarnation, Consumer: c}
-		cs.l.arrivals.applyCreditToDeferred(id, k, messages, bytes)
+		cs.l.arrivals.updateDeferred(k, func(a *peer.Attachment) { a.MarkRead(messages, bytes) })
 		if q := cs.l.queues[id]; q != nil {
 			q.addCredit(k, messages, bytes)
 			cs.l.markDirty(q)
@@ -60,13 +60,14 @@ func (cs *consumers) pauseIfNoCredit(id mq.QueueID, p fields.Reader) {
 	if q := cs.l.queues[id]; q != nil {
 		q.setPrefetch(at.Key, mq.NoCredit)
 	}
-	cs.l.arrivals.pauseInDeferred(at.Key)
+	cs.l.arrivals.updateDeferred(at.Key, func(a *peer.Attachment) { a.Prefetch = mq.NoCredit })
 }
 
 func (cs *consumers) serveAttach(a peer.Request, rec *meta.Queue, p *fields.Reader) {
 	incarnation := mq.IncarnationID(p.Uint())
 	at := peer.ReadAttachment(p)
 	isUpdate := p.More() && p.Bool()
+	at.ReadGrantState(p)
 	if p.Err() != nil {
 		a.Fail(peer.ErrFrame)
 		return
@@ -218,7 +219,7 @@ func (q *leaderQueue) setPrefetch(k dispatch.Key, prefetch uint32) {
 func (q *leaderQueue) addCredit(k dispatch.Key, messages, bytes int) {
 	q.dispatcher.AddLinkCredit(k, messages, bytes)
 	if r := q.findRefused(k); r != nil {
-		r.UnreadMessages, r.UnreadBytes = max(0, r.UnreadMessages-messages), max(0, r.UnreadBytes-bytes)
+		r.MarkRead(messages, bytes)
 	}
 }
 

@@ -75,7 +75,9 @@ func (l *leader) dispatch() {
 			continue // deleted since it was marked
 		}
 		l.statistics.markChanged(q) // again, in case the dispatch was delayed for a lease
+		l.grants.announceActivity(q)
 		l.deliveries.dispatchQueue(q)
+		l.grants.answer(q)
 		l.demands.notify(q)
 		if len(q.waiters) > 0 {
 			withWaiters = append(withWaiters, q)

@@ -39,6 +39,7 @@ type leader struct {
 	resumes        *resumes
 	lag            *metadataLag
 	consumers      *consumers
+	grants         *grants
 	deliveries     *deliveries
 	pauses         *pauses
 	rates          *rates
@@ -98,6 +99,7 @@ func newLeader(c *core, term uint64) *leader {
 	l.resumes = addFeature(l, newResumes())
 	l.lag = addFeature(l, &metadataLag{aheadNodes: map[mq.NodeID]*aheadNode{}})
 	l.consumers = addFeature(l, &consumers{})
+	l.grants = addFeature(l, &grants{})
 	l.deliveries = addFeature(l, &deliveries{outputs: map[mq.NodeID]*output{}})
 	l.pauses = addFeature(l, &pauses{})
 	l.rates = addFeature(l, &rates{})

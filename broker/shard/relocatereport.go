@@ -199,20 +199,6 @@ func (ar *arrivals) applyReturnToDeferred(incarnation mq.IncarnationID, u *peer.
 	}
 }
 
-// applyCreditToDeferred applies link credit to the deferred reports, because the node will not send it again.
-func (ar *arrivals) applyCreditToDeferred(id mq.QueueID, k dispatch.Key, messages, bytes int) {
-	for _, x := range ar.deferredReports {
-		if x.incarnation != k.Incarnation || x.queue != id {
-			continue
-		}
-		for i := range x.consumers {
-			if a := &x.consumers[i]; a.Key.Consumer == k.Consumer {
-				a.UnreadMessages, a.UnreadBytes = max(0, a.UnreadMessages-messages), max(0, a.UnreadBytes-bytes)
-			}
-		}
-	}
-}
-
 // ResumeQueue receives a node's consumers and unacknowledged messages of a queue that has moved here.
 func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	term := p.Uint()
@@ -223,6 +209,7 @@ func (s *Replica) ResumeQueue(from mq.NodeID, p *fields.Reader) {
 	readServed(p, x.consumers)
 	peer.ReadTimeouts(p, x.held)
 	readLatest(p, x.consumers)
+	readGrants(p, x.consumers)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report for a moved queue", "peer", from)
 		return
@@ -277,12 +264,13 @@ func (ar *arrivals) keepSettlement(from mq.NodeID, op queue.Op, incarnation mq.I
 	ar.earlySettlements[op.Queue] = append(ar.earlySettlements[op.Queue], earlySettlement{from, op, incarnation})
 }
 
-// pauseInDeferred stops the deliveries to a consumer in the reports that are not processed yet.
-func (ar *arrivals) pauseInDeferred(k dispatch.Key) {
+// updateDeferred changes a consumer in the reports that are not processed yet, because its node sends each change
+// only once.
+func (ar *arrivals) updateDeferred(k dispatch.Key, update func(*peer.Attachment)) {
 	for _, x := range ar.deferredReports {
 		for i := range x.consumers {
 			if c := &x.consumers[i]; x.incarnation == k.Incarnation && c.Key.Consumer == k.Consumer {
-				c.Prefetch = mq.NoCredit
+				update(c)
 			}
 		}
 	}

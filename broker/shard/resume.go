@@ -90,6 +90,7 @@ func (s *Replica) Resume(from mq.NodeID, p *fields.Reader) {
 	readServed(p, consumers)
 	peer.ReadTimeouts(p, held)
 	readLatest(p, consumers)
+	readGrants(p, consumers)
 	if p.Err() != nil {
 		s.slog.Warn("dropped a malformed consumer state report", "peer", from)
 		return
@@ -234,6 +235,12 @@ func readLatest(p *fields.Reader, consumers []peer.Attachment) {
 	}
 	for i := 0; i < len(consumers) && p.More(); i++ {
 		consumers[i].Latest.Lapsed = p.Bool()
+	}
+}
+
+func readGrants(p *fields.Reader, consumers []peer.Attachment) {
+	for i := range consumers {
+		consumers[i].ReadGrantState(p)
 	}
 }
 

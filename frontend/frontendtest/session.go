@@ -48,6 +48,8 @@ type consumer struct {
 	spec         mq.ConsumeSpec
 	sink         mq.Sink
 	unackedCount int
+	grant        mq.Grant // applies if spec.Grant is set
+	delivered    uint64
 }
 
 func (s *session) runBeforeHook(ctx context.Context, call string) error {
@@ -155,6 +157,9 @@ func (s *session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 	}
 	b.nextID++
 	c := &consumer{id: mq.ConsumerID(b.nextID), session: s, queue: q, spec: spec, sink: sink}
+	if spec.Grant != nil {
+		c.grant = *spec.Grant
+	}
 	s.consumers[c.id] = c
 	q.consumers = append(q.consumers, c)
 	q.dispatch() // may deliver before Consume returns, which mq.Sink allows
@@ -180,6 +185,23 @@ func (s *session) Resize(_ context.Context, id mq.ConsumerID, prefetch, credit u
 	if c := s.consumers[id]; c != nil {
 		c.spec.Prefetch, c.spec.Credit = prefetch, credit
 		c.queue.dispatch()
+	}
+}
+
+func (s *session) Grant(id mq.ConsumerID, g mq.Grant) {
+	s.broker.mu.Lock()
+	defer s.broker.mu.Unlock()
+	c := s.consumers[id]
+	if c == nil || g.Number <= c.grant.Number {
+		return
+	}
+	c.grant = g
+	c.queue.dispatch()
+	if g.Drain {
+		c.grant.Limit = c.delivered
+	}
+	if sink, ok := c.sink.(mq.GrantSink); ok && (g.Drain || g.Echo) {
+		sink.Report(mq.GrantReport{Number: g.Number, Available: uint64(len(c.queue.ready)), Drained: g.Drain, Echoed: g.Echo})
 	}
 }
 
@@ -263,7 +285,7 @@ func (s *session) Close() error {
 func (q *queue) dispatch() {
 	for len(q.ready) > 0 {
 		i := slices.IndexFunc(q.consumers, func(c *consumer) bool {
-			return c.spec.NoAck || c.hasCredit(c.spec.Prefetch) && c.hasCredit(c.spec.Credit)
+			return c.spec.NoAck || c.hasCredit(c.spec.Prefetch) && c.hasCredit(c.spec.Credit) && (c.spec.Grant == nil || c.delivered < c.grant.Limit)
 		})
 		if i < 0 {
 			return
@@ -271,6 +293,7 @@ func (q *queue) dispatch() {
 		c := q.consumers[i]
 		q.consumers = append(slices.Delete(q.consumers, i, i+1), c)
 		q.broker.undrainedCount++
+		c.delivered++
 		c.sink.Deliver(q.dequeue(c.session, c, c.spec.NoAck))
 	}
 }

@@ -24,6 +24,7 @@ type cursor struct {
 	start      uint64
 	nextOffset atomic.Uint64 // the first offset that Next has neither returned nor skipped
 	closed     bool
+	onSkip     func(next uint64) // may be nil
 	replicaChoice
 	pacing
 	reservation
@@ -38,6 +39,9 @@ type cursor struct {
 }
 
 func (c *cursor) Start() uint64 { return c.start }
+
+// OnSkip makes Next call f with the offset after each chunk that the filter skips.
+func (c *cursor) OnSkip(f func(next uint64)) { c.onSkip = f }
 
 // Rewind makes Next continue with the chunk that contains offset.
 func (c *cursor) Rewind(offset uint64) {
@@ -87,7 +91,9 @@ func (c *cursor) nextChunk(ctx context.Context, unpacks bool) (chunk.Chunk, erro
 		case err == nil && next.Matches(c.spec.Filter):
 			return next, nil
 		case err == nil:
-			continue
+			if c.onSkip != nil {
+				c.onSkip(c.expectedOffset)
+			}
 		case errors.Is(err, chunk.ErrShort), errors.Is(err, errNoSpace):
 			err = c.retryOnReplicas(ctx, c.fillBuffer)
 		default:

@@ -53,7 +53,7 @@ func parseOptions(q *meta.Queue, spec *mq.ConsumeSpec, nowMs int64) (o options, 
 		return invalid(mq.StreamTrackingArg, problem)
 	}
 	switch {
-	case spec.Prefetch == 0 && spec.Credit == 0:
+	case spec.Prefetch == 0 && spec.Credit == 0 && spec.Grant == nil:
 		return o, mq.Errorf(mq.PreconditionFailed, "consumer prefetch count is not set for stream queue '%s' in vhost '%s'", q.Name, q.VHost)
 	case spec.NoAck:
 		return o, mq.Errorf(mq.NotImplemented, "automatic acknowledgement not supported by stream queue '%s' in vhost '%s'", q.Name, q.VHost)

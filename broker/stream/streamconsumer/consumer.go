@@ -30,6 +30,7 @@ type Stream interface {
 	Resolve(ctx context.Context, start mq.StreamStart) (offset uint64, err error)
 	Track(name string, offset uint64, c mq.Confirmer, tag uint64) error
 	Read(ctx context.Context, spec mq.StreamReadSpec) (mq.StreamCursor, error)
+	Stats(ctx context.Context) (mq.StreamStats, error)
 	Close()
 }
 
@@ -39,6 +40,7 @@ type rewinder interface {
 	Rewind(offset uint64)
 	NextToUnpack(ctx context.Context) (chunk.Chunk, error)
 	NoteUnpacked(bytes int)
+	OnSkip(f func(next uint64))
 	WhileIdle(evict func()) (stop func())
 }
 
@@ -68,6 +70,7 @@ type Consumer struct {
 	unread      struct{ messages, bytes int }
 	offsets     offsetTracker
 	storeState  storeState
+	grant       grantState
 }
 
 // Open checks a consumer's parameters and resolves its start. It closes s if it fails. Otherwise Stop
@@ -161,7 +164,7 @@ func (c *Consumer) endPass() {
 }
 
 func (c *Consumer) endPassLocked() {
-	c.needsRewind = true
+	c.needsRewind, c.grant.examined = true, 0
 	c.cancelRead()
 	c.changed.Signal()
 }
@@ -196,6 +199,7 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 			}
 			slice.Add(len(content) + messageCostBytes)
 		}
+		c.noteExamined(next.Header().Next())
 	}
 }
 
@@ -241,7 +245,7 @@ func (c *Consumer) waitIdleLocked() {
 
 func (c *Consumer) hasCreditLocked() bool {
 	return c.limit != mq.NoCredit && (c.limit == 0 || c.offsets.unsettled.Len() < int(c.limit)) &&
-		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes()
+		c.unread.messages < dispatch.LinkMessages && c.unread.bytes < c.flow.LinkBytes() && c.grant.allowsDelivery()
 }
 
 // deliverMessage delivers a message, unless the pass has ended meanwhile.
@@ -249,6 +253,9 @@ func (c *Consumer) deliverMessage(d mq.Delivery, deliver func(mq.Delivery)) {
 	c.deliverMu.Lock()
 	defer c.deliverMu.Unlock()
 	c.mu.Lock()
+	if !c.grant.allowsDelivery() { // the grant was lowered or drained after awaitCredit
+		c.endPassLocked()
+	}
 	if c.stopped || c.needsRewind {
 		c.mu.Unlock()
 		return
@@ -256,8 +263,13 @@ func (c *Consumer) deliverMessage(d mq.Delivery, deliver func(mq.Delivery)) {
 	d.Redelivered = c.offsets.recordDelivery(offsetOf(d.Seq))
 	c.unread.messages++
 	c.unread.bytes += len(d.Content)
+	c.grant.delivered++
+	report, due := c.takeReportLocked()
 	c.mu.Unlock()
 	deliver(d)
+	if due {
+		c.grant.report(report)
+	}
 }
 
 // SetLimit sets the maximum number of unsettled deliveries. 0 means no limit, and mq.NoCredit stops
