@@ -297,6 +297,18 @@ func TestBackupDuringAtomicCommit(t *testing.T) {
 	}
 }
 
+func TestBackupKeepsRejectionOfAtomicCommit(t *testing.T) {
+	withAtomicCluster(t, func(t *testing.T, h *atomicCluster) {
+		var done <-chan error
+		d := h.worker.mustGet(t, "in")
+		h.wantBackup(h.captureAround(1, func() {
+			done = h.startCommit(h.worker, settling(mq.Discard, d), nil, toQueue("out", "result"))
+			<-time.After(time.Second)
+		}), "in: 1 2; out: result; q: 0")
+		h.wantCommitted(<-done)
+	})
+}
+
 func TestRelocationWaitsForOpenTransaction(t *testing.T) {
 	withAtomicCluster(t, func(t *testing.T, h *atomicCluster) {
 		first, second, moved := h.worker.mustGet(t, "in"), h.worker.mustGet(t, "in"), make(chan error, 1)

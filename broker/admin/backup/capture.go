@@ -47,6 +47,7 @@ type queueState struct {
 	highWater mq.Seq
 	notes     map[mq.Seq]deliveryHistory
 	handovers queue.HandoverCopy
+	isAtomic  bool // the queue has x-atomic-transactions
 }
 
 type deliveryHistory struct {

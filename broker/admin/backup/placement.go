@@ -15,7 +15,7 @@ import (
 )
 
 // placement decides in which queues a backup has a captured message:
-//   - in its source, if it is not buried, the backup has that queue, and no destination has the message;
+//   - in its source, if it is neither buried nor settled, the backup has that queue, and no destination has the message;
 //   - otherwise in the destinations that lack it, if it is leaving its source. It is then called redirected.
 type placement struct {
 	router       Router
@@ -143,7 +143,7 @@ func (pl *placement) progressOf(g mq.GroupID, x *record) (progress, error) {
 
 // staysInSource reports whether the backup has a message in the queue in which it was captured.
 func (pl *placement) staysInSource(id mq.QueueID, x *record, p *progress) bool {
-	return !p.received && !x.buried && pl.hasQueue(id)
+	return !p.received && !x.hasLeft() && pl.hasQueue(id)
 }
 
 // redirect calls f with a message for each queue to which it is redirected. The caller assigns its position.
@@ -163,7 +163,7 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content, Owed: p.lacking,
 	})
 	if len(parcel.Targets) == 0 && !p.received && p.address.AtLeastOnce && pl.hasQueue(s.id) {
-		return f(s.id, *m) // it is buried and waits for a route, so no other queue can keep it
+		return f(s.id, *m) // it waits for a route, so no other queue can keep it
 	}
 	for i := range parcel.Targets {
 		t := &parcel.Targets[i]
@@ -180,11 +180,15 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	return nil
 }
 
-// addressOfUnbegun returns the address that the leader is about to give to a buried message, or to a message of
-// a deleted queue. It returns nil if the message will be dropped.
+// addressOfUnbegun returns the address that the leader is about to give to a buried or settled message, or to a
+// message of a deleted queue. It returns nil if the message will be dropped.
 func (pl *placement) addressOfUnbegun(s *source, m *mq.Stored, x *record) *address.Address {
 	if pl.hasQueue(s.id) {
-		return address.DeadLetter(pl.current.View().QueueByID(s.id), address.MaxLength)
+		why := address.MaxLength
+		if x.settled {
+			why = address.Rejected
+		}
+		return address.DeadLetter(pl.current.View().QueueByID(s.id), why)
 	}
 	if s.final.Address == nil {
 		return nil

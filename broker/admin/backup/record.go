@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 
+	"warren/broker/route/address"
 	"warren/fsm/queue"
 	"warren/internal/fields"
 	"warren/mq"
@@ -23,8 +24,11 @@ const (
 type record struct {
 	buried   bool
 	rejected bool // its handover has not begun
-	ticket   queue.Ticket
-	address  []byte // nil until its handover has begun
+	// settled is set for a rejected message of a queue with atomic transactions. The backup may have the results of
+	// the transaction that rejected it, so a restore must not deliver it again.
+	settled bool
+	ticket  queue.Ticket
+	address []byte // nil until its handover has begun
 }
 
 // The bits of an encoded record.
@@ -33,20 +37,30 @@ const (
 	recordRejected
 	recordAddress     // a ticket and an address follow
 	recordSameAddress // a ticket follows, and the address is the last one in the page
+	recordSettled
 )
 
-func (s *queueState) recordOf(seq mq.Seq) record {
+func (c *Capture) recordOf(q mq.QueueID, seq mq.Seq) record {
+	s := c.queues[q]
 	h, ok := s.handovers.Get(seq)
-	return record{buried: s.notes[seq].Buried, rejected: ok && h.Address == nil, ticket: h.Ticket, address: h.Address}
+	x := record{buried: s.notes[seq].Buried, rejected: ok && h.Address == nil, ticket: h.Ticket, address: h.Address}
+	x.settled = s.isAtomic && x.rejected
+	if s.isAtomic && x.address != nil {
+		to, _, err := c.addresses.parse(x.address) // the Reader reports an error
+		x.settled = err == nil && to.Why == address.Rejected
+	}
+	return x
 }
 
+// hasLeft reports whether a message does not belong to its queue, even if no destination has it.
+func (x *record) hasLeft() bool { return x.buried || x.settled }
+
 // isDeparting reports whether a message may not belong to its queue in the backup, even if the backup has the
-// queue: it is buried, or its address lists destinations, which may have it.
+// queue: it has left, or its address lists destinations, which may have it.
 func (c *Capture) isDeparting(q mq.QueueID, seq mq.Seq) bool {
-	s := c.queues[q]
-	x := s.recordOf(seq)
-	if x.buried || x.address == nil {
-		return x.buried
+	x := c.recordOf(q, seq)
+	if x.hasLeft() || x.address == nil {
+		return x.hasLeft()
 	}
 	_, destinations, _ := c.addresses.parse(x.address)
 	return len(destinations) > 0
@@ -61,6 +75,9 @@ func (x *record) append(b []byte, lastAddress *[]byte) []byte {
 	if x.rejected {
 		bits |= recordRejected
 	}
+	if x.settled {
+		bits |= recordSettled
+	}
 	switch {
 	case x.address == nil:
 		return append(b, bits)
@@ -73,7 +90,7 @@ func (x *record) append(b []byte, lastAddress *[]byte) []byte {
 
 func readRecord(p *fields.Reader, lastAddress *[]byte) record {
 	bits := p.Byte()
-	x := record{buried: bits&recordBuried != 0, rejected: bits&recordRejected != 0}
+	x := record{buried: bits&recordBuried != 0, rejected: bits&recordRejected != 0, settled: bits&recordSettled != 0}
 	if bits&(recordAddress|recordSameAddress) != 0 {
 		x.ticket = queue.Ticket(p.Uint())
 		if bits&recordAddress != 0 {

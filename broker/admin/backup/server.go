@@ -248,8 +248,7 @@ func (s *Server) servePage(req peer.Request, held *heldCapture, q mq.QueueID, se
 			break
 		}
 		if held.capture.hasHandovers {
-			state := held.capture.queues[q]
-			x := state.recordOf(m.Seq)
+			x := held.capture.recordOf(q, m.Seq)
 			out = x.append(out, &lastAddress)
 		}
 		out = m.AppendHead(fields.AppendUint(out, uint64(q)))

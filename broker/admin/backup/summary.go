@@ -8,6 +8,7 @@ import (
 
 	"warren/broker/peer"
 	"warren/broker/route/address"
+	"warren/broker/topology/arguments"
 	"warren/fsm/meta"
 	"warren/fsm/queue"
 	"warren/internal/fields"
@@ -25,7 +26,7 @@ type FinalLetters struct {
 type queueSummary struct {
 	id mq.QueueID
 	// hasMessages is set if the queue has any message, hasRecords if one of them has a handover record, and
-	// hasDeparting if one of them is departing; see Capture.isDeparting.
+	// hasDeparting if one of them may be departing; see Capture.isDeparting.
 	hasMessages, hasRecords, hasDeparting bool
 
 	closed   bool
@@ -46,6 +47,9 @@ func (c *Capture) AddHandovers(state *queue.State, inGroup func(mq.QueueID) bool
 		summary := queueSummary{id: id, hasMessages: hasMessages, closed: q.Closure() != nil, final: final[id], receipts: q.EncodeReceipts()}
 		if hasMessages && q.HasHandovers() {
 			s.handovers, summary.hasRecords = q.CopyHandovers(), true
+			if declared := v.QueueByID(id); declared != nil && arguments.AtomicTransactions(declared.Args) {
+				s.isAtomic, summary.hasDeparting = true, true
+			}
 			c.queues[id] = s
 		}
 		if hasMessages || summary.closed || summary.receipts != nil {
