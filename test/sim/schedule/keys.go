@@ -11,9 +11,9 @@ import (
 // keysStream selects the random numbers for order by key.
 const keysStream = 11
 
-// addKeyOrder sometimes orders the queues of the random programs by key, and sometimes begins the schedule
-// with workers that share a keyed queue while its leader fails. Steps must include the first setUpSteps steps
-// of the set-up.
+// addKeyOrder sometimes orders the queues of the random programs and pipelines by key, and sometimes begins the
+// schedule with workers that share a keyed queue while its leader fails. Steps must include the first setUpSteps
+// steps of the set-up.
 func (g *generator) addKeyOrder(w *queueops.Workload, setUpSteps int) {
 	if !g.chance(0.25) {
 		return

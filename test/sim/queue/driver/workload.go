@@ -158,9 +158,15 @@ func (w *workload) Report(result *search.Result) {
 func (p *program) drainAll() []model.Violation {
 	p.driver.BeginDrain()
 	p.resumeQueues()
-	queues, rejectingQueues := declaredQueues(p.steps)
-	if len(rejectingQueues) > 0 {
-		if violations := p.drain(queues, rejectingQueues, 0); len(violations) > 0 {
+	queues, drainedLast := declaredQueues(p.steps)
+	if len(drainedLast) > 0 {
+		for _, s := range p.steps {
+			// A commit that waits for a full queue holds its keys, and so delays the later messages of its source.
+			if s.Op == ops.DeclareQueue && s.Args["x-group-header"] != nil && s.Args["x-atomic-transactions"] != nil {
+				drainedLast[s.Queue] = true
+			}
+		}
+		if violations := p.drain(queues, drainedLast, 0); len(violations) > 0 {
 			if remaining := p.drain(queues, nil, 0); len(remaining) > 0 {
 				return remaining
 			}

@@ -25,11 +25,12 @@ func (m *model) isPublishedAndUndelivered(s *stay) bool {
 }
 
 // firstMiss returns the end of the first basic.get after the message's arrival that found the queue empty, or
-// returned a message from behind it. It returns never if there is none.
+// returned a message from behind it. It returns never if there is none. A keyed queue skips a message while it is
+// held back.
 func (m *model) firstMiss(s *stay) timestamp {
-	first := never
+	first, availableAt := never, max(s.arrival.To, m.unblockedAt(s))
 	for _, r := range m.Requests {
-		if r.Queue == s.name && r.Empty && r.From > s.arrival.To {
+		if r.Queue == s.name && r.Empty && r.From > availableAt {
 			first = min(first, r.To)
 		}
 	}
@@ -39,7 +40,7 @@ func (m *model) firstMiss(s *stay) timestamp {
 			continue
 		}
 		for _, d := range m.deliveries[later.location] {
-			if d.Consumer == nil && d.Request.From > s.arrival.To {
+			if d.Consumer == nil && d.Request.From > availableAt {
 				first = min(first, d.At)
 			}
 		}

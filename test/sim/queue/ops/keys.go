@@ -14,14 +14,15 @@ const (
 	NoGroup = '-'
 )
 
-var randomQueueName = regexp.MustCompile(`^q\d$`)
+// orderableQueueName matches the queues of the random programs and the stages of a Pipeline.
+var orderableQueueName = regexp.MustCompile(`^(q|stage\.)\d$`)
 
 func (g *generator) randomGroups() string {
 	return pick(g, "a", "b", "ab", "aab", "aaaab", "abc", "a-", "aa-b", "-")
 }
 
-// OrderByKey adds x-group-header to most queues of the random programs that steps belong to, and gives the
-// messages keys. The queues keep their other features.
+// OrderByKey adds x-group-header to most queues of the random programs and pipelines that steps belong to, and
+// gives the messages keys. The queues keep their other features.
 func (w *Workload) OrderByKey(rnd *rand.Rand, steps []*Step) {
 	type queue struct {
 		vhost int
@@ -32,7 +33,7 @@ func (w *Workload) OrderByKey(rnd *rand.Rand, steps []*Step) {
 		switch q := (queue{w.Clients[s.Client].VHost, s.Queue}); {
 		case s.Op == Publish:
 			s.Message.Groups = g.randomGroups()
-		case s.Op == DeclareQueue && randomQueueName.MatchString(s.Queue) && s.Args["x-max-priority"] == nil && s.Args["x-single-active-consumer"] == nil:
+		case s.Op == DeclareQueue && orderableQueueName.MatchString(s.Queue) && s.Args["x-max-priority"] == nil && s.Args["x-single-active-consumer"] == nil:
 			if _, drawn := keyed[q]; !drawn {
 				keyed[q] = g.chance(0.8)
 			}
