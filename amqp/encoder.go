@@ -4,6 +4,7 @@ import (
 	"warren/amqp/wire"
 	"warren/frontend"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 // encoder converts the items of a writeQueue to frames. It runs on the connection's writer goroutine.
@@ -110,7 +111,7 @@ func (w *encoder) encodeGetOk(it *item) error {
 // encodeContent encodes the header and the body, flushing between the frames of a large body.
 func (w *encoder) encodeContent(it *item) error {
 	body := it.content.Body()
-	w.Buf = wire.AppendHeader(w.Buf, it.channel, classBasic, uint64(len(body)), it.content.Properties())
+	w.Buf = wire.AppendHeader(w.Buf, it.channel, classBasic, uint64(len(body)), format.Properties091(it.content))
 	chunk := int(w.frameMax) - wire.FrameOverhead
 	for len(body) > chunk {
 		w.Buf = wire.AppendBody(w.Buf, it.channel, body[:chunk], w.frameMax)

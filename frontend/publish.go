@@ -8,6 +8,7 @@ import (
 
 	"warren/frontend/stamp"
 	"warren/mq"
+	"warren/mq/amqp10"
 )
 
 // Intercept checks the size of an incoming message, and returns its encoded properties with the timestamp and
@@ -21,6 +22,17 @@ func (c *Conn) Intercept(properties []byte, bodyBytes uint64) ([]byte, error) {
 		return properties, nil
 	}
 	return c.Config.Stamps.Apply(properties, c.Config.Node, time.Now())
+}
+
+// InterceptAMQP10 is Intercept for an AMQP 1.0 message, which gets its stamps as annotations.
+func (c *Conn) InterceptAMQP10(m *amqp10.Message) error {
+	if err := c.checkSize(uint64(m.BodyBytes())); err != nil {
+		return err
+	}
+	if c.Config.Stamps != (stamp.Options{}) {
+		c.Config.Stamps.Annotate(m, c.Config.Node, time.Now())
+	}
+	return nil
 }
 
 func (c *Conn) checkSize(bodyBytes uint64) error {

@@ -6,6 +6,7 @@ import (
 
 	"warren/amqp/wire"
 	"warren/mq"
+	"warren/mq/format"
 )
 
 const classBasic = 60
@@ -65,7 +66,7 @@ func (ch *Channel) Publish(ctx context.Context, p Publishing) (seq uint64, _ err
 		size := len(body) + p.Spooled.Len()
 		dst = p.appendLinkMark(dst, ch.number, seq)
 		dst = wire.AppendMethod(dst, ch.number, &wire.BasicPublish{Exchange: p.Content.Exchange(), RoutingKey: p.Content.RoutingKey(), Mandatory: p.Mandatory})
-		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), p.Content.Properties())
+		dst = wire.AppendHeader(dst, ch.number, classBasic, uint64(size), format.Properties091(p.Content))
 		switch {
 		case p.Spooled != nil:
 			ch.conn.out.addLargeBodyLocked(largeBody{offset: len(dst), channel: ch.number, size: size, source: p.Spooled})

@@ -1,7 +1,6 @@
 package pump
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/sha256"
@@ -105,7 +104,7 @@ func (c *Config) StoreStart(ctx context.Context, view *meta.View, source *client
 // hasStreamOffset reports whether a message has the x-stream-offset header. Such a message is from a stream,
 // or another link has moved it from a stream to the source queue.
 func hasStreamOffset(c mq.Content) bool {
-	if !bytes.Contains(c.Properties(), []byte(mq.StreamOffsetHeader)) { // avoids decoding the headers
+	if !format.MayContain(c, mq.StreamOffsetHeader) { // avoids decoding the headers
 		return false
 	}
 	_, ok := format.Headers(c).Int(mq.StreamOffsetHeader)

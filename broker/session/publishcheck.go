@@ -37,6 +37,11 @@ func (s *Session) checkPublish(v *meta.View, p *mq.Publish, keyChecked bool) (fo
 	if len(p.Content) > outbox.WholeBytesMax && s.home.meta.View().Level() < meta.LevelParts {
 		return format.SenderKeys{}, mq.Errorf(mq.PreconditionFailed, "message size %d is larger than configured max size %d", len(p.Content.Body()), outbox.WholeBytesMax)
 	}
+	if format.IsAMQP10(p.Content) {
+		if err := meta.CheckFeature(v, "AMQP 1.0", meta.LevelAMQP10); err != nil {
+			return format.SenderKeys{}, err
+		}
+	}
 	if p.Direct() {
 		return permit.Direct(s.topology.Access(), v, p.Content, keyChecked)
 	}

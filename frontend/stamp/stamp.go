@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/amqp10"
 	"warren/mq/format"
 )
 
@@ -19,6 +20,8 @@ const (
 	Keep
 	Overwrite
 )
+
+const routedByKey = "x-routed-by"
 
 // Options choose the stamps. The zero value adds none.
 type Options struct {
@@ -36,8 +39,18 @@ func (o Options) Apply(properties []byte, node string, now time.Time) ([]byte, e
 		p.Present, p.Timestamp = p.Present|format.HasTimestamp, now
 	}
 	setHeader(&p, o.Time, "timestamp_in_ms", now.UnixMilli())
-	setHeader(&p, o.Node, "x-routed-by", node)
+	setHeader(&p, o.Node, routedByKey, node)
 	return format.AppendProperties(nil, p), nil
+}
+
+// Annotate adds the stamps to an AMQP 1.0 message. Its bare message, and so its creation-time, is not changed.
+func (o Options) Annotate(m *amqp10.Message, node string, now time.Time) {
+	if o.Time != Off {
+		m.SetReceivedTime(now, o.Time == Overwrite)
+	}
+	if o.Node != Off {
+		m.SetAnnotation(routedByKey, node, o.Node == Overwrite)
+	}
 }
 
 func setHeader(p *format.Properties, mode Mode, key string, value any) {

@@ -149,7 +149,7 @@ func newPublish(exchange, key string, p format.Properties, payload []byte) (_ *m
 		return nil, badRequest("the routing key has more than %d bytes", shortStringBytesMax)
 	}
 	content := format.Encode(exchange, key, p, payload)
-	if len(content.Properties()) > propertiesMax {
+	if format.PropertiesBytes(content) > propertiesMax {
 		return nil, badRequest("the properties have more than %d bytes", propertiesMax)
 	}
 	m := mq.Publish{

@@ -12,7 +12,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10/codec"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 func encodeCompound(code byte, items ...[]byte) []byte {
@@ -26,6 +26,10 @@ func encodeSection(descriptor byte, v []byte) []byte {
 func encodeString(s string) []byte { return codec.AppendBytes(nil, codec.String, s) }
 func encodeSymbol(s string) []byte { return codec.AppendBytes(nil, codec.Symbol, s) }
 
+func encode091(exchange, key string, p basic.Properties, body []byte) mq.Content {
+	return append(mq.NewContent(exchange, key, basic.Append(nil, p), len(body)), body...)
+}
+
 var bodySection = encodeSection(sectionData, codec.AppendBytes(nil, codec.Binary, "body"))
 
 func messageWithAnnotations(entries ...[]byte) []byte {
@@ -33,19 +37,21 @@ func messageWithAnnotations(entries ...[]byte) []byte {
 }
 
 // checkPublishable fails unless a broker would accept c from a publisher, and returns its properties.
-func checkPublishable(t *testing.T, c mq.Content) format.Properties {
+func checkPublishable(t *testing.T, c mq.Content) basic.Properties {
 	t.Helper()
 	if _, ok := mq.ParseContent(c); !ok {
 		t.Fatalf("malformed content %q", c)
 	}
-	p, err := format.Decode(c)
+	p, err := basic.Parse(c.Properties())
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := format.ReadSenderKeys(c); err != nil {
-		t.Fatal(err)
+	for _, f := range p.Headers {
+		if _, isArray := f.Value.([]any); (f.Key == "CC" || f.Key == "BCC") && !isArray {
+			t.Fatalf("%s is no array: %v", f.Key, f.Value)
+		}
 	}
-	if p.Has(format.HasExpiration) && format.TTL(c) < 0 {
+	if _, err := strconv.ParseUint(p.Expiration, 10, 32); p.Has(basic.HasExpiration) && err != nil {
 		t.Fatalf("invalid expiration %q", p.Expiration)
 	}
 	if size := len(c.Properties()); size > 127<<10 {
@@ -66,7 +72,7 @@ func TestNonAMQP10BytesBecomeBody(t *testing.T) {
 		"properties after body": slices.Concat(bodySection, encodeSection(sectionProperties, encodeCompound(codec.List, encodeString("id")))),
 		"size beyond the end":   encodeSection(sectionData, []byte{codec.Binary | codec.Wide, 0xff, 0xff, 0xff, 0xff}),
 	} {
-		if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, message); !bytes.Equal(got, want) {
+		if got, want := ToContent(message, "s"), encode091("", "s", basic.Properties{}, message); !bytes.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}
@@ -113,9 +119,9 @@ func TestInvalidPropertiesAreOmitted(t *testing.T) {
 			encodeSymbol("x-exchange"), encodeString(longText), encodeSymbol("x-routing-key"), encodeString(longText), encodeSymbol("x-basic-type"), encodeString(longText),
 			encodeSymbol("x-basic-expiration"), encodeString("-1"), encodeSymbol("x-basic-delivery-mode"), []byte{codec.Ubyte, 9},
 			encodeSymbol("x-cc"), encodeString("no array"), encodeSymbol("x-opt-deaths"), encodeCompound(codec.List, encodeString("no map")), encodeSymbol("x-stream-offset"), encodeString("7"))),
-		encodeSection(sectionProperties, encodeCompound(codec.List, bytes.Repeat([]byte{codec.Null}, fieldContentType), encodeSymbol(longText), encodeSymbol(longText))),
+		encodeSection(sectionProperties, encodeCompound(codec.List, bytes.Repeat([]byte{codec.Null}, FieldContentType), encodeSymbol(longText), encodeSymbol(longText))),
 		bodySection)
-	if got, want := ToContent(message, "s"), format.Encode("", "s", format.Properties{}, []byte("body")); !bytes.Equal(got, want) {
+	if got, want := ToContent(message, "s"), encode091("", "s", basic.Properties{}, []byte("body")); !bytes.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
@@ -144,7 +150,7 @@ func TestToContentAllocsAreLinear(t *testing.T) {
 func TestBodyCannotOverrideUserID(t *testing.T) {
 	forged := append(encodeSection(sectionProperties, encodeCompound(codec.List, []byte{codec.Null}, codec.AppendBytes(nil, codec.Binary, "admin"))), bodySection...)
 	for _, b := range [][]byte{forged, slices.Concat(bodySection, forged), {}} {
-		c := format.Encode("", "s", format.Properties{Present: format.HasType | format.HasDeliveryMode, Type: encodedType, DeliveryMode: 2}, b)
+		c := encode091("", "s", basic.Properties{Present: basic.HasType | basic.HasDeliveryMode, Type: encodedType, DeliveryMode: 2}, b)
 		if roundTripped := ToContent(AppendMessage(nil, c), "s"); !bytes.Equal(roundTripped, c) {
 			t.Errorf("got %q, want %q", roundTripped, c)
 		}
@@ -168,7 +174,7 @@ func TestSpecialHeadersRoundTrip(t *testing.T) {
 		"decimal":           {"x-a", "", mq.Decimal{Value: 1}},
 	} {
 		headers := mq.Table{{Key: c.key, Value: c.value}}
-		message := AppendMessage(nil, format.Encode("", "s", format.Properties{Present: format.HasHeaders, Headers: headers}, nil))
+		message := AppendMessage(nil, encode091("", "s", basic.Properties{Present: basic.HasHeaders, Headers: headers}, nil))
 		if c.annotation == "" {
 			headers = nil
 		} else if !bytes.Contains(message, encodeSymbol(c.annotation)) {
@@ -189,9 +195,9 @@ func TestLongStringEncodedAsBinary(t *testing.T) {
 }
 
 func TestLargeExpirationSaturates(t *testing.T) {
-	c := format.Encode("", "s", format.Properties{Present: format.HasExpiration, Expiration: "4294967296"}, nil)
-	if got := format.TTL(ToContent(AppendMessage(nil, c), "s")); got != math.MaxUint32 {
-		t.Errorf("TTL = %d, want MaxUint32", got)
+	c := encode091("", "s", basic.Properties{Present: basic.HasExpiration, Expiration: "4294967296"}, nil)
+	if got := checkPublishable(t, ToContent(AppendMessage(nil, c), "s")).Expiration; got != strconv.Itoa(math.MaxUint32) {
+		t.Errorf("TTL = %s, want MaxUint32", got)
 	}
 }
 
@@ -215,12 +221,12 @@ func FuzzAppendMessage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, properties, body []byte) {
 		c := append(mq.NewContent("exchange", "key", properties, 0), body...)
 		message := AppendMessage(nil, c)
-		if _, ok := parseMessage(message); !ok {
+		if !new(Message).split(message) {
 			t.Fatalf("malformed message %q", message)
 		}
 		roundTripped := ToContent(message, "s")
-		sent, _ := format.Decode(c)
-		if p := checkPublishable(t, roundTripped); p.Has(format.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
+		sent, _ := basic.Parse(c.Properties())
+		if p := checkPublishable(t, roundTripped); p.Has(basic.HasUserID) && p.UserID != sent.UserID || p.ReplyTo != sent.ReplyTo {
 			t.Fatalf("round trip changed %+v to %+v", sent, p)
 		}
 		if string(roundTripped.Exchange()) != "exchange" || string(roundTripped.RoutingKey()) != "key" || sent.Type != encodedType && !bytes.Equal(roundTripped.Body(), body) {
@@ -230,8 +236,8 @@ func FuzzAppendMessage(f *testing.F) {
 }
 
 func BenchmarkConversion(b *testing.B) {
-	p := format.Properties{Present: format.HasDeliveryMode | format.HasMessageID | format.HasHeaders, DeliveryMode: 2, MessageID: "id", Headers: mq.Table{{Key: "a", Value: "b"}}}
-	c := format.Encode("", "s", p, make([]byte, 100))
+	p := basic.Properties{Present: basic.HasDeliveryMode | basic.HasMessageID | basic.HasHeaders, DeliveryMode: 2, MessageID: "id", Headers: mq.Table{{Key: "a", Value: "b"}}}
+	c := encode091("", "s", p, make([]byte, 100))
 	message := AppendMessage(nil, c)
 	var buf []byte
 	b.Run("to 1.0", func(b *testing.B) {

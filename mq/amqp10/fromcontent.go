@@ -1,74 +1,78 @@
 package amqp10
 
 import (
+	"encoding/binary"
 	"math"
+	"strconv"
 	"strings"
 
 	"warren/mq"
 	"warren/mq/amqp10/codec"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
-// AppendMessage appends c as an AMQP 1.0 message. Headers that begin with "x-" become annotations.
-// The others become application properties, which cannot be tables, arrays or decimals.
-func AppendMessage(dst []byte, c mq.Content) []byte {
-	p, _ := format.Decode(c) // malformed properties count as absent
-	dst = appendHeader(dst, c, &p)
-	dst = appendAnnotations(dst, c, &p)
-	dst = appendProperties(dst, &p)
-	dst = appendApplicationProperties(dst, p.Headers)
-	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
-		return append(dst, c.Body()...)
+// appendConvertedHead appends the sections of an AMQP 0-9-1 message up to its body. Headers that begin with
+// "x-" become annotations. The others become application properties, which cannot be tables, arrays or decimals.
+func appendConvertedHead(dst []byte, c mq.Content, redelivered bool) []byte {
+	p, _ := basic.Parse(c.Properties()) // malformed properties count as absent
+	h := Head{Durable: p.DeliveryMode == 2, HasPriority: p.Has(basic.HasPriority), Priority: p.Priority, TTLMs: -1}
+	if ms, err := strconv.ParseInt(p.Expiration, 10, 64); err == nil && ms >= 0 {
+		h.TTLMs = min(ms, math.MaxUint32)
 	}
-	return codec.AppendBytes(codec.AppendDescriptor(dst, sectionData), codec.Binary, c.Body())
+	past := history{redelivered: redelivered}
+	for _, f := range p.Headers {
+		switch f.Key {
+		case "x-death":
+			deaths, _ := f.Value.([]any)
+			past.hasDied = len(deaths) > 0
+		case AcquiredCountKey:
+			past.hasCounts = true
+		case DeliveryCountKey:
+			past.failed, _ = mq.Int(f.Value)
+		}
+	}
+	dst = appendAnnotations(h.appendHeader(dst, past), c, &p)
+	dst = appendApplicationProperties(appendProperties(dst, &p), p.Headers)
+	if p.Type == encodedType && hasOnlyBodySections(c.Body()) {
+		return dst
+	}
+	dst = codec.AppendDescriptor(dst, sectionData)
+	if n := len(c.Body()); n > math.MaxUint8 {
+		return binary.BigEndian.AppendUint32(append(dst, codec.Binary|codec.Wide), uint32(n))
+	}
+	return append(dst, codec.Binary, byte(len(c.Body())))
 }
 
 // hasOnlyBodySections reports whether b has only body sections and a footer. Other sections would let a
 // publisher replace the properties, and with them the user ID that the broker has checked.
 func hasOnlyBodySections(b []byte) bool {
-	m, ok := parseMessage(b)
-	return ok && len(b) > 0 && len(m.body) == len(b)
+	var m Message
+	return m.split(b) && len(b) > 0 && len(m.body) == len(b)
 }
 
-func appendHeader(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionHeader), codec.List)
-	dst = codec.AppendBool(dst, p.DeliveryMode == 2)
-	if p.Has(format.HasPriority) {
-		dst = append(dst, codec.Ubyte, p.Priority)
-	} else {
-		dst = append(dst, codec.Null)
-	}
-	if ms := format.TTL(c); ms >= 0 {
-		dst = codec.AppendUint(dst, uint32(min(ms, math.MaxUint32)))
-	} else {
-		dst = append(dst, codec.Null)
-	}
-	firstAcquirer := len(format.ReadDeaths(p.Headers)) == 0
-	return codec.Finish(codec.AppendUint(codec.AppendBool(dst, firstAcquirer), 0), start, headerFieldCount)
-}
-
-func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
-	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionAnnotations), codec.Map)
-	count := 0
+func appendAnnotations(dst []byte, c mq.Content, p *basic.Properties) []byte {
+	dst, start, count := beginAnnotations(dst, c)
 	appendKey := func(key string) []byte {
 		count += 2
 		return codec.AppendBytes(dst, codec.Symbol, key)
 	}
-	dst = codec.AppendBytes(appendKey(annotationRoutingKey), codec.String, c.RoutingKey())
-	dst = codec.AppendBytes(appendKey(annotationExchange), codec.String, c.Exchange())
-	if p.Has(format.HasType) {
+	if p.Has(basic.HasType) {
 		dst = codec.AppendBytes(appendKey(annotationType), codec.String, p.Type)
 	}
 	for _, f := range p.Headers {
 		array, isArray := f.Value.([]any)
 		_, isDecimal := f.Value.(mq.Decimal)
+		var deaths []deathEntry
+		if f.Key == "x-death" {
+			deaths = parseDeathHeader(array)
+		}
 		switch {
 		case isDecimal, f.Key == annotationExchange, f.Key == annotationRoutingKey, f.Key == annotationCC,
-			f.Key == annotationDeaths, f.Key == annotationType && p.Has(format.HasType):
+			f.Key == annotationDeaths, f.Key == annotationType && p.Has(basic.HasType):
 		case f.Key == "CC" && isArray:
 			dst = appendValue(appendKey(annotationCC), array)
-		case f.Key == "x-death" && isValidDeathHeader(array):
-			dst = appendDeaths(appendKey(annotationDeaths), array)
+		case len(deaths) > 0:
+			dst = appendDeaths(appendKey(annotationDeaths), deaths)
 		case strings.HasPrefix(f.Key, "x-"):
 			dst = appendValue(appendKey(f.Key), f.Value)
 		}
@@ -76,13 +80,13 @@ func appendAnnotations(dst []byte, c mq.Content, p *format.Properties) []byte {
 	return codec.Finish(dst, start, count)
 }
 
-func appendProperties(dst []byte, p *format.Properties) []byte {
+func appendProperties(dst []byte, p *basic.Properties) []byte {
 	sectionStart := len(dst)
 	dst, start := codec.Begin(codec.AppendDescriptor(dst, sectionProperties), codec.List)
 	count := 0
 	// beginField reports whether the message has the property. If so, it pads the list with nulls up to
 	// index, and the caller appends the value.
-	beginField := func(index int, property format.Property) bool {
+	beginField := func(index int, property basic.Property) bool {
 		if !p.Has(property) {
 			return false
 		}
@@ -92,28 +96,28 @@ func appendProperties(dst []byte, p *format.Properties) []byte {
 		count++
 		return true
 	}
-	if beginField(fieldMessageID, format.HasMessageID) {
+	if beginField(FieldMessageID, basic.HasMessageID) {
 		dst = appendID(dst, p.MessageID)
 	}
-	if beginField(fieldUserID, format.HasUserID) {
+	if beginField(FieldUserID, basic.HasUserID) {
 		dst = codec.AppendBytes(dst, codec.Binary, p.UserID)
 	}
-	if beginField(fieldReplyTo, format.HasReplyTo) {
+	if beginField(FieldReplyTo, basic.HasReplyTo) {
 		dst = codec.AppendBytes(dst, codec.String, queueAddress(p.ReplyTo))
 	}
-	if beginField(fieldCorrelationID, format.HasCorrelationID) {
+	if beginField(FieldCorrelationID, basic.HasCorrelationID) {
 		dst = appendID(dst, p.CorrelationID)
 	}
-	if beginField(fieldContentType, format.HasContentType) {
+	if beginField(FieldContentType, basic.HasContentType) {
 		dst = codec.AppendBytes(dst, codec.Symbol, p.ContentType)
 	}
-	if beginField(fieldContentEncoding, format.HasContentEncoding) {
+	if beginField(FieldContentEncoding, basic.HasContentEncoding) {
 		dst = codec.AppendBytes(dst, codec.Symbol, p.ContentEncoding)
 	}
-	if beginField(fieldCreationTime, format.HasTimestamp) {
+	if beginField(FieldCreationTime, basic.HasTimestamp) {
 		dst = appendTimestamp(dst, p.Timestamp)
 	}
-	if beginField(fieldGroupID, format.HasAppID) {
+	if beginField(FieldGroupID, basic.HasAppID) {
 		dst = codec.AppendBytes(dst, codec.String, p.AppID)
 	}
 	if count == 0 {

@@ -39,10 +39,10 @@ func (h *headerBuilder) add(key string, v codec.Value) {
 // savedBytesLeft.
 func (h *headerBuilder) addConverted(key string, v any, ok bool, savedBytesLeft int) {
 	_, isArray := v.([]any)
-	if (key == "CC" || key == "BCC") && !isArray { // a broker would reject the message if it were republished
+	if key == "CC" && !isArray { // a broker would reject the message if it were republished
 		ok = false
 	}
-	if !ok || key == mq.StreamOffsetHeader || len(key) > fieldtable.ShortStringMax || !h.reserve(1+len(key)) {
+	if !ok || len(key) > fieldtable.ShortStringMax || !h.reserve(1+len(key)) {
 		h.bytesLeft = savedBytesLeft
 		return
 	}

@@ -1,129 +1,254 @@
 package amqp10
 
 import (
+	"bytes"
+	"iter"
 	"slices"
+	"strconv"
 
+	"warren/mq"
 	"warren/mq/amqp10/codec"
 )
 
-// The descriptors of a message's sections (§3.2).
-const (
-	sectionHeader = 0x70 + iota
-	sectionDeliveryAnnotations
-	sectionAnnotations
-	sectionProperties
-	sectionApplication
-	sectionData
-	sectionSequence
-	sectionValue
-	sectionFooter
-)
+// headBytesMax bounds what a published message may have besides its body.
+const headBytesMax = 1 << 20
 
-// sectionNames are the symbolic descriptors, in the same order.
-var sectionNames = []string{
-	"amqp:header:list", "amqp:delivery-annotations:map", "amqp:message-annotations:map", "amqp:properties:list",
-	"amqp:application-properties:map", "amqp:data:binary", "amqp:amqp-sequence:list", "amqp:amqp-value:*", "amqp:footer:map",
+// Message is an encoded message, split into its sections. It aliases the encoding.
+type Message struct {
+	Head
+	body        []byte // the body sections and the footer
+	bodyBytes   int    // the size of the stored body
+	prefixBytes int    // the size of the stored Head.dataPrefixes
 }
 
-// The fields of the header section.
-const (
-	fieldDurable = iota
-	fieldPriority
-	fieldTTL
-	fieldFirstAcquirer
-	fieldDeliveryCount
-	headerFieldCount
-)
-
-// The fields of the properties section, up to the last one that has an AMQP 0-9-1 equivalent.
-const (
-	fieldMessageID = iota
-	fieldUserID
-	_ // to
-	_ // subject
-	fieldReplyTo
-	fieldCorrelationID
-	fieldContentType
-	fieldContentEncoding
-	_ // absolute-expiry-time
-	fieldCreationTime
-	fieldGroupID
-	propertyFieldCount
-)
-
-// The annotations that represent parts of an AMQP 0-9-1 message.
-const (
-	annotationExchange     = "x-exchange"
-	annotationRoutingKey   = "x-routing-key"
-	annotationCC           = "x-cc"
-	annotationType         = "x-basic-type"
-	annotationDeaths       = "x-opt-deaths"
-	annotationReceivedTime = "x-opt-rabbitmq-received-time"
-)
-
-// encodedType is the type property of an AMQP 0-9-1 message whose body consists of AMQP 1.0 sections.
-const encodedType = "amqp-1.0"
-
-// message is an AMQP 1.0 message, split into its sections. An absent section is the zero value.
-type message struct {
-	header, annotations, properties, applicationProperties codec.Value
-
-	body           []byte // the body sections and the footer
-	hasEncodedBody bool   // the body has sections other than data
+// Parse checks and splits the payload of a transfer, without allocating. The body may be absent, and the values
+// in it are not checked. An error is an *mq.Error: SyntaxError for a malformed message, PreconditionFailed for
+// an invalid field, or ContentTooLarge.
+func (m *Message) Parse(payload []byte) error {
+	if err := checkSections(payload); err != nil {
+		return err
+	}
+	m.split(payload)
+	m.hasDurable = true
+	if size := len(payload) - m.bodyBytes; size > headBytesMax {
+		return errHeadTooLarge(size)
+	}
+	if v := m.Property(FieldUserID); !v.IsNull() && !v.IsText() && v.Kind() != codec.Binary {
+		return mq.Errorf(mq.PreconditionFailed, "the property user-id must be binary")
+	}
+	if cc := lookup(m.annotations, annotationCC); !cc.IsNull() && !isTextList(cc) {
+		return mq.Errorf(mq.PreconditionFailed, "the message annotation x-cc must be a list of strings")
+	}
+	return nil
 }
 
-// parseMessage splits a message. It returns false unless b is a sequence of sections that ends with the body.
-func parseMessage(b []byte) (m message, ok bool) {
+func errHeadTooLarge(size int) error {
+	return mq.Errorf(mq.ContentTooLarge, "the message has %d bytes outside its body, but at most %d are allowed", size, headBytesMax)
+}
+
+// checkSections checks the order and the types of the sections, and all values outside the body.
+func checkSections(b []byte) error {
+	for previous, size := uint64(0), len(b); len(b) > 0; {
+		section, v, rest, ok := splitSection(b)
+		if !ok {
+			return mq.Errorf(mq.SyntaxError, "the message is malformed: byte %d does not begin a valid section", size-len(b))
+		}
+		name, mayRepeat := sectionNames[section-sectionHeader], section == sectionData || section == sectionSequence
+		if section < previous || section == previous && !mayRepeat || isBody(previous) && isBody(section) && section != previous {
+			return mq.Errorf(mq.SyntaxError, "the section %s may not follow %s", name, sectionNames[previous-sectionHeader])
+		}
+		want := byte(codec.Map)
+		if section == sectionHeader || section == sectionProperties {
+			want = codec.List
+		}
+		switch {
+		case isBody(section), v.IsNull():
+		case v.Kind() != want:
+			return mq.Errorf(mq.SyntaxError, "the section %s has a value of another type", name)
+		case len(v.Data) > headBytesMax:
+			return errHeadTooLarge(len(v.Data))
+		default:
+			if err := codec.Validate(v); err != nil {
+				return mq.Errorf(mq.SyntaxError, "the section %s is invalid: %v", name, err)
+			}
+		}
+		previous, b = section, rest
+	}
+	return nil
+}
+
+func isBody(section uint64) bool { return section >= sectionData && section <= sectionValue }
+
+func isTextList(v codec.Value) bool {
+	for item := range v.Items() {
+		if !item.IsText() {
+			return false
+		}
+	}
+	return v.Kind() == codec.List || v.Kind() == codec.Array
+}
+
+// split splits a message that may not have been checked. It returns false unless b is a sequence of sections
+// in which only the body and the footer follow the body.
+func (m *Message) split(b []byte) bool {
+	*m = Message{Head: Head{TTLMs: -1}}
+	var header codec.Value
 	for len(b) > 0 {
 		section, v, rest, ok := splitSection(b)
 		if !ok || section < sectionData && m.body != nil {
-			return message{}, false
+			return false
 		}
 		if section >= sectionData && m.body == nil {
 			m.body = b
 		}
-		switch section {
+		switch encoded := b[:len(b)-len(rest)]; section {
 		case sectionHeader:
-			m.header = v
+			header = v
 		case sectionAnnotations:
-			m.annotations = v
+			m.annotations = entriesOf(v)
 		case sectionProperties:
-			m.properties = v
+			m.properties = encoded
 		case sectionApplication:
-			m.applicationProperties = v
+			m.applicationProperties = encoded
+		case sectionData:
+			m.bodyBytes += len(v.Data)
+			m.prefixBytes += len(encoded) - len(v.Data)
 		case sectionSequence, sectionValue:
 			m.hasEncodedBody = true
+		case sectionFooter:
+			m.footer = encoded
 		}
 		b = rest
 	}
-	return m, true
-}
-
-// splitSection splits the first section off b.
-func splitSection(b []byte) (section uint64, v codec.Value, rest []byte, ok bool) {
-	v, rest, ok = codec.Split(b)
-	descriptor := v.Descriptor()
-	switch descriptor.Kind() {
-	case codec.Ulong:
-		section = descriptor.Uint64()
-	case codec.Symbol:
-		section = uint64(sectionHeader + slices.Index(sectionNames, string(descriptor.Data)))
-	}
-	ok = ok && section >= sectionHeader && section <= sectionFooter && (section != sectionData || v.Kind() == codec.Binary)
-	return section, v, rest, ok
-}
-
-// appendBody appends the body of the AMQP 0-9-1 message.
-func (m *message) appendBody(dst []byte) []byte {
 	if m.hasEncodedBody {
-		return append(dst, m.body...)
+		m.bodyBytes, m.prefixBytes, m.footer = len(m.body), 0, nil
 	}
-	for b := m.body; len(b) > 0; {
-		section, v, rest, _ := splitSection(b)
-		if section == sectionData {
-			dst = append(dst, v.Data...)
+	m.readLegacyHeader()
+	m.readHeader(header)
+	return true
+}
+
+// readLegacyHeader reads the annotations that RabbitMQ before 3.13 wrote instead of a header, and that shovels
+// forward. The header section takes precedence over them.
+func (m *Message) readLegacyHeader() {
+	if !bytes.Contains(m.annotations, []byte("x-basic-")) {
+		return
+	}
+	if v := lookup(m.annotations, "x-basic-delivery-mode"); v.Kind() == codec.Ubyte && (v.Data[0] == 1 || v.Data[0] == 2) {
+		m.hasDurable, m.Durable = true, v.Data[0] == 2
+	}
+	if v := lookup(m.annotations, "x-basic-priority"); v.Kind() == codec.Ubyte {
+		m.HasPriority, m.Priority = true, v.Data[0]
+	}
+	if v := lookup(m.annotations, "x-basic-expiration"); v.IsText() {
+		if ms, err := strconv.ParseUint(string(v.Data), 10, 32); err == nil {
+			m.TTLMs = int64(ms)
 		}
-		b = rest
+	}
+}
+
+func (m *Message) readHeader(header codec.Value) {
+	var f [fieldTTL + 1]codec.Value
+	header.ReadFields(f[:])
+	if v := f[fieldDurable]; v.Kind() == codec.Boolean {
+		m.hasDurable, m.Durable = true, v.IsTrue()
+	}
+	if v := f[fieldPriority]; v.Kind() == codec.Ubyte {
+		m.HasPriority, m.Priority = true, v.Data[0]
+	}
+	if v := f[fieldTTL]; v.Kind() == codec.Uint {
+		m.TTLMs = int64(v.Uint64())
+	}
+}
+
+// Value returns the body if it is an amqp-value section, and otherwise the zero Value. It is not validated.
+func (m *Message) Value() codec.Value {
+	if section, v, _, ok := splitSection(m.body); ok && section == sectionValue {
+		return v
+	}
+	return codec.Value{}
+}
+
+// BodyBytes returns the size of the stored body.
+func (m *Message) BodyBytes() int { return m.bodyBytes }
+
+// ContentBytes returns the capacity that ContentIn needs.
+func (m *Message) ContentBytes(exchange, key string) int {
+	return mq.HeadBytes(exchange, key, nil) + m.encodedBytes() + m.prefixBytes + m.bodyBytes
+}
+
+// ContentIn copies the message to buf in its stored encoding. It allocates if buf is too small. Both names
+// must be short strings.
+func (m *Message) ContentIn(buf []byte, exchange, key string) mq.Content {
+	if size := m.ContentBytes(exchange, key); cap(buf) < size {
+		buf = mq.Uncleared(size)
+	}
+	c := mq.ContentIn(buf, exchange, key, nil)
+	start := len(c)
+	c = m.append(c)
+	for prefix := range m.dataSections() {
+		c = append(c, prefix...)
+	}
+	return m.appendBody(finishProperties(c, start))
+}
+
+// dataSections yields the prefix and the payload of each data section, unless the body has other sections.
+func (m *Message) dataSections() iter.Seq2[[]byte, []byte] {
+	return func(yield func(prefix, payload []byte) bool) {
+		for b := m.body; len(b) > 0 && !m.hasEncodedBody; {
+			section, v, rest, _ := splitSection(b)
+			if section == sectionData && !yield(b[:len(b)-len(rest)-len(v.Data)], v.Data) {
+				return
+			}
+			b = rest
+		}
+	}
+}
+
+// appendBody appends the stored body.
+func (m *Message) appendBody(dst []byte) []byte {
+	if m.hasEncodedBody {
+		return appendInPieces(dst, m.body)
+	}
+	for _, payload := range m.dataSections() {
+		dst = appendInPieces(dst, payload)
 	}
 	return dst
+}
+
+// appendInPieces appends b in pieces, between which the goroutine can be preempted; see mq.Joined.
+func appendInPieces(dst, b []byte) []byte {
+	for piece := range slices.Chunk(b, 64<<10) {
+		dst = append(dst, piece...)
+	}
+	return dst
+}
+
+// FromStream returns a message that a client of the stream protocol has published, in its stored encoding. It
+// reuses buf if that is large enough. The address and malformed messages are treated as in ToContent.
+func FromStream(buf, message []byte, stream string) mq.Content {
+	var m Message
+	if !m.split(message) {
+		return opaqueContentIn(buf, message, stream)
+	}
+	exchange, key := m.streamAddress(stream)
+	return m.ContentIn(buf, exchange, key)
+}
+
+// opaqueContentIn returns an AMQP 0-9-1 message without properties.
+func opaqueContentIn(buf, body []byte, stream string) mq.Content {
+	const noProperties = "\x00\x00"
+	buf = slices.Grow(buf[:0], mq.HeadBytes("", stream, []byte(noProperties))+len(body))
+	return append(mq.ContentIn(buf, "", stream, []byte(noProperties)), body...)
+}
+
+// streamAddress returns the exchange and the routing key of a stream's message.
+func (m *Message) streamAddress(stream string) (exchange, key string) {
+	if v := lookup(m.annotations, annotationExchange); isShortText(v) {
+		exchange = string(v.Data)
+	}
+	if v := lookup(m.annotations, annotationRoutingKey); isShortText(v) {
+		return exchange, string(v.Data)
+	}
+	return exchange, stream
 }

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"warren/mq"
-	"warren/mq/format"
+	"warren/mq/basic"
 )
 
 // readRecording returns the rows of a testdata file with conversions recorded from RabbitMQ.
@@ -37,7 +37,7 @@ func unhex(t testing.TB, s string) []byte {
 func TestToContentEqualsRabbitMQ(t *testing.T) {
 	for _, row := range readRecording(t, "to-0-9-1.txt") {
 		t.Run(row[0], func(t *testing.T) {
-			p, err := format.ParseProperties(unhex(t, row[4]))
+			p, err := basic.Parse(unhex(t, row[4]))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -47,9 +47,9 @@ func TestToContentEqualsRabbitMQ(t *testing.T) {
 				p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == "BCC" })
 			}
 			if len(p.Headers) == 0 {
-				p.Present &^= format.HasHeaders
+				p.Present &^= basic.HasHeaders
 			}
-			want := format.Encode(row[2], row[3], p, unhex(t, row[5]))
+			want := encode091(row[2], row[3], p, unhex(t, row[5]))
 			if got := ToContent(unhex(t, row[1]), "s"); !bytes.Equal(got, want) {
 				t.Errorf("got  %q\nwant %q", got, want)
 			}

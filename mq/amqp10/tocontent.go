@@ -7,8 +7,8 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10/codec"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
-	"warren/mq/format"
 )
 
 // ToContent converts a message of a stream. Unless its annotations name an exchange and a routing key, it
@@ -20,77 +20,78 @@ func ToContent(message []byte, stream string) mq.Content { return ToContentIn(ni
 
 // ToContentIn is like ToContent, but reuses buf if it is large enough.
 func ToContentIn(buf, message []byte, stream string) mq.Content {
-	m, ok := parseMessage(message)
-	if !ok {
-		m.body, m.hasEncodedBody = message, true
+	var m Message
+	if !m.split(message) {
+		return opaqueContentIn(buf, message, stream)
 	}
-	c := contentBuilder{key: stream, headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: len(message) + extraValues}}
-	c.readAnnotations(m.annotations)
-	c.readHeader(m.header)
-	c.readProperties(m.properties)
-	for key, v := range m.applicationProperties.Pairs() {
-		if key.Kind() == codec.String && isShortText(key) {
+	p := m.Convert()
+	if p.Headers = slices.DeleteFunc(p.Headers, func(f mq.Field) bool { return f.Key == mq.StreamOffsetHeader }); len(p.Headers) == 0 {
+		p.Present &^= basic.HasHeaders
+	}
+	var scratch [256]byte
+	properties := basic.Append(scratch[:0], p)
+	exchange, key := m.streamAddress(stream)
+	buf = slices.Grow(buf[:0], mq.HeadBytes(exchange, key, properties)+m.bodyBytes)
+	return m.appendBody(mq.ContentIn(buf, exchange, key, properties))
+}
+
+// Convert returns the properties that an AMQP 0-9-1 consumer receives. Deduplication keys and the choices of
+// hash exchanges derive from them, so the conversion of a value must not change.
+func (h *Head) Convert() basic.Properties {
+	c := newConverter(h.encodedBytes())
+	for key, v := range entries(h.annotations) {
+		c.readAnnotation(key, v)
+	}
+	c.readHeader(h)
+	c.readProperties(codec.ValueOf(h.properties))
+	for key, v := range h.ApplicationProperties().Pairs() {
+		// Only x-cc selects routing keys.
+		if key.Kind() == codec.String && isShortText(key) && !key.EqualsText("CC") && !key.EqualsText("BCC") {
 			c.headers.add(string(key.Data), v)
 		}
 	}
-	if ok && m.hasEncodedBody {
+	if h.hasEncodedBody {
 		c.Type = encodedType
-		c.Present |= format.HasType
+		c.Present |= basic.HasType
 	}
 	if c.Headers = c.headers.sortedTable(); len(c.Headers) > 0 {
-		c.Present |= format.HasHeaders
+		c.Present |= basic.HasHeaders
 	}
-	var scratch [256]byte
-	properties := format.AppendProperties(scratch[:0], c.Properties)
-	buf = slices.Grow(buf[:0], mq.HeadBytes(c.exchange, c.key, properties)+len(m.body))
-	return m.appendBody(mq.ContentIn(buf, c.exchange, c.key, properties))
+	return c.Properties
 }
 
-// contentBuilder collects the address, properties and headers of an AMQP 0-9-1 message.
-type contentBuilder struct {
-	format.Properties
-	exchange, key string
-	headers       headerBuilder
+// ConvertAnnotations returns the headers for encoded annotations, sorted by their keys.
+func ConvertAnnotations(annotations []byte) mq.Table {
+	h := Head{TTLMs: -1, annotations: annotations}
+	return h.Convert().Headers
 }
 
-func (c *contentBuilder) readAnnotations(annotations codec.Value) {
-	for key, v := range annotations.Pairs() {
-		if key.Kind() == codec.Symbol && isShortText(key) {
-			c.readAnnotation(string(key.Data), v)
-		}
+// converter collects the properties and headers of an AMQP 0-9-1 message.
+type converter struct {
+	basic.Properties
+	headers headerBuilder
+}
+
+func newConverter(encodedBytes int) converter {
+	return converter{headers: headerBuilder{bytesLeft: headerBytesMax, valuesLeft: encodedBytes + extraValues}}
+}
+
+func (c *converter) readAnnotation(symbol, v codec.Value) {
+	if symbol.Kind() != codec.Symbol || !isShortText(symbol) {
+		return
 	}
-}
-
-func (c *contentBuilder) readAnnotation(key string, v codec.Value) {
-	switch key {
-	case annotationExchange:
-		c.setText(0, &c.exchange, v)
-	case annotationRoutingKey:
-		c.setText(0, &c.key, v)
+	switch key := string(symbol.Data); key {
+	case annotationExchange, annotationRoutingKey:
 	case annotationType:
-		c.setText(format.HasType, &c.Type, v)
+		c.setText(basic.HasType, &c.Type, v)
 	case annotationCC:
 		c.headers.add("CC", v)
 	case annotationDeaths:
-		savedBytesLeft := c.headers.bytesLeft
-		deaths, _ := c.headers.convert(v, 1)
-		header, ok := toDeathHeader(deaths)
-		c.headers.addConverted("x-death", header, ok && c.headers.reserve(len(header)*deathGrowthBytes), savedBytesLeft)
+		savedBytesLeft, header := c.headers.bytesLeft, deathHeader(parseDeaths(v))
+		c.headers.addConverted("x-death", header, len(header) > 0 && c.headers.reserve(len(fieldtable.Append(nil, mq.Table{{Value: header}}))), savedBytesLeft)
 	case annotationReceivedTime:
 		if v.Kind() == codec.Timestamp {
 			c.headers.add("timestamp_in_ms", codec.Value{Code: codec.Long, Data: v.Data})
-		}
-	// RabbitMQ before 3.13 wrote the next three annotations, and shovels forward them. The header section
-	// takes precedence over them.
-	case "x-basic-delivery-mode":
-		if v.Kind() == codec.Ubyte && (v.Data[0] == 1 || v.Data[0] == 2) {
-			c.setDurable(v.Data[0] == 2)
-		}
-	case "x-basic-priority":
-		c.setPriority(v)
-	case "x-basic-expiration":
-		if ms, err := strconv.ParseUint(string(v.Data), 10, 32); err == nil && v.IsText() {
-			c.setTTL(ms)
 		}
 	default:
 		if strings.HasPrefix(key, "x-") && !strings.HasPrefix(key, "x-basic-") {
@@ -99,56 +100,59 @@ func (c *contentBuilder) readAnnotation(key string, v codec.Value) {
 	}
 }
 
-func (c *contentBuilder) readHeader(header codec.Value) {
-	var f [headerFieldCount]codec.Value
-	header.ReadFields(f[:])
-	if f[fieldDurable].Kind() == codec.Boolean {
-		c.setDurable(f[fieldDurable].IsTrue())
+func (c *converter) readHeader(h *Head) {
+	if h.hasDurable {
+		c.Present, c.DeliveryMode = c.Present|basic.HasDeliveryMode, 1
+		if h.Durable {
+			c.DeliveryMode = 2
+		}
 	}
-	c.setPriority(f[fieldPriority])
-	if f[fieldTTL].Kind() == codec.Uint {
-		c.setTTL(f[fieldTTL].Uint64())
+	if h.HasPriority {
+		c.Present, c.Priority = c.Present|basic.HasPriority, h.Priority
+	}
+	if h.TTLMs >= 0 {
+		c.setString(basic.HasExpiration, &c.Expiration, strconv.FormatInt(h.TTLMs, 10))
 	}
 }
 
-func (c *contentBuilder) readProperties(properties codec.Value) {
-	var f [propertyFieldCount]codec.Value
+func (c *converter) readProperties(properties codec.Value) {
+	var f [FieldCount]codec.Value
 	properties.ReadFields(f[:])
-	c.setID(format.HasMessageID, &c.MessageID, "x-message-id", f[fieldMessageID])
-	c.setID(format.HasCorrelationID, &c.CorrelationID, "x-correlation-id", f[fieldCorrelationID])
-	c.setText(format.HasContentType, &c.ContentType, f[fieldContentType])
-	c.setText(format.HasContentEncoding, &c.ContentEncoding, f[fieldContentEncoding])
-	c.setText(format.HasAppID, &c.AppID, f[fieldGroupID])
-	if v := f[fieldUserID]; (v.Kind() == codec.Binary || v.IsText()) && isPlainText(string(v.Data)) {
-		c.setString(format.HasUserID, &c.UserID, string(v.Data))
+	c.setID(basic.HasMessageID, &c.MessageID, "x-message-id", f[FieldMessageID])
+	c.setID(basic.HasCorrelationID, &c.CorrelationID, "x-correlation-id", f[FieldCorrelationID])
+	c.setText(basic.HasContentType, &c.ContentType, f[FieldContentType])
+	c.setText(basic.HasContentEncoding, &c.ContentEncoding, f[FieldContentEncoding])
+	c.setText(basic.HasAppID, &c.AppID, f[FieldGroupID])
+	if v := f[FieldUserID]; (v.Kind() == codec.Binary || v.IsText()) && isPlainText(string(v.Data)) {
+		c.setString(basic.HasUserID, &c.UserID, string(v.Data))
 	}
-	if v := f[fieldReplyTo]; v.IsText() {
+	if v := f[FieldReplyTo]; v.IsText() {
 		if name, ok := parseReplyTo(string(v.Data)); ok {
-			c.setString(format.HasReplyTo, &c.ReplyTo, name)
+			c.setString(basic.HasReplyTo, &c.ReplyTo, name)
 		}
 	}
-	if v := f[fieldCreationTime]; v.Kind() == codec.Timestamp {
+	if v := f[FieldCreationTime]; v.Kind() == codec.Timestamp {
 		c.Timestamp = truncateToSeconds(v)
-		c.Present |= format.HasTimestamp
+		c.Present |= basic.HasTimestamp
 	}
 }
 
 // setString sets a property, unless s is too long for an AMQP short string.
-func (c *contentBuilder) setString(property format.Property, field *string, s string) {
+func (c *converter) setString(property basic.Property, field *string, s string) {
 	if len(s) <= fieldtable.ShortStringMax {
 		*field = s
 		c.Present |= property
 	}
 }
 
-func (c *contentBuilder) setText(property format.Property, field *string, v codec.Value) {
+func (c *converter) setText(property basic.Property, field *string, v codec.Value) {
 	if v.IsText() {
 		c.setString(property, field, string(v.Data))
 	}
 }
 
 // setID sets a message ID or a correlation ID. An ID that is not a short string becomes a header.
-func (c *contentBuilder) setID(property format.Property, field *string, header string, v codec.Value) {
+func (c *converter) setID(property basic.Property, field *string, header string, v codec.Value) {
 	switch {
 	case v.Kind() == codec.UUID:
 		c.setString(property, field, formatUUID(v.Data))
@@ -163,23 +167,4 @@ func (c *contentBuilder) setID(property format.Property, field *string, header s
 	case v.IsText():
 		c.headers.add(header, v)
 	}
-}
-
-func (c *contentBuilder) setDurable(durable bool) {
-	c.DeliveryMode = 1
-	if durable {
-		c.DeliveryMode = 2
-	}
-	c.Present |= format.HasDeliveryMode
-}
-
-func (c *contentBuilder) setPriority(v codec.Value) {
-	if v.Kind() == codec.Ubyte {
-		c.Priority = v.Data[0]
-		c.Present |= format.HasPriority
-	}
-}
-
-func (c *contentBuilder) setTTL(ms uint64) {
-	c.setString(format.HasExpiration, &c.Expiration, strconv.FormatUint(ms, 10))
 }

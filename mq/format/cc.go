@@ -4,6 +4,8 @@ import (
 	"bytes"
 
 	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
@@ -23,7 +25,12 @@ type SenderKeys struct {
 // ReadSenderKeys reads CC and BCC. It skips elements that are not strings, and refuses
 // a value that is not an array, as RabbitMQ does.
 func ReadSenderKeys(c mq.Content) (SenderKeys, error) {
-	headers := peekProperty(c.Properties(), HasHeaders)
+	b := c.Properties()
+	if amqp10.IsHead(b) {
+		h := amqp10.ReadHead(c)
+		return SenderKeys{Keys: h.AppendCC(nil)}, nil
+	}
+	headers := basic.Peek(b, HasHeaders)
 	if !bytes.Contains(headers, []byte(ccHeader)) { // also matches BCC
 		return SenderKeys{}, nil
 	}
@@ -65,7 +72,8 @@ func HideBlindKeys(c mq.Content) mq.Content {
 
 // MayHaveBlindKeys cheaply reports whether a message may have a BCC header. It has no false negatives.
 func MayHaveBlindKeys(c mq.Content) bool {
-	return bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(bccHeader))
+	b := c.Properties() // AMQP 1.0 has no BCC
+	return !amqp10.IsHead(b) && bytes.Contains(basic.Peek(b, HasHeaders), []byte(bccHeader))
 }
 
 // BlindKeys returns the routing keys in the BCC header.
@@ -84,11 +92,15 @@ func (s SenderKeys) Strip(c mq.Content) mq.Content {
 	if !s.hasBCC {
 		return c
 	}
-	return withProperties(c, withoutHeader(c.Properties(), bccHeader))
+	return withProperties(c, basic.WithoutHeader(Properties091(c), bccHeader))
 }
 
 // RoutingKeys returns the keys that a message was published with: its own and those of CC, but not of BCC.
 func RoutingKeys(c mq.Content, headers mq.Table) [][]byte {
+	if IsAMQP10(c) {
+		h := amqp10.ReadHead(c)
+		return h.AppendCC([][]byte{c.RoutingKey()})
+	}
 	return appendHeaderKeys([][]byte{c.RoutingKey()}, headers, ccHeader)
 }
 

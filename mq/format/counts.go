@@ -1,18 +1,18 @@
 package format
 
 import (
-	"bytes"
 	"hash/crc32"
 	"math"
 	"slices"
 
 	"warren/mq"
+	"warren/mq/amqp10"
 )
 
 // The headers that show a redelivered message's earlier deliveries.
 const (
-	deliveryCountHeader = "x-delivery-count" // deliveries that failed
-	acquiredCountHeader = "x-acquired-count" // deliveries that ended with a requeue
+	deliveryCountHeader = amqp10.DeliveryCountKey // deliveries that failed
+	acquiredCountHeader = amqp10.AcquiredCountKey // deliveries that ended with a requeue
 )
 
 // WithCounts returns a copy of a message, or of its Head, with the headers x-delivery-count (failed) and
@@ -21,6 +21,9 @@ const (
 func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 	if acquired == 0 {
 		return c
+	}
+	if IsAMQP10(c) {
+		return amqp10.WithCounts(c, failed, acquired)
 	}
 	p, err := Decode(c)
 	if err != nil {
@@ -37,21 +40,20 @@ func WithCounts(c mq.Content, failed, acquired uint32) mq.Content {
 
 // DeliveryCount returns the number of failed deliveries that WithCounts has recorded in a message, or 0.
 func DeliveryCount(c mq.Content) uint32 {
-	if !hasCounts(c) {
+	if !MayContain(c, acquiredCountHeader) {
 		return 0
 	}
 	n, _ := Headers(c).Int(deliveryCountHeader)
 	return uint32(min(max(n, 0), math.MaxInt32))
 }
 
-func hasCounts(c mq.Content) bool {
-	return bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(acquiredCountHeader))
-}
-
 // WithoutCounts removes the headers that WithCounts adds. A message without them is not copied.
 func WithoutCounts(c mq.Content) mq.Content {
-	if !hasCounts(c) {
+	if !MayContain(c, acquiredCountHeader) {
 		return c
+	}
+	if IsAMQP10(c) {
+		return amqp10.WithCounts(c, 0, 0)
 	}
 	p, err := Decode(c)
 	if err != nil {

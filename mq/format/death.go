@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/amqp10"
 )
 
 // Deaths is the x-death header, which records a message's dead-letterings: one entry for each queue and
@@ -67,6 +68,10 @@ type DeadLetter struct {
 // WithDeath converts a message to a dead letter (RabbitMQ, "Dead Letter Exchanges"). It records the death in
 // the headers, removes the message's own expiration, and changes its address.
 func WithDeath(c mq.Content, d *Death) (DeadLetter, error) {
+	if IsAMQP10(c) {
+		content, deaths := amqp10.WithDeath(c, (*amqp10.Death)(d))
+		return DeadLetter{content, RoutingKeys(content, nil), deaths}, nil
+	}
 	p, err := Decode(c)
 	if err != nil {
 		return DeadLetter{}, err

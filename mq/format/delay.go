@@ -53,6 +53,12 @@ func WithElapsedDelay(c mq.Content) (_ mq.Content, keys [][]byte, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
+	if delay, ok := p.Headers.Get(DelayHeader); IsAMQP10(c) {
+		if ok { // the annotation takes precedence over an application property
+			c = WithHeader(c, DelayHeader, negateDelay(delay))
+		}
+		return c, RoutingKeys(c, nil), nil
+	}
 	for i := range p.Headers {
 		if p.Headers[i].Key == DelayHeader {
 			p.Headers[i].Value = negateDelay(p.Headers[i].Value)

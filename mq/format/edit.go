@@ -3,25 +3,36 @@ package format
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
+	"strings"
 
 	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
 // The functions in this file return an edited copy of a message. Other properties and headers keep their
-// exact bytes. A message with malformed properties is returned unchanged.
+// exact bytes. A message with malformed properties is returned unchanged. An AMQP 1.0 message keeps its
+// encoding if the edit concerns only its annotations, and is otherwise converted.
 
 // originalCCHeader is the header that preserves the value of CC without affecting routing.
 const originalCCHeader = "x-original-cc"
 
 // WithHeader sets a header.
 func WithHeader(c mq.Content, key string, value any) mq.Content {
+	if IsAMQP10(c) && amqp10.IsAnnotation(key) {
+		return amqp10.Annotate(c, amqp10.AppendAnnotation(nil, key, value))
+	}
 	return editHeaders(c, mq.Table{{Key: key, Value: value}}, key)
 }
 
 // WithoutHeader removes a header.
 func WithoutHeader(c mq.Content, key string) mq.Content {
-	if !bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(key)) {
+	if IsAMQP10(c) && amqp10.IsAnnotation(key) {
+		c = amqp10.Annotate(c, nil, key)
+	}
+	if _, ok := lookupHeader(c, key); !ok {
 		return c
 	}
 	return editHeaders(c, nil, key)
@@ -52,7 +63,7 @@ func WithoutCopies(c mq.Content) mq.Content {
 
 // WithoutProperty removes a set of properties.
 func WithoutProperty(c mq.Content, set Property) mq.Content {
-	if !hasProperty(c.Properties(), set) {
+	if !basic.Has(Properties091(c), set) {
 		return c
 	}
 	return mergeProperties(c, []byte{0, 0}, set)
@@ -63,17 +74,9 @@ func WithOverrides(c mq.Content, p Properties) mq.Content {
 	return mergeProperties(c, AppendProperties(nil, p), 0)
 }
 
-// SetClusterID sets the property cluster-id, which AMQP 0-9-1 reserves.
-func (p *Properties) SetClusterID(id string) {
-	p.Present, p.clusterID = p.Present|hasClusterID, id
-}
-
-// ClusterID returns the property cluster-id, and reports whether it is present.
-func (p *Properties) ClusterID() (string, bool) { return p.clusterID, p.Has(hasClusterID) }
-
 // lookupHeader returns one header. It decodes the headers only if their bytes contain the key.
 func lookupHeader(c mq.Content, key string) (any, bool) {
-	if !bytes.Contains(peekProperty(c.Properties(), HasHeaders), []byte(key)) {
+	if !bytes.Contains(peek(c, HasHeaders), []byte(key)) {
 		return nil, false
 	}
 	return Headers(c).Get(key)
@@ -81,7 +84,7 @@ func lookupHeader(c mq.Content, key string) (any, bool) {
 
 // editHeaders removes headers, and then appends others.
 func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
-	table := peekProperty(c.Properties(), HasHeaders)
+	table := peek(c, HasHeaders)
 	if table == nil {
 		table = make([]byte, 4)
 	}
@@ -100,31 +103,25 @@ func editHeaders(c mq.Content, add mq.Table, remove ...string) mq.Content {
 
 // mergeProperties applies the encoded properties in overrides to a message, and removes those in drop.
 func mergeProperties(c mq.Content, overrides []byte, drop Property) mq.Content {
-	originalReader, overrideReader := newReader(c.Properties()), newReader(overrides)
-	present := originalReader.unreadProperties&^drop | overrideReader.unreadProperties
-	list := binary.BigEndian.AppendUint16(make([]byte, 0, len(c.Properties())+len(overrides)), uint16(present))
-	for remaining := originalReader.unreadProperties | overrideReader.unreadProperties; remaining != 0; {
-		property := remaining.takeFirst()
-		encoded := originalReader.readEncoded(property)
-		if override := overrideReader.readEncoded(property); override != nil {
-			encoded = override
-		}
-		if present&property != 0 {
-			list = append(list, encoded...)
-		}
+	if merged := basic.Merge(Properties091(c), overrides, drop); merged != nil {
+		return withProperties(c, merged)
 	}
-	if originalReader.finish() != nil {
-		return c
-	}
-	return withProperties(c, list)
+	return c
 }
 
-// readEncoded reads a property, which must be the next one if it is present, and returns it with its length.
-func (r *reader) readEncoded(property Property) []byte {
-	if r.unreadProperties&property == 0 {
-		return nil
+// WithAnnotations adds the annotations of a return (mq.Settlement.Annotations) to a message, or to its Head.
+// An AMQP 0-9-1 message gets them as headers.
+func WithAnnotations(c mq.Content, annotations []byte) mq.Content {
+	switch {
+	case len(annotations) == 0:
+		return c
+	case IsAMQP10(c):
+		return amqp10.Annotate(c, annotations)
 	}
-	start := r.rest
-	r.next()
-	return start[:len(start)-len(r.rest)]
+	headers := amqp10.ConvertAnnotations(annotations)
+	old := slices.DeleteFunc(Headers(c), func(f mq.Field) bool {
+		_, isReplaced := slices.BinarySearchFunc(headers, f.Key, func(h mq.Field, key string) int { return strings.Compare(h.Key, key) })
+		return isReplaced
+	})
+	return WithOverrides(c, Properties{Present: HasHeaders, Headers: append(old, headers...)})
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"warren/mq"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
@@ -21,18 +22,18 @@ func TestPeekEachProperty(t *testing.T) {
 		HasTimestamp: "\x00\x00\x00\x00\x00\x00\x00\x05", HasType: "ty", HasUserID: "ui", HasAppID: "ai",
 	}
 	for flag, text := range want {
-		if got := peekProperty(AppendProperties(nil, allProperties), flag); string(got) != text {
+		if got := basic.Peek(AppendProperties(nil, allProperties), flag); string(got) != text {
 			t.Errorf("%04x: got %q, want %q", flag, got, text)
 		}
 		withoutFlag := allProperties
 		withoutFlag.Present &^= flag
-		if got := peekProperty(AppendProperties(nil, withoutFlag), flag); got != nil {
+		if got := basic.Peek(AppendProperties(nil, withoutFlag), flag); got != nil {
 			t.Errorf("%04x: got %q for an absent property, want nil", flag, got)
 		}
 		onlyFlag := allProperties
 		onlyFlag.Present = flag
 		b := AppendProperties(nil, onlyFlag)
-		if got := peekProperty(b, flag); string(got) != text {
+		if got := basic.Peek(b, flag); string(got) != text {
 			t.Errorf("%04x alone: got %q, want %q", flag, got, text)
 		}
 	}
@@ -56,7 +57,7 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 		b := AppendProperties(nil, p)
 		original := bytes.Clone(b)
 		p.Headers = c.want
-		if got, want := withoutHeader(b, "BCC"), AppendProperties(nil, p); !bytes.Equal(got, want) {
+		if got, want := basic.WithoutHeader(b, "BCC"), AppendProperties(nil, p); !bytes.Equal(got, want) {
 			t.Errorf("%v: got %x, want %x", c.input, got, want)
 		}
 		if !bytes.Equal(b, original) {
@@ -67,10 +68,10 @@ func TestWithoutHeaderPreservesOtherBytes(t *testing.T) {
 	nonCanonical := []byte("\x20\x00\x00\x00\x00\x11\x01nL\x00\x00\x00\x00\x00\x00\x00\x07\x03BCCV")
 	want := []byte("\x20\x00\x00\x00\x00\x0b\x01nL\x00\x00\x00\x00\x00\x00\x00\x07")
 	nonCanonical[5] = byte(len(nonCanonical) - 6)
-	if got := withoutHeader(nonCanonical, "BCC"); !bytes.Equal(got, want) {
+	if got := basic.WithoutHeader(nonCanonical, "BCC"); !bytes.Equal(got, want) {
 		t.Errorf("got %x, want %x", got, want)
 	}
-	if got := withoutHeader([]byte{0, 0}, "BCC"); !bytes.Equal(got, []byte{0, 0}) {
+	if got := basic.WithoutHeader([]byte{0, 0}, "BCC"); !bytes.Equal(got, []byte{0, 0}) {
 		t.Errorf("got %x for empty properties, want 0000", got)
 	}
 }

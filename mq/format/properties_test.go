@@ -18,8 +18,9 @@ func TestPropertiesEncoding(t *testing.T) {
 		Present:     0xfffc,
 		ContentType: "ct", ContentEncoding: "ce", Headers: sampleTable, DeliveryMode: 2, Priority: 9,
 		CorrelationID: "ci", ReplyTo: "rt", Expiration: "100", MessageID: "mi",
-		Timestamp: time.Unix(1700000000, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai", clusterID: "cl",
+		Timestamp: time.Unix(1700000000, 0).UTC(), Type: "ty", UserID: "ui", AppID: "ai",
 	}
+	allProperties.SetClusterID("cl")
 	for name, c := range map[string]struct {
 		p     Properties
 		bytes string

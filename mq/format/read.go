@@ -9,12 +9,18 @@ import (
 	"strings"
 
 	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
 
 // Headers returns the headers of a message, or nil.
 func Headers(c mq.Content) mq.Table {
-	raw := peekProperty(c.Properties(), HasHeaders)
+	if IsAMQP10(c) {
+		p, _ := Decode(c)
+		return p.Headers
+	}
+	raw := peek(c, HasHeaders)
 	if raw == nil {
 		return nil
 	}
@@ -24,20 +30,33 @@ func Headers(c mq.Content) mq.Table {
 
 // UserID returns the user-id property as a slice of c. It is nil if the property is absent, and non-nil if it
 // is empty.
-func UserID(c mq.Content) []byte { return peekProperty(c.Properties(), HasUserID) }
+func UserID(c mq.Content) []byte {
+	b := c.Properties()
+	if amqp10.IsHead(b) { // also an ID that the conversion omits must be checked
+		h := amqp10.ReadHead(c)
+		return h.UserID()
+	}
+	return basic.Peek(b, HasUserID)
+}
 
-// MessageID returns the message-id property as a slice of c, or nil if it is absent.
-func MessageID(c mq.Content) []byte { return peekProperty(c.Properties(), HasMessageID) }
+// MessageID returns the message-id property, or nil if it is absent. It may alias c.
+func MessageID(c mq.Content) []byte { return peek(c, HasMessageID) }
 
-// CorrelationID returns the correlation-id property as a slice of c, or nil if it is absent.
-func CorrelationID(c mq.Content) []byte { return peekProperty(c.Properties(), HasCorrelationID) }
+// CorrelationID returns the correlation-id property, or nil if it is absent. It may alias c.
+func CorrelationID(c mq.Content) []byte { return peek(c, HasCorrelationID) }
 
 // HasPriorityProperty reports whether a message has the priority property.
-func HasPriorityProperty(c mq.Content) bool { return hasProperty(c.Properties(), HasPriority) }
+func HasPriorityProperty(c mq.Content) bool {
+	b := c.Properties()
+	if amqp10.IsHead(b) {
+		return amqp10.ReadHead(c).HasPriority
+	}
+	return basic.Has(b, HasPriority)
+}
 
 // Timestamp returns the timestamp property, in seconds since 1970.
 func Timestamp(c mq.Content) (seconds int64, ok bool) {
-	b := peekProperty(c.Properties(), HasTimestamp)
+	b := peek(c, HasTimestamp)
 	if b == nil {
 		return 0, false
 	}
@@ -46,7 +65,10 @@ func Timestamp(c mq.Content) (seconds int64, ok bool) {
 
 // TTL returns a message's own time to live in milliseconds, or -1.
 func TTL(c mq.Content) int64 {
-	if b := peekProperty(c.Properties(), HasExpiration); b != nil {
+	if IsAMQP10(c) {
+		return amqp10.ReadHead(c).TTLMs
+	}
+	if b := peek(c, HasExpiration); b != nil {
 		if ms, err := strconv.ParseInt(string(b), 10, 64); err == nil && ms >= 0 {
 			return ms
 		}
@@ -69,8 +91,13 @@ func DedupKey(headers mq.Table) (sum [sha256.Size]byte, ok bool) {
 
 // Contains reports whether a text occurs in the properties of a message, or is the value of a numeric header.
 func Contains(c mq.Content, text string) bool {
-	return bytes.Contains(c.Properties(), []byte(text)) || strings.Trim(text, "+-.0123456789eE") == "" && hasNumber(Headers(c), text)
+	return MayContain(c, text) || IsAMQP10(c) && bytes.Contains(Properties091(c), []byte(text)) ||
+		strings.Trim(text, "+-.0123456789eE") == "" && hasNumber(Headers(c), text)
 }
+
+// MayContain cheaply reports whether a text occurs in the stored properties of a message. It finds the name of
+// each header, except for those that the conversion from AMQP 1.0 renames.
+func MayContain(c mq.Content, text string) bool { return bytes.Contains(c.Properties(), []byte(text)) }
 
 // hasNumber reports whether v contains a number whose printed form is text.
 func hasNumber(v any, text string) bool {
@@ -97,7 +124,7 @@ func hasNumber(v any, text string) bool {
 
 // StreamFilter returns a message's filter value for streams, or nil.
 func StreamFilter(c mq.Content) []byte {
-	if !bytes.Contains(c.Properties(), []byte(mq.StreamFilterHeader)) {
+	if !MayContain(c, mq.StreamFilterHeader) {
 		return nil
 	}
 	if value, ok := Headers(c).String(mq.StreamFilterHeader); ok {

@@ -10,10 +10,11 @@ import (
 
 func TestWithReplyToPreservesOtherProperties(t *testing.T) {
 	allProperties := Properties{
-		Present: ^hasUnknown, ContentType: "text", ContentEncoding: "gzip", Headers: mq.Table{{Key: "k", Value: "v"}},
+		Present: 0xfffc, ContentType: "text", ContentEncoding: "gzip", Headers: mq.Table{{Key: "k", Value: "v"}},
 		DeliveryMode: 2, Priority: 3, CorrelationID: "c", ReplyTo: "here", Expiration: "4", MessageID: "m",
-		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a", clusterID: "r",
+		Timestamp: time.Unix(5, 0).UTC(), Type: "t", UserID: "u", AppID: "a",
 	}
+	allProperties.SetClusterID("r")
 	for name, p := range map[string]Properties{
 		"all properties":  allProperties,
 		"only reply-to":   {Present: HasReplyTo, ReplyTo: "here"},

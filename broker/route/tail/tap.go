@@ -110,7 +110,7 @@ func (t *tap) atLimit() bool { return len(t.messages) >= batchMax || t.bytes >= 
 // visiblePart returns the part of a message that is searched and kept. It may share c's memory.
 func visiblePart(c mq.Content) (part mq.Content, noProperties bool) {
 	body := c.Body()[:min(len(c.Body()), BodyBytesMax)]
-	if len(c.Properties()) > propertiesBytesMax {
+	if format.PropertiesBytes(c) > propertiesBytesMax {
 		return format.Encode(string(c.Exchange()), string(c.RoutingKey()), format.Properties{}, body), true
 	}
 	return format.HideBlindKeys(c[:len(c.Head())+len(body)]), false

@@ -118,7 +118,7 @@ func likeness(sent, returned mq.Content) int {
 		return 0
 	}
 	for _, f := range format.Headers(sent) {
-		if f.Key != "BCC" && !bytes.Contains(returned.Properties(), fieldtable.Append(nil, mq.Table{f})[4:]) {
+		if f.Key != "BCC" && !bytes.Contains(format.Properties091(returned), fieldtable.Append(nil, mq.Table{f})[4:]) {
 			return 1
 		}
 	}

@@ -167,14 +167,14 @@ type precedents struct {
 // add records a message, and reports whether it has a new trait.
 func (p *precedents) add(c mq.Content) bool {
 	route := [2]string{string(c.Exchange()), string(format.UserID(c))}
-	if p.routes[route] && len(c.Body()) <= p.bodyBytes && len(c.Properties()) <= p.propertyBytes {
+	if p.routes[route] && len(c.Body()) <= p.bodyBytes && format.PropertiesBytes(c) <= p.propertyBytes {
 		return false
 	}
 	if p.routes == nil || len(p.routes) == acceptedRoutesMax {
 		p.routes = map[[2]string]bool{}
 	}
 	p.routes[route] = true
-	p.bodyBytes, p.propertyBytes = max(p.bodyBytes, len(c.Body()), safeBytes), max(p.propertyBytes, len(c.Properties()), safeBytes)
+	p.bodyBytes, p.propertyBytes = max(p.bodyBytes, len(c.Body()), safeBytes), max(p.propertyBytes, format.PropertiesBytes(c), safeBytes)
 	return true
 }
 

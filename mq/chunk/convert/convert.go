@@ -1,9 +1,8 @@
-// Package convert converts the messages of a chunk for a reader that uses a different protocol than their
-// publisher. It unpacks sub-batches, and uses package amqp10 for each message.
+// Package convert converts between the two kinds of chunks' entries: mq.Content, and the encoded AMQP 1.0
+// messages of the stream protocol. It unpacks sub-batches, and uses package amqp10 for each message.
 package convert
 
 import (
-	"bytes"
 	"errors"
 	"iter"
 
@@ -89,7 +88,7 @@ func (r *reader) yieldMessage(offset uint64, message []byte) bool {
 	if offset < r.startOffset {
 		return true
 	}
-	r.content = amqp10.ToContentIn(r.content, message, r.stream)
+	r.content = amqp10.FromStream(r.content, message, r.stream)
 	r.reportMemory(cap(r.content) + cap(r.window.buf))
 	return r.yield(offset, escapeErrorHeader(r.content))
 }
@@ -129,7 +128,7 @@ func entryContent(e chunk.Entry, stream string) mq.Content {
 // escapeErrorHeader renames the ErrorHeader of a published message, so that a consumer cannot mistake the
 // message for a placeholder.
 func escapeErrorHeader(c mq.Content) mq.Content {
-	if len(c.Body()) > 0 || !bytes.Contains(c.Properties(), []byte(ErrorHeader)) {
+	if len(c.Body()) > 0 || !format.MayContain(c, ErrorHeader) {
 		return c
 	}
 	if value, ok := format.Headers(c).Get(ErrorHeader); ok {

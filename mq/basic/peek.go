@@ -1,9 +1,8 @@
-package format
+package basic
 
 import (
 	"encoding/binary"
 	"math/bits"
-	"slices"
 
 	"warren/mq"
 	"warren/mq/fieldtable"
@@ -84,23 +83,24 @@ func seekProperty(b []byte, want Property) (value, rest []byte) {
 	return value, r.rest
 }
 
-// peekProperty returns the bytes of one property as a slice of b, or nil. An absent property costs
+// Peek returns the bytes of one property as a slice of b, or nil. An absent property costs
 // one test of the flags.
-func peekProperty(b []byte, want Property) (value []byte) {
-	if hasProperty(b, want) {
+func Peek(b []byte, want Property) (value []byte) {
+	if Has(b, want) {
 		value, _ = seekProperty(b, want)
 	}
 	return value
 }
 
-func hasProperty(b []byte, want Property) bool {
+// Has reports whether b has any property of a set.
+func Has(b []byte, want Property) bool {
 	return len(b) >= 2 && Property(binary.BigEndian.Uint16(b))&want != 0
 }
 
-// PeekProperties returns the properties that a publish depends on, and checks the lengths of all properties.
+// PeekPublish returns the properties that a publish depends on, and checks the lengths of all properties.
 // It does not allocate: the slices alias b, and are nil for absent properties. headers is a field table with
 // its length, whose entries are not validated.
-func PeekProperties(b []byte) (deliveryMode, priority uint8, expiration, headers, userID []byte, err error) {
+func PeekPublish(b []byte) (deliveryMode, priority uint8, expiration, headers, userID []byte, err error) {
 	r := newReader(b)
 	for r.unreadProperties != 0 {
 		switch property, v := r.next(); {
@@ -123,32 +123,11 @@ func PeekProperties(b []byte) (deliveryMode, priority uint8, expiration, headers
 	return deliveryMode, priority, expiration, headers, userID, nil
 }
 
-// CheckProperties validates the property flags and list, including the headers table, without allocating.
-func CheckProperties(b []byte) error {
-	_, _, _, headers, _, err := PeekProperties(b)
+// Check validates the property flags and list, including the headers table, without allocating.
+func Check(b []byte) error {
+	_, _, _, headers, _, err := PeekPublish(b)
 	if fault := fieldtable.Check(headers); fault != "" {
 		return mq.Errorf(mq.SyntaxError, "cannot decode 'headers': %s", fault)
 	}
 	return err
-}
-
-// PeekReplyTo returns the reply-to property as a slice of b, or nil.
-func PeekReplyTo(b []byte) []byte { return peekProperty(b, HasReplyTo) }
-
-// WithReplyTo returns a copy of b with its reply-to property set to the short string replyTo. b must have
-// that property.
-func WithReplyTo(b []byte, replyTo string) []byte {
-	value, rest := seekProperty(b, HasReplyTo)
-	out := append(make([]byte, 0, len(b)-len(value)+len(replyTo)), b[:len(b)-len(rest)-len(value)-1]...)
-	return append(fieldtable.AppendShortString(out, replyTo), rest...)
-}
-
-// withoutHeader returns a copy of b without one header. All other bytes stay as they are.
-func withoutHeader(b []byte, key string) []byte {
-	headers, rest := seekProperty(b, HasHeaders)
-	if headers == nil {
-		return slices.Clone(b)
-	}
-	out := append(make([]byte, 0, len(b)), b[:len(b)-len(rest)-len(headers)]...)
-	return append(fieldtable.AppendWithout(out, headers, key), rest...)
 }
