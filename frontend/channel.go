@@ -23,8 +23,7 @@ type Channel struct {
 	closed    bool
 
 	transactions map[*Transaction]struct{} // the transactions that hold messages or metadata
-	stagedCount  uint64                    // the part of published that was in transactions
-	stage        mq.StageFunc              // replaces the session's Publish during an atomic commit
+	stagedCount  atomic.Uint64             // the part of published that was in transactions
 
 	sampled                                 atomic.Bool // EachTraffic has sampled the channel
 	published, confirmed, returned, dropped atomic.Uint64

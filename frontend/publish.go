@@ -48,7 +48,7 @@ func (ch *Channel) Publish(ctx context.Context, p *mq.Publish) (mq.Outcome, erro
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return 0, err
 	}
-	return ch.PublishStaged(ctx, p)
+	return ch.publish(ctx, p, nil)
 }
 
 // Stage validates and counts a message of a transaction without publishing it. It returns the error that
@@ -57,18 +57,23 @@ func (ch *Channel) Stage(ctx context.Context, p *mq.Publish) error {
 	if err := ch.checkAndCountPublish(p); err != nil {
 		return err
 	}
-	ch.stagedCount++
+	ch.stagedCount.Add(1)
 	return ch.conn.session.Check(ctx, p)
 }
 
-// PublishStaged publishes a message that has passed Stage, or for which Publish returned mq.Postponed.
-func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (outcome mq.Outcome, err error) {
+// PublishStaged publishes a message for which Publish returned mq.Postponed.
+func (ch *Channel) PublishStaged(ctx context.Context, p *mq.Publish) (mq.Outcome, error) {
+	return ch.publish(ctx, p, nil)
+}
+
+// publish passes a counted message to stage, or to the session if stage is nil.
+func (ch *Channel) publish(ctx context.Context, p *mq.Publish, stage mq.StageFunc) (outcome mq.Outcome, err error) {
 	c := ch.conn
 	if p.Waits == nil {
 		p.Waits = c.onBlocked
 	}
-	if ch.stage != nil {
-		outcome, err = ch.stage(ctx, p)
+	if stage != nil {
+		outcome, err = stage(ctx, p)
 	} else {
 		if p.Confirm == nil {
 			p.Confirm, p.Unconfirmed = dropReporter{ch}, true

@@ -33,8 +33,8 @@ type txMemory struct{ messages, metadata atomic.Int64 }
 
 // Transaction keeps the messages of an open transaction in order. They are in memory while the node's memory
 // account for transactions has space, and in the spool file after that. Waiting for memory instead could
-// deadlock, because only a commit frees it. Only the goroutine that runs the channel may use a Transaction.
-// Closing the channel discards it.
+// deadlock, because only a commit frees it. Only the goroutine that runs the channel may use a Transaction,
+// and closing the channel discards it; but see HandOver.
 type Transaction struct {
 	channel        *Channel
 	memoryMessages []mq.Publish
@@ -44,6 +44,9 @@ type Transaction struct {
 	spoolBuffer  *spool.Buffer // the messages that follow memoryMessages; nil if there are none
 	spooledCount int
 	marks        map[int]*mq.Mark // the link fields of spooled messages, by position in the spool
+
+	stage      mq.StageFunc // replaces the session's Publish during an atomic commit
+	handedOver bool
 }
 
 // NewTransaction returns an empty transaction, which can be used again after Commit or Discard.
@@ -114,49 +117,6 @@ func (t *Transaction) countMetadata(bytes int64) {
 	t.channel.conn.server.txMetadataBytes.Add(bytes)
 }
 
-// PublishFunc publishes one message of a commit by calling Channel.PublishStaged. It must not replace the
-// callback p.Waits. If it returns the context's error, it may be called again for the same message.
-type PublishFunc func(ctx context.Context, p *mq.Publish) error
-
-// Commit calls publish for each message in order, until it fails. The transaction is empty afterwards.
-func (t *Transaction) Commit(ctx context.Context, publish PublishFunc) error {
-	defer t.Discard()
-	for i := range t.memoryMessages {
-		if err := publish(ctx, &t.memoryMessages[i]); err != nil {
-			return err
-		}
-	}
-	t.releaseMemoryMessages()
-	for i := range t.spooledCount {
-		if err := t.publishSpooled(ctx, t.marks[i], publish); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// CommitAtomically commits the messages and the settlements entirely or not at all; see
-// BrokerSession.CommitAtomically. Channel.PublishStaged then returns only mq.Confirmed or mq.Unroutable, and does
-// not use p.Confirm. onSettled is called when the broker has taken the deliveries, even if an error follows.
-func (t *Transaction) CommitAtomically(ctx context.Context, settlements []mq.Settlement, publish PublishFunc, onSettled func()) error {
-	defer t.Discard()
-	ch := t.channel
-	return ch.conn.session.CommitAtomically(ctx, &mq.AtomicTransaction{
-		Settlements: settlements, FollowsPublishes: ch.published.Load() > ch.stagedCount, Hold: ch.conn,
-		Stage: func(stage mq.StageFunc) error {
-			ch.stage = stage
-			defer func() { ch.stage = nil }()
-			return t.Commit(ctx, publish)
-		},
-		Settled: func() {
-			for _, s := range settlements {
-				ch.CountSettled(s.Verdict, len(s.Held))
-			}
-			onSettled()
-		},
-	})
-}
-
 // Discard drops all messages, and releases the metadata.
 func (t *Transaction) Discard() {
 	t.releaseMemoryMessages()
@@ -167,8 +127,17 @@ func (t *Transaction) Discard() {
 	if t.spoolBuffer != nil {
 		t.spoolBuffer.Clear()
 	}
+	if !t.handedOver {
+		delete(t.channel.transactions, t)
+	}
+	*t = Transaction{channel: t.channel, handedOver: t.handedOver}
+}
+
+// HandOver lets another goroutine commit or discard the transaction while the channel is in use. That goroutine
+// must do so before Protocol.Serve returns, because closing the channel does not discard it.
+func (t *Transaction) HandOver() {
 	delete(t.channel.transactions, t)
-	*t = Transaction{channel: t.channel}
+	t.handedOver = true
 }
 
 func (t *Transaction) releaseMemoryMessages() {

@@ -46,7 +46,7 @@ func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 	p.Unconfirmed = !r.requested
 	outcome, err := c.channel.Publish(c.conn.Context(), p)
 	if err == nil && outcome == mq.Unroutable && declaredEarlier {
-		outcome, err = c.republish(c.conn.Context(), p, f, d)
+		outcome, err = c.republish(c.conn.Context(), p, f, d, c.channel.PublishStaged)
 	}
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (c *connection) handleSend(f *wire.Frame, r receipt) error {
 
 // republish declares a /queue destination that was deleted after this connection had declared it, and
 // publishes again. Otherwise the client would get receipts for messages that no queue stores.
-func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination) (mq.Outcome, error) {
+func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame, d destination, publish func(context.Context, *mq.Publish) (mq.Outcome, error)) (mq.Outcome, error) {
 	delete(c.declaredQueues, d.key)
 	if err := c.declareOnce(f, d); err != nil {
 		if rejectErr, ok := errors.AsType[*fault](err); ok { // close the connection, or later responses would wait forever for this message
@@ -70,7 +70,7 @@ func (c *connection) republish(ctx context.Context, p *mq.Publish, f *wire.Frame
 		}
 		return 0, err
 	}
-	return c.channel.PublishStaged(ctx, p)
+	return publish(ctx, p)
 }
 
 // buildPublish converts a SEND into a message, in pooled memory if the caller does not keep it.

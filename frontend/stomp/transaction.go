@@ -193,7 +193,7 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 			tag = c.out.expectConfirm(publishWithReceipt)
 		}
 		p.Confirm, p.Tag = c.out, tag
-		outcome, err := c.publishStaged(ctx, p, staged)
+		outcome, err := c.publishStaged(ctx, tx, p, staged)
 		if isRetry = err != nil; isRetry {
 			return err
 		}
@@ -223,10 +223,10 @@ func (c *connection) commit(tx *transaction, r receipt) error {
 	return nil
 }
 
-func (c *connection) publishStaged(ctx context.Context, p *mq.Publish, staged *stagedSends) (mq.Outcome, error) {
-	outcome, err := c.channel.PublishStaged(ctx, p)
+func (c *connection) publishStaged(ctx context.Context, tx *transaction, p *mq.Publish, staged *stagedSends) (mq.Outcome, error) {
+	outcome, err := tx.publishes.Publish(ctx, p)
 	if err == nil && outcome == mq.Unroutable && staged.declaration != nil {
-		return c.republish(ctx, p, staged.declaration, staged.destination)
+		return c.republish(ctx, p, staged.declaration, staged.destination, tx.publishes.Publish)
 	}
 	return outcome, err
 }
@@ -240,7 +240,7 @@ func (c *connection) commitAtomically(tx *transaction, r receipt) error {
 	defer c.readAhead.start(c.conn)()
 	sends, publishedCount := tx.sends, 0
 	err := tx.publishes.CommitAtomically(c.conn.Context(), settlements, func(ctx context.Context, p *mq.Publish) error {
-		if _, err := c.publishStaged(ctx, p, &sends[0]); err != nil {
+		if _, err := c.publishStaged(ctx, tx, p, &sends[0]); err != nil {
 			return err
 		}
 		if publishedCount++; publishedCount == sends[0].count {
