@@ -7,35 +7,23 @@ import (
 	"strconv"
 	"strings"
 
+	"warren/internal/readbuffer"
 	"warren/mq"
-)
-
-const (
-	bufferBytesMin = 4 << 10   // for a new or idle connection
-	bufferBytesMax = 128 << 10 // for a busy connection; only a larger frame grows the buffer further
-	// smallReadsMax is the number of consecutive reads that leave the buffer mostly unused before it is
-	// halved.
-	smallReadsMax = 8
-	// emptyReadsMax limits consecutive reads that return no data and no error.
-	emptyReadsMax = 100
 )
 
 // Reader reads frames from a byte stream. Its buffer starts small, doubles when a read fills it, and shrinks
 // when the connection is idle. It grows with the bytes received, never with a declared size. Frames alias the
 // buffer. A Reader is not safe for concurrent use.
 type Reader struct {
-	r          io.Reader
-	buf        []byte
-	start, end int // bounds of the unconsumed bytes in buf
-	frameMax   uint32
-	smallReads int
-	err        error // a framing error, which every later Next returns
+	in       readbuffer.Buffer
+	frameMax uint32
+	err      error // a framing error, which every later Next returns
 }
 
 // NewReader returns a Reader of the frames in r, none larger than frameMax
 // octets; 0 means FrameMaxDefault.
 func NewReader(r io.Reader, frameMax uint32) *Reader {
-	f := &Reader{r: r, buf: make([]byte, bufferBytesMin)}
+	f := &Reader{in: readbuffer.New(r)}
 	f.SetFrameMax(frameMax)
 	return f
 }
@@ -50,10 +38,10 @@ func (r *Reader) SetFrameMax(octets uint32) {
 }
 
 // Buffered returns the number of bytes that were read but not yet returned as frames.
-func (r *Reader) Buffered() int { return r.end - r.start }
+func (r *Reader) Buffered() int { return r.in.Len() }
 
 // Size returns the size of the buffer.
-func (r *Reader) Size() int { return len(r.buf) }
+func (r *Reader) Size() int { return r.in.Size() }
 
 // Ready reports whether Next will return without reading, because a whole frame or an error is buffered.
 func (r *Reader) Ready() bool {
@@ -61,7 +49,7 @@ func (r *Reader) Ready() bool {
 		return true
 	}
 	n, err := r.frameBytes()
-	return err != nil || n > 0 && n <= r.end-r.start
+	return err != nil || n > 0 && n <= r.in.Len()
 }
 
 // Next returns the next frame, whose payload is valid until the next call. It returns io.EOF if the stream
@@ -71,29 +59,29 @@ func (r *Reader) Ready() bool {
 func (r *Reader) Next() (Frame, error) {
 	for r.err == nil {
 		n, err := r.frameBytes()
-		if err == nil && n > 0 && n <= r.end-r.start {
+		if err == nil && n > 0 && n <= r.in.Len() {
 			return r.consumeFrame(n)
 		}
 		if err != nil {
 			r.err = err
 			break
 		}
-		if err := r.fillBuffer(n); err != nil {
+		if err := r.in.Fill(n); err != nil {
 			return Frame{}, err
 		}
 	}
 	return Frame{}, r.err
 }
 
-// frameBytes returns the size of the frame at start, or 0 if its header is incomplete.
+// frameBytes returns the size of the next frame, or 0 if its header is incomplete.
 //
 // The payload alone may be as large as frameMax. RabbitMQ lets clients exceed the limit by the 8 octets of
 // framing, because many miscount them (rabbit_reader, FRAME_SIZE_FUDGE).
 func (r *Reader) frameBytes() (int, error) {
-	if r.end-r.start < frameHeaderBytes {
+	if r.in.Len() < frameHeaderBytes {
 		return 0, nil
 	}
-	h := r.buf[r.start:]
+	h := r.in.Bytes()
 	n := binary.BigEndian.Uint32(h[3:])
 	if n > r.frameMax {
 		cause := fmt.Sprintf("{frame_too_large,%d,%d}", n, r.frameMax-FrameOverhead)
@@ -102,9 +90,9 @@ func (r *Reader) frameBytes() (int, error) {
 	return int(n) + FrameOverhead, nil
 }
 
-// consumeFrame returns the frame of n bytes at start and advances past it.
+// consumeFrame returns the next frame, of n bytes, and advances past it.
 func (r *Reader) consumeFrame(n int) (Frame, error) {
-	b := r.buf[r.start : r.start+n : r.start+n]
+	b := r.in.Bytes()[:n:n]
 	f := Frame{
 		Type:    b[0],
 		Channel: binary.BigEndian.Uint16(b[1:]),
@@ -114,7 +102,7 @@ func (r *Reader) consumeFrame(n int) (Frame, error) {
 		r.err = frameError(f.Type, f.Payload, fmt.Sprintf("{invalid_frame_end_marker,%d}", b[n-1]))
 		return Frame{}, r.err
 	}
-	r.start += n
+	r.in.Discard(n)
 	if err := checkType(f); err != nil {
 		return Frame{}, err
 	}
@@ -163,66 +151,5 @@ func formatPayloadPrefix(payload []byte) string {
 	return string(append(text, ">>"...))
 }
 
-// fillBuffer reads more data. frameBytes is the size of the frame at start, or 0 if unknown.
-func (r *Reader) fillBuffer(frameBytes int) error {
-	r.prepareBuffer(frameBytes)
-	free := len(r.buf) - r.end
-	for range emptyReadsMax {
-		n, err := r.r.Read(r.buf[r.end:])
-		r.end += n
-		if n > 0 {
-			r.recordRead(n, free)
-			return nil // the next Read repeats any error
-		}
-		if err == io.EOF && r.end > r.start {
-			return io.ErrUnexpectedEOF
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return io.ErrNoProgress
-}
-
-// recordRead doubles the buffer after a read that filled it, and counts small reads so that prepareBuffer can
-// halve it.
-func (r *Reader) recordRead(n, free int) {
-	switch {
-	case n == free && len(r.buf) < bufferBytesMax:
-		r.resize(2 * len(r.buf))
-	case r.end-r.start > len(r.buf)/4:
-		r.smallReads = 0
-	default:
-		r.smallReads++
-	}
-}
-
-// prepareBuffer moves the unconsumed bytes to the front. It grows the buffer if the frame does not fit, and
-// halves it after many small reads.
-func (r *Reader) prepareBuffer(frameBytes int) {
-	if r.start > 0 {
-		r.end = copy(r.buf, r.buf[r.start:r.end])
-		r.start = 0
-	}
-	switch {
-	case r.end == len(r.buf): // the buffer is full with part of a larger frame
-		r.resize(min(2*len(r.buf), max(frameBytes, bufferBytesMin)))
-	case r.smallReads >= smallReadsMax && len(r.buf) > bufferBytesMin && r.end <= len(r.buf)/4:
-		r.resize(len(r.buf) / 2)
-	}
-}
-
 // Shrink makes the buffer as small as its unread bytes allow. Earlier frames stay valid.
-func (r *Reader) Shrink() {
-	if n := max(r.Buffered(), bufferBytesMin); n < len(r.buf) {
-		r.resize(n)
-	}
-}
-
-func (r *Reader) resize(n int) {
-	buf := make([]byte, n)
-	r.end = copy(buf, r.buf[r.start:r.end])
-	r.start = 0
-	r.buf = buf
-	r.smallReads = 0
-}
+func (r *Reader) Shrink() { r.in.Shrink() }

@@ -130,12 +130,12 @@ func TestReadyOnlyWhenNextWillNotRead(t *testing.T) {
 
 func TestNextResumesAfterTimeout(t *testing.T) {
 	frame := AppendAck(nil, 1, 1, false)
-	r := NewReader(io.MultiReader(
-		bytes.NewReader(frame[:5]), iotest.ErrReader(os.ErrDeadlineExceeded)), 0)
+	source := &struct{ io.Reader }{io.MultiReader(bytes.NewReader(frame[:5]), iotest.ErrReader(os.ErrDeadlineExceeded))}
+	r := NewReader(source, 0)
 	if _, err := r.Next(); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Fatal(err)
 	}
-	r.r = bytes.NewReader(frame[5:])
+	source.Reader = bytes.NewReader(frame[5:])
 	if f, err := r.Next(); err != nil || !bytes.Equal(f.Payload, payload(frame)) {
 		t.Errorf("Next after a timeout = %+v, %v; want the complete frame", f, err)
 	}
@@ -195,25 +195,28 @@ func TestNextWithShortReads(t *testing.T) {
 	}
 }
 
+const bufferBytesMin, bufferBytesMax, smallReadsMax = 4 << 10, 128 << 10, 8
+
 func TestBufferShrinksWhenIdle(t *testing.T) {
 	largeFrames := bytes.Repeat(AppendFrame(nil, Frame{FrameBody, 1, make([]byte, 20_000)}), 40)
-	r := NewReader(bytes.NewReader(largeFrames), 0)
+	source := &struct{ io.Reader }{bytes.NewReader(largeFrames)}
+	r := NewReader(source, 0)
 	for range 40 {
 		if _, err := r.Next(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(r.buf) != bufferBytesMax {
-		t.Fatalf("busy reader's buffer = %d bytes, want bufferBytesMax", len(r.buf))
+	if r.Size() != bufferBytesMax {
+		t.Fatalf("busy reader's buffer = %d bytes, want bufferBytesMax", r.Size())
 	}
 	for range 5*smallReadsMax + 1 {
-		r.r = bytes.NewReader(AppendHeartbeat(nil))
+		source.Reader = bytes.NewReader(AppendHeartbeat(nil))
 		if _, err := r.Next(); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if len(r.buf) != bufferBytesMin {
-		t.Errorf("idle reader's buffer = %d bytes, want bufferBytesMin", len(r.buf))
+	if r.Size() != bufferBytesMin {
+		t.Errorf("idle reader's buffer = %d bytes, want bufferBytesMin", r.Size())
 	}
 }
 
@@ -223,8 +226,8 @@ func TestDeclaredFrameSizeDoesNotGrowBuffer(t *testing.T) {
 	if _, err := r.Next(); err != io.ErrUnexpectedEOF {
 		t.Fatal(err)
 	}
-	if len(r.buf) > bufferBytesMin {
-		t.Errorf("buffer grew to %d bytes for %d bytes of input", len(r.buf), len(in))
+	if r.Size() > bufferBytesMin {
+		t.Errorf("buffer grew to %d bytes for %d bytes of input", r.Size(), len(in))
 	}
 }
 
