@@ -149,6 +149,11 @@ type ConsumeSpec struct {
 	Tag             string // the client's name of the consumer
 	OffsetName      string // if set, the offset is tracked under this name, unless Args state otherwise
 	MaxMessageBytes int    // bounds the unpacking of a sub-batch
+	// Selector, if set, selects the messages to deliver. The others use no credit. Its calls do not overlap,
+	// and it must not retain the content.
+	Selector func(Content) bool
+	// Filtered is set if the consumer relies on Selector or on stream arguments. Other queues then refuse it.
+	Filtered bool
 }
 
 // LinkOffsetArg is the argument with which a link's consumer sets ConsumeSpec.OffsetName.

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"fmt"
 
 	"warren/broker/peer"
 	"warren/broker/topology/arguments"
@@ -29,6 +30,10 @@ func (s *Session) Consume(ctx context.Context, spec mq.ConsumeSpec, sink mq.Sink
 				continue
 			}
 			return id, err
+		}
+		if spec.Filtered {
+			return 0, &mq.Error{Code: mq.NotImplemented, ChannelOnly: true,
+				Text: fmt.Sprintf("queue '%s' in vhost '%s' is not a stream, so it cannot apply filters or selectors; consume without them, or use a stream", q.Name, q.VHost)}
 		}
 		if kind, _ := q.Args.String("x-queue-type"); spec.Exclusive && arguments.SingleActive(q) && kind != "quorum" { // as in RabbitMQ
 			return 0, q.ExclusiveUseError()

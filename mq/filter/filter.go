@@ -14,7 +14,9 @@ import (
 
 // Message is what a filter reads. An absent section is the zero Value.
 type Message struct {
-	Header, Properties, ApplicationProperties codec.Value
+	Priority                          uint8 // of the header, if HasPriority is set
+	HasPriority                       bool
+	Properties, ApplicationProperties codec.Value
 	// NowMs is the result of UTC(), in milliseconds since the Unix epoch.
 	NowMs int64
 }
@@ -75,12 +77,12 @@ func readApplicationProperty(key string) expression {
 	return func(m *Message) value { return decode(m.ApplicationProperties.Lookup(key)) }
 }
 
-// The position of the priority in the header section, and its default (§3.2.1).
-const priorityPosition, defaultPriority = 1, 4
+// defaultPriority is the priority of a message that has none (§3.2.1).
+const defaultPriority = 4
 
 func readPriority(m *Message) value {
-	if priority := itemAt(m.Header, priorityPosition); !priority.IsNull() {
-		return decode(priority)
+	if m.HasPriority {
+		return integer(int64(m.Priority))
 	}
 	return integer(defaultPriority)
 }

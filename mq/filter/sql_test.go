@@ -31,8 +31,8 @@ var null = []byte{codec.Null}
 
 func sampleMessage() *Message {
 	return &Message{
-		NowMs:  5000,
-		Header: compound(codec.List, []byte{codec.True}, []byte{codec.Ubyte, 7}),
+		NowMs:    5000,
+		Priority: 7, HasPriority: true,
 		Properties: compound(codec.List, codec.AppendUlong(nil, 12345), codec.AppendBytes(nil, codec.Binary, "guest"), text("orders"),
 			text("Order 17"), null, text("&c"), symbol("text/plain"), null, null, codec.AppendTimestamp(nil, 4000), text("g"), codec.AppendUint(nil, 9)),
 		ApplicationProperties: compound(codec.Map,
@@ -223,7 +223,7 @@ func FuzzSQL(f *testing.F) {
 			return
 		}
 		v := codec.ValueOf(section)
-		m := &Message{Header: v, Properties: v, ApplicationProperties: v}
+		m := &Message{Properties: v, ApplicationProperties: v}
 		matches := filter.Matches(m)
 		if negation, err := ParseSQL("NOT (" + sql + ")"); err == nil && matches && negation.Matches(m) {
 			t.Errorf("%s and its negation both match", sql)

@@ -71,7 +71,7 @@ func parseStart(args mq.Table, nowMs int64) (mq.StreamStart, bool) {
 	case []byte:
 		return parseStartText(string(v), nowMs)
 	case time.Time:
-		return mq.StreamStart{Kind: mq.StartTime, TimeMs: 1000 * min(max(v.Unix(), 0), math.MaxInt64/1000)}, true
+		return mq.StreamStart{Kind: mq.StartTime, TimeMs: 1000*min(max(v.Unix(), 0), math.MaxInt64/1000-1) + int64(v.Nanosecond()/1e6)}, true
 	case uint64:
 		return mq.StreamStart{Kind: mq.StartOffset, Offset: v}, true
 	}

@@ -1,5 +1,5 @@
 // Package streamconsumer delivers a stream's messages one by one, to a consumer of a protocol that has
-// acknowledgements: AMQP 0-9-1 or STOMP. It applies prefetch and link credit, and tracks offsets.
+// acknowledgements: AMQP or STOMP. It applies prefetch, link credit and a selector, and tracks offsets.
 //
 // A consumer exists only on its client's node, so an election does not affect it. The package is independent
 // of replicas and protocols.
@@ -54,7 +54,8 @@ type Consumer struct {
 	cursor          rewinder
 	unpacker        *convert.Unpacker
 	maxMessageBytes int
-	flow            *peer.Flow // set by Start
+	selector        func(mq.Content) bool // may be nil
+	flow            *peer.Flow            // set by Start
 
 	// deliverMu is held during a delivery, which takes the sink's lock. mu cannot be held then, because the
 	// sink may hold its lock while it calls Settle.
@@ -89,7 +90,7 @@ func Open(ctx context.Context, s Stream, u *convert.Unpacker, q *meta.Queue, spe
 	if err != nil {
 		return nil, err
 	}
-	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, cancelRead: func() {}}
+	c := &Consumer{queue: q, stream: s, cursor: cursor.(rewinder), unpacker: u, maxMessageBytes: spec.MaxMessageBytes, selector: spec.Selector, cancelRead: func() {}}
 	c.changed.L, c.offsets.next = &c.mu, cursor.Start()
 	c.storeState = storeState{name: o.offsetName, lastSent: cursor.Start()}
 	return c, nil
@@ -189,6 +190,11 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 			if !due {
 				continue
 			}
+			slice.Add(len(content) + messageCostBytes)
+			if c.selector != nil && !c.selector(content) {
+				c.skip(offset)
+				continue
+			}
 			err := c.flow.Account.WithSpace(ctx, int64(len(content)), func() {
 				d.Seq, d.Content = seqOf(offset), format.WithStreamOffset(content, offset)
 				c.deliverMessage(d, deliver)
@@ -197,7 +203,6 @@ func (c *Consumer) runPass(ctx context.Context, d mq.Delivery, deliver func(mq.D
 			if err != nil {
 				return err
 			}
-			slice.Add(len(content) + messageCostBytes)
 		}
 		c.noteExamined(next.Header().Next())
 	}
@@ -269,6 +274,15 @@ func (c *Consumer) deliverMessage(d mq.Delivery, deliver func(mq.Delivery)) {
 	deliver(d)
 	if due {
 		c.grant.report(report)
+	}
+}
+
+// skip passes over a due message that the selector has rejected, unless the pass has ended meanwhile.
+func (c *Consumer) skip(offset uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.needsRewind {
+		c.offsets.takeDue(offset)
 	}
 }
 

@@ -34,14 +34,20 @@ func (l *offsetTracker) advanceTo(offset uint64) bool {
 	return offset >= l.nextDue()
 }
 
-// recordDelivery records the delivery of a due message, and reports whether it is a redelivery.
-func (l *offsetTracker) recordDelivery(offset uint64) (redelivered bool) {
+// takeDue moves past a due message, and reports whether it was delivered before.
+func (l *offsetTracker) takeDue(offset uint64) (redelivered bool) {
 	if l.requeued.Len() == 0 {
 		l.next = offset + 1
 	} else {
 		_, redelivered, _ = l.requeued.First()
 		l.requeued.Delete(offset)
 	}
+	return redelivered
+}
+
+// recordDelivery records the delivery of a due message, and reports whether it is a redelivery.
+func (l *offsetTracker) recordDelivery(offset uint64) (redelivered bool) {
+	redelivered = l.takeDue(offset)
 	l.unsettled.Set(offset, redelivered)
 	return redelivered
 }
