@@ -28,8 +28,8 @@ type Config struct {
 	// RefusalDelay delays closing the socket after a failed login that cannot be reported to the client. The
 	// default is 3 s.
 	RefusalDelay time.Duration
-	// Mechanisms are the SASL mechanisms: PLAIN, AMQPLAIN and EXTERNAL, which is offered
-	// with TLS only. Default: the first two.
+	// Mechanisms are the SASL mechanisms: PLAIN, AMQPLAIN, ANONYMOUS and EXTERNAL. The default is the first
+	// three. See frontend.Conn.OfferMechanisms for when the last two are offered.
 	Mechanisms []string
 }
 
@@ -59,9 +59,6 @@ func (c Config) withDefaults() Config {
 	if c.ClusterName == nil {
 		c.ClusterName = func() string { return "" }
 	}
-	if len(c.Mechanisms) == 0 {
-		c.Mechanisms = DefaultMechanisms()
-	}
 	c.FrameMax = cmp.Or(c.FrameMax, 131072)
 	c.FrameMax = max(c.FrameMax, frameMin)
 	c.FirstFrameMax = max(c.FirstFrameMax, frameMin)
@@ -74,4 +71,4 @@ func (c Config) withDefaults() Config {
 }
 
 // DefaultMechanisms returns the SASL mechanisms that are offered if Config.Mechanisms is empty.
-func DefaultMechanisms() []string { return []string{"PLAIN", "AMQPLAIN"} }
+func DefaultMechanisms() []string { return frontend.DefaultMechanisms() }

@@ -142,7 +142,7 @@ func unexpectedMethodError(state string) *mq.Error {
 func (c *conn) exchangeStart() error {
 	err := c.send(&wire.ConnectionStart{
 		VersionMajor: 0, VersionMinor: 9,
-		ServerProperties: c.serverProperties(), Mechanisms: strings.Join(c.mechanisms(), " "), Locales: "en_US",
+		ServerProperties: c.serverProperties(), Mechanisms: strings.Join(c.OfferMechanisms(c.config.Mechanisms), " "), Locales: "en_US",
 	})
 	if err != nil {
 		return err
@@ -165,7 +165,7 @@ func (c *conn) exchangeStart() error {
 			links:                      boolField(t, wire.LinkCapability),
 		}
 	}
-	return c.login(startOk.Mechanism, startOk.Response)
+	return c.LoginWithSASL(c.config.Mechanisms, startOk.Mechanism, startOk.Response)
 }
 
 // exchangeTune negotiates frame-max, channel-max and the heartbeat (§1.4.2.5).

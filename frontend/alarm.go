@@ -8,15 +8,35 @@ type BlockNotifier interface {
 	NotifyBlocked(blocked bool, reason string)
 }
 
+// AlarmListener is a Client whose protocol can stop a publisher before it publishes.
+type AlarmListener interface {
+	// NotifyAlarm is called after the result of Conn.Alarmed has changed. It must not block.
+	NotifyAlarm()
+}
+
 // Block starts a resource alarm: each connection is marked as blocked when it next publishes. The broker, not
 // the Server, delays the publishes.
-func (s *Server) Block(reason string) { s.alarmReason.Store(&reason) }
+func (s *Server) Block(reason string) {
+	if s.alarmReason.Swap(&reason) == nil {
+		for _, c := range s.connections() {
+			c.notifyAlarm()
+		}
+	}
+}
 
 // Unblock ends the alarm and unblocks all connections.
 func (s *Server) Unblock() {
-	s.alarmReason.Store(nil)
+	wasAlarmed := s.alarmReason.Swap(nil) != nil
 	for _, c := range s.connections() {
-		c.setBlocked(false, "")
+		if c.setBlocked(false, ""); wasAlarmed {
+			c.notifyAlarm()
+		}
+	}
+}
+
+func (c *Conn) notifyAlarm() {
+	if l, ok := c.client.(AlarmListener); ok {
+		l.NotifyAlarm()
 	}
 }
 

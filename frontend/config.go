@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/x509"
 	"errors"
+	"slices"
 	"time"
 
 	"warren/frontend/spool"
@@ -39,6 +40,8 @@ type Config struct {
 
 	// Mechanisms are the configured SASL mechanisms. If they name only External, no protocol accepts a password.
 	Mechanisms []string
+	// Anonymous, if not nil, lets clients log in without credentials.
+	Anonymous *AnonymousLogin
 	// CertificateUser returns the user name in a client certificate. By default it refuses all.
 	CertificateUser func(*x509.Certificate) (string, error)
 	// Audit receives logins and refusals.
@@ -46,6 +49,11 @@ type Config struct {
 	// Observe is called for logins, and when connections, channels and consumers start and end. It must not
 	// block or call the Server.
 	Observe func(Activity)
+}
+
+// AllowsPasswords reports whether Mechanisms lets clients log in with their own password.
+func (c *Config) AllowsPasswords() bool {
+	return len(c.Mechanisms) == 0 || slices.ContainsFunc(c.Mechanisms, func(m string) bool { return m != External && m != Anonymous })
 }
 
 func (c Config) withDefaults() Config {

@@ -16,6 +16,7 @@ var ErrInterrupted = errors.New("connection is closing")
 // input is the state of a connection's reads. Other goroutines use only nc and the atomic fields.
 type input struct {
 	nc              net.Conn
+	unread          []byte // what ChooseByHeader has read
 	bytesReceived   atomic.Uint64
 	interrupted     atomic.Bool
 	reading         atomic.Bool // a read waits for the socket
@@ -41,6 +42,11 @@ const smallReadBytes = 1024
 // Read implements io.Reader. It returns os.ErrDeadlineExceeded after the handshake timeout or
 // missed heartbeats.
 func (c *Conn) Read(b []byte) (int, error) {
+	if len(c.in.unread) > 0 {
+		n := copy(b, c.in.unread)
+		c.in.unread = c.in.unread[n:]
+		return n, nil
+	}
 	for { // a Transport returns no bytes for its own frames, such as pings, which count as heartbeats
 		if n, err := c.readOnce(b); n > 0 || err != nil || len(b) == 0 {
 			return n, err

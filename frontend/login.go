@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"slices"
 	"time"
 
 	"warren/mq"
@@ -35,7 +34,7 @@ func (c *Conn) Login(mechanism, user, password string) error {
 	if mechanism == External { // the broker checks no password for EXTERNAL, so the certificate must be checked
 		return c.LoginWithCertificate()
 	}
-	if mechanisms := c.Config.Mechanisms; len(mechanisms) > 0 && !slices.ContainsFunc(mechanisms, func(m string) bool { return m != External }) {
+	if !c.Config.AllowsPasswords() {
 		c.info.User = user
 		return c.RejectLogin(mechanism, mq.Errorf(mq.AccessRefused, "auth_mechanisms allows only EXTERNAL: log in with a client certificate"))
 	}
@@ -75,12 +74,20 @@ func (c *Conn) login(creds mq.Credentials) error {
 	ctx, cancel := context.WithDeadline(c.ctx, c.in.deadline)
 	defer cancel()
 	c.user, c.info.User = nil, creds.User
-	user, err := c.server.broker.Login(ctx, creds)
+	user, err := c.authenticate(ctx, creds)
 	if err != nil {
 		return c.RejectLogin(creds.Mechanism, err)
 	}
 	c.recordLogin(user, creds)
 	return nil
+}
+
+// authenticate asks the broker. An anonymous login has a password, which the backends check as that of PLAIN.
+func (c *Conn) authenticate(ctx context.Context, creds mq.Credentials) (mq.User, error) {
+	if creds.Mechanism == Anonymous {
+		creds.Mechanism = "PLAIN"
+	}
+	return c.server.broker.Login(ctx, creds)
 }
 
 func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
@@ -171,7 +178,7 @@ func (c *Conn) Reauthenticate(secret string) *mq.Error {
 	creds.Password = secret
 	ctx, cancel := context.WithTimeout(c.ctx, c.Config.SlowTimeout)
 	defer cancel()
-	user, err := c.server.broker.Login(ctx, creds)
+	user, err := c.authenticate(ctx, creds)
 	if err == nil && user.Name != c.User() {
 		err = mq.LoginRefused(creds.Mechanism, "the new secret belongs to another user: "+user.Name)
 	}

@@ -22,6 +22,7 @@ type Details struct {
 	ChannelMax       uint16
 	Heartbeat        time.Duration
 	Session          string // the protocol's own name for the connection, if it has one
+	ContainerID      string // the client's name for itself in AMQP 1.0
 	Implicit         bool   // the client was logged in without asking for it
 }
 

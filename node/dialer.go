@@ -19,7 +19,7 @@ import (
 // newDialer returns the dialer of this node's links. A link's connection to this node ends when the link
 // closes it or the node is drained.
 func (n *Node) newDialer() *dial.Dialer {
-	protocol := amqpProtocol(n)
+	protocol := amqp091Protocol(n)
 	return &dial.Dialer{
 		Rules:   func() dial.Rules { return n.liveCfg.Load().Links },
 		Serve:   func(nc net.Conn) { n.clients.ServeConn(context.Background(), nc, protocol) },

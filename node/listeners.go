@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"warren/amqp"
+	v10 "warren/amqp/v10"
 	poll "warren/cluster/await"
 	"warren/frontend"
 	"warren/frontend/stomp"
@@ -48,6 +49,20 @@ var clientListeners = []clientListener{
 }
 
 func amqpProtocol(n *Node) frontend.Protocol {
+	return frontend.ChooseByHeader(amqp091Protocol(n), amqp10Protocol(n))
+}
+
+func amqp10Protocol(n *Node) frontend.Alternative {
+	return v10.New(func() v10.Config {
+		c := n.liveCfg.Load()
+		config := c.AMQP10
+		config.ClusterName, config.DefaultVHost = n.reporter.UniqueClusterName, c.DefaultVHost
+		config.FrameMax, config.FirstFrameMax, config.Heartbeat = c.FrameMax, c.FirstFrameMax, heartbeat(c.HeartbeatSeconds)
+		return config
+	})
+}
+
+func amqp091Protocol(n *Node) frontend.Protocol {
 	return amqp.New(func() amqp.Config {
 		c := n.liveCfg.Load()
 		return amqp.Config{

@@ -110,7 +110,7 @@ func (h *handshake) serverProperties() wire.Properties {
 
 func (h *handshake) mechanisms() (offered []string) {
 	configured := h.conn.Config.Mechanisms
-	if len(configured) == 0 || slices.ContainsFunc(configured, func(m string) bool { return m != frontend.External }) {
+	if h.conn.Config.AllowsPasswords() {
 		offered = append(offered, mechanismPlain)
 	}
 	if h.conn.TLS() != nil && slices.Contains(configured, frontend.External) {
