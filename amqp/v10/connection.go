@@ -46,6 +46,7 @@ type connection struct {
 	disconnected   bool                // no more frames are expected from the client
 	released       bool                // the sessions have ended
 	management     managementState
+	backlogs       backlogSet
 	transactions   transactionTable
 
 	// Any goroutine may access these.
@@ -277,6 +278,7 @@ func (c *connection) releaseSessions() {
 		s.release()
 	}
 	c.flushPending()
+	c.finishBacklogs()
 	c.CloseSession()
 }
 

@@ -65,6 +65,8 @@ func wireErrorOf(e *mq.Error) *wire.Error {
 	switch e.Code {
 	case mq.AccessRefused:
 		condition = wire.UnauthorizedAccess
+	case mq.InvalidPath:
+		condition = wire.InvalidField
 	case mq.NotFound:
 		condition = wire.NotFound
 	case mq.ResourceLocked:
@@ -86,6 +88,12 @@ func wireErrorOf(e *mq.Error) *wire.Error {
 		if strings.HasSuffix(text, "' have expired") { // RabbitMQ's clients look for its text
 			condition, text = wire.UnauthorizedAccess, "credential expired: "+text
 		}
+	}
+	switch e.Cause {
+	case mq.WrongUserID:
+		condition = wire.UnauthorizedAccess
+	case mq.QueueLimit:
+		condition = wire.ResourceLimitExceeded
 	}
 	return &wire.Error{Condition: condition, Description: text}
 }

@@ -3,11 +3,9 @@ package v10
 import (
 	"sync/atomic"
 
+	"warren/amqp/v10/manage"
 	"warren/amqp/v10/wire"
 )
-
-// managementAddress is the address of the management node.
-const managementAddress = "/management"
 
 // link is the state that all kinds of links share.
 type link struct {
@@ -43,7 +41,7 @@ type linkHandler interface {
 // attachHandler creates the handler that a's terminus selects, which calls l.accept.
 func attachHandler(l *link, a *wire.Attach) (linkHandler, error) {
 	if l.role == wire.Sender {
-		if a.Source != nil && a.Source.Address == managementAddress {
+		if a.Source != nil && a.Source.Address == manage.Address {
 			return attachManagement(l, a)
 		}
 		return attachConsumer(l, a)
@@ -53,7 +51,7 @@ func attachHandler(l *link, a *wire.Attach) (linkHandler, error) {
 	case a.Target != nil && a.Target.Coordinator:
 		l.countInWindow(&window.coordinators)
 		return attachCoordinator(l, a)
-	case a.Target != nil && a.Target.Address == managementAddress:
+	case a.Target != nil && a.Target.Address == manage.Address:
 		return attachManagement(l, a)
 	}
 	l.countInWindow(&window.publishers)

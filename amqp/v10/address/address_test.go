@@ -120,7 +120,7 @@ func TestSourcesThatAreRefused(t *testing.T) {
 		{Terminus{Address: "/queue"}, mq.InvalidPath},
 		{Terminus{Address: "/exchange/missing/k"}, mq.NotFound},
 		{Terminus{Dynamic: true}, mq.NotImplemented},
-		{Terminus{Dynamic: true, Address: "q", Capabilities: []string{temporaryQueue}}, mq.InvalidPath},
+		{Terminus{Dynamic: true, Address: "q", Capabilities: []string{TemporaryQueue}}, mq.InvalidPath},
 	} {
 		if n, err := newResolver(t, true).Source(t.Context(), c.terminus); codeOf(err) != c.want {
 			t.Errorf("%+v: node %+v, %v; want code %d", c.terminus, n, err, c.want)

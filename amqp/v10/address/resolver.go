@@ -10,8 +10,8 @@ import (
 	"warren/mq"
 )
 
-// temporaryQueue is the capability with which a client asks for a dynamic queue.
-const temporaryQueue = "temporary-queue"
+// TemporaryQueue is the capability with which a client asks for a dynamic queue.
+const TemporaryQueue = "temporary-queue"
 
 // Terminus holds the fields of a source or a target that select its node.
 type Terminus struct {
@@ -105,8 +105,8 @@ func (r Resolver) createDynamic(ctx context.Context, t Terminus) (Node, error) {
 	switch {
 	case t.Address != "":
 		return Node{}, invalid(t.Address, "a dynamic terminus must not have an address")
-	case !slices.Contains(t.Capabilities, temporaryQueue):
-		return Node{}, mq.Errorf(mq.NotImplemented, "a dynamic terminus needs the capability '%s'", temporaryQueue)
+	case !slices.Contains(t.Capabilities, TemporaryQueue):
+		return Node{}, mq.Errorf(mq.NotImplemented, "a dynamic terminus needs the capability '%s'", TemporaryQueue)
 	}
 	declared, err := r.Session.Change(ctx, mq.QueueDeclare{Exclusive: true, Dynamic: true})
 	if err != nil {

@@ -1,0 +1,24 @@
+package manage
+
+import (
+	"context"
+
+	"warren/mq"
+	"warren/mq/amqp10/codec"
+)
+
+func (n *Node) declareExchange(ctx context.Context, name string, body codec.Value) (response, error) {
+	op := mq.ExchangeDeclare{Name: name, Type: "direct", Durable: true}
+	fields := map[string]any{"type": &op.Type, "durable": &op.Durable, "auto_delete": &op.AutoDelete, "internal": &op.Internal, "arguments": &op.Args}
+	if err := readProperties("exchange", body, fields); err != nil {
+		return response{}, err
+	}
+	if err := checkName(op.Type); err != nil {
+		return response{}, err
+	}
+	return n.change(ctx, op)
+}
+
+func (n *Node) deleteExchange(ctx context.Context, name string, _ codec.Value) (response, error) {
+	return n.change(ctx, mq.ExchangeDelete{Name: name})
+}
