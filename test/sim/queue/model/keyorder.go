@@ -71,21 +71,42 @@ func (m *model) unblockedAt(s *stay) timestamp {
 	if m.lacksStays() || m.mayHoldDeadLetters[s.name] {
 		return never
 	}
-	at := -never
+	at := m.latestCommitEnd(func(t *atomicTransaction) bool { // a new leader does not know the keys of a commit
+		return t.removed[0].name == s.name && t.Commit.From < m.firstDeliveryTime(s) && !m.faults.undisturbed(span{From: t.Commit.From, To: t.latestEnd()})
+	})
 	var exits []timestamp // of the keyed messages that may be ahead
 	for _, other := range m.staysByQueue[s.name] {
 		if other == s || other.message.Groups == "" || other.arrival.From > s.arrival.To || m.entersBefore(s, other) && s.message.Outcome == history.Done {
 			continue
 		}
-		exits = append(exits, other.latestExit)
+		releasedAt := max(other.latestExit, m.latestCommitEnd(func(t *atomicTransaction) bool { return slices.Contains(t.removed, other.location) }))
+		exits = append(exits, releasedAt)
 		if other.message.Groups == s.message.Groups {
-			at = max(at, other.latestExit)
+			at = max(at, releasedAt)
 		}
 	}
 	if slices.Sort(exits); len(exits) >= m.broker.LookAhead {
 		at = max(at, exits[len(exits)-m.broker.LookAhead])
 	}
 	return at
+}
+
+// latestCommitEnd returns the time by which the selected atomic commits have released their keys.
+func (m *model) latestCommitEnd(selects func(*atomicTransaction) bool) timestamp {
+	at := -never
+	for _, t := range m.transactions {
+		if t.outcome != history.Refused && selects(t) {
+			at = max(at, t.latestEnd())
+		}
+	}
+	return at
+}
+
+func (m *model) firstDeliveryTime(s *stay) timestamp {
+	if deliveries := m.deliveries[s.location]; len(deliveries) > 0 {
+		return deliveries[0].At
+	}
+	return never
 }
 
 // firstIdleSpan returns the first span at or after t in which a message's queue delivers nothing for longer than

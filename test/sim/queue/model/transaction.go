@@ -17,6 +17,14 @@ type atomicTransaction struct {
 	outcome history.Outcome
 }
 
+// latestEnd returns the time by which the transaction's messages were in their queues.
+func (t *atomicTransaction) latestEnd() timestamp {
+	if t.Commit.Outcome == history.Done {
+		return t.Commit.To
+	}
+	return never
+}
+
 // indexTransactions determines the outcomes of the atomic transactions. The other checks then require all of a
 // transaction's effects, or permit none of them.
 func (m *model) indexTransactions() {
