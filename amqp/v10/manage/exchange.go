@@ -2,6 +2,7 @@ package manage
 
 import (
 	"context"
+	"errors"
 
 	"warren/mq"
 	"warren/mq/amqp10/codec"
@@ -16,7 +17,13 @@ func (n *Node) declareExchange(ctx context.Context, name string, body codec.Valu
 	if err := checkName(op.Type); err != nil {
 		return response{}, err
 	}
-	return n.change(ctx, op)
+	result, err := n.change(ctx, op)
+	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.PreconditionFailed {
+		if _, missing := n.Session.Change(ctx, mq.ExchangeDeclare{Name: name, Passive: true}); missing != nil {
+			return result, badRequest("%s", e.Text) // only an existing exchange can conflict
+		}
+	}
+	return result, err
 }
 
 func (n *Node) deleteExchange(ctx context.Context, name string, _ codec.Value) (response, error) {
