@@ -104,6 +104,18 @@ func (u *UnackedSet[V]) Take(tag uint64, dst []mq.Held) []mq.Held {
 	return dst
 }
 
+// TakeFunc calls take for each delivery from first to last that is neither settled nor marked, in order, and
+// removes those for which it returns true. Its cost does not depend on how many tags in the range are unused.
+func (u *UnackedSet[V]) TakeFunc(first, last uint64, take func(tag uint64, h mq.Held, value V) bool) {
+	at, _ := u.find(first)
+	for at = max(at, u.head); at < len(u.entries) && u.entries[at].tag <= last; at++ {
+		if e := &u.entries[at]; e.state == stateLive && take(e.tag, e.held, e.value) {
+			u.removeAt(at)
+		}
+	}
+	u.compact()
+}
+
 // MayBeRecalled reports whether a tag that is not outstanding may have been removed by Recall.
 func (u *UnackedSet[V]) MayBeRecalled(tag uint64) bool { return tag > 0 && tag <= u.maxRecalledTag }
 

@@ -153,3 +153,23 @@ func TestSettlementCostIsLinear(t *testing.T) {
 		})
 	}
 }
+
+func TestTakeFuncCoversOnlyItsRange(t *testing.T) {
+	var u UnackedSet[struct{}]
+	for tag := uint64(10); tag < 20; tag += 2 {
+		u.Add(tag, mq.Held{}, false, struct{}{})
+	}
+	for _, c := range []struct {
+		first, last uint64
+		want        []uint64
+	}{{0, 9, nil}, {11, 16, []uint64{12, 14, 16}}, {19, 1 << 63, nil}, {0, 1 << 63, []uint64{10, 14, 18}}, {0, 1 << 63, []uint64{14}}} {
+		var got []uint64
+		u.TakeFunc(c.first, c.last, func(tag uint64, _ mq.Held, _ struct{}) bool {
+			got = append(got, tag)
+			return tag != 14
+		})
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%d..%d: got %v, want %v", c.first, c.last, got, c.want)
+		}
+	}
+}
