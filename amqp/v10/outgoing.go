@@ -34,10 +34,10 @@ type deliverySender interface {
 	endTransfer(w *encoder, it *item, sent bool)
 }
 
-// outgoingMessage is an encoded message in two parts, so that its body need not be copied.
+// outgoingMessage is an encoded message in three parts, so that its body need not be copied.
 type outgoingMessage struct {
-	head, body []byte
-	settled    bool
+	head, body, footer []byte
+	settled            bool
 }
 
 // widenID returns the delivery id that has the low bits n and is nearest to newest.
@@ -153,13 +153,14 @@ func (w *encoder) appendTransfer(l *link, o *sessionOutput) (more bool) {
 	header, start := wire.BeginFrame(w.Buf, l.session.number)
 	buf := t.Append(header)
 	space := w.conn.outgoingFrameMax - (len(buf) - start)
-	if t.More = len(m.head)+len(m.body) > space; t.More {
+	if t.More = len(m.head)+len(m.body)+len(m.footer) > space; t.More {
 		buf = t.Append(buf[:len(header)])
 	}
-	headBytes := min(space, len(m.head))
-	bodyBytes := min(space-headBytes, len(m.body))
-	w.Buf = wire.FinishFrame(append(append(buf, m.head[:headBytes]...), m.body[:bodyBytes]...), start)
-	m.head, m.body = m.head[headBytes:], m.body[bodyBytes:]
+	for _, part := range [...]*[]byte{&m.head, &m.body, &m.footer} {
+		n := min(space, len(*part))
+		buf, *part, space = append(buf, (*part)[:n]...), (*part)[n:], space-n
+	}
+	w.Buf = wire.FinishFrame(buf, start)
 	o.nextTransferID.Add(1)
 	return t.More
 }
