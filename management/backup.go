@@ -184,6 +184,11 @@ func (s *Server) serveRestore(w http.ResponseWriter, r *http.Request, o *operato
 }
 
 func (s *Server) restorePiece(ctx context.Context, p *backup.ParsedPiece, target *meta.Queue) (r api.Restored, err error) {
+	if p.NeedsAMQP10() {
+		if err := meta.CheckFeature(s.source.Metadata.View(), "restoring AMQP 1.0 messages", meta.LevelAMQP10); err != nil {
+			return r, err
+		}
+	}
 	source := binary.LittleEndian.Uint64(p.ID[:]) ^ p.Queue.ID
 	switch isStream := p.Queue.Kind == backup.KindStream; {
 	case isStream && !target.IsStream():

@@ -48,8 +48,8 @@ type Settlement struct {
 	// Confirm, if set, is called with Tag once the settlement is committed. Transactions use it.
 	Confirm Confirmer
 	Tag     uint64
-	// Annotations, if set, are added to each message by Requeue, Fail and Discard, in queues that count
-	// attempts. They come from amqp10.ReturnAnnotations. The broker retains the slice.
+	// Annotations, if set, are added to each message by Requeue, Fail and Discard. Streams ignore them.
+	// They come from amqp10.ReturnAnnotations. The broker retains the slice.
 	Annotations []byte
 }
 

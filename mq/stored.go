@@ -13,19 +13,26 @@ type Stored struct {
 	Delivered        bool
 	Failed, Acquired uint32
 	DueMs            int64
-	Content          Content
+	// Annotations are those that consumers have added to the message; see Settlement.
+	Annotations string
+	Content     Content
 }
+
+// storedAnnotationsBytesMax bounds Stored.Annotations.
+const storedAnnotationsBytesMax = 8 << 10
 
 // Flags in the encoding of a Stored.
 const (
-	storedDelivered = 1
-	storedCounts    = 2
+	storedDelivered   = 1
+	storedCounts      = 2
+	storedAnnotations = 4
 )
 
 // AppendHead appends all fields except Content, in the format of backups:
 //
 //	uvarint Seq | u8 bits | u8 Flags | u8 Priority | varint ExpiryMs
 //	and with bit 2: uvarint Failed | uvarint Acquired | uvarint DueMs
+//	and with bit 4: uvarint len | Annotations
 func (m *Stored) AppendHead(dst []byte) []byte {
 	bits := byte(0)
 	if m.Delivered {
@@ -34,12 +41,18 @@ func (m *Stored) AppendHead(dst []byte) []byte {
 	if m.Acquired != 0 {
 		bits |= storedCounts
 	}
+	if m.Annotations != "" {
+		bits |= storedAnnotations
+	}
 	dst = append(binary.AppendUvarint(dst, uint64(m.Seq)), bits, m.Flags, m.Priority)
 	dst = binary.AppendVarint(dst, m.ExpiryMs)
 	if m.Acquired != 0 {
 		dst = binary.AppendUvarint(dst, uint64(m.Failed))
 		dst = binary.AppendUvarint(dst, uint64(m.Acquired))
 		dst = binary.AppendUvarint(dst, uint64(m.DueMs))
+	}
+	if m.Annotations != "" {
+		dst = append(binary.AppendUvarint(dst, uint64(len(m.Annotations))), m.Annotations...)
 	}
 	return dst
 }
@@ -58,7 +71,7 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 	}
 	ok = true
 	m.Seq = Seq(readUvarint())
-	if len(b) < 3 || b[0] > storedDelivered|storedCounts || m.Seq == 0 {
+	if len(b) < 3 || b[0] > storedDelivered|storedCounts|storedAnnotations || m.Seq == 0 {
 		return m, nil, false
 	}
 	bits := b[0]
@@ -70,6 +83,13 @@ func ParseStored(b []byte) (m Stored, rest []byte, ok bool) {
 		failed, acquired, due := readUvarint(), readUvarint(), readUvarint()
 		ok = ok && failed <= 1<<32-1 && acquired > 0 && acquired <= 1<<32-1 && due <= 1<<62
 		m.Failed, m.Acquired, m.DueMs = uint32(failed), uint32(acquired), int64(due)
+	}
+	if bits&storedAnnotations != 0 {
+		n := readUvarint()
+		if n == 0 || n > storedAnnotationsBytesMax || n > uint64(len(b)) {
+			return m, nil, false
+		}
+		m.Annotations, b = string(b[:n]), b[n:]
 	}
 	return m, b, ok
 }

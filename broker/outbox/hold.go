@@ -26,7 +26,8 @@ type hold struct {
 // Settled is a range of settled messages.
 type Settled struct {
 	First, Last mq.Seq
-	Rejected    bool // rejected without requeue rather than acknowledged; from feature level 9 on
+	Rejected    bool   // rejected without requeue rather than acknowledged; from feature level 9 on
+	Annotations []byte // of a reject; from feature level 19 on
 	Waiter      Waiter
 }
 

@@ -320,9 +320,12 @@ func (b *Sender) Add(q mq.QueueID, s Settled) bool {
 // appendSettlement adds a settlement of a queue that is not held to the current batch. Runs with mu held.
 func (b *Sender) appendSettlement(q mq.QueueID, s Settled) {
 	sizeBefore := b.size()
-	if s.Rejected {
+	switch {
+	case s.Rejected && len(s.Annotations) > 0:
+		b.settlements = queue.AppendRejectAnnotated(b.settlements, q, s.First, s.Last, s.Annotations)
+	case s.Rejected:
 		b.settlements = queue.AppendReject(b.settlements, q, s.First, s.Last)
-	} else {
+	default:
 		b.settlements = queue.AppendSettle(b.settlements, q, s.First, s.Last)
 	}
 	if s.Waiter.Confirm != nil {

@@ -26,6 +26,7 @@ type Handover struct {
 	Flags, Priority uint8
 	Content         mq.Content
 	Failed          uint32 // its failed deliveries in the source queue
+	Annotations     string // of its returns and its reject in the source queue
 	// Owed lists the destination queues that do not have the message yet. It is nil before routing.
 	Owed []mq.QueueID
 	// SeenByTails is set if live tails have seen an earlier attempt, whose route was discarded.
@@ -104,15 +105,16 @@ func (r *Router) Pack(c meta.Current, x *Handover) (p Parcel, err error) {
 		return p, nil
 	}
 	var m rewrittenMessage
+	content := format.WithAnnotations(x.Content, x.Annotations)
 	switch {
 	case x.To != nil:
-		m, err = buildMovedMessage(x.To, x.Flags, x.Content)
+		m, err = buildMovedMessage(x.To, x.Flags, content)
 	case x.Why == address.Committed:
-		m = buildCommittedMessage(x.Flags, x.Content)
+		m = buildCommittedMessage(x.Flags, content)
 	case x.Why == address.DelayOver:
-		m, err = buildDelayedMessage(x.Queue, x.Flags, x.Content)
+		m, err = buildDelayedMessage(x.Queue, x.Flags, content)
 	default:
-		m, err = buildDeadLetter(x.Address, x.Flags, x.Content, r.nowMs())
+		m, err = buildDeadLetter(x.Address, x.Flags, content, r.nowMs())
 	}
 	if err != nil {
 		return p, err

@@ -50,7 +50,7 @@ func (t *tracker) handleDeliver(from mq.NodeID, frame []byte, p *fields.Reader) 
 		}
 	}
 	if len(refused) > 0 {
-		t.sendReturn(peer.FrameReturn, g, peer.Leader{Node: from, Term: term}, refused...)
+		t.sendReturn(peer.Return{Kind: peer.FrameReturn}, g, peer.Leader{Node: from, Term: term}, refused...)
 	}
 }
 
@@ -74,7 +74,7 @@ func (t *tracker) handleBodyRef(from mq.NodeID, p *fields.Reader) {
 	}
 	t.peers.Release(body)
 	if !isStale {
-		t.sendReturn(peer.FrameReturn, g, peer.Leader{Node: from, Term: term}, peer.Unacked{Queue: d.Queue, Consumer: d.Consumer, Seqs: []mq.Seq{d.Seq}})
+		t.sendReturn(peer.Return{Kind: peer.FrameReturn}, g, peer.Leader{Node: from, Term: term}, peer.Unacked{Queue: d.Queue, Consumer: d.Consumer, Seqs: []mq.Seq{d.Seq}})
 		t.detachRefusingConsumer(c, &d)
 	}
 }
@@ -186,5 +186,5 @@ func (t *tracker) returnDroppedLocked(c *consumer, dropped []*peer.InboundDelive
 		seqs[i] = d.Seq
 	}
 	slices.Sort(seqs)
-	t.sendReturn(peer.FrameReturn, c.group(), leader, peer.Unacked{Queue: c.queue.ID, Consumer: c.id, Seqs: seqs})
+	t.sendReturn(peer.Return{Kind: peer.FrameReturn}, c.group(), leader, peer.Unacked{Queue: c.queue.ID, Consumer: c.id, Seqs: seqs})
 }

@@ -133,7 +133,7 @@ func (s *Session) undoGet(c *consumer, r *getResult, noAck bool) {
 		s.home.peers.Release(r.body)
 	}
 	if r.found && !noAck {
-		s.home.tracker.returnMessages(returnBatch{peer.FrameReturn, c, []mq.Held{r.delivery.Held()}})
+		s.home.tracker.returnMessages(returnBatch{peer.Return{Kind: peer.FrameReturn}, c, []mq.Held{r.delivery.Held()}})
 	}
 }
 

@@ -123,7 +123,7 @@ func (t *tracker) followQueue(q *meta.Queue, source, destination *outbox.Sender)
 	buffered := t.bufferedReturns.take(q.ID)
 	returns := fields.AppendUint(nil, uint64(len(buffered)))
 	for _, r := range buffered {
-		returns = r.release().Append(fields.AppendUint(append(returns, r.kind), 1)) // 1 is the length of the encoded list
+		returns = r.release().Append(fields.AppendUint(r.Return.Append(returns), 1)) // 1 is the length of the encoded list
 	}
 	if source == nil || destination == nil {
 		return nil // this node has no incarnation, so its clients have nothing to settle
@@ -151,7 +151,7 @@ func (t *tracker) bufferReturnLocked(r returnBatch) bool {
 	switch {
 	case o == nil:
 		return false
-	case r.kind == peer.FrameReject: // the order of a reject does not matter, and an older leader would ignore it in a FrameRelocated
+	case r.Kind == peer.FrameReject: // the order of a reject does not matter, and an older leader would ignore it in a FrameRelocated
 		return o.DeferIfHeld(id, func() {
 			t.returnMessages(r)
 			r.consumer.removeIfIdle()

@@ -17,12 +17,17 @@ import (
 
 // Settle acknowledges, rejects or requeues deliveries.
 func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
+	if len(st.Annotations) > 0 {
+		if err := meta.CheckFeature(s.home.meta.View(), "annotating a message", meta.LevelAMQP10); err != nil {
+			return err
+		}
+	}
 	if s.readsStreams.Load() {
 		st = s.settleStreams(st)
 	}
 	kind := s.returnFrameKind(st.Verdict)
 	if kind != 0 {
-		s.requeue(ctx, kind, st.Held)
+		s.requeue(ctx, peer.Return{Kind: kind, Annotations: st.Annotations}, st.Held)
 	}
 	if kind != 0 || len(st.Held) == 0 {
 		if st.Confirm != nil {
@@ -36,7 +41,7 @@ func (s *Session) Settle(ctx context.Context, st mq.Settlement) error {
 	}
 	for rest := st.Held; len(rest) > 0; {
 		n := rangeLength(rest)
-		if o := s.settleRange(st.Verdict, rest[:n], w); o != nil && st.Verdict == mq.Discard {
+		if o := s.settleRange(st.Verdict, st.Annotations, rest[:n], w); o != nil && st.Verdict == mq.Discard {
 			s.throttleSettlements(ctx, &s.rejectCount, rest[:n], func(ctx context.Context, _ mq.NodeID, _ mq.GroupID) { _ = o.AwaitResults(ctx) })
 		}
 		rest = rest[n:]
@@ -86,15 +91,15 @@ func countRanges(h []mq.Held) (n int) {
 }
 
 // settleRange settles one range, and returns the outbox that received it, or nil.
-func (s *Session) settleRange(v mq.Verdict, held []mq.Held, w outbox.Waiter) *outbox.Sender {
+func (s *Session) settleRange(v mq.Verdict, annotations []byte, held []mq.Held, w outbox.Waiter) *outbox.Sender {
 	h, first := s.home, &held[0]
 	c := h.consumers.get(first.Consumer)
 	rejected := v == mq.Discard && h.meta.View().Level() >= meta.LevelHandovers // the leader decides whether to dead-letter it
 	var o *outbox.Sender
 	if v == mq.Discard && !rejected && s.mayDeadLetter(first.Queue) {
-		h.tracker.returnMessages(returnBatch{peer.FrameReject, c, slices.Clone(held)})
+		h.tracker.returnMessages(returnBatch{peer.Return{Kind: peer.FrameReject}, c, slices.Clone(held)})
 	} else {
-		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, Waiter: w})
+		o = h.tracker.settle(c, first, outbox.Settled{First: first.Seq, Last: held[len(held)-1].Seq, Rejected: rejected, Annotations: annotations, Waiter: w})
 	}
 	if o != nil {
 		s.markForFlush(o)
@@ -168,7 +173,7 @@ const maxReturnsPerFrame = 1 << 14
 
 // requeue returns messages to their original positions. The leader delivers after each frame, so the messages
 // are sent in queue order, in as few frames as that allows.
-func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
+func (s *Session) requeue(ctx context.Context, how peer.Return, held []mq.Held) {
 	held = slices.SortedFunc(slices.Values(held), func(a, b mq.Held) int {
 		return cmp.Or(cmp.Compare(a.Queue, b.Queue), cmp.Compare(a.Seq, b.Seq))
 	})
@@ -178,16 +183,16 @@ func (s *Session) requeue(ctx context.Context, kind byte, held []mq.Held) {
 			n++
 		}
 		c := s.home.consumers.get(held[0].Consumer)
-		s.home.tracker.returnMessages(returnBatch{kind, c, held[:n]})
+		s.home.tracker.returnMessages(returnBatch{how, c, held[:n]})
 		c.removeIfIdle()
 		s.throttleSettlements(ctx, &s.requeueCount, held[:n], s.home.peers.Barrier)
 		held = held[n:]
 	}
 }
 
-// returnBatch holds messages that one consumer returns, and the frame kind to use. The consumer may be nil.
+// returnBatch holds messages that one consumer returns, and how it returns them. The consumer may be nil.
 type returnBatch struct {
-	kind     byte
+	peer.Return
 	consumer *consumer
 	held     []mq.Held
 }
@@ -218,18 +223,21 @@ func (t *tracker) returnMessages(r returnBatch) {
 func (t *tracker) sendReturnedLocked(r returnBatch) {
 	u, g := r.release(), t.groupOfHeld(r.consumer, &r.held[0])
 	if leader, ok := t.peers.Leader(g); ok {
-		t.sendReturn(r.kind, g, leader, u)
+		t.sendReturn(r.Return, g, leader, u)
 	}
 }
 
 // sendReturn sends a FrameReturn, FrameFail, FrameReject or FrameUnsent.
-func (t *tracker) sendReturn(kind byte, g mq.GroupID, to peer.Leader, lists ...peer.Unacked) {
-	f := fields.AppendUint([]byte{kind}, uint64(g))
+func (t *tracker) sendReturn(how peer.Return, g mq.GroupID, to peer.Leader, lists ...peer.Unacked) {
+	f := fields.AppendUint([]byte{how.Kind}, uint64(g))
 	f = fields.AppendUint(f, to.Term)
 	f = fields.AppendUint(f, uint64(t.peers.IncarnationID()))
 	f = fields.AppendUint(f, uint64(len(lists)))
 	for _, u := range lists {
 		f = u.Append(f)
+	}
+	if len(how.Annotations) > 0 {
+		f = fields.AppendBytes(f, how.Annotations)
 	}
 	t.peers.Send(to.Node, f)
 }

@@ -297,7 +297,7 @@ func (r commitResult) Refuse(_ uint64, refusals []queue.Span, _ mq.Content) {
 func (c *atomicCommit) releaseDeliveries(ctx context.Context, settlements []mq.Settlement) {
 	for _, st := range settlements {
 		if !st.Verdict.Removes() {
-			_ = c.session.Settle(ctx, mq.Settlement{Verdict: st.Verdict, Held: st.Held}) // it does not fail
+			_ = c.session.Settle(ctx, mq.Settlement{Verdict: st.Verdict, Held: st.Held, Annotations: st.Annotations}) // it does not fail
 			continue
 		}
 		for rest := st.Held; len(rest) > 0; {

@@ -94,7 +94,7 @@ func (ts *timeouts) requeueTimedOut(q *leaderQueue) {
 			"peer", ts.l.resumes.nodeOf[k.Incarnation], "deliveries", len(seqs))
 		ts.sendRecall(q, k, seqs)
 		if q.rules.Retry.Returned { // otherwise the messages are ready at once, and nothing is proposed
-			ts.l.returns.proposeCounts(q, false, func(each func(mq.Seq)) {
+			ts.l.returns.proposeCounts(q, false, nil, func(each func(mq.Seq)) {
 				for _, seq := range seqs {
 					q.dispatcher.Withdraw(seq)
 					each(seq)

@@ -411,7 +411,8 @@ func (dv *deliveries) rankAll(q *leaderQueue, st *queue.Queue) {
 	q.dispatcher.Enqueued(st.Last(), q.rules.Priorities.Rank(0, 0)) // without a scan, this gives all messages the default rank
 }
 
-// prepareContent returns a message as it is delivered: with its attempt counts, if any, and without BCC keys.
+// prepareContent returns a message as it is delivered: with the annotations and counts of its returns, and
+// without BCC keys.
 func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered bool, c mq.Content) mq.Content {
 	n := dv.visibleCounts(q, seq, redelivered)
 	switch {
@@ -423,6 +424,11 @@ func (dv *deliveries) prepareContent(q *leaderQueue, seq mq.Seq, redelivered boo
 	}
 	if n.Acquired > 0 {
 		n.Failed += route.EarlierFailures(mustExist(dv.bodies.Peek(uint64(q.id), uint64(seq))).Flags, c)
+	}
+	if redelivered {
+		if st := dv.state.Queue(q.id); st != nil {
+			c = format.WithAnnotations(c, st.Annotations(seq))
+		}
 	}
 	return format.WithCounts(c, n.Failed, n.Acquired)
 }

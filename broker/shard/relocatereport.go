@@ -164,10 +164,10 @@ type queueReport struct {
 	generation  uint64 // the node's arrivals.reportGeneration when the report arrived
 }
 
-// movedReturn holds messages that a consumer returned while its queue moved, and the kind of return.
+// movedReturn holds messages that a consumer returned while its queue moved, and how it returned them.
 type movedReturn struct {
 	peer.Unacked
-	kind byte
+	how peer.Return
 }
 
 // parseReturns reads the returned messages at the end of a FrameRelocated. Older builds omit them.
@@ -176,9 +176,9 @@ func parseReturns(p *fields.Reader) (all []movedReturn) {
 		return nil
 	}
 	for range p.Count() {
-		kind := p.Byte()
+		how := peer.ReadReturn(p)
 		for _, u := range peer.ReadUnacked(p) {
-			all = append(all, movedReturn{u, kind})
+			all = append(all, movedReturn{u, how})
 		}
 	}
 	return all
@@ -251,7 +251,7 @@ func (ar *arrivals) applyReport(x *queueReport) {
 		for _, r := range x.returns { // apply the returns before any dispatch, so that the messages keep their positions
 			k := dispatch.Key{Incarnation: x.incarnation, Consumer: r.Consumer}
 			q.dispatcher.Claim(k, r.Seqs, st)
-			ar.l.returns.handleReturn(q, r.kind, k, r.Seqs)
+			ar.l.returns.handleReturn(q, r.how, k, r.Seqs)
 		}
 	}
 	ar.markReported(x.queue, x.from)

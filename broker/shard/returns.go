@@ -13,6 +13,8 @@ import (
 	"warren/internal/fields"
 	"warren/internal/ordered"
 	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/queuearg"
 )
 
 // A queue with a delivery limit or delayed retry counts how often each message was returned, and how many
@@ -28,6 +30,9 @@ import (
 // releases. It bounds how long either holds the lock.
 const returnsBatchMax = 1 << 14
 
+// annotatedBatchMax replaces returnsBatchMax for returns with annotations, which take up to 4 KiB each.
+const annotatedBatchMax = 1 << 6
+
 // returns requeues the messages that consumers return, and counts their delivery attempts.
 type returns struct{ featureBase }
 
@@ -39,7 +44,8 @@ type pendingReturns struct {
 	lastProposal        uint64
 	// needsLimitCheck is set until the messages that an earlier leader counted are compared with the delivery
 	// limit.
-	needsLimitCheck bool
+	needsLimitCheck       bool
+	hasDroppedAnnotations bool // the warning has been logged
 }
 
 type pendingReturn struct {
@@ -89,20 +95,20 @@ func (q *leaderQueue) awaitsReturn(st *queue.Queue) bool {
 	return ok && !q.dispatcher.NextIsBefore(st, first)
 }
 
-// requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, it proposes
-// the new counts first.
-func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, failed bool) {
-	if !q.rules.CountsAttempts() || rt.l.relocations.isAway(q.id) {
+// requeue makes those of seqs that k holds ready again. If the queue counts delivery attempts, or the
+// return has annotations, it proposes the new counts first.
+func (rt *returns) requeue(q *leaderQueue, k dispatch.Key, seqs []mq.Seq, how peer.Return) {
+	if !q.rules.CountsAttempts() && len(how.Annotations) == 0 || rt.l.relocations.isAway(q.id) {
 		q.dispatcher.Return(k, seqs)
 		return
 	}
-	rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
+	rt.proposeCounts(q, how.Kind == peer.FrameFail, how.Annotations, func(each func(mq.Seq)) { q.dispatcher.WithdrawFrom(k, seqs, each) })
 }
 
 // countConsumerReturns counts the return of all unsettled messages of a consumer that has ended.
 func (rt *returns) countConsumerReturns(q *leaderQueue, k dispatch.Key, failed bool) {
 	if q.rules.CountsAttempts() {
-		rt.proposeCounts(q, failed, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
+		rt.proposeCounts(q, failed, nil, func(each func(mq.Seq)) { q.dispatcher.WithdrawAll(k, each) })
 	}
 }
 
@@ -117,14 +123,14 @@ func (rt *returns) countIncarnationReturns(q *leaderQueue, incarnation mq.Incarn
 	}
 }
 
-// proposeCounts withdraws messages and proposes their counts.
-func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each func(mq.Seq))) {
+// proposeCounts withdraws messages and proposes their counts and annotations.
+func (rt *returns) proposeCounts(q *leaderQueue, failed bool, annotations []byte, withdraw func(each func(mq.Seq))) {
 	st := rt.state.Queue(q.id)
 	if st == nil || rt.l.relocations.isAway(q.id) { // the log accepts no counts for a queue that is away, so the messages are requeued uncounted
 		return
 	}
 	var returned []queue.Returned
-	rule, nowMs := &q.rules.Retry, rt.nowMs()
+	rule, nowMs, requestedMs := &q.rules.Retry, rt.nowMs(), amqp10.DeliveryTime(annotations)
 	withdraw(func(seq mq.Seq) {
 		n := st.Note(seq)
 		r := queue.Returned{Queue: q.id, Seq: seq, Failed: n.Failed, Acquired: n.Acquired}
@@ -134,8 +140,12 @@ func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each
 		if failed && r.Failed < math.MaxUint32 {
 			r.Failed++
 		}
-		if ms := rule.DelayMs(r.Failed, failed); ms > 0 {
-			r.DueMs = nowMs + ms
+		delayMs := rule.DelayMs(r.Failed, failed)
+		if requestedMs > 0 { // the consumer's time overrides the queue's policy
+			delayMs = min(requestedMs-nowMs, queuearg.DurationMsMax)
+		}
+		if delayMs > 0 {
+			r.DueMs = nowMs + delayMs
 		}
 		returned = append(returned, r)
 	})
@@ -144,13 +154,40 @@ func (rt *returns) proposeCounts(q *leaderQueue, failed bool, withdraw func(each
 	}
 	slices.SortFunc(returned, func(a, b queue.Returned) int { return int(int64(a.Seq) - int64(b.Seq)) })
 	appendOps := queue.AppendReturn
-	if rule.Any() {
+	if rule.Any() || requestedMs > 0 {
 		appendOps = queue.AppendReturnDelayed
 	}
-	for chunk := range slices.Chunk(returned, returnsBatchMax) {
-		q.pendingReturns.add(chunk)
-		rt.l.proposer.Add(proposer.Part{Ops: appendOps(nil, q.id, chunk), Own: true, Last: len(chunk) == returnsBatchMax})
+	batchMax, space := returnsBatchMax, 0
+	if len(annotations) > 0 {
+		batchMax, space = annotatedBatchMax, rt.state.AnnotationSpace(st)
 	}
+	for chunk := range slices.Chunk(returned, batchMax) {
+		var ops []byte
+		if len(annotations) > 0 {
+			ops = queue.AppendAnnotate(nil, q.id, rt.annotate(q, st, chunk, annotations, &space))
+		}
+		q.pendingReturns.add(chunk)
+		rt.l.proposer.Add(proposer.Part{Ops: appendOps(ops, q.id, chunk), Own: true, Last: len(chunk) == batchMax})
+	}
+}
+
+// annotate merges the annotations of a return with those that each message has. It omits the messages whose
+// annotations exceed *space, which the state machine would ignore, and reduces *space for the others.
+func (rt *returns) annotate(q *leaderQueue, st *queue.Queue, returned []queue.Returned, latest []byte, space *int) (annotated []queue.Annotated) {
+	for _, r := range returned {
+		earlier := st.Annotations(r.Seq)
+		all := string(amqp10.CompactReturnAnnotations(append(slices.Clip(latest), earlier...)))
+		switch growth := queue.AnnotationsCost(all) - queue.AnnotationsCost(earlier); {
+		case all == "":
+		case growth <= *space:
+			*space -= growth
+			annotated = append(annotated, queue.Annotated{Seq: r.Seq, Acquired: r.Acquired, Annotations: all})
+		case !q.pendingReturns.hasDroppedAnnotations:
+			q.pendingReturns.hasDroppedAnnotations = true
+			rt.slog.Warn("dropping the annotations of returned messages, because too many messages have some", "vhost", q.rec.VHost, "queue", q.rec.Name)
+		}
+	}
+	return annotated
 }
 
 // applyReturned handles the committed counts of a message, which is then requeued, delayed, or withdrawn for
@@ -211,16 +248,19 @@ func (rt *returns) checkDeliveryLimit(q *leaderQueue, st *queue.Queue) {
 }
 
 // Returned handles a frame of messages that consumers return. They are requeued, except for FrameReject,
-// which removes them. FrameFail also counts a failed attempt.
+// which removes them. FrameFail also counts a failed attempt. The frame may end with annotations.
 func (s *Replica) Returned(kind byte, p *fields.Reader) {
 	term, incarnation := p.Uint(), mq.IncarnationID(p.Uint())
-	held := peer.ReadUnacked(p)
+	held, how := peer.ReadUnacked(p), peer.Return{Kind: kind}
+	if p.More() {
+		how.Annotations = p.Bytes()
+	}
 	if p.Err() == nil { // after a malformed frame, the node's next resume corrects the state
-		s.withTerm(term, func(l *leader) { l.returns.applyFrame(kind, incarnation, held) })
+		s.withTerm(term, func(l *leader) { l.returns.applyFrame(how, incarnation, held) })
 	}
 }
 
-func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []peer.Unacked) {
+func (rt *returns) applyFrame(how peer.Return, incarnation mq.IncarnationID, held []peer.Unacked) {
 	for _, h := range held {
 		rt.l.arrivals.applyReturnToDeferred(incarnation, &h)
 		q := rt.l.queues[h.Queue]
@@ -233,20 +273,20 @@ func (rt *returns) applyFrame(kind byte, incarnation mq.IncarnationID, held []pe
 			rt.l.markDirty(q)
 			continue
 		}
-		rt.handleReturn(q, kind, k, h.Seqs)
+		rt.handleReturn(q, how, k, h.Seqs)
 	}
 	rt.l.dispatch()
 }
 
-func (rt *returns) handleReturn(q *leaderQueue, kind byte, k dispatch.Key, seqs []mq.Seq) {
-	switch kind {
+func (rt *returns) handleReturn(q *leaderQueue, how peer.Return, k dispatch.Key, seqs []mq.Seq) {
+	switch how.Kind {
 	case peer.FrameReject:
 		q.dispatcher.WithdrawFrom(k, seqs, func(seq mq.Seq) { rt.l.exits.withdraw(q, seq, address.Rejected) })
 	case peer.FrameUnsent: // the client never saw the messages, so no attempt is counted
 		q.dispatcher.ReturnUnsent(k, seqs)
 		rt.stats.Returned += uint64(len(seqs))
 	default:
-		rt.requeue(q, k, seqs, kind == peer.FrameFail)
+		rt.requeue(q, k, seqs, how)
 		rt.stats.Returned += uint64(len(seqs))
 	}
 	rt.l.exits.commit(q)

@@ -239,11 +239,16 @@ func (c *noteChunk) digest(k int) uint64 {
 	if c.dueTimes != nil {
 		due = c.dueTimes[k]
 	}
-	return noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].offset), c.notes[k].Note, due)
+	return mixAnnotations(noteDigest(mq.Seq(c.number)<<chunkBits|mq.Seq(c.notes[k].offset), c.notes[k].Note, due), c.annotationsAt(k))
 }
 
 func (q *Queue) computeNoteSum() (sum uint64) {
-	q.eachNote(func(seq mq.Seq, n Note, dueMs int64) { sum += noteDigest(seq, n, dueMs) })
+	for i := range q.notes.chunks {
+		c := &q.notes.chunks[i]
+		for k := range c.notes {
+			sum += c.digest(k)
+		}
+	}
 	return sum
 }
 

@@ -41,6 +41,7 @@ const (
 	partClose              = 0x3C // see AppendClose. Since level 15
 	partPurgeReady         = 0x3D // as partPurge; see AppendPurgeReady. Since level 15
 	partRequireView        = 0x48 // uvarint queue | uvarint metadata index. Since level 18
+	partAnnotate           = 0x49 // see AppendAnnotate. Since level 19
 )
 
 // AppendEntry appends an entry's header. decidedTerm is the term in which the leader decided on the entry's
@@ -196,6 +197,8 @@ func checkPart(opcode byte, payload []byte) error {
 		return err
 	case partReturn, partReturnDelayed:
 		return checkReturn(payload, opcode == partReturnDelayed)
+	case partAnnotate:
+		return checkAnnotate(payload)
 	case partDelete:
 		_, err := parseDelete(payload)
 		return err

@@ -12,12 +12,14 @@ type DeliveryHistory struct {
 	Delivered        bool   // a consumer may have received it
 	Failed, Acquired uint32 // see Note
 	DueMs            int64  // see Queue.DueTime
+	Annotations      string // see Queue.Annotations
 }
 
 // Flags of an encoded DeliveryHistory.
 const (
-	historyDelivered = 1
-	historyCounts    = 2
+	historyDelivered   = 1
+	historyCounts      = 2
+	historyAnnotations = 4 // since feature level 19
 )
 
 // Restored reports a message that was enqueued from a backup, together with its DeliveryHistory.
@@ -35,6 +37,7 @@ var errHistory = errors.New("malformed delivery history")
 // replicas in the same state.
 //
 //	uvarint len | ...: u8 bits | with historyCounts: uvarint failed | uvarint acquired | uvarint due time
+//	                   | with historyAnnotations: uvarint len | annotations
 func AppendHistory(dst []byte, history DeliveryHistory) []byte {
 	b := make([]byte, 1, 24)
 	if history.Delivered {
@@ -46,11 +49,15 @@ func AppendHistory(dst []byte, history DeliveryHistory) []byte {
 		b = binary.AppendUvarint(b, uint64(history.Acquired))
 		b = binary.AppendUvarint(b, uint64(history.DueMs))
 	}
-	return append(append(dst, byte(EnqueuedHistory), byte(len(b))), b...)
+	if history.Annotations != "" {
+		b[0] |= historyAnnotations
+		b = appendAnnotations(b, history.Annotations)
+	}
+	return append(binary.AppendUvarint(append(dst, byte(EnqueuedHistory)), uint64(len(b))), b...)
 }
 
 func parseHistory(b []byte) (history DeliveryHistory, err error) {
-	if len(b) == 0 || b[0] > historyDelivered|historyCounts {
+	if len(b) == 0 || b[0] > historyDelivered|historyCounts|historyAnnotations {
 		return history, errHistory
 	}
 	bits, b := b[0], b[1:]
@@ -62,6 +69,13 @@ func parseHistory(b []byte) (history DeliveryHistory, err error) {
 		if history.DueMs, b = parseDueTime(b); b == nil {
 			return history, errHistory
 		}
+	}
+	if bits&historyAnnotations != 0 {
+		var annotations []byte
+		if annotations, b = parseAnnotations(b); b == nil {
+			return history, errHistory
+		}
+		history.Annotations = string(annotations)
 	}
 	if len(b) != 0 {
 		return history, errHistory
@@ -82,6 +96,10 @@ func (s *State) restoreHistory(history DeliveryHistory, enqueued []Enqueued, fx 
 		}
 		if history.Acquired != 0 {
 			q.countReturn(Returned{Queue: m.Queue, Seq: m.Seq, Failed: history.Failed, Acquired: history.Acquired, DueMs: history.DueMs}, true, fx)
+		}
+		if history.Annotations != "" {
+			s.startCounting()
+			q.annotateIfSpace(m.Seq, history.Annotations, new(s.AnnotationSpace(q)))
 		}
 		fx.Restored = append(fx.Restored, Restored{m.Queue, m.Seq, history.DueMs})
 	}

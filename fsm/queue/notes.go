@@ -22,15 +22,17 @@ type Note struct {
 
 // noteChunk holds the notes of one chunk in seq order, which bounds the cost of an insertion.
 type noteChunk struct {
-	number   uint64
-	notes    []noteEntry
-	dueTimes []int64 // parallel to notes; nil until a note has a due time
+	number      uint64
+	notes       []noteEntry
+	dueTimes    []int64  // parallel to notes; nil until a note has a due time
+	annotations []string // parallel to notes; nil until a note has annotations
 }
 
 // notes holds a queue's notes, sorted by chunk number. No chunk is empty.
 type notes struct {
-	chunks []noteChunk
-	sum    uint64 // sum of the notes' digests
+	chunks           []noteChunk
+	sum              uint64 // sum of the notes' digests
+	annotationsBytes int    // sum of AnnotationsCost
 }
 
 // find returns the index of a chunk, or the index at which to insert it.
@@ -62,6 +64,9 @@ func (q *Queue) ensureNote(seq mq.Seq) *Note {
 		c.notes = slices.Insert(c.notes, k, noteEntry{offset: at})
 		if c.dueTimes != nil {
 			c.dueTimes = slices.Insert(c.dueTimes, k, 0)
+		}
+		if c.annotations != nil {
+			c.annotations = slices.Insert(c.annotations, k, "")
 		}
 	}
 	return &c.notes[k].Note
@@ -131,6 +136,7 @@ func (q *Queue) forgetNotes(first, last mq.Seq) {
 		for k := lo; k < hi; k++ {
 			t.sum -= c.digest(k)
 		}
+		t.forgetAnnotations(c, lo, hi)
 		c.notes = slices.Delete(c.notes, lo, hi)
 		if c.dueTimes != nil {
 			c.dueTimes = slices.Delete(c.dueTimes, lo, hi)
@@ -167,9 +173,10 @@ func (q *Queue) eachNote(f func(seq mq.Seq, n Note, dueMs int64)) {
 
 // Flags for the fields of a note in a snapshot.
 const (
-	noteBuried = 1
-	noteCounts = 2
-	noteDue    = 4 // since snapshotVersionDue
+	noteBuried      = 1
+	noteCounts      = 2
+	noteDue         = 4 // since snapshotVersionDue
+	noteAnnotations = 8 // since snapshotVersionAnnotations
 )
 
 // appendNotes appends the notes of a queue:
@@ -177,6 +184,7 @@ const (
 //	uvarint notes, each: uvarint distance from the one before | uvarint bits
 //	                     and, with noteCounts: uvarint failed | uvarint acquired
 //	                     and, with noteDue: uvarint due time
+//	                     and, with noteAnnotations: uvarint len | annotations
 func (q *Queue) appendNotes(dst []byte) []byte {
 	n := 0
 	q.EachNote(func(mq.Seq, Note) { n++ })
@@ -193,6 +201,10 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 		if due != 0 {
 			bits |= noteDue
 		}
+		annotations := q.Annotations(seq)
+		if annotations != "" {
+			bits |= noteAnnotations
+		}
 		dst = binary.AppendUvarint(dst, uint64(seq-prev))
 		dst = binary.AppendUvarint(dst, bits)
 		if bits&noteCounts != 0 {
@@ -201,6 +213,9 @@ func (q *Queue) appendNotes(dst []byte) []byte {
 		}
 		if due != 0 {
 			dst = binary.AppendUvarint(dst, uint64(due))
+		}
+		if annotations != "" {
+			dst = appendAnnotations(dst, annotations)
 		}
 		prev = seq
 	})
@@ -211,6 +226,9 @@ func (q *Queue) restoreNotes(b []byte, version byte) ([]byte, error) {
 	knownBits := uint64(noteBuried | noteCounts)
 	if version >= snapshotVersionDue {
 		knownBits |= noteDue
+	}
+	if version >= snapshotVersionAnnotations {
+		knownBits |= noteAnnotations
 	}
 	n, b := uvarint(b)
 	seq := mq.Seq(0)
@@ -251,6 +269,11 @@ func (q *Queue) restoreNote(seq mq.Seq, bits uint64, b []byte) (rest []byte) {
 			return nil
 		}
 		q.setDueTime(seq, due)
+	}
+	if bits&noteAnnotations != 0 {
+		var annotations []byte
+		annotations, b = parseAnnotations(b)
+		q.setAnnotations(seq, string(annotations))
 	}
 	return b
 }

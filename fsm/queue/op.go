@@ -32,6 +32,8 @@ const (
 	EnqueuedHistory OpKind = 0x21
 	// Reject records that a consumer rejected a range of one queue (handover.go). Since level 9.
 	Reject OpKind = 0x22
+	// RejectAnnotated is a Reject with annotations (annotations.go). Since level 19.
+	RejectAnnotated OpKind = 0x23
 	// EnqueuedFor adds the preceding message to an atomic transaction, and Commit decides one (transaction.go). Both
 	// need feature level 18.
 	EnqueuedFor OpKind = 0x40
@@ -186,8 +188,9 @@ func checkOpsPrefix(ops []byte, each func(op Op)) (invalid []byte, err error) {
 			}
 			queues = append(queues[:0], c.Source)
 			op.Queues = queues
-		case Settle, Reject:
-			op.Kind, op.Rejected = Settle, op.Kind == Reject
+		case Settle, Reject, RejectAnnotated:
+			_, payload = splitAnnotations(op.Kind, payload)
+			op.Kind, op.Rejected = Settle, op.Kind != Settle
 			if op.Queue, op.First, op.Last, err = parseRange(payload); err != nil {
 				return ops, err
 			}
@@ -223,7 +226,8 @@ func checkOpsForApply(ops []byte) error {
 			_, _, err = parseStage(payload)
 		case Commit:
 			_, err = parseCommit(payload)
-		case Settle, Reject:
+		case Settle, Reject, RejectAnnotated:
+			_, payload = splitAnnotations(OpKind(opcode), payload)
 			_, _, _, err = parseRange(payload)
 		default:
 			err = fmt.Errorf("unknown operation %#x in a batch", opcode)

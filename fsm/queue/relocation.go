@@ -3,6 +3,7 @@ package queue
 import (
 	"encoding/binary"
 	"errors"
+	"slices"
 
 	"warren/mq"
 )
@@ -82,12 +83,27 @@ func (s *State) AppendPartial(dst []byte, id mq.QueueID) []byte {
 func (s *State) appendActivation(dst []byte, q *Queue) []byte {
 	version := byte(snapshotVersionTerms)
 	switch {
+	case q.hasAnnotations():
+		version = snapshotVersionAnnotations
+		q = q.withoutLocalState()
 	case q.hasClaims():
 		version = snapshotVersionClaims
 	case s.countsRemovals:
 		version = snapshotVersionCounting
 	}
 	return q.appendInVersion(append(dst, version), version)
+}
+
+// withoutLocalState returns a copy of q without the state that the latest snapshot versions can hold, but that
+// does not move to another group.
+func (q *Queue) withoutLocalState() *Queue {
+	moved := *q
+	if q.extra != nil {
+		extra := *q.extra
+		extra.transactions, extra.requiredView = transactions{}, 0
+		moved.extra = &extra
+	}
+	return &moved
 }
 
 var errStep = errors.New("step of a queue's way to another group is malformed")
@@ -179,7 +195,7 @@ func (m *copiedMessage) next(b []byte) []byte {
 
 // restoreQueue reads what AppendQueue wrote.
 func restoreQueue(b []byte) (*Queue, error) {
-	if len(b) == 0 || b[0] != snapshotVersionTerms && b[0] != snapshotVersionCounting && b[0] != snapshotVersionClaims {
+	if len(b) == 0 || !slices.Contains([]byte{snapshotVersionTerms, snapshotVersionCounting, snapshotVersionClaims, snapshotVersionAnnotations}, b[0]) {
 		return nil, errSnapshot
 	}
 	q, rest, err := restoreQueueInVersion(b[1:], b[0])

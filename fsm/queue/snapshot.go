@@ -55,6 +55,8 @@ const (
 	// Version 13 adds each queue's RequiredView after its transactions. It is written only while a queue has one
 	// (feature level 18).
 	snapshotVersionRequiredView = 13
+	// Version 14 adds annotations to notes. It is written only while a message has some (feature level 19).
+	snapshotVersionAnnotations = 14
 )
 
 const (
@@ -183,6 +185,9 @@ func restoreQueueInVersion(b []byte, version byte) (q *Queue, rest []byte, err e
 
 // version returns the lowest snapshot version that can represent the state.
 func (s *State) version() byte {
+	if slices.ContainsFunc(s.sortedQueues, (*Queue).hasAnnotations) { // annotations imply counting
+		return snapshotVersionAnnotations
+	}
 	if slices.ContainsFunc(s.sortedQueues, (*Queue).requiresView) {
 		return snapshotVersionRequiredView
 	}
@@ -299,8 +304,8 @@ func restore(b []byte) (*State, error) {
 		return nil, errSnapshot
 	}
 	version := b[0]
-	if version < snapshotVersion || version > snapshotVersionRequiredView {
-		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionRequiredView)
+	if version < snapshotVersion || version > snapshotVersionAnnotations {
+		return nil, fmt.Errorf("snapshot has version %d, known are %d to %d", version, snapshotVersion, snapshotVersionAnnotations)
 	}
 	s, b := New(), b[1:]
 	if s.countsRemovals = version >= snapshotVersionCounting; s.countsRemovals {

@@ -103,6 +103,9 @@ func (s *State) Apply(term uint64, entry []byte, fx *Effects) error {
 			s.requireView(id, index)
 		case partReturn, partReturnDelayed:
 			s.countReturns(payload, opcode == partReturnDelayed, fx)
+		case partAnnotate:
+			s.startCounting()
+			s.annotateReturns(payload)
 		case partDelete:
 			id, _ := parseDelete(payload)
 			s.delete(id, fx)
@@ -225,9 +228,13 @@ func (s *State) applyNonEnqueue(n *homeNode, kind OpKind, payload []byte, enqueu
 	case EnqueuedFor:
 		id, address, _ := parseStage(payload)
 		s.stage(n, id, address, fx.Enqueued[enqueuedStart:])
-	case Reject:
+	case Reject, RejectAnnotated:
+		annotations, payload := splitAnnotations(kind, payload)
 		id, first, last, _ := parseRange(payload)
 		s.startCounting()
+		if annotations != nil {
+			s.annotateRejects(id, first, last, annotations)
+		}
 		s.reject(id, first, last, fx)
 	default:
 		id, first, last, _ := parseRange(payload)

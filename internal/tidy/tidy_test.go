@@ -30,6 +30,7 @@ var rules = []struct {
 	{"certificates", Certificates},
 	{"irreversibles", Irreversibles},
 	{"permissions", Permissions},
+	{"stored properties", StoredProperties},
 }
 
 func TestTreeIsTidy(t *testing.T) {

@@ -13,6 +13,8 @@ import (
 	"warren/fsm/stream"
 	"warren/internal/fields"
 	"warren/mq"
+	"warren/mq/chunk"
+	"warren/mq/format"
 )
 
 // docs/internals/backup-format.md specifies the format. Fixed-size integers are little endian, and all others
@@ -51,6 +53,35 @@ const (
 	recordPart        = 6 // a stream.Part
 	recordOmitted     = 7 // a Queue that was unavailable
 )
+
+// amqp10Notice is the text of a recordAborted that aborts nothing. It precedes the first message that needs
+// feature level 19, which is unknown when the header is written. An older build stops at it and shows the text,
+// but still reads the backups of a cluster that has no AMQP 1.0 clients.
+const amqp10Notice = "it has AMQP 1.0 messages, which this version cannot read: use a newer version of Warren"
+
+func appendAMQP10Notice(dst []byte) []byte {
+	return appendRecord(dst, recordAborted, func(b []byte) []byte { return append(b, amqp10Notice...) })
+}
+
+func isAMQP10Notice(kind byte, payload []byte) bool {
+	return kind == recordAborted && string(payload) == amqp10Notice
+}
+
+// messageNeedsAMQP10 reports whether a message needs feature level 19.
+func messageNeedsAMQP10(m *mq.Stored) bool { return m.Annotations != "" || format.IsAMQP10(m.Content) }
+
+// partNeedsAMQP10 reports whether a part of a stream needs feature level 19. Chunks of the stream protocol do not.
+func partNeedsAMQP10(p stream.Part) bool {
+	if p.Chunk == nil || p.Chunk.Header().Kind != chunk.Content {
+		return false
+	}
+	for _, e := range p.Chunk.Entries() {
+		if c, ok := mq.ParseContent(e.Data()); ok && format.IsAMQP10(c) {
+			return true
+		}
+	}
+	return false
+}
 
 // Header is the start of a backup.
 type Header struct {
@@ -111,8 +142,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // errDamaged means that a file is corrupt or truncated.
 var errDamaged = errors.New("the backup is damaged")
 
-func damagedErrorf(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", errDamaged, fmt.Sprintf(format, args...))
+func damagedErrorf(text string, args ...any) error {
+	return fmt.Errorf("%w: %s", errDamaged, fmt.Sprintf(text, args...))
 }
 
 // QueueKind specifies whether stored messages belong to a client's queue, a stream or an exchange.

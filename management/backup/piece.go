@@ -3,6 +3,7 @@ package backup
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"slices"
 
 	"warren/fsm/stream"
 	"warren/mq"
@@ -11,9 +12,10 @@ import (
 // Piece is the body of one restore request: messages of one queue, or parts of one stream. It consists of the
 // backup's header, followed by records in the backup format.
 type Piece struct {
-	b        []byte
-	Messages int
-	Records  int // messages of a queue, or parts of a stream
+	b         []byte
+	Messages  int
+	Records   int  // messages of a queue, or parts of a stream
+	hasNotice bool // see amqp10Notice
 }
 
 const (
@@ -32,6 +34,9 @@ func NewPiece(h *Header, q *Queue) *Piece {
 
 // Add adds the next message.
 func (p *Piece) Add(m *mq.Stored) {
+	if !p.hasNotice && messageNeedsAMQP10(m) {
+		p.b, p.hasNotice = appendAMQP10Notice(p.b), true
+	}
 	p.b = appendRecord(p.b, recordMessage, func(b []byte) []byte { return append(m.AppendHead(b), m.Content...) })
 	p.Messages++
 	p.Records++
@@ -39,6 +44,9 @@ func (p *Piece) Add(m *mq.Stored) {
 
 // AddPart adds the next part of a stream.
 func (p *Piece) AddPart(part stream.Part) {
+	if !p.hasNotice && partNeedsAMQP10(part) {
+		p.b, p.hasNotice = appendAMQP10Notice(p.b), true
+	}
 	p.b = appendRecord(p.b, recordPart, part.Append)
 	p.Messages += part.Messages()
 	p.Records++
@@ -68,7 +76,7 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 			return nil, damagedErrorf("it is truncated")
 		}
 		end, kind := recordHeaderBytes+uint64(binary.LittleEndian.Uint32(b)), b[4]
-		if uint64(len(b)) < end+checksumBytes || kind != wantKind {
+		if uint64(len(b)) < end+checksumBytes || kind != wantKind && (wantKind == recordQueue || !isAMQP10Notice(kind, b[recordHeaderBytes:end])) {
 			return nil, damagedErrorf("invalid record header")
 		}
 		if crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
@@ -93,6 +101,11 @@ func ReadPiece(b []byte) (*ParsedPiece, error) {
 		b = b[end+checksumBytes:]
 	}
 	return piece, nil
+}
+
+// NeedsAMQP10 reports whether the piece can be restored only at feature level 19.
+func (p *ParsedPiece) NeedsAMQP10() bool {
+	return slices.ContainsFunc(p.Parts, partNeedsAMQP10) || slices.ContainsFunc(p.Messages, func(m mq.Stored) bool { return messageNeedsAMQP10(&m) })
 }
 
 // ShiftExpiry moves the expiry time of each message so that the message has the TTL that remained when the

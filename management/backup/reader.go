@@ -18,6 +18,7 @@ import (
 // Reader reads a backup, and verifies that it is complete and unmodified.
 type Reader struct {
 	Header
+	hasAMQP10 bool // amqp10Notice has been read
 
 	in          *bufio.Reader
 	sum         hash.Hash
@@ -72,14 +73,19 @@ func (r *Reader) Next() (x Record, err error) {
 	if crc32.Update(crc32.Checksum(head, castagnoli), castagnoli, payload) != binary.LittleEndian.Uint32(b[size:]) {
 		return x, damagedErrorf("checksum mismatch in a record")
 	}
-	switch kind {
-	case recordEnd:
+	isNotice := !r.hasAMQP10 && isAMQP10Notice(kind, payload)
+	switch {
+	case kind == recordEnd:
 		return x, r.verifyEnd(payload)
-	case recordAborted:
+	case kind == recordAborted && !isNotice:
 		return x, fmt.Errorf("the backup was not completed: %s", payload)
 	}
 	r.sum.Write(head)
 	r.sum.Write(b)
+	if isNotice {
+		r.hasAMQP10 = true
+		return r.Next()
+	}
 	r.prevKind = kind
 	return r.decodeRecord(kind, payload)
 }

@@ -30,11 +30,14 @@ func ReturnAnnotations(annotations codec.Value) ([]byte, error) {
 		switch name := string(key.Data); {
 		case !isShortText(key) || !strings.HasPrefix(name, "x-"):
 			return nil, mq.Errorf(mq.PreconditionFailed, "the keys of a modified outcome's annotations must be symbols of at most 255 bytes that begin with 'x-'")
-		case IsAnnotation(name) && !isMaintained(name) && lookup(b, name).Code == 0:
+		case IsAnnotation(name) && !isMaintained(name):
 			b = codec.AppendValue(codec.AppendSymbol(b, name), v)
 		}
 	}
-	return b, nil
+	if b == nil {
+		return nil, nil
+	}
+	return CompactReturnAnnotations(b), nil
 }
 
 // isMaintained reports whether the broker writes an annotation when it delivers or dead-letters a message.
@@ -43,14 +46,15 @@ func isMaintained(name string) bool {
 		strings.HasPrefix(name, firstDeathPrefix) || strings.HasPrefix(name, lastDeathPrefix)
 }
 
-// MergeReturnAnnotations returns the annotations of a message after another return. The latest values replace
-// the earlier ones. If the result would exceed ReturnBytesMax, the oldest annotations are dropped.
-func MergeReturnAnnotations(earlier, latest []byte) []byte {
-	if len(earlier) == 0 {
-		return latest
-	}
-	var kept []byte
-	for key, v := range entries(appendMerged(nil, earlier, latest)) {
+// CompactReturnAnnotations reduces the concatenated annotations of several returns, the latest first. It keeps
+// the first value of each key, and as many annotations as fit in ReturnBytesMax.
+func CompactReturnAnnotations(annotations []byte) []byte {
+	kept, seen := make([]byte, 0, len(annotations)), map[string]bool{}
+	for key, v := range entries(annotations) {
+		if seen[string(key.Data)] {
+			continue
+		}
+		seen[string(key.Data)] = true
 		next := codec.AppendValue(codec.AppendValue(kept, key), v)
 		if len(next) > ReturnBytesMax {
 			break

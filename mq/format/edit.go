@@ -109,13 +109,14 @@ func mergeProperties(c mq.Content, overrides []byte, drop Property) mq.Content {
 	return c
 }
 
-// WithAnnotations adds the annotations of a return (mq.Settlement.Annotations) to a message, or to its Head.
+// WithAnnotations adds the annotations of a message's returns, the latest first, to the message or its Head.
 // An AMQP 0-9-1 message gets them as headers.
-func WithAnnotations(c mq.Content, annotations []byte) mq.Content {
-	switch {
-	case len(annotations) == 0:
+func WithAnnotations(c mq.Content, returned string) mq.Content {
+	if returned == "" {
 		return c
-	case IsAMQP10(c):
+	}
+	annotations := amqp10.CompactReturnAnnotations([]byte(returned))
+	if IsAMQP10(c) {
 		return amqp10.Annotate(c, annotations)
 	}
 	headers := amqp10.ConvertAnnotations(annotations)

@@ -52,7 +52,8 @@ type queueState struct {
 
 type deliveryHistory struct {
 	queue.Note
-	dueMs int64
+	dueMs       int64
+	annotations string
 }
 
 // NewCapture captures the queues for which inGroup returns true, and their bodies. A queue that is being
@@ -69,7 +70,7 @@ func NewCapture(index uint64, state *queue.State, inGroup func(mq.QueueID) bool,
 		s := queueState{highWater: q.HighWater()}
 		if q.HasNotes() {
 			s.notes = map[mq.Seq]deliveryHistory{}
-			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq)} })
+			q.EachNote(func(seq mq.Seq, n queue.Note) { s.notes[seq] = deliveryHistory{n, q.DueTime(seq), q.Annotations(seq)} })
 		}
 		c.queues[id] = s
 	}
@@ -179,6 +180,7 @@ func (c *Capture) message(seq mq.Seq) mq.Stored {
 	return mq.Stored{
 		Seq: seq, Flags: r.Flags, Priority: r.Priority, ExpiryMs: r.ExpiryMs, Content: r.Body,
 		Delivered: seq <= s.highWater || n.Acquired > 0, Failed: n.Failed, Acquired: n.Acquired, DueMs: n.dueMs,
+		Annotations: n.annotations,
 	}
 }
 

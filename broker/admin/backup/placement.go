@@ -160,7 +160,8 @@ func (pl *placement) redirect(s *source, m *mq.Stored, x *record, f func(mq.Queu
 	// Like the Sender, Pack routes the message anew if all its destinations are deleted, and finds no target
 	// for a message that it cannot rewrite.
 	parcel, _ := pl.router.Pack(pl.current, &route.Handover{
-		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content, Owed: p.lacking,
+		Address: p.address, Group: s.capture.group, Source: s.id, Seq: m.Seq, Flags: m.Flags, Priority: m.Priority, Content: m.Content,
+		Annotations: m.Annotations, Owed: p.lacking,
 	})
 	if len(parcel.Targets) == 0 && !p.received && p.address.AtLeastOnce && pl.hasQueue(s.id) {
 		return f(s.id, *m) // it waits for a route, so no other queue can keep it

@@ -116,7 +116,7 @@ func restoredMessage(sourceID uint64, stored *mq.Stored) outbox.Message {
 	}
 	binary.BigEndian.PutUint64(m.Windows[0].Key[:], uint64(stored.Seq))
 	if stored.Delivered {
-		m.History = &queue.DeliveryHistory{Delivered: true, Failed: stored.Failed, Acquired: stored.Acquired, DueMs: stored.DueMs}
+		m.History = &queue.DeliveryHistory{Delivered: true, Failed: stored.Failed, Acquired: stored.Acquired, DueMs: stored.DueMs, Annotations: stored.Annotations}
 	}
 	return m
 }

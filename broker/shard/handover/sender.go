@@ -292,7 +292,7 @@ func (c *Sender) markInFlight(pq *pendingList, x *Transfer, r segment.Record) jo
 	x.tag, x.sentAt, x.Flags, x.Priority, x.Content = c.lastTag, time.Time{}, r.Flags, r.Priority, r.Body
 	c.inFlight[x.tag] = x
 	if q := c.state.Queue(x.Source); q != nil {
-		x.Failed = q.Note(x.Seq).Failed
+		x.Failed, x.Annotations = q.Note(x.Seq).Failed, q.Annotations(x.Seq)
 	}
 	x.uncountReleased()
 	x.reservedBytes = transitBytes(len(x.Content))
@@ -304,7 +304,7 @@ func (c *Sender) clearInFlight(x *Transfer) {
 	delete(c.inFlight, x.tag)
 	c.unstall(x.tag)
 	c.charge(x, 0)
-	x.tag, x.Content, x.parcel = 0, nil, route.Parcel{}
+	x.tag, x.Content, x.Annotations, x.parcel = 0, nil, "", route.Parcel{}
 }
 
 // job is a copy of the fields that routing needs, because routing runs without the Shard's lock.
