@@ -13,6 +13,7 @@ import (
 	"warren/amqp/v10/wire"
 	"warren/frontend"
 	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
 	"warren/mq"
 	"warren/mq/amqp10/codec"
 )
@@ -28,7 +29,7 @@ type publishFixture struct {
 const fixtureMessageBytesMax = 1 << 20
 
 func runWithPublisher(t *testing.T, config Config, test func(t *testing.T, f *publishFixture)) {
-	synctest.Test(t, func(t *testing.T) {
+	simtime.Test(t, func(t *testing.T) {
 		f := &publishFixture{t: t, broker: frontendtest.New()}
 		f.admin, _ = f.broker.Open(t.Context(), mq.User{}, "/", nil)
 		f.change(mq.QueueDeclare{Name: "q"})
