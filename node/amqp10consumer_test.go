@@ -149,7 +149,7 @@ func TestAMQP10Outcomes(t *testing.T) {
 		declare(t, f.ch, "dead")
 		h := f.AttachReceiver("/queues/q")
 		f.Grant(h, 1)
-		id, _ := f.expectAttempt(true, 0)
+		id, message := f.expectAttempt(true, 0)
 		for _, step := range []struct {
 			outcome wire.State
 			count   uint64
@@ -161,7 +161,10 @@ func TestAMQP10Outcomes(t *testing.T) {
 		} {
 			f.Settle(id, step.outcome)
 			f.Grant(h, 1)
-			id, _ = f.expectAttempt(false, step.count)
+			id, message = f.expectAttempt(false, step.count)
+		}
+		if !bytes.Contains(message, []byte("x-opt-reason")) {
+			t.Errorf("the annotation is missing in %q", message)
 		}
 		f.Settle(id, wire.State{Kind: wire.Rejected})
 		f.Grant(h, 1)
@@ -343,6 +346,16 @@ func TestAMQP10ActiveConsumerIsAnnounced(t *testing.T) {
 		expectActive(first, false)
 		f.detach(h)
 		expectActive(first, true)
+	})
+}
+
+func TestAMQP10ReadsAStream(t *testing.T) {
+	withReceiver(t, amqp091.Table{"x-queue-type": "stream"}, 1, func(t *testing.T, f *receiverFixture) {
+		h, _ := f.attach(func(a *wire.Attach) { a.Source.DistributionMode = "copy" })
+		publish(t, f.ch, "q", "next")
+		f.Flow(wire.Flow{Handle: wire.Some(h), LinkCredit: wire.Some(5), Drain: true})
+		f.receive("next")
+		f.expectFlow(5, 0, 0, true)
 	})
 }
 

@@ -1,0 +1,175 @@
+package v10
+
+import (
+	"bytes"
+	"context"
+	"math"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"warren/amqp/v10/v10test"
+	"warren/amqp/v10/wire"
+	"warren/frontend"
+	"warren/frontend/frontendtest"
+	"warren/internal/simtime"
+	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/amqp10/codec"
+)
+
+// consumerFixture is a session of a broker that has the queue q. The tests with real nodes are in package node.
+type consumerFixture struct {
+	*v10test.Session
+	*frontendtest.Broker
+	t     *testing.T
+	admin frontend.BrokerSession
+
+	losesGrants, revoked atomic.Bool
+}
+
+// faultySession applies the faults of its fixture.
+type faultySession struct {
+	frontend.BrokerSession
+	fixture *consumerFixture
+}
+
+func (f *consumerFixture) Open(ctx context.Context, u mq.User, vhost string, forceClose func(*mq.Error)) (frontend.BrokerSession, error) {
+	s, err := f.Broker.Open(ctx, u, vhost, forceClose)
+	return faultySession{s, f}, err
+}
+
+func (s faultySession) Grant(id mq.ConsumerID, g mq.Grant) {
+	if !s.fixture.losesGrants.Swap(false) {
+		s.BrokerSession.Grant(id, g)
+	}
+}
+
+func (s faultySession) CheckConsumer(mq.ConsumerID) error {
+	if s.fixture.revoked.Load() {
+		return mq.Errorf(mq.AccessRefused, "access to queue 'q' refused")
+	}
+	return nil
+}
+
+func runWithConsumer(t *testing.T, window uint32, test func(*testing.T, *consumerFixture)) {
+	simtime.Test(t, func(t *testing.T) {
+		f := &consumerFixture{Broker: frontendtest.New(), t: t}
+		f.admin, _ = f.Broker.Open(t.Context(), mq.User{}, "/", nil)
+		if _, err := f.admin.Change(t.Context(), mq.QueueDeclare{Name: "q"}); err != nil {
+			t.Fatal(err)
+		}
+		nc := frontendtest.Pipe(t, f, frontend.Config{}, New(func() Config { return Config{} }))
+		f.Session = v10test.Connect(t, nc, v10test.Login{}).Begin(t, 0, window)
+		test(t, f)
+	})
+}
+
+// enqueue publishes an encoded message to a queue.
+func (f *consumerFixture) enqueue(queue string, encoded []byte) {
+	f.t.Helper()
+	var m amqp10.Message
+	err := m.Parse(encoded)
+	if err == nil {
+		_, err = f.admin.Publish(f.t.Context(), &mq.Publish{Content: m.ContentIn(nil, "", queue)})
+	}
+	if err != nil {
+		f.t.Fatal(err)
+	}
+}
+
+func (f *consumerFixture) expectMessage(suffix []byte) {
+	f.t.Helper()
+	if _, message := f.Receive(); !bytes.HasSuffix(message, suffix) {
+		f.t.Fatalf("got %.100q, want it to end with %.100q", message, suffix)
+	}
+}
+
+func (f *consumerFixture) openWindow() {
+	f.Window = math.MaxInt32
+	f.Flow(wire.Flow{})
+}
+
+func TestDeliveryWithoutCreditGoesBackUnsent(t *testing.T) {
+	runWithConsumer(t, math.MaxInt32, func(t *testing.T, f *consumerFixture) {
+		h := f.AttachReceiver("/queues/q")
+		f.Grant(h, 1)
+		synctest.Wait()
+		f.losesGrants.Store(true) // as if the delivery crossed the lower grant
+		f.Grant(h, 0)
+		synctest.Wait()
+		f.enqueue("q", v10test.Data([]byte("m")))
+		synctest.Wait()
+		if got := f.Settled(); !slices.Equal(got, []mq.Verdict{mq.Unsent}) || f.Ready("q") != 1 || f.Undrained() != 0 {
+			t.Fatalf("verdicts %v, %d ready, %d without link credit", got, f.Ready("q"), f.Undrained())
+		}
+		f.Grant(h, 1)
+		f.expectMessage(v10test.Data([]byte("m")))
+	})
+}
+
+func TestFooterFollowsABodyOfSeveralFrames(t *testing.T) {
+	const footerSection = 0x78
+	runWithConsumer(t, 1, func(t *testing.T, f *consumerFixture) {
+		footer, start := codec.Begin(codec.AppendDescriptor(v10test.Data(make([]byte, 300<<10)), footerSection), codec.Map)
+		message := codec.Finish(codec.AppendString(codec.AppendSymbol(footer, "x-signature"), "s"), start, 2)
+		f.enqueue("q", message)
+		f.Grant(f.AttachReceiver("/queues/q"), 1)
+		synctest.Wait()
+		f.openWindow()
+		f.expectMessage(message)
+	})
+}
+
+func TestDeliveryRecalledBehindTheWindowIsReleased(t *testing.T) {
+	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
+		f.enqueue("q", v10test.Data([]byte("m")))
+		f.Grant(f.AttachReceiver("/queues/q"), 1)
+		synctest.Wait()
+		f.Recall("q")
+		f.openWindow()
+		f.Receive()
+		if d := v10test.Expect[*wire.Disposition](f.Session); d.State.Kind != wire.Released {
+			t.Fatalf("got %+v", d)
+		}
+		f.Settle(0, wire.State{Kind: wire.Accepted})
+		synctest.Wait()
+		if got := f.Settled(); len(got) != 0 {
+			t.Errorf("the late outcome reached the broker as %v", got)
+		}
+	})
+}
+
+func TestRenewalWithoutReadPermissionDetachesTheConsumer(t *testing.T) {
+	runWithConsumer(t, math.MaxInt32, func(t *testing.T, f *consumerFixture) {
+		m := f.AttachManagement()
+		f.enqueue("q", v10test.Data([]byte("m")))
+		f.Grant(f.AttachReceiver("/queues/q"), 5)
+		f.Receive()
+		f.revoked.Store(true)
+		m.Call("PUT", "/auth/tokens", []byte("guest"), "204")
+		if e := v10test.Expect[*wire.Detach](f.Session).Error; e == nil || e.Condition != wire.UnauthorizedAccess || f.Ready("q") != 1 {
+			t.Fatalf("detached with %v, and %d messages are ready", e, f.Ready("q"))
+		}
+	})
+}
+
+func TestRepliesBehindAClosedWindowAreBounded(t *testing.T) {
+	runWithConsumer(t, 0, func(t *testing.T, f *consumerFixture) {
+		a := &wire.Attach{Role: wire.Receiver, SenderSettleMode: wire.SenderSettled, Source: &wire.Source{Terminus: wire.Terminus{
+			Dynamic: true, ExpiryPolicy: "link-detach", Capabilities: codec.ValueOf(codec.AppendSymbol(nil, volatileQueueCapability)),
+		}}}
+		queue := f.Attach(a).Source.Address[len("/queues/"):]
+		f.Grant(a.Handle, 1000)
+		synctest.Wait()
+		const replyBytes = 1 << 20
+		for range 2 * waitingRepliesBytesMax / replyBytes {
+			f.enqueue(queue, v10test.Data(make([]byte, replyBytes)))
+		}
+		synctest.Wait()
+		if got := f.Undrained(); got != waitingRepliesBytesMax/replyBytes {
+			t.Errorf("%d replies wait", got)
+		}
+	})
+}
