@@ -45,6 +45,8 @@ const (
 type Settlement struct {
 	Verdict Verdict
 	Held    []Held // the broker does not retain the slice
+	// Redeliver makes a stream deliver the messages again after Requeue or Fail, as other queues always do.
+	Redeliver bool
 	// Confirm, if set, is called with Tag once the settlement is committed. Transactions use it.
 	Confirm Confirmer
 	Tag     uint64

@@ -92,8 +92,10 @@ func (p *publisher) queueOutcomeLocked(id uint32, state *wire.State) {
 		return
 	}
 	s := p.link.session
-	s.publishing.confirms = true
-	s.channel.CountConfirms(state.Kind != wire.Rejected, 1)
+	if !state.Transactional {
+		s.publishing.confirms = true
+		s.channel.CountConfirms(state.Kind != wire.Rejected, 1)
+	}
 	if !p.settlesSecond {
 		s.queueDispositionLocked(wire.Receiver, id, id, state)
 		return

@@ -77,9 +77,6 @@ func settlementOf(outcome *wire.State) (s mq.Settlement, err error) {
 // handleDisposition settles the deliveries that a receiver's disposition covers. It ignores IDs that are not in
 // use, because a link's end or a timeout may have settled them.
 func (s *session) handleDisposition(d *wire.Disposition) error {
-	if d.State.Transactional {
-		return wire.Errorf(wire.NotImplemented, "transactions are not supported")
-	}
 	hasOutcome := isOutcome(&d.State)
 	if !hasOutcome && !d.Settled {
 		return nil // the client reports progress
@@ -87,6 +84,9 @@ func (s *session) handleDisposition(d *wire.Disposition) error {
 	settlement, err := settlementOf(&d.State)
 	if err != nil {
 		return err
+	}
+	if d.State.Transactional {
+		return s.stageDisposition(d, settlement)
 	}
 	taken := s.takeUnsettled(s.deliveries.taken[:0], d.First, d.Last)
 	if !d.Settled {

@@ -155,7 +155,7 @@ func (p *publisher) receive(m *incomingMessage) error {
 // take publishes a message, or adds it to the backlog.
 func (p *publisher) take(m *incomingMessage) error {
 	if m.state.Transactional {
-		return wire.Errorf(wire.NotImplemented, "transactions are not supported")
+		return p.stage(m)
 	}
 	if err := p.buildPublish(m, true); err != nil {
 		return p.refuse(m.id, m.settled, err)

@@ -161,7 +161,7 @@ func (s *Session) settleStreams(st mq.Settlement) mq.Settlement {
 		if !held[0].Group.Streams() {
 			others = append(others, held[:n]...)
 		} else if c := s.home.consumers.get(held[0].Consumer); c != nil && c.stream != nil {
-			c.stream.Settle(st.Verdict, held[:n])
+			c.stream.Settle(st.Verdict, st.Redeliver, held[:n])
 			if st.Verdict == mq.Ack && !c.spec.NoAck {
 				c.stream.handle.CountAcks(n)
 			}

@@ -164,7 +164,7 @@ func (m *Message) readHeader(header codec.Value) {
 // Value returns the body if it is an amqp-value section, and otherwise the zero Value. It is not validated.
 func (m *Message) Value() codec.Value {
 	if section, v, _, ok := splitSection(m.body); ok && section == sectionValue {
-		return v
+		return v.WithoutDescriptor()
 	}
 	return codec.Value{}
 }

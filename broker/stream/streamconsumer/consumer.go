@@ -310,13 +310,13 @@ func (c *Consumer) Unsettled() int {
 	return c.offsets.unsettled.Len()
 }
 
-// Settle returns the credit of deliveries. As in RabbitMQ, a requeued message is not delivered again, with
-// two exceptions. With offset tracking it is redelivered, because the stored offset must not pass it. A
-// message that never reached the client is also redelivered.
-func (c *Consumer) Settle(v mq.Verdict, held []mq.Held) {
+// Settle returns the credit of deliveries. As in RabbitMQ, a requeued message is not delivered again, unless
+// redeliver is set. With offset tracking it always is, because the stored offset must not pass it. A message
+// that never reached the client is also redelivered.
+func (c *Consumer) Settle(v mq.Verdict, redeliver bool, held []mq.Held) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	redeliver := v == mq.Unsent || c.storeState.name != "" && (v == mq.Requeue || v == mq.Fail)
+	redeliver = v == mq.Unsent || (redeliver || c.storeState.name != "") && (v == mq.Requeue || v == mq.Fail)
 	for i := range held {
 		offset := offsetOf(held[i].Seq)
 		if redelivered, ok := c.offsets.settle(offset); ok && redeliver {

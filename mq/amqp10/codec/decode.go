@@ -141,6 +141,14 @@ func (v Value) Descriptor() Value {
 	return descriptor
 }
 
+// WithoutDescriptor returns the value that the outermost descriptor describes, which may have a descriptor too.
+func (v Value) WithoutDescriptor() Value {
+	if len(v.descriptors) > 0 {
+		_, v.descriptors, _ = splitData(v.descriptors[1], v.descriptors[2:])
+	}
+	return v
+}
+
 // HasDescriptor reports whether the outermost descriptor is the given code or its symbolic name.
 func (v Value) HasDescriptor(code uint64, name string) bool {
 	d := v.Descriptor()

@@ -1,0 +1,161 @@
+package v10
+
+import (
+	"context"
+	"time"
+
+	"warren/amqp/v10/wire"
+	"warren/mq"
+	"warren/mq/amqp10"
+	"warren/mq/amqp10/codec"
+)
+
+// The descriptors of a coordinator's requests (§4.5).
+const codeDeclare, codeDischarge = 0x31, 0x32
+
+// coordinatorCredit bounds the requests of a coordinator that have no response yet.
+const coordinatorCredit = 64
+
+// coordinator is a link on which the client declares and discharges local transactions (part 4 of the standard).
+//
+// The handler never waits for a commit, so the connection's other sessions go on meanwhile. Each request is
+// completed by a goroutine that first waits for the previous one. Transactions therefore take effect, and requests
+// get their responses, in the client's order.
+type coordinator struct {
+	*link
+	canReject bool // the client accepts the outcome "rejected"; otherwise an error detaches the link
+	ctx       context.Context
+	cancel    context.CancelFunc
+
+	// The handler owns these.
+	open     map[uint64]*transaction
+	lastDone chan struct{} // closed when the latest request is complete
+
+	unanswered uint32 // guarded by the write queue's lock
+}
+
+func attachCoordinator(l *link, a *wire.Attach) (linkHandler, error) {
+	k := &coordinator{link: l, open: map[uint64]*transaction{}, lastDone: make(chan struct{})}
+	k.canReject = a.Source == nil || a.Source.Outcomes.IsNull() || a.Source.Outcomes.HasSymbol("amqp:rejected:list")
+	k.ctx, k.cancel = context.WithCancel(l.conn.Context())
+	close(k.lastDone)
+	a.Target.Capabilities = codec.ValueOf(codec.AppendArray(nil, codec.Symbol,
+		"amqp:local-transactions", "amqp:multi-txns-per-ssn", "amqp:multi-ssns-per-txn"))
+	l.accept(&wire.Attach{SenderSettleMode: a.SenderSettleMode, Source: a.Source, Target: a.Target})
+	l.extendCredit(coordinatorCredit)
+	l.session.transactions.used.Store(true)
+	return k, nil
+}
+
+func (k *coordinator) receive(m *incomingMessage) error {
+	if m.settled {
+		return wire.Errorf(wire.IllegalState, "a request to the coordinator must be sent unsettled")
+	}
+	var message amqp10.Message
+	if err := message.Parse(m.payload); err != nil {
+		return err
+	}
+	var fields [2]codec.Value
+	request := message.Value()
+	request.ReadFields(fields[:])
+	var complete func() (wire.State, error)
+	var err error
+	switch {
+	case request.HasDescriptor(codeDeclare, "amqp:declare:list"):
+		complete, err = k.declare(fields[0])
+	case request.HasDescriptor(codeDischarge, "amqp:discharge:list"):
+		complete, err = k.discharge(fields[0], fields[1])
+	default:
+		return wire.Errorf(wire.DecodeError, "a request to the coordinator must be an amqp-value with a declare or a discharge")
+	}
+	if err != nil {
+		complete = func() (wire.State, error) { return wire.State{}, err }
+	}
+	k.respondInOrder(m.id, complete)
+	return nil
+}
+
+// declare begins a transaction.
+func (k *coordinator) declare(globalID codec.Value) (complete func() (wire.State, error), _ error) {
+	if !globalID.IsNull() {
+		return nil, wire.Errorf(wire.NotImplemented, "distributed transactions are not supported; declare without a global-id")
+	}
+	t, err := k.conn.transactions.begin(k)
+	if err != nil {
+		return nil, err
+	}
+	return func() (wire.State, error) { return wire.State{Kind: wire.Declared, TxnID: t.wireID()}, nil }, nil
+}
+
+// discharge ends a transaction. The result commits it or rolls it back.
+func (k *coordinator) discharge(id, fail codec.Value) (complete func() (wire.State, error), _ error) {
+	if id.Kind() != codec.Binary || !fail.IsNull() && fail.Kind() != codec.Boolean {
+		return nil, wire.Errorf(wire.DecodeError, "a discharge needs a binary txn-id, and fail must be a boolean")
+	}
+	t := k.conn.transactions.find(id.Data)
+	if t == nil || t.coordinator != k {
+		return nil, unknownTransactionError(id.Data)
+	}
+	t.end()
+	if fail.IsTrue() {
+		return func() (wire.State, error) {
+			t.rollBack(k.ctx)
+			return wire.State{Kind: wire.Accepted}, nil
+		}, nil
+	}
+	t.prepare()
+	return func() (wire.State, error) { return wire.State{Kind: wire.Accepted}, t.commit(k.ctx) }, nil
+}
+
+// respondInOrder calls complete after the earlier requests are complete, and settles the request with its result.
+func (k *coordinator) respondInOrder(id uint32, complete func() (wire.State, error)) {
+	k.conn.out.Lock()
+	k.unanswered++
+	k.conn.out.Unlock()
+	previous, done := k.lastDone, make(chan struct{})
+	k.lastDone = done
+	go func() {
+		defer close(done)
+		defer k.conn.Recover("transaction")
+		<-previous
+		outcome, err := complete()
+		if err != nil {
+			outcome = wire.State{Kind: wire.Rejected, Error: k.conn.toWireError(err, actionDischarge)}
+		}
+		k.respond(id, &outcome)
+	}()
+}
+
+func (k *coordinator) respond(id uint32, outcome *wire.State) {
+	k.conn.out.Lock()
+	defer k.conn.out.Unlock()
+	k.unanswered--
+	if outcome.Error != nil && !k.canReject {
+		k.fail(outcome.Error)
+		return
+	}
+	k.session.queueDispositionLocked(wire.Receiver, id, id, outcome)
+	if k.credit()+k.unanswered <= coordinatorCredit/2 {
+		k.grantLocked(coordinatorCredit - k.unanswered)
+	}
+}
+
+// release rolls back the open transactions. It gives those that are discharged Config.CloseTimeout to complete.
+func (k *coordinator) release() {
+	verdict := mq.Fail
+	if k.session.releasing {
+		verdict = k.conn.closeVerdict()
+	}
+	for _, t := range sortedValues(k.open) {
+		t.end()
+		t.abandon(verdict)
+	}
+	k.conn.flushPending()
+	defer k.cancel()
+	defer time.AfterFunc(k.conn.Config.CloseTimeout, k.cancel).Stop()
+	<-k.lastDone
+}
+
+func (k *coordinator) handleFlow(*wire.Flow) error { return nil }
+
+func (k *coordinator) describe(*linkInfo) {}

@@ -1,0 +1,164 @@
+package v10
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"warren/amqp/v10/wire"
+	"warren/frontend"
+	"warren/mq"
+)
+
+// actionDischarge names a coordinator's request in the log and the audit trail.
+const actionDischarge = "discharge"
+
+// The causes for which the handler lets a commit roll back.
+var (
+	errDeliveryLost = wire.Errorf(wire.TransactionRollback, "a delivery that it settles has timed out, has lost its link, or was already settled")
+	errMessageLost  = wire.Errorf(wire.TransactionRollback, "one of its messages is incomplete, or arrived on a link that was detached")
+)
+
+// prepare checks that the transaction is complete, and takes the deliveries with a provisional outcome from their
+// sessions. It runs on the handler.
+func (t *transaction) prepare() {
+	if t.transferCount != t.publishes.Len() {
+		t.fail(errMessageLost)
+	}
+	out := t.coordinator.conn.out
+	out.Lock()
+	defer out.Unlock()
+	for key, outcome := range t.provisional {
+		if _, ok := key.session.deliveries.unsettled.Get(key.id); !ok && outcome.verdict.Removes() {
+			t.fail(errDeliveryLost)
+		}
+	}
+	if t.failure != nil {
+		return
+	}
+	for _, key := range slices.SortedFunc(maps.Keys(t.provisional), compareDeliveries) {
+		key.session.deliveries.unsettled.TakeFunc(key.id, key.id, func(id uint64, h mq.Held, k *consumerLink) bool {
+			outcome := t.provisional[key]
+			t.take(h, k, outcome)
+			t.addAnswer(key, outcome.verdict)
+			return true
+		})
+	}
+}
+
+func compareDeliveries(a, b deliveryKey) int {
+	return cmp.Or(cmp.Compare(a.session.number, b.session.number), cmp.Compare(a.id, b.id))
+}
+
+// addAnswer records that the server must settle a delivery after the commit.
+func (t *transaction) addAnswer(key deliveryKey, v mq.Verdict) {
+	outcome := wire.State{Kind: wire.Released}
+	switch v {
+	case mq.Ack:
+		outcome.Kind = wire.Accepted
+	case mq.Discard:
+		outcome.Kind = wire.Rejected
+	case mq.Fail:
+		outcome = wire.State{Kind: wire.Modified, DeliveryFailed: true}
+	}
+	if n := len(t.answers); n > 0 {
+		if last := &t.answers[n-1]; last.session == key.session && last.last+1 == key.id && last.outcome.Kind == outcome.Kind {
+			last.last = key.id
+			return
+		}
+	}
+	t.answers = append(t.answers, settlementAnswer{key.session, key.id, key.id, outcome})
+}
+
+// commit applies the transaction, and returns once all of it is replicated. After an error, its deliveries are
+// back in their queues, unless the broker has taken their outcomes.
+//
+// The error has the condition amqp:transaction:rollback only if the transaction has certainly had no effect. JMS
+// reports any other as a transaction in doubt.
+func (t *transaction) commit(ctx context.Context) error {
+	err, inDoubt := t.failure, false
+	if err == nil {
+		inDoubt, err = t.apply(ctx)
+	}
+	result := mq.Confirmed
+	if err != nil {
+		result = mq.Rejected
+		t.rollBack(ctx)
+	} else {
+		t.discard()
+	}
+	for i := range t.answers {
+		t.answers[i].Confirm(0, result)
+	}
+	if err == nil {
+		return nil
+	}
+	cause := t.coordinator.conn.toWireError(err, actionDischarge)
+	if inDoubt {
+		return wire.Errorf(wire.InternalError, "the commit has failed, and may have taken effect in part or in full: %s", cause.Description)
+	}
+	return wire.Errorf(wire.TransactionRollback, "the transaction was rolled back: %s", cause.Description)
+}
+
+// apply passes the transaction to the broker. inDoubt is set if a part of it may have taken effect.
+func (t *transaction) apply(ctx context.Context) (inDoubt bool, err error) {
+	for drained := range t.backlogs {
+		select {
+		case <-drained:
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+	atomic, routed, settled := mq.NeedsAtomicCommit(t.settlements), false, false
+	err = t.publishes.CommitAndWait(ctx, frontend.CommitSpec{
+		Settlements: t.settlements,
+		OnPublished: func(p *mq.Publish, outcome mq.Outcome) error {
+			if outcome == mq.Unroutable && p.Mandatory {
+				return mq.Errorf(mq.NotFound, "no queue '%s' in vhost '%s'", p.Content.RoutingKey(), t.coordinator.conn.VHost())
+			}
+			routed = routed || outcome != mq.Unroutable
+			return nil
+		},
+		OnSettled: func() { settled, t.settlements = true, nil },
+	})
+	// The broker's refusals are definite. After a timeout or a failure, some queues may have a message.
+	e, ok := errors.AsType[*mq.Error](err)
+	return settled || routed && !atomic || !ok || e.Code == mq.InternalError, err
+}
+
+// rollBack drops the transaction's messages, and requeues the deliveries that it has taken. That counts as a failed
+// attempt, as JMS requires. It waits until they are back in position, so that the client receives them before later
+// messages.
+func (t *transaction) rollBack(ctx context.Context) {
+	t.discard()
+	k := t.coordinator
+	if err := k.session.channel.SettleAndWait(ctx, t.requeuedAs(mq.Fail), func() {}); err != nil && ctx.Err() == nil {
+		k.conn.Log.Warn("failed to confirm the requeuing of a transaction's deliveries", "err", err)
+	}
+}
+
+// abandon is like rollBack, for a transaction whose coordinator has ended. It does not wait.
+func (t *transaction) abandon(v mq.Verdict) {
+	t.discard()
+	k := t.coordinator
+	for _, s := range t.requeuedAs(v) {
+		k.session.channel.CountSettled(v, len(s.Held))
+		if err := k.conn.broker.Settle(context.WithoutCancel(k.ctx), s); err != nil {
+			k.conn.Log.Warn("failed to requeue a transaction's deliveries", "err", err)
+		}
+	}
+}
+
+// requeuedAs returns one settlement for all deliveries that the transaction has taken, or none if there are none.
+func (t *transaction) requeuedAs(v mq.Verdict) []mq.Settlement {
+	all := mq.Settlement{Verdict: v, Redeliver: true}
+	for _, s := range t.settlements {
+		all.Held = append(all.Held, s.Held...)
+	}
+	if len(all.Held) == 0 {
+		return nil
+	}
+	return []mq.Settlement{all}
+}
