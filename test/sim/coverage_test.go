@@ -39,11 +39,12 @@ func exemptions() map[string][]string {
 		"the stream schedules create super streams by the stream protocol, and delete them with their vhost": {
 			"x-super-stream", "x-stream-partition-order", "command add_super_stream", "command delete_super_stream",
 		},
-		"it belongs to the conversion from and to AMQP 1.0, of which the model checks only the body": {
+		"it belongs to the conversion from and to AMQP 1.0, of which the model checks the body, the routing and the deaths": {
 			"x-basic-delivery-mode", "x-basic-expiration", "x-basic-priority", "x-basic-type", "x-cc", "x-correlation-id", "x-exchange",
 			"x-message-id", "x-opt-deaths", "x-opt-rabbitmq-received-time", "x-routing-key", "x-stream-error",
 			"x-original-stream-error",
 		},
+		"it is an annotation of the outcome modified, which the clients send without annotations": {"x-opt-delivery-time"},
 		"it is accepted and has no effect": {
 			"policy ha-mode", "policy ha-params", "policy ha-sync-mode", "policy ha-sync-batch-size",
 			"policy ha-promote-on-shutdown", "policy ha-promote-on-failure", "command post_upgrade",

@@ -33,6 +33,8 @@ type searchStats struct {
 
 func TestSchedules(t *testing.T) { searchSeeds(t, "simulate", schedule.Default) }
 
+func TestAMQP10Schedules(t *testing.T) { searchSeeds(t, "simulate-amqp10", schedule.WithAMQP10) }
+
 func TestLinkSchedules(t *testing.T) {
 	var mu sync.Mutex
 	kinds := map[linkops.Kind]int{}

@@ -44,6 +44,8 @@ func (c checker) build(ctx context.Context, sources map[string]string) error {
 // workloadOf returns the test for a fault, and the last seed that test/sections.sh runs it with.
 func workloadOf(fault string) (test string, lastSeed int) {
 	switch prefix, _, _ := strings.Cut(fault, "-"); prefix {
+	case "amqp10":
+		return "TestAMQP10Schedules", 60
 	case "link":
 		return "TestLinkSchedules", 56
 	case "stream":

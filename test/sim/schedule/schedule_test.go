@@ -43,6 +43,18 @@ func TestMarshalParseRoundTrip(t *testing.T) {
 	})
 }
 
+func TestWithAMQP10GeneratesValidSchedules(t *testing.T) {
+	for seed := range uint64(100) {
+		text := WithAMQP10(seed).Marshal()
+		if _, err := Parse(text); err != nil {
+			t.Errorf("seed %d: %v", seed, err)
+		}
+		if !bytes.Equal(text, WithAMQP10(seed).Marshal()) {
+			t.Errorf("seed %d generates different schedules", seed)
+		}
+	}
+}
+
 func TestGenerateCoversAllFaultKinds(t *testing.T) {
 	forEachMix(t, func(t *testing.T, workloads []Workload) {
 		seen, seeds := map[fault.Kind]bool{}, uint64(500)

@@ -125,6 +125,11 @@ func (s *Schedule) validate(step Step) error {
 		if s.Clients[step.Client].STOMP != "" && !step.ExistsInSTOMP() {
 			return fmt.Errorf("client %d speaks STOMP, which has no such step; use an AMQP client", step.Client)
 		}
+		if c := s.Clients[step.Client]; c.AMQP10 != "" && (!step.ExistsInAMQP10() || c.Transactional && step.Op == queueops.Detach) {
+			return fmt.Errorf("client %d speaks AMQP 1.0, and has no such step; use an AMQP 0-9-1 client", step.Client)
+		} else if c.AMQP10 == "" && (step.Op == queueops.Detach || step.Op == queueops.Drain || step.Second) {
+			return fmt.Errorf("client %d has no such step; use an AMQP 1.0 client", step.Client)
+		}
 	case *streamops.Step:
 		return checkIndex("program", step.Program, len(s.Streams))
 	case *linkops.Step:

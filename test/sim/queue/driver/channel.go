@@ -9,10 +9,11 @@ import (
 	"warren/test/sim/queue/ops"
 )
 
-// channel is an AMQP channel, or the state of a STOMP connection, with at most one request in flight.
+// channel is an AMQP channel, or the state of a STOMP or AMQP 1.0 connection, with at most one request in flight.
 type channel struct {
 	*connection
 	record      *history.Channel
+	linkRecords []*history.Channel // of AMQP 1.0 consumers
 	number      uint16
 	pendingCall *call
 	closing     bool
@@ -38,16 +39,22 @@ func (c *connection) newChannel(transactional bool) *channel {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	c.lastChannel++
-	ch := &channel{connection: c, number: c.lastChannel, record: &history.Channel{
-		Connection: c.record, ID: len(d.history.Channels), Transactional: transactional, Opened: d.now(),
-		End: history.Span{From: history.Never, To: history.Never},
-	}}
-	d.history.Channels = append(d.history.Channels, ch.record)
+	ch := &channel{connection: c, number: c.lastChannel, record: c.recordChannel(transactional)}
 	c.channel = ch
 	if !c.isOpen() {
 		ch.end(history.Lost, c.record.End.From)
 	}
 	return ch
+}
+
+func (c *connection) recordChannel(transactional bool) *history.Channel {
+	h := &c.driver.history
+	r := &history.Channel{
+		Connection: c.record, ID: len(h.Channels), Transactional: transactional, Opened: c.driver.now(),
+		End: history.Span{From: history.Never, To: history.Never},
+	}
+	h.Channels = append(h.Channels, r)
+	return r
 }
 
 // call sends a method and waits for its response. It records the step, unless the step is empty. begin, which
@@ -157,6 +164,11 @@ func (ch *channel) beginClose(at history.Time) { ch.closing, ch.record.End.From 
 func (ch *channel) end(ending history.Ending, from history.Time) {
 	r := ch.record
 	r.Ending, r.End = ending, history.Span{From: min(r.End.From, from), To: ch.driver.now()}
+	for _, link := range ch.linkRecords {
+		if link.Ending == history.Open {
+			link.Ending, link.End = ending, history.Span{From: min(link.End.From, r.End.From), To: r.End.To}
+		}
+	}
 	ch.completeCall(history.Unknown)
 	ch.confirm(ch.lastConfirmTag, true, history.Unknown)
 	ch.setOutcome(ch.uncommitted, history.Refused)

@@ -41,7 +41,7 @@ func (c *client) channel() *channel {
 
 func (c *client) perform(s ops.Step) {
 	switch s.Op {
-	case ops.Settle, ops.Cancel, ops.Recover, ops.Commit, ops.Rollback,
+	case ops.Settle, ops.Cancel, ops.Detach, ops.Drain, ops.Recover, ops.Commit, ops.Rollback,
 		ops.CloseChannel, ops.CloseConnection, ops.Crash, ops.StopReading:
 		c.driver.mu.Lock()
 		ch := c.channel()
@@ -67,7 +67,7 @@ func (c *client) ensureChannel() *channel {
 	}
 	for attempt := 0; conn == nil; attempt++ {
 		var refused bool
-		conn, refused = d.connect(d.broker.Node(c.Node+attempt), c, c.STOMP, password)
+		conn, refused = d.connect(d.broker.Node(c.Node+attempt), c, c.Client, password)
 		if conn == nil && (refused || attempt == dialAttempts) {
 			return nil
 		}

@@ -229,7 +229,7 @@ func (d *Driver) tryLogins(s ops.Step) {
 			d.runningSteps.Go(func() { d.httpLogin(node, s) })
 		} else {
 			d.runningSteps.Go(func() {
-				if c, _ := d.connect(node, nil, d.clientSpecs[s.Client].STOMP, s.Password); c != nil {
+				if c, _ := d.connect(node, nil, d.clientSpecs[s.Client], s.Password); c != nil {
 					c.close()
 				}
 			})

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"time"
 
@@ -51,10 +52,10 @@ type connection struct {
 	resumeAt    time.Time // the client reads nothing until then
 }
 
-// connect opens a connection for the client c. If c is nil, it only tests the restricted user's login. All
+// connect opens a connection for the client c, in the protocol of spec. If c is nil, it only tests the restricted user's login. All
 // logins of that user are recorded. On failure, refused reports whether the broker rejected the login, as
 // opposed to the node failing.
-func (d *Driver) connect(node int, c *client, stompVersion, password string) (conn *connection, refused bool) {
+func (d *Driver) connect(node int, c *client, spec ops.Client, password string) (conn *connection, refused bool) {
 	restricted := c == nil || c.Restricted
 	user, login := d.name, new(history.Request)
 	d.mu.Lock()
@@ -66,9 +67,9 @@ func (d *Driver) connect(node int, c *client, stompVersion, password string) (co
 	d.mu.Unlock()
 	conn = &connection{
 		driver: d, client: c, ended: make(chan struct{}),
-		record: &history.Connection{Node: node, STOMP: stompVersion != "", Restricted: restricted, End: history.Span{From: history.Never, To: history.Never}},
+		record: &history.Connection{Node: node, STOMP: spec.STOMP != "", AMQP10: spec.AMQP10, Restricted: restricted, End: history.Span{From: history.Never, To: history.Never}},
 	}
-	err := conn.dial(stompVersion, user, password)
+	err := conn.dial(spec.STOMP, user, password)
 
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,10 +88,14 @@ func (d *Driver) connect(node int, c *client, stompVersion, password string) (co
 func (c *connection) dial(stompVersion, user, password string) (err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), dialWait)
 	defer cancel()
-	if c.record.STOMP {
+	switch {
+	case c.record.STOMP:
 		c.socket, err = c.driver.broker.DialSTOMP(ctx, c.record.Node)
 		c.protocol = &stompProtocol{connection: c, version: stompVersion, reader: bufio.NewReader(c.socket)}
-	} else {
+	case c.record.AMQP10 != "":
+		c.socket, err = c.driver.broker.DialAMQP(ctx, c.record.Node)
+		c.protocol = &amqp10Protocol{connection: c}
+	default:
 		c.socket, err = c.driver.broker.DialAMQP(ctx, c.record.Node)
 		c.protocol = &amqpProtocol{connection: c, reader: wire.NewReader(c.socket, frameMax)}
 	}
@@ -171,4 +176,12 @@ func (c *connection) end(ending history.Ending) {
 	}
 	c.socket.Close()
 	close(c.ended)
+}
+
+// protocolError records a frame that the broker must not send, and returns the error that ends the connection.
+func (c *connection) protocolError(format string, args ...any) error {
+	err := fmt.Errorf(format, args...)
+	h := &c.driver.history
+	h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("connection at node%d: %v", c.record.Node, err))
+	return err
 }

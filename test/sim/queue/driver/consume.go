@@ -204,12 +204,15 @@ func (ch *channel) handleDelivery(d *history.Delivery, tag uint64, n int) {
 	if settlements := d.Request.Settlements; len(settlements) > 0 && !driver.draining && driver.rejectionCounts[d.Message] < rejectionsMax {
 		s = settlements[n%len(settlements)]
 	}
-	if s == ops.Hold || ch.closing {
+	if s == ops.Hold || ch.closing || isDetaching(d) {
 		ch.unsettled = append(ch.unsettled, unsettledDelivery{tag: tag, record: d})
 		return
 	}
 	ch.sendSettlements(append(ch.takeCumulativeDeliveries(d.Consumer, s), unsettledDelivery{tag, d, s})...)
 }
+
+// isDetaching reports whether the client has begun to detach the AMQP 1.0 link of a delivery.
+func isDetaching(d *history.Delivery) bool { return d.Request.Channel.End.From != history.Never }
 
 // takeCumulativeDeliveries removes and returns the unsettled deliveries of c that a cumulative settlement of
 // its latest delivery covers.
@@ -229,6 +232,7 @@ func (ch *channel) settle(n int, s ops.Settlement) {
 	if ch.closing || ch.record.Ending != history.Open || len(ch.unsettled) == 0 {
 		return
 	}
+	ch.unsettled = slices.DeleteFunc(ch.unsettled, func(h unsettledDelivery) bool { return isDetaching(h.record) })
 	if n == 0 || n > len(ch.unsettled) {
 		n = len(ch.unsettled)
 	}

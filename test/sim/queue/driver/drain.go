@@ -24,6 +24,9 @@ func (d *Driver) BeginDrain() {
 		if ch := c.channel(); ch != nil {
 			ch.settle(0, ops.Ack)
 			ch.enqueueCommit()
+			if links, ok := ch.protocol.(*amqp10Protocol); ok {
+				links.resumeLinks()
+			}
 		}
 	}
 }

@@ -48,7 +48,8 @@ type Driver struct {
 	drainClients    map[string]*client // by queue
 	serverNames     map[string]string  // by alias; see brokerName
 	draining        bool
-	rejectionCounts map[int]int // by message: settlements other than Ack so far
+	rejectionCounts map[int]int    // by message: settlements other than Ack so far
+	sentAddresses   map[int]string // by message, for those of AMQP 1.0 clients
 	requester       requester
 	backup          *savedBackup
 	password        string // the restricted user's latest password
@@ -58,7 +59,7 @@ type Driver struct {
 func newDriver(b Broker, specs []ops.Client, name string, start time.Time) *Driver {
 	d := &Driver{
 		broker: b, clientSpecs: specs, name: name, start: start,
-		drainClients: map[string]*client{}, serverNames: map[string]string{}, rejectionCounts: map[int]int{},
+		drainClients: map[string]*client{}, serverNames: map[string]string{}, rejectionCounts: map[int]int{}, sentAddresses: map[int]string{},
 	}
 	for _, c := range specs {
 		d.clients = append(d.clients, &client{Client: c, driver: d})

@@ -36,6 +36,8 @@ func (ch *channel) performIfOpen(s ops.Step) {
 	switch s.Op {
 	case ops.Cancel:
 		ch.cancel(s)
+	case ops.Detach, ops.Drain:
+		ch.protocol.(*amqp10Protocol).controlLink(ch, s)
 	case ops.Recover:
 		ch.recoverUnsettled(s)
 	case ops.Commit:

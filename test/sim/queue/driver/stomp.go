@@ -212,11 +212,3 @@ func (c *stompProtocol) handleError(f remote.STOMPFrame) error {
 	c.end(history.Closed)
 	return nil
 }
-
-// protocolError records a frame that the broker must not send, and returns the error that ends the connection.
-func (c *stompProtocol) protocolError(format string, args ...any) error {
-	err := fmt.Errorf(format, args...)
-	h := &c.driver.history
-	h.ProtocolErrors = append(h.ProtocolErrors, fmt.Sprintf("STOMP connection at node%d: %v", c.record.Node, err))
-	return err
-}

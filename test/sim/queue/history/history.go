@@ -46,6 +46,7 @@ type History struct {
 	Consumers    []*Consumer
 	Deliveries   []*Delivery
 	Transactions []*Transaction
+	Detaches     []Detach
 	Tails        []*Tail
 	Listings     []Listing
 	Depths       []Depth
@@ -68,6 +69,8 @@ type Request struct {
 	Error string
 	// Empty is set if a basic.get found no message.
 	Empty bool
+	// UnusedCredit is set if a drain ended with fewer deliveries than its credit permitted.
+	UnusedCredit bool
 	// Consumers is the count in queue.declare-ok.
 	Consumers int
 	// SavedMessages are the messages in a backup. Source is the backup that a restore reads.
@@ -134,6 +137,8 @@ type Connection struct {
 	Node int
 	// STOMP is false for AMQP.
 	STOMP bool
+	// AMQP10 is that of the client.
+	AMQP10 string
 	// Restricted is set if it belongs to the user whose credentials the schedule changes.
 	Restricted bool
 	// Error is the reason that the broker gave for closing it.
@@ -143,7 +148,16 @@ type Connection struct {
 	End Span
 }
 
-// Channel is an AMQP channel, or the only channel of a STOMP connection.
+// Detach is an AMQP 1.0 link that the broker has accepted and later ended. Its span is the link's lifetime.
+type Detach struct {
+	*Connection
+	Span
+	// At most one of Exchange and Queue is set.
+	Exchange, Queue  string
+	Condition, Error string
+}
+
+// Channel is an AMQP channel, the only channel of a STOMP or AMQP 1.0 connection, or a consumer's AMQP 1.0 link.
 type Channel struct {
 	*Connection
 	ID            int
@@ -160,8 +174,10 @@ type Consumer struct {
 	Prefetch int
 	// GlobalPrefetch is set if its channel had a global prefetch count.
 	GlobalPrefetch bool
-	End            Span
-	Ending         Ending
+	// Credited lists the periods in which an AMQP 1.0 client saw unused credit.
+	Credited []Span
+	End      Span
+	Ending   Ending
 }
 
 // Death is an entry of the x-death header.
@@ -185,8 +201,10 @@ type Delivery struct {
 	// tx.commit. A no-ack delivery is recorded as Ack when it arrives.
 	Settlement ops.Settlement
 	SettledAt  Time
-	// CommittedAt is the time of tx.commit-ok or of the RECEIPT for the settlement, or 0.
+	// CommittedAt is the time of tx.commit-ok or of the confirmation of the settlement, or 0.
 	CommittedAt Time
+	// SettledByBroker is set once the broker has responded to an outcome in the settle mode second.
+	SettledByBroker bool
 	// DeliveryCount is the header x-delivery-count. HasCounts is set if the queue adds such headers.
 	DeliveryCount int64
 	HasCounts     bool

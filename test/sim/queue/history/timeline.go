@@ -45,7 +45,7 @@ func (h *History) Timeline() string {
 func describeTarget(r *Request) string {
 	s := strings.Join(strings.Fields(fmt.Sprintln(r.Name, r.Queue, r.Exchange, r.ToQueue, r.ToExchange, r.Password)), " ")
 	switch {
-	case r.Empty:
+	case r.Empty || r.UnusedCredit:
 		return s + " (empty)"
 	case r.Group:
 		return fmt.Sprintf("%s, the group %s %s as counted at %v", s, r.RetriedGroup.Queue, r.RetriedGroup.Reason, r.CountedAt)
@@ -61,6 +61,9 @@ func describeTarget(r *Request) string {
 func (c *Channel) String() string {
 	if c == nil {
 		return "operator"
+	}
+	if c.AMQP10 != "" {
+		return fmt.Sprintf("AMQP 1.0 channel %d at node%d", c.ID, c.Node)
 	}
 	if c.STOMP {
 		return fmt.Sprintf("STOMP channel %d at node%d", c.ID, c.Node)

@@ -114,11 +114,17 @@ func (m *model) checkRemovals(d history.Depth) {
 	}
 }
 
-// countAcknowledgements bounds the acknowledgements that a queue has counted. A deletion resets the count.
+// countAcknowledgements bounds the acknowledgements that a queue has counted. A deletion resets the count. The
+// broker itself acknowledges what it writes to a settled AMQP 1.0 link, even if the client never reads it.
 func (m *model) countAcknowledgements(depth history.Depth) (certain, possible int) {
+	if slices.ContainsFunc(m.consumers[depth.Queue], func(c *history.Consumer) bool {
+		return c.Start.NoAck && c.Start.Channel.AMQP10 != "" && c.Ending > history.Closed
+	}) {
+		possible = len(m.staysByQueue[depth.Queue])
+	}
 	for p, deliveries := range m.deliveries {
 		for _, d := range deliveries {
-			if p.name != depth.Queue || d.Settlement != ops.Ack || d.Request.NoAck || d.SettledAt > depth.To {
+			if p.name != depth.Queue || d.Settlement != ops.Ack || d.Request.NoAck && d.channel.AMQP10 == "" || d.SettledAt > depth.To {
 				continue
 			}
 			possible++

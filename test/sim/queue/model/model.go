@@ -132,6 +132,7 @@ func Check(h *history.History, b Broker) []Violation {
 	m.checkTails()
 	m.checkLists()
 	m.checkAccess()
+	m.checkLinks()
 	m.checkProgress()
 	return m.violations
 }

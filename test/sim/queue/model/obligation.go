@@ -33,6 +33,7 @@ func (m *model) checkObligations() {
 		m.checkLengthLimit(queue, firstPeriods)
 		m.checkPriorities(queue, firstPeriods)
 		m.checkSingleActiveConsumer(queue)
+		m.checkCredit(queue, delivered)
 		if m.mayBeKeyed(queue) {
 			m.checkKeys(delivered)
 		}

@@ -181,14 +181,14 @@ func (m *model) requeuesInPlace(queue string) bool {
 	})
 }
 
-// checkRequestsDuring reports a violation for each basic.get, purge or cancellation that missed the message
+// checkRequestsDuring reports a violation for each basic.get, purge, drain or cancellation that missed the message
 // while it was ready.
 func (m *model) checkRequestsDuring(w readyPeriod) {
 	for _, r := range m.Requests {
 		if r.Queue != w.name || r.Outcome != history.Done || r.To > w.next.earliestDispatch {
 			continue
 		}
-		missed := r.Op == ops.Purge || r.Op == ops.ForcePurge || (r.Op == ops.Get && r.Empty || m.endsIdleConsumer(r)) && m.unblockedAt(w.stay) < r.From
+		missed := r.Op == ops.Purge || r.Op == ops.ForcePurge || (r.Op == ops.Get && r.Empty || m.endsIdleConsumer(r) || m.drainsEmptyQueue(r)) && m.unblockedAt(w.stay) < r.From
 		if missed && !m.mayWithhold(r) && !m.mayBeRequeuedUnsent(w, r.To) && !m.mayBeMoving(w, r.Span) && m.isReadyFor(w, r.Channel, r.From) {
 			m.addViolation(Order, "%v was ready until %v, and %s missed it at %v", w.location, w.next.At, r.Op, r.From)
 		}

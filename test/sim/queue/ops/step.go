@@ -18,6 +18,8 @@ type Client struct {
 	Restricted bool `json:",omitempty"`
 	// STOMP is the client's STOMP version, 1.1 or 1.2. It is empty for AMQP.
 	STOMP string `json:",omitempty"`
+	// AMQP10 is Relay or Targets for a client of AMQP 1.0.
+	AMQP10 string `json:",omitempty"`
 }
 
 // Op is the kind of a step. Names with a dot are AMQP methods or other actions of a client. The
@@ -137,6 +139,10 @@ type Step struct {
 	ServerNamed bool `json:",omitempty"`
 	// Cumulative gives a STOMP subscription ack:client instead of ack:client-individual.
 	Cumulative bool `json:",omitempty"`
+	// Second gives an AMQP 1.0 consumer the receiver settle mode second.
+	Second bool `json:",omitempty"`
+	// Stop leaves a consumer without credit after a Drain, until all steps have ended.
+	Stop bool `json:",omitempty"`
 	// ToQueue and ToExchange are the destination of a binding or a move.
 	ToQueue, ToExchange string `json:",omitempty"`
 	// A move has one of ToQueue, ToExchange, ToOrigin and Discard. Rate is in messages a second.
