@@ -36,7 +36,7 @@ type delivery struct {
 	token        string // the STOMP ack ID, used instead of tag
 }
 
-var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
+var receiverFactories = map[string]func(io.ReadWriter, *consumer) (receiver, error){amqp: newAMQPReceiver, amqpV10: newAMQP10Receiver, stomp: newSTOMPReceiver, stream: newStreamReceiver}
 
 // subscription identifies the queue to consume from, and the sink (a queue or a stream reader) that its
 // deliveries count for.

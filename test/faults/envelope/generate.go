@@ -63,6 +63,10 @@ func Generate(seed uint64) Load {
 	if g := (generator{rand.New(rand.NewPCG(seed, 0x72656c6179))}); g.oneIn(6) {
 		l.Relay = g.logUniform(1, prefetchMax)
 	}
+	// The same goes for AMQP 1.0.
+	if g := (generator{rand.New(rand.NewPCG(seed, 0x616d71703130))}); g.oneIn(3) {
+		l.PublishProtocol, l.ConsumeProtocol = g.pick(amqpV10, amqpV10, l.PublishProtocol), g.pick(amqpV10, amqpV10, amqpV10, l.ConsumeProtocol)
+	}
 	for _, d := range dimensions {
 		*d.field(&l) = g.logUniform(1, d.smallMax)
 	}
@@ -250,10 +254,10 @@ func (l *Load) fitQueues() {
 
 func (l *Load) fitPublishers() {
 	if l.canRefusePublish() { // only a confirm can report the refusal of one message
-		l.PublishProtocol, l.PublishMode = amqp, publishConfirms
+		l.PublishProtocol, l.PublishMode = eitherAMQP(l.PublishProtocol), publishConfirms
 	}
 	if l.Overflow == rejectPublishDLX { // every message must arrive, although a confirm would be a nack
-		l.PublishProtocol, l.PublishMode = amqp, publishUnconfirmed
+		l.PublishProtocol, l.PublishMode = eitherAMQP(l.PublishProtocol), publishUnconfirmed
 	}
 	switch l.PublishProtocol {
 	case stream:
@@ -299,6 +303,14 @@ func (l *Load) fitDeliveryControls() {
 	if l.Kind == exclusive { // the HTTP API cannot pause it
 		l.Paused = none
 	}
+}
+
+// eitherAMQP keeps AMQP 1.0, and replaces any other protocol with AMQP 0-9-1.
+func eitherAMQP(protocol string) string {
+	if protocol == amqpV10 {
+		return amqpV10
+	}
+	return amqp
 }
 
 func replaceIfEqual(value, old, replacement string) string {

@@ -52,7 +52,7 @@ const (
 	dropHead, rejectPublish, rejectPublishDLX      = "drop-head", "reject-publish", "reject-publish-dlx"
 	shovel, federation                             = "shovel", "federation"
 	publishConfirms, publishUnconfirmed, publishTx = "confirms", "unconfirmed", "transactions"
-	amqp, stomp                                    = "amqp", "stomp"
+	amqp, amqpV10, stomp                           = "amqp", "amqp10", "stomp"
 	startEarly, startLate                          = "early", "late" // before or after publishing
 
 	pausedEarly, pausedAtPeak = "early", "peak" // before publishing, or just before the event
@@ -86,14 +86,14 @@ func (l *Load) fields() []field {
 	}
 	return []field{
 		number("nodes", &l.Nodes, 1), number("messages", &l.Messages, 1), number("size", &l.Size, 0),
-		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, stomp, stream),
+		number("publishers", &l.Publishers, 1), option("via", &l.PublishProtocol, amqp, amqpV10, stomp, stream),
 		option("publishing", &l.PublishMode, publishConfirms, publishUnconfirmed, publishTx), number("batch", &l.Batch, 1),
 		number("relay", &l.Relay, 0), number("delay", &l.Delay, 0), option("link", &l.Link, none, shovel, federation),
 		number("queues", &l.Queues, 1), option("kind", &l.Kind, durable, transient, exclusive, stream),
 		number("urgent", &l.UrgentEvery, 0), number("keys", &l.Keys, 0), number("ttl", &l.TTL, 0), number("limit", &l.Limit, 0),
 		option("overflow", &l.Overflow, dropHead, rejectPublish, rejectPublishDLX), option("dead", &l.DeadLetterKind, none, durable, transient),
 		number("consumers", &l.Consumers, 1), number("connections", &l.Connections, 1),
-		option("protocol", &l.ConsumeProtocol, amqp, stomp, stream), number("prefetch", &l.Prefetch, 0),
+		option("protocol", &l.ConsumeProtocol, amqp, amqpV10, stomp, stream), number("prefetch", &l.Prefetch, 0),
 		option("start", &l.Start, startEarly, startLate), option("reading", &l.ReadMode, readFast, readSlow, readStalled, readThenReconnect, readThenDisconnect),
 		option("acks", &l.AckMode, ackSingle, ackMultiple, ackAuto, ackReversed, ackReject, ackHolding),
 		number("rate", &l.Rate, 0), option("paused", &l.Paused, none, pausedEarly, pausedAtPeak),

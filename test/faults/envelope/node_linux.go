@@ -57,7 +57,7 @@ func (r *run) createNodes(binary string) {
 	cluster := harness.NewOn(r, hosts, r.dir, "--config", config, "--disk-ballast", "1MiB")
 	for i := range hosts {
 		n := &node{Node: cluster.Node(i + 1), pprofAddress: harness.FreeAddress(r)}
-		n.listeners = map[string]string{amqp: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
+		n.listeners = map[string]string{amqp: n.AMQP(), amqpV10: n.AMQP(), stomp: harness.FreeAddress(r), stream: harness.FreeAddress(r)}
 		n.SetExe(binary)
 		if len(hosts) == 1 {
 			n.Flags("--join", "")

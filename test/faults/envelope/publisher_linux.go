@@ -26,7 +26,7 @@ type receipt struct {
 	cumulative, refused bool
 }
 
-var senderFactories = map[string]func(io.ReadWriter, messageCodec) (sender, error){amqp: newAMQPSender, stomp: newSTOMPSender, stream: newStreamSender}
+var senderFactories = map[string]func(io.ReadWriter, messageCodec) (sender, error){amqp: newAMQPSender, amqpV10: newAMQP10Sender, stomp: newSTOMPSender, stream: newStreamSender}
 
 // publisher sends a range of messages as fast as its socket allows. After a failure it continues with the next message.
 type publisher struct {
@@ -90,6 +90,9 @@ func (p *publisher) writeMessages(ctx context.Context, socket io.Writer, s sende
 		out = s.appendMessage(out, p.next, sequence)
 		p.next++
 		p.run.sent.Add(1)
+		if err := ctx.Err(); err != nil { // a sender that waited for credit has given up
+			return err
+		}
 		mustWait := p.next == p.end || l.PublishMode == publishTx && sequence%l.Batch == 0
 		if mustWait && l.PublishMode != publishConfirms {
 			out = s.appendCommit(out, sequence)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -18,6 +19,8 @@ const (
 	// growthFloor are too small to measure reliably.
 	growthMax, growthFloor = 15, 150 * time.Millisecond
 	growthRounds           = 2 // a violation requires this many measurements above the bound
+
+	skippedSeedsMax = 10_000
 )
 
 func TestMain(m *testing.M) { os.Exit(harness.Main(m)) }
@@ -81,6 +84,7 @@ type suite struct {
 	nextSeed, endSeed uint64
 	deadline          time.Time
 	loads, violations int
+	skipped           int // consecutive seeds
 }
 
 func newSuite(t *testing.T, target string) *suite {
@@ -117,9 +121,17 @@ func envUint(t *testing.T, variable string, fallback uint64) uint64 {
 	return n
 }
 
+// takeSeed skips the seeds whose loads do not contain the text in ONLY.
 func (s *suite) takeSeed() (seed uint64, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	for s.fixedLoad == nil && !strings.Contains(Generate(s.nextSeed).String(), os.Getenv("ONLY")) {
+		if s.nextSeed, s.endSeed, s.skipped = s.nextSeed+1, s.endSeed+1, s.skipped+1; s.skipped > skippedSeedsMax {
+			s.t.Errorf("no load contains ONLY=%s", os.Getenv("ONLY"))
+			return 0, false
+		}
+	}
+	s.skipped = 0
 	s.nextSeed++
 	return s.nextSeed - 1, s.nextSeed <= s.endSeed && (s.deadline.IsZero() || time.Now().Before(s.deadline))
 }
