@@ -15,7 +15,7 @@ import (
 // Component is the component of the runtime parameters that define shovels.
 const Component = "shovel"
 
-var errAMQP10 = errors.New("AMQP 1.0 is not supported: set src-protocol and dest-protocol to amqp091")
+var errAMQP10 = errors.New("shovels cannot use AMQP 1.0: set src-protocol and dest-protocol to amqp091")
 
 // Check validates the value of a parameter, and returns the URIs and permissions that the shovel needs. An
 // error names the invalid key.
