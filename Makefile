@@ -51,12 +51,13 @@ chaos: build ## kill, freeze and restart real nodes for ROUNDS=20 rounds; SEED=n
 	WARREN_BINARY=$(CURDIR)/bin/warren ROUNDS=$(ROUNDS) go test -count=1 -v -parallel 4 -timeout 2h ./test/faults/chaos
 
 simulate: ## run the model checker on queues and mixed workloads, from SEED=1, for TIME=2m or for SCHEDULES=n schedules
+simulate-amqp10: ## like simulate, for queues with AMQP 1.0 clients
 simulate-links: ## like simulate, for shovels, federation and migrations between two clusters
 simulate-streams: ## like simulate, for streams
-simulate simulate-links simulate-streams: TIME = $(if $(SCHEDULES),,2m)
-simulate simulate-links simulate-streams:
+simulate simulate-amqp10 simulate-links simulate-streams: TIME = $(if $(SCHEDULES),,2m)
+simulate simulate-amqp10 simulate-links simulate-streams:
 	@go test -c -o bin/sim.test ./test/sim
-	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring links,$@),Link)$(if $(findstring streams,$@),Stream)Schedules$$ | grep --line-buffered -vx PASS'
+	@SEED=$(SEED) TIME=$(TIME) SCHEDULES=$(SCHEDULES) bash -o pipefail -c 'bin/sim.test -test.run ^Test$(if $(findstring amqp10,$@),AMQP10)$(if $(findstring links,$@),Link)$(if $(findstring streams,$@),Stream)Schedules$$ | grep --line-buffered -vx PASS'
 
 simulate-rabbitmq: ## check the model with SCHEDULES=20 fault-free schedules on RABBITMQ=host:5672/host:15672
 	@test -n "$(RABBITMQ)" || { echo 'RABBITMQ is not set; for example: make simulate-rabbitmq RABBITMQ=host:5672/host:15672' >&2; exit 2; }
@@ -68,7 +69,7 @@ replay: ## run the saved schedule SCHEDULE=file in the model checker, RUNS=3 tim
 mutants: ## count the planted faults that the model checker detects with CI's seeds, or in SCHEDULES=n; FAULTS='ttl-halved wal-no-fsync'
 	SCHEDULES=$(SCHEDULES) go run ./test/sim/mutants $(FAULTS)
 
-envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', OLD=revision or WARREN_BINARY=
+envelope: ## run loads on nodes of 256 MiB from SEED=1, for TIME=2m or LOADS=n, JOBS=3 at a time; LOAD='…', ONLY=amqp10, OLD=revision or WARREN_BINARY=
 envelope-growth: ## like envelope, and check that ten times a dimension costs at most 15 times the CPU time
 envelope envelope-growth: TIME = $(if $(LOADS)$(LOAD),,2m)
 envelope envelope-growth: $(if $(WARREN_BINARY),,build)
@@ -147,6 +148,9 @@ bench-streams: TIME = 10s
 bench-streams: build ## measure streams, with one of LENGTH=2000000000 bytes; PARTS=rates,readers,length; other brokers: BROKER=host:5552,… BROKER_PIDS=
 	WARREN_BINARY=$(CURDIR)/bin/warren LENGTH=$(or $(LENGTH),2000000000) TIME=$(TIME) $(SCALE) -run TestStreams ./test/bench/scale
 
+bench-amqp10: ## measure a quorum queue over AMQP 1.0 on the running Warren or RabbitMQ nodes BROKER='host:5672 host2:5672'; options in BENCH='-publishers 4'
+	go run ./test/bench/amqp10 $(BENCH) $(BROKER)
+
 bench-network: ROUNDS = 3
 bench-network: TIME = 4s
 bench-network: RTT = 0,1ms,10ms
@@ -217,4 +221,4 @@ fuzz: ## run every fuzz test for FUZZTIME=60s
 		done; \
 	done
 
-.PHONY: help docs screenshot ansible simulate simulate-links simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz
+.PHONY: help docs screenshot ansible simulate simulate-amqp10 simulate-links simulate-streams simulate-rabbitmq replay mutants alerts build test test-all fresh nightly failover bench bench-startup bench-backlog bench-queues bench-connections bench-lists bench-delays bench-large bench-streams bench-amqp10 bench-compare clients-full chaos envelope envelope-growth partition torture bitrot amplification upgrade-test growth fixtures landed conform conform-rabbitmq migration stream-go-client stomp-rabbitmq stream-js contract package package-test chart chart-test fuzz

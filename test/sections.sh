@@ -26,6 +26,7 @@ section long ruby 'Bunny for Ruby'
 section long python 'kombu, aio-pika and rstream'
 section long celery 'Celery, with killed workers and nodes'
 section long stomp "STOMP: stomp.py, stomp.js in Chromium and Spring's relay, with killed nodes"
+section long amqp10 'AMQP 1.0: Qpid JMS, Qpid Proton, rhea, and the tests of two Go clients'
 section long examples 'the programs in examples/, with a killed node'
 section long fixtures 'warrentest and the pytest fixture, with a killed node'
 section long conform 'AMQP conformance, and the integration tests of amqp091-go'
@@ -62,7 +63,7 @@ SHORT_TESTS='^(TestShiftWallClock|TestManifestMatchesChart)$'
 # Entry points of child processes, and a test that needs a RabbitMQ server:
 INDIRECT_TESTS='^(TestWorker|TestFatalChild|TestTortureChild|TestModelAgainstRabbitMQ)$'
 # Tests that another section runs:
-SECTION_TESTS='^(TestTorture.*|Test(Stored|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
+SECTION_TESTS='^(TestTorture.*|Test(Stored|AMQP10|Link)?Schedules|TestFlippedBitsInEveryFile.*|TestRecipes)$'
 EXHAUSTIVE_TESTS='^(TestRestoreDefinitionsLargerThanRequest|TestRefusalsBeforeDelayedRedeliveryCauseNoDuplicates)$'
 RACE_TESTS='^TestPoolSurvivesFailedJob$/^race$'
 # The slowest unit tests, which the race section runs and the quick run omits:
@@ -164,10 +165,13 @@ maven_install() {
 # optionally COMMAND... runs an installer for tests that report their own skip if its tools are missing.
 optionally() { "$@" >"$SCRATCH/install.output" || [ $? -eq "$SKIP" ] || { cat "$SCRATCH/install.output" && return 1; }; }
 
-# pytest_in DIRECTORY ARGUMENT... runs Python tests against bin/warren.
+# pytest_in DIRECTORY ARGUMENT... runs Python tests against bin/warren. With ISOLATED=1, they run in a network
+# namespace that has only loopback.
 pytest_in() {
+	local prefix=()
+	[ -z "${ISOLATED:-}" ] || prefix=(unshare --map-root-user --net sh -c 'ip link set lo up && exec "$@"' sh)
 	once install_pika && once build_warren || return
-	(cd "$1" && "$PYTHON" -B -m pytest --no-fold-skipped --color=no -W 'ignore:BlockingConnection is deprecated' "${@:2}")
+	(cd "$1" && "${prefix[@]}" "$PYTHON" -B -m pytest --no-fold-skipped --color=no -W 'ignore:BlockingConnection is deprecated' "${@:2}")
 }
 
 # unit_packages lists the packages with unit tests. The slowest come first, so that they
@@ -291,6 +295,7 @@ section_torture() { RAFTLOG_TORTURE_TIME=15s go_test -count=1 -run Torture -skip
 section_simulate() {
 	SEED=41 SCHEDULES=259 SHRINK=0s go_test -v -count=1 -timeout 15m -run TestSchedules ./test/sim &&
 		SEED=300 SCHEDULES=11 SHRINK=0s go_test -v -race -count=1 -timeout 10m -run TestSchedules ./test/sim &&
+		SEED=1 SCHEDULES=60 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestAMQP10Schedules ./test/sim &&
 		SEED=7 SCHEDULES=50 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestLinkSchedules ./test/sim &&
 		SEED=1 SCHEDULES=24 SHRINK=0s go_test -v -count=1 -timeout 10m -run TestStreamSchedules ./test/sim &&
 		go_test -count=1 -timeout 10m -skip "$INDIRECT_TESTS|$RACE_TESTS" ./test/sim/cluster ./test/sim/search
@@ -354,6 +359,27 @@ section_stomp() {
 	pip_install -r test/compat/stomp/requirements.txt || "$PYTHON" -c 'import stomp, websocket' || return
 	optionally installs chromium chromium && optionally npm_install test/compat/stomp/drivers/browser &&
 		optionally maven_install test/compat/stomp/drivers/spring && pytest_in test/compat/stomp
+}
+
+# The Go clients' tests mostly wait, so they run beside the others, in a network namespace of their own.
+section_amqp10() {
+	local failed=0 folder=test/compat/amqp10 suites=
+	once install_pika && once build_warren && installs gcc gcc && installs ip iproute2 || return
+	pip_install -r $folder/requirements.txt || "$PYTHON" -c 'import proton' || return
+	optionally npm_install $folder/drivers/rhea && optionally maven_install $folder/drivers/jms || return
+	if unshare --map-root-user --net true 2>/dev/null; then
+		with_module_cache "$PYTHON" -B $folder/suites.py || return
+		ISOLATED=1 pytest_in $folder test_suites.py >"$SCRATCH/suites.output" 2>&1 &
+		suites=$!
+	else
+		skip 'the tests of the Go clients' 'need a network namespace'
+	fi
+	pytest_in $folder --ignore test_suites.py || failed=1
+	if [ -n "$suites" ]; then
+		wait "$suites" || failed=1
+		cat "$SCRATCH/suites.output"
+	fi
+	return $failed
 }
 
 section_examples() {
@@ -429,7 +455,7 @@ section_loads() {
 
 # The first seed is derived from the date, so that each night covers different schedules.
 section_search() {
-	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(Link|Stream)?Schedules' ./test/sim
+	SEED=${SEED:-$(date +%y%m%d)00000} TIME=${TIME:-20m} go_test -v -count=1 -timeout 0 -run 'Test(AMQP10|Link|Stream)?Schedules' ./test/sim
 }
 
 section_mutants() { SCHEDULES='' go run ./test/sim/mutants; }

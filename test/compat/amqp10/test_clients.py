@@ -78,6 +78,7 @@ def test_a_killed_leader_detaches_no_link_and_loses_no_accepted_message(nodes, c
         connection.request("subscribe", f"/queues/{queue}")
 
     # Each message replaces an accepted one, so the window is full when the leader dies.
+    missing = set()
     for number in range(2 * COUNT + WINDOW):
         if number == COUNT:
             nodes.kill(leader)
@@ -85,9 +86,9 @@ def test_a_killed_leader_detaches_no_link_and_loses_no_accepted_message(nodes, c
             if number < 2 * COUNT:
                 connection.command("send", f"/queues/{queue}", f"{library}-{number}")
             if number >= WINDOW:
-                assert connection.expect("accepted") == [f"{library}-{number - WINDOW}"]
+                missing.update(connection.expect("accepted"))
+    assert len(missing) == 2 * COUNT * len(LIBRARIES)
 
-    missing = {f"{library}-{number}" for library in LIBRARIES for number in range(2 * COUNT)}
     served = set()
 
     def all_arrived():

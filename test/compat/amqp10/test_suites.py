@@ -81,7 +81,8 @@ def broker(request, tmp_path_factory):
 def run(suite, *flags):
     environment = os.environ | {"AMQP_BROKER_ADDR": "amqp://guest:guest@localhost:5673"}
     command = [suite.binary, "-test.v", f"-test.timeout={PATIENCE}s", *flags]
-    return subprocess.run(command, cwd=suite.root / suite.package, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True).stdout
+    result = subprocess.run(command, check=False, cwd=suite.root / suite.package, env=environment, capture_output=True, text=True)
+    return result.stdout + result.stderr
 
 
 def check(failures, exceptions):
