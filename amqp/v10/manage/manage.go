@@ -12,6 +12,7 @@
 package manage
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -54,10 +55,13 @@ type Request struct {
 	id, body     codec.Value
 }
 
+// nullBody is an amqp-value section that holds null. RabbitMQ's Python client sends it before the properties.
+const nullBody = "\x00\x53\x77\x40"
+
 // Parse parses the payload of a transfer.
 func Parse(payload []byte) (Request, error) {
 	var m amqp10.Message
-	if err := m.Parse(payload); err != nil {
+	if err := m.Parse(bytes.TrimPrefix(payload, []byte(nullBody))); err != nil {
 		return Request{}, err
 	}
 	subject, to := m.Property(amqp10.FieldSubject), m.Property(amqp10.FieldTo)

@@ -64,6 +64,12 @@ func TestMalformedRequestsGetStatus400(t *testing.T) {
 	}
 }
 
+func TestNullBodyMayPrecedeTheProperties(t *testing.T) {
+	if status := serve(t, append([]byte(nullBody), v10test.Request("DELETE", "/queues/q", nil)...)); status != statusOK {
+		t.Errorf("status %q", status)
+	}
+}
+
 func FuzzResponseIsWellFormed(f *testing.F) {
 	f.Add(v10test.Request("PUT", "/queues/q", mq.Table{{Key: "arguments", Value: mq.Table{{Key: "x-expires", Value: int64(1)}}}}))
 	f.Add(v10test.Request("GET", "/bindings?src=x&dstq=q&key=a+b", nil))
