@@ -47,6 +47,14 @@ func (c *Conn) Alarmed() bool { return c.server.alarmReason.Load() != nil }
 // mq.Publish.Waits.
 func (c *Conn) MarkBlocked(reason string) { c.setBlocked(true, reason) }
 
+// MarkBlockedIfAlarmed marks the connection as blocked until the end of this node's alarm, if there is one.
+func (c *Conn) MarkBlockedIfAlarmed() {
+	if reason := c.server.alarmReason.Load(); reason != nil {
+		c.MarkBlocked(*reason)
+		c.unblockUnlessAlarm() // the alarm may have cleared meanwhile
+	}
+}
+
 // unblockUnlessAlarm reverses MarkBlocked, unless this node has an alarm.
 func (c *Conn) unblockUnlessAlarm() {
 	if c.blockedByAlarm.Load() && c.server.alarmReason.Load() == nil {

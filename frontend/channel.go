@@ -40,7 +40,7 @@ func (c *Conn) OpenChannel(number uint16, fillState func(*ChannelState)) (*Chann
 	if err := c.session.OpenChannel(c.ctx); err != nil {
 		return nil, err
 	}
-	ch := &Channel{conn: c, serverCounters: &c.server.counters, number: number, fillState: fillState}
+	ch := &Channel{conn: c, serverCounters: c.counters, number: number, fillState: fillState}
 	ch.serverCounters.channelsOpened.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()

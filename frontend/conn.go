@@ -35,7 +35,8 @@ type Conn struct {
 	Log    *slog.Logger
 
 	server      *Server
-	protocol    string // Protocol.Name
+	protocol    string    // Protocol.Name
+	counters    *counters // the Server's counters for the protocol's logins and channels
 	shutdownCtx context.Context
 	ctx         context.Context
 	cancel      context.CancelFunc
@@ -75,7 +76,7 @@ type Conn struct {
 }
 
 func newConn(shutdown context.Context, s *Server, config *Config, nc net.Conn, protocol string, deadline time.Time) *Conn {
-	c := &Conn{Config: config, server: s, protocol: protocol, shutdownCtx: shutdown, nc: nc}
+	c := &Conn{Config: config, server: s, protocol: protocol, counters: &s.counters, shutdownCtx: shutdown, nc: nc}
 	c.info.ID = s.nextID.Add(1)
 	c.recordAddresses()
 	c.Log = s.log.With("conn", c.info.ID, "peer", nc.RemoteAddr().String())

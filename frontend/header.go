@@ -32,7 +32,7 @@ func (h headerChoice) Serve(c *Conn) {
 	}
 	chosen := h.Protocol
 	if h.alternative.Recognizes(header) {
-		chosen = h.alternative
+		chosen, c.counters = h.alternative, &c.server.alternativeCounters
 	}
 	c.in.unread, c.protocol = header[:], chosen.Name()
 	chosen.Serve(c)

@@ -91,7 +91,7 @@ func (c *Conn) authenticate(ctx context.Context, creds mq.Credentials) (mq.User,
 }
 
 func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
-	c.server.counters.logins.Add(1)
+	c.counters.logins.Add(1)
 	creds.Password = ""
 	c.credentials, c.user, c.info.User = creds, &user, user.Name
 	c.recordExternalAdmin(&user)
@@ -102,7 +102,7 @@ func (c *Conn) recordLogin(user mq.User, creds mq.Credentials) {
 // RejectLogin reports a failed login, such as one with malformed credentials. It returns the error
 // for the client, which does not reveal why access was refused.
 func (c *Conn) RejectLogin(mechanism string, err error) error {
-	c.server.counters.loginsFailed.Add(1)
+	c.counters.loginsFailed.Add(1)
 	e := c.ClientError(err, mq.ActionLogin)
 	c.observeLogin(LoginRefused, mechanism, cmp.Or(e.Why, e.Text))
 	if e.Code == mq.AccessRefused {

@@ -105,10 +105,7 @@ func (ch *Channel) checkAndCountPublish(p *mq.Publish) error {
 // CountPublishes counts n > 0 messages with the given total size, and marks the connection as blocked during
 // an alarm. A protocol calls it only for messages that it does not pass to Publish or Stage.
 func (ch *Channel) CountPublishes(n, bytes int, confirm bool) {
-	if reason := ch.conn.server.alarmReason.Load(); reason != nil {
-		ch.conn.MarkBlocked(*reason)
-		ch.conn.unblockUnlessAlarm() // the alarm may have cleared meanwhile
-	}
+	ch.conn.MarkBlockedIfAlarmed()
 	if ch.published.Add(uint64(n)) == uint64(n) {
 		ch.serverCounters.publishers.Add(1)
 	}

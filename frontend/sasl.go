@@ -18,18 +18,23 @@ type AnonymousLogin struct{ User, Password string }
 // DefaultMechanisms returns the SASL mechanisms with a password that are offered if none are configured.
 func DefaultMechanisms() []string { return []string{"PLAIN", "AMQPLAIN"} }
 
+// UsableMechanisms returns the configured SASL mechanisms, or the default ones. It omits ANONYMOUS unless anonymous
+// is set.
+func UsableMechanisms(configured []string, anonymous bool) []string {
+	if len(configured) == 0 {
+		configured = append(DefaultMechanisms(), Anonymous)
+	}
+	return slices.DeleteFunc(slices.Clone(configured), func(m string) bool { return m == Anonymous && !anonymous })
+}
+
 // OfferMechanisms returns those of the configured SASL mechanisms that the client may use. EXTERNAL requires TLS,
 // and ANONYMOUS requires Config.Anonymous.
 func (c *Conn) OfferMechanisms(configured []string) []string {
 	if c.IsPreauthenticated() {
 		return []string{"PLAIN"}
 	}
-	if len(configured) == 0 {
-		configured = append(DefaultMechanisms(), Anonymous)
-	}
-	return slices.DeleteFunc(slices.Clone(configured), func(m string) bool {
-		return m == External && c.TLS() == nil || m == Anonymous && c.Config.Anonymous == nil
-	})
+	usable := UsableMechanisms(configured, c.Config.Anonymous != nil)
+	return slices.DeleteFunc(usable, func(m string) bool { return m == External && c.TLS() == nil })
 }
 
 // LoginAnonymously logs in with the credentials of Config.Anonymous, to which the same backends and restrictions

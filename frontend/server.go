@@ -26,21 +26,22 @@ type Protocol interface {
 
 // Server accepts and tracks the client connections of a node, on any number of listeners.
 type Server struct {
-	broker           Broker
-	config           atomic.Pointer[Config]
-	log              *slog.Logger
-	counters         counters
-	nextID           atomic.Uint64
-	alarmReason      atomic.Pointer[string]   // why publishers are blocked, or nil
-	drainReason      atomic.Pointer[mq.Error] // why clients are refused, or nil
-	acceptLimiter    acceptLimiter
-	dropLog          dropLogLimiter
-	outageRefusals   refusalLogLimiter
-	wheel            timerWheel      // runs heartbeats
-	overdraft        *budget.Account // see overdraftBytes
-	txLoadAccount    *budget.Account // see txLoadBytes
-	txBlockedAccount *budget.Account // see txBlockedBytes
-	txMetadataBytes  atomic.Int64    // see Transaction.ReserveMetadata
+	broker              Broker
+	config              atomic.Pointer[Config]
+	log                 *slog.Logger
+	counters            counters
+	alternativeCounters counters // see Stats.Alternative
+	nextID              atomic.Uint64
+	alarmReason         atomic.Pointer[string]   // why publishers are blocked, or nil
+	drainReason         atomic.Pointer[mq.Error] // why clients are refused, or nil
+	acceptLimiter       acceptLimiter
+	dropLog             dropLogLimiter
+	outageRefusals      refusalLogLimiter
+	wheel               timerWheel      // runs heartbeats
+	overdraft           *budget.Account // see overdraftBytes
+	txLoadAccount       *budget.Account // see txLoadBytes
+	txBlockedAccount    *budget.Account // see txBlockedBytes
+	txMetadataBytes     atomic.Int64    // see Transaction.ReserveMetadata
 
 	writeBuffers sync.Pool // *[]byte for Writer.Buf, so that idle connections keep none
 

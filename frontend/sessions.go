@@ -1,5 +1,31 @@
 package frontend
 
+// SessionLister is a Client whose channels are sessions with links.
+type SessionLister interface {
+	// Sessions returns the open sessions, ordered by number.
+	Sessions() []SessionInfo
+}
+
+// Sessions returns the sessions of the connection with a name, if its protocol has any.
+func (s *Server) Sessions(connection string) []SessionInfo {
+	for _, c := range s.connectionsNamed(connection) {
+		if lister, ok := c.client.(SessionLister); ok {
+			return lister.Sessions()
+		}
+	}
+	return nil
+}
+
+// SessionInfo is a snapshot of a session of AMQP 1.0.
+type SessionInfo struct {
+	Number                                         uint16
+	HandleMax                                      uint32
+	NextIncomingID, IncomingWindow, NextOutgoingID uint32
+	RemoteIncomingWindow, RemoteOutgoingWindow     uint32
+	Unsettled                                      int // outgoing deliveries
+	Links                                          []LinkInfo
+}
+
 // LinkInfo is a snapshot of a link of AMQP 1.0.
 type LinkInfo struct {
 	Handle          uint32

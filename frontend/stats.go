@@ -25,6 +25,10 @@ type Stats struct {
 	// bodies. PublishedBytes is the sum of the sizes.
 	PublishedSizes [len(SizeBounds) + 1]uint64
 	PublishedBytes uint64
+
+	// Alternative is the part of the counters that is due to protocols that ChooseByHeader chose as its alternative.
+	// It has no counts of connections.
+	Alternative *Stats
 }
 
 // SizeBounds are the upper bounds of the buckets in RabbitMQ's histogram of message sizes.
@@ -53,32 +57,40 @@ type counters struct {
 
 // Stats copies the counters. It reads them one by one, not atomically.
 func (s *Server) Stats() Stats {
-	n := &s.counters
-	// Load the closed counts before the opened counts, so that the difference is never negative.
-	connClosed, chClosed := n.connectionsClosed.Load(), n.channelsClosed.Load()
-	st := Stats{
-		Consumers:         n.consumers.Load(),
-		ConnectionsOpened: n.connectionsOpened.Load(), ConnectionsClosed: connClosed,
-		ChannelsOpened: n.channelsOpened.Load(), ChannelsClosed: chClosed,
-		PublishedConfirm: n.publishedConfirm.Load(), Confirmed: n.confirmed.Load(), Rejected: n.rejected.Load(),
-		Returned: n.returned.Load(), UnroutableDropped: n.unroutableDropped.Load(), UnconfirmedDropped: n.unconfirmedDropped.Load(),
-		DeliveredAutoAck: n.deliveredAutoAck.Load(), DeliveredManualAck: n.deliveredManualAck.Load(),
-		GotAutoAck: n.getAutoAck.Load(), GotManualAck: n.getManualAck.Load(), GetEmpty: n.getEmpty.Load(),
-		Redelivered: n.redelivered.Load(),
-		Acked:       n.acked.Load(), Requeued: n.requeued.Load(), Discarded: n.discarded.Load(),
-		BytesReceived: n.bytesReceived.Load(), BytesSent: n.bytesSent.Load(),
-		AuthFailures: n.authFailures.Load(), ConnectionErrors: n.connectionErrors.Load(),
-		Crashes: n.crashes.Load(), ChannelErrors: n.channelErrors.Load(),
-		Logins: n.logins.Load(), LoginsFailed: n.loginsFailed.Load(),
+	var alternative Stats
+	s.alternativeCounters.addTo(&alternative)
+	total := alternative
+	s.counters.addTo(&total)
+	total.Alternative = &alternative
+	return total
+}
+
+func (n *counters) addTo(st *Stats) {
+	for _, c := range [...]struct {
+		sum     *uint64
+		counter *atomic.Uint64
+	}{ // the closed counts precede the opened counts, so that the difference is never negative
+		{&st.ConnectionsClosed, &n.connectionsClosed}, {&st.ChannelsClosed, &n.channelsClosed},
+		{&st.ConnectionsOpened, &n.connectionsOpened}, {&st.ChannelsOpened, &n.channelsOpened},
+		{&st.PublishedConfirm, &n.publishedConfirm}, {&st.PublishedBytes, &n.publishedBytes}, {&st.Confirmed, &n.confirmed}, {&st.Rejected, &n.rejected},
+		{&st.Returned, &n.returned}, {&st.UnroutableDropped, &n.unroutableDropped}, {&st.UnconfirmedDropped, &n.unconfirmedDropped},
+		{&st.DeliveredAutoAck, &n.deliveredAutoAck}, {&st.DeliveredManualAck, &n.deliveredManualAck}, {&st.Redelivered, &n.redelivered},
+		{&st.GotAutoAck, &n.getAutoAck}, {&st.GotManualAck, &n.getManualAck}, {&st.GetEmpty, &n.getEmpty},
+		{&st.Acked, &n.acked}, {&st.Requeued, &n.requeued}, {&st.Discarded, &n.discarded},
+		{&st.BytesReceived, &n.bytesReceived}, {&st.BytesSent, &n.bytesSent},
+		{&st.AuthFailures, &n.authFailures}, {&st.ConnectionErrors, &n.connectionErrors}, {&st.Crashes, &n.crashes}, {&st.ChannelErrors, &n.channelErrors},
+		{&st.Logins, &n.logins}, {&st.LoginsFailed, &n.loginsFailed},
+	} {
+		*c.sum += c.counter.Load()
 	}
-	st.Publishers, st.PublishedBytes = n.publishers.Load(), n.publishedBytes.Load()
 	for i := range n.publishedBySize {
-		st.PublishedSizes[i] = n.publishedBySize[i].Load()
-		st.Published += st.PublishedSizes[i]
+		published := n.publishedBySize[i].Load()
+		st.PublishedSizes[i] += published
+		st.Published += published
 	}
-	st.Connections = int64(st.ConnectionsOpened - connClosed)
-	st.Channels = int64(st.ChannelsOpened - chClosed)
-	return st
+	st.Consumers += n.consumers.Load()
+	st.Publishers += n.publishers.Load()
+	st.Connections, st.Channels = int64(st.ConnectionsOpened-st.ConnectionsClosed), int64(st.ChannelsOpened-st.ChannelsClosed)
 }
 
 // BufferBytes returns the memory that connections use for reading and writing. It visits each one.

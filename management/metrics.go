@@ -1,6 +1,8 @@
 package management
 
 import (
+	"cmp"
+	"maps"
 	"runtime"
 	"strconv"
 	"strings"
@@ -214,7 +216,7 @@ func newCollector(source objects.Node, version, endpoint string) *collector {
 		version: version, endpoint: endpoint,
 		identityDesc: prometheus.NewDesc("rabbitmq_identity_info", "Identity of the node and its cluster",
 			[]string{"rabbitmq_node", "rabbitmq_cluster", "rabbitmq_cluster_permanent_id", "rabbitmq_endpoint"}, nil),
-		sizesDesc: prometheus.NewDesc("rabbitmq_message_size_bytes", "Body size of messages received from publishers", nil, protocolLabels),
+		sizesDesc: prometheus.NewDesc("rabbitmq_message_size_bytes", "Body size of messages received from publishers", []string{"protocol"}, nil),
 		buildDesc: prometheus.NewDesc("rabbitmq_build_info", "Version information",
 			[]string{"product_name", "product_version", "rabbitmq_version", "go_version", "erlang_version", "prometheus_plugin_version", "prometheus_client_version"}, nil),
 	}
@@ -272,10 +274,11 @@ func collectProcess(out chan<- prometheus.Metric, f *api.NodeInfo) {
 		out <- newConstMetric("rabbitmq_erlang_scheduler_run_queue", "Goroutines waiting for a CPU", gauge, float64(s.Runnable), nil)
 		out <- newConstMetric("rabbitmq_erlang_scheduler_context_switches_total", "Context switches of the process", counter, float64(s.Switches), nil)
 	}
-	if l := f.Logins; l != nil {
-		out <- newConstMetric("rabbitmq_auth_attempts_total", "Authentication attempts", counter, float64(l.Succeeded+l.Failed), protocolLabels)
-		out <- newConstMetric("rabbitmq_auth_attempts_succeeded_total", "Successful authentication attempts", counter, float64(l.Succeeded), protocolLabels)
-		out <- newConstMetric("rabbitmq_auth_attempts_failed_total", "Failed authentication attempts", counter, float64(l.Failed), protocolLabels)
+	for _, l := range f.Logins.ByProtocol() {
+		labels := prometheus.Labels{"protocol": l.Protocol}
+		out <- newConstMetric("rabbitmq_auth_attempts_total", "Authentication attempts", counter, float64(l.Succeeded+l.Failed), labels)
+		out <- newConstMetric("rabbitmq_auth_attempts_succeeded_total", "Successful authentication attempts", counter, float64(l.Succeeded), labels)
+		out <- newConstMetric("rabbitmq_auth_attempts_failed_total", "Failed authentication attempts", counter, float64(l.Failed), labels)
 	}
 }
 
@@ -305,6 +308,29 @@ func collectDeadLetters(out chan<- prometheus.Metric, s *api.Stats) {
 	}
 }
 
+// collectNode adds nodeMetrics and the message sizes. A metric with the label protocol has a series for AMQP 1.0,
+// and one for all other protocols.
+func (c *collector) collectNode(out chan<- prometheus.Metric, s *api.Stats) {
+	amqp10 := cmp.Or(s.AMQP10, new(api.Stats))
+	otherSizes, amqp10Sizes := map[float64]uint64{}, map[float64]uint64{}
+	for upTo, count := range s.ReceivedSizes {
+		otherSizes[float64(upTo)], amqp10Sizes[float64(upTo)] = count-amqp10.ReceivedSizes[upTo], amqp10.ReceivedSizes[upTo]
+	}
+	out <- prometheus.MustNewConstHistogram(c.sizesDesc, s.Received-amqp10.Received, float64(s.ReceivedBytes-amqp10.ReceivedBytes), otherSizes, "amqp091")
+	out <- prometheus.MustNewConstHistogram(c.sizesDesc, amqp10.Received, float64(amqp10.ReceivedBytes), amqp10Sizes, "amqp10")
+	for i, m := range nodeMetrics {
+		switch {
+		case m.labels["protocol"] != "":
+			labels := maps.Clone(m.labels)
+			labels["protocol"] = "amqp10"
+			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(s)-m.value(amqp10))
+			out <- newConstMetric(m.name, helpText(m), m.kind, m.value(amqp10), labels)
+		case !m.isMisleadingZero(s):
+			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(s))
+		}
+	}
+}
+
 // Collect implements prometheus.Collector.
 func (c *collector) Collect(out chan<- prometheus.Metric) {
 	f := c.source.OwnFigures()
@@ -312,16 +338,7 @@ func (c *collector) Collect(out chan<- prometheus.Metric) {
 	out <- prometheus.MustNewConstMetric(c.identityDesc, gauge, 1, s.Node, s.Cluster, s.ClusterID, c.endpoint)
 	out <- prometheus.MustNewConstMetric(c.buildDesc, gauge, 1, "Warren", c.version, mq.RabbitMQVersion, runtime.Version(),
 		runtime.Version(), mq.RabbitMQVersion, c.version) // dashboards show these as the versions of RabbitMQ's components
-	sizes := make(map[float64]uint64, len(s.ReceivedSizes))
-	for upTo, count := range s.ReceivedSizes {
-		sizes[float64(upTo)] = count
-	}
-	out <- prometheus.MustNewConstHistogram(c.sizesDesc, s.Received, float64(s.ReceivedBytes), sizes)
-	for i, m := range nodeMetrics {
-		if !m.isMisleadingZero(&s) {
-			out <- prometheus.MustNewConstMetric(c.nodeDescs[i], m.kind, m.value(&s))
-		}
-	}
+	c.collectNode(out, &s)
 	for i, m := range processMetrics {
 		out <- prometheus.MustNewConstMetric(c.processDescs[i], gauge, m.value(&f))
 	}

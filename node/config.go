@@ -65,6 +65,9 @@ func (n *Node) logConfigWarnings(c *Config) {
 	for _, advice := range c.Advice {
 		n.slog.Warn("configuration warning", "advice", advice)
 	}
+	if warning := c.AnonymousWarning(); warning != "" {
+		n.slog.Warn("configuration warning", "advice", warning)
+	}
 }
 
 // checkPortsAndLogFiles returns an error if a port or a log file of c could not be opened.

@@ -55,10 +55,11 @@ func amqpProtocol(n *Node) frontend.Protocol {
 func amqp10Protocol(n *Node) frontend.Alternative {
 	return v10.New(func() v10.Config {
 		c := n.liveCfg.Load()
-		config := c.AMQP10
-		config.ClusterName, config.DefaultVHost = n.reporter.UniqueClusterName, c.DefaultVHost
-		config.FrameMax, config.FirstFrameMax, config.Heartbeat = c.FrameMax, c.FirstFrameMax, heartbeat(c.HeartbeatSeconds)
-		return config
+		a := c.AMQP10
+		return v10.Config{
+			ClusterName: n.reporter.UniqueClusterName, DefaultVHost: c.DefaultVHost, FrameMax: c.FrameMax, FirstFrameMax: c.FirstFrameMax, Heartbeat: heartbeat(c.HeartbeatSeconds),
+			SessionMax: a.SessionMax, LinkMax: a.LinkMax, MaxIncomingWindow: a.MaxIncomingWindow, MaxLinkCredit: a.MaxLinkCredit, PermitAddressV1: a.PermitAddressV1,
+		}
 	})
 }
 
@@ -124,7 +125,7 @@ func (n *Node) frontendConfig(c *Config) frontend.Config {
 		Version: Version, MaxMessageBytes: int64(c.MaxMessageBytes), HandshakeTimeout: c.HandshakeTimeout, Socket: c.Socket, Spool: n.spool, Budget: n.alarm.Budget,
 		Entrance:    frontend.AcceptLimits{PerAddress: c.AddressConnectionMax, PerSecond: c.ConnectionRate},
 		ConsumerMax: c.ConsumerMax, TxMessageMax: c.TxMessageMax, Stamps: c.Stamps, Node: c.Name,
-		Mechanisms: c.Mechanisms, CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
+		Mechanisms: c.Mechanisms, Anonymous: c.AnonymousLogin(), CertificateUser: c.Certificates.UserName, Audit: n.audit.Record, Observe: n.events.Observe,
 	}
 }
 

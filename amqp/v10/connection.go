@@ -1,6 +1,7 @@
 package v10
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -19,6 +20,9 @@ import (
 // lingerTimeout is how long a client may take, after its close, to read the remaining frames. It is also how
 // long the handler may wait for the broker after the socket has failed.
 const lingerTimeout = 30 * time.Second
+
+// releaseTimeout is how long a closing connection waits for the broker to end its links.
+const releaseTimeout = 4 * time.Second
 
 // closeResponseTimeout is how long a client may take to respond to the server's close.
 const closeResponseTimeout = 3 * time.Second
@@ -44,6 +48,7 @@ type connection struct {
 	needsQuickAck  bool                // the last frame gets no response
 	closedByClient bool                // the client sent close
 	disconnected   bool                // no more frames are expected from the client
+	releaseCtx     context.Context     // see callBroker
 	released       bool                // the sessions have ended
 	management     managementState
 	backlogs       backlogSet
@@ -153,10 +158,11 @@ func (c *connection) flushPending() {
 	c.broker.Flush()
 }
 
-// callBroker runs a call that may wait for the cluster, with a timeout.
+// callBroker runs a call that may wait for the cluster, with a timeout. While the connection releases its
+// sessions, all calls together have releaseTimeout, even if the connection's context has ended.
 func (c *connection) callBroker(call func(ctx context.Context) error) error {
 	c.flushPending()
-	ctx, cancel := context.WithTimeout(c.Context(), c.Config.SlowTimeout)
+	ctx, cancel := context.WithTimeout(cmp.Or(c.releaseCtx, c.Context()), c.Config.SlowTimeout)
 	defer cancel()
 	return call(ctx)
 }
@@ -271,6 +277,9 @@ func (c *connection) releaseSessions() {
 	defer c.Recover("release")
 	defer func() { c.released = true }()
 	defer context.AfterFunc(c.Shutdown(), c.InterruptWithTimeout)()
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(c.Context()), releaseTimeout)
+	defer cancel()
+	c.releaseCtx = ctx
 	c.Interrupt()
 	c.out.BeginClosing()
 	c.flushPending()

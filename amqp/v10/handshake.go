@@ -151,6 +151,9 @@ func (c *connection) readOpen() (*wire.Open, error) {
 	if timeout := idleTimeoutOf(open); timeout > 0 && timeout < idleTimeoutMin {
 		return nil, wire.Errorf(wire.NotAllowed, "idle-time-out (%v) is below the minimum of %v", timeout, idleTimeoutMin)
 	}
+	if len(open.ContainerID) > nameBytesMax {
+		return nil, wire.Errorf(wire.InvalidField, "container-id must not exceed %d bytes", nameBytesMax)
+	}
 	c.containerID = open.ContainerID
 	c.outgoingFrameMax = int(min(open.MaxFrameSize, c.config.FrameMax))
 	c.channelMax = min(open.ChannelMax, c.config.SessionMax-1)

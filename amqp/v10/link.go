@@ -7,6 +7,9 @@ import (
 	"warren/amqp/v10/wire"
 )
 
+// nameBytesMax limits the name of a link or a container, which the server keeps.
+const nameBytesMax = 2048
+
 // link is the state that all kinds of links share.
 type link struct {
 	conn    *connection
@@ -55,6 +58,7 @@ func attachHandler(l *link, a *wire.Attach) (linkHandler, error) {
 		return attachManagement(l, a)
 	}
 	l.countInWindow(&window.publishers)
+	l.conn.MarkBlockedIfAlarmed()
 	return attachPublisher(l, a)
 }
 
@@ -67,6 +71,8 @@ func (s *session) handleAttach(a *wire.Attach) error {
 	switch {
 	case a.Handle > s.handleMax:
 		return connectionError(wire.Errorf(wire.FramingError, "link handle value (%d) exceeds maximum link handle value (%d)", a.Handle, s.handleMax))
+	case len(a.Name) > nameBytesMax:
+		return wire.Errorf(wire.InvalidField, "the name of a link must not exceed %d bytes", nameBytesMax)
 	case s.links[a.Handle] != nil:
 		return wire.Errorf(wire.HandleInUse, "handle %d is already associated with a link", a.Handle)
 	}

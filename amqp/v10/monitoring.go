@@ -16,7 +16,7 @@ type linkInfo = frontend.LinkInfo
 // details describes the connection that a client has opened.
 func (c *connection) details(open *wire.Open) frontend.Details {
 	return frontend.Details{
-		Protocol: "AMQP 1-0", ClientProperties: clientProperties(open.Properties), ContainerID: open.ContainerID,
+		Protocol: "AMQP 1-0", ClientProperties: clientProperties(open.Properties), ContainerID: c.containerID,
 		FrameMax: c.config.FrameMax, ChannelMax: c.channelMax, Heartbeat: c.config.Heartbeat,
 	}
 }
@@ -60,6 +60,42 @@ func (s *session) fillState(state *frontend.ChannelState) {
 	s.publishing.fillState(state)
 	s.deliveries.fillState(state)
 	s.transactions.fillState(state)
+}
+
+// Sessions implements frontend.SessionLister.
+func (c *connection) Sessions() (all []frontend.SessionInfo) {
+	c.out.Lock()
+	defer c.out.Unlock()
+	for _, s := range sortedValues(c.sessions) {
+		if !s.ended {
+			all = append(all, s.describeLocked())
+		}
+	}
+	return all
+}
+
+func (s *session) describeLocked() frontend.SessionInfo {
+	var state frontend.ChannelState
+	s.deliveries.fillState(&state)
+	info := frontend.SessionInfo{
+		Number: s.number, HandleMax: s.handleMax, NextIncomingID: s.incoming.nextID.Load(), NextOutgoingID: s.output.nextTransferID.Load(),
+		RemoteIncomingWindow: s.output.remainingWindow(), RemoteOutgoingWindow: s.incoming.remoteOutgoing.Load(), Unsettled: state.Unacked,
+	}
+	if !s.isWindowClosed() {
+		info.IncomingWindow = s.incoming.limit.Load() - info.NextIncomingID
+	}
+	for _, l := range sortedValues(s.links) {
+		if l.handler == nil || l.detached {
+			continue
+		}
+		link := l.info
+		if link.Incoming {
+			link.DeliveryCount, link.Credit = l.input.deliveryCount.Load(), l.credit()
+		}
+		l.handler.describe(&link)
+		info.Links = append(info.Links, link)
+	}
+	return info
 }
 
 // infoOf returns the part of a link's description that the server's attach determines.

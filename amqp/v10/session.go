@@ -39,9 +39,10 @@ type session struct {
 
 // incomingWindow limits the transfer frames that the client sends (§2.5.6). Every flow renews it.
 type incomingWindow struct {
-	nextID        atomic.Uint32 // of the client's next transfer frame; written by the handler
-	limit         atomic.Uint32 // the first id that was never permitted; written by the encoder
-	renewalQueued atomic.Bool
+	nextID         atomic.Uint32 // of the client's next transfer frame; written by the handler
+	limit          atomic.Uint32 // the first id that was never permitted; written by the encoder
+	renewalQueued  atomic.Bool
+	remoteOutgoing atomic.Uint32 // the outgoing window that the client last announced, for lists
 	// The numbers of attached links to queues and exchanges, and to the coordinator.
 	publishers, coordinators atomic.Int32
 }
@@ -58,6 +59,7 @@ func (c *connection) beginSession(number uint16, b *wire.Begin) error {
 	s := &session{conn: c, number: number, handleMax: min(b.HandleMax, c.config.LinkMax-1), links: map[uint32]*link{}}
 	s.incoming.nextID.Store(b.NextOutgoingID)
 	s.incoming.limit.Store(b.NextOutgoingID + c.config.MaxIncomingWindow)
+	s.incoming.remoteOutgoing.Store(b.OutgoingWindow)
 	s.output.nextDeliveryID = firstDeliveryID
 	s.output.setWindow(0, b.IncomingWindow)
 	c.flushPending()
@@ -75,7 +77,7 @@ func (c *connection) beginSession(number uint16, b *wire.Begin) error {
 }
 
 func (s *session) openChannel() (err error) {
-	s.channel, err = s.conn.OpenChannel(s.number, s.fillState)
+	s.channel, err = s.conn.OpenChannel(s.number+1, s.fillState) // in lists and statistics, channel 0 is the connection
 	if e, ok := errors.AsType[*mq.Error](err); ok && e.Code == mq.NotAllowed {
 		return wire.Errorf(wire.ResourceLimitExceeded, "%s", e.Text)
 	}
@@ -124,6 +126,7 @@ func (s *session) handleFlow(f *wire.Flow) error {
 	if sent := s.output.nextTransferID.Load(); f.NextIncomingID.Set && int32(f.NextIncomingID.Value-sent) > 0 {
 		return wire.Errorf(wire.WindowViolation, "next-incoming-id (%d) is ahead of the server's next-outgoing-id (%d)", f.NextIncomingID.Value, sent)
 	}
+	s.incoming.remoteOutgoing.Store(f.OutgoingWindow)
 	if s.output.setWindow(f.NextIncomingID.Value, f.IncomingWindow) {
 		s.queue(itemResume)
 	}
@@ -174,12 +177,17 @@ func (s *session) announceWindow() (nextID, window uint32) {
 
 // NotifyAlarm implements frontend.AlarmListener.
 func (c *connection) NotifyAlarm() {
+	hasPublishers := false
 	c.out.Lock()
-	defer c.out.Unlock()
-	for _, s := range c.sessions {
+	for _, s := range sortedValues(c.sessions) {
 		if s.incoming.publishers.Load() > 0 {
+			hasPublishers = true
 			s.queueLocked(&item{kind: itemFlow})
 		}
+	}
+	c.out.Unlock()
+	if hasPublishers {
+		c.MarkBlockedIfAlarmed()
 	}
 }
 

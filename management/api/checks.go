@@ -5,7 +5,7 @@ import "strings"
 // Protocol maps a protocol name that a health check accepts to the name used in Listener.Protocol.
 func Protocol(name string) string {
 	switch name = strings.ToLower(name); name {
-	case "amqp091", "amqp0.9.1", "amqp0-9-1", "amqp0_9_1":
+	case "amqp091", "amqp0.9.1", "amqp0-9-1", "amqp0_9_1", "amqp10", "amqp1.0", "amqp1-0", "amqp1_0":
 		return "amqp"
 	case "amqps":
 		return "amqp/ssl"

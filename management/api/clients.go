@@ -100,6 +100,8 @@ type Connection struct {
 	// SessionID and ImplicitConnect describe a STOMP connection. An older node omits them.
 	SessionID       string `json:"session_id,omitempty"`
 	ImplicitConnect bool   `json:"implicit_connect,omitempty"`
+	// ContainerID is the name that a client of AMQP 1.0 gives itself.
+	ContainerID string `json:"container_id,omitempty"`
 	ConnectionTLS
 }
 

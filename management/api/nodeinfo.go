@@ -52,6 +52,26 @@ type Scheduler struct {
 type Logins struct {
 	Succeeded uint64 `json:"succeeded"`
 	Failed    uint64 `json:"failed"`
+	// The parts of these counts that are due to clients of AMQP 1.0.
+	AMQP10Succeeded uint64 `json:"amqp10_succeeded,omitempty"`
+	AMQP10Failed    uint64 `json:"amqp10_failed,omitempty"`
+}
+
+// ProtocolLogins are the Logins of one protocol.
+type ProtocolLogins struct {
+	Protocol string // amqp10, or amqp091 for all others
+	Logins
+}
+
+// ByProtocol splits the counts. It returns nothing for nil.
+func (l *Logins) ByProtocol() []ProtocolLogins {
+	if l == nil {
+		return nil
+	}
+	return []ProtocolLogins{
+		{"amqp091", Logins{Succeeded: l.Succeeded - l.AMQP10Succeeded, Failed: l.Failed - l.AMQP10Failed}},
+		{"amqp10", Logins{Succeeded: l.AMQP10Succeeded, Failed: l.AMQP10Failed}},
+	}
 }
 
 // LedQueue holds the statistics of a queue that the reporting node leads.

@@ -66,6 +66,9 @@ type Stats struct {
 	ReceivedSizes map[uint64]uint64
 	ReceivedBytes uint64
 
+	// AMQP10 is the part of the counts of channels and messages that is due to clients of AMQP 1.0. It may be nil.
+	AMQP10 *Stats `json:"-"`
+
 	// LogWrites counts the writes to the queues' log, each with an fsync. LogWriteTime is their total
 	// duration.
 	LogWrites    uint64

@@ -59,10 +59,12 @@ func queueNumericColumns() []string {
 func connectionNumericColumns() []string { return []string{"recv_cnt", "send_cnt", "send_pend"} }
 
 // connectionTextColumns returns the connection columns that default to "".
-func connectionTextColumns() []string {
+func connectionTextColumns() []string { return append(connectionTLSColumns(), "container_id") }
+
+func connectionTLSColumns() []string {
 	return []string{
 		"ssl_protocol", "ssl_key_exchange", "ssl_cipher", "ssl_hash", "peer_cert_subject", "peer_cert_issuer", "peer_cert_validity",
-		"peer_cert_serial_number", "container_id",
+		"peer_cert_serial_number",
 	}
 }
 

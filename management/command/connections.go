@@ -19,6 +19,8 @@ type Clients interface {
 	// Connections returns the connections with a name, or all if name is empty.
 	Connections(ctx context.Context, name string) []api.Connection
 	Channels(ctx context.Context) []api.Channel
+	// Sessions returns the sessions of an AMQP 1.0 connection.
+	Sessions(ctx context.Context, c api.Connection) ([]api.Session, error)
 	// Consumers returns the consumers in a vhost, or those of one of its queues.
 	Consumers(ctx context.Context, vhost, queue string) []api.Consumer
 	// CloseConnection sends the reason to the client. False means that the connection
@@ -55,8 +57,8 @@ func connectionCommands() []Command {
 				{"peer_port", "Client port"},
 				{"state", "Connection state, such as running or blocked"},
 			},
-			Optional: connectionColumns(),
-			Empty:    slices.Concat(connectionNumericColumns(), connectionTextColumns()),
+			Optional: append(connectionColumns(), Term{"container_id", "Container ID of an AMQP 1.0 client"}),
+			Empty:    slices.Concat(connectionNumericColumns(), connectionTLSColumns()),
 			Banner:   bannerf("Listing connections ..."),
 		},
 		{

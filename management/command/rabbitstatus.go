@@ -70,12 +70,12 @@ func memberAlarms(st *api.Status) []string {
 
 // listenerPurposes are RabbitMQ's descriptions of the listeners.
 var listenerPurposes = map[string]string{
-	"clustering": "inter-node and CLI tool communication", "amqp": "AMQP 0-9-1", "amqp/ssl": "AMQP 0-9-1 over TLS",
+	"clustering": "inter-node and CLI tool communication", "amqp": "AMQP 0-9-1 and AMQP 1.0", "amqp/ssl": "AMQP 0-9-1 and AMQP 1.0 over TLS",
 	"http": "HTTP API", "https": "HTTP API over TLS (HTTPS)",
 	"http/prometheus": "Prometheus exporter API over HTTP", "https/prometheus": "Prometheus exporter API over TLS (HTTPS)",
 	"stomp": "STOMP", "stomp/ssl": "STOMP over TLS", "stream": "stream", "stream/ssl": "stream/ssl",
 	"http/web-stomp": "STOMP over WebSocket", "https/web-stomp": "STOMP over WebSocket and TLS (HTTPS)",
-	"http/web-amqp": "AMQP 0-9-1 over WebSocket", "https/web-amqp": "AMQP 0-9-1 over WebSocket and TLS (HTTPS)",
+	"http/web-amqp": "AMQP 0-9-1 and AMQP 1.0 over WebSocket", "https/web-amqp": "AMQP 0-9-1 and AMQP 1.0 over WebSocket and TLS (HTTPS)",
 }
 
 // listenerRows returns the addresses on which a node accepts connections, starting with the cluster port.

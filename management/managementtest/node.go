@@ -334,6 +334,8 @@ func (n *Node) Channels(context.Context) []api.Channel { return n.OpenChannels }
 
 func (n *Node) Consumers(context.Context, string, string) []api.Consumer { return n.OpenConsumers }
 
+func (n *Node) Sessions(context.Context, api.Connection) ([]api.Session, error) { return nil, nil }
+
 // CloseConnection records the call. It fails for a connection in the state "gone".
 func (n *Node) CloseConnection(_ context.Context, c api.Connection, reason string) bool {
 	n.ClosedConnections = append(n.ClosedConnections, c.Name+" on "+c.NodeID+": "+reason)

@@ -143,8 +143,8 @@ func writeFamilies(w *writer, n Node, q *Query) {
 	}
 	if slices.Contains(q.families, loginFamily) {
 		t := newTable(loginMetrics)
-		if l := n.OwnFigures().Logins; l != nil {
-			t.add(l, "protocol", "amqp091")
+		for _, l := range n.OwnFigures().Logins.ByProtocol() {
+			t.add(&l.Logins, "protocol", l.Protocol)
 		}
 		t.write(w)
 	}

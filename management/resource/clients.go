@@ -25,12 +25,7 @@ func clientRoutes() []route {
 			return objectWithStats(q, *c, connectionRef, connectionObject)
 		}},
 		{"DELETE /api/connections/{name}", operators, closeConnection},
-		{"GET /api/connections/{name}/sessions", operators, func(q *request) (any, error) {
-			if _, err := q.connectionFromPath(q.mayView); err != nil {
-				return nil, err
-			}
-			return nil, badRequest("connection does not use AMQP 1.0")
-		}},
+		{"GET /api/connections/{name}/sessions", operators, listSessions},
 		{"GET /api/connections/{name}/channels", operators, func(q *request) (any, error) {
 			return q.listChannelsWhere(func(c *api.Channel) bool { return c.Connection == q.PathValue("name") })
 		}},
@@ -96,6 +91,18 @@ func (q *request) connectionFromPath(isAllowed func(*api.Connection) bool) (*api
 		return nil, notAuthorised("User not authorised to access object")
 	}
 	return &matches[0], nil
+}
+
+func listSessions(q *request) (any, error) {
+	c, err := q.connectionFromPath(q.mayView)
+	if err != nil {
+		return nil, err
+	}
+	if !strings.HasSuffix(c.Protocol, api.AMQP10Protocol) {
+		return nil, badRequest("connection does not use AMQP 1.0")
+	}
+	sessions, err := q.allClients.Sessions(q.ctx, *c)
+	return append([]api.Session{}, sessions...), err
 }
 
 func closeConnection(q *request) (any, error) {

@@ -74,10 +74,13 @@ func listAuthAttempts(q *request) (any, error) {
 		if m.NodeInfo == nil || m.Logins == nil || strings.HasSuffix(q.URL.Path, m.Name+"/source") {
 			return []object{}, nil
 		}
-		l := m.Logins
-		return []object{{
-			"protocol": "amqp091", "auth_attempts": l.Succeeded + l.Failed, "auth_attempts_succeeded": l.Succeeded, "auth_attempts_failed": l.Failed,
-		}}, nil
+		var attempts []object
+		for _, l := range m.Logins.ByProtocol() {
+			attempts = append(attempts, object{
+				"protocol": l.Protocol, "auth_attempts": l.Succeeded + l.Failed, "auth_attempts_succeeded": l.Succeeded, "auth_attempts_failed": l.Failed,
+			})
+		}
+		return attempts, nil
 	}
 	return nil, notFound()
 }

@@ -84,6 +84,7 @@ func (q *request) fetchMembers() (members []member) {
 func mechanismObjects(offered []string) (objects []object) {
 	for _, m := range [][2]string{
 		{"PLAIN", "SASL PLAIN authentication mechanism"}, {"AMQPLAIN", "QPid AMQPLAIN mechanism"}, {"EXTERNAL", "Authentication by the client's TLS certificate"},
+		{"ANONYMOUS", "SASL ANONYMOUS authentication mechanism"},
 	} {
 		objects = append(objects, object{"name": m[0], "description": m[1], "enabled": slices.Contains(offered, m[0])})
 	}

@@ -108,8 +108,11 @@ func hostTerm(host string) string {
 	return "{" + strings.Join(groups, ",") + "}"
 }
 
-// protocolTerm returns RabbitMQ's term for AMQP 0-9-1, and the name of any other protocol.
+// protocolTerm returns RabbitMQ's term for a version of AMQP, and the name of any other protocol.
 func protocolTerm(protocol string) string {
+	if protocol == "amqp10" || strings.HasSuffix(protocol, "AMQP 1-0") {
+		return "{1,0}"
+	}
 	if strings.Contains(strings.ToUpper(protocol), "AMQP") {
 		return "{0,9,1}"
 	}

@@ -42,6 +42,7 @@ const (
 	Timelines                             // the processes whose sampled statistics the node has
 	TimelineChanges                       // a page of the recent samples of one process
 	Command                               // a command from a tool that has the cluster secret
+	Sessions                              // a page of the sessions of an AMQP 1.0 connection
 )
 
 // ErrMalformed is the error for a request or a response that cannot be decoded.

@@ -48,6 +48,8 @@ type List[T any] uint8
 type Filter struct {
 	VHost string `json:"vhost,omitempty"`
 	Queue string `json:"queue,omitempty"`
+	// Connection names the connection whose sessions are listed.
+	Connection string `json:"connection,omitempty"`
 }
 
 type listRequest struct {

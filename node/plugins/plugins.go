@@ -50,6 +50,7 @@ func BuiltIn() []Plugin {
 	http, discovery := []string{"rabbitmq_management_agent", "rabbitmq_web_dispatch"}, []string{"rabbitmq_peer_discovery_common"}
 	const management, prometheus, federation, shovel = "rabbitmq_management", "rabbitmq_prometheus", "rabbitmq_federation", "rabbitmq_shovel"
 	return []Plugin{
+		{Name: "rabbitmq_amqp1_0", Description: "AMQP 1.0"},
 		{Name: "rabbitmq_auth_backend_cache", Description: "Caches the responses of another backend"},
 		{Name: "rabbitmq_auth_backend_http", Description: "Logins and permissions from an HTTP server"},
 		{Name: "rabbitmq_auth_backend_ldap", Description: "Logins and permissions from an LDAP server"},
@@ -124,9 +125,8 @@ func Active(on []string) (names []string) {
 // Consequence returns a sentence that tells the user what is missing because a plugin is not built in.
 func Consequence(name string) string {
 	for _, row := range [][2]string{
-		{"amqp1_0", "AMQP 1.0 clients cannot connect"},
 		{"mqtt web_mqtt", "MQTT clients cannot connect"},
-		{"web_amqp", "AMQP 1.0 clients cannot connect; web_amqp.tcp.port opens a WebSocket port for AMQP 0-9-1"},
+		{"web_amqp", "set web_amqp.tcp.port to open a WebSocket port for AMQP"},
 		{"web_stomp_examples", "the example pages are not served"},
 		{"sharding", "exchanges of the type x-modulus-hash work, but their queues must be declared and bound by clients"},
 		{"jms_topic_exchange lvc_exchange", "its exchange type cannot be declared"},

@@ -66,6 +66,7 @@ func (cs *Clients) HandlePeers() {
 		return cs.Frontend.CloseConnection(r.Name, r.Reason), nil
 	})
 	listChannels.Handle(cs.Peers, func(context.Context, peers.Filter) []api.Channel { return cs.OwnChannels() })
+	listSessions.Handle(cs.Peers, func(_ context.Context, f peers.Filter) []api.Session { return cs.localSessions(f.Connection) })
 	listConsumers.Handle(cs.Peers, func(ctx context.Context, f peers.Filter) []api.Consumer {
 		return cs.localConsumers(ctx, f.VHost, f.Queue)
 	})
@@ -164,7 +165,7 @@ func (cs *Clients) toAPIConnection(c *frontend.ConnectionInfo) api.Connection {
 		ChannelMax: c.ChannelMax, FrameMax: c.FrameMax, Timeout: int64(c.Heartbeat.Seconds()),
 		ConnectedAt: c.OpenedAt.UnixMilli(), RecvOct: c.BytesReceived, SendOct: c.BytesSent, SendPend: new(c.BytesPending),
 		ClientProperties: api.Properties(c.ClientProperties), OutsideAdministrator: c.OutsideAdministrator,
-		SessionID: c.Session, ImplicitConnect: c.Implicit,
+		SessionID: c.Session, ImplicitConnect: c.Implicit, ContainerID: c.ContainerID,
 	}
 }
 

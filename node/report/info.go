@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"warren/amqp"
 	"warren/broker/shard"
 	"warren/broker/topology/arguments"
 	"warren/frontend"
@@ -65,11 +64,11 @@ func (r *Reporter) Info() api.NodeInfo {
 	info.Files, info.FilesMax = openFiles()
 	clients, config := r.Frontend.Stats(), r.Config()
 	info.Scheduler = &api.Scheduler{Runnable: runnableGoroutines(), Switches: contextSwitches()}
-	info.Logins = &api.Logins{Succeeded: clients.Logins, Failed: clients.LoginsFailed}
-	info.Mechanisms, info.DefaultQueueType = config.Mechanisms, config.NewVHosts.QueueType
-	if len(info.Mechanisms) == 0 {
-		info.Mechanisms = amqp.DefaultMechanisms()
+	info.Logins = &api.Logins{
+		Succeeded: clients.Logins, Failed: clients.LoginsFailed,
+		AMQP10Succeeded: clients.Alternative.Logins, AMQP10Failed: clients.Alternative.LoginsFailed,
 	}
+	info.Mechanisms, info.DefaultQueueType = config.UsableMechanisms(), config.NewVHosts.QueueType
 	if config.LogFile != "" {
 		info.LogFiles = append(info.LogFiles, config.LogFile)
 	}
@@ -162,36 +161,42 @@ func (l Local) OwnQueues(visit func(*api.LedQueue)) {
 	})
 }
 
+func setClientStats(s *api.Stats, c *frontend.Stats) {
+	s.Connections, s.Channels, s.Consumers, s.Publishers = uint64(c.Connections), uint64(c.Channels), uint64(c.Consumers), uint64(c.Publishers)
+	s.ConnectionsOpened, s.ConnectionsClosed, s.ChannelsOpened, s.ChannelsClosed = c.ConnectionsOpened, c.ConnectionsClosed, c.ChannelsOpened, c.ChannelsClosed
+	s.Received, s.ReceivedConfirm, s.Confirmed = c.Published, c.PublishedConfirm, c.Confirmed
+	s.UnroutableDropped, s.UnroutableReturned, s.UnconfirmedDropped = c.UnroutableDropped, c.Returned, c.UnconfirmedDropped
+	s.DeliveredAutoAck, s.DeliveredManualAck, s.Redelivered, s.Acknowledged = c.DeliveredAutoAck, c.DeliveredManualAck, c.Redelivered, c.Acked
+	s.GotAutoAck, s.GotManualAck, s.GetEmpty = c.GotAutoAck, c.GotManualAck, c.GetEmpty
+	s.BytesReceived, s.BytesSent = c.BytesReceived, c.BytesSent
+	s.ReceivedBytes, s.ReceivedSizes = c.PublishedBytes, map[uint64]uint64{}
+	cumulative := uint64(0)
+	for i, bytes := range frontend.SizeBounds {
+		cumulative += c.PublishedSizes[i]
+		s.ReceivedSizes[uint64(bytes)] = cumulative
+	}
+}
+
 // Stats returns the counters of this node.
 func (r *Reporter) Stats() api.Stats {
 	clientStats, brokerStats, v := r.Frontend.Stats(), r.Broker.Stats(), r.Broker.View()
 	s := api.Stats{
 		Node: r.Config().Name, NodeID: r.Cluster.ID(), Cluster: r.ClusterName(), ClusterID: v.ClusterID(), Started: r.Started,
-		Connections: uint64(clientStats.Connections), Channels: uint64(clientStats.Channels), Consumers: uint64(clientStats.Consumers),
-		ConnectionsOpened: clientStats.ConnectionsOpened, ConnectionsClosed: clientStats.ConnectionsClosed,
-		ChannelsOpened: clientStats.ChannelsOpened, ChannelsClosed: clientStats.ChannelsClosed,
 		Queues: brokerStats.Led, QueueMessagesReady: brokerStats.Held.Ready, QueueMessagesUnacked: brokerStats.Held.Unacked,
 		QueueBytes: brokerStats.Bytes, PersistentMessages: brokerStats.Persistent, PersistentBytes: brokerStats.PersistentBytes,
 		QueuesDeclared: brokerStats.Declared, QueuesCreated: brokerStats.Created, QueuesDeleted: brokerStats.Deleted,
-		Received: clientStats.Published, ReceivedConfirm: clientStats.PublishedConfirm, Confirmed: clientStats.Confirmed, Routed: brokerStats.Shards.Enqueued,
-		UnroutableDropped: clientStats.UnroutableDropped, UnroutableReturned: clientStats.Returned, UnconfirmedDropped: clientStats.UnconfirmedDropped,
-		DeliveredAutoAck: clientStats.DeliveredAutoAck, DeliveredManualAck: clientStats.DeliveredManualAck,
-		GotAutoAck: clientStats.GotAutoAck, GotManualAck: clientStats.GotManualAck, GetEmpty: clientStats.GetEmpty,
-		Redelivered: clientStats.Redelivered, Acknowledged: clientStats.Acked,
+		Routed:  brokerStats.Shards.Enqueued,
 		Refused: brokerStats.Shards.Refused, Deduplicated: brokerStats.Shards.Deduplicated, Recalled: brokerStats.Shards.Recalled, RepliesDropped: brokerStats.RepliesDropped,
 		LettersDropped: brokerStats.Shards.LettersDropped, Letters: brokerStats.Shards.Letters, LettersTaken: brokerStats.Shards.DeadLettered,
-		QueueUnackedBytes: brokerStats.UnackedBytes, BytesReceived: clientStats.BytesReceived, BytesSent: clientStats.BytesSent, PeersUnreachable: r.countUnreachable(v),
+		QueueUnackedBytes: brokerStats.UnackedBytes, PeersUnreachable: r.countUnreachable(v),
 	}
 	s.QueuesWithoutLeader, s.EventsDropped = r.queuesWithoutLeader(v), r.EventsDropped()
 	if v.Level() >= meta.LevelHandovers {
 		s.Removed = &brokerStats.Shards.Removed
 	}
-	s.Publishers, s.ReceivedBytes, s.ReceivedSizes = uint64(clientStats.Publishers), clientStats.PublishedBytes, map[uint64]uint64{}
-	cumulative := uint64(0)
-	for i, bytes := range frontend.SizeBounds {
-		cumulative += clientStats.PublishedSizes[i]
-		s.ReceivedSizes[uint64(bytes)] = cumulative
-	}
+	s.AMQP10 = new(api.Stats)
+	setClientStats(&s, &clientStats)
+	setClientStats(s.AMQP10, clientStats.Alternative)
 	log := r.Cluster.LogStats()
 	s.LogWrites, s.LogWriteTime = log.Rounds, log.Time
 	p := r.Pager.Stats()

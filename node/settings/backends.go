@@ -85,7 +85,7 @@ func (r *Reader) backendRows(c *Config) []Row {
 	}
 	return slices.Concat([]Row{
 		{Key: "auth_mechanisms.N", Value: listValue(r, "auth_mechanisms", &c.Mechanisms, parseMechanism), Effect: ForNewConnections, Unset: "`PLAIN` and `AMQPLAIN`", Example: "EXTERNAL",
-			Text: "A SASL mechanism to offer: `PLAIN`, `AMQPLAIN` or `EXTERNAL`. `EXTERNAL` logs in with a client certificate, and is offered only over TLS. If it is the only mechanism, STOMP clients cannot use passwords either."},
+			Text: "A SASL mechanism to offer: `PLAIN`, `AMQPLAIN`, `EXTERNAL`, or `ANONYMOUS`, which also needs `anonymous_login`. `EXTERNAL` logs in with a client certificate, and is offered only over TLS. If it is the only mechanism, STOMP clients cannot use passwords either."},
 		{Key: "auth_backends.N", Value: steps, Unset: "only `internal`", Example: "http",
 			Text: "A backend that authenticates and authorizes users: `internal`, `ldap`, `http`, `oauth2` (also `oauth`) or `cache`. Backends are tried in numerical order until one accepts the login. RabbitMQ's module names, such as `rabbit_auth_backend_http`, also work."},
 		{Key: "auth_backends.N.authn", Value: r.authStepValue(setAuthn), Example: "http",
@@ -185,10 +185,10 @@ func backendName(name string) string {
 
 func parseMechanism(v string) (string, error) {
 	switch v {
-	case "PLAIN", "AMQPLAIN", "EXTERNAL":
+	case "PLAIN", "AMQPLAIN", "EXTERNAL", "ANONYMOUS":
 		return v, nil
-	case "ANONYMOUS", "RABBIT-CR-DEMO":
+	case "RABBIT-CR-DEMO":
 		return "", errIgnored
 	}
-	return "", fmt.Errorf("%q must be PLAIN, AMQPLAIN or EXTERNAL", v)
+	return "", fmt.Errorf("%q must be PLAIN, AMQPLAIN, ANONYMOUS or EXTERNAL", v)
 }

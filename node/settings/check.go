@@ -57,8 +57,8 @@ func (r *Reader) Check() error {
 		}
 	}
 	r.checkLinkTLS()
-	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) {
-		errs = append(errs, errors.New("auth_mechanisms: no listed mechanism is supported: add PLAIN, AMQPLAIN or EXTERNAL"))
+	if r.allEntriesDropped("auth_mechanisms", len(c.Mechanisms)) || len(c.UsableMechanisms()) == 0 {
+		errs = append(errs, errors.New("auth_mechanisms: no listed mechanism is supported: add PLAIN, AMQPLAIN or EXTERNAL, or set anonymous_login = true for ANONYMOUS"))
 	}
 	lostAllAlgorithms := func(p oauth.Provider) bool {
 		return r.allEntriesDropped(oauthPrefix+p.Name+".algorithms", len(p.Algorithms))

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"time"
 
-	v10 "warren/amqp/v10"
 	"warren/auth/oauth"
 	"warren/bridge/dial"
 	"warren/cluster"
@@ -56,9 +55,9 @@ type Config struct {
 	Stream            Stream
 	STOMP             STOMP
 	WebSTOMP, WebAMQP WebSocket
-	// AMQP10 has the limits of AMQP 1.0. The node fills in the settings that it shares with AMQP 0-9-1.
-	AMQP10 v10.Config
+	AMQP10            AMQP10
 
+	Anonymous Anonymous
 	// Mechanisms are the SASL mechanisms; none means PLAIN and AMQPLAIN. EXTERNAL takes the user
 	// name that Certificates selects from the client's certificate.
 	Mechanisms   []string

@@ -82,11 +82,11 @@ func (r *Reader) webSocketRows(c *Config) []Row {
 			Text: "If the HTTP request has Basic credentials, uses them instead of those in the `CONNECT` frame."},
 	}, r.webSocketOptionRows("web_stomp.", s, "15674")...)), printIf(a.isEnabled(), append([]Row{
 		{Key: "web_amqp.tcp.listen", Value: addressValue(&a.Listen), Example: "127.0.0.1:15678",
-			Text: "The port or address for AMQP 0-9-1 over WebSocket without TLS, or `none`."},
+			Text: "The port or address for AMQP 0-9-1 and 1.0 over WebSocket without TLS, or `none`."},
 		{Key: "web_amqp.tcp.port", Value: portValue(&a.Listen), Example: "15678",
 			Text: "Sets only the port of `web_amqp.tcp.listen`."},
 		{Key: "web_amqp.ssl.listen", Value: addressValue(&a.TLS.Listen).printIfSet(), Example: "10.0.0.1:15677",
-			Text: "The port or address for AMQP 0-9-1 over WebSocket with TLS, or `none`."},
+			Text: "The port or address for AMQP 0-9-1 and 1.0 over WebSocket with TLS, or `none`."},
 	}, r.webSocketOptionRows("web_amqp.", a, "15678")...)))
 }
 

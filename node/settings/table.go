@@ -59,6 +59,7 @@ func (r *Reader) table() []Row {
 	}
 	add("Node and listeners", r.nodeRows(c))
 	add("HTTP", r.httpRows(c))
+	add("AMQP 1.0", amqp10Rows(&c.AMQP10))
 	add("Stream protocol", r.streamRows(c))
 	add("STOMP", r.stompRows(c))
 	add("WebSocket", r.webSocketRows(c))
@@ -69,6 +70,7 @@ func (r *Reader) table() []Row {
 	add("Clients", clientRows(c))
 	add("Memory and disk", memoryRows(c))
 	add("Users and passwords", r.userRows(c))
+	add("Users and passwords", anonymousRows(&c.Anonymous))
 	add("Authentication backends", r.backendRows(c))
 	add("LDAP", r.ldapRows(&c.LDAPLogins))
 	add("HTTP backend", r.httpBackendRows(&c.HTTPLogins))

@@ -26,9 +26,9 @@ tcp_listen_options.low_watermark tcp_listen_options.send_timeout tcp_listen_opti
 definitions.hashing.algorithm definitions.tls.**
 metadata_store.khepri.**
 default_worker_pool_size
-default_policies.operator.** anonymous_login_user anonymous_login_pass
+default_policies.operator.**
 ranch_connection_max consumer_disconnected_timeout
-session_max_per_connection link_max_per_session max_message_size.** exchange_max
+max_message_size.** exchange_max
 vm_memory_high_watermark_paging_ratio memory_monitor_interval vm_memory_calculation_strategy
 cluster_partition_handling cluster_partition_handling.** delegate_count
 mirroring_sync_batch_size mirroring_sync_max_throughput cluster_formation.**
@@ -94,7 +94,6 @@ func ignoredKeyWarnings() []struct{ keys, values, text string } {
 		{"log.*.formatter.json.* log.*.formatter.plaintext.* log.*.formatter.time_format log.*.formatter.level_format", "", "log fields keep their default names and formats"},
 		{"deprecated_features.permit.*", "false", "deprecated features cannot be disabled"},
 		{"queue_leader_locator queue_master_locator", "client-local", "the placement of queue leaders is not configurable"},
-		{"anonymous_login_user", "", "the ANONYMOUS mechanism is not offered, so every client needs credentials"},
 		{"reverse_dns_lookups", "true", "connections are listed by IP address"},
 		{"ssl_handshake_timeout", "", "handshake_timeout also limits the TLS handshake"},
 		{"ranch_connection_max", "", "connections are limited only by connection_max"},

@@ -53,6 +53,7 @@ func sections() []section {
 		{"Cluster formation", "The `cluster_formation` keys name hosts without ports, so all nodes must use the same cluster port. For several nodes on one host, use `cluster.join`. " +
 			"A node that is already a member stays in its cluster, regardless of these keys."},
 		{"Clients", "A value outside the supported range, such as `frame_max = 4096`, is replaced by the nearest supported value, with a warning."},
+		{"AMQP 1.0", "AMQP 1.0 shares its ports, `frame_max`, `initial_frame_max` and `heartbeat` with AMQP 0-9-1."},
 		{"Stream protocol", "The [stream protocol](../develop/stream-protocol.md) has no port unless one is configured, or `enabled_plugins` lists `rabbitmq_stream`. " +
 			"If that file exists and omits the plugin, only the flag and the variable open a port. Without a port, these keys are ignored."},
 		{"STOMP", "STOMP has no port unless one is configured, or `enabled_plugins` lists `rabbitmq_stomp` or `rabbitmq_web_stomp`. " +
@@ -236,7 +237,7 @@ func (p *markdownPage) writeRefusedSettings() {
 		rows = append(rows, []string{r.setting, r.advice})
 	}
 	p.writeTable("Setting | What to do", rows)
-	p.writeParagraph("The following keys are accepted with any Boolean value, and so is `anonymous_login_user = none`. Warren has no API reference page and no anonymous logins. " +
+	p.writeParagraph("The following keys are accepted with any Boolean value. Warren has no API reference page. " +
 		"It always refuses tokens that do not expire, and always uses HTTPS for a remote identity provider.")
 	p.writeParagraph(formatCode(alwaysAccepted, ", "))
 }

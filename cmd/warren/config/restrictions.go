@@ -68,9 +68,6 @@ var errUnsupported = errors.New("this setting restricts access and is not suppor
 
 // checkRestriction reports whether key is in restrictions, and returns an error if value is not allowed.
 func checkRestriction(key, value string) (known bool, err error) {
-	if key == "anonymous_login_user" && value == "none" { // always satisfied: Warren never offers the ANONYMOUS mechanism
-		return true, nil
-	}
 	for _, r := range restrictions() {
 		if !matchesAnyPattern(strings.Fields(r.keys), key) {
 			continue

@@ -113,7 +113,7 @@ func TestInvalidTLSSettings(t *testing.T) {
 		"ssl_options.versions.1 = 1.3":                       `"1.3" is neither tlsv1.2 nor tlsv1.3`,
 		"ssl_options.crl_check = peer":                       "revocation lists are not checked",
 		"ssl_options.certfil = x":                            `the nearest known one is "ssl_options.certfile"`,
-		"auth_mechanisms.1 = EXTERNL":                        `"EXTERNL" must be PLAIN, AMQPLAIN or EXTERNAL`,
+		"auth_mechanisms.1 = EXTERNL":                        `"EXTERNL" must be PLAIN, AMQPLAIN, ANONYMOUS or EXTERNAL`,
 		"ssl_cert_login_from = cn":                           "must be distinguished_name",
 		"ssl_cert_login_san_type = other_name":               "must be dns, ip, email or uri",
 		"listeners.ssl.default = 5671":                       "no certificate is configured",

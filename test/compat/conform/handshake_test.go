@@ -29,7 +29,7 @@ func TestUnknownProtocolHeader(t *testing.T) {
 			}
 			want := "AMQP\x00\x00\x09\x01"
 			if !strings.HasPrefix(header, "AMQP\x00") {
-				want = expectedForBroker(t, "AMQP\x03\x01\x00\x00", want, "there is no AMQP 1.0")
+				want = expectedForBroker(t, "AMQP\x03\x01\x00\x00", want, "a client that did not ask for AMQP 1.0 is told the header of AMQP 0-9-1")
 			}
 			equal(t, "response", fmt.Sprintf("%q", got), fmt.Sprintf("%q", want))
 			r.wantSocketClosed()

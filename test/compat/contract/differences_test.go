@@ -48,7 +48,6 @@ var differences = []difference{
 	{`GET /api/nodes`, `.*(config_files|log_files|auth_mechanisms).*`, "a node does not name its configuration files, and has other mechanisms"},
 	{`GET /api/(global-parameters|definitions).*`, `(global_parameters)?\[\]\.(name|value)`, "there are no cluster_tags"},
 	{`GET /api/?`, matchAll, "Warren does not serve RabbitMQ's API description"},
-	{`.*amqp10`, matchAll, "Warren does not support AMQP 1.0"},
 	{`.*node-is-quorum-critical`, matchAll, "the test cluster has three nodes instead of one"},
 	{`.*replicas/on/\{node\}/grow.*`, matchAll, "the request succeeds as a no-op, because a failing hook would stop an upgrade"},
 

@@ -117,6 +117,7 @@ func rabbitApplication() application {
 		scalars: `cluster_name default_user default_pass default_vhost default_queue_type anonymous_login_user anonymous_login_pass
 			frame_max initial_frame_max channel_max channel_max_per_node connection_max consumer_max_per_channel channel_tx_message_max ranch_connection_max
 			cluster_queue_limit cluster_exchange_limit vhost_max heartbeat handshake_timeout max_message_size proxy_protocol password_hashing_module
+			session_max_per_connection link_max_per_session max_incoming_window max_link_credit
 			ssl_cert_login_from ssl_cert_login_san_type ssl_cert_login_san_index prevent_startup_if_node_was_reset`,
 		rules: map[string]rule{
 			"tcp_listeners":        {"listeners.tcp", orNone(numberedList(convertListener))},
@@ -158,11 +159,11 @@ func rabbitApplication() application {
 			cluster_tags collect_statistics* config_entry_decoder consumer_disconnected_timeout credentials_obfuscation_* credit_flow_*
 			data_dir dead_letter_* default_consumer_prefetch default_worker_pool_size delegate_count disk_monitor_* enabled_plugins_file
 			feature_flags_file fhc_* forced_feature_flags_on_init halt_on_upgrade_failure hipe_* khepri_* lager_* lazy_queue_* license_line
-			link_max_per_session listeners_startup_delay log_levels max_incoming_window max_link_credit max_queue_credit memory_monitor_interval
+			listeners_startup_delay log_levels max_queue_credit memory_monitor_interval
 			message_interceptors incoming_message_interceptors mirroring_* mnesia_* motd_file msg_store_* node_tags num_ssl_acceptors num_tcp_acceptors
 			num_conns_sups permit_deprecated_features plugins_dir plugins_expand_dir
 			queue_explicit_gc_* queue_index_* queue_leader_locator queue_master_locator quorum_* reverse_dns_lookups runtime_parameters
-			server_properties session_max_per_connection ssl_allow_poodle_attack ssl_apps ssl_handshake_timeout stream_* error_logger sasl_error_logger
+			server_properties ssl_allow_poodle_attack ssl_apps ssl_handshake_timeout stream_* error_logger sasl_error_logger
 			trace_vhosts track_auth_attempt_source tracking_execution_timeout vhost_process_*
 			vhost_restart_strategy vm_memory_calculation_strategy vm_memory_high_watermark_paging_ratio writer_gc_threshold`,
 	}

@@ -1,13 +1,14 @@
-// One connection, with its channels.
+// One connection, with its channels, and its links if it uses AMQP 1.0.
 
 import { h } from '../dom.js';
 import { ask, at, get } from '../api.js';
 import { link } from '../address.js';
 import { chart, range, rangePicker, rates, samples } from '../chart.js';
-import { bytes, duration, moment, plain, size } from '../format.js';
+import { amount, bytes, duration, moment, plain, size } from '../format.js';
 import { form, opener } from '../form.js';
 import { heading } from '../heading.js';
 import { mayClose } from '../role.js';
+import { small } from '../table.js';
 import { t } from '../texts.js';
 import { channelTable } from './channels.js';
 import { clientName, client, state } from './connections.js';
@@ -27,11 +28,25 @@ export async function load(c) {
 		get(`${path}/channels`),
 		channelFindings(c.query.vhost),
 	]);
-	return { connection, channels, findings };
+	const sessions = connection.protocol?.endsWith('AMQP 1-0') ? await get(`${path}/sessions`) : null;
+	return { connection, channels, findings, sessions };
+}
+
+/** The links of all sessions. A session is listed as the channel whose number is one higher. @param {Obj[]} sessions */
+function linkTable(sessions) {
+	/** @param {Obj} s @param {Obj} l @param {string} direction @param {string} address */
+	const row = (s, l, direction, address) => [l.link_name, s.channel_number + 1, direction, address || '–', amount(l.credit)];
+	return small(
+		[t('Name'), t('Channel'), t('Direction'), t('Address'), t('Link credit')],
+		sessions.flatMap((s) => [
+			...s.incoming_links.map((/** @type {Obj} */ l) => row(s, l, t('from client'), l.target_address)),
+			...s.outgoing_links.map((/** @type {Obj} */ l) => row(s, l, t('to client'), l.source_address)),
+		]),
+	);
 }
 
 /** @param {Context} c @param {Awaited<ReturnType<typeof load>>} data */
-export function show(c, { connection: x, channels, findings }) {
+export function show(c, { connection: x, channels, findings, sessions }) {
 	const [, age, step] = range(c.query);
 	/** @type {import('../form.js').Form} */
 	const close = {
@@ -65,6 +80,7 @@ export function show(c, { connection: x, channels, findings }) {
 		[t('Received'), size(x.recv_oct)],
 		[t('Sent'), size(x.send_oct)],
 	];
+	if (x.container_id) facts.push([t('Container ID'), x.container_id]);
 	return [
 		h(
 			'div.heads',
@@ -96,6 +112,7 @@ export function show(c, { connection: x, channels, findings }) {
 			facts.map(([name, value]) => [h('dt', null, name), h('dd', null, value)]),
 		),
 		h('section', { key: 'channels' }, h('h2', null, t('Channels')), channelTable(c, { items: channels }, findings)),
+		sessions && h('section', { key: 'links' }, h('h2', null, t('Links')), linkTable(sessions)),
 		h(
 			'details.more',
 			{ key: 'properties' },
