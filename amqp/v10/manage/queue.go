@@ -29,6 +29,11 @@ func (n *Node) declareQueue(ctx context.Context, name string, body codec.Value) 
 		return response{}, err
 	}
 	q, err := n.Session.InspectQueue(ctx, name)
+	// The broker treats classic and quorum as equivalent, but clients of this link expect the type that they ask for.
+	if wanted, _ := op.Args.String("x-queue-type"); err == nil && wanted != "" && wanted != q.Type {
+		err = mq.Errorf(mq.PreconditionFailed, "inequivalent arg 'x-queue-type' for queue '%s' in vhost '%s': received '%s' but current is '%s'",
+			name, q.VHost, wanted, q.Type)
+	}
 	q.Durable = op.Durable
 	if declared.Created {
 		return response{statusCreated, encodeQueue(&q)}, err
