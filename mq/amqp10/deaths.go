@@ -53,7 +53,7 @@ func WithDeath(c mq.Content, d *Death) (_ mq.Content, header []any) {
 	if d.Rekey {
 		key, remove = d.Key, append(remove, annotationCC)
 	}
-	h.annotations, h.TTLMs = appendMerged(nil, h.annotations, set, remove...), -1
+	h.annotations, h.TTLMs, h.isDeadLetter = appendMerged(nil, h.annotations, set, remove...), -1, true
 	return h.content(d.Exchange, key, c.Body()), deathHeader(deaths)
 }
 

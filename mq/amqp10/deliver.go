@@ -43,16 +43,10 @@ type history struct {
 }
 
 func (h *Head) history(redelivered bool) history {
-	past := history{redelivered: redelivered}
-	for key, v := range entries(h.annotations) {
-		switch string(key.Data) {
-		case annotationDeaths:
-			past.hasDied = true
-		case AcquiredCountKey:
-			past.hasCounts = true
-		case DeliveryCountKey:
-			past.failed, _ = v.Integer()
-		}
+	past := history{redelivered: redelivered, hasDied: h.isDeadLetter}
+	if redelivered || h.isDeadLetter {
+		past.hasCounts = lookup(h.annotations, AcquiredCountKey).Code != 0
+		past.failed, _ = lookup(h.annotations, DeliveryCountKey).Integer()
 	}
 	return past
 }

@@ -24,6 +24,7 @@ type Head struct {
 	TTLMs                int64 // -1 if absent
 
 	hasDurable     bool
+	isDeadLetter   bool
 	hasEncodedBody bool   // the body has sections other than data
 	annotations    []byte // alternating keys and values
 	// These three are whole sections, as the publisher encoded them.
@@ -40,6 +41,7 @@ const (
 	bitHasPriority
 	bitTTL
 	bitEncodedBody
+	bitDeadLetter
 )
 
 // fixedBytesMax bounds the bytes of a stored Head that are not in one of its slices.
@@ -60,7 +62,7 @@ func ReadHead(c mq.Content) (h Head) {
 	bits := b[len(marker)]
 	h.Priority, b = b[len(marker)+1], b[len(marker)+2:]
 	h.Durable, h.hasDurable, h.HasPriority = bits&bitDurable != 0, bits&bitHasDurable != 0, bits&bitHasPriority != 0
-	h.hasEncodedBody = bits&bitEncodedBody != 0
+	h.hasEncodedBody, h.isDeadLetter = bits&bitEncodedBody != 0, bits&bitDeadLetter != 0
 	if bits&bitTTL != 0 && len(b) >= 4 {
 		h.TTLMs, b = int64(binary.BigEndian.Uint32(b)), b[4:]
 	}
@@ -88,7 +90,7 @@ func (h *Head) encodedBytes() int {
 // append appends the stored encoding.
 func (h *Head) append(dst []byte) []byte {
 	bits := bitIf(h.Durable, bitDurable) | bitIf(h.hasDurable, bitHasDurable) | bitIf(h.HasPriority, bitHasPriority) |
-		bitIf(h.TTLMs >= 0, bitTTL) | bitIf(h.hasEncodedBody, bitEncodedBody)
+		bitIf(h.TTLMs >= 0, bitTTL) | bitIf(h.hasEncodedBody, bitEncodedBody) | bitIf(h.isDeadLetter, bitDeadLetter)
 	dst = append(append(dst, marker...), bits, h.Priority)
 	if h.TTLMs >= 0 {
 		dst = binary.BigEndian.AppendUint32(dst, uint32(h.TTLMs))
@@ -151,17 +153,19 @@ func (h *Head) AppendCC(keys [][]byte) [][]byte {
 	return keys
 }
 
-// GroupKey returns the text of the annotation or application property with the given name, as fieldtable.Text
-// defines it. If that is empty, it returns the group-id. The result may be a slice of *scratch.
+// Lookup returns the annotation, or else the application property, that an AMQP 0-9-1 consumer receives as the
+// header of the same name. It returns the zero Value if there is none.
+func (h *Head) Lookup(name string) codec.Value {
+	if v := lookup(h.annotations, name); v.Code != 0 && IsAnnotation(name) {
+		return v
+	}
+	return h.ApplicationProperties().Lookup(name)
+}
+
+// GroupKey returns the text of Lookup(name), as fieldtable.Text defines it. If that is empty, it returns the
+// group-id. The result may be a slice of *scratch.
 func (h *Head) GroupKey(name string, scratch *[]byte) []byte {
-	var v codec.Value
-	if IsAnnotation(name) {
-		v = lookup(h.annotations, name)
-	}
-	if v.Code == 0 {
-		v = h.ApplicationProperties().Lookup(name)
-	}
-	if key := valueText(v, scratch); len(key) > 0 {
+	if key := valueText(h.Lookup(name), scratch); len(key) > 0 {
 		return key
 	}
 	return valueText(h.Property(FieldGroupID), scratch)

@@ -29,7 +29,7 @@ func (m *Message) Parse(payload []byte) error {
 		return err
 	}
 	m.split(payload)
-	m.hasDurable = true
+	m.hasDurable = m.Durable // from a queue, RabbitMQ delivers no delivery-mode 1
 	if size := len(payload) - m.bodyBytes; size > headBytesMax {
 		return errHeadTooLarge(size)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"os"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -64,6 +65,22 @@ func TestAppendMessageEqualsRabbitMQ(t *testing.T) {
 			want := append([]byte("before"), unhex(t, row[3])...)
 			if got := AppendMessage([]byte("before"), c); !bytes.Equal(got, want) {
 				t.Errorf("got  %q\nwant %q", got, want)
+			}
+		})
+	}
+}
+
+func TestQueuedMessageEqualsRabbitMQ(t *testing.T) {
+	for _, row := range readRecording(t, "through-queue.txt") {
+		t.Run(row[0], func(t *testing.T) {
+			c := mustStore(t, unhex(t, row[1]), "", "format-q")
+			h := ReadHead(c)
+			if got, want := basic.Append(nil, h.Convert()), unhex(t, row[2]); !bytes.Equal(got, want) || !bytes.Equal(c.Body(), unhex(t, row[3])) {
+				t.Errorf("AMQP 0-9-1: got %q with the body %q\nwant %q", got, c.Body(), want)
+			}
+			got, want := splitDelivery(t, AppendMessage(nil, c)), splitDelivery(t, unhex(t, row[4]))
+			if !reflect.DeepEqual(got, want) {
+				t.Errorf("AMQP 1.0:\ngot  %+v\nwant %+v", got, want)
 			}
 		})
 	}

@@ -10,6 +10,7 @@ import (
 
 	"warren/mq"
 	"warren/mq/amqp10"
+	"warren/mq/amqp10/codec"
 	"warren/mq/basic"
 	"warren/mq/fieldtable"
 )
@@ -125,6 +126,13 @@ func hasNumber(v any, text string) bool {
 // StreamFilter returns a message's filter value for streams, or nil.
 func StreamFilter(c mq.Content) []byte {
 	if !MayContain(c, mq.StreamFilterHeader) {
+		return nil
+	}
+	if IsAMQP10(c) {
+		h := amqp10.ReadHead(c)
+		if v := h.Lookup(mq.StreamFilterHeader); v.IsText() || v.Kind() == codec.Binary {
+			return append([]byte{}, v.Data...)
+		}
 		return nil
 	}
 	if value, ok := Headers(c).String(mq.StreamFilterHeader); ok {
