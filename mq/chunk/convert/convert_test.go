@@ -339,3 +339,17 @@ func FuzzSubBatch(f *testing.F) {
 		}
 	})
 }
+
+func TestBareMessageIsKeptInBothKindsOfChunks(t *testing.T) {
+	const bare = "\x00\x53\x73\xc0\x07\x04\x40\x40\x40\xa1\x01s" + "\x00\x53\x75\xb0\x00\x00\x00\x01b" // a subject, and a wide size
+	var stored mq.Content
+	for _, c := range new(Unpacker).Contents(makeChunk(chunk.Wire, chunk.AppendEntry(nil, []byte(bare))), "s", messageBytesLimit) {
+		stored = bytes.Clone(c)
+	}
+	if got := amqp10.AppendMessage(nil, stored); !bytes.HasSuffix(got, []byte(bare)) {
+		t.Errorf("an AMQP 1.0 consumer gets %q, want %q at its end", got, bare)
+	}
+	if got := AppendDeliver(nil, makeChunk(chunk.Content, stored)); !bytes.HasSuffix(got, []byte(bare)) {
+		t.Errorf("a stream consumer gets %q, want %q at its end", got, bare)
+	}
+}
